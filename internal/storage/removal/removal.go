@@ -1,8 +1,14 @@
 // Package removal records every deletion and hiding of confirmed data, with its reason.
 //
 // A broker group copies a removal as faithfully as a message, so an operator must be able to tell
-// afterwards what has gone and why. Each path that removes data therefore names one of a few reasons
-// here. docs/internals/removal.md lists those paths, and a test keeps that list complete.
+// afterwards what has gone and why. Each path that removes data therefore tells the Ledger, and
+// names one of four reasons. The Ledger logs the event data.removed, and its counts are the metric
+// rocketmq_go_removals_total. Paths that drop single messages or history entries record only a
+// sample.
+//
+// This package decides nothing. The rules for when a message may be deleted are in the comment of
+// package broker/internal/retention/expiry. docs/internals/removal.md lists every path, and a test
+// keeps that list complete.
 package removal
 
 import (

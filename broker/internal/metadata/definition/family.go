@@ -1,12 +1,3 @@
-// Package definition keeps the versions of what all broker groups of a cluster share: users, rules,
-// quotas, consumer groups, the attributes of topics, and the list of broker groups.
-//
-// Every group has the versioned entries in its own log. Merging them is commutative, associative and
-// idempotent, so groups that have seen the same entries agree, in whatever order they saw them. This
-// file holds that merge and does no I/O. Packages meta and access write an entry in the same record as
-// the change that it describes, and package reconcile carries entries between groups.
-//
-// docs/internals/definitions.md explains the rules.
 package definition
 
 import (

@@ -4,6 +4,10 @@
 // changes them through the journal. Returned configurations are shared and must not be modified.
 // Methods that change something block until the change is applied.
 //
+// Other broker groups learn of changes through entries of package definition: shared.go writes
+// them, and adopt.go applies those of others. Every ordered deletion goes through deletion.go,
+// which refuses protected topics, and first lets package undelete save what undoes it.
+//
 // Java: TopicConfigManager, SubscriptionGroupManager.
 package meta
 

@@ -1,11 +1,3 @@
-// Package reconcile keeps the definitions of a cluster's broker groups equal.
-//
-// Each master fetches from every other group the entries of package definition that it lacks, and applies
-// them through its own log. Groups that agree exchange one digest a second. A broker that has been away
-// holds its clients at a Gate until it has seen that it lacks nothing. Groups with the histories of two
-// clusters share nothing; history.go tells them apart.
-//
-// docs/internals/definitions.md explains the rules.
 package reconcile
 
 import (

@@ -1,28 +1,3 @@
-// Package settings keeps the keys of conf.GroupScope equal on all replicas of a broker group.
-//
-// From format level 4 on, the value of such a key is a row of the replicated state. A replica runs
-// with its file, overlaid with the rows, overlaid with its own changes that are not logged yet. A key
-// without a row keeps each replica's own value. A row is written in four cases:
-//
-//   - The first master of a new group logs its file.
-//   - An operator sends UPDATE_BROKER_CONFIG to any replica.
-//   - A replica finds a harmless edit in its file at a start, or most replicas have found the same other edit.
-//   - The master finds that all replicas agree on a key without a row, as after an upgrade.
-//
-// A value that a broker has written into a file is no edit. Its mark in the file says so, whatever the store knows.
-//
-// A replica that catches up would pass through old values, so it asks the master for the rows, and
-// keeps to the answer until its own state has reached the offset of that answer.
-//
-//	settings.go    the values in force
-//	values.go      the kinds of key, and the comparison of protections (pure)
-//	edits.go       which edits are harmless, when an edit ends, and the count of the others (pure)
-//	file.go        reading and writing the file with its marks
-//	memory.go      what a replica remembers between starts
-//	update.go      an operator's request
-//	exchange.go    what a replica asks of its master
-//	master.go      writing rows
-//	status.go      where a replica differs from its group
 package settings
 
 import (

@@ -1,17 +1,3 @@
-// Package undelete keeps aside what a deletion removes, and brings it back.
-//
-// A deleted topic or consumer group is gone for clients at once, on every replica. But the messages stay
-// in the log until their segments expire. So before a deletion, the master logs an entry with all that the
-// log cannot tell afterwards: the configurations, the offsets of the consumer groups, and the bounds of the
-// queues. To undo the deletion, it has the store find the messages in the log, and puts the rest back.
-//
-// An entry pins nothing. It goes when the log has expired up to its deletion, or for the limits in sweep.go.
-//
-//	entry.go    the stored form of an entry
-//	keep.go     writing entries
-//	sweep.go    removing them
-//	list.go     describing them
-//	restore.go  undoing a deletion
 package undelete
 
 import (

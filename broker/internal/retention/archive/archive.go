@@ -1,4 +1,3 @@
-// Package archive runs the cold storage archiver while the broker is master.
 package archive
 
 import (

@@ -1,10 +1,3 @@
-// Package expiry hides the messages of single topics before retention deletes their segments.
-// [Group] decides when those segments expire for all replicas.
-//
-// The master stores, for each queue, the offset below which its messages are hidden, and
-// store.MinOffset applies it on every replica. Nothing is erased. The offset that follows from a
-// topic's retention is computed anew in each pass, so a wrong clock or a mistyped value loses nothing.
-// The offset of an emptied topic only rises.
 package expiry
 
 import (

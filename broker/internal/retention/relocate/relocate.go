@@ -1,5 +1,10 @@
-// Package relocate lifts the pins that a replica's retention waits for, by having their services
-// copy the pinned records to the end of the log. Package pins describes the whole exchange.
+// Package relocate frees the segments that a replica wants to delete, but that hold messages which
+// are not due yet. Such messages pin their segment. The master has their services copy them to the
+// end of the log, and only the confirmed copies lift the pin, so a failover in between loses
+// nothing.
+//
+// Package pins describes how the replicas ask for that. Package expiry has the overview of when a
+// message may be deleted.
 package relocate
 
 import (

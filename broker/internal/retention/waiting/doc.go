@@ -1,5 +1,5 @@
 // Package waiting keeps the messages that wait at their offset in a consume queue from being
-// deleted.
+// deleted. Package expiry has the overview of when a message may be deleted.
 //
 // Such messages are those at a delay level, those in an outbox of a static topic, and those that a
 // POP consumer has leased. Their services know them by queue and offset, which must not change: the

@@ -1,0 +1,27 @@
+// Package undelete lets an operator undo the deletion of a topic or a consumer group, and the
+// emptying of a topic. Package expiry has the overview of when a message may be deleted.
+//
+// A deleted topic or consumer group is gone for clients at once, on every replica. But its messages
+// stay in the log until their segments are deleted. So before a deletion, the master logs an entry
+// with all that the log cannot tell afterwards: the configurations, the offsets of the consumer
+// groups, and the bounds of the queues. To undo the deletion, it has the store find the messages in
+// the log and put them into queues again, and then it logs the rest. Entries need format level 5.
+//
+// # Invariants
+//
+//   - An entry precedes its deletion in the log. If it cannot be appended, nothing is deleted.
+//   - An entry pins no segment, so a deletion never keeps a disk full. The entry goes when the log
+//     has expired up to its deletion, or when the entries exceed defaultLimit.
+//   - A restoration is refused if the name is in use again, and it puts no offset into a later
+//     topic of the same name.
+//   - A restored topic's configuration is logged last, so clients never see half a topic.
+//
+// # Files
+//
+//	entry.go    the stored form of an entry
+//	keep.go     writing entries
+//	sweep.go    removing them
+//	list.go     describing them
+//	restore.go  undoing a deletion
+//	service.go  the master's loop, which runs one restoration at a time
+package undelete
