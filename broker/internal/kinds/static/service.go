@@ -1,15 +1,3 @@
-// Package static serves static topics, whose logical queues can move between groups.
-//
-// A logical queue is a list of items, each in a physical queue of some group. A request for the last
-// item is translated in place, and served like any other. Every other request becomes a Task, which
-// asks the groups concerned. docs/internals/static-topics.md explains the rules.
-//
-//	mapping.go, items.go   pure decisions: valid updates, and the translation of offsets
-//	update.go              changes of a mapping, and the fence that ends a physical queue
-//	send.go, pull.go, offsets.go, locks.go   the requests of clients
-//	peers.go               requests to other groups
-//	inherit.go             what a new owner learns about consumer groups
-//	carry.go               messages that become due after their queue has moved
 package static
 
 import (
