@@ -31,7 +31,7 @@ const (
 )
 
 // errStay means that the log must stay as it is until a person has looked at it.
-var errStay = errors.New("this broker keeps its log and waits")
+var errStay = errors.New("this broker keeps its log and waits for an operator")
 
 // chooseLog returns the way out of errStay.
 func chooseLog(r Role) string {
@@ -56,10 +56,10 @@ func (l logs) align() (step, error) {
 func (l logs) alignWithoutLoss() (step, error) {
 	switch {
 	case l.End > l.Min && l.Min > l.MasterEnd: // 3-3
-		return 0, fmt.Errorf("%w: it begins at %d, behind the end of the master's at %d, which has lost its disk "+
+		return 0, fmt.Errorf("%w: its log begins at %d, but the master's ends at %d; the master has lost its disk "+
 			"or has that of another broker group", errStay, l.Min, l.MasterEnd)
 	case l.Confirmed > l.MasterEnd:
-		return 0, fmt.Errorf("%w: up to %d it was acknowledged, and the master's ends at %d",
+		return 0, fmt.Errorf("%w: its log was acknowledged up to offset %d, but the master's ends at %d",
 			errStay, l.Confirmed, l.MasterEnd)
 	case l.End < l.MasterMin, l.End == l.Min, l.Void: // 1-1, or nothing to lose
 		return stepStartOver, nil

@@ -62,7 +62,7 @@ func (e *estimator) observe(bytesLeft int64, now time.Time) CatchUp {
 }
 
 // catchUp sends to a replica that is far behind until it is nearly there. It runs on a thread of low
-// priority, because no send waits for it.
+// priority, because no send waits for it. From Linux 6.14 on, its reads leave the page cache unchanged.
 func (s *source) catchUp(ctx context.Context, from int64) error {
 	done := make(chan error)
 	begun := time.Now()

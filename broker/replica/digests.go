@@ -12,21 +12,30 @@ import (
 	"github.com/castor-mq/castor/internal/storage/projection/digest"
 )
 
+// From format level 4 on, replicas compare what they have derived from the log. The master logs a mark
+// (package marks). At that record each replica sums up its state, the ends of its queues and each
+// projection (package digest). The digests travel with the reports of room.go, and each replica
+// judges itself: it distrusts its store if more than half of the group votes for another digest of a
+// part. Any other difference only raises an alert.
+//
+// A wrong store and a copy of it must not outvote the last right one. A replica therefore has a vote
+// only if it has agreed with all others since it was last started or copied.
+
 // compareDigests judges this replica by the reports of the others. If it is outvoted, it distrusts its
 // store, and so hands over and copies the master's. It does that once in a run of the process: a store
 // that differs again after a copy points to a fault that a further copy does not mend.
 func (n *Node) compareDigests(others []digest.Report) {
 	now, before := n.store.Digests.Compare(others, n.Status().Role.Replicas)
 	if len(now.Differs) > 0 && !slices.Equal(now.Differs, before.Differs) {
-		n.log.Error("the replicas have derived different content from their log",
+		n.log.Error("replicas have derived different content from the same CommitLog; one of their stores is wrong",
 			event.ReplicasDiffer.Field(), zap.Strings("parts", now.Differs))
 	}
 	if len(now.Outvoted) == 0 || n.outvoted.Swap(true) {
 		return
 	}
-	cause := fmt.Errorf("most replicas have other content in: %s", strings.Join(now.Outvoted, ", "))
+	cause := fmt.Errorf("most other replicas have different content in: %s", strings.Join(now.Outvoted, ", "))
 	if err := n.store.Integrity.Distrust(n.store.Dir(), cause); err != nil && !errors.Is(err, cause) {
-		n.log.Warn("the store cannot be marked as unusable", zap.Error(err))
+		n.log.Warn("this store differs from most replicas, but could not be marked for replacement", zap.Error(err))
 	}
 	n.cfg.AbleChanged()
 }

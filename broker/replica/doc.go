@@ -1,50 +1,63 @@
-// Package replica keeps the CommitLogs of the brokers of one group the same: the master sends its log, the others append it, and the
-// confirm offset is what all that must have it have.
+// Package replica copies the master's CommitLog to the other brokers of a group, byte for byte, and
+// computes the confirm offset. Only a record below that offset is acknowledged or delivered.
 //
-// # Parts
+// The master can fail at any moment, and a former master can go on running without knowing of its
+// successor. No confirmed record may be lost by that. The controllers (package controller) store the
+// master, its epoch and the SyncStateSet, and choose the next master by the rule of package election.
+// This package keeps the invariants on which that rule relies.
 //
-//	epochs.go    which master wrote which part of a log, and where two logs part (pure)
-//	leader.go    what a master knows of the others: acknowledgements, SyncStateSet, the offset that all have (pure)
-//	rule.go      how many copies confirm a record, and when a proposal may be sent (pure)
-//	slow.go      which replicas are too slow for the SyncStateSet (pure)
-//	wire.go      the frames between master and replica
-//	source.go    a master's side of one connection
-//	catchup.go   the same while the replica is far behind
-//	sink.go      a replica's side
-//	align.go     what becomes of a log that the master's does not go on from (pure)
-//	guard.go     when such a log may be replaced
-//	snapshot.go  how such a replica gets the master's state
-//	node.go      the driver: its configuration, state and goroutines
-//	role.go      promotion and demotion
-//	master.go    a master's connections and acknowledgements
-//	syncset.go   a master's changes of the SyncStateSet
-//	minimum.go   minInSyncReplicas
-//	report.go    a replica's part in an election
-//	truncated.go the records that a replica has removed from its log
-//	follower.go  a replica's handshake, truncation and appends
-//	fixed.go     a master and a slave without controllers
-//	quorum.go    the copies that such a master waits for (pure)
-//	java_*.go    Apache RocketMQ's protocols, for migrations
-//	status.go    read-only views of a Node
+// # Invariants
 //
-// # The way of a record
+// A record is confirmed when k members of the SyncStateSet have it. By default k is the whole set.
+// The group's election.Rule holds k, the minimum size of the set, and the number of zones.
 //
-// Whoever appends to the master's log sends the new bytes himself (Node.push), one frame for all replicas that are equally far. The
-// replica's poller that reads the frame appends and acknowledges it (link.take), the master's poller that reads the acknowledgement moves the
-// confirm offset and answers the producer (source.take). No goroutine changes hands on the way; each connection has one for what would block.
+//	I1  A confirmed record is in k logs of the committed set, and in k logs of a proposed one. Below
+//	    the rule's minimum, nothing is confirmed.
+//	I5  A replica that has accepted an epoch takes nothing from the master of an earlier one.
+//	I6  The set changes, and the rule becomes weaker, only after the controllers have committed that.
+//	I7  A replica that enters the set has every record that was confirmed without it.
+//	I9  Two logs with the same epoch at an offset have the same bytes below that offset.
+//	I10 The epoch of a byte is on disk before the byte is in the log.
+//	I11 A replica acknowledges only what is in its log, and under SYNC_FLUSH only what it has synced.
+//	I12 From format level 3 on, a master confirms nothing before a record of its own epoch.
 //
-// # Invariants (numbers of the design document)
+// I5 fences a former master without leases or clocks. Every frame carries the epoch of its sender.
+// Once n-k+1 of the n members have accepted a later epoch, it cannot get k acknowledgements. When it
+// learns of that epoch, it fails the waiting sends and follows the new master (role.go).
 //
-//	I1 what is confirmed is in the logs of k members of the committed SyncStateSet and k of a proposed one, and the set is large enough.
-//	I5 a replica that has accepted an epoch takes nothing of an older one: every frame carries the epoch of its sender.
-//	I6 the set changes, and the rule becomes weaker, only by what the controllers have committed.
-//	I7 who enters the set has everything that was confirmed without him: from the proposal on the confirm offset waits for him.
-//	I9 equal epoch and offset mean equal bytes below: an epoch starts at one offset, and logs are cut before they are joined.
-//	I10 the epoch of a byte is on disk before the byte is in the log.
-//	I11 what is acknowledged is in the log of who acknowledges it, and flushed there if he flushes before he answers.
-//	I12 at format level 3, a master confirms nothing before it can confirm a record of its own epoch.
+// # Changing the SyncStateSet
 //
-// Facts: ReplicasManager, AutoSwitchHAService and EpochFileCache of Apache RocketMQ for what users see (keys, the epoch file); the
-// alignment is the one of Kafka's KIP-101 and KIP-279; the wait of the confirm offset for who is about to join is Kafka's maximal
-// ISR.
+// The master proposes a set or a rule by a compare-and-set on both epochs (syncset.go). The answer can
+// be lost, so the master cannot tell which set the next election will use. Until it knows, a record
+// must satisfy both, as with Kafka's maximal ISR. It sends a proposal only when the newcomers, and k
+// members of the proposed set, hold everything confirmed (rule.go).
+//
+// A member leaves when it has lost its connection, has stopped acknowledging, lags, or announces its
+// shutdown (Leader.left), or when it is much slower than the others (slow.go). Time in which the
+// master itself stood still does not count against it. A replica joins in two steps: once it is near
+// the log's end, new records wait for it too, and once it has all earlier ones it is proposed.
+//
+// # Joining a master
+//
+// A replica sends its last epoch and the end of its log. The master answers with its newest epoch that
+// is not newer, and with that epoch's end. The replica truncates its log, syncs that, and asks again
+// until they agree (Kafka's KIP-101 and KIP-279). A checksum of the last bytes verifies I9.
+//
+// Only unconfirmed records are truncated, and they are saved to a file (truncated.go). A log that
+// cannot be continued is replaced: the replica installs the master's state at a confirmed offset
+// (snapshot.go), and copies the whole log. It is not electable until its log reaches that offset.
+// That replacement removes confirmed records, so the master must first prove that it has them
+// (guard.go). Otherwise the replica keeps its log and waits, unless an election has accepted the loss.
+//
+// # Goroutines
+//
+// The goroutine that appends to the master's log also sends the new bytes (Node.push). The poller that
+// reads a frame appends and acknowledges it (link.take). The poller that reads the acknowledgement
+// moves the confirm offset and answers the producer (source.take). Each connection has a goroutine
+// only for what would block. Node.Run owns all goroutines. The lock of a source precedes Node.mu.
+//
+// The decisions are pure, in leader.go, rule.go, slow.go, epochs.go and align.go; read leader.go first.
+// fixed.go and quorum.go serve a master and slaves without controllers. The files java_*.go speak
+// Apache RocketMQ's protocols. The keys and the epoch file are those of its ReplicasManager,
+// AutoSwitchHAService and EpochFileCache.
 package replica

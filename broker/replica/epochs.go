@@ -97,7 +97,7 @@ func (e Epochs) Encode() []byte {
 }
 
 // errEpochFile says that an epoch file is damaged.
-var errEpochFile = errors.New("no epoch file, or a damaged one")
+var errEpochFile = errors.New("the epoch file is damaged or has an unknown format")
 
 // DecodeEpochs reads the file. A sum of 0 is not checked, as in Java.
 func DecodeEpochs(text []byte) (Epochs, error) {
@@ -109,7 +109,7 @@ func DecodeEpochs(text []byte) (Epochs, error) {
 		return nil, errEpochFile
 	}
 	if want != 0 && uint64(crc32.ChecksumIEEE([]byte(lines))&math.MaxInt32) != want {
-		return nil, fmt.Errorf("%w: wrong sum", errEpochFile)
+		return nil, fmt.Errorf("%w: wrong checksum", errEpochFile)
 	}
 	var e Epochs
 	for line := range strings.Lines(lines) {

@@ -125,7 +125,7 @@ func TestJavaSlaveIsServed(t *testing.T) {
 	check.NoError(t, w.ack(end+1))
 	refused(nc, "which it was not sent")
 	nc, _ = dial(end + 1)
-	refused(nc, "outside this log")
+	refused(nc, "outside this master's")
 }
 
 // followsJava has a replica follow a Java master that sends these frames, and returns its answers.

@@ -15,7 +15,7 @@ import (
 
 // errDisown means that the controllers still rely on log bytes that must be dropped.
 var errDisown = errors.New(
-	"what a power loss may have damaged is fetched from the master as soon as the controllers know")
+	"the end of the CommitLog may be damaged; it is fetched again once the controllers no longer rely on it")
 
 // Leave announces a replica's shutdown to its master, and returns when the replica is out of the
 // SyncStateSet or ctx ends. Call it once.
@@ -115,7 +115,7 @@ func (n *Node) disown(epoch int32) error {
 
 // truncate removes the log from offset at to its end.
 func (n *Node) truncate(at, end int64, epoch int32, why string) error {
-	n.log.Warn("the end of the log is cut: "+why,
+	n.log.Warn("truncating the end of the CommitLog: "+why,
 		zap.Int64("from", at), zap.Int64("to", end), zap.Int32("epoch", epoch))
 	n.keepAside(at)
 	if err := n.store.Truncate(at); err != nil {
@@ -134,7 +134,7 @@ func (n *Node) appendFrame(d *data) error {
 		return nil
 	}
 	if end := log.Appended(); d.Offset != end {
-		return fmt.Errorf("the master sends offset %d, the log ends at %d", d.Offset, end)
+		return fmt.Errorf("the master sends offset %d, but the local CommitLog ends at %d", d.Offset, end)
 	}
 	if err := n.checkJoin(d); err != nil {
 		return err
@@ -144,7 +144,8 @@ func (n *Node) appendFrame(d *data) error {
 	}
 	if invariant.Enabled {
 		s := n.Status()
-		if s.Master || d.Epoch != 0 && s.Role.Epoch != d.Epoch || s.Epochs.Last() != d.Part.Epoch {
+		fromOtherMaster := d.Epoch != 0 && s.Role.Epoch != d.Epoch // A Java master's frames have no epoch.
+		if s.Master || fromOtherMaster || s.Epochs.Last() != d.Part.Epoch {
 			invariant.Check(false, "I5, I10: bytes of epoch %d from the master of %d reach %+v", d.Part.Epoch, d.Epoch, s)
 		}
 	}
@@ -161,7 +162,7 @@ func (n *Node) enterEpoch(d *data) error {
 	case d.Part.Epoch == last:
 		return nil
 	case d.Part.Epoch < last || d.Part.Start != d.Offset:
-		return fmt.Errorf("the master sends epoch %d from %d at %d, the last here is %d",
+		return fmt.Errorf("the master sends epoch %d (start %d) at offset %d, which cannot follow local epoch %d",
 			d.Part.Epoch, d.Part.Start, d.Offset, last)
 	}
 	return n.saveEpochs(epochs.Begin(d.Part.Epoch, d.Part.Start))

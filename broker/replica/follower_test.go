@@ -45,10 +45,10 @@ func TestReplicaAppendsOnlyWhatGoesOn(t *testing.T) {
 	}
 	wantError(t, "another master", l.take(next(func(d *data) { d.Epoch = 4 })), errEpoch)
 	wantError(t, "a gap", l.take(next(func(d *data) { d.Offset++ })), "the master sends offset")
-	wantError(t, "an earlier epoch", l.take(next(func(d *data) { d.Part = Epoch{2, first} })), "the last here is 3")
+	wantError(t, "an earlier epoch", l.take(next(func(d *data) { d.Part = Epoch{2, first} })), "cannot follow local epoch 3")
 	wantError(t, "no data", l.take(ackFrame(3, 0)), errFrame)
 	wantError(t, "an epoch that began before", r.enterEpoch(&data{Part: Epoch{4, 1}, Offset: first}),
-		"the last here is 3")
+		"cannot follow local epoch 3")
 	r.fail(vfs.OpRename, r.cfg.EpochFile)
 	wantError(t, "an epoch that is not on disk",
 		r.appendFrame(&data{Part: Epoch{4, first}, Offset: first, Body: m.bytes(first, end)}), errDisk)
@@ -231,7 +231,7 @@ func TestTruncationGoesOnWithoutACopy(t *testing.T) {
 		check.NoError(t, r.truncate(0, m.end(), 3, "test"))
 		check.Equal(t, "end, epoch, files, errors", fmt.Sprint(r.end(), r.LastEpoch(),
 			len(check.Must(r.disk.ReadDir(r.store.Dir(truncatedDir)))),
-			r.logs.FilterMessageSnippet("could not be kept").Len()),
+			r.logs.FilterMessageSnippet("could not be saved").Len()),
 			"0 0 0 1")
 	}
 	r := stillReplica(t, noRule).copyFrom(m, m.end())

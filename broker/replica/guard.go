@@ -30,9 +30,9 @@ import (
 const copyRetry = time.Minute
 
 var (
-	errSuspended     = errors.New("the start waits for a repair of the log")
-	errWantsCopy     = errors.New("this replica asks for a copy of the master's store")
-	errMasterDamaged = errors.New("the master's log is damaged, so it does not replace another")
+	errSuspended     = errors.New("this replica cannot follow a master until its CommitLog is repaired")
+	errWantsCopy     = errors.New("this replica reconnects to replace its unusable store with a copy of the master's")
+	errMasterDamaged = errors.New("the master's CommitLog is damaged, so it must not replace a replica's")
 )
 
 // suspended reports whether the start of the store waits for a peer.
@@ -52,6 +52,7 @@ func (n *Node) checkCopy(h *hello) error {
 	start := n.store.Log.Min()
 	lacked := max(h.Min, start-n.store.Pins.Lacking.Load())
 	holder, held := n.store.Pins.Holder(lacked)
+	heldByThird := held && holder != h.ID
 	switch {
 	case n.store.Integrity.Distrusted() != nil:
 		return errors.New("the master's store has an unusable file, so it is not copied")
@@ -59,7 +60,7 @@ func (n *Node) checkCopy(h *hello) error {
 		return nil
 	case n.store.Damaged():
 		return errMasterDamaged
-	case lacked < start && start <= h.End && (!held || holder == h.ID):
+	case lacked < start && start <= h.End && !heldByThird:
 		return event.ReplicaHasLastCopy.NewError("the master lacks unexpired segments that only this replica has")
 	}
 	return nil
@@ -89,7 +90,7 @@ func (n *Node) verifyForCopy(ctx context.Context, h *hello) error {
 	for at := start; at < end && ctx.Err() == nil; at += log.SegmentSize() {
 		n.verified.Store(&verification{replica: h.ID, segment: at, at: time.Now()})
 		if time.Since(began) > preparing/2 {
-			return errors.New("the master is still reading its log before it replaces the only other copy")
+			return errors.New("the master is still verifying its CommitLog, before it replaces the only other copy")
 		}
 		if err := n.store.Integrity.Verify(ctx, at, at+log.SegmentSize()); err != nil {
 			n.cfg.AbleChanged()
@@ -117,9 +118,13 @@ func (n *Node) compareNewest(ctx context.Context, r Role, from int64) (shared in
 	if err != nil {
 		return 0, err
 	}
-	same := func(a, b byte) bool { return a == b || a == 0 && at >= sound } // A power loss leaves zeros.
+	mayHaveHoles := at >= sound // A power loss leaves zeros in what was not synced.
+	same := func(own, other byte) bool {
+		isHole := own == 0 && mayHaveHoles
+		return own == other || isHole
+	}
 	if !slices.EqualFunc(ours, theirs.Body[:min(len(ours), len(theirs.Body))], same) {
-		return 0, fmt.Errorf("%w: it has another at offset %d", errLacks, at)
+		return 0, fmt.Errorf("%w: the master has a different record at offset %d", errLacks, at)
 	}
 	return at + int64(len(ours)), nil
 }
@@ -145,7 +150,7 @@ func (k *sink) startOver(ctx context.Context, nc net.Conn, r *bufio.Reader, l *l
 		shared, err = k.n.compareNewest(ctx, k.role, l.MasterMin) // Older records have expired.
 		abandon = errors.Is(err, errLacks)
 		if abandon && !l.LossAccepted {
-			return fmt.Errorf("%w: it was acknowledged up to %d, and %w", errStay, l.Confirmed, err)
+			return fmt.Errorf("%w: its log was acknowledged up to offset %d, and %w", errStay, l.Confirmed, err)
 		} else if !abandon && err != nil {
 			return fmt.Errorf("%w: compare the logs: %w", errFetch, err)
 		}
@@ -163,7 +168,7 @@ func (k *sink) startOver(ctx context.Context, nc net.Conn, r *bufio.Reader, l *l
 		k.n.keepAside(from)
 		k.kept = from
 	}
-	k.n.log.Warn("the log is fetched from where the master's begins: ours is of no use to go on from",
+	k.n.log.Warn("local CommitLog cannot be continued; copying the master's store",
 		event.ReplicaCopying.Field(),
 		zap.Int64("ours", l.Min), zap.Int64("oursTo", l.End), zap.Int64("confirmed", l.Confirmed),
 		zap.Int64("same", l.Common), zap.Int64("masters", w.Min), zap.Int64("mastersTo", w.End))

@@ -44,7 +44,7 @@ func (k *sink) followJava(ctx context.Context, haAddr string) (isJava bool, _ er
 		return err != nil, err
 	}
 	if k.n.suspended() {
-		return true, errors.New("a Java master cannot repair this store: empty it")
+		return true, errors.New("this store is damaged and a Java master cannot repair it: empty the store")
 	}
 	nc, err := k.n.cfg.DialJava(limited, haAddr)
 	if err != nil {
@@ -117,18 +117,18 @@ func (j *javaSink) alignWith(master *JavaMaster) error {
 		}
 		// A Java master serves no single records, so it cannot give the proof that the guard asks for.
 		if step == stepStartOver && !l.Void && max(l.Min, l.MasterMin) <= l.Common && l.Common < l.Confirmed {
-			return fmt.Errorf("%w: it parts from the master's at %d, and was acknowledged up to %d",
+			return fmt.Errorf("%w: its log diverges from the master's at %d, but was acknowledged up to %d",
 				errStay, l.Common, l.Confirmed)
 		}
 		if step == stepStartOver {
-			j.n.log.Warn("the log is fetched from where the Java master's begins",
+			j.n.log.Warn("local CommitLog cannot be continued; copying the Java master's from its beginning",
 				event.ReplicaCopying.Field(), zap.Int64("offset", master.Min))
 			if err := j.n.store.Reset(master.Min); err != nil {
 				return err
 			}
 			return j.n.saveEpochs(j.epochs.Cut(master.Min))
 		}
-		if err := j.n.truncate(l.Common, h.End, w.LastEpoch, "the Java master does not have it"); err != nil {
+		if err := j.n.truncate(l.Common, h.End, w.LastEpoch, "the Java master lacks these records"); err != nil {
 			return err
 		}
 	}
@@ -207,7 +207,7 @@ func (j *javaSink) compareKnown(b []byte) error {
 		own = bytes.TrimRight(own, "\x00")
 	}
 	if !bytes.HasPrefix(b, own) {
-		return fmt.Errorf("%w: it differs from the Java master's after offset %d; empty this store to copy that log",
+		return fmt.Errorf("%w: its log differs from the Java master's after offset %d; empty this store to copy it",
 			errStay, j.next)
 	}
 	if end == log.End() {

@@ -53,7 +53,7 @@ func (s *source) serveJava(ctx context.Context, r io.Reader) error {
 	}
 	s.needs.Store(from)
 	if from < log.Min() || from > log.End() {
-		return fmt.Errorf("the log of a Java slave ends at %d, outside this log: empty its store", from)
+		return fmt.Errorf("a Java slave's CommitLog ends at %d, outside this master's: empty the slave's store", from)
 	}
 	j := &javaSource{source: s}
 	j.ends.passed = from
@@ -84,7 +84,8 @@ func (j *javaSource) chooseID() {
 			taken = append(taken, other.id)
 		}
 	}
-	for j.id = FirstJavaID; slices.Contains(taken, j.id); {
+	j.id = FirstJavaID
+	for slices.Contains(taken, j.id) {
 		j.id++
 	}
 	j.java = true

@@ -31,7 +31,8 @@ func (w *welcome) negotiate(h *hello, level format.Level) {
 // is not accepted takes a level above format.Automatic only when it fetches a snapshot. Otherwise a
 // master that was emptied, and so is at the current level, would finish its slaves' upgrade.
 func (n *Node) adoptLevel(w *welcome) error {
-	if w.Verdict == refused || w.Verdict != begin && w.Levels.Min > format.Automatic {
+	needsSnapshot := w.Verdict != begin && w.Levels.Min > format.Automatic
+	if w.Verdict == refused || needsSnapshot {
 		return nil
 	}
 	return n.store.RaiseLevel(w.Levels.Min)

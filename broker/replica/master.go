@@ -21,7 +21,7 @@ func (n *Node) accept(ctx context.Context) error {
 			if ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 				return nil
 			}
-			n.log.Warn("the replication port takes no connection", zap.Error(err))
+			n.log.Warn("the replication port cannot accept a connection; retrying", zap.Error(err))
 			timer := time.NewTimer(retry)
 			select {
 			case <-timer.C:
@@ -71,7 +71,8 @@ func (n *Node) attach(s *source, h *hello) bool {
 // other members must prove it, on new connections.
 func (n *Node) admitResumedLocked(h *hello) bool {
 	l := n.leader
-	if l.Copies > 0 || l.proposed != nil && l.proposedCopies() > 0 {
+	proposesCopies := l.proposed != nil && l.proposedCopies() > 0
+	if l.Copies > 0 || proposesCopies {
 		return false
 	}
 	if l.peer(h.ID).life == h.Life {
@@ -141,7 +142,8 @@ func (n *Node) recordAck(s *source, end int64) (moved bool, err error) {
 		return false, errEpoch
 	}
 	if log := n.store.Log.End(); !l.Ack(s.id, s.session, end, log, time.Now()) {
-		return false, fmt.Errorf("replica %d acknowledges up to %d, the log ends at %d", s.id, end, log)
+		return false, fmt.Errorf("replica %d acknowledges offset %d: less than before, or beyond the log's end at %d",
+			s.id, end, log)
 	}
 	low := l.Watermark()
 	return low != n.watermark.Swap(low), nil

@@ -80,7 +80,7 @@ func TestOnlyTrueAcknowledgementsOfTheEpochCount(t *testing.T) {
 	wantError(t, "an earlier epoch", s.take(ackFrame(2, end)), errEpoch)
 	wantError(t, "a later epoch", s.take(ackFrame(4, end)), errEpoch)
 	wantError(t, "negative", s.take(ackFrame(3, -1)), errFrame)
-	wantError(t, "too much", s.take(ackFrame(3, end+1)), "the log ends at")
+	wantError(t, "too much", s.take(ackFrame(3, end+1)), "beyond the log's end")
 	wantError(t, "a short frame", s.take([]byte{0, 0, 0, 1, kindAck}), errFrame)
 	check.NoError(t, s.take(ackFrame(3, 0)))
 	check.Equal(t, "confirmed", m.store.Confirmed(), 0)

@@ -186,7 +186,8 @@ func New(cfg Config, st *store.Store, fsys vfs.FS, log *zap.Logger) (*Node, erro
 	if err == nil {
 		n.epochs, err = DecodeEpochs(text)
 		if err != nil { // The log then differs from the master's, whose store replaces this one.
-			log.Error("the epochs of the log are lost", zap.String("file", cfg.EpochFile), zap.Error(err))
+			log.Error("the epoch file is damaged; this replica will copy the master's store",
+				zap.String("file", cfg.EpochFile), zap.Error(err))
 			if err := st.Disown(); err != nil {
 				return nil, err
 			}

@@ -39,7 +39,8 @@ type quorum struct {
 func (q *quorum) tick(peers map[int64]*peer, end int64, now time.Time) {
 	q.lagging = q.lagging[:0]
 	for id, p := range peers {
-		if p.session != 0 && (end-p.acked >= q.MaxGap || now.Sub(p.caught) > q.MaxLag) {
+		isBehind := end-p.acked >= q.MaxGap || now.Sub(p.caught) > q.MaxLag
+		if p.session != 0 && isBehind {
 			q.lagging = append(q.lagging, id)
 		}
 	}

@@ -35,7 +35,7 @@ const (
 
 var (
 	// errLacks means that a broker has answered, but not with the record that was expected.
-	errLacks       = errors.New("the peer lacks the record")
+	errLacks       = errors.New("the other replica lacks the record")
 	errMasterLacks = errors.New("the master cannot supply the record")
 )
 
@@ -98,9 +98,10 @@ func (c *Config) ofGroup() bool { return c.OfGroup != nil && c.OfGroup() }
 func (n *Node) readLocal(q *readRequest) ([]byte, error) {
 	status := n.Status()
 	part, end := status.Epochs.At(q.Offset)
-	known := status.aligned() || part.Epoch != 0 && n.cfg.ofGroup()
+	identified := part.Epoch != 0 && n.cfg.ofGroup()
+	known := status.aligned() || identified
 	if q.Cluster != n.cfg.Cluster || q.Group != n.cfg.Group || !known {
-		return nil, errors.New("this broker is not the master of that group, and does not follow it")
+		return nil, errors.New("this broker is not the master of that broker group, and does not follow that master")
 	}
 	body, err := n.store.Integrity.ReadBelow(nil, q.Offset, min(int(q.Limit), farBatch), min(end, n.store.Log.End()))
 	if !slices.Equal(status.Epochs, n.Status().Epochs) { // The bytes may have been cut and replaced.
@@ -135,8 +136,7 @@ func (n *Node) isQueued(offset int64) bool {
 // repair repairs the log whenever it is damaged. It needs no master, because the election may be
 // waiting for this replica. A damaged master also reports itself as sick.
 func (n *Node) repair(ctx context.Context) error {
-	// A refused follower repeats its hello.
-	verified := map[int64]bool{}
+	verified := map[int64]bool{} // A refused follower repeats its hello.
 	reported := ""
 	pause := retry
 	integrity := n.store.Integrity
@@ -161,7 +161,7 @@ func (n *Node) repair(ctx context.Context) error {
 		}
 		if ctx.Err() == nil && err.Error() != reported {
 			reported = err.Error()
-			n.log.Warn("the damaged log cannot be repaired yet", zap.Error(err))
+			n.log.Warn("the damaged CommitLog cannot be repaired from another replica yet; retrying", zap.Error(err))
 		}
 		pause = min(2*pause, n.pause) // Each attempt reads a segment.
 		_ = sleep(ctx, pause)         // The loop notices the end of ctx.
@@ -198,7 +198,7 @@ func (n *Node) readRemote(ctx context.Context, offset int64, limit int) (records
 		}
 		err = errors.Join(err, failure)
 	}
-	return nil, cmp.Or(err, errors.New("there is no other replica"))
+	return nil, cmp.Or(err, errors.New("there is no other replica to fetch the record from"))
 }
 
 // readMaster is readPeer for the master. A log without epochs cannot be aligned while its end is
@@ -213,7 +213,7 @@ func (n *Node) readMaster(ctx context.Context, status Status, offset int64, limi
 		return nil, err
 	}
 	if shared <= offset {
-		return nil, fmt.Errorf("%w: this broker does not follow it, and has no later record to compare", errLacks)
+		return nil, fmt.Errorf("%w: no later record shows that the local log matches the master's", errLacks)
 	}
 	d, err := askPeer(ctx, &n.cfg, addr, offset, int(min(int64(limit), shared-offset)))
 	return d.Body, err
@@ -243,8 +243,10 @@ func readPeer(ctx context.Context, cfg *Config, status Status, addr string, offs
 	part, end := status.Epochs.At(offset)
 	identified := part.Epoch != 0 && cfg.ofGroup()
 	// Bytes from before the first known epoch are known to match only once the logs are aligned.
-	if !identified && (status.Role.Master == 0 || part.Epoch == 0 && !status.aligned()) {
-		return nil, errors.New("this broker does not follow a master")
+	canCompare := part.Epoch != 0 || status.aligned()
+	followsMaster := status.Role.Master != 0 && canCompare
+	if !identified && !followsMaster {
+		return nil, errors.New("this broker does not follow a master, so it cannot trust a peer's record")
 	}
 	d, err := askPeer(ctx, cfg, addr, offset, int(min(int64(limit), end-offset)))
 	switch {

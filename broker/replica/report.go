@@ -20,7 +20,7 @@ func (n *Node) Report() election.Report {
 	epochs := n.epochs
 	n.mu.Unlock()
 	position := func(end int64) election.Position { return election.Position{Epoch: epochs.Cut(end).Last(), End: end} }
-	// A repair ends the first before the second.
+	// A repair ends the damage before the suspension, so they are read in this order.
 	damaged := n.store.Damaged()
 	suspended := n.suspended()
 	end := n.store.Log.End()
@@ -33,9 +33,11 @@ func (n *Node) Report() election.Report {
 		Sick: n.store.Ill() != nil, Lacking: n.store.Pins.Lacking.Load(), Suspended: suspended,
 	}
 	r.Partial = r.Partial || n.store.Integrity.Log.Joining() || n.store.Pins.Incomplete.Load()
-	r.Withheld = suspended && (damaged || r.Partial || n.store.Level() < format.Level4)
+	mayReportSuspended := !damaged && !r.Partial && n.store.Level() >= format.Level4
+	r.Withheld = suspended && !mayReportSuspended
 	lostEpochs := end > 0 && len(epochs) == 0 && n.cfg.ofGroup() // Log then understates what it holds.
-	r.Torn = (n.store.Torn() || lostEpochs) && !r.Continuous
+	mayLackRecords := n.store.Torn() || lostEpochs
+	r.Torn = mayLackRecords && !r.Continuous
 	if role.Master == 0 && !master {
 		r.Sealed = role.Epoch
 	}
@@ -49,18 +51,20 @@ func (n *Node) continuous() bool {
 	return first > 0 && n.caughtUp.Load() >= first
 }
 
-// mend lets the store forget that it was torn, once the log is whole again. Below level 3 the
-// membership does that, after it has told the controllers.
+// mend clears the store's mark "torn" once the replica has caught up with a master. Below level 3
+// package member clears it, after it has told the controllers.
 func (n *Node) mend() {
 	if r := n.assigned.Load(); r.Rule.IsZero() || !n.continuous() {
 		return
 	}
 	if err := n.store.Mended(); err != nil { // The next start counts the log as torn again.
-		n.log.Warn("the checkpoint cannot be written", zap.Error(err))
+		n.log.Warn("the store's checkpoint cannot be written; after a restart this replica counts as incomplete",
+			zap.Error(err))
 	}
 }
 
-// distrust must precede the removal of records that this replica may have acknowledged.
+// distrust keeps the next election from relying on this log. It must precede the removal of records
+// that this replica may have acknowledged.
 func (n *Node) distrust() error {
 	n.caughtUp.Store(0)
 	if r := n.assigned.Load(); r == nil || r.Rule.IsZero() {

@@ -1,11 +1,13 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/store"
@@ -37,8 +39,9 @@ func (r Role) masterless() Role {
 
 // newer reports whether r supersedes old.
 func (r *Role) newer(old *Role) bool {
-	return r.Epoch > old.Epoch ||
-		r.Epoch == old.Epoch && (r.SetEpoch > old.SetEpoch || r.SetEpoch == old.SetEpoch && r.Replicas > old.Replicas)
+	order := cmp.Or(
+		cmp.Compare(r.Epoch, old.Epoch), cmp.Compare(r.SetEpoch, old.SetEpoch), cmp.Compare(r.Replicas, old.Replicas))
+	return order > 0
 }
 
 // SetRole records a decision of the controllers and returns at once. Older decisions are ignored.
@@ -78,8 +81,8 @@ func (n *Node) runRoles(ctx context.Context) error {
 			return err
 		default:
 			if again == nil {
-				n.log.Error("this broker is elected, and cannot become master before it can write down its epoch: "+
-					"it needs room on its disk and a free descriptor", zap.Int32("epoch", r.Epoch), zap.Error(err))
+				n.log.Error("this broker is elected, but cannot become master until it can write its epoch file: "+
+					"it needs free disk space and a free file descriptor", zap.Int32("epoch", r.Epoch), zap.Error(err))
 			}
 			again = time.After(retry)
 		}
@@ -98,6 +101,7 @@ func (n *Node) applyRole(ctx context.Context, r Role) error {
 	if master && r.Epoch != old.Epoch && r.Master == n.cfg.ID() {
 		n.cfg.Changed(r.masterless(), false) // The term ends before the next one can begin.
 	}
+	isElected := r.Master != 0 && r.Master == n.cfg.ID()
 	switch {
 	case r.Epoch == old.Epoch && r.Master == old.Master:
 		n.mu.Lock()
@@ -110,13 +114,10 @@ func (n *Node) applyRole(ctx context.Context, r Role) error {
 		n.mend()
 		n.requestCheck()
 		n.advance()
-	case r.Master != 0 && r.Master == n.cfg.ID() &&
-		(r.Epoch <= max(n.LastEpoch(), n.startupEpoch) || n.store.Joining()):
-		// The role was meant for an earlier incarnation, or the log is incomplete. Confirmed
-		// records may be missing here, so wait for another election.
+	case isElected && n.mustDecline(r.Epoch):
 		n.stepDown(r.masterless(), master)
 		n.cfg.Outdated()
-	case r.Master != 0 && r.Master == n.cfg.ID():
+	case isElected:
 		err := n.becomeMaster(r, master)
 		if err == nil {
 			n.cfg.Changed(r, true)
@@ -135,6 +136,13 @@ func (n *Node) applyRole(ctx context.Context, r Role) error {
 	return nil
 }
 
+// mustDecline reports whether this broker may lack confirmed records although it is named master of
+// an epoch. That is so if the role was meant for an earlier incarnation, or if the log has not yet
+// reached an installed snapshot. The broker then waits for another election.
+func (n *Node) mustDecline(epoch int32) bool {
+	return epoch <= max(n.LastEpoch(), n.startupEpoch) || n.store.Joining()
+}
+
 // becomeMaster begins a master epoch at the end of the local log.
 func (n *Node) becomeMaster(r Role, wasMaster bool) error {
 	n.stepDown(r.masterless(), wasMaster)
@@ -150,6 +158,10 @@ func (n *Node) becomeMaster(r Role, wasMaster bool) error {
 	}
 	n.mu.Lock()
 	defer n.requestCheck()
+	if invariant.Enabled {
+		invariant.Check(n.leader == nil, "epoch %d begins while this broker is still master", r.Epoch)
+		invariant.Check(n.epochs.Last() == r.Epoch, "I10: epoch %d begins, but the file has %v", r.Epoch, n.epochs)
+	}
 	n.role = r
 	n.leader = NewLeader(n.cfg.ID(), r.Epoch, r.SyncStateSet, r.SetEpoch,
 		n.cfg.MinInSync(&r), n.cfg.MaxLag(), time.Now())

@@ -15,8 +15,15 @@ import (
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
 )
 
-// A follower reports its room to a master of level 3 over a connection of its own, because one with
-// a full disk cannot keep its link.
+// A follower tells a master of level 3 what its retention needs (package pins): at an interval, and at
+// once when it waits for a pin. It uses a connection of its own, because a follower with a full disk
+// cannot keep its link.
+//
+// The answer is the floor, below which the master needs no record. Pinned records below the floor
+// have confirmed copies, so a follower that is short of room deletes up to there even if it has not
+// yet received those. A master below its minimum can confirm no copies. It therefore gives a
+// follower outside the set a waiver, with which that deletes pinned records. Its store is then
+// marked, and its election reports are partial, until the copies arrive.
 //
 //	room   magic u32, epoch i32, replica, capacity, start, below, limit, stop i64,
 //	       cluster, group: length u8, bytes, digests
@@ -111,7 +118,7 @@ func (n *Node) serveRoom(nc net.Conn, request []byte) error {
 	case !status.Master || q.Epoch != status.Role.Epoch:
 		return nil // The follower learns of the new master from the controllers.
 	case q.Below > min(q.Start+n.store.Log.SegmentSize(), n.store.Log.End()):
-		return errors.New("a replica asks for more than one segment of this log")
+		return errors.New("invalid disk report: a replica asks to free more than one CommitLog segment at once")
 	}
 	member, minimum := n.standing(q.ID)
 	n.store.Pins.PostFollower(q.ID, q.Room, member, minimum-1)

@@ -107,7 +107,8 @@ func (k *sink) report(err error, said string) string {
 		err = fmt.Errorf("%w: %s", err, chooseLog(k.role))
 	}
 	if text != said {
-		say("no replication from the master", zap.Int64("master", k.role.Master), zap.String("address", k.role.MasterAddr), zap.Int32("epoch", k.role.Epoch), zap.Error(err))
+		say("no replication from the master; retrying", zap.Int64("master", k.role.Master),
+			zap.String("address", k.role.MasterAddr), zap.Int32("epoch", k.role.Epoch), zap.Error(err))
 	}
 	return text
 }
@@ -193,7 +194,8 @@ func (k *sink) align(ctx context.Context, nc net.Conn, r *bufio.Reader) error {
 		case w.Verdict == refused:
 			return errors.New("the master refuses: " + w.Reason)
 		case w.Epoch != k.role.Epoch:
-			return fmt.Errorf("%w: the master says %d, the controllers %d", errEpoch, w.Epoch, k.role.Epoch)
+			return fmt.Errorf("%w: the master is in epoch %d, but the controllers name %d",
+				errEpoch, w.Epoch, k.role.Epoch)
 		case skip && k.n.maySkip(&w):
 			if err := k.fetch(nc, r, true); err != nil {
 				return fmt.Errorf("%w: %w", errFetch, err)
@@ -227,7 +229,7 @@ func (k *sink) doubt(ctx context.Context, nc net.Conn, r *bufio.Reader, h *hello
 			return err
 		}
 		return k.n.truncate(at, h.End, w.LastEpoch,
-			"a power loss has damaged it here or at the master, which goes on with what it has")
+			"a power loss has damaged these unconfirmed records here or at the master")
 	}
 	if sound < h.End || k.n.store.Damaged() && k.n.unrepairable.Load() {
 		h.Fetch = true
@@ -250,7 +252,8 @@ func (k *sink) bring(ctx context.Context, nc net.Conn, r *bufio.Reader, h *hello
 	case err != nil:
 		return err
 	case what == stepCut:
-		return k.n.truncate(l.Common, h.End, w.LastEpoch, "the master does not have it, and it was never acknowledged")
+		return k.n.truncate(l.Common, h.End, w.LastEpoch,
+			"the master does not have these records, and they were never acknowledged")
 	}
 	return k.startOver(ctx, nc, r, &l, w, what == stepAbandon)
 }

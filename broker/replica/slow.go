@@ -81,8 +81,8 @@ func (l *Leader) trackSlowness(present []int64, end int64, now time.Time) {
 	needed, found := l.neededDelay(present, now)
 	for id, p := range l.peers {
 		candidate := !p.learner && end-p.acked <= near && !slices.Contains(l.set, id)
-		watched := found && l.Copies == 0 && (p.slow || candidate || slices.Contains(present, id))
-		watched = watched && !p.unread
+		matters := p.slow || candidate || slices.Contains(present, id)
+		watched := found && l.Copies == 0 && matters && !p.unread
 		if waited := p.waited(now); watched && waited > 0 && p.delay(now) > slowMargin+slowFactor*needed {
 			p.debt += min(elapsed, waited)
 		} else {
@@ -91,7 +91,8 @@ func (l *Leader) trackSlowness(present []int64, end int64, now time.Time) {
 		switch {
 		case p.slow:
 			p.debt = min(p.debt, probationDebt)
-			p.slow = l.Copies == 0 && (p.debt > 0 || now.Before(p.returnAt))
+			mayReturn := p.debt <= 0 && !now.Before(p.returnAt)
+			p.slow = l.Copies == 0 && !mayReturn
 		case p.debt >= maxDebt:
 			if now.Sub(p.returnAt) > maxWait {
 				p.wait = 0
@@ -118,10 +119,12 @@ func (l *Leader) withoutSlow(members []int64) []int64 {
 	return members
 }
 
-// fit reports whether a replica keeps up well enough to be proposed. A late one is better than none,
-// and does no harm if the members are as late, or hold enough copies without it.
+// fit reports whether a replica keeps up well enough to be proposed. Its delay does not matter if the
+// set holds enough copies without it, or if the set needs it. Otherwise it may be only about as late
+// as the members are.
 func (l *Leader) fit(id int64, now time.Time) bool {
-	if 0 < l.Copies && l.Copies <= len(l.set) || !l.replaces(l.set, append(slices.Clone(l.set), id)) {
+	hasEnoughCopies := 0 < l.Copies && l.Copies <= len(l.set)
+	if hasEnoughCopies || !l.replaces(l.set, append(slices.Clone(l.set), id)) {
 		return true
 	}
 	p := l.peer(id)

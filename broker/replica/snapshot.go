@@ -26,7 +26,7 @@ const (
 )
 
 // errFetch says that no snapshot has come, or that it could not be installed.
-var errFetch = errors.New("fetch the master's state")
+var errFetch = errors.New("fetch a snapshot from the master")
 
 // snapshots is the folder of what is being sent or received. What is in it means nothing after a restart.
 func (n *Node) snapshots() string { return n.store.Dir("snapshot") }
@@ -96,7 +96,8 @@ func (s *source) serveFetch(ctx context.Context, frame []byte) error {
 	if head.Size, err = w.Seek(0, io.SeekCurrent); err != nil {
 		return err
 	}
-	n.log.Info("a replica fetches everything", zap.Int64("replica", s.id), zap.Int64("logFrom", base), zap.Int64("stateOf", applied),
+	n.log.Info("sending a snapshot to a replica, which then copies the whole CommitLog",
+		zap.Int64("replica", s.id), zap.Int64("logFrom", base), zap.Int64("stateOf", applied),
 		zap.Int64("bytes", head.Size), zap.Duration("written", time.Since(begun)))
 	return s.sendSnapshot(ctx, &head, file)
 }
@@ -208,7 +209,8 @@ func (n *Node) install(head *snapshot, file io.ReaderAt) error {
 	n.nextCopy.Store(0)
 	n.unrepairable.Store(false)
 	n.cfg.AbleChanged() // The controllers would take it for sick when it is named master.
-	n.log.Info("the master's state is installed; now its log follows", zap.Int64("logFrom", base), zap.Int64("stateOf", head.Applied),
+	n.log.Info("the master's snapshot is installed; copying its CommitLog",
+		zap.Int64("logFrom", base), zap.Int64("stateOf", head.Applied),
 		zap.Int64("bytes", head.Size), zap.Duration("took", time.Since(begun)))
 	return nil
 }
@@ -264,5 +266,6 @@ func (n *Node) checkJoin(d *data) error {
 		return nil
 	}
 	n.joined = unknownEpoch
-	return fmt.Errorf("%w: at %d the log is of epoch %d, and the state that was installed of another", errFetch, n.store.JoinsAt(), d.Part.Epoch)
+	return fmt.Errorf("%w: the CommitLog has epoch %d at offset %d, but the installed snapshot is of another epoch",
+		errFetch, d.Part.Epoch, n.store.JoinsAt())
 }

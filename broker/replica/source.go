@@ -105,7 +105,7 @@ func (n *Node) serveReplica(ctx context.Context, nc net.Conn) {
 		err = s.send(ctx, r, h)
 	}
 	if err != nil && ctx.Err() == nil && n.warnings.isNew(fmt.Sprint(s.id, s.epoch, err), time.Now()) {
-		n.log.Warn("a connection of a replica ended", event.FieldOf(err),
+		n.log.Warn("the replication connection of a replica has ended with an error", event.FieldOf(err),
 			zap.String("from", s.addr), zap.Int64("replica", s.id), zap.Error(err))
 	}
 }
@@ -180,7 +180,7 @@ func (n *Node) welcome(h *hello) *welcome {
 	case h.Cluster != n.cfg.Cluster || h.Group != n.cfg.Group:
 		w.Verdict, w.Reason = refused, fmt.Sprintf("this is a broker of group %s in cluster %s", n.cfg.Group, n.cfg.Cluster)
 	case h.ID == n.cfg.ID() || h.ID <= 0:
-		w.Verdict, w.Reason = refused, fmt.Sprintf("broker id %d cannot be", h.ID)
+		w.Verdict, w.Reason = refused, fmt.Sprintf("broker id %d cannot be that of a replica", h.ID)
 	case h.SegmentSize != log.SegmentSize():
 		w.Verdict, w.Reason = refused, fmt.Sprintf("mappedFileSizeCommitLog is %d here", log.SegmentSize())
 	case !master:
@@ -208,7 +208,7 @@ func (n *Node) welcome(h *hello) *welcome {
 // judge compares the logs.
 func (w *welcome) judge(h *hello, epochs Epochs, sound int64, sumOf func(end int64, n int) (uint32, error)) {
 	if h.Fetch {
-		w.Verdict, w.Reason = outOfRange, "a snapshot is asked for"
+		w.Verdict, w.Reason = outOfRange, "the replica asks for a snapshot"
 		return
 	}
 	w.LastEpoch, w.Offset = epochs.Floor(h.LastEpoch, w.End)
@@ -218,7 +218,8 @@ func (w *welcome) judge(h *hello, epochs Epochs, sound int64, sumOf func(end int
 	}
 	w.Verdict, w.Offset = begin, h.End
 	if h.End < w.Min {
-		w.Verdict, w.Reason = outOfRange, fmt.Sprintf("the log begins at %d, %d is asked for", w.Min, h.End)
+		w.Verdict = outOfRange
+		w.Reason = fmt.Sprintf("the master's log begins at %d, but the replica needs %d", w.Min, h.End)
 		return
 	}
 	if n := min(int64(h.Tail), h.End-w.Min); n == int64(h.Tail) {

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/remoting"
 )
 
@@ -71,7 +72,9 @@ func (n *Node) maintainSyncStateSet(ctx context.Context) error {
 // run, or waited for its own disk. The replicas are likely to have met the same stall.
 func (n *Node) discountPause(elapsed, interval time.Duration, now time.Time) {
 	pause := elapsed - interval
-	if write, sync := n.store.Log.Waits(); write > standstill || sync > standstill && n.cfg.SyncFlush() {
+	write, sync := n.store.Log.Waits()
+	waitsForSync := sync > standstill && n.cfg.SyncFlush()
+	if write > standstill || waitsForSync {
 		pause = elapsed
 	} else if pause < standstill {
 		return
@@ -123,6 +126,9 @@ func (n *Node) checkSyncStateSet(ctx context.Context, now time.Time) {
 		Epoch: leader.Epoch, SetEpoch: setEpoch, SyncStateSet: want, Rule: leader.proposedRule,
 		LossEpoch: n.role.LossEpoch,
 	}
+	if invariant.Enabled && want != nil && !leader.rule.IsZero() {
+		invariant.Check(slices.Contains(want, leader.Self), "master %d proposes the set %v", leader.Self, want)
+	}
 	ask := want != nil && !n.proposing
 	n.proposing = n.proposing || ask
 	n.mu.Unlock()
@@ -172,11 +178,11 @@ func (n *Node) proposeSyncStateSet(ctx context.Context, leader *Leader, set []in
 	if err != nil {
 		n.cfg.Outdated()
 		if n.warnings.isNew(fmt.Sprint(want), time.Now()) {
-			n.log.Warn("the SyncStateSet is not changed", zap.Int64s("from", set),
-				zap.Int64s("to", want.SyncStateSet), zap.Error(err))
+			n.log.Warn("the SyncStateSet is not changed: the controllers have refused or not answered",
+				zap.Int64s("from", set), zap.Int64s("to", want.SyncStateSet), zap.Error(err))
 		}
 	} else {
-		n.log.Info("SyncStateSet", zap.Int64s("from", set), zap.Int64s("to", r.SyncStateSet),
+		n.log.Info("the SyncStateSet has changed", zap.Int64s("from", set), zap.Int64s("to", r.SyncStateSet),
 			zap.Int32("syncStateSetEpoch", r.SetEpoch), zap.Any("rule", r.Rule))
 	}
 	n.advance()

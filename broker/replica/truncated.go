@@ -49,9 +49,11 @@ func (n *Node) keepAside(from int64) {
 	fields := []zap.Field{zap.String("file", path), zap.Int64("from", from), zap.Int64("logEnd", log.End())}
 	if err != nil {
 		_ = n.fs.Remove(path)
-		n.log.Error("the records that leave the log could not be kept", append(fields, zap.Error(err))...)
+		n.log.Error("records that are removed from the CommitLog could not be saved to a file; they are removed anyway",
+			append(fields, zap.Error(err))...)
 	} else {
-		n.log.Info("the records that leave the log are kept for a while", append(fields, zap.Int64("to", to))...)
+		n.log.Info("records that are removed from the CommitLog were saved to a file, for up to 72 hours",
+			append(fields, zap.Int64("to", to))...)
 	}
 	n.expireTruncated()
 }
@@ -112,7 +114,7 @@ func (n *Node) expireTruncated() {
 		}
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		n.log.Warn("old truncated records could not be deleted", zap.Error(err))
+		n.log.Warn("old files of truncated CommitLog records could not be deleted", zap.Error(err))
 	}
 }
 
@@ -121,7 +123,7 @@ func (n *Node) removeTruncated(name string, why removal.Reason) error {
 	if err := n.fs.Remove(path); err != nil {
 		return err
 	}
-	n.store.Removals.Record("truncated records", why, "records that had left the log are no longer kept",
+	n.store.Removals.Record("truncated records", why, "deleted an old file of truncated CommitLog records",
 		zap.String("file", path))
 	return nil
 }

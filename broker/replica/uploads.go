@@ -32,7 +32,7 @@ func (n *Node) serveUploads(nc net.Conn, request []byte) error {
 	list := n.store.ListUploads(q.Offset, int(min(q.Limit, maxListedUploads)))
 	status := n.Status()
 	if q.Cluster != n.cfg.Cluster || q.Group != n.cfg.Group || !status.Master {
-		return errors.New("this broker is not the master of that group")
+		return errors.New("this broker is not the master of that broker group")
 	}
 	be := binary.BigEndian
 	frame := append(be.AppendUint32([]byte{0, 0, 0, 0, kindUploads}, uint32(status.Role.Epoch)), list...)
@@ -73,7 +73,7 @@ func (n *Node) askUploads(ctx context.Context, role Role, from int64, limit int3
 	q := readRequest{n.cfg.Cluster, n.cfg.Group, from, limit}
 	frame, err := exchange(ctx, &n.cfg, role.MasterAddr, q.encodeAs(kindListUploads))
 	if err != nil {
-		return nil, fmt.Errorf("ask the master for its uploads: %w", err)
+		return nil, fmt.Errorf("ask the master which segments are in cold storage: %w", err)
 	}
 	const head = 5
 	be := binary.BigEndian

@@ -69,12 +69,12 @@ const (
 
 // Errors of a connection between brokers.
 var (
-	errFrame    = errors.New("a damaged frame")
-	errStranger = errors.New("not a replica of this group")
-	errEpoch    = errors.New("another epoch")
-	errSilent   = errors.New("nothing comes from the other side")
-	errDeaf     = errors.New("the other side does not read")
-	errLife     = errors.New("this broker has told the controllers that it is another one now")
+	errFrame    = errors.New("a damaged replication frame")
+	errStranger = errors.New("the peer is not a replica of this broker group")
+	errEpoch    = errors.New("the peer is in a different master epoch")
+	errSilent   = errors.New("the replication peer has sent nothing for too long")
+	errDeaf     = errors.New("the master does not read this replica's acknowledgements")
+	errLife     = errors.New("this replica has registered with the controllers again, so it must reconnect")
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -308,7 +308,7 @@ func (r *reading) introduction(kind byte) error {
 	case r.u8() != kind || r.u32() != magic:
 		return errStranger
 	case r.u8() != version:
-		return fmt.Errorf("%w: it speaks another version", errStranger)
+		return fmt.Errorf("%w: it uses another version of the replication protocol", errStranger)
 	}
 	return nil
 }
@@ -375,7 +375,7 @@ func (d *data) decode(b []byte) error {
 		return errFrame
 	}
 	if crc32.Checksum(d.Body, castagnoli) != sum {
-		return fmt.Errorf("%w: wrong sum", errFrame)
+		return fmt.Errorf("%w: wrong checksum", errFrame)
 	}
 	return nil
 }
@@ -415,7 +415,7 @@ func (s *snapshot) decode(b []byte) error {
 	s.Below.Epoch, s.Below.Start = r.i32(), r.i64()
 	s.Size = r.i64()
 	if r.u32() != crc32.Checksum(b[:snapshotSize-4], castagnoli) {
-		return fmt.Errorf("%w: wrong sum", errFrame)
+		return fmt.Errorf("%w: wrong checksum", errFrame)
 	}
 	if s.Base < 0 || s.Applied < s.Base || s.Size < 1 || s.Below.Epoch < 0 || s.Below.Epoch > s.At || s.At > s.Epoch || s.Below.Start < 0 ||
 		(s.Below.Epoch == 0) != (s.Below == Epoch{}) || s.Below.Epoch > 0 && s.Below.Start >= s.Base {
@@ -432,7 +432,7 @@ func (c *chunk) decode(b []byte) error {
 	}
 	c.Epoch, c.Offset = r.i32(), r.i64()
 	if r.u32() != chunkSum(b) {
-		return fmt.Errorf("%w: wrong sum", errFrame)
+		return fmt.Errorf("%w: wrong checksum", errFrame)
 	}
 	if c.Body = r.b; c.Offset < 0 {
 		return errFrame

@@ -3,6 +3,8 @@ package election
 import (
 	"slices"
 	"time"
+
+	"github.com/castor-mq/castor/internal/base/invariant"
 )
 
 // Grace is how long an election among restarted replicas waits for those that are still absent.
@@ -48,6 +50,25 @@ type Verdict struct {
 
 // Decide applies the rule to reports that are all for the sealed epoch.
 func (b *Ballot) Decide() Verdict {
+	v := b.decide()
+	if invariant.Enabled {
+		b.check(v)
+	}
+	return v
+}
+
+// check asserts that a verdict names only replicas that have reported an electable store, and none
+// while the group waits.
+func (b *Ballot) check(v Verdict) {
+	waits := len(v.Missing) > 0 || v.InGrace
+	invariant.Check(!waits || len(v.Complete) == 0, "%v are complete while the group waits", v.Complete)
+	for _, id := range v.Complete {
+		isElectable := func(r Replica) bool { return r.ID == id && r.Report != nil && r.Report.Electable() }
+		invariant.Check(slices.ContainsFunc(b.Replicas, isElectable), "replica %d is complete, but not electable", id)
+	}
+}
+
+func (b *Ballot) decide() Verdict {
 	if complete := b.proven(); len(complete) > 0 {
 		return Verdict{Complete: complete}
 	}
@@ -119,7 +140,10 @@ func (b *Ballot) covers(members []*Replica) bool {
 func (b *Ballot) Highest() Verdict {
 	v := Verdict{Lossy: !b.covers(b.intactMembers(0))}
 	candidates := b.filter(func(r *Replica) bool {
-		return r.Report != nil && r.Report.Electable() && (r.Member || r.Report.Known.Group == b.Group)
+		if r.Report == nil || !r.Report.Electable() {
+			return false
+		}
+		return r.Member || r.Report.Known.Group == b.Group
 	})
 	compare := func(x, y *Replica) int {
 		if order := v.position(x.Report).Compare(v.position(y.Report)); order != 0 || x.Report.Torn == y.Report.Torn {
@@ -152,7 +176,8 @@ func (b *Ballot) intactMembers(waited time.Duration) []*Replica {
 	})
 }
 
-// majority counts the survivor of a pair as one.
+// majority returns the number of members that are a majority. Of two members one suffices, because a
+// pair could otherwise never go on without a member.
 func majority(members int) int {
 	if members == 2 {
 		return 1

@@ -1,25 +1,50 @@
-// Package election is the rule by which a group at format level 3 gets a master. It is pure: the
-// controllers apply it, and the brokers supply its reports. model.pml is its model for Spin.
+// Package election decides who may become master of a broker group, from format level 3 on. It is
+// pure: the controllers apply it, and the brokers supply its reports.
+//
+// The new master must hold every confirmed record. Heartbeats cannot show that. They are out of date,
+// the former master may still be confirming records, and a replica that has restarted may have lost
+// records that it acknowledged, without knowing it. The replicas are therefore stopped first, and
+// then asked.
 //
 // # The rule
 //
-// The members of a group are its SyncStateSet and the replicas that left the set while nothing could
-// be confirmed. At most Laggards of them lack a confirmed record: none if a record needs the whole
-// set, and n - k if it needs k copies.
+// The members of a group are its SyncStateSet and the eligible replicas, which have left the set while
+// nothing could be confirmed. At most Laggards of them lack a confirmed record: none if a record needs
+// the whole set, and n - k if it needs k copies. Package replica keeps that invariant.
 //
-//  1. The controllers seal the epoch: they raise it and name no master. A replica that learns of
-//     this stops following, and then sends a Report for that epoch.
-//  2. A member is complete if its log is not behind those of Laggards + 1 members that have run
-//     ever since they last caught up. One of those holds every confirmed record, and the old master
-//     cannot confirm another record without one of them.
-//  3. A restarted member may hold less than it acknowledged. If the election needs such members, it
-//     hears all members, or after Grace a majority whose stores are not torn, and the highest log wins.
-//  4. The new master confirms nothing before a record of its own epoch has the required copies.
+//  1. The controllers seal the epoch: they raise it and name no master. A replica that learns of this
+//     stops following, durably forgets its saved role, and sends a Report for that epoch.
+//  2. A member is continuous if it has run ever since it last caught up with a master. It is complete
+//     if its log is not behind those of Laggards + 1 continuous members, itself included. One of those
+//     holds every confirmed record, and the former master cannot confirm another without one of them.
+//     The former master's own log proves the same.
+//  3. If no member is complete by that, the election needs restarted members. It hears all members, or
+//     after Grace a majority that is not torn. The log with the highest epoch wins, and among those the
+//     longest. A replica outside the members can win here, if its log is of this group.
+//  4. The controllers choose among the complete replicas by health, priority and zone. That choice has
+//     no bearing on safety.
+//  5. The new master confirms nothing before a record of its own epoch has the required copies.
 //     A log that ends later than another therefore holds every confirmed record that the other holds.
 //
-// A partial or suspended replica is never chosen, and its report is ignored if its log is ahead of
-// all others. The model covers that, because any complete replica may win there, and any report may
-// go unheard.
-//
 // Controllers that have no record of a group use Found, which takes the members from the replicas.
+//
+// # Replicas with damaged stores
+//
+// A store is torn, until it has caught up, after a power loss under ASYNC_FLUSH, after the loss of its
+// checkpoint, its epochs or its last segment, and after the installation of a snapshot. If intact
+// members cover the confirmed records, a torn log counts only as far as it was synced.
+//
+// A replica is partial if it lacks the beginning of the log, and suspended if its start waits for a
+// record or a snapshot from a peer. Neither is elected. If its log is ahead of all electable ones, it
+// may hold the last copy of a confirmed record, so the rule must be met without its report.
+//
+// An election is unclean if intact members do not cover the confirmed records (Verdict.Lossy), or if it
+// passes over such a longer log by a narrow margin (Verdict.Doubtful). The controllers log it as an
+// error and raise an alert, unless an operator has accepted the loss.
+//
+// # The model
+//
+// model.pml is the rule's model for Spin. Any complete replica may win there, and any report may go
+// unheard, which covers partial and suspended replicas. The rule has one limit: with two copies, a
+// replica on an old copy of its disk and one that the controllers cannot reach are two losses.
 package election

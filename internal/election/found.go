@@ -3,6 +3,8 @@ package election
 import (
 	"maps"
 	"slices"
+
+	"github.com/castor-mq/castor/internal/base/invariant"
 )
 
 // Found decides the first election of controllers that have no record of the group. The group may
@@ -25,13 +27,14 @@ func Found(replicas []Replica) (v Verdict, group uint64) {
 	for _, r := range reporters {
 		r.Member = newest.Group == 0
 		for id, addr := range newest.Members {
-			holder := r.Report.Known.Group == newest.Group
-			if r.Addr != addr && (r.ID != id || !holder) {
+			hasGroupsStore := r.Report.Known.Group == newest.Group
+			hasMembersStore := r.ID == id && hasGroupsStore
+			if r.Addr != addr && !hasMembersStore {
 				continue
 			}
 			delete(unheard, id)
-			r.Member = holder
-			if holder && id == newest.Master {
+			r.Member = hasGroupsStore
+			if hasGroupsStore && id == newest.Master {
 				b.Former = r.ID
 			}
 		}
@@ -57,6 +60,9 @@ func Found(replicas []Replica) (v Verdict, group uint64) {
 	v = b.Highest()
 	v.Lossy = v.Lossy && b.Group != 0
 	v.Doubtful = doubtful
+	if invariant.Enabled {
+		b.check(v)
+	}
 	return v, b.Group
 }
 
