@@ -83,6 +83,7 @@ func (c *ColdStore) reportColdStore(r *Report) {
 	}
 	if c.ColdStoreDeleteAll {
 		r.add(Finding{Kind: Suspicious, Key: "coldStoreDeleteAll", Value: "true",
-			Detail: "on a single broker, it deletes all messages in cold storage; in a group, only updateBrokerConfig does"})
+			Detail: "on a single broker, it deletes all messages in cold storage; " +
+				"with replicas, it takes effect only through updateBrokerConfig"})
 	}
 }

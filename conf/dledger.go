@@ -142,7 +142,8 @@ func (b *Broker) checkDLedger() error {
 	case port == b.ListenPort || port == b.FastListenPort:
 		return fmt.Errorf("dLegerPeers contradicts listenPort=%d: both need port %d", b.ListenPort, port)
 	case b.AsyncLearner:
-		return errors.New("asyncLearner=true contradicts enableDLegerCommitLog=true: every member counts")
+		return errors.New("asyncLearner=true contradicts enableDLegerCommitLog=true: " +
+			"every member counts for the majority")
 	case b.InSyncReplicas > members && !b.AllAckInSyncStateSet:
 		return fmt.Errorf("inSyncReplicas=%d contradicts dLegerPeers: want at most %d", b.InSyncReplicas, members)
 	case b.MinInSyncReplicas <= members/2 || b.MinInSyncReplicas > members:

@@ -64,7 +64,7 @@ func (o Outcome) Remark() string {
 		note(o.Applied, "in force, but will not outlast a restart, because the configuration file is read-only")
 	}
 	note(o.AfterRestart, "saved, takes effect after a restart")
-	note(o.Unlogged, "in force on the master, and logged for the broker group as soon as it has enough replicas")
+	note(o.Unlogged, "in force on the master, and replicated to the broker group as soon as it has enough replicas")
 	note(o.NoEffect, "no effect in Castor")
 	note(o.Unknown, "unknown key, no effect")
 	return strings.Join(notes, "; ")

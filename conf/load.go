@@ -215,7 +215,8 @@ func (l *loader) file(path string) error {
 			continue
 		}
 		if last := lastLine[p.Key]; last != p.Line {
-			l.report.add(Finding{Repeated, path, p.Line, p.Key, p.Value, fmt.Sprintf("line %d counts", last)})
+			detail := fmt.Sprintf("the value in line %d is used", last)
+			l.report.add(Finding{Repeated, path, p.Line, p.Key, p.Value, detail})
 			continue
 		}
 		if !utf8.Valid(text[p.valueAt:p.end]) {
@@ -234,7 +235,7 @@ type xmlComment struct{ inside bool }
 func (l *loader) passOver(c *xmlComment, source string, p Property) bool {
 	if p.Key == "<!--" {
 		c.inside = true
-		l.report.add(Finding{Unknown, source, p.Line, p.Key, "", "properties files know no XML comments; use #"})
+		l.report.add(Finding{Unknown, source, p.Line, p.Key, "", "properties files have no XML comments; use #"})
 	}
 	inside := c.inside
 	if strings.Contains(p.Key, "-->") || strings.Contains(p.Value, "-->") {

@@ -31,6 +31,8 @@ func (p *Proxy) MaxFrame() int { return frameFor(p.FrameMaxLength, p.MaxMessageS
 // the broker's frame, because a client may have the default.
 func (b *Broker) MaxBatchBytes() int { return min(int(b.FrameMaxLength), javaFrame) - frameHeadroom }
 
+const tooSmallForMessages = "too small: the proxy refuses some messages that maxMessageSize allows"
+
 func (r *Report) suspicious(key string, value int64, format string, args ...any) {
 	detail := fmt.Sprintf(format, args...)
 	r.add(Finding{Kind: Suspicious, Key: key, Value: strconv.FormatInt(value, 10), Detail: detail})
@@ -50,16 +52,16 @@ func (p *Proxy) completeSizes(r *Report) {
 	request := int64(frameFor(0, p.MaxMessageSize))
 	if p.MaxRequestSize == javaFrame && request > javaFrame {
 		p.MaxRequestSize = int32(request)
-		r.adjusted("grpcMaxInboundMessageSize", strconv.FormatInt(request, 10), "it follows maxMessageSize")
+		r.adjusted("grpcMaxInboundMessageSize", strconv.FormatInt(request, 10), "derived from maxMessageSize")
 	}
 	if p.BufferBytes == defaultBufferBytes {
 		p.BufferBytes = bufferBytes(limits.Memory(16, defaultBufferBytes), request)
 	}
 	if int64(p.MaxRequestSize) < int64(p.MaxMessageSize) {
-		r.suspicious("grpcMaxInboundMessageSize", int64(p.MaxRequestSize), "it refuses what maxMessageSize allows")
+		r.suspicious("grpcMaxInboundMessageSize", int64(p.MaxRequestSize), tooSmallForMessages)
 	}
 	if p.BufferBytes < int64(p.MaxMessageSize) {
-		r.suspicious("proxyBufferBytes", p.BufferBytes, "it refuses what maxMessageSize allows")
+		r.suspicious("proxyBufferBytes", p.BufferBytes, tooSmallForMessages)
 	}
 }
 

@@ -34,7 +34,7 @@ func (l *loader) setTolerantly(k Key, source string, line int, text string) bool
 		return true
 	case k.set(l.value, value):
 		if value == Mask {
-			note(Suspicious, "this is the mask of a configuration that was shown, and not the value")
+			note(Suspicious, "this is the mask that hides a secret in a printed configuration, and not the value")
 		}
 		if k.Type != "string" || IsSecret(k.Name) {
 			return true

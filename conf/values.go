@@ -133,7 +133,7 @@ func Peers(text string) ([]Peer, error) {
 			return nil, err
 		}
 		if seen[id] {
-			return nil, fmt.Errorf("the id %q stands twice", id)
+			return nil, fmt.Errorf("the id %q is given twice", id)
 		}
 		seen[id] = true
 		out = append(out, Peer{id, addr})

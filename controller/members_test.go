@@ -13,7 +13,7 @@ import (
 func TestParseMembers(t *testing.T) {
 	for text, want := range map[string]string{
 		"n0-a:1;n1-b:2;": "", "n0-[::1]:9878": "",
-		"": "0 members", "n0": "not id-host:port", "n0-a:1;n0-b:2": "stands twice", "n0-a:0": "not host:port",
+		"": "0 members", "n0": "not id-host:port", "n0-a:1;n0-b:2": "given twice", "n0-a:0": "not host:port",
 		strings.Repeat("x-a:1;", 1): "", "-a:1": "not id-host:port",
 		"a-h:1;b-h:1;c-h:1;d-h:1;e-h:1;f-h:1;g-h:1;h-h:1;i-h:1;j-h:1;k-h:1;l-h:1;m-h:1;n-h:1;o-h:1;p-h:1": "16 members",
 	} {

@@ -64,7 +64,7 @@ var (
 	ErrLengths = errors.New("record lengths disagree")
 	ErrCRC     = errors.New("checksum does not match")
 	ErrOffset  = errors.New("record belongs to another offset")
-	ErrHoled   = errors.New("record has a hole")
+	ErrHoled   = errors.New("record was only partly written")
 )
 
 // BodyCRC is the checksum that a record carries for its body: CRC-32 (IEEE) without the top bit.
@@ -142,7 +142,7 @@ func (v *View) Parse(b []byte) error {
 // and Apache's property. It allocates only for an error.
 func (v *View) Verify(phyOffset int64) error {
 	if v.PhyOffset() != phyOffset {
-		return fmt.Errorf("%w: it says %d at %d", ErrOffset, v.PhyOffset(), phyOffset)
+		return fmt.Errorf("%w: it states CommitLog offset %d, but lies at %d", ErrOffset, v.PhyOffset(), phyOffset)
 	}
 	if v.StoreTimestamp() <= 0 {
 		return fmt.Errorf("%w: no store time", ErrHoled)

@@ -107,7 +107,7 @@ func (s *Server) updateConfig(r *remoting.Request) error {
 // validateConfig refuses a configuration that the server cannot start with.
 func validateConfig(cfg *conf.Namesrv) error {
 	if cfg.ClusterTest {
-		return errors.New("clusterTest is not supported: routes of other environments cannot be asked for")
+		return errors.New("clusterTest is not supported: the name server cannot fetch routes from another environment")
 	}
 	return nil
 }

@@ -120,7 +120,8 @@ func (t *RouteTable) withIncomplete(held map[string]string) map[string]string {
 
 // restoreKeyHolders loads the file. It is called before any broker can register.
 func (s *Server) restoreKeyHolders() {
-	const warning = "the keys of a compacted topic may move until all its broker groups have registered"
+	const warning = "cannot read the list of compacted topics; " +
+		"their keys may move to other queues until all their broker groups have registered"
 	if s.roster.load(compactedSuffix, &s.storedHolders, warning) {
 		for _, h := range s.storedHolders {
 			s.table.keyHolders.put(h)
@@ -141,7 +142,8 @@ func (s *Server) storeKeyHolders(ctx context.Context) error {
 		s.mu.Unlock()
 		err := storeList(s.roster, compactedSuffix, list, &s.storedHolders)
 		if err != nil && !failing {
-			s.log.Warn("after a restart, the keys of a compacted topic may move", zap.Error(err))
+			s.log.Warn("cannot store the list of compacted topics; "+
+				"after a restart, their keys may move to other queues", zap.Error(err))
 		}
 		failing = err != nil
 	}

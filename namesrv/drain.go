@@ -19,7 +19,7 @@ var errDrainNamespace = code.New(code.NoPermission, "use wipeWritePerm and addWr
 func (s *Server) restoreDrains() {
 	for name := range s.kv.namespace(drainNamespace) {
 		s.table.wiped[name] = true
-		s.log.Warn("broker stays drained until addWritePerm", zap.String("broker", name))
+		s.log.Warn("the broker's write permission stays wiped until addWritePerm", zap.String("broker", name))
 	}
 }
 
@@ -37,10 +37,11 @@ func (s *Server) wipeWrite(r *remoting.Request, h *header.WipeWritePermOfBrokerR
 	if drained {
 		s.audit(r, "write permission wiped", zap.String("broker", h.BrokerName), zap.Int("topics", topics))
 		if err := s.kv.put(drainNamespace, h.BrokerName, "true"); err != nil {
-			s.log.Warn("the drain will not survive a restart", zap.String("broker", h.BrokerName), zap.Error(err))
-			remark = "the drain will not survive a restart: " + err.Error()
+			s.log.Warn("cannot store the wiped write permission; it will not survive a restart of the name server",
+				zap.String("broker", h.BrokerName), zap.Error(err))
+			remark = "the wiped write permission will not survive a restart of the name server: " + err.Error()
 		} else if topics == 0 {
-			remark = "the broker is drained but has no topics registered"
+			remark = "the write permission is wiped, but the broker has no topics registered"
 		}
 	}
 	r.Reply(code.Success, remark, &header.WipeWritePermOfBrokerResponse{WipeTopicCount: int32(topics)}, nil)
@@ -63,7 +64,7 @@ func (s *Server) addWrite(r *remoting.Request, h *header.AddWritePermOfBrokerReq
 	if wasDrained {
 		s.audit(r, "write permission given back", zap.String("broker", h.BrokerName), zap.Int("topics", topics))
 		if topics == 0 {
-			remark = "the drain has ended, but the broker has no topics registered"
+			remark = "the write permission is restored, but the broker has no topics registered"
 		}
 	}
 	r.Reply(code.Success, remark, &header.AddWritePermOfBrokerResponse{AddTopicCount: int32(topics)}, nil)
@@ -73,6 +74,7 @@ func (s *Server) addWrite(r *remoting.Request, h *header.AddWritePermOfBrokerReq
 // endRetirement forgets that a name was retired, so that alerts cover the new group that has it.
 func (s *Server) endRetirement(name string) {
 	if err := s.kv.delete(routeext.RetiredNamespace, name); err != nil {
-		s.log.Warn("the group is still listed as retired", zap.String("broker", name), zap.Error(err))
+		s.log.Warn("cannot remove a new broker group's name from the retired ones; alerts still ignore the group",
+			zap.String("broker", name), zap.Error(err))
 	}
 }

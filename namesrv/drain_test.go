@@ -40,7 +40,7 @@ func TestDrainSurvivesRestart(t *testing.T) {
 	restart("still drained", func(f *fixture) { f.wantPerm(4) })
 	restart("end the drain while the broker is down", func(f *fixture) {
 		r := f.ok(code.AddWritePermOfBroker, &header.AddWritePermOfBrokerRequest{BrokerName: "a"}, nil)
-		if !strings.Contains(string(r.Remark), "has ended") {
+		if !strings.Contains(string(r.Remark), "is restored") {
 			f.t.Errorf("remark %q", r.Remark)
 		}
 	})

@@ -169,7 +169,8 @@ func (s *Server) registerBroker(r *remoting.Request, h *header.RegisterBrokerReq
 	}
 	if err != nil {
 		s.metrics.registrations.WithLabelValues("refused").Inc()
-		s.log.Warn("registration refused", zap.String("cluster", reg.Cluster), zap.String("broker", reg.Name), zap.Int64("id", reg.ID),
+		s.log.Warn("broker registration refused",
+			zap.String("cluster", reg.Cluster), zap.String("broker", reg.Name), zap.Int64("id", reg.ID),
 			zap.String("address", reg.Addr), zap.Error(err))
 		if errors.Is(err, errFenced) && r.Language != code.Go {
 			return r.OK(nil, nil) // what brokers in Java expect; ours act on the error
@@ -232,7 +233,8 @@ func (s *Server) registration(r *remoting.Request, h *header.RegisterBrokerReque
 		reg.Timeout = time.Duration(min(ms, maxTimeout.Milliseconds())) * time.Millisecond
 	}
 	if bad := reg.dropBadTopics(); bad > 0 {
-		s.log.Warn("topics with impossible names left out of a registration", zap.String("broker", reg.Name), zap.Int("topics", bad))
+		s.log.Warn("a broker has registered topics with invalid names; they get no routes",
+			zap.String("broker", reg.Name), zap.Int("topics", bad))
 	}
 	return reg, nil
 }

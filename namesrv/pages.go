@@ -71,7 +71,8 @@ func (c *registrar) assemble(r *remoting.Request, reg *Registration) (whole bool
 		held += len(other.topics) + len(other.mappings)
 	}
 	if held > maxStagedTopics || len(c.staged) >= maxStagedRegistrations {
-		return false, code.New(code.InvalidParameter, "a connection may register %d topics of %d brokers at once",
+		return false, code.New(code.InvalidParameter,
+			"a connection may register at most %d topics of %d brokers at once",
 			maxStagedTopics, maxStagedRegistrations)
 	}
 	maps.Copy(s.topics, reg.Topics)

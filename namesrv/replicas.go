@@ -65,7 +65,7 @@ func checkGroupID(holder *member, r *Registration) error {
 		return nil
 	}
 	return code.New(code.ControllerFencedMasterEpoch,
-		"the master of another group is registered as %s, at %s", r.Name, holder.at.addr)
+		"the master of another broker group is registered as %s, at %s", r.Name, holder.at.addr)
 }
 
 // takesTopicsOfReplica reports whether a replica's topics are the newest available. That happens

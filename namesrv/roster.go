@@ -64,10 +64,12 @@ func openRoster(cfg *conf.Namesrv, opts Options) *roster {
 	if !r.probed {
 		return r
 	}
-	if r.load(rosterSuffix, &r.stored, "readiness does not wait for the groups of the last run") {
+	const noGroups = "cannot read the broker groups of the last run; readiness does not wait for them"
+	if r.load(rosterSuffix, &r.stored, noGroups) {
 		r.awaited = slices.Clone(r.stored)
 	}
-	if r.load(departedSuffix, &r.storedDeparted, "the status does not miss the brokers that left in the last run") {
+	const noDeparted = "cannot read the brokers that left in the last run; castor status does not report them as down"
+	if r.load(departedSuffix, &r.storedDeparted, noDeparted) {
 		r.departed.list = slices.Clone(r.storedDeparted)
 	}
 	return r
@@ -102,7 +104,8 @@ func (r *roster) groups() (present, awaited []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.awaited) > 0 && r.clock.Now().Sub(r.started) >= rosterWait {
-		r.log.Warn("readiness no longer waits for groups that have not returned", zap.Strings("groups", r.awaited))
+		r.log.Warn("broker groups of the last run have not registered again; readiness no longer waits for them",
+			zap.Strings("groups", r.awaited))
 		for _, name := range r.awaited {
 			r.departed.observe(Event{Reason: ReasonExpired, Name: name, ID: masterID}, r.clock.Now())
 		}
@@ -114,7 +117,7 @@ func (r *roster) groups() (present, awaited []string) {
 // ready returns an error while a group is awaited.
 func (r *roster) ready() error {
 	if _, awaited := r.groups(); len(awaited) > 0 {
-		return fmt.Errorf("the groups %q have not registered since the start", awaited)
+		return fmt.Errorf("the broker groups %q have not registered since the start", awaited)
 	}
 	return nil
 }
@@ -135,7 +138,8 @@ func (r *roster) run(ctx context.Context) error {
 		err := errors.Join(
 			storeList(r, departedSuffix, departed, &r.storedDeparted), storeList(r, rosterSuffix, names, &r.stored))
 		if err != nil && !failing {
-			r.log.Warn("after a restart, readiness will not wait for the present groups", zap.Error(err))
+			r.log.Warn("cannot store the list of broker groups; after a restart, readiness will not wait for them",
+				zap.Error(err))
 		}
 		failing = err != nil
 	}

@@ -183,7 +183,8 @@ func NewRouteTable() *RouteTable {
 }
 
 // errFenced answers a registration for an id that a broker of a newer master epoch holds. Java answers SUCCESS.
-var errFenced = code.New(code.ControllerFencedMasterEpoch, "the id is held by a broker of a newer master epoch")
+var errFenced = code.New(code.ControllerFencedMasterEpoch,
+	"the brokerId is held by a broker of a newer master epoch")
 
 // Register adds or renews a member. The effects apply even when an error is returned; the error is a *code.Error.
 // Java: RouteInfoManager.registerBroker.

@@ -113,6 +113,7 @@ func (s *Server) shedOldest() {
 		closed++
 		total -= k.bytes
 	}
-	s.log.Warn("peers leave too much unfinished or unread: those were closed that have done so longest",
+	s.log.Warn("incomplete requests and unread replies use too much memory; "+
+		"closed the stalled connections of the clients that hold the most",
 		zap.Int("connections", closed), zap.Int64("bytes", before-total), zap.Int64("limit", limit))
 }

@@ -123,7 +123,7 @@ func deriveKey(params []byte, password string, size int) ([]byte, error) {
 		}
 	}
 	if kdf.Iterations < 1 || kdf.Iterations > maxIterations {
-		return nil, fmt.Errorf("%d iterations", kdf.Iterations)
+		return nil, fmt.Errorf("the encrypted key has an unsupported number of PBKDF2 iterations: %d", kdf.Iterations)
 	}
 	return pbkdf2.Key(prf, password, kdf.Salt, kdf.Iterations, size)
 }

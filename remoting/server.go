@@ -449,7 +449,8 @@ func (s *Server) closeIdle(ctx context.Context) error {
 }
 
 func (s *Server) badStream(c *Conn, err error) {
-	s.log.Warn("connection closed: the peer does not speak the protocol", zap.String("peer", c.remote), zap.Error(err))
+	s.log.Warn("connection closed: the peer does not speak the protocol of RocketMQ remoting",
+		zap.String("peer", c.remote), zap.Error(err))
 }
 
 // peek waits for the first byte of a connection without consuming it.

@@ -293,7 +293,7 @@ func clientAuth(need string, check bool) tls.ClientAuthType {
 func (t *TLS) identity(certPath, keyPath, password, trustPath string) (*identity, error) {
 	id := &identity{}
 	if (certPath == "") != (keyPath == "") {
-		return nil, errors.New("certPath and keyPath go together")
+		return nil, errors.New("certPath and keyPath must be set together")
 	}
 	if certPath != "" {
 		cert, err := t.pair(certPath, keyPath, password)
@@ -355,7 +355,7 @@ func decryptKey(text []byte, password string) ([]byte, error) {
 	block, _ := pem.Decode(text)
 	switch {
 	case block == nil:
-		return nil, errors.New("no PEM key in it")
+		return nil, errors.New("the file has no PEM key")
 	case block.Type == "ENCRYPTED PRIVATE KEY":
 		der, err := decryptPKCS8(block.Bytes, password)
 		if err != nil {

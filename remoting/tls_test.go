@@ -347,7 +347,7 @@ func TestCertificatesThatCannotBeUsed(t *testing.T) {
 	p.put("cut", append(check.Must(os.ReadFile(ca)), "-----BEGIN CERTIFICATE-----\nMII"...))
 	for want, change := range map[string]func(k *conf.TLS){
 		"certificate 2 is":    func(k *conf.TLS) { k.TLSClientTrustCertPath = p.path("cut") },
-		"go together":         func(k *conf.TLS) { k.TLSServerKeyPath = "" },
+		"set together":        func(k *conf.TLS) { k.TLSServerKeyPath = "" },
 		"no such file":        func(k *conf.TLS) { k.TLSServerCertPath = p.path("missing") },
 		"does not match":      func(k *conf.TLS) { k.TLSServerKeyPath = p.path("other.key") },
 		"no PEM key":          func(k *conf.TLS) { k.TLSServerKeyPath = p.path("text") },

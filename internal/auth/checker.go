@@ -127,7 +127,8 @@ func (c *Checker) warnOfFiles() {
 	c.Audit.WarnOfSamplePasswords(c.Files.Users()...)
 	warnings := c.Files.rules.Load().warnings
 	if len(warnings) > 0 {
-		c.opts.Log.Warn("the ACL files should be corrected", zap.Strings("places", warnings[:min(len(warnings), 100)]))
+		c.opts.Log.Warn("the ACL files were accepted despite mistakes, and should be corrected",
+			zap.Strings("places", warnings[:min(len(warnings), 100)]))
 	}
 }
 

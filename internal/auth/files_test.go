@@ -120,8 +120,8 @@ func TestFilesThatRocketMQToleratesAreReadWithAWarning(t *testing.T) {
 	u := c.Files.User("a")
 	check.Equal(t, "the account", fmt.Sprint(u.Credentials().SecretKey, " ", u.admin), "0123 false")
 	check.Equal(t, "warnings", fmt.Sprint(logs.All()[0].ContextMap()["places"]),
-		"[/home/main:5: the key replaces the one in line 3 /home/main:6: the value of admin is in quotes "+
-			"/home/main:6: the key replaces the one in line 4]")
+		"[/home/main:5: the repeated key replaces the one in line 3 /home/main:6: the value of admin is in quotes "+
+			"/home/main:6: the repeated key replaces the one in line 4]")
 }
 
 func TestBadFilesNameTheCause(t *testing.T) {

@@ -106,7 +106,7 @@ func (p *plainRules) normalizeNode(path string, n *yaml.Node) {
 				continue
 			}
 			p.warnings = append(p.warnings,
-				fmt.Sprintf("%s:%d: the key replaces the one in line %d", path, key.Line, kept[at].Line))
+				fmt.Sprintf("%s:%d: the repeated key replaces the one in line %d", path, key.Line, kept[at].Line))
 			kept[at+1] = value
 		}
 		n.Content = kept

@@ -106,6 +106,6 @@ func (g grant) holds(c *Checker, old Caller) bool {
 		return true
 	}
 	details := []zap.Field{zap.String("resource", g.resource.String())}
-	c.Audit.log.Info("connection closed after a revocation", old.logFields(details)...)
+	c.Audit.log.Info("connection closed after a revocation of its user's permission", old.logFields(details)...)
 	return false
 }

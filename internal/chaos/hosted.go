@@ -105,7 +105,7 @@ func (c *cluster) checkNeighbours(ctx context.Context) error {
 			continue
 		}
 		if err := retry(ctx, func() error { return c.call(ctx, p.neighbour.addr, send) }); err != nil {
-			return fmt.Errorf("the neighbour of %s does not accept messages: %w", p.name, err)
+			return fmt.Errorf("the other broker in the container of %s does not accept messages: %w", p.name, err)
 		}
 	}
 	return nil

@@ -237,7 +237,7 @@ func (s *soak) missing() (list []string) {
 		}
 	})
 	if s.cluster.brokers[survivor].localStart() < turnBytes {
-		list = append(list, "a turn of the disk")
+		list = append(list, "retention replace a whole disk of segments")
 	}
 	if s.history.coldReads.Load() == 0 {
 		list = append(list, "a read from cold storage")

@@ -116,7 +116,7 @@ func (c *Client) ElectedMaster(
 	return First(controllers, func(addr string) (header.GetReplicaInfoResponse, error) {
 		h, err := Header[header.GetReplicaInfoResponse](c.Call(ctx, addr, req))
 		if err == nil && h.MasterAddress == "" {
-			err = errors.New("the group has no master")
+			err = errors.New("the broker group has no master")
 		}
 		return h, err
 	})

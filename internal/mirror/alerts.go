@@ -51,7 +51,7 @@ func (m *mirror) reportAlerts(ctx context.Context, to *cluster) {
 		report := r.report(time.Now())
 		report.Stopped = !running
 		err := to.sendReport(context.WithoutCancel(ctx), report, refused)
-		logChange(m.log, "the status of the "+to.side+" may not show this mirror's alerts", &logged, err)
+		logChange(m.log, "castor status at the "+to.side+" may not show this mirror's alerts", &logged, err)
 	}
 }
 

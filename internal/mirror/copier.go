@@ -71,7 +71,7 @@ func (c *copier) realign(ctx context.Context) error {
 	cut, err := c.align(ctx)
 	if cut.source || cut.target {
 		c.counts.truncations.Add(1)
-		c.log.Warn("a queue has lost its tail or was recreated; resuming after the last common message",
+		c.log.Warn("a queue has lost its newest messages or was recreated; resuming after the last common message",
 			zap.Bool("source", cut.source), zap.Bool("target", cut.target),
 			zap.Int64("previousOffset", before), zap.Int64("offset", c.Next))
 	}

@@ -63,7 +63,7 @@ func (d document) decode(group string, v any) error {
 		return nil
 	}
 	if err := json.Unmarshal([]byte(d.text), v); err != nil {
-		return fmt.Errorf("the group %s has malformed mirror state: %w", group, err)
+		return fmt.Errorf("the consumer group %s has malformed mirror state: %w", group, err)
 	}
 	return nil
 }
@@ -86,7 +86,8 @@ func (c *cluster) readDocument(ctx context.Context, addr, group string) (d docum
 			continue
 		}
 		if s.Version != documentVersion {
-			return d, fmt.Errorf("the group %s has mirror state of version %d; upgrade castor", group, s.Version)
+			return d, fmt.Errorf("the consumer group %s has mirror state of version %d; upgrade castor",
+				group, s.Version)
 		}
 		d.text = s.Expression
 	}
@@ -157,8 +158,9 @@ func (s shardStore) locate(ctx context.Context, group string) (place, document, 
 		}
 		failure = cmp.Or(failure, err)
 	}
-	missing := fmt.Errorf("no broker of the target has the mirror's state in the group %s; bring that broker back, "+
-		"or at the source delete %s to start over", p.group, progressGroup(s.target.id, s.topic))
+	missing := fmt.Errorf("no broker of the target has the mirror's state in the consumer group %s; "+
+		"bring that broker back, or at the source delete %s to start over",
+		p.group, progressGroup(s.target.id, s.topic))
 	return p, document{}, cmp.Or(failure, missing)
 }
 

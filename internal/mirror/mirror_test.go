@@ -249,7 +249,7 @@ func TestCutOverAndBack(t *testing.T) {
 	b.mirrorTo(a)
 	b.contents(5)
 
-	contains(t, a.command(b, "offsets", "-groups", "typo"), "it has no offsets")
+	contains(t, a.command(b, "offsets", "-groups", "typo"), "has no offsets in these topics")
 	contains(t, a.command(b, "offsets", "-dry-run"), "G T broker-a/0 - 3 not consumed")
 	check.NoError(t, expectOffset(ctx, qb, "G", noOffset))
 	contains(t, a.command(b, "offsets"), "error: <nil>")

@@ -17,7 +17,7 @@ import (
 
 const notCarried = "Not carried: dead letters, and offsets of broadcasting consumers, LMQs and lite topics."
 
-var errNoOffsets = errors.New("it has no offsets in these topics at the source")
+var errNoOffsets = errors.New("the consumer group has no offsets in these topics at the source")
 
 // mirroredTopic describes a topic on both sides.
 type mirroredTopic struct {

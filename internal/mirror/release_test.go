@@ -120,7 +120,7 @@ func TestOlderReleasesInBothDirections(t *testing.T) {
 			a.putGroup("G")
 			check.NoError(t, a.queue("T", "broker-a", 3).commit(t.Context(), "G", 1))
 			contains(t, a.command(b, "offsets"), "G T broker-a/3 - 1 not consumed")
-			contains(t, a.command(b, "offsets", "-groups", "typo"), "it has no offsets")
+			contains(t, a.command(b, "offsets", "-groups", "typo"), "has no offsets in these topics")
 
 			b.mirrorTo(a)
 			b.send(destination{"broker-a", 3}, "back", nil)

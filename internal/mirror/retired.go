@@ -44,7 +44,7 @@ func (s *session) leaveRetired(ctx context.Context, queues []queueState) error {
 	}
 	groups := slices.DeleteFunc(s.target.names(s.targetCluster), func(name string) bool { return counts[name] == 0 })
 	if len(groups) == 0 {
-		return fmt.Errorf("%w, and no other has the topic", errRetiredTarget)
+		return fmt.Errorf("%w, and no other broker group has the topic", errRetiredTarget)
 	}
 	for _, id := range ids {
 		q := &queues[id]

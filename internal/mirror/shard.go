@@ -61,7 +61,7 @@ func (h *shard) run(ctx context.Context) {
 			idle.stalled = 1
 		}
 		h.gauges.Store(idle)
-		logChange(h.log, "not copying", &reported, err)
+		logChange(h.log, "not copying this topic from this broker group", &reported, err)
 		clock.Pause(ctx, h.tick)
 	}
 }
@@ -96,14 +96,16 @@ func (s *session) open(ctx context.Context) error {
 		return err
 	}
 	if len(state.Queues) > 0 && !slices.Equal(state.Tags, s.topics[s.topic]) {
-		s.log.Warn("the tags have changed; earlier messages are not read again", zap.Strings("previous", state.Tags))
+		s.log.Warn("the tags of -topics have changed; earlier messages are not read again",
+			zap.Strings("previous", state.Tags))
 	}
 	s.saved = state
 	s.earlier = state.handled
 	s.rewrittenAt = time.Now()
 	state.Queues = slices.Clone(state.Queues)
 	if err := s.leaveRetired(ctx, state.Queues); err != nil {
-		s.log.Warn("queues keep their destinations on a retired broker group", zap.Error(err))
+		s.log.Warn("cannot move queues off a retired broker group of the target; they are not copied meanwhile",
+			zap.Error(err))
 	}
 	s.adopt(state)
 	s.known.add(s.topic, state.Groups)
@@ -111,7 +113,7 @@ func (s *session) open(ctx context.Context) error {
 		return err
 	}
 	if state.Owner != "" {
-		s.log.Info("waiting for the previous lease to end", zap.String("owner", state.Owner))
+		s.log.Info("waiting for the lock of the previous mirror instance to expire", zap.String("owner", state.Owner))
 		clock.Pause(ctx, s.leaseTime+s.tick)
 	}
 	return s.lease.renew(ctx)

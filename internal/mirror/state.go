@@ -87,7 +87,7 @@ func (c *cluster) loadState(ctx context.Context, broker, topic string, target *c
 		count := min(queuesPerPart, all.QueueCount-len(all.Queues))
 		part, err := store.load(ctx, group)
 		if err == nil && len(part.Queues) < count {
-			err = fmt.Errorf("%s %s: the group %s has lost its mirror state; delete %s to start over",
+			err = fmt.Errorf("%s %s: the consumer group %s has lost its mirror state; delete %s to start over",
 				c.side, broker, group, progressGroup(target.id, topic))
 		}
 		if err != nil {

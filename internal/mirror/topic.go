@@ -83,7 +83,8 @@ func (s *session) mapQueues(ctx context.Context, source extents) error {
 		return err
 	}
 	s.adopt(state)
-	s.log.Info("mapped queues", zap.Int("count", len(added)), zap.String("layout", string(kind)))
+	s.log.Info("mapped queues of the source to queues of the target",
+		zap.Int("count", len(added)), zap.String("layout", string(kind)))
 	return nil
 }
 

@@ -248,7 +248,8 @@ func (c *census) countPopsIndirectly(ctx context.Context) error {
 	case err != nil || total == "0":
 		return err
 	case isCastor:
-		return fmt.Errorf("this release does not tell to which groups its %s unacknowledged messages belong", total)
+		return fmt.Errorf("the broker's release does not tell to which consumer groups its %s unacknowledged "+
+			"messages belong", total)
 	}
 	return c.countJavaPops(ctx)
 }
@@ -309,7 +310,7 @@ func (c *census) countRetryTopics(ctx context.Context) error {
 	return nil
 }
 
-var errTooMany = errors.New("too many messages to read")
+var errTooMany = errors.New("too many messages to read for a count")
 
 // readFrom visits the messages of a system topic's queue from an offset on. It does not pull if
 // there are none, because brokers do not let all users read all such queues.

@@ -20,7 +20,7 @@ import (
 // requireFileStore fails if a key has moved some state to RocksDB, which no request reads.
 func (c *census) requireFileStore(key string) error {
 	if c.config[key] == "true" {
-		return fmt.Errorf("a broker with %s=true does not tell", key)
+		return fmt.Errorf("a broker with %s=true does not tell this count", key)
 	}
 	return nil
 }

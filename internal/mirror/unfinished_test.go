@@ -68,7 +68,7 @@ func TestUnfinishedMessagesOnCastor(t *testing.T) {
 			"COUNT retries expired broker-a 1 retries push broker-a 3 pops holds broker-a 2 error: ")
 	})
 	contains(t, a.command(b, "status", "-wait", "1m", "-groups", "done"), "Total lag: 0 error: <nil>")
-	contains(t, a.command(b, "status", "-wait", "1ms", "-groups", "typo"), "it has no offsets")
+	contains(t, a.command(b, "status", "-wait", "1ms", "-groups", "typo"), "has no offsets in these topics")
 	got := a.command(b, "offsets", "-groups", "push,holds,done")
 	contains(t, got, "MESSAGE done T broker-a/0 - 3 end of the queue Not carried")
 	contains(t, got, "give -ignore pops\n")
@@ -93,7 +93,7 @@ func TestUnfinishedMessagesOnCastor(t *testing.T) {
 	a.answer(code.CountUnackedPops, func(header.Appender) *remoting.Reply {
 		return reply(code.RequestCodeNotSupported, nil)
 	})
-	contains(t, a.command(b, "status", "-wait", "1ms"), `pops - broker-a unknown: "this release`)
+	contains(t, a.command(b, "status", "-wait", "1ms"), `pops - broker-a unknown: "the broker's release`)
 }
 
 // javaState is what a Java broker tells about its timers and system topics.

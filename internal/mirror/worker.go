@@ -101,7 +101,7 @@ func (w *worker) run(ctx context.Context, seen observation) {
 			if err != nil {
 				s.counts.failures.Add(1)
 			}
-			logChange(w.copier.log, "the queue is stalled", &w.problem, err)
+			logChange(w.copier.log, "copying of the queue is stalled", &w.problem, err)
 		}
 		w.publish()
 	}

@@ -80,7 +80,7 @@ func (e *Endpoint) serve(host string, port int32, handler http.Handler) (net.Add
 	e.servers.Go("http", func(ctx context.Context) error {
 		context.AfterFunc(ctx, func() { _ = server.Close() })
 		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
-			e.opts.Log.Error("the HTTP listener has failed", zap.Error(err))
+			e.opts.Log.Error("the HTTP listener has failed; metrics or health probes are unavailable", zap.Error(err))
 		}
 		return nil
 	})
@@ -128,7 +128,7 @@ func (e *Endpoint) serveMetrics(w http.ResponseWriter, r *http.Request) {
 	control := http.NewResponseController(w)
 	defer context.AfterFunc(e.attached, func() { _ = control.SetWriteDeadline(time.Now()) })()
 	if err := e.writeMetrics(w, r.Header, &Export{ExporterNames: compat != "", OmitsIdle: idle != ""}); err != nil {
-		e.opts.Log.Warn("a scrape was not completed", zap.Error(err))
+		e.opts.Log.Warn("a scrape of the metrics was not completed", zap.Error(err))
 		panic(http.ErrAbortHandler) // The client must not take a part for the whole.
 	}
 }

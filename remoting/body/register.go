@@ -81,7 +81,7 @@ func (b *RegisterBrokerBody) inflate(data []byte) error {
 		return err
 	}
 	if len(text) > maxInflatedSize {
-		return fmt.Errorf("more than %d bytes inflated", maxInflatedSize)
+		return fmt.Errorf("more than %d bytes after decompression", maxInflatedSize)
 	}
 	r := blockReader{text}
 	w := &b.TopicConfigSerializeWrapper
@@ -122,7 +122,7 @@ type blockReader struct {
 	rest []byte
 }
 
-var errCut = errors.New("cut short or a length out of range")
+var errCut = errors.New("the data is truncated, or a length is out of range")
 
 func (r *blockReader) count() (int, error) {
 	if len(r.rest) < 4 {

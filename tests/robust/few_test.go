@@ -35,7 +35,9 @@ func TestFewDescriptors(t *testing.T) {
 func serves(t *testing.T, files int) bool {
 	t.Helper()
 	p, served := newProcess(t, files, map[string]string{"mappedFileSizeCommitLog": "1048576"}), false
-	waits := func() bool { return regexp.MustCompile("starts again when|accept failed").MatchString(p.server.Log()) }
+	waits := func() bool {
+		return regexp.MustCompile("keeps trying to start|accept failed").MatchString(p.server.Log())
+	}
 	p.launch()
 	until(t, fmt.Sprintf("a broker with %d descriptors serves or waits", files), func() bool {
 		check.NoError(t, p.server.CheckAlive())

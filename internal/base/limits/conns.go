@@ -148,8 +148,8 @@ func (c *Conn) Identify(user string, addr netip.Addr, privileged bool, quota int
 		if victim == nil || !privileged && t.identified.held(victim.owner) <= held+1 {
 			t.mu.Unlock()
 			t.Refusals.Add(Connections, owner)
-			return fmt.Errorf("%s has its share of the limit of %d connections, which follows ulimit -n", owner,
-				t.Limit)
+			return fmt.Errorf("%s already has its share of the server's limit of %d connections; "+
+				"raise ulimit -n on the server to allow more", owner, t.Limit)
 		}
 	}
 	c.removeLocked()

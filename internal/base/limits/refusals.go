@@ -73,7 +73,7 @@ func (r *Refusals) Add(name Name, o Owner) {
 	}
 	r.mu.Unlock()
 	if due {
-		r.log.Warn("a client has used up its share of a limit",
+		r.log.Warn("a client has used up its share of a limit; its requests are refused or its connections closed",
 			zap.String("limit", string(name)), zap.Stringer("owner", o), zap.Int64("refusals", count))
 	}
 }

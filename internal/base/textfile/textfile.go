@@ -14,7 +14,7 @@ import (
 )
 
 // ErrNotText is the error for a content with a zero byte.
-var ErrNotText = errors.New("it is not a text file, or is UTF-16 without a byte order mark; save it as UTF-8")
+var ErrNotText = errors.New("the file is not a text file, or is UTF-16 without a byte order mark; save it as UTF-8")
 
 // NewReader returns the text of a stream. It reads the first byte at once, and waits for more only if
 // that may begin a mark. It does not read again after an end at the start, which a terminal reports

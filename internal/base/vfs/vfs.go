@@ -15,13 +15,13 @@ var ErrNoSpace = errors.New("no space left on device")
 
 // ErrSyncFailed is wrapped by users of a file whose sync has failed. The kernel may have dropped
 // the unsynced pages, so a later sync that succeeds proves nothing about them.
-var ErrSyncFailed = errors.New("a sync has failed")
+var ErrSyncFailed = errors.New("a flush to disk (fsync) has failed")
 
 // ErrLocked is returned (wrapped) by Lock when somebody else, maybe in this process, holds the lock.
 var ErrLocked = errors.New("locked by another owner")
 
 // ErrWouldBlock is returned by ReadCached when the bytes are on disk only.
-var ErrWouldBlock = errors.New("the bytes are not in memory")
+var ErrWouldBlock = errors.New("the data is not in the page cache")
 
 // FS is a file system. Paths are ordinary OS paths. All methods are safe for concurrent use. Errors carry the operation and
 // the path (fs.PathError or os.LinkError) and match fs.ErrNotExist, fs.ErrExist and the errno of the kernel.

@@ -85,7 +85,7 @@ func (c *checker) checkAccount(m *Message, account []Miss) {
 		d := &m.Deliveries[i]
 		wrong := func(miss Miss) bool { return miss.holds(d.Consumer, d.Place) && d.Offset >= miss.Stored }
 		if d.Consumed && c.broken(AccountIsTrue, slices.ContainsFunc(account, wrong)) {
-			c.add(shownBy(AccountIsTrue, m, d), "it counts as missed by %s", d.Consumer)
+			c.add(shownBy(AccountIsTrue, m, d), "the message was consumed, but counts as missed by %s", d.Consumer)
 		}
 	}
 }

@@ -137,7 +137,7 @@ func (c *checker) checkSends(m *Message, created Span) {
 		}
 	}
 	if (refused || m.fate == withdrawn) && c.broken(Withheld, len(m.Deliveries) > 0) {
-		c.add(Breach{Promise: Withheld, Span: m.recall.Span, Message: m}, "it has arrived")
+		c.add(Breach{Promise: Withheld, Span: m.recall.Span, Message: m}, "the message was delivered")
 	}
 }
 
@@ -147,16 +147,17 @@ func (c *checker) checkDeliveries(m *Message) {
 	for i := range m.Deliveries {
 		d := &m.Deliveries[i]
 		if c.broken(Intact, d.Altered) {
-			c.add(Breach{Promise: Intact, Message: m, Consumer: d.Consumer, Witness: d.Request}, "it is altered")
+			c.add(Breach{Promise: Intact, Message: m, Consumer: d.Consumer, Witness: d.Request},
+				"the message is altered")
 		}
 		if i == 0 && m.Delay > 0 && c.broken(NotEarly, d.End.Before(m.Due().Add(-timestampSlack))) {
-			c.add(shownBy(NotEarly, m, d), "it is %v early", m.Due().Sub(d.End))
+			c.add(shownBy(NotEarly, m, d), "the message is %v early", m.Due().Sub(d.End))
 		}
 		if d.Retry || !m.storedOnce() {
 			continue
 		}
 		if offset, ok := offsets[d.Topic]; ok && c.broken(Once, offset != d.Offset) {
-			c.add(shownBy(Once, m, d), "it has the offsets %d and %d", offset, d.Offset)
+			c.add(shownBy(Once, m, d), "the message has the offsets %d and %d", offset, d.Offset)
 		}
 		offsets[d.Topic] = d.Offset
 	}
@@ -189,7 +190,7 @@ func (c *checker) checkArrival(l *Ledger, m *Message, consumers []Consumer) {
 		if !unplaced && c.reported(l, m, consumer) {
 			c.Excused[Missed]++
 		} else {
-			c.add(b, "%s lacks it, and has passed its offset %v", consumer, b.Witness)
+			c.add(b, "%s lacks the message, and has passed its offset %v", consumer, b.Witness)
 		}
 	}
 }
@@ -304,10 +305,10 @@ func (c *checker) checkLeases(l *Ledger, consumer Consumer) {
 			switch {
 			case d.Ack.Succeeded():
 				if c.broken(AckHolds, returns) {
-					c.add(shownBy(AckHolds, m, deliveries[i+1], d.Request, d.Ack), "it is back")
+					c.add(shownBy(AckHolds, m, deliveries[i+1], d.Request, d.Ack), "the message was delivered again")
 				}
 			case returns && c.broken(Hidden, deliveries[i+1].End.Before(d.hiddenUntil.Add(-timestampSlack))):
-				c.add(shownBy(Hidden, m, deliveries[i+1], d.Request, d.Extension), "it is back")
+				c.add(shownBy(Hidden, m, deliveries[i+1], d.Request, d.Extension), "the message was delivered again")
 			}
 		}
 	}

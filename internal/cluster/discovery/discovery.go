@@ -141,10 +141,10 @@ func (l *List) Refresh(ctx context.Context) {
 	addrs, err := l.Lookup(ctx, l.Source)
 	switch {
 	case err != nil && !l.failing && ctx.Err() == nil:
-		l.Log.Warn("cannot look up servers; the known ones stay in use",
+		l.Log.Warn("cannot look up the servers' addresses; the known ones stay in use",
 			zap.String("source", l.Source), zap.Strings("known", l.Addrs()), zap.Error(err))
 	case err == nil && (l.failing || !slices.Equal(addrs, l.Addrs())):
-		l.Log.Info("servers are discovered", zap.String("source", l.Source), zap.Strings("addresses", addrs))
+		l.Log.Info("discovered the servers' addresses", zap.String("source", l.Source), zap.Strings("addresses", addrs))
 		l.addrs.Store(&addrs)
 	}
 	l.failing = err != nil

@@ -86,7 +86,8 @@ func permittedFile(cfg *conf.Container, name string) (string, error) {
 			return name, nil
 		}
 	}
-	return "", code.New(code.NoPermission, "the file is neither in brokerConfigDirPath nor among brokerConfigPaths")
+	return "", code.New(code.NoPermission,
+		"the broker's file is neither in brokerConfigDirPath nor among brokerConfigPaths")
 }
 
 func (c *Container) addBroker(r *remoting.Request, h *header.AddBrokerRequest) error {

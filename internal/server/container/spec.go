@@ -116,7 +116,7 @@ func inheritedKeys(c *conf.Container, file string) (map[string]string, error) {
 		hasKeys = hasKeys || slices.ContainsFunc(known, func(k conf.Key) bool { return k.Name == p.Key })
 	}
 	if !hasKeys {
-		return nil, fmt.Errorf("%s has no key of a broker; want a properties file in UTF-8", file)
+		return nil, fmt.Errorf("%s contains no broker settings; want a properties file in UTF-8", file)
 	}
 	keys["isInBrokerContainer"], keys["haListenPort"] = "true", "0"
 	if c.NamesrvAddr != "" {

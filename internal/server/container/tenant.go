@@ -126,7 +126,8 @@ func (c *Container) reload(t *tenant) error {
 		return err
 	}
 	if spec.id != t.id {
-		return fmt.Errorf("%s now describes %s; use removeBroker and addBroker", spec.file, spec.id)
+		return fmt.Errorf("the file %s now describes another broker, %s; use removeBroker and addBroker",
+			spec.file, spec.id)
 	}
 	return c.reserve(t, spec)
 }

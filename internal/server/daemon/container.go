@@ -61,7 +61,7 @@ func (d *daemon) brokerLog(id container.Identity) (*zap.Logger, func()) {
 	name := url.PathEscape(id.String())
 	if dir := logDir(); dir != off {
 		if err := log.OpenFile(filepath.Join(dir, name), "broker"); err != nil {
-			d.log.Warn("a broker logs to standard output only", zap.Error(err))
+			d.log.Warn("cannot open a broker's log file; it logs to standard output only", zap.Error(err))
 		}
 	}
 	return log.Named(name), log.Close

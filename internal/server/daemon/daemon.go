@@ -153,7 +153,7 @@ func (d *daemon) accept(findings []conf.Finding, components ...conf.Component) e
 		}
 		PrintFindings(findings)
 		if refuse {
-			return errors.New("-strict allows no warnings")
+			return errors.New("the configuration has warnings, and -strict allows no warnings")
 		}
 		for _, c := range components {
 			if _, err := os.Stdout.Write(configText(c, f.important)); err != nil {
@@ -169,7 +169,8 @@ func (d *daemon) accept(findings []conf.Finding, components ...conf.Component) e
 		for _, kind := range d.kinds() {
 			pid, err := pidfile.Create(dir, kind)
 			if err != nil {
-				d.log.Warn("no pid file, so mqshutdown will not find this process; set CASTOR_RUN_DIR", zap.Error(err))
+				d.log.Warn("cannot write the pid file, so mqshutdown will not find this process; set CASTOR_RUN_DIR",
+					zap.Error(err))
 				break
 			}
 			d.pids = append(d.pids, pid)
@@ -183,7 +184,7 @@ func (d *daemon) startLog() *zap.Logger {
 	if dir := logDir(); dir != off {
 		for _, kind := range d.kinds() {
 			if err := d.log.OpenFile(dir, kind); err != nil {
-				d.log.Warn("there is no "+kind+".log; set CASTOR_LOG_DIR", zap.Error(err))
+				d.log.Warn("cannot open "+kind+".log; set CASTOR_LOG_DIR to a writable folder", zap.Error(err))
 			}
 		}
 	}
@@ -193,7 +194,7 @@ func (d *daemon) startLog() *zap.Logger {
 		d.log.Warn(warning)
 	}
 	for _, finding := range d.findings {
-		d.log.Warn("configuration", zap.String("file", d.flags.file), zap.Stringer("finding", finding))
+		d.log.Warn("check this setting", zap.String("file", d.flags.file), zap.Stringer("finding", finding))
 	}
 	if len(d.open) > 0 {
 		d.log.Warn("this server is open to its network; see docs/deploy/security.md", zap.Strings("open", d.open))

@@ -38,6 +38,6 @@ func awaitRemoval(ctx context.Context, cfg *conf.Broker, reason error, log *zap.
 	defer endpoint.Close()
 	endpoint.Attach(telemetry.Source{Ready: func() error { return reason }})
 	service.Started()
-	log.Warn("this broker serves nothing, and waits to be removed", zap.Error(reason))
+	log.Warn("this broker is retired: it serves nothing, and waits to be removed", zap.Error(reason))
 	return endpoint.Run(ctx)
 }

@@ -124,7 +124,7 @@ func whileScarce(ctx context.Context, log *zap.Logger, name string, run func(ctx
 			if vfs.NoSpace(err) {
 				remedy = "free space on the disk"
 			}
-			log.Error("the "+name+" starts again when it can have what it needs: "+remedy, zap.Error(err))
+			log.Error("the "+name+" has run out of a resource, and keeps trying to start: "+remedy, zap.Error(err))
 			said = time.Now()
 		}
 		if !clock.Pause(ctx, scarceLook) {

@@ -127,7 +127,7 @@ func (s *Server) serveEndpoint(ctx context.Context, listener net.Listener) error
 	}
 	context.AfterFunc(ctx, func() { _ = server.Close() })
 	if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
-		s.log.Error("the HTTP listener has failed", zap.Error(err))
+		s.log.Error("the HTTP listener has failed; metrics and health probes are unavailable", zap.Error(err))
 	}
 	return nil
 }
@@ -163,7 +163,7 @@ func (s *Server) serveMetrics(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
 	out := bufio.NewWriter(w)
 	if err = errors.Join(err, joined.writeWith(out, Broker, largest), out.Flush()); err != nil {
-		s.log.Warn("a scrape was not completed", zap.Error(err))
+		s.log.Warn("a scrape of the metrics was not completed", zap.Error(err))
 		panic(http.ErrAbortHandler) // The client must not take a part for the whole.
 	}
 }

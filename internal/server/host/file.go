@@ -152,7 +152,7 @@ func (f *File) add(p cli.Setting, known keyTable) error {
 	case part == Console:
 		return p.Errorf("the console has the settings console.%s", strings.Join(consoleFlags, ", console."))
 	case key == "healthPort" || slices.Contains(ownKeys, key) && isKnown:
-		return p.Errorf("the server reports on all parts at metricsPromExporterPort; set only that")
+		return p.Errorf("the server reports on all parts at metricsPromExporterPort; set only that, without a prefix")
 	case !isKnown:
 		names := slices.Clone(ownKeys)
 		for name := range known {
@@ -182,7 +182,7 @@ func (f *File) readOwnKeys(dataDir string) (err error) {
 	self := f.own["host"]
 	list := f.own["hosts"]
 	if self.Value == "" && list.Value != "" {
-		return list.Errorf("the setting host must say which of them this is")
+		return list.Errorf("the setting host must say which of these hosts this machine is")
 	}
 	f.Host = cmp.Or(self.Value, "127.0.0.1")
 	if err := CheckHosts([]string{f.Host}); err != nil {

@@ -79,7 +79,7 @@ func readKeys(path string) (keys, error) {
 	}
 	properties, err := conf.ParseProperties(text)
 	if err != nil {
-		return nil, fmt.Errorf("%s is damaged; remove it to derive it anew: %w", path, err)
+		return nil, fmt.Errorf("%s is damaged; remove it, and castor server writes it again: %w", path, err)
 	}
 	all := keys{}
 	for _, p := range properties {

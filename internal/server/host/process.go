@@ -92,12 +92,13 @@ func (s *Server) keepRunning(ctx context.Context, p *part) error {
 		if errors.Is(err, errMistake) && !p.hasServed.Load() {
 			return err
 		}
-		p.failure.Store(new(cmp.Or(err, errors.New("it has stopped"))))
+		p.failure.Store(new(cmp.Or(err, errors.New("the process has exited"))))
 		if time.Since(began) > maxPause {
 			pause = minPause
 		}
 		p.restarts.Add(1)
-		s.log.Error("the "+p.name+" has ended, and starts again", zap.Duration("pause", pause), zap.Error(err))
+		s.log.Error("the "+p.name+" has exited unexpectedly, and starts again",
+			zap.Duration("pause", pause), zap.Error(err))
 		clock.Pause(ctx, pause)
 		pause = min(2*pause, maxPause)
 	}
@@ -165,10 +166,10 @@ func (s *Server) arguments(name string) ([]string, error) {
 	}
 	kept, err := s.file.writeConfig(name, hosts)
 	if err != nil {
-		return nil, fmt.Errorf("write the file of the %s: %w", name, err)
+		return nil, fmt.Errorf("write the configuration file of the %s: %w", name, err)
 	}
 	if len(kept) > 0 {
-		s.log.Info("settings that were changed at run time override the host's file until it changes them",
+		s.log.Info("settings that were changed at run time override the host's file until they are edited there",
 			zap.String("file", s.file.configPath(name)), zap.Strings("keys", kept))
 	}
 	return slices.Concat(args, []string{"-c", s.file.configPath(name)}, s.opts.LogFlags), nil

@@ -81,7 +81,8 @@ func (s *Server) followQuorum(ctx context.Context) (replaced error) {
 	f := s.file
 	local := f.controllers(f.localHost(Controller))
 	applied := slices.Sorted(slices.Values(s.knownHosts()))
-	s.poll(ctx, quorumPoll, "the server cannot follow the quorum", func(c *adminclient.Client) (bool, error) {
+	const warning = "cannot update the list of the cluster's hosts from the local controller; retrying"
+	s.poll(ctx, quorumPoll, warning, func(c *adminclient.Client) (bool, error) {
 		view := c.AskController(ctx, local)
 		hosts := f.hostsOf(view)
 		if hosts == nil {

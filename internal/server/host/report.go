@@ -61,11 +61,11 @@ func (s *Server) trouble(ctx context.Context) error {
 		switch failure := p.failure.Load(); {
 		case p.serves.Load():
 		case p.awaitsGroup.Load():
-			errs = append(errs, fmt.Errorf("broker: it waits until %s has created the broker group", s.file.Hosts[0]))
+			errs = append(errs, fmt.Errorf("broker: waiting until %s has created the broker group", s.file.Hosts[0]))
 		case failure != nil:
-			errs = append(errs, fmt.Errorf("%s: it starts again after this failure: %w", p.name, *failure))
+			errs = append(errs, fmt.Errorf("%s: restarting after this failure: %w", p.name, *failure))
 		default:
-			errs = append(errs, fmt.Errorf("%s: it is starting", p.name))
+			errs = append(errs, fmt.Errorf("%s: starting", p.name))
 		}
 	}
 	if errs != nil {

@@ -208,7 +208,7 @@ func (s *Server) runParts(ctx context.Context) error {
 	s.stopping.Store(true)
 	watchers.Wait()
 	if wasReady && s.file.groupAddress() != "" {
-		s.log.Info("this host is no longer ready, and stops once groupAddress can have moved")
+		s.log.Info("stopping: this host reports not ready, and waits for groupAddress to move to another host")
 		time.Sleep(moveTime)
 	}
 	for _, stop := range stops {

@@ -216,7 +216,7 @@ func (p *Ports) followPeers(ctx context.Context, group Group) {
 		p.mu.Unlock()
 		asked()
 		if changed {
-			p.log.Info("relay targets changed", zap.Strings("replicas", peers))
+			p.log.Info("the port keeper's relay targets changed", zap.Strings("replicas", peers))
 		}
 	}
 }

@@ -35,7 +35,7 @@ const (
 	restartDelay   = 2 * time.Second
 )
 
-var errMembersChanged = errors.New("the quorum has other members than assumed")
+var errMembersChanged = errors.New("the members of the controller quorum have changed")
 
 // Voter is a running controller. The methods of a nil Voter do nothing.
 type Voter struct {
@@ -77,7 +77,8 @@ func StartIn(n netw.Network, cfg *conf.Broker, clk clock.Clock, log *zap.Logger)
 	}
 	v.id = cmp.Or(string(id), cfg.DLegerSelfId)
 	if memberName(v.id) != memberName(cfg.DLegerSelfId) {
-		return nil, fmt.Errorf("dLegerSelfId=%s contradicts storePathRootDir, the store of %q", cfg.DLegerSelfId, v.id)
+		return nil, fmt.Errorf("dLegerSelfId=%s contradicts storePathRootDir, which holds the store of the member %q",
+			cfg.DLegerSelfId, v.id)
 	}
 	_, err = vfs.OS{}.Stat(v.path("raft.db"))
 	v.emptied = errors.Is(err, fs.ErrNotExist)
@@ -151,7 +152,8 @@ func (v *Voter) supervise(ctx context.Context, s *controller.Server) {
 			err = v.renewID()
 		}
 		if err != nil && !errors.Is(err, errMembersChanged) {
-			v.log.Error("this member does not vote; its controller will start again", zap.Error(err))
+			v.log.Error("this broker's embedded controller has failed, and does not vote until it has started again",
+				zap.Error(err))
 			select {
 			case <-ctx.Done():
 				return
@@ -166,7 +168,8 @@ func (v *Voter) supervise(ctx context.Context, s *controller.Server) {
 
 func (v *Voter) renewID() error {
 	id := fmt.Sprint(memberName(v.id), generationSeparator, v.clock.NowMs())
-	v.log.Warn("the store was emptied, so this member joins the quorum under a new id", zap.String("id", id))
+	v.log.Warn("the store was emptied, so this broker's controller joins the quorum under a new id",
+		zap.String("id", id))
 	return v.setID(id)
 }
 

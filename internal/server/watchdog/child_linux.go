@@ -39,7 +39,8 @@ func Main(args []string) error {
 		}
 		if w.Look(now()) {
 			say(*name + " has been silent for " + strconv.FormatInt(w.Silence().Milliseconds(), 10) +
-				" ms while this machine ran: it is killed, so that its clients turn to another replica at once (watchdogTimeoutMillis)")
+				" ms while this machine ran: it is killed as hung, so that its clients turn to another replica " +
+				"at once (watchdogTimeoutMillis)")
 			return unix.PidfdSendSignal(selfFD, unix.SIGKILL, nil, 0) // and this process ends with it
 		}
 	}

@@ -76,13 +76,13 @@ var cpu cpuProfile
 func (p *cpuProfile) join(r *remoting.Request, duration string) error {
 	d, err := time.ParseDuration(duration)
 	if err != nil || d <= 0 || d > MaxCPUTime {
-		return code.New(code.InvalidParameter, "a processor profile needs a duration of at most %v", MaxCPUTime)
+		return code.New(code.InvalidParameter, "a CPU profile needs a duration of at most %v", MaxCPUTime)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch len(p.waiters) {
 	case maxCPUWaiters:
-		return code.New(code.SystemBusy, "too many requests wait for the processor profile")
+		return code.New(code.SystemBusy, "too many requests wait for the CPU profile")
 	case 0:
 		out := new(bytes.Buffer)
 		if err := pprof.StartCPUProfile(out); err != nil {

@@ -64,7 +64,7 @@ func parseNamed(text string, parseAddr func(string) (string, error)) ([]Addr, er
 		case err != nil:
 			return nil, err
 		case slices.ContainsFunc(out, func(a Addr) bool { return a.Name == name }):
-			return nil, fmt.Errorf("the name %s stands twice", name)
+			return nil, fmt.Errorf("the name %s is given twice", name)
 		case len(out) == maxNames:
 			return nil, fmt.Errorf("there are more than %d names", maxNames)
 		}

@@ -108,7 +108,7 @@ func (s *Sandbox) awaitRoutes(ctx context.Context, addr string, topics []topic) 
 			route, err := client.Route(ctx, t.name)
 			complete := func(q body.QueueData) bool { return q.WriteQueueNums == t.queues }
 			if err == nil && !slices.ContainsFunc(route.QueueDatas, complete) {
-				return fmt.Errorf("it does not have %d queues", t.queues)
+				return fmt.Errorf("the route does not have %d queues yet", t.queues)
 			}
 			return err
 		})
