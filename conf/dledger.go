@@ -46,7 +46,9 @@ func (d *DLedger) noteGiven(key string) bool {
 // one that is new, which means founded at format level 3, needs no more than that.
 func (b *Broker) Copies(newGroup bool) int {
 	copies := max(1, int(b.InSyncReplicas))
-	if b.EnableDLegerCommitLog && (!b.AllAckInSyncStateSet || newGroup && !b.AllAckGiven) {
+	majorityByDefault := newGroup && !b.AllAckGiven
+	majoritySuffices := !b.AllAckInSyncStateSet || majorityByDefault
+	if b.EnableDLegerCommitLog && majoritySuffices {
 		members := len(split(b.DLegerPeers, ";"))
 		return min(members, max(copies, members/2+1))
 	}

@@ -214,7 +214,8 @@ func (e *Editor[T, P]) applyAndSave(next *T, plan *updatePlan) error {
 // findFile reports whether there is a file to save in. It fails if there is none for keys that need one.
 func (e *Editor[T, P]) findFile(path string, afterRestart []string) (found bool, _ error) {
 	_, err := e.Files.ReadFile(path)
-	found = path != "" && (e.CreateFile || !errors.Is(err, fs.ErrNotExist))
+	existsOrIsCreated := e.CreateFile || !errors.Is(err, fs.ErrNotExist)
+	found = path != "" && existsOrIsCreated
 	if !found && len(afterRestart) > 0 {
 		return false, fmt.Errorf("%s: needs a restart, but there is no configuration file to save it in",
 			strings.Join(afterRestart, ", "))
@@ -246,7 +247,10 @@ func changedProperties(properties []Property, shown map[string]string) []Propert
 	var changed []Property
 	for _, key := range slices.Sorted(maps.Keys(last)) {
 		p := last[key]
-		if value, ok := shown[key]; ok && value == p.Value || IsSecret(key) && p.Value == Mask {
+		value, isShown := shown[key]
+		unchanged := isShown && value == p.Value
+		stillMasked := IsSecret(key) && p.Value == Mask
+		if unchanged || stillMasked {
 			continue
 		}
 		changed = append(changed, p)

@@ -22,5 +22,6 @@ type LightQueues struct {
 
 // alwaysOn reports whether a key of Apache RocketMQ turns on a feature that needs no key here.
 func alwaysOn(key, text string) bool {
-	return (key == "enableLmq" || key == "enableMultiDispatch") && strings.EqualFold(strings.TrimSpace(text), "true")
+	isLMQSwitch := key == "enableLmq" || key == "enableMultiDispatch"
+	return isLMQSwitch && strings.EqualFold(strings.TrimSpace(text), "true")
 }

@@ -144,7 +144,8 @@ func (p *Proxy) complete(_ string, r *Report) {
 	if p.ProxyName == "" {
 		p.ProxyName, _ = os.Hostname() // The label may stay empty.
 	}
-	if p.CertPath != "" || !p.SelfSigned && p.TLSServerCertPath == "" && p.TLSServerMode != "disabled" {
+	lacksCertificate := !p.SelfSigned && p.TLSServerCertPath == "" && p.TLSServerMode != "disabled"
+	if p.CertPath != "" || lacksCertificate {
 		dir := filepath.Join(p.RocketmqHome, "conf", "tls")
 		if !exists(dir) { // Without rocketmqHome, that was the working directory's, which releases have read.
 			dir = filepath.Join(vfs.Home(p.RocketmqHome), "conf", "tls")
@@ -188,7 +189,8 @@ func (l *loader) jsonFile(path string, text []byte) error {
 	}
 	for _, key := range slices.Sorted(maps.Keys(members)) {
 		switch value := members[key]; {
-		case value == nil || key == "useEndpointPortFromRequest" && *value == "true":
+		case value == nil:
+		case key == "useEndpointPortFromRequest" && *value == "true":
 		case key == "nameSrvAddr": // The right spelling sorts after this one, and so overrides it.
 			l.report.add(Finding{Adjusted, path, 0, key, string(*value), "read as namesrvAddr"})
 			l.set(path, 0, "namesrvAddr", string(*value))

@@ -58,7 +58,10 @@ func (l *loader) deriveQuorum(c *Controller) error {
 // controllerStorePath, so each new one gets a subdirectory. Existing state stays where it is.
 func (c *Controller) memberDirectory() string {
 	own := filepath.Join(c.ControllerStorePath, "raft-"+url.PathEscape(c.ControllerDLegerSelfId))
-	if exists(own) || c.sharesHost() && !exists(filepath.Join(c.ControllerStorePath, raftFile)) {
+	if exists(own) {
+		return own
+	}
+	if c.sharesHost() && !exists(filepath.Join(c.ControllerStorePath, raftFile)) {
 		return own
 	}
 	return c.ControllerStorePath

@@ -33,7 +33,8 @@ type Sites struct {
 // ForwardsPulls reports whether this broker, as a replica, passes the pulls that it cannot serve
 // to the master.
 func (b *Broker) ForwardsPulls() bool {
-	return b.EnableControllerMode && (b.BrokerZone != "" || b.SyncFromLastFile)
+	needsMasterForPulls := b.BrokerZone != "" || b.SyncFromLastFile
+	return b.EnableControllerMode && needsMasterForPulls
 }
 
 // MayBeLearner reports whether this replica may stay out of the SyncStateSet after it has caught up.

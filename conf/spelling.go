@@ -97,7 +97,8 @@ func (k Key) fallback(text string) (string, bool) {
 		return "false", k.Name != "allAckInSyncStateSet" && !k.mustBeValid()
 	}
 	n, err := strconv.ParseInt(k.intended(text), 10, 64)
-	if k.Type == "string" || k.Apply == Startup || n <= 0 || err != nil && !errors.Is(err, strconv.ErrRange) {
+	malformed := err != nil && !errors.Is(err, strconv.ErrRange)
+	if k.Type == "string" || k.Apply == Startup || n <= 0 || malformed {
 		return "", false
 	}
 	if low, _ := strconv.ParseInt(k.Min, 10, 64); n < low {

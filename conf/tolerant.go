@@ -135,5 +135,8 @@ func exists(path string) bool {
 // hasEntries reports whether path exists and is not an empty directory.
 func hasEntries(path string) bool {
 	entries, err := os.ReadDir(path)
-	return len(entries) > 0 || err != nil && exists(path)
+	if len(entries) > 0 {
+		return true
+	}
+	return err != nil && exists(path)
 }

@@ -112,8 +112,8 @@ func zeroedSeal(text []byte) bool {
 // an entry without a name separator, which no reader sees.
 func spoilMarker(text []byte, phyOffset int64) {
 	// An exact marker counts whatever follows it.
-	if resemblesSeal(text, phyOffset) ||
-		len(text) >= sealEntrySize && binary.LittleEndian.Uint64(text) == sealMarker(phyOffset) {
+	hasExactMarker := len(text) >= sealEntrySize && binary.LittleEndian.Uint64(text) == sealMarker(phyOffset)
+	if hasExactMarker || resemblesSeal(text, phyOffset) {
 		copy(text, "--")
 	}
 }

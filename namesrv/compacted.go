@@ -50,11 +50,14 @@ func (k keyHolders) shared() (list []keyHolder) {
 	return list
 }
 
-// register takes note of the topics of a registration. Only a master ends its group's part in one.
+// register takes note of the compacted topics of a registration. Any replica can add its group as
+// a holder, but only the master can remove it.
 func (k keyHolders) register(r *Registration, fx *Effects) {
 	for name, c := range r.Topics {
 		h := keyHolder{name, r.Name, r.Cluster, c.Attributes[routeext.PausedAttribute] != ""}
-		if !rocketmq.IsCompacted(c.Attributes) || c.Perm&rocketmq.PermWrite == 0 && !h.Paused || c.WriteQueueNums <= 0 {
+		writableOrPaused := c.Perm&rocketmq.PermWrite != 0 || h.Paused
+		holdsKeys := rocketmq.IsCompacted(c.Attributes) && writableOrPaused && c.WriteQueueNums > 0
+		if !holdsKeys {
 			if r.ID == masterID {
 				k.remove(name, r.Name, fx)
 			}

@@ -39,7 +39,9 @@ func (d *departedBrokers) observe(e Event, now time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.list = slices.DeleteFunc(d.list, func(old departure) bool {
-		return old.Addr == e.Addr && e.Addr != "" || old.Name == e.Name && old.ID == e.ID
+		sameAddr := old.Addr == e.Addr && e.Addr != ""
+		sameID := old.Name == e.Name && old.ID == e.ID
+		return sameAddr || sameID
 	})
 	if !e.Joined && slices.Contains([]Reason{ReasonUnregistered, ReasonClosed, ReasonExpired}, e.Reason) {
 		left := routeext.Departure{Cluster: e.Cluster, Name: e.Name, ID: e.ID, Addr: e.Addr}
@@ -93,7 +95,7 @@ func (l *listener) healthIfAsked(r *remoting.Request) (header.Appender, error) {
 		return nil, nil
 	}
 	health := routeext.Health{ID: l.id, Version: version.Castor}
-	if err := l.ready(); err != nil { // The end of its wait adds departures.
+	if err := l.ready(); err != nil { // This comes first, because it can add departures.
 		health.NotReady = err.Error()
 	}
 	health.Departed = l.roster.departed.recent(l.kv.namespace(routeext.RetiredNamespace), l.clock.Now())

@@ -67,9 +67,8 @@ func (g *group) nameAddrs(main *Broker, listeners []string) (out []namedBroker) 
 		seen := g.seenFrom(listener)
 		copied := *main
 		b := namedBroker{Broker: &copied, groupAddrs: map[int64]string{}}
-		// Filter servers have no named addresses.
 		b.BrokerAddrs = map[int64]string{}
-		b.Filters = nil
+		b.Filters = nil // Filter servers have no named addresses.
 		for _, id := range slices.Sorted(maps.Keys(seen.members)) {
 			m := seen.members[id]
 			b.BrokerAddrs[id] = m.at.addr

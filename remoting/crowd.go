@@ -19,7 +19,8 @@ import (
 //   - A poller whose round has become long leaves the further connections to a few workers.
 //
 // Members of the cluster pass no gate. But Go gives no goroutine priority, so they can still be late by a
-// second. Server.Crowded tells the broker to ask for more patience meanwhile.
+// second. While Server.Crowded holds, the broker therefore asks the controllers for a longer
+// heartbeat timeout.
 
 const (
 	// maxServing is the number of goroutines that may serve the connections of clients at once.
@@ -57,10 +58,14 @@ func (m *waitMeter) crowded() bool {
 	return until != nil && time.Now().Before(*until)
 }
 
-// Crowded reports whether clients have recently come faster than the server could serve them. A gate
-// that stands still does not count, because a hanging disk is no reason for patience.
+// Crowded reports whether clients have recently come faster than the server could serve them.
+// Waits at a gate that nobody leaves do not count: their cause is something like a hanging disk,
+// for which the master should be replaced without delay.
 func (s *Server) Crowded() bool {
-	return s.serving != nil && (s.serving.waits.crowded() || s.handshakes.waits.crowded())
+	if s.serving == nil {
+		return false
+	}
+	return s.serving.waits.crowded() || s.handshakes.waits.crowded()
 }
 
 func newGate(places int) *gate { return &gate{places: make(chan struct{}, places)} }

@@ -43,6 +43,10 @@ type clockReading struct {
 	roundTrip time.Duration
 }
 
+// isUsable reports whether the reading is recent. The answer that a peer does not observe
+// deadlines holds for as long as the connection.
+func (r clockReading) isUsable() bool { return r.peerMs == 0 || time.Since(r.received) < maxClockAge }
+
 // AppendFields implements header.Appender.
 func (r clockReading) AppendFields(w *header.Writer) { w.Int(clockField, r.peerMs) }
 
@@ -77,7 +81,7 @@ func (c *Conn) Deadline(ctx context.Context, lifetime time.Duration) (Deadline, 
 }
 
 func (c *Conn) readClock(ctx context.Context) (*clockReading, error) {
-	if last := c.peerClock.Load(); last != nil && (last.peerMs == 0 || time.Since(last.received) < maxClockAge) {
+	if last := c.peerClock.Load(); last != nil && last.isUsable() {
 		return last, nil
 	}
 	asked := time.Now()
@@ -87,7 +91,7 @@ func (c *Conn) readClock(ctx context.Context) (*clockReading, error) {
 	}
 	reading := &clockReading{received: time.Now(), roundTrip: time.Since(asked)}
 	if text, ok := reply.Ext(clockField); ok {
-		reading.peerMs, _ = strconv.ParseInt(text, 10, 64) // A malformed clock is no clock.
+		reading.peerMs, _ = strconv.ParseInt(text, 10, 64) // Text that is no number yields 0.
 	}
 	c.peerClock.Store(reading)
 	return reading, nil

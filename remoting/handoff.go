@@ -83,8 +83,10 @@ func (s *Server) HandOff() {
 	pollUntil(opening, func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		// A client that has begun a handshake has a request waiting, which would fail with it.
-		return len(s.opening) == 0 && s.acceptEnded.Load() || time.Now().After(deadline) && len(s.shaking) == 0
+		allOpened := len(s.opening) == 0 && s.acceptEnded.Load()
+		// A client in a TLS handshake has a request waiting, which would fail if the wait ended.
+		mayGiveUp := time.Now().After(deadline) && len(s.shaking) == 0
+		return allOpened || mayGiveUp
 	})
 	moveAll()
 	_ = g.Stop() // The goroutines return no errors.
@@ -140,7 +142,8 @@ func (c *Conn) handOff(ctx context.Context) error {
 func (c *Conn) sealOutput(requests int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.closed && (c.replies < requests || c.sending || c.out != nil) {
+	owesOutput := c.replies < requests || c.sending || c.out != nil
+	if !c.closed && owesOutput {
 		return false
 	}
 	c.sending = true

@@ -52,7 +52,10 @@ func (l *Lane) push(t laneTask) (dropped []*Request) {
 	defer l.mu.Unlock()
 	key := t.key()
 	size := t.size()
-	full := func() bool { return l.count >= l.capacity || l.bytes > 0 && l.bytes+size > laneBytes }
+	full := func() bool {
+		exceedsBytes := l.bytes > 0 && l.bytes+size > laneBytes // An empty lane takes any size.
+		return l.count >= l.capacity || exceedsBytes
+	}
 	for full() {
 		victim := l.largerLocked(key, size)
 		if victim == nil {
@@ -209,8 +212,8 @@ func (l *Lane) giveTurn(line *laneLine) {
 	l.wakeLocked()
 }
 
-// wakeLocked has a worker look for a request. The token of a request is gone if a worker has found
-// that its owner must wait.
+// wakeLocked has a worker look for a request. Each push adds a token that wakes a worker, but a
+// worker uses the token up even if it finds that the request's owner must wait.
 func (l *Lane) wakeLocked() {
 	if len(l.turns) > 0 && len(l.ready) == 0 {
 		l.addToken()

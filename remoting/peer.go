@@ -121,7 +121,11 @@ func (t *TLS) clientAddr(nc *net.TCPConn, h proxyproto.Header, member bool) net.
 	policy := t.ProxyPolicy()
 	keepersSign := len(policy.Keys) > 0 && t.MembershipEnforced()
 	fromKeeper := h.Tag == handoff.RelayTag || h.Tag == handoff.DismissTag
-	if policy.Allows(from, h) || fromKeeper && !keepersSign && t.cluster.isReplica != nil && t.cluster.isReplica(from) {
+	if policy.Allows(from, h) {
+		return net.TCPAddrFromAddrPort(h.Source)
+	}
+	// Unless port keepers sign their headers, one is trusted for running on the host of a replica.
+	if fromKeeper && !keepersSign && t.cluster.isReplica != nil && t.cluster.isReplica(from) {
 		return net.TCPAddrFromAddrPort(h.Source)
 	}
 	if h.Tag == proxyproto.AdvisoryTag {

@@ -16,7 +16,8 @@ import (
 func (c *Checker) Unrestricted(caller *Caller) bool {
 	u := caller.User
 	checked := c.needs.Load().authorization.covers(caller.operation)
-	return !checked || caller.Whitelisted || u != nil && u.Super && !u.Disabled
+	isEnabledSuper := u != nil && u.Super && !u.Disabled
+	return !checked || caller.Whitelisted || isEnabledSuper
 }
 
 // Allows is Authorize without an error or an audit record.
@@ -70,7 +71,10 @@ func (c *Checker) AuthorizeSigned(caller *Caller, res Resource, actions Action) 
 
 // AllowsSigned is AuthorizeSigned without an error or an audit record.
 func (c *Caller) AllowsSigned(res Resource, actions Action) bool {
-	return c.IsSuper() || c.Verified && c.decide(res, actions).Allows()
+	if c.IsSuper() {
+		return true
+	}
+	return c.Verified && c.decide(res, actions).Allows()
 }
 
 // Refuse records and returns a refusal that does not come from a rule.

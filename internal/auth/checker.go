@@ -83,7 +83,10 @@ func newRequirement(enabled bool, whitelist string) requirement {
 }
 
 func (r requirement) covers(o operation) bool {
-	return r.enabled && (len(r.exempt) == 0 || !r.exempt[o])
+	if !r.enabled {
+		return false
+	}
+	return len(r.exempt) == 0 || !r.exempt[o]
 }
 
 // NewChecker returns an error if aclEnable is set and the files are broken, or are missing although
@@ -92,8 +95,10 @@ func NewChecker(o Options) (*Checker, error) {
 	cfg := &o.Config
 	c := &Checker{Audit: newAudit(o.Log, o.Clock), opts: o}
 	if cfg.AclEnable {
-		switch files, err := OpenFiles(o.FS, o.Home, cfg.AclFilePath); {
-		case cfg.AuthenticationEnabled && (errors.Is(err, ErrNoFiles) || cfg.MigrateAuthFromV1Enabled):
+		files, err := OpenFiles(o.FS, o.Home, cfg.AclFilePath)
+		missingOrMigrated := errors.Is(err, ErrNoFiles) || cfg.MigrateAuthFromV1Enabled
+		switch {
+		case cfg.AuthenticationEnabled && missingOrMigrated:
 			o.Log.Warn("aclEnable is ignored, because the users of authenticationEnabled replace the ACL files")
 		case err != nil:
 			return nil, fmt.Errorf("aclEnable: %w", err)
@@ -115,10 +120,10 @@ func NewChecker(o Options) (*Checker, error) {
 
 // SetExemptions takes authLogOnly and the whitelists from cfg. It switches no check on or off.
 func (c *Checker) SetExemptions(cfg *conf.Auth) {
-	first := &c.opts.Config
+	atStart := &c.opts.Config
 	c.needs.Store(&needs{
-		authentication: newRequirement(first.AuthenticationEnabled || c.Files != nil, cfg.AuthenticationWhitelist),
-		authorization:  newRequirement(first.AuthorizationEnabled || c.Files != nil, cfg.AuthorizationWhitelist),
+		authentication: newRequirement(atStart.AuthenticationEnabled || c.Files != nil, cfg.AuthenticationWhitelist),
+		authorization:  newRequirement(atStart.AuthorizationEnabled || c.Files != nil, cfg.AuthorizationWhitelist),
 		logsOnly:       cfg.AuthLogOnly,
 	})
 }
@@ -176,14 +181,24 @@ type Caller struct {
 func (c *Caller) IsSuper() bool { return c.Verified && c.User.Super }
 
 // IsAdmin reports whether a super user, or an account with admin: true, signed the request.
-func (c *Caller) IsAdmin() bool { return c.Verified && (c.User.Super || c.User.admin) }
+func (c *Caller) IsAdmin() bool {
+	if !c.Verified {
+		return false
+	}
+	return c.User.Super || c.User.admin
+}
 
 // Identity returns the name of the user if the request has proved it, and otherwise "".
 func (c *Caller) Identity() string {
-	if c.Verified || c.User != nil && c.User.addresses.contains(c.Source) {
+	if c.Verified || c.comesFromUsersWhiteList() {
 		return c.User.Name
 	}
 	return ""
+}
+
+// comesFromUsersWhiteList reports whether the source is in the user's whiteRemoteAddress.
+func (c *Caller) comesFromUsersWhiteList() bool {
+	return c.User != nil && c.User.addresses.contains(c.Source)
 }
 
 // Owner returns to whom the request is accounted.
@@ -233,7 +248,10 @@ func ParseGRPCSignature(authorization, dateTime string) *GRPCSignature {
 }
 
 func (g *GRPCSignature) matches(s *Secret) bool {
-	ok := s != nil && g.dateTime != "" && (g.matched.Load() == s || s.signedText(g.dateTime, g.value))
+	if s == nil || g.dateTime == "" {
+		return false
+	}
+	ok := g.matched.Load() == s || s.signedText(g.dateTime, g.value)
 	if ok {
 		g.matched.Store(s)
 	}

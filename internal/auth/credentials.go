@@ -37,7 +37,10 @@ func ParseCredentials(text string) (c Credentials, err error) {
 			return c, fmt.Errorf("%s is empty", path)
 		}
 	}
-	if text != "" && (fastjson.Unmarshal([]byte(text), &c) != nil || c.AccessKey == "" || c.SecretKey == "") {
+	if text == "" {
+		return c, nil
+	}
+	if fastjson.Unmarshal([]byte(text), &c) != nil || c.AccessKey == "" || c.SecretKey == "" {
 		return Credentials{}, errors.New("want a JSON object with accessKey and secretKey, or username and password")
 	}
 	return c, nil
@@ -100,7 +103,7 @@ func readToolsFile(home string) (_ Credentials, warnings []string, _ error) {
 		hint := nearest.Hint(name, []string{"accessKey", "secretKey"})
 		warning := fmt.Sprintf("the unknown member %q has no effect%s", name, hint)
 		meant = meant || hint != ""
-		hints = hints + "; " + warning
+		hints += "; " + warning
 		warnings = append(warnings, path+": "+warning)
 	}
 	switch {

@@ -47,7 +47,9 @@ func (n *Needs) Each(c *remoting.Command, cluster string, check func(Resource, A
 	if n.Cluster {
 		need(Cluster(cluster), n.Actions)
 	}
-	if topic := Field(c, n.Topic...); n.Topic != nil && (topic != "" || !n.TopicOptional) {
+	topic := Field(c, n.Topic...)
+	topicOmitted := topic == "" && n.TopicOptional
+	if n.Topic != nil && !topicOmitted {
 		if n.Receipt {
 			_, topic = receipt.SplitTopic(Field(c, n.Groups[0]), topic)
 		}

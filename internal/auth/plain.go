@@ -63,7 +63,9 @@ func decodeYAML(text []byte, v any, knownKeysOnly bool) error {
 		return fmt.Errorf("%.500s", goTypes.Replace(quotedInput.ReplaceAllString(err.Error(), "(hidden)")))
 	}
 	var rest any
-	if err := d.Decode(&rest); rest != nil || err != nil && !errors.Is(err, io.EOF) {
+	restErr := d.Decode(&rest)
+	restIsMalformed := restErr != nil && !errors.Is(restErr, io.EOF)
+	if rest != nil || restIsMalformed {
 		return errors.New("the file has more than one YAML document")
 	}
 	return nil
@@ -93,14 +95,17 @@ func (p *plainRules) normalizeNode(path string, n *yaml.Node) {
 		for pair := range slices.Chunk(n.Content, 2) {
 			key := pair[0]
 			value := pair[1]
-			if key.Value == "admin" && value.Tag == "!!str" && (value.Value == "true" || value.Value == "false") {
+			spellsBoolean := value.Value == "true" || value.Value == "false"
+			if key.Value == "admin" && value.Tag == "!!str" && spellsBoolean {
 				value.Tag = "!!bool"
 				value.Style = 0
 				p.warnings = append(p.warnings, fmt.Sprintf("%s:%d: the value of admin is in quotes", path, key.Line))
 			}
 			at, repeated := places[key.Value]
-			if !repeated || key.Value == "accessKey" && value.Value != kept[at+1].Value {
-				// Two access keys are two accounts without a dash between them, which the decoder refuses.
+			// Two access keys are two accounts without a dash between them. Both are kept, so that
+			// the decoder refuses the file.
+			secondAccount := repeated && key.Value == "accessKey" && value.Value != kept[at+1].Value
+			if !repeated || secondAccount {
 				places[key.Value] = len(kept)
 				kept = append(kept, key, value)
 				continue
@@ -137,12 +142,19 @@ func (p *plainRules) add(path string, text []byte) error {
 		}
 		if p.users[u.Name] == nil {
 			p.users[u.Name] = u
-			if p.server == nil || u.Super && !p.server.Super || u.admin && !p.server.admin {
+			if p.server == nil || outranks(u, p.server) {
 				p.server = u
 			}
 		}
 	}
 	return nil
+}
+
+// outranks reports whether u is a super user or an admin, and other is not.
+func outranks(u, other *User) bool {
+	gainsSuper := u.Super && !other.Super
+	gainsAdmin := u.admin && !other.admin
+	return gainsSuper || gainsAdmin
 }
 
 func (a *plainAccount) user(path string) (*User, error) {

@@ -126,7 +126,9 @@ func (p *Policy) search(fallback bool, res Resource, actions Action, source neti
 // match returns a rule of one scope that applies, preferring a denial.
 func (p *Policy) match(s Scope, actions Action, source netip.Addr) (found *Rule) {
 	for _, r := range p.byScope[s] {
-		if (found == nil || found.allow && !r.allow) && r.applies(actions, source) {
+		deniesGrant := found.Allows() && !r.allow
+		preferred := found == nil || deniesGrant
+		if preferred && r.applies(actions, source) {
 			found = r
 		}
 	}

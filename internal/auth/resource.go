@@ -122,7 +122,11 @@ func Stored(v *message.View, group string) Resource {
 		topic = target
 	}
 	source, original := receipt.SplitTopic(group, topic)
-	if group != "" && (source != receipt.RetryV1 || rocketmq.IsPopRetryOf(v, group)) {
+	if group == "" {
+		return Topic(topic)
+	}
+	// The name of a retry topic of version 1 is ambiguous, so the message must confirm it.
+	if source != receipt.RetryV1 || rocketmq.IsPopRetryOf(v, group) {
 		topic = original
 	}
 	return Topic(topic)

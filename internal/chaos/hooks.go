@@ -80,7 +80,8 @@ type faultyDisk struct {
 }
 
 func (d *faultyDisk) hook(op vfs.Op, path string, offset, size int64) error {
-	if op != vfs.OpWriteAt && op != vfs.OpSyncData || onNeighbourDisk(path) {
+	writesOrSyncs := op == vfs.OpWriteAt || op == vfs.OpSyncData
+	if !writesOrSyncs || onNeighbourDisk(path) {
 		return nil
 	}
 	switch d.mode.Load() {

@@ -120,7 +120,8 @@ func (c *cluster) checkVoters(ctx context.Context) error {
 	for _, p := range c.brokers {
 		view := c.metadata(ctx, p)
 		members := strings.Count(view.Peers, ";")
-		if view.ControllerLeaderID == "" || members != len(c.brokers) || p == m && view.IsLeader {
+		masterLeads := p == m && view.IsLeader
+		if view.ControllerLeaderID == "" || members != len(c.brokers) || masterLeads {
 			return fmt.Errorf("the quorum has not settled: %s reports %+v", p.name, view)
 		}
 	}

@@ -84,7 +84,8 @@ func Main(ctx context.Context, args []string, out io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
-	if (siteLayouts[o.mode] != nil || o.delay > 0) && os.Getenv(networkVariable) == "" {
+	needsOwnNetwork := siteLayouts[o.mode] != nil || o.delay > 0
+	if needsOwnNetwork && os.Getenv(networkVariable) == "" {
 		_, err := rerunInNamespaces(ctx, args, true, out)
 		return err
 	}

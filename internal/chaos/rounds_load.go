@@ -58,7 +58,8 @@ func (o clusterOptions) kindsConfig() workload.Config {
 		if f.Name == keyedFlow || f.Kind == workload.DelayLevel {
 			f.Pause = shortPause
 		}
-		if o.firstLevelFits() || f.Kind != workload.DelayLevel && !slices.Contains(f.Consumers, workload.Retrying) {
+		usesDelayLevels := f.Kind == workload.DelayLevel || slices.Contains(f.Consumers, workload.Retrying)
+		if o.firstLevelFits() || !usesDelayLevels {
 			cfg.Flows = append(cfg.Flows, f)
 		}
 	}

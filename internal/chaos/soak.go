@@ -220,7 +220,7 @@ func (s *soak) run(ctx context.Context) error {
 			if err := s.runFault(ctx, f); err != nil {
 				return fmt.Errorf("fault %d, %s: %w", round+1, f.name, err)
 			}
-			round = round + 1
+			round++
 			nextFault = max(now+between, s.elapsed()+between/2)
 		}
 	}

@@ -119,7 +119,7 @@ func (a *ageing) earliestBrokerTime(t time.Time) time.Time {
 func (a *ageing) step(noticed time.Time) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.offset = a.offset + ageingStep
+	a.offset += ageingStep
 	a.noticed = noticed
 	return a.offset
 }

@@ -190,7 +190,8 @@ func scrape(ctx context.Context, addr string) (map[string]float64, error) {
 	families, err := parser.TextToMetricFamilies(response.Body)
 	values := map[string]float64{}
 	for name, family := range families {
-		if (strings.HasPrefix(name, "go_") || strings.HasPrefix(name, "process_")) && len(family.GetMetric()) > 0 {
+		ofProcess := strings.HasPrefix(name, "go_") || strings.HasPrefix(name, "process_")
+		if ofProcess && len(family.GetMetric()) > 0 {
 			values[name] = family.GetMetric()[0].GetGauge().GetValue()
 		}
 	}

@@ -34,7 +34,7 @@ func (s *soak) config() workload.Config {
 		}
 	}
 	for _, f := range workload.Flows("timer", "recall", "transaction") {
-		f.Name = f.Name + "-long"
+		f.Name += "-long"
 		f.Consumers = []workload.Consumer{workload.Prompt}
 		// A long delay that begins near the end would only prolong the run.
 		f.Delay = longDelay

@@ -79,7 +79,8 @@ func (t *toolTransport) Call(
 		return r, nil
 	}
 	dial, ok := errors.AsType[*net.OpError](err)
-	if ok && dial.Op == "dial" || ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded) {
+	dialFailed := ok && dial.Op == "dial"
+	if dialFailed || ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded) {
 		return nil, err
 	}
 	advice, _, _ := t.probes.Do(addr, func() (any, error) { return t.findCause(ctx, addr, err), nil })
@@ -100,7 +101,8 @@ func (t *toolTransport) findCause(ctx context.Context, addr string, err error) s
 	shown, _ := t.shakeHands(ctx, addr)
 	speaksTLS := len(shown.Chain) > 0
 	speaksPlain := false
-	if !speaksTLS && (member || t.keys.TLSEnable) {
+	toolUsesTLS := member || t.keys.TLSEnable
+	if !speaksTLS && toolUsesTLS {
 		plain := remoting.NewClient(nil, nil)
 		defer plain.Close()
 		speaksPlain = answers(ctx, plain, addr)

@@ -25,7 +25,8 @@ func StaticQueues(route *body.TopicRouteData) (n int32, brokerName string) {
 	}
 	for _, info := range route.TopicQueueMappingByBroker {
 		if info.TotalQueues > n {
-			n, brokerName = info.TotalQueues, StaticBrokerName(info.Scope)
+			n = info.TotalQueues
+			brokerName = StaticBrokerName(info.Scope)
 		}
 	}
 	return n, brokerName
@@ -36,7 +37,9 @@ func StaticOwner(route *body.TopicRouteData, id int32) (owner string) {
 	var epoch int64
 	for name, info := range route.TopicQueueMappingByBroker {
 		_, claims := info.CurrIDMap[id]
-		if claims && (owner == "" || info.Epoch > epoch || info.Epoch == epoch && name < owner) {
+		winsTie := info.Epoch == epoch && name < owner
+		isBest := owner == "" || info.Epoch > epoch || winsTie
+		if claims && isBest {
 			owner = name
 			epoch = info.Epoch
 		}

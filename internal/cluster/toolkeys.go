@@ -149,8 +149,8 @@ func (s settings) parse(getenv func(string) string) (conf.TLS, error) {
 	}
 	// The loader needs variables to expand paths, but must not find the settings of a server.
 	cfg, report, err := conf.LoadTolerant[conf.Namesrv]("", values, func(name string) (string, bool) {
-		if !strings.HasSuffix(name, "_HOME") &&
-			(strings.HasPrefix(name, "ROCKETMQ_") || strings.HasPrefix(name, "JAVA_")) {
+		mayHoldSettings := strings.HasPrefix(name, "ROCKETMQ_") || strings.HasPrefix(name, "JAVA_")
+		if mayHoldSettings && !strings.HasSuffix(name, "_HOME") {
 			return "", false
 		}
 		return getenv(name), true
@@ -166,7 +166,8 @@ func (s settings) parse(getenv func(string) string) (conf.TLS, error) {
 		if replacedEmptyBool(f) {
 			return conf.TLS{}, fmt.Errorf("%s: %s is empty: want true or false", s[f.Key].source, f.Key)
 		}
-		if f.Kind == conf.Suspicious && (strings.HasSuffix(f.Key, "Path") || strings.HasSuffix(f.Key, "File")) {
+		namesFile := strings.HasSuffix(f.Key, "Path") || strings.HasSuffix(f.Key, "File")
+		if f.Kind == conf.Suspicious && namesFile {
 			if _, err := os.Stat(conf.Values(cfg, toolKeys)[f.Key]); err != nil {
 				return conf.TLS{}, fmt.Errorf("%s: %s: %w; %s", s[f.Key].source, f.Key, err, f.Detail)
 			}

@@ -21,8 +21,8 @@ type handled struct {
 }
 
 func (h *handled) add(more handled) {
-	h.Copies = h.Copies + more.Copies
-	h.Filtered = h.Filtered + more.Filtered
+	h.Copies += more.Copies
+	h.Filtered += more.Filtered
 }
 
 // checkpoint states that every selected source message below Next has a copy below TargetEnd, or is
@@ -51,7 +51,8 @@ func (c *checkpoint) setTarget(r *record) {
 // matchesSource checks a page that was read from Next-1. An expired message counts as a match.
 func (c *checkpoint) matchesSource(p page) bool {
 	r := p.at(c.Next - 1)
-	return c.Next <= p.end && (r == nil || c.StoredMs == 0 || r.storedMs == c.StoredMs)
+	sameMessage := r == nil || c.StoredMs == 0 || r.storedMs == c.StoredMs
+	return c.Next <= p.end && sameMessage
 }
 
 // pair is a source queue, its destination, and the progress between them.
@@ -100,7 +101,8 @@ func (p *pair) targetIntact(ctx context.Context) (bool, error) {
 	}
 	got, err := p.target.read(ctx, p.TargetEnd-1, 1)
 	r := got.at(p.TargetEnd - 1)
-	return p.TargetEnd <= got.end && (r == nil || p.TargetSum == 0 || fingerprint(r.props) == p.TargetSum), err
+	sameMessage := r == nil || p.TargetSum == 0 || fingerprint(r.props) == p.TargetSum
+	return p.TargetEnd <= got.end && sameMessage, err
 }
 
 func (p *pair) sourceIntact(ctx context.Context, c checkpoint) (bool, error) {
@@ -190,7 +192,7 @@ func (p *pair) lastLinkedCopy(ctx context.Context, accept func(hop) (bool, error
 		}
 		if h.offset+1 == after {
 			after = h.after
-			linked = linked + 1
+			linked++
 		}
 		return after == 0 || linked > pageSize, nil
 	})

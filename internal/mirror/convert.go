@@ -31,11 +31,12 @@ type rules struct {
 }
 
 func (u *rules) selects(r *record) bool {
-	if _, loops := r.origin.in(u.targetCluster); loops || u.nativeOnly && len(r.origin) > 0 {
+	_, loops := r.origin.in(u.targetCluster)
+	unwantedCopy := u.nativeOnly && len(r.origin) > 0
+	if loops || unwantedCopy || slices.Contains(u.skip, r.offset) {
 		return false
 	}
-	return !slices.Contains(u.skip, r.offset) &&
-		(len(u.tags) == 0 || slices.Contains(u.tags, string(r.props.Lookup(message.PropTags))))
+	return len(u.tags) == 0 || slices.Contains(u.tags, string(r.props.Lookup(message.PropTags)))
 }
 
 // batch is the content of one send. The protocol has one set of header fields for all its items.
@@ -61,18 +62,23 @@ func (u *rules) nextBatch(records []record, at checkpoint, limit int) (b batch, 
 		if !u.selects(r) {
 			continue
 		}
-		if r.damaged || r.sysFlag&keptSysFlags != b.sysFlag || r.reconsumeTimes != b.reconsumeTimes ||
-			r.bornMs != b.bornMs && !u.shareBornTime {
+		bornTimeFits := r.bornMs == b.bornMs || u.shareBornTime
+		headerFits := r.sysFlag&keptSysFlags == b.sysFlag && r.reconsumeTimes == b.reconsumeTimes && bornTimeFits
+		if r.damaged || !headerFits {
 			break
 		}
 		props := u.properties(r, b.bornMs, hop{u.queue, r.offset, r.storedMs, after, at.loss})
 		size += len(r.body) + len(props)
 		alone := props.Lookup(message.PropMultiDispatch) != nil // Java gives a batch's messages to no LMQ.
-		if len(props) > message.MaxProperties || i > 0 && (size > maxBatchBytes || alone) {
+		mayJoinOthers := size <= maxBatchBytes && !alone
+		needsNextBatch := i > 0 && !mayJoinOthers
+		if len(props) > message.MaxProperties || needsNextBatch {
 			break
 		}
 		b.items = append(b.items, message.BatchItem{Flag: r.flag, Body: r.body, Properties: props})
-		if last, after = r, r.offset+1; alone {
+		last = r
+		after = r.offset + 1
+		if alone {
 			break
 		}
 	}

@@ -15,7 +15,8 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// verifyAfter is the pause after which the target could have failed over without a failed request.
+// verifyAfter is the time without a send after which the target is compared with the checkpoint
+// again. In such a pause, the target can fail over and lose copies without any request failing.
 const verifyAfter = 100 * time.Millisecond
 
 var (

@@ -64,7 +64,7 @@ func (c *cluster) readID(ctx context.Context) error {
 			return err
 		})
 		if !errors.Is(err, errNoMaster) {
-			masters = masters + 1
+			masters++
 			failure = cmp.Or(failure, err)
 		}
 		c.id = cmp.Or(c.id, stored.Cluster)

@@ -116,7 +116,8 @@ func (l *lease) renew(ctx context.Context) error {
 			return err
 		}
 		// The state is empty on an Apache slave that was promoted before it had fetched the group.
-		if state.Owner != l.client && (state.Owner != "" || len(state.Queues) > 0) {
+		isEmpty := state.Owner == "" && len(state.Queues) == 0
+		if state.Owner != l.client && !isEmpty {
 			return errStandby
 		}
 	}

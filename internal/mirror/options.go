@@ -83,7 +83,7 @@ func parseOptions(args []string) (options, error) {
 		topics: map[string][]string{}, skip: map[body.MessageQueue][]int64{},
 		reportInterval: 10 * time.Second, tick: defaultTick, leaseTime: defaultLeaseTime,
 	}
-	if len(args) > 0 && (args[0] == commandStatus || args[0] == commandOffsets) {
+	if len(args) > 0 && slices.Contains([]string{commandStatus, commandOffsets}, args[0]) {
 		o.command = args[0]
 		args = args[1:]
 	}

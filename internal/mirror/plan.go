@@ -55,11 +55,15 @@ func (p *planner) plan(broker string) (layout, []destination) {
 	if kind == "" {
 		kind, partner = p.chooseLayout(broker, first, len(from), to)
 	}
-	if !p.priority && (kind == layoutCreated || len(to) == 0) {
+	createsQueues := kind == layoutCreated || len(to) == 0
+	if !p.priority && createsQueues {
 		return kind, p.allocate(broker)
 	}
-	// Two opposite mirrors would enlarge each other's topic forever without the last condition.
-	keepIDs := p.priority || kind == layoutPaired && (p.target[partner] >= p.source[broker] || len(to) < len(from))
+	// The target's topic may grow only while it has fewer queues than the source's. Otherwise two
+	// opposite mirrors would enlarge each other's topic forever.
+	fitsOrMayGrow := p.target[partner] >= p.source[broker] || len(to) < len(from)
+	staysPaired := kind == layoutPaired && fitsOrMayGrow
+	keepIDs := p.priority || staysPaired
 	var added []destination
 	for id := int32(len(state.Queues)); id < p.source[broker]; id++ {
 		if keepIDs {

@@ -41,8 +41,9 @@ func (q remoteQueue) read(ctx context.Context, offset int64, limit int) (p page,
 		if err := r.Decode(&h); err != nil {
 			return err
 		}
+		outsideQueue := offset < h.MinOffset || offset >= h.MaxOffset
 		switch {
-		case err != nil && (offset < h.MinOffset || offset >= h.MaxOffset):
+		case err != nil && outsideQueue:
 			p = page{next: max(offset, h.MinOffset), end: h.MaxOffset}
 			return nil
 		case h.NextBeginOffset <= offset || rc == code.PullNotFound || rc == code.PullOffsetMoved:
@@ -101,7 +102,7 @@ func (q remoteQueue) extent(ctx context.Context) (extent body.TopicOffset, _ err
 		}
 		return err
 	})
-	// -1 if never written.
+	// A broker answers -1 for a queue that was never written.
 	extent.MinOffset = max(0, extent.MinOffset)
 	extent.MaxOffset = max(0, extent.MaxOffset)
 	return extent, err

@@ -249,7 +249,8 @@ func (m *mirror) appendUnseen(ctx context.Context, rows []queueStatus, topic, br
 			return err
 		})
 		used := slices.ContainsFunc(probes, func(r queueStatus) bool { return r.end > 0 })
-		if err != nil || !used && uint(len(rows)+len(probes)) >= m.formerQueues {
+		pastLastQueue := !used && uint(len(rows)+len(probes)) >= m.formerQueues
+		if err != nil || pastLastQueue {
 			return rows, err
 		}
 		rows = append(rows, probes...)

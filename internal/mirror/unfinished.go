@@ -50,7 +50,8 @@ type backlog []tally
 // of returns the part that concerns a consumer group.
 func (b backlog) of(group string) backlog {
 	return slices.DeleteFunc(slices.Clone(b), func(t tally) bool {
-		return (t.kind == kindRetries || t.kind == kindPops) && t.unknown == nil && t.owner != group
+		belongsToGroup := t.kind == kindRetries || t.kind == kindPops
+		return belongsToGroup && t.unknown == nil && t.owner != group
 	})
 }
 

@@ -153,7 +153,8 @@ func (c *census) readPopTimers(ctx context.Context, reviveTopic string, pops pop
 	}
 	if err := c.readFrom(ctx, c.queue(rocketmq.TimerTopic, c.broker, 0), 0, func(r *record) error {
 		dueMs, err := strconv.ParseInt(string(r.props.Lookup(message.PropTimerOutMs)), 10, 64)
-		if realTopic(r) != reviveTopic || err == nil && dueMs < deliveredMs {
+		delivered := err == nil && dueMs < deliveredMs
+		if realTopic(r) != reviveTopic || delivered {
 			return nil
 		}
 		return pops.add(r)

@@ -38,7 +38,7 @@ type worker struct {
 	// While busy is set, the fields below belong to run.
 	busy        atomic.Bool
 	copier      copier
-	handled     observation
+	lastSeen    observation // What the last successful step has started from.
 	problem     string
 	failures    int
 	retryAt     time.Time
@@ -69,7 +69,7 @@ func (w *worker) isDue(seen observation) bool {
 	if w.failures > 0 {
 		return time.Now().After(w.retryAt)
 	}
-	return seen != w.handled || w.commitIsDue()
+	return seen != w.lastSeen || w.commitIsDue()
 }
 
 // commitIsDue holds the offset back until a loss is stored, because status trusts the offset.
@@ -88,16 +88,17 @@ func (w *worker) run(ctx context.Context, seen observation) {
 		s.slots.Release(1)
 		if err == nil {
 			w.failures = 0
-			w.handled = seen
+			w.lastSeen = seen
 		} else {
 			// The pause also lets a send with an unknown outcome become readable at the target.
 			more = false
-			w.failures = w.failures + 1
+			w.failures++
 			w.retryAt = time.Now().Add(s.tick * time.Duration(min(w.failures, maxBackoffTicks)))
 		}
 		// Apache RocketMQ acknowledges a message before it is readable, so a mismatch can be
 		// transient. The next alignment reports a real one.
-		if ctx.Err() == nil && (!errors.Is(err, errTargetChanged) || w.failures > 1) {
+		mayBeTransient := errors.Is(err, errTargetChanged) && w.failures <= 1
+		if ctx.Err() == nil && !mayBeTransient {
 			if err != nil {
 				s.counts.failures.Add(1)
 			}
@@ -115,7 +116,7 @@ func (w *worker) step(ctx context.Context, seen observation) (more bool, err err
 				return false, err
 			}
 		}
-	} else if seen.target != w.handled.target {
+	} else if seen.target != w.lastSeen.target {
 		if err := c.observeTarget(ctx, seen.target.MaxOffset); err != nil {
 			return false, err
 		}

@@ -51,7 +51,9 @@ const (
 var dropped = func() (names [16][]string) {
 	for name, p := range Properties {
 		for i := range names {
-			if c := Copy(1) << i; p.DroppedBy&c != 0 || c == Send && p.Access == ByBroker {
+			c := Copy(1) << i
+			forbiddenToSenders := c == Send && p.Access == ByBroker
+			if p.DroppedBy&c != 0 || forbiddenToSenders {
 				names[i] = append(names[i], name)
 			}
 		}

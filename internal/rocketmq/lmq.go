@@ -107,6 +107,9 @@ func IllegalInName(r rune) bool { return IllegalInLiteName(r) && r != '%' && r !
 
 // IllegalInLiteName reports whether the name of a lite topic must not have a character.
 func IllegalInLiteName(r rune) bool {
-	alphanumeric := 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9'
-	return !alphanumeric && r != '_' && r != '-'
+	switch {
+	case 'a' <= r && r <= 'z', 'A' <= r && r <= 'Z', '0' <= r && r <= '9':
+		return false
+	}
+	return r != '_' && r != '-'
 }

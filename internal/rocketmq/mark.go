@@ -91,5 +91,6 @@ func (k MarkKind) In(v *message.View) (value int64, ok bool) {
 func IsPopRetryOf(v *message.View, group string) bool {
 	popped := MarkOf(v).Kind == MarkPopRetry || v.Properties().Lookup(PropFirstPopTime) != nil
 	origin := v.Properties().Lookup(PropOriginGroup)
-	return popped && (origin == nil || string(origin) == group)
+	mayBeOfGroup := origin == nil || string(origin) == group
+	return popped && mayBeOfGroup
 }

@@ -105,7 +105,8 @@ func TopicIs(name string, traits Trait) bool {
 		return false
 	}
 	for _, t := range topicsByInitial[name[0]] {
-		if name == t.Name || t.Prefix && strings.HasPrefix(name, t.Name) {
+		matchesPrefix := t.Prefix && strings.HasPrefix(name, t.Name)
+		if matchesPrefix || name == t.Name {
 			return t.Traits&traits == traits
 		}
 	}

@@ -85,7 +85,8 @@ func (n *compare) coversRange(o *compare) bool {
 		return false
 	}
 	order := compareNumbers(narrow.value, wide.value)
-	return n.accepts[1+order] || order == 0 && !o.accepts[1]
+	excludesSameBound := order == 0 && !o.accepts[1]
+	return n.accepts[1+order] || excludesSameBound
 }
 
 // ordersAlike reports whether the order of two different bounds carries over to the properties that are compared with

@@ -1,7 +1,8 @@
 package clock
 
-// Guarded is a Clock that can doubt a step of its wall time. While it does, the two uses of the time
-// that cannot be taken back get a more careful answer than NowMs.
+// Guarded is a Clock that can suspect a step of its wall time to be wrong. Two uses of the time
+// cannot be undone: storing it in a record, and deleting data as expired. While a step is suspect,
+// these get a more careful answer than NowMs.
 type Guarded interface {
 	Clock
 	// StampMs returns the time to store in a record whose predecessor has the time lastMs.

@@ -116,7 +116,10 @@ func (c *Conn) Identified(user string) bool {
 		return true
 	}
 	known := c.user.Load()
-	return known != nil && (user == "" || known == severalUsers || *known == user)
+	if known == nil {
+		return false
+	}
+	return user == "" || known == severalUsers || *known == user
 }
 
 // Identify gives the connection to the sender of a request, or to addr if user is empty or is not the
@@ -129,10 +132,13 @@ func (c *Conn) Identify(user string, addr netip.Addr, privileged bool, quota int
 	t := c.table
 	known := new(user)
 	t.mu.Lock()
-	if before := c.user.Load(); before != nil && *before == user || c.set == nil {
+	before := c.user.Load()
+	sameUser := before != nil && *before == user
+	if sameUser || c.set == nil {
 		t.mu.Unlock()
 		return nil
-	} else if before != nil && *before != "" {
+	}
+	if before != nil && *before != "" {
 		known = severalUsers
 		quota = 0
 	}
@@ -145,7 +151,9 @@ func (c *Conn) Identify(user string, addr netip.Addr, privileged bool, quota int
 	var victim *Conn
 	if c.set == &t.pending && t.identified.count >= t.Limit {
 		victim = t.identified.oldestOfLargest()
-		if victim == nil || !privileged && t.identified.held(victim.owner) <= held+1 {
+		victimHoldsMore := victim != nil && t.identified.held(victim.owner) > held+1
+		mayEvict := privileged || victimHoldsMore
+		if victim == nil || !mayEvict {
 			t.mu.Unlock()
 			t.Refusals.Add(Connections, owner)
 			return fmt.Errorf("%s already has its share of the server's limit of %d connections; "+
@@ -205,7 +213,9 @@ func (s *connSet) add(c *Conn, o Owner) {
 	if s.byOwner[o] == nil {
 		s.byOwner[o] = list.New()
 	}
-	c.owner, c.set, c.element = o, s, s.byOwner[o].PushBack(c)
+	c.owner = o
+	c.set = s
+	c.element = s.byOwner[o].PushBack(c)
 	s.count++
 }
 

@@ -21,7 +21,8 @@ func Of(name string, candidates []string) string {
 	}
 	for _, candidate := range candidates {
 		d := Distance(strings.ToLower(name), strings.ToLower(candidate))
-		if d < bestDistance || d == bestDistance && best != "" && candidate < best {
+		winsTie := d == bestDistance && best != "" && candidate < best
+		if d < bestDistance || winsTie {
 			best = candidate
 			bestDistance = d
 		}
@@ -44,7 +45,8 @@ func Hint(name string, candidates []string) string {
 			}
 		}
 	}
-	if best == "" || len(word) < 2 && !strings.EqualFold(name, best) {
+	tooShort := len(word) < 2 && !strings.EqualFold(name, best)
+	if best == "" || tooShort {
 		return ""
 	}
 	return fmt.Sprintf(" (did you mean %q?)", best)

@@ -52,7 +52,10 @@ func IsHost(host string) bool {
 // unspecified address.
 func IsLoopback(host string) bool {
 	ip, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && (ip.IsLoopback() || ip.IsUnspecified())
+	if err != nil {
+		return host == "localhost"
+	}
+	return ip.IsLoopback() || ip.IsUnspecified()
 }
 
 // SameHost reports whether two hosts are spelled alike, apart from case and the brackets of an IPv6

@@ -54,7 +54,8 @@ func (t *Tree) SyncAll(dirs iter.Seq[string]) bool {
 	}
 	for name := range dirs {
 		err := unix.Fstatat(t.fd, name, &st, 0)
-		if err != unix.ENOENT && (err != nil || st.Dev != root.Dev) {
+		onSameDevice := err == nil && st.Dev == root.Dev
+		if err != unix.ENOENT && !onSameDevice {
 			return false
 		}
 	}

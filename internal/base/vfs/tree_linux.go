@@ -17,7 +17,8 @@ func syncFileSystem(fd int) error {
 	}
 	var major, minor int
 	_, err := fmt.Sscanf(unix.ByteSliceToString(system.Release[:]), "%d.%d", &major, &minor)
-	if err != nil || major < 5 || major == 5 && minor < 8 {
+	earlyVersion5 := major == 5 && minor < 8
+	if err != nil || major < 5 || earlyVersion5 {
 		return errors.ErrUnsupported
 	}
 	if st.Type != unix.EXT4_SUPER_MAGIC && st.Type != unix.XFS_SUPER_MAGIC {

@@ -60,10 +60,11 @@ func (c *checker) reported(l *Ledger, m *Message, consumer Consumer) bool {
 	for i := range c.account {
 		miss := &c.account[i]
 		source, original := receipt.SplitTopic(miss.Group, miss.Topic)
+		inPopRetries := source != receipt.Original && original == l.Topic
 		var explains bool
 		switch {
 		case miss.Group != string(consumer) || miss.Count == 0:
-		case miss.Topic == message.RetryPrefix+miss.Group || source != receipt.Original && original == l.Topic:
+		case miss.Topic == message.RetryPrefix+miss.Group || inPopRetries:
 			explains = received // The offset of its retry is unknown.
 		case len(places) == 0: // It was held, and no consumer has seen where it went.
 			explains = miss.Topic == l.Topic && miss.QueueID == m.Queue()

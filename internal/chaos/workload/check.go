@@ -47,7 +47,8 @@ func (h *History) Check(cutoff time.Time, excuse Excuse) *Report {
 func (h *History) Unserved() (err error) {
 	const several = 3
 	for _, l := range h.Ledgers {
-		tried := len(l.Messages) >= several || len(l.Messages) > 0 && len(l.Messages[0].Sends) >= several
+		firstWasRepeated := len(l.Messages) > 0 && len(l.Messages[0].Sends) >= several
+		tried := len(l.Messages) >= several || firstWasRepeated
 		if tried && l.Totals.Acknowledged == 0 && l.Kind != Invalid {
 			err = errors.Join(err, fmt.Errorf("no send of the flow %s has succeeded: %v", l.Name, l.Messages[0]))
 		}
@@ -136,7 +137,8 @@ func (c *checker) checkSends(m *Message, created Span) {
 			c.add(Breach{Promise: SettingHolds, Span: created, Message: m}, "the topic is gone")
 		}
 	}
-	if (refused || m.fate == withdrawn) && c.broken(Withheld, len(m.Deliveries) > 0) {
+	mustNotArrive := refused || m.fate == withdrawn
+	if mustNotArrive && c.broken(Withheld, len(m.Deliveries) > 0) {
 		c.add(Breach{Promise: Withheld, Span: m.recall.Span, Message: m}, "the message was delivered")
 	}
 }
@@ -244,10 +246,13 @@ func (c *checker) checkOrder(l *Ledger, consumer Consumer) {
 	for _, m := range l.Messages {
 		a := arrival{message: m}
 		for _, d := range m.deliveriesTo(consumer) {
-			if !d.Retry && (a.first == nil || d.rank < a.first.rank) {
+			if d.Retry {
+				continue
+			}
+			if a.first == nil || d.rank < a.first.rank {
 				a.first = d
 			}
-			if !d.Retry && (a.last == nil || d.Offset > a.last.Offset) {
+			if a.last == nil || d.Offset > a.last.Offset {
 				a.last = d
 			}
 		}
@@ -256,7 +261,10 @@ func (c *checker) checkOrder(l *Ledger, consumer Consumer) {
 		}
 		if before, ok := acknowledged[m.Queue()]; ok {
 			ack, _ := before.message.Acknowledgement()
-			follows := !ack.End.After(m.Created) || l.Kind == Batch && ack.Begin.Equal(m.Sends[0].Begin)
+			follows := !ack.End.After(m.Created)
+			if !follows && l.Kind == Batch { // Two messages of one batch are ordered too.
+				follows = ack.Begin.Equal(m.Sends[0].Begin)
+			}
 			if follows && c.broken(InOrder, before.first.rank > a.first.rank) {
 				c.add(Breach{
 					Promise: InOrder, Span: Span{before.message.Created, ack.End}, Message: before.message,
@@ -330,7 +338,9 @@ func (c *checker) checkBlocked(earlier []*Message, d *Delivery, first bool) {
 				done = done || e.Consumed
 			}
 		}
-		if open != nil && c.broken(Blocks, !done && (!repeated || first && !d.maybeKnown)) {
+		isNew := first && !d.maybeKnown
+		overtakes := !repeated || isNew
+		if open != nil && c.broken(Blocks, !done && overtakes) {
 			c.add(shownBy(Blocks, m, d, open.Request), "offset %d is delivered %v, in spite of", d.Offset, d.Request)
 		}
 	}

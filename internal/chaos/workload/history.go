@@ -219,13 +219,16 @@ type skip struct {
 // skipOver returns the request in which a consumer has first passed over a message, or the zero value.
 func (l *Ledger) skipOver(m *Message, c Consumer) Request {
 	for _, s := range l.skips {
+		if s.consumer != c {
+			continue
+		}
 		covers := func(p Place) bool {
 			return p.Topic == s.first.Topic && p.Queue == s.first.Queue &&
 				s.first.Offset <= p.Offset && p.Offset < s.end
 		}
 		ack, ok := m.Acknowledgement()
-		if s.consumer == c && (ok && !l.Kind.Held() && covers(Place{l.Topic, m.Queue(), ack.Offset}) ||
-			slices.ContainsFunc(m.Deliveries, func(d Delivery) bool { return covers(d.Place) })) {
+		coversSend := ok && !l.Kind.Held() && covers(Place{l.Topic, m.Queue(), ack.Offset})
+		if coversSend || slices.ContainsFunc(m.Deliveries, func(d Delivery) bool { return covers(d.Place) }) {
 			return s.Request
 		}
 	}

@@ -193,7 +193,8 @@ func (p *popper) settle(leases []lease) {
 func (p *popper) settleInOrder(leases []lease) {
 	binding := true
 	for _, l := range leases {
-		if l.first && l.message.Number%8 == 3 || !p.ack(l, binding) {
+		failsOnPurpose := l.first && l.message.Number%8 == 3
+		if failsOnPurpose || !p.ack(l, binding) {
 			binding = false
 		}
 	}

@@ -70,7 +70,11 @@ func (w *Workload) SendTo(via *cluster.Client, addr, flow string) (*Message, Sen
 func (w *Workload) draft(l *Ledger, size int, delay time.Duration) (batch []*Message) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for len(batch) == 0 || l.Kind == Batch && len(batch) < batchSize {
+	count := 1
+	if l.Kind == Batch {
+		count = batchSize
+	}
+	for range count {
 		m := &Message{Flow: &l.Flow, Number: l.Totals.Sent, Size: size, Delay: delay, Created: time.Now()}
 		if l.Kind == Transaction {
 			m.fate = undecided

@@ -57,7 +57,10 @@ func (w *Workload) pullers(l *Ledger, c Consumer) (list []*puller) {
 
 func (p *puller) run() {
 	w := p.w
-	for (!p.seek() || !p.commit()) && clock.Pause(w.running, pollPause) {
+	for !p.seek() || !p.commit() {
+		if !clock.Pause(w.running, pollPause) {
+			break
+		}
 	}
 	committed := p.next.Offset
 	commitTime := time.Now()
@@ -128,7 +131,8 @@ func (p *puller) pull(addr string, limit int32, wait time.Duration) (moved, ok b
 		if rocketmq.IsLMQ(d.Topic) {
 			d.Offset = rocketmq.OffsetInLMQ(&r, d.Topic)
 		}
-		d.rank, d.Consumed = d.Offset, !p.sendBack(&r, d)
+		d.Consumed = !p.sendBack(&r, d)
+		d.rank = d.Offset
 		if m, _ := p.w.receive(p.ledger, &r, d, d.Offset >= least); m != nil {
 			p.position = r.PhyOffset()
 			p.created = m.Due()
@@ -213,8 +217,9 @@ func (w *Workload) receive(l *Ledger, r *message.View, d Delivery, inPlace bool)
 		return nil, 0
 	}
 	props := r.Properties()
+	inWrongQueue := d.Topic == l.Topic && d.Queue != m.Queue()
 	d.Altered = !bytes.Equal(r.Body(), m.Body()) || string(props.Lookup(message.PropUniqueKey)) != m.Name() ||
-		string(props.Lookup(message.PropTags)) != tag || d.Topic == l.Topic && d.Queue != m.Queue()
+		string(props.Lookup(message.PropTags)) != tag || inWrongQueue
 	earlier := m.deliveriesTo(d.Consumer)
 	switch {
 	case audit && slices.ContainsFunc(earlier, func(e *Delivery) bool { return e.Place == d.Place }):
@@ -254,7 +259,8 @@ func (w *Workload) auditAs(addr string, l *Ledger, c Consumer) {
 		queue := w.queue(addr, p.next.Topic, p.next.Queue)
 		start, startErr := w.cfg.Client.MinOffset(w.running, queue)
 		end, endErr := w.cfg.Client.MaxOffset(w.running, queue)
-		for p.next.Offset = start; p.next.Offset < end && startErr == nil && endErr == nil; {
+		p.next.Offset = start
+		for p.next.Offset < end && startErr == nil && endErr == nil {
 			// An offset that cannot be read must not hide whether the later ones can.
 			offset := p.next.Offset
 			if _, ok := p.pull(addr, 32, 0); !ok {

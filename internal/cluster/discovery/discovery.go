@@ -139,11 +139,12 @@ func (l *List) Addrs() []string {
 // Refresh looks the list up. It logs a change, and the first of a run of failures.
 func (l *List) Refresh(ctx context.Context) {
 	addrs, err := l.Lookup(ctx, l.Source)
+	isNews := l.failing || !slices.Equal(addrs, l.Addrs())
 	switch {
 	case err != nil && !l.failing && ctx.Err() == nil:
 		l.Log.Warn("cannot look up the servers' addresses; the known ones stay in use",
 			zap.String("source", l.Source), zap.Strings("known", l.Addrs()), zap.Error(err))
-	case err == nil && (l.failing || !slices.Equal(addrs, l.Addrs())):
+	case err == nil && isNews:
 		l.Log.Info("discovered the servers' addresses", zap.String("source", l.Source), zap.Strings("addresses", addrs))
 		l.addrs.Store(&addrs)
 	}

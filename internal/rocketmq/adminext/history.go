@@ -67,16 +67,22 @@ type HistoryQuery struct {
 
 // Selects reports whether an event is one that the query asks for.
 func (q *HistoryQuery) Selects(e *Event) bool {
-	if q.User != "" && q.User != e.User || e.TimeMs < q.SinceMs || q.UntilMs != 0 && e.TimeMs >= q.UntilMs {
+	otherUser := q.User != "" && q.User != e.User
+	tooLate := q.UntilMs != 0 && e.TimeMs >= q.UntilMs
+	if otherUser || e.TimeMs < q.SinceMs || tooLate {
 		return false
 	}
-	return q.Subject == "" || q.names(e.Subject) || e.Topic != "" && q.names(TopicSubject+e.Topic)
+	if q.Subject == "" || q.names(e.Subject) {
+		return true
+	}
+	return e.Topic != "" && q.names(TopicSubject+e.Topic)
 }
 
 func (q *HistoryQuery) names(subject string) bool {
 	_, name, _ := strings.Cut(subject, ":")
 	if prefix, ok := strings.CutSuffix(q.Subject, "*"); ok {
-		return strings.HasPrefix(name, prefix) || strings.Contains(prefix, ":") && strings.HasPrefix(subject, prefix)
+		matchesWithType := strings.Contains(prefix, ":") && strings.HasPrefix(subject, prefix)
+		return strings.HasPrefix(name, prefix) || matchesWithType
 	}
 	return q.Subject == subject || q.Subject == name
 }

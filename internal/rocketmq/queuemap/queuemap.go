@@ -48,13 +48,14 @@ func checkItems(items []body.LogicQueueMappingItem) error {
 		return errors.New("the list of items is empty")
 	}
 	for i, item := range items {
+		isLastOfSeveral := i > 0 && i == len(items)-1
 		switch {
 		case item.StartOffset < 0 || item.Gen < 0 || item.LogicOffset < -1 ||
 			item.QueueID < 0 || item.QueueID >= rocketmq.MaxStaticQueues:
 			return fmt.Errorf("item %d has a number out of range", i)
 		case item.BrokerName == "":
 			return fmt.Errorf("item %d names no broker", i)
-		case item.LogicOffset < 0 && (i == 0 || i < len(items)-1):
+		case item.LogicOffset < 0 && !isLastOfSeveral:
 			return errors.New("only the last of several items may have a negative logic offset")
 		case item.EndOffset != -1 && item.EndOffset < item.StartOffset:
 			return fmt.Errorf("item %d ends before it starts", i)

@@ -115,7 +115,8 @@ func (p *parser) field() (field string) {
 
 func (p *parser) number(low, high int64) int64 {
 	n, err := strconv.ParseInt(p.field(), 10, 64)
-	if (err != nil || n < low || n > high) && p.firstBad == 0 {
+	invalid := err != nil || n < low || n > high
+	if invalid && p.firstBad == 0 {
 		p.firstBad = p.count
 	}
 	return n

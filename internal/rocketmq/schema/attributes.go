@@ -124,7 +124,8 @@ func IsPattern(text string) bool { return strings.ContainsAny(text, "*?") }
 // CheckWildcard validates a value of LiteWildcard.
 func CheckWildcard(text string) error {
 	illegal := func(r rune) bool { return r != '*' && r != '?' && rocketmq.IllegalInLiteName(r) }
-	if len(text) > MaxGroupTopicLen || IsPattern(text) && strings.ContainsFunc(text, illegal) {
+	badPattern := IsPattern(text) && strings.ContainsFunc(text, illegal)
+	if len(text) > MaxGroupTopicLen || badPattern {
 		return code.New(code.SystemError, "a pattern in %s has at most %d letters, digits, -, _, * and ?",
 			LiteWildcard, MaxGroupTopicLen)
 	}

@@ -39,7 +39,8 @@ func ValidateQuota(q adminext.Quota) error {
 		return fmt.Errorf("no quota of %s is given", q.Subject)
 	}
 	for kind, limit := range q.Limits {
-		if !slices.Contains(adminext.QuotaKinds[:], kind) || limit != 0 && !slices.Contains(kindsOf[t], kind) {
+		unfitForSubject := limit != 0 && !slices.Contains(kindsOf[t], kind)
+		if !slices.Contains(adminext.QuotaKinds[:], kind) || unfitForSubject {
 			return fmt.Errorf("%s cannot have the quota %.40q, only %s", q.Subject, kind,
 				strings.Join(kindsOf[t], ", "))
 		}

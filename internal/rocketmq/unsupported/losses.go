@@ -79,7 +79,9 @@ func (l *Losses) AddFiles(fsys vfs.FS, root string) (failures error) {
 // holdsRocksDBData reports whether a file is a table or a write-ahead log with content. Every Java
 // broker since 5.4 creates an empty database.
 func holdsRocksDBData(e fs.DirEntry) bool {
-	if ext := filepath.Ext(e.Name()); e.IsDir() || ext != ".sst" && ext != ".log" {
+	ext := filepath.Ext(e.Name())
+	isTableOrLog := ext == ".sst" || ext == ".log"
+	if e.IsDir() || !isTableOrLog {
 		return false
 	}
 	info, err := e.Info()

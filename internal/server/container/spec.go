@@ -89,8 +89,10 @@ func load(c *conf.Container, file string, env func(string) (string, bool)) (*Spe
 // inheritedKeys returns the keys that the container decides for the broker of a file.
 func inheritedKeys(c *conf.Container, file string) (map[string]string, error) {
 	const maxFileSize = 1 << 20
-	if info, err := os.Stat(file); err == nil && (!info.Mode().IsRegular() || info.Size() > maxFileSize) {
-		return nil, fmt.Errorf("%s is not a properties file", file)
+	if info, err := os.Stat(file); err == nil {
+		if !info.Mode().IsRegular() || info.Size() > maxFileSize {
+			return nil, fmt.Errorf("%s is not a properties file", file)
+		}
 	}
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -145,7 +147,8 @@ func (s *Spec) conflict(other *Spec) error {
 	}
 	for _, a := range s.ports {
 		for _, b := range other.ports {
-			if a.number > 0 && a.number == b.number && (a.host == b.host || a.wildcard() || b.wildcard()) {
+			hostsOverlap := a.host == b.host || a.wildcard() || b.wildcard()
+			if a.number > 0 && a.number == b.number && hostsOverlap {
 				return fmt.Errorf("%s of %s and %s of %s are both %d", a.key, s.file, b.key, other.file, a.number)
 			}
 		}

@@ -39,7 +39,8 @@ func startBroker(ctx context.Context, d *daemon) error {
 	} else if err != nil {
 		return err
 	}
-	hasCompanions := cfg.EnableControllerMode && (cfg.PortKeeperMillis > 0 || cfg.WatchdogTimeoutMillis > 0)
+	wantsKeeperOrWatchdog := cfg.PortKeeperMillis > 0 || cfg.WatchdogTimeoutMillis > 0
+	hasCompanions := cfg.EnableControllerMode && wantsKeeperOrWatchdog
 	if hasCompanions && supervisor.Wanted(cfg.SupervisorMode) {
 		exitCode, err := supervisor.Run(ctx, d.log.Named("supervisor"))
 		if err == nil {

@@ -146,7 +146,8 @@ func (d *daemon) removePids() {
 func (d *daemon) accept(findings []conf.Finding, components ...conf.Component) error {
 	f := d.flags
 	hasSource := func(f conf.Finding) bool { return f.Source != "" } // Others describe a default.
-	refuse := f.strict && (len(f.warnings) > 0 || slices.ContainsFunc(findings, hasSource))
+	hasWarnings := len(f.warnings) > 0 || slices.ContainsFunc(findings, hasSource)
+	refuse := f.strict && hasWarnings
 	if refuse || f.print || f.important {
 		for _, warning := range f.warnings {
 			fmt.Fprintln(os.Stderr, "warning:", warning)
@@ -205,7 +206,8 @@ func (d *daemon) startLog() *zap.Logger {
 // logDir is Java's log directory if the server was started by its RocketMQ name.
 func logDir() string {
 	dir := off
-	if strings.HasPrefix(filepath.Base(os.Args[0]), "mq") || len(os.Args) > 1 && strings.HasPrefix(os.Args[1], "mq") {
+	hasMQSubcommand := len(os.Args) > 1 && strings.HasPrefix(os.Args[1], "mq")
+	if strings.HasPrefix(filepath.Base(os.Args[0]), "mq") || hasMQSubcommand {
 		dir = filepath.Join(conf.UserHome(os.LookupEnv), "logs", "rocketmqlogs")
 	}
 	return cmp.Or(os.Getenv("CASTOR_LOG_DIR"), dir)

@@ -96,7 +96,7 @@ func parseJavaFlags(fs *flag.FlagSet, args []string) (warnings []string, err err
 		case hasValue:
 		case cli.IsSwitch(option):
 			value = "true"
-		case len(args) == 0 || strings.HasPrefix(args[0], "-") && fs.Lookup(strings.TrimLeft(args[0], "-")) != nil:
+		case len(args) == 0, strings.HasPrefix(args[0], "-") && fs.Lookup(strings.TrimLeft(args[0], "-")) != nil:
 			return nil, fmt.Errorf("option %s needs a value", arg)
 		default:
 			value = args[0]

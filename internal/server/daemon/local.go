@@ -34,7 +34,8 @@ func (l *localBroker) redirect(addr string) string {
 		return addr
 	}
 	bound, err := netip.ParseAddr(b.bind)
-	if b.bind != "" && (err != nil || !bound.IsUnspecified()) {
+	isWildcard := err == nil && bound.IsUnspecified()
+	if b.bind != "" && !isWildcard {
 		return net.JoinHostPort(b.bind, b.port)
 	}
 	if host, _, _ := net.SplitHostPort(addr); isOwnHost(host) {

@@ -34,7 +34,8 @@ func serveNamesrv(ctx context.Context, d *daemon) error {
 			return err
 		}
 		// The name server comes last, so that its values count if the output of -p is used as a file.
-		components, findings = []conf.Component{embedded, cfg}, mergeFindings(findings, more)
+		components = []conf.Component{embedded, cfg}
+		findings = mergeFindings(findings, more)
 	}
 	if err := d.accept(findings, components...); err != nil {
 		return err
@@ -45,7 +46,11 @@ func serveNamesrv(ctx context.Context, d *daemon) error {
 	addr := serve(g, log, "name server", func() (server, error) {
 		return namesrv.New(cfg, namesrv.Options{Log: log, Clock: d.clock, FS: vfs.OS{}, Guest: guest})
 	})
-	if addr != nil && (embedded == nil || startController(g, embedded, log, d.clock, guest)) {
+	started := addr != nil
+	if started && embedded != nil {
+		started = startController(g, embedded, log, d.clock, guest)
+	}
+	if started {
 		d.announce(fmt.Sprintf("The Name Server %s, address %s:%d", bootSuccess, cfg.BindAddress, addr.Port))
 	}
 	<-g.Context().Done()
@@ -107,27 +112,28 @@ func serve(g *lifecycle.Group, log *zap.Logger, name string, open func() (server
 	}
 }
 
-// scarceLook is how often a server that lacks room, descriptors or memory tries again.
-const scarceLook = time.Second
+// scarceRetry is how often a server that lacks disk space, descriptors or memory tries to start.
+const scarceRetry = time.Second
 
-// whileScarce runs a server, and again whenever it has ended for want of room on its disk, descriptors or memory: without what it has to write
-// or open before it goes on it can do nothing else, and it needs nobody who starts it when there is enough again.
+// whileScarce runs a server, and runs it again whenever it has ended for lack of disk space,
+// descriptors or memory. The server thus returns by itself once the shortage is over, even without
+// a service manager.
 func whileScarce(ctx context.Context, log *zap.Logger, name string, run func(ctx context.Context) error) error {
-	said := time.Time{}
+	loggedAt := time.Time{}
 	for {
 		err := run(ctx)
 		if !vfs.Scarce(err) || ctx.Err() != nil {
 			return err
 		}
-		if time.Since(said) > time.Minute {
+		if time.Since(loggedAt) > time.Minute {
 			remedy := "raise the limit of descriptors (ulimit -n, LimitNOFILE) or of memory"
 			if vfs.NoSpace(err) {
 				remedy = "free space on the disk"
 			}
 			log.Error("the "+name+" has run out of a resource, and keeps trying to start: "+remedy, zap.Error(err))
-			said = time.Now()
+			loggedAt = time.Now()
 		}
-		if !clock.Pause(ctx, scarceLook) {
+		if !clock.Pause(ctx, scarceRetry) {
 			return nil
 		}
 	}

@@ -241,7 +241,8 @@ func (c *Cluster) AddController(self string, peers []string) error {
 		"controllerStorePath":    dir,
 		"configStorePath":        filepath.Join(dir, "controller.properties"),
 	})
-	s.Addr, c.Quorum = addr, append(c.Quorum, s)
+	s.Addr = addr
+	c.Quorum = append(c.Quorum, s)
 	return c.StartAgain(s)
 }
 

@@ -84,8 +84,8 @@ func (p *part) probe(ctx context.Context, path string) error {
 	return body.Close()
 }
 
-// ready returns the reasons why the host should get no clients. They do not need the controller of this host, which
-// is unready during each of the quorum's elections.
+// ready returns the reasons why the host should get no clients. It does not ask the controller,
+// which clients do not need, and which is unready during each of the quorum's elections.
 func (s *Server) ready(ctx context.Context) error {
 	if s.stopping.Load() {
 		return errors.New("not ready: stopping")
@@ -164,7 +164,7 @@ func (s *Server) serveMetrics(w http.ResponseWriter, r *http.Request) {
 	out := bufio.NewWriter(w)
 	if err = errors.Join(err, joined.writeWith(out, Broker, largest), out.Flush()); err != nil {
 		s.log.Warn("a scrape of the metrics was not completed", zap.Error(err))
-		panic(http.ErrAbortHandler) // The client must not take a part for the whole.
+		panic(http.ErrAbortHandler) // The client must not take partial metrics for all of them.
 	}
 }
 

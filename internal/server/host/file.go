@@ -144,6 +144,7 @@ func (f *File) add(p cli.Setting, known keyTable) error {
 		key = p.Key
 	}
 	parts, isKnown := known[key]
+	takenByServer := slices.Contains(ownKeys, key) && isKnown
 	switch {
 	case slices.Contains(ownKeys, p.Key):
 		f.own[p.Key] = p
@@ -151,7 +152,7 @@ func (f *File) add(p cli.Setting, known keyTable) error {
 		f.given[Console][key] = p
 	case part == Console:
 		return p.Errorf("the console has the settings console.%s", strings.Join(consoleFlags, ", console."))
-	case key == "healthPort" || slices.Contains(ownKeys, key) && isKnown:
+	case key == "healthPort" || takenByServer:
 		return p.Errorf("the server reports on all parts at metricsPromExporterPort; set only that, without a prefix")
 	case !isKnown:
 		names := slices.Clone(ownKeys)
@@ -247,7 +248,19 @@ func (f *File) bindAddress() string {
 
 func isLoopback(host string) bool {
 	ip, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && ip.IsLoopback()
+	if err != nil {
+		return host == "localhost"
+	}
+	return ip.IsLoopback()
+}
+
+// namesOneHost reports whether a text is a host name, or an IP address that every host can dial.
+func namesOneHost(text string) bool {
+	ip, err := netip.ParseAddr(text)
+	if err != nil {
+		return netw.IsHost(text)
+	}
+	return !ip.IsUnspecified() && ip.Zone() == ""
 }
 
 // SplitHosts splits the value of the key hosts.
@@ -270,8 +283,7 @@ func CheckHosts(hosts []string) error {
 	}
 	byID := map[string]string{}
 	for _, h := range hosts {
-		ip, err := netip.ParseAddr(h)
-		if err != nil && !netw.IsHost(h) || err == nil && (ip.IsUnspecified() || ip.Zone() != "") {
+		if !namesOneHost(h) {
 			return fmt.Errorf("%.80q is not the name or the IP address of one host, without a port", h)
 		}
 		if other, taken := byID[cluster.ControllerID(h)]; taken {

@@ -36,8 +36,9 @@ func (f *File) configPath(part string) string {
 
 // writeConfig writes the file of a part that does not run, and returns the keys that keep a value from run time.
 //
-// A daemon saves such changes in its file. A second file has the keys without them, and is written last. After a crash
-// between the two, the next call therefore has the same result.
+// A daemon saves changes at run time in its file. A second file, the base, has the keys without
+// those changes. The base is written last, so after a crash between the two writes, the next call
+// has the same result.
 func (f *File) writeConfig(part string, hosts []string) (kept []string, _ error) {
 	path := f.configPath(part)
 	next := f.keys(part, hosts)
@@ -54,7 +55,7 @@ func (f *File) writeConfig(part string, hosts []string) (kept []string, _ error)
 	if err := errors.Join(baseErr, liveErr); err != nil {
 		return nil, err
 	}
-	if base == nil { // Nothing tells a change from an outdated value.
+	if base == nil { // Without the base, a change at run time looks like an outdated value.
 		live = nil
 	}
 	merged, kept := keepChanges(base, live, next)

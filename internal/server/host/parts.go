@@ -27,7 +27,10 @@ func (f *File) Replicated() bool { return len(f.Hosts) > 1 }
 // parts returns the parts that run on the host.
 func (f *File) parts() []string {
 	return slices.DeleteFunc([]string{Namesrv, Controller, Broker, Proxy, Console}, func(part string) bool {
-		return part == Controller && !f.Replicated() || part == Console && f.value(Console, "listen", "") == off
+		if part == Controller {
+			return !f.Replicated()
+		}
+		return part == Console && f.value(Console, "listen", "") == off
 	})
 }
 
@@ -111,8 +114,9 @@ func (f *File) keys(part string, hosts []string) keys {
 	for key, p := range f.given[part] {
 		all[key] = p.Value
 		path, isReference := strings.CutPrefix(p.Value, "file:")
+		holdsUser := key == "initAuthenticationUser" || key == "innerClientAuthenticationCredentials"
 		switch {
-		case isReference && (key == "initAuthenticationUser" || key == "innerClientAuthenticationCredentials"):
+		case isReference && holdsUser:
 			all[key] = "file:" + f.absolute(path)
 		case namesCredential(key) && !strings.HasPrefix(path, "$"):
 			all[key] = f.absolute(p.Value) // A tool reads the derived file from another folder.
@@ -122,8 +126,8 @@ func (f *File) keys(part string, hosts []string) keys {
 }
 
 func namesCredential(key string) bool {
-	return strings.HasPrefix(key, "tls") && strings.HasSuffix(key, "Path") ||
-		slices.Contains([]string{"clusterSecretFile", "clusterTrustCertPath", "authKeyPath"}, key)
+	isTLSFile := strings.HasPrefix(key, "tls") && strings.HasSuffix(key, "Path")
+	return isTLSFile || slices.Contains([]string{"clusterSecretFile", "clusterTrustCertPath", "authKeyPath"}, key)
 }
 
 func (f *File) derived(part string, hosts []string) keys {
@@ -223,14 +227,18 @@ func load[T any, P conf.Of[T]](f *File, part string) (*T, error) {
 	return cfg, nil
 }
 
-// keepChanges returns next with the changes that were made at run time, which are where live differs from base.
-// base is what next was at the last start. The later change wins, so an edit of the host's file ends a kept one.
+// keepChanges merges the changes that were made at run time into next, the keys that the host's
+// file gives now. base is what it gave at the last start, and live is the part's own file, so a
+// key in which those two differ was changed at run time. Such a key keeps its value, and is listed
+// in kept, unless the host's file has changed that key too.
 func keepChanges(base, live, next keys) (merged keys, kept []string) {
 	merged = maps.Clone(next)
 	for _, key := range slices.Sorted(maps.Keys(live)) {
 		before, had := base[key]
 		now, has := next[key]
-		if had == has && before == now && (!had || live[key] != before) {
+		editedInFile := had != has || before != now
+		changedAtRunTime := !had || live[key] != before
+		if changedAtRunTime && !editedInFile {
 			merged[key] = live[key]
 			kept = append(kept, key)
 		}

@@ -74,8 +74,8 @@ func (p *part) restart() {
 var errMistake = errors.New("cannot start")
 
 // keepRunning runs a part until ctx ends, and starts it again whenever it exits. It fails if a
-// mistake keeps the part from its first start. A later one does not end the host, whose other parts
-// the cluster may need just then.
+// mistake keeps the part from its first start. After that, a mistake does not end the host, because
+// the quorum would then lose a controller together with a broker.
 func (s *Server) keepRunning(ctx context.Context, p *part) error {
 	for pause := minPause; ctx.Err() == nil; {
 		run, end := context.WithCancel(ctx)

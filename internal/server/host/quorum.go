@@ -110,8 +110,8 @@ func (f *File) hostsOf(view cluster.Controller) []string {
 	return nil
 }
 
-// membersOf returns the sorted hosts of a quorum. It returns nil if castor server would not have named a member so,
-// because such a list is left to the operator.
+// membersOf returns the sorted hosts of a quorum. It returns nil if a member has an id or a port
+// that castor server would not have given it: the operator manages such a quorum by hand.
 func (f *File) membersOf(view cluster.Controller) (hosts []string) {
 	for _, m := range view.Members() {
 		h, port, _ := net.SplitHostPort(m.Addr)
@@ -153,7 +153,8 @@ func (s *Server) awaitGroup(ctx context.Context) {
 	f := s.file
 	entries, err := os.ReadDir(s.broker.StorePathRootDir)
 	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return e.Name() == "lost+found" })
-	if f.Host == f.Hosts[0] || len(entries) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
+	unreadable := err != nil && !errors.Is(err, fs.ErrNotExist)
+	if f.Host == f.Hosts[0] || len(entries) > 0 || unreadable {
 		return
 	}
 	what := "the broker's store is empty, so it waits until " + f.Hosts[0] + " has created the broker group"

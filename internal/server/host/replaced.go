@@ -10,8 +10,10 @@ import (
 	"github.com/castor-mq/castor/internal/cluster"
 )
 
-// A replaced host still has the secret and its data. Its broker would join the group again, and the host could take
-// the floating IP. The quorum does not list a new host either, so a file records that it has once listed this one.
+// A replaced host still has the cluster secret and its data. If it ran, its broker would join the
+// broker group again, and the host could take the floating IP. So a host that the quorum does not
+// list must not run. But the quorum does not yet list a new host either. The file at memberPath
+// tells the two apart: it is written when the quorum first lists this host.
 
 func (f *File) memberPath() string { return f.partPath("member") }
 

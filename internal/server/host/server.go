@@ -24,8 +24,8 @@ import (
 )
 
 const (
-	// moveTime is how long a host with a groupAddress goes on serving after it has become unready for its stop. It
-	// covers two checks of keepalived or of a load balancer.
+	// moveTime is how long a stopping host with a groupAddress reports not ready and still serves,
+	// so that the address can move. It covers two checks of keepalived or of a load balancer.
 	moveTime = 2500 * time.Millisecond
 	// readyPoll is the time between two checks for the first readiness.
 	readyPoll = 50 * time.Millisecond
@@ -135,7 +135,8 @@ func explainPermission(err error) error {
 	return err
 }
 
-// checkPort fails if the port of a part is taken. That of a replica may be with the port keeper of an earlier run.
+// checkPort fails if the port of a part is taken. It skips the broker of a replicated host, because
+// the port keeper of an earlier run may still hold that port, and will hand it over.
 func (f *File) checkPort(name string) error {
 	bound := strings.Trim(f.value(name, "bindAddress", f.bindAddress()), "[]")
 	key := ""
@@ -166,8 +167,9 @@ func (f *File) checkPort(name string) error {
 	return listener.Close()
 }
 
-// runParts starts all parts, and after the end of ctx stops them. The broker needs the controller and the name server
-// to hand over, and the proxy needs the broker to finish its calls.
+// runParts starts all parts, and after the end of ctx stops them in stages. The proxy stops before
+// the broker, which it needs to finish its calls. The broker stops before the controller and the
+// name server, which it needs to hand its role over.
 func (s *Server) runParts(ctx context.Context) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
@@ -218,7 +220,8 @@ func (s *Server) runParts(ctx context.Context) error {
 	return <-failures
 }
 
-// awaitTurn delays the first start of a part until what it needs is there, which spares it failures and their pauses.
+// awaitTurn delays the first start of a broker or proxy until the name server answers. Otherwise
+// the part would fail at first, and lose time in the pauses between its attempts.
 func (s *Server) awaitTurn(ctx context.Context, name string) {
 	if name != Broker && name != Proxy {
 		return

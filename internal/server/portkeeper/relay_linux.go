@@ -75,7 +75,8 @@ func relay(ctx context.Context, c *handoff.Conn, replicas *replicas, ending <-ch
 
 // readPreamble fills in the state of a new connection and reports whether to relay it.
 func readPreamble(c *handoff.Conn, in *bufio.Reader, proxies membership.ProxyPolicy) bool {
-	c.Started, c.Peer = true, c.RemoteAddr().(*net.TCPAddr).AddrPort()
+	c.Started = true
+	c.Peer = c.RemoteAddr().(*net.TCPAddr).AddrPort()
 	if first, _ := in.Peek(1); proxyproto.Starts(first[0]) {
 		h, err := proxyproto.Read(in)
 		switch {

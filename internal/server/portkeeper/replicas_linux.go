@@ -67,7 +67,8 @@ func (r *replicas) dial(ctx context.Context, client netip.AddrPort, maxAge time.
 	defer cancel()
 	for ; ctx.Err() == nil; clock.Pause(ctx, surveyMaxAge) {
 		best := r.survey(time.Now().Add(-maxAge))
-		if best.health < running || best.health == follower && time.Since(r.started) < electionWait {
+		awaitsElection := best.health == follower && time.Since(r.started) < electionWait
+		if best.health < running || awaitsElection {
 			continue
 		}
 		nc, err := new(net.Dialer).DialContext(ctx, "tcp", best.addr)
@@ -108,7 +109,8 @@ func (r *replicas) survey(after time.Time) target {
 	for left := len(r.addrs); left > 0 && r.best.health != master; left-- {
 		select {
 		case t := <-results:
-			if t.health > r.best.health || t.health == r.best.health && t.rank < r.best.rank {
+			winsTie := t.health == r.best.health && t.rank < r.best.rank
+			if t.health > r.best.health || winsTie {
 				r.best = t
 			}
 			if t.health >= running {

@@ -45,7 +45,9 @@ func bindOrTakeOver(addr string) (*net.TCPListener, *channel, error) {
 			if err != nil {
 				continue
 			}
-			if got := ln.Addr().(*net.TCPAddr).IP; got.Equal(want.IP) || isWildcard(got) && isWildcard(want.IP) {
+			got := ln.Addr().(*net.TCPAddr).IP
+			bothWildcards := isWildcard(got) && isWildcard(want.IP)
+			if got.Equal(want.IP) || bothWildcards {
 				return ln, ch, nil
 			}
 			_, _ = ln.Close(), ch.Close() // bindAddress has changed, so the port is bound anew.

@@ -23,7 +23,7 @@ const askAgain = handoff.DismissWait + 2*handoff.DismissQuiet
 func relayTLS(ctx context.Context, c *handoff.Conn, replicas *replicas, ending <-chan struct{}) {
 	select {
 	case <-ending:
-		ending = nil // The client has found no other way, and stays until the keeper stops.
+		ending = nil // The client has returned after its dismissal. It may stay to the end.
 	default:
 	}
 	var work sync.WaitGroup

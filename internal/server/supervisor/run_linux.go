@@ -53,7 +53,7 @@ func Run(ctx context.Context, log *zap.Logger) (int, error) {
 	err := s.start()
 	cancelled := ctx.Done()
 	signalled := false
-	for err == nil && (s.broker != 0 || len(keepers()) > 0) {
+	for err == nil && s.brokerOrKeeperRuns() {
 		select {
 		case <-exits:
 			s.reap()
@@ -69,6 +69,8 @@ func Run(ctx context.Context, log *zap.Logger) (int, error) {
 	}
 	return s.exitCode, err
 }
+
+func (s *supervisor) brokerOrKeeperRuns() bool { return s.broker != 0 || len(keepers()) > 0 }
 
 func (s *supervisor) start() (err error) {
 	s.broker, err = syscall.ForkExec("/proc/self/exe", os.Args, &syscall.ProcAttr{

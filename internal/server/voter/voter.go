@@ -50,7 +50,8 @@ type Voter struct {
 
 	id      string
 	members []conf.Peer // Those that the controller was opened with.
-	// emptied means that the folder has no log, or that its controller has found so.
+	// emptied means that the folder had no raft log at the start, or that the quorum lists this
+	// member under a renewed id of which the folder does not know.
 	emptied bool
 }
 

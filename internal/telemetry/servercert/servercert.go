@@ -25,7 +25,8 @@ func End(chain []*x509.Certificate) (end time.Time, ok bool) {
 	}
 	leaf := chain[0]
 	selfSigned := string(leaf.RawIssuer) == string(leaf.RawSubject)
-	if selfSigned && (leaf.Subject.CommonName == GeneratedName || leaf.NotAfter.Year() >= nettyEndYear) {
+	looksGenerated := leaf.Subject.CommonName == GeneratedName || leaf.NotAfter.Year() >= nettyEndYear
+	if selfSigned && looksGenerated {
 		return end, false
 	}
 	end = leaf.NotAfter

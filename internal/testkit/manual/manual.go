@@ -89,7 +89,8 @@ func split(script string) (commands [][]string) {
 				words = nil
 			}
 		case word == "…" || strings.ContainsAny(word[:1], "#<>") || strings.HasPrefix(word, "2>"):
-		case len(words) == 0 && (slices.Contains(prefixes, word) || strings.Contains(word, "=")):
+		case len(words) == 0 && slices.Contains(prefixes, word):
+		case len(words) == 0 && strings.Contains(word, "="): // It sets a variable for the command.
 		default:
 			words = append(words, unquoter.Replace(word))
 		}

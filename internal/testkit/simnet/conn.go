@@ -89,7 +89,7 @@ func (c *conn) readLocked(p []byte, now time.Time) (n int, retry time.Time, err 
 			break
 		}
 		copied := copy(p[n:], next.data)
-		n = n + copied
+		n += copied
 		next.data = next.data[copied:]
 		if len(next.data) == 0 {
 			c.inbox = c.inbox[1:]
@@ -199,7 +199,8 @@ func later(a, b time.Time) time.Time {
 
 // earlier treats the zero time as never.
 func earlier(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
+	bComesFirst := !b.IsZero() && b.Before(a)
+	if a.IsZero() || bComesFirst {
 		return b
 	}
 	return a

@@ -78,7 +78,9 @@ func (n *Network) Impaired(host netip.Addr) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for ends, l := range n.links {
-		if (ends[0] == host || ends[1] == host) && (l.cuts > 0 || l.extra > 0) {
+		touchesHost := ends[0] == host || ends[1] == host
+		cutOrSlow := l.cuts > 0 || l.extra > 0
+		if touchesHost && cutOrSlow {
 			return true
 		}
 	}

@@ -63,8 +63,8 @@ type Process struct {
 // NewProcess prepares a server of any kind. If the test fails, its log is printed.
 func NewProcess(t testing.TB, subcommand, name string, keys Keys) *Process {
 	p := &Process{T: t, Dir: t.TempDir(), subcommand: subcommand}
-	// A broker's fast port is 2 lower.
 	p.Name = name
+	// A broker's fast port is 2 lower.
 	p.Port = check.Must(freeport.Range(loopback, 4)) + 2
 	p.Addr = fmt.Sprint(loopback, ":", p.Port)
 	port := fmt.Sprint(p.Port)

@@ -120,8 +120,10 @@ func LedgerClosed(memory []byte) bool { return memory[closedFlag] != 0 }
 func ReadLedger(memory []byte, offset int64) (opaques []int32, ok bool) {
 	start := binary.NativeEndian.Uint64(memory[writeStart:])
 	end := binary.NativeEndian.Uint64(memory[writeEnd:])
-	atBoundary := offset > 0 && (uint64(offset) == start || uint64(offset) == end)
-	if LedgerClosed(memory) || memory[writingFlag] != 0 && !atBoundary {
+	matchesWrite := uint64(offset) == start || uint64(offset) == end
+	atBoundary := offset > 0 && matchesWrite
+	frameMayBeSplit := memory[writingFlag] != 0 && !atBoundary
+	if LedgerClosed(memory) || frameMayBeSplit {
 		return nil, false
 	}
 	for slot := range slices.Chunk(memory[LedgerHeaderSize:], 4) {

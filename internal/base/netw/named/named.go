@@ -29,7 +29,9 @@ type Addr struct {
 func Addrs(text string) ([]Addr, error) {
 	return parseNamed(text, func(addr string) (string, error) {
 		host, port, err := splitAddr(addr)
-		if ip, _ := netip.ParseAddr(host); err == nil && (host == "" || port == 0 || ip.Unmap().IsUnspecified()) {
+		ip, _ := netip.ParseAddr(host)
+		isWildcard := host == "" || port == 0 || ip.Unmap().IsUnspecified()
+		if err == nil && isWildcard {
 			err = fmt.Errorf("a client cannot connect to %q", addr)
 		}
 		return addr, err

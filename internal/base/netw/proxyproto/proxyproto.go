@@ -96,7 +96,8 @@ func parseV1(line []byte) (netip.AddrPort, error) {
 	if part[1] == "UNKNOWN" {
 		return netip.AddrPort{}, nil
 	}
-	if len(part) != 6 || part[1] != "TCP4" && part[1] != "TCP6" {
+	isTCP := part[1] == "TCP4" || part[1] == "TCP6"
+	if len(part) != 6 || !isTCP {
 		return netip.AddrPort{}, errHeader
 	}
 	ip, err := netip.ParseAddr(part[2])

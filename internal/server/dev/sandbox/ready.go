@@ -49,10 +49,13 @@ func (s *Sandbox) awaitMaster(ctx context.Context, previous string, replicas int
 			}
 		}
 		status, err := client.BrokerStatus(ctx, master)
-		if err == nil && (status.NotReady != "" || !status.Active) {
+		if err != nil {
+			return err
+		}
+		if status.NotReady != "" || !status.Active {
 			return fmt.Errorf("the broker at %s is not ready: %q", master, status.NotReady)
 		}
-		return err
+		return nil
 	})
 	return master, err
 }
