@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/auth/membership"
+	"github.com/castor-mq/castor/internal/base/invariant"
 )
 
 // maxHandshakeWait is how long a client may wait for its turn to shake hands.
@@ -40,6 +41,9 @@ func newHandshakeGate(places int) *handshakeGate { return &handshakeGate{free: p
 func (g *handshakeGate) enter() bool {
 	g.mu.Lock()
 	if g.free > 0 {
+		if invariant.Enabled {
+			invariant.Check(g.waiting.Len() == 0, "a handshake waits although a place is free")
+		}
 		g.free--
 		g.mu.Unlock()
 		return true

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -132,6 +133,10 @@ func (c *copier) passExpired(offset int64) {
 
 // copyBatch sends a prefix of records and advances the checkpoint over it.
 func (c *copier) copyBatch(ctx context.Context, records []record) error {
+	if invariant.Enabled {
+		invariant.Check(records[0].offset == c.Next, "a send begins at offset %d, and the checkpoint is at %d",
+			records[0].offset, c.Next)
+	}
 	limit := pageSize
 	if c.Next < c.singleUntil {
 		limit = 1

@@ -6,6 +6,9 @@
 // cluster's authority. The server then sends one byte to confirm that it has accepted the client.
 // The secret never crosses the network, and a proof is valid only for its own connection.
 //
+// All members are equal, so any member can act as any server. A process accepts every secret of
+// its file and presents the first, which lets a cluster change its secret without a stop.
+//
 // The package also decides which PROXY headers are trusted, and describes unprotected ports.
 package membership
 

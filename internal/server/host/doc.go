@@ -1,10 +1,36 @@
-// Package host runs the name server, controller, broker, proxy and console of one host as one service: castor server.
+// Package host runs the name server, controller, broker, proxy and console of one host as one
+// service: castor server. An operator then has one file and one unit on each host, and not five.
 //
-// Each part is the ordinary daemon in a process of its own, so one that hangs or crashes takes no other along. The
-// server derives their files from the host's file, restarts them, and reports on them at one address.
+// # Parts
 //
-// The hosts of a cluster are the members of the controllers' quorum, and all use the same ports. The list in the file
-// only founds the quorum. The server follows later changes, so the replacement of a host needs no edit on the others.
+// Each part is the ordinary daemon in a process of its own, so one that hangs or crashes does not
+// stop the others. The server derives their files from the host's file, starts a part again when
+// it ends, and reports on all at one address. It asks each part for its probes and metrics on a
+// Unix socket, which cannot collide with a configured port. A part tells the server when it has
+// started, and why it has failed, in the protocol of package service.
+//
+// The server's own unit becomes active when all parts have started and the host is ready, or after
+// readyPatience without readiness. If a part's first start fails for a cause that needs the
+// operator, the server ends. After later failures it keeps trying (keepRunning).
+//
+// # Hosts
+//
+// The hosts of a cluster are the members of the controllers' quorum, and all use the same ports.
+// The list in the file only founds the quorum. The server follows later changes, so the replacement
+// of a host needs no edit on the others.
+//
+// # Invariants
+//
+//   - The list of hosts that the parts get always contains this host.
+//   - An empty broker creates the broker group only on the first host of the file, which may bring
+//     the store of a single server. The others wait until the group has had a master (awaitGroup).
+//   - A host in addedHosts never creates a quorum: its controller gets controllerJoinOnly.
+//   - A host that was a member stops once a leading controller no longer lists it, and it does not
+//     start as a single server (replaced.go).
+//   - A setting that was changed at run time survives restarts until the host's file changes the
+//     same setting (keepChanges).
+//
+// # Files
 //
 //	file.go      reading the host's file (pure)
 //	container.go the settings of a container, which has no file (pure)
@@ -14,6 +40,7 @@
 //	process.go   running one part
 //	report.go    what the service manager is told
 //	quorum.go    following the quorum, and waiting for the broker group
+//	replaced.go  refusing a host whose data does not fit the cluster
 //	endpoint.go  /livez, /readyz and /metrics
 //	merge.go     joining the metrics of the parts (pure)
 package host

@@ -14,6 +14,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/cluster"
 )
@@ -128,6 +129,9 @@ func (f *File) membersOf(view cluster.Controller) (hosts []string) {
 // and gets the list at its next start.
 func (s *Server) applyHosts(ctx context.Context, c *adminclient.Client, hosts []string) error {
 	f := s.file
+	if invariant.Enabled {
+		invariant.Check(slices.Contains(hosts, f.Host), "the hosts %v lack this one, %s", hosts, f.Host)
+	}
 	if !slices.Equal(hosts, s.knownHosts()) {
 		if err := errors.Join(f.saveHosts(hosts), f.writeProfile(s.broker, hosts)); err != nil {
 			return err

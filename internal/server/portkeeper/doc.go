@@ -9,12 +9,22 @@
 // every health check, and dismisses its clients shortly before its time is over, so that a load
 // balancer leads them to another replica.
 //
+// # Open connections
+//
+//   - At an orderly stop, each connection moves to the keeper between two requests, so none fails.
+//   - At a crash, the requests in flight fail. Clients do not reliably notice that when a
+//     connection just closes, so the keeper holds a duplicate of its socket (handoff.Ledger). It
+//     provokes a harmless "decode exception" in the Java client, which then retries at once, and it
+//     answers the Go client's pulls with an error.
+//   - A broker that starts again as the same user takes over the ports and the connections.
+//
 // # Invariants
 //
 //   - A connection moves between processes only at a frame boundary, with no request outstanding
 //     except long polls, which are repeated. No send is lost, repeated or reordered by a move.
-//   - A TLS connection cannot move. The broker that holds its keys dismisses the client, when it stops
-//     or when the keeper asks for that, and closes the connection after the last reply.
+//   - A TLS connection is relayed, but cannot move. The broker that holds its keys dismisses the
+//     client, when it stops or when the keeper asks for that. It closes the connection after the
+//     last reply, or after handoff.DismissLimit.
 //   - The keeper relays only to brokers. It answers a probe itself and closes a connection that
 //     another keeper opens, so relays cannot form a loop.
 //   - Descriptors pass only between processes of one user.

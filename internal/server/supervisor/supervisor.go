@@ -1,6 +1,9 @@
 // Package supervisor runs the broker as a child of mqbroker. systemd and container runtimes kill
 // all processes of a service when its main process ends, so that process must outlive the broker
 // for the port keeper to work. Process 1 also cannot be killed by its watchdog.
+//
+// The supervisor restarts a failed broker only while a port keeper holds its ports, which means
+// that it had clients. Otherwise it exits, and leaves the restart to the service manager.
 package supervisor
 
 import (
