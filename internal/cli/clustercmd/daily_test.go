@@ -155,6 +155,21 @@ func TestTopics(t *testing.T) {
 	})
 }
 
+func TestATopicWithoutATypeIsNormalAlready(t *testing.T) {
+	withTwoGroups(t, func(d *daily) {
+		d.expect("topic create T", 0)
+		d.expect("topic update T -type NORMAL", 1, "nothing was changed", "has these settings already")
+		d.expect("topic show T", 0, "^Type: NORMAL$", "!message.type")
+		d.expect("topic update T -type FIFO", 0)
+		d.expect("topic update T -type normal", 0)
+		d.expect("topic update T -attribute message.type=", 0)
+		d.expect("topic update T -type NORMAL -queues 9", 0)
+		d.expect("topic update T -attribute message.type=", 0)
+		d.expect("topic update T -attribute message.type=NORMAL", 0)
+		d.expect("topic show T", 0, "^Attributes: message.type=NORMAL$")
+	})
+}
+
 func TestDeletingWhileANameServerIsDown(t *testing.T) {
 	withTwoGroups(t, func(d *daily) {
 		d.env["NAMESRV_ADDR"] += ";127.0.0.1:" + d.FreePort()

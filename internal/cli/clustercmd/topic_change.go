@@ -27,6 +27,7 @@ const routePatience, routePollInterval = 5 * time.Second, 50 * time.Millisecond
 type topicChange struct {
 	queues, writeQueues *optional[int32]
 	attributes          *attributes
+	namesType           bool // The type comes from -type, and not from -attribute.
 }
 
 func topicFlags(flags *flag.FlagSet) *topicChange {
@@ -34,7 +35,10 @@ func topicFlags(flags *flag.FlagSet) *topicChange {
 	c.queues = numberFlag(flags, "queues", 1, queue.MaxQueueID,
 		"the `number` of queues on each broker group (a new topic has 8)")
 	flags.Func("type", "the `type` of its messages: NORMAL, FIFO, DELAY, TRANSACTION, PRIORITY, LITE or MIXED",
-		func(text string) error { return c.attributes.set(schema.MessageType, strings.ToUpper(text)) })
+		func(text string) error {
+			c.namesType = true
+			return c.attributes.set(schema.MessageType, strings.ToUpper(text))
+		})
 	flags.Func("retention", "hide its messages after this `time`, such as 2h or 7d; 0 is the brokers' retention",
 		func(text string) error {
 			hours, ok := typed.Number(text, typed.Hours)
@@ -224,16 +228,40 @@ func (t *tool) planTopicUpdate(ctx context.Context, r *adminclient.Roster, chang
 	if len(present) == 0 {
 		return nil, t.topicNotFound(ctx)
 	}
+	key := adminclient.TopicKey(t.operand)
 	all := updates{}
+	effective := updates{} // Without those that only write the default type into the attributes.
 	for _, b := range r.Masters() {
-		if config := present[b.Name]; config != nil {
-			all.want(b, adminclient.TopicKey(t.operand), config.TopicConfig, change.applyTo(config.TopicConfig))
+		config := present[b.Name]
+		if config == nil {
+			continue
 		}
+		have := config.TopicConfig
+		want := change.applyTo(have)
+		all.want(b, key, have, want)
+		if change.namesType {
+			have = t.withDefaultType(ctx, b, have)
+		}
+		effective.want(b, key, have, want)
 	}
-	if len(all) == 0 {
+	if len(effective) == 0 {
 		return nil, unchanged("the topic %q has these settings already", t.operand)
 	}
 	return all, nil
+}
+
+// withDefaultType returns a topic with the type that it has without the attribute. In Castor that
+// is NORMAL. In Apache RocketMQ it is UNSPECIFIED, which its proxy refuses, so there the attribute
+// makes a difference. A broker that does not show its status is treated like Apache's.
+func (t *tool) withDefaultType(ctx context.Context, b adminclient.Broker, topic body.TopicConfig) body.TopicConfig {
+	if topic.Attributes[schema.MessageType] != "" {
+		return topic
+	}
+	if status, err := t.client.BrokerStatus(ctx, b.Addr); err == nil && status.IsCastor {
+		normal := attributes{given: map[string]string{schema.MessageType: "NORMAL"}}
+		topic.Attributes = normal.applyTo(topic.Attributes)
+	}
+	return topic
 }
 
 func defineTopicDelete(flags *flag.FlagSet) func(context.Context, *tool) error {
