@@ -95,7 +95,7 @@ func groups(c *cluster) {
 		`topic\[T\] group\[H\] consume mode\[POP\] popShareQueueNum\[2\]`)
 	c.refused("setConsumeMode -b $BROKER -t T -g H -m PUSH", `neither PULL nor POP`)
 	c.must("exportPopRecord -b $BROKER", `^Export broker records, brokerName=broker-a, .*=$BROKER, dryRun=false`)
-	c.findsNothing("getConsumerConfig -g None", "no broker has a group")
+	c.findsNothing("getConsumerConfig -g None", "no broker has a consumer group")
 	check.NoError(c.t, os.WriteFile(filepath.Join(c.dir, "groups.json"), []byte(`[{"groupName":"L1"}]`), 0o600))
 	c.must("updateSubGroupList -b $BROKER -f $DIR/groups.json", `^submit batch of group config to $BROKER success, `)
 	c.must("getConsumerConfig -g L1", `(?m)^consumeBroadcastEnable +=  true$`)
@@ -110,7 +110,7 @@ func groups(c *cluster) {
 	c.must("consumerProgress -g H -t T", `Consume Diff Total: 0\n`)
 	c.refused("resetOffsetByTime -g H -t None -s now", `CODE: 17 `)
 	c.must("deleteSubGroup -b $BROKER -g H -r true", `^delete subscription group \[H\] from broker \[$BROKER\] success\.\n$`)
-	c.findsNothing("getConsumerConfig -g H", "no broker has a group")
+	c.findsNothing("getConsumerConfig -g H", "no broker has a consumer group")
 	c.must("deleteSubGroup -c DefaultCluster -g L1", `in cluster \[DefaultCluster\] success\.\n$`)
 }
 

@@ -79,7 +79,7 @@ func TestStaticTopics(t *testing.T) {
 	c.refused("consumeMessage -t S -b a", "static topic, whose queues have the broker name")
 	c.must("queryMsgByOffset -t S -b $LOGICAL -i 1 -o 10001 -f UTF-8", `(?s)Queue Offset: +10001.*m4`)
 	c.must("queryMsgByOffset -t S -b a -i 1 -o 2 -f UTF-8", `m2`)
-	c.refused("queryMsgByOffset -t S -b $LOGICAL -i 2 -o 0", "no group leads a logical queue 2")
+	c.refused("queryMsgByOffset -t S -b $LOGICAL -i 2 -o 0", "no broker group leads a logical queue 2")
 	c.skips("skipAccumulatedMessage -g G -t S", "#offset")
 	c.must("consumerProgress -g G", "Diff Total: 0\n")
 	c.must("undoResetOffset -g G -t S", `(?s)a +1 +3 +1\n.*b +1 +2 +0\n`)

@@ -64,7 +64,7 @@ class ManualTest(DeploymentTest):
         new.copy(old.folder / "home" / TOP / "broker-a.backup", f"{new.workdir}/broker-a.backup")
 
         self.assertIn("already exists", old.sh("! bin/castor backup -g broker-a -o broker-a.backup"))
-        self.assertIn('no group "other"', old.sh("! bin/castor backup -g other -o other.backup"))
+        self.assertIn('group "other"', old.sh("! bin/castor backup -g other -o other.backup"))
         self.assertIn("not empty", old.sh("! " + restore.splitlines()[0]))
         self.assertIn("verified", old.sh("rm broker-a.backup\n" + recipe("operate/backup.md", "Back up")))
         self.assertEqual(old.sh("stat -c '%a %n' *.backup*"), "600 broker-a.backup\n")

@@ -18,7 +18,7 @@ func (c *Client) Backlogs(ctx context.Context, addr string, q adminext.BacklogQu
 	}
 	var all adminext.Backlogs
 	if err := json.Unmarshal(reply.Body, &all); err != nil {
-		return nil, fmt.Errorf("malformed response: %w", err)
+		return nil, fmt.Errorf("malformed response about consumer lag: %w", err)
 	}
 	return all.Groups, nil
 }

@@ -56,5 +56,5 @@ func (c *Client) TopicQueue(ctx context.Context, topic, name string, id int32) (
 			return q, nil
 		}
 	}
-	return Queue{}, fmt.Errorf("no group leads a logical queue %d of %s under the name %q", id, topic, name)
+	return Queue{}, fmt.Errorf("no broker group leads a logical queue %d of %s under the name %q", id, topic, name)
 }

@@ -183,7 +183,7 @@ func (c *Client) resetByQueue(
 		return err
 	}
 	if len(stats.OffsetTable) == 0 && !b.Static { // A group may have no queue of a static topic.
-		return fmt.Errorf("the group %s has no offsets in %s on %s", r.Group, r.Topic, b.Addr)
+		return fmt.Errorf("the consumer group %s has no offsets in %s on %s", r.Group, r.Topic, b.Addr)
 	}
 	for mq, current := range stats.OffsetTable {
 		q := Queue{mq, b.Addr}
@@ -225,7 +225,7 @@ func (c *Client) resetQueueOffset(ctx context.Context, q Queue, group string, of
 	// request is not forced, it then moves nothing.
 	for mq, actual := range result.OffsetTable {
 		if mq.QueueID == q.QueueID && actual != offset {
-			return errors.New("resetting one queue of an online group needs useServerSideResetOffset=true")
+			return errors.New("resetting one queue of an online consumer group needs useServerSideResetOffset=true")
 		}
 	}
 	return c.CommitOffset(ctx, q, group, offset)
@@ -243,7 +243,7 @@ func (c *Client) CloneOffsets(ctx context.Context, topic, from, to string) error
 	}
 	// Brokers report zeros for an unknown group, which would rewind the destination.
 	if !slices.Contains(groups, from) {
-		return fmt.Errorf("the group %s has no offsets in %s", from, topic)
+		return fmt.Errorf("the consumer group %s has no offsets in %s", from, topic)
 	}
 	return ForEach(brokers, func(b Broker) error {
 		stats, err := c.queueOffsets(ctx, b, from, topic)

@@ -99,7 +99,8 @@ func (n numbered[T]) readNumbered(call paging.Call) (*T, error) {
 		}
 		seq += rows
 	}
-	return nil, fmt.Errorf("the table has changed %d times while it was read; try again", maxRestarts)
+	return nil, fmt.Errorf("the list of topics or consumer groups has changed %d times while it was read; try again",
+		maxRestarts)
 }
 
 var topicPages = numbered[body.TopicConfigAndMappingSerializeWrapper]{

@@ -105,7 +105,8 @@ func (p *Placements) Prepare(group string, c *body.TopicConfig) (staysOff string
 	kind := attributes["message.type"]
 	keyed := ordered || kind == "FIFO" || kind == "LITE" || rocketmq.IsCompacted(attributes)
 	if keyed && len(p.Missing) > 0 && (old == nil || old.WriteQueueNums != c.WriteQueueNums || old.Order != c.Order) {
-		return "", fmt.Errorf("the topic %s is not changed on %s: its keys would move to other queues, because %w",
+		return "", fmt.Errorf("the topic %s is not changed on %s: "+
+			"its sharding keys would move to other queues, because %w",
 			c.TopicName, group, p.Missing[slices.Min(slices.Collect(maps.Keys(p.Missing)))])
 	}
 	return "", nil

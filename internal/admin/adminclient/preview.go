@@ -25,7 +25,7 @@ func (c *Client) PreviewReset(ctx context.Context, brokers []Broker, r Reset) (m
 		return nil, err
 	}
 	if !slices.Contains(groups, r.Group) { // Brokers report zeros for an unknown group.
-		return nil, fmt.Errorf("the group %s has no offsets in %s", r.Group, r.Topic)
+		return nil, fmt.Errorf("the consumer group %s has no offsets in %s", r.Group, r.Topic)
 	}
 	for _, b := range brokers {
 		stats, err := c.queueOffsets(ctx, b, r.Group, r.Topic)

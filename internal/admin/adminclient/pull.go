@@ -63,7 +63,7 @@ func (c *Client) Pull(ctx context.Context, q Queue, o PullOptions) (*PullResult,
 		return nil, err
 	}
 	if h.NextBeginOffset <= o.Offset && (status == Found || status == NoMatch) {
-		return nil, fmt.Errorf("broker %s does not get past offset %d", q.Addr, o.Offset)
+		return nil, fmt.Errorf("broker %s answered a pull at offset %d without a later offset to go on from", q.Addr, o.Offset)
 	}
 	result := &PullResult{Status: status, NextOffset: h.NextBeginOffset, MaxOffset: h.MaxOffset}
 	if status != Found {

@@ -30,8 +30,8 @@ func (r *staticRun) finish(ctx context.Context, force bool) error {
 	case id >= 0 && force:
 		return nil
 	case id >= 0:
-		return fmt.Errorf("no group leads the queue %d of %q: start the group that has it, or, if its creation "+
-			"was interrupted, repeat updateStaticTopic with -fr true", id, r.Topic)
+		return fmt.Errorf("no broker group leads the queue %d of %q: start the broker group that has it, or, if the "+
+			"topic's creation was interrupted, repeat updateStaticTopic with -fr true", id, r.Topic)
 	}
 	return r.apply(ctx, r.Queues, r.NextEpoch(r.Clock.NowMs()), force)
 }

@@ -144,7 +144,7 @@ func (l *Layout) Unfinished() string {
 	for id, q := range l.Queues {
 		switch own := l.listOn(q.Leader(), id); {
 		case len(q) == 0:
-			return fmt.Sprintf("no group leads the queue %d", id)
+			return fmt.Sprintf("no broker group leads the queue %d", id)
 		case !sameItem(own.last(), q.last()):
 			return fmt.Sprintf("%s does not serve its queue %d", q.Leader(), id)
 		case own.last().LogicOffset == undecided:

@@ -79,7 +79,7 @@ func (l *Layout) Spread(groups []string) ([]Queue, error) {
 	}
 	groups = slices.Compact(slices.Sorted(slices.Values(groups)))
 	if len(groups) == 0 {
-		return nil, errors.New("no group is named to lead the queues")
+		return nil, errors.New("no broker group is named to lead the queues")
 	}
 	leaders, counts := l.leaders(len(l.Queues))
 	// The groups that lead the most now get the larger shares.
@@ -109,7 +109,7 @@ func (l *Layout) Grow(total int, groups []string) ([]Queue, error) {
 	case total < len(l.Queues):
 		return nil, fmt.Errorf("%q has %d queues, and that number cannot decrease", l.Topic, len(l.Queues))
 	case len(groups) == 0:
-		return nil, errors.New("no group is named to lead the queues")
+		return nil, errors.New("no broker group is named to lead the queues")
 	}
 	leaders, counts := l.leaders(total)
 	fill(leaders, counts, slices.Concat(groups, l.summary().Leaders))
@@ -278,7 +278,7 @@ func unconsumed(q body.MessageQueue, ranges map[body.MessageQueue]body.TopicOffs
 	held, ok := ranges[q]
 	switch {
 	case !ok:
-		return "that group does not report them"
+		return "that broker group does not report their offsets"
 	case held.MinOffset >= held.MaxOffset:
 		return ""
 	case len(offsets) == 0:

@@ -84,7 +84,7 @@ func TopicsIn(groups []*adminclient.Settings) (topics []Topic, err error) {
 	return topics, err
 }
 
-var errNoMaster = errors.New("the name server knows no master of this group")
+var errNoMaster = errors.New("the name server knows no master of this broker group")
 
 // staticRun is one attempt to change a static topic.
 type staticRun struct {
@@ -103,7 +103,7 @@ func readStatic(ctx context.Context, c *adminclient.Client, topic string, groups
 	for _, name := range groups {
 		i := adminclient.IndexOf(brokers, name)
 		if i < 0 {
-			return nil, fmt.Errorf("the name server knows no group %q", name)
+			return nil, fmt.Errorf("the name server knows no broker group %q", name)
 		}
 		clusters[brokers[i].Cluster] = true
 	}

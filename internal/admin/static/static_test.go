@@ -261,18 +261,18 @@ func TestStaticRefusals(t *testing.T) {
 		return err
 	}
 	wantError(t, remap(newStaticFake("a"), "a"), `there is no static topic "T"`)
-	wantError(t, remap(sixQueues(t)), "no group is named")
-	wantError(t, remap(sixQueues(t), "x"), `knows no group "x"`)
+	wantError(t, remap(sixQueues(t)), "no broker group is named")
+	wantError(t, remap(sixQueues(t), "x"), `knows no broker group "x"`)
 	wantError(t, sixQueues(t).grow(t.Context(), 5, "a"), "cannot decrease")
 	wantError(t, sixQueues(t).grow(t.Context(), rocketmq.MaxStaticQueues+1, "a"), "from 1 to")
 	for want, damage := range map[string]func(*body.TopicQueueMappingDetail){
-		"is that of":               func(d *body.TopicQueueMappingDetail) { d.BrokerName = "x" },
-		"has the scope":            func(d *body.TopicQueueMappingDetail) { d.Scope = "x" },
-		"1 to 32768":               func(d *body.TopicQueueMappingDetail) { d.TotalQueues = 2e9 },
-		"no group leads the queue": func(d *body.TopicQueueMappingDetail) { d.TotalQueues++ },
-		"not among":                func(d *body.TopicQueueMappingDetail) { d.HostedQueues[6] = nil },
-		"out of range":             func(d *body.TopicQueueMappingDetail) { d.HostedQueues[0][0].QueueID = -1 },
-		"only the last":            func(d *body.TopicQueueMappingDetail) { d.HostedQueues[0][0].LogicOffset = -1 },
+		"is that of":                      func(d *body.TopicQueueMappingDetail) { d.BrokerName = "x" },
+		"has the scope":                   func(d *body.TopicQueueMappingDetail) { d.Scope = "x" },
+		"1 to 32768":                      func(d *body.TopicQueueMappingDetail) { d.TotalQueues = 2e9 },
+		"no broker group leads the queue": func(d *body.TopicQueueMappingDetail) { d.TotalQueues++ },
+		"not among":                       func(d *body.TopicQueueMappingDetail) { d.HostedQueues[6] = nil },
+		"out of range":                    func(d *body.TopicQueueMappingDetail) { d.HostedQueues[0][0].QueueID = -1 },
+		"only the last":                   func(d *body.TopicQueueMappingDetail) { d.HostedQueues[0][0].LogicOffset = -1 },
 		"does not increase": func(d *body.TopicQueueMappingDetail) {
 			d.HostedQueues[0] = append(d.HostedQueues[0], d.HostedQueues[1]...)
 		},

@@ -47,7 +47,7 @@ func FinishUpgrade(ctx context.Context, c *adminclient.Client, o Options) (finis
 		if slices.ContainsFunc(after.Groups, reached) {
 			finished = append(finished, name)
 		} else {
-			failures = append(failures, name+" was not reached")
+			failures = append(failures, name+" was not reached by the upgrade")
 		}
 	}
 	if len(failures) > 0 {

@@ -58,7 +58,7 @@ func (p *plan) protection(name string, suspect bool) string {
 		case g.fileDefines(name):
 			return "an ACL file of " + g.Name + " defines it"
 		case g.reserved == nil && suspect && userOf(u).Super:
-			return "it is a super user, and " + g.Name + " does not tell as which one the servers sign"
+			return "it is a super user, and " + g.Name + " does not tell which super user the servers use"
 		}
 	}
 	return ""

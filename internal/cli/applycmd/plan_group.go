@@ -75,7 +75,8 @@ func (p *plan) planGroup(at place, g *brokerGroup, name string, needed bool) {
 	if owner := g.retryOwner(name); owner != "" && !exists && g.castor &&
 		(g.config["authorizationEnabled"] == "true" || g.config["aclEnable"] == "true") {
 		if written, err := p.written(g, message.RetryPrefix+name, 0); written && err == nil {
-			p.refuse(at, "%s would get the retries of %q; choose another name", key, owner)
+			p.refuse(at, "%s would get the retries of %q, which has the same retry topic; choose another name",
+				key, owner)
 		}
 	}
 	p.checkAttributes(at, key, schema.GroupAttributes, &have.Attributes, want.Attributes)

@@ -98,7 +98,7 @@ func (b *browser) each(
 		if _, ok := cold.ParseKey(o.Key); ok {
 			found = append(found, o)
 		} else {
-			_, _ = fmt.Fprintf(stderr, "%q is not a segment\n", o.Key)
+			_, _ = fmt.Fprintf(stderr, "%q is not a segment of a CommitLog, and is skipped\n", o.Key)
 		}
 		return nil
 	})

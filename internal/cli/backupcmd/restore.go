@@ -104,8 +104,8 @@ func restoreInto(ctx context.Context, in io.Reader, cfg *conf.Broker, stderr io.
 	_, _ = fmt.Fprintf(stderr, "The broker will delete messages older than fileReservedTime (%d hours), "+
 		"unless the backup's settings keep them longer.\n", cfg.FileReservedTime)
 	if m.ColdSegments > 0 {
-		_, _ = fmt.Fprintf(stderr, "%d segments are in cold storage, in objects that belong to the original group. "+
-			"This copy only reads them. If the original is gone for good, run mqadmin takeOverColdObjects, "+
+		_, _ = fmt.Fprintf(stderr, "%d segments are in cold storage, in objects that belong to the original broker "+
+			"group. This copy only reads them. If the original is gone for good, run mqadmin takeOverColdObjects, "+
 			"so that they are deleted when they expire. castor cold reads the objects that were uploaded after "+
 			"the backup.\n", m.ColdSegments)
 	}

@@ -54,9 +54,9 @@ func (s *source) findMaster(ctx context.Context) (_ string, failures error) {
 		case addr != "":
 			return addr, nil
 		case ok:
-			err = fmt.Errorf("group %q has no master; name a replica with -b", s.group)
+			err = fmt.Errorf("broker group %q has no master; name a replica with -b", s.group)
 		case err == nil:
-			err = fmt.Errorf("%s knows no group %q, only %q", ns, s.group, slices.Sorted(maps.Keys(masters)))
+			err = fmt.Errorf("%s knows no broker group %q, only %q", ns, s.group, slices.Sorted(maps.Keys(masters)))
 		}
 		failures = errors.Join(failures, err)
 	}

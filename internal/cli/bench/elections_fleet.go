@@ -111,7 +111,7 @@ func (f *fleet) start(ctx context.Context) error {
 			return ctx.Err()
 		case err := <-done:
 			if err != nil {
-				return fmt.Errorf("found a group: %w", err)
+				return fmt.Errorf("start a simulated broker group: %w", err)
 			}
 		}
 	}

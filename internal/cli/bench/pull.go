@@ -214,7 +214,7 @@ func (c *pullConn) handleReply(s *queueCursor, now time.Time) error {
 	}
 	rest := c.cmd.Body
 	if len(rest) == 0 {
-		return errors.New("found, but no message came")
+		return errors.New("the broker answered a pull with FOUND, but sent no message")
 	}
 	measured := c.times.measures(now)
 	for len(rest) > 0 {

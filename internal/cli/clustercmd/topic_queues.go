@@ -87,7 +87,7 @@ func (t *tool) checkQueues(
 	}
 	for q, offsets := range stats.OffsetTable {
 		if q.QueueID >= want.ReadQueueNums && offsets.MaxOffset > offsets.MinOffset {
-			return unchanged("the queues that would go have messages on %s, which consumers would no longer see; "+
+			return unchanged("the queues to be removed have messages on %s, which consumers would no longer see; "+
 				"give -write-queues %d first, wait a minute and until there is no lag, and repeat this with -force",
 				g.Name, want.ReadQueueNums)
 		}

@@ -66,7 +66,7 @@ func (t *tool) add(ctx context.Context, name string, o addOptions) error {
 	t.printAddPlan(p)
 	switch {
 	case len(p.disputes) > 0:
-		return errors.New("the existing groups disagree; make them agree, or name the one to follow with -like")
+		return errors.New("the existing broker groups disagree; make them agree, or name the one to follow with -like")
 	case len(p.impossible) > 0 && !o.incomplete:
 		return errors.New("some settings cannot be copied, so nothing was changed; -incomplete goes on without them")
 	case len(p.changes)+len(p.offsets)+len(p.ordered)+len(p.static) == 0:
@@ -111,7 +111,7 @@ func (t *tool) mastersAround(ctx context.Context, name string) (masters []adminc
 	brokers = adminclient.WithoutStandbys(brokers)
 	i := adminclient.IndexOf(brokers, name)
 	if i < 0 {
-		return nil, fmt.Errorf("the name server knows no group %q; start its brokers first", name)
+		return nil, fmt.Errorf("the name server knows no broker group %q; start its brokers first", name)
 	}
 	own := brokers[i].Cluster
 	brokers = slices.DeleteFunc(brokers, func(b adminclient.Broker) bool { return b.Cluster != own })
@@ -206,7 +206,7 @@ func (t *tool) printAddPlan(p *addPlan) {
 		counts = append(counts, fmt.Sprintf("consumer offset: %d", len(p.offsets)))
 	}
 	t.section("To be written to "+p.target.Name, counts)
-	t.section("Of these, "+p.target.Name+" has with other values", p.overwritten)
+	t.section("Of these, "+p.target.Name+" has other values, which are overwritten", p.overwritten)
 	t.section("Notes", p.notes)
 	t.section("Topics that only some groups have, and that are not copied without -spread", p.partial)
 	t.section("Compacted topics, which are not copied because their keys must stay in their queues", p.compacted)

@@ -89,15 +89,15 @@ func (p *addPlan) chooseSources(o addOptions) (sources []*adminclient.Settings, 
 		}
 	}
 	if len(sources) == 0 {
-		return nil, fmt.Errorf("the cluster %s has no other group to copy from", p.target.Cluster)
+		return nil, fmt.Errorf("the cluster %s has no other broker group to copy from", p.target.Cluster)
 	}
 	if o.like != "" && !slices.ContainsFunc(sources, func(g *adminclient.Settings) bool { return g.Name == o.like }) {
-		return nil, fmt.Errorf("-like: %q is none of the groups to copy from", o.like)
+		return nil, fmt.Errorf("-like: %q is none of the broker groups to copy from", o.like)
 	}
 	for _, topic := range slices.Concat(o.spread, o.skip, o.ordered) {
 		has := func(g *adminclient.Settings) bool { return g.Values[adminclient.TopicKey(topic)] != nil }
 		if !slices.ContainsFunc(sources, has) && (topic != "*" || !slices.Contains(o.spread, topic)) {
-			return nil, fmt.Errorf("no other group has a topic %q", topic)
+			return nil, fmt.Errorf("no other broker group has a topic %q", topic)
 		}
 	}
 	return sources, nil

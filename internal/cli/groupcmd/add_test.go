@@ -96,9 +96,9 @@ func TestAddDoesNotGuess(t *testing.T) {
 		)
 		g.add("c -yes", `topic "T": attributes.dedup.window.seconds is "60" on a, unset on b`, "failed: the existing")
 		check.Equal(t, "settings besides the super user", len(g.settings()[2].Values)-1, 0)
-		g.add("d", `no group "d"`)
+		g.add("d", `no broker group "d"`)
 		g.add("c -like c", "-like")
-		g.add("c -spread Typo", `no other group has a topic "Typo"`)
+		g.add("c -spread Typo", `no other broker group has a topic "Typo"`)
 		g.add("c -timeout 0", "-timeout must")
 		g.setUp("wipeWritePerm -b c")
 		g.add("c", "c is drained")
@@ -312,7 +312,7 @@ func TestPlanAdd(t *testing.T) {
 			options: addOptions{spread: nameList{"*"}}, want: "topic: 2", changes: 2,
 		},
 		"queues stay":  {a: topic(6, 1, ""), target: topic(6, 4, ""), want: "keeps its numbers of queues"},
-		"no source":    {target: topic(6, 1, ""), want: "no other group to copy from"},
+		"no source":    {target: topic(6, 1, ""), want: "no other broker group to copy from"},
 		"level 2":      {a: quota, b: quota, want: "Cannot be copied:\n  quota \"Topic:T\": c is below format level 3"},
 		"user on one":  {a: user, want: "disagree:\n  user \"u\": not on b", changes: 1},
 		"like lacks":   {a: user, options: addOptions{like: "b"}, want: "left out as on b"},

@@ -25,7 +25,7 @@ import (
 // show no writable queue of a held topic, so a producer sees the old set, none, or the new set.
 
 // errNotHeld ends a wait at once, because producers may still be sending.
-var errNotHeld = errors.New("the hold is not in effect")
+var errNotHeld = errors.New("the hold on sends is not in effect")
 
 // holdOptions are the flags of the commands that move keys.
 type holdOptions struct {
@@ -144,7 +144,7 @@ func (t *tool) whileHeld(
 	if err = change(); errors.As(err, new(unchangedError)) {
 		return undo(err)
 	} else if err == nil {
-		err = t.awaitSteady(ctx, o, "the routes still change", func() (string, error) {
+		err = t.awaitSteady(ctx, o, "the routes of the ordered topics still change", func() (string, error) {
 			return t.agreedRoutes(ctx, topics)
 		})
 	}
@@ -221,7 +221,7 @@ func (t *tool) holdUntilConsumed(ctx context.Context, command string, topics []s
 		return t.client.PutKV(context.WithoutCancel(ctx), routeext.HoldNamespace, topic, command)
 	})
 	if err != nil {
-		return fmt.Errorf("record the hold: %w", err)
+		return fmt.Errorf("record the hold on the name servers: %w", err)
 	}
 	hosts := map[string][]string{}
 	if err := t.checkHeld(ctx, topics, hosts); err != nil {
@@ -229,7 +229,7 @@ func (t *tool) holdUntilConsumed(ctx context.Context, command string, topics []s
 	}
 	t.printf("Sends are held. Waiting %v for the producers to learn that.\n", o.routeWait)
 	clock.Sleep(ctx, t.client.Clock, o.routeWait)
-	return t.awaitSteady(ctx, o, "messages still arrive", func() (string, error) {
+	return t.awaitSteady(ctx, o, "messages still arrive in the ordered topics", func() (string, error) {
 		if err := t.checkHeld(ctx, topics, hosts); err != nil { // A name server may have lost its file.
 			return "", err
 		}

@@ -78,7 +78,7 @@ func TestHoldNeedsEveryNameServer(t *testing.T) {
 			r.Body = body.EncodeRoute(route, false)
 			return r, nil
 		})
-		g.expect(g.holdKeys(second, nil, nil), "error: the hold is not in effect: the name server second", "is undone")
+		g.expect(g.holdKeys(second, nil, nil), "error: the hold on sends is not in effect: the name server second", "is undone")
 		check.Equal(t, "holds", g.holds(), 0)
 
 		route.QueueDatas[0].Perm = 0
@@ -89,7 +89,7 @@ func TestHoldNeedsEveryNameServer(t *testing.T) {
 
 		g.expect(g.holdKeys(g.client, map[string]func(){"Sends are held": func() {
 			check.NoError(t, g.client.DeleteKV(t.Context(), routeext.HoldNamespace, "Keys"))
-		}}, nil), "that.\nerror: the hold is not in effect")
+		}}, nil), "that.\nerror: the hold on sends is not in effect")
 
 		other := testcluster.Start(t, testcluster.Options{})
 		check.Must(g.client.UpdateBrokerConfig(t.Context(), g.addr["a"], "namesrvAddr", g.Names+";"+other.Names))

@@ -249,7 +249,7 @@ func TestAMirrorsCheckpointsAreNoSettings(t *testing.T) {
 		check.NoError(t, g.trySend("c", "t"))
 		g.expect(g.watchRetire("c -yes", "", map[string]func(){
 			`Waiting: lag: 1 of "` + mirror: func() { g.commit("c", mirror, "t", 1) },
-		}), "only on other groups", "c is retired")
+		}), "only on other broker groups", "c is retired")
 	})
 }
 

@@ -91,7 +91,7 @@ func (t *tool) printMasters(plan *adminext.MasterPlan) {
 		t.printf("%s cannot move: %s\n", name, plan.Fixed[name])
 	}
 	if len(names) > maxObstacles {
-		t.printf("%d more groups cannot move\n", len(names)-maxObstacles)
+		t.printf("%d more broker groups cannot move their master\n", len(names)-maxObstacles)
 	}
 	if len(names)+len(plan.Switches) == 0 {
 		t.printf("the hosts with fewer masters have no replica that could take over\n")

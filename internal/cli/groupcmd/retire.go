@@ -266,7 +266,7 @@ func (r *retirement) awaitNoDebts(ctx context.Context) error {
 		case len(report.Owed()) > 0:
 			return errors.New(summarize(report.Owed()))
 		case !report.Exact:
-			return errors.New("the log still changes")
+			return errors.New("the master's CommitLog still grows, so the count of what is left is not final")
 		}
 		return nil
 	})

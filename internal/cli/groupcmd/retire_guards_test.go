@@ -16,11 +16,11 @@ func TestRetireNeedsAnHeirWhoseBrokerPermissionIsWhole(t *testing.T) {
 		g := startGrowing(t, nil, "a", "b")
 		for _, permission := range []string{"4", "2"} {
 			g.setUp("updateBrokerConfig -b @b -k brokerPermission -v " + permission)
-			g.retire("a -dry-run", "no other group of the cluster")
+			g.retire("a -dry-run", "no other broker group of the cluster")
 		}
 		g.setUp("updateBrokerConfig -b @b -k brokerPermission -v 6", "updateTopic -b @a -t blind",
 			"updateTopic -b @b -t blind -p 2")
-		g.retire("a -dry-run", `no other group takes the sends of ["blind"]`)
+		g.retire("a -dry-run", `no other broker group takes the sends of ["blind"]`)
 	})
 }
 
@@ -29,7 +29,7 @@ func TestRetireWaitsForAHomeForATopicThatAppearsMeanwhile(t *testing.T) {
 		g := startGrowing(t, nil, "a", "b")
 		g.expect(g.watchRetire("a -yes", "", map[string]func(){
 			"has left the producers' routes": func() { g.setUp("updateTopic -b @a -t late") },
-			`Waiting: no other group takes the sends of ["late"]`: func() {
+			`Waiting: no other broker group takes the sends of ["late"]`: func() {
 				g.retire("a -yes", "mqadmin updateTopic") // castor group add is refused by now.
 				g.setUp("updateTopic -b @b -t late")
 			},
@@ -60,7 +60,7 @@ func TestRetireWaitsForAGroupThatHasOffsetsOnlyElsewhere(t *testing.T) {
 		g.commit("b", "abandoned", "t", 0)
 		g.expect(g.watchRetire("a -yes -ignore abandoned", "", map[string]func(){
 			`Waiting: lag: 1 of "offline" in "t".`: func() { g.commit("a", "offline", "t", 1) },
-		}), `"offline" has offsets in "t" only on other groups`, `lag: 1 of "offline"`, "a is retired")
+		}), `"offline" has offsets in "t" only on other broker groups`, `lag: 1 of "offline"`, "a is retired")
 	})
 }
 

@@ -161,7 +161,7 @@ func planRetirement(s *retireSurvey, o retireOptions) (*retirePlan, error) {
 		p.want.Heirs = append(p.want.Heirs, heir.Name)
 	}
 	if len(s.heirs) == 0 {
-		return nil, fmt.Errorf("no other group of the cluster %s takes sends; add one first", p.cluster)
+		return nil, fmt.Errorf("no other broker group of the cluster %s takes sends; add one first", p.cluster)
 	}
 	for _, topic := range slices.Concat(o.abandon, o.ordered) {
 		if _, ok := s.group.Topic(topic); !ok && !rocketmq.IsGroupTopic(topic) && topic != rocketmq.LMQPrefix {
@@ -243,7 +243,7 @@ func (p *retirePlan) findHomeless(s *retireSurvey) {
 		case isTopic && !slices.Contains(p.want.AbandonedTopics, key.Name):
 			p.homeless = append(p.homeless, key.Name)
 		default:
-			p.notes = append(p.notes, fmt.Sprintf("%v is on no other group, and goes with this one", key))
+			p.notes = append(p.notes, fmt.Sprintf("%v is on no other broker group, and is removed with this one", key))
 		}
 	}
 }
@@ -260,7 +260,8 @@ func (p *retirePlan) checkHomes() error {
 	if p.stage != adminext.Serving { // That command is refused now.
 		remedy = "create them on " + p.want.Heirs[0] + " with mqadmin updateTopic"
 	}
-	return fmt.Errorf("no other group takes the sends of %q; %s, or give them up with -abandon", p.homeless, remedy)
+	return fmt.Errorf("no other broker group takes the sends of %q; %s, or give them up with -abandon",
+		p.homeless, remedy)
 }
 
 // findStrangers looks for consumer groups that read a topic of the group, but have offsets only on the
@@ -298,7 +299,7 @@ func (p *retirePlan) findStrangers(s *retireSurvey) {
 			for id := range topic.ReadQueueNums {
 				p.offsets = append(p.offsets, adminclient.FirstOffset{Subscription: sub, QueueID: id})
 			}
-			notes = append(notes, fmt.Sprintf("%q has offsets in %q only on other groups, and is waited for too",
+			notes = append(notes, fmt.Sprintf("%q has offsets in %q only on other broker groups, and is waited for too",
 				listed.Group, listed.Topic))
 		}
 	}

@@ -89,7 +89,7 @@ func TestRetireHandsOverWaitsAndRemoves(t *testing.T) {
 		g.retire("a -dry-run -abandon lonely", "a is serving", "To be handed to b:", `timers: 2 in "plain"`,
 			"delayed: 1",
 			`dead letters: 1 in "%DLQ%g"`, "To be waited for:", `lag: 1 of "g" in "fifo"`, `"fifo": its type is FIFO`,
-			`"lonely" is on no other group`, "can no longer be recalled", "This was a dry run")
+			`"lonely" is on no other broker group`, "can no longer be recalled", "This was a dry run")
 		g.setUp("deleteTopic -c DefaultCluster -t lonely")
 		g.expect(g.watchRetire("a", "n\n", nil), "stop its brokers for good?", "failed: nothing was changed")
 		g.awaitSenders("plain", "a b")
@@ -140,14 +140,14 @@ func TestRetireHandsOverWaitsAndRemoves(t *testing.T) {
 func TestRetireRefusesToStrandATopicAndCanBeCancelled(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		g := startGrowing(t, nil, "a")
-		g.retire("nobody -yes", `knows no group "nobody"`)
-		g.retire("a -yes", "no other group of the cluster")
+		g.retire("nobody -yes", `knows no broker group "nobody"`)
+		g.retire("a -yes", "no other broker group of the cluster")
 		g.start("b")
 		g.setUp("wipeWritePerm -b b")
-		g.retire("a -yes", "no other group of the cluster")
+		g.retire("a -yes", "no other broker group of the cluster")
 		g.setUp("addWritePerm -b b", "updateTopic -b @a -t own", "updateTopic -c DefaultCluster -t half",
 			"updateTopic -b @b -t half -p 4", "updateTopic -c DefaultCluster -t fifo -a +message.type=FIFO")
-		g.retire("a -yes", `no other group takes the sends of ["half" "own"]`, "castor group add b -spread")
+		g.retire("a -yes", `no other broker group takes the sends of ["half" "own"]`, "castor group add b -spread")
 		check.NoError(t, g.trySend("a", "own"))
 		check.NoError(t, g.trySend("a", "fifo"))
 		g.expect(g.watchRetire("a -yes -abandon own,half,typo", "", map[string]func(){

@@ -66,7 +66,7 @@ func TestExportCanBeImported(t *testing.T) {
 		check.Equal(t, "retries and their queues", fmt.Sprint(ledger.RetryMaxTimes, ledger.RetryQueueNums), "2000 1")
 
 		for text, want := range map[string]string{
-			`{"subscriptionGroupTable":{}}`: "no export with a topic", "{": "bad.json: ",
+			`{"subscriptionGroupTable":{}}`: "that contains a topic", "{": "bad.json: ",
 			`{"topicConfigTable":{"A":{},"B":{"attributes":{"message.type":"ODD"}}}}`: "topic B: ",
 		} {
 			check.NoError(t, os.WriteFile(filepath.Join(dir, "bad.json"), []byte(text), 0o600))

@@ -143,7 +143,8 @@ func (c *clusterFiles) verify(cert, key []byte, now time.Time, names ...string) 
 	}
 	_, err = pair.Leaf.Verify(check)
 	if _, unknown := errors.AsType[x509.UnknownAuthorityError](err); unknown {
-		return fmt.Errorf("%w; name that with -ca, and put any intermediate certificates into the file of -cert", err)
+		return fmt.Errorf("%w; name the authority with -ca, and put any intermediate certificates into the "+
+			"file of -cert", err)
 	}
 	for _, name := range names {
 		err = errors.Join(err, pair.Leaf.VerifyHostname(name))

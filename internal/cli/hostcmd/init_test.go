@@ -98,7 +98,7 @@ func TestOwnCertificates(t *testing.T) {
 	source.init("a b c")
 	other.init("a")
 	own := " -cert " + source.dir + "/{host}/server.pem -key " + source.dir + "/{host}/server.key"
-	f.refuses("a b c"+own, "name that with -ca")
+	f.refuses("a b c"+own, "name the authority with -ca")
 	f.refuses("a b c"+own+" -ca "+other.dir+"/ca.pem", "unknown authority")
 	f.refuses("a b c"+own+" -ca "+other.dir+"/profile", "no PEM certificate")
 	f.refuses("a -cert "+source.dir+"/a/server.pem -key "+source.dir+"/b/server.key", "does not match")

@@ -47,7 +47,7 @@ func (t *tool) replace(ctx context.Context, operands []string) error {
 		return fmt.Errorf("the replacement is not finished, because %w; run this command again", err)
 	}
 	if _, err := t.client.ForgetProxies(ctx, old); err != nil {
-		return fmt.Errorf("the proxy of %s: %w; run this command again", old, err)
+		return fmt.Errorf("the brokers have not forgotten the proxy of %s: %w; run this command again", old, err)
 	}
 	if err := t.setDrained(ctx, v.drainedGroups(old), ""); err != nil {
 		return err
@@ -122,7 +122,7 @@ func (v view) checkRemovable(old, next string) error {
 	for _, g := range v.groupsOn(old) {
 		for _, r := range replicasOn(g, old) {
 			if r.InSync == nil || *r.InSync || masterOf(g) == nil {
-				return fmt.Errorf("%s still counts on its replica on %s", g.Name, old)
+				return fmt.Errorf("%s has no master, or its replica on %s may still be in the SyncStateSet", g.Name, old)
 			}
 		}
 	}
@@ -140,7 +140,8 @@ func (t *tool) removeReplicas(ctx context.Context, v view, old string) error {
 			ClusterName: g.Cluster, BrokerName: g.Name, BrokerControllerIdsToClean: strings.Join(ids, ";"),
 		})
 		if err != nil {
-			return fmt.Errorf("%s keeps its replica on %s: %w; run this command again", g.Name, old, err)
+			return fmt.Errorf("the controllers have not removed the replica of %s on %s: %w; run this command again",
+				g.Name, old, err)
 		}
 	}
 	return nil

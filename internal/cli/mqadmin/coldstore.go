@@ -12,7 +12,7 @@ func coldStoreCommands() []command {
 		name:    "takeOverColdObjects",
 		brief:   "Lets a restored broker group delete the objects of its original. Castor only.",
 		example: "-b 127.0.0.1:10911",
-		loss:    loses("%s will delete objects that the original group can then no longer read.", "b"),
+		loss:    loses("%s will delete objects that the original broker group can then no longer read.", "b"),
 		run:     takeOverColdObjects, options: []option{broker},
 	}}
 }
@@ -25,5 +25,6 @@ func giveUpColdObject(t *tool) error {
 
 func takeOverColdObjects(t *tool) error {
 	err := t.client.TakeOverColdObjects(t.ctx, t.opts.text("b"))
-	return t.confirm(err, "the group of %s now deletes the inherited objects when they expire\n", t.opts.text("b"))
+	return t.confirm(err, "the broker group of %s now deletes the inherited objects when they expire\n",
+		t.opts.text("b"))
 }

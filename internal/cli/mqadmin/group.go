@@ -202,7 +202,7 @@ func getConsumerConfig(t *tool) error {
 		return nil
 	})
 	if err == nil && !found {
-		t.warnf("no broker has a group %q", group)
+		t.warnf("no broker has a consumer group %q", group)
 	}
 	return err
 }

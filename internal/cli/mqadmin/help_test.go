@@ -52,7 +52,7 @@ func TestDestructiveCommandsAskFirst(t *testing.T) {
 		"resetOffsetByTime -g G -t T -s -1h":         "G loses its offsets in T. The effect is unknown",
 		"skipAccumulatedMessage -g G -t T":           "G loses its offsets in T",
 		"cloneGroupOffset -s A -d B -t T":            "B loses its own offsets",
-		"cleanBrokerMetadata -bn b":                  "the whole group b",
+		"cleanBrokerMetadata -bn b":                  "the whole broker group b",
 		"cleanBrokerMetadata -bn b -b 2":             "the replicas 2 of b",
 		"electMaster -bn b -b 2 -l":                  "replica 2 of b lacks are lost",
 		"electMaster -bn b -b 2":                     "",

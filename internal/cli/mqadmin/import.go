@@ -132,13 +132,13 @@ func (r refusals) err(what string) error {
 	for _, name := range slices.Sorted(maps.Keys(r)) {
 		items = append(items, fmt.Sprintf("%s %.300s: %s", what, name, r[name]))
 	}
-	return fmt.Errorf("all is imported except %s", strings.Join(items, "; "))
+	return fmt.Errorf("everything was imported except %s", strings.Join(items, "; "))
 }
 
 // importTable writes a table of an export, which has so many entries, to the selected masters.
 func (t *tool) importTable(what string, entries int, write func(adminclient.Broker) error) error {
 	if entries == 0 {
-		return fmt.Errorf("%s is no array, and no export with a %s", t.opts.text("f"), what)
+		return fmt.Errorf("%s is neither a JSON array nor an export that contains a %s", t.opts.text("f"), what)
 	}
 	return t.changeMasters(func(b adminclient.Broker) error {
 		return t.confirm(write(b), "submit batch of %s config to %s success, please check the result later.\n",
@@ -149,6 +149,7 @@ func (t *tool) importTable(what string, entries int, write func(adminclient.Brok
 // warnOfShares says that numbers of queues are divided.
 func (t *tool) warnOfShares(e *exported) {
 	if e.ExportTime != 0 {
-		t.warnf("the export adds up the queues of its cluster's groups; each master gets 1/%d of them", e.shares)
+		t.warnf("the export adds up the queues of its cluster's broker groups; each master gets 1/%d of them",
+			e.shares)
 	}
 }

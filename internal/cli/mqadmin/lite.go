@@ -200,7 +200,8 @@ func getLiteGroupInfo(t *tool) error {
 			return err
 		}
 		if r.ParentTopic != t.opts.text("p") {
-			return fmt.Errorf("the group %s is bound to %s, not to %s", group, r.ParentTopic, t.opts.text("p"))
+			return fmt.Errorf("the consumer group %s is bound to %s, not to %s",
+				group, r.ParentTopic, t.opts.text("p"))
 		}
 		addLiteLag(sum, r)
 		answers = append(answers, cli.Members(r, cli.Object{

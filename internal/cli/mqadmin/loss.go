@@ -121,7 +121,8 @@ func cleanBrokerMetadataLoss(t *tool) string {
 	if t.opts.has("b") {
 		return loses("The controllers forget the replicas %s of %s, and no longer elect them.", "b", "bn")(t)
 	}
-	return loses("The controllers forget the whole group %s: all its replicas, and which of them are in sync.", "bn")(t)
+	return loses("The controllers forget the whole broker group %s: all its replicas, and which of them are in sync.",
+		"bn")(t)
 }
 
 func updateOrderConfLoss(t *tool) string {

@@ -102,7 +102,7 @@ func (t *tool) listGroups() error {
 	}
 	groups, listErr := t.client.GroupNames(t.ctx)
 	if listErr != nil {
-		t.warnf("groups without a retry topic are left out: %v", listErr)
+		t.warnf("consumer groups without a retry topic are left out: %v", listErr)
 		groups = named
 	}
 	reader := t.newProgressReader()

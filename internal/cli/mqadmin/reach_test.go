@@ -175,7 +175,7 @@ func TestScopeOfCommandLines(t *testing.T) {
 		"updateSubGroup -b a:1 -g G -s true":                  "",
 		"resetOffsetByTime -g G -t T -s 0":                    partly,
 		"updateTopic -c C -t T":                               partly,
-		"updateTopic -c C -t T -o true":                       "its keys would move",
+		"updateTopic -c C -t T -o true":                       "sharding keys would move",
 		"updateStaticTopic -c C -t T -qn 2":                   refused,
 		"remappingStaticTopic -b a -t T":                      refused,
 		"updateBrokerConfig -c C -k deleteWhen -v 04 -a true": partly,

@@ -20,7 +20,8 @@ func siteCommands() []command {
 	}, {
 		name: "reviveQuorum", brief: "Makes a quorum of one from a controller that has lost its quorum. Castor only.",
 		example: "-a 127.0.0.1:9878",
-		loss:    loses("The other controllers are fenced. Decisions that did not reach %s are lost.", "a"),
+		loss: loses("The other controllers are fenced. Elections and SyncStateSet changes that did not "+
+			"reach %s are lost.", "a"),
 		run:     revive,
 		options: []option{required("a", "controllerAddress", kindName, "one surviving controller or DLedger member")},
 	}}

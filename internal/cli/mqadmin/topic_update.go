@@ -257,7 +257,7 @@ func updateOrderConf(t *tool) error {
 	case "put":
 		value := t.opts.text("v")
 		if value == "" {
-			return errors.New("put wants -v")
+			return errors.New("option -m put wants -v")
 		}
 		for item := range strings.SplitSeq(strings.TrimSuffix(value, ";"), ";") { // As producers read it.
 			name, count, _ := strings.Cut(item, ":")

@@ -367,7 +367,7 @@ func TestPullWithoutProgressFails(t *testing.T) {
 	answers[code.GetMaxOffset] = &header.GetMaxOffsetResponse{Offset: 5}
 	answers[code.PullMessage] = headerAndBody{&header.PullMessageResponse{NextBeginOffset: 0}, record(t, 0, nil)}
 	if _, _, err := runLine(t, "printMsg -t TopicOrder", answers); err == nil || !strings.Contains(err.Error(),
-		"does not get past offset 0") {
+		"pull at offset 0 without a later offset") {
 		t.Errorf("a broker that stays at an offset: %v", err)
 	}
 }
