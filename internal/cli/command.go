@@ -79,7 +79,8 @@ func (c *Command) Resolve(args []string) Invocation {
 	for len(in.Args) > 0 {
 		word := in.Args[0]
 		i := slices.IndexFunc(in.Sub, func(s Command) bool {
-			return s.Name == word || s.Alias != "" && s.Alias == word
+			isAlias := s.Alias != "" && s.Alias == word
+			return s.Name == word || isAlias
 		})
 		if i < 0 {
 			break
@@ -142,13 +143,14 @@ func (in Invocation) start(ctx context.Context) error {
 		first = in.Args[0]
 	}
 	name := strings.Join(in.Path, " ")
+	isBareProgram := len(in.Args) == 0 && len(in.Path) == 1
 	switch {
 	case in.OwnHelp || len(in.Sub) == 0:
 	case first != "" && first[0] != '-':
 		return &Exit{usageCode, fmt.Errorf("there is no command %q%s; %s -h lists them",
 			first, in.commandHint(first), name)}
 	case in.Optional:
-	case slices.ContainsFunc(in.Args, isHelp) || len(in.Args) == 0 && len(in.Path) == 1:
+	case slices.ContainsFunc(in.Args, isHelp) || isBareProgram:
 		return &Help{}
 	default:
 		return &Exit{usageCode, fmt.Errorf("a command must come first: %s; %s -h describes them",

@@ -83,10 +83,11 @@ func (c *Command) Complete(ctx context.Context, words []string, lookup Lookup) (
 	if strings.HasSuffix(in.Operands, "...") {
 		at.operands = min(at.operands, len(operands)-1)
 	}
+	takesOnlyFlags := len(in.Sub) == 0 && at.operands >= len(operands)
 	switch {
 	case at.pending != nil:
 		kind = at.pending.Kind
-	case strings.HasPrefix(words[last], "-") || len(in.Sub) == 0 && at.operands >= len(operands):
+	case strings.HasPrefix(words[last], "-") || takesOnlyFlags:
 		for _, o := range options {
 			if in.Options == nil && strings.HasPrefix(words[last], "--") {
 				o.Name = "-" + o.Name // Package flag takes either form.
@@ -176,7 +177,8 @@ func offerNames(names []string, typed string) (list []Candidate) {
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		system := rocketmq.TopicIs(name, rocketmq.System) || rocketmq.IsGroupTopic(name) || rocketmq.IsSystemGroup(name)
-		if safeName.MatchString(name) && (typed != "" || !system) {
+		isShown := typed != "" || !system
+		if safeName.MatchString(name) && isShown {
 			list = append(list, Candidate{Word: name})
 		}
 	}

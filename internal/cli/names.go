@@ -30,7 +30,8 @@ func CheckName(name string) error {
 	}
 	ordinary, _, _ := strings.Cut(name, rocketmq.LMQPrefix)
 	for _, r := range ordinary {
-		if rocketmq.IllegalInName(r) && (r != '+' || !message.IsRetryTopic(name)) {
+		isRetrySeparator := r == '+' && message.IsRetryTopic(name)
+		if rocketmq.IllegalInName(r) && !isRetrySeparator {
 			return fmt.Errorf("%.300q has the character %q, but a name has only letters, digits and %%|_-", name, r)
 		}
 	}

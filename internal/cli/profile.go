@@ -116,7 +116,8 @@ func SudoAdvice(getenv func(string) string, open func(string) (*os.File, error))
 
 // leadsElsewhere reports whether a command may be meant for another cluster than that of a profile's variables.
 func leadsElsewhere(variables map[string]string, getenv func(string) string, args []string) bool {
-	if len(args) > 0 && (args[0] == "backup" || args[0] == "doctor") && len(flagValues(args, "c", "config")) > 0 {
+	takesBrokerFile := len(args) > 0 && slices.Contains([]string{"backup", "doctor"}, args[0])
+	if takesBrokerFile && len(flagValues(args, "c", "config")) > 0 {
 		return true // The variables would override that file of a broker.
 	}
 	own := cluster.SplitAddrs(variables["NAMESRV_ADDR"])

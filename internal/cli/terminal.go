@@ -63,7 +63,8 @@ func ReaderLeft(w io.Writer) bool {
 func EscapeControls(text string) string {
 	var b strings.Builder
 	for _, r := range text { // An invalid byte, which may be a control code, becomes U+FFFD.
-		if r != '\n' && r != '\t' && (unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r)) {
+		isControl := unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r)
+		if r != '\n' && r != '\t' && isControl {
 			fmt.Fprintf(&b, `\u%04x`, r)
 		} else {
 			b.WriteRune(r)

@@ -57,7 +57,7 @@ func ParseTime(text string, now time.Time, zone *time.Location, unsigned Directi
 		}
 		return time.UnixMilli(int64(ms)), nil
 	}
-	if m := relativePattern().FindStringSubmatch(s); m != nil && m[2]+m[3] != "" && (m[1] == "" || m[4] == "") {
+	if m := relativePattern().FindStringSubmatch(s); m != nil && isRelativeTime(m) {
 		days, _ := strconv.Atoi(m[2])
 		if d, err := time.ParseDuration(fmt.Sprint(days*24, "h", m[3])); err == nil {
 			if m[1] == "-" || m[4] != "" {
@@ -75,6 +75,12 @@ func ParseTime(text string, now time.Time, zone *time.Location, unsigned Directi
 		return parseJavaDate(m, zone)
 	}
 	return time.Time{}, fmt.Errorf("%q is not a time such as 2026-03-01T08:30:00Z, 2026-03-01, 15m or now", text)
+}
+
+// isRelativeTime reports whether a match of relativePattern has an amount, and at most one direction.
+func isRelativeTime(m []string) bool {
+	hasTwoDirections := m[1] != "" && m[4] != ""
+	return m[2]+m[3] != "" && !hasTwoDirections
 }
 
 func parseISO(date, clock, offset string, zone *time.Location) (time.Time, error) {
@@ -95,7 +101,11 @@ func parseISO(date, clock, offset string, zone *time.Location) (time.Time, error
 	if err != nil {
 		return time.Time{}, fmt.Errorf("the time %s does not exist", text)
 	}
-	if clock != "" && offset == "" && (!strings.HasPrefix(clock, t.Format("15:04")) || IsRepeated(t)) {
+	if clock == "" || offset != "" {
+		return t, nil
+	}
+	isSkipped := !strings.HasPrefix(clock, t.Format("15:04"))
+	if isSkipped || IsRepeated(t) {
 		return time.Time{}, fmt.Errorf("the clocks of %s skip or repeat %s; add its offset, such as +01:00", zone, text)
 	}
 	return t, nil
@@ -107,8 +117,9 @@ func IsRepeated(t time.Time) bool {
 	start, end := t.ZoneBounds()
 	_, before := start.Add(-time.Second).Zone()
 	_, after := end.Zone()
-	return !start.IsZero() && t.Sub(start) < time.Duration(before-offset)*time.Second ||
-		!end.IsZero() && end.Sub(t) <= time.Duration(offset-after)*time.Second
+	isSecondPass := !start.IsZero() && t.Sub(start) < time.Duration(before-offset)*time.Second
+	isFirstPass := !end.IsZero() && end.Sub(t) <= time.Duration(offset-after)*time.Second
+	return isFirstPass || isSecondPass
 }
 
 // parseJavaDate reads a match of javaPattern. Unlike Java, it refuses a date that does not exist.
@@ -180,7 +191,8 @@ func (r TimeRange) Millis(now time.Time, zone *time.Location) (fromMs, untilMs i
 		}
 		return max(t.UnixMilli(), 1)
 	}
-	fromMs, untilMs = parse("-from", *r.from), parse("-until", *r.until)
+	fromMs = parse("-from", *r.from)
+	untilMs = parse("-until", *r.until)
 	if err == nil && untilMs != 0 && untilMs <= fromMs {
 		err = errors.New("-until must be later than -from")
 	}

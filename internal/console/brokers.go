@@ -133,7 +133,9 @@ func (r *request) addSites(states []*brokerState) {
 		if s.replica.Error == "" && s.replica.Master {
 			z.masters++
 		}
-		if s.replica.Error == "" && (s.replica.Master || s.replica.InSync != nil && *s.replica.InSync) {
+		isInSet := s.replica.InSync != nil && *s.replica.InSync
+		isInSync := s.replica.Master || isInSet
+		if s.replica.Error == "" && isInSync {
 			z.inSync++
 		} else if s.replica.Error == "" && s.replica.InSync == nil { // Only controllers know it.
 			z.unknown++

@@ -136,7 +136,9 @@ func (r *request) tail(t *table, spans []adminclient.Span, row rowFunc) {
 	if skipped := adminclient.CountMessages(result.rest); skipped > 0 && after != nil {
 		t.add(r.T("Messages that the tail has passed over here: %d", skipped))
 	}
-	t.Empty, r.RefreshSeconds, r.TailURL = "Waiting for messages…", 1, r.hrefWith("after", next)
+	t.Empty = "Waiting for messages…"
+	r.RefreshSeconds = 1
+	r.TailURL = r.hrefWith("after", next)
 }
 
 // bulkClient returns a client that, unlike r.admin, asks a server again after a failure.

@@ -68,13 +68,15 @@ func compareConfigs(defaults conf.Component, servers []serverConfig) (list []set
 		s := setting{key: key, fallback: fallback, variation: asDefault, servers: map[string][]string{}}
 		for _, server := range servers {
 			// A server leaves out some empty values, and the keys that its release does not have.
-			if value, has := server.values[key]; has || declared && fallback == "" {
+			isEmptyByDefault := declared && fallback == ""
+			if value, has := server.values[key]; has || isEmptyByDefault {
 				value = masked(key, value)
 				s.servers[value] = append(s.servers[value], server.name)
 			}
 		}
+		isUniformAndUnknown := len(s.servers) == 1 && !declared
 		switch isDefault := len(s.servers) == 1 && s.servers[fallback] != nil; {
-		case len(s.servers) == 0 || len(s.servers) == 1 && !declared:
+		case len(s.servers) == 0 || isUniformAndUnknown:
 			continue
 		case !isDefault && ownKey().MatchString(key):
 			s.variation = perServer
@@ -138,7 +140,8 @@ func (r *request) addSettings(settings []setting, servers int) {
 	// A search covers every key.
 	limit := cmp.Or(map[string]variation{"own": perServer, "all": asDefault}[r.text("show")], changed)
 	for _, s := range settings {
-		if !r.matches(s.key) || r.text("q") == "" && s.variation > limit {
+		isHidden := r.text("q") == "" && s.variation > limit
+		if !r.matches(s.key) || isHidden {
 			continue
 		}
 		for _, value := range slices.Sorted(maps.Keys(s.servers)) {

@@ -214,7 +214,8 @@ func (r *request) checkGroup(group string) error {
 }
 
 func (r *request) addDeadLetterActions(open, total int64, all bool) {
-	if open > 0 || all && total > 0 {
+	showsHandled := all && total > 0
+	if open > 0 || showsHandled {
 		r.Actions = append(r.Actions, action("Export", r.deadLetterURL("/dead/export", all)))
 	}
 	if open > 0 {
@@ -232,7 +233,8 @@ func (r *request) deadLetterRow(q adminclient.Queue, m *adminclient.Message, sta
 	resend := href("/dead/resend", append(place, "show", "all")...)
 	dismiss := cell{}
 	if state == adminext.Dead {
-		mark, resend = badge(bad, "To do"), href("/dead/resend", place...)
+		mark = badge(bad, "To do")
+		resend = href("/dead/resend", place...)
 		dismiss = button("Dismiss", href("/dead/dismiss", place...))
 	}
 	return []any{

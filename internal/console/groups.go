@@ -254,9 +254,11 @@ func (r *request) addClients(g *lag.Group) {
 		behind := noFigure
 		duration := noFigure
 		if !m.Reported {
-			queues, behind = unknownCell(), unknownCell()
+			queues = unknownCell()
+			behind = unknownCell()
 		} else if m.Queues > 0 {
-			queues, behind = toCell(m.Queues), toCell(m.Lag)
+			queues = toCell(m.Queues)
+			behind = toCell(m.Lag)
 		}
 		if m.ConsumeMs > 0 {
 			duration = toCell(m.ConsumeMs)
@@ -277,7 +279,8 @@ func (r *request) addQueues(g *lag.Group) {
 		age := noFigure
 		owner := toCell(strings.Join(q.Owners, ", "))
 		if q.ID < 0 {
-			id, offset = cell{Label: "All"}, toCell("–")
+			id = cell{Label: "All"}
+			offset = toCell("–")
 		}
 		if q.Lag > 0 {
 			age = r.durationCell(q.AgeMs)

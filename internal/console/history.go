@@ -75,13 +75,15 @@ func measure(before, now map[string]reading) (values [len(series)]float64) {
 	for i, s := range series {
 		for addr, r := range now {
 			rate := r.rateSince(before[addr], s.key)
-			if s.counter && (r.ID == 0 || !math.IsNaN(rate)) {
+			addsToSum := r.ID == 0 || !math.IsNaN(rate)
+			if s.counter && addsToSum {
 				values[i] += rate
 			} else if r.ID == 0 {
 				values[i] = max(values[i], r.Table.Float(s.key))
 			}
 		}
-		if !known || !s.counter && values[i] == 0 { // A broker without sends reports a latency of 0.
+		isUnmeasured := !s.counter && values[i] == 0 // A broker without sends reports a latency of 0.
+		if !known || isUnmeasured {
 			values[i] = math.NaN()
 		}
 	}

@@ -35,7 +35,9 @@ func (l *loginLimiter) take(remoteAddr string, now time.Time) (refund func(), ok
 		l.attempts = map[netip.Prefix]int{}
 	}
 	attempts := l.attempts // A late refund must not affect the next window.
-	if n, known := attempts[source]; n >= maxFailedLogins || !known && len(attempts) >= maxLoginSources {
+	n, known := attempts[source]
+	hasNoRoom := !known && len(attempts) >= maxLoginSources
+	if n >= maxFailedLogins || hasNoRoom {
 		return nil, false
 	}
 	attempts[source]++

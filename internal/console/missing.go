@@ -29,7 +29,8 @@ func (r *request) missingGroup(name string, allAnswered bool) error {
 func (r *request) topicBrokers() ([]adminclient.Broker, error) {
 	name := r.text("topic")
 	brokers, err := r.admin.TopicBrokers(r.ctx, name)
-	if err == nil || name != "" && adminclient.Code(err) != code.TopicNotExist {
+	isOtherFailure := name != "" && adminclient.Code(err) != code.TopicNotExist
+	if err == nil || isOtherFailure {
 		return brokers, err
 	}
 	names, err := r.topicNames()
@@ -47,7 +48,8 @@ func (r *request) addSimilar(name string, names []string, path string, f field) 
 	t := newTable("Name")
 	t.Empty = "No name is similar."
 	for _, other := range similar[:min(len(similar), maxSimilarNames)] {
-		if strings.HasPrefix(other, "%") && !strings.HasPrefix(name, "%") || other == name {
+		isUnaskedGroupTopic := strings.HasPrefix(other, "%") && !strings.HasPrefix(name, "%")
+		if isUnaskedGroupTopic || other == name {
 			continue // A retry or dead-letter topic is hardly what was meant.
 		}
 		target := href(path, f.Name, other)

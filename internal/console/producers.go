@@ -43,7 +43,8 @@ func (r *request) addProducers(brokers []adminclient.Broker) {
 	for b, all := range askEach(r, brokers, r.admin.AllProducers) {
 		for group, members := range all.Data {
 			for _, m := range members {
-				if isInnerProducer(group) || !r.matches(group) && !r.matches(m.ClientID) {
+				matches := r.matches(group) || r.matches(m.ClientID)
+				if isInnerProducer(group) || !matches {
 					continue
 				}
 				key := [2]string{group, m.ClientID}

@@ -52,7 +52,8 @@ func (r *request) render(err error) {
 		}
 	}
 	if r.session != nil {
-		r.Menu, r.Cluster = menuAt(r.http.URL.Path), r.clusterName()
+		r.Menu = menuAt(r.http.URL.Path)
+		r.Cluster = r.clusterName()
 	}
 	r.ClusterLabel = r.server.cfg.Label
 	r.Repeatable = r.http.Method == http.MethodGet

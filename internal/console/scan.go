@@ -147,7 +147,8 @@ func scanNewest(
 			active.Remove(0)
 			continue
 		}
-		if progress && (offsetsRead >= maxScanMessages || bytesRead >= maxScanBytes || ctx.Err() != nil) {
+		isOverBudget := offsetsRead >= maxScanMessages || bytesRead >= maxScanBytes || ctx.Err() != nil
+		if progress && isOverBudget {
 			break
 		}
 		offsets, bytes, err := q.fill(read)

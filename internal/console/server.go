@@ -162,11 +162,13 @@ func (s *Server) guard(next http.Handler) http.Handler {
 		host := (&url.URL{Host: r.Host}).Hostname()
 		named := slices.ContainsFunc(s.cfg.Hosts, func(name string) bool { return strings.EqualFold(name, host) })
 		origin := r.Header.Get("Origin")
-		sameOrigin := origin == "https://"+r.Host || r.TLS == nil && origin == "http://"+r.Host
+		samePlainOrigin := r.TLS == nil && origin == "http://"+r.Host
+		sameOrigin := origin == "https://"+r.Host || samePlainOrigin
+		needsOrigin := origin != "" || r.Method == http.MethodPost
 		switch {
 		case !named && net.ParseIP(host) == nil:
 			http.Error(w, "unknown host name; allow it with -host", http.StatusForbidden)
-		case !sameOrigin && (origin != "" || r.Method == http.MethodPost):
+		case !sameOrigin && needsOrigin:
 			http.Error(w, "the request does not come from a page of the console", http.StatusForbidden)
 		default:
 			r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
@@ -203,7 +205,8 @@ func (s *Server) serve(w http.ResponseWriter, req *http.Request, handler func(*r
 		}
 		err = handler(r)
 	}
-	if req.Method == http.MethodPost && (r.responded || err != nil) {
+	hasOutcome := r.responded || err != nil
+	if req.Method == http.MethodPost && hasOutcome {
 		r.audit(err)
 	}
 	if !r.responded {

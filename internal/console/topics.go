@@ -141,7 +141,8 @@ func showTopics(r *request) error {
 		return r.errorf("There is no kind of topic %s.", abbreviate(show))
 	}
 	topics = slices.DeleteFunc(topics, func(name string) bool {
-		return !r.matches(name) || show == "" && adminclient.IsSystemTopic(name, brokers)
+		isHidden := show == "" && adminclient.IsSystemTopic(name, brokers)
+		return !r.matches(name) || isHidden
 	})
 	t := newTable("Topic", "Queues", "Messages", "Size", "Produced/s", "Last message", "Type")
 	topics = paged(r, t, "page", topics)

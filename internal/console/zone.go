@@ -37,7 +37,8 @@ func (r *request) chooseZone() {
 	case useUTC:
 		r.OtherZone = link(local.String(), r.hrefWith("zone", "local"))
 	default:
-		r.Zone, r.OtherZone = local, link("UTC", r.hrefWith("zone", "utc"))
+		r.Zone = local
+		r.OtherZone = link("UTC", r.hrefWith("zone", "utc"))
 	}
 }
 

@@ -58,8 +58,9 @@ func (r *Roster) Judge(scope Scope, o Outcome) error {
 	}
 	left := r.leftOut(scope, o.Reached)
 	err := o.Err
+	failedInPart := err != nil && len(o.Reached) > 0
 	switch {
-	case len(left) == 0 && (err == nil || len(o.Reached) == 0):
+	case len(left) == 0 && !failedInPart:
 		return err
 	case err == nil:
 		err = whyMissing(left)
@@ -101,8 +102,10 @@ func NothingChanged(missing []Broker) error {
 	return fmt.Errorf("%w; nothing was changed, because this change needs every broker group", whyMissing(missing))
 }
 
-// leftOut returns the missing groups that are not sure to get a change from the groups that have it.
-// One with a registered broker is never sure, because a replica serves with the definitions that it has.
+// leftOut returns the missing groups that may serve clients without the change. A stopped group is
+// not among them if the change is Shared and a group that has it reports that the stopped one will
+// fetch it before it serves. A group with a running replica is always among them, because that
+// replica serves with the definitions that it has.
 func (r *Roster) leftOut(scope Scope, reached []string) []Broker {
 	return slices.DeleteFunc(slices.Clone(r.Missing), func(b Broker) bool {
 		return scope == Shared && b.Addr == "" && slices.ContainsFunc(reached, func(name string) bool {
@@ -138,8 +141,9 @@ func GroupScope(old, updated body.SubscriptionGroupConfig) Scope {
 	if old.GroupName == "" {
 		old.SetDefaults()
 	}
-	if updated.GroupName != "" && (old.ConsumeEnable != updated.ConsumeEnable || old.BrokerID != updated.BrokerID ||
-		old.WhichBrokerWhenConsumeSlowly != updated.WhichBrokerWhenConsumeSlowly) {
+	changesLocalFields := old.ConsumeEnable != updated.ConsumeEnable || old.BrokerID != updated.BrokerID ||
+		old.WhichBrokerWhenConsumeSlowly != updated.WhichBrokerWhenConsumeSlowly
+	if updated.GroupName != "" && changesLocalFields {
 		return PerGroup
 	}
 	return Shared

@@ -48,7 +48,8 @@ func Compare(groups []*Settings) (differences []Difference) {
 
 // Knows reports whether the group's value for key, or the lack of one, takes part in comparisons.
 func (s *Settings) Knows(key Key) bool {
-	return s.Unread[key.Kind] == nil && (key.Topic == "" || s.Values[TopicKey(key.Topic)] != nil)
+	hasTopic := key.Topic == "" || s.Values[TopicKey(key.Topic)] != nil
+	return s.Unread[key.Kind] == nil && hasTopic
 }
 
 func compareKey(groups []*Settings, key Key) *Difference {

@@ -106,7 +106,10 @@ func (c *Client) resendSpan(ctx context.Context, group string, s Span, send func
 				sent.Begin = next
 				sent.End = next
 			}
-		} else if sent.End = next; sent.End-sent.Begin >= markBatch && ctx.Err() == nil {
+			return markErr
+		}
+		sent.End = next
+		if sent.End-sent.Begin >= markBatch && ctx.Err() == nil {
 			markErr = mark(ctx)
 		}
 		return markErr

@@ -64,6 +64,7 @@ func (r *retryReaders) pulls() bool {
 func (r *retryReaders) check() error {
 	const remedy = "; resend to the original topic instead"
 	online := r.members != nil
+	mayPop := online || r.retry == nil // An offline group with a retry topic counts as one that pulls.
 	switch {
 	case r.config == nil:
 		return fmt.Errorf("the consumer group %s does not exist", r.group)
@@ -75,7 +76,7 @@ func (r *retryReaders) check() error {
 		return nil
 	case r.topic == "":
 		return errNoOrigin
-	case online && r.members.ConsumeType == body.ConsumeActively, !r.popsRead && (online || r.retry == nil):
+	case online && r.members.ConsumeType == body.ConsumeActively, !r.popsRead && mayPop:
 		return fmt.Errorf("the consumer group does not read %s"+remedy, message.RetryPrefix+r.group)
 	case r.popsRead && len(readableBrokers(r.origin)) == 0:
 		return fmt.Errorf("its topic %s is missing or not readable, and no push consumer of the group is online",

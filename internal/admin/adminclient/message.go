@@ -46,7 +46,10 @@ func (m *Message) SysFlag() int32 { return m.Record.SysFlag() &^ message.FlagCom
 // MatchesTags evaluates an expression such as "TagA || TagB". Brokers compare only hashes.
 func (m *Message) MatchesTags(expression string) bool {
 	tags, err := filter.ParseTags(strings.TrimSpace(expression))
-	return err == nil && (tags.All() || slices.Contains(tags.Names(), m.Properties[message.PropTags]))
+	if err != nil {
+		return false
+	}
+	return tags.All() || slices.Contains(tags.Names(), m.Properties[message.PropTags])
 }
 
 // parseMessages parses consecutive records. The results alias data.

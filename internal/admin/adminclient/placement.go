@@ -50,7 +50,8 @@ func (c *Client) Placements(ctx context.Context, r *Roster, topic string) *Place
 		} else if Code(errs[i]) == 0 {
 			p.Missing[b.Name] = fmt.Errorf("%s does not answer", b.Name)
 			routed, err := c.TopicBrokers(ctx, topic)
-			if IndexOf(routed, b.Name) >= 0 || err != nil && Code(err) != code.TopicNotExist {
+			routeUnknown := err != nil && Code(err) != code.TopicNotExist
+			if IndexOf(routed, b.Name) >= 0 || routeUnknown {
 				p.Hidden = b.Name
 			}
 		}
@@ -104,7 +105,8 @@ func (p *Placements) Prepare(group string, c *body.TopicConfig) (staysOff string
 	}
 	kind := attributes["message.type"]
 	keyed := ordered || kind == "FIFO" || kind == "LITE" || rocketmq.IsCompacted(attributes)
-	if keyed && len(p.Missing) > 0 && (old == nil || old.WriteQueueNums != c.WriteQueueNums || old.Order != c.Order) {
+	changesQueues := old == nil || old.WriteQueueNums != c.WriteQueueNums || old.Order != c.Order
+	if keyed && len(p.Missing) > 0 && changesQueues {
 		return "", fmt.Errorf("the topic %s is not changed on %s: "+
 			"its sharding keys would move to other queues, because %w",
 			c.TopicName, group, p.Missing[slices.Min(slices.Collect(maps.Keys(p.Missing)))])

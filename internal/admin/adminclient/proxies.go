@@ -16,7 +16,7 @@ import (
 // ForgetProxies makes the brokers forget the proxies with a proxyName, a NAME:PORT or an IP address, and
 // returns how many it has found. One that still runs announces itself again.
 //
-// It announces their stop in their place. The status believes the newest announcement that any broker
+// The client sends the brokers the announcement of an orderly stop on their behalf. The status believes the newest announcement that any broker
 // has, so a broker that cannot be reached is no error as long as another one answers.
 func (c *Client) ForgetProxies(ctx context.Context, name string) (found int, _ error) {
 	brokers, err := c.Brokers(ctx, "")
@@ -64,5 +64,6 @@ func namesProxy(name string, r adminext.ProcessReport) bool {
 	if _, _, err := net.SplitHostPort(name); err == nil {
 		return name == r.Instance
 	}
-	return HostOf(name) == HostOf(r.Instance) || r.Proxy != nil && HostOf(name) == r.Proxy.IP
+	isItsIP := r.Proxy != nil && HostOf(name) == r.Proxy.IP
+	return HostOf(name) == HostOf(r.Instance) || isItsIP
 }

@@ -41,7 +41,8 @@ type RestorePlan struct {
 // cannot be carried out is no error, but has a Refusal.
 func (c *Client) PlanRestore(ctx context.Context, q RestoreQuery) (*RestorePlan, error) {
 	kind, name, _ := strings.Cut(q.Subject, ":")
-	if name == "" || kind+":" != adminext.TopicSubject && kind+":" != adminext.GroupSubject {
+	isRestorable := kind+":" == adminext.TopicSubject || kind+":" == adminext.GroupSubject
+	if name == "" || !isRestorable {
 		return nil, fmt.Errorf("%.300q names neither a topic nor a consumer group", q.Subject)
 	}
 	roster, err := c.Roster(ctx)
@@ -133,7 +134,10 @@ func (q RestoreQuery) choose(list []Deletion, incomplete bool) int {
 	covered := func(d Deletion) bool { return len(q.appendNarrowed(nil, d)) > 0 }
 	chosen := slices.IndexFunc(list, func(d Deletion) bool {
 		narrowed := q.appendNarrowed(nil, d)
-		return len(narrowed) > 0 && (incomplete || narrowed[0].State != adminext.Restored)
+		if len(narrowed) == 0 {
+			return false
+		}
+		return incomplete || narrowed[0].State != adminext.Restored
 	})
 	switch {
 	case q.ID != "":

@@ -17,8 +17,8 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// witnessTimeout bounds a question to a server that a command does not need otherwise.
-const witnessTimeout = 2 * time.Second
+// sideQueryTimeout bounds a question to a server that a command does not need otherwise.
+const sideQueryTimeout = 2 * time.Second
 
 // Roster lists the broker groups of some clusters, including those that are down.
 type Roster struct {
@@ -43,17 +43,17 @@ func (c *Client) Roster(ctx context.Context, clusters ...string) (*Roster, error
 		return nil, err
 	}
 	cfg := c.Config
-	cfg.Timeout = witnessTimeout
-	witness := New(cfg)
+	cfg.Timeout = sideQueryTimeout
+	impatient := New(cfg)
 	var elsewhere, controlled, members []Broker
 	cluster.Parallel([]func(){
-		func() { elsewhere = witness.groupsOfNameServers(ctx) },
-		func() { controlled = witness.groupsOfControllers(ctx, r) },
+		func() { elsewhere = impatient.groupsOfNameServers(ctx) },
+		func() { controlled = impatient.groupsOfControllers(ctx, r) },
 		func() { r.reports, members = c.groupsOfMasters(ctx, r.Masters()) },
 	}, func(_ int, ask func()) { ask() })
 	r.add(slices.Concat(elsewhere, members, controlled))
 	if len(r.Stopped()) > 0 {
-		retired, _ := witness.KVTable(ctx, routeext.RetiredNamespace) // Without an answer, none counts as retired.
+		retired, _ := impatient.KVTable(ctx, routeext.RetiredNamespace) // Without an answer, none counts as retired.
 		r.Missing = slices.DeleteFunc(r.Missing, func(b Broker) bool {
 			_, isRetired := retired[b.Name]
 			return isRetired && b.Addr == ""

@@ -101,7 +101,8 @@ func (c *Client) followFailover(ctx context.Context, q *Queue, attempt func() er
 	for n := 1; ; n++ {
 		err := attempt()
 		rc := Code(err)
-		if err == nil || n == bulkAttempts || rc != 0 && rc != code.ServiceNotAvailable && rc != code.SystemBusy {
+		isRefused := rc != 0 && rc != code.ServiceNotAvailable && rc != code.SystemBusy
+		if err == nil || n == bulkAttempts || isRefused {
 			return err
 		}
 		if !clock.Pause(ctx, bulkRetryDelay) {

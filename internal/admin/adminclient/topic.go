@@ -62,7 +62,8 @@ func (c *Client) UserTopics(
 		return nil, err
 	}
 	maps.DeleteFunc(all.TopicConfigTable, func(name string, _ body.TopicConfig) bool {
-		return slices.Contains(system.TopicList, name) || rocketmq.IsGroupTopic(name) && !groupTopics
+		isUnwanted := rocketmq.IsGroupTopic(name) && !groupTopics
+		return slices.Contains(system.TopicList, name) || isUnwanted
 	})
 	return all, nil
 }

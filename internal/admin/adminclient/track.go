@@ -57,8 +57,8 @@ func trackState(m *Message, members *body.ConsumerConnection, stats *body.Consum
 		return "UNKNOWN"
 	}
 	for q, o := range stats.OffsetTable {
-		sameQueue := q.Topic == m.Topic() && q.QueueID == m.Record.QueueID() &&
-			(m.Broker.Name == "" || q.BrokerName == m.Broker.Name)
+		sameBroker := m.Broker.Name == "" || q.BrokerName == m.Broker.Name
+		sameQueue := sameBroker && q.Topic == m.Topic() && q.QueueID == m.Record.QueueID()
 		if !sameQueue || o.ConsumerOffset <= m.Record.QueueOffset() {
 			continue
 		}

@@ -54,7 +54,9 @@ func planUndo(all []BrokerReset, u adminext.Undo) (parts []BrokerReset, _ error)
 	undone := false
 	expired := int64(0)
 	for _, r := range all {
-		if recreated = recreated || r.Recreated; r.ID != "" && (newest.ID == "" || r.TimeMs > newest.TimeMs) {
+		recreated = recreated || r.Recreated
+		isNewer := newest.ID == "" || r.TimeMs > newest.TimeMs
+		if r.ID != "" && isNewer {
 			newest = r.LastReset
 		}
 	}
@@ -62,7 +64,8 @@ func planUndo(all []BrokerReset, u adminext.Undo) (parts []BrokerReset, _ error)
 		if r.ID != newest.ID || newest.TimeMs-r.TimeMs > sameResetWithin.Milliseconds() {
 			continue
 		}
-		if undone = undone || r.Undone; !r.Undone && len(r.Queues) > 0 {
+		undone = undone || r.Undone
+		if !r.Undone && len(r.Queues) > 0 {
 			parts = append(parts, r)
 			expired = expired + r.Expired()
 		}

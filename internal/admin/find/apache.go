@@ -62,7 +62,8 @@ func readOffsets(ctx context.Context, c *adminclient.Client, b adminclient.Broke
 	brokers := []adminclient.Broker{b}
 	groups, err := c.TopicGroups(ctx, brokers, q.Topic)
 	groups = slices.DeleteFunc(groups, func(name string) bool {
-		return rocketmq.IsSystemGroup(name) || q.Group != "" && name != q.Group
+		isOther := q.Group != "" && name != q.Group
+		return rocketmq.IsSystemGroup(name) || isOther
 	})
 	list := make([]groupOffsets, min(len(groups), adminext.MaxGroups))
 	cluster.Parallel(groups[:len(list)], func(i int, group string) {

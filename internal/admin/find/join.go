@@ -11,8 +11,8 @@ type identity struct{ topic, id string }
 
 func identityOf(m Match) identity { return identity{m.Topic, m.ID} }
 
-// weight says how much a match tells about its message. One that is not live only shows where the
-// message has been, or holds its retries.
+// weight ranks the matches of one message. The highest is a record that is still stored, waiting or
+// undecided. The lowest only show where the message has been, or are its retries.
 func weight(m Match) int {
 	switch {
 	case m.Reason == adminext.NoOriginal:
@@ -72,12 +72,15 @@ func withGroup(groups []GroupState, g GroupState) []GroupState {
 	if follows(g, old) {
 		old, g = g, old
 	}
-	old.WasDead = old.WasDead || !isLetter(old) && (g.WasDead || isLetter(g))
+	earlierWasDead := g.WasDead || isDeadLetter(g)
+	if earlierWasDead && !isDeadLetter(old) {
+		old.WasDead = true
+	}
 	groups[i] = old
 	return groups
 }
 
-func isLetter(g GroupState) bool {
+func isDeadLetter(g GroupState) bool {
 	return g.State == adminext.Dead || g.State == adminext.Dismissed || g.State == adminext.Resent
 }
 

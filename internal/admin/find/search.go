@@ -36,7 +36,9 @@ func Search(ctx context.Context, c *adminclient.Client, q Query) (*Report, error
 	// Only one group knows an offset id. A time range or a hot key can exclude the retries on other groups.
 	cut := q.BeginMs != 0 || q.EndMs != 0 ||
 		slices.ContainsFunc(report.Gaps, func(g adminext.Gap) bool { return g.Cause == adminext.TooMany })
-	if _, _, err := message.ParseID(q.Key); len(groups) > 1 && (err == nil || cut) {
+	_, _, idErr := message.ParseID(q.Key)
+	mayLackCopies := idErr == nil || cut
+	if len(groups) > 1 && mayLackCopies {
 		if err := addCopies(ctx, c, groups, q, report); err != nil {
 			return nil, err
 		}
@@ -177,7 +179,8 @@ func ask(
 func addCopies(ctx context.Context, c *adminclient.Client, groups [][]adminclient.Broker, q Query, r *Report) error {
 	asked := map[identity]bool{}
 	for _, m := range slices.Clone(r.Matches) {
-		if asked[identityOf(m)] || m.ID == q.Key && q.BeginMs == 0 && q.EndMs == 0 {
+		isSameQuery := m.ID == q.Key && q.BeginMs == 0 && q.EndMs == 0
+		if asked[identityOf(m)] || isSameQuery {
 			continue
 		}
 		asked[identityOf(m)] = true

@@ -130,7 +130,8 @@ func (g *Group) Diagnose() []Finding {
 	if g.Denied {
 		return list
 	}
-	list.addIf(g.Disabled && (g.Lag+g.Retries > 0 || g.Clients > 0), disabled)
+	isInUse := g.Lag+g.Retries > 0 || g.Clients > 0
+	list.addIf(g.Disabled && isInUse, disabled)
 	list.addIf(g.Unreadable != "", unreadable, g.Unreadable)
 	// Some consumers commit offsets without sending heartbeats.
 	moving := g.Rates != nil && g.Rates.Completed > 0 && g.LateQueues == 0
@@ -162,7 +163,8 @@ func (g *Group) Diagnose() []Finding {
 
 	list.addIf(g.Uncommitted > 0, uncommitted, g.Uncommitted)
 	list.addIf(g.Untaken > 0, untaken, g.Untaken)
-	list.addIf(len(list) == 0 && (g.Clients > 0 || moving), well)
+	isConsuming := g.Clients > 0 || moving
+	list.addIf(len(list) == 0 && isConsuming, well)
 	list.addIf(len(list) == 0, idle)
 	slices.SortStableFunc(list, func(a, b Finding) int { return cmp.Compare(b.Severity, a.Severity) })
 	return list
@@ -201,7 +203,7 @@ func (g *Group) explainLateness(list *findings) {
 	case stuck:
 		g.explainStuck(list)
 		return
-	case r == nil || r.Completed == 0 && r.Produced == 0:
+	case r == nil, r.Completed == 0 && r.Produced == 0:
 		list.addIf(true, behind, adminext.LateMs*time.Millisecond)
 	case r.Completed <= r.Produced:
 		list.addIf(true, slower, r.Completed, r.Produced)

@@ -84,7 +84,8 @@ func (g *Group) add(broker adminclient.Broker, b *adminext.Backlog) {
 	g.Topics = append(g.Topics, b.Topics...)
 	slices.Sort(g.Topics)
 	g.Topics = slices.Compact(g.Topics)
-	if len(g.Brokers) == 1 || b.Clients > 0 || b.Clients == Unknown && g.Clients == 0 {
+	becomesUnknown := b.Clients == Unknown && g.Clients == 0
+	if len(g.Brokers) == 1 || b.Clients > 0 || becomesUnknown {
 		g.Clients = max(cmp.Or(g.Clients, b.Clients), b.Clients)
 	}
 	g.Trend = sumTrends(g.Trend, g.Lag, b.Trend, b.Lag)
@@ -93,7 +94,8 @@ func (g *Group) add(broker adminclient.Broker, b *adminext.Backlog) {
 	g.Postponed = g.Postponed + b.Postponed
 	g.Uncommitted = g.Uncommitted + b.Uncommitted
 	g.Untaken = g.Untaken + b.Untaken
-	g.Excused = b.Excused && (g.Excused || len(g.Brokers) == 1)
+	excusedSoFar := g.Excused || len(g.Brokers) == 1
+	g.Excused = b.Excused && excusedSoFar
 	g.AgeMs = older(g.AgeMs, b.AgeMs)
 	g.QueueCount += b.QueueCount
 	g.LateQueues += b.LateQueues

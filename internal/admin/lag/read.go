@@ -97,7 +97,8 @@ func merge(brokers []adminclient.Broker, answers []answer) ([]*Group, error) {
 			g.Rates = nil
 			g.Trend = nil
 		}
-		if g.DeadLetters == 0 && (uncounted || g.Coarse || g.Denied) {
+		mayHaveDeadLetters := uncounted || g.Coarse || g.Denied
+		if g.DeadLetters == 0 && mayHaveDeadLetters {
 			g.DeadLetters = Unknown
 		}
 	}
@@ -281,9 +282,12 @@ func (g *Group) assign(members *body.ConsumerConnection, infos []*body.ConsumerR
 		static[q.Topic] = static[q.Topic] || strings.HasPrefix(q.BrokerName, cluster.StaticBrokerPrefix)
 	}
 	// A broker that reports more than offsets has judged the subscriptions itself.
-	g.Disagree = g.Disagree || g.Coarse && len(subscriptions) > 1
+	if g.Coarse && len(subscriptions) > 1 {
+		g.Disagree = true
+	}
+	listsAllQueues := len(infos) == 0 || len(holders) > 0 || members.ConsumeType == body.ConsumePassively
 	g.Assigned = !slices.Contains(infos, nil) &&
-		(len(infos) == 0 || len(holders) > 0 || members.ConsumeType == body.ConsumePassively)
+		listsAllQueues
 	for i := range g.Queues {
 		q := &g.Queues[i]
 		q.Logical = static[q.Topic]

@@ -41,7 +41,7 @@ func (r *staticRun) apply(ctx context.Context, want []Queue, epoch int64, force 
 	if r.Unfinished() == "" && slices.EqualFunc(want, r.Queues, slices.Equal) {
 		return nil
 	}
-	// Of the undecided items.
+	// The groups that give and that receive the queues whose last item is undecided.
 	givers := map[string]bool{}
 	receivers := map[string]bool{}
 	for id, q := range want {
@@ -250,7 +250,8 @@ func (r *staticRun) copyConsumers(ctx context.Context, receivers []string) error
 		}
 		for key, value := range s.Values {
 			users[key.Name] = users[key.Name] || key.Topic == r.Topic
-			if wanted[key] == nil && (key.Kind == adminclient.KindGroup || key.Topic == r.Topic) {
+			isNeeded := key.Kind == adminclient.KindGroup || key.Topic == r.Topic
+			if wanted[key] == nil && isNeeded {
 				wanted[key] = value
 			}
 		}
@@ -278,7 +279,8 @@ func (r *staticRun) copyConsumers(ctx context.Context, receivers []string) error
 // group's lag on the route of that topic, also while no consumer is online to create it.
 func (r *staticRun) copyRetryTopic(ctx context.Context, topic string, receivers []string) error {
 	route, err := r.Route(ctx, topic)
-	if adminclient.Code(err) == code.TopicNotExist || err == nil && len(route.QueueDatas) == 0 {
+	hasNoQueues := err == nil && len(route.QueueDatas) == 0
+	if adminclient.Code(err) == code.TopicNotExist || hasNoQueues {
 		return nil
 	}
 	if err != nil {

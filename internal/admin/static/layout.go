@@ -97,7 +97,8 @@ func newerList(best, list Queue, group string) Queue {
 	case !sameItem(a, b):
 		// Of two undecided items, only the one that the giver names can have messages.
 		chosen := b.LogicOffset != undecided || list[len(list)-2].BrokerName == group
-		if b.Gen > a.Gen || b.Gen == a.Gen && a.LogicOffset == undecided && chosen {
+		winsTie := b.Gen == a.Gen && a.LogicOffset == undecided && chosen
+		if b.Gen > a.Gen || winsTie {
 			return list
 		}
 		return best
@@ -284,7 +285,8 @@ func (l *Layout) AddLogicalRanges(table map[body.MessageQueue]body.TopicOffset) 
 		empty := true
 		for _, item := range q {
 			held, ok := table[physicalQueue(l.Topic, item)]
-			if known = known && ok; item.LogicOffset == undecided {
+			known = known && ok
+			if item.LogicOffset == undecided {
 				break
 			}
 			if delta := item.LogicOffset - item.StartOffset; empty {

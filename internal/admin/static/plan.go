@@ -147,7 +147,10 @@ func (l *Layout) Follow(saved *Layout, undo bool) ([]Queue, error) {
 // Moves counts the queues to which want gives another leader, or whose move it finishes.
 func (l *Layout) Moves(want []Queue) (n int) {
 	for id, q := range l.Queues {
-		if len(q) > 0 && (q.Leader() != want[id].Leader() || q.last().LogicOffset == undecided) {
+		if len(q) == 0 {
+			continue
+		}
+		if q.Leader() != want[id].Leader() || q.last().LogicOffset == undecided {
 			n++
 		}
 	}

@@ -62,7 +62,8 @@ func askConditions(ctx context.Context, c *adminclient.Client, b *brokerReport) 
 func askElections(ctx context.Context, c *adminclient.Client, q *quorumReport, isDrained func(addr string) bool) {
 	var addrs []string
 	for _, m := range q.Members {
-		if m.Error == "" && (m.Leader || !isDrained(m.Addr)) {
+		isInService := m.Leader || !isDrained(m.Addr)
+		if m.Error == "" && isInService {
 			addrs = append(addrs, m.Addr)
 		}
 	}
@@ -106,14 +107,17 @@ func (s *survey) accountsFor(d routeext.Departure) bool {
 	}
 	return slices.ContainsFunc(s.brokers, func(b *brokerReport) bool {
 		controlled := b.replica != nil || len(b.controllers) > 0 // Controllers know their replicas.
-		return b.Addr == d.Addr || b.Name == d.Name && (b.ID == d.ID || controlled)
+		coversID := b.ID == d.ID || controlled
+		isSameReplica := b.Name == d.Name && coversID
+		return b.Addr == d.Addr || isSameReplica
 	})
 }
 
 func (s *survey) findInControllers(f *findings) {
 	for _, v := range s.controllers {
 		// A broker's controllerAddr may still name a replaced one. A new one reports trouble.
-		if !s.isMember(v.Addr) && v.Health.Trouble == "" || s.isDrained(v.Addr) || cluster.Advice(v.Err) != "" {
+		isReplaced := !s.isMember(v.Addr) && v.Health.Trouble == ""
+		if isReplaced || s.isDrained(v.Addr) || cluster.Advice(v.Err) != "" {
 			continue
 		}
 		if v.Err != nil {
@@ -167,7 +171,7 @@ func (q *quorumReport) countElections(name string, g body.ReplicasInfo, now time
 
 // findInGroup takes a group's brokers. master and q may be nil.
 func (f *findings) findInGroup(name string, brokers []*brokerReport, master *brokerReport, q *quorumReport) {
-	if master == nil || master.err != nil && !master.refuses() || master.reports(adminext.GroupRefusesSends) {
+	if master == nil || !master.runs() || master.reports(adminext.GroupRefusesSends) {
 		f.add(adminext.GroupRefusesSends, name, "", 0)
 	}
 	if master == nil || !master.knowsDeadLetters {
@@ -233,7 +237,7 @@ func (f *findings) findInBroker(b *brokerReport, group []*brokerReport, gains bo
 		switch c.Name {
 		case adminext.GroupRefusesSends: // Every replica but the master reports it.
 		case adminext.SingleCopy, adminext.ReplicaSlow:
-			if !isExcusedReplica(group, c.Detail) {
+			if !isDrainedReplica(group, c.Detail) {
 				f.add(c.Name, b.Name, c.Detail, c.Value)
 			}
 		default:
@@ -247,15 +251,17 @@ func (f *findings) findInBroker(b *brokerReport, group []*brokerReport, gains bo
 func (s *survey) findInMirrors(f *findings) {
 	reports := slices.DeleteFunc(s.newestReports(), func(r heardReport) bool { return r.Kind == "proxy" })
 	for _, r := range reports {
-		ended := r.Stopped || r.Job != "" && slices.ContainsFunc(reports, func(next heardReport) bool {
+		hasSuccessor := r.Job != "" && slices.ContainsFunc(reports, func(next heardReport) bool {
 			return next.Job == r.Job && next.UptimeMs+next.AgeMs < r.AgeMs // It began after the last report.
 		})
+		ended := r.Stopped || hasSuccessor
 		if !ended && r.AgeMs > maxSilence.Milliseconds() {
 			f.add(adminext.ProcessDown, r.Kind+" "+r.Instance, "", 0)
 		}
 		for _, c := range r.Conditions { // A mirror's rights do not extend to other alerts.
-			current := c.Name == adminext.MirrorStalled || c.Name == adminext.MirrorLagging
-			if c.Name == adminext.MirrorLostMessages || current && !ended {
+			isAboutProgress := c.Name == adminext.MirrorStalled || c.Name == adminext.MirrorLagging
+			stillHolds := isAboutProgress && !ended
+			if c.Name == adminext.MirrorLostMessages || stillHolds {
 				f.add(c.Name, cmp.Or(c.Subject, r.Instance), "", c.Value)
 			}
 		}

@@ -31,7 +31,10 @@ func (f *findings) explain(effect, by caseID) {
 
 // explainByReplicas notes that a case is an effect if all these replicas are down or not ready.
 func (f *findings) explainByReplicas(effect caseID, replicas []*brokerReport) {
-	explainsNothing := func(b *brokerReport) bool { return b.stale || b.err == nil && b.NotReady == "" }
+	explainsNothing := func(b *brokerReport) bool {
+		isReady := b.err == nil && b.NotReady == ""
+		return b.stale || isReady
+	}
 	if slices.ContainsFunc(replicas, explainsNothing) {
 		return
 	}
@@ -75,7 +78,7 @@ func (s *survey) findLostHosts(f *findings) {
 		add(n.Addr, n.Addr, n.Error == "" || n.Refused)
 	}
 	for _, b := range s.brokers {
-		add(b.Addr, b.Addr, !b.stale && (b.err == nil || b.refuses()))
+		add(b.Addr, b.Addr, !b.stale && b.runs())
 	}
 	for _, v := range s.controllers {
 		add(v.Addr, v.Addr, v.Err == nil)

@@ -31,12 +31,13 @@ type certificateReport struct {
 func fetchCertificates(ctx context.Context, c *adminclient.Client, s *survey) {
 	var addrs []string
 	for _, n := range s.nameServers {
-		if (n.Error == "" || n.Refused) && !s.isDrained(n.Addr) {
+		runs := n.Error == "" || n.Refused
+		if runs && !s.isDrained(n.Addr) {
 			addrs = append(addrs, n.Addr)
 		}
 	}
 	for _, b := range s.brokers {
-		if (b.err == nil || b.refuses()) && (b.Active || !s.isDrained(b.Addr)) {
+		if b.runs() && s.isInService(b) {
 			addrs = append(addrs, b.Addr)
 		}
 	}

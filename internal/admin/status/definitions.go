@@ -39,7 +39,8 @@ func (s *survey) assessDefinitions(st *Status, f *findings) {
 		}
 		b := s.brokers[at]
 		several := slices.ContainsFunc(st.Groups, func(o GroupStatus) bool {
-			return o.Name != g.Name && (o.Cluster == g.Cluster || o.Cluster == "")
+			mayShareCluster := o.Cluster == g.Cluster || o.Cluster == ""
+			return o.Name != g.Name && mayShareCluster
 		})
 		if b.reconciliation == nil {
 			if b.reconciliationErr != nil && several {

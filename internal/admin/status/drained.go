@@ -28,16 +28,22 @@ func (s *survey) isDrained(addr string) bool {
 	return slices.Contains(s.drainedHosts, adminclient.HostOf(addr))
 }
 
+// isInService reports whether a broker is active, or on a host that is not drained.
+func (s *survey) isInService(b *brokerReport) bool { return b.Active || !s.isDrained(b.Addr) }
+
 // findDrainedHosts takes each group's drainedHost from its master. Other replicas may have an old
 // value, so they count only while no master answers.
 func (s *survey) findDrainedHosts() {
 	led := map[string]bool{}
 	for _, b := range s.brokers {
-		led[b.Name] = led[b.Name] || b.err == nil && b.Active
+		if b.err == nil && b.Active {
+			led[b.Name] = true
+		}
 	}
 	s.drainedHosts = nil
 	for _, b := range s.brokers {
-		if host := b.Config["drainedHost"]; host != "" && b.err == nil && (b.Active || !led[b.Name]) {
+		speaksForGroup := b.Active || !led[b.Name]
+		if host := b.Config["drainedHost"]; host != "" && b.err == nil && speaksForGroup {
 			s.drainedHosts = append(s.drainedHosts, adminclient.HostOf(host))
 		}
 	}
@@ -45,20 +51,20 @@ func (s *survey) findDrainedHosts() {
 	s.drainedHosts = slices.Compact(s.drainedHosts)
 }
 
-// inService returns the brokers that are not excused.
+// inService returns the brokers that are not drained.
 func inService(brokers []*brokerReport) []*brokerReport {
-	return slices.DeleteFunc(slices.Clone(brokers), func(b *brokerReport) bool { return b.excused })
+	return slices.DeleteFunc(slices.Clone(brokers), func(b *brokerReport) bool { return b.drained })
 }
 
-// isExcusedReplica reports whether the replica with an id in decimal is excused.
-func isExcusedReplica(brokers []*brokerReport, id string) bool {
+// isDrainedReplica reports whether the replica with an id in decimal is drained.
+func isDrainedReplica(brokers []*brokerReport, id string) bool {
 	return slices.ContainsFunc(brokers, func(b *brokerReport) bool {
-		return b.excused && b.replica != nil && strconv.FormatInt(b.replica.BrokerID, 10) == id
+		return b.drained && b.replica != nil && strconv.FormatInt(b.replica.BrokerID, 10) == id
 	})
 }
 
 // onlyDrainPreventsFailover reports whether every replica in service is sound, and the group could
-// fail over if the excused ones were too. learners never take over.
+// fail over if the drained ones were too. learners never take over.
 func onlyDrainPreventsFailover(
 	master *brokerReport, set *body.ReplicasInfo, replicas []ReplicaStatus, learners []int64,
 ) bool {
@@ -92,7 +98,8 @@ func (s *Status) DrainNotes() (notes []Reason) {
 		var waiting []string
 		for _, g := range s.Groups {
 			if g.FailoverAwaitsDrainedHost && slices.ContainsFunc(g.Replicas, func(r ReplicaStatus) bool {
-				return r.Drained && (adminclient.HostOf(r.Addr) == host || !s.IsDrained(r.Addr))
+				mayBeOnHost := adminclient.HostOf(r.Addr) == host || !s.IsDrained(r.Addr)
+				return r.Drained && mayBeOnHost
 			}) {
 				waiting = append(waiting, g.Name)
 			}

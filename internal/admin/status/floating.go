@@ -55,7 +55,11 @@ func (s *survey) holdersByGroup() map[string]*addressHolders {
 
 // isMisplaced reports whether a floating IP is certainly not on exactly one host.
 func (h *addressHolders) isMisplaced() bool {
-	return h.floating != "" && (len(h.hosts) > 1 || len(h.hosts) == 0 && !h.unknown)
+	if h.floating == "" {
+		return false
+	}
+	isNowhere := len(h.hosts) == 0 && !h.unknown
+	return isNowhere || len(h.hosts) > 1
 }
 
 // recountHolders asks again where a floating IP seems misplaced, because it may have been moving.

@@ -39,7 +39,8 @@ const (
 	RoleLeader  = "leader"
 )
 
-// Host describes the servers whose addresses have one host name or IP.
+// Host describes the servers whose addresses have one host name or IP. Names are not resolved, so a
+// machine that some servers know by its name and others by its IP is two hosts.
 type Host struct {
 	Name string `json:"name"`
 	// Health is HealthUp only if every part is up. It is HealthDown if a part is down and none is
@@ -154,7 +155,9 @@ func (s *survey) controllerPart(m ControllerStatus) Part {
 	}
 	refused := false
 	for _, v := range s.controllers {
-		refused = refused || v.Addr == m.Addr && isRefusal(v.Err)
+		if v.Addr == m.Addr && isRefusal(v.Err) {
+			refused = true
+		}
 	}
 	p.judge(m.Error, refused, m.Trouble)
 	return p

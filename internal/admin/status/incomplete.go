@@ -49,7 +49,8 @@ func (s *Status) absentBrokers() (absent []string) {
 		for _, r := range g.Replicas {
 			hosts = append(hosts, adminclient.HostOf(r.Addr))
 			isBehind := r.InSync != nil && !*r.InSync && r.State.Config["asyncLearner"] != "true"
-			if !r.Stale && (r.Error != "" || isBehind) {
+			isAbsent := r.Error != "" || isBehind
+			if !r.Stale && isAbsent {
 				absent = append(absent, "the broker "+r.Addr)
 			}
 		}

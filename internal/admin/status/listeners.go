@@ -27,7 +27,8 @@ func (s *survey) listener() (name string) {
 func (s *survey) addListeners(report routeext.Listeners, clusterName string) {
 	maps.Copy(s.namedAddrs, report.Addrs)
 	for _, p := range report.Problems {
-		if (clusterName == "" || p.Cluster == clusterName) && !slices.Contains(s.addressProblems, p) {
+		isSelected := clusterName == "" || p.Cluster == clusterName
+		if isSelected && !slices.Contains(s.addressProblems, p) {
 			s.addressProblems = append(s.addressProblems, p)
 		}
 	}

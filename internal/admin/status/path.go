@@ -27,7 +27,9 @@ type groupAddress struct {
 // takeClientsPath goes where clients go: to each name server, group address and proxy, and through TLS.
 func takeClientsPath(ctx context.Context, c *adminclient.Client, s *survey) {
 	others := s.otherNameServers()
-	s.routes, s.addresses, s.proxies = append(s.routes, others...), s.groupAddresses(), s.knownProxies()
+	s.routes = append(s.routes, others...)
+	s.addresses = s.groupAddresses()
+	s.proxies = s.knownProxies()
 	all := func(steps ...func()) { cluster.Parallel(steps, func(_ int, step func()) { step() }) }
 	all(
 		func() { cluster.Parallel(others, func(_ int, t *routeTable) { readRoutes(ctx, c, t) }) },
@@ -35,7 +37,9 @@ func takeClientsPath(ctx context.Context, c *adminclient.Client, s *survey) {
 		func() { cluster.Parallel(s.proxies, func(_ int, p *ProxyStatus) { visitProxy(ctx, c, p) }) },
 	)
 	failed := slices.DeleteFunc(slices.Clone(s.addresses), func(a *groupAddress) bool { return a.problem.Text == "" })
-	if hasGaps := s.findGaps(); (hasGaps || len(failed) > 0) && clock.Pause(ctx, secondLookPause) {
+	hasGaps := s.findGaps()
+	hasFaults := hasGaps || len(failed) > 0
+	if hasFaults && clock.Pause(ctx, secondLookPause) {
 		all(
 			func() { cluster.Parallel(s.routes, func(_ int, t *routeTable) { confirmGaps(ctx, c, t) }) },
 			func() { cluster.Parallel(failed, func(_ int, a *groupAddress) { visit(ctx, c, a) }) },

@@ -127,7 +127,8 @@ func (t *trip) isDenied(err error) bool {
 // concernsUser reports whether the settings of the tool or a quota have refused a request.
 func concernsUser(err error) bool {
 	refusal, ok := errors.AsType[*adminclient.ResponseError](err)
-	return cluster.Advice(err) != "" || ok && rocketmq.IsQuotaRefusal([]byte(refusal.Remark))
+	isOverQuota := ok && rocketmq.IsQuotaRefusal([]byte(refusal.Remark))
+	return cluster.Advice(err) != "" || isOverQuota
 }
 
 // causeOf returns the words of the server that has refused a request, or else the error.

@@ -74,6 +74,9 @@ func (b *brokerReport) leads(set *body.ReplicasInfo) bool {
 // refuses reports whether the broker runs, but does not show its state to this user.
 func (b *brokerReport) refuses() bool { return isRefusal(b.err) }
 
+// runs reports whether the broker has answered, if only with a refusal.
+func (b *brokerReport) runs() bool { return b.err == nil || b.refuses() }
+
 // isRefusal reports whether an error comes from a running server that does not accept this tool or
 // user.
 func isRefusal(err error) bool {
@@ -104,7 +107,7 @@ func (b *brokerReport) status(master *brokerReport, set *body.ReplicasInfo) Repl
 		Note: b.LostTail, Unhealthy: b.Sick, Error: errorText(b.err),
 		Zone: strings.ToLower(b.Config["brokerZone"]), Retention: b.RetentionHeld,
 		Version: b.Version(), Stale: b.stale, Refused: b.refuses(), LargestTopics: b.largestTopics(),
-		Drained: b.excused,
+		Drained: b.drained,
 	}
 	if b.err == nil {
 		r.State = b.BrokerState
@@ -129,8 +132,12 @@ func (b *brokerReport) status(master *brokerReport, set *body.ReplicasInfo) Repl
 // isRemovable reports whether the group works without the replica. While there is no master, or
 // the replica is in the SyncStateSet, it may hold the only copy of acknowledged messages.
 func (b *brokerReport) isRemovable(master *brokerReport, set *body.ReplicasInfo) bool {
-	return b.err != nil && b.replica != nil && !b.replica.Alive && master != nil && master.err == nil &&
-		set != nil && !slices.Contains(set.InSyncReplicas, *b.replica) && (!b.excused || b.stale)
+	if b.drained && !b.stale {
+		return false // It is expected back.
+	}
+	isGone := b.err != nil && b.replica != nil && !b.replica.Alive
+	hasMaster := master != nil && master.err == nil
+	return isGone && hasMaster && set != nil && !slices.Contains(set.InSyncReplicas, *b.replica)
 }
 
 // isOfHosts reports whether all members are named as castor server names them.

@@ -36,7 +36,8 @@ func (s *survey) otherNameServers() (tables []*routeTable) {
 	for _, b := range s.brokers {
 		for _, addr := range cluster.SplitAddrs(b.NameServerList()) {
 			given := slices.ContainsFunc(s.nameServers, func(n NameServerStatus) bool { return n.Addr == addr })
-			if !given && !s.isDrained(addr) && (!isLoopback(addr) || isLoopback(b.Addr)) {
+			isOthersLoopback := isLoopback(addr) && !isLoopback(b.Addr)
+			if !given && !s.isDrained(addr) && !isOthersLoopback {
 				groups[addr] = append(groups[addr], b.Name)
 			}
 		}
@@ -70,13 +71,17 @@ func readRoutes(ctx context.Context, c *adminclient.Client, t *routeTable) {
 // mustBeRouted reports whether clients should find the broker. One that no name server lists may be
 // starting or leaving, which its readiness or retirement says.
 func (s *survey) mustBeRouted(b *brokerReport) bool {
-	return b.err == nil && (b.Active || !s.isDrained(b.Addr)) && b.Retirement == "" &&
-		(b.registered || b.NotReady == "" && b.Sick == "")
+	if b.err != nil || !s.isInService(b) || b.Retirement != "" {
+		return false
+	}
+	isReady := b.NotReady == "" && b.Sick == ""
+	return b.registered || isReady
 }
 
 // lacks reports whether the table does not lead clients to a broker in its role.
 func (t *routeTable) lacks(b *brokerReport) bool {
-	if t.info == nil || t.health.NotReady != "" || t.groups != nil && !slices.Contains(t.groups, b.Name) {
+	servesOtherGroups := t.groups != nil && !slices.Contains(t.groups, b.Name)
+	if t.info == nil || t.health.NotReady != "" || servesOtherGroups {
 		return false
 	}
 	addrs := t.info.BrokerAddrTable[b.Name].BrokerAddrs
@@ -88,7 +93,8 @@ func (t *routeTable) lacks(b *brokerReport) bool {
 
 // isRoutedAsMaster reports whether id 0 is due to the broker. A slave that acts as master is active too.
 func (b *brokerReport) isRoutedAsMaster() bool {
-	return b.Active && (len(b.controllers) > 0 || b.ID == 0)
+	mayBeMaster := len(b.controllers) > 0 || b.ID == 0
+	return b.Active && mayBeMaster
 }
 
 // findGaps fills in the gaps of all tables, and reports whether there are any.
@@ -98,7 +104,8 @@ func (s *survey) findGaps() (found bool) {
 		repeated := t.health.ID != "" && seen[t.health.ID]
 		seen[t.health.ID] = true
 		// listenerProblems reports a name server that shows the addresses of another network.
-		if repeated || s.isDrained(t.addr) || i < len(s.nameServers) && s.nameServers[i].Listener != s.listener() {
+		isOtherListener := i < len(s.nameServers) && s.nameServers[i].Listener != s.listener()
+		if repeated || s.isDrained(t.addr) || isOtherListener {
 			continue
 		}
 		for _, b := range s.brokers {

@@ -274,7 +274,7 @@ func (s *survey) assessGroup(name string, brokers []*brokerReport, f *findings) 
 		}
 	}
 	for _, b := range brokers {
-		b.excused = b != master && s.isDrained(b.Addr)
+		b.drained = b != master && s.isDrained(b.Addr)
 		r := b.status(master, set)
 		r.OverriddenKeys = b.SettingsOfFile
 		if master != nil && b != master {

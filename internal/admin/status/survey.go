@@ -72,7 +72,7 @@ type brokerReport struct {
 
 	replica *body.ReplicaIdentity // What the controllers know of it, or nil.
 	stale   bool                  // Another id has its address.
-	excused bool                  // It is on a drained host, and not the master.
+	drained bool                  // It is on a drained host, and not the master.
 
 	alerts           adminext.Conditions
 	deadLetters      map[string]adminext.DeadLetterCount
@@ -159,7 +159,8 @@ const leaderUnknown = "unknown, because this tool cannot ask the controller that
 // member that keeps the tool out may lead, and a member may follow one that the tool cannot reach.
 func (s *survey) mayHaveLeader(q *quorumReport) bool {
 	return slices.ContainsFunc(s.controllers, func(v cluster.Controller) bool {
-		return (cluster.Advice(v.Err) != "" || v.ControllerLeaderAddress != "") && slices.Contains(q.Addrs(), v.Addr)
+		mayLeadOrFollow := cluster.Advice(v.Err) != "" || v.ControllerLeaderAddress != ""
+		return mayLeadOrFollow && slices.Contains(q.Addrs(), v.Addr)
 	})
 }
 

@@ -83,10 +83,11 @@ func (s *Status) knownGroups() []string {
 func (s *Status) outdatedBrokers() (reasons []string) {
 	for _, g := range s.Groups {
 		for _, r := range g.Replicas {
+			isAbsentSlave := r.Error != "" && !g.ControllerMode && g.master() != nil
 			switch {
 			case r.Error == "" && r.MaxFormatLevel < int64(format.Current):
 				reasons = append(reasons, lacksLevel("the broker of "+g.Name, r.Addr))
-			case r.Refused || r.Error != "" && !g.ControllerMode && g.master() != nil:
+			case r.Refused || isAbsentSlave:
 				reasons = append(reasons, "the broker of "+g.Name+" at "+r.Addr+" cannot be asked: "+r.Error)
 			}
 		}

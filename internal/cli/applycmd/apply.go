@@ -21,9 +21,9 @@ func (t *tool) apply(ctx context.Context, f *file, o applyOptions) error {
 	n := len(p.groups)
 	text := p.kept.text("Not in the file, and removed only with -prune", n) + p.remarks.text("Notes", n) +
 		p.changes.text("Changes in "+p.cluster, n) +
-		p.blind.text("Passwords that are set again, because only a super user can compare them", n)
+		p.uncompared.text("Passwords that are set again, because only a super user can compare them", n)
 	switch {
-	case len(p.changes.lines)+len(p.blind.lines) == 0:
+	case len(p.changes.lines)+len(p.uncompared.lines) == 0:
 		return t.Print(text + p.cluster + " needs no change.\n")
 	case o.dryRun:
 		return t.Print(text + "This was a dry run.\n")

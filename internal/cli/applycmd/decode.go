@@ -119,7 +119,8 @@ func oddCharacter(text string, line int) string {
 		return fmt.Sprintf("; line %d is not UTF-8, so save the file in that encoding", line)
 	}
 	for _, r := range text {
-		if r == '\t' || r == '：' || r > unicode.MaxASCII && unicode.IsSpace(r) {
+		isWideBlank := r > unicode.MaxASCII && unicode.IsSpace(r)
+		if r == '\t' || r == '：' || isWideBlank {
 			return fmt.Sprintf("; line %d has %+q, but YAML takes only plain blanks and colons", line, r)
 		}
 	}
@@ -209,7 +210,8 @@ func scalar(n *yaml.Node, v reflect.Value, unit string) (wanted string) {
 	switch v.Kind() {
 	case reflect.String:
 		v.SetString(n.Value)
-		if n.Kind != yaml.ScalarNode || isNull(n) && n.Value == "" {
+		isMissing := isNull(n) && n.Value == ""
+		if n.Kind != yaml.ScalarNode || isMissing {
 			return "a text"
 		}
 	case reflect.Bool:
@@ -221,8 +223,9 @@ func scalar(n *yaml.Node, v reflect.Value, unit string) (wanted string) {
 		number, ok := typed.Number(n.Value, unit)
 		_, err := strconv.ParseInt(n.Value, 10, 64)
 		digits := strings.TrimLeft(n.Value, "+-")
+		overflows := ok && v.OverflowInt(number)
 		switch {
-		case errors.Is(err, strconv.ErrRange) || ok && v.OverflowInt(number):
+		case errors.Is(err, strconv.ErrRange) || overflows:
 			return "a smaller number"
 		case !ok:
 			return typed.Want(unit, "")
@@ -334,8 +337,9 @@ func attributeHint(name string, t reflect.Type) string {
 	_, ofTopic := schema.TopicAttributes[name]
 	_, ofGroup := schema.GroupAttributes[name]
 	isTopic := t == reflect.TypeFor[topic]()
+	namesType := name == "type" || name == "messageType"
 	switch {
-	case isTopic && (name == "type" || name == "messageType"):
+	case isTopic && namesType:
 		return "; write attributes: {message.type: FIFO}, or another type"
 	case isTopic && ofTopic, t == reflect.TypeFor[consumerGroup]() && ofGroup:
 		return "; it belongs under attributes"

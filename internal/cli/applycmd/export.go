@@ -35,9 +35,11 @@ func export(s *survey, like string) (_ *document, notes []string, _ error) {
 	for _, key := range s.keys(adminclient.Kinds...) {
 		value := s.first(key)
 		// A broker group may lack a topic or a consumer group without a decision against it.
-		if model != nil && (model.Values[key] != nil || key.Kind != adminclient.KindTopic &&
-			key.Kind != adminclient.KindGroup && key.Topic == "") {
-			value = model.Values[key]
+		absenceCounts := key.Kind != adminclient.KindTopic && key.Kind != adminclient.KindGroup && key.Topic == ""
+		if model != nil {
+			if own := model.Values[key]; own != nil || absenceCounts {
+				value = own
+			}
 		}
 		s.exportSetting(d, key, value)
 		if key.Kind == adminclient.KindTopic {
@@ -213,7 +215,8 @@ func (s *survey) exportGroup(config body.SubscriptionGroupConfig) consumerGroup 
 func (s *survey) exportReading(c *consumerGroup, key adminclient.Key) {
 	first := s.first(key)
 	if !slices.ContainsFunc(s.groups, func(g *brokerGroup) bool {
-		return g.Values[key] != first && (key.Kind == adminclient.KindBan || g.Knows(key))
+		isConcerned := key.Kind == adminclient.KindBan || g.Knows(key)
+		return g.Values[key] != first && isConcerned
 	}) {
 		c.add(first)
 		return

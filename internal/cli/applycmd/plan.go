@@ -27,8 +27,8 @@ type plan struct {
 	deletions    []adminclient.Key
 
 	changes, kept, remarks report
-	// blind lists the passwords that are written because the brokers do not show theirs.
-	blind report
+	// uncompared lists the passwords that are written because the brokers do not show theirs.
+	uncompared report
 }
 
 // report holds lines for the operator, each with the broker groups that it is true of.
@@ -104,7 +104,9 @@ func (p *plan) want(g *brokerGroup, key adminclient.Key, value, usual any) bool 
 	var parts []string
 	for _, field := range sortedKeys(after) {
 		label := field + unitLabels[field]
-		if old, had := before[field]; !had || sign == "+" && old != after[field] {
+		old, had := before[field]
+		isUnusual := sign == "+" && old != after[field]
+		if !had || isUnusual {
 			parts = append(parts, label+" "+after[field])
 		} else if old != after[field] {
 			parts = append(parts, label+" "+old+" -> "+after[field])

@@ -103,14 +103,15 @@ func (p *plan) planUser(at place, g *brokerGroup, name string) {
 		p.changes.add(g, "~ %s: a new password", key)
 	case reason == "":
 		p.updates[g].Want[key] = want
-		p.blind.add(g, "%s", key)
+		p.uncompared.add(g, "%s", key)
 	case name != p.caller.AccessKey || want.Password != p.caller.SecretKey:
 		p.refuse(at, "%s: its password cannot be compared, and must not change because %s; give none", key, reason)
 	}
 	if changed && exists && reason != "" {
 		p.refuse(at, "%s cannot be changed here, because %s; use mqadmin updateUser", key, reason)
 	}
-	p.checkRank(at, key, p.updates[g].Want[key] != nil && (u.Super || userOf(have).Super))
+	concernsSuper := u.Super || userOf(have).Super
+	p.checkRank(at, key, p.updates[g].Want[key] != nil && concernsSuper)
 }
 
 // checkRules returns a user's rules as a broker would list them.

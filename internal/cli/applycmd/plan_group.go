@@ -72,8 +72,8 @@ func (p *plan) planGroup(at place, g *brokerGroup, name string, needed bool) {
 		return
 	}
 	p.check(at, key, schema.ValidateGroup(name))
-	if owner := g.retryOwner(name); owner != "" && !exists && g.castor &&
-		(g.config["authorizationEnabled"] == "true" || g.config["aclEnable"] == "true") {
+	checksRights := g.config["authorizationEnabled"] == "true" || g.config["aclEnable"] == "true"
+	if owner := g.retryOwner(name); owner != "" && !exists && g.castor && checksRights {
 		if written, err := p.written(g, message.RetryPrefix+name, 0); written && err == nil {
 			p.refuse(at, "%s would get the retries of %q, which has the same retry topic; choose another name",
 				key, owner)
@@ -132,7 +132,9 @@ func (p *plan) readingOf(at place, g *brokerGroup, name string, r reading, local
 // willHave reports whether the cluster has a topic at the end.
 func (p *plan) willHave(name string) bool {
 	_, listed := p.Topics[name]
-	return listed || p.first(adminclient.TopicKey(name)) != nil && (!p.prune || p.Topics == nil)
+	prunes := p.prune && p.Topics != nil
+	stays := !prunes && p.first(adminclient.TopicKey(name)) != nil
+	return listed || stays
 }
 
 // planReading plans bans and modes, and reports whether one of them is written.
@@ -177,7 +179,9 @@ func (p *plan) planOffsets() {
 		u := p.updates[g]
 		for sub := range subscriptions {
 			want, _ := u.Want[adminclient.TopicKey(sub.Topic)].(body.TopicConfig)
-			if key := groupKey(sub.Group); p.first(key) == nil || p.after(g, key) == nil && !g.createsGroups() {
+			key := groupKey(sub.Group)
+			cannotRead := p.after(g, key) == nil && !g.createsGroups()
+			if p.first(key) == nil || cannotRead {
 				continue
 			}
 			u.Offsets = append(u.Offsets, g.FirstOffsets(sub, want)...)

@@ -68,7 +68,7 @@ func (p *plan) checkPlacement(at place, key adminclient.Key, own placement) {
 	if own.Queues != nil && cmp.Or(own.ReadQueues, own.WriteQueues) != nil {
 		p.refuse(at.in("queues"), "%s: give queues, or readQueueNums and writeQueueNums", key)
 	}
-	if own.Perm != nil && (*own.Perm < 0 || *own.Perm > rocketmq.PermInherit|rocketmq.PermReadWrite) {
+	if isOutOfRange(own.Perm, rocketmq.PermInherit|rocketmq.PermReadWrite) {
 		p.refuse(at.in("perm"), "%s: perm is a sum of 4 (read), 2 (write) and 1 (inherit)", key)
 	}
 	if own.FilterType != nil && *own.FilterType != defaultFilterType && *own.FilterType != "MULTI_TAG" {
@@ -77,9 +77,17 @@ func (p *plan) checkPlacement(at place, key adminclient.Key, own placement) {
 }
 
 func (p *plan) checkQueues(at place, key adminclient.Key, n *int32) {
-	if n != nil && (*n < 0 || *n > queue.MaxQueueID) {
+	if isOutOfRange(n, queue.MaxQueueID) {
 		p.refuse(at, "%s: a number of queues is from 0 to %d", key, queue.MaxQueueID)
 	}
+}
+
+// isOutOfRange reports whether a number is given, and is not from 0 to highest.
+func isOutOfRange(n *int32, highest int32) bool {
+	if n == nil {
+		return false
+	}
+	return *n < 0 || *n > highest
 }
 
 // isNew reports whether no broker group has more of a topic than a placeholder.
@@ -104,7 +112,8 @@ func (p *plan) planTopic(at place, name string, t topic) {
 			p.refuse(at.in("placement"), "%s is also on %s, where its removal would strand messages; list it there "+
 				"with perm: 4, or use castor group retire", key, g.Name)
 		}
-		if !has && !listed && (!everywhere || g.retiring) {
+		getsItByDefault := everywhere && !g.retiring
+		if !has && !listed && !getsItByDefault {
 			continue
 		}
 		want, _ := g.Topic(name)
@@ -132,7 +141,7 @@ func (p *plan) wantTopic(at place, g *brokerGroup, want body.TopicConfig, listed
 	}
 	want.Attributes = merge(p, g, key, model.Attributes, listed)
 	usual := adminclient.NewTopic(key.Name)
-	// They are always shown.
+	// No topic has -1 queues, so the plan shows the numbers of a new one even if they are the default.
 	usual.ReadQueueNums = -1
 	usual.WriteQueueNums = -1
 	if !p.want(g, key, want, usual) {
@@ -180,17 +189,21 @@ func (p *plan) checkTopic(at place, g *brokerGroup, old *map[string]string, want
 		p.refuse(at.in(schema.MessageType), "%s: MIXED needs enableMixedMessageType on %s", key, g.Name)
 	}
 	hours, _ := strconv.ParseInt(want.Attributes[schema.Reserve], 10, 64)
-	if rocketmq.IsCompacted(want.Attributes) && (hours > 0 || kind == "PRIORITY" || kind == "LITE") {
+	forbidsCompaction := hours > 0 || kind == "PRIORITY" || kind == "LITE"
+	if rocketmq.IsCompacted(want.Attributes) && forbidsCompaction {
 		p.refuse(at.in(rocketmq.CleanupAttribute), "%s: a compacted topic has no %s, and neither the type PRIORITY "+
 			"nor LITE", key, schema.Reserve)
 	}
 	newReserve := hours > 0 && have.Attributes[schema.Reserve] != want.Attributes[schema.Reserve]
 	_, static := p.static[key.Name]
-	switch compacted := rocketmq.IsCompacted(want.Attributes); {
+	compacted := rocketmq.IsCompacted(want.Attributes)
+	becomesStatic := !static && p.Topics[key.Name].StaticQueues != nil
+	needsLevel3 := compacted || newReserve || becomesStatic
+	switch {
 	case g.below4 && rocketmq.IsProtected(want.Attributes) && !rocketmq.IsProtected(have.Attributes):
 		p.refuse(at.in(rocketmq.ProtectionAttribute), "%s: %s needs Castor at format level 4 on %s",
 			key, rocketmq.ProtectionAttribute, g.Name)
-	case g.below3 && (compacted || newReserve || !static && p.Topics[key.Name].StaticQueues != nil):
+	case g.below3 && needsLevel3:
 		p.refuse(at, "%s: compaction, %s and static topics need format level 3 on %s", key, schema.Reserve, g.Name)
 	case g.retiring && compacted:
 		p.refuse(at, "%s is compacted, and %s is being retired; finish or cancel that first", key, g.Name)
@@ -268,12 +281,14 @@ func (p *plan) planOrderList(at place, name string, t topic) {
 		want = have
 		kept = true
 	}
-	if want != have || !kept && p.unevenLists[name] {
+	repairsNameServers := !kept && p.unevenLists[name]
+	if want != have || repairsNameServers {
 		p.newLists[name] = want
 		p.changes.add(nil, "~ %s: orderList %q -> %q", key, have, want)
 	}
 	queues := p.writeQueues(name, p.after, 0)
-	if want == "" || want == have && maps.Equal(queues, p.writeQueues(name, present, 0)) {
+	isUnchanged := want == have && maps.Equal(queues, p.writeQueues(name, present, 0))
+	if want == "" || isUnchanged {
 		return
 	}
 	for item := range strings.SplitSeq(strings.TrimSuffix(want, ";"), ";") { // As producers read it.
@@ -305,8 +320,10 @@ func (p *plan) keepKeys(at place, name, reason string) {
 	open := p.writeQueues(name, present, rocketmq.PermWrite)
 	opened := p.writeQueues(name, p.after, rocketmq.PermWrite)
 	list, listed := p.newLists[name]
-	if maps.Equal(p.writeQueues(name, present, 0), p.writeQueues(name, p.after, 0)) &&
-		(len(open) == 0 || len(opened) == 0 || maps.Equal(open, opened)) && (!listed || list == p.orderLists[name]) {
+	sameQueues := maps.Equal(p.writeQueues(name, present, 0), p.writeQueues(name, p.after, 0))
+	sameWritable := len(open) == 0 || len(opened) == 0 || maps.Equal(open, opened)
+	sameList := !listed || list == p.orderLists[name]
+	if sameQueues && sameWritable && sameList {
 		return
 	}
 	key := adminclient.TopicKey(name)

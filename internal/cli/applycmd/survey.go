@@ -119,8 +119,9 @@ func (t *tool) surveyGroup(
 	g.below4 = info.FormatLevel.V < int64(format.Level4)
 	for _, kind := range kinds {
 		// Apache's brokers refuse to list users unless they check them.
+		isAccess := kind == adminclient.KindUser || kind == adminclient.KindRules
 		optional := !g.castor && g.config["authenticationEnabled"] != "true" &&
-			(kind == adminclient.KindUser || kind == adminclient.KindRules)
+			isAccess
 		if err := g.Unread[kind]; adminclient.Code(err) != 0 && optional {
 			s.notes = append(s.notes, fmt.Sprintf("%s does not check users, and lists no %s: %v", g.Name, kind, err))
 		} else if err != nil {
@@ -157,8 +158,10 @@ func (g *brokerGroup) isOutside(key adminclient.Key, value any) bool {
 	case adminclient.KindGroup, adminclient.KindBan:
 		return isSystemGroup(key.Name)
 	case adminclient.KindMode: // It outlives its consumer group, and cannot be deleted.
-		return isSystemGroup(key.Name) || g.Values[groupKey(key.Name)] == nil || !g.Knows(key) ||
-			value.(body.SetMessageRequestModeRequestBody).Mode == body.ModePull && g.defaultMode() == body.ModePull
+		if isSystemGroup(key.Name) || g.Values[groupKey(key.Name)] == nil || !g.Knows(key) {
+			return true
+		}
+		return value.(body.SetMessageRequestModeRequestBody).Mode == body.ModePull && g.defaultMode() == body.ModePull
 	}
 	return false
 }

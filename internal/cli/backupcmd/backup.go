@@ -47,7 +47,8 @@ func BackupIn(ctx context.Context, n netw.Network, args []string, stdout, stderr
 	if err := cli.Parse(flags, args); err != nil {
 		return err
 	}
-	if *path == "" || *file+*group+*addr == "" || *addr != "" && *group+*nameServers != "" {
+	hasTwoSources := *addr != "" && *group+*nameServers != ""
+	if *path == "" || *file+*group+*addr == "" || hasTwoSources {
 		return errors.New("usage: castor backup (-c FILE | -n NAMESRV -g BROKERNAME | -b ADDRESS) -o FILE")
 	}
 	cfg, err := loadConfig(*file, map[string]string{"namesrvAddr": *nameServers, "brokerName": *group})

@@ -44,7 +44,9 @@ func Cold(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err := cli.Parse(flags, args); err != nil {
 		return err
 	}
-	fits := verb == "list" && *topic == "" || verb == "read" && !*check
+	lists := verb == "list" && *topic == ""
+	reads := verb == "read" && !*check
+	fits := lists || reads
 	if !fits || *file+*dir == "" {
 		return errors.New(coldUsage)
 	}
@@ -128,7 +130,9 @@ func (b *browser) each(
 
 func (b *browser) eachMessage(ctx context.Context, o objstore.Object, f func(*message.View) error) error {
 	return cold.EachRecord(ctx, b.objects, o, func(v *message.View) error {
-		if topic := string(v.Topic()); topic == state.Topic || b.topic != "" && topic != b.topic {
+		topic := string(v.Topic())
+		isOther := b.topic != "" && topic != b.topic
+		if topic == state.Topic || isOther {
 			return nil
 		}
 		return f(v)

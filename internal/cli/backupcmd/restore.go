@@ -30,7 +30,9 @@ func Restore(ctx context.Context, args []string, stdin io.Reader, stdout, stderr
 	if err := cli.Parse(flags, args); err != nil {
 		return err
 	}
-	if hasTarget := *file+*root != ""; *path == "" || hasTarget == *check || *asJSON && !*check {
+	hasTarget := *file+*root != ""
+	hasStrayJSON := *asJSON && !*check
+	if *path == "" || hasTarget == *check || hasStrayJSON {
 		return errors.New("usage: castor restore -i FILE (-c FILE | -dir FOLDER | -check [-json])")
 	}
 	in := stdin

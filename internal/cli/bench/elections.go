@@ -163,7 +163,11 @@ func checkRoute(route *body.TopicRouteData, groups int, masters map[string]*simR
 		return fmt.Errorf("the route has %d of %d groups", len(route.BrokerDatas), groups)
 	}
 	for _, b := range route.BrokerDatas {
-		if m := masters[b.BrokerName]; m != nil && (b.BrokerAddrs[0] != m.addr || b.BrokerAddrs[m.id] != "") {
+		m := masters[b.BrokerName]
+		if m == nil {
+			continue
+		}
+		if b.BrokerAddrs[0] != m.addr || b.BrokerAddrs[m.id] != "" {
 			return fmt.Errorf("%s: the route has %v, but %s was elected", b.BrokerName, b.BrokerAddrs, m.addr)
 		}
 	}

@@ -94,7 +94,10 @@ type popConsumer struct {
 }
 
 func (c *popConsumer) run(ctx context.Context, bounds queueBounds, end time.Time) error {
-	for pass := 0; time.Now().Before(end) && (pass == 0 || c.options.ack != "none"); pass++ {
+	for pass := 0; time.Now().Before(end); pass++ {
+		if pass > 0 && c.options.ack == "none" {
+			break
+		}
 		c.group = fmt.Sprintf("bench-pop-%d-%d", end.UnixMilli(), pass)
 		c.next = bounds.first
 		for began := time.Now(); c.next < bounds.next && began.Before(end); began = time.Now() {

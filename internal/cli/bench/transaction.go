@@ -98,8 +98,11 @@ func (w *transactionWorker) run(ctx context.Context) error {
 		now := time.Now()
 		if reply.Err() != nil {
 			w.tally.fail(code.Response(reply.Code))
-		} else if w.committed++; w.times.measures(now) {
-			w.tally.count(now.Sub(began), now)
+		} else {
+			w.committed++
+			if w.times.measures(now) {
+				w.tally.count(now.Sub(began), now)
+			}
 		}
 		began = now
 	}

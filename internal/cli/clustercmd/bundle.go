@@ -165,7 +165,9 @@ func (b *bundle) collectServer(ctx context.Context, s server) {
 		b.add(path.Join(s.folder, name), text, err)
 	}
 	config, err := s.config(ctx, s.addr)
-	if rc := adminclient.Code(err); err != nil && (rc == 0 || rc == code.ServiceNotAvailable) {
+	rc := adminclient.Code(err)
+	meansDown := rc == 0 || rc == code.ServiceNotAvailable
+	if err != nil && meansDown {
 		b.add(s.folder, nil, err)
 		return
 	}

@@ -87,7 +87,9 @@ func selectReplicas(s *status.Status, names []string, addr string) *replicaSet {
 	for _, name := range names {
 		hasMaster := false
 		for _, r := range replicasOf(s, name) {
-			hasMaster = hasMaster || r.Master && r.Error == ""
+			if r.Master && r.Error == "" {
+				hasMaster = true
+			}
 			switch {
 			case addr != "" && r.Addr != addr:
 			case r.Error != "":
@@ -150,7 +152,8 @@ func (set *replicaSet) checkSetting(name string, keys map[string]conf.Key) error
 	isIgnored := slices.ContainsFunc(ignored, func(k conf.JavaKey) bool { return k.Name == name })
 	for _, r := range set.running {
 		_, listed := r.State.Config[name]
-		if listed && (!r.State.IsCastor || !isIgnored) {
+		hasEffect := !r.State.IsCastor || !isIgnored
+		if listed && hasEffect {
 			return nil
 		}
 	}

@@ -96,13 +96,15 @@ func (c *consumer) run(ctx context.Context, r *reader) error {
 			return flushErr
 		}
 		commitErr := r.commit(ctx)
+		isCommitRefused := commitErr != nil && !isTransient(commitErr)
 		switch {
-		case err != nil || commitErr != nil && !isTransient(commitErr):
+		case err != nil || isCommitRefused:
 			return errors.Join(err, commitErr)
 		case cli.ReaderLeft(c.Stdout):
 			return commitErr
 		case c.remaining == 0 || r.done():
-		case ctx.Err() == nil && (progress || clock.Pause(ctx, pollInterval)):
+		case ctx.Err() == nil && progress:
+		case ctx.Err() == nil && clock.Pause(ctx, pollInterval):
 		case r.follow:
 			return commitErr
 		default:

@@ -116,7 +116,7 @@ func (p *producer) run(ctx context.Context) error {
 			p.summarize(sent, blank)
 			return nil
 		case in.err != nil:
-		case len(in.text) == 0 || p.json && len(bytes.TrimSpace(in.text)) == 0:
+		case len(in.text) == 0, p.json && len(bytes.TrimSpace(in.text)) == 0:
 			blank++
 			continue
 		default:
@@ -157,8 +157,9 @@ func (p *producer) findQueues(ctx context.Context) (err error) {
 	p.queues, err = p.client.WriteQueues(ctx, p.operand)
 	since, lookupErr := p.client.MissingMasters(ctx, nil) // A group may have left before the route was read.
 	p.keyErr = cmp.Or(lookupErr, p.checkWhole(ctx, route, append(since, masterless...)))
+	cannotCreate := err != nil || len(masterless) > 0
 	switch missing := adminclient.Code(routeErr) == code.TopicNotExist; {
-	case missing && (err != nil || len(masterless) > 0):
+	case missing && cannotCreate:
 		return p.missingTopic(ctx, p.operand, "; castor topic create makes one")
 	case err != nil:
 		return err
@@ -235,8 +236,9 @@ func (p *producer) send(ctx context.Context, text []byte) error {
 			p.Notef("warning: the property %s is left out, since it belongs to one stored message", name)
 		}
 	}
-	if tag := d.Properties[message.PropTags]; !p.warned[message.PropTags] &&
-		(tag != strings.TrimSpace(tag) || strings.Contains(tag, "||")) {
+	tag := d.Properties[message.PropTags]
+	isUnselectable := tag != strings.TrimSpace(tag) || strings.Contains(tag, "||")
+	if isUnselectable && !p.warned[message.PropTags] {
 		p.warned[message.PropTags] = true
 		p.Notef("warning: no filter can select the tag %.80q, since filters are split at || and lose their blanks", tag)
 	}

@@ -125,7 +125,8 @@ func (r *reader) done() bool {
 func (r *reader) round(
 	ctx context.Context, yield func(*adminclient.Message, adminclient.Queue) (bool, error),
 ) (progress bool, _ error) {
-	if r.failing || r.follow && time.Since(r.routed) > routeInterval {
+	isRouteOld := r.follow && time.Since(r.routed) > routeInterval
+	if r.failing || isRouteOld {
 		_ = r.readRoute(ctx) // The queues report what is wrong.
 	}
 	cluster.Parallel(r.cursors, func(_ int, c *cursor) {
@@ -176,7 +177,8 @@ func (r *reader) fill(ctx context.Context, c *cursor) {
 // locate sets the start of a cursor, and its end as soon as that is fixed.
 func (r *reader) locate(ctx context.Context, c *cursor) (err error) {
 	passed := r.untilMs != 0 && r.untilMs <= time.Now().UnixMilli()
-	if c.end == unbounded && (passed || !r.follow) {
+	isEndFixed := passed || !r.follow
+	if c.end == unbounded && isEndFixed {
 		untilMs := int64(adminclient.Latest)
 		if passed {
 			untilMs = r.untilMs
@@ -214,8 +216,10 @@ func (r *reader) pull(ctx context.Context, c *cursor) error {
 		return err
 	}
 	// During a failover, a replica that is behind may answer. Only a lasting answer is believed.
-	behind := result.NextOffset < c.next || result.NextOffset == c.next && !r.follow
-	if behind && (!r.follow || c.failedSince.IsZero() || time.Since(c.failedSince) < r.patience) {
+	endsEarly := result.NextOffset == c.next && !r.follow
+	behind := result.NextOffset < c.next || endsEarly
+	mayBeFailover := !r.follow || c.failedSince.IsZero() || time.Since(c.failedSince) < r.patience
+	if behind && mayBeFailover {
 		return fmt.Errorf("it has no message at offset %d", c.next)
 	}
 	if result.NextOffset == c.next {
@@ -252,7 +256,8 @@ func (r *reader) report() error {
 			continue
 		}
 		failure = fmt.Errorf("%s: %w", name, c.err)
-		if !isTransient(c.err) || !r.follow && time.Since(c.failedSince) >= r.patience {
+		hasTimedOut := !r.follow && time.Since(c.failedSince) >= r.patience
+		if !isTransient(c.err) || hasTimedOut {
 			return fmt.Errorf("the output is incomplete: %w", failure)
 		}
 	}

@@ -14,7 +14,8 @@ func configText(config map[string]string) (text []byte) {
 	hasPassword := regexp.MustCompile(`(?s):.*@|#|\s//|` + secretName + `["'\s=:]`)
 	for _, key := range slices.Sorted(maps.Keys(config)) {
 		value := config[key]
-		if value != "" && conf.IsSecret(key) || hasPassword.MatchString(value) {
+		isSecret := value != "" && conf.IsSecret(key)
+		if isSecret || hasPassword.MatchString(value) {
 			value = conf.Mask
 		}
 		text = conf.AppendProperty(text, key, value)

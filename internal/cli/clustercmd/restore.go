@@ -74,7 +74,8 @@ func (t *tool) listDeletions(ctx context.Context, kind string, asJSON bool) erro
 		return err
 	}
 	kept.Deletions = slices.DeleteFunc(kept.Deletions, func(d adminclient.Deletion) bool {
-		return d.State == adminext.Restored || !d.IsGroup() && message.IsRetryTopic(d.Name())
+		isRetryTopic := !d.IsGroup() && message.IsRetryTopic(d.Name())
+		return d.State == adminext.Restored || isRetryTopic
 	})
 	text := deletionsText(kept, cmp.Or(t.Zone(), time.UTC))
 	if asJSON {

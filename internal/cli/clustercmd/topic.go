@@ -167,7 +167,8 @@ func retentionHours(attributes map[string]string, settings adminext.StatusTable)
 	}
 	local := settings.Int("fileReservedTime")
 	cold := settings.Int("coldStoreReservedTime")
-	coldKeepsLonger := settings["coldStorePath"] != "" && (cold.V < 0 || cold.V > local.V)
+	isColdLonger := cold.V < 0 || cold.V > local.V
+	coldKeepsLonger := settings["coldStorePath"] != "" && isColdLonger
 	switch {
 	case !local.Ok:
 		return nil

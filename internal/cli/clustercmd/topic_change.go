@@ -132,7 +132,8 @@ func (t *tool) groupsForNewTopic(
 	for _, b := range r.Masters() {
 		config := present[b.Name]
 		isUnfinished := config != nil && adminclient.IsPlaceholder(config.TopicConfig)
-		if (isNew || isUnfinished) && !t.isRetiring(ctx, b) {
+		needsTopic := isNew || isUnfinished
+		if needsTopic && !t.isRetiring(ctx, b) {
 			names = append(names, b.Name)
 		}
 	}

@@ -126,7 +126,8 @@ func (t *tool) checkKeysMayMove(ctx context.Context, groups []*adminclient.Setti
 			compacted = compacted || rocketmq.IsCompacted(config.Attributes)
 		}
 	}
-	if reason == "" || force && !compacted {
+	isForced := force && !compacted
+	if reason == "" || isForced {
 		return nil
 	}
 	stats, err := t.client.TopicStats(ctx, holders, t.operand)

@@ -171,7 +171,8 @@ func defineUserUpdate(flags *flag.FlagSet) func(context.Context, *tool) error {
 		}
 		losesRank := change.super.given && !change.super.value && isSuper(present[0].UserInfo)
 		locksOut := losesRank || !isEnabled(u)
-		if len(outdated) > 0 && (locksOut || u.Password != "") {
+		endsLogins := locksOut || u.Password != ""
+		if len(outdated) > 0 && endsLogins {
 			err = t.checkDispensable(ctx, present, locksOut)
 		}
 		// The rights come first, because a new password may be that of this command.

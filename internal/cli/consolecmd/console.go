@@ -55,8 +55,11 @@ func Run(ctx context.Context, args []string) (err error) {
 	}
 	if log := serverlog.ForJournal(); log != nil {
 		cfg.Log = log.Named("console")
-	} else if cfg.Log, err = zap.NewProduction(); err != nil {
-		return err
+	} else {
+		cfg.Log, err = zap.NewProduction()
+		if err != nil {
+			return err
+		}
 	}
 	return Serve(ctx, cfg, os.Getenv)
 }

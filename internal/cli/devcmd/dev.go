@@ -59,7 +59,8 @@ func parseDevFlags(args []string) (*devFlags, error) {
 		if *port < 0 || *port > math.MaxUint16 {
 			return nil, fmt.Errorf("-%s is %d, but must be from 0 to %d", name, *port, math.MaxUint16)
 		}
-		if (f.once || f.single) && !given[name] {
+		takesFreePorts := f.once || f.single
+		if takesFreePorts && !given[name] {
 			*port = 0
 		}
 	}

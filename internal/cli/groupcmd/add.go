@@ -189,8 +189,8 @@ func (t *tool) surveyForAdd(ctx context.Context, name string) (*addSurvey, error
 	}
 	// Without controllers nothing blocks the level: it rises with the first quota.
 	_, err = t.client.Quotas(ctx, s.target.Addr, "")
-	s.refusesQuotas = adminclient.Code(err) == code.RequestCodeNotSupported ||
-		info.FormatLevel.V < int64(format.Level3) && info.FormatLevelBlocked != ""
+	isHeldBelow3 := info.FormatLevel.V < int64(format.Level3) && info.FormatLevelBlocked != ""
+	s.refusesQuotas = adminclient.Code(err) == code.RequestCodeNotSupported || isHeldBelow3
 	s.checksUsers = auth.Protection(info.Config).Has("authentication") != ""
 	return s, nil
 }

@@ -96,7 +96,8 @@ func (p *addPlan) chooseSources(o addOptions) (sources []*adminclient.Settings, 
 	}
 	for _, topic := range slices.Concat(o.spread, o.skip, o.ordered) {
 		has := func(g *adminclient.Settings) bool { return g.Values[adminclient.TopicKey(topic)] != nil }
-		if !slices.ContainsFunc(sources, has) && (topic != "*" || !slices.Contains(o.spread, topic)) {
+		meansAll := topic == "*" && slices.Contains(o.spread, topic)
+		if !slices.ContainsFunc(sources, has) && !meansAll {
 			return nil, fmt.Errorf("no other broker group has a topic %q", topic)
 		}
 	}
@@ -122,7 +123,8 @@ func (p *addPlan) chooseSettings(sources []*adminclient.Settings, o addOptions) 
 		}
 	}
 	isLeft := func(key adminclient.Key, _ any) bool {
-		return left[key.Topic] || key.Kind == adminclient.KindTopic && left[key.Name]
+		isLeftTopic := key.Kind == adminclient.KindTopic && left[key.Name]
+		return left[key.Topic] || isLeftTopic
 	}
 	p.leaveCompacted(left)
 	var disputed []adminclient.Difference
@@ -133,7 +135,8 @@ func (p *addPlan) chooseSettings(sources []*adminclient.Settings, o addOptions) 
 			p.partial = append(p.partial, d.String())
 		}
 		// Brokers create a consumer group when they first meet it, so its absence is no decision.
-		if len(d.Fields) > 0 || d.Kind != adminclient.KindTopic && d.Kind != adminclient.KindGroup {
+		absenceCounts := d.Kind != adminclient.KindTopic && d.Kind != adminclient.KindGroup
+		if len(d.Fields) > 0 || absenceCounts {
 			disputed = append(disputed, d)
 		}
 	}
@@ -170,7 +173,8 @@ func (p *addPlan) leaveCompacted(left map[string]bool) {
 // dropImpossible removes from p.wanted what cannot be read or stored, and says why.
 func (p *addPlan) dropImpossible(sources []*adminclient.Settings) {
 	report := func(kind adminclient.Kind, line string) {
-		if !p.checksUsers && (kind == adminclient.KindUser || kind == adminclient.KindRules) {
+		isAccess := kind == adminclient.KindUser || kind == adminclient.KindRules
+		if !p.checksUsers && isAccess {
 			p.notes = append(p.notes, "not copied, and "+p.target.Name+" does not check users: "+line)
 		} else {
 			p.impossible = append(p.impossible, line)
@@ -236,8 +240,9 @@ func (p *addPlan) findOrdered(ordered map[string]string) {
 		t, ok := value.(body.TopicConfig)
 		name := t.TopicName
 		old, _ := p.target.Topic(name)
+		hasMoved := takesSends(old) && p.orderList(name) == p.orderLists[name]
 		switch {
-		case !ok || !takesSends(t) || takesSends(old) && p.orderList(name) == p.orderLists[name]:
+		case !ok || !takesSends(t) || hasMoved:
 		case ordered[name] != "":
 			p.ordered[name] = ordered[name]
 		case p.orderLists[name] != "":

@@ -15,8 +15,9 @@ import (
 func (p *retirePlan) findDifferences(s *retireSurvey) {
 	var lines []string
 	for _, key := range adminclient.SortedKeys(s.group.Values) {
-		if key.Kind == adminclient.KindTopic && slices.Contains(p.want.AbandonedTopics, key.Name) ||
-			key.Kind == adminclient.KindGroup && p.want.Ignores(key.Name) {
+		isAbandoned := key.Kind == adminclient.KindTopic && slices.Contains(p.want.AbandonedTopics, key.Name)
+		isIgnored := key.Kind == adminclient.KindGroup && p.want.Ignores(key.Name)
+		if isAbandoned || isIgnored {
 			continue
 		}
 		for _, heir := range s.heirs {

@@ -39,20 +39,20 @@ type retireSurvey struct {
 
 // retirePlan is what a run will do.
 type retirePlan struct {
-	cluster    string
-	stage      adminext.Stage // Before the run.
-	want       adminext.Retirement
-	debts      []adminext.Debt
-	ordered    map[string]string // The topics whose keys move, each with the reason why it is ordered.
-	orderLists map[string]string // The fixed lists of queues without the group.
-	remaps     []staticMove      // In the order of their topics.
-	static     []string          // The static topics that have messages on the group.
-	homeless   []string          // The topics that would take no sends any more.
-	refusals   []error           // The other reasons why the group cannot retire.
-	left       []string          // What is neither waited for nor handed over.
-	maxDelayMs int64             // It bounds the group's timers.
-	permission int32
-	notes      []string
+	cluster         string
+	stage           adminext.Stage // Before the run.
+	want            adminext.Retirement
+	debts           []adminext.Debt
+	ordered         map[string]string // The topics whose keys move, each with the reason why it is ordered.
+	orderLists      map[string]string // The fixed lists of queues without the group.
+	remaps          []staticMove      // In the order of their topics.
+	static          []string          // The static topics that have messages on the group.
+	exclusiveTopics []string          // The topics that would take no sends any more.
+	refusals        []error           // The other reasons why the group cannot retire.
+	left            []string          // What is neither waited for nor handed over.
+	maxDelayMs      int64             // It bounds the group's timers.
+	permission      int32
+	notes           []string
 
 	// These make the group wait for the consumer groups that it has not met.
 	groups  map[string]body.SubscriptionGroupConfig
@@ -178,9 +178,9 @@ func planRetirement(s *retireSurvey, o retireOptions) (*retirePlan, error) {
 		p.ordered[topic] = cmp.Or(s.ordered[topic], "it has a fixed list of queues")
 	}
 	p.planStatic(s)
-	p.findHomeless(s)
+	p.findExclusive(s)
 	p.findDifferences(s)
-	p.findStrangers(s)
+	p.findAbsentReaders(s)
 	return p, nil
 }
 
@@ -229,8 +229,8 @@ func (p *retirePlan) planStatic(s *retireSurvey) {
 	}
 }
 
-// findHomeless looks for the settings that would leave the cluster with the group.
-func (p *retirePlan) findHomeless(s *retireSurvey) {
+// findExclusive looks for the settings that would leave the cluster with the group.
+func (p *retirePlan) findExclusive(s *retireSurvey) {
 	for _, key := range adminclient.SortedKeys(s.group.Values) {
 		own, isTopic := s.group.Values[key].(body.TopicConfig)
 		kept := slices.ContainsFunc(s.heirs, func(heir *adminclient.Settings) bool {
@@ -238,10 +238,11 @@ func (p *retirePlan) findHomeless(s *retireSurvey) {
 			lacking := own.Perm &^ other.Perm & rocketmq.PermReadWrite
 			return heir.Values[key] != nil && lacking == 0
 		})
+		isStatic := s.group.Static[key.Name] && isTopic
 		switch {
-		case kept || s.group.Static[key.Name] && isTopic:
+		case kept || isStatic:
 		case isTopic && !slices.Contains(p.want.AbandonedTopics, key.Name):
-			p.homeless = append(p.homeless, key.Name)
+			p.exclusiveTopics = append(p.exclusiveTopics, key.Name)
 		default:
 			p.notes = append(p.notes, fmt.Sprintf("%v is on no other broker group, and is removed with this one", key))
 		}
@@ -249,11 +250,13 @@ func (p *retirePlan) findHomeless(s *retireSurvey) {
 }
 
 // check returns all reasons why the group cannot retire.
-func (p *retirePlan) check() error { return errors.Join(p.checkHomes(), errors.Join(p.refusals...)) }
+func (p *retirePlan) check() error {
+	return errors.Join(p.checkExclusiveTopics(), errors.Join(p.refusals...))
+}
 
-// checkHomes fails if a topic would leave the cluster with the group.
-func (p *retirePlan) checkHomes() error {
-	if len(p.homeless) == 0 {
+// checkExclusiveTopics fails if a topic would leave the cluster with the group.
+func (p *retirePlan) checkExclusiveTopics() error {
+	if len(p.exclusiveTopics) == 0 {
 		return nil
 	}
 	remedy := "copy them with castor group add " + p.want.Heirs[0] + " -spread"
@@ -261,13 +264,13 @@ func (p *retirePlan) checkHomes() error {
 		remedy = "create them on " + p.want.Heirs[0] + " with mqadmin updateTopic"
 	}
 	return fmt.Errorf("no other broker group takes the sends of %q; %s, or give them up with -abandon",
-		p.homeless, remedy)
+		p.exclusiveTopics, remedy)
 }
 
-// findStrangers looks for consumer groups that read a topic of the group, but have offsets only on the
+// findAbsentReaders looks for consumer groups that read a topic of the group, but have offsets only on the
 // heirs. They have been offline since the group got the topic, so it owes them all that it has.
-func (p *retirePlan) findStrangers(s *retireSurvey) {
-	strangers := map[adminclient.Subscription]bool{}
+func (p *retirePlan) findAbsentReaders(s *retireSurvey) {
+	absentReaders := map[adminclient.Subscription]bool{}
 	p.groups = map[string]body.SubscriptionGroupConfig{}
 	var notes []string
 	for _, heir := range s.heirs {
@@ -275,7 +278,9 @@ func (p *retirePlan) findStrangers(s *retireSurvey) {
 			topic, ok := s.group.Topic(sub.Topic)
 			listed := adminext.Debt{Group: sub.Group, Topic: sub.Topic}
 			if !ok && s.light[sub.Topic] {
-				topic.ReadQueueNums, ok, listed = 1, true, listedAs(sub)
+				topic.ReadQueueNums = 1
+				ok = true
+				listed = listedAs(sub)
 			}
 			key := adminclient.Key{Kind: adminclient.KindGroup, Name: sub.Group}
 			config, exists := heir.Values[key].(body.SubscriptionGroupConfig)
@@ -287,11 +292,11 @@ func (p *retirePlan) findStrangers(s *retireSurvey) {
 				known = true
 				exists = true
 			}
-			if !ok || !exists || strangers[sub] || len(s.group.Offsets[sub]) > 0 || s.group.Static[sub.Topic] ||
+			if !ok || !exists || absentReaders[sub] || len(s.group.Offsets[sub]) > 0 || s.group.Static[sub.Topic] ||
 				p.want.Excuses(listed) {
 				continue
 			}
-			strangers[sub] = true
+			absentReaders[sub] = true
 			if !known {
 				config.Attributes = adminclient.AttributeChanges(nil, config.Attributes)
 				p.groups[sub.Group] = config

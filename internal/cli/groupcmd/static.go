@@ -35,8 +35,9 @@ func (p *addPlan) planStatic(sources []*adminclient.Settings, o addOptions) {
 		}
 		leadsNone := func(g *adminclient.Settings) bool { return !slices.Contains(t.Leaders, g.Name) }
 		partial := leadsNone(p.target) && slices.ContainsFunc(sources, leadsNone)
+		isSettled := m.moved == 0 && !t.Unfinished
 		switch {
-		case slices.Contains(o.skip, t.Name) || m.moved == 0 && !t.Unfinished:
+		case slices.Contains(o.skip, t.Name) || isSettled:
 		case partial && !slices.Contains(o.spread, t.Name) && !slices.Contains(o.spread, "*"):
 			p.partial = append(p.partial, fmt.Sprintf("static topic %q: only on %q", t.Name, t.Leaders))
 		case p.refusesQuotas:

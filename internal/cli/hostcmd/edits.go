@@ -40,7 +40,8 @@ func (c *clusterFiles) checkUnedited(name string, old, next []byte) error {
 	maps.Copy(all, before)
 	changing := slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(key string) bool {
 		value, kept := after[key]
-		return kept && (written == nil || value == before[key])
+		losesNoEdit := written == nil || value == before[key]
+		return kept && losesNoEdit
 	})
 	if len(changing) == 0 {
 		return nil

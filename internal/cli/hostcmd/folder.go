@@ -185,7 +185,8 @@ func addedHosts(before map[string]string, next []string) string {
 	hosts := host.SplitHosts(before["hosts"])
 	added := host.SplitHosts(before["addedHosts"])
 	return strings.Join(slices.DeleteFunc(slices.Clone(next), func(h string) bool {
-		return len(hosts) < 2 || host.HasHost(hosts, h) && !host.HasHost(added, h)
+		isFounder := host.HasHost(hosts, h) && !host.HasHost(added, h)
+		return len(hosts) < 2 || isFounder
 	}), ";")
 }
 
@@ -234,7 +235,7 @@ func (c *clusterFiles) planPriorities() {
 		func(p int) bool { return slices.Contains(slices.Collect(maps.Values(c.priorities)), p) })
 	for _, name := range c.options.hosts {
 		if id := strings.ToLower(name); c.priorities[id] == 0 {
-			// There are enough for two lists of MaxHosts.
+			// The list has enough priorities for MaxHosts old and MaxHosts new hosts.
 			c.priorities[id] = free[0]
 			free = free[1:]
 		}

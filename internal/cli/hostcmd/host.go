@@ -96,7 +96,8 @@ func (t *tool) await(ctx context.Context, pending func(view) error) (v view, _ e
 	for {
 		next, err := t.look(limited)
 		if err == nil {
-			v, err = next, pending(next)
+			v = next
+			err = pending(next)
 		}
 		switch {
 		case err == nil:

@@ -108,7 +108,10 @@ type refusals map[string]string
 func putSeparately[T any](list []T, refused refusals, name func(T) string, put func([]T) error) error {
 	err := put(list)
 	reply, ok := errors.AsType[*adminclient.ResponseError](err)
-	if !ok || reply.Code != code.InvalidParameter && reply.Code != code.SystemError || len(refused) == maxRefusals {
+	if !ok || len(refused) == maxRefusals {
+		return err
+	}
+	if reply.Code != code.InvalidParameter && reply.Code != code.SystemError {
 		return err
 	}
 	if len(list) == 1 {

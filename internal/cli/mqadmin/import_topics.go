@@ -148,19 +148,24 @@ func (p *topicImport) add(e *exported, key string, have map[string]map[string]bo
 			c = sum
 			placed = true
 		}
-		if old, has := have[b.Name][name]; placed && (!exists || has && adminclient.IsPlaceholder(old)) {
+		old, has := have[b.Name][name]
+		isUnfinished := has && adminclient.IsPlaceholder(old)
+		needsTopic := !exists || isUnfinished
+		if placed && needsTopic {
 			c.TopicName = name
 			queues[b.Name] = c.WriteQueueNums
 			p.topics[b.Name] = append(p.topics[b.Name], c)
 			p.divided = p.divided || !fits
 		}
 	}
-	switch list := e.OrderLists[key]; {
+	list := e.OrderLists[key]
+	isOrdered := sum.Order || list != ""
+	switch {
 	case exists:
 		p.present = append(p.present, name)
 	case fits && list != "":
 		p.lists[name] = list
-	case !fits && (sum.Order || list != ""):
+	case !fits && isOrdered:
 		p.queues[name] = queues
 	}
 }

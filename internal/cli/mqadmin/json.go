@@ -32,7 +32,8 @@ func listing(run func(*tool) error) func(*tool) error {
 	return func(t *tool) error {
 		t.items = nil
 		err := run(t)
-		if len(t.items) > 0 || err == nil && t.ctx.Err() == nil {
+		isComplete := err == nil && t.ctx.Err() == nil
+		if len(t.items) > 0 || isComplete {
 			t.printJSON(t.items)
 		}
 		return err

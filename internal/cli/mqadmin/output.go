@@ -92,7 +92,8 @@ func (t *tool) table(format string, columns ...string) *table {
 	tb := t.untitledTable(format)
 	var cells []any
 	for _, column := range columns {
-		cells, tb.keys = append(cells, column), append(tb.keys, jsonKey(column))
+		cells = append(cells, column)
+		tb.keys = append(tb.keys, jsonKey(column))
 	}
 	t.printf(format+"\n", cells...)
 	return tb

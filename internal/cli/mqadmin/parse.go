@@ -143,7 +143,8 @@ func (p *parser) byLongPrefix(text string) (best *option) {
 	for i := range p.options {
 		o := &p.options[i]
 		rest, ok := strings.CutPrefix(text, o.long)
-		if ok && len(rest) >= 2 && (best == nil || len(o.long) > len(best.long)) {
+		isLonger := best == nil || len(o.long) > len(best.long)
+		if ok && len(rest) >= 2 && isLonger {
 			best = o
 		}
 	}

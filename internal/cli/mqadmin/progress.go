@@ -127,8 +127,11 @@ func (t *tool) addGroupRow(tb *table, reader *progressReader, group string, hasR
 		}
 	}
 	stats, brokers, err := reader.read(brokers, group, "")
-	if err != nil || len(stats.OffsetTable) == 0 && !hasRetryTopic {
+	if err != nil {
 		return err
+	}
+	if len(stats.OffsetTable) == 0 && !hasRetryTopic {
+		return nil
 	}
 	count := 0
 	version := "OFFLINE"

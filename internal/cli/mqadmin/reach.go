@@ -104,7 +104,9 @@ func (t *tool) findGroups(ctx context.Context, c *command) (*adminclient.Roster,
 	if t.givenAs(c, "clusters", "brokers") != "" {
 		return t.staticRoster(ctx, topic)
 	}
-	if name := t.givenAs(c, "clusterName", "cluster"); t.opts.given["c"] == name && name != "" || topic == "" {
+	name := t.givenAs(c, "clusterName", "cluster")
+	namesCluster := name != "" && t.opts.given["c"] == name
+	if namesCluster || topic == "" {
 		return t.client.Roster(ctx, name)
 	}
 	return t.client.TopicRoster(ctx, topic)

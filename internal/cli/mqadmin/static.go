@@ -147,7 +147,9 @@ func (t *tool) followStaticFile(change static.Change) error {
 // logical queues. An import must not create them as ordinary topics.
 func takeStaticTopics(all *body.TopicConfigAndMappingSerializeWrapper, into map[string]body.TopicConfig) {
 	for name, mapping := range all.TopicQueueMappingDetailMap {
-		if c, ok := all.TopicConfigTable[name]; ok && (c.WriteQueueNums > 0 || into[name].TopicName == "") {
+		c, ok := all.TopicConfigTable[name]
+		isBestSoFar := c.WriteQueueNums > 0 || into[name].TopicName == ""
+		if ok && isBestSoFar {
 			c.ReadQueueNums = mapping.TotalQueues
 			c.WriteQueueNums = mapping.TotalQueues
 			into[name] = c

@@ -81,7 +81,8 @@ func statsAll(t *tool) error {
 		if err != nil {
 			return err
 		}
-		if len(groups) == 0 && (showIdle || in.LastDay > 0) {
+		isShown := showIdle || in.LastDay > 0
+		if len(groups) == 0 && isShown {
 			tb.add(truncated{topic, 64}, "", 0, twoPlaces(in.PerSecond), "", in.LastDay, "NO_CONSUMER")
 		}
 		for _, group := range groups {

@@ -321,7 +321,8 @@ func (t *tool) printReplicaStatus(r status.ReplicaStatus, controlled bool) {
 	role := "replica"
 	state := figure(r.LogEnd, "log end %d, ", "log end unknown, ")
 	if r.Master {
-		role, state = "master", state+figure(r.UnconfirmedBytes, "%d bytes not confirmed", "confirmed part unknown")
+		role = "master"
+		state += figure(r.UnconfirmedBytes, "%d bytes not confirmed", "confirmed part unknown")
 	} else {
 		state += figure(r.BehindBytes, "%d bytes behind", "distance unknown")
 	}

@@ -25,7 +25,8 @@ const (
 func parseTime(s string, now time.Time, zone *time.Location) (int64, error) {
 	ms, err := strconv.ParseInt(s, 10, 64)
 	nines := len(s) > len("9999999999999") && strings.Trim(s, "9") == ""
-	if err == nil && (ms == 0 || ms == 1 || ms == adminclient.Latest || ms == math.MaxInt64 || nines) {
+	isStartOrEnd := ms == 0 || ms == 1 || ms == adminclient.Latest || ms == math.MaxInt64 || nines
+	if err == nil && isStartOrEnd {
 		return ms, nil
 	}
 	t, err := cli.ParseTime(s, now, zone, cli.Past)

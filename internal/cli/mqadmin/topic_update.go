@@ -164,16 +164,16 @@ func updateTopic(t *tool) error {
 		return err
 	}
 	var c body.TopicConfig
-	// The write queues, by broker name.
 	keep := t.opts.has(keepOption.key())
-	ordered := map[string]int32{}
+	ordered := map[string]int32{} // The write queues, by broker name.
 	var placements *adminclient.Placements
 	if t.change != nil && len(t.change.Groups()) > 1 {
 		placements = t.client.Placements(t.ctx, t.change.Roster, t.opts.text("t"))
 	}
 	err = t.updateMasters(fmt.Sprintf("topic %q", t.opts.text("t")), func(b adminclient.Broker) (bool, error) {
 		old, err := t.presentTopic(b.Addr)
-		if err != nil || old == nil && keep {
+		hasNothingToKeep := old == nil && keep
+		if err != nil || hasNothingToKeep {
 			return false, err
 		}
 		next := topicFromOptions(t.opts, old)
@@ -189,7 +189,10 @@ func updateTopic(t *tool) error {
 		if old != nil && !strings.HasPrefix(c.TopicName, rocketmq.LMQPrefix) { // Brokers change no LMQ.
 			t.warnOfUnasked(b.Addr, topicSettings(&old.TopicConfig), topicSettings(&c))
 		}
-		if c.Order && (!keep || t.opts.has("o") || c.WriteQueueNums != old.WriteQueueNums) {
+		if !c.Order {
+			return true, nil
+		}
+		if !keep || t.opts.has("o") || c.WriteQueueNums != old.WriteQueueNums {
 			ordered[b.Name] = c.WriteQueueNums
 		}
 		return true, nil
@@ -205,7 +208,11 @@ func parseAttributes(s string) (map[string]string, error) {
 	changes := map[string]string{}
 	for _, item := range cli.SplitList(s, ",") {
 		name, value, assigns := strings.Cut(item, "=")
-		if len(name) < 2 || name[0] != '+' && name[0] != '-' || assigns != (name[0] == '+') {
+		sign := "-"
+		if assigns {
+			sign = "+"
+		}
+		if len(name) < 2 || !strings.HasPrefix(name, sign) {
 			return nil, fmt.Errorf("attribute %q is neither +name=value nor -name", item)
 		}
 		if _, repeated := changes[name]; repeated {
@@ -364,7 +371,8 @@ func deleteTopic(t *tool) error {
 	if err := t.client.DeleteTopicOn(t.ctx, t.change.Roster, topic); err != nil {
 		return err
 	}
-	absent := adminclient.Code(routeErr) == code.TopicNotExist || routeErr == nil && !slices.Contains(clusters, cluster)
+	isOnlyElsewhere := routeErr == nil && !slices.Contains(clusters, cluster)
+	absent := adminclient.Code(routeErr) == code.TopicNotExist || isOnlyElsewhere
 	if absent && len(t.change.Missing) == 0 {
 		t.warnf("the cluster %s had no topic %q", cluster, topic)
 	}

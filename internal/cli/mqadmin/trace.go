@@ -41,7 +41,8 @@ func queryMsgTraceByID(t *tool) (err error) {
 		return err
 	}
 	events, err := t.client.Trace(t.ctx, brokers, q)
-	if len(events) == 0 && (err == nil || adminclient.Code(err) == code.NoMessage) {
+	isAnswered := err == nil || adminclient.Code(err) == code.NoMessage
+	if len(events) == 0 && isAnswered {
 		t.warnf("%s has no trace of the message %s", q.Topic, q.Key)
 		return nil
 	}
