@@ -77,7 +77,7 @@ func ParseTime(text string, now time.Time, zone *time.Location, unsigned Directi
 	return time.Time{}, fmt.Errorf("%q is not a time such as 2026-03-01T08:30:00Z, 2026-03-01, 15m or now", text)
 }
 
-// isRelativeTime reports whether a match of relativePattern has an amount, and at most one direction.
+// isRelativeTime reports whether a match of relativePattern has an amount and no second direction.
 func isRelativeTime(m []string) bool {
 	hasTwoDirections := m[1] != "" && m[4] != ""
 	return m[2]+m[3] != "" && !hasTwoDirections

@@ -5,10 +5,33 @@
 // request changes nothing in the cluster. The only script reports the browser's zone, fetches
 // suggestions, shows the values of plots and refreshes live pages.
 //
-// English text has the type label and is the key of its translation in assets/zh. The
-// sentences of servers are recognized by their formats there (language.go). Users' data is never
-// translated or treated as markup.
+// # Rights
 //
-// Server.Run owns all goroutines: the HTTP server, the sampler of the plots, and resend jobs.
-// Start with the route table in server.go.
+// The console has no users or rights of its own. It signs each request with the password of the
+// session, so the brokers decide (session.go).
+//   - A broker without authentication accepts any password. A login therefore also checks that a
+//     broker refuses a random one.
+//   - Name servers check no passwords, so a session's password is checked again before each change
+//     and after recheckInterval. The session ends if the brokers refuse it, but not in an outage.
+//   - Brokers grant everything to a member of the cluster. The cluster secret is therefore used
+//     only to switch masters and to remove a deleted topic from the name servers, after a broker
+//     has checked the user's rights (transport.go).
+//   - Failed logins are limited by source address, because a limit by user would let a stranger
+//     lock an operator out (loginlimit.go).
+//
+// # Bounded pages
+//
+// The console filters messages itself, so a page ends after a bounded amount of work however few
+// messages match (browse.go, scan.go). A server that does not answer costs a page only one timeout
+// (failFastTransport).
+//
+// # Languages
+//
+// English text has the type label and is the key of its translation in assets/zh. The sentences of
+// servers are recognized by their formats there (language.go). Users' data is never translated or
+// treated as markup.
+//
+// Server.Run owns all goroutines: the HTTP server, the sampler of the plots, and resend jobs. A
+// resend therefore continues when its page is closed, and ends with the console. Start with the
+// route table in server.go.
 package console

@@ -174,10 +174,9 @@ func saveGroup(r *request) error {
 			return err
 		}
 		c := old
-		// An update lists only changes.
 		c.GroupName = group
 		c.RetryMaxTimes = int32(retries)
-		c.Attributes = nil
+		c.Attributes = nil // An update lists only changes.
 		c.ConsumeEnable = r.text("enabled") != "false"
 		c.ConsumeMessageOrderly = r.text("ordered") == "true"
 		if !c.ConsumeEnable || adminclient.GroupScope(old, c) == adminclient.PerGroup {

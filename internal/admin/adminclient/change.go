@@ -11,8 +11,8 @@ import (
 	"github.com/castor-mq/castor/remoting/body"
 )
 
-// A change for a cluster succeeds only if every broker group has it or is sure to get it. After such a
-// success, the groups of Roster.Missing are those that take it over before they serve again.
+// After a change has succeeded, the groups of Roster.Missing are those that fetch it from the
+// others before they serve again.
 
 // Scope says whether broker groups pass a change on to each other.
 type Scope int

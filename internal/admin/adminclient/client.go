@@ -1,9 +1,3 @@
-// Package adminclient is a typed client for the administration requests of name servers, brokers
-// and controllers. It works with Castor and with Apache RocketMQ 5.
-//
-// A method that takes an address sends one kind of request to that server. A method that takes a
-// list of brokers combines their responses. The other methods find their servers through the name
-// servers. The package prints nothing and caches nothing.
 package adminclient
 
 import (

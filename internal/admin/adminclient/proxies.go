@@ -15,9 +15,9 @@ import (
 
 // ForgetProxies makes the brokers forget the proxies with a proxyName, a NAME:PORT or an IP address, and
 // returns how many it has found. One that still runs announces itself again.
-//
-// The client sends the brokers the announcement of an orderly stop on their behalf. The status believes the newest announcement that any broker
-// has, so a broker that cannot be reached is no error as long as another one answers.
+// The client sends the brokers the announcement of an orderly stop on their behalf. The status
+// believes the newest announcement that any broker has, so a broker that cannot be reached is no
+// error as long as another one answers.
 func (c *Client) ForgetProxies(ctx context.Context, name string) (found int, _ error) {
 	brokers, err := c.Brokers(ctx, "")
 	if err != nil {

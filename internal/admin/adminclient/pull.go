@@ -64,7 +64,8 @@ func (c *Client) Pull(ctx context.Context, q Queue, o PullOptions) (*PullResult,
 	}
 	mustAdvance := status == Found || status == NoMatch
 	if h.NextBeginOffset <= o.Offset && mustAdvance {
-		return nil, fmt.Errorf("broker %s answered a pull at offset %d without a later offset to go on from", q.Addr, o.Offset)
+		return nil, fmt.Errorf("broker %s answered a pull at offset %d without a later offset to go on from",
+			q.Addr, o.Offset)
 	}
 	result := &PullResult{Status: status, NextOffset: h.NextBeginOffset, MaxOffset: h.MaxOffset}
 	if status != Found {

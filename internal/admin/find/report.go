@@ -1,6 +1,3 @@
-// Package find answers the question "where is my message?". It asks the master of every broker group
-// for the messages with a key or an id, and joins the answers, since the retries of a message can be
-// on another group than the message.
 package find
 
 import "github.com/castor-mq/castor/internal/rocketmq/adminext"

@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
@@ -87,6 +88,10 @@ func (r *staticRun) apply(ctx context.Context, want []Queue, epoch int64, force 
 
 // publish stores the final lists on all groups, beginning with those whose consumers are waiting.
 func (r *staticRun) publish(ctx context.Context, want []Queue, epoch int64, waiting map[string]bool) error {
+	if invariant.Enabled {
+		isUndecided := func(q Queue) bool { return q.last().LogicOffset == undecided }
+		invariant.Check(!slices.ContainsFunc(want, isUndecided), "the final mapping of %q is undecided", r.Topic)
+	}
 	var first, others []string
 	for _, group := range slices.Sorted(maps.Keys(r.masters)) {
 		if waiting[group] {

@@ -1,8 +1,3 @@
-// Package static plans and makes the changes of static topics, whose logical queues keep their
-// offsets when they move between broker groups.
-//
-// layout.go merges the groups' mappings, plan.go decides on the new ones without I/O, and apply.go
-// stores them in an order that can be resumed after an interruption.
 package static
 
 import (

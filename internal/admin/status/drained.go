@@ -51,7 +51,7 @@ func (s *survey) findDrainedHosts() {
 	s.drainedHosts = slices.Compact(s.drainedHosts)
 }
 
-// inService returns the brokers that are not drained.
+// inService returns the master, and the replicas that are not on a drained host.
 func inService(brokers []*brokerReport) []*brokerReport {
 	return slices.DeleteFunc(slices.Clone(brokers), func(b *brokerReport) bool { return b.drained })
 }

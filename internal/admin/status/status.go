@@ -1,8 +1,3 @@
-// Package status examines a cluster and reports its health: the state of each server, the problems
-// and the alerts. It also finishes an upgrade, which depends on that report.
-//
-// Read in survey.go collects the servers' responses, and assess in status.go derives the report from
-// them without I/O.
 package status
 
 import (

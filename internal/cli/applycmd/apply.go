@@ -9,6 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/static"
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/message"
 )
@@ -75,6 +76,9 @@ func (t *tool) verify(ctx context.Context, f *file, o applyOptions) error {
 
 // write makes the changes in an order from which a new plan finds the rest. It deletes last.
 func (t *tool) write(ctx context.Context, p *plan) error {
+	if invariant.Enabled {
+		invariant.Check(len(p.problems) == 0, "a plan with %d refusals is written", len(p.problems))
+	}
 	var serving []string
 	for _, g := range p.groups {
 		if err := t.client.PutTopics(ctx, g.Addr, p.placeholders[g]); err != nil {

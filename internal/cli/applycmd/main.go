@@ -1,9 +1,3 @@
-// Package applycmd implements `castor export` and `castor apply`, which keep the definitions of a
-// cluster in one YAML file.
-//
-// document.go describes the file, and survey.go reads the cluster. An export is a function of the
-// survey. A plan is a function of the survey and the file, and has every refusal before anything is
-// written. The tool keeps no state, so a run that follows an interruption plans the rest.
 package applycmd
 
 import (

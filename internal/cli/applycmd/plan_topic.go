@@ -141,7 +141,7 @@ func (p *plan) wantTopic(at place, g *brokerGroup, want body.TopicConfig, listed
 	}
 	want.Attributes = merge(p, g, key, model.Attributes, listed)
 	usual := adminclient.NewTopic(key.Name)
-	// No topic has -1 queues, so the plan shows the numbers of a new one even if they are the default.
+	// No topic has -1 queues, so the plan always shows the numbers of a new one.
 	usual.ReadQueueNums = -1
 	usual.WriteQueueNums = -1
 	if !p.want(g, key, want, usual) {

@@ -1,5 +1,3 @@
-// Package clustercmd implements the everyday commands of castor for a running cluster: status,
-// find, history, produce, consume, bundle, topic, consumer, user, config and host list.
 package clustercmd
 
 import (

@@ -16,10 +16,6 @@ import (
 )
 
 // This file has what castor topic, consumer, user, config and host list have in common.
-//
-// A command that reads prints what it has learned. It exits with 3 if a server has not answered,
-// and only warns of what the user may not see. A command that changes something exits with 0 only
-// if it has changed something, and every broker group has the change or is sure to get it.
 
 // subcommand is bind for a command whose Name has two words, such as "topic list". It adds
 // -cluster.

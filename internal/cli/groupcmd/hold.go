@@ -21,8 +21,7 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// A hold keeps the order of keys while a topic's set of writable queues changes. The name servers
-// show no writable queue of a held topic, so a producer sees the old set, none, or the new set.
+// This file holds the sends of ordered topics while their sharding keys move. See doc.go.
 
 // errNotHeld ends a wait at once, because producers may still be sending.
 var errNotHeld = errors.New("the hold on sends is not in effect")

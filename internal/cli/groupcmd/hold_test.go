@@ -78,7 +78,8 @@ func TestHoldNeedsEveryNameServer(t *testing.T) {
 			r.Body = body.EncodeRoute(route, false)
 			return r, nil
 		})
-		g.expect(g.holdKeys(second, nil, nil), "error: the hold on sends is not in effect: the name server second", "is undone")
+		g.expect(g.holdKeys(second, nil, nil),
+			"error: the hold on sends is not in effect: the name server second", "is undone")
 		check.Equal(t, "holds", g.holds(), 0)
 
 		route.QueueDatas[0].Perm = 0

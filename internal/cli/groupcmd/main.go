@@ -1,4 +1,3 @@
-// Package groupcmd implements `castor group`, whose subcommands change the groups of a cluster.
 package groupcmd
 
 import (

@@ -18,9 +18,6 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// The command keeps no state of its own. A retirement's stage is in the group's log, its holds are
-// on the name servers, and so is the list of its brokers while they leave. Every step can be repeated.
-
 // retireOptions are the flags of `castor group retire`.
 type retireOptions struct {
 	holdOptions
@@ -116,8 +113,8 @@ func (r *retirement) makePlan(ctx context.Context) (*retirePlan, error) {
 	return p, nil
 }
 
-// catchUp deals with the topics and consumer groups that the cluster has when the group closes. Sends
-// may have created topics since the plan was made.
+// catchUp plans again once the broker group is closed, because sends may have created topics since
+// the first plan. It gives the broker group the consumer groups and offsets that it must wait for.
 func (r *retirement) catchUp(ctx context.Context) error {
 	p, err := r.makePlan(ctx)
 	if err != nil {

@@ -229,7 +229,7 @@ func (p *retirePlan) planStatic(s *retireSurvey) {
 	}
 }
 
-// findExclusive looks for the settings that would leave the cluster with the group.
+// findExclusive looks for the definitions that no heir has, and that would be lost with the group.
 func (p *retirePlan) findExclusive(s *retireSurvey) {
 	for _, key := range adminclient.SortedKeys(s.group.Values) {
 		own, isTopic := s.group.Values[key].(body.TopicConfig)
@@ -267,8 +267,9 @@ func (p *retirePlan) checkExclusiveTopics() error {
 		p.exclusiveTopics, remedy)
 }
 
-// findAbsentReaders looks for consumer groups that read a topic of the group, but have offsets only on the
-// heirs. They have been offline since the group got the topic, so it owes them all that it has.
+// findAbsentReaders looks for consumer groups that read a topic of the retiring broker group, but
+// have offsets only on the heirs. They have been offline since it got the topic, so they have yet
+// to consume all of its messages.
 func (p *retirePlan) findAbsentReaders(s *retireSurvey) {
 	absentReaders := map[adminclient.Subscription]bool{}
 	p.groups = map[string]body.SubscriptionGroupConfig{}

@@ -57,7 +57,8 @@ func (r *retirement) awaitReplicas(ctx context.Context) (group *leavingGroup, _ 
 			case addr == master && len(report.Owed()) > 0:
 				return nil
 			case report.Retirement.Stage == adminext.Hidden && len(report.Owed()) > 0:
-				return fmt.Errorf("the replica at %s has yet to deliver or hand over %s", addr, summarize(report.Owed()))
+				return fmt.Errorf("the replica at %s has yet to deliver or hand over %s",
+					addr, summarize(report.Owed()))
 			case report.Retirement.Stage != adminext.Hidden || !report.Exact:
 				return fmt.Errorf("the CommitLog of the replica at %s is behind, or still grows", addr)
 			}
@@ -105,7 +106,8 @@ func (r *retirement) resumeRemoval(ctx context.Context) (over bool, _ error) {
 	}
 	var g leavingGroup
 	if err := json.Unmarshal([]byte(text), &g); err != nil {
-		return false, fmt.Errorf("the name servers' key %q in %s is damaged: %w", r.name, routeext.LeavingNamespace, err)
+		return false, fmt.Errorf("the name servers' key %q in %s is damaged: %w",
+			r.name, routeext.LeavingNamespace, err)
 	}
 	r.printf("%s has nothing left to deliver, and its brokers are leaving.\n", r.name)
 	switch {

@@ -1,5 +1,3 @@
-// Package hostcmd implements castor init, which writes the files of a cluster of castor servers, and castor host,
-// which takes a host of a running cluster out of service or replaces it.
 package hostcmd
 
 import (

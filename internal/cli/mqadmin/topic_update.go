@@ -345,9 +345,8 @@ func updateTopicPerm(t *tool) error {
 			t.printf("the topic has the perm %d in %s already\n", perm, b.Addr)
 			return nil
 		}
-		// The broker keeps attributes that a request omits.
 		c.Perm = perm
-		c.Attributes = nil
+		c.Attributes = nil // The broker keeps attributes that a request omits.
 		return t.confirm(t.client.PutTopic(t.ctx, b.Addr, &c.TopicConfig),
 			"update topic perm from %d to %d in %s success.\n%s.\n", old, perm, b.Addr, topicText(&c.TopicConfig))
 	})
