@@ -266,13 +266,13 @@ func TestStaticRefusals(t *testing.T) {
 	wantError(t, sixQueues(t).grow(t.Context(), 5, "a"), "cannot decrease")
 	wantError(t, sixQueues(t).grow(t.Context(), rocketmq.MaxStaticQueues+1, "a"), "from 1 to")
 	for want, damage := range map[string]func(*body.TopicQueueMappingDetail){
-		"is that of":                      func(d *body.TopicQueueMappingDetail) { d.BrokerName = "x" },
-		"has the scope":                   func(d *body.TopicQueueMappingDetail) { d.Scope = "x" },
-		"1 to 32768":                      func(d *body.TopicQueueMappingDetail) { d.TotalQueues = 2e9 },
-		"no broker group leads the queue": func(d *body.TopicQueueMappingDetail) { d.TotalQueues++ },
-		"not among":                       func(d *body.TopicQueueMappingDetail) { d.HostedQueues[6] = nil },
-		"out of range":                    func(d *body.TopicQueueMappingDetail) { d.HostedQueues[0][0].QueueID = -1 },
-		"only the last":                   func(d *body.TopicQueueMappingDetail) { d.HostedQueues[0][0].LogicOffset = -1 },
+		"is that of":            func(d *body.TopicQueueMappingDetail) { d.BrokerName = "x" },
+		"has the scope":         func(d *body.TopicQueueMappingDetail) { d.Scope = "x" },
+		"1 to 32768":            func(d *body.TopicQueueMappingDetail) { d.TotalQueues = 2e9 },
+		"no broker group leads": func(d *body.TopicQueueMappingDetail) { d.TotalQueues++ },
+		"not among":             func(d *body.TopicQueueMappingDetail) { d.HostedQueues[6] = nil },
+		"out of range":          func(d *body.TopicQueueMappingDetail) { d.HostedQueues[0][0].QueueID = -1 },
+		"only the last":         func(d *body.TopicQueueMappingDetail) { d.HostedQueues[0][0].LogicOffset = -1 },
 		"does not increase": func(d *body.TopicQueueMappingDetail) {
 			d.HostedQueues[0] = append(d.HostedQueues[0], d.HostedQueues[1]...)
 		},
