@@ -29,6 +29,7 @@ func checkAcceptLoss(g *Group, l *Liveness, now time.Time, named int64, epoch st
 		}
 	}
 	return electionFailed(fmt.Sprintf("%s has a running master, %s, whose log ends at %d; "+
-		"that of replica %d ends at %d. To drop every message that it lacks all the same, add --masterEpoch %d",
+		"that of replica %d ends at %d. To elect that replica anyway and drop every message that it lacks, "+
+		"add --masterEpoch %d",
 		g.Name, g.describe([]int64{g.Master}), alive[g.Master].MaxOffset, named, alive[named].MaxOffset, g.MasterEpoch))
 }

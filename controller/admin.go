@@ -37,7 +37,8 @@ func (s *Server) cleanBrokerData(r *remoting.Request, h *header.CleanControllerB
 	}
 	peer := r.Conn.RemoteAddr()
 	return s.change(r, c, nil, func(w call, _ Result) {
-		s.log.Warn("broker data cleaned", zap.String("broker", c.Name), zap.Int64s("ids", c.IDs), zap.Bool("living", c.Living), zap.String("peer", peer))
+		s.log.Warn("broker metadata removed on an operator's request", zap.String("broker", c.Name),
+			zap.Int64s("ids", c.IDs), zap.Bool("living", c.Living), zap.String("peer", peer))
 		w.ok(nil, nil)
 	})
 }
@@ -90,7 +91,8 @@ func (s *Server) wantMembers(r *remoting.Request, text string) error {
 	}
 	peer := r.Conn.RemoteAddr()
 	return s.change(r, &WantMembers{members}, nil, func(w call, _ Result) {
-		s.log.Warn("another quorum is wanted", zap.String("members", text), zap.String("peer", peer))
+		s.log.Warn("a change of the quorum's members was requested; the leader changes them one at a time",
+			zap.String("members", text), zap.String("peer", peer))
 		w.ok(nil, nil)
 	})
 }
@@ -144,7 +146,7 @@ func (s *Server) fromController(r *remoting.Request) error {
 		err = fmt.Errorf("%w: meant for another controller", errStranger)
 	case err == nil && e.What != whatHello && e.What != whatRejoin &&
 		(e.Cluster != s.store.cluster.Load() || e.Cluster == 0):
-		err = fmt.Errorf("%w: of another quorum", errStranger)
+		err = fmt.Errorf("%w: sent by a controller of another quorum", errStranger)
 	}
 	if err != nil {
 		return s.stranger(err)

@@ -213,10 +213,11 @@ func (s *Server) alterSyncStateSet(r *remoting.Request, h *header.AlterSyncState
 	}
 	var want body.SyncStateSet
 	if err := fastjson.Unmarshal(r.Body, &want); err != nil {
-		return code.New(code.InvalidParameter, "set: %v", err)
+		return code.New(code.InvalidParameter, "malformed SyncStateSet: %v", err)
 	}
 	if len(want.SyncStateSet) > maxReplicas {
-		return code.New(code.ControllerInvalidReplicas, "a set of %d replicas; there can be %d", len(want.SyncStateSet), maxReplicas)
+		return code.New(code.ControllerInvalidReplicas, "the SyncStateSet has %d replicas, at most %d are allowed",
+			len(want.SyncStateSet), maxReplicas)
 	}
 	c := &AlterSyncStateSet{
 		Name: h.BrokerName, Master: h.MasterBrokerID, MasterEpoch: h.MasterEpoch, SyncStateSetEpoch: want.SyncStateSetEpoch,
@@ -224,13 +225,15 @@ func (s *Server) alterSyncStateSet(r *remoting.Request, h *header.AlterSyncState
 	}
 	if text, ok := r.Ext(fieldLives); ok {
 		if err := fastjson.Unmarshal([]byte(text), &c.Lives); err != nil || len(c.Lives) > maxReplicas {
-			return code.New(code.InvalidParameter, "field %s: %.255q is no list of lives", fieldLives, text)
+			return code.New(code.InvalidParameter, "field %s: %.255q is not a JSON object of numbers by broker id",
+				fieldLives, text)
 		}
 	}
 	if text, ok := r.Ext(election.FieldRule); ok {
 		var err error
 		if c.Rule, err = election.Decode[election.Rule](text); err != nil || !c.Rule.Valid(maxReplicas) {
-			return code.New(code.InvalidParameter, "field %s: %.255q is no rule", election.FieldRule, text)
+			return code.New(code.InvalidParameter, "field %s: %.255q is not a valid rule of in-sync replicas",
+				election.FieldRule, text)
 		}
 	}
 	return s.change(r, c, &header.AlterSyncStateSetResponse{}, func(w call, res Result) {
@@ -358,7 +361,8 @@ func (s *Server) handOver(g *Group, to int64, within time.Duration) error {
 		err = r.Err()
 	}
 	if err != nil {
-		s.log.Warn("the master does not hand over in order", zap.String("broker", g.Name), zap.Int64("master", g.Master), zap.Int64("to", to), zap.Error(err))
+		s.log.Warn("the master did not finish its pending requests for a planned switch",
+			zap.String("broker", g.Name), zap.Int64("master", g.Master), zap.Int64("to", to), zap.Error(err))
 	}
 	return err
 }
@@ -421,7 +425,8 @@ func (s *Server) registerBroker(r *remoting.Request, h *header.RegisterBrokerToC
 	return s.change(r, c, &id, func(w call, res Result) {
 		g, out := res.Group, id
 		if res.Late {
-			w.refused(code.New(code.ControllerBrokerIDInvalid, "broker %d of %s has registered later than that: its disk is an old copy, or this request was on its way for long", c.ID, c.Name),
+			w.refused(code.New(code.ControllerBrokerIDInvalid, "broker %d of %s has a newer registration: "+
+				"this store is an old copy, or this request was delayed", c.ID, c.Name),
 				rocketmq.WithFields(&out, fieldIncarnation, strconv.FormatInt(g.Replicas[c.ID].Incarnation, 10)))
 			return
 		}
@@ -445,13 +450,16 @@ func (s *Server) checkTwin(g *Group, c *Register) error {
 	defer s.mu.Unlock()
 	for _, id := range g.predecessors(c) {
 		if s.table.Lively(Broker{c.Name, id}, s.clock.Now()) {
-			return code.New(code.ControllerInvalidRequest, "broker %d of %s has the address %s too, and lives", id, c.Name, c.Addr)
+			return code.New(code.ControllerInvalidRequest, "broker %d of %s is still running at the same address, %s",
+				id, c.Name, c.Addr)
 		}
 	}
 	if addr == "" || addr == c.Addr || !s.table.Lively(Broker{c.Name, c.ID}, s.clock.Now()) {
 		return nil
 	}
-	return code.New(code.ControllerBrokerIDInvalid, "id %d of %s is that of the broker at %s, which lives: if the store of %s is a copy of its, remove it to get an id and a log of its own", c.ID, c.Name, addr, c.Addr)
+	return code.New(code.ControllerBrokerIDInvalid, "broker id %d of %s belongs to the running broker at %s: "+
+		"if the store of %s is a copy of that broker's, remove the copy to get a new id and log",
+		c.ID, c.Name, addr, c.Addr)
 }
 
 // wentBack tells whether a broker that starts has less than it has said before: it runs on an old copy of its disk.
@@ -463,7 +471,8 @@ func (s *Server) wentBack(c *Register, log Vitals) bool {
 	if log.MaxOffset < 0 || !older || log.MaxOffset == had.MaxOffset { // an epoch in which nothing was written is forgotten by who starts again
 		return false
 	}
-	s.log.Warn("a broker has started with less than it has had: it is not elected before it has caught up", zap.String("broker", c.Name), zap.Int64("id", c.ID), zap.String("address", c.Addr),
+	s.log.Warn("replica may have lost acknowledged records in its restart; it is not elected until it has caught up",
+		zap.String("broker", c.Name), zap.Int64("id", c.ID), zap.String("address", c.Addr),
 		zap.Int64("maxOffset", log.MaxOffset), zap.Int32("epoch", log.Epoch), zap.Int64("hadMaxOffset", had.MaxOffset), zap.Int32("hadEpoch", had.Epoch))
 	return true
 }
@@ -479,7 +488,7 @@ func (s *Server) replicaInfo(r *remoting.Request, h *header.GetReplicaInfoReques
 		}
 		// Controllers that lost their disks may have given the id away. The broker would act as that replica.
 		if store != 0 && !g.Rule.IsZero() && g.Replicas[id].Store != store {
-			return nil, nil, code.New(code.ControllerBrokerMetadataNotExist, "this store is not broker %d", id)
+			return nil, nil, code.New(code.ControllerBrokerMetadataNotExist, "broker id %d is not this store's", id)
 		}
 		out := &header.GetReplicaInfoResponse{MasterAddress: g.MasterAddr(), MasterEpoch: header.Some(g.MasterEpoch)}
 		if g.Master != noMaster {
@@ -634,7 +643,8 @@ func (s *Server) heartbeat(r *remoting.Request, h *header.BrokerHeartbeatRequest
 	healthy, said := r.Ext(fieldHealthy)
 	v.Sick = said && healthy == "false"
 	if v.Epoch >= maxMasterEpoch || g.revivedElsewhere(h.BrokerID.V, v.Epoch) {
-		return code.New(code.ControllerInvalidRequest, "epoch %d cannot be", v.Epoch)
+		return code.New(code.ControllerInvalidRequest,
+			"master epoch %d is out of range, or comes from the revival of another site", v.Epoch)
 	}
 	if life, said := r.Ext(fieldIncarnation); said &&
 		(life != strconv.FormatInt(g.Replicas[h.BrokerID.V].Incarnation, 10) || g.Replicas[h.BrokerID.V].Replaced) {

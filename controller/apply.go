@@ -59,7 +59,7 @@ func (n *node) restore(snap *pb.Snapshot) error {
 	n.mu.Unlock()
 	n.applied, n.conf, n.fresh = snap.GetMetadata().GetIndex(), snap.GetMetadata().GetConfState(), 0
 	n.founding = false
-	n.Log.Info("state taken over from the leader", zap.Uint64("index", n.applied))
+	n.Log.Info("controller state restored from a snapshot", zap.Uint64("index", n.applied))
 	return nil
 }
 

@@ -51,10 +51,12 @@ func (s *Server) takeReport(r *remoting.Request, h *header.ElectMasterRequest, t
 		return code.New(code.ControllerBrokerNeedToBeRegistered, "Broker hasn't been registered")
 	}
 	if g.level() < format.Level3 || g.revivedElsewhere(h.BrokerID, max(report.Floor, report.Known.Epoch)) {
-		return code.New(code.ControllerInvalidRequest, "these controllers take no report for %s", g.Name)
+		return code.New(code.ControllerInvalidRequest, "election report for %s refused: "+
+			"the broker group is below format level 3, or another site was revived", g.Name)
 	}
 	if g.outdatedBy(&report.Known) {
-		s.log.Error("a store knows a later decision than the controllers, which learn the group from its stores again",
+		s.log.Error("the controllers' record of a broker group is older than a replica's; "+
+			"they drop it and rebuild it from the replicas",
 			zap.String("broker", g.Name), zap.Int64("id", h.BrokerID), zap.Int32("masterEpoch", g.MasterEpoch),
 			zap.Int32("knownEpoch", report.Known.Epoch))
 		return s.change(r, &forget{g.Name, report.Known}, nil, func(w call, _ Result) { w.ok(nil, nil) })

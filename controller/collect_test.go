@@ -95,8 +95,8 @@ func TestLiveReplicaIsNotReplaced(t *testing.T) {
 		want  code.Response
 		text  string
 	}{
-		{4, taken, 104, code.ControllerInvalidRequest, "too, and lives"},
-		{2, "host9", 102, code.ControllerBrokerIDInvalid, "which lives"},
+		{4, taken, 104, code.ControllerInvalidRequest, "still running at the same address"},
+		{2, "host9", 102, code.ControllerBrokerIDInvalid, "belongs to the running broker"},
 		{2, taken, 999, code.ControllerBrokerIDInvalid, "another store"},
 	} {
 		h := &header.RegisterBrokerToControllerRequest{

@@ -88,7 +88,7 @@ func (s *Server) followAddress(ctx context.Context) {
 		return
 	}
 	if err := s.switchMaster(ctx, next, fmt.Sprintf("the floating IP is on %s", next.To)); err != nil {
-		s.log.Warn("a master could not be moved to the floating IP", zap.String("broker", next.Group),
-			zap.String("host", next.To), zap.Error(err))
+		s.log.Warn("a master could not be moved to the floating IP; the switch is tried again later",
+			zap.String("broker", next.Group), zap.String("host", next.To), zap.Error(err))
 	}
 }

@@ -364,7 +364,8 @@ func (c *Register) apply(s *State) Result {
 	g = g.clone()
 	if c.Learner {
 		if g.release(c.ID); g.trusts(c.ID) {
-			return refuse(code.ControllerBrokerIDInvalid, "broker %d of %s alone has all that was acknowledged: it cannot become a learner before another replica is in the syncStateSet", c.ID, c.Name)
+			return refuse(code.ControllerBrokerIDInvalid, "broker %d of %s alone has every acknowledged message: "+
+				"it cannot become a learner before another replica is in the syncStateSet", c.ID, c.Name)
 		}
 	}
 	g.Replicas[c.ID] = next
@@ -428,7 +429,8 @@ func (c *AlterSyncStateSet) apply(s *State) Result {
 		}
 		life, said := c.Lives[id]
 		if now := g.Replicas[id].Incarnation; said && now != life && now != 0 && !slices.Contains(g.SyncStateSet, id) {
-			return refuse(code.ControllerBrokerNotAlive, rejecting+"replicas {%d} have started again since", id)
+			return refuse(code.ControllerBrokerNotAlive,
+				rejecting+"replicas {%d} have restarted since they acknowledged the log", id)
 		}
 	}
 	if !slices.Contains(set, g.Master) {

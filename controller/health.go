@@ -82,7 +82,8 @@ func (s *Server) checkDisk() {
 	ratio := 1 - float64(available)/float64(total)
 	last := s.diskRatio.Swap(&ratio)
 	if ratio > adminext.MaxDiskRatio && (last == nil || *last <= adminext.MaxDiskRatio) {
-		s.log.Warn("the controller's disk is almost full", zap.String("path", dir), zap.Int64("available", available))
+		s.log.Warn("the controller's disk is almost full; free some space, because a failed write stops the controller",
+			zap.String("path", dir), zap.Int64("available", available))
 	}
 	if available > 2*reserveBytes {
 		_ = vfs.FillReserve(s.fs, filepath.Join(dir, reserveFile), reserveBytes) // The next look tries again.

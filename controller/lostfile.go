@@ -35,7 +35,7 @@ func openMemberStorage(dir string, alone bool, log *zap.Logger) (*storage, error
 		return nil, fmt.Errorf("%w; no other controller has a copy: empty the folder %s, "+
 			"and the controller learns the broker groups from their brokers (see docs/operate/recovery.md)", err, dir)
 	}
-	log.Error("the controller's file is set aside, and it will rejoin its quorum", zap.Error(err))
+	log.Error("the damaged raft.db is set aside, and this controller will rejoin its quorum", zap.Error(err))
 	s = newStorage(dir)
 	return s, s.setAside()
 }

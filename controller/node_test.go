@@ -128,7 +128,7 @@ func TestRevivalThatMayLoseMessagesNeedsConsent(t *testing.T) {
 	s.cfg.Store(conf.Default[conf.Controller]())
 	s.store, s.node.state = s.node.Store, twoZones(t)
 	_, err := s.revive(reviveRequest{Zone: "B"})
-	mentions(t, err, "needs --acceptLoss: replica 2 of broker-a is not heard")
+	mentions(t, err, "needs --acceptLoss: replica 2 of broker-a sends no heartbeats")
 	check.Equal(t, "master", s.groupOf(testGroup).Master, 1)
 	term := s.node.rn.BasicStatus().GetTerm()
 	check.Must(s.revive(reviveRequest{Zone: "B", AcceptLoss: true}))

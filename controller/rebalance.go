@@ -159,7 +159,8 @@ func (s *Server) switchIfDue(ctx context.Context, p *pendingSwitch, now time.Tim
 		err := s.spreadMaster(ctx, p.next)
 		p.since = s.clock.Now()
 		if err != nil {
-			s.log.Warn("a master could not be moved", zap.String("broker", p.next.Group), zap.Error(err))
+			s.log.Warn("a planned switch to spread the masters over the hosts has failed",
+				zap.String("broker", p.next.Group), zap.Error(err))
 		}
 	}
 }
@@ -177,12 +178,12 @@ func (s *Server) switchMaster(ctx context.Context, to adminext.MasterSwitch, rea
 	defer s.switching.Unlock()
 	g := s.groupOf(to.Group)
 	if g == nil || g.Replicas[g.Master].host() != to.From || !s.canHandOver(g, to.Replica) {
-		return errors.New("the group has just changed")
+		return errors.New("the master or the SyncStateSet of the broker group has just changed")
 	}
 	s.markTried(g.Name, to.Replica)
 	if err := s.handOver(g, to.Replica, handOverTime); err != nil {
 		s.markTried(g.Name, g.SyncStateSet...) // The other groups must get their turn.
-		return fmt.Errorf("the master at %s does not hand over, and stays: %w", g.MasterAddr(), err)
+		return fmt.Errorf("the master at %s does not hand over, and stays master: %w", g.MasterAddr(), err)
 	}
 	s.mu.Lock()
 	e := Ballot(g, s.table, s.clock.Now())

@@ -73,11 +73,11 @@ func (p promise) check(s *storage) error {
 	last, _ := s.LastIndex()
 	switch term := hard.GetTerm(); {
 	case term < p.Term:
-		return fmt.Errorf("it is outdated: it ends in term %d, and this member has been in term %d", term, p.Term)
+		return fmt.Errorf("the raft log ends in term %d, but this controller has been in term %d", term, p.Term)
 	case term == p.Term && last < p.Index:
-		return fmt.Errorf("it is outdated: it ends at entry %d, and this member has had entry %d", last, p.Index)
+		return fmt.Errorf("the raft log ends at entry %d, but this controller has had entry %d", last, p.Index)
 	case term == p.Term && p.Voted && hard.GetVote() == 0:
-		return fmt.Errorf("it is outdated: it lacks this member's vote in term %d", term)
+		return fmt.Errorf("the raft log lacks this controller's vote in term %d", term)
 	}
 	return nil
 }
@@ -108,7 +108,7 @@ func (n *node) checkLog(ctx context.Context) error {
 // forget stops raft and sets the file aside, so that the node begins again as a member without a log.
 func (n *node) forget(reason error) error {
 	n.up.Store(false)
-	n.Log.Error("the controller's file is set aside, and it will rejoin its quorum",
+	n.Log.Error("the outdated raft.db is set aside, and this controller will rejoin its quorum",
 		zap.String("path", n.Store.file.Path), zap.Error(reason))
 	n.failAll(errNotLeader)
 	if err := n.Store.setAside(); err != nil {
@@ -141,14 +141,14 @@ type readmission struct {
 }
 
 // errNoReadmission is the answer of a leader of an earlier release.
-var errNoReadmission = errors.New("the controller cannot readmit a member")
+var errNoReadmission = errors.New("the leader runs an earlier release, which cannot readmit a controller without a log")
 
 // readmit is the leader's part. It calls done as propose does.
 func (n *node) readmit(id uint64, done func(readmission, error)) {
 	member := false
 	n.view(func(s *State) { _, member = s.quorum.Members[id] })
 	if !member || id == n.id {
-		done(readmission{}, code.New(code.ControllerInvalidRequest, "the sender is no other member of the quorum"))
+		done(readmission{}, code.New(code.ControllerInvalidRequest, "only another member of the quorum can rejoin it"))
 		return
 	}
 	// Any new entry would do, and every release knows this one.
@@ -180,7 +180,7 @@ func (n *node) tryRejoin(ctx context.Context, greetings map[string]greeting) (re
 		case err == nil:
 			return true, n.install(answer)
 		case !errors.Is(err, errNoReadmission):
-			n.Log.Debug("not readmitted yet", zap.Error(err))
+			n.Log.Debug("the leader has not readmitted this controller to the quorum yet; retrying", zap.Error(err))
 		case g.Standing == Learner: // It has been removed and added again, as ErrLostLog asks.
 			n.lost.Store(false)
 			return true, n.Store.setOwner(g.Cluster, n.id)

@@ -221,13 +221,13 @@ func testControllerRejoinsOverTheNetwork(t *testing.T) {
 	})
 
 	_, err := again.carrier.rejoin(t.Context(), again.node.Self)
-	check.Equal(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), "no other member"), true)
+	check.Equal(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), "another member"), true)
 	all[slices.Index(all, victim)] = again
 	refusal := make(chan error, 1)
 	leaderOf(t, all).node.readmit(raftID("stranger"), func(_ readmission, err error) { refusal <- err })
 	select {
 	case err = <-refusal:
-		check.Equal(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), "no other member"), true)
+		check.Equal(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), "another member"), true)
 	case <-time.After(10 * time.Second):
 		t.Fatal("a stranger got no answer")
 	}

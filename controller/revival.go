@@ -117,7 +117,7 @@ func (p *revival) assess(g *Group, local []int64, alive map[int64]Vitals) {
 		var risk string
 		switch isLocal := slices.Contains(local, id); {
 		case isLocal && !heard:
-			risk = "is not heard and may have the longest log"
+			risk = "sends no heartbeats and may have the longest log"
 		case !isLocal && heard:
 			risk = "is still running in another zone"
 		case !isLocal && (g.Revived || int(g.Replicas[id].MinZones) < zones):

@@ -416,7 +416,7 @@ func (s *Server) relieve(now time.Time) {
 	})
 	for i, e := range due {
 		s.work.Go("relief", func(context.Context) error {
-			s.log.Warn("an unhealthy master is to hand over", zap.String("broker", e.Name),
+			s.log.Warn("the master is unhealthy; switching to another replica", zap.String("broker", e.Name),
 				zap.Int64("master", groups[i].Master), zap.Int64("to", e.Broker))
 			if s.canHandOver(groups[i], e.Broker) {
 				_ = s.handOver(groups[i], e.Broker, sickHandOverTime)
@@ -438,7 +438,8 @@ func (s *Server) stepAside(now time.Time, st *Status) {
 	s.mu.Unlock()
 	for _, m := range st.Members {
 		if better != "" && m.ID == better {
-			s.log.Warn("another controller sees brokers that this one does not: it shall lead", zap.String("controller", better))
+			s.log.Warn("another controller gets heartbeats from more brokers; transferring the leadership to it",
+				zap.String("controller", better))
 			s.node.transfer(raftID(better))
 		}
 	}
@@ -461,7 +462,8 @@ func (s *Server) tell(g *Group) {
 func (s *Server) applied(res Result) {
 	e, g := res.Election, res.Group
 	if res.Sealed {
-		s.log.Info("epoch sealed", zap.String("broker", g.Name), zap.Int32("masterEpoch", g.MasterEpoch),
+		s.log.Info("election begun: the master epoch is raised, and the replicas are asked to report their logs",
+			zap.String("broker", g.Name), zap.Int32("masterEpoch", g.MasterEpoch),
 			zap.Int64("before", g.Seal.Former), zap.String("reason", g.Seal.Reason))
 		s.tell(g)
 	}
@@ -484,12 +486,12 @@ func (s *Server) applied(res Result) {
 		log("master elected", append(fields, zap.String("basis", string(e.Basis)))...)
 		s.tell(g)
 	case KeepMaster:
-		s.log.Info("master kept", fields...)
+		s.log.Info("no election needed: the master is alive", fields...)
 	case NoMaster:
 		if e.Trigger == ByController {
 			s.log.Error("the group has no master any more, and none can be elected", fields...)
 		} else {
-			s.log.Warn("nobody could be elected as was asked", fields...)
+			s.log.Warn("the requested election found no replica that may become master", fields...)
 		}
 	}
 }

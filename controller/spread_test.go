@@ -232,7 +232,8 @@ func TestAnOutdatedSwitchIsNotMade(t *testing.T) {
 		{Group: testGroup, From: "host3", Replica: 2},
 		{Group: testGroup, From: "127.0.0.1", Replica: 4},
 	} {
-		check.Equal(t, fmt.Sprint(to), fmt.Sprint(f.spreadMaster(t.Context(), to)), "the group has just changed")
+		check.Equal(t, fmt.Sprint(to), fmt.Sprint(f.spreadMaster(t.Context(), to)),
+			"the master or the SyncStateSet of the broker group has just changed")
 	}
 }
 

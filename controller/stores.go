@@ -41,7 +41,7 @@ func (g *Group) checkStore(c *Register) *code.Error {
 	if known := g.Replicas[c.ID].Store; g.level() < format.Level3 || known == 0 || known == c.Store {
 		return nil
 	}
-	return code.New(code.ControllerBrokerIDInvalid, "id %d of %s belongs to another store", c.ID, c.Name)
+	return code.New(code.ControllerBrokerIDInvalid, "broker id %d of %s belongs to another store", c.ID, c.Name)
 }
 
 // predecessors returns the other replicas that are registered at the address of a registration.

@@ -43,7 +43,7 @@ const (
 )
 
 // errStranger is wrapped by the refusal of an envelope.
-var errStranger = errors.New("refused")
+var errStranger = errors.New("controller message refused")
 
 type envelope struct {
 	What              byte
@@ -67,13 +67,13 @@ func parseEnvelope(data []byte) (e envelope, err error) {
 	case len(data) < envelopeHead || string(data[:4]) != envelopeMagic:
 		return e, fmt.Errorf("%w: %d bytes are no message of a controller", errStranger, len(data))
 	case data[4] != envelopeVersion:
-		return e, fmt.Errorf("%w: version %d", errStranger, data[4])
+		return e, fmt.Errorf("%w: unknown version %d", errStranger, data[4])
 	}
 	e = envelope{What: data[5], Cluster: binary.BigEndian.Uint64(data[6:]), From: binary.BigEndian.Uint64(data[14:]),
 		To: binary.BigEndian.Uint64(data[22:]), Content: data[envelopeHead:]}
 	sum := crc32.Update(crc32.Checksum(data[:envelopeSum], castagnoli), castagnoli, e.Content)
 	if sum != binary.BigEndian.Uint32(data[envelopeSum:]) {
-		return e, fmt.Errorf("%w: checksum", errStranger)
+		return e, fmt.Errorf("%w: wrong checksum", errStranger)
 	}
 	return e, nil
 }
@@ -154,7 +154,7 @@ type line struct {
 func (t *transport) send(to uint64, addr string, m *pb.Message) {
 	data, err := proto.Marshal(m)
 	if err != nil {
-		t.log.Error("raft message not sent", zap.Error(err))
+		t.log.Error("a raft message cannot be encoded, and is dropped", zap.Error(err))
 		return
 	}
 	if !t.put(to, addr, parcel{whatRaft, data, m.GetType() == pb.MsgSnap}) {
@@ -283,7 +283,7 @@ func (s *State) report(e envelope) (*Report, error) {
 		return nil, fmt.Errorf("%w: report: %w", errStranger, err)
 	}
 	if _, member := s.quorum.Members[e.From]; !member || raftID(r.From) != e.From {
-		return nil, fmt.Errorf("%w: report of somebody who is no member", errStranger)
+		return nil, fmt.Errorf("%w: the sender of a report is not a member of the quorum", errStranger)
 	}
 	r.Alive = slices.DeleteFunc(r.Alive, func(one Sighting) bool {
 		g := s.Group(one.Group)

@@ -105,7 +105,7 @@ func TestRevivalPlan(t *testing.T) {
 
 	mustApply(t, old, inZone(4, Placement{Zone: "a"}))
 	risks := strings.Join(plan(vitals(1, 2)).risks, "\n")
-	for _, want := range []string{"1 of broker-a is still", "3 of broker-a is not heard", "4 of broker-a may have"} {
+	for _, want := range []string{"1 of broker-a is still", "3 of broker-a sends no", "4 of broker-a may have"} {
 		if !strings.Contains(risks, want) {
 			t.Errorf("%q is missing from %q", want, risks)
 		}

@@ -36,7 +36,7 @@ func parseIdentity(line string) (identity, error) {
 	}
 	id, err := strconv.ParseInt(parts[2], 10, 64)
 	if err != nil || id < 1 {
-		return identity{}, fmt.Errorf("%.100q: the id is not a number from 1 on", line)
+		return identity{}, fmt.Errorf("%.100q: the id is not a positive number", line)
 	}
 	i := identity{cluster: parts[0], name: parts[1], id: id}
 	if len(parts) == 4 {

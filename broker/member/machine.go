@@ -23,8 +23,10 @@ const (
 
 // String returns the step for log lines.
 func (s step) String() string {
-	return [countSteps]string{"ask for an id", "apply for the id", "apply for the former id", "register", "say that this broker lives",
-		"ask who is master", "ask for an election", "report the log"}[s]
+	return [countSteps]string{
+		"ask for an id", "apply for the id", "apply for the former id", "register", "send the first heartbeat",
+		"ask who is master", "ask for an election", "report the log",
+	}[s]
 }
 
 // pause is what lies between two steps.

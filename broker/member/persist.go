@@ -45,7 +45,8 @@ func (m *Member) loadCache(f *cacheFile, v any) bool {
 		err = json.Unmarshal(text, v)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		m.log.Warn("ignoring an unreadable file", zap.String("file", f.path), zap.Error(err))
+		m.log.Warn("ignoring an unreadable file with the last known role or controllers",
+			zap.String("file", f.path), zap.Error(err))
 	}
 	return err == nil
 }

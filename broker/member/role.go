@@ -33,9 +33,11 @@ func newRole(epoch, setEpoch int32, master int64, masterAddr string, set []int64
 	}
 	switch {
 	case epoch < 0 || setEpoch < 0 || master < 0 || master != 0 && (epoch == 0 || masterAddr == ""):
-		return Role{}, fmt.Errorf("master %d at %.255q in epoch %d, set epoch %d: there can be no such role", master, masterAddr, epoch, setEpoch)
+		return Role{}, fmt.Errorf("invalid role: master %d at %.255q in epoch %d, SyncStateSet epoch %d",
+			master, masterAddr, epoch, setEpoch)
 	case len(set) > maxReplicas || len(set) > 0 && r.SyncStateSet[0] < 1 || len(slices.Compact(slices.Clone(r.SyncStateSet))) != len(set):
-		return Role{}, fmt.Errorf("a SyncStateSet of %d, %.255s: there can be no such set", len(set), fmt.Sprint(set[:min(len(set), maxReplicas)]))
+		return Role{}, fmt.Errorf("invalid SyncStateSet of %d replicas: %.255s",
+			len(set), fmt.Sprint(set[:min(len(set), maxReplicas)]))
 	}
 	return r, nil
 }

@@ -62,7 +62,8 @@ func (m *Member) report(ctx context.Context, was step, a answer, p pause) {
 		if a.err == nil {
 			why = zap.Stringer("code", a.code)
 		}
-		m.log.Warn("the controllers did not do what they were asked for; it is tried again", zap.Stringer("step", was), id, why, zap.String("remark", a.remark))
+		m.log.Warn("a request to the controllers has failed; retrying",
+			zap.Stringer("step", was), id, why, zap.String("remark", a.remark))
 	}
 	if failed || was == ask && p == period {
 		m.troubled = failed
@@ -114,7 +115,7 @@ func (m *Member) askID(ctx context.Context) answer {
 	}
 	var h header.GetNextBrokerIdResponse
 	if a.err = r.Decode(&h); a.err == nil && h.NextBrokerID < 1 {
-		a.err = fmt.Errorf("%d is no broker id", h.NextBrokerID)
+		a.err = fmt.Errorf("the controllers offer the invalid broker id %d", h.NextBrokerID)
 	}
 	if a.err == nil {
 		m.applied = m.newIdentity(h.NextBrokerID, m.supported())

@@ -94,7 +94,7 @@ func NewWatch(d Deps, lastStoredMs int64) *Watch {
 		last = saved{lastStoredMs, lastStoredMs}
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		d.Log.Warn("the saved time cannot be read, so that of the last record stands in for it",
+		d.Log.Warn("the saved time of the broker group cannot be read; using the store time of the last record",
 			zap.String("file", d.Path), zap.Error(err))
 	}
 	if last.FormerMs > 0 {
@@ -121,7 +121,7 @@ func (w *Watch) load() (last saved, _ error) {
 		return last, err
 	}
 	if !believable(last.FormerMs) || !believable(last.ExpiryMs) {
-		return last, errors.New("it holds no time")
+		return last, errors.New("the file holds no valid time")
 	}
 	return last, nil
 }

@@ -64,7 +64,7 @@ func (s *Slave) actLocked(ctx context.Context) {
 	s.unfollow()
 	java, err := s.cfg.Store.JavaImportDeferred()
 	if java {
-		err = errors.New("a Java master could not take over the progress")
+		err = errors.New("the master is a Java broker, which could not take the consumer offsets back")
 	}
 	if err == nil {
 		err = s.cfg.Progress.Begin()
@@ -100,12 +100,13 @@ func (s *Slave) stopActingLocked() error {
 // all of it. It blocks.
 func (s *Slave) HandBack(q ProgressRequest) ([]byte, error) {
 	if name := s.cfg.Conf().BrokerName; q.BrokerName != name {
-		return nil, code.New(code.InvalidParameter, "this is a slave of %s", name)
+		return nil, code.New(code.InvalidParameter, "this is a slave of %s, not of the requested broker group", name)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if q.Offset != 0 && q.Offset != s.handedBack {
-		return nil, code.New(code.InvalidParameter, "offset %d does not follow the last chunk", q.Offset)
+		return nil, code.New(code.InvalidParameter,
+			"offset %d does not follow the last chunk of the acting master's progress", q.Offset)
 	}
 	wasActing := s.Role().Acting
 	if err := s.stopActingLocked(); err != nil {

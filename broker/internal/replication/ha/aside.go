@@ -73,7 +73,8 @@ func (c *Controlled) checkMinimum(now time.Time) error {
 		c.endAsideLocked()
 	case !c.cfg.Store.Forked() && a.snapshots == 0 && now.Sub(a.since) >= asideDelay:
 		if err := c.beginAsideLocked(r); err != nil {
-			c.cfg.Log.Error("below its minimum this master cannot take the progress of consumers", zap.Error(err))
+			c.cfg.Log.Error("too few replicas are in sync, and this master cannot keep consumer offsets "+
+				"outside the CommitLog; retrying", zap.Error(err))
 			a.since = now.Add(actingPause)
 		}
 	}
@@ -91,7 +92,8 @@ func (c *Controlled) beginAsideLocked(r *Role) error {
 		return err
 	}
 	next.term.Start()
-	c.cfg.Log.Warn("below its minimum this master serves consumers only, and keeps their progress aside",
+	c.cfg.Log.Warn("too few replicas are in sync: this master serves consumers only, "+
+		"and keeps their offsets outside the CommitLog meanwhile",
 		event.ProgressKeptAside.Field(), zap.Int64s("syncStateSet", c.Assigned().SyncStateSet))
 	c.notify()
 	return nil
@@ -131,7 +133,8 @@ func (c *Controlled) changeRole(r replica.Role, master bool) {
 func (c *Controlled) beginLocked(r replica.Role, master bool) {
 	if r.Master != 0 {
 		if err := c.settleProgress(master); err != nil {
-			c.cfg.Log.Error("the progress that was kept aside is lost; messages may be repeated",
+			c.cfg.Log.Error("the consumer offsets from the time with too few replicas in sync are lost; "+
+				"messages may be repeated",
 				event.ProgressLost.Field(), zap.Error(err))
 		}
 	}
@@ -156,7 +159,7 @@ func (c *Controlled) settleProgress(master bool) (err error) {
 	if err != nil {
 		return fmt.Errorf("%w: %w", errReplay, err)
 	}
-	c.cfg.Log.Info("the progress that was kept aside is in the log",
+	c.cfg.Log.Info("the consumer offsets from the time with too few replicas in sync are now in the CommitLog",
 		event.ProgressSettled.Field(), zap.Int64("bytes", size))
 	return nil
 }

@@ -28,7 +28,7 @@ import (
 // identityFile holds the ids of a store and of its group.
 const identityFile = "castor.identity"
 
-var errUnconfirmed = errors.New("the replicas do not confirm what the master takes")
+var errUnconfirmed = errors.New("too few replicas acknowledge the master's messages")
 
 // Controlled is the Mode in which the controller quorum elects the master. It connects a
 // member.Member, which talks to the controllers, to a replica.Node, which replicates the log.
@@ -93,7 +93,8 @@ func (c *Controlled) memberConfig() member.Config {
 		},
 		Mended: func() {
 			if err := c.cfg.Store.Mended(); err != nil { // The next start reports a torn log again.
-				c.cfg.Log.Warn("the checkpoint cannot be written", zap.Error(err))
+				c.cfg.Log.Warn("the checkpoint cannot be written, so the next start reports a possible loss again",
+					zap.Error(err))
 			}
 		},
 	}

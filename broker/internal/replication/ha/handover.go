@@ -29,7 +29,8 @@ const (
 func (c *Controlled) PrepareHandOver(epoch int32, successor int64) error {
 	r := c.Role()
 	if r.Epoch != epoch || !slices.Contains(c.node.Status().Role.SyncStateSet, successor) {
-		return code.New(code.SystemError, "epoch %d is over, or broker %d is not in sync", epoch, successor)
+		return code.New(code.SystemError, "cannot hand over: master epoch %d is over, or broker %d is not in sync",
+			epoch, successor)
 	}
 	return c.drain(context.Background(), r, successor)
 }
@@ -106,7 +107,7 @@ func (c *Controlled) drain(ctx context.Context, r *Role, successor int64) error 
 		return code.New(code.SystemError, "this broker is not the master")
 	}
 	if !c.node.Able() || st.Stalled() {
-		return code.New(code.SystemError, "nothing is confirmed now")
+		return code.New(code.SystemError, "cannot hand over: too few replicas confirm messages, or the disk hangs")
 	}
 	if r.term.SetDraining(true) {
 		return nil
@@ -128,7 +129,7 @@ func (c *Controlled) drain(ctx context.Context, r *Role, successor int64) error 
 	})
 	if !drained {
 		r.term.SetDraining(false)
-		return code.New(code.SystemError, "pending records were not confirmed in %v", drainTimeout)
+		return code.New(code.SystemError, "cannot hand over: pending records were not confirmed in %v", drainTimeout)
 	}
 	time.AfterFunc(electionTimeout, func() { r.term.SetDraining(false) })
 	return nil

@@ -156,7 +156,7 @@ func (m *Master) watchSlaves(ctx context.Context) error {
 	for clock.Sleep(ctx, clock.Real{}, redundancyInterval) {
 		err := m.noteFollowers()
 		if err != nil && saved {
-			m.cfg.Log.Warn("cannot save the ids of the slaves", zap.Error(err))
+			m.cfg.Log.Warn("cannot save the ids of the slaves; retrying", zap.Error(err))
 		}
 		saved = err == nil
 		g := m.Status().Guarantee

@@ -33,7 +33,8 @@ func (m *Master) Start() error {
 			err = errors.Join(err, m.takeOverFromSlaves(context.Background()))
 		}
 		if err != nil {
-			m.cfg.Log.Warn("going online without the progress of every slave; messages may be repeated", zap.Error(err))
+			m.cfg.Log.Warn("going online without the consumer offsets of every acting master; messages may be repeated",
+				zap.Error(err))
 		}
 	}
 	return m.Standalone.Start()
@@ -51,7 +52,7 @@ func (m *Master) watchActing(ctx context.Context) error {
 	return nil
 }
 
-var errReplay = errors.New("replay")
+var errReplay = errors.New("replay the consumers' progress")
 
 func (m *Master) takeOverFromSlaves(ctx context.Context) error {
 	group, err := m.members(ctx)

@@ -11,7 +11,8 @@ import (
 const ProbationTime = 2 * time.Second
 
 // ErrProbation is the result of Mode.CheckGroup during that time.
-var ErrProbation = errors.New("it has just started, and does not know yet whether its store is of this broker group")
+var ErrProbation = errors.New(
+	"this broker has just started, and does not know yet whether its store belongs to this broker group")
 
 // probation is that time. The zero value has ended.
 type probation struct{ until atomic.Pointer[time.Time] }

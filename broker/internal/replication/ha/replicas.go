@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-var errSlaveAway = errors.New("a slave is away")
+var errSlaveAway = errors.New("a slave of this master is not registered with the name servers")
 
 // OtherReplicas returns the addresses of all other replicas of a master's group, or fails if it
 // knows of one whose address it lacks.

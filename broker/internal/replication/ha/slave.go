@@ -128,7 +128,8 @@ func (s *Slave) step(ctx context.Context) error {
 	s.follow(ctx)
 	switch role := s.Role(); {
 	case present && role.MasterAddr != s.masterAddr:
-		s.cfg.Log.Info("the master answers", event.MasterFound.Field(), zap.String("address", s.masterAddr))
+		s.cfg.Log.Info("this slave has reached its master",
+			event.MasterFound.Field(), zap.String("address", s.masterAddr))
 		s.begin(replica.Role{Master: replica.FixedMasterID, MasterAddr: s.masterAddr}, false)
 		s.notify()
 	case !present && !role.MasterAway:
@@ -166,7 +167,7 @@ func (s *Slave) unfollow() {
 		return
 	}
 	if err := s.follower.Stop(); err != nil {
-		s.cfg.Log.Error("replication failed", zap.Error(err))
+		s.cfg.Log.Error("replication from the master has failed", zap.Error(err))
 	}
 	s.follower = nil
 }

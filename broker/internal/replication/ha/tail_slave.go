@@ -33,7 +33,8 @@ func (s *Slave) ReadTail(q TailRequest) ([]byte, error) {
 		return nil, code.New(code.InvalidParameter,
 			"this is a slave of %s with mappedFileSizeCommitLog=%d", name, log.SegmentSize())
 	case q.SumFrom < 0 || q.SumFrom > q.Offset || q.Offset-q.SumFrom > tailSumBytes:
-		return nil, code.New(code.InvalidParameter, "cannot compare the range from %d to %d", q.SumFrom, q.Offset)
+		return nil, code.New(code.InvalidParameter, "cannot compare the CommitLog from offset %d to %d",
+			q.SumFrom, q.Offset)
 	case q.Offset >= log.End():
 		return nil, nil
 	}

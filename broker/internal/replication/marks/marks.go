@@ -45,7 +45,7 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	}
 	return t.Run(ctx, journal.Job{
 		Step: step, Delay: firstDelay, Log: s.Log.Warn,
-		Failure: "no mark can be logged, so the replicas are not compared",
+		Failure: "cannot write the record at which the replicas compare their stores, so they are not compared",
 	})
 }
 

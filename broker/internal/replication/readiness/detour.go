@@ -41,7 +41,8 @@ func (m *Monitor) chooseDetourLocked(role *ha.Role, now time.Time) {
 		via = m.survey.bestDetour(role, m.detour)
 	}
 	if via != "" && m.detour == "" {
-		m.deps.Log.Warn("requests reach the master through another replica", zap.String("replica", via))
+		m.deps.Log.Warn("this replica reaches no working master, and forwards requests through another replica",
+			zap.String("replica", via))
 		if !role.IsMaster && !m.deps.HA.HearsMaster() {
 			// The waiting requests take the detour. A master of an earlier release observes no
 			// deadlines, so their first copies must not reach it when the link returns.

@@ -126,7 +126,7 @@ func (m *Monitor) step(g *lifecycle.Group) error {
 		m.deps.Log.Warn("this replica is no longer ready; check its links to the other replicas and the controllers",
 			zap.Error(verdict))
 	case verdict == nil && m.verdict != nil:
-		m.deps.Log.Info("this replica has no more reason to be unready")
+		m.deps.Log.Info("the problem that made this replica unready is over")
 	}
 	m.verdict = verdict
 	return verdict
@@ -169,7 +169,8 @@ func (m *Monitor) dismiss(unready bool) {
 	}
 	if n := m.deps.Dismiss(before); n > 0 {
 		m.dismissed.Add(int64(n))
-		m.deps.Log.Warn("clients are told to connect to groupAddress again", zap.Int("connections", n))
+		m.deps.Log.Warn("this replica is not ready, so clients are told to connect to groupAddress again",
+			zap.Int("connections", n))
 	}
 }
 

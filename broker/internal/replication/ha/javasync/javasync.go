@@ -195,7 +195,7 @@ func (m *master) run(ctx context.Context) {
 			time.Sleep(logPollInterval)
 		}
 		if err != nil && !failing && ctx.Err() == nil {
-			m.Log.Warn("the metadata of the Java master cannot be copied", zap.Error(err))
+			m.Log.Warn("the metadata of the Java master cannot be copied; retrying", zap.Error(err))
 		}
 		failing = err != nil
 	}
