@@ -7,10 +7,11 @@ import (
 
 // checkAcceptLoss refuses an operator's consent to a loss that was not given for the present state.
 //
-// The command is printed while a group has no master. If the group recovers before it is run, it would
-// drop what the named replica has yet to copy, including messages that were acknowledged since. So a
-// running master is deposed only by a command that names its epoch. A command that names the master
-// itself needs none if there is a sick replica, which may be waiting for just that decision.
+// The command is suggested while a group has no master. If the group recovers before the command is
+// run, it would drop what the named replica has yet to copy, including messages that were
+// acknowledged since. So a running master is deposed only by a command that names its epoch. A
+// command that names the master itself needs no epoch if another replica is sick, because that
+// replica may be waiting for the consent to drop records which the master lacks.
 func checkAcceptLoss(g *Group, l *Liveness, now time.Time, named int64, epoch string) error {
 	if epoch == fmt.Sprint(g.MasterEpoch) {
 		return nil

@@ -7,21 +7,28 @@ import (
 	"strings"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/election"
 )
 
+// This file is the leader's decision in the election of a group at format level 3. It is pure, and
+// none of it is replicated: only the command that tally.next returns enters the raft log.
+
 const (
-	// collectTime is how long an election that could be decided waits for live replicas that have not
-	// reported yet. They would miss the new SyncStateSet, and might be the better master.
+	// collectTime is how long an election that could be decided waits for live replicas that have
+	// not reported yet. They would miss the new SyncStateSet, and might be the better master.
 	collectTime = 250 * time.Millisecond
-	// successorTime replaces collectTime while the election of a named replica is not certain.
+	// successorTime replaces collectTime while a named successor is alive but not known to be
+	// complete.
 	successorTime = time.Second
-	// A new group is founded when the leader has listened for foundingDelay, and when every replica with
-	// an id has reported or had foundingTime for that. Any of them may bring an earlier group.
+	// A group that seems new may be one that the controllers have lost, and any of its stores may
+	// show that. So it is founded only when the leader has listened for foundingDelay, and when
+	// every registered replica has reported or has had foundingTime for that.
 	foundingDelay = 300 * time.Millisecond
 	foundingTime  = 2 * time.Second
-	// epochGap separates the epochs of controllers that have learned a group from its stores from
-	// those that earlier controllers may have given to a store that is absent now.
+	// epochGap is added to the epochs that stores report to controllers which have lost the group.
+	// The former controllers may have given the next few epochs to a store that is absent now, and
+	// no epoch may be given twice.
 	epochGap = 1 << 16
 	// reportLifetime is how long a report counts. A replica repeats it ten times a second.
 	reportLifetime = 2 * time.Second
@@ -30,8 +37,18 @@ const (
 // receivedReport is a replica's latest report.
 type receivedReport struct {
 	election.Report
-	// first is the time of the first report in this election, sealed that of the first for the epoch.
-	first, sealed, last time.Time
+	first  time.Time // When the replica first reported in this election.
+	sealed time.Time // When it first reported with the present value of Report.Sealed.
+	last   time.Time // When this report arrived.
+}
+
+// isUnrelatedTo reports whether the next report comes from another process or another election, so
+// that the times of r do not carry over to it.
+func (r *receivedReport) isUnrelatedTo(next *election.Report, now time.Time) bool {
+	if r.Incarnation != next.Incarnation || now.Sub(r.last) > reportLifetime {
+		return true
+	}
+	return r.Sealed != 0 && r.Sealed != next.Sealed
 }
 
 // reportEvent enters a report into the table of heartbeats.
@@ -45,8 +62,7 @@ func (e *reportEvent) step(l *Liveness, now time.Time) Asked {
 	old := v.report
 	next := &receivedReport{Report: e.Report, first: now, sealed: now, last: now}
 	v.report = next
-	if old == nil || old.Incarnation != e.Incarnation || now.Sub(old.last) > reportLifetime ||
-		old.Sealed != 0 && old.Sealed != e.Sealed {
+	if old == nil || old.isUnrelatedTo(&e.Report, now) {
 		return Asked{Changed: true}
 	}
 	next.first = old.first
@@ -62,50 +78,76 @@ type electionPolicy struct {
 	candidates int  // See Server.AwaitCandidates.
 }
 
-// tally is the state of the election of a group at level 3. It is pure.
+// tally is what the leader knows at one moment about the election of a group without a master.
 type tally struct {
 	electionPolicy
-	g       *Group
-	facts   *Elect                     // The live replicas.
-	reports map[int64]*election.Report // Of live replicas in their present lives, sealed or not.
-	ballot  election.Ballot
-	open    time.Duration         // The time since the first report for the sealed epoch.
-	early   bool                  // It is too early to found a new group.
-	masters func(host string) int // Counts the masters of other groups.
+	g *Group
+	// heartbeats lists the live replicas, with their health and priority.
+	heartbeats *Elect
+	// reports holds the result of usableReport for each replica that has one, sealed or not.
+	reports map[int64]*election.Report
+	// ballot is the input of the rule. If the group has a history, it holds only sealed reports.
+	ballot election.Ballot
+	// collectingFor is the time since the first report for the sealed epoch.
+	collectingFor time.Duration
+	// tooEarlyToFound means that foundingDelay or foundingTime has not passed yet.
+	tooEarlyToFound bool
+	// masters counts the masters that other groups have on a host.
+	masters func(host string) int
 }
 
 func newTally(g *Group, l *Liveness, now time.Time, policy electionPolicy) *tally {
 	t := &tally{
-		electionPolicy: policy, g: g, facts: Ballot(g, l, now), reports: map[int64]*election.Report{},
+		electionPolicy: policy, g: g, heartbeats: Ballot(g, l, now), reports: map[int64]*election.Report{},
 		ballot:  election.Ballot{Group: g.ID, Laggards: g.Laggards, Former: g.Seal.Former},
 		masters: func(string) int { return 0 },
 	}
 	for _, id := range g.present() {
 		r := g.Replicas[id]
 		replica := election.Replica{ID: id, Addr: r.Addr, Member: g.trusts(id)}
-		if v := l.brokers[Broker{g.Name, id}]; t.facts.lives(id) && v.report != nil &&
-			v.report.Incarnation == r.Incarnation && now.Sub(v.report.last) <= reportLifetime &&
-			(g.ID != 0 || !v.report.Suspended) { // Only the rule for known members can use such a report.
-			t.reports[id] = &v.report.Report
-			if t.sealed(id) {
-				t.open = max(t.open, now.Sub(v.report.sealed))
+		if received := t.usableReport(l, id, now); received != nil {
+			t.reports[id] = &received.Report
+			if t.hasSealed(id) {
+				t.collectingFor = max(t.collectingFor, now.Sub(received.sealed))
 			}
-			if t.sealed(id) || g.ID == 0 { // The first election seals only when it can be decided.
+			// A group without a history is sealed only once its election could be decided, so
+			// reports count before they are sealed. doneCollecting waits until they all are.
+			if t.hasSealed(id) || !g.hasHistory() {
 				replica.Report = t.reports[id]
-				replica.Waited = now.Sub(v.report.first)
+				replica.Waited = now.Sub(received.first)
 			}
 		}
-		if !r.Learner || replica.Report != nil {
+		if !r.Learner || replica.Report != nil { // No election waits for a learner.
 			t.ballot.Replicas = append(t.ballot.Replicas, replica)
 		}
 	}
 	silent := slices.ContainsFunc(t.ballot.Replicas, func(r election.Replica) bool { return r.Report == nil })
 	waited := slices.ContainsFunc(t.ballot.Replicas, func(r election.Replica) bool { return r.Waited >= foundingTime })
-	t.early = g.MasterEpoch == 0 && (now.Sub(l.since) < foundingDelay || silent && !waited)
+	awaitsSilent := silent && !waited
+	mayHearMore := now.Sub(l.since) < foundingDelay || awaitsSilent
+	t.tooEarlyToFound = g.MasterEpoch == 0 && mayHearMore
 	return t
 }
 
-func (t *tally) sealed(id int64) bool {
+// usableReport returns a replica's report, or nil unless the replica is alive and the report is a
+// recent one of its registered process. An earlier process may have had a longer log.
+func (t *tally) usableReport(l *Liveness, id int64, now time.Time) *receivedReport {
+	r := t.g.Replicas[id]
+	v := l.brokers[Broker{t.g.Name, id}]
+	current := t.heartbeats.isAlive(id) && v.report != nil &&
+		v.report.Incarnation == r.Incarnation && now.Sub(v.report.last) <= reportLifetime
+	if !current {
+		return nil
+	}
+	if !t.g.hasHistory() && v.report.Suspended { // Only Ballot.Decide can use such a report.
+		return nil
+	}
+	return v.report
+}
+
+// hasSealed reports whether a replica has reported for the group's present epoch. It has then
+// stopped following the masters of earlier epochs, so its log stays as it was reported.
+func (t *tally) hasSealed(id int64) bool {
 	r := t.reports[id]
 	return r != nil && r.Sealed != 0 && r.Sealed == t.g.MasterEpoch && r.Floor <= r.Sealed
 }
@@ -116,55 +158,65 @@ func (t *tally) canServe(id int64) bool {
 	return r != nil && r.Electable()
 }
 
-// next returns the command that takes the election further, or nil if it has to wait.
+// next returns the command that takes the election further, or nil if it has to wait. That is an
+// Elect if the epoch must be raised before the replicas can report for it, and else a promotion.
 func (t *tally) next() Command {
-	floor := int32(0)
-	for _, r := range t.reports {
-		floor = max(floor, r.Floor)
-		if t.g.ID == 0 && (r.Known.Group != 0 || t.g.Seal.AcceptLoss) {
-			floor = max(floor, min(max(r.Known.Epoch, r.Log.Epoch), maxMasterEpoch-epochGap)+epochGap)
-		}
-	}
+	floor := t.epochFloor()
 	verdict, basis := t.verdict()
-	if floor > t.g.MasterEpoch && (t.g.ID != 0 || len(verdict.Complete) > 0) {
-		e := t.facts
+	maySeal := t.g.hasHistory() || len(verdict.Complete) > 0
+	if floor > t.g.MasterEpoch && maySeal {
+		e := t.heartbeats
 		e.Trigger = ByController
 		e.MasterEpoch = t.g.MasterEpoch
 		e.KnownEpoch = floor - 1
 		return e
 	}
-	// A master that stops at once would leave a set in which no other replica is trusted.
+	// A replica that is about to stop is passed over. As master it could be the only member of the
+	// new SyncStateSet, and the group would then have to wait for its return.
 	verdict.Complete = slices.DeleteFunc(verdict.Complete, func(id int64) bool { return t.reports[id].Leaving })
-	if len(verdict.Complete) == 0 || !t.collected(verdict) {
+	if len(verdict.Complete) == 0 || !t.doneCollecting(verdict) {
 		return nil
+	}
+	if invariant.Enabled {
+		for _, id := range verdict.Complete {
+			invariant.Check(t.hasSealed(id) && t.canServe(id),
+				"replica %d may be promoted in epoch %d with the report %+v", id, t.g.MasterEpoch, t.reports[id])
+		}
 	}
 	return t.promote(verdict, basis)
 }
 
-// verdict applies the rule, and then the settings by which an operator has accepted a loss.
-func (t *tally) verdict() (v election.Verdict, basis Basis) {
-	g, named := t.g, t.g.Seal.Successor
-	if basis = InSync; g.ID != 0 {
-		v = t.ballot.Decide()
-	} else if basis = First; len(t.reports) >= t.candidates {
-		var known uint64
-		if v, known = election.Found(t.ballot.Replicas); known == 0 && t.early && len(v.Complete) > 0 {
-			v = election.Verdict{InGrace: true}
-		}
-		if departed := t.departed(); known == 0 && len(v.Complete) > 0 && len(departed) > 0 {
-			v = election.Verdict{Missing: departed}
+// epochFloor returns the lowest epoch that the next master may get, by what the replicas report.
+func (t *tally) epochFloor() (floor int32) {
+	for _, r := range t.reports {
+		floor = max(floor, r.Floor)
+		mayHaveHadMasters := r.Known.Group != 0 || t.g.Seal.AcceptLoss
+		if !t.g.hasHistory() && mayHaveHadMasters {
+			floor = max(floor, min(max(r.Known.Epoch, r.Log.Epoch), maxMasterEpoch-epochGap)+epochGap)
 		}
 	}
-	namedCan := t.canServe(named) && (t.sealed(named) || g.ID == 0)
+	return floor
+}
+
+// verdict returns the replicas that may become master, and why. They are those of ruleVerdict,
+// unless an operator has accepted a loss of acknowledged messages by a command or by a setting.
+// The basis FromRest marks a verdict that only this consent allows.
+func (t *tally) verdict() (election.Verdict, Basis) {
+	g := t.g
+	v, basis := t.ruleVerdict()
+	named := g.Seal.Successor
+	namedCounts := t.hasSealed(named) || !g.hasHistory()
+	namedCanServe := t.canServe(named) && namedCounts
 	switch {
-	case g.Seal.AcceptLoss && namedCan && slices.Contains(v.Complete, named):
-		v.Lossy = true // Replicas that have refused to follow this log may do so now.
-	case g.Seal.AcceptLoss && namedCan:
+	case g.Seal.AcceptLoss && namedCanServe && slices.Contains(v.Complete, named):
+		v.Lossy = true // This lets replicas that have refused to follow this log drop their surplus.
+	case g.Seal.AcceptLoss && namedCanServe:
 		return election.Verdict{Complete: []int64{named}, Lossy: true}, FromRest
-	case len(v.Complete) > 0 || g.ID == 0:
-	case t.unclean && namedCan:
+	case len(v.Complete) > 0 || !g.hasHistory():
+		// The settings below apply only when the rule finds no master for a known group.
+	case t.unclean && namedCanServe:
 		return election.Verdict{Complete: []int64{named}}, FromRest
-	case t.unclean || g.Rule.Copies == 1 && t.oneCopySurvives():
+	case t.unclean || t.mayFailOverWithOneCopy():
 		if highest := t.ballot.Highest(); len(highest.Complete) > 0 {
 			return election.Verdict{Complete: highest.Complete, Lossy: g.Rule.Copies == 1}, FromRest
 		}
@@ -172,8 +224,29 @@ func (t *tally) verdict() (v election.Verdict, basis Basis) {
 	return v, basis
 }
 
-// departed returns the brokers that name servers have seen leave the group, and that have not reported.
-// There are none once any store has a log, because such a broker may be back at another address.
+// ruleVerdict applies the rule of package election. It also delays the founding of a new group
+// while a store that has not reported might show that the group is not new.
+func (t *tally) ruleVerdict() (election.Verdict, Basis) {
+	if t.g.hasHistory() {
+		return t.ballot.Decide(), InSync
+	}
+	if len(t.reports) < t.candidates {
+		return election.Verdict{}, First
+	}
+	v, knownGroup := election.Found(t.ballot.Replicas)
+	foundsNewGroup := knownGroup == 0 && len(v.Complete) > 0
+	if foundsNewGroup && t.tooEarlyToFound {
+		return election.Verdict{InGrace: true}, First
+	}
+	if departed := t.departed(); foundsNewGroup && len(departed) > 0 {
+		return election.Verdict{Missing: departed}, First
+	}
+	return v, First
+}
+
+// departed returns the brokers that name servers have seen leave the group, and that have not
+// reported. There are none once any store has a log, because such a broker may be back at another
+// address.
 func (t *tally) departed() (addrs []string) {
 	for _, r := range t.reports {
 		if r.Log.End > 0 {
@@ -188,38 +261,51 @@ func (t *tally) departed() (addrs []string) {
 	return slices.Compact(addrs)
 }
 
-// oneCopySurvives reports whether a group that confirms with one copy could elect if it used more.
-// Such a group has accepted that a failover loses the master's last records.
-func (t *tally) oneCopySurvives() bool {
+// mayFailOverWithOneCopy reports whether the group confirms records with the master's copy alone,
+// and the rule would find a master if every member had them. With one copy no other replica can be
+// proven complete, but such a group has accepted that a failover loses the master's last records.
+func (t *tally) mayFailOverWithOneCopy() bool {
+	if t.g.Rule.Copies != 1 {
+		return false
+	}
 	b := t.ballot
 	b.Laggards = 0
 	return len(b.Decide().Complete) > 0
 }
 
-// collected reports whether the election need not wait for further live replicas.
-func (t *tally) collected(v election.Verdict) bool {
-	seal := t.g.Seal
+// doneCollecting reports whether the election need not wait for further live replicas.
+func (t *tally) doneCollecting(v election.Verdict) bool {
+	successor := t.g.Seal.Successor
 	limit := collectTime
-	if t.facts.lives(seal.Successor) && !slices.Contains(v.Complete, seal.Successor) {
+	if t.heartbeats.isAlive(successor) && !slices.Contains(v.Complete, successor) {
 		limit = successorTime
 	}
-	for id, vitals := range t.facts.Alive {
-		expected := !vitals.Sick && (id != seal.Former || !seal.Unfit) && !t.g.Replicas[id].Learner
-		expected = expected || id == seal.Successor // Its last heartbeat may be out of date.
-		// The first election has counted reports that are not sealed, so it needs every one of them.
-		if !t.sealed(id) && (expected && t.open < limit || t.g.ID == 0 && t.reports[id] != nil) {
+	for id, vitals := range t.heartbeats.Alive {
+		if t.hasSealed(id) {
+			continue
+		}
+		fit := !vitals.Sick && !t.isUnfitFormerMaster(id) && !t.g.Replicas[id].Learner
+		worthWaiting := fit || id == successor // The successor's last heartbeat may be out of date.
+		if worthWaiting && t.collectingFor < limit {
+			return false
+		}
+		// The verdict on a group without a history has counted this report before it was sealed.
+		// The log may have grown since, so this wait has no limit.
+		if !t.g.hasHistory() && t.reports[id] != nil {
 			return false
 		}
 	}
 	return true
 }
 
-// promote chooses the master among the complete replicas. The healthy ones form its SyncStateSet.
+// promote chooses the master among the replicas of a verdict. The other healthy ones join its
+// SyncStateSet, unless the election has overridden the rule or founds a new group.
 func (t *tally) promote(v election.Verdict, basis Basis) *promotion {
 	g := t.g
-	master := slices.MinFunc(v.Complete, t.compare)
+	master := slices.MinFunc(v.Complete, t.compareCandidates)
+	mayLoseRecords := v.Lossy || v.Doubtful
 	switch {
-	case basis != FromRest && (v.Lossy || v.Doubtful):
+	case basis != FromRest && mayLoseRecords:
 		basis = unproven
 	case basis == InSync && !slices.Contains(g.SyncStateSet, master):
 		basis = FromELR
@@ -229,22 +315,32 @@ func (t *tally) promote(v election.Verdict, basis Basis) *promotion {
 		Lives: map[int64]int64{}, Basis: basis, Lossy: v.Lossy, Group: t.reports[master].Known.Group,
 		Level: t.firstLevel(master),
 	}
+	foundsNewGroup := !g.hasHistory() && p.Group == 0
 	for _, id := range v.Complete {
-		if id == master || !t.sick(id) && basis != FromRest && (g.ID != 0 || p.Group != 0) {
+		joinsMaster := !t.isSick(id) && basis != FromRest && !foundsNewGroup
+		if id == master || joinsMaster {
 			p.Lives[id] = t.reports[id].Incarnation
 		}
 	}
 	return p
 }
 
-func (t *tally) sick(id int64) bool {
-	return t.reports[id].Sick || id == t.g.Seal.Former && t.g.Seal.Unfit
-}
+func (t *tally) isSick(id int64) bool { return t.reports[id].Sick || t.isUnfitFormerMaster(id) }
 
-// compare orders complete replicas, the best first. The successor of a master with a zone is chosen
-// by priority and zone before length, because any of these logs will do. Of equals, the one on the
-// host with the fewest masters wins.
-func (t *tally) compare(a, b int64) int {
+// isUnfitFormerMaster reports whether the election began because this replica, as master, was dead
+// or sick.
+func (t *tally) isUnfitFormerMaster(id int64) bool { return id == t.g.Seal.Former && t.g.Seal.Unfit }
+
+// compareCandidates orders the replicas of a verdict, the best first. Any of them may be master, so
+// this order has no bearing on safety. It prefers, in turn:
+//
+//  1. the named successor;
+//  2. a healthy replica;
+//  3. the one that has deleted the fewest unexpired bytes for lack of space;
+//  4. if the former master has a zone, the best priority, and then that zone;
+//  5. the highest log, and then the best priority;
+//  6. the host with the fewest masters, and then the lowest id.
+func (t *tally) compareCandidates(a, b int64) int {
 	seal := t.g.Seal
 	zone := t.g.Replicas[seal.Former].Zone
 	prefer := func(quality func(int64) bool) int {
@@ -256,7 +352,7 @@ func (t *tally) compare(a, b int64) int {
 		}
 		return 1
 	}
-	priority := cmp.Compare(t.facts.Alive[a].Priority, t.facts.Alive[b].Priority)
+	priority := cmp.Compare(t.heartbeats.Alive[a].Priority, t.heartbeats.Alive[b].Priority)
 	placement := 0
 	if zone != "" {
 		placement = cmp.Or(priority, prefer(func(id int64) bool { return t.g.Replicas[id].Zone == zone }))
@@ -264,7 +360,7 @@ func (t *tally) compare(a, b int64) int {
 	length := t.reports[b].Log.Compare(t.reports[a].Log)
 	return cmp.Or(
 		prefer(func(id int64) bool { return id == seal.Successor }),
-		prefer(func(id int64) bool { return !t.sick(id) }),
+		prefer(func(id int64) bool { return !t.isSick(id) }),
 		cmp.Compare(t.reports[a].Lacking, t.reports[b].Lacking),
 		placement, length, priority,
 		cmp.Compare(t.masters(t.g.Replicas[a].host()), t.masters(t.g.Replicas[b].host())), cmp.Compare(a, b))
@@ -284,13 +380,13 @@ func (t *tally) explain() string {
 	case len(v.Missing) > 0:
 		reason = "the election waits for " + t.g.describeAddrs(v.Missing) +
 			", which may hold acknowledged messages that the others lack"
-	case t.g.ID == 0 && len(t.reports) < max(1, t.candidates):
+	case !t.g.hasHistory() && len(t.reports) < max(1, t.candidates):
 		return fmt.Sprintf("the first election waits for the running replicas: %d of %d have reported",
 			len(t.reports), max(1, t.candidates))
 	default:
 		reason = "no store is known to hold every acknowledged message"
 	}
-	best := t.best()
+	best := t.highestReporter()
 	if best == noMaster {
 		return reason + "; no replica that could be master is running"
 	}
@@ -298,10 +394,14 @@ func (t *tally) explain() string {
 		"-c %s -bn %s -b %d --acceptLoss", reason, best, t.g.Cluster, t.g.Name, best)
 }
 
-// best returns the replica with the highest log among all that report.
-func (t *tally) best() (best int64) {
+// highestReporter returns the replica with the highest log among those that could serve, whether or
+// not they are members. It returns noMaster if there is none.
+func (t *tally) highestReporter() (best int64) {
 	for _, id := range t.g.electable() {
-		if t.canServe(id) && (best == noMaster || t.reports[id].Log.Compare(t.reports[best].Log) > 0) {
+		if !t.canServe(id) {
+			continue
+		}
+		if best == noMaster || t.reports[id].Log.Compare(t.reports[best].Log) > 0 {
 			best = id
 		}
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/castor-mq/castor/remoting/header"
 )
 
-// This file connects the elections of groups at level 3 to requests and to the raft log.
+// This file connects the elections of groups at level 3 (ballot.go) to requests and to raft.
 
 const (
 	// promotionTime is how long an operator's request waits for the new master, and promotionPoll how
@@ -30,13 +30,14 @@ const (
 	noticeAfter = 2 * time.Second
 )
 
-// notice is the reason why an election waits.
+// notice holds since when an election has been open, and the last reason for that in the log.
 type notice struct {
 	since  time.Time
 	logged string
 }
 
-// takeReport serves a broker's CONTROLLER_ELECT_MASTER that carries a report. It costs no entry.
+// takeReport serves a broker's CONTROLLER_ELECT_MASTER that carries a report. Reports stay in the
+// leader's memory and cost no raft entry, because the replicas repeat them to a new leader.
 func (s *Server) takeReport(r *remoting.Request, h *header.ElectMasterRequest, text string) error {
 	report, err := election.Decode[election.Report](text)
 	if err != nil {
@@ -47,7 +48,7 @@ func (s *Server) takeReport(r *remoting.Request, h *header.ElectMasterRequest, t
 		return nil
 	}
 	g := s.groupOf(h.BrokerName)
-	if g == nil || g.Cluster != h.ClusterName || !g.runs(h.BrokerID, report.Incarnation) {
+	if g == nil || g.Cluster != h.ClusterName || !g.isCurrentProcess(h.BrokerID, report.Incarnation) {
 		return code.New(code.ControllerBrokerNeedToBeRegistered, "Broker hasn't been registered")
 	}
 	if g.level() < format.Level3 || g.revivedElsewhere(h.BrokerID, max(report.Floor, report.Known.Epoch)) {
@@ -67,8 +68,9 @@ func (s *Server) takeReport(r *remoting.Request, h *header.ElectMasterRequest, t
 	return r.OK(nil, nil)
 }
 
-// runs reports whether an incarnation is the registered life of a replica that has not been replaced.
-func (g *Group) runs(id, incarnation int64) bool {
+// isCurrentProcess reports whether an incarnation is the one that a replica has registered last,
+// and the replica has not been replaced.
+func (g *Group) isCurrentProcess(id, incarnation int64) bool {
 	r, ok := g.Replicas[id]
 	return ok && !r.Replaced && r.Incarnation == incarnation
 }

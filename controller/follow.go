@@ -9,21 +9,30 @@ import (
 
 // This file decides when a master moves to the replica whose host has the group's floating IP. It
 // is pure; followswitch.go feeds it and makes the switches.
+//
+// Each replica says in its heartbeats whether it has the IP of groupAddress, and whether it could
+// take over. The leader must itself hear that from every live replica, so a broker of an earlier
+// release prevents the switch. The switch is a planned one, so a master that cannot hand over stays.
+//
+// None of this is in the raft log. A new leader may therefore begin with the shortest pause. An
+// operator's choice of a master does outlast the leader, because the replica with the address
+// repeats the epoch of that choice in its heartbeats until it loses the address.
 
 const (
 	// followDelay is how long a switch must have been possible, with no change of the address, the
-	// master or the SyncStateSet.
+	// master or the SyncStateSet. A replica that was replaced as master for its health waits for
+	// failuresLifetime first.
 	followDelay = 8 * time.Second
 	// The pause after a switch or a failed attempt doubles from firstFollowPause to
 	// longestFollowPause. That allows five in 15 minutes, which is the most that raises no
-	// CastorFrequentElections.
+	// CastorFrequentElections, and then one in 16.
 	firstFollowPause   = 30 * time.Second
 	longestFollowPause = 16 * time.Minute
 	// followMemory is the time without an attempt after which the pauses begin anew.
 	followMemory = time.Hour
-	// pinTime is how long a group is not spread after one replica alone had its address. It covers
-	// the moves of the address.
-	pinTime = time.Minute
+	// noSpreadTime is how long a group's master is left out of spreading after exactly one replica
+	// had the address. It bridges the moments in which the address moves.
+	noSpreadTime = time.Minute
 )
 
 // addressReport is what a replica's last heartbeat has said.
@@ -32,25 +41,25 @@ type addressReport struct {
 	chosenEpoch int32 // See floatingip.FieldChosenEpoch.
 }
 
-// followable is a switch that is possible, and the state of the group in which it is.
-type followable struct {
+// possibleSwitch is a switch that is possible, and the state of the group in which it is.
+type possibleSwitch struct {
 	to                    int64
 	masterEpoch, setEpoch int32
 }
 
-// following is what a controller knows of one group's address.
+// following is what a controller knows of one group's floating IP.
 type following struct {
 	reports map[int64]addressReport
 	heldAt  time.Time // When one replica alone last had the address.
 
-	next  followable
+	next  possibleSwitch
 	since time.Time // When next became possible.
 
 	triedAt time.Time
 	pause   time.Duration
 }
 
-// hear records a heartbeat, and returns the chosen epoch that the replica should repeat, or 0.
+// hear records the claim of a heartbeat, and returns the chosen epoch that the replica should repeat, or 0.
 func (f *following) hear(id int64, r addressReport) int32 {
 	switch {
 	case r.claim.HasAddress():
@@ -102,9 +111,9 @@ func (f *following) claimant(g *Group, l *Liveness, now time.Time) int64 {
 	return id
 }
 
-// letStand keeps the master of the present epoch in place until the address moves. It reports
+// keepChosen keeps the master of the present epoch in place until the address moves. It reports
 // whether any replica has the address.
-func (f *following) letStand(g *Group, l *Liveness, now time.Time) bool {
+func (f *following) keepChosen(g *Group, l *Liveness, now time.Time) bool {
 	holders := f.holders(g, l, now)
 	for _, id := range holders {
 		f.reports[id] = addressReport{f.reports[id].claim, g.MasterEpoch}
@@ -123,7 +132,7 @@ func (f *following) due(g *Group, l *Liveness, failed failures, now time.Time) i
 	if wasRelieved || f.reports[id].chosenEpoch == g.MasterEpoch {
 		id = noMaster
 	}
-	if next := (followable{id, g.MasterEpoch, g.SyncStateSetEpoch}); next != f.next {
+	if next := (possibleSwitch{id, g.MasterEpoch, g.SyncStateSetEpoch}); next != f.next {
 		f.next = next
 		f.since = now
 	}
@@ -142,5 +151,5 @@ func (f *following) try(now time.Time) {
 	f.pause = min(max(2*f.pause, firstFollowPause), longestFollowPause)
 }
 
-// pins reports whether the address decides on the group's master, so that spreading must not.
-func (f *following) pins(now time.Time) bool { return now.Sub(f.heldAt) < pinTime }
+// decidesMaster reports whether the address chooses the group's master, so that spreading must not.
+func (f *following) decidesMaster(now time.Time) bool { return now.Sub(f.heldAt) < noSpreadTime }

@@ -142,7 +142,7 @@ func TestAnOperatorsChoiceStandsUntilTheAddressMovesOrTheMasterChanges(t *testin
 	} {
 		f := newFloating(t)
 		f.run(time.Second)
-		check.Equal(t, "a holder is known", f.letStand(f.g, f.table, f.now), true)
+		check.Equal(t, "a holder is known", f.keepChosen(f.g, f.table, f.now), true)
 		check.Equal(t, "before "+name, f.outcome(time.Hour), "stays")
 		end(f)
 		check.Equal(t, "after "+name, f.outcome(time.Hour), "2 after 8s")

@@ -43,7 +43,7 @@ func (s *Server) hearAddress(r *remoting.Request, b Broker) []string {
 func (s *Server) keepChosenMaster(g *Group) {
 	s.mu.Lock()
 	f := s.following[g.Name]
-	stands := f != nil && f.letStand(g, s.table, s.clock.Now())
+	stands := f != nil && f.keepChosen(g, s.table, s.clock.Now())
 	s.mu.Unlock()
 	if stands {
 		s.log.Info("the master that an operator has chosen stays until it fails or the floating IP moves",
@@ -65,9 +65,10 @@ func (s *Server) nextFollowSwitch() (next adminext.MasterSwitch, found bool) {
 				continue
 			}
 			id := f.due(g, s.table, s.failed[name], now)
+			firstByName := !found || name < next.Group
 			if !leading {
 				f.since = now // A new leader waits the whole delay.
-			} else if id != noMaster && (!found || name < next.Group) {
+			} else if id != noMaster && firstByName {
 				from := g.Replicas[g.Master].host()
 				to := g.Replicas[id].host()
 				next = adminext.MasterSwitch{Group: name, From: from, To: to, Replica: id}

@@ -66,7 +66,7 @@ func TestSuccessorIsChosenByPriorityAndZoneBeforeLength(t *testing.T) {
 			s.report(2, 90)
 			s.report(3, 100)
 			tally := s.tally()
-			tally.facts.Alive[3] = Vitals{Priority: priority}
+			tally.heartbeats.Alive[3] = Vitals{Priority: priority}
 			best := tally.promote(election.Verdict{Complete: []int64{2, 3}}, InSync).Master
 			check.Equal(t, fmt.Sprint(zones, priority), best, want)
 		}
@@ -101,11 +101,11 @@ func TestReportCountsForItsLifeAndLifetime(t *testing.T) {
 	s := openElection(t, 0)
 	s.report(2, 100, restarted)
 	s.now = s.now.Add(2 * time.Second)
-	check.Equal(t, "counts after 2 s", s.tally().sealed(2), true)
+	check.Equal(t, "counts after 2 s", s.tally().hasSealed(2), true)
 	s.report(2, 100, restarted)
-	check.Equal(t, "open", s.tally().open, 2*time.Second)
+	check.Equal(t, "open", s.tally().collectingFor, 2*time.Second)
 	s.now = s.now.Add(2*time.Second + 1)
-	check.Equal(t, "counts later", s.tally().sealed(2), false)
+	check.Equal(t, "counts later", s.tally().hasSealed(2), false)
 	for name, c := range map[string]struct {
 		before, after election.Report
 		pause         time.Duration
@@ -129,7 +129,7 @@ func TestReportCountsForItsLifeAndLifetime(t *testing.T) {
 		"a later floor": func(r *election.Report) { r.Floor++ },
 	} {
 		s.report(2, 100, change)
-		check.Equal(t, name, s.tally().sealed(2), false)
+		check.Equal(t, name, s.tally().hasSealed(2), false)
 	}
 }
 
@@ -209,7 +209,7 @@ func TestLimitsOfTheState(t *testing.T) {
 	check.Equal(t, "last epoch", r.apply(&Elect{Name: testGroup, KnownEpoch: 1<<31 - 3}).Group.MasterEpoch, 1<<31-2)
 
 	g := Group{SyncStateSet: []int64{1}}
-	g.distrust(2)
+	g.removeTorn(2)
 	check.Equal(t, "doubtful outsiders", len(g.Doubtful), 0)
 
 	for _, refusal := range []func(string) error{

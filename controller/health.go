@@ -27,8 +27,9 @@ const (
 	reserveStep  = 32 << 10
 )
 
-// current returns the status on which this controller may act. Only the node's loop publishes one, so
-// a loop that stands still cannot withdraw its claim to lead. This does it in its place.
+// current returns the status on which this controller may act. Only the node's loop publishes a
+// status, so a loop that hangs would claim the leadership for ever. After stallLimit, current
+// therefore describes a follower that knows no leader.
 func (n *node) current() *Status {
 	status := n.status.Load()
 	turned := n.turned.Load()
@@ -81,7 +82,8 @@ func (s *Server) checkDisk() {
 	}
 	ratio := 1 - float64(available)/float64(total)
 	last := s.diskRatio.Swap(&ratio)
-	if ratio > adminext.MaxDiskRatio && (last == nil || *last <= adminext.MaxDiskRatio) {
+	hadRoom := last == nil || *last <= adminext.MaxDiskRatio
+	if ratio > adminext.MaxDiskRatio && hadRoom {
 		s.log.Warn("the controller's disk is almost full; free some space, because a failed write stops the controller",
 			zap.String("path", dir), zap.Int64("available", available))
 	}

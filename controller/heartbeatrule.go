@@ -3,17 +3,23 @@ package controller
 import (
 	"slices"
 
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// heartbeatRule is the electionRule below format level 3. It elects in one step, from the ends of the
-// logs that the last heartbeats have named.
+// heartbeatRule is the electionRule below format level 3. It elects in one step: Elect carries the
+// ends of the logs from the leader's last heartbeats, and the state machine chooses among them.
+// Old raft logs are replayed with this code, so its choices must never change.
 //
-// A heartbeat can be outdated, so its offset proves nothing. The rule rests on membership instead: a
-// replica in SyncStateSet or Eligible holds every acknowledged record. A replica that restarts with a
-// torn log breaks that premise, so its registration removes it from both. If that happens to all of
-// them, Doubtful remembers who they were, and the longest log among them wins.
+// A heartbeat can be outdated, so its offset proves nothing. The rule rests on membership instead:
+// a replica in SyncStateSet or Eligible holds every acknowledged record. A replica that leaves the
+// set stays eligible (Kafka's ELR) only if the rest is below the minimum that the master has
+// registered, because the master then confirms nothing without it. Java brokers register none.
+//
+// A replica that restarts with a torn log breaks that premise, so its registration removes it from
+// both. If that happens to all of them, Doubtful remembers who they were, and the longest log among
+// them wins.
 type heartbeatRule struct{}
 
 func (heartbeatRule) open(*Group, Seal) {}
@@ -35,31 +41,35 @@ func (heartbeatRule) alter(g *Group, c *AlterSyncStateSet) (election.Rule, []int
 
 func (heartbeatRule) register(g *Group, c *Register, old Replica) {
 	if c.ID == g.Master && c.MinInSync != old.MinInSync {
-		// The master may have confirmed records without them.
+		// Under another minimum the master may have confirmed records without these replicas.
 		g.Eligible = nil
 		g.Doubtful = nil
 	}
-	if c.torn(old) {
-		g.distrust(c.ID)
+	if c.isTorn(old) {
+		g.removeTorn(c.ID)
 		g.SyncStateSetEpoch++ // A master that knows the former process may have proposed a set with it.
 	}
 }
 
-// torn reports whether a starting replica may lack records that it has acknowledged. If it counts as
-// many starts as the process before it, its disk is an old copy.
-func (c *Register) torn(r Replica) bool {
-	return c.Incarnation != r.Incarnation &&
-		(c.Torn || r.Incarnation != 0 && Starts(c.Incarnation) == Starts(r.Incarnation))
+// isTorn reports whether a new process of a replica may lack records that the replica has
+// acknowledged. Either it says so, or it counts as many starts as the process before it, which
+// shows that its disk is an old copy.
+func (c *Register) isTorn(r Replica) bool {
+	if c.Incarnation == r.Incarnation {
+		return false
+	}
+	onOldDisk := r.Incarnation != 0 && Starts(c.Incarnation) == Starts(r.Incarnation)
+	return c.Torn || onOldDisk
 }
 
-// distrust removes a replica that may lack acknowledged records. If it is the last member, those that
-// were removed before are as good, and become eligible again.
-func (g *Group) distrust(id int64) {
+// removeTorn takes a replica that may lack acknowledged records out of the members. The last member
+// stays. It is then no better than those that were removed before it, so they become eligible too.
+func (g *Group) removeTorn(id int64) {
 	if !g.trusts(id) {
 		return
 	}
 	g.release(id)
-	if !g.trusts(id) {
+	if removed := !g.trusts(id); removed {
 		if !g.confirms(g.SyncStateSet) {
 			g.Doubtful = sorted(append(g.Doubtful, id))
 		}
@@ -76,6 +86,9 @@ func (g *Group) distrust(id int64) {
 func (heartbeatRule) elect(s *State, g *Group, c *Elect) Result {
 	e := &Election{Trigger: c.Trigger, Reason: c.Reason, OldMaster: g.Master}
 	winner, basis := c.choose(g)
+	if invariant.Enabled && winner != noMaster {
+		invariant.Check(g.trusts(winner) || g.MasterEpoch == 0 || c.Unclean, "%d is no member: %+v", winner, g)
+	}
 	epoch := max(g.MasterEpoch, c.KnownEpoch)
 	switch {
 	case winner != noMaster && winner == g.Master:
@@ -107,11 +120,16 @@ func (c *Elect) failure(g *Group) *code.Error {
 	return electionFailed("eligible are " + g.describe(g.members()) + "; any other replica needs --acceptLoss")
 }
 
-// promote makes winner the master. Members that are alive and healthy stay in the set, unless the
-// winner cannot start with such a set, or its log may differ from theirs.
+// promote makes winner the master. Members that are alive and healthy stay in the set, if the
+// winner was a member and has registered with inheritsSyncStateSet.
+//
+// A Java master has not, so it starts with a set of one, and is the only electable replica until
+// the others rejoin. With a larger set it would skip the truncation of an incomplete last record,
+// and append after it (AutoSwitchHAService.truncateInvalidMsg in 5.5.0).
 func (c *Elect) promote(g *Group, winner int64, basis Basis, epoch int32) *Group {
 	set := []int64{winner}
-	if g.Replicas[winner].Inherits && (basis == InSync || basis == FromELR) {
+	wasMember := basis == InSync || basis == FromELR
+	if g.Replicas[winner].Inherits && wasMember {
 		for _, id := range g.SyncStateSet {
 			if v, alive := c.Alive[id]; alive && !v.Sick {
 				set = append(set, id)
@@ -122,7 +140,7 @@ func (c *Elect) promote(g *Group, winner int64, basis Basis, epoch int32) *Group
 	g.MasterEpoch = epoch
 	g.setSyncStateSet(sorted(set))
 	if basis == FromRest || basis == First {
-		// their logs may end differently
+		// The logs of these replicas may differ from the new master's.
 		g.Eligible = nil
 		g.Doubtful = nil
 	}
@@ -135,8 +153,11 @@ type tier struct {
 	basis Basis
 }
 
-// choose returns the present master if it is alive and no other is named. Otherwise it returns the best
-// replica of the first tier in which one is alive. Java: DefaultElectPolicy.
+// choose returns the present master if it is alive and no other is named. Otherwise it returns the
+// best replica of the first tier in which one is alive: the SyncStateSet, the eligible replicas,
+// and with Unclean all others. A named replica wins if it is a live member, or with Unclean if no
+// member is alive; nobody wins in its place. Any live replica but a learner may be the first
+// master of a group. Java: DefaultElectPolicy.
 func (c *Elect) choose(g *Group) (winner int64, basis Basis) {
 	named := int64(noMaster)
 	if c.Trigger == ByOperator {

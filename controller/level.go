@@ -64,7 +64,7 @@ func (g *Group) raiseLevel(limit format.Level) {
 // controllers that have lost their disks neither finish an upgrade nor undo one.
 func (t *tally) firstLevel(master int64) format.Level {
 	switch report := t.reports[master]; {
-	case t.g.ID != 0:
+	case t.g.hasHistory():
 		return 0
 	case report.Log.End == 0:
 		return format.Current

@@ -12,6 +12,10 @@ import (
 	"github.com/castor-mq/castor/internal/base/vfs"
 )
 
+// A member learns that it has lost its log from memberFile beside an empty log, from the state's
+// record of who has joined (begin.go), or from a running member that has heard more from it than
+// its file holds (promise). It then rejoins as rejoin.go describes.
+
 const (
 	// memberFile is an empty file which says that the folder has had a log. Without it, a member
 	// whose storageFile is removed or emptied would take itself for new, and could found a quorum.

@@ -8,7 +8,8 @@ import (
 )
 
 // A controller of many groups pauses between operations that can serve many events at once. The
-// pauses grow with the number of groups, and a small cluster has none.
+// pauses grow with the number of groups, so that the cost of a scan does not multiply with the
+// number of events. A small cluster has none.
 const (
 	pacedGroups = 100
 	maxPause    = 50 * time.Millisecond

@@ -79,7 +79,8 @@ func (n *node) recordParticipant(id uint64, m *pb.Message) {
 	_, member := n.state.quorum.Members[id]
 	last, known := n.participants[id]
 	next := last.with(m)
-	if !member || known && next == last || m.GetType() == pb.MsgPreVote || m.GetType() == pb.MsgPreVoteResp {
+	unchanged := known && next == last
+	if !member || unchanged || m.GetType() == pb.MsgPreVote || m.GetType() == pb.MsgPreVoteResp {
 		return
 	}
 	n.mu.Lock()
@@ -94,13 +95,16 @@ func (n *node) expirePeers() {
 
 // levelOf returns the highest level that a present or wanted member is known to support.
 //
-// An absent founder that has never taken part holds nobody back, and must be upgraded if it is of an
-// earlier release. Otherwise controllers that have lost their disks would elect by the rule of level 1
-// until the last one starts.
+// An absent founder that has never taken part counts as current, and must be upgraded if it is of
+// an earlier release. Otherwise controllers that have all lost their disks would stay at level 1,
+// and elect by heartbeatRule, until the last of them starts.
 func (n *node) levelOf(m Member) format.Level {
 	id := raftID(m.ID)
 	peer, active := n.active[id]
-	if id == n.id || !active && n.standing(id) == Expected {
+	if id == n.id {
+		return format.Current
+	}
+	if !active && n.standing(id) == Expected {
 		return format.Current
 	}
 	return peer.levels.Max
@@ -171,8 +175,8 @@ func (n *node) proposeLevel(level format.Level, done func(error)) {
 	}})
 }
 
-// greetPeer answers a hello. A controller that cannot read the log is told that it is no member: an
-// error would look like an absent quorum, and it might found another one.
+// greetPeer answers a hello. A controller that is too old to read the log is told that it is no
+// member. It would take an error for an absent quorum, and might found another one.
 func (s *Server) greetPeer(id uint64, sender peerInfo) greeting {
 	g := s.node.greet(id)
 	if level := s.Status().Level; sender.levels.Max < level {

@@ -34,8 +34,8 @@ const (
 	expectTime = 5 * time.Second
 )
 
-// expectedMaster is a master that is chosen but not yet elected. It keeps the groups that lose a
-// host together from all choosing the same one.
+// expectedMaster is a master that is chosen but not yet elected. It already counts for its host, so
+// that the groups which lose their masters together do not all choose the same host.
 type expectedMaster struct {
 	host  string
 	until time.Time
@@ -96,7 +96,7 @@ func (s *Server) planSwitches(limit int) adminext.MasterPlan {
 		maps.DeleteFunc(s.tried, func(_ Broker, at time.Time) bool { return now.Sub(at) >= retryTime })
 		p = newSpread(st, s.table, s.tried, now)
 		for name, f := range s.following {
-			if f.pins(now) {
+			if f.decidesMaster(now) {
 				p.fix(name, "its master follows the floating IP")
 			}
 		}
@@ -128,7 +128,7 @@ func (s *Server) rebalanceMasters(r *remoting.Request) error {
 	return r.OK(nil, fastjson.Marshal(&plan))
 }
 
-// pendingSwitch is the next switch, and the time since which it has been that.
+// pendingSwitch is the first switch of the plan, and the time since which it has been the first.
 type pendingSwitch struct {
 	next  adminext.MasterSwitch
 	since time.Time
@@ -169,8 +169,8 @@ func (s *Server) spreadMaster(ctx context.Context, to adminext.MasterSwitch) err
 	return s.switchMaster(ctx, to, fmt.Sprintf("masters are spread from %s to %s", to.From, to.To))
 }
 
-// switchMaster makes one planned switch, and waits for its election. Unlike an operator's election, it
-// leaves a master in place that cannot hand over in order.
+// switchMaster makes one planned switch, and waits for its election. Unlike an operator's election,
+// it leaves a master in place that cannot finish its pending requests first.
 func (s *Server) switchMaster(ctx context.Context, to adminext.MasterSwitch, reason string) error {
 	if !s.switching.TryLock() {
 		return errors.New("another switch is in progress")

@@ -36,8 +36,8 @@ const (
 
 const troubleLost = "its log is lost, and it rejoins when the other controllers have a leader"
 
-// promise is the furthest that a member has bound itself in its messages. It has stored all of
-// that before it sent them, so a file with less is outdated.
+// promise is the highest term, vote and entry that a member's raft messages have shown. Raft stores
+// those before it sends the messages, so a file that holds less is an outdated copy.
 type promise struct {
 	Term  uint64
 	Voted bool   // It has voted in Term.

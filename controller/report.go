@@ -6,9 +6,10 @@ import (
 	"github.com/castor-mq/castor/internal/base/codec"
 )
 
-// A compact report replaces JSON from format level 2 on, because a report lists every broker. It is
-// the byte compactReport and the sender's id, and then for each broker its group, id, epoch, log
-// end, priority and sickness (0 or 1). Numbers are varints, and strings follow their length.
+// A Report tells the leader which brokers another controller hears; it is no election.Report. It
+// lists every broker, so from format level 2 on a compact form replaces JSON. That is the byte
+// compactReport and the sender's id, and then for each broker its group, id, epoch, log end,
+// priority and sickness (0 or 1). Numbers are varints, and strings follow their length.
 const compactReport = 1
 
 // sightingBytes is a low estimate of the size of one broker in a compact report.
@@ -30,7 +31,8 @@ func (r *Report) encodeCompact() []byte {
 func (r *Report) decodeCompact(b []byte) error {
 	d := codec.NewReader(b, errBadReport)
 	r.Alive = make([]Sighting, 0, len(b)/sightingBytes)
-	for r.From = d.Text(); d.Len() > 0; {
+	r.From = d.Text()
+	for d.Len() > 0 {
 		r.Alive = append(r.Alive, Sighting{
 			Broker{d.Text(), d.Int()}, Vitals{int32(d.Int()), d.Int(), int32(d.Int()), d.Int() != 0},
 		})

@@ -11,7 +11,8 @@ import (
 
 // A revival turns a controller that has lost its quorum into a new quorum of one, and restricts each
 // group to the replicas of one zone. This file computes the new state, revive.go installs it, and
-// fence.go stops the other site. A revival without a zone keeps every replica.
+// fence.go stops the other site. A revival without a zone fences no replica. It drops the groups'
+// epochs and sets instead, and the controller learns them from the stores again.
 
 // epochsPerGeneration divides master epochs into generations. A revival begins the next generation,
 // so brokers and name servers prefer its masters to any that the former quorum elects meanwhile.
@@ -61,7 +62,8 @@ func planRevival(
 	return p, nil
 }
 
-// relearnGroup drops a record that may be stale. The replicas restore it, and keep their roles until then.
+// relearnGroup drops a record that may be stale. The replicas restore it, and keep their roles
+// until then.
 func (p *revival) relearnGroup(g *Group) {
 	if g.level() >= format.Level3 {
 		p.state.groups[g.Name] = g.withoutHistory()
@@ -88,7 +90,9 @@ func (p *revival) addGroup(g *Group, alive map[int64]Vitals) error {
 	g.Doubtful = nil
 	var fenced []int64
 	for id, r := range g.Replicas {
-		if _, heard := alive[id]; r.Zone != p.zone && (!r.Learner || !heard) {
+		_, heard := alive[id]
+		isLiveLearner := r.Learner && heard
+		if r.Zone != p.zone && !isLiveLearner {
 			fenced = append(fenced, id)
 			delete(g.Replicas, id)
 		}
@@ -114,13 +118,14 @@ func (p *revival) assess(g *Group, local []int64, alive map[int64]Vitals) {
 	zones := max(2, g.countZones(g.electable()))
 	for _, id := range g.electable() {
 		_, heard := alive[id]
+		mayConfirmWithoutZone := g.Revived || int(g.Replicas[id].MinZones) < zones
 		var risk string
 		switch isLocal := slices.Contains(local, id); {
 		case isLocal && !heard:
 			risk = "sends no heartbeats and may have the longest log"
 		case !isLocal && heard:
 			risk = "is still running in another zone"
-		case !isLocal && (g.Revived || int(g.Replicas[id].MinZones) < zones):
+		case !isLocal && mayConfirmWithoutZone:
 			risk = "may have acknowledged messages without this zone (minInSyncZones)"
 		default:
 			continue

@@ -36,7 +36,8 @@ func (s *Server) reviveSite(r *remoting.Request) error {
 	if err := json.Unmarshal(r.Body, &req); err != nil {
 		return code.New(code.InvalidParameter, "body: %v", err)
 	}
-	if err := checkName(fieldZone, req.Zone); err != nil && (!req.AllZones || req.Zone != "") {
+	namesZone := !req.AllZones || req.Zone != ""
+	if err := checkName(fieldZone, req.Zone); err != nil && namesZone {
 		return err
 	}
 	if err := s.checkQuorumLost(); err != nil {

@@ -7,20 +7,22 @@ import (
 
 // electionRule holds all that differs between the two ways in which a group gets a master.
 //
-// sealRule (seal.go) is the rule of package election, which has a model. It needs replicas that promise
-// an epoch and report their logs for it, and so a group of format level 3. heartbeatRule
-// (heartbeatrule.go) serves Java brokers, groups during an upgrade, and old entries of the raft log.
+// sealRule (seal.go) is the rule of package election. It needs replicas that stop following and
+// report their logs, and so a group of format level 3. heartbeatRule (heartbeatrule.go) serves Java
+// brokers, groups during an upgrade, and old entries of the raft log.
 //
 // The level is replicated state and never falls. All controllers therefore apply an entry under the
 // same rule, and a group changes its rule at most once, in Group.adoptRule.
+//
+// An unpublished group is a clone that a command may still change; see State.publish.
 type electionRule interface {
 	// elect applies an Elect that names a known group and its present epoch.
 	elect(s *State, g *Group, c *Elect) Result
 	// open records why an unpublished group is losing its master.
 	open(g *Group, why Seal)
-	// awaitsReports reports whether the next master is chosen from reports that replicas must be asked for.
+	// awaitsReports reports whether the group waits for a master that is chosen from reports.
 	awaitsReports(g *Group) bool
-	// register draws the consequences of a registration for an unpublished group. old is the replica before it.
+	// register updates an unpublished group after a registration. old is the replica before it.
 	register(g *Group, c *Register, old Replica)
 	// confirmRule returns the rule by which the master confirms records.
 	confirmRule(g *Group) election.Rule

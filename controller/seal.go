@@ -11,12 +11,16 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// Seal describes the election of a group that has no master.
+// This file holds the replicated commands of an election at format level 3.
+
+// Seal describes the open election of a group that has no master. To seal an epoch is to raise
+// MasterEpoch without naming a master, which makes the replicas stop following the former one.
 type Seal struct {
 	// Former is the last master. Unfit means that it was dead or sick.
 	Former int64 `json:",omitempty"`
 	Unfit  bool  `json:",omitempty"`
-	// Successor wins if its log is complete, and with AcceptLoss in any case.
+	// Successor is the replica that an operator or a planned switch has named. It wins if the rule
+	// finds it complete. With AcceptLoss it wins whatever its log lacks.
 	Successor  int64 `json:",omitempty"`
 	AcceptLoss bool  `json:",omitempty"`
 
@@ -24,8 +28,8 @@ type Seal struct {
 	Reason  string  `json:",omitempty"`
 }
 
-// sealRule is the electionRule of package election. An Elect only seals the group's epoch. The leader
-// then collects the reports (ballot.go), and a promotion names the master of that epoch.
+// sealRule is the electionRule of package election. An Elect only seals the group's epoch. The
+// leader then collects the reports (ballot.go), and a promotion names the master of that epoch.
 type sealRule struct{}
 
 func (sealRule) open(g *Group, why Seal) { g.Seal = why }
@@ -40,12 +44,18 @@ func (sealRule) canSwitch(*Group) bool { return true }
 
 func (sealRule) confirmRule(g *Group) election.Rule { return g.Rule }
 
-// alter lets present members stay unheard. The master hears them, and the controllers need not.
+// alter requires heartbeats only from the replicas that enter the set. One that stays may be cut
+// off from the controllers, and still acknowledge the master's records.
 func (sealRule) alter(g *Group, c *AlterSyncStateSet) (election.Rule, []int64) {
 	return cmp.Or(c.Rule, g.Rule), without(c.SyncStateSet, g.SyncStateSet)
 }
 
-// members returns the replicas of which all but Laggards hold every confirmed record.
+// hasHistory reports whether the controllers know who has been master and in sync in a group at
+// level 3. They do not before its first election, nor after they have lost or dropped its record.
+func (g *Group) hasHistory() bool { return g.ID != 0 }
+
+// members returns the SyncStateSet and the eligible replicas, for which Group.trusts is true. All
+// but Laggards of them hold each confirmed record, unless they have lost it in a restart.
 func (g *Group) members() []int64 { return sorted(slices.Concat(g.SyncStateSet, g.Eligible)) }
 
 // membership returns the record that the group's stores keep.
@@ -83,7 +93,8 @@ func (g *Group) adoptRule() {
 
 func (sealRule) check(g *Group) {
 	invariant.Check(g.Master == noMaster || slices.Contains(g.SyncStateSet, g.Master), "master outside the set: %+v", g)
-	invariant.Check(g.Master == noMaster || g.ID != 0 && g.Rule.Valid(maxReplicas), "master without a rule: %+v", g)
+	hasRule := g.hasHistory() && g.Rule.Valid(maxReplicas)
+	invariant.Check(g.Master == noMaster || hasRule, "master without a rule: %+v", g)
 	invariant.Check(g.Master == noMaster || g.Seal == Seal{}, "master of a sealed epoch: %+v", g)
 	invariant.Check(len(g.members()) == len(g.SyncStateSet)+len(g.Eligible), "eligible and in the set: %+v", g)
 	for _, id := range g.members() {
@@ -92,6 +103,8 @@ func (sealRule) check(g *Group) {
 	}
 }
 
+// elect deposes the master, if it is dead or a successor is named, and seals the next epoch. In a
+// group without a master it only records the successor, or raises the sealed epoch further.
 func (sealRule) elect(s *State, g *Group, c *Elect) Result {
 	e := &Election{Trigger: c.Trigger, Reason: c.Reason, OldMaster: g.Master}
 	named := int64(noMaster)
@@ -99,13 +112,16 @@ func (sealRule) elect(s *State, g *Group, c *Elect) Result {
 		named = max(c.Broker, noMaster)
 	}
 	master, masterLives := c.Alive[g.Master]
-	if masterLives && (named == noMaster || named == g.Master && !c.AcceptLoss) {
+	onlyNamesMaster := named == g.Master && !c.AcceptLoss
+	asksForNoChange := named == noMaster || onlyNamesMaster
+	if masterLives && asksForNoChange {
 		return keepMaster(g, e)
 	}
 	e.Outcome = NoMaster
-	if reason := c.objection(g, named); reason != "" {
+	if reason := c.refusalReason(g, named); reason != "" {
 		return Result{Group: g, Election: e, Err: electionFailed(reason)}
 	}
+	oldEpoch := g.MasterEpoch
 	g = g.clone()
 	if g.Master != noMaster {
 		g.dismiss()
@@ -118,21 +134,34 @@ func (sealRule) elect(s *State, g *Group, c *Elect) Result {
 		g.Seal.Reason = c.Reason
 	}
 	g.MasterEpoch = max(g.MasterEpoch, c.KnownEpoch+1)
+	if invariant.Enabled {
+		// A promotion would otherwise give the deposed master's epoch to a second master.
+		invariant.Check(e.OldMaster == noMaster || g.MasterEpoch > oldEpoch, "deposed within its epoch: %+v", g)
+	}
 	res := s.publish(g)
 	res.Sealed = true
-	if e.OldMaster != noMaster && !slices.ContainsFunc(g.members(), c.lives) {
+	// The promotion reports the outcome. Without a live member none will follow soon, so the loss
+	// of the master is reported now.
+	if e.OldMaster != noMaster && !slices.ContainsFunc(g.members(), c.isAlive) {
 		res.Election = e
 	}
 	return res
 }
 
-func (c *Elect) lives(id int64) bool {
+func (c *Elect) isAlive(id int64) bool {
 	_, alive := c.Alive[id]
 	return alive
 }
 
-// objection returns the reason why the epoch is not sealed in favour of a replica, or "".
-func (c *Elect) objection(g *Group, named int64) string {
+// allowsOutsider reports whether a replica that is not a member may be named as the successor.
+// enableElectUncleanMaster allows that only in a group without a master.
+func (c *Elect) allowsOutsider(g *Group) bool {
+	uncleanApplies := c.Unclean && g.Master == noMaster
+	return c.AcceptLoss || uncleanApplies
+}
+
+// refusalReason returns the reason why the epoch is not sealed for the named successor, or "".
+func (c *Elect) refusalReason(g *Group, named int64) string {
 	var fault string
 	switch {
 	case max(g.MasterEpoch, c.KnownEpoch) >= maxMasterEpoch:
@@ -141,9 +170,9 @@ func (c *Elect) objection(g *Group, named int64) string {
 		return ""
 	case !slices.Contains(g.electable(), named):
 		fault = "is a learner or is not registered"
-	case !c.lives(named):
+	case !c.isAlive(named):
 		fault = "is not running"
-	case !g.trusts(named) && g.ID != 0 && !c.AcceptLoss && (!c.Unclean || g.Master != noMaster):
+	case !g.trusts(named) && g.hasHistory() && !c.allowsOutsider(g):
 		fault = "may lack acknowledged messages, so its election needs --acceptLoss"
 	default:
 		return ""
@@ -155,15 +184,15 @@ func electionFailed(reason string) *code.Error {
 	return code.New(code.ControllerElectMasterFailed, "Failed to elect a new master: %s", reason)
 }
 
-// promotion names the master of a sealed epoch. It takes effect only if the facts that the leader
-// decided on still hold.
+// promotion names the master of a sealed epoch. Other entries may be committed between the leader's
+// decision and this one. So it has no effect unless both epochs and the seal are as the leader saw
+// them, and no member of the new SyncStateSet has restarted, been replaced or become a learner.
 type promotion struct {
 	Name            string
 	Epoch, SetEpoch int32
 	Seal            Seal
 	Master          int64
-	// Lives has the incarnation in which each member of the new SyncStateSet has reported a log that
-	// holds every confirmed record.
+	// Lives is the new SyncStateSet, with the incarnation in which each member has reported.
 	Lives map[int64]int64
 	Basis Basis
 	Lossy bool   `json:",omitempty"` // See Group.LossEpoch.
@@ -180,7 +209,7 @@ func (c *promotion) apply(s *State) Result {
 	}
 	var set []int64
 	for id, life := range c.Lives {
-		if !g.runs(id, life) || g.Replicas[id].Learner {
+		if !g.isCurrentProcess(id, life) || g.Replicas[id].Learner {
 			return Result{Group: g}
 		}
 		set = append(set, id)
@@ -190,10 +219,11 @@ func (c *promotion) apply(s *State) Result {
 		Outcome: NewMaster, OldMaster: g.Seal.Former, Basis: c.Basis, Accepted: g.Seal.AcceptLoss,
 	}
 	g = g.clone()
-	if g.ID == 0 {
+	if !g.hasHistory() {
 		g.Rule = g.Replicas[c.Master].rule()
 	}
-	if g.ID == 0 || c.Basis == FromRest { // The other logs may end differently.
+	if !g.hasHistory() || c.Basis == FromRest {
+		// The logs of the former members may differ from the new master's, so none stays eligible.
 		g.SyncStateSet = nil
 		g.Eligible = nil
 		g.Laggards = 0
@@ -221,7 +251,7 @@ type forget struct {
 // outdatedBy reports whether the controllers have lost a decision that a store knows of.
 func (g *Group) outdatedBy(known *election.Membership) bool {
 	own := election.Membership{Epoch: g.MasterEpoch, SetEpoch: g.SyncStateSetEpoch}
-	return g.ID != 0 && known.Group == g.ID && known.Compare(&own) > 0
+	return g.hasHistory() && known.Group == g.ID && known.Compare(&own) > 0
 }
 
 func (c *forget) apply(s *State) Result {

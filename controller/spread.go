@@ -67,7 +67,7 @@ type movable struct {
 
 // newMovable returns the hosts among which a planned switch can move a group's master, or nil. They
 // are those of the healthy members that have the best priority, and that no switch has tried lately.
-// The obstacle says why it cannot move, or why it cannot move to one of those hosts yet.
+// The obstacle says why the master cannot move, or cannot move to one of those hosts yet.
 func newMovable(g *Group, alive map[int64]Vitals, tried map[Broker]time.Time) (_ *movable, obstacle string) {
 	fit := slices.DeleteFunc(slices.Clone(g.SyncStateSet), func(id int64) bool {
 		v, heard := alive[id]
@@ -108,8 +108,8 @@ func newMovable(g *Group, alive map[int64]Vitals, tried map[Broker]time.Time) (_
 // spread is a copy of what a plan needs, so that it can be made without locks.
 type spread struct {
 	masters map[string]int
-	groups  []*movable // Sorted by name.
-	fixed   map[string]string
+	groups  []*movable        // Sorted by name.
+	fixed   map[string]string // By group, why its master cannot move.
 }
 
 func newSpread(s *State, l *Liveness, tried map[Broker]time.Time, now time.Time) *spread {

@@ -8,7 +8,8 @@ import (
 )
 
 // At format level 3 a broker id belongs to one store. A broker with another store needs another id,
-// and replaces the replica that was registered at its address.
+// and replaces the replica that was registered at its address. Otherwise an emptied store would
+// count as the member that had acknowledged records under that id. See package member.
 
 // maxReclaimedID bounds the ids that brokers may bring to controllers that have lost their data.
 const maxReclaimedID = 1 << 31

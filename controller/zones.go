@@ -117,8 +117,8 @@ func minima(ids []int64, compare func(a, b int64) int) []int64 {
 	return slices.DeleteFunc(slices.Clone(ids), func(id int64) bool { return compare(id, least) != 0 })
 }
 
-// preferred returns the healthy member of the SyncStateSet with the best priority. The master wins
-// ties, and also if it is unfit for a planned switch.
+// preferred returns the healthy member of the SyncStateSet with the best priority. It returns the
+// master on a tie, and also if a planned switch away from the master is not possible.
 func (g *Group) preferred(alive map[int64]Vitals) int64 {
 	best := g.Master
 	if v, ok := alive[best]; !ok || v.Sick || !g.election().canSwitch(g) {

@@ -85,7 +85,8 @@ func (d *directory) learn(list string, fromLeader bool) bool {
 	for entry := range strings.SplitSeq(strings.Clone(list), ";") {
 		id, addr, _ := strings.Cut(entry, ":")
 		_, _, err := net.SplitHostPort(addr)
-		if err == nil && members[id] == "" && len(members) < maxControllers && (local || !isLoopback(addr)) {
+		reachable := local || !isLoopback(addr)
+		if err == nil && members[id] == "" && len(members) < maxControllers && reachable {
 			members[id] = addr
 		}
 	}

@@ -56,12 +56,16 @@ func (m *Member) saveRole() error {
 	return err
 }
 
-// mayAssume reports whether the replica may be told the role. A master's role waits for saveRole.
+// mayAssume reports whether the replica may be told the role. The role of master waits until
+// saveRole has removed brokerIdentity-role, or a restart could make this broker follow and
+// acknowledge the master that it has replaced.
 func (m *Member) mayAssume(r Role) bool {
 	return r.Master == 0 || r.Master != m.ID() || m.clearedEpoch.Load() == r.Epoch
 }
 
-// loadRole returns the saved role if this broker may resume it, and otherwise the zero Role.
+// loadRole returns the saved role if this broker may resume it, and otherwise the zero Role. Only
+// an intact follower in the SyncStateSet may, and only if its master waits for the whole set. The
+// argument at savedRole does not hold for a master that confirms with fewer copies.
 func (m *Member) loadRole() Role {
 	var saved savedRole
 	if !m.loadCache(&m.roleFile, &saved) || saved.ID != m.ID() || saved.Addr != m.cfg.Addr {

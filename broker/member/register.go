@@ -13,7 +13,8 @@ import (
 	"github.com/castor-mq/castor/remoting/header"
 )
 
-// wishes are the values of the broker's keys that it registers again when they change.
+// wishes are the minimum size of the SyncStateSet and the number of copies that the broker's keys
+// ask for. The broker registers again when they change.
 type wishes struct{ minInSync, copies int32 }
 
 func (m *Member) currentWishes() wishes {
@@ -62,12 +63,14 @@ func (h *registration) AppendFields(w *header.Writer) {
 
 func (m *Member) register(ctx context.Context) answer {
 	h := &registration{wishes: m.currentWishes(), placement: m.placement(), learner: m.cfg.Learner}
-	// The answer may be lost, so a stricter rule counts from now on.
+	// The controllers may record this request although its answer is lost. They would then rely on
+	// its minimums, so stricter ones apply from now on.
 	m.promised.Store(max(h.minInSync, m.promised.Load()))
 	m.promisedZones.Store(max(h.placement.MinZones, m.promisedZones.Load()))
 	torn := m.cfg.Torn != nil && m.cfg.Torn()
-	// Below level 3, the controllers take note of a loss only at the beginning of a life.
-	if m.life.Load() == 0 || m.outdated != 0 || torn && m.registered.Load() && !m.seals {
+	// Below level 3 the controllers take note of a torn log only from a new incarnation.
+	tornWhileRunning := torn && m.registered.Load() && !m.seals
+	if m.life.Load() == 0 || m.outdated != 0 || tornWhileRunning {
 		if err := m.begin(); err != nil {
 			return answer{err: err}
 		}
@@ -94,13 +97,17 @@ func (m *Member) register(ctx context.Context) answer {
 			m.cfg.Mended()
 		}
 	case a.code == code.ControllerBrokerIDInvalid:
-		m.resumable = Role{} // The store may be a copy.
+		m.resumable = Role{} // The store may be a copy, which must not acknowledge under this id.
 		_, a.otherStore = r.Ext(election.FieldOtherStore)
 		if a.otherStore {
-			m.log.Warn("the broker id belongs to another store, so this one joins as a new replica", zap.Int64("id", m.ID()))
+			m.log.Warn("the broker id belongs to another store, so this one joins as a new replica",
+				zap.Int64("id", m.ID()))
 			m.store.update(func(id *storeIdentity) { id.Replica = 0 })
 			m.registered.Store(false)
-		} else if m.outdated = laterStarts(r, m.life.Load()); m.outdated != 0 && m.cfg.Election != nil {
+			break
+		}
+		m.outdated = laterStarts(r, m.life.Load())
+		if m.outdated != 0 && m.cfg.Election != nil {
 			a.err = m.cfg.Election.Disown() // The store is an old copy.
 		}
 	}
@@ -138,9 +145,12 @@ func (m *Member) noteRegistered(h *registration, r *remoting.Reply) {
 	m.registered.Store(true)
 }
 
-// mayWeaken reports whether the registered rule may replace a stricter one. Below level 3 a master
-// applies it from then on, so the answer must show that this broker is still master of its epoch.
-// At level 3 a master applies the rule of its role, and these promises do not matter.
+// mayWeaken reports whether the minimums that were just registered may replace stricter ones.
+//
+// Below level 3 a master confirms by them from then on. If it has been deposed meanwhile, its
+// successor may be a replica that was eligible under the stricter minimum, and must not miss a
+// confirmed record. So the answer must show that this broker is still master of its epoch. At level
+// 3 a master applies the rule of its role, and the registered minimums do not matter.
 func (m *Member) mayWeaken(r *remoting.Reply) bool {
 	role := m.known()
 	if m.toldEpoch.Load() != role.Epoch {
@@ -158,8 +168,8 @@ func (m *Member) promisesMore() bool {
 	return m.promised.Load() != m.wishes.minInSync || m.promisedZones.Load() != m.placed.MinZones
 }
 
-// laterStarts returns the number of starts that the controllers know of, if that is at least the
-// number in a life, and otherwise 0.
+// laterStarts returns the number of starts that the controllers know of this broker, if that is not
+// below the number in its present incarnation. The store is then an old copy. Otherwise it returns 0.
 func laterStarts(r *remoting.Reply, life int64) int64 {
 	text, _ := r.Ext("incarnation")
 	known, err := strconv.ParseInt(text, 10, 64)

@@ -14,6 +14,8 @@ import (
 	"github.com/castor-mq/castor/remoting/header"
 )
 
+// This file is the broker's side of an election at format level 3; see package election.
+
 // sealWait is how long a report waits for the replica to stop following.
 const sealWait = 100 * time.Millisecond
 
@@ -62,7 +64,9 @@ func (m *Member) readMembership(r *remoting.Reply) (*election.Membership, error)
 }
 
 // noteMembership compares the controllers' record with the store's, and keeps the newer one. It
-// reports whether the replica may be told the role that came with the record.
+// reports whether the replica may be told the role that came with the record. A role without a
+// master is always safe. One with a master is not if the record is of another group, or older than
+// the store's.
 func (m *Member) noteMembership(group *election.Membership) (usable bool) {
 	known := m.store.get().Known
 	foreign := known.Group != 0 && group.Group != 0 && known.Group != group.Group
@@ -73,7 +77,8 @@ func (m *Member) noteMembership(group *election.Membership) (usable bool) {
 	if group.Master == 0 {
 		return true
 	}
-	if foreign || known.Group != 0 && group.Compare(&known) < 0 {
+	outdated := known.Group != 0 && group.Compare(&known) < 0
+	if foreign || outdated {
 		return false
 	}
 	m.latest.Store(group)
@@ -88,8 +93,9 @@ func (m *Member) noteMembership(group *election.Membership) (usable bool) {
 	return true
 }
 
-// CaughtUp makes a new store one of the group's, if it has held a master's whole log. That needs no
-// controller: were they to lose their disks first, the store would found another group with this log.
+// CaughtUp records the group's membership in a new store, once that has held a master's whole log.
+// It does not wait for another answer of the controllers. If they lost their disks before that, the
+// store would name no group, and would found another one with this group's log.
 func (m *Member) CaughtUp() {
 	group := m.latest.Load()
 	if group == nil || m.GroupID() != 0 || !m.cfg.Election.Report().Continuous {
@@ -105,26 +111,32 @@ func (m *Member) CaughtUp() {
 	m.unsaved.Send()
 }
 
-// resign ends the present role, which other controllers have given or which names a former id.
+// resign replaces the present role by one without a master. It is for a role that other controllers
+// than the present ones have given, or that names a former id of this broker.
 func (m *Member) resign() {
 	if r := m.known(); r.Master != 0 {
 		m.offer(Role{Epoch: r.Epoch + 1})
 	}
 }
 
-// sendReport tells the controllers about the log, for the role that they have named last.
+// sendReport describes the log to the controllers.
+//
+// A report with Sealed promises that the log takes nothing more from an earlier master, even after
+// a restart. That needs three things: this broker has adopted the controllers' last answer, which
+// has no master; the replica has stopped following; and brokerIdentity-role, from which a restart
+// would follow the old master again, is removed. If the broker has not adopted that answer, Floor
+// asks the controllers for an epoch above the one that it knows.
 func (m *Member) sendReport(ctx context.Context) answer {
 	listed := m.listedPeers(ctx)
 	known := m.known()
 	asked := m.answered
-	sealed := known.Master == 0 && known.Epoch > 0 && known.Epoch == asked.Epoch && known.SetEpoch == asked.SetEpoch
+	adopted := known.Master == 0 && known.Epoch > 0 && known.Epoch == asked.Epoch && known.SetEpoch == asked.SetEpoch
 	report := m.cfg.Election.Report()
 	if report.Withheld {
 		return answer{}
 	}
-	// Without brokerIdentity-role, a restart cannot lead the replica back to the old master.
-	ready := func() bool { return report.Sealed == known.Epoch && m.clearedEpoch.Load() == known.Epoch }
-	for deadline := m.clk.Now().Add(sealWait); sealed && !ready() && m.clk.Now().Before(deadline); {
+	stopped := func() bool { return report.Sealed == known.Epoch && m.clearedEpoch.Load() == known.Epoch }
+	for deadline := m.clk.Now().Add(sealWait); adopted && !stopped() && m.clk.Now().Before(deadline); {
 		if !m.rest(ctx, sealWait, m.wake) {
 			break
 		}
@@ -132,10 +144,10 @@ func (m *Member) sendReport(ctx context.Context) answer {
 			return answer{}
 		}
 	}
-	if !sealed || !ready() {
+	if !adopted || !stopped() {
 		report.Sealed = 0
 	}
-	if !sealed {
+	if !adopted {
 		report.Floor = max(report.Floor, known.Epoch+1)
 	}
 	report.Incarnation = m.Life()

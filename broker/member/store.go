@@ -45,8 +45,8 @@ type storeFile struct {
 	identity storeIdentity
 }
 
-// load reads the file, or draws a new identity if it is missing or damaged. Nothing then relies on what
-// the store has acknowledged, so that is safe.
+// load reads the file, or draws a new identity if it is missing or damaged. That is safe, because
+// the store then joins as a new replica, and no election relies on what it has acknowledged before.
 func (f *storeFile) load(log *zap.Logger) error {
 	text, err := f.fs.ReadFile(f.path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -60,7 +60,8 @@ func (f *storeFile) load(log *zap.Logger) error {
 	if err = cmp.Or(codec.CheckJSON(text), json.Unmarshal(text, &id)); err == nil {
 		_, err = election.Decode[election.Membership](election.Encode(id.Known))
 	}
-	if err == nil && (id.Store == 0 || max(id.Store, id.Known.Group) > math.MaxInt64 || id.Replica < 0) {
+	outOfRange := id.Store == 0 || max(id.Store, id.Known.Group) > math.MaxInt64 || id.Replica < 0
+	if err == nil && outOfRange {
 		err = errors.New("an id is out of range")
 	}
 	if err != nil {

@@ -186,7 +186,8 @@ func (s *Service) divertOnMaster(v *message.View) error {
 	return s.divert(v)
 }
 
-// repeatable reports whether consumers make a change again if it is lost. Operators do not.
+// repeatable reports whether a change is one that consumers make again if it is lost. An operator's
+// change is not.
 func (s *Service) repeatable(c *state.Change) bool {
 	switch c.Kind {
 	case state.KindTopicPut:
@@ -235,7 +236,7 @@ func (s *Service) divertMessage(v *message.View) error {
 	d := rocketmq.Escape.Draft(v, v.StoreHost(), nil)
 	d.Topic = string(v.Topic())
 	d.QueueID = v.QueueID()
-	d.SysFlag = d.SysFlag &^ message.FlagTransactionMask
+	d.SysFlag &^= message.FlagTransactionMask
 	plain, err := encode(&d, v.StoreTimestamp())
 	if err != nil {
 		return err

@@ -67,7 +67,7 @@ func (l *sideLog) append(entries ...entry) (at int64, _ error) {
 		return 0, errors.Join(err, l.file.Truncate(l.end))
 	}
 	at = l.end
-	l.end = l.end + int64(len(b))
+	l.end += int64(len(b))
 	return at, nil
 }
 

@@ -18,7 +18,11 @@
 //	watch.go  reading the other replicas' clocks, and saving the time for the next start
 package grouptime
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/castor-mq/castor/internal/base/invariant"
+)
 
 // All times and lengths are in milliseconds.
 const (
@@ -28,10 +32,10 @@ const (
 	smallStep = 1000
 	// tolerance is the difference up to which clocks agree.
 	tolerance = 10_000
-	// lasting is how long a step must last before it is followed without a majority.
-	lasting = 60_000
-	// doubting is how long the time before such a step is remembered.
-	doubting = 3600_000
+	// minStepDuration is how long a step must last before it is followed without a majority.
+	minStepDuration = 60_000
+	// doubtDuration is how long the time before such a step is remembered.
+	doubtDuration = 3600_000
 	// expirySpeed is how many times faster than the present the time of expiry catches up.
 	expirySpeed = 10
 )
@@ -70,9 +74,10 @@ type timeline struct {
 	agreed bool
 	// stepped means that a step in doubt was seen while this process ran.
 	stepped bool
-	// These monotonic times say since when the wall clock has been apart from the time with no other
-	// clock against it, since when former is in use, and when the time has last jumped in doubt.
-	apartSince, formerSince, jumpedAt int64
+	// These three are monotonic times.
+	apartSince  int64 // Since when the wall clock differs from the time, with no clock against it.
+	formerSince int64 // Since when former is in use.
+	jumpedAt    int64 // When the time has last jumped without a majority.
 
 	// wallSkew is how far the own wall clock is ahead of the time. peerSkew is how far the time is
 	// ahead of that of another replica, while no majority decides between them.
@@ -112,6 +117,9 @@ func (t timeline) observe(o observation) timeline {
 		t = t.undecided(o, before)
 	}
 	t.wallSkew = o.wall - t.offset
+	if invariant.Enabled {
+		invariant.Check(t.former <= t.expiry && t.expiry <= max(t.offset, t.former), "expiry out of range: %+v", t)
+	}
 	return t
 }
 
@@ -155,13 +163,14 @@ func (t timeline) undecided(o observation, before int64) timeline {
 	})
 	step := distance(o.wall, t.offset)
 	takenBack := t.former-smallStep <= o.wall && o.wall <= t.offset
+	harmless := step <= smallStep || takenBack
 	switch {
-	case step <= noise, !contradicted && (step <= smallStep || takenBack):
+	case step <= noise, !contradicted && harmless:
 		t.offset = o.wall
 		t.apartSince = o.now
 	case contradicted:
 		t.apartSince = o.now
-	case o.now-t.apartSince >= lasting:
+	case o.now-t.apartSince >= minStepDuration:
 		t.offset = o.wall
 		t.apartSince = o.now
 		t.stepped = true
@@ -190,7 +199,7 @@ func (t timeline) weighDoubt(o observation) timeline {
 		t.former = t.offset
 		t.stepped = false
 		t.formerSince = o.now
-	case o.now-t.formerSince >= doubting:
+	case o.now-t.formerSince >= doubtDuration:
 		t.former = min(t.offset, t.expiry)
 		t.stepped = false
 		t.formerSince = o.now
@@ -212,7 +221,7 @@ func (t timeline) skew() int64 {
 	return t.wallSkew
 }
 
-// outvoted reports whether the own wall clock is wrong by the word of other replicas.
+// outvoted reports whether the own wall clock differs from a time that a majority has confirmed.
 func (t timeline) outvoted() bool { return t.agreed && distance(t.wallSkew, 0) > tolerance }
 
 func distance(a, b int64) int64 { return max(a-b, b-a) }

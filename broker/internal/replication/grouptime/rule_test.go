@@ -129,7 +129,7 @@ func TestPairThatCannotDecideSaysSo(t *testing.T) {
 func TestSingleBrokerIgnoresAShortStep(t *testing.T) {
 	g := newGroup(0)
 	g.walls[0] = 4 * day
-	g.pass(lasting - 2*second)
+	g.pass(minStepDuration - 2*second)
 	expectNear(t, "the time", g.lines[0].offset, 0)
 	expectNear(t, "the skew", g.lines[0].skew(), 4*day)
 	g.walls[0] = 500
@@ -141,7 +141,7 @@ func TestSingleBrokerIgnoresAShortStep(t *testing.T) {
 func TestSingleBrokerFollowsALastingStepWithCare(t *testing.T) {
 	g := newGroup(0)
 	g.walls[0] = 4 * day
-	g.pass(lasting + 10*minute)
+	g.pass(minStepDuration + 10*minute)
 	expectNear(t, "the time", g.lines[0].offset, 4*day)
 	expectNear(t, "the time of expiry", g.expiry(0), 90*minute)
 	expectNear(t, "the skew", g.lines[0].skew(), 4*day)

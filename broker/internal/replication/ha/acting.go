@@ -46,7 +46,8 @@ type ProgressRequest struct {
 	Offset     int64  `json:"offset"` // The master has stored all earlier bytes.
 }
 
-// shouldAct reports whether this slave is to act for a master that does not answer.
+// shouldAct reports whether this slave is to act for a master that does not answer. Only the broker
+// with the lowest id that the name servers list acts, so none does while they list the master.
 func (s *Slave) shouldAct() bool {
 	keys := s.cfg.Conf()
 	if len(s.group) == 0 { // Clients keep their routes while the name servers know nothing.
@@ -82,7 +83,7 @@ func (s *Slave) actLocked(ctx context.Context) {
 	s.notify()
 }
 
-// stopActingLocked makes this an ordinary slave that expects a master. An error is final.
+// stopActingLocked makes this an ordinary slave that expects a master. An error stops the broker.
 func (s *Slave) stopActingLocked() error {
 	if r := s.Role(); r.Acting {
 		r.term.SetDraining(true)
@@ -118,7 +119,8 @@ func (s *Slave) HandBack(q ProgressRequest) ([]byte, error) {
 		s.pausedUntil = time.Now().Add(actingPause)
 	}
 	if err == nil && len(chunk) == 0 && q.Offset > 0 {
-		s.handedBack, err = 0, s.cfg.Progress.Discard()
+		err = s.cfg.Progress.Discard()
+		s.handedBack = 0
 	}
 	return chunk, err
 }

@@ -168,8 +168,17 @@ func (c *Controlled) BrokerID() (int64, bool) {
 	if r.IsMaster {
 		return 0, true
 	}
-	// An empty broker of a group without a history must not make others wait for it (listedPeers).
-	return c.member.ID(), r.Epoch > 0 && (r.Master != 0 || c.cfg.Store.Log.End() > 0) && c.member.CheckGroup() == nil
+	return c.member.ID(), c.mayRegister(r)
+}
+
+// mayRegister reports whether a replica may register with the name servers. An empty one waits for
+// a master, because the first election of a group waits for every broker that they list.
+func (c *Controlled) mayRegister(r *Role) bool {
+	if r.Epoch <= 0 {
+		return false
+	}
+	hasMasterOrLog := r.Master != 0 || c.cfg.Store.Log.End() > 0
+	return hasMasterOrLog && c.member.CheckGroup() == nil
 }
 
 // ReplicaID implements Mode.

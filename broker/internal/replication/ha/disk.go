@@ -18,8 +18,8 @@ const (
 	stallCheckInterval = 50 * time.Millisecond
 	// staleRouteLifetime is how long clients may use an outdated route. They poll every 30 s.
 	staleRouteLifetime = 35 * time.Second
-	// briefStall is how long a broker bears a stall that it has noticed, unless it knows that other
-	// disks work. Neither its removal from the set nor an election shows that.
+	// briefStall is how long a stall must last before it stops the broker, unless the broker knows
+	// that the other disks work. Neither its removal from the set nor an election shows that.
 	briefStall = 2500 * time.Millisecond
 )
 
@@ -54,6 +54,7 @@ func (c *Controlled) WatchDisk(ctx context.Context) error {
 		if write, sync := st.Log.Waits(); max(write, sync) < diskCheckInterval {
 			wasMaster = r.Master == c.member.ID()
 		}
+		onlyThisDiskHangs := func() bool { return wasMaster && c.overtakenBy(ctx, r.MasterAddr) && st.Stalled() }
 		switch {
 		case r.Master == 0:
 		case inSync && stalled:
@@ -63,7 +64,7 @@ func (c *Controlled) WatchDisk(ctx context.Context) error {
 		case inSync:
 			lastInSync = now
 		case !stalled || now.Sub(lastInSync) >= staleRouteLifetime:
-		case !now.Before(exitAt) || wasMaster && c.overtakenBy(ctx, r.MasterAddr) && st.Stalled():
+		case !now.Before(exitAt) || onlyThisDiskHangs():
 			c.cfg.Log.Error("the disk hangs, and the others go on without this broker: "+
 				"it stops, so that clients turn to them; check the disk, then restart",
 				zap.Int64("master", r.Master), zap.Int32("epoch", r.Epoch))

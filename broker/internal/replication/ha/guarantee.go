@@ -33,7 +33,8 @@ func localGuarantee(c *conf.Broker) Guarantee {
 
 // BelowMinimum reports whether this master refuses sends for lack of in-sync replicas.
 func (g Guarantee) BelowMinimum() bool {
-	return g.Master && (g.InSync < g.MinInSync || g.Zones.belowMinimum())
+	tooFew := g.InSync < g.MinInSync || g.Zones.belowMinimum()
+	return g.Master && tooFew
 }
 
 // minimumKey names the keys that set MinInSync.

@@ -169,7 +169,8 @@ type Status struct {
 // Successor returns the connected in-sync replica with the longest log, or 0 if there is none.
 func (s Status) Successor() (best int64) {
 	for id, acked := range s.Acked {
-		if slices.Contains(s.Role.SyncStateSet, id) && (best == 0 || acked > s.Acked[best]) {
+		longest := best == 0 || acked > s.Acked[best]
+		if slices.Contains(s.Role.SyncStateSet, id) && longest {
 			best = id
 		}
 	}

@@ -57,7 +57,8 @@ func newMaster(cfg Config) (_ Mode, err error) {
 	rule := func() replica.Quorum { return quorumOf(cfg.Conf()) }
 	m.node, err = replica.NewFixedMaster(m.fixedNodeConfig(), rule, cfg.Store, cfg.FS, cfg.Log.Named("replica"))
 	expectsSlaves := keys.BrokerRole == "SYNC_MASTER" || keys.TotalReplicas > 1 || keys.EnableJavaReplication
-	if err == nil && (expectsSlaves || m.followers != nil) {
+	needsPort := expectsSlaves || m.followers != nil
+	if err == nil && needsPort {
 		err = m.OpenPort()
 	}
 	if rule().Copies > 1 {

@@ -43,9 +43,12 @@ func (c *Controlled) syncMinimum() {
 // copies returns the number of copies that the keys ask for, or 0 for the whole set.
 func (c *Controlled) copies() int {
 	keys := c.cfg.Conf()
-	// Below level 3, copies are not safe, and they are not counted by zone.
-	if c.member.Level() < format.Level3 && (keys.EnableDLegerCommitLog || c.minZones() > 0) {
-		return 0
+	// Below level 3 an election may lose a record that only some members have, and copies are not
+	// counted by zone. A group that was promised a majority or zones then waits for the whole set.
+	if c.member.Level() < format.Level3 {
+		if keys.EnableDLegerCommitLog || c.minZones() > 0 {
+			return 0
+		}
 	}
 	return keys.Copies(c.member.FoundedLevel() >= format.Level3)
 }
@@ -91,6 +94,7 @@ func (c *Controlled) watchRedundancy(ctx context.Context) error {
 			continue
 		}
 		log := c.cfg.Log.With(zap.Int("inSync", g.InSync), zap.Int("minInSyncReplicas", g.MinInSync))
+		lackedRedundancy := last.BelowMinimum() || last.SingleCopy()
 		switch {
 		case g.Master && g.Zones.belowMinimum():
 			log.Error("sends are refused: start a replica in another zone, or lower minInSyncZones")
@@ -98,7 +102,7 @@ func (c *Controlled) watchRedundancy(ctx context.Context) error {
 			log.Error("sends are refused: start the other replicas, or lower " + g.minimumKey())
 		case g.SingleCopy():
 			log.Warn("messages are acknowledged with a single copy: no other replica is in sync")
-		case g.Master && (last.BelowMinimum() || last.SingleCopy()):
+		case g.Master && lackedRedundancy:
 			log.Info("messages are replicated again")
 		}
 		last = g

@@ -20,8 +20,9 @@ import (
 // With fixed roles no controller knows the id of the group, so a master and a slave compare the origins of
 // their logs. Logs that have lost or rewritten their ends still begin alike, and those of two groups do not.
 //
-// A comparison does not say which store is the wrong one. A slave that has followed a master since its own
-// start is the better witness than a master that is starting. In every other case the master is.
+// A comparison does not say which store is the wrong one. A slave that has followed a master since
+// its own start is a witness: it is believed over a master that is starting. In every other case the
+// master is believed.
 
 // originBytes is how much of a record is compared. It holds the checksum of the body, and the born time.
 const originBytes = 64
@@ -44,11 +45,11 @@ type Origin struct {
 	Witness bool `json:"witness,omitempty"`
 }
 
-// kinship is the result of a comparison of origins.
-type kinship int
+// originMatch is the result of a comparison of origins.
+type originMatch int
 
 const (
-	undecided kinship = iota
+	undecided originMatch = iota
 	sameOrigin
 	otherOrigin
 )
@@ -56,7 +57,7 @@ const (
 // judgeOrigin compares the own log with an answer. own has the sum at the offset of that answer, and says
 // in Shares whether the log has the answer's id. The ids decide only if the logs do not overlap, because
 // all groups of a cluster have the same.
-func judgeOrigin(own, other Origin) kinship {
+func judgeOrigin(own, other Origin) originMatch {
 	switch {
 	case own.SegmentSize != other.SegmentSize: // Older releases and Java state none.
 		return undecided
@@ -101,7 +102,7 @@ func AnswerOrigin(mode Mode, request Origin) Origin {
 }
 
 // compareOrigin compares this log with that of the broker at addr. It fails if that does not answer.
-func (l *roles) compareOrigin(ctx context.Context, addr string) (_ kinship, witness bool, _ error) {
+func (l *roles) compareOrigin(ctx context.Context, addr string) (_ originMatch, witness bool, _ error) {
 	log := l.cfg.Store.Log
 	question := Origin{SegmentSize: log.SegmentSize(), Offset: log.Min(), Identity: l.cfg.Cluster.Identity()}
 	text, _ := json.Marshal(question) // Numbers and strings always encode.

@@ -9,7 +9,7 @@ import (
 func TestJudgeOrigin(t *testing.T) {
 	for name, c := range map[string]struct {
 		own, other Origin
-		want       kinship
+		want       originMatch
 	}{
 		"the same record":              {Origin{Sum: 1, Identity: "a"}, Origin{Sum: 1, Identity: "b"}, sameOrigin},
 		"another group of the cluster": {Origin{Sum: 1, Shares: true}, Origin{Sum: 3, Shares: true}, otherOrigin},

@@ -14,7 +14,7 @@ const ProbationTime = 2 * time.Second
 var ErrProbation = errors.New(
 	"this broker has just started, and does not know yet whether its store belongs to this broker group")
 
-// probation is that time. The zero value has ended.
+// probation is the time in which a replica holds its clients. The zero value has ended.
 type probation struct{ until atomic.Pointer[time.Time] }
 
 func (p *probation) begin() { p.until.Store(new(time.Now().Add(ProbationTime))) }

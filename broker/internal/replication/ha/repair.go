@@ -22,7 +22,8 @@ func (m *Master) fetchRecords(ctx context.Context, offset int64, limit int) ([]b
 	for _, id := range slices.Sorted(maps.Keys(group)) {
 		// Without preceding bytes to compare, only a slave that follows is known to have this history.
 		_, follows := m.node.Status().Acked[id]
-		if id == 0 || offset < m.cfg.Store.Log.Min() && !follows {
+		mayDiffer := offset < m.cfg.Store.Log.Min() && !follows
+		if id == 0 || mayDiffer {
 			continue
 		}
 		records, failure := m.callSlave(ctx, group[id], code.FetchLogTail, fastjson.Marshal(&q))
@@ -42,7 +43,8 @@ func leadingRecords(records []byte, limit int) []byte {
 	end := 0
 	for end+message.BlankSize <= len(records) {
 		next := end + int(binary.BigEndian.Uint32(records[end:]))
-		if next < end+message.BlankSize || end > 0 && next > limit {
+		overLimit := end > 0 && next > limit
+		if next < end+message.BlankSize || overLimit {
 			break
 		}
 		end = min(next, len(records))

@@ -124,7 +124,8 @@ func (l *roles) takeOverFromJava(ctx context.Context, r *Role) error {
 	defer cancel()
 	defer context.AfterFunc(r.ctx, cancel)()
 	err := l.cfg.Store.CompleteJavaImport(ctx)
-	if err != nil && (ctx.Err() != nil || r.ctx.Err() != nil) {
+	interrupted := ctx.Err() != nil || r.ctx.Err() != nil
+	if err != nil && interrupted {
 		r.term.End()
 		return nil
 	}

@@ -44,8 +44,10 @@ func (l *roles) secure(cfg *replica.Config) {
 // format level 1 cannot encrypt it.
 func (l *roles) allowsPlaintext() bool {
 	keys := l.cfg.Conf()
-	return l.cfg.TLS.Mode() != remoting.TLSEnforcing || keys.EnableJavaReplication ||
-		keys.EnableControllerMode && l.cfg.Store.Level() < format.Level2
+	if l.cfg.TLS.Mode() != remoting.TLSEnforcing || keys.EnableJavaReplication {
+		return true
+	}
+	return keys.EnableControllerMode && l.cfg.Store.Level() < format.Level2
 }
 
 // replicaHosts remembers the addresses under which the group's replicas are registered.

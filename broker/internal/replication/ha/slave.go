@@ -37,7 +37,7 @@ type Slave struct {
 
 	mu          longlock.Mutex   // Guards changes of role and the fields below.
 	escape      *lifecycle.Group // Runs while this slave acts.
-	pausedUntil time.Time        // It does not act before.
+	pausedUntil time.Time        // This slave does not act before that time.
 	handedBack  int64            // The bytes of progress that the master was sent.
 	failure     error            // The store could not return to the state of its log.
 }
@@ -156,7 +156,10 @@ func (s *Slave) masterAnswers(ctx context.Context) bool {
 }
 
 func (s *Slave) follow(ctx context.Context) {
-	if addr := s.masterAddr; s.follower == nil && (addr != "" || s.cfg.Conf().HaMasterAddress != "") {
+	if s.follower != nil {
+		return
+	}
+	if addr := s.masterAddr; addr != "" || s.cfg.Conf().HaMasterAddress != "" {
 		s.follower = lifecycle.New(ctx)
 		s.follower.Go("replication", func(ctx context.Context) error { return s.node.Follow(ctx, addr) })
 	}

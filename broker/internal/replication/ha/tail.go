@@ -46,9 +46,11 @@ func expectedSlaves(c *conf.Broker) int {
 
 // isFinal reports whether asking a slave again could not change the outcome.
 func isFinal(outcome error) bool {
-	refusal, ok := errors.AsType[*code.Error](outcome)
-	return outcome == nil ||
-		ok && (refusal.Code == code.RequestCodeNotSupported || refusal.Code == code.InvalidParameter)
+	refusal, refused := errors.AsType[*code.Error](outcome)
+	if !refused {
+		return outcome == nil
+	}
+	return refusal.Code == code.RequestCodeNotSupported || refusal.Code == code.InvalidParameter
 }
 
 func (s *tailSearch) done() bool {
@@ -80,7 +82,8 @@ func (m *Master) RecoverTail(ctx context.Context) error {
 	m.checkOrigin(ctx)
 	st := m.cfg.Store
 	_, powerLoss := st.Sound()
-	if m.CheckGroup() != nil || !powerLoss && len(m.followers) == 0 {
+	nothingToFetch := !powerLoss && len(m.followers) == 0
+	if m.CheckGroup() != nil || nothingToFetch {
 		return nil
 	}
 	m.doubt.Store(&tailDoubt{reason: errFetchingTail})
@@ -124,7 +127,9 @@ func (m *Master) searchTail(ctx context.Context, wait bool) (*tailSearch, error)
 	for round := 0; ; round++ {
 		group, _ := m.members(ctx) // Slaves that are not listed count as missing.
 		for _, id := range slices.Sorted(maps.Keys(group)) {
-			if outcome, asked := s.outcomes[id]; id == 0 || group[id] == m.cfg.Addr || asked && isFinal(outcome) {
+			outcome, asked := s.outcomes[id]
+			settled := asked && isFinal(outcome)
+			if id == 0 || group[id] == m.cfg.Addr || settled {
 				continue
 			}
 			var err error

@@ -20,8 +20,9 @@ const (
 	interval = 15 * time.Second
 	// firstDelay is the time until the first mark of a term, by which the followers have reported.
 	firstDelay = 5 * time.Second
-	// rest makes that time at least so many times as long as the last digests took.
-	rest = 200
+	// pauseFactor bounds the cost of digests: the time between two marks is at least this many times
+	// as long as the last digests took.
+	pauseFactor = 200
 )
 
 // Service implements journal.MasterService.
@@ -41,7 +42,7 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 		if s.Level() >= format.Level4 && s.Writeable() == nil && isDue(own, s.Digests.Followers(-1), s.LogEnd()) {
 			err = t.Propose(nil, state.Mark())
 		}
-		return max(interval, rest*took), err
+		return max(interval, pauseFactor*took), err
 	}
 	return t.Run(ctx, journal.Job{
 		Step: step, Delay: firstDelay, Log: s.Log.Warn,
@@ -53,5 +54,8 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 // log stops growing, but gets a mark for a replica that has restarted.
 func isDue(own digest.Report, followers []digest.Report, logEnd int64) bool {
 	behind := func(r digest.Report) bool { return r.Mark != logEnd }
-	return len(followers) > 0 && (behind(own) || slices.ContainsFunc(followers, behind))
+	if len(followers) == 0 {
+		return false
+	}
+	return behind(own) || slices.ContainsFunc(followers, behind)
 }

@@ -24,7 +24,7 @@ func (m *Monitor) Detour() string {
 	role := m.deps.HA.Role()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !m.workingLocked(role) && m.judge.troubled.IsZero() {
+	if !m.workingLocked(role) && m.judge.troubledSince.IsZero() {
 		m.checkSoon()
 	}
 	m.chooseDetourLocked(role, time.Now())
@@ -53,8 +53,8 @@ func (m *Monitor) chooseDetourLocked(role *ha.Role, now time.Time) {
 	m.bypassed.Store(via != "" && role.IsMaster)
 }
 
-// needsDetourLocked reports whether a replica without a working master has no use for the direct way.
-// One that only fails to replicate can still forward.
+// needsDetourLocked reports whether a replica without a working master cannot forward requests to
+// its master directly. One that only fails to replicate still can.
 func (m *Monitor) needsDetourLocked(role *ha.Role, now time.Time) bool {
 	master := m.survey.find(role.MasterAddr)
 	switch {
@@ -63,14 +63,18 @@ func (m *Monitor) needsDetourLocked(role *ha.Role, now time.Time) bool {
 	case master == nil || now.Sub(role.Since) < connectTime:
 		return false
 	}
-	return master.err != nil || master.pending && now.Sub(master.asked) >= silenceLimit
+	silent := master.pending && now.Sub(master.asked) >= silenceLimit
+	return master.err != nil || silent
 }
 
 // bestDetour returns a replica that has a working master. It prefers the current detour, which
 // keeps requests in order.
 func (s *survey) bestDetour(role *ha.Role, current string) string {
 	usable := func(p *peer) bool {
-		return p != nil && p.report.outdoes(role) && (p.addr != role.MasterAddr || p.report.Epoch > role.Epoch)
+		if p == nil || !p.report.hasBetterMaster(role) {
+			return false
+		}
+		return p.addr != role.MasterAddr || p.report.Epoch > role.Epoch
 	}
 	if usable(s.find(current)) {
 		return current

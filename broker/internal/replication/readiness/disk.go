@@ -21,7 +21,7 @@ var errDiskHangs = errors.New("its disk hangs")
 // probeDiskLocked tests the disk of a troubled replica. One whose write of a small file hangs, such as
 // that of a new epoch, looks as if its links had failed.
 func (m *Monitor) probeDiskLocked(now time.Time) {
-	troubled := m.judge.troubled
+	troubled := m.judge.troubledSince
 	if m.deps.WriteDisk == nil || troubled.IsZero() || now.Sub(troubled) < probeAfter ||
 		!m.probe.begin(probeAfter, now) {
 		return

@@ -29,14 +29,14 @@ type view struct {
 
 	// The remaining fields matter only while working is false.
 
-	// elsewhere is true if another replica reports a working master that this one lacks.
-	elsewhere bool
+	// peerHasMaster is true if another replica reports a working master that this one lacks.
+	peerHasMaster bool
 	// informed is true if the controllers answer, so that otherMaster is current.
 	informed bool
 	// otherMaster is true if the controllers have made another replica master.
 	otherMaster bool
-	// surveyed is true if every other replica either answers or is known to be down.
-	surveyed bool
+	// allPeersKnown is true if every other replica either answers or is known to be down.
+	allPeersKnown bool
 }
 
 // judge decides whether clients would be better served by another replica. It does no I/O.
@@ -45,17 +45,19 @@ type view struct {
 // a ready replica for its consumers while it has no master or is below its minimum.
 type judge struct {
 	// Each of these is the start of a condition, or zero while the condition is false.
-	troubled, behind, doubted time.Time
+	troubledSince time.Time // The replica has no working master.
+	behindSince   time.Time // It is not in sync.
+	reasonSince   time.Time // It has a reason to be unready.
 }
 
 // step returns the reason why the replica is not ready, or nil. patience is the duration of an
 // ordinary failover.
 func (j *judge) step(v view, patience time.Duration, now time.Time) error {
-	troubled := duration(&j.troubled, !v.working, now)
-	behind := duration(&j.behind, !v.inSync, now)
+	troubled := duration(&j.troubledSince, !v.working, now)
+	behind := duration(&j.behindSince, !v.inSync, now)
 	var reason error
 	switch {
-	case !v.working && v.elsewhere:
+	case !v.working && v.peerHasMaster:
 		reason = errElsewhere
 	case troubled < patience:
 		if behind >= lagLimit {
@@ -63,10 +65,10 @@ func (j *judge) step(v view, patience time.Duration, now time.Time) error {
 		}
 	case v.informed && v.otherMaster:
 		reason = errNoLink
-	case !v.informed && !v.surveyed:
+	case !v.informed && !v.allPeersKnown:
 		reason = errCutOff
 	}
-	if duration(&j.doubted, reason != nil, now) < holdTime {
+	if duration(&j.reasonSince, reason != nil, now) < holdTime {
 		return nil
 	}
 	return reason

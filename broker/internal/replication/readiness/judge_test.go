@@ -20,12 +20,12 @@ func TestJudge(t *testing.T) {
 	}{
 		"healthy":                        {view: healthy},
 		"behind":                         {view{working: true}, errBehind, lagLimit + holdTime},
-		"a peer has a master":            {view{inSync: true, elsewhere: true, surveyed: true}, errElsewhere, holdTime},
+		"a peer has a master":            {view{inSync: true, peerHasMaster: true, allPeersKnown: true}, errElsewhere, holdTime},
 		"the controllers name a master":  {view{informed: true, otherMaster: true}, errNoLink, patience + holdTime},
 		"isolated":                       {view{inSync: true}, errCutOff, patience + holdTime},
 		"master below the minimum":       {view: view{inSync: true, informed: true}},
 		"behind, in a masterless group":  {view: view{informed: true}},
-		"no controllers and no survivor": {view: view{otherMaster: true, surveyed: true}},
+		"no controllers and no survivor": {view: view{otherMaster: true, allPeersKnown: true}},
 	} {
 		var j judge
 		start := time.Unix(1000, 0)

@@ -147,15 +147,16 @@ func (m *Monitor) viewLocked(role *ha.Role, now time.Time) view {
 	if r := m.survey.masterReport(role); r.SetEpoch > assigned.SetEpoch { // The controllers may be out of reach.
 		set = r.SyncStateSet
 	}
-	// The master's last report from before the trouble stays until a question to it has timed out.
-	outdoes := func(p *peer) bool { return !p.calm && p.report.outdoes(role) }
+	// A report from before this replica lost its master stays until a question has timed out, and
+	// must not count.
+	hasBetterMaster := func(p *peer) bool { return !p.hadMaster && p.report.hasBetterMaster(role) }
 	return view{
-		working:     m.workingLocked(role),
-		inSync:      role.IsMaster || m.deps.Config().MayBeLearner() || slices.Contains(set, self),
-		elsewhere:   slices.ContainsFunc(m.survey.peers, outdoes),
-		informed:    now.Sub(m.survey.informed) < informedFor,
-		otherMaster: assigned.Master != 0 && assigned.Master != self,
-		surveyed:    m.survey.complete(),
+		working:       m.workingLocked(role),
+		inSync:        role.IsMaster || m.deps.Config().MayBeLearner() || slices.Contains(set, self),
+		peerHasMaster: slices.ContainsFunc(m.survey.peers, hasBetterMaster),
+		informed:      now.Sub(m.survey.informed) < informedFor,
+		otherMaster:   assigned.Master != 0 && assigned.Master != self,
+		allPeersKnown: m.survey.complete(),
 	}
 }
 

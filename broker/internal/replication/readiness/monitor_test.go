@@ -192,10 +192,10 @@ func TestSlaveThatCannotReplicateIsUnready(t *testing.T) {
 
 func TestOnlyANewerEpochOutdoesAMaster(t *testing.T) {
 	master := &ha.Role{Role: replica.Role{Epoch: 1}, IsMaster: true}
-	if linked.report.outdoes(master) {
+	if linked.report.hasBetterMaster(master) {
 		t.Error("a master is outdone by its own follower")
 	}
-	if !(Report{Epoch: 2, HasMaster: true}).outdoes(master) {
+	if !(Report{Epoch: 2, HasMaster: true}).hasBetterMaster(master) {
 		t.Error("a master is not outdone by its successor")
 	}
 }

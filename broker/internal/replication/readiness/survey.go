@@ -23,8 +23,8 @@ const (
 	calmInterval     = time.Second
 	peersMaxAge      = time.Minute
 	troubledInterval = 500 * time.Millisecond
-	// peerInterval makes it ask the replicas in each tick. They notice a lost master up to a keep-alive
-	// later, and their answers from before that must be replaced within holdTime.
+	// peerInterval makes a replica without a working master ask the others in each tick. They notice
+	// the loss up to a keep-alive later, and their earlier answers must be replaced within holdTime.
 	peerInterval = tickInterval / 2
 	// informedFor is how long an answer of the controllers counts. It outlasts their own election.
 	informedFor = 3 * time.Second
@@ -44,10 +44,12 @@ type Report struct {
 	SetEpoch     int32   `json:"syncStateSetEpoch"`
 }
 
-// outdoes reports whether the sender has a master that a troubled replica in the given role lacks.
-// The followers of a troubled master have nothing better to offer it.
-func (r Report) outdoes(role *ha.Role) bool {
-	return r.HasMaster && !r.Unready && (r.Epoch > role.Epoch || r.Epoch == role.Epoch && !role.IsMaster)
+// hasBetterMaster reports whether the sender has a working master of use to a replica in the given
+// role that has none. The followers of a master that does not work have nothing better to offer it.
+func (r Report) hasBetterMaster(role *ha.Role) bool {
+	reachesOurMaster := r.Epoch == role.Epoch && !role.IsMaster
+	masterIsOfUse := r.Epoch > role.Epoch || reachesOurMaster
+	return r.HasMaster && !r.Unready && masterIsOfUse
 }
 
 // Report describes this replica to another one.
@@ -96,16 +98,17 @@ type peer struct {
 	addr string
 
 	// These fields hold the outcome of the last question, and are zero if there is none.
-	report   Report
-	answered bool
-	calm     bool // This replica had a working master when the report arrived.
-	err      error
+	report    Report
+	answered  bool
+	hadMaster bool // This replica had a working master when the report arrived.
+	err       error
 }
 
 // down reports whether the peer's port is closed or held by a port keeper.
 func (p *peer) down() bool {
 	refusal, ok := errors.AsType[*code.Error](p.err)
-	return ok && refusal.Code == code.ServiceNotAvailable || errors.Is(p.err, syscall.ECONNREFUSED)
+	heldByKeeper := ok && refusal.Code == code.ServiceNotAvailable
+	return heldByKeeper || errors.Is(p.err, syscall.ECONNREFUSED)
 }
 
 // survey holds what the controllers and the other replicas have answered.
@@ -138,7 +141,7 @@ func (s *survey) masterReport(role *ha.Role) Report {
 	return Report{}
 }
 
-// complete computes view.surveyed.
+// complete computes view.allPeersKnown.
 func (s *survey) complete() bool {
 	return len(s.peers) > 0 && !slices.ContainsFunc(s.peers, func(p *peer) bool { return !p.answered && !p.down() })
 }
@@ -161,7 +164,7 @@ func (m *Monitor) askLocked(g *lifecycle.Group, role *ha.Role, working bool, now
 	group := groupVersion{assigned.SetEpoch, assigned.Replicas}
 	interval := troubledInterval
 	if working {
-		s.informed = (time.Time{})
+		s.informed = time.Time{}
 		if group == s.group {
 			interval = peersMaxAge
 		}
@@ -211,6 +214,6 @@ func (m *Monitor) askPeer(ctx context.Context, p *peer) {
 	p.report = report
 	p.answered = err == nil
 	p.err = err
-	p.calm = m.workingLocked(m.deps.HA.Role())
+	p.hadMaster = m.workingLocked(m.deps.HA.Role())
 	m.chooseDetourLocked(m.deps.HA.Role(), time.Now())
 }

@@ -242,7 +242,8 @@ func (m *master) read(ctx context.Context) error {
 	}
 	extent, err := m.extent(ctx)
 	if extent != nil {
-		p.end, m.waiting = extent.End, p
+		p.end = extent.End
+		m.waiting = p
 	}
 	return err
 }
@@ -289,7 +290,10 @@ func (m *master) queues(ctx context.Context) (map[body.MessageQueue]body.TopicOf
 
 func (m *master) applyProgress() error {
 	p := m.waiting
-	if p == nil || m.Store.Log.End() < p.end || p.queues != nil && m.Store.Dispatched() < p.end {
+	if p == nil || m.Store.Log.End() < p.end {
+		return nil
+	}
+	if p.queues != nil && m.Store.Dispatched() < p.end {
 		return nil
 	}
 	for q, offsets := range p.queues {
