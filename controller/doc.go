@@ -1,61 +1,70 @@
-// Package controller is the quorum that decides who is master of which group of brokers, and which replicas are in sync.
+// Package controller is the raft quorum that decides which replica of each broker group is master,
+// and records which replicas are in sync. When a master fails, it must find a successor that holds
+// every acknowledged message, from heartbeats that may be late and disks that may have lost data.
 //
-// # What it owns
+// # Who may become master
 //
-// [State] (fsm.go, elect.go) is the replicated state: a pure machine whose commands carry everything that the leader knew when
-// it asked, so that every member comes to the same result. [Liveness] (liveness.go) is the table of heartbeats, as pure; Plan
-// (oversee.go) says from both which elections are due. The node (node.go, callers.go, apply.go, storage.go, members.go,
-// begin.go) is one member of an etcd-raft quorum; [Server] (server.go, api.go, admin.go, notify.go, transport.go) serves brokers and
-// tools around it. docs/internals/controller.md says why.
+// The members of a group are its SyncStateSet and its eligible replicas. A replica is eligible if
+// it left the set when the rest was too small to confirm records, so that none was confirmed
+// without it. Of n members that confirm with k copies, at most n - k lack a confirmed record.
 //
-// rule.go chooses a group's election rule. At format level 3 that is the one of package election: seal.go holds its
-// commands, stores.go the ids of its stores, ballot.go the leader's decision, and collect.go the requests.
-// heartbeatrule.go and the second half of I3 apply below that level.
+// From format level 3 on, an election is two raft entries (seal.go). Elect seals the epoch: it
+// raises it and names no master. The replicas then stop following and report their logs. A
+// promotion names as master a live replica that has reported for this epoch from its present
+// process, is neither a learner nor partial, suspended or about to stop, and is complete by the
+// rule of package election. That is a member whose log is proven to hold every confirmed record.
+// Where restarts leave no such proof, it is the replica with the highest log, once enough have been
+// heard; if power losses may have taken records from them all, the election is logged as unclean.
+// tally.compareCandidates chooses among the complete replicas, and only prefers one that an
+// operator names. If there is none, the group stays without a master. Three kinds of consent to a
+// loss override the rule (tally.verdict): electMaster --acceptLoss, enableElectUncleanMaster, and a
+// group that confirms with one copy.
+//
+// Groups with Java brokers or older releases are below level 3. For them one Elect chooses the best
+// live member by its heartbeats, and the minimum size of the set is the one that the master has
+// registered. The new master keeps the set only if it is not a Java broker (heartbeatrule.go).
+//
+// # When a master is replaced
+//
+// A broker is dead when its connection has closed and its port refuses new ones or belongs to a
+// port keeper, or when no controller has heard it for controllerHeartBeatTimeoutMills
+// (liveness.go). A master also loses its role when it restarts, and by a planned switch.
+//
+// A live master may report itself as sick; package ha lists the causes. After reliefAfter the role
+// moves to a healthy member, if enough replicas are healthy to confirm records without the master
+// and have not just returned. Repeated switches back off up to longestRecess, and a replica that
+// was sick from its election on is not tried again for failuresLifetime (oversee.go).
 //
 // # Invariants
 //
-//	I1  A group has at most one master per epoch; epochs only rise, also above what replicas say they have seen.
-//	I2  The SyncStateSet holds registered replicas only, and the master, if there is one. Every change of it raises its epoch.
-//	I3  Who is elected was in the SyncStateSet, or left it when nothing could be confirmed without him any more (Eligible);
-//	    anybody else only when enableElectUncleanMaster allows it and none of those lives.
-//	    Who has lost what it had not synced, with the power, leaves both as long as anybody else is in one of them.
-//	    The epoch of the set rises then in any case, so that a master's wish to have him in, from before, comes to nothing.
-//	    When all have, the one with the longest log is elected (Doubtful).
-//	I4  A change of the set is compare-and-set on both epochs. A broker acts only on what was committed.
-//	I5  A broker name belongs to one cluster. Ids are never given twice.
-//	I6  A broker is dead when no controller hears from it: one broken link is no election. Time is the leader's monotonic clock.
+//  1. A group has at most one master per epoch. A new epoch is above all that the replicas report.
+//  2. The SyncStateSet holds only registered replicas, and the master if there is one. Each change
+//     of the set raises its epoch.
+//  3. A master changes the set by a compare-and-set on both epochs, and brokers act only on what
+//     the quorum has committed.
+//  4. A broker name belongs to one cluster, and a broker id to one replica at a time.
+//  5. [State] is deterministic: a command carries all that the leader knew, and reads no clock. A
+//     controller that does not know a kind of entry stops instead of diverging.
 //
-// # Sets after an election
+// # Design
 //
-// The new set is the old set without its dead, if the new master can start with that. A Java broker cannot: with a set of more
-// than itself it does not cut an incomplete message off the end of its log (docs/internals/controller.md). So a broker has to say that it can, by
-// the ext field inheritsSyncStateSet of its registration; for others the set becomes the new master, as with Java's controller.
-// A broker that also says minInSyncReplicas promises to confirm nothing with fewer; replicas that leave such a set below that
-// stay eligible.
+// The leader decides, and the state machine checks. A promotion takes effect only if the epochs and
+// the processes that reported are unchanged, so the rule of level 3 is no part of the log's format.
 //
-// # Quorum
+// Elections are level-triggered. The leader compares the state with the heartbeats after every
+// change and every tickPeriod, so a lost or refused proposal is simply made again. The elections
+// of one scan share a raft message and a sync.
 //
-// Raft messages travel over the remoting port of the peers, under a request code of their own, in envelopes with magic,
-// version, id of the quorum and checksum; no second port is needed. controllerDLegerPeers founds the quorum; afterwards the
-// members are part of the state and the file only says their addresses. They are changed by giving any member another
-// controllerDLegerPeers (mqadmin updateControllerConfig): newcomers learn, then vote, then the others go.
-// A member whose file is lost, damaged or outdated takes no part until the leader has readmitted it (rejoin.go,
-// lostfile.go). One whose loop stands still claims no lead (health.go).
+// # Files and goroutines
 //
-// # Goroutines
+// fsm.go is the replicated state; start there, and go on with seal.go, ballot.go and api.go.
+// node.go drives raft on one goroutine, which alone writes the state. begin.go founds or joins a
+// quorum, members.go changes it, and rejoin.go readmits a controller that has lost its log.
+// level.go keeps the format levels, rebalance.go and follow.go plan switches, and revival.go
+// recovers from the loss of a site. docs/internals/controller.md describes heartbeats, the
+// transport and the formats.
 //
-// All in Server.Run's group: the remoting server, the quorum (one, owns raft and writes State), the overseer (elections, reports
-// to the leader), one line per other controller, workers for notifications,
-// one worker for the configuration, one that moves masters by planned switches,
-// four that forward operators' requests to the leader, probes of brokers
-// whose connection ended, the metrics.
-// Locks: node.mu before Server.mu; neither is held over I/O.
+// Server.Run owns all goroutines. node.mu is taken before Server.mu, and neither is held over I/O.
 //
-// # Formats
-//
-// raft.db in controllerStorePath is a bbolt file: bucket raft (format, owner, hard, snapshot) and bucket log (big-endian
-// index → entry), every value behind a CRC-32C. Entries and snapshots begin with a version; see codec.go.
-// level.go keeps the format levels of the quorum and the groups.
-//
-// Java: org.apache.rocketmq.controller. Start reading at fsm.go, then api.go.
+// Java: org.apache.rocketmq.controller.
 package controller

@@ -12,7 +12,8 @@ import (
 //
 // Each replica says in its heartbeats whether it has the IP of groupAddress, and whether it could
 // take over. The leader must itself hear that from every live replica, so a broker of an earlier
-// release prevents the switch. The switch is a planned one, so a master that cannot hand over stays.
+// release prevents the switch. The switch is a planned one, so a master that cannot hand over
+// stays.
 //
 // None of this is in the raft log. A new leader may therefore begin with the shortest pause. An
 // operator's choice of a master does outlast the leader, because the replica with the address
@@ -59,7 +60,8 @@ type following struct {
 	pause   time.Duration
 }
 
-// hear records the claim of a heartbeat, and returns the chosen epoch that the replica should repeat, or 0.
+// hear records the claim of a heartbeat, and returns the chosen epoch that the replica should
+// repeat, or 0.
 func (f *following) hear(id int64, r addressReport) int32 {
 	switch {
 	case r.claim.HasAddress():

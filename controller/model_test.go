@@ -77,7 +77,7 @@ func (m *machine) step(t *rapid.T) {
 	m.check(t, res)
 }
 
-// checkElection: I3, and that one who is named is elected or nobody.
+// checkElection: who may become master, and that one who is named is elected or nobody.
 func (m *machine) checkElection(t *rapid.T, e *Elect, res Result) {
 	old := m.before[e.Name]
 	if res.Election.Outcome != NewMaster {
@@ -106,7 +106,7 @@ func (m *machine) checkElection(t *rapid.T, e *Elect, res Result) {
 	}
 }
 
-// check: I1, I2 and I5, and that refusals change nothing.
+// check: invariants 1, 2 and 4 of doc.go, and that refusals change nothing.
 func (m *machine) check(t *rapid.T, res Result) {
 	for name, g := range m.s.groups {
 		old := m.before[name]

@@ -1,42 +1,61 @@
-// Package member is a broker's membership in its group, as the controllers see it: the broker's side of the controller protocol.
+// Package member is the broker's side of the controller protocol. It gets the broker an id, sends
+// its heartbeats and election reports, tells the [Replica] each newer [Role], and carries a
+// master's changes of the SyncStateSet to the controllers. It decides nothing about replication.
 //
-// # What it owns
+// # Identities
 //
-// The broker's id (identity.go: the files brokerIdentity and brokerIdentity-temp), the way to the controller that leads
-// (leader.go), the heartbeats (beat.go), and the group's role as far as this broker knows it (role.go). It decides nothing about
-// replication: it tells the [Replica] each newer [Role], and carries the master's changes of the SyncStateSet to the controllers.
+// The controllers elect a replica for what it has acknowledged under its broker id. That is safe
+// only while the id stands for the same log, although disks are emptied, copied and restored, on
+// brokers and on controllers. From format level 3 on, these rules keep it so (store.go):
+//
+//   - Each store has a random id, and a broker id belongs to one store. An emptied broker therefore
+//     gets a new broker id, and replaces the replica that was registered at its address.
+//   - A store keeps the id of its group, and the last membership that named a master. Controllers
+//     without a record of the group hear every member of the newest membership before they elect.
+//     If no store has one, they wait for every broker that a name server lists (election.Found).
+//   - Controllers whose record is older than a store's drop it, and learn the group in that way.
+//   - A store of another group takes no role and serves no client ([Member.CheckGroup]). So a
+//     replica that starts with a log holds its clients until the controllers have answered or a
+//     master has accepted that log, for at most ha.ProbationTime.
+//
+// At every level, each start is a new incarnation, which the code also calls a life. Its upper half
+// counts the starts on disk, so the controllers recognize a late request and an old copy of a disk.
 //
 // # Invariants
 //
-//	I1  Roles are told in their order, one at a time: never one of an earlier epoch, not even one that only the log remembers, and
-//	    never a second master of an epoch.
-//	I2  An id is used only when it is on disk, and asked for again under the same check code when an answer was lost.
-//	I3  Below level 3, the controllers never believe in a minInSyncReplicas above [Member.MinInSync] and what is configured.
-//	I4  A controller that hangs or is gone delays no call to another one, and no heartbeat to it.
+//  1. The replica is told roles in their order, one at a time: never one of an earlier epoch than
+//     it knows or has in its log, and never a second master of an epoch.
+//  2. An id is used only once it is on disk. After a lost answer it is applied for again under the
+//     same check code.
+//  3. A report is sealed, and the role of master is told, only after the saved role is durably
+//     removed. A restart can then not lead back to the former master (reattach.go).
+//  4. Below level 3, the controllers never rely on a minInSyncReplicas above both
+//     [Member.MinInSync] and the configured one.
+//  5. A controller that hangs or is gone delays no call and no heartbeat to another one.
 //
 // # Steps
 //
-// machine (machine.go) is the pure core: it says from the answer to one step which step is next. A start is CONTROLLER_GET_NEXT_BROKER_ID,
-// brokerIdentity-temp, CONTROLLER_APPLY_BROKER_ID, brokerIdentity, CONTROLLER_REGISTER_BROKER, one answered BROKER_HEARTBEAT, then for
-// ever CONTROLLER_GET_REPLICA_INFO, and CONTROLLER_ELECT_MASTER when the group has no master. The question is asked every second, at
-// once when something suggests that its answer has changed, and looks at what is: whatever was missed is found.
+// machine.go is the pure core, which derives the next step from the answer to the last. A start is
+// CONTROLLER_GET_NEXT_BROKER_ID, CONTROLLER_APPLY_BROKER_ID, CONTROLLER_REGISTER_BROKER and one
+// answered BROKER_HEARTBEAT. From then on the member sends CONTROLLER_GET_REPLICA_INFO every
+// second, and at once when the answer may have changed, so a lost notification does no harm. While
+// the group has no master it sends CONTROLLER_ELECT_MASTER, at level 3 with a report (report.go).
 //
 // # Goroutines
 //
-// In Run's group: the steps, the roles (calls SetRole), the heartbeats, one short one per heartbeat and per question for the leader.
-// Member.mu and quorum.mu are never held together, nor over I/O or a call of the Replica.
+// Run owns one each for the steps, for SetRole, for the heartbeats and for the files (persist.go),
+// and short ones for single requests. Member.mu and quorum.mu are never held together, nor over I/O
+// or a call of the Replica.
 //
-// # Formats
+// # Files
 //
-// brokerIdentity is one line, cluster#name#id; brokerIdentity-temp adds #registerCheckCode. Ours are replaced atomically, or a crash
-// could lose the id. brokerIdentity-starts counts the starts, a decimal number: it is the upper half of what tells one life of the broker from
-// another (controller.Starts), so that the controllers know the later of two, and an old copy of a disk.
+//	brokerIdentity              cluster#name#id, replaced atomically so that no crash loses the id
+//	brokerIdentity-temp         the same with #registerCheckCode, while the id is applied for
+//	brokerIdentity-starts       the number of starts, in decimal (controller.Starts)
+//	brokerIdentity-controllers  a JSON cache by which a restart finds a replaced quorum
+//	brokerIdentity-role         a JSON cache by which it finds its master while no controller leads
+//	castor.identity             the store's ids; see docs/internals/format/identity.md
 //
-// brokerIdentity-controllers (directory.go) and brokerIdentity-role (reattach.go) are JSON caches
-// that let a restarted broker find a replaced quorum, or its master while no controller leads. The
-// persist goroutine writes them and has the store record the group's format level (level.go).
-//
-// At format level 3, ELECT_MASTER carries a report (report.go), and the store keeps its own identity (store.go).
-//
-// Java: ReplicasManager, BrokerMetadata, TempBrokerMetadata. Start reading at machine.go, then member.go.
+// Java: ReplicasManager, BrokerMetadata, TempBrokerMetadata. Start reading at machine.go, then
+// member.go.
 package member

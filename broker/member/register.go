@@ -169,7 +169,8 @@ func (m *Member) promisesMore() bool {
 }
 
 // laterStarts returns the number of starts that the controllers know of this broker, if that is not
-// below the number in its present incarnation. The store is then an old copy. Otherwise it returns 0.
+// below the number in its present incarnation. The store is then an old copy. Otherwise it returns
+// 0.
 func laterStarts(r *remoting.Reply, life int64) int64 {
 	text, _ := r.Ext("incarnation")
 	known, err := strconv.ParseInt(text, 10, 64)

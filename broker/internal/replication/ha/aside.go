@@ -15,10 +15,8 @@ import (
 	"github.com/castor-mq/castor/internal/base/longlock"
 )
 
-// A master below its minimum confirms nothing, so the replicas that left the SyncStateSet remain
-// electable. Its consumers still need offsets, locks and leases. It therefore forks its store as an
-// acting master does, and keeps their progress aside. The progress enters the log when the set has
-// grown again. It is dropped if another replica becomes master first.
+// This file keeps the consumers' progress aside, in a fork of the store, while the master is below
+// its minimum. The package comment says why.
 
 const (
 	// asideDelay is how long a master is below its minimum before it forks. It leaves time for the

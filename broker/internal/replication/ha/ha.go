@@ -1,35 +1,3 @@
-// Package ha decides when this broker is master, and starts and ends the journal's terms.
-//
-// Each topology is a Mode. Standalone is master for one endless term. Controlled takes its role
-// from the controller quorum and replicates the log. Master and Slave have their roles from the
-// configuration.
-//
-// On promotion the store is promoted, the inherited log is confirmed and dispatched, the master
-// services start, and requests are admitted. On demotion the term is fenced, its services are
-// cancelled, and waiting requests fail. A planned switch drains the term first.
-//
-//	roles.go       the role lifecycle that all modes share
-//	standalone.go  a broker without replicas
-//	master.go      ASYNC_MASTER and SYNC_MASTER
-//	slave.go       SLAVE
-//	acting.go      a slave that acts for its master
-//	preonline.go   the master takes over that slave's progress
-//	tail.go        the master fetches what a power loss took from its log; tail_slave.go serves it
-//	origin.go      which of a master and a slave has another group's store
-//	probation.go   holding clients at the start until that is known
-//	repair.go      the master repairs its log from a slave
-//	controlled.go  controller mode
-//	minimum.go     minInSyncReplicas in controller mode
-//	aside.go       consumers below the minimum
-//	zones.go       minInSyncZones and the return to the preferred master
-//	handover.go    planned switches
-//	clock.go       a master whose clock is wrong
-//	drained.go     drainedHost
-//	address.go     whether this host has the IP of groupAddress
-//	dledger.go     preferredLeaderId
-//	disk.go        stopping a replica whose disk fails or hangs
-//	level.go       format levels without controllers
-//	guarantee.go   the meaning of an acknowledgement
 package ha
 
 import (

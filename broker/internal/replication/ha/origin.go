@@ -21,8 +21,8 @@ import (
 // their logs. Logs that have lost or rewritten their ends still begin alike, and those of two groups do not.
 //
 // A comparison does not say which store is the wrong one. A slave that has followed a master since
-// its own start is a witness: it is believed over a master that is starting. In every other case the
-// master is believed.
+// its own start is a witness: it is believed over a master that is starting. In every other case
+// the master is believed.
 
 // originBytes is how much of a record is compared. It holds the checksum of the body, and the born time.
 const originBytes = 64

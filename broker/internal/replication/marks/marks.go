@@ -20,8 +20,8 @@ const (
 	interval = 15 * time.Second
 	// firstDelay is the time until the first mark of a term, by which the followers have reported.
 	firstDelay = 5 * time.Second
-	// pauseFactor bounds the cost of digests: the time between two marks is at least this many times
-	// as long as the last digests took.
+	// pauseFactor bounds the cost of digests: the time between two marks is at least this many
+	// times as long as the last digests took.
 	pauseFactor = 200
 )
 

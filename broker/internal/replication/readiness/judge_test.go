@@ -18,9 +18,11 @@ func TestJudge(t *testing.T) {
 		want  error
 		after time.Duration
 	}{
-		"healthy":                        {view: healthy},
-		"behind":                         {view{working: true}, errBehind, lagLimit + holdTime},
-		"a peer has a master":            {view{inSync: true, peerHasMaster: true, allPeersKnown: true}, errElsewhere, holdTime},
+		"healthy": {view: healthy},
+		"behind":  {view{working: true}, errBehind, lagLimit + holdTime},
+		"a peer has a master": {
+			view{inSync: true, peerHasMaster: true, allPeersKnown: true}, errElsewhere, holdTime,
+		},
 		"the controllers name a master":  {view{informed: true, otherMaster: true}, errNoLink, patience + holdTime},
 		"isolated":                       {view{inSync: true}, errCutOff, patience + holdTime},
 		"master below the minimum":       {view: view{inSync: true, informed: true}},

@@ -23,8 +23,9 @@ const (
 	calmInterval     = time.Second
 	peersMaxAge      = time.Minute
 	troubledInterval = 500 * time.Millisecond
-	// peerInterval makes a replica without a working master ask the others in each tick. They notice
-	// the loss up to a keep-alive later, and their earlier answers must be replaced within holdTime.
+	// peerInterval makes a replica without a working master ask the others in each tick. They
+	// notice the loss up to a keep-alive later, and their earlier answers must be replaced within
+	// holdTime.
 	peerInterval = tickInterval / 2
 	// informedFor is how long an answer of the controllers counts. It outlasts their own election.
 	informedFor = 3 * time.Second
