@@ -116,7 +116,7 @@ func TestBodyThatResemblesABadRecordIsNoDamage(t *testing.T) {
 		reply := master.client.call(code.ViewMessageByID, &header.ViewMessageRequest{Offset: at}, nil)
 		master.want("the body is refused", reply.Err() != nil, true)
 		for _, b := range g {
-			b.want("reports of damage", b.logs.FilterMessageSnippet("the log is damaged").Len(), 0)
+			b.want("reports of damage", b.logs.FilterMessageSnippet("commit log is damaged").Len(), 0)
 		}
 	})
 }

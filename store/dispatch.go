@@ -72,7 +72,7 @@ func (s *Store) dispatchTo(to int64) error {
 		return fmt.Errorf("dispatch: %w", err)
 	}
 	if end != to {
-		return fmt.Errorf("dispatch: the record at %d is not whole at %d", end, to)
+		return fmt.Errorf("dispatch: the record at %d is incomplete at the confirm offset %d", end, to)
 	}
 	if s.Index != nil {
 		s.Index.SetIndexed(to)
@@ -138,7 +138,7 @@ func (s *Store) queued(v *message.View) *topicEntry {
 func (s *Store) enqueue(at int64, v *message.View, t *topicEntry, props *units.Props) error {
 	q := t.queue(s.Queues, v.QueueID())
 	if q == nil {
-		s.oddRecord("a record of an impossible queue", at, v, nil)
+		s.oddRecord("a record with an invalid topic or queue id", at, v, nil)
 		return nil
 	}
 	u := units.Of(at, v, props, s.cfg.DelayLevels)
@@ -183,7 +183,8 @@ func (s *Store) holds(q *queue.Queue, offset int64) bool {
 // oddRecord notes a record that is in no queue: the first, and then each time their number has doubled.
 func (s *Store) oddRecord(what string, at int64, v *message.View, err error) {
 	if s.dispatcher.odd++; s.dispatcher.odd&(s.dispatcher.odd-1) == 0 {
-		s.log.Warn(what+" is in no consume queue", zap.Int64("phyOffset", at), zap.ByteString("topic", v.Topic()), zap.Int32("queue", v.QueueID()),
+		s.log.Warn(what+" is in no consume queue, so consumers will not get it",
+			zap.Int64("phyOffset", at), zap.ByteString("topic", v.Topic()), zap.Int32("queue", v.QueueID()),
 			zap.Int64("queueOffset", v.QueueOffset()), zap.Int("suchRecords", s.dispatcher.odd), zap.Error(err))
 	}
 }

@@ -45,7 +45,8 @@ func Export(cfg Config, fsys vfs.FS, log *zap.Logger, dir string) error {
 		}
 	}
 	if s.tracked.Suspended.Load() {
-		return errors.Join(errors.New("the store is damaged: start this replica beside its peers first"), s.Close())
+		return errors.Join(errors.New("the store is damaged: first start this replica while the other replicas run, "+
+			"so that they repair it"), s.Close())
 	}
 	batch := s.java.BatchEnds()
 	if err = errors.Join(s.java.CheckOutboxes(), fsys.MkdirAll(dir)); err == nil {

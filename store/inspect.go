@@ -193,7 +193,7 @@ func (i *Inspection) readState(path string, fsys vfs.FS) error {
 	}
 	i.Topics, i.Groups = len(tables.Topics()), len(tables.Groups())
 	if applied > i.LogEnd {
-		i.problem("state.db has seen the log up to %d, which ends at %d", applied, i.LogEnd)
+		i.problem("state.db reflects the commit log up to %d, but the log ends at %d", applied, i.LogEnd)
 	}
 	return db.Close()
 }

@@ -23,7 +23,7 @@ var (
 	// errReadEnds means that a message is left to the next read.
 	errReadEnds = errors.New("the read ends before this message")
 	// errGivenUp means that a message has no intact copy, and that its loss is reported.
-	errGivenUp = errors.New("the message is given up")
+	errGivenUp = errors.New("the message is damaged, has no intact copy and is skipped")
 )
 
 // pick is a message that a read has chosen.
@@ -123,7 +123,8 @@ func (p *Plan) loadOne(s *Store, q *queue.Queue, k pick, hot bool) (err error) {
 // loadDamaged is loadOne for a record that has failed its check, in a plan that has none yet.
 func (p *Plan) loadDamaged(s *Store, q *queue.Queue, k pick, cause error) error {
 	if errors.Is(cause, units.ErrForeign) && p.view.Sealed() { // The seal proves that the log is not at fault.
-		return fmt.Errorf("queue %s-%d has a wrong unit at offset %d: %w", q.Topic, q.ID, k.offset, cause)
+		return fmt.Errorf("queue %s-%d has a wrong consume queue entry at offset %d: %w",
+			q.Topic, q.ID, k.offset, cause)
 	}
 	record, err := s.repairs.Supply(k.Phy, &p.view, cause)
 	if err == nil {
@@ -137,7 +138,7 @@ func (p *Plan) loadDamaged(s *Store, q *queue.Queue, k pick, cause error) error 
 		p.GivenUp = append(p.GivenUp, k.offset)
 		return errGivenUp
 	}
-	return fmt.Errorf("the record at %d waits for a repair: %w", k.Phy, cause)
+	return fmt.Errorf("the damaged record at commit log offset %d waits for a repair: %w", k.Phy, cause)
 }
 
 // Record reads the message at a log offset below the confirm offset, also from cold storage and

@@ -52,7 +52,8 @@ func (r *reindexer) run(ctx context.Context) error {
 		again := s.tracked.Suspended.Load()
 		if !again && s.live.Load().index && (r.incomplete.Load() || !s.Index.Verify(s.Log.Min(), pace)) {
 			if err := r.rebuild(ctx); err != nil && ctx.Err() == nil {
-				s.log.Error("the key index cannot be rebuilt yet", zap.Error(err))
+				s.log.Error("the key index cannot be rebuilt yet; "+
+					"queries by key may miss messages until a retry succeeds", zap.Error(err))
 				again = true
 			}
 		}
@@ -80,7 +81,8 @@ func (r *reindexer) rebuild(ctx context.Context) error {
 	s.exclusive(func() { s.dispatcher.indexFrom, resets = math.MaxInt64, s.tracked.Resets.Load() })
 	at, err := s.Index.DropDamaged(s.Log.Min())
 	s.derived.Saving.Unlock()
-	s.log.Warn("the key index is rebuilt from the log", zap.Int64("from", at))
+	s.log.Warn("the key index is rebuilt from the commit log; queries by key may miss messages meanwhile",
+		zap.Int64("from", at))
 	var records []byte
 	for done, synced := false, at; !done && err == nil; {
 		at = max(at, s.Log.Min())

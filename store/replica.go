@@ -40,7 +40,7 @@ func (s *Store) Promote() error {
 		err = s.tracked.Dead()
 	}
 	if err == nil && s.Joining() {
-		err = fmt.Errorf("%w: it ends at %d, the state is that of %d", ErrJoining, s.Log.End(), s.JoinsAt())
+		err = fmt.Errorf("%w: the log ends at %d, and the metadata is as of %d", ErrJoining, s.Log.End(), s.JoinsAt())
 	}
 	if err == nil {
 		s.exclusive(func() { err = s.recount() })
@@ -74,7 +74,7 @@ func (s *Store) recount() error {
 	end := s.Log.End()
 	at, err := s.Log.Scan(s.Dispatched(), end, s.count)
 	if err == nil && at != end {
-		err = fmt.Errorf("the record at %d is not whole", at)
+		err = fmt.Errorf("the record at %d is incomplete", at)
 	}
 	return err
 }
@@ -130,7 +130,7 @@ func (s *Store) reshape(f func() error) (err error) {
 	s.tracked.Role.Lock()
 	defer s.tracked.Role.Unlock()
 	if s.tracked.Master {
-		return errors.New("store: the log of a master is not cut")
+		return errors.New("store: a master's commit log cannot be truncated or replaced")
 	}
 	s.derived.Saving.Lock()
 	defer s.derived.Saving.Unlock()

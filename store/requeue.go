@@ -204,7 +204,8 @@ func (s *Store) putUnits(q *queue.Queue, first int64, list []queue.Unit) {
 		err = q.Put(first+int64(i), list[i])
 	}
 	if err != nil {
-		s.log.Warn("restored messages are in no consume queue", zap.String("topic", q.Topic),
+		s.log.Warn("messages of a restored topic could not be put into their consume queue; "+
+			"consumers will not get them", zap.String("topic", q.Topic),
 			zap.Int32("queue", q.ID), zap.Int64("queueOffset", first), zap.Error(err))
 	}
 }

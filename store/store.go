@@ -104,11 +104,11 @@ var (
 	// whether the record survives is unknown.
 	ErrNotMaster = errors.New("store: not the master")
 	// ErrGivenUp means that the record cannot be expected to be confirmed soon; whether it survives is unknown. See GiveUp.
-	ErrGivenUp = errors.New("store: too few replicas confirm what this one takes")
+	ErrGivenUp = errors.New("store: too few replicas confirm this master's writes")
 	// ErrConfirmed means that what was to be cut off is confirmed.
-	ErrConfirmed = errors.New("store: confirmed records are not cut off")
+	ErrConfirmed = errors.New("store: confirmed records cannot be truncated")
 	// ErrJoining means that the log of a replica does not reach yet what has been installed with it; see Install.
-	ErrJoining = errors.New("store: the log has not caught up with the state")
+	ErrJoining = errors.New("store: this replica's commit log has not caught up with its metadata")
 	// ErrDiskFull means that the disk is fuller than diskSpaceWarningLevelRatio.
 	ErrDiskFull = errors.New("store: disk full")
 )
@@ -358,7 +358,7 @@ var (
 	errIncomplete = errors.New("the log lacks pending timers or open transactions until the master has copied them")
 	errStalled    = errors.New("the disk hangs")
 	errDamaged    = errors.New("the log is damaged")
-	errJoining    = errors.New("the log does not reach the state yet that came with it")
+	errJoining    = errors.New("this replica's commit log has not yet caught up with its metadata")
 )
 
 // Ill tells why this store should be nobody's master while others can, nil if nothing is wrong. It costs next to nothing.

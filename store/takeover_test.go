@@ -37,8 +37,8 @@ func TestTakeOverKeepsMessagesWhateverTheTopicTableSays(t *testing.T) {
 	for name, tt := range map[string]struct{ primary, backup, warning string }{
 		"byte order mark":  {"\uFEFF" + with, without, ""},
 		"UTF-16":           {utf16, "", ""},
-		"empty":            {"", without, "the backup was taken"},
-		"zeros":            {"\x00\x00\x00", without, "the backup was taken"},
+		"empty":            {"", without, ".bak file was used"},
+		"zeros":            {"\x00\x00\x00", without, ".bak file was used"},
 		"empty, no backup": {"", "", "topics.json: empty file"},
 		"edited":           {without, with, "TopicCrash"},
 	} {

@@ -132,11 +132,11 @@ func (l *Log) readyLocked(m Mode) error {
 	case l.mode != m:
 		return l.refusal
 	case l.cutting:
-		return fmt.Errorf("%w: its end is being cut off", ErrFenced)
+		return fmt.Errorf("%w: the log is being truncated", ErrFenced)
 	case l.poison.Load() != nil:
 		return l.Poisoned()
 	case l.stuck.Load():
-		return fmt.Errorf("%w: it does not take what has been appended", ErrFull)
+		return fmt.Errorf("%w: earlier records still wait to be written", ErrFull)
 	case len(l.out.buf) > maxBatch:
 		return ErrBehind
 	}

@@ -19,10 +19,11 @@ func (l *Log) load() (segs []*segment, err error) {
 		return nil, err
 	}
 	if list.InventoryErr != nil {
-		l.log.Warn("the list of segments is wrong, and is written anew", zap.Error(list.InventoryErr))
+		l.log.Warn("castor.segments, the list of commit log segments, is damaged or outdated, and is written again",
+			zap.Error(list.InventoryErr))
 	}
 	for _, path := range list.Foreign {
-		l.log.Warn("a file that is no segment is ignored", zap.String("file", path))
+		l.log.Warn("a file in the commit log's folder is not a segment, and is ignored", zap.String("file", path))
 	}
 	whole, err := l.checkFiles(list.Segments)
 	if err != nil {

@@ -61,7 +61,7 @@ var (
 	// ErrFull means that there is no room on the disk for the next segment.
 	ErrFull = errors.New("commit log: disk full")
 	// ErrTooLarge means that the records do not fit into one segment.
-	ErrTooLarge = errors.New("commit log: larger than a segment")
+	ErrTooLarge = errors.New("commit log: the data is larger than a segment")
 	// ErrRange means that the offset is not in the log.
 	ErrRange = errors.New("commit log: no such offset")
 	// ErrPoisoned means that a write or a sync has failed: what is on disk is unknown, so nothing more is taken (I3).
@@ -69,11 +69,11 @@ var (
 	// ErrBehind means that too much waits to be written: the disk does not keep up.
 	ErrBehind = errors.New("commit log: the disk does not keep up")
 	// ErrFenced means that the log does not take such records now; see Mode.
-	ErrFenced = errors.New("commit log: fenced")
+	ErrFenced = errors.New("commit log: write refused because the broker's role has changed or the request is outdated")
 	// ErrGap means that the bytes of a master do not begin where the log ends.
-	ErrGap = errors.New("commit log: not at the end of the log")
+	ErrGap = errors.New("commit log: replicated data does not continue at the end of the log")
 	// ErrRaw means that the bytes of a master are no chain of records.
-	ErrRaw = errors.New("commit log: not a chain of records")
+	ErrRaw = errors.New("commit log: replicated data is not a sequence of valid records")
 )
 
 // Mode says whose records a log takes.

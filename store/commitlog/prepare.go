@@ -51,7 +51,8 @@ func (l *Log) ensureSpare() {
 		return
 	}
 	if err := l.makeSpare(); err != nil && !errors.Is(err, ErrFull) {
-		l.log.Error("the next segment could not be made ahead of need; the append that needs it tries again", zap.Error(err))
+		l.log.Error("the next commit log segment could not be preallocated; the write that needs it tries again",
+			zap.Error(err))
 	}
 }
 

@@ -21,7 +21,7 @@ func (l *Log) AppendRaw(offset int64, b []byte) error {
 		return err
 	}
 	if offset != l.end {
-		return fmt.Errorf("%w: bytes from %d on, but it ends at %d", ErrGap, offset, l.end)
+		return fmt.Errorf("%w: the data begins at %d, but the log ends at %d", ErrGap, offset, l.end)
 	}
 	if len(b) == 0 {
 		return errEmpty
@@ -42,9 +42,10 @@ func (l *Log) AppendRaw(offset int64, b []byte) error {
 	}
 	switch {
 	case !c.blank && c.records != len(b):
-		return fmt.Errorf("%w: the record at %d is not whole", ErrRaw, offset+int64(c.records))
+		return fmt.Errorf("%w: the record at %d is incomplete", ErrRaw, offset+int64(c.records))
 	case c.blank && (offset+int64(len(b)) != segmentEnd || !allZero(b[len(records):])):
-		return fmt.Errorf("%w: a blank at %d without its zeros up to %d", ErrRaw, offset+int64(c.records), segmentEnd)
+		return fmt.Errorf("%w: the end-of-segment marker at %d is not followed by zeros up to %d",
+			ErrRaw, offset+int64(c.records), segmentEnd)
 	}
 	l.out.buf = append(l.out.buf, records...)
 	l.pieceLocked(len(records))
@@ -81,7 +82,7 @@ func (l *Log) chain(b []byte, offset, segmentEnd int64, check func(*message.View
 
 func checkOffset(v *message.View, at int64) error {
 	if v.PhyOffset() != at {
-		return fmt.Errorf("%w: it says %d", message.ErrOffset, v.PhyOffset())
+		return fmt.Errorf("%w: the record states %d", message.ErrOffset, v.PhyOffset())
 	}
 	return nil
 }

@@ -65,7 +65,8 @@ func (l *Log) Recover(r Recovery) (end int64, cut int64, err error) {
 	limit := l.limit()
 	from := max(r.From, segs[0].base)
 	if from > limit {
-		return 0, 0, fmt.Errorf("commit log: it ends before %d, up to which it was known to be good: "+
+		return 0, 0, fmt.Errorf("commit log: the files end before offset %d, "+
+			"up to which the log was known to be good: "+
 			"segments are missing from %s on: %s",
 			from, filepath.Join(filepath.Dir(segs[len(segs)-1].path), fileName(limit)), layout.Remedy)
 	}
@@ -85,12 +86,12 @@ func (l *Log) Recover(r Recovery) (end int64, cut int64, err error) {
 		}
 	}
 	if end < r.Need {
-		err := fmt.Errorf("commit log: it ends at %d (%w), but queues and state have been built from it up to %d: "+
+		err := fmt.Errorf("commit log: valid records end at %d (%w), but consume queues and state.db reach up to %d: "+
 			"the disk has lost data", end, why, r.Need)
 		return 0, 0, &RecordError{Offset: end, Err: err}
 	}
 	if end < r.Synced {
-		l.log.Error("the log ends before what was known to be durable: the disk has lost data",
+		l.log.Error("the commit log ends before the offset that had been flushed: the disk has lost data",
 			zap.Int64("end", end), zap.Int64("durable", r.Synced), zap.Error(why))
 	}
 	if altered {

@@ -35,7 +35,7 @@ func (l *Log) Overwrite(offset int64, b []byte) error {
 		return fmt.Errorf("%w: %w", ErrRaw, err)
 	}
 	if end != offset+int64(len(b)) {
-		return fmt.Errorf("%w: the record at %d is not whole", ErrRaw, end)
+		return fmt.Errorf("%w: the record at %d is incomplete", ErrRaw, end)
 	}
 	if _, err := s.file.WriteAt(b, offset-s.base); err != nil {
 		return err

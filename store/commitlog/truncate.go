@@ -104,7 +104,7 @@ func (l *Log) shrink(inMemory, onDisk func() error) error {
 	l.mu.Lock()
 	if l.mode == TakesOwn {
 		l.mu.Unlock()
-		return fmt.Errorf("%w: a log that takes its own records is not cut", ErrFenced)
+		return fmt.Errorf("%w: a master's log cannot be truncated", ErrFenced)
 	}
 	l.making.Lock()
 	err := inMemory()
@@ -122,7 +122,7 @@ func (l *Log) shrink(inMemory, onDisk func() error) error {
 	err = onDisk()
 	l.making.Unlock()
 	if err != nil {
-		return l.fail(fmt.Errorf("cut the log: %w", err))
+		return l.fail(fmt.Errorf("truncate the commit log: %w", err))
 	}
 	l.mu.Lock()
 	l.cutting = false

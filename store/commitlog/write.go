@@ -27,7 +27,7 @@ func (l *Log) Write() error {
 		}
 		l.held = batch{}
 		l.stuck.Store(false)
-		l.log.Info("the disk takes appends again")
+		l.log.Info("the commit log can be written again; sends are accepted")
 	}
 	l.mu.Lock()
 	b := l.out
@@ -81,7 +81,8 @@ func (l *Log) hold(b batch) {
 	l.idle = batch{}
 	l.stuck.Store(true)
 	l.mu.Unlock()
-	l.log.Error("no room on the disk for what has been appended: free space; sends are refused until then", zap.String("dir", l.cfg.Dir), zap.Int("bytes", len(b.buf)))
+	l.log.Error("no room on the disk to write the commit log: free space; sends are refused until then",
+		zap.String("dir", l.cfg.Dir), zap.Int("bytes", len(b.buf)))
 }
 
 // A buffer above keepBatch is freed once keepWrites writes in a row have not needed it. Freeing it at

@@ -47,7 +47,8 @@ func Open(cfg Config, fsys vfs.FS, clk clock.Clock, log *zap.Logger) (*Index, er
 		x.name = max(x.name, n)
 		switch {
 		case n == 0 || e.IsDir():
-			log.Warn("a file that is no key index is ignored", zap.String("file", filepath.Join(cfg.Dir, name)))
+			log.Warn("a file in the index folder is not a key index file, and is ignored",
+				zap.String("file", filepath.Join(cfg.Dir, name)))
 		case !strings.HasSuffix(name, badSuffix):
 			x.load(name)
 		}
@@ -79,7 +80,7 @@ func (x *Index) load(name string) {
 		return
 	}
 	if err := x.fs.Remove(f.path); err != nil {
-		x.log.Warn("an unfinished file of the key index stays", zap.Error(err))
+		x.log.Warn("an unfinished file of the key index could not be removed, and is ignored", zap.Error(err))
 	}
 }
 
@@ -240,7 +241,7 @@ func (f *file) readEntries(count int32, slots []int32, buf []byte, pace func(byt
 		for ; len(b) > 0; n, b = n+1, b[entrySize:] {
 			e := decodeEntry(b)
 			if !e.validAt(n) || e.prev != slots[e.hash%f.slotCount] {
-				return 0, 0, fmt.Errorf("%w: entry %d is in no chain", ErrDamaged, n)
+				return 0, 0, fmt.Errorf("%w: entry %d is in no hash chain", ErrDamaged, n)
 			}
 			if e.prev == 0 {
 				used++
@@ -254,7 +255,7 @@ func (f *file) readEntries(count int32, slots []int32, buf []byte, pace func(byt
 // cutAfter makes last, entry count-1, the last one of the header. The exact store time of that entry is not known any more.
 func (h *header) cutAfter(last entry, count int32) error {
 	if count <= 1 {
-		return errors.New("no entry is sound")
+		return errors.New("the file has no valid entry")
 	}
 	h.Count, h.EndPhy = count, last.phy
 	h.EndTime = min(h.EndTime, h.timeOf(count-1, last)+999)

@@ -86,7 +86,7 @@ func (q *query) search(f *file, hdr header, n int32) error {
 		}
 		at := hdr.timeOf(n, e)
 		if !e.validAt(n) || e.hash%f.slotCount != q.hash%f.slotCount {
-			return fmt.Errorf("%w: entry %d is in the wrong chain", ErrDamaged, n)
+			return fmt.Errorf("%w: entry %d is in the wrong hash chain", ErrDamaged, n)
 		}
 		if at < q.begin {
 			return nil

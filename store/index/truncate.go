@@ -81,7 +81,7 @@ func (x *Index) cut(f *file, logEnd int64) error {
 			break
 		}
 		if n == 0 || !e.validAt(n) || f.slots[e.hash%f.slotCount] != n {
-			return fmt.Errorf("entry %d is in no chain", n)
+			return fmt.Errorf("entry %d is in no hash chain", n)
 		}
 		if e.prev == 0 {
 			hdr.SlotsUsed--
@@ -96,7 +96,7 @@ func (x *Index) cut(f *file, logEnd int64) error {
 	}
 	for slot, n := range f.slots { // two slots that name one entry, of which it has given back its own only
 		if n >= hdr.Count {
-			return fmt.Errorf("slot %d names entry %d of another", slot, n)
+			return fmt.Errorf("hash slot %d points to entry %d, which belongs to another slot", slot, n)
 		}
 	}
 	x.mu.Lock()

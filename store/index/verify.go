@@ -158,7 +158,7 @@ func (x *Index) verifyFile(f *file, pace func(bytes int) bool) error {
 		return err
 	}
 	if want != noSum && sum != want {
-		return fmt.Errorf("%w: its entries do not match their checksum", ErrDamaged)
+		return fmt.Errorf("%w: the file's entries do not match their checksum", ErrDamaged)
 	}
 	if err := x.verifySlots(f, slots, count, sealed, buf); err != nil {
 		return err
@@ -188,7 +188,7 @@ func (x *Index) verifySlots(f *file, want []int32, count int32, sealed bool, buf
 		}
 		for i, n := range got {
 			if n != want[at+i] && (sealed || n < count) {
-				return fmt.Errorf("%w: slot %d names entry %d instead of %d", ErrDamaged, at+i, n, want[at+i])
+				return fmt.Errorf("%w: hash slot %d points to entry %d instead of %d", ErrDamaged, at+i, n, want[at+i])
 			}
 		}
 	}

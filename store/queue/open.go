@@ -81,7 +81,8 @@ func (s *Set) listQueues(topic string) (queues []*Queue, err error) {
 	for _, e := range entries {
 		id, err := strconv.Atoi(e.Name())
 		if err != nil || id < 0 || id >= MaxQueueID || strconv.Itoa(id) != e.Name() || !validName(topic) {
-			s.log.Warn("a folder that is no queue is ignored", zap.String("path", filepath.Join(dir, e.Name())))
+			s.log.Warn("a folder in consumequeue is not a consume queue, and is ignored",
+				zap.String("path", filepath.Join(dir, e.Name())))
 			continue
 		}
 		queues = append(queues, s.GetOrCreate(topic, int32(id)))

@@ -57,7 +57,7 @@ var (
 	// ErrRange is returned for an offset outside [Min, Max).
 	ErrRange = errors.New("consume queue: offset out of range")
 	// ErrTaken is returned by Put when another message has the offset.
-	ErrTaken = errors.New("consume queue: the offset is taken")
+	ErrTaken = errors.New("consume queue: another message already has this offset")
 	// ErrOffset is returned by Put for an offset that no queue can have reached.
 	ErrOffset = errors.New("consume queue: impossible offset")
 )
@@ -134,7 +134,7 @@ func (q *Queue) Put(offset int64, u Unit) error {
 	top := q.max.Load()
 	if offset != top {
 		if offset < 0 || offset > maxOffset || offset > top+maxGap && q.min.Load() != top {
-			return fmt.Errorf("%w: %d behind %d", ErrOffset, offset, top)
+			return fmt.Errorf("%w: %d, while the queue ends at %d", ErrOffset, offset, top)
 		}
 		if offset < top && q.min.Load() < top {
 			return q.compare(offset, u)
@@ -157,7 +157,8 @@ func (q *Queue) Put(offset int64, u Unit) error {
 func (q *Queue) compare(offset int64, u Unit) error {
 	old, err := q.At(offset)
 	if errors.Is(err, ErrRange) || err == nil && old != u {
-		return fmt.Errorf("%w: %d by the record at %d", ErrTaken, offset, old.Phy)
+		return fmt.Errorf("%w: queue offset %d belongs to the record at commit log offset %d",
+			ErrTaken, offset, old.Phy)
 	}
 	return err
 }

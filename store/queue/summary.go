@@ -226,7 +226,8 @@ func (s *Set) restoreSummary(file SummaryFile, folders []fs.DirEntry) (changed [
 		s.summary.stale = true
 		s.summary.wrong = file.Synced > 0
 		if !errors.Is(err, fs.ErrNotExist) {
-			s.log.Info("the summary of the consume queues is ignored", zap.String("path", file.Path), zap.Error(err))
+			s.log.Info("the summary of the consume queues is ignored; this start reads every queue",
+				zap.String("path", file.Path), zap.Error(err))
 		}
 		return nil, false
 	}
@@ -305,7 +306,7 @@ func (s *Set) findLosses(topics []topicSummary, exact bool, cutAt int64) error {
 	if len(lost) == 0 {
 		return nil
 	}
-	s.log.Warn("consume queue files were deleted or damaged",
+	s.log.Warn("consume queue files were deleted or damaged; they are rebuilt from the commit log",
 		zap.Int("queues", len(lost)), zap.String("first", lost[0].dir()))
 	_, err := s.Flush(true, 0)
 	return layout.IgnoreNoSpace(err) // On a full disk the units stay pending.

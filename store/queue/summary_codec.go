@@ -20,8 +20,8 @@ const (
 )
 
 var (
-	errSummaryDamaged = errors.New("it is damaged or has an unknown format")
-	errSummaryStale   = errors.New("the store has changed since it was written")
+	errSummaryDamaged = errors.New("the summary is damaged or has an unknown format")
+	errSummaryStale   = errors.New("the store has changed since the summary was written")
 )
 
 // summary is the content of the file. See SummaryFile.

@@ -18,9 +18,9 @@ import (
 
 var (
 	// errDamaged is the error of a block that fails its checksum, in a set without a Mender.
-	errDamaged = errors.New("its units do not match their checksum")
+	errDamaged = errors.New("the queue's entries do not match their checksum")
 	// errUnmended wraps the error of a Mender, which usually waits for a repair of the log.
-	errUnmended = errors.New("its units cannot be verified yet")
+	errUnmended = errors.New("the queue's entries cannot be verified yet")
 )
 
 // Mender compares the units in the files with the log.

@@ -84,7 +84,8 @@ func (r *reader) next(c *Change) (bool, error) {
 			return false, fmt.Errorf("state record: %w: empty", ErrMalformed)
 		}
 		if v := r.body[0]; v != bodyVersion {
-			return false, fmt.Errorf("state record: version %d, known is %d: %w", v, bodyVersion, ErrNewer)
+			return false, fmt.Errorf("state record: version %d, but this release knows only %d: %w",
+				v, bodyVersion, ErrNewer)
 		}
 		r.pos = 1
 	}

@@ -220,17 +220,17 @@ func TestDamagedRows(t *testing.T) {
 		}, "checksum"},
 		{"a value of another row", func(rows, _ *tablefile.Bucket) error {
 			return rows.Put(key, seal(appendChange(nil, &two)))
-		}, "is that of"},
+		}, "belongs under"},
 		{"a change that is no row", func(rows, _ *tablefile.Bucket) error {
 			return rows.Put(key, seal(appendChange(nil, &del)))
-		}, "no row"},
+		}, "not a kind of row"},
 		{"an empty value", func(rows, _ *tablefile.Bucket) error { return rows.Put(key, nil) }, "checksum"},
-		{"a missing row", func(rows, _ *tablefile.Bucket) error { return rows.Delete(key) }, "rows of"},
+		{"a missing row", func(rows, _ *tablefile.Bucket) error { return rows.Delete(key) }, "rows are missing"},
 		{"an old row", func(rows, _ *tablefile.Bucket) error {
 			old := OffsetPut("G", "topic1", 1, 0)
 			return rows.Put(key, seal(appendChange(nil, &old)))
-		}, "old ones"},
-		{"no ledger", func(_, metas *tablefile.Bucket) error { return metas.Delete(keyLedger) }, "account"},
+		}, "or outdated"},
+		{"no ledger", func(_, metas *tablefile.Bucket) error { return metas.Delete(keyLedger) }, "count and checksum"},
 		{"no meta", func(_, metas *tablefile.Bucket) error { return metas.Delete(keyMeta) }, "meta"},
 		{"a short meta", func(_, metas *tablefile.Bucket) error {
 			return metas.Put(keyMeta, seal(newer[:0]))

@@ -149,7 +149,7 @@ func (im *importer) file(f *javaFile) (string, error) {
 	}
 	backup := im.try(f, path+backupSuffix)
 	if backup == nil {
-		im.note("the backup was taken: %v", primary)
+		im.note("the .bak file was used instead: %v", primary)
 		return path + backupSuffix, nil
 	}
 	for _, err := range []error{primary, backup} {
@@ -259,7 +259,7 @@ func (im *importer) offsets(data []byte) error {
 	put := func(name string, queueID int32, offset int64) {
 		topic, group, ok := splitOffsetKey(name)
 		if !ok {
-			im.note("an offset of %q: no topic@group", name)
+			im.note("the offsets of %q were left out: the name is not topic@group", name)
 			return
 		}
 		if isInternal(topic) {

@@ -260,7 +260,8 @@ func TestImportMergesBothOffsetFiles(t *testing.T) {
 			OffsetPut("G", "%LMQ%x", 0, 9), OffsetPut("G", "T", 0, newest), OffsetPut("G", "T", 1, 1), OffsetPut("G", "U", 0, 7),
 		}
 		equal(t, fmt.Sprint("lmq is newer: ", lmqIsNewer), changes, want)
-		equal(t, "notes", report[lmqOffsets].Notes, []string{`an offset of "nameless": no topic@group`})
+		equal(t, "notes", report[lmqOffsets].Notes,
+			[]string{`the offsets of "nameless" were left out: the name is not topic@group`})
 	}
 }
 

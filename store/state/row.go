@@ -21,7 +21,7 @@ func decodeRow(data []byte, c *Change) error {
 		return err
 	}
 	if !c.Kind.isRow() {
-		return fmt.Errorf("%w: %v is no row", ErrMalformed, c.Kind)
+		return fmt.Errorf("%w: %v is not a kind of row", ErrMalformed, c.Kind)
 	}
 	return nil
 }
@@ -47,7 +47,7 @@ func eachRow(rows tablefile.Ledger, f func(c *Change, encoded []byte) error) err
 		}
 		want = appendStateKey(want[:0], c.Kind, c.rowKey())
 		if !bytes.Equal(key, want) {
-			return tablefile.Damagedf("row %q is that of %q", key, want)
+			return tablefile.Damagedf("the row under the key %q belongs under %q", key, want)
 		}
 		return f(&c, encoded)
 	})
@@ -77,7 +77,7 @@ func (m *meta) decode(data []byte) error {
 		return fmt.Errorf("%w: empty", ErrMalformed)
 	}
 	if v := data[0]; v != formatVersion {
-		return fmt.Errorf("format %d, known is %d: %w", v, formatVersion, ErrNewer)
+		return fmt.Errorf("format %d, but this release knows only %d: %w", v, formatVersion, ErrNewer)
 	}
 	d := codec.NewReader(data[1:], ErrMalformed)
 	applied := d.UpTo(math.MaxInt64)

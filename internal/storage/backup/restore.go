@@ -90,7 +90,8 @@ func fill(st *store.Store, d *decoder) error {
 	}
 	st.Advance()
 	if st.Dispatched() != d.manifest.LogEnd {
-		return fmt.Errorf("the log was applied up to %d of %d", st.Dispatched(), d.manifest.LogEnd)
+		return fmt.Errorf("the backup's commit log was applied only up to offset %d of %d",
+			st.Dispatched(), d.manifest.LogEnd)
 	}
 	return nil
 }

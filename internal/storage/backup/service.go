@@ -61,7 +61,7 @@ func NewService(st *store.Store, fsys vfs.FS, clk clock.Clock, log *zap.Logger) 
 	s := &Service{store: st, fs: fsys, clock: clk, log: log, sessions: map[string]*session{}}
 	st.AddHeld(s.held)
 	if err := s.loadLastSaved(); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		log.Warn("the time of the last backup is unknown", zap.Error(err))
+		log.Warn("the time of the last backup cannot be read, and is unknown until the next backup", zap.Error(err))
 	}
 	return s
 }
@@ -131,7 +131,7 @@ func (s *Service) End(id string, saved bool) {
 	session.stream = nil
 	_ = stream.snapshot.Close() // The file is already unlinked.
 	if !saved || !stream.finished() {
-		s.log.Warn("backup abandoned", zap.Int64("bytesRead", stream.position))
+		s.log.Warn("backup abandoned: its client did not finish or save it", zap.Int64("bytesRead", stream.position))
 		return
 	}
 	s.storeLastSaved(stream.manifest.Created.Unix())
@@ -161,7 +161,7 @@ func (s *Service) storeLastSaved(seconds int64) {
 	defer s.saving.Unlock()
 	s.lastSaved.Store(seconds)
 	if err := s.fs.WriteFileAtomic(s.store.Dir(lastSavedFile), strconv.AppendInt(nil, seconds, 10)); err != nil {
-		s.log.Warn("a restart will forget the time of this backup", zap.Error(err))
+		s.log.Warn("the time of this backup could not be saved, so a restart will forget it", zap.Error(err))
 	}
 }
 
@@ -186,7 +186,7 @@ func (s *Service) openStream(id string, m Manifest) (_ *stream, err error) {
 		return nil, err
 	}
 	if m.Level != s.store.Level() {
-		return nil, errors.New("the format level rose meanwhile; try again")
+		return nil, errors.New("the store's format level rose while the backup began; try again")
 	}
 	m.SnapshotSize, err = w.Seek(0, io.SeekCurrent)
 	if err != nil {

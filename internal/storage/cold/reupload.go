@@ -14,7 +14,7 @@ import (
 const maxFailedMends = 3
 
 var (
-	errInherited = errors.New("it belongs to the group from whose backup this one was restored")
+	errInherited = errors.New("the object belongs to the broker group from whose backup this one was restored")
 	errDiffers   = fmt.Errorf("%w: the segment differs from the one that was uploaded", ErrUnreadable)
 )
 
@@ -35,7 +35,7 @@ func (a *Archiver) Reupload(ctx context.Context, s *Segment, bytesPerSecond int6
 		return err
 	}
 	if now := a.Log.Catalog().Find(s.Base); now == nil || now.Key != s.Key {
-		return errors.New("it has expired meanwhile")
+		return errors.New("the object has expired meanwhile")
 	}
 	shared := Archiver{Objects: sharedUploads{a.Objects}}
 	if err = interruptible(ctx, func() error { return shared.putAndVerify(t, o) }); err != nil {

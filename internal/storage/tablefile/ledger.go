@@ -66,7 +66,7 @@ func OpenLedger(tx *Tx) (l Ledger, _ error) {
 	}
 	data, err := Unseal(l.meta.Get(keyTotals))
 	if err != nil || len(data) != 16 {
-		return l, Damagedf("the ledger [%.32x] is no account of the rows", l.meta.Get(keyTotals))
+		return l, Damagedf("the stored count and checksum of the rows [%.32x] are invalid", l.meta.Get(keyTotals))
 	}
 	l.totals = totals{Number(data), Number(data[8:])}
 	return l, nil
@@ -112,7 +112,7 @@ func (l *Ledger) Each(f func(key, value []byte) error) error {
 		found.add(1, sealed)
 	}
 	if found != l.totals {
-		return Damagedf("it has %d rows of %d, or old ones", found.rows, l.totals.rows)
+		return Damagedf("rows are missing or outdated: found %d, expected %d", found.rows, l.totals.rows)
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ func (f *File) Open(load func(*Tx) error) error {
 	if err == nil {
 		err = opened.View(func(tx *Tx) error {
 			if opened.Size() < tx.Size() {
-				return Damagedf("it has %d bytes of %d", opened.Size(), tx.Size())
+				return Damagedf("the file has only %d of its %d bytes", opened.Size(), tx.Size())
 			}
 			if err := checkPages(tx, f.Path); err != nil {
 				return err
@@ -92,7 +92,7 @@ func (f *File) openFile(flag int, perm os.FileMode) (*os.File, error) {
 	if !f.Create {
 		flag &^= os.O_CREATE
 		if info, err := os.Stat(f.Path); err == nil && info.Size() == 0 {
-			return nil, Damagedf("it has 0 bytes")
+			return nil, Damagedf("the file has 0 bytes")
 		}
 	}
 	file, err := open(f.Path, flag, perm)

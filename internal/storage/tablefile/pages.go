@@ -62,7 +62,7 @@ func (p *pages) read(id uint64) (page []byte, kind, count int, _ error) {
 	}
 	page = p.data[id*p.size:]
 	if got := binary.NativeEndian.Uint64(page); got != id {
-		return nil, 0, 0, Damagedf("page %d calls itself %d", id, got)
+		return nil, 0, 0, Damagedf("page %d has the id %d in its header", id, got)
 	}
 	more := uint64(binary.NativeEndian.Uint32(page[12:]))
 	for i := range more {
@@ -114,7 +114,7 @@ func (p *pages) checkFreeList(id uint64) error {
 		return err
 	}
 	if kind != freePage {
-		return Damagedf("page %d is no list of free pages", id)
+		return Damagedf("page %d is not the list of free pages", id)
 	}
 	ids := page[headSize:]
 	if count == 0xFFFF { // A longer list begins with its length.

@@ -133,7 +133,8 @@ func (t *Tier) Adopt(listed *cold.Catalog) error {
 		t.catalog.current.Store(old)
 		return err
 	}
-	t.Logger.Info("the master has uploaded segments that fill this disk", zap.Int64("below", next.End))
+	t.Logger.Info("the master has uploaded the segments that fill this replica's disk to cold storage, "+
+		"so they may be deleted here", zap.Int64("below", next.End))
 	return nil
 }
 

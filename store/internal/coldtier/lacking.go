@@ -35,7 +35,7 @@ const (
 	peerTimeout = 2 * time.Second
 )
 
-var errOutdated = errors.New("the fetched segment is no longer the one that is needed")
+var errOutdated = errors.New("the fetched segment is no longer needed")
 
 // Expired returns the offset below which the log has expired, if the group decides that.
 func (t *Tier) Expired() (offset int64, grouped bool) {
@@ -186,7 +186,8 @@ func (t *Tier) loadUnitsFile() (from int64) {
 	text, _ := t.ReadFile(unitsFile) // The comparison fails after either error.
 	_, _ = fmt.Sscan(string(text), &from)
 	if !bytes.Equal(text, encodeUnitsFile(from)) {
-		t.Logger.Warn(t.Path(unitsFile) + " is damaged; the oldest queue units are restored from other replicas")
+		t.Logger.Warn(t.Path(unitsFile) +
+			" is damaged; the oldest consume queue entries are restored from other replicas")
 		from = t.Log.Min()
 	}
 	t.unitsSaved = encodeUnitsFile(from)

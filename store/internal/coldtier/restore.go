@@ -170,7 +170,8 @@ func (t *Tier) saveRestoredLocked() error {
 	if _, err := t.Queues.Flush(true, t.Log.Flushed()); err != nil {
 		return err
 	}
-	t.Logger.Info("consume queues restored below the start of the log", zap.Int64("from", from),
+	t.Logger.Info("consume queue entries restored for messages that are in cold storage or on other replicas",
+		zap.Int64("from", from),
 		zap.Int64("logBytesLeft", max(from-t.MinPhyOffset(), 0)))
 	return t.amendLocked(func(p *progress) { p.QueuesFrom = from })
 }

@@ -224,7 +224,7 @@ func (t *Tier) update(resets int64, f func() error) error {
 	return f()
 }
 
-var errStartedOver = errors.New("the store has started over")
+var errStartedOver = errors.New("the store's content was replaced meanwhile")
 
 // Current returns the catalog with the value for update.
 func (t *Tier) Current() (c *cold.Catalog, resets int64) {

@@ -121,7 +121,8 @@ func (l *archivedLog) SkipDamage(ctx context.Context, at int64) (int64, error) {
 			_, err = l.Repairs.KeepCopy(ctx, at, end)
 		}
 		if err != nil {
-			l.Logger.Warn("no copy of the damaged segment is kept", zap.Int64("offset", at), zap.Error(err))
+			l.Logger.Warn("no local copy of the damaged segment could be kept; "+
+				"it is uploaded to cold storage without its damaged records", zap.Int64("offset", at), zap.Error(err))
 		}
 	}
 	i, _ := slices.BinarySearch(l.starts, at+1)

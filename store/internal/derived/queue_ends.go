@@ -29,7 +29,7 @@ func (d *Files) doubtQueueEnds(summary queue.SummaryFile) error {
 		return nil
 	}
 	if d.Queues.SummaryLost() && len(d.Queues.All()) == 0 {
-		cause := errors.New("it is lost together with " + queueSummaryFile +
+		cause := errors.New("the consume queues are lost together with " + queueSummaryFile +
 			", so the offsets of expired queues are unknown")
 		if err := d.Distrust(d.Path(layout.QueuesDir), cause); err != nil {
 			return err
@@ -54,7 +54,7 @@ func (d *Files) CheckQueueEnds() error {
 		if !short {
 			continue
 		}
-		cause := fmt.Errorf("this queue ends at offset %d, but the state shows that it had reached %d, "+
+		cause := fmt.Errorf("this queue ends at offset %d, but state.db shows that it had reached %d, "+
 			"and %s was lost or outdated", end, w.Offset, queueSummaryFile)
 		err := d.Distrust(d.Path(layout.QueuesDir, w.Topic, strconv.Itoa(int(w.QueueID))), cause)
 		if err != nil || !d.AcceptLoss {

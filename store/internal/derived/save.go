@@ -27,7 +27,7 @@ const (
 	syncRecords = 500_000
 )
 
-var errForked = errors.New("store: the state of an acting master is not that of its log")
+var errForked = errors.New("store: metadata is not saved while an acting master keeps it outside the commit log")
 
 // Save writes the files and moves the checkpoint. With sync they become durable first. The log is
 // synced in any case, because neither the state nor a deletion of queues may be ahead of it.
@@ -170,11 +170,11 @@ func (d *Files) Run(ctx context.Context, dispatched *atomic.Int64) error {
 		ended := d.Clock.Now()
 		rested = ended.Add(min(saveRest*ended.Sub(began), saveLatest))
 		if err != nil && !failing {
-			d.Logger.Error("queues, index and state cannot be written; "+
+			d.Logger.Error("consume queues, key index and state.db cannot be written; "+
 				"they will be rebuilt from the log if the broker stops now", zap.Error(err))
 		}
 		if err == nil && failing {
-			d.Logger.Info("queues, index and state are written again")
+			d.Logger.Info("consume queues, key index and state.db can be written again")
 		}
 		failing = err != nil
 		if failing {

@@ -84,7 +84,8 @@ func (d *Files) cleanToken() (token [32]byte) {
 func (d *Files) writeQueueSummary() {
 	if file := d.QueueSummary(); file.Token != [32]byte{} {
 		if err := d.Queues.WriteSummary(file); err != nil {
-			d.Logger.Warn("the summary of the consume queues was not written; the next start reads them all",
+			d.Logger.Warn("the summary of the consume queues was not written; the next start is slower, "+
+				"because it reads every queue",
 				zap.Error(err))
 		}
 	}

@@ -12,12 +12,12 @@ import (
 const distrustFile = "castor.distrusted"
 
 // ErrDistrusted is wrapped by the errors that name a file which the store cannot rebuild.
-var ErrDistrusted = errors.New("this store cannot rebuild that from its log")
+var ErrDistrusted = errors.New("the commit log cannot rebuild this file")
 
 // Remedy is for a store that no master can replace.
 const Remedy = "restore the file or a backup, or give up what it held with `castor store accept-loss -c FILE`"
 
-const acceptedLoss = "the loss of a file is accepted"
+const acceptedLoss = "the loss of a file is accepted as ordered; the store goes on without its content"
 
 // Rebuild reports that the derived file at path reflects the log only up to an offset, which is 0 if the
 // file is lost or damaged. A replay completes it if the log begins no later. Otherwise Rebuild is Distrust,
@@ -82,7 +82,7 @@ func (d *Dir) NoteRemoved(path string) {
 func (d *Dir) noteDistrust(reason error) error {
 	advice := Remedy
 	if d.Replicated {
-		advice = "it copies its master's store; if no replica is healthy, " + Remedy
+		advice = "this replica copies its master's store; if no replica is healthy, " + Remedy
 	}
 	err := fmt.Errorf("%w; %w: %s", reason, ErrDistrusted, advice)
 	if d.distrust.CompareAndSwap(nil, &err) {

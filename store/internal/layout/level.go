@@ -79,7 +79,8 @@ func (d *Dir) RestoreLevel() error {
 	if !d.levelLost {
 		return nil
 	}
-	d.Logger.Warn("a file of the store is restored from the checkpoint", zap.String("file", d.Path(levelFile)))
+	d.Logger.Warn("the file with the store's format level was lost or damaged, and is restored from the checkpoint",
+		zap.String("file", d.Path(levelFile)))
 	return d.writeLevel(d.ReserveFS(), d.Level())
 }
 

@@ -64,7 +64,8 @@ func (d *Dir) RestoreReserve(folders *logdir.Set) {
 		err = vfs.FillReserve(d.FS, d.Path(reserveFile), d.ReserveBytes)
 	}
 	if IgnoreNoSpace(err) != nil {
-		d.Logger.Warn("no space could be reserved for a start on a full disk", zap.Error(err))
+		d.Logger.Warn("no disk space could be reserved, so this broker may fail to start on a full disk",
+			zap.Error(err))
 	}
 }
 

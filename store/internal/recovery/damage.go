@@ -95,7 +95,7 @@ func (r *Recovery) recreateSegments(folders *logdir.Set, applied int64) error {
 		if err == nil && info.Size() >= size && (base >= known || !r.isUnused(path)) {
 			continue
 		}
-		r.damage[base] = fmt.Errorf("%s was missing, cut or empty", path)
+		r.damage[base] = fmt.Errorf("%s was missing, truncated or empty", path)
 		r.Checkpoint.Damaged.Store(base + 1)
 		if !r.Fresh { // RecoverLog marks a store without a checkpoint as torn.
 			if err := r.Amend(func(c *checkpoint.Record) { c.Torn = c.Torn || base+size >= known }); err != nil {
@@ -103,7 +103,7 @@ func (r *Recovery) recreateSegments(folders *logdir.Set, applied int64) error {
 			}
 		}
 		if err := r.fillUp(path, size); err != nil {
-			return fmt.Errorf("%w, and cannot be made anew: %w", r.damage[base], err)
+			return fmt.Errorf("%w, and cannot be created again: %w", r.damage[base], err)
 		}
 	}
 	return nil
@@ -139,13 +139,14 @@ func (r *Recovery) checkEnd(cp checkpoint.Record, end int64) error {
 	case cp.Clean || end < r.Log.Allocated():
 		return nil
 	case r.heals():
-		r.Logger.Warn("the last segment is full, so a later one may be lost", zap.String("file", r.segmentPath(end-1)))
+		r.Logger.Warn("the last commit log segment is full, so a later one may be lost; "+
+			"this replica counts as possibly lacking acknowledged records", zap.String("file", r.segmentPath(end-1)))
 		return r.markTorn()
 	case cp.Grouped || r.HandedOver || r.java || end <= cp.Soft:
 		return nil
 	}
 	return r.Distrust(filepath.Join(filepath.Dir(r.segmentPath(end-1)), fmt.Sprintf("%020d", end)),
-		errors.New("this segment is missing, because the one before it is full"))
+		errors.New("this segment is missing; it must have existed, because the one before it is full"))
 }
 
 // segmentPath returns the file that holds an offset of the log, or the nearest file.

@@ -140,7 +140,7 @@ func (r *Recovery) RecoverLog(java bool) error {
 		return err
 	}
 	if cut > 0 {
-		r.Logger.Warn("a torn record at the end of the log was cut off",
+		r.Logger.Warn("a partly written record at the end of the commit log was cut off",
 			zap.Int64("offset", end), zap.Int64("bytes", cut))
 	}
 	r.end = end

@@ -35,7 +35,7 @@ func (r *Recovery) Rewind() (queuesFrom, indexFrom int64, err error) {
 	p.index = min(p.index, r.end)
 	if p.reset {
 		if r.end > p.queues {
-			r.Logger.Info("consume queues are built anew from the log",
+			r.Logger.Info("consume queues are rebuilt from the commit log",
 				zap.Int64("from", p.queues), zap.Int64("to", r.end))
 		}
 		err = r.Cold.ResetQueues()
@@ -62,7 +62,7 @@ func (r *Recovery) Replay(dispatch Dispatch) (read int64, err error) {
 	from := min(plan.queues, plan.index, plan.state, r.Projections.ReplayFrom(), end)
 	r.Log.Dispatched.Store(from)
 	r.Log.Confirmed.Store(end)
-	report := r.progress("rebuilding queues and index")
+	report := r.progress("rebuilding consume queues and key index")
 	saved := r.Clock.Now()
 	err = r.replayRest(dispatch, func(at int64) error {
 		if r.Clock.Now().Sub(saved) < rebuildSave {
@@ -74,7 +74,8 @@ func (r *Recovery) Replay(dispatch Dispatch) (read int64, err error) {
 		return ignoreDeferred(err)
 	})
 	if err == nil && r.Log.Suspended.Load() {
-		r.Logger.Warn("this replica serves nothing of its own until a peer has mended its store",
+		r.Logger.Warn("this replica's store is damaged; "+
+			"it serves no messages and cannot be elected until another replica has repaired it",
 			event.StoreSuspended.Field())
 	}
 	return r.Log.Dispatched.Load() - from, err
@@ -125,7 +126,8 @@ func (r *Recovery) skip(damage *commitlog.RecordError) int64 {
 	if next < 0 || next > r.end {
 		next = r.end
 	}
-	r.Removals.Record("records", removal.Damage, "damaged records are given up",
+	r.Removals.Record("records",
+		removal.Damage, "damaged records of the commit log are given up; their messages are lost",
 		zap.Int64("from", damage.Offset), zap.Int64("to", next), zap.Error(damage))
 	r.Repairs.Unreadable(damage.Offset, damage)
 	r.Reached(next)
@@ -147,7 +149,7 @@ func (r *Recovery) replayStep(at, end int64, dispatch Dispatch) (int64, error) {
 		next, err = r.Log.Scan(at, end, dispatch) // a record larger than a step
 	}
 	if err == nil && next == at {
-		err = fmt.Errorf("rebuild: the record at %d is not whole", at)
+		err = fmt.Errorf("replay the commit log: the record at offset %d is incomplete", at)
 	}
 	if err != nil {
 		r.Reached(next)

@@ -71,7 +71,7 @@ func (r *Recovery) StartOver(base int64, fill func() (applied int64, err error))
 			}, true)
 		}
 		if err != nil {
-			err = fmt.Errorf("start the store over: %w", err)
+			err = fmt.Errorf("replace the store's content: %w", err)
 			r.Log.Fail(err)
 			return err
 		}
@@ -104,7 +104,8 @@ func (r *Recovery) wipe(base int64) error {
 
 // finishWipe drops what an interrupted StartOver has left, before anything is opened.
 func (r *Recovery) finishWipe(folders *logdir.Set, stateFile string) error {
-	r.Logger.Warn("everything in the store is dropped, as was begun before it stopped", zap.String("root", r.Root))
+	r.Logger.Warn("the broker stopped while its store was being replaced; the rest of the old content is deleted",
+		zap.String("root", r.Root))
 	if err := folders.RemoveAll(); err != nil {
 		return err
 	}

@@ -72,8 +72,8 @@ func (r *Repairer) Unreadable(at int64, err error) bool {
 }
 
 func (r *Repairer) reportDamage(at int64, err error) {
-	r.Logger.Error("the log is damaged, and is not given to replicas: a broker group repairs it; "+
-		"otherwise restore the file",
+	r.Logger.Error("the commit log is damaged, and the damaged records are not replicated; "+
+		"a broker group repairs them from another replica, and a single broker needs the file restored",
 		zap.String("store", r.Root), zap.Int64("offset", at), zap.Error(err))
 }
 
@@ -164,12 +164,13 @@ func (r *Repairer) stableEnd() int64 {
 // ReadBelow is ReadIntact for the log up to end, whether or not that is confirmed.
 func (r *Repairer) ReadBelow(buf []byte, offset int64, limit int, end int64) ([]byte, error) {
 	if offset < r.Log.Min() || offset >= end {
-		return nil, fmt.Errorf("offset %d is outside the log, %d to %d", offset, r.Log.Min(), end)
+		return nil, fmt.Errorf("offset %d is outside the commit log, which reaches from %d to %d",
+			offset, r.Log.Min(), end)
 	}
 	for limit = int(min(int64(limit), end-offset)); ; limit /= 8 {
 		out, _, err := r.verified(buf, offset, limit)
 		if err == nil && len(out) == 0 {
-			return nil, fmt.Errorf("the log has been cut at %d", offset)
+			return nil, fmt.Errorf("the commit log has been truncated at offset %d", offset)
 		}
 		if err == nil {
 			return out, nil

@@ -61,7 +61,7 @@ func (m *QueueMender) Confirms(q *queue.Queue, offset int64, u queue.Unit) bool 
 // Mend implements queue.Mender.
 func (m *QueueMender) Mend(q *queue.Queue, b *queue.Block) error {
 	if m.Log.Suspended.Load() {
-		return fmt.Errorf("offset %d cannot be verified before the log is replayed", b.First)
+		return fmt.Errorf("queue offset %d cannot be verified before the commit log is replayed", b.First)
 	}
 	before := slices.Clone(b.Units)
 	confirmed := make([]bool, len(b.Units))
@@ -180,7 +180,7 @@ func (m *QueueMender) rebuild(q *queue.Queue, b *queue.Block, confirmed []bool) 
 		case len(s.damage) == 0 || m.GivesUp(s.damage[0].from, s.cause):
 			b.Units[i] = queue.Gap
 		default:
-			return fmt.Errorf("offset %d waits for a repair of the log: %w", b.First+int64(i), s.cause)
+			return fmt.Errorf("queue offset %d waits for a repair of the commit log: %w", b.First+int64(i), s.cause)
 		}
 	}
 	damaged := b.Damaged()
@@ -215,7 +215,7 @@ func (m *QueueMender) scan(q *queue.Queue, first int64, s *search) error {
 		var cause error
 		records, next, cause = m.ReadAroundDamage(records, at, s.to)
 		if cause != nil && at < m.Log.Min() {
-			return fmt.Errorf("the log has expired during the search: %w", cause)
+			return fmt.Errorf("a commit log segment was deleted while the queue was rebuilt from it: %w", cause)
 		}
 		if cause != nil {
 			s.damage = append(s.damage, span{at, next})

@@ -45,7 +45,7 @@ func (r *Repairer) Repair(ctx context.Context, fetch Fetch) error {
 func (r *Repairer) repairSegment(ctx context.Context, damaged int64, fetch Fetch) error {
 	job := r.newJob(damaged, fetch)
 	if damaged >= job.end {
-		return fmt.Errorf("offset %d is not confirmed yet", damaged)
+		return fmt.Errorf("the damaged record at offset %d is not confirmed yet, so it cannot be repaired", damaged)
 	}
 	repaired := int64(-1)
 	for from := job.base; ; from = repaired {
@@ -124,7 +124,7 @@ func (r *Repairer) replace(ctx context.Context, job *segmentJob, before, at int6
 	r.Log.Role.Lock()
 	defer r.Log.Role.Unlock()
 	if job.resets != r.Log.Resets.Load() || at+int64(len(b)) > r.stableEnd() {
-		return errors.New("the log has changed during the repair")
+		return errors.New("the commit log was truncated or replaced during the repair")
 	}
 	return r.Log.Overwrite(at, b)
 }

@@ -129,7 +129,7 @@ func (c *scrubber) pace(now time.Time, rate int64) int64 {
 	c.scrubSeconds.Store(seconds)
 	if seconds > int64(scrubPeriod.Seconds()) && !c.warned {
 		c.warned = true
-		c.Logger.Warn("the check of the log for damage takes more than a day; "+
+		c.Logger.Warn("the daily check of the commit log for damage takes more than a day; "+
 			"raise scrubBytesPerSecond if the disk has time to spare",
 			zap.Int64("hours", seconds/3600), zap.Int64("bytesPerSecond", rate), zap.Int64("bytesLeft", rest))
 	}

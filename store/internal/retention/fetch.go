@@ -32,7 +32,8 @@ func (c *Cleaner) RunFetch(ctx context.Context) error {
 			continue
 		}
 		if failures == quietFailures && ctx.Err() == nil {
-			c.Logger.Warn("the unexpired segments that this replica lacks cannot be fetched yet", zap.Error(err))
+			c.Logger.Warn("unexpired commit log segments that this replica lacks cannot be fetched from another "+
+				"replica yet; retrying", zap.Error(err))
 		}
 		failures++
 		clock.Sleep(ctx, c.Clock, fetchRetry)

@@ -37,8 +37,8 @@ func (c *Cleaner) setIncomplete(on bool) (err error) {
 	switch path := c.Path(incompleteFile); {
 	case on == c.Pins.Incomplete.Load():
 	case on:
-		c.Logger.Warn("this replica deletes pinned records, because the master needs it to confirm their copies; " +
-			"it cannot be elected until they arrive")
+		c.Logger.Warn("to make room, this replica deletes a segment with messages that are not due yet; " +
+			"it cannot be elected until it has received the master's copies of them")
 		err = c.ReserveFS().WriteFileAtomic(path, nil)
 	default:
 		err = c.FS.RemoveAll(path)
@@ -92,7 +92,8 @@ func (c *Cleaner) postRoom(d Decision, deleted bool) {
 		room.Limit, room.Stop = disk.Limits(end, d.Force && !stuck, r.Force && !d.Force)
 	}
 	if c.Pins.Post(room, list) {
-		c.Logger.Info("retention waits until the master has copied the records that a service still needs",
+		c.Logger.Info("the oldest segment has messages that are not due yet, "+
+			"and is kept until the master has copied them to the end of the commit log",
 			zap.String("service", list[0].Service), zap.Int64("offset", list[0].Offset))
 	}
 	if deleted && d.Force || freedNothing && !stuck {

@@ -146,7 +146,8 @@ func (c *Cleaner) Run(ctx context.Context, interval time.Duration) error {
 			requested = 0
 		}
 		if err != nil {
-			c.Logger.Error("old messages could not be deleted", zap.Error(err))
+			c.Logger.Error("old commit log segments could not be deleted; the next pass of retention tries again",
+				zap.Error(err))
 		}
 	}
 }
@@ -234,7 +235,7 @@ func (c *Cleaner) decideNow(r *Policy, requested int64) Decision {
 			"free space, or lower fileReservedTime or diskSpaceCleanForciblyRatio",
 			zap.Int("usedPercent", used), zap.Int("limit", r.WarningLevel))
 	case d.notFull && c.FullSince.Swap(0) != 0:
-		c.Logger.Info("disk has room again: sends are taken", zap.Int("usedPercent", used))
+		c.Logger.Info("disk has room again: sends are accepted", zap.Int("usedPercent", used))
 	}
 	d.short = d.Force || used > r.CleanForced || c.FullSince.Load() != 0 || c.Log.Full()
 	d.requested = requested
@@ -279,7 +280,7 @@ func (c *Cleaner) DeleteOld(d Decision, r *Policy) (deleted bool, err error) {
 			"this replica fetches them again when it has room, if another one still has them",
 			zap.Int64("logMin", low), zap.Int64("lackingBytes", c.Pins.Lacking.Load()))
 	case c.Cold.MinPhyOffset() <= before:
-		c.Logger.Info("local copies of cold segments deleted", zap.Int64("logMin", low))
+		c.Logger.Info("local copies of segments in cold storage deleted", zap.Int64("logMin", low))
 	case low > expired:
 		c.Removals.Record("segments", removal.Space, "messages that have not expired were deleted for lack of space",
 			zap.Int64("logMin", low))

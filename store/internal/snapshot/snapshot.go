@@ -73,7 +73,8 @@ func Write(w io.Writer, files *derived.Files, base int64) (applied int64, err er
 	}
 	applied, err = files.DB.Snapshot(w)
 	if err == nil && applied < base {
-		err = fmt.Errorf("snapshot: the state is that of %d, the log begins at %d", applied, base)
+		err = fmt.Errorf("snapshot: the metadata is as of offset %d, before the start of the commit log at %d",
+			applied, base)
 	}
 	return applied, err
 }
@@ -86,7 +87,7 @@ func Check(r io.Reader, files *derived.Files) (base int64, err error) {
 	}
 	in.queues(func(_ string, _ int32, top int64, last queue.Unit) error {
 		if top < 1 || last.Phy >= base {
-			return errors.New("a queue's offset")
+			return errors.New("a consume queue has an impossible offset")
 		}
 		return nil
 	})
@@ -96,7 +97,7 @@ func Check(r io.Reader, files *derived.Files) (base int64, err error) {
 	applied, err := state.CheckSnapshot(in.r)
 	in.fail(err)
 	if applied < base {
-		in.fail(fmt.Errorf("the state is that of %d, the log begins at %d", applied, base))
+		in.fail(fmt.Errorf("the metadata is as of offset %d, before the start of the commit log at %d", applied, base))
 	}
 	return base, in.err
 }

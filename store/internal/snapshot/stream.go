@@ -75,7 +75,7 @@ type reader struct {
 func newReader(r io.Reader) (in *reader, base int64) {
 	in = &reader{r: bufio.NewReaderSize(r, 64<<10)}
 	if string(in.take(len(snapshotMagic))) != snapshotMagic {
-		in.fail(errors.New("it does not start like one"))
+		in.fail(errors.New("the data does not begin with a snapshot header"))
 	}
 	return in, in.int64()
 }

@@ -44,14 +44,16 @@ func (m *Migration) warnOfUnlistedTopics() {
 		}
 	}
 	if len(names) > 0 {
-		m.Logger.Warn("topics.json lacks topics that have messages; create them with mqadmin updateTopic to read these",
+		m.Logger.Warn("topics.json lacks topics that have messages; "+
+			"create them with mqadmin updateTopic to read those messages",
 			zap.Strings("topics", names))
 	}
 }
 
 func (m *Migration) writeImportNotice() {
 	if err := m.FS.WriteFileAtomic(m.Path("config", importNotice), []byte(importNoticeText)); err != nil {
-		m.Logger.Warn("the imported files could not be marked as no longer read", zap.Error(err))
+		m.Logger.Warn("the notice that the imported files in config are no longer read could not be written",
+			zap.Error(err))
 	}
 }
 
@@ -66,7 +68,8 @@ func (m *Migration) warnOfIgnoredFiles() {
 		}
 	}
 	if len(paths) > 0 {
-		m.Logger.Warn("these files are not read any more, and edits have no effect; use mqadmin instead",
+		m.Logger.Warn("these metadata files of a Java broker are not read any more, and edits have no effect; "+
+			"use mqadmin instead",
 			zap.Strings("files", paths))
 	}
 }

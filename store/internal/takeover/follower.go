@@ -57,6 +57,6 @@ func (m *Migration) Complete(run ImportFunc) error {
 		return err
 	}
 	m.warnOfUnlistedTopics()
-	m.Logger.Info("the state of the Java master was taken over")
+	m.Logger.Info("the metadata of the Java master was taken over")
 	return m.Cancel()
 }

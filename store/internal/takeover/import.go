@@ -136,7 +136,8 @@ func (m *Migration) readMetadata(fresh, importing bool) (bool, error) {
 				return false, err
 			}
 		}
-		m.Logger.Info("metadata of a Java broker", zap.String("file", f.From), zap.Int("rows", f.Rows))
+		m.Logger.Info("importing a metadata file of the Java broker",
+			zap.String("file", f.From), zap.Int("rows", f.Rows))
 	}
 	if !found {
 		return false, nil
@@ -247,7 +248,8 @@ func (m *Migration) rewindOffsets(changes []state.Change) {
 		}
 	}
 	if rewound > 0 {
-		m.Logger.Warn("consumer offsets were set to the start of queues of which the log has no message",
+		m.Logger.Warn("consumer offsets beyond the end of empty queues were set back, "+
+			"so that consumers skip no new message",
 			zap.Int("offsets", rewound))
 	}
 }

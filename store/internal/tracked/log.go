@@ -92,7 +92,7 @@ func (l *Log) Dead() error {
 // Fail refuses everything from now on.
 func (l *Log) Fail(err error) {
 	l.Broken.Store(&err)
-	l.Logger.Error("the store has failed: this broker takes no more messages", zap.Error(err))
+	l.Logger.Error("the store has failed: this broker takes no more messages until it is restarted", zap.Error(err))
 }
 
 // Dispatches reports whether the confirm offset may move.

@@ -9,7 +9,7 @@ import (
 	"github.com/castor-mq/castor/store/queue"
 )
 
-var errMalformedList = errors.New("malformed list of queue units")
+var errMalformedList = errors.New("malformed list of consume queue entries")
 
 // List encodes consecutive units of a queue for state.QueueUnits. Each is three zigzag varints: the
 // distance of its log offset from that of the unit before, its size, and its tags.

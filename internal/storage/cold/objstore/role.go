@@ -92,7 +92,8 @@ func resolveRole(c Config, e endpoint, getenv func(string) string) (role, error)
 	r.url, ok = parseHTTP(cmp.Or(address, amazons))
 	switch {
 	case r.kind != roleWebIdentity && r.arn != "" || r.kind == roleInstance && r.tokenFile != "":
-		return r, errors.New("this kind of role takes no objectStoreRoleArn, and instance no objectStoreRoleTokenFile")
+		return r, errors.New("objectStoreRoleArn is only for the role webIdentity, " +
+			"and objectStoreRoleTokenFile is not for the role instance")
 	case address == "" && !s3utils.IsAmazonEndpoint(*e.url):
 		return r, errors.New("objectStoreEndpoint is not Amazon's, so objectStoreRoleEndpoint must be set")
 	case !ok:
