@@ -68,8 +68,10 @@ func (s *Store) advanceOnce() {
 	written := s.Log.End()
 	to := min(written, s.gate(written, s.Log.Flushed()))
 	if to > s.tracked.Dispatched.Load() && s.tracked.Dispatches() { // S1, S2
-		if invariant.Enabled && (to < s.tracked.Confirmed.Load() || to > s.Log.End()) {
-			invariant.Check(false, "S1, S2: confirming %d after %d of %d", to, s.tracked.Confirmed.Load(), s.Log.End())
+		if invariant.Enabled {
+			if confirmed, end := s.tracked.Confirmed.Load(), s.Log.End(); to < confirmed || to > end {
+				invariant.Check(false, "S1, S2: confirming %d after %d of %d", to, confirmed, end)
+			}
 		}
 		s.tracked.Confirmed.Store(to)
 		if err := s.dispatchTo(to); err != nil {

@@ -33,7 +33,7 @@ func (s *Store) QueryKey(topic, key string, limit int, beginMs, endMs int64, fou
 	incomplete := s.reindexer.incomplete.Load()
 	err := s.cold.QueryKey(topic, key, limit, beginMs, endMs, found)
 	if errors.Is(err, index.ErrDamaged) {
-		s.reindexer.doubted.Send()
+		s.reindexer.metDamage.Send()
 	}
 	if incomplete || s.reindexer.incomplete.Load() {
 		return errors.Join(err, errReindexing)

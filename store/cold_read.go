@@ -31,7 +31,8 @@ func (s *Store) MinOffset(q *queue.Queue) (int64, error) {
 	}
 	low, err := s.cold.FirstStored(q)
 	expired, emptied := s.State.Hidden(q.Topic, q.ID)
-	if (low > 0 || expired > 0) && s.isCompacted(q) { // Survivors can lie at any offset.
+	hasLostOldest := low > 0 || expired > 0
+	if hasLostOldest && s.isCompacted(q) { // Survivors can lie at any offset.
 		return min(emptied, q.Max()), nil
 	}
 	if hidden := min(max(expired, emptied), q.Max()); hidden >= low {
@@ -47,7 +48,11 @@ func (s *Store) Unit(q *queue.Queue, offset int64) (queue.Unit, error) {
 		return queue.Unit{}, cmp.Or(err, queue.ErrRange)
 	}
 	u, err := q.At(offset)
-	if (errors.Is(err, queue.ErrRange) || err == nil && u.Phy < s.Log.Min()) && s.isCompacted(q) {
+	leftLog := errors.Is(err, queue.ErrRange)
+	if err == nil {
+		leftLog = u.Phy < s.Log.Min()
+	}
+	if leftLog && s.isCompacted(q) {
 		if kept, failure := s.survivorUnit(q, offset); err != nil || failure == nil {
 			return kept, failure
 		}
@@ -64,8 +69,10 @@ func (s *Store) Unit(q *queue.Queue, offset int64) (queue.Unit, error) {
 // takeArchived is take for a message in cold storage or on other replicas. It reads the message
 // into the plan at once.
 func (s *Store) takeArchived(p *Plan, q *queue.Queue, k pick, f Filter) (full bool, err error) {
-	switch now := s.clk.Now(); {
-	case s.cold.Archived(k.Phy) == nil && !s.cold.Lacks(k.Phy) || len(p.picks) > 0:
+	now := s.clk.Now()
+	isGone := s.cold.Archived(k.Phy) == nil && !s.cold.Lacks(k.Phy)
+	switch {
+	case isGone || len(p.picks) > 0:
 		return true, nil // A segment was deleted during the read.
 	case p.archiveDeadline.IsZero():
 		p.archiveDeadline = now.Add(archivedReadBudget)

@@ -58,7 +58,9 @@ func (s *Store) collectSurvivors(p *Plan, q *queue.Queue, below int64, lim Limit
 		}
 		looked++
 		matches := f.Tags == nil || f.Tags(units.HashTags(v.Properties().Lookup(message.PropTags)))
-		full := looked > lim.ScanUnits || p.Count > 0 && (p.Count >= lim.Count || p.bytes+v.Size() > lim.Bytes)
+		exceedsLimits := p.Count >= lim.Count || p.bytes+v.Size() > lim.Bytes
+		noRoom := p.Count > 0 && exceedsLimits // The first message is returned whatever its size.
+		full := looked > lim.ScanUnits || noRoom
 		if !full && matches && f.Props != nil {
 			p.view = *v
 			full = !p.spend(f)
@@ -71,7 +73,7 @@ func (s *Store) collectSurvivors(p *Plan, q *queue.Queue, below int64, lim Limit
 		p.LastPhy = v.PhyOffset()
 		if matches {
 			p.records = append(p.records, v.Bytes()...)
-			p.Count = p.Count + 1
+			p.Count++
 			p.bytes = len(p.records)
 		}
 		passed = v.QueueOffset() + 1
@@ -146,7 +148,9 @@ func (s *Store) survivorByTime(q *queue.Queue, ms int64, b Boundary, below int64
 	behind := sort.Search(int(below), func(offset int) bool {
 		found, failure := s.survivorFrom(q, int64(offset))
 		err = errors.Join(err, failure)
-		if found.offset < below && (found.timeMs < ms || found.timeMs == ms && b == Upper) {
+		onUpperBoundary := found.timeMs == ms && b == Upper
+		earlyEnough := found.timeMs < ms || onUpperBoundary
+		if found.offset < below && earlyEnough {
 			return false
 		}
 		first = min(found.offset, below)

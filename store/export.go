@@ -69,11 +69,11 @@ func (s *Store) exportServices(dir string) error {
 	}
 	confirmed := s.Confirmed()
 	sound, suspect := s.Sound()
-	doubt := func(c *checkpoint.Record) {
+	markDubious := func(c *checkpoint.Record) {
 		c.Dubious = true
 		c.Sound = min(sound, confirmed)
 	}
-	if err := errors.Join(s.derived.Amend(doubt), s.dir.MarkExported()); err != nil {
+	if err := errors.Join(s.derived.Amend(markDubious), s.dir.MarkExported()); err != nil {
 		return err
 	}
 	// A Java broker serves the whole log, including records that were never confirmed.

@@ -107,7 +107,7 @@ func newStore(cfg Config, fsys vfs.FS, clk clock.Clock, log *zap.Logger) (*Store
 		Indexing: cfg.Index, Replicated: cfg.Replicated, SyncFlush: cfg.SyncFlush,
 	}
 	s.setLive(cfg)
-	s.reindexer = reindexer{store: s, doubted: lifecycle.NewSignal()}
+	s.reindexer = reindexer{store: s, metDamage: lifecycle.NewSignal()}
 	s.gate = s.alone
 	s.waiters.limit = int64(cmp.Or(cfg.MaxWaiters, 1<<20))
 	s.delay.policy.Replicated = cfg.Replicated

@@ -8,13 +8,19 @@ import (
 )
 
 // withoutHidden returns a filter for the LMQ q that also rejects the messages which cannot be read in
-// their own topic. It looks at each record, which it spares a lite topic whose parent hides nothing.
+// their own topic. That costs a look at each record, so f is returned unchanged for a lite topic
+// whose parent hides nothing.
 func (s *Store) withoutHidden(p *Plan, q *queue.Queue, f Filter) Filter {
 	if parent, _, lite := rocketmq.SplitLiteQueue(q.Topic); lite && !s.hidesMessages(parent) {
 		return f
 	}
 	accepts := f.Props
-	f.Props = func(props message.Props) bool { return !s.isHidden(&p.view) && (accepts == nil || accepts(props)) }
+	f.Props = func(props message.Props) bool {
+		if s.isHidden(&p.view) {
+			return false
+		}
+		return accepts == nil || accepts(props)
+	}
 	return f
 }
 

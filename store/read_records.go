@@ -71,7 +71,7 @@ func (p *Plan) load(s *Store, q *queue.Queue, hot bool) error {
 			p.Count--
 		case errors.Is(err, errReadEnds):
 			p.Next = picks[0].offset
-			p.Count = p.Count - len(picks)
+			p.Count -= len(picks)
 			p.bytes = len(p.records)
 			p.LastPhy = picks[0].Phy
 			return nil
@@ -108,11 +108,13 @@ func (p *Plan) loadOne(s *Store, q *queue.Queue, k pick, hot bool) (err error) {
 	if err == nil {
 		err = k.check(q, records[at:], &p.view)
 	}
-	switch {
-	case err == nil:
+	if err == nil {
 		p.records = records
 		return nil
-	case at > 0 || segment == nil && k.Phy < s.Log.Min(): // The next read sees where the segment has gone.
+	}
+	leftLog := segment == nil && k.Phy < s.Log.Min()
+	switch {
+	case at > 0 || leftLog: // The next read sees where the segment has gone.
 		return errReadEnds
 	case hot:
 		return ErrCold

@@ -36,7 +36,7 @@ var errReindexing = errors.New("the key index is being rebuilt, so this query ma
 type reindexer struct {
 	store      *Store
 	incomplete atomic.Bool      // The index lacks keys until rebuild has caught up.
-	doubted    lifecycle.Signal // A query has met damage.
+	metDamage  lifecycle.Signal // A query has met damage.
 }
 
 // run checks the index at the start, once a day, and after a query has met damage.
@@ -48,9 +48,10 @@ func (r *reindexer) run(ctx context.Context) error {
 		rate := s.derivedScrubRate()
 		return rate > 0 && clock.Sleep(ctx, s.clk, time.Duration(bytes)*time.Second/time.Duration(rate))
 	}
+	needsRebuild := func() bool { return r.incomplete.Load() || !s.Index.Verify(s.Log.Min(), pace) }
 	for {
 		again := s.tracked.Suspended.Load()
-		if !again && s.live.Load().index && (r.incomplete.Load() || !s.Index.Verify(s.Log.Min(), pace)) {
+		if !again && s.live.Load().index && needsRebuild() {
 			if err := r.rebuild(ctx); err != nil && ctx.Err() == nil {
 				s.log.Error("the key index cannot be rebuilt yet; "+
 					"queries by key may miss messages until a retry succeeds", zap.Error(err))
@@ -67,7 +68,7 @@ func (r *reindexer) run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-daily.C:
-		case <-r.doubted:
+		case <-r.metDamage:
 		}
 	}
 }
@@ -78,7 +79,10 @@ func (r *reindexer) rebuild(ctx context.Context) error {
 	var resets int64
 	r.incomplete.Store(true)
 	s.derived.Saving.Lock() // It keeps a replacement of the log from truncating the index meanwhile.
-	s.exclusive(func() { s.dispatcher.indexFrom, resets = math.MaxInt64, s.tracked.Resets.Load() })
+	s.exclusive(func() {
+		s.dispatcher.indexFrom = math.MaxInt64
+		resets = s.tracked.Resets.Load()
+	})
 	at, err := s.Index.DropDamaged(s.Log.Min())
 	s.derived.Saving.Unlock()
 	s.log.Warn("the key index is rebuilt from the commit log; queries by key may miss messages meanwhile",

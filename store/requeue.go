@@ -57,7 +57,8 @@ func (s *Store) Requeue(
 	}
 	search := s.cold.NewSearch(topic)
 	for _, part := range ranges {
-		for r.reached = max(part.From, from); r.reached < part.To && r.err == nil; {
+		r.reached = max(part.From, from)
+		for r.reached < part.To && r.err == nil {
 			next, err := search.Step(ctx, r.reached, part.To, r.add)
 			if err != nil || ctx.Err() != nil {
 				return 0, cmp.Or(ctx.Err(), err)
@@ -100,7 +101,10 @@ type requeuer struct {
 // add takes the next message of the topic.
 func (r *requeuer) add(e *cold.Entry) {
 	q := r.queues[e.Queue.ID]
-	if q == nil || e.Phy < q.From || e.QueueOffset != 0 && e.QueueOffset < q.next {
+	if q == nil || e.Phy < q.From {
+		return
+	}
+	if e.QueueOffset != 0 && e.QueueOffset < q.next { // The first record that claims an offset has it.
 		return
 	}
 	if e.QueueOffset == 0 { // Earlier messages were those of a topic that had the name before.

@@ -26,7 +26,10 @@ const (
 
 // altered reports whether an interrupted write cannot explain the invalid record at t.end.
 func (l *Log) altered(t torn) bool {
-	return t.dirty > t.end && (l.failsWithoutHole(t.end) || l.flippedAt(t.end, t.dirty))
+	if t.dirty <= t.end { // Only zeros follow the last valid record.
+		return false
+	}
+	return l.failsWithoutHole(t.end) || l.flippedAt(t.end, t.dirty)
 }
 
 // toEdge returns the distance from a log offset to the first edge of a sector at or behind it.
@@ -56,7 +59,8 @@ func (l *Log) failsWithoutHole(offset int64) bool {
 	bodyAt := cap(b) - cap(v.Body())
 	headerWritten := v.Sealed() && written(sumAt, bodyAt)
 	if message.BodyCRC(v.Body()) != v.StoredBodyCRC() {
-		return written(bodyAt, len(b)) && (headerWritten || !slices.Contains(sum, 0))
+		sumWritten := headerWritten || !slices.Contains(sum, 0)
+		return sumWritten && written(bodyAt, len(b))
 	}
 	return headerWritten && written(bodyAt+len(v.Body()), len(b)) && v.Verify(offset) != nil
 }
@@ -90,5 +94,6 @@ func (l *Log) flippedAt(offset, end int64) bool {
 func (l *Log) inHole(offset int64, b []byte, i int) bool {
 	from := len(bytes.TrimRight(b[:i], "\x00"))
 	to := len(b) - len(bytes.TrimLeft(b[i:], "\x00"))
-	return b[i] == 0 && (from == 0 || from+l.toEdge(offset+int64(from)) <= to)
+	reachesEdge := from == 0 || from+l.toEdge(offset+int64(from)) <= to
+	return b[i] == 0 && reachesEdge
 }

@@ -29,7 +29,10 @@ func (l *Log) Valid(f *Fence) bool {
 func (l *Log) fencedLocked(entries []Entry) bool {
 	for i := range entries {
 		e := &entries[i]
-		if e.Fence != nil && !l.Valid(e.Fence) || !e.Deadline.IsZero() && time.Until(e.Deadline) <= 0 {
+		if e.Fence != nil && !l.Valid(e.Fence) {
+			return true
+		}
+		if !e.Deadline.IsZero() && time.Until(e.Deadline) <= 0 {
 			return true
 		}
 	}

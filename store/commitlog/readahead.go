@@ -41,8 +41,9 @@ type window struct {
 	loading sync.Mutex // It is held while loaded changes.
 	// passed is set if a reader has come near the end of the window since it was loaded.
 	passed atomic.Bool
-	// displaced is set from when the window had to make room before that, until a reader passes it. It is not wished
-	// for meanwhile, or readers at many positions would displace each other's windows without end.
+	// displaced is set from when the window had to make room before that, until a reader passes it.
+	// It is not requested meanwhile, or readers at many positions would displace each other's
+	// windows without end.
 	displaced atomic.Bool
 }
 
@@ -69,7 +70,7 @@ func (s *segment) windowEnd(offset int64) int64 {
 // readAhead is the state of a log's windows.
 type readAhead struct {
 	period atomic.Uint32
-	wanted chan int64 // Offsets in windows that are to be loaded. A wish that finds no room is dropped.
+	wanted chan int64 // Offsets in windows that are to be loaded. A request that finds no room is dropped.
 	bytes  atomic.Int64
 
 	mu sync.Mutex
@@ -118,7 +119,7 @@ func (l *Log) Announce(ranges []Range, mayBlock bool) {
 		before, after := w.add(l.ahead.period.Load(), cost)
 		switch loaded := w.loaded.Load() != nil; {
 		case loaded && before < windowSize && after == windowSize:
-			l.wish(end)
+			l.requestWindows(end)
 		case loaded || !mayBlock:
 		case after < windowSize || !l.loadWindow(first):
 			adviseRanges(s, ranges[:n])
@@ -134,7 +135,11 @@ func (l *Log) Announce(ranges []Range, mayBlock bool) {
 // costBelow returns how many of the first ranges begin before end, and what it costs to read them one by one.
 func costBelow(ranges []Range, end int64) (n int, cost int64) {
 	at := ranges[0].Offset - seekCost
-	for ; n < len(ranges) && (n == 0 || at <= ranges[n].Offset && ranges[n].Offset < end); n++ {
+	for ; n < len(ranges); n++ {
+		follows := at <= ranges[n].Offset && ranges[n].Offset < end
+		if n > 0 && !follows {
+			break
+		}
 		cost += int64(ranges[n].Size)
 		if ranges[n].Offset-at > mergedGap {
 			cost += seekCost
@@ -158,9 +163,10 @@ func adviseRanges(s *segment, ranges []Range) {
 	}
 }
 
-// wish has the windows from an offset on loaded in the background. It counts each as in demand, so that a reader
-// who arrives early waits for the window instead of fetching single pages of it.
-func (l *Log) wish(offset int64) {
+// requestWindows has the windows from an offset on loaded in the background. It counts each as in
+// demand, so that a reader who arrives early waits for the window instead of fetching single pages
+// of it.
+func (l *Log) requestWindows(offset int64) {
 	for range windowsAhead {
 		s := l.segmentOf(offset)
 		if s == nil || l.Hot(offset) {

@@ -159,7 +159,7 @@ func TestWindowThatFaultsIsGivenUp(t *testing.T) {
 func TestReadAheadRunsInTheBackground(t *testing.T) {
 	l, _ := backlog(t, Config{})
 	go l.RunReadAhead(t.Context()) //nolint:errcheck // It ends with the test.
-	l.wish(windowSize)
+	l.requestWindows(windowSize)
 	ahead := []Range{{windowSize, 1}, {2 * windowSize, 1}}
 	for deadline := time.Now().Add(time.Minute); slices.ContainsFunc(ahead,
 		func(r Range) bool { return !l.Resident(r) }); {

@@ -102,10 +102,15 @@ func (x *Index) compareWithList() {
 	data, _ := x.fs.ReadFile(x.cfg.ListFile) // Without a list, Verify checks the chains alone.
 	for _, row := range decodeList(data) {
 		i := slices.IndexFunc(x.files, func(f *file) bool { return f.number() == row.Name })
+		// A file that was full, or has got no entry since, must still have its listed header.
+		mustMatch := func() bool {
+			return row.Header.Count >= x.cfg.Entries ||
+				row.Header.Count == x.files[i].hdr.Count
+		}
 		switch {
 		case i >= 0 && x.files[i].hdr == row.Header:
 			x.files[i].sum = row.Sum
-		case i >= 0 && (row.Header.Count >= x.cfg.Entries || row.Header.Count == x.files[i].hdr.Count):
+		case i >= 0 && mustMatch():
 			x.faults = append(x.faults, fault{row.Name, math.MaxInt64})
 		case i < 0 && len(x.files) > 0 && row.Name < x.newest().number():
 			x.faults = append(x.faults, fault{row.Name, row.Header.EndPhy})
@@ -187,7 +192,8 @@ func (x *Index) verifySlots(f *file, want []int32, count int32, sealed bool, buf
 			return nil
 		}
 		for i, n := range got {
-			if n != want[at+i] && (sealed || n < count) {
+			isNewerEntry := !sealed && n >= count
+			if n != want[at+i] && !isNewerEntry {
 				return fmt.Errorf("%w: hash slot %d points to entry %d instead of %d", ErrDamaged, at+i, n, want[at+i])
 			}
 		}

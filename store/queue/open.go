@@ -108,7 +108,8 @@ func (q *Queue) load() error {
 			top = first + file.units
 			q.last = file.last
 		}
-		q.odd = q.odd || file.size != q.set.cfg.FileSize || first%per != 0 || i > 0 && first != files[i-1]+per
+		followsGap := i > 0 && first != files[i-1]+per
+		q.odd = q.odd || file.size != q.set.cfg.FileSize || first%per != 0 || followsGap
 	}
 	q.setBounds(files[0], top)
 	if q.odd || !file.first.Filler() {

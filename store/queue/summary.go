@@ -70,7 +70,8 @@ func (s *Set) summarizeBeforeFlush() error {
 	shrinks := func(q *Queue) bool {
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		return q.listed && (q.wipe || q.stale > q.written)
+		losesUnits := q.wipe || q.stale > q.written
+		return q.listed && losesUnits
 	}
 	if s.summary.stale || slices.ContainsFunc(dirty, shrinks) {
 		return s.saveSummary()
@@ -219,7 +220,8 @@ func (s *Set) restoreSummary(file SummaryFile, folders []fs.DirEntry) (changed [
 	exact = file.Token != [32]byte{} && list.token == file.Token
 	s.summary = summaryState{path: file.Path, cache: file.Cache, synced: file.Synced, lost: err != nil}
 	s.readWritten(last.hash)
-	if err == nil && !exact && (file.Synced <= 0 || list.synced < file.Synced) {
+	reachesSynced := file.Synced > 0 && list.synced >= file.Synced
+	if err == nil && !exact && !reachesSynced {
 		err = errSummaryStale
 	}
 	if err != nil {
@@ -320,7 +322,8 @@ func (q *Queue) adopt(e queueSummary, exact bool, cutAt int64) bool {
 	if !exact && q.Max() > e.Max {
 		last, err = q.unitOnDisk(e.Max - 1)
 	}
-	if err != nil || q.odd || q.Min() > e.Min || q.Max() < e.Max || exact && q.Max() > e.Max || last != e.Last {
+	hasUnlisted := exact && q.Max() > e.Max
+	if err != nil || q.odd || q.Min() > e.Min || q.Max() < e.Max || hasUnlisted || last != e.Last {
 		return false
 	}
 	q.Cut(e.Max)

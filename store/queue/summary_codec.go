@@ -102,8 +102,9 @@ func decodeSummary(b []byte) (s summary, err error) {
 	}
 	for len(b) > 0 {
 		t, rest, ok := decodeTopic(b, hasSums)
-		ok = ok && (len(t.queues) > 0 || s.partial)
-		if !ok || len(s.topics) > 0 && t.name <= s.topics[len(s.topics)-1].name {
+		wronglyEmpty := len(t.queues) == 0 && !s.partial
+		outOfOrder := len(s.topics) > 0 && t.name <= s.topics[len(s.topics)-1].name
+		if !ok || wronglyEmpty || outOfOrder {
 			return summary{}, errSummaryDamaged
 		}
 		s.topics = append(s.topics, t)
@@ -128,7 +129,8 @@ func decodeTopic(b []byte, hasSums bool) (t topicSummary, rest []byte, ok bool) 
 	t.queues = make([]queueSummary, count)
 	for i := range t.queues {
 		t.queues[i], b, ok = decodeQueue(b, hasSums)
-		if !ok || i > 0 && t.queues[i].ID <= t.queues[i-1].ID {
+		outOfOrder := i > 0 && t.queues[i].ID <= t.queues[i-1].ID
+		if !ok || outOfOrder {
 			return t, nil, false
 		}
 	}
@@ -137,7 +139,11 @@ func decodeTopic(b []byte, hasSums bool) (t topicSummary, rest []byte, ok bool) 
 
 func decodeQueue(b []byte, hasSums bool) (e queueSummary, rest []byte, ok bool) {
 	be := binary.BigEndian
-	if len(b) < queueSummarySize || hasSums && len(b) < queueSummarySize+sumsFieldsSize {
+	fixedSize := queueSummarySize
+	if hasSums {
+		fixedSize += sumsFieldsSize
+	}
+	if len(b) < fixedSize {
 		return e, nil, false
 	}
 	e.ID = int32(be.Uint32(b))

@@ -129,8 +129,10 @@ func (s *Set) isWrittenListTrue(tree *vfs.Tree, topics []topicSummary, folders [
 		if !s.summary.written.isUnwritten(t) {
 			continue
 		}
-		isSampled := i%stride == 0
-		if !exists[t.name] || isSampled && t.stamp != s.stamp(tree, t, math.MaxInt64) {
+		if !exists[t.name] {
+			return false
+		}
+		if isSampled := i%stride == 0; isSampled && t.stamp != s.stamp(tree, t, math.MaxInt64) {
 			return false
 		}
 	}

@@ -62,7 +62,7 @@ func (b *blockSums) set(block int64, sum uint32) {
 // dropBelow forgets the blocks before one.
 func (b *blockSums) dropBelow(block int64) {
 	n := min(max(block-b.first, 0), int64(len(b.sums)))
-	b.first = b.first + n
+	b.first += n
 	b.sums = slices.Delete(b.sums, 0, int(n))
 }
 

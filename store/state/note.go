@@ -58,7 +58,9 @@ func isNote(f *Filter) bool { return strings.Contains(f.ConsumerGroup, "@") }
 func (t *Tables) removeNotes(topic, group string, timeMs int64) {
 	for _, e := range t.filters.rows.names.entries(topic, group) {
 		k := e.key
-		if owner, _, ok := strings.Cut(k.second, "@"); ok && (k.first == topic || owner == group) {
+		owner, _, hasSubject := strings.Cut(k.second, "@")
+		matches := k.first == topic || owner == group
+		if hasSubject && matches {
 			t.remove(KindFilterPut, k, timeMs)
 		}
 	}

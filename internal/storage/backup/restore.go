@@ -130,8 +130,11 @@ func installSnapshot(st *store.Store, d *decoder) error {
 		return err
 	}
 	start, err := st.Install(file, d.manifest.SnapshotSize, func(int64) error { return nil })
-	if err == nil && (start != d.manifest.LogStart || st.JoinsAt() != d.manifest.LogEnd) {
-		err = fmt.Errorf("%w: the snapshot does not belong to the log", ErrDamaged)
+	if err != nil {
+		return err
 	}
-	return err
+	if start != d.manifest.LogStart || st.JoinsAt() != d.manifest.LogEnd {
+		return fmt.Errorf("%w: the snapshot does not belong to the log", ErrDamaged)
+	}
+	return nil
 }

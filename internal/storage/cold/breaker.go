@@ -25,8 +25,9 @@ type breaker struct {
 func (b *breaker) admit(now time.Time, key string, timeout time.Duration) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	onlyAnotherFailed := b.key != "" && b.key != key
 	switch {
-	case b.failure == nil || now.Sub(b.nextTrial) > failureMemory || b.key != "" && b.key != key:
+	case b.failure == nil || now.Sub(b.nextTrial) > failureMemory || onlyAnotherFailed:
 	case now.Before(b.nextTrial):
 		return b.failure
 	default:

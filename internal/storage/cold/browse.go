@@ -47,7 +47,7 @@ func EachRecord(ctx context.Context, objects objstore.Store, o objstore.Object, 
 	for next, failures := int64(0), 0; next < s.blocks(); next++ {
 		var visitErr error
 		err := s.readBlocks(t.ctx, objects, next, s.blocks(), func(block []byte) error {
-			next = next + 1
+			next++
 			failures = 0
 			scanner.data = append(scanner.data, block...)
 			if visitErr = scanner.scan(false); visitErr != nil {
@@ -98,7 +98,7 @@ func (r *recordScanner) scan(last bool) error {
 			}
 		}
 		r.data = r.data[n:]
-		r.at = r.at + int64(n)
+		r.at += int64(n)
 	}
 	if last {
 		r.data = nil

@@ -129,7 +129,8 @@ func InheritOp(c *Catalog) Op { return Op{OpInherit, Segment{End: c.End}} }
 
 // Level returns the format level that a log needs for the operation.
 func (op Op) Level() format.Level {
-	if op.Kind >= OpGiveUp || strings.HasSuffix(op.Key, partialSuffix) && op.Kind != OpDeleted {
+	writesPartial := strings.HasSuffix(op.Key, partialSuffix) && op.Kind != OpDeleted
+	if op.Kind >= OpGiveUp || writesPartial {
 		return format.Level3
 	}
 	return format.Level2
@@ -140,8 +141,9 @@ func (c *Catalog) Apply(op Op, at int64) *Catalog {
 	next := *c
 	next.Version++
 	next.Garbage = slices.Clip(next.Garbage)
+	beginsAnew := !c.Active || op.Base > c.End
 	switch {
-	case op.Kind == OpBegin && (!c.Active || op.Base > c.End):
+	case op.Kind == OpBegin && beginsAnew:
 		next.Active = true
 		next.End = op.Base
 		next.Retention.DeleteAll = false

@@ -80,7 +80,8 @@ func (d *damage) isPlanned(c *Catalog) bool { return d.key != "" && d.key == c.P
 
 // mayUpload reports whether this archiver may write a planned key.
 func (a *Archiver) mayUpload(key string) bool {
-	return a.Names(key) && (!strings.HasSuffix(key, partialSuffix) || key == a.damage.key)
+	isOthersPartial := strings.HasSuffix(key, partialSuffix) && key != a.damage.key
+	return a.Names(key) && !isOthersPartial
 }
 
 // addHole adds zeros in place of records.

@@ -8,8 +8,8 @@ import (
 	"slices"
 )
 
-// diagnosisRounds is the number of turns between a failing object and a sound one. Each round has
-// one read more of both than the last, so that no regular throttling looks like a fault.
+// diagnosisRounds is the number of turns between a failing object and a readable one. Each round
+// has one read more of both than the last, so that no regular throttling looks like a fault.
 const diagnosisRounds = 3
 
 var errUnreadableObject = errors.New("the object keeps failing while others can be read")
@@ -19,13 +19,13 @@ func (r *Reader) diagnose(ctx context.Context, s *Segment, block int64, err erro
 	if err == nil || FaultOf(err) != "" || block >= s.blocks() {
 		return err
 	}
-	sound := r.findSound(ctx, s)
-	if sound == nil {
+	readable := r.findReadable(ctx, s)
+	if readable == nil {
 		return err
 	}
 	for round := 1; round <= diagnosisRounds; round++ {
 		for range round {
-			if r.tryBlock(ctx, sound, 0) != nil {
+			if r.tryBlock(ctx, readable, 0) != nil {
 				return err
 			}
 		}
@@ -36,7 +36,7 @@ func (r *Reader) diagnose(ctx context.Context, s *Segment, block int64, err erro
 			}
 		}
 	}
-	if r.tryBlock(ctx, sound, 0) != nil { // An outage may have begun in the last round.
+	if r.tryBlock(ctx, readable, 0) != nil { // An outage may have begun in the last round.
 		return err
 	}
 	err = fmt.Errorf("%w: %w", errUnreadableObject, err)
@@ -44,9 +44,9 @@ func (r *Reader) diagnose(ctx context.Context, s *Segment, block int64, err erro
 	return err
 }
 
-// findSound returns another listed object that can be read, or nil. It tries only a few, because
+// findReadable returns another listed object that can be read, or nil. It tries only a few, because
 // each may take the read timeout during an outage.
-func (r *Reader) findSound(ctx context.Context, s *Segment) *Segment {
+func (r *Reader) findReadable(ctx context.Context, s *Segment) *Segment {
 	var others []*Segment
 	segments := r.catalog().Segments
 	for i := range segments {

@@ -80,7 +80,10 @@ type health struct {
 func (h *health) note(key string, from, to int64, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	switch old := h.findings[key]; {
+	old := h.findings[key]
+	rereadFailedBlock := from <= old.block && old.block < to
+	refutesFinding := !old.inBlock() || rereadFailedBlock
+	switch {
 	case FaultOf(err) != "":
 		if old.fault != FaultOf(err) {
 			old.since = time.Now()
@@ -89,7 +92,7 @@ func (h *health) note(key string, from, to int64, err error) {
 		old.block = to
 		old.suspect = false
 		h.findings[key] = old
-	case err == nil && (!old.inBlock() || from <= old.block && old.block < to):
+	case err == nil && refutesFinding:
 		h.findings[key] = finding{}
 	}
 }

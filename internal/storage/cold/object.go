@@ -110,7 +110,7 @@ func (b *Builder) sum(content []byte) {
 		}
 		n := min(len(content), blockSize-used)
 		b.sums[block] = crc32.Update(b.sums[block], castagnoli, content[:n])
-		b.summed = b.summed + int64(n)
+		b.summed += int64(n)
 		content = content[n:]
 	}
 }

@@ -107,8 +107,8 @@ func (r *Reader) AppendRange(dst []byte, s *Segment, offset int64, n int) ([]byt
 		piece := block[at%blockSize:]
 		piece = piece[:min(len(piece), n)]
 		dst = append(dst, piece...)
-		at = at + int64(len(piece))
-		n = n - len(piece)
+		at += int64(len(piece))
+		n -= len(piece)
 	}
 	return dst, nil
 }

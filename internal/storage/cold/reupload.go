@@ -52,7 +52,7 @@ func (a *Archiver) owns(s *Segment) bool {
 // rebuild builds a listed object from the local log, and notes whether damage prevents that.
 func (a *Archiver) rebuild(t *transfer, s *Segment) (*object, error) {
 	o, err := a.build(t, s, false)
-	if err == nil && (o.RecordBytes != s.RecordBytes || o.SummaryBytes != s.SummaryBytes || o.LastKeyed != s.LastKeyed) {
+	if err == nil && !sameContent(&o.Segment, s) {
 		err = errDiffers
 	}
 	if err == nil || errors.Is(err, ErrUnreadable) {
@@ -61,7 +61,12 @@ func (a *Archiver) rebuild(t *transfer, s *Segment) (*object, error) {
 	return o, err
 }
 
-// replaceNext tends to the oldest segment that is intact neither here nor in its object. After the
+// sameContent compares what the catalog knows of two objects of one segment.
+func sameContent(a, b *Segment) bool {
+	return a.RecordBytes == b.RecordBytes && a.SummaryBytes == b.SummaryBytes && a.LastKeyed == b.LastKeyed
+}
+
+// replaceNext handles the oldest segment that is damaged both locally and in its object. After the
 // wait for a repair, it uploads the rest of the segment under a new key, as other logs may be intact.
 // It also finds a new key for an object that stays Unreadable under its own.
 func (a *Archiver) replaceNext(ctx context.Context, p Policy) error {
@@ -111,7 +116,7 @@ func (a *Archiver) replace(ctx context.Context, p Policy, old *Segment) error {
 	if err != nil {
 		return err
 	}
-	// It may have no intact record.
+	// The new object may have no intact record to take the times from.
 	o.MinTimeMs = old.MinTimeMs
 	o.MaxTimeMs = old.MaxTimeMs
 	return a.Commit(Op{OpReplace, o.Segment})
@@ -153,8 +158,11 @@ func (a *Archiver) CheckLocation(ctx context.Context) error {
 			failure = fmt.Errorf("read %s: %w", segments[i].Key, err)
 		}
 	}
-	if failure != nil || a.MayRefill && a.Log.Oldest() <= segments[0].Base {
+	if failure != nil {
 		return failure
+	}
+	if a.MayRefill && a.Log.Oldest() <= segments[0].Base {
+		return nil
 	}
 	return fmt.Errorf("%s lacks the group's earlier objects, such as %s: mount it or correct coldStorePath; "+
 		"if they are lost, give them up with mqadmin giveUpColdObject", a.Objects, segments[0].Key)

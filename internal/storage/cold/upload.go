@@ -43,7 +43,10 @@ func (a *Archiver) putAndVerify(t *transfer, o *object) error {
 	if !p.tried {
 		a.abortUploads(t.ctx, o.Key) // An earlier master may have left parts.
 	}
-	if !p.stored && (!p.unconfirmed || a.verify(t, o) != nil) {
+	if !p.stored && p.unconfirmed { // The last Put has succeeded if the object can be read back.
+		p.stored = a.verify(t, o) == nil
+	}
+	if !p.stored {
 		err := a.Objects.Put(t.ctx, o.Key, watchedReader{pacedReader{o, t}}, o.ObjectBytes())
 		p.tried = true
 		p.unconfirmed = errors.Is(err, objstore.ErrUnconfirmed)

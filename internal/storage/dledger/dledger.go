@@ -31,7 +31,8 @@ func CheckStore(fsys vfs.FS, c *conf.Broker) error {
 		return fmt.Errorf("castor store import into %s has not finished: wait for it, or run it again", root)
 	}
 	// In other modes the folder may be a leftover, or belong to a Java controller.
-	if !c.EnableDLegerCommitLog && (exists(root, "state.db") || exists(c.StorePathEpochFile)) {
+	usedInOtherMode := func() bool { return exists(root, "state.db") || exists(c.StorePathEpochFile) }
+	if !c.EnableDLegerCommitLog && usedInOtherMode() {
 		return nil
 	}
 	if dirs := memberDirs(fsys, root); len(dirs) > 0 {

@@ -32,7 +32,8 @@ type queueEnd struct {
 func readQueues(dir string) (map[queueKey]queueEnd, error) {
 	queues := map[queueKey]queueEnd{}
 	err := fs.WalkDir(os.DirFS(dir), ".", func(name string, e fs.DirEntry, err error) error {
-		if err != nil && (name != "." || !errors.Is(err, fs.ErrNotExist)) {
+		hasNoQueues := name == "." && errors.Is(err, fs.ErrNotExist)
+		if err != nil && !hasNoQueues {
 			return err
 		}
 		id, err := strconv.ParseUint(path.Base(name), 10, 16)

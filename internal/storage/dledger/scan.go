@@ -44,7 +44,8 @@ type scanner struct {
 
 // scan reads a segment of entries, or of plain records if wrapped is false.
 func (s *scanner) scan(in *bufio.Reader, f segment, wrapped bool) error {
-	for s.position = f.base; f.base+f.size-s.position >= prefixSize; {
+	s.position = f.base
+	for f.base+f.size-s.position >= prefixSize {
 		prefix, err := in.Peek(prefixSize)
 		if err != nil {
 			return fmt.Errorf("read %s: %w", f.path, err)
@@ -78,6 +79,11 @@ func (s *scanner) scan(in *bufio.Reader, f segment, wrapped bool) error {
 	return nil
 }
 
+// parseRecord points view at b, and reports whether b is exactly one intact record.
+func (s *scanner) parseRecord(b []byte, offset int64) bool {
+	return s.view.Parse(b) == nil && s.view.Size() == len(b) && s.view.Verify(offset) == nil
+}
+
 // accept validates the entry or record at the current position, and visits it.
 func (s *scanner) accept(b []byte, wrapped bool) error {
 	offset := s.position
@@ -90,13 +96,14 @@ func (s *scanner) accept(b []byte, wrapped bool) error {
 		}
 		index = int64(be.Uint64(b[8:]))
 		term = int64(be.Uint64(b[16:]))
-		if index < 0 || s.index >= 0 && index != s.index+1 || term < s.term { // Left by a truncation.
+		outOfSequence := s.index >= 0 && index != s.index+1
+		if index < 0 || outOfSequence || term < s.term { // Left by a truncation.
 			return errEnd
 		}
 		offset = offset + headerSize
 		b = b[headerSize:]
 	}
-	if len(b) > 0 && (s.view.Parse(b) != nil || s.view.Size() != len(b) || s.view.Verify(offset) != nil) {
+	if len(b) > 0 && !s.parseRecord(b, offset) {
 		return errEnd
 	}
 	s.index = index

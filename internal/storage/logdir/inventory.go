@@ -90,8 +90,9 @@ func (s *Set) checkInventoryLocked(list *Listing, absent []string) error {
 	for i := range files {
 		files[i].Listed = listed[files[i].Base]
 	}
-	for _, dir := range absent { // A Java broker creates all its folders when it starts.
-		if _, known := inv.Folders[filepath.Clean(dir)]; known || s.cfg.TakeOver && len(s.folders) > 1 {
+	javaMadeAll := s.cfg.TakeOver && len(s.folders) > 1 // Java creates all its folders at its start.
+	for _, dir := range absent {
+		if _, known := inv.Folders[filepath.Clean(dir)]; known || javaMadeAll {
 			return fmt.Errorf("commit log: the folder %s is missing: mount its disk, or create it on a new one", dir)
 		}
 	}

@@ -143,7 +143,8 @@ func (s *Set) Load() (Listing, error) {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return list, fmt.Errorf("commit log: %w", err)
 		}
-		if err != nil && (!f.readOnly || s.cfg.TakeOver) {
+		expected := !f.readOnly || s.cfg.TakeOver
+		if err != nil && expected {
 			absent = append(absent, f.path)
 		}
 		for _, e := range entries {

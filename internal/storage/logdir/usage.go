@@ -92,15 +92,17 @@ func (s *Set) Candidates(base, segmentSize int64) []string {
 	var dirs []string
 	var full []Usage
 	for _, u := range s.Usage() {
+		crowdsRoot := u.Disk == rootDisk && u.Percent() > rootLimit
 		switch {
 		case u.ReadOnly:
-		case u.Err != nil || u.Percent() > limit || u.Disk == rootDisk && u.Percent() > rootLimit:
+		case u.Err != nil || u.Percent() > limit || crowdsRoot:
 			full = append(full, u)
 		default:
 			dirs = append(dirs, u.Dir)
 		}
 	}
-	dirs, full = rotate(dirs, base/segmentSize), rotate(full, base/segmentSize)
+	dirs = rotate(dirs, base/segmentSize)
+	full = rotate(full, base/segmentSize)
 	slices.SortStableFunc(full, func(a, b Usage) int { return cmp.Compare(a.Percent(), b.Percent()) })
 	for _, u := range full {
 		dirs = append(dirs, u.Dir)
@@ -123,7 +125,8 @@ func PercentUsed(all []Usage, segmentSize int64) int {
 			continue
 		}
 		fullest = max(fullest, u.Percent())
-		if (!u.Failed || u.wasFull) && u.Free >= segmentSize {
+		works := !u.Failed || u.wasFull
+		if works && u.Free >= segmentSize {
 			emptiest = min(emptiest, u.Percent())
 		}
 	}
@@ -135,7 +138,9 @@ func PercentUsed(all []Usage, segmentSize int64) int {
 func Capacity(all []Usage) (total, free int64, err error) {
 	disks := map[string]Usage{}
 	for _, u := range all {
-		if _, seen := disks[u.Disk]; u.Err == nil && (!seen || !u.ReadOnly) {
+		_, seen := disks[u.Disk]
+		addsNothing := seen && u.ReadOnly
+		if u.Err == nil && !addsNothing {
 			disks[u.Disk] = u
 		}
 	}
@@ -144,11 +149,11 @@ func Capacity(all []Usage) (total, free int64, err error) {
 	}
 	for _, u := range disks {
 		if u.ReadOnly {
-			u.Total = u.Total - u.Free
+			u.Total -= u.Free
 			u.Free = 0
 		}
-		total = total + u.Total
-		free = free + u.Free
+		total += u.Total
+		free += u.Free
 	}
 	return total, free, nil
 }

@@ -74,7 +74,8 @@ func (f *File) Missing() string {
 		return ""
 	}
 	named, err := os.Stat(held.path)
-	displaced := errors.Is(err, fs.ErrNotExist) || err == nil && !os.SameFile(named, held.info)
+	replaced := err == nil && !os.SameFile(named, held.info)
+	displaced := replaced || errors.Is(err, fs.ErrNotExist)
 	if !displaced || f.held.Load() != held { // The owner may have replaced it meanwhile.
 		return ""
 	}

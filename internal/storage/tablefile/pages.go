@@ -82,7 +82,8 @@ func (p *pages) checkTree(id uint64, first, limit []byte) error {
 	if err != nil {
 		return err
 	}
-	if kind != leafPage && (kind != branchPage || count == 0) {
+	isBranch := kind == branchPage && count > 0
+	if kind != leafPage && !isBranch {
 		return Damagedf("page %d is of the kind %#x, and has %d elements", id, kind, count)
 	}
 	for i := count - 1; i >= 0; i-- {
@@ -100,7 +101,9 @@ func (p *pages) checkTree(id uint64, first, limit []byte) error {
 		if err != nil {
 			return err
 		}
-		if limit != nil && bytes.Compare(key, limit) >= 0 || i == 0 && first != nil && !bytes.Equal(key, first) {
+		tooHigh := limit != nil && bytes.Compare(key, limit) >= 0
+		wrongFirst := i == 0 && first != nil && !bytes.Equal(key, first)
+		if tooHigh || wrongFirst {
 			return Damagedf("the key %.256q is out of order in page %d", key, id)
 		}
 		limit = key

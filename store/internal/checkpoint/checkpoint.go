@@ -29,7 +29,7 @@ type Record struct {
 	Durable   int64 // The log is synced up to here, or -1 if that is unknown.
 	StoreTime int64 // Of the last record, in ms.
 	Sound     int64 // A Dubious log holds what was appended below it.
-	Damaged   int64 // See File.Damaged.
+	Damaged   int64 // One above the highest damaged offset of the log, or 0.
 
 	Clean     bool // Everything was flushed and closed.
 	Importing bool // A Java store is being taken over.
@@ -127,7 +127,10 @@ func Read(dir *layout.Dir) (newest Record, _ error) {
 	err = ErrNone
 	for slot := range int64(len(b) / slotSize) {
 		c := Record{slot: slot}
-		if c.decode(b[slot*slotSize:]) && (err != nil || c.Seq > newest.Seq) {
+		if !c.decode(b[slot*slotSize:]) {
+			continue
+		}
+		if isFirst := err != nil; isFirst || c.Seq > newest.Seq {
 			newest = c
 			err = nil
 		}

@@ -154,10 +154,10 @@ func (t *Tier) catalogIsCurrent(ctx context.Context) bool {
 	return end > 0
 }
 
-// reupload replaces a faulty object with the local segment. Nobody would delete an object that the
-// group no longer lists, so it needs a current catalog. listed replaces that for a disk that is
-// nearly full, with which the replica could not catch up: a master has just said that the segment
-// has not expired.
+// reupload replaces a faulty object with the local segment. An object that the group no longer
+// lists would never be deleted, so the upload needs a current catalog. A replica with a nearly full
+// disk cannot catch up, and passes listed instead: a master has just said that the segment has not
+// expired.
 func (t *Tier) reupload(ctx context.Context, segment *cold.Segment, listed bool) error {
 	cfg := t.Live.Load()
 	fault := t.Reader.Fault(segment)

@@ -83,7 +83,7 @@ func (t *Tier) UploadedRecords(phy int64, limit int) (records []byte) {
 			break
 		}
 		records = append(records, v.Bytes()...)
-		phy = phy + int64(v.Size())
+		phy += int64(v.Size())
 	}
 	return records
 }
@@ -124,14 +124,14 @@ func (t *Tier) StoreTime(u queue.Unit) (int64, error) {
 // TimeNear returns a time that compares with ms as the store time of u does. It reads cold storage
 // only if ms lies within the times of the unit's segment.
 func (t *Tier) TimeNear(u queue.Unit, ms int64) (int64, error) {
-	within := func(c *cold.Segment) bool { return c.Base <= u.Phy && c.MinTimeMs <= ms && ms <= c.MaxTimeMs }
+	within := func(c *cold.Segment) bool { return c.Base <= u.Phy && spansTime(c, ms) }
 	if u.Size == UnrestoredSize && slices.ContainsFunc(t.skippedQueues(), within) {
 		return 0, cold.ErrBadObject
 	}
 	if u.Size == units.ForgottenSize && !t.Deleted(u.Phy) {
 		return 0, t.RestoreAgain()
 	}
-	if segment := t.Archived(u.Phy); segment != nil && (ms < segment.MinTimeMs || ms > segment.MaxTimeMs) {
+	if segment := t.Archived(u.Phy); segment != nil && !spansTime(segment, ms) {
 		return segment.MinTimeMs, nil
 	}
 	if t.Lacks(u.Phy) {
@@ -160,6 +160,8 @@ func (t *Tier) TimeNear(u queue.Unit, ms int64) (int64, error) {
 	}
 	return math.MinInt64, nil
 }
+
+func spansTime(s *cold.Segment, ms int64) bool { return s.MinTimeMs <= ms && ms <= s.MaxTimeMs }
 
 // verifiedTime returns the store time of a local record, from another replica if it is damaged here.
 // A wrong time would send a search to the wrong half of the queue.
@@ -193,7 +195,7 @@ func (t *Tier) QueryKey(topic, key string, limit int, beginMs, endMs int64, foun
 	visit := func(phy int64) bool {
 		if phy < previous { // The two indexes can overlap.
 			previous = phy
-			limit = limit - 1
+			limit--
 			more = found(phy) && limit > 0
 		}
 		return more
@@ -202,8 +204,9 @@ func (t *Tier) QueryKey(topic, key string, limit int, beginMs, endMs int64, foun
 	if more && !incomplete && x != nil {
 		err = errors.Join(err, x.Query(topic, key, math.MaxInt, beginMs, endMs, visit))
 	}
+	mayLackKeys := incomplete || x != t.index.Load()
 	switch {
-	case more && (incomplete || x != t.index.Load()):
+	case more && mayLackKeys:
 		return t.restoring()
 	case more && skipped && err == nil:
 		return cold.ErrBadObject

@@ -27,12 +27,17 @@ func (t *Tier) Release(to int64, force bool) (int64, error) {
 	c, resets := t.Current()
 	if c.Active {
 		end := c.End
-		if end <= t.Log.Min() && (force || t.Log.Full()) {
+		needsRoom := func() bool { return force || t.Log.Full() }
+		if end <= t.Log.Min() && needsRoom() {
 			end, _ = t.masterStart(context.Background())
 		}
 		to = t.checkObjects(c, min(to, end), force)
-	} else if t.inUse(c) && (!force || t.Log.IsMaster()) { // A replica's master may never upload.
-		return 0, nil
+	} else if t.inUse(c) {
+		// Cold storage is configured, but no master has activated it yet. Only a follower that must
+		// make room deletes, because its master may never upload.
+		if !force || t.Log.IsMaster() {
+			return 0, nil
+		}
 	}
 	if c.Version == 0 || to <= t.Log.Min() {
 		return to, nil

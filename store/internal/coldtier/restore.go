@@ -68,7 +68,8 @@ func (t *Tier) FollowCatalog(ctx context.Context) (err error) {
 func (t *Tier) queuesIncomplete() bool {
 	replacing := t.replacing.Load()
 	c := t.Catalog()
-	return replacing || c.Active && c.Start < t.queuesFrom.Load() || t.LacksUnits()
+	lacksColdUnits := c.Active && c.Start < t.queuesFrom.Load()
+	return replacing || lacksColdUnits || t.LacksUnits()
 }
 
 // RestoreQueues prepends the units of cold segments to the queues, newest first.

@@ -150,9 +150,13 @@ func (t *Tier) forgetSkippedLocked() {
 func (t *Tier) skippedKeys(c *cold.Catalog) (skipped []*cold.Segment) {
 	if marks := t.skipMarks.Load(); marks != nil {
 		for _, phy := range *marks {
+			segment := c.Find(phy)
+			if segment == nil {
+				continue
+			}
 			// The object that replaces a skipped one may lack its last keyed record.
-			if segment := c.Find(phy); segment != nil && (segment.LastKeyed == phy ||
-				segment.LastKeyed < phy && len(segment.Holes) > 0) {
+			lostInHole := segment.LastKeyed < phy && len(segment.Holes) > 0
+			if segment.LastKeyed == phy || lostInHole {
 				skipped = append(skipped, segment)
 			}
 		}

@@ -74,7 +74,7 @@ func (d *Files) Open(stateFile string, queueFileSize int64, keys *index.Config) 
 	summary := d.QueueSummary()
 	d.Queues, err = queue.OpenWithSummary(queues, d.FS, d.Logger, summary)
 	if err == nil {
-		err = d.doubtQueueEnds(summary)
+		err = d.noteUncheckedQueueEnds(summary)
 	}
 	if err == nil && keys != nil {
 		d.Index, err = index.Open(*keys, d.FS, d.Clock, d.Logger)
@@ -114,7 +114,7 @@ func (d *Files) CheckComplete() error {
 	return d.Projections.CheckComplete()
 }
 
-// noteFailure handles the errors of these files that do not pass. err may be nil.
+// noteFailure handles the errors of these files that a retry cannot cure. err may be nil.
 func (d *Files) noteFailure(err error) {
 	if errors.Is(err, vfs.ErrSyncFailed) { // Only a restart, which replays the log, repairs that.
 		d.Log.Poison(err)

@@ -21,9 +21,9 @@ import (
 // new summary, which would otherwise hide the loss from the next start.
 const uncheckedFile = "castor.unchecked"
 
-// doubtQueueEnds notes that no summary vouches for the ends of expired queues. It distrusts the store at once
-// if no queue is left.
-func (d *Files) doubtQueueEnds(summary queue.SummaryFile) error {
+// noteUncheckedQueueEnds notes that no summary vouches for the ends of expired queues. It distrusts
+// the store at once if no queue is left.
+func (d *Files) noteUncheckedQueueEnds(summary queue.SummaryFile) error {
 	d.endsUnchecked = d.HasFile(uncheckedFile)
 	if summary.Synced == 0 || d.Log.Min() == 0 || d.HasFile(layout.ColdProgressFile) {
 		return nil
@@ -49,7 +49,7 @@ func (d *Files) CheckQueueEnds() error {
 	if !d.endsUnchecked || d.Log.Joining() { // The state of a joining replica is ahead of its queues.
 		return nil
 	}
-	for _, w := range d.witnesses() {
+	for _, w := range d.rowsWithQueueOffsets() {
 		end, short := d.EndsBefore(w)
 		if !short {
 			continue
@@ -82,7 +82,7 @@ func (d *Files) EndsBefore(row state.Change) (end int64, short bool) {
 // Nothing may append meanwhile.
 func (d *Files) ContinueQueues() error {
 	changed := false
-	for _, w := range d.witnesses() {
+	for _, w := range d.rowsWithQueueOffsets() {
 		if _, short := d.EndsBefore(w); short {
 			// Preset fails if a client has committed an offset that no queue can have.
 			changed = d.Queues.Preset(w.Topic, w.QueueID, w.Offset, units.Unknown) == nil || changed
@@ -95,9 +95,9 @@ func (d *Files) ContinueQueues() error {
 	return err
 }
 
-// witnesses returns the rows of the state that hold an offset which a queue has reached. It leaves out
-// compacted topics, whose projection knows their ends.
-func (d *Files) witnesses() (rows []state.Change) {
+// rowsWithQueueOffsets returns the rows of the state that hold an offset which a queue has reached.
+// It leaves out compacted topics, whose projection knows their ends.
+func (d *Files) rowsWithQueueOffsets() (rows []state.Change) {
 	compacted := map[string]bool{}
 	if c := d.Projections.Compactor; c != nil {
 		c.EachEnd(func(topic string, _ int32, _ int64) { compacted[topic] = true })
@@ -116,7 +116,7 @@ func (d *Files) witnesses() (rows []state.Change) {
 	return rows
 }
 
-// TrustQueueEnds ends the doubt. The queues have been checked, or are being replaced.
+// TrustQueueEnds removes uncheckedFile, because the queues have been checked or are being replaced.
 func (d *Files) TrustQueueEnds() error {
 	d.endsUnchecked = false
 	return d.RemoveFile(uncheckedFile)

@@ -35,7 +35,9 @@ func (d *Files) Save(sync bool) (err error) {
 	defer func() { d.noteFailure(err) }()
 	d.Saving.Lock()
 	defer d.Saving.Unlock()
-	if d.Log.Forked() || d.Log.Suspended.Load() && d.Distrusted() != nil {
+	// Saving the files of a distrusted start would make the next start trust them.
+	awaitsCopy := d.Log.Suspended.Load() && d.Distrusted() != nil
+	if d.Log.Forked() || awaitsCopy {
 		return nil
 	}
 	at := d.Log.Dispatched.Load()
@@ -71,7 +73,7 @@ func (d *Files) Save(sync bool) (err error) {
 		}
 		c.Hard = at
 	}
-	c.Joining = c.Joining && at < d.Log.JoinsAt.Load() // the log is durable up to at
+	c.Joining = c.Joining && at < d.Log.JoinsAt.Load() // The log is durable up to at.
 	return errors.Join(d.Checkpoint.Write(c, sync), indexErr)
 }
 
@@ -152,11 +154,13 @@ func (d *Files) Run(ctx context.Context, dispatched *atomic.Int64) error {
 		}
 		at := d.Log.Dispatched.Load()
 		kept := d.Saved()
-		sync := at != kept.Hard &&
-			(at-kept.Hard >= syncBytes || dispatched.Load()-records >= syncRecords || began.Sub(synced) >= syncAfter)
+		overdue := began.Sub(synced) >= syncAfter
+		longReplay := at-kept.Hard >= syncBytes || dispatched.Load()-records >= syncRecords || overdue
+		sync := at != kept.Hard && longReplay
 		sync = sync || kept.Damaged != d.Checkpoint.Damaged.Load()
-		// A start and retention change queues although the log does not grow.
-		sync = sync || d.Queues.SummaryBehind() && (starting || began.Sub(synced) >= syncAfter)
+		if starting || overdue { // A start and retention change queues although the log does not grow.
+			sync = sync || d.Queues.SummaryBehind()
+		}
 		starting = false
 		if at == last && !sync {
 			continue

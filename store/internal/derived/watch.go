@@ -47,7 +47,9 @@ func (o *openedFiles) missing(path string) string {
 	})
 	named, err := os.Stat(path)
 	isNamed := func(info fs.FileInfo) bool { return os.SameFile(info, named) }
-	if len(open) > 0 && (errors.Is(err, fs.ErrNotExist) || err == nil && !slices.ContainsFunc(open, isNamed)) {
+	replaced := err == nil && !slices.ContainsFunc(open, isNamed)
+	displaced := replaced || errors.Is(err, fs.ErrNotExist)
+	if len(open) > 0 && displaced {
 		return path
 	}
 	return ""

@@ -61,7 +61,9 @@ func (p *Policy) Delay(now time.Duration, b Backlog) (deadline time.Duration) {
 	}
 	p.syncTime += (min(b.SyncTook, maxSync) - p.syncTime) / 8
 	// This batch may have to wait for the round of an earlier one. The third round is a margin.
-	p.inFlight, p.delayed, p.deadline = b.Waiters > 0, false, now+3*p.roundTime()
+	p.deadline = now + 3*p.roundTime()
+	p.inFlight = b.Waiters > 0
+	p.delayed = false
 	return 0
 }
 
@@ -72,7 +74,8 @@ func (p *Policy) Confirmed(now time.Duration) bool {
 		return false
 	}
 	// A delay saves each producer one round, so it may not take longer than that.
-	p.inFlight, p.deadline = false, now+p.roundTime()
+	p.deadline = now + p.roundTime()
+	p.inFlight = false
 	return p.delayed
 }
 

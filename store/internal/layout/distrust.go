@@ -19,10 +19,11 @@ const Remedy = "restore the file or a backup, or give up what it held with `cast
 
 const acceptedLoss = "the loss of a file is accepted as ordered; the store goes on without its content"
 
-// Rebuild reports that the derived file at path reflects the log only up to an offset, which is 0 if the
-// file is lost or damaged. A replay completes it if the log begins no later. Otherwise Rebuild is Distrust,
-// but leaves no mark: a distrusted start saves nothing, so the next one finds the same fault unless the
-// file has been restored.
+// Rebuild reports that the derived file at path reflects the log only up to the offset reflects,
+// which is 0 if the file is lost or damaged. If the log begins no later, the replay completes the
+// file. Otherwise Rebuild acts as Distrust does, but writes no distrustFile. It needs none: a
+// distrusted start saves nothing, so the next start finds the same fault, unless the file has been
+// restored.
 func (d *Dir) Rebuild(path string, cause error, reflects, logStart int64) error {
 	if reflects < logStart {
 		_, err := d.distrustForNow(path, cause)

@@ -43,8 +43,9 @@ func (d *Dir) WriteAbort() error {
 // would make this start import the metadata that a Java broker had long ago.
 func (d *Dir) RestoreAbort() error {
 	abort, err := d.ReadFile(AbortFile)
-	if _, notAnID := strconv.Atoi(strings.TrimSpace(string(abort))); err != nil || notAnID == nil ||
-		string(abort) == AbortOwn || d.HasFile(AbortBackup) {
+	_, parseErr := strconv.Atoi(strings.TrimSpace(string(abort)))
+	isProcessID := parseErr == nil
+	if err != nil || isProcessID || string(abort) == AbortOwn || d.HasFile(AbortBackup) {
 		return IgnoreMissing(err)
 	}
 	return d.WriteAbort()
@@ -71,13 +72,17 @@ func (d *Dir) RestoreReserve(folders *logdir.Set) {
 
 // LastUsedByJava reports whether the store has the marks of a Java broker. It changes nothing.
 func (d *Dir) LastUsedByJava() bool {
-	return d.HasJavaAbort() || d.HasFile(JavaCheckpointFile) && errors.Is(d.StatFile(CheckpointFile), fs.ErrNotExist)
+	if d.HasJavaAbort() {
+		return true
+	}
+	return d.HasFile(JavaCheckpointFile) && errors.Is(d.StatFile(CheckpointFile), fs.ErrNotExist)
 }
 
 // HasJavaAbort reports whether a Java broker has started since the last take-over.
 func (d *Dir) HasJavaAbort() bool {
 	abort, err := d.ReadFile(AbortFile)
-	return d.HasFile(AbortBackup) || err == nil && string(abort) != AbortOwn
+	isJavas := err == nil && string(abort) != AbortOwn
+	return d.HasFile(AbortBackup) || isJavas
 }
 
 // exportedFile exists from the export of a replica until its log has been found to match its master's.

@@ -32,7 +32,9 @@ func CommonFileSize(fsys vfs.FS, dirs ...string) (size int64, paths []string) {
 		if err != nil || info.Size() == 0 {
 			continue
 		}
-		if base%info.Size() != 0 || size != 0 && (info.Size() != size || base != next) {
+		continues := info.Size() == size && base == next
+		breaksSequence := size != 0 && !continues
+		if base%info.Size() != 0 || breaksSequence {
 			return 0, nil
 		}
 		size = info.Size()
@@ -46,7 +48,10 @@ func CommonFileSize(fsys vfs.FS, dirs ...string) (size int64, paths []string) {
 // or they look damaged.
 func SegmentSize(fsys vfs.FS, dirs []string, configured int64) int64 {
 	size, paths := CommonFileSize(fsys, dirs...)
-	if size < minSegmentSize || size == configured || len(paths) == 1 && !endsUnused(fsys, paths[0], size) {
+	if size < minSegmentSize || size == configured {
+		return configured
+	}
+	if len(paths) == 1 && !endsUnused(fsys, paths[0], size) {
 		return configured
 	}
 	return size

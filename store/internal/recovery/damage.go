@@ -26,11 +26,12 @@ import (
 // log stays suspended. Where records may have followed the lost ones, the store is marked as torn
 // first, so that no election relies on its length.
 
-// heals reports whether other replicas may have the records of this log.
-func (r *Recovery) heals() bool {
+// peersMayRepair reports whether this log is a replica's, so that others may have its records.
+func (r *Recovery) peersMayRepair() bool {
 	return r.Replicated && r.Checkpoint.Last.Grouped && !r.java && !r.AcceptLoss && !r.HasJavaAbort()
 }
 
+// markTorn durably notes that the log may lack records which this replica has acknowledged.
 func (r *Recovery) markTorn() error {
 	return r.Amend(func(c *checkpoint.Record) { c.Torn = true })
 }
@@ -42,7 +43,7 @@ func (r *Recovery) checkStart() error {
 	c := r.Checkpoint.Last
 	start := r.Log.Min()
 	_, grouped := r.Cold.Expired()
-	if r.heals() && c.Joining && c.Hard < start { // Its state is ahead of its queues, and so hides their gap.
+	if r.peersMayRepair() && c.Joining && c.Hard < start { // Its state is ahead of its queues, and so hides their gap.
 		return r.Distrust(r.Path(layout.QueuesDir), layout.Outdated(c.Hard, start))
 	}
 	if r.Replicated || c.Grouped || grouped || r.Cold.Catalog().Active || c.SegmentSize == 0 || start <= c.Start {
@@ -62,12 +63,19 @@ func (r *Recovery) recreateSegments(folders *logdir.Set, applied int64) error {
 	if n := len(list.Segments); n > 0 && applied <= list.Segments[n-1].Base+2*size {
 		known = max(known, applied)
 	}
-	if err != nil || known <= 0 && (r.Fresh || len(list.Segments) == 0) {
+	if err != nil {
 		return err
+	}
+	mayBeNew := r.Fresh || len(list.Segments) == 0
+	if known <= 0 && mayBeNew {
+		return nil
+	}
+	if len(folders.Unverified()) > 0 {
+		return nil
 	}
 	// An empty folder outside the root may be the mount point of a missing disk.
 	dir := filepath.Clean(folders.Writable()[0])
-	if len(folders.Unverified()) > 0 || len(list.Segments) == 0 && filepath.Dir(dir) != r.Path() {
+	if len(list.Segments) == 0 && filepath.Dir(dir) != r.Path() {
 		return nil
 	}
 	first := (known - 1) / size * size
@@ -92,7 +100,8 @@ func (r *Recovery) recreateSegments(folders *logdir.Set, applied int64) error {
 			return err
 		}
 		// A whole file without records may be one that an interrupted start has made.
-		if err == nil && info.Size() >= size && (base >= known || !r.isUnused(path)) {
+		lacksRecords := func() bool { return base < known && r.isUnused(path) }
+		if err == nil && info.Size() >= size && !lacksRecords() {
 			continue
 		}
 		r.damage[base] = fmt.Errorf("%s was missing, truncated or empty", path)
@@ -138,7 +147,7 @@ func (r *Recovery) checkEnd(cp checkpoint.Record, end int64) error {
 	switch {
 	case cp.Clean || end < r.Log.Allocated():
 		return nil
-	case r.heals():
+	case r.peersMayRepair():
 		r.Logger.Warn("the last commit log segment is full, so a later one may be lost; "+
 			"this replica counts as possibly lacking acknowledged records", zap.String("file", r.segmentPath(end-1)))
 		return r.markTorn()
@@ -161,14 +170,17 @@ func (r *Recovery) findEnd(scan commitlog.Recovery) (end, cut int64, err error) 
 	for {
 		end, cut, err = r.Log.Recover(scan)
 		damage, damaged := errors.AsType[*commitlog.DamageError](err)
-		lost, short := errors.AsType[*commitlog.RecordError](err)
-		passes := r.heals() || r.AcceptLoss
+		lost, endsEarly := errors.AsType[*commitlog.RecordError](err)
+		goesOn := r.peersMayRepair() || r.AcceptLoss
+		if damaged && !goesOn && !r.java {
+			goesOn = r.costsOneBody(damage)
+		}
 		var from int64
 		switch {
-		case damaged && (passes || !r.java && r.costsOneBody(damage)):
+		case damaged && goesOn:
 			from = damage.Offset
 			scan.From = damage.Next
-		case short && passes && scan.From < scan.Need:
+		case endsEarly && goesOn && scan.From < scan.Need:
 			from = lost.Offset
 			scan.From = scan.Need
 			if err := r.markTorn(); err != nil {
@@ -176,9 +188,9 @@ func (r *Recovery) findEnd(scan commitlog.Recovery) (end, cut int64, err error) 
 			}
 		case damaged:
 			return 0, 0, fmt.Errorf("%w: %s", err, layout.Remedy)
-		case short:
+		case endsEarly:
 			return 0, 0, fmt.Errorf("%s: %w: %s", r.segmentPath(lost.Offset), err, layout.Remedy)
-		case err == nil && r.heals() && end < scan.Synced:
+		case err == nil && r.peersMayRepair() && end < scan.Synced:
 			return end, cut, r.markTorn()
 		default:
 			return end, cut, err
@@ -190,7 +202,7 @@ func (r *Recovery) findEnd(scan commitlog.Recovery) (end, cut int64, err error) 
 	}
 }
 
-// costsOneBody reports whether the damage is one record that a replay may pass.
+// costsOneBody reports whether the damage is one record, of which only the body is damaged.
 func (r *Recovery) costsOneBody(damage *commitlog.DamageError) bool {
 	var v message.View
 	_, err := r.Log.Record(damage.Offset, nil, &v)
@@ -198,14 +210,14 @@ func (r *Recovery) costsOneBody(damage *commitlog.DamageError) bool {
 	if blank, _ := r.Log.AppendRange(nil, end, message.BlankSize); message.IsBlank(blank) {
 		end = r.Log.SegmentBase(end) + r.Log.SegmentSize()
 	}
-	return err == nil && end == damage.Next && mayPass(&v, damage.Offset)
+	return err == nil && end == damage.Next && onlyBodyIsDamaged(&v, damage.Offset)
 }
 
 // verifying returns a Dispatch that keeps a damaged record out of the derived files.
 func (r *Recovery) verifying(dispatch Dispatch) Dispatch {
 	return func(at int64, v *message.View) error {
 		if err := v.Verify(at); err != nil {
-			if !mayPass(v, at) {
+			if !onlyBodyIsDamaged(v, at) {
 				return err
 			}
 			r.Repairs.Unreadable(at, err)
@@ -214,9 +226,10 @@ func (r *Recovery) verifying(dispatch Dispatch) Dispatch {
 	}
 }
 
-// mayPass reports whether a record's only fault is a bit in the body of an application's message. Nothing
-// is derived from that body, and its readers check it. The bodies of the broker's own topics are its data.
-func mayPass(v *message.View, at int64) bool {
+// onlyBodyIsDamaged reports whether a record's only fault is a bit in the body of an application's
+// message. Nothing is derived from that body, and its readers check it. The bodies of the broker's
+// own topics are its data.
+func onlyBodyIsDamaged(v *message.View, at int64) bool {
 	topic := string(v.Topic())
 	own := rocketmq.TopicIs(topic, rocketmq.NoSends) && !rocketmq.TopicIs(topic, rocketmq.Staging)
 	return !own && v.FlippedInBody(at)

@@ -39,7 +39,7 @@ type Recovery struct {
 	Fresh bool
 	// HandedOver says that a Java broker, an export or an interrupted import has left the store.
 	HandedOver bool
-	java       bool // The argument of RecoverLog.
+	java       bool // The metadata of a Java broker is being imported.
 	plan       recoveryPlan
 	// end is the offset up to which the recovered log is known to be confirmed, and is replayed.
 	end int64
@@ -49,14 +49,14 @@ type Recovery struct {
 
 // recoveryPlan says where reading starts and what may be cut.
 type recoveryPlan struct {
-	log    int64 // the log is good below it
-	queues int64 // queues hold what is below it
-	index  int64 // so does the index
-	state  int64 // so does the state
-	reset  bool  // queues hold nothing that can be trusted
+	log    int64 // The log is known to be intact below this offset.
+	queues int64 // The queues hold the records below this offset.
+	index  int64 // So does the index.
+	state  int64 // So does the state.
+	reset  bool  // The queues hold nothing that can be trusted.
 
-	synced    int64 // see commitlog.Recovery
-	powerLoss bool
+	synced    int64 // The log was synced up to here, or -1 if that is unknown.
+	powerLoss bool  // Writes that were not synced may be lost.
 }
 
 // Begin loads the checkpoint, and completes an interrupted StartOver. No file may be open yet.
@@ -66,7 +66,7 @@ func (r *Recovery) Begin(folders *logdir.Set, stateFile string) error {
 	r.Fresh = errors.Is(err, checkpoint.ErrNone)
 	r.HandedOver = r.Fresh || r.Checkpoint.Last.Importing
 	if r.Fresh {
-		if !r.Replicated || r.Level() == format.Level1 || r.HasJavaAbort() {
+		if !r.Replicated || r.mayBeJavaStore() {
 			return nil
 		}
 		return r.recreateSegments(folders, state.AppliedIn(stateFile)) // The checkpoint is lost.
@@ -77,9 +77,13 @@ func (r *Recovery) Begin(folders *logdir.Set, stateFile string) error {
 	if err == nil && r.Checkpoint.Last.Wiping {
 		return r.finishWipe(folders, stateFile)
 	}
-	last := r.Checkpoint.Last
-	if err != nil || !r.heals() && !r.AcceptLoss || last.SegmentSize != r.Checkpoint.SegmentSize {
+	if err != nil {
 		return err
+	}
+	last := r.Checkpoint.Last
+	toleratesLoss := r.peersMayRepair() || r.AcceptLoss
+	if !toleratesLoss || last.SegmentSize != r.Checkpoint.SegmentSize {
+		return nil
 	}
 	var applied int64
 	if !last.Clean && !last.Joining { // The state may be newer than the checkpoint.
@@ -87,6 +91,10 @@ func (r *Recovery) Begin(folders *logdir.Set, stateFile string) error {
 	}
 	return r.recreateSegments(folders, applied)
 }
+
+// mayBeJavaStore reports whether a store without a checkpoint may be a Java broker's. Otherwise it
+// is Castor's, and has lost its checkpoint.
+func (r *Recovery) mayBeJavaStore() bool { return r.Level() == format.Level1 || r.HasJavaAbort() }
 
 // RecoverLog marks the store as open, finds the end of the log, and cuts off a torn record. java
 // says that the metadata of a Java broker is being imported.
@@ -98,13 +106,17 @@ func (r *Recovery) RecoverLog(java bool) error {
 	}
 	r.java = java
 	files := r.Log.Allocated()
-	if r.heals() && !r.Checkpoint.Last.Joining && files > 0 && r.State.Applied() > files {
+	if r.peersMayRepair() && !r.Checkpoint.Last.Joining && files > 0 && r.State.Applied() > files {
 		// The replica was joining and has no checkpoint that says so, or it has lost several segments.
 		r.Checkpoint.Last.Joining = true
 		r.Checkpoint.Last.Torn = true
 	}
-	// Another program's log brings no derived files, and what it has expired is not missed.
-	foreign := java || r.Checkpoint.Last.Importing || r.Fresh && (r.Level() == format.Level1 || r.HasJavaAbort())
+	// A log that another program has written comes without Castor's derived files, and that program
+	// may have deleted old segments. Neither is a loss.
+	foreign := java || r.Checkpoint.Last.Importing
+	if !foreign && r.Fresh {
+		foreign = r.mayBeJavaStore()
+	}
 	if !foreign {
 		if err := cmp.Or(r.checkStart(), r.CheckComplete()); err != nil {
 			return err
@@ -116,7 +128,9 @@ func (r *Recovery) RecoverLog(java bool) error {
 	cp := r.Checkpoint.Last
 	plan := r.makePlan(cp)
 	r.plan = plan
-	importing := r.HandedOver && (java || foreign && r.State.Applied() < r.Log.Min())
+	lacksMetadata := foreign && r.State.Applied() < r.Log.Min()
+	needsImport := java || lacksMetadata
+	importing := r.HandedOver && needsImport
 	if err := r.markOpen(plan, importing); err != nil {
 		return err
 	}
@@ -146,7 +160,8 @@ func (r *Recovery) RecoverLog(java bool) error {
 	r.end = end
 	// All that Java or a store without a group has written counts as confirmed. So does a log whose damage
 	// is given up, because the next start would wait for the repair of an unconfirmed record.
-	if r.Replicated && cp.Grouped && !java && (!r.AcceptLoss || len(r.damage) == 0) {
+	givesUpDamage := r.AcceptLoss && len(r.damage) > 0
+	if r.Replicated && cp.Grouped && !java && !givesUpDamage {
 		r.end = min(end, max(r.Log.Min(), cp.Soft, cp.Confirmed, r.State.Applied()))
 	}
 	if r.Checkpoint.Last.Confirmed > end { // The records that will fill the lost range are not confirmed yet.
@@ -177,7 +192,7 @@ func (r *Recovery) makePlan(cp checkpoint.Record) recoveryPlan {
 		return p
 	}
 	good := cp.Hard
-	if cp.Clean || cp.Boot != "" && cp.Boot == r.Checkpoint.CacheID() {
+	if cp.Clean || r.samePageCache(cp) {
 		good = cp.Soft
 		p.powerLoss = false
 	}
@@ -190,7 +205,8 @@ func (r *Recovery) makePlan(cp checkpoint.Record) recoveryPlan {
 	// Only the summary shows that the queues hold what the checkpoint claims. Below level 4, an earlier
 	// release may have run, which does not keep the summary up to date.
 	unproven := r.Queues.SummaryWrong() && r.Level() >= format.Level4
-	p.queues, p.reset = max(low, queues), queues <= low || unproven || r.Queues.Odd() || r.Cold.QueuesLost()
+	p.queues = max(low, queues)
+	p.reset = queues <= low || unproven || r.Queues.Odd() || r.Cold.QueuesLost()
 	if p.reset {
 		p.queues = low
 	}
@@ -202,6 +218,11 @@ func (r *Recovery) makePlan(cp checkpoint.Record) recoveryPlan {
 	return p
 }
 
+// samePageCache reports whether the unsynced writes of the process that wrote cp have survived.
+func (r *Recovery) samePageCache(cp checkpoint.Record) bool {
+	return cp.Boot != "" && cp.Boot == r.Checkpoint.CacheID()
+}
+
 // markOpen says on disk that the store is in use, and how far it can be trusted now, before
 // anything is changed.
 func (r *Recovery) markOpen(plan recoveryPlan, importing bool) error {
@@ -209,8 +230,11 @@ func (r *Recovery) markOpen(plan recoveryPlan, importing bool) error {
 		return err
 	}
 	c := r.Checkpoint.Last
-	c.Torn = c.Torn || plan.powerLoss && c.Lazy
-	if plan.powerLoss && plan.synced >= 0 && (!c.Dubious || c.Sound > plan.synced) {
+	if plan.powerLoss && c.Lazy { // Records were acknowledged before they were synced.
+		c.Torn = true
+	}
+	alreadyDubious := c.Dubious && c.Sound <= plan.synced
+	if plan.powerLoss && plan.synced >= 0 && !alreadyDubious {
 		c.Dubious = true
 		c.Sound = plan.synced
 	}
@@ -255,7 +279,8 @@ func (r *Recovery) Finish() error {
 		c.Grouped = r.Replicated
 		err = errors.Join(err, r.Save(true))
 	}
-	if err != nil || c.Boot != "" && !imported {
+	upToDate := c.Boot != "" && !imported
+	if err != nil || upToDate {
 		return err
 	}
 	c.Boot = r.Checkpoint.CacheID()

@@ -17,14 +17,15 @@ import (
 )
 
 const (
-	// rebuildStep is how much of the log is dispatched before what came of it leaves the memory.
+	// rebuildStep is how much of the log is dispatched before the resulting queue units and keys
+	// are written, which bounds the memory of a replay.
 	rebuildStep = 64 << 20
-	// rebuildSave is after how long a rebuild saves how far it has come, so that one that is
-	// interrupted goes on from there.
+	// rebuildSave is the time between two checkpoints of a replay. An interrupted replay goes on
+	// from the last one.
 	rebuildSave = 10 * time.Second
 )
 
-// Rewind takes from the queues and the index what cannot be trusted. It returns the log offsets
+// Rewind removes the untrusted part of the queues and the index. It returns the log offsets
 // from which they need the records of the replay.
 func (r *Recovery) Rewind() (queuesFrom, indexFrom int64, err error) {
 	if r.Distrusted() != nil {
@@ -94,7 +95,7 @@ func (r *Recovery) replayRest(dispatch Dispatch, between func(at int64) error) (
 			err = between(at)
 		}
 	}
-	if damage, ok := errors.AsType[*commitlog.RecordError](err); ok && r.heals() {
+	if damage, ok := errors.AsType[*commitlog.RecordError](err); ok && r.peersMayRepair() {
 		r.Repairs.Unreadable(damage.Offset, err)
 		return nil
 	} else if ok {
@@ -110,14 +111,17 @@ func (r *Recovery) replayRest(dispatch Dispatch, between func(at int64) error) (
 		return cmp.Or(distrust, err)
 	}
 	r.Reached(r.end)
-	r.Log.Suspended.Store(r.heals() && r.Repairs.DamagedFrom(r.end))
+	r.Log.Suspended.Store(r.peersMayRepair() && r.Repairs.DamagedFrom(r.end))
 	return nil
 }
 
 // givesUp reports whether the replay passes a damaged record that no peer can repair. The operator has
 // accepted its loss now, or an earlier process has reported the damage.
 func (r *Recovery) givesUp(offset int64) bool {
-	return r.AcceptLoss || !r.heals() && offset < r.Checkpoint.Last.Damaged
+	if r.AcceptLoss {
+		return true
+	}
+	return !r.peersMayRepair() && offset < r.Checkpoint.Last.Damaged
 }
 
 // skip gives up a damaged record, and returns the offset at which the replay goes on.
@@ -142,11 +146,11 @@ func ignoreDeferred(err error) error {
 	return layout.IgnoreNoSpace(err)
 }
 
-// replayStep dispatches about rebuildStep bytes from at on, and writes what came of them.
+// replayStep dispatches about rebuildStep bytes from at on, and writes the derived files.
 func (r *Recovery) replayStep(at, end int64, dispatch Dispatch) (int64, error) {
 	next, err := r.Log.Scan(at, min(at+rebuildStep, end), dispatch)
 	if err == nil && next == at {
-		next, err = r.Log.Scan(at, end, dispatch) // a record larger than a step
+		next, err = r.Log.Scan(at, end, dispatch) // The record is larger than a step.
 	}
 	if err == nil && next == at {
 		err = fmt.Errorf("replay the commit log: the record at offset %d is incomplete", at)

@@ -25,7 +25,8 @@ func (r *Recovery) Truncate(to int64) error {
 		c.Sound = 0
 	}
 	r.Repairs.Forget(func(at int64) bool { return at >= to })
-	// After a crash, the bytes behind it mean nothing.
+	// Without Boot, a crash during the cut counts as a power loss, so the next start accepts a
+	// partly erased tail behind Durable.
 	c.Boot = ""
 	c.Durable = min(to, r.Log.Flushed())
 	if err := r.Checkpoint.Write(c, true); err != nil {

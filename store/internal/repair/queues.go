@@ -49,13 +49,15 @@ const maxRecordBytes = 16 << 20
 
 // hasNoRecord reports whether u is a well-formed unit that the log can neither confirm nor refute.
 func (m *QueueMender) hasNoRecord(u queue.Unit) bool {
-	return u == queue.Gap || u == units.Unknown || u.Size > 0 && !u.Filler() && u.Phy >= 0 && u.Phy < m.Log.Min()
+	isBeforeLog := u.Size > 0 && !u.Filler() && u.Phy >= 0 && u.Phy < m.Log.Min()
+	return u == queue.Gap || u == units.Unknown || isBeforeLog
 }
 
 // Confirms implements queue.Mender.
 func (m *QueueMender) Confirms(q *queue.Queue, offset int64, u queue.Unit) bool {
 	right, found := m.fromRecord(q, offset, u)
-	return found && right == u || m.hasNoRecord(u)
+	matches := found && right == u
+	return matches || m.hasNoRecord(u)
 }
 
 // Mend implements queue.Mender.
@@ -66,14 +68,19 @@ func (m *QueueMender) Mend(q *queue.Queue, b *queue.Block) error {
 	before := slices.Clone(b.Units)
 	confirmed := make([]bool, len(b.Units))
 	wrong := false
-	local := false
+	reachedLog := false
 	for i, u := range b.Units {
 		b.Units[i], confirmed[i] = m.fromRecord(q, b.First+int64(i), u)
-		// Units are in log order, so none that follows one of the log can have left it.
-		wrong = wrong || !confirmed[i] && (!m.hasNoRecord(u) || local && u != queue.Gap)
-		local = local || confirmed[i]
+		if confirmed[i] {
+			reachedLog = true
+			continue
+		}
+		// Units are in log order. Once one has its record in the log, all later ones must have.
+		outOfOrder := reachedLog && u != queue.Gap
+		wrong = wrong || !m.hasNoRecord(u) || outOfOrder
 	}
-	if slices.Contains(confirmed, false) && (wrong || b.Damaged()) {
+	suspect := func() bool { return wrong || b.Damaged() }
+	if slices.Contains(confirmed, false) && suspect() {
 		if err := m.rebuild(q, b, confirmed); err != nil {
 			return err
 		}
@@ -164,18 +171,21 @@ func (m *QueueMender) rebuild(q *queue.Queue, b *queue.Block, confirmed []bool) 
 		return err
 	}
 	var departed []int // The messages before the first one that the log has.
-	local := s.anchored && !confirmed[0] || m.Log.Min() == 0
+	anchoredBefore := s.anchored && !confirmed[0]
+	// Once the queue has reached the local log, no later message can have left that log.
+	reachedLog := anchoredBefore || m.Log.Min() == 0
+	mayHaveDeparted := func(u queue.Unit) bool { return m.hasNoRecord(u) || len(s.damage) == 0 }
 	for i, u := range b.Units {
 		switch {
 		case confirmed[i]:
-			local = true
+			reachedLog = true
 		case s.found[i].Size > 0:
 			b.Units[i] = s.found[i]
-			local = true
+			reachedLog = true
 		case u == queue.Gap || u == units.Unknown:
 		case m.isDamaged(s, u): // The fault is the log's, and a reader of that record reports it.
-			local = true
-		case !local && (m.hasNoRecord(u) || len(s.damage) == 0):
+			reachedLog = true
+		case !reachedLog && mayHaveDeparted(u):
 			departed = append(departed, i)
 		case len(s.damage) == 0 || m.GivesUp(s.damage[0].from, s.cause):
 			b.Units[i] = queue.Gap

@@ -48,7 +48,7 @@ func TestScrub(t *testing.T) {
 	clk := clock.NewManual(time.UnixMilli(1_700_000_000_000))
 	s := newRepairer(t)
 	end := s.Log.End()
-	c := scrubber{Repairer: s, doubt: -1}
+	c := scrubber{Repairer: s, failedAt: -1}
 	const rate = 100_000
 	pass := func() (took time.Duration, pieces int) {
 		t.Helper()
@@ -76,11 +76,11 @@ func TestScrub(t *testing.T) {
 	if d := c.step(clk.Now(), 0); d != scrubLook || c.at != end {
 		t.Fatal("a pass without a pace", d, c.at)
 	}
-	for c.doubt < 0 {
+	for c.failedAt < 0 {
 		clk.Advance(c.step(clk.Now(), rate))
 	}
-	if s.Damaged() || c.doubt > at {
-		t.Fatal("what may be going away counts", c.doubt, at)
+	if s.Damaged() || c.failedAt > at {
+		t.Fatal("what may be going away counts", c.failedAt, at)
 	}
 	pass()
 	if !s.Damaged() || c.at != end {

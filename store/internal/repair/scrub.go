@@ -37,12 +37,12 @@ func (r *Repairer) ScrubSeconds() int64 { return r.scrubSeconds.Load() }
 // elected, and while others still have the records.
 type scrubber struct {
 	*Repairer
-	at, to int64     // what is still to be read in this pass
-	next   time.Time // when another one begins
-	doubt  int64     // an offset where nothing could be read
-	buf    []byte
-	rate   int64 // the automatic rate of the last piece of the log
-	warned bool  // of the length of this pass
+	at, to   int64     // The part of the log that this pass has yet to read.
+	next     time.Time // The start of the next pass.
+	failedAt int64     // The offset of the last failed read. A second failure there is damage.
+	buf      []byte
+	rate     int64 // The automatic rate of the last piece of the log.
+	warned   bool  // The log has said that this pass takes too long.
 
 	survivors    ScrubFunc // It may be nil.
 	survivorsDue bool      // They follow the log in each pass.
@@ -57,7 +57,7 @@ type ScrubFunc func(limit int) (read int, more bool)
 func (r *Repairer) Scrub(ctx context.Context, rate func() int64, survivors ScrubFunc) error {
 	timer := r.Clock.NewTimer(scrubLook)
 	defer timer.Stop()
-	c := scrubber{Repairer: r, doubt: -1, survivors: survivors}
+	c := scrubber{Repairer: r, failedAt: -1, survivors: survivors}
 	for {
 		select {
 		case <-ctx.Done():
@@ -72,7 +72,7 @@ func (r *Repairer) Scrub(ctx context.Context, rate func() int64, survivors Scrub
 // none.
 func (c *scrubber) step(now time.Time, rate int64) time.Duration {
 	log := c.Log
-	end := min(log.Confirmed.Load(), log.Flushed()) // what is above may be cut off
+	end := min(log.Confirmed.Load(), log.Flushed()) // Later records may be truncated.
 	switch {
 	case rate == 0:
 		c.scrubSeconds.Store(0)
@@ -97,13 +97,13 @@ func (c *scrubber) step(now time.Time, rate int64) time.Duration {
 	c.at = max(c.at, log.Min())
 	rate = c.pace(now, rate)
 	buf, to, err := c.verified(c.buf, c.at, int(min(c.to-c.at, rate, scrubPiece)))
-	if err != nil && c.doubt != c.at {
-		c.doubt = c.at
+	if err != nil && c.failedAt != c.at {
+		c.failedAt = c.at
 		return scrubAgain
 	}
 	if err != nil {
 		c.Unreadable(c.at, err)
-		to = log.SegmentBase(c.at) + log.SegmentSize() // where a record begins again
+		to = log.SegmentBase(c.at) + log.SegmentSize() // The next known start of a record.
 	}
 	c.buf = buf
 	if cap(buf) > 2*scrubPiece {

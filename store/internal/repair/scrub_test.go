@@ -39,7 +39,7 @@ func TestScrubKeepsItsPeriodOrSaysSo(t *testing.T) {
 }
 
 func TestAutomaticScrubFindsDamage(t *testing.T) {
-	c := scrubber{Repairer: newRepairer(t), doubt: -1}
+	c := scrubber{Repairer: newRepairer(t), failedAt: -1}
 	damage(c.Repairer)
 	for now, steps := time.UnixMilli(1_700_000_000_000), 0; steps < 20; steps++ {
 		pause := c.step(now, -1)

@@ -64,5 +64,9 @@ func (c *Cleaner) cramped(r *Policy) bool {
 func (c *Cleaner) FillsDisk(base int64) bool {
 	r := c.Policy.Load()
 	d := r.decide(max(c.DiskUsed()), c.hour(), false)
-	return (d.Force || d.full) && base == c.Log.Min() && c.due(d, r) > base || !c.Pins.Fits((c.Log.End()-base)/9*10)
+	needsRoom := d.Force || d.full
+	if needsRoom && base == c.Log.Min() && c.dueBelow(d, r) > base {
+		return true
+	}
+	return !c.Pins.Fits((c.Log.End() - base) / 9 * 10)
 }

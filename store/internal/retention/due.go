@@ -7,26 +7,28 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 )
 
-// due returns the offset below which a decision deletes the log, unless it is pinned. It is at most
-// a batch behind the start.
-func (c *Cleaner) due(d Decision, r *Policy) int64 {
+// dueBelow returns the offset below which age or lack of space makes the log due for deletion. That
+// covers at most Policy.Batch segments, and never the last one. Pins, cold storage and the
+// checkpoint can still keep those segments.
+func (c *Cleaner) dueBelow(d Decision, r *Policy) int64 {
 	segs := c.Log.Segments()
 	to, grouped := c.groupExpired()
-	if !grouped || d.short {
-		to = max(to, c.aged(d, r))
+	if !grouped || d.lowOnSpace {
+		to = max(to, c.agedBelow(d, r))
 	}
 	to = min(to, segs[min(max(r.Batch, 0), len(segs)-1)].Base, c.Log.SegmentBase(c.Log.Dispatched.Load()))
 	if c.Held != nil {
 		to = min(to, c.Held())
 	}
 	if to <= segs[0].Base && d.Force && len(segs) > 1 {
-		return segs[1].Base
+		return segs[1].Base // Lack of space overrides both age and Held.
 	}
 	return to
 }
 
-// groupExpired returns the offset below which the group has this replica delete by age. With cold
-// storage there is none: the catalog says what the group has, and local segments are only copies.
+// groupExpired returns the offset of expiry that the master has logged. grouped is false if this
+// replica decides alone what is old enough. It does so with cold storage too, where local segments
+// are only copies.
 func (c *Cleaner) groupExpired() (offset int64, grouped bool) {
 	offset, grouped = c.Cold.Expired()
 	if !grouped || c.Cold.Catalog().Active {
@@ -35,20 +37,20 @@ func (c *Cleaner) groupExpired() (offset int64, grouped bool) {
 	return offset, true
 }
 
-// aged returns the end of the segments that this replica's own policy finds old enough now, or 0.
-// It looks at a batch, or at all that a request covers.
+// agedBelow returns the end of the segments that this replica's own policy finds old enough now, or
+// 0. It looks at one batch, or at all that an operator's request covers.
 //
-// The time of expiry trails the present after a step of the clock that no other replica confirms.
-// An operator's request does not wait for it. Neither does the oldest segment of a disk that is
-// short of space.
-func (c *Cleaner) aged(d Decision, r *Policy) int64 {
+// A wrong clock must not expire the log. So age is measured by clock.ExpiryMs, which lags behind
+// the present after a step of the clock that no other replica confirms. Two cases use the present
+// instead: an operator's request, and the oldest segment of a disk that is low on space.
+func (c *Cleaner) agedBelow(d Decision, r *Policy) int64 {
 	presentMs := c.Clock.NowMs() - r.Keep.Milliseconds()
 	to := c.storedBefore(presentMs, d.requested)
 	if !d.Remove && !d.Force {
 		return to
 	}
 	batchEnd := c.batchesEnd(r, 1)
-	if d.short {
+	if d.lowOnSpace {
 		to = max(to, c.storedBefore(presentMs, min(batchEnd, c.Log.Min()+c.Log.SegmentSize())))
 	}
 	return max(to, c.storedBefore(clock.ExpiryMs(c.Clock)-r.Keep.Milliseconds(), batchEnd))
@@ -81,8 +83,8 @@ func (c *Cleaner) storedBefore(limit, bound int64) (to int64) {
 }
 
 // firstPastTime returns the store time at the start of a segment, or 0. A time in the future comes
-// from a clock that was wrong, and would keep the whole log until then. A later segment's stands in
-// for it, which is no earlier than the true one.
+// from a clock that was wrong, and would keep the whole log until then. The time of the next
+// segment that began in the past is used instead, which is no earlier than the true one.
 func (c *Cleaner) firstPastTime(base, nowMs int64) int64 {
 	for ; base < c.Log.Dispatched.Load(); base += c.Log.SegmentSize() {
 		if t := c.Log.FirstStoreTime(base); t <= nowMs {
@@ -103,12 +105,12 @@ func (c *Cleaner) batchesEnd(r *Policy, n int) int64 {
 	return min(c.Log.Min()+segments*c.Log.SegmentSize(), c.Log.SegmentBase(c.Log.Dispatched.Load()))
 }
 
-// postExpiry tells the master's service what is old enough, and everybody what this replica lacks.
+// postExpiry updates Pins.Aged, from which a master logs the expiry, and Pins.Lacking.
 func (c *Cleaner) postExpiry(d Decision, r *Policy) {
 	var aged int64
 	_, grouped := c.Cold.Expired()
 	if grouped && c.Log.IsMaster() {
-		aged = c.aged(d, r)
+		aged = c.agedBelow(d, r)
 	}
 	c.Pins.Aged.Store(aged)
 	c.Pins.Expiry.Send()

@@ -12,9 +12,13 @@ import (
 // incompleteFile is an empty file that exists while Pins.Incomplete is set.
 const incompleteFile = "castor.incomplete"
 
-// releasePinned returns the offset, at most to, below which the pins allow segments to be deleted.
-// A follower that is short of room takes the master's word for pins that it has not seen lifted.
-func (c *Cleaner) releasePinned(to int64, force bool) (_ int64, err error) {
+// limitByPins returns the offset, at most to, below which the pins allow segments to be deleted.
+//
+// A follower that must make room may be unable to receive the copies that lift its pins. It
+// therefore also deletes below MasterFloor, where the master has synced those copies. If the master
+// cannot confirm the copies without this follower (Waiver), it deletes one segment that is still
+// pinned, after it has marked itself as incomplete.
+func (c *Cleaner) limitByPins(to int64, force bool) (_ int64, err error) {
 	if min(to, c.Derived.Projections.PinnedSegment()) > max(c.Pins.Floor.Load(), c.Log.Min()) {
 		err = c.Derived.RaiseFloor()
 	}
@@ -72,7 +76,9 @@ func (c *Cleaner) postRoom(d Decision, deleted bool) {
 	start := c.Log.Min()
 	room := pins.Room{Start: start, Capacity: pins.Unlimited, Limit: pins.Unlimited, Stop: pins.Unlimited}
 	next := start + c.Log.SegmentSize()
-	if len(list) > 0 && list[0].Offset < next && (c.due(d, r) > start || c.Pins.Incomplete.Load()) {
+	oldestIsPinned := len(list) > 0 && list[0].Offset < next
+	wantsCopies := func() bool { return c.dueBelow(d, r) > start || c.Pins.Incomplete.Load() }
+	if oldestIsPinned && wantsCopies() {
 		room.Below = next
 		c.Log.CloseDeleted() // The copies need the space now, and may leave none for a checkpoint.
 		if c.Derived.Saved().Hard < min(next, c.Log.Dispatched.Load()) {
@@ -96,7 +102,9 @@ func (c *Cleaner) postRoom(d Decision, deleted bool) {
 			"and is kept until the master has copied them to the end of the commit log",
 			zap.String("service", list[0].Service), zap.Int64("offset", list[0].Offset))
 	}
-	if deleted && d.Force || freedNothing && !stuck {
+	stillFreeing := deleted && d.Force
+	retries := freedNothing && !stuck
+	if stillFreeing || retries {
 		c.Pins.Retention.Send()
 	}
 }

@@ -65,8 +65,8 @@ type Cleaner struct {
 	Deps
 	// Policy must be set before Open, and may be replaced at any time.
 	Policy atomic.Pointer[Policy]
-	// Held returns the offset from which segments go only for lack of space. It may be nil, and
-	// does not change during Run.
+	// Held returns the offset from which a backup or a follower still reads the log. Those segments
+	// are deleted only for lack of space. Held may be nil, and does not change during Run.
 	Held func() int64
 	// FullSince is the time in ms at which the disk passed Policy.WarningLevel, or 0 if it has
 	// room.
@@ -95,13 +95,13 @@ func (c *Cleaner) Open(deps Deps) {
 
 // Decision is what one pass of retention does.
 type Decision struct {
-	Remove  bool // delete expired segments
-	Force   bool // delete the oldest whatever their age
-	full    bool // refuse sends
-	notFull bool // take sends again
-	// short lets a replica delete by its own age policy. With a full disk it may never receive the
-	// master's word.
-	short bool
+	Remove  bool // Segments that are old enough are deleted now.
+	Force   bool // The oldest segment is deleted whatever its age.
+	full    bool // Sends are refused from now on.
+	notFull bool // Sends are accepted again.
+	// lowOnSpace lets a replica of a group delete by its own age policy, because with a full disk
+	// it may never receive the record in which the master logs the expiry.
+	lowOnSpace bool
 	// requested is the offset up to which expired segments go without Remove, or 0.
 	requested int64
 }
@@ -204,7 +204,10 @@ func (c *Cleaner) pass(requested int64) error {
 	d := c.decideNow(r, requested)
 	expired, _ := c.groupExpired()
 	wanted := max(requested, expired)
-	for i := 0; i < max(1, r.Batch) && (d.Remove || d.Force || wanted > before); i++ {
+	for range max(1, r.Batch) {
+		if !d.Remove && !d.Force && wanted <= before {
+			break
+		}
 		deleted, failure := c.DeleteOld(d, r)
 		again := deleted && d.Force && failure == nil
 		err = errors.Join(err, failure)
@@ -228,7 +231,9 @@ func (c *Cleaner) decideNow(r *Policy, requested int64) Decision {
 	folders, _ := c.DiskUsage()
 	anyAbove := slices.ContainsFunc(folders, func(u logdir.Usage) bool { return u.Percent() > r.MaxUsed })
 	d := r.decide(used, c.hour(), anyAbove)
-	d.Force = d.Force || r.Force && c.cramped(r)
+	if r.Force && !d.Force {
+		d.Force = c.cramped(r)
+	}
 	switch {
 	case d.full && c.FullSince.CompareAndSwap(0, c.Clock.NowMs()):
 		c.Logger.Error("disk almost full: sends are refused, unless a replica takes over; "+
@@ -237,18 +242,18 @@ func (c *Cleaner) decideNow(r *Policy, requested int64) Decision {
 	case d.notFull && c.FullSince.Swap(0) != 0:
 		c.Logger.Info("disk has room again: sends are accepted", zap.Int("usedPercent", used))
 	}
-	d.short = d.Force || used > r.CleanForced || c.FullSince.Load() != 0 || c.Log.Full()
+	d.lowOnSpace = d.Force || used > r.CleanForced || c.FullSince.Load() != 0 || c.Log.Full()
 	d.requested = requested
 	return d
 }
 
-// DeleteOld deletes the oldest segments: those whose messages are older than Keep, or by force one
-// of any age. What goes has been saved (S4). It tells whether anything went.
+// DeleteOld deletes the oldest segments as far as they are due and the three steps of the package
+// comment allow it. It reports whether it has deleted any.
 func (c *Cleaner) DeleteOld(d Decision, r *Policy) (deleted bool, err error) {
 	before := c.Log.Min()
 	expired, _ := c.groupExpired()
-	expired = max(expired, c.aged(d, r))
-	to, err := c.releasePinned(c.due(d, r), d.Force)
+	expired = max(expired, c.agedBelow(d, r))
+	to, err := c.limitByPins(c.dueBelow(d, r), d.Force)
 	if to <= before {
 		return false, err
 	}

@@ -78,7 +78,7 @@ func TestOnlyAFollowerInNeedTakesTheMastersFloor(t *testing.T) {
 		want          int64
 	}{{false, false, 0}, {false, true, segment}, {true, true, 0}} {
 		c.Log.Master = test.master
-		check.Equal(t, fmt.Sprint(test), check.Must(c.releasePinned(2*segment, test.force)), test.want)
+		check.Equal(t, fmt.Sprint(test), check.Must(c.limitByPins(2*segment, test.force)), test.want)
 	}
 }
 

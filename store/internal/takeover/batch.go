@@ -97,8 +97,14 @@ func (m *Migration) continueBatchQueue(topic string, id int32) error {
 		if end == 0 {
 			continue
 		}
-		if q := m.Queues.Get(topic, id); phy >= m.Log.Min() || q != nil && (q.Max() >= end || q.Max() > q.Min()) {
+		if phy >= m.Log.Min() {
 			return nil
+		}
+		if q := m.Queues.Get(topic, id); q != nil {
+			hasMessages := q.Max() > q.Min()
+			if hasMessages || q.Max() >= end {
+				return nil
+			}
 		}
 		return m.Queues.Preset(topic, id, end, units.Unknown)
 	}
@@ -144,7 +150,9 @@ func (m *Migration) BatchEnds() BatchEnds {
 		if ends[q.Topic] == nil || q.Max() == 0 {
 			continue
 		}
-		if last, err := q.At(q.Max() - 1); q.Min() == q.Max() || err == nil && last.Phy < m.Log.Min() {
+		last, err := q.At(q.Max() - 1)
+		lastLeftLog := err == nil && last.Phy < m.Log.Min()
+		if q.Min() == q.Max() || lastLeftLog {
 			ends[q.Topic][q.ID] = q.Max()
 		}
 	}

@@ -63,7 +63,11 @@ func (m *Migration) warnOfIgnoredFiles() {
 	var paths []string
 	for _, name := range state.JavaFileNames() {
 		path := m.Path("config", name)
-		if info, err := m.FS.Stat(path); err == nil && (noNotice != nil || info.ModTime().After(notice.ModTime())) {
+		info, err := m.FS.Stat(path)
+		if err != nil {
+			continue
+		}
+		if noNotice != nil || info.ModTime().After(notice.ModTime()) {
 			paths = append(paths, path)
 		}
 	}

@@ -58,7 +58,8 @@ func (m *Migration) Begin(fresh bool) (found bool, err error) {
 	crashed := !errors.Is(err, fs.ErrNotExist)
 	found, err = m.readMetadata(fresh, m.Checkpoint.Last.Importing)
 	// An interrupted take-over has noted the LMQs already, and may have removed their folders.
-	if err == nil && found && (!m.HasFile(javaLMQsFile) || string(abort) != layout.AbortOwn) {
+	alreadyNoted := func() bool { return m.HasFile(javaLMQsFile) && string(abort) == layout.AbortOwn }
+	if err == nil && found && !alreadyNoted() {
 		err = m.noteJavaLMQs(crashed)
 	}
 	if err != nil {
@@ -83,8 +84,8 @@ func (m *Migration) javaRan() (bool, error) {
 	if err != nil || string(b) == layout.AbortOwn {
 		return false, err
 	}
-	// An old broker, which makes no backup. Until its metadata is imported this says that it was
-	// there.
+	// An old Java broker makes no AbortBackup. The renamed file shows that it has run, until its
+	// metadata is imported.
 	return true, m.FS.Rename(m.Path(layout.AbortFile), m.Path(layout.AbortBackup))
 }
 
@@ -96,7 +97,8 @@ func (m *Migration) readMetadata(fresh, importing bool) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	first := importing || fresh && m.State.Applied() == 0
+	neverOpened := fresh && m.State.Applied() == 0
+	first := importing || neverOpened
 	if !first && !ran {
 		m.warnOfIgnoredFiles()
 		return false, nil

@@ -57,7 +57,8 @@ func (m *Migration) noteJavaLMQs(crashed bool) error {
 		}
 	}
 	// A crash can lose a new folder, and LMQs in RocksDB have none.
-	if crashed || m.DespiteLosses && len(found.Ends) == 0 {
+	mayBeInRocksDB := m.DespiteLosses && len(found.Ends) == 0
+	if crashed || mayBeInRocksDB {
 		found.Dispatched = 0
 	}
 	return layout.WriteJSON(m.FS, m.Path(javaLMQsFile), found)

@@ -100,7 +100,11 @@ var ErrForeign = errors.New("the consume queue entry points to the record of ano
 // Holds reports whether a record is the message at an offset of a queue or of an LMQ.
 func Holds(v *message.View, q *queue.Queue, offset int64) (holds bool) {
 	if q.IsView() {
-		rocketmq.EachLMQ(v, func(name []byte, at int64) { holds = holds || at == offset && string(name) == q.Topic })
+		rocketmq.EachLMQ(v, func(name []byte, at int64) {
+			if at == offset && string(name) == q.Topic {
+				holds = true
+			}
+		})
 		return holds
 	}
 	first := v.QueueOffset()

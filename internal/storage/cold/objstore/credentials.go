@@ -48,8 +48,10 @@ type keyring struct {
 func (s *s3) newKeyring(c Config) (k *keyring, err error) {
 	k = &keyring{minRenewal: defaultMinRenewal}
 	hasKeys := c.AccessKey+c.SecretKey+c.SessionToken != ""
+	hasKeysAndMore := hasKeys && c.CredentialsFile+c.Role != ""
+	hasFileAndRole := c.CredentialsFile != "" && c.Role != ""
 	switch {
-	case hasKeys && c.CredentialsFile+c.Role != "" || c.CredentialsFile != "" && c.Role != "":
+	case hasKeysAndMore || hasFileAndRole:
 		return nil, errors.New("set only one of objectStoreAccessKey with its secret key and session token, " +
 			"objectStoreCredentialsFile and objectStoreRole")
 	case c.Role == "" && c.RoleEndpoint+c.RoleARN+c.RoleTokenFile != "":

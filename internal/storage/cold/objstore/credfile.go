@@ -41,8 +41,8 @@ func (s *s3) fileSource(path string) fetchFunc {
 	}
 }
 
-// checkSuccessor fails if the server likes next less than current. A file that is half written can
-// be well-formed, and a new key can take a while to become valid.
+// checkSuccessor fails if the server gives next a worse answer than current. A file that is half
+// written can be well-formed, and a new key can take a while to become valid.
 func (s *s3) checkSuccessor(ctx context.Context, current, next credentials.Value) error {
 	nextRank, code := s.rank(ctx, next)
 	if nextRank == accepted {
@@ -116,7 +116,7 @@ func parseCredentials(data []byte) (v credentials.Value, err error) {
 	}
 	v = newValue(strings.TrimSpace(v.AccessKeyID), strings.TrimSpace(v.SecretAccessKey),
 		strings.TrimSpace(v.SessionToken))
-	if err == nil && (v.AccessKeyID == "" || v.SecretAccessKey == "") {
+	if err == nil && lacksKey(v) {
 		err = errors.New("a key is blank")
 	}
 	if err == nil && !isWord(v.AccessKeyID+v.SecretAccessKey+v.SessionToken) {
@@ -124,6 +124,8 @@ func parseCredentials(data []byte) (v credentials.Value, err error) {
 	}
 	return v, err
 }
+
+func lacksKey(v credentials.Value) bool { return v.AccessKeyID == "" || v.SecretAccessKey == "" }
 
 // issuedKeys has the names under which Amazon, Alibaba and Tencent issue keys, and the objects in which
 // their token services wrap them. Letter case does not matter.
@@ -171,7 +173,7 @@ func parseProfiles(data []byte) (credentials.Value, error) {
 	switch {
 	case len(found) > 1:
 		return credentials.Value{}, errors.New("there are several profiles, and none is [default]")
-	case len(found) == 0 || found[0].AccessKeyID == "" || found[0].SecretAccessKey == "":
+	case len(found) == 0 || lacksKey(found[0]):
 		return credentials.Value{}, errors.New("the profile lacks aws_access_key_id or aws_secret_access_key")
 	}
 	return found[0], nil

@@ -60,7 +60,10 @@ func resolveEndpoint(c Config, bucket string) (endpoint, error) {
 // parseHTTP parses an HTTP or HTTPS URL without a user.
 func parseHTTP(text string) (*url.URL, bool) {
 	u, err := url.Parse(text)
-	if err != nil || u.Hostname() == "" || u.User != nil || u.Scheme != "http" && u.Scheme != "https" {
+	if err != nil || u.Hostname() == "" || u.User != nil {
+		return nil, false
+	}
+	if u.Scheme != "http" && u.Scheme != "https" {
 		return nil, false
 	}
 	port, err := strconv.ParseUint(cmp.Or(u.Port(), "80"), 10, 16)

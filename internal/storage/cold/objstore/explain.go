@@ -76,7 +76,11 @@ func (s *s3) explain(err *error, op operation, key string) {
 func (s *s3) causeOfRefusal(r minio.ErrorResponse, op operation) string {
 	writes := op == opPut || op == opPutParts
 	encrypts := writes && s.putOptions.ServerSideEncryption != nil
-	switch status := r.StatusCode; {
+	status := r.StatusCode
+	noBucket := r.Code == minio.NoSuchBucket || r.Code == "InvalidBucketName"
+	unsupported := status == http.StatusBadRequest || status == http.StatusNotImplemented
+	refusesEncryption := encrypts && unsupported
+	switch {
 	case slices.Contains(pathStyleCodes, r.Code):
 		return "the server refuses path-style requests, set objectStoreVirtualHost=true: "
 	case slices.Contains(credentialCodes, r.Code):
@@ -93,12 +97,11 @@ func (s *s3) causeOfRefusal(r minio.ErrorResponse, op operation) string {
 		return "the server throttles requests: "
 	case r.XMLName.Local == "" && status/100 == 4:
 		return "the answer is not that of an S3 server, check objectStoreEndpoint and objectStoreVirtualHost: "
-	case (r.Code == minio.NoSuchBucket || r.Code == "InvalidBucketName") && s.endpoint.virtualHost:
+	case noBucket && s.endpoint.virtualHost:
 		return "the bucket does not exist, or the server needs objectStoreVirtualHost=false: "
-	case r.Code == minio.NoSuchBucket || r.Code == "InvalidBucketName":
+	case noBucket:
 		return "the bucket does not exist, create it or check coldStorePath and objectStoreEndpoint: "
-	case strings.HasPrefix(r.Code, "KMS.") ||
-		encrypts && (status == http.StatusBadRequest || status == http.StatusNotImplemented):
+	case strings.HasPrefix(r.Code, "KMS.") || refusesEncryption:
 		return "check objectStoreEncryption and objectStoreEncryptionKeyId: "
 	case status == http.StatusForbidden && writes:
 		return "no permission to " + op.permission + ", or the bucket demands another objectStoreEncryption: "

@@ -202,6 +202,7 @@ func (d folder) walk(ctx context.Context, prefix string, f func(*os.Root, string
 		return err
 	}
 	start := path.Dir(prefix)
+	mayHoldKeys := func(dir string) bool { return strings.HasPrefix(dir, prefix) && CheckKey(dir) == nil }
 	return d.with(ctx, func(root *os.Root) error {
 		return fs.WalkDir(root.FS(), start, func(name string, entry fs.DirEntry, err error) error {
 			switch {
@@ -209,7 +210,7 @@ func (d folder) walk(ctx context.Context, prefix string, f func(*os.Root, string
 				return ignoreMissing(err)
 			case ctx.Err() != nil:
 				return ctx.Err()
-			case entry.IsDir() && name != start && (!strings.HasPrefix(name, prefix) || CheckKey(name) != nil):
+			case entry.IsDir() && name != start && !mayHoldKeys(name):
 				return fs.SkipDir
 			case entry.Type().IsRegular():
 				return f(root, name)

@@ -59,7 +59,8 @@ func resolveRole(c Config, e endpoint, getenv func(string) string) (role, error)
 		if amazons = "https://sts." + e.region + ".amazonaws.com"; strings.HasPrefix(e.region, "cn-") {
 			amazons += ".cn"
 		}
-		if r.tokenFile == "" || r.arn == "" && address == "" {
+		amazonNeedsARN := r.arn == "" && address == ""
+		if r.tokenFile == "" || amazonNeedsARN {
 			return r, fmt.Errorf("set objectStoreRoleTokenFile and objectStoreRoleArn, or %s and %s",
 				envIdentityFile, envRoleARN)
 		}
@@ -90,8 +91,10 @@ func resolveRole(c Config, e endpoint, getenv func(string) string) (role, error)
 	}
 	var ok bool
 	r.url, ok = parseHTTP(cmp.Or(address, amazons))
+	strayARN := r.kind != roleWebIdentity && r.arn != ""
+	strayTokenFile := r.kind == roleInstance && r.tokenFile != ""
 	switch {
-	case r.kind != roleWebIdentity && r.arn != "" || r.kind == roleInstance && r.tokenFile != "":
+	case strayARN || strayTokenFile:
 		return r, errors.New("objectStoreRoleArn is only for the role webIdentity, " +
 			"and objectStoreRoleTokenFile is not for the role instance")
 	case address == "" && !s3utils.IsAmazonEndpoint(*e.url):
@@ -152,7 +155,7 @@ func (r role) fetch(cc *credentials.CredContext) (credentials.Value, error) {
 	if failure, ok := errors.AsType[*url.Error](err); ok {
 		err = failure.Err // The path of a container's URL is a secret.
 	}
-	if err == nil && (v.AccessKeyID == "" || v.SecretAccessKey == "") {
+	if err == nil && lacksKey(v) {
 		err = errors.New("the answer holds no keys")
 	}
 	if err != nil {

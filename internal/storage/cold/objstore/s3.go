@@ -26,7 +26,7 @@ const (
 
 type s3 struct {
 	core      *minio.Core
-	patient   *minio.Core // It makes maxPutAttempts.
+	uploader  *minio.Core // It makes maxPutAttempts.
 	endpoint  endpoint
 	keys      *keyring
 	transport *transport
@@ -75,7 +75,7 @@ func openS3(c Config, location string) (Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.patient, err = s.endpoint.client(creds, s.transport, maxPutAttempts)
+	s.uploader, err = s.endpoint.client(creds, s.transport, maxPutAttempts)
 	if err != nil {
 		return nil, err
 	}
@@ -200,7 +200,8 @@ func (s *s3) AbortUploads(ctx context.Context, prefix string, before time.Time) 
 				return err
 			}
 		}
-		if !page.IsTruncated || page.NextKeyMarker == keyMarker && page.NextUploadIDMarker == idMarker {
+		repeatsPage := page.NextKeyMarker == keyMarker && page.NextUploadIDMarker == idMarker
+		if !page.IsTruncated || repeatsPage {
 			return nil
 		}
 		keyMarker = page.NextKeyMarker

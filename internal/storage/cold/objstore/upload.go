@@ -63,7 +63,7 @@ func (s *s3) Put(ctx context.Context, key string, r io.ReaderAt, size int64) (er
 	if err := readSource(r, data, 0); err != nil {
 		return err
 	}
-	_, err = s.patient.PutObject(
+	_, err = s.uploader.PutObject(
 		ctx, s.bucket, s.prefix+key, newBody(data, r), size, contentMD5(data), "", s.putOptions)
 	return err
 }
@@ -82,7 +82,7 @@ func (s *s3) putParts(ctx context.Context, key string, r io.ReaderAt, size int64
 			return err
 		}
 	}
-	id, err := s.patient.NewMultipartUpload(ctx, s.bucket, name, s.putOptions)
+	id, err := s.uploader.NewMultipartUpload(ctx, s.bucket, name, s.putOptions)
 	if err != nil {
 		return err
 	}
@@ -98,12 +98,15 @@ func (s *s3) finish(ctx context.Context, u *upload, r io.ReaderAt) error {
 		for i, p := range u.parts {
 			list[i] = minio.CompletePart{PartNumber: i + 1, ETag: p.etag}
 		}
-		_, err = s.patient.CompleteMultipartUpload(ctx, s.bucket, u.name, u.id, list, minio.PutObjectOptions{})
+		_, err = s.uploader.CompleteMultipartUpload(ctx, s.bucket, u.name, u.id, list, minio.PutObjectOptions{})
 		if err != nil {
 			err = fmt.Errorf("%w: %w", ErrUnconfirmed, err)
 		}
 	}
-	if isUploadLost(err) || err != nil && !s.suspend(u) {
+	if err == nil {
+		return nil
+	}
+	if isUploadLost(err) || !s.suspend(u) {
 		s.abort(u)
 	}
 	return err
@@ -152,7 +155,7 @@ func (s *s3) sendPart(ctx context.Context, u *upload, i int, data []byte, source
 		return nil
 	}
 	u.parts[i] = part{}
-	sent, err := s.patient.PutObjectPart(ctx, s.bucket, u.name, u.id, i+1, newBody(data, source), int64(len(data)),
+	sent, err := s.uploader.PutObjectPart(ctx, s.bucket, u.name, u.id, i+1, newBody(data, source), int64(len(data)),
 		minio.PutObjectPartOptions{Md5Base64: sum, DisableContentSha256: true})
 	if err != nil {
 		return err

@@ -27,7 +27,8 @@ type Room struct {
 
 // Valid reports whether r can be the result of a pass.
 func (r Room) Valid() bool {
-	return r.Capacity >= 0 && r.Start >= 0 && r.Limit >= 0 && r.Stop >= r.Limit && (r.Below == 0 || r.Below > r.Start)
+	belowIsValid := r.Below == 0 || r.Below > r.Start
+	return r.Capacity >= 0 && r.Start >= 0 && r.Limit >= 0 && r.Stop >= r.Limit && belowIsValid
 }
 
 // futile reports whether the replica waits for copies that would free too little. Copying a log
@@ -82,9 +83,11 @@ func (d Disk) Limits(end int64, freeing, willFree bool) (limit, stop int64) {
 	} else if willFree && room > 0 {
 		limit = end + max(early, d.SegmentSize/2)
 	}
-	switch spare := d.Free - keptSegments*d.SegmentSize; {
+	spare := d.Free - keptSegments*d.SegmentSize
+	makesRoom := freeing || willFree
+	switch {
 	case !d.Pinned:
-	case (freeing || willFree) && spare > 0:
+	case makesRoom && spare > 0:
 		stop = end - end%d.SegmentSize + d.SegmentSize + spare // The last segment is allocated already.
 	case freeing:
 		stop = end

@@ -31,7 +31,8 @@ func (b *Board) LowestStart(since time.Time, replicas int) (start int64, complet
 			start = min(start, r.Start)
 		}
 	}
-	return start, replicas > 0 && len(b.lastHeard) >= replicas-1 || now.Sub(since) > AbsenceLimit
+	allHeard := replicas > 0 && len(b.lastHeard) >= replicas-1
+	return start, allHeard || now.Sub(since) > AbsenceLimit
 }
 
 // Away returns the number of followers without a current report, in a group of this many replicas.
