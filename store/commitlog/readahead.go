@@ -70,7 +70,7 @@ func (s *segment) windowEnd(offset int64) int64 {
 // readAhead is the state of a log's windows.
 type readAhead struct {
 	period atomic.Uint32
-	wanted chan int64 // Offsets in windows that are to be loaded. A request that finds no room is dropped.
+	wanted chan int64 // Offsets in windows to load. A request that finds no room is dropped.
 	bytes  atomic.Int64
 
 	mu sync.Mutex

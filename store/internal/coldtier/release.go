@@ -22,7 +22,11 @@ func (t *Tier) MinPhyOffset() int64 {
 
 // Release returns the offset, at most to, below which cold storage allows local segments to be
 // deleted. It first checks their objects, and makes everything durable that a restart needs to find
-// them there.
+// them there. force says that the disk is short of space.
+//
+// A segment that is not uploaded stays even then, with two exceptions for a follower. It deletes
+// the segments that its master no longer lists, which have expired. And it does not wait for a
+// catalog that no master has activated.
 func (t *Tier) Release(to int64, force bool) (int64, error) {
 	c, resets := t.Current()
 	if c.Active {

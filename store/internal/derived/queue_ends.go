@@ -13,9 +13,15 @@ import (
 	"github.com/castor-mq/castor/store/state"
 )
 
-// The log cannot restore the end of a queue whose messages have all expired. Without the summary, only the
-// queue's own file states that end, and may be lost too. The queue would then give its offsets out again, and
-// consumers would skip the new messages. Cold storage has its own list of these ends.
+// The log cannot restore the end of a queue whose messages have all expired. Without the summary
+// (castor.queues), only the queue's own file states that end, and may be lost too. The queue would
+// then give its offsets out again, and consumers would skip the new messages. Cold storage has its
+// own list of these ends.
+//
+// So a start without the summary takes the end from the queue's file, but counts it as lost if no
+// queue is left, or if the state has a higher offset for that queue, such as a consumer's. The
+// store is then distrusted. If the operator accepts the loss, the queue continues at the highest
+// such offset.
 
 // uncheckedFile exists from a start without the summary until CheckQueueEnds has passed. The replay writes a
 // new summary, which would otherwise hide the loss from the next start.

@@ -44,6 +44,10 @@ func (d *Files) Save(sync bool) (err error) {
 	if err := d.Log.Sync(at); err != nil {
 		return err
 	}
+	if invariant.Enabled && d.Log.Dead() == nil { // A failed reset leaves the offsets of the old log.
+		synced := d.Log.Flushed()
+		invariant.Check(at <= synced, "saving up to %d, but the log is synced up to %d", at, synced)
+	}
 	if d.Level() >= format.Level5 {
 		d.Queues.AllowSplitSummary()
 	}

@@ -1,13 +1,3 @@
-// Package recovery brings the derived files into agreement with the log: at a start, and when the
-// log of a replica is cut or replaced.
-//
-// Each of these changes many files, and can itself be interrupted. So each first writes a synced
-// checkpoint that claims no more than will hold throughout, then changes the files, and claims more
-// only at the end. A start after a power loss, and a cut, leave out Boot meanwhile, so that
-// the death of the process counts as a power loss. A replacement sets Wiping, on which the next
-// start drops everything.
-//
-// A start calls Begin, opens the files, and then calls RecoverLog, Rewind, Replay and Finish.
 package recovery
 
 import (

@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/storage/logdir"
 	"github.com/castor-mq/castor/store/internal/checkpoint"
 	"github.com/castor-mq/castor/store/internal/layout"
@@ -15,6 +16,10 @@ import (
 
 // Truncate durably cuts the log off at a record boundary that is not below the confirm offset.
 func (r *Recovery) Truncate(to int64) error {
+	if invariant.Enabled {
+		confirmed := r.Log.Confirmed.Load()
+		invariant.Check(to >= confirmed, "S2: truncating at %d, below the confirm offset %d", to, confirmed)
+	}
 	if to == r.Log.Appended() {
 		return nil
 	}

@@ -1,13 +1,3 @@
-// Package repair finds damage in the confirmed log, remembers it, and replaces the damaged records
-// with those of another replica.
-//
-// A repair overwrites confirmed bytes, and the other replica may be the one that is wrong. So the
-// records are fetched first, then a copy of the segment is synced, renamed into place and synced in
-// its folder, and only then is the log changed. The damage is forgotten after the segment has been
-// read again. A crash at any step leaves the old bytes somewhere, and the repair can be repeated.
-//
-// Fetching holds no lock. The overwrite takes the log's Role lock and checks that the log was not
-// replaced meanwhile, so the bytes of one history never enter another.
 package repair
 
 import (

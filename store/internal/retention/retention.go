@@ -1,20 +1,3 @@
-// Package retention watches the disks, and deletes the oldest segments of the log.
-//
-// A deleted segment cannot be replayed, so nothing may still depend on it after a power loss. A
-// pass starts from what age or lack of space makes due, and three steps can each lower that offset:
-//
-//  1. The records that lifted pins are synced, so that a replay lifts those pins again (S6).
-//  2. Cold storage reads the objects of the segments, and saves their catalog (S5).
-//  3. A synced checkpoint is made to cover the segments (S4).
-//
-// Then the segments are deleted, and last the queue units and keys that lead to them. A follower
-// that must delete pinned records first writes a marker, which keeps it from being elected even
-// after a restart. Each pass ends by posting the room that is left; package pins says who acts on
-// that.
-//
-// In a group, age makes due only what the master has logged as expired, so that a failover changes
-// nothing for consumers. A replica that is short of space cannot wait for a master, and deletes
-// more. It then lacks those segments, and fetches them again when it has room.
 package retention
 
 import (
@@ -27,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/storage/logdir"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
@@ -65,8 +49,9 @@ type Cleaner struct {
 	Deps
 	// Policy must be set before Open, and may be replaced at any time.
 	Policy atomic.Pointer[Policy]
-	// Held returns the offset from which a backup or a follower still reads the log. Those segments
-	// are deleted only for lack of space. Held may be nil, and does not change during Run.
+	// Held returns the offset from which the log is being copied to a backup or a new replica.
+	// Those segments are deleted only for lack of space. Held may be nil, and does not change
+	// during Run.
 	Held func() int64
 	// FullSince is the time in ms at which the disk passed Policy.WarningLevel, or 0 if it has
 	// room.
@@ -152,8 +137,10 @@ func (c *Cleaner) Run(ctx context.Context, interval time.Duration) error {
 	}
 }
 
-// checkFiles distrusts a store while a file of its log, its state or a projection is not at its path. The
-// open file is still served, and may be the last copy, so the broker does not stop.
+// checkFiles distrusts a store while an open file of its log, its state or a projection is not at
+// its path. The open file is still served, and may be the last copy, so the broker does not stop.
+// Moving the same file back ends the fault. A copy does not, because the broker goes on writing to
+// the open file.
 func (c *Cleaner) checkFiles() { c.NoteRemoved(cmp.Or(c.Folders.Missing(), c.Derived.Missing())) }
 
 // Request is something that Run can be asked to do at once.
@@ -253,19 +240,22 @@ func (c *Cleaner) DeleteOld(d Decision, r *Policy) (deleted bool, err error) {
 	before := c.Log.Min()
 	expired, _ := c.groupExpired()
 	expired = max(expired, c.agedBelow(d, r))
-	to, err := c.limitByPins(c.dueBelow(d, r), d.Force)
+	due := c.dueBelow(d, r)
+	to, err := c.limitByPins(due, d.Force) // S6
 	if to <= before {
 		return false, err
 	}
-	to, err = c.Cold.Release(to, d.Force)
+	to, err = c.Cold.Release(to, d.Force) // S5
 	if err != nil || to <= before {
 		return false, err
 	}
-	if c.Derived.Saved().Hard < to {
+	saved := c.Derived.Saved().Hard
+	if saved < to { // S4
 		// On a full disk, the segments that an earlier checkpoint covers make room for the next
 		// one.
 		err := c.Derived.SaveForDeletion()
-		to = min(to, c.Log.SegmentBase(c.Derived.Saved().Hard))
+		saved = c.Derived.Saved().Hard
+		to = min(to, c.Log.SegmentBase(saved))
 		if to <= before {
 			return false, err
 		}
@@ -274,6 +264,10 @@ func (c *Cleaner) DeleteOld(d Decision, r *Policy) (deleted bool, err error) {
 		if err := c.Derived.Amend(func(r *checkpoint.Record) { r.Start = to }); layout.IgnoreNoSpace(err) != nil {
 			return false, err
 		}
+	}
+	if invariant.Enabled {
+		invariant.Check(to <= due, "deleting below %d, but the log is due below %d", to, due)
+		invariant.Check(to <= saved, "S4: deleting below %d, but the checkpoint is at %d", to, saved)
 	}
 	low, err := c.Log.RemoveBefore(to, r.Batch)
 	err = errors.Join(err, c.Cold.DropExpired())
