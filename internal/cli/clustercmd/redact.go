@@ -56,7 +56,7 @@ var secretPlaces = []string{
 	`(field )` + stringText + `( not found in the keys)`,
 	// The keys and errors of a change at run time. Another line names the keys that were applied.
 	`("UPDATE_BROKER_CONFIG".*?"on": ?\[").*("\]?\})`,
-	`(updated keys are not in force.*?"detail": ?")` + stringText + `(: unknown key)`,
+	`(updated (?:keys|settings) are not in force.*?"detail": ?")` + stringText + `(: unknown key)`,
 	// A secret that was given in place of the path of its file.
 	`((?:` + secretName + `|tls\.server|tls\.client):? )` + stringText + `(: no such file|: file name too long)`,
 	// A secret with its name, inside another text.
