@@ -17,7 +17,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} of {{ or $labels.part $labels.job }} does not answer."
-          description: "Start it, and read its log. If it runs, check that address and the network. If it is gone for good, run castor host replace for a host, or mqadmin forgetProxy for a proxy."
+          description: "Start the host or process, and read its log. If it runs, check its address and the network. If it is gone for good, run castor host replace for a host, or mqadmin forgetProxy for a proxy."
 
       - alert: CastorProcessNotReady
         expr: >-
@@ -28,7 +28,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is not ready. Its /readyz gives the reason."
-          description: "Remove the cause that it names. A new replica first copies the log."
+          description: "Remove the cause that the server names. A new replica first copies the log."
 
       - alert: CastorCertificateExpiring
         expr: rocketmq_go_certificate_expiry_timestamp_seconds - time() > 0 < 30 * 86400
@@ -54,7 +54,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node_id }} has no master, or fewer than minInSyncReplicas in sync. Run castor status."
-          description: "Start its replicas, or bring a master back. If you have removed the group, run mqadmin deleteKvConfig -s CASTOR_DEPARTED_BROKERS -k NAME."
+          description: "Start the broker group's replicas, or bring a master back. If you have removed the group, run mqadmin deleteKvConfig -s CASTOR_DEPARTED_BROKERS -k NAME."
 
       - alert: CastorControllersHaveNoLeader
         expr: >-
@@ -78,7 +78,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The floating IP of {{ $labels.node_id }} is on {{ $value }} hosts instead of one."
-          description: "If several have it, let VRRP (IP protocol 112) pass between the hosts. If none has it, start keepalived, and read its log."
+          description: "If several hosts have the floating IP, let VRRP (IP protocol 112) pass between the hosts. If none has it, start keepalived, and read its log."
 
       # A group may lack one replica while that of its drained host is not in sync.
       # It may also lack those that are catching up, for 15 minutes and while they gain.
@@ -98,7 +98,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.broker_set }} has {{ $value }} replicas out of sync."
-          description: "Start them, and let them catch up. Remove those that are gone for good with mqadmin cleanBrokerMetadata."
+          description: "Start the replicas that are out of sync, and let them catch up. Remove those that are gone for good with mqadmin cleanBrokerMetadata."
 
       - alert: CastorSingleCopy
         expr: rocketmq_go_single_copy > 0
@@ -114,7 +114,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Replica {{ $labels.replica }} of {{ $labels.node_id }} is much slower than the others."
-          description: "Check its disk, its processors and its link to the master."
+          description: "Check the slow replica's disk, its processors and its link to the master."
 
       - alert: CastorClockSkew
         expr: rocketmq_go_clock_skew_seconds > 10
@@ -153,21 +153,21 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} lacks {{ $value }} segments that have not expired."
-          description: "Give its disk more room. It then fetches them."
+          description: "Give the replica's disk more room. The replica then fetches the missing segments."
 
       - alert: CastorRetentionHeld
         expr: rocketmq_go_retention_held_seconds > 300 and on (instance) rocketmq_go_disk_used_ratio > 0.8
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.service }} keep {{ $labels.instance }} from freeing its disk."
-          description: "Add space, and read in its log why that service keeps the oldest segment."
+          description: "Add space. The broker's log says why the named service keeps the oldest segment."
 
       - alert: CastorMessageGivenUp
         expr: rocketmq_go_given_up_messages > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has given up a message whose record is damaged. Its log names the offset."
-          description: "Check the disk, and send the messages again, which its log names. Then run mqadmin dismissMissedMessages --all, which dismisses all missed messages."
+          description: "Check the disk, and resend the messages that the broker's log names. Then run mqadmin dismissMissedMessages --all, which dismisses all missed messages."
 
       - alert: CastorStoreUnusable
         expr: rocketmq_go_store_unusable > 0
@@ -175,7 +175,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has a file that its log cannot rebuild."
-          description: "Repair the store. Its log names the file."
+          description: "Repair the store. The broker's log names the file."
 
       - alert: CastorReplicasDiffer
         expr: rocketmq_go_store_differing_parts > 0
@@ -191,7 +191,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The commit log of {{ $labels.instance }} is damaged. Check its disk."
-          description: "Check its disk, and repair the log."
+          description: "Check the broker's disk, and repair the commit log."
 
       - alert: CastorColdStorageFailing
         expr: >-
@@ -201,7 +201,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot use cold storage. Its log names the cause."
-          description: "Restore its access to the bucket. Its log names the cause."
+          description: "Restore the broker's access to the bucket. The broker's log names the cause."
 
       - alert: CastorColdObjectLost
         expr: rocketmq_go_cold_store_bad_objects{fault!="archived"} > 0
@@ -305,7 +305,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumer_group }} has missed messages of {{ $labels.topic }}. Run mqadmin missedMessages."
-          description: "List them with mqadmin missedMessages, and then run mqadmin dismissMissedMessages. Delete a consumer group that is no longer used with mqadmin deleteSubGroup."
+          description: "List the messages with mqadmin missedMessages, and then run mqadmin dismissMissedMessages. Delete a consumer group that is no longer used with mqadmin deleteSubGroup."
 
       - alert: CastorMessagesExpiring
         expr: >-
@@ -339,7 +339,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Consumers of {{ $labels.consumer_group }} at {{ $labels.addresses }} share a client id."
-          description: "Give each its own instance name."
+          description: "Give each consumer its own instance name."
 
       - alert: CastorOrderIgnored
         expr: max by (cluster, consumer_group, topic) (rocketmq_go_consumer_ignores_order) > 0
@@ -383,14 +383,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.topic }} has a transaction that is undecided after {{ $value | humanizeDuration }}."
-          description: "Start its producer, or repair the producer's check."
+          description: "Start the transaction's producer, or repair the producer's check."
 
       - alert: CastorTransactionsDiscarded
         expr: sum by (cluster, topic) (rocketmq_go_discarded_transactions) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.topic }} has {{ $value }} transactions that were discarded after their last check."
-          description: "Repair the producer's check, and run mqadmin resumeCheckHalfMessage before the log's retention deletes them."
+          description: "Repair the producer's check, and run mqadmin resumeCheckHalfMessage before the log's retention deletes the discarded messages."
 
       - alert: CastorMetricsIncomplete
         expr: increase(rocketmq_go_metrics_dropped_series_total[10m]) > 0

@@ -29,8 +29,8 @@ var availability = []Rule{
 		Summary: "{{ $labels.instance }} of {{ or $labels.part $labels.job }} does not answer.",
 		Format:  "%s is down or cannot be reached.",
 		Meaning: "A host, server or mirror is down.",
-		Remedy: "Start it, and read its log. If it runs, check that address and the network. If it is gone for " +
-			"good, run castor host replace for a host, or mqadmin forgetProxy for a proxy.",
+		Remedy: "Start the host or process, and read its log. If it runs, check its address and the network. If it " +
+			"is gone for good, run castor host replace for a host, or mqadmin forgetProxy for a proxy.",
 		See: []string{"replicas.md"},
 	},
 	{
@@ -43,7 +43,7 @@ var availability = []Rule{
 		Args:     []Arg{Sentence},
 		Causes:   []string{adminext.StoreUnusable, adminext.LogDamaged},
 		Meaning:  "A server is not [ready](#probes).",
-		Remedy:   "Remove the cause that it names. A new replica first copies the log.",
+		Remedy:   "Remove the cause that the server names. A new replica first copies the log.",
 		See:      []string{"#probes"},
 	},
 	{
@@ -83,8 +83,8 @@ var availability = []Rule{
 		Summary: "{{ $labels.node_id }} has no master, or fewer than minInSyncReplicas in sync. Run castor status.",
 		Format:  "%s has no master, or fewer than minInSyncReplicas in sync.",
 		Meaning: "A broker group has no master, or too few replicas in sync.",
-		Remedy: "Start its replicas, or bring a master back. If you have removed the group, run mqadmin " +
-			"deleteKvConfig -s CASTOR_DEPARTED_BROKERS -k NAME.",
+		Remedy: "Start the broker group's replicas, or bring a master back. If you have removed the group, run " +
+			"mqadmin deleteKvConfig -s CASTOR_DEPARTED_BROKERS -k NAME.",
 		See: []string{"recovery.md#a-group-without-a-master", "../reference/mqadmin.md#broker-groups-that-are-down"},
 	},
 	{
@@ -117,8 +117,8 @@ var availability = []Rule{
 		Args:    []Arg{Count},
 		Problem: true,
 		Meaning: "Several hosts have the floating IP, or none has.",
-		Remedy: "If several have it, let VRRP (IP protocol 112) pass between the hosts. If none has it, start " +
-			"keepalived, and read its log.",
+		Remedy: "If several hosts have the floating IP, let VRRP (IP protocol 112) pass between the hosts. If none " +
+			"has it, start keepalived, and read its log.",
 		See: []string{"../deploy/hosts.md#preparing-the-hosts"},
 	},
 	{
@@ -143,8 +143,8 @@ var availability = []Rule{
 		Format:  "%s has replicas out of sync: %s.",
 		Args:    []Arg{Detail},
 		Meaning: "A replica has left the SyncStateSet, and is not catching up or has tried for 15 minutes.",
-		Remedy: "Start them, and let them catch up. Remove those that are gone for good with mqadmin " +
-			"cleanBrokerMetadata.",
+		Remedy: "Start the replicas that are out of sync, and let them catch up. Remove those that are gone for good " +
+			"with mqadmin cleanBrokerMetadata.",
 		See: []string{"replicas.md"},
 	},
 	{
@@ -168,7 +168,7 @@ var availability = []Rule{
 		Format:   "In %s, replica %s is much slower than the others.",
 		Args:     []Arg{Detail},
 		Meaning:  "A replica is much slower than the others.",
-		Remedy:   "Check its disk, its processors and its link to the master.",
+		Remedy:   "Check the slow replica's disk, its processors and its link to the master.",
 	},
 	{
 		Name:     adminext.ClockSkew,

@@ -17,8 +17,8 @@ var consumers = []Rule{
 			"{{ if printf `rocketmq_go_consumer_overdue_seconds{consumer_group=%q, offline='true'}` " +
 			"$labels.consumer_group | query }} It is offline.{{ end }}",
 		OfflineFormat: "%s is offline, and is %s behind in %s.",
-		OfflineRemedy: "Start its consumers. If it is no longer used, run mqadmin deleteSubGroup. " +
-			"If the lag is intended, give the consumer group the attribute lag.alerts=false.",
+		OfflineRemedy: "Start the consumers. If the consumer group is no longer used, run mqadmin deleteSubGroup. If " +
+			"the lag is intended, give the consumer group the attribute lag.alerts=false.",
 		Format: "%s is %s behind in %s.",
 		Args:   []Arg{Milliseconds, Detail},
 		Causes: []string{adminext.ConsumerLagging},
@@ -44,7 +44,7 @@ var consumers = []Rule{
 		ExceptReason: string(adminext.Reset),
 		Causes:       []string{adminext.MessagesMissed},
 		Meaning:      "A consumer group has missed messages.",
-		Remedy: "List them with mqadmin missedMessages, and then run mqadmin dismissMissedMessages. Delete a " +
+		Remedy: "List the messages with mqadmin missedMessages, and then run mqadmin dismissMissedMessages. Delete a " +
 			"consumer group that is no longer used with mqadmin deleteSubGroup.",
 		See: []string{"find.md#missed-messages"},
 	},
@@ -105,7 +105,7 @@ var consumers = []Rule{
 		Format:   "Consumers of %s share the client id %s: %s.",
 		Args:     []Arg{QuotedDetailHead, DetailTail},
 		Meaning:  "Several consumers have the same client id.",
-		Remedy:   "Give each its own instance name.",
+		Remedy:   "Give each consumer its own instance name.",
 	},
 	{
 		Name:     adminext.OrderIgnored,
@@ -178,7 +178,7 @@ var consumers = []Rule{
 		Format:   "%s has a transaction that is undecided after %s.",
 		Args:     []Arg{Seconds},
 		Meaning:  "A transaction has been open for over 2 minutes beyond its immunity time.",
-		Remedy:   "Start its producer, or repair the producer's check.",
+		Remedy:   "Start the transaction's producer, or repair the producer's check.",
 		See:      []string{"../develop/sending.md#checks"},
 	},
 	{
@@ -193,7 +193,7 @@ var consumers = []Rule{
 		Summed:   true,
 		Meaning:  "Transactions were still open after their last check.",
 		Remedy: "Repair the producer's check, and run mqadmin resumeCheckHalfMessage before the log's retention " +
-			"deletes them.",
+			"deletes the discarded messages.",
 		See: []string{"../develop/sending.md#transactions"},
 	},
 	{

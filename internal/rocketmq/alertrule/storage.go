@@ -36,7 +36,7 @@ var storage = []Rule{
 		Args:     []Arg{Count},
 		Causes:   []string{adminext.DiskAlmostFull},
 		Meaning:  "A replica lacks more than two unexpired segments.",
-		Remedy:   "Give its disk more room. It then fetches them.",
+		Remedy:   "Give the replica's disk more room. The replica then fetches the missing segments.",
 		See:      []string{"disks.md#retention-in-a-group"},
 	},
 	{
@@ -50,7 +50,7 @@ var storage = []Rule{
 		Args:    []Arg{Detail},
 		Problem: true,
 		Meaning: "An almost full disk has waited 5 minutes to delete a segment.",
-		Remedy:  "Add space, and read in its log why that service keeps the oldest segment.",
+		Remedy:  "Add space. The broker's log says why the named service keeps the oldest segment.",
 		See:     []string{"disks.md#pinned-segments"},
 	},
 	{
@@ -62,7 +62,7 @@ var storage = []Rule{
 		Format:   "%s has given up damaged messages: %s.",
 		Args:     []Arg{Count},
 		Meaning:  "A damaged message could not be repaired.",
-		Remedy: "Check the disk, and send the messages again, which its log names. Then run mqadmin " +
+		Remedy: "Check the disk, and resend the messages that the broker's log names. Then run mqadmin " +
 			"dismissMissedMessages --all, which dismisses all missed messages.",
 		See: []string{"find.md#missed-messages"},
 	},
@@ -75,7 +75,7 @@ var storage = []Rule{
 		Summary:  "{{ $labels.instance }} has a file that its log cannot rebuild.",
 		Format:   "%s has a file that its log cannot rebuild.",
 		Meaning:  "A file is lost or damaged, and the log cannot rebuild it.",
-		Remedy:   "Repair the store. Its log names the file.",
+		Remedy:   "Repair the store. The broker's log names the file.",
 		See:      []string{"recovery.md#a-damaged-store"},
 	},
 	{
@@ -101,7 +101,7 @@ var storage = []Rule{
 		Format:   "The commit log of %s is damaged.",
 		Problem:  true,
 		Meaning:  "The commit log is damaged.",
-		Remedy:   "Check its disk, and repair the log.",
+		Remedy:   "Check the broker's disk, and repair the commit log.",
 		See:      []string{"recovery.md#a-damaged-log"},
 	},
 	{
@@ -115,7 +115,7 @@ var storage = []Rule{
 		Format:  "%s cannot use cold storage.",
 		Shared:  true,
 		Meaning: "Requests to cold storage fail.",
-		Remedy:  "Restore its access to the bucket. Its log names the cause.",
+		Remedy:  "Restore the broker's access to the bucket. The broker's log names the cause.",
 		See:     []string{"cold-storage.md#when-it-is-unavailable"},
 	},
 	{
