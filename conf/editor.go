@@ -13,7 +13,7 @@ import (
 )
 
 // ErrNotSaved reports that a valid update was not made because of an I/O error.
-var ErrNotSaved = errors.New("the change was not made")
+var ErrNotSaved = errors.New("the configuration change was not made")
 
 // maxUnknownKeys bounds how many unknown keys of one update are reported and checked for typos.
 const maxUnknownKeys = 32

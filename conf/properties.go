@@ -29,7 +29,7 @@ type Property struct {
 // counts. ${...} is ordinary text. A malformed \uXXXX and a text of more than 1 MiB are errors.
 func ParseProperties(text []byte) ([]Property, error) {
 	if len(text) > maxText {
-		return nil, fmt.Errorf("larger than %d bytes", maxText)
+		return nil, fmt.Errorf("the properties text is larger than %d bytes", maxText)
 	}
 	s := scanner{text: text, line: 1}
 	if len(text) >= 3 && string(text[:3]) == "\ufeff" {

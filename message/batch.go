@@ -7,7 +7,7 @@ import (
 )
 
 // ErrBatch is returned by Batch.Next for a body that is no batch.
-var ErrBatch = errors.New("malformed batch")
+var ErrBatch = errors.New("malformed batch of messages")
 
 // BatchItem is one message of a batch; it aliases the batch's body.
 type BatchItem struct {
@@ -28,7 +28,7 @@ func (b *Batch) Next() (item BatchItem, ok bool, err error) {
 	}
 	const fixed = 4 + 4 + 4 + 4 + 4 + 2
 	if len(p) < fixed {
-		return item, false, fmt.Errorf("%w: %d bytes are left", ErrBatch, len(p))
+		return item, false, fmt.Errorf("%w: only %d bytes are left, too few for a message", ErrBatch, len(p))
 	}
 	size := int64(int32(binary.BigEndian.Uint32(p)))
 	bodyLen := int64(int32(binary.BigEndian.Uint32(p[16:])))

@@ -169,7 +169,7 @@ func (s *Server) registerBroker(r *remoting.Request, h *header.RegisterBrokerReq
 	}
 	if err != nil {
 		s.metrics.registrations.WithLabelValues("refused").Inc()
-		s.log.Warn("broker registration refused",
+		s.log.Warn("broker registration refused; the routes are not updated",
 			zap.String("cluster", reg.Cluster), zap.String("broker", reg.Name), zap.Int64("id", reg.ID),
 			zap.String("address", reg.Addr), zap.Error(err))
 		if errors.Is(err, errFenced) && r.Language != code.Go {
@@ -246,7 +246,7 @@ func decodeRegistration(data []byte, version code.Version) (*body.RegisterBroker
 	}
 	out := new(body.RegisterBrokerBody)
 	if err := fastjson.Unmarshal(data, &out.TopicConfigSerializeWrapper.TopicConfigSerializeWrapper); err != nil {
-		return nil, fmt.Errorf("topic table: %w", err)
+		return nil, fmt.Errorf("decode the broker's topic table: %w", err)
 	}
 	return out, nil
 }

@@ -43,12 +43,12 @@ type kvStore struct {
 func openKV(files vfs.FS, path string) (*kvStore, error) {
 	text, err := files.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("key-value configuration: %w", err)
+		return nil, fmt.Errorf("read the key-value configuration: %w", err)
 	}
 	var file kvFile
 	if text = bytes.TrimSpace(text); len(text) > 0 {
 		if err := fastjson.Unmarshal(text, &file); err != nil {
-			return nil, fmt.Errorf("key-value configuration %s: %w", path, err)
+			return nil, fmt.Errorf("parse the key-value configuration %s: %w", path, err)
 		}
 	}
 	s := &kvStore{fs: files, path: path}

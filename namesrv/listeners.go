@@ -57,7 +57,7 @@ func (s *Server) listen(cfg *conf.Namesrv, further []named.Addr) error {
 		}
 		s.listeners = append(s.listeners, l)
 		if l.name != "" {
-			s.log.Info("named listener", zap.String("name", l.name), zap.Stringer("address", l.remote.Addr()))
+			s.log.Info("serving a named listener", zap.String("name", l.name), zap.Stringer("address", l.remote.Addr()))
 		}
 	}
 	return nil

@@ -122,7 +122,7 @@ func (s *Server) runEndpoint(ctx context.Context) error {
 func (s *Server) ready() error {
 	cfg := s.cfg.Load()
 	if cfg.NeedWaitForService && s.clock.Now().Sub(s.started) < time.Duration(cfg.WaitSecondsForService)*time.Second {
-		return errors.New("waitSecondsForService has not passed since the start")
+		return errors.New("route lookups are refused: waitSecondsForService has not passed since the start")
 	}
 	return s.roster.ready()
 }

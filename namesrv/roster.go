@@ -117,7 +117,7 @@ func (r *roster) groups() (present, awaited []string) {
 // ready returns an error while a group is awaited.
 func (r *roster) ready() error {
 	if _, awaited := r.groups(); len(awaited) > 0 {
-		return fmt.Errorf("the broker groups %q have not registered since the start", awaited)
+		return fmt.Errorf("routes may be incomplete: the broker groups %q have not registered since the start", awaited)
 	}
 	return nil
 }

@@ -167,7 +167,8 @@ func (rt *Router) run(route *Route, r *Request) {
 	}
 	switch {
 	case err != nil && r.state == replied:
-		rt.log.Error("handler failed after its answer", zap.Stringer("request", route.Code), zap.Error(err))
+		rt.log.Error("request handler failed after its answer; the client is not told",
+			zap.Stringer("request", route.Code), zap.Error(err))
 	case err != nil:
 		if rc, remark := Verdict(err); rc == code.SystemError {
 			r.fail(rc, remark)
@@ -175,7 +176,8 @@ func (rt *Router) run(route *Route, r *Request) {
 			r.Reply(rc, remark, nil, nil)
 		}
 	case r.state == fresh:
-		rt.log.Error("handler did not answer", zap.Stringer("request", route.Code))
+		rt.log.Error("request handler did not answer; the client gets SYSTEM_ERROR",
+			zap.Stringer("request", route.Code))
 		r.fail(code.SystemError, "not set any response code")
 	}
 }
@@ -186,7 +188,9 @@ func (rt *Router) survive(route *Route, r *Request) {
 	if p == nil {
 		return
 	}
-	rt.log.Error("handler panicked", zap.Stringer("request", route.Code), zap.String("peer", r.Conn.remote), zap.Any("panic", p), zap.Stack("stack"))
+	rt.log.Error("request handler panicked; only this request fails",
+		zap.Stringer("request", route.Code), zap.String("peer", r.Conn.remote),
+		zap.Any("panic", p), zap.Stack("stack"))
 	if r.state == fresh {
 		r.fail(code.SystemError, fmt.Sprintf("%s: internal error: %v", route.Code, p))
 	}

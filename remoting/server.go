@@ -370,7 +370,8 @@ func (s *Server) open(nc *net.TCPConn) {
 		s.shaking[nc] = struct{}{}
 		s.mu.Unlock()
 		if stream, member, err = s.handshake(stream, nc); err != nil && !errors.Is(err, membership.ErrTLSDisabled) {
-			s.log.Warn("TLS handshake failed", zap.Stringer("peer", nc.RemoteAddr()), zap.Error(err))
+			s.log.Warn("TLS handshake failed; the connection is closed",
+				zap.Stringer("peer", nc.RemoteAddr()), zap.Error(err))
 		}
 	}
 	member = member && proxied.Tag != handoff.RelayTag
@@ -404,7 +405,8 @@ func (s *Server) endAfterHeader(nc *net.TCPConn, h proxyproto.Header, err error)
 			s.retireRelayed(client.String())
 		}
 	default:
-		s.log.Warn("bad PROXY protocol header", zap.Stringer("peer", nc.RemoteAddr()), zap.Error(err))
+		s.log.Warn("bad PROXY protocol header; the connection is closed",
+			zap.Stringer("peer", nc.RemoteAddr()), zap.Error(err))
 	}
 }
 

@@ -246,7 +246,7 @@ func (t *TLS) warnOfExpiry() {
 	if left := end.Sub(t.clk.Now()); left < 0 {
 		t.log.Warn("the TLS certificate has expired, and clients that check it cannot connect", fields...)
 	} else if left < servercert.WarningPeriod {
-		t.log.Warn("the TLS certificate expires soon", fields...)
+		t.log.Warn("the TLS certificate expires soon; renew it", fields...)
 	}
 }
 

@@ -65,7 +65,7 @@ func (c *cluster) checkQueueComplete(ctx context.Context, p *process) error {
 	}
 	count, err := c.readQueue(ctx, p.addr, loadTopic, 0, func([]byte) {})
 	if err == nil && count < end {
-		return fmt.Errorf("%s serves %d of %d messages", p.name, count, end)
+		return fmt.Errorf("%s serves %d of %d messages that its master has in queue 0", p.name, count, end)
 	}
 	return err
 }

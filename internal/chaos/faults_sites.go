@@ -129,7 +129,7 @@ func (p *process) waitFenced(ctx context.Context) error {
 		return nil
 	})
 	if log, _ := os.ReadFile(p.path("log")); err == nil && !strings.Contains(string(log), "is fenced because") {
-		return fmt.Errorf("%s exited without naming the fence; see %s", p.name, p.path("log"))
+		return fmt.Errorf("%s exited without logging that it is fenced; see %s", p.name, p.path("log"))
 	}
 	return err
 }

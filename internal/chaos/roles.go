@@ -50,7 +50,7 @@ func find(processes []*process, role string, match func(*process) bool) (*proces
 	if i := slices.IndexFunc(processes, match); i >= 0 {
 		return processes[i], nil
 	}
-	return nil, fmt.Errorf("there is no %s", role)
+	return nil, fmt.Errorf("there is no %s among the processes of the cluster", role)
 }
 
 func addrsOf(processes []*process) (addrs []string) {

@@ -196,7 +196,7 @@ func (s *soak) run(ctx context.Context) error {
 		case now > s.duration && len(s.missing()) == 0:
 			return s.cluster.waitHealthy(ctx)
 		case now > s.duration+maxOvertime:
-			return fmt.Errorf("the run never saw %s", strings.Join(s.missing(), ", "))
+			return fmt.Errorf("the soak run never saw these required events: %s", strings.Join(s.missing(), ", "))
 		case now >= nextSweep:
 			if err := s.sweep(); err != nil {
 				return err

@@ -209,7 +209,8 @@ func (s *sampler) report(out io.Writer, rule growthRule) (err error) {
 		switch {
 		case len(series) == 0:
 			note = "NEVER READ"
-			err = errors.Join(err, fmt.Errorf("%s (%s) was never read; last error: %v", owner, g.name, s.lastError))
+			err = errors.Join(err, fmt.Errorf("the gauge of %s (%s) was never read; last error: %v",
+				owner, g.name, s.lastError))
 		case t.span == 0:
 			note = "not judged: too few samples after a warm-up"
 		case t.grows:

@@ -27,7 +27,7 @@ func socketInode(local, remote net.Addr) (string, error) {
 			return fields[9], nil
 		}
 	}
-	return "", errors.New("no such socket")
+	return "", errors.New("/proc/net/tcp lists no socket with the addresses of this connection")
 }
 
 // procAddr formats an address as /proc/net/tcp does on a little-endian machine.

@@ -138,7 +138,7 @@ func (e Env) AskAddressServer(ctx context.Context) ([]string, error) {
 	url := discovery.URL(domain, e.javaProperty(SubgroupProperty))
 	addrs, err := discovery.Fetch(ctx, url)
 	if err != nil {
-		return nil, fmt.Errorf("the address server %s: %w", url, err)
+		return nil, fmt.Errorf("get the name servers from the address server %s: %w", url, err)
 	}
 	return addrs, nil
 }

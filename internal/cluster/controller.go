@@ -142,7 +142,7 @@ func (c *Client) ReplicationAddr(ctx context.Context, broker string) (string, er
 		return c.configuredReplicationAddr(ctx, broker)
 	}
 	if err == nil && h.MasterHAAddress == "" {
-		err = errors.New("no address in the answer")
+		err = errors.New("the broker's answer has no replication (HA) address")
 	}
 	return h.MasterHAAddress, err
 }
@@ -156,7 +156,7 @@ func (c *Client) configuredReplicationAddr(ctx context.Context, broker string) (
 	host := keys["brokerIP2"]
 	port := keys["haListenPort"]
 	if host == "" || port == "" {
-		return "", errors.New("the configuration lacks brokerIP2 or haListenPort")
+		return "", errors.New("no replication address: the broker's configuration lacks brokerIP2 or haListenPort")
 	}
 	return net.JoinHostPort(host, port), nil
 }

@@ -27,7 +27,7 @@ func (c *Client) CallNameServer(ctx context.Context, addr string, req Request) (
 	if refusal, ok := errors.AsType[*ResponseError](err); ok {
 		refusal.Addr = ""
 	} else if err != nil {
-		err = fmt.Errorf("name server: %w", err)
+		err = fmt.Errorf("cannot get an answer from the name server: %w", err)
 	}
 	return r, err
 }

@@ -21,8 +21,8 @@ import (
 const verifyAfter = 100 * time.Millisecond
 
 var (
-	errSourceChanged = errors.New("the source queue does not match the checkpoint")
-	errTargetChanged = errors.New("the target queue does not match the checkpoint")
+	errSourceChanged = errors.New("the source queue does not match the checkpoint, the mirror's saved position")
+	errTargetChanged = errors.New("the target queue does not match the checkpoint, the mirror's saved position")
 )
 
 // counters holds the totals of a shard.

@@ -339,7 +339,8 @@ func (c *cluster) requireOffline(ctx context.Context, group string) error {
 			if err != nil {
 				return ignoring(err, code.ConsumerNotOnline)
 			}
-			return fmt.Errorf("the consumer %q is online", members.ConnectionSet[0].ClientID)
+			return fmt.Errorf("the consumer group must be offline, but the consumer %q is online",
+				members.ConnectionSet[0].ClientID)
 		})
 		if err != nil && !errors.Is(err, errNoMaster) {
 			return err

@@ -35,7 +35,7 @@ func parseRecords(data []byte) (list []record, _ error) {
 	for len(data) > 0 {
 		var v message.View
 		if err := v.Parse(data); err != nil {
-			return nil, fmt.Errorf("malformed message: %w", err)
+			return nil, fmt.Errorf("the broker sent a malformed message: %w", err)
 		}
 		r := record{
 			offset: v.QueueOffset(), storedMs: v.StoreTimestamp(), bornMs: v.BornTimestamp(),

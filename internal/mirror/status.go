@@ -126,7 +126,7 @@ func summarize(rows []queueStatus) report {
 		state := "stopped"
 		if r.problem != "" {
 			state = fmt.Sprintf("stalled: %q", r.problem)
-			all.failure = errors.New("a queue is stalled")
+			all.failure = errors.New("the copying of a queue is stalled")
 		} else if r.running {
 			state = "running"
 		}

@@ -311,7 +311,7 @@ func (c *census) countRetryTopics(ctx context.Context) error {
 	return nil
 }
 
-var errTooMany = errors.New("too many messages to read for a count")
+var errTooMany = errors.New("too many messages to read for a count of the unfinished ones")
 
 // readFrom visits the messages of a system topic's queue from an offset on. It does not pull if
 // there are none, because brokers do not let all users read all such queues.
@@ -324,7 +324,7 @@ func (c *census) readFrom(ctx context.Context, q remoteQueue, from int64, visit 
 		_, err = scan(ctx, q, from, extent.MaxOffset, func(r *record) (bool, error) { return true, visit(r) })
 	}
 	if err != nil {
-		return fmt.Errorf("queue %d of %s: %w", q.id, q.topic, err)
+		return fmt.Errorf("count the unfinished messages in queue %d of %s: %w", q.id, q.topic, err)
 	}
 	return nil
 }

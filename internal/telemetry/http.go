@@ -128,7 +128,7 @@ func (e *Endpoint) serveMetrics(w http.ResponseWriter, r *http.Request) {
 	control := http.NewResponseController(w)
 	defer context.AfterFunc(e.attached, func() { _ = control.SetWriteDeadline(time.Now()) })()
 	if err := e.writeMetrics(w, r.Header, &Export{ExporterNames: compat != "", OmitsIdle: idle != ""}); err != nil {
-		e.opts.Log.Warn("a scrape of the metrics was not completed", zap.Error(err))
+		e.opts.Log.Warn("a scrape of the metrics was not completed; its response is aborted", zap.Error(err))
 		panic(http.ErrAbortHandler) // The client must not take a part for the whole.
 	}
 }

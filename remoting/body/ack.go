@@ -64,7 +64,7 @@ func (b *BitSet) UnmarshalFastJSON(raw []byte) error {
 		return err
 	}
 	if len(bytes) > maxBitSetBytes {
-		return errors.New("bit set too long")
+		return errors.New("batch ack: bit set too long")
 	}
 	*b = bytes
 	return nil

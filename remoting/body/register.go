@@ -66,7 +66,7 @@ func DecodeRegisterBrokerBody(data []byte) (*RegisterBrokerBody, error) {
 		err = fastjson.Unmarshal(data, b)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("register broker body: %w", err)
+		return nil, fmt.Errorf("decode the register broker body: %w", err)
 	}
 	return b, nil
 }
@@ -86,7 +86,7 @@ func (b *RegisterBrokerBody) inflate(data []byte) error {
 	r := blockReader{text}
 	w := &b.TopicConfigSerializeWrapper
 	if err := r.json(&w.DataVersion); err != nil {
-		return fmt.Errorf("data version: %w", err)
+		return fmt.Errorf("decode the data version: %w", err)
 	}
 	w.TopicConfigTable = make(map[string]TopicConfig)
 	err = r.list("topic", func(line []byte) error {
@@ -98,7 +98,7 @@ func (b *RegisterBrokerBody) inflate(data []byte) error {
 		return err
 	}
 	if err := r.json(&b.FilterServerList); err != nil {
-		return fmt.Errorf("filter servers: %w", err)
+		return fmt.Errorf("decode the list of filter servers: %w", err)
 	}
 	if len(r.rest) == 0 { // a sender older than 5.0.0
 		return nil
@@ -157,7 +157,7 @@ func (r *blockReader) json(v any) error {
 func (r *blockReader) list(name string, item func([]byte) error) error {
 	n, err := r.count()
 	if err != nil {
-		return fmt.Errorf("number of %ss: %w", name, err)
+		return fmt.Errorf("decode the number of %ss: %w", name, err)
 	}
 	for i := range n {
 		block, err := r.block()
@@ -183,7 +183,7 @@ func decodeTopicLine(line string) (TopicConfig, error) {
 	c.SetDefaults()
 	parts := strings.SplitN(line, " ", 6)
 	if len(parts) < 5 {
-		return c, fmt.Errorf("%d members, want 5 or 6", len(parts))
+		return c, fmt.Errorf("a topic configuration has %d members, want 5 or 6", len(parts))
 	}
 	c.TopicName, c.TopicFilterType = parts[0], parts[4]
 	for i, number := range []*int32{&c.ReadQueueNums, &c.WriteQueueNums, &c.Perm} {

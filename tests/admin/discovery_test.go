@@ -28,7 +28,7 @@ func TestToolsAskAnAddressServer(t *testing.T) {
 	const absent = " -Drocketmq.namesrv.domain.subgroup=absent"
 	for _, row := range []struct{ options, names, want string }{
 		{domain, "", "0 [" + c.names + "] "},
-		{domain + absent, "", "/rocketmq/absent: the answer has the status 404"},
+		{domain + absent, "", "/rocketmq/absent: the address server's answer has the status 404"},
 		{domain + absent, c.names, "0 [" + c.names + "] mqadmin topicList: ignoring -Drocketmq.namesrv.domain"},
 		{"", "", "no name server is known"},
 	} {

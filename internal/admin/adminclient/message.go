@@ -57,7 +57,7 @@ func parseMessages(data []byte, from Broker) (list []*Message, err error) {
 	for len(data) > 0 {
 		m := &Message{Broker: from}
 		if err := m.Record.Parse(data); err != nil {
-			return nil, fmt.Errorf("malformed message: %w", err)
+			return nil, fmt.Errorf("the broker sent a malformed message: %w", err)
 		}
 		m.Properties = m.Record.Properties().Map()
 		list = append(list, m)

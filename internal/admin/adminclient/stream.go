@@ -21,7 +21,7 @@ func (c *Client) Deliver(ctx context.Context, q *Queue, m Outgoing) error {
 	return c.followFailover(ctx, q, func() error {
 		result, err := c.Send(ctx, *q, m)
 		if err == nil && result.Status != sendStatuses[code.Success] {
-			err = fmt.Errorf("the send ended with %s", result.Status)
+			err = fmt.Errorf("the broker did not confirm the message: the send ended with %s", result.Status)
 		}
 		return err
 	})

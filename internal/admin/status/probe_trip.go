@@ -25,7 +25,7 @@ const (
 	rereadPause = 20 * time.Millisecond
 )
 
-var errProbeMissing = errors.New("it is not at the offset that the send has named")
+var errProbeMissing = errors.New("the probe message is not at the offset that the send has named")
 
 // trip holds what all probes of one status need.
 type trip struct {

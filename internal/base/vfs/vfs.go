@@ -18,7 +18,7 @@ var ErrNoSpace = errors.New("no space left on device")
 var ErrSyncFailed = errors.New("a flush to disk (fsync) has failed")
 
 // ErrLocked is returned (wrapped) by Lock when somebody else, maybe in this process, holds the lock.
-var ErrLocked = errors.New("locked by another owner")
+var ErrLocked = errors.New("the file is locked by another owner")
 
 // ErrWouldBlock is returned by ReadCached when the bytes are on disk only.
 var ErrWouldBlock = errors.New("the data is not in the page cache")

@@ -111,7 +111,7 @@ func (w *Workload) attempt(via *cluster.Client, addr string, l *Ledger, batch []
 		for i := range sends {
 			host, position, err := message.ParseID(ids[min(i, len(ids)-1)])
 			if err != nil {
-				return fmt.Errorf("the reply to a send: %w", err)
+				return fmt.Errorf("parse the message id in the reply to a send: %w", err)
 			}
 			sends[i] = Send{
 				StoreHost: host.String(), Position: position, Offset: answer.QueueOffset + int64(i),

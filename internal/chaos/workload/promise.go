@@ -120,7 +120,8 @@ func (r *Report) Err() (err error) {
 	for _, b := range r.Breaches {
 		if !seen[b.Promise] {
 			seen[b.Promise] = true
-			err = errors.Join(err, fmt.Errorf("broken %d times: %s: %w", r.Count(b.Promise), b.Promise, b))
+			err = errors.Join(err, fmt.Errorf("a guarantee was broken %d times: %s: %w",
+				r.Count(b.Promise), b.Promise, b))
 		}
 	}
 	return err

@@ -25,7 +25,7 @@ func (f *file) readPasswords(env cli.Env) {
 	for _, name := range sortedKeys(f.Users) {
 		password, field, err := f.Users[name].password(env, filepath.Dir(f.path))
 		if password == conf.Mask {
-			err = errors.New("the password is the mask that tools show in place of one")
+			err = errors.New("the password is the mask that tools show in place of one; give the real password")
 		}
 		if err != nil {
 			f.refuse(top.in(usersSection).in(name).in(field), "user %q: %v", clip(name), err)

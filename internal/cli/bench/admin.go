@@ -72,7 +72,7 @@ func (t *target) bounds(ctx context.Context, topic string, queue int32) (first, 
 	high, highErr := cluster.Header[header.GetMaxOffsetResponse](
 		t.call(ctx, code.GetMaxOffset, &header.GetMaxOffsetRequest{Topic: topic, QueueID: queue}))
 	if err := cmp.Or(err, highErr); err != nil {
-		return 0, 0, fmt.Errorf("offsets of queue %d of %s: %w", queue, topic, err)
+		return 0, 0, fmt.Errorf("ask for the offsets of queue %d of %s: %w", queue, topic, err)
 	}
 	return low.Offset, high.Offset, nil
 }

@@ -29,17 +29,17 @@ func readCPU(pids []int) (cpuTimes, error) {
 	for _, pid := range pids {
 		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 		if err != nil {
-			return sum, fmt.Errorf("processor time of process %d: %w", pid, err)
+			return sum, fmt.Errorf("read the processor time of process %d: %w", pid, err)
 		}
 		t, err := parseStat(stat)
 		if err != nil {
-			return sum, fmt.Errorf("processor time of process %d: %w", pid, err)
+			return sum, fmt.Errorf("parse the processor time of process %d: %w", pid, err)
 		}
 		sum.brokers += t
 	}
 	var own syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &own); err != nil {
-		return sum, fmt.Errorf("own processor time: %w", err)
+		return sum, fmt.Errorf("read the benchmark's own processor time: %w", err)
 	}
 	sum.client = time.Duration(own.Utime.Nano() + own.Stime.Nano())
 	return sum, nil
@@ -51,7 +51,7 @@ func parseStat(stat []byte) (time.Duration, error) {
 	const utime = 14 - 3 // the fields after the name start with the third
 	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:])
 	if len(fields) < utime+2 {
-		return 0, fmt.Errorf("%d fields in %q", len(fields), stat)
+		return 0, fmt.Errorf("the process's stat file has only %d fields in %q", len(fields), stat)
 	}
 	var ticks int64
 	for _, f := range fields[utime : utime+2] {

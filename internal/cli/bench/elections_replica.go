@@ -151,7 +151,7 @@ func (r *simReplica) run(ctx context.Context) error {
 	var err error
 	for r.alive.Load() && ctx.Err() == nil {
 		if err != nil {
-			return fmt.Errorf("replica %d of %s: %w", r.id, r.group, err)
+			return fmt.Errorf("run the simulated replica %d of %s: %w", r.id, r.group, err)
 		}
 		select {
 		case <-ctx.Done():

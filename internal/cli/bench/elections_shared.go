@@ -23,7 +23,7 @@ func (f *fleet) openShared(ctx context.Context) error {
 		f.shared = append(f.shared, conn)
 		f.work.Go("heartbeat replies", func(ctx context.Context) error {
 			if err := f.countReplies(conn); ctx.Err() == nil {
-				return fmt.Errorf("heartbeats to %s: %w", addr, err)
+				return fmt.Errorf("read the replies to heartbeats to %s: %w", addr, err)
 			}
 			return nil
 		})

@@ -133,7 +133,7 @@ func newTemplate(rc code.Request, topic, broker string, queue int32, body, moreP
 	} {
 		i := bytes.Index(head, []byte(patch.before+patch.mark))
 		if i < 0 {
-			return t, fmt.Errorf("the frame has no %s", patch.before)
+			return t, fmt.Errorf("build the send request: the frame has no %s", patch.before)
 		}
 		*patch.at = i + len(patch.before)
 	}

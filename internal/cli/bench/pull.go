@@ -141,7 +141,7 @@ func (c *pullConn) run(ctx context.Context) error {
 		if err := c.in.fill(); isTimeout(err) {
 			return nil
 		} else if err != nil {
-			return fmt.Errorf("pull connection: %w", err)
+			return fmt.Errorf("read from the pull connection: %w", err)
 		}
 		if err := c.receive(); err != nil {
 			return err

@@ -24,7 +24,7 @@ type sendReply struct {
 // Errors of the reply reader; each ends the load.
 var (
 	errNoReply = errors.New("the broker sent a request instead of a reply")
-	errReply   = errors.New("malformed reply")
+	errReply   = errors.New("malformed reply from the broker")
 )
 
 // field is a value in a reply's header that differs from reply to reply.

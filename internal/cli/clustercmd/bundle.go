@@ -191,7 +191,7 @@ func (b *bundle) collectServer(ctx context.Context, s server) {
 		}
 		data, err := b.client.Diagnostics(ctx, s.addr, item.name, b.cpuTime)
 		if adminclient.Code(err) == code.RequestCodeNotSupported {
-			err = errors.New("the server is Apache RocketMQ or an earlier release of Castor")
+			err = errors.New("no diagnostics: the server is Apache RocketMQ or an earlier release of Castor")
 		}
 		b.add(path.Join(s.folder, item.file), data, err)
 	}

@@ -220,7 +220,7 @@ func (r *reader) pull(ctx context.Context, c *cursor) error {
 	behind := result.NextOffset < c.next || endsEarly
 	mayBeFailover := !r.follow || c.failedSince.IsZero() || time.Since(c.failedSince) < r.patience
 	if behind && mayBeFailover {
-		return fmt.Errorf("it has no message at offset %d", c.next)
+		return fmt.Errorf("the queue has no message at offset %d", c.next)
 	}
 	if result.NextOffset == c.next {
 		c.roundEnd = c.next
@@ -284,7 +284,8 @@ func (r *reader) commit(ctx context.Context) error {
 	for _, c := range r.cursors {
 		if position := c.position(); r.group != "" && position > c.committed {
 			if err := r.client.CommitOffset(context.WithoutCancel(ctx), c.queue, r.group, position); err != nil {
-				return fmt.Errorf("the consumer group %s will receive messages again: %w", r.group, err)
+				return fmt.Errorf("the consumer group %s will receive messages again: commit its offset: %w",
+					r.group, err)
 			}
 			c.committed = position
 		}

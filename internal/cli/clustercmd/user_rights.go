@@ -28,7 +28,7 @@ func grantFlags(flags *flag.FlagSet) *rightsChange {
 		flags.Func(name, usage, func(list string) error {
 			names := cli.SplitList(list, ",")
 			if len(names) == 0 {
-				return errors.New("it names nothing")
+				return errors.New("the list of topics or consumer groups names nothing")
 			}
 			for _, name := range names {
 				if err := c.grant(prefix+name, action); err != nil {

@@ -34,7 +34,7 @@ func defineRebalance(flags *flag.FlagSet) func(context.Context, *tool) error {
 		for _, q := range report.Quorums {
 			controllers := q.Addrs()
 			if err := t.rebalance(ctx, controllers, *dryRun, *pause); err != nil {
-				return fmt.Errorf("the controllers %v: %w", controllers, err)
+				return fmt.Errorf("rebalance the masters of the controllers %v: %w", controllers, err)
 			}
 		}
 		return nil

@@ -269,7 +269,7 @@ func (r *retirement) awaitNoDebts(ctx context.Context) error {
 	})
 }
 
-var errChanged = errors.New("another command has changed the retirement")
+var errChanged = errors.New("another command has changed the retirement of this broker group")
 
 // progressInterval is the least time between two lines about one wait.
 const progressInterval = 2 * time.Second

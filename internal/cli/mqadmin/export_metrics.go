@@ -59,7 +59,7 @@ func (t *tool) evaluate(
 	number := func(key string) float64 {
 		n := status.Float(key)
 		if math.IsNaN(n) {
-			err = cmp.Or(err, fmt.Errorf("the broker's figure %s is %q", key, status[key]))
+			err = cmp.Or(err, fmt.Errorf("the broker's figure %s is %q, which is not a number", key, status[key]))
 		}
 		return n
 	}

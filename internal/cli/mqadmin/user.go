@@ -214,7 +214,7 @@ func selectNamed[T any](items []T, names string, nameOf func(T) string) (selecte
 	for _, name := range cli.SplitList(names, ",") {
 		i := slices.IndexFunc(items, func(item T) bool { return nameOf(item) == name })
 		if i < 0 {
-			return nil, fmt.Errorf("the source has no entry for %q", name)
+			return nil, fmt.Errorf("the source broker has no user or ACL for %q", name)
 		}
 		selected = append(selected, items[i])
 	}

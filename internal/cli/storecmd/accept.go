@@ -35,7 +35,7 @@ func AcceptLoss(_ context.Context, args []string) (err error) {
 		return err
 	}
 	if _, err := os.Stat(cfg.CommitLogDir); err != nil { // Opening would create a store.
-		return fmt.Errorf("no store: %w", err)
+		return fmt.Errorf("the broker has no store: %w", err)
 	}
 	log, err := serverlog.New(os.Stdout, "warn", false)
 	if err != nil {

@@ -88,22 +88,22 @@ func Fetch(ctx context.Context, url string) ([]string, error) {
 	}
 	defer func() { _ = response.Body.Close() }()
 	if response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("the answer has the status %d", response.StatusCode)
+		return nil, fmt.Errorf("the address server's answer has the status %d", response.StatusCode)
 	}
 	text, err := io.ReadAll(io.LimitReader(textfile.NewReader(response.Body), maxAnswerBytes+1))
 	if err != nil {
 		return nil, err
 	}
 	if len(text) > maxAnswerBytes {
-		return nil, fmt.Errorf("the answer exceeds %d bytes", maxAnswerBytes)
+		return nil, fmt.Errorf("the address server's answer exceeds %d bytes", maxAnswerBytes)
 	}
 	line, _, _ := strings.Cut(strings.TrimSpace(string(text)), "\n")
 	addrs, err := conf.Addrs(strings.TrimSpace(line))
 	if err != nil || slices.ContainsFunc(addrs, isMalformed) {
-		return nil, fmt.Errorf("the answer %.80q is not a list of host:port", line)
+		return nil, fmt.Errorf("the address server's answer %.80q is not a list of host:port", line)
 	}
 	if len(addrs) == 0 {
-		return nil, errors.New("the answer is empty")
+		return nil, errors.New("the address server's answer is empty")
 	}
 	slices.Sort(addrs)
 	return slices.Compact(addrs), nil

@@ -149,7 +149,8 @@ func (s *Spec) conflict(other *Spec) error {
 		for _, b := range other.ports {
 			hostsOverlap := a.host == b.host || a.wildcard() || b.wildcard()
 			if a.number > 0 && a.number == b.number && hostsOverlap {
-				return fmt.Errorf("%s of %s and %s of %s are both %d", a.key, s.file, b.key, other.file, a.number)
+				return fmt.Errorf("port conflict: %s of %s and %s of %s are both %d",
+					a.key, s.file, b.key, other.file, a.number)
 			}
 		}
 	}

@@ -114,7 +114,7 @@ func (c *Container) supervise(ctx context.Context, t *tenant) error {
 		}
 	}
 	if err != nil {
-		t.log.Error("the broker has failed", zap.Error(err))
+		t.log.Error("the broker has failed and is not started again", zap.Error(err))
 	}
 	return err
 }

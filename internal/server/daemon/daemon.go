@@ -195,7 +195,8 @@ func (d *daemon) startLog() *zap.Logger {
 		d.log.Warn(warning)
 	}
 	for _, finding := range d.findings {
-		d.log.Warn("check this setting", zap.String("file", d.flags.file), zap.Stringer("finding", finding))
+		d.log.Warn("check this setting; the server starts all the same",
+			zap.String("file", d.flags.file), zap.Stringer("finding", finding))
 	}
 	if len(d.open) > 0 {
 		d.log.Warn("this server is open to its network; see docs/deploy/security.md", zap.Strings("open", d.open))

@@ -143,7 +143,7 @@ func (d *demo) consume(ctx context.Context, offset int64) error {
 		// A repeated send may store a message twice.
 		number, err := strconv.Atoi(string(view.Body()))
 		if err != nil || number < last || number > last+1 {
-			return fmt.Errorf("got message %q after message %d", view.Body(), last)
+			return fmt.Errorf("out of order: got message %q after message %d", view.Body(), last)
 		}
 		last = number
 	}

@@ -163,7 +163,7 @@ func (s *Server) serveMetrics(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
 	out := bufio.NewWriter(w)
 	if err = errors.Join(err, joined.writeWith(out, Broker, largest), out.Flush()); err != nil {
-		s.log.Warn("a scrape of the metrics was not completed", zap.Error(err))
+		s.log.Warn("a scrape of the metrics was not completed; its response is aborted", zap.Error(err))
 		panic(http.ErrAbortHandler) // The client must not take partial metrics for all of them.
 	}
 }

@@ -151,7 +151,8 @@ func (f *File) add(p cli.Setting, known keyTable) error {
 	case part == Console && slices.Contains(consoleFlags, key):
 		f.given[Console][key] = p
 	case part == Console:
-		return p.Errorf("the console has the settings console.%s", strings.Join(consoleFlags, ", console."))
+		return p.Errorf("unknown setting: the console has the settings console.%s",
+			strings.Join(consoleFlags, ", console."))
 	case key == "healthPort" || takenByServer:
 		return p.Errorf("the server reports on all parts at metricsPromExporterPort; set only that, without a prefix")
 	case !isKnown:

@@ -129,7 +129,7 @@ func (s *supervisor) brokerEnded(status unix.WaitStatus) {
 	case s.stopping || s.exitCode == 0:
 		s.log.Info("the broker process has ended; waiting for its port keeper (portKeeperMillis)")
 	default:
-		s.log.Error("the broker process failed", zap.Int("exitCode", s.exitCode))
+		s.log.Error("the broker process failed, and is started again", zap.Int("exitCode", s.exitCode))
 		s.restart = time.After(restartDelay)
 	}
 }

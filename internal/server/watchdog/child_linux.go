@@ -28,7 +28,7 @@ func Main(args []string) error {
 	}
 	signal.Ignore(unix.SIGINT, unix.SIGTERM, unix.SIGHUP, unix.SIGQUIT) // meant for the parent, whose end is enough
 	if err := unix.SetNonblock(pipeFD, true); err != nil {
-		return fmt.Errorf("this command is started by a broker: %w", err)
+		return fmt.Errorf("only a broker can start this command: %w", err)
 	}
 	w := NewWatch(*timeout, now())
 	buf := make([]byte, 64)

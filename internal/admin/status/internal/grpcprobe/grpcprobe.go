@@ -100,7 +100,7 @@ func (c *Conn) Read(ctx context.Context, brokerName string, offset int64) error 
 			return nil
 		}
 	}
-	return errors.New("the proxy has not delivered it")
+	return errors.New("the proxy has not delivered the probe")
 }
 
 // call returns the responses to a request, if the first one has the status OK.
