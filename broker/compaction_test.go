@@ -529,7 +529,7 @@ func TestReadersWaitAtADamagedSurvivor(t *testing.T) {
 	_, err := b.journal.ReadOriginal(kept[1].PhyOffset(), nil, new(message.View))
 	b.equal("a retry waits", err != nil && !errors.Is(err, journal.ErrLost), true)
 	b.awaitStatus("sick", path)
-	b.equal("log lines", b.logs.FilterMessage("a file of the store is unusable").Len(), 1)
+	b.equal("log lines", b.logs.FilterMessageSnippet("a file of the store is unusable").Len(), 1)
 
 	b.update("b2")
 	b.restart()
@@ -554,7 +554,7 @@ func TestReplicaHealsItsSurvivors(t *testing.T) {
 		follower.damageSurvivor("b-intact")
 		time.Sleep(time.Minute) // The scrubber begins.
 		follower.until("the damage is found and healed", func() bool {
-			reports := follower.logs.FilterMessage("a file of the store is unusable")
+			reports := follower.logs.FilterMessageSnippet("a file of the store is unusable")
 			return reports.Len() > 0 && follower.store.Ill() == nil
 		})
 		g.awaitMaster()

@@ -126,7 +126,8 @@ func (b *Broker) updateConfig(properties []byte) (conf.Outcome, error) {
 		return outcome, err
 	}
 	if remark := outcome.Remark(); remark != "" {
-		b.log.Warn("updated settings are not in force", zap.String("detail", remark))
+		b.log.Warn("some updated settings are not in force; the detail says which and why",
+			zap.String("detail", remark))
 	}
 	if len(outcome.Applied) == 0 {
 		return outcome, nil

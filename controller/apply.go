@@ -84,7 +84,8 @@ func (n *node) apply(e *pb.Entry) error {
 	}
 	t, c, err := decodeCommand(e.GetData())
 	if err != nil {
-		return fmt.Errorf("index %d: %w; a newer version must have written it", e.GetIndex(), err)
+		return fmt.Errorf("decode the raft log entry at index %d: %w; a newer version must have written it",
+			e.GetIndex(), err)
 	}
 	n.mu.Lock()
 	res := n.state.Apply(c)

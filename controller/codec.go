@@ -24,7 +24,7 @@ const formatVersion = 1
 const maxState = 1 << 30
 
 // ErrFormat is wrapped by errors about entries and snapshots that this version does not understand.
-var ErrFormat = errors.New("unknown format")
+var ErrFormat = errors.New("controller data in an unknown format")
 
 var castagnoli = tablefile.Castagnoli
 
@@ -130,7 +130,7 @@ func Restore(data []byte) (*State, error) {
 	s.quorum.Level, s.quorum.Fenced = text.Quorum.Level, text.Quorum.Fenced
 	for _, g := range text.Groups {
 		if g == nil || g.Replicas == nil {
-			return nil, errors.New("snapshot: a group without replicas")
+			return nil, errors.New("the controller's snapshot has a broker group without replicas")
 		}
 		s.groups[g.Name] = g
 	}

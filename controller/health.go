@@ -65,7 +65,8 @@ func (s *Server) watchDisk(ctx context.Context) error {
 	for range lifecycle.Ticks(ctx, s.clock, diskInterval, nil) {
 		trouble := s.node.current().trouble
 		if trouble != "" && !troubled {
-			s.log.Error("this controller takes no part in its quorum", zap.String("reason", trouble))
+			s.log.Error("this controller takes no part in its quorum, so the quorum tolerates one failure less",
+				zap.String("reason", trouble))
 		}
 		troubled = trouble != ""
 		s.checkDisk()

@@ -55,7 +55,8 @@ func parseMembers(text string) ([]Member, error) {
 	var out []Member
 	for _, p := range peers {
 		if other, ok := seen[raftID(p.ID)]; ok {
-			return nil, fmt.Errorf("the ids %q and %q cannot be used together", other, p.ID)
+			return nil, fmt.Errorf("the ids %q and %q cannot be used together, because they give the same raft id; "+
+				"rename one controller", other, p.ID)
 		}
 		seen[raftID(p.ID)] = p.ID
 		out = append(out, Member{p.ID, p.Addr})
@@ -133,7 +134,7 @@ func (s *State) changeMember(cc *pb.ConfChange, now *pb.ConfState) error {
 	}
 	var m Member
 	if err := json.Unmarshal(cc.GetContext(), &m); err != nil {
-		return fmt.Errorf("change of the quorum: %w", err)
+		return fmt.Errorf("decode a change of the quorum: %w", err)
 	}
 	s.quorum.Members[id] = m
 	return nil

@@ -221,10 +221,10 @@ func (n *node) leadersIn(greetings map[string]greeting) []greeting {
 func (n *node) install(r readmission) error {
 	snap := new(pb.Snapshot)
 	if err := proto.Unmarshal(r.Snapshot, snap); err != nil {
-		return fmt.Errorf("the leader's snapshot: %w", err)
+		return fmt.Errorf("decode the leader's snapshot: %w", err)
 	}
 	if err := n.restore(snap); err != nil {
-		return fmt.Errorf("the leader's snapshot: %w", err)
+		return fmt.Errorf("install the leader's snapshot: %w", err)
 	}
 	n.Store.self = n.id
 	hard := &pb.HardState{Term: &r.Term, Vote: &r.Leader, Commit: new(n.applied)}

@@ -34,7 +34,7 @@ func planRevival(
 	old *State, cluster uint64, self Member, zone string, alive func(*Group) map[int64]Vitals,
 ) (*revival, error) {
 	if old.quorum.level() < format.Level2 {
-		return nil, fmt.Errorf("%w: the quorum must have reached level 2", format.ErrTooLow)
+		return nil, fmt.Errorf("%w: the quorum must have reached level 2 of the format to be revived", format.ErrTooLow)
 	}
 	p := &revival{zone: zone, state: NewState()}
 	q := &p.state.quorum

@@ -60,7 +60,8 @@ func (s *Server) reviveSite(r *remoting.Request) error {
 	if err != nil {
 		return code.New(code.ControllerInvalidRequest, "%v", err)
 	}
-	s.log.Warn("revived: this controller is now a quorum of one", zap.String("zone", plan.zone),
+	s.log.Warn("the lost quorum was revived: this controller is now a quorum of one; add other controllers to it",
+		zap.String("zone", plan.zone),
 		zap.Strings("groups", plan.report), zap.Strings("risks", plan.risks), zap.String("peer", r.Conn.RemoteAddr()))
 	return r.OK(nil, []byte(strings.Join(plan.report, "\n")))
 }

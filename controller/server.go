@@ -395,7 +395,8 @@ func (s *Server) elect(now time.Time) {
 		s.tell(g)
 	}
 	for name, reason := range waiting {
-		s.log.Error("the group has no master", zap.String("broker", name), zap.String("reason", reason))
+		s.log.Error("the group has no master elected by the controllers; the reason says what the election waits for",
+			zap.String("broker", name), zap.String("reason", reason))
 	}
 }
 

@@ -69,7 +69,7 @@ func newStorage(dir string) *storage {
 // openStorage opens or makes the file in dir. bbolt maps the file, so it is always one of the machine's.
 func openStorage(dir string) (*storage, error) {
 	if err := (vfs.OS{}).MkdirAll(dir); err != nil {
-		return nil, fmt.Errorf("controller storage: %w", err)
+		return nil, fmt.Errorf("create the folder of the controller storage: %w", err)
 	}
 	s := newStorage(dir)
 	// Opening writes no row, so a binary that refuses the level of a file leaves it as it was.

@@ -21,7 +21,7 @@ import (
 
 var (
 	// errReadEnds means that a message is left to the next read.
-	errReadEnds = errors.New("the read ends before this message")
+	errReadEnds = errors.New("the read ends before this message, which is left to the next read")
 	// errGivenUp means that a message has no intact copy, and that its loss is reported.
 	errGivenUp = errors.New("the message is damaged, has no intact copy and is skipped")
 )

@@ -89,7 +89,7 @@ type Replica interface {
 // Errors of AlterSyncStateSet.
 var (
 	// ErrFencedEpoch: this broker is not the master in that epoch. Nothing was changed in its name.
-	ErrFencedEpoch = errors.New("not the master in this epoch")
+	ErrFencedEpoch = errors.New("the SyncStateSet was not changed: this broker is not the master in this epoch")
 	// ErrFencedSetEpoch: the set was changed meanwhile. SetRole tells the present one.
 	ErrFencedSetEpoch = errors.New("the SyncStateSet has changed meanwhile")
 	// ErrNotAlive: a replica of the set is dead by what the controllers know. Nothing was changed, and nothing will be.

@@ -238,7 +238,8 @@ func (m *Member) present(ctx context.Context) (Role, *election.Membership, error
 // controllers that state format levels have replaced Java's, whose data they cannot read.
 func (m *Member) logForgotten(r *remoting.Reply, role, before Role, logged int32) {
 	if known := m.levels.Load(); known.group != 0 && known.quorum == 0 && levelField(r, fieldQuorumLevel) != 0 {
-		m.log.Info("the new controllers learn the group from its stores, and then hold an election")
+		m.log.Info("the controllers were replaced: the new controllers learn the group from its stores, " +
+			"and then hold an election")
 		return
 	}
 	m.log.Error("the controllers know earlier epochs than this broker: they have lost data. "+

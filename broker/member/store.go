@@ -62,7 +62,7 @@ func (f *storeFile) load(log *zap.Logger) error {
 	}
 	outOfRange := id.Store == 0 || max(id.Store, id.Known.Group) > math.MaxInt64 || id.Replica < 0
 	if err == nil && outOfRange {
-		err = errors.New("an id is out of range")
+		err = errors.New("the id of the store, its broker group or its replica is out of range")
 	}
 	if err != nil {
 		log.Error("a file of the store is damaged, so the store joins its broker group as a new replica; "+
@@ -130,7 +130,8 @@ func (m *Member) loadIdentity() (own, applied *identity, err error) {
 	broker := m.cfg.Cluster + "#" + m.cfg.Name
 	// The store's file has a checksum. If it names this broker, brokerIdentity is the one that is wrong.
 	if id := m.store.get(); err != nil && id.Broker == broker && id.Replica != 0 {
-		m.log.Warn("brokerIdentity is restored from the identity of the store", zap.Error(err))
+		m.log.Warn("the file brokerIdentity is unusable, and is restored from the store's own copy of the broker id",
+			zap.Error(err))
 		own = &identity{cluster: m.cfg.Cluster, name: m.cfg.Name, id: id.Replica}
 		applied = nil
 		err = m.files.settle(*own)

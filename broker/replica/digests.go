@@ -35,7 +35,8 @@ func (n *Node) compareDigests(others []digest.Report) {
 	}
 	cause := fmt.Errorf("most other replicas have different content in: %s", strings.Join(now.Outvoted, ", "))
 	if err := n.store.Integrity.Distrust(n.store.Dir(), cause); err != nil && !errors.Is(err, cause) {
-		n.log.Warn("this store differs from most replicas, but could not be marked for replacement", zap.Error(err))
+		n.log.Warn("this store differs from most replicas, "+
+			"but could not be marked for replacement by a copy of the master's; check the disk", zap.Error(err))
 	}
 	n.cfg.AbleChanged()
 }

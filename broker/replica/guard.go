@@ -32,7 +32,7 @@ const copyRetry = time.Minute
 var (
 	errSuspended     = errors.New("this replica cannot follow a master until its CommitLog is repaired")
 	errWantsCopy     = errors.New("this replica reconnects to replace its unusable store with a copy of the master's")
-	errMasterDamaged = errors.New("the master's CommitLog is damaged, so it must not replace a replica's")
+	errMasterDamaged = errors.New("the master's CommitLog is damaged, so it must not replace a replica's CommitLog")
 )
 
 // suspended reports whether the start of the store waits for a peer.
@@ -152,7 +152,7 @@ func (k *sink) startOver(ctx context.Context, nc net.Conn, r *bufio.Reader, l *l
 		if abandon && !l.LossAccepted {
 			return fmt.Errorf("%w: its log was acknowledged up to offset %d, and %w", errStay, l.Confirmed, err)
 		} else if !abandon && err != nil {
-			return fmt.Errorf("%w: compare the logs: %w", errFetch, err)
+			return fmt.Errorf("%w: check first that the master has this replica's newest records: %w", errFetch, err)
 		}
 	}
 	if abandon {

@@ -46,7 +46,7 @@ type javaWire struct {
 // next returns bytes that are valid until the next call.
 func (w *javaWire) next(size int32) (*reading, error) {
 	if size < 0 || size > javaMaxFrame {
-		return nil, fmt.Errorf("%w of %d bytes", errFrame, size)
+		return nil, fmt.Errorf("%w of %d bytes: the length is out of range", errFrame, size)
 	}
 	if int(size) > len(w.buf) {
 		w.buf = make([]byte, size)

@@ -94,7 +94,7 @@ type Config struct {
 }
 
 // ErrRefused means that the controllers rejected a change of the SyncStateSet.
-var ErrRefused = errors.New("refused by the controllers")
+var ErrRefused = errors.New("the change of the SyncStateSet was refused by the controllers")
 
 // Node replicates this broker's log, as master or as replica.
 type Node struct {

@@ -101,7 +101,8 @@ func (n *Node) readLocal(q *readRequest) ([]byte, error) {
 	identified := part.Epoch != 0 && n.cfg.ofGroup()
 	known := status.aligned() || identified
 	if q.Cluster != n.cfg.Cluster || q.Group != n.cfg.Group || !known {
-		return nil, errors.New("this broker is not the master of that broker group, and does not follow that master")
+		return nil, errors.New("a replica's request for CommitLog records is refused: " +
+			"this broker is not the master of that replica's broker group, and does not follow that master")
 	}
 	body, err := n.store.Integrity.ReadBelow(nil, q.Offset, min(int(q.Limit), farBatch), min(end, n.store.Log.End()))
 	if !slices.Equal(status.Epochs, n.Status().Epochs) { // The bytes may have been cut and replaced.

@@ -448,7 +448,7 @@ func readFrame(r io.Reader, buf []byte, limit int) ([]byte, error) {
 	}
 	n := int(binary.BigEndian.Uint32(length[:]))
 	if n < 1 || n > limit {
-		return buf, fmt.Errorf("%w of %d bytes", errFrame, n)
+		return buf, fmt.Errorf("%w of %d bytes: the length is out of range", errFrame, n)
 	}
 	if n <= max(cap(buf), 1<<20) {
 		if cap(buf) < n {
@@ -527,7 +527,7 @@ func (fs *frames) length(b []byte) (int, error) {
 	}
 	n := int(binary.BigEndian.Uint32(b))
 	if n < 1 || n > fs.limit {
-		return 0, fmt.Errorf("%w of %d bytes", errFrame, n)
+		return 0, fmt.Errorf("%w of %d bytes: the length is out of range", errFrame, n)
 	}
 	return n, nil
 }

@@ -119,7 +119,8 @@ func Encode[T Report | Membership | Rule](v T) string {
 // Decode reads the text of an ext field.
 func Decode[T Report | Membership | Rule](text string) (v T, err error) {
 	if len(text) > maxEncoded {
-		return v, fmt.Errorf("%d bytes, at most %d are allowed", len(text), maxEncoded)
+		return v, fmt.Errorf("an election field of a request has %d bytes, at most %d are allowed",
+			len(text), maxEncoded)
 	}
 	if err = json.Unmarshal([]byte(text), &v); err != nil {
 		return v, err
@@ -135,7 +136,8 @@ func Decode[T Report | Membership | Rule](text string) (v T, err error) {
 
 func (m *Membership) check() error {
 	if m.Laggards < 0 || m.Laggards > len(m.Members) {
-		return fmt.Errorf("%d laggards among %d members", m.Laggards, len(m.Members))
+		return fmt.Errorf("the reported SyncStateSet has an impossible count of %d lagging replicas among %d members",
+			m.Laggards, len(m.Members))
 	}
 	return checkEpochs(m.Epoch, m.LossEpoch)
 }
@@ -144,7 +146,7 @@ func (m *Membership) check() error {
 func checkEpochs(epochs ...int32) error {
 	for _, e := range epochs {
 		if e < 0 || e >= math.MaxInt32-1 {
-			return fmt.Errorf("epoch %d is out of range", e)
+			return fmt.Errorf("the reported epoch %d is out of range", e)
 		}
 	}
 	return nil

@@ -83,7 +83,7 @@ func (l *Log) suspectFolders() error {
 	if len(dirs) == 0 {
 		return nil
 	}
-	return fmt.Errorf("there are no segments in %s: mount the disk, or start once without a folder that is new",
+	return fmt.Errorf("there are no segments in %s: mount the disk, or, if the folder is new, start once without it",
 		strings.Join(dirs, ", "))
 }
 
@@ -102,7 +102,7 @@ func (l *Log) createSegment(base int64) (*segment, error) {
 			return nil, errors.Join(err, l.discard(s))
 		}
 		if skipped != nil {
-			l.log.Warn("a folder of the commit log was skipped; check its disk",
+			l.log.Warn("a folder of the commit log was skipped when a new segment was created; check its disk",
 				zap.String("used", dir), zap.Error(skipped))
 		}
 		return s, nil

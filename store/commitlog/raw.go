@@ -82,7 +82,7 @@ func (l *Log) chain(b []byte, offset, segmentEnd int64, check func(*message.View
 
 func checkOffset(v *message.View, at int64) error {
 	if v.PhyOffset() != at {
-		return fmt.Errorf("%w: the record states %d", message.ErrOffset, v.PhyOffset())
+		return fmt.Errorf("%w: the record states %d as its offset", message.ErrOffset, v.PhyOffset())
 	}
 	return nil
 }

@@ -101,7 +101,7 @@ func (x *Index) create(f *file) error {
 	}
 	disk, err := x.fs.Create(f.path)
 	if err != nil {
-		return fmt.Errorf("key index: %w", err)
+		return fmt.Errorf("key index: create a file: %w", err)
 	}
 	err = disk.Truncate(x.cfg.FileSize())
 	if err == nil {
@@ -130,7 +130,7 @@ func (x *Index) writeEntries(f *file, count int32) error {
 		first := from &^ (chunkEntries - 1)
 		to := min(count, first+chunkEntries)
 		if _, err := f.disk.WriteAt(chunk[(from-first)*entrySize:(to-first)*entrySize], f.entryOffset(from)); err != nil {
-			return fmt.Errorf("key index: %w", err)
+			return fmt.Errorf("key index: write entries: %w", err)
 		}
 		f.addSums(from, chunk[(from-first)*entrySize:(to-first)*entrySize])
 		x.mu.Lock()
@@ -157,7 +157,7 @@ func (x *Index) writeSlots(f *file, count int32) error {
 				f.markLocked(first)
 			}
 			x.mu.Unlock()
-			return fmt.Errorf("key index: %w", err)
+			return fmt.Errorf("key index: write hash slots: %w", err)
 		}
 	}
 	return nil
@@ -204,7 +204,7 @@ func (f *file) appendPageLocked(data []byte, page int, count int32) []byte {
 // writeHeader makes hdr the header on disk. What it counts is durable.
 func (x *Index) writeHeader(f *file, hdr header) error {
 	if err := binary.Write(io.NewOffsetWriter(f.disk, 0), binary.BigEndian, hdr); err != nil {
-		return fmt.Errorf("key index: %w", err)
+		return fmt.Errorf("key index: write a file's header: %w", err)
 	}
 	if err := x.sync(f); err != nil {
 		return err

@@ -31,11 +31,11 @@ func Open(cfg Config, fsys vfs.FS, clk clock.Clock, log *zap.Logger) (*Index, er
 		return nil, err
 	}
 	if err := errors.Join(fsys.MkdirAll(cfg.Dir), fsys.SyncDir(filepath.Dir(cfg.Dir))); err != nil {
-		return nil, fmt.Errorf("key index: %w", err)
+		return nil, fmt.Errorf("key index: create its folder: %w", err)
 	}
 	entries, err := fsys.ReadDir(cfg.Dir)
 	if err != nil {
-		return nil, fmt.Errorf("key index: %w", err)
+		return nil, fmt.Errorf("key index: list its files: %w", err)
 	}
 	x := &Index{
 		cfg: cfg, fs: fsys, clk: clk, log: log, maxChunks: memoryLimit / chunkSize,
@@ -120,9 +120,9 @@ func (x *Index) readHeader(f *file) error {
 	case size != want:
 		return fmt.Errorf("%d bytes; %d slots (maxHashSlotNum) and %d entries (maxIndexNum) make %d", size, x.cfg.Slots, x.cfg.Entries, want)
 	case h.Count < 1 || h.Count > x.cfg.Entries || h.SlotsUsed < 0 || h.SlotsUsed >= h.Count:
-		return fmt.Errorf("the header counts %d entries in %d slots", h.Count, h.SlotsUsed)
+		return fmt.Errorf("the header counts %d entries in %d slots, which is impossible", h.Count, h.SlotsUsed)
 	case h.BeginPhy < 0 || h.BeginPhy > h.EndPhy:
-		return fmt.Errorf("the header says log offsets %d to %d", h.BeginPhy, h.EndPhy)
+		return fmt.Errorf("the header says log offsets %d to %d, which is impossible", h.BeginPhy, h.EndPhy)
 	case h.Count == 1:
 		return nil
 	}

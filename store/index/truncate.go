@@ -149,14 +149,14 @@ func (x *Index) oldestBefore(minPhy int64) *file {
 func (x *Index) remove(f *file) error {
 	if f.disk != nil {
 		if err := x.fs.Remove(f.path); layout.IgnoreMissing(err) != nil {
-			return fmt.Errorf("key index: %w", err)
+			return fmt.Errorf("key index: remove a file: %w", err)
 		}
 	}
 	x.mu.Lock()
 	x.forgetLocked(f)
 	x.mu.Unlock()
 	if err := f.close(); err != nil {
-		return fmt.Errorf("key index: %w", err)
+		return fmt.Errorf("key index: close a removed file: %w", err)
 	}
 	return nil
 }

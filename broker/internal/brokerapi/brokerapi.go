@@ -108,7 +108,8 @@ var (
 	// ErrArchiveRead is the ErrColdRead of an operation that has to read from cold storage.
 	ErrArchiveRead = fmt.Errorf("%w in cold storage", ErrColdRead)
 	// ErrCostlyRead means that the operation must be repeated with Call.MayCompute set.
-	ErrCostlyRead = errors.New("the filter needs more work than the call allows")
+	ErrCostlyRead = errors.New("the message filter needs more work than the call allows, " +
+		"so the read is repeated without that limit")
 	// ErrNotMaster means that nothing was appended, so the request can be forwarded to the master.
 	ErrNotMaster error = code.New(code.ServiceNotAvailable, "service not available now: this broker is not the master")
 )

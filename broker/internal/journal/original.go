@@ -37,7 +37,7 @@ var (
 	// ErrDamaged is the ErrLost of a record that is damaged and was not repaired in time.
 	ErrDamaged = fmt.Errorf("%w: its record is damaged", ErrLost)
 
-	errAltered = errors.New("its properties differ from those that were stored")
+	errAltered = errors.New("the message was read back, but its properties differ from those that were stored")
 )
 
 // damage tracks the records that services could not read.

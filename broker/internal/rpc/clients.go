@@ -42,7 +42,7 @@ func (x *ClientHandlers) CheckConfig(r *remoting.Request) error {
 	var req body.CheckClientRequestBody
 	if len(r.Body) > 0 {
 		if err := fastjson.Unmarshal(r.Body, &req); err != nil {
-			return fmt.Errorf("check client config: %w", err)
+			return fmt.Errorf("decode the body of CHECK_CLIENT_CONFIG: %w", err)
 		}
 	}
 	return replyEmpty(r, x.Sessions.CheckSubscription(req.SubscriptionData))

@@ -103,7 +103,7 @@ func newDecoder(in io.Reader, progress Progress) (*decoder, error) {
 		return nil, fmt.Errorf("%w: manifest: %w", ErrDamaged, err)
 	}
 	if err := m.Level.Check(); err != nil {
-		return nil, fmt.Errorf("the backup: %w", err)
+		return nil, fmt.Errorf("check the format level of the backup: %w", err)
 	}
 	if m.SegmentSize <= 0 || m.SnapshotSize <= 0 || m.LogStart < 0 || m.LogEnd < m.LogStart || m.Size() < 0 {
 		return nil, fmt.Errorf("%w: the manifest has impossible sizes", ErrDamaged)

@@ -78,7 +78,7 @@ func (s *Service) Run(ctx context.Context) error {
 // Begin takes a snapshot and returns the id under which the backup can be read.
 func (s *Service) Begin(cluster, brokerName string) (id string, err error) {
 	if s.store.Dispatched() == 0 || s.store.Dispatched() < s.store.JoinsAt() {
-		return "", errors.New("this replica has not copied the group's log yet")
+		return "", errors.New("this replica has not copied the group's log yet; back up another replica, or try later")
 	}
 	id = rand.Text()
 	session := &session{lastUsed: s.clock.Now()}
@@ -150,7 +150,8 @@ func (s *Service) loadLastSaved() error {
 	}
 	seconds, err := strconv.ParseInt(string(text), 10, 64)
 	if err != nil || seconds <= 0 || seconds > s.clock.Now().Unix() {
-		return errors.Join(fmt.Errorf("%s holds no time in the past", lastSavedFile), s.fs.Remove(path))
+		return errors.Join(fmt.Errorf("%s should hold the time of the last backup, but holds no time in the past",
+			lastSavedFile), s.fs.Remove(path))
 	}
 	s.lastSaved.Store(seconds)
 	return nil

@@ -12,7 +12,7 @@ import (
 // has one read more of both than the last, so that no regular throttling looks like a fault.
 const diagnosisRounds = 3
 
-var errUnreadableObject = errors.New("the object keeps failing while others can be read")
+var errUnreadableObject = errors.New("reading the object in cold storage keeps failing while others can be read")
 
 // diagnose returns the error of a read at a block, as Unreadable if it is the object's own.
 func (r *Reader) diagnose(ctx context.Context, s *Segment, block int64, err error) error {

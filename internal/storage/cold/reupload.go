@@ -35,7 +35,7 @@ func (a *Archiver) Reupload(ctx context.Context, s *Segment, bytesPerSecond int6
 		return err
 	}
 	if now := a.Log.Catalog().Find(s.Base); now == nil || now.Key != s.Key {
-		return errors.New("the object has expired meanwhile")
+		return errors.New("the object has expired meanwhile, so it is not uploaded again")
 	}
 	shared := Archiver{Objects: sharedUploads{a.Objects}}
 	if err = interruptible(ctx, func() error { return shared.putAndVerify(t, o) }); err != nil {

@@ -16,7 +16,7 @@ var (
 	// ErrInUse means that the file is locked.
 	ErrInUse = errors.New("in use by another process")
 	// ErrClosed means that the File was closed, or could not be opened.
-	ErrClosed = errors.New("the file is not open")
+	ErrClosed = errors.New("the file is not open: it was closed, or could not be opened")
 
 	errPanic = errors.New("a page cannot be read")
 )

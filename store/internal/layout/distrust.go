@@ -12,7 +12,7 @@ import (
 const distrustFile = "castor.distrusted"
 
 // ErrDistrusted is wrapped by the errors that name a file which the store cannot rebuild.
-var ErrDistrusted = errors.New("the commit log cannot rebuild this file")
+var ErrDistrusted = errors.New("the commit log cannot rebuild this file, so it must be replaced or given up")
 
 // Remedy is for a store that no master can replace.
 const Remedy = "restore the file or a backup, or give up what it held with `castor store accept-loss -c FILE`"
@@ -76,7 +76,8 @@ func (d *Dir) NoteRemoved(path string) {
 	err := fmt.Errorf("%s: another program has removed or replaced this open file, "+
 		"so its content is lost when this broker stops", path)
 	if d.removed.Swap(&err) == nil {
-		d.Logger.Error("a file of the store is unusable", zap.Error(err))
+		d.Logger.Error("a file of the store is unusable; stop the program that has removed or replaced it",
+			zap.Error(err))
 	}
 }
 
@@ -87,7 +88,8 @@ func (d *Dir) noteDistrust(reason error) error {
 	}
 	err := fmt.Errorf("%w; %w: %s", reason, ErrDistrusted, advice)
 	if d.distrust.CompareAndSwap(nil, &err) {
-		d.Logger.Error("a file of the store is unusable", zap.Error(err))
+		d.Logger.Error("a file of the store is unusable, and must be restored from a replica or a backup",
+			zap.Error(err))
 	}
 	return err
 }

@@ -12,7 +12,7 @@ import (
 const supplyTimeout = 3 * time.Second
 
 // ErrNoPeer means that the store has no replica that could supply a record.
-var ErrNoPeer = errors.New("there is no other replica")
+var ErrNoPeer = errors.New("there is no other replica to fetch the record from")
 
 // SetPeers names the function behind FromPeer.
 func (r *Repairer) SetPeers(fetch Fetch) { r.peers.Store(&fetch) }

@@ -37,7 +37,7 @@ func Check(
 		err = errors.Join(err, checkBatchQueues(dir.FS, dir.Root))
 	}
 	if err := errors.Join(err, services(changes, start)); err != nil {
-		return fmt.Errorf("the store %s: %w", dir.Root, err)
+		return fmt.Errorf("cannot take over the store %s: %w", dir.Root, err)
 	}
 	return nil
 }
@@ -46,7 +46,8 @@ func Check(
 func (m *Migration) WarnOfLosses() {
 	var losses unsupported.Losses
 	if err := losses.AddFiles(m.FS, m.Root); len(losses.Lines()) > 0 {
-		m.Logger.Warn("the store holds data of features that Castor lacks", zap.Strings("losses", losses.Lines()),
+		m.Logger.Warn("the store holds data of features that Castor lacks; this broker does not use that data",
+			zap.Strings("losses", losses.Lines()),
 			zap.Error(err))
 	}
 }

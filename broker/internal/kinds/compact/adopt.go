@@ -43,7 +43,7 @@ func (a *adoption) begin(anew bool) error {
 	t, ok := a.state.lookup(a.name)
 	a.topicID = t.id
 	if !ok {
-		return errors.New("the topic was deleted")
+		return errors.New("the topic was deleted while its messages were taken over for compaction")
 	}
 	return nil
 }

@@ -134,7 +134,8 @@ func (s *Service) adopt(term *journal.Term, config *body.TopicConfig) error {
 	a.commit = func(changes ...state.Change) error {
 		skipped, err := s.Meta.CommitWhileCurrent(term, map[*body.TopicConfig][]state.Change{config: changes})
 		if err == nil && skipped > 0 {
-			err = errors.New("the topic's configuration has changed meanwhile")
+			err = errors.New("the topic's configuration has changed meanwhile, " +
+				"during the take-over of its messages for compaction")
 		}
 		return err
 	}

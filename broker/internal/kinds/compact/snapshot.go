@@ -111,7 +111,8 @@ func readRows(r *bufio.Reader, l *loader) error {
 			err = verifyRecord(key, value, new(message.View)) // An earlier release sends them unchecked.
 		}
 		if err != nil || int(place) >= len(tableNames) {
-			return errors.Join(fmt.Errorf("the snapshot has a bad row [%.32x] for bucket %d", key, place), err)
+			return errors.Join(fmt.Errorf("compacted topics: the snapshot has a bad row [%.32x] for bucket %d",
+				key, place), err)
 		}
 		if err := l.add(place, key, value); err != nil {
 			return err

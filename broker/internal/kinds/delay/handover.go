@@ -13,7 +13,7 @@ import (
 	"github.com/castor-mq/castor/store/queue"
 )
 
-var errStays = errors.New("the message is not handed over")
+var errStays = errors.New("the delayed message is not handed over to another broker group, and stays here")
 
 // HandOver implements kind.Service.HandOver. A level has a single cursor, so a message that stays holds up
 // those behind it until it is due.

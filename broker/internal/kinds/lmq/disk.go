@@ -156,7 +156,7 @@ func readUnits(file *tablefile.File, created, offset int64, dst []queue.Unit) er
 		})
 	})
 	if err == nil && !opened {
-		return fmt.Errorf("%s is not open", file.Path)
+		return fmt.Errorf("the index of the light message queues cannot be used: %s is not open", file.Path)
 	}
 	return err
 }

@@ -79,7 +79,7 @@ func (c *conversion) eachPending(f func(index.Entry, *message.View) error) error
 				err = f(e, v)
 			}
 			if err != nil {
-				return fmt.Errorf("timer message at log offset %d: %w", e.Phy, err)
+				return fmt.Errorf("process the pending timer message at log offset %d: %w", e.Phy, err)
 			}
 		}
 	}
@@ -106,7 +106,7 @@ func (s *State) ImportJava(st *store.Store) error {
 	}
 	for _, phy := range slices.Sorted(maps.Values(scan.pending)) {
 		if err := c.adopt(scan, phy); err != nil {
-			return fmt.Errorf("timer message at log offset %d: %w", phy, err)
+			return fmt.Errorf("import the timer message at log offset %d: %w", phy, err)
 		}
 	}
 	return nil

@@ -111,7 +111,7 @@ func (s *Service) cancel(t target, absentOK bool) (verdict, error) {
 			return v, nil
 		}
 	}
-	return undecided, recallError(errors.New("the timer message is just being stored, copied or delivered"))
+	return undecided, recallError(errors.New("the timer message is just being stored, copied or delivered; try again"))
 }
 
 func (s *Service) attemptRecall(term *journal.Term, t target) (verdict, error) {

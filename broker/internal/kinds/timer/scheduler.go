@@ -112,7 +112,7 @@ func (s *scheduler) deliver(now instant) (p pause, err error) {
 				checkDue(e, now)
 			}
 			if failure := s.deliverOne(e, now.wallMs); failure != nil {
-				err = fmt.Errorf("timer message at log offset %d: %w", e.Phy, failure)
+				err = fmt.Errorf("deliver the timer message at log offset %d: %w", e.Phy, failure)
 				s.retryLater(e.Key, now)
 			}
 		}

@@ -22,7 +22,7 @@ func parseKeyring(text string) (keys keyring, err error) {
 			continue
 		}
 		if len(line) < minKeyLen || strings.ContainsFunc(line, func(r rune) bool { return r <= ' ' || r > '~' }) {
-			return nil, fmt.Errorf("line %d: a key has at least %d printable ASCII characters", i+1, minKeyLen)
+			return nil, fmt.Errorf("line %d: a key must have at least %d printable ASCII characters", i+1, minKeyLen)
 		}
 		key := sha256.Sum256([]byte(line))
 		block, err := aes.NewCipher(key[:])
@@ -36,7 +36,7 @@ func parseKeyring(text string) (keys keyring, err error) {
 		keys = append(keys, aead)
 	}
 	if len(keys) == 0 {
-		return nil, errors.New("the file has no key")
+		return nil, errors.New("the file has no key to encrypt passwords with")
 	}
 	return keys, nil
 }

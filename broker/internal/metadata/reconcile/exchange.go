@@ -26,7 +26,7 @@ const loggedNames = 50
 var errCatchingUp = errors.New("the other broker group is still catching up on definitions")
 
 // errRefusal marks an answer that this broker does not accept.
-var errRefusal = errors.New("the other broker group's answer is refused")
+var errRefusal = errors.New("the other broker group's answer is refused in the exchange of definitions")
 
 // exchange tells a group this broker's root, and fetches the entries that this broker lacks. A
 // master adopts them. Any other replica applies them to its users in memory.
@@ -210,7 +210,7 @@ func (s *Service) fetch(
 			return nil, fmt.Errorf("%w: %w", errRefusal, err)
 		}
 		if !a.Next.isAfter(q.From) {
-			return nil, fmt.Errorf("%w: its pages do not advance", errRefusal)
+			return nil, fmt.Errorf("%w: its pages do not advance through the list of definitions", errRefusal)
 		}
 		fresh := slices.DeleteFunc(news[earlier:], lacking.Has)
 		news = news[:earlier+len(fresh)]

@@ -66,7 +66,8 @@ func CheckListeners(c *conf.Broker) error {
 	for i, l := range listeners {
 		for _, other := range listeners[:i] {
 			if l.port > 0 && l.port == other.port && l.host == other.host {
-				return fmt.Errorf("%s and %s are both %d", other.portKey, l.portKey, l.port)
+				return fmt.Errorf("%s and %s are both %d; give each listener its own port",
+					other.portKey, l.portKey, l.port)
 			}
 		}
 		// A UDP socket cannot take away a TCP port that another process is about to bind.

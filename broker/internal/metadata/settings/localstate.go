@@ -149,7 +149,7 @@ func readLocalState(fsys vfs.FS, path string) (localState, error) {
 	}
 	m, ok := decodeLocalState(text)
 	if err == nil && !ok {
-		err = fmt.Errorf("%s is damaged", path)
+		err = fmt.Errorf("the saved settings cannot be read: %s is damaged", path)
 	}
 	return m, err
 }

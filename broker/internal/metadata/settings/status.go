@@ -114,7 +114,8 @@ func (s *Service) logChanges(last, next *Status) {
 		s.warnedOfFile = true
 	}
 	if len(next.Unapplied) > 0 && !slices.Equal(last.Unapplied, next.Unapplied) {
-		s.log.Warn("settings of the broker group are not in force on this replica", zap.Strings("keys", next.Unapplied))
+		s.log.Warn("settings of the broker group are not in force on this replica, "+
+			"which runs with other values for these keys", zap.Strings("keys", next.Unapplied))
 	}
 	if next.Exposed != nil && last.Exposed == nil {
 		s.log.Error(next.Exposed.Remark)

@@ -94,7 +94,8 @@ func NewWatch(d Deps, lastStoredMs int64) *Watch {
 		last = saved{lastStoredMs, lastStoredMs}
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		d.Log.Warn("the saved time of the broker group cannot be read; using the store time of the last record",
+		d.Log.Warn("the file that saves the broker group's clock, by which messages expire, cannot be read; "+
+			"the store time of the last CommitLog record is used instead",
 			zap.String("file", d.Path), zap.Error(err))
 	}
 	if last.FormerMs > 0 {
@@ -121,7 +122,7 @@ func (w *Watch) load() (last saved, _ error) {
 		return last, err
 	}
 	if !believable(last.FormerMs) || !believable(last.ExpiryMs) {
-		return last, errors.New("the file holds no valid time")
+		return last, errors.New("the file holds no valid time for the broker group's clock")
 	}
 	return last, nil
 }
@@ -134,7 +135,8 @@ func (w *Watch) write() {
 	now := w.deps.Clock.monotonic()
 	text, _ := json.Marshal(saved{now + t.former, now + t.expiryAt(now)}) // It holds only numbers.
 	if err := w.deps.FS.WriteFileAtomic(w.deps.Path, codec.SealJSON(text)); err != nil {
-		w.deps.Log.Warn("the time cannot be saved, so old messages may expire later after a restart", zap.Error(err))
+		w.deps.Log.Warn("the broker group's clock cannot be saved, so old messages may expire later after a restart",
+			zap.Error(err))
 	}
 }
 
@@ -253,10 +255,11 @@ func (w *Watch) logChange(before, after *timeline) {
 	moved := after.offset - before.offset
 	switch {
 	case distance(moved, 0) > smallStep && after.agreed:
-		w.deps.Log.Info("the time of the broker group follows the clocks of most replicas", by(moved))
+		w.deps.Log.Info("the time of the broker group follows the clocks of most replicas; "+
+			"the clock for timers and expiry has moved", by(moved))
 	case distance(moved, 0) > smallStep:
 		w.deps.Log.Warn("the time of the broker group follows a step of this machine's clock, "+
-			"which no other replica confirms", by(moved))
+			"which no other replica confirms; check that clock, because timer messages follow it", by(moved))
 	case wasApart && !isApart:
 		w.deps.Log.Info("this machine's clock agrees with the time of the broker group again")
 	}

@@ -71,11 +71,12 @@ func (s *Slave) actLocked(ctx context.Context) {
 		err = s.cfg.Progress.Begin()
 	}
 	if err != nil {
-		s.cfg.Log.Error("this slave cannot act for its master", zap.Error(err))
+		s.cfg.Log.Error("this slave cannot act for its master, which is away; it will try again", zap.Error(err))
 		s.pausedUntil = time.Now().Add(actingPause)
 		return
 	}
-	s.cfg.Log.Warn("this slave acts for its master", zap.Bool("enableRemoteEscape", s.cfg.Conf().EnableRemoteEscape))
+	s.cfg.Log.Warn("this slave acts for its master, which is away: it serves consumers until the master returns",
+		zap.Bool("enableRemoteEscape", s.cfg.Conf().EnableRemoteEscape))
 	term := s.enter(&Role{MasterAway: true, Acting: true}).term
 	term.Start()
 	s.escape = lifecycle.New(ctx)

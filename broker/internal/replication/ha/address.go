@@ -62,7 +62,8 @@ func (c *Controlled) watchAddress(ctx context.Context) error {
 		groupAddress := c.cfg.Conf().GroupAddress
 		found, err := findAddress(c.cfg.Net, groupAddress)
 		if err != nil && !failing {
-			c.cfg.Log.Warn("the addresses of this host cannot be listed, so the master does not follow groupAddress",
+			c.cfg.Log.Warn("the addresses of this host cannot be listed, "+
+				"so the master role does not move with the IP of groupAddress",
 				zap.Error(err))
 		}
 		failing = err != nil

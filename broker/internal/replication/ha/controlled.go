@@ -93,7 +93,8 @@ func (c *Controlled) memberConfig() member.Config {
 		},
 		Mended: func() {
 			if err := c.cfg.Store.Mended(); err != nil { // The next start reports a torn log again.
-				c.cfg.Log.Warn("the checkpoint cannot be written, so the next start reports a possible loss again",
+				c.cfg.Log.Warn("the checkpoint cannot be written, "+
+					"so the next start reports a possible loss of CommitLog records again",
 					zap.Error(err))
 			}
 		},

@@ -36,7 +36,7 @@ func (c *Controlled) reclaimMastership(ctx context.Context) error {
 			limited, cancel := context.WithTimeout(ctx, leaveTimeout)
 			err := c.member.Designate(limited, id)
 			cancel()
-			c.cfg.Log.Info("asked to become master, as preferredLeaderId says", zap.Error(err))
+			c.cfg.Log.Info("this replica has asked to become master, as preferredLeaderId says", zap.Error(err))
 		}
 	}
 	return nil

@@ -68,7 +68,7 @@ func newMaster(cfg Config) (_ Mode, err error) {
 		cfg.Log.Warn("sends wait for no slave; that needs both brokerRole=SYNC_MASTER and inSyncReplicas above 1")
 	}
 	if err != nil {
-		cfg.Log.Warn("no slave can follow this broker", zap.Error(err))
+		cfg.Log.Warn("replication could not be started, so no slave can follow this broker", zap.Error(err))
 	}
 	if m.node == nil {
 		return &m.Standalone, nil
@@ -190,7 +190,8 @@ func (m *Master) Leave(func() bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 	defer cancel()
 	if !await(ctx, m.slavesHaveLog) {
-		m.cfg.Log.Warn("this master stops before every slave has its whole log")
+		m.cfg.Log.Warn("this master stops before every slave has its whole log; " +
+			"the slaves lack its newest messages until it returns")
 	}
 }
 

@@ -146,7 +146,8 @@ func (m *Master) checkOrigin(ctx context.Context) {
 	}
 	if foreign != nil {
 		m.foreign.Store(&foreign)
-		m.cfg.Log.Error("this master serves no clients", zap.Error(foreign))
+		m.cfg.Log.Error("this master serves no clients, "+
+			"because its store and a slave's belong to different broker groups", zap.Error(foreign))
 	}
 }
 

@@ -52,7 +52,7 @@ func (m *Master) watchActing(ctx context.Context) error {
 	return nil
 }
 
-var errReplay = errors.New("replay the consumers' progress")
+var errReplay = errors.New("write the consumer progress that was kept outside the CommitLog into it")
 
 func (m *Master) takeOverFromSlaves(ctx context.Context) error {
 	group, err := m.members(ctx)

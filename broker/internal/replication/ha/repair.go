@@ -34,7 +34,7 @@ func (m *Master) fetchRecords(ctx context.Context, offset int64, limit int) ([]b
 		}
 		err = errors.Join(err, failure)
 	}
-	return nil, errors.Join(errors.New("no slave has an intact copy"), err)
+	return nil, errors.Join(errors.New("no slave has an intact copy of the damaged record"), err)
 }
 
 // leadingRecords cuts records after the last one that ends within limit bytes, but keeps the first.

@@ -105,7 +105,8 @@ func (l *roles) activate(ctx context.Context) error {
 			l.cfg.Log.Info("serving as master",
 				event.MasterServing.Field(), zap.Int32("epoch", r.Epoch), zap.Int64("offset", r.inherited))
 			if err := l.cfg.Bootstrap(); err != nil {
-				l.cfg.Log.Error("cannot create the system topics", zap.Error(err))
+				l.cfg.Log.Error("cannot create the system topics; this master serves anyway, "+
+					"and requests that need a missing one may fail", zap.Error(err))
 			}
 			l.notify()
 		}

@@ -66,7 +66,8 @@ func (s *tailSearch) failure() error {
 		}
 	}
 	if len(s.outcomes) < s.expected {
-		return fmt.Errorf("the name servers list %d of %d slaves", len(s.outcomes), s.expected)
+		return fmt.Errorf("the name servers list %d of %d slaves, so the logs of the others cannot be checked",
+			len(s.outcomes), s.expected)
 	}
 	return nil
 }

@@ -109,7 +109,8 @@ func (c *Controlled) returnToPreferred(ctx context.Context) error {
 		case relieves || now.Sub(since) >= millis(keys.PreferredMasterDelay):
 			since = time.Time{}
 			err := c.member.Designate(ctx, id)
-			c.cfg.Log.Info("asked for a planned switch to this preferred replica", zap.Error(err))
+			c.cfg.Log.Info("this replica is preferred as master, and has asked for a planned switch to itself",
+				zap.Error(err))
 		}
 	}
 	return nil

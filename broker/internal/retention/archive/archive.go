@@ -152,7 +152,8 @@ func (s *Service) GiveUp(key string) error {
 func (s *Service) TakeOver() error {
 	inherited := s.catalog().Inherited()
 	if len(inherited) == 0 {
-		return errors.New("the broker group has no inherited objects in cold storage")
+		return errors.New("the broker group has no inherited objects in cold storage to take over; " +
+			"only a restore from a backup leaves such objects")
 	}
 	a := s.archiver(s.Journal.Accepting())
 	if key := inherited[len(inherited)-1].Key; !a.Names(key) {
@@ -176,7 +177,7 @@ func (s *Service) commit(t *journal.Term, op cold.Op) error {
 	}
 	switch op.Kind {
 	case cold.OpBegin:
-		s.Log.Info("segments are copied to cold storage", zap.Int64("from", op.Base))
+		s.Log.Info("from now on, CommitLog segments are copied to cold storage", zap.Int64("from", op.Base))
 	case cold.OpAdd:
 		s.Log.Info("segment uploaded and verified", zap.String("object", op.Key))
 	case cold.OpReplace:

@@ -108,7 +108,7 @@ func (s *Service) pass(ctx context.Context, term *journal.Term) (failure error) 
 			}
 			below, err := s.expiredBelow(q, nowMs, hours)
 			if old, _ := s.Tables.Hidden(q.Topic, q.ID); err != nil {
-				failure = fmt.Errorf("queue %d of %s: %w", q.ID, q.Topic, err)
+				failure = fmt.Errorf("find the expired messages in queue %d of %s: %w", q.ID, q.Topic, err)
 			} else if below != old {
 				changes[t] = append(changes[t], state.ExpiredPut(q.Topic, q.ID, below))
 				low, _ := s.Store.MinOffset(q) // Only the count depends on it.

@@ -73,7 +73,7 @@ func (s *Service) Step(ctx context.Context, t *journal.Term) (err error) {
 	}
 	s.Journal.AwaitApplied(ctx, s.LogEnd())
 	if err == nil && slices.ContainsFunc(s.Movers, func(m kind.Mover) bool { return m.Pinned() < below }) {
-		err = errors.New("the segment is still pinned")
+		err = errors.New("the segment is still pinned by pending messages, such as timer or half messages")
 	}
 	if err != nil {
 		return fmt.Errorf("free the CommitLog below offset %d: %w", below, err)

@@ -58,6 +58,7 @@ func newFixture(t *testing.T) *fixture {
 
 func TestStep(t *testing.T) {
 	const failed = "free the CommitLog below offset 100: "
+	const pinned = "the segment is still pinned by pending messages, such as timer or half messages"
 	for name, c := range map[string]struct {
 		change func(*fixture)
 		want   string // the calls of each mover, the signals to retention, and the error
@@ -67,7 +68,7 @@ func TestStep(t *testing.T) {
 		"worthwhile":   {func(f *fixture) { f.first.bytes, f.second.bytes = 150, 150 }, "1 1 1 <nil>"},
 		"futile":       {func(f *fixture) { f.first.bytes, f.second.bytes = 150, 151 }, "0 0 0 <nil>"},
 		"failure":      {func(f *fixture) { f.first.err = io.EOF }, "1 1 0 " + failed + "EOF"},
-		"pin remains":  {func(f *fixture) { f.second.stuck = true }, "1 1 0 " + failed + "the segment is still pinned"},
+		"pin remains":  {func(f *fixture) { f.second.stuck = true }, "1 1 0 " + failed + pinned},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)

@@ -15,7 +15,7 @@ const (
 	maxOffset = 1 << 60
 )
 
-var errMalformed = errors.New("malformed record of a waiting message")
+var errMalformed = errors.New("malformed record of a waiting message (delayed, POP in-flight or static topic)")
 
 // queueKey names a consume queue.
 type queueKey struct {

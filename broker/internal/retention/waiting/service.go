@@ -157,7 +157,7 @@ func (w Queue) firstFrom(phy int64) (offset int64, u queue.Unit, err error) {
 			offset = max(offset, before+1)
 		}
 		if err != nil {
-			return 0, u, fmt.Errorf("queue %d of %s: %w", w.ID, w.Topic, err)
+			return 0, u, fmt.Errorf("find the next pending message in queue %d of %s: %w", w.ID, w.Topic, err)
 		}
 		offset = w.next(offset)
 	}

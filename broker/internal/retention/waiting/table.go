@@ -211,7 +211,8 @@ func (t *Table) Encode(dst []byte) []byte {
 
 // Decode implements projection.State.
 func (t *Table) Decode(data []byte) error {
-	r := codec.NewReader(data, errors.New("malformed table of waiting messages"))
+	r := codec.NewReader(data, errors.New("malformed table of waiting messages (delayed, "+
+		"POP in-flight or static topic)"))
 	var released int64
 	if r.Len() > 0 {
 		released = r.UpTo(maxOffset)

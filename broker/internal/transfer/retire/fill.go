@@ -192,7 +192,7 @@ func (f *filler) copyDeadLetter(q *queue.Queue, offset int64) (size int, _ error
 	}
 	var v message.View
 	if _, err := f.Journal.ReadOriginal(unit.Phy, nil, &v); errors.Is(err, journal.ErrLost) {
-		f.stuck = fmt.Errorf("offset %d of %s: %w", offset, q.Topic, err)
+		f.stuck = fmt.Errorf("read the message to hand over at offset %d of %s: %w", offset, q.Topic, err)
 		return 0, nil
 	} else if err != nil {
 		return 0, err

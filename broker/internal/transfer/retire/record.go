@@ -67,7 +67,7 @@ func draftTaken(m *shipment.Message, host netip.AddrPort, stream string) (messag
 	}
 	dueMs, err := strconv.ParseUint(string(due), 10, 62)
 	if err != nil || dueMs == 0 {
-		return d, errors.New("the message is no dead letter, and has no delivery time")
+		return d, errors.New("the handed-over message is no dead letter, and has no delivery time")
 	}
 	d.Topic = rocketmq.TimerTopic
 	d.Properties = rocketmq.AppendDestination(d.Properties, topic, m.QueueID)

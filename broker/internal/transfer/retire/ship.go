@@ -68,7 +68,7 @@ func (c *sender) round(ctx context.Context) (busy bool, err error) {
 // no message enters the outbox of an heir that would refuse it.
 func (c *sender) ship(ctx context.Context, p *plan, index int, o outbox, addr string) error {
 	if addr == "" {
-		return errors.New("that broker group has no master")
+		return errors.New("the receiving broker group has no master")
 	}
 	end := o.Shipped + int64(len(o.Waiting))
 	for number, first := o.Shipped, true; number < end || first; first = false {

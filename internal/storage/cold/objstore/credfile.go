@@ -117,7 +117,7 @@ func parseCredentials(data []byte) (v credentials.Value, err error) {
 	v = newValue(strings.TrimSpace(v.AccessKeyID), strings.TrimSpace(v.SecretAccessKey),
 		strings.TrimSpace(v.SessionToken))
 	if err == nil && lacksKey(v) {
-		err = errors.New("a key is blank")
+		err = errors.New("the access key or the secret key is blank")
 	}
 	if err == nil && !isWord(v.AccessKeyID+v.SecretAccessKey+v.SessionToken) {
 		err = errors.New("a key or the session token holds a space or an odd character")

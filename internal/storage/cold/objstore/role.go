@@ -130,7 +130,8 @@ func (s *s3) roleSource(c Config) (fetchFunc, error) {
 	// Neither a redirect nor a variable can lead the provider to another address.
 	confined := roundTripper(func(req *http.Request) (*http.Response, error) {
 		if req.URL.Scheme != r.url.Scheme || req.URL.Host != r.url.Host {
-			return nil, fmt.Errorf("a request to %q is not allowed", req.URL.Host)
+			return nil, fmt.Errorf("a request to %q is not allowed: "+
+				"the role's credentials are fetched only from its own endpoint", req.URL.Host)
 		}
 		return base.RoundTrip(req)
 	})

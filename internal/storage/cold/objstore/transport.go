@@ -64,7 +64,7 @@ func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 	ctx, cancel := context.WithCancelCause(req.Context())
 	x := &exchange{timeout: t.stallTimeout, cancel: cancel, source: req.Body}
-	x.timer = time.AfterFunc(x.timeout, func() { cancel(fmt.Errorf("no progress for %v", x.timeout)) })
+	x.timer = time.AfterFunc(x.timeout, func() { cancel(fmt.Errorf("object store: no progress for %v", x.timeout)) })
 	req = req.Clone(ctx)
 	if req.Method == http.MethodPut && req.ContentLength > 0 {
 		req.Body = io.NopCloser(requestBody{x})

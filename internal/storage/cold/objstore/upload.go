@@ -72,7 +72,7 @@ func (s *s3) Put(ctx context.Context, key string, r io.ReaderAt, size int64) (er
 func (s *s3) putParts(ctx context.Context, key string, r io.ReaderAt, size int64) (err error) {
 	defer s.explain(&err, opPutParts, key)
 	if size > partBytes*maxParts {
-		return fmt.Errorf("%d bytes exceed the limit of %d", size, int64(partBytes*maxParts))
+		return fmt.Errorf("%d bytes exceed the limit of %d for a multipart upload", size, int64(partBytes*maxParts))
 	}
 	name := s.prefix + key
 	if u := s.resume(name); u != nil && u.size != size {

@@ -89,7 +89,7 @@ func Judge(own Report, others []Report, replicas int) (v Verdict) {
 	return v
 }
 
-var errMalformed = errors.New("malformed digests")
+var errMalformed = errors.New("malformed digests (the checksums by which replicas compare their stores)")
 
 // Append encodes reports.
 func Append(dst []byte, reports ...Report) []byte {

@@ -99,7 +99,7 @@ type progress struct {
 func (m *master) get(ctx context.Context, rc code.Request, h header.Appender) ([]byte, error) {
 	reply, err := cluster.Via(m.Client, requestTimeout).Call(ctx, m.addr, cluster.Request{Code: rc, Header: h})
 	if err != nil {
-		return nil, fmt.Errorf("%v to the master: %w", rc, err)
+		return nil, fmt.Errorf("send %v to the Java master: %w", rc, err)
 	}
 	return reply.Body, nil
 }
@@ -157,7 +157,7 @@ func (m *master) checkLosses(ctx context.Context) error {
 		return err
 	}
 	if err := m.losses(rows).Refusal(); err != nil {
-		return fmt.Errorf("the Java master %s: %w", m.addr, err)
+		return fmt.Errorf("cannot follow the Java master %s: %w", m.addr, err)
 	}
 	return nil
 }
@@ -179,7 +179,8 @@ func (m *master) losses(rows []state.Change) *unsupported.Losses {
 func (m *master) warnOfLosses(rows []state.Change) {
 	lines := m.losses(rows).Lines()
 	if len(lines) > 0 && !slices.Equal(lines, m.warned) {
-		m.Log.Warn("the Java master uses features that Castor lacks", zap.Strings("losses", lines))
+		m.Log.Warn("the Java master uses features that Castor lacks; "+
+			"they stop working when this replica becomes master", zap.Strings("losses", lines))
 	}
 	m.warned = lines
 }
@@ -203,7 +204,8 @@ func (m *master) run(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastRoundTimeout)
 	defer cancel()
 	if err := errors.Join(m.read(ctx), m.applyProgress()); err != nil {
-		m.Log.Info("the metadata of the Java master stays as it was last copied", zap.Error(err))
+		m.Log.Info("the final copy has failed, so the metadata of the Java master stays as it was last copied",
+			zap.Error(err))
 	}
 }
 
@@ -264,7 +266,7 @@ func (m *master) rows(ctx context.Context, files map[code.Request]string) (all [
 		}
 		rows, err := state.ParseJava(name, data)
 		if err != nil {
-			return nil, fmt.Errorf("the answer to %v: %w", rc, err)
+			return nil, fmt.Errorf("parse the Java master's answer to %v: %w", rc, err)
 		}
 		all = append(all, rows...)
 	}
