@@ -105,7 +105,8 @@ func (r *Recovery) recreateSegments(folders *logdir.Set, applied int64) error {
 			continue
 		}
 		r.damage[base] = fmt.Errorf("%s was missing, truncated or empty", path)
-		r.Checkpoint.Damaged.Store(base + 1)
+		// The mark may already stand for damage in a later segment.
+		r.Checkpoint.Damaged.Store(max(r.Checkpoint.Damaged.Load(), base+1))
 		if !r.Fresh { // RecoverLog marks a store without a checkpoint as torn.
 			if err := r.Amend(func(c *checkpoint.Record) { c.Torn = c.Torn || base+size >= known }); err != nil {
 				return err

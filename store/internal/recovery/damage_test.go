@@ -5,11 +5,30 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/storage/logdir"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/commitlog"
+	"github.com/castor-mq/castor/store/internal/checkpoint"
+	"github.com/castor-mq/castor/store/internal/parttest"
 	"github.com/castor-mq/castor/store/state"
 )
+
+func TestTruncatedSegmentKeepsTheMarkOfLaterDamage(t *testing.T) {
+	const later = 2*parttest.SegmentSize + 1
+	for known, want := range map[int64]int64{0: 1, later: later} {
+		r := newRecovery(t)
+		r.damage = map[int64]error{}
+		r.Checkpoint.SegmentSize = parttest.SegmentSize
+		parttest.Fill(t, r.Files, 3*parttest.SegmentSize)
+		r.Checkpoint.Damaged.Store(known)
+		check.NoError(t, r.Save(true))
+		check.NoError(t, r.FS.WriteFileAtomic(r.segmentPath(0), nil))
+		folders := logdir.New(logdir.Config{Dirs: []string{r.Path("commitlog")}}, r.FS, r.Clock)
+		check.NoError(t, r.recreateSegments(folders, 0))
+		check.Equal(t, "the saved mark", check.Must(checkpoint.Read(r.Dir)).Damaged, want)
+	}
+}
 
 func TestReplayPassesOnlyTheDamagedBodiesOfApplications(t *testing.T) {
 	r := newRecovery(t)
