@@ -45,12 +45,14 @@ type Store struct {
 	DeleteWhen string `conf:"deleteWhen" default:"04" form:"hours" apply:"hot" scope:"group"`
 	// Disk usage above which expired segments are deleted at any hour.
 	DiskMaxUsedSpaceRatio int32 `conf:"diskMaxUsedSpaceRatio" default:"75" min:"1" max:"100" unit:"%" apply:"hot" scope:"process"`
-	// Disk usage above which the oldest segments are deleted before they expire.
+	// Disk usage above which the oldest segments are deleted before they expire. While timer,
+	// delayed, transactional or popped messages are pending, they are also deleted when the disk has
+	// room for fewer than four more segments.
 	DiskSpaceCleanForciblyRatio int32 `conf:"diskSpaceCleanForciblyRatio" default:"85" min:"1" max:"100" unit:"%" apply:"hot" scope:"process"`
 	// Disk usage above which sends are refused. The master of a broker group waits 3 s first, so
 	// that another replica can take over.
 	DiskSpaceWarningLevelRatio int32 `conf:"diskSpaceWarningLevelRatio" default:"90" min:"1" max:"100" unit:"%" apply:"hot" scope:"process"`
-	// Allow the deletion of unexpired segments above diskSpaceCleanForciblyRatio.
+	// Allow the deletion of unexpired segments for lack of space. See diskSpaceCleanForciblyRatio.
 	CleanFileForciblyEnable bool `conf:"cleanFileForciblyEnable" default:"true" apply:"hot" scope:"group"`
 	// Maximum number of segments deleted in one retention check.
 	DeleteFileBatchMax int32 `conf:"deleteFileBatchMax" default:"10" min:"1" apply:"hot" scope:"process"`

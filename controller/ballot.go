@@ -205,18 +205,23 @@ func (t *tally) verdict() (election.Verdict, Basis) {
 	g := t.g
 	v, basis := t.ruleVerdict()
 	named := g.Seal.Successor
+	// A report counts once its replica has stopped following. A group without a history is sealed
+	// only after a verdict, so there any report counts.
 	namedCounts := t.hasSealed(named) || !g.hasHistory()
 	namedCanServe := t.canServe(named) && namedCounts
 	switch {
 	case g.Seal.AcceptLoss && namedCanServe && slices.Contains(v.Complete, named):
-		v.Lossy = true // This lets replicas that have refused to follow this log drop their surplus.
-	case g.Seal.AcceptLoss && namedCanServe:
+		// The rule allows the named replica anyway. Lossy lets replicas that have refused to follow
+		// its log drop the records that it lacks.
+		v.Lossy = true
+	case g.Seal.AcceptLoss && namedCanServe: // The operator overrides the rule.
 		return election.Verdict{Complete: []int64{named}, Lossy: true}, FromRest
 	case len(v.Complete) > 0 || !g.hasHistory():
-		// The settings below apply only when the rule finds no master for a known group.
+		// The verdict stands. The settings below apply only to a known group for which the rule has
+		// no winner yet. They do not wait for further reports.
 	case t.unclean && namedCanServe:
 		return election.Verdict{Complete: []int64{named}}, FromRest
-	case t.unclean || t.mayFailOverWithOneCopy():
+	case t.unclean || t.mayFailOverWithOneCopy(): // The highest log that was reported wins.
 		if highest := t.ballot.Highest(); len(highest.Complete) > 0 {
 			return election.Verdict{Complete: highest.Complete, Lossy: g.Rule.Copies == 1}, FromRest
 		}

@@ -11,8 +11,9 @@
 // From format level 3 on, an election is two raft entries (seal.go). Elect seals the epoch: it
 // raises it and names no master. The replicas then stop following and report their logs. A
 // promotion names as master a live replica that has reported for this epoch from its present
-// process, is neither a learner nor partial, suspended or about to stop, and is complete by the
-// rule of package election. That is a member whose log is proven to hold every confirmed record.
+// process. It is neither a learner nor partial, suspended, about to stop, or barred because its
+// access control is weaker than the group's. And it is complete by the rule of package election.
+// That is a member whose log is proven to hold every confirmed record.
 // Where restarts leave no such proof, it is the replica with the highest log, once enough have been
 // heard; if power losses may have taken records from them all, the election is logged as unclean.
 // tally.compareCandidates chooses among the complete replicas, and only prefers one that an

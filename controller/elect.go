@@ -40,9 +40,12 @@ type Elect struct {
 	MasterEpoch int32
 	Alive       map[int64]Vitals
 	KnownEpoch  int32 // the largest epoch that any replica, alive or not, has reported
-	Unclean     bool  // a replica that may lack acknowledged messages can be elected when no other lives
-	Reason      string
-	// AcceptLoss lets the named replica of a group at level 3 win whatever its log lacks.
+	// Unclean lets a replica win that may lack acknowledged messages. Below level 3 it does so when
+	// no member lives. From level 3 on, enableElectUncleanMaster applies whenever the rule has no
+	// winner yet (tally.verdict), and this field only lets such a replica be named.
+	Unclean bool
+	Reason  string
+	// AcceptLoss becomes Seal.AcceptLoss in a group at level 3.
 	AcceptLoss bool `json:",omitempty"`
 }
 
@@ -100,8 +103,9 @@ func keepMaster(g *Group, e *Election) Result {
 		"The old master %d is still alive, not need to elect new master for broker %s", g.Master, g.Name)}
 }
 
-// best returns the living replica that is not sick, with the highest epoch, then the longest log, then the smallest priority number; of equals
-// the one that asks, then the one with the smallest id. Named, it can only be that one.
+// best returns the best living replica. It prefers, in turn, one that is not sick, the highest
+// epoch, the longest log, the smallest priority number, the one that asks, and the smallest id.
+// If a replica is named, no other is returned.
 func (c *Elect) best(ids []int64, named int64) int64 {
 	winner := int64(noMaster)
 	for _, id := range ids {

@@ -149,7 +149,7 @@ func (g *Group) setSyncStateSet(set []int64) {
 	g.Revived = g.Revived && g.countZones(set) < max(2, int(g.ruleInForce().MinZones))
 }
 
-// release takes a replica out of those that hold all that was acknowledged, as long as there are others.
+// release takes a replica out of the members, unless it is the last one.
 func (g *Group) release(id int64) {
 	set, eligible := without(g.SyncStateSet, []int64{id}), without(g.Eligible, []int64{id})
 	if len(set)+len(eligible) == 0 {
@@ -162,7 +162,7 @@ func (g *Group) release(id int64) {
 	}
 }
 
-// trusts tells whether a replica counts as one that holds all that was acknowledged.
+// trusts reports whether a replica is a member. Up to Laggards members may lack a confirmed record.
 func (g *Group) trusts(id int64) bool {
 	return slices.Contains(g.SyncStateSet, id) || slices.Contains(g.Eligible, id)
 }
@@ -373,7 +373,7 @@ func (c *Register) apply(s *State) Result {
 	switch {
 	case c.ID != g.Master:
 	case r.Incarnation != 0 && next.Incarnation != r.Incarnation:
-		g.dismiss() // it has started again, and may lack what it had confirmed: whoever has the longest log is to be elected
+		g.dismiss() // It has restarted and may lack what it had confirmed, so an election decides.
 	}
 	if next.Placement != r.Placement && g.confirms(g.SyncStateSet) {
 		g.keepOnly(g.SyncStateSet) // The set satisfies the zone rule now.

@@ -37,8 +37,9 @@ func byGroup(due []*Elect) []*Elect {
 	return due
 }
 
-// reliefAfter is how long a master may be sick before another replica takes its place, although there are enough others: those who have just come
-// back may be what it lacks.
+// reliefAfter is how long a master may be sick before a healthy replica replaces it. A master is
+// also sick while too few replicas confirm its records, and those that have just returned may end
+// that.
 const reliefAfter = 300 * time.Millisecond
 
 // recess is the time after a relief in which the master that it has brought is left alone. It doubles as long as one relief follows the other, so that
@@ -71,8 +72,9 @@ func (r recess) next(epoch int32, now time.Time) recess {
 	return recess{now, min(2*r.Duration, longestRecess), epoch}
 }
 
-// Relief returns the elections by which healthy replicas that have all that was acknowledged take the place of masters that live and are sick, where
-// enough others are healthy, too, for anything to be confirmed without the master: they need not be in sync yet.
+// Relief returns the elections that replace live but sick masters by healthy members. A master is
+// replaced only if enough other replicas are healthy to confirm records without it. Those need not
+// be in sync yet.
 func Relief(s *State, l *Liveness, now time.Time) []*Elect { return relief(s, l, now, nil) }
 
 // failures holds the masters of a group that were relieved one after the other, each sick from its

@@ -20,7 +20,8 @@ type Seal struct {
 	Former int64 `json:",omitempty"`
 	Unfit  bool  `json:",omitempty"`
 	// Successor is the replica that an operator or a planned switch has named. It wins if the rule
-	// finds it complete. With AcceptLoss it wins whatever its log lacks.
+	// finds it complete. With AcceptLoss it wins even if it lacks confirmed records, but not while
+	// it is partial, suspended or leaving (election.Report).
 	Successor  int64 `json:",omitempty"`
 	AcceptLoss bool  `json:",omitempty"`
 

@@ -68,10 +68,12 @@ func (b *Ballot) check(v Verdict) {
 	}
 }
 
+// decide applies step 2 of the rule, and step 3 if that finds no complete member.
 func (b *Ballot) decide() Verdict {
 	if complete := b.proven(); len(complete) > 0 {
 		return Verdict{Complete: complete}
 	}
+	// The rest works on a copy, in which a member whose report is dropped counts as missing.
 	b = &Ballot{Group: b.Group, Replicas: slices.Clone(b.Replicas), Laggards: b.Laggards, Former: b.Former}
 	doubtful := b.dropUnelectableAhead()
 	members := b.filter(func(r *Replica) bool { return r.Member })
@@ -79,17 +81,19 @@ func (b *Ballot) decide() Verdict {
 	intact := b.intactMembers(0)
 	missing := b.filter(func(r *Replica) bool { return r.Member && r.Report == nil })
 	if len(missing) > 0 {
-		need := max(majority(len(members)), b.Laggards+1)
-		if len(b.intactMembers(Grace)) < need {
-			return Verdict{Missing: addrs(missing), InGrace: len(intact) >= need}
+		// Fewer than Laggards + 1 members might all lack a confirmed record.
+		quorum := max(majority(len(members)), b.Laggards+1)
+		if len(b.intactMembers(Grace)) < quorum {
+			return Verdict{Missing: addrs(missing), InGrace: len(intact) >= quorum}
 		}
 	} else if !b.covers(heard) {
-		return Verdict{}
+		return Verdict{} // The stores of too many members were replaced, so waiting cannot help.
 	}
-	// A replica outside the set may have kept records that all members have lost.
+	// If the intact members do not cover the confirmed records, a replica outside the members may
+	// have the last copy of one. The election then waits up to Grace for every absent replica.
 	absent := b.filter(func(r *Replica) bool { return r.Report == nil })
-	recent := slices.ContainsFunc(heard, func(r *Replica) bool { return r.Waited < Grace })
-	if !b.covers(intact) && len(absent) > 0 && recent {
+	inGrace := slices.ContainsFunc(heard, func(r *Replica) bool { return r.Waited < Grace })
+	if !b.covers(intact) && len(absent) > 0 && inGrace {
 		return Verdict{Missing: addrs(absent), InGrace: true}
 	}
 	v := b.Highest()
@@ -102,6 +106,7 @@ func (b *Ballot) decide() Verdict {
 // shorter log. The result is Verdict.Doubtful for an election among the rest.
 func (b *Ballot) dropUnelectableAhead() (doubtful bool) {
 	v := b.Highest()
+	// These electable logs all end at one position, so the first stands for all.
 	highest := b.filter(func(r *Replica) bool { return slices.Contains(v.Complete, r.ID) })
 	dropped := false
 	for _, r := range b.intactMembers(0) {
@@ -110,6 +115,7 @@ func (b *Ballot) dropUnelectableAhead() (doubtful bool) {
 			dropped = true
 		}
 	}
+	// Laggards + 1 members have only one sure copy of a confirmed record among them.
 	return dropped && len(b.intactMembers(0)) <= b.Laggards+1
 }
 

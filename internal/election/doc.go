@@ -19,10 +19,11 @@
 //     holds every confirmed record, and the former master cannot confirm another without one of them.
 //     The former master's own log proves the same.
 //  3. If no member is complete by that, the election needs restarted members. It hears all members, or
-//     after Grace a majority that is not torn. The log with the highest epoch wins, and among those the
-//     longest. A replica outside the members can win here, if its log is of this group.
-//  4. The controllers choose among the complete replicas by health, priority and zone. That choice has
-//     no bearing on safety.
+//     after Grace enough that are not torn: a majority, and at least Laggards + 1. Of two members,
+//     one counts as a majority. The log with the highest epoch wins, and among those the longest.
+//     A replica outside the members can win here, if its log is of this group.
+//  4. The controllers choose among the complete replicas (tally.compareCandidates in package
+//     controller). That choice has no bearing on safety.
 //  5. The new master confirms nothing before a record of its own epoch has the required copies.
 //     A log that ends later than another therefore holds every confirmed record that the other holds.
 //
@@ -34,9 +35,9 @@
 // checkpoint, its epochs or its last segment, and after the installation of a snapshot. If intact
 // members cover the confirmed records, a torn log counts only as far as it was synced.
 //
-// A replica is partial if it lacks the beginning of the log, and suspended if its start waits for a
-// record or a snapshot from a peer. Neither is elected. If its log is ahead of all electable ones, it
-// may hold the last copy of a confirmed record, so the rule must be met without its report.
+// A replica is partial for the reasons at Report.Partial, and suspended if its start waits for a
+// record or a snapshot from a peer. Neither is elected. If its log is ahead of all electable ones,
+// it may hold the last copy of a confirmed record, so the rule must be met without its report.
 //
 // An election is unclean if intact members do not cover the confirmed records (Verdict.Lossy), or if it
 // passes over such a longer log by a narrow margin (Verdict.Doubtful). The controllers log it as an

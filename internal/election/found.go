@@ -25,11 +25,14 @@ func Found(replicas []Replica) (v Verdict, group uint64) {
 	var awaited []string
 	unheard := maps.Clone(newest.Members)
 	for _, r := range reporters {
-		r.Member = newest.Group == 0
+		r.Member = newest.Group == 0 // In a new group, every replica that reports is a member.
+		hasGroupsStore := r.Report.Known.Group == newest.Group
 		for id, addr := range newest.Members {
-			hasGroupsStore := r.Report.Known.Group == newest.Group
+			// A replica answers for a member if it has that member's address or store. With a
+			// store that is not the group's it ends the wait, but does not count as a member.
 			hasMembersStore := r.ID == id && hasGroupsStore
-			if r.Addr != addr && !hasMembersStore {
+			answersForMember := r.Addr == addr || hasMembersStore
+			if !answersForMember {
 				continue
 			}
 			delete(unheard, id)

@@ -79,7 +79,9 @@ type Report struct {
 	Continuous bool `json:",omitempty"`
 	// Torn means that the store is known to lack something that it may have acknowledged.
 	Torn bool `json:",omitempty"`
-	// Partial means that the store lacks the beginning of the log, or the log behind its state.
+	// Partial means that the replica is a learner, has skipped the beginning of the log, lacks the
+	// log behind its state, or has deleted records that are still pinned. Other segments that it
+	// has deleted for lack of space count only as Lacking.
 	Partial bool `json:",omitempty"`
 	// Sick means that the replica should be master only if no other can.
 	Sick bool `json:",omitempty"`

@@ -43,30 +43,34 @@ func (t *Tier) Release(to int64, force bool) (int64, error) {
 			return 0, nil
 		}
 	}
-	if c.Version == 0 || to <= t.Log.Min() {
+	if c.Version == 0 || to <= t.Log.Min() { // There is no catalog, or nothing to delete.
 		return to, nil
 	}
+	// A restart finds a deleted segment only through the saved catalog. The catalog comes from
+	// confirmed records, so a checkpoint at the confirm offset includes all of c.
 	ends := snapshot.EncodeQueueEnds(t.Queues)
-	at := t.Log.Confirmed.Load()
+	confirmed := t.Log.Confirmed.Load()
 	err := t.SaveForDeletion()
 	saved := t.Saved().Hard
-	if saved >= at {
+	if saved >= confirmed {
 		return to, t.update(resets, func() error { return t.writeQueueEnds(ends) })
 	}
 	if !vfs.NoSpace(err) {
 		return 0, err
 	}
 	// On a full disk, the segments that an earlier checkpoint covers make room for the next one.
+	// Of those, only the ones that the saved catalog lists may go.
 	to = min(to, t.Log.SegmentBase(saved))
+	catalogSaved := saved
 	if t.saveCatalog() == nil {
-		saved = at
+		catalogSaved = confirmed
 	}
 	for _, segment := range c.From(t.Log.Min()) {
-		if segment.AddedAt >= saved {
+		if segment.AddedAt >= catalogSaved {
 			to = min(to, segment.Base)
 		}
 	}
-	return to, t.RemoveAll(layout.ColdDir, queueEndsFile)
+	return to, t.RemoveAll(layout.ColdDir, queueEndsFile) // It is outdated, and cannot be rewritten.
 }
 
 // DropExpired removes the queue units and index files of messages that are in neither tier.

@@ -12,18 +12,23 @@ import (
 // checkpoint can still keep those segments.
 func (c *Cleaner) dueBelow(d Decision, r *Policy) int64 {
 	segs := c.Log.Segments()
-	to, grouped := c.groupExpired()
+	// A replica of a group follows the logged offset. One that is low on space may never receive a
+	// newer one, so it also judges age by itself.
+	due, grouped := c.groupExpired()
 	if !grouped || d.lowOnSpace {
-		to = max(to, c.agedBelow(d, r))
+		due = max(due, c.agedBelow(d, r))
 	}
-	to = min(to, segs[min(max(r.Batch, 0), len(segs)-1)].Base, c.Log.SegmentBase(c.Log.Dispatched.Load()))
+	batchEnd := segs[min(max(r.Batch, 0), len(segs)-1)].Base
+	dispatchedEnd := c.Log.SegmentBase(c.Log.Dispatched.Load())
+	due = min(due, batchEnd, dispatchedEnd)
 	if c.Held != nil {
-		to = min(to, c.Held())
+		due = min(due, c.Held())
 	}
-	if to <= segs[0].Base && d.Force && len(segs) > 1 {
-		return segs[1].Base // Lack of space overrides both age and Held.
+	nothingIsDue := due <= segs[0].Base
+	if nothingIsDue && d.Force && len(segs) > 1 {
+		return segs[1].Base // Lack of space makes the oldest segment due, despite its age and Held.
 	}
-	return to
+	return due
 }
 
 // groupExpired returns the offset of expiry that the master has logged. grouped is false if this
@@ -44,16 +49,18 @@ func (c *Cleaner) groupExpired() (offset int64, grouped bool) {
 // the present after a step of the clock that no other replica confirms. Two cases use the present
 // instead: an operator's request, and the oldest segment of a disk that is low on space.
 func (c *Cleaner) agedBelow(d Decision, r *Policy) int64 {
-	presentMs := c.Clock.NowMs() - r.Keep.Milliseconds()
-	to := c.storedBefore(presentMs, d.requested)
-	if !d.Remove && !d.Force {
-		return to
+	cutoffByPresent := c.Clock.NowMs() - r.Keep.Milliseconds()
+	aged := c.storedBefore(cutoffByPresent, d.requested)
+	if !d.Remove && !d.Force { // Neither the hour nor the disk calls for a deletion.
+		return aged
 	}
 	batchEnd := c.batchesEnd(r, 1)
 	if d.lowOnSpace {
-		to = max(to, c.storedBefore(presentMs, min(batchEnd, c.Log.Min()+c.Log.SegmentSize())))
+		oldestEnd := min(batchEnd, c.Log.Min()+c.Log.SegmentSize())
+		aged = max(aged, c.storedBefore(cutoffByPresent, oldestEnd))
 	}
-	return max(to, c.storedBefore(clock.ExpiryMs(c.Clock)-r.Keep.Milliseconds(), batchEnd))
+	cutoff := clock.ExpiryMs(c.Clock) - r.Keep.Milliseconds()
+	return max(aged, c.storedBefore(cutoff, batchEnd))
 }
 
 // storedBefore returns the end of the segments below a bound that were stored before a time, or 0.

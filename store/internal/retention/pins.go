@@ -17,9 +17,14 @@ const incompleteFile = "castor.incomplete"
 // A follower that must make room may be unable to receive the copies that lift its pins. It
 // therefore also deletes below MasterFloor, where the master has synced those copies. If the master
 // cannot confirm the copies without this follower (Waiver), it deletes one segment that is still
-// pinned, after it has marked itself as incomplete.
+// pinned, after it has marked itself as incomplete. That bars it from elections, so it does so only
+// while its log ends before Waiver, the master's confirm offset. It then lacks confirmed records
+// anyway. A follower that has them all may be needed as master.
+//
+// The offset is safe to use even with an error, which only means that it could not be raised.
 func (c *Cleaner) limitByPins(to int64, force bool) (_ int64, err error) {
-	if min(to, c.Derived.Projections.PinnedSegment()) > max(c.Pins.Floor.Load(), c.Log.Min()) {
+	unpinned := min(to, c.Derived.Projections.PinnedSegment())
+	if unpinned > max(c.Pins.Floor.Load(), c.Log.Min()) { // A higher floor would free a segment.
 		err = c.Derived.RaiseFloor()
 	}
 	floor := c.Pins.Floor.Load()
@@ -27,7 +32,9 @@ func (c *Cleaner) limitByPins(to int64, force bool) (_ int64, err error) {
 		return min(to, c.Log.SegmentBase(floor)), err
 	}
 	floor = c.Log.SegmentBase(max(floor, c.Pins.MasterFloor.Load()))
-	if start := c.Log.Min(); floor <= start && start < to && c.Log.End() < c.Pins.Waiver.Load() {
+	start := c.Log.Min()
+	oldestIsDueButPinned := floor <= start && start < to
+	if oldestIsDueButPinned && c.Log.End() < c.Pins.Waiver.Load() {
 		err = c.setIncomplete(true)
 		if err == nil {
 			floor = start + c.Log.SegmentSize()

@@ -236,8 +236,12 @@ func (c *Cleaner) decideNow(r *Policy, requested int64) Decision {
 
 // DeleteOld deletes the oldest segments as far as they are due and the three steps of the package
 // comment allow it. It reports whether it has deleted any.
+//
+// If the floor cannot be raised or no checkpoint be made, the earlier one still holds. Such an
+// error is returned only if it leaves nothing to delete, so that a full disk can free itself.
 func (c *Cleaner) DeleteOld(d Decision, r *Policy) (deleted bool, err error) {
 	before := c.Log.Min()
+	// expired only decides whether the deletion is recorded as one by age or for lack of space.
 	expired, _ := c.groupExpired()
 	expired = max(expired, c.agedBelow(d, r))
 	due := c.dueBelow(d, r)

@@ -9,13 +9,15 @@
 // # How a value becomes a row
 //
 //   - The first master of a new group logs the values of its file (logFirstRows).
-//   - An operator sends UPDATE_BROKER_CONFIG to any replica (Update). That replica passes the keys
-//     of the group to the master with SYNC_GROUP_SETTINGS (Accept), and answers once the master's
-//     record is confirmed. Only the replica that got the command also writes them into its file.
+//   - An operator sends UPDATE_BROKER_CONFIG to any replica (Update). That replica passes the
+//     group's hot and restart keys to the master with SYNC_GROUP_SETTINGS (Accept), and answers
+//     once the master's record is confirmed. The request cannot change the group's other keys.
+//     Only the replica that got the command also writes the values into its file.
 //   - An operator edits a file and restarts that replica, which finds the edit by comparing the
 //     file with that of its last start (localState.next). The master logs a harmless edit at once
 //     (isHarmless). Any other edit waits until more than half of all replicas have the same one
-//     (logMajorityEdits). A single broker takes every edit at once.
+//     (logMajorityEdits), and stricter access control also until the master's own file has it.
+//     A single broker takes every edit at once.
 //   - The master finds that all replicas have one value for a key without a row, as after an
 //     upgrade (logAgreedValues).
 //
@@ -26,6 +28,8 @@
 //  2. Each replica's store applies the record once it is confirmed, and calls Applied.
 //  3. Run calls refreshLocked, which lays the rows over the values of the file (wantedLocked), and
 //     passes the result to Deps.Impose, in broker/reconfigure.go. A hot key is then in force.
+//     It leaves out a row that contradicts this replica's other keys, or that only a later release
+//     knows (overlay).
 //  4. The replica saves the rows in the file castor.settings of its store. At the next start, Load
 //     applies them before the store opens. A key that needs a restart comes into force only then.
 //
@@ -36,7 +40,8 @@
 //
 // # Invariants
 //
-//   - A row outranks a line of the file that nobody has edited.
+//   - A row outranks a line of the file that nobody has edited. The exceptions are access control
+//     (see below), and after a restore a longer retention (restoredEdits).
 //   - With replicas, one file alone cannot make a change that may delete data, refuse clients or
 //     weaken access control. While such an edit waits, it is not in force even on its own replica,
 //     unless only a start can apply the key.

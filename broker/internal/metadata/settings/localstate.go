@@ -48,13 +48,15 @@ type localState struct {
 // Its work is to tell an operator's edits from the other reasons why the file may have changed: the
 // broker has written a command into it, or a container has got a new copy of the original.
 func (m localState) next(f file) localState {
-	// The marks say which values a broker has written. Release 0.4.0 made no marks, so for its
-	// values only the previous state can tell. A value counts only while this start has it.
-	writtenWithoutMark := m.Written.with(m.Replaced.sameIn(f.values)).without(m.Marked.has)
+	// written holds the values of this file that a broker has written. The marks say which those
+	// are. Release 0.4.0 made no marks, so for its values only the previous state can tell.
+	writtenEarlier := m.Written.with(m.Replaced.sameIn(f.values))
+	writtenWithoutMark := writtenEarlier.without(m.Marked.has)
 	written := writtenWithoutMark.with(f.marked()).sameIn(f.values)
 
 	pending := edits{}
-	for key, value := range f.values.only(m.File.has) { // A key of a newer release is no edit.
+	// A key that the last start did not know has come with a newer release, and is no edit.
+	for key, value := range f.values.only(m.File.has) {
 		last, wasPending := m.Pending[key]
 		switch {
 		case wasPending && value == last.Value: // The edit goes on.
@@ -63,7 +65,7 @@ func (m localState) next(f file) localState {
 		case wasPending && value == last.Before: // The operator has undone the edit.
 		case wasPending: // The operator has replaced the edit by another.
 			pending[key] = edit{Value: value, Before: last.Before}
-		case m.isEdited(f, key) || m.Edits.has(key):
+		case m.isEdited(f, key) || m.Edits.has(key): // The edit is new, or left by release 0.4.0.
 			pending[key] = edit{Value: value, Before: m.File[key]}
 		}
 	}
@@ -89,6 +91,8 @@ func (m localState) isEdited(f file, key string) bool {
 		adoptedByOperator := m.Marked.has(key) && value == m.Marked[key]
 		return value != m.File[key] || adoptedByOperator
 	}
+	// A new copy of the original would have no mark, so this is the file of the last run. Any other
+	// value than that of the last start is an edit.
 	atLastStart, wasWritten := m.Started[key]
 	if !wasWritten {
 		atLastStart = m.File[key]

@@ -238,9 +238,9 @@ func (s *Service) logMajorityEdits(ctx context.Context) error {
 	won := majority(votes)
 	// A replica with weaker access control than the rows refuses clients. That must not happen to
 	// the master, so stricter access control waits until the master's own file has it.
-	mine := values(s.Values()).with(own)
-	rowsAfterwards := mine.with(rows).with(won)
-	if len(mine.weakerThan(rowsAfterwards)) > 0 {
+	masterValues := values(s.Values()).with(own)     // With its own edits that wait.
+	groupValues := masterValues.with(rows).with(won) // As they are once the winners are logged.
+	if len(masterValues.weakerThan(groupValues)) > 0 {
 		won = won.without(isProtection)
 	}
 	var voters []string

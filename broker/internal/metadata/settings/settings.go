@@ -219,10 +219,11 @@ func (s *Service) wantedLocked() values {
 	for key, e := range s.local.Pending {
 		appliesAtStart := needsRestart(key) && !isProtection(key)
 		switch {
-		case s.unloggedAckRule.has(key):
+		case s.unloggedAckRule.has(key): // The command outranks the edit.
 		case !waiting.has(key) || appliesAtStart:
 			wanted[key] = e.Value
-		case !wanted.has(key) && !isProtection(key): // Without a row, the file's edit would be in force.
+		case !wanted.has(key) && !isProtection(key):
+			// The edit waits, and no row overrides it in the file. Its former value must do that.
 			wanted[key] = e.Before
 		}
 	}
@@ -230,8 +231,9 @@ func (s *Service) wantedLocked() values {
 }
 
 // exemptionsLocked returns the exemptions from access control that are to be in force. They are
-// those of the file, except that the row stays in force while an edit that weakens it waits. The
-// replica would otherwise refuse clients, and a rolling restart would never reach the next one.
+// those of the file, except that the row stays in force while an edit that weakens it waits. A
+// replica with weaker access control than the rows refuses clients. A rolling restart would then
+// stop at the first replica, and the edit would never get its majority.
 func (s *Service) exemptionsLocked() values {
 	exemptions := s.file.values.only(isExemption)
 	rows := s.local.Rows

@@ -15,10 +15,11 @@
 //     broker then deletes the segment. In a group, the master logs the offset below which the log
 //     has expired ([Group]), and every replica deletes up to there once that record is confirmed.
 //  2. Space. With cleanFileForciblyEnable, a replica whose disk is above
-//     diskSpaceCleanForciblyRatio or nearly out of segments deletes the oldest one, whatever its
-//     age, and without asking the master. The messages have not expired by that: the replica reads
-//     them from another one, and fetches the segment again later. They are lost when no replica in
-//     reach has the segment, which [Group] then logs. On a single broker they are lost at once.
+//     diskSpaceCleanForciblyRatio deletes the oldest segment, whatever its age, and without asking
+//     the master. While a pin exists, so does one with room for fewer than four more segments.
+//     The messages have not expired by that: the replica reads them from another one, and fetches
+//     the segment again later. They are lost when no replica in reach has the segment, which
+//     [Group] then logs. On a single broker they are lost at once.
 //
 // A replica that is short of space also applies the age rule by itself. So does every replica below
 // format level 4 or behind a Java master, and for its local copies of segments in cold storage.
@@ -29,12 +30,16 @@
 //     messages that are not acknowledged pin their segment. The master first copies them to the
 //     end of the log (packages relocate, waiting and internal/storage/projection/pins). It does
 //     not copy messages that were popped in order, popped ones beyond their share of the disk, or
-//     any that are too large.
+//     any that are too large. Those are deleted with their segment. It makes no copies for a
+//     replica whose log is more than three quarters pinned, which then keeps the segment.
 //   - Cold storage. While it is on, a segment stays until its object is uploaded. Its messages then
 //     live until the object expires, after coldStoreReservedTime or the longest reserve.time of any
-//     topic, whichever is longer (package archive).
+//     topic, whichever is longer, or until coldStoreDeleteAll deletes them all (package archive).
 //   - Checkpoints. All state that was derived from the segment is saved first. In a compacted
 //     topic, that includes the last message of each key (package kinds/compact).
+//
+// A follower that must make room may in some cases delete a segment that is pinned or not uploaded.
+// Package store/internal/retention names these exceptions.
 //
 // # When a message is gone for clients before its segment
 //
@@ -56,7 +61,8 @@
 //   - While a group has replicas, the offset below which its log has expired never falls. Every
 //     master goes on from it, so a failover changes nothing for consumers.
 //   - Age is judged by clock.ExpiryMs of the group's time, which trails a step of the clock that no
-//     other replica confirms. Only an operator's request and a full disk do not wait for it.
+//     other replica confirms. Two cases do not wait for it: an operator's request, and the oldest
+//     segment of a replica that is short of space, even if its disk is not full yet.
 //   - fileReservedTime is the group's value. It counts as unlimited on a replica that has not
 //     learned that value since its start (package metadata/settings).
 //   - The offset that follows from reserve.time is computed anew in each pass, so a wrong clock or

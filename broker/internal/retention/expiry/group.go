@@ -28,11 +28,13 @@ const unset = -1
 //   - The master's store finds a segment old enough, and posts its end as pins.Board.Aged.
 //   - No replica has the segment any more. Consumers would otherwise wait for messages that all
 //     replicas have deleted for lack of space. The largest disk thus decides how much the group
-//     keeps. A replica that is away counts for pins.AbsenceLimit, and with fixed roles the master
-//     also waits that long after its own start.
+//     keeps. A replica that is away counts for pins.AbsenceLimit. A new master waits until all
+//     replicas have reported, or for that long. It always waits that long if their number is
+//     unknown.
 //
-// A store follows the offset, in place of its own age rule, as soon as its state has one. The first
-// one is logged when half a segment is written, which is before anything can be deleted.
+// A store follows the offset, in place of its own age rule, as soon as its state has one. A new
+// group logs the first one when half a segment is written, before anything can be deleted. A broker
+// that is upgraded or gets replicas later may have deleted segments by then.
 type Group struct {
 	Clock     clock.Clock
 	Log       *zap.Logger
@@ -104,20 +106,23 @@ func (g *Group) next(logged int64, since time.Time) int64 {
 		return logged
 	}
 	replicas := g.Replicas()
-	// allReported is also set once the master has waited long enough for the silent followers.
+	// lowestStart is the lowest start of the followers' logs. allReported is also set once the
+	// master has waited long enough for the silent followers.
 	lowestStart, allReported := g.Pins.LowestStart(since, replicas)
 
-	// A follower may have segments that this master has deleted for lack of space, and the first
-	// offset would make it delete them. If the number of replicas is unknown, one report has to
-	// suffice.
+	// The first offset states where the logs begin. If this master has deleted segments, a follower
+	// may still have them, and too high an offset would make it delete them. So the master waits
+	// for the reports. If the number of replicas is unknown, one report has to suffice.
+	isFirst := logged == unset
+	hasDeleted := g.CommitLog.Min() > 0
 	oneReportSuffices := replicas <= 0 && lowestStart != pins.Unlimited
 	awaitsReports := !allReported && !oneReportSuffices
-	if logged == unset && awaitsReports && g.CommitLog.Min() > 0 {
+	if isFirst && hasDeleted && awaitsReports {
 		return unset
 	}
-	if allReported || logged == unset { // What no replica has any more has expired.
-		lowestStart = min(lowestStart, g.CommitLog.Min())
-		logged = max(logged, lowestStart-lowestStart%g.CommitLog.SegmentSize())
+	if allReported || isFirst { // What no replica has any more has expired.
+		groupStart := min(lowestStart, g.CommitLog.Min())
+		logged = max(logged, groupStart-groupStart%g.CommitLog.SegmentSize())
 	}
 	return max(logged, g.Pins.Aged.Load())
 }

@@ -76,7 +76,7 @@ type Board struct {
 	// connected to, or 0 without one.
 	MasterEnd atomic.Int64
 	// Lacking is the number of bytes before the start of this replica's log that have not expired in
-	// its group. Such a replica is elected last.
+	// its group. Among equally healthy candidates, an election prefers the one that lacks least.
 	Lacking atomic.Int64
 	// Aged is the offset below which the policy of this master makes the log due by age, or 0.
 	Aged atomic.Int64

@@ -33,7 +33,7 @@ func (r Room) Valid() bool {
 
 // futile reports whether the replica waits for copies that would free too little. Copying a log
 // that is three quarters pinned writes three bytes for each that it frees, and a fuller one would be
-// copied without end. Admission keeps the pinned records below half of Capacity.
+// copied without end. The shares that admission grants add up to three quarters of Capacity.
 func (r Room) futile(end, pinnedBytes int64) bool {
 	return r.Below > 0 && pinnedBytes > min(end-r.Start, r.Capacity)/4*3
 }
