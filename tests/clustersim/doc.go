@@ -34,6 +34,7 @@
 //	retention   disks of about a hundred segments, with timers and transactions that retention passes,
 //	            consumers just ahead of it, flipped bits, and sometimes a faulty bucket
 //
+// Each seed takes about half of the workload's flows, which include order by key and broadcasts.
 // Only the first profile has faults that may lose what was answered. TestMistakes and TestMistakeSeeds make
 // one mistake of an operator in each run, and no other fault.
 //

@@ -26,6 +26,9 @@ func scenarios() map[string]scenario {
 	}
 	twoCopies := with(func(t *topology) { t.copies = 2 })
 	lossless := with(func(t *topology) { t.lossless = true })
+	keysAndMembers := with(func(t *topology) {
+		t.level5, t.allServed, t.kinds = true, true, []string{"keyed", "keyed-switching", "broadcast"}
+	})
 	fixedPair := topology{replicas: 2, fixed: true, copies: 2, lossless: true}
 	return map[string]scenario{
 		"DeposedMasterConfirmsNothing":     {three, func(s *sim) { s.deposeLoneMaster(false) }},
@@ -62,6 +65,8 @@ func scenarios() map[string]scenario {
 		},
 		"EmptiedStoresAreNewReplicas": {with(func(t *topology) { t.separateID = true }), (*sim).emptyAllStores},
 
+		"KeysAndMembersSurviveFailovers": {keysAndMembers, (*sim).killMastersInTurn},
+
 		"ReplicasDeriveTheSameContent": {three, (*sim).awaitComparison},
 		"LostMessageIsReported":        {smallDisks(false, 80), (*sim).damageOnlyCopy},
 		"SlavesReportAnAbsentMaster":   {fixedPair, (*sim).stopFixedMaster},
@@ -95,6 +100,17 @@ func TestScenarios(t *testing.T) {
 }
 
 func (s *sim) followers() []*server { return without(s.brokers, s.master()) }
+
+// killMastersInTurn gives each master the time to log the positions of a broadcast's members.
+func (s *sim) killMastersInTurn() {
+	for range 3 {
+		time.Sleep(between(s.rng, 5*time.Second, 7*time.Second))
+		master := s.master()
+		s.kill(master)
+		s.await(recoveryTime, func() bool { return s.master() != master && s.serving() })
+		s.release(master)
+	}
+}
 
 // delayFollower makes the acknowledgements of one follower late for a while.
 func (s *sim) delayFollower(stays bool) {

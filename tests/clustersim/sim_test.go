@@ -76,7 +76,7 @@ func runSeeds(t *testing.T, seeds []uint64, voidPercent int) {
 // TestWithoutFaults shows that each workload makes progress, and that the checks see all of them.
 func TestWithoutFaults(t *testing.T) {
 	t.Parallel()
-	top := topology{replicas: 3, controllers: 3, allServed: true}
+	top := topology{replicas: 3, controllers: 3, level5: true, allServed: true}
 	r := simulate(t, 1, top, func(*sim) { time.Sleep(8 * time.Second) })
 	if len(r.Exempted) > 0 {
 		t.Errorf("a run without faults needs the exemptions %v", r.Exempted)

@@ -54,6 +54,7 @@ type topology struct {
 	diskFaults bool // Most faults are those of storeFault.
 	lossless   bool // The faults are such that every promise holds, whatever the oracle would allow.
 	someKinds  bool // The workload has only some kinds of message.
+	level5     bool // The workload may order by key and broadcast.
 	allServed  bool // Each flow and each setting of the workload must make progress.
 	// kinds is set in a run with an operator's mistake. It names the flows and settings of the workload.
 	kinds []string
@@ -86,6 +87,7 @@ func drawTopology(rng *rand.Rand, profile string) topology {
 		}
 	}
 	t.lossless, t.someKinds = profile != "elections", true
+	t.level5 = true
 	return t
 }
 

@@ -36,7 +36,12 @@ func (s *sim) flows() ([]workload.Flow, []workload.Setting) {
 		needsLevel3 := strings.HasPrefix(name, "lmq") || slices.Contains([]string{"lite", "compacted", "emptied"}, name)
 		return name == mainFlow || (s.level != format.Level2 || !needsLevel3) && (!s.someKinds || s.rng.IntN(2) == 0)
 	}
-	flows := filter(workload.Flows(), func(f workload.Flow) bool { return wanted(f.Name) })
+	flows := workload.Flows()
+	if s.level5 { // Until an upgrade is finished, no key can pass another.
+		usable := func(f workload.Flow) bool { return s.level == 0 || f.Name != "keyed" }
+		flows = append(flows, filter(workload.Level5Flows(), usable)...)
+	}
+	flows = filter(flows, func(f workload.Flow) bool { return wanted(f.Name) })
 	settings := filter(workload.Settings(), func(v workload.Setting) bool { return wanted(v.Name) })
 	for i := range flows {
 		flows[i].Pause *= s.pace()

@@ -116,10 +116,13 @@ func (c *checker) checkLedger(l *Ledger, created Span, cutoff time.Time) {
 	}
 	c.checkPlaces(l)
 	for _, consumer := range consumers {
-		if consumer.pops() {
+		if consumer.pops() && !consumer.broadcasts() { // A new master repeats messages to members.
 			c.checkLeases(l, consumer)
 		}
-		if consumer != Popping && !l.Kind.Held() {
+		keepsOrder := consumer.popsInOrder() || !consumer.pops()
+		if consumer.ordersByKey() {
+			c.checkKeys(l, consumer)
+		} else if keepsOrder && !l.Kind.Held() {
 			c.checkOrder(l, consumer)
 		}
 	}
@@ -182,7 +185,7 @@ func (c *checker) checkArrival(l *Ledger, m *Message, consumers []Consumer) {
 	}
 	for _, consumer := range consumers {
 		done := slices.ContainsFunc(m.deliveriesTo(consumer), func(d *Delivery) bool { return d.Consumed })
-		if !c.broken(Delivered, !done) {
+		if !l.owes(consumer, m) || !c.broken(Delivered, !done) {
 			continue
 		}
 		b := Breach{Promise: Delivered, Span: promised, Message: m, Consumer: consumer}
@@ -306,19 +309,34 @@ func (c *checker) checkLeases(l *Ledger, consumer Consumer) {
 		}
 		deliveries := m.deliveriesTo(consumer)
 		for i, d := range deliveries {
-			if consumer != Popping {
+			if consumer.popsInOrder() && !consumer.ordersByKey() {
 				c.checkBlocked(l.Messages[max(0, n-maxPop*int(l.Queues)):n], d, i == 0)
 			}
-			returns := i+1 < len(deliveries)
-			switch {
-			case d.Ack.Succeeded():
-				if c.broken(AckHolds, returns) {
-					c.add(shownBy(AckHolds, m, deliveries[i+1], d.Request, d.Ack), "the message was delivered again")
-				}
-			case returns && c.broken(Hidden, deliveries[i+1].End.Before(d.hiddenUntil.Add(-timestampSlack))):
-				c.add(shownBy(Hidden, m, deliveries[i+1], d.Request, d.Extension), "the message was delivered again")
-			}
+			c.checkReturn(m, d, deliveries[i+1:])
 		}
+	}
+}
+
+// checkReturn judges the deliveries that have arrived after d. The pop of another member can
+// overlap d or its ack, and the broker may have served that pop first.
+func (c *checker) checkReturn(m *Message, d *Delivery, later []*Delivery) {
+	if d.Ack.Succeeded() {
+		i := slices.IndexFunc(later, func(e *Delivery) bool { return !e.Begin.Before(d.Ack.End) })
+		if c.broken(AckHolds, i >= 0) {
+			c.add(shownBy(AckHolds, m, later[i], d.Request, d.Ack), "the message was delivered again")
+			return
+		}
+	}
+	if len(later) == 0 {
+		return
+	}
+	next := later[0]
+	hiddenUntil := d.hiddenUntil
+	if next.Begin.Before(d.End) && next.hiddenUntil.Before(hiddenUntil) {
+		hiddenUntil = next.hiddenUntil
+	}
+	if c.broken(Hidden, next.End.Before(hiddenUntil.Add(-timestampSlack))) {
+		c.add(shownBy(Hidden, m, next, d.Request, d.Extension), "the message was delivered again")
 	}
 }
 

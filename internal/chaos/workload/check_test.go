@@ -88,6 +88,28 @@ func TestCheck(t *testing.T) {
 	f("back too soon", func() { a.Deliveries[1].hiddenUntil = at(31).Begin; again(Orderly, 0) }, Hidden)
 	f("not blocked", func() { a.Deliveries[1].Consumed = false; again(Orderly, 0) }, Blocks)
 
+	byKey := func(c Consumer, change func(former, next *Delivery)) func() {
+		return func() {
+			a.Flow.Consumers, b.Number = []Consumer{c}, keysPerQueue
+			a.Deliveries, b.Deliveries = []Delivery{delivery(c, 20, 0)}, []Delivery{delivery(c, 22, 1)}
+			a.Deliveries[0].consumedAt = at(21).Begin
+			change(&a.Deliveries[0], &b.Deliveries[0])
+		}
+	}
+	early := func(_, next *Delivery) { next.Request = at(19) }
+	together := func(former, next *Delivery) { next.Request = former.Request }
+	f("a key waits", byKey(Keyed, func(_, _ *Delivery) {}))
+	f("a key does not wait", byKey(Switching, early), KeyWaits)
+	f("another key passes", func() { byKey(Keyed, early)(); b.Number = 1 })
+	f("a batch has a key twice", byKey(Keyed, together), KeyWaits)
+	f("a batch by queue has a key twice", byKey(Switching, together))
+	f("a pop overlaps a late ack", byKey(Keyed, func(former, _ *Delivery) { former.Ack = at(30); again(Keyed, 0) }))
+	lateMember := func(joined int) func() {
+		return func() { a.Flow.Consumers, h.Ledgers[0].lateJoined = []Consumer{LateMember}, at(joined).Begin }
+	}
+	f("sent before the join", lateMember(3))
+	f("sent after the join", lateMember(1), Delivered)
+
 	reads := func(first Request, version int) func() {
 		return func() { h.Accesses[Slot{}] = []Access{{first, true, 1}, {at(2), true, 2}, {at(3), false, version}} }
 	}

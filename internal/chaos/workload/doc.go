@@ -14,6 +14,7 @@
 //	setting.go   offsets, locks, topics and other values that must stay as they were set
 //	workload.go  starts, sweeps and finishes a run
 //	produce.go, pull.go, pop.go   the clients
+//	keys.go, members.go   the clients that order by key, and those of a broadcast
 //	history.go, promise.go, check.go   the record and its checker
 //
 // Each producer, each consumer of a queue and each setting has a goroutine, which Close ends. The

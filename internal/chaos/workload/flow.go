@@ -17,6 +17,7 @@ const (
 	Plain        Kind = iota
 	Batch             // Several messages share a request.
 	Deduplicated      // Each message is sent again after some later ones.
+	Sharded           // Each message has a sharding key.
 	Lite              // The messages go to the lite topics of a parent.
 	Invalid           // The broker must refuse each message.
 	DelayLevel        // The delay must be one of the default levels up to a minute.
@@ -41,6 +42,15 @@ const (
 	Popping     Consumer = "popping"     // It lets some leases expire, and extends others.
 	Orderly     Consumer = "orderly"     // It pops in order, and fails on some messages.
 	Subscribing Consumer = "subscribing" // It is Orderly for lite topics, and subscribes only once.
+	Keyed       Consumer = "keyed"       // Its two members pop with order.by=key, and fail on some messages.
+	Switching   Consumer = "switching"   // It is Keyed, but its order changes between key and queue.
+)
+
+// The members of the broadcasting consumer group. Only one flow of a workload may have them.
+const (
+	OrderlyMember Consumer = "orderly" + memberOf + broadcastGroup // It behaves as Orderly does.
+	MovingMember  Consumer = "moving" + memberOf + broadcastGroup  // Its proxy restarts now and then.
+	LateMember    Consumer = "late" + memberOf + broadcastGroup    // It joins during the run.
 )
 
 // auditOf separates the two parts in the name of a consumer that audits a replica.
@@ -55,7 +65,11 @@ func (c Consumer) Audits() string {
 	return addr
 }
 
-func (c Consumer) pops() bool { return c == Popping || c == Orderly || c == Subscribing }
+func (c Consumer) pops() bool { return c == Popping || c.popsInOrder() || c.broadcasts() }
+
+func (c Consumer) popsInOrder() bool {
+	return c == Orderly || c == Subscribing || c == OrderlyMember || c.ordersByKey()
+}
 
 // Flow is a producer of one kind of message, with its topic and its consumer groups.
 type Flow struct {
@@ -105,6 +119,23 @@ func Flows(names ...string) []Flow {
 		flows[i].Pause = 400 * time.Millisecond
 	}
 	return named(flows, names, func(f Flow) string { return f.Name })
+}
+
+// Level5Flows returns the flows whose consumers need format level 5. Below it, a broker orders by
+// queue, which is not enough for "keyed", and lets the members of "broadcast" wait.
+func Level5Flows() []Flow {
+	flows := []Flow{
+		{Name: "keyed", Consumers: []Consumer{Keyed}},
+		{Name: "keyed-switching", Consumers: []Consumer{Switching}},
+		{Name: "broadcast", Consumers: []Consumer{OrderlyMember, MovingMember, LateMember}},
+	}
+	for i := range flows {
+		flows[i].Kind = Sharded
+		flows[i].Queues = 2
+		flows[i].Repeat = true
+		flows[i].Pause = 200 * time.Millisecond
+	}
+	return flows
 }
 
 // named returns the items with those names, or all if there are no names.

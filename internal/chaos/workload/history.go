@@ -87,7 +87,8 @@ type Delivery struct {
 	Extension   Request // It has succeeded within the invisible time, or is zero.
 	Ack         Request // It is zero unless the broker has promised that the message does not return.
 	hiddenUntil time.Time
-	maybeKnown  bool // The message may have been in a reply that was lost.
+	consumedAt  time.Time // It is the start of the ack, whatever has become of that.
+	maybeKnown  bool      // The message may have been in a reply that was lost.
 }
 
 // fate is the decision about a message that can be withdrawn.
@@ -206,6 +207,8 @@ type Ledger struct {
 	strays []Delivery
 	skips  []skip
 	Totals Totals
+	// lateJoined is when a broker has first answered LateMember.
+	lateJoined time.Time
 }
 
 // skip is a reply that has moved a consumer over offsets whose messages it has not received.

@@ -25,11 +25,14 @@ const (
 	maxPop        = 16
 )
 
-// popper is the only member of a consumer group that pops, so no pop overlaps an acknowledgement.
+// popper is a client that pops. It is the only one of its Consumer unless that orders by key, so
+// otherwise no pop overlaps an acknowledgement.
 type popper struct {
+	membership
 	w        *Workload
 	ledger   *Ledger
 	consumer Consumer
+	prefix   string // It keeps the attempt ids of a consumer's poppers apart.
 	attempts int
 	received int64
 	// For each queue, no offset from ends on has arrived, and none from unseenEnds on was in a lost reply.
@@ -39,8 +42,8 @@ type popper struct {
 // lease is a message that the consumer holds.
 type lease struct {
 	message  *Message
-	delivery int  // It is the index in message.Deliveries.
-	first    bool // The consumer has not had the message before.
+	delivery int // It is the index in message.Deliveries.
+	earlier  int // The consumer has had the message this many times before.
 	handle   receipt.Handle
 	expires  time.Time
 }
@@ -57,14 +60,33 @@ func (w *Workload) subscribe(addr string, l *Ledger) error {
 		cluster.Request{Code: code.LiteSubscriptionCtl, Body: fastjson.Marshal(data)})
 }
 
+func (w *Workload) startPoppers(l *Ledger, c Consumer) {
+	w.consumers.Go((&popper{w: w, ledger: l, consumer: c, membership: newMembership()}).run)
+	if c.ordersByKey() {
+		w.consumers.Go((&popper{w: w, ledger: l, consumer: c, prefix: "second-"}).run)
+	}
+	if c == Switching {
+		w.producers.Go(w.keepSwitching)
+	}
+}
+
 func (p *popper) run() {
+	if p.consumer == LateMember {
+		clock.Pause(p.w.running, p.w.about(lateJoin))
+		p.membership = newMembership()
+	}
 	p.ends = map[int32]int64{}
 	p.unseenEnds = map[int32]int64{}
 	for clock.Pause(p.w.running, p.w.about(pollPause)) {
-		if leases := p.take(); p.consumer == Popping {
-			p.settle(leases)
-		} else {
+		switch leases := p.take(); {
+		case p.consumer.ordersByKey():
+			p.settleByKey(leases)
+		case p.consumer.popsInOrder():
 			p.settleInOrder(leases)
+		case p.consumer.broadcasts():
+			p.settleAsMember(leases)
+		default:
+			p.settle(leases)
 		}
 	}
 }
@@ -79,6 +101,7 @@ func (p *popper) take() (leases []lease) {
 		}
 		return nil
 	}
+	p.noteJoin(reply)
 	records := parseRecords(reply.Body)
 	handles := p.handles(reply, records)
 	for i, r := range records {
@@ -94,7 +117,7 @@ func (p *popper) take() (leases []lease) {
 			rank: p.received, hiddenUntil: l.expires, maybeKnown: at.Offset < p.unseenEnds[at.Queue],
 		}, i < len(handles))
 		if l.message != nil {
-			w.Inspect(func(*History) { l.first = len(l.message.deliveriesTo(p.consumer)) == 1 })
+			w.Inspect(func(*History) { l.earlier = len(l.message.deliveriesTo(p.consumer)) - 1 })
 			leases = append(leases, l)
 		}
 	}
@@ -102,13 +125,13 @@ func (p *popper) take() (leases []lease) {
 }
 
 func (p *popper) topicOf(h receipt.Handle) string {
-	return h.Source.Topic(string(p.consumer), p.ledger.Topic)
+	return h.Source.Topic(p.consumer.group(), p.ledger.Topic)
 }
 
 func (p *popper) popRequest(limit int32) cluster.Request {
 	p.attempts++
-	group := string(p.consumer)
-	attempt := strconv.Itoa(p.attempts)
+	group := p.consumer.group()
+	attempt := p.prefix + strconv.Itoa(p.attempts)
 	invisibleMs := InvisibleTime.Milliseconds()
 	if p.consumer == Subscribing {
 		return cluster.Request{Code: code.PopLiteMessage, Header: &header.PopLiteMessageRequest{
@@ -116,10 +139,10 @@ func (p *popper) popRequest(limit int32) cluster.Request {
 			InvisibleTime: invisibleMs, PollTime: p.w.draw(500), AttemptID: attempt,
 		}}
 	}
-	return cluster.Request{Code: code.PopMessage, Header: &header.PopMessageRequest{
+	return cluster.Request{Code: code.PopMessage, Header: p.asMember(&header.PopMessageRequest{
 		ConsumerGroup: group, Topic: p.ledger.Topic, QueueID: -1, MaxMsgNums: limit, InvisibleTime: invisibleMs,
-		BornTime: time.Now().UnixMilli(), Order: p.consumer == Orderly, AttemptID: attempt,
-	}}
+		BornTime: time.Now().UnixMilli(), Order: p.consumer.popsInOrder(), AttemptID: attempt,
+	})}
 }
 
 // handles builds the handles of popped messages as Java's MQClientAPIImpl does, up to the first one that
@@ -169,14 +192,15 @@ func (p *popper) handles(reply *remoting.Reply, records []message.View) (handles
 func (p *popper) settle(leases []lease) {
 	var late []lease
 	for _, l := range leases {
+		first := l.earlier == 0
 		switch turn := l.message.Number % 24; {
-		case l.first && turn%6 == 1:
-		case l.first && turn%6 == 2:
+		case first && turn%6 == 1:
+		case first && turn%6 == 2:
 			p.extend(l)
-		case l.first && turn == 9:
+		case first && turn == 9:
 			p.extend(l)
 			late = append(late, l)
-		case l.first && turn == 21:
+		case first && turn == 21:
 			late = append(late, l)
 		default:
 			p.ack(l, true)
@@ -193,7 +217,7 @@ func (p *popper) settle(leases []lease) {
 func (p *popper) settleInOrder(leases []lease) {
 	binding := true
 	for _, l := range leases {
-		failsOnPurpose := l.first && l.message.Number%8 == 3
+		failsOnPurpose := l.earlier == 0 && l.message.Number%8 == 3
 		if failsOnPurpose || !p.ack(l, binding) {
 			binding = false
 		}
@@ -202,7 +226,7 @@ func (p *popper) settleInOrder(leases []lease) {
 
 func (p *popper) ack(l lease, binding bool) (ok bool) {
 	h := &header.AckMessageRequest{
-		ConsumerGroup: string(p.consumer), Topic: p.topicOf(l.handle), Offset: l.handle.Offset,
+		ConsumerGroup: p.consumer.group(), Topic: p.topicOf(l.handle), Offset: l.handle.Offset,
 	}
 	if p.consumer == Subscribing {
 		h.LiteTopic = fmt.Sprint(l.handle.QueueID)
@@ -210,11 +234,14 @@ func (p *popper) ack(l lease, binding bool) (ok bool) {
 	}
 	h.QueueID = l.handle.QueueID
 	h.ExtraInfo = l.handle.String()
-	_, request := p.w.call(p.w.cfg.Target(), cluster.Request{Code: code.AckMessage, Header: h})
+	// Another popper can get the next message of the key before this one has the answer.
+	p.w.Inspect(func(*History) { l.message.Deliveries[l.delivery].consumedAt = time.Now() })
+	_, request := p.w.call(p.w.cfg.Target(), cluster.Request{Code: code.AckMessage, Header: p.asMember(h)})
 	p.w.Inspect(func(*History) {
 		d := &l.message.Deliveries[l.delivery]
 		d.Consumed = true
-		if binding && request.Succeeded() {
+		late := p.consumer == Switching && request.End.After(l.expires) // Its batch may have been repeated.
+		if binding && !late && request.Succeeded() {
 			d.Ack = request
 		}
 	})

@@ -173,6 +173,8 @@ func (w *Workload) properties(m *Message) (props []byte) {
 		add(message.PropMultiDispatch, m.Flow.lmq())
 	}
 	switch m.Flow.Kind {
+	case Sharded:
+		add(message.PropShardingKey, m.shardingKey())
 	case Lite:
 		add(rocketmq.PropLiteTopic, m.Queue())
 	case Invalid:

@@ -21,6 +21,7 @@ const (
 	Hidden       Promise = "a popped message stays hidden for its invisible time"
 	AckHolds     Promise = "an acknowledged pop does not come back"
 	Blocks       Promise = "an ordered pop waits for the messages before it"
+	KeyWaits     Promise = "a message waits for the acknowledgement of the one before it with its key"
 	SettingHolds Promise = "a setting that was answered stays in force"
 	StatusIsTrue Promise = "status says that all is well only if it is"
 	// AccountIsTrue is the converse of the exemption Missed.
@@ -30,7 +31,7 @@ const (
 // Promises lists all of them.
 var Promises = []Promise{
 	Delivered, Intact, KeepsOffset, InOrder, Once, NotEarly, Withheld, NotLate, Hidden, AckHolds, Blocks,
-	SettingHolds, StatusIsTrue, AccountIsTrue,
+	KeyWaits, SettingHolds, StatusIsTrue, AccountIsTrue,
 }
 
 // Exemption is a reason for which a promise need not hold. Its value is the sentence of

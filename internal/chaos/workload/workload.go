@@ -15,6 +15,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -87,15 +88,12 @@ func New(ctx context.Context, cfg Config) *Workload {
 func (w *Workload) Create(addr string) error {
 	begin := time.Now()
 	var topics []*body.TopicConfig
-	groups := map[Consumer]map[string]string{Prompt: nil}
+	groups := map[string]map[string]string{Prompt.group(): nil}
 	for _, l := range w.history.Ledgers {
 		topics = append(topics, newTopic(l.Topic, l.Queues, l.attributes()))
 		for _, c := range l.Consumers {
-			groups[c] = nil
-			switch c {
-			case Subscribing:
-				groups[c] = map[string]string{"+lite.bind.topic": l.Topic}
-			case Retrying:
+			groups[c.group()] = c.attributes(l.Topic)
+			if c == Retrying {
 				topics = append(topics, newTopic(retryTopic, 1, nil))
 			}
 		}
@@ -106,7 +104,7 @@ func (w *Workload) Create(addr string) error {
 		}
 	}
 	for name, attributes := range groups {
-		if err := w.cfg.Client.PutGroup(w.running, addr, newGroup(string(name), attributes)); err != nil {
+		if err := w.cfg.Client.PutGroup(w.running, addr, newGroup(name, attributes)); err != nil {
 			return fmt.Errorf("create the consumer group %s: %w", name, err)
 		}
 	}
@@ -135,6 +133,19 @@ func newTopic(name string, queues int32, attributes map[string]string) *body.Top
 	}
 }
 
+// attributes returns those of the consumer's group.
+func (c Consumer) attributes(topic string) map[string]string {
+	switch {
+	case c == Subscribing:
+		return map[string]string{"+lite.bind.topic": topic}
+	case c.ordersByKey():
+		return orderBy("key")
+	case c.broadcasts():
+		return map[string]string{"+" + schema.MessageModel: "broadcasting"}
+	}
+	return nil
+}
+
 func newGroup(name string, attributes map[string]string) *body.SubscriptionGroupConfig {
 	var group body.SubscriptionGroupConfig
 	group.SetDefaults()
@@ -150,7 +161,7 @@ func (w *Workload) Start() {
 	for _, l := range w.history.Ledgers {
 		for _, c := range l.Consumers {
 			if c.pops() {
-				w.consumers.Go((&popper{w: w, ledger: l, consumer: c}).run)
+				w.startPoppers(l, c)
 				continue
 			}
 			for _, p := range w.pullers(l, c) {
