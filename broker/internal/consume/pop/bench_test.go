@@ -7,7 +7,9 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokertest"
 	"github.com/castor-mq/castor/broker/internal/consume/pop"
 	"github.com/castor-mq/castor/broker/internal/consume/session"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/remoting/body"
 )
 
 // BenchmarkPop measures the storing, the pop and the ack of one message, without a network.
@@ -16,7 +18,25 @@ func BenchmarkPop(b *testing.B) {
 	b.Run("waiting", func(b *testing.B) { benchmarkPop(b, false) })
 }
 
-func benchmarkPop(b *testing.B, ready bool) {
+// BenchmarkIdleMember measures a pop of a broadcasting group that finds nothing in 1,024 queues.
+func BenchmarkIdleMember(b *testing.B) {
+	f, s := startForBenchmark(b)
+	f.PutTopic("T", 1024)
+	f.PutGroup("G", func(g *body.SubscriptionGroupConfig) {
+		g.Attributes = map[string]string{schema.MessageModel: "broadcasting"}
+	})
+	req := requestOf(nil)
+	req.Member = "a"
+	req.JoinedMs = startMs
+	for b.Loop() {
+		var outcome brokertest.Outcome[brokerapi.PopResult]
+		check.Must(s.Pop(brokerapi.Call{MayBlock: true}, req, &outcome))
+		s.Flush()
+		check.Must(outcome.Wait(b))
+	}
+}
+
+func startForBenchmark(b *testing.B) (*brokertest.Broker, *pop.Service) {
 	leases := pop.NewState()
 	f := brokertest.New(b, nil, leases.Projection())
 	sessions := session.New(session.Deps{
@@ -29,6 +49,11 @@ func benchmarkPop(b *testing.B, ready bool) {
 	})
 	f.Journal.Register("pop", s)
 	f.Start()
+	return f, s
+}
+
+func benchmarkPop(b *testing.B, ready bool) {
+	f, s := startForBenchmark(b)
 	f.PutTopic("T", 1)
 	f.PutGroup("G")
 	// Each pop may wait, because Put returns before the dispatch if the ticker is flushing.

@@ -9,7 +9,10 @@ import (
 	"strings"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/state"
@@ -20,7 +23,8 @@ import (
 //
 // A position lists the messages that were handed out and not acknowledged. So any copy, however
 // old, owes the member all that it has not acknowledged, and an old one only repeats messages. A
-// queue without a position is owed from the time of the join, which is logged at once.
+// queue without a position is owed from the join, which is logged at once. The proxy states the
+// time of the join. The master adds the end of its log, because clocks can be wrong or be set back.
 //
 // A note cannot be removed. A member therefore takes the first free seat of its group and topic,
 // and the note of that seat is emptied when it has left.
@@ -32,9 +36,8 @@ const (
 	// memberSaveInterval is how often positions are logged. A new master repeats what was
 	// acknowledged since.
 	memberSaveInterval = 5 * time.Second
-	// memberQuietMs is the time without a pop from which only its connection keeps a member.
-	memberQuietMs = 60_000
-	// memberPatienceMs is how long a member may be away, as it is while no proxy runs.
+	// memberPatienceMs is how long a member may be without a connection and a pop, as it is while
+	// no proxy runs. Each new master begins to count anew.
 	memberPatienceMs = 600_000
 )
 
@@ -48,8 +51,12 @@ type member struct {
 	memberKey
 	seat     int
 	joinedMs int64 // wall time
-	seenAt   int64 // lease time
-	queues   map[int32]*position
+	// logOffset is the dispatched end of the CommitLog at the member's first pop. All later
+	// messages are owed, whatever their store time.
+	logOffset int64
+	seenAt    int64 // lease time
+	queues    map[int32]*position
+	handouts  int // Invariant: it counts the open messages of all queues.
 }
 
 // position is the progress of a member in a queue.
@@ -66,8 +73,9 @@ type handout struct {
 
 // memberNote is the stored form of a member.
 type memberNote struct {
-	Client   string `json:"client"`
-	JoinedMs int64  `json:"joinedMs"`
+	Client    string `json:"client"`
+	JoinedMs  int64  `json:"joinedMs"`
+	LogOffset int64  `json:"logOffset"`
 	// Queues has for each queue the open offsets, and then the next one.
 	Queues map[int32][]int64 `json:"queues,omitempty"`
 }
@@ -127,36 +135,40 @@ func (m *master) membersLocked() map[memberKey]*member {
 		}
 		key := memberKey{groupTopic{group: group, topic: topic}, note.Client}
 		if m.roster.members[key] == nil {
-			m.roster.add(&member{
-				memberKey: key, seat: int(seat), joinedMs: note.JoinedMs, seenAt: m.now(), queues: note.positions(),
-			})
+			mb := &member{memberKey: key, seat: int(seat), seenAt: m.now()}
+			mb.restore(&note)
+			m.roster.add(mb)
 		}
 	})
 	return m.roster.members
 }
 
-func (n *memberNote) positions() map[int32]*position {
-	queues := map[int32]*position{}
-	for id, offsets := range n.Queues {
+// restore replaces the member's join and all its positions.
+func (mb *member) restore(note *memberNote) {
+	mb.joinedMs = note.JoinedMs
+	mb.logOffset = note.LogOffset
+	mb.queues = map[int32]*position{}
+	mb.handouts = 0
+	for id, offsets := range note.Queues {
 		p := &position{open: map[int64]*handout{}}
 		for _, offset := range offsets {
 			p.next = offset
 			p.open[offset] = &handout{}
 		}
 		delete(p.open, p.next)
-		queues[id] = p
+		mb.queues[id] = p
+		mb.handouts += len(p.open)
 	}
-	return queues
 }
 
 // joinLocked returns a member, and adds it if it is new. A proxy that has lost a member's session
 // states too late a time until another broker group corrects it. The member then starts again.
-func (m *master) joinLocked(key memberKey, joinedMs int64) (*member, error) {
+func (m *master) joinLocked(key memberKey, joinedMs, logOffset int64) (*member, error) {
 	mb := m.membersLocked()[key]
 	isNew := mb == nil
 	if isNew {
 		seats := m.roster.seats[key.groupTopic]
-		mb = &member{memberKey: key, seat: slices.Index(seats, nil)}
+		mb = &member{memberKey: key, seat: slices.Index(seats, nil), logOffset: logOffset}
 		if mb.seat < 0 {
 			mb.seat = len(seats)
 		}
@@ -171,17 +183,21 @@ func (m *master) joinLocked(key memberKey, joinedMs int64) (*member, error) {
 	}
 	mb.seenAt = m.now()
 	if isNew || joinedMs < mb.joinedMs {
-		mb.joinedMs = min(joinedMs, m.Clock.NowMs())
-		mb.queues = map[int32]*position{}
+		mb.restore(&memberNote{JoinedMs: min(joinedMs, m.Clock.NowMs()), LogOffset: mb.logOffset})
 		m.noteLocked(mb, mb.encode())
 	}
 	return mb, nil
 }
 
 func (mb *member) encode() string {
-	note := memberNote{Client: mb.client, JoinedMs: mb.joinedMs, Queues: map[int32][]int64{}}
+	note := memberNote{Client: mb.client, JoinedMs: mb.joinedMs, LogOffset: mb.logOffset, Queues: map[int32][]int64{}}
+	open := 0
 	for id, p := range mb.queues {
 		note.Queues[id] = append(slices.Sorted(maps.Keys(p.open)), p.next)
+		open += len(p.open)
+	}
+	if invariant.Enabled {
+		invariant.Check(open == mb.handouts, "a member counts %d of its %d open messages", mb.handouts, open)
 	}
 	text, _ := json.Marshal(note) // It holds only numbers and a string.
 	return string(text)
@@ -203,23 +219,28 @@ func (m *master) saveMembers(context.Context) (time.Duration, error) {
 	if len(members) == 0 {
 		return journal.Idle, nil
 	}
+	connected := map[string]map[string]bool{} // by group and client id
 	for _, mb := range members {
+		if connected[mb.group] == nil {
+			connected[mb.group] = m.connectedClients(mb.group)
+		}
 		if m.polls.Accepting() { // A planned switch waits for the log to stand still.
-			m.saveMember(mb)
+			m.saveMember(mb, connected[mb.group][mb.client])
 		}
 	}
 	m.batcher.Flush()
 	return memberSaveInterval, nil
 }
 
-func (m *master) saveMember(mb *member) {
-	m.mu.Lock()
-	quiet := m.now()-mb.seenAt > memberQuietMs
-	m.mu.Unlock()
-	connected := false
-	if quiet {
-		_, connected = m.Sessions.Consumer(mb.group, mb.client)
+func (m *master) connectedClients(group string) map[string]bool {
+	clients := map[string]bool{}
+	for _, consumer := range m.Sessions.Consumers(group) {
+		clients[consumer.ClientID] = true
 	}
+	return clients
+}
+
+func (m *master) saveMember(mb *member, connected bool) {
 	group := m.Meta.Group(mb.group)
 	wanted := group != nil && schema.Broadcasts(group.Attributes) && m.Meta.Topic(mb.topic) != nil
 
@@ -235,5 +256,21 @@ func (m *master) saveMember(mb *member) {
 	default:
 		m.roster.remove(mb)
 		m.noteLocked(mb, "")
+		if wanted {
+			m.logForgottenLocked(mb)
+		}
 	}
+}
+
+// logForgottenLocked warns only of unacknowledged messages, because each restart of an application
+// leaves a member behind.
+func (m *master) logForgottenLocked(mb *member) {
+	log := m.Log.Info
+	if mb.handouts > 0 {
+		log = m.Log.Warn
+	}
+	log("a client of a broadcasting consumer group has been disconnected for 10 minutes; its offsets are "+
+		"deleted, and its unacknowledged messages are not delivered again",
+		zap.String("group", mb.group), zap.String("topic", mb.topic), zap.String("client", mb.client),
+		zap.Int("unacknowledged", mb.handouts))
 }

@@ -1,6 +1,7 @@
 package pop
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
@@ -12,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/queue"
 )
 
 // maxHandouts is the number of unacknowledged messages from which a member gets no new ones of a
@@ -40,7 +42,7 @@ func (r *request) admitMember(topic *body.TopicConfig, group *body.SubscriptionG
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	key := memberKey{groupTopic{group: r.Group, topic: r.Topic}, r.Member}
-	r.member, err = m.joinLocked(key, r.JoinedMs)
+	r.member, err = m.joinLocked(key, r.JoinedMs, r.basis)
 	if err != nil {
 		return err
 	}
@@ -73,12 +75,11 @@ func (r *request) turnLocked(p *position) turn {
 	}
 	slices.Sort(t.again)
 	waitsForAck := r.Ordered && len(p.open) > 0
-	t.takeNew = r.member.handouts() < maxHandouts && !waitsForAck
+	t.takeNew = r.member.handouts < maxHandouts && !waitsForAck
 	return t
 }
 
-// memberPosition returns the member's position in a queue. The first one follows from the time of
-// the join.
+// memberPosition returns the member's position in a queue. The first one follows from the join.
 func (r *request) memberPosition(src *source) (_ *position, err error) {
 	m := r.master
 	mb := r.member
@@ -86,6 +87,7 @@ func (r *request) memberPosition(src *source) (_ *position, err error) {
 	m.mu.Lock()
 	p := mb.queues[id]
 	joinedMs := mb.joinedMs
+	logOffset := mb.logOffset
 	m.mu.Unlock()
 	if p != nil {
 		return p, nil
@@ -95,7 +97,7 @@ func (r *request) memberPosition(src *source) (_ *position, err error) {
 		if !r.Call.MayBlock {
 			return nil, brokerapi.ErrColdRead
 		}
-		p.next, err = m.Offsets.Store.OffsetByTime(src.queue, joinedMs, store.Lower)
+		p.next, err = m.firstOwed(src.queue, joinedMs, logOffset)
 		if err != nil {
 			return nil, unreadableError{err}
 		}
@@ -107,6 +109,14 @@ func (r *request) memberPosition(src *source) (_ *position, err error) {
 	}
 	mb.queues[id] = p
 	return p, nil
+}
+
+// firstOwed returns the first message that was stored at or after a time, or at or behind an offset
+// of the CommitLog.
+func (m *master) firstOwed(q *queue.Queue, storedMs, logOffset int64) (int64, error) {
+	byTime, timeErr := m.Offsets.Store.OffsetByTime(q, storedMs, store.Lower)
+	byOffset, offsetErr := q.Search(func(u queue.Unit) (bool, error) { return u.Phy >= logOffset, nil })
+	return min(byTime, byOffset), cmp.Or(timeErr, offsetErr)
 }
 
 // collectForMember reads one queue without the lock, and then hands out what it has read.
@@ -134,10 +144,13 @@ func (r *request) collectForMember(src *source) error {
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if now := r.turnLocked(p); now.next != t.next || !slices.Equal(now.again, t.again) {
+	current := r.turnLocked(p)
+	restarted := r.member.queues[src.key.QueueID] != p
+	if restarted || current.next != t.next || !slices.Equal(current.again, t.again) {
 		return errContended
 	}
 	p.next = next
+	wereOpen := len(p.open)
 	for _, offset := range gone {
 		delete(p.open, offset)
 	}
@@ -150,6 +163,7 @@ func (r *request) collectForMember(src *source) error {
 		h.due = m.now() + r.InvisibleMs
 		h.deliveries++
 	}
+	r.member.handouts += len(p.open) - wereOpen
 	r.Result.PopTimeMs = m.Clock.NowMs()
 	return nil
 }
@@ -247,21 +261,15 @@ func (m *master) ackForMemberLocked(ack *brokerapi.Ack) brokerapi.AckOutcome {
 	if mb.handoutOf(ack.QueueID, ack.Offset) == nil {
 		return brokerapi.AckOutcome{Stale: true}
 	}
-	wasFull := mb.handouts() >= maxHandouts
 	delete(mb.queues[ack.QueueID].open, ack.Offset)
-	for id := range mb.queues {
-		if wasFull || id == ack.QueueID {
+	mb.handouts--
+	m.offerToMemberLocked(mb, ack.QueueID)
+	if mb.handouts == maxHandouts-1 { // All queues have waited for this room.
+		for id := range mb.queues {
 			m.offerToMemberLocked(mb, id)
 		}
 	}
 	return brokerapi.AckOutcome{}
-}
-
-func (mb *member) handouts() (n int) {
-	for _, p := range mb.queues {
-		n += len(p.open)
-	}
-	return n
 }
 
 // changeForMemberLocked moves the time at which an open message is due, and reports whether there

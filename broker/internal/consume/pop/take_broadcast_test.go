@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/brokertest"
 	"github.com/castor-mq/castor/internal/format"
@@ -127,6 +129,36 @@ func TestBroadcast(t *testing.T) {
 		f.ack(first.own(0))
 		next.is("y")
 	})
+	broadcast(t, "counts the unacknowledged messages wherever they come and go", func(t *testing.T, f *fixture) {
+		early := f.joining("a")
+		a := f.joining("a")
+		f.send(strings.Repeat("x ", 2048+32))
+		takesAll := func(member option) {
+			for range 64 {
+				check.Equal(t, "messages", len(f.pop(member).Messages), 32)
+			}
+			f.pop(member).is(nothing)
+		}
+		takesAll(a)
+		takesAll(early)
+		f.Pass(saveInterval)
+		f.restart()
+		takesAll(early)
+		f.restart()
+		f.sendTo("T", 1, "y")
+		f.pop(early, tagged("y"), patiently).is("y")
+	})
+	broadcast(t, "owes a new queue what is stored after the clock was set back", func(t *testing.T, f *fixture) {
+		f.send("old")
+		f.StepMs.Store(time.Hour.Milliseconds())
+		a := f.joining("a")
+		f.pop(a).is(nothing)
+		f.StepMs.Store(0)
+		f.PutTopic("T", 3)
+		f.sendTo("T", 2, "x")
+		f.restart()
+		f.pop(a).is("x")
+	})
 	broadcast(t, "starts again from an earlier join", func(t *testing.T, f *fixture) {
 		early := f.joining("a")
 		f.send("x")
@@ -179,6 +211,26 @@ func TestMembersThatHaveLeft(t *testing.T) {
 		f.pop(f.joining("new")).is(nothing)
 		check.Equal(t, "the seat is used again", strings.Contains(f.seat(0), "new"), true)
 		f.pop(f.joining("busy")).is("x")
+	})
+	broadcast(t, "have ten minutes from their disconnection, and are logged", func(t *testing.T, f *fixture) {
+		a := f.joining("a")
+		f.send("x y")
+		f.pop(a).is("x y")
+		connection := new(brokertest.Session)
+		check.Must(f.sessions.Heartbeat(brokerapi.Call{Session: connection, MayBlock: true}, &body.HeartbeatData{
+			ClientID: "a", ConsumerDataSet: []body.ConsumerData{{GroupName: "G", ConsumeType: body.ConsumePop}},
+		}))
+		for range 10 {
+			f.Pass(saveInterval)
+		}
+		f.sessions.Disconnect(connection)
+		for range 119 {
+			f.Pass(saveInterval)
+		}
+		check.Equal(t, "the member is kept", f.seat(0) != "", true)
+		f.Pass(2 * saveInterval)
+		check.Equal(t, "seat", f.seat(0), "")
+		check.Equal(t, "warnings", f.logs.FilterField(zap.Int("unacknowledged", 2)).Len(), 1)
 	})
 	broadcast(t, "are all those of a group that has stopped broadcasting", func(t *testing.T, f *fixture) {
 		a := f.joining("a")
