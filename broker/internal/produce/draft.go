@@ -140,6 +140,11 @@ func (s *Service) draftBatch(
 		d.Flag = item.Flag
 		d.Body = item.Body
 		d.Properties = props.text
+		// A gRPC client does not choose between batches and single sends, so both must look alike.
+		if props.proxied && props.text[len(props.text)-1] == message.PropSeparator {
+			d.MoreProperties = s.brokerProps(s.deps.Config())
+			rocketmq.MakeRoom(d)
+		}
 	}
 	return nil
 }

@@ -25,6 +25,7 @@ type clientProps struct {
 	timer       timer.Request
 	transaction bool
 	ordered     bool // the message has a sharding key
+	proxied     bool // a proxy has sent the message for a gRPC client
 }
 
 // scan resets p from text, which it aliases unless reserved properties have to be removed. It
@@ -52,6 +53,8 @@ func (p *clientProps) scan(topic string, text message.Props) error {
 			p.priority = value
 		case message.PropShardingKey:
 			p.ordered = true
+		case rocketmq.PropBornHost:
+			p.proxied = true
 		case message.PropTimerDelaySec:
 			p.timer.DelaySec = value
 		case message.PropTimerDelayMs:
@@ -108,7 +111,8 @@ type cachedProps struct {
 	text []byte
 }
 
-// brokerProps returns the encoded properties that the broker adds to every single message.
+// brokerProps returns the encoded properties that the broker adds to every single message, and
+// to those of a proxy's batch.
 func (s *Service) brokerProps(cfg *conf.Broker) []byte {
 	if cached := s.addedProps.Load(); cached != nil && cached.cfg == cfg {
 		return cached.text

@@ -81,6 +81,15 @@ func TestBatchIsStoredMessageByMessage(t *testing.T) {
 		len(stored), string(stored[1].Body()), stored[1].Flag(), printed(stored[1].Properties()), f.counted())
 }
 
+func TestABatchFromAProxyHasThePropertiesOfSingleSends(t *testing.T) {
+	f := newFixture(t)
+	const proxied = rocketmq.PropBornHost + "=h"
+	f.send(single("", batchOf(proxied, "a=1")))
+	stored := f.Messages("T", 1)
+	expectProps(t, stored[0].Properties(), added+proxied)
+	expectProps(t, stored[1].Properties(), "a=1")
+}
+
 func TestABatchOfOrderedMessagesIsCountedAsFIFO(t *testing.T) {
 	f := newFixture(t)
 	f.send(single("", batchOf(message.PropShardingKey+"=g", message.PropShardingKey+"=h")))
