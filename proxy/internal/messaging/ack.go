@@ -49,7 +49,7 @@ func (s *Service) ack(c *call, req *mqv2.AckMessageRequest) (response, error) {
 		e := req.Entries[i]
 		l := namedLease(req.Group, req.Topic, e.ReceiptHandle, e.GetLiteTopic())
 		client.stopRenewal(l) // The handle stays valid, so the client can repeat a failed ack.
-		err := s.traceOutcome(l, e.MessageId, tracing.Consumed, s.ackLease(c, l))
+		err := s.traceOutcome(c, l, e.MessageId, tracing.Consumed, s.ackLease(c, l))
 		entries[i] = &mqv2.AckMessageResultEntry{
 			MessageId: e.MessageId, ReceiptHandle: e.ReceiptHandle, Status: statusOf(err),
 		}
@@ -66,7 +66,7 @@ func (s *Service) changeInvisible(c *call, req *mqv2.ChangeInvisibleDurationRequ
 	renewed := s.findSession(c).stopRenewal(l)
 	handle, err := s.changeLease(c, l, ms, req.GetSuspend())
 	if renewed && !req.GetSuspend() { // A push consumer reports a failure. Others may only want more time.
-		err = s.traceOutcome(l, req.MessageId, tracing.Failed, err)
+		err = s.traceOutcome(c, l, req.MessageId, tracing.Failed, err)
 	}
 	return &mqv2.ChangeInvisibleDurationResponse{Status: statusOK, ReceiptHandle: handle}, err
 }
@@ -148,7 +148,7 @@ func (s *Service) deadLetter(c *call, l lease) error {
 	if err != nil {
 		return leaseError(err)
 	}
-	s.Traces.Finished(l.group, l.topic, l.handle, id, tracing.DeadLetter)
+	s.Traces.Finished(c.caller, l.group, l.topic, l.handle, id, tracing.DeadLetter)
 	if err := s.ackLease(c, l); statusOf(err).Code != mqv2.Code_INVALID_RECEIPT_HANDLE {
 		return err
 	}

@@ -13,9 +13,9 @@ func (s *Service) traceDelivery(c *call, m *mqv2.Message) {
 }
 
 // traceOutcome records the end of a delivery if the broker has accepted it, and returns err.
-func (s *Service) traceOutcome(l lease, id string, o tracing.Outcome, err error) error {
+func (s *Service) traceOutcome(c *call, l lease, id string, o tracing.Outcome, err error) error {
 	if err == nil {
-		s.Traces.Finished(l.group, l.topic, l.handle, id, o)
+		s.Traces.Finished(c.caller, l.group, l.topic, l.handle, id, o)
 	}
 	return err
 }

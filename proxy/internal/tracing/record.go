@@ -71,10 +71,15 @@ func (r record) client(c *upstream.Caller) record {
 	return append(record(c.Addr.Addr().AppendTo(r)), ' ').text(c.ClientID)
 }
 
-// request adds the field by which tools pair a delivery with its outcome. Both have it from the receipt
-// handle, so they may pass through different proxies.
-func (r record) request(group string, popTimeMs int64) record {
-	return append(record(strconv.AppendInt(r, popTimeMs, 10)), '-').text(group)
+// request adds the field by which tools pair a delivery with its outcome. Both have it from the
+// receipt handle, so they may pass through different proxies. The members of a broadcasting group
+// often pop in the same millisecond, so theirs has the client id in place of the group.
+func (r record) request(c *upstream.Caller, group string, h convert.Handle) record {
+	r = append(record(strconv.AppendInt(r, h.PopTimeMs, 10)), '-')
+	if h.Broadcast() {
+		return r.text(c.ClientID)
+	}
+	return r.text(group)
 }
 
 // skips reports whether the messages of a topic are not traced. A nil Recorder skips all.
@@ -107,28 +112,28 @@ func (t *Recorder) Delivered(c *upstream.Caller, group string, m *mqv2.Message) 
 	}
 	now := time.Now()
 	sys := m.SystemProperties
-	popTimeMs := now.UnixNano() // Without a lease no outcome follows, and the number only has to differ.
-	if h, err := convert.ParseHandle(sys.GetReceiptHandle()); err == nil {
-		popTimeMs = h.PopTimeMs
+	h, err := convert.ParseHandle(sys.GetReceiptHandle())
+	if err != nil { // Without a lease no outcome follows, and the number only has to differ.
+		h.PopTimeMs = now.UnixNano()
 	}
-	r := make(record, 0, usualRecordBytes).begin("SubBefore", now, group).request(group, popTimeMs)
+	r := make(record, 0, usualRecordBytes).begin("SubBefore", now, group).request(c, group, h)
 	r = r.text(sys.MessageId).number(int64(sys.GetDeliveryAttempt() - 1)).text(strings.Join(sys.Keys, " "))
 	t.add(sys.MessageId, r.client(c))
 }
 
 // Finished records the outcome of the delivery with a receipt handle.
-func (t *Recorder) Finished(group, topic, handle, id string, o Outcome) {
+func (t *Recorder) Finished(c *upstream.Caller, group, topic, handle, id string, o Outcome) {
 	if t.skips(topic) {
 		return
 	}
 	nowMs := time.Now().UnixMilli()
-	popTimeMs := nowMs
-	if h, err := convert.ParseHandle(handle); err == nil {
-		popTimeMs = h.PopTimeMs
+	h, err := convert.ParseHandle(handle)
+	if err != nil {
+		h.PopTimeMs = nowMs
 	}
 	// A client can write any time into a handle, and Java's readers fail on more than 32 bits.
-	tookMs := min(max(nowMs-popTimeMs, 0), 1<<31-1)
-	r := make(record, 0, usualRecordBytes).text("SubAfter").request(group, popTimeMs).text(id)
+	tookMs := min(max(nowMs-h.PopTimeMs, 0), 1<<31-1)
+	r := make(record, 0, usualRecordBytes).text("SubAfter").request(c, group, h).text(id)
 	t.add(id, r.number(tookMs).flag(o == Consumed).text("").number(int64(o)).number(nowMs).text(group))
 }
 

@@ -8,8 +8,10 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/proxy/internal/convert"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	fake "github.com/castor-mq/castor/proxy/internal/proxytest"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
@@ -59,6 +61,21 @@ func TestABatchHasEachIDOnceAsAKey(t *testing.T) {
 		w.Pass(flushInterval)
 		check.Equal(w, "keys", keysOf(w.A.One(code.SendMessageV2, "b=t")), "a b")
 		w.counts(3, 4)
+	})
+}
+
+func TestEachMemberOfABroadcastHasItsOwnRequestID(t *testing.T) {
+	run(t, "t", func(w world) {
+		h := convert.Handle{Handle: receipt.Handle{PopTimeMs: 5, ReviveQueue: receipt.BroadcastQueue, BrokerName: "a"}}
+		m := &mqv2.Message{SystemProperties: &mqv2.SystemProperties{MessageId: "id", ReceiptHandle: new(h.String())}}
+		for _, member := range []*upstream.Caller{{ClientID: "x"}, {ClientID: "y"}} {
+			w.Delivered(member, "g", m)
+			w.Finished(member, "g", "orders", h.String(), "id", Consumed)
+		}
+		w.Pass(flushInterval)
+		body := w.A.One(code.SendMessageV2).Body
+		check.Equal(w, "records of x", strings.Count(body, "\x015-x\x01"), 2)
+		check.Equal(w, "records of y", strings.Count(body, "\x015-y\x01"), 2)
 	})
 }
 
