@@ -27,6 +27,7 @@ from tests.lib.suites import LONG, Suite, main
 
 HERE = Path(__file__).resolve().parent
 CLIENTS = ["java5.0.8", "java5.2.0", "python", "node", "remoting"]
+GO_DRIVER = HERE.parent / "ecosystem/gosdk/driver"  # Only the cases of order by key and broadcasts use it.
 REQUEST_SECONDS = 15  # Five clients start at once, perhaps on two cores.
 POOL = ThreadPoolExecutor(64)
 
@@ -37,6 +38,8 @@ def start(site: Cluster, client: str, endpoint: str, name: str = "") -> Driver:
         command = builds.java(home, "Driver", HERE / "Driver.java", artifacts=f"client-java:{client[4:]}")
     elif client == "remoting":
         command = builds.java(home, "RemotingDriver", HERE / "RemotingDriver.java")
+    elif client == "go":
+        command = [str(builds.go(GO_DRIVER))]
     else:
         command = builds.python() if client == "python" else builds.node()
     return site.enter_context(Driver(home, *command, endpoint, REQUEST_SECONDS, seconds=60))
@@ -205,7 +208,7 @@ def consumer_killed(site: Cluster) -> None:
 
 
 def traces(site: Cluster) -> None:
-    """Apache's mqadmin reads the timelines of messages from before and after a failover."""
+    """Apache's mqadmin and the dashboard's decoder read the timelines of messages from before and after a failover."""
     entry = proxy(site)
     entry.configure(grpcTraceTopic=site.create_topic(TRACE_TOPIC, 1))
     d, admin = start(site, "java5.2.0", entry.start().address), MQAdmin(site)
@@ -217,14 +220,23 @@ def traces(site: Cluster) -> None:
     send(d, "send", topic, "after", "poison")
     d.received(topic, "after", "poison")
 
+    def id_of(body: str) -> str:
+        return admin("printMsg", "-t", topic).match(rf"UNIQ_KEY=(\w+).*BODY: {body}")[1]
+
     def shows(body: str, outcome: str) -> None:
-        unique_id = admin("printMsg", "-t", topic).match(rf"UNIQ_KEY=(\w+).*BODY: {body}")[1]
-        timeline = admin("queryMsgTraceById", "-i", unique_id)
+        timeline = admin("queryMsgTraceById", "-i", id_of(body))
         timeline.match(rf"^Pub +{topic} .*ms +success")
         timeline.match(rf"^Sub +{topic} .*ms +{outcome}")
 
     for body, outcome in [("before", "success"), ("after", "success"), ("poison", "failed")]:
         until(f"the trace of {body}", functools.partial(shows, body, outcome), seconds=30, pause=0.5)
+    good, bad = id_of("after"), id_of("poison")
+    view = output(*builds.java(site.directory, "TraceView", HERE / "TraceView.java"), site.namesrv.address,
+                  TRACE_TOPIC, good, bad).splitlines()
+    for line in f"{good} sent {topic} Normal_Msg", f"{good} consumed {topic}", f"{bad} failed {topic}":
+        check(line in view, f"the dashboard would not show {line!r}: {view}")
+    unpaired = [line for line in view if line.endswith("unpaired")]  # The proxy makes a dead letter without a delivery.
+    check(unpaired in ([], [f"{bad} failed unpaired"]), f"an outcome lacks its delivery: {view}")
 
 
 def broadcast(site: Cluster) -> None:
@@ -233,7 +245,7 @@ def broadcast(site: Cluster) -> None:
     verbs = ["push", "simple"]
     for group in verbs:
         site.master().must(frames.CREATE_GROUP, {"groupName": group, "attributes": {"+message.model": "broadcasting"}})
-    drivers = list(POOL.map(lambda name: start(site, name, entry.address), CLIENTS[:-1]))
+    drivers = list(POOL.map(lambda name: start(site, name, entry.address), [*CLIENTS[:-1], "go"]))
     sender = drivers[1]
     sender("send", topic, "old")
     list(POOL.map(lambda d: [d(verb, topic, verb) for verb in verbs], drivers))
@@ -293,6 +305,8 @@ def run(suite: Suite) -> None:
             entry = proxy(site).start()
             drivers = scenarios(suite, site, entry)
             keyed = [d for d in drivers if LONG and d.name != "remoting"]
+            if LONG and suite.only in "go":
+                keyed.append(start(site, "go", entry.address))
             for d in keyed:
                 suite.case(f"{d.name}/stick_a_key", stick_a_key, site, d)
             suite.case("master_killed", ride_through, drivers, site.kill_master)
