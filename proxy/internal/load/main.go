@@ -1,6 +1,6 @@
 // Command load measures a proxy, Castor's or Apache's, for tests/bench.
 //
-//	load send|receive|idle ADDRESS TOPIC COUNT
+//	load send|receive|idle ADDRESS TOPIC COUNT [FLAGS]
 //	load bare ADDRESS
 //
 // send and receive print messages per second. idle connects COUNT consumers, prints a line, and
@@ -11,6 +11,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -41,14 +42,44 @@ const (
 	groupSize = 50
 )
 
+// shape holds the flags.
+type shape struct {
+	group            string
+	keys, stuck      int
+	receivers, batch int
+	work             time.Duration
+}
+
+func parseShape(topic string, args []string) (s shape) {
+	flags := flag.NewFlagSet("load", flag.ContinueOnError)
+	flags.StringVar(&s.group, "group", topic, "the consumer group")
+	flags.IntVar(&s.keys, "keys", 0, "send FIFO messages with this many message groups, in turn")
+	flags.IntVar(&s.stuck, "stuck", 0, "never acknowledge the messages of this many message groups")
+	flags.IntVar(&s.receivers, "receivers", receivers, "the number of receives in flight")
+	flags.IntVar(&s.batch, "batch", batchSize, "the messages that a receive asks for")
+	flags.DurationVar(&s.work, "work", 0, "the time that a receiver takes for each message")
+	check(flags.Parse(args))
+	return s
+}
+
+// isStuck reports whether a message group is among those that are never acknowledged.
+func (s *shape) isStuck(key string) bool {
+	if s.stuck == 0 {
+		return false
+	}
+	number, err := strconv.Atoi(key)
+	check(err)
+	return number < s.stuck
+}
+
 func main() {
 	if len(os.Args) == 3 && os.Args[1] == "bare" {
 		port, err := net.Listen("tcp", os.Args[2])
 		check(err)
 		check(grpc.NewServer(grpc.UnknownServiceHandler(serveBare)).Serve(port))
 	}
-	if len(os.Args) != 5 {
-		check(errors.New("usage: load send|receive|idle ADDRESS TOPIC COUNT, or load bare ADDRESS"))
+	if len(os.Args) < 5 {
+		check(errors.New("usage: load send|receive|idle ADDRESS TOPIC COUNT [FLAGS], or load bare ADDRESS"))
 	}
 	row := os.Args[1]
 	addr := os.Args[2]
@@ -59,15 +90,16 @@ func main() {
 		idle(addr, topic, count)
 		return
 	}
+	shape := parseShape(topic, os.Args[5:])
 	step := (*client).send
 	workers := senders
 	if row == "receive" {
 		step = (*client).receive
-		workers = receivers
+		workers = shape.receivers
 	}
 	var clients [connections]*client
 	for i := range clients {
-		clients[i] = connect(addr, topic, topic, i)
+		clients[i] = connect(addr, topic, shape, i)
 	}
 	var done atomic.Int64
 	start := time.Now()
@@ -101,7 +133,7 @@ func idle(addr, topic string, count int) {
 	for i := range count {
 		connected.Add(1)
 		go func() {
-			c := connect(addr, topic, fmt.Sprint(topic, i/groupSize), i)
+			c := connect(addr, topic, shape{group: fmt.Sprint(topic, i/groupSize), batch: batchSize}, i)
 			connected.Done()
 			for {
 				c.receive()
@@ -126,13 +158,14 @@ type client struct {
 	ctx          context.Context
 	conn         *grpc.ClientConn
 	topic, group *mqv2.Resource
+	shape        shape
 }
 
-func connect(addr, topic, group string, index int) *client {
+func connect(addr, topic string, s shape, index int) *client {
 	conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithNoProxy(),
 		grpc.WithTransportCredentials(insecure.NewCredentials()))
 	check(err)
-	c := &client{conn: conn, topic: &mqv2.Resource{Name: topic}, group: &mqv2.Resource{Name: group}}
+	c := &client{conn: conn, topic: &mqv2.Resource{Name: topic}, group: &mqv2.Resource{Name: s.group}, shape: s}
 	c.ctx = metadata.AppendToOutgoingContext(context.Background(),
 		"x-mq-client-id", fmt.Sprint(os.Getpid(), "@", index), "x-mq-language", "GO")
 	command := &mqv2.TelemetryCommand{Command: &mqv2.TelemetryCommand_Settings{Settings: &mqv2.Settings{
@@ -168,9 +201,14 @@ func (c *client) open(ctx context.Context, method string, req proto.Message) grp
 }
 
 func (c *client) send() int64 {
+	id := lastID.Add(1)
 	m := &mqv2.Message{Topic: c.topic, Body: payload, SystemProperties: &mqv2.SystemProperties{
-		MessageId: fmt.Sprintf("01%032X", lastID.Add(1)), BornTimestamp: timestamppb.Now(), BornHost: "load",
+		MessageId: fmt.Sprintf("01%032X", id), BornTimestamp: timestamppb.Now(), BornHost: "load",
 	}}
+	if c.shape.keys > 0 {
+		m.SystemProperties.MessageType = mqv2.MessageType_FIFO
+		m.SystemProperties.MessageGroup = new(strconv.FormatInt(id%int64(c.shape.keys), 10))
+	}
 	var answer mqv2.SendMessageResponse
 	check(c.open(c.ctx, "SendMessage", &mqv2.SendMessageRequest{Messages: []*mqv2.Message{m}}).RecvMsg(&answer))
 	checkStatus(answer.Status)
@@ -183,7 +221,7 @@ func (c *client) receive() int64 {
 	defer cancel()
 	stream := c.open(ctx, "ReceiveMessage", &mqv2.ReceiveMessageRequest{
 		Group: c.group, MessageQueue: &mqv2.MessageQueue{Topic: c.topic}, FilterExpression: everything,
-		BatchSize: batchSize, InvisibleDuration: durationpb.New(time.Hour),
+		BatchSize: int32(c.shape.batch), InvisibleDuration: durationpb.New(time.Hour),
 		LongPollingTimeout: durationpb.New(time.Minute),
 	})
 	var acks []grpc.ClientStream
@@ -194,9 +232,11 @@ func (c *client) receive() int64 {
 			break
 		}
 		check(err)
+		sys := part.GetMessage().GetSystemProperties()
 		if part.GetStatus() != nil {
 			checkStatus(part.GetStatus())
-		} else if sys := part.GetMessage().GetSystemProperties(); sys != nil {
+		} else if sys != nil && !c.shape.isStuck(sys.GetMessageGroup()) {
+			time.Sleep(c.shape.work)
 			entries := []*mqv2.AckMessageEntry{{MessageId: sys.MessageId, ReceiptHandle: sys.GetReceiptHandle()}}
 			req := &mqv2.AckMessageRequest{Group: c.group, Topic: c.topic, Entries: entries}
 			acks = append(acks, c.open(ctx, "AckMessage", req))
