@@ -32,7 +32,8 @@ func decompress(data []byte, limit int) (plain []byte, err error) {
 	case bytes.HasPrefix(data, []byte{0x28, 0xb5, 0x2f, 0xfd}):
 		var d *zstd.Decoder
 		d, err = zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxZstdWindow))
-		if r = d; err == nil {
+		r = d
+		if err == nil {
 			defer d.Close()
 		}
 	default:
@@ -41,8 +42,9 @@ func decompress(data []byte, limit int) (plain []byte, err error) {
 	if err == nil {
 		plain, err = io.ReadAll(io.LimitReader(r, int64(limit)+1))
 	}
-	if err == nil && (len(plain) == 0 || len(plain) > limit || source.Len() > 0) {
-		err = errors.New("the body expands to nothing or beyond the limit, or continues after its stream")
+	malformed := len(plain) == 0 || len(plain) > limit || source.Len() > 0
+	if err == nil && malformed {
+		err = errors.New("the compressed body is empty, expands beyond maxMessageSize, or has bytes after its end")
 	}
 	return plain, err
 }

@@ -33,7 +33,7 @@ func ParseRecords(data []byte) (list []Delivery, _ error) {
 	for len(data) > 0 {
 		var d Delivery
 		if err := d.Record.Parse(data); err != nil {
-			return nil, fmt.Errorf("a message from the broker: %w", err)
+			return nil, fmt.Errorf("the broker has sent a malformed message: %w", err)
 		}
 		d.Retries = d.Record.ReconsumeTimes()
 		list = append(list, d)
@@ -143,7 +143,8 @@ func setSystemProperty(sys *mqv2.SystemProperties, v *message.View, name, value 
 		}
 	case message.PropTimerDeliverMs, message.PropTimerOutMs:
 		ms, err := strconv.ParseInt(string(value), 10, 64)
-		if err == nil && (sys.DeliveryTimestamp == nil || string(name) == message.PropTimerDeliverMs) {
+		takesPrecedence := sys.DeliveryTimestamp == nil || string(name) == message.PropTimerDeliverMs
+		if err == nil && takesPrecedence {
 			sys.DeliveryTimestamp = timestamp(ms)
 		}
 	case rocketmq.PropPriority:

@@ -151,7 +151,8 @@ func ParseLitePop(h *header.PopLiteMessageResponse, data []byte, broker string) 
 		d := &list[i]
 		name, offset := litePosition(&d.Record)
 		if name == "" {
-			return nil, fmt.Errorf("the message %s from the broker is in no lite topic", MessageID(&d.Record))
+			return nil, fmt.Errorf("the broker has answered a lite pop with the message %s, which has no lite topic",
+				MessageID(&d.Record))
 		}
 		d.OffsetDelta = offset - d.Record.QueueOffset()
 		d.Retries = 0

@@ -108,7 +108,7 @@ func (g *Guard) follow(ctx context.Context, cluster *upstream.Cluster) {
 			g.users.Store(nil)
 		case !warned && time.Since(confirmed) > loadTimeout:
 			warned = true
-			g.log.Warn("cannot read the users; clients are refused if this lasts", zap.Error(err))
+			g.log.Warn("cannot read the users from any broker; clients are refused if this lasts 30 s", zap.Error(err))
 		}
 		close(done)
 		if g.Version() != before {

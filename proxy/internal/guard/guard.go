@@ -61,7 +61,8 @@ func New(cfg *conf.Proxy, log *zap.Logger) (_ *Guard, err error) {
 
 func (g *Guard) readToolsFile(cfg *conf.Proxy) (err error) {
 	if g.Identifies() || cfg.ProxyMode == "LOCAL" {
-		g.log.Warn("enableAclRpcHookForClusterMode is ignored, because the proxy signs as its clients")
+		g.log.Warn("enableAclRpcHookForClusterMode is ignored, because the proxy signs each request with " +
+			"its client's credentials")
 		return nil
 	}
 	g.lent, err = auth.InstalledCredentials(cfg.RocketmqHome)
@@ -104,13 +105,23 @@ func (g *Guard) SignerFor(caller *auth.Caller) auth.Credentials {
 		return auth.Credentials{AccessKey: caller.Name()} // The name remains an unproven claim.
 	case !caller.Verified:
 		return g.Own()
-	case g.LogsOnly() || g.own.AccessKey == "" && g.Files.Admin() != nil && !g.Files.Admin().Super:
+	case g.LogsOnly() || g.ownIsRestricted():
 		return u.Credentials() // The proxy has enforced nothing, or its own account is restricted.
-	case caller.Whitelisted || u.File() != "" || u.Policy.DependsOnSource() && !g.Unrestricted(caller):
+	case caller.Whitelisted || u.File() != "" || g.dependsOnAddress(caller):
 		return cmp.Or(g.Own(), u.Credentials())
 	default:
 		return u.Credentials()
 	}
+}
+
+// ownIsRestricted reports whether the proxy signs as an account of its files that is no super user.
+func (g *Guard) ownIsRestricted() bool {
+	return g.own.AccessKey == "" && g.Files.Admin() != nil && !g.Files.Admin().Super
+}
+
+// dependsOnAddress reports whether a verified caller's rights depend on where it connects from.
+func (g *Guard) dependsOnAddress(caller *auth.Caller) bool {
+	return caller.User.Policy.DependsOnSource() && !g.Unrestricted(caller)
 }
 
 // Run keeps the users current until ctx ends.

@@ -147,7 +147,7 @@ func (c *Conn) handshake() error {
 		return err
 	}
 	if !c.transport.certs.ProxyPolicy().Allows(hostOf(c.raw), proxied) {
-		return errors.New("a PROXY header from outside trustedProxyAddresses")
+		return errors.New("the PROXY protocol header comes from outside trustedProxyAddresses")
 	}
 	c.Peer = message.Unmapped(cmp.Or(proxied.Source, c.raw.RemoteAddr().(*net.TCPAddr).AddrPort()))
 	buffered, _ := r.Peek(r.Buffered())

@@ -62,7 +62,8 @@ func Listen(addrs []string, refusals *limits.Refusals, log *zap.Logger) (*Splitt
 		}
 		s.ports = append(s.ports, port)
 	}
-	s.GRPC, s.Remoting = newQueue(s.ports[0].Addr()), newQueue(s.ports[0].Addr())
+	s.GRPC = newQueue(s.ports[0].Addr())
+	s.Remoting = newQueue(s.ports[0].Addr())
 	return s, nil
 }
 
@@ -92,7 +93,7 @@ func (s *Splitter) accept(ctx context.Context, port net.Listener, wg *sync.WaitG
 		case errors.Is(err, net.ErrClosed):
 			return
 		case err != nil:
-			s.log.Error("accept failed; raise the limit of open files if this repeats", zap.Error(err))
+			s.log.Error("accept failed; raise the limit of open files (ulimit -n) if this repeats", zap.Error(err))
 			time.Sleep(time.Second)
 		default:
 			entry := s.opening.Open(hostOf(conn), func() { _ = conn.Close() })
@@ -149,7 +150,7 @@ func classify(prefix []byte) protocol {
 	r := bufio.NewReaderSize(source, proxyproto.MaxSize)
 	_, start, err := readPreamble(r)
 	switch {
-	case err == nil && (start == http2Start || start[0] == tlsHandshake && offersHTTP2(r)):
+	case err == nil && start == http2Start, err == nil && start[0] == tlsHandshake && offersHTTP2(r):
 		return grpcProtocol
 	case source.exhausted:
 		return undecided

@@ -78,7 +78,8 @@ func (s *session) returnIfGone(held []*renewal, lastSeen time.Time) {
 				zap.String("broker", from.broker), zap.Int("messages", len(list)))
 			listed, err := s.service.isListed(c, from.broker, from.group)
 			if err != nil {
-				log.Warn("cannot find out whether a consumer has gone; its messages stay invisible", zap.Error(err))
+				log.Warn("cannot ask the broker whether a silent consumer has moved to another proxy; "+
+					"its messages stay invisible", zap.Error(err))
 			}
 			s.mu.Lock()
 			back := s.calls > 0 || !s.lastSeen.Equal(lastSeen)
@@ -86,7 +87,7 @@ func (s *session) returnIfGone(held []*renewal, lastSeen time.Time) {
 			if err != nil || listed || back {
 				return
 			}
-			log.Info("a consumer has gone without a word; its messages are given back")
+			log.Info("a consumer has disconnected without shutting down; its unacknowledged messages become visible")
 			inParallel(len(list), func(i int) {
 				if s.stopRenewal(list[i].lease) {
 					s.service.returnUnfinished(c, list[i], 0)

@@ -211,7 +211,8 @@ func (c *call) fail(err error) error {
 			Status: outcome, ReceiptHandle: req.ReceiptHandle,
 		})
 	}
-	if (c.method == changeMethod || c.method == reflectionMethod) && outcome.Code == mqv2.Code_TOO_MANY_REQUESTS {
+	needsTransportStatus := c.method == changeMethod || c.method == reflectionMethod
+	if needsTransportStatus && outcome.Code == mqv2.Code_TOO_MANY_REQUESTS {
 		return status.Error(codes.ResourceExhausted, outcome.Message)
 	}
 	return c.sendStatus(outcome)

@@ -176,7 +176,8 @@ func (s *Service) admitLitePop(c *call, client *session, p *popRequest, group *b
 			"too many unacked messages: %d, and the limit is %d (maxLiteRenewNumPerChannel)", held, limit)
 	}
 	if err := s.inform(c, client, p, convert.IsWildcard(group)); err != nil {
-		s.Log.Debug("a broker lacks a client's lite topics", zap.String("broker", p.broker), zap.Error(err))
+		s.Log.Debug("cannot copy a client's lite subscriptions to a broker; the client sends them again within 30 s",
+			zap.String("broker", p.broker), zap.Error(err))
 	}
 	return nil
 }
@@ -192,7 +193,8 @@ func (s *Service) inform(c *call, client *session, p *popRequest, wildcard bool)
 	}
 	for range copyAttempts {
 		informed, ended := client.lite.view(change.Group, change.Topic)
-		if slices.Contains(informed, p.broker) || len(informed) == 0 && !wildcard {
+		nothingToCopy := len(informed) == 0 && !wildcard
+		if slices.Contains(informed, p.broker) || nothingToCopy {
 			break
 		}
 		if !wildcard {
@@ -231,7 +233,8 @@ func (s *Service) liteTopicsOn(c *call, broker string, p *popRequest) ([]string,
 		}
 	}
 	if len(names) != int(known.LiteTopicCount) {
-		return nil, fmt.Errorf("%s lists %d of %d lite topics", broker, len(names), known.LiteTopicCount)
+		return nil, fmt.Errorf("the broker %s lists only %d of the client's %d lite topics",
+			broker, len(names), known.LiteTopicCount)
 	}
 	return names, nil
 }

@@ -81,7 +81,8 @@ func (s *Service) popAny(
 		}
 		answering := slices.DeleteFunc(slices.Clone(brokers),
 			func(b string) bool { return refused[b] || s.Cluster.Silent(b) })
-		if len(answering) == 0 || len(brokers) == 1 && !static {
+		onlyChoice := len(brokers) == 1 && !static
+		if len(answering) == 0 || onlyChoice {
 			return s.popFrom(c, client, *p, brokers[0])
 		}
 		for i, broker := range answering {
@@ -91,11 +92,15 @@ func (s *Service) popAny(
 				brief.until = brief.until.Add(min(visitInterval, time.Until(p.until)))
 			}
 			list, err := s.visit(c, client, brief, broker)
-			if err == nil || broker == named && !static && !isPassedOver(err) {
+			if err == nil {
+				return list, nil
+			}
+			if broker == named && !static && !isPassedOver(err) {
 				return list, err
 			}
-			refused[broker] = !errors.Is(err, errNoMessage) // It would be refused again at once.
-			if static && !isPassedOver(err) {               // The client may never name that group.
+			// A broker that has refused is not asked again, because it would refuse at once.
+			refused[broker] = !errors.Is(err, errNoMessage)
+			if static && !isPassedOver(err) { // The client may never name that group.
 				outcome = err
 			}
 			if i == 0 && round > 0 && errors.Is(err, errNoMessage) && !s.Cluster.Silent(broker) {

@@ -166,7 +166,8 @@ func (s *Service) popFrom(c *call, client *session, request popRequest, broker s
 		p.fields.MaxMsgNums = 1
 	}
 	caller := c.caller
-	p.member, p.joined = caller.ClientID, client.joinOf(p, schema.Broadcasts(group.Attributes))
+	p.member = caller.ClientID
+	p.joined = client.joinOf(p, schema.Broadcasts(group.Attributes))
 	req := upstream.Request{Caller: caller, Code: code.PopMessage, Header: p, Late: func(reply *remoting.Reply) {
 		if list, err := p.parse(reply); err == nil {
 			s.giveBack(caller, p, list)

@@ -104,7 +104,8 @@ func (s *session) renewDueLocked(now time.Time) {
 			due = append(due, r)
 		}
 	}
-	s.renewing, s.renewAt = true, now.Add(s.service.renewInterval()/10)
+	s.renewing = true
+	s.renewAt = now.Add(s.service.renewInterval() / 10)
 	s.service.Cluster.Go("renew", func(context.Context) {
 		// One deadline for the round keeps a lost broker from delaying the next one.
 		ctx, cancel := context.WithTimeout(s.ctx, backgroundTimeout/2)

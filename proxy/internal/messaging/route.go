@@ -122,7 +122,8 @@ func (s *Service) route(c *call, name *mqv2.Resource, e *mqv2.Endpoints) (*upstr
 // assignment that lists the type PRIORITY (MessageType.fromProtobuf), although it can consume such messages.
 func (c *call) rejectsPriority() bool {
 	version := c.metadata("x-mq-client-version")
-	return c.language() == code.Java && (strings.HasPrefix(version, "5.0.") || strings.HasPrefix(version, "5.1."))
+	before52 := strings.HasPrefix(version, "5.0.") || strings.HasPrefix(version, "5.1.")
+	return before52 && c.language() == code.Java
 }
 
 func queueOf(

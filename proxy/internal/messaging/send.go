@@ -135,7 +135,11 @@ func chooseStaticQueue(t *upstream.Topic, group string, turn uint32, healthy fun
 	for _, anyHealth := range [...]bool{false, true} {
 		for i := range tries {
 			id := (first + i) % n
-			if owner := t.Owners[id]; t.Permits(owner, rocketmq.PermWrite) && (anyHealth || healthy(owner)) {
+			owner := t.Owners[id]
+			if !t.Permits(owner, rocketmq.PermWrite) {
+				continue
+			}
+			if anyHealth || healthy(owner) {
 				return owner, id
 			}
 		}

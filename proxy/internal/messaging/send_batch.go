@@ -83,7 +83,8 @@ func (s *Service) storeBatch(c *call, batch []*convert.Outgoing, entries []*mqv2
 	ids := stored.MsgID
 	for i := range batch {
 		batch[i].OffsetID, ids, _ = strings.Cut(ids, ",")
-		entries[i].Offset, entries[i].TransactionId = stored.QueueOffset+int64(i), entries[i].MessageId
+		entries[i].Offset = stored.QueueOffset + int64(i)
+		entries[i].TransactionId = entries[i].MessageId
 	}
 	return nil
 }

@@ -348,7 +348,8 @@ func (ch *channel) register(context.Context) {
 		err = cmp.Or(err, ch.sendSettings(p, false))
 	}
 	if err != nil {
-		ch.service.Log.Debug("client not registered", zap.String("clientId", data.ClientID), zap.Error(err))
+		ch.service.Log.Debug("cannot register a client with the brokers; this is tried again in 20 s",
+			zap.String("clientId", data.ClientID), zap.Error(err))
 	}
 }
 

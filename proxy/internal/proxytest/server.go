@@ -162,7 +162,8 @@ type Server struct {
 func (s *Server) Start() {
 	cfg := remoting.ServerConfig{Addr: s.Addr, Cluster: s.world.servers, IdleTimeout: 24 * time.Hour}
 	server := check.Must(remoting.NewServer(cfg, s.Script, zap.NewNop()))
-	s.Addr, s.Stop = server.Addr().String(), s.world.Start(server.Run)
+	s.Addr = server.Addr().String()
+	s.Stop = s.world.Start(server.Run)
 }
 
 // Ask sends a request on a connection. The channel receives the reply, or nil after a failure.

@@ -90,7 +90,10 @@ func (e *exchange) admitLater(version guard.Version, caller auth.Caller, large b
 	e.relay.Cluster.Go("admit", func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, holdTimeout)
 		defer cancel()
-		if large || err != nil && e.fields.get("AccessKey") != "" && e.relay.Guard.Outdated(ctx, version) {
+		usersAreNewer := func() bool {
+			return err != nil && e.fields.get("AccessKey") != "" && e.relay.Guard.Outdated(ctx, version)
+		}
+		if large || usersAreNewer() {
 			again := &remoting.Command{Code: int32(e.request.Code)}
 			err = again.Parse(remoting.AppendCommand(nil, again, e.fields, e.request.Body)[4:])
 			if err == nil && !large {
@@ -130,7 +133,8 @@ func (e *exchange) authorize(cmd *remoting.Command, caller auth.Caller) error {
 		if actions != 0 {
 			err = g.Authorize(&caller, res, actions)
 		}
-		if err == nil && (need.Session || e.isPoll()) {
+		outlastsRequest := need.Session || e.isPoll()
+		if err == nil && outlastsRequest {
 			e.watch.Add(g.Checker, &caller, res, actions)
 		}
 		return err

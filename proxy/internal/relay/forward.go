@@ -90,7 +90,7 @@ func (e *exchange) broker(ctx context.Context) (string, error) {
 	cluster := e.relay.Cluster
 	if rc == code.LockBatchMQ || rc == code.UnlockBatchMQ || rc == code.BatchAckMessage {
 		if err := fastjson.Unmarshal(e.request.Body, &named); err != nil {
-			return "", code.New(code.InvalidParameter, "the body of the request: %v", err)
+			return "", code.New(code.InvalidParameter, "the body of the request is malformed: %v", err)
 		}
 		if len(named.Queues) > 0 {
 			named.BrokerName = named.Queues[0].BrokerName
@@ -151,7 +151,7 @@ func (e *exchange) heartbeat() {
 func (e *exchange) register() {
 	var data body.HeartbeatData
 	if err := fastjson.Unmarshal(e.request.Body, &data); err != nil {
-		e.conclude(nil, code.New(code.SystemError, "heartbeat: %v", err))
+		e.conclude(nil, code.New(code.SystemError, "the body of the heartbeat is malformed: %v", err))
 		return
 	}
 	var topics []string

@@ -135,7 +135,8 @@ func (t *Recorder) Run(ctx context.Context) error {
 		case <-ctx.Done():
 		}
 	}
-	for t.seal(); len(t.queue) > 0; {
+	t.seal()
+	for len(t.queue) > 0 {
 		t.write(writes, <-t.queue)
 	}
 	return nil

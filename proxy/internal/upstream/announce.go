@@ -28,8 +28,9 @@ func (c *Cluster) Announce(ctx context.Context, describe func() adminext.Proxy) 
 	known := false
 	refused := map[string]time.Time{}
 	for pause := refreshInterval; clock.Pause(ctx, pause); {
+		pause = refreshInterval
 		// A request that the stop interrupts may have arrived.
-		if pause = refreshInterval; c.announce(ctx, describe(), refused) || ctx.Err() != nil {
+		if c.announce(ctx, describe(), refused) || ctx.Err() != nil {
 			pause = adminext.ProxyInterval
 			known = true
 		}
@@ -40,7 +41,7 @@ func (c *Cluster) Announce(ctx context.Context, describe func() adminext.Proxy) 
 		last := describe()
 		last.Stopped = true
 		if !c.announce(ctx, last, refused) {
-			c.cfg.Log.Info("no broker has heard that this proxy stops")
+			c.cfg.Log.Info("cannot tell any broker that this proxy stops; castor status will report it as missing")
 		}
 	}
 	return nil
@@ -57,7 +58,8 @@ func (c *Cluster) announce(ctx context.Context, p adminext.Proxy, refused map[st
 	cluster.Parallel(addrs, func(i int, addr string) { errs[i] = c.names.Load().Do(ctx, addr, req) })
 	for i, err := range errs {
 		if rc := cluster.Code(err); rc == code.NoPermission || rc == code.RequestCodeNotSupported {
-			c.cfg.Log.Info("a broker does not list this proxy", zap.String("broker", addrs[i]), zap.Error(err))
+			c.cfg.Log.Info("a broker has refused this proxy's announcement, so castor status may not list the proxy",
+				zap.String("broker", addrs[i]), zap.Error(err))
 			refused[addrs[i]] = time.Now()
 		}
 	}

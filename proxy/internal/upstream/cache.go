@@ -65,7 +65,8 @@ func (c *cache[K, V]) get(ctx context.Context, key K, fresh bool) (value V, err 
 	}
 	age := time.Since(e.checkedAt)
 	wait := fresh || e.err != nil
-	if e.loading == nil && (wait || age > reloadAfter) {
+	needsLoad := wait || age > reloadAfter
+	if e.loading == nil && needsLoad {
 		e.loading = make(chan struct{})
 		e.loadingAt = time.Now()
 		wait = wait || age > staleAfter

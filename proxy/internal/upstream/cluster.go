@@ -6,6 +6,18 @@
 //	link.go      connections to masters, and retries
 //	request.go   requests, and the identity that they carry
 //	metadata.go  topics and consumer groups
+//	late.go      the limits that keep a repeated write from taking effect late
+//
+// Clients learn of a new master only when they poll their routes, and name servers learn of it
+// after the election. So the proxy polls the controllers itself, and repeats a request at the new
+// master. Three rules make that safe:
+//
+//   - A controller's answer replaces the known master only if it was requested after the previous
+//     answer arrived. For controllerTrust, no name server overrules it.
+//   - A send or a commit states its deadline and the master's epoch, so that a broker can refuse a
+//     copy that arrives after the proxy has given up or turned to another master.
+//   - A new connection of a client's link begins with that client's heartbeat, so a master knows
+//     the client before it gets its requests.
 package upstream
 
 import (
@@ -197,7 +209,11 @@ func (c *Cluster) Brokers() (names []string) {
 // Healthy reports whether a broker is not silent, and no request to it has failed recently.
 func (c *Cluster) Healthy(broker string) bool {
 	g := c.lookup(broker)
-	return g == nil || g.master.Load().healthy() && !g.master.Load().silent.Load()
+	if g == nil {
+		return true
+	}
+	m := g.master.Load()
+	return m.healthy() && !m.silent.Load()
 }
 
 // Silent reports whether a broker's master is known to be down or to hang. One that only refuses

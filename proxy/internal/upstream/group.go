@@ -151,7 +151,8 @@ func (g *group) watch() {
 			g.cluster.cfg.Log.Warn("cannot read the broker's controllerAddr; set it on the proxy if this lasts",
 				zap.String("broker", g.name), zap.Error(err))
 		}
-		if failing = err != nil; failing {
+		failing = err != nil
+		if failing {
 			clock.Pause(g.ctx, refreshInterval)
 			continue
 		}

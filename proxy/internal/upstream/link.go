@@ -28,7 +28,7 @@ const (
 )
 
 // ErrLinkClosed is returned for requests on a closed Link.
-var ErrLinkClosed = errors.New("the session has ended")
+var ErrLinkClosed = errors.New("the client's session at the proxy has ended")
 
 // EventFunc serves a request that a broker sends to a client. It must answer or park the request,
 // and must not block.
@@ -278,7 +278,8 @@ func (l *Link) rejoin(g *group) {
 		clock.Pause(ctx, pause)
 		l.mu.Lock()
 		a := l.attached[g.name]
-		if ctx.Err() != nil || l.closed.Load() || l.heartbeat == nil || a != nil && a.conn.Alive() {
+		connected := a != nil && a.conn.Alive()
+		if ctx.Err() != nil || l.closed.Load() || l.heartbeat == nil || connected {
 			delete(l.rejoining, g.name)
 			l.mu.Unlock()
 			return

@@ -152,7 +152,8 @@ func (m *master) resolveLocked(target *ackTarget, ack *brokerapi.Ack, allowEnd b
 			low = ack.Offset
 		}
 	}
-	if ack.Offset < low || ack.Offset > end || ack.Offset == end && !allowEnd {
+	refusedEnd := ack.Offset == end && !allowEnd
+	if ack.Offset < low || ack.Offset > end || refusedEnd {
 		return l, code.New(code.NoMessage, "offset is illegal, key:%s@%d, commit:%d, store:%d~%d",
 			ack.Topic, ack.QueueID, ack.Offset, low, end)
 	}
@@ -213,7 +214,8 @@ func (s *Service) ChangeInvisible(
 		m.mu.Lock()
 		_, remains := m.table.Find(l.Key, l.Offset, l.PopTime)
 		m.mu.Unlock()
-		result.Stale = !found || !remains && m.now() < deadline
+		endedEarly := !remains && m.now() < deadline
+		result.Stale = !found || endedEarly
 		done.Done(&result, nil)
 	}))
 	return nil

@@ -109,7 +109,7 @@ func (r *request) Admit() error {
 		if err != nil {
 			return code.New(code.SubscriptionParseFailed, "parse the consumer's subscription failed: %v", err)
 		}
-		// They were borrowed.
+		// Both strings point into the request's bytes, which a waiting pop does not keep.
 		r.Expression = ""
 		r.ExpressionType = ""
 		r.topics = append(r.topicArray[:0],

@@ -73,7 +73,8 @@ func (m *master) adoptRetries(context.Context) (pause time.Duration, failure err
 		config := m.Meta.Topic(from)
 		for id := int32(0); config != nil && id < config.ReadQueueNums; id++ {
 			moved, err := m.adopt(lease.Key{Group: group, Topic: from, QueueID: id}, topic)
-			if failure = errors.Join(failure, err); moved {
+			failure = errors.Join(failure, err)
+			if moved {
 				pause = 0
 			}
 		}
@@ -112,7 +113,8 @@ func (m *master) adopt(k lease.Key, topic string) (moved bool, _ error) {
 	from, started := m.Offsets.Committed(key)
 	m.mu.Lock()
 	pos := m.planner.Position(k, false, "")
-	if from = max(from, pos.Next); pos.Held {
+	from = max(from, pos.Next)
+	if pos.Held {
 		from = m.table.Progress(k).Committed
 	}
 	m.mu.Unlock()
@@ -169,7 +171,8 @@ func (m *master) draftAdopted(k lease.Key, topic string, v *message.View) (*mess
 	var d message.Draft
 	var err error
 	if isRetry(k) {
-		foreign := (m.ownedByAnother(k.Topic) || isRetryCopy(v)) && !rocketmq.IsPopRetryOf(v, k.Group)
+		mayBeForeign := m.ownedByAnother(k.Topic) || isRetryCopy(v)
+		foreign := mayBeForeign && !rocketmq.IsPopRetryOf(v, k.Group)
 		if foreign || m.Delivery(k.Group, k.Topic, k.QueueID, v.QueueOffset()).Acknowledged {
 			return nil, nil
 		}

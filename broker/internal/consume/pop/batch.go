@@ -54,8 +54,8 @@ func (m *master) publishOffsetsLocked() {
 		if offset == lease.NotStarted && isRetry(k) {
 			offset = max(stored, 0)
 		}
-		changed := offset >= 0 && (!exists || offset != stored)
-		if changed && m.Meta.Topic(k.Topic) != nil && m.Meta.Group(k.Group) != nil {
+		changed := !exists || offset != stored
+		if offset >= 0 && changed && m.Meta.Topic(k.Topic) != nil && m.Meta.Group(k.Group) != nil {
 			b := m.batchLocked()
 			b.offsets = append(b.offsets, state.PopOffset(k.Group, k.Topic, k.QueueID, offset))
 		}

@@ -24,7 +24,8 @@ const recordOffsetAt = 28
 // errors are those of Journal.ReadOriginal.
 func (m *master) readLeased(l lease.Lease, v *message.View) error {
 	q := m.Queues.Get(l.Topic, l.QueueID)
-	if m.Journal.Forked() && (q == nil || l.Offset >= q.Max()) {
+	beyondQueue := q == nil || l.Offset >= q.Max()
+	if beyondQueue && m.Journal.Forked() {
 		return errUnconfirmed
 	}
 	if q == nil {

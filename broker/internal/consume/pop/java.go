@@ -63,7 +63,10 @@ type javaAck struct {
 }
 
 func (a *javaAck) covers(offset int64) bool {
-	return len(a.Offsets) == 0 && offset == a.Offset || slices.Contains(a.Offsets, offset)
+	if len(a.Offsets) == 0 {
+		return offset == a.Offset
+	}
+	return slices.Contains(a.Offsets, offset)
 }
 
 // javaOrders is the content of javaOrderFile.

@@ -108,7 +108,10 @@ func (im *importer) addOrder(k lease.Key, order javaOrder) {
 	open := false
 	for i, offset := range offsets {
 		acked := order.Acked>>i&1 != 0
-		if open = open || !acked && offset >= committed; !open || !im.exists(k, last) {
+		if !acked && offset >= committed {
+			open = true // This message and all later ones of the batch are delivered again.
+		}
+		if !open || !im.exists(k, last) {
 			continue
 		}
 		deadline := cmp.Or(order.Deadlines[offset], order.PopTime+order.InvisibleMs) + im.shift
@@ -129,7 +132,8 @@ func readOrders(s *store.Store) (javaOrders, error) {
 	for _, name := range []string{javaOrderFile, javaOrderFile + ".bak"} {
 		var orders javaOrders
 		data, err := s.ReserveFS().ReadFile(s.Dir("config", name))
-		if errors.Is(err, fs.ErrNotExist) || err == nil && len(data) == 0 {
+		empty := err == nil && len(data) == 0
+		if errors.Is(err, fs.ErrNotExist) || empty {
 			continue
 		}
 		if err == nil { // An editor may have added a byte order mark.
@@ -164,7 +168,8 @@ type checkpointScan struct {
 func openCheckpoints(s *store.Store, from int64) ([]*openCheckpoint, error) {
 	first := int64(math.MaxInt64)
 	for _, q := range s.Queues.All() {
-		if q.Min() < q.Max() && (q.Topic == rocketmq.TimerTopic || strings.HasPrefix(q.Topic, rocketmq.RevivePrefix)) {
+		holdsCheckpoints := q.Topic == rocketmq.TimerTopic || strings.HasPrefix(q.Topic, rocketmq.RevivePrefix)
+		if holdsCheckpoints && q.Min() < q.Max() {
 			unit, err := q.At(q.Min())
 			if err != nil {
 				return nil, err
@@ -172,7 +177,8 @@ func openCheckpoints(s *store.Store, from int64) ([]*openCheckpoint, error) {
 			first = min(first, unit.Phy)
 		}
 	}
-	if from = max(from, first, s.Log.Min()); from >= s.Dispatched() {
+	from = max(from, first, s.Log.Min())
+	if from >= s.Dispatched() {
 		return nil, nil
 	}
 	scan := checkpointScan{s, map[JavaPop]*openCheckpoint{}}

@@ -28,7 +28,11 @@ type pollKey struct {
 
 // watches reports whether the requests read a queue, given that they read its topic.
 func (key *pollKey) watches(k lease.Key) bool {
-	return k.Group == key.Group && (key.QueueID < 0 || key.QueueID == k.QueueID || k.Topic != key.Topic)
+	if k.Group != key.Group {
+		return false
+	}
+	isRetryQueue := k.Topic != key.Topic
+	return key.QueueID < 0 || key.QueueID == k.QueueID || isRetryQueue
 }
 
 // watchLocked adds the key of a poll to the watchers, or removes it.
@@ -99,7 +103,8 @@ func (m *master) tryWakeLocked(r *request, k lease.Key) bool {
 	}
 	pos := r.positionLocked(k)
 	q := m.Queues.Get(k.Topic, k.QueueID)
-	held := pos.Held && r.mode == popping || pos.Open
+	popsHeld := pos.Held && r.mode == popping
+	held := popsHeld || pos.Open
 	offset, yielded := r.yieldsAt[k]
 	yieldedNext := yielded && !held && offset == max(pos.Next, r.scanned[k])
 	yieldedHead := yielded && pos.ByKey && offset < pos.Next
@@ -110,8 +115,9 @@ func (m *master) tryWakeLocked(r *request, k lease.Key) bool {
 		held = pos.Held
 		m.polls.WakeWithinLocked(&r.Poll, pos.NextDue-m.now())
 	}
+	hasNew := q != nil && q.Max() > max(pos.Next, r.scanned[k])
 	switch {
-	case r.repeating && !pos.Repeated, !held && (q == nil || q.Max() <= max(pos.Next, r.scanned[k])):
+	case r.repeating && !pos.Repeated, !held && !hasNew:
 		return false
 	case pos.BlockedUntil > 0 && pos.BlockedUntil > m.now():
 		m.polls.WakeWithinLocked(&r.Poll, pos.BlockedUntil-m.now())
@@ -175,7 +181,10 @@ func (m *master) arrivedIn(topic []byte, queueID int32, v *message.View, work *b
 
 // accepts also reports true if the filter would hold up dispatch.
 func (r *request) accepts(topic string, v *message.View, work *brokerapi.FilterAllowance) bool {
+	if r.repeating {
+		return false
+	}
 	props := v.Properties()
-	return !r.repeating &&
-		(!work.Spend(r.subscription.Cost(len(props))) || r.subscription.Match(topic, r.master.Config(), props))
+	tooCostly := !work.Spend(r.subscription.Cost(len(props)))
+	return tooCostly || r.subscription.Match(topic, r.master.Config(), props)
 }

@@ -9,7 +9,9 @@
 // topic (revive.go), and the state of messages that retention has deleted is given up (sweep.go).
 //
 // The ordered pops of a group with order.by=key take from the lines of their keys (take_lines.go).
-// The members of a broadcasting group have positions instead of leases (members.go, take_broadcast.go).
+// Those lines are part of the table, so a failover keeps each key's order. The members of a
+// broadcasting group have positions instead of leases (members.go, take_broadcast.go). Logging each
+// of their acks would multiply the writes by their number, so a new master may repeat messages.
 //
 // One mutex, State.mu, guards the table and all of the master's memory. The store's dispatcher
 // takes it too, so it is never held over a read, an append or a completion, nor while an ack's
@@ -118,7 +120,8 @@ func (s *Service) BeginTerm(t *journal.Term) {
 		mu: &s.State.mu, table: table, planner: lease.NewPlanner(table), moved: map[lease.Key]struct{}{},
 	}
 	m.joined = lifecycle.NewSignal()
-	m.popped, m.began = map[groupTopic]int64{}, m.now()
+	m.popped = map[groupTopic]int64{}
+	m.began = m.now()
 	m.batcher = journal.Batcher{Term: t, Subject: "POP state", Buffer: m, Mu: m.mu}
 	m.polls = delivery.NewPops[pollKey, *request](s.Env, &m.batcher, delivery.Workers{Wakers: pollWorkers})
 	m.polls.OnKey = m.watchLocked
@@ -136,7 +139,8 @@ func (s *Service) RunMaster(ctx context.Context, _ *journal.Term) error {
 		Log: s.Log.Warn, Failure: "unacknowledged messages cannot be copied to their retry topics for now",
 	}, journal.Job{
 		Step: m.adoptRetries, Delay: adoptInterval,
-		Log: s.Log.Warn, Failure: "retries cannot be moved to where their consumer group reads them for now",
+		Log: s.Log.Warn, Failure: "a consumer group has changed between push and POP, and its retries cannot be " +
+			"moved to the retry topic that it now reads; this will be tried again",
 	}, journal.Job{Step: m.saveMembers, Wake: m.joined})
 	s.State.master.Store(nil)
 	return nil
@@ -188,5 +192,6 @@ func (m *master) tick() (pending bool) {
 			m.expired.Send()
 		}
 	}
-	return m.table.Len() > 0 && m.leasesRun || m.table.NextDeadline() != lease.Never || len(m.moved) > 0
+	clockIsNeeded := m.table.Len() > 0 && m.leasesRun
+	return clockIsNeeded || m.table.NextDeadline() != lease.Never || len(m.moved) > 0
 }

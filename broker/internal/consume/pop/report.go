@@ -52,7 +52,8 @@ func (s *State) countLocked(op *lease.Op, before lease.Progress) {
 		if op.Kind == lease.Take || op.Kind == lease.TakeOrdered || op.Kind == lease.TakeByKey {
 			c.Unordered = op.Kind == lease.Take
 		}
-		if m := s.master.Load(); m != nil && (op.Kind == lease.Extend || op.Kind == lease.Suspend) {
+		changesDeadline := op.Kind == lease.Extend || op.Kind == lease.Suspend
+		if m := s.master.Load(); m != nil && changesDeadline {
 			c.ExtendedMs = m.Clock.NowMs()
 		}
 	}

@@ -151,7 +151,7 @@ func (s *Service) serve(
 
 // Take implements delivery.Source.
 func (r *request) Take() (found bool, _ error) {
-	if r.mode == popping && (r.master.Meta.IsImplied(r.Topic) || r.master.Meta.IsImpliedGroup(r.Group)) {
+	if r.mode == popping && r.concernsLMQ() {
 		err := r.master.Meta.RequireLevel(format.Level3, "Pops of LMQs and their groups", r.Call.MayBlock)
 		if err = cmp.Or(err, r.admitPosition()); err != nil {
 			return false, err
@@ -183,6 +183,11 @@ func (r *request) Take() (found bool, _ error) {
 		}
 	}
 	return found, err
+}
+
+// concernsLMQ reports whether the topic or the group has no definition, as those of LMQs have none.
+func (r *request) concernsLMQ() bool {
+	return r.master.Meta.IsImplied(r.Topic) || r.master.Meta.IsImpliedGroup(r.Group)
 }
 
 // Propose implements delivery.Source. Each claim has already added its operation to a batch.
@@ -252,6 +257,8 @@ func (r *request) Release() {
 
 // Abandoned implements delivery.Source. The connection of a consumer
 // that has left its group stays open if its process has other producers or consumers.
-func (r *request) Abandoned() bool { return r.Pop.Abandoned() || r.wasMember && !r.isMember() }
+func (r *request) Abandoned() bool { return r.Pop.Abandoned() || r.hasLeftGroup() }
+
+func (r *request) hasLeftGroup() bool { return r.wasMember && !r.isMember() }
 
 func (r *request) isMember() bool { return r.master.Sessions.MemberID(r.Group, r.Call.Session) != "" }

@@ -63,7 +63,7 @@ func (m *master) reviveRound(expired []lease.Lease) {
 		case errors.Is(err, journal.ErrLost):
 			m.drop(l, err)
 		case err != nil:
-			failures = failures + 1
+			failures++
 			lastErr = err
 			m.mu.Lock()
 			m.proposeLocked(l.OpFor(lease.Postpone, m.now()+reviveBackoffMs))

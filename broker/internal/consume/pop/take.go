@@ -63,7 +63,9 @@ func (r *request) collect() (unavailable error) {
 			}
 		}
 		// Clients process a batch in sequence, so a failing message would hold up the other queues in it.
-		r.closed = r.closed || r.Ordered && !r.repeating && len(r.picks) > 0
+		if r.Ordered && !r.repeating && len(r.picks) > 0 {
+			r.closed = true
+		}
 	}
 	return unavailable
 }
@@ -91,7 +93,7 @@ func (r *request) narrowToAttempt() {
 // a queue, but not the retries. So does a position that a forked store has not reached.
 func (r *request) positionLocked(k lease.Key) lease.Position {
 	var pos lease.Position
-	if planner := r.master.planner; r.Ordered && (r.byKey || planner.HasLines(k)) {
+	if planner := r.master.planner; r.takesByKeyLocked(k) {
 		pos = planner.PositionByKey(k, r.AttemptID, r.byKey, r.master.now())
 	} else {
 		pos = planner.Position(k, r.Ordered, r.AttemptID)
@@ -107,6 +109,14 @@ func (r *request) positionLocked(k lease.Key) lease.Position {
 		pos.BlockedUntil = lease.Never // A read would move the cursor back to the end of the queue.
 	}
 	return pos
+}
+
+// takesByKeyLocked stays true after a change to the order by queue, until the lines are empty.
+func (r *request) takesByKeyLocked(k lease.Key) bool {
+	if !r.Ordered {
+		return false
+	}
+	return r.byKey || r.master.planner.HasLines(k)
 }
 
 // collectFrom reads one queue without the lock, and then claims what it has read.
@@ -148,10 +158,11 @@ func (r *request) collectFrom(src *source) (err error) {
 			return err
 		}
 	}
+	renewsBatch := pos.Held && !full
 	switch {
 	case r.mode != popping:
 		r.noteScanned(src.key, op.To)
-	case op.To != pos.Next || pos.Held && !full:
+	case op.To != pos.Next || renewsBatch:
 		// An empty take fixes the first offset of a queue, or moves past filtered messages.
 		if err := r.accountFor(src.key); err != nil {
 			return err
@@ -325,7 +336,8 @@ func (r *request) read(src *source, from int64, count int) (int64, error) {
 			offset = rocketmq.OffsetInLMQ(&v, src.key.Topic)
 		}
 		rest = rest[v.Size():]
-		mayBeForeign := shared || retry && isRetryCopy(&v)
+		copiedByPop := retry && isRetryCopy(&v)
+		mayBeForeign := shared || copiedByPop
 		switch {
 		case mayBeForeign && !rocketmq.IsPopRetryOf(&v, r.Group):
 		case r.share == nil || r.share.Judge(src.key.Topic, c, v.Properties()) == session.Own:
@@ -375,7 +387,8 @@ func (r *request) firstOffset(src *source) (int64, error) {
 	if begin, expired := m.Offsets.Expired(k, low); begin < expired {
 		return begin, nil
 	}
-	if r.FromFirst || low == end || known && whole {
+	owedWholeQueue := known && whole
+	if r.FromFirst || low == end || owedWholeQueue {
 		return low, cold.IgnoreBadObject(err)
 	}
 	if c := m.Config(); c.InitPopOffsetByCheckMsgInMem && !c.StartNewGroupsAtEnd {

@@ -25,8 +25,8 @@ const maxHandouts = 2048
 func (r *request) admitMember(topic *body.TopicConfig, group *body.SubscriptionGroupConfig) (err error) {
 	m := r.master
 	if len(r.Member) > session.MaxNameLen || m.Meta.IsImplied(r.Topic) {
-		return code.New(code.InvalidParameter, "a broadcast needs a topic that is not an LMQ, and a client id "+
-			"of at most %d bytes", session.MaxNameLen)
+		return code.New(code.InvalidParameter, "a broadcasting consumer group needs a topic that is not an LMQ, "+
+			"and a client id of at most %d bytes", session.MaxNameLen)
 	}
 	r.Key = pollKey{GroupQueue: r.GroupQueue, mode: broadcasting, ordered: r.Ordered, member: r.Member}
 	r.sources = r.sources[:0]

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/base/heap"
+	"github.com/castor-mq/castor/internal/base/invariant"
 )
 
 // A group that orders by key lets the cursor pass messages that cannot be delivered yet. They join
@@ -214,6 +215,9 @@ func (t *Table) takeByKey(q *queue, op *Op) bool {
 	attempt := strings.Clone(op.Attempt)
 	for offset := range op.Offsets.All() {
 		l := q.lines.find(offset)
+		if invariant.Enabled {
+			invariant.Check(offset == l.offsets[0], "offset %d of %v is leased before its key's turn", offset, q.key)
+		}
 		head := l.head
 		if head.popTime == 0 {
 			head.firstPopTime = op.PopTime
@@ -253,7 +257,8 @@ func (s *lines) permits(op *Op) bool {
 func (s *lines) mayLease(op *Op, offset int64) bool {
 	if l := s.find(offset); l != nil {
 		due := l.head.deadline <= op.Now && !l.head.acked
-		return offset == l.offsets[0] && (due || l.head.repeats(op.Attempt))
+		available := due || l.head.repeats(op.Attempt)
+		return offset == l.offsets[0] && available
 	}
 	i := slices.IndexFunc(op.Entries, func(e Entry) bool { return e.Offset == offset })
 	if i < 0 {
@@ -298,7 +303,8 @@ func (t *Table) codeLines(c *coder, q *queue) {
 	codeEntries(c, &open)
 	for i, e := range open {
 		if c.decoding {
-			inOrder := (i == 0 || e.Offset > open[i-1].Offset) && e.Offset < q.cursor && len(q.held) == 0
+			ascends := i == 0 || e.Offset > open[i-1].Offset
+			inOrder := ascends && e.Offset < q.cursor && len(q.held) == 0
 			if !c.in.Require(inOrder, "state") {
 				return
 			}

@@ -28,7 +28,11 @@ type heldMessage struct {
 
 // processed reports whether the message is acknowledged, and was not left out of a redelivery since.
 func (h *heldMessage) processed() bool {
-	return h.acked || h.current && (h.ackSeen || h.deadline == AckedEarly)
+	if h.acked {
+		return true
+	}
+	ackArrived := h.ackSeen || h.deadline == AckedEarly
+	return h.current && ackArrived
 }
 
 func (h *heldMessage) lease(q *queue) Lease {
@@ -89,8 +93,10 @@ func (t *Table) hold(q *queue, op *Op) {
 		q.held[i].current = false
 	}
 	for offset := range op.Offsets.All() {
-		switch h := q.findHeld(offset); {
-		case h != nil && (h.current || !repeated):
+		h := q.findHeld(offset)
+		outsideAttempt := h != nil && repeated && !h.current
+		switch {
+		case h != nil && !outsideAttempt:
 			if !repeated && !h.suspended {
 				h.redeliveries++
 			}

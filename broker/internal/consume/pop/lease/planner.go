@@ -76,7 +76,8 @@ func (p *Planner) Position(k Key, ordered bool, attempt string) Position {
 		}
 	}
 	if c := p.chains[k]; c != nil {
-		if ordered && (c.messages > 0 || pos.Held) {
+		hasBatch := c.messages > 0 || pos.Held
+		if ordered && hasBatch {
 			pos.Repeated = attempt != "" && attempt == c.attempt
 			pos.BlockedUntil = Never
 		}
@@ -195,7 +196,8 @@ func (p *Planner) Resolve(id int64, granted bool) {
 	if claim.byKey != nil {
 		c.byKey.add(claim.byKey, -1)
 	}
-	if (c.takes == 0 || !granted) && p.chains[c.key] == c {
+	chainEnds := c.takes == 0 || !granted
+	if chainEnds && p.chains[c.key] == c {
 		delete(p.chains, c.key)
 	}
 }

@@ -165,7 +165,9 @@ func (t *Table) locate(k Key, offset, popTime int64) (Status, *queue, int64) {
 	}
 	g := q.findGrant(offset)
 	h := q.findHeld(offset)
-	if g != nil && g.popTime == popTime || h != nil && h.matches(popTime) {
+	leasedUnordered := g != nil && g.popTime == popTime
+	leasedInBatch := h != nil && h.matches(popTime)
+	if leasedUnordered || leasedInBatch {
 		return Leased, q, offset
 	}
 	if l := q.lines.find(offset); l != nil {

@@ -80,7 +80,9 @@ type Table struct {
 	// Invariant: len(q.copies) > 0 implies that q is in linked[q.key.family()].
 	linked map[family][]*queue
 
-	fence     int64 // the log offset of the last deletion or reset
+	// fence is the log offset of the last deletion or reset. A take that has read its messages
+	// before that is void, because their offsets may now mean other messages.
+	fence     int64
 	exported  int64 // the log offset of the last export
 	now, wall int64 // the last Clock operation
 
@@ -162,7 +164,8 @@ func (t *Table) take(op *Op) bool {
 	case q.cursor != op.From:
 		return false
 	case op.Kind == TakeOrdered:
-		blocked := q.blockedUntil(op.Attempt) > op.Now || q.repeats(op.Attempt) && op.To != op.From
+		extendsRepetition := q.repeats(op.Attempt) && op.To != op.From
+		blocked := q.blockedUntil(op.Attempt) > op.Now || extendsRepetition
 		if blocked || q.lines != nil {
 			return false
 		}
@@ -174,8 +177,10 @@ func (t *Table) take(op *Op) bool {
 			t.grant(q, w.Index, grant{bits: w.Bits, popTime: op.PopTime, deadline: op.Deadline})
 		}
 	}
-	for q.cursor = op.To; len(q.cancelled) > 0 && q.cancelled[0] < q.cursor; q.cancelled = q.cancelled[1:] {
+	q.cursor = op.To
+	for len(q.cancelled) > 0 && q.cancelled[0] < q.cursor {
 		t.release(q, wordOf(q.cancelled[0]))
+		q.cancelled = q.cancelled[1:]
 	}
 	if len(q.cancelled) == 0 {
 		q.cancelled = nil
@@ -321,7 +326,9 @@ func (t *Table) Keys() []Key { return slices.SortedFunc(maps.Keys(t.queues), Key
 // leases, and retry queues with links to them or with cancelled copies.
 func (t *Table) Lingering() (keys []Key) {
 	for k, q := range t.queues {
-		if f := k.family(); q.isOrdered() || len(q.cancelled) > 0 || f.topic != k.Topic && t.linked[f] != nil {
+		f := k.family()
+		linkedRetries := f.topic != k.Topic && t.linked[f] != nil
+		if q.isOrdered() || len(q.cancelled) > 0 || linkedRetries {
 			keys = append(keys, k)
 		}
 	}
