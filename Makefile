@@ -218,7 +218,7 @@ kube-test: build ## the Helm chart on a real control plane, under load (SCENARIO
 
 ##@ Benchmarks
 
-bench: build ## ratios against Apache RocketMQ, RabbitMQ, JetStream and the first release (BENCH=--floors, or other options)
+bench: build ## ratios against Apache RocketMQ, a bare loop and earlier releases (BENCH=--floors, or other options)
 	tests/bench/run $(BENCH)
 
 bench-release: build ## the rates of send, pull and pop against the fastest release, in five minutes (BENCH=--help shows the options)

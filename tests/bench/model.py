@@ -5,12 +5,10 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from typing import Any
 
-CASTOR, JAVA, RABBITMQ, JETSTREAM, RELEASE = "castor", "java", "rabbitmq", "jetstream", "release"
-KAFKA, LOOP = "kafka", "loop"
-VERSIONS = {JAVA: "5.5.0", RABBITMQ: "4.2.5", JETSTREAM: "2.14.10", RELEASE: "95bb8e5", KAFKA: "4.2.0", LOOP: ""}
-PRODUCTS = {JAVA: "Apache", RABBITMQ: "RabbitMQ", JETSTREAM: "JetStream", RELEASE: "Castor", KAFKA: "Kafka",
-            LOOP: "bare loop"}
-SLOW_TO_START = {JAVA, RABBITMQ, JETSTREAM, KAFKA}  # The other products, which are warmed up until they are steady.
+CASTOR, JAVA, RELEASE, LOOP = "castor", "java", "release", "loop"
+VERSIONS = {JAVA: "5.5.0", RELEASE: "95bb8e5", LOOP: ""}
+PRODUCTS = {JAVA: "Apache", RELEASE: "Castor", LOOP: "bare loop"}
+SLOW_TO_START = {JAVA}  # These are warmed up until they are steady.
 
 ALL_ACK = {"allAckInSyncStateSet": "true", "minInSyncReplicas": 2, "inSyncReplicas": 2}
 ACCESS_CONTROL = {
@@ -31,7 +29,7 @@ class Scenario:
     heap: str = "4g"  # The heap of each Apache broker.
     warm: bool = True  # An unmeasured load runs first, so that a JVM compiles its hot paths.
     once: bool = False  # The scenario has one round, unless --rounds is given.
-    noisy: bool = False  # A side that is quick to start has three times the rounds, unless --rounds is given.
+    noisy: bool = False  # The scenario has three times the rounds, unless --rounds is given.
     reuse: bool = False  # A side that is slow to start has all of its rounds on the same servers.
     group: int = 0  # The number of replicas, which run with three controllers.
     classic: bool = False  # Apache's group is a SYNC_MASTER and slaves, without controllers.

@@ -6,19 +6,22 @@ from pathlib import Path
 from typing import Any
 
 from tests.bench import report
-from tests.bench.model import JAVA, JETSTREAM, KAFKA, RABBITMQ
+from tests.bench.model import JAVA
 from tests.bench.rows import ROWS
 
 BEGIN, END = "<!-- bench:begin -->", "<!-- bench:end -->"
 RESULTS, MANUAL = "tests/bench/README.md", "docs/reference/performance.md"
 CASTOR_CELL, PRODUCT_CELL, OTHER_CELL, RATIO_CELL = 1, 2, 3, 4
 
-# The rows of the manual. It also gets every row in which another product is better.
+# The rows of the manual. It also gets every row in which Apache is better.
 HEADLINES = {
-    "send-64": "Sends, 64 in flight (msg/s)",
-    "group-64": "Sends to three replicas, 64 in flight (msg/s)",
-    "application": "64 producers and a consumer (msg/s)",
-    "application-tls": "The same with TLS (msg/s)",
+    "protected": "Three replicas with TLS: 64 producers and a consumer (msg/s)",
+    "application-tls": "One broker with TLS: 64 producers and a consumer (msg/s)",
+    "application": "The same without TLS (msg/s)",
+    "grpc-send": "gRPC sends through the proxy (msg/s)",
+    "grpc-receive": "gRPC receives with acknowledgements (msg/s)",
+    "send-64": "Sends to one broker without TLS, 64 in flight (msg/s)",
+    "group-64": "The same to three replicas (msg/s)",
     "backlog-cached": "Backlog in the page cache (msg/s)",
     "backlog-restarted": "The same after a restart of Castor (msg/s)",
     "backlog-sparse": "One of its ten topics, from disk (msg/s)",
@@ -28,14 +31,11 @@ HEADLINES = {
     "memory-resident": "Memory of an idle broker, resident (MiB)",
     "memory": "Of that, not backed by files (MiB)",
     "first-ack": "From the start to the first acknowledgement (s)",
-    "kafka-batch": "Sends in batches of 32 (msg/s)",
-    "jetstream": "Sends to three replicas, 64 in flight (msg/s)",
-    "rabbitmq": "The same, synced to disk (msg/s)",
 }
 PLOTS = {
     "performance-sends.svg": {
-        "send-64": "Sends to one broker", "group-64": "Sends to three replicas",
-        "application": "64 producers and a consumer", "application-tls": "The same with TLS"},
+        "protected": "Three replicas with TLS", "application-tls": "One broker with TLS",
+        "grpc-send": "gRPC sends", "grpc-receive": "gRPC receives with acks"},
     "performance-backlog.svg": {
         "backlog-cached": "In the page cache", "backlog-restarted": "After a restart of Castor",
         "backlog-sparse": "One of ten topics, from disk", "backlog-beside": "From disk, beside a producer"},
@@ -84,7 +84,7 @@ def _headlines(cells: Cells) -> list[list[str]]:
     titles = {name: title for name, title in HEADLINES.items() if name in cells}
     for row in ROWS:
         ratio = _numbers(cells[row.name][RATIO_CELL]) if row.name in cells else []
-        if row.against in (JAVA, JETSTREAM, KAFKA, RABBITMQ) and ratio and ratio[0] < 1:
+        if row.against == JAVA and ratio and ratio[0] < 1:
             titles.setdefault(row.name, cells[row.name][0])
     return [report.COLUMNS[:RATIO_CELL + 1], ["---", "--:", "---", "--:", "--:"],
             *([title, *cells[name][CASTOR_CELL:RATIO_CELL + 1]] for name, title in titles.items())]

@@ -1,4 +1,4 @@
-"""Finds, installs or builds the programs that Castor is compared with. They are kept in $CASTOR_TOOLS."""
+"""Finds or builds the programs that Castor is compared with. They are kept in $CASTOR_TOOLS."""
 
 import functools
 import os
@@ -7,7 +7,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from tests.bench.model import JAVA, JETSTREAM, KAFKA, LOOP, PRODUCTS, RABBITMQ, RELEASE, VERSIONS
+from tests.bench.model import JAVA, LOOP, PRODUCTS, RELEASE, VERSIONS
 from tests.lib import REPOSITORY, builds
 
 TOOLS = Path(os.environ.get("CASTOR_TOOLS") or Path.home() / ".cache" / "castor-tools").absolute()
@@ -19,22 +19,14 @@ class MissingError(Exception):
 
 def prepare(impl: str) -> None:
     """Installs the programs of an implementation, so that no installation runs during a measurement."""
-    if impl in (JAVA, KAFKA):
+    if impl == JAVA:
         for program in "java", "mvn":
             if not shutil.which(program):
                 raise MissingError(f"{PRODUCTS[impl]} needs a JDK and Maven: {program} is not on PATH")
-    if impl == KAFKA:
-        kafka()
     elif impl == LOOP:
         bare_loop()
     elif impl == RELEASE:
         release()
-    elif impl == RABBITMQ:
-        rabbitmq()
-        peerload()
-    elif impl == JETSTREAM:
-        nats_server()
-        peerload()
 
 
 def release(commit: str = VERSIONS[RELEASE]) -> Path:
@@ -49,39 +41,6 @@ def release(commit: str = VERSIONS[RELEASE]) -> Path:
             _run(purpose, "make", "build", cwd=source, GOFLAGS=f"{os.environ.get('GOFLAGS', '')} -buildvcs=false")
             (source / "bin").rename(folder)
     return folder
-
-
-def rabbitmq() -> Path:
-    """Returns the conda environment with RabbitMQ and Erlang."""
-    version = VERSIONS[RABBITMQ]
-    prefix = TOOLS / f"rabbitmq-server-{version}"
-    if not (prefix / "bin" / "rabbitmq-server").exists():
-        _run(f"install conda-forge's rabbitmq-server={version} into {prefix}",
-             "micromamba", "create", "-q", "-y", "-p", prefix, "-c", "conda-forge", f"rabbitmq-server={version}")
-    return prefix
-
-
-def nats_server() -> Path:
-    """Returns the NATS server's binary."""
-    version = VERSIONS[JETSTREAM]
-    binary = TOOLS / f"nats-server-{version}" / "nats-server"
-    if not binary.exists():
-        _run(f"install NATS {version} as {binary}",
-             "go", "install", f"github.com/nats-io/nats-server/v2@v{version}", GOBIN=str(binary.parent))
-    return binary
-
-
-def kafka() -> str:
-    """Returns the class path of Kafka's server and client, which Maven fetches into $CASTOR_CACHE."""
-    try:
-        return builds.jars(f"org.apache.kafka:kafka_2.13:{VERSIONS[KAFKA]}")
-    except (OSError, RuntimeError) as error:
-        raise MissingError(f"cannot fetch Kafka: {error}") from None
-
-
-def peerload() -> Path:
-    """Builds the load generator for RabbitMQ and JetStream, and returns its binary."""
-    return _build("tests/bench/peerload")
 
 
 def bare_loop() -> Path:

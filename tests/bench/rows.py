@@ -6,7 +6,7 @@ import dataclasses
 import importlib
 import pathlib
 
-from tests.bench.model import ACCESS_CONTROL, ALL_ACK, JAVA, JETSTREAM, RABBITMQ, Load, Row, Scenario, figure
+from tests.bench.model import ACCESS_CONTROL, ALL_ACK, JAVA, Load, Row, Scenario, figure
 
 SCENARIOS = {
     "async": Scenario(reuse=True),
@@ -40,7 +40,6 @@ LOADS = {
     "timer-10m": Load("timer-pending", step="ten_million_timers", quick=False),
     "sync-64": Load("sync", "send --inflight 64"),
     "group-64": Load("group", "send --inflight 64"),
-    "group-coalesce": Load("group", "send --inflight 64 --coalesce", quick=False),
     "group-sync-64": Load("group-sync", "send --inflight 64", quick=False),
     "slave-64": Load("slave", "send --inflight 64"),
     "leases": Load("group-pop", step="leases", quick=False),
@@ -88,10 +87,7 @@ ROWS = [
     _at_most("delivery", "delivery by long poll, p99", "ms", "p99_ms", 1, against=JAVA),
     _rate("group-64", "three replicas, 64 in flight", 10, floor=4),
     _cpu("group-64", "three replicas, 64 in flight", 12),
-    _rate("group-sync-64", "three replicas, SYNC_FLUSH on each, 64 in flight", 8, name="rabbitmq", against=RABBITMQ),
-    _rate("group-64", "three replicas, 64 in flight", 4, name="jetstream", against=JETSTREAM),
-    _rate("group-coalesce", "three replicas, 64 in flight, both clients combine writes", None,
-          name="jetstream-coalesce", against=JETSTREAM),
+    _rate("group-sync-64", "three replicas, SYNC_FLUSH on each, 64 in flight", None, against=None),
     _rate("slave-64", "SYNC_MASTER and a slave, the same files, 64 in flight", 8, floor=2.5),
     # Apache's rate on these files is so low, for no known reason, that a ratio would mislead.
     _rate("dledger-64", "three brokers, DLedger files, 64 in flight", None, against=None),

@@ -1,5 +1,5 @@
 #!/usr/bin/env -S sh -c 'PYTHONPATH="$(cd "${0%/*}/../.." && pwd)" exec python3 "$0" "$@"'
-"""Measure Castor against Apache RocketMQ, Kafka, RabbitMQ, NATS JetStream, a bare loop and its own first release.
+"""Measure Castor against Apache RocketMQ, a bare loop and its own releases.
 
   run [--quick] [--rows PATTERN] [--floors] [--impl IMPL] [--rounds N] [--resume] [--write] [--list]
 
@@ -18,9 +18,9 @@ All results are written to out/bench.json. The exit code is 1 if a measurement f
   --resume        keep the results that the last run saved in out/bench-progress.json, and measure the rest
   --list          names of the rows
 
-Needs bin/castor with its names mqnamesrv and mqbroker (or another folder, $CASTOR_BIN). Apache and Kafka need a JDK and
-Maven, which fetches the artifacts once into $CASTOR_CACHE. The others are installed once into $CASTOR_TOOLS
-(~/.cache/castor-tools): RabbitMQ with micromamba, NATS with Go, and the release from the git history.
+Needs bin/castor with its names mqnamesrv and mqbroker (or another folder, $CASTOR_BIN). Apache needs a JDK and Maven,
+which fetches the artifacts once into $CASTOR_CACHE. Releases are built once from the git history into $CASTOR_TOOLS
+(~/.cache/castor-tools).
 """
 import argparse
 import dataclasses
@@ -33,17 +33,14 @@ import tempfile
 
 from tests.bench import pages, programs, report
 from tests.bench.broker import Broker, Group
-from tests.bench.kafka import Kafka
 from tests.bench.loop import BareLoop
-from tests.bench.model import CASTOR, JAVA, SLOW_TO_START, VERSIONS
-from tests.bench.peers import JetStream, RabbitMQ
+from tests.bench.model import CASTOR, JAVA, LOOP, SLOW_TO_START, VERSIONS
 from tests.bench.progress import Progress, conditions
 from tests.bench.rows import FULL, LOADS, QUICK, ROWS, SCENARIOS
 from tests.bench.steps import Steps
 from tests.lib import REPOSITORY
 from tests.lib.suites import exit_on_sigterm
 
-PEERS = {peer.impl: peer for peer in (RabbitMQ, JetStream, Kafka, BareLoop)}
 OUT = REPOSITORY / "out"
 
 
@@ -150,8 +147,8 @@ def start(impl, directory, scenario):
     """The brokers of a scenario, to be entered."""
     if scenario.start:
         return scenario.start(impl, directory, scenario)
-    if impl in PEERS:
-        return PEERS[impl](directory, scenario.group or 1)
+    if impl == LOOP:
+        return BareLoop(directory, scenario.group or 1)
     if scenario.group:
         classic = scenario.same_files or scenario.classic and impl == JAVA
         return Group(impl, directory, scenario.conf, scenario.heap, scenario.group, classic)

@@ -8,7 +8,8 @@ import time
 from collections.abc import Callable
 
 from tests.bench import broker as brokers
-from tests.bench import peers, steady
+from tests.bench import steady
+from tests.bench.loop import BareLoop
 from tests.bench.model import SLOW_TO_START
 from tests.lib import BIN, CASTOR, frames
 from tests.lib.processes import execute
@@ -28,25 +29,15 @@ class Steps:
         self.broker = broker
         self.timing = timing
         self.timers = 0
-        self.peer_results: dict[str, dict] = {}
         self.env = dict(os.environ)
 
     def run(self, name, load):
         """The figures of one load."""
         if load.run:
             return load.run(self)
-        if isinstance(self.broker, peers.Peer) and self.broker.combines_writes:
-            return self.bench_peer(name, load.bench)
         if load.bench:
             return self.bench(name, load.bench)
         return getattr(self, load.step)()
-
-    def bench_peer(self, topic: str, arguments: str) -> dict:
-        """A peer's client decides when it writes, so a load with and without --coalesce is one measurement."""
-        arguments = arguments.replace(" --coalesce", "")
-        if arguments not in self.peer_results:
-            self.peer_results[arguments] = self.bench(topic, arguments)
-        return self.peer_results[arguments]
 
     def bench(self, topic, arguments):
         """The figures of one `castor bench`."""
@@ -159,7 +150,7 @@ class Steps:
 
     def castor(self, seconds, *arguments):
         """The result of `castor bench` with these arguments, which is expected to take so many seconds."""
-        if isinstance(self.broker, peers.Peer):
+        if isinstance(self.broker, BareLoop):
             return self.broker.bench(*arguments)
         done = execute(CASTOR, "bench", *arguments, "-n", self.broker.namesrv.address, "--pid", self.broker.pid(),
                        "--json", env=self.env, seconds=seconds + SLACK_SECONDS)

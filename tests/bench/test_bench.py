@@ -22,7 +22,6 @@ from tests.bench import (
     model,
     pagecache,
     pages,
-    peers,
     programs,
     progress,
     report,
@@ -72,8 +71,8 @@ class Evaluate(unittest.TestCase):
         self.assertEqual([], report.missed_floors(report.evaluate([relative], samples([], [1]))))
 
     def test_a_row_names_the_other_side(self):
-        given = samples([1], [12]) | {model.RABBITMQ: [{"l": {"x": 3}}]}
-        for against, ratio in (model.JAVA, 12), (model.RABBITMQ, 4), (model.RELEASE, None), (None, None):
+        given = samples([1], [12]) | {model.LOOP: [{"l": {"x": 3}}]}
+        for against, ratio in (model.JAVA, 12), (model.LOOP, 4), (model.RELEASE, None), (None, None):
             self.assertEqual(ratio, report.evaluate([row("x", True, 1, against=against)], given)[0]["ratio"])
 
     def test_a_missing_side_is_no_success(self):
@@ -136,10 +135,10 @@ class Pages(unittest.TestCase):
         self.assertEqual(["pop"], self.write("pop", whole=True))
 
     def test_the_manual_has_the_headlines_and_every_loss(self):
-        self.write("send-64", [1000], [2000])
+        self.write("protected", [1000], [2000])
         self.write("pull")
         self.write("pop", [2], [1])
-        self.assertEqual([pages.HEADLINES["send-64"], "title of pop (u)"],
+        self.assertEqual([pages.HEADLINES["protected"], "title of pop (u)"],
                          re.findall(r"^\| (.+?) \| \d", self.manual.read_text(), re.MULTILINE))
         plot = self.manual.with_name("performance-sends.svg").read_text()
         self.assertEqual(["340", "170"], re.findall(r'width="(\d+)" height="18"', plot))
@@ -232,10 +231,10 @@ class Plan(unittest.TestCase):
         self.assertEqual(turns[:2], self.turns({"sync-64"}))
         self.assertEqual(turns, self.turns({"sync-64"}, dataclasses.replace(rows.FULL, repeat_all=True)))
 
-    def test_a_noisy_scenario_has_nine_rounds_of_the_quick_sides(self):
+    def test_a_noisy_scenario_has_nine_rounds(self):
         turns = self.turns({"group-deep"})
-        self.assertEqual((model.JAVA, [(number, "group-deep") for number in range(3)]), turns[0])
-        self.assertEqual([(model.CASTOR, [(number, "group-deep")]) for number in range(9)], turns[1:])
+        self.assertEqual([(impl, [(number, "group-deep")]) for number in range(9)
+                          for impl in (model.JAVA, model.CASTOR)], turns)
         self.assertEqual(2, len(self.turns({"group-deep"}, rows.QUICK)))
 
     def test_a_resumed_run_measures_only_the_rest(self):
@@ -262,12 +261,12 @@ class WarmUp(unittest.TestCase):
 
     def test_other_products_are_measured_after_a_minute_and_at_a_steady_rate(self) -> None:
         for impl, warm in ((model.CASTOR, []), (model.JAVA, [9] * 6), (model.JAVA, [1, 2, 2, 2, 5] + [9] * 6),
-                           (model.RABBITMQ, [9, 9, 9, 9, 2, 9, 9, 9, 9, 9, 9])):
+                           (model.JAVA, [9, 9, 9, 9, 2, 9, 9, 9, 9, 9, 9])):
             self.assertEqual([10, 11], self.measure(impl, [*warm, 10, 11]))
 
     def test_a_rate_that_rises_or_swings_gets_no_ratio(self) -> None:
         for rate, want in (lambda n: 9, 2), (lambda n: 2**n, None), (lambda n: 1 + n % 2, None):
-            warm_up = steps.Steps(mock.Mock(impl=model.KAFKA, warmed={}), rows.FULL).warm_peer("l", rate)
+            warm_up = steps.Steps(mock.Mock(impl=model.JAVA, warmed={}), rows.FULL).warm_peer("l", rate)
             found = samples([1], [2])
             found[model.JAVA][0]["l"] |= warm_up
             (entry,) = report.evaluate([row("x", True, 5, floor=1)], found)
@@ -304,21 +303,6 @@ class Interference(unittest.TestCase):
 
 
 class Peers(unittest.TestCase):
-    def test_a_quorum_queue_needs_three_complete_replicas(self):
-        members = [{"Node Name": f"node{n}@localhost", "Raft State": state, "Membership": "voter", "Last Written": 12}
-                   for n, state in enumerate(["leader", "follower", "follower"])]
-        peers.check_members(members, 10)
-        for last in [], [members[2] | {"Last Written": 9}], [members[2] | {"Raft State": "noproc"}]:
-            with self.assertRaisesRegex(RuntimeError, "three replicas"):
-                peers.check_members(members[:2] + last, 10)
-
-    def test_both_jetstream_rows_have_one_measurement(self):
-        peer = mock.create_autospec(peers.JetStream, instance=True, impl=model.JETSTREAM)
-        peer.bench.side_effect = [{"rate": rate, "latency_us": {"p99": 1}} for rate in (10, 20, 30)]
-        measuring = steps.Steps(peer, rows.QUICK)
-        rates = [measuring.run(name, rows.LOADS[name])["rate"] for name in ("group-64", "group-coalesce", "send-1")]
-        self.assertEqual([10, 10, 20], rates)
-
     def test_the_bare_loop_gets_the_flags_that_castor_gets(self):
         bare = loop.BareLoop("/nowhere", 1)
         with mock.patch.object(bare, "bench", return_value={"latency_us": {"p99": 1}}) as bench:
@@ -326,8 +310,7 @@ class Peers(unittest.TestCase):
         self.assertEqual(("send", "--inflight", "4096", "--coalesce"), bench.call_args.args[:4])
 
     def test_a_missing_installer_is_named(self):
-        needs = {model.RABBITMQ: "micromamba", model.JETSTREAM: "go", model.RELEASE: "git", model.JAVA: "java",
-                 model.KAFKA: "java"}
+        needs = {model.RELEASE: "git", model.JAVA: "java"}
         with tempfile.TemporaryDirectory() as empty, mock.patch.dict(os.environ, PATH=empty), \
                 mock.patch.object(programs, "TOOLS", pathlib.Path(empty)):
             for impl, program in needs.items():
