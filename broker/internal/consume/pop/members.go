@@ -133,6 +133,9 @@ func (m *master) membersLocked() map[memberKey]*member {
 		if err != nil || json.Unmarshal([]byte(m.Tables.Note(topic, group, subject)), &note) != nil {
 			return // The seat is free.
 		}
+		if deletedAt, deleted := m.Tables.DeletedBefore(topic); deleted && note.LogOffset <= deletedAt {
+			return // The deletion has overtaken the note, whose offsets are those of the earlier topic.
+		}
 		key := memberKey{groupTopic{group: group, topic: topic}, note.Client}
 		if m.roster.members[key] == nil {
 			mb := &member{memberKey: key, seat: int(seat), seenAt: m.now()}
