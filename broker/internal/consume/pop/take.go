@@ -92,14 +92,17 @@ func (r *request) narrowToAttempt() {
 // positionLocked returns the request's position in a queue. Too many unacknowledged messages block
 // a queue, but not the retries. So does a position that a forked store has not reached.
 func (r *request) positionLocked(k lease.Key) lease.Position {
+	c := r.master.Config()
+	isLimited := c.EnablePopMessageThreshold && !isRetry(k)
 	var pos lease.Position
 	if planner := r.master.planner; r.takesByKeyLocked(k) {
-		pos = planner.PositionByKey(k, r.AttemptID, r.byKey, r.master.now())
+		// The heads are retried in their own queue, so too many of them only keep new messages out.
+		hasTooMany := isLimited && planner.Lines(k) > c.PopInflightMessageThreshold
+		pos = planner.PositionByKey(k, r.AttemptID, r.byKey && !hasTooMany, r.master.now())
 	} else {
 		pos = planner.Position(k, r.Ordered, r.AttemptID)
 	}
-	c := r.master.Config()
-	if c.EnablePopMessageThreshold && pos.InFlight > c.PopInflightMessageThreshold && !isRetry(k) {
+	if isLimited && pos.InFlight > c.PopInflightMessageThreshold {
 		pos.BlockedUntil = lease.Never
 	}
 	if mayPop := r.master.MayPop; mayPop != nil && !mayPop(k.Group, k.Topic, k.QueueID, r.Ordered) {

@@ -63,6 +63,9 @@ func (r *request) takeByKey(src *source, count int) (next int64, more bool, err 
 		due, acked = m.planner.DueHeads(src.key, r.AttemptID, now, int(r.MaxMessages)-before)
 	}
 	m.mu.Unlock()
+	if r.mode == notifying { // Only a pop ends such a head, and lets the rest of its line follow.
+		due = append(due, acked...)
+	}
 	if !pos.ByKey {
 		return 0, false, errContended
 	}

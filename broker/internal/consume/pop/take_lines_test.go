@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
+	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
@@ -108,6 +109,44 @@ func TestOrderByKey(t *testing.T) {
 		f.Release()
 		first.is("a1")
 		second.is("b1")
+	})
+	byKey(t, "lets a repeated attempt wait while another pop takes its message", func(_ *testing.T, f *fixture) {
+		f.sendKeyed("a1")
+		f.pop(ordered("x")).is("a1")
+		f.Pass(time.Second + tick)
+		f.Hold()
+		other := f.pop(ordered("y"), invisible(60_000))
+		repeated := f.pop(ordered("x"), patiently).is(pending)
+		f.Release()
+		other.is("a1")
+		f.sendKeyed("b1")
+		f.Pass(time.Second + tick)
+		repeated.is("b1")
+	})
+	byKey(t, "notifies of a line whose head has had a late ack", func(t *testing.T, f *fixture) {
+		f.sendKeyed("a1 a2")
+		first := f.pop(inOrder).is("a1")
+		f.Pass(time.Second + tick)
+		f.pop(inOrder).is("a1")
+		f.ack(first.ack(0))
+		f.notify(inOrder).is(nothing)
+		f.Pass(time.Second + tick)
+		check.Equal(t, "messages", len(f.notify(inOrder).Messages), 1)
+		f.pop(inOrder, patiently).is("a2")
+	})
+	byKey(t, "takes no further keys above the threshold of unacknowledged messages", func(_ *testing.T, f *fixture) {
+		f.Configure(func(c *conf.Broker) { c.EnablePopMessageThreshold, c.PopInflightMessageThreshold = true, 1 })
+		f.sendKeyed("a1 a2 b1 c1")
+		f.pop(inOrder, upTo(1)).is("a1")
+		f.pop(inOrder, upTo(1)).is("b1")
+		f.sendKeyed("d1")
+		f.pop(inOrder).is("c1")
+		f.pop(inOrder).is(nothing)
+		f.Pass(time.Second + tick)
+		again := f.pop(inOrder).is("a1 b1 c1")
+		waiting := f.pop(inOrder, patiently).is(pending)
+		f.ack(again.ack(1), again.ack(2))
+		waiting.is("d1")
 	})
 	byKey(t, "starts again at a reset", func(_ *testing.T, f *fixture) {
 		f.sendKeyed("a1 a2 a3")

@@ -65,6 +65,18 @@ func (p *Planner) HasLines(k Key) bool {
 	return s != nil || claimed.takes > 0
 }
 
+// Lines returns the number of lines that a queue will have after its proposed takes.
+func (p *Planner) Lines(k Key) int64 {
+	s, claimed := p.linesOf(k)
+	n := int64(s.len() - s.waiting())
+	for name := range claimed.entered {
+		if s == nil || s.byName[name] == nil {
+			n++
+		}
+	}
+	return n
+}
+
 // PositionByKey is Position for a pop that takes by key. Unless admits is set, it only empties the lines.
 func (p *Planner) PositionByKey(k Key, attempt string, admits bool, now int64) Position {
 	pos := Position{ByKey: true, Next: NotStarted, NextDue: Never}
@@ -90,12 +102,23 @@ func (p *Planner) PositionByKey(k Key, attempt string, admits bool, now int64) P
 	if c := p.chains[k]; c != nil {
 		pos.Next = c.next
 		repeatsClaim := claimed.attempts[attempt] > 0
-		if repeatsClaim || c.takes > claimed.takes {
+		isBeingTaken := pos.Repeated && s.isClaimed(attempt, claimed)
+		if repeatsClaim || isBeingTaken || c.takes > claimed.takes {
 			pos.Repeated = repeatsClaim
 			pos.BlockedUntil = Never
 		}
 	}
 	return pos
+}
+
+// isClaimed reports whether a proposed take has claimed one of the heads that an attempt has taken.
+func (s *lines) isClaimed(attempt string, claimed claimedLines) bool {
+	for name := range claimed.heads {
+		if l := s.byName[name]; l != nil && l.head.repeats(attempt) {
+			return true
+		}
+	}
+	return false
 }
 
 // due returns up to limit lines that are not claimed and whose head has no consumer. If those are
