@@ -218,7 +218,7 @@ func (t *tally) verdict() (election.Verdict, Basis) {
 		return election.Verdict{Complete: []int64{named}, Lossy: true}, FromRest
 	case len(v.Complete) > 0 || !g.hasHistory():
 		// The verdict stands. The settings below apply only to a known group for which the rule has
-		// no winner yet. They do not wait for further reports.
+		// no winner yet.
 	case t.unclean && namedCanServe:
 		return election.Verdict{Complete: []int64{named}}, FromRest
 	case t.unclean || t.mayFailOverWithOneCopy(): // The highest log that was reported wins.

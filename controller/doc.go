@@ -34,7 +34,7 @@
 // A live master may report itself as sick; package ha lists the causes. After reliefAfter the role
 // moves to a healthy member, if enough replicas are healthy to confirm records without the master
 // and have not just returned. Repeated switches back off up to longestRecess, and a replica that
-// was sick from its election on is not tried again for failuresLifetime (oversee.go).
+// was sick from its election on is not tried again for up to failuresLifetime (oversee.go).
 //
 // # Invariants
 //

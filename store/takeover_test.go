@@ -39,7 +39,7 @@ func TestTakeOverKeepsMessagesWhateverTheTopicTableSays(t *testing.T) {
 		"UTF-16":           {utf16, "", ""},
 		"empty":            {"", without, ".bak file was used"},
 		"zeros":            {"\x00\x00\x00", without, ".bak file was used"},
-		"empty, no backup": {"", "", "topics.json: empty file"},
+		"empty, no backup": {"", "", "topics.json: the Java broker has left an empty file"},
 		"edited":           {without, with, "TopicCrash"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -122,7 +122,7 @@ func DecodeEpochs(text []byte) (Epochs, error) {
 		e = append(e, Epoch{int32(p), at})
 	}
 	if uint64(len(e)) != n {
-		return nil, fmt.Errorf("%w: %d lines, %d announced", errEpochFile, len(e), n)
+		return nil, fmt.Errorf("%w: it lists %d epochs, but its first line says %d", errEpochFile, len(e), n)
 	}
 	return e, nil
 }

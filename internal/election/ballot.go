@@ -37,7 +37,8 @@ type Ballot struct {
 type Verdict struct {
 	// Complete are the replicas that may become master. If there is none, the group waits.
 	Complete []int64
-	// Lossy means that every replica which had to hold the last confirmed records is torn.
+	// Lossy means that every replica which had to hold the last confirmed records is torn. The
+	// controllers also set it when they override the rule.
 	Lossy bool
 	// Doubtful means that a member which cannot be elected has a longer log, and that the others would
 	// lack confirmed records if just one of them ran on an old copy of its disk.

@@ -15,9 +15,9 @@
 //  1. The controllers seal the epoch: they raise it and name no master. A replica that learns of this
 //     stops following, durably forgets its saved role, and sends a Report for that epoch.
 //  2. A member is continuous if it has run ever since it last caught up with a master. It is complete
-//     if its log is not behind those of Laggards + 1 continuous members, itself included. One of those
-//     holds every confirmed record, and the former master cannot confirm another without one of them.
-//     The former master's own log proves the same.
+//     if its log is not behind those of Laggards + 1 continuous and electable members, itself
+//     included. One of those holds every confirmed record, and the former master cannot confirm
+//     another without one of them. The former master's own log proves the same.
 //  3. If no member is complete by that, the election needs restarted members. It hears all members, or
 //     after Grace enough that are not torn: a majority, and at least Laggards + 1. Of two members,
 //     one counts as a majority. The log with the highest epoch wins, and among those the longest.
@@ -36,12 +36,13 @@
 // members cover the confirmed records, a torn log counts only as far as it was synced.
 //
 // A replica is partial for the reasons at Report.Partial, and suspended if its start waits for a
-// record or a snapshot from a peer. Neither is elected. If its log is ahead of all electable ones,
-// it may hold the last copy of a confirmed record, so the rule must be met without its report.
+// record or a snapshot from a peer. Neither is elected. If it is a member that is not torn, and its
+// log is ahead of all electable ones, it may hold the last copy of a confirmed record. The rule must
+// then be met without its report.
 //
 // An election is unclean if intact members do not cover the confirmed records (Verdict.Lossy), or if it
 // passes over such a longer log by a narrow margin (Verdict.Doubtful). The controllers log it as an
-// error and raise an alert, unless an operator has accepted the loss.
+// error. Unless an operator has accepted the loss, they also raise an alert.
 //
 // # The model
 //

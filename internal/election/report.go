@@ -83,7 +83,7 @@ type Report struct {
 	// log behind its state, or has deleted records that are still pinned. Other segments that it
 	// has deleted for lack of space count only as Lacking.
 	Partial bool `json:",omitempty"`
-	// Sick means that the replica should be master only if no other can.
+	// Sick means that the replica should be master only if no other can, or if it is named.
 	Sick bool `json:",omitempty"`
 	// Lacking is the size of the unexpired segments that the replica has deleted for lack of space. It
 	// chooses only among complete replicas.

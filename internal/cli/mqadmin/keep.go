@@ -46,7 +46,7 @@ func (t *tool) updateMasters(what string, update func(adminclient.Broker) (bool,
 		return err
 	})
 	if err == nil && !anywhere {
-		return fmt.Errorf("there is no %s, and --keep creates none", what)
+		return fmt.Errorf("there is no %s, and --keep creates none: it only updates what exists", what)
 	}
 	return err
 }

@@ -24,7 +24,8 @@
 // group of format level 4 or higher, only the master applies the rule of age. It posts the result
 // as Pins.Aged, and expiry.Group logs that offset. Every replica, the master too, then finds the
 // segments below the logged offset due, at any hour. A replica judges age alone only if it is low
-// on space, follows a Java master, or uses cold storage. Lack of space is always judged alone.
+// on space, follows a Java master, or uses cold storage, or while no offset is logged yet. Lack of
+// space is always judged alone.
 //
 // # What keeps a segment that is due
 //
@@ -38,7 +39,8 @@
 //     be synced, so that a replay lifts the pin again. limitByPins has two exceptions for a
 //     follower that must make room.
 //  2. Cold storage (S5). A segment stays until it is uploaded, this replica has just read its whole
-//     object, and the catalog is saved. coldtier.Tier.Release has two such exceptions too.
+//     object, and the catalog is saved. coldtier.Tier.Release has two such exceptions too, and
+//     does not need an object that the group has already deleted.
 //  3. The checkpoint (S4). A segment stays until a synced checkpoint covers it, so that the queues,
 //     the state and the projections never need it for a replay.
 //

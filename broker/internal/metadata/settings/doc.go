@@ -24,7 +24,8 @@
 // # How a row reaches a replica
 //
 //  1. The master appends a state.SettingPut to the CommitLog. Package broker/replica copies it to
-//     the followers like any message. The master sends them nothing else.
+//     the followers like any message.
+//     The master's answers to SYNC_GROUP_SETTINGS also have the rows.
 //  2. Each replica's store applies the record once it is confirmed, and calls Applied.
 //  3. Run calls refreshLocked, which lays the rows over the values of the file (wantedLocked), and
 //     passes the result to Deps.Impose, in broker/reconfigure.go. A hot key is then in force.
@@ -46,7 +47,8 @@
 //     weaken access control. While such an edit waits, it is not in force even on its own replica,
 //     unless only a start can apply the key.
 //   - A value that a broker has written into a file is no edit. A mark in the file says so (package
-//     confmark), so this also holds after the store or the file was restored.
+//     confmark), so this also holds after the store or the file was restored, apart from that
+//     longer retention.
 //   - Until a replica has learned the current rows, it offers no edit to the master, and its own
 //     fileReservedTime expires nothing (Stale).
 //
@@ -57,7 +59,8 @@
 //     it can.
 //   - Access control (isProtection). The checks need secrets and files of the process, so a row
 //     does not switch them on. A replica with weaker checks than the rows serves no clients
-//     (Exposed) until its own file is corrected.
+//     (Exposed) until its own file is corrected. While an edit that weakens them waits, the rows of
+//     authLogOnly and of the whitelists stay in force.
 //   - The retention of cold storage (isInCatalog) has no row. Package archive keeps it.
 //
 // # Files
