@@ -1,7 +1,9 @@
 package proxy_test
 
 import (
+	"strconv"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc/metadata"
 
@@ -66,4 +68,29 @@ func TestABroadcastSurvivesTheLossOfItsProxyAndItsMaster(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestAMemberThatShutsDownIsForgotten(t *testing.T) {
+	t.Parallel()
+	c := start(t, shared, nil)
+	c.setGroup(`"attributes":{"+message.model":"broadcasting"}`)
+	a := c.member("a")
+	a.join(true)
+	c.expect(ok, c.sending("x", &system{MessageId: "unacknowledged"}))
+	a.receive()
+	joined := func() int64 { // The broker answers with the earliest join that it knows.
+		pop := &header.PopMessageRequest{
+			ConsumerGroup: c.name.Name, Topic: c.name.Name, MaxMsgNums: 1, InvisibleTime: 60_000,
+			BornTime: time.Now().UnixMilli(),
+		}
+		h := rocketmq.WithFields(pop, receipt.MemberField, "a")
+		h = rocketmq.WithFields(h, receipt.JoinedField, "9000000000000")
+		reply := check.Must(c.tool.Call(c.ctx, shared.Brokers[0].Addr, code.PopMessage, h, nil))
+		text, _ := reply.Ext(receipt.JoinedField)
+		return check.Must(strconv.ParseInt(text, 10, 64))
+	}
+	first := joined()
+	check.Eventually(t, "a later time", func() bool { return time.Now().UnixMilli() > first })
+	a.expect(ok, &mqv2.NotifyClientTerminationRequest{})
+	check.Eventually(t, "a new join", func() bool { return joined() > first })
 }

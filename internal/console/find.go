@@ -47,6 +47,7 @@ var stateReasons = map[adminext.Reason]label{
 	adminext.Reset:         "An offset reset has passed it.",
 	adminext.StartedLater:  "The consumer group began after it.",
 	adminext.NotStarted:    "The consumer group is new, so with startNewGroupsAtEnd its consumers may begin after it.",
+	adminext.QueueFull:     "Its queue delivers no further keys, because too many messages wait for earlier ones.",
 	adminext.Retention:     "It had expired when the consumer group's offset reached it.",
 	adminext.RemovedQueue:  "It has expired in a queue that its topic no longer lists.",
 	adminext.Damaged:       "No replica had an intact copy of it.",
@@ -69,6 +70,7 @@ var gapCauses = map[adminext.Cause]label{
 	adminext.NotMaster:   "No master answers, so its states may be old.",
 	adminext.Unreachable: "It was not searched.",
 	adminext.Unsupported: "Its release finds only stored messages of a named topic.",
+	adminext.LongTrace:   "It lists only its newest 64 trace messages of an id.",
 }
 
 // stateBadge shows the state of a later release by its name.

@@ -51,9 +51,11 @@ func (x *BacklogHandlers) Get(r *remoting.Request) error {
 // hideKeys removes the sharding keys of the topics whose messages the caller may not read.
 func hideKeys(list []adminext.Backlog, mayRead func(topic string) bool) {
 	for _, b := range list {
-		for i := range b.StuckKeys {
-			if !mayRead(b.StuckKeys[i].Topic) {
-				b.StuckKeys[i].Key = ""
+		for _, keys := range [][]adminext.StuckKey{b.StuckKeys, b.LongestKeys} {
+			for i := range keys {
+				if !mayRead(keys[i].Topic) {
+					keys[i].Key = ""
+				}
 			}
 		}
 	}

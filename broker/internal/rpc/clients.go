@@ -6,6 +6,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -16,6 +17,8 @@ import (
 type ClientHandlers struct {
 	*Adapter
 	Proxies *ProxyHandlers
+	// LeaveBroadcast forgets a member of a broadcasting group.
+	LeaveBroadcast func(group, client string)
 }
 
 // Heartbeat serves HEART_BEAT.
@@ -34,6 +37,9 @@ func (x *ClientHandlers) Unregister(r *remoting.Request, h *header.UnregisterCli
 	_, lost := r.Ext(adminext.LostClientField)
 	x.Sessions.NoteDeparture(SessionOf(r.Conn), h.ConsumerGroup, !lost)
 	x.Sessions.Unregister(SessionOf(r.Conn), h.ProducerGroup, h.ConsumerGroup)
+	if member, named := r.Ext(receipt.MemberField); named {
+		x.LeaveBroadcast(h.ConsumerGroup, member)
+	}
 	return r.OK(nil, nil)
 }
 

@@ -49,12 +49,17 @@ type TraceEvent struct {
 
 // Trace returns the events of the message with the id q.Key, from the trace topic q.Topic. It also
 // returns the readable events if some trace messages are damaged.
-func (c *Client) Trace(ctx context.Context, brokers []Broker, q KeyQuery) (events []TraceEvent, failed error) {
-	const maxTraceBytes = 4 << 20
+func (c *Client) Trace(ctx context.Context, brokers []Broker, q KeyQuery) ([]TraceEvent, error) {
 	found, err := c.QueryMessages(ctx, brokers, q)
 	if err != nil {
 		return nil, err
 	}
+	return TraceEvents(found, q.Key)
+}
+
+// TraceEvents returns the events of one message in trace messages, even if some of those are damaged.
+func TraceEvents(found []*Message, id string) (events []TraceEvent, failed error) {
+	const maxTraceBytes = 4 << 20
 	seen := map[string]bool{} // The index repeats a message that has the key twice, and a failover a send.
 	for _, trace := range found {
 		if seen[trace.ID()] {
@@ -63,7 +68,7 @@ func (c *Client) Trace(ctx context.Context, brokers []Broker, q KeyQuery) (event
 		seen[trace.ID()] = true
 		plain, _, err := trace.Preview(maxTraceBytes)
 		failed = errors.Join(failed, err)
-		for _, e := range parseTrace(string(plain), q.Key) {
+		for _, e := range parseTrace(string(plain), id) {
 			e.TimeMs = cmp.Or(e.TimeMs, trace.Record.BornTimestamp())
 			e.Host = trace.Record.BornHost().Addr().String()
 			events = append(events, e)

@@ -79,6 +79,57 @@ func (s shop) await(q Query, pattern string) {
 	})
 }
 
+func TestATraceThatIsCutShortSaysSo(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		s := startShop(t, testcluster.Options{Brokers: 1})
+		addr := s.Brokers[0].Addr
+		s.createTopics(addr, "Traces")
+		write := func(key string, n int) {
+			for i := range n {
+				h := testcluster.Send("Traces", 0, message.PropKeys, key, message.PropUniqueKey, fmt.Sprint(key, i))
+				s.OK(addr, code.SendMessage, h, []byte("SubAfter\x01request\x01"+key+"\x011\x01true"))
+			}
+		}
+		for key, written := range map[string]int{"short": maxTraceMessages - 1, "long": maxTraceMessages + 1} {
+			write(key, written)
+			var r Report
+			check.Eventually(t, "the events", func() bool {
+				r = Report{}
+				check.NoError(t, r.AddTraces(t.Context(), s.admin, "Traces", key))
+				return len(r.Traces[0].Events) == min(written, maxTraceMessages)
+			})
+			var text strings.Builder
+			check.NoError(t, r.WriteText(&text, time.UTC))
+			saysSo := strings.Contains(text.String(), "lists only its newest 64 trace messages of an id")
+			check.Equal(t, text.String(), saysSo, written > maxTraceMessages)
+		}
+	})
+}
+
+func TestAMessageBehindAFullQueueSaysWhyItWaits(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		s := startShop(t, testcluster.Options{Brokers: 1})
+		addr := s.Brokers[0].Addr
+		s.createTopics(addr, "T")
+		s.OK(addr, code.UpdateAndCreateSubscriptionGroup, nil,
+			[]byte(`{"groupName":"G","attributes":{"+order.by":"key"}}`))
+		for range 10_100 {
+			s.OK(addr, code.SendMessage, testcluster.Send("T", 0), []byte("x"))
+		}
+		s.order(addr, "last", message.PropShardingKey, "other")
+		for range 12 { // One pop reads about a thousand messages.
+			s.Reply(addr, code.PopMessage, &header.PopMessageRequest{
+				ConsumerGroup: "G", Topic: "T", MaxMsgNums: 1, InvisibleTime: 600_000, Order: true,
+				BornTime: time.Now().UnixMilli(),
+			}, nil)
+		}
+		s.await(Query{Key: "last"}, "G +stored .*no consumer of the group is online")
+		s.OK(addr, code.HeartBeat, nil, []byte(`{"clientID":"c","consumerDataSet":[{"groupName":"G",`+
+			`"subscriptionDataSet":[{"topic":"T","subString":"*"}]}]}`))
+		s.await(Query{Key: "last"}, "G +stored .*its queue delivers no further keys")
+	})
+}
+
 func TestStatesSurviveAFailoverToAWipedReplica(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		s := startShop(t, testcluster.Options{Controllers: 1, Brokers: 3})

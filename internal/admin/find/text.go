@@ -35,6 +35,7 @@ var reasons = map[adminext.Reason]string{
 	adminext.Reset:         "an offset reset has moved the group past it",
 	adminext.StartedLater:  "the group began to consume after it",
 	adminext.NotStarted:    "the group is new, so with startNewGroupsAtEnd its consumers may begin after it",
+	adminext.QueueFull:     "its queue delivers no further keys, because too many messages wait for earlier ones",
 	adminext.Retention:     "it had expired when the group's offset reached it",
 	adminext.RemovedQueue:  "it has expired in a queue that its topic no longer lists",
 	adminext.Damaged:       "no replica had an intact copy of it",
@@ -58,6 +59,7 @@ var causes = map[adminext.Cause]string{
 	adminext.NotMaster:   "has no master that answers, so its states may be old",
 	adminext.Unreachable: "was not searched",
 	adminext.Unsupported: "runs a release that finds only stored messages of a named topic",
+	adminext.LongTrace:   fmt.Sprint("lists only its newest ", maxTraceMessages, " trace messages of an id"),
 }
 
 // describe returns a text of a table, or the name that a later release has given.

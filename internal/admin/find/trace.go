@@ -23,10 +23,13 @@ const maxTraceMessages = 64
 type Trace struct {
 	ID     string                   `json:"id"`
 	Events []adminclient.TraceEvent `json:"events"` // Oldest first.
+
+	cutShort bool // The broker has returned as many trace messages as it can.
 }
 
 // AddTraces reads the timelines of the matches from a trace topic. Without a match it takes the key for
-// an id, because a failed send has a trace too. A broker group that fails is a gap of the report.
+// an id, because a failed send has a trace too. A broker group that fails, or that may have more
+// than it returns, is a gap of the report.
 func (r *Report) AddTraces(ctx context.Context, c *adminclient.Client, topic, key string) error {
 	brokers, err := c.TopicBrokers(ctx, topic)
 	if err != nil {
@@ -54,6 +57,9 @@ func (r *Report) AddTraces(ctx context.Context, c *adminclient.Client, topic, ke
 		}
 		for j, t := range found[i] {
 			r.Traces[j].Events = append(r.Traces[j].Events, t.Events...)
+			if t.cutShort {
+				r.Gaps = append(r.Gaps, adminext.Gap{Broker: brokers[i].Name, Cause: adminext.LongTrace, Detail: t.ID})
+			}
 		}
 	}
 	for _, t := range r.Traces {
@@ -69,11 +75,15 @@ func readTraces(
 	ctx context.Context, c *adminclient.Client, b adminclient.Broker, topic string, wanted []Trace,
 ) (found []Trace, _ error) {
 	for _, t := range wanted {
-		events, err := c.Trace(ctx, []adminclient.Broker{b}, adminclient.KeyQuery{
+		messages, err := c.QueryMessages(ctx, []adminclient.Broker{b}, adminclient.KeyQuery{
 			Topic: topic, Key: t.ID, Type: adminclient.ByKey, End: math.MaxInt64, Limit: maxTraceMessages,
 		})
-		found = append(found, Trace{ID: t.ID, Events: events})
 		if err != nil && adminclient.Code(err) != code.NoMessage {
+			return found, err
+		}
+		events, err := adminclient.TraceEvents(messages, t.ID)
+		found = append(found, Trace{ID: t.ID, Events: events, cutShort: len(messages) >= maxTraceMessages})
+		if err != nil {
 			return found, err
 		}
 	}

@@ -54,8 +54,6 @@ var (
 	stuckQueue  = reason(Critical, "Stuck", "The queue %s has stayed at offset %s for %s.")
 	stuckQueues = reason(Critical, "Stuck", "%s of %s queues do not move, such as %s.")
 	stuckKeys   = reason(Critical, "Stuck", "Stuck keys: %s, with %s messages behind them. Among them: %s.")
-	fullQueues  = reason(Critical, "Stuck",
-		"Queues that deliver no further keys, because too many messages wait behind stuck ones: %s.")
 	slower      = reason(Critical, "Too slow", "It completes %s messages a second, while %s are produced.")
 	growing     = reason(Critical, "Too slow", "The lag has grown by %s in the last %s.")
 	deadLetters = reason(Critical, "Dead letters", "Dead letters to resend or dismiss: %s.")
@@ -65,6 +63,8 @@ var (
 
 	throttled  = reason(Warning, "Throttled", "The quota of %s limits its reads.")
 	coldReads  = reason(Warning, "Throttled", "The limit on cold reads delays it.")
+	fullQueues = reason(Warning, "Behind", "Queues that deliver no further keys, because too many messages "+
+		"wait for an earlier one of their key: %s. Keys with the most messages: %s.")
 	catchingUp = reason(Warning, "Catching up", "At this rate it catches up in %s.")
 	behind     = reason(Warning, "Behind", "Messages have waited for more than %s.")
 	uneven     = reason(Warning, "Behind", "Only %s of %s queues are behind.")
@@ -142,10 +142,9 @@ func (g *Group) Diagnose() []Finding {
 		list.addIf(r.Failed > r.Completed, failing, r.Failed, r.Completed)
 		list.addIf(r.Failed <= r.Completed, someFail, r.Failed)
 	}
-	list.addIf(g.FullQueues > 0, fullQueues, g.FullQueues)
-	list.addIf(!explained && g.StuckKeyCount > 0, stuckKeys, g.StuckKeyCount, g.BehindStuckKeys, g.nameStuckKeys())
-	// The offset of a queue stays at its stuck key, although the other keys move.
-	if !explained && g.StuckKeyCount == 0 && g.LateQueues > 0 {
+	list.addIf(g.FullQueues > 0, fullQueues, g.FullQueues, nameKeys(g.LongestKeys))
+	list.addIf(!explained && g.StuckKeyCount > 0, stuckKeys, g.StuckKeyCount, g.BehindStuckKeys, nameKeys(g.StuckKeys))
+	if !explained && g.LateQueues > 0 {
 		g.explainLateness(&list)
 	}
 	list.addIf(g.DeadLetters > 0, deadLetters, g.DeadLetters)
@@ -170,10 +169,10 @@ func (g *Group) Diagnose() []Finding {
 	return list
 }
 
-// nameStuckKeys quotes the keys, which are users' text.
-func (g *Group) nameStuckKeys() string {
+// nameKeys quotes the keys, which are users' text.
+func nameKeys(keys []adminext.StuckKey) string {
 	var names []string
-	for _, k := range g.StuckKeys[:min(len(g.StuckKeys), adminext.MaxStuckKeys)] {
+	for _, k := range keys[:min(len(keys), adminext.MaxStuckKeys)] {
 		names = append(names, fmt.Sprintf("%.64q (%s/%d@%d, +%d)", k.Key, k.Topic, k.QueueID, k.Offset, k.Waiting))
 	}
 	return strings.Join(names, ", ")

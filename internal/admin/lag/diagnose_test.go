@@ -60,6 +60,11 @@ func hold(g *Group, ids ...[]int32) {
 
 func TestDiagnose(t *testing.T) {
 	const tooSlow = "It completes 2.5 messages a second, while 8.4 are produced."
+	const stuckKey = `Stuck keys: 2, with 7 messages behind them. Among them: "a\n" (T/1@4, +6).`
+	stickKey := func(g *Group) {
+		g.StuckKeyCount, g.BehindStuckKeys = 2, 7
+		g.StuckKeys = []adminext.StuckKey{{Topic: "T", QueueID: 1, Offset: 4, Key: "a\n", Waiting: 6}}
+	}
 	for _, c := range []struct {
 		lags   []int64
 		change func(*Group)
@@ -104,12 +109,13 @@ func TestDiagnose(t *testing.T) {
 		}, "Slow client: The client c1 takes 400 ms for a message, and the others at most 3 ms. " + tooSlow},
 		{[]int64{0, 9}, func(g *Group) { stick(g, 1); hold(g, []int32{0}, []int32{1}) },
 			"Stuck: The queue T/b/1 has stayed at offset 0 for 1 min 30 s."},
-		{[]int64{0, 9}, func(g *Group) {
-			stick(g, 1)
-			g.StuckKeyCount, g.BehindStuckKeys, g.FullQueues = 2, 7, 1
-			g.StuckKeys = []adminext.StuckKey{{Topic: "T", QueueID: 1, Offset: 4, Key: "a\n", Waiting: 6}}
-		}, "Stuck: Queues that deliver no further keys, because too many messages wait behind stuck ones: 1. " +
-			`Stuck keys: 2, with 7 messages behind them. Among them: "a\n" (T/1@4, +6).`},
+		{nil, stickKey, "Stuck: " + stuckKey},
+		{[]int64{9}, stickKey, "Stuck: " + stuckKey + " " + tooSlow},
+		{[]int64{9}, func(g *Group) { stickKey(g); g.Quota = "Group:G" },
+			"Stuck: " + stuckKey + " The quota of Group:G limits its reads."},
+		{nil, func(g *Group) { g.FullQueues, g.LongestKeys = 1, []adminext.StuckKey{{Topic: "T", Waiting: 9000}} },
+			"Behind: Queues that deliver no further keys, because too many messages wait for an earlier one of " +
+				`their key: 1. Keys with the most messages: "" (T/0@0, +9000).`},
 		{[]int64{0, 9, 9}, func(g *Group) { stick(g, 1, 2) }, "Stuck: 2 of 3 queues do not move, such as T/b/1."},
 		{[]int64{9, 9}, func(g *Group) { stick(g, 0, 1); g.Rates.Completed = 0 },
 			"Stalled: Consumers are online, but have completed nothing for 1 min."},

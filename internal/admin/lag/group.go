@@ -104,6 +104,7 @@ func (g *Group) add(broker adminclient.Broker, b *adminext.Backlog) {
 	g.BehindStuckKeys += b.BehindStuckKeys
 	g.StuckKeys = append(g.StuckKeys, b.StuckKeys...)
 	g.FullQueues += b.FullQueues
+	g.LongestKeys = append(g.LongestKeys, b.LongestKeys...)
 	for _, q := range b.Queues {
 		g.Queues = append(g.Queues, Queue{QueueBacklog: q, Broker: broker.Name})
 	}

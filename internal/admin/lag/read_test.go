@@ -185,6 +185,28 @@ func TestFailedMessagesKeepAGroupFromBeingWell(t *testing.T) {
 	f.expect("Dead letters: Dead letters to resend or dismiss: 1.")
 }
 
+func TestAQueueWithAStuckKeyIsLateOnlyIfOtherKeysAre(t *testing.T) {
+	f := start(t, nil)
+	f.OK(f.addr, code.UpdateAndCreateSubscriptionGroup, nil,
+		[]byte(`{"groupName":"G","attributes":{"+order.by":"key"}}`))
+	f.join(f.Client, "c1", "*")
+	f.send(0, 2)
+	f.ticking(code.PopMessage, &header.PopMessageRequest{
+		ConsumerGroup: "G", Topic: "T", MaxMsgNums: 2, InvisibleTime: 600_000, BornTime: f.clock.NowMs(),
+		Order: true,
+	})
+	lateQueues := func() int {
+		for range 7 {
+			f.pass()
+		}
+		f.expect("Stuck: Stuck keys: 1, with 1 messages behind them.")
+		return f.group().LateQueues
+	}
+	check.Equal(t, "late queues", lateQueues(), 0)
+	f.OK(f.addr, code.SendMessage, testcluster.Send("T", 0, message.PropShardingKey, "other"), []byte("x"))
+	check.Equal(t, "late queues with another key", lateQueues(), 1)
+}
+
 func TestPoppedMessagesCountUntilTheyAreAcknowledged(t *testing.T) {
 	f := start(t, nil)
 	f.join(f.Client, "c1", "*")

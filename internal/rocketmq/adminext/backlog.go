@@ -80,10 +80,12 @@ type Backlog struct {
 	BehindStuckKeys int64      `json:"behindStuckKeys,omitempty"`
 	StuckKeys       []StuckKey `json:"stuckKeys,omitempty"`
 	// FullQueues counts the queues that deliver no further keys, because too many messages wait in them.
-	FullQueues int `json:"fullQueues,omitempty"`
+	// LongestKeys names, for some of them, the key that has the most messages. It need not be stuck.
+	FullQueues  int        `json:"fullQueues,omitempty"`
+	LongestKeys []StuckKey `json:"longestKeys,omitempty"`
 }
 
-// StuckKey is the first message of a sharding key that is stuck.
+// StuckKey is the first message of a sharding key that is stuck, or that fills its queue.
 type StuckKey struct {
 	Topic   string `json:"topic"`
 	QueueID int32  `json:"queueId"`
@@ -92,7 +94,7 @@ type StuckKey struct {
 	Key     string `json:"key"`
 	Waiting int    `json:"waiting"` // The messages behind it.
 	Retries int64  `json:"retries"`
-	SinceMs int64  `json:"sinceMs"` // The time of its first delivery.
+	SinceMs int64  `json:"sinceMs"` // The time of its first delivery, or 0.
 }
 
 // Rates are messages per second during the last minute.

@@ -79,6 +79,7 @@ const (
 	Reset         Reason = "reset"          // An offset reset has skipped it.
 	StartedLater  Reason = "started-later"  // The group began after it.
 	NotStarted    Reason = "not-started"    // The group has no offset, and may begin after it.
+	QueueFull     Reason = "queue-full"     // Too many messages of its queue wait for their keys.
 	LiteExpired   Reason = "lite-expired"   // Its lite topic has expired, and the offsets with it.
 	NoIndex       Reason = "no-index"       // Copies of the message may have been missed.
 	Changing      Reason = "changing"       // Its state changed during each attempt to read it.
@@ -163,6 +164,7 @@ const (
 	NotMaster   Cause = "not-master"  // A replica has answered, whose states may be old.
 	Unreachable Cause = "unreachable" // A broker group has not answered, or has refused.
 	Unsupported Cause = "unsupported" // A broker knows no states, and searches only a named topic.
+	LongTrace   Cause = "long-trace"  // A broker may have older trace messages of an id than it lists.
 )
 
 // Gap is a reason why a search is incomplete.

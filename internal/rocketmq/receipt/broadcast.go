@@ -6,7 +6,7 @@ const BroadcastQueue = 998
 
 // The fields that a proxy adds for a member of a broadcasting group.
 const (
-	// MemberField has the client id, in a pop, an ack and a change of the invisible time.
+	// MemberField has the client id, in a pop, an ack, a change of invisible time and a shutdown.
 	MemberField = "castorMember"
 	// JoinedField has the time in ms from which the member is owed messages, in a pop and its
 	// reply.

@@ -8,7 +8,9 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/proxy/internal/convert"
+	"github.com/castor-mq/castor/proxy/internal/upstream"
 	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
 
@@ -65,6 +67,26 @@ func (j *joinTime) learn(reply *remoting.Reply) {
 		j.mu.Lock()
 		defer j.mu.Unlock()
 		j.ms = min(j.ms, ms)
+	}
+}
+
+// leaveBroadcasts lets the brokers forget a client that has shut down. The end of its registration
+// cannot say that, because a live client closes its stream too.
+func (s *Service) leaveBroadcasts(c *call, client *session) {
+	topics := map[string][]string{} // by group
+	client.mu.Lock()
+	for key := range client.joins {
+		topics[key[0]] = append(topics[key[0]], key[1])
+	}
+	client.mu.Unlock()
+	for group, names := range topics {
+		h := &header.UnregisterClientRequest{ClientID: c.caller.ClientID, ConsumerGroup: group}
+		req := upstream.Request{
+			Caller: c.caller, Code: code.UnregisterClient,
+			Header: rocketmq.WithFields(h, receipt.MemberField, c.caller.ClientID),
+		}
+		// A broker that misses this forgets the client later.
+		_ = s.Cluster.Shared.Broadcast(s.Cluster.BrokersOf(c.ctx, names...), req, leaveTimeout)
 	}
 }
 

@@ -146,6 +146,7 @@ func (s *Service) terminate(c *call, _ *mqv2.NotifyClientTerminationRequest) (re
 		var leaving sync.WaitGroup
 		defer leaving.Wait()
 		leaving.Go(func() { s.leaveLite(detached, client) })
+		leaving.Go(func() { s.leaveBroadcasts(detached, client) })
 		inParallel(len(leases), func(i int) { s.returnUnfinished(detached, leases[i], lastAcksMs) })
 	}
 	return &mqv2.NotifyClientTerminationResponse{Status: statusOK}, nil

@@ -1,6 +1,7 @@
 package pop
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -27,7 +28,8 @@ import (
 // time of the join. The master adds the end of its log, because clocks can be wrong or be set back.
 //
 // A note cannot be removed. A member therefore takes the first free seat of its group and topic,
-// and the note of that seat is emptied when it has left.
+// and the note of that seat is emptied when it has left: at once if it has shut down, and otherwise
+// after memberPatienceMs, or after crowdedPatienceMs if a new member finds no free seat.
 
 const (
 	seatPrefix = "member"
@@ -39,6 +41,9 @@ const (
 	// memberPatienceMs is how long a member may be without a connection and a pop, as it is while
 	// no proxy runs. Each new master begins to count anew.
 	memberPatienceMs = 600_000
+	// crowdedPatienceMs takes its place if all seats are taken. It outlasts a long poll, the
+	// reconnection after a failover and a proxy's restart.
+	crowdedPatienceMs = 120_000
 )
 
 type memberKey struct {
@@ -170,15 +175,11 @@ func (m *master) joinLocked(key memberKey, joinedMs, logOffset int64) (*member, 
 	mb := m.membersLocked()[key]
 	isNew := mb == nil
 	if isNew {
-		seats := m.roster.seats[key.groupTopic]
-		mb = &member{memberKey: key, seat: slices.Index(seats, nil), logOffset: logOffset}
-		if mb.seat < 0 {
-			mb.seat = len(seats)
+		seat, err := m.freeSeatLocked(key.groupTopic)
+		if err != nil {
+			return nil, err
 		}
-		if mb.seat >= maxSeats {
-			return nil, code.New(code.SystemBusy,
-				"the consumer group %s broadcasts %s to %d members, which is the limit", key.group, key.topic, maxSeats)
-		}
+		mb = &member{memberKey: key, seat: seat, logOffset: logOffset}
 		m.roster.add(mb)
 		if len(m.roster.members) == 1 {
 			m.joined.Send()
@@ -191,6 +192,51 @@ func (m *master) joinLocked(key memberKey, joinedMs, logOffset int64) (*member, 
 	}
 	return mb, nil
 }
+
+// freeSeatLocked returns a seat for a new member. At the limit, the member that has been absent
+// longest gives way.
+func (m *master) freeSeatLocked(k groupTopic) (int, error) {
+	seats := m.roster.seats[k]
+	if seat := slices.Index(seats, nil); seat >= 0 {
+		return seat, nil
+	}
+	if len(seats) < maxSeats {
+		return len(seats), nil
+	}
+	absent := slices.MinFunc(seats, func(a, b *member) int { return cmp.Compare(a.seenAt, b.seenAt) })
+	if m.now()-absent.seenAt <= crowdedPatienceMs {
+		return 0, code.New(code.SystemBusy,
+			"the consumer group %s broadcasts %s to %d members, which is the limit", k.group, k.topic, maxSeats)
+	}
+	m.forgetLocked(absent)
+	m.logForgottenLocked(absent)
+	return absent.seat, nil
+}
+
+// Leave forgets a member of a broadcasting group that has shut down. Only a master does so.
+func (s *Service) Leave(group, client string) {
+	m, err := s.accepting()
+	if err != nil {
+		return // The member is forgotten like one that has crashed.
+	}
+	defer m.batcher.Flush()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	members := m.membersLocked()
+	for k := range m.roster.seats {
+		if mb := members[memberKey{k, client}]; mb != nil && k.group == group {
+			m.forgetLocked(mb)
+		}
+	}
+}
+
+// forgetLocked frees a seat. It empties the note even if none is stored, because one may be proposed.
+func (m *master) forgetLocked(mb *member) {
+	m.roster.remove(mb)
+	m.batcher.OpenLocked().Add(state.NotePut(mb.topic, mb.group, mb.subject(), ""))
+}
+
+func (mb *member) subject() string { return seatPrefix + strconv.Itoa(mb.seat) }
 
 func (mb *member) encode() string {
 	note := memberNote{Client: mb.client, JoinedMs: mb.joinedMs, LogOffset: mb.logOffset, Queues: map[int32][]int64{}}
@@ -208,7 +254,7 @@ func (mb *member) encode() string {
 
 // noteLocked proposes the text for a member's seat, unless that is stored.
 func (m *master) noteLocked(mb *member, text string) {
-	subject := seatPrefix + strconv.Itoa(mb.seat)
+	subject := mb.subject()
 	if m.Tables.Note(mb.topic, mb.group, subject) != text {
 		m.batcher.OpenLocked().Add(state.NotePut(mb.topic, mb.group, subject, text))
 	}
@@ -253,27 +299,26 @@ func (m *master) saveMember(mb *member, connected bool) {
 		mb.seenAt = m.now()
 	}
 	switch {
-	case m.roster.members[mb.memberKey] != mb: // Its topic has been deleted.
+	case m.roster.members[mb.memberKey] != mb: // It has been forgotten meanwhile.
 	case wanted && m.now()-mb.seenAt <= memberPatienceMs:
 		m.noteLocked(mb, mb.encode())
 	default:
-		m.roster.remove(mb)
-		m.noteLocked(mb, "")
+		m.forgetLocked(mb)
 		if wanted {
 			m.logForgottenLocked(mb)
 		}
 	}
 }
 
-// logForgottenLocked warns only of unacknowledged messages, because each restart of an application
+// logForgottenLocked warns only of unacknowledged messages, because each crash of an application
 // leaves a member behind.
 func (m *master) logForgottenLocked(mb *member) {
 	log := m.Log.Info
 	if mb.handouts > 0 {
 		log = m.Log.Warn
 	}
-	log("a client of a broadcasting consumer group has been disconnected for 10 minutes; its offsets are "+
+	log("a client of a broadcasting consumer group has been disconnected for too long; its offsets are "+
 		"deleted, and its unacknowledged messages are not delivered again",
 		zap.String("group", mb.group), zap.String("topic", mb.topic), zap.String("client", mb.client),
-		zap.Int("unacknowledged", mb.handouts))
+		zap.Int("unacknowledged", mb.handouts), zap.Int64("absentMs", m.now()-mb.seenAt))
 }

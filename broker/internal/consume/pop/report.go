@@ -125,6 +125,8 @@ type Delivery struct {
 	Acknowledged bool
 	// Behind is nil unless the message waits for an earlier one of its key, whose offset it then holds.
 	Behind *int64
+	// QueueFull is set if the message is not read yet, because its queue waits at lease.MaxWaiting.
+	QueueFull bool
 }
 
 // Delivery returns the state of the message at an offset.
@@ -134,6 +136,9 @@ func (s *Service) Delivery(group, topic string, queueID int32, offset int64) Del
 	k := lease.Key{Group: group, Topic: topic, QueueID: queueID}
 	if head, waits := s.State.table.HeadBefore(k, offset); waits {
 		return Delivery{Behind: &head}
+	}
+	if p := s.State.table.Progress(k); isFull(p) && offset >= p.Cursor {
+		return Delivery{QueueFull: true}
 	}
 	l, leased, settled := s.State.table.At(k, offset)
 	if !leased {

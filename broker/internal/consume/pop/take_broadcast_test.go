@@ -246,6 +246,17 @@ func TestMembersThatHaveLeft(t *testing.T) {
 		check.Equal(t, "seat", f.seat(0), "")
 		check.Equal(t, "warnings", f.logs.FilterField(zap.Int("unacknowledged", 2)).Len(), 1)
 	})
+	broadcast(t, "give up their seats at a clean exit", func(t *testing.T, f *fixture) {
+		f.pop(f.joining("a"))
+		f.pop(f.joining("b"))
+		f.send("x")
+		f.service.Leave("G", "a")
+		f.service.Leave("other", "b")
+		f.Pass(tick)
+		check.Equal(t, "seat", f.seat(0), "")
+		f.pop(f.joining("a")).is(nothing)
+		f.pop(f.joining("b")).is("x")
+	})
 	broadcast(t, "are all those of a group that has stopped broadcasting", func(t *testing.T, f *fixture) {
 		a := f.joining("a")
 		f.pop(a)
@@ -266,7 +277,7 @@ func TestRefusedMembers(t *testing.T) {
 	broadcast(t, "of an LMQ", func(t *testing.T, f *fixture) {
 		brokertest.Refused(t, f.pop(f.joining("a"), as("G", "%LMQ%a")).err, code.InvalidParameter, "not an LMQ")
 	})
-	broadcast(t, "beyond the last seat", func(t *testing.T, f *fixture) {
+	broadcast(t, "beyond the last seat, until one has been absent for long", func(t *testing.T, f *fixture) {
 		var seats []state.Change
 		for n := range 9999 {
 			id := strconv.Itoa(n)
@@ -276,5 +287,14 @@ func TestRefusedMembers(t *testing.T) {
 		f.restart()
 		f.pop(f.joining("last")).is(nothing)
 		brokertest.Refused(t, f.pop(f.joining("more")).err, code.SystemBusy, "10000 members")
+		f.send("x")
+		f.Pass(time.Minute)
+		f.pop(f.joining("0"), tagged("none"))
+		brokertest.Refused(t, f.pop(f.joining("more")).err, code.SystemBusy, "10000 members")
+		f.Pass(time.Minute + saveInterval)
+		f.pop(f.joining("more")).is(nothing)
+		check.Equal(t, "the seat of the longest absent", strings.Contains(f.seat(1), "more"), true)
+		f.restart()
+		f.pop(f.joining("last")).is("x")
 	})
 }

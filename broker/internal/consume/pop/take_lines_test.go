@@ -169,21 +169,31 @@ func TestOrderByKey(t *testing.T) {
 		head := f.pop(inOrder, upTo(1), invisible(60_000)).is("a")
 		waiting := f.pop(inOrder, patiently).is(pending)
 		waiting.poll.Cancel()
-		f.Pass(adminext.StuckMs * time.Millisecond)
-		var b adminext.Backlog
-		f.service.AddStuckKeys(&b, brokerapi.GroupQueue{Group: "G", Topic: "T"})
-		check.Equal(t, "full queues", b.FullQueues, 1)
+		saysWhy := func(want bool) {
+			var b adminext.Backlog
+			f.service.AddKeys(&b, brokerapi.GroupQueue{Group: "G", Topic: "T"})
+			check.Equal(t, "stuck keys", b.StuckKeyCount, 0)
+			check.Equal(t, "the queue is full", b.FullQueues == 1 && b.LongestKeys[0].Key == "a", want)
+			check.Equal(t, "b waits for room", f.service.Delivery("G", "T", 0, lease.MaxWaiting+40).QueueFull, want)
+		}
+		saysWhy(true)
 		for f.ack(head.ack(0)); ; f.ack(head.ack(0)) {
+			saysWhy(true)
 			if head = f.pop(inOrder, invisible(60_000)); head.summary() != "a" {
 				break
 			}
 		}
 		head.is("a b")
+		for range 150 {
+			f.ack(head.ack(0))
+			head = f.pop(inOrder, invisible(60_000))
+		}
+		saysWhy(false)
 	})
 	byKey(t, "names the keys that are stuck, and what waits behind them", func(t *testing.T, f *fixture) {
 		report := func() string {
 			var b adminext.Backlog
-			f.service.AddStuckKeys(&b, brokerapi.GroupQueue{Group: "G", Topic: "T"})
+			f.service.AddKeys(&b, brokerapi.GroupQueue{Group: "G", Topic: "T"})
 			return fmt.Sprint(b.StuckKeyCount, b.BehindStuckKeys, b.StuckKeys)
 		}
 		f.sendKeyed("b1 a1 a2 a3")

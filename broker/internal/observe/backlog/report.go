@@ -119,9 +119,6 @@ func (r *report) addQueue(b *adminext.Backlog, p *position, pass *pass) {
 		b.Postponed += p.Leased
 	}
 	r.addLateness(b, p)
-	if p.Leased > 0 {
-		r.Pop.AddStuckKeys(b, brokerapi.GroupQueue{Group: b.Group, Topic: p.Topic, QueueID: p.ID})
-	}
 	topic := r.Inspect.Meta.Topic(p.Topic)
 	topicForbidsReads := topic != nil && topic.Perm&rocketmq.PermRead == 0
 	if topicForbidsReads || !r.Inspect.Meta.Readable(b.Group, p.Topic) {
@@ -133,8 +130,17 @@ func (r *report) addQueue(b *adminext.Backlog, p *position, pass *pass) {
 }
 
 // addLateness judges a queue that has lag. If the group is not behind with its oldest message, the first
-// message that is due decides.
+// message that is due decides. Stuck keys are reported by name, so only the other keys make a queue late.
 func (r *report) addLateness(b *adminext.Backlog, p *position) {
+	if p.Leased > 0 {
+		queue := brokerapi.GroupQueue{Group: b.Group, Topic: p.Topic, QueueID: p.ID}
+		if others, hasStuck := r.Pop.AddKeys(b, queue); hasStuck {
+			if others < p.End && r.mayBeLate(p, others) {
+				b.LateQueues++
+			}
+			return
+		}
+	}
 	due := p.Due(r.Inspect.Sessions.Group(b.Group).ReadsAhead())
 	switch {
 	case p.Untaken:

@@ -133,6 +133,8 @@ func (x *search) inQueue(k offset.Key, at int64) adminext.GroupState {
 		return adminext.GroupState{State: adminext.InFlight, UntilMs: d.UntilMs, Retries: d.Redeliveries}
 	case d.Behind != nil:
 		return adminext.GroupState{State: adminext.Stored, Behind: d.Behind}
+	case d.QueueFull && x.Sessions.Group(k.Group) != nil: // Otherwise the reason is that it is offline.
+		return adminext.GroupState{State: adminext.Stored, Reason: adminext.QueueFull}
 	case d.Acknowledged || at < committed:
 		switch skip, skipped := x.Offsets.Account.Skipped(k, at); {
 		case !skipped:

@@ -336,27 +336,42 @@ func codeEntries(c *coder, entries *[]Entry) {
 	})
 }
 
-// Stuck is the head of a line that has been delivered and is not acknowledged.
-type Stuck struct {
+// Head is the first message of a line.
+type Head struct {
 	Lease
 	FirstPopTime int64
 	// Waiting counts the messages behind it.
 	Waiting int
 }
 
-// StuckSince returns the heads that were first delivered at or before a pop time, in the order of the queue.
-func (t *Table) StuckSince(k Key, popTime int64) (stuck []Stuck) {
+func (l *line) describe(q *queue) Head {
+	return Head{l.head.lease(q, l.offsets[0]), l.head.firstPopTime, len(l.offsets) - 1}
+}
+
+// StuckSince returns the unacknowledged heads that were first delivered at or before a pop time, in
+// the order of the queue. If there are any, others is the first open offset outside their lines.
+func (t *Table) StuckSince(k Key, popTime int64) (stuck []Head, others int64) {
 	q := t.queues[k]
 	if q == nil || q.lines == nil {
-		return nil
+		return nil, 0
 	}
+	others = q.cursor
 	for _, l := range q.lines.heads.Items {
 		if l.head.popTime != 0 && l.head.firstPopTime <= popTime && !l.head.acked {
-			stuck = append(stuck, Stuck{l.head.lease(q, l.offsets[0]), l.head.firstPopTime, len(l.offsets) - 1})
+			stuck = append(stuck, l.describe(q))
+		} else {
+			others = min(others, l.offsets[0])
 		}
 	}
-	slices.SortFunc(stuck, func(a, b Stuck) int { return cmp.Compare(a.Offset, b.Offset) })
-	return stuck
+	slices.SortFunc(stuck, func(a, b Head) int { return cmp.Compare(a.Offset, b.Offset) })
+	return stuck, others
+}
+
+// Longest returns the head of the longest line. The queue must have lines.
+func (t *Table) Longest(k Key) Head {
+	q := t.queues[k]
+	byLength := func(a, b *line) int { return cmp.Compare(len(a.offsets), len(b.offsets)) }
+	return slices.MaxFunc(q.lines.heads.Items, byLength).describe(q)
 }
 
 // HeadBefore returns the head of the line in which a message waits, if it does.
