@@ -45,7 +45,7 @@ func TestReplicaAppendsOnlyWhatGoesOn(t *testing.T) {
 	}
 	wantError(t, "another master", l.take(next(func(d *data) { d.Epoch = 4 })), errEpoch)
 	wantError(t, "a gap", l.take(next(func(d *data) { d.Offset++ })), "the master sends offset")
-	wantError(t, "an earlier epoch", l.take(next(func(d *data) { d.Part = Epoch{2, first} })), "cannot follow local epoch 3")
+	wantError(t, "an earlier epoch", l.take(next(func(d *data) { d.Part = Epoch{2, first} })), "local epoch 3")
 	wantError(t, "no data", l.take(ackFrame(3, 0)), errFrame)
 	wantError(t, "an epoch that began before", r.enterEpoch(&data{Part: Epoch{4, 1}, Offset: first}),
 		"cannot follow local epoch 3")
