@@ -3,8 +3,8 @@
 from collections.abc import Callable
 
 WINDOW_SECONDS = 10
-SPAN = 3  # The number of windows that are compared with as many before them.
-MAX_WINDOWS = 24
+MIN_SPAN = 3  # The least number of windows that are compared with as many before them.
+MAX_WINDOWS = 48
 MAX_RISE = 1.05
 MAX_SPREAD = 1.5  # Of the last windows of a steady rate.
 
@@ -18,6 +18,12 @@ def warm(window: Callable[[int], float]) -> list[float]:
 
 
 def is_steady(rates: list[float]) -> bool:
-    """Whether the rates have stopped rising, and the last ones are close to each other."""
-    last, before = rates[-SPAN:], rates[-2 * SPAN:-SPAN]
-    return len(before) == SPAN and sum(last) <= MAX_RISE * sum(before) and max(last) <= MAX_SPREAD * min(last)
+    """Whether the rates have stopped rising, and the last ones are close to each other.
+
+    A slow rise has pauses, so the span that must show no rise grows with the warm-up.
+    """
+    span = max(MIN_SPAN, len(rates) // 3)
+    last, before = rates[-span:], rates[-2 * span:-span]
+    newest = rates[-MIN_SPAN:]
+    is_close = bool(newest) and max(newest) <= MAX_SPREAD * min(newest)
+    return len(before) == span and sum(last) <= MAX_RISE * sum(before) and is_close

@@ -28,6 +28,7 @@ from tests.bench import (
     rows,
     rows_release,
     run,
+    steady,
     steps,
 )
 from tests.lib import checks
@@ -263,6 +264,9 @@ class WarmUp(unittest.TestCase):
         for impl, warm in ((model.CASTOR, []), (model.JAVA, [9] * 6), (model.JAVA, [1, 2, 2, 2, 5] + [9] * 6),
                            (model.JAVA, [9, 9, 9, 9, 2, 9, 9, 9, 9, 9, 9])):
             self.assertEqual([10, 11], self.measure(impl, [*warm, 10, 11]))
+
+    def test_a_pause_in_a_slow_rise_is_not_steady(self) -> None:
+        self.assertFalse(steady.is_steady([248, 379, 443, 606, 540, 548, 952, 1217, 1384, 1028, 1125, 1344]))
 
     def test_a_rate_that_rises_or_swings_gets_no_ratio(self) -> None:
         for rate, want in (lambda n: 9, 2), (lambda n: 2**n, None), (lambda n: 1 + n % 2, None):
