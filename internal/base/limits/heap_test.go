@@ -17,6 +17,14 @@ func TestGCPercent(t *testing.T) {
 	}
 }
 
+func TestRaisedGCPercent(t *testing.T) {
+	for mib, want := range map[uint64]int{0: 800, 4: 800, 8: 400, 32: 100, 1 << 20: 100} {
+		if got := raisedGCPercent(mib << 20); got != want {
+			t.Errorf("%d MiB: got %d, want %d", mib, got, want)
+		}
+	}
+}
+
 // collect runs a collection and returns the runtime's GOGC.
 func collect() uint64 {
 	runtime.GC()

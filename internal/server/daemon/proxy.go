@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/proxy"
 )
@@ -57,6 +58,7 @@ func serveProxy(ctx context.Context, d *daemon) error {
 	if cfg.NamesrvAddr == "" && cfg.NamesrvDomain == "" {
 		return errors.New("a proxy needs name servers: use -n, NAMESRV_ADDR or the setting namesrvAddr")
 	}
+	limits.RaiseHeapGrowth()
 	p, err := proxy.New(cfg, proxy.Options{Log: d.startLog()})
 	if err != nil {
 		return err
