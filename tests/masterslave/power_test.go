@@ -106,7 +106,8 @@ func TestMasterServesWhenNoSlaveAnswersInTime(t *testing.T) {
 		master, slave := syncPair(t)
 		slave.stop()
 		master.start(keys{"slaveTailWaitMillis": "300"})
-		master.awaitStatus("lostTail", "cannot be checked); if a slave has them, make it master")
+		master.awaitStatus("lostTail",
+			"list 0 of 1 slaves, so the logs of the others cannot be checked); if a slave has them, make it master")
 		master.holds(topic, "one")
 
 		master.stop() // The next start is clean, and waits for nobody.
