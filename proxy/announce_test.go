@@ -27,7 +27,7 @@ func TestABrokerListsTheProxy(t *testing.T) {
 		})
 	})
 	_, err := tool.Call(broker, code.AnnounceProxy, nil, []byte(`{"host":"`+strings.Repeat("x", 2000)+`"}`))
-	c.contains(err.Error(), "may have 1024 bytes")
+	c.contains(err.Error(), "may have at most 1024 bytes")
 }
 
 // A replica that has missed the stop would report the proxy as down once the others have restarted.

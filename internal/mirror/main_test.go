@@ -73,7 +73,7 @@ func TestEachSideHasItsOwnCredentialsAndTLS(t *testing.T) {
 		args = append(args, "-from", a.addr, "-to", b.addr, "-topics", "T")
 		return Main(ctx, args, environment(variables), &out, t.Output())
 	}
-	contains(t, fmt.Sprint(run(t.Context(), "status")), "source: name server")
+	contains(t, fmt.Sprint(run(t.Context(), "status")), "source: cannot get an answer from the name server")
 	variables["MIRROR_FROM_TLS_CONFIG_FILE"] = ""
 	background(t, func(ctx context.Context) error { return run(ctx) })
 	equal(t, a.contents(6), b.contents(6))
