@@ -140,7 +140,7 @@ func TestOneOwnerCannotUseUpALimitForOthers(t *testing.T) {
 				refusal, took = tc.take(c, i), time.Since(begin)
 			}
 			if !errors.Is(refusal, errEvicted) {
-				c.contains(fmt.Sprint(refusal), tc.owner+" already has its share", " "+string(tc.limit))
+				c.contains(fmt.Sprint(refusal), tc.owner+" ", "has its share", " "+string(tc.limit))
 				check.Equal(t, fmt.Sprint("clients back off after ", refusal),
 					hasStatus(refusal, mqv2.Code_TOO_MANY_REQUESTS) || upstream.HasCode(refusal, code.SystemBusy), true)
 			}
