@@ -334,7 +334,8 @@ func TestReadingPasswordsIsAudited(t *testing.T) {
 			p.ok(code.AuthListUser, nil, nil)
 		}
 		s.login("root").ok(code.AuthGetUser, rawHeader{"username": "a"}, nil)
-		s.want("records, one for each connection of a super user", s.logs.FilterMessage("passwords read").Len(), 3)
+		s.want("records, one for each connection of a super user",
+			s.logs.FilterMessage("passwords read by a super user").Len(), 3)
 	})
 }
 

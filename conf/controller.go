@@ -72,7 +72,7 @@ func (c *Controller) check() error {
 		return err
 	}
 	if len(peers) == 0 {
-		return errors.New("controllerDLegerPeers: missing")
+		return errors.New("controllerDLegerPeers: missing; list the controllers as id-host:port")
 	}
 	for _, p := range peers {
 		if p.ID == c.ControllerDLegerSelfId {

@@ -34,7 +34,7 @@ func EditFile(files Files, path string, changes map[string]string) error {
 	oldSize := len(text)
 	text, err = EditProperties(text, changes)
 	if err == nil && len(text) > maxText {
-		err = fmt.Errorf("the file would be larger than %d bytes", maxText)
+		err = fmt.Errorf("the properties file would be larger than %d bytes", maxText)
 	}
 	if err != nil {
 		return fmt.Errorf("edit configuration %s: %w", path, err)

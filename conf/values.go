@@ -44,7 +44,7 @@ func pauseOf(text string) (time.Duration, error) {
 	rate, err := strconv.ParseFloat(text, 64)
 	switch {
 	case err != nil || math.IsNaN(rate):
-		return 0, fmt.Errorf("%q is not a rate", text)
+		return 0, fmt.Errorf("%q is not a rate per second, such as 10 or 0.5", text)
 	case rate <= 0:
 		return 0, nil
 	}
@@ -85,7 +85,7 @@ func Hours(text string) ([]int, error) {
 	for _, word := range split(text, ";") {
 		n, err := strconv.ParseUint(word, 10, 8)
 		if err != nil || n > 23 {
-			return nil, fmt.Errorf("%q is not an hour of the day", word)
+			return nil, fmt.Errorf("%q is not an hour of the day, from 0 to 23", word)
 		}
 		out = append(out, int(n))
 	}
@@ -97,7 +97,7 @@ func Hours(text string) ([]int, error) {
 func Size(text string) (int64, error) {
 	n, ok := typed.Number(text, typed.Bytes)
 	if !ok {
-		return 0, fmt.Errorf("%q is not a size", text)
+		return 0, fmt.Errorf("%q is not a size in bytes, such as 4096, 64k or 1g", text)
 	}
 	return n, nil
 }
@@ -133,7 +133,7 @@ func Peers(text string) ([]Peer, error) {
 			return nil, err
 		}
 		if seen[id] {
-			return nil, fmt.Errorf("the id %q is given twice", id)
+			return nil, fmt.Errorf("the id %q is given twice in the list of peers", id)
 		}
 		seen[id] = true
 		out = append(out, Peer{id, addr})

@@ -97,7 +97,7 @@ func New(cfg *conf.Proxy, o Options) (_ *Server, err error) {
 	}
 	s.ports, err = listener.Listen(listenAddrs(cfg), s.refusals, log)
 	if err != nil {
-		return nil, fmt.Errorf("grpcServerPort or remotingListenPort: %w", err)
+		return nil, fmt.Errorf("listen on grpcServerPort or remotingListenPort: %w", err)
 	}
 	s.cluster = upstream.New(upstream.Config{
 		NameServers: nameServers, Controllers: controllers, ClusterName: cfg.RocketMQClusterName,

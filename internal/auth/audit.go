@@ -47,7 +47,9 @@ func (a *Audit) Changed(caller *Caller, err error, details ...zap.Field) {
 }
 
 // PasswordsRead records that a super user has received passwords.
-func (a *Audit) PasswordsRead(caller *Caller) { a.log.Info("passwords read", caller.logFields(nil)...) }
+func (a *Audit) PasswordsRead(caller *Caller) {
+	a.log.Info("passwords read by a super user", caller.logFields(nil)...)
+}
 
 // WarnOfSamplePasswords names the users whose password is publicly known.
 func (a *Audit) WarnOfSamplePasswords(users ...*User) {

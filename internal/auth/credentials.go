@@ -34,7 +34,7 @@ func ParseCredentials(text string) (c Credentials, err error) {
 			return c, err
 		}
 		if text = strings.TrimSpace(string(content)); text == "" {
-			return c, fmt.Errorf("%s is empty", path)
+			return c, fmt.Errorf("the credentials file %s is empty", path)
 		}
 	}
 	if text == "" {

@@ -46,7 +46,7 @@ type plainRules struct {
 }
 
 var (
-	errEmptyFile = errors.New("the file is empty")
+	errEmptyFile = errors.New("the ACL file is empty")
 	// quotedInput matches the parts of the YAML library's errors that can repeat a secret.
 	quotedInput = regexp.MustCompile("(?s)`.*`|anchor '.*'|secretKey\\S+|invalid map key.*")
 	goTypes     = strings.NewReplacer(
@@ -66,7 +66,7 @@ func decodeYAML(text []byte, v any, knownKeysOnly bool) error {
 	restErr := d.Decode(&rest)
 	restIsMalformed := restErr != nil && !errors.Is(restErr, io.EOF)
 	if rest != nil || restIsMalformed {
-		return errors.New("the file has more than one YAML document")
+		return errors.New("the ACL or credentials file has more than one YAML document")
 	}
 	return nil
 }

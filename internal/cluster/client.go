@@ -124,7 +124,7 @@ func Code(err error) code.Response {
 
 // First tries the servers in order. It returns the first result, or the last error.
 func First[S, T any](servers []S, f func(S) (T, error)) (result T, err error) {
-	err = errors.New("there is no server to ask")
+	err = errors.New("there is no server to ask: the list of addresses is empty")
 	for _, server := range servers {
 		if result, err = f(server); err == nil {
 			break
@@ -157,7 +157,7 @@ func Body[T any](r *remoting.Reply, err error) (*T, error) {
 		return v, nil
 	}
 	if err := fastjson.Unmarshal(r.Body, v); err != nil {
-		return nil, fmt.Errorf("malformed response: %w", err)
+		return nil, fmt.Errorf("the server sent a malformed response: %w", err)
 	}
 	return v, nil
 }
@@ -181,7 +181,7 @@ func Properties(r *remoting.Reply, err error) (map[string]string, error) {
 	}
 	list, err := conf.ParseProperties(r.Body)
 	if err != nil {
-		return nil, fmt.Errorf("malformed response: %w", err)
+		return nil, fmt.Errorf("the server sent a malformed response: %w", err)
 	}
 	config := make(map[string]string, len(list))
 	for _, p := range list {

@@ -143,10 +143,10 @@ func (c *copier) copyBatch(ctx context.Context, records []record) error {
 	}
 	b, last := c.rules.nextBatch(records, c.checkpoint, limit)
 	if records[0].damaged {
-		return c.refusal(errors.New("its body does not match its checksum"))
+		return c.refusal(errors.New("the message body does not match its checksum"))
 	}
 	if last == nil {
-		return c.refusal(fmt.Errorf("its properties and %s exceed %d bytes", propOrigin, message.MaxProperties))
+		return c.refusal(fmt.Errorf("the message properties and %s exceed %d bytes", propOrigin, message.MaxProperties))
 	}
 	if err := c.verifyTarget(ctx, false); err != nil {
 		return err

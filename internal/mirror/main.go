@@ -32,12 +32,12 @@ func Main(ctx context.Context, args []string, lookupEnv func(string) (string, bo
 	}
 	from, err := remote.OpenTool(sideEnv("MIRROR_FROM_", lookupEnv), nil, o.from...)
 	if err != nil {
-		return fmt.Errorf("source: %w", err)
+		return fmt.Errorf("set up the client of the source: %w", err)
 	}
 	defer from.Close()
 	to, err := remote.OpenTool(sideEnv("MIRROR_TO_", lookupEnv), nil, o.to...)
 	if err != nil {
-		return fmt.Errorf("target: %w", err)
+		return fmt.Errorf("set up the client of the target: %w", err)
 	}
 	defer to.Close()
 	from.Conns.UseEncoding(header.Binary) // JSON cannot carry properties that are not UTF-8.
@@ -57,7 +57,7 @@ func Main(ctx context.Context, args []string, lookupEnv func(string) (string, bo
 	if o.metricsAddr != "" {
 		endpoint, err := m.openMetrics()
 		if err != nil {
-			return fmt.Errorf("-metrics: %w", err)
+			return fmt.Errorf("listen on the address of -metrics: %w", err)
 		}
 		defer endpoint.Close()
 		group.Go("metrics", endpoint.Run)

@@ -148,7 +148,7 @@ func namesInto(list *[]string) func(string) error {
 	return func(text string) error {
 		*list = append(*list, cli.SplitList(text, separators)...)
 		if len(*list) == 0 {
-			return errors.New("the list is empty")
+			return errors.New("the list is empty; give names separated by commas")
 		}
 		return nil
 	}
@@ -191,7 +191,7 @@ func (o *options) addTopics(text string) error {
 		if errors.Is(err, cli.ErrDoubtfulTag) {
 			o.warnings = append(o.warnings, fmt.Sprintf("the tags of %s: %v", topic, err))
 		} else if err != nil {
-			return fmt.Errorf("the tags of %s: %w", topic, err)
+			return fmt.Errorf("parse the tags of %s: %w", topic, err)
 		}
 		if previous, ok := o.topics[topic]; ok && !slices.Equal(previous, tags) {
 			return fmt.Errorf("%s is given twice; separate its tags with ||", topic)

@@ -44,7 +44,7 @@ func parseRecords(data []byte) (list []record, _ error) {
 		}
 		items, err := unwrap(&v)
 		if err != nil {
-			return nil, fmt.Errorf("message at offset %d: %w", r.offset, err)
+			return nil, fmt.Errorf("unpack the message at offset %d: %w", r.offset, err)
 		}
 		for i, item := range items {
 			r.flag = item.Flag

@@ -47,7 +47,7 @@ func (q remoteQueue) read(ctx context.Context, offset int64, limit int) (p page,
 			p = page{next: max(offset, h.MinOffset), end: h.MaxOffset}
 			return nil
 		case h.NextBeginOffset <= offset || rc == code.PullNotFound || rc == code.PullOffsetMoved:
-			return fmt.Errorf("offset %d cannot be read: code %d, %q", offset, r.Code, r.Remark)
+			return fmt.Errorf("the message at queue offset %d cannot be read: code %d, %q", offset, r.Code, r.Remark)
 		}
 		p = page{next: h.NextBeginOffset, end: max(h.MaxOffset, h.NextBeginOffset)}
 		p.records, err = parseRecords(r.Body)

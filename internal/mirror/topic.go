@@ -139,7 +139,7 @@ func (s *session) putTopic(ctx context.Context, addr string, config *body.TopicC
 			return rocketmq.RefusesOptionalAttribute(err, name)
 		})
 		if len(config.Attributes) == before {
-			return fmt.Errorf("create the topic: %w", err)
+			return fmt.Errorf("create the topic at the target: %w", err)
 		}
 		s.log.Warn("leaving out a topic attribute that the target does not support", zap.Error(err))
 	}

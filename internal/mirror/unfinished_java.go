@@ -20,7 +20,7 @@ import (
 // requireFileStore fails if a key has moved some state to RocksDB, which no request reads.
 func (c *census) requireFileStore(key string) error {
 	if c.config[key] == "true" {
-		return fmt.Errorf("a broker with %s=true does not tell this count", key)
+		return fmt.Errorf("a broker with %s=true cannot count its unfinished messages", key)
 	}
 	return nil
 }
@@ -111,7 +111,7 @@ func (c *census) countJavaPops(ctx context.Context) error {
 	}
 	queues, err := strconv.ParseInt(queueCount, 10, 16)
 	if err != nil {
-		return fmt.Errorf("reviveQueueNum: %w", err)
+		return fmt.Errorf("parse the broker's reviveQueueNum: %w", err)
 	}
 	topic := rocketmq.RevivePrefix + c.config["brokerClusterName"]
 	pops := popLedger{}
@@ -187,7 +187,7 @@ func (l popLedger) add(r *record) error {
 		Offsets   []int64 `json:"aol,alias=ackOffsetList"`
 	}
 	if err := errors.Join(fastjson.Unmarshal(r.body, &p), fastjson.Unmarshal(r.body, &rest)); err != nil {
-		return fmt.Errorf("the POP record at offset %d: %w", r.offset, err)
+		return fmt.Errorf("decode the POP record at offset %d: %w", r.offset, err)
 	}
 	switch tag := string(r.props.Lookup(message.PropTags)); tag {
 	case "ack":

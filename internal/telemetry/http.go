@@ -41,7 +41,7 @@ func (e *Endpoint) listen() (err error) {
 		host := cmp.Or(keys.MetricsPromExporterHost, e.opts.BindAddress)
 		e.metricsAddr, err = e.serve(host, keys.MetricsPromExporterPort, mux)
 		if err != nil {
-			return fmt.Errorf("metricsPromExporterPort: %w", err)
+			return fmt.Errorf("listen on metricsPromExporterPort: %w", err)
 		}
 		if Socket == "" {
 			e.opts.Log.Info("metrics are served", zap.String("url", "http://"+e.metricsAddr.String()+"/metrics"))
@@ -52,7 +52,7 @@ func (e *Endpoint) listen() (err error) {
 	}
 	if keys.HealthPort != 0 {
 		if _, err := e.serve(e.opts.BindAddress, keys.HealthPort, e.probes()); err != nil {
-			return fmt.Errorf("healthPort: %w", err)
+			return fmt.Errorf("listen on healthPort: %w", err)
 		}
 	}
 	return nil

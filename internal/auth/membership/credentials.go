@@ -72,7 +72,7 @@ func ParseSecrets(text []byte) (secrets []Secret, err error) {
 		secrets = append(secrets, secret)
 	}
 	if len(secrets) == 0 {
-		return nil, errors.New("the file holds no secret")
+		return nil, errors.New("the cluster secret file holds no secret")
 	}
 	return secrets, nil
 }

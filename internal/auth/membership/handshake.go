@@ -51,7 +51,7 @@ func (c *Credentials) Connect(ctx context.Context, nc net.Conn) (*tls.Conn, erro
 		err = ctx.Err()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("cluster authentication: %w", err)
+		return nil, fmt.Errorf("await the server's answer to cluster authentication: %w", err)
 	}
 	return tc, nil
 }

@@ -62,7 +62,7 @@ type Conn struct {
 var severalUsers = new(string)
 
 // ErrQuota means that a user has as many connections as its quota allows.
-var ErrQuota = errors.New("the quota of connections is used up")
+var ErrQuota = errors.New("the user's quota of connections is used up")
 
 // Open adds a pending connection. evict closes it, and must not block.
 func (t *Conns) Open(addr netip.Addr, evict func()) *Conn {

@@ -53,7 +53,7 @@ func ReadPair(certPath, keyPath string) (tls.Certificate, error) {
 	}
 	pair, err := tls.X509KeyPair(cert, key)
 	if err != nil {
-		return tls.Certificate{}, fmt.Errorf("%s and %s: %w", certPath, keyPath, err)
+		return tls.Certificate{}, fmt.Errorf("load the TLS key pair %s and %s: %w", certPath, keyPath, err)
 	}
 	return pair, nil
 }

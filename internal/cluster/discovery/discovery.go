@@ -58,7 +58,7 @@ func Resolve(ctx context.Context, r Resolver, addr string) ([]string, error) {
 		}
 	}
 	if len(addrs) == 0 {
-		return nil, fmt.Errorf("%s has no address", host)
+		return nil, fmt.Errorf("the DNS name %s has no address", host)
 	}
 	slices.Sort(addrs)
 	return slices.Compact(addrs), nil

@@ -48,7 +48,7 @@ func (t *tenant) wait(ctx context.Context) error {
 	case <-t.done:
 		return t.err
 	default:
-		return fmt.Errorf("%s has not stopped yet; check its disk", t.id)
+		return fmt.Errorf("the broker %s has not stopped yet; check its disk", t.id)
 	}
 }
 

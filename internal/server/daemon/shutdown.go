@@ -47,7 +47,7 @@ func RunShutdown(ctx context.Context, args []string) error {
 		defer s.Close()
 		fmt.Printf("The mq%s(%d) is running...\n", kind, s.PID)
 		if signalErr := s.Signal(ShutdownSignal); signalErr != nil {
-			err = errors.Join(err, fmt.Errorf("process %d: %w", s.PID, signalErr))
+			err = errors.Join(err, fmt.Errorf("send the shutdown signal to process %d: %w", s.PID, signalErr))
 			continue
 		}
 		fmt.Printf("Send shutdown request to mq%s(%d) OK\n", kind, s.PID)

@@ -31,7 +31,7 @@ func (f *File) doubt(s cli.Setting) error {
 	case "addedHosts":
 		for _, h := range SplitHosts(s.Value) {
 			if !HasHost(f.Hosts, h) {
-				return s.Errorf("%.80q is not one of hosts", h)
+				return s.Errorf("%.80q is not one of hosts; add it to that setting, or remove it here", h)
 			}
 		}
 	case "console.login", "console.open":

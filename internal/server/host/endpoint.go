@@ -55,7 +55,7 @@ func socketClient(name string) *http.Client {
 // get returns the body of a part's successful answer.
 func (p *part) get(ctx context.Context, path string) (io.ReadCloser, error) {
 	if !p.running.Load() {
-		return nil, errors.New("not running")
+		return nil, errors.New("not running, so it cannot be probed")
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.name+path, nil)
 	if err != nil {
@@ -63,7 +63,7 @@ func (p *part) get(ctx context.Context, path string) (io.ReadCloser, error) {
 	}
 	answer, err := p.client.Do(request)
 	if err != nil {
-		return nil, errors.New("no answer")
+		return nil, errors.New("no answer to a health or metrics request")
 	}
 	if answer.StatusCode == http.StatusOK {
 		return answer.Body, nil

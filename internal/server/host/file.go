@@ -195,7 +195,7 @@ func (f *File) readOwnKeys(dataDir string) (err error) {
 		return list.Errorf("%w", err)
 	}
 	if !slices.Contains(f.Hosts, f.Host) {
-		return list.Errorf("the list lacks this host, %s", f.Host)
+		return list.Errorf("the list of hosts lacks this host, %s", f.Host)
 	}
 	f.Added = HasHost(SplitHosts(f.own["addedHosts"].Value), f.Host)
 	if p := f.own["floatingIP"]; p.Value != "" {
@@ -288,7 +288,7 @@ func CheckHosts(hosts []string) error {
 			return fmt.Errorf("%.80q is not the name or the IP address of one host, without a port", h)
 		}
 		if other, taken := byID[cluster.ControllerID(h)]; taken {
-			return fmt.Errorf("%s and %s differ only in case or punctuation, if at all", other, h)
+			return fmt.Errorf("the hosts %s and %s differ only in case or punctuation, if at all", other, h)
 		}
 		if isLoopback(h) != isLoopback(hosts[0]) {
 			return fmt.Errorf("%s and %s cannot reach each other, because one is a loopback address", hosts[0], h)

@@ -222,7 +222,7 @@ func load[T any, P conf.Of[T]](f *File, part string) (*T, error) {
 		return nil, f.given[part][bad.Key].Errorf("want %s", bad.Want)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s, for the %s: %w", f.name, part, err)
+		return nil, fmt.Errorf("load %s, for the %s: %w", f.name, part, err)
 	}
 	return cfg, nil
 }

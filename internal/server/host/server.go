@@ -61,13 +61,13 @@ func Run(ctx context.Context, f *File, o Options) (err error) {
 		return err
 	}
 	if err := os.MkdirAll(f.partPath(""), 0o700); err != nil {
-		return fmt.Errorf("dataDir: %w", err)
+		return fmt.Errorf("prepare and lock dataDir: %w", err)
 	}
 	lock, err := vfs.OS{}.Lock(f.partPath("lock"))
 	if errors.Is(err, vfs.ErrLocked) {
 		return fmt.Errorf("another castor server uses %s; stop it, or choose another dataDir", f.DataDir)
 	} else if err != nil {
-		return fmt.Errorf("dataDir: %w", err)
+		return fmt.Errorf("prepare and lock dataDir: %w", err)
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
 	if err := s.prepare(); err != nil {
@@ -78,7 +78,7 @@ func Run(ctx context.Context, f *File, o Options) (err error) {
 	}
 	listener, err := net.Listen("tcp", net.JoinHostPort(strings.Trim(f.MetricsHost, "[]"), strconv.Itoa(f.MetricsPort)))
 	if err != nil {
-		return fmt.Errorf("metricsPromExporterPort: %w", err)
+		return fmt.Errorf("listen on metricsPromExporterPort: %w", err)
 	}
 	reporting := lifecycle.New(context.WithoutCancel(ctx)) // The probes answer until the last part has stopped.
 	reporting.Go("endpoint", func(ctx context.Context) error { return s.serveEndpoint(ctx, listener) })

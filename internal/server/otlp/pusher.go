@@ -75,7 +75,7 @@ func NewPusher(o telemetry.Options) (telemetry.Pusher, error) {
 	}
 	p.conn, err = grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(transport))
 	if err != nil {
-		return nil, fmt.Errorf("metricsGrpcExporterTarget: %w", err)
+		return nil, fmt.Errorf("export to metricsGrpcExporterTarget: %w", err)
 	}
 	return p, nil
 }
@@ -150,7 +150,7 @@ func (p *pusher) send(ctx context.Context) error {
 		p.pendingBytes = 0
 	}
 	if err != nil {
-		return fmt.Errorf("metricsGrpcExporterTarget: %w", err)
+		return fmt.Errorf("export to metricsGrpcExporterTarget: %w", err)
 	}
 	if partial := response.GetPartialSuccess(); partial.GetRejectedDataPoints() > 0 {
 		p.rejected = fmt.Errorf("the collector rejected %d points: %q",

@@ -26,7 +26,7 @@ const (
 
 var (
 	buffered    atomic.Int64
-	errOverload = errors.New("the port keeper holds too much data")
+	errOverload = errors.New("the port keeper holds too much data of relayed connections")
 )
 
 // eachFrame calls visit for the complete frames at the start of p and returns their total size.

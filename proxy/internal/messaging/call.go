@@ -194,7 +194,7 @@ func (s *Service) release(c *call) {
 }
 
 func overLimit(o limits.Owner, limit limits.Name) error {
-	return mqv2.Code_TOO_MANY_REQUESTS.Errorf("flow limit: %s has its share of the proxy's limit %s", o, limit)
+	return mqv2.Code_TOO_MANY_REQUESTS.Errorf("flow limit: %s already has its share of the proxy's limit %s", o, limit)
 }
 
 // fail ends a call with an error, as a status inside a response if the stream still works.

@@ -84,7 +84,7 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	fields := countFields(raw, in.request.ProtoReflect().Descriptor())
 	in.size = len(raw) + fields*fieldSize
 	if fields > maxFields {
-		in.err = fmt.Errorf("more than %d fields", maxFields)
+		in.err = fmt.Errorf("more than %d fields in one gRPC message", maxFields)
 	} else {
 		in.err = proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(raw, in.request)
 	}

@@ -101,7 +101,7 @@ func (ch *channel) runningInfo(withStack bool) ([]byte, error) {
 	p := ch.profile
 	ch.mu.Unlock()
 	if p.consumer == nil {
-		return nil, errors.New("the client is not a consumer")
+		return nil, errors.New("the client is not a consumer, so it has no running info")
 	}
 	info := body.ConsumerRunningInfo{SubscriptionSet: p.consumer.SubscriptionDataSet, Properties: map[string]string{
 		"PROP_CONSUME_TYPE":             string(p.consumer.ConsumeType),

@@ -114,7 +114,7 @@ func (s *Service) queryOffset(c *call, req *mqv2.QueryOffsetRequest) (response, 
 			Topic: topic, QueueID: queue.Id, Timestamp: req.Timestamp.AsTime().UnixMilli(),
 		}
 	default:
-		return nil, mqv2.Code_BAD_REQUEST.Errorf("the policy %s is unknown or needs a timestamp", policy)
+		return nil, mqv2.Code_BAD_REQUEST.Errorf("the QueryOffset policy %s is unknown or needs a timestamp", policy)
 	}
 	offset, err := s.askOffset(c, queue, rc, h)
 	return &mqv2.QueryOffsetResponse{Status: statusOK, Offset: offset}, err

@@ -158,7 +158,7 @@ func (s *Service) groupSettings(
 		brokers = s.Cluster.Brokers()
 	}
 	if len(brokers) == 0 {
-		return nil, errors.New("no broker is known")
+		return nil, errors.New("no broker is known to ask for the consumer group")
 	}
 	group, err := s.Cluster.ConsumerGroup(ctx, s.Cluster.FirstHealthy(brokers), name, fresh)
 	if upstream.HasCode(err, code.SubscriptionGroupNotExist) {

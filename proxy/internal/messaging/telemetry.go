@@ -78,7 +78,7 @@ func newProfile(settings *mqv2.Settings) (*profile, error) {
 	topics := settings.GetPublishing().GetTopics()
 	switch kind := settings.GetClientType(); {
 	case settings.PubSub == nil:
-		return nil, mqv2.Code_UNRECOGNIZED_CLIENT_TYPE.Errorf("the settings neither publish nor subscribe")
+		return nil, mqv2.Code_UNRECOGNIZED_CLIENT_TYPE.Errorf("the client's settings neither publish nor subscribe")
 	case len(topics)+len(sub.GetSubscriptions()) > maxTopics:
 		return nil, mqv2.Code_BAD_REQUEST.Errorf("a client can have at most %d topics", maxTopics)
 	case sub != nil:

@@ -112,7 +112,7 @@ func (e *exchange) broker(ctx context.Context) (string, error) {
 	}
 	switch {
 	case len(brokers) == 0:
-		return "", errors.New("no broker is known")
+		return "", errors.New("no broker is known to forward the request to")
 	case len(brokers) > 1 && !slices.Contains(clusterRequests, rc):
 		return "", code.New(code.VersionNotSupported,
 			"the request has no field bname, and %d brokers could be meant; use a 5.x client", len(brokers))

@@ -170,7 +170,7 @@ func (t *Recorder) store(ctx context.Context, b batch) error {
 	}
 	shards := slices.DeleteFunc(slices.Clone(topic.Permitted), func(s upstream.Shard) bool { return s.Writable == 0 })
 	if len(shards) == 0 {
-		return errors.New("the topic has no writable queue")
+		return errors.New("the trace topic has no writable queue")
 	}
 	// Apache's tools would show a record once for each repetition of its key.
 	keys := strings.Join(slices.Compact(slices.Sorted(slices.Values(b.ids))), " ")

@@ -60,7 +60,7 @@ func (c *cache[K, V]) get(ctx context.Context, key K, fresh bool) (value V, err 
 		if len(c.entries) >= maxEntries {
 			return value, code.New(code.SystemBusy, "the proxy already serves %d topics or groups", maxEntries)
 		}
-		e = &entry[V]{err: fmt.Errorf("looking up %v: %w", key, context.DeadlineExceeded)}
+		e = &entry[V]{err: fmt.Errorf("looking up the topic or group %v: %w", key, context.DeadlineExceeded)}
 		c.entries[key] = e
 	}
 	age := time.Since(e.checkedAt)

@@ -40,7 +40,7 @@ func Load(name string) (*time.Location, error) {
 	if filepath.IsAbs(id) {
 		data, err := os.ReadFile(id)
 		if err != nil {
-			return nil, fmt.Errorf("time zone: %w", err)
+			return nil, fmt.Errorf("read the file of the time zone: %w", err)
 		}
 		return time.LoadLocationFromTZData(id, data)
 	}

@@ -32,7 +32,7 @@ func Addrs(text string) ([]Addr, error) {
 		ip, _ := netip.ParseAddr(host)
 		isWildcard := host == "" || port == 0 || ip.Unmap().IsUnspecified()
 		if err == nil && isWildcard {
-			err = fmt.Errorf("a client cannot connect to %q", addr)
+			err = fmt.Errorf("a client cannot connect to %q; give a specific host and port", addr)
 		}
 		return addr, err
 	})
@@ -58,7 +58,7 @@ func parseNamed(text string, parseAddr func(string) (string, error)) ([]Addr, er
 		}
 		name, addr, ok := strings.Cut(word, "=")
 		if name = strings.TrimSpace(name); !ok || !namePattern.MatchString(name) {
-			return nil, fmt.Errorf("%.80q does not begin with a name and =", word)
+			return nil, fmt.Errorf("the listener %.80q does not begin with a name and =", word)
 		}
 		name = strings.ToLower(name)
 		addr, err := parseAddr(strings.TrimSpace(addr))
@@ -66,9 +66,9 @@ func parseNamed(text string, parseAddr func(string) (string, error)) ([]Addr, er
 		case err != nil:
 			return nil, err
 		case slices.ContainsFunc(out, func(a Addr) bool { return a.Name == name }):
-			return nil, fmt.Errorf("the name %s is given twice", name)
+			return nil, fmt.Errorf("the listener name %s is given twice", name)
 		case len(out) == maxNames:
-			return nil, fmt.Errorf("there are more than %d names", maxNames)
+			return nil, fmt.Errorf("there are more than %d names of listeners", maxNames)
 		}
 		out = append(out, Addr{name, addr})
 	}

@@ -111,7 +111,7 @@ func (s *Sandbox) awaitRoutes(ctx context.Context, addr string, topics []topic) 
 			route, err := client.Route(ctx, t.name)
 			complete := func(q body.QueueData) bool { return q.WriteQueueNums == t.queues }
 			if err == nil && !slices.ContainsFunc(route.QueueDatas, complete) {
-				return fmt.Errorf("the route does not have %d queues yet", t.queues)
+				return fmt.Errorf("the topic's route does not have %d queues yet", t.queues)
 			}
 			return err
 		})
