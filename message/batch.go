@@ -33,7 +33,8 @@ func (b *Batch) Next() (item BatchItem, ok bool, err error) {
 	size := int64(int32(binary.BigEndian.Uint32(p)))
 	bodyLen := int64(int32(binary.BigEndian.Uint32(p[16:])))
 	if size < fixed || size > int64(len(p)) || bodyLen < 0 || fixed+bodyLen > size {
-		return item, false, fmt.Errorf("%w: message of %d bytes with a body of %d in %d", ErrBatch, size, bodyLen, len(p))
+		return item, false, fmt.Errorf("%w: message of %d bytes with a body of %d in %d remaining bytes",
+			ErrBatch, size, bodyLen, len(p))
 	}
 	propLen := int64(int16(binary.BigEndian.Uint16(p[20+bodyLen:])))
 	if propLen < 0 || fixed+bodyLen+propLen != size {

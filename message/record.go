@@ -60,8 +60,8 @@ const (
 // Errors of View.Parse and View.Verify.
 var (
 	ErrShort   = errors.New("record is cut off")
-	ErrMagic   = errors.New("no record magic")
-	ErrLengths = errors.New("record lengths disagree")
+	ErrMagic   = errors.New("no record magic code where a record should begin")
+	ErrLengths = errors.New("record lengths disagree with its total size")
 	ErrCRC     = errors.New("checksum does not match")
 	ErrOffset  = errors.New("record belongs to another offset")
 	ErrHoled   = errors.New("record was only partly written")
@@ -161,7 +161,7 @@ func (v *View) Verify(phyOffset int64) error {
 	case broken, !sealed && hadSeal(text, phyOffset):
 		return errSeal
 	case hasSum && sum != BodyCRC(v.b[:covered]):
-		return fmt.Errorf("%w: record", ErrCRC)
+		return fmt.Errorf("%w: record as a whole", ErrCRC)
 	}
 	return nil
 }

@@ -56,7 +56,7 @@ func NewFeed(nc net.Conn) (*Feed, error) {
 		}
 	default:
 		_ = nc.Close()
-		return nil, fmt.Errorf("remoting: %T cannot be written to without waiting", nc)
+		return nil, fmt.Errorf("remoting: a connection of type %T supports no non-blocking writes", nc)
 	}
 	return f, nil
 }

@@ -328,7 +328,7 @@ func (t *TLS) pair(certPath, keyPath, password string) (tls.Certificate, error) 
 	}
 	pair, err := tls.X509KeyPair(pemfile.Clean(cert), key)
 	if err != nil {
-		return tls.Certificate{}, fmt.Errorf("%s and %s: %w", certPath, keyPath, err)
+		return tls.Certificate{}, fmt.Errorf("load the certificate %s and the key %s: %w", certPath, keyPath, err)
 	}
 	return pair, nil
 }

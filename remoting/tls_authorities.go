@@ -28,7 +28,7 @@ func parseAuthorities(text []byte) (*x509.CertPool, error) {
 		}
 		skipped++
 		if skipped == len(blocks) || !hasNegativeSerial(block[1]) {
-			return nil, fmt.Errorf("certificate %d is damaged or not supported", i+1)
+			return nil, fmt.Errorf("CA certificate %d is damaged or not supported", i+1)
 		}
 	}
 	return pool, nil

@@ -69,7 +69,7 @@ func (s *Store) dispatchTo(to int64) error {
 	from := s.tracked.Dispatched.Load()
 	end, err := s.Log.Scan(from, to, s.dispatcher.each)
 	if err != nil {
-		return fmt.Errorf("dispatch: %w", err)
+		return fmt.Errorf("dispatch records to the consume queues: %w", err)
 	}
 	if end != to {
 		return fmt.Errorf("dispatch: the record at %d is incomplete at the confirm offset %d", end, to)
@@ -262,7 +262,7 @@ func (s *Store) dispatchAll(at int64, v *message.View) error {
 			continue
 		}
 		if err := p.Apply(at, v); err != nil {
-			return fmt.Errorf("projection %s, record at %d: %w", p.Name(), at, err)
+			return fmt.Errorf("update the %s state with the record at %d: %w", p.Name(), at, err)
 		}
 	}
 	if string(v.Topic()) == state.Topic && state.StartsWith(v.Body(), state.KindMark) &&

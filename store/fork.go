@@ -71,7 +71,7 @@ func (s *Store) ApplyToFork(v *message.View) error {
 	for i := range s.projections.All {
 		p := s.projections.All[i].Projection
 		if err := p.Apply(s.Dispatched()-1, v); err != nil {
-			return fmt.Errorf("projection %s: %w", p.Name(), err)
+			return fmt.Errorf("update the %s state: %w", p.Name(), err)
 		}
 	}
 	return nil

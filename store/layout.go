@@ -87,7 +87,7 @@ func existingLayout(cfg Config, fsys vfs.FS) (Config, error) {
 	}
 	if len(list.Segments) == 0 {
 		if _, err := fsys.Stat(cfg.CommitLogDir); err != nil {
-			return cfg, fmt.Errorf("no store: %w", err)
+			return cfg, fmt.Errorf("no store: look for the commit log: %w", err)
 		}
 		return cfg, fmt.Errorf("no store: %s is empty", folders)
 	}

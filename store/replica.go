@@ -47,7 +47,7 @@ func (s *Store) Promote() error {
 	}
 	if err != nil {
 		s.Log.SetMode(commitlog.TakesRaw, ErrNotMaster)
-		return fmt.Errorf("promote: %w", err)
+		return fmt.Errorf("promote this replica to master: %w", err)
 	}
 	s.tracked.Master = true
 	s.Log.SetMode(commitlog.TakesOwn, nil)
@@ -74,7 +74,7 @@ func (s *Store) recount() error {
 	end := s.Log.End()
 	at, err := s.Log.Scan(s.Dispatched(), end, s.count)
 	if err == nil && at != end {
-		err = fmt.Errorf("the record at %d is incomplete", at)
+		err = fmt.Errorf("the record at %d is incomplete in the commit log", at)
 	}
 	return err
 }
@@ -145,7 +145,7 @@ func (s *Store) reshape(f func() error) (err error) {
 func (s *Store) Reset(base int64) error {
 	return s.reshape(func() error {
 		if base < 0 || base%s.cfg.SegmentSize != 0 {
-			return fmt.Errorf("store: no segment begins at %d", base)
+			return fmt.Errorf("store: cannot reset the commit log: no segment begins at %d", base)
 		}
 		s.dispatcher.reset()
 		return s.recovery.StartOver(base, func() (int64, error) { return base, s.derived.DB.Clear(base) })

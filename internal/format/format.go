@@ -49,7 +49,7 @@ var (
 func Parse(text string) (Level, error) {
 	n, err := strconv.ParseUint(text, 10, 8)
 	if err != nil || n == 0 {
-		return 0, fmt.Errorf("%.40q is not a format level", text)
+		return 0, fmt.Errorf("%.40q is not a format level (a number from 1 to 255)", text)
 	}
 	return Level(n), nil
 }

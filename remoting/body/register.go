@@ -81,7 +81,7 @@ func (b *RegisterBrokerBody) inflate(data []byte) error {
 		return err
 	}
 	if len(text) > maxInflatedSize {
-		return fmt.Errorf("more than %d bytes after decompression", maxInflatedSize)
+		return fmt.Errorf("the registration has more than %d bytes after decompression", maxInflatedSize)
 	}
 	r := blockReader{text}
 	w := &b.TopicConfigSerializeWrapper

@@ -46,7 +46,7 @@ func (l *Log) load() (segs []*segment, err error) {
 		file, err := l.fs.Open(f.Path)
 		if err != nil {
 			_ = closeAll(segs)
-			return nil, fmt.Errorf("commit log: %w", err)
+			return nil, fmt.Errorf("commit log: open a segment: %w", err)
 		}
 		l.cfg.Folders.Watch(f.Base, file)
 		segs = append(segs, l.newSegment(file, f.Path, f.Base))
@@ -61,7 +61,7 @@ func (l *Log) checkFiles(files []logdir.File) (whole int, err error) {
 		info, err := l.fs.Stat(f.Path)
 		switch {
 		case err != nil:
-			return 0, fmt.Errorf("commit log: %w", err)
+			return 0, fmt.Errorf("commit log: open a segment: %w", err)
 		case info.Size() == 0 && i == len(files)-1 && !f.Listed:
 			return i, nil
 		case info.Size() != l.cfg.SegmentSize:

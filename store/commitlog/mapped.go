@@ -59,7 +59,7 @@ func (l *Log) endMappedRead(s *segment, panicOnFault bool, err *error) {
 	if _, fault := p.(interface{ Addr() uintptr }); !fault {
 		panic(p)
 	}
-	*err = fmt.Errorf("read the mapping of %s: %w", s.path, syscall.EIO)
+	*err = fmt.Errorf("read the memory-mapped segment %s: %w", s.path, syscall.EIO)
 	l.opened.Store(l.End())
 	if of := l.segmentOf(s.base); of != nil && of.windowOf(s.base).loaded.CompareAndSwap(s, nil) {
 		s.letGo()

@@ -70,7 +70,7 @@ func (l *Log) chain(b []byte, offset, segmentEnd int64, check func(*message.View
 	defer l.views.Put(v)
 	end, err := scanBytes(b, offset, segmentEnd, v, func(at int64, v *message.View) error {
 		if err := check(v, at); err != nil {
-			return fmt.Errorf("record at %d: %w", at, err)
+			return fmt.Errorf("check the record at %d: %w", at, err)
 		}
 		c.records += v.Size()
 		c.storeTime = v.StoreTimestamp()

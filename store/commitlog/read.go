@@ -98,10 +98,10 @@ func (l *Log) Record(offset int64, buf []byte, v *message.View) ([]byte, error) 
 		return buf, err
 	}
 	if err := v.Parse(buf); err != nil {
-		return buf, fmt.Errorf("record at %d: %w", offset, err)
+		return buf, fmt.Errorf("read the record at %d: %w", offset, err)
 	}
 	if v.PhyOffset() != offset {
-		return buf, fmt.Errorf("record at %d: %w", offset, message.ErrOffset)
+		return buf, fmt.Errorf("read the record at %d: %w", offset, message.ErrOffset)
 	}
 	return buf, nil
 }
@@ -191,7 +191,7 @@ func scanBytes(b []byte, from, segmentEnd int64, v *message.View, f visitor) (in
 		case message.ErrShort:
 			return from, nil
 		default:
-			return from, fmt.Errorf("record at %d: %w", from, err)
+			return from, fmt.Errorf("read the record at %d: %w", from, err)
 		}
 		if n%touchAhead == 0 {
 			touchBoundaries(b, v.Size())

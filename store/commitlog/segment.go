@@ -44,7 +44,7 @@ func closeAll(segs []*segment) (err error) {
 func (s *segment) mapIt() error {
 	m, err := s.file.Map(s.end - s.base)
 	if err != nil {
-		return fmt.Errorf("map %s: %w", s.path, err)
+		return fmt.Errorf("map %s into memory: %w", s.path, err)
 	}
 	s.m, s.b = m, m.Bytes()
 	s.pins.Store(0)

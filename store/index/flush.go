@@ -108,7 +108,7 @@ func (x *Index) create(f *file) error {
 		err = x.fs.SyncDir(x.cfg.Dir)
 	}
 	if err != nil {
-		return fmt.Errorf("key index: create: %w", errors.Join(err, disk.Close(), x.fs.Remove(f.path)))
+		return fmt.Errorf("key index: initialize a new file: %w", errors.Join(err, disk.Close(), x.fs.Remove(f.path)))
 	}
 	x.mu.Lock()
 	f.disk = disk

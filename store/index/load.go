@@ -118,7 +118,8 @@ func (x *Index) readHeader(f *file) error {
 	case size != want && *h == header{Count: 1}:
 		return errUnfinished
 	case size != want:
-		return fmt.Errorf("%d bytes; %d slots (maxHashSlotNum) and %d entries (maxIndexNum) make %d", size, x.cfg.Slots, x.cfg.Entries, want)
+		return fmt.Errorf("the file has %d bytes; %d slots (maxHashSlotNum) and %d entries (maxIndexNum) make %d",
+			size, x.cfg.Slots, x.cfg.Entries, want)
 	case h.Count < 1 || h.Count > x.cfg.Entries || h.SlotsUsed < 0 || h.SlotsUsed >= h.Count:
 		return fmt.Errorf("the header counts %d entries in %d slots, which is impossible", h.Count, h.SlotsUsed)
 	case h.BeginPhy < 0 || h.BeginPhy > h.EndPhy:
@@ -131,7 +132,7 @@ func (x *Index) readHeader(f *file) error {
 		return err
 	}
 	if last := decodeEntry(b[:]); last.phy != h.EndPhy {
-		return fmt.Errorf("the header ends at log offset %d, and the last entry at %d", h.EndPhy, last.phy)
+		return fmt.Errorf("the file's header ends at log offset %d, but its last entry at %d", h.EndPhy, last.phy)
 	}
 	return nil
 }
@@ -255,7 +256,7 @@ func (f *file) readEntries(count int32, slots []int32, buf []byte, pace func(byt
 // cutAfter makes last, entry count-1, the last one of the header. The exact store time of that entry is not known any more.
 func (h *header) cutAfter(last entry, count int32) error {
 	if count <= 1 {
-		return errors.New("the file has no valid entry")
+		return errors.New("the key index file has no valid entry")
 	}
 	h.Count, h.EndPhy = count, last.phy
 	h.EndTime = min(h.EndTime, h.timeOf(count-1, last)+999)

@@ -81,7 +81,7 @@ func (x *Index) cut(f *file, logEnd int64) error {
 			break
 		}
 		if n == 0 || !e.validAt(n) || f.slots[e.hash%f.slotCount] != n {
-			return fmt.Errorf("entry %d is in no hash chain", n)
+			return fmt.Errorf("damaged file: entry %d is in no hash chain", n)
 		}
 		if e.prev == 0 {
 			hdr.SlotsUsed--

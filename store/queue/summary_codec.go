@@ -20,7 +20,7 @@ const (
 )
 
 var (
-	errSummaryDamaged = errors.New("the summary is damaged or has an unknown format")
+	errSummaryDamaged = errors.New("the consume queues' summary is damaged or has an unknown format")
 	errSummaryStale   = errors.New("the store has changed since the summary was written")
 )
 

@@ -159,7 +159,7 @@ func appendJSON(dst []byte, v any) []byte { return appendString(dst, fastjson.Ma
 func decodeChange(data []byte, c *Change) error {
 	*c = Change{}
 	if len(data) == 0 {
-		return fmt.Errorf("%w: empty", ErrMalformed)
+		return fmt.Errorf("%w: empty metadata change", ErrMalformed)
 	}
 	c.Kind = Kind(data[0])
 	if !c.Kind.known() {

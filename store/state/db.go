@@ -225,7 +225,7 @@ func (db *DB) Close() error {
 func SetAside(path string) (string, error) {
 	aside := path + ".damaged"
 	if err := os.Rename(path, aside); err != nil {
-		return "", fmt.Errorf("set state file aside: %w", err)
+		return "", fmt.Errorf("rename the damaged state.db: %w", err)
 	}
 	return aside, vfs.OS{}.SyncDir(filepath.Dir(path))
 }

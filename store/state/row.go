@@ -21,7 +21,7 @@ func decodeRow(data []byte, c *Change) error {
 		return err
 	}
 	if !c.Kind.isRow() {
-		return fmt.Errorf("%w: %v is not a kind of row", ErrMalformed, c.Kind)
+		return fmt.Errorf("%w: %v is not a kind of row that state.db holds", ErrMalformed, c.Kind)
 	}
 	return nil
 }
@@ -74,10 +74,10 @@ func (m *meta) append(dst []byte) []byte {
 
 func (m *meta) decode(data []byte) error {
 	if len(data) == 0 {
-		return fmt.Errorf("%w: empty", ErrMalformed)
+		return fmt.Errorf("%w: empty metadata header", ErrMalformed)
 	}
 	if v := data[0]; v != formatVersion {
-		return fmt.Errorf("format %d, but this release knows only %d: %w", v, formatVersion, ErrNewer)
+		return fmt.Errorf("the metadata has format %d, but this release knows only %d: %w", v, formatVersion, ErrNewer)
 	}
 	d := codec.NewReader(data[1:], ErrMalformed)
 	applied := d.UpTo(math.MaxInt64)

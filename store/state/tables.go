@@ -86,7 +86,7 @@ func (t *Tables) Apply(record []byte, end, storeTimeMs int64) error {
 	c := &t.scratch
 	defer func() { *c = Change{} }() // it aliases record
 	if err := check(record, c); err != nil {
-		return fmt.Errorf("apply the record that ends at %d: %w", end, err)
+		return fmt.Errorf("apply the record that ends at %d to state.db: %w", end, err)
 	}
 	for r := (reader{body: record}); ; {
 		if ok, _ := r.next(c); !ok {

@@ -16,9 +16,9 @@ import (
 func Check(m *body.TopicQueueMappingDetail) error {
 	switch {
 	case m.BrokerName == "":
-		return errors.New("the mapping names no broker")
+		return errors.New("the queue mapping names no broker")
 	case m.Scope == "":
-		return errors.New("the mapping has no scope")
+		return errors.New("the queue mapping has no scope")
 	case m.TotalQueues < 1 || m.TotalQueues > rocketmq.MaxStaticQueues:
 		return fmt.Errorf("a static topic has 1 to %d queues, not %d", rocketmq.MaxStaticQueues, m.TotalQueues)
 	}
@@ -28,7 +28,7 @@ func Check(m *body.TopicQueueMappingDetail) error {
 			return fmt.Errorf("queue %d is not among the topic's %d queues", id, m.TotalQueues)
 		}
 		if err := checkItems(m.HostedQueues[id]); err != nil {
-			return fmt.Errorf("queue %d: %w", id, err)
+			return fmt.Errorf("logical queue %d: %w", id, err)
 		}
 		for _, item := range m.HostedQueues[id] {
 			if item.BrokerName != m.BrokerName {
@@ -45,26 +45,26 @@ func Check(m *body.TopicQueueMappingDetail) error {
 
 func checkItems(items []body.LogicQueueMappingItem) error {
 	if len(items) == 0 {
-		return errors.New("the list of items is empty")
+		return errors.New("the list of items is empty in its mapping")
 	}
 	for i, item := range items {
 		isLastOfSeveral := i > 0 && i == len(items)-1
 		switch {
 		case item.StartOffset < 0 || item.Gen < 0 || item.LogicOffset < -1 ||
 			item.QueueID < 0 || item.QueueID >= rocketmq.MaxStaticQueues:
-			return fmt.Errorf("item %d has a number out of range", i)
+			return fmt.Errorf("mapping item %d has a number out of range (offset, gen or queue id)", i)
 		case item.BrokerName == "":
-			return fmt.Errorf("item %d names no broker", i)
+			return fmt.Errorf("mapping item %d names no broker", i)
 		case item.LogicOffset < 0 && !isLastOfSeveral:
-			return errors.New("only the last of several items may have a negative logic offset")
+			return errors.New("only the last of several mapping items may have a negative logic offset")
 		case item.EndOffset != -1 && item.EndOffset < item.StartOffset:
-			return fmt.Errorf("item %d ends before it starts", i)
+			return fmt.Errorf("mapping item %d ends before it starts", i)
 		case i == 0:
 		case item.Gen <= items[i-1].Gen:
 			return errors.New("the gen does not increase monotonically")
 		case item.LogicOffset >= 0 &&
 			item.LogicOffset-items[i-1].LogicOffset < max(1, items[i-1].EndOffset-items[i-1].StartOffset):
-			return errors.New("the logic offset does not increase monotonically")
+			return errors.New("the logic offset does not increase monotonically from one mapping item to the next")
 		}
 	}
 	return nil

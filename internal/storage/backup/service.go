@@ -109,7 +109,8 @@ func (s *Service) Read(id string, position int64) ([]byte, error) {
 		return nil, errNoSession
 	}
 	if position != session.stream.position {
-		return nil, fmt.Errorf("the backup continues at byte %d, not %d", session.stream.position, position)
+		return nil, fmt.Errorf("download out of order: the backup continues at byte %d, not %d",
+			session.stream.position, position)
 	}
 	data, err := session.stream.next()
 	session.held.Store(session.stream.logOffset)

@@ -60,7 +60,7 @@ func (s *stream) readPayload() error {
 		err = s.log.VerifyRecords(records, from)
 	}
 	if err != nil {
-		return fmt.Errorf("read the log at %d: %w", from, err)
+		return fmt.Errorf("read the commit log at offset %d: %w", from, err)
 	}
 	if to == from || to > end {
 		return fmt.Errorf("the log at %d was replaced during the backup", from)

@@ -151,7 +151,7 @@ func (a *Archiver) deleteObjects(ctx context.Context, keys []string) error {
 			continue
 		}
 		if err := a.Objects.Delete(ctx, key); err != nil {
-			return fmt.Errorf("delete %s: %w", key, err)
+			return fmt.Errorf("delete %s from cold storage: %w", key, err)
 		}
 		a.abortUploads(ctx, key)
 	}

@@ -91,7 +91,7 @@ func (b *Builder) addHole(h Hole) error {
 	case n > 0 && s.Holes[n-1].End == h.Base:
 		s.Holes[n-1].End = h.End
 	case n == maxHoles:
-		return fmt.Errorf("the segment is damaged in more than %d places", maxHoles)
+		return fmt.Errorf("the segment is damaged in more than %d places, too many to upload it", maxHoles)
 	default:
 		s.Holes = append(s.Holes, h)
 	}

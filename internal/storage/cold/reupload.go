@@ -80,7 +80,7 @@ func (a *Archiver) replaceNext(ctx context.Context, p Policy) error {
 		err = a.replace(ctx, p, &local[i])
 	}
 	if err != nil {
-		return fmt.Errorf("replace %s: %w", local[i].Key, err)
+		return fmt.Errorf("replace the object %s: %w", local[i].Key, err)
 	}
 	a.replacing = damage{}
 	return nil

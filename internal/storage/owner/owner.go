@@ -24,7 +24,7 @@ func Keep(dirs ...string) (giveBack func() error) {
 		var errs []error
 		for _, c := range claims {
 			if err := c.apply(); err != nil {
-				errs = append(errs, fmt.Errorf("give %s to the user with id %d: %w", c.top, c.uid, err))
+				errs = append(errs, fmt.Errorf("change the owner of %s to the user with id %d: %w", c.top, c.uid, err))
 			}
 		}
 		return errors.Join(errs...)

@@ -18,7 +18,7 @@ var (
 	// ErrClosed means that the File was closed, or could not be opened.
 	ErrClosed = errors.New("the file is not open: it was closed, or could not be opened")
 
-	errPanic = errors.New("a page cannot be read")
+	errPanic = errors.New("a page cannot be read from the database file")
 )
 
 // Damage is the error for content that cannot be trusted.

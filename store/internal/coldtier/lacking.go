@@ -125,7 +125,7 @@ func (t *Tier) fetch(ctx context.Context, base int64, w io.Writer) error {
 			_, err = w.Write(records)
 		}
 		if err != nil {
-			return fmt.Errorf("fetch offset %d: %w", at, err)
+			return fmt.Errorf("fetch offset %d of the commit log from another replica: %w", at, err)
 		}
 		at += int64(len(records))
 	}

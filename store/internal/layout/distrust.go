@@ -36,7 +36,7 @@ func (d *Dir) Rebuild(path string, cause error, reflects, logStart int64) error 
 
 // Outdated returns the cause for Rebuild of a file that reflects less of the log than it once did.
 func Outdated(reflects, wanted int64) error {
-	return fmt.Errorf("lost or outdated: it reflects the log up to offset %d, not %d", reflects, wanted)
+	return fmt.Errorf("lost or outdated: the file reflects the log up to offset %d, not %d", reflects, wanted)
 }
 
 // Distrust reports that the file at path is lost, outdated or damaged, and that the log does not

@@ -56,7 +56,7 @@ func (s *Set) Open(list []projection.Projection, saved int64) error {
 		}
 		member, err := s.open(p, m)
 		if err != nil {
-			return fmt.Errorf("open projection %s: %w", p.Name(), err)
+			return fmt.Errorf("open the saved %s state: %w", p.Name(), err)
 		}
 		member.IgnoresPlain = projection.IgnoresPlain(p)
 		s.All = append(s.All, member)
@@ -97,7 +97,7 @@ func Inspect(dir *layout.Dir, list []projection.Projection, logStart int64) (fau
 			faults = append(faults, fmt.Errorf("%s: %w", s.folder(p), err))
 		} else if member.From < logStart {
 			cause := layout.Outdated(member.From, max(logStart, member.saved))
-			faults = append(faults, fmt.Errorf("%s: projection %s: %w", member.suspect, p.Name(), cause))
+			faults = append(faults, fmt.Errorf("%s: check the saved %s state: %w", member.suspect, p.Name(), cause))
 		}
 	}
 	return faults, nil
@@ -184,7 +184,7 @@ func (s *Set) CheckComplete() error {
 	start := s.Log.Min()
 	for _, p := range s.All {
 		if saved := max(start, p.saved); p.From < saved {
-			cause := fmt.Errorf("projection %s: %w", p.Name(), layout.Outdated(p.From, saved))
+			cause := fmt.Errorf("check the saved %s state: %w", p.Name(), layout.Outdated(p.From, saved))
 			if err := s.Rebuild(p.suspect, cause, p.From, start); err != nil {
 				return err
 			}

@@ -111,7 +111,7 @@ func (s *Set) Capture() func() error {
 			p := &s.All[i]
 			if write != nil {
 				if err := write(); err != nil {
-					return fmt.Errorf("checkpoint a projection: %w", err)
+					return fmt.Errorf("save the state of timers, LMQs or compacted topics: %w", err)
 				}
 				p.written = max(at, p.From)
 			}
@@ -125,7 +125,7 @@ func (s *Set) Capture() func() error {
 func (s *Set) Reset(base int64) error {
 	for i, p := range s.All {
 		if err := s.All[i].Replace(nil, base); err != nil {
-			return fmt.Errorf("reset projection %s: %w", p.Name(), err)
+			return fmt.Errorf("clear the store's %s state: %w", p.Name(), err)
 		}
 	}
 	return nil

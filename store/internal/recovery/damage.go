@@ -86,7 +86,7 @@ func (r *Recovery) recreateSegments(folders *logdir.Set, applied int64) error {
 		if first == last && first-size < known && known < first && r.isUnused(list.Segments[0].Path) {
 			first -= size // Only the segment that was made ahead of need is left.
 		}
-	} else if err := r.Distrust(dir, errors.New("all segments are missing")); err != nil {
+	} else if err := r.Distrust(dir, errors.New("all segments are missing from the commit log")); err != nil {
 		return err
 	}
 	paths := map[int64]string{}

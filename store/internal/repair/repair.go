@@ -105,7 +105,7 @@ func (r *Repairer) newJob(at int64, fetch Fetch) *segmentJob {
 func (r *Repairer) replace(ctx context.Context, job *segmentJob, before, at int64) error {
 	b, err := job.fetch(ctx, at, int(min(repairBytes, job.end-at)))
 	if err != nil {
-		return fmt.Errorf("fetch offset %d: %w", at, err)
+		return fmt.Errorf("fetch offset %d of the commit log from another replica: %w", at, err)
 	}
 	if before < at {
 		if head, err := job.fetch(ctx, before, int(at-before)); err == nil && int64(len(head)) == at-before {
@@ -135,7 +135,7 @@ func (r *Repairer) differs(ctx context.Context, at int64, fetch Fetch) error {
 	theirs, fetchErr := fetch(ctx, at, 1)
 	ours, err := r.ReadIntact(nil, at, 1)
 	if n := min(len(ours), len(theirs)); fetchErr == nil && err == nil && !bytes.Equal(ours[:n], theirs[:n]) {
-		return errors.New("the record differs from that of another replica")
+		return errors.New("the record differs from that of another replica, so it counts as damaged")
 	}
 	return nil
 }

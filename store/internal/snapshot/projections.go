@@ -47,7 +47,7 @@ func (out *writer) projections(files *derived.Files) error {
 		out.raw(be.AppendUint64(nil, uint64(max(at, p.From))))
 		if writes[i] != nil {
 			if err := writes[i](out); err != nil {
-				return fmt.Errorf("snapshot of projection %s: %w", p.Name(), err)
+				return fmt.Errorf("write the %s state to the snapshot: %w", p.Name(), err)
 			}
 		}
 		out.chunk(nil)
@@ -65,7 +65,7 @@ func (in *reader) projections(set *projections.Set, install bool) error {
 	for name := string(in.chunk()); name != ""; name = string(in.chunk()) {
 		p := set.Find(name)
 		if p == nil {
-			in.fail(fmt.Errorf("unknown projection %.64q", name))
+			in.fail(fmt.Errorf("it holds the state %.64q, which this broker does not know", name))
 			break
 		}
 		applied := in.int64()
@@ -76,7 +76,7 @@ func (in *reader) projections(set *projections.Set, install bool) error {
 		}
 		if install {
 			if err := p.Replace(content, applied); err != nil {
-				return fmt.Errorf("install projection %s: %w", name, err)
+				return fmt.Errorf("install the snapshot's %s state: %w", name, err)
 			}
 		}
 		_, _ = io.Copy(io.Discard, data) // A read error is kept in in.err.

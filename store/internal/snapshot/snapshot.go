@@ -66,7 +66,7 @@ func Write(w io.Writer, files *derived.Files, base int64) (applied int64, err er
 		return 0, err
 	}
 	if err := out.w.Flush(); err != nil {
-		return 0, fmt.Errorf("snapshot: %w", err)
+		return 0, fmt.Errorf("write the store's snapshot: %w", err)
 	}
 	if err := files.CommitState(); err != nil {
 		return 0, err
@@ -83,7 +83,7 @@ func Write(w io.Writer, files *derived.Files, base int64) (applied int64, err er
 func Check(r io.Reader, files *derived.Files) (base int64, err error) {
 	in, base := newReader(r)
 	if base < 0 || base != files.Log.SegmentBase(base) {
-		in.fail(fmt.Errorf("no segment begins at %d", base))
+		in.fail(fmt.Errorf("its commit log has an impossible start: no segment begins at %d", base))
 	}
 	in.queues(func(_ string, _ int32, top int64, last queue.Unit) error {
 		if top < 1 || last.Phy >= base {

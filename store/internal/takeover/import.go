@@ -105,7 +105,7 @@ func (m *Migration) readMetadata(fresh, importing bool) (bool, error) {
 	}
 	changes, report, err := state.ImportJava(m.Path("config"), m.FS)
 	if err != nil {
-		return false, fmt.Errorf("the metadata of the Java broker: %w", err)
+		return false, fmt.Errorf("take over the metadata of the Java broker: %w", err)
 	}
 	if slices.ContainsFunc(changes, func(c state.Change) bool { return c.Kind == state.KindQueueMappingPut }) {
 		if err := m.admitLevel3(first, "topicQueueMapping.json", "static topics"); err != nil {

@@ -49,7 +49,7 @@ func (s *s3) checkSuccessor(ctx context.Context, current, next credentials.Value
 		return nil
 	}
 	if currentRank, _ := s.rank(ctx, current); currentRank == unanswered || nextRank < currentRank {
-		return fmt.Errorf("the server has not accepted its new keys (%s), so the previous ones stay in use", code)
+		return fmt.Errorf("the S3 server has not accepted its new keys (%s), so the previous ones stay in use", code)
 	}
 	return nil
 }
@@ -97,11 +97,11 @@ func readSecretFile(path string) ([]byte, error) {
 	case err != nil:
 		return nil, err
 	case len(data) > maxSecretFileBytes:
-		return nil, fmt.Errorf("%q is larger than %d bytes", path, maxSecretFileBytes)
+		return nil, fmt.Errorf("the credentials file %q is larger than %d bytes", path, maxSecretFileBytes)
 	case textErr != nil:
 		return nil, fmt.Errorf("%q: %w", path, textErr)
 	case len(text) == 0:
-		return nil, fmt.Errorf("%q is empty", path)
+		return nil, fmt.Errorf("the credentials file %q is empty", path)
 	}
 	return text, nil
 }
@@ -139,7 +139,7 @@ type issuedKeys struct {
 func parseJSONCredentials(data []byte) (credentials.Value, error) {
 	k := &issuedKeys{}
 	if json.Unmarshal(data, k) != nil {
-		return credentials.Value{}, errors.New("the JSON is incomplete or malformed")
+		return credentials.Value{}, errors.New("the credentials' JSON is incomplete or malformed")
 	}
 	k = cmp.Or(k.Response, k)
 	k = cmp.Or(k.Credentials, k)
@@ -156,7 +156,7 @@ func parseProfiles(data []byte) (credentials.Value, error) {
 	data = bytes.ReplaceAll(data, []byte("\r"), []byte("\n"))
 	file, err := ini.LoadSources(ini.LoadOptions{Insensitive: true, SpaceBeforeInlineComment: true}, data)
 	if err != nil {
-		return credentials.Value{}, errors.New("a line is neither a [profile] nor a key=value")
+		return credentials.Value{}, errors.New("a line is neither a [profile] nor a key=value of AWS credentials")
 	}
 	var found []credentials.Value
 	for _, profile := range file.Sections() {
@@ -172,7 +172,7 @@ func parseProfiles(data []byte) (credentials.Value, error) {
 	}
 	switch {
 	case len(found) > 1:
-		return credentials.Value{}, errors.New("there are several profiles, and none is [default]")
+		return credentials.Value{}, errors.New("there are several profiles of AWS credentials, and none is [default]")
 	case len(found) == 0 || lacksKey(found[0]):
 		return credentials.Value{}, errors.New("the profile lacks aws_access_key_id or aws_secret_access_key")
 	}

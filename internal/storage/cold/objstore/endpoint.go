@@ -85,7 +85,7 @@ func (e endpoint) client(creds *credentials.Credentials, t http.RoundTripper, at
 	}
 	core, err := minio.NewCore(e.url.Host, options)
 	if err != nil {
-		return nil, fmt.Errorf("endpoint %s: %w", e.url, err)
+		return nil, fmt.Errorf("create the S3 client for the endpoint %s: %w", e.url, err)
 	}
 	core.SetS3EnableDualstack(strings.Contains(e.url.Host, ".dualstack."))
 	return core, nil

@@ -100,7 +100,7 @@ func annotate(err *error, op string, s Store, key string) {
 // readSource fills p from the source of a Put.
 func readSource(r io.ReaderAt, p []byte, offset int64) error {
 	if _, err := io.ReadFull(io.NewSectionReader(r, offset, int64(len(p))), p); err != nil {
-		return fmt.Errorf("read source at offset %d: %w", offset, err)
+		return fmt.Errorf("read the data to upload at offset %d: %w", offset, err)
 	}
 	return nil
 }

@@ -82,7 +82,7 @@ func resolveRole(c Config, e endpoint, getenv func(string) string) (role, error)
 		others = []string{envIdentityFile, envRelativeURI, envFullURI}
 		address = strings.TrimSuffix(address, "/")
 	default:
-		return r, fmt.Errorf("want %s, %s or %s", roleWebIdentity, roleContainer, roleInstance)
+		return r, fmt.Errorf("unknown kind of role; want %s, %s or %s", roleWebIdentity, roleContainer, roleInstance)
 	}
 	for _, name := range others {
 		if getenv(name) != "" {
@@ -146,7 +146,7 @@ func (r role) fetch(cc *credentials.CredContext) (credentials.Value, error) {
 	if r.tokenFile != "" {
 		data, err := readSecretFile(r.tokenFile)
 		if token = string(data); err == nil && strings.ContainsAny(token, "\r\n") {
-			err = fmt.Errorf("%q has more than one line", r.tokenFile)
+			err = fmt.Errorf("%q has more than one line, but must hold only the token", r.tokenFile)
 		}
 		if err != nil {
 			return credentials.Value{}, fmt.Errorf("read the token: %w", err)
@@ -157,7 +157,7 @@ func (r role) fetch(cc *credentials.CredContext) (credentials.Value, error) {
 		err = failure.Err // The path of a container's URL is a secret.
 	}
 	if err == nil && lacksKey(v) {
-		err = errors.New("the answer holds no keys")
+		err = errors.New("the answer holds no keys for the role")
 	}
 	if err != nil {
 		return v, fmt.Errorf("ask %s: %q", r.url.Host, redact(err.Error(), token, os.Getenv(envContainerToken)))

@@ -44,7 +44,7 @@ func openS3(c Config, location string) (Store, error) {
 		return nil, errors.New("the location must be s3://bucket/prefix, without host or credentials")
 	}
 	if err := s3utils.CheckValidBucketName(bucket); err != nil {
-		return nil, fmt.Errorf("bucket %q: %w", bucket, err)
+		return nil, fmt.Errorf("invalid S3 bucket %q: %w", bucket, err)
 	}
 	if err := checkPrefix(prefix); err != nil {
 		return nil, err
