@@ -108,7 +108,7 @@ func (p *process) restartDamaged() error {
 func flipBit(dir string) error {
 	segments, err := filepath.Glob(filepath.Join(dir, "*"))
 	if err != nil || len(segments) == 0 {
-		return errors.Join(err, fmt.Errorf("there is no segment in %s", dir))
+		return errors.Join(err, fmt.Errorf("there is no segment file to damage in %s", dir))
 	}
 	path := slices.Min(segments)
 	data, err := os.ReadFile(path)

@@ -41,7 +41,7 @@ func switchMaster(ctx context.Context, c *cluster) (repairFunc, error) {
 			return noRepair, c.elect(ctx, controller, candidate.BrokerID)
 		}
 	}
-	return noRepair, errors.New("no other replica is in sync")
+	return noRepair, errors.New("no other replica is in sync to become the master")
 }
 
 // stutter lets a process run for a third of the time.

@@ -98,7 +98,7 @@ func reviveSiteB(ctx context.Context, c *cluster) (repairFunc, error) {
 	err := retry(ctx, func() error {
 		command := exec.CommandContext(ctx, c.binary, "admin", "reviveSite", "-a", survivor.addr, "-z", "b")
 		if output, err := command.CombinedOutput(); err != nil {
-			return fmt.Errorf("reviveSite: %w: %s", err, output)
+			return fmt.Errorf("run mqadmin reviveSite: %w: %s", err, output)
 		}
 		return nil
 	})
@@ -124,7 +124,7 @@ func reviveSiteB(ctx context.Context, c *cluster) (repairFunc, error) {
 func (p *process) waitFenced(ctx context.Context) error {
 	err := retry(ctx, func() error {
 		if p.checkAlive() == nil {
-			return fmt.Errorf("%s is still running after the revival", p.name)
+			return fmt.Errorf("%s is still running, although reviveSite has fenced its site", p.name)
 		}
 		return nil
 	})

@@ -171,7 +171,7 @@ func faultsOfMode(mode string, selected []fault) ([]fault, error) {
 	case hostedFaults[mode] != nil:
 		selected = namedFaults(selected, hostedFaults[mode])
 	case mode != "controller" && siteLayouts[mode] == nil:
-		return nil, fmt.Errorf("there is no mode %q", mode)
+		return nil, fmt.Errorf("there is no mode %q; castor chaos -h lists them", mode)
 	}
 	if len(selected) == 0 {
 		return nil, fmt.Errorf("none of the faults applies to mode %s", mode)

@@ -127,7 +127,8 @@ func (p *process) waitKeepersGone() error {
 		for _, match := range keepers {
 			command, _ := os.ReadFile(fmt.Sprintf("/proc/%s/cmdline", match[1]))
 			if strings.Contains(string(command), "portkeeper") {
-				return fmt.Errorf("port keeper %s of %s has outlived the cluster", match[1], p.name)
+				return fmt.Errorf("the process %s, which keeps the ports of %s open, has outlived the cluster",
+					match[1], p.name)
 			}
 		}
 		return nil

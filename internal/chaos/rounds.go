@@ -70,11 +70,11 @@ func runCluster(ctx context.Context, p plan, o clusterOptions, out io.Writer) (e
 		}
 		clock.Pause(ctx, p.between)
 		if err := r.round(ctx, i+1, f); err != nil {
-			return fmt.Errorf("round %d, %s (%s): %w", i+1, f.name, f.description, err)
+			return fmt.Errorf("round %d, fault %s (%s): %w", i+1, f.name, f.description, err)
 		}
 		if time.Since(swept) > roundsLag {
 			if err := errors.Join(r.measured.Sweep(2*roundsLag).Err(), r.kinds.Sweep(2*roundsLag).Err()); err != nil {
-				return fmt.Errorf("after round %d: %w", i+1, err)
+				return fmt.Errorf("check the messages after round %d: %w", i+1, err)
 			}
 			swept = time.Now()
 		}

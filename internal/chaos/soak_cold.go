@@ -103,7 +103,7 @@ func (s *soak) readOld(ctx context.Context, addr string, m oldMessage) error {
 	case err != nil:
 		return err
 	case len(result.Messages) == 0:
-		s.fail(fmt.Errorf("cold storage: %s answers %s and %d for offset %d, which has not expired",
+		s.fail(fmt.Errorf("cold storage: %s answers a pull with %s and next offset %d, but offset %d has not expired",
 			queue.Addr, result.Status, result.NextOffset, m.offset))
 	case !slices.Equal(result.Messages[0].Record.Body(), m.Body()):
 		s.fail(fmt.Errorf("cold storage: offset %d no longer holds message %d", m.offset, m.Number))

@@ -209,13 +209,15 @@ func (s *sampler) report(out io.Writer, rule growthRule) (err error) {
 		switch {
 		case len(series) == 0:
 			note = "NEVER READ"
-			err = errors.Join(err, fmt.Errorf("the gauge of %s (%s) was never read; last error: %v",
+			err = errors.Join(err, fmt.Errorf(
+				"cannot check for leaks: the metric of %s (%s) was never read; last error: %v",
 				owner, g.name, s.lastError))
 		case t.span == 0:
 			note = "not judged: too few samples after a warm-up"
 		case t.grows:
 			note = "GROWS"
-			err = errors.Join(err, fmt.Errorf("%s (%s) grows by %.1f per hour", owner, g.name, t.perHour))
+			err = errors.Join(err, fmt.Errorf("possible leak: %s (%s) grows by %.1f per hour",
+				owner, g.name, t.perHour))
 		case t.perHour > t.limit:
 			note = "rises and falls"
 		}

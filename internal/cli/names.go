@@ -26,7 +26,7 @@ func SplitList(text, separators string) (items []string) {
 // group, may have any characters.
 func CheckName(name string) error {
 	if name == "" {
-		return errors.New("the name is empty")
+		return errors.New("the name is empty; give a topic or consumer group")
 	}
 	ordinary, _, _ := strings.Cut(name, rocketmq.LMQPrefix)
 	for _, r := range ordinary {
@@ -75,7 +75,7 @@ func ParseTags(text string) ([]string, error) {
 		return nil, err
 	}
 	if !tags.All() && len(tags.Names()) == 0 {
-		return nil, errors.New("there is no tag between the separators")
+		return nil, errors.New("there is no tag between the separators of the filter")
 	}
 	odd := func(r rune) bool {
 		return isSeparator(r) || !unicode.IsGraphic(r) || strings.ContainsRune(`*&=<>'"‘’“”`, r)

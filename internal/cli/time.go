@@ -128,7 +128,7 @@ func parseJavaDate(match []string, zone *time.Location) (time.Time, error) {
 	for i, limit := range []int{9999, 12, 31, 24, 60, 60, 999} {
 		n, err := strconv.Atoi(match[i+1])
 		if err != nil || n > limit {
-			return time.Time{}, fmt.Errorf("%q has a field out of range", match[0])
+			return time.Time{}, fmt.Errorf("the time %q has a field out of range", match[0])
 		}
 		fields[i] = n
 	}

@@ -76,7 +76,8 @@ type Resend struct {
 }
 
 // errNoOrigin concerns a letter whose properties had no room for its topic, or that a client has written itself.
-var errNoOrigin = errors.New("it does not name its original topic, so only a running push consumer can get it")
+var errNoOrigin = errors.New(
+	"the dead letter does not name its original topic, so only a running push consumer can get it")
 
 // ResendDeadLetters sends each message at least once, and calls progress after each. A message that
 // has no origin or that the broker calls illegal is left out, and causes an error at the end. Any other that
@@ -91,11 +92,11 @@ func (c *Client) ResendDeadLetters(ctx context.Context, r Resend, progress func(
 		switch err := c.resendDeadLetter(ctx, r, m, routes, consumed); {
 		case errors.Is(err, errNoOrigin), Code(err) == code.MessageIllegal:
 			leftOut++
-			first = cmp.Or(first, fmt.Errorf("the first is message %s (%s, offset %d): %w",
+			first = cmp.Or(first, fmt.Errorf("the first not resent is message %s (%s, offset %d): %w",
 				m.ID(), m.Broker.Name, m.Record.QueueOffset(), err))
 			return false, nil
 		case err != nil:
-			return false, fmt.Errorf("stopped at message %s (%s, offset %d, stored at %d): %w",
+			return false, fmt.Errorf("resending stopped at message %s (%s, offset %d, stored at %d): %w",
 				m.ID(), m.Broker.Name, m.Record.QueueOffset(), m.Record.StoreTimestamp(), err)
 		}
 		progress()
@@ -128,8 +129,8 @@ func (c *Client) originQueues(ctx context.Context, group, topic string) ([]Queue
 	if reads, err := c.consumes(ctx, group, topic, topic); err != nil {
 		return nil, err
 	} else if !reads {
-		return nil, fmt.Errorf("it names the topic %q as its origin, in which the consumer group %s has no offsets",
-			topic, group)
+		return nil, fmt.Errorf(
+			"the letter names the topic %q as its origin, in which the consumer group %s has no offsets", topic, group)
 	}
 	queues, err := c.WriteQueues(ctx, topic)
 	if err != nil {
@@ -137,7 +138,7 @@ func (c *Client) originQueues(ctx context.Context, group, topic string) ([]Queue
 	}
 	config, err := c.TopicMapping(ctx, queues[0].Addr, topic)
 	if err != nil && Code(err) == 0 {
-		return nil, fmt.Errorf("whether its topic %s is compacted is unknown: %w", topic, err)
+		return nil, fmt.Errorf("check whether the dead letter's topic %s is compacted: %w", topic, err)
 	}
 	if err == nil && rocketmq.IsCompacted(config.Attributes) { // The letter does not name the queue of its key either.
 		return nil, fmt.Errorf("its topic %s is compacted, so it would replace a later value of its key or bring "+

@@ -88,7 +88,7 @@ func (c *Client) resendSpan(ctx context.Context, group string, s Span, send func
 		err := c.markDeadLetters(ctx, group, &sent, adminext.Resent)
 		if err != nil && Code(err) != code.RequestCodeNotSupported {
 			return fmt.Errorf(
-				"the letters of %s from offset %d until before %d were resent, but still count as open: %w",
+				"the dead letters of %s from offset %d until before %d were resent, but still count as open: %w",
 				s.Queue.BrokerName, sent.Begin, sent.End, err)
 		}
 		sent.Begin = sent.End

@@ -187,7 +187,7 @@ func (c *Client) deletionsOn(ctx context.Context, brokers []Broker, subject stri
 	return all, nil
 }
 
-var errKeepsNoDeletions = errors.New("it keeps no deletions to undo; that needs Castor at format level 5")
+var errKeepsNoDeletions = errors.New("the broker keeps no deletions to undo; that needs Castor at format level 5")
 
 func (c *Client) listDeletions(ctx context.Context, addr, subject string) (adminext.Deletions, error) {
 	q := adminext.DeletionQuery{Subject: subject}

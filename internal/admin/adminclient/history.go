@@ -41,7 +41,8 @@ type History struct {
 // History asks every broker group for its events, and merges them.
 func (c *Client) History(ctx context.Context, q adminext.HistoryQuery) (*History, error) {
 	if q.Limit < 1 || q.Limit > adminext.MaxHistoryEvents {
-		return nil, fmt.Errorf("the number of events is 1 to %d, not %d", adminext.MaxHistoryEvents, q.Limit)
+		return nil, fmt.Errorf("the number of history events to list must be 1 to %d, not %d",
+			adminext.MaxHistoryEvents, q.Limit)
 	}
 	roster, err := c.Roster(ctx)
 	if err != nil {
@@ -71,11 +72,12 @@ func (c *Client) historyOf(ctx context.Context, b Broker, q adminext.HistoryQuer
 	}
 	switch {
 	case Code(err) == code.RequestCodeNotSupported:
-		return h, errors.New("its release keeps no history")
+		return h, errors.New("the broker's release keeps no history")
 	case err != nil:
 		return h, err
 	case h.Off:
-		return h, errors.New("it keeps no history below format level 4; see its log, or run mqadmin finishUpgrade")
+		return h, errors.New(
+			"the broker keeps no history below format level 4; see its log, or run mqadmin finishUpgrade")
 	}
 	return h, b.Masterless()
 }

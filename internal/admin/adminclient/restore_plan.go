@@ -168,9 +168,9 @@ func (q RestoreQuery) appendNarrowed(list []Deletion, d Deletion) []Deletion {
 }
 
 func (q RestoreQuery) notKept(gaps []HistoryGap) error {
-	err := fmt.Errorf("no deletion of %s is kept that you may see", q.Subject)
+	err := fmt.Errorf("nothing to restore: no deletion of %s is kept that you may see", q.Subject)
 	if q.ID != "" || q.AtMs != 0 || q.Broker != "" {
-		err = fmt.Errorf("no such deletion of %s is kept that you may see", q.Subject)
+		err = fmt.Errorf("nothing to restore: no such deletion of %s is kept that you may see", q.Subject)
 	}
 	if len(gaps) > 0 {
 		return fmt.Errorf("%w; try again later, because these broker groups have not answered: %v",

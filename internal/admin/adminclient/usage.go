@@ -13,7 +13,7 @@ import (
 )
 
 // ErrNoUsage is the error for a broker that cannot tell what its topics hold.
-var ErrNoUsage = errors.New("it is Apache RocketMQ or an older Castor, and does not tell the sizes of topics")
+var ErrNoUsage = errors.New("the broker is Apache RocketMQ or an older Castor, and does not tell the sizes of topics")
 
 // TopicUsage sums by topic the messages, the estimated size and the rate that some brokers report,
 // of which each group must have only one. topic is a name or usage.All. It sends one request to

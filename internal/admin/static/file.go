@@ -39,7 +39,7 @@ func (l *Layout) Files(want []Queue, epoch int64) (before, after *File) {
 // Layout returns the layout of a topic in a file of either tool.
 func (f *File) Layout(topic string) (*Layout, error) {
 	if f.Topic != topic {
-		return nil, fmt.Errorf("it describes the topic %q, not %q", f.Topic, topic)
+		return nil, fmt.Errorf("the mapping file describes the topic %q, not %q", f.Topic, topic)
 	}
 	return NewLayout(topic, f.Groups)
 }

@@ -65,9 +65,11 @@ func NewLayout(topic string, stored map[string]body.TopicConfigAndQueueMapping) 
 		case d == nil:
 			return nil, fmt.Errorf("%q is an ordinary topic on %s, not a static one", topic, group)
 		case d.BrokerName != group || d.Topic != topic:
-			return nil, fmt.Errorf("the mapping of %q on %s is that of %q on %q", topic, group, d.Topic, d.BrokerName)
+			return nil, fmt.Errorf("the queue mapping of %q on %s is that of another topic or broker: %q on %q",
+				topic, group, d.Topic, d.BrokerName)
 		case i > 0 && d.Scope != l.Scope:
-			return nil, fmt.Errorf("%q has the scope %q on %s, and %q elsewhere", topic, d.Scope, group, l.Scope)
+			return nil, fmt.Errorf("the static topic %q has the scope %q on %s, and %q elsewhere",
+				topic, d.Scope, group, l.Scope)
 		}
 		if err := queuemap.Check(d); err != nil {
 			return nil, fmt.Errorf("the mapping of %q on %s: %w", topic, group, err)

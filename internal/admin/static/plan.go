@@ -79,7 +79,7 @@ func (l *Layout) Spread(groups []string) ([]Queue, error) {
 	}
 	groups = slices.Compact(slices.Sorted(slices.Values(groups)))
 	if len(groups) == 0 {
-		return nil, errors.New("no broker group is named to lead the queues")
+		return nil, errors.New("no broker group is named to lead the queues of the static topic")
 	}
 	leaders, counts := l.leaders(len(l.Queues))
 	// The groups that lead the most now get the larger shares.
@@ -109,7 +109,7 @@ func (l *Layout) Grow(total int, groups []string) ([]Queue, error) {
 	case total < len(l.Queues):
 		return nil, fmt.Errorf("%q has %d queues, and that number cannot decrease", l.Topic, len(l.Queues))
 	case len(groups) == 0:
-		return nil, errors.New("no broker group is named to lead the queues")
+		return nil, errors.New("no broker group is named to lead the queues of the static topic")
 	}
 	leaders, counts := l.leaders(total)
 	fill(leaders, counts, slices.Concat(groups, l.summary().Leaders))
@@ -121,7 +121,7 @@ func (l *Layout) Grow(total int, groups []string) ([]Queue, error) {
 // that the saved list lacks may have messages.
 func (l *Layout) Follow(saved *Layout, undo bool) ([]Queue, error) {
 	if len(saved.Queues) == 0 {
-		return nil, fmt.Errorf("the file maps no queue of %q", l.Topic)
+		return nil, fmt.Errorf("the mapping file maps no queue of %q", l.Topic)
 	}
 	known := *l
 	known.Queues = make([]Queue, max(len(l.Queues), len(saved.Queues)))
@@ -131,7 +131,7 @@ func (l *Layout) Follow(saved *Layout, undo bool) ([]Queue, error) {
 		have := known.Queues[id]
 		switch {
 		case len(q) == 0:
-			return nil, fmt.Errorf("the file does not map the queue %d", id)
+			return nil, fmt.Errorf("the mapping file does not map the queue %d", id)
 		case len(have) == 0:
 			known.Queues[id] = q
 		case have.Leader() != q.Leader() && have.last().Gen >= q.last().Gen && !undo:

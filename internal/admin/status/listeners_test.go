@@ -88,7 +88,7 @@ func TestStatusThroughANamedListener(t *testing.T) {
 	delete(p.registered, 3)
 	delete(p.report.Addrs, "b3")
 	check.Equal(t, "an unregistered replica", p.status(given, "out-ns").Groups[0].Replicas[2].Error,
-		"it is not registered with the name servers")
+		"the replica is not registered with the name servers")
 }
 
 func TestRequireInside(t *testing.T) {

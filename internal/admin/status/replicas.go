@@ -35,11 +35,11 @@ func (s *survey) matchReplicas() (alive []*brokerReport) {
 				switch {
 				case i >= 0:
 					b.stale = true
-					b.err = fmt.Errorf("replica %d has taken its address", s.brokers[i].replica.BrokerID)
+					b.err = fmt.Errorf("replica %d has taken this replica's address", s.brokers[i].replica.BrokerID)
 				case !r.Alive:
-					b.err = errors.New("no heartbeat at the controllers")
+					b.err = errors.New("no heartbeat at the controllers from this replica")
 				case s.listener() != "":
-					b.err = errors.New("it is not registered with the name servers")
+					b.err = errors.New("the replica is not registered with the name servers")
 				default:
 					alive = append(alive, b)
 				}

@@ -50,7 +50,7 @@ func (h *History) Unserved() (err error) {
 		firstWasRepeated := len(l.Messages) > 0 && len(l.Messages[0].Sends) >= several
 		tried := len(l.Messages) >= several || firstWasRepeated
 		if tried && l.Totals.Acknowledged == 0 && l.Kind != Invalid {
-			err = errors.Join(err, fmt.Errorf("no send of the flow %s has succeeded: %v", l.Name, l.Messages[0]))
+			err = errors.Join(err, fmt.Errorf("no send of the workload %s has succeeded: %v", l.Name, l.Messages[0]))
 		}
 	}
 	writes := map[string][]Access{}

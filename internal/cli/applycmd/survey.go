@@ -73,7 +73,7 @@ func (t *tool) survey(ctx context.Context, kinds []adminclient.Kind) (*survey, e
 	for _, settings := range all {
 		g, err := t.surveyGroup(ctx, s, settings, kinds)
 		if err != nil {
-			return nil, fmt.Errorf("read %s: %w", settings.Name, err)
+			return nil, fmt.Errorf("read the settings of %s: %w", settings.Name, err)
 		}
 		s.groups = append(s.groups, g)
 	}

@@ -122,7 +122,7 @@ func (r *ElectionResult) measureIdle(ctx context.Context, f *fleet, o *options) 
 // loseMasters ends every third master and returns the successors by group, once they are routed.
 func (r *ElectionResult) loseMasters(ctx context.Context, f *fleet) (map[string]*simReplica, error) {
 	if n := len(f.promoted); n > 0 {
-		return nil, fmt.Errorf("%d healthy masters were replaced before the loss: the machine is overloaded", n)
+		return nil, fmt.Errorf("%d healthy masters were replaced before any was stopped: the machine is overloaded", n)
 	}
 	ctx, cancel := context.WithTimeout(ctx, electionDeadline)
 	defer cancel()
@@ -160,7 +160,7 @@ func (r *ElectionResult) loseMasters(ctx context.Context, f *fleet) (map[string]
 // stands in for a missing master has id 0 too, but keeps its own id.
 func checkRoute(route *body.TopicRouteData, groups int, masters map[string]*simReplica) error {
 	if len(route.BrokerDatas) != groups {
-		return fmt.Errorf("the route has %d of %d groups", len(route.BrokerDatas), groups)
+		return fmt.Errorf("the route has %d of %d broker groups", len(route.BrokerDatas), groups)
 	}
 	for _, b := range route.BrokerDatas {
 		m := masters[b.BrokerName]

@@ -192,7 +192,7 @@ func (l *liteLoad) pop(ctx context.Context, client string, now time.Time) (acks 
 	}
 	var h header.PopLiteMessageResponse
 	if err := cmp.Or(reply.Err(), reply.Decode(&h)); err != nil {
-		return nil, fmt.Errorf("pop: %w", err)
+		return nil, fmt.Errorf("pop from the lite topics: %w", err)
 	}
 	handle := receipt.Handle{
 		PopTimeMs: h.PopTime, InvisibleMs: h.InvisibleTime, ReviveQueue: h.ReviveQid,

@@ -127,7 +127,7 @@ func (c *popConsumer) pop(ctx context.Context) (handles []receipt.Handle, _ erro
 	}
 	var h header.PopMessageResponse
 	if err := cmp.Or(reply.Err(), reply.Decode(&h)); err != nil {
-		return nil, fmt.Errorf("pop: %w", err)
+		return nil, fmt.Errorf("pop messages: %w", err)
 	}
 	handle := receipt.Handle{
 		StartOffset: c.next, PopTimeMs: h.PopTime, InvisibleMs: h.InvisibleTime, ReviveQueue: h.ReviveQid,
@@ -186,7 +186,7 @@ func (outcomes ackOutcomes) await(ctx context.Context, requests int) error {
 		select {
 		case err := <-outcomes:
 			if err != nil {
-				return fmt.Errorf("ack: %w", err)
+				return fmt.Errorf("ack popped messages: %w", err)
 			}
 		case <-ctx.Done():
 			return ctx.Err()

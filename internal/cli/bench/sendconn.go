@@ -162,7 +162,7 @@ func (c *sendConn) receive() (more bool, err error) {
 		c.countLost()
 		return false, nil
 	} else if err != nil {
-		return false, fmt.Errorf("connection %d: %w", c.index, err)
+		return false, fmt.Errorf("read the replies to sends on connection %d: %w", c.index, err)
 	}
 	now := time.Now()
 	measured := c.times.measures(now)

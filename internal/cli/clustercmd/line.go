@@ -96,11 +96,11 @@ type draft struct {
 // parseLine sets the members of a line of JSON.
 func (d *draft) parseLine(text []byte) error {
 	if !utf8.Valid(text) {
-		return errors.New("it is not UTF-8; convert the input with iconv, or use bodyBase64")
+		return errors.New("the line is not UTF-8; convert it with iconv, or use bodyBase64")
 	}
 	members, err := objectMembers(text)
 	if err != nil {
-		return fmt.Errorf("it is not one JSON object: %w", err)
+		return fmt.Errorf("the line is not one JSON object: %w", err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(members)) {
 		if !slices.Contains(sentMembers, name) && !slices.Contains(originMembers, name) {
@@ -110,7 +110,7 @@ func (d *draft) parseLine(text []byte) error {
 	}
 	maps.DeleteFunc(members, func(_ string, value json.RawMessage) bool { return string(value) == "null" })
 	if (members["body"] == nil) == (members["bodyBase64"] == nil) {
-		return errors.New("it needs either body or bodyBase64")
+		return errors.New("a message needs either body or bodyBase64")
 	}
 	for _, name := range slices.Backward(sentMembers) { // The properties come first, and may be replaced.
 		if value := members[name]; value != nil {
@@ -127,7 +127,7 @@ func objectMembers(text []byte) (map[string]json.RawMessage, error) {
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	members := map[string]json.RawMessage{}
 	if first, err := decoder.Token(); err != nil || first != json.Delim('{') {
-		return nil, errors.New("it does not begin with {; jq -c prints one object on each line")
+		return nil, errors.New("the JSON does not begin with {; jq -c prints one object on each line")
 	}
 	for {
 		token, err := decoder.Token()
@@ -138,15 +138,15 @@ func objectMembers(text []byte) (map[string]json.RawMessage, error) {
 		}
 		switch {
 		case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
-			return nil, errors.New("it ends before its }; jq -c prints one object on each line")
+			return nil, errors.New("the JSON ends before its }; jq -c prints one object on each line")
 		case err != nil:
 			return nil, err
 		case !isName && len(bytes.TrimSpace(text[decoder.InputOffset():])) > 0:
-			return nil, errors.New("text follows its }")
+			return nil, errors.New("text follows the JSON object's }")
 		case !isName:
 			return members, nil
 		case members[name] != nil:
-			return nil, fmt.Errorf("it has %.80q twice", name)
+			return nil, fmt.Errorf("the JSON object has %.80q twice", name)
 		}
 		members[name] = value
 	}
@@ -159,7 +159,7 @@ func scalarText(value json.RawMessage) (text string, err error) {
 		err = json.Unmarshal(value, &text)
 		return text, err
 	case '{', '[', 'n':
-		return "", errors.New("it must be a string")
+		return "", errors.New("the JSON value must be a string")
 	}
 	return string(value), nil
 }
@@ -173,7 +173,7 @@ func (d *draft) setMember(name string, value json.RawMessage) error {
 	case name == "properties":
 		var err error
 		if parts, err = objectMembers(value); err != nil {
-			return fmt.Errorf("it must be an object: %w", err)
+			return fmt.Errorf("the value must be an object: %w", err)
 		}
 		for _, key := range slices.Sorted(maps.Keys(parts)) {
 			text, err := scalarText(parts[key])
@@ -236,7 +236,7 @@ func (d *draft) setProperty(name, value string) error {
 	case name == "":
 		return errors.New("a property needs a name")
 	case strings.ContainsAny(name+value, "\x01\x02") || !utf8.ValidString(name+value):
-		return errors.New("it must be UTF-8 without U+0001 and U+0002")
+		return errors.New("a property must be UTF-8 without U+0001 and U+0002")
 	case isHistory(name):
 		d.dropped = append(d.dropped, name)
 	case value == "": // The format of properties has no empty values.

@@ -19,9 +19,9 @@ var badLines = map[string]string{
 	`{"body":"a"},`: "text follows", `{"body":"a",}`: "invalid character", `{"body":"a","body":"b"}`: "twice",
 	`{"Body":"a"}`: `mean "body"?`, `{"body":null}`: "either", `{"body":"a","bodyBase64":"YQ=="}`: "either",
 	`{"bodyBase64":"*"}`: "bodyBase64: illegal", "{\"body\":\"\xe4\"}": "not UTF-8",
-	`{"body":"a","keys":["b c"]}`: "without spaces", `{"body":"a","tag":["b"]}`: "tag: it must be a string",
+	`{"body":"a","keys":["b c"]}`: "without spaces", `{"body":"a","tag":["b"]}`: "tag: the JSON value must",
 	`{"body":"a","flag":1.5}`: "not an integer", `{"body":"a","deliverAt":1772366400}`: "13 digits",
-	`{"body":"a","properties":[]}`: "must be an object", `{"body":"a","properties":{"p":{}}}`: `"p": it must be`,
+	`{"body":"a","properties":[]}`: "must be an object", `{"body":"a","properties":{"p":{}}}`: `"p": the JSON`,
 	`{"body":"a","properties":{"p":"\u0001"}}`: "U+0001", `{"body":"a","properties":{"":"v"}}`: "needs a name",
 }
 

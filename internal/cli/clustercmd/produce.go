@@ -78,7 +78,7 @@ func defineProduce(flags *flag.FlagSet) func(context.Context, *tool) error {
 	add("property", "a property as `name=value`; may be repeated", func(d *draft, text string) error {
 		name, value, ok := strings.Cut(text, "=")
 		if !ok {
-			return errors.New("it must have the form name=value")
+			return errors.New("a property must have the form name=value")
 		}
 		return d.setProperty(name, value)
 	})
@@ -290,7 +290,7 @@ func readLines(ctx context.Context, in io.Reader) <-chan inputLine {
 			if more = scanner.Scan() && scanner.Err() == nil; more {
 				next = inputLine{text: bytes.Clone(scanner.Bytes())}
 			} else if errors.Is(scanner.Err(), bufio.ErrTooLong) {
-				next.err = fmt.Errorf("it is longer than %d bytes", maxLineBytes)
+				next.err = fmt.Errorf("the input line is longer than %d bytes", maxLineBytes)
 			} else if scanner.Err() != nil {
 				next.err = scanner.Err()
 			}

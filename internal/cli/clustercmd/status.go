@@ -65,7 +65,7 @@ func awaitStatus(
 			return s, nil, nil
 		}
 		if time.Now().After(end) {
-			return s, fmt.Errorf("after %v: %w", limit, missing), nil
+			return s, fmt.Errorf("the cluster is not ready after %v: %w", limit, missing), nil
 		}
 		if missing.Error() != shown {
 			shown = missing.Error()

@@ -43,7 +43,7 @@ func topicFlags(flags *flag.FlagSet) *topicChange {
 		func(text string) error {
 			hours, ok := typed.Number(text, typed.Hours)
 			if !ok || hours < 0 {
-				return errors.New("it must be " + typed.Want(typed.Hours, ""))
+				return errors.New("the retention must be " + typed.Want(typed.Hours, ""))
 			}
 			if hours == 0 {
 				text = ""

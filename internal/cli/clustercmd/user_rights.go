@@ -45,7 +45,7 @@ func grantFlags(flags *flag.FlagSet) *rightsChange {
 		func(text string) error {
 			resource, actions, ok := strings.Cut(text, "=")
 			if !ok {
-				return errors.New("it must have the form TYPE:NAME=ACTIONS, in which TYPE is Topic, Group or Cluster")
+				return errors.New("a right must have the form TYPE:NAME=ACTIONS, where TYPE is Topic, Group or Cluster")
 			}
 			return c.grant(resource, cli.SplitList(actions, ",")...)
 		})

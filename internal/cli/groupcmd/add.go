@@ -172,7 +172,7 @@ func (t *tool) surveyForAdd(ctx context.Context, name string) (*addSurvey, error
 			return nil, fmt.Errorf("%s is being retired; finish or cancel that first", g.Name)
 		}
 		if err := errors.Join(g.Unread[adminclient.KindTopic], g.Unread[adminclient.KindGroup]); err != nil {
-			return nil, fmt.Errorf("read %s: %w", g.Name, err)
+			return nil, fmt.Errorf("read the topics and consumer groups of %s: %w", g.Name, err)
 		}
 		if g.Name == name {
 			s.target = g
@@ -185,7 +185,7 @@ func (t *tool) surveyForAdd(ctx context.Context, name string) (*addSurvey, error
 	}
 	info, err := t.client.ReadBroker(ctx, s.target.Addr)
 	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", name, err)
+		return nil, fmt.Errorf("read the state of %s: %w", name, err)
 	}
 	// Without controllers nothing blocks the level: it rises with the first quota.
 	_, err = t.client.Quotas(ctx, s.target.Addr, "")

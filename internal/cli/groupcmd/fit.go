@@ -74,7 +74,7 @@ func (t *tool) readFitness(ctx context.Context, masters []adminclient.Broker) (f
 	for _, m := range masters {
 		f.configs[m.Name], err = t.client.BrokerConfig(ctx, m.Addr)
 		if err != nil {
-			return f, fmt.Errorf("read %s: %w", m.Name, err)
+			return f, fmt.Errorf("read the configuration of %s: %w", m.Name, err)
 		}
 	}
 	return f, nil

@@ -198,12 +198,13 @@ func (t *tool) checkNameServers(ctx context.Context) error {
 		masters, err = t.nameServer(addr).Masters(ctx)
 		return err
 	}); err != nil {
-		return fmt.Errorf("a hold needs every name server: %w", err)
+		return fmt.Errorf("holding sends needs every name server: %w", err)
 	}
 	for name, addr := range masters {
 		state, _ := t.client.ReadBroker(ctx, addr) // A master may be changing; the others tell.
 		if list := state.NameServerList(); len(cluster.SplitAddrs(list)) > len(t.client.NameServers) {
-			return fmt.Errorf("a hold needs every name server, and %s uses %q; give all of them in -n", name, list)
+			return fmt.Errorf("holding sends needs every name server, and %s uses %q; give all of them in -n",
+				name, list)
 		}
 	}
 	return nil
@@ -220,7 +221,7 @@ func (t *tool) holdUntilConsumed(ctx context.Context, command string, topics []s
 		return t.client.PutKV(context.WithoutCancel(ctx), routeext.HoldNamespace, topic, command)
 	})
 	if err != nil {
-		return fmt.Errorf("record the hold on the name servers: %w", err)
+		return fmt.Errorf("tell the name servers to hold sends: %w", err)
 	}
 	hosts := map[string][]string{}
 	if err := t.checkHeld(ctx, topics, hosts); err != nil {

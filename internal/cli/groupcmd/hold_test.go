@@ -67,7 +67,7 @@ func TestHoldNeedsEveryNameServer(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		g := startIdle(t)
 		away := g.withSecondNames(func(code.Request) (*remoting.Reply, error) { return nil, errors.New("away") })
-		g.expect(g.holdKeys(away, nil, nil), "error: a hold needs every name server")
+		g.expect(g.holdKeys(away, nil, nil), "error: holding sends needs every name server")
 
 		route, lagging := check.Must(g.client.Route(t.Context(), "Keys")), true
 		second := g.withSecondNames(func(rc code.Request) (*remoting.Reply, error) {

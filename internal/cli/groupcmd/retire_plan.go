@@ -82,7 +82,7 @@ func (r *retirement) survey(ctx context.Context) (*retireSurvey, error) {
 	for _, g := range all {
 		info, err := r.client.ReadBroker(ctx, g.Addr)
 		if err = cmp.Or(err, g.Unread[adminclient.KindTopic], g.Unread[adminclient.KindGroup]); err != nil {
-			return nil, fmt.Errorf("read %s: %w", g.Name, err)
+			return nil, fmt.Errorf("read the state and settings of %s: %w", g.Name, err)
 		}
 		permission := info.Config.Int("brokerPermission").V // None if it is unknown.
 		if _, isDrained := drained[g.Name]; isDrained {
@@ -223,7 +223,7 @@ func (p *retirePlan) planStatic(s *retireSurvey) {
 		if leads || t.Unfinished {
 			p.remaps = append(p.remaps, staticMove{topic: t.Name, groups: others})
 			if _, err := t.Layout.Spread(others); err != nil && !t.Unfinished {
-				p.refusals = append(p.refusals, fmt.Errorf("remap %q: %w", t.Name, err))
+				p.refusals = append(p.refusals, fmt.Errorf("remap the static topic %q: %w", t.Name, err))
 			}
 		}
 	}

@@ -112,7 +112,7 @@ func (r *retirement) resumeRemoval(ctx context.Context) (over bool, _ error) {
 	r.printf("%s has nothing left to deliver, and its brokers are leaving.\n", r.name)
 	switch {
 	case r.cancel:
-		return true, errors.New("it is too late to cancel; run the command without -cancel")
+		return true, errors.New("it is too late to cancel the retirement; run the command without -cancel")
 	case r.dryRun:
 		r.printf("This was a dry run.\n")
 		return true, nil

@@ -60,7 +60,7 @@ func (t *tool) remapStatic(ctx context.Context, moves []staticMove) error {
 	for _, m := range moves {
 		moved, err := static.Remap(ctx, t.client, m.topic, m.groups)
 		if err != nil {
-			return fmt.Errorf("remap %q: %w", m.topic, err)
+			return fmt.Errorf("remap the static topic %q: %w", m.topic, err)
 		}
 		t.printf("%d queues of %q have moved.\n", moved, m.topic)
 	}

@@ -97,7 +97,7 @@ func (c *clusterFiles) planCertificate(name string, old files, now time.Time) (c
 		!o.renew && issuer != nil && c.verify(old[certFile], old[keyFile], now, names...) == nil:
 		return old[certFile], old[keyFile], nil
 	case issuer == nil:
-		return nil, nil, fmt.Errorf("%s has no pair of %s and %s that could sign it; give -cert and -key",
+		return nil, nil, fmt.Errorf("%s has no pair of %s and %s that could sign a new one; give -cert and -key",
 			o.dir, authorityFile, authorityKeyFile)
 	}
 	leaf := &x509.Certificate{
@@ -138,7 +138,7 @@ func (c *clusterFiles) verify(cert, key []byte, now time.Time, names ...string) 
 	if text := c.shared[authorityFile]; text != nil {
 		check.Roots = x509.NewCertPool()
 		if !check.Roots.AppendCertsFromPEM(pemfile.Clean(text)) {
-			return errors.New("the file of the authority holds no PEM certificate")
+			return errors.New("the CA file holds no PEM certificate")
 		}
 	}
 	_, err = pair.Leaf.Verify(check)

@@ -64,7 +64,7 @@ func (t *tool) resume(ctx context.Context, operands []string) error {
 
 func (t *tool) setDrained(ctx context.Context, groups []status.GroupStatus, host string) error {
 	for _, g := range groups {
-		err := errors.New("it has no master")
+		err := errors.New("the broker group has no master")
 		if master := masterOf(g); master != nil {
 			_, err = t.client.UpdateBrokerConfig(ctx, master.Addr, drainedKey, host)
 		}

@@ -203,7 +203,7 @@ func copyACL(t *tool) error {
 			t.warnf("subject %q: %v", acl.Subject, err)
 			failed++
 		} else if err != nil {
-			return fmt.Errorf("subject %q: %w", acl.Subject, err)
+			return fmt.Errorf("copy the ACL of the subject %q: %w", acl.Subject, err)
 		} else {
 			t.printf("copy acl of %s from %s to %s success.\n", acl.Subject, from, to)
 		}

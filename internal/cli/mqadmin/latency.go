@@ -112,7 +112,7 @@ func (t *tool) measure(broker string, amount int64, body []byte) (meanMs float64
 	queues, err := t.client.WriteQueues(t.ctx, broker)
 	queues = slices.DeleteFunc(queues, func(q adminclient.Queue) bool { return q.BrokerName != broker })
 	if len(queues) == 0 {
-		return 0, 0, cmp.Or(err, fmt.Errorf("it takes no messages of the topic %s", broker))
+		return 0, 0, cmp.Or(err, fmt.Errorf("the broker takes no messages of the topic %s", broker))
 	}
 	var total time.Duration
 	for i := int64(0); i < amount && t.ctx.Err() == nil; i++ {

@@ -150,7 +150,7 @@ func (v values) bool(key string, fallback bool) bool {
 // requires returns an error if the option key is given without the option other.
 func (v values) requires(key, other string) error {
 	if v.has(key) && !v.has(other) {
-		return fmt.Errorf("option -%s wants -%s", key, other)
+		return fmt.Errorf("option -%s wants -%s as well", key, other)
 	}
 	return nil
 }

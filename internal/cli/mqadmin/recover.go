@@ -125,7 +125,7 @@ func exportDeadLetters(t *tool) error {
 	return t.withProgress("Exported", spans, func(progress func()) error {
 		w := bufio.NewWriter(f)
 		if err := cmp.Or(t.client.ExportDeadLetters(t.ctx, spans, w, progress), w.Flush(), f.Close()); err != nil {
-			return fmt.Errorf("%s is incomplete: %w", f.Name(), err)
+			return fmt.Errorf("the export to %s is incomplete: %w", f.Name(), err)
 		}
 		return nil
 	})

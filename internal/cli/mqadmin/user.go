@@ -184,7 +184,7 @@ func copyUser(t *tool) error {
 	}
 	for _, u := range users {
 		if err := t.putUser(to, u); err != nil {
-			return fmt.Errorf("user %q: %w", u.Username, err)
+			return fmt.Errorf("copy the user %q: %w", u.Username, err)
 		}
 		t.printf("copy user of %s from %s to %s success.\n", u.Username, from, to)
 	}

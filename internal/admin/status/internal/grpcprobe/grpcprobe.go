@@ -128,7 +128,7 @@ func (c *Conn) call(ctx context.Context, method string, request []byte) (respons
 		return nil, err
 	}
 	if responses = split(data); len(responses) == 0 {
-		return nil, fmt.Errorf("the call has ended without a response: %s%s",
+		return nil, fmt.Errorf("the call has ended without a response from the proxy: %s%s",
 			resp.Header.Get("grpc-message"), resp.Trailer.Get("grpc-message"))
 	}
 	status := field(responses[0], 1)
