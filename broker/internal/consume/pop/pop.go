@@ -1,24 +1,3 @@
-// Package pop leases messages to consumers and redelivers those that are not acknowledged.
-//
-// Every replica derives a lease.Table from the log (state.go). The master reads that table and
-// proposes operations on it in batches (batch.go), and answers a request when its batch is
-// confirmed. A new master therefore has nothing to rebuild.
-//
-// A pop goes through the cycle of package delivery (request.go). It is checked (admit.go), and takes
-// messages (take.go) or waits for some (polls.go). Expired messages are copied to the group's retry
-// topic (revive.go), and the state of messages that retention has deleted is given up (sweep.go).
-//
-// The ordered pops of a group with order.by=key take from the lines of their keys (take_lines.go).
-// Those lines are part of the table, so a failover keeps each key's order. The members of a
-// broadcasting group have positions instead of leases (members.go, take_broadcast.go). Logging each
-// of their acks would multiply the writes by their number, so a new master may repeat messages.
-//
-// One mutex, State.mu, guards the table and all of the master's memory. The store's dispatcher
-// takes it too, so it is never held over a read, an append or a completion, nor while an ack's
-// topic and queue are looked up. Dispatch needs it only for the messages that a pop waits for.
-//
-// Java: PopMessageProcessor, AckMessageProcessor, ChangeInvisibleTimeProcessor, PopReviveService,
-// PopLongPollingService, ConsumerOrderInfoManager.
 package pop
 
 import (
