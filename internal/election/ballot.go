@@ -45,7 +45,8 @@ type Verdict struct {
 	Doubtful bool
 	// Missing are the addresses of the replicas for whose reports the group waits.
 	Missing []string
-	// InGrace means that the election will take place without them after Grace.
+	// InGrace means that the election will take place after Grace, even without the Missing
+	// replicas.
 	InGrace bool
 }
 
@@ -102,9 +103,10 @@ func (b *Ballot) decide() Verdict {
 	return v
 }
 
-// dropUnelectableAhead drops the reports of intact members that cannot be elected, and are ahead of all
-// that can. Such a member may hold the last copy of a confirmed record, so it must not vouch for a
-// shorter log. The result is Verdict.Doubtful for an election among the rest.
+// dropUnelectableAhead drops the reports of intact members that cannot be elected, and whose logs
+// are ahead of all electable logs. Such a member may hold the last copy of a confirmed record, so
+// its report must not count towards electing a shorter log. The result is Verdict.Doubtful for an
+// election among the rest.
 func (b *Ballot) dropUnelectableAhead() (doubtful bool) {
 	v := b.Highest()
 	// These electable logs all end at one position, so the first stands for all.

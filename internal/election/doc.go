@@ -16,12 +16,14 @@
 //     stops following, durably forgets its saved role, and sends a Report for that epoch.
 //  2. A member is continuous if it has run ever since it last caught up with a master. It is complete
 //     if its log is not behind those of Laggards + 1 continuous and electable members, itself
-//     included. One of those holds every confirmed record, and the former master cannot confirm
-//     another without one of them. The former master's own log proves the same.
-//  3. If no member is complete by that, the election needs restarted members. It hears all members, or
-//     after Grace enough that are not torn: a majority, and at least Laggards + 1. Of two members,
-//     one counts as a majority. The log with the highest epoch wins, and among those the longest.
-//     A replica outside the members can win here, if its log is of this group.
+//     included. At least one of those members holds every confirmed record, and the former master
+//     cannot confirm a new record without one of them. It also suffices not to be behind the former
+//     master, if that is continuous and electable.
+//  3. If no member is complete by that, the election needs restarted members. It waits for the
+//     reports of all members, or after Grace of enough members that are not torn: a majority, and
+//     at least Laggards + 1. Of two members, one counts as a majority. The log with the highest
+//     epoch wins, and among those the longest. A replica outside the members can win here, if its
+//     log is of this group.
 //  4. The controllers choose among the complete replicas (tally.compareCandidates in package
 //     controller). That choice has no bearing on safety.
 //  5. The new master confirms nothing before a record of its own epoch has the required copies.
@@ -37,8 +39,8 @@
 //
 // A replica is partial for the reasons at Report.Partial, and suspended if its start waits for a
 // record or a snapshot from a peer. Neither is elected. If it is a member that is not torn, and its
-// log is ahead of all electable ones, it may hold the last copy of a confirmed record. The rule must
-// then be met without its report.
+// log is ahead of all electable logs, it may hold the last copy of a confirmed record. The rule
+// must then be met without its report.
 //
 // An election is unclean if intact members do not cover the confirmed records (Verdict.Lossy), or if it
 // passes over such a longer log by a narrow margin (Verdict.Doubtful). The controllers log it as an
@@ -47,6 +49,7 @@
 // # The model
 //
 // model.pml is the rule's model for Spin. Any complete replica may win there, and any report may go
-// unheard, which covers partial and suspended replicas. The rule has one limit: with two copies, a
-// replica on an old copy of its disk and one that the controllers cannot reach are two losses.
+// unheard, which covers partial and suspended replicas. The rule has one limit. If a record has two
+// copies, one holder restarts on an old copy of its disk, and the controllers cannot reach the
+// other holder, then the record can be lost.
 package election

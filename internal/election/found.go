@@ -11,8 +11,9 @@ import (
 // be new, or the controllers may have lost their disks. Found returns the id that the stores know
 // for the group, which is 0 for a new one.
 //
-// It hears every member of the newest membership that a store has kept: had the group moved on, one
-// of them would know. If no store has kept one, it hears every broker that a name server lists.
+// It waits for a report from every member of the newest membership that a store has kept, because
+// at least one of them would know of a later membership. If no store has kept a membership, it
+// waits for every broker that a name server lists.
 func Found(replicas []Replica) (v Verdict, group uint64) {
 	b := Ballot{Replicas: slices.Clone(replicas)}
 	reporters := b.filter(func(r *Replica) bool { return r.Report != nil })

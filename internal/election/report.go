@@ -32,7 +32,8 @@ const (
 	FieldReport = "report"
 	// FieldAcceptLoss marks an operator's CONTROLLER_ELECT_MASTER that may lose confirmed records.
 	FieldAcceptLoss = "acceptLoss"
-	// FieldDeposeEpoch comes with FieldAcceptLoss, and names the epoch whose running master may go.
+	// FieldDeposeEpoch comes with FieldAcceptLoss. It names the epoch whose master may be replaced
+	// although it still runs.
 	FieldDeposeEpoch = "deposeEpoch"
 	// FieldAlternatives is a JSON array in the CONTROLLER_ELECT_MASTER of a master that stops. It
 	// lists the replicas that have its whole log, and that may be elected instead of the named one.
@@ -64,10 +65,10 @@ func (p Position) Compare(other Position) int {
 
 // Report is a replica's description of itself while its group has no master.
 type Report struct {
-	// Incarnation is the life of the process that reports.
+	// Incarnation identifies the run of the reporting process. It changes at each restart.
 	Incarnation int64
-	// Sealed is the epoch at which the replica has stopped following, or 0. It takes nothing from
-	// a master of an earlier epoch any more, so Log stays as it is.
+	// Sealed is the epoch at which the replica has stopped following, or 0. The replica takes no
+	// records from a master of an earlier epoch any more, so Log stays as it is.
 	Sealed int32
 	// Floor is the lowest epoch for which the replica can report.
 	Floor int32
@@ -83,10 +84,11 @@ type Report struct {
 	// log behind its state, or has deleted records that are still pinned. Other segments that it
 	// has deleted for lack of space count only as Lacking.
 	Partial bool `json:",omitempty"`
-	// Sick means that the replica should be master only if no other can, or if it is named.
+	// Sick means that the replica should be master only if no other replica can be, or if a request
+	// names it.
 	Sick bool `json:",omitempty"`
-	// Lacking is the size of the unexpired segments that the replica has deleted for lack of space. It
-	// chooses only among complete replicas.
+	// Lacking is the size of the unexpired segments that the replica has deleted for lack of space.
+	// The controllers use it only to choose among complete replicas.
 	Lacking int64 `json:",omitempty"`
 	// Withheld means that the store cannot vouch for its log yet. Such a report is not sent, so the
 	// election treats the replica as one that is down.
@@ -94,15 +96,18 @@ type Report struct {
 	// Suspended means that the log is as described, but that the replica cannot serve before a master has
 	// replaced its derived files. Its log counts, but it is not elected. It needs format level 4.
 	Suspended bool `json:",omitempty"`
-	// Leaving means that the replica is about to stop, or may not serve clients. Its log counts, but it is
-	// not elected.
+	// Leaving is set in two cases: the replica is about to stop, or it is barred because its access
+	// control is weaker than its group's. The second does not apply after a restore, or while an
+	// edit of the access control waits (settings.Service.Barred). The replica's log counts, but the
+	// controllers do not choose it.
 	Leaving bool `json:",omitempty"`
 	// Known is the membership that the store has kept.
 	Known Membership `json:",omitzero"`
 	// Listed are the addresses of the other brokers that name servers list for the group. Only an
 	// empty store asks for them.
 	Listed []string `json:",omitempty"`
-	// Departed are those that name servers have seen leave it. They only delay a group's founding.
+	// Departed are the addresses of the brokers that name servers have seen leave the group. They
+	// only delay the first election of a new group.
 	Departed []string `json:",omitempty"`
 	// Level is the format level of the store if that is above format.Automatic, and otherwise 0. It
 	// has no effect on who is elected.

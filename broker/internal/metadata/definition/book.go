@@ -24,12 +24,12 @@ type Book struct {
 	Level  func() format.Level
 	Forked func() bool
 
-	// failures counts the commits that have failed, and that may still be applied. The outcome of
-	// the first settled of them is known. Invariant: settled <= failures.
+	// failures counts the commits that have failed, and that may still be applied. settled counts
+	// those whose outcome has since become known. Invariant: settled <= failures.
 	failures, settled atomic.Int64
 }
 
-// Keeps reports whether changes get entries now.
+// Keeps reports whether changes of definitions are now recorded as entries.
 func (b *Book) Keeps() bool { return b.Level() >= format.Level4 && !b.Forked() }
 
 // Family returns a copy of the entries of a name.
@@ -42,7 +42,8 @@ func (b *Book) Members() []string { return b.Table.MembersBeside(b.Self) }
 type News struct {
 	ID
 	Entries []Entry
-	// Password belongs to the head of a user. No entry holds it, so it is stored in one place only.
+	// Password belongs to the head of a user. Entries omit the password, so that only the user's
+	// record stores it.
 	Password string
 }
 
@@ -61,7 +62,7 @@ type Batch struct {
 	entries  int
 }
 
-// Begin returns an empty batch, once the applied state reflects all earlier ones.
+// Begin returns an empty batch, once the applied state reflects all earlier batches.
 func (b *Book) Begin(t *journal.Term) (*Batch, error) {
 	if n := b.failures.Load(); n > b.settled.Load() && t != nil {
 		if err := t.Confirm(); err != nil {
@@ -83,7 +84,8 @@ func (b *Batch) Family(kind Kind, name string) *Family {
 }
 
 // Put adds changes of the state, and the changed entries of a family, which may be nil. They share a
-// record unless they are large. Then the entries come last, so that no entry is stored without its effect.
+// record unless they are large. If they are split, the entries come last, so that no entry is
+// stored without its effect.
 func (b *Batch) Put(f *Family, changes ...state.Change) {
 	if f != nil && b.keeps {
 		for _, e := range f.takeChanges() {
@@ -112,7 +114,8 @@ func (b *Batch) Commit() error {
 	return b.noteFailure(b.commitRecords())
 }
 
-// noteFailure returns the outcome of a commit, and makes the next batch wait if that is in doubt.
+// noteFailure returns the outcome of a commit, and makes the next batch wait if the commit has
+// failed but may still be applied.
 func (b *Batch) noteFailure(err error) error {
 	if err != nil && !errors.Is(err, brokerapi.ErrNotMaster) {
 		b.book.failures.Add(1)

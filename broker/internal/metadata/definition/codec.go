@@ -39,7 +39,7 @@ func Read(r *codec.Reader) (id ID, e Entry) {
 	return id, e
 }
 
-// hash is the same on all groups that have the entry.
+// hash returns a digest of an entry. It omits PurgedMs, which differs between groups.
 func hash(id ID, e Entry) uint64 {
 	e.PurgedMs = 0
 	return digest.Of(Append(make([]byte, 0, 256), id, e), e.Generation, e.Ms)

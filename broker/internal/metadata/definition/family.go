@@ -72,7 +72,7 @@ func (e Entry) Deleted() bool { return e.Generation > 0 && !e.Exists() }
 // another group. It is only the value with which that group would create the name.
 func (e Entry) Decided() bool { return e.Ms > 0 }
 
-// join returns what is known of a part by someone who has seen both entries.
+// join merges two entries of one part: the greater entry wins, and keeps the later purge.
 func join(have, other Entry) Entry {
 	winner := have
 	if cmp.Or(
@@ -110,7 +110,8 @@ func (f *Family) find(part string) (int, bool) {
 	})
 }
 
-// incarnation returns the Of of the parts that are in force. A name without a head is in its first one.
+// incarnation returns the Of of the parts that are in force. That is the head's generation, or 1
+// for a name without a head.
 func (f *Family) incarnation() int64 { return max(f.Get(Head).Generation, 1) }
 
 // Get returns the entry of a part. Its Generation is 0 unless it is known and in force.
@@ -131,10 +132,10 @@ func (f *Family) Parts() []Entry {
 	return slices.DeleteFunc(slices.Clone(f.entries), func(e Entry) bool { return e.Of != of })
 }
 
-// Changed reports whether a part differs from the stored one.
+// Changed reports whether a part has a change that is not stored yet.
 func (f *Family) Changed(part string) bool { return f.changed[part] }
 
-// takeChanges returns the entries that differ from the stored ones, and forgets that they do.
+// takeChanges returns the entries that are not stored yet, and marks them as unchanged.
 func (f *Family) takeChanges() (list []Entry) {
 	for _, part := range slices.Sorted(maps.Keys(f.changed)) {
 		if i, found := f.find(part); found {
@@ -145,7 +146,7 @@ func (f *Family) takeChanges() (list []Entry) {
 	return list
 }
 
-// Merge takes in entries, and reports whether any of them was news.
+// Merge merges entries into the family, and reports whether the family has changed.
 func (f *Family) Merge(entries ...Entry) (news bool) {
 	for _, e := range entries {
 		news = f.merge(e) || news
@@ -153,7 +154,7 @@ func (f *Family) Merge(entries ...Entry) (news bool) {
 	return news
 }
 
-// lacks reports whether an entry is news.
+// lacks reports whether merging an entry would change the family.
 func (f *Family) lacks(e Entry) bool {
 	i, found := f.find(e.Part)
 	if e.Part != Head && e.Of < f.incarnation() {
@@ -227,8 +228,8 @@ func (f *Family) Purge(s Stamp) {
 	f.merge(e)
 }
 
-// Ends reports whether the head has ended the incarnation that an earlier head stood for. What a group
-// has stored without any entry belongs to the first incarnation.
+// Ends reports whether the head e has ended the generation of an earlier head. A definition that a
+// group has stored without any entry counts as generation 1.
 func (e Entry) Ends(earlier Entry) bool { return e.Generation > max(earlier.Generation, 1) }
 
 // Purges reports whether the head orders the deletion of data that belongs to an earlier head.

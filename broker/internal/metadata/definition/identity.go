@@ -11,11 +11,12 @@ import (
 )
 
 // The identity of a cluster is a set of random ids, one from each group that has begun a history alone.
-// An id is the tombstone of a Member whose name begins with idPrefix. Nothing supersedes it, so all groups
-// and backups of a cluster keep one in common. Groups at format level 4 pass it on like any other entry.
+// An id is the tombstone of a Member whose name begins with idPrefix. No entry supersedes an id, so
+// all groups and backups of a cluster keep at least one id in common. Groups at format level 4 pass
+// ids on like any other entry.
 
 const (
-	// idPrefix begins no name of a broker group.
+	// idPrefix begins each id. No broker group's name can begin with it.
 	idPrefix = "#"
 	// idLetters is the number of random letters in an id. Each holds five bits.
 	idLetters = 16

@@ -20,7 +20,7 @@ const Buckets = 1024
 
 // Table holds the entries of a broker group. It implements projection.State, and is safe for concurrent use.
 type Table struct {
-	// Changed holds a token after a change.
+	// Changed is signalled after each change of the table.
 	Changed lifecycle.Signal
 
 	mu sync.RWMutex
@@ -79,7 +79,6 @@ func (c *contents) merge(id ID, e Entry) {
 	}
 }
 
-// mergeEncoded merges any number of encoded entries.
 func (c *contents) mergeEncoded(data []byte) error {
 	r := codec.NewReader(data, ErrMalformed)
 	for r.Len() > 0 {
@@ -134,7 +133,7 @@ func (t *Table) Encode(dst []byte) []byte {
 }
 
 // check asserts the invariants of a bucket and its families. With a wrong sum, two groups would
-// take different entries for equal, or fetch equal ones for ever.
+// miss that their entries differ, or fetch equal entries for ever.
 func (b *bucket) check() {
 	var sum uint64
 	for id, f := range b.families {
@@ -198,7 +197,7 @@ func (t *Table) All() (all []News) {
 	return all
 }
 
-// Has reports whether news would change nothing.
+// Has reports whether merging n would leave the table unchanged.
 func (t *Table) Has(n News) bool {
 	t.mu.RLock()
 	defer t.mu.RUnlock()

@@ -11,8 +11,9 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// differingProtection returns a setting in which one of two brokers is weaker than the other, or "". Groups
-// reconcile only without one, because the weaker group would pass on what a stranger has written there.
+// differingProtection returns a setting in which one of two brokers is weaker than the other, or
+// "". Groups reconcile only if there is no such setting, because the weaker group would pass on
+// definitions that an unauthorized client has written there.
 func differingProtection(a, b auth.Protection) string {
 	if gaps := append(a.Gaps(b), b.Gaps(a)...); len(gaps) > 0 {
 		return gaps[0].Key
@@ -20,7 +21,8 @@ func differingProtection(a, b auth.Protection) string {
 	return ""
 }
 
-// needsProof reports whether this broker has something to protect from a caller that poses as a group.
+// needsProof reports whether callers must prove that they belong to the cluster. They must if this
+// broker has users or access control.
 func (s *Service) needsProof() bool { return s.deps.Book.Table.HasUsers() || s.deps.Guarded() }
 
 // disabledReason returns the reason why this group does not reconcile, or "".
@@ -77,7 +79,7 @@ func (s *Service) Answer(request []byte, fromMember, mayBlock bool) ([]byte, err
 	if err != nil {
 		return nil, err
 	}
-	// The root is read last, so it covers all that this broker had when it began to serve.
+	// The root is read last, so it covers every entry that this broker had when it began to serve.
 	a := answer{
 		Serving: s.deps.Gate.IsOpen() && s.deps.Journal.Active() != nil && !s.deps.Book.Forked(),
 		Holds:   !s.deps.Gate.IsOpen(), Checked: s.checked.Load(),
@@ -96,9 +98,9 @@ func (s *Service) Answer(request []byte, fromMember, mayBlock bool) ([]byte, err
 	return e.wrap(a, request), nil
 }
 
-// page encodes entries of the buckets that differ. It ends between two buckets unless one is huge, so
-// that a user travels with its rules. Users are left out unless the caller has proved that it
-// belongs to the cluster.
+// page encodes entries of the buckets that differ. A page ends between two buckets unless a bucket
+// is huge, so that a user travels with its rules. Users are left out unless the caller has proved
+// that it belongs to the cluster.
 func (s *Service) page(digests []byte, from cursor, proven bool) (page []byte, next cursor) {
 	type item struct {
 		definition.ID
@@ -117,8 +119,9 @@ func (s *Service) page(digests []byte, from cursor, proven bool) (page []byte, n
 			it := items[next.Skip]
 			password := ""
 			// The password is read after the entry, so it is never the older of the two. If the user
-			// was deleted meanwhile, a later exchange brings the tombstone. Its rules travel even if
-			// no key decrypts the password, so that a revocation does not wait for that.
+			// was deleted meanwhile, a later exchange brings the tombstone. The user's rules are
+			// sent even if no key decrypts the password, so that a missing key delays no
+			// revocation.
 			if it.Kind == definition.User && it.Part == definition.Head && it.Exists() {
 				if password = s.deps.Password(it.Name); password == "" {
 					continue

@@ -21,11 +21,12 @@
 // Each master sends EXCHANGE_DEFINITIONS to every other group once a second, and at once after a
 // change. The request and the answer hold the root, which is one digest of all entries. If the
 // roots differ, the asker sends the digests of its buckets, and gets the entries of those that
-// differ, in pages. A master that is told another root asks back. A master that serves does not
-// fetch from a group whose gate is closed, because most of the difference is what that group has
-// missed. After a successful exchange a master lists the other group as a member, unless that is
-// being retired. Before an operator's change it asks for news (Refresh), so that the change
-// outranks one that was just made on another group.
+// differ, in pages. A master that receives a request with another root than its own starts an
+// exchange with the sender. A master that serves does not fetch from a group whose gate is closed,
+// because most differing entries are changes that the other group has missed. After a successful
+// exchange a master lists the other group as a member, unless that group is being retired. Before
+// an operator's change a master fetches new entries (Refresh), so that the change outranks any
+// change just made on another group.
 //
 // # Telling clusters apart (history.go, join.go)
 //
@@ -36,20 +37,20 @@
 //
 //   - If both have an entry with the same time and writer, they are one cluster.
 //   - If the asker has no history of its own, it joins the other's cluster.
-//   - If only the other group has none, the asker waits for that one to join.
-//   - If both have one, they are foreign. Nothing is adopted or applied in memory, and the gate
-//     does not wait. Only an operator's JOIN_CLUSTER ends that (Join).
+//   - If only the other group has no history, the asker waits for that group to join.
+//   - If each has its own history, they are foreign. Nothing is adopted or applied in memory, and
+//     the gate does not wait. Only an operator's JOIN_CLUSTER ends that (Join).
 //
-// Release 0.4.0 compares nothing, so this side compares for it (mayRead).
+// A broker of release 0.4.0 compares no histories, so the answering broker does that (mayRead).
 //
 // # The gate (gate.go)
 //
 // A broker that was away may lack a revocation. So a broker whose store lists other members holds
-// all requests of clients at its start. So does one with users, because its store may be new or an
-// old backup. Every replica does, because every replica serves reads. The gate opens when
+// all requests of clients at its start. A broker with users does too, because its store may be new
+// or an old backup. This applies to every replica, because all serve reads. The gate opens when
 // decideGate allows it, or after ReturnWait unless entries are being adopted. Until then /readyz
 // fails, and the status says that the master refuses sends. A replica without a master goes on
-// asking, and applies the news of users in memory (Access.Foresee).
+// asking, and applies the fetched changes of users in memory (Access.Foresee).
 //
 // Read service.go first. Run has one goroutine that asks the name servers, and one for each other
 // broker group. docs/internals/definitions.md has the formats.

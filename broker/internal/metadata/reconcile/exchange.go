@@ -22,7 +22,8 @@ const adoptionBatch = 5000
 // loggedNames bounds the names in one line of the log.
 const loggedNames = 50
 
-// errCatchingUp puts off the exchange with a returning group until that serves, which it announces.
+// errCatchingUp puts off the exchange with a returning group until that group announces that it
+// serves clients.
 var errCatchingUp = errors.New("the other broker group is still catching up on definitions")
 
 // errRefusal marks an answer that this broker does not accept.
@@ -68,7 +69,7 @@ func (s *Service) exchangeOnce(
 	switch {
 	case c.first.Root == s.deps.Book.Table.Root(), c.sameCluster && c.first.Root == seen: // Nothing is new.
 	case c.sameCluster && c.first.Holds && c.term != nil && s.deps.Gate.IsOpen():
-		return answer{}, false, errCatchingUp // Most of the difference is what that group has missed.
+		return answer{}, false, errCatchingUp
 	case !c.sameCluster && s.isStillForeign(c.first):
 		return c.first, false, errForeign
 	default:
@@ -83,7 +84,7 @@ func (s *Service) exchangeOnce(
 	return c.first, err == nil, err
 }
 
-// question returns this broker's announcement.
+// question returns a request that announces this broker's root, and asks for no entries.
 func (s *Service) question(term *journal.Term) question {
 	c := s.deps.Config()
 	q := question{
@@ -185,8 +186,8 @@ func (s *Service) envelope() envelope {
 	return s.inner
 }
 
-// fetch returns the families in which the group that has given the first answer has entries that this one
-// lacks, or all of its families.
+// fetch reads entries from the group that gave the answer first. It returns the families with
+// entries that this group lacks, or every family if all is set.
 func (s *Service) fetch(
 	ctx context.Context, addr string, q question, first answer, all bool,
 ) (news []definition.News, _ error) {
@@ -251,7 +252,6 @@ func (s *Service) adopt(term *journal.Term, from string, news []definition.News)
 	return failure
 }
 
-// summarize describes news of one kind for the log.
 func summarize(news []definition.News) []zap.Field {
 	var names []string
 	for _, n := range news[:min(len(news), loggedNames)] {
@@ -285,7 +285,8 @@ func (s *Service) changeMembers(term *journal.Term, change func(*definition.Batc
 	return b.Commit()
 }
 
-// Forget removes a broker group from the cluster's list. If it still runs, or runs again, it is added again.
+// Forget removes a broker group from the cluster's list. The next exchange with that group adds it
+// again.
 func (s *Service) Forget(name string) error {
 	term := s.deps.Journal.Writable()
 	switch {

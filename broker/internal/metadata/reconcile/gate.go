@@ -25,7 +25,7 @@ func (g *Gate) Check() error {
 	return errHeld
 }
 
-// Wait reports whether the gate opens within a time.
+// Wait reports whether the gate opens within limit.
 func (g *Gate) Wait(limit time.Duration) bool {
 	if opened := g.opened.Load(); opened != nil {
 		timer := time.NewTimer(limit)
@@ -65,8 +65,9 @@ type groupView struct {
 // A broker may serve if it has all entries of its own master, and that master serves. Otherwise it
 // must have asked every group, and lack no entry of those that answer. Then one of two things
 // suffices: a member serves, or all members have answered. A member that serves has passed this
-// test itself or has given up waiting, so it stands in for the absent ones. Brokers that return
-// together cannot do that for each other.
+// test itself or has given up waiting, so its entries are taken to include those of the absent
+// members. Brokers that return together do not serve yet, so they cannot rely on each other in this
+// way.
 func decideGate(groups []groupView) (serves, checked bool) {
 	for _, g := range groups {
 		if g.own && g.caughtUp && g.serving {

@@ -14,11 +14,12 @@ const (
 	// firstSendsAge is how long the creation of a topic does not count as history in a group that
 	// has done nothing else. A send can reach a new group before that has met the others.
 	firstSendsAge = time.Minute
-	// sinceUnknown is the value of a group's part of a topic that it had before it kept entries.
+	// sinceUnknown is the value of a placement (see isPlacement) for a topic that the group had
+	// before format level 4.
 	sinceUnknown = "0"
 )
 
-// relation says how this group stands to another one.
+// relation is the result of comparing this group's history with another group's.
 type relation int
 
 const (
@@ -28,14 +29,15 @@ const (
 	foreign                    // Each has a history of its own.
 )
 
-// version identifies one write. Two tables have the same one only if it has travelled between them.
+// version identifies one write. Two tables have the same version only if the entry was copied
+// between them.
 type version struct {
 	definition.ID
 	definition.Stamp
 	part string
 }
 
-// content is what a write says, without where and when it was made.
+// content is an entry without its writer and time, so that equal changes on two groups match.
 type content struct {
 	definition.ID
 	entry    definition.Entry
@@ -127,7 +129,8 @@ func (h *history) isOlder(e definition.Entry, age time.Duration) bool {
 	return h.nowMs-e.Ms > age.Milliseconds()
 }
 
-// hasOnlyNewTopics reports whether nothing has happened but that topics were just created.
+// hasOnlyNewTopics reports whether the history consists only of topics created within
+// firstSendsAge, and of defaults.
 func (h *history) hasOnlyNewTopics() bool {
 	return len(h.deleted) == 0 && !h.has(func(n definition.News, e definition.Entry) bool {
 		isNewTopic := isPlacement(n, e) && !h.isOlder(e, firstSendsAge)

@@ -56,8 +56,8 @@ func (s *Service) isStillForeign(a answer) bool {
 	return age < maxPause && p.lastForeign.theirs == a.Root && p.lastForeign.own == s.deps.Book.Table.Root()
 }
 
-// compare relates this group to the one that has given an answer. all holds all entries of that group.
-// The caller holds s.adoption.
+// compare compares this group's history with that of the group that gave the answer a. all holds
+// all entries of that group. The caller holds s.adoption.
 func (s *Service) compare(a answer, all []definition.News) relation {
 	root := s.deps.Book.Table.Root()
 	own := s.deps.Book.Table.All()
@@ -76,8 +76,8 @@ func (s *Service) compare(a answer, all []definition.News) relation {
 }
 
 // exemptFromDeletions prepares this group for joining a cluster. That cluster's past deletions were
-// not meant for this group's topics and consumer groups, so it records each of them as done
-// already. It then writes the entries of what this group has again, in a later generation.
+// not meant for this group's topics and consumer groups, so it records each deletion as done
+// already. It then writes new entries for this group's definitions, in a later generation.
 //
 // The recorded deletions have no stamps. After a crash the two groups therefore still have no write
 // in common, and all this is repeated.
@@ -158,8 +158,8 @@ func (s *Service) addressOf(name string) string {
 	return ""
 }
 
-// ensureID gives an id to a group that has entries from before format level 5. It first hears its
-// members, which may have one. It reports whether nothing is left to do.
+// ensureID gives an id to a group that has entries from before format level 5. It first waits to
+// hear from the members, which may already have an id. It reports whether nothing is left to do.
 func (s *Service) ensureID(term *journal.Term) (done bool, _ error) {
 	book := s.deps.Book
 	switch {
@@ -167,15 +167,15 @@ func (s *Service) ensureID(term *journal.Term) (done bool, _ error) {
 		return true, nil
 	case book.Level() < format.Level5, len(book.Members()) > 0 && !s.checked.Load():
 		return false, nil
-	case book.Table.Names() == 0: // Its first entries will bring one.
+	case book.Table.Names() == 0: // An id will be stored with the first entries.
 		return true, nil
 	}
 	err := s.changeMembers(term, (*definition.Batch).Identify)
 	return err == nil, err
 }
 
-// mayRead reports whether a group of a release that compares no histories may fetch entries. It would adopt
-// whatever it gets, so this group compares for it.
+// mayRead reports whether a group of a release that compares no histories may fetch entries. Such a
+// group would adopt another cluster's entries, so this group's own comparison decides.
 func (s *Service) mayRead(name string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -19,7 +19,8 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// peer is a broker group that the name servers list. Each has a goroutine, so one that hangs delays no other.
+// peer is a broker group that the name servers list. Each has a goroutine, so a group that hangs
+// delays no other.
 type peer struct {
 	name string
 	wake lifecycle.Signal
@@ -60,8 +61,9 @@ func addresses(info *body.ClusterInfo, clusterName, self, ownAddr string) map[st
 	return chosen
 }
 
-// findPeers follows the name servers. It asks often after an event, and then less and less often, because
-// a new master tells the other groups its address itself.
+// findPeers keeps the peers equal to the groups that the name servers list. It asks often after an
+// event, and then less and less often, because a new master tells the other groups its address
+// itself.
 func (s *Service) findPeers(ctx context.Context, background *sync.WaitGroup) {
 	for pause, turn := heldInterval, 0; ctx.Err() == nil; turn++ {
 		s.mu.Lock()
@@ -69,7 +71,7 @@ func (s *Service) findPeers(ctx context.Context, background *sync.WaitGroup) {
 		s.nextLookUp = make(chan struct{})
 		s.mu.Unlock()
 		if servers := s.deps.NameServers(); s.isActive() {
-			first := turn % max(len(servers), 1) // One that has just restarted may not know all groups.
+			first := turn % max(len(servers), 1) // A restarted name server may lack groups.
 			client := cluster.Via(s.deps.Transport, interval, slices.Concat(servers[first:], servers[:first])...)
 			if info, err := client.ClusterInfo(ctx); err == nil {
 				s.setPeers(ctx, background, addresses(info, s.deps.Config().BrokerClusterName, s.self, s.deps.Addr))
@@ -93,7 +95,6 @@ func (s *Service) findPeers(ctx context.Context, background *sync.WaitGroup) {
 	}
 }
 
-// setPeers starts and stops the goroutines of the peers.
 func (s *Service) setPeers(ctx context.Context, background *sync.WaitGroup, listed map[string]string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -123,9 +124,9 @@ func (s *Service) setPeers(ctx context.Context, background *sync.WaitGroup, list
 	}
 }
 
-// noteAnnouncement takes note of a master's announcement. This broker asks back at once if there
-// may be news. It does not if it could not take the last news, because two such groups would ask
-// each other without a pause.
+// noteAnnouncement starts an exchange at once with a master whose request shows a new address or
+// possibly new entries. New entries start none if the last ones could not be adopted, because two
+// such groups would ask each other without a pause.
 func (s *Service) noteAnnouncement(q question, root uint64) {
 	if q.Master == "" || q.Group == s.self {
 		return
@@ -181,7 +182,6 @@ func (s *Service) follow(ctx context.Context, p *peer) {
 	}
 }
 
-// record keeps the outcome of an exchange.
 func (s *Service) record(p *peer, a answer, caughtUp bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -47,5 +47,5 @@ func (s *Service) Unchecked() bool {
 	return s.isActive() && !s.checked.Load() && s.deps.Gate.IsOpen() && len(s.deps.Book.Members()) > 0
 }
 
-// Adopted counts the names of which this broker has taken over news since its start.
+// Adopted counts the names whose entries this broker has adopted from other groups since its start.
 func (s *Service) Adopted() int64 { return s.adopted.Load() }

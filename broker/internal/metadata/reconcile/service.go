@@ -33,8 +33,9 @@ const (
 	maxPause = 30 * time.Second
 	// refreshWait bounds how long an operator's change waits for news from a group that hangs.
 	refreshWait = 300 * time.Millisecond
-	// joinWait replaces refreshWait for a group's first change, which needs new connections. A missed answer
-	// makes the group foreign. The change waits twice, and tools wait for three seconds.
+	// joinWait replaces refreshWait for a group's first change, which needs new connections. A
+	// change made before any answer begins a separate history, which makes the group foreign.
+	// Refresh waits this long twice, which must fit into the three seconds that tools wait.
 	joinWait       = time.Second
 	requestTimeout = 3 * time.Second
 	// pageBytes is the size at which a page of entries takes no further bucket.
@@ -48,7 +49,7 @@ type Access interface {
 	Adopt(*journal.Term, []definition.News) error
 	// Foresee applies news in memory, on a replica that cannot adopt them.
 	Foresee([]definition.News)
-	// Describe writes the entries of what was stored without any.
+	// Describe writes entries for the stored definitions that have none.
 	Describe(*journal.Term) error
 }
 
@@ -113,12 +114,13 @@ type Service struct {
 	nextLookUp chan struct{}   // It is closed at the end of a lookup that has not begun yet.
 	deadline   time.Time       // At which a closed gate opens.
 	// hasServed is set once this process has been part of a group that serves. If it becomes master
-	// then, that is a failover, which does not wait.
+	// afterwards, that is a failover, and the gate stays open.
 	hasServed bool
 }
 
-// New returns a service. It closes the gate if the store knows of other broker groups. A broker with users
-// closes it anyway until it has asked the name servers, because its store may be new or an old backup.
+// New returns a service. It closes the gate if the store knows of other broker groups. A broker
+// with users also closes the gate until it has asked the name servers, because its store may be new
+// or an old backup.
 func New(d Deps) (_ *Service, err error) {
 	s := &Service{
 		deps: d, self: d.Book.Self, peers: map[string]*peer{}, refusing: map[string]bool{},
@@ -164,8 +166,8 @@ func (s *Service) BeginTerm(*journal.Term) {
 	s.hasServed = s.hasServed || s.deps.Gate.IsOpen()
 }
 
-// RunMaster implements journal.MasterService. It describes what the store has without entries, and gives
-// it an identity, as soon as the format level allows each.
+// RunMaster implements journal.MasterService. It writes entries for the stored definitions that
+// have none, and gives the group an id, each as soon as the format level allows.
 func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	s.wakeAll()
 	described := false
@@ -245,7 +247,7 @@ func (s *Service) Run(ctx context.Context) error {
 func (s *Service) decide() (closed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	groups := []groupView{{pending: !s.lookedUp}} // This one stands for the groups not found yet.
+	groups := []groupView{{pending: !s.lookedUp}} // It represents groups not found yet.
 	members := s.deps.Book.Members()
 	for _, name := range members {
 		if s.peers[name] == nil {
@@ -280,8 +282,8 @@ func (s *Service) decide() (closed bool) {
 	return !s.deps.Gate.IsOpen()
 }
 
-// Refresh takes over the news of the groups that answer. An operator's change calls it first, so that it
-// outranks a change which was just made on another group.
+// Refresh adopts the new entries of the groups that answer. It is called before an operator's
+// change, so that this change outranks a change which was just made on another group.
 //
 // Before its first change, a group without members looks for others. The change would otherwise begin a
 // history of its own.
@@ -308,7 +310,6 @@ func (s *Service) Refresh() {
 	awaitRounds(wait, rounds...)
 }
 
-// awaitRounds waits until all channels are closed, for at most a time.
 func awaitRounds(wait time.Duration, rounds ...chan struct{}) {
 	if len(rounds) == 0 {
 		return

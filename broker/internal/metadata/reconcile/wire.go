@@ -54,10 +54,11 @@ type answer struct {
 	Root    uint64 `json:"root"`
 	NowMs   int64  `json:"nowMs"`
 	Serving bool   `json:"serving"`
-	Holds   bool   `json:"holds"` // Its gate is closed.
+	Holds   bool   `json:"holds"` // The answering broker's gate is closed.
 	Checked bool   `json:"checked"`
 	Leaving bool   `json:"leaving"`
-	// Identity is the oldest id of its cluster. Unlisted says that it does not list the asker as a member.
+	// Identity is the oldest id of the answering group's cluster. Unlisted means that this group
+	// does not list the asker as a member.
 	Identity string `json:"identity,omitempty"`
 	Unlisted bool   `json:"unlisted,omitempty"`
 	// Entries holds a page of the buckets that differ. A password follows each entry, and may be empty.

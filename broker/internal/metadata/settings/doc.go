@@ -4,7 +4,8 @@
 // the files decided, one outdated fileReservedTime could delete the messages of the whole group. So
 // from format level 4 on, the value of each key of conf.GroupScope is a row of the replicated state
 // (state.Tables.Settings), which only the master writes. A key without a row has each replica's own
-// value. Keys of the process scope never have a row: they stay with the replica that is given them.
+// value. Keys of the process scope never have a row, and apply only to the replica on which they
+// are set.
 //
 // # How a value becomes a row
 //
@@ -15,9 +16,9 @@
 //     Only the replica that got the command also writes the values into its file.
 //   - An operator edits a file and restarts that replica, which finds the edit by comparing the
 //     file with that of its last start (localState.next). The master logs a harmless edit at once
-//     (isHarmless). Any other edit waits until more than half of all replicas have the same one
-//     (logMajorityEdits), and stricter access control also until the master's own file has it.
-//     A single broker takes every edit at once.
+//     (isHarmless). Any other edit waits until more than half of all replicas have the same edit
+//     (logMajorityEdits), and stricter access control also until the master's own file has it. A
+//     single broker takes every edit at once.
 //   - The master finds that all replicas have one value for a key without a row, as after an
 //     upgrade (logAgreedValues).
 //

@@ -10,11 +10,11 @@ type edit struct {
 	Value string `json:"value"`
 	// Before is the operator's former value. A return to it withdraws the edit.
 	Before string `json:"before"`
-	// Row is the group's value when the edit was first compared with it. A later value ends the edit.
+	// Row is the group's value when the edit was first compared with the rows. If the group's value
+	// changes after that, the edit is dropped.
 	Row *string `json:"row,omitempty"`
 }
 
-// edits holds edits by key.
 type edits map[string]edit
 
 func (e edits) values() values {
@@ -54,8 +54,8 @@ func (v values) harmless(rows values) values {
 	return v.only(func(key string) bool { return rows.has(key) && isHarmless(key, rows[key], v[key]) })
 }
 
-// isHarmless reports whether a change of a key is known to be harmless. No change of a key that is
-// not listed here is.
+// isHarmless reports whether a change of a key is known to be harmless. A change of a key that is
+// not listed here never counts as harmless.
 func isHarmless(key, from, to string) bool {
 	old, _ := strconv.ParseInt(from, 10, 64)
 	next, _ := strconv.ParseInt(to, 10, 64)
@@ -84,7 +84,7 @@ func isHarmless(key, from, to string) bool {
 }
 
 // majority returns the values that more than half of the replicas have as edits. votes has one entry for each
-// replica, which is empty if that one does not answer.
+// replica, which is empty if that replica does not answer.
 func majority(votes []values) values {
 	won := values{}
 	counts := map[[2]string]int{}

@@ -16,9 +16,10 @@ import (
 )
 
 const (
-	// tickInterval is the time between two attempts to reach the master, while one is needed.
+	// tickInterval is the time between two attempts to reach the master, while this replica has
+	// something to ask or propose.
 	tickInterval = 500 * time.Millisecond
-	// callTimeout lets a master answer that its commit has timed out.
+	// callTimeout exceeds the master's commit timeout, so that the master's error still arrives.
 	callTimeout = journal.CommitTimeout + 200*time.Millisecond
 	// electionWait is how long an operator's request waits for a master. Tools wait for three seconds.
 	electionWait  = 2 * time.Second
@@ -87,8 +88,8 @@ func (s *Service) needsRefresh() bool {
 	return changed || s.imposed == nil || s.saveFailed
 }
 
-// syncWithMaster proposes to the master what is not logged yet. It asks for the rows while this
-// replica's state may lack some, and while an edit waits.
+// syncWithMaster sends the master this replica's changes that are not logged yet. It asks for the
+// rows while this replica's state may lack some, and while an edit waits.
 func (s *Service) syncWithMaster(ctx context.Context) {
 	if !s.usesRows() {
 		return

@@ -15,17 +15,18 @@ import (
 	"github.com/castor-mq/castor/internal/format"
 )
 
-// localState is what a replica keeps from one start to the next. It is not replicated. Its file,
-// castor.settings, holds a line of JSON and a line with the CRC-32 of that. Without the file, a
-// replica finds no edits, and takes the values of its group.
+// localState holds the data that a replica keeps from one start to the next. It is not replicated.
+// Its file, castor.settings, holds a line of JSON and a line with the CRC-32 of that. Without the
+// file, a replica finds no edits, and takes the values of its group.
 type localState struct {
 	// restored is set if the restore of a backup has left format.RestoredSettings in the file.
 	restored bool
 	// File has the operator's values at the last start. A value that the broker has written over
 	// one of them does not replace it here.
 	File values `json:"file"`
-	// Written has the values that the broker itself has written over those. The file may have
-	// either at any later start, because a container can get a new copy of the original.
+	// Written has the values that the broker itself has written over those of File. At a later
+	// start the file may have the value from File or from Written, because a container can get a
+	// new copy of the original.
 	Written values `json:"written,omitempty"`
 	// Marked has the values whose marks were in the file at the last start, or were written since.
 	Marked values `json:"marked,omitempty"`
@@ -33,9 +34,9 @@ type localState struct {
 	Started values `json:"started,omitempty"`
 	// Pending has the edits that were found at a start, and that the group has not logged yet.
 	Pending edits `json:"pending,omitempty"`
-	// Replaced and Edits are only read. Release 0.4.0 keeps the former Written in the first while
-	// it rewrites the file, and its edits in the second. It proposes all of those at once, so it
-	// must not find Pending there.
+	// Replaced and Edits are only read. Release 0.4.0 keeps the former Written in Replaced while it
+	// rewrites the file, and its edits in Edits. That release proposes all Edits without waiting
+	// for a majority, so Pending must not be stored there.
 	Replaced values `json:"replaced,omitempty"`
 	Edits    values `json:"edits,omitempty"`
 	// Rows has the newest known rows, which the group had at the log offset Offset.

@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// maxRowsInRecord lets a record fit the smallest segment.
+	// maxRowsInRecord is low enough that a record of rows fits the smallest CommitLog segment.
 	maxRowsInRecord = 64
 	// agreementInterval is the time between two rounds in which the master asks the other replicas
 	// for their values. It asks only if it may have a row to write.
@@ -104,9 +104,9 @@ func (s *Service) accept(p Proposal) (answer Answer, err error) {
 	return answer, nil
 }
 
-// logProposal logs a command, or the edits of the file of the replica at the address fileOf. Of
-// edits it takes only those that are harmless by the current rows, which the sender may not have
-// known.
+// logProposal logs a command, or the edits of the file of the replica at the address fileOf. It
+// logs only the edits that are harmless by the current rows, because the sender may have judged by
+// older rows.
 func (s *Service) logProposal(proposal values, fileOf string) (unlogged []string, _ error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -141,7 +141,8 @@ func (s *Service) commitEditsLocked(edited values, replicas []string) error {
 // commitLocked logs values and puts them into force. The caller holds writing.
 //
 // If the log cannot be confirmed, it fails, unless all keys belong to the acknowledgement rule. It
-// then only puts those into force, and returns them. Run logs them later.
+// then puts the values into force without logging them, and returns their keys. Run logs them
+// later.
 func (s *Service) commitLocked(proposal values) (unlogged []string, _ error) {
 	next, err := s.deps.Config().With(proposal)
 	if err != nil {
@@ -178,8 +179,8 @@ func (s *Service) commitLocked(proposal values) (unlogged []string, _ error) {
 	return unlogged, s.refreshLocked()
 }
 
-// checkOneDrain fails if a drain would end another, whose host may be stopping. Only the master can
-// tell, because two tools may both have seen no drain.
+// checkOneDrain fails if draining one host would end the drain of another host, which may be
+// stopping. Only the master can tell, because two tools may both have seen no drain.
 func checkOneDrain(drained, next string) error {
 	if drained == "" || next == "" || netw.SameHost(drained, next) {
 		return nil
@@ -195,13 +196,13 @@ func (s *Service) isSteppingDown() bool {
 	return s.deps.Journal.Active() != nil && s.deps.Journal.Accepting() == nil // The term drains.
 }
 
-// RunMaster implements journal.MasterService. It logs the edits of most replicas, and the values on
-// which all agree.
+// RunMaster implements journal.MasterService. It logs the edits that a majority of the replicas
+// have, and the values on which all replicas agree.
 func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	began := time.Now()
 	step := func(ctx context.Context) (time.Duration, error) {
-		// The store of a new group reaches level 4 just after its first term has begun. One that
-		// reaches it later is being upgraded, and its replicas may have different values.
+		// The store of a new group reaches level 4 just after its first term has begun. A store
+		// that reaches level 4 later is being upgraded, and its replicas may have different values.
 		if s.firstRowsDue.Load() && time.Since(began) < firstRowsWait {
 			s.writing.Lock()
 			defer s.writing.Unlock()
@@ -257,7 +258,8 @@ func (s *Service) logMajorityEdits(ctx context.Context) error {
 	return s.commitEditsLocked(won, voters)
 }
 
-// votesOf returns the edits that wait on another replica. One that is away has none.
+// votesOf returns the edits that wait on another replica. It returns nil if that replica does not
+// answer.
 func (s *Service) votesOf(ctx context.Context, addr string) values {
 	var report values
 	if s.call(ctx, addr, cluster.Request{Code: code.GetReplicaSettings}, &report) != nil {

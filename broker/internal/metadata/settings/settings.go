@@ -63,7 +63,7 @@ type Service struct {
 	explicit values
 	// restored is set at the first start after a backup of level 4 was restored. It is also set for
 	// a single broker whose castor.settings is missing, because no other replica can correct that
-	// one.
+	// broker's rows.
 	restored bool
 	// stateFileMissing is set if castor.settings was absent or unusable at the start.
 	stateFileMissing bool
@@ -95,7 +95,7 @@ type Service struct {
 	// imposed has the values that Deps.Impose has last taken. If it is nil, the next refresh calls
 	// Impose even if no value has changed.
 	imposed      values
-	warnedOfFile bool  // The one warning about overridden lines of the file is no longer due.
+	warnedOfFile bool  // Overridden lines of the file get no further warning.
 	proposalErr  error // Why the last proposal to the master has failed.
 }
 
@@ -223,7 +223,8 @@ func (s *Service) wantedLocked() values {
 		case !waiting.has(key) || appliesAtStart:
 			wanted[key] = e.Value
 		case !wanted.has(key) && !isProtection(key):
-			// The edit waits, and no row overrides it in the file. Its former value must do that.
+			// The edit waits, and no row overrides the edited line, so the former value overrides
+			// it.
 			wanted[key] = e.Before
 		}
 	}

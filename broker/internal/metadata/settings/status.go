@@ -26,7 +26,7 @@ type Status struct {
 	protectionWaits bool // An edit of the protection waits for the other replicas.
 }
 
-// Status returns the differences at the last change.
+// Status returns the differences that the last refresh has found.
 func (s *Service) Status() Status { return *s.status.Load() }
 
 // Exposed returns an error while this replica must not serve clients, because it has weaker protection
@@ -45,7 +45,8 @@ func (s *Service) Barred() bool {
 	return s.Exposed() != nil && !s.restored && !s.status.Load().protectionWaits
 }
 
-// reportLocked updates the status, and logs what is new. refused has the rows that this process cannot take.
+// reportLocked updates the status, and logs the new differences. refused has the rows that this
+// process cannot take.
 func (s *Service) reportLocked(refused values) {
 	own := values(s.Values())
 	wanted := s.wantedLocked()
@@ -91,7 +92,7 @@ func (s *Service) reportLocked(refused values) {
 	s.logChanges(s.status.Swap(&next), &next)
 }
 
-// advice says what ends the wait of an edit.
+// advice tells the operator how to complete or withdraw an edit that waits for a majority.
 func advice(key string) string {
 	const wait = "waits until most replicas have the same edit of their files"
 	if isProtection(key) {

@@ -11,8 +11,8 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/confmark"
 )
 
-// maxCommandKeys is the size above which an update is taken for a whole configuration that a tool has
-// read and sends back. Its unchanged values are no commands.
+// maxCommandKeys is the number of keys above which an update is taken for a whole configuration
+// that a tool has read and sends back. Its unchanged values are no commands.
 const maxCommandKeys = 64
 
 // Update serves an operator's request at any replica. The keys of the group are committed through the

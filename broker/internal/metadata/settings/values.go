@@ -66,7 +66,8 @@ func isInCatalog(key string) bool {
 	return key == "coldStoreReservedTime" || key == "coldStoreDeleteAll"
 }
 
-// isTemporary reports whether a key holds a passing state of the group, which no file is expected to show.
+// isTemporary reports whether a key holds a temporary state of the group, which no file is expected
+// to show.
 func isTemporary(key string) bool { return key == drainedKey }
 
 // isAckRule reports whether a key is part of the acknowledgement rule. A master that lacks replicas
@@ -77,14 +78,15 @@ func isAckRule(key string) bool {
 }
 
 // isProtection reports whether a key says how access is checked. The checks need secrets and files of
-// the process, so a row does not switch them on. It says what a replica must have to serve clients.
+// the process, so a row does not switch them on. The row only states which checks a replica must
+// have in order to serve clients.
 func isProtection(key string) bool {
 	k, ok := conf.GroupKey(key)
 	return ok && k.Group == "Auth"
 }
 
-// isExemption reports whether a key lets requests pass a check that is switched on. It needs no secret, so a
-// replica can keep the group's value in place of its file's.
+// isExemption reports whether a key lets requests pass a check that is switched on. Such a key
+// needs no secret, so a replica can keep the group's value in place of its file's.
 func isExemption(key string) bool {
 	return key == "authLogOnly" || key == "authenticationWhitelist" || key == "authorizationWhitelist"
 }
