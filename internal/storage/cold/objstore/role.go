@@ -82,7 +82,7 @@ func resolveRole(c Config, e endpoint, getenv func(string) string) (role, error)
 		others = []string{envIdentityFile, envRelativeURI, envFullURI}
 		address = strings.TrimSuffix(address, "/")
 	default:
-		return r, fmt.Errorf("unknown kind of role; want %s, %s or %s", roleWebIdentity, roleContainer, roleInstance)
+		return r, fmt.Errorf("want %s, %s or %s as the kind of role", roleWebIdentity, roleContainer, roleInstance)
 	}
 	for _, name := range others {
 		if getenv(name) != "" {
