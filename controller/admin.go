@@ -69,7 +69,7 @@ func (s *Server) updateConfig(r *remoting.Request) error {
 	}
 	if next.ConfigStorePath != "" {
 		if err := conf.EditFile(s.fs, next.ConfigStorePath, conf.Values(next, changed)); err != nil {
-			return fmt.Errorf("the change was not made: %w", err)
+			return fmt.Errorf("the configuration file cannot be written, so the change was not made: %w", err)
 		}
 	}
 	s.cfg.Store(next)

@@ -107,7 +107,7 @@ func (n *node) apply(e *pb.Entry) error {
 func (n *node) applyChange(e *pb.Entry) error {
 	cc := new(pb.ConfChange)
 	if err := proto.Unmarshal(e.GetData(), cc); err != nil {
-		return fmt.Errorf("index %d: %w", e.GetIndex(), err)
+		return fmt.Errorf("decode the membership change at raft log index %d: %w", e.GetIndex(), err)
 	}
 	n.conf = n.rn.ApplyConfChange(cc)
 	n.mu.Lock()

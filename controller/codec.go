@@ -72,7 +72,7 @@ func decodeCommand(data []byte) (t ticket, c Command, err error) {
 	t = ticket{binary.BigEndian.Uint64(data[2:]), binary.BigEndian.Uint64(data[10:])}
 	c = reflect.New(typ).Interface().(Command)
 	if err := json.Unmarshal(data[entryHead:], c); err != nil {
-		return t, nil, fmt.Errorf("log entry of kind %d: %w", data[1], err)
+		return t, nil, fmt.Errorf("decode a raft log entry of kind %d: %w", data[1], err)
 	}
 	if raise, ok := c.(*raiseQuorum); ok {
 		if err := raise.Level.Check(); err != nil {
@@ -113,15 +113,15 @@ func Restore(data []byte) (*State, error) {
 	}
 	packed, err := tablefile.Unseal(data[1:])
 	if err != nil {
-		return nil, fmt.Errorf("snapshot: %w", err)
+		return nil, fmt.Errorf("decode the controller's snapshot: %w", err)
 	}
 	r, err := gzip.NewReader(bytes.NewReader(packed))
 	if err != nil {
-		return nil, fmt.Errorf("snapshot: %w", err)
+		return nil, fmt.Errorf("decode the controller's snapshot: %w", err)
 	}
 	var text stateText
 	if err := json.NewDecoder(io.LimitReader(r, maxState)).Decode(&text); err != nil {
-		return nil, fmt.Errorf("snapshot: %w", err)
+		return nil, fmt.Errorf("decode the controller's snapshot: %w", err)
 	}
 	if level := text.Quorum.level(); level != format.Level(data[0]) {
 		return nil, fmt.Errorf("snapshot of level %d marked as level %d: %w", level, data[0], ErrFormat)

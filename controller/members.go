@@ -49,7 +49,8 @@ func parseMembers(text string) ([]Member, error) {
 	case err != nil:
 		return nil, err
 	case len(peers) == 0 || len(peers) > maxMembers:
-		return nil, fmt.Errorf("%d members; a quorum has between 1 and %d", len(peers), maxMembers)
+		return nil, fmt.Errorf("the list has %d members; a quorum has between 1 and %d controllers",
+			len(peers), maxMembers)
 	}
 	seen := map[uint64]string{}
 	var out []Member

@@ -173,7 +173,7 @@ func (s *Server) spreadMaster(ctx context.Context, to adminext.MasterSwitch) err
 // it leaves a master in place that cannot finish its pending requests first.
 func (s *Server) switchMaster(ctx context.Context, to adminext.MasterSwitch, reason string) error {
 	if !s.switching.TryLock() {
-		return errors.New("another switch is in progress")
+		return errors.New("the master is not moved now: another switch is in progress")
 	}
 	defer s.switching.Unlock()
 	g := s.groupOf(to.Group)

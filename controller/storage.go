@@ -74,7 +74,7 @@ func openStorage(dir string) (*storage, error) {
 	s := newStorage(dir)
 	// Opening writes no row, so a binary that refuses the level of a file leaves it as it was.
 	if err := s.file.Open(s.load); err != nil {
-		return nil, fmt.Errorf("controller storage %w", err)
+		return nil, fmt.Errorf("open the controller storage %w", err)
 	}
 	return s, nil
 }
@@ -96,7 +96,7 @@ func (s *storage) update(write func(meta, log *tablefile.Bucket) error) error {
 		return write(b[0], b[1])
 	}
 	if err := s.withReserve(func() error { return s.file.Update(transaction) }); err != nil {
-		return fmt.Errorf("controller storage %w", err)
+		return fmt.Errorf("write the controller storage %w", err)
 	}
 	return nil
 }
@@ -121,7 +121,7 @@ func (s *storage) load(tx *tablefile.Tx) error {
 		return err
 	}
 	if have := b.Get(keyFormat); len(have) != 1 || have[0] != formatVersion {
-		return fmt.Errorf("version %v: %w", have, ErrFormat)
+		return fmt.Errorf("raft.db has version %v: %w", have, ErrFormat)
 	}
 	if err != nil { // A newer format need not have the same buckets, so it is checked first.
 		return err
@@ -269,7 +269,7 @@ func (s *storage) save(hard *pb.HardState, snap *pb.Snapshot, entries []*pb.Entr
 	if !raft.IsEmptySnap(snap) {
 		s.bytes = 0
 		if err := s.ApplySnapshot(snap); err != nil {
-			return fmt.Errorf("snapshot %d: %w", snap.GetMetadata().GetIndex(), err)
+			return fmt.Errorf("apply the raft snapshot %d: %w", snap.GetMetadata().GetIndex(), err)
 		}
 	}
 	s.bytes += size
@@ -283,14 +283,14 @@ func (s *storage) save(hard *pb.HardState, snap *pb.Snapshot, entries []*pb.Entr
 func (s *storage) compact(index uint64, conf *pb.ConfState, state []byte) error {
 	snap, err := s.CreateSnapshot(index, conf, state)
 	if err != nil {
-		return fmt.Errorf("snapshot %d: %w", index, err)
+		return fmt.Errorf("save the raft snapshot %d: %w", index, err)
 	}
 	first := index - min(index, s.keep)
 	err = s.update(func(meta, log *tablefile.Bucket) error {
 		return errors.Join(putMessage(meta, keySnapshot, snap), tablefile.DeleteRange(log, 0, first))
 	})
 	if err != nil {
-		return fmt.Errorf("snapshot %d: %w", index, err)
+		return fmt.Errorf("save the raft snapshot %d: %w", index, err)
 	}
 	s.bytes = 0
 	if err := s.Compact(first); err != nil && !errors.Is(err, raft.ErrCompacted) {

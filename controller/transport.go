@@ -43,7 +43,7 @@ const (
 )
 
 // errStranger is wrapped by the refusal of an envelope.
-var errStranger = errors.New("controller message refused")
+var errStranger = errors.New("this controller refuses a peer's message")
 
 type envelope struct {
 	What              byte
@@ -94,10 +94,11 @@ func (e *envelope) messages() ([]*pb.Message, error) {
 		end := 4 + int(binary.BigEndian.Uint32(b))
 		m := new(pb.Message)
 		if err := proto.Unmarshal(b[4:end], m); err != nil {
-			return nil, fmt.Errorf("%w: raft message: %w", errStranger, err)
+			return nil, fmt.Errorf("%w: decode its raft message: %w", errStranger, err)
 		}
 		if !slices.Contains(raftTypes, m.GetType()) || m.GetFrom() != e.From || m.GetTo() != e.To {
-			return nil, fmt.Errorf("%w: raft message %v from %d to %d", errStranger, m.GetType(), m.GetFrom(), m.GetTo())
+			return nil, fmt.Errorf("%w: unexpected raft message %v from %d to %d",
+				errStranger, m.GetType(), m.GetFrom(), m.GetTo())
 		}
 		out, b = append(out, m), b[end:]
 	}
@@ -280,7 +281,7 @@ func (s *State) report(e envelope) (*Report, error) {
 		err = json.Unmarshal(e.Content, r)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: report: %w", errStranger, err)
+		return nil, fmt.Errorf("%w: decode its report of live brokers: %w", errStranger, err)
 	}
 	if _, member := s.quorum.Members[e.From]; !member || raftID(r.From) != e.From {
 		return nil, fmt.Errorf("%w: the sender of a report is not a member of the quorum", errStranger)

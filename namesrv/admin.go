@@ -98,7 +98,7 @@ func (s *Server) updateConfig(r *remoting.Request) error {
 		s.log.Info("configuration changed", zap.Strings("keys", outcome.Applied), peer)
 	}
 	if remark := outcome.Remark(); remark != "" {
-		s.log.Warn("updated keys are not in force", zap.String("detail", remark), peer)
+		s.log.Warn("some updated keys are not in force; the detail says why", zap.String("detail", remark), peer)
 	}
 	r.Reply(code.Success, outcome.Remark(), nil, nil)
 	return nil

@@ -51,7 +51,7 @@ func (s *Server) listen(cfg *conf.Namesrv, further []named.Addr) error {
 		if err != nil {
 			s.closeListeners()
 			if l.name != "" {
-				err = fmt.Errorf("namedListeners: %s: %w", l.name, err)
+				err = fmt.Errorf("open a port of namedListeners: %s: %w", l.name, err)
 			}
 			return err
 		}

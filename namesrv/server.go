@@ -100,7 +100,7 @@ func New(cfg *conf.Namesrv, opts Options) (*Server, error) {
 	s.editor.CreateFile, s.editor.Validate = true, validateConfig
 	further, err := named.Listeners(cfg.NamedListeners)
 	if err != nil {
-		return nil, fmt.Errorf("namedListeners: %w", err)
+		return nil, fmt.Errorf("invalid namedListeners: %w", err)
 	}
 	for _, l := range further {
 		s.table.listeners = append(s.table.listeners, l.Name)
@@ -111,7 +111,7 @@ func New(cfg *conf.Namesrv, opts Options) (*Server, error) {
 	s.restoreDrains()
 	s.restoreKeyHolders()
 	if s.metrics, err = newMetrics(opts.Registry); err != nil {
-		return nil, fmt.Errorf("metrics: %w", err)
+		return nil, fmt.Errorf("register the name server's metrics: %w", err)
 	}
 	if s.tls, err = remoting.NewTLS(cfg.TLS, opts.FS, opts.Clock, opts.Log); err != nil {
 		return nil, err

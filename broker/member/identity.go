@@ -32,11 +32,11 @@ func (i identity) String() string {
 func parseIdentity(line string) (identity, error) {
 	parts := strings.Split(strings.TrimRight(line, "\r\n"), "#")
 	if len(parts) < 3 || len(parts) > 4 {
-		return identity{}, fmt.Errorf("%.100q is not cluster#name#id", line)
+		return identity{}, fmt.Errorf("the broker identity %.100q is not cluster#name#id", line)
 	}
 	id, err := strconv.ParseInt(parts[2], 10, 64)
 	if err != nil || id < 1 {
-		return identity{}, fmt.Errorf("%.100q: the id is not a positive number", line)
+		return identity{}, fmt.Errorf("broker identity %.100q: the id is not a positive number", line)
 	}
 	i := identity{cluster: parts[0], name: parts[1], id: id}
 	if len(parts) == 4 {
@@ -68,7 +68,7 @@ func (f files) load(cluster, name string) (own, applied *identity, err error) {
 		return own, nil, err
 	}
 	if applied, err = f.read(f.temp(), cluster, name); err == nil && applied != nil && applied.checkCode == "" {
-		err = fmt.Errorf("%s: the check code is missing; remove the file to get an id", f.temp())
+		err = fmt.Errorf("%s: the check code is missing; remove the file to get a broker id", f.temp())
 	}
 	return nil, applied, err
 }

@@ -59,7 +59,7 @@ func (n *Node) readSkipped() (base int64, err error) {
 		_, err = fmt.Sscan(string(text), &base)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("read %s: %w", n.skippedFile(), err)
+		return 0, fmt.Errorf("read the offset at which replication began from %s: %w", n.skippedFile(), err)
 	}
 	return min(base, n.store.Log.Min()), nil
 }

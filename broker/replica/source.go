@@ -161,7 +161,7 @@ func (s *source) greet(ctx context.Context, r *bufio.Reader) (*hello, error) {
 			return &h, nil
 		case refused:
 			if w.cause != nil {
-				return nil, fmt.Errorf("replica %d: %w", h.ID, w.cause)
+				return nil, fmt.Errorf("refuse to replicate to replica %d: %w", h.ID, w.cause)
 			}
 			return nil, fmt.Errorf("replica %d: %s", h.ID, w.Reason)
 		}

@@ -20,7 +20,7 @@ type LockHandlers struct {
 func (x *LockHandlers) Lock(r *remoting.Request, _ *header.LockBatchMqRequest) error {
 	var q body.LockBatchRequestBody
 	if err := fastjson.Unmarshal(r.Body, &q); err != nil {
-		return fmt.Errorf("lock: %w", err)
+		return fmt.Errorf("decode the body of LOCK_BATCH_MQ: %w", err)
 	}
 	req := x.lockRequest(r, q.ConsumerGroup, q.ClientID, q.MqSet)
 	if task := x.Static.Lock(x.origin(r), &req); task != nil {
@@ -42,7 +42,7 @@ func (x *LockHandlers) Lock(r *remoting.Request, _ *header.LockBatchMqRequest) e
 func (x *LockHandlers) Unlock(r *remoting.Request, _ *header.UnlockBatchMqRequest) error {
 	var q body.UnlockBatchRequestBody
 	if err := fastjson.Unmarshal(r.Body, &q); err != nil {
-		return fmt.Errorf("unlock: %w", err)
+		return fmt.Errorf("decode the body of UNLOCK_BATCH_MQ: %w", err)
 	}
 	req := x.lockRequest(r, q.ConsumerGroup, q.ClientID, q.MqSet)
 	if task := x.Static.Lock(x.origin(r), &req); task != nil {

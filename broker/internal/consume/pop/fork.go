@@ -12,7 +12,7 @@ import (
 // lost. The queues do not grow during a fork, and the term ends with it.
 
 // errUnconfirmed means that a forked store knows a lease, but does not serve its message yet.
-var errUnconfirmed = errors.New("the message is not confirmed yet")
+var errUnconfirmed = errors.New("the message is not confirmed yet by the replicas, so POP cannot deliver it again")
 
 // aheadLocked returns the number of messages that a group has passed and a forked store hides.
 func (m *master) aheadLocked(k lease.Key) int64 {

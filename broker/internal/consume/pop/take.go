@@ -32,7 +32,7 @@ const (
 )
 
 // errContended means that another pop claimed the messages during the read.
-var errContended = errors.New("the queue's cursor has moved")
+var errContended = errors.New("another POP request has taken these messages during the read")
 
 // unreadableError means that the next message of a queue cannot be read for now.
 type unreadableError struct{ error }

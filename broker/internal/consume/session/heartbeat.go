@@ -42,7 +42,7 @@ func (r *Registry) EncodedHeartbeat(call brokerapi.Call, encoded []byte) (resend
 	}
 	d := new(body.HeartbeatData)
 	if err := fastjson.Unmarshal(encoded, d); err != nil {
-		return false, fmt.Errorf("heartbeat: %w", err)
+		return false, fmt.Errorf("decode a client's heartbeat: %w", err)
 	}
 	resend, err := r.Heartbeat(call, d)
 	r.mu.Lock()

@@ -72,7 +72,7 @@ func (a *adoption) addQueue(q *queue.Queue) error {
 			err = a.offer(&v, true)
 		}
 		if err != nil {
-			return fmt.Errorf("offset %d of queue %d: %w", offset, q.ID, err)
+			return fmt.Errorf("take over the message at offset %d of queue %d: %w", offset, q.ID, err)
 		}
 	}
 	return nil

@@ -243,7 +243,7 @@ func (s *State) readIntact(o *op, v *message.View) error {
 	}
 	// Only a seal covers these fields, and the rows of other keys depend on them.
 	if v.QueueOffset() != o.offset || hashKey(rocketmq.CompactionKey(v.Properties())) != o.key {
-		return errors.New("the record's queue offset or key differs from when it was dispatched")
+		return errors.New("the message cannot be compacted: its queue offset or key has changed on disk")
 	}
 	if o.kind == opAdopt && v.PhyOffset() == noLogOffset {
 		binary.BigEndian.PutUint64(record[recordOffsetAt:], uint64(at))

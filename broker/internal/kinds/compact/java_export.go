@@ -57,7 +57,7 @@ func (c *JavaConverter) ExportJava(s *store.Store, dir string) error {
 	}
 	for _, name := range names {
 		if err := c.exportTopic(s, fsys, name); err != nil {
-			return fmt.Errorf("the compacted topic %s: %w", name, err)
+			return fmt.Errorf("export the compacted topic %s: %w", name, err)
 		}
 	}
 	return nil

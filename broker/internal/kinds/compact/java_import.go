@@ -57,7 +57,7 @@ func (c *JavaConverter) ImportJava(s *store.Store) error {
 			continue
 		}
 		if err := c.importTopic(s, config.TopicName); err != nil {
-			return fmt.Errorf("the compacted topic %s: %w", config.TopicName, err)
+			return fmt.Errorf("import the compacted topic %s: %w", config.TopicName, err)
 		}
 	}
 	return nil
@@ -177,7 +177,7 @@ func scanSegment(data []byte, topic string, id int32, below int64) (starts []int
 			err = message.ErrCRC
 		}
 		if err != nil {
-			return starts, fmt.Errorf("the record at byte %d: %w", at, err)
+			return starts, fmt.Errorf("read Java's compaction log at byte %d: %w", at, err)
 		}
 		starts = append(starts, at)
 		at += v.Size()

@@ -51,7 +51,8 @@ func (s *State) Survivors(name string, queueID int32, from int64, f func(*messag
 		prefix := queueKey(t.id, queueID)
 		return tx.offsets.scan(withOffset(prefix, from), prefix, func(slot, phy []byte) (bool, error) {
 			if err := tx.recordOf(slot, phy, &v); err != nil {
-				return false, fmt.Errorf("offset %d of %s-%d: %w", offsetOf(slot), name, queueID, err)
+				return false, fmt.Errorf("read offset %d of compacted queue %s-%d: %w",
+					offsetOf(slot), name, queueID, err)
 			}
 			return f(&v), nil
 		})

@@ -113,7 +113,7 @@ func (s *Service) settle(term *journal.Term, names []string) (failure error) {
 			err = s.Store.Sync()
 		}
 		if err != nil {
-			failure = fmt.Errorf("topic %s: %w", config.TopicName, err)
+			failure = fmt.Errorf("prepare the compaction of topic %s: %w", config.TopicName, err)
 		}
 	}
 	return failure
@@ -166,7 +166,7 @@ func (s *Service) pass(ctx context.Context, term *journal.Term, expired int64) (
 		for _, q := range queuesOf(s.Queues, name) {
 			d, err := s.decide(t.id, q, stats[q.ID], expired)
 			if err != nil {
-				failure = fmt.Errorf("queue %d of %s: %w", q.ID, name, err)
+				failure = fmt.Errorf("find the obsolete messages in queue %d of %s: %w", q.ID, name, err)
 			} else if d.horizon > stats[q.ID].Horizon || d.dropBelow > 0 {
 				changes = append(changes, d.change(name))
 			}

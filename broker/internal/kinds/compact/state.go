@@ -153,7 +153,7 @@ func (s *State) applyDecision(at, id int64, v *message.View, name, data string) 
 	d, err := parseDecision([]byte(data))
 	switch t := s.topics[name]; {
 	case err != nil:
-		return fmt.Errorf("the compaction record [%.32x] of %s at log offset %d: %w", data, name, at, err)
+		return fmt.Errorf("decode the compaction record [%.32x] of %s at log offset %d: %w", data, name, at, err)
 	case d.verb == verbBegin:
 		s.start(at, id, name, adopting)
 	case t == nil || t.id != d.topicID:
@@ -170,7 +170,7 @@ func (s *State) applyDecision(at, id int64, v *message.View, name, data string) 
 		for rest := d.records; len(rest) > 0; {
 			var adopted message.View
 			if err := adopted.Parse(rest); err != nil {
-				return fmt.Errorf("the taken-over message of compacted topic %s at log offset %d: %w",
+				return fmt.Errorf("decode a message of compacted topic %s at log offset %d: %w",
 					name, at+int64(within), err)
 			}
 			s.addMessage(op{kind: opAdopt, topic: t, at: at, within: int32(within)}, &adopted)

@@ -131,7 +131,7 @@ func (s *Service) step(t *journal.Term) (wait time.Duration, err error) {
 		levelWait, levelErr := s.deliver(t, q, nil)
 		if levelErr != nil {
 			levelWait = retryInterval
-			err = errors.Join(err, fmt.Errorf("delay level %d: %w", levelOf(q.ID), levelErr))
+			err = errors.Join(err, fmt.Errorf("process the queue of delay level %d: %w", levelOf(q.ID), levelErr))
 		}
 		wait = min(wait, levelWait)
 	}

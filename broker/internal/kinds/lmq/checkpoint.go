@@ -295,7 +295,7 @@ func mergeChunks(file *tablefile.File, in *bufio.Reader, applied int64) error {
 			err = merge(file, rows, applied)
 		}
 		if err != nil {
-			return fmt.Errorf("the snapshot of the light message queues: %w", err)
+			return fmt.Errorf("load the snapshot of the light message queues: %w", err)
 		}
 	}
 }

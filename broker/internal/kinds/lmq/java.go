@@ -119,7 +119,7 @@ func (c JavaConverter) deletions(queues []extent, files store.JavaLMQs) (changes
 		}
 		last, err := c.Table.Reader(q.name).At(q.next - 1)
 		if err != nil && !errors.Is(err, queue.ErrRange) {
-			return nil, fmt.Errorf("read %q: %w", q.name, err)
+			return nil, fmt.Errorf("read the last entry of LMQ %q: %w", q.name, err)
 		}
 		switch parent, name, lite := rocketmq.SplitLiteQueue(q.name); {
 		case err != nil || last.Phy < files.From || last.Phy >= files.Dispatched:
@@ -193,7 +193,7 @@ func (c JavaConverter) ExportJava(s *store.Store, _ string) error {
 			_, err = s.Queues.Flush(false, s.Log.Flushed())
 		}
 		if err != nil {
-			return fmt.Errorf("export %q: %w", q.name, err)
+			return fmt.Errorf("export LMQ %q: %w", q.name, err)
 		}
 	}
 	if len(homeless) > 0 {

@@ -31,7 +31,7 @@ const (
 const maxRun = 256
 
 var (
-	errRow     = errors.New("malformed row of light message queues")
+	errRow     = errors.New("malformed row in the index of the light message queues")
 	castagnoli = tablefile.Castagnoli
 )
 

@@ -20,9 +20,9 @@ type Item = body.LogicQueueMappingItem
 func validate(m *Mapping, topic *body.TopicConfig, brokerName string) error {
 	switch {
 	case m.Topic != topic.TopicName:
-		return fmt.Errorf("the mapping is that of topic %.200q, not of %s", m.Topic, topic.TopicName)
+		return fmt.Errorf("refused: the queue mapping is that of topic %.200q, not of %s", m.Topic, topic.TopicName)
 	case m.BrokerName != brokerName:
-		return fmt.Errorf("the mapping is that of broker %.200q, not of %s", m.BrokerName, brokerName)
+		return fmt.Errorf("refused: the queue mapping is that of broker %.200q, not of %s", m.BrokerName, brokerName)
 	case max(topic.ReadQueueNums, topic.WriteQueueNums) > rocketmq.MaxStaticQueues:
 		return fmt.Errorf("a static topic has at most %d physical queues on a broker group", rocketmq.MaxStaticQueues)
 	}

@@ -72,7 +72,7 @@ func (s *Service) route(ctx context.Context, topic string, maxAge time.Duration)
 		return cluster.Via(s.deps.Client, routeTimeout, addr).Route(ctx, topic)
 	})
 	if err != nil && r.data == nil {
-		return nil, fmt.Errorf("look up the route: %v", err)
+		return nil, fmt.Errorf("look up the route of the static topic: %v", err)
 	}
 	r.data = cmp.Or(data, r.data)
 	r.loaded = time.Now()
@@ -97,7 +97,7 @@ func (s *Service) address(
 		if id := slices.Min(slices.Collect(maps.Keys(b.BrokerAddrs))); id == 0 || anyReplica {
 			return b.BrokerAddrs[id], nil
 		}
-		return "", errors.New("the broker group has no master")
+		return "", errors.New("the broker group has no master to serve its part of the static topic")
 	}
 	return "", errNoRoute
 }

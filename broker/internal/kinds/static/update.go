@@ -236,7 +236,7 @@ func (s *Service) dropExpired(ctx context.Context, topic string) error {
 		unchanged.Attributes = nil
 		err = s.commit(&unchanged, func(old *Mapping) (*Mapping, error) {
 			if old != v.Mapping || s.deps.Meta.Topic(topic) != config {
-				return nil, errors.New("the topic has changed meanwhile")
+				return nil, errors.New("the topic has changed meanwhile, so its queue mapping is left as it is")
 			}
 			return merge(old, &update, true)
 		})

@@ -26,8 +26,8 @@ const (
 )
 
 var (
-	errNoTopic      = errors.New("the topic does not exist")
-	errTopicDeleted = errors.New("the topic was deleted")
+	errNoTopic      = errors.New("the timer message's target topic does not exist")
+	errTopicDeleted = errors.New("the timer message's target topic was deleted")
 )
 
 // environment is the scheduler's view of the broker during one term.
@@ -223,7 +223,7 @@ func (s *scheduler) visit(from index.Key, want func(index.Entry) bool, rollBelow
 			}
 		}
 		if failure != nil && err == nil {
-			err = fmt.Errorf("timer message at log offset %d: %w", e.Phy, failure)
+			err = fmt.Errorf("process the timer message at log offset %d: %w", e.Phy, failure)
 		}
 	}
 	return next, err

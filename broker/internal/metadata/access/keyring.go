@@ -36,7 +36,7 @@ func parseKeyring(text string) (keys keyring, err error) {
 		keys = append(keys, aead)
 	}
 	if len(keys) == 0 {
-		return nil, errors.New("the file has no key to encrypt passwords with")
+		return nil, errors.New("the key file has no key to encrypt passwords with")
 	}
 	return keys, nil
 }

@@ -36,7 +36,7 @@ func (s *Service) storeUsers(t *journal.Term) (pause time.Duration, _ error) {
 			return nil
 		})
 		if err != nil {
-			return retryInterval, fmt.Errorf("user %q: %w", u.Name, err)
+			return retryInterval, fmt.Errorf("store the user %q: %w", u.Name, err)
 		}
 	}
 	return journal.Idle, nil

@@ -72,7 +72,7 @@ func New(d Deps) (_ *Service, err error) {
 			d.State.keys, err = parseKeyring(string(text))
 		}
 		if err != nil {
-			return nil, fmt.Errorf("authKeyPath: %w", err)
+			return nil, fmt.Errorf("read authKeyPath: %w", err)
 		}
 	}
 	if err := s.configureUsers(cfg); err != nil {
@@ -88,11 +88,11 @@ func New(d Deps) (_ *Service, err error) {
 func (s *Service) configureUsers(cfg *conf.Broker) (err error) {
 	s.initial, err = s.configureSuperUser(cfg.InitAuthenticationUser)
 	if err != nil {
-		return fmt.Errorf("initAuthenticationUser: %w", err)
+		return fmt.Errorf("invalid initAuthenticationUser: %w", err)
 	}
 	s.inner, err = s.configureSuperUser(cfg.InnerClientAuthenticationCredentials)
 	if err != nil {
-		return fmt.Errorf("innerClientAuthenticationCredentials: %w", err)
+		return fmt.Errorf("invalid innerClientAuthenticationCredentials: %w", err)
 	}
 	if !cfg.MigrateAuthFromV1Enabled {
 		return nil
@@ -107,7 +107,7 @@ func (s *Service) configureUsers(cfg *conf.Broker) (err error) {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("migrateAuthFromV1Enabled: %w", err)
+		return fmt.Errorf("read the ACL files for migrateAuthFromV1Enabled: %w", err)
 	}
 	for _, u := range files.Users() {
 		if s.configured[u.Name] == nil {

@@ -23,7 +23,7 @@ func TestBadConfigurationIsRefused(t *testing.T) {
 		want  string
 	}{
 		{keyed, nil, "authKeyPath: "},
-		{keyed, map[string]string{keyPath: "# none\n"}, "authKeyPath: the file has no key"},
+		{keyed, map[string]string{keyPath: "# none\n"}, "authKeyPath: the key file has no key"},
 		{keyed, map[string]string{keyPath: oldKey + "\n" + oldKey[1:]}, "line 2: a key must have at least 32"},
 		{keyed, map[string]string{keyPath: oldKey + " x"}, "line 1: "},
 		{keyed, map[string]string{keyPath: oldKey + "\x7f"}, "line 1: "},

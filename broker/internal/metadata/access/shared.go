@@ -227,7 +227,7 @@ func (s *Service) Adopt(term *journal.Term, news []definition.News) error {
 			if err == nil {
 				s.put(b, f, changes...)
 			} else if malformed == nil {
-				malformed = fmt.Errorf("%w of %.255q: %w", definition.ErrMalformed, n.Name, err)
+				malformed = fmt.Errorf("%w (%.255q): %w", definition.ErrMalformed, n.Name, err)
 			}
 		}
 		return nil

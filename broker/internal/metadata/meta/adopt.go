@@ -36,7 +36,7 @@ func (c *Catalog) Adopt(term *journal.Term, news []definition.News, idleSinceMs 
 	news = slices.DeleteFunc(news, func(n definition.News) bool {
 		err := c.checkNews(n)
 		if err != nil && malformed == nil {
-			malformed = fmt.Errorf("%w of %.255q: %w", definition.ErrMalformed, n.Name, err)
+			malformed = fmt.Errorf("%w (%.255q): %w", definition.ErrMalformed, n.Name, err)
 		}
 		return err != nil
 	})
@@ -173,11 +173,11 @@ func (c *Catalog) conform(f *definition.Family, t *body.TopicConfig) (*body.Topi
 	head := f.Get(definition.Head)
 	if f.Get(c.deps.Book.Self).Value == kept {
 		if err := c.CheckUnprotected(t.TopicName); err != nil {
-			return nil, errors.New("it was deleted for the cluster, but is protected here; " +
+			return nil, errors.New("the topic was deleted for the cluster, but is protected here; " +
 				"end its protection and run deleteTopic again, or updateTopic to keep it")
 		}
-		return nil, errors.New("it was deleted for the cluster, but has messages here that were stored after that; " +
-			"run deleteTopic again, or updateTopic to keep it")
+		return nil, errors.New("the topic was deleted for the cluster, but has messages here that were " +
+			"stored after that; run deleteTopic again, or updateTopic to keep it")
 	}
 	want, _ := decodeTopic(head)
 	have := topicDefinition{t.Attributes, c.QueueMapping(t.TopicName) != nil}
@@ -191,7 +191,7 @@ func (c *Catalog) conform(f *definition.Family, t *body.TopicConfig) (*body.Topi
 	next.Attributes = map[string]string{}
 	maps.Copy(next.Attributes, want.Attributes)
 	if err := errors.Join(c.checkCompaction(&next), c.checkReserve(t, &next)); err != nil {
-		return nil, fmt.Errorf("it cannot have the cluster's attributes here: %w", err)
+		return nil, fmt.Errorf("the topic cannot have the cluster's attributes here: %w", err)
 	}
 	return &next, nil
 }

@@ -246,7 +246,7 @@ func decodeGroup(name string, head definition.Entry) (*body.SubscriptionGroupCon
 		return &g, err
 	}
 	if defined.GroupName != name {
-		return &g, fmt.Errorf("its configuration names another consumer group, %.255q", defined.GroupName)
+		return &g, fmt.Errorf("the consumer group's configuration names another group, %.255q", defined.GroupName)
 	}
 	return &defined, checkGroup(&defined)
 }

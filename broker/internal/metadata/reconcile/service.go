@@ -128,7 +128,7 @@ func New(d Deps) (_ *Service, err error) {
 	}
 	s.inner, err = newEnvelope(d.Inner)
 	if err != nil {
-		return nil, fmt.Errorf("innerClientAuthenticationCredentials: %w", err)
+		return nil, fmt.Errorf("derive a key from innerClientAuthenticationCredentials: %w", err)
 	}
 	s.idleSinceMs.Store(d.Book.Clock.NowMs())
 	mayLackUsers := d.Guarded() && len(d.NameServers()) > 0

@@ -32,8 +32,8 @@ const (
 )
 
 var (
-	errNotMaster   = errors.New("this replica is not the master")
-	errUnconfirmed = errors.New("the master cannot confirm writes now")
+	errNotMaster   = errors.New("this replica is not the master, so it cannot store the group's settings")
+	errUnconfirmed = errors.New("the master cannot confirm writes now, so this change of settings is not confirmed")
 )
 
 // BeginTerm implements journal.Beginner. It puts the inherited rows into force before the term serves,

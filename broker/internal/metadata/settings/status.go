@@ -109,7 +109,8 @@ func (s *Service) logChanges(last, next *Status) {
 	// This warning comes only after a start. A later difference is a change of a row, which has its
 	// own log entry.
 	if len(next.File) > 0 && !s.warnedOfFile && s.knowsRows.Load() {
-		s.log.Warn("the broker group's settings override those of the file", zap.Strings("keys", next.File))
+		s.log.Warn("the broker group's settings override those of the file for these keys",
+			zap.Strings("keys", next.File))
 	}
 	if s.knowsRows.Load() && len(s.local.Rows) > 0 {
 		s.warnedOfFile = true

@@ -33,7 +33,7 @@ const (
 )
 
 var (
-	errExpired  = errors.New("the messages have expired")
+	errExpired  = errors.New("the messages have expired, so the deletion cannot be undone")
 	errRetiring = errors.New("this broker group is being retired")
 )
 
@@ -370,7 +370,7 @@ func (s *Service) undoEmptying(term *journal.Term, p *plan) error {
 	}
 	skipped, err := s.Meta.CommitWhileCurrent(term, changes)
 	if err == nil && skipped > 0 {
-		err = errors.New("the topic has changed meanwhile; try again")
+		err = errors.New("the restore stops, because the topic has changed meanwhile; try again")
 	}
 	if err == nil {
 		err = s.Offsets.MoveBack(term, rows)

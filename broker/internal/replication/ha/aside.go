@@ -148,7 +148,7 @@ func (c *Controlled) settleProgress(master bool) (err error) {
 	}
 	defer func() { err = errors.Join(err, c.cfg.Progress.Discard()) }()
 	if !master {
-		return errors.New("another replica has become master")
+		return errors.New("another replica has become master before this one could store its consumer offsets")
 	}
 	term := c.cfg.Journal.NewTerm(0)
 	defer c.cfg.Journal.Flush()

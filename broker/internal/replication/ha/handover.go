@@ -112,7 +112,7 @@ func (c *Controlled) drain(ctx context.Context, r *Role, successor int64) error 
 	if r.term.SetDraining(true) {
 		return nil
 	}
-	c.cfg.Log.Info("handing over: new requests wait for the next master", zap.Int32("epoch", r.Epoch))
+	c.cfg.Log.Info("handing over the master role: new requests wait for the next master", zap.Int32("epoch", r.Epoch))
 	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
 	quiet := 0

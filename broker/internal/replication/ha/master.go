@@ -110,7 +110,7 @@ func (m *Master) OpenPort() error {
 	keys := m.cfg.Conf()
 	l, err := netw.Listen(m.cfg.Net, joinHostPort(keys.BindAddress, max(0, int(keys.HaListenPort))))
 	if err != nil {
-		return fmt.Errorf("haListenPort: %w", err)
+		return fmt.Errorf("listen for slaves on haListenPort: %w", err)
 	}
 	m.port.Store(int32(l.Addr().(*net.TCPAddr).Port))
 	m.cfg.Store.Integrity.SetPeers(m.fetchRecords)

@@ -74,7 +74,7 @@ func (m *Master) fetch(ctx context.Context, addr string, from int64) ([]byte, er
 func (m *Master) callSlave(ctx context.Context, addr string, rc code.Request, request []byte) ([]byte, error) {
 	reply, err := cluster.Via(m.cfg.Client, fetchTimeout).Call(ctx, addr, cluster.Request{Code: rc, Body: request})
 	if err != nil {
-		return nil, fmt.Errorf("slave %s: %w", addr, err)
+		return nil, fmt.Errorf("send a request to slave %s: %w", addr, err)
 	}
 	return reply.Body, nil
 }

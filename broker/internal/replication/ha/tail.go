@@ -21,7 +21,7 @@ import (
 // tailRetry is the pause before the slaves that have not answered are asked again.
 const tailRetry = 250 * time.Millisecond
 
-var errFetchingTail = errors.New("after a power loss, fetching the end of the log from the slaves")
+var errFetchingTail = errors.New("after a power loss, this master is still fetching the end of the log from the slaves")
 
 // tailDoubt says why a master's log may lack records that its slaves have.
 type tailDoubt struct {
@@ -167,7 +167,7 @@ func (m *Master) copyTail(ctx context.Context, addr string) (outcome, err error)
 			return failure, nil
 		}
 		if failure := log.VerifyRecords(records, q.Offset); failure != nil {
-			return fmt.Errorf("slave %s: %w", addr, failure), nil
+			return fmt.Errorf("verify the CommitLog records from slave %s: %w", addr, failure), nil
 		}
 		if err := errors.Join(log.AppendRaw(q.Offset, records), log.Write()); err != nil {
 			return nil, err

@@ -206,7 +206,7 @@ func (m *Monitor) Trouble() error {
 	return m.blameDiskLocked(cmp.Or(m.exposed(), joinErr, m.verdict))
 }
 
-var errDrained = errors.New("its host is drained")
+var errDrained = errors.New("this replica's host is drained")
 
 // drained keeps clients away from a drained host, unless its replica has to be master.
 func (m *Monitor) drained() error {

@@ -67,10 +67,10 @@ type Service struct {
 func (s *Service) Admit(hours int64) error {
 	switch c := s.Config(); {
 	case c.ColdStorePath == "" && hours > int64(c.FileReservedTime):
-		return fmt.Errorf("without cold storage it cannot exceed fileReservedTime, which is %d hours",
+		return fmt.Errorf("without cold storage a topic's retention cannot exceed fileReservedTime, which is %d hours",
 			c.FileReservedTime)
 	case c.ColdStorePath != "" && hours > int64(c.ColdStoreMaxReserveTime):
-		return fmt.Errorf("it cannot exceed coldStoreMaxReserveTime, which is %d hours",
+		return fmt.Errorf("a topic's retention cannot exceed coldStoreMaxReserveTime, which is %d hours",
 			c.ColdStoreMaxReserveTime)
 	}
 	return s.Replication.RequireLevel(format.Level3)

@@ -114,10 +114,11 @@ func TestTheBrokersOwnQueuesStay(t *testing.T) {
 func TestRefusals(t *testing.T) {
 	f := start(t)
 	empty := func(topic string) error { _, err := f.service.Empty(topic); return err }
-	brokertest.Prints(t, "<nil> without cold storage it cannot exceed fileReservedTime, which is 72 hours",
+	brokertest.Prints(t,
+		"<nil> without cold storage a topic's retention cannot exceed fileReservedTime, which is 72 hours",
 		f.service.Admit(72), f.service.Admit(73))
 	f.Configure(func(c *conf.Broker) { c.ColdStorePath = "cold" })
-	brokertest.Prints(t, "<nil> it cannot exceed coldStoreMaxReserveTime, which is 8760 hours",
+	brokertest.Prints(t, "<nil> a topic's retention cannot exceed coldStoreMaxReserveTime, which is 8760 hours",
 		f.service.Admit(8760), f.service.Admit(8761))
 	brokertest.Refused(t, empty("missing"), code.TopicNotExist, "missing")
 	f.AckErr = errors.New("too few replicas")

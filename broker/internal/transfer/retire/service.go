@@ -235,7 +235,7 @@ func nextPlan(old plan, inTransit bool, want adminext.Retirement, self string) (
 	}
 	for _, heir := range want.Heirs {
 		if heir == "" || heir == self {
-			return next, fmt.Errorf("%q cannot take the messages of %s", heir, self)
+			return next, fmt.Errorf("%q cannot take the messages of %s: name another broker group", heir, self)
 		}
 		if !slices.Contains(next.Heirs, heir) {
 			next.Heirs = append(next.Heirs, heir)

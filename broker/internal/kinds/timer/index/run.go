@@ -129,7 +129,7 @@ func (r *run) block(i int, buf []Entry) ([]Entry, error) {
 		err = tablefile.Damagedf("the file has fewer than the expected %d bytes", r.Size)
 	}
 	if err != nil {
-		return buf[:0], fmt.Errorf("timer index %s at byte %d: %w", r.Name, at, err)
+		return buf[:0], fmt.Errorf("read the timer index %s at byte %d: %w", r.Name, at, err)
 	}
 	return buf, nil
 }
