@@ -102,7 +102,7 @@ func (f CompletionFunc[T]) Done(result *T, err error) { f(result, err) }
 
 var (
 	// ErrWouldBlock means that the operation must be repeated with Call.MayBlock set.
-	ErrWouldBlock = errors.New("the operation would block")
+	ErrWouldBlock = errors.New("the request is passed to a worker that may wait, because the operation would block")
 	// ErrColdRead is the ErrWouldBlock of an operation that has to read messages from the disk.
 	ErrColdRead = fmt.Errorf("%w on a disk read", ErrWouldBlock)
 	// ErrArchiveRead is the ErrColdRead of an operation that has to read from cold storage.

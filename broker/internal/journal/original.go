@@ -29,7 +29,7 @@ const (
 )
 
 // ErrLost is wrapped when a record will never be readable. Its service gives the message up.
-var ErrLost = errors.New("the message is lost")
+var ErrLost = errors.New("a delayed, half or POP message cannot be read for delivery, so the message is lost")
 
 var (
 	// ErrExpired is the ErrLost of a record that retention has deleted.
@@ -37,7 +37,8 @@ var (
 	// ErrDamaged is the ErrLost of a record that is damaged and was not repaired in time.
 	ErrDamaged = fmt.Errorf("%w: its record is damaged", ErrLost)
 
-	errAltered = errors.New("the message was read back, but its properties differ from those that were stored")
+	errAltered = errors.New("a timer or half message cannot be delivered: it was read from the CommitLog, " +
+		"but its properties differ from those that were stored")
 )
 
 // damage tracks the records that services could not read.

@@ -149,7 +149,8 @@ func (r *Reporter) Dismiss(s Selection) (list []adminext.Miss, _ error) {
 	if err != nil {
 		return nil, err
 	}
-	b.Log.Info("on request, the missed messages of a consumer group were dismissed and are no longer reported",
+	b.Log.Info("on request, the missed messages of a consumer group (expired or skipped before it received them) "+
+		"were dismissed and are no longer reported",
 		zap.String("group", s.Group), zap.String("topic", s.Topic), zap.Int("ranges", len(list)))
 	return list, nil
 }

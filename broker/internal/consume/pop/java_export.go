@@ -56,7 +56,8 @@ func (c *JavaConverter) ExportJava(s *store.Store, dir string) error {
 		}
 		for _, ck := range c.checkpoints(unordered) {
 			if err := c.appendCheckpoint(s, ck); err != nil {
-				return fmt.Errorf("export the POP leases of group %s in %s: %w", k.Group, k.Topic, err)
+				return fmt.Errorf("cannot export the unacknowledged POP messages of group %s in %s: %w",
+					k.Group, k.Topic, err)
 			}
 		}
 	}

@@ -43,7 +43,7 @@ func (a *adoption) begin(anew bool) error {
 	t, ok := a.state.lookup(a.name)
 	a.topicID = t.id
 	if !ok {
-		return errors.New("the topic was deleted while its messages were taken over for compaction")
+		return errors.New("the topic was deleted while its messages were copied to the compaction file; the copy ends")
 	}
 	return nil
 }
@@ -72,7 +72,8 @@ func (a *adoption) addQueue(q *queue.Queue) error {
 			err = a.offer(&v, true)
 		}
 		if err != nil {
-			return fmt.Errorf("take over the message at offset %d of queue %d: %w", offset, q.ID, err)
+			return fmt.Errorf("cannot copy the message at offset %d of queue %d to the compaction file: %w",
+				offset, q.ID, err)
 		}
 	}
 	return nil

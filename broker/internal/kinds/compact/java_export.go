@@ -76,7 +76,7 @@ func (c *JavaConverter) exportTopic(s *store.Store, fsys vfs.FS, name string) er
 		return commitTo(s)(decision{verb: verbStatus, topicID: t.id, status: st}.change(name))
 	}
 	if !t.complete {
-		return errors.New("the topic's existing messages are not all taken over for compaction yet; " +
+		return errors.New("cannot export a compacted topic whose messages are not all in the compaction file yet; " +
 			"run the broker as master first")
 	} else if t.status == exported {
 		if err := mark(ready); err != nil {

@@ -13,7 +13,8 @@ import (
 	"github.com/castor-mq/castor/store/queue"
 )
 
-var errStays = errors.New("the delayed message is not handed over to another broker group, and stays here")
+var errStays = errors.New("the delayed message is due too soon or no other broker group takes it, " +
+	"so it stays on this retiring broker until it is due")
 
 // HandOver implements kind.Service.HandOver. A level has a single cursor, so a message that stays holds up
 // those behind it until it is due.

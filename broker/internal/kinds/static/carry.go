@@ -263,7 +263,8 @@ func (s *Service) handOver(
 		if !precedes {
 			return reply, reply.Err()
 		} else if req.Header != nil {
-			return nil, errors.New("the receiving broker group has meanwhile stored a later message from this queue")
+			return nil, errors.New("a message for a moved queue of a static topic is not forwarded: " +
+				"the receiving broker group has meanwhile stored a later message from this queue")
 		}
 		if err := term.Confirm(); err != nil { // A successor may have sent the later message.
 			return nil, err

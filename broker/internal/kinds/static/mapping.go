@@ -70,7 +70,8 @@ func checkSuccessor(old, update *Mapping) error {
 		if len(after) == 0 {
 			if update.Epoch == old.Epoch {
 				//lint:ignore ST1005 The text is that of Apache RocketMQ.
-				return fmt.Errorf("Cannot accept equal epoch with null data for queue %d", id) //nolint:staticcheck
+				return fmt.Errorf("Cannot accept equal epoch with null data for queue %d: "+ //nolint:staticcheck
+					"a static topic's mapping needs a higher epoch to drop a queue", id)
 			}
 			continue
 		}

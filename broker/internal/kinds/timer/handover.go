@@ -57,7 +57,8 @@ func (s *scheduler) handOver(now instant, divert journal.Divert) (more bool, err
 			}
 		}
 		if failure != nil {
-			err = cmp.Or(err, fmt.Errorf("hand over the timer message at log offset %d: %w", e.Phy, failure))
+			err = cmp.Or(err, fmt.Errorf("cannot move the timer message at log offset %d to another broker group: %w",
+				e.Phy, failure))
 		}
 	}
 	s.offered = next

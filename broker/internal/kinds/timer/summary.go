@@ -148,7 +148,7 @@ func (s *summary) validate() error {
 		valid = valid && h != nil
 	}
 	if !valid || s.Owners == nil {
-		return errors.New("a field of the timers' saved totals is missing or out of range")
+		return errors.New("cannot load the saved counts of pending timer messages: a field is missing or out of range")
 	}
 	return nil
 }

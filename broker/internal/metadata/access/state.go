@@ -68,7 +68,7 @@ func (e entry) apply(c change, keys keyring) (entry, error) {
 			return e, nil
 		}
 	default:
-		return e, fmt.Errorf("unknown operation %.40q", c.Op)
+		return e, fmt.Errorf("unknown operation %.40q in a user or ACL change, which is not applied", c.Op)
 	}
 	u, err := e.user.Updated(c.UserInfo)
 	if err != nil {

@@ -34,8 +34,9 @@ func TestSnapshotKeepsUsersAndDeletions(t *testing.T) {
 	other := check.Must(open(t, conf.Auth{InitAuthenticationUser: rootJSON}, nil))
 	check.NoError(t, other.state.Decode(snapshot))
 	for text, want := range map[string]string{
-		`{`:                                "decode a change",
-		`{"op":"rename","username":"a"}`:   `change the user "a": unknown operation "rename"`,
+		`{`: "decode a change",
+		`{"op":"rename","username":"a"}`: `change the user "a": unknown operation "rename" ` +
+			"in a user or ACL change, which is not applied",
 		`{"op":"create","username":" a "}`: "a username has",
 	} {
 		expectError(t, other.state.Decode([]byte(text)), want)

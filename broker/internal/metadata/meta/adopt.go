@@ -61,7 +61,8 @@ func (c *Catalog) checkNews(n definition.News) (err error) {
 	badGroup := n.Kind == definition.Group && !sharesGroup(n.Name)
 	badTopic := n.Kind == definition.Topic && len(n.Name) > MaxNameLen
 	if badGroup || badTopic {
-		return errors.New("the name is reserved or too long, and cannot be shared between broker groups")
+		return errors.New("a consumer group with a reserved name, or a topic or group with too long a name, " +
+			"cannot be shared between broker groups, and is not copied here")
 	}
 	for _, e := range n.Entries {
 		if e.Part == definition.Head && n.Kind == definition.Group {
@@ -182,7 +183,8 @@ func (c *Catalog) conform(f *definition.Family, t *body.TopicConfig) (*body.Topi
 	want, _ := decodeTopic(head)
 	have := topicDefinition{t.Attributes, c.QueueMapping(t.TopicName) != nil}
 	if have.kind() != want.kind() && c.holders(f) != nil {
-		return nil, fmt.Errorf("it is %s here, and %s for the cluster; delete it on one side", have.kind(), want.kind())
+		return nil, fmt.Errorf("the topic is not synchronized between broker groups: "+
+			"it is %s here, and %s for the cluster; delete it on one side", have.kind(), want.kind())
 	}
 	if !head.Decided() || have.kind() != want.kind() || maps.Equal(have.Attributes, want.Attributes) {
 		return nil, nil
@@ -191,7 +193,7 @@ func (c *Catalog) conform(f *definition.Family, t *body.TopicConfig) (*body.Topi
 	next.Attributes = map[string]string{}
 	maps.Copy(next.Attributes, want.Attributes)
 	if err := errors.Join(c.checkCompaction(&next), c.checkReserve(t, &next)); err != nil {
-		return nil, fmt.Errorf("the topic cannot have the cluster's attributes here: %w", err)
+		return nil, fmt.Errorf("the topic cannot have the same attributes on this broker as on the others: %w", err)
 	}
 	return &next, nil
 }

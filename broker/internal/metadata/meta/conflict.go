@@ -37,7 +37,8 @@ func (c *Catalog) conflict(f *definition.Family) string {
 	}
 	next, err := c.conform(f, t)
 	if next != nil && c.holders(f) != nil {
-		err = errors.New("its attributes differ from the cluster's; set them again with updateTopic")
+		err = errors.New("the topic has data here, so it is not synchronized with the other broker groups: " +
+			"its attributes differ from the cluster's; set them again with updateTopic")
 	}
 	if err != nil {
 		return fmt.Sprintf("topic %q: %v", f.Name, err)

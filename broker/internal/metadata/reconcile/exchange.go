@@ -24,10 +24,12 @@ const loggedNames = 50
 
 // errCatchingUp puts off the exchange with a returning group until that group announces that it
 // serves clients.
-var errCatchingUp = errors.New("the other broker group is still catching up on definitions")
+var errCatchingUp = errors.New("the synchronization of topics, consumer groups and users is put off: " +
+	"the other broker group is still catching up on them")
 
 // errRefusal marks an answer that this broker does not accept.
-var errRefusal = errors.New("the other broker group's answer is refused in the exchange of definitions")
+var errRefusal = errors.New("topics, consumer groups and users are not copied from another broker group, " +
+	"because its answer is refused")
 
 // exchange tells a group this broker's root, and fetches the entries that this broker lacks. A
 // master adopts them. Any other replica applies them to its users in memory.
@@ -218,7 +220,8 @@ func (s *Service) fetch(
 		q.From = a.Next
 	}
 	if !proven && slices.ContainsFunc(news, func(n definition.News) bool { return n.Kind == definition.User }) {
-		return nil, fmt.Errorf("%w: it has users, and that group has not proved that it belongs to the cluster",
+		return nil, fmt.Errorf("%w: it has users, and that group has not proved that it belongs to the cluster "+
+			"(by authentication or the cluster secret)",
 			errRefusal)
 	}
 	return news, nil
@@ -244,7 +247,7 @@ func (s *Service) adopt(term *journal.Term, from string, news []definition.News)
 				return err
 			}
 			failure = errors.Join(failure, err)
-			s.deps.Log.Info("definitions were adopted from another broker group",
+			s.deps.Log.Info("topic, consumer group or user definitions were adopted from another broker group",
 				append(about, zap.String("from", from), zap.Error(err))...)
 		}
 	}

@@ -132,7 +132,8 @@ func (e envelope) wrap(message any, request []byte) []byte {
 func (e envelope) unwrap(data, request []byte, message any) (err error) {
 	switch {
 	case len(data) == 0 || data[0] > sealed:
-		return errors.New("the body of EXCHANGE_DEFINITIONS is malformed")
+		return errors.New("the body of EXCHANGE_DEFINITIONS, by which brokers synchronize topics, groups and users, " +
+			"is malformed and ignored")
 	case (data[0] == sealed) != (e.key != nil):
 		return errOtherKey
 	}
@@ -145,7 +146,8 @@ func (e envelope) unwrap(data, request []byte, message any) (err error) {
 		data, a.Entries, _ = bytes.Cut(data, []byte("\n"))
 	}
 	if err := json.Unmarshal(data, message); err != nil {
-		return fmt.Errorf("the body of EXCHANGE_DEFINITIONS is malformed: %w", err)
+		return fmt.Errorf("cannot read another broker's topic, group and user metadata: "+
+			"the body of EXCHANGE_DEFINITIONS is malformed: %w", err)
 	}
 	return nil
 }

@@ -35,7 +35,8 @@ func compareNames(req *request, listenerNames string) mismatch {
 // warnOfNamesLocked logs a mismatch when it arises or changes.
 func (s *nameServer) warnOfNamesLocked(now mismatch) {
 	if now.ignored != "" && now.ignored != s.mismatch.ignored {
-		s.log.Warn("this name server ignores named addresses: it must be a current Castor name server "+
+		s.log.Warn("this name server gives no client this broker's addresses for other networks, "+
+			"as it ignores named addresses: it must be a current Castor name server "+
 			"with their names in namedListeners", zap.String("names", now.ignored))
 	}
 	if now.missing != "" && now.missing != s.mismatch.missing {

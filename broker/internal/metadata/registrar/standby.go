@@ -84,7 +84,8 @@ func (s *nameServer) syncStandby() {
 		state.current = err == nil
 		state.version = version
 		if err != nil && s.r.ctx.Err() == nil {
-			s.log.Warn("the standby route could not be registered with a name server; retrying with the next heartbeat",
+			s.log.Warn("the standby route, by which producers retry at this replica when the master is unreachable, "+
+				"could not be registered with a name server; retrying with the next heartbeat",
 				zap.Error(err))
 		}
 	case !state.chosen && state.registered && age >= standbyLinger:

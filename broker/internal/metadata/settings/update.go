@@ -31,7 +31,7 @@ func (s *Service) Update(text []byte) (conf.Outcome, error) {
 	}
 	if s.isNewcomer() {
 		return conf.Outcome{}, s.unavailable(
-			errors.New("this replica is empty, and has not joined the broker group yet"))
+			errors.New("the update is refused: this replica is empty, and has not joined the broker group yet"))
 	}
 	if !s.usesRows() {
 		return s.updateAlone(text, command)

@@ -47,9 +47,9 @@ var heldTopics = []string{
 }
 
 var (
-	errTooSlow = errors.New("the search has run out of time")
-	errTooMany = errors.New("too many messages have this key")
-	errDamaged = errors.New("a record of a message is damaged")
+	errTooSlow = errors.New("the search for messages has run out of time, so its result may be incomplete")
+	errTooMany = errors.New("too many messages have this key, so the search reads only some of them")
+	errDamaged = errors.New("the search leaves out a message whose CommitLog record is damaged")
 	errDropped = errors.New("the key index lacks entries until the broker restarts, because its disk has failed")
 )
 

@@ -23,7 +23,7 @@ const (
 )
 
 // errEnd means that there is no intact entry at a position, which ends the side log.
-var errEnd = errors.New("no further intact entry in the acting master's log of consumer progress")
+var errEnd = errors.New("normal end of reading the acting master's log of consumer offsets; any torn entry is ignored")
 
 type entry struct {
 	kind   entryKind

@@ -122,7 +122,7 @@ func (w *Watch) load() (last saved, _ error) {
 		return last, err
 	}
 	if !believable(last.FormerMs) || !believable(last.ExpiryMs) {
-		return last, errors.New("the file holds no valid time for the broker group's clock")
+		return last, errors.New("the time saved for message expiry is out of range, and is ignored")
 	}
 	return last, nil
 }

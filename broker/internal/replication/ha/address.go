@@ -69,9 +69,11 @@ func (c *Controlled) watchAddress(ctx context.Context) error {
 		failing = err != nil
 		switch before := c.address.Swap(&found); {
 		case found.Here && !before.Here:
-			c.cfg.Log.Info("this host has the IP of groupAddress", zap.String("address", groupAddress))
+			c.cfg.Log.Info("this host has the IP of groupAddress (the broker group's floating IP), "+
+				"so the controllers will try to make this replica master", zap.String("address", groupAddress))
 		case before.Here && !found.Here && found.Known:
-			c.cfg.Log.Info("this host no longer has the IP of groupAddress", zap.String("address", groupAddress))
+			c.cfg.Log.Info("this host no longer has the IP of groupAddress (the broker group's floating IP), "+
+				"so the controllers no longer prefer this replica as master", zap.String("address", groupAddress))
 		}
 	}
 	return nil

@@ -72,7 +72,7 @@ func (c *Controlled) checkMinimum(now time.Time) error {
 	case !c.cfg.Store.Forked() && a.snapshots == 0 && now.Sub(a.since) >= asideDelay:
 		if err := c.beginAsideLocked(r); err != nil {
 			c.cfg.Log.Error("too few replicas are in sync, and this master cannot keep consumer offsets "+
-				"outside the CommitLog; retrying", zap.Error(err))
+				"outside the CommitLog, so consumers' progress cannot be confirmed; retrying", zap.Error(err))
 			a.since = now.Add(actingPause)
 		}
 	}
@@ -81,7 +81,8 @@ func (c *Controlled) checkMinimum(now time.Time) error {
 
 func (c *Controlled) beginAsideLocked(r *Role) error {
 	if java, err := c.cfg.Store.JavaImportDeferred(); java || err != nil {
-		return errors.Join(errors.New("the state of the Java master is not imported yet"), err)
+		return errors.Join(errors.New("consumer offsets cannot be saved locally yet: "+
+			"the state of the Java master is not imported into this store"), err)
 	}
 	next := c.enter(&Role{Role: r.Role, IsMaster: true, Aside: true})
 	r.term.Stop()

@@ -52,7 +52,8 @@ func (m *Master) watchActing(ctx context.Context) error {
 	return nil
 }
 
-var errReplay = errors.New("write the consumer progress that was kept outside the CommitLog into it")
+var errReplay = errors.New("cannot write to the CommitLog the consumer progress " +
+	"that was saved while the master was away or lacked in-sync replicas")
 
 func (m *Master) takeOverFromSlaves(ctx context.Context) error {
 	group, err := m.members(ctx)

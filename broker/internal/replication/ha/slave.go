@@ -170,7 +170,8 @@ func (s *Slave) unfollow() {
 		return
 	}
 	if err := s.follower.Stop(); err != nil {
-		s.cfg.Log.Error("replication from the master has failed", zap.Error(err))
+		s.cfg.Log.Error("replication from the master has failed; it restarts when this slave next follows a master",
+			zap.Error(err))
 	}
 	s.follower = nil
 }

@@ -109,7 +109,8 @@ func (m *Master) RecoverTail(ctx context.Context) error {
 		reason := fmt.Errorf("acknowledged messages after log offset %d may be missing since a power loss (%w); "+
 			"if a slave has them, make it master, or empty its store to accept the loss", st.Log.End(), err)
 		m.doubt.Store(&tailDoubt{reason, max(search.expected, len(search.outcomes))})
-		m.cfg.Log.Error("this master serves without having compared its log with every slave's", zap.Error(reason))
+		m.cfg.Log.Error("this master serves without having compared its log with every slave's, "+
+			"so it may lack messages that a slave has", zap.Error(reason))
 	}
 	return st.SetSound()
 }
@@ -121,7 +122,8 @@ func (m *Master) searchTail(ctx context.Context, wait bool) (*tailSearch, error)
 	s := &tailSearch{expected: max(expectedSlaves(keys), len(m.followers)), outcomes: map[int64]error{}}
 	for id := range m.followers {
 		if id < replica.FirstJavaID {
-			s.outcomes[id] = fmt.Errorf("slave %d followed this master, and no name server lists it", id)
+			s.outcomes[id] = fmt.Errorf("slave %d followed this master, and no name server lists it, "+
+				"so its log cannot be checked for messages that the master lost", id)
 		}
 	}
 	deadline := time.Now().Add(millis(keys.SlaveTailWaitMillis))

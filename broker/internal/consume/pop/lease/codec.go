@@ -7,7 +7,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/codec"
 )
 
-var errMalformed = errors.New("malformed POP state")
+var errMalformed = errors.New("cannot load the broker's record of unacknowledged POP messages: malformed POP state")
 
 // coder either appends values to data or reads them from in, so that one function defines both
 // directions of a format.

@@ -46,7 +46,8 @@ func (t *Table) Decode(data []byte) error {
 	next.copyLimit = t.copyLimit
 	if len(data) > 0 {
 		if data[0] != snapshotVersion && data[0] != linesVersion {
-			return fmt.Errorf("POP state of unknown version %d", data[0])
+			return fmt.Errorf("cannot load the broker's snapshot of unacknowledged POP messages: "+
+				"POP state of unknown version %d", data[0])
 		}
 		c := newDecoder(data[1:])
 		next.code(&c, data[0])

@@ -139,7 +139,8 @@ func (m *master) checkConfig(ctx context.Context) error {
 	m.keys, err = conf.ParseProperties(text)
 	for _, p := range m.keys {
 		if want, ok := own[p.Key]; ok && p.Value != want {
-			return fmt.Errorf("%s is %.32q on the Java master and %q here", p.Key, p.Value, want)
+			return fmt.Errorf("cannot replicate while a setting differs: %s is %.32q on the Java master and %q here",
+				p.Key, p.Value, want)
 		}
 	}
 	return err
