@@ -224,15 +224,15 @@ func (s *Store) applyState(at int64, v *message.View) error {
 			s.Queues.Remove(topic, end)
 		}
 	}); err != nil {
-		return fmt.Errorf("apply the state record at %d: %w", at, err)
+		return fmt.Errorf("dispatch cannot get past the metadata change at commit log offset %d: %w", at, err)
 	}
 	if at >= s.dispatcher.queuesFrom {
 		if err := s.eachUnitList(v.Body(), at, s.putUnits); err != nil {
-			return fmt.Errorf("apply the state record at %d: %w", at, err)
+			return fmt.Errorf("dispatch cannot get past the metadata change at commit log offset %d: %w", at, err)
 		}
 	}
 	if err := s.State.Apply(v.Body(), end, v.StoreTimestamp()); err != nil {
-		return fmt.Errorf("apply the state record at %d: %w", at, err)
+		return fmt.Errorf("dispatch cannot get past the metadata change at commit log offset %d: %w", at, err)
 	}
 	if state.StartsWith(v.Body(), state.KindLogExpiredPut) {
 		s.Pins.Retention.Send()

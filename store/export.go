@@ -36,12 +36,14 @@ func Export(cfg Config, fsys vfs.FS, log *zap.Logger, dir string) error {
 			zap.Int64("below", s.Log.Min()))
 	}
 	if hidden := s.State.HiddenTopics(); len(hidden) > 0 {
-		log.Warn("a Java broker shows the expired and emptied messages of these topics again",
+		log.Warn("after this export, a Java broker shows the expired and emptied messages of these topics again: "+
+			"Castor only hides messages that passed their topic's retention or that an operator cleared",
 			zap.Strings("topics", hidden))
 	}
 	for _, t := range s.State.Topics() {
 		if rocketmq.IsProtected(t.Attributes) {
-			log.Warn("a Java broker does not protect this topic against deletion", zap.String("topic", t.TopicName))
+			log.Warn("after this export, a Java broker does not protect this topic against deletion, as Castor did",
+				zap.String("topic", t.TopicName))
 		}
 	}
 	if s.tracked.Suspended.Load() {

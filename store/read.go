@@ -88,7 +88,7 @@ type Plan struct {
 }
 
 // ErrCold means that the read needs the disk: repeat it where that is allowed.
-var ErrCold = errors.New("store: the messages are not in memory")
+var ErrCold = errors.New("store: the read must be repeated in the background, as the messages are not in memory")
 
 // Read looks for messages in q from offset on and says in p what to send and where to go on. With hot it fails with ErrCold
 // rather than touch the disk.

@@ -178,7 +178,8 @@ func (s *Store) eachUnitList(record []byte, at int64, f func(q *queue.Queue, fir
 		}
 		q := s.Queues.GetOrCreate(strings.Clone(c.Topic), c.QueueID)
 		if q == nil || c.Kind != state.KindQueueUnits || c.Offset < 0 {
-			return fmt.Errorf("%w: cannot apply %v for queue %d of %q", state.ErrMalformed, c.Kind, c.QueueID, c.Topic)
+			return fmt.Errorf("%w commit log record: cannot add its consume queue entries (%v) to queue %d of %q",
+				state.ErrMalformed, c.Kind, c.QueueID, c.Topic)
 		}
 		f(q, c.Offset, list)
 		return nil

@@ -108,7 +108,8 @@ var (
 	// ErrConfirmed means that what was to be cut off is confirmed.
 	ErrConfirmed = errors.New("store: confirmed records cannot be truncated")
 	// ErrJoining means that the log of a replica does not reach yet what has been installed with it; see Install.
-	ErrJoining = errors.New("store: this replica's commit log has not caught up with its metadata")
+	ErrJoining = errors.New("store: this replica cannot be master yet: " +
+		"its commit log has not caught up with its metadata, which came from a snapshot")
 	// ErrDiskFull means that the disk is fuller than diskSpaceWarningLevelRatio.
 	ErrDiskFull = errors.New("store: disk full")
 )
@@ -353,12 +354,15 @@ func (s *Store) Writeable() error {
 }
 
 var (
-	errRoomKept = fmt.Errorf("%w: this broker or its replicas need their last room to free pinned segments", ErrDiskFull)
+	errRoomKept = fmt.Errorf("%w: writes are refused, as this broker or its replicas need their last room "+
+		"to copy pending timer and half messages out of old segments before deleting those", ErrDiskFull)
 
-	errIncomplete = errors.New("the log lacks pending timers or open transactions until the master has copied them")
-	errStalled    = errors.New("the disk hangs")
-	errDamaged    = errors.New("the log is damaged")
-	errJoining    = errors.New("this replica's commit log has not yet caught up with its metadata")
+	errIncomplete = errors.New("this replica should not be master: its log lacks pending timers or open transactions " +
+		"until the master has copied them forward from older segments")
+	errStalled = errors.New("the disk hangs on commit log writes, so this broker reports itself unhealthy")
+	errDamaged = errors.New("the log is damaged")
+	errJoining = errors.New("this replica's commit log has not yet caught up with its metadata, " +
+		"which came from a snapshot, so it cannot be master")
 )
 
 // Ill tells why this store should be nobody's master while others can, nil if nothing is wrong. It costs next to nothing.

@@ -355,7 +355,8 @@ func (l *Log) closeDeleted(now time.Time) {
 	l.list.Unlock()
 	for _, d := range old {
 		if err := d.s.close(); err != nil {
-			l.log.Warn("a deleted segment could not be closed", zap.Error(err))
+			l.log.Warn("a deleted segment could not be closed; its disk space may stay in use until a restart",
+				zap.Error(err))
 		}
 	}
 }

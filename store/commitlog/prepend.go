@@ -21,7 +21,8 @@ const prependSyncBytes = 8 << 20
 func (l *Log) Prepend(base int64, fill func(io.Writer) error) error {
 	first := l.all()[0]
 	if base < 0 || base+l.cfg.SegmentSize != first.base {
-		return fmt.Errorf("%w: a segment at %d does not precede %d", ErrRange, base, first.base)
+		return fmt.Errorf("%w: cannot restore the older segment at %d, which does not end at the log's start, %d",
+			ErrRange, base, first.base)
 	}
 	path := filepath.Join(l.cfg.Folders.Candidates(base, l.cfg.SegmentSize)[0], fileName(base))
 	temp := path + ".fetched" + vfs.TempSuffix // A Reset may allocate the same segment meanwhile.

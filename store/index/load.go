@@ -132,7 +132,8 @@ func (x *Index) readHeader(f *file) error {
 		return err
 	}
 	if last := decodeEntry(b[:]); last.phy != h.EndPhy {
-		return fmt.Errorf("the file's header ends at log offset %d, but its last entry at %d", h.EndPhy, last.phy)
+		return fmt.Errorf("this key index file must be rebuilt: its header ends at log offset %d, "+
+			"but its last entry at %d", h.EndPhy, last.phy)
 	}
 	return nil
 }

@@ -36,7 +36,7 @@ func (x *Index) Query(topic, key string, max int, begin, end int64, found func(p
 		if hdr.Count > 1 && hdr.BeginTime <= q.end && hdr.EndTime >= q.begin {
 			e := q.search(files[i], hdr, newest)
 			if e != nil && !errors.Is(e, fs.ErrClosed) { // Closed: removed since the list was taken.
-				err = errors.Join(err, fmt.Errorf("key index: %s: %w", files[i].path, e))
+				err = errors.Join(err, fmt.Errorf("key index: the query by key cannot search %s: %w", files[i].path, e))
 			}
 		}
 		if hdr.BeginTime < q.begin {

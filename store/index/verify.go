@@ -134,7 +134,8 @@ func (x *Index) Verify(logMin int64, pace func(bytes int) bool) (intact bool) {
 	for i := 0; i < len(files) && intact; i++ {
 		err := x.verifyFile(files[i], pace)
 		if errors.Is(err, ErrDamaged) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.EIO) {
-			x.log.Warn("a file of the key index is damaged; check the disk",
+			x.log.Warn("a file of the key index is damaged; check the disk. Key queries may miss messages until the "+
+				"broker has rebuilt it",
 				zap.String("file", files[i].path), zap.Error(err))
 			x.io.Lock()
 			x.faults = append(x.faults, fault{files[i].number(), math.MaxInt64})

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 )
 
-var errUnflushed = errors.New("older entries cannot be restored: the queue's files are not written yet")
+var errUnflushed = errors.New("the entries of messages in cold storage cannot be restored until the queue is flushed")
 
 // Run collects consecutive units of one queue for Prepend.
 type Run struct {

@@ -59,7 +59,7 @@ var (
 	// ErrTaken is returned by Put when another message has the offset.
 	ErrTaken = errors.New("consume queue: another message already has this offset")
 	// ErrOffset is returned by Put for an offset that no queue can have reached.
-	ErrOffset = errors.New("consume queue: impossible offset")
+	ErrOffset = errors.New("consume queue: a damaged entry is not added, as it has an impossible offset")
 )
 
 const (
@@ -354,5 +354,5 @@ func (q *Queue) wrap(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("consume queue %s: %w", q.key(), err)
+	return fmt.Errorf("cannot read or write consume queue %s: %w", q.key(), err)
 }

@@ -20,8 +20,10 @@ const (
 )
 
 var (
-	errSummaryDamaged = errors.New("the consume queues' summary is damaged or has an unknown format")
-	errSummaryStale   = errors.New("the store has changed since the summary was written")
+	errSummaryDamaged = errors.New("castor.queues, a cache of queue offsets that only speeds up a start, " +
+		"is damaged or has an unknown format")
+	errSummaryStale = errors.New("castor.queues, a cache of queue offsets that only speeds up a start, " +
+		"is outdated: the store has changed since it was written")
 )
 
 // summary is the content of the file. See SummaryFile.

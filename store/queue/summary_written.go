@@ -103,7 +103,7 @@ func (s *Set) dropWritten() error {
 		return nil
 	}
 	if err := layout.IgnoreMissing(s.fs.Remove(s.summary.path + writtenSuffix)); err != nil {
-		return fmt.Errorf("remove the list of written consume queues: %w", err)
+		return fmt.Errorf("cannot save the consume queues: remove the outdated list of changed topics: %w", err)
 	}
 	w.absent = true
 	return nil

@@ -20,7 +20,7 @@ var (
 	// errDamaged is the error of a block that fails its checksum, in a set without a Mender.
 	errDamaged = errors.New("the queue's entries do not match their checksum")
 	// errUnmended wraps the error of a Mender, which usually waits for a repair of the log.
-	errUnmended = errors.New("the queue's entries cannot be verified yet")
+	errUnmended = errors.New("some entries are unreadable until they can be verified against the commit log")
 )
 
 // Mender compares the units in the files with the log.

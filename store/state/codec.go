@@ -18,7 +18,7 @@ const bodyVersion = 1
 
 // ErrNewer is wrapped by the errors about records, snapshots and files that a newer release wrote. Going on without them
 // would make this replica differ from the others.
-var ErrNewer = errors.New("written by a newer release")
+var ErrNewer = errors.New("this broker cannot read data written by a newer release")
 
 // ErrMalformed is wrapped by the errors about bytes that no release writes.
 var ErrMalformed = errors.New("malformed")
@@ -81,10 +81,10 @@ type reader struct {
 func (r *reader) next(c *Change) (bool, error) {
 	if r.pos == 0 {
 		if len(r.body) == 0 {
-			return false, fmt.Errorf("state record: %w: empty", ErrMalformed)
+			return false, fmt.Errorf("cannot decode a metadata record of the commit log: %w: empty", ErrMalformed)
 		}
 		if v := r.body[0]; v != bodyVersion {
-			return false, fmt.Errorf("state record: version %d, but this release knows only %d: %w",
+			return false, fmt.Errorf("metadata record: version %d, but this release knows only %d: %w",
 				v, bodyVersion, ErrNewer)
 		}
 		r.pos = 1
@@ -94,11 +94,11 @@ func (r *reader) next(c *Change) (bool, error) {
 	}
 	size, n := binary.Uvarint(r.body[r.pos:])
 	if n <= 0 || size > uint64(len(r.body)-r.pos-n) {
-		return false, fmt.Errorf("state record: %w: length of the change at byte %d", ErrMalformed, r.pos)
+		return false, fmt.Errorf("metadata record: %w: length of the change at byte %d", ErrMalformed, r.pos)
 	}
 	start := r.pos + n
 	if err := decodeChange(r.body[start:start+int(size)], c); err != nil {
-		return false, fmt.Errorf("state record: change at byte %d: %w", r.pos, err)
+		return false, fmt.Errorf("cannot decode a metadata record of the commit log: change at byte %d: %w", r.pos, err)
 	}
 	r.pos = start + int(size)
 	return true, nil

@@ -100,7 +100,7 @@ func (db *DB) explain(operation string, err error) error {
 	if damage, ok := errors.AsType[tablefile.Damage](err); ok && !errors.Is(err, vfs.ErrSyncFailed) {
 		return &DamagedError{db.file.Path, damage.Cause.Error(), nil}
 	}
-	return fmt.Errorf("%s state: %w", operation, err)
+	return fmt.Errorf("cannot %s state.db, the broker's metadata file: %w", operation, err)
 }
 
 // load replaces the tables with the content of the file. An error leaves them as they were.

@@ -173,7 +173,7 @@ func (im *importer) file(f *javaFile) (string, error) {
 }
 
 // errEmpty is a file that Java created and had not written when it ended.
-var errEmpty = errors.New("the Java broker has left an empty file")
+var errEmpty = errors.New("the Java broker has left an empty file in place of this configuration, so it is skipped")
 
 func isAbsent(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, errEmpty) }
 

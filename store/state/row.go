@@ -21,7 +21,8 @@ func decodeRow(data []byte, c *Change) error {
 		return err
 	}
 	if !c.Kind.isRow() {
-		return fmt.Errorf("%w: %v is not a kind of row that state.db holds", ErrMalformed, c.Kind)
+		return fmt.Errorf("cannot load the metadata: %w: %v is not a kind of row that state.db holds",
+			ErrMalformed, c.Kind)
 	}
 	return nil
 }

@@ -33,7 +33,7 @@ const (
 )
 
 // ErrSnapshot is wrapped by Restore's errors about what it read.
-var ErrSnapshot = errors.New("unusable state snapshot")
+var ErrSnapshot = errors.New("the received copy of the metadata (state.db) cannot be installed")
 
 // Snapshot writes the last committed copy of the state to w and returns its applied offset. Commits and Apply go on
 // meanwhile.
@@ -164,7 +164,7 @@ func (s *snapshotReader) expect(field string, want []byte, extra int) {
 	got, err := io.ReadAll(io.LimitReader(s.in, int64(len(want)+extra)))
 	s.check(err)
 	if !bytes.Equal(got, want) {
-		s.check(fmt.Errorf("its %s is [%x] instead of [%x]", field, got, want))
+		s.check(fmt.Errorf("the snapshot's data is damaged: its %s is [%x] instead of [%x]", field, got, want))
 	}
 }
 

@@ -12,7 +12,8 @@ import (
 const distrustFile = "castor.distrusted"
 
 // ErrDistrusted is wrapped by the errors that name a file which the store cannot rebuild.
-var ErrDistrusted = errors.New("the commit log cannot rebuild this file, so it must be replaced or given up")
+var ErrDistrusted = errors.New("the commit log cannot rebuild this file, " +
+	"so the store does not serve until the file is restored or its loss is accepted")
 
 // Remedy is for a store that no master can replace.
 const Remedy = "restore the file or a backup, or give up what it held with `castor store accept-loss -c FILE`"
@@ -36,7 +37,8 @@ func (d *Dir) Rebuild(path string, cause error, reflects, logStart int64) error 
 
 // Outdated returns the cause for Rebuild of a file that reflects less of the log than it once did.
 func Outdated(reflects, wanted int64) error {
-	return fmt.Errorf("lost or outdated: the file reflects the log up to offset %d, not %d", reflects, wanted)
+	return fmt.Errorf("lost or outdated: the file reflects the log up to offset %d, not %d, "+
+		"and must be rebuilt or restored", reflects, wanted)
 }
 
 // Distrust reports that the file at path is lost, outdated or damaged, and that the log does not

@@ -73,7 +73,8 @@ func (s *Set) readManifest() (manifest, error) {
 	if isLost(err) || m == nil { // Each projection then counts only as far as its own files say.
 		return manifest{}, nil
 	} else if err != nil {
-		return nil, fmt.Errorf("read %s: %w", s.manifestPath(), err)
+		return nil, fmt.Errorf("cannot load saved state such as timers and transactions: read %s: %w",
+			s.manifestPath(), err)
 	}
 	return m, nil
 }

@@ -104,7 +104,8 @@ func (r *Recovery) recreateSegments(folders *logdir.Set, applied int64) error {
 		if err == nil && info.Size() >= size && !lacksRecords() {
 			continue
 		}
-		r.damage[base] = fmt.Errorf("%s was missing, truncated or empty", path)
+		r.damage[base] = fmt.Errorf("commit log segment %s was missing, truncated or empty, "+
+			"so its messages are unreadable until repaired", path)
 		// The mark may already stand for damage in a later segment.
 		r.Checkpoint.Damaged.Store(max(r.Checkpoint.Damaged.Load(), base+1))
 		if !r.Fresh { // RecoverLog marks a store without a checkpoint as torn.
@@ -113,7 +114,7 @@ func (r *Recovery) recreateSegments(folders *logdir.Set, applied int64) error {
 			}
 		}
 		if err := r.fillUp(path, size); err != nil {
-			return fmt.Errorf("%w, and cannot be created again: %w", r.damage[base], err)
+			return fmt.Errorf("%w; recovery stops, as the segment cannot be created again: %w", r.damage[base], err)
 		}
 	}
 	return nil

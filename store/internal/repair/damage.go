@@ -160,7 +160,7 @@ func (r *Repairer) ReadBelow(buf []byte, offset int64, limit int, end int64) ([]
 	for limit = int(min(int64(limit), end-offset)); ; limit /= 8 {
 		out, _, err := r.verified(buf, offset, limit)
 		if err == nil && len(out) == 0 {
-			return nil, fmt.Errorf("the commit log has been truncated at offset %d", offset)
+			return nil, fmt.Errorf("cannot read offset %d: the commit log has been truncated meanwhile", offset)
 		}
 		if err == nil {
 			return out, nil

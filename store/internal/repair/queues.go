@@ -63,7 +63,8 @@ func (m *QueueMender) Confirms(q *queue.Queue, offset int64, u queue.Unit) bool 
 // Mend implements queue.Mender.
 func (m *QueueMender) Mend(q *queue.Queue, b *queue.Block) error {
 	if m.Log.Suspended.Load() {
-		return fmt.Errorf("queue offset %d cannot be verified before the commit log is replayed", b.First)
+		return fmt.Errorf("the check of queue offset %d waits until the damaged commit log is repaired and replayed",
+			b.First)
 	}
 	before := slices.Clone(b.Units)
 	confirmed := make([]bool, len(b.Units))

@@ -65,7 +65,7 @@ func (in *reader) projections(set *projections.Set, install bool) error {
 	for name := string(in.chunk()); name != ""; name = string(in.chunk()) {
 		p := set.Find(name)
 		if p == nil {
-			in.fail(fmt.Errorf("it holds the state %.64q, which this broker does not know", name))
+			in.fail(fmt.Errorf("the snapshot holds data of the feature %.64q, which this broker does not know", name))
 			break
 		}
 		applied := in.int64()

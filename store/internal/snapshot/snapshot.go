@@ -42,7 +42,7 @@ const snapshotMagic = "castorsn"
 const presetEvery = 1000
 
 // ErrUnusable means that what should be a snapshot is none, or is damaged.
-var ErrUnusable = errors.New("store: unusable snapshot")
+var ErrUnusable = errors.New("store: the snapshot from the master or a backup is unusable, and is not installed")
 
 // Write writes the snapshot for a log that begins at base, and returns the offset of its state.
 func Write(w io.Writer, files *derived.Files, base int64) (applied int64, err error) {
@@ -73,8 +73,8 @@ func Write(w io.Writer, files *derived.Files, base int64) (applied int64, err er
 	}
 	applied, err = files.DB.Snapshot(w)
 	if err == nil && applied < base {
-		err = fmt.Errorf("snapshot: the metadata is as of offset %d, before the start of the commit log at %d",
-			applied, base)
+		err = fmt.Errorf("cannot write the store's snapshot for a replica or a backup: "+
+			"the metadata is as of offset %d, before the start of the commit log at %d", applied, base)
 	}
 	return applied, err
 }
@@ -97,7 +97,8 @@ func Check(r io.Reader, files *derived.Files) (base int64, err error) {
 	applied, err := state.CheckSnapshot(in.r)
 	in.fail(err)
 	if applied < base {
-		in.fail(fmt.Errorf("the metadata is as of offset %d, before the start of the commit log at %d", applied, base))
+		in.fail(fmt.Errorf("the snapshot's metadata is as of offset %d, before the start of the commit log at %d",
+			applied, base))
 	}
 	return base, in.err
 }

@@ -95,7 +95,7 @@ func Count(v *message.View, props *Props) int64 {
 }
 
 // ErrForeign means that a unit leads to a record which is not its message.
-var ErrForeign = errors.New("the consume queue entry points to the record of another message")
+var ErrForeign = errors.New("cannot read the message: its consume queue entry points to the record of another message")
 
 // Holds reports whether a record is the message at an offset of a queue or of an LMQ.
 func Holds(v *message.View, q *queue.Queue, offset int64) (holds bool) {
