@@ -50,7 +50,7 @@ func CheckResource(text string) error {
 	case kind == "topic" || kind == "group":
 		err = CheckName(name)
 	case kind != "user" && strings.ContainsFunc(name, isSeparator):
-		err = fmt.Errorf("%.300q is not one name", name)
+		err = fmt.Errorf("%.300q is not one name of an ACL resource, because it contains a separator", name)
 	}
 	if err != nil {
 		return fmt.Errorf("%.300q can match nothing: %w", text, err)

@@ -60,7 +60,7 @@ func Profile(getenv func(string) string, args []string) (variables map[string]st
 	}
 	variables, doubts, err = readProfile(path, getenv("HOME"))
 	if err != nil {
-		return nil, nil, fmt.Errorf("read the profile: %w", err)
+		return nil, nil, fmt.Errorf("cannot read the profile, the file of connection settings: %w", err)
 	}
 	if !chosen && leadsElsewhere(variables, getenv, args) {
 		return nil, nil, nil

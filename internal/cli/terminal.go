@@ -83,7 +83,7 @@ func (e Env) Print(text string) error {
 }
 
 // ErrDeclined is the result of a question that was not answered with yes.
-var ErrDeclined = errors.New("nothing was changed")
+var ErrDeclined = errors.New("nothing was changed, because the command was not confirmed")
 
 // typedAtShell reports whether an interactive shell has started this process on the terminal fd.
 // Such a shell makes a command the leader of the foreground process group, whereas the commands of

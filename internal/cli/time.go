@@ -24,7 +24,7 @@ const (
 )
 
 // ErrNoZone is the error for a local time in an unknown zone.
-var ErrNoZone = errors.New("the local time zone is unknown")
+var ErrNoZone = errors.New("cannot read a time without a UTC offset: the local time zone is unknown")
 
 // The patterns are compiled when they are used, so that servers do not hold them.
 var (

@@ -41,7 +41,7 @@ func (c *Client) ClusterInfoWith(ctx context.Context, fields map[string]any) (*b
 	for name, into := range fields {
 		if text, ok := r.Ext(name); ok {
 			if err := json.Unmarshal([]byte(text), into); err != nil {
-				return nil, fmt.Errorf("the server sent a malformed response: %w", err)
+				return nil, fmt.Errorf("the name server sent a malformed response to GET_BROKER_CLUSTER_INFO: %w", err)
 			}
 		}
 	}

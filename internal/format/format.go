@@ -38,11 +38,11 @@ const (
 
 var (
 	// ErrTooLow is wrapped when a feature needs a level that the group has not reached.
-	ErrTooLow = errors.New("format level too low")
+	ErrTooLow = errors.New("format level too low (the stored data's version predates the requested feature)")
 	// ErrUnfinished is wrapped, beside ErrTooLow, when the missing level is above Automatic.
-	ErrUnfinished = errors.New("upgrade every server, and then run mqadmin finishUpgrade")
+	ErrUnfinished = errors.New("new features are off until you upgrade every server, and then run mqadmin finishUpgrade")
 	// ErrUnsupported is wrapped when data has a level that a binary cannot read.
-	ErrUnsupported = errors.New("unsupported format level")
+	ErrUnsupported = errors.New("cannot read stored data of unsupported format level")
 )
 
 // Parse reads a decimal level. It accepts levels above Current.
@@ -79,7 +79,7 @@ func ParseRange(text string) (Range, error) {
 	low, lowErr := Parse(from)
 	high, highErr := Parse(to)
 	if lowErr != nil || highErr != nil || low > high {
-		return Range{}, fmt.Errorf("%.40q is not a range of format levels", text)
+		return Range{}, fmt.Errorf("%.40q is not a range of format levels (versions of stored data), such as 1-5", text)
 	}
 	return Range{low, high}, nil
 }

@@ -21,8 +21,10 @@ import (
 const verifyAfter = 100 * time.Millisecond
 
 var (
-	errSourceChanged = errors.New("the source queue does not match the checkpoint, the mirror's saved position")
-	errTargetChanged = errors.New("the target queue does not match the checkpoint, the mirror's saved position")
+	errSourceChanged = errors.New("the source queue does not match the checkpoint, the mirror's saved position; " +
+		"its copying pauses and is retried")
+	errTargetChanged = errors.New("the target queue does not match the checkpoint, the mirror's saved position; " +
+		"its copying pauses and is retried")
 )
 
 // counters holds the totals of a shard.

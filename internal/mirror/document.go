@@ -63,7 +63,8 @@ func (d document) decode(group string, v any) error {
 		return nil
 	}
 	if err := json.Unmarshal([]byte(d.text), v); err != nil {
-		return fmt.Errorf("the consumer group %s has malformed mirror state: %w", group, err)
+		return fmt.Errorf("cannot load what the mirror has saved: the consumer group %s has malformed mirror state: %w",
+			group, err)
 	}
 	return nil
 }

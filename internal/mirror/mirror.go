@@ -177,7 +177,7 @@ func logChange(log *zap.Logger, condition string, reported *string, err error) {
 	case text == *reported || errors.Is(err, context.Canceled):
 		return
 	case err == nil:
-		log.Info("resolved: " + condition)
+		log.Info("this problem of the mirror is resolved: " + condition)
 	case errors.Is(err, errStandby):
 		log.Info(condition, zap.Error(err))
 	default:

@@ -56,7 +56,7 @@ func (m *mirror) moveGroups(ctx context.Context, out io.Writer) (failures error)
 		} else if planned, err := m.planMoves(ctx, group, topics); err == nil {
 			moves[group] = planned
 		} else if len(m.groups) > 0 || !errors.Is(err, errNoOffsets) {
-			failures = errors.Join(failures, fmt.Errorf("group %q: %w", group, err))
+			failures = errors.Join(failures, fmt.Errorf("cannot translate the offsets of group %q: %w", group, err))
 		}
 	}
 	// A message below the offsets that were just read is either finished or found by this count.
@@ -72,7 +72,7 @@ func (m *mirror) moveGroups(ctx context.Context, out io.Writer) (failures error)
 			err = m.storeMoves(ctx, group, moves[group])
 		}
 		if err != nil {
-			failures = errors.Join(failures, fmt.Errorf("group %q: %w", group, err))
+			failures = errors.Join(failures, fmt.Errorf("cannot set the target's offsets of group %q: %w", group, err))
 		}
 		if err == nil || m.dryRun {
 			rows = append(rows, describeMoves(group, moves[group])...)
@@ -222,8 +222,8 @@ func (m *mirror) storeMoves(ctx context.Context, group string, moves []move) err
 func expectOffset(ctx context.Context, q remoteQueue, group string, want int64) error {
 	got, err := q.committed(ctx, group)
 	if err == nil && got != want {
-		return fmt.Errorf("a consumer or a pending reset has set the target's offset in %s/%s/%d to %d",
-			q.topic, q.broker, q.id, got)
+		return fmt.Errorf("a consumer or a pending reset has set the target's offset in %s/%s/%d to %d; "+
+			"the mirror leaves that offset as it is", q.topic, q.broker, q.id, got)
 	}
 	return err
 }

@@ -162,7 +162,8 @@ func (o *options) addIgnored(text string) error {
 		case slices.Contains(allKinds, kind):
 			o.ignored = append(o.ignored, kind)
 		default:
-			return fmt.Errorf("%q is none of %s and all", kind, strings.Join(allKinds, ", "))
+			return fmt.Errorf("%q is none of %s and all, the kinds that -ignore takes",
+				kind, strings.Join(allKinds, ", "))
 		}
 	}
 	return nil
@@ -214,7 +215,7 @@ func checkTopic(topic string, brokers []adminclient.Broker) error {
 func (o *options) addSkip(text string) error {
 	parts := skipPattern.FindStringSubmatch(text)
 	if parts == nil {
-		return errors.New("want topic/broker/queue/offset")
+		return errors.New("want topic/broker/queue/offset of the message that -skip is to leave out")
 	}
 	id, _ := strconv.ParseInt(parts[3], 10, 32) // The pattern bounds both numbers.
 	offset, _ := strconv.ParseInt(parts[4], 10, 64)

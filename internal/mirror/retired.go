@@ -12,7 +12,8 @@ import (
 )
 
 // errRetiredTarget ends a session, so that the next one gives its queues other destinations.
-var errRetiredTarget = errors.New("a broker group of the target has been retired")
+var errRetiredTarget = errors.New("a broker group of the target has been retired, " +
+	"so the mirror must copy to another")
 
 // retiredTargets returns the ids of the queues whose destinations are on groups that `castor group retire`
 // has removed. A group that is merely down keeps its queues, whose consumers may be behind.
@@ -44,7 +45,7 @@ func (s *session) leaveRetired(ctx context.Context, queues []queueState) error {
 	}
 	groups := slices.DeleteFunc(s.target.names(s.targetCluster), func(name string) bool { return counts[name] == 0 })
 	if len(groups) == 0 {
-		return fmt.Errorf("%w, and no other broker group has the topic", errRetiredTarget)
+		return fmt.Errorf("%w, but no other broker group has the topic", errRetiredTarget)
 	}
 	for _, id := range ids {
 		q := &queues[id]

@@ -126,7 +126,8 @@ func summarize(rows []queueStatus) report {
 		state := "stopped"
 		if r.problem != "" {
 			state = fmt.Sprintf("stalled: %q", r.problem)
-			all.failure = errors.New("the copying of a queue is stalled")
+			all.failure = errors.New("the copying of a queue is stalled, so the target falls behind; " +
+				"the queue's row gives the cause")
 		} else if r.running {
 			state = "running"
 		}

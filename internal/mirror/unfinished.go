@@ -64,6 +64,7 @@ func (b backlog) refusal(ignored []string) error {
 		return nil
 	}
 	return fmt.Errorf("the source has unfinished messages, or cannot rule them out; "+
+		"they await delivery or an ack, and a switch to the target would leave them behind; "+
 		"let them finish, or give -ignore %s", strings.Join(kinds, ","))
 }
 
@@ -250,7 +251,7 @@ func (c *census) countPopsIndirectly(ctx context.Context) error {
 		return err
 	case isCastor:
 		return fmt.Errorf("the broker's release does not tell to which consumer groups its %s unacknowledged "+
-			"messages belong", total)
+			"messages belong, so they may be left behind by any group that switches to the target", total)
 	}
 	return c.countJavaPops(ctx)
 }
@@ -311,7 +312,8 @@ func (c *census) countRetryTopics(ctx context.Context) error {
 	return nil
 }
 
-var errTooMany = errors.New("too many messages to read for a count of the unfinished ones")
+var errTooMany = errors.New("too many messages to read for a count of the unfinished ones, " +
+	"which await delivery or an ack; a switch to the target may leave some behind")
 
 // readFrom visits the messages of a system topic's queue from an offset on. It does not pull if
 // there are none, because brokers do not let all users read all such queues.

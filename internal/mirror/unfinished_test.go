@@ -82,7 +82,8 @@ func TestUnfinishedMessagesOnCastor(t *testing.T) {
 		Properties: "TRAN_MSG\x01true\x02PGROUP\x01P\x02UNIQ_KEY\x01U\x02",
 	})
 	const ofTopic = "delayed T broker-a 1 timers T broker-a 1 transactions T broker-a 1 error: "
-	contains(t, a.command(b, "offsets", "-groups", "done"), ofTopic+`group "done": the source has unfinished`)
+	contains(t, a.command(b, "offsets", "-groups", "done"),
+		ofTopic+`cannot set the target's offsets of group "done": the source has unfinished`)
 	contains(t, a.command(b, "status", "-wait", "1ms", "-ignore", "pops,timers"),
 		"-ignore retries,delayed,transactions")
 	contains(t, a.command(b, "status", "-wait", "1m", "-ignore", "all"), ofTopic+"<nil>")

@@ -214,7 +214,7 @@ func copyACL(t *tool) error {
 	return nil
 }
 
-var errRulesLeftOut = errors.New("rules are left out")
+var errRulesLeftOut = errors.New("rules are left out of the ACL's copy, because of invalid entries")
 
 // copyRules copies the rules of a subject that are valid here. If a denial is not, it copies none,
 // because the others would then allow more than they did.
@@ -238,7 +238,7 @@ func (t *tool) copyRules(addr string, acl body.AclInfo) error {
 		return t.client.CreateACL(t.ctx, addr, acl)
 	}
 	if lostDenial || valid.Policies == nil {
-		return fmt.Errorf("all its %w: %s", errRulesLeftOut, strings.Join(invalid, "; "))
+		return fmt.Errorf("all %w: %s", errRulesLeftOut, strings.Join(invalid, "; "))
 	}
 	left := fmt.Errorf("some %w: %s", errRulesLeftOut, strings.Join(invalid, "; "))
 	return cmp.Or(t.client.CreateACL(t.ctx, addr, valid), left)

@@ -58,7 +58,7 @@ func memberHint(name string, known []string) string {
 // checkEntry fails if an entry of a list, counted from 0, has a name that no broker takes.
 func checkEntry(path string, i int, name string) error {
 	if err := cli.CheckName(name); err != nil {
-		return fmt.Errorf("%s, entry %d: %w", path, i+1, err)
+		return fmt.Errorf("cannot apply the file %s, entry %d: %w", path, i+1, err)
 	}
 	return nil
 }
@@ -70,7 +70,7 @@ func decodeList[T, W any](t *tool, path string, data []byte) (list []T, written 
 		return nil, nil, err
 	}
 	if len(list) == 0 {
-		return nil, nil, fmt.Errorf("%s lists nothing", path)
+		return nil, nil, fmt.Errorf("the file %s lists nothing: it needs a topic or consumer group to update", path)
 	}
 	err = fastjson.Unmarshal(data, &written)
 	return list, written, err

@@ -183,7 +183,8 @@ func (t *tool) selectQueues(
 		return nil, err
 	}
 	if q := queues[0]; q.IsLogical() && t.opts.textOr("b", q.BrokerName) != q.BrokerName {
-		return nil, fmt.Errorf("%s is a static topic, whose queues have the broker name %s", q.Topic, q.BrokerName)
+		return nil, fmt.Errorf("%s is a static topic, whose queues have the broker name %s; "+
+			"give that name with -b, or leave -b out", q.Topic, q.BrokerName)
 	}
 	queues = slices.DeleteFunc(queues, func(q adminclient.Queue) bool {
 		return q.BrokerName != t.opts.textOr("b", q.BrokerName) || q.QueueID != t.opts.int32("i", q.QueueID)

@@ -28,7 +28,7 @@ func Check(m *body.TopicQueueMappingDetail) error {
 			return fmt.Errorf("queue %d is not among the topic's %d queues", id, m.TotalQueues)
 		}
 		if err := checkItems(m.HostedQueues[id]); err != nil {
-			return fmt.Errorf("logical queue %d: %w", id, err)
+			return fmt.Errorf("the static topic has an invalid mapping of logical queue %d: %w", id, err)
 		}
 		for _, item := range m.HostedQueues[id] {
 			if item.BrokerName != m.BrokerName {

@@ -23,8 +23,8 @@ func ParseQuotaSubject(text string) (_ int, name string, _ error) {
 	odd := func(r rune) bool { return r < ' ' || r == '*' }
 	if i < 0 || name == "" || len(name) > maxSubjectLen || name != strings.TrimSpace(name) ||
 		strings.ContainsFunc(name, odd) {
-		return 0, "", fmt.Errorf("the subject %.300q is not User:name, Topic:name or Group:name, without a wildcard",
-			text)
+		return 0, "", fmt.Errorf("the subject %.300q is not User:name, Topic:name or Group:name, without a wildcard, "+
+			"so it cannot have a quota", text)
 	}
 	return i, name, nil
 }
@@ -36,7 +36,7 @@ func ValidateQuota(q adminext.Quota) error {
 		return err
 	}
 	if len(q.Limits) == 0 {
-		return fmt.Errorf("no quota of %s is given", q.Subject)
+		return fmt.Errorf("no quota of %s is given; the update must name at least one limit", q.Subject)
 	}
 	for kind, limit := range q.Limits {
 		unfitForSubject := limit != 0 && !slices.Contains(kindsOf[t], kind)

@@ -21,7 +21,7 @@ const OverrideKey = "takeOverDespiteLosses"
 const maxNames = 1000
 
 // ErrLosses stops a take-over.
-var ErrLosses = errors.New("features of Apache RocketMQ are in use that Castor lacks")
+var ErrLosses = errors.New("cannot take over the data: features of Apache RocketMQ are in use that Castor lacks")
 
 // Losses collects what a take-over would hide. The zero value is empty.
 type Losses struct {

@@ -157,7 +157,8 @@ func (s *Spec) conflict(other *Spec) error {
 	for _, a := range s.paths {
 		for _, b := range other.paths {
 			if vfs.Overlap(a.resolved, b.resolved) {
-				return fmt.Errorf("%s of %s overlaps %s of %s at %s", a.key, s.file, b.key, other.file, a.resolved)
+				return fmt.Errorf("two brokers cannot share a path: %s of %s overlaps %s of %s at %s",
+					a.key, s.file, b.key, other.file, a.resolved)
 			}
 		}
 	}

@@ -36,7 +36,7 @@ func (f *File) doubt(s cli.Setting) error {
 		}
 	case "console.login", "console.open":
 		if _, err := strconv.ParseBool(s.Value); err != nil {
-			return s.Errorf("want true or false")
+			return s.Errorf("want true or false for this switch of the console")
 		}
 	}
 	key := s.Key[strings.LastIndex(s.Key, ".")+1:]

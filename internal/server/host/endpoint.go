@@ -55,7 +55,7 @@ func socketClient(name string) *http.Client {
 // get returns the body of a part's successful answer.
 func (p *part) get(ctx context.Context, path string) (io.ReadCloser, error) {
 	if !p.running.Load() {
-		return nil, errors.New("not running, so it cannot be probed")
+		return nil, errors.New("not running, so this part of castor server fails its health check")
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.name+path, nil)
 	if err != nil {
@@ -63,7 +63,7 @@ func (p *part) get(ctx context.Context, path string) (io.ReadCloser, error) {
 	}
 	answer, err := p.client.Do(request)
 	if err != nil {
-		return nil, errors.New("no answer to a health or metrics request")
+		return nil, errors.New("no answer to a health or metrics request, so this part of castor server counts as down")
 	}
 	if answer.StatusCode == http.StatusOK {
 		return answer.Body, nil

@@ -165,9 +165,10 @@ func (f *File) add(p cli.Setting, known keyTable) error {
 	case p.Key == "listenPort":
 		return p.Errorf("two parts have this setting; write namesrv.listenPort or broker.listenPort")
 	case len(parts) == 0:
-		f.Warnings = append(f.Warnings, p.Errorf("a setting of Apache RocketMQ that has no effect here").Error())
+		f.Warnings = append(f.Warnings,
+			p.Errorf("a setting of Apache RocketMQ that has no effect here; the server starts without it").Error())
 	case part != "" && !slices.Contains(parts, part):
-		return p.Errorf("the %s has no such setting", part)
+		return p.Errorf("the %s has no such setting; correct the prefix of this key, or remove the line", part)
 	case part != "":
 		f.given[part][key] = p
 	default:

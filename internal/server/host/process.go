@@ -92,7 +92,7 @@ func (s *Server) keepRunning(ctx context.Context, p *part) error {
 		if errors.Is(err, errMistake) && !p.hasServed.Load() {
 			return err
 		}
-		p.failure.Store(new(cmp.Or(err, errors.New("the process has exited"))))
+		p.failure.Store(new(cmp.Or(err, errors.New("the process has exited unexpectedly, though without an error"))))
 		if time.Since(began) > maxPause {
 			pause = minPause
 		}

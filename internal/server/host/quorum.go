@@ -168,7 +168,7 @@ func (s *Server) awaitGroup(ctx context.Context) {
 	s.poll(ctx, groupPoll, what, func(c *adminclient.Client) (bool, error) {
 		group, err := c.Replicas(ctx, cluster.SplitAddrs(f.controllers(s.knownHosts()...)), s.broker.BrokerName)
 		if err == nil && group.MasterEpoch == 0 {
-			err = errors.New("the broker group has not had a master yet")
+			err = errors.New("the broker group has not had a master yet, so this host's broker waits to join it")
 		}
 		return err == nil, err
 	})

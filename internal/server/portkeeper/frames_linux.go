@@ -26,7 +26,8 @@ const (
 
 var (
 	buffered    atomic.Int64
-	errOverload = errors.New("the port keeper holds too much data of relayed connections")
+	errOverload = errors.New("the port keeper (the relay for a stopped broker's clients) " +
+		"holds too much data, so it closes this client's connection")
 )
 
 // eachFrame calls visit for the complete frames at the start of p and returns their total size.

@@ -25,10 +25,14 @@ func (*Ports) Listen(addr string) (net.Listener, error) { return net.Listen("tcp
 // Run warns that this system has no port keeper.
 func (p *Ports) Run(context.Context, Group) error {
 	if p.cfg.Keep > 0 {
-		p.log.Warn("the port keeper needs Linux: after a failover, clients wait for their next route poll")
+		p.log.Warn("the port keeper (the relay for a stopped broker's clients) needs Linux: " +
+			"after a failover, clients wait for their next route poll")
 	}
 	return nil
 }
 
 // Main returns an error.
-func Main() error { return errors.New("the port keeper needs Linux") }
+func Main() error {
+	return errors.New("the port keeper (the relay for a stopped broker's clients) needs Linux; " +
+		"the broker runs without it")
+}

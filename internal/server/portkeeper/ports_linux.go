@@ -36,7 +36,7 @@ const (
 	maxLedgers = 8192
 )
 
-var errNoKeeper = errors.New("the port keeper is not running")
+var errNoKeeper = errors.New("the port keeper is not running, so a stopped broker's clients are not relayed")
 
 // Ports opens a broker's listeners and shares them with a keeper process.
 type Ports struct {
@@ -73,7 +73,8 @@ func (p *Ports) Listen(addr string) (net.Listener, error) {
 	netw.AllowFloating(ln)
 	l := &listener{TCPListener: ln, ports: p}
 	if previous != nil {
-		p.log.Info("took the port over from the port keeper", zap.Stringer("address", ln.Addr()))
+		p.log.Info("took the port over from the port keeper, which held it while the broker was stopped",
+			zap.Stringer("address", ln.Addr()))
 		go l.adoptFrom(previous)
 	}
 	if p.cfg.Keep == 0 {
@@ -97,7 +98,8 @@ func (p *Ports) Run(ctx context.Context, group Group) error {
 	started := sync.OnceFunc(func() { close(p.started) })
 	for delay := restartDelay; ctx.Err() == nil; delay = min(2*delay, time.Minute) {
 		if err := p.runKeeper(ctx, started); err != nil {
-			p.log.Warn("the port keeper failed and will be restarted", zap.Error(err))
+			p.log.Warn("the port keeper failed and will be restarted; if the broker stops before that, "+
+				"its clients are not relayed to another replica", zap.Error(err))
 		}
 		clock.Pause(ctx, delay)
 	}
@@ -128,7 +130,8 @@ func (p *Ports) runKeeper(ctx context.Context, started func()) error {
 	p.attach(cmd.Process, ch)
 	defer p.detach(ch)
 	started()
-	p.log.Info("port keeper started", zap.Int("pid", cmd.Process.Pid))
+	p.log.Info("port keeper started; when this broker stops, that process relays its clients to another replica",
+		zap.Int("pid", cmd.Process.Pid))
 	for {
 		select {
 		case <-ctx.Done():
@@ -216,7 +219,8 @@ func (p *Ports) followPeers(ctx context.Context, group Group) {
 		p.mu.Unlock()
 		asked()
 		if changed {
-			p.log.Info("the port keeper's relay targets changed", zap.Strings("replicas", peers))
+			p.log.Info("the port keeper's relay targets changed: when this broker stops, "+
+				"its clients are relayed to one of these replicas", zap.Strings("replicas", peers))
 		}
 	}
 }

@@ -30,7 +30,7 @@ const (
 	requestCost = 64
 )
 
-var errWrite = errors.New("a write to a relayed connection failed")
+var errWrite = errors.New("a write failed between a stopped broker's client and a live replica, so their relay ends")
 
 // relay connects a client to a replica until ctx or either side ends. It reports whether the
 // connection is intact, so that another process could continue it from c.State. The client is

@@ -65,7 +65,7 @@ func newPlan(o Options) (p plan, err error) {
 	for _, text := range o.Topics {
 		t, err := parseTopic(text)
 		if err != nil {
-			return p, fmt.Errorf("topic %q: %w", text, err)
+			return p, fmt.Errorf("cannot create the topic %q: %w", text, err)
 		}
 		if slices.ContainsFunc(p.topics, func(other topic) bool { return other.name == t.name }) {
 			return p, fmt.Errorf("topic %s is given twice", t.name)
@@ -74,7 +74,7 @@ func newPlan(o Options) (p plan, err error) {
 	}
 	for _, name := range o.OrderedGroups {
 		if err := schema.ValidateGroup(name); err != nil {
-			return p, fmt.Errorf("consumer group %q: %w", name, err)
+			return p, fmt.Errorf("cannot create the ordered consumer group %q: %w", name, err)
 		}
 	}
 	p.brokerKeys, p.proxyKeys, err = splitKeys(o.Keys)
