@@ -140,7 +140,7 @@ func TestColdStoreWithALostObjectAfterFailover(t *testing.T) {
 				code.SystemBusy, "is missing")
 			b.client.ok(code.GetMinOffset, &header.GetMinOffsetRequest{Topic: topic}, nil)
 		}
-		b.client.refused(code.GiveUpColdObject, nil, lost, code.SystemError, "replicas that are away")
+		b.client.refused(code.GiveUpColdObject, nil, lost, code.SystemError, "offline replicas")
 		removal := &header.CleanControllerBrokerDataRequest{
 			ClusterName: "DefaultCluster", BrokerName: b.conf.Load().BrokerName, BrokerControllerIdsToClean: "1",
 		}
@@ -229,7 +229,7 @@ func TestRestoredCopyLeavesTheOriginalsObjects(t *testing.T) {
 		b.awaitPulled("a b")
 
 		renamed := restore("brokerName", "copy")
-		renamed.client.refused(code.TakeOverColdObjects, nil, nil, code.SystemError, "broker name")
+		renamed.client.refused(code.TakeOverColdObjects, nil, nil, code.SystemError, "brokerName")
 		heir := restore()
 		heir.client.ok(code.TakeOverColdObjects, nil, nil)
 		deleteAll(heir)

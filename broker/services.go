@@ -310,7 +310,7 @@ func (b *Broker) replicasAway() int {
 // admitCompaction returns the reason why the group cannot have a compacted topic now, if there is one.
 func (b *Broker) admitCompaction() error {
 	if b.derived.retirement.Stage() != adminext.Serving {
-		return errors.New("the broker group is being retired")
+		return errors.New("the broker group is being retired, and could not move a compacted topic to another group")
 	}
 	return b.ha.RequireLevel(format.Level3)
 }

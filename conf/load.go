@@ -115,7 +115,7 @@ func loadSources[T any, P Of[T]](
 	P(c).complete(l.home, l.report)
 	if controller, ok := any(c).(*Controller); ok && tolerant {
 		if err := l.deriveQuorum(controller); err != nil {
-			return nil, l.report, fmt.Errorf("configuration: %w", err)
+			return nil, l.report, fmt.Errorf("cannot derive the quorum from the jRaft configuration: %w", err)
 		}
 		controller.ControllerStorePath = controller.memberDirectory()
 	}
@@ -206,8 +206,8 @@ func (l *loader) file(path string) error {
 		lastLine[p.Key] = p.Line
 	}
 	if lastLine["hosts"] > 0 && lastLine["dataDir"] > 0 {
-		return fmt.Errorf("%s is a file of castor server; give the file of one part, from the folder parts in its "+
-			"dataDir", path)
+		return fmt.Errorf("cannot load %s: it is a file of castor server; give the file of one broker, "+
+			"name server or controller, from the folder parts in its dataDir", path)
 	}
 	var comment xmlComment
 	for _, p := range properties {

@@ -361,7 +361,8 @@ func (s *Server) handOver(g *Group, to int64, within time.Duration) error {
 		err = r.Err()
 	}
 	if err != nil {
-		s.log.Warn("the master did not finish its pending requests for a planned switch",
+		s.log.Warn("the master did not finish its pending requests for a planned switch; the switch is cancelled, "+
+			"unless electMaster asked for it or the master is unhealthy",
 			zap.String("broker", g.Name), zap.Int64("master", g.Master), zap.Int64("to", to), zap.Error(err))
 	}
 	return err

@@ -145,7 +145,8 @@ func (n *node) decide(greetings map[string]greeting, notice bool) (cluster uint6
 		case g.First == own:
 			founders++
 		case notice:
-			n.Log.Warn("another controller is starting, but cannot form a quorum with this one",
+			n.Log.Warn("another controller is starting, but cannot form a quorum with this one; "+
+				"it does not count towards a majority until their settings agree",
 				zap.String("controller", id), zap.Error(ErrOtherQuorum))
 		}
 	}

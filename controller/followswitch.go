@@ -46,7 +46,8 @@ func (s *Server) keepChosenMaster(g *Group) {
 	stands := f != nil && f.keepChosen(g, s.table, s.clock.Now())
 	s.mu.Unlock()
 	if stands {
-		s.log.Info("the master that an operator has chosen stays until it fails or the floating IP moves",
+		s.log.Info("the master that an operator has chosen stays until it fails or the floating IP (the virtual IP "+
+			"whose host normally gets the master) moves",
 			zap.String("broker", g.Name), zap.Int32("masterEpoch", g.MasterEpoch))
 	}
 }

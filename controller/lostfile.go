@@ -77,7 +77,8 @@ func (s *storage) setAside() error {
 		err = s.withReserve(func() error { return s.file.Open(s.load) })
 	}
 	if err != nil {
-		return fmt.Errorf("set the controller's file aside: %w", err)
+		return fmt.Errorf("cannot set the damaged or outdated raft.db aside, "+
+			"so this controller cannot rejoin its quorum: %w", err)
 	}
 	return nil
 }

@@ -150,7 +150,7 @@ func newNode(c nodeConfig) (*node, error) {
 		n.applied, n.conf = snap.GetMetadata().GetIndex(), snap.GetMetadata().GetConfState()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("controller storage %s: %w", c.Store.file.Path, err)
+		return nil, fmt.Errorf("cannot start from the snapshot in controller storage %s: %w", c.Store.file.Path, err)
 	}
 	owner := c.Store.cluster.Load()
 	n.established.Store(!c.Store.empty() || owner != 0 && owner != clusterID(c.Group, c.Peers))

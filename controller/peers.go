@@ -169,7 +169,8 @@ func (n *node) appliedAll() bool {
 func (n *node) proposeLevel(level format.Level, done func(error)) {
 	n.start(&raiseQuorum{level}, waiter{since: n.Clock.Now(), done: func(_ Result, err error) {
 		if err == nil {
-			n.Log.Info("quorum format level raised", zap.Uint8("formatLevel", uint8(level)))
+			n.Log.Info("quorum format level raised: the controllers may now store newer kinds of data, "+
+				"which releases below this level cannot read", zap.Uint8("formatLevel", uint8(level)))
 		}
 		done(err)
 	}})

@@ -178,7 +178,8 @@ func (s *Server) switchMaster(ctx context.Context, to adminext.MasterSwitch, rea
 	defer s.switching.Unlock()
 	g := s.groupOf(to.Group)
 	if g == nil || g.Replicas[g.Master].host() != to.From || !s.canHandOver(g, to.Replica) {
-		return errors.New("the master or the SyncStateSet of the broker group has just changed")
+		return errors.New("the master is not moved now: the master or the SyncStateSet of the broker group has just " +
+			"changed")
 	}
 	s.markTried(g.Name, to.Replica)
 	if err := s.handOver(g, to.Replica, handOverTime); err != nil {

@@ -15,7 +15,7 @@ const compactReport = 1
 // sightingBytes is a low estimate of the size of one broker in a compact report.
 const sightingBytes = 20
 
-var errBadReport = errors.New("malformed list of live brokers")
+var errBadReport = errors.New("another controller's report is ignored: malformed list of live brokers")
 
 func (r *Report) encodeCompact() []byte {
 	b := codec.AppendString(append(make([]byte, 0, 2*sightingBytes*len(r.Alive)), compactReport), r.From)

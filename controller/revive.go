@@ -27,8 +27,8 @@ type reviveRequest struct {
 	AcceptLoss bool
 }
 
-var errQuorumAlive = errors.New("the quorum is not lost; " +
-	"castor status says what keeps a broker group from taking sends")
+var errQuorumAlive = errors.New("reviveSite is refused, because a majority of the controllers works: " +
+	"the quorum is not lost; castor status says what keeps a broker group from taking sends")
 
 // reviveSite serves REVIVE_SITE. It blocks.
 func (s *Server) reviveSite(r *remoting.Request) error {

@@ -490,7 +490,8 @@ func (s *Server) applied(res Result) {
 		s.log.Info("no election needed: the master is alive", fields...)
 	case NoMaster:
 		if e.Trigger == ByController {
-			s.log.Error("the group has no master any more, and none can be elected", fields...)
+			s.log.Error("the election for the named broker group has failed: "+
+				"the group has no master any more, and none can be elected", fields...)
 		} else {
 			s.log.Warn("the requested election found no replica that may become master", fields...)
 		}

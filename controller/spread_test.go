@@ -233,7 +233,7 @@ func TestAnOutdatedSwitchIsNotMade(t *testing.T) {
 		{Group: testGroup, From: "127.0.0.1", Replica: 4},
 	} {
 		check.Equal(t, fmt.Sprint(to), fmt.Sprint(f.spreadMaster(t.Context(), to)),
-			"the master or the SyncStateSet of the broker group has just changed")
+			"the master is not moved now: the master or the SyncStateSet of the broker group has just changed")
 	}
 }
 

@@ -54,7 +54,7 @@ func (m *Member) RequireLevel(need format.Level) error {
 	default:
 		reason = "upgrade and start, or remove, " + known.outdated
 	}
-	return fmt.Errorf("%w: level %d is needed and %s is at level %d: %s",
+	return fmt.Errorf("%w: level %d is needed to store this feature's data, and broker group %s is at level %d: %s",
 		format.ErrTooLow, need, m.cfg.Name, have, reason)
 }
 

@@ -95,7 +95,8 @@ var (
 	// ErrNotAlive: a replica of the set is dead by what the controllers know. Nothing was changed, and nothing will be.
 	ErrNotAlive = errors.New("a replica of the proposed SyncStateSet is not alive")
 	// ErrUnknown: no leader has answered, so the set may have been changed, or may be yet.
-	ErrUnknown = errors.New("it is not known whether the SyncStateSet was changed")
+	ErrUnknown = errors.New("it is not known whether the SyncStateSet was changed, " +
+		"so the master allows for both the old and the new set")
 )
 
 // Member is a broker's membership in its group.

@@ -33,10 +33,12 @@ func newRole(epoch, setEpoch int32, master int64, masterAddr string, set []int64
 	}
 	switch {
 	case epoch < 0 || setEpoch < 0 || master < 0 || master != 0 && (epoch == 0 || masterAddr == ""):
-		return Role{}, fmt.Errorf("invalid role: master %d at %.255q in epoch %d, SyncStateSet epoch %d",
+		return Role{}, fmt.Errorf("an invalid role from the controllers is not applied: master %d at %.255q in epoch "+
+			"%d, SyncStateSet epoch %d (a number is negative, or the master lacks its epoch or address)",
 			master, masterAddr, epoch, setEpoch)
 	case len(set) > maxReplicas || len(set) > 0 && r.SyncStateSet[0] < 1 || len(slices.Compact(slices.Clone(r.SyncStateSet))) != len(set):
-		return Role{}, fmt.Errorf("invalid SyncStateSet of %d replicas: %.255s",
+		return Role{}, fmt.Errorf("a role from the controllers is not applied: invalid SyncStateSet of %d replicas: "+
+			"%.255s (too many, or an id is repeated or below 1)",
 			len(set), fmt.Sprint(set[:min(len(set), maxReplicas)]))
 	}
 	return r, nil

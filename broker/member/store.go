@@ -62,7 +62,8 @@ func (f *storeFile) load(log *zap.Logger) error {
 	}
 	outOfRange := id.Store == 0 || max(id.Store, id.Known.Group) > math.MaxInt64 || id.Replica < 0
 	if err == nil && outOfRange {
-		err = errors.New("the id of the store, its broker group or its replica is out of range")
+		err = errors.New("cannot load the store's identity file: its store id, " +
+			"broker group id or replica id is out of range")
 	}
 	if err != nil {
 		log.Error("a file of the store is damaged, so the store joins its broker group as a new replica; "+

@@ -31,7 +31,8 @@ const (
 )
 
 // errStay means that the log must stay as it is until a person has looked at it.
-var errStay = errors.New("this broker keeps its log and waits for an operator")
+var errStay = errors.New("this replica stops replicating until an operator chooses between its CommitLog and the " +
+	"master's")
 
 // chooseLog returns the way out of errStay.
 func chooseLog(r Role) string {

@@ -27,13 +27,15 @@ import (
 func (n *Node) compareDigests(others []digest.Report) {
 	now, before := n.store.Digests.Compare(others, n.Status().Role.Replicas)
 	if len(now.Differs) > 0 && !slices.Equal(now.Differs, before.Differs) {
-		n.log.Error("replicas have derived different content from the same CommitLog; one of their stores is wrong",
+		n.log.Error("replicas have built different queues or metadata from the same CommitLog, so one store is "+
+			"wrong; a replica that most others contradict copies the master's store, otherwise an operator must choose",
 			event.ReplicasDiffer.Field(), zap.Strings("parts", now.Differs))
 	}
 	if len(now.Outvoted) == 0 || n.outvoted.Swap(true) {
 		return
 	}
-	cause := fmt.Errorf("most other replicas have different content in: %s", strings.Join(now.Outvoted, ", "))
+	cause := fmt.Errorf("this store must be replaced by a copy of the master's, "+
+		"because most other replicas have different content in: %s", strings.Join(now.Outvoted, ", "))
 	if err := n.store.Integrity.Distrust(n.store.Dir(), cause); err != nil && !errors.Is(err, cause) {
 		n.log.Warn("this store differs from most replicas, "+
 			"but could not be marked for replacement by a copy of the master's; check the disk", zap.Error(err))

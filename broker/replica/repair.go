@@ -35,8 +35,8 @@ const (
 
 var (
 	// errLacks means that a broker has answered, but not with the record that was expected.
-	errLacks       = errors.New("the other replica lacks the record")
-	errMasterLacks = errors.New("the master cannot supply the record")
+	errLacks       = errors.New("a local CommitLog record cannot be repaired or verified from another replica")
+	errMasterLacks = errors.New("the master has no usable copy of a CommitLog record that this replica cannot read")
 )
 
 // readRequest asks for records from a record boundary on.
@@ -247,7 +247,8 @@ func readPeer(ctx context.Context, cfg *Config, status Status, addr string, offs
 	canCompare := part.Epoch != 0 || status.aligned()
 	followsMaster := status.Role.Master != 0 && canCompare
 	if !identified && !followsMaster {
-		return nil, errors.New("this broker does not follow a master, so it cannot trust a peer's record")
+		return nil, errors.New("cannot repair a CommitLog record from another replica: " +
+			"this broker does not follow a master, so it cannot trust that replica's copy")
 	}
 	d, err := askPeer(ctx, cfg, addr, offset, int(min(int64(limit), end-offset)))
 	switch {
@@ -266,7 +267,8 @@ func askPeer(ctx context.Context, cfg *Config, addr string, offset int64, limit 
 	q := readRequest{cfg.Cluster, cfg.Group, offset, int32(min(max(limit, 1), farBatch))}
 	frame, err := exchange(ctx, cfg, addr, q.encode())
 	if err != nil {
-		return d, fmt.Errorf("%s does not answer, or needs an upgrade: %w", addr, err)
+		return d, fmt.Errorf("cannot fetch CommitLog records to repair or verify the local ones: "+
+			"replica %s does not answer, or needs an upgrade: %w", addr, err)
 	}
 	if r := (reading{b: frame}); r.u8() == kindRefusal {
 		return d, fmt.Errorf("%w: %s refuses: %s", errLacks, addr, r.text())

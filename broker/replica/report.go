@@ -89,7 +89,8 @@ func (n *Node) appendEpochRecord() {
 // to drop confirmed records.
 func (n *Node) Diverged() error {
 	if n.diverged.Load() {
-		return errors.New("this replica holds acknowledged messages that the master lacks: " +
+		return errors.New("this replica holds acknowledged messages that the master lacks, " +
+			"so it keeps them and stops replicating: " +
 			chooseLog(*n.assigned.Load()))
 	}
 	return nil

@@ -192,7 +192,7 @@ func (k *sink) align(ctx context.Context, nc net.Conn, r *bufio.Reader) error {
 		}
 		switch {
 		case w.Verdict == refused:
-			return errors.New("the master refuses: " + w.Reason)
+			return errors.New("this replica will retry replication, which the master refuses: " + w.Reason)
 		case w.Epoch != k.role.Epoch:
 			return fmt.Errorf("%w: the master is in epoch %d, but the controllers name %d",
 				errEpoch, w.Epoch, k.role.Epoch)
@@ -241,7 +241,7 @@ func (k *sink) doubt(ctx context.Context, nc net.Conn, r *bufio.Reader, h *hello
 			return fmt.Errorf("%w: %s: %w", errStay, w.Reason, err)
 		}
 	}
-	return errors.New("the master refuses: " + w.Reason)
+	return errors.New("this replica will retry replication, which the master refuses: " + w.Reason)
 }
 
 // bring cuts or replaces a log that the master's does not go on from.

@@ -105,7 +105,8 @@ func (n *Node) serveReplica(ctx context.Context, nc net.Conn) {
 		err = s.send(ctx, r, h)
 	}
 	if err != nil && ctx.Err() == nil && n.warnings.isNew(fmt.Sprint(s.id, s.epoch, err), time.Now()) {
-		n.log.Warn("the replication connection of a replica has ended with an error", event.FieldOf(err),
+		n.log.Warn("the replication connection of a replica has ended with an error; "+
+			"it falls behind until it reconnects", event.FieldOf(err),
 			zap.String("from", s.addr), zap.Int64("replica", s.id), zap.Error(err))
 	}
 }

@@ -69,11 +69,11 @@ const (
 
 // Errors of a connection between brokers.
 var (
-	errFrame    = errors.New("a damaged replication frame")
+	errFrame    = errors.New("this broker and the other replica must reconnect after a damaged replication frame")
 	errStranger = errors.New("the peer is not a replica of this broker group")
 	errEpoch    = errors.New("the peer is in a different master epoch")
 	errSilent   = errors.New("the replication peer has sent nothing for too long")
-	errDeaf     = errors.New("the master does not read this replica's acknowledgements")
+	errDeaf     = errors.New("this replica reconnects, because the master does not read its acknowledgements")
 	errLife     = errors.New("this replica has registered with the controllers again, so it must reconnect")
 )
 

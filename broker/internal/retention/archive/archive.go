@@ -140,8 +140,9 @@ func (s *Service) GiveUp(key string) error {
 	// A replica deletes a local segment that the catalog does not list. One that is away may have
 	// the last copy of this segment, and would delete it when it returns.
 	if n := s.Away(); n > 0 {
-		return fmt.Errorf("%.200s is not given up, because replicas that are away may have its segment (%d of them): "+
-			"start them, or remove them with mqadmin cleanBrokerMetadata or from totalReplicas", key, n)
+		return fmt.Errorf("the unreadable object %.200s stays in the cold storage catalog, because offline replicas "+
+			"may have its CommitLog segment (%d of them): start them, or remove them with mqadmin "+
+			"cleanBrokerMetadata or from totalReplicas", key, n)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), giveUpTimeout)
 	defer cancel()
@@ -157,7 +158,8 @@ func (s *Service) TakeOver() error {
 	}
 	a := s.archiver(s.Journal.Accepting())
 	if key := inherited[len(inherited)-1].Key; !a.Names(key) {
-		return fmt.Errorf("objects such as %s can be taken over only under their cluster and broker name", key)
+		return fmt.Errorf("takeOverColdObjects is refused: this broker group can own cold storage objects such as %s "+
+			"only under the brokerClusterName and brokerName in their keys", key)
 	}
 	return a.Commit(cold.Op{Kind: cold.OpTakeOver})
 }

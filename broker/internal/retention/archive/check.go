@@ -96,7 +96,8 @@ func (c *Checker) record(checks int, warning, err error) {
 		c.Log.Error("the check of cold storage has failed: this replica cannot write, read or delete a test object; "+
 			"check coldStorePath and the credentials", zap.Error(err))
 	case warning != nil && c.warning == nil:
-		c.Log.Warn("cold storage works, but needs attention", zap.Error(warning))
+		c.Log.Warn("cold storage works, but its credentials cannot be renewed or interrupted uploads cannot be "+
+			"removed; it may fail later or waste space", zap.Error(warning))
 	case err != nil: // The failure has been logged.
 	case c.err != nil || c.checks == 0:
 		c.Log.Info("cold storage can be written, read and deleted", zap.Stringer("location", c.Objects))

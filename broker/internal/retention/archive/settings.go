@@ -166,7 +166,8 @@ func (s *Service) Run(ctx context.Context) error {
 		conflict := s.Conflict()
 		s.settings.Unlock()
 		if conflict != reported && conflict != "" {
-			s.Log.Warn("a cold storage setting of this replica differs from its broker group's",
+			s.Log.Warn("a cold storage setting of this replica differs from its broker group's; the group's applies, "+
+				"unless the master's retention is longer",
 				zap.String("detail", conflict))
 		}
 		reported = conflict

@@ -254,8 +254,8 @@ func (t *Table) ExportJava(s *store.Store, _ string) error {
 		q := s.Queues.Get(store.ScheduleTopic, level)
 		c, found := t.next(queueKey{store.ScheduleTopic, level}, next)
 		if found && q != nil && max(c.From, next) < q.Min() {
-			return errors.New("messages with a delay level have outlived their segment: " +
-				"start the broker until they are delivered")
+			return errors.New("cannot export the store: a Java broker would skip messages with a delay level whose " +
+				"original CommitLog segment is deleted; start the broker until they are delivered")
 		}
 	}
 	return nil

@@ -244,7 +244,7 @@ func TestAnHeirRefusesWhatNoOutboxHolds(t *testing.T) {
 	one := func(v *message.View) string { return string(appendShipped([]byte(stream), 7, v)) }
 	good := one(timer("t"))
 	for _, c := range [][2]string{
-		{"", "id of an outbox"}, {strings.Repeat("\x02", shipment.StreamSize), "id of an outbox"},
+		{"", "sender's id"}, {strings.Repeat("\x02", shipment.StreamSize), "sender's id"},
 		{good + good[shipment.StreamSize:], "out of sequence"}, {good + "x", "out of sequence"},
 		{string(appendShipped([]byte(stream), 1<<60, timer("t"))), "out of sequence"},
 		{good[:len(good)-1], "message 0"}, {strings.Replace(good, "text", "test", 1), "message 0"},

@@ -67,7 +67,8 @@ func draftTaken(m *shipment.Message, host netip.AddrPort, stream string) (messag
 	}
 	dueMs, err := strconv.ParseUint(string(due), 10, 62)
 	if err != nil || dueMs == 0 {
-		return d, errors.New("the handed-over message is no dead letter, and has no delivery time")
+		return d, errors.New("a message from a retiring broker group is refused: " +
+			"it is no dead letter and has no delivery time, and only such messages can be moved")
 	}
 	d.Topic = rocketmq.TimerTopic
 	d.Properties = rocketmq.AppendDestination(d.Properties, topic, m.QueueID)

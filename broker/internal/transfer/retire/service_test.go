@@ -120,7 +120,7 @@ func TestABrokerLeavesOnlyAHiddenGroupWithoutDebts(t *testing.T) {
 
 func TestAnInconsistentCheckpointIsRefused(t *testing.T) {
 	failsWith(t, NewState().Decode([]byte("{")), "saved state of retirements")
-	failsWith(t, NewState().Decode([]byte(`{"plan":{"heirs":["b"]}}`)), "0 outboxes for 1 receiving broker groups")
+	failsWith(t, NewState().Decode([]byte(`{"plan":{"heirs":["b"]}}`)), "0 lists of messages to send for 1")
 }
 
 func TestIgnoringAGroupCoversItsBroadcastOffsets(t *testing.T) {

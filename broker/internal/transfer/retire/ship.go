@@ -68,7 +68,8 @@ func (c *sender) round(ctx context.Context) (busy bool, err error) {
 // no message enters the outbox of an heir that would refuse it.
 func (c *sender) ship(ctx context.Context, p *plan, index int, o outbox, addr string) error {
 	if addr == "" {
-		return errors.New("the receiving broker group has no master")
+		return errors.New("this retiring broker group's messages wait, because the group that is to take them has no " +
+			"master")
 	}
 	end := o.Shipped + int64(len(o.Waiting))
 	for number, first := o.Shipped, true; number < end || first; first = false {
@@ -84,8 +85,9 @@ func (c *sender) ship(ctx context.Context, p *plan, index int, o outbox, addr st
 			return err
 		}
 		if taken, err := strconv.ParseInt(string(reply.Body), 10, 64); err != nil || taken > end {
-			return fmt.Errorf("the receiver reports %.20q messages of this retirement, but only %d were sent: "+
-				"if this broker group was restored, cancel the retirement and begin again", reply.Body, end)
+			return fmt.Errorf("moving this retiring broker group's messages has stopped: the receiving group reports "+
+				"%.20q messages, but only %d were sent; if this group was restored, "+
+				"cancel the retirement and begin again", reply.Body, end)
 		}
 	}
 	if len(o.Waiting) == 0 {
@@ -100,7 +102,8 @@ func (c *sender) ship(ctx context.Context, p *plan, index int, o outbox, addr st
 func (c *sender) readWaiting(m *shipment.Message, offset int64, heir string) error {
 	_, err := c.Journal.ReadOriginal(offset, nil, &m.Record)
 	if errors.Is(err, journal.ErrLost) && offset < c.State.Pinned() { // The next round finds its copy.
-		return fmt.Errorf("the message at CommitLog offset %d was moved; the next attempt sends its copy", offset)
+		return fmt.Errorf("the message at CommitLog offset %d was moved out of an expired segment; the next attempt "+
+			"sends it from its new place to the broker group that takes this retiring group's messages", offset)
 	} else if err != nil {
 		return err
 	}

@@ -162,11 +162,13 @@ func (s *State) Decode(data []byte) error {
 	var t tables
 	if len(data) > 0 {
 		if err := json.Unmarshal(data, &t); err != nil {
-			return fmt.Errorf("decode the saved state of retirements: %w", err)
+			return fmt.Errorf("cannot load the progress of castor group retire: "+
+				"the saved state of retirements is damaged: %w", err)
 		}
 	}
 	if len(t.Outboxes) != len(t.Plan.Heirs) {
-		return fmt.Errorf("the state of retirements has %d outboxes for %d receiving broker groups",
+		return fmt.Errorf("cannot load the progress of castor group retire: it has %d lists of messages to send for "+
+			"%d receiving broker groups",
 			len(t.Outboxes), len(t.Plan.Heirs))
 	}
 	s.mu.Lock()
