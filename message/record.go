@@ -59,12 +59,12 @@ const (
 
 // Errors of View.Parse and View.Verify.
 var (
-	ErrShort   = errors.New("record is cut off")
+	ErrShort   = errors.New("the message cannot be decoded: its record is cut off")
 	ErrMagic   = errors.New("no record magic code where a record should begin")
 	ErrLengths = errors.New("record lengths disagree with its total size")
 	ErrCRC     = errors.New("checksum does not match")
-	ErrOffset  = errors.New("record belongs to another offset")
-	ErrHoled   = errors.New("record was only partly written")
+	ErrOffset  = errors.New("the message is rejected as invalid: its record belongs to another offset of the CommitLog")
+	ErrHoled   = errors.New("the message is unreadable: its record was only partly written to the CommitLog")
 )
 
 // BodyCRC is the checksum that a record carries for its body: CRC-32 (IEEE) without the top bit.

@@ -173,8 +173,8 @@ func (s *Server) change(step func(t *RouteTable) Effects) {
 		select {
 		case s.notices <- n:
 		default:
-			s.log.Warn("too many notifications are waiting; one about a group's new lowest brokerId is dropped",
-				zap.String("broker", n.Name))
+			s.log.Warn("too many notifications are waiting; one about a group's new lowest brokerId is dropped, "+
+				"so its brokers may change their acting master late", zap.String("broker", n.Name))
 		}
 	}
 }
@@ -275,8 +275,8 @@ func (s *Server) notify(ctx context.Context, client *remoting.Client) error {
 			for _, addr := range n.To {
 				limited, cancel := context.WithTimeout(ctx, noticeTimeout)
 				if err := client.Oneway(limited, addr, code.NotifyMinBrokerIDChange, h, nil); err != nil {
-					s.log.Info("cannot notify a broker of its group's new lowest brokerId",
-						zap.String("broker", n.Name), zap.Error(err))
+					s.log.Info("cannot notify a broker of its group's new lowest brokerId; there is no retry, "+
+						"so the acting master may change late", zap.String("broker", n.Name), zap.Error(err))
 				}
 				cancel()
 			}

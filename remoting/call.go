@@ -80,7 +80,7 @@ func (k call) wait(ctx context.Context) (*Reply, error) {
 		return got.r, got.err
 	case <-ctx.Done():
 		k.forget()
-		return nil, fmt.Errorf("%s to %s: %w", k.rc, k.c.remote, ctx.Err())
+		return nil, fmt.Errorf("gave up waiting for the reply to the request %s to %s: %w", k.rc, k.c.remote, ctx.Err())
 	}
 }
 

@@ -24,9 +24,9 @@ var (
 	ErrTooManyCalls = errors.New("too many calls wait for a reply")
 	// ErrTooLarge is returned by calls whose frame is larger than LargestFrame, or than MaxFrame on a
 	// server without ServerConfig.MaxFrame.
-	ErrTooLarge = errors.New("larger than a frame may be")
+	ErrTooLarge = errors.New("cannot transmit a request or reply that is larger than a frame may be")
 
-	errFlood = errors.New("the peer sends requests and does not read the replies")
+	errFlood = errors.New("the peer sends requests and does not read the replies, so its connection is closed")
 )
 
 // maxFrameIn returns the size of the largest frame that a peer may send.

@@ -56,7 +56,8 @@ func NewFeed(nc net.Conn) (*Feed, error) {
 		}
 	default:
 		_ = nc.Close()
-		return nil, fmt.Errorf("remoting: a connection of type %T supports no non-blocking writes", nc)
+		return nil, fmt.Errorf("remoting: cannot stream over the connection, and closes it: "+
+			"its type %T supports no non-blocking writes", nc)
 	}
 	return f, nil
 }

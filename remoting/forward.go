@@ -27,7 +27,8 @@ func (f forwarded) AppendFields(w *header.Writer) {
 }
 
 // ErrPassedOn is returned by Forward when the other server has not served the request, because it would have to forward it, too.
-var ErrPassedOn = errors.New("the other server would have to forward the request, too")
+var ErrPassedOn = errors.New("the forwarded request was not served: the broker that received it is not the " +
+	"master either, and does not forward it again")
 
 // PassOn answers a request that was forwarded with mark: this server does not serve it either.
 func (r *Request) PassOn(mark string) error {

@@ -27,7 +27,8 @@ const (
 	handOffPoll   = 2 * time.Millisecond
 )
 
-var errNotMovable = errors.New("the connection cannot move to another process")
+var errNotMovable = errors.New("the stopping broker cannot pass a client connection to the process that relays " +
+	"its clients, so the client must reconnect")
 
 // frozenInput collects the input of a connection that is being handed off.
 type frozenInput struct {
@@ -90,8 +91,8 @@ func (s *Server) HandOff() {
 	})
 	moveAll()
 	_ = g.Stop() // The goroutines return no errors.
-	s.log.Info("handed the port to the port keeper", zap.Stringer("address", s.Addr()),
-		zap.Int("connections", len(seen)), zap.Int64("moved", moved.Load()))
+	s.log.Info("handed the port to the port keeper, a process that relays this broker's clients to another replica",
+		zap.Stringer("address", s.Addr()), zap.Int("connections", len(seen)), zap.Int64("moved", moved.Load()))
 }
 
 // pollUntil reports whether done became true before ctx ended.

@@ -82,7 +82,7 @@ func (c *Conn) limit(pending int, err error) error {
 }
 
 // errShortBody means that a Body could not be read to its end.
-var errShortBody = errors.New("incomplete: its body could not be read")
+var errShortBody = errors.New("the data for a reply's body could not be read in full, so the request fails")
 
 // appendLocked appends one frame to the output and returns how much is pending. If the frame is too large or its body panics
 // the output is as before.

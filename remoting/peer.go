@@ -140,7 +140,8 @@ func (t *TLS) recordUnproven(action, from string, refused bool) {
 	next := t.cluster.nextWarning.Load()
 	now := nowMs()
 	if now >= next && t.cluster.nextWarning.CompareAndSwap(next, now+warnInterval.Milliseconds()) {
-		t.log.Warn("a caller has not proved membership of the cluster", zap.String("action", action),
+		t.log.Warn("a caller has not proved membership of the cluster (clusterSecretFile or a certificate); "+
+			"it is served all the same unless refused is true", zap.String("action", action),
 			zap.String("peer", from), zap.Bool("refused", refused), zap.Int64("total", total))
 	}
 }

@@ -96,7 +96,7 @@ func decryptPKCS8(der []byte, password string) ([]byte, error) {
 	}
 	size := block.BlockSize()
 	if len(iv) != size || len(info.Data) == 0 || len(info.Data)%size != 0 {
-		return nil, errors.New("malformed encrypted key")
+		return nil, errors.New("cannot load the TLS private key: malformed encrypted key")
 	}
 	plain := make([]byte, len(info.Data))
 	cipher.NewCBCDecrypter(block, iv).CryptBlocks(plain, info.Data)
@@ -134,7 +134,7 @@ func unmarshal(der []byte, into any) error {
 		err = errors.New("extra bytes after the end of the key's ASN.1 data")
 	}
 	if err != nil {
-		return fmt.Errorf("malformed encrypted key: %w", err)
+		return fmt.Errorf("cannot load the TLS private key: malformed encrypted key: %w", err)
 	}
 	return nil
 }

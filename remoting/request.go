@@ -203,7 +203,7 @@ func (t Ticket) enqueue(rc code.Response, remark string, h header.Appender, b []
 	err := t.Conn.enqueue(&cmd, h, b, more) // a closed connection wants no answer
 	if errors.Is(err, ErrTooLarge) || errors.Is(err, errShortBody) {
 		rc = code.SystemError
-		cmd.Code, cmd.Remark = int32(rc), []byte("the reply is "+err.Error())
+		cmd.Code, cmd.Remark = int32(rc), []byte("the reply is dropped: "+err.Error())
 		err = t.Conn.enqueue(&cmd, nil, nil, nil)
 	}
 	if err != nil {

@@ -35,7 +35,8 @@ func newPusher(o Options) (Pusher, error) {
 	case o.Keys.MetricsGrpcExporterTarget == "": // Apache RocketMQ starts too.
 		o.Log.Warn("no metrics are exported: metricsExporterType=OTLP_GRPC needs metricsGrpcExporterTarget")
 	case NewOTLPPusher == nil:
-		o.Log.Warn("no metrics are exported: metricsExporterType=OTLP_GRPC needs the castor command")
+		o.Log.Warn("no metrics are exported: metricsExporterType=OTLP_GRPC needs the castor command; " +
+			"this program embeds Castor as a Go library, which lacks that exporter")
 	default:
 		return NewOTLPPusher(o)
 	}

@@ -122,7 +122,7 @@ type blockReader struct {
 	rest []byte
 }
 
-var errCut = errors.New("the data is truncated, or a length is out of range")
+var errCut = errors.New("the broker's registration is refused: its data is truncated, or a length is out of range")
 
 func (r *blockReader) count() (int, error) {
 	if len(r.rest) < 4 {

@@ -127,7 +127,8 @@ func (s *supervisor) brokerEnded(status unix.WaitStatus) {
 	case s.killing:
 		killKeepers()
 	case s.stopping || s.exitCode == 0:
-		s.log.Info("the broker process has ended; waiting for its port keeper (portKeeperMillis)")
+		s.log.Info("the broker process has ended; waiting for its port keeper, which relays its clients to " +
+			"another replica for up to portKeeperMillis, and then exiting")
 	default:
 		s.log.Error("the broker process failed, and is started again", zap.Int("exitCode", s.exitCode))
 		s.restart = time.After(restartDelay)

@@ -35,7 +35,7 @@ const (
 	restartDelay   = 2 * time.Second
 )
 
-var errMembersChanged = errors.New("the members of the controller quorum have changed")
+var errMembersChanged = errors.New("the embedded controller restarts, because the members of its quorum have changed")
 
 // Voter is a running controller. The methods of a nil Voter do nothing.
 type Voter struct {

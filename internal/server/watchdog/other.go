@@ -17,4 +17,6 @@ func Run(_ context.Context, _ string, _ time.Duration, _ Process, log *zap.Logge
 }
 
 // Main refuses to be the child.
-func Main([]string) error { return errors.New("there is no watchdog on this system") }
+func Main([]string) error {
+	return errors.New("castor watchdog, which kills a broker that hangs, runs only on Linux")
+}

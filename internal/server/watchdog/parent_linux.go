@@ -37,7 +37,8 @@ func Run(ctx context.Context, name string, timeout time.Duration, p Process, log
 		if ctx.Err() != nil {
 			return nil
 		}
-		log.Warn("the watchdog has ended and is started again", zap.Error(err))
+		log.Warn("the watchdog process, which kills this broker if it hangs, has ended and is started again",
+			zap.Error(err))
 		timer := time.NewTimer(restart)
 		select {
 		case <-timer.C:
@@ -48,7 +49,7 @@ func Run(ctx context.Context, name string, timeout time.Duration, p Process, log
 	}
 }
 
-var errCannot = errors.New("the watchdog process cannot be started")
+var errCannot = errors.New("the watchdog process cannot be started, so nothing kills this broker if it hangs")
 
 // watch runs one child.
 func watch(ctx context.Context, name string, timeout time.Duration, p Process, log *zap.Logger) error {
@@ -74,7 +75,8 @@ func watch(ctx context.Context, name string, timeout time.Duration, p Process, l
 	if err != nil {
 		return fmt.Errorf("%w: %w", errCannot, err)
 	}
-	log.Info("watchdog started", zap.Int("pid", cmd.Process.Pid), zap.Int64("timeoutMs", timeout.Milliseconds()))
+	log.Info("watchdog started; it kills this broker if it hangs for timeoutMs and another replica can take over",
+		zap.Int("pid", cmd.Process.Pid), zap.Int64("timeoutMs", timeout.Milliseconds()))
 	err = feed(ctx, w, p)
 	_ = cmd.Process.Kill() // it may not be reading
 	return errors.Join(err, cmd.Wait())

@@ -108,10 +108,10 @@ func inherit(st *store.Store) (int, error) {
 		return 0, err
 	}
 	if err := st.Propose(nil, state.ColdOp(op.Encode())); err != nil {
-		return 0, fmt.Errorf("mark the objects in cold storage as inherited: %w", err)
+		return 0, fmt.Errorf("cannot restore: mark the original group's objects in cold storage as read-only: %w", err)
 	}
 	if st.ColdStatus().Catalog == c {
-		return 0, errors.New("the record that marks the objects in cold storage as inherited was not applied")
+		return 0, errors.New("cannot restore: the original group's objects in cold storage were not made read-only")
 	}
 	return len(c.Segments), nil
 }

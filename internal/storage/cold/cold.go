@@ -37,7 +37,7 @@ var (
 	ErrLacking error = unavailableError{code.New(code.SystemBusy,
 		"this broker lacks the segments of the messages, and waits for another replica to supply them; try again")}
 	// ErrCorrupt means that stored bytes are malformed or have a wrong checksum.
-	ErrCorrupt = errors.New("corrupt cold storage data")
+	ErrCorrupt = errors.New("cannot read an object or the list of objects: corrupt cold storage data")
 )
 
 // unavailableError matches ErrUnavailable, but gives clients its own text.

@@ -116,18 +116,20 @@ func (a *Archiver) GiveUp(ctx context.Context, key string) error {
 	err := a.Reader.Verify(ctx, &segments[i], 0)
 	switch {
 	case err == nil:
-		return fmt.Errorf("%s is intact, and is not given up", key)
+		return fmt.Errorf("the cold object %s is intact, and is not given up as lost: its messages stay readable", key)
 	case holder != "" && a.owns(&segments[i]):
-		return fmt.Errorf("%s is not given up, because %s still has its segment and uploads it again, "+
-			"at the latest before it deletes the segment", key, holder)
+		return fmt.Errorf("the cold object %s is not given up as lost, because the replica %s still has its "+
+			"segment and uploads it again, at the latest before it deletes the segment", key, holder)
 	case FaultOf(err) == "":
-		return fmt.Errorf("%s may be intact, and is not given up while cold storage fails: %w", key, err)
+		return fmt.Errorf("the cold object %s may be intact, and is not given up as lost while cold storage "+
+			"fails: %w", key, err)
 	case FaultOf(a.Reader.Probe(ctx, &segments[i])) != FaultOf(err):
-		return fmt.Errorf("%s may be intact, and is not given up, because its fault did not recur: %w", key, err)
+		return fmt.Errorf("the cold object %s may be intact, and is not given up as lost, because its read error "+
+			"did not recur: %w", key, err)
 	}
 	if wait := unreadableWait - time.Since(a.Reader.health.get(key).since); FaultOf(err) == Unreadable && wait > 0 {
-		return fmt.Errorf("%s may be intact, and is not given up unless it still fails in %v: %w",
-			key, wait.Round(time.Second), err)
+		return fmt.Errorf("the cold object %s may be intact, and is not given up as lost unless reading it "+
+			"still fails in %v: %w", key, wait.Round(time.Second), err)
 	}
 	return a.Commit(Op{OpGiveUp, Segment{Key: key}})
 }

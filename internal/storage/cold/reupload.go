@@ -14,8 +14,10 @@ import (
 const maxFailedMends = 3
 
 var (
-	errInherited = errors.New("the object belongs to the broker group from whose backup this one was restored")
-	errDiffers   = fmt.Errorf("%w: the segment differs from the one that was uploaded", ErrUnreadable)
+	errInherited = errors.New("cannot overwrite the object in cold storage: " +
+		"it belongs to the broker group from whose backup this one was restored")
+	errDiffers = fmt.Errorf("%w: the local segment differs from the one that was uploaded, "+
+		"so it cannot repair the object in cold storage", ErrUnreadable)
 )
 
 // Reupload replaces a listed object with one that is built from the local log. Any replica may call

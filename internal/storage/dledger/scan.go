@@ -28,7 +28,7 @@ var (
 	be         = binary.BigEndian
 	errDamaged = errors.New("the log is damaged; import the store of another member")
 	// errEnd means that no valid entry follows. The caller decides whether that is damage.
-	errEnd = errors.New("no valid entry follows in the DLedger log")
+	errEnd = errors.New("the import stops reading the DLedger log here, because no valid entry follows")
 )
 
 // scanner reads the segments of a log in order.

@@ -141,7 +141,7 @@ func (s *Set) Load() (Listing, error) {
 	for _, f := range s.folders {
 		entries, err := s.fs.ReadDir(f.path)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return list, fmt.Errorf("commit log: %w", err)
+			return list, fmt.Errorf("commit log: cannot list the segments in a folder of storePathCommitLog: %w", err)
 		}
 		expected := !f.readOnly || s.cfg.TakeOver
 		if err != nil && expected {

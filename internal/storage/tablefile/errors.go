@@ -14,11 +14,11 @@ var (
 	// ErrDamaged matches every Damage.
 	ErrDamaged = errors.New("damaged")
 	// ErrInUse means that the file is locked.
-	ErrInUse = errors.New("in use by another process")
+	ErrInUse = errors.New("cannot open the metadata database: its file is in use by another process")
 	// ErrClosed means that the File was closed, or could not be opened.
-	ErrClosed = errors.New("the file is not open: it was closed, or could not be opened")
+	ErrClosed = errors.New("cannot access the metadata database: its file was closed, or could not be opened")
 
-	errPanic = errors.New("a page cannot be read from the database file")
+	errPanic = errors.New("a page of the broker's or controller's metadata database cannot be read")
 )
 
 // Damage is the error for content that cannot be trusted.
@@ -52,7 +52,7 @@ func classify(err error) error {
 	case bare, strings.Contains(err.Error(), "file sync error"):
 		return fmt.Errorf("%w: %w", vfs.ErrSyncFailed, err)
 	case !vfs.NoSpace(err) && strings.Contains(err.Error(), syscall.ENOSPC.Error()):
-		return fmt.Errorf("%w: %w", vfs.ErrNoSpace, err)
+		return fmt.Errorf("cannot write the metadata database: %w: %w", vfs.ErrNoSpace, err)
 	}
 	return err
 }

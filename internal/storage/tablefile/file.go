@@ -195,7 +195,8 @@ func (f *File) rename() error {
 		err = f.syncDir()
 	}
 	if err != nil && f.db != nil {
-		f.poison = fmt.Errorf("%w: %w", vfs.ErrSyncFailed, err)
+		f.poison = fmt.Errorf("the metadata database takes no more writes, because replacing its file failed: %w: %w",
+			vfs.ErrSyncFailed, err)
 		return f.poison
 	}
 	return err

@@ -128,7 +128,7 @@ func hostsOf(t testing.TB) func(host string) netw.Network {
 func report(t testing.TB, lines []observer.LoggedEntry) {
 	for _, line := range lines {
 		switch line.Message {
-		case "handler panicked", "request handler panicked; only this request fails",
+		case "request handler panicked; only this request fails",
 			"request handler did not answer; the client gets SYSTEM_ERROR",
 			"request handler failed after its answer; the client is not told":
 			t.Errorf("%s: %v", line.Message, line.ContextMap())

@@ -136,7 +136,7 @@ func (g *Guard) reload(ctx context.Context, cluster *upstream.Cluster) error {
 	}
 	requests.Wait()
 	if !slices.Contains(failures, nil) {
-		return cmp.Or(errors.Join(failures...), errors.New("no broker is known to the proxy"))
+		return cmp.Or(errors.Join(failures...), errors.New("no broker is known to the proxy to ask for the ACL users"))
 	}
 	listings = slices.Compact(listings)
 	if old := g.users.Load(); old != nil && slices.Equal(old.listings, listings) {

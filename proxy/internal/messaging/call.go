@@ -148,7 +148,8 @@ func (s *Service) handler(method string, serve func(*call) error) grpc.StreamHan
 		c.caller = &upstream.Caller{Addr: c.conn.Peer, ClientID: c.metadata("x-mq-client-id")}
 		defer func() {
 			if p := recover(); p != nil {
-				s.Log.Error("handler panicked", zap.String("method", method), zap.Any("panic", p), zap.Stack("stack"))
+				s.Log.Error("request handler panicked; only this request fails",
+					zap.String("method", method), zap.Any("panic", p), zap.Stack("stack"))
 				c.result = mqv2.Code_INTERNAL_SERVER_ERROR
 				err = status.Error(codes.Internal, "internal error")
 			}

@@ -35,7 +35,7 @@ const (
 func (s *Service) registerReflection(server *grpc.Server) error {
 	files, err := s.describe()
 	if err != nil {
-		return fmt.Errorf("describing the gRPC services: %w", err)
+		return fmt.Errorf("cannot set up gRPC server reflection, so the proxy does not start: %w", err)
 	}
 	answers := reflection.NewServerV1(reflection.ServerOptions{
 		Services: server, DescriptorResolver: files, ExtensionResolver: new(protoregistry.Types),

@@ -185,7 +185,7 @@ func (c *Cluster) Ready() error {
 // Trouble is Ready, and also fails while the proxy serves only the routes that it knows already.
 func (c *Cluster) Trouble() error {
 	if c.refreshFails.Load() {
-		return errors.New("it reaches no name server")
+		return errors.New("the proxy reaches no name server, and serves only the routes that it knows already")
 	}
 	return c.Ready()
 }
@@ -247,7 +247,7 @@ func (c *Cluster) group(ctx context.Context, broker string) (*group, error) {
 		g = c.lookup(broker)
 	}
 	if g == nil {
-		return nil, fmt.Errorf("%w %.200s", ErrUnknownBroker, broker)
+		return nil, fmt.Errorf("%w %.200s at the name servers, so the request for it fails", ErrUnknownBroker, broker)
 	}
 	g.watched.Do(func() { c.Go("find controllers", func(context.Context) { g.watch() }) })
 	return g, nil

@@ -146,8 +146,8 @@ func (l *Link) Call(ctx context.Context, broker string, req Request) (*remoting.
 			return nil, err
 		case errors.Is(err, remoting.ErrClosed) && len(req.Body) > remoting.MaxFrame && m == g.master.Load():
 			// A repetition would close the connection again, for all who share it.
-			return nil, fmt.Errorf("%s has closed the connection, so %d bytes may be %w; see its maxMessageSize",
-				broker, len(req.Body), remoting.ErrTooLarge)
+			return nil, fmt.Errorf("%s has closed the connection, perhaps because %d bytes exceed its "+
+				"maxMessageSize: %w", broker, len(req.Body), remoting.ErrTooLarge)
 		default:
 			g.probe(m)
 		}

@@ -86,7 +86,8 @@ func resolveRole(c Config, e endpoint, getenv func(string) string) (role, error)
 	}
 	for _, name := range others {
 		if getenv(name) != "" {
-			return r, fmt.Errorf("the variable %s belongs to another kind of role; unset it or choose that kind", name)
+			return r, fmt.Errorf("the environment variable %s belongs to another kind of role than "+
+				"objectStoreRole (%s); unset it or change that key", name, c.Role)
 		}
 	}
 	var ok bool
@@ -149,7 +150,7 @@ func (r role) fetch(cc *credentials.CredContext) (credentials.Value, error) {
 			err = fmt.Errorf("%q has more than one line, but must hold only the token", r.tokenFile)
 		}
 		if err != nil {
-			return credentials.Value{}, fmt.Errorf("read the token: %w", err)
+			return credentials.Value{}, fmt.Errorf("cannot read the file with objectStoreRole's token: %w", err)
 		}
 	}
 	v, err := r.provider(token).RetrieveWithCredContext(cc)
@@ -157,7 +158,7 @@ func (r role) fetch(cc *credentials.CredContext) (credentials.Value, error) {
 		err = failure.Err // The path of a container's URL is a secret.
 	}
 	if err == nil && lacksKey(v) {
-		err = errors.New("the answer holds no keys for the role")
+		err = errors.New("the credential service's answer holds no keys for objectStoreRole to access cold storage")
 	}
 	if err != nil {
 		return v, fmt.Errorf("ask %s: %q", r.url.Host, redact(err.Error(), token, os.Getenv(envContainerToken)))
