@@ -95,7 +95,7 @@ func TestSettings(t *testing.T) {
 		check.Equal(t, "names the files", f.logs.FilterMessage("ACL files read").Len() == 1, c.cfg.AclEnable)
 	}
 	_, err := NewChecker(Options{Config: withFiles, Home: "/home", FS: filesOf(t), Log: zap.NewNop()})
-	expectError(t, err, "aclEnable: no ACL file")
+	expectError(t, err, "aclEnable: this server has no ACL file")
 }
 
 func TestAuthentication(t *testing.T) {

@@ -78,7 +78,7 @@ func InstalledCredentials(home string) (Credentials, error) {
 	return c, err
 }
 
-var errMissing = errors.New("is missing")
+var errMissing = errors.New("requests cannot be signed")
 
 // readToolsFile fails for a file that is meant to sign requests, but cannot.
 func readToolsFile(home string) (_ Credentials, warnings []string, _ error) {
@@ -108,9 +108,11 @@ func readToolsFile(home string) (_ Credentials, warnings []string, _ error) {
 	}
 	switch {
 	case meant && file.AccessKey == "":
-		return Credentials{}, nil, fmt.Errorf("credentials in %s: accessKey %w%s", path, errMissing, hints)
+		return Credentials{}, nil, fmt.Errorf("credentials in %s: accessKey is missing, so %w%s",
+			path, errMissing, hints)
 	case meant && file.SecretKey == "":
-		return Credentials{}, nil, fmt.Errorf("credentials in %s: secretKey %w%s", path, errMissing, hints)
+		return Credentials{}, nil, fmt.Errorf("credentials in %s: secretKey is missing, so %w%s",
+			path, errMissing, hints)
 	}
 	return file.Credentials, warnings, nil
 }

@@ -19,7 +19,7 @@ const (
 )
 
 // ErrNoFiles means that all ACL files are missing or empty.
-var ErrNoFiles = errors.New("no ACL file")
+var ErrNoFiles = errors.New("this server has no ACL file to load accounts from")
 
 // Files holds the accounts in plain_acl.yml and under conf/acl. A nil Files has none.
 type Files struct {

@@ -38,7 +38,7 @@ func failQueueSync(ctx context.Context, c *cluster, p *process) (repairFunc, err
 	err := retry(ctx, func() error {
 		mode, err := os.ReadFile(p.path("disk"))
 		if diskMode(mode) == diskQueueSync {
-			return fmt.Errorf("%s did not sync its ConsumeQueue", p.name)
+			return fmt.Errorf("cannot inject the disk fault: %s did not fsync its ConsumeQueue", p.name)
 		}
 		return err
 	})

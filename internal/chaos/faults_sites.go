@@ -124,7 +124,8 @@ func reviveSiteB(ctx context.Context, c *cluster) (repairFunc, error) {
 func (p *process) waitFenced(ctx context.Context) error {
 	err := retry(ctx, func() error {
 		if p.checkAlive() == nil {
-			return fmt.Errorf("%s is still running, although reviveSite has fenced its site", p.name)
+			return fmt.Errorf(
+				"%s is still running, but must exit after mqadmin reviveSite has excluded its data center", p.name)
 		}
 		return nil
 	})

@@ -27,7 +27,8 @@ func socketInode(local, remote net.Addr) (string, error) {
 			return fields[9], nil
 		}
 	}
-	return "", errors.New("/proc/net/tcp lists no socket with the addresses of this connection")
+	return "", errors.New(
+		"cannot tell which process has opened a connection: /proc/net/tcp lists no socket with its addresses")
 }
 
 // procAddr formats an address as /proc/net/tcp does on a little-endian machine.

@@ -65,7 +65,7 @@ func (w *wan) open() error {
 			return err
 		})
 		if err != nil {
-			return fmt.Errorf("create a site, which needs network namespaces and /dev/net/tun: %w", err)
+			return fmt.Errorf("cannot simulate a data center, which needs network namespaces and /dev/net/tun: %w", err)
 		}
 	}
 	for i := range w.sites {

@@ -61,7 +61,7 @@ func TestUndoHistoryAndProtectionOnTwoGroups(t *testing.T) {
 	c.must("updateTopic -b "+b+" -t T -r 2 -w 2 -a +deletion.protection=false", "success")
 	c.must("history -s Topic:T -b -1h", `b  Topic:T changed from .*\n +attributes.deletion.protection: true -> false\n`)
 	c.must("emptyTopic -c DefaultCluster -t T", "Hid 6")
-	c.refused(undo, "the old offsets have expired: 12 messages.*--allowExpired")
+	c.refused(undo, "old offsets have expired: 12 messages.*--allowExpired")
 	c.must("deleteTopic -c DefaultCluster -t T", "success")
 	c.must("updateTopic -c DefaultCluster -t T", "success")
 	c.until("the route", "topicRoute -t T", `(?s)"a".*"b"`)

@@ -23,7 +23,7 @@ func recovery(c *cluster, m *member) {
 	c.refused("resendDeadLetters -g billing", "the consumer group billing does not exist")
 	c.must("resendDeadLetters -g billing -o true -e 2020-01-01", "Resent 0 of 0")
 	c.refused("resendDeadLetters -g billing -o true",
-		`names the topic "invoices" as its origin, in which the consumer group`)
+		`to its original topic "invoices", in which the consumer group`)
 	c.refused("previewResetOffset -g billing -t invoices -s 0", "no offsets")
 	c.must("updateSubGroup -c DefaultCluster -g billing", "success")
 	c.must("resetOffsetByTime -g billing -t invoices -s 0", "broker-a")

@@ -87,7 +87,7 @@ class HostsTest(SiteTest):
         with self.assertRaisesRegex(AssertionError, "castor has not started on mq2: the proxy cannot listen"):
             self.follow("Three hosts")
         self.assert_failed("mq2", "8081.*already in use")
-        self.assertRegex(self.operate("! castor status -wait 3s"), "after 3s: not in service: .*mq2")
+        self.assertRegex(self.operate("! castor status -wait 3s"), "after 3s: .*not in service: .*mq2")
         self.on("mq2", "systemctl stop other; mkdir /var/lib/castor/store")
         self.assertRegex(self.operate("! ssh mq2 sudo mq2/install"), "the broker cannot start: .*permission denied")
         self.assert_failed("mq2", "permission denied")

@@ -38,7 +38,7 @@ func (b Broker) Masterless() error {
 	case b.Addr == "":
 		return fmt.Errorf("no broker of %s is running", b.Name)
 	case b.ID == unregistered:
-		return fmt.Errorf("%s is not registered with every name server", b.Name)
+		return fmt.Errorf("%s is not registered with every name server and counts as having no master", b.Name)
 	case b.ID != 0:
 		return fmt.Errorf("%s has no master", b.Name)
 	}

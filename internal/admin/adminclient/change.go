@@ -65,7 +65,7 @@ func (r *Roster) Judge(scope Scope, o Outcome) error {
 	case err == nil:
 		err = whyMissing(left)
 	case len(left) > 0:
-		err = fmt.Errorf("%w; %w", err, whyMissing(left))
+		err = fmt.Errorf("%w; other broker groups were skipped: %w", err, whyMissing(left))
 	}
 	without := strings.Join(append(slices.Clone(o.Failed), Names(left)...), ", ")
 	if len(o.Reached) == 0 {

@@ -108,7 +108,9 @@ func (c *Client) ResendDeadLetters(ctx context.Context, r Resend, progress func(
 		}
 	}
 	if leftOut > 0 {
-		return fmt.Errorf("dead letters that cannot be resent stay open: %d; %w", leftOut, first)
+		return fmt.Errorf(
+			"dead letters that cannot be resent stay in the dead-letter queue, not marked as resent: %d; %w",
+			leftOut, first)
 	}
 	return nil
 }
@@ -130,7 +132,8 @@ func (c *Client) originQueues(ctx context.Context, group, topic string) ([]Queue
 		return nil, err
 	} else if !reads {
 		return nil, fmt.Errorf(
-			"the letter names the topic %q as its origin, in which the consumer group %s has no offsets", topic, group)
+			"cannot resend the dead letter to its original topic %q, in which the consumer group %s has no offsets",
+			topic, group)
 	}
 	queues, err := c.WriteQueues(ctx, topic)
 	if err != nil {

@@ -69,7 +69,8 @@ func (r *retryReaders) check() error {
 	case r.config == nil:
 		return fmt.Errorf("the consumer group %s does not exist", r.group)
 	case r.config.Attributes["lite.bind.topic"] != "":
-		return fmt.Errorf("the consumer group %s reads only lite topics"+remedy, r.group)
+		return fmt.Errorf(
+			"the consumer group %s reads only lite topics, and would not get the dead letters"+remedy, r.group)
 	case online && r.members.MessageModel == body.Broadcasting:
 		return fmt.Errorf("the consumer group %s broadcasts, and so reads no retries"+remedy, r.group)
 	case r.pulls():

@@ -72,12 +72,13 @@ func (c *Client) historyOf(ctx context.Context, b Broker, q adminext.HistoryQuer
 	}
 	switch {
 	case Code(err) == code.RequestCodeNotSupported:
-		return h, errors.New("the broker's release keeps no history")
+		return h, errors.New("the broker's release keeps no history of administrative changes; upgrade it")
 	case err != nil:
 		return h, err
 	case h.Off:
 		return h, errors.New(
-			"the broker keeps no history below format level 4; see its log, or run mqadmin finishUpgrade")
+			"the broker keeps no history of administrative changes until its data format is upgraded to level 4; " +
+				"see its log, or run mqadmin finishUpgrade")
 	}
 	return h, b.Masterless()
 }
@@ -113,7 +114,8 @@ func (h *History) Incomplete() error {
 	if len(h.Gaps) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the history may lack the changes of %s", DescribeGaps(h.Gaps))
+	return fmt.Errorf("the history of administrative changes could not be read in full, and may lack the changes of %s",
+		DescribeGaps(h.Gaps))
 }
 
 // Text returns one line for each event, and below it one for each value.

@@ -87,7 +87,7 @@ func planUndo(all []BrokerReset, u adminext.Undo) (parts []BrokerReset, _ error)
 }
 
 // ErrOffsetsExpired is wrapped by the refusal to undo a reset without adminext.Undo.AllowExpired.
-var ErrOffsetsExpired = errors.New("the old offsets have expired")
+var ErrOffsetsExpired = errors.New("cannot undo the offset reset: the consumer group's old offsets have expired")
 
 // UndoReset undoes the parts of PlanUndo, and returns those that it has undone, also if some brokers fail.
 func (c *Client) UndoReset(ctx context.Context, parts []BrokerReset, u adminext.Undo) (done []BrokerReset, _ error) {

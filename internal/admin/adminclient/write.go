@@ -72,7 +72,7 @@ func (c *Client) WriteSettings(ctx context.Context, u Update) error {
 		{"topics", func() error { return c.PutTopics(ctx, addr, last) }},
 	} {
 		if err := step.run(); err != nil {
-			return fmt.Errorf("write the %s: %w", step.what, err)
+			return fmt.Errorf("cannot write the %s to the broker: %w", step.what, err)
 		}
 	}
 	return nil

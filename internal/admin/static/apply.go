@@ -47,7 +47,8 @@ func (r *staticRun) apply(ctx context.Context, want []Queue, epoch int64, force 
 	receivers := map[string]bool{}
 	for id, q := range want {
 		if _, ok := r.masters[q.Leader()]; !ok {
-			return onGroup(q.Leader(), fmt.Errorf("it leads the queue %d of %q, but %w", id, r.Topic, errNoMaster))
+			return onGroup(q.Leader(), fmt.Errorf("cannot update the queue %d of the static topic %q: %w",
+				id, r.Topic, errNoMaster))
 		}
 		if q.last().LogicOffset == undecided {
 			givers[q[len(q)-2].BrokerName] = true

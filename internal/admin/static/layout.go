@@ -72,7 +72,7 @@ func NewLayout(topic string, stored map[string]body.TopicConfigAndQueueMapping) 
 				topic, d.Scope, group, l.Scope)
 		}
 		if err := queuemap.Check(d); err != nil {
-			return nil, fmt.Errorf("the mapping of %q on %s: %w", topic, group, err)
+			return nil, fmt.Errorf("cannot use the static topic's queue mapping of %q on %s: %w", topic, group, err)
 		}
 		l.Epoch = max(l.Epoch, d.Epoch)
 		l.Scope = d.Scope

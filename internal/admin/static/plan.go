@@ -250,7 +250,9 @@ func (l *Layout) drop(
 	want = slices.Clone(l.Queues)
 	for id, q := range l.Queues {
 		if q.Leader() == group {
-			return nil, nil, fmt.Errorf("%s still leads the queue %d of %q", group, id, l.Topic)
+			return nil, nil, fmt.Errorf(
+				"cannot remove the broker group from the static topic: %s still leads the queue %d of %q",
+				group, id, l.Topic)
 		}
 		cut := len(q)
 		for cut > 0 && q[cut-1].BrokerName != group {
@@ -261,7 +263,8 @@ func (l *Layout) drop(
 				continue
 			}
 			if reason := unconsumed(physicalQueue(l.Topic, item), ranges, offsets); reason != "" {
-				return nil, nil, fmt.Errorf("the queue %d of %q has messages on %s that precede those on %s, and %s",
+				return nil, nil, fmt.Errorf("cannot remove the broker group from the static topic yet: "+
+					"the queue %d of %q has messages on %s that precede those on %s, and %s",
 					id, l.Topic, item.BrokerName, group, reason)
 			}
 		}

@@ -236,7 +236,7 @@ func TestRemappingOutlastsAFailover(t *testing.T) {
 		f := sixQueues(t)
 		f.names = f.names[1:]
 		_, err := Remap(t.Context(), f.client(), "T", []string{"c"})
-		wantError(t, err, "a: it leads the queue 0")
+		wantError(t, err, "a: cannot update the queue 0")
 		check.Equal(t, "unfinished after a refusal", f.layout().Unfinished(), "")
 	})
 }

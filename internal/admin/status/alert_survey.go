@@ -42,7 +42,8 @@ func (f *findings) add(name, subject, detail string, value float64) {
 // askConditions completes the report of a broker that has answered.
 func askConditions(ctx context.Context, c *adminclient.Client, b *brokerReport) {
 	if b.CastorVersion == "" {
-		b.unchecked = fmt.Errorf("%s reports no alerts; only its disk is checked", b.Version())
+		b.unchecked = fmt.Errorf("%s reports no alerts, because it lacks that feature; only its disk is checked",
+			b.Version())
 		return
 	}
 	req := cluster.Request{Code: code.GetAlertConditions}

@@ -33,7 +33,7 @@ func (s *Status) Incomplete() error {
 		}
 	}
 	if absent != nil {
-		return errors.New("not in service: " + strings.Join(absent, ", "))
+		return errors.New("some servers of the cluster are not in service: " + strings.Join(absent, ", "))
 	}
 	if s.Healthy && len(s.Alerts) > 0 && s.Alerts[0].Severity == alertrule.Critical {
 		return errors.New(s.Alerts[0].Summary.Text)

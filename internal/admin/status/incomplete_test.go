@@ -9,7 +9,7 @@ import (
 )
 
 func TestAHealthyClusterIsIncompleteWithoutAnyOfItsServers(t *testing.T) {
-	const absent = "not in service: the "
+	const absent = "some servers of the cluster are not in service: the "
 	replica := func(s *Status) *ReplicaStatus { return &s.Groups[0].Replicas[1] }
 	for _, c := range []struct {
 		want   string

@@ -35,7 +35,9 @@ func (s *survey) matchReplicas() (alive []*brokerReport) {
 				switch {
 				case i >= 0:
 					b.stale = true
-					b.err = fmt.Errorf("replica %d has taken this replica's address", s.brokers[i].replica.BrokerID)
+					b.err = fmt.Errorf(
+						"replica %d has taken this replica's address, so this entry at the controllers is obsolete",
+						s.brokers[i].replica.BrokerID)
 				case !r.Alive:
 					b.err = errors.New("no heartbeat at the controllers from this replica")
 				case s.listener() != "":

@@ -35,7 +35,8 @@ func FinishUpgrade(ctx context.Context, c *adminclient.Client, o Options) (finis
 		return nil, s.Err()
 	}
 	if refusals := append(s.outdatedBrokers(), requestUpgrade(ctx, c, s, true)...); len(refusals) > 0 {
-		return nil, fmt.Errorf("nothing was changed: %s", strings.Join(refusals, "; "))
+		return nil, fmt.Errorf("the upgrade cannot be finished, so nothing was changed: %s",
+			strings.Join(refusals, "; "))
 	}
 	failures := requestUpgrade(ctx, c, s, false)
 	after, err := awaitLevel(ctx, c, o)
@@ -51,7 +52,8 @@ func FinishUpgrade(ctx context.Context, c *adminclient.Client, o Options) (finis
 		}
 	}
 	if len(failures) > 0 {
-		err = fmt.Errorf("%s; see castor status, and run this command again", strings.Join(failures, "; "))
+		err = fmt.Errorf("the upgrade is not finished everywhere: %s; see castor status, and run this command again",
+			strings.Join(failures, "; "))
 	}
 	return finished, err
 }

@@ -89,7 +89,7 @@ func MayBeOffered(hello []byte) bool {
 }
 
 // ErrTLSDisabled is returned by Accept for an ordinary TLS client of a server without TLS.
-var ErrTLSDisabled = errors.New("TLS is disabled on this server")
+var ErrTLSDisabled = errors.New("a client's TLS connection is refused, because TLS is disabled on this server")
 
 func (c *Credentials) serverConfig(offered []string, ordinary *tls.Config) (*tls.Config, error) {
 	for _, protocol := range c.protocols() {

@@ -381,7 +381,7 @@ func setScalar(v reflect.Value, text string) error {
 		}
 		v.SetInt(i)
 	default:
-		return fmt.Errorf("cannot decode into %v", v.Type())
+		return fmt.Errorf("a JSON value is rejected, because the parser cannot decode into %v", v.Type())
 	}
 	return nil
 }
@@ -398,7 +398,7 @@ func parseFloat(text string) (float64, error) {
 	}
 	f, err := strconv.ParseFloat(text, 64)
 	if err != nil {
-		return 0, fmt.Errorf("%.40q is out of range", text)
+		return 0, fmt.Errorf("cannot decode the JSON: the number %.40q is out of range for a 64-bit float", text)
 	}
 	return f, nil
 }

@@ -15,13 +15,13 @@ var ErrNoSpace = errors.New("no space left on device")
 
 // ErrSyncFailed is wrapped by users of a file whose sync has failed. The kernel may have dropped
 // the unsynced pages, so a later sync that succeeds proves nothing about them.
-var ErrSyncFailed = errors.New("a flush to disk (fsync) has failed")
+var ErrSyncFailed = errors.New("a flush to disk (fsync) has failed, so the latest writes to the file may be lost")
 
 // ErrLocked is returned (wrapped) by Lock when somebody else, maybe in this process, holds the lock.
 var ErrLocked = errors.New("the file is locked by another owner")
 
 // ErrWouldBlock is returned by ReadCached when the bytes are on disk only.
-var ErrWouldBlock = errors.New("the data is not in the page cache")
+var ErrWouldBlock = errors.New("the file's data is not in the page cache, so the read must be repeated from disk")
 
 // FS is a file system. Paths are ordinary OS paths. All methods are safe for concurrent use. Errors carry the operation and
 // the path (fs.PathError or os.LinkError) and match fs.ErrNotExist, fs.ErrExist and the errno of the kernel.

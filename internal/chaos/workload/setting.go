@@ -10,7 +10,8 @@ import (
 )
 
 // errNothingToRead is returned by a read that could not tell whether the last write still holds.
-var errNothingToRead = errors.New("the read cannot tell whether the last write of the setting still holds")
+var errNothingToRead = errors.New(
+	"the test skips a check: the broker's answer does not show whether a setting has kept its last value")
 
 // Setting is a kind of value that must stay as it was set. One client writes the versions 1, 2, 3 and
 // so on. Every other version goes to slot 0, where a request that takes effect late would undo a newer

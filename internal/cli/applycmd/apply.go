@@ -90,7 +90,8 @@ func (t *tool) write(ctx context.Context, p *plan) error {
 	}
 	for _, topic := range sortedKeys(p.newLists) {
 		if err := t.putOrderList(ctx, topic, p.newLists[topic]); err != nil {
-			return fmt.Errorf("write the queue list of %q: %w", topic, err)
+			return fmt.Errorf("cannot write the orderTopicConf of the ordered topic %q to the name servers: %w",
+				topic, err)
 		}
 	}
 	for _, config := range p.newStatic {

@@ -108,7 +108,9 @@ func (b *browser) each(
 		return err
 	}
 	if len(found) == 0 {
-		return fmt.Errorf("%s has no segments whose key begins with %q", b.objects, prefix)
+		return fmt.Errorf(
+			"nothing to show: the object store %s has no segments of a CommitLog whose object key begins with %q",
+			b.objects, prefix)
 	}
 	slices.SortFunc(found, func(a, b objstore.Object) int { return strings.Compare(a.Key, b.Key) })
 	bad := 0

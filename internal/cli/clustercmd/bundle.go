@@ -83,7 +83,7 @@ func defineBundle(flags *flag.FlagSet) func(context.Context, *tool) error {
 	}
 }
 
-var errNoAnswer = errors.New("no server has answered, so the archive has only the status")
+var errNoAnswer = errors.New("no server has answered, so the support bundle has only the output of castor status")
 
 // write writes the archive, and tells what it lacks.
 func (b *bundle) write(ctx context.Context, t *tool, o status.Options, w io.Writer) error {

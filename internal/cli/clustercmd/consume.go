@@ -124,7 +124,8 @@ func (c *consumer) run(ctx context.Context, r *reader) error {
 func (c *consumer) print(m *adminclient.Message, q adminclient.Queue) (more bool, _ error) {
 	text, err := m.Body()
 	if err != nil {
-		return false, fmt.Errorf("%s, queue %d, offset %d: %w", q.BrokerName, q.QueueID, m.OffsetIn(q), err)
+		return false, fmt.Errorf("consuming stopped at an unreadable message body on %s, queue %d, offset %d: %w",
+			q.BrokerName, q.QueueID, m.OffsetIn(q), err)
 	}
 	if !c.json {
 		text = append(text[:len(text):len(text)], '\n')

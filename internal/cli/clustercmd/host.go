@@ -39,7 +39,9 @@ func defineHostList(flags *flag.FlagSet) func(context.Context, *tool) error {
 		}
 		for _, h := range s.Hosts {
 			if h.Health == status.HealthUnknown {
-				t.noteGap(fmt.Errorf("the state of the host %s is unknown", h.Name))
+				t.noteGap(fmt.Errorf(
+					"the health of the host %s is unknown, because this command cannot or may not ask a server on it",
+					h.Name))
 			}
 		}
 		return t.printResult(*asJSON, s.Hosts, func() string { return hostsText(s.Hosts) })

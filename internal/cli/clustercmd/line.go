@@ -173,7 +173,7 @@ func (d *draft) setMember(name string, value json.RawMessage) error {
 	case name == "properties":
 		var err error
 		if parts, err = objectMembers(value); err != nil {
-			return fmt.Errorf("the value must be an object: %w", err)
+			return fmt.Errorf("the JSON value for the message's properties must be an object: %w", err)
 		}
 		for _, key := range slices.Sorted(maps.Keys(parts)) {
 			text, err := scalarText(parts[key])

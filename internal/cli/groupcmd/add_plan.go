@@ -98,7 +98,8 @@ func (p *addPlan) chooseSources(o addOptions) (sources []*adminclient.Settings, 
 		has := func(g *adminclient.Settings) bool { return g.Values[adminclient.TopicKey(topic)] != nil }
 		meansAll := topic == "*" && slices.Contains(o.spread, topic)
 		if !slices.ContainsFunc(sources, has) && !meansAll {
-			return nil, fmt.Errorf("no other broker group has a topic %q", topic)
+			return nil, fmt.Errorf("cannot add the broker group with these flags: no other broker group has a topic %q",
+				topic)
 		}
 	}
 	return sources, nil

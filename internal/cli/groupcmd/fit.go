@@ -39,7 +39,8 @@ func (f *fitness) check(group string, sources ...string) (err error) {
 	for _, p := range f.problems {
 		reached := func(name string) bool { return !slices.Contains(unreached[p.Listener], name) }
 		if p.Broker == group && slices.ContainsFunc(sources, reached) {
-			err = errors.Join(err, fmt.Errorf("%v; correct its %s", p, routeext.NamedAddresses))
+			err = errors.Join(err, fmt.Errorf("some clients could not reach the broker group: %v; correct its %s",
+				p, routeext.NamedAddresses))
 		}
 	}
 	return err

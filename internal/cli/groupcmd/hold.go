@@ -24,7 +24,7 @@ import (
 // This file holds the sends of ordered topics while their sharding keys move. See doc.go.
 
 // errNotHeld ends a wait at once, because producers may still be sending.
-var errNotHeld = errors.New("the hold on sends is not in effect")
+var errNotHeld = errors.New("sends to the ordered topics are not paused, so their queues cannot be changed safely")
 
 // holdOptions are the flags of the commands that move keys.
 type holdOptions struct {
@@ -133,7 +133,8 @@ func (t *tool) whileHeld(
 		if failure := t.deleteHolds(context.WithoutCancel(ctx), fresh); failure != nil || len(inherited) > 0 {
 			return stillHeld(errors.Join(err, failure))
 		}
-		return fmt.Errorf("%w; the hold is undone, and no sharding key has moved", err)
+		return fmt.Errorf(
+			"%w; the hold is undone, so the ordered topics take sends again, and no sharding key has moved", err)
 	}
 	if !o.noHold {
 		if err := t.holdUntilConsumed(ctx, command, topics, o); err != nil {
@@ -198,12 +199,13 @@ func (t *tool) checkNameServers(ctx context.Context) error {
 		masters, err = t.nameServer(addr).Masters(ctx)
 		return err
 	}); err != nil {
-		return fmt.Errorf("holding sends needs every name server: %w", err)
+		return fmt.Errorf("cannot pause sends to the ordered topics without every name server: %w", err)
 	}
 	for name, addr := range masters {
 		state, _ := t.client.ReadBroker(ctx, addr) // A master may be changing; the others tell.
 		if list := state.NameServerList(); len(cluster.SplitAddrs(list)) > len(t.client.NameServers) {
-			return fmt.Errorf("holding sends needs every name server, and %s uses %q; give all of them in -n",
+			return fmt.Errorf("pausing sends to the ordered topics needs every name server, and %s uses %q; "+
+				"give all of them in -n",
 				name, list)
 		}
 	}
@@ -404,7 +406,8 @@ func (t *tool) awaitSteady(ctx context.Context, o holdOptions, unsteady string, 
 			t.printf("Waiting: %s.\n", shown)
 		}
 		if t.client.Clock.Now().After(deadline) {
-			return fmt.Errorf("gave up after %v: %w", o.timeout, err)
+			return fmt.Errorf("the wait for the ordered topics' routes or consumers gave up after %v: %w",
+				o.timeout, err)
 		}
 	}
 	return ctx.Err()

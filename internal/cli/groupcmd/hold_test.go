@@ -67,7 +67,7 @@ func TestHoldNeedsEveryNameServer(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		g := startIdle(t)
 		away := g.withSecondNames(func(code.Request) (*remoting.Reply, error) { return nil, errors.New("away") })
-		g.expect(g.holdKeys(away, nil, nil), "error: holding sends needs every name server")
+		g.expect(g.holdKeys(away, nil, nil), "error: cannot pause sends", "without every name server")
 
 		route, lagging := check.Must(g.client.Route(t.Context(), "Keys")), true
 		second := g.withSecondNames(func(rc code.Request) (*remoting.Reply, error) {
@@ -79,7 +79,7 @@ func TestHoldNeedsEveryNameServer(t *testing.T) {
 			return r, nil
 		})
 		g.expect(g.holdKeys(second, nil, nil),
-			"error: the hold on sends is not in effect: the name server second", "is undone")
+			"error: sends to the ordered topics are not paused", "safely: the name server second", "is undone")
 		check.Equal(t, "holds", g.holds(), 0)
 
 		route.QueueDatas[0].Perm = 0
@@ -90,7 +90,7 @@ func TestHoldNeedsEveryNameServer(t *testing.T) {
 
 		g.expect(g.holdKeys(g.client, map[string]func(){"Sends are held": func() {
 			check.NoError(t, g.client.DeleteKV(t.Context(), routeext.HoldNamespace, "Keys"))
-		}}, nil), "that.\nerror: the hold on sends is not in effect")
+		}}, nil), "that.\nerror: sends to the ordered topics are not paused")
 
 		other := testcluster.Start(t, testcluster.Options{})
 		check.Must(g.client.UpdateBrokerConfig(t.Context(), g.addr["a"], "namesrvAddr", g.Names+";"+other.Names))

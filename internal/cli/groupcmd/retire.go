@@ -240,7 +240,8 @@ func (r *retirement) checkRoutes(ctx context.Context, stage adminext.Stage) erro
 		at := slices.IndexFunc(route.QueueDatas, func(q body.QueueData) bool { return q.BrokerName == r.name })
 		if at < 0 || route.QueueDatas[at].Perm&(needed|withheld) != needed&^withheld ||
 			!slices.Contains(routes[0].QueueDatas, route.QueueDatas[at]) {
-			return fmt.Errorf("the name server %s does not show that %s is %v", r.client.NameServers[i], r.name, stage)
+			return fmt.Errorf("the broker group's new permission is not yet in the routes: "+
+				"the name server %s does not show that %s is %v", r.client.NameServers[i], r.name, stage)
 		}
 	}
 	return nil
@@ -259,7 +260,8 @@ func (r *retirement) awaitNoDebts(ctx context.Context) error {
 		case report.Retirement.Stage != adminext.Closed:
 			return errChanged
 		case len(report.Owed()) > 0 && report.Trouble != "":
-			return fmt.Errorf("%s; the handover to other broker groups fails: %q",
+			return fmt.Errorf("the broker group cannot be removed yet: %s; "+
+				"the handover of its waiting messages to other broker groups fails: %q",
 				summarize(report.Owed()), report.Trouble)
 		case len(report.Owed()) > 0:
 			return errors.New(summarize(report.Owed()))
@@ -270,7 +272,8 @@ func (r *retirement) awaitNoDebts(ctx context.Context) error {
 	})
 }
 
-var errChanged = errors.New("another command has changed the retirement of this broker group")
+var errChanged = errors.New(
+	"this command stops, because another command has changed the retirement (removal) of this broker group")
 
 // progressInterval is the least time between two lines about one wait.
 const progressInterval = 2 * time.Second

@@ -91,7 +91,9 @@ func (r *retirement) survey(ctx context.Context) (*retireSurvey, error) {
 		report, err := r.client.Retirement(ctx, g.Addr)
 		switch {
 		case err != nil:
-			return nil, fmt.Errorf("%s cannot take part in a retirement: %w", g.Name, err)
+			return nil, fmt.Errorf(
+				"cannot empty and remove a broker group, because %s does not report its retirement state: %w",
+				g.Name, err)
 		case info.FormatLevel.V < int64(format.Level3) && info.FormatLevelBlocked != "":
 			return nil, fmt.Errorf("%s needs format level 3: %s", g.Name, info.FormatLevelBlocked)
 		case g.Name == r.name:

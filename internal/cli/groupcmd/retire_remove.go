@@ -106,7 +106,8 @@ func (r *retirement) resumeRemoval(ctx context.Context) (over bool, _ error) {
 	}
 	var g leavingGroup
 	if err := json.Unmarshal([]byte(text), &g); err != nil {
-		return false, fmt.Errorf("the name servers' key %q in %s is damaged: %w",
+		return false, fmt.Errorf("cannot resume the removal of the broker group: "+
+			"the name servers' key %q in %s is damaged: %w",
 			r.name, routeext.LeavingNamespace, err)
 	}
 	r.printf("%s has nothing left to deliver, and its brokers are leaving.\n", r.name)

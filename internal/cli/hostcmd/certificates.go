@@ -97,7 +97,8 @@ func (c *clusterFiles) planCertificate(name string, old files, now time.Time) (c
 		!o.renew && issuer != nil && c.verify(old[certFile], old[keyFile], now, names...) == nil:
 		return old[certFile], old[keyFile], nil
 	case issuer == nil:
-		return nil, nil, fmt.Errorf("%s has no pair of %s and %s that could sign a new one; give -cert and -key",
+		return nil, nil, fmt.Errorf("cannot issue the host's certificate: "+
+			"%s has no CA (a pair of %s and %s) to sign it; give -cert and -key",
 			o.dir, authorityFile, authorityKeyFile)
 	}
 	leaf := &x509.Certificate{

@@ -98,7 +98,7 @@ func (v view) checkSpare(host string) error {
 	}
 	for _, g := range v.groupsOn(host) {
 		if err := checkGroupWithout(g, host); err != nil {
-			return fmt.Errorf("%s %w", g.Name, err)
+			return err
 		}
 	}
 	for _, q := range v.Quorums {
@@ -112,21 +112,22 @@ func (v view) checkSpare(host string) error {
 	if !slices.ContainsFunc(v.NameServers, func(n status.NameServerStatus) bool {
 		return n.Error == "" && !isOn(n.Addr, host)
 	}) {
-		return errors.New("none of the given name servers answers on another host")
+		return errors.New("none of the given name servers answers on another host, so clients would get no routes")
 	}
 	return nil
 }
 
-// checkGroupWithout returns an error that continues a sentence about the group.
+// checkGroupWithout returns the reason why a group cannot spare a host.
 func checkGroupWithout(g status.GroupStatus, host string) error {
 	master := masterOf(g)
 	switch {
 	case !g.ControllerMode:
-		return errors.New("has no controllers, so no other replica can take over")
+		return fmt.Errorf("the broker group %s has no controllers, so no other replica can take over", g.Name)
 	case master == nil:
-		return errors.New("has no master that answers; see castor status")
+		return fmt.Errorf("the broker group %s has no master that answers; see castor status", g.Name)
 	case master.UpgradeUnfinished && g.FormatLevel < int64(format.Level4), master.MaxFormatLevel == 0:
-		return errors.New("cannot keep a drain until all servers are upgraded and mqadmin finishUpgrade has run")
+		return fmt.Errorf("the broker group %s cannot mark a host as drained "+
+			"until all servers are upgraded and mqadmin finishUpgrade has run", g.Name)
 	}
 	left := int64(0)
 	zones := map[string]bool{}
@@ -138,10 +139,11 @@ func checkGroupWithout(g status.GroupStatus, host string) error {
 	}
 	needed := max(master.State.Table.Int("minInSyncReplicas").V, 1)
 	if left < needed {
-		return fmt.Errorf("would have %d healthy replicas in sync, and needs %d for sends", left, needed)
+		return fmt.Errorf("without the host, %s would have %d healthy replicas in sync, and needs %d for sends",
+			g.Name, left, needed)
 	}
 	if int64(len(zones)) < master.State.Config.Int("minInSyncZones").V {
-		return errors.New("would have fewer zones in sync than minInSyncZones")
+		return fmt.Errorf("without the host, %s would have fewer zones in sync than minInSyncZones", g.Name)
 	}
 	return nil
 }
@@ -153,7 +155,8 @@ func (v view) checkLeft(host string) error {
 			return fmt.Errorf("%s has no master on another host yet", g.Name)
 		}
 		if !netw.SameHost(drainedHost(g), host) {
-			return fmt.Errorf("%s does not have %s as its drained host; another command may have changed that",
+			return fmt.Errorf("the broker group %s does not have %s as its drainedHost, and may elect a master there; "+
+				"another command may have changed that",
 				g.Name, host)
 		}
 	}

@@ -169,7 +169,7 @@ func isFit(r status.ReplicaStatus) bool {
 func checkCaughtUp(groups []status.GroupStatus, host string) error {
 	for _, g := range groups {
 		if !slices.ContainsFunc(replicasOn(g, host), isFit) {
-			return fmt.Errorf("%s has no replica in sync on %s", g.Name, host)
+			return fmt.Errorf("the host is not ready for service: %s has no replica in sync on %s", g.Name, host)
 		}
 	}
 	return nil

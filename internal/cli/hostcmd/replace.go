@@ -122,7 +122,8 @@ func (v view) checkRemovable(old, next string) error {
 	for _, g := range v.groupsOn(old) {
 		for _, r := range replicasOn(g, old) {
 			if r.InSync == nil || *r.InSync || masterOf(g) == nil {
-				return fmt.Errorf("%s has no master, or its replica on %s may still be in the SyncStateSet",
+				return fmt.Errorf("the old host cannot be removed while "+
+					"%s has no master, or its replica on %s may still be in the SyncStateSet",
 					g.Name, old)
 			}
 		}

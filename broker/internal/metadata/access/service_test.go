@@ -31,7 +31,7 @@ func TestBadConfigurationIsRefused(t *testing.T) {
 		{conf.Auth{InitAuthenticationUser: `{"username":" a","password":"b"}`}, nil, "User: a username"},
 		{conf.Auth{InitAuthenticationUser: `{"username":"a","password":"******"}`}, nil, "blank or masked"},
 		{conf.Auth{InnerClientAuthenticationCredentials: "{}"}, nil, "innerClientAuthenticationCredentials: "},
-		{conf.Auth{AclEnable: true}, nil, "aclEnable: no ACL file"},
+		{conf.Auth{AclEnable: true}, nil, "aclEnable: this server has no ACL file"},
 		{conf.Auth{AclEnable: true, MigrateAuthFromV1Enabled: true}, map[string]string{aclPath: aclText}, "would hide"},
 		{migrate, map[string]string{aclPath: "accounts: 1"}, "migrateAuthFromV1Enabled: " + aclPath},
 	} {
