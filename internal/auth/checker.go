@@ -101,7 +101,7 @@ func NewChecker(o Options) (*Checker, error) {
 		case cfg.AuthenticationEnabled && missingOrMigrated:
 			o.Log.Warn("aclEnable is ignored, because the users of authenticationEnabled replace the ACL files")
 		case err != nil:
-			return nil, fmt.Errorf("aclEnable: %w", err)
+			return nil, fmt.Errorf("cannot start without valid ACL files, because of aclEnable: %w", err)
 		default:
 			c.Files = files
 			o.Log.Info("ACL files read", zap.Strings("files", files.paths()))

@@ -152,7 +152,7 @@ func (f *Files) collect(set *fileSet, path string, depth int) error {
 	case err != nil:
 		return err
 	case depth > maxFileDepth:
-		return fmt.Errorf("%s is more than %d directories deep", path, maxFileDepth)
+		return fmt.Errorf("cannot load the ACL files: %s is more than %d directories deep", path, maxFileDepth)
 	case info.IsDir():
 		entries, err := f.fs.ReadDir(path)
 		for _, e := range entries {

@@ -138,7 +138,7 @@ func (p *plainRules) add(path string, text []byte) error {
 	for i, account := range doc.Accounts {
 		u, err := account.user(path)
 		if err != nil {
-			return fmt.Errorf("account %d: %w", i+1, err)
+			return fmt.Errorf("the ACL file is refused for its account %d: %w", i+1, err)
 		}
 		if p.users[u.Name] == nil {
 			p.users[u.Name] = u
@@ -166,7 +166,7 @@ func (a *plainAccount) user(path string) (*User, error) {
 		return nil, err
 	}
 	if u.Secret == nil {
-		return nil, errors.New("secretKey is missing")
+		return nil, errors.New("secretKey is missing; every ACL account needs one as its password")
 	}
 	u.addresses, err = parseAddresses(a.Addresses)
 	if err != nil {

@@ -56,7 +56,8 @@ func (c *cluster) checkSlaves(ctx context.Context) error {
 	inSync := int(status.InSyncSlaveNums) + 1
 	registered := len(info.BrokerAddrTable[groupName].BrokerAddrs)
 	if min(inSync, registered) < len(c.brokers) {
-		return fmt.Errorf("of %d brokers, %d are in sync and %d registered", len(c.brokers), inSync, registered)
+		return fmt.Errorf("the fault test needs all brokers, but of %d brokers, %d are in sync and %d registered",
+			len(c.brokers), inSync, registered)
 	}
 	return nil
 }

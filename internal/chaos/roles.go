@@ -117,7 +117,8 @@ func (c *cluster) checkHealthy(ctx context.Context) error {
 		return err
 	}
 	if group.MasterBrokerID == nil || len(group.InSyncReplicas) < len(c.brokers) {
-		return fmt.Errorf("%d of %d brokers are in sync", len(group.InSyncReplicas), len(c.brokers))
+		return fmt.Errorf("the fault test needs a master with a full SyncStateSet; %d of %d brokers are in sync",
+			len(group.InSyncReplicas), len(c.brokers))
 	}
 	if first := c.brokers[0]; first.site != nil && group.MasterAddress != first.addr {
 		return errors.New("mastership has not returned to the preferred replica")

@@ -193,7 +193,7 @@ func readProfile(path, home string) (_ map[string]string, doubts []error, _ erro
 		if err := p.Doubt(); err != nil {
 			doubts = append(doubts, err)
 		} else if isSwitch && !slices.Contains([]string{"", "true", "false"}, strings.ToLower(value)) {
-			doubts = append(doubts, p.Errorf("want true or false"))
+			doubts = append(doubts, p.Errorf("want true or false for this TLS switch of the connection profile"))
 		}
 		isPath := strings.HasSuffix(p.Key, "Path") || strings.HasSuffix(p.Key, "File")
 		if isPath {

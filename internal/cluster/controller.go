@@ -84,7 +84,7 @@ func (c *Client) SurveyControllers(ctx context.Context, seeds []string) (views [
 // ControllerMetadata returns the quorum's members and leader, from the first controller that knows
 // a leader or else from the last one that responds. One whose disk hangs knows none.
 func (c *Client) ControllerMetadata(ctx context.Context, addrs []string) (*header.GetMetaDataResponse, error) {
-	best := Controller{Err: errors.New("no controller address is given")}
+	best := Controller{Err: errors.New("cannot look up the controllers' leader: no controller address is given")}
 	for _, addr := range addrs {
 		if view := c.AskController(ctx, addr); view.Err == nil || best.Err != nil {
 			best = view

@@ -129,7 +129,7 @@ func updateUser(r *request) error {
 // warningOrError makes a broker's warning about a change appear as an error does.
 func warningOrError(warning string, err error) error {
 	if warning != "" {
-		return errors.New("the change is made, but " + warning)
+		return errors.New("the user is updated or deleted as asked, but " + warning)
 	}
 	return err
 }

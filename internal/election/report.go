@@ -153,7 +153,8 @@ func (m *Membership) check() error {
 func checkEpochs(epochs ...int32) error {
 	for _, e := range epochs {
 		if e < 0 || e >= math.MaxInt32-1 {
-			return fmt.Errorf("the reported epoch %d is out of range", e)
+			return fmt.Errorf(
+				"a replica's report for the master election is refused: the reported epoch %d is out of range", e)
 		}
 	}
 	return nil

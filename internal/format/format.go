@@ -42,7 +42,7 @@ var (
 	// ErrUnfinished is wrapped, beside ErrTooLow, when the missing level is above Automatic.
 	ErrUnfinished = errors.New("new features are off until you upgrade every server, and then run mqadmin finishUpgrade")
 	// ErrUnsupported is wrapped when data has a level that a binary cannot read.
-	ErrUnsupported = errors.New("cannot read stored data of unsupported format level")
+	ErrUnsupported = errors.New("cannot use a message store, backup or controller state of unsupported format level")
 )
 
 // Parse reads a decimal level. It accepts levels above Current.

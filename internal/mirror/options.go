@@ -192,7 +192,7 @@ func (o *options) addTopics(text string) error {
 		if errors.Is(err, cli.ErrDoubtfulTag) {
 			o.warnings = append(o.warnings, fmt.Sprintf("the tags of %s: %v", topic, err))
 		} else if err != nil {
-			return fmt.Errorf("parse the tags of %s: %w", topic, err)
+			return fmt.Errorf("the mirror cannot start with the message tag filter for the topic %s: %w", topic, err)
 		}
 		if previous, ok := o.topics[topic]; ok && !slices.Equal(previous, tags) {
 			return fmt.Errorf("%s is given twice; separate its tags with ||", topic)

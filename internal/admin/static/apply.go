@@ -269,7 +269,8 @@ func (r *staticRun) copyConsumers(ctx context.Context, receivers []string) error
 				continue
 			}
 			if err := r.PutConsumerSetting(ctx, r.masters[group].Addr, wanted[key]); err != nil {
-				return onGroup(group, fmt.Errorf("copy the %s: %w", key, err))
+				return onGroup(group, fmt.Errorf("cannot copy the %s to this new host of the static topic's queues: %w",
+					key, err))
 			}
 		}
 		if key.Kind == adminclient.KindGroup && users[key.Name] {

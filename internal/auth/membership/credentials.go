@@ -63,7 +63,8 @@ func ParseSecrets(text []byte) (secrets []Secret, err error) {
 		case len(line) < minSecretLength:
 			return nil, fmt.Errorf("line %d: a secret needs at least %d random characters", i+1, minSecretLength)
 		case len(secrets) == maxSecrets:
-			return nil, fmt.Errorf("line %d: the limit is %d secrets", i+1, maxSecrets)
+			return nil, fmt.Errorf("line %d: the limit is %d secrets, so this cluster secret file is refused",
+				i+1, maxSecrets)
 		}
 		secret, err := derive(line)
 		if err != nil {

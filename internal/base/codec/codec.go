@@ -43,7 +43,7 @@ func (r *Reader) Finish() error {
 func (r *Reader) Require(ok bool, field string) bool {
 	if !ok && r.err == nil {
 		r.data = nil
-		r.err = fmt.Errorf("%w: the data cannot be decoded: invalid %s", r.malformed, field)
+		r.err = fmt.Errorf("%w: this stored or received binary record is rejected: invalid %s", r.malformed, field)
 	}
 	return r.err == nil
 }

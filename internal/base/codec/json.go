@@ -10,7 +10,7 @@ import (
 const checksumKey = `"crc":`
 
 // ErrChecksum means that a JSON object has changed since SealJSON.
-var ErrChecksum = errors.New("the stored JSON has a wrong checksum, so it is damaged and cannot be loaded")
+var ErrChecksum = errors.New("the broker's JSON state file has a wrong checksum, so it is damaged and cannot be loaded")
 
 // SealJSON returns a compact JSON object with the checksum of its text as a last member. A changed digit
 // leaves JSON valid, so a decoder alone does not notice it. Earlier releases ignore the member.

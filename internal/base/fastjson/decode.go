@@ -36,7 +36,8 @@ func Unmarshal(data []byte, v any) error { return UnmarshalNoting(data, v, nil) 
 func UnmarshalNoting(data []byte, v any, unknown func(name string, known []string)) error {
 	target := reflect.ValueOf(v)
 	if target.Kind() != reflect.Pointer || target.IsNil() {
-		return fmt.Errorf("json: cannot decode into %T", v)
+		return fmt.Errorf("json: cannot decode into %T: a bug in the calling code, which must pass a non-nil pointer",
+			v)
 	}
 	d := decoder{scanner: scanner{data: data}, unknown: unknown, limits: &limits{
 		memory:  growth*len(data) + slack,
@@ -394,7 +395,7 @@ func parseFloat(text string) (float64, error) {
 		return 1, nil
 	}
 	if !isNumber(text) {
-		return 0, fmt.Errorf("%.40q is no number", text)
+		return 0, fmt.Errorf("%.40q is no number, but this JSON field needs one, so the JSON is rejected", text)
 	}
 	f, err := strconv.ParseFloat(text, 64)
 	if err != nil {

@@ -32,7 +32,7 @@ func (m *mapping) Bytes() []byte { return m.bytes }
 
 func (m *mapping) Close() error {
 	if m.closed.Swap(true) {
-		return fmt.Errorf("unmap a file from memory: %w", fs.ErrClosed)
+		return fmt.Errorf("a second attempt to unmap a file from memory has no effect: %w", fs.ErrClosed)
 	}
 	return os.NewSyscallError("munmap", unix.Munmap(m.bytes))
 }

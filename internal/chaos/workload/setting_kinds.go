@@ -81,7 +81,8 @@ func locks() Setting {
 		Write: func(w *Workload, addr string, slot, version int) error {
 			begin := time.Now()
 			if granted, err := ask(w, addr, "owner", slot); !granted {
-				return errors.Join(errors.New("the queue lock is not granted to its owner"), err)
+				return errors.Join(errors.New(
+					"the test consumer cannot take or renew its queue lock for orderly consumption"), err)
 			}
 			grants[slot].Begin = begin
 			grants[slot].Version = version

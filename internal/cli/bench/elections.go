@@ -160,7 +160,8 @@ func (r *ElectionResult) loseMasters(ctx context.Context, f *fleet) (map[string]
 // stands in for a missing master has id 0 too, but keeps its own id.
 func checkRoute(route *body.TopicRouteData, groups int, masters map[string]*simReplica) error {
 	if len(route.BrokerDatas) != groups {
-		return fmt.Errorf("the route has %d of %d broker groups", len(route.BrokerDatas), groups)
+		return fmt.Errorf("the election benchmark fails: in its topic, the route has %d of %d broker groups",
+			len(route.BrokerDatas), groups)
 	}
 	for _, b := range route.BrokerDatas {
 		m := masters[b.BrokerName]

@@ -104,7 +104,7 @@ func (d *draft) parseLine(text []byte) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(members)) {
 		if !slices.Contains(sentMembers, name) && !slices.Contains(originMembers, name) {
-			return fmt.Errorf("unknown member %.80q%s; the members are %s",
+			return fmt.Errorf("the JSON message to send has the unknown member %.80q%s; the members are %s",
 				name, nearest.Hint(name, sentMembers), strings.Join(sentMembers, ", "))
 		}
 	}
@@ -159,7 +159,7 @@ func scalarText(value json.RawMessage) (text string, err error) {
 		err = json.Unmarshal(value, &text)
 		return text, err
 	case '{', '[', 'n':
-		return "", errors.New("the JSON value must be a string")
+		return "", errors.New("the JSON value must be a string in this field of the message to send")
 	}
 	return string(value), nil
 }

@@ -53,7 +53,8 @@ func defineRestore(kind string) definition {
 		asJSON := cli.JSONFlag(flags)
 		return func(ctx context.Context, t *tool) error {
 			if t.operand == "" && q.ID+q.Broker != "" {
-				return errors.New("-id and -broker need the name of what to restore")
+				return errors.New(
+					"-id and -broker need the name of the deleted topic or consumer group to restore, as an argument")
 			}
 			if t.operand == "" {
 				return t.listDeletions(ctx, kind, *asJSON)

@@ -44,7 +44,7 @@ func (f *devFlags) registerSingle(fs *flag.FlagSet) {
 	fs.Func("set", "with -single, a `key=value` of the broker or the proxy; may be repeated", func(text string) error {
 		key, value, ok := strings.Cut(text, "=")
 		if !ok {
-			return errors.New("want key=value")
+			return errors.New("want key=value, as -set takes one setting of the broker or the proxy")
 		}
 		f.Keys[key] = value
 		return nil

@@ -66,7 +66,8 @@ func (t *tool) add(ctx context.Context, name string, o addOptions) error {
 	t.printAddPlan(p)
 	switch {
 	case len(p.disputes) > 0:
-		return errors.New("the existing broker groups disagree; make them agree, or name the one to follow with -like")
+		return errors.New("nothing was changed, because the existing broker groups disagree on the definitions to " +
+			"copy, as listed above; make them agree, or name the one to follow with -like")
 	case len(p.impossible) > 0 && !o.incomplete:
 		return errors.New("some settings cannot be copied, so nothing was changed; -incomplete goes on without them")
 	case len(p.changes)+len(p.offsets)+len(p.ordered)+len(p.static) == 0:

@@ -367,7 +367,8 @@ func (t *tool) agreedRoutes(ctx context.Context, topics []string) (string, error
 		}
 		for _, route := range routes {
 			if !slices.Equal(route.QueueDatas, routes[0].QueueDatas) {
-				return "", fmt.Errorf("the name servers differ in the route of %q", topic)
+				return "", fmt.Errorf("the name servers differ in the route of %q, and must agree before the change "+
+					"of its queues can finish", topic)
 			}
 			for _, b := range route.BrokerDatas {
 				if b.BrokerAddrs[0] == "" {

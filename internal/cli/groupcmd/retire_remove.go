@@ -57,10 +57,12 @@ func (r *retirement) awaitReplicas(ctx context.Context) (group *leavingGroup, _ 
 			case addr == master && len(report.Owed()) > 0:
 				return nil
 			case report.Retirement.Stage == adminext.Hidden && len(report.Owed()) > 0:
-				return fmt.Errorf("the replica at %s has yet to deliver or hand over %s",
+				return fmt.Errorf(
+					"the broker group's removal waits: the replica at %s has yet to deliver or hand over %s",
 					addr, summarize(report.Owed()))
 			case report.Retirement.Stage != adminext.Hidden || !report.Exact:
-				return fmt.Errorf("the CommitLog of the replica at %s is behind, or still grows", addr)
+				return fmt.Errorf("the broker group's removal waits: the CommitLog of the replica at %s is behind, "+
+					"or still grows", addr)
 			}
 		}
 		group = g
@@ -196,7 +198,8 @@ func (r *retirement) stopBrokers(ctx context.Context, g *leavingGroup) error {
 	}
 	members, err := r.client.Members(ctx, g.Cluster, r.name)
 	if err == nil && len(members) > 0 {
-		err = fmt.Errorf("the name servers still list %q", slices.Sorted(maps.Values(members)))
+		err = fmt.Errorf("the broker group cannot be removed while the name servers still list %q as its brokers",
+			slices.Sorted(maps.Values(members)))
 	}
 	return err
 }

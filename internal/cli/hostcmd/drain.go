@@ -173,7 +173,8 @@ func (v view) checkBack(host string) error {
 	for _, q := range v.Quorums {
 		for _, m := range q.Members {
 			if isOn(m.Addr, host) && m.Error+m.Trouble != "" {
-				return fmt.Errorf("the controller %s is down, or takes no part in the quorum", m.Addr)
+				return fmt.Errorf("the host cannot be resumed while the controller %s is down, or takes no part "+
+					"in the quorum", m.Addr)
 			}
 		}
 	}

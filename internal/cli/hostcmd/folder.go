@@ -255,7 +255,7 @@ func (c *clusterFiles) planHost(name string, now time.Time) error {
 	}
 	next[certFile], next[keyFile], err = c.planCertificate(name, old, now)
 	if err != nil {
-		return fmt.Errorf("the certificate of %s: %w", name, err)
+		return fmt.Errorf("castor init cannot prepare the certificate of %s: %w", name, err)
 	}
 	for _, copied := range []string{secretFile, adminFile, innerFile, authorityFile} {
 		if c.shared[copied] != nil {

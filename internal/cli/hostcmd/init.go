@@ -60,7 +60,8 @@ func parseInit(args []string) (o initOptions, err error) {
 	fs.Func("address", "a free `IP` of the hosts' network, which moves to a ready host", func(s string) error {
 		o.address, err = netip.ParseAddr(s)
 		if err != nil || !o.address.IsGlobalUnicast() || o.address.Zone() != "" {
-			return errors.New("want an IP address of the hosts' network, without a port or a mask")
+			return errors.New(
+				"want an IP address of the hosts' network, without a port or a mask, as the floating IP of -address")
 		}
 		return nil
 	})

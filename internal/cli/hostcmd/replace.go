@@ -20,7 +20,8 @@ func (t *tool) replace(ctx context.Context, operands []string) error {
 	old := operands[0]
 	next := operands[1]
 	if netw.SameHost(old, next) {
-		return errors.New("a host that keeps its name needs only its folder installed again; its servers then rejoin")
+		return errors.New("cannot replace a host by itself: a host that keeps its name needs only its folder from " +
+			"castor init installed again; its servers then rejoin")
 	}
 	v, err := t.look(ctx)
 	if err != nil {

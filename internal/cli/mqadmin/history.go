@@ -68,7 +68,7 @@ func (t *tool) planUndo() (u adminext.Undo, _ []adminclient.BrokerReset, _ error
 	}
 	parts, err := t.client.PlanUndo(t.ctx, brokers, u)
 	if errors.Is(err, adminclient.ErrOffsetsExpired) {
-		err = fmt.Errorf("%w; --allowExpired goes to the oldest that are left", err)
+		err = fmt.Errorf("%w; --allowExpired moves the consumer group to the oldest messages that are left", err)
 	}
 	return u, parts, err
 }

@@ -92,7 +92,8 @@ func Read(h header.Appender, rows int, call Call, take func(*remoting.Reply) err
 		}
 		next, more := reply.Ext(nextField)
 		if more && next <= from {
-			return fmt.Errorf("malformed response: the page after %.64q begins at %.64q", from, next)
+			return fmt.Errorf("cannot read the server's list, as its pages do not advance: malformed response: the "+
+				"page after %.64q begins at %.64q", from, next)
 		}
 		if err := take(reply); err != nil || !more {
 			return err
@@ -111,7 +112,7 @@ func ReadList(h header.Appender, rows int, call Call) (list []byte, _ error) {
 		before, closed := bytes.CutSuffix(list, []byte("]"))
 		after, opened := bytes.CutPrefix(reply.Body, []byte("["))
 		if !closed || !opened {
-			return errors.New("malformed response: a page is no JSON array")
+			return errors.New("cannot read the server's list: malformed response: a page is no JSON array")
 		}
 		if len(before) > 1 && len(after) > 1 {
 			before = append(before, ',')

@@ -185,7 +185,8 @@ func (d *daemon) startLog() *zap.Logger {
 	if dir := logDir(); dir != off {
 		for _, kind := range d.kinds() {
 			if err := d.log.OpenFile(dir, kind); err != nil {
-				d.log.Warn("cannot open "+kind+".log; set CASTOR_LOG_DIR to a writable folder", zap.Error(err))
+				d.log.Warn("cannot open "+kind+".log; set CASTOR_LOG_DIR to a writable folder; the server runs on "+
+					"without this log file", zap.Error(err))
 			}
 		}
 	}
@@ -199,7 +200,8 @@ func (d *daemon) startLog() *zap.Logger {
 			zap.String("file", d.flags.file), zap.Stringer("finding", finding))
 	}
 	if len(d.open) > 0 {
-		d.log.Warn("this server is open to its network; see docs/deploy/security.md", zap.Strings("open", d.open))
+		d.log.Warn("this server is open to its network: authentication, authorization or TLS is lacking, "+
+			"which allows the listed access; see docs/deploy/security.md", zap.Strings("open", d.open))
 	}
 	return d.log.Logger
 }

@@ -63,7 +63,8 @@ func RunShutdown(ctx context.Context, args []string) error {
 			time.Sleep(20 * time.Millisecond)
 		}
 		if s.Running() {
-			err = errors.Join(err, fmt.Errorf("process %d has not ended yet", s.PID))
+			err = errors.Join(err, fmt.Errorf(
+				"the wait for the shutdown has timed out: the server's process %d has not ended yet", s.PID))
 		}
 	}
 	return err

@@ -143,7 +143,8 @@ func (d *demo) consume(ctx context.Context, offset int64) error {
 		// A repeated send may store a message twice.
 		number, err := strconv.Atoi(string(view.Body()))
 		if err != nil || number < last || number > last+1 {
-			return fmt.Errorf("out of order: got message %q after message %d", view.Body(), last)
+			return fmt.Errorf("the failover demo fails, as its consumer reads out of order: got message %q "+
+				"after message %d", view.Body(), last)
 		}
 		last = number
 	}

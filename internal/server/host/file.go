@@ -202,14 +202,15 @@ func (f *File) readOwnKeys(dataDir string) (err error) {
 	if p := f.own["floatingIP"]; p.Value != "" {
 		f.FloatingIP, err = netip.ParseAddr(p.Value)
 		if err != nil || f.FloatingIP.Zone() != "" {
-			return p.Errorf("want an IP address without a port or a mask")
+			return p.Errorf("want an IP address without a port or a mask as the hosts' floating IP")
 		}
 		if !f.Replicated() || slices.Contains(f.Hosts, p.Value) {
 			return p.Errorf("a floating IP needs three hosts or more, and must not be one of them")
 		}
 	}
 	if p := f.own["dataDir"]; strings.ContainsAny(p.Value, `"'#$`) {
-		return p.Errorf("want a plain path; quotes, comments and variables would become part of the folder's name")
+		return p.Errorf("want a plain path; quotes, comments and variables would become part of the folder's name, " +
+			"so dataDir is refused")
 	}
 	f.DataDir = f.absolute(cmp.Or(f.own["dataDir"].Value, dataDir))
 	f.MetricsHost = cmp.Or(f.own["metricsPromExporterHost"].Value, f.bindAddress())

@@ -204,12 +204,13 @@ func (f *File) checkValues() error {
 	}
 	if p := f.given[Console]["listen"]; p.Value != "" && p.Value != off {
 		if _, _, err := net.SplitHostPort(p.Value); err != nil {
-			return p.Errorf("want host:port, such as 127.0.0.1:8082, or off")
+			return p.Errorf("want host:port, such as 127.0.0.1:8082, or off, as the console's listen address")
 		}
 	}
 	for part, key := range map[string]string{Namesrv: "listenPort", Broker: "listenPort", Proxy: "grpcServerPort"} {
 		if p := f.given[part][key]; p.Value == "0" {
-			return p.Errorf("the other parts must know this port, so it cannot be 0")
+			return p.Errorf(
+				"the cluster's other servers must know this listen port, so it cannot be 0 (chosen at random)")
 		}
 	}
 	return nil

@@ -71,7 +71,7 @@ func (p *part) restart() {
 }
 
 // errMistake is in the error of a part that will not start until the operator acts.
-var errMistake = errors.New("cannot start")
+var errMistake = errors.New("correct this host's setup, then start the server again")
 
 // keepRunning runs a part until ctx ends, and starts it again whenever it exits. It fails if a
 // mistake keeps the part from its first start. After that, a mistake does not end the host, because
@@ -92,7 +92,8 @@ func (s *Server) keepRunning(ctx context.Context, p *part) error {
 		if errors.Is(err, errMistake) && !p.hasServed.Load() {
 			return err
 		}
-		p.failure.Store(new(cmp.Or(err, errors.New("the process has exited unexpectedly, though without an error"))))
+		p.failure.Store(new(cmp.Or(err, errors.New(
+			"this server's process has exited unexpectedly, though without an error; the host restarts it"))))
 		if time.Since(began) > maxPause {
 			pause = minPause
 		}
@@ -109,7 +110,7 @@ func (s *Server) keepRunning(ctx context.Context, p *part) error {
 func (s *Server) runOnce(ctx context.Context, p *part) error {
 	args, err := s.arguments(p.name)
 	if err != nil && !service.Passes(err) {
-		return fmt.Errorf("the %s %w: %w", p.name, errMistake, err)
+		return fmt.Errorf("the %s cannot start: %w; %w", p.name, err, errMistake)
 	} else if err != nil {
 		return err
 	}
@@ -129,7 +130,7 @@ func (s *Server) runOnce(ctx context.Context, p *part) error {
 	case !hasExited || cause == "":
 		return err
 	case exit.ExitCode() == service.MistakeCode:
-		return fmt.Errorf("the %s %w: %s", p.name, errMistake, cause)
+		return fmt.Errorf("the %s cannot start: %s; %w", p.name, cause, errMistake)
 	}
 	return errors.New(cause)
 }

@@ -71,7 +71,8 @@ func (s *Sandbox) checkSet(ctx context.Context, master string, replicas int) err
 		return b == nil || b == s.killed
 	})
 	if info.MasterAddress != master || len(running) < replicas {
-		return fmt.Errorf("%d of %d replicas are in sync with %q", len(running), replicas, info.MasterAddress)
+		return fmt.Errorf("the sandbox's broker group is not ready: %d of %d replicas are in sync with %q",
+			len(running), replicas, info.MasterAddress)
 	}
 	return nil
 }
