@@ -201,7 +201,9 @@ func TestToolsSeeWhoIsMaster(t *testing.T) {
 		if !info.Master || info.InSyncSlaveNums != 1 || len(info.HAConnectionInfo) != 1 {
 			t.Errorf("the master tells %+v", info)
 		}
-		for _, want := range []string{"", "the log is damaged"} {
+		for _, want := range []string{
+			"", "the log is damaged: this broker reports itself unhealthy until its CommitLog is repaired",
+		} {
 			info := decode[body.KVTable](t, g.replica.client.ok(code.GetBrokerRuntimeInfo, nil, nil).Body)
 			got := info.Table["sick"]
 			if got != want || g.replica.ha.(*ha.Controlled).Vitals().Healthy != (want == "") {

@@ -62,7 +62,7 @@ var (
 	ErrShort   = errors.New("the message cannot be decoded: its record is cut off")
 	ErrMagic   = errors.New("no record magic code where a record should begin")
 	ErrLengths = errors.New("record lengths disagree with its total size")
-	ErrCRC     = errors.New("checksum does not match")
+	ErrCRC     = errors.New("the message is rejected as damaged, because its checksum does not match")
 	ErrOffset  = errors.New("the message is rejected as invalid: its record belongs to another offset of the CommitLog")
 	ErrHoled   = errors.New("the message is unreadable: its record was only partly written to the CommitLog")
 )

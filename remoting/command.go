@@ -27,7 +27,7 @@ const (
 
 // Errors of the frame and header parsers; each ends the connection.
 var (
-	ErrFrame  = errors.New("malformed frame")
+	ErrFrame  = errors.New("the connection is dropped, because the peer sent a malformed frame")
 	ErrHeader = errors.New("malformed command header")
 )
 

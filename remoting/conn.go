@@ -19,7 +19,7 @@ import (
 // Errors of a connection.
 var (
 	// ErrClosed is returned by calls on a connection that is closed, or that closes while they wait.
-	ErrClosed = errors.New("connection closed")
+	ErrClosed = errors.New("the remoting request fails: connection closed by this side or the peer")
 	// ErrTooManyCalls is returned by calls on a connection that already waits for maxCalls replies.
 	ErrTooManyCalls = errors.New("too many calls wait for a reply")
 	// ErrTooLarge is returned by calls whose frame is larger than LargestFrame, or than MaxFrame on a

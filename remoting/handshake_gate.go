@@ -14,7 +14,7 @@ import (
 // maxHandshakeWait is how long a client may wait for its turn to shake hands.
 const maxHandshakeWait = handshakeTimeout / 2
 
-var errHandshakesBusy = errors.New("too many clients wait for a TLS handshake")
+var errHandshakesBusy = errors.New("this new connection is dropped: too many clients wait for a TLS handshake")
 
 // handshakeGate bounds the number of TLS handshakes that compute at once.
 //

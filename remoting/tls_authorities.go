@@ -18,7 +18,7 @@ var certificateBlock = regexp.MustCompile(`(?m)^(-----BEGIN [A-Z ]*CERTIFICATE--
 func parseAuthorities(text []byte) (*x509.CertPool, error) {
 	blocks := certificateBlock.FindAllSubmatch(pemfile.Clean(text), -1)
 	if len(blocks) == 0 {
-		return nil, errors.New("the file has no PEM certificate")
+		return nil, errors.New("cannot load the trusted CAs for TLS (trustCertPath): the file has no PEM certificate")
 	}
 	pool := x509.NewCertPool()
 	skipped := 0

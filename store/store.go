@@ -97,9 +97,10 @@ var (
 	// ErrReplicaTimeout means that the record is stored but not yet on the replicas that must have it (FLUSH_SLAVE_TIMEOUT).
 	ErrReplicaTimeout = errors.New("store: not replicated in time")
 	// ErrClosed means that the store is shutting down; whether the record survives is unknown.
-	ErrClosed = errors.New("store: closed")
+	ErrClosed = errors.New("store: closed for shutdown, so the request fails; a pending write may or may not be stored")
 	// ErrBusy means that too many records wait for confirmation.
-	ErrBusy = errors.New("store: too many records wait for confirmation")
+	ErrBusy = errors.New("store: the write is refused as busy: too many records wait for confirmation by a disk " +
+		"flush or by replicas")
 	// ErrNotMaster means that this replica takes no records of its own. Who waits is told so when the store stops being the master:
 	// whether the record survives is unknown.
 	ErrNotMaster = errors.New("store: not the master")
@@ -360,7 +361,7 @@ var (
 	errIncomplete = errors.New("this replica should not be master: its log lacks pending timers or open transactions " +
 		"until the master has copied them forward from older segments")
 	errStalled = errors.New("the disk hangs on commit log writes, so this broker reports itself unhealthy")
-	errDamaged = errors.New("the log is damaged")
+	errDamaged = errors.New("the log is damaged: this broker reports itself unhealthy until its CommitLog is repaired")
 	errJoining = errors.New("this replica's commit log has not yet caught up with its metadata, " +
 		"which came from a snapshot, so it cannot be master")
 )

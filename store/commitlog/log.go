@@ -67,7 +67,7 @@ var (
 	// ErrPoisoned means that a write or a sync has failed: what is on disk is unknown, so nothing more is taken (I3).
 	ErrPoisoned = errors.New("commit log: a write or a sync has failed")
 	// ErrBehind means that too much waits to be written: the disk does not keep up.
-	ErrBehind = errors.New("commit log: the disk does not keep up")
+	ErrBehind = errors.New("commit log: the write is refused as busy, because the disk does not keep up")
 	// ErrFenced means that the log does not take such records now; see Mode.
 	ErrFenced = errors.New("commit log: write refused because the broker's role has changed or the request is outdated")
 	// ErrGap means that the bytes of a master do not begin where the log ends.

@@ -76,7 +76,8 @@ func (l *Log) Recover(r Recovery) (end int64, cut int64, err error) {
 		return 0, 0, err
 	}
 	if err := l.suspectFolders(); err != nil && end == limit && r.Synced < 0 {
-		return 0, 0, fmt.Errorf("commit log: %s is full, but no segment follows it; %w", segs[len(segs)-1].path, err)
+		return 0, 0, fmt.Errorf("the store is not opened, as messages may be missing from the commit log: %s is "+
+			"full, but no segment follows it; %w", segs[len(segs)-1].path, err)
 	}
 	t := l.tornAt(end, limit, r.PowerLoss)
 	altered := l.altered(t)

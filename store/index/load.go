@@ -257,7 +257,7 @@ func (f *file) readEntries(count int32, slots []int32, buf []byte, pace func(byt
 // cutAfter makes last, entry count-1, the last one of the header. The exact store time of that entry is not known any more.
 func (h *header) cutAfter(last entry, count int32) error {
 	if count <= 1 {
-		return errors.New("the key index file has no valid entry")
+		return errors.New("cannot truncate the newest key index file, so it is set aside: it has no valid entry")
 	}
 	h.Count, h.EndPhy = count, last.phy
 	h.EndTime = min(h.EndTime, h.timeOf(count-1, last)+999)

@@ -20,7 +20,7 @@ import (
 // entries. A list that is lost or outdated costs a check or a needless rebuild, and no key.
 
 // ErrDamaged is wrapped by the error of a query that has met a broken chain.
-var ErrDamaged = errors.New("the key index is damaged")
+var ErrDamaged = errors.New("the key index is damaged, so queries by key may fail until its automatic rebuild")
 
 // noSum is the checksum of a file that the list does not describe.
 const noSum = 0

@@ -18,7 +18,8 @@ import (
 
 var (
 	// errDamaged is the error of a block that fails its checksum, in a set without a Mender.
-	errDamaged = errors.New("the queue's entries do not match their checksum")
+	errDamaged = errors.New("the read fails, and nothing is rebuilt: the consume queue's entries do not match " +
+		"their checksum")
 	// errUnmended wraps the error of a Mender, which usually waits for a repair of the log.
 	errUnmended = errors.New("some entries are unreadable until they can be verified against the commit log")
 )

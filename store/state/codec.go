@@ -94,11 +94,13 @@ func (r *reader) next(c *Change) (bool, error) {
 	}
 	size, n := binary.Uvarint(r.body[r.pos:])
 	if n <= 0 || size > uint64(len(r.body)-r.pos-n) {
-		return false, fmt.Errorf("metadata record: %w: length of the change at byte %d", ErrMalformed, r.pos)
+		return false, fmt.Errorf("cannot decode a metadata record of the commit log, so metadata updates stop there: "+
+			"%w: length of the change at byte %d", ErrMalformed, r.pos)
 	}
 	start := r.pos + n
 	if err := decodeChange(r.body[start:start+int(size)], c); err != nil {
-		return false, fmt.Errorf("cannot decode a metadata record of the commit log: change at byte %d: %w", r.pos, err)
+		return false, fmt.Errorf("cannot decode a metadata record of the commit log, so metadata updates stop there: "+
+			"change at byte %d: %w", r.pos, err)
 	}
 	r.pos = start + int(size)
 	return true, nil
@@ -159,7 +161,8 @@ func appendJSON(dst []byte, v any) []byte { return appendString(dst, fastjson.Ma
 func decodeChange(data []byte, c *Change) error {
 	*c = Change{}
 	if len(data) == 0 {
-		return fmt.Errorf("%w: empty metadata change", ErrMalformed)
+		return fmt.Errorf("%w: an empty metadata change (to a topic, group, offset or the like) "+
+			"cannot be applied", ErrMalformed)
 	}
 	c.Kind = Kind(data[0])
 	if !c.Kind.known() {

@@ -75,7 +75,8 @@ func (m *meta) append(dst []byte) []byte {
 
 func (m *meta) decode(data []byte) error {
 	if len(data) == 0 {
-		return fmt.Errorf("%w: empty metadata header", ErrMalformed)
+		return fmt.Errorf("cannot load the broker's topics, groups and offsets (state.db): %w: empty "+
+			"metadata header", ErrMalformed)
 	}
 	if v := data[0]; v != formatVersion {
 		return fmt.Errorf("the metadata has format %d, but this release knows only %d: %w", v, formatVersion, ErrNewer)

@@ -18,7 +18,8 @@ func Seal(data []byte) []byte {
 // Unseal reverses Seal. The result aliases sealed.
 func Unseal(sealed []byte) ([]byte, error) {
 	if len(sealed) < crc32.Size || binary.BigEndian.Uint32(sealed) != crc32.Checksum(sealed[crc32.Size:], Castagnoli) {
-		return nil, fmt.Errorf("wrong checksum [%.4x] in a value of %d bytes", sealed, len(sealed))
+		return nil, fmt.Errorf("cannot load the broker's or controller's saved state: wrong checksum [%.4x] in a "+
+			"value of %d bytes", sealed, len(sealed))
 	}
 	return sealed[crc32.Size:], nil
 }

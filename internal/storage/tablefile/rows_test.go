@@ -54,7 +54,8 @@ func TestFrames(t *testing.T) {
 	}
 	check.Equal(t, "whole", bytes.Equal(check.Must(read(stream.Len(), len(frame))), frame), true)
 	_, err := read(stream.Len(), len(frame)-1)
-	check.Equal(t, "too long", fmt.Sprint(err), "a snapshot frame states 300000 bytes, and the limit is 299999")
+	check.Equal(t, "too long", fmt.Sprint(err),
+		"cannot install the copy of a broker's store: a snapshot frame states 300000 bytes, and the limit is 299999")
 	for _, n := range []int{0, 1, 3, 100} {
 		part, err := read(n, len(frame))
 		check.Equal(t, "cut", errors.Is(err, io.ErrUnexpectedEOF), true)

@@ -27,7 +27,8 @@ func WriteFrames(w io.Writer, frames ...[]byte) error {
 func ReadFrame(r *bufio.Reader, limit uint64) ([]byte, error) {
 	size, err := binary.ReadUvarint(r)
 	if err == nil && size > limit {
-		return nil, fmt.Errorf("a snapshot frame states %d bytes, and the limit is %d", size, limit)
+		return nil, fmt.Errorf("cannot install the copy of a broker's store: a snapshot frame states %d bytes, and "+
+			"the limit is %d", size, limit)
 	}
 	frame := []byte{}
 	for err == nil && len(frame) < int(size) {

@@ -60,7 +60,7 @@ const (
 var linkSeed = maphash.MakeSeed()
 
 // ErrUnknownBroker means that the name servers do not list a broker name.
-var ErrUnknownBroker = errors.New("cannot find broker")
+var ErrUnknownBroker = errors.New("the proxy fails the client's request, because it cannot find broker")
 
 // Config locates a cluster.
 type Config struct {
@@ -177,7 +177,7 @@ func (c *Cluster) Ready() error {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	if len(c.groups) == 0 {
-		return errors.New("the name servers have not listed a broker yet")
+		return errors.New("the proxy is not ready to serve clients: the name servers have not listed a broker yet")
 	}
 	return nil
 }
@@ -247,7 +247,7 @@ func (c *Cluster) group(ctx context.Context, broker string) (*group, error) {
 		g = c.lookup(broker)
 	}
 	if g == nil {
-		return nil, fmt.Errorf("%w %.200s at the name servers, so the request for it fails", ErrUnknownBroker, broker)
+		return nil, fmt.Errorf("%w %.200s at the name servers", ErrUnknownBroker, broker)
 	}
 	g.watched.Do(func() { c.Go("find controllers", func(context.Context) { g.watch() }) })
 	return g, nil

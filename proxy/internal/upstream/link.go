@@ -28,7 +28,8 @@ const (
 )
 
 // ErrLinkClosed is returned for requests on a closed Link.
-var ErrLinkClosed = errors.New("the client's session at the proxy has ended")
+var ErrLinkClosed = errors.New("the request is not forwarded to the broker: the client's session at the " +
+	"proxy has ended")
 
 // EventFunc serves a request that a broker sends to a client. It must answer or park the request,
 // and must not block.

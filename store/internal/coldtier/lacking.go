@@ -35,7 +35,8 @@ const (
 	peerTimeout = 2 * time.Second
 )
 
-var errOutdated = errors.New("the fetched segment is no longer needed")
+var errOutdated = errors.New("copying an old CommitLog segment from another replica is abandoned: this replica no " +
+	"longer needs it")
 
 // Expired returns the offset below which the log has expired, if the group decides that.
 func (t *Tier) Expired() (offset int64, grouped bool) {
@@ -74,7 +75,8 @@ func (t *Tier) PeerRecord(ctx context.Context, dst []byte, phy int64, v *message
 		err = v.Parse(records)
 	}
 	if err != nil {
-		return dst, fmt.Errorf("%w: no replica supplies the record at %d: %w", cold.ErrLacking, phy, err)
+		return dst, fmt.Errorf("%w: the read of the message fails, as no replica supplies the record at CommitLog "+
+			"offset %d: %w", cold.ErrLacking, phy, err)
 	}
 	all := append(dst, v.Bytes()...)
 	return all, v.Parse(all[len(dst):])

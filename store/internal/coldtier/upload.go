@@ -80,7 +80,8 @@ func (l *archivedLog) Scan(b *cold.Builder, from, to int64) (int64, error) {
 	records, err := l.Repairs.ReadIntact(l.buf, from, int(min(to-from, scanBytes)))
 	if err != nil && from >= l.Log.Min() && from < l.Log.Confirmed.Load() {
 		l.Repairs.Unreadable(from, err)
-		return from, fmt.Errorf("%w at %d: %w", cold.ErrUnreadable, from, err)
+		return from, fmt.Errorf("the upload of a CommitLog segment to cold storage is held up: %w at "+
+			"offset %d: %w", cold.ErrUnreadable, from, err)
 	} else if err != nil {
 		return from, err
 	}

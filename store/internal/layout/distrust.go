@@ -37,7 +37,7 @@ func (d *Dir) Rebuild(path string, cause error, reflects, logStart int64) error 
 
 // Outdated returns the cause for Rebuild of a file that reflects less of the log than it once did.
 func Outdated(reflects, wanted int64) error {
-	return fmt.Errorf("lost or outdated: the file reflects the log up to offset %d, not %d, "+
+	return fmt.Errorf("the named store file is lost or outdated: it reflects the log up to offset %d, not %d, "+
 		"and must be rebuilt or restored", reflects, wanted)
 }
 

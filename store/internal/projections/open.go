@@ -98,7 +98,8 @@ func Inspect(dir *layout.Dir, list []projection.Projection, logStart int64) (fau
 			faults = append(faults, fmt.Errorf("%s: %w", s.folder(p), err))
 		} else if member.From < logStart {
 			cause := layout.Outdated(member.From, max(logStart, member.saved))
-			faults = append(faults, fmt.Errorf("%s: check the saved %s state: %w", member.suspect, p.Name(), cause))
+			faults = append(faults, fmt.Errorf("%s: the broker cannot use its saved %s state "+
+				"as it is: %w", member.suspect, p.Name(), cause))
 		}
 	}
 	return faults, nil
@@ -185,7 +186,8 @@ func (s *Set) CheckComplete() error {
 	start := s.Log.Min()
 	for _, p := range s.All {
 		if saved := max(start, p.saved); p.From < saved {
-			cause := fmt.Errorf("check the saved %s state: %w", p.Name(), layout.Outdated(p.From, saved))
+			cause := fmt.Errorf("the starting broker cannot use its saved %s state "+
+				"as it is: %w", p.Name(), layout.Outdated(p.From, saved))
 			if err := s.Rebuild(p.suspect, cause, p.From, start); err != nil {
 				return err
 			}

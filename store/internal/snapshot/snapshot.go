@@ -87,7 +87,7 @@ func Check(r io.Reader, files *derived.Files) (base int64, err error) {
 	}
 	in.queues(func(_ string, _ int32, top int64, last queue.Unit) error {
 		if top < 1 || last.Phy >= base {
-			return errors.New("a consume queue has an impossible offset")
+			return errors.New("the store stays unchanged, as a consume queue to install has an impossible offset")
 		}
 		return nil
 	})
@@ -97,7 +97,8 @@ func Check(r io.Reader, files *derived.Files) (base int64, err error) {
 	applied, err := state.CheckSnapshot(in.r)
 	in.fail(err)
 	if applied < base {
-		in.fail(fmt.Errorf("the snapshot's metadata is as of offset %d, before the start of the commit log at %d",
+		in.fail(fmt.Errorf("the store stays unchanged, as the metadata to install is as of offset %d, before the "+
+			"start of the commit log at %d",
 			applied, base))
 	}
 	return base, in.err

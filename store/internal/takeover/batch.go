@@ -92,7 +92,7 @@ func (m *Migration) continueBatchQueue(topic string, id int32) error {
 	for _, path := range slices.Backward(paths) {
 		phy, end, err := lastBatchUnit(m.FS, path, size)
 		if err != nil {
-			return fmt.Errorf("read %s: %w", path, err)
+			return fmt.Errorf("cannot import a batch consume queue of the Java broker's store: read %s: %w", path, err)
 		}
 		if end == 0 {
 			continue

@@ -123,7 +123,8 @@ func (m *Migration) readMetadata(fresh, importing bool) (bool, error) {
 	found := false
 	for _, f := range report.Files {
 		if len(f.Notes) > 0 {
-			m.Logger.Warn("metadata of the Java broker may be missing or out of date",
+			m.Logger.Warn("the import goes on, but this file's metadata of the Java broker may be missing or out of "+
+				"date; read the notes, and check that metadata afterwards",
 				zap.String("file", m.Path("config", f.Name)), zap.Strings("notes", f.Notes))
 		}
 		if f.From == "" {

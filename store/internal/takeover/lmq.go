@@ -28,7 +28,8 @@ type LMQs struct {
 // ReadLMQs returns what Begin has noted. It is empty if there were no folders.
 func (m *Migration) ReadLMQs() (found LMQs, _ error) {
 	if err := m.ReadJSON(&found, javaLMQsFile); layout.IgnoreMissing(err) != nil {
-		return found, fmt.Errorf("read %s: %w", m.Path(javaLMQsFile), err)
+		return found, fmt.Errorf("cannot import the light message queues (LMQ) of the Java broker's "+
+			"store: read %s: %w", m.Path(javaLMQsFile), err)
 	}
 	return found, nil
 }
