@@ -13,7 +13,8 @@ import (
 )
 
 // ErrNotSaved reports that a valid update was not made because of an I/O error.
-var ErrNotSaved = errors.New("the configuration change was not made")
+var ErrNotSaved = errors.New("the configuration change was not made, because it could not be saved; the old values " +
+	"stay in force")
 
 // maxUnknownKeys bounds how many unknown keys of one update are reported and checked for typos.
 const maxUnknownKeys = 32

@@ -10,7 +10,7 @@ import (
 
 // ErrDenied tells that a run-time change names a key that must not be changed that way. It is answered NO_PERMISSION, as
 // Java answers for its black list.
-var ErrDenied = errors.New("key cannot be changed at run time")
+var ErrDenied = errors.New("the whole configuration update is refused, because this key cannot be changed at run time")
 
 // Update applies a run-time change, properties text, to a copy of cur, and returns the copy with the names of the keys
 // whose value is another now, in the order of declaration. cur stays as it is. On an error nothing applies.

@@ -24,7 +24,8 @@ const formatVersion = 1
 const maxState = 1 << 30
 
 // ErrFormat is wrapped by errors about entries and snapshots that this version does not understand.
-var ErrFormat = errors.New("controller data in an unknown format")
+var ErrFormat = errors.New("this release cannot load controller data in an unknown format (damaged, or written by a " +
+	"newer release)")
 
 var castagnoli = tablefile.Castagnoli
 
@@ -124,7 +125,7 @@ func Restore(data []byte) (*State, error) {
 		return nil, fmt.Errorf("decode the controller's snapshot: %w", err)
 	}
 	if level := text.Quorum.level(); level != format.Level(data[0]) {
-		return nil, fmt.Errorf("snapshot of level %d marked as level %d: %w", level, data[0], ErrFormat)
+		return nil, fmt.Errorf("snapshot of storage format level %d marked as level %d: %w", level, data[0], ErrFormat)
 	}
 	s := NewState()
 	s.quorum.Level, s.quorum.Fenced = text.Quorum.Level, text.Quorum.Fenced

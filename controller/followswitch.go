@@ -90,7 +90,8 @@ func (s *Server) followAddress(ctx context.Context) {
 		return
 	}
 	if err := s.switchMaster(ctx, next, fmt.Sprintf("the floating IP is on %s", next.To)); err != nil {
-		s.log.Warn("a master could not be moved to the floating IP; the switch is tried again later",
+		s.log.Warn("the master role could not be switched to the replica on the host that has the floating IP, so "+
+			"clients of that IP may not reach the master; the switch is tried again later",
 			zap.String("broker", next.Group), zap.String("host", next.To), zap.Error(err))
 	}
 }

@@ -43,7 +43,8 @@ const (
 )
 
 // errStranger is wrapped by the refusal of an envelope.
-var errStranger = errors.New("this controller refuses a peer's message")
+var errStranger = errors.New("this controller refuses a peer's message (traffic between controllers) and drops " +
+	"it unprocessed")
 
 type envelope struct {
 	What              byte

@@ -91,7 +91,8 @@ var (
 	// ErrFencedEpoch: this broker is not the master in that epoch. Nothing was changed in its name.
 	ErrFencedEpoch = errors.New("the SyncStateSet was not changed: this broker is not the master in this epoch")
 	// ErrFencedSetEpoch: the set was changed meanwhile. SetRole tells the present one.
-	ErrFencedSetEpoch = errors.New("the SyncStateSet has changed meanwhile")
+	ErrFencedSetEpoch = errors.New("the controller refuses the master's outdated request to change the SyncStateSet: " +
+		"the SyncStateSet has changed meanwhile")
 	// ErrNotAlive: a replica of the set is dead by what the controllers know. Nothing was changed, and nothing will be.
 	ErrNotAlive = errors.New("a replica of the proposed SyncStateSet is not alive")
 	// ErrUnknown: no leader has answered, so the set may have been changed, or may be yet.

@@ -97,7 +97,8 @@ func (e Epochs) Encode() []byte {
 }
 
 // errEpochFile says that an epoch file is damaged.
-var errEpochFile = errors.New("the epoch file is damaged or has an unknown format")
+var errEpochFile = errors.New("the epoch file is damaged or has an unknown format, so this replica cannot tell which " +
+	"master wrote which part of its CommitLog")
 
 // DecodeEpochs reads the file. A sum of 0 is not checked, as in Java.
 func DecodeEpochs(text []byte) (Epochs, error) {

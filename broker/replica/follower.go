@@ -134,7 +134,8 @@ func (n *Node) appendFrame(d *data) error {
 		return nil
 	}
 	if end := log.Appended(); d.Offset != end {
-		return fmt.Errorf("the master sends offset %d, but the local CommitLog ends at %d", d.Offset, end)
+		return fmt.Errorf("this replica drops the connection and reconnects: the master sends offset %d, but the "+
+			"local CommitLog ends at %d", d.Offset, end)
 	}
 	if err := n.checkJoin(d); err != nil {
 		return err

@@ -149,7 +149,8 @@ func (j *javaSink) receive(nc net.Conn, addr string) error {
 			return err
 		}
 		if len(d.Body) > 0 && d.Offset != j.next {
-			return fmt.Errorf("the Java master sends offset %d instead of %d", d.Offset, j.next)
+			return fmt.Errorf("this replica drops the connection and reconnects: the Java master sends offset %d "+
+				"instead of %d", d.Offset, j.next)
 		}
 		if d.Part.Epoch > j.epochs.Last() { // The label may precede the epoch's first byte.
 			j.epochs = j.epochs.Begin(d.Part.Epoch, d.Part.Start)

@@ -35,7 +35,8 @@ const (
 
 var (
 	// errLacks means that a broker has answered, but not with the record that was expected.
-	errLacks       = errors.New("a local CommitLog record cannot be repaired or verified from another replica")
+	errLacks = errors.New("a local CommitLog record cannot be repaired or verified from another replica, which " +
+		"has supplied no matching copy")
 	errMasterLacks = errors.New("the master has no usable copy of a CommitLog record that this replica cannot read")
 )
 
@@ -255,7 +256,7 @@ func readPeer(ctx context.Context, cfg *Config, status Status, addr string, offs
 	case err != nil:
 		return nil, err
 	case !identified && d.Epoch != status.Role.Epoch:
-		return nil, fmt.Errorf("%w: %s is in epoch %d", errEpoch, addr, d.Epoch)
+		return nil, fmt.Errorf("%w: no record is repaired from %s, which is in epoch %d", errEpoch, addr, d.Epoch)
 	case part.Epoch != 0 && d.Part.Epoch != part.Epoch:
 		return nil, fmt.Errorf("%w: the log of %s has a different history at offset %d", errLacks, addr, offset)
 	}

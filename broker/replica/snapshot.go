@@ -26,7 +26,7 @@ const (
 )
 
 // errFetch says that no snapshot has come, or that it could not be installed.
-var errFetch = errors.New("cannot copy the master's store")
+var errFetch = errors.New("this replica stays out of sync and will retry, because it cannot copy the master's store")
 
 // snapshots is the folder of what is being sent or received. What is in it means nothing after a restart.
 func (n *Node) snapshots() string { return n.store.Dir("snapshot") }

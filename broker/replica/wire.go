@@ -71,7 +71,7 @@ const (
 var (
 	errFrame    = errors.New("this broker and the other replica must reconnect after a damaged replication frame")
 	errStranger = errors.New("the peer is not a replica of this broker group")
-	errEpoch    = errors.New("the peer is in a different master epoch")
+	errEpoch    = errors.New("this replication connection is given up, because the peer is in a different master epoch")
 	errSilent   = errors.New("the replication peer has sent nothing for too long")
 	errDeaf     = errors.New("this replica reconnects, because the master does not read its acknowledgements")
 	errLife     = errors.New("this replica has registered with the controllers again, so it must reconnect")

@@ -106,7 +106,7 @@ var (
 	// ErrColdRead is the ErrWouldBlock of an operation that has to read messages from the disk.
 	ErrColdRead = fmt.Errorf("%w on a disk read", ErrWouldBlock)
 	// ErrArchiveRead is the ErrColdRead of an operation that has to read from cold storage.
-	ErrArchiveRead = fmt.Errorf("%w in cold storage", ErrColdRead)
+	ErrArchiveRead = fmt.Errorf("%w in cold storage (the object store that holds old CommitLog segments)", ErrColdRead)
 	// ErrCostlyRead means that the operation must be repeated with Call.MayCompute set.
 	ErrCostlyRead = errors.New("the message filter needs more work than the call allows, " +
 		"so the read is repeated without that limit")

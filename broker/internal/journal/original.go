@@ -147,7 +147,7 @@ func (j *Journal) unreadable(phy int64, cause error) error {
 	if !j.damage.giveUp(phy, j.store.Integrity.Log.SegmentBase(phy), j.clock.Now(), wait, cause) {
 		return fmt.Errorf("the record at CommitLog offset %d waits for a repair: %w", phy, cause)
 	}
-	return fmt.Errorf("%w: %w", ErrDamaged, cause)
+	return fmt.Errorf("%w (no repair came in time): %w", ErrDamaged, cause)
 }
 
 // isIOError reports whether the disk has failed a read, which may succeed later.

@@ -48,7 +48,8 @@ func (c *JavaConverter) ExportJava(s *store.Store, dir string) error {
 		return nil
 	}
 	if !samePath(dir, s.Dir("config")) {
-		return fmt.Errorf("the compacted topics %v can only be handed over inside the store: export without -to", names)
+		return fmt.Errorf("the compacted topics %v can be converted for a Java broker only in the store's own "+
+			"directory: export without -to", names)
 	}
 	fsys := c.State.file.fs
 	position := s.Dir(javaDir, javaPositionFile)

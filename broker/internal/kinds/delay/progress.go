@@ -60,7 +60,7 @@ func (p *Progress) Encode(dst []byte) []byte {
 // Decode implements projection.State.
 func (p *Progress) Decode(data []byte) error {
 	if len(data)%progressRowSize != 0 {
-		return errors.New("the saved delivery progress of the delay levels is truncated")
+		return errors.New("the store cannot be loaded: the saved delivery progress of the delay levels is truncated")
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -204,7 +204,8 @@ func (s *Service) receiver(ctx context.Context, v *view, id int32) (string, erro
 	if owner := cluster.StaticOwner(route, id); owner != "" && owner != s.self {
 		return owner, nil
 	}
-	return "", fmt.Errorf("the route names no other broker group that owns logical queue %d", id)
+	return "", fmt.Errorf("messages of a static topic wait on this broker to be forwarded: "+
+		"the route names no other broker group that owns logical queue %d", id)
 }
 
 // ship sends the next messages of an outbox. It returns the offset below which none is owed any more.
@@ -239,7 +240,8 @@ func (s *Service) ship(
 	}
 	below, err := strconv.ParseInt(string(reply.Body), 10, 64)
 	if err != nil || below <= offset || below > end {
-		return offset, fmt.Errorf("broker group %s gave the invalid answer %.20q to the messages from offset %d to %d",
+		return offset, fmt.Errorf("forwarding messages of a static topic to their queue's owner will be retried: "+
+			"broker group %s gave the invalid answer %.20q to the messages from offset %d to %d",
 			receiver, reply.Body, offset, end)
 	}
 	return below, nil

@@ -142,7 +142,7 @@ func (s *State) Apply(_ int64, v *message.View) (changed bool, err error) {
 func (s *State) replay(entries map[string]entry, quotas *quota.Table, text []byte) error {
 	var c change
 	if err := json.Unmarshal(text, &c); err != nil {
-		return fmt.Errorf("decode a change of a user: %w", err)
+		return fmt.Errorf("the store cannot apply its saved users and ACLs: decode a change of a user: %w", err)
 	}
 	if c.Op == opQuota && c.Quota != nil {
 		return quotas.Set(*c.Quota)

@@ -11,7 +11,8 @@ import (
 const maxNumber = 1 << 62
 
 // ErrMalformed is wrapped by the errors about bytes that are no entry.
-var ErrMalformed = errors.New("malformed definition of a user, topic or other item that broker groups share")
+var ErrMalformed = errors.New("cannot accept a malformed definition of a user, topic or other item that broker " +
+	"groups share")
 
 // Append appends the encoding of an entry, which is the same in the log, in checkpoints and between groups.
 func Append(dst []byte, id ID, e Entry) []byte {

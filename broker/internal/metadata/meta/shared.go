@@ -246,7 +246,8 @@ func decodeGroup(name string, head definition.Entry) (*body.SubscriptionGroupCon
 		return &g, err
 	}
 	if defined.GroupName != name {
-		return &g, fmt.Errorf("the consumer group's configuration names another group, %.255q", defined.GroupName)
+		return &g, fmt.Errorf("the consumer group's configuration names another group, %.255q, so it is not copied "+
+			"to this broker group", defined.GroupName)
 	}
 	return &defined, checkGroup(&defined)
 }

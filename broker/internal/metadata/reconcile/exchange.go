@@ -28,8 +28,8 @@ var errCatchingUp = errors.New("the synchronization of topics, consumer groups a
 	"the other broker group is still catching up on them")
 
 // errRefusal marks an answer that this broker does not accept.
-var errRefusal = errors.New("topics, consumer groups and users are not copied from another broker group, " +
-	"because its answer is refused")
+var errRefusal = errors.New("topics, consumer groups and users are not copied from another broker group, because its " +
+	"answer fails this broker's checks")
 
 // exchange tells a group this broker's root, and fetches the entries that this broker lacks. A
 // master adopts them. Any other replica applies them to its users in memory.
@@ -175,7 +175,8 @@ func (s *Service) ask(ctx context.Context, name, addr string, q question) (a ans
 		return a, 0, fmt.Errorf("%w: %w", errRefusal, err)
 	}
 	if a.Group != name {
-		return a, 0, fmt.Errorf("the broker at %s belongs to %.255q, not to the broker group %s", addr, a.Group, name)
+		return a, 0, fmt.Errorf("topics, consumer groups and users are not synchronized with this peer: the broker "+
+			"at %s belongs to %.255q, not to the broker group %s", addr, a.Group, name)
 	}
 	return a, sentMs - a.NowMs, nil
 }

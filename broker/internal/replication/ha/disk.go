@@ -68,7 +68,8 @@ func (c *Controlled) WatchDisk(ctx context.Context) error {
 			c.cfg.Log.Error("the disk hangs, and the others go on without this broker: "+
 				"it stops, so that clients turn to them; check the disk, then restart",
 				zap.Int64("master", r.Master), zap.Int32("epoch", r.Epoch))
-			return errors.New("the disk hangs")
+			return errors.New("this broker stops, so that clients turn to the other replicas: the disk hangs " +
+				"under its store")
 		}
 	}
 }

@@ -45,7 +45,8 @@ func (m *Master) Start() error {
 func (m *Master) watchActing(ctx context.Context) error {
 	for clock.Sleep(ctx, clock.Real{}, millis(m.cfg.Conf().SyncBrokerMemberGroupPeriod)) {
 		if err := m.takeOverFromSlaves(ctx); errors.Is(err, errReplay) && ctx.Err() == nil {
-			m.cfg.Log.Error("the progress of an acting master was not taken over; retrying", zap.Error(err))
+			m.cfg.Log.Error("the consumer offsets and other delivery progress of an acting master were not taken "+
+				"over, so messages may be delivered again; retrying", zap.Error(err))
 			clock.Sleep(ctx, clock.Real{}, actingPause)
 		}
 	}
@@ -113,7 +114,8 @@ func (m *Master) takeOver(ctx context.Context, read func(from int64) ([]byte, er
 	if err != nil {
 		return fmt.Errorf("%w: %w", errReplay, err)
 	}
-	m.cfg.Log.Info("took over the progress of an acting master", zap.Int64("bytes", size))
+	m.cfg.Log.Info("took over the consumer offsets and other delivery progress that a slave recorded as acting "+
+		"master; this master continues from them", zap.Int64("bytes", size))
 	return nil
 }
 

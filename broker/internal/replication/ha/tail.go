@@ -98,7 +98,8 @@ func (m *Master) RecoverTail(ctx context.Context) error {
 		err = st.AwaitDispatch(ctx)
 	}
 	if err != nil {
-		return fmt.Errorf("fetch the end of the log: %w", err)
+		return fmt.Errorf("this master cannot start: fetch from its slaves the messages missing at the end of its "+
+			"CommitLog: %w", err)
 	}
 	if end := st.Log.End(); end > began {
 		m.cfg.Log.Warn("fetched the records that a power loss had taken from this log",
@@ -122,8 +123,9 @@ func (m *Master) searchTail(ctx context.Context, wait bool) (*tailSearch, error)
 	s := &tailSearch{expected: max(expectedSlaves(keys), len(m.followers)), outcomes: map[int64]error{}}
 	for id := range m.followers {
 		if id < replica.FirstJavaID {
-			s.outcomes[id] = fmt.Errorf("slave %d followed this master, and no name server lists it, "+
-				"so its log cannot be checked for messages that the master lost", id)
+			s.outcomes[id] = fmt.Errorf("slave %d followed this master, and no name server lists it, so its log "+
+				"cannot be checked for messages that the master lost; after a power loss the master waits up to "+
+				"slaveTailWaitMillis for it, then goes on", id)
 		}
 	}
 	deadline := time.Now().Add(millis(keys.SlaveTailWaitMillis))

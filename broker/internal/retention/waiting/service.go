@@ -271,8 +271,9 @@ func (s *Service) readCopy(q *queue.Queue, offset int64, c run, buf []byte, v *m
 	}
 	e, err := parseEntry(v.Body())
 	if err != nil || e.queueKey != keyOf(q) || e.offset != offset {
-		return e, buf, fmt.Errorf("cannot read a waiting message that was copied out of an expiring CommitLog "+
-			"segment: ConsumeQueue entry %d of %s does not hold offset %d in queue %d of %s",
+		return e, buf, fmt.Errorf("cannot read an undelivered (delayed, POP in-flight or static topic) message that "+
+			"was copied out of an expiring CommitLog segment; it is kept, and the read fails: ConsumeQueue entry %d "+
+			"of %s does not hold offset %d in queue %d of %s",
 			slot, Topic, offset, q.ID, q.Topic)
 	}
 	return e, buf, v.Parse(e.record)

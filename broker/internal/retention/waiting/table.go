@@ -211,8 +211,8 @@ func (t *Table) Encode(dst []byte) []byte {
 
 // Decode implements projection.State.
 func (t *Table) Decode(data []byte) error {
-	r := codec.NewReader(data, errors.New("malformed table of waiting messages (delayed, "+
-		"POP in-flight or static topic)"))
+	r := codec.NewReader(data, errors.New("the store cannot be loaded: malformed table of waiting messages (delayed, "+
+		"POP in-flight or static topic), which lists the undelivered messages kept past CommitLog expiry"))
 	var released int64
 	if r.Len() > 0 {
 		released = r.UpTo(maxOffset)

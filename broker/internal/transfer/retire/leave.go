@@ -15,7 +15,7 @@ import (
 const retiredFile = "castor.retired"
 
 // ErrRetired is the refusal of CheckStore.
-var ErrRetired = errors.New("the broker group of this store has been retired")
+var ErrRetired = errors.New("the broker group of this store has been retired, so no broker may start on this store")
 
 // CheckStore refuses the store of a broker that has left its cluster.
 func CheckStore(fsys vfs.FS, root string) error {
