@@ -68,15 +68,18 @@ func (c *Conn) keepsSince() int64 {
 // shed closes connections until the others keep three quarters of what they may. It begins with the
 // owner that keeps most, and with its connections that have kept something longest. The memory is free
 // when their readers have seen the end.
+//
+// A call during a pass causes another pass, because the peers may send nothing more that would.
 func (s *Server) shed() {
-	if !s.shedding.TryLock() {
+	if s.shedsWanted.Add(1) > 1 {
 		return
 	}
 	s.senders.Add(1)
 	go func() { // the end of an encrypted connection may take its time
 		defer s.senders.Done()
-		defer s.shedding.Unlock()
-		s.shedOldest()
+		for wanted := s.shedsWanted.Load(); wanted > 0; wanted = s.shedsWanted.Add(-wanted) {
+			s.shedOldest()
+		}
 	}()
 }
 

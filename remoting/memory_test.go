@@ -5,14 +5,62 @@ import (
 	"errors"
 	"net"
 	"os"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
 	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 )
+
+// leaveUnfinished sends a part of a frame on a new connection. It returns when the server keeps that
+// part, and its clock has moved on, so that the next part counts as younger.
+func leaveUnfinished(t *testing.T, srv *Server, part []byte) net.Conn {
+	t.Helper()
+	known := srv.Conns()
+	nc := dialRaw(t, srv.at())
+	_, err := nc.Write(part)
+	check.NoError(t, err)
+	isKept := func(c *Conn) bool { return !slices.Contains(known, c) && c.keptIn.Load() == int64(len(part)) }
+	eventually(t, "the part has arrived", func() bool { return slices.ContainsFunc(srv.Conns(), isKept) })
+	arrived := nowMs()
+	eventually(t, "the next millisecond", func() bool { return nowMs() > arrived })
+	return nc
+}
+
+// TestFramesThatArriveDuringShedding: the limit also holds for what arrives while connections are being closed.
+func TestFramesThatArriveDuringShedding(t *testing.T) {
+	shedding := make(chan struct{}, 1)
+	resume := make(chan struct{})
+	core, _ := observer.New(zap.WarnLevel)
+	log := zap.New(core, zap.Hooks(func(zapcore.Entry) error {
+		select {
+		case shedding <- struct{}{}:
+		default:
+		}
+		<-resume
+		return nil
+	}))
+	srv := check.Must(NewServer(ServerConfig{Addr: "127.0.0.1:0"}, table(echoTable...), log))
+	srv.maxKept = 1 << 20
+	run(t, srv)
+	release := sync.OnceFunc(func() { close(resume) })
+	defer release()
+	frame := AppendCommand(nil, &Command{Code: int32(code.HeartBeat)}, nil, make([]byte, 200<<10))
+	for i := range 12 {
+		leaveUnfinished(t, srv, frame[:len(frame)-1])
+		if i == 5 { // The sixth part passes the limit.
+			<-shedding
+		}
+	}
+	release()
+	eventually(t, "room", func() bool { return srv.kept.Load() <= srv.maxKept })
+}
 
 // TestOldestUnfinishedFramesGo: when all peers together have sent too much of frames that do not end, those go that have begun first.
 // A frame that is just arriving is served, and so is who sends whole ones.
@@ -26,13 +74,7 @@ func TestOldestUnfinishedFramesGo(t *testing.T) {
 		part := frame[:len(frame)-1]
 		var peers []net.Conn
 		for range 12 {
-			nc := dialRaw(t, srv.at())
-			peers = append(peers, nc)
-			before := srv.kept.Load()
-			if _, err := nc.Write(part); err != nil {
-				t.Fatal(err)
-			}
-			eventually(t, "the part to arrive", func() bool { return srv.kept.Load() >= before+int64(len(part)) || srv.kept.Load() < before })
+			peers = append(peers, leaveUnfinished(t, srv, part))
 			eventually(t, "room", func() bool { return srv.kept.Load() <= srv.maxKept })
 		}
 		if got := mustClose(t, peers[0]); len(got) > 0 {

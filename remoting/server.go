@@ -110,7 +110,7 @@ type Server struct {
 
 	handshakes *handshakeGate // may be nil
 
-	shedding sync.Mutex // one shed at a time
+	shedsWanted atomic.Int64 // It counts the calls of shed that no finished pass has followed.
 }
 
 const (
