@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/castor-mq/castor/internal/base/typed"
 )
@@ -63,13 +65,30 @@ type Key struct {
 
 // Keys returns the keys that c declares, in the order of declaration.
 func Keys(c Component) []Key {
-	var out []Key
-	for _, f := range reflect.VisibleFields(reflect.TypeOf(c).Elem()) {
+	keys := slices.Clone(declaredKeys(reflect.TypeOf(c).Elem()))
+	for i := range keys {
+		keys[i].Enum = slices.Clone(keys[i].Enum)
+	}
+	return keys
+}
+
+// keysByType holds the results of declaredKeys. A start asks for a broker's keys several times, and
+// reading their tags takes milliseconds.
+var keysByType sync.Map
+
+// declaredKeys returns the keys of a component's struct. The caller must not change them.
+func declaredKeys(owner reflect.Type) []Key {
+	if known, ok := keysByType.Load(owner); ok {
+		return known.([]Key)
+	}
+	var keys []Key
+	for _, f := range reflect.VisibleFields(owner) {
 		if name, ok := f.Tag.Lookup("conf"); ok {
-			out = append(out, newKey(name, f, reflect.TypeOf(c).Elem()))
+			keys = append(keys, newKey(name, f, owner))
 		}
 	}
-	return out
+	keysByType.Store(owner, keys)
+	return keys
 }
 
 func newKey(name string, f reflect.StructField, owner reflect.Type) Key {

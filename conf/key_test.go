@@ -311,3 +311,15 @@ func TestLists(t *testing.T) {
 		}
 	}
 }
+
+func TestCallersMayChangeTheirKeys(t *testing.T) {
+	hasEnum := func(k Key) bool { return k.Enum != nil }
+	keys := Keys(new(Broker))
+	i := slices.IndexFunc(keys, hasEnum)
+	name, word := keys[i].Name, keys[i].Enum[0]
+	keys[i].Name = "changed"
+	keys[i].Enum[0] = "changed"
+	if k := Keys(new(Broker))[i]; k.Name != name || k.Enum[0] != word {
+		t.Errorf("the next caller gets the key %s with the values %v", k.Name, k.Enum)
+	}
+}
