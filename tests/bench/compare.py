@@ -2,14 +2,14 @@
 """Compare the rates of send, pull and pop with those of another build, in alternating turns.
 
 It measures bin/castor, or the folder $CASTOR_BIN, and takes five minutes. A release is built once from the git history
-into $CASTOR_TOOLS. The exit code is 1 if a ratio is below the floor.
+into $CASTOR_TOOLS. The exit code is 1 if a ratio is below its floor by more than the turns' noise explains.
 """
 import argparse
 import sys
 from pathlib import Path
 
 from tests.bench import programs
-from tests.bench.rows_release import COMMANDS, FLOOR, RELEASE, SECONDS_PER_LOAD, compare
+from tests.bench.rows_release import COMMANDS, FLOOR, RELEASE, SECONDS_PER_LOAD, compare, floor_of
 from tests.lib import REPOSITORY
 from tests.lib.suites import exit_on_sigterm
 
@@ -20,7 +20,8 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--against", default=RELEASE, metavar="BUILD",
                         help="a commit, or a folder like bin (default: %(default)s, the fastest release)")
     parser.add_argument("--seconds", type=float, default=SECONDS_PER_LOAD, help="for each load (default: %(default)s)")
-    parser.add_argument("--floor", type=float, default=FLOOR, help="the lowest ratio (default: %(default)s)")
+    parser.add_argument("--floor", type=float,
+                        help=f"the lowest ratio (default: {FLOOR}, but {floor_of('pull')} for pulls against {RELEASE})")
     options = parser.parse_args()
     if unknown := [name for name in options.loads if name not in COMMANDS]:
         parser.error(f"there is no load {unknown[0]}")
@@ -29,15 +30,17 @@ def arguments() -> argparse.Namespace:
     return options
 
 
-def show(results: dict[str, dict[str, float]], floor: float) -> int:
+def show(results: dict[str, dict[str, float]], floors: dict[str, float]) -> int:
     """Prints a table, and returns the exit code."""
-    print(f"{'load':18}{'ratio':>6}{'pairs':>7}{'msg/s before':>14}{'now':>11}{'CPU µs/msg before':>19}{'now':>8}")
+    print(f"{'load':18}{'ratio':>6}{'at most':>9}{'floor':>7}{'pairs':>7}{'msg/s before':>14}{'now':>11}"
+          f"{'CPU µs/msg before':>19}{'now':>8}")
     for name, r in results.items():
-        print(f"{name:18}{r['ratio']:6.3f}{r['pairs']:7}{r['before']:14,.0f}{r['now']:11,.0f}"
-              f"{r['before_cpu_us']:19.2f}{r['now_cpu_us']:8.2f}")
-    missed = [name for name, r in results.items() if r["ratio"] < floor]
-    if missed:
-        print(f"FAIL below the floor of {floor}: {', '.join(missed)}")
+        print(f"{name:18}{r['ratio']:6.3f}{r['bound']:9.3f}{floors[name]:7.2f}{r['pairs']:7}{r['before']:14,.0f}"
+              f"{r['now']:11,.0f}{r['before_cpu_us']:19.2f}{r['now_cpu_us']:8.2f}")
+    if undecided := [name for name, r in results.items() if r["ratio"] < floors[name] <= r["bound"]]:
+        print(f"UNDECIDED, below the floor but within the noise; repeat with more --seconds: {', '.join(undecided)}")
+    if missed := [name for name, r in results.items() if r["bound"] < floors[name]]:
+        print(f"FAIL below the floor: {', '.join(missed)}")
     return 1 if missed else 0
 
 
@@ -52,7 +55,10 @@ def main() -> int:
             raise SystemExit(str(error)) from None
     out = REPOSITORY / "out"
     out.mkdir(exist_ok=True)
-    return show(compare(out, other, options.loads or list(COMMANDS), options.seconds), options.floor)
+    floors = {name: floor_of(name) if options.against == RELEASE else FLOOR for name in COMMANDS}
+    if options.floor is not None:
+        floors = dict.fromkeys(COMMANDS, options.floor)
+    return show(compare(out, other, options.loads or list(COMMANDS), options.seconds), floors)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 """The rates of send, pull and pop, and the time of a start, against the fastest release."""
 
 import json
+import math
 import statistics
 import tempfile
 import time
@@ -21,6 +22,8 @@ from tests.lib.processes import execute
 
 RELEASE = "8eafd67"
 FLOOR, SEND_AIM = 0.95, 1.2
+# RELEASE does not verify the records that it delivers. That check takes a sixth of the broker's time in pulls.
+PULL_FLOOR = 0.8
 # The title and the arguments of `castor bench` for each load.
 SINGLE = {
     "send": ("64 sends in flight", "send"),
@@ -79,10 +82,21 @@ def _both(directory: Path, other: Path, replicated: bool) -> Iterator[Sequence[B
                     side.check_in_sync()
 
 
+def floor_of(load: str) -> float:
+    """Returns the lowest ratio to RELEASE that a load may have."""
+    return PULL_FLOOR if load.endswith("pull") else FLOOR
+
+
+def median_bound(ratios: Sequence[float]) -> float:
+    """Returns a ratio that the true median exceeds in one run of 100, by the sign test, or else the highest one."""
+    rank = math.ceil(len(ratios) / 2 + statistics.NormalDist().inv_cdf(0.99) * math.sqrt(len(ratios)) / 2)
+    return sorted(ratios)[min(rank, len(ratios) - 1)]
+
+
 def summarize(pairs: list[list[dict[str, Any]]]) -> dict[str, float]:
     """Returns the medians of the two builds' rates and of their ratios, and their mean processor time a message."""
     ratios = [now["rate"] / max(before["rate"], 1) for before, now in pairs]
-    figures = {"ratio": statistics.median(ratios), "pairs": len(pairs)}
+    figures = {"ratio": statistics.median(ratios), "bound": median_bound(ratios), "pairs": len(pairs)}
     for side, results in zip(("before", "now"), zip(*pairs, strict=True), strict=True):
         figures[side] = statistics.median(result["rate"] for result in results)
         spent_us = sum(result["broker_cpu_us"] * result["messages"] for result in results)
@@ -126,7 +140,7 @@ LOADS = {name: Load(name, run=run, quick=False) for name, run in (("release", _r
 SCENARIOS = {name: Scenario(warm=False, once=True, start=only_directory) for name in LOADS}
 ROWS = [
     *(Row(f"release-{name}", f"{title}, against {RELEASE}", "times", figure("release", name, "ratio"), ("release",),
-          True, against=None, floor=FLOOR, aim=SEND_AIM if "send" in name else None)
+          True, against=None, floor=floor_of(name), aim=SEND_AIM if "send" in name else None)
       for name, (title, _) in COMMANDS.items()),
     Row("release-start", f"start after a clean stop, against {RELEASE}", "times", figure("release-start", "ratio"),
         ("release-start",), False, against=None, floor=1.5, aim=1),

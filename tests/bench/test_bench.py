@@ -187,15 +187,22 @@ class AgainstARelease(unittest.TestCase):
         self.assertEqual([["old", "new"]] * 3, rows_release.take_turns(["old", "new"], 3, measure))
         self.assertEqual(["old", "new", "new", "old", "old", "new"], order)
 
-    def test_a_median_ratio_below_the_floor_fails(self):
+    def test_a_median_ratio_fails_if_it_is_below_the_floor_by_more_than_the_noise(self):
         def turn(rate):
             return {"rate": rate, "messages": rate, "broker_cpu_us": 100 / rate}
 
-        summary = rows_release.summarize([[turn(100), turn(90)], [turn(10), turn(9)], [turn(10), turn(50)]])
-        self.assertAlmostEqual(0.9, summary["ratio"])
-        self.assertAlmostEqual(2.5, summary["before_cpu_us"])
-        with contextlib.redirect_stdout(io.StringIO()):
-            self.assertEqual([0, 1], [compare.show({"send": summary}, floor) for floor in (0.89, 0.91)])
+        def verdict(rates, floor):
+            summary = rows_release.summarize([[turn(100), turn(rate)] for rate in rates])
+            self.assertAlmostEqual(0.9, summary["ratio"])
+            self.assertAlmostEqual(1, summary["before_cpu_us"])
+            with contextlib.redirect_stdout(io.StringIO()) as out:
+                code = compare.show({"send": summary}, {"send": floor})
+            return code, "UNDECIDED" in out.getvalue()
+
+        quiet, noisy = [89, 90, 91] * 8 + [500], [60, 90, 120] * 8
+        self.assertEqual((0, False), verdict(quiet, 0.89))
+        self.assertEqual((1, False), verdict(quiet, 0.95))
+        self.assertEqual((0, True), verdict(noisy, 0.95))
 
     def test_a_turn_may_stall_but_not_be_refused(self):
         def failed(**result):
