@@ -131,7 +131,7 @@ func deriveKey(params []byte, password string, size int) ([]byte, error) {
 func unmarshal(der []byte, into any) error {
 	rest, err := asn1.Unmarshal(der, into)
 	if err == nil && len(rest) > 0 {
-		err = errors.New("the TLS key file is refused for extra bytes after the end of the key's ASN.1 data")
+		err = errors.New("extra bytes after the end of the key's ASN.1 data")
 	}
 	if err != nil {
 		return fmt.Errorf("cannot load the TLS private key: malformed encrypted key: %w", err)

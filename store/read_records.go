@@ -125,8 +125,7 @@ func (p *Plan) loadOne(s *Store, q *queue.Queue, k pick, hot bool) (err error) {
 // loadDamaged is loadOne for a record that has failed its check, in a plan that has none yet.
 func (p *Plan) loadDamaged(s *Store, q *queue.Queue, k pick, cause error) error {
 	if errors.Is(cause, units.ErrForeign) && p.view.Sealed() { // The seal proves that the log is not at fault.
-		return fmt.Errorf("reading queue %s-%d fails at a wrong consume queue entry at offset %d: %w",
-			q.Topic, q.ID, k.offset, cause)
+		return fmt.Errorf("queue %s-%d, offset %d: %w", q.Topic, q.ID, k.offset, cause)
 	}
 	record, err := s.repairs.Supply(k.Phy, &p.view, cause)
 	if err == nil {

@@ -20,9 +20,9 @@ const (
 )
 
 var (
-	errSummaryDamaged = errors.New("castor.queues, a cache of queue offsets that only speeds up a start, " +
+	errSummaryDamaged = errors.New("castor.queues, the summary of the offsets of all consume queues, " +
 		"is damaged or has an unknown format")
-	errSummaryStale = errors.New("castor.queues, a cache of queue offsets that only speeds up a start, " +
+	errSummaryStale = errors.New("castor.queues, the summary of the offsets of all consume queues, " +
 		"is outdated: the store has changed since it was written")
 )
 

@@ -94,12 +94,12 @@ func (r *reader) next(c *Change) (bool, error) {
 	}
 	size, n := binary.Uvarint(r.body[r.pos:])
 	if n <= 0 || size > uint64(len(r.body)-r.pos-n) {
-		return false, fmt.Errorf("cannot decode a metadata record of the commit log, so metadata updates stop there: "+
+		return false, fmt.Errorf("cannot decode a metadata record of the commit log: "+
 			"%w: length of the change at byte %d", ErrMalformed, r.pos)
 	}
 	start := r.pos + n
 	if err := decodeChange(r.body[start:start+int(size)], c); err != nil {
-		return false, fmt.Errorf("cannot decode a metadata record of the commit log, so metadata updates stop there: "+
+		return false, fmt.Errorf("cannot decode a metadata record of the commit log: "+
 			"change at byte %d: %w", r.pos, err)
 	}
 	r.pos = start + int(size)

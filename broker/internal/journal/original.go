@@ -29,7 +29,7 @@ const (
 )
 
 // ErrLost is wrapped when a record will never be readable. Its service gives the message up.
-var ErrLost = errors.New("a delayed, half or POP message cannot be read for delivery, so the message is lost")
+var ErrLost = errors.New("a stored message can no longer be used, so the message is lost")
 
 var (
 	// ErrExpired is the ErrLost of a record that retention has deleted.

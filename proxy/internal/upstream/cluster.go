@@ -60,7 +60,7 @@ const (
 var linkSeed = maphash.MakeSeed()
 
 // ErrUnknownBroker means that the name servers do not list a broker name.
-var ErrUnknownBroker = errors.New("the proxy fails the client's request, because it cannot find broker")
+var ErrUnknownBroker = errors.New("the proxy cannot find broker")
 
 // Config locates a cluster.
 type Config struct {

@@ -119,7 +119,7 @@ func (in *reader) queues(f func(topic string, id int32, top int64, last queue.Un
 func (in *reader) endSection(name string) {
 	want := in.sum
 	if uint32(in.int32()) != want {
-		in.fail(fmt.Errorf("the store's snapshot is damaged: wrong checksum of the %s section", name))
+		in.fail(fmt.Errorf("wrong checksum of the %s section", name))
 	}
 }
 

@@ -72,8 +72,7 @@ func (s *Service) Replayer(term *journal.Term, late bool) func(chunk []byte) err
 	return func(chunk []byte) error {
 		end, err := scan(bytes.NewReader(chunk), 0, int64(len(chunk)), apply)
 		if err == nil && end < int64(len(chunk)) {
-			err = errors.New("the consumer progress sent by the acting master was damaged in transit; the master " +
-				"will fetch it again")
+			err = errors.New("the consumer progress that was kept outside the CommitLog has a damaged entry")
 		}
 		return err
 	}
