@@ -78,7 +78,7 @@ func InstalledCredentials(home string) (Credentials, error) {
 	return c, err
 }
 
-var errMissing = errors.New("requests cannot be signed, and servers with ACL will refuse them")
+var errMissing = errors.New("requests cannot be signed")
 
 // readToolsFile fails for a file that is meant to sign requests, but cannot.
 func readToolsFile(home string) (_ Credentials, warnings []string, _ error) {

@@ -82,7 +82,8 @@ func (m *mirror) inspect(ctx context.Context) report {
 	r.counted = m.wait > 0 && err == nil
 	r.failure = cmp.Or(statusErr, err, r.failure)
 	if r.failure == nil && r.lag > 0 && m.wait > 0 {
-		r.failure = fmt.Errorf("the lag is still %d after %s: the target lacks that many messages", r.lag, m.wait)
+		r.failure = fmt.Errorf("the lag is still %d after %s: the mirror has yet to handle that many source messages",
+			r.lag, m.wait)
 	}
 	r.lines = slices.Concat(handledLines(rows), r.lines, left.lines())
 	r.failure = errors.Join(r.failure, left.refusal(m.ignored))

@@ -212,7 +212,7 @@ func (p *RestorePlan) Refusal() error {
 	if len(obstacles) == 0 {
 		return nil
 	}
-	return errors.New("the deletion cannot be undone, so nothing was changed; " + strings.Join(obstacles, "; "))
+	return errors.New("nothing was changed; " + strings.Join(obstacles, "; "))
 }
 
 // Command returns the command line that undoes a deletion of the plan's subject.

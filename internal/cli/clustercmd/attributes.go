@@ -87,7 +87,7 @@ func numberFlag(flags *flag.FlagSet, name string, low, high int64, usage string)
 	flags.Func(name, usage, func(text string) error {
 		n, err := strconv.ParseInt(text, 10, 32)
 		if err != nil || n < low || n > high {
-			return fmt.Errorf("the flag is refused: the value must be a whole number from %d to %d", low, high)
+			return fmt.Errorf("the value must be a whole number from %d to %d", low, high)
 		}
 		*o = optional[int32]{int32(n), true}
 		return nil
@@ -101,7 +101,7 @@ func switchFlag(flags *flag.FlagSet, name, usage string) *optional[bool] {
 	flags.BoolFunc(name, usage+"; -"+name+"=false does the opposite", func(text string) error {
 		on, err := strconv.ParseBool(text)
 		if err != nil {
-			return errors.New("the flag is refused: the value must be true or false")
+			return errors.New("the value must be true or false")
 		}
 		*o = optional[bool]{on, true}
 		return nil

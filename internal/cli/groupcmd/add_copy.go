@@ -46,8 +46,7 @@ func (t *tool) openOrdered(ctx context.Context, p *addPlan, o holdOptions) error
 				if !slices.ContainsFunc(routes[i].QueueDatas, func(q body.QueueData) bool {
 					return q.BrokerName == p.target.Name && q.Perm|rocketmq.PermWrite == topic.Perm|rocketmq.PermWrite
 				}) {
-					err = fmt.Errorf("%s is not yet in every route of the ordered topics, so adding it cannot finish",
-						p.target.Name)
+					err = fmt.Errorf("%s is not yet in every route of the ordered topics", p.target.Name)
 				}
 			}
 			return err

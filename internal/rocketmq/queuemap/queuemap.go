@@ -45,7 +45,7 @@ func Check(m *body.TopicQueueMappingDetail) error {
 
 func checkItems(items []body.LogicQueueMappingItem) error {
 	if len(items) == 0 {
-		return errors.New("the list of items is empty in its mapping")
+		return errors.New("the list of items is empty")
 	}
 	for i, item := range items {
 		isLastOfSeveral := i > 0 && i == len(items)-1

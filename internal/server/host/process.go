@@ -71,7 +71,7 @@ func (p *part) restart() {
 }
 
 // errMistake is in the error of a part that will not start until the operator acts.
-var errMistake = errors.New("correct this host's setup, then start the server again")
+var errMistake = errors.New("correct this host's setup")
 
 // keepRunning runs a part until ctx ends, and starts it again whenever it exits. It fails if a
 // mistake keeps the part from its first start. After that, a mistake does not end the host, because
@@ -90,7 +90,7 @@ func (s *Server) keepRunning(ctx context.Context, p *part) error {
 			continue
 		}
 		if errors.Is(err, errMistake) && !p.hasServed.Load() {
-			return err
+			return fmt.Errorf("%w, then start the server again", err)
 		}
 		p.failure.Store(new(cmp.Or(err, errors.New(
 			"this server's process has exited unexpectedly, though without an error; the host restarts it"))))

@@ -36,7 +36,7 @@ const (
 	maxLedgers = 8192
 )
 
-var errNoKeeper = errors.New("the port keeper is not running, so a stopped broker's clients are not relayed")
+var errNoKeeper = errors.New("the port keeper is not running")
 
 // Ports opens a broker's listeners and shares them with a keeper process.
 type Ports struct {

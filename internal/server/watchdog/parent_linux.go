@@ -49,7 +49,7 @@ func Run(ctx context.Context, name string, timeout time.Duration, p Process, log
 	}
 }
 
-var errCannot = errors.New("the watchdog process cannot be started, so nothing kills this broker if it hangs")
+var errCannot = errors.New("the watchdog process cannot be started")
 
 // watch runs one child.
 func watch(ctx context.Context, name string, timeout time.Duration, p Process, log *zap.Logger) error {

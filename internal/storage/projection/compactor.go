@@ -9,7 +9,7 @@ import (
 // ErrAwaitsRepair is wrapped by the error of a checkpoint that needs a damaged record of the log. It
 // does not stop the start of a store, because only a running broker repairs or gives up the record.
 var ErrAwaitsRepair = errors.New("compacted topics cannot be saved while a damaged CommitLog record " +
-	"waits for a repair from another replica")
+	"waits for a repair")
 
 // ErrSurvivorUnreadable is wrapped by the error for a record that has left the log, if the
 // Compactor cannot tell whether it has it. That record must not count as expired.

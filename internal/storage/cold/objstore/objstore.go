@@ -11,7 +11,7 @@ import (
 
 // ErrNotFound means that the store answered and does not have the object. A missing bucket or an
 // unmounted folder is a different error.
-var ErrNotFound = errors.New("cannot read the requested object from the bucket or folder: no such object")
+var ErrNotFound = errors.New("no such object in the bucket or folder")
 
 // ErrArchived means that the store has the object, but in an archive class that cannot be read until
 // somebody restores it. Other objects are not affected, and the object can still be replaced or
