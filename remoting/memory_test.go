@@ -55,7 +55,7 @@ func TestFramesThatArriveDuringShedding(t *testing.T) {
 	for i := range 12 {
 		leaveUnfinished(t, srv, frame[:len(frame)-1])
 		if i == 5 { // The sixth part passes the limit.
-			<-shedding
+			eventually(t, "the first connections are closed", func() bool { return len(shedding) > 0 })
 		}
 	}
 	release()
