@@ -2,7 +2,8 @@
 """Compare the rates of send, pull and pop with those of another build, in alternating turns.
 
 It measures bin/castor, or the folder $CASTOR_BIN, and takes five minutes. A release is built once from the git history
-into $CASTOR_TOOLS. The exit code is 1 if a ratio is below its floor by more than the turns' noise explains.
+into $CASTOR_TOOLS. The exit code is 1 if a ratio is below its floor by more than the turns' noise explains, and 77 if
+it is below by less.
 """
 import argparse
 import sys
@@ -12,6 +13,9 @@ from tests.bench import programs
 from tests.bench.rows_release import COMMANDS, FLOOR, RELEASE, SECONDS_PER_LOAD, compare, floor_of
 from tests.lib import REPOSITORY
 from tests.lib.suites import exit_on_sigterm
+
+# .ci/search reports a stage with this exit code as unchecked.
+UNDECIDED = 77
 
 
 def arguments() -> argparse.Namespace:
@@ -41,7 +45,8 @@ def show(results: dict[str, dict[str, float]], floors: dict[str, float]) -> int:
         print(f"UNDECIDED, below the floor but within the noise; repeat with more --seconds: {', '.join(undecided)}")
     if missed := [name for name, r in results.items() if r["bound"] < floors[name]]:
         print(f"FAIL below the floor: {', '.join(missed)}")
-    return 1 if missed else 0
+        return 1
+    return UNDECIDED if undecided else 0
 
 
 def main() -> int:

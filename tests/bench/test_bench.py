@@ -202,7 +202,7 @@ class AgainstARelease(unittest.TestCase):
         quiet, noisy = [89, 90, 91] * 8 + [500], [60, 90, 120] * 8
         self.assertEqual((0, False), verdict(quiet, 0.89))
         self.assertEqual((1, False), verdict(quiet, 0.95))
-        self.assertEqual((0, True), verdict(noisy, 0.95))
+        self.assertEqual((77, True), verdict(noisy, 0.95))
 
     def test_a_turn_may_stall_but_not_be_refused(self):
         def failed(**result):
