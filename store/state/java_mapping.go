@@ -27,7 +27,7 @@ func (im *importer) addMappings(table map[string]body.TopicQueueMappingDetail) e
 			continue
 		}
 		if err := queuemap.Check(&m); err != nil {
-			return fmt.Errorf("cannot import the Java broker's queue mapping of static topic %q: %w", name, err)
+			return fmt.Errorf("static topic %q: %w", name, err)
 		}
 		m.Topic = name
 		im.add(QueueMappingPut(&m))

@@ -51,9 +51,11 @@ func TestFinishUpgrade(t *testing.T) {
 		{func(u *upgraded) { u.refusals[code.FinishUpgrade] = code.NoPermission }, "", "nothing was changed"},
 		{func(u *upgraded) { u.down = []string{"c1"} }, "", "at c2 has no leader"},
 		{func(u *upgraded) { u.down = []string{"ns"} }, "", "no name server responds"},
-		{func(u *upgraded) { u.config, u.down = "", []string{"b1"} }, "", "[] g was not reached"},
-		{func(u *upgraded) { u.stuck = "b2" }, "c1", "[] g was not reached"},
-		{func(u *upgraded) { u.health.Departed = []routeext.Departure{{Name: "h"}} }, "c1", "[g] h was not reached"},
+		{func(u *upgraded) { u.config, u.down = "", []string{"b1"} }, "",
+			"[] the upgrade is not finished everywhere: g was not reached"},
+		{func(u *upgraded) { u.stuck = "b2" }, "c1", "[] the upgrade is not finished everywhere: g was not reached"},
+		{func(u *upgraded) { u.health.Departed = []routeext.Departure{{Name: "h"}} }, "c1",
+			"[g] the upgrade is not finished everywhere: h was not reached"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			u := &upgraded{watched: newWatched()}

@@ -174,7 +174,7 @@ func TestUnserved(t *testing.T) {
 	refused := failed(1, code.NoPermission)
 	a.Sends = slices.Repeat([]Send{{Request: refused}}, 3)
 	h.Accesses[Slot{"s", 0}] = slices.Repeat([]Access{{refused, true, 1}}, 6)
-	if got := fmt.Sprint(h.Unserved()); !strings.Contains(got, "flow t") || !strings.Contains(got, "setting s") {
+	if got := fmt.Sprint(h.Unserved()); !strings.Contains(got, "workload t") || !strings.Contains(got, "setting s") {
 		t.Errorf("got %s", got)
 	}
 }

@@ -64,7 +64,7 @@ func TestNewRefusesKeysThatGiveNoUsers(t *testing.T) {
 		{fake.Guarded(fake.Keys{ownKey: "", "initAuthenticationUser": `{"username":"u","password":"p"}`}), "<nil>"},
 		{fake.Guarded(fake.Keys{ownKey: ""}), "the proxy needs " + ownKey},
 		{fake.Keys{ownKey: "{"}, ownKey + " or initAuthenticationUser"},
-		{withFile(t, "", fake.Keys{}), "aclEnable"},
+		{withFile(t, "", fake.Keys{}), "cannot start without valid ACL files, because of aclEnable"},
 	} {
 		_, err := guard.New(fake.Config(c.keys), zap.NewNop())
 		check.Equal(t, fmt.Sprint(c.keys, err), strings.HasPrefix(fmt.Sprint(err), c.want), true)

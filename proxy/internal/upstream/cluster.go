@@ -60,7 +60,7 @@ const (
 var linkSeed = maphash.MakeSeed()
 
 // ErrUnknownBroker means that the name servers do not list a broker name.
-var ErrUnknownBroker = errors.New("the proxy cannot find broker")
+var ErrUnknownBroker = errors.New("cannot find broker")
 
 // Config locates a cluster.
 type Config struct {
