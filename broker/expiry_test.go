@@ -92,7 +92,7 @@ func TestReserveTimeWithColdStorage(t *testing.T) {
 		b := startColdStoreBroker(t, "coldStorePath", folder, "coldStoreReservedTime", "2",
 			"coldStoreMaxReserveTime", "6", "validateSystemTopicWhenUpdateTopic", "false")
 		b.client.refused(code.UpdateAndCreateTopic, reserving("Audit", 7), nil, code.SystemError,
-			"reserveTime not supported: it cannot exceed coldStoreMaxReserveTime")
+			"reserveTime not supported: a topic's retention cannot exceed coldStoreMaxReserveTime")
 		b.client.refused(code.UpdateAndCreateTopic, reserving("SCHEDULE_TOPIC_XXXX", 1), nil, code.InvalidParameter,
 			"system topic")
 		b.client.ok(code.UpdateAndCreateTopic, reserving("Audit", 6), nil)

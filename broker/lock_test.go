@@ -103,7 +103,7 @@ func TestLockRequestsThatAreRefused(t *testing.T) {
 	if got := p.lock("one", 9_999, 10_000); len(got) != 1 {
 		t.Errorf("locked %v", got)
 	}
-	p.refused(code.LockBatchMQ, nil, "{", code.SystemError, "lock")
+	p.refused(code.LockBatchMQ, nil, "{", code.SystemError, "LOCK_BATCH_MQ")
 	p.refused(code.LockBatchMQ, nil, &body.LockBatchRequestBody{ConsumerGroup: "g"}, code.InvalidParameter, "clientId")
 	p.refused(code.UnlockBatchMQ, nil, &body.UnlockBatchRequestBody{ClientID: "c"}, code.InvalidParameter, "consumerGroup")
 	if got := p.lock("one", -1); got != nil {

@@ -42,5 +42,5 @@ func TestDoubtfulTagsAreUsedWithAWarning(t *testing.T) {
 		contains(t, log.String(), "the tags of Events")
 	}
 	_, err := parseOptions([]string{"-from", "a:1", "-to", "b:1", "-topics", "Events:|| ||"})
-	contains(t, fmt.Sprint(err), "the tags of Events")
+	contains(t, fmt.Sprint(err), "tag filter for the topic Events")
 }

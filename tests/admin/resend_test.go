@@ -70,10 +70,10 @@ func TestDeadLetterWithoutRoomStopsNoOther(t *testing.T) {
 	m.call(c, code.SendMessage, testcluster.Send("%DLQ%W", 0, "RETRY_TOPIC", "T"), []byte("last"))
 
 	m.consume(c, "W", body.ConsumePop, body.Clustering)
-	c.refused("resendDeadLetters --open -g W", `stay open: 1.* FULL \(broker-a, offset 1\).*original topic`)
+	c.refused("resendDeadLetters --open -g W", `as resent: 1.* FULL \(broker-a, offset 1\).*original topic`)
 	c.until("the retries", "printMsg -t %RETRY%W", `(?s)BODY: letter.*BODY: last`)
 	c.must("exportDeadLetters --open -g W", `^[^\n]*"body":"full"}\n$`)
-	c.refused("resendDeadLetters --open -g W -o true", `stay open: 1`)
+	c.refused("resendDeadLetters --open -g W -o true", `not marked as resent: 1`)
 
 	m.call(c, code.HeartBeat, &header.HeartbeatRequest{}, fastjson.Marshal(&body.HeartbeatData{
 		ClientID: "10.0.0.9@test", ConsumerDataSet: []body.ConsumerData{{

@@ -255,7 +255,7 @@ func TestGroupThatConsumeCreatesRaisesNoAlert(t *testing.T) {
 
 func testBadInput(t *testing.T, s *shell) {
 	s.fails("produce Bad -json", "{\"body\":\"1\"}\n\n{\"body\":\"2\",\"tags\":\"A\"}\n{\"body\":\"3\"}",
-		`line 3: unknown member "tags" (did you mean "tag"?)`)
+		`line 3: the JSON message to send has the unknown member "tags" (did you mean "tag"?)`)
 	s.fails("produce Later -json", "{\"body\":1}\n{", "sent 1 message before it")
 	s.fails("produce Bad", "4\n"+strings.Repeat("x", 5<<20)+"\n5", "line 2: ")
 	s.fails("produce Bad", strings.Repeat("x", 17<<20), "line 1: no broker takes")
