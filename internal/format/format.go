@@ -40,7 +40,8 @@ var (
 	// ErrTooLow is wrapped when a feature needs a level that the group has not reached.
 	ErrTooLow = errors.New("format level too low (the stored data's version predates the requested feature)")
 	// ErrUnfinished is wrapped, beside ErrTooLow, when the missing level is above Automatic.
-	ErrUnfinished = errors.New("new features are off until you upgrade every server, and then run mqadmin finishUpgrade")
+	ErrUnfinished = errors.New(
+		"new features are off until you upgrade every server, and then run mqadmin finishUpgrade")
 	// ErrUnsupported is wrapped when data has a level that a binary cannot read.
 	ErrUnsupported = errors.New("cannot use a message store, backup or controller state of unsupported format level")
 )
