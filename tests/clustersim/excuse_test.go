@@ -52,9 +52,13 @@ func (s *sim) excuseMissingLocked(b workload.Breach) workload.Exemption {
 	m, cold := b.Message, s.retention.cold
 	ack, _ := m.Acknowledgement()
 	position, queued := ack.Position, !m.Flow.Kind.Held() || len(m.Deliveries) > 0
+	offered := ack.End // It becomes the time of the last delivery to the consumer, if there was one.
 	for _, d := range m.Deliveries {
 		if !d.Retry {
 			position = max(position, d.Position)
+		}
+		if d.Consumer == b.Consumer {
+			offered = d.End
 		}
 	}
 	f, audited := s.flips[m.Name()], s.brokerAt(b.Consumer.Audits())
@@ -65,6 +69,8 @@ func (s *sim) excuseMissingLocked(b workload.Breach) workload.Exemption {
 		return workload.Expired
 	case audited != nil && queued && !cold && position < audited.disk.start() && s.deletedBy(position, time.Now()):
 		return workload.Expired
+	case b.Consumer.Broadcasts() && !cold && s.deletedBy(position, offered.Add(2*workload.InvisibleTime)):
+		return workload.Expired // It was deleted before its next delivery. Members have no account of misses.
 	case f != nil && s.givenUp[f.position] != nil && (f.mayBeLost || b.Consumer == workload.Popping):
 		return workload.Reported
 	case cold:

@@ -140,3 +140,19 @@ func TestDamagedRecordIsExcusedOnceTheOtherReplicasHaveDeletedIt(t *testing.T) {
 	other.disk.put(other.disk.segment(segmentSize), nil)
 	check.Equal(t, "the exemption without a copy", s.excuse(breach), workload.Expired)
 }
+
+func TestMemberIsExcusedOnlyIfRetentionPrecedesItsNextDelivery(t *testing.T) {
+	s := newPair(t)
+	s.retention = &retention{}
+	failed := workload.Delivery{Consumer: workload.MovingMember}
+	failed.End = time.Now()
+	m := &workload.Message{Flow: &workload.Flow{Name: bulk}, Deliveries: []workload.Delivery{failed}}
+	breach := workload.Breach{Promise: workload.Delivered, Message: m, Consumer: workload.MovingMember}
+	check.Equal(t, "the exemption while the message exists", s.excuse(breach), "")
+	s.deleted[0] = failed.End.Add(time.Minute)
+	check.Equal(t, "the exemption after a late deletion", s.excuse(breach), "")
+	s.deleted[0] = failed.End.Add(time.Second)
+	check.Equal(t, "the exemption after a deletion while it was invisible", s.excuse(breach), workload.Expired)
+	breach.Consumer = workload.Popping
+	check.Equal(t, "the exemption of a group with an account", s.excuse(breach), "")
+}

@@ -116,7 +116,7 @@ func (c *checker) checkLedger(l *Ledger, created Span, cutoff time.Time) {
 	}
 	c.checkPlaces(l)
 	for _, consumer := range consumers {
-		if consumer.pops() && !consumer.broadcasts() { // A new master repeats messages to members.
+		if consumer.pops() && !consumer.Broadcasts() { // A new master repeats messages to members.
 			c.checkLeases(l, consumer)
 		}
 		keepsOrder := consumer.popsInOrder() || !consumer.pops()

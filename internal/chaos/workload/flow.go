@@ -65,7 +65,7 @@ func (c Consumer) Audits() string {
 	return addr
 }
 
-func (c Consumer) pops() bool { return c == Popping || c.popsInOrder() || c.broadcasts() }
+func (c Consumer) pops() bool { return c == Popping || c.popsInOrder() || c.Broadcasts() }
 
 func (c Consumer) popsInOrder() bool {
 	return c == Orderly || c == Subscribing || c == OrderlyMember || c.ordersByKey()

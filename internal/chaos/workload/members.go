@@ -28,13 +28,14 @@ const (
 
 // group returns the name of the consumer's group.
 func (c Consumer) group() string {
-	if c.broadcasts() {
+	if c.Broadcasts() {
 		return broadcastGroup
 	}
 	return string(c)
 }
 
-func (c Consumer) broadcasts() bool { return strings.HasSuffix(string(c), memberOf+broadcastGroup) }
+// Broadcasts reports whether the consumer is a member of the broadcasting group.
+func (c Consumer) Broadcasts() bool { return strings.HasSuffix(string(c), memberOf+broadcastGroup) }
 
 // owes reports whether a consumer must receive the message.
 func (l *Ledger) owes(c Consumer, m *Message) bool {
@@ -57,7 +58,7 @@ func newMembership() membership {
 
 // asMember adds the member's name to a request, if the consumer is one.
 func (p *popper) asMember(h header.Appender) header.Appender {
-	if !p.consumer.broadcasts() {
+	if !p.consumer.Broadcasts() {
 		return h
 	}
 	return rocketmq.WithFields(h, receipt.MemberField, string(p.consumer),

@@ -83,7 +83,7 @@ func (p *popper) run() {
 			p.settleByKey(leases)
 		case p.consumer.popsInOrder():
 			p.settleInOrder(leases)
-		case p.consumer.broadcasts():
+		case p.consumer.Broadcasts():
 			p.settleAsMember(leases)
 		default:
 			p.settle(leases)

@@ -140,7 +140,7 @@ func (c Consumer) attributes(topic string) map[string]string {
 		return map[string]string{"+lite.bind.topic": topic}
 	case c.ordersByKey():
 		return orderBy("key")
-	case c.broadcasts():
+	case c.Broadcasts():
 		return map[string]string{"+" + schema.MessageModel: "broadcasting"}
 	}
 	return nil

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"go.uber.org/zap"
+
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/consume/delivery"
 	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
@@ -149,6 +151,7 @@ func (r *request) collectForMember(src *source) error {
 	if restarted || current.next != t.next || !slices.Equal(current.again, t.again) {
 		return errContended
 	}
+	r.logExpired(src, gone, t.next, next)
 	p.next = next
 	wereOpen := len(p.open)
 	for _, offset := range gone {
@@ -166,6 +169,22 @@ func (r *request) collectForMember(src *source) error {
 	r.member.handouts += len(p.open) - wereOpen
 	r.Result.PopTimeMs = m.Clock.NowMs()
 	return nil
+}
+
+// logExpired logs the messages that retention has deleted before the member was done with them. They
+// are among the open ones that are gone, and among the offsets [from, to) that it has just passed.
+func (r *request) logExpired(src *source, gone []int64, from, to int64) {
+	if len(gone) == 0 && from == to {
+		return
+	}
+	low := r.plan.Min
+	unacknowledged, _ := slices.BinarySearch(gone, low)
+	unread := max(0, min(low, to)-from)
+	if unacknowledged > 0 || unread > 0 {
+		r.master.Log.Warn("a client of a broadcasting consumer group has missed messages that retention has deleted",
+			zap.String("group", r.Group), zap.String("topic", r.Topic), zap.Int32("queue", src.key.QueueID),
+			zap.String("client", r.Member), zap.Int("unacknowledged", unacknowledged), zap.Int64("unread", unread))
+	}
 }
 
 // readAgain picks open messages. It returns those that have expired, or that the filter no longer

@@ -1,6 +1,7 @@
 package pop_test
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 	"testing"
@@ -105,6 +106,28 @@ func TestBroadcast(t *testing.T) {
 		f.changeOwn(first.own(0), 0)
 		f.pop(a, tagged("y")).is(nothing)
 		check.Equal(t, "a message that the filter has left is stale", f.changeOwn(first.own(0), 0), true)
+	})
+	broadcast(t, "logs once what a member has missed by retention", func(t *testing.T, f *fixture) {
+		slow, prompt := f.joining("slow"), f.joining("prompt")
+		f.send("x")
+		open := f.pop(slow).is("x")
+		f.send("y z")
+		all := f.pop(prompt).is("x y z")
+		for i := range 3 {
+			f.ack(all.own(i))
+		}
+		f.changeOwn(open.own(0), 0)
+		f.Expire()
+		f.send("new")
+		for _, member := range []option{slow, prompt, f.joining("late")} {
+			f.pop(member)
+			f.pop(member).is(nothing)
+		}
+		warnings := f.logs.FilterMessageSnippet("missed messages").All()
+		check.Equal(t, "warnings", len(warnings), 1)
+		fields := warnings[0].ContextMap()
+		check.Equal(t, "the client and its losses",
+			fmt.Sprintln(fields["client"], fields["unacknowledged"], fields["unread"]), "slow 1 2\n")
 	})
 	broadcast(t, "keeps the order of a queue", func(t *testing.T, f *fixture) {
 		a := f.joining("a")
