@@ -69,8 +69,10 @@ func (s *sim) excuseMissingLocked(b workload.Breach) workload.Exemption {
 		return workload.Expired
 	case audited != nil && queued && !cold && position < audited.disk.start() && s.deletedBy(position, time.Now()):
 		return workload.Expired
-	case b.Consumer.Broadcasts() && !cold && s.deletedBy(position, offered.Add(2*workload.InvisibleTime)):
-		return workload.Expired // It was deleted before its next delivery. Members have no account of misses.
+	case b.Consumer.Broadcasts() && queued && !cold && s.deletedBy(position, offered.Add(2*workload.InvisibleTime)):
+		// Members have no account of misses. The time is that for which the message is invisible, and
+		// as much again for the member's next pop.
+		return workload.Expired
 	case f != nil && s.givenUp[f.position] != nil && (f.mayBeLost || b.Consumer == workload.Popping):
 		return workload.Reported
 	case cold:
