@@ -92,8 +92,9 @@ type Index struct {
 	failing  bool       // The last flush has failed, so link does not try again for every batch.
 	reported int64      // drops that are in the logger's output
 	buf      []byte     // of the I/O under way
-	listed   []byte     // the rows that saveList wrote last
 	faults   []fault    // since the last DropDamaged
+
+	listed []listedFile // The rows of the list on disk. io guards them.
 
 	mu      sync.Mutex
 	files   []*file // oldest first; replaced as a whole, so that a copy may be walked without the lock

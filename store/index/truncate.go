@@ -15,6 +15,7 @@ func (x *Index) Truncate(logEnd int64) error {
 	if x.poison != nil {
 		return x.poison
 	}
+	x.unlistFrom(logEnd)
 	end, err := x.truncateFiles(logEnd)
 	x.activate()
 	x.durable = min(x.durable, end)

@@ -1,7 +1,6 @@
 package index
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -55,27 +54,41 @@ func (f *file) addSums(n int32, entries []byte) {
 
 func (f *file) number() int64 { return parseName(filepath.Base(f.path)) }
 
-// saveList writes the list if it has changed. A failure leaves the old one. The caller holds io.
+// saveList lists the files that are on disk. The caller holds io.
 func (x *Index) saveList() {
-	if x.cfg.ListFile == "" {
-		return
-	}
 	x.mu.Lock()
 	files := x.files
 	x.mu.Unlock()
-	var b []byte
+	var rows []listedFile
 	for _, f := range files {
 		row := listedFile{f.number(), f.saved, f.sum}
 		if f.written != f.saved.Count {
 			row.Sum = noSum
 		}
 		if f.disk != nil {
-			b, _ = binary.Append(b, binary.BigEndian, row) // It fails only for a type without a fixed size.
+			rows = append(rows, row)
 		}
 	}
-	if !bytes.Equal(b, x.listed) &&
-		x.fs.WriteFileAtomic(x.cfg.ListFile, binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b))) == nil {
-		x.listed = b
+	x.writeList(rows)
+}
+
+// unlistFrom drops the rows of the files that a truncation at logEnd is about to cut or remove. After
+// a crash, such a row would make its file count as changed or lost. The caller holds io.
+func (x *Index) unlistFrom(logEnd int64) {
+	x.writeList(slices.DeleteFunc(slices.Clone(x.listed), func(row listedFile) bool {
+		return row.Header.Count == 1 || row.Header.EndPhy >= logEnd
+	}))
+}
+
+// writeList replaces the list if it differs. A failure leaves the old one. The old one also stays until
+// DropDamaged has dealt with all faults, because nothing else would tell the next start of a lost file.
+func (x *Index) writeList(rows []listedFile) {
+	if x.cfg.ListFile == "" || len(x.faults) > 0 || slices.Equal(rows, x.listed) {
+		return
+	}
+	b, _ := binary.Append(nil, binary.BigEndian, rows) // It fails only for a type without a fixed size.
+	if x.fs.WriteFileAtomic(x.cfg.ListFile, binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b))) == nil {
+		x.listed = rows
 	}
 }
 
@@ -100,7 +113,8 @@ func (x *Index) compareWithList() {
 		return
 	}
 	data, _ := x.fs.ReadFile(x.cfg.ListFile) // Without a list, Verify checks the chains alone.
-	for _, row := range decodeList(data) {
+	x.listed = decodeList(data)
+	for _, row := range x.listed {
 		i := slices.IndexFunc(x.files, func(f *file) bool { return f.number() == row.Name })
 		// A file that was full, or has got no entry since, must still have its listed header.
 		mustMatch := func() bool {

@@ -49,3 +49,55 @@ func FuzzList(f *testing.F) {
 		must(t, x.Close())
 	})
 }
+
+// A start cuts the index and puts the keys again, into files with new names. The list is from before.
+func TestCrashAfterACutIsNoDamage(t *testing.T) {
+	for _, kept := range []int{0, 5, 9, 14, 18, 22} {
+		cfg := Config{Dir: "/index", ListFile: "/list", Slots: 7, Entries: 10}
+		fsys := vfs.NewMem(newClock())
+		x := open(t, cfg, fsys)
+		fill(x, 0, 25)
+		must(t, x.Close())
+		x = open(t, cfg, fsys)
+		must(t, x.Truncate(int64(kept)*10))
+		fill(x, kept, 40-kept)
+		_, err := x.Flush(false)
+		must(t, err)
+		restarted := open(t, cfg, fsys.CrashClone(nil, vfs.CrashKeep))
+		if !restarted.Verify(0, unpaced) {
+			t.Errorf("after a cut behind %d records, the index counts as damaged: %v", kept, restarted.faults)
+		}
+		must(t, restarted.Close())
+		must(t, x.Close())
+	}
+}
+
+func TestLostFileIsRememberedUntilItsRebuild(t *testing.T) {
+	cfg := Config{Dir: "/index", ListFile: "/list", Slots: 7, Entries: 10}
+	fsys := vfs.NewMem(newClock())
+	x := open(t, cfg, fsys)
+	fill(x, 0, 25)
+	lost := x.files[1].path
+	must(t, x.Close())
+	must(t, fsys.Remove(lost))
+	for start := range 3 {
+		x = open(t, cfg, fsys)
+		if len(x.faults) == 0 {
+			t.Fatalf("start %d does not miss the file", start)
+		}
+		must(t, x.Truncate(200))
+		fill(x, 20, 10)
+		must(t, x.Close())
+	}
+	x = open(t, cfg, fsys)
+	from, err := x.DropDamaged(0)
+	must(t, err)
+	fill(x, int(from/10), 30-int(from/10))
+	must(t, x.Close())
+	x = open(t, cfg, fsys)
+	if !x.Verify(0, unpaced) {
+		t.Error("the rebuilt index counts as damaged")
+	}
+	wantAll(t, x, 30)
+	must(t, x.Close())
+}
