@@ -32,11 +32,7 @@ func pipeline(t *testing.T, addr string, n int, make func(i int) []byte) map[cod
 	}()
 	got := map[code.Response]int{}
 	for range n {
-		cmd := p.mustReply()
-		for !cmd.IsResponse() {
-			cmd = p.mustReply()
-		}
-		got[code.Response(cmd.Code)]++
+		got[code.Response(p.mustResponse().Code)]++
 	}
 	return got
 }

@@ -104,7 +104,17 @@ func (p *peer) mustClose(what string) {
 func (p *peer) ask(enc header.Encoding, rc int32, f fields, body []byte) *remoting.Command {
 	p.t.Helper()
 	p.write(request(enc, rc, 7, f, body))
-	return p.mustReply()
+	return p.mustResponse()
+}
+
+// mustResponse reads the next answer, and skips the broker's own requests, such as its notices to consumers.
+func (p *peer) mustResponse() *remoting.Command {
+	p.t.Helper()
+	for {
+		if cmd := p.mustReply(); cmd.IsResponse() {
+			return cmd
+		}
+	}
 }
 
 // alive checks that the connection is still served: an unknown code is answered so.
