@@ -558,6 +558,19 @@ func TestNamesOfDeletedTopicsAreLimited(t *testing.T) {
 	})
 }
 
+func TestLongNamesOfDeletedTopicsCountSeveralTimes(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := newTestBroker(t, clock.Real{}, nil)
+		b.prepare = func(b *Broker) { b.meta.MaxEntries = 25 }
+		b.start()
+		for i := range 50 {
+			b.purgeTopic(fmt.Sprint(strings.Repeat("T", 100), i))
+		}
+		b.client.refused(code.DeleteTopicInBroker, forCluster(&header.DeleteTopicRequest{Topic: "Further"}), nil,
+			code.SystemBusy, "100 names")
+	})
+}
+
 // Each change goes to one group while another is down or restored, under clocks that step.
 func TestRandomChangesConvergeOnBrokers(t *testing.T) {
 	for seed := range uint64(3) {

@@ -71,7 +71,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	h.Users = rpc.UserHandlers{Access: b.access, Authenticate: b.server.Guard.Authenticate}
 	h.Groups = rpc.GroupHandlers{
 		Tables: b.store.State,
-		Meta:   b.meta, Visible: b.server.Guard.VisibleGroups,
+		Meta:   b.meta, Visible: b.server.Guard.VisibleGroups, LimitedOwner: b.server.Guard.LimitedOwner,
 	}
 	h.Deletions = rpc.DeletionHandlers{Meta: b.meta, Config: config, Clock: b.clk}
 	h.Undelete = rpc.UndeleteHandlers{Service: b.undelete, Guard: &b.server.Guard}

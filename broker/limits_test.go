@@ -390,3 +390,37 @@ func TestFailedCreationsUseNoShareOfTheTopics(t *testing.T) {
 	s.useUpTopics()
 	s.b.send("b-new", 0, "x")
 }
+
+// A configuration takes memory by its size, whether it comes with a new consumer group or by an update.
+func TestLargeConfigurationsCountAgainstTheLimitOfGroups(t *testing.T) {
+	for _, isUpdate := range []bool{false, true} {
+		eachInVirtualTime(t, func(t *testing.T) {
+			const maxEntries, steps, groups = 400, 4000, 30
+			s, _ := startLimited(t, limitCase{lower: func(b *Broker) { b.meta.MaxEntries = maxEntries }})
+			put := func(p *peer, name string, steps int) bool {
+				return granted(p.call(code.UpdateAndCreateSubscriptionGroup, nil, `{"groupName":"`+name+
+					`","groupRetryPolicy":{"customizedRetryPolicy":{"next":[1`+strings.Repeat(",1", steps)+`]}}}`))
+			}
+			for i := 0; isUpdate && i < groups; i++ {
+				s.want("a small group", put(s.a, fmt.Sprint("a-", i), 0), true)
+			}
+			large := 0
+			for large < groups && put(s.a, fmt.Sprint("a-", large), steps) {
+				large++
+			}
+			if large < 5 || large > 12 || s.refusals.Count(limits.Metadata) == 0 {
+				t.Fatalf("a was refused after %d large configurations, of which about 10 fit", large)
+			}
+			refused := fmt.Sprint("a-", large)
+			s.want("the refused group exists", s.meta.Group(refused) != nil, isUpdate)
+			s.want("an update of the same size", put(s.a, "a-0", steps+1), true)
+			s.want("another user's group", put(s.b, "b-large", steps), true)
+			s.want("an administrator's group", put(s.login("root"), "root-large", 7*steps), true)
+			s.login("root").deleteGroupNamed("root-large", false)
+
+			s.want("an update to a smaller size", put(s.a, "a-0", 0), true)
+			s.a.deleteGroupNamed("a-1", false)
+			s.want("the freed room is used", put(s.a, refused, steps), true)
+		})
+	}
+}

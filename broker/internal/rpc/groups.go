@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -17,6 +18,8 @@ type GroupHandlers struct {
 	Tables *state.Tables
 	// Visible returns a test for the groups that the sender of a request may see.
 	Visible func(*remoting.Request) func(group string) bool
+	// LimitedOwner is Guard.LimitedOwner.
+	LimitedOwner func(*remoting.Request) *limits.Owner
 }
 
 // Update serves UPDATE_AND_CREATE_SUBSCRIPTIONGROUP.
@@ -25,7 +28,7 @@ func (x *GroupHandlers) Update(r *remoting.Request) error {
 	if err := decodeBody(r, &g); err != nil {
 		return err
 	}
-	return replyEmpty(r, x.Meta.UpdateGroups([]body.SubscriptionGroupConfig{g}))
+	return replyEmpty(r, x.Meta.UpdateGroups([]body.SubscriptionGroupConfig{g}, x.LimitedOwner(r)))
 }
 
 // UpdateList serves UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST.
@@ -34,7 +37,7 @@ func (x *GroupHandlers) UpdateList(r *remoting.Request) error {
 	if err := decodeBody(r, &list); err != nil {
 		return err
 	}
-	return replyEmpty(r, x.Meta.UpdateGroups(list.GroupConfigList))
+	return replyEmpty(r, x.Meta.UpdateGroups(list.GroupConfigList, x.LimitedOwner(r)))
 }
 
 // Delete serves DELETE_SUBSCRIPTIONGROUP.

@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
@@ -157,6 +158,18 @@ func (g *Guard) checkReply(r *remoting.Request, caller auth.Caller) error {
 
 func (g *Guard) checkLMQs(r *remoting.Request, caller auth.Caller) error {
 	return g.Access.AuthorizeLMQs(&caller, &r.Command)
+}
+
+// LimitedOwner returns the owner whose share of topics and groups bounds an admitted request. It
+// returns nil for an administrator, and for everybody if there is no access control.
+func (g *Guard) LimitedOwner(r *remoting.Request) *limits.Owner {
+	if !isGuarded(g.Config()) {
+		return nil
+	}
+	if caller, err := g.Authenticate(r); err == nil && g.Access.Unrestricted(&caller) {
+		return nil
+	}
+	return new(g.ownerOf(r))
 }
 
 // VisibleGroups returns a test for the groups that the sender of an admitted request may see.

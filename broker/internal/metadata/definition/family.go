@@ -132,6 +132,14 @@ func (f *Family) Parts() []Entry {
 	return slices.DeleteFunc(slices.Clone(f.entries), func(e Entry) bool { return e.Of != of })
 }
 
+// ConfigBlocks returns the size of a consumer group's configuration in whole blocks, and 0 for other kinds.
+func (f *Family) ConfigBlocks() int64 {
+	if f.Kind != Group {
+		return 0
+	}
+	return int64(len(f.Get(Head).Value) / configBlockBytes)
+}
+
 // Changed reports whether a part has a change that is not stored yet.
 func (f *Family) Changed(part string) bool { return f.changed[part] }
 

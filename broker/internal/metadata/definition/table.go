@@ -18,6 +18,15 @@ import (
 // Buckets is the number of parts into which groups divide their entries to find where they differ.
 const Buckets = 1024
 
+// The memory of a family grows with its texts, so the limits of a broker count them in these units.
+const (
+	// nameBlockBytes is the length for which a name counts as one more name.
+	nameBlockBytes = 64
+	// configBlockBytes is the size of a block of a consumer group's configuration. A broker holds that
+	// text four times: decoded, in its entry, in the encoding of its bucket and in a checkpoint.
+	configBlockBytes = 256
+)
+
 // Table holds the entries of a broker group. It implements projection.State, and is safe for concurrent use.
 type Table struct {
 	// Changed is signalled after each change of the table.
@@ -31,6 +40,7 @@ type contents struct {
 	buckets  [Buckets]bucket
 	root     uint64 // Invariant: the sum of the sums of the buckets.
 	names    int
+	blocks   int64 // Invariant: the sum of the ConfigBlocks of the families.
 	hasUsers bool
 	members  map[string]bool // Invariant: the names of the kind Member whose head exists.
 	identity string          // Invariant: the least id of the cluster, or "".
@@ -56,10 +66,12 @@ func (c *contents) merge(id ID, e Entry) {
 	if f == nil {
 		f = &Family{ID: id}
 		b.families[id] = f
-		c.names++
+		c.names += 1 + len(id.Name)/nameBlockBytes
 	}
 	before := f.sum
+	c.blocks -= f.ConfigBlocks()
 	f.Merge(e)
+	c.blocks += f.ConfigBlocks()
 	b.sum += f.sum - before
 	c.root += f.sum - before
 	b.encoded = nil
@@ -119,15 +131,23 @@ func (t *Table) Apply(_ int64, v *message.View) (changed bool, err error) {
 func (t *Table) Encode(dst []byte) []byte {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	var scratch []byte
+	size := 0
 	for i := range t.buckets {
 		b := &t.buckets[i]
 		if b.encoded == nil && len(b.families) > 0 {
 			if invariant.Enabled {
 				b.check()
 			}
-			b.each(func(id ID, e Entry) { b.encoded = Append(b.encoded, id, e) })
+			scratch = scratch[:0]
+			b.each(func(id ID, e Entry) { scratch = Append(scratch, id, e) })
+			b.encoded = slices.Clone(scratch)
 		}
-		dst = append(dst, b.encoded...)
+		size += len(b.encoded)
+	}
+	dst = slices.Grow(dst, size) // Growing it step by step would take five times the memory.
+	for i := range t.buckets {
+		dst = append(dst, t.buckets[i].encoded...)
 	}
 	return dst
 }
@@ -242,11 +262,18 @@ func (t *Table) EachDiffering(bucket int, digests []byte, visit func(ID, Entry))
 	}
 }
 
-// Names counts the families, including those that are deleted.
+// Names counts the families, including those that are deleted. A long name counts several times.
 func (t *Table) Names() int {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.names
+}
+
+// ConfigBlocks returns the size of the configurations of all consumer groups, in whole blocks.
+func (t *Table) ConfigBlocks() int64 {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.blocks
 }
 
 // HasUsers reports whether any entry concerns a user.

@@ -9,6 +9,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -76,8 +77,8 @@ func (c *Catalog) EnsureGroup(name string, mayBlock bool) (*body.SubscriptionGro
 }
 
 // UpdateGroups creates or updates all of the groups, or none if one is invalid. Existing retry
-// topics grow to the configured number of queues.
-func (c *Catalog) UpdateGroups(list []body.SubscriptionGroupConfig) error {
+// topics grow to the configured number of queues. Unless owner is nil, the groups must fit into its share.
+func (c *Catalog) UpdateGroups(list []body.SubscriptionGroupConfig, owner *limits.Owner) error {
 	if len(list) > MaxBatch {
 		return batchTooLarge(len(list), "groups")
 	}
@@ -87,7 +88,7 @@ func (c *Catalog) UpdateGroups(list []body.SubscriptionGroupConfig) error {
 			return err
 		}
 	}
-	err := c.commitGroups(list)
+	err := c.commitGroups(list, owner)
 	c.deps.Stats.GroupUpdates.Observe(c.deps.Clock.Now().Sub(start), err, false)
 	if err != nil {
 		return err
@@ -124,13 +125,15 @@ func checkGroup(g *body.SubscriptionGroupConfig) error {
 	return nil
 }
 
-func (c *Catalog) commitGroups(list []body.SubscriptionGroupConfig) error {
+func (c *Catalog) commitGroups(list []body.SubscriptionGroupConfig, owner *limits.Owner) error {
 	c.groupMu.Lock()
 	defer c.groupMu.Unlock()
 	b, err := c.deps.Book.Begin(c.deps.Journal.Active())
 	if err != nil {
 		return err
 	}
+	var entries []Entry
+	var growth int64
 	for _, g := range list {
 		old, exists := c.deps.Tables.Group(g.GroupName)
 		if !exists {
@@ -142,8 +145,18 @@ func (c *Catalog) commitGroups(list []body.SubscriptionGroupConfig) error {
 		if err != nil {
 			return err
 		}
+		family := b.Family(definition.Group, g.GroupName)
+		growth -= family.ConfigBlocks()
 		b.Put(c.describeGroup(b, &g, defining), state.GroupPut(&g))
+		growth += family.ConfigBlocks()
+		entries = append(entries, Entry{Name: g.GroupName, IsGroup: true})
 	}
+	if owner != nil && growth > 0 {
+		if err := c.admit(*owner, growth, entries); err != nil {
+			return err
+		}
+	}
+	defer c.Settle(entries...)
 	return b.Commit()
 }
 

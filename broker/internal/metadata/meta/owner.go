@@ -7,16 +7,17 @@ import (
 	"sync"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/metadata/definition"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// entryBytes estimates the memory of a topic or a group.
+// entryBytes estimates the memory of a topic or a group, and that of each block of a group's configuration.
 const entryBytes = 1 << 10
 
-// maxEntries bounds the topics and groups up to which clients may create further ones.
+// maxEntries bounds the topics, groups and blocks up to which clients may create further ones.
 func maxEntries() int64 { return limits.MemoryShare(4) / entryBytes }
 
 // Entry names a topic or a consumer group.
@@ -29,18 +30,33 @@ func withRetryTopic(group string) []Entry {
 	return []Entry{{Name: group, IsGroup: true}, {Name: message.RetryPrefix + group}}
 }
 
-// creations remembers who has created the topics and groups that this process has admitted.
-type creations struct {
-	mu     sync.Mutex
-	owners map[Entry]limits.Owner
-	counts limits.Ledger // Invariant: it counts the values of owners.
+// charge says against whom a topic or a group counts, and how many times.
+type charge struct {
+	owner  limits.Owner
+	weight int64
 }
 
-func (c *creations) removeLocked(e Entry) {
-	if o, ok := c.owners[e]; ok {
-		delete(c.owners, e)
-		c.counts.Add(o, -1)
+// creations remembers who has created the topics and groups that this process has admitted.
+type creations struct {
+	mu      sync.Mutex
+	charges map[Entry]charge
+	counts  limits.Ledger // Invariant: it has the sum of the weights of each owner in charges.
+}
+
+// setLocked replaces the charge of an entry. A weight of 0 removes it.
+func (c *creations) setLocked(e Entry, next charge) {
+	if old, ok := c.charges[e]; ok {
+		delete(c.charges, e)
+		c.counts.Add(old.owner, -old.weight)
 	}
+	if next.weight == 0 {
+		return
+	}
+	if c.charges == nil {
+		c.charges = map[Entry]charge{}
+	}
+	c.charges[Entry{strings.Clone(e.Name), e.IsGroup}] = next
+	c.counts.Add(next.owner, next.weight)
 }
 
 // AdmitCreation counts the topics and groups that a client is about to create, or refuses them. They
@@ -50,42 +66,53 @@ func (c *Catalog) AdmitCreation(o limits.Owner, entries ...Entry) error {
 		c.deps.Refusals.Add(limits.Metadata, o)
 		return err
 	}
+	return c.admit(o, int64(len(entries)), entries)
+}
+
+// admit charges the entries to an owner, unless the growth that they bring exceeds its share.
+func (c *Catalog) admit(o limits.Owner, growth int64, entries []Entry) error {
 	created := &c.created
-	total := int64(c.deps.Tables.TopicsAndGroups())
+	total := int64(c.deps.Tables.TopicsAndGroups()) + c.deps.Book.Table.ConfigBlocks()
 	created.mu.Lock()
 	defer created.mu.Unlock()
-	if _, own := created.counts.Held(o); !limits.Fits(c.MaxEntries, total, min(own, total), int64(len(entries))) {
+	if _, own := created.counts.Held(o); !limits.Fits(c.MaxEntries, total, min(own, total), growth) {
 		c.deps.Refusals.Add(limits.Metadata, o)
-		return code.New(code.SystemBusy,
-			"%s has its share of the limit of %d topics and groups, and cannot create more", o, c.MaxEntries)
-	}
-	if created.owners == nil {
-		created.owners = map[Entry]limits.Owner{}
+		return code.New(code.SystemBusy, "%s has its share of the limit of %d topics and groups, and cannot "+
+			"create more or enlarge one; a group with a configuration counts several times", o, c.MaxEntries)
 	}
 	o.User = strings.Clone(o.User)
 	for _, e := range entries {
-		created.removeLocked(e)
-		created.owners[Entry{strings.Clone(e.Name), e.IsGroup}] = o
-		created.counts.Add(o, 1)
+		created.setLocked(e, charge{owner: o, weight: c.weight(e)})
 	}
 	return nil
 }
 
-// Settle stops counting those of the entries that do not exist.
+// weight returns how many times an entry counts: once, and once more for each block of its configuration.
+func (c *Catalog) weight(e Entry) int64 {
+	if !e.IsGroup {
+		return 1
+	}
+	return 1 + c.deps.Book.Family(definition.Group, e.Name).ConfigBlocks()
+}
+
+// Settle counts the entries with their present weights, and stops counting those that do not exist.
 func (c *Catalog) Settle(entries ...Entry) {
 	c.created.mu.Lock()
 	defer c.created.mu.Unlock()
 	for _, e := range entries {
-		if !c.Exists(e) {
-			c.created.removeLocked(e)
+		next, isCharged := c.created.charges[e]
+		next.weight = 0
+		if isCharged && c.Exists(e) {
+			next.weight = c.weight(e)
 		}
+		c.created.setLocked(e, next)
 	}
 }
 
 // settleAll stops counting what another master has deleted.
 func (c *Catalog) settleAll() {
 	c.created.mu.Lock()
-	entries := slices.Collect(maps.Keys(c.created.owners))
+	entries := slices.Collect(maps.Keys(c.created.charges))
 	c.created.mu.Unlock()
 	c.Settle(entries...)
 }

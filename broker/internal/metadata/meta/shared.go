@@ -108,7 +108,7 @@ func (c *Catalog) checkWidening(name string) error {
 func (c *Catalog) checkNames() error {
 	if limit := namesPerEntry * c.MaxEntries; int64(c.deps.Book.Table.Names()) >= limit {
 		return code.New(code.SystemBusy, "the cluster has had %d names of topics, consumer groups and users, "+
-			"which is the limit for the memory of this broker", limit)
+			"which is the limit for the memory of this broker; a long name counts several times", limit)
 	}
 	return nil
 }
