@@ -75,8 +75,14 @@ func (x *Index) saveList() {
 // unlistFrom drops the rows of the files that a truncation at logEnd is about to cut or remove. After
 // a crash, such a row would make its file count as changed or lost. The caller holds io.
 func (x *Index) unlistFrom(logEnd int64) {
+	endPhy := map[int64]int64{} // A file can have grown since its row was written.
+	x.mu.Lock()
+	for _, f := range x.files {
+		endPhy[f.number()] = f.hdr.EndPhy
+	}
+	x.mu.Unlock()
 	x.writeList(slices.DeleteFunc(slices.Clone(x.listed), func(row listedFile) bool {
-		return row.Header.Count == 1 || row.Header.EndPhy >= logEnd
+		return row.Header.Count == 1 || max(row.Header.EndPhy, endPhy[row.Name]) >= logEnd
 	}))
 }
 

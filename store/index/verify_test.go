@@ -101,3 +101,29 @@ func TestLostFileIsRememberedUntilItsRebuild(t *testing.T) {
 	wantAll(t, x, 30)
 	must(t, x.Close())
 }
+
+// A crash can come between a file's header and the list. The start then cuts the file back to its listed
+// size, at which the header has only whole seconds in its time.
+func TestCrashAfterACutToTheListedSizeIsNoDamage(t *testing.T) {
+	cfg := Config{Dir: "/index", ListFile: "/list", Slots: 7, Entries: 10}
+	fsys := vfs.NewMem(newClock())
+	x := open(t, cfg, fsys)
+	fill(x, 0, 13)
+	_, err := x.Flush(true)
+	must(t, err)
+	list, err := fsys.ReadFile(cfg.ListFile)
+	must(t, err)
+	x.Put(HashTopic("topic"), []byte("late"), 130, startMs+5000)
+	x.SetIndexed(140)
+	must(t, x.Close())
+	must(t, fsys.WriteFileAtomic(cfg.ListFile, list))
+
+	x = open(t, cfg, fsys)
+	must(t, x.Truncate(130))
+	restarted := open(t, cfg, fsys.CrashClone(nil, vfs.CrashKeep))
+	if !restarted.Verify(0, unpaced) {
+		t.Errorf("the index counts as damaged: %v", restarted.faults)
+	}
+	must(t, restarted.Close())
+	must(t, x.Close())
+}
