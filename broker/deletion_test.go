@@ -203,7 +203,8 @@ func TestDeletedTopicsAndGroupsDoNotCountAgainstTheirOwner(t *testing.T) {
 					check.NoError(t, s.meta.CreateSystem()) // This broker is master again.
 				}
 				// Only an owner that holds nothing fits beside these.
-				for i := 0; s.store.State.TopicsAndGroups() < limits.Ceiling(int(s.meta.MaxEntries))-1; i++ {
+				room := limits.Ceiling(int(s.meta.MaxEntries)) - int(s.definitions.Table.ConfigBlocks())
+				for i := 0; s.store.State.TopicsAndGroups() < room-1; i++ {
 					check.NoError(t, s.meta.EnsureQueues(fmt.Sprint("filler-", i), 1))
 				}
 				s.want("granted", c.use(s, s.a, "a", 0), true)

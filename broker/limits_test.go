@@ -17,6 +17,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -391,16 +392,19 @@ func TestFailedCreationsUseNoShareOfTheTopics(t *testing.T) {
 	s.b.send("b-new", 0, "x")
 }
 
+// putLargeGroup configures a consumer group with so many steps of retries, each of which takes two bytes.
+func putLargeGroup(p *peer, name string, steps int) bool {
+	return granted(p.call(code.UpdateAndCreateSubscriptionGroup, nil, `{"groupName":"`+name+
+		`","groupRetryPolicy":{"customizedRetryPolicy":{"next":[1`+strings.Repeat(",1", steps)+`]}}}`))
+}
+
 // A configuration takes memory by its size, whether it comes with a new consumer group or by an update.
 func TestLargeConfigurationsCountAgainstTheLimitOfGroups(t *testing.T) {
 	for _, isUpdate := range []bool{false, true} {
 		eachInVirtualTime(t, func(t *testing.T) {
 			const maxEntries, steps, groups = 400, 4000, 30
 			s, _ := startLimited(t, limitCase{lower: func(b *Broker) { b.meta.MaxEntries = maxEntries }})
-			put := func(p *peer, name string, steps int) bool {
-				return granted(p.call(code.UpdateAndCreateSubscriptionGroup, nil, `{"groupName":"`+name+
-					`","groupRetryPolicy":{"customizedRetryPolicy":{"next":[1`+strings.Repeat(",1", steps)+`]}}}`))
-			}
+			put := putLargeGroup
 			for i := 0; isUpdate && i < groups; i++ {
 				s.want("a small group", put(s.a, fmt.Sprint("a-", i), 0), true)
 			}
@@ -421,6 +425,43 @@ func TestLargeConfigurationsCountAgainstTheLimitOfGroups(t *testing.T) {
 			s.want("an update to a smaller size", put(s.a, "a-0", 0), true)
 			s.a.deleteGroupNamed("a-1", false)
 			s.want("the freed room is used", put(s.a, refused, steps), true)
+		})
+	}
+}
+
+func TestEveryWayToAConsumerGroupIsLimited(t *testing.T) {
+	ways := map[string]func(s *teams, name string) bool{
+		"request mode": func(s *teams, name string) bool {
+			mode := &body.SetMessageRequestModeRequestBody{Topic: "a-t", ConsumerGroup: name, Mode: body.ModePop}
+			return granted(s.a.call(code.SetMessageRequestMode, nil, mode))
+		},
+		"restoration": func(s *teams, name string) bool {
+			root := s.login("root")
+			s.want("the administrator's group", putLargeGroup(root, name, 1000), true)
+			root.deleteGroupNamed(name, false)
+			u := restorationOf(root.deletions(adminext.GroupSubject + name)[0])
+			if granted(s.a.call(code.UndoDeletion, nil, u)) {
+				return true
+			}
+			s.want("the refused group exists", s.meta.Group(name) != nil, false)
+			root.restore(adminext.GroupSubject+name, 0)
+			return false
+		},
+	}
+	for way, create := range ways {
+		t.Run(way, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				const maxEntries = 200
+				s, _ := startLimited(t, limitCase{lower: func(b *Broker) { b.meta.MaxEntries = maxEntries }})
+				n := 0
+				for n < 2*maxEntries && create(s, fmt.Sprint("a-", n)) {
+					n++
+				}
+				if n < 10 || s.refusals.Count(limits.Metadata) == 0 {
+					t.Fatalf("a has made %d groups, with %d refusals", n, s.refusals.Count(limits.Metadata))
+				}
+				s.want("another user's group", putLargeGroup(s.b, "b-new", 0), true)
+			})
 		})
 	}
 }

@@ -169,7 +169,9 @@ func (g *Guard) LimitedOwner(r *remoting.Request) *limits.Owner {
 	if caller, err := g.Authenticate(r); err == nil && g.Access.Unrestricted(&caller) {
 		return nil
 	}
-	return new(g.ownerOf(r))
+	owner := g.ownerOf(r)
+	owner.User = strings.Clone(owner.User) // A restoration outlasts its request.
+	return &owner
 }
 
 // VisibleGroups returns a test for the groups that the sender of an admitted request may see.

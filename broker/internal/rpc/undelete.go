@@ -38,7 +38,7 @@ func (x *UndeleteHandlers) Undo(r *remoting.Request) error {
 	if err := decodeBody(r, &u); err != nil {
 		return err
 	}
-	d, err := x.Service.Undo(u)
+	d, err := x.Service.Undo(u, x.Guard.LimitedOwner(r))
 	return replyJSONUnless(r, &d, err)
 }
 

@@ -137,8 +137,11 @@ func (f *Family) ConfigBlocks() int64 {
 	if f.Kind != Group {
 		return 0
 	}
-	return int64(len(f.Get(Head).Value) / configBlockBytes)
+	return ConfigBlocks(f.Get(Head).Value)
 }
+
+// ConfigBlocks returns the size of an encoded configuration in whole blocks.
+func ConfigBlocks(value string) int64 { return int64(len(value) / configBlockBytes) }
 
 // Changed reports whether a part has a change that is not stored yet.
 func (f *Family) Changed(part string) bool { return f.changed[part] }

@@ -132,7 +132,7 @@ func (c *Catalog) commitGroups(list []body.SubscriptionGroupConfig, owner *limit
 	if err != nil {
 		return err
 	}
-	var entries []Entry
+	var entries, enlarged []Entry
 	var growth int64
 	for _, g := range list {
 		old, exists := c.deps.Tables.Group(g.GroupName)
@@ -146,13 +146,17 @@ func (c *Catalog) commitGroups(list []body.SubscriptionGroupConfig, owner *limit
 			return err
 		}
 		family := b.Family(definition.Group, g.GroupName)
-		growth -= family.ConfigBlocks()
+		before := family.ConfigBlocks()
 		b.Put(c.describeGroup(b, &g, defining), state.GroupPut(&g))
-		growth += family.ConfigBlocks()
-		entries = append(entries, Entry{Name: g.GroupName, IsGroup: true})
+		entry := Entry{Name: g.GroupName, IsGroup: true}
+		entries = append(entries, entry)
+		if family.ConfigBlocks() > before {
+			enlarged = append(enlarged, entry)
+			growth += family.ConfigBlocks() - before
+		}
 	}
 	if owner != nil && growth > 0 {
-		if err := c.admit(*owner, growth, entries); err != nil {
+		if err := c.admit(*owner, growth, enlarged); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/state"
@@ -43,6 +44,18 @@ type Restoration struct {
 	Topics []RestoredTopic
 	// Group is nil for the deletion of a topic.
 	Group *body.SubscriptionGroupConfig
+	// Owner is nil unless the topics and the group must fit into somebody's share.
+	Owner *limits.Owner
+}
+
+func (r *Restoration) entries() (list []Entry) {
+	for _, t := range r.Topics {
+		list = append(list, Entry{Name: t.Config.TopicName})
+	}
+	if r.Group != nil {
+		list = append(list, Entry{Name: r.Group.GroupName, IsGroup: true})
+	}
+	return list
 }
 
 // RestoredTopic is a topic of a Restoration.
@@ -105,12 +118,30 @@ func (c *Catalog) Reserve(r *Restoration) error {
 		if err := c.CheckUnused(r); err != nil {
 			return err
 		}
+		if err := c.admitRestoration(r); err != nil {
+			return err
+		}
 		for _, t := range r.Topics {
 			b.Put(nil, state.TopicDelete(t.Config.TopicName), state.RestoredPut(t.Config.TopicName, t.Ranges))
 		}
 		return b.Commit()
 	})
 }
+
+// admitRestoration charges what comes back to the restoration's owner, or refuses it.
+func (c *Catalog) admitRestoration(r *Restoration) error {
+	growth := int64(len(r.Topics))
+	if r.Group != nil && !c.Exists(Entry{Name: r.Group.GroupName, IsGroup: true}) {
+		growth += 1 + definition.ConfigBlocks(encodeGroup(r.Group))
+	}
+	if r.Owner == nil || growth == 0 {
+		return nil
+	}
+	return c.admit(*r.Owner, growth, r.entries())
+}
+
+// SettleRestoration must follow Reserve once the restoration has ended, whatever its outcome.
+func (c *Catalog) SettleRestoration(r *Restoration) { c.Settle(r.entries()...) }
 
 // isReserved reports whether the reservation of a topic is still that of Reserve.
 func (c *Catalog) isReserved(t RestoredTopic) bool {

@@ -17,6 +17,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
@@ -40,6 +41,7 @@ var (
 // job is one attempt to undo a deletion.
 type job struct {
 	subject, id string
+	owner       *limits.Owner // See meta.Restoration.
 	percent     atomic.Int64
 	done        chan struct{}
 	err         error // It is set before done is closed.
@@ -77,7 +79,8 @@ func (s *Service) find(subject, id string) (*entry, error) {
 }
 
 // Undo begins a restoration unless it runs or is done, waits for it for a short time, and describes it.
-func (s *Service) Undo(u adminext.Restoration) (d adminext.Deletion, _ error) {
+// Unless owner is nil, what comes back must fit into its share of topics and groups.
+func (s *Service) Undo(u adminext.Restoration, owner *limits.Owner) (d adminext.Deletion, _ error) {
 	if err := s.checkLevel(); err != nil {
 		return d, err
 	}
@@ -85,7 +88,7 @@ func (s *Service) Undo(u adminext.Restoration) (d adminext.Deletion, _ error) {
 	if err != nil || e.Restored {
 		return s.describeFound(e, err)
 	}
-	j, err := s.submit(e)
+	j, err := s.submit(e, owner)
 	if err != nil {
 		return d, err
 	}
@@ -119,7 +122,7 @@ func refusal(err error) error {
 }
 
 // submit returns the job for an entry. That is a new one, unless one runs or has a failure to report.
-func (s *Service) submit(e *entry) (*job, error) {
+func (s *Service) submit(e *entry, owner *limits.Owner) (*job, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch j := s.jobs[e.subject]; {
@@ -136,7 +139,7 @@ func (s *Service) submit(e *entry) (*job, error) {
 	if len(s.jobs) >= maxJobs {
 		return nil, code.New(code.SystemBusy, "%d deletions are being undone, which is the limit", maxJobs)
 	}
-	j := &job{subject: e.subject, id: e.id, done: make(chan struct{})}
+	j := &job{subject: e.subject, id: e.id, owner: owner, done: make(chan struct{})}
 	s.jobs[e.subject] = j
 	s.queue <- j // It has room for every job that has not ended.
 	return j, nil
@@ -268,6 +271,7 @@ func (s *Service) restore(ctx context.Context, term *journal.Term, j *job, e *en
 	}
 	defer s.changed.Store(true)
 	p.restoration.Term = term
+	p.restoration.Owner = j.owner
 	if e.Emptied {
 		err = s.undoEmptying(term, p)
 	} else {
@@ -293,6 +297,7 @@ func (p *plan) done(messages int64) state.Change {
 // undoDeletion undoes the deletion of a topic or of a consumer group.
 func (s *Service) undoDeletion(ctx context.Context, j *job, p *plan) (err error) {
 	r := &p.restoration
+	defer s.Meta.SettleRestoration(r)
 	if err := s.Meta.Reserve(r); err != nil {
 		return err
 	}
