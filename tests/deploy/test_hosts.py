@@ -94,7 +94,8 @@ class HostsTest(SiteTest):
         self.operate("ssh mq2 sudo rmdir /var/lib/castor/store; ssh mq2 sudo mq2/install; castor status -wait 2m")
 
         self.on("mq2", "kill -9 $(pgrep --oldest --full '^castor proxy')")
-        self.expect("ssh mq2 sudo journalctl -u castor -p warning -o cat", r"(?m)^error\s+server\s+the proxy has ended")
+        self.expect("ssh mq2 sudo journalctl -u castor -p warning -o cat",
+                    r"(?m)^error\s+server\s+the proxy has exited unexpectedly")
         self.assertNotIn("\ninfo", self.on("mq2", "journalctl -u castor -p warning -o cat"))
         self.on("mq2", "systemctl kill --kill-who main --signal KILL castor")
         self.expect(f"ssh mq2 {STATE.format('castor')}", "(?s)(?=.*NRestarts=1)(?=.*=active)(?=.*=ready)")
