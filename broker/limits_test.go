@@ -23,6 +23,7 @@ import (
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
+	"github.com/castor-mq/castor/store/state"
 )
 
 // limitCase exhausts one limit as the user a.
@@ -402,8 +403,8 @@ func putLargeGroup(p *peer, name string, steps int) bool {
 func TestLargeConfigurationsCountAgainstTheLimitOfGroups(t *testing.T) {
 	for _, isUpdate := range []bool{false, true} {
 		eachInVirtualTime(t, func(t *testing.T) {
-			const maxEntries, steps, groups = 400, 4000, 30
-			s, _ := startLimited(t, limitCase{lower: func(b *Broker) { b.meta.MaxEntries = maxEntries }})
+			const steps, groups = 4000, 30
+			s := startWithFewEntries(t, 400)
 			put := putLargeGroup
 			for i := 0; isUpdate && i < groups; i++ {
 				s.want("a small group", put(s.a, fmt.Sprint("a-", i), 0), true)
@@ -429,39 +430,71 @@ func TestLargeConfigurationsCountAgainstTheLimitOfGroups(t *testing.T) {
 	}
 }
 
-func TestEveryWayToAConsumerGroupIsLimited(t *testing.T) {
-	ways := map[string]func(s *teams, name string) bool{
-		"request mode": func(s *teams, name string) bool {
-			mode := &body.SetMessageRequestModeRequestBody{Topic: "a-t", ConsumerGroup: name, Mode: body.ModePop}
-			return granted(s.a.call(code.SetMessageRequestMode, nil, mode))
-		},
-		"restoration": func(s *teams, name string) bool {
-			root := s.login("root")
-			s.want("the administrator's group", putLargeGroup(root, name, 1000), true)
+func startWithFewEntries(t *testing.T, maxEntries int64) *teams {
+	s, _ := startLimited(t, limitCase{lower: func(b *Broker) { b.meta.MaxEntries = maxEntries }})
+	return s
+}
+
+func TestRequestModeCreatesGroupsOnlyWithinTheLimit(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := startWithFewEntries(t, 100)
+		modeOf := func(topic, group string) *body.SetMessageRequestModeRequestBody {
+			return &body.SetMessageRequestModeRequestBody{Topic: topic, ConsumerGroup: group, Mode: body.ModePop}
+		}
+		n := 0
+		for n < 200 && granted(s.a.call(code.SetMessageRequestMode, nil, modeOf("a-t", fmt.Sprint("a-", n)))) {
+			n++
+		}
+		if n < 10 || s.refusals.Count(limits.Metadata) == 0 {
+			t.Fatalf("a has made %d groups, with %d refusals", n, s.refusals.Count(limits.Metadata))
+		}
+		s.a.ok(code.SetMessageRequestMode, nil, modeOf("a-t", "a-0"))
+		s.a.refused(code.SetMessageRequestMode, nil, modeOf("a-mistyped", "a-new"), code.TopicNotExist, "")
+		s.login("root").ok(code.SetMessageRequestMode, nil, modeOf("a-t", "a-new"))
+		s.want("another user's group", putLargeGroup(s.b, "b-new", 0), true)
+	})
+}
+
+func TestUserBeyondItsShareCanUndoADeletion(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := startWithFewEntries(t, 100)
+		for n := 0; putLargeGroup(s.a, fmt.Sprint("a-", n), 0); n++ {
+			s.want("a is refused in time", n < 100, true)
+		}
+		for n := range 3 {
+			s.want("another user's group", putLargeGroup(s.b, fmt.Sprint("b-", n), 0), true)
+		}
+		s.a.dropTopic("a-t")
+		s.a.restore(adminext.TopicSubject+"a-t", 0)
+	})
+}
+
+func TestRestorationsOfAUserEndAtTheCeiling(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := startWithFewEntries(t, 100)
+		root := s.login("root")
+		for n, size := range []int{5000, 10_000} { // Together with the other names, they count over 125 times.
+			name := fmt.Sprint("a-", n)
+			s.want("the administrator's group", putLargeGroup(root, name, size), true)
 			root.deleteGroupNamed(name, false)
-			u := restorationOf(root.deletions(adminext.GroupSubject + name)[0])
-			if granted(s.a.call(code.UndoDeletion, nil, u)) {
-				return true
-			}
-			s.want("the refused group exists", s.meta.Group(name) != nil, false)
-			root.restore(adminext.GroupSubject+name, 0)
-			return false
-		},
-	}
-	for way, create := range ways {
-		t.Run(way, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T) {
-				const maxEntries = 200
-				s, _ := startLimited(t, limitCase{lower: func(b *Broker) { b.meta.MaxEntries = maxEntries }})
-				n := 0
-				for n < 2*maxEntries && create(s, fmt.Sprint("a-", n)) {
-					n++
-				}
-				if n < 10 || s.refusals.Count(limits.Metadata) == 0 {
-					t.Fatalf("a has made %d groups, with %d refusals", n, s.refusals.Count(limits.Metadata))
-				}
-				s.want("another user's group", putLargeGroup(s.b, "b-new", 0), true)
-			})
-		})
-	}
+		}
+		s.a.restore(adminext.GroupSubject+"a-0", 0)
+		const second = adminext.GroupSubject + "a-1"
+		s.a.refused(code.UndoDeletion, nil, restorationOf(root.deletions(second)[0]), code.SystemError,
+			"ask an administrator")
+		s.want("the refusal is counted", s.refusals.Count(limits.Metadata) > 0, true)
+		root.restore(second, 0)
+	})
+}
+
+func TestInterruptedRestorationNeedsNoFurtherRoom(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := startWithFewEntries(t, 100)
+		s.a.dropTopic("a-t")
+		s.want("the administrator's group", putLargeGroup(s.login("root"), "root-large", 20_000), true)
+		const subject = adminext.TopicSubject + "a-t"
+		s.a.refused(code.UndoDeletion, nil, restorationOf(s.a.deletions(subject)[0]), code.SystemError, "its limit")
+		check.NoError(t, s.journal.Active().Commit(state.RestoredPut("a-t", state.LogRanges{{From: 0, To: 1}})))
+		s.a.restore(subject, 0)
+	})
 }

@@ -105,7 +105,7 @@ func (x *GroupHandlers) SetRequestMode(r *remoting.Request) error {
 	if err := decodeBody(r, &mode); err != nil {
 		return err
 	}
-	return replyEmpty(r, x.Meta.SetRequestMode(&mode))
+	return replyEmpty(r, x.Meta.SetRequestMode(&mode, x.LimitedOwner(r)))
 }
 
 // RequestModes serves GET_ALL_MESSAGE_REQUEST_MODE.

@@ -169,9 +169,7 @@ func (g *Guard) LimitedOwner(r *remoting.Request) *limits.Owner {
 	if caller, err := g.Authenticate(r); err == nil && g.Access.Unrestricted(&caller) {
 		return nil
 	}
-	owner := g.ownerOf(r)
-	owner.User = strings.Clone(owner.User) // A restoration outlasts its request.
-	return &owner
+	return new(g.ownerOf(r))
 }
 
 // VisibleGroups returns a test for the groups that the sender of an admitted request may see.

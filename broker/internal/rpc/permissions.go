@@ -87,7 +87,7 @@ var (
 	updateGroup   = audited(auth.OnTopic(auth.Update, "group"))
 	wakeGroup     = audited(auth.OnGroups(auth.Update, "group"))
 	updateGroups  = audited(auth.OnGroups(auth.Update, "srcGroup", "destGroup"))
-	updateMode    = creating(auth.Needs{Actions: auth.Update, More: auth.InBody(modeResources)})
+	updateMode    = audited(auth.Needs{Actions: auth.Update, More: auth.InBody(modeResources)})
 	undoReset     = audited(auth.Needs{Actions: auth.Update, More: auth.InBody(undoResources)})
 	anyAudited    = permission{check: anyUser.check, audited: true}
 	markLetters   = audited(auth.Needs{Actions: auth.Sub | auth.Update, More: auth.InBody(markedGroup)})

@@ -231,8 +231,9 @@ func (c *Catalog) SetReadable(group, topic string, readable bool) error {
 	return term.Commit(state.ForbiddenPut(group, topic, bits))
 }
 
-// SetRequestMode sets how a group consumes a topic.
-func (c *Catalog) SetRequestMode(mode *body.SetMessageRequestModeRequestBody) error {
+// SetRequestMode sets how a group consumes a topic. Unless owner is nil, a group that it creates must fit
+// into its share.
+func (c *Catalog) SetRequestMode(mode *body.SetMessageRequestModeRequestBody, owner *limits.Owner) error {
 	term := c.deps.Journal.Active()
 	switch {
 	case message.IsRetryTopic(mode.Topic):
@@ -245,6 +246,13 @@ func (c *Catalog) SetRequestMode(mode *body.SetMessageRequestModeRequestBody) er
 	}
 	if c.Topic(mode.Topic) == nil {
 		return UnknownTopic(mode.Topic)
+	}
+	if owner != nil && c.Group(mode.ConsumerGroup) == nil && c.deps.Config().AutoCreateSubscriptionGroup {
+		created := Entry{Name: mode.ConsumerGroup, IsGroup: true}
+		if err := c.AdmitCreation(*owner, created); err != nil {
+			return err
+		}
+		defer c.Settle(created)
 	}
 	if _, err := c.EnsureGroup(mode.ConsumerGroup, true); err != nil {
 		return err

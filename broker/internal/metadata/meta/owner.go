@@ -72,7 +72,7 @@ func (c *Catalog) AdmitCreation(o limits.Owner, entries ...Entry) error {
 // admit charges the entries to an owner, unless the growth that they bring exceeds its share.
 func (c *Catalog) admit(o limits.Owner, growth int64, entries []Entry) error {
 	created := &c.created
-	total := int64(c.deps.Tables.TopicsAndGroups()) + c.deps.Book.Table.ConfigBlocks()
+	total := c.usage()
 	created.mu.Lock()
 	defer created.mu.Unlock()
 	if _, own := created.counts.Held(o); !limits.Fits(c.MaxEntries, total, min(own, total), growth) {
@@ -85,6 +85,11 @@ func (c *Catalog) admit(o limits.Owner, growth int64, entries []Entry) error {
 		created.setLocked(e, charge{owner: o, weight: c.weight(e)})
 	}
 	return nil
+}
+
+// usage returns the sum of the weights of all topics and groups.
+func (c *Catalog) usage() int64 {
+	return int64(c.deps.Tables.TopicsAndGroups()) + c.deps.Book.Table.ConfigBlocks()
 }
 
 // weight returns how many times an entry counts: once, and once more for each block of its configuration.

@@ -44,18 +44,6 @@ type Restoration struct {
 	Topics []RestoredTopic
 	// Group is nil for the deletion of a topic.
 	Group *body.SubscriptionGroupConfig
-	// Owner is nil unless the topics and the group must fit into somebody's share.
-	Owner *limits.Owner
-}
-
-func (r *Restoration) entries() (list []Entry) {
-	for _, t := range r.Topics {
-		list = append(list, Entry{Name: t.Config.TopicName})
-	}
-	if r.Group != nil {
-		list = append(list, Entry{Name: r.Group.GroupName, IsGroup: true})
-	}
-	return list
 }
 
 // RestoredTopic is a topic of a Restoration.
@@ -99,6 +87,27 @@ func (c *Catalog) groupInUse(kept *body.SubscriptionGroupConfig) bool {
 	return c.Exists(Entry{kept.GroupName, true}) && !adopted
 }
 
+var errNoRoom = errors.New("this broker is at its limit of topics and consumer groups; the deletion is still " +
+	"kept, so ask an administrator to restore it, or delete others first")
+
+// AdmitRestoration refuses a restoration that exceeds what all owners together may hold. The share of
+// its owner does not bound it, because a refusal can cost the messages of a topic that was deleted by
+// mistake. An interrupted restoration has been admitted before.
+func (c *Catalog) AdmitRestoration(o limits.Owner, r *Restoration) error {
+	if slices.ContainsFunc(r.Topics, func(t RestoredTopic) bool { return c.isRestoring(t.Config.TopicName) }) {
+		return nil
+	}
+	growth := int64(len(r.Topics))
+	if r.Group != nil && !c.Exists(Entry{Name: r.Group.GroupName, IsGroup: true}) {
+		growth += 1 + definition.ConfigBlocks(encodeGroup(r.Group))
+	}
+	if growth > 0 && c.usage()+growth > int64(limits.Ceiling(int(c.MaxEntries))) {
+		c.deps.Refusals.Add(limits.Metadata, o)
+		return errNoRoom
+	}
+	return nil
+}
+
 // exclusively calls f while no topic or group can change, and once all earlier changes are applied.
 func (c *Catalog) exclusively(term *journal.Term, f func(*definition.Batch) error) error {
 	c.topicMu.Lock()
@@ -118,30 +127,12 @@ func (c *Catalog) Reserve(r *Restoration) error {
 		if err := c.CheckUnused(r); err != nil {
 			return err
 		}
-		if err := c.admitRestoration(r); err != nil {
-			return err
-		}
 		for _, t := range r.Topics {
 			b.Put(nil, state.TopicDelete(t.Config.TopicName), state.RestoredPut(t.Config.TopicName, t.Ranges))
 		}
 		return b.Commit()
 	})
 }
-
-// admitRestoration charges what comes back to the restoration's owner, or refuses it.
-func (c *Catalog) admitRestoration(r *Restoration) error {
-	growth := int64(len(r.Topics))
-	if r.Group != nil && !c.Exists(Entry{Name: r.Group.GroupName, IsGroup: true}) {
-		growth += 1 + definition.ConfigBlocks(encodeGroup(r.Group))
-	}
-	if r.Owner == nil || growth == 0 {
-		return nil
-	}
-	return c.admit(*r.Owner, growth, r.entries())
-}
-
-// SettleRestoration must follow Reserve once the restoration has ended, whatever its outcome.
-func (c *Catalog) SettleRestoration(r *Restoration) { c.Settle(r.entries()...) }
 
 // isReserved reports whether the reservation of a topic is still that of Reserve.
 func (c *Catalog) isReserved(t RestoredTopic) bool {

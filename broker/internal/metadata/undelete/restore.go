@@ -41,7 +41,6 @@ var (
 // job is one attempt to undo a deletion.
 type job struct {
 	subject, id string
-	owner       *limits.Owner // See meta.Restoration.
 	percent     atomic.Int64
 	done        chan struct{}
 	err         error // It is set before done is closed.
@@ -79,7 +78,7 @@ func (s *Service) find(subject, id string) (*entry, error) {
 }
 
 // Undo begins a restoration unless it runs or is done, waits for it for a short time, and describes it.
-// Unless owner is nil, what comes back must fit into its share of topics and groups.
+// Unless owner is nil, the limit of topics and groups must have room for what comes back.
 func (s *Service) Undo(u adminext.Restoration, owner *limits.Owner) (d adminext.Deletion, _ error) {
 	if err := s.checkLevel(); err != nil {
 		return d, err
@@ -88,7 +87,10 @@ func (s *Service) Undo(u adminext.Restoration, owner *limits.Owner) (d adminext.
 	if err != nil || e.Restored {
 		return s.describeFound(e, err)
 	}
-	j, err := s.submit(e, owner)
+	if err := s.admit(e, owner); err != nil {
+		return d, refusal(err)
+	}
+	j, err := s.submit(e)
 	if err != nil {
 		return d, err
 	}
@@ -103,6 +105,18 @@ func (s *Service) Undo(u adminext.Restoration, owner *limits.Owner) (d adminext.
 		}
 	}
 	return s.describeFound(s.find(u.Subject, u.ID))
+}
+
+// admit applies the limit of topics and groups to a restoration that does not run yet. It passes one
+// that has another obstacle, because the job reports that.
+func (s *Service) admit(e *entry, owner *limits.Owner) error {
+	if owner == nil || s.running(e) != nil {
+		return nil
+	}
+	if p, obstacle := s.plan(e); obstacle == nil {
+		return s.Meta.AdmitRestoration(*owner, &p.restoration)
+	}
+	return nil
 }
 
 func (s *Service) describeFound(e *entry, err error) (d adminext.Deletion, _ error) {
@@ -122,7 +136,7 @@ func refusal(err error) error {
 }
 
 // submit returns the job for an entry. That is a new one, unless one runs or has a failure to report.
-func (s *Service) submit(e *entry, owner *limits.Owner) (*job, error) {
+func (s *Service) submit(e *entry) (*job, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch j := s.jobs[e.subject]; {
@@ -139,7 +153,7 @@ func (s *Service) submit(e *entry, owner *limits.Owner) (*job, error) {
 	if len(s.jobs) >= maxJobs {
 		return nil, code.New(code.SystemBusy, "%d deletions are being undone, which is the limit", maxJobs)
 	}
-	j := &job{subject: e.subject, id: e.id, owner: owner, done: make(chan struct{})}
+	j := &job{subject: e.subject, id: e.id, done: make(chan struct{})}
 	s.jobs[e.subject] = j
 	s.queue <- j // It has room for every job that has not ended.
 	return j, nil
@@ -271,7 +285,6 @@ func (s *Service) restore(ctx context.Context, term *journal.Term, j *job, e *en
 	}
 	defer s.changed.Store(true)
 	p.restoration.Term = term
-	p.restoration.Owner = j.owner
 	if e.Emptied {
 		err = s.undoEmptying(term, p)
 	} else {
@@ -297,7 +310,6 @@ func (p *plan) done(messages int64) state.Change {
 // undoDeletion undoes the deletion of a topic or of a consumer group.
 func (s *Service) undoDeletion(ctx context.Context, j *job, p *plan) (err error) {
 	r := &p.restoration
-	defer s.Meta.SettleRestoration(r)
 	if err := s.Meta.Reserve(r); err != nil {
 		return err
 	}
