@@ -82,6 +82,8 @@ func (b *Broker) takeRole(ctx context.Context) (started bool, err error) {
 		} else if err != nil {
 			return false, errors.Join(err, master.Close())
 		}
+		// With a clock that is ahead, the term would deliver timers before they are due.
+		b.time.Compare(ctx)
 	}
 	err = b.ha.Start()
 	return err == nil, err

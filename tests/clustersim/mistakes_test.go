@@ -108,11 +108,15 @@ func TestMistakes(t *testing.T) {
 		"three":  {replicas: 3, controllers: 1},
 		"pair":   {replicas: 2, controllers: 1},
 		"fixed":  {replicas: 2, fixed: true, copies: 2},
+		"fixed3": {replicas: 3, fixed: true, copies: 2},
 		"single": {replicas: 1},
 	}
 	for name, m := range mistakes() {
 		for layout, top := range topologies {
 			if top.replicas == 1 && !m.single {
+				continue
+			}
+			if layout == "fixed3" && !m.misleads { // Its third replica serves only to outvote a clock.
 				continue
 			}
 			top.kinds = []string{"timer", "timer-at", "delay-level", "pop", "offset", "topic"}

@@ -82,7 +82,7 @@ type Watch struct {
 	// begun and ended count the observations. awaited is the number of the last one that Await needs.
 	begun, ended, awaited atomic.Int64
 
-	refusedAt map[string]time.Time // Only Run uses it.
+	refusedAt map[string]time.Time // Only Compare, and then Run, use it.
 }
 
 // NewWatch makes the clock go on from what the store has last known: the file, or else the store time
@@ -190,6 +190,10 @@ func (w *Watch) Await(ctx context.Context) {
 		}
 	}
 }
+
+// Compare asks the other replicas once, and moves the time as Run does. A master by configuration calls
+// it in place of Await, because its term begins before Run. It must not be called once Run has begun.
+func (w *Watch) Compare(ctx context.Context) { w.observe(ctx) }
 
 // observe looks at all clocks, and moves the time.
 func (w *Watch) observe(ctx context.Context) {
