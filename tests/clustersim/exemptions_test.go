@@ -33,6 +33,13 @@ func (s *sim) stopFixedMaster() {
 	master := s.master()
 	s.kill(master)
 	time.Sleep(10 * time.Second)
+	s.locked(func() {
+		for _, slave := range without(s.brokers, master) {
+			if !slave.keepsAside() {
+				s.failLocked(eventMissing, "%s has not logged that its master is away", slave)
+			}
+		}
+	})
 	s.release(master)
 	time.Sleep(3 * time.Second)
 }
