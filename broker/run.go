@@ -82,8 +82,9 @@ func (b *Broker) takeRole(ctx context.Context) (started bool, err error) {
 		} else if err != nil {
 			return false, errors.Join(err, master.Close())
 		}
-		// With a clock that is ahead, the term would deliver timers before they are due.
-		b.time.Compare(ctx)
+		// With a clock that is ahead, the term would deliver timers before they are due. The
+		// term begins even if ctx ends now, and the comparison has its own time limits.
+		b.time.Compare(context.WithoutCancel(ctx))
 	}
 	err = b.ha.Start()
 	return err == nil, err

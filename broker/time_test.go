@@ -1,10 +1,12 @@
 package broker
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
@@ -79,5 +81,45 @@ func TestStepOfAllClocksIsFollowedWithoutASwitch(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		check.Equal(t, "the master stays", g.awaitMaster(), master)
+	})
+}
+
+// termProbe is a master service that reports how far the broker's time is ahead when a term begins.
+type termProbe struct {
+	clk   clock.Clock
+	ahead chan time.Duration
+}
+
+func (p termProbe) BeginTerm(*journal.Term) { p.ahead <- time.Until(time.UnixMilli(p.clk.NowMs())) }
+
+func (termProbe) RunMaster(context.Context, *journal.Term) error { return nil }
+
+func TestSlaveComparesTheClocksBeforeItActs(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := newSharing(t, map[string]string{"enableSlaveActingMaster": "true", "syncBrokerMemberGroupPeriod": "100"})
+		master := c.add("a", "haListenPort", "10912")
+		var slaves []*testBroker
+		for _, id := range []string{"1", "2"} {
+			slave := c.prepare("a", "brokerRole", "SLAVE", "brokerId", id, "haMasterAddress", master.ha.HAAddr())
+			slave.clkIsOwn = true
+			slave.start()
+			slaves = append(slaves, slave)
+		}
+		time.Sleep(5 * time.Second)
+		acting := slaves[0]
+		acting.stop()
+		master.stop()
+		ahead := make(chan time.Duration, 10)
+		acting.prepare = func(b *Broker) {
+			b.journal.Register("probe", termProbe{b.clk, ahead})
+			b.group.Replicated = func() bool { // Finding the other clocks takes a while.
+				time.Sleep(900 * time.Millisecond)
+				return true
+			}
+		}
+		acting.setClock(time.Hour)
+		acting.start()
+		acting.until("it acts", func() bool { return len(ahead) > 0 })
+		check.Equal(t, "the time at which it begins", (<-ahead).Round(time.Second), 0)
 	})
 }

@@ -69,6 +69,7 @@ func (s *Slave) actLocked(ctx context.Context) {
 			"consumers would commit at this slave as acting master; so this slave does not take that role")
 	}
 	if err == nil {
+		s.cfg.Time.await(ctx)
 		err = s.cfg.Progress.Begin()
 	}
 	if err != nil {

@@ -27,6 +27,12 @@ type Time struct {
 
 func (t Time) outvoted() bool { return t.Outvoted != nil && t.Outvoted() }
 
+func (t Time) await(ctx context.Context) {
+	if t.Await != nil {
+		t.Await(ctx)
+	}
+}
+
 // leaveWrongClock hands the role over while this master's clock is wrong. The time of the group is safe
 // meanwhile, but only as long as this process runs and hears the others.
 func (c *Controlled) leaveWrongClock(ctx context.Context) error {

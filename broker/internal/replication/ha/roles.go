@@ -98,9 +98,7 @@ func (l *roles) activate(ctx context.Context) error {
 			if err := l.takeOverFromJava(ctx, r); err != nil {
 				return err
 			}
-			if l.cfg.Time.Await != nil {
-				l.cfg.Time.Await(r.ctx)
-			}
+			l.cfg.Time.await(r.ctx)
 			r.term.Start()
 			l.cfg.Log.Info("serving as master",
 				event.MasterServing.Field(), zap.Int32("epoch", r.Epoch), zap.Int64("offset", r.inherited))
