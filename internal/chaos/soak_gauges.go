@@ -31,6 +31,10 @@ const (
 	// recentCommitBytes is the size that the fingerprints of the last 65,536 commits reach after
 	// hours of this load. Growth up to that bound is no leak.
 	recentCommitBytes = 16 << 16
+	// The load changes a topic about once a second, and each change takes historyEntryBytes of state.db
+	// until the history has maxHistoryEntries. That growth is no leak either.
+	historyEntryBytes = 600
+	maxHistoryEntries = 16 << 10
 	// A disk may be above the level at which sends are refused for fullDiskTime, as during a fault.
 	fullDiskPercent = 90
 	fullDiskTime    = 30 * time.Second
@@ -131,6 +135,7 @@ func (s *sampler) sampleFiles(p *process, at time.Duration) error {
 		used += sizes[entry.Name()]
 	}
 	sizes["projections"] -= min(allocated(filepath.Join(p.storeDir(), "projections", "transactions")), recentCommitBytes)
+	sizes["state.db"] -= min(sizes["state.db"], historyEntryBytes*min(at.Seconds(), maxHistoryEntries))
 	for _, g := range brokerGauges {
 		if g.files == nil {
 			continue

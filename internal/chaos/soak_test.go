@@ -97,3 +97,22 @@ func TestSoakRefusesWhatItWouldIgnore(t *testing.T) {
 		}
 	}
 }
+
+func TestSamplerTellsTheHistoryFromALeakInTheState(t *testing.T) {
+	for bytesPerSecond, leaks := range map[int]bool{550: false, 1200: true} {
+		p := &process{name: "b", dir: t.TempDir(), diskBytes: 40 * miB}
+		s := newSampler([]*process{p}, t.TempDir())
+		check.NoError(t, os.MkdirAll(p.storeDir(), 0o755))
+		random := rand.NewChaCha8([32]byte{})
+		for seconds := 0; seconds < 600; seconds += 10 {
+			data := make([]byte, 64*kiB+seconds*bytesPerSecond)
+			_, _ = random.Read(data)
+			check.NoError(t, os.WriteFile(filepath.Join(p.storeDir(), "state.db"), data, 0o600))
+			check.NoError(t, s.sample(context.Background(), time.Duration(seconds)*time.Second))
+		}
+		err := s.report(io.Discard, growthRule{}) // It also reports the missing metrics.
+		if err == nil || strings.Contains(err.Error(), "(checkpoints, rest, KiB) grows") != leaks {
+			t.Errorf("%d bytes a second: %v", bytesPerSecond, err)
+		}
+	}
+}
