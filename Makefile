@@ -10,13 +10,13 @@ BUILD := version=$$(scripts/version) && go build -buildvcs=false -ldflags "-X ma
 # These packages run clusters or processes with real timeouts, so their tests run one package at a time.
 SLOW  := ./castortest ./cmd/castor ./internal/admin/lag ./internal/cli/bench ./internal/cli/clustercmd \
   ./internal/cli/doctorcmd ./internal/console ./internal/mirror ./internal/server/container ./internal/server/daemon \
-  ./internal/server/dev/sandbox ./internal/server/watchdog ./internal/testkit/testcluster ./proxy ./tests/admin ./tests/robust
+  ./internal/server/dev/sandbox ./internal/server/watchdog ./internal/testkit/testcluster ./proxy ./tests/cluster/admin ./tests/cluster/robust
 # These each link whole servers, and run them mostly in virtual time or on a stopped store.
 LARGE := ./broker ./broker/internal/kinds/static ./internal/admin/find ./internal/cli/applycmd ./internal/cli/groupcmd \
-  ./internal/cli/storecmd ./tests/clustersim/... ./tests/group ./tests/masterslave
+  ./internal/cli/storecmd ./tests/clustersim/... ./tests/cluster/group ./tests/cluster/masterslave
 # These check the source and the manual.
 RULES := ./scripts/gen/... ./tests/lint
-QUICK := $$(go list -e ./... | grep -vxF "$$(go list $(SLOW) $(LARGE) $(RULES) ./tests/upgrade)")
+QUICK := $$(go list -e ./... | grep -vxF "$$(go list $(SLOW) $(LARGE) $(RULES) ./tests/cluster/upgrade)")
 # Property tests draw from SEED, so that a run can be repeated.
 DRAWS := RAPID_SEED=$(or $(SEED),1)
 # The compiler and the linker collect garbage only near 1 GiB, which saves them a tenth. The tests keep Go's defaults.
@@ -86,7 +86,7 @@ race-wide: ## that part and the proxy with eight processors, which gives a serve
 	$(RACE) -count=1 -exec 'env GOMAXPROCS=8' $(RACY) ./proxy/internal/...
 
 robust: ## bad input at its full size, and each default limit of a broker with 512 MiB
-	go test -count=1 -timeout 30m ./tests/robust
+	go test -count=1 -timeout 30m ./tests/cluster/robust
 
 sizes-test: ## the sizes of stores that depend on the machine's speed; needs an idle machine
 	go test -count=1 -vet=off -run 'TestSizingPredictsTheDisk|TestDevTakesTheLargestMessageWithLittleDisk' ./cmd/castor
@@ -170,7 +170,7 @@ chaos: build checked ## the failover table with official clients (FAILOVER=--sho
 
 faults-short: build ## kill a master under the Java and Go clients, a single broker under load, and the master of castor dev
 	tests/failover/run.py kill:3
-	tests/crash/run --kills 2 --seed 1
+	tests/cluster/crash/run --kills 2 --seed 1
 	$(BIN)/castor dev -once
 
 faults-wide: build checked ## the faults of the gate, and kills and switches under load, with eight processors
@@ -193,7 +193,7 @@ soak: checked ## every kind of message on small disks under faults, for SOAK=1h;
 	$(CHECKED) chaos -soak $(or $(SOAK),1h)
 
 upgrade-test: ## upgrade clusters of earlier releases under load, and replace controllers; needs the git history
-	go test -count=1 -v -timeout 9m ./tests/upgrade
+	go test -count=1 -v -timeout 9m ./tests/cluster/upgrade
 
 ##@ Deployment
 
@@ -225,7 +225,7 @@ bench-release: build ## the rates of send, pull and pop against the fastest rele
 	tests/bench/compare $(BENCH)
 
 bench-definitions: ## 100,000 topics: the time from a restart to routes, to reconcile, and for a change to spread
-	go test -run '^$$' -bench '^Benchmark(Definitions|RestartToRoutes)$$' -benchtime 3x ./tests/admin
+	go test -run '^$$' -bench '^Benchmark(Definitions|RestartToRoutes)$$' -benchtime 3x ./tests/cluster/admin
 
 bench-start: ## a broker for an application's tests: the time until it is ready, and its disk
 	go test -run '^$$' -bench '^BenchmarkStart$$' -benchtime 21x ./castortest

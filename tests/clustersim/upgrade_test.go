@@ -10,7 +10,7 @@ import (
 
 // The brokers of a run with an upgrade begin by telling the controllers of a lower format level, so
 // their group writes that level and, at level 2, has the old election. They are today's code all the
-// same; tests/upgrade runs the released binaries.
+// same; tests/cluster/upgrade runs the released binaries.
 
 // upgradeFault restarts each replica as the current release, at a time of its own.
 func (s *sim) upgradeFault() {

@@ -18,7 +18,7 @@ func takesJSON(c *command) bool {
 	return slices.ContainsFunc(c.allOptions(), func(o option) bool { return o.long == "json" })
 }
 
-// The test in tests/admin runs every command that takes --json.
+// The test in tests/cluster/admin runs every command that takes --json.
 func TestEveryReadingCommandTakesJSON(t *testing.T) {
 	shows := regexp.MustCompile(`^(Shows|Lists|Prints|Finds|Reads|Checks) `)
 	for _, c := range commands() {

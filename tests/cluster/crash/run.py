@@ -1,4 +1,4 @@
-#!/usr/bin/env -S sh -c 'PYTHONPATH="$(cd "${0%/*}/../.." && pwd)" exec python3 "$0" "$@"'
+#!/usr/bin/env -S sh -c 'PYTHONPATH="$(cd "${0%/*}/../../.." && pwd)" exec python3 "$0" "$@"'
 """Kill a broker under load, again and again, and check that everything it has acknowledged is still there.
 
   run [--kills N] [--seed N] [--keep]
@@ -104,7 +104,7 @@ def main() -> int:
     exit_on_sigterm()
     directory = Path(tempfile.mkdtemp(prefix="castor-crash-"))
     print(f"seed {options.seed}, in {directory}", flush=True)
-    load = builds.go(REPOSITORY / "tests/crash/load")
+    load = builds.go(REPOSITORY / "tests/cluster/crash/load")
     rng = random.Random(options.seed)
     sync = (options.kills + 1) // 2
     failed = half("SYNC_FLUSH", range(1, sync + 1), directory, load, rng)

@@ -27,7 +27,7 @@ const (
 	secondRelease = "31f05da"
 	thirdRelease  = "8eafd67"
 	fourthRelease = "38b974a"
-	repository    = "../.."
+	repository    = "../../.."
 	clusterName   = "DefaultCluster"
 	groupName     = "broker-a"
 )
