@@ -13,7 +13,7 @@ SLOW  := ./castortest ./cmd/castor ./internal/admin/lag ./internal/cli/bench ./i
   ./internal/server/dev/sandbox ./internal/server/watchdog ./internal/testkit/testcluster ./proxy ./tests/cluster/admin ./tests/cluster/robust
 # These each link whole servers, and run them mostly in virtual time or on a stopped store.
 LARGE := ./broker ./broker/internal/kinds/static ./internal/admin/find ./internal/cli/applycmd ./internal/cli/groupcmd \
-  ./internal/cli/storecmd ./tests/clustersim/... ./tests/cluster/group ./tests/cluster/masterslave
+  ./internal/cli/storecmd ./tests/sim/clustersim/... ./tests/cluster/group ./tests/cluster/masterslave
 # These check the source and the manual.
 RULES := ./scripts/gen/... ./tests/lint
 QUICK := $$(go list -e ./... | grep -vxF "$$(go list $(SLOW) $(LARGE) $(RULES) ./tests/cluster/upgrade)")
@@ -106,8 +106,8 @@ api: ## the exported Go API against the releases
 harness-test: ## the unit tests of the benchmark's and the failover table's scripts
 	python3 -m unittest discover -s tests/bench && python3 -m unittest discover -s tests/failover
 
-bugs: ## plant each fault of tests/planted, or FAULTS=a,b, and see its test fail (SEEDS=n tries the cluster simulation instead)
-	go run ./tests/planted -faults '$(FAULTS)' -seed $(or $(SEED),1) -seeds $(or $(SEEDS),0)
+bugs: ## plant each fault of tests/sim/planted, or FAULTS=a,b, and see its test fail (SEEDS=n tries the cluster simulation instead)
+	go run ./tests/sim/planted -faults '$(FAULTS)' -seed $(or $(SEED),1) -seeds $(or $(SEEDS),0)
 
 mutate: ## change the operators of the package PKGS one at a time, and list the changes that its own tests miss
 	$(DRAWS) GOFLAGS="$$GOFLAGS -short" go run github.com/go-gremlins/gremlins/cmd/gremlins@v0.6.0 \
@@ -118,10 +118,10 @@ mutate: ## change the operators of the package PKGS one at a time, and list the 
 sim: sim-cluster
 
 sim-short: ## the scripted scenarios and the fixed seeds of the gate
-	tests/clustersim/run -count=1
+	tests/sim/clustersim/run -count=1
 
 sim-cluster: ## the real servers in virtual time, under overlapping faults: SEEDS=500 from SEED=1 on
-	SEED=$(or $(SEED),1) SEEDS=$(or $(SEEDS),500) tests/clustersim/search
+	SEED=$(or $(SEED),1) SEEDS=$(or $(SEEDS),500) tests/sim/clustersim/search
 
 sim-quorum: ## a controller quorum that grows and shrinks under faults: SEEDS=100 from SEED=1 on
 	SEED=$(or $(SEED),1) SEEDS=$(or $(SEEDS),100) go test -count=1 -timeout 60m -run TestMembershipSimulation ./controller

@@ -13,7 +13,7 @@ import (
 )
 
 func TestTableMatchesTheTree(t *testing.T) {
-	t.Chdir("../..")
+	t.Chdir("../../..")
 	faults := check.Must(parseFaults(table))
 	_, err := plant(os.DirFS("."), faults)
 	check.NoError(t, err)

@@ -1,4 +1,4 @@
-// Overlay writes the overlay with which tests/clustersim/run builds the cluster simulation. Run it in the
+// Overlay writes the overlay with which tests/sim/clustersim/run builds the cluster simulation. Run it in the
 // module's root.
 //
 //	overlay [-base FILE] GOROOT FOLDER
@@ -106,7 +106,7 @@ func (t tree) apply(root string, r rule) error {
 	}
 	matches := bytes.Count(text, []byte(r.old))
 	if matches == 0 || (matches > 1 && !r.all) {
-		return fmt.Errorf("%s has %d matches of %q: adapt tests/clustersim/overlay/rules.go",
+		return fmt.Errorf("%s has %d matches of %q: adapt tests/sim/clustersim/overlay/rules.go",
 			path, matches, r.old)
 	}
 	t[path] = bytes.ReplaceAll(text, []byte(r.old), []byte(r.new))

@@ -17,7 +17,7 @@ type binaries struct {
 }
 
 // simulation is the package whose tests need a further overlay, which its script run adds.
-const simulation = "tests/clustersim"
+const simulation = "tests/sim/clustersim"
 
 func (b *binaries) buildCommand(pkg, binary string) *exec.Cmd {
 	if pkg == simulation {

@@ -5,9 +5,9 @@
 // services. They run in one testing/synctest bubble on a simnet network and on vfs.Mem disks. The
 // clients and their checker are those of package workload.
 //
-//	tests/clustersim/run
-//	SEED=1 SEEDS=400 tests/clustersim/run -v -run TestSeeds/retention
-//	tests/clustersim/search
+//	tests/sim/clustersim/run
+//	SEED=1 SEEDS=400 tests/sim/clustersim/run -v -run TestSeeds/retention
+//	tests/sim/clustersim/search
 //
 // The first command is the gate: the scripted scenarios and the fixed seeds. The last one runs fresh
 // seeds. Under a plain go test, all simulated runs are skipped.

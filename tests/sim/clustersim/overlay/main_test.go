@@ -10,7 +10,7 @@ import (
 )
 
 func TestRulesMatchGoAndTheTree(t *testing.T) {
-	t.Chdir("../../..")
+	t.Chdir("../../../..")
 	goroot := check.Must(exec.Command("go", "env", "GOROOT").Output())
 	_, err := build(strings.TrimSpace(string(goroot)), "")
 	check.NoError(t, err)

@@ -71,7 +71,7 @@ var goRules = []rule{
 
 // moduleRules change this module. Their paths are relative to its root.
 var moduleRules = []rule{
-	replace("tests/clustersim/child_test.go", "const overlaid = false", "const overlaid = true"),
+	replace("tests/sim/clustersim/child_test.go", "const overlaid = false", "const overlaid = true"),
 	// The whole simulation would wait for a thread of low priority on a busy machine.
 	after("remoting/sock_linux.go", "func LowerPriority() {", "if true { return }"),
 }

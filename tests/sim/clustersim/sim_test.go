@@ -32,7 +32,7 @@ var fixedSeeds = []uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 10}
 func TestSeeds(t *testing.T) {
 	count := envInt(t, "SEEDS", 0)
 	if count == 0 {
-		t.Skip("set SEEDS, or use tests/clustersim/search")
+		t.Skip("set SEEDS, or use tests/sim/clustersim/search")
 	}
 	first := envInt(t, "SEED", 1)
 	var seeds []uint64

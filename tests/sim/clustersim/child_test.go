@@ -56,7 +56,7 @@ type result struct {
 
 func needOverlay(t *testing.T) {
 	if !overlaid {
-		t.Skip("simulated runs repeat only under the overlay: use tests/clustersim/run -run " + t.Name())
+		t.Skip("simulated runs repeat only under the overlay: use tests/sim/clustersim/run -run " + t.Name())
 	}
 }
 

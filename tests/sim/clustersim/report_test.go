@@ -163,7 +163,7 @@ func (r *result) report(t *testing.T) {
 		t.Errorf("%s (%d times): %s", what, len(r.Failures[what]), r.Failures[what][0])
 	}
 	t.Logf("%s has the logs of the servers and the history of the clients", r.trace)
-	t.Logf("repeat it with: SEED=%d SEEDS=1 SCHEDULE=%d tests/clustersim/run -count=1 -run '%s'",
+	t.Logf("repeat it with: SEED=%d SEEDS=1 SCHEDULE=%d tests/sim/clustersim/run -count=1 -run '%s'",
 		r.seed, r.schedule, runPattern(t))
 }
 

@@ -133,7 +133,7 @@ func TestMistakes(t *testing.T) {
 func TestMistakeSeeds(t *testing.T) {
 	count := envInt(t, "SEEDS", 0)
 	if count == 0 {
-		t.Skip("set SEEDS, or use tests/clustersim/search")
+		t.Skip("set SEEDS, or use tests/sim/clustersim/search")
 	}
 	needOverlay(t)
 	first := envInt(t, "SEED", 1)
