@@ -104,7 +104,7 @@ api: ## the exported Go API against the releases
 	scripts/apidiff
 
 harness-test: ## the unit tests of the benchmark's and the failover table's scripts
-	python3 -m unittest discover -s tests/bench && python3 -m unittest discover -s tests/failover
+	python3 -m unittest discover -s tests/bench && python3 -m unittest discover -s tests/clients/failover
 
 bugs: ## plant each fault of tests/sim/planted, or FAULTS=a,b, and see its test fail (SEEDS=n tries the cluster simulation instead)
 	go run ./tests/sim/planted -faults '$(FAULTS)' -seed $(or $(SEED),1) -seeds $(or $(SEEDS),0)
@@ -132,44 +132,44 @@ model: ## model-check the election rule, and the rule with each part removed; ne
 ##@ Official clients
 
 interop: build ## official clients and tools against a real cluster; JOBS=2 suites at a time; PEER=1 runs the same against the Java broker
-	tests/interop/run
+	tests/clients/interop/run
 
 interop-short: build ## the suites of the gate, one at a time: each official client, those of gRPC through a failover, and ordinary applications
-	tests/interop/run java goclient grpc mqadmin catalogue
+	tests/clients/interop/run java goclient grpc mqadmin catalogue
 
 lite-test: build ## lite topics with the Java, Python and Node clients, through a failover and a new group
-	LONG=1 tests/interop/run lite
+	LONG=1 tests/clients/interop/run lite
 
 ecosystem-test: build ## rocketmq-streams, Spring Cloud Stream and the Go gRPC SDK on two groups, through a failover
-	tests/interop/run ecosystem
+	tests/clients/interop/run ecosystem
 
 static-test: build ## static topics with the Java and gRPC clients, through remappings, a killed tool and a failover
-	tests/interop/run static
+	tests/clients/interop/run static
 
 groups-test: build ## grow a cluster to three groups and retire the first, under Java and gRPC load
-	tests/groups/run.py
+	tests/clients/groups/run.py
 
 addresses-test: build ## official clients on both sides of NAT, through failovers; needs user namespaces and nftables
-	tests/addresses/run.py
+	tests/clients/addresses/run.py
 
 migration-test: build ## the migration page under load, from Apache RocketMQ 5.5.0 and 4.9.7 (WALKS=controller, sync or async)
-	tests/migration/run.py $(WALKS)
+	tests/clients/migration/run.py $(WALKS)
 
 mirror-matrix: build ## castor mirror against five releases of Apache RocketMQ, or those in RELEASES
-	tests/interop/mirror/matrix.py $(RELEASES)
+	tests/clients/interop/mirror/matrix.py $(RELEASES)
 
 ##@ Faults in real processes
 
 chaos: build checked ## the failover table with official clients (FAILOVER=--short, or rows), then fault rounds (ROUNDS=n)
-	tests/failover/run.py $(FAILOVER)
-	tests/failover/run.py kill:3 --set enableDLegerCommitLog=true
+	tests/clients/failover/run.py $(FAILOVER)
+	tests/clients/failover/run.py kill:3 --set enableDLegerCommitLog=true
 	$(CHECKED) chaos -delay 1ms -rounds $(or $(ROUNDS),20)
 	$(CHECKED) chaos -delay 1ms -rounds $(or $(ROUNDS),20) -set flushDiskType=SYNC_FLUSH -pause 0 -producers 8
 	for mode in async-master sync-master acting-master dledger container; do $(CHECKED) chaos -delay 1ms -mode $$mode -down 2s || exit; done
 	for mode in three-sites two-sites two-sites-alone; do $(CHECKED) chaos -mode $$mode -rounds 4 || exit; done
 
 faults-short: build ## kill a master under the Java and Go clients, a single broker under load, and the master of castor dev
-	tests/failover/run.py kill:3
+	tests/clients/failover/run.py kill:3
 	tests/cluster/crash/run --kills 2 --seed 1
 	$(BIN)/castor dev -once
 
@@ -180,7 +180,7 @@ faults-wide: build checked ## the faults of the gate, and kills and switches und
 chaos-short: failover-short rounds-short ## both of the following
 
 failover-short: build ## a part of the failover table
-	tests/failover/run.py --short
+	tests/clients/failover/run.py --short
 
 rounds-short: checked topologies-short ## one fault of each kind, and two rounds in each topology
 	$(CHECKED) chaos -delay 1ms -rounds 16 -faults stall-hosts,stall-disks,kill-master,stop-master,switch,kill-leader,grow-quorum,clock-failover,queue-sync,empty-replica,rolling,damage,hung-disk,full-start,cut-master,ring

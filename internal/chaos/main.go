@@ -46,7 +46,7 @@ func Main(ctx context.Context, args []string, out io.Writer) (err error) {
 	fs.DurationVar(&p.between, "between", 0, "pause before a fault; 31s lets official clients refresh their routes")
 	fs.DurationVar(&o.delay, "delay", 0, "one-way delay of every link to a server; with sites, added between them")
 	fs.BoolVar(&p.pairs, "pairs", false, "inject a second, random one of the faults shortly after each one")
-	fs.StringVar(&p.externalCommand, "load", "", "an additional producer such as tests/interop/java/load.py; "+
+	fs.StringVar(&p.externalCommand, "load", "", "an additional producer such as tests/clients/interop/java/load.py; "+
 		`it gets the name server and a topic, and prints "ok BODY" or "fail REASON" for each send`)
 	soakTime := fs.Duration("soak", 0, "instead of rounds, run every kind of message on small disks for this long, "+
 		"and check that no resource grows; only -dir and -set apply")

@@ -11,7 +11,7 @@ from pathlib import Path
 from tests.bench import programs, steady
 from tests.bench.model import JAVA, Load, Row, Scenario, figure
 from tests.bench.steps import Steps
-from tests.interop.grpc.proxied import BROKER_KEYS, TRACE_TOPIC, create, proxy
+from tests.clients.interop.grpc.proxied import BROKER_KEYS, TRACE_TOPIC, create, proxy
 from tests.lib import clusters, frames
 from tests.lib.processes import output
 from tests.lib.servers import Server

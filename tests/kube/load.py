@@ -12,8 +12,8 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from tests.failover.history import CONSUMERS, READERS, History
-from tests.failover.probes import Probe, Session
+from tests.clients.failover.history import CONSUMERS, READERS, History
+from tests.clients.failover.probes import Probe, Session
 from tests.kube.network import ROUTER
 from tests.kube.release import PATIENCE, Release
 from tests.lib import REPOSITORY, builds, frames
@@ -27,11 +27,11 @@ QUEUES = 4
 
 
 def remoting_command(home: Path) -> list[str]:
-    return builds.java(home, "Probe", REPOSITORY / "tests/failover/Probe.java", heap="512m")
+    return builds.java(home, "Probe", REPOSITORY / "tests/clients/failover/Probe.java", heap="512m")
 
 
 def grpc_command(home: Path) -> list[str]:
-    return builds.java(home, "Driver", REPOSITORY / "tests/interop/grpc/Driver.java", artifacts="client-java:5.2.0")
+    return builds.java(home, "Driver", REPOSITORY / "tests/clients/interop/grpc/Driver.java", artifacts="client-java:5.2.0")
 
 
 def any_certificate() -> ssl.SSLContext:

@@ -20,7 +20,7 @@ from tests.lib.processes import output
 
 CACHE = Path(os.environ.get("CASTOR_CACHE") or Path.home() / ".cache" / "castor-interop").absolute()
 CLIENTS = Path(__file__).resolve().parent / "clients"
-GO_CLIENT = REPOSITORY / "tests/interop/goclient"
+GO_CLIENT = REPOSITORY / "tests/clients/interop/goclient"
 # These shorten the start of a JVM, and are for all that measures no speed.
 QUICK_JVM = ("-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
              "-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote")

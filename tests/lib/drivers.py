@@ -6,7 +6,7 @@ A program reads commands, each a line of words with tabs between them. Of its ou
     @ failed REASON   the command failed
     @ GROUP BODY      at any time: a consumer of the group has received a message
 
-clients/castor/Protocol.java and tests/interop/goclient/driver implement the program's side.
+clients/castor/Protocol.java and tests/clients/interop/goclient/driver implement the program's side.
 """
 
 import collections

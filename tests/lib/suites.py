@@ -1,4 +1,4 @@
-"""The main function of an interop suite. tests/interop/run describes what it reads and prints."""
+"""The main function of an interop suite. tests/clients/interop/run describes what it reads and prints."""
 
 import argparse
 import contextlib

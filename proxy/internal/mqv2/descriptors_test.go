@@ -16,7 +16,7 @@ import (
 func TestDescriptors(t *testing.T) {
 	path := os.Getenv("APACHE_DESCRIPTORS")
 	if path == "" {
-		t.Skip("tests/interop/grpc provides APACHE_DESCRIPTORS")
+		t.Skip("tests/clients/interop/grpc provides APACHE_DESCRIPTORS")
 	}
 	var set descriptorpb.FileDescriptorSet
 	raw, err := os.ReadFile(path)

@@ -235,7 +235,7 @@ func TestEveryCommand(t *testing.T) {
 	c.covered()
 }
 
-// ofGroups are the commands about controllers, which this broker does not have: tests/interop/ha runs them.
+// ofGroups are the commands about controllers, which this broker does not have: tests/clients/interop/ha runs them.
 var ofGroups = []string{"getControllerMetaData", "getControllerConfig", "updateControllerConfig", "getSyncStateSet", "getBrokerEpoch", "electMaster", "cleanBrokerMetadata",
 	"reviveSite", "reviveQuorum"}
 

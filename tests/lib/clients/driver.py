@@ -1,6 +1,6 @@
 """Drives rocketmq-python-client: driver.py ENDPOINT REQUEST_SECONDS [USER PASSWORD]. A user has a topic of its name.
 
-tests/interop/grpc/run.py describes the commands.
+tests/clients/interop/grpc/run.py describes the commands.
 """
 import importlib
 import os

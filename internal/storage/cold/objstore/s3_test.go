@@ -37,11 +37,11 @@ func serveDigits(w http.ResponseWriter, r *http.Request) {
 	http.ServeContent(w, r, "", time.Now(), strings.NewReader("0123456789"))
 }
 
-// TestS3Server runs against the server that tests/interop/cold starts.
+// TestS3Server runs against the server that tests/clients/interop/cold starts.
 func TestS3Server(t *testing.T) {
 	c := s3Config(os.Getenv("CASTOR_TEST_S3_ENDPOINT"))
 	if c.Endpoint == "" {
-		t.Skip("run by tests/interop/cold")
+		t.Skip("run by tests/clients/interop/cold")
 	}
 	c.SecretKey = os.Getenv("CASTOR_TEST_S3_SECRET")
 	objstoretest.Run(t, func(t *testing.T) objstore.Store {

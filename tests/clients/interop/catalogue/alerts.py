@@ -1,0 +1,88 @@
+"""What Castor's status says of the applications while hours pass.
+
+The brokers' clocks are stepped, so the alerts keep their real thresholds and the messages really expire. Two groups are
+unhealthy on purpose. Their alerts show that the time has passed, and that the suite can see an alert.
+"""
+import json
+import time
+
+from tests.clients.interop.catalogue.world import COUNT, DEADLINE, QUEUES, World
+from tests.lib import CASTOR
+from tests.lib.checks import check, expect, until
+from tests.lib.processes import castor, execute
+
+LAGGING, EXPIRING, MISSED = "CastorConsumerLagging", "CastorMessagesExpiring", "CastorMessagesMissed"
+OF_THE_MACHINE = {"CastorDiskAlmostFull", "CastorSlowSends"}
+STUCK, CRASHED = "Stuck", "Crashed"
+NOTE_SECONDS = 21  # A broker notes every 10 s which groups have left, and shows no sign of it.
+
+
+class Watch:
+    def __init__(self, w: World) -> None:
+        """Starts a listener that never returns, and a service that is killed later."""
+        self.w, self.minutes = w, 0
+        w.start(w.service(STUCK), stuck=True)
+        w.arrive([w.start(w.service(CRASHED), program="doomed")], w.send(CRASHED))
+        w.may_kill = lambda: w.committed(CRASHED, CRASHED) == COUNT  # A group without offsets has no lag.
+
+    def status(self, *flags: str) -> str:
+        return execute(CASTOR, "status", "-n", self.w.cluster.namesrv.address, *flags).stdout
+
+    def alerts(self) -> dict[tuple[str, str], str]:
+        """Returns the summary of each alert by its name and subject."""
+        causes = json.loads(self.status("--json"))["alerts"]
+        return {(alert["name"], alert["subject"]): str(alert["summary"])
+                for cause in causes for alert in [cause, *cause.get("effects", [])]}
+
+    def pass_time(self, minutes: int, *wanted: tuple[str, str]) -> None:
+        """Steps the clocks, and waits until the wanted alerts are raised and no application has one."""
+        self.minutes += minutes
+        draft = self.w.clock_file.with_suffix(".next")
+        draft.write_text(f"{self.minutes}m")
+        draft.rename(self.w.clock_file)
+
+        def judge() -> None:
+            alerts = self.alerts()
+            expect([text for (name, subject), text in alerts.items()
+                    if subject not in (STUCK, CRASHED) and name not in OF_THE_MACHINE], [], "the false alerts")
+            check(set(wanted) <= set(alerts), f"want {wanted} among {alerts}")
+
+        until(f"the alerts after {self.minutes} minutes", judge, DEADLINE, 1)
+
+    def all_is_well(self) -> None:
+        """Deals with the alert of the crashed service as its remedy says. Nothing else may be left."""
+        castor("admin", "dismissMissedMessages", "-g", CRASHED, "-t", CRASHED, "-n", self.w.cluster.namesrv.address)
+
+        def judge() -> None:
+            text = self.status()
+            if not text.endswith("all is well\n"):
+                names = {name for name, _ in self.alerts()}
+                check(names and names <= OF_THE_MACHINE, text)
+
+        until("a good status", judge, DEADLINE, 1)
+
+
+def no_alert_while_connected(watch: Watch) -> None:
+    w = watch.w
+    w.send(STUCK)
+    w.send(CRASHED)
+    # The broker must date the end of the killed process before the step, or that would seem to have run for an hour.
+    time.sleep(max(w.killed_at + NOTE_SECONDS - time.monotonic(), 0))
+    w.master = w.cluster.hand_over()  # The new master has seen none of the pulls.
+    watch.pass_time(50, *((name, group) for name in (LAGGING, EXPIRING) for group in (STUCK, CRASHED)))
+    watch.pass_time(20, (MISSED, CRASHED))
+    w.stop(STUCK)
+    w.delete_group(STUCK)
+    watch.all_is_well()
+
+
+def no_alert_after_they_have_left(watch: Watch) -> None:
+    """Each topic gets further messages, which the applications read before they shut down."""
+    w = watch.w
+    for topic in w.plain_topics:
+        w.send(topic, w.bodies(2 * QUEUES))
+    watch.pass_time(11, (LAGGING, CRASHED))
+    w.shut_down()
+    watch.pass_time(39, (EXPIRING, CRASHED))
+    watch.pass_time(20, (MISSED, CRASHED))
+    watch.all_is_well()
