@@ -15,7 +15,7 @@ SLOW  := ./castortest ./cmd/castor ./internal/admin/lag ./internal/cli/bench ./i
 LARGE := ./broker ./broker/internal/kinds/static ./internal/admin/find ./internal/cli/applycmd ./internal/cli/groupcmd \
   ./internal/cli/storecmd ./tests/sim/clustersim/... ./tests/cluster/group ./tests/cluster/masterslave
 # These check the source and the manual.
-RULES := ./scripts/gen/... ./tests/lint
+RULES := ./scripts/gen/... ./scripts/rules
 QUICK := $$(go list -e ./... | grep -vxF "$$(go list $(SLOW) $(LARGE) $(RULES) ./tests/cluster/upgrade)")
 # Property tests draw from SEED, so that a run can be repeated.
 DRAWS := RAPID_SEED=$(or $(SEED),1)
@@ -214,7 +214,7 @@ readme-test: ## the part of deploy-test that runs the blocks of the README
 	tests/deploy/run test_readme
 
 kube-test: build ## the Helm chart on a real control plane, under load (SCENARIOS=names selects some); needs root
-	tests/kube/run.py $(SCENARIOS)
+	tests/deploy/kube/run.py $(SCENARIOS)
 
 ##@ Benchmarks
 

@@ -1,4 +1,4 @@
-#!/usr/bin/env -S sh -c 'PYTHONPATH="$(cd "${0%/*}/../.." && pwd)" exec python3 "$0" "$@"'
+#!/usr/bin/env -S sh -c 'PYTHONPATH="$(cd "${0%/*}/../../.." && pwd)" exec python3 "$0" "$@"'
 """Runs the Helm chart on a real Kubernetes control plane, with a stand-in for the kubelet and no container engine.
 
 Needs bin/castor, root, Java 17, Maven, micromamba, iproute2 and OpenSSL. It fetches Kubernetes, and Debian's nftables
@@ -14,11 +14,11 @@ import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
-from tests.kube import load, network, protection
-from tests.kube.controlplane import PACKAGES, ControlPlane
-from tests.kube.kubelet import Kubelet
-from tests.kube.release import Release
-from tests.kube.scenarios import SCENARIOS, install, protect
+from tests.deploy.kube import load, network, protection
+from tests.deploy.kube.controlplane import PACKAGES, ControlPlane
+from tests.deploy.kube.kubelet import Kubelet
+from tests.deploy.kube.release import Release
+from tests.deploy.kube.scenarios import SCENARIOS, install, protect
 from tests.lib import BIN, builds
 from tests.lib.checks import check
 from tests.lib.suites import Suite, exit_on_sigterm

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from tests.kube.network import NAMESPACE, PODS, ROUTER, SERVICES
+from tests.deploy.kube.network import NAMESPACE, PODS, ROUTER, SERVICES
 from tests.lib.checks import check
 from tests.lib.processes import Process, execute, output
 

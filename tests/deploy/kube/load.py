@@ -14,8 +14,8 @@ from pathlib import Path
 
 from tests.clients.failover.history import CONSUMERS, READERS, History
 from tests.clients.failover.probes import Probe, Session
-from tests.kube.network import ROUTER
-from tests.kube.release import PATIENCE, Release
+from tests.deploy.kube.network import ROUTER
+from tests.deploy.kube.release import PATIENCE, Release
 from tests.lib import REPOSITORY, builds, frames
 from tests.lib.checks import check, expect, until, wait
 from tests.lib.drivers import Driver

@@ -19,8 +19,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from tests.kube.controlplane import CORE, ControlPlane
-from tests.kube.network import Sandbox, shell
+from tests.deploy.kube.controlplane import CORE, ControlPlane
+from tests.deploy.kube.network import Sandbox, shell
 from tests.lib.checks import check, eventually
 from tests.lib.processes import Process, execute
 

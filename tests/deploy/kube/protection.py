@@ -4,8 +4,8 @@ import json
 import socket
 import ssl
 
-from tests.kube.load import any_certificate
-from tests.kube.release import Release
+from tests.deploy.kube.load import any_certificate
+from tests.deploy.kube.release import Release
 from tests.lib import frames, manual
 from tests.lib.checks import check, expect
 

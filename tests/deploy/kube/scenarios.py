@@ -2,11 +2,11 @@
 
 import re
 
-from tests.kube import protection
-from tests.kube.controlplane import CORE
-from tests.kube.kubelet import Pod
-from tests.kube.load import Load
-from tests.kube.release import PATIENCE, VALUES, Release
+from tests.deploy.kube import protection
+from tests.deploy.kube.controlplane import CORE
+from tests.deploy.kube.kubelet import Pod
+from tests.deploy.kube.load import Load
+from tests.deploy.kube.release import PATIENCE, VALUES, Release
 from tests.lib import manual
 from tests.lib.checks import check, expect, until, wait
 from tests.lib.processes import execute, output

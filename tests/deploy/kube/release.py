@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from tests.kube.kubelet import Kubelet, Pod
+from tests.deploy.kube.kubelet import Kubelet, Pod
 from tests.lib import REPOSITORY, manual
 from tests.lib.checks import check, expect, until
 from tests.lib.processes import execute, output
