@@ -1,5 +1,5 @@
-// Package lint tests the rules for the code and the manual that no usual linter knows.
-package lint
+// Package rules tests the rules for the code and the manual that no usual linter knows.
+package rules
 
 import (
 	"os"

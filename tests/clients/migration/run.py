@@ -16,6 +16,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from tests.clients.migration.load import PENDING_SECONDS, Application
+from tests.clients.migration.page import Page
 from tests.lib import CASTOR, REPOSITORY, builds, frames
 from tests.lib.checks import check, expect, until, wait
 from tests.lib.clusters import BROKER_NAME, CLUSTER_NAME, TOLERANT, Cluster
@@ -23,8 +25,6 @@ from tests.lib.drivers import Driver
 from tests.lib.processes import execute, output
 from tests.lib.servers import Server, start_all
 from tests.lib.suites import Suite, exit_on_sigterm
-from tests.clients.migration.load import PENDING_SECONDS, Application
-from tests.clients.migration.page import Page
 
 
 class Origin(NamedTuple):

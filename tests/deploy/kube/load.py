@@ -31,7 +31,8 @@ def remoting_command(home: Path) -> list[str]:
 
 
 def grpc_command(home: Path) -> list[str]:
-    return builds.java(home, "Driver", REPOSITORY / "tests/clients/interop/grpc/Driver.java", artifacts="client-java:5.2.0")
+    return builds.java(home, "Driver", REPOSITORY / "tests/clients/interop/grpc/Driver.java",
+                       artifacts="client-java:5.2.0")
 
 
 def any_certificate() -> ssl.SSLContext:
