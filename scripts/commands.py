@@ -9,7 +9,7 @@ import re
 import subprocess
 import sys
 
-PARENTS = {"", "admin", "bench", "cold", "group", "host", "mirror", "store"}
+PARENTS = {"", "admin", "bench", "cold", "config", "consumer", "group", "host", "mirror", "store", "topic", "user"}
 
 
 def flags_in(command: str, text: str) -> set[str]:
