@@ -106,6 +106,8 @@ type polled struct {
 
 	gate sync.RWMutex // held for reading around a use of fd, for writing to close: the descriptor is not reused meanwhile
 	shut bool
+
+	aborted atomic.Bool // The close of the descriptor is to be a reset.
 }
 
 func (p *polled) trySend(b []byte) (n int, err error) {
@@ -162,6 +164,7 @@ func (p *polled) end(reset bool) {
 		return
 	}
 	if reset { // when netpoll closes the descriptor
+		p.aborted.Store(true)
 		_ = unix.SetsockoptLinger(p.fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
 	}
 	_ = unix.Shutdown(p.fd, unix.SHUT_RDWR) // ENOTCONN if the peer was first
@@ -198,6 +201,9 @@ func (p *polled) start(r reader, bad func(error), closed func()) (err error) {
 	p.conn = conn
 	p.poller.Store(int32(poller))
 	_ = p.conn.AddCloseCallback(func(netpoll.Connection) error {
+		if !p.aborted.Load() { // See resetAtClose.
+			_ = unix.SetsockoptLinger(p.fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{})
+		}
 		p.closing()
 		closed()
 		return nil
@@ -231,6 +237,7 @@ func (s *Server) servePolled(nc *net.TCPConn, adopted *handoff.State) {
 	if adopted != nil {
 		remote = net.TCPAddrFromAddrPort(adopted.Peer)
 	}
+	resetAtClose(nc, true)
 	fd, err := takeFD(nc)
 	if err != nil {
 		s.abandon(nc)

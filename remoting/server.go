@@ -424,6 +424,7 @@ func (s *Server) tune(nc *net.TCPConn) {
 
 // serveStream serves a connection on the calling goroutine until it ends.
 func (s *Server) serveStream(c *Conn, stream, nc net.Conn) {
+	resetAtClose(nc, true)
 	if !s.add(c, nc) {
 		_ = nc.Close()
 		return
@@ -433,7 +434,7 @@ func (s *Server) serveStream(c *Conn, stream, nc net.Conn) {
 		s.badStream(c, err)
 		reset(stream)
 	}
-	_ = stream.Close()
+	c.tr.close()
 	s.remove(c)
 }
 

@@ -71,12 +71,36 @@ func (s *stream) send(p []byte, deadline time.Time) error {
 	return err
 }
 
-func (s *stream) close() { _ = s.nc.Close() }
+func (s *stream) close() {
+	resetAtClose(s.nc, false)
+	_ = s.nc.Close()
+}
 
 func (s *stream) abort() { reset(s.nc) }
 
 // reset ends the TCP connection under nc without a word, also one that is encrypted.
 func reset(nc net.Conn) {
+	resetAtClose(nc, true)
+	_ = socketOf(nc).Close()
+}
+
+// resetAtClose decides whether the close of nc's socket is a reset, which drops what is not sent yet.
+//
+// A server sets this for each connection that it serves, and clears it before an orderly close. A crash
+// of the process then resets the connection. Java clients before 5.3 fail their requests at a reset, and
+// otherwise wait 30 s for their pulls (NettyRemotingClient.NettyConnectManageHandler).
+func resetAtClose(nc net.Conn, on bool) {
+	seconds := -1
+	if on {
+		seconds = 0
+	}
+	if tcp, ok := socketOf(nc).(*net.TCPConn); ok {
+		_ = tcp.SetLinger(seconds) // It fails only if the socket is closed.
+	}
+}
+
+// socketOf returns the connection under the layers of nc.
+func socketOf(nc net.Conn) net.Conn {
 	for {
 		switch c := nc.(type) {
 		case *tls.Conn:
@@ -87,13 +111,8 @@ func reset(nc net.Conn) {
 			nc = c.Conn
 		case bufferedConn:
 			nc = c.Conn
-		case *net.TCPConn:
-			_ = c.SetLinger(0)
-			_ = c.Close()
-			return
 		default:
-			_ = nc.Close()
-			return
+			return nc
 		}
 	}
 }

@@ -78,6 +78,7 @@ func failGuarded(m *message) {
 		return
 	}
 	defer func() { _ = c.Close() }()
+	_ = c.SetLinger(-1)    // The broker has asked for a reset, which would drop the following replies.
 	if len(opaques) == 0 { // Only the ledgers of Java clients list no pulls.
 		makeClientClose(c.TCPConn)
 		return

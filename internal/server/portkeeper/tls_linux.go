@@ -56,5 +56,7 @@ func relayTLS(ctx context.Context, c *handoff.Conn, replicas *replicas, ending <
 			}
 		}
 	})
-	_, _ = io.Copy(c.TCPConn, replica)
+	if _, err := io.Copy(c.TCPConn, replica); err != nil {
+		_ = c.SetLinger(0) // The replica has crashed, and older Java clients notice only a reset.
+	}
 }
