@@ -27,8 +27,9 @@ const (
 )
 
 // pollTime returns how long a receive or a pull may wait. Older clients state that only in their
-// settings. As Java's ReceiveMessageActivity does, it leaves half of their request timeout.
-func (s *Service) pollTime(c *call, asked *durationpb.Duration) (time.Duration, error) {
+// settings. As Java's ReceiveMessageActivity does, it leaves half of their request timeout. Unlike
+// Java, it serves a request whose deadline is nearer than the shortest poll.
+func (s *Service) pollTime(c *call, asked *durationpb.Duration) time.Duration {
 	settings := s.findSession(c).currentChannel().settings()
 	shortest := millis(s.Config.MinPollMs)
 	wait := millis(s.Config.MaxPollMs)
@@ -37,19 +38,11 @@ func (s *Service) pollTime(c *call, asked *durationpb.Duration) (time.Duration, 
 	}
 	deadline, ok := c.ctx.Deadline()
 	if !ok {
-		return wait, nil
+		return wait
 	}
 	left := time.Until(deadline)
-	if left < min(shortest, wait) {
-		refusal := mqv2.Code_ILLEGAL_POLLING_TIME
-		if slices.Contains([]string{"5.0.0", "5.0.1", "5.0.2"}, c.metadata("x-mq-client-version")) {
-			refusal = mqv2.Code_BAD_REQUEST // These clients do not know the other status.
-		}
-		return 0, refusal.Errorf("The deadline time remaining is not enough for polling, please check network "+
-			"condition: %v are left, but a long poll takes at least %v", left.Round(time.Millisecond), shortest)
-	}
 	margin := max(minPollMargin, min(settings.GetRequestTimeout().AsDuration(), left)/2)
-	return max(0, min(wait, left-margin)), nil
+	return max(0, min(wait, left-margin))
 }
 
 // popAny returns the messages of the first broker that has any. It waits on one broker at a time,

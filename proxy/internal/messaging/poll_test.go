@@ -39,18 +39,22 @@ func TestThePollTimeFollowsTheClientsSettings(t *testing.T) {
 	}
 }
 
-func TestWhatOlderClientsLeaveOutOrDoNotKnow(t *testing.T) {
+func TestWhatOlderClientsLeaveOut(t *testing.T) {
 	run(t, nil, func(c *client) {
 		c.A.On(code.PopMessage, popped(record(1)))
 		c.open(receive, "$G message_queue{$T}").delivers(1)
 		c.A.One(code.PopMessage, "maxMsgNums=1", "invisibleTime=60000", "exp=*", "attemptId=")
-		hurried, _ := c.within(time.Second)
-		for version, want := range map[string]mqv2.Code{
-			"5.0.2": mqv2.Code_BAD_REQUEST, "5.0.3": mqv2.Code_ILLEGAL_POLLING_TIME,
-			"5.0.10": mqv2.Code_ILLEGAL_POLLING_TIME,
-		} {
-			hurried.with("x-mq-client-version", version).expect(want, receive, "$G $Q")
-		}
+	})
+}
+
+// A simple consumer that awaits 1 s has a deadline of 4 s, and the shortest poll takes 5 s.
+func TestReceivePollsForTheTimeThatIsLeft(t *testing.T) {
+	run(t, nil, func(c *client) {
+		c.A.On(code.PopMessage, popped(record(1)))
+		hurried, _ := c.within(4 * time.Second)
+		hurried.open(receive, "$G $Q long_polling_timeout{seconds:1}").delivers(1)
+		ms := check.Must(strconv.Atoi(c.A.One(code.PopMessage).Fields["pollTime"]))
+		check.Equal(c, "the poll ends before the deadline", ms >= 1000 && ms < 4000, true)
 	})
 }
 

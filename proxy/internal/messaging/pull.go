@@ -31,8 +31,8 @@ func (p pullRequest) AppendFields(w *header.Writer) {
 func (s *Service) pull(c *call, req *mqv2.PullMessageRequest) error {
 	queue := req.MessageQueue
 	selector, filterErr := convert.ParseFilter(req.FilterExpression)
-	wait, err := s.pollTime(c, req.LongPollingTimeout)
-	err = cmp.Or(checkPulledNames(queue.GetTopic(), req.Group), checkOffset(req.Offset), filterErr, err)
+	wait := s.pollTime(c, req.LongPollingTimeout)
+	err := cmp.Or(checkPulledNames(queue.GetTopic(), req.Group), checkOffset(req.Offset), filterErr)
 	if err != nil {
 		return err
 	}

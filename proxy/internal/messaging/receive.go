@@ -88,10 +88,7 @@ func (p *popRequest) parse(reply *remoting.Reply) ([]convert.Delivery, error) {
 
 // receive writes a status, the messages and a timestamp. Clients depend on that order.
 func (s *Service) receive(c *call, req *mqv2.ReceiveMessageRequest) error {
-	wait, err := s.pollTime(c, req.LongPollingTimeout)
-	if err != nil {
-		return err
-	}
+	wait := s.pollTime(c, req.LongPollingTimeout)
 	cancel := c.limit(wait + backgroundTimeout)
 	defer cancel()
 	p, err := s.planPop(req, time.Now().Add(wait))

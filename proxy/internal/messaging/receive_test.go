@@ -75,9 +75,6 @@ func TestRefusedReceives(t *testing.T) {
 		} {
 			c.expect(want, receive, "$G "+text)
 		}
-		limited, _ := c.within(5*time.Second - ms)
-		limited.expect(mqv2.Code_ILLEGAL_POLLING_TIME, receive, "$G $Q")
-		limited.expect(mqv2.Code_ILLEGAL_POLLING_TIME, "PullMessage", "$G $Q")
 		c.A.On(code.GetSubscriptionGroupConfig, fake.Refuse(code.SubscriptionGroupNotExist), fake.Answer(nil, "{}"))
 		c.expect(mqv2.Code_CONSUMER_GROUP_NOT_FOUND, receive, "$G $Q")
 		c.A.Count(code.PopMessage, 0)

@@ -3,7 +3,6 @@ package messaging
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -88,8 +87,6 @@ func TestStatusTextsBeginWithApachesPhrase(t *testing.T) {
 			"$G $Q invisible_duration{seconds:9}":     "the invisibleTime is too small. min is 10000",
 			"$G $Q invisible_duration{seconds:43201}": "the invisibleTime is too large. max is 43200000",
 		})
-		hurried, _ := c.within(time.Second)
-		says(hurried, receive, map[string]string{"$G $Q": "The deadline time remaining is not enough for polling"})
 		says(c, "QueryAssignment", map[string]string{`$G topic{name:"closed"}`: "no readable queue"})
 		c.A.On(change, func(r *fake.Request) { r.Reply(code.Success, receipt.StaleRemark, nil, nil) })
 		says(c, changeMethod, map[string]string{leased(handle(1)): "receipt handle is expired"})
