@@ -25,6 +25,9 @@ const (
 	PropTimerDequeueMs = "TIMER_DEQUEUE_MS"
 	PropTimerRollTimes = "TIMER_ROLL_TIMES"
 
+	// PropStartDeliverTime is the name that ons-client has for TIMER_DELIVER_MS.
+	PropStartDeliverTime = "__STARTDELIVERTIME"
+
 	PropFirstPopTime = "1ST_POP_TIME"
 	PropOriginGroup  = "ORIGIN_GROUP"
 	PropPopOrigin    = "CASTOR_POP_ORIGIN" // It names the lease that a retry copy replaces.
@@ -121,7 +124,7 @@ var Properties = map[string]Property{
 	PropTimerRollTimes:         {ByClient, byTools | TimerRoll},
 	PropTimerWeight:            {ByUser, Resend},
 	"TIMER_DELAY_LEVEL":        {ByClient, Resend},
-	"__STARTDELIVERTIME":       {ByUser, Resend},
+	PropStartDeliverTime:       {ByUser, sentAgain},
 
 	message.PropPopCK: {ByBroker, byTools | PopDelivery},
 	PropFirstPopTime:  {ByClient, PopRetry | Resend},

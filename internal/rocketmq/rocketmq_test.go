@@ -92,11 +92,11 @@ func TestEachCopyOfAMessageWithEveryProperty(t *testing.T) {
 		Transaction:   "TRANSACTION_CHECK_TIMES CASTOR_OWNER",
 		PopRetry:      "1ST_POP_TIME ORIGIN_GROUP CASTOR_POP_ORIGIN CASTOR_OWNER" + packed,
 		PopDelivery:   "POP_CK CASTOR_POP_ORIGIN",
-		Escape:        held,
+		Escape:        held + " __STARTDELIVERTIME",
 		Replay:        "",
 		Resend: tools + dlq + " RETRY_TOPIC RECONSUME_TIME MAX_RECONSUME_TIMES CONSUME_START_TIME 1ST_POP_TIME" +
 			" TIMER_DELAY_LEVEL TIMER_WEIGHT __STARTDELIVERTIME __transactionId__ TRANSACTION_CHECK_TIMES",
-		Mirror:   tools + " PGROUP TRANSACTION_CHECK_TIMES MIRROR_ORIGIN",
+		Mirror:   tools + " PGROUP TRANSACTION_CHECK_TIMES MIRROR_ORIGIN __STARTDELIVERTIME",
 		Handover: real + packed + " TIMER_OUT_MS TIMER_DUE_MS TIMER_CLOCK_ERA",
 	}
 	born, host := netip.MustParseAddrPort("10.0.0.1:1"), netip.MustParseAddrPort("10.0.0.2:2")

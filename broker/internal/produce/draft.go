@@ -34,6 +34,7 @@ func (s *Service) draftSingle(
 	if err := props.scan(req.Topic, req.Properties); err != nil {
 		return err
 	}
+	props.dropEndedTransaction(req)
 	// What a consumer sends to its group's topics was accepted before, and must not be refused now.
 	tooLarge := s.checkRoom(req.Body, props.text)
 	if tooLarge != nil && !rocketmq.IsGroupTopic(req.Topic) {

@@ -21,6 +21,20 @@ func beginsTransaction(d *message.Draft, props *clientProps) bool {
 	return !rocketmq.IsGroupTopic(d.Topic)
 }
 
+// dropEndedTransaction makes a plain message of a committed one that a consumer sends on with its
+// properties, which no producer would commit again. Such a message has the id of its transaction and
+// the group of its first producer, whereas a client that begins a transaction names its own group.
+func (p *clientProps) dropEndedTransaction(req *brokerapi.SendRequest) {
+	if !p.transaction || rocketmq.IsGroupTopic(req.Topic) {
+		return
+	}
+	group := p.text.Lookup(message.PropProducerGroup)
+	if group != nil && string(group) != req.ProducerGroup && p.text.Lookup(rocketmq.PropTransactionID) != nil {
+		p.transaction = false
+		p.text = p.text.Without(nil, func(name []byte) bool { return string(name) == message.PropTransaction })
+	}
+}
+
 // divertToHalfTopic holds a message back until its transaction is committed.
 func (s *Service) divertToHalfTopic(p *pendingSend, call *brokerapi.Call, d *message.Draft, props *clientProps) error {
 	if err := s.deps.AdmitTransaction(call.Owner()); err != nil {

@@ -38,6 +38,7 @@ func (p *clientProps) scan(topic string, text message.Props) error {
 	*p = clientProps{text: text}
 	hasReserved := false
 	var refusal error
+	var startDeliverTime []byte
 	text.Each(func(name, value []byte) bool {
 		switch string(name) {
 		case message.PropUniqueKey:
@@ -61,6 +62,8 @@ func (p *clientProps) scan(topic string, text message.Props) error {
 			p.timer.DelayMs = value
 		case message.PropTimerDeliverMs:
 			p.timer.DeliverMs = value
+		case rocketmq.PropStartDeliverTime:
+			startDeliverTime = value
 		case message.PropTimerOutMs:
 			p.timer.Delivered = true
 		case rocketmq.PropTimerDeleteKey:
@@ -75,6 +78,11 @@ func (p *clientProps) scan(topic string, text message.Props) error {
 	})
 	if refusal != nil && !rocketmq.IsGroupTopic(topic) {
 		return refusal
+	}
+	if startDeliverTime != nil && p.timer.DeliverMs == nil && !rocketmq.IsGroupTopic(topic) {
+		if ms, err := strconv.ParseInt(string(startDeliverTime), 10, 64); err == nil && ms > 0 {
+			p.timer.DeliverMs = startDeliverTime
+		}
 	}
 	if hasReserved {
 		p.text = rocketmq.Send.Props(nil, text)
