@@ -1,11 +1,17 @@
 package offset
 
 import (
+	"maps"
+	"slices"
+	"strings"
+
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/consume/account"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/internal/storage/removal"
+	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/state"
@@ -25,7 +31,8 @@ type ResetRequest struct {
 }
 
 // Reset sets offsets and returns them by queue id. It blocks until they are confirmed. A queue's
-// reset stays pending until the group pulls from it, and commits are ignored in the meantime.
+// reset stays pending until the group pulls from it, and commits are ignored in the meantime. A reset
+// of all queues also skips the retries of popped messages that were stored before its time.
 func (s *Service) Reset(req ResetRequest) (map[int32]int64, error) {
 	term := s.Journal.Active()
 	if s.Meta.Group(req.Group) == nil && s.Meta.Topic(req.Topic) != nil {
@@ -35,19 +42,62 @@ func (s *Service) Reset(req ResetRequest) (map[int32]int64, error) {
 	if err != nil {
 		return nil, err
 	}
+	retries, err := s.retryTargets(req)
+	if err != nil {
+		return nil, err
+	}
 	err = s.Account.Commit(term, func(e *account.Entry) {
 		s.noteStarts(e, Key{Group: req.Group, Topic: req.Topic})
-		s.noteReset(e, &req, targets)
-		for id, offset := range targets {
-			k := Key{Group: req.Group, Topic: req.Topic, QueueID: id}
-			s.passByReset(e, k, offset)
-			s.move(e, k, offset)
+		s.addReset(e, req, req.Topic, targets)
+		for topic, targets := range retries {
+			s.addReset(e, req, topic, targets)
 		}
 	})
 	if err == nil && len(targets) > 0 {
 		s.recordReset("offsets reset", req.Group, req.Topic)
 	}
 	return targets, err
+}
+
+// addReset adds the changes by which a reset moves the offsets of one topic.
+func (s *Service) addReset(e *account.Entry, req ResetRequest, topic string, targets map[int32]int64) {
+	req.Topic = topic
+	s.noteReset(e, &req, targets)
+	for id, offset := range targets {
+		k := Key{Group: req.Group, Topic: topic, QueueID: id}
+		s.passByReset(e, k, offset)
+		s.move(e, k, offset)
+	}
+}
+
+// popRetryTopics returns the topics that hold the retries of a group's pops from a topic.
+func (s *Service) popRetryTopics(group, topic string) []string {
+	names := []string{receipt.RetryV1.Topic(group, topic), receipt.RetryV2.Topic(group, topic)}
+	return slices.DeleteFunc(names, func(name string) bool {
+		isOfAnotherGroup := s.Meta.Group(strings.TrimPrefix(name, message.RetryPrefix)) != nil
+		return s.Meta.Topic(name) == nil || isOfAnotherGroup
+	})
+}
+
+// retryTargets returns the offsets that a reset moves in popRetryTopics, by topic and queue id. They
+// move only forwards, because a replay brings the original messages again.
+func (s *Service) retryTargets(req ResetRequest) (map[string]map[int32]int64, error) {
+	all := map[string]map[int32]int64{}
+	if req.QueueID >= 0 { // The retries of all queues lie together.
+		return all, nil
+	}
+	for _, topic := range s.popRetryTopics(req.Group, req.Topic) {
+		req.Topic = topic
+		targets, err := s.resetTargets(req)
+		if err != nil {
+			return nil, err
+		}
+		maps.DeleteFunc(targets, func(id int32, offset int64) bool {
+			return offset <= max(0, s.resumeAt(Key{Group: req.Group, Topic: topic, QueueID: id}))
+		})
+		all[topic] = targets
+	}
+	return all, nil
 }
 
 // recordReset records that an order has replaced the offsets of a group in a topic.

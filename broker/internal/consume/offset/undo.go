@@ -171,6 +171,14 @@ func (s *Service) UndoReset(u adminext.Undo) (adminext.LastReset, error) {
 		return last, code.New(code.InvalidParameter,
 			"the reset is not undone: %d messages from the old offsets on have expired", last.Expired())
 	}
+	for _, topic := range s.popRetryTopics(u.Group, u.Topic) { // They come first, so that a failure can be repeated.
+		if s.resetNote(u.Group, topic).ID == u.ID {
+			retries := adminext.Undo{Group: u.Group, Topic: topic, ID: u.ID, AllowExpired: true}
+			if _, err := s.UndoReset(retries); err != nil {
+				return last, err
+			}
+		}
+	}
 	n := s.resetNote(u.Group, u.Topic)
 	n.Undone = true
 	err = s.Account.Commit(term, func(e *account.Entry) {
