@@ -72,7 +72,7 @@ def figures_match_what_was_sent(g: Monitored) -> None:
     g.start_clients()
     g.await_status(g.prometheus, "/-/ready", 200)
     g.clients("bad", 1)
-    g.expect(panel("Dead letters since the brokers started"), 1)
+    g.expect(panel("Open dead letters, of all topics"), 1)
     g.clients("good", SENT - 1)
     g.expect('sum(rocketmq_messages_in_total{topic="orders"})', SENT)
     g.expect('sum(rocketmq_messages_out_total{topic="orders"})', SENT)
