@@ -230,3 +230,9 @@ func TestAccessAllocatesNothing(t *testing.T) {
 		_ = nc.Close()
 	}
 }
+
+// A name server would otherwise take any caller for a super user.
+func TestBrokerWithoutUsersConfirmsNoSuperUser(t *testing.T) {
+	t.Parallel()
+	startBroker(t, nil).login("root").refused(code.CheckSuperUser, nil, nil, code.NoPermission, "super user")
+}

@@ -65,7 +65,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	h.Assignment = rpc.AssignmentHandlers{Adapter: adapter, Assigner: b.assigner}
 	h.ColdReads = rpc.ColdReadHandlers{ColdReads: b.coldReads, Config: config, UpdateConfig: b.updateConfig}
 
-	h.Clients = rpc.ClientHandlers{Adapter: adapter, LeaveBroadcast: b.popper.Leave}
+	h.Clients = rpc.ClientHandlers{Adapter: adapter, Forwarder: &b.server.Forwarder, LeaveBroadcast: b.popper.Leave}
 	h.Relay = rpc.RelayHandlers{Adapter: adapter, Config: config, Journal: b.journal, Meta: b.meta}
 	h.Topics = rpc.TopicHandlers{Meta: b.meta, Static: b.static, Expiry: b.expiry}
 	h.Users = rpc.UserHandlers{Access: b.access, Authenticate: b.server.Guard.Authenticate}

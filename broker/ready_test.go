@@ -33,6 +33,9 @@ func startTrio(t *testing.T, keys map[string]string) *trio {
 	for i, slot := range []**testBroker{&g.master, &g.follower, &g.other} {
 		b := startBroker(t, all)
 		*slot = b
+		if keys["authenticationEnabled"] == "true" {
+			b.client = b.login("root")
+		}
 		b.until("the replica is in sync", func() bool {
 			return len(b.ha.Assigned().SyncStateSet) == i+1 && b.isReady()
 		})

@@ -144,14 +144,22 @@ func TestReplicaLeavesResetsToTheMaster(t *testing.T) {
 			_, ok := g.replica.store.State.Reset("G", "T", 0)
 			return ok
 		})
+		if rc, _ := r.pull("G", "T", 0, 3); rc != code.PullOffsetMoved {
+			t.Errorf("the first pull gets %s", rc)
+		}
 		for range 2 {
 			if rc, list := r.pull("G", "T", 0, 3); rc != code.Success || len(list) != 1 {
 				t.Fatalf("the replica answers %s with %d messages, want the one from offset 3 on", rc, len(list))
 			}
 		}
-		if rc, _ := m.pull("G", "T", 0, 3); rc != code.PullOffsetMoved {
-			t.Errorf("the master answers %s", rc)
-		}
+		poll := pullRequest("G", "T", 0, 4)
+		poll.SysFlag, poll.SuspendTimeoutMillis = poll.SysFlag|pullSuspend, 60_000
+		time.Sleep(time.Second)
+		held := r.post(code.PullMessage, poll, nil)
+		time.Sleep(time.Second)
+		m.resetQueue(0, 0)
+		m.send("T", 0, "wakes the pull")
+		check.Equal(t, "a pull that was held before a reset", code.Response((<-held).Code), code.PullRetryImmediately)
 	})
 }
 

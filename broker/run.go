@@ -65,6 +65,9 @@ func (b *Broker) Run(ctx context.Context) error {
 	b.lite.Close()
 	if ctx.Err() != nil {
 		b.server.HandOff()
+		if b.ha.Replicated() && !errors.Is(context.Cause(ctx), ErrKilled) {
+			b.server.Drain()
+		}
 	}
 	err := serving.Stop()
 	b.client.Close()

@@ -98,10 +98,11 @@ func (c *Conn) readClock(ctx context.Context) (*clockReading, error) {
 }
 
 // Remaining returns the time until the request's Deadline, and whether it has one. The time is not
-// positive if the deadline has passed, is malformed, or was meant for another process.
+// positive if the deadline has passed, is malformed, or was meant for another process. A one-way
+// request has none, because its sender does not repeat it.
 func (r *Request) Remaining() (time.Duration, bool) {
 	text, ok := r.extBytes(rocketmq.DeadlineField)
-	if !ok {
+	if !ok || r.IsOneway() {
 		return 0, false
 	}
 	deadline, err := strconv.ParseInt(string(text), 10, 64)

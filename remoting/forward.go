@@ -45,13 +45,32 @@ func (cl *Client) Forward(ctx context.Context, addr string, r *Request, mark str
 
 // ForwardWith is Forward with another header, which must contain the field mark.
 func (cl *Client) ForwardWith(ctx context.Context, addr string, r *Request, mark string, h header.Appender) error {
+	if !r.IsOneway() {
+		return cl.ForwardAndWait(ctx, addr, r, mark, h)
+	}
+	c, err := cl.Conn(ctx, addr)
+	if err == nil {
+		err = c.Oneway(code.Request(r.Code), h, r.Body)
+	}
+	if err == nil {
+		r.state = replied
+	}
+	return err
+}
+
+// Acknowledge answers SUCCESS now, and makes r a one-way request that is still to be served.
+func (r *Request) Acknowledge() {
+	if !r.IsOneway() {
+		r.ticket().Reply(code.Success, "", nil, nil)
+		r.Flag |= flagOneway
+	}
+}
+
+// ForwardAndWait is ForwardWith, but asks for a reply to a one-way request too, and so can report
+// that it was not served.
+func (cl *Client) ForwardAndWait(ctx context.Context, addr string, r *Request, mark string, h header.Appender) error {
 	c, err := cl.Conn(ctx, addr)
 	if err != nil {
-		return err
-	}
-	if r.IsOneway() {
-		err := c.Oneway(code.Request(r.Code), h, r.Body)
-		r.state = replied
 		return err
 	}
 	reply, err := c.callBatched(ctx, code.Request(r.Code), h, r.Body, r.GiveTurn)

@@ -135,6 +135,11 @@ func (t *TLS) clientAddr(nc *net.TCPConn, h proxyproto.Header, member bool) net.
 	return nil
 }
 
+// RecordRefusal counts and logs a request that its handler refuses for lack of membership.
+func (t *TLS) RecordRefusal(r *Request) {
+	t.recordUnproven(code.Request(r.Code).String(), r.Conn.remote, true)
+}
+
 func (t *TLS) recordUnproven(action, from string, refused bool) {
 	total := t.cluster.unproven.Add(1)
 	next := t.cluster.nextWarning.Load()

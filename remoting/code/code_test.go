@@ -54,7 +54,7 @@ func TestCodesAreUpstreams(t *testing.T) {
 		GiveUpColdObject, TakeOverColdObjects, UpdateQuotas, ListQuotas, FindMessages, GetDeadLetters, MarkDeadLetters,
 		ExchangeDefinitions, GetReconciliation, ForgetBrokerGroup,
 		GetMissed, DismissMissed, GetHistory, GetLastReset, UndoReset,
-		ListDeletions, UndoDeletion, JoinCluster, GetReplicaTime,
+		ListDeletions, UndoDeletion, JoinCluster, GetReplicaTime, PrepareGroups, CheckSuperUser,
 		ListLightQueues, FetchDedupWindow,
 		SyncGroupSettings, GetReplicaSettings,
 		SetRetirement, GetRetirement, TakeHandover, LeaveCluster, RebalanceMasters, EmptyTopic, GetDiagnostics,

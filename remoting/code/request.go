@@ -224,6 +224,14 @@ const JoinCluster Request = 1937
 // GetReplicaTime is Castor's own request, by which the replicas of a broker group compare their clocks.
 const GetReplicaTime Request = 1938
 
+// PrepareGroups is Castor's own request, by which a replica has the master create the consumer groups
+// of a heartbeat. It has the header and the body of that heartbeat.
+const PrepareGroups Request = 1939
+
+// CheckSuperUser is Castor's own request, by which a name server or a controller asks a broker whether a
+// super user has signed a request. It has the header and the body of that request.
+const CheckSuperUser Request = 1954
+
 // Castor's own requests for `castor topic restore` and `castor consumer restore`.
 const (
 	ListDeletions Request = 1946
@@ -453,6 +461,8 @@ var requestNames = map[Request]string{
 	ListDeletions:                        "LIST_DELETIONS",
 	UndoDeletion:                         "UNDO_DELETION",
 	JoinCluster:                          "JOIN_CLUSTER",
+	PrepareGroups:                        "PREPARE_GROUPS",
+	CheckSuperUser:                       "CHECK_SUPER_USER",
 	GetReplicaTime:                       "GET_REPLICA_TIME",
 	CountUnackedPops:                     "COUNT_UNACKED_POPS",
 	GetBacklogs:                          "GET_BACKLOGS",

@@ -41,6 +41,8 @@ type Call struct {
 	MayCompute bool
 	// Uncalled marks the heartbeat of a consumer that has never asked its proxy for messages.
 	Uncalled bool
+	// MayForward lets a heartbeat return ErrNotMaster if the master must create one of its groups.
+	MayForward bool
 }
 
 // Owner returns to whom the call is accounted.

@@ -1,8 +1,11 @@
 package rpc
 
 import (
+	"context"
+	"errors"
 	"fmt"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -16,7 +19,8 @@ import (
 // ClientHandlers serves heartbeats and the queries for connected clients.
 type ClientHandlers struct {
 	*Adapter
-	Proxies *ProxyHandlers
+	Proxies   *ProxyHandlers
+	Forwarder *Forwarder
 	// LeaveBroadcast forgets a member of a broadcasting group.
 	LeaveBroadcast func(group, client string)
 }
@@ -25,11 +29,41 @@ type ClientHandlers struct {
 func (x *ClientHandlers) Heartbeat(r *remoting.Request, _ *header.HeartbeatRequest) error {
 	call := x.Call(r)
 	_, call.Uncalled = r.Ext(adminext.UncalledField)
+	if f := x.Forwarder; r.In(f.Lane) {
+		x.askForGroups(r)
+	} else {
+		call.MayForward = f.Journal.Active() == nil && f.HA.HearsMaster()
+	}
 	resend, err := x.Sessions.EncodedHeartbeat(call, r.Body)
-	if err != nil {
+	if call.MayForward && errors.Is(err, brokerapi.ErrNotMaster) {
+		return x.Forwarder.Lane.Redo()
+	} else if err != nil {
 		return x.Finish(r, err, nil)
 	}
 	return r.OK(&header.HeartbeatResponse{SupportV2: header.Some(true), SubChange: header.Some(resend)}, nil)
+}
+
+// askForGroups has the master create the consumer groups of a heartbeat. The heartbeat is served
+// even if that fails, and the consumer's next pull or heartbeat asks again.
+func (x *ClientHandlers) askForGroups(r *remoting.Request) {
+	role := x.Forwarder.HA.Role()
+	if role.IsMaster || role.MasterAddr == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(role.Context(), readForwardTimeout)
+	defer cancel()
+	if conn, err := x.Forwarder.Client.Conn(ctx, role.MasterAddr); err == nil {
+		_, _ = conn.Call(ctx, code.PrepareGroups, hop{request: r, client: x.clientAddr(r).String()}, r.Body)
+	}
+}
+
+// PrepareGroups serves PREPARE_GROUPS. It needs a lane.
+func (x *ClientHandlers) PrepareGroups(r *remoting.Request) error {
+	var d body.HeartbeatData
+	if err := decodeBody(r, &d); err != nil {
+		return err
+	}
+	return replyEmpty(r, x.Sessions.PrepareGroups(x.Call(r), &d))
 }
 
 // Unregister serves UNREGISTER_CLIENT.

@@ -47,6 +47,8 @@ type Forwarder struct {
 	BrokerName string
 	// Joining reports whether the local log is still behind the snapshot installed with it.
 	Joining func() bool
+
+	writes onewayWrites
 }
 
 // NewForwardLane returns the lane in which requests wait for a master.
@@ -112,10 +114,21 @@ func (f *Forwarder) LocalUnlessJoining(serve ServeFunc) ServeFunc {
 // LocalOr serves a request at once on the master, and otherwise runs fallback in the lane.
 func (f *Forwarder) LocalOr(serve, fallback ServeFunc) ServeFunc {
 	return func(r *remoting.Request) error {
+		if usesConsumerState(r) {
+			if r.In(f.Lane) {
+				r.AwaitTurn(forwardTimeout - r.Age())
+				defer f.writes.enter(r)()
+			} else if !r.OnLane() && f.writes.mayWait() && f.isMaster() && f.Busy() {
+				return f.Lane.Redo() // A new master serves the earlier requests first.
+			}
+		}
 		if err := f.serveAsMaster(r, serve); !errors.Is(err, brokerapi.ErrNotMaster) {
 			return err
 		}
 		if !r.In(f.Lane) {
+			if r.IsOneway() && usesConsumerState(r) {
+				f.writes.queuedAt.Store(new(time.Now()))
+			}
 			return f.Lane.Redo()
 		}
 		return fallback(r)
@@ -139,6 +152,9 @@ func (f *Forwarder) serveAsMaster(r *remoting.Request, serve ServeFunc) error {
 // if the master is unreachable, also by a detour, or has long been missing.
 func (f *Forwarder) forward(r *remoting.Request, serve ServeFunc, timeout time.Duration) error {
 	deadline := time.Now().Add(timeout - r.Age())
+	if r.IsOneway() && !usesConsumerState(r) { // A send may have waited for a quota, and its client has no timeout.
+		deadline = time.Now().Add(timeout)
+	}
 	r.AwaitTurn(time.Until(deadline))
 	_, forwarded := r.Ext(rocketmq.HopField)
 	if _, bound := r.Ext(rocketmq.EpochField); bound { // A proxy repeats it at the next master itself.
@@ -161,7 +177,7 @@ func (f *Forwarder) forward(r *remoting.Request, serve ServeFunc, timeout time.D
 		via := f.Readiness.Detour()
 		hasNextHop := hasMaster || via != ""
 		switch {
-		case forwarded && hasNextHop:
+		case forwarded && hasNextHop && !r.IsOneway():
 			return f.continueDetour(r, role, time.Until(deadline))
 		case via != "":
 			unreachable = false

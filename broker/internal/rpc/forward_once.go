@@ -51,36 +51,41 @@ type hop struct {
 	request interface {
 		EachExt(func(key, value []byte) bool)
 	}
-	client   string // It is the address from which the request came.
-	consumer string // It is the session.Registry.Name of that connection.
-	detour   bool   // The receiver may forward the request once more.
-	epoch    int32  // It is 0 unless the receiver is the elected master.
+	client   string        // It is the address from which the request came.
+	consumer string        // It is the session.Registry.Name of that connection.
+	detour   bool          // The receiver may forward the request once more.
+	oneway   bool          // The client waits for no reply.
+	holdFor  time.Duration // Unless it is 0, it limits how long the receiver holds a pull.
+	epoch    int32         // It is 0 unless the receiver is the elected master.
 	deadline remoting.Deadline
 }
 
 // AppendFields implements header.Appender.
 func (h hop) AppendFields(w *header.Writer) {
-	marked := false
 	consumer := h.consumer
 	h.request.EachExt(func(key, value []byte) bool {
 		switch string(key) {
-		case detourField, rocketmq.EpochField, rocketmq.DeadlineField: // They concern the previous hop.
+		case rocketmq.HopField, detourField, onewayField, holdField, rocketmq.EpochField, rocketmq.DeadlineField:
+			// Each hop states its own.
 		case rocketmq.ConsumerField:
 			consumer = cmp.Or(consumer, string(value))
 		default:
-			marked = marked || string(key) == rocketmq.HopField
 			w.Bytes(string(key), value)
 		}
 		return true
 	})
-	if !marked {
-		w.String(rocketmq.HopField, h.client)
-	}
+	w.String(rocketmq.HopField, h.client)
 	if consumer != "" {
 		w.String(rocketmq.ConsumerField, consumer)
 	}
 	if h.detour {
 		w.Bool(detourField, true)
+	}
+	if h.oneway {
+		w.Bool(onewayField, true)
+	}
+	if h.holdFor > 0 {
+		w.Int(holdField, h.holdFor.Milliseconds())
 	}
 	if h.epoch != 0 {
 		w.Int(rocketmq.EpochField, int64(h.epoch))
@@ -92,7 +97,7 @@ func (h hop) AppendFields(w *header.Writer) {
 // that copy is settled, which can be after ctx was cancelled, but not after its deadline.
 func (f *Forwarder) forwardOnce(ctx context.Context, addr string, r *remoting.Request, h hop) error {
 	h.request = r
-	h.client = r.Conn.RemoteAddr()
+	h.client = f.Adapter.clientAddr(r).String() // The receiver believes this replica, so a forged mark ends here.
 	h.consumer = f.Adapter.Sessions.Name(SessionOf(r.Conn))
 	limited := ctx
 	if remaining, ok := r.Remaining(); ok { // The previous hop relies on its own deadline.
@@ -101,13 +106,20 @@ func (f *Forwarder) forwardOnce(ctx context.Context, addr string, r *remoting.Re
 		defer cancel()
 	}
 	conn, err := f.Client.Conn(limited, addr)
-	if err == nil && !r.IsOneway() { // A one-way request is neither refused nor repeated.
+	if err == nil && !f.leavesToMaster(r) {
 		h.deadline, err = conn.Deadline(limited, minLifetime+r.Age())
 	}
 	if err != nil {
 		return err
 	}
-	err = f.Client.ForwardWith(ctx, addr, r, rocketmq.HopField, h)
+	// Apache's brokers and early releases observe no deadline. They leave some requests unanswered.
+	send := f.Client.ForwardWith
+	if !h.deadline.At.IsZero() {
+		send = f.Client.ForwardAndWait
+		h.oneway = isOnewayForClient(r)
+		h.holdFor = holdLimit(r)
+	}
+	err = send(ctx, addr, r, rocketmq.HopField, h)
 	if _, refused := errors.AsType[*code.Error](err); err == nil || refused || errors.Is(err, remoting.ErrPassedOn) {
 		return err
 	}

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"math"
 	"strconv"
 	"time"
 
@@ -17,9 +18,31 @@ const (
 	// The master cannot see the client's connection, so the replica asks
 	// again and again, and stops when the connection closes.
 	pollSlice = time.Second
+	// pullSlice limits how long the master holds a forwarded pull, which occupies a worker of the
+	// replica. The consumer then pulls again, and the replica usually holds that pull itself.
+	pullSlice = 100 * time.Millisecond
+	// holdField holds that limit, in milliseconds.
+	holdField = rocketmq.HopField + "Hold"
 	// maxForwardedPolls bounds the long polls that a replica is forwarding.
 	maxForwardedPolls = 40_000
 )
+
+// holdLimit returns pullSlice for a pull, and otherwise 0.
+func holdLimit(r *remoting.Request) time.Duration {
+	if rc := code.Request(r.Code); rc == code.PullMessage || rc == code.LitePullMessage {
+		return pullSlice
+	}
+	return 0
+}
+
+// holdTime returns how long a pull may wait for a message.
+func holdTime(r *remoting.Request, askedMs int64) time.Duration {
+	if text, limited := r.Ext(holdField); limited {
+		limitMs, _ := strconv.ParseInt(text, 10, 32) // A malformed limit allows no wait.
+		askedMs = min(askedMs, limitMs)
+	}
+	return time.Duration(min(max(askedMs, 0), math.MaxInt32)) * time.Millisecond
+}
 
 // MasterPoll is MasterOnly for a long poll, which must not occupy a worker of the forward lane.
 func (f *Forwarder) MasterPoll(serve ServeFunc) ServeFunc {

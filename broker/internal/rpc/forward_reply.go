@@ -22,9 +22,9 @@ func (f *Forwarder) offerToReplicas(r *remoting.Request) (taken bool, _ error) {
 		ctx, cancel := context.WithTimeout(context.Background(), forwardTimeout/time.Duration(len(replicas)+1))
 		err := f.forwardOnce(ctx, addr, r, hop{})
 		cancel()
-		if taken = taken || err == nil; taken && !r.IsOneway() { // A one-way request does not tell who took it.
-			break
+		if err == nil {
+			return true, nil
 		}
 	}
-	return taken, nil
+	return false, nil
 }

@@ -39,6 +39,7 @@ var (
 	subReceipt     = permission{Needs: auth.AckNeeds}
 	subReceipts    = permission{Needs: auth.BatchAckNeeds}
 	subHeartbeat   = permission{Needs: auth.HeartbeatNeeds, lasting: true}
+	subGroups      = permission{Needs: auth.HeartbeatNeeds}
 	subUnregister  = permission{Needs: auth.UnregisterNeeds}
 	subLite        = permission{Needs: auth.LiteSubscriptionNeeds, lasting: true}
 	subLocks       = permission{Needs: auth.LockNeeds}
@@ -101,6 +102,7 @@ var (
 	getUsers      = permission{role: managesUsers(auth.Get)}
 	updateUsers   = permission{role: managesUsers(auth.Update), audited: true}
 	superOnly     = permission{role: (*Guard).requireSuper}
+	signedBySuper = permission{role: (*Guard).requireSuperSignature}
 	superAudited  = permission{role: (*Guard).requireSuper, audited: true}
 	memberOrSuper = permission{role: (*Guard).requireMaster, peer: (*Guard).isMember}
 	peerOnly      = permission{role: (*Guard).requireServer, peer: (*Guard).isMember}

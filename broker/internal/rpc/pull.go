@@ -3,7 +3,6 @@ package rpc
 import (
 	"errors"
 	"hash/maphash"
-	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -94,7 +93,7 @@ func (x *PullHandlers) Pull(r *remoting.Request, h *header.PullMessageRequest) (
 		Commit:         commit,
 		CommitOffset:   h.CommitOffset,
 		Hold:           h.SysFlag&rocketmq.PullSuspend != 0,
-		HoldTimeout:    time.Duration(min(max(h.SuspendTimeoutMillis, 0), math.MaxInt32)) * time.Millisecond,
+		HoldTimeout:    holdTime(r, h.SuspendTimeoutMillis),
 		HasExpression:  h.SysFlag&rocketmq.PullSubscription != 0,
 		Expression:     h.Subscription,
 		ExpressionType: h.ExpressionType,

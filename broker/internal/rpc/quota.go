@@ -60,7 +60,8 @@ func (x *SendHandlers) chargeSend(
 	switch debt := c.meter.Charge(c.messages, c.bytes); {
 	case debt.Wait == 0:
 		return 0, false, nil
-	case r.IsOneway(): // Its producer would not learn of a refusal.
+	case isOnewayForClient(r): // Its producer would not learn of a refusal.
+		r.Acknowledge() // A replica that has forwarded it cannot wait for so long.
 		debt.CountDelay()
 		ok, redo := x.postpone(r, debt, debt.Wait, nil)
 		if !ok {

@@ -18,8 +18,15 @@ func managesUsers(action auth.Action) func(*Guard, auth.Caller) error {
 
 // requireSuper protects the requests that expose the whole store, which includes the passwords.
 func (g *Guard) requireSuper(caller auth.Caller) error {
-	unprotected := !g.Access.Enabled() && !g.Access.HasUsers()
-	if caller.IsSuper() || unprotected {
+	if !g.Access.Enabled() && !g.Access.HasUsers() {
+		return nil
+	}
+	return g.requireSuperSignature(caller)
+}
+
+// requireSuperSignature admits no caller on a broker without users.
+func (g *Guard) requireSuperSignature(caller auth.Caller) error {
+	if caller.IsSuper() {
 		return nil
 	}
 	return g.Access.Refuse(&caller, "this request needs the signature of a super user")

@@ -58,6 +58,7 @@ func (h *Handlers) clientRoutes() []route {
 
 		// Clients.
 		{code.HeartBeat, parsed, local, subHeartbeat, remoting.On(h.Clients.Heartbeat)},
+		{code.PrepareGroups, admin, masterOnly, subGroups, h.Clients.PrepareGroups},
 		{code.UnregisterClient, inline, local, subUnregister, remoting.On(h.Clients.Unregister)},
 		// Consumers that saw different member lists would claim the same queues.
 		{code.GetConsumerListByGroup, inline, masterUnlessAway, readProgress, remoting.On(h.Clients.ConsumerIDs)},
@@ -186,6 +187,7 @@ func (h *Handlers) adminRoutes() []route {
 		{code.AuthDeleteACL, control, masterOnly, updateUsers, remoting.On(h.Users.DeleteACL)},
 		{code.AuthGetACL, control, preferMaster, getUsers, remoting.On(h.Users.GetACL)},
 		{code.AuthListACL, control, preferMaster, getUsers, remoting.On(h.Users.ListACLs)},
+		{code.CheckSuperUser, inline, local, signedBySuper, h.Users.Confirm},
 		{code.ExplainACL, admin, local, getUsers, h.Users.Explain},
 
 		// Quotas.

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"context"
 	"net"
 	"slices"
 	"strconv"
@@ -38,7 +39,8 @@ type Server struct {
 	// Connections holds the connections of both ports.
 	Connections *limits.Conns
 
-	listeners []*remoting.Server // listenPort, then the fast port if it is enabled
+	listeners     []*remoting.Server // listenPort, then the fast port if it is enabled
+	stopListening context.CancelFunc
 }
 
 // Listen binds the client ports. Requests are not served before Start.
@@ -126,8 +128,22 @@ func (s *Server) Start(g *lifecycle.Group) {
 	s.Handlers.Deletions.serving = g.Context()
 	s.Forwarder.Lane.Run(g)
 	s.Adapter.Lanes.Run(g)
+	var listening context.Context
+	listening, s.stopListening = context.WithCancel(g.Context())
 	for _, l := range s.listeners {
-		g.Go("server "+l.Addr().String(), l.Run)
+		g.Go("server "+l.Addr().String(), func(context.Context) error { return l.Run(listening) })
+	}
+}
+
+// Drain closes the connections, and waits until the requests that were read have reached a master.
+// No client would repeat the one-way requests among them.
+func (s *Server) Drain() {
+	s.stopListening()
+	isReading := func(l *remoting.Server) bool { return len(l.Conns()) > 0 }
+	for end := time.Now().Add(forwardTimeout); time.Now().Before(end); time.Sleep(minForwardPause) {
+		if !slices.ContainsFunc(s.listeners, isReading) && !s.Forwarder.Busy() {
+			return
+		}
 	}
 }
 

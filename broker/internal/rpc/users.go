@@ -183,6 +183,9 @@ func describeRules(u *auth.User, resourceFilter string) *body.AclInfo {
 	excluded := func(e body.PolicyEntryInfo) bool { return !strings.Contains(e.Resource, resourceFilter) }
 	for _, p := range u.Policy.Info() {
 		p.Entries = slices.DeleteFunc(p.Entries, excluded)
+		for i, e := range p.Entries { // rocketmq-dashboard fails on a rule without this list.
+			p.Entries[i].SourceIps = append([]string{}, e.SourceIps...)
+		}
 		if len(p.Entries) > 0 {
 			acl.Policies = append(acl.Policies, p)
 		}
@@ -210,3 +213,6 @@ func (x *UserHandlers) subject(r *remoting.Request, subject string) (caller auth
 	caller, err = x.Authenticate(r)
 	return caller, name, err
 }
+
+// Confirm serves CHECK_SUPER_USER, whose permission is the whole check.
+func (*UserHandlers) Confirm(r *remoting.Request) error { return r.OK(nil, nil) }

@@ -82,13 +82,32 @@ func (c *Client) DeleteACL(ctx context.Context, addr string, h header.DeleteAclR
 // ACL returns the rules of a subject, or nil if it has none.
 func (c *Client) ACL(ctx context.Context, addr, subject string) (*body.AclInfo, error) {
 	req := request{Code: code.AuthGetACL, Header: &header.GetAclRequest{Subject: subject}}
-	return decodeOptional[body.AclInfo](c.Call(ctx, addr, req))
+	acl, err := decodeOptional[body.AclInfo](c.Call(ctx, addr, req))
+	if acl != nil {
+		dropEmptySources(*acl)
+	}
+	return acl, err
+}
+
+// dropEmptySources makes the rules of all brokers alike. Some send an empty list, and others none.
+func dropEmptySources(acls ...body.AclInfo) {
+	for _, acl := range acls {
+		for _, p := range acl.Policies {
+			for i, e := range p.Entries {
+				if len(e.SourceIps) == 0 {
+					p.Entries[i].SourceIps = nil
+				}
+			}
+		}
+	}
 }
 
 // ACLs lists the rules whose subjects and resources contain the filters.
 func (c *Client) ACLs(ctx context.Context, addr, subjectFilter, resourceFilter string) ([]body.AclInfo, error) {
 	h := &header.ListAclsRequest{SubjectFilter: subjectFilter, ResourceFilter: resourceFilter}
-	return readList[body.AclInfo](ctx, c, addr, request{Code: code.AuthListACL, Header: h})
+	acls, err := readList[body.AclInfo](ctx, c, addr, request{Code: code.AuthListACL, Header: h})
+	dropEmptySources(acls...)
+	return acls, err
 }
 
 // ExplainACL asks a Castor broker how it would decide a request.

@@ -88,6 +88,7 @@ var bareRequests = []code.Request{code.CheckClientConfig, code.GetAllProducerInf
 	code.ExchangeDefinitions, code.GetReconciliation, code.ForgetBrokerGroup,
 	code.SyncGroupSettings, code.GetReplicaSettings,
 	code.ListDeletions, code.UndoDeletion, code.JoinCluster, code.GetReplicaTime,
+	code.PrepareGroups, code.CheckSuperUser,
 	code.GetMissed, code.DismissMissed, code.GetHistory, code.GetLastReset, code.UndoReset,
 	code.GetSystemTopicListFromNS, code.GetUnitTopicList, code.GetHasUnitSubTopicList, code.GetHasUnitSubUnunitTopicList}
 

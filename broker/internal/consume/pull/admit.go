@@ -29,6 +29,9 @@ func (s *Service) admit(call *brokerapi.Call, req *brokerapi.PullRequest) (r rea
 	if err != nil {
 		return r, err
 	}
+	if s.Journal.Active() == nil && s.Meta.Group(req.Group) == nil && s.standsInForMaster() {
+		return r, brokerapi.ErrNotMaster // The master creates the group.
+	}
 	if err := delivery.CheckEnabled(group); err != nil {
 		return r, err
 	}

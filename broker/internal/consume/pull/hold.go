@@ -91,13 +91,13 @@ func (h *heldPull) completeEmpty(rc code.Response, remark string) {
 	}, nil)
 }
 
-// mustRepeat reports whether a plan would move the consumer on, although the group's members or the
-// topic may have changed since the pull was admitted.
+// mustRepeat reports whether a plan would move the consumer on, although the group's members, its
+// offset or the topic may have changed since the pull was admitted.
 func (h *heldPull) mustRepeat(plan *store.Plan) bool {
 	if plan.Next == h.offset {
 		return false
 	}
-	return h.outdated() || h.outlivedTopic()
+	return h.outdated() || h.outlivedTopic() || h.service.needsMaster(&h.read, plan)
 }
 
 // outdated reports whether the pull's share of the messages may have changed since it arrived.

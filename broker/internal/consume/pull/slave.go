@@ -30,15 +30,24 @@ func (s *Service) suggestBroker(r *read, buf *scratch) {
 	}
 }
 
-// needsMaster reports whether a replica that consumers use for long must pass a pull on. The master
-// may still have messages that the replica lacks, and only it can deliver a reset offset.
+// needsMaster reports whether a replica must pass a pull on. Only the master delivers a reset offset
+// and corrects one that is too high, and it may still have messages that the replica lacks.
 func (s *Service) needsMaster(r *read, plan *store.Plan) bool {
-	if !s.Config().ForwardsPulls() || s.Journal.Active() != nil {
+	if s.Journal.Active() != nil {
 		return false
 	}
-	if plan.Status == store.OffsetTooSmall {
+	if plan.Status == store.OffsetTooSmall && s.Config().ForwardsPulls() {
 		return true
 	}
 	_, reset := s.Tables.Reset(r.key.Group, r.key.Topic, r.key.QueueID)
-	return reset && s.HearsMaster()
+	moves := reset || responseCode(plan.Status, r.offset) == code.PullOffsetMoved
+	return moves && s.standsInForMaster()
+}
+
+// standsInForMaster reports whether consumers may take this replica for the master, which it can
+// reach. A slave without an address of its group sends them back to the master instead.
+func (s *Service) standsInForMaster() bool {
+	c := s.Config()
+	keepsConsumers := c.EnableControllerMode || c.GroupAddress != "" || c.NamedGroupAddresses != ""
+	return keepsConsumers && s.Journal.Active() == nil && s.HearsMaster()
 }

@@ -134,6 +134,15 @@ func isBusy(err error) bool {
 	return ok && refusal.Code == code.SystemBusy
 }
 
+// PrepareGroups creates the groups and retry topics of a heartbeat that another replica has received.
+func (r *Registry) PrepareGroups(call brokerapi.Call, d *body.HeartbeatData) (first error) {
+	for i := 0; i < min(len(d.ConsumerDataSet), MaxGroups) && call.Session.Alive(); i++ {
+		_, err := r.prepareGroup(&call, &d.ConsumerDataSet[i], d.WithoutSub)
+		first = cmp.Or(first, err)
+	}
+	return first
+}
+
 // prepareGroup creates the group and its retry topic, and reports whether the consumer may join.
 func (r *Registry) prepareGroup(call *brokerapi.Call, d *body.ConsumerData, withoutSub bool) (bool, error) {
 	if d.ConsumeType == body.ConsumeActively && r.deps.Config().RejectPullConsumerEnable {
@@ -146,6 +155,9 @@ func (r *Registry) prepareGroup(call *brokerapi.Call, d *body.ConsumerData, with
 	}
 	if err != nil {
 		return false, err
+	}
+	if call.MayForward && !r.deps.Meta.IsPrepared(group) {
+		return false, brokerapi.ErrNotMaster
 	}
 	return true, r.deps.Meta.EnsureRetryTopic(group, r.hasOrderedTopic(d, withoutSub), d.UnitMode, call.MayBlock)
 }

@@ -43,7 +43,7 @@ func (c *Catalog) Group(name string) *body.SubscriptionGroupConfig {
 
 // EnsureGroup returns a consumer group, creating it if the configuration allows that. Creation
 // yields brokerapi.ErrWouldBlock unless mayBlock is set. A replica returns the defaults without
-// storing them, because the consumer contacts the master too.
+// storing them, and its caller turns to the master.
 func (c *Catalog) EnsureGroup(name string, mayBlock bool) (*body.SubscriptionGroupConfig, error) {
 	if g := c.Group(name); g != nil {
 		return g, nil
@@ -74,6 +74,12 @@ func (c *Catalog) EnsureGroup(name string, mayBlock bool) (*body.SubscriptionGro
 		return nil, err
 	}
 	return cmp.Or(c.Group(name), defaults), nil
+}
+
+// IsPrepared reports whether a group from EnsureGroup is stored, with its retry topic.
+func (c *Catalog) IsPrepared(g *body.SubscriptionGroupConfig) bool {
+	lacksRetries := g.RetryQueueNums > 0 && c.Topic(message.RetryPrefix+g.GroupName) == nil
+	return c.Group(g.GroupName) != nil && !lacksRetries
 }
 
 // UpdateGroups creates or updates all of the groups, or none if one is invalid. Existing retry

@@ -91,7 +91,7 @@ func (c *Catalog) EnsureTopic(name string, queues int32, mayBlock bool) (*body.T
 }
 
 // EnsureRetryTopic creates or updates the retry topic of a group. The topic never shrinks, because
-// any queue may hold messages. A replica does nothing: the consumer contacts the master too.
+// any queue may hold messages. A replica does nothing.
 func (c *Catalog) EnsureRetryTopic(group *body.SubscriptionGroupConfig, ordered, unitMode, mayBlock bool) error {
 	name := message.RetryPrefix + group.GroupName
 	queues := group.RetryQueueNums
