@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/auth/superuser"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/netw"
@@ -65,6 +66,7 @@ type Server struct {
 	notify  *notifier
 	metrics *metrics
 	admin   *remoting.Lane
+	gate    *superuser.Gate
 	work    *lifecycle.Group // set by Run
 	wake    lifecycle.Signal // something has changed that the overseer must look at
 	probes  chan struct{}    // one token per knock
@@ -153,12 +155,13 @@ func (s *Server) assemble(self Member, peers []Member, port string, opts Options
 	if s.metrics, err = newMetrics(s, self, opts.Guest); err != nil {
 		return err
 	}
-	router := remoting.NewRouter(s.log, s.routes())
+	s.gate = s.newGate()
+	router := remoting.NewRouter(s.log, s.gate.Protect(s.routes()))
 	router.OnClose = s.disconnected
 	router.OnAnswer = s.metrics.answered
 	s.remote, err = remoting.NewServer(remoting.ServerConfig{
 		Addr: net.JoinHostPort(cfg.BindAddress, port), Mode: s.tls.Mode(), TLS: s.tls.Server,
-		Cluster: s.tls, Public: isPublic,
+		Cluster: s.tls, Public: s.admits,
 		IdleTimeout: time.Duration(cfg.ServerChannelMaxIdleTimeSeconds) * time.Second,
 		SendBuffer:  int(cfg.ServerSocketSndBufSize), ReceiveBuffer: int(cfg.ServerSocketRcvBufSize),
 		Loop: "std", // a few small requests: a poller's thread would be awake for longer than they take
@@ -196,6 +199,7 @@ func (s *Server) Run(ctx context.Context) error {
 	s.work, s.carrier.group = g, g
 	s.admin.Run(g)
 	s.forwards.Run(g)
+	s.gate.Lane.Run(g)
 	s.notify.run(g)
 	g.Go("certificates", s.tls.Run)
 	g.Go("remoting", s.remote.Run)

@@ -1,9 +1,17 @@
 package namesrv
 
-import "github.com/castor-mq/castor/remoting/code"
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/castor-mq/castor/internal/auth/superuser"
+	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/code"
+)
 
 // isPublic reports whether clients may send a request. Every other request, including any that is
-// added to the route table later, is reserved for members of the cluster.
+// added to the route table later, is reserved for members of the cluster, or passes the gate.
 func isPublic(c code.Request) bool {
 	switch c {
 	case code.GetRouteInfoByTopic, code.GetBrokerClusterInfo, code.GetBrokerMemberGroup,
@@ -11,6 +19,59 @@ func isPublic(c code.Request) bool {
 		code.GetAllTopicListFromNameserver, code.GetTopicsByCluster, code.GetSystemTopicListFromNS,
 		code.GetUnitTopicList, code.GetHasUnitSubTopicList, code.GetHasUnitSubUnunitTopicList:
 		return true
+	}
+	return false
+}
+
+func (s *Server) admits(c code.Request) bool { return isPublic(c) || s.gate.Decides(c) }
+
+// newGate returns the gate for the requests of Apache RocketMQ's tools. Run gives it its transport.
+func (s *Server) newGate() *superuser.Gate {
+	return &superuser.Gate{
+		Codes: []code.Request{
+			code.DeleteTopicInNamesrv, code.WipeWritePermOfBroker, code.AddWritePermOfBroker,
+			code.PutKVConfig, code.DeleteKVConfig, code.GetNamesrvConfig, code.UpdateNamesrvConfig,
+		},
+		TLS: s.tls, Brokers: s.brokerAddrs, IsDone: s.deletesNothing, Lane: superuser.NewLane(),
+	}
+}
+
+func (s *Server) brokerAddrs() (addrs []string) {
+	for _, b := range s.view.world.Load().brokers {
+		addrs = slices.AppendSeq(addrs, maps.Values(b.BrokerAddrs))
+	}
+	slices.Sort(addrs)
+	return slices.Compact(addrs)
+}
+
+// deletesNothing reports whether r deletes a topic that no broker of its cluster registers. A tool
+// deletes the topic at the brokers just before, so this waits briefly for their registrations.
+func (s *Server) deletesNothing(r *remoting.Request) bool {
+	const patience, pause = time.Second, 20 * time.Millisecond
+	topic, _ := r.Ext("topic")
+	cluster, _ := r.Ext("clusterName")
+	if code.Request(r.Code) != code.DeleteTopicInNamesrv || topic == "" {
+		return false
+	}
+	for s.isRouted(topic, cluster) {
+		if r.Age() > patience {
+			return false
+		}
+		time.Sleep(pause)
+	}
+	return true
+}
+
+// isRouted reports whether a topic has queues in a cluster, or in any if that is empty.
+func (s *Server) isRouted(topic, cluster string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if t := s.table.topics[topic]; t != nil {
+		for _, q := range t.Queues {
+			if cluster == "" || s.table.groups[q.BrokerName].cluster == cluster {
+				return true
+			}
+		}
 	}
 	return false
 }

@@ -14,6 +14,9 @@ const maxAuditedBytes = 512
 
 // audit logs an administrative change with its caller. The logger audit writes at any log level.
 func (s *Server) audit(r *remoting.Request, what string, fields ...zap.Field) {
+	if r.User != "" {
+		fields = append(fields, zap.String("user", r.User))
+	}
 	s.log.Named("audit").Info(what, append(fields, zap.String("client", r.Conn.RemoteAddr()))...)
 }
 

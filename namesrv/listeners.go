@@ -36,14 +36,14 @@ func (s *Server) listen(cfg *conf.Namesrv, further []named.Addr) error {
 	connections := limits.NewConns(remoting.DefaultMaxConns(), refusals)
 	for i, a := range append([]named.Addr{{Addr: ":" + strconv.Itoa(int(cfg.ListenPort))}}, further...) {
 		l := &listener{Server: s, index: i, name: a.Name}
-		router := remoting.NewRouter(s.log, l.routes())
+		router := remoting.NewRouter(s.log, s.gate.Protect(l.routes()))
 		router.OnClose = s.disconnected
 		router.Refusals = refusals
 		host, port, err := net.SplitHostPort(a.Addr)
 		if err == nil {
 			l.remote, err = remoting.NewServer(remoting.ServerConfig{
 				Addr: net.JoinHostPort(cmp.Or(host, cfg.BindAddress), port), Mode: s.tls.Mode(), TLS: s.tls.Server,
-				Cluster: s.tls, Public: isPublic, Connections: connections,
+				Cluster: s.tls, Public: s.admits, Connections: connections,
 				SendBuffer: int(cfg.ServerSocketSndBufSize), ReceiveBuffer: int(cfg.ServerSocketRcvBufSize),
 				IdleTimeout: time.Duration(cfg.ServerChannelMaxIdleTimeSeconds) * time.Second,
 			}, router, s.log)

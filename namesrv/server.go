@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/auth/superuser"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/netw"
@@ -76,6 +77,7 @@ type Server struct {
 	wake     lifecycle.Signal // closed is not empty
 	notices  chan Notice
 	tls      *remoting.TLS
+	gate     *superuser.Gate
 }
 
 // New reads the key-value configuration and binds the port. Nothing is served before Run.
@@ -117,6 +119,7 @@ func New(cfg *conf.Namesrv, opts Options) (*Server, error) {
 		return nil, err
 	}
 	s.tls.UseNetwork(opts.Net)
+	s.gate = s.newGate()
 	s.publish(&Effects{Brokers: true})
 	if err := s.listen(cfg, further); err != nil {
 		return nil, err
@@ -136,7 +139,8 @@ func (s *Server) Run(ctx context.Context) error {
 	g := lifecycle.New(ctx)
 	client := s.tls.NewClient(nil)
 	defer client.Close()
-	for _, lane := range []*remoting.Lane{s.registrations, s.liveness, s.admin, s.warmup.lane} {
+	s.gate.Transport = client
+	for _, lane := range []*remoting.Lane{s.registrations, s.liveness, s.admin, s.warmup.lane, s.gate.Lane} {
 		lane.Run(g)
 	}
 	g.Go("certificates", s.tls.Run)

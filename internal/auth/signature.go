@@ -78,6 +78,9 @@ func (c Credentials) Sign(h header.Appender, body []byte) header.Appender {
 	return append(list, field{[]byte(signatureField), d.sign(body)})
 }
 
+// StatedUser returns the access key of a request, which it aliases. It does not check the signature.
+func StatedUser(c *remoting.Command) string { return Field(c, accessKeyField) }
+
 // SignOwn is Sign, but leaves a forwarded or signed request as it is, so that a server does not
 // lend its rights to a client. Pass it to remoting.Client.SignWith.
 func (c Credentials) SignOwn(h header.Appender, body []byte) header.Appender {
