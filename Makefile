@@ -10,18 +10,21 @@ BUILD := version=$$(scripts/version) && go build -buildvcs=false -ldflags "-X ma
 # These packages run clusters or processes with real timeouts, so their tests run one package at a time.
 SLOW  := ./castortest ./cmd/castor ./internal/admin/lag ./internal/cli/bench ./internal/cli/clustercmd \
   ./internal/cli/doctorcmd ./internal/console ./internal/mirror ./internal/server/container ./internal/server/daemon \
-  ./internal/server/dev/sandbox ./internal/server/watchdog ./internal/testkit/testcluster ./proxy ./tests/cluster/admin ./tests/cluster/robust
+  ./internal/server/dev/sandbox ./internal/server/watchdog ./proxy ./tests/cluster/admin ./tests/cluster/robust
 # These each link whole servers, and run them mostly in virtual time or on a stopped store.
 LARGE := ./broker ./broker/internal/kinds/static ./internal/admin/find ./internal/cli/applycmd ./internal/cli/groupcmd \
   ./internal/cli/storecmd ./tests/sim/clustersim/... ./tests/cluster/group ./tests/cluster/masterslave
 # These check the source and the manual.
 RULES := ./scripts/gen/... ./scripts/rules
 QUICK := $$(go list -e ./... | grep -vxF "$$(go list $(SLOW) $(LARGE) $(RULES) ./tests/cluster/upgrade)")
+# robust and upgrade-test run the two that this leaves out.
+CUT   := $$(grep -rlF --include='*_test.go' 'testing.Short()' . | xargs -n 1 dirname | sort -u | grep -v ^./tests/cluster/)
 # Property tests draw from SEED, so that a run can be repeated.
 DRAWS := RAPID_SEED=$(or $(SEED),1)
 # The compiler and the linker collect garbage only near 1 GiB, which saves them a tenth. The tests keep Go's defaults.
 # make lint runs go vet.
-TEST  := $(DRAWS) GOGC=off GOMEMLIMIT=1GiB go test -exec 'env -u GOGC -u GOMEMLIMIT' -short -vet=off -timeout 9m
+TEST  := $(DRAWS) GOGC=off GOMEMLIMIT=1GiB go test -exec 'env -u GOGC -u GOMEMLIMIT' -tags invariants -short -vet=off \
+  -timeout 9m
 RACE  := $(DRAWS) CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 $$GORACE" go test -short -race -vet=off -timeout 30m
 # The gate runs these under the race detector: the paths of a send, of a pull, of replication and of pins.
 RACY  := ./remoting ./store/commitlog ./broker/internal/journal ./broker/internal/produce \
@@ -57,26 +60,36 @@ image: ## the container image castor (IMAGE=name:tag); needs docker
 clean: ## remove what was built
 	rm -rf $(BIN) out dist
 
-help: ## this list
+FIRST := build dev test check slow-test lint generate sim-short interop-short search bench help-all
+help: ## the targets that a contributor needs first
+	@for target in $(FIRST); do $(MAKE) -s help-all | grep "^  $$target "; done
+
+help-all: ## all targets
 	@awk -F ':.*## ' '/^##@/ { print "\n" substr($$0, 5) } /^[a-z-]+:.*## / { printf "  %-16s%s\n", $$1, $$2 }' Makefile
 
 ##@ Tests and checks of the code
 
 # A change to the store would otherwise have nearly every package analyzed again. The gate lints them all.
 check: export LINT_SINCE ?= HEAD~1
-check: build test verify ## what to run before a commit; `.ci/install linters` installs its tools
+check: build test broker-test verify ## what to run before a commit; `.ci/install linters` installs its tools
 
 search: ## look for faults with fresh seeds and long runs (PARTS=stages of .ci/search; SEED=n repeats a run)
 	.ci/search $(PARTS)
 
-test: ## the quick tests, which need Go alone (PKGS selects packages)
+test: ## single packages and one failover, with invariants; needs Go alone (PKGS selects packages)
 	$(TEST) -p $$(($$(getconf _NPROCESSORS_ONLN) + 2)) $(if $(filter ./...,$(PKGS)),$(QUICK),$(PKGS))
+
+broker-test: ## the part of slow-test that runs whole brokers
+	$(TEST) ./broker
+
+full-test: ## the packages whose tests -short cuts down, with all their seeds and sizes
+	$(TEST) -short=false -timeout 60m -p 1 $(CUT)
 
 slow-test: ## whole brokers and clusters with their tools, and the recipes of the manual; needs Go alone
 	$(TEST) $(LARGE)
 	$(TEST) -p 1 $(SLOW)
 
-race: ## the tests of both under the race detector
+race: ## test and slow-test under the race detector
 	$(RACE) $(PKGS)
 
 race-short: ## a fixed part of those
@@ -94,7 +107,7 @@ sizes-test: ## the sizes of stores that depend on the machine's speed; needs an 
 fuzz: ## every fuzz target for a few seconds
 	scripts/fuzz
 
-verify: lint api ## both of the following, the generated files, and the rules of the code and the manual
+verify: lint api ## lint, api, the generated files, and the rules of the code and the manual
 	$(TEST) $(RULES)
 
 lint: ## formatting, layers, and the linters of Go, Python and the workflows
