@@ -139,6 +139,9 @@ func installationCommands() []cli.Command {
 		{Name: "chaos-broker", Run: underChaos("broker")},
 		{Name: "chaos-container", Run: underChaos(daemon.ContainerKind)},
 		{Name: "chaos-controller", Run: underChaos("controller")},
+		{Name: "chaos-server", Run: func(ctx context.Context, args []string) error {
+			return daemon.RunHostWith(ctx, "chaos-broker", args)
+		}},
 		{Name: portkeeper.Command, Run: func(context.Context, []string) error { return portkeeper.Main() }},
 		{Name: "watchdog", Run: func(_ context.Context, args []string) error { return watchdog.Main(args) }},
 	}
@@ -147,6 +150,7 @@ func installationCommands() []cli.Command {
 // underChaos returns the command that runs a server on the disk and the clock that castor chaos controls.
 func underChaos(kind string) func(context.Context, []string) error {
 	return func(ctx context.Context, args []string) error {
+		daemon.UseHostProbes()
 		return daemon.Run(ctx, kind, chaos.Disk(vfs.OS{}), chaos.Clock(), args)
 	}
 }

@@ -78,10 +78,13 @@ var servers = map[string]serveFunc{
 // Command returns the command that runs a kind of server.
 func Command(kind string) func(context.Context, []string) error {
 	return func(ctx context.Context, args []string) error {
-		telemetry.Socket = os.Getenv(host.ProbeVariable)
+		UseHostProbes()
 		return service.Ended(Run(ctx, kind, vfs.OS{}, clock.Real{}, args))
 	}
 }
+
+// UseHostProbes makes a process that castor server has started serve its probes on that server's socket.
+func UseHostProbes() { telemetry.Socket = os.Getenv(host.ProbeVariable) }
 
 // Run runs a kind of server on the given file system and clock.
 func Run(ctx context.Context, kind string, fs vfs.FS, clk clock.Clock, args []string) error {

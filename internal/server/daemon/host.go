@@ -20,7 +20,10 @@ import (
 )
 
 // RunHost runs all parts of a host.
-func RunHost(ctx context.Context, args []string) (err error) {
+func RunHost(ctx context.Context, args []string) error { return RunHostWith(ctx, host.Broker, args) }
+
+// RunHostWith is RunHost with another subcommand for the broker, such as one whose clock a test can step.
+func RunHostWith(ctx context.Context, brokerCommand string, args []string) (err error) {
 	defer func() { err = service.Ended(err) }()
 	fs := flag.NewFlagSet("castor server", flag.ContinueOnError)
 	path := fs.String("c", "", "the host's `file`; without it, a single server listens on loopback")
@@ -65,7 +68,7 @@ func RunHost(ctx context.Context, args []string) (err error) {
 	log.Info(version.Line(), zap.String("host", file.Host), zap.Strings("hosts", file.Hosts))
 	return host.Run(ctx, file, host.Options{
 		Program: program, LogFlags: []string{"-log-level=" + *level, "-log-json=" + strconv.FormatBool(*asJSON)},
-		Log: log.Named("server"), Announce: log.Announce,
+		Log: log.Named("server"), Announce: log.Announce, BrokerCommand: brokerCommand,
 	})
 }
 

@@ -157,6 +157,9 @@ func (s *Server) execute(ctx context.Context, p *part, args []string, variable s
 // arguments writes the file of a part, and returns its command line.
 func (s *Server) arguments(name string) ([]string, error) {
 	args := []string{name}
+	if name == Broker {
+		args[0] = cmp.Or(s.opts.BrokerCommand, name)
+	}
 	hosts := s.knownHosts()
 	if name == Console {
 		flags := s.file.keys(Console, hosts)

@@ -38,6 +38,8 @@ type Options struct {
 	Log      *zap.Logger
 	// Announce prints the line that says that the host is ready.
 	Announce func(line string)
+	// BrokerCommand is the subcommand that runs the broker, if that is not "broker".
+	BrokerCommand string
 }
 
 // Server runs the parts of a host.
