@@ -471,7 +471,7 @@ func TestSettings(t *testing.T) {
 	})
 }
 
-func TestMqadminRefusesASettingThatNobodyKnows(t *testing.T) {
+func TestMqadminWarnsOfASettingThatNobodyKnows(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		s := start(t, testcluster.Options{Controllers: 1, Brokers: 1})
 		s.mqadmin("updateSubGroup -c DefaultCluster -g shop")
@@ -479,14 +479,16 @@ func TestMqadminRefusesASettingThatNobodyKnows(t *testing.T) {
 			"updateBrokerConfig -c DefaultCluster -k retention -v 30":         `did you mean "fileReservedTime"`,
 			"updateNamesrvConfig -k nonsense -v 30":                           `no setting "nonsense"`,
 			"updateControllerConfig -k nonsense -v 30 -a " + s.Controllers[0]: `no setting "nonsense"`,
-			"consumerProgress -g shpo":                                        `does not exist (did you mean "shop"?)`,
 		} {
-			var out strings.Builder
-			exit := s.runMqadmin(line, &out, &out)
-			if exit != 1 || !strings.Contains(out.String(), want) || strings.Contains(out.String(), "success") {
-				t.Errorf("%s: exit code %d: %s", line, exit, &out)
+			var out, errs strings.Builder
+			exit := s.runMqadmin(line, &out, &errs)
+			if exit != 0 || !strings.Contains(errs.String(), want) || !strings.Contains(out.String(), "success") {
+				t.Errorf("%s: exit code %d: %s%s", line, exit, &out, &errs)
 			}
 		}
+		var out strings.Builder
+		check.Equal(t, "for an unknown group", s.runMqadmin("consumerProgress -g shpo", &out, &out), 1)
+		check.Equal(t, out.String(), strings.Contains(out.String(), `does not exist (did you mean "shop"?)`), true)
 		// Scripts for Apache RocketMQ set its keys.
 		s.mqadmin("updateBrokerConfig -c DefaultCluster -k sendMessageThreadPoolNums -v 3")
 		s.mqadmin("updateBrokerConfig -c DefaultCluster -k orderMessageEnable -v true")

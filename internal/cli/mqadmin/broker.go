@@ -108,31 +108,27 @@ func updateBrokerConfig(t *tool) error {
 	}
 	return forEach(func(b adminclient.Broker) error {
 		remark, err := t.client.UpdateBrokerConfig(t.ctx, b.Addr, t.opts.text("k"), t.opts.text("v"))
-		if err == nil {
-			err = t.checkSetting(b.Addr, t.client.BrokerConfig)
-		}
 		if err != nil {
 			return err
 		}
+		t.warnOfUnknownSetting(b.Addr, t.client.BrokerConfig)
 		t.printf("update broker config success, %s\n", b.Addr)
 		t.printRemark(b.Addr, remark)
 		return nil
 	})
 }
 
-// checkSetting fails if nobody knows the key of -k, which a server has then ignored. The server may
-// be newer than this tool, so read asks for its settings.
-func (t *tool) checkSetting(addr string, read func(context.Context, string) (map[string]string, error)) error {
+// warnOfUnknownSetting warns if nobody knows the key of -k, which a server has then ignored. The
+// server may be newer than this tool, so read asks for its settings.
+func (t *tool) warnOfUnknownSetting(addr string, read func(context.Context, string) (map[string]string, error)) {
 	key := t.opts.text("k")
 	if cli.IsSetting(key) {
-		return nil
+		return
 	}
 	config, _ := read(t.ctx, addr) // Without them, only the tool's own list counts.
-	if _, listed := config[key]; listed {
-		return nil
+	if _, listed := config[key]; !listed {
+		t.warnf("%s has no setting %q%s", addr, key, cli.SettingHint(key, slices.Sorted(maps.Keys(config))))
 	}
-	return fmt.Errorf("nothing was changed: there is no setting %q%s",
-		key, cli.SettingHint(key, slices.Sorted(maps.Keys(config))))
 }
 
 // cleanup returns a command that sends a request without fields to each selected master.

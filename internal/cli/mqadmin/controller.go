@@ -110,9 +110,7 @@ func updateControllerConfig(t *tool) error {
 	err = adminclient.ForEach(controllers, func(addr string) error {
 		remark, err := t.client.UpdateControllerConfig(t.ctx, addr, key, value)
 		if err == nil {
-			err = t.checkSetting(addr, t.client.ControllerConfig)
-		}
-		if err == nil {
+			t.warnOfUnknownSetting(addr, t.client.ControllerConfig)
 			t.printRemark(addr, remark)
 		}
 		return err

@@ -57,9 +57,7 @@ func updateNamesrvConfig(t *tool) error {
 	err := t.client.ForEachNameServer(func(addr string) error {
 		remark, err := t.client.UpdateNameServerConfig(t.ctx, addr, key, value)
 		if err == nil {
-			err = t.checkSetting(addr, t.client.NameServerConfig)
-		}
-		if err == nil {
+			t.warnOfUnknownSetting(addr, t.client.NameServerConfig)
 			t.printRemark(addr, remark)
 		}
 		return err

@@ -184,13 +184,13 @@ func TestSizesTakeUnits(t *testing.T) {
 func TestParseTime(t *testing.T) {
 	now := time.UnixMilli(1234)
 	for s, want := range map[string]int64{"now": 1234, "0": 0, "-1": -1, "1795968413044": 1795968413044,
-		"2026-11-29#16:06:53:044": 1795968413044, "1": 1, "99999999999999": 99999999999999} {
+		"2026-11-29#16:06:53:044": 1795968413044, "1": 1, "15": 15, "99999999999999": 99999999999999} {
 		if got, err := parseTime(s, now, time.UTC); err != nil || got != want {
 			t.Errorf("%s: %d, %v, want %d", s, got, err, want)
 		}
 	}
 	for _, s := range []string{"", "x", "2026-11-29#16:06:53", "2026-11-29#16:06:53:1000", "2026-13-29#16:06:53:000",
-		":", "15", "9999999999", "20261129160653"} {
+		":", "20261129160653"} {
 		if got, err := parseTime(s, now, time.UTC); err == nil {
 			t.Errorf("%q is read as %d", s, got)
 		}

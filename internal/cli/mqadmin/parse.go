@@ -106,6 +106,10 @@ func (p *parser) setValue(value string) error {
 		return nil
 	}
 	p.given[o.key()] = value
+	if o.kind == kindTime && isDoubtfulTime(value) {
+		p.warnings = append(p.warnings,
+			fmt.Sprintf("option -%s: %s lies before all messages; Unix milliseconds have 13 digits", o.name(), value))
+	}
 	if o.kind == kindTags {
 		if _, err := cli.ParseTags(value); err != nil {
 			p.warnings = append(p.warnings, fmt.Sprintf("option -%s: %v", o.name(), err))

@@ -25,12 +25,19 @@ const (
 func parseTime(s string, now time.Time, zone *time.Location) (int64, error) {
 	ms, err := strconv.ParseInt(s, 10, 64)
 	nines := len(s) > len("9999999999999") && strings.Trim(s, "9") == ""
-	isStartOrEnd := ms == 0 || ms == 1 || ms == adminclient.Latest || ms == math.MaxInt64 || nines
+	isStartOrEnd := ms == 0 || ms == 1 || isDoubtfulTime(s) || ms == adminclient.Latest || ms == math.MaxInt64 || nines
 	if err == nil && isStartOrEnd {
 		return ms, nil
 	}
 	t, err := cli.ParseTime(s, now, zone, cli.Past)
 	return max(0, t.UnixMilli()), err // Brokers take a negative time for the end of a queue.
+}
+
+// isDoubtfulTime reports whether a number lies before all messages as Unix milliseconds, and was
+// probably meant otherwise. Such a time skips no message, so it only gets a warning.
+func isDoubtfulTime(s string) bool {
+	ms, err := strconv.ParseInt(s, 10, 64)
+	return err == nil && ms > 1 && time.UnixMilli(ms).UTC().Year() < 2000
 }
 
 // timeOption returns the value of a kindTime option. A date needs a known time zone.

@@ -40,12 +40,10 @@ func TestValuesThatMatchNothingAreNamed(t *testing.T) {
 		{group + `{"type":"EXPONENTAIL"}`, "neither EXPONENTIAL nor CUSTOMIZED"},
 		{"updateSubGroupList -b $BROKER -f $DIR/list.json", `the type "EXPONENTIAL "`},
 		{"updateSubGroupList -b $BROKER -f $DIR/export.json", `the type "EXP"`},
-		{"resetOffsetByTime -g G -t T -s 1798442097", "13 digits"},
 		{"resetOffsetByTime -g G -t T -s 20261228071457", "13 digits"},
-		{"resetOffsetByTime -g G -t T -s 202612280714", "13 digits"},
 		{"resetOffsetByTime -g G -t T -s -3600000", "not a time"},
-		{"queryMsgByKey -t T -k k -b 1798442097", "13 digits"},
-		{"queryMsgByUniqueKey -t T -i AB -e 1798442097", "13 digits"},
+		{"queryMsgByKey -t T -k k -b 20261228071457", "13 digits"},
+		{"queryMsgByUniqueKey -t T -i AB -e 20261228071457", "13 digits"},
 		{"queryMsgByKey -t T -k k -b -1h -e -2h", "ends before it begins"},
 		{"printMsg -t T -b -1h -e -2h", "ends before it begins"},
 	} {
@@ -59,6 +57,8 @@ func TestValuesThatMatchNothingAreNamed(t *testing.T) {
 	}
 	for _, w := range [][2]string{
 		{acl + "Topic:%RETRY%G", "those of Group:G apply"},
+		{"printMsg -t T -b 1798442097", "13 digits"},
+		{"printMsg -t T -b 202612280714", "13 digits"},
 		{"updateQuota -b $BROKER --messagesIn 5 -s User:ann,User:anne", `"User:anne" does not exist`},
 		{"updateQuota -b $BROKER --messagesIn 5 -s Topic:T,Topic:t", `"Topic:t" does not exist`},
 		{"updateQuota -b $BROKER --messagesOut 5 -s Group:G,Group:g", `"Group:g" does not exist`},
