@@ -173,6 +173,12 @@ func TestPasswords(t *testing.T) {
 	})
 }
 
+func TestTopicWithoutQueuesGetsANote(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		start(t, nil).apply("topics: {T: {queues: 0}}", "", "takes no message", applied)
+	})
+}
+
 func TestBadFileChangesNothing(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		f := start(t, nil)
@@ -187,7 +193,6 @@ func TestBadFileChangesNothing(t *testing.T) {
 		before := f.export()
 		for _, c := range []struct{ section, entry, want string }{
 			{"topics", "a b: {}", "illegal characters"},
-			{"topics", "T: {queues: 0}", "would take no message"},
 			{"topics", "TBW102: {}", "belongs to the brokers"},
 			{"topics", `"%RETRY%g": {}`, "belongs to the brokers"},
 			{"topics", "T: {attributes: {message.typ: FIFO}}", "message.type"},

@@ -101,8 +101,7 @@ func (p *plan) planTopic(at place, name string, t topic) {
 		p.refuse(at.in("placement"), "%s: the placement names no broker group", key)
 	}
 	if t.Queues != nil && *t.Queues == 0 && t.Placement == nil && p.isNew(name) {
-		p.refuse(at.in("queues"), "%s: with 0 queues, it would take no message; if that is meant, give "+
-			"readQueueNums and writeQueueNums", key)
+		p.remarks.add(nil, "%s has 0 queues, so it takes no message", key)
 	}
 	everywhere := t.Placement == nil && p.isNew(name)
 	for _, g := range p.groups {

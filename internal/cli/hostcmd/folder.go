@@ -172,8 +172,10 @@ func (c *clusterFiles) planSettings() (err error) {
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(c.file.Doubts...); err != nil {
-			return err
+		for _, doubt := range c.file.Doubts {
+			if !slices.Contains(c.warnings, doubt.Error()) {
+				c.warnings = append(c.warnings, doubt.Error())
+			}
 		}
 	}
 	return nil

@@ -255,13 +255,17 @@ func TestHostsKeepDifferentPriorities(t *testing.T) {
 	}
 }
 
-func TestInitRefusesWhatWouldBeMisread(t *testing.T) {
-	f := newFolder(t)
-	f.refuses("a b c -set brokerIP1=a", "the server derives")
-	f.refuses("a -set namesrvAddr=old:9876", "the server derives")
-	f.refuses(`a -set brokerClusterName="Shop"`, "quotes are part")
-	f.refuses("a b c -set addedHosts=d", "not one of hosts")
-	f.init("a -set fileReservedTime=7d")
+func TestInitWarnsOfWhatWouldBeMisread(t *testing.T) {
+	for line, want := range map[string]string{
+		"a b c -set brokerIP1=a":          "the server derives",
+		"a -set namesrvAddr=old:9876":     "the server derives",
+		`a -set brokerClusterName="Shop"`: "quotes are part",
+		"a b c -set addedHosts=d":         "not one of hosts",
+	} {
+		f := newFolder(t)
+		f.has(f.init(line), want)
+	}
+	check.Equal(t, "warnings", strings.Count(newFolder(t).init("a -set fileReservedTime=7d"), "Warning"), 0)
 }
 
 func (f folder) write(name, text string) {

@@ -30,6 +30,7 @@ func RunHostWith(ctx context.Context, brokerCommand string, args []string) (err 
 	cli.Long(fs, "c", "config")
 	inContainer := fs.Bool("container", false, "in place of a file: serve the published ports of a container")
 	check := fs.Bool("check", false, "check the file and exit")
+	strict := fs.Bool("strict", false, "fail for a value that is probably misread, or that the server derives")
 	level := fs.String("log-level", "info", "debug, info, warn or error")
 	asJSON := fs.Bool("log-json", false, "write the log as JSON")
 	if err := cli.Parse(fs, args); err != nil {
@@ -46,11 +47,14 @@ func RunHostWith(ctx context.Context, brokerCommand string, args []string) (err 
 	for _, warning := range file.Warnings {
 		log.Warn(warning)
 	}
-	if *check {
-		return errors.Join(append(file.Doubts, file.CheckCredentials())...)
+	if *strict && len(file.Doubts) > 0 {
+		return errors.Join(file.Doubts...)
 	}
 	for _, doubt := range file.Doubts {
 		log.Warn(doubt.Error())
+	}
+	if *check {
+		return file.CheckCredentials()
 	}
 	// An upgrade replaces the binary. A part that restarts afterwards must still be of this release.
 	program := "/proc/self/exe"

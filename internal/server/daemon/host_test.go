@@ -10,12 +10,12 @@ import (
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
-func TestCheckRefusesAFileThatWouldBeMisread(t *testing.T) {
+func TestOnlyAStrictCheckRefusesAFileThatWouldBeMisread(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "castor.conf")
 	check.NoError(t, os.WriteFile(path, []byte("dataDir=data\nbrokerClusterName=Shop  # production\n"), 0o600))
-	if got := fmt.Sprint(RunHost(t.Context(), []string{"-check", "-c", path})); !strings.Contains(got, path+":2: ") {
-		t.Error(got)
-	}
+	check.NoError(t, RunHost(t.Context(), []string{"-check", "-c", path}))
+	got := fmt.Sprint(RunHost(t.Context(), []string{"-check", "-strict", "-c", path}))
+	check.Equal(t, got, strings.Contains(got, path+":2: "), true)
 }
 
 func TestAContainerTakesNoFile(t *testing.T) {

@@ -62,7 +62,7 @@ type File struct {
 	MetricsHost    string
 	MetricsPort    int
 	Warnings       []string
-	// Doubts are about settings that look unintended. A check refuses them, but a server only warns, because an
+	// Doubts are about settings that look unintended. They are warnings unless -strict is given, because an
 	// earlier release has run with them.
 	Doubts []error
 
