@@ -163,7 +163,10 @@ groups:
           description: "Add space. The broker's log says why the named service keeps the oldest segment."
 
       - alert: CastorMessageGivenUp
-        expr: rocketmq_go_given_up_messages > 0
+        expr: >-
+          rocketmq_go_given_up_messages > 0
+          or increase(rocketmq_go_log_records_lost_total[1h]) > 0
+          unless on (job, instance) last_over_time(rocketmq_go_given_up_messages[1h])
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has given up a message whose record is damaged. Its log names the offset."
@@ -290,7 +293,11 @@ groups:
   - name: castor-consumers
     rules:
       - alert: CastorConsumerLagging
-        expr: max by (cluster, consumer_group, topic) (rocketmq_go_consumer_overdue_seconds) > 600
+        expr: >-
+          max by (cluster, consumer_group, topic) (rocketmq_go_consumer_overdue_seconds) > 600
+          or max by (cluster, consumer_group, topic) (
+          rocketmq_consumer_lag_latency_milliseconds{is_system="false"}
+          unless on (job, instance) rocketmq_go_clock_skew_seconds) / 1000 > 600
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -326,11 +333,14 @@ groups:
           description: "Raise the topic's read queues with mqadmin updateTopic until they are consumed."
 
       - alert: CastorSubscriptionsDiffer
-        expr: max by (cluster, consumer_group, topic, client_ids) (rocketmq_go_consumer_narrower_members) > 0
+        expr: >-
+          max by (cluster, consumer_group, topic, client_ids) (rocketmq_go_consumer_narrower_members) > 0
+          or max by (cluster, consumer_group) (
+          rocketmq_go_consumer_subscriptions unless on (job, instance) rocketmq_go_clock_skew_seconds) > 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Members of {{ $labels.consumer_group }} filter {{ $labels.topic }} differently, so these get nothing or skip messages: {{ $labels.client_ids }}."
+          summary: "Members of {{ $labels.consumer_group }} filter {{ or $labels.topic `topics` }} differently{{ with $labels.client_ids }}, so these get nothing or skip messages: {{ . }}{{ end }}."
           description: "Give all members one filter, or each application its own group. The group's attribute member.protection=false gives every member queues, as on Apache RocketMQ."
 
       - alert: CastorClientIDShared
@@ -361,9 +371,17 @@ groups:
           summary: "The filter of {{ $labels.consumer_group }} cannot be evaluated for messages of {{ $labels.topic }}."
           description: "Run castor find for such a message, which shows the value that is no number. Correct the producer or the filter."
 
-      # The wait lets a worker find the topic that the first dead letter creates.
+      # The wait lets a worker find the topic that the first dead letter creates. A consumer group has one
+      # count, and an alert for each topic whose messages it has given up, as far as the brokers remember.
       - alert: CastorDeadLetters
-        expr: sum by (cluster, consumer_group) (rocketmq_go_open_dead_letters) > 0
+        expr: >-
+          (sum by (cluster, consumer_group) (rocketmq_go_open_dead_letters) > 0)
+          * on (cluster, consumer_group) group_right
+          group by (cluster, consumer_group, topic) (last_over_time(rocketmq_send_to_dlq_messages_total[1d]))
+          or on (cluster, consumer_group) sum by (cluster, consumer_group) (rocketmq_go_open_dead_letters) > 0
+          or sum by (cluster, consumer_group, topic) (
+          increase(rocketmq_send_to_dlq_messages_total[10m]) > 0
+          unless on (cluster, consumer_group) last_over_time(rocketmq_go_open_dead_letters[1h]))
         for: 2m
         labels: {severity: warning}
         annotations:

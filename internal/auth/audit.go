@@ -22,6 +22,8 @@ const (
 // signature.
 type Audit struct {
 	Unauthenticated, Unauthorized atomic.Int64
+	// deniedProbes are left out of Unauthorized, because the status tries a probe for any user.
+	deniedProbes atomic.Int64
 
 	log   *zap.Logger
 	clock clock.Clock

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/probe"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 )
@@ -35,7 +36,12 @@ func (c *Checker) Authorize(caller *Caller, res Resource, actions Action) error 
 		return nil
 	}
 	reason, details := caller.denial(res, actions)
-	return c.fail(&c.Audit.Unauthorized, caller, reason, details...)
+	counter := &c.Audit.Unauthorized
+	isProbe := res == Topic(probe.Topic) || res == Group(probe.Group)
+	if isProbe && caller.Verified && actions&^(Pub|Sub) == 0 {
+		counter = &c.Audit.deniedProbes
+	}
+	return c.fail(counter, caller, reason, details...)
 }
 
 // AuthorizeReply checks a reply to a request message. It is allowed for a consumer of the request's

@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/rocketmq/probe"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -186,6 +187,16 @@ func TestAuthorization(t *testing.T) {
 		expectError(t, f.AuthorizeSigned(&caller, Topic(c.topic), Pub), c.signed)
 		check.Equal(t, "super", caller.IsSuper(), c.name == "root" && c.password == "pw")
 	}
+}
+
+func TestDeniedProbeIsLoggedButNotCounted(t *testing.T) {
+	f := newFixture(t, both)
+	expectError(t, f.Authorize(f.caller("app"), Topic(probe.Topic), Pub), "no matched policies")
+	expectError(t, f.Authorize(f.caller("app"), Group(probe.Group), Sub), "no matched policies")
+	check.Equal(t, "logged", f.logs.FilterMessage("request refused").Len(), 2)
+	check.Equal(t, "counted", f.Audit.Unauthorized.Load(), 0)
+	expectError(t, f.Authorize(f.caller("app"), Topic(probe.Topic), Delete), "no matched policies")
+	check.Equal(t, "counted for another action", f.Audit.Unauthorized.Load(), 1)
 }
 
 func TestExplain(t *testing.T) {

@@ -1,7 +1,9 @@
 package status
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"math"
 	"slices"
@@ -28,6 +30,8 @@ type Alert struct {
 	// Effects holds further alerts that have the same cause, and MoreEffects counts those that are left out.
 	Effects     []Alert `json:"effects,omitempty"`
 	MoreEffects int     `json:"moreEffects,omitempty"`
+
+	listedArgs []string // They replace Args in Status.Alerts.
 }
 
 // report adds the alerts to a status, each by itself and by their causes.
@@ -44,11 +48,30 @@ func (f *findings) report(st *Status) {
 	}
 	st.Alerts, st.MoreAlerts = f.describe(single)
 	st.Findings, st.MoreFindings = f.describe(f.byCause(conditions))
-	for _, a := range st.Alerts {
+	for _, c := range f.spared {
+		st.spared = append(st.spared, f.newAlert(c))
+	}
+	for i, a := range st.Alerts {
+		if a.listedArgs != nil {
+			st.Alerts[i].Args = append([]string{a.Subject}, a.listedArgs...)
+		}
 		if alertrule.Named(a.Name).Problem {
 			st.Problems = append(st.Problems, a.Summary)
 		}
 	}
+}
+
+// MarshalJSON also lists the replicas that are catching up among the alerts, because scripts wait
+// for an empty list before they restart the next replica.
+func (s *Status) MarshalJSON() ([]byte, error) {
+	type fields Status
+	all := fields(*s)
+	all.Alerts = append(slices.Clip(all.Alerts), s.spared...)
+	var text bytes.Buffer
+	encoder := json.NewEncoder(&text)
+	encoder.SetEscapeHTML(false) // The caller's encoder decides that.
+	err := encoder.Encode(all)
+	return text.Bytes(), err
 }
 
 // describe returns the first alerts of each name, the critical ones first, and counts the others.
@@ -139,6 +162,13 @@ func (f *findings) newAlert(c adminext.Condition) Alert {
 		} else {
 			values = append(values, text)
 		}
+	}
+	for _, arg := range rule.ListedArgs {
+		a.listedArgs = append(a.listedArgs, f.argText(arg, c))
+	}
+	if c.Detail == "" && rule.FormerFormat != "" {
+		rule.Format = rule.FormerFormat
+		values = []any{c.Subject, f.argText(alertrule.Count, c)}
 	}
 	if c.Offline {
 		rule.Format = rule.OfflineFormat

@@ -30,6 +30,7 @@ type findings struct {
 	causes     map[caseID][]caseID // By effect, beyond those of the rules.
 	unchecked  []Reason
 	catchingUp []string
+	spared     []adminext.Condition // What those replicas would raise otherwise.
 	// openDeadLetters has the sums by consumer group, which lack a master if it is not complete.
 	openDeadLetters     map[string]int64
 	deadLettersComplete bool
@@ -190,6 +191,9 @@ func (f *findings) findInGroup(name string, brokers []*brokerReport, master *bro
 		f.findInBroker(b, brokers, gains)
 		if gains {
 			f.catchingUp = append(f.catchingUp, b.Addr)
+			f.spared = append(f.spared, adminext.Condition{
+				Name: adminext.ReplicaOutOfSync, Subject: name, Detail: strconv.FormatInt(b.replica.BrokerID, 10),
+			})
 			continue
 		}
 		if q != nil && b.replica != nil && !slices.Contains(q.groups[name].InSyncReplicas, *b.replica) &&

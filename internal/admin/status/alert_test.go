@@ -238,7 +238,7 @@ var scenarios = []scenario{
 	fromMaster(adminext.MessagesMissed, "G", "T\nreset", 3, "G|3|T|reset", false),
 	fromMaster(adminext.MessagesExpiring, "G", "T", .809, "G|T|80%", false),
 	fromMaster(adminext.QueuesUnreadable, "G", "T", 3, "G|3|T", false),
-	fromMaster(adminext.SubscriptionsDiffer, "G", "T\nc1, c2", 2, "G|T|c1, c2", false),
+	fromMaster(adminext.SubscriptionsDiffer, "G", "T\nc1, c2", 2, "G|2|c1, c2|T", false),
 	fromMaster(adminext.ClientIDShared, "G", "a\nb\nh:1, h:2", 1, `G|"a\nb"|h:1, h:2`, false),
 	fromMaster(adminext.OrderIgnored, "G", "T", 1, "G|T", false),
 	fromMaster(adminext.FilterFails, "G", "T", 2, "G|2|T", false),
@@ -278,8 +278,7 @@ func TestEveryShippedRuleShowsInTheStatus(t *testing.T) {
 			t.Errorf("want %q, got %q, problems %q, unchecked %q", c.want, brief(s), s.Problems, s.Unchecked)
 		}
 		for _, a := range s.Alerts {
-			if seen[a.Name] = a; strings.Count(alertrule.Named(a.Name).Format, "%s") != len(a.Args) ||
-				a.Remedy.Text == "" {
+			if seen[a.Name] = a; strings.Contains(a.Summary.Text, "%!") || a.Remedy.Text == "" {
 				t.Errorf("%s: %s", a.Name, a.Summary)
 			}
 		}
@@ -401,10 +400,18 @@ func TestReplicaThatGainsIsNamedWithoutAnAlert(t *testing.T) {
 	s := w.status(t)
 	check.Equal(t, "alerts", brief(s), "")
 	check.Equal(t, "attention, and all is well", fmt.Sprint(s.NeedsAttention(), s.AllWell()), "false false")
-	check.Equal(t, "the JSON", strings.Contains(string(check.Must(json.Marshal(s))), `"catchingUp":["b3"]`), true)
+	var read Status
+	check.NoError(t, json.Unmarshal(check.Must(json.Marshal(s)), &read))
+	check.Equal(t, "the JSON", fmt.Sprint(read.CatchingUp, read.Findings, brief(&read)), "[b3] []ReplicaOutOfSync g|3")
 
 	w.down = []string{"b3"}
 	check.Equal(t, "after its end", brief(w.status(t)), "ProcessDown b3; ReplicaOutOfSync g|3")
+}
+
+func TestDifferingSubscriptionsOfABrokerThatNamesNoMembers(t *testing.T) {
+	w := newWatched()
+	w.says("b1", adminext.SubscriptionsDiffer, "G", "", 2)
+	check.Equal(t, "summary", w.status(t).Findings[0].Summary.Text, "The members of G have 2 different subscriptions.")
 }
 
 func TestEachReplicaIDIsListed(t *testing.T) {

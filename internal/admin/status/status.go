@@ -54,6 +54,7 @@ type Status struct {
 	// proxies.
 	Hosts []Host `json:"-"`
 
+	spared   []Alert  // Those for CatchingUp, which only the JSON has.
 	departed []string // The groups of the brokers that name servers have lost, and the members that none knows.
 }
 

@@ -235,7 +235,7 @@ func statusVerdict(s *status.Status) string {
 		verdict = "not healthy: " + strings.Join(parts, ", ")
 	case s.NeedsAttention():
 		verdict = "needs attention: " + strings.Join(parts, ", ")
-	case !s.AllWell():
+	case len(s.CatchingUp) > 0:
 		verdict = "no fault found: " + strings.Join(parts, ", ")
 	case s.ProbesOff:
 		verdict = "all is well; no probes were sent"

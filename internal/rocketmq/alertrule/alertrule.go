@@ -22,6 +22,9 @@ import (
 // ExemptMetric has a series for each consumer group that the rules with Exempts leave out.
 const ExemptMetric = "rocketmq_go_consumer_exempt"
 
+// onlyFormerBrokers leaves out the series of brokers from 0.5.0 on, which always have this metric.
+const onlyFormerBrokers = "unless on (job, instance) rocketmq_go_clock_skew_seconds"
+
 // MaxCatchUp is how long a replica that gains on its master's log raises no alert.
 const MaxCatchUp = 15 * time.Minute
 
@@ -42,6 +45,9 @@ type Rule struct {
 	// Comment precedes the rule in alerts.yml. Expr is in PromQL, with $gauge and $limit in place of those
 	// fields. Both may have several lines, whose indentation is ignored.
 	Comment, Expr string
+	// FormerExpr serves earlier releases, which lack the metric of Expr. In it, $former keeps only
+	// the series of brokers before 0.5.0.
+	FormerExpr string
 	// Gauge is set if the rule holds for each series of that metric of a broker that is above Limit.
 	Gauge string
 	Limit float64
@@ -63,6 +69,10 @@ type Rule struct {
 	// subject of the condition, and the others take Args.
 	Format string
 	Args   []Arg
+	// ListedArgs replaces Args in the list "alerts" of the JSON, whose readers rely on their positions.
+	ListedArgs []Arg
+	// FormerFormat takes the subject and the Count, for a broker before 0.5.0 that reports no detail.
+	FormerFormat string
 	// Problem means that the alert makes the status unhealthy. Critical alerts lack it if they are
 	// remembered events, are normal with fixed roles, or come with a problem that says more.
 	Problem bool
@@ -89,7 +99,12 @@ func (r Rule) PromQL() string {
 	if r.ExceptReason != "" {
 		gauge += "{reason!=" + strconv.Quote(r.ExceptReason) + "}"
 	}
-	expr := strings.NewReplacer("$gauge", gauge, "$limit", strconv.FormatFloat(r.Limit, 'f', -1, 64)).Replace(r.Expr)
+	expr := r.Expr
+	if r.FormerExpr != "" {
+		expr += "\nor " + r.FormerExpr
+	}
+	limit := strconv.FormatFloat(r.Limit, 'f', -1, 64)
+	expr = strings.NewReplacer("$gauge", gauge, "$limit", limit, "$former", onlyFormerBrokers).Replace(expr)
 	if r.Exempts {
 		expr += "\nunless on (cluster, consumer_group) " + ExemptMetric
 	}

@@ -11,8 +11,11 @@ var consumers = []Rule{
 		Name:     adminext.ConsumerLagging,
 		Severity: Warning,
 		Expr:     `max by (cluster, consumer_group, topic) (rocketmq_go_consumer_overdue_seconds) > $limit`,
-		Limit:    adminext.MaxLag.Seconds(),
-		For:      5 * time.Minute,
+		FormerExpr: `max by (cluster, consumer_group, topic) (
+			rocketmq_consumer_lag_latency_milliseconds{is_system="false"}
+			$former) / 1000 > $limit`,
+		Limit: adminext.MaxLag.Seconds(),
+		For:   5 * time.Minute,
 		Summary: "{{ $labels.consumer_group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}." +
 			"{{ if printf `rocketmq_go_consumer_overdue_seconds{consumer_group=%q, offline='true'}` " +
 			"$labels.consumer_group | query }} It is offline.{{ end }}",
@@ -82,13 +85,17 @@ var consumers = []Rule{
 		Name:     adminext.SubscriptionsDiffer,
 		Severity: Warning,
 		Expr:     `max by (cluster, consumer_group, topic, client_ids) ($gauge) > $limit`,
-		Gauge:    "rocketmq_go_consumer_narrower_members",
-		Named:    true,
-		For:      5 * time.Minute,
-		Summary: "Members of {{ $labels.consumer_group }} filter {{ $labels.topic }} differently, so these get " +
-			"nothing or skip messages: {{ $labels.client_ids }}.",
-		Format: "Members of %s filter %s differently, so these get nothing or skip messages that the others want: %s.",
-		Args:   []Arg{DetailHead, DetailTail},
+		FormerExpr: `max by (cluster, consumer_group) (
+			rocketmq_go_consumer_subscriptions $former) > 1`,
+		Gauge: "rocketmq_go_consumer_narrower_members",
+		Named: true,
+		For:   5 * time.Minute,
+		Summary: "Members of {{ $labels.consumer_group }} filter {{ or $labels.topic `topics` }} differently" +
+			"{{ with $labels.client_ids }}, so these get nothing or skip messages: {{ . }}{{ end }}.",
+		Format:       "Members of %s filter %s differently, so these get nothing or skip messages that the others want: %s.",
+		Args:         []Arg{DetailHead, DetailTail},
+		ListedArgs:   []Arg{Count, DetailTail, DetailHead},
+		FormerFormat: "The members of %s have %s different subscriptions.",
 		Meaning: "The [members](../develop/consumer-groups.md#members) of a consumer group filter one topic " +
 			"differently, so those named get nothing or skip messages.",
 		Remedy: "Give all members one filter, or each application its own group. The group's attribute " +
@@ -142,16 +149,25 @@ var consumers = []Rule{
 	{
 		Name:     adminext.DeadLetters,
 		Severity: Warning,
-		Comment:  "The wait lets a worker find the topic that the first dead letter creates.",
-		Expr:     `sum by (cluster, consumer_group) (rocketmq_go_open_dead_letters) > 0`,
-		For:      2 * time.Minute,
-		Summary:  "{{ $labels.consumer_group }} has {{ $value }} open dead letters.",
-		Format:   "%s has dead letters: %s are open, and %s came in the last 10 minutes.",
-		Args:     []Arg{OpenDeadLetters, Count},
-		Summed:   true,
-		Meaning:  "A consumer group has dead letters that were neither resent nor dismissed.",
-		Remedy:   "Repair the consumer. Then run mqadmin resendDeadLetters or mqadmin dismissDeadLetters.",
-		See:      []string{"find.md#dead-letters"},
+		Comment: `
+			The wait lets a worker find the topic that the first dead letter creates. A consumer group has one
+			count, and an alert for each topic whose messages it has given up, as far as the brokers remember.`,
+		Expr: `
+			(sum by (cluster, consumer_group) (rocketmq_go_open_dead_letters) > 0)
+			* on (cluster, consumer_group) group_right
+			group by (cluster, consumer_group, topic) (last_over_time(rocketmq_send_to_dlq_messages_total[1d]))
+			or on (cluster, consumer_group) sum by (cluster, consumer_group) (rocketmq_go_open_dead_letters) > 0`,
+		FormerExpr: `sum by (cluster, consumer_group, topic) (
+			increase(rocketmq_send_to_dlq_messages_total[10m]) > 0
+			unless on (cluster, consumer_group) last_over_time(rocketmq_go_open_dead_letters[1h]))`,
+		For:     2 * time.Minute,
+		Summary: "{{ $labels.consumer_group }} has {{ $value }} open dead letters.",
+		Format:  "%s has dead letters: %s are open, and %s came in the last 10 minutes.",
+		Args:    []Arg{OpenDeadLetters, Count},
+		Summed:  true,
+		Meaning: "A consumer group has dead letters that were neither resent nor dismissed.",
+		Remedy:  "Repair the consumer. Then run mqadmin resendDeadLetters or mqadmin dismissDeadLetters.",
+		See:     []string{"find.md#dead-letters"},
 	},
 	{
 		Name:     adminext.CompactedTopicFull,

@@ -58,10 +58,12 @@ var storage = []Rule{
 		Severity: Critical,
 		Expr:     `$gauge > $limit`,
 		Gauge:    "rocketmq_go_given_up_messages",
-		Summary:  "{{ $labels.instance }} has given up a message whose record is damaged. Its log names the offset.",
-		Format:   "%s has given up damaged messages: %s.",
-		Args:     []Arg{Count},
-		Meaning:  "A damaged message could not be repaired.",
+		FormerExpr: `increase(rocketmq_go_log_records_lost_total[1h]) > 0
+			unless on (job, instance) last_over_time($gauge[1h])`,
+		Summary: "{{ $labels.instance }} has given up a message whose record is damaged. Its log names the offset.",
+		Format:  "%s has given up damaged messages: %s.",
+		Args:    []Arg{Count},
+		Meaning: "A damaged message could not be repaired.",
 		Remedy: "Check the disk, and resend the messages that the broker's log names. Then run mqadmin " +
 			"dismissMissedMessages --all, which dismisses all missed messages.",
 		See: []string{"find.md#missed-messages"},

@@ -106,7 +106,7 @@ func TestDisabledReaderOfProbesIsNoFault(t *testing.T) {
 		c := toolOf(t, servers)
 		c.awaitStatus("", 0, "all is well")
 		c.must("updateSubGroup -c DefaultCluster --keep -s false -g "+probe.Group, "success")
-		c.awaitStatus("", 0, "not probed: the consumer group SELF_TEST_C_GROUP is disabled.*\nno fault found")
+		c.awaitStatus("", 0, "not probed: the consumer group SELF_TEST_C_GROUP is disabled.*\nall is well")
 	})
 }
 
@@ -309,8 +309,7 @@ func TestProbeNamesTheRightThatAUserLacks(t *testing.T) {
 	check.Equal(t, "the exit code of createUser, with "+errs, exit, 0)
 
 	grant("Cluster:DefaultCluster", "Get,List")
-	c.awaitStatus("", 0, "(?s)not probed: this user lacks Pub on Topic:SELF_TEST_TOPIC\n.*"+
-		"no fault found: 3 paths not probed\n$")
+	c.awaitStatus("", 0, "(?s)not probed: this user lacks Pub on Topic:SELF_TEST_TOPIC\n.*all is well\n$")
 	var s status.Status
 	check.NoError(t, json.Unmarshal([]byte(c.awaitStatus(" --json", 0, "")), &s))
 	check.Equal(t, "what scripts read", fmt.Sprint(s.Healthy, s.Groups[0].AcceptsSends, s.Alerts, s.Unchecked),

@@ -151,6 +151,11 @@ var cases = []struct {
 	},
 	{firing: values{"cold_store_backlog_bytes": 5}, wait: 15 * time.Minute, want: "ColdStorageBehind 5"},
 	{firing: values{"send_to_dlq_messages_total G T false": 2}, window: 10 * time.Minute, want: "DeadLetters G 2"},
+	{
+		quiet:  values{"consumer_subscriptions G": 3},
+		firing: values{"consumer_subscriptions G": 3, "consumer_narrower_members G T c": 1},
+		want:   "SubscriptionsDiffer G T c 3",
+	},
 	{firing: values{"metrics_dropped_series_total": 1}, window: 10 * time.Minute, want: "MetricsIncomplete 0"},
 }
 
@@ -249,6 +254,11 @@ func TestRulesMatchTheShippedOnes(t *testing.T) {
 		f.evaluate(own[i : i+1])
 		if own[i].Exempts { // The metric is read only if there is a condition.
 			f.asked[alertrule.ExemptMetric] = true
+		}
+		if own[i].FormerExpr != "" { // Only Prometheus meets other releases.
+			metrics = slices.DeleteFunc(metrics, func(name string) bool {
+				return !f.asked[name] && name != own[i].Gauge && !strings.Contains(own[i].Expr, name)
+			})
 		}
 		for j := range metrics {
 			metrics[j] = strings.TrimSuffix(metrics[j], "_bucket")

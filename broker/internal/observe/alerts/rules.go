@@ -20,7 +20,7 @@ type rule struct {
 	find finder
 }
 
-// findersOfNow holds the rules without a Gauge that need no memory.
+// findersOfNow holds the rules that need more than a Gauge, but no memory.
 var findersOfNow = map[string]finder{
 	adminext.GroupRefusesSends: func(v *view, _ alertrule.Rule) []condition {
 		acknowledging := v.series("rocketmq_go_acknowledging") // The tools heed only the master's.
@@ -32,9 +32,10 @@ var findersOfNow = map[string]finder{
 		}
 		return above(v.series("rocketmq_go_retention_held_seconds"), r.Limit)
 	},
-	adminext.ColdObjectLost:     badObjects(false),
-	adminext.ColdObjectArchived: badObjects(true),
-	adminext.ConsumerLagging:    laggingConsumers,
+	adminext.ColdObjectLost:      badObjects(false),
+	adminext.ColdObjectArchived:  badObjects(true),
+	adminext.ConsumerLagging:     laggingConsumers,
+	adminext.SubscriptionsDiffer: differingSubscriptions,
 }
 
 // findersOverTime holds the rules with a window.
@@ -142,6 +143,19 @@ func laggingConsumers(v *view, r alertrule.Rule) (found []condition) {
 			offline := s.Labels[2] == "true"
 			found = append(found, condition{Subject: group, Detail: topic, Value: 1000 * s.Value, Offline: offline})
 		}
+	}
+	return found
+}
+
+// differingSubscriptions returns the narrower members, with the number of their group's subscriptions.
+func differingSubscriptions(v *view, r alertrule.Rule) []condition {
+	subscriptions := map[string]float64{}
+	for _, s := range v.series("rocketmq_go_consumer_subscriptions") {
+		subscriptions[s.Labels[0]] = s.Value
+	}
+	found := aboveLimit(v, r)
+	for i, c := range found {
+		found[i].Value = subscriptions[c.Subject]
 	}
 	return found
 }
