@@ -74,6 +74,7 @@ func TestDecide(t *testing.T) {
 		{"an unsynced tail may have holes", 0, 1, replicas("1:120 torn", "1:100 restarted"), elected(2)},
 		{"a synced tail beats an old copy", 0, 1, replicas("1:120 torn", "1:60 restarted"), elected(1)},
 		{"an intact log beats its torn equal", 0, 1, replicas("1:150 torn", "1:100 restarted"), elected(2)},
+		{"also if it comes first", 0, 1, replicas("1:100 restarted", "1:150 torn"), elected(1)},
 		{"torn members wait for the others", 0, 1, replicas("1:80 torn", "- outside"), inGrace("b2")},
 		{"but not for ever", 0, 1, replicas("1:80 torn waited", "- outside"), lossy(1)},
 		{"a replica outside has kept more", 0, 1, replicas("1:80 torn", "1:90 outside"), lossy(2)},
@@ -134,6 +135,9 @@ func TestFound(t *testing.T) {
 		{"that broker reports", replicas("0:0", "1:90"), []Membership{none, membership(2, 0, 2)}, []string{"b2"}, elected(2)},
 		{"a member is missing", replicas("1:90 waited", "1:90 waited"), []Membership{all, all}, nil, waitsFor("b3")},
 		{"the newest membership counts", replicas("1:90", "1:80"), []Membership{membership(2, 0, 1), all}, nil, elected(1)},
+		{"also if it comes last", replicas("1:80", "1:90"), []Membership{all, membership(2, 0, 2)}, nil, elected(2)},
+		{"the only member is torn", replicas("1:90 torn"), []Membership{membership(1, 0, 1)}, nil, lossy(1)},
+		{"a new group has nothing to lose", replicas("0:90 torn"), []Membership{none}, nil, elected(1)},
 		{"members were emptied", replicas("0:0", "1:90", "0:0"), []Membership{none, all, none}, nil, elected(2)},
 		{"both copies were emptied", replicas("0:0", "1:90", "0:0"),
 			[]Membership{none, membership(1, 1, 1, 2, 3), none}, nil, Verdict{}},
@@ -190,4 +194,21 @@ func FuzzReport(f *testing.F) {
 			t.Fatalf("%+v elects a silent replica", r)
 		}
 	})
+}
+
+func TestLaggardsOfARule(t *testing.T) {
+	for copies, want := range map[int32]int{0: 0, 1: 2, 2: 1, 3: 0, 4: 0} {
+		r := Rule{MinInSync: max(copies, 1), Copies: copies}
+		if got := r.Laggards(3); got != want || !r.Valid(4) || r.IsZero() {
+			t.Errorf("%+v: %d laggards, want %d; valid: %t, zero: %t", r, got, want, r.Valid(4), r.IsZero())
+		}
+	}
+}
+
+func TestDecodeTakesTheBounds(t *testing.T) {
+	for _, text := range []string{`{}`, `{"Floor":2147483645}`, `{"Known":{"Laggards":1,"Members":{"1":"b1"}}}`} {
+		if _, err := Decode[Report](text); err != nil {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
 }

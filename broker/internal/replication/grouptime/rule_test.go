@@ -187,3 +187,34 @@ func TestExpiryCatchesUpAfterALongStop(t *testing.T) {
 	g.pass(second)
 	expectNear(t, "the time of expiry in a group", g.expiry(0), 0)
 }
+
+func TestTwoClocksOfFiveAreNoMajority(t *testing.T) {
+	g := newGroup(0, 0, 0, 0, 0)
+	g.down = map[int]bool{2: true, 3: true, 4: true}
+	g.walls[0], g.walls[1] = 4*day, 4*day
+	g.pass(10 * second)
+	expectNear(t, "the time of expiry", g.expiry(0), 0)
+}
+
+func TestDoubtCountsFromTheStepOnABrokerThatHasRunLong(t *testing.T) {
+	for step, wantStamps := range map[int64]int64{4 * day: 4 * day, -8 * hour: 0} {
+		g := newGroup(0)
+		g.now = 100 * day
+		g.pass(second)
+		g.walls[0] = step
+		g.pass(minStepDuration + 10*minute)
+		expectNear(t, "the time of expiry", g.expiry(0), min(step, 90*minute))
+		expectNear(t, "the store time", g.stamps(0), wantStamps)
+	}
+}
+
+func TestLastingStepIsNotFollowedAgainstAnotherClock(t *testing.T) {
+	for peer, want := range map[int64]int64{0: 0, day: day} {
+		line := resume(0, 0, 0, 0)
+		for now := int64(0); now < 2*minStepDuration; now += second {
+			peers := []reading{{low: peer, high: peer}}
+			line = line.observe(observation{now: now, wall: day, peers: peers, replicas: 5, keep: 72 * hour})
+		}
+		check.Equal(t, "the time", line.offset, want)
+	}
+}

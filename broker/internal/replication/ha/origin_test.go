@@ -3,6 +3,7 @@ package ha
 import (
 	"testing"
 
+	"github.com/castor-mq/castor/broker/internal/brokertest"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
@@ -20,4 +21,25 @@ func TestJudgeOrigin(t *testing.T) {
 	} {
 		check.Equal(t, name, judgeOrigin(c.own, c.other), c.want)
 	}
+}
+
+// clusterID is the only id of a cluster.
+type clusterID string
+
+func (c clusterID) Identity() string           { return string(c) }
+func (c clusterID) HasIdentity(id string) bool { return id == string(c) }
+
+func TestOnlyAnIntactRecordTellsTheOrigin(t *testing.T) {
+	const segment = brokertest.SegmentSize
+	b := brokertest.New(t, nil)
+	b.Start()
+	b.Cool()
+	l := &roles{cfg: Config{Store: b.Store, Cluster: clusterID("a")}}
+	intact := l.origin(Origin{Offset: segment + 1, Identity: "a"})
+	brokertest.Prints(t, "true true true", intact.Offset == segment, intact.Sum != 0, intact.Shares)
+	check.Equal(t, "with another record", judgeOrigin(l.origin(Origin{}), intact), otherOrigin)
+	check.Equal(t, "beyond the end", l.origin(Origin{Offset: 9 * segment}).Sum, 0)
+	b.Damage(segment, "xxxx")
+	check.Equal(t, "the sum of a damaged record", l.origin(intact).Sum, 0)
+	check.Equal(t, "with its intact copy", judgeOrigin(l.origin(intact), intact), sameOrigin)
 }

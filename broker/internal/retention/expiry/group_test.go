@@ -34,6 +34,7 @@ func TestNextOffsetOfTheGroup(t *testing.T) {
 	check.Equal(t, "the first, while a follower has not reported", g.next(unset, since), unset)
 	replicas = 0
 	check.Equal(t, "the first, with fixed roles", g.next(unset, since), segment)
+	check.Equal(t, "a later one, with fixed roles", g.next(0, since), 0)
 	replicas = 3
 	g.Pins.PostFollower(3, pins.Room{Start: 3 * segment}, true, 1)
 	check.Equal(t, "when all have", g.next(0, since), segment)

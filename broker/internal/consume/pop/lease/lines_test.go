@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -39,4 +40,15 @@ func TestATakeThatWouldBreakALineIsVoid(t *testing.T) {
 		op.Key, op.Basis, op.From, op.PopTime = plainKey, 1, 2, 2
 		check.Equal(t, name, table.Apply(&op), c.granted)
 	}
+}
+
+func TestTwoPopsDoNotClaimOneKey(t *testing.T) {
+	p := NewPlanner(NewTable())
+	first := &Op{Kind: TakeByKey, Key: plainKey, To: 1, Entries: []Entry{{0, 1}}}
+	second := &Op{Kind: TakeByKey, Key: plainKey, From: 1, To: 3, Entries: []Entry{{1, 1}, {2, 2}}}
+	p.ClaimByKey(first, nil, 9)
+	p.ClaimByKey(second, nil, 9)
+	check.Equal(t, "the first pop", fmt.Sprint(first.Offsets), fmt.Sprint(Bitmap{wordOf(0)}))
+	check.Equal(t, "the second pop", fmt.Sprint(second.Offsets), fmt.Sprint(Bitmap{wordOf(2)}))
+	check.Equal(t, "keys", p.Lines(plainKey), 2)
 }
