@@ -27,6 +27,7 @@ const (
 	secondRelease = "31f05da"
 	thirdRelease  = "8eafd67"
 	fourthRelease = "38b974a"
+	fifthRelease  = "3dbbdf5"
 	repository    = "../../.."
 	clusterName   = "DefaultCluster"
 	groupName     = "broker-a"

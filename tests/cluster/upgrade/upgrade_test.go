@@ -65,6 +65,20 @@ func TestRollingUpgradeFromFourthReleaseAndBack(t *testing.T) {
 	})
 }
 
+// The fifth release has the current format level, so there is nothing to finish.
+func TestRollingUpgradeFromFifthReleaseAndBack(t *testing.T) {
+	t.Parallel()
+	old, current := build(t, fifthRelease), build(t, "")
+	keepsAllState(t, old, format.Level5, func(l *load) {
+		l.roll(current, nil)
+		master := l.awaitInSync()
+		l.restart(l.leader(), old)
+		l.restart(master, old)
+		l.elect(master)
+		l.awaitProgress()
+	})
+}
+
 // keepsAllState gives a cluster of an old release state of every kind, changes the cluster under
 // load, and requires that all of that state is still there.
 func keepsAllState(t *testing.T, old string, level format.Level, change func(*load)) {
