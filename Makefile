@@ -122,9 +122,8 @@ harness-test: ## the unit tests of the benchmark's and the failover table's scri
 bugs: ## plant each fault of tests/sim/planted, or FAULTS=a,b, and see its test fail (SEEDS=n tries the cluster simulation instead)
 	go run ./tests/sim/planted -faults '$(FAULTS)' -seed $(or $(SEED),1) -seeds $(or $(SEEDS),0)
 
-mutate: ## change the operators of the package PKGS one at a time, and list the changes that its own tests miss
-	$(DRAWS) GOFLAGS="$$GOFLAGS -short" go run github.com/go-gremlins/gremlins/cmd/gremlins@v0.6.0 \
-	  unleash --timeout-coefficient 50 --output-statuses lc $(or $(filter-out ./...,$(PKGS)),./internal/election)
+mutate: ## change the operators of the package PKGS one at a time, and list the changes that its own tests miss (FILES='a.go b.go', RUN=tests)
+	$(DRAWS) scripts/mutate $(or $(filter-out ./...,$(PKGS)),./internal/election) $(FILES)
 
 ##@ Simulations and models
 
@@ -205,7 +204,8 @@ topologies-short: checked ## the latter alone
 soak: checked ## every kind of message on small disks under faults, for SOAK=1h; fails if a promise breaks or a resource grows
 	$(CHECKED) chaos -soak $(or $(SOAK),1h)
 
-upgrade-test: ## upgrade clusters of earlier releases under load, and replace controllers; needs the git history
+upgrade-test: build ## check the records of all releases, and upgrade their clusters under load; needs the git history, promtool and helm
+	tests/cluster/contract/run.py
 	go test -count=1 -v -timeout 9m ./tests/cluster/upgrade
 
 ##@ Deployment
