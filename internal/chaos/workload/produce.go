@@ -241,7 +241,7 @@ func (w *Workload) decide(l *Ledger, m *Message, sent Send) {
 	w.setFate(l, m, outcome, Request{})
 	for range w.draw(3) {
 		h := decision(m, outcome, sent.Offset, sent.Position)
-		w.call(w.cfg.Target(), cluster.Request{Code: code.EndTransaction, Header: h})
+		w.tell(w.cfg.Target(), cluster.Request{Code: code.EndTransaction, Header: h})
 	}
 }
 

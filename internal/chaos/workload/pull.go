@@ -63,6 +63,7 @@ func (p *puller) run() {
 		}
 	}
 	committed := p.next.Offset
+	told := committed // The last one-way commit. If no later one follows, it is repeated with a reply.
 	commitTime := time.Now()
 	rewinds := int64(0)
 	for w.running.Err() == nil {
@@ -88,6 +89,9 @@ func (p *puller) run() {
 		commitTime = time.Now()
 		if producing && w.draw(restartShare) == 0 {
 			p.seek()
+		} else if producing && p.next.Offset != told {
+			told = p.next.Offset
+			w.tell(w.cfg.Target(), commitRequest(p.group, p.next))
 		} else if p.commit() {
 			committed = p.next.Offset
 		}

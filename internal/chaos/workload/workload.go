@@ -19,6 +19,7 @@ import (
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 )
 
 const (
@@ -302,6 +303,23 @@ func (w *Workload) call(addr string, req cluster.Request, benign ...code.Respons
 		return err
 	})
 	return reply, r
+}
+
+// onewayTransport is a cluster.Transport that can send without asking for a reply.
+type onewayTransport interface {
+	Oneway(ctx context.Context, addr string, rc code.Request, h header.Appender, data []byte) error
+}
+
+// tell sends a request that Java's client sends one-way. The workload never learns its outcome.
+func (w *Workload) tell(addr string, req cluster.Request) {
+	transport, ok := w.cfg.Client.Transport.(onewayTransport)
+	if !ok {
+		w.call(addr, req)
+		return
+	}
+	ctx, cancel := context.WithTimeout(w.running, RequestTimeout)
+	defer cancel()
+	_ = transport.Oneway(ctx, addr, req.Code, w.cfg.Client.Credentials.Sign(req.Header, req.Body), req.Body)
 }
 
 // draw returns a random number below n.

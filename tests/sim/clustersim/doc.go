@@ -30,7 +30,7 @@
 //	disks       a group of three, one of which gets a short disk, bad files or an empty store
 //	fixed       a master and its slaves
 //	groups      two broker groups, and settings for the whole cluster
-//	upgrade     replicas that go from format level 2 or 3 to the current one
+//	upgrade     replicas that go from any earlier format level to the current one
 //	retention   disks of about a hundred segments, with timers and transactions that retention passes,
 //	            consumers just ahead of it, flipped bits, and sometimes a faulty bucket
 //

@@ -2,6 +2,10 @@ package clustersim
 
 import (
 	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
 	"time"
 
 	"github.com/castor-mq/castor/internal/format"
@@ -9,8 +13,43 @@ import (
 )
 
 // The brokers of a run with an upgrade begin by telling the controllers of a lower format level, so
-// their group writes that level and, at level 2, has the old election. They are today's code all the
+// their group writes that level and, below level 3, has the old election. They are today's code all the
 // same; tests/cluster/upgrade runs the released binaries.
+
+func earlierLevels() (levels []format.Level) {
+	for level := format.Level1; level < format.Current; level++ {
+		levels = append(levels, level)
+	}
+	return levels
+}
+
+func TestUpgradeFromEveryLevel(t *testing.T) {
+	t.Parallel()
+	for _, level := range earlierLevels() {
+		t.Run(fmt.Sprint(level), func(t *testing.T) {
+			t.Parallel()
+			top := topology{level: level, replicas: 3, controllers: 1, lossless: true, someKinds: true}
+			r := simulate(t, 1, top, func(s *sim) {
+				s.upgradeFault()
+				s.finishRepairs()
+			})
+			if r.Exercised[upgradeFinishes] == 0 {
+				t.Error("the run has not finished its upgrade")
+			}
+		})
+	}
+}
+
+// hasKind reports whether the run's first format level has a flow or a setting of the workload.
+func (t topology) hasKind(name string) bool {
+	switch t.level {
+	case format.Level1:
+		return slices.Contains([]string{"plain", "ordered", "retried", "delay-level", "offset", "lock", "topic"}, name)
+	case format.Level2:
+		return !strings.HasPrefix(name, "lmq") && !slices.Contains([]string{"lite", "compacted", "emptied"}, name)
+	}
+	return true
+}
 
 // upgradeFault restarts each replica as the current release, at a time of its own.
 func (s *sim) upgradeFault() {
@@ -38,7 +77,7 @@ func (s *sim) finishUpgrade() {
 			s.expectLocked(upgradeFinishes, ok, "the level is %d (%v) in place of %d", info.FormatLevel.V, err, level)
 		})
 	}
-	reaches(format.Automatic)
+	reaches(max(s.level, format.Automatic))
 	s.await(recoveryTime, func() bool {
 		out, err := s.operator.mqadmin("finishUpgrade -c %s", clusterName)
 		s.event("finish the upgrade: %q %v", out, err)

@@ -5,13 +5,11 @@ import (
 	"context"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/chaos/workload"
 	"github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -33,8 +31,7 @@ func (s *sim) flows() ([]workload.Flow, []workload.Setting) {
 		if s.kinds != nil {
 			return name == mainFlow || slices.Contains(s.kinds, name)
 		}
-		needsLevel3 := strings.HasPrefix(name, "lmq") || slices.Contains([]string{"lite", "compacted", "emptied"}, name)
-		return name == mainFlow || (s.level != format.Level2 || !needsLevel3) && (!s.someKinds || s.rng.IntN(2) == 0)
+		return name == mainFlow || s.hasKind(name) && (!s.someKinds || s.rng.IntN(2) == 0)
 	}
 	flows := workload.Flows()
 	if s.level5 { // Until an upgrade is finished, no key can pass another.
