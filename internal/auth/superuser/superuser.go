@@ -53,7 +53,8 @@ func (g *Gate) Decides(rc code.Request) bool {
 func (g *Gate) Protect(table []remoting.Route) []remoting.Route {
 	for i, route := range table {
 		if slices.Contains(g.Codes, route.Code) {
-			table[i] = remoting.Route{Code: route.Code, Serve: func(r *remoting.Request) error { return g.serve(route, r) }}
+			serve := func(r *remoting.Request) error { return g.serve(route, r) }
+			table[i] = remoting.Route{Code: route.Code, Serve: serve}
 		}
 	}
 	return table

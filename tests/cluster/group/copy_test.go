@@ -11,8 +11,8 @@ import (
 	"github.com/castor-mq/castor/internal/testkit/simnet"
 )
 
-// TestOldDisk: a replica that does not know how often it has started runs on an old copy of its disk. It takes note of what the controllers know, and is
-// in sync when it has caught up.
+// TestOldDisk: a replica that does not know how often it has started runs on an old copy of its disk. It takes
+// note of what the controllers know, and is in sync when it has caught up.
 func TestOldDisk(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		f := start(t, nil)

@@ -29,7 +29,10 @@ func (f *fixture) elect(b *dev.Server) {
 	parts := strings.Split(string(text), "#") // cluster, name, id
 	id, err := strconv.ParseInt(parts[len(parts)-1], 10, 64)
 	check.NoError(f.T, err)
-	h := header.ElectMasterRequest{ClusterName: parts[0], BrokerName: dev.Group, BrokerID: id, DesignateElect: true, InvokeTime: time.Now().UnixMilli()}
+	h := header.ElectMasterRequest{
+		ClusterName: parts[0], BrokerName: dev.Group, BrokerID: id, DesignateElect: true,
+		InvokeTime: time.Now().UnixMilli(),
+	}
 	// A master that was below its minimum can still count as sick when its followers return. The controllers
 	// then switch by themselves, perhaps to this replica, and refuse another switch meanwhile.
 	f.until("the controllers accept the switch", func() bool {
@@ -41,8 +44,9 @@ func (f *fixture) elect(b *dev.Server) {
 	f.until("it is elected", func() bool { return f.AwaitMaster("") == b.Addr })
 }
 
-// TestReplicaThatLostEverything: a replica comes back without its store when the others have deleted the beginning of their logs. It
-// fetches everything, can be elected, and then has the topics, the offsets, and the numbers of queues whose messages are all gone.
+// TestReplicaThatLostEverything: a replica comes back without its store when the others have deleted the beginning
+// of their logs. It fetches everything, can be elected, and then has the topics, the offsets, and the numbers of
+// queues whose messages are all gone.
 func TestReplicaThatLostEverything(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		f := start(t, expiringKeys)

@@ -76,7 +76,8 @@ func (f *fixture) makeTopic(addr, name string) {
 	f.OK(addr, code.UpdateAndCreateTopic, testcluster.NewTopic(name, 4), nil)
 }
 
-// TestWhatWasAnsweredSurvives: a topic, a group, an offset, a lock and messages, answered right before the master is gone.
+// TestWhatWasAnsweredSurvives: a topic, a group, an offset, a lock and messages, answered right before the master
+// is gone.
 func TestWhatWasAnsweredSurvives(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		f := start(t, nil)

@@ -12,8 +12,8 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// TestLearner: a replica with asyncLearner gets everything, is in no set, holds nothing up, and is not elected (the slave with asyncLearner of
-// RocketMQ's AutoSwitchHATest).
+// TestLearner: a replica with asyncLearner gets everything, is in no set, holds nothing up, and is not elected
+// (the slave with asyncLearner of RocketMQ's AutoSwitchHATest).
 func TestLearner(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		f := start(t, map[string]string{"minInSyncReplicas": "2"}) // By default, a pair goes on with one copy.
