@@ -8,7 +8,7 @@ import (
 // requestsOfServers are the routes that neither clients nor tools use.
 var requestsOfServers = []code.Request{
 	code.ExchangeBrokerHAInfo, code.NotifyBrokerRoleChanged, code.HandOver, code.FetchActingProgress,
-	code.FetchLogTail, code.SyncGroupSettings, code.GetReplicaSettings, code.GetReplicaTime,
+	code.FetchLogTail, code.SyncGroupSettings, code.GetReplicaSettings, code.GetReplicaTime, code.ReportReadings,
 	code.ExchangeDefinitions, code.FetchDedupWindow, code.TakeHandover, code.AnnounceProxy,
 	code.PrepareGroups, code.CheckSuperUser,
 }

@@ -57,7 +57,9 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	}
 	h.Pop = rpc.PopHandlers{Adapter: adapter, Config: config, Popper: b.popper, Lite: b.lite}
 	h.Lite = rpc.LiteHandlers{Adapter: adapter, Lite: b.lite}
-	h.Offsets = rpc.OffsetHandlers{Adapter: adapter, Offsets: b.offsets, MinOffset: b.offsets.MinOffset}
+	h.Offsets = rpc.OffsetHandlers{
+		Adapter: adapter, Offsets: b.offsets, MinOffset: b.offsets.MinOffset, AddServed: b.offsets.AddServed,
+	}
 	h.Reset = rpc.ResetHandlers{
 		Meta: b.meta, Offsets: b.offsets, Sessions: b.sessions, Config: config, Log: b.log, Static: b.static,
 	}

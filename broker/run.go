@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
+	"github.com/castor-mq/castor/broker/internal/rpc"
 	"github.com/castor-mq/castor/broker/internal/transfer/retire"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
@@ -128,6 +129,7 @@ func (b *Broker) startServices(g *lifecycle.Group) {
 	g.Go("history", b.history.Run)
 	g.Go("readiness", b.readiness.Run)
 	g.Go("master services", b.journal.Run)
+	g.Go("readings", func(ctx context.Context) error { return rpc.ReportReadings(ctx, b.offsets, b.ha, b.client) })
 	g.Go("long polls", b.polls.Run)
 	for i, k := range b.kinds {
 		if k.Run != nil {

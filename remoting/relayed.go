@@ -30,7 +30,8 @@ func addressesProcess(c code.Request) bool {
 		code.ExchangeBrokerHAInfo, code.GetBrokerHAStatus, code.GetBrokerEpochCache, code.ResetMasterFlushOffset,
 		code.NotifyBrokerRoleChanged, code.NotifyMinBrokerIDChange, code.HandOver, code.GetRetirement,
 		code.LeaveCluster, code.GetDiagnostics, code.GetAlertConditions, code.ReportMirror, code.AnnounceProxy,
-		code.ExchangeDefinitions, code.SyncGroupSettings, code.GetReplicaSettings, code.GetReplicaTime:
+		code.ExchangeDefinitions, code.SyncGroupSettings, code.GetReplicaSettings, code.GetReplicaTime,
+		code.ReportReadings:
 		return true
 	}
 	return false

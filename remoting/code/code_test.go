@@ -54,6 +54,7 @@ func TestCodesAreUpstreams(t *testing.T) {
 		GiveUpColdObject, TakeOverColdObjects, UpdateQuotas, ListQuotas, FindMessages, GetDeadLetters, MarkDeadLetters,
 		ExchangeDefinitions, GetReconciliation, ForgetBrokerGroup,
 		GetMissed, DismissMissed, GetHistory, GetLastReset, UndoReset,
+		ReportReadings,
 		ListDeletions, UndoDeletion, JoinCluster, GetReplicaTime, PrepareGroups, CheckSuperUser,
 		ListLightQueues, FetchDedupWindow,
 		SyncGroupSettings, GetReplicaSettings,

@@ -221,6 +221,9 @@ const (
 // JoinCluster is Castor's own request, by which an operator makes a broker group give up its cluster's identity.
 const JoinCluster Request = 1937
 
+// ReportReadings is Castor's own request, by which a follower tells its master what consumers have pulled.
+const ReportReadings Request = 1957
+
 // GetReplicaTime is Castor's own request, by which the replicas of a broker group compare their clocks.
 const GetReplicaTime Request = 1938
 
@@ -464,6 +467,7 @@ var requestNames = map[Request]string{
 	PrepareGroups:                        "PREPARE_GROUPS",
 	CheckSuperUser:                       "CHECK_SUPER_USER",
 	GetReplicaTime:                       "GET_REPLICA_TIME",
+	ReportReadings:                       "REPORT_READINGS",
 	CountUnackedPops:                     "COUNT_UNACKED_POPS",
 	GetBacklogs:                          "GET_BACKLOGS",
 	AnnounceProxy:                        "ANNOUNCE_PROXY",

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/consume/offset"
 	"github.com/castor-mq/castor/broker/internal/kinds/static"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/storage/cold"
@@ -14,6 +15,8 @@ import (
 type OffsetHandlers struct {
 	*Adapter
 	Offsets brokerapi.Offsets
+	// AddServed takes the readings of a follower.
+	AddServed func([]offset.Served)
 	// MinOffset fails while the start of the queue is being restored from cold storage.
 	MinOffset func(topic string, queueID int32) (int64, error)
 }
@@ -33,7 +36,7 @@ func (x *OffsetHandlers) Commit(r *remoting.Request, h *header.UpdateConsumerOff
 		done = commitReply{ticket, &x.Replies}
 	}
 	key := brokerapi.GroupQueue{Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID.V}
-	return x.Finish(r, x.Offsets.CommitOffset(x.Call(r), key, h.CommitOffset.V, done), nil)
+	return x.Finish(r, x.Offsets.CommitOffset(x.ConsumerCall(r), key, h.CommitOffset.V, done), nil)
 }
 
 // Query serves QUERY_CONSUMER_OFFSET.

@@ -204,7 +204,8 @@ func isForUsers(c code.Request) bool {
 	switch c {
 	case code.ExchangeBrokerHAInfo, code.NotifyBrokerRoleChanged, code.NotifyMinBrokerIDChange,
 		code.HandOver, code.FetchActingProgress, code.FetchLogTail, code.TakeHandover, code.ExchangeDefinitions,
-		code.FetchDedupWindow, code.SyncGroupSettings, code.GetReplicaSettings, code.GetReplicaTime:
+		code.FetchDedupWindow, code.SyncGroupSettings, code.GetReplicaSettings, code.GetReplicaTime,
+		code.ReportReadings:
 		return false
 	}
 	return true

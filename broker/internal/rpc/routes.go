@@ -221,6 +221,7 @@ func (h *Handlers) adminRoutes() []route {
 		{code.FetchLogTail, control, local, memberOrSuper, h.Replication.LogTail},
 		{code.SyncGroupSettings, control, local, settingsPeer, h.Settings.Sync},
 		{code.GetReplicaSettings, control, local, settingsPeer, h.Settings.Values},
+		{code.ReportReadings, admin, local, settingsPeer, h.Offsets.TakeReadings},
 		{code.GetReplicaTime, inline, local, settingsPeer, h.Replication.ReplicaTime},
 		{code.FinishUpgrade, admin, local, updateCluster, h.Replication.FinishUpgrade},
 		{code.GetBrokerHAStatus, admin, local, getReplica, h.Replication.Status},

@@ -29,6 +29,7 @@
 // reading in memory for each group and queue: the range that it has served. A message outside
 // that range counts as missed if it expires, and as skipped if a commit passes it. The master saves
 // the readings of groups that commit late, so that its successor reports no false loss (saved.go).
+// Followers report theirs to the master (served.go).
 //
 // # Where a group starts
 //
@@ -38,7 +39,7 @@
 // queue that is older than the group. The messages before its choice show as skipped, not missed.
 //
 // The positions of broadcasting consumers are in broadcast.go, the undoing of a reset in undo.go,
-// and the lag in progress.go. Service.RunMaster is the only goroutine.
+// and the lag in progress.go. Service.RunMaster and Service.ReportServed are the goroutines.
 //
 // Java: ConsumerOffsetManager and BroadcastOffsetManager.
 package offset

@@ -119,6 +119,7 @@ type Service struct {
 	readingsMu sync.RWMutex
 	readings   readingTable
 	unsaved    map[Key]struct{} // The keys of the readings that saveReadings has to look at.
+	recent     []*reading       // See served.go.
 	// inNewQueue has the keys whose group is known to read the present topic, while the applied
 	// state still has their note of a deleted one. See former.go.
 	inNewQueue map[Key]bool

@@ -29,6 +29,8 @@ type reading struct {
 	restored      bool
 	// unsaved spares most pulls two operations on maps. Invariant: if it is set, Service.unsaved has the key.
 	unsaved bool
+	// roundsLeft is above 0 while Service.recent has the reading. See served.go.
+	roundsLeft uint8
 	// member is the session of the last pull, if that is a member's.
 	member brokerapi.Session
 }
@@ -95,6 +97,7 @@ func (s *Service) RecordPull(k Key, p Pulled) {
 	jumped = jumped && s.seesAllPulls(r, p.Member)
 	r.member = p.Member
 	r.restored = false
+	s.noteRecentLocked(r)
 	if r.end != oldEnd && !r.unsaved && s.readings.get(k) == r {
 		r.unsaved = true
 		s.unsaved[r.key] = struct{}{}

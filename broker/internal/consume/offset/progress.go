@@ -106,7 +106,7 @@ func (s *Service) addOffsets(group, topic string, rows []kind.Position) {
 	}
 }
 
-// addReadings adds what this replica has seen of the group's pulls.
+// addReadings adds what this replica has seen or been told of the group's pulls.
 func (s *Service) addReadings(group, topic string, rows []kind.Position) {
 	for i := range rows {
 		rows[i].Pulled = starting

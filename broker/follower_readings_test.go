@@ -1,0 +1,59 @@
+package broker
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/castor-mq/castor/broker/internal/consume/offset"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+func TestMasterLearnsWhatAFollowerHasServed(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g := startTrio(t, nil)
+		g.master.putTopic("T", "")
+		g.master.putGroupAt("G", "T", 0)
+		g.master.client.send("T", 0, "taken")
+		time.Sleep(time.Second)
+		for _, b := range []*testBroker{g.master, g.follower, g.other} {
+			b.memberOfType(body.ConsumeActively, "c", "T", "*")
+		}
+		_, read := g.other.client.pull("G", "T", 0, 0)
+		end := int64(len(read))
+		check.Equal(t, "it has read some", end > 0, true)
+		knows := func(master *testBroker) {
+			t.Helper()
+			time.Sleep(3 * time.Second)
+			reply := master.client.ok(code.GetBacklogs, nil, &adminext.BacklogQuery{Groups: []string{"G"}})
+			check.Equal(t, "uncommitted", decode[adminext.Backlogs](t, reply.Body).Groups[0].Uncommitted, end)
+		}
+		knows(g.master)
+		g.beginSwitch()
+		knows(g.follower)
+
+		g.follower.offsets.AddServed([]offset.Served{
+			{Key: offset.Key{Group: "G", Topic: "T"}, End: 9}, {Key: offset.Key{Group: "deleted", Topic: "T"}, End: 1},
+		})
+		check.Equal(t, "beyond the queue", g.follower.offsets.PullOffset("G", "T", 0), end)
+		check.Equal(t, "of a deleted group", g.follower.offsets.PullOffset("deleted", "T", 0), -1)
+	})
+}
+
+func TestCommitAtAFollowerProvesOnlyThatItsSenderReads(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g := startTrio(t, nil)
+		g.master.putTopic("T", "")
+		g.master.client.sendTagged("paid refunded paid")
+		listener := g.follower.member("listener", "T", "paid")
+		g.follower.memberOfType(body.ConsumeActively, "lite", "T", "*")
+		g.master.member("listener", "T", "paid")
+		g.master.memberOfType(body.ConsumeActively, "lite", "T", "*")
+		listener.ok(code.UpdateConsumerOffset, commitOf(0), nil)
+		listener.ok(code.UpdateConsumerOffset, commitOf(1), nil)
+		check.Equal(t, "members", fmt.Sprint(listener.list("G")), "[listener lite]")
+	})
+}

@@ -1,0 +1,40 @@
+package rpc
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/castor-mq/castor/broker/internal/consume/offset"
+	"github.com/castor-mq/castor/broker/internal/replication/ha"
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// ReportReadings tells the master what this replica has served to consumers, until ctx ends.
+func ReportReadings(ctx context.Context, offsets *offset.Service, mode ha.Mode, t cluster.Transport) error {
+	master := func() string {
+		if role := mode.Role(); !role.IsMaster && mode.HearsMaster() {
+			return role.MasterAddr
+		}
+		return ""
+	}
+	return offsets.ReportServed(ctx, master, func(ctx context.Context, addr string, list []offset.Served) error {
+		text, _ := json.Marshal(list) // It holds only texts and numbers.
+		_, err := cluster.Via(t, forwardTimeout).Call(ctx, addr, cluster.Request{Code: code.ReportReadings, Body: text})
+		if cluster.Code(err) == code.RequestCodeNotSupported { // The master is of an earlier release.
+			return nil
+		}
+		return err
+	})
+}
+
+// TakeReadings serves REPORT_READINGS.
+func (x *OffsetHandlers) TakeReadings(r *remoting.Request) error {
+	var list []offset.Served
+	if err := json.Unmarshal(r.Body, &list); err != nil {
+		return code.New(code.InvalidParameter, "malformed readings: %v", err)
+	}
+	x.AddServed(list)
+	return r.OK(nil, nil)
+}
