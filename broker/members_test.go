@@ -324,6 +324,23 @@ func TestTwinsKeepTheirQueuesWhileOneReconnects(t *testing.T) {
 	})
 }
 
+// Behind groupAddress, a consumer also sends heartbeats to its replica's own address.
+func TestConsumerWithTwoConnectionsIsListedOnce(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startBroker(t, nil)
+		listed := func() int {
+			h := &header.GetConsumerConnectionListRequest{ConsumerGroup: "G"}
+			reply := b.client.ok(code.GetConsumerConnectionList, h, nil)
+			return len(decode[body.ConsumerConnection](t, reply.Body).ConnectionSet)
+		}
+		b.process(100, averagely)
+		b.process(100, averagely)
+		check.Equal(t, "one process", listed(), 1)
+		b.process(200, averagely)
+		check.Equal(t, "with its twin", listed(), 2)
+	})
+}
+
 func TestYoungerTwinStandsByUnderAnUnknownStrategy(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		b := startBroker(t, nil)

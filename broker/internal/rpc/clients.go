@@ -109,7 +109,7 @@ func (x *ClientHandlers) Consumers(r *remoting.Request, h *header.GetConsumerCon
 			table[topic] = *s.Data
 		}
 		list = &body.ConsumerConnection{
-			ConnectionSet: describeMembers(x.Sessions.Consumers(h.ConsumerGroup)), SubscriptionTable: table,
+			ConnectionSet: describeMembers(x.Sessions.DistinctConsumers(h.ConsumerGroup)), SubscriptionTable: table,
 			ConsumeFromWhere: settings.From, ConsumeType: settings.ConsumeType, MessageModel: settings.Model,
 		}
 	}

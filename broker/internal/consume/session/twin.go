@@ -81,6 +81,21 @@ func startsOf(members []*Member) (starts []int64) {
 	return slices.Compact(starts)
 }
 
+// DistinctConsumers is Consumers with only the oldest session of each consumer that is known to have several.
+func (r *Registry) DistinctConsumers(group string) []Member {
+	type process struct {
+		clientID string
+		startMs  int64
+	}
+	seen := map[process]bool{}
+	return slices.DeleteFunc(r.Consumers(group), func(m Member) bool {
+		p := process{m.ClientID, m.startMs}
+		isRepeated := seen[p]
+		seen[p] = m.startMs != 0
+		return isRepeated
+	})
+}
+
 // unidentifiedLocked returns the sessions to ask for their start after a heartbeat of m. A new member
 // has all others with its id asked again, because they may have died since they answered. Known twins
 // keep their starts meanwhile, or each would take all queues.

@@ -68,7 +68,7 @@ func collectConsumers(s *scrape) {
 			continue
 		}
 		mode := consumeModes[settings.ConsumeType]
-		for kind, n := range countByKind(s.Sessions.Consumers(group)) {
+		for kind, n := range countByKind(s.Sessions.DistinctConsumers(group)) {
 			s.add(n, group, kind.language, kind.version, mode, remotingProtocol, s.isSystem("", group))
 		}
 	}

@@ -45,7 +45,7 @@ func newCompatView(s *Sources, clients *clientReports) *compatView {
 		last.committed += max(o.Offset, 0)
 	}
 	for _, group := range s.Sessions.ConsumerGroups() {
-		v.consumers[group] = s.Sessions.Consumers(group)
+		v.consumers[group] = s.Sessions.DistinctConsumers(group)
 	}
 	v.reports = clients.refresh(s.Sessions, v.consumers, s.Clock.Now())
 	return v
