@@ -50,6 +50,10 @@ class Cluster(contextlib.ExitStack):
                  controllers: int = 0, controller_keys: Fields = {}, ip: str = LOOPBACK) -> None:
         super().__init__()
         self.directory, self.impl, self.keys, self.ip = directory.absolute(), impl, keys, ip
+        # A protected cluster has a super user with its password, and variables for clients and for Castor's tools.
+        self.super_user: tuple[str, str] | None = None
+        self.client_env: dict[str, str] = {}
+        self.tool_env: dict[str, str] = {}
         self.dledger = keys.get("enableDLegerCommitLog") == "true"
         self.namesrv = self.add("namesrv", "namesrv", {})
         self.controllers = [self.add(f"controller{i}", "controller", controller_keys) for i in range(controllers)]
@@ -137,8 +141,8 @@ class Cluster(contextlib.ExitStack):
         self.heal()
 
     def create_topic(self, topic: str, queues: int, attributes: str = "", entry: Server | None = None) -> str:
-        """Creates a topic at the entry, by default the master, and waits for its route."""
-        broker = entry or self.master()
+        """Creates a topic at the entry, by default that of clients, and waits for its route."""
+        broker = entry or self.entry()
         until(f"the creation of {topic}", lambda: broker.create_topic(topic, queues, attributes))
         return self.await_route(topic)
 
@@ -189,6 +193,10 @@ class Cluster(contextlib.ExitStack):
 
     def master(self) -> Server:
         return wait("a master", self.elected)
+
+    def entry(self) -> Server:
+        """Returns the broker's address that the routes give to clients."""
+        return self.master()
 
     def followers(self) -> list[Server]:
         master = self.master()

@@ -52,11 +52,11 @@ def encode(code: int, fields: Fields, body: bytes = b"", **more: object) -> byte
     return struct.pack(">ii", 4 + len(data) + len(body), len(data)) + data + body
 
 
-def signed(fields: Fields, user: str, password: str) -> Fields:
-    """Adds the signature of a request without a body."""
+def signed(fields: Fields, user: str, password: str, body: bytes = b"") -> Fields:
+    """Adds the signature of a request."""
     fields = {**fields, "AccessKey": user}
-    content = "".join(str(fields[name]) for name in sorted(fields))
-    return {**fields, "Signature": base64.b64encode(hmac.digest(password.encode(), content.encode(), "sha1")).decode()}
+    content = "".join(str(fields[name]) for name in sorted(fields)).encode() + body
+    return {**fields, "Signature": base64.b64encode(hmac.digest(password.encode(), content, "sha1")).decode()}
 
 
 def exchange(port: int, frames: Sequence[bytes], ip: str = "127.0.0.1", seconds: float = 5,

@@ -1,5 +1,6 @@
 """mqadmin in a JVM that stays, and readers for what it prints."""
 import base64
+import json
 import re
 from typing import Any, NoReturn, Self
 
@@ -17,7 +18,11 @@ class MQAdmin:
         self.namesrv, self.directory = cluster.namesrv.address, cluster.directory / "mqadmin"
         command = builds.java(self.directory, "MQAdminDriver", builds.CLIENTS / "MQAdminDriver.java")
         command[1:1] = f"-Drocketmq.namesrv.addr={self.namesrv}", *jvm
-        self.driver = cluster.enter_context(Driver(self.directory, *command, seconds=60))
+        if cluster.super_user:
+            user, password = cluster.super_user
+            (self.directory / "conf").mkdir(parents=True, exist_ok=True)
+            (self.directory / "conf/tools.yml").write_text(json.dumps({"accessKey": user, "secretKey": password}))
+        self.driver = cluster.enter_context(Driver(self.directory, *command, env=cluster.client_env, seconds=60))
 
     def __call__(self, *words: object) -> "Result":
         """Runs one command of mqadmin, or one with @ of the driver."""

@@ -1,6 +1,9 @@
 """One server of Castor or of Apache RocketMQ, from the same keys."""
 
+import contextlib
 import json
+import socket
+import ssl
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Self
@@ -18,9 +21,12 @@ START_SECONDS = 300  # The first release can need minutes for a large store.
 class Server(Process):
     """kind is namesrv, controller, broker or proxy, and impl is castor or java. It may change between starts."""
 
-    def __init__(self, directory: Path, kind: str, impl: str = "castor", keys: Fields = {}, ip: str = LOOPBACK) -> None:
+    def __init__(self, directory: Path, kind: str, impl: str = "castor", keys: Fields = {}, ip: str = LOOPBACK,
+                 port: int = 0) -> None:
         super().__init__(directory)
-        self.kind, self.impl, self.ip, self.port = kind, impl, ip, free_ports(4)[2]
+        self.kind, self.impl, self.ip, self.port = kind, impl, ip, port or free_ports(4)[2]
+        self.tls: ssl.SSLContext | None = None  # This and the user, with its password, are for the test's requests.
+        self.user: tuple[str, str] | None = None
         self.address, self.conf, self.store = f"{ip}:{self.port}", self.directory / "conf", self.directory / "store"
         ports = {"grpcServerPort": self.port, "remotingListenPort": self.port + 1}
         self.keys = {"bindAddress": ip, **(ports if kind == "proxy" else {"listenPort": self.port}), **keys}
@@ -63,7 +69,13 @@ class Server(Process):
     def call(self, code: int, body: object = b"", /, **fields: object) -> Reply:
         """Returns the reply to a request. A body other than bytes is sent as JSON."""
         data = body if isinstance(body, bytes) else json.dumps(body).encode()
-        return frames.exchange(self.port, [frames.encode(code, fields, data)], self.ip)[0]
+        return self.exchange(code, [(fields, data)])[0]
+
+    def exchange(self, code: int, requests: Sequence[tuple[Fields, bytes]], seconds: float = 5) -> list[Reply]:
+        """Sends the fields and bodies of some requests at once, and returns the replies."""
+        encoded = [frames.encode(code, frames.signed(fields, *self.user, body) if self.user else fields, body, opaque=i)
+                   for i, (fields, body) in enumerate(requests, 1)]
+        return frames.exchange(self.port, encoded, self.ip, seconds, self.tls)
 
     def must(self, code: int, body: object = b"", /, **fields: object) -> Reply:
         """Returns the reply to a request that must succeed."""
@@ -80,6 +92,13 @@ class Server(Process):
         return self.call(frames.PULL, consumerGroup="TOOLS_CONSUMER", topic=topic, queueId=0, queueOffset=offset,
                          maxMsgNums=count, sysFlag=4, subscription="*", subVersion=0, commitOffset=0,
                          suspendTimeoutMillis=0)
+
+    def is_ready(self) -> bool:
+        """Reports whether a broker passes the health check on its client port."""
+        with contextlib.suppress(OSError), socket.create_connection((self.ip, self.port), 5) as connection:
+            connection.sendall(b"GET /readyz HTTP/1.0\r\n\r\n")
+            return b" 200 " in connection.recv(64)
+        return False
 
     def status(self, key: str) -> str:
         """Returns a value of brokerStatus, which is empty if the broker has none or does not answer."""

@@ -1,5 +1,6 @@
 import castor.Protocol;
 import castor.Push;
+import castor.User;
 import java.io.ByteArrayOutputStream;
 import java.io.PrintStream;
 import java.nio.charset.StandardCharsets;
@@ -39,8 +40,9 @@ public final class MQAdminDriver {
     private final Map<String, List<String>> consumed = new HashMap<>();
     private final String namesrv = System.getProperty("rocketmq.namesrv.addr");
     private final int clientIntervalMs = Integer.getInteger("clientIntervalMs", 30_000);
-    // The clients sign as mqadmin does. It is null without that file.
-    private final RPCHook signer = AclUtils.getAclRPCHook(System.getProperty("rocketmq.home.dir") + "/conf/tools.yml");
+    // The clients sign as the ordinary user, or else as mqadmin does. It is null without that file.
+    private final RPCHook signer = User.SIGNER != null ? User.SIGNER
+        : AclUtils.getAclRPCHook(System.getProperty("rocketmq.home.dir") + "/conf/tools.yml");
 
     public static void main(String[] args) throws Exception {
         MQAdminDriver driver = new MQAdminDriver();

@@ -4,11 +4,13 @@ const { setTimeout: sleep } = require('node:timers/promises');
 const { ConsumeResult, Producer, PushConsumer, SimpleConsumer } = require('rocketmq-client-nodejs');
 
 const UNKNOWN = 0, COMMIT = 1;
-const [endpoints, seconds, accessKey, accessSecret] = process.argv.slice(2);
+const [endpoints, seconds, user, password] = process.argv.slice(2);
+const { APP_USER: accessKey = user, APP_PASSWORD: accessSecret = password } = process.env;
+const sslEnabled = 'APP_USER' in process.env;
 const sessionCredentials = accessKey && { accessKey, accessSecret };
-const config = { endpoints, namespace: '', requestTimeout: 1000 * seconds, sessionCredentials };
+const config = { endpoints, namespace: '', requestTimeout: 1000 * seconds, sessionCredentials, sslEnabled };
 const checker = { check: async m => `${m.body}` === 'orphan' ? COMMIT : UNKNOWN };
-const producer = new Producer({ ...config, topic: accessKey, checker });
+const producer = new Producer({ ...config, topic: user, checker });
 
 function report(group, m) {
   console.log(`@ ${group} ${m.body}`);

@@ -13,7 +13,9 @@ from typing import Any
 mq: Any = importlib.import_module("rocketmq")
 # The client would look up its own address by connecting a UDP socket to a public one.
 importlib.import_module("rocketmq.v5.util.misc").Misc._Misc__LOCAL_IP = "127.0.0.1"
-CONFIG = mq.ClientConfiguration(sys.argv[1], mq.Credentials(*sys.argv[3:]), request_timeout=int(sys.argv[2]))
+TLS = "APP_USER" in os.environ  # The cluster is that of tests/lib/recommended.py.
+USER = [os.environ["APP_USER"], os.environ["APP_PASSWORD"]] if TLS else sys.argv[3:]
+CONFIG = mq.ClientConfiguration(sys.argv[1], mq.Credentials(*USER), request_timeout=int(sys.argv[2]))
 
 
 def report(group: str, body: str) -> None:
@@ -46,9 +48,9 @@ def consume(verb: str, topic: str, group: str) -> None:
 
     subscription = {topic: mq.FilterExpression("tag")}
     if verb == "push":
-        mq.PushConsumer(CONFIG, group, SimpleNamespace(consume=listener), subscription).startup()
+        mq.PushConsumer(CONFIG, group, SimpleNamespace(consume=listener), subscription, tls_enable=TLS).startup()
     else:
-        consumer = mq.SimpleConsumer(CONFIG, group, subscription, 10)
+        consumer = mq.SimpleConsumer(CONFIG, group, subscription, 10, tls_enable=TLS)
         consumer.startup()
         threading.Thread(target=poll, args=(consumer, group)).start()
 
@@ -72,7 +74,7 @@ def send(producer: Any, verb: str, topic: str, body: str) -> None:
 
 def main() -> None:
     checker = SimpleNamespace(check=lambda m: mq.TransactionResolution.COMMIT if m.body == b"orphan" else 0)
-    producer = mq.Producer(CONFIG, sys.argv[3:4], checker=checker)
+    producer = mq.Producer(CONFIG, sys.argv[3:4], checker=checker, tls_enable=TLS)
     producer.startup()
     for verb, topic, word in map(str.split, sys.stdin):
         try:
