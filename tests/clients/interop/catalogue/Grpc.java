@@ -1,3 +1,4 @@
+import castor.GrpcUser;
 import castor.Protocol;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
@@ -15,7 +16,7 @@ public final class Grpc {
     public static void main(String[] args) {
         Protocol.serve(words -> {
             var o = new Options(words);
-            var config = ClientConfiguration.newBuilder().setEndpoints(o.get("endpoint", args[0])).enableSsl(false)
+            var config = GrpcUser.configuration().setEndpoints(o.get("endpoint", args[0])).enableSsl(GrpcUser.EXISTS)
                 .setRequestTimeout(Duration.ofSeconds(30)).build();
             switch (words[0]) {
                 case "push" -> o.started(PROVIDER.newPushConsumerBuilder().setClientConfiguration(config)

@@ -1,4 +1,5 @@
 import castor.Protocol;
+import castor.User;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -50,7 +51,7 @@ public final class Remoting {
     }
 
     private static void push(Options o) throws Exception {
-        var consumer = new DefaultMQPushConsumer(o.get("group"));
+        var consumer = User.pushConsumer(o.get("group"));
         configure(consumer, o);
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         consumer.setConsumeThreadMin(2);
@@ -108,7 +109,7 @@ public final class Remoting {
     }
 
     private static void lite(Options o) throws Exception {
-        var consumer = new DefaultLitePullConsumer(o.get("group"));
+        var consumer = new DefaultLitePullConsumer(o.get("group"), User.SIGNER);
         String topic = o.get("topics"), commits = o.get("commits", "automatically");
         configure(consumer, o);
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
@@ -147,7 +148,7 @@ public final class Remoting {
 
     private static void send(Options o) throws Exception {
         if (producer == null) {
-            producer = new TransactionMQProducer("shop");
+            producer = new TransactionMQProducer("shop", User.SIGNER);
             configure(producer, o);
             producer.setSendMsgTimeout(TIMEOUT_MS);
             producer.setHeartbeatBrokerInterval(2000); // A broker can ask about a transaction only after a heartbeat.

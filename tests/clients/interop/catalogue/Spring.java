@@ -49,12 +49,15 @@ public final class Spring {
         }
     }
 
-    @RocketMQMessageListener(topic = "SpringOrders", consumerGroup = "SpringShop", delayLevelWhenNextConsume = 1)
+    @RocketMQMessageListener(topic = "SpringOrders", consumerGroup = "SpringShop", delayLevelWhenNextConsume = 1,
+        tlsEnable = "${tls.enable:false}")
     public static class Orders extends Listener implements RocketMQListener<String> {}
 
-    @RocketMQMessageListener(topic = "SpringRefunds", consumerGroup = "SpringShop", delayLevelWhenNextConsume = 1)
+    @RocketMQMessageListener(topic = "SpringRefunds", consumerGroup = "SpringShop", delayLevelWhenNextConsume = 1,
+        tlsEnable = "${tls.enable:false}")
     public static class Refunds extends Listener implements RocketMQListener<String> {}
 
-    @RocketMQMessageListener(topic = "SpringOrders", consumerGroup = "SpringAudit", delayLevelWhenNextConsume = 1)
+    @RocketMQMessageListener(topic = "SpringOrders", consumerGroup = "SpringAudit", delayLevelWhenNextConsume = 1,
+        tlsEnable = "${tls.enable:false}")
     public static class Audit extends Listener implements RocketMQListener<String> {}
 }

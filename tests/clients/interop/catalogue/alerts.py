@@ -9,7 +9,7 @@ import time
 from tests.clients.interop.catalogue.world import COUNT, DEADLINE, QUEUES, World
 from tests.lib import CASTOR
 from tests.lib.checks import check, expect, until
-from tests.lib.processes import castor, execute
+from tests.lib.processes import execute, output
 
 LAGGING, EXPIRING, MISSED = "CastorConsumerLagging", "CastorMessagesExpiring", "CastorMessagesMissed"
 OF_THE_MACHINE = {"CastorDiskAlmostFull", "CastorSlowSends"}
@@ -26,7 +26,7 @@ class Watch:
         w.may_kill = lambda: w.committed(CRASHED, CRASHED) == COUNT  # A group without offsets has no lag.
 
     def status(self, *flags: str) -> str:
-        return execute(CASTOR, "status", "-n", self.w.cluster.namesrv.address, *flags).stdout
+        return execute(CASTOR, "status", *flags, env=self.w.cluster.tool_env).stdout
 
     def alerts(self) -> dict[tuple[str, str], str]:
         """Returns the summary of each alert by its name and subject."""
@@ -51,7 +51,7 @@ class Watch:
 
     def all_is_well(self) -> None:
         """Deals with the alert of the crashed service as its remedy says. Nothing else may be left."""
-        castor("admin", "dismissMissedMessages", "-g", CRASHED, "-t", CRASHED, "-n", self.w.cluster.namesrv.address)
+        output(CASTOR, "admin", "dismissMissedMessages", "-g", CRASHED, "-t", CRASHED, env=self.w.cluster.tool_env)
 
         def judge() -> None:
             text = self.status()
@@ -68,7 +68,7 @@ def no_alert_while_connected(watch: Watch) -> None:
     w.send(CRASHED)
     # The broker must date the end of the killed process before the step, or that would seem to have run for an hour.
     time.sleep(max(w.killed_at + NOTE_SECONDS - time.monotonic(), 0))
-    w.master = w.cluster.hand_over()  # The new master has seen none of the pulls.
+    w.cluster.hand_over()  # The new master has seen none of the pulls.
     watch.pass_time(50, *((name, group) for name in (LAGGING, EXPIRING) for group in (STUCK, CRASHED)))
     watch.pass_time(20, (MISSED, CRASHED))
     w.stop(STUCK)

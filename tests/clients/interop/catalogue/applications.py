@@ -1,12 +1,12 @@
 """The applications. Each checks what must hold on Apache and on Castor, and returns its figures.
 
-An application leaves its consumers running, so that run.py can look for alerts.
+An application leaves its consumers running, so that run.py can take them through faults and look for alerts.
 """
 import time
 from collections.abc import Callable, Sequence
 
 from tests.clients.interop.catalogue.relay import relay
-from tests.clients.interop.catalogue.world import COUNT, DEADLINE, QUEUES, World
+from tests.clients.interop.catalogue.world import COUNT, DEADLINE, HERE, QUEUES, Reader, World
 from tests.lib import builds
 from tests.lib.checks import expect, wait
 
@@ -23,6 +23,7 @@ def spring_listeners(w: World) -> str:
     w.retrying_group("SpringAudit")
     topics = [w.topic("SpringOrders"), w.topic("SpringRefunds")]
     w.owners |= dict.fromkeys([*topics, "SpringAudit"], w.programs["spring"])
+    w.readers |= {name: Reader(name, [name]) for name in topics} | {"SpringAudit": Reader("SpringAudit", topics[:1])}
     w.command("spring", "start", name="spring")
     plain = [w.send(topic, program="spring") for topic in topics]
     failing = [w.send(topic, w.bodies(QUEUES, "fails"), program="spring") for topic in topics]
@@ -212,7 +213,7 @@ def containers_with_one_address(w: World) -> str:
 
 
 def grpc_workers_behind_nat(w: World) -> str:
-    g, endpoint = w.service("Nat"), w.cluster.enter_context(relay(w.proxy.port))
+    g, endpoint = w.service("Nat"), w.cluster.enter_context(relay(w.proxy.ip, w.proxy.port))
     members = [w.start(g, f"-{i}", "simple", "grpc", endpoint=endpoint) for i in range(2)]
     return w.divide(g, members, lambda shares: min(shares) >= COUNT // 8, pause=0.05)
 
@@ -236,7 +237,7 @@ def ordered(w: World) -> str:
 
 def grpc_ordered(w: World) -> str:
     g = w.service("Fifo", kind="FIFO")
-    member, sent = w.start(g, program="grpc"), w.send(g, program="grpc")
+    member, sent = w.start(g, program="grpc", orderly=True), w.send(g, program="grpc")
     figures = w.arrive([member], sent)
     check_order(w, [member], sent)
     return figures
@@ -298,7 +299,7 @@ def dead_letter_worker(w: World) -> str:
     """A listener gives up after one retry, and a worker of another group handles its dead letters."""
     g = w.topic("Poisoned")
     w.retrying_group(g)
-    letters = w.cluster.create_topic(f"%DLQ%{g}", 1, entry=w.master)
+    letters = w.cluster.create_topic(f"%DLQ%{g}", 1)
     listener, worker = w.start(g, poisoned=True), w.start(w.group("Undertaker"), topics=letters)
     sent = w.send(g, w.bodies(QUEUES))
     return f"retries {w.arrive([listener], sent, times=2)}; dead letters {w.arrive([worker], sent)}"
@@ -347,17 +348,32 @@ def go_beside_java(w: World) -> str:
     g = w.service("Mixed")
     w.owners[g] = w.launch("go", builds.go(builds.GO_CLIENT / "members"), w.cluster.namesrv.address)
     w.owners[g]("start", g, "go", "push", g, "*")
+    w.readers[g] = Reader(g, [g])
     return w.divide_evenly(g, [g, w.start(g, "-java")])
+
+
+def java_4_beside_java_5(w: World) -> str:
+    """One instance of a service still has the client 4.9.8."""
+    g, source = w.service("Older"), HERE.parent / "members/Member.java"
+    command = builds.java(w.cluster.directory / "java4", "Member", source, artifacts=builds.CLIENT_4)
+    w.owners[g] = w.launch("java4", *command, w.cluster.namesrv.address)
+    w.owners[g]("start", g, "java4", "push", g, "*")
+    w.readers[g] = Reader(g, [g])
+    return w.divide_evenly(g, [g, w.start(g, "-java5")])
 
 
 def python_worker(w: World) -> str:
     g = w.service("Python")
     w.owners[g] = w.launch("python", *builds.python(), w.proxy.address, 30)
     w.owners[g]("simple", g, g)
-    sent = w.bodies()
-    for body in sent:
-        w.owners[g]("send", g, body)
-    return w.arrive([g], sent)
+
+    def send(bodies: list[str]) -> list[str]:
+        for body in bodies:
+            w.owners[g]("send", g, body)
+        return bodies
+
+    w.readers[g], w.senders[g] = Reader(g, [g]), send
+    return w.arrive([g], send(w.bodies()))
 
 
 APPLICATIONS: list[Callable[[World], str]] = [
@@ -368,4 +384,5 @@ APPLICATIONS: list[Callable[[World], str]] = [
     containers_with_one_address, grpc_workers_behind_nat, ordered, grpc_ordered, transactions, timers,
     priorities_with_an_older_grpc_client, large_properties_with_a_retry, go_beside_java, python_worker,
     request_and_reply, dead_letter_worker, blue_and_green, release_changes_an_sql_filter, reader_seeks_back,
+    java_4_beside_java_5,
 ]

@@ -10,11 +10,11 @@ from tests.lib.servers import LOOPBACK
 
 
 @contextlib.contextmanager
-def relay(port: int) -> Iterator[str]:
+def relay(ip: str, port: int) -> Iterator[str]:
     """Yields an address that leads to a port of this machine."""
     class Handler(socketserver.BaseRequestHandler):
         def handle(self) -> None:
-            with socket.create_connection((LOOPBACK, port)) as inside:
+            with socket.create_connection((ip, port)) as inside:
                 threading.Thread(target=copy, args=(inside, self.request), daemon=True).start()
                 copy(self.request, inside)
 

@@ -4,6 +4,7 @@ All applications run at once on one cluster, and unchanged with --peer on Apache
 --only selects applications by a regular expression. The contract with the caller is in ../run.
 
   applications.py   the applications, and what must hold for each
+  faults.py         a drain and a crash under the running applications
   alerts.py         the status of Castor, while they are connected and after they have left
   world.py          the cluster and the programs
 """
@@ -12,13 +13,16 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
 from tests.clients.interop.catalogue.alerts import Watch, no_alert_after_they_have_left, no_alert_while_connected
-from tests.clients.interop.catalogue.applications import APPLICATIONS
+from tests.clients.interop.catalogue.applications import APPLICATIONS, go_beside_java
+from tests.clients.interop.catalogue.faults import through_a_crash, through_a_drain
 from tests.clients.interop.catalogue.world import World
+from tests.lib.recommended import Recommended
 from tests.lib.suites import Suite, main
 
 
 def run(suite: Suite) -> None:
-    w = World(suite)
+    selected = [one for one in APPLICATIONS if re.search(suite.only, one.__name__)]
+    w = World(suite, has_go=go_beside_java in selected)
     watch = Watch(w) if suite.castor else None
 
     def case(application: Callable[[World], str]) -> bool:
@@ -26,9 +30,11 @@ def run(suite: Suite) -> None:
         return suite.case(name, lambda: suite.record(f"  {name}: {application(w)}"))
 
     with ThreadPoolExecutor(len(APPLICATIONS)) as pool:
-        list(pool.map(case, [one for one in APPLICATIONS if re.search(suite.only, one.__name__)]))
-    if watch:
+        list(pool.map(case, selected))
+    if watch and isinstance(w.cluster, Recommended):
         w.kill_doomed()
+        if all(suite.results):  # An application that has failed has left its consumers in any state.
+            suite.story([through_a_drain, through_a_crash], w, w.cluster)
         suite.story([no_alert_while_connected, no_alert_after_they_have_left], watch)
 
 

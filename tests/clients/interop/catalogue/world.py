@@ -12,8 +12,9 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import NamedTuple
 
-from tests.lib import CASTOR, builds, clusters, frames
+from tests.lib import builds, clusters, frames, recommended
 from tests.lib.checks import eventually, until, wait
 from tests.lib.clusters import CLUSTER_NAME
 from tests.lib.drivers import Driver
@@ -29,26 +30,40 @@ APACHE_SECONDS = 45  # How long Apache gets for what it does not promise. It cov
 BROKER_KEYS = {
     "timerWheelEnable": "true", "transactionTimeOut": 1000, "transactionCheckInterval": 1000,
     "transactionCheckMax": 1000, "cleanResourceInterval": 200,
-    "controllerHeartBeatTimeoutMills": 30_000,  # No server fails here, and a busy machine must not cause an election.
     "channelExpiredTimeout": 24 * 3600_000,  # A step of the clock must not make the last heartbeats look old.
 }
+APACHE_KEYS = {**clusters.SHORT_SPIN, **clusters.UNSAVED_TIMERS}
 PROXY_KEYS = {"proxyMode": "CLUSTER", "rocketMQClusterName": CLUSTER_NAME, "localServeAddr": LOOPBACK,
               "useEndpointPortFromRequest": True}
 JAVA = {"remoting": ("Remoting", builds.CLIENT), "doomed": ("Remoting", builds.CLIENT),
         "grpc": ("Grpc", "client-java:5.0.8"), "spring": ("Spring", builds.SPRING)}
 
 
-class World:
-    """Three replicas of Castor or one broker of Apache, with a proxy. The program `doomed` is there to be killed."""
+class Reader(NamedTuple):
+    """A running consumer. Those of one audience share the messages of a topic."""
 
-    def __init__(self, suite: Suite) -> None:
+    audience: str
+    topics: Sequence[str]
+    queues: Sequence[int] = range(QUEUES)
+    is_ordered: bool = False
+
+
+class World:
+    """The recommended cluster, or a broker and a proxy of Apache. The program `doomed` is there to be killed."""
+
+    def __init__(self, suite: Suite, has_go: bool) -> None:
         self.castor, self.clock_file = suite.castor, suite.directory / "clock"
-        self.cluster = suite.enter_context(
-            clusters.group(suite.directory, keys=BROKER_KEYS) if suite.castor else
-            clusters.single(suite.directory, "java", {**clusters.SHORT_SPIN, **clusters.UNSAVED_TIMERS, **BROKER_KEYS}))
-        self.proxy = self.cluster.add_proxy(PROXY_KEYS)
-        for broker in self.cluster.brokers:  # Castor's add the duration in this file to their clocks.
-            broker.program, broker.env["CASTOR_CHAOS_CLOCK"] = [CASTOR, "chaos-broker"], str(self.clock_file)
+        keys = recommended.ALSO_PLAIN_TEXT if has_go else {}
+        keys = {**BROKER_KEYS, **(keys if suite.castor else APACHE_KEYS)}
+        self.cluster = suite.enter_context(recommended.or_peer(suite.directory, suite.impl, keys))
+        if isinstance(self.cluster, recommended.Recommended):
+            self.proxy = self.cluster.proxy
+            for host in self.cluster.hosts.values():  # Their brokers add the duration in this file to their clocks.
+                host.subcommand, host.env["CASTOR_CHAOS_CLOCK"] = "chaos-server", str(self.clock_file)
+        else:
+            self.proxy = self.cluster.add_proxy(PROXY_KEYS)
+        self.readers: dict[str, Reader] = {}
+        self.senders: dict[str, Callable[[list[str]], list[str]]] = {}  # Each sends as its topic's application does.
         self.plain_topics: list[str] = []
         self.groups: set[str] = set()
         self.owners: dict[str, Driver] = {}  # By the name of a consumer.
@@ -58,8 +73,9 @@ class World:
             started = pool.submit(self.cluster.start)
             self.programs = dict(zip(JAVA, pool.map(self.java, JAVA), strict=True))
             started.result()
-        self.master = self.cluster.master()
-        self.proxy.start()
+        self.entry = self.cluster.entry()
+        if not suite.castor:
+            self.proxy.start()
 
     def java(self, name: str) -> Driver:
         main, artifacts = JAVA[name]
@@ -68,32 +84,32 @@ class World:
         return self.launch(name, *command, (self.proxy if name == "grpc" else self.cluster.namesrv).address)
 
     def launch(self, name: str, *command: object) -> Driver:
-        return self.cluster.enter_context(Driver(self.cluster.directory / name, *command))
+        return self.cluster.enter_context(Driver(self.cluster.directory / name, *command, env=self.cluster.client_env))
 
     def topic(self, name: str, queues: int = QUEUES, kind: str = "NORMAL", hours: int = 1) -> str:
         """Creates a topic whose messages expire after some hours."""
         attributes = f"+message.type={kind},+reserve.time={hours}"
         if kind == "NORMAL":
             self.plain_topics.append(name)
-        return self.cluster.create_topic(name, queues, attributes, self.master)
+        return self.cluster.create_topic(name, queues, attributes)
 
     def group(self, name: str, **settings: object) -> str:
         """Creates a consumer group as an operator does, so that it cannot count as thrown away."""
-        until(f"the group {name}", lambda: self.master.must(frames.CREATE_GROUP, {"groupName": name, **settings}))
+        until(f"the group {name}", lambda: self.entry.must(frames.CREATE_GROUP, {"groupName": name, **settings}))
         return name
 
     def retrying_group(self, name: str) -> None:
         """Creates a group with its retry topic. A client finds a newer retry topic only after up to 50 s."""
-        self.cluster.create_topic(f"%RETRY%{self.group(name)}", 1, entry=self.master)
+        self.cluster.create_topic(f"%RETRY%{self.group(name)}", 1)
 
     def committed(self, group: str, topic: str) -> int:
-        replies = (self.master.call(frames.QUERY_OFFSET, consumerGroup=group, topic=topic, queueId=queue)
+        replies = (self.entry.call(frames.QUERY_OFFSET, consumerGroup=group, topic=topic, queueId=queue)
                    for queue in range(QUEUES))
         return sum(int(reply.fields.get("offset", 0)) for reply in replies)
 
     def delete_group(self, name: str) -> None:
         self.await_leaving(name)
-        until(f"the deletion of {name}", lambda: self.master.must(DELETE_GROUP, groupName=name, cleanOffset="true"))
+        until(f"the deletion of {name}", lambda: self.entry.must(DELETE_GROUP, groupName=name, cleanOffset="true"))
 
     def service(self, name: str, queues: int = QUEUES, kind: str = "NORMAL", hours: int = 1) -> str:
         """Creates a topic and a consumer group of one name."""
@@ -110,14 +126,19 @@ class World:
         self.groups.add(group)
         self.owners[name] = self.programs[program]
         self.command(program, verb, **{"name": name, "group": group, "topics": group, **options})
+        if program != "doomed" and not options.keys() & {"idle", "stuck"}:
+            queues = [int(queue) for queue in str(options.get("queues", "0,1,2,3")).split(",")]
+            self.readers[name] = Reader(name if "broadcast" in options else group,
+                                        str(options.get("topics", group)).split(","), queues, "orderly" in options)
         return name
 
     def stop(self, name: str) -> None:
+        self.readers.pop(name, None)
         self.owners[name]("stop", f"name={name}")
 
     def await_leaving(self, group: str) -> None:
         wait(f"the members of {group} to leave",
-             lambda: self.master.call(CONSUMER_CONNECTIONS, consumerGroup=group).code == NOT_ONLINE, DEADLINE)
+             lambda: self.entry.call(CONSUMER_CONNECTIONS, consumerGroup=group).code == NOT_ONLINE, DEADLINE)
 
     def kill_doomed(self) -> None:
         if doomed := self.programs.pop("doomed", None):
@@ -144,6 +165,7 @@ class World:
         """Sends the bodies, or else COUNT new ones, and returns them."""
         sent = list(bodies) or self.bodies()
         self.command(program, "send", topic=topic, tag=tag, bodies=",".join(sent), **options)
+        self.senders[topic] = lambda more: self.send(topic, more, "paid", program, **options)
         return sent
 
     def received(self, name: str) -> list[str]:

@@ -1,27 +1,25 @@
 """Asks Prometheus for the panels of the dashboards. The contract with the caller is in ../run.
 
-Three hosts run castor server, and Prometheus has the file of docs/deploy/hosts.md. No quota is set and nothing fails,
-as in a new cluster. Grafana is not available, so the suite fills in the variables as Grafana's manual says.
+Prometheus watches the recommended cluster with the file of docs/deploy/hosts.md. At first no quota is set and nothing
+fails, as in a new cluster. Then the master's host crashes. Grafana is not available, so the suite fills in the
+variables as Grafana's manual says.
 """
 import json
 import re
-import signal
 import time
 import urllib.parse
 from collections.abc import Iterator
 from typing import Any
 
 from tests.clients.interop.monitoring.monitored import HTTP, RULES
-from tests.lib import CASTOR, REPOSITORY, builds
+from tests.lib import REPOSITORY, builds
 from tests.lib.checks import check, expect, until
 from tests.lib.drivers import Driver
 from tests.lib.ports import free_ports, listens
-from tests.lib.processes import Process, castor
+from tests.lib.processes import Process
+from tests.lib.recommended import HOSTS, Recommended
 from tests.lib.suites import Suite, main
 
-HOSTS = {"mq0": "127.0.0.1", "mq1": "127.0.0.2", "mq2": "127.0.0.3"}
-PORTS = ["namesrv.listenPort", "grpcServerPort", "metricsPromExporterPort", "controllerPort", "broker.listenPort",
-         "haListenPort"]
 ASSUMED_SCRAPE_SECONDS, DEFAULT_SCRAPE_SECONDS = 15, 60  # The defaults of Grafana and of Prometheus.
 
 
@@ -44,10 +42,10 @@ def rates_span_two_scrapes_of_a_default_prometheus() -> None:
     expect(sorted(short), [], "the panels with a shorter interval")
 
 
-def start_prometheus(suite: Suite, metrics_port: int) -> str:
+def start_prometheus(suite: Suite, metrics_port: object) -> str:
     text = (REPOSITORY / "docs/deploy/hosts.md").read_text().split("```yaml\n")[1].split("```")[0]
     check(f"scrape_interval: {ASSUMED_SCRAPE_SECONDS}s" in text, "the manual's file lacks Grafana's scrape interval")
-    text = re.sub(r"(mq\d):5557", lambda match: f"{HOSTS[match[1]]}:{metrics_port}", text)
+    text = re.sub(r"mq(\d):5557", lambda match: f"{HOSTS[int(match[1])]}:{metrics_port}", text)
     config, (port,) = suite.directory / "prometheus.yml", free_ports(1)
     config.write_text(text.replace("/usr/share/castor/conf/prometheus/alerts.yml", str(RULES)))
     server = suite.enter_context(Process(suite.directory / "prometheus", "prometheus", f"--config.file={config}",
@@ -56,34 +54,21 @@ def start_prometheus(suite: Suite, metrics_port: int) -> str:
     return f"http://127.0.0.1:{port}"
 
 
-def start_hosts(suite: Suite, ports: dict[str, int]) -> None:
-    servers = []
-    for name, host in HOSTS.items():
-        keys = {**ports, "host": host, "hosts": ";".join(HOSTS.values()), "dataDir": name, "fastListenPort": -1,
-                "console.listen": "off", "mappedFileSizeCommitLog": 1 << 24, "diskSpaceWarningLevelRatio": 100,
-                "portKeeperMillis": 0}
-        file = suite.directory / f"{name}.conf"
-        file.write_text("".join(f"{key}={value}\n" for key, value in keys.items()))
-        servers.append(suite.enter_context(Process(suite.directory / name, CASTOR, "server", "-c", file)).launch())
-        suite.callback(servers[-1].end, signal.SIGTERM)
-    for server in servers:
-        server.wait("the readiness", lambda: "is ready" in server.log())
+def ask(url: str, query: str) -> Any:
+    with HTTP.open(f"{url}/api/v1/query?{urllib.parse.urlencode({'query': query})}", timeout=20) as answer:
+        return json.load(answer)["data"]["result"]
 
 
-def every_panel_has_data(suite: Suite) -> None:
-    ports = dict(zip(PORTS, free_ports(len(PORTS)), strict=True))
-    url = start_prometheus(suite, ports["metricsPromExporterPort"])
-    start_hosts(suite, ports)
-    names, proxy = f"127.0.0.1:{ports['namesrv.listenPort']}", f"127.0.0.1:{ports['grpcServerPort']}"
-    castor("admin", "updateTopic", "-n", names, "-c", "DefaultCluster", "-t", "orders")
-    client = suite.enter_context(Driver(suite.directory / "client", *builds.python(), proxy, 20, seconds=60))
+def every_panel_has_data(cluster: Recommended, url: str) -> None:
+    cluster.create_topic("orders", 8)
+    client = cluster.enter_context(Driver(cluster.directory / "client", *builds.python(), cluster.proxy.address, 20,
+                                          env=cluster.client_env, seconds=60))
     client("push", "orders", "billing")
 
     def has_data(target: dict[str, Any]) -> bool:
         query = target["expr"].replace("$__rate_interval", f"{rate_seconds(target)}s")
         query = re.sub(r"\$[a-z]\w+", ".*", query.replace("$cluster", "DefaultCluster"))
-        with HTTP.open(f"{url}/api/v1/query?{urllib.parse.urlencode({'query': query})}", timeout=20) as answer:
-            return any(series["value"][1] != "NaN" for series in json.load(answer)["data"]["result"])
+        return any(series["value"][1] != "NaN" for series in ask(url, query))
 
     def no_query_is_empty() -> None:
         client("send", "orders", "hello")
@@ -94,10 +79,23 @@ def every_panel_has_data(suite: Suite) -> None:
     until("the panels", no_query_is_empty, 75)
 
 
+def panels_follow_a_crash(cluster: Recommended, url: str) -> None:
+    old, new = cluster.master(), cluster.kill_master()
+
+    def hosts(query: str) -> list[str]:
+        return [series["metric"]["instance"].split(":")[0] for series in ask(url, query)]
+
+    until("a scrape", lambda: expect((hosts("up == 0"), hosts("rocketmq_go_master == 1")), ([old.ip], [new.ip]),
+                                     "the hosts that are down, and the masters"), 75, 1)
+    every_panel_has_data(cluster, url)
+
+
 def run(suite: Suite) -> None:
     if suite.castor:
         suite.case("rates_span_two_scrapes_of_a_default_prometheus", rates_span_two_scrapes_of_a_default_prometheus)
-        suite.case("every_panel_has_data", every_panel_has_data, suite)
+        cluster = suite.enter_context(Recommended(suite.directory).start())
+        url = start_prometheus(suite, cluster.keys["metricsPromExporterPort"])
+        suite.story([every_panel_has_data, panels_follow_a_crash], cluster, url)
 
 
 if __name__ == "__main__":

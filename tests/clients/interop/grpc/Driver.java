@@ -1,3 +1,4 @@
+import castor.GrpcUser;
 import castor.Protocol;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
@@ -14,7 +15,7 @@ public class Driver {
     static Producer producer;
 
     public static void main(String[] args) throws Exception {
-        ClientConfigurationBuilder builder = ClientConfiguration.newBuilder().setEndpoints(args[0])
+        ClientConfigurationBuilder builder = GrpcUser.configuration().setEndpoints(args[0])
             .setRequestTimeout(Duration.ofSeconds(Long.parseLong(args[1])));
         if (args.length > 2) builder.setCredentialProvider(new StaticSessionCredentialsProvider(args[2], args[3]));
         config = builder.build();

@@ -1,4 +1,5 @@
 import castor.Protocol;
+import castor.User;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.*;
 import org.apache.rocketmq.client.producer.*;
@@ -9,7 +10,7 @@ import org.apache.rocketmq.common.message.*;
 public class RemotingDriver implements TransactionListener {
     public static void main(String[] args) throws Exception {
         System.setProperty("rocketmq.namesrv.addr", args[0]);
-        TransactionMQProducer producer = new TransactionMQProducer("remoting");
+        TransactionMQProducer producer = new TransactionMQProducer("remoting", User.SIGNER);
         producer.setTransactionListener(new RemotingDriver());
         producer.setSendMsgTimeout(1000 * Integer.parseInt(args[1]));
         producer.setMqClientApiTimeout(producer.getSendMsgTimeout());
@@ -29,7 +30,7 @@ public class RemotingDriver implements TransactionListener {
     }
 
     static void consume(String topic, String group) throws Exception {
-        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(group);
+        DefaultMQPushConsumer consumer = User.pushConsumer(group);
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         consumer.subscribe(topic, "tag");
         consumer.registerMessageListener((MessageListenerOrderly) (messages, context) -> {

@@ -5,9 +5,10 @@ from tests.lib.checks import until
 from tests.lib.clusters import Cluster
 from tests.lib.servers import Server
 
+MESSAGE_KEYS = {"recallMessageEnable": "true", "transactionTimeOut": 1000, "transactionCheckInterval": 1000,
+                "transactionCheckMax": 100}
 # Without a watchdog, a stopped master is as silent as a lost host.
-BROKER_KEYS = {"recallMessageEnable": "true", "transactionTimeOut": 1000, "transactionCheckInterval": 1000,
-               "transactionCheckMax": 100, "watchdogTimeoutMillis": 0, "portKeeperMillis": 0,
+BROKER_KEYS = {**MESSAGE_KEYS, "watchdogTimeoutMillis": 0, "portKeeperMillis": 0,
                "timerWheelEnable": "true", "controllerHeartBeatTimeoutMills": 800}
 TRACE_TOPIC = "RMQ_SYS_TRACE_TOPIC"
 
@@ -31,5 +32,5 @@ def create(site: Cluster, name: str, kind: str = "NORMAL", retries: int = 1) -> 
     group = {"groupName": name, "retryMaxTimes": retries, "consumeMessageOrderly": kind == "FIFO"}
     if name.startswith("node"):  # This client ignores the default policy, and with it the number of retries.
         group["groupRetryPolicy"] = {"type": "EXPONENTIAL", "exponentialRetryPolicy": {"initial": 1000}}
-    until(name, lambda: site.master().must(frames.CREATE_GROUP, group))
+    until(name, lambda: site.entry().must(frames.CREATE_GROUP, group))
     return site.create_topic(name, 4, f"+message.type={kind}")

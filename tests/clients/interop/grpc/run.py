@@ -15,13 +15,14 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from tests.clients.interop.grpc.proxied import BROKER_KEYS, TRACE_TOPIC, create, local_proxy, proxy
+from tests.clients.interop.grpc.proxied import BROKER_KEYS, MESSAGE_KEYS, TRACE_TOPIC, create, local_proxy, proxy
 from tests.lib import REPOSITORY, builds, clusters, frames
 from tests.lib.checks import check, expect, until
 from tests.lib.clusters import Cluster
 from tests.lib.drivers import Driver
 from tests.lib.mqadmin import MQAdmin
 from tests.lib.processes import output
+from tests.lib.recommended import SUITE_KEYS, Recommended
 from tests.lib.servers import Server
 from tests.lib.suites import LONG, Suite, main
 
@@ -29,6 +30,7 @@ HERE = Path(__file__).resolve().parent
 CLIENTS = ["java5.0.8", "java5.2.0", "python", "node", "remoting"]
 GO_DRIVER = HERE.parent / "ecosystem/gosdk/driver"  # Only the cases of order by key and broadcasts use it.
 REQUEST_SECONDS = 15  # Five clients start at once, perhaps on two cores.
+HOST_KEYS = {**SUITE_KEYS, **MESSAGE_KEYS, "defaultInvisibleTimeMills": 10_000}
 POOL = ThreadPoolExecutor(64)
 
 
@@ -42,7 +44,7 @@ def start(site: Cluster, client: str, endpoint: str, name: str = "") -> Driver:
         command = [str(builds.go(GO_DRIVER))]
     else:
         command = builds.python() if client == "python" else builds.node()
-    return site.enter_context(Driver(home, *command, endpoint, REQUEST_SECONDS, seconds=60))
+    return site.enter_context(Driver(home, *command, endpoint, REQUEST_SECONDS, env=site.client_env, seconds=60))
 
 
 def send(d: Driver, verb: str, topic: str, *bodies: str) -> None:
@@ -130,7 +132,8 @@ def across(topic: str, d: Driver, drivers: list[Driver]) -> None:
 
 def scenarios(suite: Suite, site: Cluster, entry: Server) -> list[Driver]:
     names = [name for name in CLIENTS if suite.only in name]
-    drivers = list(POOL.map(lambda name: start(site, name, f"{entry.ip}:{entry.port + (name == 'remoting')}"), names))
+    ports = {"remoting": entry.port if isinstance(site, Recommended) else entry.port + 1}  # A host has one for both.
+    drivers = list(POOL.map(lambda name: start(site, name, f"{entry.ip}:{ports.get(name, entry.port)}"), names))
     topic = create(site, "all")
     jobs = []
     for d in drivers:
@@ -169,15 +172,16 @@ def ride_through(drivers: list[Driver], fault: Callable[[], object]) -> None:
     broken.result()
 
 
-def proxy_killed(site: Cluster, first: Server, drivers: list[Driver]) -> None:
-    """A client with two endpoints moves to the other proxy. All others resume after a restart."""
-    both = start(site, "java5.2.0", f"{first.address};{proxy(site, 'second-proxy').start().address}", "both")
+def proxy_killed(site: Recommended, drivers: list[Driver]) -> None:
+    """A client with two endpoints moves to the other proxy. The load balancer moves all others."""
+    site.heal()
+    first, second = site.followers()[::-1]  # In the order of the load balancer.
+    both = start(site, "java5.2.0", f"{first.ip}:{site.proxy.port};{second.ip}:{site.proxy.port}", "both")
     both("push", "all", "both")
     both("send", "all", "before")
-    first.end()
+    site.hosts[first.ip].end()
     both("send", "all", "after")
     both.received("both", "before", "after")
-    first.start()
     for d in drivers:
         d.received(d.name, "before", "after")
 
@@ -301,8 +305,8 @@ def run(suite: Suite) -> None:
         if suite.only:
             return
     if suite.castor:
-        with clusters.group(suite.directory / "cluster", keys=BROKER_KEYS).start() as site:
-            entry = proxy(site).start()
+        with Recommended(suite.directory / "cluster", HOST_KEYS).start() as site:
+            entry = site.proxy
             drivers = scenarios(suite, site, entry)
             keyed = [d for d in drivers if LONG and d.name != "remoting"]
             if LONG and suite.only in "go":
@@ -315,7 +319,7 @@ def run(suite: Suite) -> None:
             if LONG:
                 site.heal()
                 suite.case("host_lost", ride_through, drivers, site.stop_master)
-                suite.case("proxy_killed", proxy_killed, site, entry, drivers)
+                suite.case("proxy_killed", proxy_killed, site, drivers)
     with clusters.single(suite.directory / "local", suite.impl, BROKER_KEYS) as site:
         site.namesrv.start()
         entry = local_proxy(site).start()

@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 
-from tests.lib import BIN, REPOSITORY, builds, clusters, manual
+from tests.lib import BIN, REPOSITORY, builds, clusters, manual, recommended
 from tests.lib.checks import check
 from tests.lib.clusters import Cluster
 from tests.lib.processes import Process, output
@@ -24,7 +24,7 @@ def java_results(cluster: Cluster, only: str, env: Mapping[str, str] = {},
     """
     home, flags = cluster.directory / "java", ["--ha"] * ("HA_CONTROL" in env)
     program = Process(home, *command(home, "Main"), cluster.namesrv.address, *flags, "--only", only,
-                      env={**os.environ, "IMPL": cluster.impl, **env})
+                      env={**os.environ, "IMPL": cluster.impl, **cluster.client_env, **env})
     with program.launch(piped=True):
         failed = False
         for line in program.process.stdout or ():
@@ -56,10 +56,11 @@ def manual_example(cluster: Cluster) -> None:
 
 
 def run(suite: Suite) -> None:
-    with clusters.single(suite.directory, suite.impl).start() as cluster:
+    with recommended.or_peer(suite.directory, suite.impl).start() as cluster:
         for line in java_results(cluster, suite.only):
             suite.record(line)
-        for case in suite.select([manual_example]):
+    for case in suite.select([manual_example]):  # That page begins with one open broker.
+        with clusters.single(suite.directory / "open", suite.impl).start() as cluster:
             suite.case(case.__name__, case, cluster)
 
 

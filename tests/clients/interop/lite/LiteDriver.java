@@ -1,3 +1,4 @@
+import castor.GrpcUser;
 import castor.Protocol;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
@@ -12,7 +13,7 @@ import org.apache.rocketmq.client.apis.producer.*;
 public class LiteDriver {
     public static void main(String[] args) throws Exception {
         ClientServiceProvider provider = ClientServiceProvider.loadService();
-        ClientConfiguration config = ClientConfiguration.newBuilder().setEndpoints(args[0])
+        ClientConfiguration config = GrpcUser.configuration().setEndpoints(args[0])
             .setRequestTimeout(Duration.ofSeconds(Long.parseLong(args[1]))).build();
         Producer producer = provider.newProducerBuilder().setClientConfiguration(config).build();
         Map<String, LitePushConsumer> consumers = new HashMap<>();

@@ -2,7 +2,9 @@
 const readline = require('node:readline');
 const { ConsumeResult, LitePushConsumerBuilder, OffsetOption, Producer } = require('rocketmq-client-nodejs');
 
-const config = { endpoints: process.argv[2], namespace: '', requestTimeout: 1000 * process.argv[3] };
+const { APP_USER: accessKey, APP_PASSWORD: accessSecret } = process.env;
+const user = accessKey && { sessionCredentials: { accessKey, accessSecret }, sslEnabled: true };
+const config = { endpoints: process.argv[2], namespace: '', requestTimeout: 1000 * process.argv[3], ...user };
 const producer = new Producer(config);
 const consumers = {};
 const options = {

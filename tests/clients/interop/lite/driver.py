@@ -10,7 +10,9 @@ from typing import Any
 mq: Any = importlib.import_module("rocketmq")
 # The client would look up its own address by connecting a UDP socket to a public one.
 importlib.import_module("rocketmq.v5.util.misc").Misc._Misc__LOCAL_IP = "127.0.0.1"
-CONFIG = mq.ClientConfiguration(sys.argv[1], mq.Credentials(), request_timeout=int(sys.argv[2]))
+TLS = "APP_USER" in os.environ  # The cluster is that of tests/lib/recommended.py.
+USER = [os.environ["APP_USER"], os.environ["APP_PASSWORD"]] if TLS else []
+CONFIG = mq.ClientConfiguration(sys.argv[1], mq.Credentials(*USER), request_timeout=int(sys.argv[2]))
 consumers: dict[str, Any] = {}
 
 
@@ -41,17 +43,17 @@ def consume(verb: str, name: str, parent: str, group: str) -> None:
         return mq.ConsumeResult.SUCCESS if succeeds(name, message) else mq.ConsumeResult.FAILURE
 
     if verb == "push":
-        consumers[name] = mq.LitePushConsumer(CONFIG, group, parent, SimpleNamespace(consume=listener))
+        consumers[name] = mq.LitePushConsumer(CONFIG, group, parent, SimpleNamespace(consume=listener), tls_enable=TLS)
     else:
         consumers[name] = mq.LiteSimpleConsumer(
-            client_configuration=CONFIG, consumer_group=group, bind_topic=parent, await_duration=10)
+            client_configuration=CONFIG, consumer_group=group, bind_topic=parent, await_duration=10, tls_enable=TLS)
     consumers[name].startup()
     if verb == "simple":
         threading.Thread(target=poll, args=(name,)).start()
 
 
 def main() -> None:
-    producer = mq.Producer(CONFIG, [])
+    producer = mq.Producer(CONFIG, [], tls_enable=TLS)
     producer.startup()
     for verb, *words in map(str.split, sys.stdin):
         try:

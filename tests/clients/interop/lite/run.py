@@ -16,7 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from tests.clients.interop.grpc.proxied import BROKER_KEYS
-from tests.lib import BIN, builds, clusters, frames
+from tests.lib import BIN, builds, clusters, frames, recommended
 from tests.lib.checks import check, expect, until, wait
 from tests.lib.clusters import CLUSTER_NAME, Cluster
 from tests.lib.drivers import Driver
@@ -39,7 +39,7 @@ def start(site: Cluster, client: str, entry: Server) -> Driver:
         command = builds.java(home, "LiteDriver", HERE / "LiteDriver.java", artifacts="client-java:5.2.0")
     else:
         command = builds.python(HERE / "driver.py") if client == "python" else builds.node(HERE / "driver.js")
-    return site.enter_context(Driver(home, *command, entry.address, REQUEST_SECONDS, seconds=60))
+    return site.enter_context(Driver(home, *command, entry.address, REQUEST_SECONDS, env=site.client_env, seconds=60))
 
 
 def create_group(broker: Server, name: str, *attributes: str) -> None:
@@ -61,7 +61,7 @@ def create(site: Cluster, name: str, *attributes: str) -> str:
 
 
 def admin(site: Cluster, *words: object) -> str:
-    return output(BIN / "mqadmin", *words, "-n", site.namesrv.address)
+    return output(BIN / "mqadmin", *words, "-n", site.namesrv.address, env=site.tool_env)
 
 
 def send(d: Driver, parent: str, *messages: str) -> None:
@@ -250,10 +250,9 @@ def second_group(site: Cluster, d: Driver) -> None:
 
 
 def run(suite: Suite) -> None:
-    site = (clusters.group(suite.directory / "cluster", keys=BROKER_KEYS) if suite.castor
-            else clusters.single(suite.directory / "cluster", suite.impl, APACHE_KEYS))
+    site = recommended.or_peer(suite.directory / "cluster", suite.impl, PROXY_KEYS if suite.castor else APACHE_KEYS)
     suite.enter_context(site.start())
-    entry = site.add_proxy(PROXY_KEYS).start()
+    entry = site.proxy if isinstance(site, recommended.Recommended) else site.add_proxy(PROXY_KEYS).start()
     cases = {"java": [push, exclusive]}
     if LONG:
         cases = {"java": [push, exclusive, offsets, wildcard, refusals], "node": [push, offsets],
@@ -267,8 +266,11 @@ def run(suite: Suite) -> None:
         suite.case("commands", commands, site, drivers[0])
     if suite.castor:
         suite.case("failover", failover, site, drivers)
-        if LONG:
-            suite.case("second_group", second_group, site, drivers[0])
+    if suite.castor and LONG:  # A second broker group needs separate daemons.
+        site.close()
+        with clusters.group(suite.directory / "daemons", keys=BROKER_KEYS).start() as site:
+            client = start(site, drivers[0].name, site.add_proxy(PROXY_KEYS).start())
+            suite.case("second_group", second_group, site, client)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,5 @@
 import castor.Protocol;
+import castor.User;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -30,7 +31,7 @@ public final class Member {
 
     private static void start(String namesrv, String group, String instance, String kind, String topic, String filter)
             throws Exception {
-        var consumer = new DefaultMQPushConsumer(group);
+        var consumer = User.pushConsumer(group);
         consumer.setNamesrvAddr(namesrv);
         consumer.setInstanceName(instance);
         consumer.setPollNameServerInterval(1000);

@@ -22,6 +22,7 @@ from tests.lib.checks import check, eventually, expect, until, wait
 from tests.lib.clusters import Cluster
 from tests.lib.drivers import Driver
 from tests.lib.processes import execute
+from tests.lib.recommended import ALSO_PLAIN_TEXT, SUITE_KEYS, Recommended
 from tests.lib.servers import Server, start_all
 from tests.lib.suites import LONG, Suite, main
 
@@ -78,7 +79,7 @@ class World:
             home, artifacts = cluster.directory / name, builds.CLIENT if name == "java5" else builds.CLIENT_4
             command = ([str(builds.go(builds.GO_CLIENT / "members"))] if name.startswith("go") else
                        builds.java(home, "Member", HERE / "Member.java", artifacts=artifacts))
-            env = {"JAVA_TOOL_OPTIONS": "-Drocketmq.client.rebalance.lockInterval=2000"}
+            env = {"JAVA_TOOL_OPTIONS": "-Drocketmq.client.rebalance.lockInterval=2000", **cluster.client_env}
             self.programs[name] = cluster.enter_context(Driver(home, *command, cluster.namesrv.address, env=env))
         self.other_groups: list[Server] = []
         if LONG:
@@ -93,7 +94,7 @@ class World:
             self.other_groups.append(other)
 
     def masters_of(self, group: str) -> list[Server]:
-        return [self.cluster.master(), *([] if group in KILLED else self.other_groups)]
+        return [self.cluster.entry(), *([] if group in KILLED else self.other_groups)]
 
     def join(self, group: str) -> None:
         """Creates a group and its topics, and starts each member when all replicas know those before it."""
@@ -125,8 +126,8 @@ class World:
             body = f"{topic}-{label}-{tag}-{i}"
             fields = {"a": "producers", "b": topic, "c": "TBW102", "d": queues, "e": i % queues, "f": 0, "g": 0, "h": 0,
                       "i": f"TAGS\x01{tag}\x02"}
-            requests[body] = frames.encode(frames.SEND, fields, body.encode())
-        replies = frames.exchange(master.port, list(requests.values()), seconds=30)
+            requests[body] = fields, body.encode()
+        replies = master.exchange(frames.SEND, list(requests.values()), seconds=30)
         check(all(reply.ok for reply in replies), f"sending to {group}: {replies[-1]}")
         return set(requests)
 
@@ -155,7 +156,7 @@ class World:
         self.await_bodies(group, self.sent[group])
 
     def check_status(self) -> None:
-        done = execute(CASTOR, "admin", "status", "-n", self.cluster.namesrv.address)
+        done = execute(CASTOR, "admin", "status", "-n", self.cluster.namesrv.address, env=self.cluster.tool_env)
         text = done.stdout + done.stderr
         for group in TWINS:
             named = re.search(rf"Consumers of {group} share the client id .*: (\S+:\d+), (\S+:\d+)\.", text)
@@ -212,7 +213,10 @@ def twins_double_nothing(w: World) -> None:
 def run(suite: Suite) -> None:
     if not suite.castor:
         return
-    w = World(suite.enter_context(clusters.group(suite.directory).start()))
+    keys = {**SUITE_KEYS, **ALSO_PLAIN_TEXT}
+    # The second broker group of a long run needs separate daemons.
+    cluster = clusters.group(suite.directory) if LONG else Recommended(suite.directory, keys)
+    w = World(suite.enter_context(cluster.start()))
     suite.story([members_join, status_names_twins, master_and_a_consumer_are_killed], w)
     if w.killed_at:
         for case in suite.select([lock_of_a_killed_consumer_comes_free, wider_subscription_loses_nothing,

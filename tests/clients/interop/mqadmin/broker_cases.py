@@ -22,9 +22,10 @@ NUMBER = r"-?\d+(\.\d+)?(E-?\d+)?"
 
 
 def clusterList(w):
-    row, = w.admin("clusterList").table("#Cluster Name")
+    row, *_ = rows = w.admin("clusterList").table("#Cluster Name")
+    expect({one["BID"]: one["Addr"] for one in rows}, w.replicas, "replicas")
     expect((row["Cluster Name"], row["Broker Name"], row["BID"], row["Addr"], row["ACTIVATED"]),
-           (w.cluster, w.broker_name, "0", w.broker, "true"), "row")
+           (w.cluster, w.broker_name, "0", w.master, "true"), "row")
     check(re.fullmatch(r"V5_\d+_\d+", row["Version"]), f"version {row['Version']}")
     shapes = {"InTPS(LOAD)": r"\d+\.\d\d\(\d+,\d+ms\)", "OutTPS(LOAD)": r"\d+\.\d\d\(\d+,\d+ms\|\d+,\d+ms\)",
               "Timer(Progress)": r"\d+-\d+\(\d+\.\dw, \d+\.\d, \d+\.\d\)", "PCWait(ms)": r"\d+",
@@ -34,9 +35,11 @@ def clusterList(w):
 
 
 def clusterList_with_statistics(w):
-    row, = w.admin("clusterList", "-m").table("#Cluster Name")
+    row, *_ = rows = w.admin("clusterList", "-m").table("#Cluster Name")
+    expect(len(rows), len(w.replicas), "rows")
     expect((row["Cluster Name"], row["Broker Name"]), (w.cluster, w.broker_name), "row")
-    check(int(row["InTotalToday"]) >= len(w.sent) and int(row["OutTotalToday"]) >= len(w.sent), f"totals {row}")
+    delivered = sum(int(one["OutTotalToday"]) for one in rows)  # Each replica counts the pulls that it serves.
+    check(int(row["InTotalToday"]) >= len(w.sent) and delivered >= len(w.sent), f"totals {rows}")
 
 
 def clusterList_of_unknown_cluster(w):
@@ -44,7 +47,7 @@ def clusterList_of_unknown_cluster(w):
 
 
 def brokerStatus(w):
-    status = w.admin("brokerStatus", "-b", w.broker).pairs(": ")
+    status = w.admin("brokerStatus", "-b", w.master).pairs(": ")
     bad = {key: status.get(key) for key in NUMERIC_RUNTIME_KEYS if not re.fullmatch(NUMBER, status.get(key, ""))}
     check(not bad, f"not numbers: {bad}")
     for key in ("putTps", "getFoundTps", "getMissTps", "getTotalTps", "getTransferredTps"):
@@ -64,7 +67,7 @@ def brokerStatus(w):
 
 def brokerStatus_of_cluster(w):
     lines = w.admin("brokerStatus", "-c", w.cluster).lines()
-    check(all(re.match(rf"{w.broker} +\w", line) for line in lines), "a line does not start with the address")
+    expect({line.split()[0] for line in lines}, set(w.replicas.values()), "the addresses with which the lines start")
     check(any("brokerVersionDesc" in line for line in lines), "there is no brokerVersionDesc")
 
 
@@ -97,21 +100,25 @@ def statsAll_of_all_topics(w):
 
 
 def getBrokerConfig(w):
+    names = ";".join(server.address for server in w.servers.name_servers) if w.is_castor else w.namesrv
     wanted = {"brokerName": w.broker_name, "brokerClusterName": w.cluster, "brokerId": "0",
-              "listenPort": w.broker.split(":")[1], "namesrvAddr": w.namesrv, "brokerRole": "ASYNC_MASTER"}
-    for option, head in ((("-b", w.broker), w.broker), (("-c", w.cluster), f"Master: {w.broker}")):
-        config = w.admin("getBrokerConfig", *option).has(f"============{head}============").pairs("=  ")
+              "listenPort": w.broker.split(":")[1], "namesrvAddr": names, "brokerRole": "ASYNC_MASTER"}
+    for option, head in ((("-b", w.master), w.master), (("-c", w.cluster), f"Master: {w.master}")):
+        result = w.admin("getBrokerConfig", *option).has(f"============{head}============")
+        result.out = result.out.split("============My Master")[0]  # The slaves follow.
+        config = result.pairs("=  ")
         expect({key: config.get(key) for key in wanted}, wanted, "configuration")
         for key in ("maxMessageSize", "flushDiskType", "messageDelayLevel", "storePathRootDir"):
             check(config.get(key), f"the configuration lacks {key}")
 
 
 def updateBrokerConfig(w):
+    """This setting belongs to one process, and -c reaches only the master."""
     def value():
-        return w.admin("getBrokerConfig", "-b", w.broker).pairs("=  ")["waitTimeMillsInPullQueue"]
+        return w.admin("getBrokerConfig", "-b", w.master).pairs("=  ")["waitTimeMillsInPullQueue"]
     before = value()
-    w.admin("updateBrokerConfig", "-b", w.broker, "-k", "waitTimeMillsInPullQueue", "-v", 4321).has(
-        f"update broker config success, {w.broker}")
+    w.admin("updateBrokerConfig", "-b", w.master, "-k", "waitTimeMillsInPullQueue", "-v", 4321).has(
+        f"update broker config success, {w.master}")
     expect(value(), "4321", "the key after the update")
     w.admin("updateBrokerConfig", "-c", w.cluster, "-k", "waitTimeMillsInPullQueue", "-v", before).has("success")
     expect(value(), before, "the key after the second update")
@@ -176,16 +183,20 @@ def cleaning(w):
 
 
 def haStatus(w):
-    for option in (("-b", w.broker), ("-c", w.cluster)):
+    for option in (("-b", w.master), ("-c", w.cluster)):
         result = w.admin("haStatus", *option)
-        result.match(rf"^#MasterAddr\t{w.broker}$")
+        result.match(rf"^#MasterAddr\t{w.master}$")
         result.match(r"^#MasterCommitLogMaxOffset\t[1-9]\d*$")
-        result.match(r"^#SlaveNum\t0$")
-        result.match(r"^#InSyncSlaveNum\t0$")
+        result.match(rf"^#SlaveNum\t{len(w.replicas) - 1}$")
+        result.match(rf"^#InSyncSlaveNum\t{len(w.replicas) - 1}$")
 
 
-def getBrokerEpoch_without_controller(w):
-    w.admin("getBrokerEpoch", "-b", w.broker_name).refused(1)
+def getBrokerEpoch(w):
+    result = w.admin("getBrokerEpoch", "-b", w.broker_name)
+    if w.is_castor:
+        result.has("epoch=1", *w.replicas.values())
+    else:  # That broker has no controller.
+        result.refused(1)
 
 
 def exportMetadata(w):
@@ -225,7 +236,8 @@ def exportConfigs(w):
     folder = w.directory / "export"
     w.admin("exportConfigs", "-c", w.cluster, "-f", folder).has(f"export {folder}/configs.json success")
     data = relaxed_json((folder / "configs.json").read_text())
-    expect(data["clusterScale"], {"namesrvSize": 1, "slaveBrokerSize": 0, "masterBrokerSize": 1}, "scale")
+    expect(data["clusterScale"], {"namesrvSize": 1, "slaveBrokerSize": len(w.replicas) - 1, "masterBrokerSize": 1},
+           "scale")
     config = data["brokerConfigs"][w.broker_name]
     expect((config["brokerId"], config["brokerRole"], config["maxMessageSize"]), ("0", "ASYNC_MASTER", "4194304"),
            "configuration")

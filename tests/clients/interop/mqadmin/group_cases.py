@@ -23,7 +23,7 @@ def updateSubGroup_on_broker(w):
 def updateSubGroup_on_cluster(w):
     name = w.name("Full")
     w.admin("updateSubGroup", "-c", w.cluster, "-g", name, "-s", "false", "-m", "true", "-d", "true", "-o", "true",
-            "-q", 2, "-r", 5, "-i", 0, "-w", 1, "-a", "false").has(f"create subscription group to {w.broker} success.")
+            "-q", 2, "-r", 5, "-i", 0, "-w", 1, "-a", "false").has(f"create subscription group to {w.master} success.")
     _config(w, name, consumeEnable="false", consumeFromMinEnable="true", consumeBroadcastEnable="true",
             consumeMessageOrderly="true", retryQueueNums="2", retryMaxTimes="5", notifyConsumerIdsChangedEnable="false")
 
@@ -216,7 +216,7 @@ def deleteSubGroup_on_cluster(w):
     w.admin("@stop", name).ok()
     check(f"%RETRY%{name}" in w.topics(), "there is no retry topic")
     w.admin("deleteSubGroup", "-c", w.cluster, "-g", name, "-r", "true").has(
-        f"delete subscription group [{name}] from broker [{w.broker}] in cluster [{w.cluster}] success.")
+        f"delete subscription group [{name}] from broker [{w.master}] in cluster [{w.cluster}] success.")
     w.until("the retry topic to go", lambda: check(f"%RETRY%{name}" not in w.topics(), "still listed"))
     expect(w.admin("getConsumerConfig", "-g", name).lines(), [], "configuration of the deleted group")
 

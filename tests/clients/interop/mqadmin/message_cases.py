@@ -10,7 +10,7 @@ def _shown(w, result, sent):
     """Compares the block that describes a message with what was sent."""
     shown = result.pairs(":")
     wanted = {"Topic": w.topic, "Tags": f"[{sent.tag}]", "Keys": f"[{sent.key}]", "Queue ID": str(sent.queue),
-              "Queue Offset": str(sent.offset), "Reconsume Times": "0", "Store Host": w.broker, "System Flag": "0"}
+              "Queue Offset": str(sent.offset), "Reconsume Times": "0", "Store Host": w.master, "System Flag": "0"}
     expect({key: shown.get(key) for key in wanted}, wanted, result.command)
     offset = int(sent.offset_id[-16:], 16)
     expect(shown.get("CommitLog Offset"), str(offset), "position in the offset id and in the message")

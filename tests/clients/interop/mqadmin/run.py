@@ -2,18 +2,19 @@
 
 Cases run in the order of their modules, because later ones change what earlier ones look at.
 """
-from tests.clients.interop.mqadmin import broker_cases, group_cases, message_cases, topic_cases
+from tests.clients.interop.mqadmin import access_cases, broker_cases, group_cases, message_cases, topic_cases
 from tests.clients.interop.mqadmin.world import World
-from tests.lib import clusters
+from tests.lib import recommended
 from tests.lib.suites import Suite, main
 
 
 def run(suite: Suite) -> None:
     """The cases are the functions of each module in the order of the source. Those with _ are helpers."""
-    cases = [function for module in (topic_cases, message_cases, group_cases, broker_cases)
+    modules = [topic_cases, message_cases, group_cases, broker_cases, *([access_cases] if suite.castor else [])]
+    cases = [function for module in modules
              for name, function in vars(module).items()
              if getattr(function, "__module__", "") == module.__name__ and callable(function) and name[0] != "_"]
-    with clusters.single(suite.directory, suite.impl).start() as cluster:
+    with recommended.or_peer(suite.directory, suite.impl).start() as cluster:
         world = World(cluster)
         if suite.case("setup", world.setup):
             for case in suite.select(cases):

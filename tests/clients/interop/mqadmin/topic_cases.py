@@ -19,7 +19,7 @@ def updateTopic_on_broker(w):
 def updateTopic_on_cluster_with_attributes(w):
     name = w.name("Fifo")
     w.admin("updateTopic", "-c", w.cluster, "-t", name, "-r", 2, "-w", 2, "-p", 6, "-a", "+message.type=FIFO").has(
-        f"create topic to {w.broker} success.", "attributes={+message.type=FIFO}")
+        f"create topic to {w.master} success.", "attributes={+message.type=FIFO}")
     w.until("the route", lambda: expect(w.route(name), (2, 2, 6), "route"))
 
 
@@ -54,7 +54,7 @@ def updateTopicPerm(w):
         f"update topic perm from 6 to 4 in {w.broker} success.", "perm=R--")
     w.until("the route", lambda: expect(w.route(name), (4, 4, 4), "route"))
     w.admin("updateTopicPerm", "-c", w.cluster, "-t", name, "-p", 6).has(
-        f"update topic perm from 4 to 6 in {w.broker} success.")
+        f"update topic perm from 4 to 6 in {w.master} success.")
     w.until("the route", lambda: expect(w.route(name), (4, 4, 6), "route"))
 
 
@@ -73,7 +73,7 @@ def topicList_with_groups(w):
 
 def topicRoute(w):
     route = w.admin("topicRoute", "-t", w.topic).json()
-    expect(route["brokerDatas"], [{"brokerAddrs": {"0": w.broker}, "brokerName": w.broker_name, "cluster": w.cluster,
+    expect(route["brokerDatas"], [{"brokerAddrs": w.routed, "brokerName": w.broker_name, "cluster": w.cluster,
                                    "enableActingMaster": False}], "brokers")
     expect(route["queueDatas"], [{"brokerName": w.broker_name, "perm": 6, "readQueueNums": QUEUES, "topicSysFlag": 0,
                                   "writeQueueNums": QUEUES}], "queues")
@@ -81,8 +81,8 @@ def topicRoute(w):
 
 def topicRoute_as_list(w):
     result = w.admin("topicRoute", "-t", w.topic, "-l")
-    row = result.table("#ClusterName")[0]
-    expect(list(row.values()), [w.cluster, w.broker_name, f"{{0={w.broker}}}", str(QUEUES), str(QUEUES), "6"], "row")
+    addresses = ", ".join(f"{number}={address}" for number, address in sorted(w.routed.items()))
+    result.match(rf"^{w.cluster} +{w.broker_name} +\{{{addresses}\}} +{QUEUES} +{QUEUES} +6 *$")
     result.match(rf"^Total: +1 +{QUEUES} +{QUEUES} *$")
 
 

@@ -23,10 +23,17 @@ class World:
     offline    a group that has consumed everything and is gone
 
     The second half of the messages was stored after `middle`, a time in milliseconds.
+
+    The option -b gets `broker`, which on Castor leads to a follower. With -c, the tool itself finds `master`.
     """
 
     def __init__(self, cluster: Cluster) -> None:
-        self.admin, self.namesrv, self.broker = MQAdmin(cluster), cluster.namesrv.address, cluster.broker.address
+        self.admin, self.namesrv, self.broker = MQAdmin(cluster), cluster.namesrv.address, cluster.entry().address
+        self.servers, self.master = cluster, cluster.master().address
+        self.is_castor = cluster.impl == "castor"
+        # The addresses by broker id, in the list of the cluster and in the route of a topic.
+        self.replicas = cluster.wanted_route() if self.is_castor else {"0": self.master}
+        self.routed = {str(r["brokerId"]): r["brokerAddress"] for r in cluster.members()} | {"0": self.broker}
         self.directory, self.impl = self.admin.directory, cluster.impl
         suffix = f"{time.time_ns() // 1000 % 10**9:09d}"
         self.topic, self.producer = f"AdmTopic_{suffix}", f"AdmProducer_{suffix}"

@@ -1,3 +1,4 @@
+import castor.GrpcUser;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -23,7 +24,7 @@ public class GrpcApp extends App {
 
     public static void main(String[] args) throws Exception {
         var app = new GrpcApp();
-        app.config = ClientConfiguration.newBuilder().setEndpoints(args[0]).enableSsl(false)
+        app.config = GrpcUser.configuration().setEndpoints(args[0]).enableSsl(GrpcUser.EXISTS)
             .setRequestTimeout(Duration.ofSeconds(20)).build();
         app.producer = app.provider.newProducerBuilder().setClientConfiguration(app.config).build();
         app.serve();

@@ -1,3 +1,4 @@
+import castor.User;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.HashMap;
@@ -7,7 +8,6 @@ import java.util.concurrent.CompletableFuture;
 import org.apache.rocketmq.client.consumer.AckCallback;
 import org.apache.rocketmq.client.consumer.AckResult;
 import org.apache.rocketmq.client.consumer.AckStatus;
-import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.PopCallback;
 import org.apache.rocketmq.client.consumer.PopResult;
 import org.apache.rocketmq.client.consumer.PopStatus;
@@ -27,7 +27,7 @@ import org.apache.rocketmq.remoting.protocol.header.PopMessageRequestHeader;
 public class RemotingApp extends App {
     private static final long TIMEOUT_MS = 20_000;
 
-    private final DefaultMQProducer producer = new DefaultMQProducer("producers");
+    private final DefaultMQProducer producer = new DefaultMQProducer("producers", User.SIGNER);
     private final Map<String, String> handles = new HashMap<>();
     private MQClientAPIImpl api;
 
@@ -131,7 +131,7 @@ public class RemotingApp extends App {
     }
 
     private void push(String topic) throws Exception {
-        var consumer = new DefaultMQPushConsumer(topic);
+        var consumer = User.pushConsumer(topic);
         consumer.setNamesrvAddr(producer.getNamesrvAddr());
         consumer.setClientRebalance(false);
         consumer.subscribe(topic, "*");

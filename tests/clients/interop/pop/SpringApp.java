@@ -29,7 +29,7 @@ public class SpringApp extends App {
         return "";
     }
 
-    @RocketMQMessageListener(topic = "${topic}", consumerGroup = "${topic}")
+    @RocketMQMessageListener(topic = "${topic}", consumerGroup = "${topic}", tlsEnable = "${tls.enable:false}")
     public static class Listener implements RocketMQListener<MessageExt>, RocketMQPushConsumerLifecycleListener {
         public void prepareStart(DefaultMQPushConsumer consumer) {
             consumer.setClientRebalance(false);

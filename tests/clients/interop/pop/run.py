@@ -1,4 +1,4 @@
-"""POP with the Java client 5.5.0, the Spring Boot starter, and the gRPC client through Apache's proxy.
+"""POP with the Java client 5.5.0, the Spring Boot starter, and the gRPC client, on one broker through Apache's proxy.
 
 The clients leave messages unacknowledged, a broker is killed, and they go on with their old handles. LONG=1 adds
 the slow clients on one broker, and passes a store between the Java broker and Castor. The Java client 4.9 and the
@@ -17,30 +17,33 @@ from tests.lib import builds, clusters, frames
 from tests.lib.checks import expect, wait
 from tests.lib.clusters import CLUSTER_NAME, Cluster
 from tests.lib.drivers import Driver
+from tests.lib.recommended import SUITE_KEYS, Recommended
 from tests.lib.servers import Server
 from tests.lib.suites import LONG, Suite, main
 
 HERE = Path(__file__).resolve().parent
 APPS = {"Remoting": builds.CLIENT, "Grpc": "client-java:5.0.8", "Spring": builds.SPRING}
 TYPES = {"Plain": "NORMAL", "Push": "NORMAL", "FIFO": "FIFO", "PRIORITY": "PRIORITY"}
-PROXY_KEYS = {"proxyMode": "CLUSTER", "rocketMQClusterName": CLUSTER_NAME, "localServeAddr": "127.0.0.1",
-              "grpcClientConsumerMinLongPollingTimeoutMillis": 300}
+SHORT_POLLS = {"grpcClientConsumerMinLongPollingTimeoutMillis": 300}
+PROXY_KEYS = {"proxyMode": "CLUSTER", "rocketMQClusterName": CLUSTER_NAME, "localServeAddr": "127.0.0.1", **SHORT_POLLS}
 
 
 class App:
     """A running application. Its topics are named after it, and each has a group of the same name that pops it."""
 
     def __init__(self, cluster: Cluster, name: str) -> None:
-        self.name, home, broker = name, cluster.directory / name, cluster.master()
+        self.name, home, broker = name, cluster.directory / name, cluster.entry()
         for kind, message_type in TYPES.items():
             topic = name + kind
             broker.create_topic(topic, 3 if kind == "PRIORITY" else 1, f"+message.type={message_type}")
             broker.must(frames.CREATE_GROUP, {"groupName": topic, "consumeMessageOrderly": kind == "FIFO"})
             broker.must(frames.SET_REQUEST_MODE, {"topic": topic, "consumerGroup": topic, "mode": "POP"})
             cluster.await_route(topic)
-        entry = cluster.add_proxy(PROXY_KEYS, "java").start() if name == "Grpc" else cluster.namesrv
+        entry = cluster.namesrv
+        if name == "Grpc":
+            entry = cluster.proxy if isinstance(cluster, Recommended) else cluster.add_proxy(PROXY_KEYS, "java").start()
         command = builds.java(home, f"{name}App", HERE / "App.java", HERE / f"{name}App.java", artifacts=APPS[name])
-        self.driver = cluster.enter_context(Driver(home, *command, entry.address))
+        self.driver = cluster.enter_context(Driver(home, *command, entry.address, env=cluster.client_env))
 
     def __call__(self, verb: str, kind: str, *words: object) -> str:
         return self.driver(verb, self.name + kind, *" ".join(map(str, words)).split())
@@ -118,7 +121,7 @@ def ride_through(cluster: Cluster, apps: list[App], pushing: list[App], fault: C
 
 def one_broker(directory: Path, impl: str) -> None:
     with clusters.single(directory, impl).start() as cluster:
-        apps = [App(cluster, name) for name in (APPS if LONG else ["Remoting"])]
+        apps = [App(cluster, name) for name in (APPS if LONG else ["Remoting", "Grpc"])]
         apps[0]("send", "PRIORITY", "1 0 9 2")
         # A killed Java broker forgets its latest offsets and ordered batches.
         ride_through(cluster, apps, apps if LONG else [], cluster.restart if impl == "castor" else lambda: None)
@@ -126,7 +129,7 @@ def one_broker(directory: Path, impl: str) -> None:
 
 
 def three_replicas(directory: Path, _: str) -> None:
-    with clusters.group(directory).start() as group:
+    with Recommended(directory, {**SUITE_KEYS, **SHORT_POLLS}).start() as group:
         apps = [App(group, name) for name in APPS]
         ride_through(group, apps, apps, group.kill_master)
 

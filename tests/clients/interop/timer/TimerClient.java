@@ -1,12 +1,13 @@
 import castor.Protocol;
 import castor.Push;
+import castor.User;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.common.message.Message;
 
 /** A producer and a push consumer of the official client. run.py describes the commands. */
 public class TimerClient {
-    private final DefaultMQProducer producer = new DefaultMQProducer("timer-java");
+    private final DefaultMQProducer producer = new DefaultMQProducer("timer-java", User.SIGNER);
     private final String topic;
 
     TimerClient(String namesrv, String topic) throws Exception {
@@ -27,7 +28,7 @@ public class TimerClient {
             case "recall":
                 return producer.recallMessage(topic, words[1]);
             default:
-                DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(topic);
+                DefaultMQPushConsumer consumer = User.pushConsumer(topic);
                 consumer.setNamesrvAddr(producer.getNamesrvAddr());
                 Push.report(consumer, topic, "timed");
                 return "";

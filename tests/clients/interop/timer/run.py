@@ -17,6 +17,7 @@ from tests.lib.checks import check, expect, until, wait
 from tests.lib.clusters import BROKER_NAME, CLUSTER_NAME, Cluster
 from tests.lib.drivers import Driver
 from tests.lib.processes import castor, output
+from tests.lib.recommended import ALSO_PLAIN_TEXT, SUITE_KEYS, Recommended
 from tests.lib.servers import Server
 from tests.lib.suites import LONG, Suite, main
 
@@ -37,7 +38,7 @@ class Client(Driver):
         home = cluster.directory / cluster.create_topic(name, 8)
         command = ([str(builds.go(builds.GO_CLIENT / "timer"))] if name == "go" else
                    builds.java(home, "TimerClient", Path(__file__).with_name("TimerClient.java")))
-        super().__init__(home, *command, cluster.namesrv.address, name, seconds=90)
+        super().__init__(home, *command, cluster.namesrv.address, name, env=cluster.client_env, seconds=90)
         cluster.enter_context(self)
         self.due_ms: dict[str, int] = {}  # The messages that must arrive.
         self.handles: dict[str, str] = {}
@@ -87,7 +88,7 @@ def one_broker(directory: Path, impl: str) -> None:
 
 def master_killed(directory: Path, _: str) -> None:
     """The master dies while timers are becoming due."""
-    with clusters.default_group(directory, KEYS).start() as group:
+    with Recommended(directory, {**SUITE_KEYS, **ALSO_PLAIN_TEXT, **KEYS}).start() as group:
         clients = java, _go = [Client(group, kind) for kind in ("java", "go")]
         for client in clients:
             client("consume")
@@ -100,13 +101,12 @@ def master_killed(directory: Path, _: str) -> None:
                 client.send(f"m{i}", 500 + 20 * i, (MILLISECONDS, POINT)[i % 2])
         old = group.master()
         wait("the first deliveries", lambda: stored(old, "java") > 20)
-        old.end()
-        group.successor(old)
+        group.kill_master()
         java.recall("recalled-after")
         java.send("last", 500)
         for client in clients:
             client.verify(group.master())
-        old.start()
+        group.heal()
         wait("no pending timer on any replica", lambda: all(b.figure("timerCongestNum") == 0 for b in group.brokers))
 
 

@@ -1,7 +1,7 @@
 package castor.transactions;
 
 import castor.Push;
-import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
+import castor.User;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.LocalTransactionState;
 import org.apache.rocketmq.client.producer.SendResult;
@@ -13,7 +13,7 @@ import org.apache.rocketmq.tools.admin.DefaultMQAdminExt;
 
 /** An application of the Java client, which compiles with versions 4.9 and 5. */
 public class Plain extends Driver implements TransactionListener {
-    private final TransactionMQProducer producer = new TransactionMQProducer(TOPIC + "-producers");
+    private final TransactionMQProducer producer = new TransactionMQProducer(TOPIC + "-producers", User.SIGNER);
 
     public static void main(String[] args) throws Exception {
         Plain app = new Plain();
@@ -54,14 +54,14 @@ public class Plain extends Driver implements TransactionListener {
 
     @Override
     void consume() throws Exception {
-        var consumer = new DefaultMQPushConsumer(TOPIC + "-consumers");
+        var consumer = User.pushConsumer(TOPIC + "-consumers");
         consumer.setNamesrvAddr(NAMESRV);
         Push.report(consumer, TOPIC, "*");
     }
 
     @Override
     boolean resume(String id) throws Exception {
-        DefaultMQAdminExt admin = new DefaultMQAdminExt();
+        DefaultMQAdminExt admin = new DefaultMQAdminExt(User.ADMIN);
         admin.setNamesrvAddr(NAMESRV);
         admin.start();
         try {

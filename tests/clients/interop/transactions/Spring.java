@@ -59,7 +59,8 @@ public class Spring extends Driver {
     }
 
     @Component
-    @RocketMQMessageListener(topic = "${TOPIC}", consumerGroup = "${TOPIC}-consumers")
+    @RocketMQMessageListener(topic = "${TOPIC}", consumerGroup = "${TOPIC}-consumers",
+        tlsEnable = "${tls.enable:false}")
     public static class Consumer implements RocketMQListener<MessageExt> {
         @Override
         public void onMessage(MessageExt m) {

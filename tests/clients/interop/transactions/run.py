@@ -15,6 +15,7 @@ An application has a topic of its name, and knows these commands:
   consume         starts the consumer
 """
 import functools
+import socket
 import struct
 import time
 from collections.abc import Callable
@@ -25,6 +26,7 @@ from tests.lib import builds, clusters, frames
 from tests.lib.checks import expect, wait
 from tests.lib.clusters import Cluster
 from tests.lib.drivers import Driver
+from tests.lib.recommended import ALSO_PLAIN_TEXT, SUITE_KEYS, Recommended
 from tests.lib.servers import Server
 from tests.lib.suites import LONG, Suite, main
 
@@ -52,7 +54,7 @@ def start(cluster: Cluster, name: str, attributes: str) -> Driver:
         artifacts, app = JAVA[name]
         sources = HERE / "Driver.java", HERE / f"{app}.java"
         command = builds.java(home, f"castor.transactions.{app}", *sources, artifacts=artifacts)
-    env = {"NAMESRV": cluster.namesrv.address, "TOPIC": name}
+    env = {"NAMESRV": cluster.namesrv.address, "TOPIC": name, **cluster.client_env}
     return cluster.enter_context(Driver(home, *command, env=env, seconds=90))
 
 
@@ -115,7 +117,8 @@ def discard_and_resume(client: Driver, cluster: Cluster, queue_offset: int) -> N
     broker.must(frames.UPDATE_CONFIG, b"transactionCheckMax=10000")
     record = broker.pull(cluster.await_route(DISCARD_TOPIC), queue_offset, 1).body
     log_offset, = struct.unpack_from(">q", record, 28)
-    expect(client("resume", f"7F000001{broker.port:08X}{log_offset:016X}"), "true", f"resumed by {client.name}")
+    offset_id = f"{socket.inet_aton(broker.ip).hex().upper()}{broker.port:08X}{log_offset:016X}"
+    expect(client("resume", offset_id), "true", f"resumed by {client.name}")
 
 
 def one_broker(directory: Path) -> None:
@@ -124,7 +127,7 @@ def one_broker(directory: Path) -> None:
 
 
 def three_replicas(directory: Path) -> None:
-    with clusters.group(directory, keys=CONF).start() as group:
+    with Recommended(directory, {**SUITE_KEYS, **ALSO_PLAIN_TEXT, **CONF}).start() as group:
         across_failure(group, group.kill_master)
 
 

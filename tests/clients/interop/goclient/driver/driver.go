@@ -26,8 +26,14 @@ func Serve(run func(ctx context.Context, words []string) (any, error)) {
 	}
 }
 
+// User returns the ordinary user of tests/lib/recommended.py. It is empty on an open cluster.
+func User() primitive.Credentials {
+	return primitive.Credentials{AccessKey: os.Getenv("APP_USER"), SecretKey: os.Getenv("APP_PASSWORD")}
+}
+
 // Push starts a consumer at the first offset. It reports each message as BODY@LOG_OFFSET@STORE_TIME_MS.
 func Push(namesrv []string, group, topic, tags string, options ...consumer.Option) error {
+	options = append([]consumer.Option{consumer.WithCredentials(User())}, options...)
 	c, err := rocketmq.NewPushConsumer(append(options, consumer.WithNameServer(namesrv),
 		consumer.WithGroupName(group), consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))...)
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 func main() {
 	namesrv, topic := os.Args[1:2], os.Args[2]
 	p, err := rocketmq.NewProducer(producer.WithNameServer(namesrv), producer.WithInstanceName("producer"),
-		producer.WithSendMsgTimeout(20*time.Second))
+		producer.WithSendMsgTimeout(20*time.Second), producer.WithCredentials(driver.User()))
 	if err == nil {
 		err = p.Start()
 	}

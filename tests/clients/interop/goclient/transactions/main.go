@@ -70,6 +70,7 @@ func (a *application) startProducers() (err error) {
 		return []producer.Option{
 			producer.WithNameServer(namesrv), producer.WithSendMsgTimeout(15 * time.Second),
 			producer.WithGroupName(group), producer.WithInstanceName(primitive.CreateUniqID()),
+			producer.WithCredentials(driver.User()),
 		}
 	}
 	if a.plain, err = rocketmq.NewProducer(options(topic + "-plain")...); err != nil {

@@ -35,7 +35,8 @@ func main() {
 }
 
 func config(group string) *mq.Config {
-	return &mq.Config{Endpoint: os.Args[1], ConsumerGroup: group, Credentials: &credentials.SessionCredentials{}}
+	user := &credentials.SessionCredentials{AccessKey: os.Getenv("APP_USER"), AccessSecret: os.Getenv("APP_PASSWORD")}
+	return &mq.Config{Endpoint: os.Args[1], ConsumerGroup: group, Credentials: user}
 }
 
 func run(verb, topic, word string) error {

@@ -95,7 +95,7 @@ final class ConfigCases {
         kit.send(message(topic, "gone"));
         fillSegments(kit, topic, 3);
         with(kit, "fileReservedTime", "0", "72", () -> {
-            kit.admin().deleteExpiredCommitLogByAddr(kit.env.master());
+            kit.admin().deleteExpiredCommitLog(kit.env.clusterName); // Each replica deletes by itself.
             Check.await(DELETION, "beginning of the queue deleted", () -> kit.env.reader.minOffset(queue) > 0);
         });
         long min = kit.env.reader.minOffset(queue);

@@ -1,5 +1,6 @@
 package castor.interop;
 
+import castor.User;
 import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
@@ -23,15 +24,15 @@ final class Env implements AutoCloseable {
     final String namesrv;
     /** Whether the cluster is Castor's, for the few places where it is stricter than Java on purpose. */
     final boolean castor = !"java".equals(System.getenv("IMPL"));
-    final DefaultMQAdminExt admin = new DefaultMQAdminExt(10_000);
-    final DefaultMQProducer producer = new DefaultMQProducer("interop-producer");
-    final DefaultMQPullConsumer reader = new DefaultMQPullConsumer("interop-reader");
+    final DefaultMQAdminExt admin = new DefaultMQAdminExt(User.ADMIN, 10_000);
+    final DefaultMQProducer producer = new DefaultMQProducer("interop-producer", User.SIGNER);
+    final DefaultMQPullConsumer reader = new DefaultMQPullConsumer("interop-reader", User.SIGNER);
     final NettyRemotingClient remoting = new NettyRemotingClient(new NettyClientConfig());
     final String clusterName;
     final String brokerName;
     /** Whether masters are killed all the time. */
     final boolean turmoil = System.getenv("TURMOIL") != null;
-    /** Of the master. */
+    /** Of the master, or of the whole group if that has an address. */
     volatile String brokerAddress;
     /** Null where the suite has no replicas. */
     Switchover switchover;
@@ -41,12 +42,13 @@ final class Env implements AutoCloseable {
         configure(admin).start();
         configure(producer).start();
         configure(reader).start();
+        remoting.registerRPCHook(User.SIGNER);
         remoting.start();
         ClusterInfo info = admin.examineBrokerClusterInfo();
         BrokerData broker = info.getBrokerAddrTable().values().iterator().next();
         clusterName = broker.getCluster();
         brokerName = broker.getBrokerName();
-        brokerAddress = broker.selectBrokerAddr();
+        brokerAddress = admin.examineTopicRouteInfo(brokerName).getBrokerDatas().get(0).selectBrokerAddr();
     }
 
     /** Gives a client the cluster's address and a name of its own, so that clients in this process are strangers. */

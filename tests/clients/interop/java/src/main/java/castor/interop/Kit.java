@@ -2,6 +2,7 @@ package castor.interop;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import castor.User;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Deque;
@@ -155,7 +156,7 @@ final class Kit implements AutoCloseable {
     }
 
     DefaultMQProducer producer(Setup<DefaultMQProducer> setup) throws Exception {
-        DefaultMQProducer producer = env.configure(new DefaultMQProducer(name("producer")));
+        DefaultMQProducer producer = env.configure(new DefaultMQProducer(name("producer"), User.SIGNER));
         setup.on(producer);
         producer.start();
         closers.push(producer::shutdown);
@@ -184,7 +185,7 @@ final class Kit implements AutoCloseable {
     }
 
     DefaultMQPushConsumer push(String group, Setup<DefaultMQPushConsumer> setup) throws Exception {
-        DefaultMQPushConsumer consumer = env.configure(new DefaultMQPushConsumer(group));
+        DefaultMQPushConsumer consumer = env.configure(User.pushConsumer(group));
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         consumer.setConsumeThreadMin(4);
         consumer.setConsumeThreadMax(4);
@@ -196,7 +197,7 @@ final class Kit implements AutoCloseable {
     }
 
     DefaultMQPullConsumer pull(String group, Setup<DefaultMQPullConsumer> setup) throws Exception {
-        DefaultMQPullConsumer consumer = env.configure(new DefaultMQPullConsumer(group));
+        DefaultMQPullConsumer consumer = env.configure(new DefaultMQPullConsumer(group, User.SIGNER));
         setup.on(consumer);
         consumer.start();
         closers.push(consumer::shutdown);
@@ -204,7 +205,7 @@ final class Kit implements AutoCloseable {
     }
 
     DefaultLitePullConsumer lite(String group, Setup<DefaultLitePullConsumer> setup) throws Exception {
-        DefaultLitePullConsumer consumer = env.configure(new DefaultLitePullConsumer(group));
+        DefaultLitePullConsumer consumer = env.configure(new DefaultLitePullConsumer(group, User.SIGNER));
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         setup.on(consumer);
         consumer.start();

@@ -97,6 +97,8 @@ final class PullCases {
         kit.send(message(topic, "only"));
         kit.awaitTotal(topic, 1, 1);
         DefaultMQPullConsumer consumer = kit.pull(kit.name("group"), c -> c.setBrokerSuspendMaxTimeMillis(3000));
+        // A follower passes the first pull of a new group to the master, which holds that one only briefly.
+        consumer.pull(kit.queue(topic, 0), "*", 0, 1);
         long start = System.nanoTime();
         PullResult result = consumer.pullBlockIfNotFound(kit.queue(topic, 0), "*", 1, 32);
         long elapsedMs = (System.nanoTime() - start) / 1_000_000;

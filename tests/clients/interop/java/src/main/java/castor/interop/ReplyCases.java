@@ -92,7 +92,7 @@ final class ReplyCases {
         }
         MessageExt request = kit.read(topic, 0).get(0);
         Message reply = MessageUtil.createReplyMessage(request, "late".getBytes(UTF_8));
-        String client = MessageUtil.getReplyToClient(request);
+        String client = requester.buildMQClientId();
         String remark = Check.fails(ResponseCode.SYSTEM_ERROR, () -> kit.producer().send(reply));
         Check.contains("push reply message fail, channel of <" + client + "> not found.", remark);
     }
