@@ -4,7 +4,7 @@
   run [SUITE ...] [--peer] [--only PATTERN] [--keep] [--jobs N]
 
 Without names all suites run but turmoil, which takes long and depends on chance, and static, which takes long.
-ecosystem, which fetches and builds much, runs only with LONG=1.
+ecosystem and programs, which fetch and build much, run only with LONG=1.
 
 A suite is a folder beside this file with a run.py, which starts the servers that it needs. It runs as a process of its
 own, and tests/lib/suites.py implements its side of this contract:
@@ -56,7 +56,7 @@ def main() -> int:
     options = parser.parse_args()
     exit_on_sigterm()
     left_out = {"turmoil", "static", "ha"} if options.peer else {"turmoil", "static"}
-    left_out |= set() if LONG else {"ecosystem"}
+    left_out |= set() if LONG else {"ecosystem", "programs"}
     suites = options.suites or sorted({p.parent.name for p in HERE.glob("*/run.py")} - left_out)
     ordered = dict.fromkeys([suite for suite in SLOWEST if suite in suites] + suites)
     together = [suite for suite in ordered if options.jobs > 1 and suite not in ALONE]

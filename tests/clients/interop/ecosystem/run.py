@@ -1,27 +1,21 @@
-"""rocketmq-streams, Spring Cloud Stream and the Go gRPC SDK, on two groups and through a kill of a master.
+"""rocketmq-streams and the Go gRPC SDK, on two groups and through a kill of a master.
 
 Each program knows `send TOPIC BODY`, and a consumer group has the name of its topic. The word count also knows `start`,
 and the Go program `push TOPIC`. A body is KEY:NUMBER. The contract with the caller is in ../run.
 """
-import itertools
-import threading
-from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from tests.clients.interop.ecosystem.traffic import DELIVERY_SECONDS, ROUND, deliver
 from tests.lib import builds, frames
-from tests.lib.checks import check, expect, wait
+from tests.lib.checks import check, wait
 from tests.lib.clusters import TwoGroups
 from tests.lib.drivers import Driver
 from tests.lib.suites import Suite, main
 
 HERE = Path(__file__).resolve().parent
 STREAMS = "streams:1.1.1"
-CLOUD_STREAM = "com.alibaba.cloud:spring-cloud-starter-stream-rocketmq:2023.0.3.3"
 GO_TOPICS = {"GoPlain": "NORMAL", "GoOrdered": "FIFO", "GoDelayed": "DELAY", "GoTransaction": "TRANSACTION"}
-SPRING_TOPICS = ["SpringPlain", "SpringOrdered"]
-QUEUES, KEYS, ROUND = 2, 4, 20  # QUEUES is for each group.
-DELIVERY_SECONDS = 120  # A lease or a lock of the dead master's time may have to end first.
+QUEUES = 2  # In each group.
 
 
 class World(TwoGroups):
@@ -50,50 +44,6 @@ class World(TwoGroups):
         successor = self.master_of("a")
         wait("the route of the new master", lambda: self.routed("a").get("0") == successor.address)
 
-    def through_a_kill(self, send: Callable[[int], bool]) -> None:
-        """Sends numbers before, during and after a failover. send reports whether one was acknowledged."""
-        acknowledged: list[int] = []
-        stop = threading.Event()
-
-        def produce() -> None:
-            for number in itertools.takewhile(lambda _: not stop.wait(0.02), itertools.count()):
-                if send(number):
-                    acknowledged.append(number)
-
-        def await_round() -> None:
-            goal = len(acknowledged) + ROUND
-            wait("acknowledged sends", lambda: len(acknowledged) >= goal or producer.done())
-
-        with ThreadPoolExecutor(1) as pool:
-            producer = pool.submit(produce)
-            try:
-                await_round()
-                self.fail_over()
-                await_round()
-            finally:
-                stop.set()
-            producer.result()
-        self.heal()
-
-
-def deliver(world: World, app: Driver, topics: list[str]) -> None:
-    """Checks that each acknowledged message arrives, and that the first deliveries of an ordered key are in order."""
-    sent: dict[str, list[str]] = {topic: [] for topic in topics}
-
-    def send(number: int) -> bool:
-        body = f"{number % KEYS}:{number}"
-        accepted = [topic for topic in topics if app.attempt("send", topic, body)[0]]
-        for topic in accepted:
-            sent[topic].append(body)
-        return accepted == topics
-
-    world.through_a_kill(send)
-    for topic, bodies in sent.items():
-        received = dict.fromkeys(app.received(topic, *bodies, seconds=DELIVERY_SECONDS))
-        for key in range(KEYS) if topic.endswith("Ordered") else ():
-            own = [body for body in bodies if body.startswith(f"{key}:")]
-            expect([body for body in received if body in own], own, f"the order in {topic}")
-
 
 def go_grpc_sdk(world: World) -> None:
     for topic, kind in GO_TOPICS.items():
@@ -102,14 +52,8 @@ def go_grpc_sdk(world: World) -> None:
     with Driver(world.directory / "gosdk", builds.go(HERE / "gosdk"), proxy.address) as app:
         for topic in GO_TOPICS:
             app("push", topic)
-        deliver(world, app, list(GO_TOPICS))
-
-
-def spring_cloud_stream(world: World) -> None:
-    for topic in SPRING_TOPICS:
-        world.new_topic(topic)
-    with world.java("CloudStream", CLOUD_STREAM) as app:
-        deliver(world, app, SPRING_TOPICS)
+        deliver(app, list(GO_TOPICS), world.fail_over)
+    world.heal()
 
 
 def reads_every_queue(job: Driver) -> bool:
@@ -153,7 +97,7 @@ def run(suite: Suite) -> None:
     if not suite.castor:  # Apache's group does not survive the kill; see ../run.
         return
     with World(suite.directory).start() as world:
-        for case in suite.select([rocketmq_streams, spring_cloud_stream, go_grpc_sdk]):
+        for case in suite.select([rocketmq_streams, go_grpc_sdk]):
             suite.case(case.__name__, case, world)
 
 

@@ -13,6 +13,8 @@ public class CloudStream {
         String bindings = "--spring.cloud.stream.bindings.", rocketmq = "--spring.cloud.stream.rocketmq.";
         StreamBridge bridge = SpringApplication.run(CloudStream.class,
             rocketmq + "binder.name-server=" + args[0],
+            rocketmq + "binder.access-key=" + System.getenv("APP_USER"),
+            rocketmq + "binder.secret-key=" + System.getenv("APP_PASSWORD"),
             "--spring.cloud.function.definition=plain;ordered",
             bindings + "plain-in-0.destination=SpringPlain", bindings + "plain-in-0.group=SpringPlain",
             bindings + "ordered-in-0.destination=SpringOrdered", bindings + "ordered-in-0.group=SpringOrdered",
