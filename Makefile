@@ -152,8 +152,11 @@ interop-short: build ## the suites of the gate, one at a time: each official cli
 lite-test: build ## lite topics with the Java, Python and Node clients, through a failover and a new group
 	LONG=1 tests/clients/interop/run lite
 
-ecosystem-test: build ## rocketmq-streams, Spring Cloud Stream and the Go gRPC SDK on two groups, through a failover
+ecosystem-test: build ## rocketmq-streams and the Go gRPC SDK on two groups, through a failover
 	tests/clients/interop/run ecosystem
+
+programs-test: build ## Spring's older starters, Spring Cloud Stream, ons-client, Camel and Dapr's component, through a crash
+	tests/clients/interop/run programs
 
 static-test: build ## static topics with the Java and gRPC clients, through remappings, a killed tool and a failover
 	tests/clients/interop/run static
@@ -174,14 +177,14 @@ mirror-matrix: build ## castor mirror against five releases of Apache RocketMQ, 
 
 chaos: build checked ## the failover table with official clients (FAILOVER=--short, or rows), then fault rounds (ROUNDS=n)
 	tests/clients/failover/run.py $(FAILOVER)
-	tests/clients/failover/run.py kill:3 --set enableDLegerCommitLog=true
+	tests/clients/failover/run.py kill:3 --plain --set enableDLegerCommitLog=true
 	$(CHECKED) chaos -delay 1ms -rounds $(or $(ROUNDS),20)
 	$(CHECKED) chaos -delay 1ms -rounds $(or $(ROUNDS),20) -set flushDiskType=SYNC_FLUSH -pause 0 -producers 8
 	for mode in async-master sync-master acting-master dledger container; do $(CHECKED) chaos -delay 1ms -mode $$mode -down 2s || exit; done
 	for mode in three-sites two-sites two-sites-alone; do $(CHECKED) chaos -mode $$mode -rounds 4 || exit; done
 
 faults-short: build ## kill a master under the Java and Go clients, a single broker under load, and the master of castor dev
-	tests/clients/failover/run.py kill:3
+	tests/clients/failover/run.py kill kill-direct
 	tests/cluster/crash/run --kills 2 --seed 1
 	$(BIN)/castor dev -once
 

@@ -18,6 +18,7 @@ import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.ConsumeOrderlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerOrderly;
+import org.apache.rocketmq.client.consumer.rebalance.AllocateMessageQueueAveragely;
 import org.apache.rocketmq.client.exception.MQClientException;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.SendCallback;
@@ -168,7 +169,8 @@ public final class Probe {
     }
 
     private void startPush(String role) throws MQClientException {
-        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(topic + "-" + role, signer);
+        DefaultMQPushConsumer consumer =
+            new DefaultMQPushConsumer(topic + "-" + role, signer, new AllocateMessageQueueAveragely());
         configure(consumer, role);
         consumer.subscribe(topic, "*");
         if (role.equals("backlog")) {

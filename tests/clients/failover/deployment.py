@@ -4,7 +4,6 @@ import contextlib
 import json
 import os
 import secrets
-import socket
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -63,17 +62,9 @@ class Deployment(Cluster):
     def start_proxy(self, first: Server) -> None:
         """Starts HAProxy with the shipped configuration. Clients reach first while it is ready."""
         assert self.proxy
-        wait(f"{first.address} to be ready", lambda: _ready(first))
+        wait(f"{first.address} to be ready", first.is_ready)
         ordered = sorted(self.brokers, key=lambda broker: broker is not first)
         env = {**os.environ, "GROUP_ADDRESS": self.proxy.address}
         env |= {f"REPLICA_{i}": broker.address for i, broker in enumerate(ordered, 1)}
         command = "haproxy", "-db", "-f", REPOSITORY / "conf/ha/haproxy.cfg"
         self.enter_context(Process(self.proxy.directory, *command, env=env)).launch()
-
-
-def _ready(broker: Server) -> bool:
-    """Reports whether a broker passes the health check on its client port."""
-    with contextlib.suppress(OSError), socket.create_connection((broker.ip, broker.port), 5) as conn:
-        conn.sendall(b"GET /readyz HTTP/1.0\r\n\r\n")
-        return b" 200 " in conn.recv(64)
-    return False

@@ -1,10 +1,13 @@
 #!/usr/bin/env -S sh -c 'PYTHONPATH="$(cd "${0%/*}/../../.." && pwd)" exec python3 "$0" "$@"'
 """Measures what the official Java and Go clients see of a failover, with default settings.
 
+With three replicas, the faults of processes run on the cluster of tests/lib/recommended.py, under the Java clients
+5.5.0 and 4.9.8. The other rows, and all with --plain, run on separate daemons, under Java 5.5.0 and the Go client.
+
 A lost message, an order violation, a moved key or a wait for the route poll fails the run. Other
 misses of a floor depend on the machine's load: they are marked, and fail only with --strict.
 
-Needs bin/castor, Go, Java 17 and Maven. The host rows also need HAProxy, iproute2 and user
+Needs bin/castor, Go, Java 17, Maven and HAProxy. The host rows also need iproute2 and user
 namespaces; without these they are skipped, unless they are named or --strict is given. The TLS rows need openssl.
 """
 
@@ -21,11 +24,12 @@ from pathlib import Path
 from tests.clients.failover import hosts, table
 from tests.clients.failover.faults import FAULTS, Fault
 from tests.clients.failover.probes import Probe
-from tests.clients.failover.row import Row
+from tests.clients.failover.row import DaemonsRow, HostsRow, Row
 from tests.lib import builds
 from tests.lib.suites import exit_on_sigterm
 
-SHORT = ["kill:3", "host:3", "kill:2", "stop:3", "rolling:3", "replica:2"]
+CLIENTS = ["java", "java4", "go"]
+SHORT = ["kill:3", "kill-direct:3", "kill-entry:3", "host:3", "kill:2", "stop:3", "rolling:3", "replica:2"]
 ROW_ERRORS = (RuntimeError, OSError, subprocess.SubprocessError)
 
 Selection = list[tuple[Fault, int]]
@@ -37,7 +41,8 @@ def parse_arguments() -> tuple[argparse.Namespace, Selection]:
     names = [fault.name for fault in FAULTS]
     parser.add_argument("rows", nargs="*", metavar="FAULT[:REPLICAS]", help=f"{', '.join(names)}; 3 or 2 replicas")
     parser.add_argument("--short", action="store_true", help=f"run {' '.join(SHORT)}")
-    parser.add_argument("--client", choices=["java", "go"], help="use one client library only")
+    parser.add_argument("--client", choices=CLIENTS, help="use one client library only")
+    parser.add_argument("--plain", action="store_true", help="use separate daemons in every row")
     parser.add_argument("--strict", action="store_true", help="fail on a missed floor")
     parser.add_argument("--set", action="append", default=[], metavar="KEY=VALUE", help="a key of every broker")
     parser.add_argument("--keep", action="store_true", help="keep logs and events after a successful run too")
@@ -48,17 +53,34 @@ def parse_arguments() -> tuple[argparse.Namespace, Selection]:
         parser.error(f"unknown rows: {', '.join(sorted(unknown))}")
     if not all("=" in pair for pair in options.set):
         parser.error("--set takes KEY=VALUE")
-    options.clients = [options.client] if options.client else ["java", "go"]
+    options.clients = [options.client] if options.client else CLIENTS
     rows = [(f, n) for f in FAULTS for n in (3, 2) if n == 3 or not f.needs_third_replica]
-    rows = [(f, n) for f, n in rows if "java" in options.clients or not f.protected]
-    return options, [(f, n) for f, n in rows if wanted & {f.name, f"{f.name}:{n}"}]
+    rows = [(f, n) for f, n in rows if wanted & {f.name, f"{f.name}:{n}"} and clients_of(options, f, n)]
+    if not rows:
+        parser.error("none of these rows runs with these options")
+    options.clients = sorted({client for f, n in rows for client in clients_of(options, f, n)}, key=CLIENTS.index)
+    return options, rows
+
+
+def is_on_hosts(options: argparse.Namespace, fault: Fault, replicas: int) -> bool:
+    return bool(fault.inject_on_hosts) and replicas == 3 and not options.plain
+
+
+def clients_of(options: argparse.Namespace, fault: Fault, replicas: int) -> set[str]:
+    """Returns the selected clients that take part in a row. The Go client has no TLS."""
+    if is_on_hosts(options, fault, replicas):
+        return {"java", "java4"} & set(options.clients)
+    if not fault.inject:
+        return set()
+    return ({"java"} if fault.protected else {"java", "go"}) & set(options.clients)
 
 
 def build(client: str, directory: Path) -> list[str]:
     """Returns the command of a probe. The first call may need the network, so one precedes unshare."""
     if client == "go":
         return [str(builds.go(builds.GO_CLIENT / "probe"))]
-    java, *arguments = builds.java(directory, "Probe", Path(__file__).resolve().with_name("Probe.java"), heap="768m")
+    java, *arguments = builds.java(directory / client, "Probe", Path(__file__).resolve().with_name("Probe.java"),
+                                   artifacts=builds.CLIENT_4 if client == "java4" else builds.CLIENT, heap="768m")
     return [java, "-XX:-UsePerfData", *arguments]
 
 
@@ -70,12 +92,16 @@ def measure(options: argparse.Namespace, selection: Selection, directory: Path) 
                   for client in options.clients]
         for number, (fault, replicas) in enumerate(selection, 1):
             print(f"[{number}/{len(selection)}] {fault.title}, {replicas} replicas", flush=True)
-            row = Row(fault, replicas, probes, directory, dict(pair.split("=", 1) for pair in options.set))
+            keys = dict(pair.split("=", 1) for pair in options.set)
+            own = [probe for probe in probes if probe.name in clients_of(options, fault, replicas)]
+            row = (HostsRow(fault, own, directory, keys) if is_on_hosts(options, fault, replicas) else
+                   DaemonsRow(fault, replicas, own, directory, keys))
             try:
                 row.strike()
                 result = pool.submit(row.finish)
             except BaseException as error:
-                row.close()
+                with contextlib.suppress(*ROW_ERRORS):  # The first error is the cause.
+                    row.close()
                 if not isinstance(error, ROW_ERRORS):
                     raise
                 result = Future()

@@ -16,7 +16,7 @@ LEGEND = """\
 Producers: longest gap in seconds / failed sends. Consumers: longest gap on any queue.
 !  misses the floor
 *  misses the floor because the Go client waits out the requests of a broken connection
-!! waited for the route poll or a pull timeout, which fails the run"""
+!! waited for the route poll or a pull timeout, or exceeds the row's limit, which fails the run"""
 
 
 @dataclass
@@ -56,9 +56,10 @@ def judge(fault: Fault, replicas: int, client: str, history: History, window: tu
         too_many = len(failures) > max_failures
         cell = f"{gap:.2f}" if role in CONSUMERS else f"{gap:.2f} / {len(failures)}"
         finding = f"{role} {cell}" + (f": {failures[0][:200]}" if failures else "")
+        over_limit = role in CONSUMERS and gap > fault.consumer_limit
         if gap == inf and may_block(fault, client, role):
             cell = "blocked *"
-        elif gap == inf or (gap > GROSS_GAP + timeout and fault.consumer_gap < inf):
+        elif gap == inf or over_limit or (gap > GROSS_GAP + timeout and fault.consumer_gap < inf):
             line.errors.append(finding)
             cell += " !!"
         elif gap >= max_gap + allowance or (too_many and not (go_limits and role == "async")):
@@ -76,7 +77,7 @@ def judge(fault: Fault, replicas: int, client: str, history: History, window: tu
 def format_line(label: str, cells: list[str]) -> str:
     """Aligns one line of the table."""
     widths = (15, 15, 15, 9, 9, 9, 5, 5, 5, 5)
-    return f"  {label:<17} " + " ".join(c.ljust(width) for c, width in zip(cells, widths, strict=False)).rstrip()
+    return f"  {label:<18} " + " ".join(c.ljust(width) for c, width in zip(cells, widths, strict=False)).rstrip()
 
 
 def header() -> str:

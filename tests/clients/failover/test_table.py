@@ -6,7 +6,7 @@ from tests.clients.failover.faults import FAULTS
 from tests.clients.failover.history import PRODUCERS, READERS, History
 from tests.clients.failover.table import judge
 
-KILL, TERM, HOST = (f for f in FAULTS if f.name in ("kill", "term", "host"))
+KILL, DIRECT, TERM, HOST = (f for f in FAULTS if f.name in ("kill", "kill-direct", "term", "host"))
 
 
 def verdict(change=lambda *event: event, fault=KILL, client="java"):
@@ -60,6 +60,10 @@ class JudgeTest(unittest.TestCase):
     def test_one_stalled_queue(self):
         self.assertEqual(verdict(stall(5)).misses, ["push 5.00"])
         self.assertEqual(verdict(stall(22)).errors, ["push 22.00"])
+
+    def test_a_limit_fails_the_run(self):
+        self.assertEqual(verdict(stall(5), DIRECT, "java4").errors, [])
+        self.assertEqual(verdict(stall(6), DIRECT, "java4").errors, ["push 6.00"])
 
     def test_go_pull_timeout_is_tolerated_only_on_a_broken_connection(self):
         self.assertIn("33.00 *", verdict(stall(33), HOST, "go").cells)
