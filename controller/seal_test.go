@@ -545,3 +545,25 @@ func TestSuspendedReplicaIsNotHeardForAnUnknownGroup(t *testing.T) {
 		t.Errorf("the explanation is %q", why)
 	}
 }
+
+func TestLiveMasterStaysUnlessAnotherIsNamed(t *testing.T) {
+	s := newSealing(t, 0)
+	s.beat(1)
+	for _, named := range []int64{noMaster, 1} {
+		if res := s.state.Apply(s.name(named, false)); res.Sealed || s.group().Master != 1 {
+			t.Errorf("naming %d has deposed the master", named)
+		}
+	}
+	s.seal()
+	if !s.group().Seal.Unfit {
+		t.Error("a dead master counts as fit")
+	}
+}
+
+func TestPromotionAndAForeignStoreLeaveAWorkingGroupAlone(t *testing.T) {
+	s := newSealing(t, 0)
+	g := s.group()
+	s.apply(&forget{testGroup, election.Membership{Group: g.ID + 1, Epoch: 7}})
+	s.apply(&promotion{Name: testGroup, Epoch: g.MasterEpoch, SetEpoch: g.SyncStateSetEpoch, Master: 2})
+	s.want("1 [1 2 3] []")
+}

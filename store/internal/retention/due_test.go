@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store/internal/parttest"
 	"github.com/castor-mq/castor/store/state"
@@ -126,5 +128,60 @@ func TestReplicaIsIncompleteWhileItLacksAPinnedSegment(t *testing.T) {
 		check.NoError(t, c.refreshPins())
 		check.Equal(t, "incomplete", c.Pins.Incomplete.Load(), lacks)
 		check.Equal(t, "the floor after a pin below it", c.Pins.Floor.Load(), 0)
+	}
+}
+
+// useDisk makes the disk just under this many percent full.
+func useDisk(c *Cleaner, percent int64) {
+	_, root := c.DiskUsage()
+	c.FS.(*vfs.Mem).SetFree((root.Total - root.Free) * (201 - 2*percent) / (2*percent - 1))
+}
+
+func TestDecisionFollowsTheDisk(t *testing.T) {
+	c, _ := newCleaner(t, 3*segment, pinAll{})
+	r := &Policy{MaxUsed: 75, CleanForced: 85, WarningLevel: 95}
+	for _, step := range []struct {
+		used                   int64
+		remove, low, isRefused bool
+	}{
+		{75, false, false, false}, {85, true, false, false}, {93, true, true, false}, {96, true, true, true},
+		{93, true, true, true}, {50, false, false, false},
+	} {
+		useDisk(c, step.used)
+		d := c.decideNow(r, 0)
+		check.Equal(t, fmt.Sprint("at ", step.used), fmt.Sprint(d.Force, d.Remove, d.lowOnSpace, c.FullSince.Load() > 0),
+			fmt.Sprint(false, step.remove, step.low, step.isRefused))
+	}
+}
+
+func TestPassRecordsWhatItDeletesAndWhy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newAgedCleaner(t)
+		c.Removals = removal.NewLedger(c.Logger)
+		r := c.Policy.Load()
+		r.Hours = []int{c.hour()}
+		r.Batch = 2
+		expect := func(start int64, removals string) {
+			t.Helper()
+			check.Equal(t, "the start", c.Log.Min(), start*segment)
+			check.Equal(t, "the start that a restart expects", c.Derived.Saved().Start, start*segment)
+			check.Equal(t, "removals", fmt.Sprint(c.Removals.Counts()), removals)
+		}
+		check.NoError(t, c.Clean(false))
+		expect(2, "[{segments expiry 1}]")
+		check.NoError(t, c.Clean(false))
+		check.Must(c.DeleteOld(Decision{Force: true}, r))
+		expect(4, "[{segments expiry 2} {segments space 1}]")
+		logExpiry(c, 3*segment)
+		c.postLacking()
+		check.Equal(t, "lacking", c.Pins.Lacking.Load(), segment)
+	})
+}
+
+func TestCopiesAreAskedForOnlyWhenAPinnedSegmentIsDue(t *testing.T) {
+	c, _ := newCleaner(t, 3*segment, pinAll{})
+	for force, want := range map[bool]int64{false: 0, true: segment} {
+		c.postRoom(Decision{Force: force}, false)
+		check.Equal(t, "copies below", c.Pins.Local().Below, want)
 	}
 }

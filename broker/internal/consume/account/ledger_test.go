@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 // The model has the reason for each offset. The group moves forward, and sometimes reports a range twice.
@@ -53,5 +54,21 @@ func TestLedgerForgetsNoOffsetAndCountsEachOnce(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestMergedSkipKeepsItsCount(t *testing.T) {
+	count := func(l ledger) (n int64) {
+		for _, s := range l {
+			n += s.Count()
+		}
+		return n
+	}
+	merged := func(reason adminext.Reason) ledger { return ledger{{Begin: 10, End: 20, Others: 7, Reason: reason}} }
+	for reason, want := range map[adminext.Reason]int64{adminext.MemberFilter: 3, adminext.Retention: 4} {
+		check.Equal(t, string(reason), count(merged(reason).with(Skip{Begin: 12, End: 13, Reason: reason})), want)
+	}
+	for rewound, want := range map[int64]int64{10: 0, 11: 1, 18: 3} {
+		check.Equal(t, "after a rewind", count(merged(adminext.Retention).before(rewound)), want)
 	}
 }

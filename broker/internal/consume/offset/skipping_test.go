@@ -181,3 +181,90 @@ func TestSkippedMessagesAreAccountedFor(t *testing.T) {
 	check.Must(f.Offsets.Reset(offset.ResetRequest{Group: "g", Topic: "t", Offset: 18}))
 	f.expectSkips("[1-4 retention 4-6 seek 8-10 seek 10-12 reset 13-14 reset 15-18 reset]")
 }
+
+func TestResetSkipsOnlyTheGroupsOwnRetriesAndOnlyForAllQueues(t *testing.T) {
+	for _, c := range []struct {
+		queueID    int32
+		ms         int64
+		otherGroup string
+		want       int64
+	}{{-1, -1, "other", 3}, {-1, 0, "other", 1}, {0, -1, "other", 1}, {-1, -1, "g_t", 1}} {
+		const retries = "%RETRY%g_t"
+		f := start(t)
+		f.PutGroup(c.otherGroup)
+		f.PutTopic(retries, 1)
+		for range 3 {
+			f.Put(retries, 0, "retry")
+		}
+		f.Commit(state.OffsetPut("g", retries, 0, 1))
+		check.Must(f.Offsets.Reset(
+			offset.ResetRequest{Group: "g", Topic: "t", QueueID: c.queueID, Offset: -1, TimestampMs: c.ms}))
+		got, _ := f.Offsets.Stored(offset.Key{Group: "g", Topic: retries})
+		check.Equal(t, fmt.Sprint(c), got, c.want)
+	}
+}
+
+func TestEachDeletionIsNoticedUntilAReset(t *testing.T) {
+	f := start(t)
+	for range 2 {
+		f.commit(2)
+		f.recreate()
+		check.Equal(t, "sent back", f.isSentBack(2), true)
+		check.Equal(t, "from the start", f.isSentBack(0), false)
+	}
+	f.commit(2)
+	f.recreate()
+	check.Must(f.Offsets.Reset(offset.ResetRequest{Group: "g", Topic: "t", Offset: 3}))
+	check.Equal(t, "after a reset", f.isSentBack(3), false)
+}
+
+func TestDeletedTopicLeavesNoStartForItsSuccessor(t *testing.T) {
+	f := start(t)
+	f.commit(2)
+	f.recreate()
+	from, _, known := f.Offsets.StartOf(key)
+	brokertest.Prints(t, "0 false", from, known)
+}
+
+func TestOnlyUndeliveredMessagesCountAsExpired(t *testing.T) {
+	for want, pulls := range map[string][]offset.Pulled{
+		"[0-4 retention]": {{Next: 4, Min: 4}, {Offset: 4, Next: 5, Min: 4}},
+		"[2-4 retention]": {{Next: 1}, {Offset: 1, Next: 2}, {Next: 1}},
+		"[3-4 retention]": {{Next: 1}, {Offset: 2, Next: 3, Min: 1}},
+		"[1-4 retention]": {{Next: 3}, {Offset: 1, Next: 4, Min: 4}},
+	} {
+		f := start(t)
+		f.commit(0)
+		for _, p := range pulls {
+			f.Offsets.RecordPull(key, p)
+		}
+		f.Commit(state.EmptiedPut("t", 0, 4))
+		f.commit(5)
+		f.expectSkips(want)
+	}
+}
+
+func TestResetTellsExpiredMessagesFromSkippedOnes(t *testing.T) {
+	f := start(t)
+	f.commit(1)
+	f.Commit(state.EmptiedPut("t", 0, 3))
+	f.Offsets.Leased = func(offset.Key) ([]int64, int64) { return nil, -1 }
+	check.Must(f.Offsets.Reset(offset.ResetRequest{Group: "g", Topic: "t", Offset: 5}))
+	f.expectSkips("[1-3 retention 3-5 reset]")
+}
+
+func TestFirstCommitInAQueueAccountsForWhatHasExpired(t *testing.T) {
+	f := start(t)
+	f.Commit(state.OffsetPut("g", "t", 1, 0), state.EmptiedPut("t", 0, 3))
+	f.commit(5)
+	f.expectSkips("[0-3 retention]")
+}
+
+func TestResetOfAGroupThatHasOnlyPoppedIsAccountedFor(t *testing.T) {
+	for cursor, want := range map[int64]string{0: "[0-5 reset]", 2: "[2-5 reset]"} {
+		f := start(t)
+		f.Offsets.Leased = func(offset.Key) ([]int64, int64) { return nil, cursor }
+		check.Must(f.Offsets.Reset(offset.ResetRequest{Group: "g", Topic: "t", Offset: 5}))
+		f.expectSkips(want)
+	}
+}

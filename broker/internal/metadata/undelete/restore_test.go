@@ -156,3 +156,48 @@ func TestDeletionIsKeptUntilItsMessagesExpire(t *testing.T) {
 	check.NoError(t, f.service.sweep(f.Term, at+1))
 	check.Equal(t, "rows", len(f.Store.State.Kept("")), 0)
 }
+
+func TestRestoredTopicTakesOnlyItsOwnNewestOffsetsFromARestoredGroup(t *testing.T) {
+	for _, hasNewer := range []bool{false, true} {
+		f := start(t)
+		f.PutTopic("gone", 1)
+		f.PutTopic("stays", 1)
+		f.Commit(state.OffsetPut("g", "gone", 0, 1), state.OffsetPut("g", "stays", 0, 7),
+			state.OffsetPut("other", "t", 0, 4))
+		f.deleteGroup()
+		check.NoError(t, f.Meta.DeleteTopic("gone", meta.ThisGroup))
+		want := "0-5 at 2"
+		if hasNewer {
+			check.NoError(t, f.restore(theGroup, 0))
+			f.Commit(state.OffsetPut("g", "t", 0, 1))
+			want = "0-5 at 1"
+		}
+		f.deleteTopic()
+		check.NoError(t, f.restore(theGroup, 0))
+		f.Commit(state.OffsetPut("g", "stays", 0, 3))
+		check.NoError(t, f.restore(theTopic, 0))
+		f.expect(want)
+		offset, _ := f.Store.State.Offset("g", "stays", 0)
+		check.Equal(t, "the offset in another topic", offset, 3)
+	}
+}
+
+func TestNewGroupOfTheSameNameInheritsNoOffset(t *testing.T) {
+	f := start(t)
+	f.deleteGroup()
+	f.PutGroup("g")
+	f.deleteTopic()
+	check.NoError(t, f.restore(theTopic, 0))
+	f.expect("0-5")
+}
+
+func TestEmptyingIsUndoneOnlyOnce(t *testing.T) {
+	f := start(t)
+	f.empty()
+	check.NoError(t, f.restore(theTopic, 0))
+	check.Equal(t, "messages", entriesOf(f.Store.State.Kept(theTopic))[0].RestoredMessages, 5)
+	f.empty()
+	check.NoError(t, f.restore(theTopic, 0))
+	low, _ := f.Offsets.Bounds("t", 0)
+	check.Equal(t, "the start of the queue", low, 5)
+}

@@ -1,10 +1,16 @@
 package ha
 
 import (
+	"encoding/json"
+	"fmt"
 	"testing"
 
 	"github.com/castor-mq/castor/broker/internal/brokertest"
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/code"
 )
 
 func TestJudgeOrigin(t *testing.T) {
@@ -42,4 +48,52 @@ func TestOnlyAnIntactRecordTellsTheOrigin(t *testing.T) {
 	b.Damage(segment, "xxxx")
 	check.Equal(t, "the sum of a damaged record", l.origin(intact).Sum, 0)
 	check.Equal(t, "with its intact copy", judgeOrigin(l.origin(intact), intact), sameOrigin)
+}
+
+// withPeer returns the roles of a broker with a log, and the address of a server that is both its
+// name server and its other replica. edit turns the broker's own origin into that replica's answer.
+func withPeer(t *testing.T, edit func(*Origin)) (l *roles, addr string) {
+	b := brokertest.New(t, nil)
+	b.Start()
+	client := remoting.NewClient(nil, nil)
+	t.Cleanup(func() { client.Close() })
+	l = &roles{cfg: Config{Conf: b.Config, Store: b.Store, Client: client, Log: b.Log, Cluster: clusterID("")}}
+	answer := l.origin(Origin{})
+	edit(&answer)
+	routes := []remoting.Route{
+		{Code: code.ExchangeBrokerHAInfo, Serve: func(r *remoting.Request) error {
+			return r.OK(nil, check.Must(json.Marshal(answer)))
+		}},
+		{Code: code.GetBrokerMemberGroup, Serve: func(r *remoting.Request) error {
+			return r.OK(nil, fmt.Appendf(nil, `{"brokerMemberGroup":{"brokerAddrs":{1:%q}}}`, b.Config().NamesrvAddr))
+		}},
+	}
+	cfg := remoting.ServerConfig{Addr: "127.0.0.1:0"}
+	server := check.Must(remoting.NewServer(cfg, remoting.NewRouter(b.Log, routes), b.Log))
+	b.Configure(func(c *conf.Broker) { c.NamesrvAddr = server.Addr().String() })
+	running := lifecycle.New(t.Context())
+	running.Go("peer", server.Run)
+	t.Cleanup(func() { _ = running.Stop() })
+	return l, server.Addr().String()
+}
+
+func TestWhichStoreIsForeign(t *testing.T) {
+	for _, c := range []struct {
+		difference                            uint32
+		slaveHasFollowed, isMasters, isSlaves bool
+	}{{0, false, false, false}, {0, true, false, false}, {2, false, false, true}, {2, true, true, false}} {
+		l, addr := withPeer(t, func(o *Origin) {
+			o.Sum ^= c.difference
+			o.Witness = c.slaveHasFollowed
+		})
+		master := &Master{Standalone: Standalone{l}}
+		master.checkOrigin(t.Context())
+		_, registers := master.BrokerID()
+		check.Equal(t, fmt.Sprint(c, ": the master registers"), registers, !c.isMasters)
+
+		slave := &Slave{Standalone: Standalone{l}}
+		slave.followed.Store(c.slaveHasFollowed)
+		slave.checkOrigin(t.Context(), addr)
+		check.Equal(t, fmt.Sprint(c, ": the slave is foreign"), slave.isForeign(), c.isSlaves)
+	}
 }

@@ -1,12 +1,15 @@
 package expiry
 
 import (
+	"context"
 	"strings"
 	"testing"
 
 	"github.com/castor-mq/castor/broker/internal/brokertest"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
+	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -29,7 +32,7 @@ func TestNextOffsetOfTheGroup(t *testing.T) {
 	check.NoError(t, g.CommitLog.Flush())
 	check.Must(g.CommitLog.RemoveBefore(2*segment, 2))
 	check.Equal(t, "the first, before any report", g.next(unset, since), unset)
-	g.Pins.PostFollower(2, pins.Room{Start: segment}, true, 1)
+	g.Pins.PostFollower(2, pins.Room{Start: segment + 100}, true, 1)
 	check.Equal(t, "while a follower has not reported", g.next(0, since), 0)
 	check.Equal(t, "the first, while a follower has not reported", g.next(unset, since), unset)
 	replicas = 0
@@ -45,4 +48,28 @@ func TestNextOffsetOfTheGroup(t *testing.T) {
 	check.Equal(t, "at level 3", g.next(unset, since), unset)
 	replicated = false
 	check.Equal(t, "without replicas", g.next(segment, since), unset)
+}
+
+func TestMasterLogsAndRecordsTheExpiry(t *testing.T) {
+	b := brokertest.New(t, nil)
+	check.NoError(t, b.RequireLevel(format.Level4))
+	b.Start()
+	b.Cool()
+	g := &Group{
+		Clock: b.Clock, Log: b.Log, Removals: removal.NewLedger(b.Log), Tables: b.Store.State, CommitLog: b.Store.Log,
+		Pins: b.Store.Pins, Level: b.Store.Level, Replicated: func() bool { return true },
+		Replicas: func() int { return 3 }, Cold: func() bool { return false },
+	}
+	running := lifecycle.New(t.Context())
+	running.Go("expiry", func(ctx context.Context) error { return g.RunMaster(ctx, b.Term) })
+	for _, aged := range []int64{0, brokertest.SegmentSize} {
+		g.Pins.Aged.Store(aged)
+		g.Pins.Expiry.Send()
+		check.Eventually(t, "the offset is logged", func() bool {
+			logged, found := g.Tables.LogExpired()
+			return found && logged == aged
+		})
+	}
+	check.NoError(t, running.Stop())
+	brokertest.Prints(t, "[{log expiry 1}]", g.Removals.Counts())
 }

@@ -26,6 +26,7 @@ func TestSilentReplicaHoldsTheLowestStartForALimitedTime(t *testing.T) {
 		expect(0, 10, false)
 		time.Sleep(AbsenceLimit)
 		b.PostFollower(2, Room{Start: 20}, true, 1)
+		expect(0, 10, false)
 		expect(3, 10, true)
 		time.Sleep(time.Second)
 		expect(3, 20, true)

@@ -52,3 +52,55 @@ func TestTwoPopsDoNotClaimOneKey(t *testing.T) {
 	check.Equal(t, "the second pop", fmt.Sprint(second.Offsets), fmt.Sprint(Bitmap{wordOf(2)}))
 	check.Equal(t, "keys", p.Lines(plainKey), 2)
 }
+
+// leasedKeys returns a planner whose keys 1 to 3 have their heads at the offsets 0 to 2 leased until
+// 10, by the attempt a. The offset 3 waits behind the first.
+func leasedKeys() *Planner {
+	table := NewTable()
+	table.Apply(&Op{Kind: TakeByKey, Key: plainKey, Basis: 1, To: 4, PopTime: 1, Deadline: 10, Attempt: "a",
+		Entries: []Entry{{0, 1}, {1, 2}, {2, 3}, {3, 1}}, Offsets: Bitmap{wordOf(0)}.With(1).With(2)})
+	return NewPlanner(table)
+}
+
+func TestHeadOfAKeyGoesToOnePopWhenItsLeaseEnds(t *testing.T) {
+	p := leasedKeys()
+	due := func(attempt string, now int64, limit int) []Lease {
+		heads, _ := p.DueHeads(plainKey, attempt, now, limit)
+		return heads
+	}
+	check.Equal(t, "heads that are leased, repeated, due and limited",
+		fmt.Sprint(len(due("b", 9, 9)), len(due("a", 9, 9)), len(due("b", 10, 9)), len(due("b", 10, 2))), "0 3 3 2")
+	first := due("b", 10, 9)[:1]
+	extended := first[0]
+	extended.Deadline--
+	check.Equal(t, "after a change of its lease", p.StillDue(plainKey, []Lease{extended}), false)
+	check.Equal(t, "before a claim", p.StillDue(plainKey, first), true)
+
+	op := &Op{Kind: TakeByKey, Key: plainKey, From: 4, To: 7, Entries: []Entry{{4, 2}, {5, 4}, {6, 5}}}
+	p.ClaimByKey(op, first, 1)
+	check.Equal(t, "new heads", fmt.Sprint(op.Offsets), fmt.Sprint(Bitmap{wordOf(5)}))
+	check.Equal(t, "keys", p.Lines(plainKey), 5)
+	check.Equal(t, "after the claim", fmt.Sprint(p.StillDue(plainKey, first), len(due("b", 10, 9))), "false 2")
+	p.Resolve(op.ID, false)
+	check.Equal(t, "after its failure", p.StillDue(plainKey, first), true)
+}
+
+func TestPositionOfAPopByKey(t *testing.T) {
+	p := leasedKeys()
+	expect := func(attempt string, admits bool, now int64, want string) {
+		t.Helper()
+		pos := p.PositionByKey(plainKey, attempt, admits, now)
+		check.Equal(t, "next, held, repeated and blocked",
+			fmt.Sprint(pos.Next, pos.Held, pos.Repeated, pos.BlockedUntil == Never), want)
+	}
+	check.Equal(t, "by key", fmt.Sprint(p.HasLines(plainKey), NewPlanner(NewTable()).HasLines(plainKey)), "true false")
+	expect("b", true, 9, "4 false false false")
+	expect("b", false, 9, "4 false false true")
+	expect("b", false, 10, "4 true false false")
+	expect("a", true, 9, "4 true true false")
+	heads, _ := p.DueHeads(plainKey, "b", 10, 9)
+	p.ClaimByKey(&Op{Kind: TakeByKey, Key: plainKey, From: 4, To: 5, Attempt: "b", Entries: []Entry{{4, 4}}}, heads, 1)
+	expect("a", true, 10, "5 true false true")
+	expect("b", true, 10, "5 false true true")
+	expect("c", true, 10, "5 false false false")
+}
