@@ -567,3 +567,69 @@ func TestPromotionAndAForeignStoreLeaveAWorkingGroupAlone(t *testing.T) {
 	s.apply(&promotion{Name: testGroup, Epoch: g.MasterEpoch, SetEpoch: g.SyncStateSetEpoch, Master: 2})
 	s.want("1 [1 2 3] []")
 }
+
+func TestConsentToALossGoesNoFurtherThanItMust(t *testing.T) {
+	unsealed := func(r *election.Report) { r.Sealed = 0 }
+	for name, c := range map[string]struct {
+		copies              int32
+		unclean, acceptLoss bool
+		named               int64
+		report              func(*election.Report)
+		want                string // The winners, Lossy, and whether the rule is overridden.
+	}{
+		"a named member":              {named: 2, report: func(*election.Report) {}, want: "[2] false false"},
+		"one that still follows":      {named: 2, acceptLoss: true, report: unsealed, want: "[] false false"},
+		"unclean, but it is complete": {unclean: true, report: func(*election.Report) {}, want: "[2] false false"},
+		"unclean, and it is not":      {unclean: true, report: restarted, want: "[2] false true"},
+		"one copy":                    {copies: 1, report: func(*election.Report) {}, want: "[2] true true"},
+		"one copy, maybe an old disk": {copies: 1, report: restarted, want: "[] false false"},
+	} {
+		s := newSealing(t, c.copies)
+		s.policy.unclean = c.unclean
+		s.seal()
+		if c.named != noMaster {
+			s.beat(c.named)
+			s.apply(s.name(c.named, c.acceptLoss))
+		}
+		s.report(2, 90, c.report)
+		v, basis := s.tally().verdict()
+		if got := fmt.Sprint(v.Complete, v.Lossy, basis == FromRest); got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestSickReplicaIsNeitherChosenNorInTheNewSet(t *testing.T) {
+	s := newSealing(t, 0)
+	s.seal()
+	s.report(2, 100, func(r *election.Report) { r.Sick = true })
+	s.report(3, 90)
+	s.want("3 [3] [1 2]")
+}
+
+func TestUncleanElectionTakesNoOutsiderBesideALiveMaster(t *testing.T) {
+	s := newSealing(t, 0)
+	s.apply(s.alter(election.Rule{MinInSync: 2}, 1, 2))
+	s.beat(1)
+	s.beat(3)
+	c := s.name(3, false)
+	c.Unclean = true
+	s.refuses(c, code.ControllerElectMasterFailed, "")
+}
+
+func TestForgottenGroupWaitsForDepartedAndUnsealedReplicas(t *testing.T) {
+	s := newSealing(t, 0)
+	s.seal()
+	s.report(2, 0, func(r *election.Report) { r.Departed = []string{"host1", "host2"} })
+	if got := s.tally().departed(); !slices.Equal(got, []string{"host1"}) {
+		t.Errorf("an empty store waits for %v", got)
+	}
+	s.report(3, 90, func(r *election.Report) { r.Sealed = 0 })
+	forgotten := s.tally()
+	forgotten.g = s.group().withoutHistory()
+	forgotten.g.MasterEpoch = s.group().MasterEpoch
+	forgotten.collectingFor = time.Hour
+	if forgotten.doneCollecting(election.Verdict{}) {
+		t.Error("the election counts a log that can still grow")
+	}
+}

@@ -37,7 +37,7 @@ type Status struct {
 	// ProbesOff means that the caller has asked for no probes.
 	ProbesOff bool `json:"probesOff,omitempty"`
 	// CatchingUp has the addresses of the replicas that are not in sync, but gain on their masters. They raise
-	// no alert for that.
+	// no finding for that, and an alert only in the JSON.
 	CatchingUp []string `json:"catchingUp,omitempty"`
 	// Unchecked names the servers that answer but whose alerts are unknown, with the reasons.
 	Unchecked []Reason `json:"unchecked,omitempty"`

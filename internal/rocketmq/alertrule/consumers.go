@@ -92,7 +92,8 @@ var consumers = []Rule{
 		For:   5 * time.Minute,
 		Summary: "Members of {{ $labels.consumer_group }} filter {{ or $labels.topic `topics` }} differently" +
 			"{{ with $labels.client_ids }}, so these get nothing or skip messages: {{ . }}{{ end }}.",
-		Format:       "Members of %s filter %s differently, so these get nothing or skip messages that the others want: %s.",
+		Format: "Members of %s filter %s differently, so these get nothing or skip messages that the " +
+			"others want: %s.",
 		Args:         []Arg{DetailHead, DetailTail},
 		ListedArgs:   []Arg{Count, DetailTail, DetailHead},
 		FormerFormat: "The members of %s have %s different subscriptions.",

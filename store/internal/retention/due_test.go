@@ -107,7 +107,9 @@ func TestLackingSegmentsExpireByTheirOwnTimes(t *testing.T) {
 }
 
 func TestOnlyAFollowerThatIsBehindGivesUpAPinnedSegment(t *testing.T) {
-	for _, test := range []struct{ behind, due, want int64 }{{0, 2 * segment, 0}, {1, 0, 0}, {1, 2 * segment, segment}} {
+	for _, test := range []struct{ behind, due, want int64 }{
+		{0, 2 * segment, 0}, {1, 0, 0}, {1, 2 * segment, segment},
+	} {
 		c, _ := newCleaner(t, 3*segment, pinAll{})
 		c.Log.Master = false
 		c.Pins.Waiver.Store(c.Log.End() + test.behind)
@@ -149,7 +151,8 @@ func TestDecisionFollowsTheDisk(t *testing.T) {
 	} {
 		useDisk(c, step.used)
 		d := c.decideNow(r, 0)
-		check.Equal(t, fmt.Sprint("at ", step.used), fmt.Sprint(d.Force, d.Remove, d.lowOnSpace, c.FullSince.Load() > 0),
+		check.Equal(t, fmt.Sprint("at ", step.used),
+			fmt.Sprint(d.Force, d.Remove, d.lowOnSpace, c.FullSince.Load() > 0),
 			fmt.Sprint(false, step.remove, step.low, step.isRefused))
 	}
 }
