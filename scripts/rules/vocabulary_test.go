@@ -77,9 +77,9 @@ func TestOnlyTheTablesMarkAndCopyRecords(t *testing.T) {
 		if name == "PreparedOffset" && !hasAnyPrefix(path, verbatim...) {
 			t.Errorf("%s uses the prepared offset; use rocketmq.Mark", path)
 		}
-		// A priority is dropped by its value, and a policy is no record.
+		// A priority and an ended transaction are dropped by their values, and a policy is no record.
 		if name == "Without" && !hasAnyPrefix(path, "internal/rocketmq/", "broker/internal/produce/priority.go",
-			"broker/internal/metadata/access/") {
+			"broker/internal/produce/half.go", "broker/internal/metadata/access/") {
 			t.Errorf("%s drops properties; use rocketmq.Copy", path)
 		}
 	})
