@@ -178,3 +178,26 @@ func TestFollowerDoesNotVouchForAForgedClientAddress(t *testing.T) {
 		check.Equal(t, "the born host", g.master.all("T", 0)[1].BornHost().String(), p.conn().LocalAddr())
 	})
 }
+
+func TestFrequentCommitsAtAFollowerDelayNothing(t *testing.T) {
+	for _, pause := range []time.Duration{0, 5 * time.Millisecond} {
+		t.Run(pause.String(), func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				const commits = 400
+				g := startTrio(t, nil)
+				g.master.putGroupAt("G", "T", 0)
+				host := func(b *testBroker) netip.Addr { return netip.MustParseAddrPort(b.Addr()).Addr() }
+				networkOf(t).AddDelay(host(g.other), host(g.master), 10*time.Millisecond)
+				for i := range int64(commits) {
+					g.other.client.oneway(code.UpdateConsumerOffset, commitOf(i+1), nil)
+					time.Sleep(pause)
+				}
+				began := time.Now()
+				g.other.client.send("T", 0, "x")
+				check.Equal(t, "the send is prompt", time.Since(began) < 100*time.Millisecond, true)
+				time.Sleep(time.Second)
+				check.Equal(t, "the offset", g.master.offset("G", "T", 0), commits)
+			})
+		})
+	}
+}

@@ -117,7 +117,11 @@ func (f *Forwarder) LocalOr(serve, fallback ServeFunc) ServeFunc {
 		if usesConsumerState(r) {
 			if r.In(f.Lane) {
 				r.AwaitTurn(forwardTimeout - r.Age())
-				defer f.writes.enter(r)()
+				leave, void := f.writes.enter(r)
+				defer leave()
+				if void {
+					return nil
+				}
 			} else if !r.OnLane() && f.writes.mayWait() && f.isMaster() && f.Busy() {
 				return f.Lane.Redo() // A new master serves the earlier requests first.
 			}

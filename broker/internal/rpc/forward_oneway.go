@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -75,6 +76,8 @@ type onewayWrites struct {
 type onewayWrite struct {
 	state consumerState
 	done  chan struct{}
+	// replaced tells a commit that its sender has committed the same queue again.
+	replaced lifecycle.Signal
 }
 
 // mayWait reports whether a write can still be waiting for a master, also before it has a worker.
@@ -85,25 +88,47 @@ func (w *onewayWrites) mayWait() bool {
 
 // enter waits for the earlier writes that r must not overtake, which end by their own deadlines. The
 // caller has the turn of r, and calls leave when r has been served or refused.
-func (w *onewayWrites) enter(r *remoting.Request) (leave func()) {
+//
+// A one-way commit waits without its turn, and is void if the next one of its queue arrives meanwhile. So
+// frequent commits cost one round trip at a time, and delay no other request.
+func (w *onewayWrites) enter(r *remoting.Request) (leave func(), void bool) {
 	field := func(name string) string { return auth.Field(&r.Command, name) }
 	own := onewayWrite{
 		state: consumerState{r.Conn, field("consumerGroup"), field("topic"), field("queueId")},
 		done:  make(chan struct{}),
 	}
+	if r.IsOneway() && code.Request(r.Code) == code.UpdateConsumerOffset {
+		own.replaced = lifecycle.NewSignal()
+	}
+	var earlier []chan struct{}
 	w.mu.Lock()
-	earlier := slices.DeleteFunc(slices.Clone(w.list), func(e onewayWrite) bool { return !e.state.overlaps(own.state) })
+	for _, e := range w.list {
+		if e.state.overlaps(own.state) {
+			earlier = append(earlier, e.done)
+		}
+		if e.state == own.state && e.replaced != nil && own.replaced != nil {
+			e.replaced.Send()
+		}
+	}
 	if r.IsOneway() {
 		w.list = append(w.list, own)
 	}
 	w.mu.Unlock()
-	for _, e := range earlier {
-		<-e.done
-	}
-	return func() {
+	leave = func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.list = slices.DeleteFunc(w.list, func(e onewayWrite) bool { return e.done == own.done })
 		close(own.done)
 	}
+	if own.replaced != nil && len(earlier) > 0 {
+		r.GiveTurn()
+	}
+	for _, done := range earlier {
+		select {
+		case <-done:
+		case <-own.replaced:
+			return leave, true
+		}
+	}
+	return leave, false
 }
