@@ -57,3 +57,60 @@ func TestCommitAtAFollowerProvesOnlyThatItsSenderReads(t *testing.T) {
 		check.Equal(t, "members", fmt.Sprint(listener.list("G")), "[listener lite]")
 	})
 }
+
+// Each script begins with ten messages, and returns the master at which they then expire.
+func TestConsumerMissesTheSameAtAFollower(t *testing.T) {
+	pullTwo := func(p *peer) {
+		h := pullRequest("G", "T", 0, 0)
+		h.MaxMsgNums = 2
+		p.call(code.PullMessage, h, nil)
+	}
+	for name, script := range map[string]func(g *trio, p *peer) *testBroker{
+		"after an expiry": func(g *trio, p *peer) *testBroker {
+			pullTwo(p)
+			p.ok(code.UpdateConsumerOffset, commitOf(2), nil)
+			g.master.expire(0, 5)
+			time.Sleep(2 * time.Second)
+			p.pull("G", "T", 0, 2)
+			p.ok(code.UpdateConsumerOffset, commitOf(5), nil)
+			p.pull("G", "T", 0, 5)
+			return g.master
+		},
+		"after a pause and a switch": func(g *trio, p *peer) *testBroker {
+			p.pull("G", "T", 0, 0)
+			time.Sleep(70 * time.Second)
+			g.beginSwitch()
+			return g.follower
+		},
+		"in a replay": func(g *trio, p *peer) *testBroker {
+			p.pull("G", "T", 0, 0)
+			p.ok(code.UpdateConsumerOffset, commitOf(10), nil)
+			g.master.client.resetQueue(0, 0)
+			time.Sleep(50 * time.Millisecond)
+			p.pull("G", "T", 0, 10)
+			time.Sleep(2 * time.Second)
+			pullTwo(p)
+			return g.master
+		},
+	} {
+		var missed [2]string
+		t.Cleanup(func() { check.Equal(t, name, missed[1], missed[0]) })
+		for i, place := range []string{"master", "follower"} {
+			t.Run(name+" at the "+place, func(t *testing.T) {
+				inVirtualTime(t, func(t *testing.T) {
+					g := startTrio(t, nil)
+					g.master.putGroupAt("G", "T", 0)
+					for len(g.master.all("T", 0)) < 10 {
+						g.master.client.send("T", 0, "m")
+					}
+					time.Sleep(1300 * time.Millisecond)
+					master := script(g, []*testBroker{g.master, g.other}[i].client)
+					time.Sleep(3 * time.Second)
+					master.expire(0, 10)
+					time.Sleep(3 * time.Second)
+					missed[i] = master.client.missed()
+				})
+			})
+		}
+	}
+}

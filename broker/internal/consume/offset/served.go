@@ -75,7 +75,46 @@ func (s *Service) AddServed(list []Served) {
 		_, end := s.Bounds(r.Topic, r.QueueID)
 		exists := s.Meta.Topic(r.Topic) != nil && s.Meta.Group(r.Group) != nil
 		if exists && 0 <= r.First && r.First <= r.End && r.End <= end && !s.resetPending(r.Key) {
-			s.restore(r.Key, r.First, r.End)
+			s.extend(r)
 		}
+	}
+}
+
+// extend adds a follower's reading to the master's, which is then saved like any other.
+func (s *Service) extend(by Served) {
+	stored, _ := s.Stored(by.Key)
+	s.readingsMu.Lock()
+	defer s.readingsMu.Unlock()
+	r := s.readings.get(by.Key)
+	if r == nil {
+		r = &reading{key: by.Key, next: starting}
+		s.readings.put(r)
+	}
+	// Its consumer was moved past expired messages, which count as missed when a commit passes them.
+	hasGap := r.next > max(r.end, stored)
+	isAhead := r.next != starting && r.end >= by.End
+	if hasGap || isAhead || s.readings.get(by.Key) != r {
+		return
+	}
+	if r.next == starting || by.First > r.end {
+		r.first = by.First
+	}
+	r.first = min(r.first, by.First)
+	r.end = by.End
+	r.next = by.End
+	r.member = nil
+	r.restored = true
+	r.unsaved = true
+	s.unsaved[r.key] = struct{}{}
+}
+
+// DropReading forgets what a follower has served from a queue, because a reset has made that void.
+func (s *Service) DropReading(k Key) {
+	s.readingsMu.Lock()
+	defer s.readingsMu.Unlock()
+	if r := s.readings.get(k); r != nil {
+		r.first = 0
+		r.end = 0
+		r.next = 0
 	}
 }

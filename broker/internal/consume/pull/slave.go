@@ -40,6 +40,9 @@ func (s *Service) needsMaster(r *read, plan *store.Plan) bool {
 		return true
 	}
 	_, reset := s.Tables.Reset(r.key.Group, r.key.Topic, r.key.QueueID)
+	if reset {
+		s.Offsets.DropReading(r.key)
+	}
 	moves := reset || responseCode(plan.Status, r.offset) == code.PullOffsetMoved
 	return moves && s.standsInForMaster()
 }
