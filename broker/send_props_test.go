@@ -17,6 +17,7 @@ func TestTimerOfTheONSClient(t *testing.T) {
 		b.client.send("T", 0, "past", "__STARTDELIVERTIME", in(-time.Second))
 		b.client.send("T", 0, "text", "__STARTDELIVERTIME", "soon")
 		b.client.send("T", 0, "both", "TIMER_DELIVER_MS", in(time.Second), "__STARTDELIVERTIME", in(time.Hour))
+		b.client.send("T", 0, "half", "__STARTDELIVERTIME", in(-time.Second), "TRAN_MSG", "true", "PGROUP", "P")
 		time.Sleep(9 * time.Second)
 		check.Equal(t, "after 9 s", fmt.Sprint(bodies(b.all("T", 0))), "[past text both]")
 		time.Sleep(2 * time.Second)

@@ -8,6 +8,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/kinds/timer"
 	"github.com/castor-mq/castor/broker/internal/observe/stats"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/unsupported"
 	"github.com/castor-mq/castor/message"
@@ -80,7 +81,10 @@ func (p *clientProps) scan(topic string, text message.Props) error {
 		return refusal
 	}
 	if startDeliverTime != nil && p.timer.DeliverMs == nil && !rocketmq.IsGroupTopic(topic) {
-		if ms, err := strconv.ParseInt(string(startDeliverTime), 10, 64); err == nil && ms > 0 {
+		ms, err := strconv.ParseInt(string(startDeliverTime), 10, 64)
+		// A transaction cannot have a timer, but may send on a message whose timer has ended.
+		hasEnded := p.transaction && ms <= clock.Real{}.NowMs()
+		if err == nil && ms > 0 && !hasEnded {
 			p.timer.DeliverMs = startDeliverTime
 		}
 	}
