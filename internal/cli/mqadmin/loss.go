@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -101,6 +102,9 @@ func resetLoss(t *tool) string {
 	if err == nil && t.opts.has("s") {
 		reset.Force = t.opts.bool("f", true)
 		reset.Timestamp, err = t.timeOption("s")
+	}
+	if err == nil && adminext.SkipsRetries(reset.Timestamp, t.client.Clock.NowMs()) {
+		text += ", and any waiting retries of POP or gRPC consumers"
 	}
 	var moves []adminclient.OffsetMove
 	if err == nil {

@@ -47,3 +47,10 @@ func (r *LastReset) Expired() (n int64) {
 	}
 	return n
 }
+
+// SkipsRetries reports whether a reset to a time also skips the retries of popped messages. Only one to the
+// present does, give or take the tool's clock. A reset to the past is a replay, which must lose nothing.
+func SkipsRetries(targetMs, nowMs int64) bool {
+	const presentMs = 30_000
+	return targetMs < 0 || nowMs-targetMs < presentMs
+}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/consume/account"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/message"
@@ -32,7 +33,7 @@ type ResetRequest struct {
 
 // Reset sets offsets and returns them by queue id. It blocks until they are confirmed. A queue's
 // reset stays pending until the group pulls from it, and commits are ignored in the meantime. A reset
-// of all queues also skips the retries of popped messages that were stored before its time.
+// of all queues to the present also skips the retries of popped messages.
 func (s *Service) Reset(req ResetRequest) (map[int32]int64, error) {
 	term := s.Journal.Active()
 	if s.Meta.Group(req.Group) == nil && s.Meta.Topic(req.Topic) != nil {
@@ -48,7 +49,7 @@ func (s *Service) Reset(req ResetRequest) (map[int32]int64, error) {
 	}
 	err = s.Account.Commit(term, func(e *account.Entry) {
 		s.noteStarts(e, Key{Group: req.Group, Topic: req.Topic})
-		s.addReset(e, req, req.Topic, targets)
+		req.ID = s.addReset(e, req, req.Topic, targets)
 		for topic, targets := range retries {
 			s.addReset(e, req, topic, targets)
 		}
@@ -59,15 +60,16 @@ func (s *Service) Reset(req ResetRequest) (map[int32]int64, error) {
 	return targets, err
 }
 
-// addReset adds the changes by which a reset moves the offsets of one topic.
-func (s *Service) addReset(e *account.Entry, req ResetRequest, topic string, targets map[int32]int64) {
+// addReset adds the changes by which a reset moves the offsets of one topic, and returns its series.
+func (s *Service) addReset(e *account.Entry, req ResetRequest, topic string, targets map[int32]int64) string {
 	req.Topic = topic
-	s.noteReset(e, &req, targets)
+	series := s.noteReset(e, &req, targets)
 	for id, offset := range targets {
 		k := Key{Group: req.Group, Topic: topic, QueueID: id}
 		s.passByReset(e, k, offset)
 		s.move(e, k, offset)
 	}
+	return series
 }
 
 // popRetryTopics returns the topics that hold the retries of a group's pops from a topic.
@@ -79,11 +81,11 @@ func (s *Service) popRetryTopics(group, topic string) []string {
 	})
 }
 
-// retryTargets returns the offsets that a reset moves in popRetryTopics, by topic and queue id. They
-// move only forwards, because a replay brings the original messages again.
+// retryTargets returns the offsets that a reset moves in popRetryTopics, by topic and queue id.
 func (s *Service) retryTargets(req ResetRequest) (map[string]map[int32]int64, error) {
 	all := map[string]map[int32]int64{}
-	if req.QueueID >= 0 { // The retries of all queues lie together.
+	// The retries of all queues lie together.
+	if req.QueueID >= 0 || !adminext.SkipsRetries(req.TimestampMs, s.Clock.NowMs()) {
 		return all, nil
 	}
 	for _, topic := range s.popRetryTopics(req.Group, req.Topic) {

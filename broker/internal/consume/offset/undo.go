@@ -1,6 +1,7 @@
 package offset
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -25,6 +26,8 @@ type resetNote struct {
 	TimeMs int64               `json:"timeMs"`
 	Undone bool                `json:"undone,omitempty"`
 	Queues map[int32]queueMove `json:"queues"`
+	// Series is the same for a reset and its repetitions. It is the ID in the notes of the retry topics.
+	Series string `json:"series,omitempty"`
 }
 
 // queueMove is the part of a reset in one queue.
@@ -47,7 +50,7 @@ func (r *ResetRequest) id() string {
 // after returns the note that replaces n. A further request of the same reset adds to it. A reset that
 // only repeats n keeps its old offsets, because tools and operators repeat a request that has failed elsewhere.
 func (n resetNote) after(r *ResetRequest, moves map[int32]queueMove, nowMs int64) resetNote {
-	next := resetNote{ID: r.id(), TimeMs: nowMs, Queues: moves}
+	next := resetNote{ID: r.id(), TimeMs: nowMs, Queues: moves, Series: fmt.Sprint(r.id(), "@", nowMs)}
 	repeats := true
 	for id, m := range moves {
 		earlier, ok := n.Queues[id]
@@ -59,6 +62,7 @@ func (n resetNote) after(r *ResetRequest, moves map[int32]queueMove, nowMs int64
 	if n.ID == "" || n.Undone || !isSameReset {
 		return next
 	}
+	next.Series = cmp.Or(n.Series, next.Series)
 	next.Queues = maps.Clone(n.Queues)
 	for id, m := range moves {
 		if earlier, ok := n.Queues[id]; ok {
@@ -109,10 +113,11 @@ func (s *Service) resumeAt(k Key) int64 {
 	return offset
 }
 
-// noteReset adds the note of a reset. It must precede passByReset, which changes the account.
-func (s *Service) noteReset(e *account.Entry, r *ResetRequest, targets map[int32]int64) {
+// noteReset adds the note of a reset, and returns its series. It must precede passByReset, which changes
+// the account.
+func (s *Service) noteReset(e *account.Entry, r *ResetRequest, targets map[int32]int64) (series string) {
 	if len(targets) == 0 || s.Meta.Group(r.Group) == nil || s.keepsResets(r.Group, r.Topic) != nil {
-		return
+		return ""
 	}
 	moves := map[int32]queueMove{}
 	for id, target := range targets {
@@ -124,7 +129,9 @@ func (s *Service) noteReset(e *account.Entry, r *ResetRequest, targets map[int32
 		}
 		moves[id] = m
 	}
-	e.Add(s.resetNote(r.Group, r.Topic).after(r, moves, s.Clock.NowMs()).put(r.Group, r.Topic))
+	note := s.resetNote(r.Group, r.Topic).after(r, moves, s.Clock.NowMs())
+	e.Add(note.put(r.Group, r.Topic))
+	return note.Series
 }
 
 // LastReset describes the last reset of a group in a topic.
@@ -171,15 +178,15 @@ func (s *Service) UndoReset(u adminext.Undo) (adminext.LastReset, error) {
 		return last, code.New(code.InvalidParameter,
 			"the reset is not undone: %d messages from the old offsets on have expired", last.Expired())
 	}
+	n := s.resetNote(u.Group, u.Topic)
 	for _, topic := range s.popRetryTopics(u.Group, u.Topic) { // They come first, so that a failure can be repeated.
-		if s.resetNote(u.Group, topic).ID == u.ID {
-			retries := adminext.Undo{Group: u.Group, Topic: topic, ID: u.ID, AllowExpired: true}
+		if n.Series != "" && s.resetNote(u.Group, topic).ID == n.Series {
+			retries := adminext.Undo{Group: u.Group, Topic: topic, ID: n.Series, AllowExpired: true}
 			if _, err := s.UndoReset(retries); err != nil {
 				return last, err
 			}
 		}
 	}
-	n := s.resetNote(u.Group, u.Topic)
 	n.Undone = true
 	err = s.Account.Commit(term, func(e *account.Entry) {
 		for _, q := range last.Queues {
