@@ -40,6 +40,8 @@ class Fault:
     direct: bool = False  # That cluster has no groupAddress, so the clients are connected to the master.
     # A consumer's longer gap fails the run on any machine.
     consumer_limit: float = inf
+    # HAProxy ends the clients' TLS connections without a reset, which Java 4.9 can overlook: a known limit.
+    ends_quietly: bool = False
 
 
 def _kill(deployment: Deployment) -> None:
@@ -129,10 +131,10 @@ FAULTS = (
           inject_on_hosts=Recommended.kill_master, direct=True, consumer_limit=5),
     Fault("kill-entry", "kill -9 of the follower behind groupAddress, with TLS", None, consumer_gap=4,
           producer_failures=inf, ordered_failures=inf, breaks_connections=True,
-          inject_on_hosts=_crash_entry, consumer_limit=5),
+          inject_on_hosts=_crash_entry, consumer_limit=5, ends_quietly=True),
     Fault("term", "SIGTERM of the master", _terminate, consumer_gap=4, inject_on_hosts=Recommended.terminate_master),
     Fault("rolling", "rolling restart", _restart_all, consumer_gap=4, stops_every_broker=True,
-          inject_on_hosts=_drain_all),
+          inject_on_hosts=_drain_all, ends_quietly=True),
     _tls_fault("rolling-tls", "rolling restart with TLS", _restart_all),
     _tls_fault("rolling-tls-group", "rolling restart with TLS and groupAddress", _restart_all, "master"),
     replace(

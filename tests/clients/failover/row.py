@@ -5,7 +5,6 @@ import contextlib
 import time
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from math import inf
 from pathlib import Path
 
 from tests.clients.failover.deployment import PASSWORD, QUEUES, USER, Deployment
@@ -112,7 +111,7 @@ class HostsRow(Row):
 
     def __init__(self, fault: Fault, probes: list[Probe], directory: Path, keys: Mapping[str, str]) -> None:
         self.hosts = recommended.Recommended(directory / f"{fault.name}-3", keys, fault.direct)
-        if fault.consumer_limit < inf:  # Only about every second consumer of Java 4.9 overlooks a closed connection.
+        if fault.direct:  # Only about every second consumer of Java 4.9 overlooks a closed connection.
             probes = probes + [probe for probe in probes if probe.name == "java4"]
         super().__init__(fault, 3, probes, self.hosts, f"{FAST_PERIOD_MS} {recommended.USER} {recommended.PASSWORD}")
 

@@ -11,11 +11,12 @@ GROSS_GAP = 15.0
 # The Go client does not fail the requests of a closed connection. A send times out after 3 s, and
 # a pull after 30 s followed by a pause of 3 s. It never retries an asynchronous send.
 GO_SEND_TIMEOUT, GO_PULL_TIMEOUT = 3.0, 33.0
+JAVA_PULL_TIMEOUT = 30.0
 
 LEGEND = """\
 Producers: longest gap in seconds / failed sends. Consumers: longest gap on any queue.
 !  misses the floor
-*  misses the floor because the Go client waits out the requests of a broken connection
+*  misses the floor because the Go client, or Java 4.9 behind HAProxy, waits out the requests of a broken connection
 !! waited for the route poll or a pull timeout, or exceeds the row's limit, which fails the run"""
 
 
@@ -53,10 +54,12 @@ def judge(fault: Fault, replicas: int, client: str, history: History, window: tu
         timeout = (GO_PULL_TIMEOUT if role in CONSUMERS else GO_SEND_TIMEOUT) if go_limits else 0
         # A port keeper answers the pulls, except on a connection that was in the middle of a write.
         allowance = 0 if role in CONSUMERS and not fault.own_hosts else timeout
+        if client == "java4" and fault.ends_quietly and role in CONSUMERS:
+            timeout = allowance = JAVA_PULL_TIMEOUT
         too_many = len(failures) > max_failures
         cell = f"{gap:.2f}" if role in CONSUMERS else f"{gap:.2f} / {len(failures)}"
         finding = f"{role} {cell}" + (f": {failures[0][:200]}" if failures else "")
-        over_limit = role in CONSUMERS and gap > fault.consumer_limit
+        over_limit = role in CONSUMERS and gap > fault.consumer_limit + timeout
         if gap == inf and may_block(fault, client, role):
             cell = "blocked *"
         elif gap == inf or over_limit or (gap > GROSS_GAP + timeout and fault.consumer_gap < inf):

@@ -6,7 +6,8 @@ from tests.clients.failover.faults import FAULTS
 from tests.clients.failover.history import PRODUCERS, READERS, History
 from tests.clients.failover.table import judge
 
-KILL, DIRECT, TERM, HOST = (f for f in FAULTS if f.name in ("kill", "kill-direct", "term", "host"))
+KILL, DIRECT, ENTRY, TERM, HOST = (
+    f for f in FAULTS if f.name in ("kill", "kill-direct", "kill-entry", "term", "host"))
 
 
 def verdict(change=lambda *event: event, fault=KILL, client="java"):
@@ -64,6 +65,11 @@ class JudgeTest(unittest.TestCase):
     def test_a_limit_fails_the_run(self):
         self.assertEqual(verdict(stall(5), DIRECT, "java4").errors, [])
         self.assertEqual(verdict(stall(6), DIRECT, "java4").errors, ["push 6.00"])
+
+    def test_only_java_4_may_wait_out_a_pull_behind_haproxy(self):
+        self.assertIn("32.00 *", verdict(stall(32), ENTRY, "java4").cells)
+        self.assertEqual(verdict(stall(36), ENTRY, "java4").errors, ["push 36.00"])
+        self.assertEqual(verdict(stall(6), ENTRY, "java").errors, ["push 6.00"])
 
     def test_go_pull_timeout_is_tolerated_only_on_a_broken_connection(self):
         self.assertIn("33.00 *", verdict(stall(33), HOST, "go").cells)
