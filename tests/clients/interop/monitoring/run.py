@@ -100,7 +100,8 @@ def every_query_has_data(g: Monitored) -> None:
     # There is no mirror, transaction, drain, castor server, certificate, groupAddress or other cluster here, and no
     # consumer has a fault or an exemption.
     absent = ("go_mirror_|go_discarded_|go_oldest_transaction_|go_drained_|go_part_up|go_certificate_|go_foreign_"
-              "|go_has_group_address|go_consumer_(?:missed|unreadable|narrower|twins|ignores|filter_failures|exempt)")
+              "|go_has_group_address"
+              "|go_consumer_(?:missed|subscriptions|unreadable|narrower|twins|ignores|filter_failures|exempt)")
     for name in set(re.findall(rf"rocketmq_(?!{absent})\w+", RULES.read_text())):
         g.expect(f"group({name})", 1)
 
