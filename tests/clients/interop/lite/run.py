@@ -69,6 +69,16 @@ def send(d: Driver, parent: str, *messages: str) -> None:
         d("send", parent, *message.split(":"))
 
 
+def subscribe(d: Driver, consumer: str, name: str) -> None:
+    """Python's simple consumer starts without waiting for its settings, and has a quota of 0 until they come."""
+    def is_accepted() -> bool:
+        succeeded, text = d.attempt("subscribe", consumer, name)
+        check(succeeded or "exceed quota: 0 " in text, f"{consumer} cannot subscribe to {name}: {text}")
+        return succeeded
+
+    wait(f"the settings of {consumer}", is_accepted, REQUEST_SECONDS)
+
+
 def of(name: str, deliveries: list[str]) -> str:
     """Returns the bodies that one lite topic has delivered."""
     return " ".join(text.split(":")[1] for text in deliveries if text.startswith(f"{name}:"))
@@ -84,7 +94,7 @@ def consume(site: Cluster, d: Driver, verb: str) -> None:
     p = create(site, f"{d.name}-{verb}")
     send(d, p, "other:1", "a:1", "a:poison", "a:2")
     d(verb, p, p, p)
-    d("subscribe", p, "a")
+    subscribe(d, p, "a")
     d("subscribe", p, "b")
     send(d, p, "b:1", "b:2")
     got = d.received(p, "a:2", "b:2")
@@ -196,7 +206,7 @@ def failover(site: Cluster, drivers: list[Driver]) -> None:
     def join(d: Driver, p: str, verb: str) -> None:
         d(verb, p, p, p)
         for name in "abc":
-            d("subscribe", p, name)
+            subscribe(d, p, name)
         send(d, p, "a:0", "b:0", "c:0")
         d.received(p, "a:0", "b:0", "c:0")
 
