@@ -32,6 +32,7 @@ type dismissal struct {
 	active      atomic.Bool  // The connection is dismissed.
 	final       atomic.Bool  // The dismissal cannot be withdrawn.
 	told        atomic.Bool  // The client got GO_AWAY.
+	overlooks   atomic.Bool  // See overlooksClose.
 	sealed      atomic.Bool  // It is being closed, so a request could not be answered.
 
 	// These fields are guarded by Conn.mu.
@@ -113,9 +114,24 @@ func (c *Conn) setDismissed(on bool) (began bool) {
 	sealed := quiet && c.sealDismissedLocked()
 	c.mu.Unlock()
 	if sealed {
-		c.Close()
+		c.closeDismissed()
 	}
 	return began
+}
+
+// overlooksClose reports whether the sender of a request may wait for its timeouts after an orderly close.
+func overlooksClose(r *Request) bool { return r.Language == code.Java && r.Version <= code.V5_3_1 }
+
+// closeDismissed ends a sealed connection. A pull may be crossing the close, and a load balancer turns the
+// resulting reset into an orderly end. An older Java client therefore gets an empty frame, on which it fails
+// its requests at once if it is the first to close.
+func (c *Conn) closeDismissed() {
+	if c.Secure && c.dismissal.overlooks.Load() {
+		_ = c.tr.send(make([]byte, 4), time.Now().Add(retireInterval)) // The close follows anyway.
+		time.AfterFunc(movedQuiet, c.Close)
+		return
+	}
+	c.Close()
 }
 
 // sealDismissedLocked reports whether the caller must close the connection, because its dismissal is
@@ -138,6 +154,7 @@ func (d *dismissal) classify(r *Request) {
 		d.classified = true
 		if _, forwarded := r.Ext(rocketmq.HopField); !forwarded {
 			d.clientSince.Store(time.Now().UnixNano())
+			d.overlooks.Store(overlooksClose(r) && !d.byServer)
 		}
 	}
 }

@@ -167,7 +167,7 @@ func (c *Conn) flushLocked() {
 	sealed := c.sealDismissedLocked()
 	c.mu.Unlock()
 	if sealed {
-		c.Close()
+		c.closeDismissed()
 	}
 }
 
@@ -272,7 +272,7 @@ func (c *Conn) drain(w *header.Writer, n int) {
 	held, sealed := c.held, c.sealDismissedLocked()
 	c.mu.Unlock()
 	if sealed {
-		c.Close()
+		c.closeDismissed()
 	}
 	if held && c.resume() != nil {
 		c.tr.abort()

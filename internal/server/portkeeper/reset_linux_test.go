@@ -1,8 +1,10 @@
 package portkeeper
 
 import (
+	"bytes"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"testing"
@@ -17,17 +19,22 @@ import (
 
 // isResetBy reports whether a served connection to s ends with a reset after an action.
 func (s *stub) isResetBy(t *testing.T, action func()) bool {
+	_, err := s.readToEnd(t, code.V5_3_1+1, action)
+	return errors.Is(err, unix.ECONNRESET)
+}
+
+// readToEnd returns what a Java client reads after a send and an action.
+func (s *stub) readToEnd(t *testing.T, version code.Version, action func()) ([]byte, error) {
 	nc := check.Must(net.Dial("tcp", s.Addr))
 	defer func() { _ = nc.Close() }()
 	check.NoError(t, nc.SetDeadline(time.Now().Add(testTimeout)))
 	if s.TLSMode == remoting.TLSEnforcing {
 		nc = tls.Client(nc, &tls.Config{InsecureSkipVerify: true})
 	}
-	check.Must(nc.Write(remoting.AppendCommand(nil, &remoting.Command{Code: int32(code.SendMessage)}, nil, nil)))
+	check.Must(nc.Write(frame(fmt.Sprintf(`{"code":10,"language":"JAVA","version":%d,"opaque":1}`, version))))
 	check.Must(nc.Read(make([]byte, 1)))
 	action()
-	_, err := io.ReadAll(nc)
-	return errors.Is(err, unix.ECONNRESET)
+	return io.ReadAll(nc)
 }
 
 // After an orderly end, Java clients before 5.3 wait for the timeouts of their pulls.
@@ -48,4 +55,11 @@ func TestOnlyACrashResetsConnections(t *testing.T) {
 			check.Equal(t, "reset", alone.isResetBy(t, func() { alone.end(signal) }), signal == unix.SIGKILL)
 		})
 	}
+}
+
+// A load balancer passes no reset on.
+func TestOlderJavaClientGetsAnEmptyFrameAtAStop(t *testing.T) {
+	stopping, _ := startProtected(t, 2*testTimeout)
+	rest, err := stopping.readToEnd(t, code.V4_9_4, func() { stopping.end(unix.SIGTERM) })
+	check.Equal(t, "an empty frame at a stop", err == nil && bytes.HasSuffix(rest, make([]byte, 4)), true)
 }
