@@ -171,11 +171,13 @@ func (c *Conn) detach() (*net.TCPConn, error) {
 }
 
 // duplicate returns another descriptor of an unencrypted connection's socket.
-func (c *Conn) duplicate() (*os.File, error) {
+func (c *Conn) duplicate() (*os.File, error) { return duplicateSocket(c.tr) }
+
+func duplicateSocket(t transport) (*os.File, error) {
 	fd := -1
 	err := errNotMovable
 	dup := func(old uintptr) { fd, err = unix.FcntlInt(old, unix.F_DUPFD_CLOEXEC, 0) }
-	switch tr := c.tr.(type) {
+	switch tr := t.(type) {
 	case *polled:
 		tr.gate.RLock()
 		if !tr.shut {
@@ -191,6 +193,16 @@ func (c *Conn) duplicate() (*os.File, error) {
 		return nil, err
 	}
 	return os.NewFile(uintptr(fd), "connection"), nil
+}
+
+// duplicateUnderTLS returns another descriptor of an encrypted connection's socket.
+func (c *Conn) duplicateUnderTLS() (*os.File, error) {
+	if tr, ok := c.tr.(interface{ socket() net.Conn }); ok {
+		if tcp, ok := tr.socket().(*net.TCPConn); ok {
+			return duplicateSocket(newStream(tcp, tcp))
+		}
+	}
+	return nil, errNotMovable
 }
 
 // detach closes the netpoll connection between two reads.

@@ -1,6 +1,8 @@
 package remoting
 
 import (
+	"os"
+
 	"github.com/castor-mq/castor/internal/base/netw/handoff"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
@@ -72,20 +74,22 @@ func (c *Conn) track(r *Request) {
 	if _, forwarded := r.Ext(rocketmq.HopField); !forwarded {
 		c.kind = clientPeer
 		c.keeper.AddClients(1)
-		if r.Language == code.Java {
-			c.guard()
+		if c.Secure && overlooksClose(r) {
+			c.guard(c.duplicateUnderTLS)
+		} else if r.Language == code.Java {
+			c.guard(c.duplicate)
 		}
 	}
 }
 
 // guard shares the socket with the port keeper, which ends the connection in an orderly way after a
 // crash; see handoff.Ledger. The caller holds c.reading.
-func (c *Conn) guard() {
+func (c *Conn) guard(duplicate func() (*os.File, error)) {
 	if c.guarded {
 		return
 	}
 	c.guarded = true
-	socket, err := c.duplicate()
+	socket, err := duplicate()
 	if err != nil {
 		return
 	}
@@ -101,7 +105,7 @@ func (c *Conn) guard() {
 
 // guardPull records a pull in the connection's ledger. The caller holds c.reading.
 func (c *Conn) guardPull(opaque int32) {
-	c.guard()
+	c.guard(c.duplicate)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.ledger.Add(opaque)

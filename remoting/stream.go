@@ -71,6 +71,8 @@ func (s *stream) send(p []byte, deadline time.Time) error {
 	return err
 }
 
+func (s *stream) socket() net.Conn { return socketOf(s.nc) }
+
 func (s *stream) close() {
 	resetAtClose(s.nc, false)
 	_ = s.nc.Close()

@@ -118,8 +118,12 @@ func failPolls(c *net.TCPConn, opaques []int32) {
 // makeClientClose sends an empty frame, on which the Java client closes the connection and retries
 // its outstanding requests. If the server closes first, a concurrent send can replace the client's
 // channel before it handles the close, and the outstanding requests then time out.
+//
+// Under TLS the same bytes are an invalid record, if they fill its header. Unlike a reset, they pass a
+// load balancer.
 func makeClientClose(c *net.TCPConn) {
 	_ = c.SetDeadline(time.Now().Add(clientCloseWait))
-	_, _ = c.Write(make([]byte, 4))
+	const tlsHeaderSize = 5
+	_, _ = c.Write(make([]byte, tlsHeaderSize))
 	_, _ = io.Copy(io.Discard, c)
 }

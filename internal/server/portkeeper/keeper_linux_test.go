@@ -182,7 +182,7 @@ func TestCrashFailsOutstandingRequests(t *testing.T) {
 	first.end(unix.SIGKILL)
 	wantHeldRefused()
 	wantUnreadRefused()
-	if rest, _ := io.ReadAll(java); !bytes.Equal(rest, make([]byte, 4)) {
+	if rest, _ := io.ReadAll(java); !bytes.Equal(rest, make([]byte, 5)) {
 		t.Errorf("the Java client got %q, want an empty frame", rest)
 	}
 

@@ -63,3 +63,12 @@ func TestOlderJavaClientGetsAnEmptyFrameAtAStop(t *testing.T) {
 	rest, err := stopping.readToEnd(t, code.V4_9_4, func() { stopping.end(unix.SIGTERM) })
 	check.Equal(t, "an empty frame at a stop", err == nil && bytes.HasSuffix(rest, make([]byte, 4)), true)
 }
+
+func TestOlderJavaClientGetsAnInvalidRecordAfterACrash(t *testing.T) {
+	crashing, _ := startProtected(t, 2*testTimeout)
+	_, err := crashing.readToEnd(t, code.V4_9_4, func() {
+		check.Eventually(t, "the keeper has the ledger", func() bool { return keeperLedgers(crashing) == 1 })
+		crashing.end(unix.SIGKILL)
+	})
+	check.Equal(t, "an invalid record", errors.As(err, new(tls.RecordHeaderError)), true)
+}
