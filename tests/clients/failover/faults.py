@@ -134,7 +134,7 @@ FAULTS = (
           inject_on_hosts=_crash_entry, consumer_limit=5, ends_quietly=True),
     Fault("term", "SIGTERM of the master", _terminate, consumer_gap=4, inject_on_hosts=Recommended.terminate_master),
     Fault("rolling", "rolling restart", _restart_all, consumer_gap=4, stops_every_broker=True,
-          inject_on_hosts=_drain_all, ends_quietly=True),
+          inject_on_hosts=_drain_all),
     _tls_fault("rolling-tls", "rolling restart with TLS", _restart_all),
     _tls_fault("rolling-tls-group", "rolling restart with TLS and groupAddress", _restart_all, "master"),
     replace(
