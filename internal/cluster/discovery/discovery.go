@@ -50,7 +50,15 @@ func Resolve(ctx context.Context, r Resolver, addr string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	hasV4 := slices.ContainsFunc(ips, func(ip netip.Addr) bool { return ip.Unmap().Is4() })
+	isV4 := func(ip netip.Addr) bool { return ip.Unmap().Is4() }
+	if !slices.ContainsFunc(ips, isV4) { // The resolver hides a failure of one kind if the other has answered.
+		more, err := r.LookupNetIP(ctx, "ip4", host)
+		if failure, ok := errors.AsType[*net.DNSError](err); ok && failure.Temporary() {
+			return nil, err
+		}
+		ips = append(ips, more...)
+	}
+	hasV4 := slices.ContainsFunc(ips, isV4)
 	var addrs []string
 	for _, ip := range ips {
 		if ip = ip.Unmap(); ip.Is4() == hasV4 {

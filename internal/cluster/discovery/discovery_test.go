@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -101,4 +102,23 @@ func TestABadAnswerOfTheAddressServerKeepsTheLastGoodList(t *testing.T) {
 
 func TestURLHasApachesDefaults(t *testing.T) {
 	check.Equal(t, "URL", URL("localhost", ""), "http://localhost:8080/rocketmq/nsaddr")
+}
+
+// onlyIPv6 is a resolver whose question for IPv4 addresses fails.
+type onlyIPv6 net.DNSError
+
+func (failure *onlyIPv6) LookupNetIP(_ context.Context, network, _ string) ([]netip.Addr, error) {
+	if network == "ip4" {
+		return nil, (*net.DNSError)(failure)
+	}
+	return []netip.Addr{netip.IPv6Loopback()}, nil
+}
+
+func TestHalfAnAnswerOfDNSIsNoNewList(t *testing.T) {
+	if addrs, err := Resolve(t.Context(), &onlyIPv6{IsTimeout: true}, "ns:1"); err == nil {
+		t.Errorf("after a timeout: %v", addrs)
+	}
+	if addrs, err := Resolve(t.Context(), &onlyIPv6{IsNotFound: true}, "ns:1"); len(addrs) != 1 {
+		t.Errorf("without IPv4: %v, %v", addrs, err)
+	}
 }
