@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -121,5 +122,36 @@ func TestSlaveComparesTheClocksBeforeItActs(t *testing.T) {
 		acting.start()
 		acting.until("it acts", func() bool { return len(ahead) > 0 })
 		check.Equal(t, "the time at which it begins", (<-ahead).Round(time.Second), 0)
+	})
+}
+
+// sleepingClock is that of a machine which has slept for as long as its wall clock is ahead.
+type sleepingClock struct{ shiftedClock }
+
+func (c *sleepingClock) Slept(time.Time) time.Duration {
+	return time.Duration(c.stepMs.Load()) * time.Millisecond
+}
+
+func TestTimeIsRightAtOnceAfterASleep(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		const sleep = 8 * time.Hour
+		machine := new(sleepingClock)
+		b := newTestBroker(t, machine, nil)
+		b.clkIsOwn = true
+		b.start()
+		b.putTopic("T", "")
+		b.putTopic("Later", "")
+		b.client.send("Later", 0, "timer", "TIMER_DELAY_SEC", "1800")
+		b.client.send("Later", 0, "level", "DELAY", "16")
+		time.Sleep(3 * time.Second)
+
+		machine.stepMs.Store(sleep.Milliseconds())
+		check.Equal(t, "the store time", b.storesAhead(), sleep)
+		b.client.send("Later", 0, "new", "TIMER_DELIVER_MS", fmt.Sprint(machine.NowMs()+2000))
+		time.Sleep(1500 * time.Millisecond)
+		check.Equal(t, "overdue messages", len(b.all("Later", 0)), 2)
+		time.Sleep(time.Second)
+		check.Equal(t, "with the new timer", len(b.all("Later", 0)), 3)
+		check.Equal(t, "the alert", b.alertsOfItsClock(), false)
 	})
 }

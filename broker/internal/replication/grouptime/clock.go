@@ -12,8 +12,8 @@ import (
 // and does not allocate.
 type Clock struct {
 	clock.Clock
-	start time.Time // The monotonic times of the timeline count from here.
-	line  atomic.Pointer[timeline]
+	steady clock.Steady // It gives the monotonic times of the timeline, which include the machine's sleep.
+	line   atomic.Pointer[timeline]
 	// resumed is set once the timeline knows what the store has last known.
 	resumed atomic.Bool
 }
@@ -22,7 +22,7 @@ var _ clock.Guarded = (*Clock)(nil)
 
 // NewClock returns a clock that goes on from the machine's wall time. A Watch keeps it right.
 func NewClock(machine clock.Clock) *Clock {
-	c := &Clock{Clock: machine, start: machine.Now()}
+	c := &Clock{Clock: machine, steady: clock.NewSteady(machine, 0)}
 	now, wall := c.readMachine()
 	c.line.Store(new(resume(now, wall, wall, wall)))
 	return c
@@ -40,12 +40,15 @@ func (c *Clock) readMachine() (now, wall int64) {
 	return now, wall
 }
 
-func (c *Clock) monotonic() int64 { return c.Now().Sub(c.start).Milliseconds() }
+func (c *Clock) monotonic() int64 { return c.steady.Ms() }
+
+// Slept implements clock.Sleeper.
+func (c *Clock) Slept(now time.Time) time.Duration { return c.steady.Slept(now) }
 
 // at returns the present on a line with an offset. That is the machine's wall time if they differ only
 // by rounding, so that on a healthy host no message is stored before it was sent.
 func (c *Clock) at(now time.Time, offset int64) int64 {
-	ms := now.Sub(c.start).Milliseconds() + offset
+	ms := c.steady.Elapsed(now).Milliseconds() + offset
 	if wall := now.UnixMilli(); distance(wall, ms) <= clock.StepTolerance.Milliseconds() {
 		return wall
 	}
@@ -70,7 +73,7 @@ func (c *Clock) StampMs(lastMs int64) int64 {
 func (c *Clock) ExpiryMs() int64 {
 	t := c.line.Load()
 	now := c.Now()
-	return c.at(now, min(t.offset, t.expiryAt(now.Sub(c.start).Milliseconds())))
+	return c.at(now, min(t.offset, t.expiryAt(c.steady.Elapsed(now).Milliseconds())))
 }
 
 // Skew returns how far this machine's clock is ahead of the time that the broker trusts.

@@ -3,6 +3,8 @@ package grouptime
 import (
 	"context"
 	"errors"
+	"fmt"
+	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -123,4 +125,19 @@ func TestStartingReplicaTakesTheTimeOfTheOthers(t *testing.T) {
 func TestClockDoesNotAllocate(t *testing.T) {
 	c := NewClock(clock.Real{})
 	check.Equal(t, "allocations", testing.AllocsPerRun(10, func() { clock.StampMs(c, c.NowMs()) }), 0)
+}
+
+func TestHardwareClockConfirmsThePauseOfAVirtualMachine(t *testing.T) {
+	for _, paused := range []int64{0, day} {
+		synctest.Test(t, func(t *testing.T) {
+			h := &host{}
+			c := h.start(t, 0)
+			check.NoError(t, h.disk.MkdirAll(filepath.Dir(hardwareClock)))
+			check.NoError(t, h.disk.WriteFileAtomic(hardwareClock, fmt.Appendln(nil, (h.NowMs()+paused)/1000)))
+			h.stepMs.Store(day)
+			time.Sleep(2 * tickInterval)
+			expectNear(t, "the time", offBy(c.NowMs()), paused)
+			check.Equal(t, "expiry stays guarded", offBy(c.ExpiryMs()) < tolerance, true)
+		})
+	}
 }
