@@ -12,9 +12,11 @@ import (
 
 func TestInstallSaysWhatItDid(t *testing.T) {
 	f, etc := newFolder(t), t.TempDir()
-	f.init("a")
+	data := filepath.Join(t.TempDir(), "data")
+	f.init("a -set dataDir=" + data)
 	// The script gets a folder in place of /etc/castor, and functions in place of the commands that need root.
-	script := "id() { echo 0; }; getent() { :; }; install() { :; }; castor() { :; }\n" +
+	script := "id() { echo 0; }; getent() { :; }; castor() { :; }\n" +
+		`install() { case $1$7 in -d*) mkdir "$8" ;; */dev/null) touch "$8" ;; esac; }` + "\n" +
 		`systemctl() { [ $1 != show ] || echo "$STATUS"; }; timeout() { return $RESULT; }` + "\n" +
 		strings.ReplaceAll(f.read("a/install"), "/etc/castor", etc)
 	run := func(present string, args ...string) string {
@@ -34,6 +36,11 @@ func TestInstallSaysWhatItDid(t *testing.T) {
 		started+" The former file is kept as "+etc+"/castor.conf.old.\n")
 	check.Equal(t, "the certificate", run(packaged, "certificate"),
 		"Installed the certificate of a. Castor loads it without a restart.\n")
+
+	check.Equal(t, "the note", string(check.Must(os.ReadFile(etc+"/castor.conf.installed"))), data+"\n")
+	check.NoError(t, os.Remove(filepath.Join(data, "installed")))
+	check.Equal(t, "a new disk", run(packaged),
+		data+" is not the folder that was installed before, and counts as a new disk.\n"+started+"\n")
 
 	t.Setenv("STATUS", "")
 	check.Equal(t, "a release that reports no status", run(packaged), started+"\n")

@@ -62,6 +62,9 @@ func Run(ctx context.Context, f *File, o Options) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := f.checkInstalled(s.log); err != nil {
+		return err
+	}
 	if err := os.MkdirAll(f.partPath(""), 0o700); err != nil {
 		return fmt.Errorf("prepare and lock dataDir: %w", err)
 	}
