@@ -26,13 +26,14 @@ linters:
             - {pkg: github.com/castor-mq/castor/, desc: internal/base knows nothing of the rest}
         formats:
           files:
-            - "${config-path}/{conf,message,internal/{election,format,rocketmq,version},remoting/{body,code,header}}/**"
+            - "${config-path}/{conf,message,internal/{election,format,identity,rocketmq,version},remoting/{body,code,header}}/**"
             - "!$test"
           list-mode: lax
           allow:
             - github.com/castor-mq/castor/conf
             - github.com/castor-mq/castor/internal/base/
             - github.com/castor-mq/castor/internal/format
+            - github.com/castor-mq/castor/internal/identity$
             - github.com/castor-mq/castor/internal/rocketmq
             - github.com/castor-mq/castor/internal/version
             - github.com/castor-mq/castor/message

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -155,4 +156,103 @@ func TestMasterOnAnotherGroupsStoreServesNoClient(t *testing.T) {
 		master.client.send("T", 0, "again")
 		slave.until("the slave follows", func() bool { return len(slave.all("T", 0)) == 2 })
 	})
+}
+
+func TestSlaveServesTheLastCopyBesideAnEmptiedMaster(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		master, slave := startFixedPair(t, "the last copy")
+		slave.stop()
+		master.stop()
+		master.keys["storePathRootDir"] = t.TempDir()
+		master.start()
+		master.putTopic("T", "")
+		master.client.send("T", 0, "new")
+		own := slave.keys["storePathRootDir"]
+		slave.keys["storePathRootDir"] = t.TempDir() // Its disk comes late.
+		slave.start()
+		time.Sleep(5 * time.Second)
+		slave.keys["storePathRootDir"] = own
+		slave.restart()
+		for range 2 {
+			time.Sleep(5 * time.Second)
+			_, messages := slave.client.pull("G", "T", 0, 0)
+			check.Equal(t, "it serves", fmt.Sprint(bodies(messages)), "[the last copy]")
+			check.Equal(t, "it is routed", slave.names.Registered(slave.names.NameServers()[0]), true)
+			check.Equal(t, "the id that it claims", slave.registeredRole().GroupID, 0)
+			cause := fmt.Sprint(slave.ha.CheckHealth())
+			describesBoth := strings.Contains(cause, "the master lacks") && strings.Count(cause, "of log from") == 2
+			check.Equal(t, cause, describesBoth, true)
+			check.Equal(t, "conflicts", len(slave.Broker.conflicts.List()), 1)
+			slave.restart()
+		}
+	})
+}
+
+func TestMasterResumesWhenItsOwnSlaveReturns(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		master, slave := startFixedPair(t, "of production")
+		pair, disks := []*testBroker{master, slave}, map[*testBroker]string{}
+		for _, b := range pair {
+			b.stop()
+			disks[b], b.keys["storePathRootDir"] = b.keys["storePathRootDir"], t.TempDir()
+		}
+		master.start()
+		slave.start()
+		for _, b := range pair {
+			time.Sleep(5 * time.Second)
+			check.Equal(t, "the master is contradicted", master.ha.CheckGroup() != nil, b == slave)
+			b.keys["storePathRootDir"] = disks[b]
+			b.restart()
+		}
+		time.Sleep(5 * time.Second)
+		master.client.send("T", 0, "again")
+		slave.until("the slave follows", func() bool { return len(slave.all("T", 0)) == 2 })
+	})
+}
+
+func TestReplicaDoesNotConnectToAnotherHistoryAtItsMastersAddress(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		test, production := startGroup(t, nil), startGroup(t, nil)
+		time.Sleep(time.Second)
+		test.replica.stop()
+		test.master.stop()
+		b := production.replica
+		b.cutOff(strings.Split(b.keys["controllerAddr"], ";")...)
+		production.master.keys["storePathRootDir"] = test.master.keys["storePathRootDir"]
+		_, production.master.keys["listenPort"], _ = strings.Cut(production.master.Addr(), ":")
+		production.master.restart()
+		b.until("the replica has met the other history", func() bool { return len(b.Broker.conflicts.List()) == 1 })
+		check.Equal(t, "where", b.Broker.conflicts.List()[0].Other.Addrs[0], production.master.Addr())
+	})
+}
+
+func TestHistoryShowsEachReplicaThatJoins(t *testing.T) {
+	for _, fixed := range []bool{false, true} {
+		t.Run(fmt.Sprint("fixed=", fixed), func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				var master, replica *testBroker
+				if fixed {
+					master, replica = startFixedPair(t, "x")
+				} else {
+					g := startGroup(t, nil)
+					master, replica = g.master, g.replica
+				}
+				joins := func() (n int) {
+					time.Sleep(10 * time.Second)
+					for _, e := range master.client.allEvents(adminext.HistoryQuery{}) {
+						if e.Request == replicaJoin && e.Address != master.Addr() {
+							n++
+						}
+					}
+					return n
+				}
+				check.Equal(t, "at first", joins(), 1)
+				replica.restart()
+				check.Equal(t, "after a restart", joins(), 1)
+				replica.keys["storePathRootDir"] = t.TempDir()
+				replica.restart()
+				check.Equal(t, "with a new store", joins(), 2)
+			})
+		})
+	}
 }

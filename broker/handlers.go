@@ -88,7 +88,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 
 	h.Replication = rpc.ReplicationHandlers{
 		CommitLog: b.store.Log, Guard: &b.server.Guard,
-		HA: b.ha, Readiness: b.readiness, Conf: config, Addr: b.addr, Time: b.time,
+		HA: b.ha, Readiness: b.readiness, Conf: config, Addr: b.addr, Time: b.time, Conflicts: b.conflicts,
 	}
 	h.Config = b.configHandlers()
 	h.Settings = rpc.SettingsHandlers{Settings: b.settings, Guard: &b.server.Guard}

@@ -3,6 +3,7 @@ package broker
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,7 +20,13 @@ import (
 	"github.com/castor-mq/castor/store"
 )
 
+// events leaves out the joining of replicas, which is recorded at any time after their start.
 func (p *peer) events(q adminext.HistoryQuery) []adminext.Event {
+	p.b.t.Helper()
+	return slices.DeleteFunc(p.allEvents(q), func(e adminext.Event) bool { return e.Request == replicaJoin })
+}
+
+func (p *peer) allEvents(q adminext.HistoryQuery) []adminext.Event {
 	p.b.t.Helper()
 	return decode[adminext.History](p.b.t, p.ok(code.GetHistory, nil, &q).Body).Events
 }
@@ -145,7 +152,10 @@ func TestHistoryAndUndoOutliveTheMaster(t *testing.T) {
 
 		g.master.keys["storePathRootDir"] = t.TempDir()
 		g.master.start()
-		g.master.until("a wiped replica has them", func() bool { return len(g.master.store.State.History()) == 2 })
+		g.master.until("a wiped replica has them", func() bool {
+			all := g.master.client.allEvents(adminext.HistoryQuery{})
+			return len(all) >= 2 && len(g.master.store.State.History()) == len(all)
+		})
 	})
 }
 
@@ -307,7 +317,7 @@ func TestAProtectedTopicSurvivesADeletionFromAnotherGroup(t *testing.T) {
 func (b *testBroker) awaitChange(want string) (e adminext.Event) {
 	b.t.Helper()
 	b.until("the history has "+want, func() bool {
-		for _, e = range b.client.events(adminext.HistoryQuery{Limit: 1}) {
+		for _, e = range b.client.events(adminext.HistoryQuery{}) {
 			return fmt.Sprint(e.Changes) == want
 		}
 		return false

@@ -76,6 +76,7 @@ func (b *Broker) connectMetrics() {
 		Group:          b.group,
 		Account:        b.account,
 		Surveys:        b.inspector.Surveys,
+		Conflicts:      b.conflicts,
 		Reconciler:     b.reconciler,
 		Compaction:     b.derived.compaction,
 		CompactedUse:   b.compactionLimits.Use,

@@ -139,8 +139,8 @@ func TestMetricTable(t *testing.T) {
 	got := b.scraped()
 	name := regexp.MustCompile(`^rocketmq_[a-z_]+$`)
 	// These have series only for a group in trouble. The tests of their alerts read them.
-	inTrouble := regexp.MustCompile(`_go_(foreign|consumer_(missed|unreadable|subscriptions|narrower|twins|ignores|` +
-		`retention|overdue|filter|exempt))`)
+	inTrouble := regexp.MustCompile(`_go_(foreign|second|consumer_(missed|unreadable|subscriptions|narrower|twins|` +
+		`ignores|retention|overdue|filter|exempt))`)
 	seen := map[string]bool{}
 	for _, m := range Metrics() {
 		for _, n := range (metrics.Metric{Name: m.Name, Unit: m.Unit}).Names() {

@@ -28,8 +28,9 @@ func (b *Broker) registeredRole() registrar.Role {
 	role.ID, role.Known = b.ha.BrokerID()
 	role.ReplicaID = b.ha.ReplicaID()
 	role.Withheld = b.derived.retirement.Stage().Withheld()
+	role.GroupID = b.ha.GroupID()
 	if c, ok := b.ha.(*ha.Controlled); ok {
-		role.GroupID = c.GroupID()
+		role.YieldsTo = c.OtherGroup()
 	}
 	if assigned := b.ha.Assigned(); b.conf.Load().StandbyRoute {
 		role.StandbyID = registrar.StandbyID(assigned.Master, assigned.SyncStateSet)

@@ -127,6 +127,8 @@ func (b *Broker) startServices(g *lifecycle.Group) {
 	g.Go("saved time", b.time.RunSave)
 	g.Go("settings", b.settings.Run)
 	g.Go("history", b.history.Run)
+	g.Go("conflicts", b.conflicts.Run)
+	g.Go("joining", b.recordJoin)
 	g.Go("readiness", b.readiness.Run)
 	g.Go("master services", b.journal.Run)
 	g.Go("readings", func(ctx context.Context) error { return rpc.ReportReadings(ctx, b.offsets, b.ha, b.client) })

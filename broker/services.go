@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 	"net/netip"
+	"path/filepath"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/consume/account"
@@ -54,6 +55,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/identity/record"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/storage/backup"
@@ -71,6 +73,7 @@ type services struct {
 	settings *settings.Service
 
 	definitions *definition.Book
+	conflicts   *record.Book
 	reconciler  *reconcile.Service
 
 	groupClock *grouptime.Clock
@@ -218,8 +221,9 @@ func (b *Broker) createClusterServices() (err error) {
 			settlers[k.mark] = k.settler
 		}
 	}
+	b.conflicts = record.OpenBook(b.fs, filepath.Join(b.conf.Load().StorePathRootDir, record.BookFile), b.clk, b.log)
 	b.ha, err = ha.New(ha.Config{
-		TLS: b.tls, Net: b.net, SendTimes: b.stats.SendTimes, Crowded: b.server.Crowded,
+		TLS: b.tls, Net: b.net, SendTimes: b.stats.SendTimes, Crowded: b.server.Crowded, Met: b.conflicts.Add,
 		HasWaitingReaders: func() bool { return b.polls.Len() > 0 },
 		Conf:              b.discovery.Config, Addr: b.addr, Store: b.store, Journal: b.journal, Client: b.client,
 		FS: b.fs, Clock: b.clk, Log: b.log, Bootstrap: b.meta.CreateSystem, Protection: b.settings,

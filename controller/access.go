@@ -23,6 +23,7 @@ func (s *Server) newGate() *superuser.Gate {
 	return &superuser.Gate{
 		Codes: []code.Request{
 			code.ControllerElectMaster, code.CleanBrokerData, code.GetControllerConfig, code.UpdateControllerConfig,
+			code.DismissConflicts,
 		},
 		TLS: s.tls, Transport: s.client, Brokers: s.brokerAddrs, Lane: superuser.NewLane(),
 	}

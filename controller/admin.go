@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/identity"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -141,6 +142,9 @@ func withUnseen(wanted, seen, present []Member) []Member {
 // fromController takes what other controllers say. Who belongs to another quorum, or to none, is refused.
 func (s *Server) fromController(r *remoting.Request) error {
 	e, err := parseEnvelope(r.Body)
+	if err == nil && identity.Differ(e.Cluster, s.store.cluster.Load()) {
+		s.node.doubt.Send()
+	}
 	switch {
 	case err == nil && e.To != s.node.id:
 		err = fmt.Errorf("%w: meant for another controller", errStranger)
@@ -164,10 +168,12 @@ func (s *Server) fromController(r *remoting.Request) error {
 	case whatRaft:
 		var msgs []*pb.Message
 		if msgs, err = e.messages(); err == nil {
-			s.node.stepFrom(e.From, sender, msgs)
+			s.node.stepFrom(e.Cluster, e.From, sender, msgs)
 		}
 	case whatFence:
 		s.acceptFence()
+	case whatTwin:
+		err = s.takeTwin(e.Content)
 	case whatReport:
 		var seen *Report
 		s.node.view(func(st *State) { seen, err = st.report(e) })

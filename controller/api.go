@@ -51,6 +51,7 @@ func (s *Server) routes() []remoting.Route {
 		{Code: code.ReviveSite, Lane: s.admin, Serve: s.reviveSite},
 		{Code: code.RebalanceMasters, Lane: s.admin, Serve: s.rebalanceMasters},
 		{Code: code.FinishUpgrade, Serve: s.finishUpgrade},
+		{Code: code.DismissConflicts, Lane: s.admin, Serve: s.dismissConflicts},
 		{Code: quorumCode, Serve: s.fromController},
 	}
 }
@@ -414,16 +415,17 @@ func (s *Server) registerBroker(r *remoting.Request, h *header.RegisterBrokerToC
 	}
 	if g := s.groupOf(c.Name); g != nil && s.node.current().Leading {
 		if err := g.checkStore(c); err != nil {
-			r.Reply(err.Code, err.Remark, rocketmq.WithFields(nil, election.FieldOtherStore, "true"), nil)
+			fields := rocketmq.WithFields(nil, election.FieldOtherStore, "true")
+			r.Reply(err.Code, err.Remark, withOwnID(fields, g, c), nil)
 			return nil
 		}
-		if err := s.checkTwin(g, c); err != nil {
+		if err := s.admitReplica(g, c); err != nil {
 			return err
 		}
 		c.Torn = c.Torn || g.level() < format.Level3 && s.wentBack(c, log)
 	}
 	id := header.RegisterBrokerToControllerResponse{ClusterName: h.ClusterName, BrokerName: h.BrokerName}
-	return s.change(r, c, &id, func(w call, res Result) {
+	return s.change(r, c, withOwnID(&id, s.groupOf(c.Name), c), func(w call, res Result) {
 		g, out := res.Group, id
 		if res.Late {
 			w.refused(code.New(code.ControllerBrokerIDInvalid, "broker %d of %s has a newer registration: "+

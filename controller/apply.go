@@ -133,7 +133,7 @@ func (n *node) publish() {
 	s := &Status{
 		Role: basic.RaftState, Leading: basic.RaftState == raft.StateLeader, Term: basic.GetTerm(), Commit: basic.GetCommit(),
 		Applied: n.applied, Members: n.members(),
-		Level: n.state.quorum.level(), outdated: n.outdatedMembers(),
+		Level: n.state.quorum.level(), outdated: n.outdatedMembers(), stage: n.stage(),
 	}
 	if basic.Lead != raft.None {
 		s.Leader = n.member(basic.Lead)

@@ -76,6 +76,9 @@ func (e *reportEvent) step(l *Liveness, now time.Time) Asked {
 type electionPolicy struct {
 	unclean    bool // enableElectUncleanMaster.
 	candidates int  // See Server.AwaitCandidates.
+	// rival is the address of a member that holds the log of another quorum. That log may have the history
+	// of a group which this quorum takes for new or lost.
+	rival string
 }
 
 // tally is what the leader knows at one moment about the election of a group without a master.
@@ -235,7 +238,7 @@ func (t *tally) ruleVerdict() (election.Verdict, Basis) {
 	if t.g.hasHistory() {
 		return t.ballot.Decide(), InSync
 	}
-	if len(t.reports) < t.candidates {
+	if len(t.reports) < t.candidates || t.rival != "" {
 		return election.Verdict{}, First
 	}
 	v, knownGroup := election.Found(t.ballot.Replicas)
@@ -378,6 +381,9 @@ func (t *tally) explain() string {
 	switch {
 	case len(v.Complete) > 0:
 		return "an election is in progress"
+	case t.rival != "" && !t.g.hasHistory():
+		return "the election waits for the controllers' disks: the controller at " + t.rival + " holds the log of " +
+			"another quorum; mount the disks of the others, or stop that controller if they are lost"
 	case v.InGrace && len(v.Missing) > 0:
 		return fmt.Sprintf("the election waits up to %v for %s", election.Grace, t.g.describeAddrs(v.Missing))
 	case v.InGrace:

@@ -11,18 +11,21 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/identity"
 )
 
 // greeting is what a member tells another one that starts without a log.
 type greeting struct {
 	Cluster uint64 // the quorum that the speaker belongs to; 0: none yet, it starts as well
-	First   uint64 // the quorum that the speaker would found
+	First   uint64 // clusterID of the quorum that the speaker would found
 	Standing
 	// Earlier releases omit the remaining fields.
 
-	Leader  *Member // It is empty if the speaker knows none.
-	Promise promise // What the speaker has heard from the member that asks.
-	Lost    bool    // The speaker has lost its log or only joins, and founds no quorum.
+	Leader  *Member        // It is empty if the speaker knows none.
+	Promise promise        // What the speaker has heard from the member that asks.
+	Lost    bool           // The speaker has lost its log or only joins, and founds no quorum.
+	Draws   bool           // The speaker accepts a random id for a new quorum.
+	Stage   identity.Stage // How firmly it holds Cluster.
 }
 
 // Standing is the place of a controller in a quorum.
@@ -135,7 +138,7 @@ var errSelf = errors.New("self")
 // for a member that must rejoin. It is pure but for the log.
 func (n *node) decide(greetings map[string]greeting, notice bool) (cluster uint64, fresh bool, err error) {
 	own := clusterID(n.Group, n.Peers)
-	founders := 1
+	founders, drawn := 1, identity.QuorumID(own, n.Seed)
 	said := map[Standing]uint64{} // in the quorum of this id
 	for id, g := range greetings {
 		switch {
@@ -144,6 +147,9 @@ func (n *node) decide(greetings map[string]greeting, notice bool) (cluster uint6
 		case g.Lost:
 		case g.First == own:
 			founders++
+			if !g.Draws {
+				drawn = own
+			}
 		case notice:
 			n.Log.Warn("another controller is starting, but cannot form a quorum with this one; "+
 				"it does not count towards a majority until their settings agree",
@@ -155,10 +161,12 @@ func (n *node) decide(greetings map[string]greeting, notice bool) (cluster uint6
 		return 0, false, ErrLostLog
 	case said[Learner] != 0:
 		return said[Learner], false, nil
-	case said[Expected] != 0 && said[Expected] != own:
+	case said[Expected] != 0 && !identity.SameFounders(said[Expected], own):
 		return 0, false, ErrOtherQuorum
-	case said[Expected] != 0, said[Stranger] == 0 && !n.JoinOnly && founders > len(n.Peers)/2:
-		return own, true, nil
+	case said[Expected] != 0:
+		return said[Expected], true, nil
+	case said[Stranger] == 0 && !n.JoinOnly && founders > len(n.Peers)/2:
+		return drawn, true, nil
 	case said[Stranger] != 0 && notice:
 		n.Log.Warn("the quorum does not know this controller; name it in controllerDLegerPeers of the leader (mqadmin updateControllerConfig)")
 	case n.JoinOnly && notice:
@@ -171,7 +179,7 @@ func (n *node) decide(greetings map[string]greeting, notice bool) (cluster uint6
 
 // greet answers the hello of a controller that starts without a log.
 func (n *node) greet(id uint64) greeting {
-	g := greeting{First: clusterID(n.Group, n.Peers), Standing: Stranger}
+	g := greeting{First: clusterID(n.Group, n.Peers), Standing: Stranger, Draws: true}
 	if n.lost.Load() || n.JoinOnly {
 		g.Lost, g.First = true, 0 // An earlier release must not count it as a founder either.
 	}
@@ -181,6 +189,7 @@ func (n *node) greet(id uint64) greeting {
 		}
 		return g
 	}
+	g.Stage = n.current().stage // It is read first, because the id of a settled controller is final.
 	g.Cluster, g.Leader = n.Store.cluster.Load(), &n.current().Leader
 	n.view(func(*State) { g.Standing, g.Promise = n.standing(id), n.participants[id] })
 	return g

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/internal/identity"
 )
 
 // TestBeginning: what a member without a log concludes from what the others say.
@@ -12,6 +14,7 @@ func TestBeginning(t *testing.T) {
 	peers := []Member{{"n0", "a:1"}, {"n1", "b:1"}, {"n2", "c:1"}}
 	own := clusterID("g", peers)
 	const foreign = 99
+	drawn := identity.QuorumID(own, 0)
 	empty := greeting{First: own, Standing: Stranger}
 	said := func(cluster uint64, s Standing) greeting { return greeting{Cluster: cluster, First: own, Standing: s} }
 	cases := []struct {
@@ -22,6 +25,8 @@ func TestBeginning(t *testing.T) {
 		err     error
 	}{
 		{"nobody answers", nil, 0, false, nil},
+		{"a majority draws an id", map[string]greeting{"n1": {First: own, Draws: true}}, drawn, true, nil},
+		{"the others have drawn one", map[string]greeting{"n1": said(drawn+1, Expected)}, drawn + 1, true, nil},
 		{"a majority starts", map[string]greeting{"n1": empty}, own, true, nil},
 		{"one that starts is meant for another quorum", map[string]greeting{"n1": {First: foreign, Standing: Stranger}}, 0, false, nil},
 		{"the others have begun", map[string]greeting{"n1": said(own, Expected)}, own, true, nil},

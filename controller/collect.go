@@ -77,7 +77,8 @@ func (g *Group) isCurrentProcess(id, incarnation int64) bool {
 
 // tallyLocked returns the state of a group's election.
 func (s *Server) tallyLocked(g *Group, now time.Time) *tally {
-	return newTally(g, s.table, now, electionPolicy{s.cfg.Load().EnableElectUncleanMaster, int(s.candidates.Load())})
+	policy := electionPolicy{s.cfg.Load().EnableElectUncleanMaster, int(s.candidates.Load()), s.node.runningRival()}
+	return newTally(g, s.table, now, policy)
 }
 
 // advanceLocked returns the next commands of the open elections, by group. It also returns the

@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 
+	"github.com/castor-mq/castor/internal/identity"
 	"github.com/castor-mq/castor/internal/telemetry"
 )
 
@@ -55,6 +56,12 @@ var metricTable = telemetry.Table[*scrape]{
 				s.Add(float64(masters[host]), host)
 			}
 		}),
+	telemetry.GaugeOf("rocketmq_controller_second_histories",
+		"1 for each second history that this server has met, until it is dismissed.", []string{"other"},
+		func(s *scrape) { s.server.conflicts.Export(identity.SecondHistory, s.Add) }),
+	telemetry.GaugeOf("rocketmq_controller_twin_replicas",
+		"1 for each replica that two brokers have claimed to be, until that is dismissed.", []string{"other"},
+		func(s *scrape) { s.server.conflicts.Export(identity.Twin, s.Add) }),
 	perGroup("active_broker_num", "Brokers that some controller hears from.", (*Server).countLiveReplicas),
 	perGroup("rocketmq_controller_replicas", "Registered replicas, live or not, without learners.",
 		func(_ *Server, g *Group) float64 { return float64(g.size()) }),

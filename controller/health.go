@@ -52,10 +52,15 @@ func (n *node) current() *Status {
 }
 
 func (s *Server) health(status *Status) adminext.ControllerHealth {
-	return adminext.ControllerHealth{
-		Term: status.Term, Trouble: status.trouble,
+	h := adminext.ControllerHealth{
+		Term: status.Term, Trouble: status.trouble, Conflicts: s.conflicts.List(),
 		DiskRatio: s.diskRatio.Load(), StorePath: s.cfg.Load().ControllerStorePath,
 	}
+	if addr := s.node.runningRival(); addr != "" && status.Leader.ID == "" {
+		h.Term = 0 // Brokers and tools would compare it with the term of the other quorum.
+		h.Trouble = "its log belongs to another quorum than that of " + addr
+	}
+	return h
 }
 
 // watchDisk measures the disk and keeps the reserve filled. It also logs a stall of the node.

@@ -25,7 +25,8 @@ func testMemberCountsAsVoterBeforeItsJoinIsCommitted(t *testing.T) {
 		sent pb.MessageType
 		want Standing
 	}{{pb.MsgPreVoteResp, Expected}, {pb.MsgVoteResp, Voter}} {
-		n.stepFrom(id, peerInfo{}, []*pb.Message{{Type: step.sent.Enum(), From: &id, To: &n.id}})
+		n.stepFrom(n.Store.cluster.Load(), id, peerInfo{},
+			[]*pb.Message{{Type: step.sent.Enum(), From: &id, To: &n.id}})
 		stepped := make(chan struct{})
 		if !n.post(func() { close(stepped) }) {
 			t.Fatal("the node is not running")

@@ -27,7 +27,8 @@ func raftID(id string) uint64 {
 	return max(h.Sum64()%(math.MaxUint64-2), 1)
 }
 
-// clusterID tells quorums apart: those whose group or first members differ never talk to each other. Addresses do not count,
+// clusterID is the hash with which the id of a quorum begins. Earlier releases use it as the whole id.
+// Quorums whose group or first members differ never talk to each other. Addresses do not count,
 // since each member may know the others by other names.
 func clusterID(group string, members []Member) uint64 {
 	h := sha256.New()

@@ -18,7 +18,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/identity"
 )
 
 const (
@@ -65,6 +67,8 @@ type nodeConfig struct {
 	Hello func(ctx context.Context, m Member) (greeting, error)
 	// Rejoin asks the leader to readmit this member, which has lost its log.
 	Rejoin func(ctx context.Context, leader Member) (readmission, error)
+	// Met records a member that holds another history. It does not block.
+	Met func(identity.Conflict)
 	// Applied is called after each command that this node has proposed, on the node's goroutine.
 	Applied func(Result)
 	// Led is called there when leadership begins or ends.
@@ -85,6 +89,7 @@ type Status struct {
 
 	outdated []string // See outdatedMembers.
 	trouble  string   // Why this member takes no part, if it does not.
+	stage    identity.Stage
 }
 
 // node is one member of the quorum: one goroutine around raft.RawNode. All of its methods but run may be called from anywhere.
@@ -100,6 +105,9 @@ type node struct {
 	lost atomic.Bool
 	// turned is when the loop last began to do what raft asks for. It is nil outside the loop.
 	turned atomic.Pointer[time.Time]
+	// doubt says that a member may hold another quorum id. rival is the last one that did. See rival.go.
+	doubt lifecycle.Signal
+	rival atomic.Pointer[rival]
 
 	mu    sync.RWMutex // guards state and participants; only run writes
 	state *State
@@ -139,7 +147,7 @@ type node struct {
 func newNode(c nodeConfig) (*node, error) {
 	n := &node{nodeConfig: c, id: raftID(c.Self.ID), inbox: make(chan func(), maxInbox), state: NewState(),
 		pending: map[uint64]waiter{}, reads: map[uint64][]waiter{}, active: map[uint64]activePeer{},
-		participants: map[uint64]promise{}}
+		participants: map[uint64]promise{}, doubt: lifecycle.NewSignal()}
 	if c.Store.self != 0 && c.Store.self != n.id {
 		return nil, fmt.Errorf("controller storage %s: it belongs to another controller than %s",
 			c.Store.file.Path, c.Self.ID)
@@ -153,7 +161,7 @@ func newNode(c nodeConfig) (*node, error) {
 		return nil, fmt.Errorf("cannot start from the snapshot in controller storage %s: %w", c.Store.file.Path, err)
 	}
 	owner := c.Store.cluster.Load()
-	n.established.Store(!c.Store.empty() || owner != 0 && owner != clusterID(c.Group, c.Peers))
+	n.established.Store(!c.Store.empty() || owner != 0 && !identity.SameFounders(owner, clusterID(c.Group, c.Peers)))
 	status := &Status{Members: n.members(), Level: n.state.quorum.level()}
 	if c.JoinOnly && !n.established.Load() {
 		status.trouble = "it waits to be added to a quorum, as by castor host replace"
@@ -230,6 +238,7 @@ func (n *node) startRaft(fresh bool) (err error) {
 	n.replayed = true
 	n.up.Store(true) // Not earlier: greetings must not describe a partly replayed membership.
 	n.checkMembers()
+	n.doubt.Send()
 	if v := n.conf.GetVoters(); len(v) == 1 && v[0] == n.id {
 		_ = n.rn.Campaign() // The election timeout retries a failure.
 	}

@@ -214,7 +214,7 @@ func TestLogIsCutAtItsLimits(t *testing.T) {
 func TestPeersAreBoundedAndForgotten(t *testing.T) {
 	n := founder(t, 3)
 	hear := func(id uint64, kind pb.MessageType) {
-		n.stepFrom(id, peerInfo{}, []*pb.Message{{Type: kind.Enum(), From: &id}})
+		n.stepFrom(n.Store.cluster.Load(), id, peerInfo{}, []*pb.Message{{Type: kind.Enum(), From: &id}})
 		(<-n.inbox)()
 	}
 	member := raftID("n1")

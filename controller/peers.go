@@ -55,8 +55,12 @@ func (n *node) info() peerInfo {
 }
 
 // stepFrom takes raft messages together with their sender's description.
-func (n *node) stepFrom(id uint64, sender peerInfo, msgs []*pb.Message) {
+func (n *node) stepFrom(cluster, id uint64, sender peerInfo, msgs []*pb.Message) {
 	n.post(func() {
+		if cluster != n.Store.cluster.Load() { // This controller has changed its id since they arrived.
+			n.doubt.Send()
+			return
+		}
 		if _, known := n.active[id]; known || len(n.active) < 2*maxMembers {
 			n.active[id] = activePeer{sender, n.now + electionTicks}
 		}

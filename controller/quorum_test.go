@@ -20,6 +20,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/identity"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
@@ -86,7 +87,7 @@ func (m *mesh) start(id string, peers ...Member) *node {
 		if _, n := m.find(to); n != nil && !off && err == nil {
 			copied := new(pb.Message)
 			if proto.Unmarshal(data, copied) == nil {
-				n.stepFrom(raftID(id), peerInfo{}, []*pb.Message{copied})
+				n.stepFrom(store.cluster.Load(), raftID(id), peerInfo{}, []*pb.Message{copied})
 			}
 		}
 	}
@@ -97,10 +98,12 @@ func (m *mesh) start(id string, peers ...Member) *node {
 		return greeting{}, errors.New("nobody there")
 	}
 	cfg.Rejoin = func(context.Context, Member) (readmission, error) { return readmission{}, errNoReadmission }
+	cfg.Met = func(c identity.Conflict) { m.t.Errorf("%s has met %v", id, c) }
 	n, err := newNode(cfg)
 	check.NoError(m.t, err)
 	g := lifecycle.New(context.Background())
 	g.Go(id, n.run)
+	g.Go(id, n.watchRivals)
 	m.mu.Lock()
 	m.nodes[id] = &meshNode{n, g}
 	m.mu.Unlock()

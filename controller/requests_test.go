@@ -212,7 +212,7 @@ func TestOperatorLearnsTheOutcomeOfAnElection(t *testing.T) {
 
 func TestWaitingElectionIsLoggedOnce(t *testing.T) {
 	s := openElection(t, 0)
-	server := &Server{table: s.table}
+	server := &Server{table: s.table, node: &node{}}
 	server.cfg.Store(conf.Default[conf.Controller]())
 	for _, c := range []struct {
 		pause   time.Duration

@@ -21,6 +21,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/base/netw/handoff"
 	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/identity/record"
 	"github.com/castor-mq/castor/internal/telemetry"
 	"github.com/castor-mq/castor/remoting"
 )
@@ -76,6 +77,7 @@ type Server struct {
 	warnedOutdated atomic.Bool    // See greetPeer.
 	waitingProbes  sync.Map       // Its keys are Brokers.
 	history        electionHistory
+	conflicts      *record.Book
 	candidates     atomic.Int64            // See AwaitCandidates.
 	switching      sync.Mutex              // Held during switchMaster.
 	diskRatio      atomic.Pointer[float64] // See adminext.ControllerHealth.
@@ -90,7 +92,8 @@ type Server struct {
 	expected map[string]expectedMaster // By group.
 	tried    map[Broker]time.Time      // When a switch that spreads masters last chose each replica.
 
-	following map[string]*following // By group, once a replica has had its groupAddress.
+	refusals  map[claimant]time.Time // See refusedFor.
+	following map[string]*following  // By group, once a replica has had its groupAddress.
 }
 
 // New reads the quorum's state and binds the port. Nothing is served, and nothing is said to other controllers, before Run.
@@ -122,7 +125,7 @@ func New(cfg *conf.Controller, opts Options) (*Server, error) {
 		wake:   lifecycle.NewSignal(), probes: make(chan struct{}, maxProbes),
 		table: NewLiveness(opts.Clock.Now()), electing: map[string]bool{}, relieved: map[string]recess{}, relief: map[string]bool{},
 		failed: map[string]failures{}, expected: map[string]expectedMaster{}, tried: map[Broker]time.Time{},
-		following: map[string]*following{},
+		following: map[string]*following{}, refusals: map[claimant]time.Time{},
 	}
 	s.cfg.Store(cfg)
 	s.forwards = remoting.NewLane("forward", forwardWorkers, maxAdmin, 0)
@@ -132,6 +135,7 @@ func New(cfg *conf.Controller, opts Options) (*Server, error) {
 		return nil, err
 	}
 	s.store.reserveFS = opts.FS
+	s.conflicts = record.OpenBook(s.fs, s.store.path(record.BookFile), s.clock, s.log)
 	if err = s.assemble(self, peers, port, opts); err != nil {
 		s.Close()
 		return nil, err
@@ -145,7 +149,7 @@ func (s *Server) assemble(self Member, peers []Member, port string, opts Options
 	s.node, err = newNode(nodeConfig{
 		Self: self, Peers: peers, Group: s.group, Pending: int(cfg.ControllerRequestThreadPoolQueueCapacity), Store: s.store,
 		Clock: s.clock, Log: s.log, Seed: rand.Uint64(), Tick: raftTick, Compact: snapshotAfter,
-		Send: s.carrier.send, Hello: s.carrier.hello, Rejoin: s.carrier.rejoin,
+		Send: s.carrier.send, Hello: s.carrier.hello, Rejoin: s.carrier.rejoin, Met: s.conflicts.Add,
 		Applied: s.applied, Led: s.leads, Proposed: s.proposed, JoinOnly: cfg.ControllerJoinOnly,
 	})
 	if err != nil {
@@ -204,6 +208,8 @@ func (s *Server) Run(ctx context.Context) error {
 	g.Go("certificates", s.tls.Run)
 	g.Go("remoting", s.remote.Run)
 	g.Go("quorum", s.node.run)
+	g.Go("rivals", s.node.watchRivals)
+	g.Go("conflicts", s.conflicts.Run)
 	g.Go("overseer", s.oversee)
 	g.Go("rebalance", s.rebalance)
 	g.Go("fence", s.fenceFormerMembers)

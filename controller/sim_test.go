@@ -19,6 +19,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/identity"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
@@ -52,10 +53,11 @@ type simHost struct {
 }
 
 type simMessage struct {
-	from *simHost
-	info peerInfo
-	addr string
-	msg  *pb.Message
+	from    *simHost
+	info    peerInfo
+	addr    string
+	msg     *pb.Message
+	cluster uint64
 }
 
 func newSimulation(t *testing.T, seed uint64, founders int) *simulation {
@@ -112,7 +114,7 @@ func (s *simulation) start(h *simHost) {
 			if h.outdated {
 				info = peerInfo{levels: format.Range{Min: format.Level1, Max: format.Level1}}
 			}
-			s.network = append(s.network, simMessage{h, info, addr, proto.CloneOf(m)})
+			s.network = append(s.network, simMessage{h, info, addr, proto.CloneOf(m), store.cluster.Load()})
 		},
 		Hello: func(_ context.Context, m Member) (greeting, error) {
 			if n := s.reach(h, m.Addr); n != nil {
@@ -120,6 +122,7 @@ func (s *simulation) start(h *simHost) {
 			}
 			return greeting{}, errors.New("unreachable")
 		},
+		Met:    func(c identity.Conflict) { s.violate("%s has met %v", h.ID, c) },
 		Rejoin: func(_ context.Context, leader Member) (readmission, error) { return s.rejoin(h, leader) },
 	})
 	check.NoError(s.t, err)
@@ -145,7 +148,7 @@ func (s *simulation) step() {
 		to := s.reach(m.from, m.addr)
 		delivered := to != nil && s.rng.Float64() >= s.loss
 		if delivered {
-			to.stepFrom(m.msg.GetFrom(), m.info, []*pb.Message{m.msg})
+			to.stepFrom(m.cluster, m.msg.GetFrom(), m.info, []*pb.Message{m.msg})
 		}
 		if m.msg.GetType() == pb.MsgSnap && m.from.node != nil {
 			m.from.node.snapshotSent(m.msg.GetTo(), delivered)
@@ -166,6 +169,10 @@ func (s *simulation) advance(h *simHost) {
 			return
 		}
 		check.NoError(s.t, n.startRaft(fresh))
+	}
+	if len(n.doubt) > 0 {
+		<-n.doubt
+		n.compareIDs(s.t.Context())
 	}
 	for len(n.inbox) > 0 {
 		(<-n.inbox)()

@@ -167,7 +167,8 @@ func (s *sealing) sealCopies(end2, end3 int64, names ...string) {
 
 func TestElectionsBreakTiesByMastersPerHost(t *testing.T) {
 	s := newSealingOnHosts(t)
-	server := &Server{table: s.table, electing: map[string]bool{}, expected: map[string]expectedMaster{}}
+	server := &Server{table: s.table, electing: map[string]bool{}, expected: map[string]expectedMaster{},
+		node: &node{}}
 	server.cfg.Store(testConf(t, []string{"127.0.0.1:1"}, 0))
 	elect := func() (masters []int64) {
 		due, _ := server.advanceLocked(s.state, s.now)

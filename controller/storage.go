@@ -221,7 +221,7 @@ func (s *storage) empty() bool {
 	return last == 0
 }
 
-// setOwner records, once, to which member of which quorum the file belongs.
+// setOwner records to which member of which quorum the file belongs.
 func (s *storage) setOwner(cluster, self uint64) error {
 	err := s.update(func(meta, _ *tablefile.Bucket) error {
 		return meta.Put(keyOwner, tablefile.Seal(tablefile.Numbers(cluster, self)))

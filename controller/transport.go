@@ -40,6 +40,7 @@ const (
 	whatReport = 3 // a Report to the leader, as JSON or compact (report.go)
 	whatFence  = 4 // nothing; from a revived quorum, under the id of the former one
 	whatRejoin = 5 // nothing; answered by a readmission as JSON, and by earlier releases with a refusal
+	whatTwin   = 6 // an identity.Conflict from the leader, as JSON; earlier releases ignore it
 )
 
 // errStranger is wrapped by the refusal of an envelope.
@@ -300,7 +301,7 @@ func (s *State) report(e envelope) (*Report, error) {
 
 // hello implements nodeConfig.Hello.
 func (t *transport) hello(ctx context.Context, m Member) (g greeting, err error) {
-	e := envelope{What: whatHello, From: t.self, To: raftID(m.ID)}
+	e := envelope{What: whatHello, Cluster: t.store.cluster.Load(), From: t.self, To: raftID(m.ID)}
 	reply, err := t.client.Call(ctx, m.Addr, quorumCode, t.node.info(), e.append(nil))
 	if err == nil {
 		err = reply.Err()

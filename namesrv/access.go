@@ -31,6 +31,7 @@ func (s *Server) newGate() *superuser.Gate {
 		Codes: []code.Request{
 			code.DeleteTopicInNamesrv, code.WipeWritePermOfBroker, code.AddWritePermOfBroker,
 			code.PutKVConfig, code.DeleteKVConfig, code.GetNamesrvConfig, code.UpdateNamesrvConfig,
+			code.DismissConflicts, code.AssignBrokerName,
 		},
 		TLS: s.tls, Brokers: s.brokerAddrs, IsDone: s.deletesNothing, Lane: superuser.NewLane(),
 	}

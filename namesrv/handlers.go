@@ -42,6 +42,8 @@ func (l *listener) routes() []remoting.Route {
 		{Code: code.DeleteTopicInNamesrv, Lane: s.registrations, Serve: remoting.On(s.deleteTopic)},
 		{Code: code.WipeWritePermOfBroker, Lane: s.admin, Serve: remoting.On(s.wipeWrite)},
 		{Code: code.AddWritePermOfBroker, Lane: s.admin, Serve: remoting.On(s.addWrite)},
+		{Code: code.AssignBrokerName, Lane: s.admin, Serve: s.assignName},
+		{Code: code.DismissConflicts, Lane: s.admin, Serve: s.dismissConflicts},
 
 		{Code: code.BrokerHeartbeat, Lane: s.liveness, Serve: remoting.On(s.heartbeat)},
 		{Code: code.QueryDataVersion, Lane: s.liveness, Serve: remoting.On(s.queryDataVersion)},
@@ -272,6 +274,7 @@ func checkMember(cluster, name, addr string) error {
 }
 
 func (s *Server) unregisterBroker(r *remoting.Request, h *header.UnRegisterBrokerRequest) error {
+	s.noteYield(r, h.BrokerName, h.BrokerAddr)
 	s.change(func(t *RouteTable) Effects { return t.Unregister(h.ClusterName, h.BrokerName, h.BrokerAddr) })
 	return r.OK(nil, nil)
 }

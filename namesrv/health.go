@@ -94,12 +94,15 @@ func (l *listener) healthIfAsked(r *remoting.Request) (header.Appender, error) {
 	if _, asked := r.Ext(routeext.HealthField); !asked {
 		return nil, nil
 	}
-	health := routeext.Health{ID: l.id, Version: version.Castor}
+	health := routeext.Health{ID: l.id, Version: version.Castor, Conflicts: slices.Clone(l.conflicts.List())}
 	if err := l.ready(); err != nil { // This comes first, because it can add departures.
 		health.NotReady = err.Error()
 	}
 	health.Departed = l.roster.departed.recent(l.kv.namespace(routeext.RetiredNamespace), l.clock.Now())
 	if l.name != "" { // The main addresses belong to another network.
+		for i := range health.Conflicts {
+			health.Conflicts[i].Other.Addrs = nil
+		}
 		for i := range health.Departed {
 			health.Departed[i].Addr = ""
 		}

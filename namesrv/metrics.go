@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/identity"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/telemetry"
 )
@@ -41,6 +42,12 @@ var metricTable = telemetry.Table[scrape]{
 		func(s scrape) { s.Add(float64(s.server.tls.Unproven())) }),
 	telemetry.GaugeOf("rocketmq_namesrv_unreachable_brokers",
 		"Brokers that have no address of their own for a named listener.", []string{"listener"}, collectUnreachable),
+	telemetry.GaugeOf("rocketmq_namesrv_second_histories",
+		"1 for each second history that this server has met, until it is dismissed.", []string{"other"},
+		func(s scrape) { s.server.conflicts.Export(identity.SecondHistory, s.Add) }),
+	telemetry.GaugeOf("rocketmq_namesrv_twin_replicas",
+		"1 for each replica that two brokers have claimed to be, until that is dismissed.", []string{"other"},
+		func(s scrape) { s.server.conflicts.Export(identity.Twin, s.Add) }),
 	telemetry.GaugeOf("rocketmq_namesrv_retired_group",
 		"1 for each broker group that `castor group retire` has removed, until its name is used again.",
 		[]string{"cluster", "node_id"}, func(s scrape) {

@@ -55,19 +55,6 @@ func readReplicaInfo(r *remoting.Request) (replicaInfo, error) {
 	return info, nil
 }
 
-// checkGroupID refuses a master of one group while a master of another holds the broker name.
-// Their epochs cannot be compared.
-func checkGroupID(holder *member, r *Registration) error {
-	if holder == nil || r.ID != masterID || holder.at.addr == r.Addr {
-		return nil
-	}
-	if held, own := holder.replica.groupID, r.replica.groupID; held == 0 || own == 0 || held == own {
-		return nil
-	}
-	return code.New(code.ControllerFencedMasterEpoch,
-		"the master of another broker group is registered as %s, at %s", r.Name, holder.at.addr)
-}
-
 // takesTopicsOfReplica reports whether a replica's topics are the newest available. That happens
 // when the name server has started while the group has no master.
 func (g *group) takesTopicsOfReplica(r *Registration) bool {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/castor-mq/castor/internal/identity"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/body"
@@ -126,6 +127,7 @@ type member struct {
 	// nameServers are the working ones of the broker's file, as of its last heartbeat.
 	nameServers []routeext.NameServer
 	link        Link
+	displaced   Link // That of the member whose place this one has taken.
 	lastUpdate  time.Time
 	timeout     time.Duration
 	leaves      time.Time // its connection has ended; zero: it has not
@@ -168,6 +170,8 @@ type RouteTable struct {
 	lastScan time.Time
 
 	keyHolders keyHolders
+	owners     map[string]identity.Name // By broker name, present or not.
+	news       ownerNews
 
 	// listeners are the names of the named listeners. They are set before the first use and never
 	// change, so reading them needs no lock.
@@ -178,7 +182,7 @@ type RouteTable struct {
 func NewRouteTable() *RouteTable {
 	return &RouteTable{
 		topics: map[string]*Topic{}, groups: map[string]*group{}, places: map[place][]*member{},
-		wiped: map[string]bool{}, keyHolders: keyHolders{},
+		wiped: map[string]bool{}, keyHolders: keyHolders{}, owners: map[string]identity.Name{},
 	}
 }
 
@@ -190,11 +194,16 @@ var errFenced = code.New(code.ControllerFencedMasterEpoch,
 // Java: RouteInfoManager.registerBroker.
 func (t *RouteTable) Register(r *Registration, now time.Time) (Registered, Effects, error) {
 	var fx Effects
+	refusal := t.claimName(r, now, &fx)
 	g := t.groups[r.Name]
-	if g != nil && g.cluster != r.Cluster {
-		if len(g.at(r.Addr)) < len(g.members) {
-			return Registered{}, fx, code.New(code.InvalidParameter, "broker name %s belongs to cluster %s", r.Name, g.cluster)
-		}
+	moves := g != nil && g.cluster != r.Cluster
+	if moves && len(g.at(r.Addr)) < len(g.members) {
+		refusal = code.New(code.InvalidParameter, "broker name %s belongs to cluster %s", r.Name, g.cluster)
+	}
+	if refusal != nil {
+		return Registered{}, fx, refusal
+	}
+	if moves {
 		t.leave(slices.Collect(maps.Values(g.members)), ReasonMoved, &fx)
 		g = nil
 	}
@@ -205,9 +214,6 @@ func (t *RouteTable) Register(r *Registration, now time.Time) (Registered, Effec
 		holder = g.members[r.ID]
 		joinsBelow = r.ID < g.minID()
 		earlier = slices.DeleteFunc(g.at(r.Addr), func(m *member) bool { return m.id == r.ID })
-	}
-	if err := checkGroupID(holder, r); err != nil {
-		return Registered{}, fx, err
 	}
 	if holder != nil && holder.at.addr != r.Addr && holder.version.StateVersion > r.Version.StateVersion {
 		t.leave(earlier, ReasonFenced, &fx)
@@ -254,6 +260,7 @@ func (t *RouteTable) enter(g *group, r *Registration, holder *member, earlier []
 		fx.Events = append(fx.Events, holder.event(false, ReasonReplaced))
 	}
 	m := &member{name: r.Name, id: r.ID, at: place{r.Cluster, r.Addr}}
+	t.noteDisplacement(m, holder, r)
 	g.members[m.id] = m
 	t.members++
 	t.places[m.at] = append(t.places[m.at], m)

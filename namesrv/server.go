@@ -19,6 +19,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/base/netw/named"
 	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/identity/record"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/telemetry"
 	"github.com/castor-mq/castor/remoting"
@@ -69,6 +70,9 @@ type Server struct {
 	mu    sync.Mutex // guards table and writing to view; never held over I/O
 	table *RouteTable
 
+	conflicts *record.Book
+	owners    *record.Writer
+
 	brokersChanged lifecycle.Signal
 	storedHolders  []keyHolder // The contents of their file. While the server runs, only storeKeyHolders uses them.
 
@@ -112,6 +116,7 @@ func New(cfg *conf.Namesrv, opts Options) (*Server, error) {
 	}
 	s.restoreDrains()
 	s.restoreKeyHolders()
+	s.restoreOwners(cfg.KvConfigPath)
 	if s.metrics, err = newMetrics(opts.Registry); err != nil {
 		return nil, fmt.Errorf("register the name server's metrics: %w", err)
 	}
@@ -147,6 +152,8 @@ func (s *Server) Run(ctx context.Context) error {
 	g.Go("warmup", func(ctx context.Context) error { return s.warmup.run(ctx, s.clock) })
 	g.Go("roster", s.roster.run)
 	g.Go("compacted topics", s.storeKeyHolders)
+	g.Go("owners", s.owners.Run)
+	g.Go("conflicts", s.conflicts.Run)
 	g.Go("scan", s.scan)
 	g.Go("departures", s.departures)
 	g.Go("notices", func(ctx context.Context) error { return s.notify(ctx, client) })
@@ -163,7 +170,15 @@ func (s *Server) change(step func(t *RouteTable) Effects) {
 	s.mu.Lock()
 	fx := step(s.table)
 	s.publish(&fx)
+	news := s.table.news
+	s.table.news = ownerNews{}
 	s.mu.Unlock()
+	if news.changed {
+		s.owners.Changed()
+	}
+	for _, c := range news.conflicts {
+		s.conflicts.Add(c)
+	}
 	for _, e := range fx.Events {
 		s.record(e)
 	}

@@ -35,7 +35,7 @@ func TestEveryRequestHasARoute(t *testing.T) {
 	want := map[code.Request]bool{}
 	for _, c := range []code.Request{
 		100, 101, 102, 103, 104, 105, 106, 205, 206, 216, 217, 219, 224,
-		304, 311, 312, 313, 318, 319, 322, 327, 901, 904, 1914,
+		304, 311, 312, 313, 318, 319, 322, 327, 901, 904, 1914, 1955, 1956,
 	} {
 		want[c] = true
 	}

@@ -128,7 +128,7 @@ type Member struct {
 	store storeFile
 	// confirmedAt is when the last question was asked whose answer agreed with the role.
 	confirmedAt atomic.Pointer[time.Time]
-	foreign     atomic.Bool // See CheckGroup.
+	foreign     atomic.Pointer[error] // See CheckGroup.
 	// latest is the membership that came with the last role which named a master.
 	latest atomic.Pointer[election.Membership]
 

@@ -96,6 +96,8 @@ func (m *Member) register(ctx context.Context) answer {
 		if torn && !m.seals {
 			m.cfg.Mended()
 		}
+	case ownID(r) > 0:
+		a = answer{err: m.resumeID(ownID(r)), code: code.ControllerBrokerIDInvalid, remark: a.remark}
 	case a.code == code.ControllerBrokerIDInvalid:
 		m.resumable = Role{} // The store may be a copy, which must not acknowledge under this id.
 		_, a.otherStore = r.Ext(election.FieldOtherStore)
@@ -112,6 +114,27 @@ func (m *Member) register(ctx context.Context) answer {
 		}
 	}
 	return a
+}
+
+// ownID returns the id under which a refusal says that the controllers know this store, or 0.
+func ownID(r *remoting.Reply) int64 {
+	text, _ := r.Ext(election.FieldReplica)
+	id, _ := strconv.ParseInt(text, 10, 64)
+	return id
+}
+
+// resumeID returns to the id that the store had before other controllers gave it another.
+func (m *Member) resumeID(id int64) error {
+	m.log.Warn("the controllers know this store under another broker id, which it takes again", zap.Int64("id", id))
+	m.resumable = Role{}
+	m.registered.Store(false)
+	if err := m.files.settle(identity{cluster: m.cfg.Cluster, name: m.cfg.Name, id: id}); err != nil {
+		return err
+	}
+	m.store.update(func(own *storeIdentity) { own.Replica = id })
+	m.resign()
+	m.id.Store(id)
+	return nil
 }
 
 // saveStoreID makes the store's id durable before the controllers learn of it. Later registrations

@@ -64,3 +64,13 @@ func TestDeposedMasterKeepsItsMinimum(t *testing.T) {
 		}
 	}
 }
+
+func TestStoreTakesItsOwnIDAgain(t *testing.T) {
+	s := newScripted(t)
+	refusal := fields{"otherStore": "true", "replicaId": "7"}
+	s.answer(code.ControllerRegisterBroker, script{code: code.ControllerBrokerIDInvalid, h: refusal})
+	check.Equal(t, "it asks for a new id", s.register(t.Context()).otherStore, false)
+	own, _, err := s.files.load(s.cfg.Cluster, s.cfg.Name)
+	check.NoError(t, err)
+	check.Equal(t, "ids", [3]int64{s.ID(), own.id, s.store.get().Replica}, [3]int64{7, 7, 7})
+}

@@ -3,11 +3,15 @@ package member
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/election"
+	history "github.com/castor-mq/castor/internal/identity"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -19,8 +23,7 @@ import (
 // sealWait is how long a report waits for the replica to stop following.
 const sealWait = 100 * time.Millisecond
 
-var errForeign = errors.New("this store holds the log of another group with the same brokerName: " +
-	"empty it to join this group, or make it the master with mqadmin electMaster --acceptLoss")
+var errForeign = errors.New("this store holds the log of another group with the same brokerName")
 
 // Election is what a broker needs to take part in the elections of format level 3.
 type Election struct {
@@ -41,8 +44,8 @@ type Election struct {
 
 // CheckGroup returns an error if the controllers know another group than the store.
 func (m *Member) CheckGroup() error {
-	if m.foreign.Load() {
-		return errForeign
+	if err := m.foreign.Load(); err != nil {
+		return *err
 	}
 	return nil
 }
@@ -69,11 +72,7 @@ func (m *Member) readMembership(r *remoting.Reply) (*election.Membership, error)
 // the store's.
 func (m *Member) noteMembership(group *election.Membership) (usable bool) {
 	known := m.store.get().Known
-	foreign := known.Group != 0 && group.Group != 0 && known.Group != group.Group
-	if m.foreign.Swap(foreign) != foreign && foreign {
-		m.log.Error(errForeign.Error(), zap.Uint64("groupId", group.Group), zap.Uint64("groupIdOfStore", known.Group))
-		m.resign()
-	}
+	foreign := m.compareGroup(&known, group)
 	if group.Master == 0 {
 		return true
 	}
@@ -91,6 +90,26 @@ func (m *Member) noteMembership(group *election.Membership) (usable bool) {
 	}
 	m.CaughtUp()
 	return true
+}
+
+// compareGroup reports whether the controllers know another history than the store, and resigns if that is new.
+func (m *Member) compareGroup(known, group *election.Membership) (foreign bool) {
+	foreign = history.Differ(known.Group, group.Group)
+	if foreign {
+		err := fmt.Errorf("%w: it ends at offset %d of the history %d, and the controllers know the history %d "+
+			"with its messages on %v; neither has the other's messages, so see docs/operate/recovery.md", errForeign,
+			m.replica.Vitals().MaxOffset, known.Group, group.Group, slices.Sorted(maps.Values(group.Members)))
+		if m.foreign.Swap(&err) == nil {
+			m.log.Error("this replica takes no role and serves no clients", zap.Error(err))
+			defer m.resign()
+		}
+	} else {
+		m.foreign.Store(nil)
+	}
+	if o, ok := m.replica.(election.Observer); ok {
+		o.ObserveGroup(group)
+	}
+	return foreign
 }
 
 // CaughtUp records the group's membership in a new store, once that has held a master's whole log.

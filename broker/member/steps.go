@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/format"
+	history "github.com/castor-mq/castor/internal/identity"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -146,6 +147,9 @@ func (m *Member) applyID(ctx context.Context) answer {
 		if a.err = m.files.settle(m.applied); a.err == nil {
 			m.resign()
 			m.id.Store(m.applied.id)
+			if o, ok := m.replica.(election.Observer); ok {
+				o.ObserveNewID()
+			}
 			m.log.Info("broker id assigned", zap.Int64("id", m.applied.id), zap.String("file", m.files.path))
 		}
 	}
@@ -221,7 +225,9 @@ func (m *Member) present(ctx context.Context) (Role, *election.Membership, error
 	if forgotten := role.contradicts(before) || role.Epoch < logged; m.odd.Swap(forgotten) != forgotten && forgotten {
 		m.logForgotten(r, role, before, logged)
 	}
-	m.noteLevels(r)
+	if group == nil || !history.Differ(m.GroupID(), group.Group) { // A raised level cannot be taken back.
+		m.noteLevels(r)
+	}
 	m.noteLayout(r, role)
 	if group == nil || m.noteMembership(group) {
 		m.offer(role)

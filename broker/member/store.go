@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io/fs"
 	"math"
-	"math/rand/v2"
 	"sync"
 
 	"go.uber.org/zap"
@@ -15,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/format"
+	history "github.com/castor-mq/castor/internal/identity"
 )
 
 // storeIdentity ties a store to its replica id and to its group. It is kept in the store, so it
@@ -80,7 +80,7 @@ func (f *storeFile) load(log *zap.Logger) error {
 // renew makes the store a new replica. It still belongs to its group.
 func (f *storeFile) renew() {
 	f.update(func(id *storeIdentity) {
-		id.Store = 1 + rand.Uint64N(math.MaxInt64)
+		id.Store = history.Draw()
 		id.Replica = 0
 	})
 }

@@ -264,6 +264,23 @@ groups:
           summary: "{{ $labels.instance }} and {{ $labels.other_group }} have the histories of two clusters."
           description: "Stop the broker group that is in the wrong cluster, or run mqadmin joinCluster for it."
 
+      - alert: CastorSecondHistory
+        expr: >-
+          rocketmq_go_second_histories > 0
+          or rocketmq_controller_second_histories > 0
+          or rocketmq_namesrv_second_histories > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has met a second history, whose messages may lie there: {{ $labels.other }}."
+          description: "Save the data folders at those addresses, also one that a mounted disk hides. If the right broker group is refused, run mqadmin assignBrokerName. Then run mqadmin dismissConflicts."
+
+      - alert: CastorTwinReplica
+        expr: rocketmq_controller_twin_replicas > 0 or rocketmq_namesrv_twin_replicas > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has met two brokers that claim to be one replica: {{ $labels.other }}."
+          description: "Stop the copy. Then run mqadmin dismissConflicts."
+
       - alert: CastorColdRetentionDiffers
         expr: rocketmq_go_cold_store_settings_conflict > 0
         for: 15m

@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/version"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -136,15 +138,26 @@ func (c *Client) Replicas(ctx context.Context, controllers []string, name string
 
 // ReplicationAddr asks a broker for the address of its replication port.
 func (c *Client) ReplicationAddr(ctx context.Context, broker string) (string, error) {
-	req := Request{Code: code.ExchangeBrokerHAInfo, Header: &header.ExchangeHAInfoRequest{}}
-	h, err := Header[header.ExchangeHAInfoResponse](c.Call(ctx, broker, req))
-	if Code(err) == code.RequestCodeNotSupported {
-		return c.configuredReplicationAddr(ctx, broker)
+	addr, _, err := c.ReplicationPeer(ctx, broker)
+	return addr, err
+}
+
+// ReplicationPeer is ReplicationAddr with the id of the broker's group, which is 0 if it states none.
+func (c *Client) ReplicationPeer(ctx context.Context, broker string) (addr string, group uint64, _ error) {
+	reply, err := c.Call(ctx, broker, Request{Code: code.ExchangeBrokerHAInfo, Header: &header.ExchangeHAInfoRequest{}})
+	h, err := Header[header.ExchangeHAInfoResponse](reply, err)
+	switch {
+	case Code(err) == code.RequestCodeNotSupported:
+		addr, err = c.configuredReplicationAddr(ctx, broker)
+		return addr, 0, err
+	case err != nil:
+		return "", 0, err
+	case h.MasterHAAddress == "":
+		return "", 0, errors.New("the broker's answer has no replication (HA) address")
 	}
-	if err == nil && h.MasterHAAddress == "" {
-		err = errors.New("the broker's answer has no replication (HA) address")
-	}
-	return h.MasterHAAddress, err
+	text, _ := reply.Ext(routeext.GroupID)
+	group, _ = strconv.ParseUint(text, 10, 64)
+	return h.MasterHAAddress, group, nil
 }
 
 // configuredReplicationAddr is ReplicationAddr for Apache RocketMQ 4 (BrokerController.getHAServerAddr).

@@ -56,6 +56,7 @@ func TestCodesAreUpstreams(t *testing.T) {
 		GetMissed, DismissMissed, GetHistory, GetLastReset, UndoReset,
 		ReportReadings,
 		ListDeletions, UndoDeletion, JoinCluster, GetReplicaTime, PrepareGroups, CheckSuperUser,
+		DismissConflicts, AssignBrokerName,
 		ListLightQueues, FetchDedupWindow,
 		SyncGroupSettings, GetReplicaSettings,
 		SetRetirement, GetRetirement, TakeHandover, LeaveCluster, RebalanceMasters, EmptyTopic, GetDiagnostics,

@@ -235,6 +235,12 @@ const PrepareGroups Request = 1939
 // super user has signed a request. It has the header and the body of that request.
 const CheckSuperUser Request = 1954
 
+// Castor's own requests with which an operator settles a meeting of two histories.
+const (
+	DismissConflicts Request = 1955
+	AssignBrokerName Request = 1956
+)
+
 // Castor's own requests for `castor topic restore` and `castor consumer restore`.
 const (
 	ListDeletions Request = 1946
@@ -466,6 +472,8 @@ var requestNames = map[Request]string{
 	JoinCluster:                          "JOIN_CLUSTER",
 	PrepareGroups:                        "PREPARE_GROUPS",
 	CheckSuperUser:                       "CHECK_SUPER_USER",
+	DismissConflicts:                     "DISMISS_CONFLICTS",
+	AssignBrokerName:                     "ASSIGN_BROKER_NAME",
 	GetReplicaTime:                       "GET_REPLICA_TIME",
 	ReportReadings:                       "REPORT_READINGS",
 	CountUnackedPops:                     "COUNT_UNACKED_POPS",

@@ -4,13 +4,18 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/castor-mq/castor/broker/internal/replication/grouptime"
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/broker/internal/replication/readiness"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/identity"
+	"github.com/castor-mq/castor/internal/identity/record"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -29,6 +34,7 @@ type ReplicationHandlers struct {
 	Conf      func() *conf.Broker
 	Addr      string // The broker's own remoting address.
 	Time      *grouptime.Watch
+	Conflicts *record.Book
 }
 
 // ReplicaTime serves GET_REPLICA_TIME.
@@ -53,16 +59,29 @@ func (x *ReplicationHandlers) ExchangeHAInfo(r *remoting.Request, h *header.Exch
 		}
 	}
 	report := x.Readiness.Report()
-	return r.OK(&header.ExchangeHAInfoResponse{
+	var answer header.Appender = &header.ExchangeHAInfoResponse{
 		MasterHAAddress: x.HA.HAAddr(), MasterFlushOffset: header.Some(x.CommitLog.Flushed()), MasterAddress: x.Addr,
-	}, fastjson.Marshal(&report))
+	}
+	if x.Conf().EnableControllerMode {
+		answer = rocketmq.WithFields(answer, routeext.GroupID, strconv.FormatUint(x.HA.GroupID(), 10))
+	}
+	return r.OK(answer, fastjson.Marshal(&report))
+}
+
+// DismissConflicts serves DISMISS_CONFLICTS. It blocks.
+func (x *ReplicationHandlers) DismissConflicts(r *remoting.Request) error {
+	dismissed, err := x.Conflicts.Dismiss()
+	if err != nil {
+		return err
+	}
+	return r.OK(nil, dismissed)
 }
 
 func (x *ReplicationHandlers) compareOrigin(r *remoting.Request) error {
 	if !r.OnLane() {
 		return x.Guard.Lanes.Control.Redo()
 	}
-	var other ha.Origin
+	var other identity.Origin
 	if err := json.Unmarshal(r.Body, &other); err != nil {
 		return code.New(code.InvalidParameter, "cannot decode the request's description of a CommitLog: %v", err)
 	}

@@ -223,6 +223,7 @@ func (h *Handlers) adminRoutes() []route {
 		{code.GetReplicaSettings, control, local, settingsPeer, h.Settings.Values},
 		{code.ReportReadings, admin, local, settingsPeer, h.Offsets.TakeReadings},
 		{code.GetReplicaTime, inline, local, settingsPeer, h.Replication.ReplicaTime},
+		{code.DismissConflicts, admin, local, updateCluster, h.Replication.DismissConflicts},
 		{code.FinishUpgrade, admin, local, updateCluster, h.Replication.FinishUpgrade},
 		{code.GetBrokerHAStatus, admin, local, getReplica, h.Replication.Status},
 		{code.GetBrokerEpochCache, admin, local, getReplica, h.Replication.EpochCache},

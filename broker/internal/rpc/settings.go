@@ -79,7 +79,7 @@ func (s *Server) closeIfUnfit(row route, open remoting.Route) remoting.Route {
 	switch row.code {
 	case code.GetBrokerRuntimeInfo, code.GetBrokerConfig, code.GetAlertConditions, code.GetBrokerHAStatus,
 		code.GetBrokerEpochCache, code.ExchangeBrokerHAInfo, code.NotifyBrokerRoleChanged, code.HandOver,
-		code.GetReplicaSettings:
+		code.GetReplicaSettings, code.DismissConflicts:
 		return open
 	}
 	serve := open.Serve

@@ -75,6 +75,7 @@ var descriptions = map[code.Request]description{
 	code.SetCommitLogReadMode:   (*Subjects).settings,
 	code.SetRetirement:          (*Subjects).retirement,
 	code.ForgetBrokerGroup:      (*Subjects).forgottenGroup,
+	code.DismissConflicts:       (*Subjects).dismissedConflicts,
 	code.JoinCluster:            (*Subjects).joinedCluster,
 	code.FinishUpgrade:          (*Subjects).formatLevel,
 	code.GiveUpColdObject:       (*Subjects).coldObject,
@@ -384,6 +385,10 @@ func (s *Subjects) forgottenGroup(r *remoting.Request) []history.Subject {
 
 func (s *Subjects) joinedCluster(r *remoting.Request) []history.Subject {
 	return s.ofBrokerGroup(stating(history.Values{"joined the cluster of": string(r.Body)}))
+}
+
+func (s *Subjects) dismissedConflicts(*remoting.Request) []history.Subject {
+	return s.ofBrokerGroup(stating(history.Values{"conflicts": "dismissed"}))
 }
 
 func (s *Subjects) retirement(*remoting.Request) []history.Subject {

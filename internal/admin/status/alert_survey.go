@@ -86,6 +86,7 @@ func (s *survey) findInNameServers(f *findings) {
 		case s.health[i].NotReady != "":
 			f.add(adminext.ProcessNotReady, n.Addr, s.health[i].NotReady, 0)
 		}
+		f.addConflicts(n.Addr, s.health[i].Conflicts)
 		for _, d := range s.health[i].Departed {
 			if s.accountsFor(d) {
 				continue
@@ -117,6 +118,7 @@ func (s *survey) accountsFor(d routeext.Departure) bool {
 
 func (s *survey) findInControllers(f *findings) {
 	for _, v := range s.controllers {
+		f.addConflicts(v.Addr, v.Health.Conflicts)
 		// A broker's controllerAddr may still name a replaced one. A new one reports trouble.
 		isReplaced := !s.isMember(v.Addr) && v.Health.Trouble == ""
 		if isReplaced || s.isDrained(v.Addr) || cluster.Advice(v.Err) != "" {

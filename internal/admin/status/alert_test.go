@@ -13,6 +13,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/identity"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
@@ -210,6 +211,11 @@ var scenarios = []scenario{
 	{func(w *watched) { w.says("b2", adminext.GroupRefusesSends, "", "", 0) }, "", false},
 	{func(w *watched) { w.info["b2"]["commitLogDiskRatio"] = "0.85" }, "DiskAlmostFull b2|commitlog|85%", false},
 	fromMaster(adminext.GroupRefusesSends, "", "", 0, "g", true),
+	fromMaster(adminext.SecondHistory, "", "there", 1, "b1|there", false),
+	{
+		func(w *watched) { w.second.Conflicts = identity.Conflicts{identity.MetTwin("g", 2, "b9")} },
+		"TwinReplica c2|g/2 [b9] 1970-01-01T00:00:00Z", false,
+	},
 	fromMaster(adminext.SingleCopy, "", "", 1, "g", false),
 	fromMaster(adminext.ReplicaSlow, "", "2", 1, "g|2", false),
 	fromMaster(adminext.ClockSkew, "", "", 90, "b1|1m30s", false),

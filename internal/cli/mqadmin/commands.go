@@ -25,6 +25,7 @@ func commands() []command {
 	return slices.Concat(
 		clusterCommands(),
 		statusCommands(),
+		identityCommands(),
 		topicCommands(),
 		topicUpdateCommands(),
 		staticCommands(),

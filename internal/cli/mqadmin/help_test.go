@@ -70,6 +70,8 @@ func TestDestructiveCommandsAskFirst(t *testing.T) {
 		"dismissDeadLetters -g G":                    "unknown number of dead letters of G",
 		"finishUpgrade":                              "earlier release",
 		"joinCluster -b B -t A":                      "of A replace those with the same names on B",
+		"assignBrokerName -b B -a h:1":               "with the name B",
+		"dismissConflicts":                           "second history",
 		"cleanUnusedTopic":                           "are deleted",
 		"deleteKvConfig -s N -k K --yes":             "not asked",
 		"updateKvConfig -s N -k K -v V":              "not asked",

@@ -75,6 +75,7 @@ func TestOptionsMatchApache(t *testing.T) {
 // isCastorOnly reports whether Apache's tool lacks the command.
 func isCastorOnly(name string) bool {
 	own := slices.Concat(statusCommands(), siteCommands(), recoveryCommands(), transactionCommands(),
+		identityCommands(),
 		coldStoreCommands(), quotaCommands(), missedCommands(), historyCommands())
 	return name == "explainAcl" || name == "emptyTopic" ||
 		slices.ContainsFunc(own, func(c command) bool { return c.name == name })

@@ -41,7 +41,7 @@ var reaches = map[reach]string{
 		exportPopRecord updateBrokerConfig cleanExpiredCQ cleanUnusedTopic deleteExpiredCommitLog switchTimerEngine
 		updateColdDataFlowCtrGroupConfig removeColdDataFlowCtrGroupConfig setCommitLogReadAheadMode
 		triggerLiteDispatch undoResetOffset`,
-	changesChecked: `finishUpgrade dismissMissedMessages forgetProxy`,
+	changesChecked: `finishUpgrade dismissMissedMessages forgetProxy dismissConflicts`,
 	readsChecked:   `status missedMessages history`,
 	reads: `clusterList topicList topicRoute topicStatus topicClusterList allocateMQ statsAll consumerProgress
 		previewResetOffset exportDeadLetters queryMsgByKey queryMsgByUniqueKey queryMsgTraceById printMsg
@@ -54,7 +54,7 @@ var reaches = map[reach]string{
 	changesOne: `updateNamesrvConfig updateKvConfig deleteKvConfig wipeWritePerm addWritePerm updateOrderConf
 		updateControllerConfig electMaster cleanBrokerMetadata reviveSite reviveQuorum addBroker removeBroker copyUser
 		copyAcl giveUpColdObject takeOverColdObjects sendMessage sendMsgStatus checkMsgSendRT resumeCheckHalfMessage
-		joinCluster`,
+		joinCluster assignBrokerName`,
 }
 
 // reach returns 0 for a command that is in no row.

@@ -24,6 +24,8 @@ const (
 	DefinitionsUnchecked    = "CastorDefinitionsUnchecked"
 	DefinitionConflict      = "CastorDefinitionConflict"
 	ForeignBrokerGroup      = "CastorForeignBrokerGroup"
+	SecondHistory           = "CastorSecondHistory"
+	TwinReplica             = "CastorTwinReplica"
 	RetentionHeld           = "CastorRetentionHeld"
 	MessageGivenUp          = "CastorMessageGivenUp"
 	LogDamaged              = "CastorLogDamaged"

@@ -1,5 +1,7 @@
 package adminext
 
+import "github.com/castor-mq/castor/internal/identity"
+
 // ControllerHealthField is the ext field by which CONTROLLER_GET_METADATA_INFO asks for a
 // ControllerHealth, and in which it is answered as JSON.
 const ControllerHealthField = "castorHealth"
@@ -16,4 +18,6 @@ type ControllerHealth struct {
 	// DiskRatio is the used part of the partition of StorePath. It is nil if that is unknown.
 	DiskRatio *float64 `json:"diskRatio,omitempty"`
 	StorePath string   `json:"storePath,omitempty"`
+
+	Conflicts identity.Conflicts `json:"conflicts,omitempty"`
 }

@@ -214,6 +214,32 @@ var storage = []Rule{
 		See:      []string{"definitions.md#two-clusters-that-meet"},
 	},
 	{
+		Name:     adminext.SecondHistory,
+		Severity: Critical,
+		Expr: `$gauge > $limit
+			or rocketmq_controller_second_histories > $limit
+			or rocketmq_namesrv_second_histories > $limit`,
+		Gauge:   "rocketmq_go_second_histories",
+		Summary: "{{ $labels.instance }} has met a second history, whose messages may lie there: {{ $labels.other }}.",
+		Format:  "%s has met a second history, whose messages may lie there: %s.",
+		Args:    []Arg{Detail},
+		Meaning: "A server has met another broker group or controller quorum with the name of its own.",
+		Remedy: "Save the data folders at those addresses, also one that a mounted disk hides. " +
+			"If the right broker group is refused, run mqadmin assignBrokerName. Then run mqadmin dismissConflicts.",
+		See: []string{"recovery.md#a-second-history"},
+	},
+	{
+		Name:     adminext.TwinReplica,
+		Severity: Critical,
+		Expr:     `rocketmq_controller_twin_replicas > $limit or rocketmq_namesrv_twin_replicas > $limit`,
+		Summary:  "{{ $labels.instance }} has met two brokers that claim to be one replica: {{ $labels.other }}.",
+		Format:   "%s has met two brokers that claim to be one replica: %s.",
+		Args:     []Arg{Detail},
+		Meaning:  "A broker has run on a copy of another broker's store, or with its id.",
+		Remedy:   "Stop the copy. Then run mqadmin dismissConflicts.",
+		See:      []string{"recovery.md#a-twin"},
+	},
+	{
 		Name:     adminext.ColdRetentionDiffers,
 		Severity: Warning,
 		Expr:     `$gauge > $limit`,

@@ -2,7 +2,10 @@
 // servers read. Java's name server ignores them.
 package routeext
 
-import "github.com/castor-mq/castor/internal/rocketmq"
+import (
+	"github.com/castor-mq/castor/internal/identity"
+	"github.com/castor-mq/castor/internal/rocketmq"
+)
 
 // Ext fields of the request.
 const (
@@ -21,6 +24,11 @@ const (
 	ReplicaID = "replicaId"
 	// GroupID is the id of the group whose log the broker's store holds.
 	GroupID = "groupId"
+	// YieldsTo, in UNREGISTER_BROKER, is the id of the other group that the broker's controllers now know.
+	YieldsTo = "yieldsTo"
+	// AssignedName and AssignedAddr are the fields of ASSIGN_BROKER_NAME.
+	AssignedName = "brokerName"
+	AssignedAddr = "brokerAddr"
 	// GroupAddress is the address that routes show as id 0.
 	GroupAddress = "groupAddress"
 	// Standby marks the replica that should serve the standby name.
@@ -87,6 +95,8 @@ type Health struct {
 	Version  string      `json:"version"`
 	NotReady string      `json:"notReady,omitempty"` // The reason that /readyz gives.
 	Departed []Departure `json:"departed,omitempty"`
+
+	Conflicts identity.Conflicts `json:"conflicts,omitempty"`
 }
 
 // Departure is a broker that has left within the last day, and whose place no other has taken.

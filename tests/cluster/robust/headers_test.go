@@ -89,7 +89,7 @@ var bareRequests = []code.Request{code.CheckClientConfig, code.GetAllProducerInf
 	code.SyncGroupSettings, code.GetReplicaSettings,
 	code.ReportReadings,
 	code.ListDeletions, code.UndoDeletion, code.JoinCluster, code.GetReplicaTime,
-	code.PrepareGroups, code.CheckSuperUser,
+	code.PrepareGroups, code.CheckSuperUser, code.DismissConflicts, code.AssignBrokerName,
 	code.GetMissed, code.DismissMissed, code.GetHistory, code.GetLastReset, code.UndoReset,
 	code.GetSystemTopicListFromNS, code.GetUnitTopicList, code.GetHasUnitSubTopicList, code.GetHasUnitSubUnunitTopicList}
 

@@ -2,6 +2,7 @@ package registrar
 
 import (
 	"context"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -83,6 +84,9 @@ func (s *nameServer) heartbeat() {
 	c := s.r.opts.Config()
 	role := s.r.opts.Role()
 	if !role.Known {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.withdrawLocked(role)
 		return
 	}
 	h := header.BrokerHeartbeatRequest{
@@ -125,6 +129,7 @@ func (s *nameServer) registerAllLocked() {
 	s.begun.Add(1)
 	role := s.r.opts.Role()
 	if !role.Known || s.r.ctx.Err() != nil {
+		s.withdrawLocked(role)
 		return
 	}
 	req := s.r.newRequest(role, s.r.opts.Topics.Topics)
@@ -159,6 +164,15 @@ func (s *nameServer) registerAllLocked() {
 	}
 }
 
+// withdrawLocked takes a broker out of the routes whose store has turned out to be of another group.
+func (s *nameServer) withdrawLocked(role Role) {
+	if role.YieldsTo != 0 && s.accepted.Swap(nil) != nil {
+		s.unregisterStandbyLocked()
+		s.unregisterName(s.r.opts.Config().BrokerName, s.brokerAddr, role.ID,
+			routeext.YieldsTo, strconv.FormatUint(role.YieldsTo, 10))
+	}
+}
+
 func (s *nameServer) unregister() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -168,13 +182,14 @@ func (s *nameServer) unregister() {
 	}
 }
 
-func (s *nameServer) unregisterName(name, brokerAddr string, id int64) {
+func (s *nameServer) unregisterName(name, brokerAddr string, id int64, fields ...string) {
 	ctx, cancel := context.WithTimeout(context.Background(), unregisterTimeout)
 	defer cancel()
 	h := header.UnRegisterBrokerRequest{
 		ClusterName: s.r.opts.Config().BrokerClusterName, BrokerName: name, BrokerAddr: brokerAddr, BrokerID: id,
 	}
-	if _, err := s.r.opts.Client.Call(ctx, s.addr, code.UnregisterBroker, &h, nil); err != nil {
+	_, err := s.r.opts.Client.Call(ctx, s.addr, code.UnregisterBroker, rocketmq.WithFields(&h, fields...), nil)
+	if err != nil {
 		s.log.Warn("could not unregister from a name server, which may keep this broker in its routes "+
 			"until the registration expires", zap.String("name", name), zap.Error(err))
 	}

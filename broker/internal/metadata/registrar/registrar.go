@@ -46,6 +46,8 @@ type Role struct {
 	Epoch int32
 	// GroupID is the id of the group whose log the store holds, or 0.
 	GroupID uint64
+	// YieldsTo is the id of the group that the controllers know, if that is another one.
+	YieldsTo uint64
 	// Active reports that a master has applied the log it inherited, so its topics are complete.
 	Active bool
 	// Withheld holds the permissions that no topic is registered with, because the group is retiring.

@@ -1,5 +1,7 @@
 package metrics
 
+import "github.com/castor-mq/castor/internal/identity"
+
 var definitionSection = section{metrics: []Metric{
 	{
 		Name: "rocketmq_go_definitions_unchecked", Type: gauge,
@@ -19,6 +21,11 @@ var definitionSection = section{metrics: []Metric{
 				s.add(1, name)
 			}
 		}),
+	},
+	{
+		Name: "rocketmq_go_second_histories", Type: gauge, Labels: []string{"other"},
+		Help:    "1 for each second history that this server has met, until it is dismissed.",
+		Collect: func(s *scrape) { s.Conflicts.Export(identity.SecondHistory, s.add) },
 	},
 	{
 		Name: "rocketmq_go_definitions_adopted_total", Type: counter,

@@ -40,6 +40,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/identity/record"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/storage/projection/digest"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
@@ -103,6 +104,7 @@ type Sources struct {
 	DeadLetters  *deadletter.Service
 	Account      *account.Reporter
 	Surveys      *inspect.Surveyor
+	Conflicts    *record.Book
 	Reconciler   *reconcile.Service
 	// CompactedUse returns the size of a compacted topic and its limit.
 	CompactedUse func(topic string) (size, limit int64)

@@ -23,6 +23,7 @@ import (
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/identity"
 )
 
 // identityFile holds the ids of a store and of its group.
@@ -44,6 +45,7 @@ type Controlled struct {
 	leaving  atomic.Bool
 	aside    aside
 	address  atomic.Pointer[Address]
+	stated   atomic.Uint64 // The id of the group that the controllers have stated last.
 }
 
 // newControlled binds the replication port.
@@ -105,6 +107,7 @@ func (c *Controlled) memberConfig() member.Config {
 func (c *Controlled) nodeConfig(l net.Listener) replica.Config {
 	cfg := c.baseNodeConfig()
 	cfg.Peers = c.repairPeers
+	cfg.HAAddr = c.findPort
 	cfg.CaughtUp = c.member.CaughtUp
 	cfg.OfGroup = func() bool { return c.member.GroupID() != 0 && c.member.CheckGroup() == nil }
 	cfg.ID = c.member.ID
@@ -136,6 +139,9 @@ func (c *Controlled) nodeConfig(l net.Listener) replica.Config {
 // Start takes no role: the first comes from the controllers. Java's brokers and controllers state no
 // format level, so a migrating replica raises its own. Its handshake then refuses older replicas.
 func (c *Controlled) Start() error {
+	if _, err := c.cfg.FS.Stat(c.storePath(groupFile)); err == nil {
+		_ = c.cfg.FS.Remove(c.storePath(groupFile)) // It matters only if the store returns to a fixed role.
+	}
 	if c.cfg.Store.Log.End() > 0 {
 		c.probation.begin()
 	}
@@ -267,8 +273,38 @@ func (c *Controlled) SetRole(r member.Role) {
 	c.syncMinimum()
 }
 
-// GroupID returns the id of the group whose log the store holds, or 0 if it is not known.
-func (c *Controlled) GroupID() uint64 { return c.member.GroupID() }
+// GroupID implements Mode.
+func (c *Controlled) GroupID() uint64 { return cmp.Or(c.member.GroupID(), c.stated.Load()) }
+
+// OtherGroup returns the id of the group that the controllers know, if the store holds another one.
+func (c *Controlled) OtherGroup() uint64 {
+	if stated := c.stated.Load(); identity.Differ(c.member.GroupID(), stated) {
+		return stated
+	}
+	return identity.Unknown
+}
+
+// ObserveGroup implements election.Observer.
+func (c *Controlled) ObserveGroup(g *election.Membership) {
+	c.stated.Store(g.Group)
+	if identity.Differ(c.member.GroupID(), g.Group) {
+		c.cfg.Met(identity.Met(c.cfg.Conf().BrokerName, g.Group, slices.Sorted(maps.Values(g.Members))...))
+	}
+}
+
+// ObserveNewID implements election.Observer.
+func (c *Controlled) ObserveNewID() { c.isNew.Store(true) }
+
+// findPort precedes each connection to another replica. A broker of another history may have taken its
+// address, and may be master in an epoch of the same number.
+func (c *Controlled) findPort(ctx context.Context, addr string) (string, error) {
+	port, group, err := cluster.Via(c.cfg.Client, cluster.NoTimeout).ReplicationPeer(ctx, addr)
+	if identity.Differ(c.member.GroupID(), group) {
+		c.cfg.Met(identity.Met(c.cfg.Conf().BrokerName, group, addr))
+		return "", fmt.Errorf("the broker at %s holds the log of another group", addr)
+	}
+	return port, err
+}
 
 // report describes this replica for an election. One that is about to stop should not win it.
 func (c *Controlled) report() election.Report {

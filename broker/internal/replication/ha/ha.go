@@ -18,6 +18,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/identity"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/store"
 )
@@ -43,6 +44,10 @@ type Mode interface {
 	BrokerID() (id int64, known bool)
 	// ReplicaID returns the id that the broker keeps in every role, or 0 if it has none.
 	ReplicaID() int64
+	// GroupID returns the id of the history that the store holds or is joining, or identity.Unknown.
+	GroupID() uint64
+	// IsNewReplica reports whether the store was no replica of the group when the broker started.
+	IsNewReplica() bool
 
 	// CheckSend returns the reason why a send could not be acknowledged soon, or nil.
 	CheckSend() error
@@ -89,6 +94,8 @@ type Config struct {
 	// SendTimes and HasWaitingReaders are those of replica.Config.
 	SendTimes         func() (sends int64, waited time.Duration)
 	HasWaitingReaders func() bool
+	// Met records a broker or a group of another history. It does not block.
+	Met func(identity.Conflict)
 	// Crowded is that of member.Config.
 	Crowded func() bool
 	// Bootstrap creates the system topics and groups at the start of each term. It may block.

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -50,6 +52,8 @@ func newMaster(cfg Config) (_ Mode, err error) {
 		return nil, errors.New("brokerRole: this store has not copied the whole log of its master yet")
 	}
 	m := &Master{Standalone: Standalone{newRoles(cfg)}, bound: make(chan net.Listener, 1)}
+	m.loadGroup()
+	m.saveOwnGroup()
 	m.followers, err = m.savedFollowers()
 	if err != nil {
 		return nil, err
@@ -121,9 +125,11 @@ func (m *Master) OpenPort() error {
 // Run implements Mode.
 func (m *Master) Run(ctx context.Context) error {
 	if m.CheckGroup() != nil {
-		err := m.Close()
-		<-ctx.Done()
-		return err
+		if err := m.awaitOwnSlave(ctx); ctx.Err() != nil {
+			return m.Close()
+		} else if err != nil {
+			return errors.Join(err, m.Close())
+		}
 	}
 	g := lifecycle.New(ctx)
 	if m.cfg.Conf().EnableSlaveActingMaster {
@@ -156,6 +162,7 @@ func (m *Master) watchSlaves(ctx context.Context) error {
 	saved := true
 	for clock.Sleep(ctx, clock.Real{}, redundancyInterval) {
 		err := m.noteFollowers()
+		m.saveOwnGroup(slices.Collect(maps.Keys(m.followers))...)
 		if err != nil && saved {
 			m.cfg.Log.Warn("cannot save the ids of the slaves; retrying", zap.Error(err))
 		}

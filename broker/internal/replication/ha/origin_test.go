@@ -8,26 +8,11 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokertest"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/identity"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 )
-
-func TestJudgeOrigin(t *testing.T) {
-	for name, c := range map[string]struct {
-		own, other Origin
-		want       originMatch
-	}{
-		"the same record":              {Origin{Sum: 1, Identity: "a"}, Origin{Sum: 1, Identity: "b"}, sameOrigin},
-		"another group of the cluster": {Origin{Sum: 1, Shares: true}, Origin{Sum: 3, Shares: true}, otherOrigin},
-		"an earlier release":           {Origin{Sum: 1, SegmentSize: 8}, Origin{Sum: 3}, undecided},
-		"a damaged or absent record":   {Origin{Sum: 1, Identity: "a"}, Origin{}, undecided},
-		"no overlap, and another id":   {Origin{Identity: "a"}, Origin{Sum: 1, Identity: "b"}, otherOrigin},
-		"no overlap, and a common id":  {Origin{Identity: "a"}, Origin{Identity: "b", Shares: true}, sameOrigin},
-	} {
-		check.Equal(t, name, judgeOrigin(c.own, c.other), c.want)
-	}
-}
 
 // clusterID is the only id of a cluster.
 type clusterID string
@@ -41,24 +26,26 @@ func TestOnlyAnIntactRecordTellsTheOrigin(t *testing.T) {
 	b.Start()
 	b.Cool()
 	l := &roles{cfg: Config{Store: b.Store, Cluster: clusterID("a")}}
-	intact := l.origin(Origin{Offset: segment + 1, Identity: "a"})
+	intact := l.origin(identity.Origin{Offset: segment + 1, Identity: "a"})
 	brokertest.Prints(t, "true true true", intact.Offset == segment, intact.Sum != 0, intact.Shares)
-	check.Equal(t, "with another record", judgeOrigin(l.origin(Origin{}), intact), otherOrigin)
-	check.Equal(t, "beyond the end", l.origin(Origin{Offset: 9 * segment}).Sum, 0)
+	check.Equal(t, "with another record", identity.CompareOrigins(l.origin(identity.Origin{}), intact),
+		identity.OtherOrigin)
+	check.Equal(t, "beyond the end", l.origin(identity.Origin{Offset: 9 * segment}).Sum, 0)
 	b.Damage(segment, "xxxx")
 	check.Equal(t, "the sum of a damaged record", l.origin(intact).Sum, 0)
-	check.Equal(t, "with its intact copy", judgeOrigin(l.origin(intact), intact), sameOrigin)
+	check.Equal(t, "with its intact copy", identity.CompareOrigins(l.origin(intact), intact), identity.SameOrigin)
 }
 
 // withPeer returns the roles of a broker with a log, and the address of a server that is both its
 // name server and its other replica. edit turns the broker's own origin into that replica's answer.
-func withPeer(t *testing.T, edit func(*Origin)) (l *roles, addr string) {
+func withPeer(t *testing.T, edit func(*identity.Origin)) (l *roles, addr string) {
 	b := brokertest.New(t, nil)
 	b.Start()
 	client := remoting.NewClient(nil, nil)
 	t.Cleanup(func() { client.Close() })
 	l = &roles{cfg: Config{Conf: b.Config, Store: b.Store, Client: client, Log: b.Log, Cluster: clusterID("")}}
-	answer := l.origin(Origin{})
+	l.cfg.Met = func(identity.Conflict) {}
+	answer := l.origin(identity.Origin{})
 	edit(&answer)
 	routes := []remoting.Route{
 		{Code: code.ExchangeBrokerHAInfo, Serve: func(r *remoting.Request) error {
@@ -82,7 +69,7 @@ func TestWhichStoreIsForeign(t *testing.T) {
 		difference                            uint32
 		slaveHasFollowed, isMasters, isSlaves bool
 	}{{0, false, false, false}, {0, true, false, false}, {2, false, false, true}, {2, true, true, false}} {
-		l, addr := withPeer(t, func(o *Origin) {
+		l, addr := withPeer(t, func(o *identity.Origin) {
 			o.Sum ^= c.difference
 			o.Witness = c.slaveHasFollowed
 		})
@@ -94,6 +81,6 @@ func TestWhichStoreIsForeign(t *testing.T) {
 		slave := &Slave{Standalone: Standalone{l}}
 		slave.followed.Store(c.slaveHasFollowed)
 		slave.checkOrigin(t.Context(), addr)
-		check.Equal(t, fmt.Sprint(c, ": the slave is foreign"), slave.isForeign(), c.isSlaves)
+		check.Equal(t, fmt.Sprint(c, ": the slave is foreign"), slave.checkStore() != nil, c.isSlaves)
 	}
 }

@@ -41,6 +41,8 @@ type roles struct {
 	subscribers []func()
 	java        *javasync.Syncer
 	probation   probation
+	fixedGroup  fixedGroup
+	isNew       atomic.Bool
 }
 
 func newRoles(cfg Config) *roles {
@@ -54,6 +56,9 @@ func newRoles(cfg Config) *roles {
 
 // Role implements Mode.
 func (l *roles) Role() *Role { return l.current.Load() }
+
+// IsNewReplica implements Mode.
+func (l *roles) IsNewReplica() bool { return l.isNew.Load() }
 
 // OnChange implements Mode.
 func (l *roles) OnChange(f func()) { l.subscribers = append(l.subscribers, f) }

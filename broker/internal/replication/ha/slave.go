@@ -16,6 +16,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/identity"
 )
 
 // masterCheckInterval is how often a slave checks whether its master is there.
@@ -28,7 +29,9 @@ type Slave struct {
 	node *replica.FixedSlave
 
 	followed atomic.Bool // This log has agreed with a master's since the start.
-	differs  atomic.Bool // The master that has last answered has a log of another origin.
+	// These describe the master that has last answered. mismatch is nil unless its log has another origin.
+	mismatch    atomic.Pointer[mismatch]
+	masterGroup atomic.Uint64
 
 	// These fields belong to Run.
 	group      map[int64]string // The last answer of the name servers; nil if there was none.
@@ -46,7 +49,9 @@ func newSlave(cfg Config) (_ Mode, err error) {
 	s := &Slave{Standalone: Standalone{newRoles(cfg)}}
 	node := s.fixedNodeConfig()
 	node.HAAddr = s.findPort
-	node.OtherOrigin = s.differs.Load
+	node.OtherOrigin = func() bool { return s.mismatch.Load() != nil }
+	s.loadGroup()
+	s.isNew.Store(cfg.Store.Log.End() == 0)
 	s.node, err = replica.NewFixedSlave(node, cfg.Store, cfg.FS, cfg.Log.Named("replica"))
 	if err != nil {
 		return nil, err
@@ -118,7 +123,7 @@ func (s *Slave) step(ctx context.Context) error {
 	defer s.mu.Unlock()
 	if present {
 		s.pausedUntil = time.Time{}
-	} else if s.failure == nil && !s.isForeign() && s.shouldAct() {
+	} else if s.failure == nil && s.checkStore() == nil && s.shouldAct() {
 		s.actLocked(ctx)
 		return nil
 	}
@@ -147,6 +152,9 @@ func (s *Slave) masterAnswers(ctx context.Context) bool {
 	}
 	if s.node.Hears() {
 		s.followed.Store(true)
+		if id := s.masterGroup.Load(); id != identity.Unknown && s.mismatch.Load() == nil {
+			s.saveGroup(id, s.masterAddr)
+		}
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
@@ -181,8 +189,8 @@ func (s *Slave) Assigned() replica.Role { return s.Role().Role }
 
 // CheckHealth implements Mode.
 func (s *Slave) CheckHealth() error {
-	if s.isForeign() {
-		return errForeignSlave
+	if m := s.mismatch.Load(); m != nil {
+		return m.reason
 	}
 	return cmp.Or(s.node.Diverged(), s.cfg.Store.Ill())
 }

@@ -81,10 +81,17 @@ func (s *tailSearch) failure() error {
 // Call it before Start, with the store running. If it fails or ctx ends, the next start repeats it.
 func (m *Master) RecoverTail(ctx context.Context) error {
 	m.checkOrigin(ctx)
+	if m.CheckGroup() != nil {
+		return nil
+	}
+	return m.fetchTail(ctx)
+}
+
+func (m *Master) fetchTail(ctx context.Context) error {
 	st := m.cfg.Store
 	_, powerLoss := st.Sound()
 	nothingToFetch := !powerLoss && len(m.followers) == 0
-	if m.CheckGroup() != nil || nothingToFetch {
+	if nothingToFetch {
 		return nil
 	}
 	m.doubt.Store(&tailDoubt{reason: errFetchingTail})

@@ -1,0 +1,93 @@
+package record
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"sync"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/identity"
+)
+
+// BookFile is the name of a Book in the folder of a broker or a controller.
+const BookFile = "castor.conflicts"
+
+type bookContent struct {
+	Conflicts identity.Conflicts `json:"conflicts"`
+}
+
+// Book holds the conflicts of one server until an operator dismisses them. It is safe for concurrent use.
+type Book struct {
+	clock  clock.Clock
+	log    *zap.Logger
+	writer *Writer
+
+	mu   sync.Mutex
+	list identity.Conflicts
+}
+
+// OpenBook reads a book. An unreadable file may have held a conflict, so it counts as one.
+func OpenBook(fsys vfs.FS, path string, clk clock.Clock, log *zap.Logger) *Book {
+	b := &Book{clock: clk, log: log}
+	b.writer = NewWriter(fsys, path, clk, log, func() any { return bookContent{b.List()} })
+	content, err := Load[bookContent](fsys, path)
+	if _, absent := fsys.Stat(path); err != nil && absent == nil {
+		log.Error("the record of second histories is unreadable; its alert stays until it is dismissed", zap.Error(err))
+		content.Conflicts = identity.Conflicts{{Kind: identity.SecondHistory, Name: "unknown", SinceMs: clk.NowMs()}}
+	}
+	for _, c := range content.Conflicts {
+		b.list, _ = b.list.With(c)
+	}
+	return b
+}
+
+// Run stores new conflicts until ctx ends.
+func (b *Book) Run(ctx context.Context) error { return b.writer.Run(ctx) }
+
+// Add records a conflict. It does not wait for the disk.
+func (b *Book) Add(c identity.Conflict) {
+	c.SinceMs = b.clock.NowMs()
+	b.mu.Lock()
+	next, changed := b.list.With(c)
+	b.list = next
+	b.mu.Unlock()
+	if changed {
+		b.writer.Changed()
+		b.log.Error("this server has met a second history or a twin replica; see docs/operate/recovery.md",
+			zap.String("kind", string(c.Kind)), zap.Stringer("other", c))
+	}
+}
+
+// List returns the conflicts.
+func (b *Book) List() identity.Conflicts {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.list
+}
+
+// Export passes one series of a gauge to add for each conflict of a kind.
+func (b *Book) Export(kind identity.Kind, add func(value float64, labels ...string)) {
+	for _, c := range b.List().Of(kind) {
+		add(1, c.String())
+	}
+}
+
+// Dismiss forgets the conflicts, and returns them as the answer to DISMISS_CONFLICTS. It blocks.
+func (b *Book) Dismiss() ([]byte, error) {
+	b.mu.Lock()
+	dismissed := b.list
+	b.list = nil
+	b.mu.Unlock()
+	for _, c := range dismissed {
+		b.writer.Changed()
+		b.log.Warn("an operator has dismissed a conflict", zap.String("kind", string(c.Kind)), zap.Stringer("other", c))
+	}
+	if err := b.writer.Flush(); err != nil {
+		return nil, fmt.Errorf("the conflicts are dismissed, but may return at the next start: %w", err)
+	}
+	return json.Marshal(dismissed)
+}
