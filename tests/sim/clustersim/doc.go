@@ -49,6 +49,7 @@
 //	events, exemptions        what the checker reads in the logs, and scripts that need it
 //	found                     cases that seeds have found; seeds.md lists them all
 //	mistakes, wrongclock, restore, foreign   an operator's mistakes
+//	histories                 empty folders, returning disks, clones and strangers
 //	retention, load, damage, bucket, space   small disks
 //
 // The test's goroutine injects all faults. Each server, each client and the observer have their own.

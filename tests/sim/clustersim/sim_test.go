@@ -133,6 +133,7 @@ type sim struct {
 	namesrv *server
 	// neighbours holds the replicas of the second broker group, if there is one.
 	neighbours []*server
+	strays     []*server // These brokers belong to no group of the topology.
 	bucket     bucket
 	load       load
 	// disturbedUntil is the end of the latest fault, in Unix nanoseconds.
@@ -180,6 +181,11 @@ func run(t *testing.T, seed uint64, top topology, dir string, faults func(*sim))
 		defer s.shutDown(cancel)
 		s.helpers.Go(func() { s.observe(ctx) })
 		if !s.found(ctx) {
+			return
+		}
+		if top.ownChecks {
+			faults(s)
+			s.checked = true
 			return
 		}
 		stopClients := s.startClients(ctx)
@@ -270,7 +276,7 @@ func (s *sim) shutDown(cancel context.CancelFunc) {
 func (s *sim) stopAll(cancel context.CancelFunc) {
 	s.locked(func() { s.ended = true })
 	cancel()
-	s.halt(slices.Concat([]*server{s.namesrv}, s.quorum, s.brokers, s.neighbours)...)
+	s.halt(slices.Concat([]*server{s.namesrv}, s.quorum, s.brokers, s.neighbours, s.strays)...)
 	s.helpers.Wait()
 	s.work.Close()
 	if s.neighbour != nil {

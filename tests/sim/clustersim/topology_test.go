@@ -55,6 +55,7 @@ type topology struct {
 	lossless   bool // The faults are such that every promise holds, whatever the oracle would allow.
 	someKinds  bool // The workload has only some kinds of message.
 	level5     bool // The workload may order by key and broadcast.
+	ownChecks  bool // The script has its own clients and checks.
 	allServed  bool // Each flow and each setting of the workload must make progress.
 	// kinds is set in a run with an operator's mistake. It names the flows and settings of the workload.
 	kinds []string
