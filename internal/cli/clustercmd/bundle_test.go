@@ -128,9 +128,8 @@ func TestBundle(t *testing.T) {
 	files = s.bundle("-cpu 50ms")
 	check.Equal(t, "the configuration", files[folder("broker-a", master)+"/config.properties"] != "", true)
 	for _, dir := range folders {
-		_, rest, _ := strings.Cut(files["missing.txt"], dir+"/")
-		if line, _, _ := strings.Cut(rest, "\n"); files[dir+"/log.txt"] != "" ||
-			!strings.Contains(line, "log.txt, goroutines.txt, heap.pprof, cpu.pprof: CODE: 16") {
+		if files[dir+"/log.txt"] != "" ||
+			!strings.Contains(files["missing.txt"], dir+"/log.txt, goroutines.txt, heap.pprof, cpu.pprof: CODE: 16") {
 			t.Errorf("%s: missing.txt is %s", dir, files["missing.txt"])
 		}
 	}
