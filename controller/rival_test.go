@@ -8,6 +8,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/election"
+	"github.com/castor-mq/castor/internal/identity"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -71,5 +72,23 @@ func TestRefusalNamesTheIDOfAKnownStore(t *testing.T) {
 		}
 		own, _ := one.call(lead, code.ControllerRegisterBroker, plus{h, fields("11")}, nil).Ext(election.FieldReplica)
 		check.Equal(t, fmt.Sprint("under the id ", id), own, fmt.Sprint(one.id))
+	}
+}
+
+func TestFounderGivesUpItsID(t *testing.T) {
+	for name, c := range map[string]struct {
+		other   greeting
+		id      uint64
+		rejoins bool
+	}{
+		"for a lower one":              {greeting{Cluster: 4, Stage: identity.Drawn, Standing: Expected}, 4, false},
+		"not for a higher one":         {greeting{Cluster: 6, Stage: identity.Drawn, Standing: Expected}, 5, false},
+		"for that of a leader":         {greeting{Cluster: 6, Standing: Expected}, 6, false},
+		"and its log, if it has voted": {greeting{Cluster: 6, Standing: Voter}, 5, true},
+	} {
+		n := founder(t, 3)
+		check.NoError(t, n.Store.setOwner(5, n.id))
+		n.meet(n.Peers[1], c.other)
+		check.Equal(t, name, fmt.Sprint(n.Store.cluster.Load(), n.outdated != nil), fmt.Sprint(c.id, c.rejoins))
 	}
 }

@@ -231,6 +231,8 @@ func TestEveryCommand(t *testing.T) {
 	liteTopics(c, m)
 	c.warns("forgetProxy -p nobody", "no broker knows")
 	c.refused("joinCluster -b broker-a -t nobody", "knows no other broker group")
+	c.refused("assignBrokerName -b broker-a -a nobody:1", "has claimed the name")
+	c.must("dismissConflicts", "conflicts dismissed: 0")
 	c.must("finishUpgrade", "is at format level 5")
 	c.covered()
 }
