@@ -28,7 +28,8 @@ func (f *File) checkInstalled(log *zap.Logger) error {
 		return explainPermission(err)
 	}
 	// A damaged note still says that the host was installed.
-	if noted := strings.TrimSpace(string(text)); filepath.IsAbs(noted) && filepath.Clean(noted) != filepath.Clean(f.DataDir) {
+	noted := strings.TrimSpace(string(text))
+	if filepath.IsAbs(noted) && filepath.Clean(noted) != filepath.Clean(f.DataDir) {
 		log.Warn("install has marked another folder than dataDir, so a missing disk would not be noticed; "+
 			"run install again", zap.String("note", note), zap.String("dataDir", f.DataDir))
 		return nil
