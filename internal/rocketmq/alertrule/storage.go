@@ -231,7 +231,7 @@ var storage = []Rule{
 	{
 		Name:     adminext.TwinReplica,
 		Severity: Critical,
-		Expr:     `rocketmq_controller_twin_replicas > $limit or rocketmq_namesrv_twin_replicas > $limit`,
+		Expr:     `rocketmq_controller_twin_replicas > 0 or rocketmq_namesrv_twin_replicas > 0`,
 		Summary:  "{{ $labels.instance }} has met two brokers that claim to be one replica: {{ $labels.other }}.",
 		Format:   "%s has met two brokers that claim to be one replica: %s.",
 		Args:     []Arg{Detail},
