@@ -100,7 +100,7 @@ func (c *Conn) guard(duplicate func() (*os.File, error)) {
 		return
 	}
 	c.ledger = c.keeper.Guard(socket)
-	c.ledger.SetWriting(c.sending)
+	c.setSendingLocked(c.sending)
 }
 
 // guardPull records a pull in the connection's ledger. The caller holds c.reading.
@@ -111,10 +111,11 @@ func (c *Conn) guardPull(opaque int32) {
 	c.ledger.Add(opaque)
 }
 
-// setSendingLocked sets c.sending and mirrors it in the ledger.
+// setSendingLocked sets c.sending and mirrors it in the ledger. Under TLS the keeper writes only an invalid
+// record, which needs no boundary.
 func (c *Conn) setSendingLocked(sending bool) {
 	c.sending = sending
-	c.ledger.SetWriting(sending)
+	c.ledger.SetWriting(sending && !c.Secure)
 }
 
 // outputOffset returns the handoff.OutputOffset of the connection's socket.

@@ -125,5 +125,7 @@ func makeClientClose(c *net.TCPConn) {
 	_ = c.SetDeadline(time.Now().Add(clientCloseWait))
 	const tlsHeaderSize = 5
 	_, _ = c.Write(make([]byte, tlsHeaderSize))
-	_, _ = io.Copy(io.Discard, c)
+	if _, err := io.Copy(io.Discard, c); err != nil {
+		_ = c.SetLinger(0) // The bytes may have fallen into a record that the broker had begun.
+	}
 }

@@ -67,8 +67,11 @@ func TestOlderJavaClientGetsAnEmptyFrameAtAStop(t *testing.T) {
 func TestOlderJavaClientGetsAnInvalidRecordAfterACrash(t *testing.T) {
 	crashing, _ := startProtected(t, 2*testTimeout)
 	_, err := crashing.readToEnd(t, code.V4_9_4, func() {
-		check.Eventually(t, "the keeper has the ledger", func() bool { return keeperLedgers(crashing) == 1 })
-		crashing.end(unix.SIGKILL)
+		// The files of a message arrive before its text, so only a second ledger shows that the first is whole.
+		_, _ = crashing.readToEnd(t, code.V4_9_4, func() {
+			check.Eventually(t, "the keeper has the ledgers", func() bool { return keeperLedgers(crashing) == 2 })
+			crashing.end(unix.SIGKILL)
+		})
 	})
-	check.Equal(t, "an invalid record", errors.As(err, new(tls.RecordHeaderError)), true)
+	check.Equal(t, fmt.Sprint("an invalid record: ", err), errors.As(err, new(tls.RecordHeaderError)), true)
 }
