@@ -30,8 +30,10 @@ const (
 	Level4 Level = 4
 	// Level5 covers what is kept of deletions and its restoration, and the identity of a cluster.
 	Level5 Level = 5
+	// Level6 covers the subscriptions of consumer groups.
+	Level6 Level = 6
 	// Current is the highest level that this binary supports.
-	Current = Level5
+	Current = Level6
 	// Automatic is the highest level to which existing data rises without the operator.
 	Automatic = Level3
 )

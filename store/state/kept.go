@@ -98,6 +98,7 @@ func (t *Tables) RowsOfTopic(topic string) (rows []Change) {
 	for _, o := range t.OffsetsOfTopic(topic) {
 		rows = append(rows, OffsetPut(o.Group, o.Topic, o.QueueID, o.Offset))
 	}
+	rows = append(rows, t.subscriptionRows("", topic)...)
 	for _, e := range entriesOf(&t.modes, topic, "") {
 		rows = append(rows, RequestModePut(e.value))
 	}
@@ -139,6 +140,7 @@ func (t *Tables) RowsOfGroup(group string) (rows []Change) {
 			}
 		}
 	}
+	rows = append(rows, t.subscriptionRows(group, "")...)
 	for _, e := range entriesOf(&t.forbidden, group, "") {
 		rows = append(rows, ForbiddenPut(group, e.key.second, e.value))
 	}

@@ -44,8 +44,9 @@ const (
 	KindKeptPut          Kind = 39
 	KindRestoredPut      Kind = 40
 	KindQueueUnits       Kind = 41
+	KindSubscriptionPut  Kind = 42
 
-	kindEnd Kind = 42
+	kindEnd Kind = 43
 )
 
 // Versioned names a table that has a DataVersion of its own.
@@ -128,7 +129,10 @@ var kinds = [kindEnd]kind{
 	KindKeptPut:          {"KeptPut", []field{fieldTopic, fieldGroup, fieldQueueID, fieldData}, keptKey, 0},
 	KindRestoredPut:      {"RestoredPut", []field{fieldTopic, fieldData}, []field{fieldTopic}, 0},
 	KindQueueUnits:       {"QueueUnits", []field{fieldTopic, fieldQueueID, fieldOffset, fieldData}, nil, 0},
+	KindSubscriptionPut:  {"SubscriptionPut", []field{fieldGroup, fieldTopic, fieldData}, groupTopicKey, 0},
 }
+
+var groupTopicKey = []field{fieldGroup, fieldTopic}
 
 var topicQueueKey = []field{fieldTopic, fieldQueueID}
 

@@ -6,9 +6,9 @@ import (
 	"unsafe"
 )
 
-// A note is a text that the broker keeps about a group in a topic, for tools alone. It is stored as
-// the filter of "group@subject", which is not the name of a group, because every format level can hold
-// that. It goes with its topic and with the group's offsets. A replica of an earlier release keeps it.
+// A note is a text about a group in a topic. Some notes decide what is delivered. Released formats store
+// it as the filter of "group@subject", which is not the name of a group. It goes with its topic and with
+// the group's offsets. The broker's package note lists the subjects, and gives them types.
 const noteType = "NOTE"
 
 // NotePut replaces a note.

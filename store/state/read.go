@@ -228,6 +228,7 @@ func (t *Tables) Changes() []Change {
 	for _, e := range entriesOf(&t.restored, "", "") {
 		out = append(out, Change{Kind: KindRestoredPut, Topic: e.key.first, Data: e.value})
 	}
+	out = append(out, t.subscriptionRows("", "")...)
 	return out
 }
 

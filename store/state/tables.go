@@ -32,6 +32,8 @@ type Tables struct {
 	kept      table[string]
 	restored  table[string]
 
+	subscriptions table[string]
+
 	byKind [kindEnd]rows // the tables above by the kind that puts their rows
 
 	mu      sync.Mutex // guards all below, and orders what changes the tables
@@ -46,6 +48,7 @@ func NewTables() *Tables {
 	for _, rows := range []*rowMap{&t.offsets.rows, &t.resets.rows, &t.locks.rows, &t.filters.rows} {
 		rows.names = newNameIndex()
 	}
+	t.subscriptions.rows.names = newNameIndex()
 	t.topics.rows.listing, t.groups.rows.listing = &listing{}, &listing{}
 	t.byKind = [kindEnd]rows{
 		KindTopicPut:         &t.topics.rows,
@@ -68,6 +71,7 @@ func NewTables() *Tables {
 		KindHistoryPut:       &t.history.rows,
 		KindKeptPut:          &t.kept.rows,
 		KindRestoredPut:      &t.restored.rows,
+		KindSubscriptionPut:  &t.subscriptions.rows,
 	}
 	return t
 }
@@ -160,7 +164,7 @@ func (t *Tables) apply(c *Change, timeMs int64) {
 		t.remove(KindTopicPut, key{first: c.Topic}, timeMs)
 		t.remove(KindQueueMappingPut, key{first: c.Topic}, timeMs)
 		t.remove(KindRestoredPut, key{first: c.Topic}, timeMs)
-		for _, k := range []Kind{KindOffsetPut, KindResetPut, KindLockPut} {
+		for _, k := range []Kind{KindOffsetPut, KindResetPut, KindLockPut, KindSubscriptionPut} {
 			t.removeAll(k, "", c.Topic, timeMs)
 		}
 		for _, k := range []Kind{KindRequestModePut, KindCarriedPut, KindExpiredPut, KindEmptiedPut} {
@@ -172,7 +176,7 @@ func (t *Tables) apply(c *Change, timeMs int64) {
 		t.removeAll(KindForbiddenPut, c.Group, "", timeMs)
 		t.remove(KindColdReadLimitPut, key{first: c.Group}, timeMs)
 		if c.CleanOffsets {
-			for _, k := range []Kind{KindOffsetPut, KindResetPut, KindLockPut} {
+			for _, k := range []Kind{KindOffsetPut, KindResetPut, KindLockPut, KindSubscriptionPut} {
 				t.removeAll(k, c.Group, "", timeMs)
 			}
 			t.removeNotes("", c.Group, timeMs)
@@ -273,6 +277,8 @@ func (t *Tables) set(c *Change) {
 		setRow(&t.history, k, strings.Clone(c.Data))
 	case KindKeptPut:
 		setRow(&t.kept, k, strings.Clone(c.Data))
+	case KindSubscriptionPut:
+		setRow(&t.subscriptions, k, strings.Clone(c.Data))
 	case KindRestoredPut:
 		setRow(&t.restored, k, strings.Clone(c.Data))
 	}

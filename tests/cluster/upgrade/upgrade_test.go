@@ -65,17 +65,21 @@ func TestRollingUpgradeFromFourthReleaseAndBack(t *testing.T) {
 	})
 }
 
-// The fifth release has the current format level, so there is nothing to finish.
 func TestRollingUpgradeFromFifthReleaseAndBack(t *testing.T) {
 	t.Parallel()
 	old, current := build(t, fifthRelease), build(t, "")
 	keepsAllState(t, old, format.Level5, func(l *load) {
 		l.roll(current, nil)
 		master := l.awaitInSync()
-		l.restart(l.leader(), old)
+		leader := l.leader()
+		l.restart(leader, old)
 		l.restart(master, old)
 		l.elect(master)
 		l.awaitProgress()
+		l.restart(leader, current)
+		l.restart(master, current)
+		l.awaitLevel(format.Level5)
+		l.finish(current)
 	})
 }
 

@@ -15,9 +15,7 @@ package account
 
 import (
 	"cmp"
-	"encoding/json"
 	"slices"
-	"strconv"
 	"sync"
 
 	"go.uber.org/zap"
@@ -25,6 +23,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -35,8 +34,7 @@ import (
 // Key identifies a ledger. Methods borrow its strings.
 type Key = brokerapi.GroupQueue
 
-// subjectPrefix and the queue id form the subject of the note that holds a ledger.
-const subjectPrefix = "skips"
+var ledgerNotes = note.Table[ledger]{Subject: note.Skips}
 
 // Book holds the ledgers, as notes of the replicated state. It is safe for concurrent use.
 type Book struct {
@@ -57,10 +55,7 @@ type Book struct {
 
 // applied returns a ledger as the replicated state has it.
 func (b *Book) applied(k Key) (l ledger) {
-	text := b.Tables.Note(k.Topic, k.Group, subjectPrefix+strconv.Itoa(int(k.QueueID)))
-	if text == "" || json.Unmarshal([]byte(text), &l) != nil {
-		return nil
-	}
+	l, _ = ledgerNotes.Get(b.Tables, k)
 	for i, s := range l {
 		l[i].Reason = cmp.Or(s.Reason, adminext.StartedLater)
 		if s.Reset {
@@ -176,8 +171,7 @@ func (b *Book) append(t *journal.Term, fill func(*Entry), w store.Waiter) (appen
 	}
 	var records journal.Records
 	for k, l := range e.ledgers {
-		text, _ := json.Marshal(l) // It holds only numbers and the names of reasons.
-		records.Add(state.NotePut(k.Topic, k.Group, subjectPrefix+strconv.Itoa(int(k.QueueID)), string(text)))
+		records.Add(ledgerNotes.Put(k, *l))
 	}
 	for _, c := range e.changes {
 		records.Add(c)

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strconv"
-	"strings"
 
 	"go.uber.org/zap"
 
@@ -75,15 +73,10 @@ func (r *Reporter) expired(each Positions) map[Key]Skip {
 // ledgers returns the selected ledgers that are stored.
 func (r *Reporter) ledgers(s Selection) map[Key]ledger {
 	all := map[Key]ledger{}
-	r.Book.Tables.EachNote(func(topic, group, subject string) {
-		digits, isLedger := strings.CutPrefix(subject, subjectPrefix)
-		id, err := strconv.ParseInt(digits, 10, 32)
-		if k := (Key{Group: group, Topic: topic, QueueID: int32(id)}); isLedger && err == nil && selects(s, k) {
-			all[k] = nil
+	for k := range ledgerNotes.Keys(r.Book.Tables) {
+		if selects(s, k) {
+			all[k] = r.Book.applied(k)
 		}
-	})
-	for k := range all {
-		all[k] = r.Book.applied(k)
 	}
 	return all
 }

@@ -5,7 +5,6 @@
 package deadletter
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/account"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -27,10 +27,11 @@ import (
 // MaxRanges bounds the separate ranges of one group.
 const MaxRanges = 1000
 
-const subject = "letters"
+// A group without a readable note has only open letters.
+var markNotes = note.Table[marks]{Subject: note.DeadLetters}
 
-// note is the stored form of a group's marks.
-type note struct {
+// marks is the stored form of a group's marks.
+type marks struct {
 	// Below is a log offset that all marked letters precede. A later letter at a marked queue offset
 	// belongs to a new topic, whose predecessor a replica of an earlier release has deleted.
 	Below  int64  `json:"below"`
@@ -96,10 +97,7 @@ func (s *Service) Count(group string) adminext.DeadLetterCount {
 
 // Marked is Count by the marks of operators alone.
 func (s *Service) Marked(group string) (c adminext.DeadLetterCount) {
-	var n note
-	if text := s.Tables.Note(message.DLQPrefix+group, group, subject); json.Unmarshal([]byte(text), &n) != nil {
-		n = note{} // All letters are open.
-	}
+	n, _ := markNotes.Get(s.Tables, note.Key{Group: group, Topic: message.DLQPrefix + group})
 	for _, q := range s.queues(group) {
 		low, end := s.bounds(q)
 		c.Total += end - low
@@ -171,7 +169,7 @@ func (s *Service) Mark(m *adminext.DeadLetterMarks) error {
 	if err := term.Confirm(); err != nil { // An earlier change that has timed out may be in the log.
 		return err
 	}
-	n := note{Ranges: s.Marked(m.Group).Handled}
+	n := marks{Ranges: s.Marked(m.Group).Handled}
 	for _, r := range m.Ranges {
 		if err := s.check(topic.TopicName, r); err != nil {
 			return err
@@ -183,8 +181,7 @@ func (s *Service) Mark(m *adminext.DeadLetterMarks) error {
 			"ranges; resend or dismiss those between them first", m.Group, MaxRanges)
 	}
 	n.Below = s.Store.Confirmed()
-	text, _ := json.Marshal(n) // It holds only numbers and names of states.
-	put := state.NotePut(topic.TopicName, m.Group, subject, string(text))
+	put := markNotes.Put(note.Key{Group: m.Group, Topic: topic.TopicName}, n)
 	skipped, err := s.Meta.CommitWhileCurrent(term, map[*body.TopicConfig][]state.Change{topic: {put}})
 	if skipped > 0 {
 		return code.New(code.SystemBusy, "the topic %s has changed meanwhile; try again", topic.TopicName)

@@ -1,13 +1,13 @@
 package offset
 
 import (
-	"fmt"
-	"strconv"
+	"math"
 	"strings"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -21,16 +21,8 @@ import (
 // The first pull outside of it shows that the group is in the new queue, and empties the note. A consumer
 // that starts afresh pulls from the start, and so never notices the note.
 
-// formerSubject and the queue id form the subject of that note. Its text is the two ends of the range.
-const formerSubject = "former"
-
-func formerNote(k Key, text string) state.Change {
-	return state.NotePut(k.Topic, k.Group, formerSubject+strconv.Itoa(int(k.QueueID)), text)
-}
-
-func (s *Service) formerRange(k Key) string {
-	return s.Tables.QueueNote(k.Topic, k.Group, formerSubject, k.QueueID)
-}
+// A range that cannot be read holds every offset, so the group repeats messages and skips none.
+var formerRanges = note.Table[note.Range]{Subject: note.Former, Malformed: note.Range{High: math.MaxInt64}}
 
 // NoteReaders implements meta.Listener.Deleting.
 func (s *Service) NoteReaders(_ *journal.Term, list []meta.Deletion) (notes []state.Change, _ error) {
@@ -49,15 +41,15 @@ func (s *Service) NoteReaders(_ *journal.Term, list []meta.Deletion) (notes []st
 				switch {
 				case row.Kind == state.KindOffsetPut && !strings.HasSuffix(row.Group, broadcastSuffix):
 					lower(Key{Group: row.Group, Topic: topic, QueueID: row.QueueID}, row.Offset)
-				case isFormerNote(row): // The group has not pulled since an earlier deletion.
+				case formerRanges.IsPutBy(row): // The group has not pulled since an earlier deletion.
 					notes = append(notes, row)
 				}
 			}
 		}
 	}
 	for k, low := range lowest {
-		if _, end := s.Bounds(k.Topic, k.QueueID); end > 0 && s.formerRange(k) == "" {
-			notes = append(notes, formerNote(k, fmt.Sprint(min(low, end), end)))
+		if _, end := s.Bounds(k.Topic, k.QueueID); end > 0 && !s.MayBeOutdated(k) {
+			notes = append(notes, formerRanges.Put(k, note.Range{Low: min(low, end), High: end}))
 		}
 	}
 	return notes, nil
@@ -74,21 +66,16 @@ func (s *Service) eachPullOffset(topic string, f func(Key, int64)) {
 	}
 }
 
-func isFormerNote(row state.Change) bool {
-	return row.Kind == state.KindFilterPut && row.Filter.Expression != "" &&
-		strings.Contains(row.Group, "@"+formerSubject)
-}
-
 // MayBeOutdated reports whether a group has read a deleted topic of the same name, and is not yet known to
 // be in the present queue. It does not allocate.
-func (s *Service) MayBeOutdated(k Key) bool { return s.formerRange(k) != "" }
+func (s *Service) MayBeOutdated(k Key) bool { return formerRanges.Has(s.Tables, k) }
 
 // Outdated reports whether the offset of a pull may be one of a deleted topic of the same name, and then
 // returns the start of the queue. Only a master can tell, so any other replica returns
 // brokerapi.ErrNotMaster if there is a doubt. Without one it does not allocate.
 func (s *Service) Outdated(k Key, offset int64) (start int64, outdated bool, _ error) {
-	text := s.formerRange(k)
-	if text == "" {
+	former, noted := formerRanges.Get(s.Tables, k)
+	if !noted {
 		return 0, false, nil
 	}
 	if s.Journal.Active() == nil {
@@ -97,10 +84,8 @@ func (s *Service) Outdated(k Key, offset int64) (start int64, outdated bool, _ e
 	s.readingsMu.RLock()
 	known := s.inNewQueue[k]
 	s.readingsMu.RUnlock()
-	var low, high int64
-	_, _ = fmt.Sscan(text, &low, &high) // A range that cannot be read is empty.
 	start, _ = s.Bounds(k.Topic, k.QueueID)
-	if !known && offset > start && low <= offset && offset <= high {
+	if !known && offset > start && former.Low <= offset && offset <= former.High {
 		s.CommitAsync(k, start) // The consumer may have committed its outdated offset.
 		return start, true, nil
 	}
@@ -111,7 +96,7 @@ func (s *Service) Outdated(k Key, offset int64) (start int64, outdated bool, _ e
 // markInNewQueue records that a group reads the present topic of a name, not a deleted one.
 func (s *Service) markInNewQueue(k Key) {
 	term := s.Journal.Active()
-	if term == nil || s.formerRange(k) == "" {
+	if term == nil || !s.MayBeOutdated(k) {
 		return
 	}
 	k = k.Clone()
@@ -131,5 +116,5 @@ func (s *Service) markInNewQueue(k Key) {
 	}
 	// If the proposal fails, inNewQueue keeps its entry for this term. The next master finds the
 	// note, and may send the group back to the start of the queue once.
-	_ = term.Propose(journal.WaiterFunc(applied), formerNote(k, ""))
+	_ = term.Propose(journal.WaiterFunc(applied), formerRanges.Clear(k))
 }

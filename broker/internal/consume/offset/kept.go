@@ -1,10 +1,9 @@
 package offset
 
 import (
-	"strings"
-
 	"github.com/castor-mq/castor/broker/internal/consume/account"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/store/state"
 )
 
@@ -15,8 +14,8 @@ func (s *Service) WithPositions(rows []state.Change) (kept []state.Change) {
 		if row.Kind == state.KindOffsetPut {
 			row.Offset = max(s.resumeAt(Key{Group: row.Group, Topic: row.Topic, QueueID: row.QueueID}), 0)
 		}
-		if group, started := strings.CutSuffix(row.Group, "@"+startSubject); started {
-			kept = append(kept, s.firstPops(group, row.Topic)...)
+		if startNotes.IsPutBy(row) {
+			kept = append(kept, s.firstPops(note.GroupOf(row), row.Topic)...)
 		}
 		kept = append(kept, row)
 	}

@@ -234,7 +234,7 @@ func (s *Service) passByReset(e *account.Entry, k Key, target int64) {
 	if s.hasKeeper(k) {
 		return
 	}
-	s.save(e, k, "")
+	s.clearSaved(e, k)
 	from, owed := s.position(k)
 	committed, started := s.Committed(k)
 	if started {

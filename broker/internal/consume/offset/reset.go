@@ -112,8 +112,8 @@ func (s *Service) move(e *account.Entry, k Key, offset int64) {
 	if !s.hasKeeper(k) {
 		e.Add(state.ResetPut(k.Group, k.Topic, k.QueueID, offset))
 	}
-	if s.formerRange(k) != "" {
-		e.Add(formerNote(k, ""))
+	if s.MayBeOutdated(k) {
+		e.Add(formerRanges.Clear(k))
 	}
 	e.Add(s.put(k, offset))
 }

@@ -1,33 +1,28 @@
 package offset
 
 import (
-	"fmt"
 	"maps"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/consume/account"
+	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/store/state"
 )
 
 // A group may commit long after it has received a message, or never. A new master must not take such
 // messages for missed when they expire. So the master saves the range of a reading in a note while the
 // group's commits are more than one saveInterval behind its pulls, and the next master begins with it.
 
-const (
-	// savedSubject and the queue id form the subject of that note. Its text is the two ends of the range.
-	savedSubject = "pulled"
-	// saveInterval is twice the interval at which clients commit by themselves.
-	saveInterval = 10 * time.Second
-)
+// saveInterval is twice the interval at which clients commit by themselves.
+const saveInterval = 10 * time.Second
 
-// save adds the change that gives the note of a queue a text, unless it has that.
-func (s *Service) save(e *account.Entry, k Key, text string) {
-	if s.Tables.QueueNote(k.Topic, k.Group, savedSubject, k.QueueID) != text {
-		e.Add(state.NotePut(k.Topic, k.Group, savedSubject+strconv.Itoa(int(k.QueueID)), text))
+var savedReadings = note.Table[note.Range]{Subject: note.Pulled}
+
+// clearSaved ends the note of a queue, if it has one.
+func (s *Service) clearSaved(e *account.Entry, k Key) {
+	if savedReadings.Has(s.Tables, k) {
+		e.Add(savedReadings.Clear(k))
 	}
 }
 
@@ -40,11 +35,14 @@ func (s *Service) saveReadings() {
 		for _, k := range keys {
 			r := s.takeUnsaved(k)
 			committed, ok := s.Stored(k)
-			text := ""
-			if ok && committed < min(r.end, r.endAtLastSave) && s.canMiss(k) && !s.resetPending(k) {
-				text = fmt.Sprint(r.first, r.end)
+			commitsLate := ok && committed < min(r.end, r.endAtLastSave)
+			if !commitsLate || !s.canMiss(k) || s.resetPending(k) {
+				s.clearSaved(e, k)
+				continue
 			}
-			s.save(e, k, text)
+			if put, differs := savedReadings.Update(s.Tables, k, note.Range{Low: r.first, High: r.end}); differs {
+				e.Add(put)
+			}
 		}
 	})
 }
@@ -73,17 +71,11 @@ func (s *Service) takeUnsaved(k Key) reading {
 
 // restoreReadings adds what earlier masters have saved to this replica's readings.
 func (s *Service) restoreReadings() {
-	s.Tables.EachNote(func(topic, group, subject string) {
-		digits, isSaved := strings.CutPrefix(subject, savedSubject)
-		id, err := strconv.ParseInt(digits, 10, 32)
-		if !isSaved || err != nil {
-			return
+	for k := range savedReadings.Keys(s.Tables) {
+		if saved, _ := savedReadings.Get(s.Tables, k); saved.High > 0 {
+			s.restore(k, saved.Low, saved.High)
 		}
-		var first, end int64
-		if _, err := fmt.Sscan(s.Tables.Note(topic, group, subject), &first, &end); err == nil {
-			s.restore(Key{Group: group, Topic: topic, QueueID: int32(id)}, first, end)
-		}
-	})
+	}
 }
 
 func (s *Service) restore(k Key, first, end int64) {

@@ -1,11 +1,9 @@
 package offset
 
 import (
-	"encoding/json"
-
 	"github.com/castor-mq/castor/broker/internal/consume/account"
+	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/store/state"
 )
 
 // A group that has an offset in one queue of a topic is owed the later messages of all of them, also of
@@ -13,7 +11,7 @@ import (
 // may have chosen to leave their old messages out. So a note keeps the ends of the topic's queues at the
 // group's first offset. A queue that the note lacks was empty then, and is owed from its beginning.
 
-const startSubject = "start"
+var startNotes = note.Table[map[int32]int64]{Subject: note.Start}
 
 // reads reports whether a group has an offset in any queue of a topic, or has popped it.
 func (s *Service) reads(group, topic string) bool {
@@ -23,7 +21,7 @@ func (s *Service) reads(group, topic string) bool {
 			return true
 		}
 	}
-	return s.Tables.Note(topic, group, startSubject) != ""
+	return startNotes.Has(s.Tables, Key{Group: group, Topic: topic})
 }
 
 // startOf returns the offset from which a group is owed a queue in which it has no offset. known is
@@ -47,9 +45,7 @@ func (s *Service) StartOf(k Key) (offset int64, whole, known bool) {
 }
 
 func (s *Service) starts(group, topic string) (ends map[int32]int64) {
-	if text := s.Tables.Note(topic, group, startSubject); text != "" {
-		_ = json.Unmarshal([]byte(text), &ends) // Without it, all is owed.
-	}
+	ends, _ = startNotes.Get(s.Tables, Key{Group: group, Topic: topic}) // Without it, all is owed.
 	return ends
 }
 
@@ -71,8 +67,7 @@ func (s *Service) noteStarts(e *account.Entry, keys ...Key) {
 				}
 			}
 		}
-		text, _ := json.Marshal(ends) // It holds only numbers.
-		e.Add(state.NotePut(k.Topic, k.Group, startSubject, string(text)))
+		e.Add(startNotes.Put(k, ends))
 	}
 }
 

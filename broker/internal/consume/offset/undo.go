@@ -2,13 +2,13 @@ package offset
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/consume/account"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/code"
@@ -18,7 +18,7 @@ import (
 // A reset writes a note with the offsets from which it has moved a group, in the same batch as the new
 // ones. The note goes with its topic and with the group's offsets, so it never describes other messages.
 
-const resetSubject = "reset"
+var resetNotes = note.Table[resetNote]{Subject: note.Reset}
 
 // resetNote describes the last reset of a group in a topic.
 type resetNote struct {
@@ -88,13 +88,12 @@ func (s *Service) keepsResets(group, topic string) error {
 }
 
 func (s *Service) resetNote(group, topic string) (n resetNote) {
-	_ = json.Unmarshal([]byte(s.Tables.Note(topic, group, resetSubject)), &n) // Without it, there is no reset.
+	n, _ = resetNotes.Get(s.Tables, Key{Group: group, Topic: topic})
 	return n
 }
 
 func (n resetNote) put(group, topic string) state.Change {
-	text, _ := json.Marshal(n) // It holds only texts and numbers.
-	return state.NotePut(topic, group, resetSubject, string(text))
+	return resetNotes.Put(Key{Group: group, Topic: topic}, n)
 }
 
 // resumeAt returns the offset below which a group has finished with every message of a queue, or -1

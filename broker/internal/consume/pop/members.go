@@ -3,16 +3,14 @@ package pop
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"maps"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/code"
@@ -32,7 +30,6 @@ import (
 // after memberPatienceMs, or after crowdedPatienceMs if a new member finds no free seat.
 
 const (
-	seatPrefix = "member"
 	// maxSeats bounds the members of one group in one topic.
 	maxSeats = 10_000
 	// memberSaveInterval is how often positions are logged. A new master repeats what was
@@ -85,6 +82,8 @@ type memberNote struct {
 	Queues map[int32][]int64 `json:"queues,omitempty"`
 }
 
+var memberNotes = note.Table[*memberNote]{Subject: note.Member}
+
 // roster holds the members of all broadcasting groups.
 type roster struct {
 	members map[memberKey]*member // nil until the notes have been read
@@ -128,26 +127,21 @@ func (m *master) membersLocked() map[memberKey]*member {
 		return m.roster.members
 	}
 	m.roster = roster{members: map[memberKey]*member{}, seats: map[groupTopic][]*member{}}
-	m.Tables.EachNote(func(topic, group, subject string) {
-		number, isSeat := strings.CutPrefix(subject, seatPrefix)
-		if !isSeat {
-			return
+	for k := range memberNotes.Keys(m.Tables) {
+		stored, _ := memberNotes.Get(m.Tables, k)
+		if stored == nil || k.QueueID < 0 || k.QueueID >= maxSeats {
+			continue // The seat is free.
 		}
-		var note memberNote
-		seat, err := strconv.ParseUint(number, 10, 16)
-		if err != nil || json.Unmarshal([]byte(m.Tables.Note(topic, group, subject)), &note) != nil {
-			return // The seat is free.
+		if deletedAt, deleted := m.Tables.DeletedBefore(k.Topic); deleted && stored.LogOffset <= deletedAt {
+			continue // The deletion has overtaken the note, whose offsets are those of the earlier topic.
 		}
-		if deletedAt, deleted := m.Tables.DeletedBefore(topic); deleted && note.LogOffset <= deletedAt {
-			return // The deletion has overtaken the note, whose offsets are those of the earlier topic.
-		}
-		key := memberKey{groupTopic{group: group, topic: topic}, note.Client}
+		key := memberKey{groupTopic{group: k.Group, topic: k.Topic}, stored.Client}
 		if m.roster.members[key] == nil {
-			mb := &member{memberKey: key, seat: int(seat), seenAt: m.now()}
-			mb.restore(&note)
+			mb := &member{memberKey: key, seat: int(k.QueueID), seenAt: m.now()}
+			mb.restore(stored)
 			m.roster.add(mb)
 		}
-	})
+	}
 	return m.roster.members
 }
 
@@ -188,7 +182,7 @@ func (m *master) joinLocked(key memberKey, joinedMs, logOffset int64) (*member, 
 	mb.seenAt = m.now()
 	if isNew || joinedMs < mb.joinedMs {
 		mb.restore(&memberNote{JoinedMs: min(joinedMs, m.Clock.NowMs()), LogOffset: mb.logOffset})
-		m.noteLocked(mb, mb.encode())
+		m.noteLocked(mb)
 	}
 	return mb, nil
 }
@@ -233,30 +227,30 @@ func (s *Service) Leave(group, client string) {
 // forgetLocked frees a seat. It empties the note even if none is stored, because one may be proposed.
 func (m *master) forgetLocked(mb *member) {
 	m.roster.remove(mb)
-	m.batcher.OpenLocked().Add(state.NotePut(mb.topic, mb.group, mb.subject(), ""))
+	m.batcher.OpenLocked().Add(memberNotes.Clear(mb.noteKey()))
 }
 
-func (mb *member) subject() string { return seatPrefix + strconv.Itoa(mb.seat) }
+func (mb *member) noteKey() note.Key {
+	return note.Key{Group: mb.group, Topic: mb.topic, QueueID: int32(mb.seat)}
+}
 
-func (mb *member) encode() string {
-	note := memberNote{Client: mb.client, JoinedMs: mb.joinedMs, LogOffset: mb.logOffset, Queues: map[int32][]int64{}}
+func (mb *member) stored() *memberNote {
+	n := &memberNote{Client: mb.client, JoinedMs: mb.joinedMs, LogOffset: mb.logOffset, Queues: map[int32][]int64{}}
 	open := 0
 	for id, p := range mb.queues {
-		note.Queues[id] = append(slices.Sorted(maps.Keys(p.open)), p.next)
+		n.Queues[id] = append(slices.Sorted(maps.Keys(p.open)), p.next)
 		open += len(p.open)
 	}
 	if invariant.Enabled {
 		invariant.Check(open == mb.handouts, "a member counts %d of its %d open messages", mb.handouts, open)
 	}
-	text, _ := json.Marshal(note) // It holds only numbers and a string.
-	return string(text)
+	return n
 }
 
-// noteLocked proposes the text for a member's seat, unless that is stored.
-func (m *master) noteLocked(mb *member, text string) {
-	subject := mb.subject()
-	if m.Tables.Note(mb.topic, mb.group, subject) != text {
-		m.batcher.OpenLocked().Add(state.NotePut(mb.topic, mb.group, subject, text))
+// noteLocked proposes the note of a member's seat, unless that is stored.
+func (m *master) noteLocked(mb *member) {
+	if put, differs := memberNotes.Update(m.Tables, mb.noteKey(), mb.stored()); differs {
+		m.batcher.OpenLocked().Add(put)
 	}
 }
 
@@ -301,7 +295,7 @@ func (m *master) saveMember(mb *member, connected bool) {
 	switch {
 	case m.roster.members[mb.memberKey] != mb: // It has been forgotten meanwhile.
 	case wanted && m.now()-mb.seenAt <= memberPatienceMs:
-		m.noteLocked(mb, mb.encode())
+		m.noteLocked(mb)
 	default:
 		m.forgetLocked(mb)
 		if wanted {

@@ -1,12 +1,12 @@
 package session
 
 import (
-	"encoding/json"
 	"hash/maphash"
 	"slices"
 	"strings"
 	"sync"
 
+	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -22,7 +22,7 @@ const (
 // maxRecentReaders bounds the groups and topics in recentFilters.
 const maxRecentReaders = 1 << 16
 
-const historySubject = "filters"
+var historyNotes = note.Table[history]{Subject: note.Filters, Malformed: history{{Lost: true}}}
 
 // period is a filter that a group has used. Its start does not matter, because a group can apply a
 // new filter to an old message.
@@ -81,10 +81,7 @@ func (h history) since(position int64) history {
 }
 
 func (r *Registry) history(group, topic string) (h history) {
-	text := r.deps.Tables.Note(topic, group, historySubject)
-	if text != "" && json.Unmarshal([]byte(text), &h) != nil {
-		return history{{Lost: true}}
-	}
+	h, _ = historyNotes.Get(r.deps.Tables, note.Key{Group: group, Topic: topic})
 	return h
 }
 
@@ -131,8 +128,7 @@ func (r *Registry) extendHistory(group, topic string, inUse []period, hasOthers 
 	if slices.Equal(h, next) {
 		return nil
 	}
-	text, _ := json.Marshal(next) // It holds only numbers and valid text.
-	return []state.Change{state.NotePut(topic, group, historySubject, string(text))}
+	return []state.Change{historyNotes.Put(note.Key{Group: group, Topic: topic}, next)}
 }
 
 // extendHistories returns the changes that note the filters of a group and of one of its members. A

@@ -1,25 +1,23 @@
 package session
 
 import (
-	"encoding/json"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/remoting/body"
-	"github.com/castor-mq/castor/store/state"
 )
 
 // This file remembers the last members of each consumer group, so that every replica can judge the group
 // while it is offline. The master writes a note only when the answer changes.
 
 const (
-	presenceSubject = "presence"
 	// maxLeftTopics bounds a note. A group counts as a reader of any further topics.
 	maxLeftTopics = 64
 	// returnTime is how long after a broker's start a group may be offline without having lost its members.
@@ -71,8 +69,10 @@ type presence struct {
 	UntilMs int64  `json:"untilMs,omitempty"`
 }
 
+var presenceNotes = note.Table[presence]{Subject: note.Presence}
+
 func (r *Registry) presence(group string) (p presence, noted bool) {
-	text := r.deps.Tables.Note(state.Topic, group, presenceSubject)
+	text := presenceNotes.Text(r.deps.Tables, note.Key{Group: group})
 	if text == "" {
 		return presence{}, false
 	}
@@ -95,10 +95,7 @@ func (d *decodedNotes) decode(text string) presence {
 	if p, known := d.byText[text]; known {
 		return p
 	}
-	var p presence
-	if json.Unmarshal([]byte(text), &p) != nil {
-		p = presence{}
-	}
+	p := presenceNotes.Decode(text)
 	if d.byText == nil || len(d.byText) == maxDecodedNotes {
 		d.byText = map[string]presence{}
 	}
@@ -205,12 +202,9 @@ func (r *Registry) notePresence() {
 		default:
 			continue
 		}
-		text, _ := json.Marshal(p) // It holds only numbers and text.
-		old := r.deps.Tables.Note(state.Topic, group, presenceSubject)
-		needsNote := noted || string(text) != "{}"
-		if string(text) != old && needsNote {
+		if put, differs := presenceNotes.Update(r.deps.Tables, note.Key{Group: group}, p); differs {
 			// The next round repairs a failure, unless the group has left. It then counts as lost.
-			_ = term.Propose(nil, state.NotePut(state.Topic, group, presenceSubject, string(text)))
+			_ = term.Propose(nil, put)
 		}
 	}
 }

@@ -1,19 +1,16 @@
 package compact
 
 import (
-	"encoding/json"
 	"slices"
 
+	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/store/state"
 )
 
-const (
-	// agePrecision is the reciprocal of the part of its retention that a marker may stay too long.
-	agePrecision = 32
+// agePrecision is the reciprocal of the part of its retention that a marker may stay too long.
+const agePrecision = 32
 
-	// These name the note that holds the ages. No consumer group can have that name.
-	agesGroup, agesSubject = "(compaction)", "ages"
-)
+var agesNote = note.Table[ages]{Subject: note.Ages}
 
 // ages tells how old the records of the log are at least, without a wall clock.
 //
@@ -35,16 +32,11 @@ type sighting struct {
 // loadAges returns the ages that the last master has logged. Without a valid note all records are
 // new.
 func loadAges(tables *state.Tables, nowMs int64) (a ages) {
-	if json.Unmarshal([]byte(tables.Note(state.Topic, agesGroup, agesSubject)), &a) != nil {
-		return nil
-	}
+	a, _ = agesNote.Get(tables, note.Key{})
 	return a.shifted(nowMs)
 }
 
-func (a ages) change(nowMs int64) state.Change {
-	text, _ := json.Marshal(a.shifted(-nowMs)) // It has only numbers.
-	return state.NotePut(state.Topic, agesGroup, agesSubject, string(text))
-}
+func (a ages) change(nowMs int64) state.Change { return agesNote.Put(note.Key{}, a.shifted(-nowMs)) }
 
 func (a ages) shifted(ms int64) ages {
 	shifted := slices.Clone(a)

@@ -7,6 +7,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/store"
@@ -88,9 +89,9 @@ func (s *Service) takeOverFirstStep(e *entry, group string) (rows, replaced []st
 	return []state.Change{state.GroupPut(new(meta.DefaultGroup(group)))}, nil
 }
 
-// isProgress reports whether a row is an offset of a consumer group, or a note about one.
+// isProgress reports whether a row is an offset, a subscription or a note of a consumer group.
 func isProgress(row state.Change) bool {
-	return row.Kind == state.KindOffsetPut || row.Kind == state.KindFilterPut
+	return row.Kind == state.KindOffsetPut || row.Kind == state.KindSubscriptionPut || note.Is(row)
 }
 
 // KeepEmptied writes the entry for topics that are about to be emptied by an order that names one of them.

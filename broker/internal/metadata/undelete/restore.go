@@ -17,6 +17,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -222,8 +223,9 @@ func (s *Service) offsetsLeftFor(t keptTopic, own []state.Change) (rows []state.
 		}
 		c, _ := e.decode() // An incomplete entry has no rows.
 		for _, row := range c.rows {
-			sameGroup := func(other state.Change) bool { return isProgress(other) && other.Group == row.Group }
-			if isProgress(row) && row.Topic == t.Name && s.Meta.Group(row.Group) != nil &&
+			group := note.GroupOf(row)
+			sameGroup := func(other state.Change) bool { return isProgress(other) && note.GroupOf(other) == group }
+			if isProgress(row) && row.Topic == t.Name && s.Meta.Group(group) != nil &&
 				!slices.ContainsFunc(own, sameGroup) {
 				rows = append(rows, row)
 			}

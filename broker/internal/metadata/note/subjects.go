@@ -1,0 +1,50 @@
+// Package note gives types to the ten kinds of state that released formats store as text, in rows
+// of the filter table. Nothing else knows their names, their encodings or their place in that table.
+//
+// The table of subjects is closed. New state gets its own state.Kind, as subscriptions have.
+// docs/internals/format/state.md describes the stored bytes.
+package note
+
+// Subject is a kind of note.
+type Subject uint8
+
+// The subjects.
+const (
+	Filters     Subject = iota // The filters that a group has used.
+	Presence                   // The last members of a group.
+	Skips                      // The messages of a queue that a group has passed unread.
+	Start                      // The ends of the queues at a group's first offset.
+	Pulled                     // The range of a queue that a group has received and not committed.
+	Reset                      // The last offset reset.
+	Former                     // The range in which a group was in a queue of a deleted topic.
+	Member                     // The positions of one member of a broadcast.
+	DeadLetters                // The dead letters that were resent or dismissed.
+	Ages                       // The ages of the log, for compaction.
+)
+
+// lifetime says which deletion removes a note. It decides under which names the note is stored.
+type lifetime uint8
+
+const (
+	withTopicOrGroup lifetime = iota // The deletion of its topic, or of its group's offsets.
+	withGroup                        // The deletion of its group's offsets.
+	withStore                        // None.
+)
+
+var subjects = [...]struct {
+	name     string
+	numbered bool // The name is followed by Key.QueueID.
+	codec    codec
+	lifetime lifetime
+}{
+	Filters:     {"filters", false, asJSON, withTopicOrGroup},
+	Presence:    {"presence", false, asJSON, withGroup},
+	Skips:       {"skips", true, asJSON, withTopicOrGroup},
+	Start:       {"start", false, asJSON, withTopicOrGroup},
+	Pulled:      {"pulled", true, asRange, withTopicOrGroup},
+	Reset:       {"reset", false, asJSON, withTopicOrGroup},
+	Former:      {"former", true, asRange, withTopicOrGroup},
+	Member:      {"member", true, asJSON, withTopicOrGroup},
+	DeadLetters: {"letters", false, asJSON, withTopicOrGroup},
+	Ages:        {"ages", false, asJSON, withStore},
+}

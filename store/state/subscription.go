@@ -1,0 +1,75 @@
+package state
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/castor-mq/castor/internal/base/codec"
+)
+
+// Subscription records how the last members of a consumer group have asked for a topic. It lasts as
+// the group's offsets in that topic do.
+type Subscription struct {
+	// Assigned means that members have only ever chosen their queues themselves.
+	Assigned bool
+	// Pushed means that their client library pulls without a call from the application.
+	Pushed bool
+	// Separate means that the group also had members which shared no topic with them.
+	Separate bool
+	// Starts is the result of EncodeStarts at the group's first subscription.
+	Starts Starts
+}
+
+// Starts holds the offsets from which a consumer group is owed the queues of a topic.
+type Starts string
+
+// EncodeStarts takes the offsets by queue id.
+func EncodeStarts(offsets map[int32]int64) Starts {
+	var data []byte
+	for _, id := range slices.Sorted(maps.Keys(offsets)) {
+		data = codec.AppendInts(data, int64(id), offsets[id])
+	}
+	return Starts(data)
+}
+
+// Decode returns the offsets by queue id. A queue that is missing or cannot be read starts at 0.
+func (s Starts) Decode() map[int32]int64 {
+	offsets := map[int32]int64{}
+	for r := codec.NewReader([]byte(s), ErrMalformed); r.Len() > 0 && r.Err() == nil; {
+		id := int32(r.Int())
+		offsets[id] = r.Int()
+	}
+	return offsets
+}
+
+// SubscriptionPut replaces a subscription. It needs format level 6.
+func SubscriptionPut(group, topic string, s Subscription) Change {
+	var flags byte
+	for bit, isSet := range [...]bool{s.Assigned, s.Pushed, s.Separate} {
+		if isSet {
+			flags |= 1 << bit
+		}
+	}
+	return Change{Kind: KindSubscriptionPut, Group: group, Topic: topic, Data: string([]byte{flags}) + string(s.Starts)}
+}
+
+// Subscription returns the subscription of a group to a topic. It does not allocate.
+func (t *Tables) Subscription(group, topic string) (_ Subscription, ok bool) {
+	data, _ := getRow(&t.subscriptions, key{first: group, second: topic})
+	if data == "" {
+		return Subscription{}, false
+	}
+	return Subscription{data[0]&1 != 0, data[0]&2 != 0, data[0]&4 != 0, Starts(data[1:])}, true
+}
+
+// SubscribedTopics returns the sorted topics to which a group has a Subscription.
+func (t *Tables) SubscribedTopics(group string) []string {
+	return list(&t.subscriptions, group, "", func(e entry[string]) string { return e.key.second })
+}
+
+// subscriptionRows returns the rows with these names. An empty name stands for all.
+func (t *Tables) subscriptionRows(group, topic string) []Change {
+	return list(&t.subscriptions, group, topic, func(e entry[string]) Change {
+		return Change{Kind: KindSubscriptionPut, Group: e.key.first, Topic: e.key.second, Data: e.value}
+	})
+}
