@@ -10,7 +10,7 @@ var requestsOfServers = []code.Request{
 	code.ExchangeBrokerHAInfo, code.NotifyBrokerRoleChanged, code.HandOver, code.FetchActingProgress,
 	code.FetchLogTail, code.SyncGroupSettings, code.GetReplicaSettings, code.GetReplicaTime, code.ReportReadings,
 	code.ExchangeDefinitions, code.FetchDedupWindow, code.TakeHandover, code.AnnounceProxy,
-	code.PrepareGroups, code.CheckSuperUser, code.DismissConflicts,
+	code.PrepareGroups, code.CheckSuperUser, code.DismissConflicts, code.KeepConsumer,
 }
 
 // The usual request names the things of a scene in every way that some route does.

@@ -224,6 +224,9 @@ const JoinCluster Request = 1937
 // ReportReadings is Castor's own request, by which a follower tells its master what consumers have pulled.
 const ReportReadings Request = 1957
 
+// KeepConsumer is Castor's own request, by which a proxy tells a master that a consumer of a topic is alive.
+const KeepConsumer Request = 1958
+
 // GetReplicaTime is Castor's own request, by which the replicas of a broker group compare their clocks.
 const GetReplicaTime Request = 1938
 
@@ -476,6 +479,7 @@ var requestNames = map[Request]string{
 	AssignBrokerName:                     "ASSIGN_BROKER_NAME",
 	GetReplicaTime:                       "GET_REPLICA_TIME",
 	ReportReadings:                       "REPORT_READINGS",
+	KeepConsumer:                         "KEEP_CONSUMER",
 	CountUnackedPops:                     "COUNT_UNACKED_POPS",
 	GetBacklogs:                          "GET_BACKLOGS",
 	AnnounceProxy:                        "ANNOUNCE_PROXY",

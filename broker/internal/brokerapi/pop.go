@@ -22,6 +22,9 @@ type Popper interface {
 	Ack(Call, []Ack, Completion[AckResult]) error
 	// ChangeInvisible moves the end of a lease. Earlier handles of the delivery stay valid.
 	ChangeInvisible(Call, *ChangeInvisibleRequest, Completion[ChangeInvisibleResult]) error
+	// Keep renews the ordered leases of a live client. In a broadcasting group it makes the client a
+	// member instead, and completes with the time of its join in place of 0.
+	Keep(Call, *KeepRequest, Completion[int64]) error
 	// Notify waits like Pop, but takes nothing. SUCCESS means that there is something to pop.
 	Notify(Call, *PopRequest, Completion[PopResult]) (Poll, error)
 	// Peek returns the messages that are next to be popped, without leasing them or waiting.
@@ -55,6 +58,14 @@ type PopRequest struct {
 	// owed the messages of all queues that were stored from JoinedMs on.
 	Member   string
 	JoinedMs int64
+}
+
+// KeepRequest says that a client is alive, and has subscribed to a topic since JoinedMs.
+type KeepRequest struct {
+	Group, Topic, Client string
+	JoinedMs             int64
+	// Deliveries that are at most KeepForMs old stay invisible for InvisibleMs from now.
+	InvisibleMs, KeepForMs int64
 }
 
 // PopResult is the outcome of a pop.

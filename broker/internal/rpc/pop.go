@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"math"
 	"strconv"
 	"time"
@@ -48,10 +49,9 @@ func (x *PopHandlers) Pop(r *remoting.Request, h *header.PopMessageRequest) erro
 		Ordered: h.Order, AttemptID: h.AttemptID,
 	}
 	if member, ok := r.Ext(receipt.MemberField); ok {
-		text, _ := r.Ext(receipt.JoinedField)
-		joinedMs, err := strconv.ParseInt(text, 10, 64)
-		if err != nil || joinedMs <= 0 {
-			return code.New(code.InvalidParameter, "%s is %.30q, but must be a time in ms", receipt.JoinedField, text)
+		joinedMs, err := millisField(r, receipt.JoinedField, 1)
+		if err != nil {
+			return err
 		}
 		req.Member = member
 		req.JoinedMs = joinedMs
@@ -62,6 +62,44 @@ func (x *PopHandlers) Pop(r *remoting.Request, h *header.PopMessageRequest) erro
 	}
 	_, err := x.Popper.Pop(x.ConsumerCall(r), &req, reply)
 	if r.OnLane() { // No burst ends after a request in the pull lane.
+		x.Popper.Flush()
+	}
+	return x.Finish(r, err, x.Lanes.Pull)
+}
+
+func millisField(r *remoting.Request, name string, least int64) (int64, error) {
+	text, _ := r.Ext(name)
+	ms, err := strconv.ParseInt(text, 10, 64)
+	if err != nil || ms < least {
+		return 0, code.New(code.InvalidParameter, "%s is %.30q, but must be a time in ms", name, text)
+	}
+	return ms, nil
+}
+
+// Keep serves KEEP_CONSUMER.
+func (x *PopHandlers) Keep(r *remoting.Request, h *header.PopMessageRequest) error {
+	client, _ := r.Ext(receipt.MemberField)
+	if client == "" {
+		return code.New(code.InvalidParameter, "%s is missing", receipt.MemberField)
+	}
+	joinedMs, joinedErr := millisField(r, receipt.JoinedField, 1)
+	keepForMs, err := millisField(r, receipt.KeepForField, 0)
+	if err := cmp.Or(joinedErr, err); err != nil {
+		return err
+	}
+	ticket := r.Park()
+	err = x.Popper.Keep(x.Call(r), &brokerapi.KeepRequest{
+		Group: h.ConsumerGroup, Topic: h.Topic, Client: client,
+		JoinedMs: joinedMs, InvisibleMs: h.InvisibleTime, KeepForMs: keepForMs,
+	}, brokerapi.CompletionFunc[int64](func(knownMs *int64, err error) {
+		if err != nil {
+			ticket.Fail(err)
+			return
+		}
+		text := strconv.FormatInt(cmp.Or(*knownMs, joinedMs), 10)
+		ticket.Reply(code.Success, "", rocketmq.WithFields(nil, receipt.JoinedField, text), nil)
+	}))
+	if r.OnLane() {
 		x.Popper.Flush()
 	}
 	return x.Finish(r, err, x.Lanes.Pull)

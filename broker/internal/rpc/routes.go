@@ -40,6 +40,7 @@ func (h *Handlers) clientRoutes() []route {
 		{code.AckMessage, inline, masterOnly, subReceipt, remoting.On(h.Pop.Ack)},
 		{code.BatchAckMessage, parsed, masterOnly, subReceipts, h.Pop.BatchAck},
 		{code.ChangeMessageInvisibleTime, inline, masterOnly, subReceipt, remoting.On(h.Pop.ChangeInvisible)},
+		{code.KeepConsumer, inline, masterOnly, subQueue, remoting.On(h.Pop.Keep)},
 		{code.PeekMessage, inline, masterOnly, subQueue, remoting.On(h.Pop.Peek)},
 		{code.Notification, inline, masterPoll, subQueue, remoting.On(h.Pop.Notify)},
 		{code.PollingInfo, inline, masterOnly, readProgress, remoting.On(h.Pop.PollingInfo)},

@@ -27,6 +27,7 @@ var requestHeaders = map[code.Request]header.Appender{
 	code.GetMaxOffset: &header.GetMaxOffsetRequest{}, code.GetMinOffset: &header.GetMinOffsetRequest{}, code.SearchOffsetByTimestamp: &header.SearchOffsetRequest{},
 	code.GetEarliestMsgStoreTime: &header.GetEarliestMsgStoretimeRequest{},
 	code.PopMessage:              &header.PopMessageRequest{}, code.PeekMessage: &header.PeekMessageRequest{}, code.AckMessage: &header.AckMessageRequest{},
+	code.KeepConsumer:               &header.PopMessageRequest{},
 	code.ChangeMessageInvisibleTime: &header.ChangeInvisibleTimeRequest{}, code.Notification: &header.NotificationRequest{}, code.PollingInfo: &header.PollingInfoRequest{},
 	code.PopLiteMessage: &header.PopLiteMessageRequest{}, code.GetLiteTopicInfo: &header.GetLiteTopicInfoRequest{},
 

@@ -112,8 +112,7 @@ func (r *request) Admit() error {
 		// Both strings point into the request's bytes, which a waiting pop does not keep.
 		r.Expression = ""
 		r.ExpressionType = ""
-		r.topics = append(r.topicArray[:0],
-			r.Topic, receipt.RetryV1.Topic(r.Group, r.Topic), receipt.RetryV2.Topic(r.Group, r.Topic))
+		r.listTopics()
 		if r.mode == popping {
 			m.Sessions.NoteFilter(group.GroupName, topic.TopicName, r.subscription)
 		}
@@ -136,6 +135,11 @@ func (r *request) Admit() error {
 	clear(r.yieldsAt)
 	r.listSources(topic, group)
 	return nil
+}
+
+func (r *request) listTopics() {
+	r.topics = append(r.topicArray[:0],
+		r.Topic, receipt.RetryV1.Topic(r.Group, r.Topic), receipt.RetryV2.Topic(r.Group, r.Topic))
 }
 
 // admitPosition applies the limit on popped queues to a group that has not popped the topic yet.

@@ -31,6 +31,9 @@
 // broadcasting group have positions instead of leases (members.go, take_broadcast.go). Logging each
 // of their acks would multiply the writes by their number, so a new master may repeat messages.
 //
+// A proxy names its live clients from time to time (keep.go). That makes a client a member of a
+// broadcast before its first pop, and renews its ordered leases, whichever proxy has delivered them.
+//
 // # Locking
 //
 // One mutex, State.mu, guards the table and all of the master's memory. The store's dispatcher

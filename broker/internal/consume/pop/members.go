@@ -53,7 +53,7 @@ type member struct {
 	memberKey
 	seat     int
 	joinedMs int64 // wall time
-	// logOffset is the dispatched end of the CommitLog at the member's first pop. All later
+	// logOffset is the dispatched end of the CommitLog when the member was added. All later
 	// messages are owed, whatever their store time.
 	logOffset int64
 	seenAt    int64 // lease time
