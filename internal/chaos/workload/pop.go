@@ -33,6 +33,8 @@ type popper struct {
 	ledger   *Ledger
 	consumer Consumer
 	prefix   string // It keeps the attempt ids of a consumer's poppers apart.
+	pushes   bool   // See cache.go.
+	cache    []cached
 	attempts int
 	received int64
 	// For each queue, no offset from ends on has arrived, and none from unseenEnds on was in a lost reply.
@@ -63,7 +65,8 @@ func (w *Workload) subscribe(addr string, l *Ledger) error {
 func (w *Workload) startPoppers(l *Ledger, c Consumer) {
 	w.consumers.Go((&popper{w: w, ledger: l, consumer: c, membership: newMembership()}).run)
 	if c.ordersByKey() {
-		w.consumers.Go((&popper{w: w, ledger: l, consumer: c, prefix: "second-"}).run)
+		second := &popper{w: w, ledger: l, consumer: c, prefix: receipt.Holder(pushClient), pushes: c == Keyed}
+		w.consumers.Go(second.run)
 	}
 	if c == Switching {
 		w.producers.Go(w.keepSwitching)
@@ -79,6 +82,8 @@ func (p *popper) run() {
 	p.unseenEnds = map[int32]int64{}
 	for clock.Pause(p.w.running, p.w.about(pollPause)) {
 		switch leases := p.take(); {
+		case p.pushes:
+			p.settleFromCache(leases)
 		case p.consumer.ordersByKey():
 			p.settleByKey(leases)
 		case p.consumer.popsInOrder():
@@ -235,7 +240,11 @@ func (p *popper) ack(l lease, binding bool) (ok bool) {
 	h.QueueID = l.handle.QueueID
 	h.ExtraInfo = l.handle.String()
 	// Another popper can get the next message of the key before this one has the answer.
-	p.w.Inspect(func(*History) { l.message.Deliveries[l.delivery].consumedAt = time.Now() })
+	p.w.Inspect(func(*History) {
+		if d := &l.message.Deliveries[l.delivery]; d.consumedAt.IsZero() {
+			d.consumedAt = time.Now()
+		}
+	})
 	_, request := p.w.call(p.w.cfg.Target(), cluster.Request{Code: code.AckMessage, Header: p.asMember(h)})
 	p.w.Inspect(func(*History) {
 		d := &l.message.Deliveries[l.delivery]
@@ -248,18 +257,26 @@ func (p *popper) ack(l lease, binding bool) (ok bool) {
 	return request.Succeeded()
 }
 
-func (p *popper) extend(l lease) {
+func (p *popper) extend(l lease) { p.noteExtension(&l, p.change(l, extendedTime, false), extendedTime) }
+
+func (p *popper) change(l lease, invisible time.Duration, suspend bool) Request {
 	_, request := p.w.call(p.w.cfg.Target(), cluster.Request{
 		Code: code.ChangeMessageInvisibleTime, Header: &header.ChangeInvisibleTimeRequest{
 			ConsumerGroup: string(p.consumer), Topic: p.topicOf(l.handle), QueueID: l.handle.QueueID,
-			ExtraInfo: l.handle.String(), Offset: l.handle.Offset, InvisibleTime: extendedTime.Milliseconds(),
+			ExtraInfo: l.handle.String(), Offset: l.handle.Offset, InvisibleTime: invisible.Milliseconds(),
+			Suspend: suspend,
 		},
 	})
+	return request
+}
+
+func (p *popper) noteExtension(l *lease, request Request, invisible time.Duration) {
 	if request.Succeeded() && request.End.Before(l.expires) {
+		l.expires = request.Begin.Add(invisible)
 		p.w.Inspect(func(*History) {
 			d := &l.message.Deliveries[l.delivery]
 			d.Extension = request
-			d.hiddenUntil = request.Begin.Add(extendedTime)
+			d.hiddenUntil = l.expires
 		})
 	}
 }
