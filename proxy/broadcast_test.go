@@ -94,3 +94,14 @@ func TestAMemberThatShutsDownIsForgotten(t *testing.T) {
 	a.expect(ok, &mqv2.NotifyClientTerminationRequest{})
 	check.Eventually(t, "a new join", func() bool { return joined() > first })
 }
+
+func TestABrokerRefusesToKeepAConsumerWithoutItsFields(t *testing.T) {
+	c := start(t, shared, nil)
+	var h header.Appender = &header.PopMessageRequest{ConsumerGroup: c.name.Name, Topic: c.name.Name}
+	for _, missing := range []string{receipt.MemberField, receipt.JoinedField, receipt.KeepForField} {
+		reply := check.Must(c.tool.Call(c.ctx, shared.Brokers[0].Addr, code.KeepConsumer, h, nil))
+		c.contains(string(reply.Remark), missing)
+		h = rocketmq.WithFields(h, missing, "1")
+	}
+	check.NoError(t, check.Must(c.tool.Call(c.ctx, shared.Brokers[0].Addr, code.KeepConsumer, h, nil)).Err())
+}

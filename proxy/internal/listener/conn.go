@@ -195,7 +195,12 @@ const roundTrip = time.Second
 // MayHaveLost reports whether the connection has ended without a sign that it still worked after a write at the given
 // time. A write succeeds long before the kernel finds that the client cannot be reached.
 func (c *Conn) MayHaveLost(written time.Time) bool {
-	return c.closed.Load() && time.Duration(c.heard.Load()) < written.Sub(c.opened)+roundTrip
+	return c.closed.Load() && !c.WorkedAfter(written)
+}
+
+// WorkedAfter reports whether the client has sent bytes after it must have got a write of the given time.
+func (c *Conn) WorkedAfter(written time.Time) bool {
+	return time.Duration(c.heard.Load()) >= written.Sub(c.opened)+roundTrip
 }
 
 // Close implements net.Conn. It does not wait for the peer.

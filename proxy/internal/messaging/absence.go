@@ -35,9 +35,13 @@ const (
 	maxReturns = 100_000
 )
 
+func (s *session) isAbsentLocked(now time.Time) bool {
+	return s.calls == 0 && now.Sub(s.lastSeen) >= s.patience
+}
+
 // checkAbsenceLocked ends the registration of an absent client, and starts to give its messages back.
 func (s *session) checkAbsenceLocked(now time.Time) {
-	if s.calls > 0 || now.Sub(s.lastSeen) < s.patience || s.asking || now.Before(s.askAt) {
+	if !s.isAbsentLocked(now) || s.asking || now.Before(s.askAt) {
 		return
 	}
 	ch := s.channel.Swap(nil) // It is that of heartbeats, because a stream is a call.

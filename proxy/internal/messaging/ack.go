@@ -63,8 +63,11 @@ func (s *Service) changeInvisible(c *call, req *mqv2.ChangeInvisibleDurationRequ
 		return nil, err
 	}
 	l := namedLease(req.Group, req.Topic, req.ReceiptHandle, req.GetLiteTopic())
-	renewed := s.findSession(c).stopRenewal(l)
-	handle, err := s.changeLease(c, l, ms, req.GetSuspend())
+	client := s.findSession(c)
+	renewed := client.stopRenewal(l)
+	pushes := renewed || client.pushes()
+	wouldMark := pushes && ms > 0 && isKept(l.handle) // The broker would keep a message that the client gives up.
+	handle, err := s.changeLease(c, l, ms, req.GetSuspend() && !wouldMark)
 	if renewed && !req.GetSuspend() { // A push consumer reports a failure. Others may only want more time.
 		err = s.traceOutcome(c, l, req.MessageId, tracing.Failed, err)
 	}

@@ -3,6 +3,7 @@ package messaging
 import (
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -18,35 +19,27 @@ import (
 // member, and tells each broker group when it joined, so that one which it reaches late owes it the
 // same messages.
 
-// joinLookback is how long before its first receive from a topic a connected client counts as a
-// member. It covers the start of a push consumer, and the time in which a proxy learns that a group
-// broadcasts.
-const joinLookback = time.Minute
+// modelDelay bounds the time in which a proxy learns that a group has begun to broadcast.
+const modelDelay = 30 * time.Second
 
 // joinTime is the earliest time, in ms, at which a client is known to have joined the broadcast of
 // a topic.
 type joinTime struct {
+	broadcasts atomic.Bool
+
 	mu sync.Mutex
 	ms int64
 }
 
-// joinOf returns the time of the client's join, or nil if its group does not broadcast. A client of
-// a group that broadcasts again later joins anew.
-func (s *session) joinOf(p *popRequest, broadcasts bool) *joinTime {
-	key := [...]string{p.fields.ConsumerGroup, p.fields.Topic}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+// noteModel moves the join along while the group does not broadcast. If it does so later, an old
+// client is not owed all messages since its subscription.
+func (j *joinTime) noteModel(broadcasts bool) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.broadcasts.Store(broadcasts)
 	if !broadcasts {
-		delete(s.joins, key)
-		return nil
+		j.ms = max(j.ms, time.Now().Add(-modelDelay).UnixMilli())
 	}
-	if s.joins == nil {
-		s.joins = map[[2]string]*joinTime{}
-	}
-	if s.joins[key] == nil {
-		s.joins[key] = &joinTime{ms: max(s.openedAt.UnixMilli(), time.Now().Add(-joinLookback).UnixMilli())}
-	}
-	return s.joins[key]
 }
 
 // AppendFields implements header.Appender.
@@ -75,8 +68,10 @@ func (j *joinTime) learn(reply *remoting.Reply) {
 func (s *Service) leaveBroadcasts(c *call, client *session) {
 	topics := map[string][]string{} // by group
 	client.mu.Lock()
-	for key := range client.joins {
-		topics[key[0]] = append(topics[key[0]], key[1])
+	for sub, joined := range client.subscriptions {
+		if joined.broadcasts.Load() {
+			topics[sub.group] = append(topics[sub.group], sub.topic)
+		}
 	}
 	client.mu.Unlock()
 	for group, names := range topics {

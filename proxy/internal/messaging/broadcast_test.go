@@ -42,13 +42,74 @@ func TestABroadcastNamesItsMember(t *testing.T) {
 	})
 }
 
-func TestAnOldConnectionJoinsABroadcastAMinuteBeforeItsFirstReceive(t *testing.T) {
+func TestAMemberJoinsWhenItSubscribes(t *testing.T) {
+	const noTopics = `settings{subscription{$G}}`
+	route := func(c *client) { c.expect(mqv2.Code_OK, "QueryRoute", "$T") }
+	for name, subscribe := range map[string]func(*client) time.Time{
+		"in its settings": func(c *client) time.Time {
+			c.join(consumer)
+			return time.Now()
+		},
+		"later": func(c *client) time.Time {
+			c.join(noTopics)
+			c.Pass(time.Minute)
+			route(c)
+			return time.Now()
+		},
+		"before it names its group": func(c *client) time.Time {
+			route(c)
+			c.Pass(time.Second)
+			c.join(noTopics)
+			return time.Now().Add(-time.Second)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, nil, func(c *client) {
+				c.A.On(code.GetSubscriptionGroupConfig, broadcasting)
+				c.A.On(code.KeepConsumer, fake.Refuse(code.RequestCodeNotSupported)) // So does an earlier release.
+				c.A.On(code.PopMessage, popped(record(3)))
+				want := joinedAt(subscribe(c))
+				c.A.One(code.KeepConsumer, "castorMember=me", "topic=t", want)
+				c.Pass(2 * time.Minute)
+				route(c)
+				c.open(receive, "$G $Q").delivers(3)
+				c.A.One(code.PopMessage, want)
+			})
+		})
+	}
+}
+
+func TestOneBrokerGroupTellsAnotherOfAJoin(t *testing.T) {
 	run(t, nil, func(c *client) {
 		c.A.On(code.GetSubscriptionGroupConfig, broadcasting)
+		c.B.On(code.GetSubscriptionGroupConfig, broadcasting)
+		c.A.On(code.KeepConsumer, fake.Answer(fake.Fields{"castorJoined": "77"}, ""))
+		c.join(`settings{subscription{$G subscriptions{topic{name:"wide"}}}}`)
+		c.B.One(code.KeepConsumer)
+		c.Pass(registerInterval)
+		c.B.One(code.KeepConsumer, "castorJoined=77")
+	})
+}
+
+func TestProducersAndPullConsumersSubscribeToNothing(t *testing.T) {
+	for _, settings := range []string{producer, `settings{client_type:PULL_CONSUMER subscription{$G}}`} {
+		run(t, nil, func(c *client) {
+			c.join(settings)
+			c.expect(mqv2.Code_OK, "QueryRoute", "$T")
+			c.Pass(0)
+			check.Equal(c, "subscriptions", len(c.s.sessions["me"].subscriptions), 0)
+		})
+	}
+}
+
+func TestAnOldClientJoinsWhenItsGroupBeginsToBroadcast(t *testing.T) {
+	run(t, nil, func(c *client) {
 		c.A.On(code.PopMessage, popped(record(3)))
 		c.join(consumer)
 		c.Pass(2 * time.Minute)
-		want := joinedAt(time.Now().Add(-time.Minute))
+		want := joinedAt(time.Now().Add(-modelDelay))
+		c.A.On(code.GetSubscriptionGroupConfig, broadcasting)
+		c.Pass(2 * time.Minute)
 		c.open(receive, "$G $Q").delivers(3)
 		c.A.One(code.PopMessage, want)
 	})

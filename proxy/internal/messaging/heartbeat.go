@@ -66,7 +66,7 @@ func (s *session) registerWithoutStream(c *call, r role, old *channel) error {
 	s.mu.Lock() // The session cannot end meanwhile.
 	replaced := s.ctx.Err() == nil && s.channel.CompareAndSwap(old, ch)
 	if replaced {
-		s.role = r
+		s.setRoleLocked(r)
 	}
 	s.mu.Unlock()
 	if !replaced {

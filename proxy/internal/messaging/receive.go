@@ -3,6 +3,7 @@ package messaging
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"strings"
 	"time"
@@ -42,6 +43,8 @@ type popRequest struct {
 	until       time.Time
 	selector    convert.Filter
 	maxAttempts int32
+	assignment  assignment
+	heldAttempt string    // It replaces the attempt id if the brokers are to know who holds the leases.
 	pushes      bool      // The client is a push consumer.
 	liteClient  string    // The client id, if the consumer group is bound to a parent of lite topics.
 	member      string    // The client id, which is sent along with joined.
@@ -52,6 +55,7 @@ func (p *popRequest) AppendFields(w *header.Writer) {
 	h := p.fields
 	h.BornTime = time.Now().UnixMilli()
 	h.PollTime = max(0, time.Until(p.until).Milliseconds())
+	h.AttemptID = cmp.Or(p.heldAttempt, h.AttemptID)
 	if p.joined != nil {
 		w.String(receipt.MemberField, p.member)
 		p.joined.AppendFields(w)
@@ -102,6 +106,8 @@ func (s *Service) receive(c *call, req *mqv2.ReceiveMessageRequest) error {
 	defer client.release()
 	defer context.AfterFunc(client.ctx, cancel)()
 	client.noteReceive()
+	p.assignment = assignmentOf(req)
+	client.noteArrival(c, p)
 	list, err := s.popAny(c, client, p, req)
 	if err != nil {
 		return err
@@ -119,8 +125,10 @@ func (s *Service) receive(c *call, req *mqv2.ReceiveMessageRequest) error {
 			client.stopRenewal(p.leaseOf(&list[i]))
 		}
 		s.giveBack(c.caller, p, list)
+		return err
 	}
-	return err
+	client.noteWritten(p, list)
+	return nil
 }
 
 // planPop validates a request. The pop reads all queues of the broker, whichever the request names:
@@ -158,13 +166,24 @@ func (s *Service) popFrom(c *call, client *session, request popRequest, broker s
 	p.broker = broker
 	p.maxAttempts = convert.MaxAttempts(group)
 	p.fields.Order = group.ConsumeMessageOrderly
+	broadcasts := schema.Broadcasts(group.Attributes)
+	joined := client.subscribe(p.fields.ConsumerGroup, p.fields.Topic)
+	joined.noteModel(broadcasts)
+	if broadcasts {
+		p.joined = joined
+	}
+	if p.pushes && p.fields.Order && convert.BoundTopic(group) == "" {
+		p.heldAttempt = receipt.AttemptOf(c.caller.ClientID, cmp.Or(p.fields.AttemptID, rand.Text()))
+	}
 	if p.pushes && p.fields.Order && schema.OrdersByKey(group.Attributes) {
 		// A push consumer works through a batch in turn, and retries a failed message before the next.
 		p.fields.MaxMsgNums = 1
+		if !client.awaitRoom(c.ctx, p) {
+			return nil, errNoMessage
+		}
 	}
 	caller := c.caller
 	p.member = caller.ClientID
-	p.joined = client.joinOf(p, schema.Broadcasts(group.Attributes))
 	req := upstream.Request{Caller: caller, Code: code.PopMessage, Header: p, Late: func(reply *remoting.Reply) {
 		if list, err := p.parse(reply); err == nil {
 			s.giveBack(caller, p, list)

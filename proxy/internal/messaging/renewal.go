@@ -15,19 +15,24 @@ import (
 const maxLeases = 500_000
 
 // renewal keeps one message of a push consumer invisible. A broker's lease keeps its handle when it
-// is extended, so the loss of a proxy only ends the extensions.
+// is extended, so the loss of a proxy only ends the extensions. For ordered leases, see ordered.go.
 type renewal struct {
 	lease
 	caller  *upstream.Caller
 	since   time.Time
 	message uint64 // See returns.identify.
 	// attempt is the id of the receive that has delivered the message. It may be empty.
-	attempt string
+	attempt    string
+	assignment assignment
+	ordered    bool   // See isKept.
+	ticket     ticket // It is set for an ordered message.
 
 	// These fields are guarded by session.mu.
 	due       time.Time
 	conn      *listener.Conn // That of the latest delivery.
 	delivered time.Time
+	followed  bool // The next receive of the assignment has shown that the message has arrived.
+	marked    bool // The broker knows that the message has arrived.
 
 	mu      sync.Mutex // Held during a request, so that it cannot overtake the client's own change.
 	stopped bool
@@ -53,11 +58,16 @@ func (s *session) startRenewal(c *call, p *popRequest, list []convert.Delivery) 
 		if !s.service.Leases.Take(s.owner, 1) {
 			return overLimit(s.owner, limits.Renewals)
 		}
-		s.renewals[l] = &renewal{
+		r := &renewal{
 			lease: l, caller: c.caller, since: now, attempt: p.fields.AttemptID,
 			message: s.service.returns.identify(l.group, &list[i].Record),
 			due:     now.Add(s.service.renewInterval()), conn: c.conn, delivered: now,
+			assignment: p.assignment, ordered: isKept(l.handle),
 		}
+		if r.ordered {
+			r.ticket = s.pace.deliver(now)
+		}
+		s.renewals[l] = r
 	}
 	return nil
 }
@@ -84,6 +94,9 @@ func (s *session) stopRenewal(l lease) bool {
 	s.mu.Lock()
 	r := s.renewals[l]
 	delete(s.renewals, l)
+	if r != nil && r.ordered {
+		s.finishLocked(r)
+	}
 	s.mu.Unlock()
 	if r != nil {
 		s.service.Leases.Release(s.owner, 1)
@@ -100,21 +113,31 @@ func (s *session) renewDueLocked(now time.Time) {
 	}
 	var due []*renewal
 	for _, r := range s.renewals {
-		if !r.due.After(now) {
+		markIsDue := r.needsMarkLocked() && now.Sub(r.delivered) >= markDelay
+		if markIsDue || !r.due.After(now) {
 			due = append(due, r)
 		}
 	}
+	if s.pace.delivered == 0 { // A mark can be due at any sweep.
+		s.renewAt = now.Add(s.service.renewInterval() / 10)
+	}
+	if len(due) == 0 {
+		return
+	}
 	s.renewing = true
-	s.renewAt = now.Add(s.service.renewInterval() / 10)
 	s.service.Cluster.Go("renew", func(context.Context) {
-		// One deadline for the round keeps a lost broker from delaying the next one.
-		ctx, cancel := context.WithTimeout(s.ctx, backgroundTimeout/2)
-		defer cancel()
-		inParallel(len(due), func(i int) { s.renew(ctx, due[i]) })
+		s.renewAll(due...)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.renewing = false
 	})
+}
+
+// renewAll has one deadline for all leases, which keeps a lost broker from delaying the next round.
+func (s *session) renewAll(list ...*renewal) {
+	ctx, cancel := context.WithTimeout(s.ctx, backgroundTimeout/2)
+	defer cancel()
+	inParallel(len(list), func(i int) { s.renew(ctx, list[i]) })
 }
 
 // renew extends a lease. After a temporary failure it stays due.
@@ -125,7 +148,8 @@ func (s *session) renew(ctx context.Context, r *renewal) {
 	cfg := s.service.Config
 	start := time.Now()
 	s.mu.Lock()
-	lost := r.conn.MayHaveLost(r.delivered)
+	arrived := r.hasArrivedLocked()
+	lost := !arrived && r.conn.MayHaveLost(r.delivered)
 	s.mu.Unlock()
 	if lost || start.Sub(r.since).Milliseconds() > cfg.RenewMaxMs {
 		s.stopRenewal(r.lease)
@@ -134,13 +158,15 @@ func (s *session) renew(ctx context.Context, r *renewal) {
 	r.mu.Lock()
 	err := ctx.Err()
 	if err == nil && !r.stopped {
-		_, err = s.service.changeLease(&call{ctx: ctx, caller: r.caller}, r.lease, int64(cfg.DefaultInvisibleMs), false)
+		c := &call{ctx: ctx, caller: r.caller}
+		_, err = s.service.changeLease(c, r.lease, int64(cfg.DefaultInvisibleMs), arrived)
 	}
 	r.mu.Unlock()
 	switch statusOf(err).Code {
 	case mqv2.Code_OK:
 		s.mu.Lock()
 		defer s.mu.Unlock()
+		r.marked = arrived
 		r.due = start.Add(s.service.renewInterval())
 	case mqv2.Code_INVALID_RECEIPT_HANDLE, mqv2.Code_FORBIDDEN, mqv2.Code_UNAUTHORIZED:
 		s.stopRenewal(r.lease)

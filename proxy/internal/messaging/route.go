@@ -31,6 +31,7 @@ func (s *Service) queryRoute(c *call, req *mqv2.QueryRouteRequest) (response, er
 	if err != nil {
 		return nil, err
 	}
+	s.noteTopic(c, "", req.Topic.Name)
 	if len(topic.Owners) > 0 {
 		return &mqv2.QueryRouteResponse{Status: statusOK, MessageQueues: staticQueues(req.Topic, topic, endpoints)}, nil
 	}
@@ -94,6 +95,7 @@ func (s *Service) queryAssignment(c *call, req *mqv2.QueryAssignmentRequest) (re
 	if len(answer.Assignments) == 0 {
 		return nil, errNotReadable(req.Topic.Name)
 	}
+	s.noteTopic(c, req.Group.Name, req.Topic.Name)
 	return answer, nil
 }
 

@@ -50,6 +50,7 @@ func TestQueryRoute(t *testing.T) {
 func TestQueryAssignment(t *testing.T) {
 	run(t, nil, func(c *client) {
 		const wide = `topic{name:"wide"} $G`
+		c.B.On(code.GetSubscriptionGroupConfig, fake.Refuse(code.SystemBusy))
 		ordered := fake.Answer(nil, `{"consumeMessageOrderly":true}`)
 		for want, group := range map[string]fake.Handler{
 			"a-1:READ_WRITE b-1:READ_WRITE":                           fake.Refuse(code.SubscriptionGroupNotExist),

@@ -162,6 +162,7 @@ func (s *Service) Run(ctx context.Context, port net.Listener) error {
 	}
 	time.Sleep(flushDelay)
 	server.Stop()
+	s.markAll()
 	s.leaveWithoutStreams()
 	if err := tasks.Wait(); !errors.Is(err, grpc.ErrServerStopped) {
 		return err

@@ -23,14 +23,13 @@ const (
 
 // session is the state of one client id. It outlives a reconnection.
 type session struct {
-	service  *Service
-	owner    limits.Owner
-	ctx      context.Context // Ends the client's long polls.
-	cancel   context.CancelFunc
-	channel  atomic.Pointer[channel] // The newest registration, while it lasts.
-	lite     liteMember
-	openedAt time.Time
-	called   atomic.Bool // The client has asked for messages.
+	service *Service
+	owner   limits.Owner
+	ctx     context.Context // Ends the client's long polls.
+	cancel  context.CancelFunc
+	channel atomic.Pointer[channel] // The newest registration, while it lasts.
+	lite    liteMember
+	called  atomic.Bool // The client has asked for messages.
 
 	mu       sync.Mutex
 	calls    int
@@ -42,7 +41,15 @@ type session struct {
 	patience time.Duration // The time after lastSeen from which the client is absent.
 	askAt    time.Time     // The brokers are not asked about an absent client earlier.
 	asking   bool
-	joins    map[[2]string]*joinTime // By broadcasting group and topic.
+
+	caller        *upstream.Caller // That of the newest call.
+	subscriptions map[subscription]*joinTime
+	keepAt        time.Time // The brokers are next told of the subscriptions then.
+
+	// These fields concern the ordered messages of a push consumer.
+	written map[assignment][]*renewal
+	pace    pace
+	room    chan struct{} // If receives wait for the pace, the next finish closes it.
 }
 
 // findSession returns the caller's session, or nil.
@@ -61,13 +68,17 @@ func (s *Service) openSession(c *call) (*session, error) {
 		if !s.Sessions.Take(c.owner, 1) {
 			return nil, overLimit(c.owner, limits.Clients)
 		}
-		client = &session{service: s, owner: c.owner, openedAt: time.Now(), renewals: map[lease]*renewal{}}
+		client = &session{
+			service: s, owner: c.owner, renewals: map[lease]*renewal{}, written: map[assignment][]*renewal{},
+			subscriptions: map[subscription]*joinTime{}, keepAt: time.Now().Add(s.keepInterval()),
+		}
 		client.ctx, client.cancel = context.WithCancel(s.ctx)
 		s.sessions[c.sessionKey()] = client
 	}
 	client.mu.Lock()
 	defer client.mu.Unlock()
 	client.calls++
+	client.caller = c.caller
 	client.patience = heartbeatPatience
 	return client, nil
 }
@@ -109,7 +120,7 @@ func (s *session) end() []*renewal {
 }
 
 // sweep starts the periodic work that is due, and ends idle sessions. The leases that these still have
-// run out on the brokers, because the client has moved to another proxy.
+// are left to the brokers, because the client has moved to another proxy.
 func (s *Service) sweep(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -118,6 +129,7 @@ func (s *Service) sweep(now time.Time) {
 		idle := client.calls == 0 && now.Sub(client.lastSeen) > sessionTimeout
 		client.checkAbsenceLocked(now)
 		client.renewDueLocked(now)
+		client.keepDueLocked(now)
 		client.mu.Unlock()
 		if idle {
 			client.end()

@@ -222,9 +222,13 @@ func (ch *channel) configure(client *session, settings *mqv2.Settings) error {
 		client.channel.Swap(ch).leaveSoon()
 	}
 	client.mu.Lock()
-	client.role = role{mqv2.ClientType_PRODUCER, ""}
-	if p.consumer != nil {
-		client.role = role{settings.GetClientType(), p.consumer.GroupName}
+	if p.consumer == nil {
+		client.setRoleLocked(role{mqv2.ClientType_PRODUCER, ""})
+	} else {
+		client.setRoleLocked(role{settings.GetClientType(), p.consumer.GroupName})
+		for _, topic := range p.topics {
+			client.subscribeLocked(subscription{p.consumer.GroupName, topic})
+		}
 	}
 	client.mu.Unlock()
 	defer ch.timer.Reset(0)

@@ -3,6 +3,7 @@ import castor.Protocol;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
 import org.apache.rocketmq.client.apis.*;
 import org.apache.rocketmq.client.apis.consumer.*;
 import org.apache.rocketmq.client.apis.message.*;
@@ -13,6 +14,7 @@ public class Driver {
     static final ClientServiceProvider PROVIDER = ClientServiceProvider.loadService();
     static ClientConfiguration config;
     static Producer producer;
+    static final Map<String, SimpleConsumer> SIMPLE = new ConcurrentHashMap<>();
 
     public static void main(String[] args) throws Exception {
         ClientConfigurationBuilder builder = GrpcUser.configuration().setEndpoints(args[0])
@@ -26,6 +28,8 @@ public class Driver {
             switch (words[0]) {
                 case "push", "hang" -> push(words[1], words[2], words[0].equals("hang"));
                 case "simple" -> simple(words[1], words[2]);
+                case "subscribe" -> subscribe(words[1], words[2]);
+                case "receive" -> receive(words[2]);
                 default -> send(words[0], words[1], words[2]);
             }
             return null;
@@ -67,9 +71,24 @@ public class Driver {
     }
 
     static void simple(String topic, String group) throws Exception {
+        SIMPLE.remove(group);
+        subscribe(topic, group);
+        receive(group);
+    }
+
+    static void subscribe(String topic, String group) throws Exception {
+        if (SIMPLE.containsKey(group)) {
+            SIMPLE.get(group).subscribe(topic, new FilterExpression("tag"));
+            return;
+        }
         SimpleConsumer consumer = PROVIDER.newSimpleConsumerBuilder().setClientConfiguration(config)
             .setConsumerGroup(group).setAwaitDuration(Duration.ofSeconds(10))
-            .setSubscriptionExpressions(Map.of(topic, new FilterExpression("tag"))).build();
+            .setSubscriptionExpressions(new ConcurrentHashMap<>(Map.of(topic, new FilterExpression("tag")))).build();
+        SIMPLE.put(group, consumer);
+    }
+
+    static void receive(String group) {
+        SimpleConsumer consumer = SIMPLE.get(group);
         new Thread(() -> {
             while (true) {
                 try {

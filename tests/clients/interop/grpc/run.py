@@ -1,11 +1,12 @@
 """The official gRPC clients, and the remoting client, through proxies.
 
 LONG=1 adds local mode, order by key, traces, broadcasts and more faults. --only selects clients, consumer_killed,
-traces or broadcast.
+proxy_replaced, traces or broadcast.
 
 Each client has a driver, so that a scenario is written once. A driver gets an endpoint and a request
 timeout as arguments, and reads `VERB TOPIC WORD`. `push` and `simple` start a consumer of the group WORD, which fails
-the body `poison`. Java's `hang` starts one that never finishes a message. The other verbs send WORD as a body.
+the body `poison`. Java's `hang` starts one that never finishes a message. Its `subscribe` adds a topic to a simple
+consumer, which waits for `receive`. The other verbs send WORD as a body.
 """
 import functools
 import itertools
@@ -211,6 +212,45 @@ def consumer_killed(site: Cluster) -> None:
         check(took < 15, f"the messages of {topic} returned after {took:.1f} s")
 
 
+def proxy_replaced(site: Cluster) -> None:
+    """A live client keeps its ordered messages, and its place in a broadcast that it has not read yet."""
+    lease_seconds = 20 if LONG else 8
+    entry = proxy(site, "replaced-proxy")
+    entry.configure(defaultInvisibleTimeMills=1000 * lease_seconds)
+    entry.start()
+    names = ["java5.2.0", *(["java5.0.8", "python", "node", "go"] if LONG else [])]
+    drivers = list(POOL.map(lambda name: start(site, name, entry.address), names))
+    java = drivers[0]
+    site.master().must(frames.CREATE_GROUP, {"groupName": "caches", "attributes": {"+message.model": "broadcasting"}})
+    news = [site.create_topic(name, 1, "+message.type=NORMAL") for name in ("first", "later")]
+    for topic in news:
+        java("send", topic, "old")
+        java("subscribe", topic, "caches")
+        java("send", topic, topic)
+    holders = {f"{d.name}-by-{order}": d for d in drivers for order in ("key", "queue")}
+    for topic, d in holders.items():  # The client holds the poison for long. Node.js takes seconds for ms.
+        site.create_topic(topic, 1, "+message.type=FIFO")
+        policy: object = {"type": "EXPONENTIAL", "exponentialRetryPolicy": {"initial": 10**9, "max": 10**9}}
+        if d.name == "python":
+            policy = {"type": "CUSTOMIZED", "customizedRetryPolicy": {"next": [600_000] * 16}}
+        site.master().must(frames.CREATE_GROUP, {
+            "groupName": topic, "consumeMessageOrderly": True, "groupRetryPolicy": policy,
+            "attributes": {"+order.by": topic.split("-")[-1]}})
+        java("fifo", topic, "poison")
+        d("push", topic, topic)
+    for topic, d in holders.items():
+        d.received(topic, "poison")
+    time.sleep(1)  # The proxy cannot know at once that the messages have arrived.
+    entry.end()
+    if LONG:
+        site.kill_master()
+    entry.start()
+    time.sleep(lease_seconds * (2 if LONG else 1))
+    java("receive", "-", "caches")
+    same({topic: d.received(topic, "poison") for topic, d in holders.items()}, {topic: ["poison"] for topic in holders})
+    same(sorted(java.received("caches", *news)), news)
+
+
 def traces(site: Cluster) -> None:
     """Apache's mqadmin and the dashboard's decoder read the timelines of messages from before and after a failover."""
     entry = proxy(site)
@@ -297,6 +337,13 @@ def run(suite: Suite) -> None:
     if suite.castor and (suite.only == "broadcast" if suite.only else LONG):
         with clusters.group(suite.directory / "broadcast", keys=BROKER_KEYS).start() as site:
             suite.case("broadcast", broadcast, site)
+        if suite.only:
+            return
+    if suite.castor and suite.only in {"", "proxy_replaced"}:
+        home = suite.directory / "replaced"
+        site = clusters.group(home, keys=BROKER_KEYS) if LONG else clusters.single(home, suite.impl, BROKER_KEYS)
+        with site.start():
+            suite.case("proxy_replaced", proxy_replaced, site)
         if suite.only:
             return
     if suite.castor and suite.only in "consumer_killed":

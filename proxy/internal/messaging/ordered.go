@@ -1,0 +1,147 @@
+package messaging
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/castor-mq/castor/proxy/internal/convert"
+	"github.com/castor-mq/castor/proxy/internal/mqv2"
+)
+
+// An SDK processes every message that it has received, however late. If an ordered lease ended
+// meanwhile, that would be after the later messages of its key. So the brokers keep such leases for
+// any proxy that serves the client (subscription.go).
+//
+// They must not keep a message that was lost on its way. The proxy therefore marks a lease when it
+// knows that the message has arrived, by renewing it as suspended.
+
+// markDelay spares a quick client the marks of the messages that it finishes in this time.
+const markDelay = 500 * time.Millisecond
+
+// assignment names one of a push consumer's loops, each of which has one receive at a time.
+type assignment struct {
+	subscription
+	broker  string
+	queueID int32
+}
+
+func assignmentOf(req *mqv2.ReceiveMessageRequest) assignment {
+	q := req.MessageQueue
+	return assignment{subscription{req.Group.Name, q.Topic.Name}, q.Broker.GetName(), q.Id}
+}
+
+// isKept reports whether the brokers can keep a push consumer's lease with this handle.
+func isKept(handle string) bool {
+	h, err := convert.ParseHandle(handle)
+	return err == nil && h.Ordered() && h.LiteTopic == ""
+}
+
+// noteWritten remembers the ordered messages of a receive until the next one of its assignment.
+func (s *session) noteWritten(p *popRequest, list []convert.Delivery) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range list {
+		if r := s.renewals[p.leaseOf(&list[i])]; r != nil && r.ordered {
+			s.written[r.assignment] = append(s.written[r.assignment], r)
+		}
+	}
+}
+
+// noteArrival takes a receive as proof that the one before it has been answered, unless the client
+// repeats that attempt or has lost that connection.
+func (s *session) noteArrival(c *call, p *popRequest) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range s.written[p.assignment] {
+		repeats := r.attempt != "" && r.attempt == p.fields.AttemptID
+		if repeats || r.conn != c.conn {
+			continue
+		}
+		r.followed = true
+		if !s.pace.quick {
+			s.service.Cluster.Go("mark lease", func(context.Context) { s.renewAll(r) })
+		}
+	}
+	delete(s.written, p.assignment)
+}
+
+// hasArrivedLocked reports whether the client is known to have an ordered message. Rust's client
+// does not receive while it works, so any later sign of life on the connection counts too.
+func (r *renewal) hasArrivedLocked() bool {
+	if !r.ordered {
+		return false
+	}
+	return r.followed || r.conn.WorkedAfter(r.delivered)
+}
+
+func (r *renewal) needsMarkLocked() bool { return !r.marked && r.hasArrivedLocked() }
+
+// finishLocked makes room for further messages when the renewal of an ordered one has ended.
+func (s *session) finishLocked(r *renewal) {
+	if list := s.written[r.assignment]; len(list) > 0 && list[len(list)-1] == r {
+		delete(s.written, r.assignment)
+	}
+	s.pace.finish(r.ticket, time.Now())
+	if s.room != nil {
+		close(s.room)
+		s.room = nil
+	}
+}
+
+// awaitRoom reports whether the client may have a further message before its poll ends. A repeated
+// attempt does not wait, because it asks for a message that is counted already.
+func (s *session) awaitRoom(ctx context.Context, p *popRequest) bool {
+	for {
+		s.mu.Lock()
+		wait := s.pace.wait(time.Now())
+		if wait > 0 && s.room == nil {
+			s.room = make(chan struct{})
+		}
+		room := s.room
+		s.mu.Unlock()
+		if wait == 0 {
+			return true
+		}
+		if attempt := p.fields.AttemptID; attempt != "" && s.brokerOf(attempt) != "" {
+			return true
+		}
+		if ctx.Err() != nil || !time.Now().Before(p.until) {
+			return false
+		}
+		select {
+		case <-room:
+		case <-ctx.Done():
+		case <-time.After(min(wait, time.Until(p.until))):
+		}
+	}
+}
+
+// markAll makes the marks that a stopping proxy has put off.
+func (s *Service) markAll() {
+	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
+	defer cancel()
+	var marking sync.WaitGroup
+	defer marking.Wait()
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, client := range s.sessions {
+		client.mu.Lock()
+		for _, r := range client.renewals {
+			if r.needsMarkLocked() {
+				marking.Go(func() { client.renew(ctx, r) })
+			}
+		}
+		client.mu.Unlock()
+	}
+}
+
+// pushes reports whether the client has said that it is a push consumer. s may be nil.
+func (s *session) pushes() bool {
+	if s == nil {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.role.kind == mqv2.ClientType_PUSH_CONSUMER
+}
