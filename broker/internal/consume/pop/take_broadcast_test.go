@@ -117,6 +117,7 @@ func TestBroadcast(t *testing.T) {
 			f.ack(all.own(i))
 		}
 		f.changeOwn(open.own(0), 0)
+		f.Pass(saveInterval)
 		f.Expire()
 		f.send("new")
 		for _, member := range []option{slow, prompt, f.joining("late")} {
