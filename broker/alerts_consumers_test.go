@@ -8,6 +8,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
@@ -20,6 +21,9 @@ type application struct {
 	*testBroker
 	ages *racingClock
 }
+
+// unreadLag has the alerts of a group that is online and does not pull.
+const unreadLag = "CastorConsumerLagging G T; CastorQueuesUnread G T"
 
 // noted is enough time for the broker to note the members of a group.
 const noted = 21 * time.Second
@@ -98,7 +102,7 @@ func TestOfflineGroupIsJudgedByItsLastMembers(t *testing.T) {
 		}},
 		"killed after a long life": {func(a application) {
 			p := a.push("c")
-			for range 5 {
+			for range 11 {
 				p.beat(consumerBeat("c", "G", "T"))
 				time.Sleep(time.Minute)
 			}
@@ -171,7 +175,7 @@ func TestConnectedPullConsumerIsJudgedByItsPulls(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
 				a := startApplication(t)
 				p := a.join("c", consumeType)
-				check.Equal(t, "before it reads", a.alerts(), "CastorConsumerLagging G T")
+				check.Equal(t, "before it reads", a.alerts(), unreadLag)
 				p.pull("G", "T", 0, 0)
 				check.Equal(t, "alerts", a.alerts(), want[0])
 				b := a.backlog()
@@ -217,13 +221,18 @@ func TestStoppedGroupThatNeverCommitsIsJudgedByItsPulls(t *testing.T) {
 	}
 }
 
+func assigningBeat() *body.HeartbeatData {
+	beat := consumerBeat("c", "G")
+	beat.ConsumerDataSet[0].ConsumeType = body.ConsumeActively
+	return beat
+}
+
 func TestQueueThatAGroupLeavesOutRaisesNothing(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		a := startApplication(t)
-		a.client.beat(consumerBeat("c", "G", "T"))
+		a.client.beat(assigningBeat())
 		a.commitOffset("G", "T", 0, 1)
 		a.client.send("T", 1, "after its start")
-		check.Equal(t, "before it pulls", a.alerts(), "CastorConsumerLagging G T")
 		a.client.pull("G", "T", 0, 1)
 		check.Equal(t, "alerts", a.alerts(), "")
 		check.Equal(t, "untaken", a.backlog().Untaken, 2)
@@ -236,13 +245,13 @@ func TestAttributeMakesAGroupOweEveryQueue(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		a := startApplication(t)
 		a.define(map[string]string{"+lag.alerts": "true"})
-		a.client.beat(consumerBeat("c", "G", "T"))
+		a.client.beat(assigningBeat())
 		a.commitOffset("G", "T", 0, 1)
 		a.client.send("T", 1, "after its start")
 		a.client.pull("G", "T", 0, 1)
-		check.Equal(t, "alerts", a.alerts(), "CastorConsumerLagging G T")
+		check.Equal(t, "alerts", a.alerts(), unreadLag)
 		a.expire(1, 2)
-		check.Equal(t, "after the expiry", a.alerts(), "CastorMessagesMissed G T\nretention")
+		check.Equal(t, "after the expiry", a.alerts(), "CastorMessagesMissed G T\nunsubscribed")
 	})
 }
 
@@ -301,4 +310,55 @@ func TestFilterThatCannotBeEvaluatedIsVisible(t *testing.T) {
 		time.Sleep(11 * time.Minute)
 		check.Equal(t, "later", b.client.conditions(), "")
 	})
+}
+
+func TestHeldPullGetsNothingOnceReadingIsForbidden(t *testing.T) {
+	for name, forbid := range map[string]func(application){
+		"group": func(a application) {
+			a.putGroup("G", func(g *body.SubscriptionGroupConfig) { g.ConsumeEnable = false })
+		},
+		"topic": func(a application) {
+			topic := newTopic("T", 2)
+			topic.Perm = rocketmq.PermWrite
+			a.client.ok(code.UpdateAndCreateTopic, topic, nil)
+		},
+		"read ban": func(a application) {
+			a.client.ok(code.UpdateAndGetGroupForbidden, rawHeader{"group": "G", "topic": "T", "readable": "false"}, nil)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				a := startApplication(t)
+				p, h, size := a.push("c"), pullRequest("G", "T", 0, 1), make(chan int)
+				h.SysFlag, h.SuspendTimeoutMillis = h.SysFlag|rocketmq.PullSuspend, 10_000
+				go func() { size <- len(p.call(code.PullMessage, h, nil).Body) }()
+				time.Sleep(time.Second)
+				forbid(a)
+				a.client.send("T", 0, "later")
+				check.Equal(t, "bytes", <-size, 0)
+			})
+		})
+	}
+}
+
+func TestAnsweredChecksAreProgressUntilFewAreLeft(t *testing.T) {
+	for answers, wantMinute := range map[int]int{0: 3, 2: 5, 99: 8} {
+		t.Run(fmt.Sprint(answers), func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				b := startPopBroker(t, 2, "transactionCheckInterval", "59000", "transactionCheckMax", "10")
+				unknown := b.client.begin("payment")
+				unknown.CommitOrRollback, unknown.FromTransactionCheck = 0, true
+				minute := 0
+				for ; b.client.conditions() == ""; minute++ {
+					b.client.joinProducers("P")
+					time.Sleep(time.Minute)
+					if b.client.nextCheck(); minute < answers {
+						b.client.ok(code.EndTransaction, unknown, nil)
+					}
+				}
+				check.Equal(t, "alerts", b.client.conditions(), "CastorTransactionUndecided T")
+				check.Equal(t, "minute", minute, wantMinute)
+			})
+		})
+	}
 }

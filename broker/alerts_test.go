@@ -55,7 +55,7 @@ func TestAlertsNeedNoExporter(t *testing.T) {
 	b.connect().joinProducers("P")
 	b.awaitTransactions(0, 1)
 	check.Equal(t, "conditions", b.client.conditions(),
-		"CastorDeadLetters G; CastorConsumerLagging G T; CastorTransactionsDiscarded T")
+		"CastorDeadLetters G; "+unreadLag+"; CastorTransactionsDiscarded T")
 
 	buckets, _ := b.metrics.Reader()("rocketmq_go_put_latency_seconds")
 	var bounds []string
@@ -107,12 +107,12 @@ func TestTopicThatAGroupHasLeftIsNoLag(t *testing.T) {
 	t.Parallel()
 	b, clk := startLagging(t, nil)
 	clk.offsetMs.Store((11 * time.Minute).Milliseconds())
-	check.Equal(t, "while subscribed", b.client.conditions(), "CastorConsumerLagging G T")
+	check.Equal(t, "while subscribed", b.client.conditions(), unreadLag)
 	b.client.beat(consumerBeat("c", "G", "Other"))
 	check.Equal(t, "with another subscription", b.client.conditions(), "")
 	b.connect().beat(consumerBeat("d", "G", "T"))
 	b.client.beat(consumerBeat("c", "G", "Other"))
-	check.Equal(t, "while another member subscribes", b.client.conditions(), "CastorConsumerLagging G T")
+	check.Equal(t, "while another member subscribes", b.client.conditions(), unreadLag)
 }
 
 func TestReaderOfTheClusterCannotSpeakForAProxy(t *testing.T) {

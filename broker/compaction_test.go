@@ -239,7 +239,7 @@ func TestFullCompactedTopicTakesOnlyWhatDoesNotGrowIt(t *testing.T) {
 		}
 		b.client.ok(code.SendMessage, request("b"), value)
 		time.Sleep(3 * time.Second)
-		b.equal("the status warns", slices.ContainsFunc(b.alerts.Conditions(), isFull), true)
+		b.equal("the status warns", slices.ContainsFunc(b.alerts.Report().Conditions, isFull), true)
 		b.client.ok(code.SendMessage, request("c"), value)
 		b.client.ok(code.SendMessage, request("c"), value)
 		time.Sleep(time.Second) // The store by itself would write no checkpoint yet.
@@ -260,7 +260,7 @@ func TestFullCompactedTopicTakesOnlyWhatDoesNotGrowIt(t *testing.T) {
 		b.update("a- b- e-")
 		time.Sleep(3 * time.Second)
 		b.client.ok(code.SendMessage, request("d"), "x")
-		b.equal("the status warns", slices.ContainsFunc(b.alerts.Conditions(), isFull), false)
+		b.equal("the status warns", slices.ContainsFunc(b.alerts.Report().Conditions, isFull), false)
 
 		b.setKeys("compactionMaxTopicBytes=0")
 		total, _, err := b.fs.Usage(b.store.Dir())

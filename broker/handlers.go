@@ -93,7 +93,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	h.Config = b.configHandlers()
 	h.Settings = rpc.SettingsHandlers{Settings: b.settings, Guard: &b.server.Guard}
 	h.Status = rpc.StatusHandlers{
-		Config: config, Stats: b.stats, Status: b.gauges.Status, Conditions: b.alerts.Conditions,
+		Config: config, Stats: b.stats, Status: b.gauges.Status, Conditions: b.alerts.Report,
 		Adapter: adapter, Duplicates: duplicates, Processes: processes, Visible: b.server.Guard.VisibleTopics,
 		LargestTopics: (&inspect.Sizes{Clock: b.clk, Queues: b.store.Queues, CommitLog: b.store.Log}).Largest,
 	}

@@ -423,6 +423,9 @@ func TestGroupThatPopsAFIFOTopicWithoutOrderIsNamed(t *testing.T) {
 	b.fill(0, "a b")
 	b.pop("a", popAtMost(1))
 	check.Equal(t, "without order", b.client.conditions(), "CastorOrderIgnored G T")
+	b.putGroup("G", func(g *body.SubscriptionGroupConfig) { g.Attributes = map[string]string{"alerts.order": "false"} })
+	check.Equal(t, "declined", b.client.conditions(), "")
+	b.putGroup("G", func(*body.SubscriptionGroupConfig) {})
 	b.pop("b", popOrdered("1"))
 	check.Equal(t, "in order", b.client.conditions(), "")
 }

@@ -75,6 +75,7 @@ func (b *Broker) connectMetrics() {
 		DeadLetters:    b.deadLetters,
 		Group:          b.group,
 		Account:        b.account,
+		Backlog:        b.backlog,
 		Surveys:        b.inspector.Surveys,
 		Conflicts:      b.conflicts,
 		Reconciler:     b.reconciler,

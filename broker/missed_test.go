@@ -406,18 +406,21 @@ func TestRetriesStayWithAMemberThatPausesItsPops(t *testing.T) {
 	})
 }
 
-func TestTopicThatAGroupHasLeftIsNotMissedWhileItRestarts(t *testing.T) {
+func TestTopicThatAGroupHasLeftIsInTheAccountUntilThatIsDismissed(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		b := startPopBroker(t, 1)
-		b.fill(0, "a")
+		b.fill(0, "a b")
 		member := b.member("c", "Other", "*")
 		b.client.ok(code.UpdateConsumerOffset, commitOf(0), nil)
 		b.expire(0, 1)
 		member.Close()
 		time.Sleep(time.Minute)
-		check.Equal(t, "offline", b.client.missed(), "")
+		check.Equal(t, "offline", b.client.missed()+b.client.conditions(), "G T 0 0-1 1 unsubscribed")
+		b.client.describeMisses(code.DismissMissed, adminext.MissQuery{Group: "G"})
+		b.expire(0, 2)
+		check.Equal(t, "after the dismissal", b.client.missed(), "")
 		b.member("c", "T", "*")
-		check.Equal(t, "when it subscribes again", b.client.missed(), "G T 0 0-1 1 retention")
+		check.Equal(t, "when it subscribes again", b.client.missed(), "G T 0 1-2 1 retention")
 	})
 }
 

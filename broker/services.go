@@ -59,7 +59,9 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/storage/backup"
+	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/state"
 )
 
 // services holds the parts of a broker that are independent of the clients' transport.
@@ -169,7 +171,7 @@ func (b *Broker) createServices() error {
 		Clock: b.clk, Topics: b.inspector.ConsumedTopics, Positions: b.progress, Basis: b.surveyBasis,
 	}
 	b.account = &account.Reporter{
-		Book: b.offsets.Account, Progress: b.progress, Topics: b.inspector.ConsumedTopics, HasLeft: b.sessions.HasLeft,
+		Book: b.offsets.Account, Progress: b.progress, Topics: b.inspector.ConsumedTopics,
 	}
 	b.locator = &locate.Service{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, Index: b.store.Index,
@@ -210,7 +212,10 @@ func (b *Broker) createFoundation() {
 	b.sessions = session.New(session.Deps{
 		Tables: b.store.State, CommitLog: b.store.Log,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,
-		Refusals: b.refusals,
+		Refusals: b.refusals, Level: b.store.Level,
+		FirstOffsets: func(topic string, from body.ConsumeFromWhere) state.Starts {
+			return b.offsets.FirstOffsets(topic, from)
+		},
 	})
 }
 

@@ -55,7 +55,7 @@ func (b *testBroker) storesAhead() time.Duration {
 func TestMasterWithAWrongClockAlertsAndHandsOver(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		g, wrong := startClocks(t)
-		check.Equal(t, "alerts of a healthy master", len(wrong.alerts.Conditions()), 0)
+		check.Equal(t, "alerts of a healthy master", len(wrong.alerts.Report().Conditions), 0)
 		wrong.setClock(96 * time.Hour)
 		time.Sleep(time.Second)
 		check.Equal(t, "the store time", wrong.storesAhead(), 0)

@@ -311,99 +311,122 @@ groups:
     rules:
       - alert: CastorConsumerLagging
         expr: >-
-          max by (cluster, consumer_group, topic) (rocketmq_go_consumer_overdue_seconds) > 600
+          (max by (cluster, consumer_group, topic) (rocketmq_go_consumer_overdue_seconds) > 600
           or max by (cluster, consumer_group, topic) (
           rocketmq_consumer_lag_latency_milliseconds{is_system="false"}
-          unless on (job, instance) rocketmq_go_clock_skew_seconds) / 1000 > 600
+          unless on (job, instance) rocketmq_go_clock_skew_seconds) / 1000 > 600)
+          unless on (cluster, consumer_group) rocketmq_go_consumer_declined_alert{alert="CastorConsumerLagging"}
+          unless on (cluster, consumer_group) rocketmq_go_consumer_exempt
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumer_group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}.{{ if printf `rocketmq_go_consumer_overdue_seconds{consumer_group=%q, offline='true'}` $labels.consumer_group | query }} It is offline.{{ end }}"
-          description: "The console says why. Repair the slow consumer, or add consumers. If the lag is intended, give the consumer group the attribute lag.alerts=false."
+          description: "The console says why. Repair the slow consumer, or add consumers. If this is intended, give the consumer group the attribute alerts.lagging=false."
+
+      - alert: CastorQueuesUnread
+        expr: >-
+          (sum by (cluster, consumer_group, topic) (rocketmq_go_consumer_unread_messages) > 0)
+          unless on (cluster, consumer_group) rocketmq_go_consumer_declined_alert{alert="CastorQueuesUnread"}
+          unless on (cluster, consumer_group) rocketmq_go_consumer_exempt
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "No member of {{ $labels.consumer_group }} reads some queues of {{ $labels.topic }}."
+          description: "Give all members the same topics, start the missing ones, and restart those that do not pull. Run castor consumer show for the members and their queues. If this is intended, give the consumer group the attribute alerts.unread=false."
 
       # A reset is left out, because a person has ordered it.
       - alert: CastorMessagesMissed
         expr: >-
-          sum by (cluster, consumer_group, topic, reason) (rocketmq_go_consumer_missed_messages{reason!="reset"}) > 0
+          (sum by (cluster, consumer_group, topic, reason) (rocketmq_go_consumer_missed_messages{reason!="reset"}) > 0)
+          unless on (cluster, consumer_group) rocketmq_go_consumer_declined_alert{alert="CastorMessagesMissed"}
           unless on (cluster, consumer_group) rocketmq_go_consumer_exempt
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumer_group }} has missed messages of {{ $labels.topic }}. Run mqadmin missedMessages."
-          description: "List the messages with mqadmin missedMessages, and then run mqadmin dismissMissedMessages. Delete a consumer group that is no longer used with mqadmin deleteSubGroup."
+          description: "List the messages with mqadmin missedMessages, and then run mqadmin dismissMissedMessages. Delete a consumer group that is no longer used with mqadmin deleteSubGroup. If this is intended, give the consumer group the attribute alerts.missed=false."
 
       - alert: CastorMessagesExpiring
         expr: >-
-          max by (cluster, consumer_group, topic) (rocketmq_go_consumer_retention_used_ratio) > 0.75
+          (max by (cluster, consumer_group, topic) (rocketmq_go_consumer_retention_used_ratio) > 0.75)
+          unless on (cluster, consumer_group) rocketmq_go_consumer_declined_alert{alert="CastorMessagesExpiring"}
           unless on (cluster, consumer_group) rocketmq_go_consumer_exempt
         labels: {severity: warning}
         annotations:
           summary: "Messages of {{ $labels.topic }} that {{ $labels.consumer_group }} has not read will expire soon."
-          description: "Start or add consumers, or raise the retention. Delete a consumer group that is no longer used with mqadmin deleteSubGroup."
+          description: "Start or add consumers, or raise the retention. Delete a consumer group that is no longer used with mqadmin deleteSubGroup. If this is intended, give the consumer group the attribute alerts.expiring=false."
 
       - alert: CastorQueuesUnreadable
         expr: >-
-          sum by (cluster, consumer_group, topic) (rocketmq_go_consumer_unreadable_messages) > 0
+          (sum by (cluster, consumer_group, topic) (rocketmq_go_consumer_unreadable_messages) > 0)
+          unless on (cluster, consumer_group) rocketmq_go_consumer_declined_alert{alert="CastorQueuesUnreadable"}
           unless on (cluster, consumer_group) rocketmq_go_consumer_exempt
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumer_group }} has unread messages beyond the read queues of {{ $labels.topic }}."
-          description: "Raise the topic's read queues with mqadmin updateTopic until they are consumed."
+          description: "Raise the topic's read queues with mqadmin updateTopic until they are consumed. If this is intended, give the consumer group the attribute alerts.unreadable=false."
 
       - alert: CastorSubscriptionsDiffer
         expr: >-
-          max by (cluster, consumer_group, topic, client_ids) (rocketmq_go_consumer_narrower_members) > 0
+          (max by (cluster, consumer_group, topic, client_ids) (rocketmq_go_consumer_narrower_members) > 0
           or max by (cluster, consumer_group) (
-          rocketmq_go_consumer_subscriptions unless on (job, instance) rocketmq_go_clock_skew_seconds) > 1
+          rocketmq_go_consumer_subscriptions unless on (job, instance) rocketmq_go_clock_skew_seconds) > 1)
+          unless on (cluster, consumer_group) rocketmq_go_consumer_declined_alert{alert="CastorSubscriptionsDiffer"}
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "Members of {{ $labels.consumer_group }} filter {{ or $labels.topic `topics` }} differently{{ with $labels.client_ids }}, so these get nothing or skip messages: {{ . }}{{ end }}."
-          description: "Give all members one filter, or each application its own group. The group's attribute member.protection=false gives every member queues, as on Apache RocketMQ."
+          description: "Give all members one filter, or each application its own group. The group's attribute member.protection=false gives every member queues, as on Apache RocketMQ. If this is intended, give the consumer group the attribute alerts.subscriptions=false."
 
       - alert: CastorClientIDShared
-        expr: rocketmq_go_consumer_twins > 0
+        expr: >-
+          (rocketmq_go_consumer_twins > 0)
+          unless on (cluster, consumer_group) rocketmq_go_consumer_declined_alert{alert="CastorClientIDShared"}
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "Consumers of {{ $labels.consumer_group }} at {{ $labels.addresses }} share a client id."
-          description: "Give each consumer its own instance name."
+          description: "Give each consumer its own instance name. If this is intended, give the consumer group the attribute alerts.client.id=false."
 
       - alert: CastorOrderIgnored
-        expr: max by (cluster, consumer_group, topic) (rocketmq_go_consumer_ignores_order) > 0
+        expr: >-
+          (max by (cluster, consumer_group, topic) (rocketmq_go_consumer_ignores_order) > 0)
+          unless on (cluster, consumer_group) rocketmq_go_consumer_declined_alert{alert="CastorOrderIgnored"}
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumer_group }} reads the FIFO topic {{ $labels.topic }} without order."
-          description: "Run mqadmin updateSubGroup with --keep -o true."
+          description: "Run mqadmin updateSubGroup with --keep -o true. If this is intended, give the consumer group the attribute alerts.order=false."
 
       # A series begins with the first failure, which increase() alone would miss.
       - alert: CastorFilterFails
         expr: >-
-          sum by (cluster, consumer_group, topic) (
+          (sum by (cluster, consumer_group, topic) (
           increase(rocketmq_go_consumer_filter_failures_total[10m]) > 0
           or (rocketmq_go_consumer_filter_failures_total
-          unless last_over_time(rocketmq_go_consumer_filter_failures_total[1h] offset 10m)))
+          unless last_over_time(rocketmq_go_consumer_filter_failures_total[1h] offset 10m))))
+          unless on (cluster, consumer_group) rocketmq_go_consumer_declined_alert{alert="CastorFilterFails"}
           unless on (cluster, consumer_group) rocketmq_go_consumer_exempt
         labels: {severity: warning}
         annotations:
           summary: "The filter of {{ $labels.consumer_group }} cannot be evaluated for messages of {{ $labels.topic }}."
-          description: "Run castor find for such a message, which shows the value that is no number. Correct the producer or the filter."
+          description: "Run castor find for such a message, which shows the value that is no number. Correct the producer or the filter. If this is intended, give the consumer group the attribute alerts.filter=false."
 
       # The wait lets a worker find the topic that the first dead letter creates. A consumer group has one
       # count, and an alert for each topic whose messages it has given up, as far as the brokers remember.
       - alert: CastorDeadLetters
         expr: >-
-          (sum by (cluster, consumer_group) (rocketmq_go_open_dead_letters) > 0)
+          ((sum by (cluster, consumer_group) (rocketmq_go_open_dead_letters) > 0)
           * on (cluster, consumer_group) group_right
           group by (cluster, consumer_group, topic) (last_over_time(rocketmq_send_to_dlq_messages_total[1d]))
           or on (cluster, consumer_group) sum by (cluster, consumer_group) (rocketmq_go_open_dead_letters) > 0
           or sum by (cluster, consumer_group, topic) (
           increase(rocketmq_send_to_dlq_messages_total[10m]) > 0
-          unless on (cluster, consumer_group) last_over_time(rocketmq_go_open_dead_letters[1h]))
+          unless on (cluster, consumer_group) last_over_time(rocketmq_go_open_dead_letters[1h])))
+          unless on (cluster, consumer_group) rocketmq_go_consumer_declined_alert{alert="CastorDeadLetters"}
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumer_group }} has {{ $value }} open dead letters."
-          description: "Repair the consumer. Then run mqadmin resendDeadLetters or mqadmin dismissDeadLetters."
+          description: "Repair the consumer. Then run mqadmin resendDeadLetters or mqadmin dismissDeadLetters. If this is intended, give the consumer group the attribute alerts.dead.letters=false."
 
       - alert: CastorCompactedTopicFull
         expr: max by (topic) (rocketmq_go_compacted_used_ratio) > 0.8
@@ -414,7 +437,10 @@ groups:
           description: "Delete keys, or raise compactionMaxTopicBytes."
 
       - alert: CastorTransactionUndecided
-        expr: max by (cluster, topic) (rocketmq_go_oldest_transaction_seconds) > 120
+        expr: >-
+          max by (cluster, topic) (rocketmq_go_stalled_transaction_seconds) > 120
+          or max by (cluster, topic) (rocketmq_go_oldest_transaction_seconds
+          unless on (job, instance) rocketmq_go_stalled_transaction_seconds) > 120
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.topic }} has a transaction that is undecided after {{ $value | humanizeDuration }}."

@@ -133,7 +133,8 @@ func (p *page) describeAlert(a status.Alert) string {
 // alertAction leads to the page on which an alert is dealt with.
 func alertAction(a status.Alert) cell {
 	switch a.Name {
-	case adminext.ConsumerLagging, adminext.MessagesMissed, adminext.MessagesExpiring, adminext.QueuesUnreadable,
+	case adminext.QueuesUnread,
+		adminext.ConsumerLagging, adminext.MessagesMissed, adminext.MessagesExpiring, adminext.QueuesUnreadable,
 		adminext.SubscriptionsDiffer, adminext.ClientIDShared, adminext.OrderIgnored, adminext.FilterFails:
 		return action("Details", href("/group", "group", a.Subject))
 	case adminext.DeadLetters:
@@ -165,6 +166,13 @@ func (r *request) addVerdict(report *status.Status, consumers ...troubledGroup) 
 	}
 	for _, line := range report.NotProbed {
 		r.notify(neutral, "A path of clients was not probed.", r.explain(line))
+	}
+	var remarks []string
+	for _, remark := range report.Remarks {
+		remarks = append(remarks, r.explain(remark))
+	}
+	if len(remarks) > 0 {
+		r.notify(neutral, "Some unread messages raise no alert.", strings.Join(remarks, ". "))
 	}
 	for _, note := range report.DrainNotes() {
 		r.notify(neutral, "A host is drained.", r.explain(note))

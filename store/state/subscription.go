@@ -12,7 +12,7 @@ import (
 type Subscription struct {
 	// Assigned means that members have only ever chosen their queues themselves.
 	Assigned bool
-	// Pushed means that their client library pulls without a call from the application.
+	// Pushed means that their client library fetches by itself, and commits what the application has taken.
 	Pushed bool
 	// Separate means that the group also had members which shared no topic with them.
 	Separate bool

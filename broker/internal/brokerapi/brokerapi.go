@@ -41,6 +41,8 @@ type Call struct {
 	MayCompute bool
 	// Uncalled marks the heartbeat of a consumer that has never asked its proxy for messages.
 	Uncalled bool
+	// Listens is set for a heartbeat with adminext.ListensField.
+	Listens bool
 	// MayForward lets a heartbeat return ErrNotMaster if the master must create one of its groups.
 	MayForward bool
 }

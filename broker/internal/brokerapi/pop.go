@@ -124,6 +124,8 @@ type ChangeInvisibleRequest struct {
 	InvisibleMs int64
 	// Suspend keeps the next delivery from counting as a retry.
 	Suspend bool
+	// Renewal means that a proxy extends the time by itself.
+	Renewal bool
 }
 
 // ChangeInvisibleResult holds the times of the new handle. Their sum is the end of the lease.

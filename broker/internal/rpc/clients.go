@@ -29,6 +29,7 @@ type ClientHandlers struct {
 func (x *ClientHandlers) Heartbeat(r *remoting.Request, _ *header.HeartbeatRequest) error {
 	call := x.Call(r)
 	_, call.Uncalled = r.Ext(adminext.UncalledField)
+	_, call.Listens = r.Ext(adminext.ListensField)
 	if f := x.Forwarder; r.In(f.Lane) {
 		x.askForGroups(r)
 	} else {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -106,6 +107,7 @@ func (x *PopHandlers) ChangeInvisible(r *remoting.Request, h *header.ChangeInvis
 		GroupQueue: brokerapi.GroupQueue{Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID},
 		Offset:     h.Offset, PopTimeMs: handle.PopTimeMs, HandleMs: handle.InvisibleMs, Member: memberOf(r, handle),
 	}}
+	_, req.Renewal = r.Ext(adminext.RenewalField)
 	ticket := r.Park()
 	reviveQueue := handle.ReviveQueue
 	type result = brokerapi.ChangeInvisibleResult

@@ -24,7 +24,7 @@ type StatusHandlers struct {
 	// Status returns the table that mqadmin brokerStatus prints.
 	Status func() map[string]string
 	// Conditions returns the cases of the shipped alert rules on this broker.
-	Conditions func() []adminext.Condition
+	Conditions func() adminext.Conditions
 	Processes  *alerts.Processes
 	// LargestTopics is inspect.Sizes.Largest, and Visible is Guard.VisibleTopics.
 	LargestTopics func() []inspect.TopicSize
@@ -33,7 +33,9 @@ type StatusHandlers struct {
 
 // AlertConditions serves GET_ALERT_CONDITIONS.
 func (x *StatusHandlers) AlertConditions(r *remoting.Request) error {
-	return replyJSON(r, &adminext.Conditions{Conditions: x.Conditions(), Processes: x.Processes.List()})
+	report := x.Conditions()
+	report.Processes = x.Processes.List()
+	return replyJSON(r, &report)
 }
 
 // ReportMirror serves REPORT_MIRROR.

@@ -148,7 +148,8 @@ func (g *Group) Diagnose() []Finding {
 		g.explainLateness(&list)
 	}
 	list.addIf(g.DeadLetters > 0, deadLetters, g.DeadLetters)
-	list.addIf(len(g.Misses) > 0, missed, adminclient.CountMissed(g.Misses))
+	isWanted := func(m adminclient.BrokerMiss) bool { return m.Reason != adminext.Unsubscribed }
+	list.addIf(slices.ContainsFunc(g.Misses, isWanted), missed, adminclient.CountMissed(g.Misses))
 	list.addIf(g.Retries > 0, retries, g.Retries)
 	list.addIf(g.Postponed > 0, postponed, g.Postponed)
 

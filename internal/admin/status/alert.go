@@ -37,6 +37,7 @@ type Alert struct {
 // report adds the alerts to a status, each by itself and by their causes.
 func (f *findings) report(st *Status) {
 	st.Unchecked = f.unchecked
+	st.Remarks = f.describeRemarks()
 	st.CatchingUp = f.catchingUp
 	slices.SortFunc(st.Unchecked, func(a, b Reason) int { return cmp.Compare(a.Text, b.Text) })
 	conditions := f.merged()
@@ -129,7 +130,7 @@ func (f *findings) merged() (list []adminext.Condition) {
 	}
 	for group, open := range f.openDeadLetters {
 		key := adminext.Condition{Name: adminext.DeadLetters, Subject: group}
-		if open > 0 {
+		if _, declined := f.remarks[key]; open > 0 && !declined {
 			values[key] += 0
 		} else if f.deadLettersComplete { // The newest ones are dealt with too.
 			delete(values, key)
@@ -176,6 +177,10 @@ func (f *findings) newAlert(c adminext.Condition) Alert {
 	}
 	a.Summary = reasonf(cmp.Or(rule.Format, "%s has an alert that only a newer castor can describe."), values...)
 	a.Remedy = Reason{Text: rule.Remedy, ID: rule.Remedy}
+	if rule.Attribute != "" {
+		a.Remedy = reasonf("%v If this is intended, give the consumer group the attribute %s=false.",
+			a.Remedy, rule.Attribute)
+	}
 	return a
 }
 

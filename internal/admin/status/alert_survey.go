@@ -30,7 +30,8 @@ type findings struct {
 	causes     map[caseID][]caseID // By effect, beyond those of the rules.
 	unchecked  []Reason
 	catchingUp []string
-	spared     []adminext.Condition // What those replicas would raise otherwise.
+	remarks    map[adminext.Condition]float64 // The keys have no Value.
+	spared     []adminext.Condition           // What those replicas would raise otherwise.
 	// openDeadLetters has the sums by consumer group, which lack a master if it is not complete.
 	openDeadLetters     map[string]int64
 	deadLettersComplete bool
@@ -240,6 +241,7 @@ func (f *findings) findInBroker(b *brokerReport, group []*brokerReport, gains bo
 	if b.NotReady != "" && !gains {
 		f.add(adminext.ProcessNotReady, b.Addr, b.NotReady, 0)
 	}
+	f.addRemarks(b.alerts.Remarks)
 	for _, c := range b.alerts.Conditions {
 		switch c.Name {
 		case adminext.GroupRefusesSends: // Every replica but the master reports it.

@@ -31,6 +31,9 @@ type Status struct {
 	// Findings and MoreFindings have the same alerts, but those with one cause as one, with its effects.
 	Findings     []Alert        `json:"findings"`
 	MoreFindings map[string]int `json:"moreFindings,omitempty"`
+	// Remarks names the consumer groups that have missed messages, or whose messages wait without a reader,
+	// and that raise no alert for it.
+	Remarks []Reason `json:"remarks,omitempty"`
 	// NotProbed names the paths of clients along which no probe could be passed, with the reasons. They are
 	// not among Unchecked, which scripts of users without the right to send expect to be empty.
 	NotProbed []Reason `json:"notProbed,omitempty"`

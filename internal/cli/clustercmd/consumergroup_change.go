@@ -6,10 +6,12 @@ import (
 	"flag"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -77,20 +79,39 @@ func defineConsumerCreate(flags *flag.FlagSet) func(context.Context, *tool) erro
 		if err != nil {
 			return err
 		}
-		if _, exists := tables.first(t.operand); exists {
+		group, exists := tables.first(t.operand)
+		if exists && !t.isAutomatic(ctx, r) {
 			return unchanged("the consumer group %q exists already; castor consumer update changes it", t.operand)
 		}
-		var group body.SubscriptionGroupConfig
-		group.SetDefaults()
-		group.GroupName = t.operand
+		if !exists {
+			group.SetDefaults()
+			group.GroupName = t.operand
+		}
 		err = r.Change(scope, func(b adminclient.Broker) error {
 			return t.client.PutConsumerSetting(ctx, b.Addr, change.applyTo(group))
 		})
 		if err != nil {
 			return err
 		}
+		if exists {
+			return t.done(r, "Adopted the consumer group %s, which a client had created. It keeps its offsets.",
+				t.operand)
+		}
 		return t.done(r, "Created the consumer group %s.", t.operand)
 	}
+}
+
+// isAutomatic reports whether all masters confirm that no operator has created or changed the command
+// line's group.
+func (t *tool) isAutomatic(ctx context.Context, r *adminclient.Roster) bool {
+	isDefined := func(b adminext.Backlog) bool { return !b.Automatic }
+	for _, b := range r.Masters() {
+		list, err := t.client.Backlogs(ctx, b.Addr, adminext.BacklogQuery{Groups: []string{t.operand}})
+		if err != nil || slices.ContainsFunc(list, isDefined) {
+			return false
+		}
+	}
+	return true
 }
 
 func defineConsumerUpdate(flags *flag.FlagSet) func(context.Context, *tool) error {

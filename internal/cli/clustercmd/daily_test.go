@@ -553,3 +553,15 @@ func TestDailyWorkOnThreeReplicasWithTLS(t *testing.T) {
 	d.expect("config set diskMaxUsedSpaceRatio=91", 1, "90 -> 91", "reached only")
 	d.expect("config set fileReservedTime=31d", 0)
 }
+
+func TestCreateAdoptsAnAutomaticConsumerGroup(t *testing.T) {
+	withTwoGroups(t, func(d *daily) {
+		d.expect("topic create T -queues 1", 0)
+		d.expect("produce T < first", 0)
+		d.expect("consume T -group mailer -count 1", 0, "first")
+		d.expect("consumer create mailer -attribute alerts.lagging=false", 0, "Adopted")
+		d.expect("consumer create mailer", 1, "exists already")
+		d.expect("produce T < second", 0)
+		d.expect("consume T -group mailer -count 1", 0, "second", "!first")
+	})
+}

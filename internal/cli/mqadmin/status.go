@@ -169,6 +169,9 @@ func (t *tool) printStatus(s *status.Status) {
 		t.printf("%s\n", oneLine(note.Text))
 	}
 	t.printDifferences(s.Differences)
+	for _, remark := range s.Remarks {
+		t.printf("without an alert: %s\n", oneLine(remark.Text))
+	}
 	t.printAlerts(s)
 	t.printProbes(s)
 	t.printf("%s\n", statusVerdict(s))

@@ -43,6 +43,7 @@ const (
 	QueuesUnreadable        = "CastorQueuesUnreadable"
 	SubscriptionsDiffer     = "CastorSubscriptionsDiffer"
 	ClientIDShared          = "CastorClientIDShared"
+	QueuesUnread            = "CastorQueuesUnread"
 	OrderIgnored            = "CastorOrderIgnored"
 	FilterFails             = "CastorFilterFails"
 	DeadLetters             = "CastorDeadLetters"
@@ -83,7 +84,16 @@ type Condition struct {
 type Conditions struct {
 	Conditions []Condition     `json:"conditions"`
 	Processes  []ProcessReport `json:"processes,omitempty"`
+	// Remarks raise no alert. Those named QuietLag and QuietMisses count the messages of a consumer group
+	// in a topic. One named DeadLetters says that the group declines that alert.
+	Remarks []Condition `json:"remarks,omitempty"`
 }
+
+// The names of remarks.
+const (
+	QuietLag    = "waiting"
+	QuietMisses = "missed"
+)
 
 // ProcessReport is the last that a broker has heard of a mirror or a proxy. It is also the body of
 // REPORT_MIRROR, which a mirror sends to the brokers of both clusters.
@@ -122,3 +132,9 @@ const LostClientField = "castorLost"
 // UncalledField in HEART_BEAT means that the client is a simple consumer that has never asked this proxy for
 // messages. A broker of an earlier release ignores it.
 const UncalledField = "castorUncalled"
+
+// ListensField in HEART_BEAT means that the client is a push consumer behind a proxy.
+const ListensField = "castorListens"
+
+// RenewalField in CHANGE_MESSAGE_INVISIBLETIME means that a proxy extends the time by itself.
+const RenewalField = "castorRenewal"

@@ -45,11 +45,13 @@ type Backlog struct {
 	ColdReads bool   `json:"coldReads,omitempty"` // The limit on cold reads delays the group.
 	// Excused is set if the group's lag raises no alert.
 	Excused bool `json:"excused,omitempty"`
+	// Automatic is set if the query names the group, and no operator has created or changed it.
+	Automatic bool `json:"automatic,omitempty"`
 
 	// Lag counts the messages of Topics that are not committed or acknowledged.
 	Lag int64 `json:"lag,omitempty"`
-	// Uncommitted is the part of Lag that connected pull consumers have read. Untaken is the part in queues
-	// that the group has left out from the start. Neither makes a queue late.
+	// Uncommitted is the part of Lag that consumers have read and may still work on. Untaken is the part in
+	// queues that no member asks for. Neither makes a queue late.
 	Uncommitted int64 `json:"uncommitted,omitempty"`
 	Untaken     int64 `json:"untaken,omitempty"`
 	// Retries counts the failed messages that wait for their delay or in a retry topic.

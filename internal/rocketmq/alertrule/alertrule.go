@@ -14,13 +14,20 @@
 package alertrule
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 )
 
-// ExemptMetric has a series for each consumer group that the rules with Exempts leave out.
-const ExemptMetric = "rocketmq_go_consumer_exempt"
+const (
+	// ExemptMetric has a series for each consumer group that the rules with Exempts leave out.
+	ExemptMetric = "rocketmq_go_consumer_exempt"
+	// DeclinedMetric has a series for each consumer group and further alert that it does not raise.
+	DeclinedMetric = "rocketmq_go_consumer_declined_alert"
+	// QuietMetric counts the messages that the status mentions without an alert.
+	QuietMetric = "rocketmq_go_consumer_quiet_messages"
+)
 
 // onlyFormerBrokers leaves out the series of brokers from 0.5.0 on, which always have this metric.
 const onlyFormerBrokers = "unless on (job, instance) rocketmq_go_clock_skew_seconds"
@@ -58,6 +65,8 @@ type Rule struct {
 	Named bool
 	// Exempts means that the subject is a consumer group, which raises nothing while it is exempt.
 	Exempts bool
+	// Attribute is that by which a consumer group declines the alert.
+	Attribute string
 	// For is how long Expr must hold before Prometheus fires the alert. Waits means that a broker waits
 	// as long, because the condition also occurs on a sound one. Other rules show in the status at once.
 	For   time.Duration
@@ -105,10 +114,22 @@ func (r Rule) PromQL() string {
 	}
 	limit := strconv.FormatFloat(r.Limit, 'f', -1, 64)
 	expr = strings.NewReplacer("$gauge", gauge, "$limit", limit, "$former", onlyFormerBrokers).Replace(expr)
+	if r.Attribute != "" {
+		expr = "(" + strings.TrimSpace(expr) + ")\nunless on (cluster, consumer_group) " +
+			DeclinedMetric + "{alert=" + strconv.Quote(r.Name) + "}"
+	}
 	if r.Exempts {
 		expr += "\nunless on (cluster, consumer_group) " + ExemptMetric
 	}
 	return expr
+}
+
+// Advice returns the remedy, and how to decline the alert.
+func (r Rule) Advice() string {
+	if r.Attribute == "" {
+		return r.Remedy
+	}
+	return r.Remedy + " If this is intended, give the consumer group the attribute " + r.Attribute + "=false."
 }
 
 // Arg says which part of an adminext.Condition fills a verb of a Format, and in which form.
@@ -143,6 +164,9 @@ var Groups = []Group{
 	{"castor-consumers", consumers},
 	{"castor-mirror", mirror},
 }
+
+// Declinable holds the rules that have an Attribute.
+var Declinable = slices.DeleteFunc(All(), func(r Rule) bool { return r.Attribute == "" })
 
 var byName = index()
 

@@ -24,6 +24,20 @@ const (
 	MessageModel     = "message.model"
 )
 
+// Each of these attributes turns one alert about a consumer group on or off.
+const (
+	AlertsLagging       = "alerts.lagging"
+	AlertsUnread        = "alerts.unread"
+	AlertsExpiring      = "alerts.expiring"
+	AlertsMissed        = "alerts.missed"
+	AlertsUnreadable    = "alerts.unreadable"
+	AlertsSubscriptions = "alerts.subscriptions"
+	AlertsClientID      = "alerts.client.id"
+	AlertsOrder         = "alerts.order"
+	AlertsFilter        = "alerts.filter"
+	AlertsDeadLetters   = "alerts.dead.letters"
+)
+
 // Broadcasts reports whether each gRPC consumer of a group gets every message. Lite topics have
 // their own model.
 func Broadcasts(groupAttributes map[string]string) bool {
@@ -78,6 +92,17 @@ var GroupAttributes = map[string]Attribute{
 	LagAlerts:        {text: checkBoolean},
 	OrderBy:          {values: []string{"queue", "key"}},
 	MessageModel:     {values: []string{"clustering", "broadcasting"}},
+
+	AlertsLagging:       {text: checkBoolean},
+	AlertsUnread:        {text: checkBoolean},
+	AlertsExpiring:      {text: checkBoolean},
+	AlertsMissed:        {text: checkBoolean},
+	AlertsUnreadable:    {text: checkBoolean},
+	AlertsSubscriptions: {text: checkBoolean},
+	AlertsClientID:      {text: checkBoolean},
+	AlertsOrder:         {text: checkBoolean},
+	AlertsFilter:        {text: checkBoolean},
+	AlertsDeadLetters:   {text: checkBoolean},
 
 	PriorityFactor:    {maximum: 100},
 	LiteParent:        {text: ValidateTopic},

@@ -70,6 +70,9 @@ func withTable(page string) (string, error) {
 			mark = " **!**"
 		}
 		remedy := codeWords.ReplaceAllString(r.Remedy, "`$0`")
+		if r.Attribute != "" {
+			remedy += fmt.Sprintf(" [Decline](#declining-an-alert) with `%s`.", r.Attribute)
+		}
 		for _, link := range r.See {
 			remedy += fmt.Sprintf(" See [%s](%s).", linkText(link), link)
 		}
@@ -120,7 +123,7 @@ func writeRule(out *bytes.Buffer, r alertrule.Rule) {
 	}
 	fmt.Fprintf(out, "        labels: {severity: %s}\n", r.Severity)
 	fmt.Fprintf(out, "        annotations:\n          summary: %q\n", r.Summary)
-	fmt.Fprintf(out, "          description: %q\n", r.Remedy)
+	fmt.Fprintf(out, "          description: %q\n", r.Advice())
 }
 
 // writeLines writes each line of a text with a prefix in place of its indentation.

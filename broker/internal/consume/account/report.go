@@ -18,8 +18,6 @@ type Reporter struct {
 	Progress kind.ProgressFunc
 	// Topics returns, by group, the topics that groups consume. only is empty for all groups.
 	Topics func(only []string) map[string][]string
-	// HasLeft reports whether a group no longer subscribes to a topic in which it has offsets.
-	HasLeft func(group, topic string) bool
 }
 
 // Selection chooses the misses of a group and a topic. An empty name chooses all.
@@ -58,11 +56,13 @@ func (r *Reporter) expired(each Positions) map[Key]Skip {
 		for i := range positions {
 			p := &positions[i]
 			skip := Skip{Reason: adminext.Retention, Open: true}
-			if p.Unlisted {
+			if p.Unsubscribed {
+				skip.Reason = adminext.Unsubscribed
+			} else if p.Unlisted {
 				skip.Reason = adminext.RemovedQueue
 			}
 			skip.Begin, skip.End = p.Expired()
-			if skip.Begin < skip.End && !rocketmq.IsSystemGroup(group) && !r.HasLeft(group, topic) {
+			if skip.Begin < skip.End && !rocketmq.IsSystemGroup(group) {
 				skips[Key{Group: group, Topic: topic, QueueID: p.QueueID}] = skip
 			}
 		}
@@ -90,7 +90,7 @@ func (r *Reporter) MissedAmong(all Positions) []adminext.Miss { return r.missed(
 func (r *Reporter) missed(s Selection, each Positions) (list []adminext.Miss) {
 	all := r.ledgers(s)
 	for k, skip := range r.expired(each) {
-		all[k] = all[k].with(skip)
+		all[k] = all[k].withExpired(skip)
 	}
 	for _, k := range slices.SortedFunc(maps.Keys(all), compareKeys) {
 		if k != everyGroup && r.Book.Meta.Group(k.Group) == nil {
@@ -129,7 +129,7 @@ func (r *Reporter) Dismiss(s Selection) (list []adminext.Miss, _ error) {
 	err := b.Commit(term, func(e *Entry) {
 		for _, k := range slices.SortedFunc(maps.Keys(keys), compareKeys) {
 			e.edit(k, func(l ledger) ledger {
-				l = l.with(expired[k])
+				l = l.withExpired(expired[k])
 				for _, skip := range l {
 					if skip.Open {
 						list = append(list, missOf(k, skip))

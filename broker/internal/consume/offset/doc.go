@@ -21,6 +21,7 @@
 //     master that has the offset therefore has the report too (passing.go).
 //   - A group that has an offset in one queue of a topic is owed the later messages of all its
 //     queues, also of those that are added later (start.go).
+//   - The account counts all queues of a topic from a group's first subscription on (start.go).
 //   - An offset of a deleted topic does not apply to a new topic of that name (former.go).
 //
 // # Readings

@@ -66,6 +66,8 @@ type Deps struct {
 // Members is the part of session.Registry that this package uses.
 type Members interface {
 	StartsFrom(group string) body.ConsumeFromWhere
+	HasLeft(group, topic string) bool
+	LastSubscription(group, topic string) state.Subscription
 	Split(group string) bool
 	Contested(group string) bool
 	NoteCommit(group string, s brokerapi.Session, topic string, advanced bool)

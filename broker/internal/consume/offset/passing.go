@@ -152,7 +152,16 @@ func (s *Service) expectStart(k Key) {
 
 // RecordStart notes the offset at which a group without one begins to read a queue.
 func (s *Service) RecordStart(k Key, offset int64) {
-	s.writeAccount(func(e *account.Entry) { e.Pass(k, 0, offset, adminext.StartedLater) })
+	s.writeAccount(func(e *account.Entry) {
+		s.passExpired(e, k, 0, offset)
+		e.Pass(k, 0, offset, adminext.StartedLater)
+	})
+}
+
+// passExpired notes the result of Expired, as far as it lies between two offsets.
+func (s *Service) passExpired(e *account.Entry, k Key, from, below int64) {
+	begin, end := s.Expired(k, below)
+	e.Pass(k, max(begin, from), end, adminext.Retention)
 }
 
 // writeAccount writes to the account on the master, and only logs a failure. It is for changes on
@@ -182,9 +191,11 @@ func (s *Service) Expired(k Key, below int64) (begin, end int64) {
 	if low == 0 || err != nil {
 		return 0, 0
 	}
-	begin, owed := s.position(k)
-	if !owed {
+	begin, started := s.Stored(k)
+	if !started && s.hasKeeper(k) {
 		return 0, 0
+	} else if !started {
+		begin = s.owedFrom(k.Group, k.Topic)(k.QueueID)
 	}
 	if r := s.readingOf(k); r.first <= begin {
 		begin = max(begin, r.end)
@@ -251,6 +262,9 @@ func (s *Service) passByReset(e *account.Entry, k Key, target int64) {
 	}
 	low, end := s.Bounds(k.Topic, k.QueueID)
 	e.Rewind(k, max(min(from, target), low)) // Expired messages do not come again.
+	if !started {
+		s.passExpired(e, k, 0, target)
+	}
 	if !owed {
 		e.Pass(k, 0, target, adminext.StartedLater)
 		return
@@ -258,9 +272,7 @@ func (s *Service) passByReset(e *account.Entry, k Key, target int64) {
 	if !started {
 		e.Pass(k, 0, min(from, target), adminext.StartedLater)
 	}
-	if begin, end := s.Expired(k, target); begin < end {
-		e.Pass(k, max(begin, from), end, adminext.Retention)
-	}
+	s.passExpired(e, k, from, target)
 	e.Pass(k, from, min(target, end), adminext.Reset)
 	slices.Sort(leased)
 	for i, first := 0, 0; i < len(leased); i++ {

@@ -1,13 +1,10 @@
 package offset
 
 import (
-	"math"
 	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/kinds/kind"
-	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/message"
 )
 
 // Progress returns the function that reads the positions of a consumer group. It begins with the
@@ -35,9 +32,7 @@ func (s *Service) Progress(kinds *kind.Table) kind.ProgressFunc {
 				rows = k.Progress(group, topic, rows)
 			}
 		}
-		if !message.IsRetryTopic(topic) {
-			s.markUntaken(group, rows)
-		}
+		s.markUnsubscribed(group, topic, rows)
 		return rows
 	}
 }
@@ -83,26 +78,20 @@ func (s *Service) addOffsets(group, topic string, rows []kind.Position) {
 			p.Started = true
 		}
 	})
-	var starts map[int32]int64
-	var known, hasStarts bool
+	var owedFrom func(queueID int32) int64
 	for i := range rows {
 		p := &rows[i]
 		if k := (Key{Group: group, Topic: topic, QueueID: p.QueueID}); s.hasKeeper(k) {
 			p.Committed, p.Started = s.Keeper.Offset(k)
 		}
-		if !p.Started && !hasStarts {
-			known = message.IsRetryTopic(topic) || s.reads(group, topic)
-			starts = s.starts(group, topic)
-			hasStarts = true
-		}
-		switch {
-		case p.Started:
+		if p.Started {
 			p.Owed = p.Committed
-		case known:
-			p.Owed = starts[p.QueueID]
-		default:
-			p.Owed = math.MaxInt64
+			continue
 		}
+		if owedFrom == nil {
+			owedFrom = s.owedFrom(group, topic)
+		}
+		p.Owed = owedFrom(p.QueueID)
 	}
 }
 
@@ -111,6 +100,8 @@ func (s *Service) addReadings(group, topic string, rows []kind.Position) {
 	for i := range rows {
 		rows[i].Pulled = starting
 	}
+	// An offset that follows the application says more than the pulls, which its client library makes alone.
+	sub, _ := s.Tables.Subscription(group, topic)
 	s.readingsMu.RLock()
 	defer s.readingsMu.RUnlock()
 	for _, r := range s.readings.of(group, topic) {
@@ -119,24 +110,24 @@ func (s *Service) addReadings(group, topic string, rows []kind.Position) {
 			continue
 		}
 		p.Pulled = r.next
-		if r.first <= p.Owed {
+		if r.first <= p.Owed && !sub.Pushed {
 			p.Owed = max(p.Owed, r.end)
 		}
 	}
 }
 
-// markUntaken sets Untaken in the positions of one topic.
-func (s *Service) markUntaken(group string, rows []kind.Position) {
-	isPulled := func(p kind.Position) bool { return p.Pulled >= 0 && p.QueueID >= 0 && !p.InTransit }
-	if !slices.ContainsFunc(rows, isPulled) {
+// markUnsubscribed sets Unsubscribed in the positions of one topic.
+func (s *Service) markUnsubscribed(group, topic string, rows []kind.Position) {
+	if s.Members == nil {
 		return
 	}
-	if owesAll, _ := meta.LagAlerts(s.Meta.Group(group)); owesAll {
-		return
-	}
+	hasLeft := s.Members.HasLeft(group, topic)
 	for i := range rows {
 		p := &rows[i]
 		wasRead := p.Started || p.Pulled >= 0 || p.Popped > 0
-		p.Untaken = !wasRead && p.Queue != nil && !p.Unlisted && !p.InTransit
+		isUnassigned := !wasRead && p.End > 0 && s.Members.LastSubscription(group, topic).Assigned
+		if hasLeft || isUnassigned {
+			p.Unsubscribed = p.QueueID >= 0
+		}
 	}
 }

@@ -1,9 +1,13 @@
 package offset
 
 import (
+	"math"
+
 	"github.com/castor-mq/castor/broker/internal/consume/account"
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/store/state"
 )
 
 // A group that has an offset in one queue of a topic is owed the later messages of all of them, also of
@@ -74,4 +78,43 @@ func (s *Service) noteStarts(e *account.Entry, keys ...Key) {
 // RecordFirstPop is for a group that is new to a topic. Its offsets follow its pops with a delay.
 func (s *Service) RecordFirstPop(group, topic string) {
 	s.writeAccount(func(e *account.Entry) { s.noteStarts(e, Key{Group: group, Topic: topic}) })
+}
+
+// FirstOffsets returns where a group would start the queues of a topic if it began to read now.
+func (s *Service) FirstOffsets(topic string, from body.ConsumeFromWhere) state.Starts {
+	queues := s.Queues.Topic(topic)
+	if queues == nil {
+		return ""
+	}
+	skipsRecent := from == body.ConsumeFromTimestamp || s.Config().StartNewGroupsAtEnd
+	offsets := map[int32]int64{}
+	for _, q := range queues.Queues() {
+		low, end := s.Bounds(topic, q.ID)
+		isRecent, _ := s.StartsAtZero(q, false) // A message that is not in memory counts as old.
+		if from == body.ConsumeFromFirstOffset {
+			offsets[q.ID] = low
+		} else if skipsRecent || !isRecent {
+			offsets[q.ID] = end
+		}
+	}
+	return state.EncodeStarts(offsets)
+}
+
+// owedFrom returns the offsets from which the account counts the queues in which a group has no offset,
+// or math.MaxInt64. A subscription is enough for that, although it does not decide where a client starts.
+func (s *Service) owedFrom(group, topic string) func(queueID int32) int64 {
+	var known []map[int32]int64
+	if message.IsRetryTopic(topic) || s.reads(group, topic) {
+		known = append(known, s.starts(group, topic))
+	}
+	if sub, ok := s.Tables.Subscription(group, topic); ok && !sub.Assigned {
+		known = append(known, sub.Starts.Decode())
+	}
+	return func(queueID int32) int64 {
+		offset := int64(math.MaxInt64)
+		for _, starts := range known {
+			offset = min(offset, starts[queueID])
+		}
+		return offset
+	}
 }

@@ -206,6 +206,9 @@ func (s *Service) ChangeInvisible(
 	if found {
 		m.proposeLocked(l.OpFor(kind, deadline))
 	}
+	if found && req.Renewal {
+		m.noteRenewalLocked(l, deadline)
+	}
 	m.batcher.AwaitAndUnlock(journal.WaiterFunc(func(err error) {
 		if err != nil {
 			done.Done(nil, err)

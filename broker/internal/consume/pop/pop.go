@@ -76,6 +76,7 @@ type master struct {
 	planner *lease.Planner
 	open    batch
 	roster  roster
+	renewed map[lease.Key]lease.Lease // See renewedLocked.
 	// watchers holds the keys of the parked requests under each topic that they can read. The value
 	// is that topic's name, which an arrival has only as borrowed bytes.
 	watchers map[string]map[pollKey]string

@@ -109,6 +109,7 @@ func (s *Service) Progress(group, topic string, rows []kind.Position) []kind.Pos
 		p.Leased = leases.InFlight
 		p.OldestLease = s.State.table.Oldest(k)
 		p.Popped = leases.Cursor
+		p.AskedBelow = s.State.master.Load().askedBelowLocked(k, leases, p.OldestLease)
 		if !leases.Ordered { // The offset of an ordered queue stays before its leases.
 			p.PassedLeases = p.Leased
 		}

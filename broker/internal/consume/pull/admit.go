@@ -91,6 +91,17 @@ func (s *Service) admit(call *brokerapi.Call, req *brokerapi.PullRequest) (r rea
 	}, nil
 }
 
+// stillAdmits reports whether no operator has withdrawn the permission for a pull that was admitted.
+func (s *Service) stillAdmits(k offset.Key) bool {
+	perm := s.Config().BrokerPermission
+	if topic := s.Meta.Topic(k.Topic); topic != nil {
+		perm &= topic.Perm
+	}
+	group := s.Meta.Group(k.Group)
+	isDisabled := group != nil && !group.ConsumeEnable
+	return perm&rocketmq.PermRead != 0 && !isDisabled && s.Meta.Readable(k.Group, k.Topic)
+}
+
 // subscription returns the pull's own expression, or the one from its member's heartbeats.
 func (s *Service) subscription(
 	sess brokerapi.Session, group *session.Group, req *brokerapi.PullRequest, config *body.SubscriptionGroupConfig,

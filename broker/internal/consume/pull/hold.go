@@ -62,6 +62,10 @@ func (h *heldPull) Resume(mayBlock bool) bool {
 		return true
 	}
 	s := h.service
+	if !s.stillAdmits(h.key) { // The next pull gets the refusal.
+		h.completeEmpty(code.PullRetryImmediately, "the pull must be repeated")
+		return true
+	}
 	buf := getScratch()
 	defer scratchPool.Put(buf)
 	if target, ok := s.Offsets.TakeReset(h.key); ok {

@@ -41,6 +41,8 @@ type class struct {
 	// pushes is set if a member's client library pulls without a call from the application. pops is set
 	// if a member pops.
 	pushes, pops bool
+	// listens is set if Member.listens is set for a member.
+	listens bool
 	// called is set unless it is known that the application has never asked any member for
 	// messages. See reading.go.
 	called bool
@@ -81,6 +83,7 @@ func (all classes) add(m *Member) {
 	c.members++
 	c.pushes = c.pushes || m.consumeType == body.ConsumePassively
 	c.pops = c.pops || m.consumeType == body.ConsumePop
+	c.listens = c.listens || m.listens
 	c.called = c.called || !m.uncalled
 }
 

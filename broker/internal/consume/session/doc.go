@@ -2,7 +2,8 @@
 // subscriptions. It also carries the broker's calls to clients.
 //
 // Membership is kept in memory on every replica and rebuilt from heartbeats. Only the filters that
-// a group has used (history.go, filters.go) and its last members (presence.go) are replicated.
+// a group has used (history.go, filters.go), its subscriptions (record.go) and its last members
+// (presence.go) are replicated.
 //
 // # The problem
 //
@@ -39,7 +40,7 @@
 //   - A class loses its queues only to a class that is connected, counts as reading, and takes
 //     every message that it takes. Neither may have an allocation strategy of its own.
 //   - If a reader skips a message that another member wants, Share.Judge says so, and the caller
-//     records the message as missed. Only a class that is idle and has never fetched is ignored.
+//     records the message as missed. Only a class that is known never to have been called is ignored.
 //   - Twins that are identified hold their locks under different names.
 //
 // # Concurrency

@@ -92,7 +92,7 @@ func (r *Registry) Heartbeat(call brokerapi.Call, d *body.HeartbeatData) (resend
 	m := Member{
 		Session: call.Session, ClientID: d.ClientID, Language: call.Language, Version: call.Version,
 		LastSeenMs: r.deps.Clock.NowMs(), owner: call.Owner(), fingerprint: d.HeartbeatFingerprint,
-		uncalled: call.Uncalled,
+		uncalled: call.Uncalled, listens: call.Listens,
 	}
 	resend = d.HeartbeatFingerprint == 0
 	for i := range d.ConsumerDataSet {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/state"
 )
 
@@ -93,17 +94,23 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 	r.removeIfClosedLocked(m.Session)
 	r.mu.Unlock()
 
+	if isNew && m.consumeType == body.ConsumeActively && m.Language == code.Java {
+		r.askCommitMode(g, m.Session, m.ClientID)
+	}
 	for _, other := range unasked {
 		r.askStrategy(g, other)
 	}
 	for _, s := range unidentified {
 		r.identify(g, s, m.ClientID)
 	}
-	var histories []state.Change
-	if !m.uncalled && r.deps.Journal.Accepting() != nil {
-		histories = r.extendHistories(g.name, next, d.SubscriptionDataSet)
+	var changes []state.Change
+	if r.deps.Journal.Accepting() != nil {
+		changes = r.subscriptionChanges(g, next)
+		if !m.uncalled {
+			changes = append(changes, r.extendHistories(g.name, next, d.SubscriptionDataSet)...)
+		}
 	}
-	r.saveFilters(g.name, old, next, histories)
+	r.saveFilters(g.name, old, next, changes)
 	return mustResend(previous, &m, withoutSub)
 }
 
@@ -114,6 +121,7 @@ func (m *Member) inherit(previous *Member, stated map[string]*Subscription) {
 	m.identity = identity{}
 	if previous != nil && previous.ClientID == m.ClientID {
 		m.identity = previous.identity
+		m.listens = m.listens || previous.listens
 	}
 	if previous != nil && stated == nil {
 		m.subscriptions = previous.subscriptions
@@ -134,6 +142,11 @@ func (g *Group) publishLocked(s Settings) *Settings {
 	list := g.classes.compared()
 	s.Subscriptions = g.classes.union()
 	s.mixed = len(list) > 1
+	s.split = slices.ContainsFunc(list, func(c *class) bool { return c.party != list[0].party })
+	s.pushed = false
+	for _, c := range g.classes {
+		s.pushed = s.pushed || c.pushes || c.listens
+	}
 	isWider := func(c *class) bool { return c.evidence.isWider }
 	s.contested = s.Model != body.Broadcasting && slices.ContainsFunc(list, isWider)
 	g.settings.Store(&s)
@@ -323,7 +336,7 @@ func (r *Registry) leaveConsumerLocked(s brokerapi.Session, group string) {
 	delete(g.members, s)
 	if len(g.members) == 0 {
 		delete(r.consumers, group)
-		r.departed[g.name] = sighting{visit: g.visit, settings: g.Settings().topicsOnly()}
+		r.departed[g.name] = sighting{visit: g.visit, settings: g.Settings().topicsOnly(), atMs: r.deps.Clock.NowMs()}
 	} else if ended || g.Mixed() {
 		r.arrangeLocked(g)
 		g.publishLocked(*g.Settings())
@@ -337,5 +350,5 @@ func (s *Settings) topicsOnly() *Settings {
 	for topic := range s.Subscriptions {
 		topics[topic] = MatchAll
 	}
-	return &Settings{Model: s.Model, Subscriptions: topics}
+	return &Settings{ConsumeType: s.ConsumeType, Model: s.Model, Subscriptions: topics, pushed: s.pushed}
 }

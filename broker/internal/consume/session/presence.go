@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"sync"
@@ -10,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -24,20 +26,20 @@ const (
 	returnTime = 2 * time.Minute
 )
 
-// Absence says why a consumer group is offline.
-type Absence int
-
-const (
-	// Present means that the group has members.
-	Present Absence = iota
-	// Lost means that its last member has gone without unregistering, or that no member is known.
-	Lost
-	// Stopped means that its last member has unregistered, as a job does at its end.
-	Stopped
-	// ThrownAway means that no member is expected again. The group was created automatically, and only one
-	// client has ever used it. That client has unregistered, or has been away for longer than it was there.
-	ThrownAway
-)
+// Run describes the present members of a consumer group, or else its last ones. A pause below
+// adminext.MaxLag does not end a run, so an application that restarts again and again has one.
+type Run struct {
+	Online bool
+	// ReadsAhead means that pull consumers are online, whose application decides when to commit. Pops
+	// means that the online members pop.
+	ReadsAhead, Pops bool
+	// Stopped means that the last member has unregistered.
+	Stopped bool
+	// Single means that the group has had only this run, with one client.
+	Single bool
+	// SinceMs is 0 if it is unknown. UntilMs is the present until the end is known.
+	SinceMs, UntilMs int64
+}
 
 // visit describes the members that a group has had since it came online.
 type visit struct {
@@ -54,16 +56,17 @@ type sighting struct {
 	visit
 	settings *Settings
 	online   bool
+	atMs     int64
 }
 
 // presence is the note about a group. The zero value also stands for a group without one.
 type presence struct {
-	// Left holds the topics in which the group has offsets, and to which it no longer subscribes.
+	// Left holds the topics in which the group has offsets or a subscription, and that its members lack.
 	Left      []string `json:"left,omitempty"`
 	Broadcast bool     `json:"broadcast,omitempty"`
 	Stopped   bool     `json:"stopped,omitempty"`
-	// Only is the client id of the only member that the group has ever had, or "". That member was there
-	// from SinceMs to UntilMs, which is 0 until it is gone.
+	// Only is the client id of the only member that the group has ever had, or "". The last Run lasted
+	// from SinceMs to UntilMs, which is 0 until it has ended.
 	Only    string `json:"only,omitempty"`
 	SinceMs int64  `json:"sinceMs,omitempty"`
 	UntilMs int64  `json:"untilMs,omitempty"`
@@ -103,21 +106,26 @@ func (d *decodedNotes) decode(text string) presence {
 	return p
 }
 
-// Absence says whether a group is offline, and why.
-func (r *Registry) Absence(group string) Absence {
-	if r.Group(group) != nil {
-		return Present
-	}
+// LastRun returns the present or the last run of a group.
+func (r *Registry) LastRun(group string) Run {
 	p, _ := r.presence(group)
-	longGone := p.UntilMs != 0 && r.deps.Clock.NowMs()-p.UntilMs > p.UntilMs-p.SinceMs
-	hasEnded := p.Stopped || longGone
-	switch {
-	case p.Only != "" && hasEnded && !r.deps.Meta.IsDefinedGroup(group):
-		return ThrownAway
-	case p.Stopped:
-		return Stopped
+	nowMs := r.deps.Clock.NowMs()
+	if s := r.Group(group).Settings(); s != nil {
+		return Run{
+			Online: true, SinceMs: p.runSince(nowMs), UntilMs: nowMs,
+			ReadsAhead: s.ConsumeType == body.ConsumeActively && !s.pushed, Pops: s.ConsumeType == body.ConsumePop,
+		}
 	}
-	return Lost
+	return Run{Stopped: p.Stopped, Single: p.Only != "", SinceMs: p.SinceMs, UntilMs: cmp.Or(p.UntilMs, nowMs)}
+}
+
+// runSince returns the start of the run to which a member at a time belongs.
+func (p presence) runSince(atMs int64) int64 {
+	hasEnded := p.UntilMs != 0 && atMs-p.UntilMs >= adminext.MaxLag.Milliseconds()
+	if p.SinceMs == 0 || hasEnded {
+		return atMs
+	}
+	return min(p.SinceMs, atMs) // The clock may have been set back.
 }
 
 // HasLeft is like Unsubscribed, but judges an offline group by its last members.
@@ -137,12 +145,6 @@ func (r *Registry) Broadcasts(group string) bool {
 	}
 	p, _ := r.presence(group)
 	return p.Broadcast || r.SetToBroadcast(group)
-}
-
-// ReadsAhead reports whether the members are pull consumers. Their application decides when to commit,
-// whereas the offset of a push consumer follows its listener.
-func (g *Group) ReadsAhead() bool {
-	return g != nil && g.Settings().ConsumeType == body.ConsumeActively
 }
 
 // NoteDeparture implements brokerapi.Sessions.
@@ -169,7 +171,7 @@ func (r *Registry) takeSightings() map[string]sighting {
 		if invariant.Enabled {
 			g.checkInvariantsLocked()
 		}
-		seen[name] = sighting{visit: g.visit, settings: g.Settings(), online: true}
+		seen[name] = sighting{visit: g.visit, settings: g.Settings(), online: true, atMs: r.deps.Clock.NowMs()}
 	}
 	return seen
 }
@@ -195,9 +197,10 @@ func (r *Registry) notePresence() {
 		case rocketmq.IsSystemGroup(group):
 			continue
 		case wasSeen:
-			p = p.after(s, !noted, nowMs)
+			p = p.after(s, !noted)
 			p.Left = r.leftTopics(group, s.settings, topics[group])
-		case settled && p.Only != "" && p.UntilMs == 0:
+			r.noteAssignments(term, group, s.settings, topics[group])
+		case settled && p.SinceMs != 0 && p.UntilMs == 0:
 			p.UntilMs = nowMs
 		default:
 			continue
@@ -210,29 +213,28 @@ func (r *Registry) notePresence() {
 }
 
 // after returns the note after a sighting. isFirst means that the group had no note.
-func (p presence) after(s sighting, isFirst bool, nowMs int64) presence {
-	next := presence{Broadcast: s.settings.Model == body.Broadcasting, Stopped: !s.online && s.unregistered}
-	switch {
-	case s.only == "":
-	case isFirst && s.fresh:
+func (p presence) after(s sighting, isFirst bool) presence {
+	next := presence{Broadcast: s.settings.Model == body.Broadcasting, SinceMs: p.runSince(s.atMs)}
+	isNew := isFirst && s.fresh
+	// A client that returns after a stop is a recurring job.
+	continues := p.Only == s.only && !p.Stopped && next.SinceMs == p.SinceMs
+	if isNew || continues {
 		next.Only = s.only
-		next.SinceMs = nowMs
-	case p.Only == s.only && !p.Stopped: // One that returns after a stop is a recurring job.
-		next.Only = p.Only
-		next.SinceMs = p.SinceMs
 	}
-	if next.Only != "" && !s.online {
-		next.UntilMs = nowMs
+	if !s.online {
+		next.Stopped = s.unregistered
+		next.UntilMs = s.atMs
 	}
 	return next
 }
 
 func (r *Registry) leftTopics(group string, s *Settings, withOffsets []string) (left []string) {
-	for _, topic := range withOffsets {
+	for _, topic := range slices.Concat(withOffsets, r.deps.Tables.SubscribedTopics(group)) {
 		if s.lacks(group, topic) && r.deps.Meta.IsStored(topic) {
 			left = append(left, topic)
 		}
 	}
 	slices.Sort(left)
+	left = slices.Compact(left)
 	return left[:min(len(left), maxLeftTopics)]
 }

@@ -59,9 +59,6 @@ func (c *class) idle() bool {
 	return !c.called || failedTrial
 }
 
-// neverReads reports whether the group loses nothing when it passes the messages of the class.
-func (c *class) neverReads() bool { return c.idle() && !c.evidence.fetched }
-
 func (e *evidence) needsFirstTrial() bool { return !e.hadTrial && !e.reading && !e.fetched }
 
 // Read is a kind of request by which a member shows that it reads.

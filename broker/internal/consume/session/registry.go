@@ -17,6 +17,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/message/filter"
@@ -36,6 +37,10 @@ type Deps struct {
 	Journal   *journal.Journal
 	Meta      *meta.Catalog
 	Refusals  *limits.Refusals
+	// Level returns the format level of the store. If it is nil, subscriptions are not recorded.
+	Level func() format.Level
+	// FirstOffsets returns where a group would start the queues of a topic now.
+	FirstOffsets func(topic string, from body.ConsumeFromWhere) state.Starts
 }
 
 // Registry implements brokerapi.Sessions. It is safe for concurrent use.
@@ -85,6 +90,7 @@ type Member struct {
 	fingerprint   int32 // of the last heartbeat; 0 for version 1 heartbeats
 	unregistered  bool  // It is about to unregister at its own request.
 	uncalled      bool  // It is known never to have asked for messages.
+	listens       bool  // It is a push consumer behind a proxy, or a pull consumer with automatic commits.
 	identity
 }
 
@@ -134,6 +140,8 @@ type Settings struct {
 	Subscriptions map[string]*Subscription // by topic
 	mixed         bool                     // The members have different subscriptions.
 	contested     bool                     // One member has a wider filter for a topic than another.
+	split         bool                     // The members form several parties.
+	pushed        bool                     // See state.Subscription.
 }
 
 // Settings returns the group's current settings, or nil for an offline group.

@@ -78,7 +78,7 @@ func (r *Registry) share(g *Group, s brokerapi.Session, topic string, own *Subsc
 			if protected && mine != nil && c.party != mine.party {
 				share.foreign = append(share.foreign, c.subscriptions)
 			}
-		case other != nil && other.Err == nil && own.mayPass(other) && !c.neverReads():
+		case other != nil && other.Err == nil && own.mayPass(other) && c.called:
 			share.others = append(share.others, other)
 			if protected && mine != nil && other.widerThan(own) && c.willTakeFrom(mine, anyQueue) {
 				share.wider = append(share.wider, c)
@@ -145,11 +145,5 @@ func (s *Share) Judge(topic string, c *conf.Broker, p message.Props) Claim {
 // Split reports whether several parties of a group read its retry topic.
 func (r *Registry) Split(group string) bool {
 	g := r.Group(group)
-	if !g.Mixed() || g.Broadcasting() {
-		return false
-	}
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	list := g.classes.compared()
-	return r.protects(group) && slices.ContainsFunc(list, func(c *class) bool { return c.party != list[0].party })
+	return g.Mixed() && !g.Broadcasting() && g.Settings().split && r.protects(group)
 }

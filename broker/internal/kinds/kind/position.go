@@ -30,9 +30,9 @@ type Position struct {
 	Unlisted bool
 	// InTransit is set for an outbox, whose messages are on their way to another broker group.
 	InTransit bool
-	// Untaken is set for a queue that the group has never read, while it pulls other queues of the topic.
-	// Such a group chooses its queues itself.
-	Untaken bool
+	// Unsubscribed is set if the group's present or last members do not ask for the queue. They subscribe
+	// only to other topics, or have assigned themselves other queues.
+	Unsubscribed bool
 	// Started is set once the group has an offset in the queue.
 	Started bool
 	// Queue is nil for a sum, and before the first message.
@@ -54,6 +54,8 @@ type Position struct {
 	// [OldestLease, Popped). Committed has passed PassedLeases of them.
 	Leased, PassedLeases int64
 	OldestLease, Popped  int64
+	// The leased messages below AskedBelow are within a time that their consumers have asked for.
+	AskedBelow int64
 
 	// StoredMs estimates the store time of the message at an offset of Queue. For a sum it returns that
 	// of the oldest unconsumed message. The result is positive if it is known. It may block on the disk.
@@ -71,19 +73,6 @@ func (p *Position) Unconsumed() (oldest, next, inFlight int64) {
 	return oldest, next, next - oldest
 }
 
-// Due returns the offset of the oldest message with which the group is behind, or End. readsAhead means
-// that its consumers are connected and commit when they choose, so that what they have pulled is not due.
-func (p *Position) Due(readsAhead bool) int64 {
-	oldest, next, _ := p.Unconsumed()
-	switch {
-	case p.Untaken:
-		return p.End
-	case readsAhead && p.Leased == 0:
-		return next
-	}
-	return oldest
-}
-
 // Remaining returns the lag, which is the number of messages that the group can still consume.
 func (p *Position) Remaining() int64 {
 	_, next, inFlight := p.Unconsumed()
@@ -92,7 +81,7 @@ func (p *Position) Remaining() int64 {
 
 // Expired returns the range of messages that have left the queue before the group has received them.
 func (p *Position) Expired() (begin, end int64) {
-	if p.Err != nil || p.InTransit || p.Untaken {
+	if p.Err != nil || p.InTransit {
 		return 0, 0
 	}
 	return max(p.Owed, p.Popped), p.Min

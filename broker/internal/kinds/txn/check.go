@@ -214,10 +214,14 @@ func (x *transaction) logFields() []zap.Field {
 	return []zap.Field{zap.String("topic", x.topic), zap.String("uniqueKey", x.key), zap.Int64("phyOffset", x.at)}
 }
 
-// countUnknown counts a delegated check. Only the answer tells the master that it was delivered.
+// countUnknown notes the answer to a check. Only that tells the master that a delegated one was delivered.
 func (s *Service) countUnknown(term *journal.Term, req *brokerapi.EndTransactionRequest) {
 	x, ok := s.deps.Table.find(req.Offset)
-	if ok && req.FromCheck && s.validate(&x, req) == nil && s.deps.Table.setDelegated(x.id, false) {
+	if !ok || !req.FromCheck || s.validate(&x, req) != nil {
+		return
+	}
+	s.deps.Table.noteAnswer(x.id)
+	if s.deps.Table.setDelegated(x.id, false) {
 		_ = s.appendOps(term, opCheck, []int64{x.id}) // A failure only allows one more check.
 	}
 }

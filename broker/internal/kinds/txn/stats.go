@@ -6,6 +6,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/kinds/kind"
 	"github.com/castor-mq/castor/broker/internal/observe/stats"
+	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
@@ -18,6 +19,8 @@ type TopicStats struct {
 	Open, Discarded int64
 	// OldestMs is the age of the oldest open transaction, less the immunity that its producer asked for.
 	OldestMs int64
+	// StalledMs is OldestMs without the transactions that make progress.
+	StalledMs int64
 	// Commits, Rollbacks and Checks count the work of this process.
 	Commits, Rollbacks, Checks int64
 
@@ -44,11 +47,11 @@ func (s *Service) Stats() map[string]TopicStats {
 		all[topic] = *row
 	}
 	s.counters.mu.Unlock()
-	s.deps.Table.countByTopic(all)
+	s.deps.Table.countByTopic(all, s.deps.Config())
 	return all
 }
 
-func (t *Table) countByTopic(all map[string]TopicStats) {
+func (t *Table) countByTopic(all map[string]TopicStats, c *conf.Broker) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var nowMs int64
@@ -61,10 +64,22 @@ func (t *Table) countByTopic(all map[string]TopicStats) {
 			row.Discarded++
 		} else {
 			row.Open++
-			row.OldestMs = max(row.OldestMs, x.ageMs(nowMs)-max(x.immunityMs, 0))
+			ageMs := x.ageMs(nowMs) - max(x.immunityMs, 0)
+			row.OldestMs = max(row.OldestMs, ageMs)
+			if !x.makesProgress(nowMs, c) {
+				row.StalledMs = max(row.StalledMs, ageMs)
+			}
 		}
 		all[x.topic] = row
 	}
+}
+
+// makesProgress reports whether the producer answers the checks, and a quarter of them is left before
+// the transaction is discarded. It allows for a lost answer and for a producer's restart.
+func (x *transaction) makesProgress(nowMs int64, c *conf.Broker) bool {
+	const restartMs = 60_000
+	isAnswered := x.answeredMs > 0 && x.ageMs(nowMs)-x.answeredMs < 2*c.TransactionCheckInterval+restartMs
+	return isAnswered && 4*x.checks < 3*int64(c.TransactionCheckMax)
 }
 
 // ForgetTopic drops the counters of a deleted topic.

@@ -49,6 +49,8 @@ type transaction struct {
 	// These fields belong to the master's term, and are not derived from the log.
 	claim     claim
 	delegated bool // the replicas were asked for a check, and no producer has answered yet
+	// answeredMs is its age when a producer last answered a check with "unknown", or 0.
+	answeredMs int64
 }
 
 // Table holds the unfinished transactions. It implements projection.State and projection.Pinner,
@@ -157,6 +159,7 @@ func (t *Table) applyHalf(at int64, v *message.View, discarded bool) {
 			old.immunityMs = noImmunity
 			old.seenMs = x.seenMs
 			old.priorMs = 0
+			old.answeredMs = 0
 		}
 		old.at = at
 		old.atQueueOffset = x.atQueueOffset
@@ -330,6 +333,23 @@ func (t *Table) beginTerm() {
 	for _, x := range t.byID {
 		x.claim = unclaimed
 		x.delegated = false
+		if x.checks > 0 { // The answers have gone to the former master.
+			t.noteAnswerLocked(x)
+		}
+	}
+}
+
+// noteAnswer records that a producer is still working on a transaction.
+func (t *Table) noteAnswer(id int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.noteAnswerLocked(t.byID[id])
+}
+
+func (t *Table) noteAnswerLocked(x *transaction) {
+	if x != nil && t.clocks != nil {
+		_, nowMs := t.clocks()
+		x.answeredMs = x.ageMs(nowMs)
 	}
 }
 

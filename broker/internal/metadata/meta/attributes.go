@@ -19,16 +19,6 @@ const MessageTypeAttribute = schema.MessageType
 // MemberProtectionAttribute, if it is false, gives all members of a group the same list, as Java does.
 const MemberProtectionAttribute = schema.MemberProtection
 
-// LagAlerts returns the attribute by which an operator turns a group's alerts about lag and missed messages
-// on or off. g may be nil.
-func LagAlerts(g *body.SubscriptionGroupConfig) (on, isSet bool) {
-	if g == nil {
-		return false, false
-	}
-	text, isSet := g.Attributes[schema.LagAlerts]
-	return strings.EqualFold(text, "true"), isSet
-}
-
 type attribute = schema.Attribute
 
 var topicAttributes, groupAttributes = schema.TopicAttributes, schema.GroupAttributes

@@ -59,14 +59,14 @@ func (f *fixture) read(metric string) (list []Series, complete bool) {
 
 // after lets time pass as under Run, and returns the conditions.
 func (f *fixture) after(d time.Duration, each func()) string {
-	for f.evaluate(rulesOverTime); d > 0; d -= sampleInterval {
+	for f.evaluate(f.newView(), rulesOverTime); d > 0; d -= sampleInterval {
 		if f.clock.Advance(sampleInterval); each != nil {
 			each()
 		}
-		f.evaluate(rulesOverTime)
+		f.evaluate(f.newView(), rulesOverTime)
 	}
 	var texts []string
-	for _, c := range f.Conditions() {
+	for _, c := range f.Report().Conditions {
 		text := fmt.Sprintf("%s %s %s %.10g", strings.TrimPrefix(c.Name, "Castor"), c.Subject, c.Detail, c.Value)
 		texts = append(texts, strings.Join(strings.Fields(text), " "))
 	}
@@ -122,8 +122,8 @@ var cases = []struct {
 		window: 10 * time.Minute, want: "FilterFails G T 2",
 	},
 	{
-		quiet:  values{"oldest_transaction_seconds T": 120},
-		firing: values{"oldest_transaction_seconds T": 121}, want: "TransactionUndecided T 121",
+		quiet:  values{"stalled_transaction_seconds T": 120},
+		firing: values{"stalled_transaction_seconds T": 121}, want: "TransactionUndecided T 121",
 	},
 	{
 		quiet:  values{"discarded_transactions T": 0},
@@ -136,6 +136,13 @@ var cases = []struct {
 	{
 		quiet:  values{"consumer_retention_used_ratio G T": .75},
 		firing: values{"consumer_retention_used_ratio G T": .76}, want: "MessagesExpiring G T 0.76",
+	},
+	{
+		quiet: values{
+			"consumer_declined_alert E CastorQueuesUnread": 1, "consumer_unread_messages E T": 1,
+			"consumer_declined_alert G CastorOrderIgnored": 1,
+		},
+		firing: values{"consumer_unread_messages G T": 2}, want: "QueuesUnread G T 2",
 	},
 	{firing: values{"definitions_unchecked": 1}, want: "DefinitionsUnchecked 1"},
 	{firing: values{"definition_conflicts": 2}, want: "DefinitionConflict 2"},
@@ -209,7 +216,7 @@ func TestFrequentRequestsKeepTheMemorySmall(t *testing.T) {
 	for i := range 2000 {
 		f.set(values{"send_to_dlq_messages_total G T false": float64(i)})
 		f.clock.Advance(time.Second)
-		f.evaluate(rulesOverTime)
+		f.evaluate(f.newView(), rulesOverTime)
 	}
 	if n := len(f.past["rocketmq_send_to_dlq_messages_total"]["G\x00T\x00false"]); n < 40 || n > 42 {
 		t.Errorf("%d points for a window of 40 intervals", n)
@@ -252,9 +259,12 @@ func TestRulesMatchTheShippedOnes(t *testing.T) {
 			continue
 		}
 		f := newFixture(values{"disk_used_ratio /": 1})
-		f.evaluate(own[i : i+1])
+		f.evaluate(f.newView(), own[i:i+1])
 		if own[i].Exempts { // The metric is read only if there is a condition.
 			f.asked[alertrule.ExemptMetric] = true
+		}
+		if own[i].Attribute != "" {
+			f.asked[alertrule.DeclinedMetric] = true
 		}
 		if own[i].FormerExpr != "" { // Only Prometheus meets other releases.
 			metrics = slices.DeleteFunc(metrics, func(name string) bool {

@@ -104,16 +104,36 @@ func aboveLimit(v *view, r alertrule.Rule) []condition {
 	return above(list, r.Limit)
 }
 
-// withoutExempt removes the conditions of exempt consumer groups.
-func withoutExempt(v *view, found []condition) []condition {
-	if len(found) == 0 {
-		return nil
+// withoutDeclined removes the conditions of the consumer groups that do not raise a rule's alert.
+func withoutDeclined(v *view, r alertrule.Rule, found []condition) []condition {
+	if len(found) == 0 || r.Attribute == "" {
+		return found
 	}
-	exempt := map[string]bool{}
-	for _, s := range v.series(alertrule.ExemptMetric) {
-		exempt[s.Labels[0]] = true
+	declined := map[string]bool{}
+	if r.Exempts {
+		for _, s := range v.series(alertrule.ExemptMetric) {
+			declined[s.Labels[0]] = true
+		}
 	}
-	return slices.DeleteFunc(found, func(c condition) bool { return exempt[c.Subject] })
+	for _, s := range v.series(alertrule.DeclinedMetric) {
+		if s.Labels[1] == r.Name {
+			declined[s.Labels[0]] = true
+		}
+	}
+	return slices.DeleteFunc(found, func(c condition) bool { return declined[c.Subject] })
+}
+
+// remarks returns adminext.Conditions.Remarks.
+func remarks(v *view) (found []condition) {
+	for _, s := range v.series(alertrule.QuietMetric) {
+		found = append(found, condition{Name: s.Labels[2], Subject: s.Labels[0], Detail: s.Labels[1], Value: s.Value})
+	}
+	for _, s := range v.series(alertrule.DeclinedMetric) {
+		if s.Labels[1] == adminext.DeadLetters {
+			found = append(found, condition{Name: adminext.DeadLetters, Subject: s.Labels[0]})
+		}
+	}
+	return found
 }
 
 func badObjects(archived bool) finder {

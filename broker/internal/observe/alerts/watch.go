@@ -51,25 +51,25 @@ func NewWatch(clk clock.Clock, begin func() Reader) *Watch {
 
 // Run samples the rules that depend on the past, until ctx ends.
 func (w *Watch) Run(ctx context.Context) error {
-	w.evaluate(rulesOverTime)
+	w.evaluate(w.newView(), rulesOverTime)
 	for range lifecycle.Ticks(ctx, w.clock, sampleInterval, nil) {
-		w.evaluate(rulesOverTime)
+		w.evaluate(w.newView(), rulesOverTime)
 	}
 	return nil
 }
 
-// Conditions returns the present cases of all rules.
-func (w *Watch) Conditions() []adminext.Condition {
-	return append(w.evaluate(rulesOverTime), w.evaluate(rulesOfNow)...)
+// Report returns the present cases of all rules, and the remarks.
+func (w *Watch) Report() adminext.Conditions {
+	overTime := w.evaluate(w.newView(), rulesOverTime)
+	v := w.newView()
+	return adminext.Conditions{Remarks: remarks(v), Conditions: append(overTime, w.evaluate(v, rulesOfNow)...)}
 }
 
-func (w *Watch) evaluate(rules []rule) (all []adminext.Condition) {
-	v := &view{Watch: w, read: w.begin(), now: w.clock.Now()}
+func (w *Watch) newView() *view { return &view{Watch: w, read: w.begin(), now: w.clock.Now()} }
+
+func (w *Watch) evaluate(v *view, rules []rule) (all []adminext.Condition) {
 	for _, r := range rules {
-		found := r.find(v, r.Rule)
-		if r.Exempts {
-			found = withoutExempt(v, found)
-		}
+		found := withoutDeclined(v, r.Rule, r.find(v, r.Rule))
 		if !w.hasLasted(r, len(found) > 0, v.now) {
 			continue
 		}

@@ -5,6 +5,7 @@
 //
 //	backlog.go  the samples
 //	history.go  rates and trends
+//	facts.go    the input of package verdict
 //	report.go   the response to GET_BACKLOGS
 package backlog
 
@@ -18,12 +19,14 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/consume/coldread"
 	"github.com/castor-mq/castor/broker/internal/consume/pop"
+	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/broker/internal/kinds/delay"
 	"github.com/castor-mq/castor/broker/internal/kinds/kind"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/metadata/quota"
 	"github.com/castor-mq/castor/broker/internal/observe/inspect"
 	"github.com/castor-mq/castor/broker/internal/observe/stats"
+	"github.com/castor-mq/castor/broker/internal/observe/verdict"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -53,6 +56,7 @@ type Service struct {
 // group is what the service remembers of a consumer group.
 type group struct {
 	totals
+	run      session.Run
 	history  history
 	failures int64 // The broker's counters at the last measurement.
 	// unpassed counts failed messages that are still lag. Passing them later completes nothing.
@@ -74,6 +78,7 @@ type head struct {
 	id              int32
 	offset, sinceMs int64
 	storedMs        int64 // It is 0 until a report has read it.
+	marks           marks
 }
 
 // position is a queue with its head, which is nil without lag.
@@ -150,6 +155,7 @@ func (s *Service) measure(only []string, allowed func(group string) bool, visit 
 		for _, consumed := range topics {
 			positions = appendPositions(positions, name, consumed)
 		}
+		g.run = s.Inspect.Sessions.LastRun(name)
 		g.update(p.nowMs, positions, p.failures[name])
 		if visit != nil {
 			visit(p, config, g, positions)
@@ -182,7 +188,9 @@ func (s *Service) topicsOf(config *body.SubscriptionGroupConfig, consumed []insp
 	if online == nil || online.Broadcasting() || meta.LiteGroupOf(config).Parent != "" {
 		return consumed
 	}
-	topics := slices.Clone(consumed)
+	topics := slices.DeleteFunc(slices.Clone(consumed), func(c inspect.Consumed) bool {
+		return !s.Inspect.IsLag(config.GroupName, c)
+	})
 	for topic := range online.Settings().Subscriptions {
 		if !slices.ContainsFunc(consumed, func(c inspect.Consumed) bool { return c.Topic == topic }) {
 			positions := s.Inspect.Positions(config.GroupName, topic)
@@ -250,9 +258,14 @@ func (g *group) moveHeads(nowMs int64, positions []position) {
 		for len(earlier) > 0 && earlier[0].compareQueue(&h) < 0 {
 			earlier = earlier[1:]
 		}
-		if len(earlier) > 0 && earlier[0].compareQueue(&h) == 0 && earlier[0].offset == h.offset {
-			h = earlier[0]
+		if len(earlier) > 0 && earlier[0].compareQueue(&h) == 0 {
+			if earlier[0].offset == h.offset {
+				h = earlier[0]
+			}
+			h.marks = earlier[0].marks
 		}
+		due := verdict.Due(g.run, &p.Position)
+		h.marks.add(mark{due: due, behind: p.End - due, atMs: nowMs})
 		g.waiting = append(g.waiting, h)
 		p.head = &g.waiting[len(g.waiting)-1]
 		p.StillMs = nowMs - h.sinceMs

@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/broker/internal/metadata/quota"
+	"github.com/castor-mq/castor/broker/internal/observe/verdict"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
@@ -18,6 +20,8 @@ const readBudget = 300 * time.Millisecond
 // report builds one response.
 type report struct {
 	*Service
+	run         session.Run // That of the group which is being described.
+	ages        *Ages
 	deadline    time.Time
 	retries     map[string]int64 // By retry topic.
 	moreRetries bool
@@ -38,8 +42,15 @@ func (s *Service) Report(query adminext.BacklogQuery, allowed func(group string)
 	s.measure(query.Groups, allowed, func(p *pass, c *body.SubscriptionGroupConfig, g *group, positions []position) {
 		if r.deadline.IsZero() {
 			r.deadline = clk.Now().Add(readBudget)
+			r.ages = NewAges(clk, readBudget)
 		}
 		b := r.describe(c, positions)
+		r.run = g.run
+		facts := s.Facts(c, p.survey.Of(c.GroupName), nil)
+		facts.NowMs = clk.NowMs()
+		facts.AgeMs = r.ages.Ms
+		b.Excused = facts.Excuses()
+		b.Automatic = len(query.Groups) > 0 && !s.Inspect.Meta.IsDefinedGroup(c.GroupName)
 		b.Lag = g.lag
 		b.Rates = g.history.rates(p.nowMs, g.totals)
 		b.Trend = g.history.trend(p.nowMs, g.lag)
@@ -61,7 +72,7 @@ func (r *report) describe(config *body.SubscriptionGroupConfig, positions []posi
 	sessions := r.Inspect.Sessions
 	b := adminext.Backlog{
 		Group: name, Disabled: !config.ConsumeEnable, Broadcast: sessions.Broadcasts(name),
-		Retries: r.retries[message.RetryPrefix+name], MoreRetries: r.moreRetries, Excused: sessions.MayLag(name),
+		Retries: r.retries[message.RetryPrefix+name], MoreRetries: r.moreRetries,
 	}
 	for _, p := range positions {
 		isListed := len(b.Topics) > 0 && b.Topics[len(b.Topics)-1] == p.Topic
@@ -132,7 +143,8 @@ func (r *report) addQueue(b *adminext.Backlog, p *position, pass *pass) {
 // addLateness judges a queue that has lag. If the group is not behind with its oldest message, the first
 // message that is due decides. Stuck keys are reported by name, so only the other keys make a queue late.
 func (r *report) addLateness(b *adminext.Backlog, p *position) {
-	if p.Leased > 0 {
+	due := verdict.Due(r.run, &p.Position)
+	if p.Leased > 0 && due < p.Popped {
 		queue := brokerapi.GroupQueue{Group: b.Group, Topic: p.Topic, QueueID: p.ID}
 		if others, hasStuck := r.Pop.AddKeys(b, queue); hasStuck {
 			if others < p.End && r.mayBeLate(p, others) {
@@ -141,12 +153,11 @@ func (r *report) addLateness(b *adminext.Backlog, p *position) {
 			return
 		}
 	}
-	due := p.Due(r.Inspect.Sessions.Group(b.Group).ReadsAhead())
 	switch {
-	case p.Untaken:
+	case p.Unsubscribed:
 		b.Untaken += p.Lag
 	case due > p.Offset:
-		b.Uncommitted += due - p.Offset
+		b.Uncommitted += min(due-p.Offset, p.InFlight)
 		if due < p.End && r.mayBeLate(p, due) {
 			b.LateQueues++
 		}

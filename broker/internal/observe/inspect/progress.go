@@ -32,9 +32,9 @@ func (s *Service) GroupsOfTopic(topic string) []string {
 	return slices.Compact(groups)
 }
 
-// ConsumedTopics returns, by group, the sorted topics that count as a group's lag. only is empty for all
-// groups. A topic counts if the group has an offset in it and has not left it, if it is the parent of
-// the group's lite topics, or if it holds retries of such a topic. A broadcasting group has none.
+// ConsumedTopics returns, by group, the sorted topics of the account. only is empty for all groups. A
+// topic counts if the group has an offset or a subscription in it, if it is the parent of the group's
+// lite topics, or if it holds retries of such a topic. A broadcasting group has none.
 func (s *Service) ConsumedTopics(only []string) map[string][]string {
 	all := s.Tables.OffsetTopics(only)
 	if len(only) == 0 {
@@ -48,16 +48,20 @@ func (s *Service) ConsumedTopics(only []string) map[string][]string {
 	consumed := map[string][]string{}
 	for _, group := range only {
 		if config := s.Meta.Group(group); config != nil && !s.Sessions.Broadcasts(group) {
-			consumed[group] = s.completeTopics(config, slices.Clone(all[group]))
+			topics := slices.Concat(all[group], s.Tables.SubscribedTopics(group))
+			topics = slices.DeleteFunc(topics, func(t string) bool {
+				return !s.Meta.IsStored(t) && s.Sessions.Unsubscribed(group, t) // An LMQ has no ledger.
+			})
+			slices.Sort(topics)
+			consumed[group] = s.completeTopics(config, slices.Compact(topics))
 		}
 	}
 	return consumed
 }
 
-// completeTopics applies the rules of ConsumedTopics to the topics in which a group has offsets.
+// completeTopics adds the retry topics and the parent of a group.
 func (s *Service) completeTopics(config *body.SubscriptionGroupConfig, topics []string) []string {
 	group := config.GroupName
-	topics = slices.DeleteFunc(topics, func(topic string) bool { return s.Sessions.Unsubscribed(group, topic) })
 	retries := []string{message.RetryPrefix + group}
 	for _, topic := range topics {
 		// The first form is also the retry topic of the group with that name, if there is one.
@@ -79,8 +83,13 @@ func (s *Service) completeTopics(config *body.SubscriptionGroupConfig, topics []
 	return slices.Compact(topics)
 }
 
+// IsLag reports whether a topic counts as lag. As in Java, one that the online members lack does not.
+func (s *Service) IsLag(group string, c Consumed) bool {
+	return len(c.Positions) == 0 || !c.Positions[0].Unsubscribed || !s.Sessions.Unsubscribed(group, c.Topic)
+}
+
 // ActiveTopics returns topic, unless the group has unsubscribed from it. If topic is empty, it returns
-// the topics of ConsumedTopics, also for a group that has been deleted. A broadcasting group then has none,
+// all such topics with offsets, also for a group that has been deleted. A broadcasting group then has none,
 // because its offsets are those of an earlier time.
 func (s *Service) ActiveTopics(group, topic string) []string {
 	if topic == "" && s.Sessions.Broadcasts(group) {
@@ -88,7 +97,8 @@ func (s *Service) ActiveTopics(group, topic string) []string {
 	}
 	config := cmp.Or(s.Meta.Group(group), &body.SubscriptionGroupConfig{GroupName: group})
 	if topic == "" {
-		return s.completeTopics(config, s.TopicsOfGroup(group))
+		hasLeft := func(topic string) bool { return s.Sessions.Unsubscribed(group, topic) }
+		return s.completeTopics(config, slices.DeleteFunc(s.TopicsOfGroup(group), hasLeft))
 	}
 	if topic != meta.LiteGroupOf(config).Parent && s.Sessions.Unsubscribed(group, topic) {
 		return nil

@@ -1,24 +1,23 @@
 package metrics
 
 import (
-	"math"
 	"slices"
 	"strconv"
+	"time"
 
-	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/broker/internal/kinds/kind"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
-	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/broker/internal/observe/backlog"
+	"github.com/castor-mq/castor/broker/internal/observe/inspect"
+	"github.com/castor-mq/castor/broker/internal/observe/verdict"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/store/queue"
 )
 
-// ageLookupMs bounds the time that one scrape spends reading store times, which may be on disk.
-const ageLookupMs = 2000
+// ageBudget bounds the time that one scrape spends reading store times, which may be on disk.
+const ageBudget = 2 * time.Second
 
-// unknownAge exceeds every age, so it prevails in the maximum over the queues.
-const unknownAge = math.MaxInt64
+const unknownAge = verdict.UnknownAge
 
 var lagLabels = []string{"consumer_group", "topic", "is_retry", "is_system"}
 
@@ -48,13 +47,6 @@ var lagSection = section{metrics: []Metric{
 		Help:    "Messages that a consumer group has not pulled.",
 		Collect: perLag(func(l *lag) int64 { return l.ready }),
 	},
-	{
-		Name: "rocketmq_go_consumer_overdue_seconds", Type: gauge,
-		Labels: []string{"consumer_group", "topic", "offline"},
-		Help: "Age of the oldest message that a consumer group should have consumed. It leaves out what connected " +
-			"pull consumers have read, queues that the group has never read, and groups that are stopped or exempt.",
-		Collect: collectOverdue,
-	},
 }}
 
 // lag is the backlog of one group in one topic.
@@ -65,7 +57,6 @@ type lag struct {
 	ready                       int64     // Not pulled.
 	unreadable                  int64     // In queues beyond the read queues. They are no lag.
 	unconsumedAgeMs, readyAgeMs int64     // Either may be unknownAge.
-	dueAgeMs                    int64     // See kind.Position.Due. It may be unknownAge too.
 }
 
 type lagKey struct {
@@ -95,24 +86,34 @@ func (s *scrape) consumerLags() []lag {
 	}
 	survey := s.survey()
 	size := min(survey.Pairs, s.maxSeries+1)
-	t := &lagTable{
-		scrape: s, list: make([]lag, 0, size), index: make(map[lagKey]int, size),
-		ages: messageAges{s.Clock, s.Clock.NowMs() + ageLookupMs, map[messagePlace]int64{}},
-	}
-	parents := map[string]string{}
-	for _, k := range s.Lite.Table.Groups() { // These have had a client or an offset.
-		parents[k.Group] = k.Parent
-	}
+	t := &lagTable{scrape: s, list: make([]lag, 0, size), index: make(map[lagKey]int, size)}
 	for _, group := range survey.Groups {
-		parent := meta.LiteGroupOf(s.Meta.Group(group)).Parent
-		for _, c := range survey.Of(group) {
-			if parent != c.Topic || parents[group] == c.Topic {
+		for _, c := range s.usedTopics(group) {
+			if s.Backlog.Inspect.IsLag(group, c) {
 				t.addTopic(group, c.Topic, c.Positions)
 			}
 		}
 	}
-	t.joinRetries()
 	return t.list
+}
+
+// usedTopics returns the surveyed topics of a group. The parent of its lite topics is among them only
+// once it has had a client or an offset there.
+func (s *scrape) usedTopics(group string) []inspect.Consumed {
+	all := s.survey().Of(group)
+	parent := meta.LiteGroupOf(s.Meta.Group(group)).Parent
+	if parent == "" || s.parents()[group] == parent {
+		return all
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(c inspect.Consumed) bool { return c.Topic == parent })
+}
+
+func (s *scrape) liteParents() map[string]string {
+	parents := map[string]string{}
+	for _, k := range s.Lite.Table.Groups() {
+		parents[k.Group] = k.Parent
+	}
+	return parents
 }
 
 // lagTable sums up positions.
@@ -120,7 +121,6 @@ type lagTable struct {
 	*scrape
 	list  []lag
 	index map[lagKey]int
-	ages  messageAges
 }
 
 func (t *lagTable) addTopic(group, topic string, rows []kind.Position) {
@@ -138,19 +138,10 @@ func (t *lagTable) addTopic(group, topic string, rows []kind.Position) {
 	if l == nil {
 		return
 	}
-	readsAhead := t.Sessions.Group(group).ReadsAhead()
-	hasLeft := isBehind && t.Sessions.HasLeft(group, topic)
-	isAtZero := func(p kind.Position) bool { return p.Committed == 0 && p.End > 0 }
-	hasStopped := isBehind && slices.ContainsFunc(rows, isAtZero) && t.Sessions.Absence(group) == session.Stopped
 	for i := range rows {
 		p := &rows[i]
 		if !p.Unlisted {
-			keepsOffsetElsewhere := hasStopped && p.Committed == 0
-			due := p.Due(readsAhead || keepsOffsetElsewhere)
-			if hasLeft {
-				due = p.End
-			}
-			l.add(&t.ages, p, due)
+			l.add(t.ages(), p)
 		} else if !p.InTransit && t.Meta.QueueMapping(topic) == nil {
 			owed := *p
 			if !p.Started {
@@ -175,20 +166,6 @@ func (t *lagTable) row(k lagKey) *lag {
 	return &t.list[i]
 }
 
-// joinRetries moves the due age of retries to the lag of their topic, if that has one.
-func (t *lagTable) joinRetries() {
-	for i := range t.list {
-		retries := &t.list[i]
-		if !retries.retry {
-			continue
-		}
-		if j, listed := t.index[lagKey{retries.group, retries.topic, false}]; listed {
-			t.list[j].dueAgeMs = max(t.list[j].dueAgeMs, retries.dueAgeMs)
-			retries.dueAgeMs = 0
-		}
-	}
-}
-
 func hasLag(rows []kind.Position) bool {
 	for i := range rows {
 		if rows[i].Remaining() > 0 {
@@ -198,85 +175,15 @@ func hasLag(rows []kind.Position) bool {
 	return false
 }
 
-func (l *lag) add(ages *messageAges, p *kind.Position, due int64) {
+func (l *lag) add(ages *backlog.Ages, p *kind.Position) {
 	oldest, next, inFlight := p.Unconsumed()
 	l.inflight += inFlight
 	l.ready += p.End - next + p.Delayed
-	oldestMs := ages.ms(p, oldest)
+	oldestMs := ages.Ms(p, oldest)
 	nextMs := oldestMs
 	if next != oldest {
-		nextMs = ages.ms(p, next)
+		nextMs = ages.Ms(p, next)
 	}
 	l.unconsumedAgeMs = max(l.unconsumedAgeMs, oldestMs)
 	l.readyAgeMs = max(l.readyAgeMs, nextMs)
-	switch due {
-	case oldest:
-		l.dueAgeMs = max(l.dueAgeMs, oldestMs)
-	case next:
-		l.dueAgeMs = max(l.dueAgeMs, nextMs)
-	}
-}
-
-// eachDue calls f with the age of the oldest due message of each group and topic that has one. The retries
-// of a topic count with it.
-func (s *scrape) eachDue(f func(group, topic string, ageMs int64)) {
-	for _, l := range s.lags() {
-		if l.dueAgeMs != 0 {
-			f(l.group, l.topic, l.dueAgeMs)
-		}
-	}
-}
-
-func collectOverdue(s *scrape) {
-	var judged string // The lags are sorted by group.
-	var mayLag bool
-	s.eachDue(func(group, topic string, ageMs int64) {
-		if group != judged {
-			judged = group
-			mayLag = s.Sessions.MayLag(group)
-		}
-		switch {
-		case mayLag, s.isSystem(topic, group) == "true":
-		case ageMs == unknownAge:
-			s.unknown++
-		default:
-			s.add(float64(ageMs)/1000, group, topic, strconv.FormatBool(s.Sessions.Group(group) == nil))
-		}
-	})
-}
-
-// messageAges reads the age of a message once for all groups that stand at it.
-type messageAges struct {
-	clock      clock.Clock
-	deadlineMs int64
-	known      map[messagePlace]int64
-}
-
-type messagePlace struct {
-	queue  *queue.Queue
-	offset int64
-}
-
-// ms returns 0 at the end of a queue, and unknownAge if the message cannot be read or the deadline has passed.
-func (a *messageAges) ms(p *kind.Position, offset int64) int64 {
-	if offset >= p.End {
-		return 0
-	}
-	place := messagePlace{p.Queue, offset}
-	if ageMs, ok := a.known[place]; ok {
-		return ageMs
-	}
-	nowMs := a.clock.NowMs()
-	if nowMs > a.deadlineMs {
-		return unknownAge
-	}
-	storedMs := p.StoredMs(p.Queue, offset)
-	if storedMs <= 0 {
-		return unknownAge
-	}
-	ageMs := max(nowMs-storedMs, 0) // Store times stay ahead after the clock is set back.
-	if p.Queue != nil {
-		a.known[place] = ageMs
-	}
-	return ageMs
 }

@@ -28,6 +28,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/metadata/reconcile"
 	"github.com/castor-mq/castor/broker/internal/metadata/settings"
+	"github.com/castor-mq/castor/broker/internal/observe/backlog"
 	"github.com/castor-mq/castor/broker/internal/observe/gather"
 	"github.com/castor-mq/castor/broker/internal/observe/inspect"
 	"github.com/castor-mq/castor/broker/internal/observe/stats"
@@ -103,6 +104,7 @@ type Sources struct {
 	Compaction   *compact.State
 	DeadLetters  *deadletter.Service
 	Account      *account.Reporter
+	Backlog      *backlog.Service
 	Surveys      *inspect.Surveyor
 	Conflicts    *record.Book
 	Reconciler   *reconcile.Service
@@ -171,7 +173,7 @@ var sections = []section{
 	liteSection,
 	compactionSection,
 	clientSection,
-	missedSection,
+	verdictSection, missedSection,
 	accessSection,
 	definitionSection,
 	quotaSection,

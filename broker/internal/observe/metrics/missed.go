@@ -6,44 +6,23 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
-	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/observe/stats"
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
 // Only a master reports on consumer groups, so that a sum over all brokers counts each case once.
 var missedSection = section{metrics: []Metric{
-	{
-		Name: "rocketmq_go_consumer_missed_messages", Type: gauge,
-		Labels:  []string{"consumer_group", "topic", "reason"},
-		Help:    "Messages that a consumer group has missed, until an operator dismisses them.",
-		Collect: onMaster(collectMissed),
-	},
 	{
 		Name: "rocketmq_go_consumer_filter_failures_total", Type: counter, Labels: []string{"consumer_group", "topic"},
 		Help:    "Messages that a consumer group has passed because its SQL92 filter could not be evaluated for them.",
 		Collect: collectFilterFailures,
 	},
 	{
-		Name: "rocketmq_go_consumer_exempt", Type: gauge, Labels: []string{"consumer_group", "reason"},
-		Help: "1 for each consumer group that raises no alerts about lag and missed messages. " +
-			"The reason is attribute or thrown-away.",
-		Collect: collectExempt,
-	},
-	{
 		Name: "rocketmq_go_given_up_messages", Type: gauge,
 		Help:    "Damaged records that were given up, until an operator dismisses them.",
 		Collect: func(s *scrape) { s.add(float64(s.Account.Book.GivenUp())) },
-	},
-	{
-		Name: "rocketmq_go_consumer_retention_used_ratio", Type: gauge, Labels: []string{"consumer_group", "topic"},
-		Help: "Age of the oldest message that a consumer group has not consumed, as a share of its topic's " +
-			"retention. It leaves out what connected pull consumers have read, and queues that were never read.",
-		Collect: collectRetentionUsed,
 	},
 	{
 		Name: "rocketmq_go_consumer_unreadable_messages", Type: gauge, Labels: []string{"consumer_group", "topic"},
@@ -78,56 +57,6 @@ func onMaster(collect func(*scrape)) func(*scrape) {
 	return func(s *scrape) {
 		if s.Journal.Active() != nil {
 			collect(s)
-		}
-	}
-}
-
-func collectMissed(s *scrape) {
-	var order [][3]string
-	counts := map[[3]string]int64{}
-	for _, m := range s.Account.MissedAmong(s.survey().Each) {
-		labels := [3]string{s.Meta.StatsName(m.Group), s.Meta.StatsName(m.Topic), string(m.Reason)}
-		if m.Group == adminext.EveryGroup {
-			continue
-		} else if counts[labels] == 0 {
-			order = append(order, labels)
-		}
-		counts[labels] += m.Count
-	}
-	for _, labels := range order {
-		s.add(float64(counts[labels]), labels[:]...)
-	}
-}
-
-func collectRetentionUsed(s *scrape) {
-	c := s.Config()
-	s.eachDue(func(group, name string, ageMs int64) {
-		if ageMs == unknownAge || rocketmq.IsSystemGroup(group) {
-			return
-		}
-		topic := s.Meta.Topic(name)
-		hours := meta.ReserveHours(topic)
-		if hours == 0 {
-			if hours = int64(c.FileReservedTime); c.ColdStorePath != "" {
-				hours = max(hours, s.ColdSettings.ReservedHours())
-			}
-		}
-		isCompacted := topic != nil && rocketmq.IsCompacted(topic.Attributes)
-		if hours > 0 && !isCompacted {
-			s.add(float64(ageMs)/float64(hours*time.Hour.Milliseconds()), group, name)
-		}
-	})
-}
-
-// collectExempt runs on every replica, because each counts the failures of filters in its own reads. Only a
-// master is sure to hear from all members.
-func collectExempt(s *scrape) {
-	isMaster := s.Journal.Active() != nil
-	for _, g := range s.Tables.Groups() {
-		reason := s.Sessions.Exemption(g.GroupName)
-		isCertain := reason == session.ExemptByAttribute || isMaster
-		if reason != "" && isCertain {
-			s.add(1, g.GroupName, reason)
 		}
 	}
 }

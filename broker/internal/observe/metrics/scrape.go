@@ -9,6 +9,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/kinds/lite"
 	"github.com/castor-mq/castor/broker/internal/kinds/static"
 	"github.com/castor-mq/castor/broker/internal/kinds/timer"
+	"github.com/castor-mq/castor/broker/internal/observe/backlog"
 	"github.com/castor-mq/castor/broker/internal/observe/inspect"
 	"github.com/castor-mq/castor/broker/internal/observe/stats"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -25,12 +26,15 @@ type scrape struct {
 	sink     sink // Is out, unless the series are read within the process.
 
 	// Each of these is computed once per scrape.
-	survey func() *inspect.Survey
-	lags   func() []lag
-	quotas func() []adminext.QuotaUse
-	lite   func() lite.Totals
-	static func() static.Stats
-	timers func() *timer.Report
+	survey  func() *inspect.Survey
+	lags    func() []lag
+	ages    func() *backlog.Ages
+	judged  func() []*judgedTopic
+	parents func() map[string]string
+	quotas  func() []adminext.QuotaUse
+	lite    func() lite.Totals
+	static  func() static.Stats
+	timers  func() *timer.Report
 
 	compat    *compatView // Nil unless the metrics of rocketmq-exporter are served.
 	omitsIdle bool        // Idle topics and groups get no series.
@@ -54,6 +58,9 @@ func (x *Exporter) newScrape(to sink) *scrape {
 		return &report
 	})
 	s.survey = sync.OnceValue(func() *inspect.Survey { return s.Surveys.Recent(time.Time{}) })
+	s.ages = sync.OnceValue(func() *backlog.Ages { return backlog.NewAges(s.Clock, ageBudget) })
+	s.judged = sync.OnceValue(s.judge)
+	s.parents = sync.OnceValue(s.liteParents)
 	s.lags = sync.OnceValue(s.consumerLags)
 	return s
 }

@@ -23,6 +23,9 @@ var transactionSection = section{status: transactionStatus, metrics: []Metric{
 	transactionMetric("rocketmq_go_oldest_transaction_seconds", gauge,
 		"Age of the oldest open transaction, less the time before its first check that the producer has set.",
 		func(t txn.TopicStats) int64 { return t.OldestMs / 1000 }),
+	transactionMetric("rocketmq_go_stalled_transaction_seconds", gauge,
+		"Age of the oldest open transaction whose producer answers no checks, or that has used 75% of its checks.",
+		func(t txn.TopicStats) int64 { return t.StalledMs / 1000 }),
 	transactionMetric("rocketmq_go_discarded_transactions", gauge, "Discarded transactions that can be resumed.",
 		func(t txn.TopicStats) int64 { return t.Discarded }),
 }}

@@ -12,6 +12,7 @@ import org.apache.rocketmq.client.apis.message.MessageView;
 /** Clients of rocketmq-client-java. world.py describes the commands. */
 public final class Grpc {
     private static final ClientServiceProvider PROVIDER = ClientServiceProvider.loadService();
+    private static final Duration HALF_AN_HOUR = Duration.ofMinutes(30);
 
     public static void main(String[] args) {
         Protocol.serve(words -> {
@@ -49,9 +50,10 @@ public final class Grpc {
         new Thread(() -> {
             while (o.isRunning() && !o.has("idle")) {
                 try {
-                    for (MessageView m : consumer.receive(16, Duration.ofSeconds(30))) {
+                    for (MessageView m : consumer.receive(16, o.has("slow") ? HALF_AN_HOUR : Duration.ofSeconds(30))) {
                         report(o, m);
-                        consumer.ack(m);
+                        if (o.has("postpones")) consumer.changeInvisibleDuration(m, HALF_AN_HOUR);
+                        else if (!o.has("slow")) consumer.ack(m);
                     }
                 } catch (Exception e) {
                     System.err.println(o.get("name") + ": " + e);

@@ -45,7 +45,8 @@ final class Options {
     CompletableFuture<Void> stop() {
         List<String> names = has("name") ? list("name") : List.copyOf(RUNNING.keySet());
         return CompletableFuture.allOf(
-            names.stream().map(RUNNING::remove).map(Options::close).toArray(CompletableFuture[]::new));
+            names.stream().map(RUNNING::remove).filter(client -> client != null).map(Options::close)
+                .toArray(CompletableFuture[]::new));
     }
 
     private static CompletableFuture<Void> close(AutoCloseable client) {

@@ -79,6 +79,7 @@ public final class Remoting {
                     ? ConsumeConcurrentlyStatus.RECONSUME_LATER : ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
             });
         }
+        if (o.has("suspended")) consumer.suspend();
         consumer.start();
         o.started(consumer::shutdown);
         LISTENERS.put(o.get("name"), consumer);

@@ -1,27 +1,27 @@
 """What Castor's status says of the applications while hours pass.
 
-The brokers' clocks are stepped, so the alerts keep their real thresholds and the messages really expire. Two groups are
-unhealthy on purpose. Their alerts show that the time has passed, and that the suite can see an alert.
+The brokers' clocks are stepped, so the alerts keep their real thresholds and the messages really expire. The alerts of
+the broken applications also show that the time has passed.
 """
 import json
 import time
 
+from tests.clients.interop.catalogue.broken import BROKEN, EXPIRING, LAGGING, members
 from tests.clients.interop.catalogue.world import COUNT, DEADLINE, QUEUES, World
 from tests.lib import CASTOR
 from tests.lib.checks import check, expect, until
 from tests.lib.processes import execute, output
 
-LAGGING, EXPIRING, MISSED = "CastorConsumerLagging", "CastorMessagesExpiring", "CastorMessagesMissed"
+MISSED = "CastorMessagesMissed"
 OF_THE_MACHINE = {"CastorDiskAlmostFull", "CastorSlowSends"}
-STUCK, CRASHED = "Stuck", "Crashed"
+CRASHED = "Crashed"
 NOTE_SECONDS = 21  # A broker notes every 10 s which groups have left, and shows no sign of it.
 
 
 class Watch:
     def __init__(self, w: World) -> None:
-        """Starts a listener that never returns, and a service that is killed later."""
+        """Starts a service that is killed later."""
         self.w, self.minutes = w, 0
-        w.start(w.service(STUCK), stuck=True)
         w.arrive([w.start(w.service(CRASHED), program="doomed")], w.send(CRASHED))
         w.may_kill = lambda: w.committed(CRASHED, CRASHED) == COUNT  # A group without offsets has no lag.
 
@@ -34,6 +34,11 @@ class Watch:
         return {(alert["name"], alert["subject"]): str(alert["summary"])
                 for cause in causes for alert in [cause, *cause.get("effects", [])]}
 
+    def missed(self) -> dict[str, int]:
+        """Returns the account of each broken application."""
+        rows = json.loads(output(CASTOR, "admin", "missedMessages", "--json", env=self.w.cluster.tool_env))
+        return {group: sum(row["count"] for row in rows if row["group"] == group) for group in BROKEN}
+
     def pass_time(self, minutes: int, *wanted: tuple[str, str]) -> None:
         """Steps the clocks, and waits until the wanted alerts are raised and no application has one."""
         self.minutes += minutes
@@ -44,8 +49,8 @@ class Watch:
         def judge() -> None:
             alerts = self.alerts()
             expect([text for (name, subject), text in alerts.items()
-                    if subject not in (STUCK, CRASHED) and name not in OF_THE_MACHINE], [], "the false alerts")
-            check(set(wanted) <= set(alerts), f"want {wanted} among {alerts}")
+                    if subject not in (CRASHED, *BROKEN) and name not in OF_THE_MACHINE], [], "the false alerts")
+            check(set(wanted) <= set(alerts), f"want {set(wanted) - set(alerts)} among {alerts}")
 
         until(f"the alerts after {self.minutes} minutes", judge, DEADLINE, 1)
 
@@ -64,15 +69,19 @@ class Watch:
 
 def no_alert_while_connected(watch: Watch) -> None:
     w = watch.w
-    w.send(STUCK)
-    w.send(CRASHED)
+    for group in CRASHED, *BROKEN:
+        w.send(group)
     # The broker must date the end of the killed process before the step, or that would seem to have run for an hour.
     time.sleep(max(w.killed_at + NOTE_SECONDS - time.monotonic(), 0))
     w.cluster.hand_over()  # The new master has seen none of the pulls.
-    watch.pass_time(50, *((name, group) for name in (LAGGING, EXPIRING) for group in (STUCK, CRASHED)))
-    watch.pass_time(20, (MISSED, CRASHED))
-    w.stop(STUCK)
-    w.delete_group(STUCK)
+    watch.pass_time(50, (LAGGING, CRASHED), (EXPIRING, CRASHED), *((b.alert, group) for group, b in BROKEN.items()))
+    expect(watch.missed(), dict.fromkeys(BROKEN, 0), "the account before the expiry")
+    watch.pass_time(20, *((MISSED, group) for group in (CRASHED, *BROKEN)))
+    expect(watch.missed(), {group: b.missed for group, b in BROKEN.items()}, "the account")
+    for group in BROKEN:
+        for name in members(w, group):
+            w.stop(name)
+        w.delete_group(group)
     watch.all_is_well()
 
 

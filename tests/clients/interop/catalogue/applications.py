@@ -376,6 +376,38 @@ def python_worker(w: World) -> str:
     return w.arrive([g], send(w.bodies()))
 
 
+def long_job(w: World) -> str:
+    """The worker asks for half an hour, which no step of the clocks shortens."""
+    g = w.service("Films", hours=48)
+    w.plain_topics.remove(g)
+    return w.arrive([w.start(g, verb="simple", program="grpc", slow=True)], w.send(g, w.bodies(1)))
+
+
+def message_is_put_off(w: World) -> str:
+    g = w.service("Hooks", hours=48)
+    w.plain_topics.remove(g)
+    return w.arrive([w.start(g, verb="simple", program="grpc", postpones=True)], w.send(g, w.bodies(1)))
+
+
+def counter_needs_no_order(w: World) -> str:
+    """A broker cannot tell it from a consumer group that lacks its setting, so it declines the alert."""
+    g = w.group(w.topic("Counter", kind="FIFO"), attributes={"+alerts.order": "false"} if w.castor else {})
+    return w.arrive([w.start(g, program="grpc")], w.send(g, program="grpc"))
+
+
+def python_job_without_shutdown(w: World) -> str:
+    g = w.service("Cron", hours=48)
+    w.owners[g] = job = w.launch("cron", *builds.python(), w.proxy.address, 30)
+    job("simple", g, g)
+    job("send", g, "report")
+    figures = w.arrive([g], ["report"])
+    if w.castor:
+        wait("the last acknowledgement", lambda: w.lag(g) == 0, DEADLINE)
+    job.end()
+    del w.owners[g]
+    return figures
+
+
 APPLICATIONS: list[Callable[[World], str]] = [
     spring_listeners, listener_beside_an_idle_simple_consumer, listener_beside_an_idle_lite_consumer,
     release_adds_a_topic, grpc_canary_adds_a_topic, canary_with_its_own_strategy, release_drops_a_topic,
@@ -384,5 +416,5 @@ APPLICATIONS: list[Callable[[World], str]] = [
     containers_with_one_address, grpc_workers_behind_nat, ordered, grpc_ordered, transactions, timers,
     priorities_with_an_older_grpc_client, large_properties_with_a_retry, go_beside_java, python_worker,
     request_and_reply, dead_letter_worker, blue_and_green, release_changes_an_sql_filter, reader_seeks_back,
-    java_4_beside_java_5,
+    java_4_beside_java_5, long_job, message_is_put_off, counter_needs_no_order, python_job_without_shutdown,
 ]

@@ -4,6 +4,7 @@ All applications run at once on one cluster, and unchanged with --peer on Apache
 --only selects applications by a regular expression. The contract with the caller is in ../run.
 
   applications.py   the applications, and what must hold for each
+  broken.py         applications that lose messages, which Castor must name
   faults.py         a drain and a crash under the running applications
   alerts.py         the status of Castor, while they are connected and after they have left
   world.py          the cluster and the programs
@@ -12,6 +13,7 @@ import re
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
+from tests.clients.interop.catalogue import broken
 from tests.clients.interop.catalogue.alerts import Watch, no_alert_after_they_have_left, no_alert_while_connected
 from tests.clients.interop.catalogue.applications import APPLICATIONS, go_beside_java
 from tests.clients.interop.catalogue.faults import through_a_crash, through_a_drain
@@ -29,8 +31,10 @@ def run(suite: Suite) -> None:
         name = application.__name__
         return suite.case(name, lambda: suite.record(f"  {name}: {application(w)}"))
 
-    with ThreadPoolExecutor(len(APPLICATIONS)) as pool:
+    with ThreadPoolExecutor(len(APPLICATIONS) + len(broken.BROKEN)) as pool:
+        started = pool.map(lambda group: broken.start(w, group), broken.BROKEN if watch else [])
         list(pool.map(case, selected))
+        list(started)
     if watch and isinstance(w.cluster, Recommended):
         w.kill_doomed()
         if all(suite.results):  # An application that has failed has left its consumers in any state.

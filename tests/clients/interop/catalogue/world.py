@@ -8,6 +8,7 @@ The Java programs read `VERB KEY=VALUE...`, and a consumer reports each message 
 """
 import collections
 import itertools
+import json
 import time
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -22,7 +23,7 @@ from tests.lib.servers import LOOPBACK
 from tests.lib.suites import Suite
 
 HERE = Path(__file__).resolve().parent
-CONSUMER_CONNECTIONS, DELETE_GROUP = 203, 207
+CONSUMER_CONNECTIONS, DELETE_GROUP, BACKLOGS = 203, 207, 1971
 NOT_ONLINE = 206
 QUEUES, COUNT = 4, 40
 DEADLINE = 90  # It bounds a wait for something that must happen, and is no claim about speed.
@@ -107,6 +108,9 @@ class World:
                    for queue in range(QUEUES))
         return sum(int(reply.fields.get("offset", 0)) for reply in replies)
 
+    def lag(self, group: str) -> int:
+        return int(json.loads(self.entry.must(BACKLOGS, {"groups": [group]}).body)["groups"][0].get("lag", 0))
+
     def delete_group(self, name: str) -> None:
         self.await_leaving(name)
         until(f"the deletion of {name}", lambda: self.entry.must(DELETE_GROUP, groupName=name, cleanOffset="true"))
@@ -126,7 +130,7 @@ class World:
         self.groups.add(group)
         self.owners[name] = self.programs[program]
         self.command(program, verb, **{"name": name, "group": group, "topics": group, **options})
-        if program != "doomed" and not options.keys() & {"idle", "stuck"}:
+        if program != "doomed" and not options.keys() & {"idle", "stuck", "slow", "postpones"}:
             queues = [int(queue) for queue in str(options.get("queues", "0,1,2,3")).split(",")]
             self.readers[name] = Reader(name if "broadcast" in options else group,
                                         str(options.get("topics", group)).split(","), queues, "orderly" in options)

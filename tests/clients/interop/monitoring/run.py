@@ -179,6 +179,7 @@ def other_alerts_fire_on_recorded_series(g: Monitored) -> None:
         "CastorQueuesUnreadable": {"rocketmq_go_consumer_unreadable_messages": "_ 3+0x19"},
         "CastorSubscriptionsDiffer": {"rocketmq_go_consumer_narrower_members": "2+0x20"},
         "CastorClientIDShared": {"rocketmq_go_consumer_twins": "1+0x20"},
+        "CastorQueuesUnread": {"rocketmq_go_consumer_unread_messages": "_ 3+0x19"},
         "CastorOrderIgnored": {"rocketmq_go_consumer_ignores_order": "_ 1+0x19"},
         "CastorClockSkew": {"rocketmq_go_clock_skew_seconds": "0 60+0x19"},
         "CastorStoreUnusable": {"rocketmq_go_store_unusable": "1+0x20"},
@@ -200,7 +201,7 @@ def other_alerts_fire_on_recorded_series(g: Monitored) -> None:
         "CastorConsumerLagging": {'rocketmq_go_consumer_overdue_seconds{offline="true"}': "0+60x20"},
         "CastorFilterFails": {"rocketmq_go_consumer_filter_failures_total": "_ 1+1x19"},
         "CastorCompactedTopicFull": {'rocketmq_go_compacted_used_ratio{topic="state"}': "0.9+0x20"},
-        "CastorTransactionUndecided": {'rocketmq_go_oldest_transaction_seconds{topic="orders"}': "0+60x20"},
+        "CastorTransactionUndecided": {'rocketmq_go_stalled_transaction_seconds{topic="orders"}': "0+60x20"},
         "CastorTransactionsDiscarded": {'rocketmq_go_discarded_transactions{topic="orders"}': "0+0x10 2+0x10"},
         "CastorMirrorStalled": {"rocketmq_go_mirror_stalled_queues": "1+0x20"},
         "CastorMirrorLagging": {"rocketmq_go_mirror_lag_seconds": "0+60x20"},
@@ -220,7 +221,9 @@ def other_alerts_fire_on_recorded_series(g: Monitored) -> None:
 def an_exempt_group_raises_no_alert(g: Monitored) -> None:
     inputs = {'rocketmq_go_consumer_exempt{cluster="c", consumer_group="exempt", reason="attribute"}': "1+0x20",
               'rocketmq_go_consumer_overdue_seconds{consumer_group="dead", topic="t", offline="true"}': "660+0x20"}
-    for name in ("exempt", "other"):
+    declined = 'rocketmq_go_consumer_declined_alert{cluster="c", consumer_group="picky", alert="CastorMessagesMissed"}'
+    inputs[declined] = "1+0x20"
+    for name in ("exempt", "other", "picky"):
         for metric in ("missed_messages", "retention_used_ratio", "unreadable_messages", "filter_failures_total"):
             inputs[f'rocketmq_go_consumer_{metric}{{cluster="c", consumer_group="{name}"}}'] = "1+1x20"
     remedy = re.findall(r'(?s)alert: CastorConsumerLagging.*?description: "(.*?)"', RULES.read_text())[0]
@@ -228,6 +231,7 @@ def an_exempt_group_raises_no_alert(g: Monitored) -> None:
     path.write_text(json.dumps({"rule_files": [str(RULES)], "tests": [{
         "interval": "1m", "input_series": [{"series": name, "values": values} for name, values in inputs.items()],
         "promql_expr_test": [{"expr": "count by (consumer_group) (ALERTS)", "eval_time": "20m", "exp_samples": [
+            {"labels": '{consumer_group="picky"}', "value": 3},
             {"labels": '{consumer_group="other"}', "value": 4}, {"labels": '{consumer_group="dead"}', "value": 1}]}],
         "alert_rule_test": [{"alertname": "CastorConsumerLagging", "eval_time": "20m", "exp_alerts": [{
             "exp_labels": {"severity": "warning", "consumer_group": "dead", "topic": "t"},

@@ -1,4 +1,4 @@
-package metrics
+package backlog
 
 import (
 	"math"
@@ -7,6 +7,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokertest"
 	"github.com/castor-mq/castor/broker/internal/kinds/kind"
+	"github.com/castor-mq/castor/broker/internal/observe/verdict"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store/queue"
@@ -17,9 +18,9 @@ func TestAgeOfAnUnreadableMessageIsUnknown(t *testing.T) {
 	q := b.Store.Queues.GetOrCreate("T", 0)
 	check.NoError(t, q.Put(0, queue.Unit{Phy: 1 << 40, Size: 100})) // The log has no such record.
 	p := &kind.Position{Queue: q, End: 1, StoredMs: b.Store.EstimateTimeAt}
-	ages := &messageAges{clock: b.Clock, deadlineMs: math.MaxInt64}
-	check.Equal(t, "the age", ages.ms(p, 0), unknownAge)
-	check.Equal(t, "the age at the end", ages.ms(p, 1), 0)
+	ages := &Ages{clock: b.Clock, deadlineMs: math.MaxInt64}
+	check.Equal(t, "the age", ages.Ms(p, 0), verdict.UnknownAge)
+	check.Equal(t, "the age at the end", ages.Ms(p, 1), 0)
 }
 
 func TestGroupsAtOneMessageShareItsAge(t *testing.T) {
@@ -28,7 +29,7 @@ func TestGroupsAtOneMessageShareItsAge(t *testing.T) {
 		reads++
 		return 1000 + offset
 	}}
-	ages := &messageAges{clock.NewManual(time.UnixMilli(5000)), math.MaxInt64, map[messagePlace]int64{}}
-	check.Equal(t, "the ages", [...]int64{ages.ms(p, 0), ages.ms(p, 1), ages.ms(p, 0)}, [...]int64{4000, 3999, 4000})
+	ages := &Ages{clock.NewManual(time.UnixMilli(5000)), math.MaxInt64, map[messagePlace]int64{}}
+	check.Equal(t, "the ages", [...]int64{ages.Ms(p, 0), ages.Ms(p, 1), ages.Ms(p, 0)}, [...]int64{4000, 3999, 4000})
 	check.Equal(t, "reads", reads, 2)
 }

@@ -1,0 +1,226 @@
+package broker
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// The catalogues in this file run for hours of virtual time. tests/clients/interop/catalogue has official clients.
+
+// Each topic gets 10 messages for each queue right after faultMinute. They have expired by lastMinute.
+const faultMinute, lastMinute = 15, 85
+
+type catalogued struct {
+	// named has the alerts and remarks that precede the first loss, in the order in which they come.
+	named string
+	// missed is the size of the account at the end, and reported is what names it then.
+	missed   int64
+	reported string
+	start    func(*service)
+}
+
+const (
+	namedAsLate   = "ConsumerLagging MessagesExpiring"
+	namedAsUnread = "ConsumerLagging QueuesUnread MessagesExpiring"
+	missedAlert   = "MessagesMissed"
+)
+
+var brokenApplications = map[string]catalogued{
+	"ReleaseNeverStarts": {"waiting MessagesExpiring", 20, missedAlert, func(s *service) {
+		s.at(faultMinute, s.listener(consumesAll).shutDown)
+	}},
+	"FirstReleaseEndsAtOnce": {"waiting", 20, "missed", func(s *service) { s.listener(consumesAll).shutDown() }},
+	"ServiceDies": {namedAsLate, 20, missedAlert, func(s *service) {
+		s.at(faultMinute, s.listener(consumesAll).kill)
+	}},
+	"WorkerDies": {namedAsLate, 20, missedAlert, func(s *service) {
+		s.at(faultMinute, s.worker(acknowledgesAll).kill)
+	}},
+	"CrashLoop": {namedAsUnread, 20, missedAlert, func(s *service) {
+		for minute := 1; minute < lastMinute; minute += 4 {
+			s.at(minute, func() { s.at(minute+1, s.listener(doesNothing).kill) })
+		}
+	}},
+	"StuckThread": {namedAsLate, 10, missedAlert, func(s *service) {
+		s.listener(fromTheFault(consumesAll, func(i *instance) {
+			i.consume(0, 32)
+			i.fetch(1, 32)
+		}))
+	}},
+	"StuckListenerBehindAProxy": {namedAsLate, 20, missedAlert, func(s *service) {
+		var held []popDelivery
+		stuck := s.worker(func(i *instance) {
+			held = append(held, i.receive(2*time.Minute)...)
+			for _, d := range held {
+				i.putOff(d, 2*time.Minute, adminext.RenewalField, "true")
+			}
+		})
+		s.at(lastMinute-5, stuck.kill)
+	}},
+	"MemberNeverPulls": {namedAsUnread, 10, missedAlert, func(s *service) {
+		s.listener(consumesFirstQueue)
+		s.listener(doesNothing)
+	}},
+	"NoMemberEverPulls":   {namedAsUnread, 20, missedAlert, func(s *service) { s.listener(doesNothing) }},
+	"WorkerNeverReceives": {namedAsLate, 20, missedAlert, func(s *service) { s.worker(doesNothing) }},
+	"HalfLackTheTopic": {namedAsUnread, 10, missedAlert, func(s *service) {
+		s.run(body.ConsumePassively, doesNothing, "T")
+		s.run(body.ConsumePassively, consumesFirstQueue, "T", s.name)
+	}},
+	"HalfLackATopicWithMessages": {namedAsUnread, 10, missedAlert, func(s *service) {
+		s.run(body.ConsumePassively, doesNothing, "T")
+		s.at(faultMinute+1, func() { s.run(body.ConsumePassively, consumesFirstQueue, "T", s.name) })
+	}},
+	"OneOfTwoApplicationsDies": {namedAsUnread, 20, missedAlert, func(s *service) {
+		s.at(faultMinute, s.listener(consumesAll).kill)
+		s.run(body.ConsumePassively, doesNothing, "T")
+	}},
+	"ReleaseForgetsTheTopic": {"waiting", 20, "missed", func(s *service) {
+		s.at(faultMinute, s.run(body.ConsumePassively, consumesAll, "T", s.name).shutDown)
+		s.at(faultMinute-1, func() { s.run(body.ConsumePassively, doesNothing, "T") })
+	}},
+	"ReaderOverlooksAQueue": {"waiting", 10, "missed", func(s *service) {
+		s.run(body.ConsumeActively, consumesFirstQueue)
+	}},
+	"SuspendedAndForgotten": {namedAsUnread, 20, missedAlert, func(s *service) {
+		s.listener(fromTheFault(consumesAll, doesNothing))
+	}},
+	"DisabledAndForgotten": {namedAsUnread, 20, missedAlert, func(s *service) {
+		s.listener(consumesAll)
+		s.at(faultMinute, func() { s.define(func(g *body.SubscriptionGroupConfig) { g.ConsumeEnable = false }) })
+	}},
+	"JobLosesItsSchedule": {"waiting MessagesExpiring", 20, missedAlert, func(s *service) {
+		s.worker(acknowledgesAll).kill()
+		s.at(faultMinute-1, func() { s.worker(acknowledgesAll).kill() })
+	}},
+	"JobDiesBeforeItsEnd": {namedAsLate, 19, missedAlert, func(s *service) {
+		s.define(func(*body.SubscriptionGroupConfig) {})
+		s.at(faultMinute+5, func() {
+			s.worker(func(i *instance) { i.acknowledge(i.receive(time.Minute, popAtMost(1))) }).kill()
+		})
+	}},
+	"LagIsDeclined": {"waiting MessagesExpiring", 20, missedAlert, func(s *service) {
+		s.decline("alerts.lagging")
+		s.at(faultMinute, s.listener(consumesAll).kill)
+	}},
+	"AllIsDeclined": {"", 20, "missed", func(s *service) {
+		s.decline("lag.alerts")
+		s.at(faultMinute, s.listener(consumesAll).kill)
+	}},
+}
+
+var healthyApplications = map[string]catalogued{
+	"LongJobs": {start: func(s *service) {
+		s.worker(func(i *instance) {
+			jobs := i.receive(30 * time.Minute)
+			s.at(s.minute+15, func() { i.acknowledge(jobs) })
+		})
+	}},
+	"PutsOneOff": {start: func(s *service) {
+		s.worker(func(i *instance) {
+			list := i.receive(time.Minute)
+			if s.minute == faultMinute+1 {
+				i.putOff(list[0], 30*time.Minute)
+				list = list[1:]
+			}
+			i.acknowledge(list)
+		})
+	}},
+	"CatchesUp": {start: func(s *service) {
+		s.at(faultMinute, func() { s.produce(15) })
+		s.at(faultMinute+12, func() {
+			s.listener(func(i *instance) {
+				i.consume(0, 1)
+				i.consume(1, 1)
+			})
+		})
+	}},
+	"JobWithoutShutdown": {named: "waiting", start: func(s *service) {
+		for minute := 1; minute < lastMinute; minute += 30 {
+			s.at(minute, func() { s.worker(acknowledgesAll).kill() })
+			s.at(minute+1, func() { s.produce(1) })
+		}
+	}},
+	"SlowPayment": {start: func(s *service) {
+		s.at(faultMinute, func() {
+			producer := s.connect()
+			producer.joinProducers("P")
+			commit := producer.begin("payment")
+			unknown := *commit
+			unknown.CommitOrRollback, unknown.FromTransactionCheck = 0, true
+			for minute := range 4 {
+				s.at(faultMinute+1+minute, func() {
+					producer.joinProducers("P")
+					producer.nextCheck()
+					producer.ok(code.EndTransaction, &unknown, nil)
+				})
+			}
+			s.at(faultMinute+5, func() { producer.ok(code.EndTransaction, commit, nil) })
+		})
+	}},
+}
+
+func TestCatalogueOfBrokenApplications(t *testing.T) { runCatalogue(t, brokenApplications) }
+
+func TestCatalogueOfHealthyApplications(t *testing.T) { runCatalogue(t, healthyApplications) }
+
+func runCatalogue(t *testing.T, catalogue map[string]catalogued) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startPopBroker(t, 2)
+		var services []*service
+		for _, name := range slices.Sorted(maps.Keys(catalogue)) {
+			topic := newTopic(name, 2)
+			topic.Attributes = "+reserve.time=1"
+			b.client.ok(code.UpdateAndCreateTopic, topic, nil)
+			s := &service{popBroker: b, name: name, plan: map[int][]func(){}}
+			catalogue[name].start(s)
+			s.at(faultMinute, func() { s.produce(10) })
+			services = append(services, s)
+		}
+		named := map[string][]string{}
+		for minute := 1; minute <= lastMinute; minute++ {
+			time.Sleep(time.Minute)
+			found := b.client.conditionsAndRemarks()
+			check.Equal(t, "alerts about transactions", fmt.Sprint((&service{name: "T"}).namesIn(found)), "[]")
+			for _, s := range services {
+				for _, name := range s.namesIn(found) {
+					if !slices.Contains(named[s.name], name) && s.missedCount() == 0 {
+						named[s.name] = append(named[s.name], name)
+					}
+				}
+				s.minute = minute
+				for _, i := range s.instances {
+					i.step()
+				}
+				for _, f := range s.plan[minute] {
+					f()
+				}
+			}
+		}
+		for _, when := range []string{"at the end", "after a restart"} {
+			found := b.client.conditionsAndRemarks()
+			for _, s := range services {
+				want := catalogue[s.name]
+				isOther := func(name string) bool { return name != missedAlert && name != adminext.QuietMisses }
+				got := fmt.Sprint(named[s.name], s.missedCount(), slices.DeleteFunc(s.namesIn(found), isOther))
+				if text := fmt.Sprintf("[%s] %d [%s]", want.named, want.missed, want.reported); got != text {
+					t.Errorf("%s %s: got %s, want %s", s.name, when, got, text)
+				}
+			}
+			b.restart()
+		}
+	})
+}
+
+func (p *peer) conditionsAndRemarks() []adminext.Condition {
+	report := decode[adminext.Conditions](p.b.t, p.ok(code.GetAlertConditions, nil, nil).Body)
+	return append(report.Conditions, report.Remarks...)
+}

@@ -1,0 +1,88 @@
+package session
+
+import (
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// This file records how consumer groups ask for topics, so that the account knows what they are owed
+// while they are offline, and before they have read anything.
+
+// assigns reports whether the members choose their queues themselves. It accepts a nil receiver.
+func (s *Settings) assigns() bool {
+	return s != nil && s.ConsumeType == body.ConsumeActively && len(s.Subscriptions) == 0
+}
+
+// LastSubscription returns how a group has last asked for a topic. Without a record, the group counts
+// as a service of push consumers, which is owed the most, unless its online members assign their queues.
+func (r *Registry) LastSubscription(group, topic string) state.Subscription {
+	if s, ok := r.deps.Tables.Subscription(group, topic); ok || message.IsRetryTopic(topic) {
+		return s
+	}
+	assigns := r.Group(group).Settings().assigns()
+	return state.Subscription{Assigned: assigns, Pushed: !assigns}
+}
+
+func (r *Registry) records(group, topic string, s *Settings) bool {
+	if r.deps.Level == nil || r.deps.Level() < format.Level6 || r.deps.Journal.Forked() {
+		return false
+	}
+	return s.Model != body.Broadcasting && !rocketmq.IsSystemGroup(group) && !r.deps.Meta.IsImpliedGroup(group) &&
+		!message.IsRetryTopic(topic) && r.deps.Meta.IsStored(topic)
+}
+
+// subscriptionChanges returns the changes that record the subscriptions of an online group. It runs for
+// each heartbeat, because a topic can be newer than its subscription.
+func (r *Registry) subscriptionChanges(g *Group, s *Settings) (changes []state.Change) {
+	for topic := range s.Subscriptions {
+		old, known := r.deps.Tables.Subscription(g.name, topic)
+		next := state.Subscription{Pushed: s.pushed, Separate: s.split, Starts: old.Starts}
+		isRecorded := known && next == old
+		if isRecorded || !r.records(g.name, topic, s) {
+			continue
+		}
+		if !known || old.Assigned {
+			next.Starts = r.deps.FirstOffsets(topic, s.From)
+		}
+		changes = append(changes, state.SubscriptionPut(g.name, topic, next))
+	}
+	return changes
+}
+
+// noteAssignments records the topics that a group reads, and to which it has never subscribed.
+func (r *Registry) noteAssignments(term *journal.Term, group string, s *Settings, withOffsets []string) {
+	if !s.assigns() {
+		return
+	}
+	next := state.Subscription{Assigned: true, Pushed: s.pushed}
+	for _, topic := range withOffsets {
+		old, known := r.deps.Tables.Subscription(group, topic)
+		hasSubscribed := known && !old.Assigned
+		if !hasSubscribed && old != next && r.records(group, topic, s) {
+			_ = term.Propose(nil, state.SubscriptionPut(group, topic, next)) // The next round repairs a failure.
+		}
+	}
+}
+
+// askCommitMode asks a pull consumer whether it commits automatically, without waiting for the answer. Its
+// offset then shows whether the application still polls (Java: DefaultLitePullConsumerImpl).
+func (r *Registry) askCommitMode(g *Group, s brokerapi.Session, clientID string) {
+	r.askRunningInfo(s, g.name, clientID, func(info *body.ConsumerRunningInfo) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		m := g.members[s]
+		if info == nil || info.Properties["autoCommit"] != "true" || m == nil {
+			return
+		}
+		m.listens = true
+		if c := g.classes[m.classKey]; c != nil {
+			c.listens = true
+		}
+		g.publishLocked(*g.Settings())
+	})
+}

@@ -1,0 +1,248 @@
+// Package verdict decides the alerts about a consumer group. It does no I/O and reads no clock.
+//
+// The account and the positions state facts. Judge is the only place that weighs them. The metrics
+// export its result, which the rules of package alertrule compare with their limits.
+//
+// Invariant: a miss that no person has ordered either raises an alert or is counted in QuietMisses.
+package verdict
+
+import (
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/castor-mq/castor/broker/internal/consume/session"
+	"github.com/castor-mq/castor/broker/internal/kinds/kind"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// UnknownAge exceeds every age, so it prevails in a maximum.
+const UnknownAge = math.MaxInt64
+
+// patienceMs is the age from which a message is late. A shorter run of consumers counts as brief.
+var patienceMs = adminext.MaxLag.Milliseconds()
+
+// Group holds the facts about a consumer group.
+type Group struct {
+	session.Run
+	Attributes map[string]string
+	// Automatic means that no operator has created or changed the group.
+	Automatic bool
+	Topics    []Topic
+	NowMs     int64
+	// AgeMs returns the age of a message, 0 at the end of its queue, or UnknownAge.
+	AgeMs func(p *kind.Position, offset int64) int64
+	// Earlier returns where the group was in a queue up to ten minutes ago, if it has had lag there since.
+	Earlier func(topic string, queueID int32) (Mark, bool)
+}
+
+// Topic holds the facts about a group in one topic.
+type Topic struct {
+	state.Subscription
+	Name      string
+	Retry     bool
+	Positions []kind.Position
+	Misses    []adminext.Miss
+}
+
+// Mark is an earlier position: the result of Due, and the messages from there on.
+type Mark struct{ Due, Behind, AgoMs int64 }
+
+// Verdict is the result of Judge.
+type Verdict struct {
+	// Declined names the alerts that the group does not raise. Exempt is the reason, if they include
+	// all rules with Exempts.
+	Declined []string
+	Exempt   string
+	// Topics is in the order of Group.Topics.
+	Topics []Figures
+
+	excused bool
+}
+
+// Figures describes a group in one topic.
+type Figures struct {
+	// OverdueMs is the age of the oldest message that should be consumed, and ExpiringMs that of the
+	// oldest one that could be lost. Each is 0 while the group makes progress, and can be UnknownAge.
+	OverdueMs, ExpiringMs int64
+	// Unread counts the messages in late queues that no member reads.
+	Unread int64
+	// Missed has the misses of messages that the group wants.
+	Missed []adminext.Miss
+	// These count the messages that wait for no reader, and those that were missed, without an alert.
+	QuietLag, QuietMisses int64
+}
+
+// Raises reports whether an alert is not declined.
+func (v *Verdict) Raises(alert string) bool { return !slices.Contains(v.Declined, alert) }
+
+// Judge decides the alerts about a group.
+func Judge(g *Group) (v Verdict) {
+	exempt := true
+	for i := range alertrule.Declinable {
+		r := &alertrule.Declinable[i]
+		if !g.raises(r) {
+			v.Declined = append(v.Declined, r.Name)
+		} else if r.Exempts {
+			exempt = false
+		}
+	}
+	if exempt && g.isThrownAway() {
+		v.Exempt = "thrown-away"
+	} else if exempt {
+		v.Exempt = "attribute"
+	}
+	v.excused = g.Excuses()
+	for i := range g.Topics {
+		v.Topics = append(v.Topics, g.judgeTopic(&v, &g.Topics[i]))
+	}
+	return v
+}
+
+// raises reports whether an alert is on. Its own attribute outranks lag.alerts.
+func (g *Group) raises(r *alertrule.Rule) bool {
+	switch {
+	case g.Attributes[r.Attribute] != "":
+		return g.demands(r.Attribute)
+	case r.Exempts && g.Attributes[schema.LagAlerts] != "":
+		return g.demands(schema.LagAlerts)
+	}
+	return !r.Exempts || !g.isThrownAway()
+}
+
+var lagging = alertrule.Named(adminext.ConsumerLagging)
+
+// Excuses reports whether the group's lag raises no alert until it is about to expire.
+func (g *Group) Excuses() bool { return !g.raises(&lagging) || g.rests() }
+
+func (g *Group) isThrownAway() bool { return g.Automatic && g.Single && g.hasEndedSoon() }
+
+func (g *Group) demands(attribute string) bool {
+	return strings.EqualFold(g.Attributes[attribute], "true")
+}
+
+func (g *Group) hasEndedSoon() bool { return !g.Online && g.UntilMs-g.SinceMs < patienceMs }
+
+// rests reports whether the group is a job between two runs. Its last member has shut down in order,
+// or its application has asked for messages during a brief run, until none was left.
+func (g *Group) rests() bool {
+	if g.Online || g.demands(schema.LagAlerts) || g.demands(schema.AlertsLagging) {
+		return false
+	}
+	if g.Stopped {
+		return true
+	}
+	return g.hasEndedSoon() && !slices.ContainsFunc(g.Topics, func(t Topic) bool {
+		return t.Pushed || slices.ContainsFunc(t.Positions, func(p kind.Position) bool {
+			oldest, _, _ := p.Unconsumed()
+			hasFailed := t.Retry && p.Remaining() > 0
+			wasLeftOver := !p.Unsubscribed && g.AgeMs(&p, oldest) > g.NowMs-g.UntilMs+adminext.LateMs
+			return hasFailed || wasLeftOver
+		})
+	})
+}
+
+// Due returns the offset of the oldest message that a group should have consumed by now, or End.
+func Due(run session.Run, p *kind.Position) int64 {
+	oldest, next, _ := p.Unconsumed()
+	keepsOffsetElsewhere := run.Stopped && p.Committed == 0 && p.Owed > 0
+	switch {
+	case p.Leased > 0:
+		return min(max(p.AskedBelow, oldest), next)
+	case run.ReadsAhead || keepsOffsetElsewhere:
+		oldest = next
+	}
+	if !p.Started && p.Pulled < 0 && p.Owed <= p.End {
+		return max(oldest, p.Owed)
+	}
+	return oldest
+}
+
+// wantsAll reports whether the queues that no member asks for raise alerts. A release may drop a topic,
+// and a reader may choose its queues. But a topic has lost its readers if only another application remains.
+func (g *Group) wantsAll(t *Topic) bool {
+	if g.Attributes[schema.AlertsUnread] != "" {
+		return g.demands(schema.AlertsUnread)
+	}
+	mustChooseAll := t.Assigned && g.demands(schema.LagAlerts)
+	return t.Separate || mustChooseAll
+}
+
+func (g *Group) judgeTopic(v *Verdict, t *Topic) (f Figures) {
+	wantsAll := g.wantsAll(t)
+	var gained int64
+	for i := range t.Positions {
+		p := &t.Positions[i]
+		if p.Unlisted || p.Remaining() == 0 {
+			continue
+		}
+		isLeftOut := p.Unsubscribed && !wantsAll
+		waitsForNextRun := v.excused && !g.Online
+		if isLeftOut || waitsForNextRun {
+			f.QuietLag += p.End - Due(g.Run, p)
+		}
+		if !isLeftOut {
+			gained += g.judgeQueue(&f, t.Name, p)
+		}
+	}
+	makesProgress := g.starts() || gained > 0
+	isSpared := makesProgress && f.OverdueMs > patienceMs && f.OverdueMs != UnknownAge
+	if v.excused || isSpared {
+		f.OverdueMs = 0
+	}
+	if !v.Raises(adminext.QueuesUnread) && !g.isThrownAway() {
+		f.QuietLag = 0
+	}
+	for _, m := range t.Misses {
+		isWanted := m.Reason != adminext.Unsubscribed || wantsAll
+		if isWanted {
+			f.Missed = append(f.Missed, m)
+		}
+		isQuiet := !isWanted || !v.Raises(adminext.MessagesMissed)
+		if isQuiet && m.Reason != adminext.Reset {
+			f.QuietMisses += m.Count
+		}
+	}
+	return f
+}
+
+// starts reports whether the members have not had the time to show progress.
+func (g *Group) starts() bool { return g.Online && g.NowMs-g.SinceMs < patienceMs }
+
+// judgeQueue adds a queue to the figures. If it is late, gained says by how much its members have shrunk its lag.
+func (g *Group) judgeQueue(f *Figures, topic string, p *kind.Position) (gained int64) {
+	due := Due(g.Run, p)
+	ageMs := g.AgeMs(p, due)
+	f.OverdueMs = max(f.OverdueMs, ageMs)
+	// Retention does not wait for the time that a consumer has asked for.
+	expiringMs := ageMs
+	if p.Leased > 0 && p.Min <= p.OldestLease {
+		expiringMs = g.AgeMs(p, p.OldestLease)
+	}
+	if g.Online && ageMs > patienceMs && ageMs != UnknownAge {
+		then, known := g.Earlier(topic, p.QueueID)
+		if known {
+			gained = then.Behind - (p.End - due)
+		}
+		if hasMoved := known && max(then.Due, p.Min) < due; !hasMoved {
+			gained = min(gained, 0) // Expiry also shrinks a lag.
+			if !g.starts() && g.lacksReader(p) {
+				f.Unread += p.End - due
+			}
+		} else if thenMs := g.AgeMs(p, max(then.Due, p.Min)); thenMs != UnknownAge && expiringMs < thenMs-then.AgoMs {
+			expiringMs = 0 // The oldest message is younger than the oldest one was.
+		}
+	}
+	f.ExpiringMs = max(f.ExpiringMs, expiringMs)
+	return gained
+}
+
+// lacksReader reports whether no member works on a queue. Members that pop share all queues.
+func (g *Group) lacksReader(p *kind.Position) bool {
+	_, _, inFlight := p.Unconsumed()
+	isIdle := inFlight == 0 && !g.Pops
+	return isIdle || p.Unsubscribed
+}

@@ -1,0 +1,50 @@
+package status
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+)
+
+// maxRemarksOfOneName bounds Status.Remarks.
+const maxRemarksOfOneName = 10
+
+// addRemarks adds those of one broker. Each broker group counts its own messages.
+func (f *findings) addRemarks(list []adminext.Condition) {
+	if f.remarks == nil {
+		f.remarks = map[adminext.Condition]float64{}
+	}
+	for _, c := range list {
+		f.remarks[adminext.Condition{Name: c.Name, Subject: c.Subject, Detail: c.Detail}] += c.Value
+	}
+}
+
+// describeRemarks returns the largest misses, and then the largest lags.
+func (f *findings) describeRemarks() (list []Reason) {
+	sorted := slices.SortedFunc(maps.Keys(f.remarks), func(a, b adminext.Condition) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(f.remarks[b], f.remarks[a]),
+			cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Detail, b.Detail))
+	})
+	counts := map[string]int{}
+	omitted := 0
+	for _, c := range sorted {
+		counts[c.Name]++
+		switch n := int64(f.remarks[c]); {
+		case n == 0:
+		case counts[c.Name] > maxRemarksOfOneName:
+			omitted++
+		case c.Name == adminext.QuietMisses:
+			list = append(list, reasonf("%s has missed %d messages of %s; see mqadmin missedMessages",
+				c.Subject, n, c.Detail))
+		case c.Name == adminext.QuietLag:
+			list = append(list, reasonf("%s has %d messages waiting in %s, and no member asks for them",
+				c.Subject, n, c.Detail))
+		}
+	}
+	if omitted > 0 {
+		list = append(list, reasonf("%d smaller cases of missed or waiting messages are not shown", omitted))
+	}
+	return list
+}
