@@ -107,7 +107,7 @@ func (s *Service) ackLease(c *call, l lease) error {
 }
 
 // changeLease moves the end of a lease and returns a new handle. The old one stays valid.
-func (s *Service) changeLease(c *call, l lease, invisibleMs int64, suspend bool) (string, error) {
+func (s *Service) changeLease(c *call, l lease, invisibleMs int64, suspend bool, more ...string) (string, error) {
 	h, err := convert.ParseHandle(l.handle)
 	if err != nil {
 		return "", err
@@ -116,6 +116,9 @@ func (s *Service) changeLease(c *call, l lease, invisibleMs int64, suspend bool)
 		ConsumerGroup: l.group, Topic: h.Source.Topic(l.group, l.topic), LiteTopic: h.LiteTopic,
 		QueueID: h.QueueID, Offset: h.Offset, ExtraInfo: l.handle, InvisibleTime: invisibleMs, Suspend: suspend,
 	})
+	if len(more) > 0 {
+		fields = rocketmq.WithFields(fields, more...)
+	}
 	reply, err := s.do(c, h.BrokerName, code.ChangeMessageInvisibleTime, fields, nil)
 	if err != nil {
 		return "", leaseError(err)

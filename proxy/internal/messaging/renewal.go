@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/proxy/internal/convert"
 	"github.com/castor-mq/castor/proxy/internal/listener"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
@@ -159,7 +160,8 @@ func (s *session) renew(ctx context.Context, r *renewal) {
 	err := ctx.Err()
 	if err == nil && !r.stopped {
 		c := &call{ctx: ctx, caller: r.caller}
-		_, err = s.service.changeLease(c, r.lease, int64(cfg.DefaultInvisibleMs), arrived)
+		_, err = s.service.changeLease(c, r.lease, int64(cfg.DefaultInvisibleMs), arrived,
+			adminext.RenewalField, "true")
 	}
 	r.mu.Unlock()
 	switch statusOf(err).Code {

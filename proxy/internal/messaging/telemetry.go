@@ -340,6 +340,8 @@ func (ch *channel) register(context.Context) {
 		Body: fastjson.Marshal(&data)}
 	if ch.isSimpleLocked() && !ch.client.called.Load() {
 		req.Header = rocketmq.WithFields(nil, adminext.UncalledField, "true")
+	} else if p.settings.GetClientType() == mqv2.ClientType_PUSH_CONSUMER {
+		req.Header = rocketmq.WithFields(nil, adminext.ListensField, "true")
 	}
 	ch.link.SetHeartbeat(&req)
 	ch.mu.Unlock()

@@ -42,6 +42,9 @@ func (s *Service) Keep(call brokerapi.Call, req *brokerapi.KeepRequest, done bro
 	for _, src := range r.sources {
 		for _, op := range m.planner.Keep(src.key, ask) {
 			m.proposeLocked(op)
+			for offset := range op.Offsets.All() {
+				m.noteRenewalLocked(lease.Lease{Key: op.Key, Offset: offset, PopTime: op.PopTime}, op.Deadline)
+			}
 		}
 	}
 	m.batcher.AwaitAndUnlock(journal.WaiterFunc(func(err error) { done.Done(&r.Result.JoinedMs, err) }))

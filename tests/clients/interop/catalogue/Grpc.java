@@ -39,6 +39,7 @@ public final class Grpc {
 
     private static ConsumeResult report(Options o, MessageView m) {
         Protocol.report(o.get("name"), StandardCharsets.UTF_8.decode(m.getBody()));
+        while (o.has("stuck") && o.isRunning()) LockSupport.parkNanos(100_000_000);
         return ConsumeResult.SUCCESS;
     }
 

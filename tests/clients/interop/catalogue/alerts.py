@@ -76,7 +76,7 @@ def no_alert_while_connected(watch: Watch) -> None:
     w.cluster.hand_over()  # The new master has seen none of the pulls.
     watch.pass_time(50, (LAGGING, CRASHED), (EXPIRING, CRASHED), *((b.alert, group) for group, b in BROKEN.items()))
     expect(watch.missed(), dict.fromkeys(BROKEN, 0), "the account before the expiry")
-    watch.pass_time(20, *((MISSED, group) for group in (CRASHED, *BROKEN)))
+    watch.pass_time(20, (MISSED, CRASHED), *((MISSED, group) for group, b in BROKEN.items() if b.missed))
     expect(watch.missed(), {group: b.missed for group, b in BROKEN.items()}, "the account")
     for group in BROKEN:
         for name in members(w, group):

@@ -38,7 +38,12 @@ def one_of_two_applications_dies(w: World, g: str) -> None:
     w.stop(g)
 
 
+def stuck_behind_a_proxy(w: World, g: str) -> None:
+    w.arrive([w.start(g, program="grpc", stuck=True)], w.send(g, w.bodies(1)))
+
+
 BROKEN = {
+    "StuckGrpc": Broken(stuck_behind_a_proxy, LAGGING, 0),  # Its messages stay in flight.
     "NeverStarts": Broken(release_never_starts, EXPIRING),
     "Stuck": Broken(lambda w, g: w.start(g, stuck=True), LAGGING),
     "NeverPolls": Broken(lambda w, g: w.start(g, verb="lite", idle=True), LAGGING),
