@@ -362,3 +362,24 @@ func TestAnsweredChecksAreProgressUntilFewAreLeft(t *testing.T) {
 		})
 	}
 }
+
+func TestGroupThatReadsLateStartsAtItsSubscription(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startPopBroker(t, 1)
+		b.fill(0, "expired old")
+		b.expire(0, 1)
+		pulls := consumerBeat("c", "Pulls", "T")
+		pulls.ConsumerDataSet[0].ConsumeType = body.ConsumeActively
+		b.client.beat(pulls)
+		b.client.beat(consumerBeat("c", "Pushes", "T"))
+		b.memberOfType(body.ConsumePop, "c", "T", "*")
+		b.fill(0, "a b c")
+		b.pop("a b c", popFromEnd)
+		query := &header.QueryConsumerOffsetRequest{ConsumerGroup: "Pushes", Topic: "T"}
+		var answer header.QueryConsumerOffsetResponse
+		check.NoError(t, b.client.ok(code.QueryConsumerOffset, query, nil).Decode(&answer))
+		check.Equal(t, "the start of a push consumer", answer.Offset, 2)
+		query.ConsumerGroup = "Pulls"
+		b.client.refused(code.QueryConsumerOffset, query, nil, code.QueryNotFound, "")
+	})
+}

@@ -8,6 +8,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -121,7 +122,7 @@ func (i *instance) acknowledge(list []popDelivery) {
 
 func (i *instance) putOff(d popDelivery, invisible time.Duration, fields ...string) {
 	h := changeHeader(d.handle, invisible)
-	h.ConsumerGroup, h.Topic = i.s.name, i.s.name
+	h.ConsumerGroup, h.Topic = i.s.name, d.handle.Source.Topic(i.s.name, i.s.name)
 	i.call(code.ChangeMessageInvisibleTime, rocketmq.WithFields(h, fields...), nil)
 }
 
@@ -132,6 +133,11 @@ func consumesFirstQueue(i *instance) { i.consume(0, 32) }
 func consumesAll(i *instance) {
 	i.consume(0, 32)
 	i.consume(1, 32)
+}
+
+func fetchesAll(i *instance) {
+	i.fetch(0, 32)
+	i.fetch(1, 32)
 }
 
 func acknowledgesAll(i *instance) { i.acknowledge(i.receive(time.Minute)) }
@@ -155,6 +161,10 @@ func (s *service) namesIn(list []adminext.Condition) (names []string) {
 		}
 	}
 	return names
+}
+
+func (s *service) expect(names string) {
+	check.Equal(s.t, s.name, strings.Join(s.namesIn(s.client.conditionsAndRemarks()), " "), names)
 }
 
 // missedCount returns the number of messages that the account has for the service.

@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 )
 
 // The catalogues in this file run for hours of virtual time. tests/clients/interop/catalogue has official clients.
@@ -72,20 +73,20 @@ var brokenApplications = map[string]catalogued{
 	"NoMemberEverPulls":   {namedAsUnread, 20, missedAlert, func(s *service) { s.listener(doesNothing) }},
 	"WorkerNeverReceives": {namedAsLate, 20, missedAlert, func(s *service) { s.worker(doesNothing) }},
 	"HalfLackTheTopic": {namedAsUnread, 10, missedAlert, func(s *service) {
-		s.run(body.ConsumePassively, doesNothing, "T")
-		s.run(body.ConsumePassively, consumesFirstQueue, "T", s.name)
+		s.run(body.ConsumePassively, doesNothing, "Other")
+		s.run(body.ConsumePassively, consumesFirstQueue, "Other", s.name)
 	}},
 	"HalfLackATopicWithMessages": {namedAsUnread, 10, missedAlert, func(s *service) {
-		s.run(body.ConsumePassively, doesNothing, "T")
-		s.at(faultMinute+1, func() { s.run(body.ConsumePassively, consumesFirstQueue, "T", s.name) })
+		s.run(body.ConsumePassively, doesNothing, "Other")
+		s.at(faultMinute+1, func() { s.run(body.ConsumePassively, consumesFirstQueue, "Other", s.name) })
 	}},
 	"OneOfTwoApplicationsDies": {namedAsUnread, 20, missedAlert, func(s *service) {
 		s.at(faultMinute, s.listener(consumesAll).kill)
-		s.run(body.ConsumePassively, doesNothing, "T")
+		s.run(body.ConsumePassively, doesNothing, "Other")
 	}},
 	"ReleaseForgetsTheTopic": {"waiting", 20, "missed", func(s *service) {
-		s.at(faultMinute, s.run(body.ConsumePassively, consumesAll, "T", s.name).shutDown)
-		s.at(faultMinute-1, func() { s.run(body.ConsumePassively, doesNothing, "T") })
+		s.at(faultMinute, s.run(body.ConsumePassively, consumesAll, "Other", s.name).shutDown)
+		s.at(faultMinute-1, func() { s.run(body.ConsumePassively, doesNothing, "Other") })
 	}},
 	"ReaderOverlooksAQueue": {"waiting", 10, "missed", func(s *service) {
 		s.run(body.ConsumeActively, consumesFirstQueue)
@@ -107,11 +108,39 @@ var brokenApplications = map[string]catalogued{
 			s.worker(func(i *instance) { i.acknowledge(i.receive(time.Minute, popAtMost(1))) }).kill()
 		})
 	}},
+	"NeverAcknowledges": {"ConsumerLagging", 0, "", func(s *service) { // Its messages become dead letters later.
+		s.worker(func(i *instance) { i.receive(30 * time.Minute) })
+	}},
+	"StuckBesideACatchUp": {namedAsLate, 30, missedAlert, func(s *service) {
+		s.at(faultMinute, func() { s.produce(20) })
+		s.listener(func(i *instance) {
+			i.consume(0, 1)
+			i.fetch(1, 32)
+		})
+		s.at(faultMinute+12, func() { s.expect("ConsumerLagging") })
+	}},
+	"StuckAndThenReset": {namedAsLate, 20, missedAlert, func(s *service) {
+		s.at(lastMinute-3, s.listener(fromTheFault(consumesAll, fetchesAll)).kill)
+		s.at(lastMinute-2, func() {
+			reset := &header.ResetOffsetRequest{Topic: s.name, Group: s.name, Timestamp: -1}
+			s.client.ok(code.InvokeBrokerToResetOffset, reset, nil)
+		})
+	}},
+	"BroadcasterJoinsADeadGroup": {namedAsLate, 20, missedAlert, func(s *service) {
+		s.at(faultMinute, s.listener(consumesAll).kill)
+		s.at(lastMinute-3, func() { s.listener(doesNothing).data.ConsumerDataSet[0].MessageModel = body.Broadcasting })
+	}},
+	"DismissedWhileItIsStillDown": {namedAsUnread, 2, missedAlert, func(s *service) {
+		s.at(faultMinute, s.listener(consumesAll).shutDown)
+		s.run(body.ConsumePassively, doesNothing, "Other")
+		s.at(faultMinute+5, func() { s.produce(1) })
+		s.at(faultMinute+63, func() { s.client.ok(code.DismissMissed, nil, &adminext.MissQuery{Group: s.name}) })
+	}},
 	"LagIsDeclined": {"waiting MessagesExpiring", 20, missedAlert, func(s *service) {
 		s.decline("alerts.lagging")
 		s.at(faultMinute, s.listener(consumesAll).kill)
 	}},
-	"AllIsDeclined": {"", 20, "missed", func(s *service) {
+	"AllIsDeclined": {"waiting", 20, "missed", func(s *service) {
 		s.decline("lag.alerts")
 		s.at(faultMinute, s.listener(consumesAll).kill)
 	}},
@@ -148,6 +177,32 @@ var healthyApplications = map[string]catalogued{
 			s.at(minute, func() { s.worker(acknowledgesAll).kill() })
 			s.at(minute+1, func() { s.produce(1) })
 		}
+	}},
+	"BacksOffAgain": {start: func(s *service) {
+		s.worker(func(i *instance) {
+			for _, d := range i.receive(time.Minute) {
+				i.putOff(d, 20*time.Minute)
+			}
+		})
+	}},
+	"KeepsOffsetsElsewhere": {start: func(s *service) { s.run(body.ConsumeActively, fetchesAll, s.name) }},
+	"TakesQueuesInTurn": {start: func(s *service) {
+		s.at(faultMinute, func() { s.produce(5) })
+		s.run(body.ConsumeActively, func(i *instance) {
+			if i.consume(0, 1); i.next[0] == 15 {
+				i.consume(1, 1)
+			}
+		}, s.name)
+	}},
+	"MovesToAnotherTopic": {"waiting", 20, "missed", func(s *service) {
+		s.at(faultMinute, s.listener(consumesAll).shutDown)
+		s.at(faultMinute-2, func() { s.run(body.ConsumePassively, doesNothing, "Other") })
+	}},
+	"OneOfTwoIsRetired": {"waiting", 20, "missed", func(s *service) {
+		s.at(faultMinute, s.listener(consumesAll).shutDown)
+		s.run(body.ConsumePassively, doesNothing, "Other")
+		query := &adminext.MissQuery{Group: s.name, Topic: s.name}
+		s.at(faultMinute+1, func() { s.client.ok(code.DismissMissed, nil, query) })
 	}},
 	"SlowPayment": {start: func(s *service) {
 		s.at(faultMinute, func() {

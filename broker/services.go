@@ -182,7 +182,7 @@ func (b *Broker) createServices() error {
 	}
 	b.backlog = &backlog.Service{
 		Inspect: b.inspector, Pop: b.popper, Delays: b.delays, ColdReads: b.coldReads,
-		Quotas: b.access.Quotas(),
+		Quotas: b.access.Quotas(), LastResetMs: b.offsets.LastResetMs,
 	}
 	return b.createReconciler()
 }
@@ -213,6 +213,7 @@ func (b *Broker) createFoundation() {
 		Tables: b.store.State, CommitLog: b.store.Log,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,
 		Refusals: b.refusals, Level: b.store.Level,
+		BeginsToBroadcast: func(group string) { b.offsets.RecordExpired(group) },
 		FirstOffsets: func(topic string, from body.ConsumeFromWhere) state.Starts {
 			return b.offsets.FirstOffsets(topic, from)
 		},

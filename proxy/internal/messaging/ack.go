@@ -50,6 +50,7 @@ func (s *Service) ack(c *call, req *mqv2.AckMessageRequest) (response, error) {
 		l := namedLease(req.Group, req.Topic, e.ReceiptHandle, e.GetLiteTopic())
 		client.stopRenewal(l) // The handle stays valid, so the client can repeat a failed ack.
 		err := s.traceOutcome(c, l, e.MessageId, tracing.Consumed, s.ackLease(c, l))
+		client.unmarkAfter(err, c, l)
 		entries[i] = &mqv2.AckMessageResultEntry{
 			MessageId: e.MessageId, ReceiptHandle: e.ReceiptHandle, Status: statusOf(err),
 		}
@@ -68,6 +69,7 @@ func (s *Service) changeInvisible(c *call, req *mqv2.ChangeInvisibleDurationRequ
 	pushes := renewed || client.pushes()
 	wouldMark := pushes && ms > 0 && isKept(l.handle) // The broker would keep a message that the client gives up.
 	handle, err := s.changeLease(c, l, ms, req.GetSuspend() && !wouldMark)
+	client.unmarkAfter(err, c, l)
 	if renewed && !req.GetSuspend() { // A push consumer reports a failure. Others may only want more time.
 		err = s.traceOutcome(c, l, req.MessageId, tracing.Failed, err)
 	}
@@ -79,8 +81,11 @@ func (s *Service) forwardToDeadLetters(c *call, req *mqv2.ForwardMessageToDeadLe
 		return nil, err
 	}
 	l := namedLease(req.Group, req.Topic, req.ReceiptHandle, req.GetLiteTopic())
-	s.findSession(c).stopRenewal(l)
-	return &mqv2.ForwardMessageToDeadLetterQueueResponse{Status: statusOK}, s.deadLetter(c, l)
+	client := s.findSession(c)
+	client.stopRenewal(l)
+	err := s.deadLetter(c, l)
+	client.unmarkAfter(err, c, l)
+	return &mqv2.ForwardMessageToDeadLetterQueueResponse{Status: statusOK}, err
 }
 
 func (s *Service) invisibleMs(d *durationpb.Duration, shortest int64) (int64, error) {

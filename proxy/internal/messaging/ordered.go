@@ -145,3 +145,21 @@ func (s *session) pushes() bool {
 	defer s.mu.Unlock()
 	return s.role.kind == mqv2.ClientType_PUSH_CONSUMER
 }
+
+// unmarkAfter takes the result of a request that was to end a lease. If that has failed, the client may
+// give up, and the broker would keep the message and block its key for hours. So the next renewal removes the
+// mark, unless the client repeats its request first. s may be nil.
+func (s *session) unmarkAfter(err error, c *call, l lease) {
+	if err == nil || statusOf(err).Code == mqv2.Code_INVALID_RECEIPT_HANDLE || !isKept(l.handle) || !s.pushes() {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ctx.Err() == nil && s.renewals[l] == nil && s.service.Leases.Take(s.owner, 1) {
+		now := time.Now()
+		s.renewals[l] = &renewal{
+			lease: l, caller: c.caller, since: now, isLast: true,
+			due: now.Add(s.service.renewInterval()), conn: c.conn, delivered: now,
+		}
+	}
+}

@@ -123,3 +123,16 @@ func TestAPushConsumerHoldsFewHeads(t *testing.T) {
 		})
 	}
 }
+
+func TestAFailedAckEndsTheMark(t *testing.T) {
+	runByKey(t, "with one last renewal", func(c *client) {
+		c.join(`settings{client_type:PUSH_CONSUMER subscription{$G}}`)
+		c.A.On(code.AckMessage, fake.Refuse(code.SystemError))
+		c.expect(mqv2.Code_INTERNAL_SERVER_ERROR, "AckMessage", "$G $T entries{"+headHandle(1)+"}")
+		for range 9 {
+			c.Pass(10 * time.Second)
+			c.expect(mqv2.Code_OK, "Heartbeat", "$G client_type:PUSH_CONSUMER")
+		}
+		check.Equal(c, "suspended", c.A.One(change, "castorRenewal=true").Fields["suspend"] == "true", false)
+	})
+}

@@ -26,6 +26,7 @@ type renewal struct {
 	attempt    string
 	assignment assignment
 	ordered    bool   // See isKept.
+	isLast     bool   // See unmarkAfter.
 	ticket     ticket // It is set for an ordered message.
 
 	// These fields are guarded by session.mu.
@@ -150,7 +151,7 @@ func (s *session) renew(ctx context.Context, r *renewal) {
 	start := time.Now()
 	s.mu.Lock()
 	arrived := r.hasArrivedLocked()
-	lost := !arrived && r.conn.MayHaveLost(r.delivered)
+	lost := !arrived && !r.isLast && r.conn.MayHaveLost(r.delivered)
 	s.mu.Unlock()
 	if lost || start.Sub(r.since).Milliseconds() > cfg.RenewMaxMs {
 		s.stopRenewal(r.lease)
@@ -166,6 +167,10 @@ func (s *session) renew(ctx context.Context, r *renewal) {
 	r.mu.Unlock()
 	switch statusOf(err).Code {
 	case mqv2.Code_OK:
+		if r.isLast {
+			s.stopRenewal(r.lease)
+			return
+		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		r.marked = arrived

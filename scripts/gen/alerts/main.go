@@ -85,7 +85,7 @@ func withTable(page string) (string, error) {
 }
 
 // codeWords matches the commands, options, attributes and keys in a remedy.
-var codeWords = regexp.MustCompile(`castor (host replace|mirror status|\w+)|(mqadmin \w+|--keep)` +
+var codeWords = regexp.MustCompile(`castor (consumer show|host replace|mirror status|\w+)|(mqadmin \w+|--keep)` +
 	`( --?\w+( [A-Z_]+| true)?)*|[a-z]+\.[a-z]+=\w+|\b[a-z]+([A-Z][a-z]+)+\b`)
 
 // linkText returns the words of a link's anchor, or else of its file's name.

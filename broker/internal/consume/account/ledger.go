@@ -53,16 +53,6 @@ func (l ledger) with(added Skip) ledger {
 	return next.compacted()
 }
 
-// withExpired is like with, for the messages from a group's offset on. An operator who has dismissed the
-// loss of a queue that no member asks for has dismissed its later messages too, until a member does.
-func (l ledger) withExpired(added Skip) ledger {
-	isGivenUp := func(s Skip) bool { return s.Reason == adminext.Unsubscribed && !s.Open && s.End > added.Begin }
-	if added.Reason == adminext.Unsubscribed && slices.ContainsFunc(l, isGivenUp) {
-		added.Open = false
-	}
-	return l.with(added)
-}
-
 func without(parts []Skip, cut Skip) (rest []Skip) {
 	for _, s := range parts {
 		before := s

@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/kinds/kind"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/store/state"
 )
 
 // Reporter lists what groups have missed. Its methods may block on the disk.
@@ -90,7 +91,7 @@ func (r *Reporter) MissedAmong(all Positions) []adminext.Miss { return r.missed(
 func (r *Reporter) missed(s Selection, each Positions) (list []adminext.Miss) {
 	all := r.ledgers(s)
 	for k, skip := range r.expired(each) {
-		all[k] = all[k].withExpired(skip)
+		all[k] = r.withExpired(k, all[k], skip)
 	}
 	for _, k := range slices.SortedFunc(maps.Keys(all), compareKeys) {
 		if k != everyGroup && r.Book.Meta.Group(k.Group) == nil {
@@ -105,6 +106,17 @@ func (r *Reporter) missed(s Selection, each Positions) (list []adminext.Miss) {
 	return list
 }
 
+// withExpired adds the expired messages from a group's offset on to its ledger. An operator who has dismissed
+// the loss of a dropped queue has dismissed its later messages too, until a member asks for them.
+func (r *Reporter) withExpired(k Key, l ledger, added Skip) ledger {
+	isGivenUp := func(s Skip) bool { return s.Reason == adminext.Unsubscribed && !s.Open && s.End > added.Begin }
+	sub, _ := r.Book.Tables.Subscription(k.Group, k.Topic)
+	if added.Reason == adminext.Unsubscribed && !sub.Separate && slices.ContainsFunc(l, isGivenUp) {
+		added.Open = false
+	}
+	return l.with(added)
+}
+
 func compareKeys(a, b Key) int {
 	return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.QueueID, b.QueueID))
 }
@@ -117,7 +129,7 @@ func missOf(k Key, s Skip) adminext.Miss {
 }
 
 // Dismiss ends the report of the selected misses, and returns them once that is confirmed. The ledgers
-// keep their ranges.
+// keep their ranges. A topic that is named, and whose application has left the group, then counts as dropped.
 func (r *Reporter) Dismiss(s Selection) (list []adminext.Miss, _ error) {
 	b := r.Book
 	term := b.Journal.Active()
@@ -127,9 +139,13 @@ func (r *Reporter) Dismiss(s Selection) (list []adminext.Miss, _ error) {
 		keys[k] = nil
 	}
 	err := b.Commit(term, func(e *Entry) {
+		if sub, _ := b.Tables.Subscription(s.Group, s.Topic); sub.Separate && !b.Journal.Forked() {
+			sub.Separate = false // The next heartbeat of a subscriber takes that back.
+			e.Add(state.SubscriptionPut(s.Group, s.Topic, sub))
+		}
 		for _, k := range slices.SortedFunc(maps.Keys(keys), compareKeys) {
 			e.edit(k, func(l ledger) ledger {
-				l = l.withExpired(expired[k])
+				l = r.withExpired(k, l, expired[k])
 				for _, skip := range l {
 					if skip.Open {
 						list = append(list, missOf(k, skip))

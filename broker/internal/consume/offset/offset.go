@@ -66,6 +66,7 @@ type Deps struct {
 // Members is the part of session.Registry that this package uses.
 type Members interface {
 	StartsFrom(group string) body.ConsumeFromWhere
+	Pushes(group string) bool
 	HasLeft(group, topic string) bool
 	LastSubscription(group, topic string) state.Subscription
 	Split(group string) bool

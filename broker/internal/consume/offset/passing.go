@@ -1,6 +1,7 @@
 package offset
 
 import (
+	"math"
 	"slices"
 
 	"go.uber.org/zap"
@@ -158,10 +159,21 @@ func (s *Service) RecordStart(k Key, offset int64) {
 	})
 }
 
-// passExpired notes the result of Expired, as far as it lies between two offsets.
+// passExpired notes the expired messages between two offsets, which no commit passes. A group that commits
+// automatically has then not consumed those that it has pulled.
 func (s *Service) passExpired(e *account.Entry, k Key, from, below int64) {
-	begin, end := s.Expired(k, below)
+	sub, _ := s.Tables.Subscription(k.Group, k.Topic)
+	begin, end := s.expired(k, below, !sub.Pushed)
 	e.Pass(k, max(begin, from), end, adminext.Retention)
+}
+
+// RecordExpired stores what a group has missed by its offsets, for a group that leaves them behind.
+func (s *Service) RecordExpired(group string) {
+	s.writeAccount(func(e *account.Entry) {
+		for _, o := range s.Tables.OffsetsOfGroup(group) {
+			s.passExpired(e, Key{Group: group, Topic: o.Topic, QueueID: o.QueueID}, 0, math.MaxInt64)
+		}
+	})
 }
 
 // writeAccount writes to the account on the master, and only logs a failure. It is for changes on
@@ -186,7 +198,9 @@ func (s *Service) position(k Key) (offset int64, ok bool) {
 
 // Expired returns the range of messages that a group is owed, and that have left the queue before a
 // consumer has received them, as far as they lie below an offset.
-func (s *Service) Expired(k Key, below int64) (begin, end int64) {
+func (s *Service) Expired(k Key, below int64) (begin, end int64) { return s.expired(k, below, true) }
+
+func (s *Service) expired(k Key, below int64, countsPulls bool) (begin, end int64) {
 	low, err := s.MinOffset(k.Topic, k.QueueID)
 	if low == 0 || err != nil {
 		return 0, 0
@@ -197,7 +211,7 @@ func (s *Service) Expired(k Key, below int64) (begin, end int64) {
 	} else if !started {
 		begin = s.owedFrom(k.Group, k.Topic)(k.QueueID)
 	}
-	if r := s.readingOf(k); r.first <= begin {
+	if r := s.readingOf(k); countsPulls && r.first <= begin {
 		begin = max(begin, r.end)
 	}
 	return begin, min(low, below)

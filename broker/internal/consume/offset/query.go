@@ -77,6 +77,11 @@ func (s *Service) firstOffset(k Key, mayBlock bool) (offset int64, found bool, _
 			return 0, zero, err
 		}
 	}
+	// Some pull consumers state the last offset, wherever they want to start.
+	if owed := s.OwedFrom(k); from == body.ConsumeFromLastOffset && owed < q.Max() && s.Members.Pushes(k.Group) {
+		start = owed
+		known = true
+	}
 	if known && from == body.ConsumeFromLastOffset {
 		s.RecordStart(k, start)
 		return start, true, nil

@@ -35,7 +35,10 @@ func (s *Service) saveReadings() {
 		for _, k := range keys {
 			r := s.takeUnsaved(k)
 			committed, ok := s.Stored(k)
-			commitsLate := ok && committed < min(r.end, r.endAtLastSave)
+			if !ok {
+				committed = s.owedFrom(k.Group, k.Topic)(k.QueueID)
+			}
+			commitsLate := committed < min(r.end, r.endAtLastSave)
 			if !commitsLate || !s.canMiss(k) || s.resetPending(k) {
 				s.clearSaved(e, k)
 				continue

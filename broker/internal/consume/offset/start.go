@@ -101,7 +101,7 @@ func (s *Service) FirstOffsets(topic string, from body.ConsumeFromWhere) state.S
 }
 
 // owedFrom returns the offsets from which the account counts the queues in which a group has no offset,
-// or math.MaxInt64. A subscription is enough for that, although it does not decide where a client starts.
+// or math.MaxInt64. A subscription is enough for that, although a pull consumer may start elsewhere.
 func (s *Service) owedFrom(group, topic string) func(queueID int32) int64 {
 	var known []map[int32]int64
 	if message.IsRetryTopic(topic) || s.reads(group, topic) {
@@ -117,4 +117,10 @@ func (s *Service) owedFrom(group, topic string) func(queueID int32) int64 {
 		}
 		return offset
 	}
+}
+
+// OwedFrom returns the first stored message that a group without an offset is owed, or math.MaxInt64.
+func (s *Service) OwedFrom(k Key) int64 {
+	low, _ := s.Bounds(k.Topic, k.QueueID)
+	return max(s.owedFrom(k.Group, k.Topic)(k.QueueID), low)
 }

@@ -92,6 +92,9 @@ func (s *Service) resetNote(group, topic string) (n resetNote) {
 	return n
 }
 
+// LastResetMs returns the time of a group's last reset in a topic, or 0.
+func (s *Service) LastResetMs(group, topic string) int64 { return s.resetNote(group, topic).TimeMs }
+
 func (n resetNote) put(group, topic string) state.Change {
 	return resetNotes.Put(Key{Group: group, Topic: topic}, n)
 }

@@ -1,6 +1,9 @@
 package pop
 
-import "github.com/castor-mq/castor/broker/internal/consume/pop/lease"
+import (
+	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
+	"github.com/castor-mq/castor/message"
+)
 
 // A consumer asks for time when it pops a message or changes its invisible time. A proxy also extends
 // the leases of a push consumer by itself, even if the listener is stuck. That is no such request.
@@ -40,7 +43,13 @@ func (m *master) askedBelowLocked(k lease.Key, p lease.Progress, oldest int64) i
 	if p.InFlight == 0 || p.Waiting > 0 {
 		return 0
 	}
-	if l, leased, _ := m.table.At(k, oldest); !leased || l.Deadline < m.now() || l.Redeliveries > 0 {
+	l, leased, _ := m.table.At(k, oldest)
+	if !leased || l.Deadline < m.now() || l.Redeliveries > 0 {
+		return 0
+	}
+	// A retry must be put off anew. Otherwise a worker that never acknowledges would never be late.
+	c := m.State.counts[groupTopic{k.Group, k.Topic}]
+	if message.IsRetryTopic(k.Topic) && c != nil && c.ExtendedMs < l.PopTime {
 		return 0
 	}
 	if isRenewed {

@@ -402,6 +402,7 @@ func (r *request) firstOffset(src *source) (int64, error) {
 	if !m.Config().StartNewGroupsAtEnd {
 		start = min(start, end-1) // Java starts at the last message.
 	}
+	start = min(start, m.Offsets.OwedFrom(k))
 	m.Offsets.RecordStart(k, start)
 	return start, nil
 }

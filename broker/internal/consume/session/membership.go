@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/state"
@@ -76,6 +77,9 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 		r.markChangedLocked(g)
 	}
 	next := g.publishLocked(Settings{ConsumeType: d.ConsumeType, Model: d.MessageModel, From: d.ConsumeFromWhere})
+	if old == nil || !old.split {
+		g.splitMs = m.LastSeenMs
+	}
 	size := subscriptionBytes(d.SubscriptionDataSet)
 	if withoutSub {
 		size = cmp.Or(r.clients[m.Session], &client{}).consumers[g.name]
@@ -333,6 +337,10 @@ func (r *Registry) leaveConsumerLocked(s brokerapi.Session, group string) {
 	g.visit.unregistered = g.members[s].unregistered
 	g.ids.Store(nil)
 	ended := g.classes.remove(g.members[s])
+	isNewlySplit := g.Settings().split && r.deps.Clock.NowMs()-g.splitMs < adminext.MaxLag.Milliseconds()
+	if ended && g.visit.unregistered && isNewlySplit {
+		g.visit.replaced = g.members[s].subscriptions
+	}
 	delete(g.members, s)
 	if len(g.members) == 0 {
 		delete(r.consumers, group)

@@ -49,6 +49,8 @@ type visit struct {
 	fresh bool
 	// unregistered means that the member that has left last had unregistered.
 	unregistered bool
+	// replaced has the topics of a party that has shut down soon after another had joined, until that is noted.
+	replaced map[string]*Subscription
 }
 
 // sighting is a group that is online, or has been since the last notes were written.
@@ -172,6 +174,7 @@ func (r *Registry) takeSightings() map[string]sighting {
 			g.checkInvariantsLocked()
 		}
 		seen[name] = sighting{visit: g.visit, settings: g.Settings(), online: true, atMs: r.deps.Clock.NowMs()}
+		g.visit.replaced = nil
 	}
 	return seen
 }
@@ -197,6 +200,10 @@ func (r *Registry) notePresence() {
 		case rocketmq.IsSystemGroup(group):
 			continue
 		case wasSeen:
+			if s.settings.Model == body.Broadcasting && !p.Broadcast && r.deps.BeginsToBroadcast != nil {
+				r.deps.BeginsToBroadcast(group)
+			}
+			r.noteReplacement(term, group, s.replaced)
 			p = p.after(s, !noted)
 			p.Left = r.leftTopics(group, s.settings, topics[group])
 			r.noteAssignments(term, group, s.settings, topics[group])

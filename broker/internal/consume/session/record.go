@@ -69,6 +69,16 @@ func (r *Registry) noteAssignments(term *journal.Term, group string, s *Settings
 	}
 }
 
+// noteReplacement records that the parties of a group were two releases of one application.
+func (r *Registry) noteReplacement(term *journal.Term, group string, former map[string]*Subscription) {
+	for topic := range former {
+		if s, _ := r.deps.Tables.Subscription(group, topic); s.Separate && !r.deps.Journal.Forked() {
+			s.Separate = false
+			_ = term.Propose(nil, state.SubscriptionPut(group, topic, s)) // After a failure the topic raises alerts.
+		}
+	}
+}
+
 // askCommitMode asks a pull consumer whether it commits automatically, without waiting for the answer. Its
 // offset then shows whether the application still polls (Java: DefaultLitePullConsumerImpl).
 func (r *Registry) askCommitMode(g *Group, s brokerapi.Session, clientID string) {

@@ -41,6 +41,8 @@ type Deps struct {
 	Level func() format.Level
 	// FirstOffsets returns where a group would start the queues of a topic now.
 	FirstOffsets func(topic string, from body.ConsumeFromWhere) state.Starts
+	// BeginsToBroadcast is told of a group whose offsets are about to count no longer. It may be nil.
+	BeginsToBroadcast func(group string)
 }
 
 // Registry implements brokerapi.Sessions. It is safe for concurrent use.
@@ -128,6 +130,7 @@ type Group struct {
 	// These fields are guarded by Registry.mu.
 	members memberSet
 	visit   visit
+	splitMs int64   // When the members last began to form several parties.
 	classes classes // Invariant: it counts the members whose subscriptions are known, and the awaited.
 }
 
@@ -200,6 +203,11 @@ func (r *Registry) Group(name string) *Group {
 // StartsFrom returns where a group wants to start a queue, or "" if it is offline.
 func (r *Registry) StartsFrom(group string) body.ConsumeFromWhere {
 	return cmp.Or(r.Group(group).Settings(), &Settings{}).From
+}
+
+// Pushes reports whether a group's online members are push consumers that pull.
+func (r *Registry) Pushes(group string) bool {
+	return cmp.Or(r.Group(group).Settings(), &Settings{}).ConsumeType == body.ConsumePassively
 }
 
 // Contested reports whether one member of a group has a wider filter for a topic than another.

@@ -45,6 +45,8 @@ type Service struct {
 	Delays    *delay.Service
 	ColdReads *coldread.Service
 	Quotas    *quota.Table
+	// LastResetMs returns the time of a group's last reset in a topic, or 0.
+	LastResetMs func(group, topic string) int64
 
 	mu     sync.Mutex
 	epoch  time.Time // Times are measured from here, so that a step of the clock changes no rate.

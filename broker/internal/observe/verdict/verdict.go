@@ -25,6 +25,9 @@ const UnknownAge = math.MaxInt64
 // patienceMs is the age from which a message is late. A shorter run of consumers counts as brief.
 var patienceMs = adminext.MaxLag.Milliseconds()
 
+// firstCommitMs is the time in which new members usually commit.
+const firstCommitMs = 90_000
+
 // Group holds the facts about a consumer group.
 type Group struct {
 	session.Run
@@ -37,6 +40,8 @@ type Group struct {
 	AgeMs func(p *kind.Position, offset int64) int64
 	// Earlier returns where the group was in a queue up to ten minutes ago, if it has had lag there since.
 	Earlier func(topic string, queueID int32) (Mark, bool)
+	// ResetMs returns the time of the last reset in a topic, or 0.
+	ResetMs func(topic string) int64
 }
 
 // Topic holds the facts about a group in one topic.
@@ -164,37 +169,32 @@ func Due(run session.Run, p *kind.Position) int64 {
 // wantsAll reports whether the queues that no member asks for raise alerts. A release may drop a topic,
 // and a reader may choose its queues. But a topic has lost its readers if only another application remains.
 func (g *Group) wantsAll(t *Topic) bool {
-	if g.Attributes[schema.AlertsUnread] != "" {
-		return g.demands(schema.AlertsUnread)
-	}
 	mustChooseAll := t.Assigned && g.demands(schema.LagAlerts)
-	return t.Separate || mustChooseAll
+	return t.Separate || mustChooseAll || g.demands(schema.AlertsUnread)
 }
 
 func (g *Group) judgeTopic(v *Verdict, t *Topic) (f Figures) {
 	wantsAll := g.wantsAll(t)
-	var gained int64
+	var late trend
 	for i := range t.Positions {
-		p := &t.Positions[i]
-		if p.Unlisted || p.Remaining() == 0 {
-			continue
-		}
-		isLeftOut := p.Unsubscribed && !wantsAll
-		waitsForNextRun := v.excused && !g.Online
-		if isLeftOut || waitsForNextRun {
-			f.QuietLag += p.End - Due(g.Run, p)
-		}
-		if !isLeftOut {
-			gained += g.judgeQueue(&f, t.Name, p)
+		switch p := &t.Positions[i]; {
+		case p.Unlisted || p.Remaining() == 0:
+		case p.Unsubscribed && !wantsAll:
+			if g.Attributes[schema.AlertsUnread] == "" {
+				f.QuietLag += p.End - Due(g.Run, p)
+			}
+		default:
+			g.judgeQueue(&f, &late, t.Name, p)
+			if v.excused && !g.Online {
+				f.QuietLag += p.End - Due(g.Run, p)
+			}
 		}
 	}
-	makesProgress := g.starts() || gained > 0
-	isSpared := makesProgress && f.OverdueMs > patienceMs && f.OverdueMs != UnknownAge
-	if v.excused || isSpared {
+	if g.Online && f.OverdueMs > patienceMs && f.OverdueMs != UnknownAge {
+		f.allowForProgress(late, g.NowMs-max(g.SinceMs, g.ResetMs(t.Name)), g.ReadsAhead)
+	}
+	if v.excused {
 		f.OverdueMs = 0
-	}
-	if !v.Raises(adminext.QueuesUnread) && !g.isThrownAway() {
-		f.QuietLag = 0
 	}
 	for _, m := range t.Misses {
 		isWanted := m.Reason != adminext.Unsubscribed || wantsAll
@@ -209,11 +209,30 @@ func (g *Group) judgeTopic(v *Verdict, t *Topic) (f Figures) {
 	return f
 }
 
-// starts reports whether the members have not had the time to show progress.
-func (g *Group) starts() bool { return g.Online && g.NowMs-g.SinceMs < patienceMs }
+// trend sums up the late queues of a topic.
+type trend struct {
+	gained int64 // By so many messages the members have shrunk their lag.
+	stuck  bool  // One has not moved, although a member works on it.
+}
 
-// judgeQueue adds a queue to the figures. If it is late, gained says by how much its members have shrunk its lag.
-func (g *Group) judgeQueue(f *Figures, topic string, p *kind.Position) (gained int64) {
+// allowForProgress clears the figures of members that catch up, or that have worked too briefly to show it.
+// A pull consumer may take its queues one after the other.
+func (f *Figures) allowForProgress(late trend, workedMs int64, takesTurns bool) {
+	catchesUp := late.gained > 0 && !late.stuck
+	willGetToAll := catchesUp && takesTurns
+	if workedMs < patienceMs || catchesUp {
+		f.OverdueMs = 0
+	}
+	if workedMs < patienceMs || willGetToAll {
+		f.Unread = 0
+	}
+	if workedMs < firstCommitMs {
+		f.ExpiringMs = 0
+	}
+}
+
+// judgeQueue adds a queue to the figures and, if it is late, to the trend.
+func (g *Group) judgeQueue(f *Figures, late *trend, topic string, p *kind.Position) {
 	due := Due(g.Run, p)
 	ageMs := g.AgeMs(p, due)
 	f.OverdueMs = max(f.OverdueMs, ageMs)
@@ -223,26 +242,25 @@ func (g *Group) judgeQueue(f *Figures, topic string, p *kind.Position) (gained i
 		expiringMs = g.AgeMs(p, p.OldestLease)
 	}
 	if g.Online && ageMs > patienceMs && ageMs != UnknownAge {
+		behind := p.End - due
 		then, known := g.Earlier(topic, p.QueueID)
-		if known {
-			gained = then.Behind - (p.End - due)
+		if !known {
+			then = Mark{Due: due, Behind: behind}
 		}
-		if hasMoved := known && max(then.Due, p.Min) < due; !hasMoved {
-			gained = min(gained, 0) // Expiry also shrinks a lag.
-			if !g.starts() && g.lacksReader(p) {
-				f.Unread += p.End - due
+		if from := max(then.Due, p.Min); from < due {
+			late.gained += then.Behind - behind
+			if thenMs := g.AgeMs(p, from); thenMs != UnknownAge && expiringMs < thenMs-then.AgoMs {
+				expiringMs = 0 // The oldest message is younger than the oldest one was.
 			}
-		} else if thenMs := g.AgeMs(p, max(then.Due, p.Min)); thenMs != UnknownAge && expiringMs < thenMs-then.AgoMs {
-			expiringMs = 0 // The oldest message is younger than the oldest one was.
+		} else {
+			late.gained += min(then.Behind-behind, 0) // Expiry also shrinks a lag.
+			_, next, _ := p.Unconsumed()
+			late.stuck = late.stuck || next > due
+			// Members that pop share all queues.
+			if isIdle := !g.Pops && next <= due && p.Pulled <= then.Due; isIdle || p.Unsubscribed {
+				f.Unread += behind
+			}
 		}
 	}
 	f.ExpiringMs = max(f.ExpiringMs, expiringMs)
-	return gained
-}
-
-// lacksReader reports whether no member works on a queue. Members that pop share all queues.
-func (g *Group) lacksReader(p *kind.Position) bool {
-	_, _, inFlight := p.Unconsumed()
-	isIdle := inFlight == 0 && !g.Pops
-	return isIdle || p.Unsubscribed
 }

@@ -35,6 +35,7 @@ func judge(changes ...change) string {
 	f := &facts{g, &g.Topics[0], &g.Topics[0].Positions[0], Mark{10, 30, 5 * minute}}
 	g.AgeMs = func(p *kind.Position, offset int64) int64 { return (p.End - offset) * minute }
 	g.Earlier = func(string, int32) (Mark, bool) { return f.then, true }
+	g.ResetMs = func(string) int64 { return 0 }
 	for _, c := range changes {
 		c(f)
 	}
@@ -97,7 +98,9 @@ func TestJudge(t *testing.T) {
 		"age falls too":        {judge(was(0, 35)), ""},
 		"expiry shrinks it":    {judge(was(0, 35), func(f *facts) { f.Min = 10 }), late},
 		"gained, and died":     {judge(was(0, 35), long), late},
-		"has just started":     {judge(unpulled, func(f *facts) { f.SinceMs = now - minute }), "expiring 30"},
+		"has just started":     {judge(unpulled, func(f *facts) { f.SinceMs = now - 2*minute }), "expiring 30"},
+		"was just reset":       {judge(func(f *facts) { f.ResetMs = func(string) int64 { return now } }), ""},
+		"overtaken by expiry":  {judge(was(5, 30), func(f *facts) { f.Min, f.Pulled = 10, 9 }), late},
 		"nobody pulls":         {judge(unpulled), unread},
 		"between two pulls":    {judge(unpulled, was(8, 27)), late},
 		"nobody pops":          {judge(unpulled, func(f *facts) { f.Pops = true }), late},
@@ -121,7 +124,7 @@ func TestJudge(t *testing.T) {
 		"dropped, and said so": {judge(unsubscribed, set("alerts.unread", "false")), ""},
 		"must drop none":       {judge(unsubscribed, dropped, set("alerts.unread", "true")), unread + ", missed 1"},
 		"other application":    {judge(unsubscribed, dropped, separate), unread + ", missed 1"},
-		"that, and said so":    {judge(unsubscribed, dropped, separate, set("alerts.unread", "false")), "quiet miss 1"},
+		"declines that":        {judge(unsubscribed, dropped, separate, set("alerts.unread", "false")), late + ", missed 1"},
 		"chooses its queues":   {judge(unsubscribed, assigned), "quiet lag 30"},
 		"must choose all":      {judge(unsubscribed, assigned, set("lag.alerts", "true")), unread},
 		"declines lag":         {judge(expired, set("alerts.lagging", "false")), "expiring 30, missed 1"},

@@ -31,13 +31,6 @@ def member_never_pulls(w: World, g: str) -> None:
     w.start(g)
 
 
-def one_of_two_applications_dies(w: World, g: str) -> None:
-    other = w.topic(g + "Other")
-    w.arrive([w.start(g, "-other", topics=other)], w.send(other))
-    w.arrive([w.start(g)], w.send(g))
-    w.stop(g)
-
-
 def stuck_behind_a_proxy(w: World, g: str) -> None:
     w.arrive([w.start(g, program="grpc", stuck=True)], w.send(g, w.bodies(1)))
 
@@ -50,7 +43,6 @@ BROKEN = {
     "NeverReceives": Broken(lambda w, g: w.start(g, verb="simple", program="grpc", idle=True), LAGGING),
     "NeverPulls": Broken(member_never_pulls, UNREAD, COUNT // 2),
     "HalfLack": Broken(half_lack_the_topic, UNREAD, COUNT // 2),
-    "OneOfTwo": Broken(one_of_two_applications_dies, UNREAD),
 }
 
 
