@@ -49,7 +49,7 @@ func TestBusyPollerLeavesABurstOfLargeRepliesToAGoroutine(t *testing.T) {
 	large, runs := make([]byte, highWater), make(chan run, requests)
 	srv, _ := startServer(t, ServerConfig{}, table(echoTable[0], Route{Code: 1, Serve: func(r *Request) error {
 		var stack [8192]byte
-		runs <- run{r.Opaque, bytes.Contains(stack[:runtime.Stack(stack[:], false)], []byte("onRequest"))}
+		runs <- run{r.Opaque, bytes.Contains(stack[:runtime.Stack(stack[:], false)], []byte("onReadable"))}
 		return r.OK(nil, large)
 	}}))
 	consumer, other := newClient(t, nil), newClient(t, nil)
@@ -67,18 +67,6 @@ func TestBusyPollerLeavesABurstOfLargeRepliesToAGoroutine(t *testing.T) {
 	}
 }
 
-// A peer that reads its replies is never closed for the requests that wait for the goroutine.
-func TestRequestsThatOutrunTheGoroutineAreServed(t *testing.T) {
-	out := newNarrow(1 << 30)
-	c := connTo(table(Route{Code: 1, Serve: func(r *Request) error { return r.OK(nil, nil) }}), out)
-	c.held, c.aside = true, true
-	frame := AppendCommand(nil, &Command{Code: 1}, nil, make([]byte, readChunk/2))
-	check.NoError(t, c.onData(frame))
-	check.Equal(t, "replies while little waits", len(out.replies(t)), 0)
-	check.NoError(t, c.onData(frame))
-	check.Equal(t, "replies when much waits", len(out.replies(t)), 2)
-}
-
 // busyPolled returns a connection of a busy poller whose peer takes every reply at once. Requests with the code 1 have
 // large replies, and those with the code 2 are counted. The test stands in for serveAside, which never gets a
 // processor.
@@ -90,6 +78,7 @@ func busyPolled(t *testing.T) (c *Conn, counted *int) {
 		Route{Code: 1, Serve: func(r *Request) error { return r.OK(nil, large) }},
 		Route{Code: 2, Serve: func(r *Request) error { *counted++; return r.OK(nil, nil) }},
 	), &polled{fd: int(sink.Fd())})
+	c.room = budgetOf(64 << 20)
 	c.aside, c.sharedUntil = true, math.MaxInt64
 	return c, counted
 }
@@ -109,6 +98,9 @@ func TestLargeSendsBehindManyPullsAreNoFlood(t *testing.T) {
 	frames := bytes.Repeat(AppendCommand(nil, &Command{Code: 2}, nil, make([]byte, 4<<20)), sends)
 	for chunk := range slices.Chunk(frames, readChunk) {
 		check.NoError(t, c.onData(chunk))
+		for c.stopped.Load() {
+			check.NoError(t, c.resume())
+		}
 	}
 	check.Equal(t, "sends that were served", *counted, sends)
 }

@@ -1,7 +1,7 @@
 package remoting
 
 import (
-	"context"
+	"errors"
 	"sync/atomic"
 
 	"github.com/cloudwego/netpoll"
@@ -26,11 +26,9 @@ func newBells(f func()) (bells, error) {
 	if err := startPollers(); err != nil {
 		return nil, err
 	}
-	pollers.Lock()
-	defer pollers.Unlock()
-	all := make(bells, pollers.count)
-	for range all {
-		if err := all.addLocked(f); err != nil {
+	all := make(bells, len(pollers.all))
+	for poller := range all {
+		if err := all.add(poller, f); err != nil {
 			all.close()
 			return nil, err
 		}
@@ -38,8 +36,8 @@ func newBells(f func()) (bells, error) {
 	return all, nil
 }
 
-// addLocked makes the bell of the next poller. The caller holds pollers.
-func (all bells) addLocked(f func()) error {
+// add makes the bell of a poller.
+func (all bells) add(poller int, f func()) error {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM, 0)
 	if err != nil {
 		return err
@@ -49,20 +47,26 @@ func (all bells) addLocked(f func()) error {
 		_ = unix.SetNonblock(fd, true)
 	}
 	b := &bell{fd: pair[0]}
-	conn, poller, err := registerLocked(pair[1])
-	if err != nil {
-		_ = unix.Close(pair[0])
-		return err
-	}
 	all[poller] = b
-	return conn.SetOnRequest(func(context.Context, netpoll.Connection) error {
-		r := conn.Reader()
-		_ = r.Skip(r.Len())
-		_ = r.Release()
-		b.rung.Store(false)
-		f()
+	operator := pollers.all[poller].Alloc()
+	operator.FD = pair[1]
+	var rings [8]byte
+	operator.OnRead = func(netpoll.Poll) error {
+		if readNow(pair[1], rings[:]) > 0 {
+			b.rung.Store(false)
+			f()
+		}
 		return nil
-	})
+	}
+	free := func(netpoll.Poll) error {
+		operator.Free()
+		return unix.Close(pair[1])
+	}
+	operator.OnHup = free
+	if err := operator.Control(netpoll.PollReadable); err != nil {
+		return errors.Join(err, free(nil))
+	}
+	return nil
 }
 
 // ring has f called once, from now on.
@@ -89,7 +93,7 @@ func (all bells) close() {
 // bell returns the bell of the poller that reads the connection, or nil.
 func (c *Conn) bell() *bell {
 	if p, onPoller := c.tr.(*polled); onPoller && c.bells != nil {
-		return c.bells[p.poller.Load()]
+		return c.bells[p.poller]
 	}
 	return nil
 }

@@ -47,6 +47,7 @@ func NewClient(h Handler, cfg *tls.Config) *Client {
 	}
 	cl := &Client{owner: newOwner(h), tls: cfg, conns: map[string]*clientConn{}}
 	cl.maxFrame = func() int { return LargestFrame } // The server has the limit.
+	cl.dials = true
 	cl.ctx, cl.cancel = context.WithCancel(context.Background())
 	return cl
 }

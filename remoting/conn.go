@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/flow"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/netw/handoff"
 	"github.com/castor-mq/castor/remoting/code"
@@ -45,7 +46,7 @@ func (o *owner) maxFrameOut() int {
 	return LargestFrame
 }
 
-// maxHeld bounds the requests that wait for their peer to read.
+// maxHeld bounds the held requests of a connection whose reader cannot stop.
 func (o *owner) maxHeld() int { return o.maxFrameIn() + 1<<20 }
 
 // owner is what the connections of one Server or Client have in common.
@@ -57,14 +58,19 @@ type owner struct {
 	known       forms            // of the headers that peers write
 	sendTimeout time.Duration    // in which a slow peer must take sendChunk bytes
 	maxPending  int              // bytes that a peer may leave unread
-	maxKept     int64            // bytes that all peers together may leave unfinished or unread
-	kept        atomic.Int64     // what they do
-	shed        func()           // closes connections that keep much; nil if there is no limit
 	senders     sync.WaitGroup   // goroutines that send to slow peers
 	turns       atomic.Int64     // bursts so far of the connections that have no bell
 	bells       bells            // call BurstEnd for several connections; nil if each does for itself
-	ending      atomic.Bool      // a connection's own goroutine is about to call BurstEnd, also for the others
+	endingBurst atomic.Bool      // a connection's own goroutine is about to call BurstEnd, also for the others
 	maxBurst    atomic.Int64     // bytes of requests after which replies are sent, whatever else was read; 0: no limit
+
+	// room and window are those of ServerConfig. A Client has neither.
+	room, window *flow.Budget
+	ahead        atomic.Int64 // It counts the bytes that have been read and have no room reserved.
+	patience     time.Duration
+	refusals     *limits.Refusals
+	// dials is set for a Client. It takes replies however many of its requests are unsent.
+	dials bool
 
 	// serving bounds the goroutines that serve clients. It may be nil.
 	serving *gate
@@ -73,14 +79,14 @@ type owner struct {
 	screen func(*Request) bool
 	// maxFrame is ServerConfig.MaxFrame.
 	maxFrame func() int
-	// largest is the size of the largest frame above MaxFrame that was sent. The limits of memory make room for it.
+	// largest is the size of the largest frame above MaxFrame that was sent. maxPending makes room for it.
 	largest atomic.Int64
 	// handlerIdentifies is ServerConfig.HandlerIdentifies.
 	handlerIdentifies bool
 }
 
 func newOwner(h Handler) owner {
-	return owner{handler: h, sendTimeout: sendTimeout, maxPending: maxPending, maxKept: maxKept}
+	return owner{handler: h, sendTimeout: sendTimeout, maxPending: maxPending, patience: patience}
 }
 
 // Conn is one connection. All methods are safe for concurrent use.
@@ -107,11 +113,18 @@ type Conn struct {
 	active   atomic.Int64 // nowMs of the last read or write
 	partial  atomic.Int64 // nowMs since which a frame is incomplete, 0 if none is
 	full     atomic.Bool  // much output has been collected
-	keptIn   atomic.Int64 // bytes of in
 	keptOut  atomic.Int64 // bytes of output above highWater
-	unread   atomic.Int64 // nowMs since which such output has not become less, 0 if there is none
-	doomed   atomic.Bool  // closed to free memory
 	requests atomic.Int64 // that expect a reply; it changes only under reading
+
+	admission
+	ownAhead   int64        // It is this connection's part of owner.ahead, and is guarded by reading.
+	reserved   atomic.Int64 // It shows frameRoom to other goroutines.
+	missing    atomic.Int64 // So many bytes of that frame are still to come.
+	received   atomic.Int64 // It counts the bytes that were read into reserved room.
+	drained    atomic.Int64 // It counts the bytes that drain has sent.
+	lastReply  atomic.Int64 // It is the size of the last reply above smallBytes.
+	stopped    atomic.Bool  // The reader must not read. It changes under mu.
+	represents bool         // A proxy has opened the connection for one client.
 
 	dismissal dismissal
 	peerClock atomic.Pointer[clockReading] // See Deadline.
@@ -136,16 +149,22 @@ type Conn struct {
 	burst   bool            // the reader is serving requests and will flush
 	sending bool            // somebody is in flush
 	slow    bool            // the peer did not take everything at once: drain is running
-	held    bool            // c.in holds requests that wait until drain has ended, or for serveAside
+	held    bool            // c.in holds requests that wait until drain has ended, for serveAside, or for a budget
 	aside   bool            // the connection is in owner.asides, or with one of its workers
 	closed  bool
 	onRead  []func() // who waits until the peer has read
 	opaque  int32
 	calls   map[int32]func(*Reply, error)
+
+	// These fields are guarded by mu too.
+	queued   chan struct{} // It is set while the held requests wait for a budget. endWaits closes it.
+	ending   bool          // The stream has been closed, so nothing waits any more.
+	readable sync.Cond     // It signals the end of stopped.
 }
 
 func newConn(o *owner, tr transport, local, remote net.Addr) *Conn {
 	c := &Conn{owner: o, tr: tr, addr: remote, local: local.String(), remote: remote.String()}
+	c.readable.L = &c.mu
 	c.touch()
 	return c
 }
@@ -179,7 +198,16 @@ func (c *Conn) Alive() bool {
 }
 
 // Close ends the connection. Calls that wait on it fail.
-func (c *Conn) Close() { c.tr.close() }
+func (c *Conn) Close() {
+	c.tr.close()
+	c.endWaits()
+}
+
+// abort is Close by a reset.
+func (c *Conn) abort() {
+	c.tr.abort()
+	c.endWaits()
+}
 
 func (c *Conn) touch() { c.active.Store(nowMs()) }
 
@@ -205,6 +233,11 @@ var requests = sync.Pool{New: func() any { return new(Request) }}
 func (c *Conn) onData(p []byte) error {
 	c.reading.Lock()
 	defer c.reading.Unlock()
+	defer c.settleInput()
+	if c.frameRoom > 0 {
+		c.received.Add(int64(len(p)))
+	}
+	p = c.skipRefused(p)
 	if c.frozen != nil {
 		return c.frozen.add(p, c.maxHeld())
 	}
@@ -217,15 +250,10 @@ func (c *Conn) onData(p []byte) error {
 	held := c.held
 	c.burst = !held
 	c.mu.Unlock()
-	defer c.keepIn()
 	if !held {
 		return c.serveBurst(p)
 	}
-	if err := c.hold(p); err != nil || len(c.in) < readChunk {
-		return err
-	}
-	c.sharedUntil = 0 // Requests arrive faster than serveAside serves them, and the peer is not at fault.
-	return c.resumeLocked()
+	return c.hold(p)
 }
 
 // resume serves the requests that were held, unless the peer is slow again.
@@ -237,21 +265,26 @@ func (c *Conn) resume() error {
 
 func (c *Conn) resumeLocked() error {
 	c.mu.Lock()
-	ready := c.held && !c.slow
-	if ready {
-		c.held, c.burst = false, true
-	}
-	c.mu.Unlock()
-	if !ready {
+	awaitsBudget := c.queued != nil && !c.closed
+	if !c.held || c.slow || awaitsBudget {
+		c.mu.Unlock()
 		return nil
 	}
+	return c.serveHeldLocked()
+}
+
+// serveHeldLocked serves c.in. The caller holds reading and c.mu, which it unlocks.
+func (c *Conn) serveHeldLocked() error {
+	c.held = false
+	c.burst = true
+	c.mu.Unlock()
+	defer c.settleInput()
 	p := c.in
 	c.in = p[:0] // What is left again moves to the front.
 	c.partial.Store(0)
-	defer c.keepIn()
 	err := c.serveBurst(p)
 	if len(c.in) == 0 {
-		c.in = nil
+		c.moveInput(0, nil)
 	}
 	return err
 }
@@ -260,11 +293,11 @@ func (c *Conn) resumeLocked() error {
 func (c *Conn) serveAside() (more bool) {
 	err := c.resume()
 	if err != nil {
-		c.tr.abort()
+		c.abort()
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.aside = c.held && !c.slow && !c.closed && err == nil
+	c.aside = c.held && !c.slow && c.queued == nil && !c.closed && err == nil
 	return c.aside
 }
 
@@ -273,7 +306,7 @@ func (c *Conn) hold(p []byte) error {
 	if len(c.in)+len(p) > c.maxHeld() {
 		return errFlood
 	}
-	c.in = append(c.in, p...)
+	c.store(p)
 	return nil
 }
 
@@ -325,9 +358,9 @@ func (c *Conn) endBurst() {
 		c.handler.BurstEnd()
 	case bell != nil:
 		bell.ring(c.turn, c.active.Load())
-	case !c.ending.Swap(true):
+	case !c.endingBurst.Swap(true):
 		runtime.Gosched() // The readers that are ready serve their requests first.
-		c.ending.Store(false)
+		c.endingBurst.Store(false)
 		c.handler.BurstEnd()
 	}
 }
@@ -344,21 +377,23 @@ const sharedMs = 100
 // frames serves the complete frames of c.in and p and keeps the rest in c.in. It tells whether there was one.
 // A burst ends after each limit bytes, unless limit is 0.
 func (c *Conn) frames(r *Request, p []byte, limit int64) (served bool, err error) {
+	held := false
 	if len(c.in) > 0 {
-		if p, err = c.completeFrame(r, p); err != nil {
+		p, err = c.completeFrame(r, p)
+		if held = errors.Is(err, errWaits); err != nil && !held {
 			return true, err
 		}
 		served = len(c.in) == 0
 	}
 	since := 0
-	for len(p) >= 4 {
+	for len(p) >= 4 && !held {
 		if limit > 0 && int64(since) >= limit {
 			since = 0
 			c.handler.BurstEnd()
 			c.mu.Lock()
 			c.flushLocked()
 		}
-		if c.full.Load() && c.pause() {
+		if held = c.full.Load() && !c.dials && c.pause(); held {
 			break
 		}
 		n, err := c.frameLength(p)
@@ -368,18 +403,24 @@ func (c *Conn) frames(r *Request, p []byte, limit int64) (served bool, err error
 		if len(p) < 4+n {
 			break
 		}
-		served = true
-		if err := c.serve(r, p[4:4+n]); err != nil {
-			return served, err
+		if err := c.serve(r, p[4:4+n], len(p)); err != nil {
+			if held = errors.Is(err, errWaits); held {
+				break
+			}
+			return true, err
 		}
+		served = true
 		p = p[4+n:]
 		since += 4 + n
 	}
 	if len(p) > 0 {
-		c.in = append(c.in, p...)
+		c.store(p)
 		if c.partial.Load() == 0 {
 			c.partial.Store(c.active.Load())
 		}
+	}
+	if !held {
+		c.reserveFrame(r)
 	}
 	return served, nil
 }
@@ -408,28 +449,40 @@ func (c *Conn) completeFrame(r *Request, p []byte) (rest []byte, err error) {
 		return nil, err
 	}
 	need := min(4+n-len(c.in), len(p))
-	c.in, p = append(c.in, p[:need]...), p[need:] // grows with what really arrives, never with what is announced
+	c.store(p[:need])
+	p = p[need:]
 	if len(c.in) < 4+n {
 		return nil, nil
 	}
-	frame := c.in[4:]
-	if c.in = c.in[:0]; cap(c.in) > 64<<10 {
-		c.in = nil
+	if err = c.serve(r, c.in[4:], len(c.in)+len(p)); !errors.Is(err, errWaits) {
+		c.in = c.in[:0]
+		c.partial.Store(0)
 	}
-	c.partial.Store(0)
-	return p, c.serve(r, frame)
+	return p, err
 }
 
-// serve handles one frame without its length word.
-func (c *Conn) serve(r *Request, frame []byte) error {
+// serve handles one frame without its length word, or returns errWaits. The frame begins the given
+// number of bytes that have been read and not served.
+func (c *Conn) serve(r *Request, frame []byte, unserved int) error {
 	if err := r.parse(frame, &c.known); err != nil {
 		return err
 	}
 	if r.IsResponse() {
 		c.onReply(r.Opaque, frame)
-		return nil
+	} else {
+		switch c.admit(r, 4+len(frame), unserved) {
+		case waits:
+			return errWaits
+		case refused:
+			c.refuse(r)
+		case admitted:
+			c.dispatch(r, frame)
+			r.settle()
+		}
 	}
-	c.dispatch(r, frame)
+	if c.frameRoom+c.replyRoom > 0 {
+		c.room.Release(&c.inRoom, take(&c.frameRoom)+take(&c.replyRoom))
+	}
 	return nil
 }
 
@@ -472,6 +525,7 @@ func (c *Conn) dispatch(r *Request, frame []byte) {
 
 // onClosed is called once by the reader when the stream has ended.
 func (c *Conn) onClosed() {
+	c.endWaits()
 	c.mu.Lock()
 	if c.closed {
 		c.mu.Unlock()
@@ -488,7 +542,7 @@ func (c *Conn) onClosed() {
 	c.reading.Lock()
 	_ = c.resumeLocked() // The requests that were held for serveAside may be oneway, and nobody repeats those.
 	c.in = nil
-	c.keepIn()
+	c.settleInput()
 	if c.frozen != nil {
 		c.frozen.closed = true
 	}
@@ -504,5 +558,3 @@ func (c *Conn) onClosed() {
 
 // incomplete tells the reader whether a frame has begun and not ended.
 func (c *Conn) incomplete() bool { return c.partial.Load() != 0 }
-
-func (c *Conn) since() int64 { return c.active.Load() }

@@ -15,21 +15,24 @@
 //   - Inline handlers never block. What may block runs in a [Lane]: bounded workers, bounded queue, a bound on waiting.
 //   - A header is read by the form of an earlier one if it has the same; see form. What is not known for certain is parsed.
 //   - A reply is written in the serialization of its request, and never to a oneway request.
-//   - Memory grows with what has arrived, never with what a peer announces.
-//   - A peer that does not read is not served: above a little unsent output its further requests are held, above more it is
-//     closed, and so it is when it takes nothing for 30 s.
+//   - A server does not read a connection whose next request lacks room or a turn; see admission.go.
+//     Each byte that is taken from a budget is returned once.
+//   - A peer that does not read is neither served nor read. It is closed when it takes nothing for
+//     30 s, or for 2 s while others need its room, or leaves more than maxPending unread.
 //   - Deadlines and idle times are the kernel's time; only certificate reloading takes a clock.
 //
 // # Goroutines
 //
-// Server.Run owns its acceptor, the idle check, and one goroutine per connection until its first byte, or to its end if netpoll
+// Server.Run owns its acceptor, its two checks, and one goroutine per connection until its first byte, or to its end if netpoll
 // does not read it; Client.Close waits for one reader per connection. Conn.drain runs while a peer is slow, and
 // Conn.serveAside while it asks for much; the Server or Client waits for both.
+// A connection that waits for a budget has a goroutine, and another while it is away from its poller.
 // Lanes run in the group they are given. netpoll's pollers live as long as the process.
 //
 // # Locks
 //
-// Conn.reading → Conn.mu → nothing; polled.gate → nothing; Server.mu and Client.mu → nothing. Conn.reading is held while
+// Conn.reading → Conn.mu → a budget; polled.mu and polled.gate → nothing;
+// Server.mu and Client.mu → nothing. Conn.reading is held while
 // handlers run, Conn.mu while a reply is encoded, neither over I/O; polled.gate over a send that cannot block.
 //
 // Formats: RemotingCommand, RocketMQSerializable, NettyDecoder of Apache RocketMQ. Start reading at Conn.onData.

@@ -54,6 +54,10 @@ func (cl *Client) ForwardWith(ctx context.Context, addr string, r *Request, mark
 	}
 	if err == nil {
 		r.state = replied
+		ticket := r.ticket()
+		ticket.charge = r.charge
+		r.charge = 0
+		c.WhenWritable(ticket.Settle)
 	}
 	return err
 }

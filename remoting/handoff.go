@@ -5,8 +5,6 @@ import (
 	"errors"
 	"net"
 	"os"
-	"reflect"
-	"runtime"
 	"sync/atomic"
 	"time"
 
@@ -113,6 +111,7 @@ func (c *Conn) handOff(ctx context.Context) error {
 	input := &frozenInput{pending: c.in}
 	c.frozen = input
 	c.in = nil
+	c.settleInput()
 	requests := c.requests.Load()
 	heartbeat := c.heartbeat
 	c.reading.Unlock()
@@ -125,12 +124,14 @@ func (c *Conn) handOff(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = socket.Close() }()
+	inRefusedFrame := false
 	ended := pollUntil(ctx, func() bool {
 		c.reading.Lock()
 		defer c.reading.Unlock()
+		inRefusedFrame = c.skip > 0
 		return input.closed
 	})
-	if !ended || input.dropped {
+	if !ended || input.dropped || inRefusedFrame {
 		return errNotMovable
 	}
 	return c.keeper.Pass(&handoff.Conn{TCPConn: socket, State: handoff.State{
@@ -162,6 +163,7 @@ func (c *Conn) detach() (*net.TCPConn, error) {
 	} else {
 		c.tr.close()
 	}
+	c.endWaits()
 	defer func() { _ = file.Close() }()
 	nc, err := net.FileConn(file)
 	if err != nil {
@@ -203,35 +205,6 @@ func (c *Conn) duplicateUnderTLS() (*os.File, error) {
 		}
 	}
 	return nil, errNotMovable
-}
-
-// detach closes the netpoll connection between two reads.
-//
-// netpoll's own Detach drops bytes that the poller is reading, and deadlocks with a handler that
-// runs on the poller. So the poller is locked out first, through the state word that it takes for
-// each event. netpoll does not export that word; the port keeper's tests fail if a new version
-// changes it.
-func (p *polled) detach() {
-	const unused, idle = 0, 1
-	for {
-		p.gate.RLock()
-		if p.shut {
-			p.gate.RUnlock()
-			return
-		}
-		if p.direct.Load() && atomic.CompareAndSwapInt32(p.pollerState(), idle, unused) {
-			p.gate.RUnlock()
-			_ = p.conn.Close()
-			return
-		}
-		p.gate.RUnlock()
-		runtime.Gosched()
-	}
-}
-
-func (p *polled) pollerState() *int32 {
-	operator := reflect.ValueOf(p.conn).Elem().FieldByName("operator").Elem()
-	return (*int32)(operator.FieldByName("state").Addr().UnsafePointer())
 }
 
 // adopt serves a connection that the port keeper has passed to this process.

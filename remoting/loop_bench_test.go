@@ -305,7 +305,7 @@ func netpollDefault(ctx context.Context, h Handler, done chan struct{}) {
 		_ = r.Release()
 		return err
 	}, netpoll.WithOnPrepare(func(pc netpoll.Connection) context.Context {
-		p := &polled{conn: pc, fd: pc.(netpoll.Conn).Fd()}
+		p := &polled{fd: pc.(netpoll.Conn).Fd()}
 		return context.WithValue(context.Background(), key{}, newConn(&own, p, pc.LocalAddr(), pc.RemoteAddr()))
 	}))
 	if err != nil {

@@ -77,7 +77,7 @@ func (c *Conn) limit(pending int, err error) error {
 	if pending <= c.maxPending || int64(pending) <= 4*c.largest.Load() {
 		return err
 	}
-	c.tr.abort()
+	c.abort()
 	return fmt.Errorf("%w: the peer left %d bytes unread", ErrClosed, pending)
 }
 
@@ -100,6 +100,9 @@ func (c *Conn) appendLocked(cmd *Command, h header.Appender, b []byte, more Body
 	size := len(b)
 	if more != nil {
 		size += more.Len()
+	}
+	if cmd.IsResponse() && !c.admitReply(start, size) {
+		return start, errNoRoom
 	}
 	appendHead(w, cmd, h, size)
 	head := len(w.Buf)
@@ -223,6 +226,14 @@ func (c *Conn) waitUntilRead(again func()) bool {
 	return wait
 }
 
+// WhenWritable calls f once the peer has little left to read, or the connection has ended. That may
+// be at once. It lets a server that passes one-way requests on slow their senders. f must not block.
+func (c *Conn) WhenWritable(f func()) {
+	if !c.waitUntilRead(f) {
+		f()
+	}
+}
+
 // hasRead lets those go on who wait in waitUntilRead.
 func (c *Conn) hasRead() {
 	c.mu.Lock()
@@ -256,7 +267,7 @@ func (c *Conn) drain(w *header.Writer, n int) {
 		err := c.sendAll(w.Buf[n:])
 		c.putOutput(w)
 		if err != nil {
-			c.tr.abort()
+			c.abort()
 			return
 		}
 		c.mu.Lock()
@@ -275,7 +286,7 @@ func (c *Conn) drain(w *header.Writer, n int) {
 		c.closeDismissed()
 	}
 	if held && c.resume() != nil {
-		c.tr.abort()
+		c.abort()
 	}
 }
 
@@ -286,6 +297,7 @@ func (c *Conn) sendAll(p []byte) error {
 			return err
 		}
 		c.touch()
+		c.drained.Add(int64(n))
 		p = p[n:]
 	}
 	return nil

@@ -1,10 +1,11 @@
 package remoting
 
 import (
-	"context"
 	"errors"
 	"io"
 	"net"
+	"os"
+	"reflect"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -13,14 +14,12 @@ import (
 	"github.com/cloudwego/netpoll"
 	"golang.org/x/sys/unix"
 
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/netw/handoff"
 )
 
 const (
-	// pollBuffer is netpoll's buffer for one connection. It is small because idle connections keep it; what does not fit is
-	// read into a buffer that all connections share.
-	pollBuffer = 4 << 10
-	readChunk  = 256 << 10
+	readChunk = 256 << 10
 	// maxReads bounds how long one connection keeps its poller from the others. After a chunk that has taken more than slowChunk ms
 	// it is their turn at once: its requests are dear ones, or refused ones that cost their sender less than the server.
 	maxReads  = 4
@@ -31,16 +30,8 @@ const (
 // the processors poll, the others are for what requests set in motion. The settings are netpoll's, for the whole process.
 var pollers struct {
 	sync.Mutex
-	count int // It is 0 until they run.
-	next  int // The poller that gets the next descriptor: netpoll gives them out in turn.
-}
-
-// registerLocked gives a descriptor to netpoll, and returns the number of its poller. An error has closed it.
-func registerLocked(fd int) (_ netpoll.Connection, poller int, _ error) {
-	poller = pollers.next
-	pollers.next = (poller + 1) % pollers.count
-	conn, err := netpoll.NewFDConnection(fd)
-	return conn, poller, err
+	all  []netpoll.Poll // It is nil until they run, and does not change afterwards.
+	next atomic.Uint32  // The pollers get the connections in turn.
 }
 
 // pollerDescriptors is how many descriptors netpoll takes for one poller.
@@ -51,7 +42,7 @@ const pollerDescriptors = 2
 func startPollers() error {
 	pollers.Lock()
 	defer pollers.Unlock()
-	if pollers.count > 0 {
+	if pollers.all != nil {
 		return nil
 	}
 	n := (runtime.GOMAXPROCS(0) + 1) / 2
@@ -60,7 +51,8 @@ func startPollers() error {
 		return err
 	}
 	defer unix.Close(pair[0])
-	spare := make([]int, 0, n*pollerDescriptors)
+	defer unix.Close(pair[1])
+	spare := make([]int, 0, n*pollerDescriptors+1)
 	for err == nil && len(spare) < cap(spare) {
 		var fd int
 		if fd, err = unix.Dup(pair[0]); err == nil {
@@ -71,41 +63,60 @@ func startPollers() error {
 		_ = unix.Close(fd)
 	}
 	if err != nil {
-		return errors.Join(err, unix.Close(pair[1]))
+		return err
 	}
 	_ = netpoll.Configure(netpoll.Config{
 		PollerNum:    n,
 		LoadBalance:  netpoll.RoundRobin,
-		Runner:       func(_ context.Context, f func()) { f() },
-		BufferSize:   pollBuffer,
 		LoggerOutput: io.Discard, // what peers do wrong
 	})
-	first, err := netpoll.NewFDConnection(pair[1]) // an error has closed it
-	if err != nil {
-		return err
+	all := make([]netpoll.Poll, n)
+	for i := range all {
+		if all[i], err = nextPoller(pair[1]); err != nil {
+			return err
+		}
 	}
-	pollers.count = n
-	return first.Close()
+	pollers.all = all
+	return nil
+}
+
+// nextPoller returns the poller to which netpoll gives its next connection.
+//
+// netpoll's connections cannot stop reading, and grow their buffers to 8 MB. So sockets are given to
+// the pollers directly. netpoll exports their interface, but no function that returns one.
+func nextPoller(socket int) (netpoll.Poll, error) {
+	fd, err := unix.FcntlInt(uintptr(socket), unix.F_DUPFD_CLOEXEC, 0)
+	if err != nil {
+		return nil, err
+	}
+	conn, err := netpoll.NewFDConnection(fd) // An error has closed it.
+	if err != nil {
+		return nil, err
+	}
+	field := reflect.ValueOf(conn).Elem().FieldByName("operator").Elem().FieldByName("poll")
+	poll := reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem().Interface().(netpoll.Poll)
+	return poll, conn.Close()
 }
 
 var readBuffers = sync.Pool{New: func() any { return new([readChunk]byte) }}
 
-// polled is the transport over a netpoll connection. Bytes go out with send(2) on its descriptor; netpoll's own writer is used
-// only for what the socket does not take at once.
+// polled is the transport over a socket that a poller reads. The socket leaves its poller while it
+// must not be read. Whoever takes it from the poller must have it join again, or call finish.
 type polled struct {
-	conn netpoll.Connection
-	fd   int
-	// poller is the number of the poller that reads the connection, and 0 until it is registered.
-	poller atomic.Int32
-	// registered, if set, is closed once conn is final. Replies to replayed requests can precede that.
-	registered chan struct{}
-	// direct is set once only the poller calls onRequest: from then on nobody else reads, and the descriptor may be read past
-	// netpoll.
-	direct atomic.Bool
-	bad    bool // onRequest only: the stream makes no sense, what still arrives is dropped
+	fd     int
+	poller int // It is an index of pollers.all.
+	conn   *Conn
+	server *Server
+
+	mu       sync.Mutex
+	operator *netpoll.FDOperator // It is nil while the socket is not with its poller.
+	joins    int                 // It tells the present stay with the poller from earlier ones.
+	detached bool                // The socket goes to another process.
 
 	gate sync.RWMutex // held for reading around a use of fd, for writing to close: the descriptor is not reused meanwhile
 	shut bool
+	// duplicate is the last descriptor of sendOnDuplicate, whose write must end with the connection.
+	duplicate *os.File
 
 	aborted atomic.Bool // The close of the descriptor is to be a reset.
 }
@@ -136,23 +147,52 @@ func sendNow(fd int, b []byte) (n int, err error) {
 	return n, nil
 }
 
-// send copies b into netpoll's output buffer, so b is free even if it fails. netpoll's own write timeout must not be used: it
-// panics on connections made from a descriptor, whose address it does not know.
 func (p *polled) send(b []byte, deadline time.Time) error {
-	if p.registered != nil {
-		<-p.registered
-		if p.conn == nil {
-			return ErrClosed
+	for {
+		n, err := p.trySend(b)
+		b = b[n:]
+		switch {
+		case err != nil || len(b) == 0:
+			return err
+		case time.Now().After(deadline):
+			return os.ErrDeadlineExceeded
 		}
+		if sent, err := p.sendOnDuplicate(b, deadline); sent {
+			return err
+		}
+		time.Sleep(sendRetry)
 	}
-	timeout := time.AfterFunc(time.Until(deadline), p.close)
-	defer timeout.Stop()
-	_, err := p.conn.Write(b)
-	return err
 }
 
-// close shuts the socket down; netpoll then sees the hang-up and frees the connection. Its own Close must not be used while the
-// poller knows the connection: it waits for the poller to be done with it, and the poller may be what calls.
+// sendRetry is the pause between the writes to a full socket for which no descriptor is left.
+const sendRetry = 20 * time.Millisecond
+
+// duplicates counts the descriptors of sendOnDuplicate, which must leave enough for the store.
+var duplicates atomic.Int64
+
+// sendOnDuplicate has Go's own poller wait for a full socket, which may have left netpoll's.
+func (p *polled) sendOnDuplicate(b []byte, deadline time.Time) (sent bool, _ error) {
+	defer duplicates.Add(-1)
+	if duplicates.Add(1) > int64(limits.OpenFiles()/32) {
+		return false, nil
+	}
+	socket, err := duplicateSocket(p)
+	if err != nil {
+		return false, err
+	}
+	_ = socket.SetWriteDeadline(deadline) // If this fails, so does the write.
+	p.gate.Lock()
+	p.duplicate = socket
+	shut := p.shut
+	p.gate.Unlock()
+	err = ErrClosed
+	if !shut {
+		_, err = socket.Write(b)
+	}
+	return true, errors.Join(err, socket.Close())
+}
+
+// close shuts the socket down. Its reader then sees the end, and closes the descriptor.
 func (p *polled) close() { p.end(false) }
 
 func (p *polled) abort() { p.end(true) }
@@ -163,70 +203,107 @@ func (p *polled) end(reset bool) {
 	if p.shut {
 		return
 	}
-	if reset { // when netpoll closes the descriptor
+	if reset { // It takes effect when the descriptor is closed.
 		p.aborted.Store(true)
 		_ = unix.SetsockoptLinger(p.fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
 	}
 	_ = unix.Shutdown(p.fd, unix.SHUT_RDWR) // ENOTCONN if the peer was first
 }
 
-// closing runs before netpoll closes the descriptor.
-func (p *polled) closing() {
+// join gives the socket to its poller.
+func (p *polled) join() {
+	if !p.tryJoin() {
+		p.finish()
+	}
+}
+
+func (p *polled) tryJoin() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.detached {
+		return false
+	}
+	p.joins++
+	stay := p.joins
+	operator := pollers.all[p.poller].Alloc()
+	operator.FD = p.fd
+	operator.OnRead = func(netpoll.Poll) error {
+		if !p.onReadable() {
+			p.leave(stay, p.finish)
+		} else if p.conn.stopped.Load() {
+			p.leave(stay, p.rejoin)
+		}
+		return nil
+	}
+	operator.OnHup = func(netpoll.Poll) error {
+		p.leave(stay, p.readRest)
+		return nil
+	}
+	if operator.Control(netpoll.PollReadable) != nil {
+		operator.Free()
+		return false
+	}
+	p.operator = operator
+	return true
+}
+
+// leave ends a stay with the poller, unless it is over, and then runs next on a new goroutine. The
+// server waits for that goroutine, because it leads to finish.
+func (p *polled) leave(stay int, next func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	operator := p.operator
+	if operator == nil || stay != p.joins {
+		return
+	}
+	p.operator = nil
+	_ = operator.Control(netpoll.PollDetach) // It fails only for a socket that the poller does not have.
+	go func() {
+		operator.Free() // This waits until the poller has handled the present event.
+		next()
+	}()
+}
+
+func (p *polled) rejoin() {
+	p.conn.awaitReadable()
+	p.join()
+}
+
+// readRest serves what has arrived before the end of the stream.
+func (p *polled) readRest() {
+	for more := true; more; {
+		p.conn.awaitReadable()
+		entered := p.conn.serving.enter()
+		n, ok := p.read(p.conn.readSize())
+		if entered {
+			p.conn.serving.leave()
+		}
+		more = ok && n > 0
+	}
+	p.finish()
+}
+
+// detach ends the reader between two reads, and leaves the socket to its other descriptors.
+func (p *polled) detach() {
+	p.mu.Lock()
+	p.detached = true
+	stay := p.joins
+	p.mu.Unlock()
+	p.leave(stay, p.finish)
+}
+
+// finish ends the connection.
+func (p *polled) finish() {
+	if !p.aborted.Load() { // See resetAtClose.
+		_ = unix.SetsockoptLinger(p.fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{})
+	}
 	p.gate.Lock()
 	p.shut = true
+	if p.duplicate != nil {
+		_ = p.duplicate.SetWriteDeadline(time.Now())
+	}
 	p.gate.Unlock()
-}
-
-// reader takes what arrives on a polled connection.
-type reader interface {
-	onData(b []byte) error // keeps nothing of b
-	incomplete() bool      // more of a frame is about to come
-	since() int64          // nowMs when onData was called last
-}
-
-// start has a poller read the connection for r. bad is told an error of r, closed of the end, once, after which r is not called any more. After
-// an error of start neither is.
-func (p *polled) start(r reader, bad func(error), closed func()) (err error) {
-	if err = startPollers(); err != nil {
-		p.drop()
-		return err
-	}
-	pollers.Lock()
-	conn, poller, err := registerLocked(p.fd)
-	pollers.Unlock()
-	if err != nil {
-		p.closing()
-		return err
-	}
-	p.conn = conn
-	p.poller.Store(int32(poller))
-	_ = p.conn.AddCloseCallback(func(netpoll.Connection) error {
-		if !p.aborted.Load() { // See resetAtClose.
-			_ = unix.SetsockoptLinger(p.fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{})
-		}
-		p.closing()
-		closed()
-		return nil
-	})
-	_ = p.conn.SetOnRequest(func(context.Context, netpoll.Connection) error {
-		if err := p.onRequest(r); err != nil {
-			p.bad = true
-			bad(err)
-			p.abort()
-		}
-		return nil
-	})
-	if p.conn.IsActive() {
-		p.direct.Store(true)
-	} else {
-		_ = p.conn.Close() // the poller saw the end before there was a handler and has left the rest to us
-	}
-	return nil
-}
-
-// drop closes a connection that was not started.
-func (p *polled) drop() {
-	p.closing()
+	p.server.remove(p.conn)
 	_ = unix.Close(p.fd)
 }
 
@@ -238,14 +315,18 @@ func (s *Server) servePolled(nc *net.TCPConn, adopted *handoff.State) {
 		remote = net.TCPAddrFromAddrPort(adopted.Peer)
 	}
 	resetAtClose(nc, true)
+	if startPollers() != nil {
+		s.abandon(nc)
+		return
+	}
 	fd, err := takeFD(nc)
 	if err != nil {
 		s.abandon(nc)
 		return
 	}
-	p := &polled{fd: fd, registered: make(chan struct{})}
-	defer close(p.registered)
+	p := &polled{fd: fd, server: s, poller: int(pollers.next.Add(1) % uint32(len(pollers.all)))}
 	c := newConn(&s.owner, p, local, remote)
+	p.conn = c
 	c.adopted = adopted != nil
 	c.relayed = adopted != nil && adopted.Relayed
 	if !s.add(c, nc) {
@@ -254,51 +335,43 @@ func (s *Server) servePolled(nc *net.TCPConn, adopted *handoff.State) {
 	}
 	s.handler.Opened(c)
 	if adopted != nil && c.replay(adopted) != nil {
-		p.drop()
-		s.remove(c)
+		p.abort()
+		p.finish()
 		return
 	}
-	if p.start(c, func(err error) { s.badStream(c, err) }, func() { s.remove(c) }) != nil {
-		s.remove(c)
-	}
+	p.join()
 }
 
-// onRequest serves what netpoll has read and what the socket has besides.
-func (p *polled) onRequest(c reader) error {
-	r := p.conn.Reader()
-	b, err := r.Next(r.Len())
-	if err != nil || p.bad {
-		return r.Release()
+// onReadable serves what the socket has. It reports false if the stream makes no sense.
+func (p *polled) onReadable() bool {
+	c := p.conn
+	for range maxReads {
+		size := c.readSize()
+		n, ok := p.read(size)
+		if !ok || n == 0 {
+			return ok
+		}
+		isEmpty := n < size && !c.incomplete()
+		if isEmpty || c.stopped.Load() || nowMs()-c.active.Load() > slowChunk {
+			break
+		}
 	}
-	if !p.direct.Load() || len(b) >= readChunk {
-		err = c.onData(b)
-		_ = r.Release() // returns nil
-		return err
-	}
+	return true // The poller comes back at once if there is more.
+}
+
+// read serves up to size bytes. It reports false if they make no sense.
+func (p *polled) read(size int) (n int, ok bool) {
 	buf := readBuffers.Get().(*[readChunk]byte)
 	defer readBuffers.Put(buf)
-	n := copy(buf[:], b)
-	_ = r.Release()
-	more := n >= pollBuffer/2
-	for range maxReads {
-		if more {
-			n += readNow(p.fd, buf[n:])
-		}
-		if n == 0 {
-			return nil
-		}
-		if err := c.onData(buf[:n]); err != nil {
-			return err
-		}
-		if n < len(buf) && !c.incomplete() {
-			return nil
-		}
-		if nowMs()-c.since() > slowChunk {
-			return nil
-		}
-		n, more = 0, true
+	if n = readNow(p.fd, buf[:size]); n == 0 {
+		return 0, true
 	}
-	return nil // the poller comes back at once
+	err := p.conn.onData(buf[:n])
+	if err != nil {
+		p.server.badStream(p.conn, err)
+		p.abort()
+	}
+	return n, err == nil
 }
 
 // readNow reads what a socket has. 0 means that there is nothing, or that netpoll will see the end or the error.

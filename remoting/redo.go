@@ -29,6 +29,7 @@ func (d redo) submit(rt *Router, route *Route, r *Request) {
 		d.lane.enqueue(rt, route, own)
 		return
 	}
+	own.uncharge() // The caller bounds these requests, and their delay must not slow others.
 	d.wait(rt, route, own)
 }
 

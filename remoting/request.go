@@ -45,6 +45,7 @@ type Request struct {
 
 	frame   []byte
 	since   int64 // when it came, in nowMs
+	charge  int32 // It holds so many bytes of the window.
 	state   byte
 	lane    *Lane // that it runs in; nil: on the reader
 	checked bool  // Router.Before has let it pass
@@ -82,6 +83,7 @@ type Ticket struct {
 	Conn        *Conn
 	since       int64
 	opaque      int32
+	charge      int32 // The answer returns so many bytes to the window.
 	code        code.Request
 	enc         header.Encoding
 	oneway      bool
@@ -94,7 +96,9 @@ type Ticket struct {
 // Park tells that the request will be answered later through the ticket.
 func (r *Request) Park() Ticket {
 	r.state = parked
-	return r.ticket()
+	t := r.ticket()
+	t.charge = r.charge
+	return t
 }
 
 // Unpark undoes Park or Hold, so that the handler can still return Lane.Redo or forward the
@@ -176,6 +180,7 @@ func (t Ticket) Fail(err error) {
 }
 
 func (t Ticket) put(rc code.Response, remark string, h header.Appender, b []byte, more Body) {
+	t.Settle()
 	if t.givesUp && rc == code.SystemBusy {
 		rc = code.ServiceNotAvailable
 		remark = rocketmq.MarkBusy(remark)
@@ -201,6 +206,10 @@ func (t Ticket) enqueue(rc code.Response, remark string, h header.Appender, b []
 		cmd.Remark = []byte(remark[:min(len(remark), maxRemark)])
 	}
 	err := t.Conn.enqueue(&cmd, h, b, more) // a closed connection wants no answer
+	if errors.Is(err, errNoRoom) {
+		t.Conn.refusals.Add(t.Conn.room.Name, t.Conn.entry.Owner())
+		return t.enqueue(code.SystemBusy, err.Error(), nil, nil, nil)
+	}
 	if errors.Is(err, ErrTooLarge) || errors.Is(err, errShortBody) {
 		rc = code.SystemError
 		cmd.Code, cmd.Remark = int32(rc), []byte("the reply is dropped: "+err.Error())

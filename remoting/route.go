@@ -191,6 +191,7 @@ func (rt *Router) survive(route *Route, r *Request) {
 	rt.log.Error("request handler panicked; only this request fails",
 		zap.Stringer("request", route.Code), zap.String("peer", r.Conn.remote),
 		zap.Any("panic", p), zap.Stack("stack"))
+	r.uncharge() // Its ticket may be lost.
 	if r.state == fresh {
 		r.fail(code.SystemError, fmt.Sprintf("%s: internal error: %v", route.Code, p))
 	}

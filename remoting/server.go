@@ -2,6 +2,7 @@ package remoting
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/auth/membership"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/flow"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/netw"
@@ -60,6 +62,12 @@ type ServerConfig struct {
 	// MaxFrame returns the size of the largest request, which counts from the constant MaxFrame to LargestFrame.
 	// With it, replies may be as large as LargestFrame. If it is nil, the constant bounds both.
 	MaxFrame func() int
+	// Room bounds the frames that are being read and the replies that are not written, and can be
+	// shared by servers. If it is nil, the server has its own.
+	Room *flow.Budget
+	// Window, unless it is nil, bounds the bytes of the sends that the handler has not answered. The
+	// handler must then use the ticket of each send that it parks, also of a one-way send.
+	Window *flow.Budget
 	// SendBuffer and ReceiveBuffer are sizes of the kernel's buffers in bytes; 0 leaves them to the kernel.
 	SendBuffer, ReceiveBuffer int
 	// ShareBursts ends the bursts of many connections that take turns together, once those that are ready have been
@@ -110,7 +118,8 @@ type Server struct {
 
 	handshakes *handshakeGate // may be nil
 
-	shedsWanted atomic.Int64 // It counts the calls of shed that no finished pass has followed.
+	roomShort     <-chan struct{}
+	stallInterval time.Duration
 }
 
 const (
@@ -150,7 +159,15 @@ func NewServer(cfg ServerConfig, h Handler, log *zap.Logger) (*Server, error) {
 		owner: newOwner(h), cfg: cfg, log: log, ln: ln,
 		conns: map[*Conn]struct{}{}, opening: map[net.Conn]*limits.Conn{}, shaking: map[net.Conn]struct{}{},
 	}
-	s.owner.shed, s.handlerIdentifies, s.maxFrame = s.shed, cfg.HandlerIdentifies, cfg.MaxFrame
+	s.handlerIdentifies = cfg.HandlerIdentifies
+	s.maxFrame = cfg.MaxFrame
+	s.window = cfg.Window
+	s.room = cmp.Or(cfg.Room, flow.NewRoom(s.maxFrameIn))
+	s.roomShort = s.room.Watch()
+	s.stallInterval = stallInterval
+	if cfg.Connections != nil {
+		s.refusals = cfg.Connections.Refusals
+	}
 	if cfg.Cluster.members() != nil {
 		s.screen = s.refuseNonMember
 	}
@@ -198,6 +215,7 @@ func (s *Server) Run(ctx context.Context) error {
 	g := lifecycle.New(ctx)
 	g.Go("accept "+s.cfg.Addr, func(ctx context.Context) error { return s.accept(ctx, g) })
 	g.Go("idle", s.closeIdle)
+	g.Go("stalled", s.closeStalled)
 	<-g.Context().Done()
 	_ = s.ln.Close()
 	s.mu.Lock()
@@ -316,7 +334,7 @@ func (s *Server) add(c *Conn, nc net.Conn) bool {
 	delete(s.opening, nc)
 	delete(s.shaking, nc)
 	// The end of an encrypted connection may take its time.
-	if s.stopped || !c.entry.SetEvict(func() { time.AfterFunc(0, c.tr.abort) }) {
+	if s.stopped || !c.entry.SetEvict(func() { time.AfterFunc(0, c.abort) }) {
 		s.release(c.entry)
 		return false
 	}
@@ -391,7 +409,8 @@ func (s *Server) open(nc *net.TCPConn) {
 	c := newConn(&s.owner, newTransport(stream, past), nc.LocalAddr(), peer)
 	c.Secure, c.relayed = secure, proxied.Tag == handoff.RelayTag
 	c.member.Store(member)
-	c.dismissal.byServer = member || proxied.Tag == proxyproto.AdvisoryTag
+	c.represents = proxied.Tag == proxyproto.AdvisoryTag
+	c.dismissal.byServer = member || c.represents
 	s.serveStream(c, stream, nc)
 }
 

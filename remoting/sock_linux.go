@@ -21,3 +21,9 @@ func limitSilence(nc *net.TCPConn) {
 		})
 	}
 }
+
+// unsentBytes returns how much of what was written to a socket its peer has not taken.
+func unsentBytes(fd int) int64 {
+	n, _ := unix.IoctlGetUint32(fd, unix.SIOCOUTQ) // It is 0 after an error.
+	return int64(n)
+}

@@ -9,3 +9,5 @@ func limitSilence(*net.TCPConn) {}
 
 // LowerPriority does nothing: the niceness is the process's.
 func LowerPriority() {}
+
+func unsentBytes(int) int64 { return 0 }

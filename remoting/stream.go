@@ -111,6 +111,8 @@ func socketOf(nc net.Conn) net.Conn {
 			nc = c.socket
 		case *backlogConn:
 			nc = c.Conn
+		case tryingTCP:
+			nc = c.Conn
 		case bufferedConn:
 			nc = c.Conn
 		default:
@@ -129,7 +131,8 @@ const (
 func readStream(c *Conn, nc net.Conn) error {
 	buf := make([]byte, readBufferMin)
 	for {
-		n, err := nc.Read(buf)
+		c.awaitReadable()
+		n, err := nc.Read(buf[:min(len(buf), c.readSize())])
 		if n > 0 {
 			if err := c.onStreamData(buf[:n]); err != nil {
 				return err

@@ -34,6 +34,7 @@ func (r *Request) GiveTurn() {
 
 // done ends the turn of a request that has been served or refused.
 func (l *Lane) done(r *Request) {
+	r.settle()
 	if r.turn == nil {
 		return
 	}

@@ -51,8 +51,8 @@
 //
 // # Goroutines
 //
-// The goroutine that appends to the master's log also sends the new bytes (Node.push). The poller that
-// reads a frame appends and acknowledges it (link.take). The poller that reads the acknowledgement
+// The goroutine that appends to the master's log also sends the new bytes (Node.push). The one that
+// reads a frame appends and acknowledges it (link.take). The one that reads the acknowledgement
 // moves the confirm offset and answers the producer (source.take). Each connection has a goroutine
 // only for what would block. Node.Run owns all goroutines. The lock of a source precedes Node.mu.
 //

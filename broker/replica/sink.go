@@ -258,7 +258,7 @@ func (k *sink) bring(ctx context.Context, nc net.Conn, r *bufio.Reader, h *hello
 	return k.startOver(ctx, nc, r, &l, w, what == stepAbandon)
 }
 
-// link is a connection to a master that has accepted our log. What comes is appended by the poller that reads it, and acknowledged.
+// link is a connection to a master that has accepted our log. Its reader appends and acknowledges.
 type link struct {
 	n          *Node
 	epoch      int32
@@ -311,7 +311,7 @@ func (l *link) run(ctx context.Context, nc net.Conn, r *bufio.Reader) error {
 	return errors.Join(err, l.why)
 }
 
-// tend does what the poller does not.
+// tend does what the reader does not.
 func (l *link) tend(ctx context.Context) error {
 	tick := time.NewTicker(silence / 2)
 	defer tick.Stop()
@@ -360,7 +360,7 @@ func (l *link) tend(ctx context.Context) error {
 	}
 }
 
-// take takes what the master sends. It runs on a poller.
+// take takes what the master sends. It runs on the feed's reader.
 func (l *link) take(b []byte) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -390,7 +390,7 @@ func (l *link) frame(b []byte) error {
 	return l.n.appendFrame(&d)
 }
 
-// quickSync is how long a sync may take to be waited for by the poller.
+// quickSync is how long a sync may take to be waited for by the reader.
 const quickSync = 500 * time.Microsecond
 
 // writebackBytes is how much a replica that is catching up writes between two syncs. One large sync

@@ -567,7 +567,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 	return ctx.Err()
 }
 
-// take takes acknowledgements. It runs on a poller.
+// take takes acknowledgements. It runs on the feed's reader.
 func (s *source) take(b []byte) error {
 	s.heard.Store(s.n.uptime())
 	err := s.acks.add(b, s.ack)

@@ -6,7 +6,7 @@ var netpollLeft atomic.Bool
 
 // LeaveNetpoll makes the servers of this process read new connections with goroutines. It is for
 // a process that belongs to an application. Netpoll has one configuration for the whole process,
-// and with Castor's the application's own handlers would run on the pollers, which never end.
+// and the application's own connections would wait for Castor's handlers on the pollers.
 func LeaveNetpoll() { netpollLeft.Store(true) }
 
 // UsesNetpoll reports whether servers may configure and use netpoll.
