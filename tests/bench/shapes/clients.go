@@ -8,10 +8,11 @@ import (
 	"time"
 )
 
-// Codes of requests, and of the replies to a pull that finds nothing.
+// Codes of requests, of the replies to a pull that finds nothing, and of the refusals that clients retry.
 const (
 	pullMessage, createTopic, maxOffset, sendMessage = 11, 17, 30, 310
 	pullNotFound, pullAgain                          = 19, 20
+	systemBusy, notAvailable                         = 2, 14
 )
 
 func (l *load) createTopics() error {
@@ -29,7 +30,8 @@ func (l *load) produce(index int) error {
 	if err != nil {
 		return err
 	}
-	body, slots, starts := make([]byte, bodySize), make(chan int, l.window), make([]atomic.Int64, l.window)
+	body := make([]byte, max(l.size, bodySize))
+	slots, starts := make(chan int, l.window), make([]atomic.Int64, l.window)
 	_, _ = rand.Read(body) // It never fails.
 	for i := range l.window {
 		slots <- i
@@ -55,12 +57,21 @@ func (l *load) produce(index int) error {
 }
 
 func (l *load) readAcks(c *conn, slots chan<- int, starts []atomic.Int64) error {
+	var refusals []int
+	if l.busy {
+		refusals = []int{systemBusy, notAvailable}
+	}
 	for {
-		header, _, err := c.read()
+		header, _, err := c.read(refusals...)
 		if err != nil {
 			return err
 		}
 		slot := number(header, `"opaque":`)
+		if number(header, `"code":`) != 0 {
+			l.refused.Add(1)
+			slots <- slot
+			continue
+		}
 		l.mu.Lock()
 		l.sendTimes = append(l.sendTimes, time.Duration(time.Now().UnixNano()-starts[slot].Load()))
 		l.mu.Unlock()

@@ -23,12 +23,12 @@ const (
 
 // load holds the options and the counts of one run.
 type load struct {
-	addr, prefix                    string
-	topics, producers, window, rate int
-	count                           int64
-	consume, drain, tls             bool
+	addr, prefix                          string
+	topics, producers, window, rate, size int
+	count                                 int64
+	consume, drain, tls, busy             bool
 
-	serial, sent, got atomic.Int64
+	serial, sent, got, refused atomic.Int64
 	// end is called with nil when the work is done, or with a failure.
 	end func(error)
 
@@ -44,6 +44,7 @@ type result struct {
 	Got        float64 `json:"got"`
 	SendP99Ms  float64 `json:"p99_ms"`
 	DeliveryMs float64 `json:"delivery_ms"` // The median.
+	Refused    int64   `json:"refused"`     // A count, which includes the warm-up.
 	Seconds    float64 `json:"seconds"`
 	Finished   bool    `json:"finished"` // The count of sends or the end of the backlog was reached.
 }
@@ -56,6 +57,8 @@ func main() {
 	flag.IntVar(&l.producers, "producers", 0, "producers, each with a connection")
 	flag.IntVar(&l.window, "window", 1, "sends in flight of each producer")
 	flag.IntVar(&l.rate, "rate", 0, "sends a second in all, or 0 for a closed loop")
+	flag.IntVar(&l.size, "size", bodySize, "bytes of a body, at least the default")
+	flag.BoolVar(&l.busy, "busy", false, "count the sends that are refused for overload, and go on")
 	flag.Int64Var(&l.count, "n", 0, "end after this many sends")
 	flag.BoolVar(&l.consume, "consume", false, "consume new messages")
 	flag.BoolVar(&l.drain, "drain", false, "consume from offset 0, and end at the offsets that the queues had at first")
@@ -104,6 +107,7 @@ func (l *load) run(warmup, limit time.Duration) (r result, err error) {
 	}
 	r.Seconds = time.Since(began).Seconds()
 	r.Sent, r.Got = float64(l.sent.Load()-sent)/r.Seconds, float64(l.got.Load()-got)/r.Seconds
+	r.Refused = l.refused.Load()
 	sends, deliveries := l.takeTimes()
 	r.SendP99Ms, r.DeliveryMs = percentileMs(sends, 99), percentileMs(deliveries, 50)
 	return r, err

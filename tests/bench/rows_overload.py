@@ -1,0 +1,57 @@
+"""Three replicas under more sends than they can take, with a light producer beside the heavy ones."""
+
+import concurrent.futures
+import functools
+
+from tests.bench.model import ALL_ACK, Load, Row, Scenario, figure
+from tests.bench.rows_shapes import shapes
+from tests.bench.steps import Steps
+
+MAX_SECONDS = 8  # Each second can write a gigabyte.
+MODERATE_BYTES = 4 << 20, 16 << 20  # The better of these amounts in flight gives the best rate.
+# Each overload has a title, producers, the sends in flight of each, and the size of a body.
+OVERLOADS = {
+    "1m": ("256 × 1 MB", 8, 32, 1_000_000),
+    "4m": ("64 × 4 MB", 64, 1, 4_000_000),
+    "16k": ("16,384 × 16 KiB", 16, 1024, 16 << 10),
+}
+
+
+def _epochs(steps: Steps) -> int:
+    state = steps.broker.state()
+    return int(state["masterEpoch"] + state["syncStateSetEpoch"])
+
+
+def overload(producers: int, window: int, size: int, steps: Steps) -> dict[str, float]:
+    seconds = min(steps.timing.seconds, MAX_SECONDS)
+
+    def heavy(connections: int, each: int, duration: float) -> dict:
+        return shapes(steps, "-busy", "-topic=heavy", "-warmup=1s", f"-size={size}", f"-producers={connections}",
+                      f"-window={each}", seconds=duration)
+
+    before = _epochs(steps)
+    best = max(heavy(2, max(1, amount // size // 2), seconds / 4)["sent"] for amount in MODERATE_BYTES)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        light = pool.submit(shapes, steps, "-topic=light", "-warmup=1s", "-producers=1", "-window=64", "-rate=100",
+                            seconds=seconds)
+        loaded = heavy(producers, window, seconds)
+    p99_ms = light.result()["p99_ms"] if light.result()["sent"] else seconds * 1000
+    return {"changes": _epochs(steps) - before, "kept": loaded["sent"] / best, "p99_ms": p99_ms,
+            "rate": loaded["sent"], "refused": loaded["refused"]}
+
+
+def _rows(load: str, title: str) -> list[Row]:
+    return [
+        Row(f"{load}-changes", f"{title} in flight: changes of master or SyncStateSet", "changes",
+            figure(load, "changes"), (load,), False, against=None, floor=0),
+        Row(f"{load}-kept", "rate kept under that load", "of the best rate", figure(load, "kept"), (load,), True,
+            against=None, floor=0.8, aim=0.95),
+        Row(f"{load}-p99", "p99 of a light producer beside it", "ms", figure(load, "p99_ms"), (load,), False,
+            against=None, floor=500, aim=50),
+    ]
+
+
+SCENARIOS = {f"overload-{name}": Scenario(ALL_ACK, warm=False, group=3) for name in OVERLOADS}
+LOADS = {f"overload-{name}": Load(f"overload-{name}", run=functools.partial(overload, *shape[1:]), quick=False)
+         for name, shape in OVERLOADS.items()}
+ROWS = [row for name, shape in OVERLOADS.items() for row in _rows(f"overload-{name}", shape[0])]
