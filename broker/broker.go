@@ -155,7 +155,7 @@ func (b *Broker) open(cfg *conf.Broker, ports remoting.Ports, objects objstore.S
 	}
 	b.fs = b.store.ReserveFS()
 	b.watchTime()
-	if b.server, err = rpc.Listen(cfg, b.tls, ports, b.log.Named("remoting")); err != nil {
+	if b.server, err = rpc.Listen(cfg, b.tls, ports, b.sendWindow, b.log.Named("remoting")); err != nil {
 		return err
 	}
 	port := b.server.Addr().Port

@@ -96,8 +96,7 @@ func TestKeysOfReplicaTimeouts(t *testing.T) {
 	g.replica.stop()
 	m.until("the replica has left", inSync(1))
 	m.client.send("T", 0, "x")
-	// The replica writes on a poller that it shares with the master in this process. If it blocked at one of the
-	// master's own small records, the master would not read the send.
+	// The replica must block at the send, and not at one of the master's own small records.
 	large := strings.Repeat("x", 16<<10)
 	blocked := g.replica.restartWithBlockable(vfs.OpWriteAt, int64(len(large)))
 	m.until("the replica is back", inSync(2))

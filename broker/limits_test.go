@@ -177,9 +177,10 @@ func TestOneUserCannotUseUpALimit(t *testing.T) {
 	for _, name := range limits.OfBroker {
 		c, found := limitCases[name]
 		if !found {
-			// These two need a replica, and have the tests below.
+			// Two need a replica, and have the tests below. Package remoting tests the third.
 			check.Equal(t, string(name),
-				slices.Contains([]limits.Name{limits.SendQueue, limits.ForwardedPolls}, name), true)
+				slices.Contains([]limits.Name{limits.SendQueue, limits.ForwardedPolls, limits.RequestBytes}, name),
+				true)
 			continue
 		}
 		t.Run(string(name), func(t *testing.T) {
@@ -253,10 +254,11 @@ func TestOneUserCannotUseUpTheForwardedPolls(t *testing.T) {
 	})
 }
 
-func TestOneUserCannotUseUpTheSendQueue(t *testing.T) {
-	t.Parallel()
+// startUnconfirming starts a broker that confirms no send until release is called.
+func startUnconfirming(t *testing.T) (_ *teams, release func()) {
 	b := newTestBroker(t, clock.Real{}, secured(map[string]string{
 		"sendThreadPoolQueueCapacity": "20", "flushDiskType": "SYNC_FLUSH", "syncFlushTimeout": "600000",
+		"maxMessageSize": "4194304", "mappedFileSizeCommitLog": "16777216",
 	}))
 	disk, resume := vfs.NewMem(clock.Real{}), make(chan struct{})
 	var hang atomic.Bool
@@ -272,9 +274,29 @@ func TestOneUserCannotUseUpTheSendQueue(t *testing.T) {
 	b.disk = disk
 	b.start()
 	s := addTeams(b)
-	release := sync.OnceFunc(func() { close(resume) })
-	defer release()
 	hang.Store(true)
+	return s, sync.OnceFunc(func() { close(resume) })
+}
+
+func TestUnconfirmedBytesAreBounded(t *testing.T) {
+	t.Parallel()
+	s, release := startUnconfirming(t)
+	defer release()
+	large := strings.Repeat("x", int(s.sendWindow()/3))
+	for range 3 {
+		s.a.post(code.SendMessage, sendToQueueZero("a-t"), large)
+	}
+	s.until("a's third send waits", func() bool { return s.server.Window.Usage().Waits > 0 })
+	s.want("unconfirmed sends", s.store.Waiting(), 2)
+	s.want("b's send passes", s.parks(s.b, code.SendMessage, sendToQueueZero("b-t"), s.store.Waiting), true)
+	release()
+	s.until("the window is empty", func() bool { return s.server.Window.Usage().Bytes == 0 })
+}
+
+func TestOneUserCannotUseUpTheSendQueue(t *testing.T) {
+	t.Parallel()
+	s, release := startUnconfirming(t)
+	defer release()
 	for s.parks(s.a, code.SendMessage, sendToQueueZero("a-t"), s.store.Waiting) {
 	}
 	s.want("waiting sends of a, and refusals", fmt.Sprint(s.store.Waiting(), s.refusals.Count(limits.SendQueue)),

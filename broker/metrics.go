@@ -3,6 +3,7 @@ package broker
 import (
 	"github.com/castor-mq/castor/broker/internal/observe/alerts"
 	"github.com/castor-mq/castor/broker/internal/observe/metrics"
+	"github.com/castor-mq/castor/internal/base/flow"
 	"github.com/castor-mq/castor/store/state"
 )
 
@@ -67,6 +68,7 @@ func (b *Broker) connectMetrics() {
 		Readiness: b.readiness, DetouredRequests: b.server.Adapter.Detoured, ColdCheck: b.coldCheck.Status,
 		ArchiveFailing: func() bool { return b.archive.Failing() || b.coldCheck.Failing() },
 		ColdSettings:   b.archive, Refusals: b.refusals, Quotas: b.reportQuotas, Static: b.static,
+		Budgets:        []*flow.Budget{b.server.Room, b.server.Window},
 		Lite:           b.lite,
 		HiddenMessages: b.expiry.Hidden,
 		Time:           b.groupClock,

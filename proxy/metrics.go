@@ -69,6 +69,11 @@ var metricTable = telemetry.Table[scrape]{
 				s.Add(float64(s.refusals.Count(name)), string(name))
 			}
 		}),
+	telemetry.CounterOf("rocketmq_proxy_limit_waits_total", "Times that a request has had to wait for its turn.",
+		[]string{"protocol"}, func(s scrape) {
+			s.Add(float64(s.messaging.Waits()), "grpc")
+			s.Add(float64(s.room.Usage().Waits+s.window.Usage().Waits), "remoting")
+		}),
 	telemetry.CounterOf("rocketmq_proxy_auth_refusals_total", "Requests that failed authentication or authorization.",
 		[]string{"check"}, func(s scrape) {
 			s.Add(float64(s.guard.Audit.Unauthenticated.Load()), "authentication")

@@ -26,6 +26,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/flow"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/netw/handoff"
@@ -46,6 +47,10 @@ import (
 
 // relayDrainTimeout bounds the wait for relayed requests at shutdown.
 const relayDrainTimeout = 3 * time.Second
+
+// maxRelayedBytes bounds the relayed sends in progress. It is half of what a connection to a broker
+// may have unsent.
+const maxRelayedBytes = 32 << 20
 
 // Options are the dependencies of a Server.
 type Options struct {
@@ -69,6 +74,8 @@ type Server struct {
 	endpoint  *telemetry.Endpoint
 	counters  *counters
 	refusals  *limits.Refusals
+	// room and window are those of the remoting server.
+	room, window *flow.Budget
 }
 
 // New binds the ports of a proxy. Run serves and releases them.
@@ -113,8 +120,12 @@ func New(cfg *conf.Proxy, o Options) (_ *Server, err error) {
 	s.relay = &relay.Relay{Cluster: s.cluster, AccessAddr: cfg.RemotingAccessAddr, Requests: requests, Guard: s.guard}
 	router := s.relay.Router(log)
 	router.OnAnswer = s.counters.observeAnswer
+	s.room = flow.NewRoom(cfg.MaxFrame)
+	window := min(cfg.BufferBytes/4, maxRelayedBytes)
+	s.window = &flow.Budget{Name: limits.RequestBytes, Limit: func() int64 { return window }}
 	s.remoting, err = remoting.NewServer(remoting.ServerConfig{
 		Ports: s.ports.Remoting, Mode: s.certs.Mode(), TLS: s.certs.Server, MaxFrame: cfg.MaxFrame,
+		Room: s.room, Window: s.window,
 		Connections: limits.NewConns(listener.MaxConns(), s.refusals), HandlerIdentifies: s.guard.Enabled(),
 		Cluster: s.certs, Public: func(code.Request) bool { return true }, // It relays only clients' requests.
 	}, router, log)

@@ -23,8 +23,9 @@
 //
 // # Goroutines
 //
-// Server.Run owns its acceptor, its two checks, and one goroutine per connection until its first byte, or to its end if netpoll
-// does not read it; Client.Close waits for one reader per connection. Conn.drain runs while a peer is slow, and
+// Server.Run owns its acceptor, its two checks, and one goroutine per connection until its first byte,
+// or to its end if netpoll does not read it; Client.Close waits for one reader per connection.
+// Conn.drain runs while a peer is slow, and
 // Conn.serveAside while it asks for much; the Server or Client waits for both.
 // A connection that waits for a budget has a goroutine, and another while it is away from its poller.
 // Lanes run in the group they are given. netpoll's pollers live as long as the process.

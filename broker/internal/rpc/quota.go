@@ -84,6 +84,7 @@ func (x *SendHandlers) refuseLater(r *remoting.Request, refusal error) error {
 		return x.refuse(r, refusal)
 	}
 	ticket := r.Hold()
+	ticket.Settle()
 	fields := x.sendContext()
 	x.delayed.add(refusalDelay+rand.N(refusalJitter), r.Conn, func() {
 		x.Throttled.Release(owner, throttledOverhead)

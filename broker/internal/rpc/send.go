@@ -174,6 +174,7 @@ func (s *sendResponder) AppendFields(w *header.Writer) {
 }
 
 func (s *sendResponder) replyLater(rc code.Response, remark string) {
+	s.ticket.Settle()
 	s.result = new(*s.result)
 	for _, borrowed := range [...]*string{&s.result.MsgID, &s.result.UniqueKey, &s.result.RecallHandle} {
 		*borrowed = strings.Clone(*borrowed)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/metadata/reconcile"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/flow"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/remoting"
@@ -38,16 +39,24 @@ type Server struct {
 
 	// Connections holds the connections of both ports.
 	Connections *limits.Conns
+	// Room and Window are the budgets of bytes of both ports. See remoting.ServerConfig.
+	Room, Window *flow.Budget
 
 	listeners     []*remoting.Server // listenPort, then the fast port if it is enabled
 	stopListening context.CancelFunc
 }
 
-// Listen binds the client ports. Requests are not served before Start.
-func Listen(c *conf.Broker, tls *remoting.TLS, ports remoting.Ports, log *zap.Logger) (*Server, error) {
+// Listen binds the client ports. Requests are not served before Start. window returns how many bytes
+// of sends may be unconfirmed, or be on their way to the master; see flow.Budget.Limit.
+func Listen(
+	c *conf.Broker, tls *remoting.TLS, ports remoting.Ports, window func() int64, log *zap.Logger,
+) (*Server, error) {
 	refusals := limits.NewRefusals(log)
 	s := &Server{Adapter: NewAdapter(c, refusals), Connections: limits.NewConns(remoting.DefaultMaxConns(), refusals)}
 	h := &s.Handlers
+	maxFrame := func() int { return h.Send.Config().MaxFrame() }
+	s.Room = flow.NewRoom(maxFrame)
+	s.Window = &flow.Budget{Name: limits.SendQueue, Limit: window}
 	router := remoting.NewRouter(log, s.routes(c))
 	router.Refusals = refusals
 	router.OnBurst = func() {
@@ -86,7 +95,9 @@ func Listen(c *conf.Broker, tls *remoting.TLS, ports remoting.Ports, log *zap.Lo
 			Public:        isForUsers,
 			Ready:         func() bool { return s.Ready() },
 			ReleasePolls:  func() { s.ReleasePolls() },
-			MaxFrame:      func() int { return h.Send.Config().MaxFrame() },
+			MaxFrame:      maxFrame,
+			Room:          s.Room,
+			Window:        s.Window,
 			SendBuffer:    int(c.ServerSocketSndBufSize),
 			ReceiveBuffer: int(c.ServerSocketRcvBufSize),
 			IdleTimeout:   time.Duration(c.ServerChannelMaxIdleTimeSeconds) * time.Second,

@@ -36,7 +36,7 @@ const (
 var (
 	OfBroker = []Name{
 		Connections, Lanes, SendQueue, HeldPulls, HeldPops, ForwardedPolls, Memberships, Metadata, Transactions,
-		Timers, Delayed, Throttled,
+		Timers, Delayed, Throttled, RequestBytes,
 	}
 	OfProxy = []Name{Connections, Calls, UnsignedCalls, RequestBytes, UnreadBytes, Renewals, Clients}
 )

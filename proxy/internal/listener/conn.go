@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/peer"
 
+	"github.com/castor-mq/castor/internal/base/flow"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/netw/proxyproto"
 	"github.com/castor-mq/castor/message"
@@ -131,7 +132,21 @@ type Conn struct {
 	opened    time.Time
 	heard     atomic.Int64 // When bytes last arrived, as the time since opened.
 	closed    atomic.Bool
+	received  atomic.Int64
+	accounts  sync.Map // It has a *flow.Account for each *flow.Budget.
 }
+
+// Account returns the connection's account with a budget.
+func (c *Conn) Account(b *flow.Budget) *flow.Account {
+	account, ok := c.accounts.Load(b)
+	if !ok {
+		account, _ = c.accounts.LoadOrStore(b, new(flow.Account))
+	}
+	return account.(*flow.Account)
+}
+
+// Received returns the number of bytes that have been read.
+func (c *Conn) Received() int64 { return c.received.Load() }
 
 // FromContext returns the connection of a gRPC call.
 func FromContext(ctx context.Context) *Conn {
@@ -181,6 +196,7 @@ func (*Conn) AuthType() string { return "castor" }
 func (c *Conn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if n > 0 {
+		c.received.Add(int64(n))
 		c.heard.Store(int64(time.Since(c.opened)))
 	}
 	if size := c.meter.scan(p[:n]); size != c.partial.Load() {

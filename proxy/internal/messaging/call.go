@@ -45,7 +45,8 @@ type call struct {
 	owner   limits.Owner
 	counted *limits.Budget // Service.Calls or Service.strangers. Nil unless the call is admitted.
 	request proto.Message
-	charged int // Bytes taken from Service.Requests.
+	charged int   // Bytes taken from Service.Requests.
+	room    int64 // Bytes taken from Service.room.
 	result  mqv2.Code
 
 	parsed   *auth.GRPCSignature // See signature.
@@ -107,6 +108,9 @@ func (s *Service) read(c *call, request proto.Message) error {
 
 // await receives a request. A caller that will be refused has strangerTimeout for its first one.
 func (s *Service) await(c *call, in *incoming) error {
+	if _, isSend := in.request.(*mqv2.SendMessageRequest); isSend && c.counted != &s.strangers {
+		return s.receiveSend(c, in)
+	}
 	if c.counted != &s.strangers || c.request != nil {
 		return c.stream.RecvMsg(in)
 	}
@@ -190,6 +194,10 @@ func (s *Service) release(c *call) {
 		c.counted.Release(c.owner, 1)
 	}
 	s.Requests.Release(c.owner, c.charged)
+	if c.room > 0 {
+		s.room.Release(c.conn.Account(&s.room), c.room)
+	}
+	c.room = 0
 	c.counted = nil
 	c.charged = 0
 }

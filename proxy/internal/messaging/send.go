@@ -152,7 +152,7 @@ func (s *Service) store(c *call, out *convert.Outgoing, entry *mqv2.SendResultEn
 	if broker == "" {
 		return mqv2.Code_FORBIDDEN.Errorf("no writable queue in the topic %s for this message", out.Header.Topic)
 	}
-	reply, err := s.do(c, broker, code.SendMessageV2, &out.Header, out.Body)
+	reply, err := s.doInTurn(c, broker, code.SendMessageV2, &out.Header, out.Body)
 	if err != nil {
 		return err
 	}

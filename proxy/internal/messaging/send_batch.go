@@ -72,7 +72,7 @@ func (s *Service) storeBatch(c *call, batch []*convert.Outgoing, entries []*mqv2
 	h := batch[0].Header
 	h.Properties = ""
 	h.Batch = header.Some(true)
-	reply, err := s.do(c, h.BName, code.SendBatchMessage, &h, items)
+	reply, err := s.doInTurn(c, h.BName, code.SendBatchMessage, &h, items)
 	if err != nil {
 		return err
 	}

@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/flow"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/proxy/internal/guard"
 	"github.com/castor-mq/castor/proxy/internal/listener"
@@ -72,6 +73,8 @@ type Service struct {
 	ctx        context.Context // Ends when the shutdown begins.
 	subscribes rateLimit       // Counts the requests that add lite topics.
 	returns    returns
+	room       flow.Budget // It bounds the large sends in progress.
+	windows    sync.Map    // It has a *flow.Budget for the name of each broker group.
 
 	mu       sync.RWMutex
 	sessions map[string]*session // By call.sessionKey.
@@ -81,6 +84,7 @@ type Service struct {
 func New(o Options) *Service {
 	return &Service{
 		Options: o, sessions: map[string]*session{}, returns: returns{seed: maphash.MakeSeed()},
+		room:      flow.Budget{Limit: func() int64 { return o.Config.BufferBytes / 2 }},
 		Calls:     limits.Budget{Name: limits.Calls, Limit: int64(o.Config.MaxCalls), Refusals: o.Refusals},
 		Unread:    limits.Budget{Name: limits.UnreadBytes, Limit: o.Config.BufferBytes, Refusals: o.Refusals},
 		Leases:    limits.Budget{Name: limits.Renewals, Limit: maxLeases, Refusals: o.Refusals},
@@ -126,7 +130,7 @@ func (s *Service) Run(ctx context.Context, port net.Listener) error {
 		grpc.MaxConcurrentStreams(maxCallsPerConnection),
 		grpc.NumStreamWorkers(streamWorkers),
 		grpc.ReadBufferSize(4<<10),
-		grpc.StaticStreamWindowSize(64<<10),
+		grpc.StaticStreamWindowSize(streamWindow),
 		grpc.StaticConnWindowSize(16<<20),
 		grpc.WaitForHandlers(true),
 		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: 2 * time.Minute, Time: time.Minute}),

@@ -181,7 +181,8 @@ func (l *Link) TryGo(broker string, req Request, done func(*remoting.Reply, erro
 	case conn == nil:
 		return false
 	case req.Oneway:
-		done(&remoting.Reply{}, conn.Oneway(req.Code, l.cluster.stamp(req), req.Body))
+		err := conn.Oneway(req.Code, l.cluster.stamp(req), req.Body)
+		conn.WhenWritable(func() { done(&remoting.Reply{}, err) })
 	case isOrdered(req):
 		conn.Go(req.Code, attachmentOf(conn).boundAtOnce(l.cluster, l.cluster.stamp(req)), req.Body, done)
 	default:
@@ -206,7 +207,14 @@ func (l *Link) attempt(ctx context.Context, g *group, m *master, req Request) (_
 	}
 	switch {
 	case req.Oneway:
-		return &remoting.Reply{}, conn.Oneway(req.Code, h, req.Body)
+		err := conn.Oneway(req.Code, h, req.Body)
+		writable := make(chan struct{})
+		conn.WhenWritable(func() { close(writable) })
+		select {
+		case <-writable:
+		case <-ctx.Done():
+		}
+		return &remoting.Reply{}, err
 	case late == nil:
 		return conn.CallBatched(ctx, req.Code, h, req.Body)
 	}

@@ -31,7 +31,8 @@ func (l *load) produce(index int) error {
 		return err
 	}
 	body := make([]byte, max(l.size, bodySize))
-	slots, starts := make(chan int, l.window), make([]atomic.Int64, l.window)
+	slots := make(chan int, l.window)
+	starts := make([]atomic.Int64, l.window)
 	_, _ = rand.Read(body) // It never fails.
 	for i := range l.window {
 		slots <- i

@@ -39,6 +39,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/transfer/retire"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/flow"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/identity/record"
@@ -145,6 +146,8 @@ type Sources struct {
 
 	Settings func() settings.Status
 	Refusals *limits.Refusals
+	// Budgets are the limits for which connections wait.
+	Budgets []*flow.Budget
 	// Quotas describes the quotas whose subjects contain a text.
 	Quotas func(filter string) []adminext.QuotaUse
 }

@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"github.com/castor-mq/castor/internal/base/flow"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
@@ -15,6 +16,14 @@ var quotaSection = section{metrics: []Metric{
 			}
 		},
 	},
+	budgetMetric("rocketmq_go_limit_used_bytes", gauge, "Bytes in use of a limit for which connections wait.",
+		func(b *flow.Budget) int64 { return b.Usage().Bytes }),
+	budgetMetric("rocketmq_go_limit_size_bytes", gauge, "The size of that limit. Light clients get a quarter more.",
+		func(b *flow.Budget) int64 { return b.Limit() }),
+	budgetMetric("rocketmq_go_limit_waiting_connections", gauge, "Connections that are not read until it has room.",
+		func(b *flow.Budget) int64 { return b.Usage().Waiting }),
+	budgetMetric("rocketmq_go_limit_waits_total", counter, "Times that a connection has had to wait for it.",
+		func(b *flow.Budget) int64 { return b.Usage().Waits }),
 	quotaMetric("rocketmq_go_quota_limit", gauge, "The quota, per second for a rate.",
 		func(u adminext.QuotaUse) float64 { return float64(u.Limit) }),
 	quotaMetric("rocketmq_go_quota_use", gauge,
@@ -30,6 +39,17 @@ func quotaMetric(name, metricType, help string, value func(adminext.QuotaUse) fl
 		Collect: func(s *scrape) {
 			for _, u := range s.quotas() {
 				s.add(value(u), u.Subject, u.Kind)
+			}
+		},
+	}
+}
+
+func budgetMetric(name, metricType, help string, value func(*flow.Budget) int64) Metric {
+	return Metric{
+		Name: name, Type: metricType, Labels: []string{"limit"}, Help: help,
+		Collect: func(s *scrape) {
+			for _, b := range s.Budgets {
+				s.add(float64(value(b)), string(b.Name))
 			}
 		},
 	}

@@ -1,0 +1,34 @@
+package messaging
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/proxy/internal/mqv2"
+	fake "github.com/castor-mq/castor/proxy/internal/proxytest"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+func TestALightClientPassesTheSendsThatWaitForABrokerGroup(t *testing.T) {
+	run(t, nil, func(c *client) {
+		large := parse("SendMessage", "Request", "$M").(*mqv2.SendMessageRequest)
+		large.Messages[0].Body = []byte(strings.Repeat("x", groupWindow/3+1))
+		c.A.On(code.SendMessageV2, fake.Hold, fake.Hold, stored)
+		c.start("SendMessage", large)
+		c.start("SendMessage", large)
+		c.Pass(time.Second)
+		held := c.A.Count(code.SendMessageV2, 2)
+		hasty, cancel := c.within(3 * time.Second)
+		defer cancel()
+		hasty.start("SendMessage", large).has(mqv2.Code_TOO_MANY_REQUESTS)
+		patient := c.start("SendMessage", large)
+		c.dial()
+		c.expect(mqv2.Code_OK, "SendMessage", "$M")
+		check.Equal(c, "the send that passes", c.A.One(code.SendMessageV2).Body, "x")
+		stored(held[0])
+		patient.has(mqv2.Code_OK)
+		stored(held[1])
+	})
+}
