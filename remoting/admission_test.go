@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"golang.org/x/sys/unix"
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
@@ -355,4 +356,23 @@ func TestAFeedDoesNotWaitForThePollers(t *testing.T) {
 	check.NoError(t, feed.Start(nil, func([]byte) error { return io.EOF }, func(err error) { ended <- err }))
 	check.Must(peer.Write([]byte{1}))
 	eventually(t, "the byte is taken", func() bool { return len(ended) > 0 })
+}
+
+func TestProducersShareARoundWhileConsumersTakeBatches(t *testing.T) {
+	pair := check.Must(unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM, 0))
+	defer unix.Close(pair[0])
+	defer unix.Close(pair[1])
+	check.NoError(t, unix.SetNonblock(pair[0], true))
+	served := 0
+	c := budgeted(func(r *Request) error {
+		served++
+		return r.OK(nil, nil)
+	})
+	check.Equal(t, "the bound without consumers", c.turnSize(), 0)
+	c.admitReply(0, minTurn)
+	c.round.Store(4)
+	frame := sized(code.SendMessageV2, 1, 0, 1000)
+	check.Must(unix.Write(pair[1], bytes.Repeat(frame, 60)))
+	(&polled{fd: pair[0], conn: c}).onReadable()
+	check.Equal(t, "sends of one turn", served, roundBytes/4/len(frame))
 }

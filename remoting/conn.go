@@ -67,6 +67,7 @@ type owner struct {
 	// room and window are those of ServerConfig. A Client has neither.
 	room, window *flow.Budget
 	ahead        atomic.Int64 // It counts the bytes that have been read and have no room reserved.
+	pulledUntil  atomic.Int64 // It is sharedMs after the last reply of minTurn bytes or more, in nowMs.
 	patience     time.Duration
 	refusals     *limits.Refusals
 	// dials is set for a Client. It takes replies however many of its requests are unsent.
@@ -123,6 +124,7 @@ type Conn struct {
 	received   atomic.Int64 // It counts the bytes that were read into reserved room.
 	drained    atomic.Int64 // It counts the bytes that drain has sent.
 	lastReply  atomic.Int64 // It is the size of the last reply above smallBytes.
+	round      atomic.Int64 // So many bursts lay between the ends of its last two.
 	stopped    atomic.Bool  // The reader must not read. It changes under mu.
 	represents bool         // A proxy has opened the connection for one client.
 
@@ -350,6 +352,7 @@ func (c *Conn) endBurst() {
 	if c.turn = turns.Add(1); c.turn-last > 1 {
 		c.sharedUntil = c.active.Load() + sharedMs
 	}
+	c.round.Store(c.turn - last)
 	// Sharing costs more than it saves if clients are many and each is idle. A sample of their bursts
 	// still rings the bell, so that inLongRound notices when they all come at once.
 	idle := c.turnMs-lastMs > sharedMs && c.turn%idleSample != 0

@@ -20,6 +20,8 @@ const (
 	keepInput = 64 << 10
 	// Reads are small while the input without a reservation exceeds the room divided by aheadDivisor.
 	aheadDivisor = 4
+	// See turnSize.
+	roundBytes, minTurn = 128 << 10, 16 << 10
 
 	// While the room is short, a connection that holds some of it must move minProgress bytes within
 	// stallChecks checks, or it is closed.
@@ -130,6 +132,17 @@ func (c *Conn) readSize() int {
 	return readChunk
 }
 
+// turnSize returns how many bytes a poller reads of the connection in one round, or 0 for no bound.
+//
+// A consumer gets one batch of each queue in a round, however much the producers have sent in it.
+// So while consumers take large batches, the connections of a round share roundBytes.
+func (c *Conn) turnSize() int {
+	if c.active.Load() >= c.pulledUntil.Load() {
+		return 0
+	}
+	return int(max(minTurn, roundBytes/max(1, c.round.Load())) + c.missing.Load())
+}
+
 // keepOut accounts for delta bytes of output above highWater.
 func (c *Conn) keepOut(delta int) {
 	if delta == 0 || c.room == nil {
@@ -153,6 +166,9 @@ func (c *Conn) admitReply(pending, size int) bool {
 		return true
 	}
 	c.lastReply.Store(int64(size))
+	if size >= minTurn {
+		c.pulledUntil.Store(nowMs() + sharedMs)
+	}
 	return over(pending+size) == 0 || !c.room.Overdrawn()
 }
 

@@ -345,6 +345,10 @@ func (s *Server) servePolled(nc *net.TCPConn, adopted *handoff.State) {
 // onReadable serves what the socket has. It reports false if the stream makes no sense.
 func (p *polled) onReadable() bool {
 	c := p.conn
+	if turn := c.turnSize(); turn > 0 {
+		_, ok := p.read(min(turn, c.readSize()))
+		return ok
+	}
 	for range maxReads {
 		size := c.readSize()
 		n, ok := p.read(size)
