@@ -546,7 +546,7 @@ func TestRepeatedCreationOfAUser(t *testing.T) {
 func TestNamesOfDeletedTopicsAreLimited(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		b := newTestBroker(t, clock.Real{}, nil)
-		b.prepare = func(b *Broker) { b.meta.MaxEntries = 25 }
+		b.prepare = func(b *Broker) { b.meta.MaxNames = 100 }
 		b.start()
 		b.putTopic("T", "")
 		for i := range 98 { // The cluster's id has a name too.
@@ -561,7 +561,7 @@ func TestNamesOfDeletedTopicsAreLimited(t *testing.T) {
 func TestLongNamesOfDeletedTopicsCountSeveralTimes(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		b := newTestBroker(t, clock.Real{}, nil)
-		b.prepare = func(b *Broker) { b.meta.MaxEntries = 25 }
+		b.prepare = func(b *Broker) { b.meta.MaxNames = 100 }
 		b.start()
 		for i := range 50 {
 			b.purgeTopic(fmt.Sprint(strings.Repeat("T", 100), i))

@@ -520,3 +520,17 @@ func TestInterruptedRestorationNeedsNoFurtherRoom(t *testing.T) {
 		s.a.restore(subject, 0)
 	})
 }
+
+func TestAStoreAboveTheLimitOfTopicsServes(t *testing.T) {
+	t.Parallel()
+	b := startPopBroker(t, 1)
+	const measuredTopicBytes = 10 << 10
+	b.want("the default limit fits half of the memory",
+		int64(limits.Ceiling(int(b.meta.MaxEntries)))*measuredTopicBytes <= limits.MemoryShare(2), true)
+	b.pop("")
+	b.prepare = func(b *Broker) { b.meta.MaxEntries = 1 }
+	b.restart()
+	b.fill(0, "m")
+	b.pop("m")
+	b.client.refused(code.SendMessage, sendToQueueZero("Further"), "x", code.SystemBusy, "limit of 1 topics")
+}

@@ -254,7 +254,7 @@ func TestPoppedNamesHaveALimit(t *testing.T) {
 	t.Parallel()
 	b := startPopBroker(t, 1)
 	b.pop("", popFrom("%LMQ%0"))
-	b.prepare = func(b *Broker) { b.meta.MaxEntries = 2 }
+	b.prepare = func(b *Broker) { b.meta.MaxNames = 8 }
 	b.restart()
 	b.fill(0, "m", multiDispatch, "%LMQ%0,%LMQ%1,%LMQ%2,%LMQ%3,%LMQ%4,%LMQ%5")
 	for i := range 4 {

@@ -75,6 +75,8 @@ type Listener struct {
 type Catalog struct {
 	// MaxEntries is the limit of AdmitCreation. It must not change while the broker runs.
 	MaxEntries int64
+	// MaxNames bounds the names that the definitions know. It must not change either.
+	MaxNames int64
 
 	created   creations
 	deps      Deps
@@ -102,7 +104,10 @@ type Catalog struct {
 
 // New returns a catalog over the store's state.
 func New(deps Deps) *Catalog {
-	c := &Catalog{MaxEntries: maxEntries(), deps: deps, system: map[string]bool{}, conflicts: map[definition.ID]bool{}}
+	c := &Catalog{
+		MaxEntries: maxEntries(), MaxNames: maxNames(),
+		deps: deps, system: map[string]bool{}, conflicts: map[definition.ID]bool{},
+	}
 	for _, t := range c.builtinTopics() {
 		c.system[t.TopicName] = true
 	}

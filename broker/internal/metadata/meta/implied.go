@@ -71,8 +71,7 @@ func (c *Catalog) AdmitRetries(group string) error {
 // AdmitPopped returns the reason why a group may not begin to pop a topic while POP keeps positions in
 // this many queues, or nil. Only implied names need that, because the others are bounded by their creation.
 func (c *Catalog) AdmitPopped(group, topic string, queues int) error {
-	const perEntry = 2 // A position takes half of entryBytes.
-	limit := perEntry * c.MaxEntries
+	limit := c.MaxNames / 2 // A position takes twice nameBytes.
 	if int64(queues) < limit {
 		return nil
 	}

@@ -14,8 +14,17 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// entryBytes estimates the memory of a topic or a group, and that of each block of a group's configuration.
-const entryBytes = 1 << 10
+const (
+	// entryBytes estimates the memory of a topic or a group in use, with its queues, offsets and counters.
+	// A topic takes about 10 KiB, and a group together with its retry topic about 12 KiB.
+	entryBytes = 8 << 10
+	// nameBytes estimates the memory of a name that the definitions know.
+	nameBytes = 256
+)
+
+// maxNames bounds those names. That of a deleted topic or group stays for good, because a backup of
+// any age may have it.
+func maxNames() int64 { return limits.MemoryShare(4) / nameBytes }
 
 // maxEntries bounds the topics, groups and blocks up to which clients may create further ones.
 func maxEntries() int64 { return limits.MemoryShare(4) / entryBytes }

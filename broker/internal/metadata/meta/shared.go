@@ -27,10 +27,6 @@ import (
 // was stored after that order.
 const kept = "kept"
 
-// namesPerEntry is how many names the definitions may know for each topic or group of MaxEntries. The name
-// of a deleted one stays for good, because a backup of any age may have it.
-const namesPerEntry = 4
-
 // topicDefinition is what all broker groups that have a topic agree on.
 type topicDefinition struct {
 	Attributes map[string]string `json:"attributes,omitempty"`
@@ -106,7 +102,7 @@ func (c *Catalog) checkWidening(name string) error {
 
 // checkNames refuses a further name once the definitions know too many.
 func (c *Catalog) checkNames() error {
-	if limit := namesPerEntry * c.MaxEntries; int64(c.deps.Book.Table.Names()) >= limit {
+	if limit := c.MaxNames; int64(c.deps.Book.Table.Names()) >= limit {
 		return code.New(code.SystemBusy, "the cluster has had %d names of topics, consumer groups and users, "+
 			"which is the limit for the memory of this broker; a long name counts several times", limit)
 	}
