@@ -3,6 +3,7 @@ package proxy_test
 import (
 	"context"
 	"net"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -67,4 +68,22 @@ func TestAStalledUploadMakesRoomForOneThatWaits(t *testing.T) {
 	c.awaitMetric(`buffer_bytes{buffer="partial".* 2\d{5}`)
 	c.expect(ok, request)
 	c.awaitMetric(`limit_waits_total{.*protocol="grpc".* 1`)
+}
+
+func TestOnewaySendsOutlastTheirConnection(t *testing.T) {
+	const sends = 12
+	c := start(t, shared, nil)
+	nc := check.Must(net.Dial("tcp", c.server.Addr().String()))
+	const onewayFlag = 2
+	frame := remoting.AppendCommand(nil, &remoting.Command{Code: int32(code.SendMessage), Flag: onewayFlag},
+		&header.SendMessageRequest{Topic: c.name.Name}, make([]byte, 1<<20))
+	for range sends {
+		check.Must(nc.Write(frame))
+	}
+	check.NoError(t, nc.Close())
+	check.Until(t, "all are stored", func() (any, bool) {
+		h := &header.GetMaxOffsetRequest{Topic: c.name.Name}
+		offset, _ := check.Must(c.tool.Call(c.ctx, c.server.Addr().String(), code.GetMaxOffset, h, nil)).Ext("offset")
+		return offset, offset == strconv.Itoa(sends)
+	})
 }

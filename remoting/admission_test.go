@@ -325,13 +325,13 @@ func TestAClientTakesRepliesWhileItsRequestsAreUnsent(t *testing.T) {
 		for range cap(answered) {
 			c.Go(code.SendMessageV2, nil, make([]byte, mib), func(_ *Reply, err error) { answered <- err })
 		}
-		writable := make(chan bool, 1)
-		c.WhenWritable(func() { writable <- true })
+		sent := make(chan bool, 1)
+		c.WhenSent(func() { sent <- true })
 		for i := range cap(answered) {
 			s.confirm()
 			eventually(t, "the reply", func() bool { return len(answered) > i })
 		}
-		<-writable
+		<-sent
 	})
 }
 

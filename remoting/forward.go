@@ -57,7 +57,7 @@ func (cl *Client) ForwardWith(ctx context.Context, addr string, r *Request, mark
 		ticket := r.ticket()
 		ticket.charge = r.charge
 		r.charge = 0
-		c.WhenWritable(ticket.Settle)
+		c.WhenSent(ticket.Settle)
 	}
 	return err
 }

@@ -226,10 +226,21 @@ func (c *Conn) waitUntilRead(again func()) bool {
 	return wait
 }
 
-// WhenWritable calls f once the peer has little left to read, or the connection has ended. That may
+// WhenSent calls f once a slow peer has taken the present output, or the connection has ended. That may
 // be at once. It lets a server that passes one-way requests on slow their senders. f must not block.
-func (c *Conn) WhenWritable(f func()) {
-	if !c.waitUntilRead(f) {
+func (c *Conn) WhenSent(f func()) {
+	c.afterBuffer(func() { c.afterBuffer(f) }) // One buffer is being sent, and the next is being filled.
+}
+
+// afterBuffer calls f when drain has sent its present buffer, or at once if it does not run.
+func (c *Conn) afterBuffer(f func()) {
+	c.mu.Lock()
+	wait := c.slow && !c.closed
+	if wait {
+		c.onRead = append(c.onRead, f)
+	}
+	c.mu.Unlock()
+	if !wait {
 		f()
 	}
 }

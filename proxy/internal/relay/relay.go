@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
@@ -68,6 +69,17 @@ type client struct {
 	caller *upstream.Caller
 	link   *upstream.Link
 	watch  *auth.Watch
+	// oneways counts the one-way requests that have not left for their broker.
+	oneways atomic.Int64
+}
+
+// closeLink first waits for the one-way requests, which nobody would repeat. Each has a timeout.
+func (c *client) closeLink(ctx context.Context) {
+	const interval = 5 * time.Millisecond
+	for c.oneways.Load() > 0 && ctx.Err() == nil {
+		clock.Pause(ctx, interval)
+	}
+	c.link.Close()
 }
 
 // exchange is a request in progress. It owns its memory.
@@ -96,7 +108,7 @@ func (x *Relay) Router(log *zap.Logger) *remoting.Router {
 	router.OnClose = func(conn *remoting.Conn) {
 		if c, ok := conn.Data.Load().(*client); ok {
 			x.Guard.Watches.Close(c.watch)
-			x.Cluster.Go("close link", func(context.Context) { c.link.Close() })
+			x.Cluster.Go("close link", c.closeLink)
 		}
 	}
 	return router
@@ -125,6 +137,9 @@ func (x *Relay) route(rc code.Request, serve func(*exchange)) remoting.Route {
 		}
 		if !e.isPoll() {
 			x.Active.Add(1)
+		}
+		if e.request.Oneway {
+			e.oneways.Add(1)
 		}
 		e.admit(&r.Command, version, caller, refusal, serve)
 		return nil
@@ -168,6 +183,9 @@ func (c *client) onEvent(broker string, r *remoting.Request) {
 func (e *exchange) finish(rc code.Response, remark string, h header.Appender, data []byte) {
 	e.ticket.Reply(rc, remark, h, remoting.Bytes(data))
 	e.relay.Requests.Release(e.charged, e.size)
+	if e.request.Oneway {
+		e.oneways.Add(-1)
+	}
 	if !e.isPoll() {
 		e.relay.Active.Add(-1)
 	}

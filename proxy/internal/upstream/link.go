@@ -182,7 +182,7 @@ func (l *Link) TryGo(broker string, req Request, done func(*remoting.Reply, erro
 		return false
 	case req.Oneway:
 		err := conn.Oneway(req.Code, l.cluster.stamp(req), req.Body)
-		conn.WhenWritable(func() { done(&remoting.Reply{}, err) })
+		conn.WhenSent(func() { done(&remoting.Reply{}, err) })
 	case isOrdered(req):
 		conn.Go(req.Code, attachmentOf(conn).boundAtOnce(l.cluster, l.cluster.stamp(req)), req.Body, done)
 	default:
@@ -208,10 +208,10 @@ func (l *Link) attempt(ctx context.Context, g *group, m *master, req Request) (_
 	switch {
 	case req.Oneway:
 		err := conn.Oneway(req.Code, h, req.Body)
-		writable := make(chan struct{})
-		conn.WhenWritable(func() { close(writable) })
+		sent := make(chan struct{})
+		conn.WhenSent(func() { close(sent) })
 		select {
-		case <-writable:
+		case <-sent:
 		case <-ctx.Done():
 		}
 		return &remoting.Reply{}, err
