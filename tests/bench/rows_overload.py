@@ -29,12 +29,16 @@ def overload(producers: int, window: int, size: int, steps: Steps) -> dict[str, 
         return shapes(steps, "-busy", "-topic=heavy", "-warmup=1s", f"-size={size}", f"-producers={connections}",
                       f"-window={each}", seconds=duration)
 
+    def moderate() -> list[float]:
+        return [heavy(2, max(1, amount // size // 2), seconds / 4)["sent"] for amount in MODERATE_BYTES]
+
     before = _epochs(steps)
-    best = max(heavy(2, max(1, amount // size // 2), seconds / 4)["sent"] for amount in MODERATE_BYTES)
+    earlier = moderate()
     with concurrent.futures.ThreadPoolExecutor() as pool:
         light = pool.submit(shapes, steps, "-topic=light", "-warmup=1s", "-producers=1", "-window=64", "-rate=100",
                             seconds=seconds)
         loaded = heavy(producers, window, seconds)
+    best = max(first + second for first, second in zip(earlier, moderate(), strict=True)) / 2
     p99_ms = light.result()["p99_ms"] if light.result()["sent"] else seconds * 1000
     return {"changes": _epochs(steps) - before, "kept": loaded["sent"] / best, "p99_ms": p99_ms,
             "rate": loaded["sent"], "refused": loaded["refused"]}
