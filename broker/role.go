@@ -66,4 +66,4 @@ func (b *Broker) SyncStateSetEpoch() int32 {
 func (b *Broker) ProxyPolicy() membership.ProxyPolicy { return b.tls.ProxyPolicy() }
 
 // sendWindow returns how many bytes of sends a master leaves unconfirmed, and a follower forwards at once.
-func (*Broker) sendWindow() int64 { return 8 << 20 }
+func (b *Broker) sendWindow() int64 { return b.ha.Window() }

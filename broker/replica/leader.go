@@ -65,6 +65,8 @@ type Leader struct {
 	hurt  time.Time // since when members of the set are not there; zero if all are
 	fewer bool      // and without them it is too small
 
+	window window
+
 	peers map[int64]*peer
 	start time.Time
 	// ticked is the time of the last Tick.

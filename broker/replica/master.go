@@ -141,11 +141,13 @@ func (n *Node) recordAck(s *source, end int64) (moved bool, err error) {
 	if l == nil || l.Epoch != s.epoch {
 		return false, errEpoch
 	}
-	if log := n.store.Log.End(); !l.Ack(s.id, s.session, end, log, time.Now()) {
+	now := time.Now()
+	if log := n.store.Log.End(); !l.Ack(s.id, s.session, end, log, now) {
 		return false, fmt.Errorf("replica %d acknowledges offset %d: less than before, or beyond the log's end at %d",
 			s.id, end, log)
 	}
 	low := l.Watermark()
+	n.windowBytes.Store(l.window.advance(low, now))
 	return low != n.watermark.Swap(low), nil
 }
 

@@ -113,6 +113,7 @@ type Node struct {
 	unrepairable     atomic.Bool  // The master has refused the last record that no peer supplied.
 	outvoted         atomic.Bool  // See compareDigests.
 	watermark        atomic.Int64 // Leader.Watermark on a master; the master's confirm offset on a replica.
+	windowBytes      atomic.Int64 // See Window.
 	sources          atomic.Pointer[[]*source]
 	mismatch         atomic.Int64 // An offset before which the logs of master and follower differ, or 0.
 	nextCopy         atomic.Int64 // The uptime from which wantsCopy may be true again.

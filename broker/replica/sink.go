@@ -148,6 +148,7 @@ func (k *sink) follow(ctx context.Context) error {
 	if k.levels.Max >= format.Level5 {
 		l.hasReaders = k.n.cfg.HasWaitingReaders
 	}
+	l.mayReport = k.levels.Max >= format.Level6
 	k.n.link.Store(l)
 	defer k.n.link.Store(nil)
 	k.n.store.Pins.MasterEnd.Store(k.goal)
@@ -274,9 +275,11 @@ type link struct {
 	feed *remoting.Feed
 	// hasReaders is Config.HasWaitingReaders if the master knows eager acknowledgements. It may be nil.
 	hasReaders func() bool
+	mayReport  bool // The master knows kindReceiving.
 
 	mu      sync.Mutex // also for TryWrite
 	in      frames
+	window  window
 	acked   int64 // the end in the last acknowledgement
 	fresh   bool  // there is something to answer
 	confirm int64 // that the master has told last
@@ -367,10 +370,15 @@ func (l *link) take(b []byte) error {
 	if l.ended {
 		return nil
 	}
-	l.read.Store(time.Now().UnixMilli())
+	now := time.Now()
+	l.read.Store(now.UnixMilli())
 	if err := l.in.add(b, l.frame); err != nil {
 		return err
 	}
+	if !l.fresh {
+		return l.reportReceiving()
+	}
+	l.n.windowBytes.Store(l.window.advance(l.confirm, now))
 	return l.answer()
 }
 

@@ -10,6 +10,7 @@ import (
 	"math"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -450,7 +451,7 @@ func (s *source) drain(ctx context.Context, c *cutter) error {
 		case !busy:
 			return nil
 		case len(rest) > 0:
-			err = s.feed.Write(rest, time.Now().Add(silence))
+			err = s.writeAll(rest)
 		case log.End()-at > far:
 			err = s.catchUp(ctx, at)
 		default:
@@ -469,12 +470,22 @@ func (s *source) sendFrame(c *cutter, at int64, batch int) error {
 	if err != nil {
 		return err
 	}
-	if err := s.feed.Write(p.frame, time.Now().Add(silence)); err != nil {
+	if err := s.writeAll(p.frame); err != nil {
 		return err
 	}
 	s.mu.Lock()
 	s.sent(p)
 	s.mu.Unlock()
+	return nil
+}
+
+// writeAll waits for the connection for as long as that takes a part of the bytes now and then.
+func (s *source) writeAll(b []byte) error {
+	for part := range slices.Chunk(b, farBatch) {
+		if err := s.feed.Write(part, time.Now().Add(silence)); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
@@ -581,6 +592,10 @@ func (s *source) take(b []byte) error {
 func (s *source) ack(frame []byte) error {
 	if len(frame) == 1 && frame[0] == kindBye {
 		s.n.markLeaving(s)
+		return nil
+	}
+	if len(frame) == 1 && frame[0] == kindReceiving {
+		s.n.noteReceiving(s)
 		return nil
 	}
 	var a ack

@@ -65,6 +65,7 @@ const (
 	kindChunk
 	kindLevel
 	kindEagerAck
+	kindReceiving
 )
 
 // Errors of a connection between brokers.

@@ -51,6 +51,8 @@ type Mode interface {
 
 	// CheckSend returns the reason why a send could not be acknowledged soon, or nil.
 	CheckSend() error
+	// Window returns how many bytes of sends may be unconfirmed. It takes no lock.
+	Window() int64
 	// CheckAck returns the reason why a send that was just confirmed must not be acknowledged, or
 	// nil. It is called from the send's store.Waiter.
 	CheckAck() error
