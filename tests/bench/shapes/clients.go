@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"fmt"
+	"strconv"
 	"sync/atomic"
 	"time"
 )
@@ -14,6 +15,30 @@ const (
 	pullNotFound, pullAgain                          = 19, 20
 	systemBusy, notAvailable                         = 2, 14
 )
+
+// kinds has the system flag and the further properties of each kind of message.
+var kinds = map[string]struct {
+	flag       int
+	properties string
+}{
+	"":            {},
+	"transaction": {4, `TRAN_MSG\u0001true\u0002PGROUP\u0001p\u0002`},
+	"timer":       {0, `TIMER_DELAY_MS\u00011000\u0002`},
+	"level":       {0, `DELAY\u00011\u0002`},
+}
+
+// commit ends the transaction whose half message has got a reply. It serves one topic.
+func (l *load) commit(c *conn, reply []byte) error {
+	const endTransaction, offsetDigits = 37, 16
+	id := text(reply, "msgId")
+	offset, err := strconv.ParseInt(string(id[max(len(id)-offsetDigits, 0):]), 16, 64)
+	if err != nil {
+		return err
+	}
+	return c.write(endTransaction, 0, nil, `"topic":"%s0","producerGroup":"p","tranStateTableOffset":"%s",`+
+		`"commitLogOffset":"%d","commitOrRollback":"8","fromTransactionCheck":"false","msgId":"%s",`+
+		`"transactionId":"%[4]s"`, l.prefix, text(reply, "queueOffset"), offset, text(reply, "transactionId"))
+}
 
 func (l *load) createTopics() error {
 	c, err := l.dial()
@@ -30,6 +55,7 @@ func (l *load) produce(index int) error {
 	if err != nil {
 		return err
 	}
+	kind := kinds[l.kind]
 	body := make([]byte, max(l.size, bodySize))
 	slots := make(chan int, l.window)
 	starts := make([]atomic.Int64, l.window)
@@ -49,15 +75,17 @@ func (l *load) produce(index int) error {
 		}
 		starts[slot].Store(now.UnixNano())
 		binary.BigEndian.PutUint64(body, uint64(now.UnixNano()))
-		err = c.write(sendMessage, slot, body, `"a":"p","b":"%s%d","c":"TBW102","d":"4","e":"%d","f":"0","g":"%d",`+
+		err = c.write(sendMessage, slot, body, `"a":"p","b":"%s%d","c":"TBW102","d":"4","e":"%d","f":"%d","g":"%d",`+
 			`"h":"0","i":"KEYS\u0001order-%d\u0002UNIQ_KEY\u0001%016X%016X\u0002WAIT\u0001true\u0002`+
-			`TAGS\u0001g%d\u0002","j":"0","k":"false","m":"false","n":"broker-a"`,
-			l.prefix, n%l.topics, n/l.topics%queues, now.UnixMilli(), n, began.UnixNano(), n, n/l.topics/queues%100)
+			`TAGS\u0001g%d\u0002%s","j":"0","k":"false","m":"false","n":"broker-a"`,
+			l.prefix, n%l.topics, n/l.topics%queues, kind.flag, now.UnixMilli(), n, began.UnixNano(), n,
+			n/l.topics/queues%100, kind.properties)
 	}
 	return err
 }
 
 func (l *load) readAcks(c *conn, slots chan<- int, starts []atomic.Int64) error {
+	oneway := &conn{Conn: c.Conn, flag: 2}
 	var refusals []int
 	if l.busy {
 		refusals = []int{systemBusy, notAvailable}
@@ -73,6 +101,11 @@ func (l *load) readAcks(c *conn, slots chan<- int, starts []atomic.Int64) error 
 			slots <- slot
 			continue
 		}
+		if l.kind == "transaction" {
+			if err := l.commit(oneway, header); err != nil {
+				return err
+			}
+		}
 		l.mu.Lock()
 		l.sendTimes = append(l.sendTimes, time.Duration(time.Now().UnixNano()-starts[slot].Load()))
 		l.mu.Unlock()
@@ -87,15 +120,16 @@ func (l *load) readAcks(c *conn, slots chan<- int, starts []atomic.Int64) error 
 type consumer struct {
 	*load
 	*conn
+	group      int
 	next, last []int // The offset to pull, and the end of the queue at the start.
 }
 
-func (l *load) newConsumer() (*consumer, error) {
+func (l *load) newConsumer(group int) (*consumer, error) {
 	conn, err := l.dial()
 	if err != nil {
 		return nil, err
 	}
-	c := &consumer{l, conn, make([]int, l.topics*queues), make([]int, l.topics*queues)}
+	c := &consumer{l, conn, group, make([]int, l.topics*queues), make([]int, l.topics*queues)}
 	for q := range c.next {
 		header, err := c.call(maxOffset, `"topic":"%s%d","queueId":"%d"`, l.prefix, q/queues, q%queues)
 		if err != nil {
@@ -109,9 +143,14 @@ func (l *load) newConsumer() (*consumer, error) {
 }
 
 func (c *consumer) pull(q int) error {
-	return c.write(pullMessage, q, nil, `"consumerGroup":"c","topic":"%s%d","queueId":"%d","queueOffset":"%d",`+
-		`"maxMsgNums":"32","sysFlag":"7","commitOffset":"%[4]d","suspendTimeoutMillis":"15000","subscription":"*",`+
-		`"subVersion":"0","expressionType":"TAG","maxMsgBytes":"262144"`, c.prefix, q/queues, q%queues, c.next[q])
+	language, filter := "TAG", "*"
+	if c.sql != "" {
+		language, filter = "SQL92", c.sql
+	}
+	return c.write(pullMessage, q, nil, `"consumerGroup":"c%d","topic":"%s%d","queueId":"%d","queueOffset":"%d",`+
+		`"maxMsgNums":"32","sysFlag":"7","commitOffset":"%[5]d","suspendTimeoutMillis":"15000","subscription":"%s",`+
+		`"subVersion":"0","expressionType":"%s","maxMsgBytes":"262144"`,
+		c.group, c.prefix, q/queues, q%queues, c.next[q], filter, language)
 }
 
 // run returns nil when a drain has reached the end of each queue.
@@ -130,12 +169,15 @@ func (c *consumer) run() (err error) {
 			c.noteDelivery(time.Since(time.Unix(0, int64(binary.BigEndian.Uint64(body[bodyOffset:])))))
 		}
 		for ; len(body) > 0; body, c.next[q] = body[binary.BigEndian.Uint32(body):], c.next[q]+1 {
-			if got := int(binary.BigEndian.Uint64(body[20:])); got != c.next[q] {
+			if got := int(binary.BigEndian.Uint64(body[20:])); got != c.next[q] && c.sql == "" {
 				return fmt.Errorf("queue %d has delivered offset %d instead of %d", q, got, c.next[q])
 			}
 			if c.got.Add(1); c.next[q] < c.last[q] {
 				left--
 			}
+		}
+		if c.sql != "" {
+			c.next[q] = number(header, `"nextBeginOffset":"`)
 		}
 		err = c.pull(q)
 	}

@@ -16,6 +16,7 @@ type conn struct {
 	net.Conn
 	r       *bufio.Reader
 	in, out []byte
+	flag    int // That of its requests.
 }
 
 func (l *load) dial() (*conn, error) {
@@ -32,7 +33,7 @@ func (l *load) dial() (*conn, error) {
 func (c *conn) write(code, opaque int, body []byte, fields string, args ...any) error {
 	b := fmt.Appendf(append(c.out[:0], 0, 0, 0, 0, 0, 0, 0, 0), `{"code":%d,"extFields":{`, code)
 	b = fmt.Appendf(fmt.Appendf(b, fields, args...),
-		`},"flag":0,"language":"JAVA","opaque":%d,"serializeTypeCurrentRPC":"JSON","version":475}`, opaque)
+		`},"flag":%d,"language":"JAVA","opaque":%d,"serializeTypeCurrentRPC":"JSON","version":475}`, c.flag, opaque)
 	binary.BigEndian.PutUint32(b[4:], uint32(len(b)-8))
 	c.out = append(b, body...)
 	binary.BigEndian.PutUint32(c.out, uint32(len(c.out)-4))
@@ -64,6 +65,13 @@ func (c *conn) call(code int, fields string, args ...any) ([]byte, error) {
 	}
 	header, _, err := c.read()
 	return header, err
+}
+
+// text returns the string of a field.
+func text(header []byte, field string) []byte {
+	_, rest, _ := bytes.Cut(header, []byte(`"`+field+`":"`))
+	value, _, _ := bytes.Cut(rest, []byte(`"`))
+	return value
 }
 
 // number returns the digits after a key, or -1 without that key.

@@ -5,10 +5,13 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"flag"
+	"fmt"
 	"log"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,6 +26,8 @@ const (
 
 // load holds the options and the counts of one run.
 type load struct {
+	groups                                int
+	kind, sql, pids                       string
 	addr, prefix                          string
 	topics, producers, window, rate, size int
 	count                                 int64
@@ -45,6 +50,7 @@ type result struct {
 	SendP99Ms  float64 `json:"p99_ms"`
 	DeliveryMs float64 `json:"delivery_ms"` // The median.
 	Refused    int64   `json:"refused"`     // A count, which includes the warm-up.
+	CPUMicros  float64 `json:"cpu_us"`      // The servers' processor time for each send.
 	Seconds    float64 `json:"seconds"`
 	Finished   bool    `json:"finished"` // The count of sends or the end of the backlog was reached.
 }
@@ -61,6 +67,10 @@ func main() {
 	flag.BoolVar(&l.busy, "busy", false, "count the sends that are refused for overload, and go on")
 	flag.Int64Var(&l.count, "n", 0, "end after this many sends")
 	flag.BoolVar(&l.consume, "consume", false, "consume new messages")
+	flag.IntVar(&l.groups, "groups", 1, "consumer groups, each with a connection")
+	flag.StringVar(&l.kind, "kind", "", "transaction (committed at once), timer (1 s) or level (1 s)")
+	flag.StringVar(&l.sql, "sql", "", "the consumers' SQL92 filter; the tags are g0 to g99")
+	flag.StringVar(&l.pids, "pid", "", "the process ids of the servers, with commas")
 	flag.BoolVar(&l.drain, "drain", false, "consume from offset 0, and end at the offsets that the queues had at first")
 	flag.BoolVar(&l.tls, "tls", false, "use TLS, without checking the certificate")
 	warmup := flag.Duration("warmup", 0, "the time before the measurement")
@@ -84,11 +94,14 @@ func (l *load) run(warmup, limit time.Duration) (r result, err error) {
 		default:
 		}
 	}
+	if _, known := kinds[l.kind]; !known {
+		return r, fmt.Errorf("unknown kind %q", l.kind)
+	}
 	if err := l.createTopics(); err != nil {
 		return r, err
 	}
-	if l.consume || l.drain {
-		c, err := l.newConsumer()
+	for group := 0; (l.consume || l.drain) && group < max(l.groups, 1); group++ {
+		c, err := l.newConsumer(group)
 		if err != nil {
 			return r, err
 		}
@@ -100,6 +113,7 @@ func (l *load) run(warmup, limit time.Duration) (r result, err error) {
 	time.Sleep(warmup)
 	l.takeTimes()
 	sent, got, began := l.sent.Load(), l.got.Load(), time.Now()
+	before, beforeErr := l.serverMicros()
 	select {
 	case err = <-ended:
 		r.Finished = true
@@ -107,10 +121,29 @@ func (l *load) run(warmup, limit time.Duration) (r result, err error) {
 	}
 	r.Seconds = time.Since(began).Seconds()
 	r.Sent, r.Got = float64(l.sent.Load()-sent)/r.Seconds, float64(l.got.Load()-got)/r.Seconds
+	after, afterErr := l.serverMicros()
+	err = errors.Join(err, beforeErr, afterErr)
+	r.CPUMicros = (after - before) / max(r.Sent*r.Seconds, 1)
 	r.Refused = l.refused.Load()
 	sends, deliveries := l.takeTimes()
 	r.SendP99Ms, r.DeliveryMs = percentileMs(sends, 99), percentileMs(deliveries, 50)
 	return r, err
+}
+
+// serverMicros returns the processor time that the servers have used.
+func (l *load) serverMicros() (sum float64, _ error) {
+	const microsPerTick = 10_000
+	for pid := range strings.FieldsSeq(strings.ReplaceAll(l.pids, ",", " ")) {
+		stat, err := os.ReadFile("/proc/" + pid + "/stat")
+		if err != nil {
+			return 0, err
+		}
+		_, fields, _ := strings.Cut(string(stat), ") ")
+		for _, ticks := range strings.Fields(fields)[11:13] {
+			sum += microsPerTick * float64(number([]byte(ticks), ""))
+		}
+	}
+	return sum, nil
 }
 
 func percentileMs(times []time.Duration, percent int) float64 {
