@@ -15,6 +15,12 @@ const (
 	// as long as those of the fastest replicas that are enough.
 	slowMargin = 50 * time.Millisecond
 	slowFactor = 2
+	// queuedFactor takes the place of slowFactor for a replica that lacks half of the least window. Replicas
+	// that share a full link get uneven parts of it, and most of the queue then waits for one of them. The
+	// others are late too in that case, whereas they are prompt beside a replica that is slow by itself.
+	// TCP can also need ten seconds to adapt to a link that has filled, so such a debt grows as slowly as
+	// it is repaid.
+	queuedFactor = 12
 	// A member leaves when its debt reaches maxDebt. Out of the set it is at most probationDebt.
 	maxDebt       = time.Second
 	probationDebt = 250 * time.Millisecond
@@ -83,8 +89,14 @@ func (l *Leader) trackSlowness(present []int64, end int64, now time.Time) {
 		candidate := !p.learner && end-p.acked <= near && !slices.Contains(l.set, id)
 		matters := p.slow || candidate || slices.Contains(present, id)
 		watched := found && l.Copies == 0 && matters && !p.unread
-		if waited := p.waited(now); watched && waited > 0 && p.delay(now) > slowMargin+slowFactor*needed {
-			p.debt += min(elapsed, waited)
+		allowed := slowMargin + slowFactor*needed
+		charge := min(elapsed, p.waited(now))
+		if end-p.acked >= minWindow/2 {
+			charge /= repayment
+			allowed = slowMargin + queuedFactor*needed
+		}
+		if watched && charge > 0 && p.delay(now) > allowed {
+			p.debt += charge
 		} else {
 			p.debt = max(0, p.debt-elapsed/repayment)
 		}

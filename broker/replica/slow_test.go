@@ -25,14 +25,15 @@ func pausing(pauseMs, periodMs int) delays {
 // timedGroup runs a Leader with id 1 under a steady load. Its controllers commit each proposal at once.
 type timedGroup struct {
 	*Leader
-	t         *testing.T
-	followers map[int64]delays // One without an entry does not answer.
-	ms        int
-	changes   int
+	t          *testing.T
+	followers  map[int64]delays // One without an entry does not answer.
+	ms         int
+	changes    int
+	bytesPerMs int64
 }
 
 func newTimedGroup(t *testing.T, followers ...delays) *timedGroup {
-	g := &timedGroup{t: t, followers: map[int64]delays{}}
+	g := &timedGroup{t: t, followers: map[int64]delays{}, bytesPerMs: 1}
 	set := []int64{1}
 	for i, d := range followers {
 		set, g.followers[int64(i+2)] = append(set, int64(i+2)), d
@@ -44,21 +45,21 @@ func newTimedGroup(t *testing.T, followers ...delays) *timedGroup {
 	return g
 }
 
-// run lets time pass. The log grows by one byte in each millisecond.
+// run lets time pass.
 func (g *timedGroup) run(ms int) *timedGroup {
 	for end := g.ms + ms; g.ms < end; {
 		g.ms++
 		for id, delay := range g.followers {
-			acked := g.Acked(id)
+			acked := g.Acked(id) / g.bytesPerMs
 			for acked < int64(g.ms) && int(acked)+1+delay(int(acked)+1) <= g.ms {
 				acked++
 			}
-			g.mustAck(g.t, id, uint64(id), acked, int64(g.ms), at(g.ms))
+			g.mustAck(g.t, id, uint64(id), acked*g.bytesPerMs, int64(g.ms)*g.bytesPerMs, at(g.ms))
 		}
 		if g.ms%10 != 0 {
 			continue
 		}
-		if want := g.Tick(int64(g.ms), at(g.ms)); want != nil {
+		if want := g.Tick(int64(g.ms)*g.bytesPerMs, at(g.ms)); want != nil {
 			g.Committed(want, g.setEpoch+1)
 			g.changes++
 		}
@@ -82,6 +83,15 @@ func TestSlowMemberLeavesAndStaysOut(t *testing.T) {
 			changes := g.changes
 			check.Equal(t, "changes of the set", g.run(120_000).changes, changes)
 		})
+	}
+}
+
+func TestUnevenPartsOfAFullLinkMakeNoMemberSlow(t *testing.T) {
+	for otherMs, want := range map[int][2]string{30: {"[1 2 3]", "[]"}, 3: {"[1 2]", "[3]"}} {
+		g := newTimedGroup(t, steady(otherMs), steady(250))
+		g.bytesPerMs = 4000
+		g.run(15_000).expect("[1 2 3]", "[]")
+		g.run(10_000).expect(want[0], want[1])
 	}
 }
 

@@ -43,3 +43,29 @@ func TestMemberThatReceivesALargeFrameStaysUntilItsLagIsTooLong(t *testing.T) {
 		check.Equal(t, "it leaves after", ms, wantMs)
 	}
 }
+
+func TestFollowerReportsAFrameThatIsStillArriving(t *testing.T) {
+	m, r := stillMaster(t, noRule, 0), stillReplica(t, noRule)
+	l, c := r.linked(math.MaxInt64)
+	var frame []byte
+	nextFrame := func() {
+		from, to := r.end(), m.write(1)
+		frame = dataFrame(data{Epoch: 3, Part: Epoch{3, 0}, Offset: from, Body: m.bytes(from, to)})
+	}
+	answerToAByte := func(sentMs int64) string {
+		l.sent.Store(sentMs)
+		c.out.Reset()
+		check.NoError(t, l.take(frame[:1]))
+		frame = frame[1:]
+		return c.out.String()
+	}
+	nextFrame()
+	check.Equal(t, "to an earlier release", answerToAByte(0), "")
+	l.mayReport = true
+	check.Equal(t, "after a while", answerToAByte(0), string([]byte{0, 0, 0, 1, kindReceiving}))
+	check.Equal(t, "soon after that", answerToAByte(math.MaxInt64), "")
+	check.NoError(t, l.take(frame))
+	nextFrame()
+	r.cfg.SyncFlush = func() bool { return true }
+	check.Equal(t, "while it waits for its disk", answerToAByte(0), "")
+}

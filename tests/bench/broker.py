@@ -10,7 +10,7 @@ from tests.lib import BIN, builds, frames
 from tests.lib.checks import check, wait
 from tests.lib.clusters import CONTROLLER_KEYS, REPLICA_KEYS, TOLERANT, Cluster
 from tests.lib.frames import Fields
-from tests.lib.servers import Server
+from tests.lib.servers import LOOPBACK, Server
 
 PROBE_TOPIC = "castor-bench-probe"
 PROBE_PAUSE = 0.002
@@ -25,9 +25,10 @@ def heap_flags(heap: str, direct: str, *more: str) -> list[str]:
 class Measured(Cluster):
     """Servers that run while they are entered. impl may also be the first release."""
 
-    def __init__(self, impl: str, directory: str | Path, keys: Fields, brokers: int, controllers: int) -> None:
+    def __init__(self, impl: str, directory: str | Path, keys: Fields, brokers: int, controllers: int,
+                 ip: str = LOOPBACK) -> None:
         kind = CASTOR if impl == RELEASE else impl
-        super().__init__(Path(directory), kind, keys, brokers, controllers, CONTROLLER_KEYS)
+        super().__init__(Path(directory), kind, keys, brokers, controllers, CONTROLLER_KEYS, ip)
         self.servers = [self.namesrv, *self.controllers, *self.brokers]
         self.warmed: dict[tuple[str, str], list[float]] = {}  # The rates of each warm-up, by load and user.
         self.use_release(impl == RELEASE)
@@ -79,11 +80,12 @@ class Group(Measured):
     classic: without controllers, the first broker is SYNC_MASTER and the others are its slaves.
     """
 
-    def __init__(self, impl: str, directory: str, conf: Fields, heap: str, brokers: int, classic: bool = False) -> None:
+    def __init__(self, impl: str, directory: str, conf: Fields, heap: str, brokers: int, classic: bool = False,
+                 ip: str = LOOPBACK) -> None:
         keys = {**REPLICA_KEYS, "mappedFileSizeCommitLog": 256 << 20, **conf}
         if classic or "enableDLegerCommitLog" in conf:
             del keys["allAckInSyncStateSet"]
-        super().__init__(impl, directory, keys, brokers, 0 if classic else 3)
+        super().__init__(impl, directory, keys, brokers, 0 if classic else 3, ip)
         for server in self.servers:
             server.jvm = heap_flags("96m", "256m", *builds.QUICK_JVM)
         for number, broker in enumerate(self.brokers):

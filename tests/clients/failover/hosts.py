@@ -55,6 +55,12 @@ class Host:
         rows = [line.split() for table in tables for line in table.read_text().splitlines()]
         return sum(row[1].endswith(f":{port:04X}") and row[3] == "01" for row in rows)
 
+    def limit_rate(self, rate: str) -> None:
+        """Limits both directions of the host's link."""
+        for prefix, link in ([], self._link), (self.prefix, "eth0"):
+            subprocess.run([*prefix, "tc", "qdisc", "add", "dev", link, "root", "tbf", "rate", rate, "burst", "128kb",
+                            "latency", "50ms"], check=True)
+
     def drop_packets(self) -> None:
         """Drops all packets from and to the host. Neither side gets a reset or loses its link."""
         _ip([], f"link set {self._link} nomaster")

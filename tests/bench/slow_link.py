@@ -1,0 +1,50 @@
+#!/usr/bin/env -S sh -c 'PYTHONPATH="$(cd "${0%/*}/../.." && pwd)" exec python3 "$0" "$@"'
+"""Runs the overloads on three hosts whose links carry 100 Mbit/s each way. Fails if the master or the set changes."""
+
+import contextlib
+import dataclasses
+import os
+import sys
+import tempfile
+
+from tests.bench import programs
+from tests.bench.broker import Group
+from tests.bench.model import ALL_ACK, CASTOR
+from tests.bench.rows import FULL
+from tests.bench.rows_overload import MAX_SECONDS, OVERLOADS, overload
+from tests.bench.steps import Steps
+from tests.clients.failover import hosts
+
+ISOLATED, SKIPPED = "--isolated", 77
+
+
+def measure(producers: int, window: int, size: int) -> dict[str, float]:
+    with tempfile.TemporaryDirectory() as directory:
+        group = Group(CASTOR, directory, ALL_ACK, "", 0, ip=hosts.BRIDGE_IP)
+        for _ in range(3):
+            host = group.enter_context(contextlib.closing(hosts.Host()))
+            host.limit_rate("100mbit")
+            broker = group.add_broker(ip=host.ip)
+            broker.program = [*host.prefix, *broker.program]
+        with group:
+            return overload(producers, window, size, Steps(group, dataclasses.replace(FULL, seconds=MAX_SECONDS)))
+
+
+def main() -> int:
+    if reason := hosts.unavailable():
+        print(f"skipped: {reason}")
+        return SKIPPED
+    if ISOLATED not in sys.argv:
+        programs.shapes()  # Its build may need the network.
+        os.execvp("unshare", [*hosts.UNSHARE, sys.executable, sys.argv[0], ISOLATED])
+    hosts.create_bridge()
+    changes = 0.0
+    for title, producers, window, size in OVERLOADS.values():
+        figures = measure(producers, window, size)
+        print(f"{title}:", ", ".join(f"{name} {value:.3g}" for name, value in figures.items()), flush=True)
+        changes += figures["changes"]
+    return int(changes > 0)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
