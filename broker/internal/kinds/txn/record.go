@@ -35,17 +35,17 @@ func parse(at int64, v *message.View) *transaction {
 		id: at, queueOffset: v.QueueOffset(), at: at, atQueueOffset: v.QueueOffset(),
 		sinceMs: v.StoreTimestamp(), immunityMs: noImmunity, size: int64(v.Size()),
 	}
-	var tags, keys []byte
+	var topic, group, key, owner, tags, keys []byte
 	v.Properties().Each(func(name, value []byte) bool {
 		switch string(name) {
 		case message.PropRealTopic:
-			x.topic = string(value)
+			topic = value
 		case message.PropProducerGroup:
-			x.group = string(value)
+			group = value
 		case message.PropUniqueKey:
-			x.key = string(value)
+			key = value
 		case rocketmq.PropOwner:
-			x.owner = string(value)
+			owner = value
 		case message.PropTags:
 			tags = value
 		case message.PropKeys:
@@ -57,13 +57,19 @@ func parse(at int64, v *message.View) *transaction {
 		}
 		return true
 	})
-	if x.owner == "" {
-		x.owner = limits.OwnerOf("", v.BornHost().Addr()).Key()
+	var address [64]byte
+	if len(owner) == 0 {
+		owner = limits.OwnerOf("", v.BornHost().Addr()).AppendKey(address[:0])
 	}
 	text := make([]byte, 0, 256)
-	for _, field := range [...]string{x.topic, x.group, x.key} {
+	for _, field := range [...][]byte{topic, group, key} {
 		text = append(append(text, field...), 0)
 	}
+	names := string(append(text, owner...)) // The four names share one allocation.
+	x.topic = names[:len(topic)]
+	x.group = names[len(topic)+1:][:len(group)]
+	x.key = names[len(topic)+len(group)+2:][:len(key)]
+	x.owner = names[len(text):]
 	text = append(append(append(text, tags...), 0), keys...)
 	// A replay passes a damaged body, which is repaired later. So the checksum is the stored one.
 	text = binary.BigEndian.AppendUint32(text, v.StoredBodyCRC())

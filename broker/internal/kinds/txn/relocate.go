@@ -69,7 +69,8 @@ func (s *Service) measure(ctx context.Context) {
 func (s *Service) read(x *transaction, mayBlock bool, buf []byte, v *message.View) (_ []byte, err error) {
 	for {
 		buf, err = s.deps.Journal.TryOriginal(x.at, mayBlock, buf, v)
-		if err == nil && x.key != "" && parse(x.at, v).fingerprint != x.fingerprint {
+		// The checksum of a sealed record covers its properties too.
+		if err == nil && !v.Sealed() && x.key != "" && parse(x.at, v).fingerprint != x.fingerprint {
 			err = s.deps.Journal.Altered(x.at)
 		}
 		if err == nil {
