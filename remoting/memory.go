@@ -135,12 +135,14 @@ func (c *Conn) readSize() int {
 // turnSize returns how many bytes a poller reads of the connection in one round, or 0 for no bound.
 //
 // A consumer gets one batch of each queue in a round, however much the producers have sent in it.
-// So while consumers take large batches, the connections of a round share roundBytes.
+// So while consumers take large batches, the connections of a round share roundBytes. A large
+// frame gets more, so that it needs at most frameTurns rounds.
 func (c *Conn) turnSize() int {
 	if c.active.Load() >= c.pulledUntil.Load() {
 		return 0
 	}
-	return int(max(minTurn, roundBytes/max(1, c.round.Load())) + c.missing.Load())
+	const frameTurns = 16
+	return int(max(minTurn, roundBytes/max(1, c.round.Load()), c.reserved.Load()/frameTurns))
 }
 
 // keepOut accounts for delta bytes of output above highWater.
