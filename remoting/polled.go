@@ -133,7 +133,7 @@ func (p *polled) trySend(b []byte) (n int, err error) {
 // sendNow writes to a socket, which is non-blocking, until it is full.
 func sendNow(fd int, b []byte) (n int, err error) {
 	for n < len(b) {
-		m, err := unix.Write(fd, b[n:])
+		m, err := writeSocket(fd, b[n:])
 		switch err {
 		case nil:
 			n += m
@@ -381,7 +381,7 @@ func (p *polled) read(size int) (n int, ok bool) {
 // readNow reads what a socket has. 0 means that there is nothing, or that netpoll will see the end or the error.
 func readNow(fd int, b []byte) int {
 	for {
-		n, err := unix.Read(fd, b)
+		n, err := readSocket(fd, b)
 		if err == unix.EINTR {
 			continue
 		}

@@ -2,7 +2,10 @@
 
 package remoting
 
-import "net"
+import (
+	"net"
+	"syscall"
+)
 
 // limitSilence does nothing: keepalive and sendTimeout find most dead peers.
 func limitSilence(*net.TCPConn) {}
@@ -11,3 +14,7 @@ func limitSilence(*net.TCPConn) {}
 func LowerPriority() {}
 
 func unsentBytes(int) int64 { return 0 }
+
+func readSocket(fd int, b []byte) (int, error) { return syscall.Read(fd, b) }
+
+func writeSocket(fd int, b []byte) (int, error) { return syscall.Write(fd, b) }

@@ -1,0 +1,28 @@
+package remoting
+
+import (
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// The sockets never block. A call that Go's scheduler is not told of saves its bookkeeping, and the
+// handover of the processor to another thread that follows when a call has taken 20 µs.
+
+// maxRawBytes bounds the time for which such a call keeps its processor.
+const maxRawBytes = 256 << 10
+
+func readSocket(fd int, b []byte) (int, error) { return rawCall(unix.SYS_RECVFROM, fd, b, 0) }
+
+func writeSocket(fd int, b []byte) (int, error) {
+	return rawCall(unix.SYS_SENDTO, fd, b, unix.MSG_NOSIGNAL)
+}
+
+func rawCall(call uintptr, fd int, b []byte, flags uintptr) (int, error) {
+	n, _, errno := unix.RawSyscall6(call, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))),
+		uintptr(min(len(b), maxRawBytes)), flags|unix.MSG_DONTWAIT, 0, 0)
+	if errno != 0 {
+		return 0, errno
+	}
+	return int(n), nil
+}
