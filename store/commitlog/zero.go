@@ -1,5 +1,7 @@
 package commitlog
 
+import "github.com/castor-mq/castor/internal/base/vfs"
+
 // largeSync is the average number of bytes per sync from which writing each block twice costs more
 // than the file metadata that the zeros save.
 const largeSync = 96 << 10
@@ -20,16 +22,15 @@ func (l *Log) zeroAhead() {
 	}
 }
 
-// loadNext reads the range that zeroNext will write, so that the kernel allocates its pages while
-// no write of records has to wait.
+// loadNext loads the range that zeroNext will write, so that the kernel allocates its pages while
+// no write of records has to wait. A read or a write would allocate large folios, and each small write
+// between two syncs would then dirty a whole one.
 func (l *Log) loadNext() {
 	l.writing.Lock()
 	s, at, n := l.nextZerosLocked()
 	l.writing.Unlock()
 	if n > 0 {
-		buf := scanBuffers.Get().(*[pooledChunk]byte)
-		_, _ = s.file.ReadAt(buf[:min(n, pooledChunk)], at-s.base) // The write works without it.
-		scanBuffers.Put(buf)
+		vfs.WillNeed(s.file, at-s.base, n)
 	}
 }
 
