@@ -237,7 +237,7 @@ kube-test: build ## the Helm chart on a real control plane, under load (SCENARIO
 bench: build ## ratios against Apache RocketMQ, a bare loop and earlier releases (BENCH=--floors, or other options)
 	tests/bench/run $(BENCH)
 
-bench-release: build ## the rates of send, pull and pop against the fastest release, in five minutes (BENCH=--help shows the options)
+bench-release: build ## the rates of send, pull and pop against the latest release, in five minutes (BENCH=--help shows the options)
 	tests/bench/compare $(BENCH)
 
 bench-definitions: ## 100,000 topics: the time from a restart to routes, to reconcile, and for a change to spread

@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 
 from tests.bench import programs
-from tests.bench.rows_release import COMMANDS, FLOOR, RELEASE, SECONDS_PER_LOAD, compare, floor_of
+from tests.bench.rows_release import COMMANDS, FLOOR, RELEASE, SECONDS_PER_LOAD, compare
 from tests.lib import REPOSITORY
 from tests.lib.suites import exit_on_sigterm
 
@@ -22,10 +22,10 @@ def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("loads", nargs="*", metavar="LOAD", help=f"some of {', '.join(COMMANDS)}")
     parser.add_argument("--against", default=RELEASE, metavar="BUILD",
-                        help="a commit, or a folder like bin (default: %(default)s, the fastest release)")
+                        help="a commit, or a folder like bin (default: %(default)s, the latest release)")
     parser.add_argument("--seconds", type=float, default=SECONDS_PER_LOAD, help="for each load (default: %(default)s)")
     parser.add_argument("--floor", type=float,
-                        help=f"the lowest ratio (default: {FLOOR}, but {floor_of('pull')} for pulls against {RELEASE})")
+                        help=f"the lowest ratio (default: {FLOOR})")
     options = parser.parse_args()
     if unknown := [name for name in options.loads if name not in COMMANDS]:
         parser.error(f"there is no load {unknown[0]}")
@@ -60,7 +60,7 @@ def main() -> int:
             raise SystemExit(str(error)) from None
     out = REPOSITORY / "out"
     out.mkdir(exist_ok=True)
-    floors = {name: floor_of(name) if options.against == RELEASE else FLOOR for name in COMMANDS}
+    floors = dict.fromkeys(COMMANDS, FLOOR)
     if options.floor is not None:
         floors = dict.fromkeys(COMMANDS, options.floor)
     return show(compare(out, other, options.loads or list(COMMANDS), options.seconds), floors)

@@ -148,14 +148,15 @@ SCENARIOS = {name: Scenario(warm=False, once=True, start=with_default_timeouts) 
 LOADS = {name: Load(name, run=run, quick=False) for name, run in RUNS.items()}
 
 
-def row(name: str, load: str, title: str, unit: str, key: str, floor: float, aim: float | None = None) -> Row:
+def row(name: str, load: str, title: str, unit: str, key: str, floor: float | None,
+        aim: float | None = None) -> Row:
     return Row(name, title, unit, figure(load, key), (load,), False, against=None, floor=floor, aim=aim)
 
 
 ROWS = [
     row("held-pulls-idle", "held-pulls", "40,000 held pulls: the idle master", "% of a processor", "percent", 3, 1),
     row("held-pulls-p99", "held-pulls", "40,000 held pulls: a send's p99, against 400", "times", "slowdown", 2, 1.2),
-    row("clients-idle", "idle-clients", "5,000 idle clients: the master", "% of a processor", "percent", 10, 4),
+    row("clients-idle", "idle-clients", "5,000 idle clients: the master", "% of a processor", "percent", None, 10),
     row("clients-log", "idle-clients", "5,000 idle clients: growth of the log", "B/s", "log", 0),
     row("clients-crowd", "crowd", "5,000 clients at once, a quarter of a processor for each broker", "elections",
         "elections", 0),

@@ -1,12 +1,19 @@
 """Three replicas under more sends than they can take, with a light producer beside the heavy ones."""
 
 import concurrent.futures
+import contextlib
 import functools
+from pathlib import Path
 
+from tests.bench.broker import Group
 from tests.bench.model import ALL_ACK, Load, Row, Scenario, figure
+from tests.bench.rows_clients import CGROUPS
 from tests.bench.rows_shapes import shapes
 from tests.bench.steps import Steps
+from tests.lib.checks import wait
 
+CAP_BYTES = 1 << 30
+KEYS = ALL_ACK | {"controllerHeartBeatTimeoutMills": 800}  # That is the default, which other rows raise.
 MAX_SECONDS = 8  # Each second can write a gigabyte.
 MODERATE_BYTES = 4 << 20, 16 << 20  # The better of these amounts in flight gives the best rate.
 # Each overload has a title, producers, the sends in flight of each, and the size of a body.
@@ -55,7 +62,28 @@ def _rows(load: str, title: str) -> list[Row]:
     ]
 
 
-SCENARIOS = {f"overload-{name}": Scenario(ALL_ACK, warm=False, group=3) for name in OVERLOADS}
-LOADS = {f"overload-{name}": Load(f"overload-{name}", run=functools.partial(overload, *shape[1:]), quick=False)
-         for name, shape in OVERLOADS.items()}
-ROWS = [row for name, shape in OVERLOADS.items() for row in _rows(f"overload-{name}", shape[0])]
+def _capped(impl: str, directory: str, scenario: Scenario) -> Group:
+    """Puts each broker into a cgroup of either version, which also bounds its page cache. That needs root."""
+    group = Group(impl, directory, scenario.conf, scenario.heap, 0)
+    own = dict(line.split(":", 2)[1:] for line in Path("/proc/self/cgroup").read_text().splitlines())
+    parent = CGROUPS / f"memory{own['memory']}" if "memory" in own else CGROUPS
+    for number in range(scenario.group):
+        cgroup = parent / f"{Path(directory).name}-{number}"
+        cgroup.mkdir()
+        group.callback(wait, f"the end of {cgroup}", functools.partial(_remove_if_empty, cgroup))
+        (cgroup / ("memory.limit_in_bytes" if "memory" in own else "memory.max")).write_text(str(CAP_BYTES))
+        broker = group.add_broker()
+        broker.program = ["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', cgroup, *broker.program]
+    return group
+
+
+def _remove_if_empty(cgroup: Path) -> bool:
+    with contextlib.suppress(OSError):
+        cgroup.rmdir()
+    return not cgroup.exists()
+
+
+CASES = {f"overload-{name}{cap}": shape for cap in ("", "-capped") for name, shape in OVERLOADS.items()}
+SCENARIOS = {name: Scenario(KEYS, warm=False, group=3, start=_capped if "capped" in name else None) for name in CASES}
+LOADS = {name: Load(name, run=functools.partial(overload, *shape[1:]), quick=False) for name, shape in CASES.items()}
+ROWS = [row for name, shape in CASES.items() for row in _rows(name, "under 1 GiB, " * ("capped" in name) + shape[0])]

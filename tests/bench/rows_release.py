@@ -1,4 +1,4 @@
-"""The rates of send, pull and pop, and the time of a start, against the fastest release."""
+"""The rates of send, pull and pop, and the time of a start, against the latest release."""
 
 import json
 import math
@@ -20,10 +20,8 @@ from tests.lib import BIN
 from tests.lib.checks import check
 from tests.lib.processes import execute
 
-RELEASE = "8eafd67"
-FLOOR, SEND_AIM = 0.95, 1.2
-# RELEASE does not verify the records that it delivers. That check takes a sixth of the broker's time in pulls.
-PULL_FLOOR = 0.8
+RELEASE = "3dbbdf5"
+FLOOR, AIM = 0.97, 1.1
 # The title and the arguments of `castor bench` for each load.
 SINGLE = {
     "send": ("64 sends in flight", "send"),
@@ -82,11 +80,6 @@ def _both(directory: Path, other: Path, replicated: bool) -> Iterator[Sequence[B
                     side.check_in_sync()
 
 
-def floor_of(load: str) -> float:
-    """Returns the lowest ratio to RELEASE that a load may have."""
-    return PULL_FLOOR if load.endswith("pull") else FLOOR
-
-
 def median_bound(ratios: Sequence[float]) -> float:
     """Returns a ratio that the true median exceeds in one run of 100, by the sign test, or else the highest one."""
     rank = math.ceil(len(ratios) / 2 + statistics.NormalDist().inv_cdf(0.99) * math.sqrt(len(ratios)) / 2)
@@ -140,7 +133,7 @@ LOADS = {name: Load(name, run=run, quick=False) for name, run in (("release", _r
 SCENARIOS = {name: Scenario(warm=False, once=True, start=only_directory) for name in LOADS}
 ROWS = [
     *(Row(f"release-{name}", f"{title}, against {RELEASE}", "times", figure("release", name, "ratio"), ("release",),
-          True, against=None, floor=floor_of(name), aim=SEND_AIM if "send" in name else None)
+          True, against=None, floor=FLOOR, aim=AIM)
       for name, (title, _) in COMMANDS.items()),
     Row("release-start", f"start after a clean stop, against {RELEASE}", "times", figure("release-start", "ratio"),
         ("release-start",), False, against=None, floor=1.5, aim=1),

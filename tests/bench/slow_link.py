@@ -9,9 +9,9 @@ import tempfile
 
 from tests.bench import programs
 from tests.bench.broker import Group
-from tests.bench.model import ALL_ACK, CASTOR
+from tests.bench.model import CASTOR
 from tests.bench.rows import FULL
-from tests.bench.rows_overload import MAX_SECONDS, OVERLOADS, overload
+from tests.bench.rows_overload import KEYS, MAX_SECONDS, OVERLOADS, overload
 from tests.bench.steps import Steps
 from tests.clients.failover import hosts
 
@@ -20,7 +20,7 @@ ISOLATED, SKIPPED = "--isolated", 77
 
 def measure(producers: int, window: int, size: int) -> dict[str, float]:
     with tempfile.TemporaryDirectory() as directory:
-        group = Group(CASTOR, directory, ALL_ACK, "", 0, ip=hosts.BRIDGE_IP)
+        group = Group(CASTOR, directory, KEYS, "", 0, ip=hosts.BRIDGE_IP)
         for _ in range(3):
             host = group.enter_context(contextlib.closing(hosts.Host()))
             host.limit_rate("100mbit")
