@@ -323,7 +323,8 @@ func TestHeldPullGetsNothingOnceReadingIsForbidden(t *testing.T) {
 			a.client.ok(code.UpdateAndCreateTopic, topic, nil)
 		},
 		"read ban": func(a application) {
-			a.client.ok(code.UpdateAndGetGroupForbidden, rawHeader{"group": "G", "topic": "T", "readable": "false"}, nil)
+			ban := rawHeader{"group": "G", "topic": "T", "readable": "false"}
+			a.client.ok(code.UpdateAndGetGroupForbidden, ban, nil)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

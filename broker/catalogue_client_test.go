@@ -87,7 +87,8 @@ func (i *instance) kill() {
 }
 
 func (i *instance) shutDown() {
-	i.ok(code.UnregisterClient, &header.UnregisterClientRequest{ClientID: i.data.ClientID, ConsumerGroup: i.s.name}, nil)
+	h := &header.UnregisterClientRequest{ClientID: i.data.ClientID, ConsumerGroup: i.s.name}
+	i.ok(code.UnregisterClient, h, nil)
 	i.kill()
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/flow"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -39,8 +40,9 @@ type admission struct {
 	frameRoom int64 // It is reserved for the first frame of Conn.in.
 	replyRoom int64 // It is reserved for the next reply of this burst.
 	credit    int64 // It is taken from the window for the sends of this burst.
-	overdue   bool  // The requests of this burst have waited for all of their patience.
-	skip      int   // So many bytes of a refused frame are still to come.
+	// overdue is when a request has last waited in vain, or zero. Those behind it have waited as long.
+	overdue time.Time
+	skip    int // So many bytes of a refused frame are still to come.
 }
 
 // decision says what becomes of a request that needs bytes.
@@ -68,6 +70,9 @@ func isSend(rc code.Request) bool {
 func (c *Conn) admit(r *Request, size, unserved int) decision {
 	switch rc := widenedCode(r); {
 	case c.window != nil && isSend(rc):
+		if hasHadTurn(r, c) {
+			break
+		}
 		charge := int64(max(size, minCharge))
 		if c.credit < charge {
 			c.window.Release(&c.inWindow, take(&c.credit))
@@ -82,6 +87,17 @@ func (c *Conn) admit(r *Request, size, unserved int) decision {
 		return c.obtain(need{c.room, &c.inRoom, max(c.lastReply.Load(), smallBytes), &c.replyRoom}, r.wantsReply)
 	}
 	return admitted
+}
+
+// hasHadTurn reports whether a follower's window holds a send. A second wait would outlast the short deadline
+// of its copy, and later sends would overtake its repetition. Like any forwarded request, it needs a member.
+func hasHadTurn(r *Request, c *Conn) bool {
+	if c.dismissal.clientSince.Load() != 0 {
+		return false
+	}
+	_, marked := r.Ext(rocketmq.TurnField)
+	_, forwarded := r.Ext(rocketmq.HopField)
+	return marked && forwarded
 }
 
 // take returns a number and sets it to 0.
@@ -102,7 +118,7 @@ func (c *Conn) obtain(n need, refusable func() bool) decision {
 	}
 	if claim := n.budget.Take(n.account, n.bytes, clients); claim != nil {
 		mayRefuse := refusable()
-		givesUp := mayRefuse && c.overdue
+		givesUp := mayRefuse && time.Since(c.overdue) < c.patience/3
 		switch {
 		case !givesUp && c.startWaiting(n, claim, mayRefuse):
 			return waits
@@ -152,8 +168,9 @@ func (c *Conn) endWaiting(n need, claim *flow.Claim) error {
 	}
 	c.reading.Lock()
 	defer c.reading.Unlock()
-	c.overdue = n.budget.Cancel(claim)
-	if !c.overdue {
+	if n.budget.Cancel(claim) {
+		c.overdue = time.Now()
+	} else {
 		*n.into += n.bytes
 	}
 	c.touch()

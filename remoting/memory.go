@@ -84,7 +84,6 @@ func (c *Conn) settleInput() {
 	if c.room == nil {
 		return
 	}
-	c.overdue = false
 	c.window.Release(&c.inWindow, take(&c.credit))
 	c.room.Release(&c.inRoom, take(&c.replyRoom))
 	if len(c.in) == 0 {

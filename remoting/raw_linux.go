@@ -12,15 +12,15 @@ import (
 // maxRawBytes bounds the time for which such a call keeps its processor.
 const maxRawBytes = 256 << 10
 
-func readSocket(fd int, b []byte) (int, error) { return rawCall(unix.SYS_RECVFROM, fd, b, 0) }
+func readSocket(fd int, b []byte) (int, error) { return rawCall(unix.SYS_READ, fd, b) }
 
 func writeSocket(fd int, b []byte) (int, error) {
-	return rawCall(unix.SYS_SENDTO, fd, b, unix.MSG_NOSIGNAL)
+	return rawCall(unix.SYS_WRITE, fd, b)
 }
 
-func rawCall(call uintptr, fd int, b []byte, flags uintptr) (int, error) {
-	n, _, errno := unix.RawSyscall6(call, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))),
-		uintptr(min(len(b), maxRawBytes)), flags|unix.MSG_DONTWAIT, 0, 0)
+func rawCall(call uintptr, fd int, b []byte) (int, error) {
+	n, _, errno := unix.RawSyscall(call, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))),
+		uintptr(min(len(b), maxRawBytes)))
 	if errno != 0 {
 		return 0, errno
 	}

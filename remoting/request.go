@@ -208,6 +208,9 @@ func (t Ticket) enqueue(rc code.Response, remark string, h header.Appender, b []
 	err := t.Conn.enqueue(&cmd, h, b, more) // a closed connection wants no answer
 	if errors.Is(err, errNoRoom) {
 		t.Conn.refusals.Add(t.Conn.room.Name, t.Conn.entry.Owner())
+		if t.ignoresCode {
+			return code.SystemBusy, Oneway
+		}
 		return t.enqueue(code.SystemBusy, err.Error(), nil, nil, nil)
 	}
 	if errors.Is(err, ErrTooLarge) || errors.Is(err, errShortBody) {

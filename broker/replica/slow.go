@@ -15,7 +15,7 @@ const (
 	// as long as those of the fastest replicas that are enough.
 	slowMargin = 50 * time.Millisecond
 	slowFactor = 2
-	// queuedFactor takes the place of slowFactor for a replica that lacks half of the least window. Replicas
+	// queuedFactor takes the place of slowFactor for a replica that moves, and lacks half a window. Replicas
 	// that share a full link get uneven parts of it, and most of the queue then waits for one of them. The
 	// others are late too in that case, whereas they are prompt beside a replica that is slow by itself.
 	// TCP can also need ten seconds to adapt to a link that has filled, so such a debt grows as slowly as
@@ -91,7 +91,7 @@ func (l *Leader) trackSlowness(present []int64, end int64, now time.Time) {
 		watched := found && l.Copies == 0 && matters && !p.unread
 		allowed := slowMargin + slowFactor*needed
 		charge := min(elapsed, p.waited(now))
-		if end-p.acked >= minWindow/2 {
+		if end-p.acked >= minWindow/2 && now.Sub(p.moved) <= 2*receivingInterval {
 			charge /= repayment
 			allowed = slowMargin + queuedFactor*needed
 		}

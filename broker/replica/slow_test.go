@@ -276,3 +276,9 @@ func TestLateReplicaThatDelaysNobodyReturns(t *testing.T) {
 		g.run(10_000).away(3, 1).run(5000).expect("[1 2 3]", "[]")
 	})
 }
+
+func TestMemberThatKeepsPausingLeavesUnderLoadToo(t *testing.T) {
+	g := newTimedGroup(t, steady(1), pausing(400, 1000))
+	g.bytesPerMs = 20_000
+	g.run(10_000).expect("[1 2]", "[3]")
+}

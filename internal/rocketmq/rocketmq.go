@@ -41,3 +41,6 @@ const (
 	PullSuspend      = 2
 	PullSubscription = 4
 )
+
+// TurnField marks a forwarded request that has had its turn at a follower.
+const TurnField = HopField + "Turn"

@@ -65,7 +65,8 @@ func (h hop) AppendFields(w *header.Writer) {
 	consumer := h.consumer
 	h.request.EachExt(func(key, value []byte) bool {
 		switch string(key) {
-		case rocketmq.HopField, detourField, onewayField, holdField, rocketmq.EpochField, rocketmq.DeadlineField:
+		case rocketmq.HopField, detourField, onewayField, holdField,
+			rocketmq.EpochField, rocketmq.DeadlineField, rocketmq.TurnField:
 			// Each hop states its own.
 		case rocketmq.ConsumerField:
 			consumer = cmp.Or(consumer, string(value))
@@ -77,6 +78,9 @@ func (h hop) AppendFields(w *header.Writer) {
 	w.String(rocketmq.HopField, h.client)
 	if consumer != "" {
 		w.String(rocketmq.ConsumerField, consumer)
+	}
+	if !h.deadline.At.IsZero() {
+		w.Bool(rocketmq.TurnField, true)
 	}
 	if h.detour {
 		w.Bool(detourField, true)

@@ -8,7 +8,8 @@
 // Invariants:
 //
 //   - The bytes in use are the sum of what the accounts hold.
-//   - A grant exceeds the limit only if the main part was unused. So any claim can be granted.
+//   - A grant exceeds the limit only if half of the main part was free. So any claim can be granted,
+//     also beside small ones that never all end.
 //   - After each call, the first waiting claim does not fit.
 //   - Only a bounded number of bytes of the main part can pass a waiting claim.
 //
@@ -163,7 +164,7 @@ func (b *Budget) Release(a *Account, n int64) {
 
 func (b *Budget) fits(n, limit int64) bool {
 	used := b.main.Load()
-	return used == 0 || used+n <= limit
+	return used <= limit/2 || used+n <= limit
 }
 
 // grant advances the turn by half of each waiting claim's share of n. With the whole share, the

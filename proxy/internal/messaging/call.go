@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -45,8 +46,8 @@ type call struct {
 	owner   limits.Owner
 	counted *limits.Budget // Service.Calls or Service.strangers. Nil unless the call is admitted.
 	request proto.Message
-	charged int   // Bytes taken from Service.Requests.
-	room    int64 // Bytes taken from Service.room.
+	charged int           // Bytes taken from Service.Requests.
+	room    *atomic.Int64 // Bytes taken from Service.room, or nil.
 	result  mqv2.Code
 
 	parsed   *auth.GRPCSignature // See signature.
@@ -194,10 +195,7 @@ func (s *Service) release(c *call) {
 		c.counted.Release(c.owner, 1)
 	}
 	s.Requests.Release(c.owner, c.charged)
-	if c.room > 0 {
-		s.room.Release(c.conn.Account(&s.room), c.room)
-	}
-	c.room = 0
+	s.releaseRoom(c)
 	c.counted = nil
 	c.charged = 0
 }

@@ -3,6 +3,7 @@ package messaging
 import (
 	"context"
 	"encoding/binary"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -13,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/flow"
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/proxy/internal/upstream"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -91,8 +93,15 @@ func (s *Service) awaitRoom(c *call, size int64) error {
 	if err := s.awaitTurn(&waiting, &s.room, size); err != nil {
 		return err
 	}
-	c.room = size
+	c.room = new(atomic.Int64)
+	c.room.Store(size)
 	return nil
+}
+
+func (s *Service) releaseRoom(c *call) {
+	if c.room != nil {
+		s.room.Release(c.conn.Account(&s.room), c.room.Swap(0))
+	}
 }
 
 // awaitTurn takes bytes of a budget, or refuses the call shortly before its client gives up.
@@ -118,7 +127,10 @@ func (s *Service) closeIfStalled(reading context.Context, c *call) {
 // doInTurn is do for a send. Clients share the connections to a broker, so they take their turns here.
 func (s *Service) doInTurn(
 	c *call, broker string, rc code.Request, h header.Appender, data []byte,
-) (*remoting.Reply, error) {
+) (_ *remoting.Reply, err error) {
+	var watch upstream.SendWatch
+	watch.Begin(s.Cluster, broker, len(data), func() { s.releaseRoom(c) })
+	defer func() { watch.End(err == nil) }()
 	entry, ok := s.windows.Load(broker)
 	if !ok {
 		entry, _ = s.windows.LoadOrStore(broker, &flow.Budget{Limit: func() int64 { return groupWindow }})

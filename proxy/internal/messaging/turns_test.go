@@ -2,12 +2,14 @@ package messaging
 
 import (
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	fake "github.com/castor-mq/castor/proxy/internal/proxytest"
+	"github.com/castor-mq/castor/proxy/internal/upstream"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -30,5 +32,24 @@ func TestALightClientPassesTheSendsThatWaitForABrokerGroup(t *testing.T) {
 		stored(held[0])
 		patient.has(mqv2.Code_OK)
 		stored(held[1])
+	})
+}
+
+func TestOnlyASilentBrokerGroupMakesItsSendsGiveUpTheirTurns(t *testing.T) {
+	run(t, nil, func(c *client) {
+		c.A.On(code.SendMessageV2, stored)
+		c.expect(mqv2.Code_OK, "SendMessage", "$M")
+		var calls atomic.Int64
+		var waiting, answered upstream.SendWatch
+		waiting.Begin(c.Cluster, "a", 1<<20, func() { calls.Add(1) })
+		answered.Begin(c.Cluster, "a", 1<<20, func() { calls.Add(10) })
+		answered.End(true)
+		for range 5 {
+			c.Pass(400 * time.Millisecond)
+			c.expect(mqv2.Code_OK, "SendMessage", "$M")
+		}
+		check.Equal(c, "while it answers", calls.Load(), 0)
+		c.Pass(3 * time.Second)
+		check.Equal(c, "afterwards", calls.Load(), 1)
 	})
 }

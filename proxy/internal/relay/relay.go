@@ -92,6 +92,7 @@ type exchange struct {
 	since   time.Time
 	size    int
 	charged limits.Owner
+	send    upstream.SendWatch
 }
 
 // Router returns the handler of the remoting server.
@@ -140,6 +141,8 @@ func (x *Relay) route(rc code.Request, serve func(*exchange)) remoting.Route {
 		}
 		if e.request.Oneway {
 			e.oneways.Add(1)
+		} else if rc == code.SendMessage || rc == code.SendMessageV2 || rc == code.SendBatchMessage {
+			e.send.Begin(x.Cluster, e.fields.get("bname", "n"), len(r.Body), e.ticket.Settle)
 		}
 		e.admit(&r.Command, version, caller, refusal, serve)
 		return nil
@@ -181,6 +184,7 @@ func (c *client) onEvent(broker string, r *remoting.Request) {
 }
 
 func (e *exchange) finish(rc code.Response, remark string, h header.Appender, data []byte) {
+	e.send.End(rc == code.Success)
 	e.ticket.Reply(rc, remark, h, remoting.Bytes(data))
 	e.relay.Requests.Release(e.charged, e.size)
 	if e.request.Oneway {

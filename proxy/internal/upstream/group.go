@@ -60,6 +60,8 @@ func (m *master) healthy() bool {
 
 // group is the set of replicas with one broker name.
 type group struct {
+	stored atomic.Int64 // It counts the sends that have succeeded. See SendWatch.
+
 	cluster *Cluster
 	name    string
 	ctx     context.Context

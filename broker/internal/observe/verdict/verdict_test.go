@@ -124,7 +124,7 @@ func TestJudge(t *testing.T) {
 		"dropped, and said so": {judge(unsubscribed, set("alerts.unread", "false")), ""},
 		"must drop none":       {judge(unsubscribed, dropped, set("alerts.unread", "true")), unread + ", missed 1"},
 		"other application":    {judge(unsubscribed, dropped, separate), unread + ", missed 1"},
-		"declines that":        {judge(unsubscribed, dropped, separate, set("alerts.unread", "false")), late + ", missed 1"},
+		"declines that":        {judge(unsubscribed, separate, set("alerts.unread", "false")), late},
 		"chooses its queues":   {judge(unsubscribed, assigned), "quiet lag 30"},
 		"must choose all":      {judge(unsubscribed, assigned, set("lag.alerts", "true")), unread},
 		"declines lag":         {judge(expired, set("alerts.lagging", "false")), "expiring 30, missed 1"},

@@ -1,0 +1,55 @@
+package remoting
+
+import (
+	"testing"
+	"time"
+
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+func TestALargeSendNeedsNoEmptyWindow(t *testing.T) {
+	onEachTransport(t, time.Hour, func(_ *testing.T, s *loaded) {
+		defer occupy(s.window, mib/10)()
+		nc := s.post(sized(code.SendMessageV2, 2, 0, 2*mib))
+		s.expect(nc, s.confirm(), code.Success)
+	})
+}
+
+func TestRequestsBehindAnOverdueOneDoNotWaitAgain(t *testing.T) {
+	c := budgeted(nil)
+	c.window, c.patience, c.overdue = budgetOf(mib), time.Hour, time.Now()
+	defer occupy(c.window, mib)()
+	for i := range int32(3) {
+		check.NoError(t, c.onData(sized(code.SendMessageV2, i, 0, 300<<10)))
+		check.Equal(t, "waiting", c.window.Usage().Waiting, 0)
+	}
+}
+
+func TestASendTakesNoSecondTurnAtTheMaster(t *testing.T) {
+	onEachTransport(t, time.Hour, func(_ *testing.T, s *loaded) {
+		defer occupy(s.window, mib)()
+		post := func(fields ...string) {
+			h := rocketmq.WithFields(nil, fields...)
+			s.post(AppendCommand(nil, &Command{Code: int32(code.SendMessageV2)}, h, make([]byte, 300<<10)))
+		}
+		post(rocketmq.TurnField, "true")
+		post(rocketmq.HopField, "127.0.0.1:1")
+		s.awaitWaiting(s.window, 2)
+		post(rocketmq.HopField, "127.0.0.1:1", rocketmq.TurnField, "true")
+		s.confirm()
+	})
+}
+
+func TestNoRoomIsWithheldFromTheGoClient(t *testing.T) {
+	c := budgeted(nil)
+	defer occupy(c.room, 200*mib)()
+	Ticket{Conn: c}.Put(code.Success, "", nil, Bytes(make([]byte, 254<<10)))
+	before := len(c.out.Buf)
+	ticket := Ticket{Conn: c, code: code.GetConsumerListByGroup, ignoresCode: true}
+	ticket.Put(code.Success, "", nil, Bytes(make([]byte, 5<<10)))
+	if rest := c.out.Buf[before:]; len(rest) > 0 && len(rest) < 5<<10 {
+		t.Errorf("reads as an empty list: %q", rest)
+	}
+}
