@@ -309,6 +309,14 @@ func (s *Server) register(nc net.Conn) bool {
 	return true
 }
 
+// markBuffered counts an opening connection against the limit of those that no poller serves.
+func (s *Server) markBuffered(nc net.Conn) {
+	s.mu.Lock()
+	entry := s.opening[nc]
+	s.mu.Unlock()
+	entry.MarkBuffered()
+}
+
 // release undoes what register has counted.
 func (s *Server) release(entry *limits.Conn) {
 	s.cfg.Count.Add(-1)
@@ -382,6 +390,10 @@ func (s *Server) open(nc *net.TCPConn) {
 		return
 	}
 	secure, member := first == tlsHandshakeByte, false
+	isPolled := !secure && stream == nc && s.cfg.Loop != "std" && netw.UsesNetpoll()
+	if !isPolled {
+		s.markBuffered(nc)
+	}
 	if secure {
 		past = nil
 		s.mu.Lock()
@@ -399,7 +411,7 @@ func (s *Server) open(nc *net.TCPConn) {
 		return
 	}
 	_ = nc.SetReadDeadline(time.Time{})
-	if stream == nc && s.cfg.Loop != "std" && netw.UsesNetpoll() {
+	if isPolled {
 		if s.serving.enter() {
 			defer s.serving.leave()
 		}

@@ -56,7 +56,7 @@ func (f *Forwarder) MasterPoll(serve ServeFunc) ServeFunc {
 		owner := f.Adapter.ownerOf(r)
 		running := &f.Adapter.ForwardedPolls
 		if !running.Take(owner, 1) {
-			return code.New(code.PollingFull, "this replica already forwards %d long polls", maxForwardedPolls)
+			return code.New(code.PollingFull, "this replica already forwards %d long polls", running.Limit)
 		}
 		p := &forwardedPoll{
 			forwarder: f, ticket: r.Hold(), code: code.Request(r.Code), fields: fieldsOf(&r.Command),

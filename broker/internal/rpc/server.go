@@ -52,7 +52,8 @@ func Listen(
 	c *conf.Broker, tls *remoting.TLS, ports remoting.Ports, window func() int64, log *zap.Logger,
 ) (*Server, error) {
 	refusals := limits.NewRefusals(log)
-	s := &Server{Adapter: NewAdapter(c, refusals), Connections: limits.NewConns(remoting.DefaultMaxConns(), refusals)}
+	connections := limits.NewConnsInMemory(remoting.DefaultMaxConns(), refusals)
+	s := &Server{Adapter: NewAdapter(c, refusals), Connections: connections}
 	h := &s.Handlers
 	maxFrame := func() int { return h.Send.Config().MaxFrame() }
 	s.Room = flow.NewRoom(maxFrame)

@@ -36,6 +36,9 @@ type Conns struct {
 	Limit, Spare int
 	Refusals     *Refusals
 
+	// buffered counts the connections of MarkBuffered a second time, with a lower limit. It may be nil.
+	buffered *Conns
+
 	mu                  sync.Mutex
 	pending, identified connSet
 }
@@ -45,11 +48,22 @@ func NewConns(limit int, refusals *Refusals) *Conns {
 	return &Conns{Limit: limit, Spare: min(max(limit/12, 8), 1024), Refusals: refusals}
 }
 
+// NewConnsInMemory is NewConns with limits that also fit the memory.
+func NewConnsInMemory(ceiling int, refusals *Refusals) *Conns {
+	t := NewConns(int(PolledConnCost.Limit(int64(ceiling))), refusals)
+	if limit := int(BufferedConnCost.Limit(int64(ceiling))); limit < t.Limit {
+		t.buffered = NewConns(limit, refusals)
+	}
+	return t
+}
+
 // Conn is the entry of one connection. Its methods accept a nil receiver, which has no limit.
 type Conn struct {
 	table *Conns
 	// user is nil while the connection is pending. It is written under table.mu.
 	user atomic.Pointer[string]
+	// buffered is the entry in table.buffered, or nil.
+	buffered *Conn
 
 	// These fields are guarded by table.mu.
 	evict   func()
@@ -98,11 +112,22 @@ func (t *Conns) Held(o Owner) int {
 	return t.identified.held(o)
 }
 
+// MarkBuffered counts a connection that has its own goroutine and buffers, as one with TLS does. It
+// may be called once, before the other methods of the entry.
+func (c *Conn) MarkBuffered() {
+	if c != nil && c.table.buffered != nil {
+		c.buffered = c.table.buffered.Open(c.owner.Addr, c.evict)
+	}
+}
+
 // SetEvict replaces the function that closes the connection. It returns false if the connection has
 // been evicted already.
 func (c *Conn) SetEvict(evict func()) bool {
 	if c == nil {
 		return true
+	}
+	if !c.buffered.SetEvict(evict) {
+		return false
 	}
 	c.table.mu.Lock()
 	defer c.table.mu.Unlock()
@@ -130,6 +155,15 @@ func (c *Conn) Identify(user string, addr netip.Addr, privileged bool, quota int
 		return nil
 	}
 	t := c.table
+	if c.buffered != nil {
+		// A connection that its quota refuses must not take the place of another.
+		if quota > 0 && c.user.Load() == nil && t.Held(OwnerOf(user, addr)) >= quota {
+			return ErrQuota
+		}
+		if err := c.buffered.Identify(user, addr, privileged, 0); err != nil {
+			return err
+		}
+	}
 	known := new(user)
 	t.mu.Lock()
 	before := c.user.Load()
@@ -157,7 +191,7 @@ func (c *Conn) Identify(user string, addr netip.Addr, privileged bool, quota int
 			t.mu.Unlock()
 			t.Refusals.Add(Connections, owner)
 			return fmt.Errorf("%s already has its share of the server's limit of %d connections; "+
-				"raise ulimit -n on the server to allow more", owner, t.Limit)
+				"raise ulimit -n or the memory of the server", owner, t.Limit)
 		}
 	}
 	c.removeLocked()
@@ -182,6 +216,7 @@ func (c *Conn) Close() {
 	if c == nil {
 		return
 	}
+	c.buffered.Close()
 	c.table.mu.Lock()
 	defer c.table.mu.Unlock()
 	c.removeLocked()

@@ -79,7 +79,8 @@ func NewPops[K comparable, S Source[S]](env *Env, b *journal.Batcher, workers Wo
 		weights: &env.waiting, bytesPerWeight: 1024, refusals: env.Refusals, limit: limits.HeldPops,
 		fits: func(total, own, listed int64) bool {
 			c := env.Config()
-			return limits.Fits(c.MaxPopPollingSize, total, own, 1) && listed < int64(c.PopPollingSize)
+			maxWeight := limits.HeldPopCost.Limit(c.MaxPopPollingSize)
+			return limits.Fits(maxWeight, total, own, 1) && listed < int64(c.PopPollingSize)
 		},
 		tick: TickInterval,
 	})

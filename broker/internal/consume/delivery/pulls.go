@@ -52,10 +52,11 @@ type Pulls struct {
 
 // NewPulls returns an empty table. refusals may be nil.
 func NewPulls(clk clock.Clock, refusals *limits.Refusals) *Pulls {
+	maxWeight := limits.HeldPullCost.Limit(maxPullWeight)
 	t := newTable[*queue.Queue, PullRequest](new(sync.Mutex), clk, policy{
 		weights: new(limits.Ledger), bytesPerWeight: 256, refusals: refusals, limit: limits.HeldPulls,
 		fits: func(total, own, listed int64) bool {
-			return limits.Fits(maxPullWeight, total, own, 1) && limits.Fits(maxPerQueue, listed, min(own, listed), 1)
+			return limits.Fits(maxWeight, total, own, 1) && limits.Fits(maxPerQueue, listed, min(own, listed), 1)
 		},
 		tick: 50 * time.Millisecond,
 	})

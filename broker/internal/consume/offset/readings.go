@@ -3,6 +3,8 @@ package offset
 import (
 	"cmp"
 	"slices"
+
+	"github.com/castor-mq/castor/internal/base/limits"
 )
 
 // maxReadings bounds a readingTable.
@@ -41,7 +43,7 @@ func (t *readingTable) put(r *reading) {
 		list[i] = r
 		return
 	}
-	if t.size >= maxReadings {
+	if int64(t.size) >= limits.ReadingCost.Limit(maxReadings) {
 		return
 	}
 	if t.groups == nil {

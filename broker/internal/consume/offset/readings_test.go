@@ -3,6 +3,7 @@ package offset
 import (
 	"testing"
 
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
@@ -40,4 +41,13 @@ func TestFullTableOfReadingsOnlyReplaces(t *testing.T) {
 	table.put(&reading{key: other})
 	check.Equal(t, "replaced reading", table.get(known).next, 7)
 	check.Equal(t, "groups", len(table.groups), 1)
+}
+
+func TestReadingsFollowTheMemory(t *testing.T) {
+	t.Cleanup(limits.SetMemoryForTest(8 * 2 * int64(limits.ReadingCost)))
+	var table readingTable
+	for id := range int32(3) {
+		table.put(&reading{key: Key{Group: "g", Topic: "t", QueueID: id}})
+	}
+	check.Equal(t, "size", table.size, 2)
 }

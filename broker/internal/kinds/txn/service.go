@@ -119,9 +119,14 @@ func (s *Service) Admit(owner limits.Owner) error {
 }
 
 func (s *Service) checkShare(all, own holding) error {
-	if limit := int64(s.deps.Config().TransactionMaxOpen); !limits.Fits(limit, all.count, own.count, 1) {
+	limit := int64(s.deps.Config().TransactionMaxOpen)
+	if !limits.Fits(limit, all.count, own.count, 1) {
 		return code.New(code.ServiceNotAvailable, "%s%d transactions are open, and transactionMaxOpen is %d",
 			rocketmq.QuotaMarker, all.count, limit)
+	}
+	if !limits.Fits(limits.TransactionCost.Limit(limit), all.count, own.count, 1) {
+		return code.New(code.ServiceNotAvailable, "%s%d transactions are open, and the broker has no memory for more",
+			rocketmq.QuotaMarker, all.count)
 	}
 	if !s.deps.Pins.Fits(limits.Pressure(all.bytes, own.bytes) * diskShare) {
 		return code.New(code.ServiceNotAvailable,
