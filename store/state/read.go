@@ -49,6 +49,11 @@ func (t *Tables) Groups() []*body.SubscriptionGroupConfig { return list(&t.group
 // TopicsAndGroups returns the number of topics and consumer groups together.
 func (t *Tables) TopicsAndGroups() int { return t.topics.rows.count() + t.groups.rows.count() }
 
+// OffsetsAndSubscriptions returns the numbers of consumer offsets and of recorded subscriptions.
+func (t *Tables) OffsetsAndSubscriptions() (offsets, subscriptions int) {
+	return t.offsets.rows.count(), t.subscriptions.rows.count()
+}
+
 // Offset returns the consumer offset of a group in a queue.
 func (t *Tables) Offset(group, topic string, queueID int32) (int64, bool) {
 	cell, ok := getRow(&t.offsets, key{group, topic, queueID})

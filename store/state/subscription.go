@@ -67,6 +67,20 @@ func (t *Tables) SubscribedTopics(group string) []string {
 	return list(&t.subscriptions, group, "", func(e entry[string]) string { return e.key.second })
 }
 
+// SubscribedQueues returns the sum, over all subscriptions, of the queues of their topics. Its time
+// grows with the number of those topics.
+func (t *Tables) SubscribedQueues() (n int64) {
+	index := t.subscriptions.rows.names
+	index.mu.RLock()
+	defer index.mu.RUnlock()
+	for name, subscribers := range index.lists[1] {
+		if topic, ok := t.Topic(name); ok {
+			n += int64(len(subscribers)) * int64(max(topic.ReadQueueNums, topic.WriteQueueNums))
+		}
+	}
+	return n
+}
+
 // subscriptionRows returns the rows with these names. An empty name stands for all.
 func (t *Tables) subscriptionRows(group, topic string) []Change {
 	return list(&t.subscriptions, group, topic, func(e entry[string]) Change {

@@ -121,7 +121,7 @@ func (s *Service) createTopic(call *brokerapi.Call, req *brokerapi.SendRequest) 
 	if !call.MayBlock {
 		return nil, brokerapi.ErrWouldBlock
 	}
-	if err := s.deps.Meta.AdmitCreation(call.Owner(), meta.Entry{Name: req.Topic}); err != nil {
+	if err := s.deps.Meta.AdmitOnSend(call.Owner(), req.Topic); err != nil {
 		return nil, err
 	}
 	var sysFlag int32

@@ -18,6 +18,12 @@ const (
 	// entryBytes estimates the memory of a topic or a group in use, with its queues, offsets and counters.
 	// A topic takes about 10 KiB, and a group together with its retry topic about 12 KiB.
 	entryBytes = 8 << 10
+	// offsetBytes estimates the memory of a consumer offset, with its reading and its counters.
+	offsetBytes = 1 << 10
+	// subscriptionBytes estimates the memory of a recorded subscription.
+	subscriptionBytes = 2 << 10
+	// positionBytes estimates what a scrape or a status takes for each queue of a subscription.
+	positionBytes = 256
 	// nameBytes estimates the memory of a name that the definitions know.
 	nameBytes = 256
 )
@@ -78,6 +84,16 @@ func (c *Catalog) AdmitCreation(o limits.Owner, entries ...Entry) error {
 	return c.admit(o, int64(len(entries)), entries)
 }
 
+// AdmitOnSend is AdmitCreation for a topic that a send creates. The retry topic of a stored group is
+// always admitted, because a consumer sends its retry there when it cannot hand the message back.
+func (c *Catalog) AdmitOnSend(o limits.Owner, topic string) error {
+	group, isRetry := strings.CutPrefix(topic, message.RetryPrefix)
+	if isRetry && c.Exists(Entry{Name: group, IsGroup: true}) {
+		return nil
+	}
+	return c.AdmitCreation(o, Entry{Name: topic})
+}
+
 // admit charges the entries to an owner, unless the growth that they bring exceeds its share.
 func (c *Catalog) admit(o limits.Owner, growth int64, entries []Entry) error {
 	created := &c.created
@@ -87,7 +103,7 @@ func (c *Catalog) admit(o limits.Owner, growth int64, entries []Entry) error {
 	if _, own := created.counts.Held(o); !limits.Fits(c.MaxEntries, total, min(own, total), growth) {
 		c.deps.Refusals.Add(limits.Metadata, o)
 		return code.New(code.SystemBusy, "%s has its share of the limit of %d topics and groups, and cannot "+
-			"create more or enlarge one; a group with a configuration counts several times", o, c.MaxEntries)
+			"create more or enlarge one; configurations, offsets and subscriptions count too", o, c.MaxEntries)
 	}
 	o.User = strings.Clone(o.User)
 	for _, e := range entries {
@@ -96,9 +112,13 @@ func (c *Catalog) admit(o limits.Owner, growth int64, entries []Entry) error {
 	return nil
 }
 
-// usage returns the sum of the weights of all topics and groups.
+// usage returns the sum of the weights of all topics and groups, and of what the groups keep for the
+// topics that they read. The latter is never refused, because existing groups must be served.
 func (c *Catalog) usage() int64 {
-	return int64(c.deps.Tables.TopicsAndGroups()) + c.deps.Book.Table.ConfigBlocks()
+	offsets, subscriptions := c.deps.Tables.OffsetsAndSubscriptions()
+	keptBytes := int64(offsets)*offsetBytes + int64(subscriptions)*subscriptionBytes +
+		c.deps.Tables.SubscribedQueues()*positionBytes
+	return int64(c.deps.Tables.TopicsAndGroups()) + c.deps.Book.Table.ConfigBlocks() + keptBytes/entryBytes
 }
 
 // weight returns how many times an entry counts: once, and once more for each block of its configuration.
