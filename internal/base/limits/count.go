@@ -5,7 +5,8 @@ import "sync/atomic"
 // Cost is the memory that one counted thing takes, in bytes.
 type Cost int64
 
-// These costs were measured on a broker with names of about 30 bytes, and are rounded up.
+// These costs were measured on a broker with names of about 30 bytes, and are rounded up. That of a
+// reading is an estimate.
 const (
 	PolledConnCost    Cost = 8 << 10
 	BufferedConnCost  Cost = 64 << 10
