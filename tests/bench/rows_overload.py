@@ -3,18 +3,20 @@
 import concurrent.futures
 import contextlib
 import functools
+import operator
+import statistics
 from pathlib import Path
 
 from tests.bench.broker import Group
 from tests.bench.model import ALL_ACK, Load, Row, Scenario, figure
 from tests.bench.rows_clients import CGROUPS
 from tests.bench.rows_shapes import shapes
-from tests.bench.steps import Steps
+from tests.bench.steps import SLACK_SECONDS, Steps
 from tests.lib.checks import wait
 
 CAP_BYTES = 1 << 30
 KEYS = ALL_ACK | {"controllerHeartBeatTimeoutMills": 800}  # That is the default, which other rows raise.
-MAX_SECONDS = 8  # Each second can write a gigabyte.
+TURNS = 5
 MODERATE_BYTES = 4 << 20, 16 << 20  # The better of these amounts in flight gives the best rate.
 # Each overload has a title, producers, the sends in flight of each, and the size of a body.
 OVERLOADS = {
@@ -29,26 +31,39 @@ def _epochs(steps: Steps) -> int:
     return int(state["masterEpoch"] + state["syncStateSetEpoch"])
 
 
-def overload(producers: int, window: int, size: int, steps: Steps) -> dict[str, float]:
-    seconds = min(steps.timing.seconds, MAX_SECONDS)
+def overload(producers: int, window: int, size: int, steps: Steps, turns: int = TURNS) -> dict[str, float]:
+    """Moderate loads and the overload take turns, because the speed of the page cache drifts by a factor of two."""
+    seconds = steps.timing.seconds / 4
 
-    def heavy(connections: int, each: int, duration: float) -> dict:
-        return shapes(steps, "-busy", "-topic=heavy", "-warmup=1s", f"-size={size}", f"-producers={connections}",
-                      f"-window={each}", seconds=duration)
+    def heavy(connections: int, each: int, warmup: float) -> float:
+        return float(shapes(steps, "-busy", "-topic=heavy", f"-warmup={warmup}s", f"-size={size}",
+                            f"-producers={connections}", f"-window={each}", seconds=seconds)["sent"])
 
-    def moderate() -> list[float]:
-        return [heavy(2, max(1, amount // size // 2), seconds / 4)["sent"] for amount in MODERATE_BYTES]
+    def settle() -> None:
+        """The master still stores what the last load has left in its sockets."""
+        ends = [-1.0]
+
+        def is_still() -> bool:
+            ends.append(steps.broker.master().figure("commitLogMaxOffset"))
+            return ends[-1] == ends[-2]
+
+        wait("the end of the load", is_still, SLACK_SECONDS, seconds / 10)
 
     before = _epochs(steps)
-    earlier = moderate()
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        light = pool.submit(shapes, steps, "-topic=light", "-warmup=1s", "-producers=1", "-window=64", "-rate=100",
-                            seconds=seconds)
-        loaded = heavy(producers, window, seconds)
-    best = max(first + second for first, second in zip(earlier, moderate(), strict=True)) / 2
-    p99_ms = light.result()["p99_ms"] if light.result()["sent"] else seconds * 1000
-    return {"changes": _epochs(steps) - before, "kept": loaded["sent"] / best, "p99_ms": p99_ms,
-            "rate": loaded["sent"], "refused": loaded["refused"]}
+    moderate: dict[int, list[float]] = {amount: [] for amount in MODERATE_BYTES}
+    loaded, p99_ms = [], []
+    for _ in range(turns):
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            light = pool.submit(shapes, steps, "-topic=light", "-producers=1", "-window=64", "-rate=100",
+                                seconds=2 * seconds)
+            loaded.append(heavy(producers, window, seconds))
+        p99_ms.append(light.result()["p99_ms"] if light.result()["sent"] else 2000 * seconds)
+        settle()
+        for amount, rates in moderate.items():
+            rates.append(heavy(2, max(1, amount // size // 2), seconds / 5))
+    kept = min(statistics.median(map(operator.truediv, loaded, rates)) for rates in moderate.values())
+    return {"changes": _epochs(steps) - before, "kept": kept, "p99_ms": statistics.median(p99_ms),
+            "rate": statistics.median(loaded)}
 
 
 def _rows(load: str, title: str) -> list[Row]:
@@ -84,6 +99,7 @@ def _remove_if_empty(cgroup: Path) -> bool:
 
 
 CASES = {f"overload-{name}{cap}": shape for cap in ("", "-capped") for name, shape in OVERLOADS.items()}
-SCENARIOS = {name: Scenario(KEYS, warm=False, group=3, start=_capped if "capped" in name else None) for name in CASES}
+SCENARIOS = {name: Scenario(KEYS, warm=False, once=True, group=3, start=_capped if "capped" in name else None)
+             for name in CASES}
 LOADS = {name: Load(name, run=functools.partial(overload, *shape[1:]), quick=False) for name, shape in CASES.items()}
 ROWS = [row for name, shape in CASES.items() for row in _rows(name, "under 1 GiB, " * ("capped" in name) + shape[0])]

@@ -11,11 +11,12 @@ from tests.bench import programs
 from tests.bench.broker import Group
 from tests.bench.model import CASTOR
 from tests.bench.rows import FULL
-from tests.bench.rows_overload import KEYS, MAX_SECONDS, OVERLOADS, overload
+from tests.bench.rows_overload import KEYS, OVERLOADS, overload
 from tests.bench.steps import Steps
 from tests.clients.failover import hosts
 
 ISOLATED, SKIPPED = "--isolated", 77
+SECONDS = 72  # The overload has half of that, and its first uploads of 4 MB need 20 s.
 
 
 def measure(producers: int, window: int, size: int) -> dict[str, float]:
@@ -27,7 +28,7 @@ def measure(producers: int, window: int, size: int) -> dict[str, float]:
             broker = group.add_broker(ip=host.ip)
             broker.program = [*host.prefix, *broker.program]
         with group:
-            return overload(producers, window, size, Steps(group, dataclasses.replace(FULL, seconds=MAX_SECONDS)))
+            return overload(producers, window, size, Steps(group, dataclasses.replace(FULL, seconds=SECONDS)), 1)
 
 
 def main() -> int:
