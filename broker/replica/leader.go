@@ -342,7 +342,7 @@ func (l *Leader) left(p *peer, end int64, now time.Time) bool {
 		return now.Sub(p.gone) > rejoin
 	case p.session == 0:
 		return now.Sub(p.gone) > lost
-	case p.acked < end && now.Sub(p.moved) > blocked:
+	case p.acked < end && now.Sub(p.moved) > l.maxStill():
 		return true
 	}
 	return now.Sub(p.caught) > l.MaxLag

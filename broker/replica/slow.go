@@ -52,6 +52,24 @@ func (p *peer) waited(now time.Time) time.Duration {
 // delay is an estimate of the time that an acknowledgement takes.
 func (p *peer) delay(now time.Time) time.Duration { return max(p.latency, p.waited(now)) }
 
+// congested reports whether the last acknowledgements of all members were late, as behind a full link of the
+// master. Such a link drops packets, and TCP needs a second to repair two losses in a row.
+func (l *Leader) congested() bool {
+	const late = 30 * time.Millisecond
+	return len(l.set) > 1 && !slices.ContainsFunc(l.set, func(id int64) bool {
+		p := l.peers[id]
+		return p != nil && p.session != 0 && p.latency < late
+	})
+}
+
+// maxStill returns how long a member may hold up the confirm offset without any progress.
+func (l *Leader) maxStill() time.Duration {
+	if l.congested() {
+		return silence
+	}
+	return blocked
+}
+
 // suffices reports whether the replicas confirm records, and in more than one copy.
 func (l *Leader) suffices(ids []int64) bool {
 	return len(ids) >= max(2, l.MinInSync) && l.spans(ids, l.minZones)
@@ -94,6 +112,8 @@ func (l *Leader) trackSlowness(present []int64, end int64, now time.Time) {
 		if end-p.acked >= minWindow/2 && now.Sub(p.moved) <= 2*receivingInterval {
 			charge /= repayment
 			allowed = slowMargin + queuedFactor*needed
+		} else if l.congested() {
+			charge /= repayment
 		}
 		if watched && charge > 0 && p.delay(now) > allowed {
 			p.debt += charge

@@ -282,3 +282,12 @@ func TestMemberThatKeepsPausingLeavesUnderLoadToo(t *testing.T) {
 	g.bytesPerMs = 20_000
 	g.run(10_000).expect("[1 2]", "[3]")
 }
+
+func TestMemberMayStandStillLongerOnlyIfAllAreLate(t *testing.T) {
+	for delayMs, set := range map[int]string{60: "[1 2 3]", 5: "[1 2]"} {
+		g := newTimedGroup(t, steady(delayMs), steady(delayMs)).run(1000)
+		delete(g.followers, 3)
+		check.Equal(t, "after 1.5 s", fmt.Sprint(g.run(1500).set), set)
+		check.Equal(t, "after 2.2 s", fmt.Sprint(g.run(700).set), "[1 2]")
+	}
+}
