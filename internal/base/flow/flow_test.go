@@ -57,8 +57,8 @@ func TestInvariantsHoldInAnyOrder(t *testing.T) {
 					want.Waiting++
 				}
 			}
-			holdsExcess := slices.ContainsFunc(accounts, func(a Account) bool { return b.main.Load()-a.main <= limit/2 })
-			exceeds := b.main.Load() > limit && !holdsExcess
+			hasExcess := slices.ContainsFunc(accounts, func(a Account) bool { return b.main.Load()-a.main <= limit/2 })
+			exceeds := b.main.Load() > limit && !hasExcess
 			idles := want.Waiting > 0 && b.fits(b.queue[0].bytes, limit)
 			if b.Usage() != want || exceeds || idles || b.spare > limit/spareDivisor {
 				t.Fatalf("seed %d, step %d: %+v, want %+v, limit %d", seed, step, b.Usage(), want, limit)

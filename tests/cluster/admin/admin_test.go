@@ -233,7 +233,7 @@ func TestEveryCommand(t *testing.T) {
 	c.refused("joinCluster -b broker-a -t nobody", "knows no other broker group")
 	c.refused("assignBrokerName -b broker-a -a nobody:1", "has claimed the name")
 	c.must("dismissConflicts", "conflicts dismissed: 0")
-	c.must("finishUpgrade", "is at format level 5")
+	c.must("finishUpgrade", "is at format level 6")
 	c.covered()
 }
 

@@ -14,7 +14,7 @@ import (
 func (c *cluster) unfinishedPair() (master, slave *node) {
 	master, slave = c.pair()
 	for _, n := range []*node{slave, master} {
-		n.awaitStatus("formatLevel", "5")
+		n.awaitStatus("formatLevel", "6")
 		n.stop()
 		oldstore.SetLevel(c.T, n.StorePath(), format.Level2)
 	}
@@ -40,6 +40,7 @@ func TestOnlyTheMasterFinishesAnUpgrade(t *testing.T) {
 			{master, `{"level":4,"checkOnly":true}`, "2", code.Success},
 			{master, `{"level":4}`, "4", code.Success},
 			{master, `{"level":5}`, "5", code.Success},
+			{master, `{"level":6}`, "6", code.Success},
 		} {
 			master.awaitStatus("acknowledged", oneSlaveInSync)
 			got := step.to.call(code.FinishUpgrade, nil, []byte(step.body))
