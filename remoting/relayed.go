@@ -74,7 +74,7 @@ func (c *Conn) track(r *Request) {
 	if _, forwarded := r.Ext(rocketmq.HopField); !forwarded {
 		c.kind = clientPeer
 		c.keeper.AddClients(1)
-		if c.Secure && overlooksClose(r) {
+		if c.Secure && r.Language == code.Java {
 			c.guard(c.duplicateUnderTLS)
 		} else if r.Language == code.Java {
 			c.guard(c.duplicate)

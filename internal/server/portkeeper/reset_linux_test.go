@@ -19,19 +19,19 @@ import (
 
 // isResetBy reports whether a served connection to s ends with a reset after an action.
 func (s *stub) isResetBy(t *testing.T, action func()) bool {
-	_, err := s.readToEnd(t, code.V5_3_1+1, action)
+	_, err := s.readToEnd(t, "GO", code.V4_9_4, action)
 	return errors.Is(err, unix.ECONNRESET)
 }
 
-// readToEnd returns what a Java client reads after a send and an action.
-func (s *stub) readToEnd(t *testing.T, version code.Version, action func()) ([]byte, error) {
+// readToEnd returns what a client reads after a send and an action.
+func (s *stub) readToEnd(t *testing.T, language string, version code.Version, action func()) ([]byte, error) {
 	nc := check.Must(net.Dial("tcp", s.Addr))
 	defer func() { _ = nc.Close() }()
 	check.NoError(t, nc.SetDeadline(time.Now().Add(testTimeout)))
 	if s.TLSMode == remoting.TLSEnforcing {
 		nc = tls.Client(nc, &tls.Config{InsecureSkipVerify: true})
 	}
-	check.Must(nc.Write(frame(fmt.Sprintf(`{"code":10,"language":"JAVA","version":%d,"opaque":1}`, version))))
+	check.Must(nc.Write(frame(fmt.Sprintf(`{"code":10,"language":%q,"version":%d,"opaque":1}`, language, version))))
 	check.Must(nc.Read(make([]byte, 1)))
 	action()
 	return io.ReadAll(nc)
@@ -60,15 +60,15 @@ func TestOnlyACrashResetsConnections(t *testing.T) {
 // A load balancer passes no reset on.
 func TestOlderJavaClientGetsAnEmptyFrameAtAStop(t *testing.T) {
 	stopping, _ := startProtected(t, 2*testTimeout)
-	rest, err := stopping.readToEnd(t, code.V4_9_4, func() { stopping.end(unix.SIGTERM) })
+	rest, err := stopping.readToEnd(t, "JAVA", code.V4_9_4, func() { stopping.end(unix.SIGTERM) })
 	check.Equal(t, "an empty frame at a stop", err == nil && bytes.HasSuffix(rest, make([]byte, 4)), true)
 }
 
-func TestOlderJavaClientGetsAnInvalidRecordAfterACrash(t *testing.T) {
+func TestJavaClientGetsAnInvalidRecordAfterACrash(t *testing.T) {
 	crashing, _ := startProtected(t, 2*testTimeout)
-	_, err := crashing.readToEnd(t, code.V4_9_4, func() {
+	_, err := crashing.readToEnd(t, "JAVA", code.V5_5_0, func() {
 		// The files of a message arrive before its text, so only a second ledger shows that the first is whole.
-		_, _ = crashing.readToEnd(t, code.V4_9_4, func() {
+		_, _ = crashing.readToEnd(t, "JAVA", code.V4_9_4, func() {
 			check.Eventually(t, "the keeper has the ledgers", func() bool { return keeperLedgers(crashing) == 2 })
 			crashing.end(unix.SIGKILL)
 		})
