@@ -193,7 +193,8 @@ func (s *scene) play(c routeCase, oneway bool) (o routeOutcome) {
 }
 
 // incidental matches what differs between two runs: addresses, ids, times, rates and offsets in the log.
-var incidental = regexp.MustCompile(`\d+\.\d+\.\d+\.\d+(:\d+)?|\b[0-9A-Fa-f]{16,}\b|\d{4,}|\d+\.\d+(E-\d+)?|Time":\d+`)
+var incidental = regexp.MustCompile(
+	`\d+\.\d+\.\d+\.\d+(:\d+)?|\b[0-9A-Fa-f]{16,}\b|\d{4,}|\d+\.\d+(E-\d+)?|(Time|ageMs)":\d+`)
 
 func (s *scene) describe(r *remoting.Reply) string {
 	fields := map[string]string{}
