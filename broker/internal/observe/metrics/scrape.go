@@ -26,15 +26,16 @@ type scrape struct {
 	sink     sink // Is out, unless the series are read within the process.
 
 	// Each of these is computed once per scrape.
-	survey  func() *inspect.Survey
-	lags    func() []lag
-	ages    func() *backlog.Ages
-	judged  func() []*judgedTopic
-	parents func() map[string]string
-	quotas  func() []adminext.QuotaUse
-	lite    func() lite.Totals
-	static  func() static.Stats
-	timers  func() *timer.Report
+	survey    func() *inspect.Survey
+	lags      func() []lag
+	ages      func() *backlog.Ages
+	judged    func() []*judgedTopic
+	declining func() []judgedGroup
+	parents   func() map[string]string
+	quotas    func() []adminext.QuotaUse
+	lite      func() lite.Totals
+	static    func() static.Stats
+	timers    func() *timer.Report
 
 	compat    *compatView // Nil unless the metrics of rocketmq-exporter are served.
 	omitsIdle bool        // Idle topics and groups get no series.
@@ -60,6 +61,7 @@ func (x *Exporter) newScrape(to sink) *scrape {
 	s.survey = sync.OnceValue(func() *inspect.Survey { return s.Surveys.Recent(time.Time{}) })
 	s.ages = sync.OnceValue(func() *backlog.Ages { return backlog.NewAges(s.Clock, ageBudget) })
 	s.judged = sync.OnceValue(s.judge)
+	s.declining = sync.OnceValue(s.decliningGroups)
 	s.parents = sync.OnceValue(s.liteParents)
 	s.lags = sync.OnceValue(s.consumerLags)
 	return s

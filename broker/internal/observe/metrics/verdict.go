@@ -76,12 +76,27 @@ var verdictSection = section{metrics: []Metric{
 // perJudgedGroup runs on every replica, because each counts the failures of filters in its own reads.
 func perJudgedGroup(collect func(s *scrape, group string, v verdict.Verdict)) func(*scrape) {
 	return func(s *scrape) {
-		for _, config := range s.Tables.Groups() {
-			facts := s.Backlog.Facts(config, nil, nil)
-			facts.Automatic = facts.Automatic && s.Journal.Active() != nil // Only a master hears from all members.
-			collect(s, config.GroupName, verdict.Judge(facts))
+		for _, g := range s.declining() {
+			collect(s, g.name, g.Verdict)
 		}
 	}
+}
+
+type judgedGroup struct {
+	verdict.Verdict
+	name string
+}
+
+// decliningGroups returns the consumer groups that decline an alert, which includes the exempt ones.
+func (s *scrape) decliningGroups() (list []judgedGroup) {
+	for _, config := range s.Tables.Groups() {
+		facts := s.Backlog.Facts(config, nil, nil)
+		facts.Automatic = facts.Automatic && s.Journal.Active() != nil // Only a master hears from all members.
+		if v := verdict.Judge(facts); len(v.Declined) > 0 {
+			list = append(list, judgedGroup{v, config.GroupName})
+		}
+	}
+	return list
 }
 
 func perJudgedTopic(collect func(*scrape, *judgedTopic)) func(*scrape) {
