@@ -62,14 +62,10 @@ type need struct {
 	into    *int64 // The field of admission that gets the bytes.
 }
 
-func isSend(rc code.Request) bool {
-	return rc == code.SendMessageV2 || rc == code.SendMessage || rc == code.SendBatchMessage
-}
-
 // admit decides on a parsed request of size bytes, which begins the given number of unserved bytes.
 func (c *Conn) admit(r *Request, size, unserved int) decision {
 	switch rc := widenedCode(r); {
-	case c.window != nil && isSend(rc):
+	case c.window != nil && rocketmq.IsSend(rc):
 		if hasHadTurn(r, c) {
 			break
 		}

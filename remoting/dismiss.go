@@ -150,7 +150,7 @@ func (c *Conn) sealDismissedLocked() bool {
 // classify notes the first message request of a connection. The caller holds c.reading.
 func (d *dismissal) classify(r *Request) {
 	switch rc := widenedCode(r); {
-	case isPoll(rc), isSend(rc):
+	case isPoll(rc), rocketmq.IsSend(rc):
 		d.classified = true
 		if _, forwarded := r.Ext(rocketmq.HopField); !forwarded {
 			d.clientSince.Store(time.Now().UnixNano())

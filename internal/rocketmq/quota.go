@@ -30,8 +30,7 @@ const overloadMarker = "[OVERLOAD]"
 // GivesUpWhenBusy reports whether a request is a send that a client of this version repeats after
 // SERVICE_NOT_AVAILABLE, but not after SYSTEM_BUSY. Version 0 means that the request names none.
 func GivesUpWhenBusy(request code.Request, version code.Version) bool {
-	isSend := request == code.SendMessage || request == code.SendMessageV2 || request == code.SendBatchMessage
-	return isSend && version > 0 && version < firstToRetryBusy
+	return IsSend(request) && version > 0 && version < firstToRetryBusy
 }
 
 // IsBusyRefusal reports whether a SERVICE_NOT_AVAILABLE with this remark stands for SYSTEM_BUSY, and
@@ -51,4 +50,9 @@ func MarkBusy(remark string) string {
 		return remark
 	}
 	return overloadMarker + remark
+}
+
+// IsSend reports whether a request sends a message or a batch. A reply message does not count.
+func IsSend(request code.Request) bool {
+	return request == code.SendMessage || request == code.SendMessageV2 || request == code.SendBatchMessage
 }

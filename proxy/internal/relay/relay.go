@@ -141,7 +141,7 @@ func (x *Relay) route(rc code.Request, serve func(*exchange)) remoting.Route {
 		}
 		if e.request.Oneway {
 			e.oneways.Add(1)
-		} else if rc == code.SendMessage || rc == code.SendMessageV2 || rc == code.SendBatchMessage {
+		} else if rocketmq.IsSend(rc) {
 			e.send.Begin(x.Cluster, e.fields.get("bname", "n"), len(r.Body), e.ticket.Settle)
 		}
 		e.admit(&r.Command, version, caller, refusal, serve)
