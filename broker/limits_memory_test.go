@@ -81,12 +81,18 @@ func TestWhatGroupsReadCountsAmongTopicsAndGroups(t *testing.T) {
 	}
 }
 
-func TestAStoreAboveTheLimitServesRetriesAndDeadLetters(t *testing.T) {
-	t.Parallel()
+// startAboveTheLimit returns a broker whose store has more topics and groups than its limit allows.
+func startAboveTheLimit(t *testing.T) popBroker {
 	b := startPopBroker(t, 1)
 	b.pop("")
 	b.prepare = func(b *Broker) { b.meta.MaxEntries = 1 }
 	b.restart()
+	return b
+}
+
+func TestAStoreAboveTheLimitServesRetriesAndDeadLetters(t *testing.T) {
+	t.Parallel()
+	b := startAboveTheLimit(t)
 	b.fill(0, "m")
 	b.pop("m")
 	b.skip(popInvisible)
@@ -107,10 +113,7 @@ func TestAStoreAboveTheLimitServesRetriesAndDeadLetters(t *testing.T) {
 
 func TestAStoreAboveTheLimitTakesRetriesThatClientsSend(t *testing.T) {
 	t.Parallel()
-	b := startPopBroker(t, 1)
-	b.pop("")
-	b.prepare = func(b *Broker) { b.meta.MaxEntries = 1 }
-	b.restart()
+	b := startAboveTheLimit(t)
 	h := sendToQueueZero("%RETRY%G")
 	b.client.ok(code.SendMessage, h, "retry")
 	b.client.refused(code.SendMessage, sendToQueueZero("%RETRY%unknown"), "x", code.SystemBusy, "limit of 1 topics")

@@ -68,7 +68,7 @@ func (f *Feed) Write(b []byte, deadline time.Time) error {
 	return err
 }
 
-// Close ends the connection. It does not wait: take may be running, or run again. Before Start it only has the connection end at Start.
+// Close ends the connection. It does not wait: take may be running, or run again.
 func (f *Feed) Close() { f.tr.close() }
 
 // HasUnread reports whether bytes have arrived that this process has not read yet. It is false if that

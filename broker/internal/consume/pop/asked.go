@@ -33,8 +33,8 @@ func (m *master) noteRenewalLocked(l lease.Lease, deadline int64) {
 	m.renewed[l.Key] = l
 }
 
-// askedBelowLocked returns kind.Position.AskedBelow. Nobody has asked for time for a message that waits
-// behind its key, or that has failed before. m may be nil.
+// askedBelowLocked returns kind.Position.AskedBelow. No consumer has asked for time for a message that
+// waits behind its key, or that has failed before. m may be nil.
 func (m *master) askedBelowLocked(k lease.Key, p lease.Progress, oldest int64) int64 {
 	if m == nil {
 		return 0
