@@ -165,10 +165,11 @@ func (s *survey) findInControllers(f *findings) {
 }
 
 // countElections counts epochs, so it includes the elections of a leader that has been lost since.
+// As in the rule for Prometheus, a group's first master is no change.
 func (q *quorumReport) countElections(name string, g body.ReplicasInfo, now time.Time) (n int32) {
 	for _, e := range q.elections {
 		if e.Group == name && now.Sub(time.UnixMilli(e.TimeMs)) <= electionWindow {
-			n = max(n, g.MasterEpoch-e.MasterEpoch+1)
+			n = max(n, g.MasterEpoch-max(e.MasterEpoch-1, 1))
 		}
 	}
 	return n

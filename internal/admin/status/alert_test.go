@@ -203,6 +203,7 @@ var scenarios = []scenario{
 	{floats("true", "true", "true"), "FloatingIPMisplaced b1|3", true},
 	{elections(6, 14*time.Minute), "FrequentElections g|6", false},
 	{elections(5, 14*time.Minute), "", false},
+	{func(w *watched) { elections(6, 0)(w); w.set.MasterEpoch, w.elections[1].MasterEpoch = 6, 1 }, "", false},
 	{elections(6, 16*time.Minute), "", false},
 	{uncleanElection("g", 59*time.Minute, false), "UncleanElection g", false},
 	{uncleanElection("g", 61*time.Minute, false), "", false},
