@@ -209,6 +209,29 @@ func TestOnlyAnUploadWithoutProgressIsClosed(t *testing.T) {
 	})
 }
 
+func TestAnUploadIsNotBlamedForItsServer(t *testing.T) {
+	pair := check.Must(unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM, 0))
+	defer unix.Close(pair[0])
+	defer unix.Close(pair[1])
+	owes := func(c *Conn) bool {
+		_, owes := c.position()
+		return owes
+	}
+	owedInHandler := true
+	c := budgeted(func(r *Request) error {
+		owedInHandler = owes(r.Conn)
+		return nil
+	})
+	c.tr = &polled{fd: pair[0], conn: c}
+	frame := sized(code.SendMessageV2, 1, flagOneway, mib)
+	check.NoError(t, c.onData(frame[:len(frame)-1]))
+	check.Equal(t, "the peer owes the last byte", owes(c), true)
+	check.Must(unix.Write(pair[1], []byte{0}))
+	check.Equal(t, "it owes a byte that is unread", owes(c), false)
+	c.tr.(*polled).read(1)
+	check.Equal(t, "it owes a byte while the frame is served", owedInHandler, false)
+}
+
 func TestAStalledUploadMakesRoomForOneThatWaits(t *testing.T) {
 	srv := check.Must(NewServer(ServerConfig{Addr: "127.0.0.1:0", Room: budgetOf(mib)}, table(), zap.NewNop()))
 	srv.patience = time.Hour

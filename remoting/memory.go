@@ -198,9 +198,10 @@ func (c *Conn) position() (bytes int64, owes bool) {
 		bytes = c.drained.Load()
 		withSocket(c.tr, func(fd int) { bytes -= unsentBytes(fd) })
 		return bytes, true
-	case c.missing.Load() > 0:
-		owes = true
-		withSocket(c.tr, func(fd int) { owes = !hasUnread(fd) })
+	case c.missing.Load() > 0 && c.reading.TryLock(): // While a frame is served, missing is out of date.
+		owes = c.missing.Load() > 0
+		c.reading.Unlock()
+		withSocket(c.tr, func(fd int) { owes = owes && !hasUnread(fd) })
 	}
 	return c.received.Load(), owes
 }
