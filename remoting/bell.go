@@ -54,7 +54,10 @@ func (all bells) add(poller int, f func()) error {
 	operator.OnRead = func(netpoll.Poll) error {
 		if readNow(pair[1], rings[:]) > 0 {
 			b.rung.Store(false)
+			backup := &pollers.all[poller].backup
+			backup.enter()
 			f()
+			backup.leave()
 		}
 		return nil
 	}

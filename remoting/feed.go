@@ -6,12 +6,21 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/castor-mq/castor/internal/base/netw"
 )
 
-// Feed is a connection of another protocol. It has its own goroutine and its own buffer, so it never
-// waits for a poller that serves clients, or for their room.
+// Feed is a connection of another protocol. It never waits behind clients, or for their room.
 type Feed struct {
-	tr trying
+	tr feedTransport
+}
+
+type feedTransport interface {
+	transport
+	// start begins to read. The transport then frees itself at the end of the stream.
+	start(take func(b []byte) error, closed func(err error)) error
+	// release frees a transport that has not started.
+	release()
 }
 
 // TryWriter is a connection, not of TCP, that can be written to without waiting. It is read by a goroutine.
@@ -24,6 +33,11 @@ type TryWriter interface {
 // NewFeed takes over nc, a TCP connection or a TryWriter; nothing is read before Start. After an error nc is closed.
 func NewFeed(nc net.Conn) (*Feed, error) {
 	if tcp, ok := nc.(*net.TCPConn); ok {
+		if netw.UsesNetpoll() && startPollers() == nil {
+			if fd, err := takeFD(tcp); err == nil {
+				return &Feed{&polledFeed{polled: &polled{fd: fd, poller: pickPoller()}}}, nil
+			}
+		}
 		nc = tryingTCP{tcp, newStream(tcp, tcp)}
 	}
 	w, ok := nc.(TryWriter)
@@ -41,18 +55,17 @@ func NewFeed(nc net.Conn) (*Feed, error) {
 // error. closed is called once when the connection has ended, with the error of take, if any, and take not after it. After an error of Start
 // the connection is closed, and closed not called.
 func (f *Feed) Start(before []byte, take func(b []byte) error, closed func(err error)) error {
+	var err error
 	if len(before) > 0 {
-		if err := take(before); err != nil {
-			f.Close()
-			return err
-		}
+		err = take(before)
 	}
-	go func() {
-		err := f.read(take)
-		f.Close()
-		closed(err)
-	}()
-	return nil
+	if err == nil {
+		err = f.tr.start(take, closed)
+	}
+	if err != nil {
+		f.tr.release()
+	}
+	return err
 }
 
 // TryWrite writes what the connection takes at once: n < len(b) without an error says that it takes no more now. One call at a time, and
@@ -69,6 +82,7 @@ func (f *Feed) Write(b []byte, deadline time.Time) error {
 }
 
 // Close ends the connection. It does not wait: take may be running, or run again.
+// A Feed that has not started keeps its descriptor until Start.
 func (f *Feed) Close() { f.tr.close() }
 
 // HasUnread reports whether bytes have arrived that this process has not read yet. It is false if that
@@ -81,6 +95,8 @@ func (f *Feed) HasUnread() (unread bool) {
 // withSocket calls f with the descriptor under a transport, if it has an open one.
 func withSocket(t transport, f func(fd int)) {
 	switch tr := t.(type) {
+	case *polledFeed:
+		withSocket(tr.polled, f)
 	case *polled:
 		tr.gate.RLock()
 		defer tr.gate.RUnlock()
@@ -102,11 +118,22 @@ func hasUnread(fd int) bool {
 	return n > 0
 }
 
+func (t trying) start(take func(b []byte) error, closed func(err error)) error {
+	go func() {
+		err := t.read(take)
+		t.close()
+		closed(err)
+	}()
+	return nil
+}
+
+func (t trying) release() { t.close() }
+
 // read returns at the end of the stream, or with the error of take.
-func (f *Feed) read(take func(b []byte) error) error {
+func (t trying) read(take func(b []byte) error) error {
 	buf := make([]byte, readBufferMax)
 	for open := true; open; {
-		n, err := f.tr.nc.Read(buf)
+		n, err := t.nc.Read(buf)
 		open = err == nil
 		if n == 0 {
 			continue

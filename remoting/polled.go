@@ -30,9 +30,17 @@ const (
 // the processors poll, the others are for what requests set in motion. The settings are netpoll's, for the whole process.
 var pollers struct {
 	sync.Mutex
-	all  []netpoll.Poll // It is nil until they run, and does not change afterwards.
-	next atomic.Uint32  // The pollers get the connections in turn.
+	all  []poller      // It is nil until they run, and does not change afterwards.
+	next atomic.Uint32 // The pollers get the connections in turn.
 }
+
+type poller struct {
+	netpoll.Poll
+	backup backupReader
+}
+
+// pickPoller returns an index of pollers.all for a new connection.
+func pickPoller() int { return int(pollers.next.Add(1) % uint32(len(pollers.all))) }
 
 // pollerDescriptors is how many descriptors netpoll takes for one poller.
 const pollerDescriptors = 2
@@ -70,9 +78,9 @@ func startPollers() error {
 		LoadBalance:  netpoll.RoundRobin,
 		LoggerOutput: io.Discard, // what peers do wrong
 	})
-	all := make([]netpoll.Poll, n)
+	all := make([]poller, n)
 	for i := range all {
-		if all[i], err = nextPoller(pair[1]); err != nil {
+		if all[i].Poll, err = nextPoller(pair[1]); err != nil {
 			return err
 		}
 	}
@@ -104,8 +112,8 @@ var readBuffers = sync.Pool{New: func() any { return new([readChunk]byte) }}
 // must not be read. Whoever takes it from the poller must have it join again, or call finish.
 type polled struct {
 	fd     int
-	poller int // It is an index of pollers.all.
-	conn   *Conn
+	poller int   // It is an index of pollers.all.
+	conn   *Conn // It is nil for a Feed.
 	server *Server
 
 	mu       sync.Mutex
@@ -173,7 +181,7 @@ var duplicates atomic.Int64
 // sendOnDuplicate has Go's own poller wait for a full socket, which may have left netpoll's.
 func (p *polled) sendOnDuplicate(b []byte, deadline time.Time) (sent bool, _ error) {
 	defer duplicates.Add(-1)
-	if duplicates.Add(1) > int64(limits.OpenFiles()/32) {
+	if duplicates.Add(1) > int64(limits.OpenFiles()/32) && p.conn != nil {
 		return false, nil
 	}
 	socket, err := duplicateSocket(p)
@@ -225,9 +233,12 @@ func (p *polled) tryJoin() bool {
 	}
 	p.joins++
 	stay := p.joins
-	operator := pollers.all[p.poller].Alloc()
+	poller := &pollers.all[p.poller]
+	operator := poller.Alloc()
 	operator.FD = p.fd
 	operator.OnRead = func(netpoll.Poll) error {
+		poller.backup.enter()
+		defer poller.backup.leave()
 		if !p.onReadable() {
 			p.leave(stay, p.finish)
 		} else if p.conn.stopped.Load() {
@@ -297,14 +308,19 @@ func (p *polled) finish() {
 	if !p.aborted.Load() { // See resetAtClose.
 		_ = unix.SetsockoptLinger(p.fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{})
 	}
+	p.endWrites()
+	p.server.remove(p.conn)
+	_ = unix.Close(p.fd)
+}
+
+// endWrites must precede the close of the descriptor.
+func (p *polled) endWrites() {
 	p.gate.Lock()
+	defer p.gate.Unlock()
 	p.shut = true
 	if p.duplicate != nil {
 		_ = p.duplicate.SetWriteDeadline(time.Now())
 	}
-	p.gate.Unlock()
-	p.server.remove(p.conn)
-	_ = unix.Close(p.fd)
 }
 
 // servePolled hands the connection's descriptor to netpoll and returns. adopted is nil for a new
@@ -324,7 +340,7 @@ func (s *Server) servePolled(nc *net.TCPConn, adopted *handoff.State) {
 		s.abandon(nc)
 		return
 	}
-	p := &polled{fd: fd, server: s, poller: int(pollers.next.Add(1) % uint32(len(pollers.all)))}
+	p := &polled{fd: fd, server: s, poller: pickPoller()}
 	c := newConn(&s.owner, p, local, remote)
 	p.conn = c
 	c.adopted = adopted != nil

@@ -1,0 +1,163 @@
+package remoting
+
+import (
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cloudwego/netpoll"
+	"golang.org/x/sys/unix"
+)
+
+// A poller reads the Feeds without TLS, because waking a goroutine for each read costs a fifth of
+// the rate of replicated sends. While that poller serves a client, a timer reads them in its place.
+
+const (
+	// backupInterval is how long clients can keep a Feed from being read.
+	backupInterval = 5 * time.Millisecond
+	// maxFeedReads bounds how long one Feed keeps its reader from the others.
+	maxFeedReads = 32
+)
+
+// polledFeed is the transport of a Feed that a poller reads.
+type polledFeed struct {
+	*polled
+	stop func() // It takes the socket from its poller, and has the rest read. It does not wait.
+
+	reading sync.Mutex           // It is held from a read until take has returned.
+	take    func(b []byte) error // It is nil once nothing more may be read.
+	err     error                // The error of take.
+}
+
+// start gives the socket to its poller. After an error the caller must call release.
+func (f *polledFeed) start(take func(b []byte) error, closed func(err error)) error {
+	f.reading.Lock()
+	defer f.reading.Unlock()
+	poller := &pollers.all[f.poller]
+	operator := poller.Alloc()
+	operator.FD = f.fd
+	operator.OnRead = func(netpoll.Poll) error {
+		f.read()
+		return nil
+	}
+	operator.OnHup = func(netpoll.Poll) error {
+		f.stop()
+		return nil
+	}
+	f.stop = sync.OnceFunc(func() {
+		_ = operator.Control(netpoll.PollDetach) // It fails only for a socket that the poller does not have.
+		go func() {
+			operator.Free() // This waits until the poller has handled the present event.
+			for more := true; more; {
+				more = f.read()
+			}
+			poller.backup.remove(f)
+			f.release()
+			closed(f.err)
+		}()
+	})
+	if err := operator.Control(netpoll.PollReadable); err != nil {
+		operator.Free()
+		return err
+	}
+	f.take = take
+	poller.backup.add(f)
+	return nil
+}
+
+// read passes on what has arrived, and reports whether there may be more.
+func (f *polledFeed) read() (more bool) {
+	f.reading.Lock()
+	defer f.reading.Unlock()
+	if f.take == nil {
+		return false
+	}
+	buf := readBuffers.Get().(*[readChunk]byte)
+	defer readBuffers.Put(buf)
+	for range maxFeedReads {
+		n, err := readSocket(f.fd, buf[:])
+		if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EINTR) {
+			return false
+		}
+		if n > 0 {
+			f.err = f.take(buf[:n])
+		}
+		if n <= 0 || f.err != nil {
+			f.take = nil
+			f.stop()
+			return false
+		}
+		if n < len(buf) {
+			return false
+		}
+	}
+	return true
+}
+
+// release closes the descriptor, which no poller may have.
+func (f *polledFeed) release() {
+	f.reading.Lock()
+	defer f.reading.Unlock()
+	f.take = nil
+	f.endWrites()
+	_ = unix.Close(f.fd)
+}
+
+// backupReader reads the Feeds of one poller while that serves clients.
+type backupReader struct {
+	// Invariant: while the poller is busy and has Feeds, the timer is armed or about to be.
+	busy, hasFeeds, armed atomic.Bool
+
+	mu    sync.Mutex
+	feeds []*polledFeed // Its elements never change.
+	timer *time.Timer   // It is set before hasFeeds.
+}
+
+func (b *backupReader) add(f *polledFeed) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.timer == nil {
+		b.timer = time.AfterFunc(time.Hour, b.read)
+	}
+	b.feeds = append(b.feeds, f)
+	b.hasFeeds.Store(true)
+	b.arm()
+}
+
+func (b *backupReader) remove(f *polledFeed) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.feeds = slices.DeleteFunc(slices.Clone(b.feeds), func(other *polledFeed) bool { return other == f })
+	b.hasFeeds.Store(len(b.feeds) > 0)
+}
+
+// enter and leave enclose the poller's work for clients.
+func (b *backupReader) enter() {
+	b.busy.Store(true)
+	b.arm()
+}
+
+func (b *backupReader) leave() { b.busy.Store(false) }
+
+func (b *backupReader) arm() {
+	if b.hasFeeds.Load() && !b.armed.Load() && !b.armed.Swap(true) {
+		b.timer.Reset(backupInterval)
+	}
+}
+
+func (b *backupReader) read() {
+	if b.busy.Load() {
+		b.mu.Lock()
+		feeds := b.feeds
+		b.mu.Unlock()
+		for _, f := range feeds {
+			f.read()
+		}
+	}
+	b.armed.Store(false)
+	if b.busy.Load() {
+		b.arm()
+	}
+}
