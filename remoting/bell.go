@@ -16,6 +16,8 @@ type bell struct {
 	turns atomic.Int64
 	// rungTurn and rungMs are turns and nowMs of the ring that has set rung.
 	rungTurn, rungMs atomic.Int64
+
+	bulk bulkQueue
 }
 
 // bells has a bell for each poller, by its number. No poller then ends the bursts of another, or waits for it.
@@ -54,6 +56,7 @@ func (all bells) add(poller int, f func()) error {
 	operator.OnRead = func(netpoll.Poll) error {
 		if readNow(pair[1], rings[:]) > 0 {
 			b.rung.Store(false)
+			b.bulk.endRound()
 			backup := &pollers.all[poller].backup
 			backup.enter()
 			f()

@@ -103,6 +103,8 @@ type Conn struct {
 	member  atomic.Bool // see Request.FromPeer
 	adopted bool        // from the port keeper of an earlier run
 
+	lastFrame atomic.Int32 // It is the size of the last request.
+
 	entry *limits.Conn // in ServerConfig.Connections, or nil
 
 	// Data is the handler's own: what it knows of the peer. Set it from a handler or OnOpen.
@@ -479,6 +481,7 @@ func (c *Conn) serve(r *Request, frame []byte, unserved int) error {
 		case refused:
 			c.refuse(r)
 		case admitted:
+			c.lastFrame.Store(int32(len(frame)))
 			c.dispatch(r, frame)
 			r.settle()
 		}

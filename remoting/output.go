@@ -207,7 +207,8 @@ func (c *Conn) pause() bool {
 	}
 	defer c.mu.Unlock()
 	_, onPoller := c.tr.(*polled)
-	c.held = c.slow && c.full.Load() || onPoller && !c.closed && c.active.Load() < c.sharedUntil
+	isShared := onPoller && !c.closed && c.active.Load() < c.sharedUntil
+	c.held = c.slow && c.full.Load() || isShared && !c.staysOnPoller()
 	if c.held && !c.slow {
 		c.startAsideLocked()
 	}

@@ -115,6 +115,7 @@ type polled struct {
 	poller int   // It is an index of pollers.all.
 	conn   *Conn // It is nil for a Feed.
 	server *Server
+	place  int64 // Its place in the poller's bulkQueue, or 0.
 
 	mu       sync.Mutex
 	operator *netpoll.FDOperator // It is nil while the socket is not with its poller.
@@ -362,6 +363,9 @@ func (s *Server) servePolled(nc *net.TCPConn, adopted *handoff.State) {
 func (p *polled) onReadable() bool {
 	c := p.conn
 	if turn := c.turnSize(); turn > 0 {
+		if turn = p.bulkTurn(turn); turn == 0 {
+			return true
+		}
 		_, ok := p.read(min(turn, c.readSize()))
 		return ok
 	}

@@ -1,0 +1,64 @@
+package remoting
+
+import "sync/atomic"
+
+// While producers share a poller's round with consumers (see turnSize), a frame that needs several turns
+// is read in pieces and copied once more. So the connections whose frames one read can take wait
+// in a queue, and each round reads a few of their frames whole.
+
+const (
+	// A round takes readChunk bytes from the queue, or more if that would last over bulkRounds rounds.
+	bulkRounds = 32
+	// bulkReplies is how many times a round may send highWater bytes of replies while frames wait.
+	bulkReplies = 4
+)
+
+// bulkQueue orders the large frames of one poller. A place in it is a count of bytes, so a connection
+// that ends leaves nothing behind. Only the poller uses head and tail.
+type bulkQueue struct {
+	head, tail int64        // Invariant: head <= tail.
+	replies    atomic.Int64 // It is what this round has left of bulkReplies.
+}
+
+// join returns the place of a frame, which is positive.
+func (q *bulkQueue) join(size int) (place int64) {
+	place = q.tail + 1
+	q.tail += int64(size)
+	return place
+}
+
+func (q *bulkQueue) isDue(place int64) bool { return place <= q.head+readChunk }
+
+func (q *bulkQueue) endRound() {
+	q.head = min(q.tail, q.head+max(readChunk, (q.tail-q.head)/bulkRounds))
+	if q.head < q.tail {
+		q.replies.Store(bulkReplies)
+	} else {
+		q.replies.Store(0)
+	}
+}
+
+// bulkTurn returns how many bytes to read in place of a turn. With 0 the connection waits for a later round.
+func (p *polled) bulkTurn(turn int) int {
+	c := p.conn
+	bell, size := c.bell(), int(c.lastFrame.Load())
+	if bell == nil || size <= 2*minTurn || size > readChunk || c.member.Load() {
+		return turn
+	}
+	if p.place == 0 {
+		p.place = bell.bulk.join(size)
+	}
+	if !bell.bulk.isDue(p.place) {
+		bell.ring(bell.turns.Load(), nowMs())
+		return 0
+	}
+	p.place = 0
+	return max(turn, size+smallBytes)
+}
+
+// staysOnPoller reports whether a consumer is served further in this round. A poller with waiting frames
+// is never idle, so a consumer that it left to a worker would fall behind their senders.
+func (c *Conn) staysOnPoller() bool {
+	bell := c.bell()
+	return bell != nil && bell.bulk.replies.Add(-1) >= 0
+}
