@@ -441,7 +441,7 @@ func TestWhatDiffersAtTheUpgradeStaysUntilItIsWritten(t *testing.T) {
 		g.RetryMaxTimes = 3
 		a.operator().ok(code.UpdateAndCreateSubscriptionGroup, nil, g)
 		time.Sleep(time.Second)
-		check.Equal(t, "off", strings.Contains(a.reconciliation().Off, "finishUpgrade"), true)
+		check.Equal(t, "off", strings.Contains(a.reconciliation().Off, "upgrade finish"), true)
 		check.Equal(t, "entries below level 4", a.definitions.Table.Names(), 0)
 		for _, each := range groups {
 			check.NoError(t, ha.FinishUpgrade(each.ha, format.Level4, false))

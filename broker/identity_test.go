@@ -109,7 +109,7 @@ func TestJoinClusterDeletesNothing(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		production, a, stray := twoHistories(t, format.Level4)
 		stray.moveTo(production)
-		stray.operator().refused(code.JoinCluster, nil, "a", code.RequestCodeNotSupported, "finishUpgrade")
+		stray.operator().refused(code.JoinCluster, nil, "a", code.RequestCodeNotSupported, "upgrade finish")
 		for _, b := range []*testBroker{a, stray} {
 			check.NoError(t, ha.FinishUpgrade(b.ha, format.Level5, false))
 		}

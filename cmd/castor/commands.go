@@ -26,9 +26,9 @@ import (
 
 // sections groups the commands in the help text.
 var sections = []cli.Section{
-	{Title: "Daily work", Names: "status topic consumer user config history export apply"},
-	{Title: "Messages", Names: "produce consume find"},
-	{Title: "Hosts and broker groups", Names: "init host group mirror"},
+	{Title: "Daily work", Names: "status topic consumer user quota config history export apply"},
+	{Title: "Messages", Names: "produce consume find deadletter missed"},
+	{Title: "Hosts and broker groups", Names: "init host group upgrade mirror"},
 	{Title: "Backups and stores", Names: "backup restore store cold"},
 	{Title: "Finding faults and measuring", Names: "doctor bundle bench chaos"},
 	{Title: "Running servers", Names: "dev server console namesrv broker controller container proxy shutdown"},

@@ -135,6 +135,8 @@ func TestCompletion(t *testing.T) {
 		"mqadmin deleteSubGroup -n=h2 -g ": "group.h2", "mqadmin deleteTopic -t T -c ": "cluster.",
 		"topic show ": "topic.", "consumer update ": "group.", "user delete ": "user.", "host drain ": "host.",
 		"user create x -produce ": "topic.", "config set a=1 fileRes": "fileReservedTime",
+		"consumer reset g -to ": "earliest latest", "deadletter list ": "group.", "missed resend g -t ": "topic.",
+		"quota set U": "User:user.", "quota set User:u bytes": "bytesIn bytesOut", "user deny u -group ": "group.",
 		"config get fileRes": "fileReservedTime", "export -like ": "brokername.",
 		"mqadmin updateTopicList -f ": "files", `consume -n a|b topic.a\|`: "topic.a|b",
 	} {

@@ -21,6 +21,7 @@ var notReading = []string{
 	"apply", "mirror offsets", "store export", "store import", "store accept-loss",
 	"topic create", "topic update", "topic delete", "consumer create", "consumer update", "consumer delete",
 	"user create", "user update", "user delete", "config set",
+	"user deny", "quota set", "quota delete", "deadletter export",
 	"bundle", "backup", "completion", "scripts",
 }
 

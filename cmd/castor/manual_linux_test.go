@@ -42,6 +42,7 @@ var recipes = []struct {
 	{page: "docs/operate/topics.md", marker: "-queues 16", want: "16           16"},
 	{page: "docs/operate/command-line.md", marker: "accounting", want: "master"},
 	{page: "docs/operate/settings.md", marker: "config set", want: "-> 720 h"},
+	{page: "docs/operate/limits.md", marker: "quota set", want: "Deleted the quotas"},
 	{page: "docs/operate/settings.md", marker: "config get", want: "720"},
 	{page: "docs/operate/command-line.md", marker: "greeting-1", want: "first\nsecond\n"},
 	{
@@ -120,7 +121,7 @@ func TestManualOptions(t *testing.T) {
 		} else if !strings.HasPrefix(name, "mq") || name == "mqadmin" {
 			continue
 		}
-		if strings.HasSuffix(name, ":") || name == "-h" { // A quoted log line, or the list of commands.
+		if strings.HasSuffix(name, ":") || name == "-h" || name == "admin" { // A log line, the list, or mqadmin.
 			continue
 		}
 		if !slices.ContainsFunc(program().Sub, func(c cli.Command) bool { return c.Name == name || c.Alias == name }) {

@@ -12,7 +12,7 @@ import (
 // settings of their own, so they get no profile.
 var profileUsers = []string{
 	"status", "find", "history", "produce", "consume", "bundle", "admin", "doctor", "group", "host", "export", "apply",
-	"backup", "bench", "console", "topic", "consumer", "user", "config",
+	"backup", "bench", "console", "topic", "consumer", "user", "config", "deadletter", "missed", "quota", "upgrade",
 }
 
 func usesProfile(castor *cli.Command, args []string) bool {

@@ -17,7 +17,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} of {{ or $labels.part $labels.job }} does not answer."
-          description: "Start the host or process, and read its log. If it runs, check its address and the network. If it is gone for good, run castor host replace for a host, or mqadmin forgetProxy for a proxy."
+          description: "Start the host or process, and read its log. If it runs, check its address and the network. If it is gone for good, run `castor host replace OLD NEW` for a host, or `castor admin forgetProxy -p NAME` for a proxy."
 
       - alert: CastorProcessNotReady
         expr: >-
@@ -28,21 +28,21 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is not ready. Its /readyz gives the reason."
-          description: "Remove the cause that the server names. A new replica first copies the log."
+          description: "Remove the cause that the server names. A new replica first copies the log. `castor status -wait 5m` waits for the recovery."
 
       - alert: CastorCertificateExpiring
         expr: rocketmq_go_certificate_expiry_timestamp_seconds - time() > 0 < 30 * 86400
         labels: {severity: warning}
         annotations:
           summary: "The certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}."
-          description: "Replace the certificate's files. No restart is needed."
+          description: "Replace the certificate's files. No restart is needed. Check the result with `castor status`."
 
       - alert: CastorCertificateInvalid
         expr: rocketmq_go_certificate_expiry_timestamp_seconds <= time()
         labels: {severity: critical}
         annotations:
           summary: "The certificate of {{ $labels.instance }} has ended. Clients that check it cannot connect."
-          description: "Replace the certificate's files. No restart is needed."
+          description: "Replace the certificate's files. No restart is needed. Check the result with `castor status`."
 
       # This rule and the next also fire when all processes are gone, for up to a day.
       - alert: CastorGroupRefusesSends
@@ -54,7 +54,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node_id }} has no master, or fewer than minInSyncReplicas in sync. Run castor status."
-          description: "Start the broker group's replicas, or bring a master back. If you have removed the group, run mqadmin deleteKvConfig -s CASTOR_DEPARTED_BROKERS -k NAME."
+          description: "Start the broker group's replicas, or bring a master back. If you have removed the group, run `castor admin deleteKvConfig -s CASTOR_DEPARTED_BROKERS -k NAME`."
 
       - alert: CastorControllersHaveNoLeader
         expr: >-
@@ -64,7 +64,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The controllers of {{ $labels.group }} have no leader. A failed master will not be replaced."
-          description: "Start the controllers. If most are lost for good, revive the quorum."
+          description: "Start the controllers. If most are lost for good, revive the quorum. `castor host list` shows what each host runs."
 
       # A replica that does not report may have the address, so none counts only if all report.
       - alert: CastorFloatingIPMisplaced
@@ -78,7 +78,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The floating IP of {{ $labels.node_id }} is on {{ $value }} hosts instead of one."
-          description: "If several hosts have the floating IP, let VRRP (IP protocol 112) pass between the hosts. If none has it, start keepalived, and read its log."
+          description: "If several hosts have the floating IP, let VRRP (IP protocol 112) pass between the hosts. If none has it, start keepalived, and read its log. `castor host list` shows where it is."
 
       # A group may lack one replica while that of its drained host is not in sync.
       # It may also lack those that are catching up, for 15 minutes and while they gain.
@@ -98,7 +98,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.broker_set }} has {{ $value }} replicas out of sync."
-          description: "Start the replicas that are out of sync, and let them catch up. Remove those that are gone for good with mqadmin cleanBrokerMetadata."
+          description: "Start the replicas that are out of sync, and let them catch up. If one is gone for good, run `castor host replace OLD NEW`, or the command that `castor status` prints for it."
 
       - alert: CastorSingleCopy
         expr: rocketmq_go_single_copy > 0
@@ -106,7 +106,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node_id }} acknowledges messages that only its master has."
-          description: "Start another replica."
+          description: "Start another replica. `castor host list` shows what each host runs."
 
       - alert: CastorReplicaSlow
         expr: rocketmq_go_replica_slow > 0
@@ -114,28 +114,28 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Replica {{ $labels.replica }} of {{ $labels.node_id }} is much slower than the others."
-          description: "Check the slow replica's disk, its processors and its link to the master."
+          description: "Check the slow replica's disk, its processors and its link to the master. `castor host drain HOST` takes its host out of service."
 
       - alert: CastorClockSkew
         expr: rocketmq_go_clock_skew_seconds > 10
         labels: {severity: warning}
         annotations:
           summary: "The clock of {{ $labels.instance }} is {{ $value }} s away from the time of its broker group."
-          description: "Correct that clock. If it is right, the alert ends within an hour."
+          description: "Correct that clock. If it is right, the alert ends within an hour. Check the result with `castor status`."
 
       - alert: CastorFrequentElections
         expr: max by (cluster, broker_set) (changes(rocketmq_controller_master_epoch[15m])) > 5
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.broker_set }} has had {{ $value }} elections in 15 minutes."
-          description: "Read the reasons of the elections in the console, and repair the host or the network that they name."
+          description: "Read the reasons of the elections in the console, and repair the host or the network that they name. `castor bundle` collects the logs."
 
       - alert: CastorUncleanElection
         expr: max by (cluster, broker_set) (rocketmq_controller_unclean_elections) > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.broker_set }} may have lost acknowledged messages in an election of the last hour."
-          description: "Let the producers check their sends from just before the election, whose time the console shows."
+          description: "Let the producers check their sends from just before the election, whose time the console shows. `castor find KEY` says whether a message is stored."
 
   - name: castor-storage
     rules:
@@ -145,7 +145,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.path }} on {{ $labels.instance }} is {{ $value | humanizePercentage }} full."
-          description: "Add space, or shorten the retention. Above diskSpaceCleanForciblyRatio, a broker deletes messages before they expire."
+          description: "Add space, or shorten the retention with `castor config set fileReservedTime=HOURS`. Above diskSpaceCleanForciblyRatio, a broker deletes messages before they expire."
 
       - alert: CastorReplicaLacksSegments
         expr: rocketmq_go_log_lacking_segments > 2
@@ -153,14 +153,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} lacks {{ $value }} segments that have not expired."
-          description: "Give the replica's disk more room. The replica then fetches the missing segments."
+          description: "Give the replica's disk more room. The replica then fetches the missing segments. `castor doctor -address ADDRESS` checks a broker."
 
       - alert: CastorRetentionHeld
         expr: rocketmq_go_retention_held_seconds > 300 and on (instance) rocketmq_go_disk_used_ratio > 0.8
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.service }} keep {{ $labels.instance }} from freeing its disk."
-          description: "Add space. The broker's log says why the named service keeps the oldest segment."
+          description: "Add space. The broker's log says why the named service keeps the oldest segment. `castor bundle` collects the logs."
 
       - alert: CastorMessageGivenUp
         expr: >-
@@ -170,7 +170,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has given up a message whose record is damaged. Its log names the offset."
-          description: "Check the disk, and resend the messages that the broker's log names. Then run mqadmin dismissMissedMessages --all, which dismisses all missed messages."
+          description: "Check the disk, and resend the messages that the broker's log names. Then run `castor missed dismiss -all`, which dismisses all missed messages."
 
       - alert: CastorStoreUnusable
         expr: rocketmq_go_store_unusable > 0
@@ -178,7 +178,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has a file that its log cannot rebuild."
-          description: "Repair the store. The broker's log names the file."
+          description: "Repair the store. The broker's log names the file. `castor doctor -config FILE` checks a stopped broker's store."
 
       - alert: CastorReplicasDiffer
         expr: rocketmq_go_store_differing_parts > 0
@@ -186,7 +186,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} and another replica have derived different content from one log."
-          description: "Choose the replica that is right, and let the others copy it anew."
+          description: "Choose the replica that is right, and let the others copy it anew. First save each one with `castor backup -address ADDRESS -o FILE`."
 
       - alert: CastorLogDamaged
         expr: rocketmq_go_log_damaged > 0
@@ -194,7 +194,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The commit log of {{ $labels.instance }} is damaged. Check its disk."
-          description: "Check the broker's disk, and repair the commit log."
+          description: "Check the broker's disk, and repair the commit log. `castor doctor -address ADDRESS` checks a broker."
 
       - alert: CastorColdStorageFailing
         expr: >-
@@ -204,7 +204,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot use cold storage. Its log names the cause."
-          description: "Restore the broker's access to the bucket. The broker's log names the cause."
+          description: "Restore the broker's access to the bucket. The broker's log names the cause. `castor cold list -config FILE -check` reads the objects."
 
       - alert: CastorColdObjectLost
         expr: rocketmq_go_cold_store_bad_objects{fault!="archived"} > 0
@@ -212,7 +212,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} finds {{ $value }} objects in cold storage {{ $labels.fault }}."
-          description: "Put back the objects that castor status names, or give them up with giveUpColdObject."
+          description: "Put back the objects that `castor status` names, or give them up with `castor admin giveUpColdObject -b ADDRESS -k KEY`."
 
       - alert: CastorColdObjectArchived
         expr: rocketmq_go_cold_store_bad_objects{fault="archived"} > 0
@@ -220,7 +220,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot read {{ $value }} objects, which are in an archive class."
-          description: "Restore the objects, and change the bucket's lifecycle rules."
+          description: "Restore the objects, and change the bucket's lifecycle rules. `castor cold list -config FILE -check` reads the objects."
 
       - alert: CastorColdStorageUnchecked
         expr: >-
@@ -230,7 +230,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not know whether {{ $value }} objects in cold storage exist."
-          description: "Restore the broker's access to the bucket."
+          description: "Restore the broker's access to the bucket. `castor cold list -config FILE -check` reads the objects."
 
       - alert: CastorColdStorageDamage
         expr: >-
@@ -239,7 +239,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has replaced a bad object, or damaged records were given up. See its log."
-          description: "Find the cause in the broker's log."
+          description: "Find the cause in the broker's log. `castor bundle` collects the logs."
 
       - alert: CastorDefinitionsUnchecked
         expr: rocketmq_go_definitions_unchecked > 0
@@ -247,7 +247,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} may have missed changes of users and topics. See castor status."
-          description: "Start the other broker groups."
+          description: "Start the other broker groups. `castor host list` shows what each host runs."
 
       - alert: CastorDefinitionConflict
         expr: rocketmq_go_definition_conflicts > 0
@@ -255,14 +255,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has not applied {{ $value }} definitions. See castor status."
-          description: "Resolve each conflict that castor status lists."
+          description: "Resolve each conflict that `castor status` lists."
 
       - alert: CastorForeignBrokerGroup
         expr: rocketmq_go_foreign_broker_groups > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} and {{ $labels.other_group }} have the histories of two clusters."
-          description: "Stop the broker group that is in the wrong cluster, or run mqadmin joinCluster for it."
+          description: "Stop the broker group that is in the wrong cluster, or run `castor admin joinCluster -b NAME -t OTHER` for it."
 
       - alert: CastorSecondHistory
         expr: >-
@@ -272,14 +272,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has met a second history, whose messages may lie there: {{ $labels.other }}."
-          description: "Save the data folders at those addresses, also one that a mounted disk hides. If the right broker group is refused, run mqadmin assignBrokerName. Then run mqadmin dismissConflicts."
+          description: "Save the data folders at those addresses, also one that a mounted disk hides. If the right broker group is refused, run `castor admin assignBrokerName -b NAME -a ADDRESS`. Then run `castor admin dismissConflicts`."
 
       - alert: CastorTwinReplica
         expr: rocketmq_controller_twin_replicas > 0 or rocketmq_namesrv_twin_replicas > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has met two brokers that claim to be one replica: {{ $labels.other }}."
-          description: "Stop the copy. Then run mqadmin dismissConflicts."
+          description: "Stop the copy. Then run `castor admin dismissConflicts`."
 
       - alert: CastorColdRetentionDiffers
         expr: rocketmq_go_cold_store_settings_conflict > 0
@@ -287,7 +287,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The retention of cold storage on {{ $labels.instance }} is not its broker group's."
-          description: "Give all replicas the same retention of cold storage."
+          description: "Give all replicas the same retention of cold storage. `castor config get` shows their settings."
 
       - alert: CastorColdStorageBehind
         expr: rocketmq_go_cold_store_backlog_bytes > 0
@@ -295,7 +295,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Segments of {{ $labels.instance }} wait for their upload and cannot be deleted."
-          description: "Check the bucket and the network."
+          description: "Check the bucket and the network. `castor cold list -config FILE -check` reads the objects."
 
       - alert: CastorSlowSends
         expr: >-
@@ -305,7 +305,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "1% of the sends to {{ $labels.node_id }} take over {{ $value | humanizeDuration }}."
-          description: "Check the disks and the network of the replicas."
+          description: "Check the disks and the network of the replicas. `castor doctor -address ADDRESS` checks a broker."
 
   - name: castor-consumers
     rules:
@@ -321,7 +321,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumer_group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}.{{ if printf `rocketmq_go_consumer_overdue_seconds{consumer_group=%q, offline='true'}` $labels.consumer_group | query }} It is offline.{{ end }}"
-          description: "The console says why. Repair the slow consumer, or add consumers. If this is intended, give the consumer group the attribute alerts.lagging=false."
+          description: "`castor consumer show GROUP` says why. Repair the slow consumer, or add consumers. If this is intended, run `castor consumer update GROUP -attribute alerts.lagging=false`."
 
       - alert: CastorQueuesUnread
         expr: >-
@@ -332,7 +332,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "No member of {{ $labels.consumer_group }} reads some queues of {{ $labels.topic }}."
-          description: "Give all members the same topics, start the missing ones, and restart those that do not pull. Run castor consumer show for the members and their queues. If this is intended, give the consumer group the attribute alerts.unread=false."
+          description: "Give all members the same topics, start the missing ones, and restart those that do not pull. Run `castor consumer show GROUP` for the members and their queues. If this is intended, run `castor consumer update GROUP -attribute alerts.unread=false`."
 
       # A reset is left out, because a person has ordered it.
       - alert: CastorMessagesMissed
@@ -342,8 +342,8 @@ groups:
           unless on (cluster, consumer_group) rocketmq_go_consumer_exempt
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.consumer_group }} has missed messages of {{ $labels.topic }}. Run mqadmin missedMessages."
-          description: "List the messages with mqadmin missedMessages, and then run mqadmin dismissMissedMessages. Delete a consumer group that is no longer used with mqadmin deleteSubGroup. If this is intended, give the consumer group the attribute alerts.missed=false."
+          summary: "{{ $labels.consumer_group }} has missed messages of {{ $labels.topic }}. Run castor missed list."
+          description: "List the messages with `castor missed list GROUP`, and then run `castor missed dismiss GROUP`. If the consumer group is no longer used, run `castor consumer delete GROUP`. If this is intended, run `castor consumer update GROUP -attribute alerts.missed=false`."
 
       - alert: CastorMessagesExpiring
         expr: >-
@@ -353,7 +353,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Messages of {{ $labels.topic }} that {{ $labels.consumer_group }} has not read will expire soon."
-          description: "Start or add consumers, or raise the retention. Delete a consumer group that is no longer used with mqadmin deleteSubGroup. If this is intended, give the consumer group the attribute alerts.expiring=false."
+          description: "Start or add consumers, or raise the retention that `castor topic show TOPIC` prints. If the consumer group is no longer used, run `castor consumer delete GROUP`. If this is intended, run `castor consumer update GROUP -attribute alerts.expiring=false`."
 
       - alert: CastorQueuesUnreadable
         expr: >-
@@ -363,7 +363,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumer_group }} has unread messages beyond the read queues of {{ $labels.topic }}."
-          description: "Raise the topic's read queues with mqadmin updateTopic until they are consumed. If this is intended, give the consumer group the attribute alerts.unreadable=false."
+          description: "Bring the queues back with `castor topic update TOPIC -queues N` until they are consumed. If this is intended, run `castor consumer update GROUP -attribute alerts.unreadable=false`."
 
       - alert: CastorSubscriptionsDiffer
         expr: >-
@@ -375,7 +375,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Members of {{ $labels.consumer_group }} filter {{ or $labels.topic `topics` }} differently{{ with $labels.client_ids }}, so these get nothing or skip messages: {{ . }}{{ end }}."
-          description: "Give all members one filter, or each application its own group. The group's attribute member.protection=false gives every member queues, as on Apache RocketMQ. If this is intended, give the consumer group the attribute alerts.subscriptions=false."
+          description: "Give all members one filter, or each application its own group. `castor consumer update GROUP -attribute member.protection=false` gives every member queues, as on Apache RocketMQ. If this is intended, run `castor consumer update GROUP -attribute alerts.subscriptions=false`."
 
       - alert: CastorClientIDShared
         expr: >-
@@ -385,7 +385,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Consumers of {{ $labels.consumer_group }} at {{ $labels.addresses }} share a client id."
-          description: "Give each consumer its own instance name. If this is intended, give the consumer group the attribute alerts.client.id=false."
+          description: "Give each consumer its own instance name. `castor consumer show GROUP` lists the members. If this is intended, run `castor consumer update GROUP -attribute alerts.client.id=false`."
 
       - alert: CastorOrderIgnored
         expr: >-
@@ -394,7 +394,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumer_group }} reads the FIFO topic {{ $labels.topic }} without order."
-          description: "Run mqadmin updateSubGroup with --keep -o true. If this is intended, give the consumer group the attribute alerts.order=false."
+          description: "Run `castor consumer update GROUP -ordered`. If this is intended, run `castor consumer update GROUP -attribute alerts.order=false`."
 
       # A series begins with the first failure, which increase() alone would miss.
       - alert: CastorFilterFails
@@ -408,7 +408,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The filter of {{ $labels.consumer_group }} cannot be evaluated for messages of {{ $labels.topic }}."
-          description: "Run castor find for such a message, which shows the value that is no number. Correct the producer or the filter. If this is intended, give the consumer group the attribute alerts.filter=false."
+          description: "Run `castor find KEY -group GROUP` for such a message, which shows the value that is no number. Correct the producer or the filter. If this is intended, run `castor consumer update GROUP -attribute alerts.filter=false`."
 
       # The wait lets a worker find the topic that the first dead letter creates. A consumer group has one
       # count, and an alert for each topic whose messages it has given up, as far as the brokers remember.
@@ -426,7 +426,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumer_group }} has {{ $value }} open dead letters."
-          description: "Repair the consumer. Then run mqadmin resendDeadLetters or mqadmin dismissDeadLetters. If this is intended, give the consumer group the attribute alerts.dead.letters=false."
+          description: "`castor deadletter list GROUP` says why they have failed. Repair the consumer. Then run `castor deadletter resend GROUP -all` or `castor deadletter dismiss GROUP -all`, or use the console. If this is intended, run `castor consumer update GROUP -attribute alerts.dead.letters=false`."
 
       - alert: CastorCompactedTopicFull
         expr: max by (topic) (rocketmq_go_compacted_used_ratio) > 0.8
@@ -434,7 +434,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The compacted topic {{ $labels.topic }} is near its size limit, at which it refuses new keys."
-          description: "Delete keys, or raise compactionMaxTopicBytes."
+          description: "Delete keys, or raise the limit with `castor config set compactionMaxTopicBytes=SIZE`."
 
       - alert: CastorTransactionUndecided
         expr: >-
@@ -444,21 +444,21 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.topic }} has a transaction that is undecided after {{ $value | humanizeDuration }}."
-          description: "Start the transaction's producer, or repair the producer's check."
+          description: "Start the transaction's producer, or repair the producer's check. `castor find KEY -topic TOPIC` names its producer group."
 
       - alert: CastorTransactionsDiscarded
         expr: sum by (cluster, topic) (rocketmq_go_discarded_transactions) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.topic }} has {{ $value }} transactions that were discarded after their last check."
-          description: "Repair the producer's check, and run mqadmin resumeCheckHalfMessage before the log's retention deletes the discarded messages."
+          description: "Repair the producer's check, and run `castor admin resumeCheckHalfMessage -i ID` before the log's retention deletes the discarded messages."
 
       - alert: CastorMetricsIncomplete
         expr: increase(rocketmq_go_metrics_dropped_series_total[10m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has too many topics or consumer groups to report on all of them."
-          description: "Delete unused topics and consumer groups."
+          description: "Delete unused topics and consumer groups. `castor topic list` and `castor consumer list` show their use."
 
   - name: castor-mirror
     rules:
@@ -468,7 +468,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The mirror {{ $labels.instance }} cannot copy some queues. Run castor mirror status."
-          description: "Run castor mirror status, and remove the cause that it names."
+          description: "Run `castor mirror status -from OLD:9876 -to NEW:9876 -topics NAMES`, and remove the cause that it names."
 
       - alert: CastorMirrorLagging
         expr: rocketmq_go_mirror_lag_seconds > 600
@@ -476,7 +476,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The mirror of {{ $labels.topic }} is {{ $value | humanizeDuration }} behind."
-          description: "Run castor mirror status, and check the link between the clusters."
+          description: "Run `castor mirror status -from OLD:9876 -to NEW:9876 -topics NAMES`, and check the link between the clusters."
 
       # The second part is for a server that has missed the 0 with which the series begins.
       - alert: CastorMirrorLostMessages
@@ -487,4 +487,4 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Messages of {{ $labels.topic }} expired before they were copied. Run castor mirror status."
-          description: "Run castor mirror status, which counts them. Send them again, and raise the retention of the source."
+          description: "Run `castor mirror status -from OLD:9876 -to NEW:9876 -topics NAMES`, which counts them. Send them again, and raise the retention of the source."

@@ -14,6 +14,8 @@ import (
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 )
 
 // lookupTimeout bounds the time for which a completion waits for the cluster.
@@ -33,6 +35,11 @@ const (
 	Host       Kind = "host"
 	// SettingName is completed without the cluster.
 	SettingName Kind = "setting"
+	// These are the operands of castor quota.
+	quotaSubject Kind = "subject"
+	quotaName    Kind = "quota"
+	// resetTarget is that of castor consumer reset.
+	resetTarget Kind = "earliest|latest|time"
 )
 
 // Option describes a flag for the completion.
@@ -106,17 +113,41 @@ func (c *Command) Complete(ctx context.Context, words []string, lookup Lookup) (
 		name, _, _ := strings.Cut(strings.Trim(operands[at.operands], "[]."), "=")
 		kind = Kind(name)
 	}
-	if kind == SettingName {
-		for _, k := range conf.Keys(&conf.Broker{}) {
-			all = append(all, Candidate{Word: k.Name})
-		}
-	} else if slices.Contains([]Kind{Topic, Group, BrokerName, Cluster, User, Host}, kind) {
-		all = offerNames(lookup(ctx, at.nameServers, kind), words[last])
+	names := func(k Kind) []string { return lookup(ctx, at.nameServers, k) }
+	if values, known := offerValues(kind, words[last], names); known {
+		all = values
 	} else if at.pending != nil {
 		return nil, false
 	}
 	typed := strings.ReplaceAll(words[last], `\`, "") // The shells escape the | of a name.
 	return slices.DeleteFunc(all, func(c Candidate) bool { return !strings.HasPrefix(c.Word, typed) }), true
+}
+
+// offerValues returns the values of a kind, if it is one that can be completed.
+func offerValues(kind Kind, typed string, names func(Kind) []string) (all []Candidate, known bool) {
+	switch kind {
+	case Topic, Group, BrokerName, Cluster, User, Host:
+		all = offerNames(names(kind), typed)
+	case SettingName:
+		for _, k := range conf.Keys(&conf.Broker{}) {
+			all = append(all, Candidate{Word: k.Name})
+		}
+	case quotaName:
+		for _, name := range adminext.QuotaKinds {
+			all = append(all, Candidate{Word: name})
+		}
+	case quotaSubject:
+		for _, prefix := range schema.QuotaSubjects {
+			for _, c := range offerNames(names(Kind(strings.ToLower(prefix))), "") {
+				all = append(all, Candidate{Word: prefix + ":" + c.Word})
+			}
+		}
+	case resetTarget:
+		all = []Candidate{{Word: "earliest"}, {Word: "latest"}}
+	default:
+		return nil, false
+	}
+	return all, true
 }
 
 // resolveForCompletion is Resolve, but also enters commands with their own help, and passes "help".

@@ -179,6 +179,9 @@ func TimeRangeFlags(fs *flag.FlagSet) TimeRange {
 	}
 }
 
+// IsGiven reports whether the range has a bound.
+func (r TimeRange) IsGiven() bool { return *r.from+*r.until != "" }
+
 // Millis returns the bounds in Unix milliseconds, or 0 for one that was not given.
 func (r TimeRange) Millis(now time.Time, zone *time.Location) (fromMs, untilMs int64, err error) {
 	parse := func(name, text string) int64 {

@@ -110,7 +110,7 @@ func (p *page) findings(report *status.Status) *table {
 		t.add(unknownCell(), prose(p.explain(line)), "", "")
 	}
 	for _, name := range report.UnfinishedUpgrades {
-		t.add(badge(caution, "Warning"), prose(p.T("The upgrade of %s waits for mqadmin finishUpgrade.", name)), "", "")
+		t.add(badge(caution, "Warning"), prose(p.T("The upgrade of %s waits for castor upgrade finish.", name)), "", "")
 	}
 	for _, line := range report.Differences {
 		t.add(badge(caution, "Settings differ"), prose(p.sentence(line)), "", "")

@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -26,9 +27,7 @@ func (r *request) deadLetterCounts() (_ map[string]adminext.DeadLetterCount, com
 	answers := 0
 	for _, part := range askEachAbout(r, brokers, r.admin.DeadLetterCounts, "") {
 		answers++
-		for group, c := range part {
-			sums[group] = adminext.DeadLetterCount{Total: sums[group].Total + c.Total, Open: sums[group].Open + c.Open}
-		}
+		adminext.AddDeadLetters(sums, part)
 	}
 	if answers == len(brokers) {
 		return sums, true, nil
@@ -140,8 +139,8 @@ func (r *request) confirmedFor(spans []adminclient.Span, action, question label,
 	return false
 }
 
-func (r *request) deadLetterMarks(spans []adminclient.Span) deadLetterMarks {
-	marks := deadLetterMarks{}
+func (r *request) deadLetterMarks(spans []adminclient.Span) adminclient.DeadLetterMarks {
+	marks := adminclient.DeadLetterMarks{}
 	for s, ranges := range gather(r, spans, func(s adminclient.Span) ([]adminext.DeadLetterRange, error) {
 		counts, err := r.admin.DeadLetterCounts(r.ctx, s.Queue.Addr, r.text("group"))
 		return counts[r.text("group")].Handled, err
@@ -175,7 +174,7 @@ func showDeadLetters(r *request) error {
 	}
 	r.warn(err)
 	marks := r.deadLetterMarks(spans)
-	counts := marks.count(spans)
+	counts := marks.Count(spans)
 	all := r.text("show") == "all" || counts[adminext.Unknown] > 0
 	count := func(state adminext.State) cell {
 		return leastCell(!r.incomplete && counts[adminext.Unknown] == 0, counts[state])
@@ -184,20 +183,22 @@ func showDeadLetters(r *request) error {
 		{"To do", count(adminext.Dead)}, {"Resent", count(adminext.Resent)}, {"Dismissed", count(adminext.Dismissed)},
 	}})
 	r.addDeadLetterActions(counts[adminext.Dead], adminclient.CountMessages(spans), all)
-	t := newTable("Time", "State", "Topic", "Keys", "Attempts", "Body", "Message ID", "", "")
+	t := newTable("Time", "State", "Topic", "Keys", "Attempts", "Reason", "Body", "Message ID", "", "")
 	if !all {
 		t.Empty = "Nothing is left to do."
 		for i, s := range spans {
-			spans[i] = marks.trim(s)
+			spans[i] = marks.Trim(s)
 		}
 	}
+	config := r.groupConfigAt(spans)
 	r.browse(t, spans, func(q adminclient.Queue, m *adminclient.Message) []any {
-		if state := marks.state(q, m.QueueOffset()); all || state == adminext.Dead {
-			return r.deadLetterRow(q, m, state)
+		if state := marks.State(q, m.QueueOffset()); all || state == adminext.Dead {
+			return r.deadLetterRow(q, m, state, config)
 		}
 		return nil
 	})
-	r.add(block{Table: t, Tabs: []menuItem{
+	const note = "Clients do not send their errors. Look for the message ID in the consumer's log."
+	r.add(block{Table: t, Note: note, Tabs: []menuItem{
 		{"To do", r.deadLetterURL("/dead/group", false), !all}, {"All", r.deadLetterURL("/dead/group", true), all},
 	}})
 	return r.invalid
@@ -227,7 +228,21 @@ func (r *request) addDeadLetterActions(open, total int64, all bool) {
 	}
 }
 
-func (r *request) deadLetterRow(q adminclient.Queue, m *adminclient.Message, state adminext.State) []any {
+// groupConfigAt returns the request's consumer group as the broker of some dead letters has it, or nil.
+func (r *request) groupConfigAt(spans []adminclient.Span) *body.SubscriptionGroupConfig {
+	for _, s := range spans {
+		if all, err := r.admin.Groups(r.ctx, s.Queue.Addr); err == nil {
+			if config, ok := all.SubscriptionGroupTable[r.text("group")]; ok {
+				return &config
+			}
+		}
+	}
+	return nil
+}
+
+func (r *request) deadLetterRow(
+	q adminclient.Queue, m *adminclient.Message, state adminext.State, config *body.SubscriptionGroupConfig,
+) []any {
 	place := []any{"group", r.text("group"), "broker", q.BrokerName, "queue", q.QueueID, "offset", m.QueueOffset()}
 	mark := stateBadge(state)
 	resend := href("/dead/resend", append(place, "show", "all")...)
@@ -239,7 +254,8 @@ func (r *request) deadLetterRow(q adminclient.Queue, m *adminclient.Message, sta
 	}
 	return []any{
 		timeCell(m.Record.StoreTimestamp()), mark, clipped(toCell(m.OriginalTopic())),
-		keysCell(m.OriginalTopic(), m.Properties[message.PropKeys]), m.Record.ReconsumeTimes(), r.bodyPreview(m),
+		keysCell(m.OriginalTopic(), m.Properties[message.PropKeys]), m.Record.ReconsumeTimes(),
+		prose(r.sentence(adminclient.CauseOf(m.Record.ReconsumeTimes(), config).Text())), r.bodyPreview(m),
 		messageLink(q, m), button("Resend", resend), dismiss,
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/internal/admin/lag"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/remoting/code"
 )
 
 const (
@@ -210,6 +211,7 @@ func showGroup(r *request) error {
 	if !g.Denied {
 		r.Actions = []cell{
 			action("Dead letters", href("/dead/group", "group", g.Group)),
+			replayAction(g),
 			action("Reset offsets", href("/reset", "group", g.Group)),
 			action("Edit", href("/group/edit", "group", g.Group)),
 			button("Delete", href("/group/delete", "group", g.Group)),
@@ -218,7 +220,7 @@ func showGroup(r *request) error {
 		r.addLiteLag(g)
 		ctx, cancel := context.WithTimeout(r.ctx, clientTimeout)
 		defer cancel()
-		r.warn(g.ReadClients(ctx, r.admin))
+		r.warn(ignoring(g.ReadClients(ctx, r.admin), code.NoPermission))
 	}
 	for _, f := range g.Diagnose() {
 		detail := r.reason(f)
@@ -248,6 +250,9 @@ func showGroup(r *request) error {
 func (r *request) addClients(g *lag.Group) {
 	t := newTable("Client", "Queues", "Lag", "Time per message (ms)", "Address", "Language", "Subscriptions")
 	t.Empty = "No consumer is online."
+	if g.Members == nil {
+		t.Empty = "The clients could not be listed. That needs the right Get on the consumer group."
+	}
 	slices.SortStableFunc(g.Members, func(a, b lag.Member) int { return cmp.Compare(b.Lag, a.Lag) })
 	for _, m := range g.Members {
 		queues := noFigure

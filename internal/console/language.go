@@ -91,7 +91,7 @@ func (p *page) explain(reason status.Reason) string {
 			args[i] = p.explain(inner)
 		}
 	}
-	return p.T(label(reason.ID), args...)
+	return reason.Fill(p.T(label(reason.ID), args...))
 }
 
 // sentence returns the English of a server or a library in plain words and in the viewer's

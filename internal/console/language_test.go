@@ -85,6 +85,7 @@ var sentenceSources = []string{
 	"internal/admin/status/[^u]*.go", // The console does not use upgrade.go.
 	"internal/admin/adminclient/broker.go VersionOlder VersionUnknown Version ServerVersion",
 	"internal/admin/adminclient/compare.go", "internal/admin/adminclient/errors.go",
+	"internal/admin/adminclient/preview.go Notes",
 	"internal/admin/adminclient/deadletter*.go", "internal/admin/adminclient/span.go",
 	"internal/admin/adminclient/restore*.go lossesAfter awaitRoute notKept Refusal",
 	"broker/internal/metadata/undelete/*.go losses obstacle errExpired errRetiring errIncomplete",
@@ -187,8 +188,9 @@ func TestEveryStateReasonAndCauseIsExplained(t *testing.T) {
 
 // englishWords returns the words of a text that are neither names nor terms that Chinese keeps.
 func englishWords(text string) []string {
+	text = regexp.MustCompile("`castor [^`]*`").ReplaceAllString(text, "")
 	const terms = "apache|embedded|broker|mqadmin|castor|key|id|ms|add|group|retire|status|mirror|" +
-		"host|replace|lag|find|true"
+		"host|replace|lag|find|true|missed|list"
 	name := regexp.MustCompile(`(?i)^(` + terms + `|.|.*[\d_%=].*|.*[./:-]\w.*|\W+)$|(?-i:^[A-Z]+$|.[A-Z])`)
 	return slices.DeleteFunc(regexp.MustCompile(`[\w%./=:-]+`).FindAllString(text, -1), name.MatchString)
 }

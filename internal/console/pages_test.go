@@ -103,6 +103,10 @@ func TestPagesOfGroupsAndTopics(t *testing.T) {
 	v.shows("/topics?show=x", "no kind of topic x")
 	v.shows("/groups?sort=x", "x is not a choice for sort")
 	v.shows("/config?show=x", "x is not a choice for show")
+	v.expect("GET /group?group=billing", "", "Replay the last hour")
+	v.shows("/dead/group?group=shipping", "The consumer gave it up")
+	v.shows("/reset?group=billing&topic=orders&to=end", "Skipped 1 ")
+	v.shows("/reset?group=billing&topic=orders&to=1h&since=2200-01-01", "Skipped 0 .*From 2200")
 	v.expect("GET /reset?group=billing", "", `name="topic" value="orders"`)
 
 	for path, want := range map[string]string{

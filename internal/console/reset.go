@@ -1,49 +1,59 @@
 package console
 
 import (
+	"fmt"
+	"slices"
+
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/lag"
 )
 
-// resetPlan is a reset of offsets with its present effect.
-type resetPlan struct {
-	adminclient.Reset
-	brokers           []adminclient.Broker
-	moves             []adminclient.OffsetMove
-	skipped, replayed int64
+// replays are the values of the parameter "to" that go back by a duration, and skip nothing.
+var replays = []option{
+	{"15m", "Replay the last 15 minutes"}, {"1h", "Replay the last hour"}, {"24h", "Replay the last day"},
 }
 
-func (r *request) planReset() (_ *resetPlan, err error) {
-	p := &resetPlan{Reset: adminclient.Reset{Group: r.text("group"), Topic: r.text("topic"), Force: true}}
-	switch to, timed := r.text("to"), r.text("time") != ""; {
+// planReset returns the reset of the parameters. With "since", a replay keeps the time of its preview.
+func (r *request) planReset() (*adminclient.ResetPlan, error) {
+	reset := adminclient.Reset{Group: r.text("group"), Topic: r.text("topic"), Force: true}
+	to := r.text("to")
+	isReplay := slices.ContainsFunc(replays, func(o option) bool { return o.Value == to })
+	switch timed := r.text("time") != ""; {
 	case to == "start" && !timed:
 	case to == "end" && !timed:
-		p.Timestamp = adminclient.Latest
+		reset.Timestamp = adminclient.Latest
+	case isReplay && !timed:
+		reset.Timestamp = r.timeMs("since", r.timeMs("to", 0))
 	case to == "" && timed:
-		p.Timestamp = r.timeMs("time", 0)
+		reset.Timestamp = r.timeMs("time", 0)
 	default:
-		return nil, r.errorf("Choose either a time, the start or the end.")
+		return nil, r.errorf("Choose either a time, a replay, the start or the end.")
 	}
 	if r.invalid != nil {
 		return nil, r.invalid
 	}
-	p.brokers, err = r.topicBrokers()
+	brokers, err := r.topicBrokers()
 	if err != nil {
 		return nil, err
 	}
-	p.moves, err = r.admin.PreviewReset(r.ctx, p.brokers, p.Reset)
-	for _, m := range p.moves {
-		p.skipped = p.skipped + m.Skipped()
-		p.replayed = p.replayed + m.Replayed()
+	p, err := r.admin.PreviewReset(r.ctx, brokers, reset)
+	if err != nil {
+		return nil, err
 	}
-	return p, err
+	if isReplay {
+		p.AvoidSkips()
+	}
+	for _, note := range p.Notes() {
+		r.notify(neutral, "", r.sentence(note))
+	}
+	return p, nil
 }
 
 func previewReset(r *request) error {
 	r.Title = r.T("Reset offsets")
+	targets := append([]option{{"", "A time"}, {"start", "The start"}, {"end", "The end"}}, replays...)
 	f := getForm("Preview", r.groupField("group").required(), r.topicField("topic").required(),
-		choice("Move to", "to", r.text("to"),
-			option{"", "A time"}, option{"start", "The start"}, option{"end", "The end"}),
-		r.timeField("Time", "time"))
+		choice("Move to", "to", r.text("to"), targets...), r.timeField("Time", "time"))
 	r.add(block{Form: f})
 	if r.text("group") == "" {
 		return nil
@@ -65,12 +75,17 @@ func previewReset(r *request) error {
 		return err
 	}
 	t := newTable("Broker", "Queue", "Offset", "New offset", "Skipped", "Replayed")
-	for _, m := range paged(r, t, "page", p.moves) {
+	for _, m := range paged(r, t, "page", p.Moves) {
 		t.add(m.Queue.BrokerName, m.Queue.QueueID, m.From, m.To, m.Skipped(), m.Replayed())
 	}
+	skipped, replayed := adminclient.SumMoves(p.Moves)
+	facts := []fact{{"Skipped", skipped}, {"Replayed", replayed}}
+	if p.Timestamp > 0 {
+		facts = append(facts, fact{"From", timeCell(p.Timestamp)})
+	}
 	r.add(block{
-		Heading: r.T("Preview"), Facts: []fact{{"Skipped", p.skipped}, {"Replayed", p.replayed}}, Table: t,
-		Form: postForm(r.http.URL.RequestURI(), "Reset offsets"),
+		Heading: r.T("Preview"), Facts: facts, Table: t,
+		Form: postForm(r.http.URL.RequestURI(), "Reset offsets", hidden("since", fmt.Sprint(p.Timestamp))),
 	})
 	return nil
 }
@@ -78,12 +93,22 @@ func previewReset(r *request) error {
 func resetOffsets(r *request) error {
 	const question = "Reset %s in %s? It will skip %d messages and receive %d again."
 	p, err := r.planReset()
-	if err != nil || !r.confirmed("Reset offsets", question, p.Group, p.Topic, p.skipped, p.replayed) {
+	if err != nil {
 		return err
 	}
-	err = r.changeTopicData(p.Topic, func() error {
-		_, err := r.admin.ResetOffsets(r.ctx, p.brokers, p.Reset)
-		return err
-	})
+	skipped, replayed := adminclient.SumMoves(p.Moves)
+	if !r.confirmed("Reset offsets", question, p.Group, p.Topic, skipped, replayed) {
+		return nil
+	}
+	err = r.changeTopicData(p.Topic, func() error { return r.admin.ApplyReset(r.ctx, p) })
 	return r.redirect(err, href("/group", "group", p.Group, "done", 1))
+}
+
+// replayAction leads to the preview of a replay, or first to the choice of its topic.
+func replayAction(g *lag.Group) cell {
+	topic := ""
+	if len(g.Topics) == 1 {
+		topic = g.Topics[0]
+	}
+	return action("Replay the last hour", href("/reset", "group", g.Group, "topic", topic, "to", "1h"))
 }

@@ -43,7 +43,7 @@ var (
 	ErrTooLow = errors.New("format level too low (the stored data's version predates the requested feature)")
 	// ErrUnfinished is wrapped, beside ErrTooLow, when the missing level is above Automatic.
 	ErrUnfinished = errors.New(
-		"new features are off until you upgrade every server, and then run mqadmin finishUpgrade")
+		"new features are off until you upgrade every server, and then run castor upgrade finish")
 	// ErrUnsupported is wrapped when data has a level that a binary cannot read.
 	ErrUnsupported = errors.New("cannot use a message store, backup or controller state of unsupported format level")
 )

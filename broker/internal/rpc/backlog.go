@@ -16,7 +16,7 @@ type BacklogHandlers struct {
 	Guard   *Guard
 }
 
-// Get serves GET_BACKLOGS. The figures of a group need Get on it or on the cluster.
+// Get serves GET_BACKLOGS. A groupView decides what the caller sees.
 func (x *BacklogHandlers) Get(r *remoting.Request) error {
 	var query adminext.BacklogQuery
 	if len(r.Body) > 0 {
@@ -24,22 +24,23 @@ func (x *BacklogHandlers) Get(r *remoting.Request) error {
 			return err
 		}
 	}
-	caller, err := x.Guard.Authenticate(r)
+	view, err := x.Guard.viewOf(r)
 	if err != nil {
 		return err
 	}
-	access := x.Guard.Access
-	all := access.Allows(&caller, auth.Cluster(x.Guard.Config().BrokerClusterName), auth.Get)
 	visible := x.Guard.VisibleGroups(r)
 	var denied []adminext.Backlog
 	list := x.Backlog.Report(query, func(group string) bool {
-		allowed := all || access.Allows(&caller, auth.Group(group), auth.Get)
+		allowed := view.seesFigures(group)
 		if !allowed && visible(group) {
 			denied = append(denied, adminext.Backlog{Group: group, Denied: true})
 		}
 		return allowed
 	})
-	hideKeys(list, func(topic string) bool { return access.Allows(&caller, auth.Topic(topic), auth.Sub|auth.Get) })
+	hideKeys(list, func(topic string) bool { return view.allows(auth.Topic(topic), auth.Sub|auth.Get) })
+	for i := range list {
+		view.hideNames(&list[i])
+	}
 	list = append(list, denied...)
 	data, err := json.Marshal(adminext.Backlogs{Groups: list}) // Unlike fastjson, it omits zeros.
 	if err != nil {

@@ -1,8 +1,6 @@
 package rpc
 
 import (
-	"slices"
-
 	"github.com/castor-mq/castor/broker/internal/consume/account"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/auth"
@@ -17,50 +15,49 @@ type MissedHandlers struct {
 	Guard   *Guard
 }
 
-// Get serves GET_MISSED. It leaves out the groups that the caller may not get.
+// Get serves GET_MISSED. A groupView decides what the caller sees.
 func (x *MissedHandlers) Get(r *remoting.Request) error {
-	query, allowed, err := x.admit(r, auth.Get)
+	query, view, err := x.decode(r)
 	if err != nil {
 		return err
 	}
-	denied := func(m adminext.Miss) bool { return !allowed(m.Group) }
-	return replyJSON(r, &adminext.Misses{Misses: slices.DeleteFunc(x.Account.Missed(query), denied)})
+	if query.Group != "" && !view.seesFigures(query.Group) {
+		return errForeignGroup(query.Group)
+	}
+	var list []adminext.Miss
+	for _, m := range x.Account.Missed(query) {
+		m.Topic = view.topicName(m.Group, m.Topic)
+		confirmsName := query.Topic != "" && m.Topic == hiddenName
+		if view.seesFigures(m.Group) && !confirmsName {
+			list = append(list, m)
+		}
+	}
+	return replyJSON(r, &adminext.Misses{Misses: list})
 }
 
 // Dismiss serves DISMISS_MISSED. Without a group it needs the right on the cluster.
 func (x *MissedHandlers) Dismiss(r *remoting.Request) error {
-	query, allowed, err := x.admit(r, auth.Update)
-	if err != nil {
+	query, view, err := x.decode(r)
+	switch {
+	case err != nil:
 		return err
-	}
-	if !allowed(query.Group) {
+	case view.allows(auth.Cluster(x.Guard.Config().BrokerClusterName), auth.Update):
+	case query.Group == "":
 		return code.New(code.NoPermission, "no permission to update the cluster")
+	case query.Group == adminext.EveryGroup || !view.allows(auth.Group(query.Group), auth.Update):
+		return errForeignGroup(query.Group)
 	}
 	list, err := x.Account.Dismiss(query)
 	return replyJSONUnless(r, &adminext.Misses{Misses: list}, err)
 }
 
-// admit decodes a query, and refuses it if it names a group on which the caller lacks a right.
-func (x *MissedHandlers) admit(
-	r *remoting.Request, action auth.Action,
-) (query adminext.MissQuery, allowed func(group string) bool, _ error) {
-	if err := decodeBody(r, &query); err != nil {
-		return query, nil, err
+func (x *MissedHandlers) decode(r *remoting.Request) (query adminext.MissQuery, view groupView, err error) {
+	if err = decodeBody(r, &query); err == nil {
+		view, err = x.Guard.viewOf(r)
 	}
-	caller, err := x.Guard.Authenticate(r)
-	if err != nil {
-		return query, nil, err
-	}
-	all := x.Guard.Access.Allows(&caller, auth.Cluster(x.Guard.Config().BrokerClusterName), action)
-	allowed = func(group string) bool {
-		if all {
-			return true
-		}
-		named := group != "" && group != adminext.EveryGroup
-		return named && x.Guard.Access.Allows(&caller, auth.Group(group), action)
-	}
-	if query.Group != "" && !allowed(query.Group) {
-		return query, nil, code.New(code.NoPermission, "no permission on the consumer group %s", meta.Clip(query.Group))
-	}
-	return query, allowed, nil
+	return query, view, err
+}
+
+func errForeignGroup(group string) error {
+	return code.New(code.NoPermission, "no permission on the consumer group %s", meta.Clip(group))
 }

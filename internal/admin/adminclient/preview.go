@@ -2,52 +2,240 @@ package adminclient
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"slices"
+
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/code"
 )
 
 // OffsetMove is the effect of a reset on one queue.
 type OffsetMove struct {
 	Queue    Queue
 	From, To int64
+
+	window window
 }
 
-// Skipped returns the number of messages that the group would not receive.
-func (m OffsetMove) Skipped() int64 { return max(m.To-m.From, 0) }
+// window is the range [oldest, next) of a queue in which a consumer group has messages in flight. A
+// group that pops may have acknowledged the others in it, and its offset does not tell.
+type window struct{ oldest, next, inFlight int64 }
 
-// Replayed returns the number of messages that the group would receive again.
-func (m OffsetMove) Replayed() int64 { return max(m.From-m.To, 0) }
+func (w window) hasHoles() bool { return w.next-w.oldest > w.inFlight }
 
-// PreviewReset returns the effect that ResetOffsets would have now. It changes nothing.
-func (c *Client) PreviewReset(ctx context.Context, brokers []Broker, r Reset) (moves []OffsetMove, _ error) {
+// counts takes the messages in flight for the oldest of the window, which gives upper bounds.
+func (m OffsetMove) counts() (skipped, replayed int64) {
+	w := m.window
+	if w.inFlight == 0 {
+		w = window{oldest: m.From, next: m.From}
+	}
+	passed := min(max(m.To-w.oldest, 0), w.inFlight)
+	return passed + max(m.To-w.next, 0), max(w.next-m.To, 0) - (w.inFlight - passed)
+}
+
+// Skipped returns the number of unconsumed messages that the group would not receive.
+func (m OffsetMove) Skipped() int64 {
+	skipped, _ := m.counts()
+	return skipped
+}
+
+// Replayed returns the number of consumed messages that the group would receive again.
+func (m OffsetMove) Replayed() int64 {
+	_, replayed := m.counts()
+	return replayed
+}
+
+// IsUpperBound reports whether Skipped and Replayed may be too high.
+func (m OffsetMove) IsUpperBound() bool {
+	return m.window.hasHoles() && m.To < m.window.next && m.Skipped() > 1
+}
+
+func (m OffsetMove) unmoved() OffsetMove { return OffsetMove{Queue: m.Queue, From: m.From, To: m.From} }
+
+// withoutSkips returns the shortest move that replays as much as m, and skips nothing.
+func (m OffsetMove) withoutSkips() OffsetMove {
+	if m.Replayed() == 0 {
+		return m.unmoved()
+	}
+	if m.Skipped() > 0 {
+		m.To = m.window.oldest
+	}
+	return m
+}
+
+// SumMoves returns the messages that some moves skip and replay.
+func SumMoves(moves []OffsetMove) (skipped, replayed int64) {
+	for _, m := range moves {
+		skipped += m.Skipped()
+		replayed += m.Replayed()
+	}
+	return skipped, replayed
+}
+
+// ResetPlan is a reset with the effect that it would have now.
+type ResetPlan struct {
+	Reset
+	Moves []OffsetMove
+	// These count the failed messages that wait for a retry. KeptRetries includes those of push
+	// consumers in all topics, which share one retry topic.
+	SkippedRetries, KeptRetries int64
+	// MoreRetries is set if a broker has not counted all retries.
+	MoreRetries bool
+	Online      bool
+	// Broadcast is set if each member has offsets of its own, about which Moves says nothing.
+	Broadcast bool
+	// NewTopic is set if the group has neither offsets nor a subscription in the topic.
+	NewTopic bool
+
+	brokers []Broker
+	byQueue bool // The moves differ from what the brokers would make of the time.
+}
+
+// PreviewReset is PlanReset for a topic that the group must have consumed before.
+func (c *Client) PreviewReset(ctx context.Context, brokers []Broker, r Reset) (*ResetPlan, error) {
+	p, err := c.PlanReset(ctx, brokers, r)
+	if err == nil && p.NewTopic {
+		return nil, fmt.Errorf("the consumer group %s has no offsets in %s", r.Group, r.Topic)
+	}
+	return p, err
+}
+
+// PlanReset returns the effect that ResetOffsets would have now. It changes nothing.
+func (c *Client) PlanReset(ctx context.Context, brokers []Broker, r Reset) (*ResetPlan, error) {
 	groups, err := c.TopicGroups(ctx, brokers, r.Topic)
 	if err != nil {
 		return nil, err
 	}
-	if !slices.Contains(groups, r.Group) { // Brokers report zeros for an unknown group.
-		return nil, fmt.Errorf("the consumer group %s has no offsets in %s", r.Group, r.Topic)
-	}
+	p := &ResetPlan{Reset: r, brokers: brokers}
+	p.NewTopic = !slices.Contains(groups, r.Group) && r.Topic != message.RetryPrefix+r.Group
 	for _, b := range brokers {
-		stats, err := c.queueOffsets(ctx, b, r.Group, r.Topic)
+		list, err := c.Backlogs(ctx, b.Addr, adminext.BacklogQuery{Groups: []string{r.Group}, Queues: true})
+		if err != nil && Code(err) != code.RequestCodeNotSupported {
+			return nil, err
+		}
+		backlog := adminext.Backlog{MoreRetries: err != nil}
+		if len(list) > 0 {
+			backlog = list[0]
+		}
+		p.addBacklog(&backlog, backlog.Retries > 0 && c.skipsRetries(ctx, b, r))
+		moves, err := c.planMoves(ctx, b, r, backlog.Queues)
 		if err != nil {
 			return nil, err
 		}
-		for _, mq := range SortedQueues(stats.OffsetTable) {
-			m := OffsetMove{Queue: Queue{mq, b.Addr}}
-			m.From, err = c.MinOffset(ctx, m.Queue)
-			if err != nil {
-				return nil, err
-			}
-			m.To, err = c.OffsetAt(ctx, m.Queue, r.Timestamp)
-			if err != nil {
-				return nil, err
-			}
-			m.From = max(m.From, stats.OffsetTable[mq].ConsumerOffset)
-			if !r.Force {
-				m.To = min(m.To, m.From)
-			}
-			moves = append(moves, m)
+		p.Moves = append(p.Moves, moves...)
+	}
+	return p, nil
+}
+
+// skipsRetries reports whether a broker would skip the retries of popped messages. Earlier releases do not.
+func (c *Client) skipsRetries(ctx context.Context, b Broker, r Reset) bool {
+	if !r.Force || !adminext.SkipsRetries(r.Timestamp, c.Clock.NowMs()) {
+		return false
+	}
+	s, _ := c.ReadBroker(ctx, b.Addr) // A tenant gets the status, but not the settings.
+	isEarlier := s.MaxFormatLevel > 0 && s.MaxFormatLevel < int64(format.Level6)
+	return !isEarlier && s.Config["useServerSideResetOffset"] != "false"
+}
+
+func (p *ResetPlan) addBacklog(b *adminext.Backlog, skipsRetries bool) {
+	p.MoreRetries = p.MoreRetries || b.MoreRetries || b.Denied
+	p.Online = p.Online || b.Clients > 0
+	p.Broadcast = p.Broadcast || b.Broadcast
+	p.KeptRetries += b.Retries
+	for _, q := range b.Queues {
+		source, origin := receipt.SplitTopic(p.Group, q.Topic)
+		isPopped := source != receipt.Original
+		switch {
+		case !q.Retry:
+		case q.Topic == p.Topic, isPopped && origin != p.Topic:
+			p.KeptRetries -= q.Lag
+		case isPopped && skipsRetries:
+			p.KeptRetries -= q.Lag
+			p.SkippedRetries += q.Lag
 		}
 	}
+}
+
+func (c *Client) planMoves(
+	ctx context.Context, b Broker, r Reset, positions []adminext.QueueBacklog,
+) (moves []OffsetMove, _ error) {
+	stats, err := c.queueOffsets(ctx, b, r.Group, r.Topic)
+	if err != nil {
+		return nil, err
+	}
+	for _, mq := range SortedQueues(stats.OffsetTable) {
+		m := OffsetMove{Queue: Queue{mq, b.Addr}}
+		m.From, err = c.MinOffset(ctx, m.Queue)
+		if err != nil {
+			return nil, err
+		}
+		m.To, err = c.OffsetAt(ctx, m.Queue, r.Timestamp)
+		if err != nil {
+			return nil, err
+		}
+		row := stats.OffsetTable[mq]
+		m.From = max(m.From, row.ConsumerOffset)
+		for _, q := range positions {
+			if q.Topic == r.Topic && q.ID == mq.QueueID && q.InFlight > 0 {
+				m.window = window{q.Offset, max(row.PullOffset, q.Offset+q.InFlight), q.InFlight}
+			}
+		}
+		if !r.Force && m.To > m.From {
+			m = m.unmoved()
+		}
+		moves = append(moves, m)
+	}
 	return moves, nil
+}
+
+// AvoidSkips makes the plan a pure replay. A queue in which the group is further behind stays as it is.
+func (p *ResetPlan) AvoidSkips() {
+	skipped, _ := SumMoves(p.Moves)
+	p.byQueue = skipped+p.SkippedRetries > 0
+	p.KeptRetries += p.SkippedRetries
+	p.SkippedRetries = 0
+	for i, m := range p.Moves {
+		p.Moves[i] = m.withoutSkips()
+	}
+}
+
+// ApplyReset carries a plan out.
+func (c *Client) ApplyReset(ctx context.Context, p *ResetPlan) error {
+	if !p.byQueue {
+		_, err := c.ResetOffsets(ctx, p.brokers, p.Reset)
+		return err
+	}
+	id := rand.Text()
+	return ForEach(p.brokers, func(b Broker) error {
+		for _, m := range p.Moves {
+			if m.Queue.Addr != b.Addr || m.Replayed() == 0 {
+				continue
+			}
+			if err := c.resetQueueOffset(ctx, m.Queue, p.Group, m.To, adminext.ResetIDField, id); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// Notes returns the sentences that qualify the numbers of skipped and replayed messages.
+func (p *ResetPlan) Notes() (notes []string) {
+	add := func(holds bool, text string) {
+		if holds {
+			notes = append(notes, text)
+		}
+	}
+	add(p.Broadcast, "The members of a broadcast keep their own offsets, which these numbers do not describe.")
+	add(p.SkippedRetries > 0, fmt.Sprintf("Waiting retries that are skipped too: %d.", p.SkippedRetries))
+	add(p.KeptRetries > 0, fmt.Sprintf("Waiting retries that are still delivered: %d.", p.KeptRetries))
+	add(p.MoreRetries, "Not all waiting retries could be counted. They may still be delivered.")
+	add(slices.ContainsFunc(p.Moves, OffsetMove.IsUpperBound),
+		"The numbers are upper bounds, because messages were acknowledged out of order.")
+	add(p.Online, "Members are online, so the numbers change while they consume.")
+	return notes
 }

@@ -2,8 +2,12 @@ package adminclient
 
 import (
 	"context"
+	"maps"
+	"slices"
+	"strings"
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -16,4 +20,57 @@ func (c *Client) UpdateQuotas(ctx context.Context, addr string, list ...adminext
 // Quotas lists the quotas whose subjects contain filter, with their use on one broker.
 func (c *Client) Quotas(ctx context.Context, addr, filter string) ([]adminext.QuotaUse, error) {
 	return readList[adminext.QuotaUse](ctx, c, addr, request{Code: code.ListQuotas, Body: []byte(filter)})
+}
+
+// NoLimits returns the limits that remove all quotas of a subject.
+func NoLimits() map[string]int64 {
+	limits := map[string]int64{}
+	for _, kind := range adminext.QuotaKinds {
+		limits[kind] = 0
+	}
+	return limits
+}
+
+// MissingSubjects returns those subjects of quotas that are known to exist on none of the masters.
+func (c *Client) MissingSubjects(ctx context.Context, masters []Broker, subjects []string) (missing []string) {
+	known := map[string][]string{} // By kind.
+	failures := map[string]error{}
+	for _, subject := range subjects {
+		kind, name, _ := strings.Cut(subject, ":")
+		kind = strings.ToLower(kind)
+		if _, listed := failures[kind]; !listed {
+			failures[kind] = ForEach(masters, func(b Broker) error {
+				names, err := c.subjectNames(ctx, b.Addr, kind)
+				known[kind] = append(known[kind], names...)
+				return err
+			})
+		}
+		unlisted := rocketmq.TopicIs(name, rocketmq.System) || rocketmq.IsLMQGroup(name)
+		if failures[kind] == nil && !slices.Contains(known[kind], name) && !unlisted {
+			missing = append(missing, subject)
+		}
+	}
+	return missing
+}
+
+func (c *Client) subjectNames(ctx context.Context, addr, kind string) (names []string, _ error) {
+	switch kind {
+	case "user":
+		users, err := c.Users(ctx, addr, "")
+		for _, u := range users {
+			names = append(names, u.Username)
+		}
+		return names, err
+	case "topic":
+		all, err := c.UserTopics(ctx, addr, true)
+		if err != nil {
+			return nil, err
+		}
+		return slices.Collect(maps.Keys(all.TopicConfigTable)), nil
+	}
+	all, err := c.Groups(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	return slices.Collect(maps.Keys(all.SubscriptionGroupTable)), nil
 }

@@ -164,7 +164,7 @@ func (c *Client) lossesAfter(ctx context.Context, p *RestorePlan) (losses []stri
 	list := c.lostOrderList(ctx, d.Name())
 	if list != "" {
 		losses = append(losses, fmt.Sprintf("The name servers have no queue list for this ordered topic. "+
-			"To set it, run mqadmin updateOrderConf -t %s -m put -v %s", shellWord(d.Name()), shellWord(list)))
+			"To set it, run mqadmin updateOrderConf -t %s -m put -v %s", ShellWord(d.Name()), ShellWord(list)))
 	}
 	return losses
 }

@@ -219,16 +219,16 @@ func (p *RestorePlan) Refusal() error {
 func (p *RestorePlan) Command(d *Deletion) string {
 	line := restoreCommand(d) + " -id " + d.ID
 	if p.broker != "" {
-		line += " -broker " + shellWord(p.broker)
+		line += " -broker " + ShellWord(p.broker)
 	}
 	return line
 }
 
 func restoreCommand(d *Deletion) string {
 	if d.IsGroup() {
-		return "castor consumer restore " + shellWord(d.Name())
+		return "castor consumer restore " + ShellWord(d.Name())
 	}
-	return "castor topic restore " + shellWord(d.Name())
+	return "castor topic restore " + ShellWord(d.Name())
 }
 
 // WayOn returns the command lines that free a name which is in use again, and then restore the selected
@@ -247,12 +247,12 @@ func (p *RestorePlan) WayOn() (lines []string) {
 		}
 		clusters := d.clustersInUse()
 		for _, cluster := range clusters {
-			lines = append(lines, fmt.Sprintf(format, shellWord(cluster), shellWord(d.Name())))
+			lines = append(lines, fmt.Sprintf(format, ShellWord(cluster), ShellWord(d.Name())))
 		}
 		// What has come back already is deleted again, and then belongs to the newest deletion.
 		for _, part := range d.Parts {
 			if part.State == adminext.Restored && slices.Contains(clusters, part.master.Cluster) {
-				again = append(again, restoreCommand(&d)+" -broker "+shellWord(part.Broker))
+				again = append(again, restoreCommand(&d)+" -broker "+ShellWord(part.Broker))
 			}
 		}
 	}
@@ -273,8 +273,8 @@ func (d *Deletion) clustersInUse() []string {
 	return Clusters(masters)
 }
 
-// shellWord quotes a text unless a shell takes it as it is.
-func shellWord(text string) string {
+// ShellWord quotes a text unless a shell takes it as it is.
+func ShellWord(text string) string {
 	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789%_-+.:"
 	if strings.Trim(text, plain) == "" {
 		return text

@@ -113,3 +113,24 @@ func (c *Client) followFailover(ctx context.Context, q *Queue, attempt func() er
 		}
 	}
 }
+
+// FilterSpans reads the messages of spans, and returns the parts that hold those which keep accepts.
+func (c *Client) FilterSpans(ctx context.Context, spans []Span, keep func(*Message) bool) (kept []Span, _ error) {
+	for _, s := range spans {
+		err := c.ScanSpans(ctx, []Span{s}, func(m *Message) error {
+			offset := m.Record.QueueOffset()
+			switch last := len(kept) - 1; {
+			case !keep(m):
+			case last >= 0 && kept[last].Queue == s.Queue && kept[last].End == offset:
+				kept[last].End++
+			default:
+				kept = append(kept, Span{s.Queue, offset, offset + 1})
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return kept, nil
+}

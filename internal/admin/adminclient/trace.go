@@ -32,6 +32,9 @@ var traceLayouts = map[TraceKind]struct{ id, time, group, duration, result, clie
 // A proxy marks a dead letter by an outcome that Java's ConsumeReturnType does not have.
 const outcomeField, deadLetterOutcome = 6, "5"
 
+// failureNames has the outcomes of ConsumeReturnType that say more than that an attempt has failed.
+var failureNames = map[string]string{"1": "timeout", "2": "exception", "3": "no result"}
+
 // TraceEvent is one step of a message, as a client or a proxy has reported it. Absent fields are empty.
 type TraceEvent struct {
 	Kind       TraceKind `json:"kind"`
@@ -45,6 +48,8 @@ type TraceEvent struct {
 	Client string `json:"client,omitempty"`
 	// DeadLetter is set if a proxy has made the message a dead letter.
 	DeadLetter bool `json:"deadLetter,omitempty"`
+	// Failure says how an attempt to consume has failed.
+	Failure string `json:"failure,omitempty"`
 }
 
 // Trace returns the events of the message with the id q.Key, from the trace topic q.Topic. It also
@@ -95,6 +100,9 @@ func parseTrace(data, id string) (events []TraceEvent) {
 			}
 			if kind == TraceSent && e.Result == "" { // Old clients write no offset id before it.
 				e.Result = at(layout.result - 1)
+			}
+			if kind == TraceProcessed && e.Result == "false" {
+				e.Failure = cmp.Or(failureNames[at(outcomeField)], "failure")
 			}
 			e.TimeMs, _ = strconv.ParseInt(at(layout.time), 10, 64)
 			events = append(events, e)

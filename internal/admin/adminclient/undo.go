@@ -112,3 +112,15 @@ func (c *Client) UndoReset(ctx context.Context, parts []BrokerReset, u adminext.
 	}
 	return done, err
 }
+
+// UndoMoves returns the effect of undoing the parts of a reset in a topic.
+func UndoMoves(parts []BrokerReset, topic string) (moves []OffsetMove) {
+	for _, p := range parts {
+		for _, q := range p.Queues {
+			moves = append(moves, OffsetMove{
+				Queue: p.Broker.Queue(topic, q.QueueID), From: max(q.Current, q.Min), To: max(q.Old, q.Min),
+			})
+		}
+	}
+	return moves
+}

@@ -52,7 +52,7 @@ var (
 	slowHandler = reason(Critical, "Slow client", "The client %s takes %s for a message, and the others at most %s.")
 	stalled     = reason(Critical, "Stalled", "Consumers are online, but have completed nothing for %s.")
 	stuckQueue  = reason(Critical, "Stuck", "The queue %s has stayed at offset %s for %s.")
-	stuckQueues = reason(Critical, "Stuck", "%s of %s queues do not move, such as %s.")
+	stuckQueues = reason(Critical, "Stuck", "Queues that do not move: %s of %s, such as %s.")
 	stuckKeys   = reason(Critical, "Stuck", "Stuck keys: %s, with %s messages behind them. Among them: %s.")
 	slower      = reason(Critical, "Too slow", "It completes %s messages a second, while %s are produced.")
 	growing     = reason(Critical, "Too slow", "The lag has grown by %s in the last %s.")
@@ -68,7 +68,7 @@ var (
 	catchingUp = reason(Warning, "Catching up", "At this rate it catches up in %s.")
 	behind     = reason(Warning, "Behind", "Messages have waited for more than %s.")
 	uneven     = reason(Warning, "Behind", "Only %s of %s queues are behind.")
-	someFail   = reason(Warning, "Retrying", "%s messages a second fail.")
+	someFail   = reason(Warning, "Retrying", "Messages fail at a rate of %s a second.")
 	retries    = reason(Warning, "Retrying", "Failed messages that wait for a retry: %s.")
 	postponed  = reason(Warning, "Retrying", "Unacknowledged messages, of which clients have put some off: %s.")
 

@@ -75,8 +75,8 @@ func TestDiagnose(t *testing.T) {
 		{nil, func(g *Group) { g.Clients, g.Lag = 0, 5 }, "Keeping up:"}, // It commits without heartbeats.
 		{nil, func(g *Group) { g.DeadLetters = 120 }, "Dead letters: Dead letters to resend or dismiss: 120."},
 		{nil, func(g *Group) { g.Retries = 2 }, "Retrying: Failed messages that wait for a retry: 2."},
-		{nil, func(g *Group) { g.Rates.Failed = 1 }, "Retrying: 1.0 messages a second fail."},
-		{nil, func(g *Group) { g.Rates.Failed = 1.0 / 60 }, "Retrying: 0.02 messages a second fail."},
+		{nil, func(g *Group) { g.Rates.Failed = 1 }, "Retrying: Messages fail at a rate of 1.0 a second."},
+		{nil, func(g *Group) { g.Rates.Failed = 1.0 / 60 }, "Retrying: Messages fail at a rate of 0.02 a second."},
 		{nil, func(g *Group) { g.DeadLetters = Unknown }, "Unknown: The dead letters could not be counted."},
 		{nil, func(g *Group) { g.MoreMisses = true }, "Unknown: The missed messages could not be counted."},
 		{nil, func(g *Group) { g.Misses = []adminclient.BrokerMiss{{Miss: adminext.Miss{Count: 3}}} },
@@ -116,7 +116,7 @@ func TestDiagnose(t *testing.T) {
 		{nil, func(g *Group) { g.FullQueues, g.LongestKeys = 1, []adminext.StuckKey{{Topic: "T", Waiting: 9000}} },
 			"Behind: Queues that deliver no further keys, because too many messages wait for an earlier one of " +
 				`their key: 1. Keys with the most messages: "" (T/0@0, +9000).`},
-		{[]int64{0, 9, 9}, func(g *Group) { stick(g, 1, 2) }, "Stuck: 2 of 3 queues do not move, such as T/b/1."},
+		{[]int64{0, 9, 9}, func(g *Group) { stick(g, 1, 2) }, "Stuck: Queues that do not move: 2 of 3, such as T/b/1."},
 		{[]int64{9, 9}, func(g *Group) { stick(g, 0, 1); g.Rates.Completed = 0 },
 			"Stalled: Consumers are online, but have completed nothing for 1 min."},
 	} {
@@ -179,4 +179,11 @@ func TestReadButNotCommittedIsKeepingUp(t *testing.T) {
 	g.Lag, g.Uncommitted, g.Untaken = 9, 4, 5
 	check.Equal(t, "findings", describe(g), "Keeping up: Messages that are read but not committed: 4. "+
 		"Messages in queues that the consumer group has never read: 5.")
+}
+
+// The console joins the reasons, and many end with a number.
+func TestNoReasonBeginsWithAFigure(t *testing.T) {
+	for _, r := range Reasons {
+		check.Equal(t, r.Format, strings.HasPrefix(r.Format, "%"), false)
+	}
 }

@@ -279,7 +279,7 @@ func TestATenantSeesOnlyItsGroups(t *testing.T) {
 		for _, g := range groups {
 			got = append(got, fmt.Sprint(g.Group, " ", g.Lag, g.Topics, g.LagKnown()))
 		}
-		check.Equal(t, "groups", strings.Join(got, ", "), "own 2 [T] true, G 0 [] false")
+		check.Equal(t, "groups", strings.Join(got, ", "), "G 2 [(hidden)] true, own 2 [T] true")
 	}
 }
 

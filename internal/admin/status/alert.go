@@ -178,9 +178,13 @@ func (f *findings) newAlert(c adminext.Condition) Alert {
 	a.Summary = reasonf(cmp.Or(rule.Format, "%s has an alert that only a newer castor can describe."), values...)
 	a.Remedy = Reason{Text: rule.Remedy, ID: rule.Remedy}
 	if rule.Attribute != "" {
-		a.Remedy = reasonf("%v If this is intended, give the consumer group the attribute %s=false.",
+		a.Remedy = reasonf("%v If this is intended, run `castor consumer update GROUP -attribute %s=false`.",
 			a.Remedy, rule.Attribute)
 	}
+	a.Remedy.Operands = []string{
+		" GROUP", " " + shellWord(c.Subject), " TOPIC", " " + shellWord(cmp.Or(c.Detail, c.Subject)),
+	}
+	a.Remedy.Text = a.Remedy.Fill(a.Remedy.Text)
 	return a
 }
 

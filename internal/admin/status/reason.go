@@ -14,9 +14,14 @@ type Reason struct {
 	// of a server, which arrive as a finished sentence.
 	ID   string
 	Args []any // Each is a name, a number or another Reason.
+	// Operands has pairs of a placeholder in the commands of ID, and of its value.
+	Operands []string
 }
 
-func reasonf(id string, args ...any) Reason { return Reason{fmt.Sprintf(id, args...), id, args} }
+// Fill puts the operands into the sentence, or into its translation.
+func (r Reason) Fill(text string) string { return strings.NewReplacer(r.Operands...).Replace(text) }
+
+func reasonf(id string, args ...any) Reason { return Reason{fmt.Sprintf(id, args...), id, args, nil} }
 
 // reasonOf returns the first line of an error.
 func reasonOf(err error) Reason { return Reason{Text: errorText(err)} }

@@ -36,7 +36,7 @@ func (f *findings) describeRemarks() (list []Reason) {
 		case counts[c.Name] > maxRemarksOfOneName:
 			omitted++
 		case c.Name == adminext.QuietMisses:
-			list = append(list, reasonf("%s has missed %d messages of %s; see mqadmin missedMessages",
+			list = append(list, reasonf("%s has missed %d messages of %s; see castor missed list",
 				c.Subject, n, c.Detail))
 		case c.Name == adminext.QuietLag:
 			list = append(list, reasonf("%s has %d messages waiting in %s, and no member asks for them",

@@ -27,16 +27,9 @@ const (
 // error names the groups that it did not reach. It can be repeated.
 func FinishUpgrade(ctx context.Context, c *adminclient.Client, o Options) (finished []string, err error) {
 	o.WithoutAlerts = true
-	s, err := Read(ctx, c, o)
+	s, err := CheckUpgrade(ctx, c, o)
 	if err != nil {
 		return nil, err
-	}
-	if len(s.Groups)+len(s.Quorums) == 0 {
-		return nil, s.Err()
-	}
-	if refusals := append(s.outdatedBrokers(), requestUpgrade(ctx, c, s, true)...); len(refusals) > 0 {
-		return nil, fmt.Errorf("the upgrade cannot be finished, so nothing was changed: %s",
-			strings.Join(refusals, "; "))
 	}
 	failures := requestUpgrade(ctx, c, s, false)
 	after, err := awaitLevel(ctx, c, o)
@@ -56,6 +49,34 @@ func FinishUpgrade(ctx context.Context, c *adminclient.Client, o Options) (finis
 			strings.Join(failures, "; "))
 	}
 	return finished, err
+}
+
+// CheckUpgrade returns the status, unless FinishUpgrade would refuse to begin. It changes nothing.
+func CheckUpgrade(ctx context.Context, c *adminclient.Client, o Options) (*Status, error) {
+	o.WithoutAlerts = true
+	s, err := Read(ctx, c, o)
+	if err != nil {
+		return nil, err
+	}
+	if len(s.Groups)+len(s.Quorums) == 0 {
+		return nil, s.Err()
+	}
+	if refusals := append(s.outdatedBrokers(), requestUpgrade(ctx, c, s, true)...); len(refusals) > 0 {
+		return nil, fmt.Errorf("the upgrade cannot be finished, so nothing was changed: %s",
+			strings.Join(refusals, "; "))
+	}
+	return s, nil
+}
+
+// BeyondUpgrade names the broker groups that FinishUpgrade would not reach, or returns nil.
+func (s *Status) BeyondUpgrade() error {
+	names := slices.DeleteFunc(s.knownGroups(), func(name string) bool {
+		return slices.ContainsFunc(s.Groups, func(g GroupStatus) bool { return g.Name == name && g.master() != nil })
+	})
+	if len(names) == 0 {
+		return nil
+	}
+	return fmt.Errorf("no master of %s answers", strings.Join(names, ", "))
 }
 
 // departedGroups returns the group of each broker that a name server has lost.

@@ -56,16 +56,19 @@ flag. These take precedence over the flags. The command stops at the first line 
 		Name: "bundle", Brief: "collect the status, configuration, logs and profiles of all servers in one archive",
 		Details: "The archive has no secrets and no message bodies. Its file missing.txt lists what it lacks.",
 		Example: "castor bundle -o support.tar.gz",
-	}), topicCommand(env), consumerCommand(env), userCommand(env), configCommand(env)}
+	}), topicCommand(env), consumerCommand(env), userCommand(env), configCommand(env),
+		deadLetterCommand(env), missedCommand(env), quotaCommand(env), upgradeCommand(env)}
 }
 
 // bind gives a command its Run.
 func bind(env cli.Env, define definition, c cli.Command) cli.Command {
+	name := c.Name // A closure that used c would move all of it to the heap.
+	wanted := c.Operands
 	c.Run = func(ctx context.Context, args []string) error {
-		flags := flag.NewFlagSet("castor "+c.Name, flag.ContinueOnError)
+		flags := flag.NewFlagSet("castor "+name, flag.ContinueOnError)
 		nameServers := cli.NameServerFlag(flags)
 		run := define(flags)
-		operands, err := cli.ParseOperands(flags, args, c.Operands)
+		operands, err := cli.ParseOperands(flags, args, wanted)
 		if err = cmp.Or(err, refuseEmpty(flags)); err != nil {
 			return err
 		}

@@ -62,7 +62,7 @@ func defineConsume(flags *flag.FlagSet) func(context.Context, *tool) error {
 		})
 		if r.group != "" && r.fromMs != 0 {
 			return errors.New("-group starts at the consumer group's offsets, so -from cannot be given; " +
-				"mqadmin resetOffsetByTime moves them")
+				"castor consumer reset moves them")
 		}
 		c.out = bufio.NewWriter(t.Stdout)
 		c.terminal = cli.IsTerminal(t.Stdout)

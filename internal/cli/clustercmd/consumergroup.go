@@ -20,7 +20,7 @@ import (
 const memberPatience = 3 * time.Second
 
 func consumerCommand(env cli.Env) cli.Command {
-	const brief = "list, show, create, update, delete and restore consumer groups"
+	const brief = "list, show, create, update, delete and restore consumer groups; replay or skip messages"
 	const details = "The exit code is 3 if a broker group has not answered."
 	return cli.Command{Name: "consumer", Brief: brief, Sub: []cli.Command{
 		subcommand(env, defineConsumerList, cli.Command{
@@ -40,6 +40,7 @@ func consumerCommand(env cli.Env) cli.Command {
 			Brief:   "change the settings of a consumer group that the flags name",
 			Example: "castor consumer update billing -retries 5\ncastor consumer update billing -enabled=false",
 		}),
+		resetCommand(env),
 		subcommand(env, defineConsumerDelete, cli.Command{
 			Name: "consumer delete", Operands: "GROUP", Example: "castor consumer delete billing",
 			Brief: "delete a consumer group with its offsets, retries and dead letters",
@@ -63,6 +64,7 @@ type groupInfo struct {
 	OldestMs    *int64   `json:"oldestMessageAgeMs"`
 	Retries     *int64   `json:"retries"`
 	DeadLetters *int64   `json:"deadLetters"`
+	Missed      *int64   `json:"missedMessages"`
 	PerSecond   *float64 `json:"messagesPerSecond"` // Those that it has completed.
 
 	// Only show has the rest.
@@ -123,6 +125,9 @@ func describeGroup(g *lag.Group) groupInfo {
 	}
 	if g.DeadLetters != lag.Unknown {
 		info.DeadLetters = &g.DeadLetters
+	}
+	if !g.MoreMisses && !g.Denied {
+		info.Missed = new(adminclient.CountMissed(g.Misses))
 	}
 	if g.Rates != nil {
 		info.PerSecond = &g.Rates.Completed
@@ -197,21 +202,26 @@ func (t *tool) groupNotFound(ctx context.Context, all groupTables) error {
 	return t.notFound(ctx, adminclient.KindGroup, nearest.Hint(t.operand, slices.Compact(names)))
 }
 
+// existingGroup returns the roster and the command line's consumer group. It notes the broker groups
+// that are left out.
+func (t *tool) existingGroup(ctx context.Context) (r *adminclient.Roster, _ body.SubscriptionGroupConfig, err error) {
+	tables := groupTables{}
+	if r, err = t.roster(ctx); err == nil {
+		err = t.askMasters(r, func(b adminclient.Broker) error { return tables.read(ctx, t.client, b) })
+	}
+	config, found := tables.first(t.operand)
+	if err == nil && !found {
+		err = t.groupNotFound(ctx, tables)
+	}
+	return r, config, err
+}
+
 func defineConsumerShow(flags *flag.FlagSet) func(context.Context, *tool) error {
 	asJSON := cli.JSONFlag(flags)
 	return func(ctx context.Context, t *tool) error {
-		r, err := t.roster(ctx)
+		r, config, err := t.existingGroup(ctx)
 		if err != nil {
 			return err
-		}
-		tables := groupTables{}
-		err = t.askMasters(r, func(b adminclient.Broker) error { return tables.read(ctx, t.client, b) })
-		if err != nil {
-			return err
-		}
-		config, found := tables.first(t.operand)
-		if !found {
-			return t.groupNotFound(ctx, tables)
 		}
 		info := t.readGroup(ctx, r)
 		info.Settings = &groupSettings{
@@ -261,6 +271,12 @@ func (info *groupInfo) text() string {
 	summary := table{{"Consumer group:", info.Name}, {"State:", info.State}}
 	for _, finding := range info.Findings {
 		summary.add(" ", finding)
+	}
+	if info.DeadLetters != nil && *info.DeadLetters > 0 {
+		summary.add(" ", "For the dead letters: castor deadletter list "+adminclient.ShellWord(info.Name))
+	}
+	if info.Missed != nil && *info.Missed > 0 {
+		summary.add(" ", "For the missed messages: castor missed list "+adminclient.ShellWord(info.Name))
 	}
 	summary = append(summary, table{
 		{"Topics:", info.topicsText()},

@@ -364,8 +364,8 @@ func TestAUserWithFewRights(t *testing.T) {
 		d.expect("topic list", 0, `^app1 \? \? 1 \d+ B .* \?$`, "!Other", "warning: the settings cannot be shown")
 		d.expect("topic show app1", 0, "^Messages: 1$", `^Retention: \?$`, "!No consumer group")
 		d.expect("topic show Other", 1, "may see", "!Messages")
-		d.expect("consumer list", 0, `^app Unknown \? \? \? \? \?$`, "!other")
-		d.expect("consumer show app -json", 0, `"lag": null`, `"members": null`)
+		d.expect("consumer list", 0, `^app Idle 0 0 `, "!other")
+		d.expect("consumer show app -json", 0, `"lag": 0`, `"members": 0`)
 		for _, line := range []string{
 			"topic create app2", "topic update app1 -retention 1h", "topic delete app1", "consumer create app2",
 			"consumer update app -retries 1", "consumer delete app", "user list", "user create x", "config get",

@@ -1,5 +1,6 @@
 // Package clustercmd implements the everyday commands of castor for a running cluster: status,
-// find, history, produce, consume, bundle, topic, consumer, user, config and host list.
+// find, history, produce, consume, bundle, topic, consumer, user, config, deadletter, missed,
+// quota, upgrade and host list.
 //
 // # Exit codes
 //

@@ -60,6 +60,7 @@ func defineFind(flags *flag.FlagSet) func(context.Context, *tool) error {
 			var b strings.Builder
 			err = report.WriteText(&b, cmp.Or(zone, time.UTC))
 			text = b.String()
+			defer t.pointToDeadLetter(report)
 		}
 		return cmp.Or(err, t.Print(text), verdict(q, report))
 	}

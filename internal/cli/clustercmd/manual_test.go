@@ -2,7 +2,6 @@ package clustercmd
 
 import (
 	"fmt"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -20,7 +19,6 @@ import (
 // example with the real output.
 func TestFindingAnOrderFromTheManual(t *testing.T) {
 	page := manual.Pages(t, "../../..")["docs/operate/find.md"]
-	t.Chdir(t.TempDir())
 	s := start(t, testcluster.Options{Brokers: 1})
 	t.Setenv("NAMESRV_ADDR", s.Names)
 	s.loseOrders()
@@ -40,10 +38,9 @@ func TestFindingAnOrderFromTheManual(t *testing.T) {
 	if got := varying.ReplaceAllString(printed.String(), ""); !strings.HasPrefix(got, example) {
 		t.Errorf("the page shows\n%s\nbut the commands print\n%s", example, got)
 	}
-	for _, want := range []string{"Exported 1 of 1", "Resent 1 of 1", fmt.Sprintf("%032d", 1002)} {
+	for _, want := range []string{"Resent 1 dead", "Dismissed 1", "repeats 1", fmt.Sprintf("%032d", 1002)} {
 		check.Equal(t, "the commands print "+want, strings.Contains(printed.String(), want), true)
 	}
-	check.Equal(t, "the export", strings.Contains(string(check.Must(os.ReadFile("dead.jsonl"))), "order-1001"), true)
 
 	for key, state := range map[string]string{
 		"order-1001": "resent", "order-1002": "waiting", "order-1003": "rolled-back",
@@ -83,4 +80,6 @@ func (s *shell) loseOrders() {
 	s.OK(addr, code.ConsumerSendMsgBack,
 		&header.ConsumerSendMsgBackRequest{Group: "billing", Offset: first, DelayLevel: -1}, nil)
 	s.AwaitRoute("Orders", "%DLQ%billing", "%RETRY%billing", "%RETRY%shipping")
+	send(1004)
+	s.ok("consumer reset billing -topic Orders -to latest", "")
 }

@@ -230,7 +230,7 @@ func testOffsets(t *testing.T, s *shell) {
 	check.Equal(t, "first part", s.ok("consume Keyed -group G -count 50", ""), numbers(0, 50))
 	check.Equal(t, "the rest", s.ok("consume Keyed -group G", ""), numbers(50, 200))
 	check.Equal(t, "nothing", s.ok("consume Keyed -group G", ""), "")
-	s.fails("consume Keyed -group G -from 1h", "", "resetOffsetByTime")
+	s.fails("consume Keyed -group G -from 1h", "", "consumer reset")
 	s.OK(s.Brokers[0].Addr, code.HeartBeat, &header.HeartbeatRequest{}, []byte(`{"clientID":"c","consumerDataSet":[
 		{"groupName":"G","consumeType":"CONSUME_PASSIVELY","messageModel":"CLUSTERING","subscriptionDataSet":[]}]}`))
 	s.fails("consume Keyed -group G", "", "running consumers")

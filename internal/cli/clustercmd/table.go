@@ -35,6 +35,14 @@ func (t table) String() string {
 	return b.String()
 }
 
+// withAdvice is String with some lines below, unless the table has only its heading.
+func (t table) withAdvice(advice string) string {
+	if len(t) == 1 {
+		return t.String()
+	}
+	return t.String() + "\n" + advice + "\n"
+}
+
 // plain returns a text as it is if all its characters are visible or blanks, and else in quotes.
 func plain(text string) string {
 	if text == "" {

@@ -20,7 +20,7 @@ all that begin so. An application signs with the user's name as its access key, 
 its secret key.`
 
 func userCommand(env cli.Env) cli.Command {
-	const brief = "list, show, create, update and delete users and their rights"
+	const brief = "list, show, create, update and delete users, with their rights and denials"
 	return cli.Command{Name: "user", Brief: brief, Sub: []cli.Command{
 		subcommand(env, defineUserList, cli.Command{
 			Name: "user list", Brief: "list the users", Example: "castor user list\ncastor user list -json",
@@ -44,6 +44,7 @@ func userCommand(env cli.Env) cli.Command {
 			Name: "user delete", Operands: "USER", Brief: "delete a user with its rights",
 			Example: "castor user delete shop",
 		}),
+		denyCommand(env), checkCommand(env),
 	}}
 }
 

@@ -127,7 +127,7 @@ func checkGroupWithout(g status.GroupStatus, host string) error {
 		return fmt.Errorf("the broker group %s has no master that answers; see castor status", g.Name)
 	case master.UpgradeUnfinished && g.FormatLevel < int64(format.Level4), master.MaxFormatLevel == 0:
 		return fmt.Errorf("the broker group %s cannot mark a host as drained "+
-			"until all servers are upgraded and mqadmin finishUpgrade has run", g.Name)
+			"until all servers are upgraded and castor upgrade finish has run", g.Name)
 	}
 	left := int64(0)
 	zones := map[string]bool{}

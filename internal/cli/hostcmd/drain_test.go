@@ -46,7 +46,7 @@ func TestChecksOfAHost(t *testing.T) {
 		{func(_ view, r replicas) { r[2].InSync = new(false) }, spare, "would have 1 healthy"},
 		{func(_ view, r replicas) { r[2].InSync = nil }, spare, "would have 1 healthy"},
 		{func(_ view, r replicas) { r[0].Master = false }, spare, "no master"},
-		{func(_ view, r replicas) { r[0].UpgradeUnfinished = true }, spare, "finishUpgrade"},
+		{func(_ view, r replicas) { r[0].UpgradeUnfinished = true }, spare, "upgrade finish"},
 		{func(v view, r replicas) { r[0].UpgradeUnfinished, v.Groups[0].FormatLevel = true, 4 }, spare, "<nil>"},
 		{func(_ view, r replicas) { r[0].State.Config["minInSyncZones"], r[1].Zone = "2", "x" }, spare, "fewer zones"},
 		{func(v view, _ replicas) { v.Groups[0].ControllerMode = false }, spare, "no controllers"},

@@ -78,14 +78,7 @@ func undoLoss(t *tool) string {
 	if err != nil { // The command reports it.
 		return ""
 	}
-	var ahead, back int64
-	for _, p := range parts {
-		for _, q := range p.Queues {
-			distance := max(q.Old, q.Min) - max(q.Current, q.Min)
-			ahead = ahead + max(distance, 0)
-			back = back + max(-distance, 0)
-		}
-	}
+	ahead, back := adminclient.SumMoves(adminclient.UndoMoves(parts, u.Topic))
 	return fmt.Sprintf("The consumer group %s returns to its offsets in %s of %s. It moves back by %d messages, "+
 		"and forward by %d.", u.Group, u.Topic, t.formatTime(parts[0].TimeMs, layoutSeconds, "N/A"), back, ahead)
 }

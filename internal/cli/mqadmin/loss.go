@@ -106,18 +106,14 @@ func resetLoss(t *tool) string {
 	if err == nil && adminext.SkipsRetries(reset.Timestamp, t.client.Clock.NowMs()) {
 		text += ", and any waiting retries of POP or gRPC consumers"
 	}
-	var moves []adminclient.OffsetMove
+	var plan *adminclient.ResetPlan
 	if err == nil {
-		moves, err = t.client.PreviewReset(t.ctx, brokers, reset)
+		plan, err = t.client.PreviewReset(t.ctx, brokers, reset)
 	}
 	if err != nil {
 		return fmt.Sprintf("%s. The effect is unknown: %v.", text, err)
 	}
-	var skipped, replayed int64
-	for _, m := range moves {
-		skipped = skipped + m.Skipped()
-		replayed = replayed + m.Replayed()
-	}
+	skipped, replayed := adminclient.SumMoves(plan.Moves)
 	return fmt.Sprintf("%s. It skips %d messages and receives %d again.", text, skipped, replayed)
 }
 

@@ -11,8 +11,11 @@ import (
 // The manual may name a command alone. If it shows options, they must be valid and complete.
 func TestManualCommandsParse(t *testing.T) {
 	placeholder, parsed := regexp.MustCompile(`^[A-Z]+$|^\$`), 0
-	for _, line := range manual.Commands(manual.Pages(t, "../../..")) {
+	for _, line := range append(manual.Commands(manual.Pages(t, "../../..")), manual.Remedies(t)...) {
 		args := slices.Clone(line.Args)
+		if line.Program == "castor" && slices.Index(args, "admin") == 0 {
+			line.Program, args = "mqadmin", args[1:]
+		}
 		if len(args) > 0 && args[0] == "help" {
 			args = args[1:]
 		}

@@ -2,11 +2,9 @@ package mqadmin
 
 import (
 	"errors"
-	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/cli"
-	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
@@ -22,7 +20,7 @@ func quotaCommands() []command {
 	var limits []option
 	for i, kind := range adminext.QuotaKinds {
 		number := kindInt64
-		if strings.HasPrefix(kind, "bytes") {
+		if adminext.CountsBytes(kind) {
 			number = kindBytes
 		}
 		limits = append(limits, opt("", kind, number, briefs[i]+"; 0 removes the quota"))
@@ -65,63 +63,20 @@ func updateQuota(t *tool) error {
 
 // warnOfMissingSubjects names the users, topics and consumer groups that none of the selected masters has.
 func (t *tool) warnOfMissingSubjects(subjects []string) {
-	known := map[string]map[string]bool{} // By kind. It is nil for a kind that could not be listed.
-	for _, subject := range subjects {
-		kind, name, _ := strings.Cut(subject, ":")
-		kind = strings.ToLower(kind)
-		if _, listed := known[kind]; !listed {
-			known[kind] = t.namesOf(kind)
-		}
-		unlisted := rocketmq.TopicIs(name, rocketmq.System) || rocketmq.IsLMQGroup(name)
-		if known[kind] != nil && !known[kind][name] && !unlisted {
-			t.warnf("%q does not exist, so its quotas have no effect yet", subject)
-		}
-	}
-}
-
-// namesOf returns the names of a kind of subject on the selected masters, or nil if one does not tell them.
-func (t *tool) namesOf(kind string) map[string]bool {
-	names := map[string]bool{}
+	var masters []adminclient.Broker
 	err := t.forEachMaster(func(b adminclient.Broker) error {
-		switch kind {
-		case "user":
-			users, err := t.client.Users(t.ctx, b.Addr, "")
-			for _, u := range users {
-				names[u.Username] = true
-			}
-			return err
-		case "topic":
-			all, err := t.client.UserTopics(t.ctx, b.Addr, true)
-			if err == nil {
-				addKeys(names, all.TopicConfigTable)
-			}
-			return err
-		}
-		all, err := t.client.Groups(t.ctx, b.Addr)
-		if err == nil {
-			addKeys(names, all.SubscriptionGroupTable)
-		}
-		return err
+		masters = append(masters, b)
+		return nil
 	})
 	if err != nil {
-		return nil
+		return
 	}
-	return names
-}
-
-func addKeys[V any](set map[string]bool, table map[string]V) {
-	for key := range table {
-		set[key] = true
+	for _, subject := range t.client.MissingSubjects(t.ctx, masters, subjects) {
+		t.warnf("%q does not exist, so its quotas have no effect yet", subject)
 	}
 }
 
-func deleteQuota(t *tool) error {
-	limits := map[string]int64{}
-	for _, kind := range adminext.QuotaKinds {
-		limits[kind] = 0
-	}
-	return t.changeQuotas("delete", limits)
-}
+func deleteQuota(t *tool) error { return t.changeQuotas("delete", adminclient.NoLimits()) }
 
 func (t *tool) changeQuotas(verb string, limits map[string]int64) error {
 	var list []adminext.Quota

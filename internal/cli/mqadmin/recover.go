@@ -57,13 +57,13 @@ func previewResetOffset(t *tool) (err error) {
 	if err != nil {
 		return err
 	}
-	moves, err := t.client.PreviewReset(t.ctx, brokers, reset)
+	plan, err := t.client.PreviewReset(t.ctx, brokers, reset)
 	if err != nil {
 		return err
 	}
 	tb := t.table("%-32v  %-8v  %-14v  %-14v  %-14v  %v",
 		"#brokerName", "#queueId", "#offset", "#newOffset", "#skipped", "#replayed")
-	for _, m := range moves {
+	for _, m := range plan.Moves {
 		tb.add(m.Queue.BrokerName, m.Queue.QueueID, m.From, m.To, m.Skipped(), m.Replayed())
 	}
 	tb.end(nil)

@@ -23,3 +23,10 @@ type DeadLetterMarks struct {
 	Group  string            `json:"group"`
 	Ranges []DeadLetterRange `json:"ranges"`
 }
+
+// AddDeadLetters adds the counts of one broker to sums, by group.
+func AddDeadLetters(sums, part map[string]DeadLetterCount) {
+	for group, c := range part {
+		sums[group] = DeadLetterCount{Total: sums[group].Total + c.Total, Open: sums[group].Open + c.Open}
+	}
+}

@@ -45,3 +45,9 @@ type Miss struct {
 	// TimeMs is when the group's offset passed the last of them, or 0 if it has not yet.
 	TimeMs int64 `json:"timeMs"`
 }
+
+// MayBeStored reports whether the messages were skipped in a queue, rather than lost.
+func (m Miss) MayBeStored() bool {
+	isSkipped := m.Reason == Reset || m.Reason == MemberFilter
+	return isSkipped && m.QueueID >= 0
+}

@@ -24,3 +24,6 @@ type QuotaUse struct {
 	Use       float64 `json:"use"`       // A rate is that of the last five to ten seconds.
 	Throttled int64   `json:"throttled"` // The requests that were delayed or refused.
 }
+
+// CountsBytes reports whether the limit of a kind of quota is in bytes.
+func CountsBytes(kind string) bool { return kind == "bytesIn" || kind == "bytesOut" }

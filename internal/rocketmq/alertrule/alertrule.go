@@ -95,7 +95,8 @@ type Rule struct {
 	Shared bool
 
 	// Meaning says in Markdown what has happened. Remedy says in plain text what a person must do, and See
-	// has the pages that say more, relative to docs/operate.
+	// has the pages that say more, relative to docs/operate. A remedy names at least one command of
+	// castor, in backquotes. For GROUP the status puts the subject, and for TOPIC the detail or else the subject.
 	Meaning, Remedy string
 	See             []string
 	// These replace Format and Remedy for a consumer group that is offline, if they are set.
@@ -129,7 +130,7 @@ func (r Rule) Advice() string {
 	if r.Attribute == "" {
 		return r.Remedy
 	}
-	return r.Remedy + " If this is intended, give the consumer group the attribute " + r.Attribute + "=false."
+	return r.Remedy + " If this is intended, run `castor consumer update GROUP -attribute " + r.Attribute + "=false`."
 }
 
 // Arg says which part of an adminext.Condition fills a verb of a Format, and in which form.

@@ -29,8 +29,9 @@ var availability = []Rule{
 		Summary: "{{ $labels.instance }} of {{ or $labels.part $labels.job }} does not answer.",
 		Format:  "%s is down or cannot be reached.",
 		Meaning: "A host, server or mirror is down.",
-		Remedy: "Start the host or process, and read its log. If it runs, check its address and the network. If it " +
-			"is gone for good, run castor host replace for a host, or mqadmin forgetProxy for a proxy.",
+		Remedy: "Start the host or process, and read its log. If it runs, check its address and the network. " +
+			"If it is gone for good, run `castor host replace OLD NEW` for a host, or " +
+			"`castor admin forgetProxy -p NAME` for a proxy.",
 		See: []string{"replicas.md"},
 	},
 	{
@@ -43,8 +44,9 @@ var availability = []Rule{
 		Args:     []Arg{Sentence},
 		Causes:   []string{adminext.StoreUnusable, adminext.LogDamaged},
 		Meaning:  "A server is not [ready](#probes).",
-		Remedy:   "Remove the cause that the server names. A new replica first copies the log.",
-		See:      []string{"#probes"},
+		Remedy: "Remove the cause that the server names. A new replica first copies the log. " +
+			"`castor status -wait 5m` waits for the recovery.",
+		See: []string{"#probes"},
 	},
 	{
 		Name:     adminext.CertificateExpiring,
@@ -55,8 +57,9 @@ var availability = []Rule{
 		Args:     []Arg{Detail},
 		Shared:   true,
 		Meaning:  "A server's certificate ends within 30 days.",
-		Remedy:   "Replace the certificate's files. No restart is needed.",
-		See:      []string{"../deploy/tls.md"},
+		Remedy: "Replace the certificate's files. No restart is needed. Check the result with " +
+			"`castor status`.",
+		See: []string{"../deploy/tls.md"},
 	},
 	{
 		Name:     adminext.CertificateInvalid,
@@ -68,8 +71,9 @@ var availability = []Rule{
 		Problem:  true,
 		Shared:   true,
 		Meaning:  "A certificate has ended, or the tool cannot verify it.",
-		Remedy:   "Replace the certificate's files. No restart is needed.",
-		See:      []string{"../deploy/tls.md"},
+		Remedy: "Replace the certificate's files. No restart is needed. Check the result with " +
+			"`castor status`.",
+		See: []string{"../deploy/tls.md"},
 	},
 	{
 		Name:     adminext.GroupRefusesSends,
@@ -83,8 +87,8 @@ var availability = []Rule{
 		Summary: "{{ $labels.node_id }} has no master, or fewer than minInSyncReplicas in sync. Run castor status.",
 		Format:  "%s has no master, or fewer than minInSyncReplicas in sync.",
 		Meaning: "A broker group has no master, or too few replicas in sync.",
-		Remedy: "Start the broker group's replicas, or bring a master back. If you have removed the group, run " +
-			"mqadmin deleteKvConfig -s CASTOR_DEPARTED_BROKERS -k NAME.",
+		Remedy: "Start the broker group's replicas, or bring a master back. If you have removed the group, " +
+			"run `castor admin deleteKvConfig -s CASTOR_DEPARTED_BROKERS -k NAME`.",
 		See: []string{"recovery.md#a-group-without-a-master", "../reference/mqadmin.md#broker-groups-that-are-down"},
 	},
 	{
@@ -98,8 +102,9 @@ var availability = []Rule{
 		Format:  "The controllers %s have no leader. A failed master will not be replaced.",
 		Problem: true,
 		Meaning: "Most controllers are down.",
-		Remedy:  "Start the controllers. If most are lost for good, revive the quorum.",
-		See:     []string{"recovery.md#reviving-the-quorum"},
+		Remedy: "Start the controllers. If most are lost for good, revive the quorum. `castor host list` " +
+			"shows what each host runs.",
+		See: []string{"recovery.md#reviving-the-quorum"},
 	},
 	{
 		Name:     adminext.FloatingIPMisplaced,
@@ -117,8 +122,8 @@ var availability = []Rule{
 		Args:    []Arg{Count},
 		Problem: true,
 		Meaning: "Several hosts have the floating IP, or none has.",
-		Remedy: "If several hosts have the floating IP, let VRRP (IP protocol 112) pass between the hosts. If none " +
-			"has it, start keepalived, and read its log.",
+		Remedy: "If several hosts have the floating IP, let VRRP (IP protocol 112) pass between the hosts. If " +
+			"none has it, start keepalived, and read its log. `castor host list` shows where it is.",
 		See: []string{"../deploy/hosts.md#preparing-the-hosts"},
 	},
 	{
@@ -143,8 +148,8 @@ var availability = []Rule{
 		Format:  "%s has replicas out of sync: %s.",
 		Args:    []Arg{Detail},
 		Meaning: "A replica has left the SyncStateSet, and is not catching up or has tried for 15 minutes.",
-		Remedy: "Start the replicas that are out of sync, and let them catch up. Remove those that are gone for good " +
-			"with mqadmin cleanBrokerMetadata.",
+		Remedy: "Start the replicas that are out of sync, and let them catch up. If one is gone for good, run " +
+			"`castor host replace OLD NEW`, or the command that `castor status` prints for it.",
 		See: []string{"replicas.md"},
 	},
 	{
@@ -156,7 +161,7 @@ var availability = []Rule{
 		Summary:  "{{ $labels.node_id }} acknowledges messages that only its master has.",
 		Format:   "%s acknowledges messages that only its master has.",
 		Meaning:  "Only the master stores new messages.",
-		Remedy:   "Start another replica.",
+		Remedy:   "Start another replica. `castor host list` shows what each host runs.",
 	},
 	{
 		Name:     adminext.ReplicaSlow,
@@ -168,7 +173,8 @@ var availability = []Rule{
 		Format:   "In %s, replica %s is much slower than the others.",
 		Args:     []Arg{Detail},
 		Meaning:  "A replica is much slower than the others.",
-		Remedy:   "Check the slow replica's disk, its processors and its link to the master.",
+		Remedy: "Check the slow replica's disk, its processors and its link to the master. " +
+			"`castor host drain HOST` takes its host out of service.",
 	},
 	{
 		Name:     adminext.ClockSkew,
@@ -180,7 +186,8 @@ var availability = []Rule{
 		Format:   "The clock of %s is %s away from the time of its broker group.",
 		Args:     []Arg{Seconds},
 		Meaning:  "A host's clock is over 10 s away from the [time of its broker group](clocks.md).",
-		Remedy:   "Correct that clock. If it is right, the alert ends within an hour.",
+		Remedy: "Correct that clock. If it is right, the alert ends within an hour. Check the result with " +
+			"`castor status`.",
 	},
 	{
 		Name:     adminext.FrequentElections,
@@ -191,8 +198,8 @@ var availability = []Rule{
 		Format:   "%s has had %s elections in 15 minutes.",
 		Args:     []Arg{Count},
 		Meaning:  "A broker group had over 5 elections in 15 minutes.",
-		Remedy: "Read the reasons of the elections in the console, and repair the host or the network that they " +
-			"name.",
+		Remedy: "Read the reasons of the elections in the console, and repair the host or the network that " +
+			"they name. `castor bundle` collects the logs.",
 	},
 	{
 		Name:     adminext.UncleanElection,
@@ -202,6 +209,7 @@ var availability = []Rule{
 		Format:   "%s may have lost acknowledged messages in an election of the last hour.",
 		Meaning: "In the last hour, a broker group got a master that may lack the newest acknowledged messages, " +
 			"for example after all its replicas lost power.",
-		Remedy: "Let the producers check their sends from just before the election, whose time the console shows.",
+		Remedy: "Let the producers check their sends from just before the election, whose time the console " +
+			"shows. `castor find KEY` says whether a message is stored.",
 	},
 }

@@ -22,14 +22,15 @@ var consumers = []Rule{
 			"{{ if printf `rocketmq_go_consumer_overdue_seconds{consumer_group=%q, offline='true'}` " +
 			"$labels.consumer_group | query }} It is offline.{{ end }}",
 		OfflineFormat: "%s is offline, and is %s behind in %s.",
-		OfflineRemedy: "Start the consumers. If the consumer group is no longer used, run mqadmin deleteSubGroup.",
-		Format:        "%s is %s behind in %s.",
-		Args:          []Arg{Milliseconds, Detail},
-		Causes:        []string{adminext.QueuesUnread, adminext.ConsumerLagging},
-		Exempts:       true,
+		OfflineRemedy: "Start the consumers. If the consumer group is no longer used, run " +
+			"`castor consumer delete GROUP`.",
+		Format:  "%s is %s behind in %s.",
+		Args:    []Arg{Milliseconds, Detail},
+		Causes:  []string{adminext.QueuesUnread, adminext.ConsumerLagging},
+		Exempts: true,
 		Meaning: "A consumer group is [over 10 minutes behind](#which-lag-raises-an-alert), or its consumers have " +
 			"died.",
-		Remedy: "The console says why. Repair the slow consumer, or add consumers.",
+		Remedy: "`castor consumer show GROUP` says why. Repair the slow consumer, or add consumers.",
 		See:    []string{"console.md#find-the-slow-consumer"},
 	},
 	{
@@ -47,8 +48,8 @@ var consumers = []Rule{
 		Exempts:   true,
 		Causes:    []string{adminext.QueuesUnread},
 		Meaning:   "A consumer group is online, but messages have waited 10 minutes in queues that no member reads.",
-		Remedy: "Give all members the same topics, start the missing ones, and restart those that do not pull. " +
-			"Run castor consumer show for the members and their queues.",
+		Remedy: "Give all members the same topics, start the missing ones, and restart those that do not " +
+			"pull. Run `castor consumer show GROUP` for the members and their queues.",
 	},
 	{
 		Name:      adminext.MessagesMissed,
@@ -59,7 +60,7 @@ var consumers = []Rule{
 		Gauge:     "rocketmq_go_consumer_missed_messages",
 		Named:     true,
 		Summary: "{{ $labels.consumer_group }} has missed messages of {{ $labels.topic }}. " +
-			"Run mqadmin missedMessages.",
+			"Run castor missed list.",
 		Format:       "%s has missed %s messages of %s (%s).",
 		Args:         []Arg{Count, DetailHead, DetailTail},
 		Summed:       true,
@@ -67,8 +68,9 @@ var consumers = []Rule{
 		ExceptReason: string(adminext.Reset),
 		Causes:       []string{adminext.MessagesMissed},
 		Meaning:      "A consumer group has missed messages.",
-		Remedy: "List the messages with mqadmin missedMessages, and then run mqadmin dismissMissedMessages. Delete a " +
-			"consumer group that is no longer used with mqadmin deleteSubGroup.",
+		Remedy: "List the messages with `castor missed list GROUP`, and then run " +
+			"`castor missed dismiss GROUP`. If the consumer group is no longer used, run " +
+			"`castor consumer delete GROUP`.",
 		See: []string{"find.md#missed-messages"},
 	},
 	{
@@ -85,8 +87,8 @@ var consumers = []Rule{
 		Exempts:   true,
 		Causes:    []string{adminext.QueuesUnread, adminext.ConsumerLagging, adminext.MessagesExpiring},
 		Meaning:   "Unconsumed messages have used over 75% of their retention.",
-		Remedy: "Start or add consumers, or raise the retention. Delete a consumer group that is no longer used " +
-			"with mqadmin deleteSubGroup.",
+		Remedy: "Start or add consumers, or raise the retention that `castor topic show TOPIC` prints. If the " +
+			"consumer group is no longer used, run `castor consumer delete GROUP`.",
 	},
 	{
 		Name:      adminext.QueuesUnreadable,
@@ -101,7 +103,7 @@ var consumers = []Rule{
 		Summed:    true,
 		Exempts:   true,
 		Meaning:   "Queues that were removed still have unread messages.",
-		Remedy:    "Raise the topic's read queues with mqadmin updateTopic until they are consumed.",
+		Remedy:    "Bring the queues back with `castor topic update TOPIC -queues N` until they are consumed.",
 	},
 	{
 		Name:      adminext.SubscriptionsDiffer,
@@ -122,8 +124,9 @@ var consumers = []Rule{
 		FormerFormat: "The members of %s have %s different subscriptions.",
 		Meaning: "The [members](../develop/consumer-groups.md#members) of a consumer group filter one topic " +
 			"differently, so those named get nothing or skip messages.",
-		Remedy: "Give all members one filter, or each application its own group. The group's attribute " +
-			"member.protection=false gives every member queues, as on Apache RocketMQ.",
+		Remedy: "Give all members one filter, or each application its own group. " +
+			"`castor consumer update GROUP -attribute member.protection=false` gives every member queues, " +
+			"as on Apache RocketMQ.",
 	},
 	{
 		Name:      adminext.ClientIDShared,
@@ -137,7 +140,7 @@ var consumers = []Rule{
 		Format:    "Consumers of %s share the client id %s: %s.",
 		Args:      []Arg{QuotedDetailHead, DetailTail},
 		Meaning:   "Several consumers have the same client id.",
-		Remedy:    "Give each consumer its own instance name.",
+		Remedy:    "Give each consumer its own instance name. `castor consumer show GROUP` lists the members.",
 	},
 	{
 		Name:      adminext.OrderIgnored,
@@ -150,7 +153,7 @@ var consumers = []Rule{
 		Format:    "%s reads the FIFO topic %s without order.",
 		Args:      []Arg{Detail},
 		Meaning:   "A consumer group pops a FIFO topic without order.",
-		Remedy:    "Run mqadmin updateSubGroup with --keep -o true.",
+		Remedy:    "Run `castor consumer update GROUP -ordered`.",
 	},
 	{
 		Name:      adminext.FilterFails,
@@ -169,8 +172,8 @@ var consumers = []Rule{
 		Exempts: true,
 		Meaning: "In the last 10 minutes, an SQL92 filter has dropped messages for which it could not be " +
 			"evaluated.",
-		Remedy: "Run castor find for such a message, which shows the value that is no number. Correct the " +
-			"producer or the filter.",
+		Remedy: "Run `castor find KEY -group GROUP` for such a message, which shows the value that is no " +
+			"number. Correct the producer or the filter.",
 		See: []string{"find.md#its-state-in-a-consumer-group"},
 	},
 	{
@@ -194,8 +197,10 @@ var consumers = []Rule{
 		Args:    []Arg{OpenDeadLetters, Count},
 		Summed:  true,
 		Meaning: "A consumer group has dead letters that were neither resent nor dismissed.",
-		Remedy:  "Repair the consumer. Then run mqadmin resendDeadLetters or mqadmin dismissDeadLetters.",
-		See:     []string{"find.md#dead-letters"},
+		Remedy: "`castor deadletter list GROUP` says why they have failed. Repair the consumer. Then run " +
+			"`castor deadletter resend GROUP -all` or `castor deadletter dismiss GROUP -all`, or use the " +
+			"console.",
+		See: []string{"find.md#dead-letters"},
 	},
 	{
 		Name:     adminext.CompactedTopicFull,
@@ -209,7 +214,7 @@ var consumers = []Rule{
 		Format:   "The compacted topic %s has %s of its size limit, at which it refuses new keys.",
 		Args:     []Arg{PercentRoundedDown},
 		Meaning:  "A compacted topic uses over 80% of its [size limit](../develop/compaction.md#size-limit).",
-		Remedy:   "Delete keys, or raise compactionMaxTopicBytes.",
+		Remedy:   "Delete keys, or raise the limit with `castor config set compactionMaxTopicBytes=SIZE`.",
 	},
 	{
 		Name:     adminext.TransactionUndecided,
@@ -225,8 +230,9 @@ var consumers = []Rule{
 		Args:    []Arg{Seconds},
 		Meaning: "A transaction has been open for over 2 minutes beyond its immunity time, and its producer " +
 			"answers no checks or has used 75% of them.",
-		Remedy: "Start the transaction's producer, or repair the producer's check.",
-		See:    []string{"../develop/sending.md#checks"},
+		Remedy: "Start the transaction's producer, or repair the producer's check. " +
+			"`castor find KEY -topic TOPIC` names its producer group.",
+		See: []string{"../develop/sending.md#checks"},
 	},
 	{
 		Name:     adminext.TransactionsDiscarded,
@@ -239,8 +245,8 @@ var consumers = []Rule{
 		Args:     []Arg{Count},
 		Summed:   true,
 		Meaning:  "Transactions were still open after their last check.",
-		Remedy: "Repair the producer's check, and run mqadmin resumeCheckHalfMessage before the log's retention " +
-			"deletes the discarded messages.",
+		Remedy: "Repair the producer's check, and run `castor admin resumeCheckHalfMessage -i ID` before the " +
+			"log's retention deletes the discarded messages.",
 		See: []string{"../develop/sending.md#transactions"},
 	},
 	{
@@ -251,6 +257,7 @@ var consumers = []Rule{
 		Format:   "%s has too many topics or consumer groups to report on all of them.",
 		Shared:   true,
 		Meaning:  "There are too many series to report, so alerts may be missing.",
-		Remedy:   "Delete unused topics and consumer groups.",
+		Remedy: "Delete unused topics and consumer groups. `castor topic list` and `castor consumer list` " +
+			"show their use.",
 	},
 }

@@ -15,8 +15,9 @@ var mirror = []Rule{
 		Summary:  "The mirror {{ $labels.instance }} cannot copy some queues. Run castor mirror status.",
 		Format:   "The mirror %s cannot copy some queues.",
 		Meaning:  "A mirror cannot copy a queue or a topic.",
-		Remedy:   "Run castor mirror status, and remove the cause that it names.",
-		See:      []string{"../migrate/mirror.md#failures"},
+		Remedy: "Run `castor mirror status -from OLD:9876 -to NEW:9876 -topics NAMES`, " +
+			"and remove the cause that it names.",
+		See: []string{"../migrate/mirror.md#failures"},
 	},
 	{
 		Name:     adminext.MirrorLagging,
@@ -28,8 +29,9 @@ var mirror = []Rule{
 		Format:   "The mirror of %s is %s behind.",
 		Args:     []Arg{Milliseconds},
 		Meaning:  "A mirror is over 10 minutes behind.",
-		Remedy:   "Run castor mirror status, and check the link between the clusters.",
-		See:      []string{"../migrate/mirror.md#lag"},
+		Remedy: "Run `castor mirror status -from OLD:9876 -to NEW:9876 -topics NAMES`, " +
+			"and check the link between the clusters.",
+		See: []string{"../migrate/mirror.md#lag"},
 	},
 	{
 		Name:     adminext.MirrorLostMessages,
@@ -42,8 +44,9 @@ var mirror = []Rule{
 		Summary: "Messages of {{ $labels.topic }} expired before they were copied. Run castor mirror status.",
 		Format:  "Messages of %s expired before they were copied.",
 		Meaning: "In the last hour, messages expired before a mirror copied them.",
-		Remedy: "Run castor mirror status, which counts them. Send them again, and raise the retention of the " +
-			"source.",
+		Remedy: "Run `castor mirror status -from OLD:9876 -to NEW:9876 -topics NAMES`, " +
+			"which counts them. Send them again, and raise the retention of " +
+			"the source.",
 		See: []string{"../migrate/mirror.md#losses"},
 	},
 }

@@ -20,8 +20,8 @@ var storage = []Rule{
 		Args:     []Arg{Detail, Percent},
 		Causes:   []string{adminext.RetentionHeld},
 		Meaning:  "A disk is over 80% full.",
-		Remedy: "Add space, or shorten the retention. Above diskSpaceCleanForciblyRatio, a broker deletes " +
-			"messages before they expire.",
+		Remedy: "Add space, or shorten the retention with `castor config set fileReservedTime=HOURS`. Above " +
+			"diskSpaceCleanForciblyRatio, a broker deletes messages before they expire.",
 		See: []string{"disks.md#a-full-disk"},
 	},
 	{
@@ -36,8 +36,9 @@ var storage = []Rule{
 		Args:     []Arg{Count},
 		Causes:   []string{adminext.DiskAlmostFull},
 		Meaning:  "A replica lacks more than two unexpired segments.",
-		Remedy:   "Give the replica's disk more room. The replica then fetches the missing segments.",
-		See:      []string{"disks.md#retention-in-a-group"},
+		Remedy: "Give the replica's disk more room. The replica then fetches the missing segments. " +
+			"`castor doctor -address ADDRESS` checks a broker.",
+		See: []string{"disks.md#retention-in-a-group"},
 	},
 	{
 		Name:     adminext.RetentionHeld,
@@ -50,8 +51,9 @@ var storage = []Rule{
 		Args:    []Arg{Detail},
 		Problem: true,
 		Meaning: "An almost full disk has waited 5 minutes to delete a segment.",
-		Remedy:  "Add space. The broker's log says why the named service keeps the oldest segment.",
-		See:     []string{"disks.md#pinned-segments"},
+		Remedy: "Add space. The broker's log says why the named service keeps the oldest segment. " +
+			"`castor bundle` collects the logs.",
+		See: []string{"disks.md#pinned-segments"},
 	},
 	{
 		Name:     adminext.MessageGivenUp,
@@ -64,8 +66,8 @@ var storage = []Rule{
 		Format:  "%s has given up damaged messages: %s.",
 		Args:    []Arg{Count},
 		Meaning: "A damaged message could not be repaired.",
-		Remedy: "Check the disk, and resend the messages that the broker's log names. Then run mqadmin " +
-			"dismissMissedMessages --all, which dismisses all missed messages.",
+		Remedy: "Check the disk, and resend the messages that the broker's log names. Then run " +
+			"`castor missed dismiss -all`, which dismisses all missed messages.",
 		See: []string{"find.md#missed-messages"},
 	},
 	{
@@ -77,8 +79,9 @@ var storage = []Rule{
 		Summary:  "{{ $labels.instance }} has a file that its log cannot rebuild.",
 		Format:   "%s has a file that its log cannot rebuild.",
 		Meaning:  "A file is lost or damaged, and the log cannot rebuild it.",
-		Remedy:   "Repair the store. The broker's log names the file.",
-		See:      []string{"recovery.md#a-damaged-store"},
+		Remedy: "Repair the store. The broker's log names the file. `castor doctor -config FILE` checks a " +
+			"stopped broker's store.",
+		See: []string{"recovery.md#a-damaged-store"},
 	},
 	{
 		Name:     adminext.ReplicasDiffer,
@@ -90,8 +93,9 @@ var storage = []Rule{
 		Format:   "%s and another replica have derived different content from one log.",
 		Problem:  true,
 		Meaning:  "Two replicas have different topics, offsets or other state.",
-		Remedy:   "Choose the replica that is right, and let the others copy it anew.",
-		See:      []string{"recovery.md#replicas-that-differ"},
+		Remedy: "Choose the replica that is right, and let the others copy it anew. First save each one with " +
+			"`castor backup -address ADDRESS -o FILE`.",
+		See: []string{"recovery.md#replicas-that-differ"},
 	},
 	{
 		Name:     adminext.LogDamaged,
@@ -103,8 +107,9 @@ var storage = []Rule{
 		Format:   "The commit log of %s is damaged.",
 		Problem:  true,
 		Meaning:  "The commit log is damaged.",
-		Remedy:   "Check the broker's disk, and repair the commit log.",
-		See:      []string{"recovery.md#a-damaged-log"},
+		Remedy: "Check the broker's disk, and repair the commit log. `castor doctor -address ADDRESS` checks " +
+			"a broker.",
+		See: []string{"recovery.md#a-damaged-log"},
 	},
 	{
 		Name:     adminext.ColdStorageFailing,
@@ -117,8 +122,9 @@ var storage = []Rule{
 		Format:  "%s cannot use cold storage.",
 		Shared:  true,
 		Meaning: "Requests to cold storage fail.",
-		Remedy:  "Restore the broker's access to the bucket. The broker's log names the cause.",
-		See:     []string{"cold-storage.md#when-it-is-unavailable"},
+		Remedy: "Restore the broker's access to the bucket. The broker's log names the cause. " +
+			"`castor cold list -config FILE -check` reads the objects.",
+		See: []string{"cold-storage.md#when-it-is-unavailable"},
 	},
 	{
 		Name:     adminext.ColdObjectLost,
@@ -130,8 +136,9 @@ var storage = []Rule{
 		Args:     []Arg{Count},
 		Shared:   true,
 		Meaning:  "An object in cold storage is missing or unreadable.",
-		Remedy:   "Put back the objects that castor status names, or give them up with giveUpColdObject.",
-		See:      []string{"cold-storage.md#missing-damaged-and-archived-objects"},
+		Remedy: "Put back the objects that `castor status` names, or give them up with " +
+			"`castor admin giveUpColdObject -b ADDRESS -k KEY`.",
+		See: []string{"cold-storage.md#missing-damaged-and-archived-objects"},
 	},
 	{
 		Name:     adminext.ColdObjectArchived,
@@ -143,8 +150,9 @@ var storage = []Rule{
 		Args:     []Arg{Count},
 		Shared:   true,
 		Meaning:  "The bucket has archived an object.",
-		Remedy:   "Restore the objects, and change the bucket's lifecycle rules.",
-		See:      []string{"cold-storage.md#missing-damaged-and-archived-objects"},
+		Remedy: "Restore the objects, and change the bucket's lifecycle rules. " +
+			"`castor cold list -config FILE -check` reads the objects.",
+		See: []string{"cold-storage.md#missing-damaged-and-archived-objects"},
 	},
 	{
 		Name:     adminext.ColdStorageUnchecked,
@@ -160,7 +168,8 @@ var storage = []Rule{
 		Shared:  true,
 		Causes:  []string{adminext.ColdStorageFailing},
 		Meaning: "No object could be checked for 10 minutes.",
-		Remedy:  "Restore the broker's access to the bucket.",
+		Remedy: "Restore the broker's access to the bucket. `castor cold list -config FILE -check` reads the " +
+			"objects.",
 	},
 	{
 		Name:     adminext.ColdStorageDamage,
@@ -172,7 +181,7 @@ var storage = []Rule{
 		Format:  "%s has replaced a bad object or given up damaged records in the last hour.",
 		Causes:  []string{adminext.ColdObjectLost},
 		Meaning: "Cold storage had damage in the last hour.",
-		Remedy:  "Find the cause in the broker's log.",
+		Remedy:  "Find the cause in the broker's log. `castor bundle` collects the logs.",
 	},
 	{
 		Name:     adminext.DefinitionsUnchecked,
@@ -183,7 +192,7 @@ var storage = []Rule{
 		Summary:  "{{ $labels.instance }} may have missed changes of users and topics. See castor status.",
 		Format:   "%s may have missed changes of users and topics: no other broker group answered.",
 		Meaning:  "A broker group started alone, and may have old users and ACLs.",
-		Remedy:   "Start the other broker groups.",
+		Remedy:   "Start the other broker groups. `castor host list` shows what each host runs.",
 		See:      []string{"definitions.md#a-broker-group-that-is-down"},
 	},
 	{
@@ -196,7 +205,7 @@ var storage = []Rule{
 		Format:   "%s has not applied %s definitions of the cluster.",
 		Args:     []Arg{Count},
 		Meaning:  "A broker group could not apply a change of a topic or consumer group.",
-		Remedy:   "Resolve each conflict that castor status lists.",
+		Remedy:   "Resolve each conflict that `castor status` lists.",
 		See:      []string{"definitions.md#conflicts"},
 	},
 	{
@@ -210,8 +219,9 @@ var storage = []Rule{
 		Problem:  true,
 		Shared:   true,
 		Meaning:  "A broker group with another cluster's history uses these name servers.",
-		Remedy:   "Stop the broker group that is in the wrong cluster, or run mqadmin joinCluster for it.",
-		See:      []string{"definitions.md#two-clusters-that-meet"},
+		Remedy: "Stop the broker group that is in the wrong cluster, or run " +
+			"`castor admin joinCluster -b NAME -t OTHER` for it.",
+		See: []string{"definitions.md#two-clusters-that-meet"},
 	},
 	{
 		Name:     adminext.SecondHistory,
@@ -224,8 +234,9 @@ var storage = []Rule{
 		Format:  "%s has met a second history, whose messages may lie there: %s.",
 		Args:    []Arg{Detail},
 		Meaning: "A server has met another broker group or controller quorum with the name of its own.",
-		Remedy: "Save the data folders at those addresses, also one that a mounted disk hides. " +
-			"If the right broker group is refused, run mqadmin assignBrokerName. Then run mqadmin dismissConflicts.",
+		Remedy: "Save the data folders at those addresses, also one that a mounted disk hides. If the right " +
+			"broker group is refused, run `castor admin assignBrokerName -b NAME -a ADDRESS`. Then run " +
+			"`castor admin dismissConflicts`.",
 		See: []string{"recovery.md#a-second-history"},
 	},
 	{
@@ -236,7 +247,7 @@ var storage = []Rule{
 		Format:   "%s has met two brokers that claim to be one replica: %s.",
 		Args:     []Arg{Detail},
 		Meaning:  "A broker has run on a copy of another broker's store, or with its id.",
-		Remedy:   "Stop the copy. Then run mqadmin dismissConflicts.",
+		Remedy:   "Stop the copy. Then run `castor admin dismissConflicts`.",
 		See:      []string{"recovery.md#a-twin"},
 	},
 	{
@@ -248,8 +259,9 @@ var storage = []Rule{
 		Summary:  "The retention of cold storage on {{ $labels.instance }} is not its broker group's.",
 		Format:   "The retention of cold storage on %s is not its broker group's.",
 		Meaning:  "Replicas disagree on the retention of cold storage.",
-		Remedy:   "Give all replicas the same retention of cold storage.",
-		See:      []string{"cold-storage.md#retention"},
+		Remedy: "Give all replicas the same retention of cold storage. `castor config get` shows their " +
+			"settings.",
+		See: []string{"cold-storage.md#retention"},
 	},
 	{
 		Name:     adminext.ColdStorageBehind,
@@ -264,7 +276,7 @@ var storage = []Rule{
 		Shared:   true,
 		Causes:   []string{adminext.ColdStorageFailing},
 		Meaning:  "Segments have waited 15 minutes for their upload.",
-		Remedy:   "Check the bucket and the network.",
+		Remedy:   "Check the bucket and the network. `castor cold list -config FILE -check` reads the objects.",
 	},
 	{
 		Name:     adminext.SlowSends,
@@ -277,6 +289,7 @@ var storage = []Rule{
 		Summary: "1% of the sends to {{ $labels.node_id }} take over {{ $value | humanizeDuration }}.",
 		Format:  "One in a hundred sends to %s takes over a second.",
 		Meaning: "For 10 minutes, over 1% of sends took more than a second.",
-		Remedy:  "Check the disks and the network of the replicas.",
+		Remedy: "Check the disks and the network of the replicas. `castor doctor -address ADDRESS` checks a " +
+			"broker.",
 	},
 }

@@ -69,7 +69,7 @@ func withTable(page string) (string, error) {
 		if r.Severity == alertrule.Critical {
 			mark = " **!**"
 		}
-		remedy := codeWords.ReplaceAllString(r.Remedy, "`$0`")
+		remedy := codeWords.ReplaceAllString(r.Remedy, "`$1$2`")
 		if r.Attribute != "" {
 			remedy += fmt.Sprintf(" [Decline](#declining-an-alert) with `%s`.", r.Attribute)
 		}
@@ -84,9 +84,8 @@ func withTable(page string) (string, error) {
 	return out.String(), nil
 }
 
-// codeWords matches the commands, options, attributes and keys in a remedy.
-var codeWords = regexp.MustCompile(`castor (consumer show|host replace|mirror status|\w+)|(mqadmin \w+|--keep)` +
-	`( --?\w+( [A-Z_]+| true)?)*|[a-z]+\.[a-z]+=\w+|\b[a-z]+([A-Z][a-z]+)+\b`)
+// codeWords matches the commands and the keys in a remedy.
+var codeWords = regexp.MustCompile("`([^`]+)`|" + `\b([a-z]+(?:[A-Z][a-z]+)+)\b`)
 
 // linkText returns the words of a link's anchor, or else of its file's name.
 func linkText(link string) string {

@@ -39,7 +39,7 @@ func (c *cluster) awaitAdmin(binary, command, text string) {
 // finish finishes the upgrade when the status asks for that, and repeats the command.
 func (c *cluster) finish(current string) {
 	c.T.Helper()
-	c.awaitAdmin(current, "status", "mqadmin finishUpgrade")
+	c.awaitAdmin(current, "status", "castor upgrade finish")
 	for range 2 {
 		c.awaitAdmin(current, "finishUpgrade", "the upgrade is finished")
 	}
@@ -84,7 +84,7 @@ func (c *cluster) thereAndBack(old, current string, settle func()) {
 	servers := slices.Concat(c.controllers, c.brokers)
 	first, last := servers[0], servers[len(servers)-1]
 	replace(current, servers...)
-	c.awaitAdmin(current, "status", "mqadmin finishUpgrade")
+	c.awaitAdmin(current, "status", "castor upgrade finish")
 	if len(c.brokers) > 1 { // An emptied replica takes the level of its group.
 		stopWithKeeper(last, syscall.SIGTERM)
 		check.NoError(c.T, os.RemoveAll(filepath.Join(last.Dir, "store")))

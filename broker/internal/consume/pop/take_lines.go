@@ -24,7 +24,7 @@ func (m *master) ordersByKey(group *body.SubscriptionGroupConfig) bool {
 	}
 	available := m.Meta.RequireLevel(format.Level5, "Lines", false) == nil
 	if !available && !m.warnedOfLevel.Swap(true) {
-		m.Log.Warn("order.by=key needs format level 5; until mqadmin finishUpgrade, consumer groups order by queue")
+		m.Log.Warn("order.by=key needs format level 5; until castor upgrade finish, consumer groups order by queue")
 	}
 	return available
 }

@@ -29,7 +29,7 @@ func (s *Service) needsProof() bool { return s.deps.Book.Table.HasUsers() || s.d
 func (s *Service) disabledReason() string {
 	switch {
 	case s.deps.Book.Level() < format.Level4:
-		return "it is below format level 4; see mqadmin finishUpgrade"
+		return "it is below format level 4; see castor upgrade finish"
 	case s.needsProof() && !s.deps.Enforced() && s.inner.key == nil:
 		return "it has users or access control, but neither a clusterSecretFile in enforcing mode " +
 			"nor innerClientAuthenticationCredentials"

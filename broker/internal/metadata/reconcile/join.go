@@ -118,7 +118,7 @@ func (s *Service) Join(ctx context.Context, name string) error {
 	case term == nil:
 		return brokerapi.ErrNotMaster
 	case s.deps.Book.Level() < format.Level5:
-		return code.New(code.RequestCodeNotSupported, "%s is below format level 5; see mqadmin finishUpgrade", s.self)
+		return code.New(code.RequestCodeNotSupported, "%s is below format level 5; see castor upgrade finish", s.self)
 	case addr == "":
 		return code.New(code.InvalidParameter, "%s knows no other broker group %.255q", s.self, name)
 	}

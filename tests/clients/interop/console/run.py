@@ -253,8 +253,9 @@ def recover(shop: Shop, b: Browser) -> None:
     b.expect("Resend 1 dead letters of billing, even if")
     b.press("Resend")
     shop.java("awaitInvoices")
-    for target, skipped, replayed in ("end", 60, 0), ("start", 0, 60):
-        b.open("/reset?group=archive")
+    for target, skipped, replayed in ("end", 60, 0), ("1h", 0, 60), ("end", 60, 0), ("start", 0, 60):
+        b.open("/group?group=archive")
+        b.press("Replay the last hour")
         b.press("Preview", topic="invoices", to=target)
         b.expect(f"Skipped {skipped} Replayed {replayed}")
         b.screenshot("reset")

@@ -1,16 +1,16 @@
-package console
+package adminclient
 
 import (
 	"slices"
 
-	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
-// deadLetterMarks holds the handled ranges by broker name. A broker is absent if they are unknown.
-type deadLetterMarks map[string][]adminext.DeadLetterRange
+// DeadLetterMarks holds the handled ranges by broker name. A broker is absent if they are unknown.
+type DeadLetterMarks map[string][]adminext.DeadLetterRange
 
-func (marks deadLetterMarks) state(q adminclient.Queue, offset int64) adminext.State {
+// State returns the state of the dead letter at an offset.
+func (marks DeadLetterMarks) State(q Queue, offset int64) adminext.State {
 	ranges, known := marks[q.BrokerName]
 	if !known {
 		return adminext.Unknown
@@ -23,8 +23,8 @@ func (marks deadLetterMarks) state(q adminclient.Queue, offset int64) adminext.S
 	return adminext.Dead
 }
 
-// count returns the number of letters in each state.
-func (marks deadLetterMarks) count(spans []adminclient.Span) map[adminext.State]int64 {
+// Count returns the number of letters in each state.
+func (marks DeadLetterMarks) Count(spans []Span) map[adminext.State]int64 {
 	counts := map[adminext.State]int64{}
 	for _, s := range spans {
 		ranges, known := marks[s.Queue.BrokerName]
@@ -43,8 +43,8 @@ func (marks deadLetterMarks) count(spans []adminclient.Span) map[adminext.State]
 	return counts
 }
 
-// trim removes the handled letters from both ends of a span, so that a list need not read them.
-func (marks deadLetterMarks) trim(s adminclient.Span) adminclient.Span {
+// Trim removes the handled letters from both ends of a span, so that a list need not read them.
+func (marks DeadLetterMarks) Trim(s Span) Span {
 	ranges := marks[s.Queue.BrokerName]
 	for _, r := range ranges {
 		if r.QueueID == s.Queue.QueueID && r.Begin <= s.Begin {

@@ -1,0 +1,26 @@
+package manual
+
+import (
+	"cmp"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
+)
+
+// Remedies returns the commands that the alerts advise, with a number for each N. It fails the test
+// for a remedy that has no command of castor.
+func Remedies(t testing.TB) (commands []Command) {
+	t.Helper()
+	for _, r := range alertrule.All() {
+		for _, text := range []string{r.Remedy, cmp.Or(r.OfflineRemedy, r.Remedy), r.Advice()} {
+			found := Commands(map[string]string{r.Name: regexp.MustCompile(`\bN\b`).ReplaceAllString(text, "1")})
+			if len(found) == 0 || len(found) != strings.Count(text, "castor ") || strings.Contains(text, "mqadmin") {
+				t.Errorf("%s: a remedy names only commands of castor, at least one, in backquotes: %s", r.Name, text)
+			}
+			commands = append(commands, found...)
+		}
+	}
+	return commands
+}
