@@ -121,6 +121,9 @@ func (p *page) findings(report *status.Status) *table {
 // describeAlert returns an alert with its effects and its remedy.
 func (p *page) describeAlert(a status.Alert) string {
 	parts := []string{p.explain(a.Summary)}
+	if a.Name == adminext.DeadLetters {
+		return p.join(parts[0], p.T("Repair the consumer. Then follow Details to resend or dismiss them."))
+	}
 	for _, e := range a.Effects {
 		parts = append(parts, strings.TrimSpace(p.explain(e.Summary)+" "+p.explain(e.Remedy)))
 	}

@@ -255,7 +255,7 @@ func (r *request) deadLetterRow(
 	return []any{
 		timeCell(m.Record.StoreTimestamp()), mark, clipped(toCell(m.OriginalTopic())),
 		keysCell(m.OriginalTopic(), m.Properties[message.PropKeys]), m.Record.ReconsumeTimes(),
-		prose(r.sentence(adminclient.CauseOf(m.Record.ReconsumeTimes(), config).Text())), r.bodyPreview(m),
+		r.sentence(adminclient.CauseOf(m.Record.ReconsumeTimes(), config).Text()), r.bodyPreview(m),
 		messageLink(q, m), button("Resend", resend), dismiss,
 	}
 }

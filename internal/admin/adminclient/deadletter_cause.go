@@ -31,9 +31,9 @@ func CauseOf(attempts int32, group *body.SubscriptionGroupConfig) DeadCause {
 func (c DeadCause) Text() string {
 	switch c {
 	case RetriesExhausted:
-		return "It failed until no retry was left"
+		return "No retry left"
 	case GivenUp:
-		return "The consumer gave it up"
+		return "Client gave up"
 	default:
 		return "Unknown"
 	}

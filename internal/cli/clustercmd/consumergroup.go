@@ -297,7 +297,11 @@ func (info *groupInfo) text() string {
 	}
 	queues := table{{"TOPIC", "BROKER GROUP", "QUEUE", "OFFSET", "LAG", "MEMBER"}}
 	for _, q := range info.Queues {
-		queues.add(q.Topic, q.Broker, asText(q.ID), asText(q.Offset), asText(q.Lag), strings.Join(q.Owners, ","))
+		owners := strings.Join(q.Owners, ",")
+		if info.Clients == nil {
+			owners = unknownCell
+		}
+		queues.add(q.Topic, q.Broker, asText(q.ID), asText(q.Offset), asText(q.Lag), owners)
 	}
 	text := summary.String()
 	for _, section := range []table{members, queues} {

@@ -221,11 +221,13 @@ func (t *tool) tracedFailures(ctx context.Context, topic, id string) (events []a
 func (info *letterInfo) text(l *letters) string {
 	cause := info.Cause.Text()
 	if info.Cause == adminclient.GivenUp {
-		cause += ", after retries of its own or on purpose"
+		cause += ": the consumer has reached its own limit of retries, or has rejected the message"
+	} else {
+		cause += ": on every attempt, the consumer has failed or has not answered in time"
 	}
 	rows := table{
 		{"Message:", info.ID}, {"Topic:", info.Topic}, {"State:", info.State}, {"Failed at:", info.FailedAt},
-		{"Attempts:", fmt.Sprintf("%d; the consumer group allows %d", info.Attempts, int64(l.group.RetryMaxTimes)+1)},
+		{"Attempts:", asText(info.Attempts)},
 		{"Cause:", cause + "."},
 	}
 	for _, e := range info.Failures {

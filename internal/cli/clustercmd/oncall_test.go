@@ -136,7 +136,7 @@ func TestDeadLetters(t *testing.T) {
 			time.Sleep(time.Second)
 			d.fail(name[:1], name, -1)
 		}
-		d.await("deadletter list G", `(?s)id-a1 \S+ T a1 open 1 The consumer gave it up.*id-b2.*id-a3`)
+		d.await("deadletter list G", `(?s)id-a1 \S+ T a1 open 1 Client gave up.*id-b2.*id-a3`)
 		d.expect("deadletter list", 0, "^G 4 0$")
 		d.expect("deadletter list G -count 2", 0, "newest 2 of 4", "id-a3", "!id-b2", "!\x1b")
 		d.expect("deadletter show G", 0, "^Body: body-a1$", "No trace", "resend G -id id-a1$", "!\x1b")
@@ -147,7 +147,7 @@ func TestDeadLetters(t *testing.T) {
 		d.call("a", code.SendMessage, testcluster.Send("Other", 0, message.PropKeys, "id-a1"), strings.NewReplacer(
 			" ", "\x01", ";", "\x02").Replace("SubAfter r id-a1 7 false k 2 1 G;SubAfter r id-a1 9 false k 1 1 H;"))
 		d.expect("deadletter show G -key a1 -trace-topic Other", 0,
-			"no retry was left", "exception after 7", "!timeout")
+			"No retry left", "exception after 7", "!timeout")
 		for line, want := range map[string]string{
 			"resend G": "give -all", "dismiss G -all -key a1": "give -all", "resend G -id id-a1 -id x": `"x" was not`,
 			"resend G -topic Other": "no open dead letter", "list H": "no consumer group", "list -key k": "name the",
@@ -223,7 +223,7 @@ func TestAConsumerSeesOnlyItsOwnLag(t *testing.T) {
 
 		d.signAs("app", "app-secret")
 		d.expect("consumer list", 0, "^G No consumer 0 1 ", "!foreign|Other")
-		d.expect("consumer show G", 0, "^Lag: 1$", "^T a 0 0 1", "!Other|could not be counted")
+		d.expect("consumer show G", 0, "^Lag: 1$", `^T a 0 0 1 \?$`, "!Other|could not be counted")
 		d.expect("missed list", 0, "^G .hidden. ", "!foreign|Other")
 		d.expect("missed list G -t Other", 0, "!hidden")
 		d.expect("consumer show foreign", 1, "may see")
