@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -159,8 +160,12 @@ func coldState(s *brokerState) cell {
 // addTopicRetention lists the topics that do not follow the log's retention.
 func (r *request) addTopicRetention(brokers []adminclient.Broker) {
 	where := map[[2]string][]string{} // By topic and retention.
+	settings := map[string]adminext.StatusTable{}
+	for b, config := range askEach(r, brokers, r.admin.BrokerConfig) {
+		settings[b.Name] = config
+	}
 	r.eachTopicConfig(brokers, func(b adminclient.Broker, c *body.TopicConfig, _ bool) {
-		if kept := r.ownRetention(c); kept != "" {
+		if kept := r.ownRetention(c, settings[b.Name]); kept != "" {
 			key := [2]string{c.TopicName, kept}
 			where[key] = append(where[key], b.Name)
 		}
@@ -175,11 +180,11 @@ func (r *request) addTopicRetention(brokers []adminclient.Broker) {
 }
 
 // ownRetention returns "" for a topic that follows the log.
-func (r *request) ownRetention(c *body.TopicConfig) string {
+func (r *request) ownRetention(c *body.TopicConfig, broker adminext.StatusTable) string {
 	if isCompacted(c) {
 		return r.T("The last message of each key, for good")
 	}
-	if hours := reserveHours(c); hours > 0 {
+	if hours, _ := planner.RetentionHours(c.Attributes, broker); reserveHours(c) > 0 {
 		return r.hours(hours)
 	}
 	return ""

@@ -34,6 +34,7 @@ var severityTones = map[lag.Severity]tone{
 }
 
 func showGroups(r *request) error {
+	r.noteSavedGroup()
 	r.Title = r.T("Consumers")
 	r.RefreshSeconds = 10
 	r.Actions = []cell{action("New consumer group", "/group/edit")}
@@ -241,6 +242,7 @@ func showGroup(r *request) error {
 		{"Open dead letters", leastCell(len(g.Silent) == 0, g.DeadLetters)},
 	}}
 	r.Blocks = slices.Insert(r.Blocks, 0, summary)
+	r.noteGroupOverrides(g.Brokers, g.Group)
 	r.addMisses(g)
 	r.addClients(g)
 	r.addQueues(g)

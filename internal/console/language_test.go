@@ -91,6 +91,8 @@ var sentenceSources = []string{
 	"broker/internal/metadata/undelete/*.go losses obstacle errExpired errRetiring errIncomplete",
 	"broker/internal/metadata/meta/*.go CheckUnused",
 	"internal/rocketmq/routeext/*.go String",
+	"internal/admin/planner/override*.go", "internal/admin/planner/queues.go",
+	"internal/admin/planner/ordered.go whyOrdered HasFixedList",
 	"internal/cluster/controller.go ErrNoLeader", "namesrv/named.go Reason",
 	"internal/cluster/access.go", "proxy/internal/upstream/cluster.go Trouble Ready",
 	"proxy/internal/guard/*.go errNoUsers",

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -58,44 +59,71 @@ func editTopic(r *request) error {
 
 func saveTopic(r *request) error {
 	topic := r.text("topic")
-	read := r.number("read", 1, maxQueues)
-	write := r.number("write", 1, maxQueues)
-	perm := r.number("perm", 0, 7)
-	existing, err := r.admin.TopicBrokers(r.ctx, topic)
-	if err = cmp.Or(r.invalid, ignoring(err, code.TopicNotExist)); err != nil {
+	given := body.TopicConfig{
+		TopicName: topic, ReadQueueNums: int32(r.number("read", 1, maxQueues)),
+		WriteQueueNums: int32(r.number("write", 1, maxQueues)), Perm: int32(r.number("perm", 0, 7)),
+	}
+	roster, err := r.admin.Roster(r.ctx)
+	if err = cmp.Or(r.invalid, err); err != nil {
 		return err
 	}
+	present := planner.ReadTopic(r.ctx, r.admin, adminclient.OnePerName(roster.Brokers), roster.Missing, topic)
+	var wanted planner.Change
+	requests := map[string]*body.TopicConfig{}
+	failures := map[string]error{}
+	for _, g := range present.Groups {
+		requests[g.Name], failures[g.Name] = r.topicRequest(present, g, given)
+		if c := requests[g.Name]; c != nil {
+			wanted.PutTopic(g, *c)
+		}
+	}
+	plan := present.ReadAndPlan(r.ctx, r.admin, wanted)
 	const question = "Change the topic %s? Fewer read queues hide messages, and other write queues move sharding keys."
-	if len(existing) > 0 && !r.confirmed("Save", question, topic) {
-		return nil
+	if ok, err := r.approved(plan, present.HasTopic(topic), question, topic); !ok {
+		return err
 	}
-	var placements *adminclient.Placements // Nil for a change of one broker group.
-	save := func(b adminclient.Broker) error {
-		c := body.TopicConfig{TopicName: topic}
-		if adminclient.IndexOf(existing, b.Name) >= 0 {
-			old, err := r.admin.TopicConfig(r.ctx, b.Addr, topic)
-			if err != nil {
-				return err
-			}
-			c = old.TopicConfig
-			c.Attributes = nil // An update lists only changes.
-		} else if kind := r.text("type"); kind != "" {
-			c.Attributes = map[string]string{"+" + messageTypeAttribute: kind}
+	return r.redirect(r.changeMasters(adminclient.PerGroup, func(b adminclient.Broker) error {
+		if present.Group(b.Name) == nil {
+			return r.errorf("%s has only just appeared. Save again.", b.Name)
 		}
-		c.ReadQueueNums = int32(read)
-		c.WriteQueueNums = int32(write)
-		c.Perm = int32(perm)
-		if placements != nil {
-			if staysOff, err := placements.Prepare(b.Name, &c); staysOff != "" || err != nil {
-				return err
-			}
+		if requests[b.Name] == nil {
+			return failures[b.Name]
 		}
-		return r.admin.PutTopic(r.ctx, b.Addr, &c)
+		return r.admin.PutTopic(r.ctx, b.Addr, requests[b.Name])
+	}), href("/topics", "q", topic, "done", 1))
+}
+
+// isChosen reports whether a form concerns a broker group.
+func (r *request) isChosen(b adminclient.Broker) bool {
+	return cmp.Or(r.text("broker"), b.Name) == b.Name
+}
+
+// topicRequest returns the request that gives a broker group the values of the form, or nil.
+func (r *request) topicRequest(present *planner.Cluster, g *planner.Group, given body.TopicConfig) (*body.TopicConfig, error) {
+	if !r.isChosen(g.Broker) || g.Masterless() != nil {
+		return nil, g.Masterless()
 	}
-	return r.redirect(r.changeGroups(func(roster *adminclient.Roster) error {
-		placements = r.admin.Placements(r.ctx, roster, topic)
-		return roster.Change(adminclient.PerGroup, save)
-	}, save), href("/topics", "q", topic, "done", 1))
+	if unread := g.Unread[adminclient.KindTopic]; unread != nil { // A user may be allowed only to create topics.
+		routed, err := r.admin.TopicBrokers(r.ctx, given.TopicName)
+		if ignoring(err, code.TopicNotExist) != nil || adminclient.IndexOf(routed, g.Name) >= 0 {
+			return nil, unread
+		}
+	}
+	c, exists := g.Topic(given.TopicName)
+	c.TopicName = given.TopicName
+	c.ReadQueueNums = given.ReadQueueNums
+	c.WriteQueueNums = given.WriteQueueNums
+	c.Perm = given.Perm
+	c.Attributes = nil // An update lists only changes.
+	if kind := r.text("type"); kind != "" && !exists {
+		c.Attributes = map[string]string{"+" + messageTypeAttribute: kind}
+	}
+	if r.text("broker") == "" {
+		if staysOff, err := present.Spread(g, &c); staysOff != "" || err != nil {
+			return nil, err
+		}
+	}
+	return &c, nil
 }
 
 func deleteTopic(r *request) error {
@@ -152,6 +180,7 @@ func editGroup(r *request) error {
 	if err == nil && len(r.Blocks) == 0 {
 		return r.missingGroup(group, !r.incomplete)
 	}
+	r.noteOverrides(r.presentGroup(brokers, group).OverridesOfGroup(group))
 	return err
 }
 
@@ -162,10 +191,28 @@ func saveGroup(r *request) error {
 	if err = cmp.Or(r.invalid, err); err != nil {
 		return err
 	}
-	for _, c := range gather(r, brokers, r.groupConfig) {
-		if c.GroupName != "" && !r.confirmed("Save", "Change the existing consumer group %s?", group) {
-			return nil
+	edit := func(c body.SubscriptionGroupConfig) body.SubscriptionGroupConfig {
+		c.GroupName = group
+		c.RetryMaxTimes = int32(retries)
+		c.Attributes = nil // An update lists only changes.
+		c.ConsumeEnable = r.text("enabled") != "false"
+		c.ConsumeMessageOrderly = r.text("ordered") == "true"
+		return c
+	}
+	var present planner.Cluster
+	var wanted planner.Change
+	exists := false
+	for b, c := range gather(r, brokers, r.groupConfig) {
+		exists = exists || c.GroupName != ""
+		if r.isChosen(b) {
+			wanted.PutGroup(present.Add(b, map[string]body.SubscriptionGroupConfig{c.GroupName: c}), edit(c))
 		}
+	}
+	present.ReadMembers(r.ctx, r.admin, group)
+	plan := present.Plan(wanted)
+	plan.Ignore(planner.Invalid) // Only the name can be, and some of Apache's brokers take longer ones.
+	if ok, err := r.approved(plan, exists, "Change the existing consumer group %s?", group); !ok {
+		return err
 	}
 	scope := adminclient.Shared
 	save := func(b adminclient.Broker) error {
@@ -173,12 +220,7 @@ func saveGroup(r *request) error {
 		if err != nil {
 			return err
 		}
-		c := old
-		c.GroupName = group
-		c.RetryMaxTimes = int32(retries)
-		c.Attributes = nil // An update lists only changes.
-		c.ConsumeEnable = r.text("enabled") != "false"
-		c.ConsumeMessageOrderly = r.text("ordered") == "true"
+		c := edit(old)
 		if !c.ConsumeEnable || adminclient.GroupScope(old, c) == adminclient.PerGroup {
 			scope = adminclient.PerGroup
 		}

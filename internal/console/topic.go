@@ -9,6 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/lag"
+	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/admin/static"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -129,11 +130,13 @@ func describeAttributes(attributes map[string]string) string {
 	return strings.Join(pairs, ", ")
 }
 
+// topicRetention returns the retention in force, and notes the settings that are not.
 func (r *request) topicRetention(p *topicPart) string {
-	if own := r.ownRetention(&p.config.TopicConfig); own != "" {
+	s, err := r.admin.ReadBroker(r.ctx, p.Addr)
+	r.noteOverrides(planner.TopicOverrides(p.config.TopicConfig, s.Config))
+	if own := r.ownRetention(&p.config.TopicConfig, s.Config); own != "" {
 		return own
 	}
-	s, err := r.admin.ReadBroker(r.ctx, p.Addr)
 	if err != nil { // The user may know the topic, but not the broker.
 		return r.T("That of the log")
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/testkit/check"
-	"github.com/castor-mq/castor/remoting/body"
 )
 
 func TestStatusOfDefinitions(t *testing.T) {
@@ -46,9 +45,4 @@ func TestStatusOfDefinitions(t *testing.T) {
 		}
 		check.Equal(t, "note", st.Groups[0].DefinitionsNotShared, c.note)
 	}
-}
-
-func TestATopicThatCannotBeReadIsNotWidened(t *testing.T) {
-	_, err := (&adminclient.Placements{Hidden: "b"}).Prepare("a", &body.TopicConfig{TopicName: "T"})
-	check.Equal(t, "refused", strings.Contains(fmt.Sprint(err), "attributes are unknown while b"), true)
 }

@@ -81,10 +81,10 @@ func (t *tool) write(ctx context.Context, p *plan) error {
 	}
 	var serving []string
 	for _, g := range p.groups {
-		if err := t.client.PutTopics(ctx, g.Addr, p.placeholders[g]); err != nil {
+		if err := t.client.PutTopics(ctx, g.Addr, p.writes.Placeholders[g.Name]); err != nil {
 			return fmt.Errorf("%s: write the topics: %w", g.Name, err)
 		}
-		if !g.retiring {
+		if !g.Retiring {
 			serving = append(serving, g.Name)
 		}
 	}
@@ -101,13 +101,16 @@ func (t *tool) write(ctx context.Context, p *plan) error {
 	}
 	var printing sync.Mutex
 	for _, g := range p.groups {
-		u := *p.updates[g]
+		u := p.writes.Updates[g.Name]
+		if u == nil {
+			continue
+		}
 		u.Warn = func(key adminclient.Key, warning string) {
 			printing.Lock()
 			defer printing.Unlock()
 			t.Notef("%s: %s: %s", g.Name, key, warning)
 		}
-		if err := t.client.WriteSettings(ctx, u); err != nil {
+		if err := t.client.WriteSettings(ctx, *u); err != nil {
 			return fmt.Errorf("%s: %w", g.Name, err)
 		}
 	}

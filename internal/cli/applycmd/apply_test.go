@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
@@ -139,9 +140,9 @@ func TestUsersOfACLFilesAreLeftAlone(t *testing.T) {
 }
 
 func TestSuperUsersStayIfABrokerDoesNotTellItsOwn(t *testing.T) {
-	s := &survey{groups: []*brokerGroup{{Settings: &adminclient.Settings{Values: map[adminclient.Key]any{
+	s := &survey{groups: []*brokerGroup{{Group: planner.Group{Settings: &adminclient.Settings{Values: map[adminclient.Key]any{
 		userKey("boss"): body.UserInfo{UserType: "Super"}, userKey("shop"): body.UserInfo{UserType: "Normal"},
-	}}}}}
+	}}}}}}
 	p := check.Must(newPlan(s, decode("c.yaml", []byte(nothing)), true))
 	check.Equal(t, "deletions", fmt.Sprint(p.deletions), `[user "shop"]`)
 }
@@ -217,10 +218,10 @@ func TestBadFileChangesNothing(t *testing.T) {
 			{"topics", "Plain: {attributes: {cleanup.policy: COMPACTION}}", "after the creation"},
 			{"topics", "Plain: {queues: 1}", "fewer read queues on b would strand"},
 			{"topics", "Plain: {placement: {a: }}", "also on b"},
-			{"topics", "Fifo: {queues: 3}", "would move sharding keys"},
-			{"topics", "Fifo: {placement: {a: , b: {perm: 4}}}", "would move sharding keys"},
-			{"topics", "Table: {placement: {a: , b: }, attributes: {cleanup.policy: COMPACTION}}", "castor group add"},
-			{"topics", `Listed: {orderList: "a:8;b:8"}`, "would move sharding keys"},
+			{"topics", "Fifo: {queues: 3}", "sharding keys of the topic would move"},
+			{"topics", "Fifo: {placement: {a: , b: {perm: 4}}}", "sharding keys of the topic would move"},
+			{"topics", "Table: {placement: {a: , b: }, attributes: {cleanup.policy: COMPACTION}}", "holds keys"},
+			{"topics", `Listed: {orderList: "a:8;b:8"}`, "sharding keys of the topic would move"},
 			{"consumerGroups", "a.b: {}", "illegal characters"},
 			{"consumerGroups", "castor-mirror-x: {}", "belongs to a server or a tool"},
 			{"consumerGroups", "g: {attributes: {priority.factor: 101}}", "not in range"},
@@ -314,10 +315,10 @@ func TestMissingGroupFailsBothCommands(t *testing.T) {
 
 func TestExportNamesDisagreements(t *testing.T) {
 	group := func(name string, values map[adminclient.Key]any) *brokerGroup {
-		return &brokerGroup{
+		return &brokerGroup{Group: planner.Group{
 			Settings: &adminclient.Settings{Broker: adminclient.Broker{Name: name}, Values: values},
-			config:   map[string]string{"autoCreateSubscriptionGroup": "true"},
-		}
+			Config:   map[string]string{"autoCreateSubscriptionGroup": "true"},
+		}}
 	}
 	fifo, orderly := adminclient.NewTopic("T"), defaultGroup("g")
 	fifo.Attributes, orderly.ConsumeMessageOrderly = map[string]string{"message.type": "FIFO"}, true
@@ -344,14 +345,14 @@ func TestExportNamesDisagreements(t *testing.T) {
 
 func TestHeldTopicAndRetiringGroupKeepTheirQueues(t *testing.T) {
 	group := func(name string, retiring bool) *brokerGroup {
-		return &brokerGroup{retiring: retiring, noQuotas: true, Settings: &adminclient.Settings{
+		return &brokerGroup{noQuotas: true, Group: planner.Group{Retiring: retiring, Settings: &adminclient.Settings{
 			Broker: adminclient.Broker{Name: name},
 			Values: map[adminclient.Key]any{adminclient.TopicKey("H"): adminclient.NewTopic("H")},
-		}}
+		}}}
 	}
 	s := &survey{groups: []*brokerGroup{group("a", false), group("b", true)}, holds: map[string]string{"H": "add c"}}
 	for text, want := range map[string]string{
-		"topics: {H: {queues: 9}}": "held by castor group add c", "topics: {T: {placement: {b: }}}": "being retired",
+		"topics: {H: {queues: 9}}": "castor group add c holds", "topics: {T: {placement: {b: }}}": "being retired",
 		"quotas: {Topic:T: {bytesIn: 1}}": "stores no quotas",
 	} {
 		_, err := newPlan(s, decode("c.yaml", []byte(text)), false)
@@ -408,23 +409,23 @@ func TestPlanRefusesWhatTheStateOfAGroupForbids(t *testing.T) {
 	table := adminclient.NewTopic("Table")
 	table.Attributes = map[string]string{"cleanup.policy": "COMPACTION"}
 	for _, c := range []struct {
-		g          brokerGroup
+		g          planner.Group
 		text, want string
 	}{
-		{brokerGroup{below4: true}, "T: {attributes: {deletion.protection: true}}", "needs Castor at format level 4"},
-		{brokerGroup{below3: true}, "T: {attributes: {cleanup.policy: COMPACTION}}", "format level 3"},
-		{brokerGroup{below3: true}, "T: {attributes: {reserve.time: 1}}", "format level 3"},
-		{brokerGroup{below3: true}, "T: {staticQueues: 1}", "format level 3"},
-		{brokerGroup{below3: true, below4: true}, "T: {attributes: {deletion.protection: false}}", "<nil>"},
-		{brokerGroup{retiring: true}, "Table: {attributes: {message.type: NORMAL}}", "being retired"},
-		{brokerGroup{}, `Listed: {queues: 2, orderList: "a:8"}`, "only 2 write queues"},
-		{brokerGroup{}, "Listed: {queues: 2}", "only 2 write queues"},
+		{planner.Group{Below4: true}, "T: {attributes: {deletion.protection: true}}", "needs Castor at format level 4"},
+		{planner.Group{Below3: true}, "T: {attributes: {cleanup.policy: COMPACTION}}", "format level 3"},
+		{planner.Group{Below3: true}, "T: {attributes: {reserve.time: 1}}", "format level 3"},
+		{planner.Group{Below3: true}, "T: {staticQueues: 1}", "format level 3"},
+		{planner.Group{Below3: true, Below4: true}, "T: {attributes: {deletion.protection: false}}", "<nil>"},
+		{planner.Group{Retiring: true}, "Table: {attributes: {message.type: NORMAL}}", "being retired"},
+		{planner.Group{}, `Listed: {queues: 2, orderList: "a:8"}`, "only 2 write queues"},
+		{planner.Group{}, "Listed: {queues: 2}", "only 2 write queues"},
 	} {
 		c.g.Settings = &adminclient.Settings{Broker: adminclient.Broker{Name: "a"}, Values: map[adminclient.Key]any{
 			adminclient.TopicKey("Table"): table, adminclient.TopicKey("Listed"): adminclient.NewTopic("Listed"),
 		}}
-		s := &survey{groups: []*brokerGroup{&c.g}, orderLists: map[string]string{"Listed": "a:8"}}
-		s.written = func(*brokerGroup, string, int32) (bool, error) { return false, nil }
+		s := &survey{groups: []*brokerGroup{{Group: c.g}}, orderLists: map[string]string{"Listed": "a:8"}}
+		s.hasMessages = func(*planner.Group, string, int32) (bool, error) { return false, nil }
 		_, err := newPlan(s, decode("c.yaml", []byte("topics: {"+c.text+"}")), false)
 		expect(t, fmt.Sprint(c.text, ": ", err), c.want)
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
@@ -94,8 +95,9 @@ func FuzzDecode(f *testing.F) {
 		second := decode("c.yaml", encoded)
 		check.NoError(t, second.err())
 		check.Equal(t, "the second text", string(check.Must(encode(&second.document))), string(encoded))
-		s := &survey{groups: []*brokerGroup{{Settings: &adminclient.Settings{Broker: adminclient.Broker{Name: "a"}}}}}
-		s.written = func(*brokerGroup, string, int32) (bool, error) { return false, nil }
+		g := new(planner.Cluster).Add(adminclient.Broker{Name: "a"}, nil)
+		s := &survey{groups: []*brokerGroup{{Group: *g}}}
+		s.hasMessages = func(*planner.Group, string, int32) (bool, error) { return false, nil }
 		_, _ = newPlan(s, first, true)
 	})
 }

@@ -56,7 +56,7 @@ func (s *survey) disagreements() []adminclient.Difference {
 	consumerGroups := s.keys(adminclient.KindGroup)
 	for _, g := range s.groups {
 		values := map[adminclient.Key]any{}
-		for i := 0; g.createsGroups() && i < len(consumerGroups); i++ {
+		for i := 0; g.CreatesGroups() && i < len(consumerGroups); i++ {
 			values[consumerGroups[i]] = defaultGroup(consumerGroups[i].Name)
 		}
 		for key, value := range g.Values {

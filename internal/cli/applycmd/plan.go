@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -20,11 +21,11 @@ type plan struct {
 	*file
 	prune bool
 
-	updates      map[*brokerGroup]*adminclient.Update
-	placeholders map[*brokerGroup][]body.TopicConfig // They are created before any update.
-	newLists     map[string]string                   // The queue lists to write. An empty one is deleted.
-	newStatic    []body.TopicConfig
-	deletions    []adminclient.Key
+	change    planner.Change
+	writes    *planner.Plan
+	newLists  map[string]string // The queue lists to write. An empty one is deleted.
+	newStatic []body.TopicConfig
+	deletions []adminclient.Key
 
 	changes, kept, remarks report
 	// uncompared lists the passwords that are written because the brokers do not show theirs.
@@ -67,13 +68,7 @@ func (r *report) text(title string, all int) string {
 
 // newPlan compares a file with the cluster. Its error lists every refusal.
 func newPlan(s *survey, f *file, prune bool) (*plan, error) {
-	p := &plan{
-		survey: s, file: f, prune: prune, updates: map[*brokerGroup]*adminclient.Update{},
-		placeholders: map[*brokerGroup][]body.TopicConfig{}, newLists: map[string]string{},
-	}
-	for _, g := range s.groups {
-		p.updates[g] = &adminclient.Update{Have: g.Settings, Want: map[adminclient.Key]any{}}
-	}
+	p := &plan{survey: s, file: f, prune: prune, newLists: map[string]string{}}
 	for _, note := range s.notes {
 		p.remarks.add(nil, "%s", note)
 	}
@@ -81,8 +76,32 @@ func newPlan(s *survey, f *file, prune bool) (*plan, error) {
 	p.planQuotas()
 	p.planTopics()
 	p.planGroups()
-	p.planOffsets()
+	p.planWrites()
 	return p, f.err()
+}
+
+// planWrites gives the wanted definitions to the planner, and finds the lines of its refusals.
+func (p *plan) planWrites() {
+	present := planner.Cluster{Holds: p.holds, OrderLists: p.orderLists, HasMessages: p.hasMessages}
+	for _, g := range p.groups {
+		present.Groups = append(present.Groups, &g.Group)
+	}
+	p.change.OrderLists = p.newLists
+	p.writes = present.Plan(p.change)
+	p.writes.Accept(planner.OutdatesList)
+	for _, f := range p.writes.Refusals {
+		at := top.in(topicsSection).in(f.Key.Name)
+		if f.Key.Kind == adminclient.KindGroup {
+			at = top.in(groupsSection).in(f.Key.Name)
+		}
+		for _, field := range f.Path {
+			at = at.in(field)
+		}
+		p.refuse(at, "%v", f)
+	}
+	for _, f := range p.writes.Warnings {
+		p.remarks.add(nil, "%v", f)
+	}
 }
 
 // unitLabels has the units of the attributes whose names lack them.
@@ -120,17 +139,14 @@ func (p *plan) want(g *brokerGroup, key adminclient.Key, value, usual any) bool 
 	if len(parts) == 0 && sign == "~" {
 		return false
 	}
-	p.updates[g].Want[key] = value
+	p.change.Set(g.Name, key, value)
 	p.changes.add(g, "%s", strings.TrimSuffix(fmt.Sprintf("%s %s: %s", sign, key, strings.Join(parts, ", ")), ": "))
 	return true
 }
 
-// present returns a setting as it is before the updates, or nil.
-func present(g *brokerGroup, key adminclient.Key) any { return g.Values[key] }
-
 // after returns a setting as it will be after the updates, or nil.
 func (p *plan) after(g *brokerGroup, key adminclient.Key) any {
-	if value := p.updates[g].Want[key]; value != nil {
+	if value := p.change.Want[g.Name][key]; value != nil {
 		return value
 	}
 	return g.Values[key]
@@ -162,27 +178,6 @@ func merge[V any](p *plan, g *brokerGroup, key adminclient.Key, have, listed map
 		}
 	}
 	return all
-}
-
-// checkAttributes refuses the changes that a broker would. have is nil for a new topic or consumer group.
-func (p *plan) checkAttributes(at place, key adminclient.Key, known map[string]schema.Attribute,
-	have *map[string]string, want map[string]string,
-) {
-	var old map[string]string
-	set(&old, have)
-	for signed, value := range adminclient.AttributeChanges(old, want) {
-		name := signed[1:]
-		switch a, ok := known[name]; {
-		case a.Immutable && have != nil:
-			p.refuse(at.in("attributes").in(name), "%s: %s cannot change after the creation", key, name)
-		case signed[0] == '-':
-		case !ok:
-			p.refuse(at.in("attributes").in(name), "%s: there is no attribute %q%s", key, clip(name),
-				hint(name, sortedKeys(known)))
-		default:
-			p.check(at.in("attributes").in(name), fmt.Sprintf("%s: %s", key, name), a.Check(value))
-		}
-	}
 }
 
 // check refuses a value for which a validation has returned an error. It reports whether there is none.

@@ -99,10 +99,10 @@ func (p *plan) planUser(at place, g *brokerGroup, name string) {
 	case !exists || want.Password == "" || want.Password == have.Password:
 	case have.Password != "":
 		changed = true
-		p.updates[g].Want[key] = want
+		p.change.Set(g.Name, key, want)
 		p.changes.add(g, "~ %s: a new password", key)
 	case reason == "":
-		p.updates[g].Want[key] = want
+		p.change.Set(g.Name, key, want)
 		p.uncompared.add(g, "%s", key)
 	case name != p.caller.AccessKey || want.Password != p.caller.SecretKey:
 		p.refuse(at, "%s: its password cannot be compared, and must not change because %s; give none", key, reason)
@@ -111,7 +111,7 @@ func (p *plan) planUser(at place, g *brokerGroup, name string) {
 		p.refuse(at, "%s cannot be changed here, because %s; use mqadmin updateUser", key, reason)
 	}
 	concernsSuper := u.Super || userOf(have).Super
-	p.checkRank(at, key, p.updates[g].Want[key] != nil && concernsSuper)
+	p.checkRank(at, key, p.change.Want[g.Name][key] != nil && concernsSuper)
 }
 
 // checkRules returns a user's rules as a broker would list them.

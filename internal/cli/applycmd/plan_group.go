@@ -7,14 +7,9 @@ import (
 	"strconv"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
-	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
-	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 )
-
-// maxGroupBytes is the broker's limit on the encoded configuration of a consumer group.
-const maxGroupBytes = 64 << 10
 
 // planGroups follows planTopics, because a request mode needs its topic.
 func (p *plan) planGroups() {
@@ -64,35 +59,16 @@ func (p *plan) planGroup(at place, g *brokerGroup, name string, needed bool) {
 	want.SubscriptionDataSet = slices.Clone(want.SubscriptionDataSet)
 	adminclient.SortSubscriptions(want.SubscriptionDataSet)
 	c.BrokerGroups[g.Name].applyTo(&want)
-	if !exists && !needed && p.first(key) != nil && g.createsGroups() &&
+	if !exists && !needed && p.first(key) != nil && g.CreatesGroups() &&
 		maps.Equal(adminclient.Fields(want), adminclient.Fields(defaultGroup(name))) {
 		return
 	}
 	if !p.want(g, key, want, defaultGroup(name)) {
 		return
 	}
-	p.check(at, key, schema.ValidateGroup(name))
-	checksRights := g.config["authorizationEnabled"] == "true" || g.config["aclEnable"] == "true"
-	if owner := g.retryOwner(name); owner != "" && !exists && g.castor && checksRights {
-		if written, err := p.written(g, message.RetryPrefix+name, 0); written && err == nil {
-			p.refuse(at, "%s would get the retries of %q, which has the same retry topic; choose another name",
-				key, owner)
-		}
-	}
-	p.checkAttributes(at, key, schema.GroupAttributes, &have.Attributes, want.Attributes)
-	p.checkQueues(at.in("retryQueueNums"), key, &want.RetryQueueNums)
-	if n := len(fastjson.Marshal(&want)); n > maxGroupBytes {
-		p.refuse(at, "%s has a configuration of %d bytes, and the limit is %d", key, n, maxGroupBytes)
-	}
-	switch policy := want.GroupRetryPolicy; {
-	case policy.Type != body.RetryCustomized && policy.Type != body.RetryExponential:
-		p.refuse(at.in("groupRetryPolicy").in("type"), "%s: the type is CUSTOMIZED or EXPONENTIAL", key)
-	case policy.Type == body.RetryCustomized && policy.CustomizedRetryPolicy == nil &&
-		policy.ExponentialRetryPolicy != nil:
-		p.remarks.add(nil, "%s: exponentialRetryPolicy has no effect without the type EXPONENTIAL", key)
-	case policy.Type == body.RetryExponential && policy.ExponentialRetryPolicy == nil &&
-		policy.CustomizedRetryPolicy != nil:
-		p.remarks.add(nil, "%s: customizedRetryPolicy has no effect without the type CUSTOMIZED", key)
+	checksRights := g.Config["authorizationEnabled"] == "true" || g.Config["aclEnable"] == "true"
+	if owner := g.retryOwner(name); owner != "" && !exists && g.Castor && checksRights && p.hadRetries(g, name) {
+		p.refuse(at, "%s would get the retries of %q, which has the same retry topic; choose another name", key, owner)
 	}
 }
 
@@ -156,35 +132,13 @@ func (p *plan) planReading(g *brokerGroup, values map[adminclient.Key]any) (chan
 func (p *plan) removeReading(g *brokerGroup, key adminclient.Key) {
 	var none any = body.GroupForbidden{Group: key.Name, Topic: key.Topic, Readable: true}
 	if key.Kind == adminclient.KindMode {
-		share, _ := strconv.ParseInt(cmp.Or(g.config["defaultPopShareQueueNum"], "-1"), 10, 32)
+		share, _ := strconv.ParseInt(cmp.Or(g.Config["defaultPopShareQueueNum"], "-1"), 10, 32)
 		none = body.SetMessageRequestModeRequestBody{
 			ConsumerGroup: key.Name, Topic: key.Topic, Mode: g.defaultMode(), PopShareQueueNum: int32(share),
 		}
 	}
 	if g.Values[key] != none && p.removes(g, key) {
-		p.updates[g].Want[key] = none
+		p.change.Set(g.Name, key, none)
 		p.changes.add(g, "- %s", key)
-	}
-}
-
-// planOffsets makes the consumer groups of a topic read its new queues from the beginning.
-func (p *plan) planOffsets() {
-	subscriptions := map[adminclient.Subscription]bool{}
-	for _, g := range p.groups {
-		for sub := range g.Offsets {
-			subscriptions[sub] = true
-		}
-	}
-	for _, g := range p.groups {
-		u := p.updates[g]
-		for sub := range subscriptions {
-			want, _ := u.Want[adminclient.TopicKey(sub.Topic)].(body.TopicConfig)
-			key := groupKey(sub.Group)
-			cannotRead := p.after(g, key) == nil && !g.createsGroups()
-			if p.first(key) == nil || cannotRead {
-				continue
-			}
-			u.Offsets = append(u.Offsets, g.FirstOffsets(sub, want)...)
-		}
 	}
 }

@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/admin/static"
 	"github.com/castor-mq/castor/internal/auth"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
@@ -33,20 +33,16 @@ type survey struct {
 	orderLists  map[string]string // By topic.
 	unevenLists map[string]bool   // The topics whose list some name server lacks, or has with another value.
 
-	// written reports whether a message was ever stored in a topic's queues from first on.
-	written func(g *brokerGroup, topic string, first int32) (bool, error)
+	hasMessages func(g *planner.Group, topic string, first int32) (bool, error) // See planner.Cluster.
+	// hadRetries reports whether a message was ever stored in the retry topic of a consumer group.
+	hadRetries func(g *brokerGroup, name string) bool
 }
 
 // brokerGroup is what the master of one broker group has told.
 type brokerGroup struct {
-	*adminclient.Settings
-	config   map[string]string
+	planner.Group
 	reserved *adminext.ReservedUsers // It is nil if the broker does not tell.
-	castor   bool
-	retiring bool
-	below3   bool // It is Castor's, and is held below format level 3.
-	below4   bool // It is Apache's, or below format level 4.
-	noQuotas bool // It is Apache's, or is held below format level 3.
+	noQuotas bool                    // It is Apache's, or is held below format level 3.
 }
 
 func groupKey(name string) adminclient.Key {
@@ -64,9 +60,11 @@ func (t *tool) survey(ctx context.Context, kinds []adminclient.Kind) (*survey, e
 	}
 	s := &survey{
 		roster: roster, cluster: roster.Brokers[0].Cluster, caller: t.client.Credentials,
-		static: map[string]static.Topic{},
-		written: func(g *brokerGroup, topic string, first int32) (bool, error) {
-			return t.written(ctx, g, topic, first)
+		static:      map[string]static.Topic{},
+		hasMessages: planner.AskForMessages(ctx, t.client),
+		hadRetries: func(g *brokerGroup, name string) bool {
+			end, err := t.client.MaxOffset(ctx, g.Queue(message.RetryPrefix+name, 0))
+			return err == nil && end > 0
 		},
 	}
 	all := t.client.ReadSettings(ctx, roster.Masters())
@@ -109,18 +107,15 @@ func (t *tool) roster(ctx context.Context) (*adminclient.Roster, error) {
 func (t *tool) surveyGroup(
 	ctx context.Context, s *survey, settings *adminclient.Settings, kinds []adminclient.Kind,
 ) (*brokerGroup, error) {
-	info, err := t.client.ReadBroker(ctx, settings.Addr)
+	g := &brokerGroup{Group: planner.Group{Settings: settings}}
+	err := g.ReadState(ctx, t.client)
 	if err != nil {
 		return nil, err
 	}
-	g := &brokerGroup{Settings: settings, config: info.Config, castor: info.FormatLevel.V > 0}
-	// Without controllers nothing blocks level 3: it rises when it is needed.
-	g.below3 = info.FormatLevel.V < int64(format.Level3) && info.FormatLevelBlocked != ""
-	g.below4 = info.FormatLevel.V < int64(format.Level4)
 	for _, kind := range kinds {
 		// Apache's brokers refuse to list users unless they check them.
 		isAccess := kind == adminclient.KindUser || kind == adminclient.KindRules
-		optional := !g.castor && g.config["authenticationEnabled"] != "true" &&
+		optional := !g.Castor && g.Config["authenticationEnabled"] != "true" &&
 			isAccess
 		if err := g.Unread[kind]; adminclient.Code(err) != 0 && optional {
 			s.notes = append(s.notes, fmt.Sprintf("%s does not check users, and lists no %s: %v", g.Name, kind, err))
@@ -128,7 +123,7 @@ func (t *tool) surveyGroup(
 			return nil, fmt.Errorf("%s: %w", kind, err)
 		}
 	}
-	if slices.Contains(kinds, adminclient.KindUser) && g.Unread[adminclient.KindUser] == nil && g.castor {
+	if slices.Contains(kinds, adminclient.KindUser) && g.Unread[adminclient.KindUser] == nil && g.Castor {
 		g.reserved, err = t.client.ReservedUsers(ctx, g.Addr)
 		if err != nil {
 			return nil, err
@@ -136,10 +131,7 @@ func (t *tool) surveyGroup(
 	}
 	if slices.Contains(kinds, adminclient.KindQuota) {
 		_, err = t.client.Quotas(ctx, g.Addr, "")
-		g.noQuotas = adminclient.Code(err) == code.RequestCodeNotSupported || g.below3
-	}
-	if report, err := t.client.Retirement(ctx, g.Addr); err == nil {
-		g.retiring = report.Retirement.Stage != adminext.Serving
+		g.noQuotas = adminclient.Code(err) == code.RequestCodeNotSupported || g.Below3
 	}
 	maps.DeleteFunc(g.Values, g.isOutside)
 	for key, value := range g.Values {
@@ -171,11 +163,8 @@ func (g *brokerGroup) fileDefines(name string) bool {
 }
 
 func (g *brokerGroup) defaultMode() body.MessageRequestMode {
-	return cmp.Or(body.MessageRequestMode(g.config["defaultMessageRequestMode"]), body.ModePull)
+	return cmp.Or(body.MessageRequestMode(g.Config["defaultMessageRequestMode"]), body.ModePull)
 }
-
-// createsGroups reports whether the broker creates a consumer group, with the defaults, when it meets one.
-func (g *brokerGroup) createsGroups() bool { return g.config["autoCreateSubscriptionGroup"] == "true" }
 
 // retryOwner is schema.RetryOwner on this broker group.
 func (g *brokerGroup) retryOwner(name string) string {
@@ -208,19 +197,6 @@ func (t *tool) readOrderLists(ctx context.Context, s *survey) (err error) {
 		}
 	}
 	return nil
-}
-
-func (t *tool) written(ctx context.Context, g *brokerGroup, topic string, first int32) (bool, error) {
-	c, _ := g.Topic(topic)
-	if message.IsRetryTopic(topic) { // The survey leaves those out.
-		c.ReadQueueNums = 1
-	}
-	for id := first; id < max(c.ReadQueueNums, c.WriteQueueNums); id++ {
-		if end, err := t.client.MaxOffset(ctx, g.Queue(topic, id)); err != nil || end > 0 {
-			return true, err
-		}
-	}
-	return false, nil
 }
 
 // group returns the broker group of a name, or nil.

@@ -71,6 +71,7 @@ type groupInfo struct {
 	Settings *groupSettings `json:"settings,omitzero"`
 	Clients  []groupMember  `json:"clients,omitzero"`
 	Queues   []groupQueue   `json:"queues,omitzero"`
+	Notes    notes          `json:"notes,omitempty"`
 }
 
 type groupSettings struct {
@@ -202,31 +203,32 @@ func (t *tool) groupNotFound(ctx context.Context, all groupTables) error {
 	return t.notFound(ctx, adminclient.KindGroup, nearest.Hint(t.operand, slices.Compact(names)))
 }
 
-// existingGroup returns the roster and the command line's consumer group. It notes the broker groups
-// that are left out.
-func (t *tool) existingGroup(ctx context.Context) (r *adminclient.Roster, _ body.SubscriptionGroupConfig, err error) {
+// existingGroup returns the roster and the consumer groups, which include the command line's. It notes
+// the broker groups that are left out.
+func (t *tool) existingGroup(ctx context.Context) (r *adminclient.Roster, _ groupTables, err error) {
 	tables := groupTables{}
 	if r, err = t.roster(ctx); err == nil {
 		err = t.askMasters(r, func(b adminclient.Broker) error { return tables.read(ctx, t.client, b) })
 	}
-	config, found := tables.first(t.operand)
-	if err == nil && !found {
+	if _, found := tables.first(t.operand); err == nil && !found {
 		err = t.groupNotFound(ctx, tables)
 	}
-	return r, config, err
+	return r, tables, err
 }
 
 func defineConsumerShow(flags *flag.FlagSet) func(context.Context, *tool) error {
 	asJSON := cli.JSONFlag(flags)
 	return func(ctx context.Context, t *tool) error {
-		r, config, err := t.existingGroup(ctx)
+		r, tables, err := t.existingGroup(ctx)
 		if err != nil {
 			return err
 		}
 		info := t.readGroup(ctx, r)
+		config, _ := tables.first(t.operand)
 		info.Settings = &groupSettings{
 			config.ConsumeEnable, config.ConsumeMessageOrderly, config.RetryMaxTimes, config.Attributes,
 		}
+		info.Notes.add(t.presentGroup(ctx, r, tables).OverridesOfGroup(t.operand))
 		return t.printResult(*asJSON, info, info.text)
 	}
 }
@@ -303,7 +305,7 @@ func (info *groupInfo) text() string {
 		}
 		queues.add(q.Topic, q.Broker, asText(q.ID), asText(q.Offset), asText(q.Lag), owners)
 	}
-	text := summary.String()
+	text := summary.String() + info.Notes.text()
 	for _, section := range []table{members, queues} {
 		if len(section) > 1 {
 			text += "\n" + section.String()

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -29,7 +30,8 @@ func groupFlags(flags *flag.FlagSet) *groupChange {
 		enabled: switchFlag(flags, "enabled", "let its members consume, as a new consumer group does"),
 		ordered: switchFlag(flags, "ordered", "deliver in order to gRPC and POP consumers"),
 		retries: numberFlag(flags, "retries", 0, math.MaxInt32,
-			"the `number` of retries before a message becomes a dead letter (a new consumer group has 16)"),
+			"the `number` of retries before a message becomes a dead letter (a new consumer group has 16); "+
+				"a remoting push consumer uses its own maxReconsumeTimes instead"),
 		attributes: attributeFlag(flags, schema.GroupAttributes),
 	}
 }
@@ -69,6 +71,35 @@ func (t *tool) prepareGroupChange(
 	return r, tables, scope, nil
 }
 
+// presentGroup returns what the masters know of the command line's consumer group.
+func (t *tool) presentGroup(ctx context.Context, r *adminclient.Roster, tables groupTables) *planner.Cluster {
+	present := &planner.Cluster{}
+	for _, b := range r.Masters() {
+		present.Add(b, tables[b.Name])
+	}
+	present.ReadMembers(ctx, t.client, t.operand)
+	return present
+}
+
+// planGroup plans a change of the command line's consumer group. A broker group that lacks it starts
+// from model, because it would otherwise create it with the defaults.
+func (t *tool) planGroup(
+	ctx context.Context, r *adminclient.Roster, tables groupTables, model body.SubscriptionGroupConfig,
+	change *groupChange,
+) *planner.Plan {
+	var wanted planner.Change
+	for name, table := range tables {
+		have, exists := table[t.operand]
+		if !exists {
+			have = model
+		}
+		wanted.Set(name, groupKey(t.operand), change.applyTo(have))
+	}
+	plan := t.presentGroup(ctx, r, tables).Plan(wanted)
+	plan.Ignore(planner.Invalid) // The flags are valid, and some of Apache's brokers take longer names.
+	return plan
+}
+
 func defineConsumerCreate(flags *flag.FlagSet) func(context.Context, *tool) error {
 	change := groupFlags(flags)
 	return func(ctx context.Context, t *tool) error {
@@ -87,6 +118,10 @@ func defineConsumerCreate(flags *flag.FlagSet) func(context.Context, *tool) erro
 			group.SetDefaults()
 			group.GroupName = t.operand
 		}
+		if err := t.approve(t.planGroup(ctx, r, tables, group, change)); err != nil {
+			return err
+		}
+		// A broker group that has these settings is written too, so that the group counts as adopted.
 		err = r.Change(scope, func(b adminclient.Broker) error {
 			return t.client.PutConsumerSetting(ctx, b.Addr, change.applyTo(group))
 		})
@@ -129,21 +164,14 @@ func defineConsumerUpdate(flags *flag.FlagSet) func(context.Context, *tool) erro
 		if !found {
 			return t.groupNotFound(ctx, tables)
 		}
-		all := updates{}
-		key := groupKey(t.operand)
-		for _, b := range r.Masters() {
-			// A broker group that lacks the consumer group would otherwise create it with the
-			// defaults.
-			if have, has := tables[b.Name][t.operand]; has {
-				all.want(b, key, have, change.applyTo(have))
-			} else {
-				all.want(b, key, nil, change.applyTo(model))
-			}
-		}
-		if len(all) == 0 {
+		plan := t.planGroup(ctx, r, tables, model, change)
+		if len(plan.Updates) == 0 {
 			return unchanged("the consumer group %q has these settings already", t.operand)
 		}
-		if err := t.write(ctx, r, scope, all); err != nil {
+		if err := t.approve(plan); err != nil {
+			return err
+		}
+		if err := t.write(ctx, r, scope, plan.Updates); err != nil {
 			return err
 		}
 		return t.done(r, "Updated the consumer group %s.", t.operand)

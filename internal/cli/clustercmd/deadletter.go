@@ -116,11 +116,11 @@ func (t *tool) selectLetters(ctx context.Context, f *letterFilter) (*letters, er
 	if err != nil {
 		return nil, err
 	}
-	r, group, err := t.existingGroup(ctx)
+	r, tables, err := t.existingGroup(ctx)
 	if err != nil {
 		return nil, err
 	}
-	l.group = group
+	l.group, _ = tables.first(t.operand)
 	l.spans, err = t.client.Spans(ctx, message.DLQPrefix+t.operand, fromMs, cmp.Or(untilMs, adminclient.Latest))
 	if isDenied(err) {
 		return nil, err

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"flag"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/lag"
+	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -68,6 +68,7 @@ type topicInfo struct {
 	// Incomplete means that a broker group which may have the topic has not answered.
 	Incomplete bool          `json:"incomplete"`
 	Readers    []topicReader `json:"consumerGroups,omitzero"` // Only for show.
+	Notes      notes         `json:"notes,omitempty"`
 }
 
 // topicPart is a topic on one broker group.
@@ -78,9 +79,9 @@ type topicPart struct {
 	Readable    *bool  `json:"readable"`
 	Writable    *bool  `json:"writable"`
 
-	config    *body.TopicConfigAndQueueMapping
-	usage     *usage.Topic
-	retention *int64
+	config   *body.TopicConfigAndQueueMapping
+	usage    *usage.Topic
+	settings adminext.StatusTable // Those of the broker, or nil.
 }
 
 // topicReader is a consumer group's position in one topic.
@@ -112,7 +113,7 @@ func (t *tool) readTopicParts(ctx context.Context, b adminclient.Broker, name st
 		parts[name] = topicPart{
 			Broker: b.Name, ReadQueues: &config.ReadQueueNums, WriteQueues: &config.WriteQueueNums,
 			Readable: new(config.Perm&rocketmq.PermRead != 0), Writable: new(config.Perm&rocketmq.PermWrite != 0),
-			config: config, retention: retentionHours(config.Attributes, settings),
+			config: config, settings: settings,
 		}
 	}
 	for name, u := range used {
@@ -155,27 +156,6 @@ func (t *tool) readTopicConfigs(
 		}
 	}
 	return configs, failure
-}
-
-// retentionHours returns for how long a broker with some settings keeps a topic's messages, or nil.
-func retentionHours(attributes map[string]string, settings adminext.StatusTable) *int64 {
-	if rocketmq.IsCompacted(attributes) {
-		return new(int64(-1))
-	}
-	if own, _ := strconv.ParseInt(attributes[schema.Reserve], 10, 64); own > 0 {
-		return &own
-	}
-	local := settings.Int("fileReservedTime")
-	cold := settings.Int("coldStoreReservedTime")
-	isColdLonger := cold.V < 0 || cold.V > local.V
-	coldKeepsLonger := settings["coldStorePath"] != "" && isColdLonger
-	switch {
-	case !local.Ok:
-		return nil
-	case coldKeepsLonger:
-		return &cold.V
-	}
-	return &local.V
 }
 
 // readTopics returns one topic or usage.All, by name.
@@ -223,8 +203,9 @@ func (info *topicInfo) sumSettings() {
 			return
 		}
 		queues += p.config.ReadQueueNums
-		if p.retention != nil {
-			retentions = append(retentions, *p.retention)
+		info.Notes.add(planner.TopicOverrides(p.config.TopicConfig, p.settings))
+		if hours, ok := planner.RetentionHours(p.config.Attributes, p.settings); ok {
+			retentions = append(retentions, hours)
 		}
 	}
 	first := info.Parts[0].config
@@ -368,7 +349,7 @@ func (info *topicInfo) text() string {
 		{"Messages a second:", info.atLeast(known(info.PerSecond, asRate))},
 		{"Retention:", info.retentionText()},
 		{"Attributes:", attributes},
-	}.String()}
+	}.String() + info.Notes.text()}
 	parts := table{{"BROKER GROUP", "READ QUEUES", "WRITE QUEUES", "READABLE", "WRITABLE"}}
 	for _, p := range info.Parts {
 		parts.add(p.Broker, known(p.ReadQueues, asText), known(p.WriteQueues, asText),

@@ -5,15 +5,17 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/typed"
 	"github.com/castor-mq/castor/internal/cli"
-	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -34,7 +36,8 @@ func topicFlags(flags *flag.FlagSet) *topicChange {
 	c := &topicChange{attributes: attributeFlag(flags, schema.TopicAttributes), writeQueues: &optional[int32]{}}
 	c.queues = numberFlag(flags, "queues", 1, queue.MaxQueueID,
 		"the `number` of queues on each broker group (a new topic has 8)")
-	flags.Func("type", "the `type` of its messages: NORMAL, FIFO, DELAY, TRANSACTION, PRIORITY, LITE or MIXED",
+	flags.Func("type", "the `type` of its messages: NORMAL, FIFO, DELAY, TRANSACTION, PRIORITY, LITE, "+
+		"or MIXED if the brokers have enableMixedMessageType",
 		func(text string) error {
 			c.namesType = true
 			return c.attributes.set(schema.MessageType, strings.ToUpper(text))
@@ -61,29 +64,30 @@ func (c *topicChange) applyTo(topic body.TopicConfig) body.TopicConfig {
 	return topic
 }
 
-// presentTopic returns the topic of the command line by the name of each broker group that has it.
-func (t *tool) presentTopic(
-	ctx context.Context, r *adminclient.Roster,
-) (map[string]*body.TopicConfigAndQueueMapping, error) {
-	if adminclient.IsSystemTopic(t.operand, r.Groups()) {
+// presentTopic returns what the broker groups have of the command line's topic.
+func (t *tool) presentTopic(ctx context.Context, r *adminclient.Roster) (*planner.Cluster, error) {
+	if adminclient.IsSystemTopic(t.operand, r.Groups()) && t.operand != rocketmq.TraceTopic {
 		return nil, unchanged("the topic %q belongs to the brokers or to a consumer group", t.operand)
 	}
-	present := map[string]*body.TopicConfigAndQueueMapping{}
-	for _, b := range r.Masters() {
-		config, err := t.client.TopicMapping(ctx, b.Addr, t.operand)
-		if err == nil {
-			present[b.Name] = config
-		} else if adminclient.Code(err) != code.TopicNotExist {
-			return nil, unchanged("the topic cannot be read on %s: %w", b.Name, err)
+	present := planner.ReadTopic(ctx, t.client, r.Masters(), nil, t.operand)
+	for _, g := range present.Groups {
+		if err := g.Unread[adminclient.KindTopic]; err != nil {
+			return nil, unchanged("the topic cannot be read on %s: %w", g.Name, err)
 		}
 	}
 	return present, nil
 }
 
-// isRetiring reports whether a broker group says that it is being retired. Not every user may ask.
-func (t *tool) isRetiring(ctx context.Context, b adminclient.Broker) bool {
-	report, err := t.client.Retirement(ctx, b.Addr)
-	return err == nil && report.Retirement.Stage != adminext.Serving
+// approve prints the warnings of a plan, and fails if it has refusals.
+func (t *tool) approve(plan *planner.Plan) error {
+	plan.Ignore(planner.Unsupported) // The brokers decide.
+	for _, f := range plan.Warnings {
+		t.Notef("warning: %v", f)
+	}
+	if err := plan.Err(); err != nil {
+		return unchanged("%w", err)
+	}
+	return nil
 }
 
 func defineTopicCreate(flags *flag.FlagSet) func(context.Context, *tool) error {
@@ -100,14 +104,18 @@ func defineTopicCreate(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if err != nil {
 			return err
 		}
-		open := t.groupsForNewTopic(ctx, r, present)
-		if len(open) == 0 && len(present) > 0 {
+		present.ReadStates(ctx, t.client)
+		var wanted planner.Change
+		for _, g := range present.Unopened(t.operand) {
+			wanted.PutTopic(g, change.applyTo(adminclient.NewTopic(t.operand)))
+		}
+		open := sortedKeys(wanted.Want)
+		if len(open) == 0 && present.HasTopic(t.operand) {
 			return unchanged("the topic %q exists already; castor topic update changes it", t.operand)
 		} else if len(open) == 0 {
 			return unchanged("every broker group is being retired")
 		}
-		topic := change.applyTo(adminclient.NewTopic(t.operand))
-		if err := t.createTopic(ctx, r, open, topic); err != nil {
+		if err := t.createTopic(ctx, r, present.Plan(wanted)); err != nil {
 			return err
 		}
 		isComplete := func(routed []string) bool {
@@ -120,50 +128,35 @@ func defineTopicCreate(flags *flag.FlagSet) func(context.Context, *tool) error {
 	}
 }
 
-// groupsForNewTopic names the broker groups on which a topic is still to be opened. If it is open
-// somewhere, those are the groups on which an earlier creation has left a placeholder.
-func (t *tool) groupsForNewTopic(
-	ctx context.Context, r *adminclient.Roster, present map[string]*body.TopicConfigAndQueueMapping,
-) (names []string) {
-	isNew := true
-	for _, config := range present {
-		isNew = isNew && adminclient.IsPlaceholder(config.TopicConfig)
+// createTopic writes the plan of a new topic, with requests that older brokers know too.
+func (t *tool) createTopic(ctx context.Context, r *adminclient.Roster, plan *planner.Plan) error {
+	plan.Accept(planner.MovesKeys, planner.MovesValues) // An interrupted creation is finished in any case.
+	if err := t.approve(plan); err != nil {
+		return err
 	}
-	for _, b := range r.Masters() {
-		config := present[b.Name]
-		isUnfinished := config != nil && adminclient.IsPlaceholder(config.TopicConfig)
-		needsTopic := isNew || isUnfinished
-		if needsTopic && !t.isRetiring(ctx, b) {
-			names = append(names, b.Name)
+	err := r.Change(adminclient.PerGroup, func(b adminclient.Broker) error {
+		if list := plan.Placeholders[b.Name]; len(list) > 0 {
+			return t.client.PutTopic(ctx, b.Addr, &list[0])
 		}
-	}
-	return names
-}
-
-// createTopic writes placeholders first if there are several broker groups, so that the command can
-// be repeated after a failure.
-func (t *tool) createTopic(ctx context.Context, r *adminclient.Roster, names []string, topic body.TopicConfig) error {
-	put := func(config body.TopicConfig) error {
-		return r.Change(adminclient.PerGroup, func(b adminclient.Broker) error {
-			if !slices.Contains(names, b.Name) {
-				return nil
-			}
-			return t.client.PutTopic(ctx, b.Addr, &config)
-		})
-	}
-	placeholder := adminclient.Placeholder(topic)
-	topic.Attributes = placeholder.Attributes
-	if len(names) == 1 {
-		return put(topic)
-	}
-	if err := put(placeholder); err != nil {
+		return nil
+	})
+	if err != nil {
 		return fmt.Errorf("the topic is not created: %w", err)
 	}
-	topic.Attributes = nil // The brokers keep those that a request omits.
-	if err := put(topic); err != nil {
+	err = r.Change(adminclient.PerGroup, func(b adminclient.Broker) error {
+		u := plan.Updates[b.Name]
+		if u == nil {
+			return nil
+		}
+		have, _ := u.Have.Topic(t.operand)
+		topic := u.Want[adminclient.TopicKey(t.operand)].(body.TopicConfig)
+		topic.Attributes = adminclient.AttributeChanges(have.Attributes, topic.Attributes)
+		return t.client.PutTopic(ctx, b.Addr, &topic)
+	})
+	if err != nil && len(plan.Updates) > 1 {
 		return fmt.Errorf("%w; run the command again to finish", err)
 	}
-	return nil
+	return err
 }
 
 // awaitRoute reports whether the broker groups in a topic's route soon fulfil a condition.
@@ -201,10 +194,14 @@ func defineTopicUpdate(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if err != nil {
 			return err
 		}
-		updates, err := t.planTopicUpdate(ctx, r, change)
-		if err == nil && changesQueues {
-			err = t.planQueues(ctx, r, updates, *force)
+		plan, err := t.planTopicUpdate(ctx, r, change)
+		if err != nil {
+			return err
 		}
+		if *force {
+			plan.Accept(planner.HidesQueues, planner.MovesKeys)
+		}
+		err = t.approve(plan)
 		if err == nil && change.attributes.given[schema.Reserve] != "" {
 			err = confirm(ctx, t, func() string {
 				return fmt.Sprintf("Consumers no longer get the messages of %s that are older than %s hours.",
@@ -214,41 +211,40 @@ func defineTopicUpdate(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if err != nil {
 			return err
 		}
-		if err := t.write(ctx, r, adminclient.PerGroup, updates); err != nil {
+		if err := t.write(ctx, r, adminclient.PerGroup, plan.Updates); err != nil {
 			return err
 		}
 		return t.done(r, "Updated the topic %s.", t.operand)
 	}
 }
 
-func (t *tool) planTopicUpdate(ctx context.Context, r *adminclient.Roster, change *topicChange) (updates, error) {
+func (t *tool) planTopicUpdate(ctx context.Context, r *adminclient.Roster, change *topicChange) (*planner.Plan, error) {
 	present, err := t.presentTopic(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	if len(present) == 0 {
+	key := adminclient.TopicKey(t.operand)
+	if present.First(key) == nil {
 		return nil, t.topicNotFound(ctx)
 	}
-	key := adminclient.TopicKey(t.operand)
-	all := updates{}
-	effective := updates{} // Without those that only write the default type into the attributes.
-	for _, b := range r.Masters() {
-		config := present[b.Name]
-		if config == nil {
+	var wanted planner.Change
+	hasEffect := false // Writing the default type into the attributes has none.
+	for _, g := range present.Groups {
+		have, exists := g.Topic(t.operand)
+		if !exists {
 			continue
 		}
-		have := config.TopicConfig
 		want := change.applyTo(have)
-		all.want(b, key, have, want)
+		wanted.Set(g.Name, key, want)
 		if change.namesType {
-			have = t.withDefaultType(ctx, b, have)
+			have = t.withDefaultType(ctx, g.Broker, have)
 		}
-		effective.want(b, key, have, want)
+		hasEffect = hasEffect || !maps.Equal(adminclient.Fields(have), adminclient.Fields(want))
 	}
-	if len(effective) == 0 {
+	if !hasEffect {
 		return nil, unchanged("the topic %q has these settings already", t.operand)
 	}
-	return all, nil
+	return present.ReadAndPlan(ctx, t.client, wanted), nil
 }
 
 // withDefaultType returns a topic with the type that it has without the attribute. In Castor that

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
@@ -75,7 +76,25 @@ func planAdd(s *addSurvey, o addOptions, ordered map[string]string) (*addPlan, e
 		}
 	}
 	p.findOrdered(ordered)
+	p.noteFindings()
 	return p, nil
+}
+
+// noteFindings adds what the planner says of the topics that the target gets.
+func (p *addPlan) noteFindings() {
+	target := &planner.Group{Settings: p.target, Config: p.fitness.configs[p.target.Name]}
+	present := planner.Cluster{
+		Groups: []*planner.Group{target},
+		// planChange keeps the queues that are in use, and the command holds sends while keys move.
+		HasMessages: func(*planner.Group, string, int32) (bool, error) { return false, nil },
+	}
+	var change planner.Change
+	for _, key := range p.keys(adminclient.KindTopic) {
+		change.Set(target.Name, key, p.changes[key])
+	}
+	for _, f := range present.Plan(change).Findings() {
+		p.notes = append(p.notes, f.String())
+	}
 }
 
 // chooseSources returns the groups to copy from, and checks the names in the options against them.
@@ -247,7 +266,7 @@ func (p *addPlan) findOrdered(ordered map[string]string) {
 		case ordered[name] != "":
 			p.ordered[name] = ordered[name]
 		case p.orderLists[name] != "":
-			p.ordered[name] = "it has a fixed list of queues"
+			p.ordered[name] = planner.HasFixedList
 		}
 	}
 	for name := range p.holds {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/cluster"
@@ -50,9 +51,9 @@ func (o *holdOptions) check() error {
 	return nil
 }
 
-// orderedTopics is adminclient.OrderedTopics with the topics of -ordered.
+// orderedTopics is planner.OrderedTopics with the topics of -ordered.
 func (t *tool) orderedTopics(groups []*adminclient.Settings, o holdOptions) map[string]string {
-	return adminclient.OrderedTopics(groups, o.ordered)
+	return planner.OrderedTopics(groups, o.ordered)
 }
 
 func (t *tool) printOrdered(ordered map[string]string) {

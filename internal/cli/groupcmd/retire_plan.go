@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/admin/static"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -177,7 +178,7 @@ func planRetirement(s *retireSurvey, o retireOptions) (*retirePlan, error) {
 		p.refusals = append(p.refusals, s.fitness.check(heir, name))
 	}
 	for topic := range p.orderLists {
-		p.ordered[topic] = cmp.Or(s.ordered[topic], "it has a fixed list of queues")
+		p.ordered[topic] = cmp.Or(s.ordered[topic], planner.HasFixedList)
 	}
 	p.planStatic(s)
 	p.findExclusive(s)

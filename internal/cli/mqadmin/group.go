@@ -88,7 +88,7 @@ func updateSubGroup(t *tool) error {
 		var written writtenPolicy
 		text := []byte(t.opts.text("p"))
 		err := cmp.Or(t.decodeFile("option -p", text, &fresh.GroupRetryPolicy), fastjson.Unmarshal(text, &written))
-		if err = cmp.Or(err, t.checkPolicy(fresh.GroupName, written)); err != nil {
+		if err = cmp.Or(err, checkPolicy(fresh.GroupName, written)); err != nil {
 			return err
 		}
 	}
@@ -102,11 +102,12 @@ func updateSubGroup(t *tool) error {
 	c := fresh
 	keep := t.opts.has(keepOption.key())
 	err = t.updateMasters(fmt.Sprintf("consumer group %q", c.GroupName), func(b adminclient.Broker) (bool, error) {
-		var old body.SubscriptionGroupConfig
+		var have map[string]body.SubscriptionGroupConfig
 		all, err := t.client.Groups(t.ctx, b.Addr) // The request for one group would create it.
 		if err == nil {
-			old = all.SubscriptionGroupTable[c.GroupName]
+			have = all.SubscriptionGroupTable
 		}
+		old := have[c.GroupName]
 		if keep && old.GroupName == "" {
 			return false, err
 		}
@@ -119,10 +120,15 @@ func updateSubGroup(t *tool) error {
 		}
 		applyGroupOptions(t.opts, &c)
 		t.limitScope(adminclient.GroupScope(old, c))
-		if err = t.client.PutGroup(t.ctx, b.Addr, &c); err == nil && old.GroupName != "" {
+		if err := t.client.PutGroup(t.ctx, b.Addr, &c); err != nil {
+			return true, err
+		}
+		if old.GroupName != "" {
 			t.warnOfUnasked(b.Addr, groupSettings(&old), groupSettings(&c))
 		}
-		return true, t.confirm(err, "create subscription group to %s success.\n", b.Addr)
+		t.warnOfGroups(b, have, c)
+		t.printf("create subscription group to %s success.\n", b.Addr)
+		return true, nil
 	})
 	return t.confirm(err, "%s\n", groupText(&c))
 }
@@ -138,7 +144,7 @@ func updateSubGroupList(t *tool) error {
 		}
 		err = fastjson.Unmarshal(data, &written)
 		for _, name := range slices.Sorted(maps.Keys(written.Groups)) {
-			err = cmp.Or(err, t.checkPolicy(name, written.Groups[name].Policy))
+			err = cmp.Or(err, checkPolicy(name, written.Groups[name].Policy))
 		}
 		if err != nil {
 			return err
@@ -149,7 +155,7 @@ func updateSubGroupList(t *tool) error {
 	groups, written, err := decodeList[body.SubscriptionGroupConfig, writtenGroup](t, t.opts.text("f"), data)
 	for i, w := range written {
 		err = cmp.Or(err, checkEntry(t.opts.text("f"), i, groups[i].GroupName),
-			t.checkPolicy(groups[i].GroupName, w.Policy))
+			checkPolicy(groups[i].GroupName, w.Policy))
 	}
 	if err != nil {
 		return err
@@ -157,6 +163,9 @@ func updateSubGroupList(t *tool) error {
 	return t.changeMasters(func(b adminclient.Broker) error {
 		t.limitScopeOfGroups(b, groups)
 		err := t.client.PutGroups(t.ctx, b.Addr, groups)
+		if err == nil {
+			t.warnOfGroups(b, nil, groups...)
+		}
 		return t.confirm(err, "submit batch of group config to %s success, please check the result later.\n", b.Addr)
 	})
 }

@@ -90,6 +90,9 @@ func (t *tool) importGroups(e *exported, b adminclient.Broker) error {
 	refused := refusals{}
 	err = putSeparately(groups, refused, func(c body.SubscriptionGroupConfig) string { return c.GroupName },
 		func(part []body.SubscriptionGroupConfig) error { return t.client.PutGroups(t.ctx, b.Addr, part) })
+	if err == nil {
+		t.warnOfGroups(b, have.SubscriptionGroupTable, groups...)
+	}
 	for group, topics := range e.Forbidden {
 		for topic, bits := range topics {
 			if err == nil && bits&rocketmq.PermRead != 0 {

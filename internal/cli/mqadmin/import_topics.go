@@ -13,10 +13,10 @@ import (
 
 // topicImport is the part of an export that the selected masters lack.
 type topicImport struct {
+	*topicWrites
 	masters []adminclient.Broker
-	topics  map[string][]body.TopicConfig // By broker name, which is empty with -b.
-	queues  map[string]map[string]int32   // The write queues of ordered topics without a list, by broker name.
-	lists   map[string]string             // The fixed queue lists of the export.
+	queues  map[string]map[string]int32 // The write queues of ordered topics without a list, by broker name.
+	lists   map[string]string           // The fixed queue lists of the export.
 
 	system, present []string // The topics that are left out.
 	divided         bool     // Some topic has no placement that fits the cluster.
@@ -39,10 +39,11 @@ func (t *tool) importTopics(e *exported) error {
 		t.warnf("%d topics exist and stay as they are, the first being %q; castor apply changes topics",
 			len(p.present), p.present[0])
 	}
+	t.warnOfPlan(p.ReadAndPlan(t.ctx, t.client, p.change))
 	refused := refusals{}
 	put := func(b adminclient.Broker, form func(body.TopicConfig) body.TopicConfig) error {
 		var list []body.TopicConfig
-		for _, c := range p.topics[b.Name] {
+		for _, c := range p.requests[cmp.Or(b.Name, b.Addr)] {
 			if _, bad := refused[c.TopicName]; !bad {
 				list = append(list, form(c))
 			}
@@ -87,27 +88,20 @@ func (t *tool) planImport(e *exported) (*topicImport, error) {
 			return nil, err
 		}
 	}
-	p := &topicImport{
-		topics: map[string][]body.TopicConfig{}, queues: map[string]map[string]int32{}, lists: map[string]string{},
-	}
-	have := map[string]map[string]body.TopicConfig{}
-	err := t.forEachMaster(func(b adminclient.Broker) error {
-		all, err := t.client.UserTopics(t.ctx, b.Addr, true)
-		if err == nil {
-			p.masters = append(p.masters, b)
-			have[b.Name] = all.TopicConfigTable
+	w := t.readTopics("")
+	p := &topicImport{topicWrites: w, queues: map[string]map[string]int32{}, lists: map[string]string{}}
+	for _, g := range w.Groups {
+		if err := g.Unread[adminclient.KindTopic]; err != nil {
+			return nil, err
 		}
-		return err
-	})
-	if err != nil {
-		return nil, err
+		p.masters = append(p.masters, g.Broker)
 	}
 	brokers := append(e.origins(), p.masters...)
 	for _, name := range slices.Sorted(maps.Keys(e.Topics)) {
 		if adminclient.IsSystemTopic(name, brokers) && !rocketmq.IsGroupTopic(name) {
 			p.system = append(p.system, name)
 		} else {
-			p.add(e, name, have)
+			p.add(e, name)
 		}
 	}
 	return p, nil
@@ -127,41 +121,35 @@ func (e *exported) origins() (list []adminclient.Broker) {
 }
 
 // add plans one topic. If a master has it, only the placeholders of an interrupted import are filled.
-func (p *topicImport) add(e *exported, key string, have map[string]map[string]body.TopicConfig) {
+func (p *topicImport) add(e *exported, key string) {
 	sum := e.Topics[key]
 	placement := e.Placements[key]
 	name := cmp.Or(sum.TopicName, key)
 	sum.ReadQueueNums = e.share(sum.ReadQueueNums)
 	sum.WriteQueueNums = e.share(sum.WriteQueueNums)
 	fits := len(placement) > 0
-	exists := false
 	for group := range placement {
 		fits = fits && adminclient.IndexOf(p.masters, group) >= 0
 	}
-	for _, table := range have {
-		exists = exists || !adminclient.IsPlaceholder(table[name])
-	}
 	queues := map[string]int32{}
-	for _, b := range p.masters {
-		c, placed := placement[b.Name]
+	for _, g := range p.Unopened(name) {
+		c, placed := placement[g.Name]
 		if !fits {
 			c = sum
 			placed = true
 		}
-		old, has := have[b.Name][name]
-		isUnfinished := has && adminclient.IsPlaceholder(old)
-		needsTopic := !exists || isUnfinished
-		if placed && needsTopic {
+		if placed {
 			c.TopicName = name
-			queues[b.Name] = c.WriteQueueNums
-			p.topics[b.Name] = append(p.topics[b.Name], c)
+			queues[g.Name] = c.WriteQueueNums
+			p.requests[g.Name] = append(p.requests[g.Name], c)
+			p.change.PutTopic(g, c)
 			p.divided = p.divided || !fits
 		}
 	}
 	list := e.OrderLists[key]
 	isOrdered := sum.Order || list != ""
 	switch {
-	case exists:
+	case p.HasTopic(name):
 		p.present = append(p.present, name)
 	case fits && list != "":
 		p.lists[name] = list

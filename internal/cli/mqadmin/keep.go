@@ -46,9 +46,13 @@ func (t *tool) updateMasters(what string, update func(adminclient.Broker) (bool,
 		return err
 	})
 	if err == nil && !anywhere {
-		return fmt.Errorf("there is no %s, and --keep creates none: it only updates what exists", what)
+		return nothingToKeep(what)
 	}
 	return err
+}
+
+func nothingToKeep(what string) error {
+	return fmt.Errorf("there is no %s, and --keep creates none: it only updates what exists", what)
 }
 
 // queueNumbers holds the numbers of queues that an update gives. One that is left out is nil.

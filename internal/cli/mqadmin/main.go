@@ -46,6 +46,8 @@ type tool struct {
 	zone    *time.Location
 	skipped error // Why a message was left out of a list. It fails the command at its end.
 	zoneErr error // Why zone is UTC instead of the configured zone.
+
+	findings []string // Those of the planner that have been printed.
 }
 
 // Main runs mqadmin with the arguments after the program name and returns the exit code. After a

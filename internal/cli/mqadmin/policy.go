@@ -11,9 +11,7 @@ import (
 // writtenPolicy is a retry policy as its file or option has it. Brokers, and the decoder of
 // body.GroupRetryPolicy, take a type that they do not know for CUSTOMIZED.
 type writtenPolicy struct {
-	Type        string `json:"type"`
-	Customized  any    `json:"customizedRetryPolicy"`
-	Exponential any    `json:"exponentialRetryPolicy"`
+	Type string `json:"type"`
 }
 
 // writtenGroup is the part of a consumer group's entry that needs a check before it is decoded.
@@ -21,18 +19,13 @@ type writtenGroup struct {
 	Policy writtenPolicy `json:"groupRetryPolicy"`
 }
 
-// checkPolicy fails for a retry policy of an unknown type, and warns of delays that its type does not use.
-func (t *tool) checkPolicy(group string, p writtenPolicy) error {
+// checkPolicy fails for a retry policy of an unknown type.
+func checkPolicy(group string, p writtenPolicy) error {
 	kind := strings.ToUpper(p.Type)
 	exponential := kind == string(body.RetryExponential) || kind == "0"
 	if !exponential && !slices.Contains([]string{string(body.RetryCustomized), "1", ""}, kind) {
 		return fmt.Errorf("the retry policy of %q has the type %.80q, which is neither EXPONENTIAL nor CUSTOMIZED",
 			group, p.Type)
-	}
-	if exponential && p.Exponential == nil && p.Customized != nil {
-		t.warnf("the customizedRetryPolicy of %q has no effect without the type CUSTOMIZED", group)
-	} else if !exponential && p.Customized == nil && p.Exponential != nil {
-		t.warnf("the exponentialRetryPolicy of %q has no effect without the type EXPONENTIAL", group)
 	}
 	return nil
 }

@@ -77,8 +77,6 @@ type clusterChange struct {
 	*adminclient.Roster
 	scope  adminclient.Scope
 	judged bool // The command's result covers the missing groups.
-	// tables has the topics of each broker group before the first write of putTopics.
-	tables map[string]topicTable
 }
 
 // givenAs returns the value of the command's option with one of these long names, or "". It does not

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
@@ -120,12 +121,15 @@ func topicSettings(c *body.TopicConfig) []setting {
 
 // presentTopic returns the topic of -t on a broker, or nil if it is new. If the broker does not tell
 // its settings, a topic can still be created or replaced, and the route supplies its numbers of queues.
-func (t *tool) presentTopic(addr string) (*body.TopicConfigAndQueueMapping, error) {
-	old, err := t.client.TopicMapping(t.ctx, addr, t.opts.text("t"))
+func (t *tool) presentTopic(g *planner.Group) (*body.TopicConfigAndQueueMapping, error) {
+	config, exists := g.Topic(t.opts.text("t"))
+	err := g.Unread[adminclient.KindTopic]
 	switch {
+	case g.Static[config.TopicName]:
+		return &body.TopicConfigAndQueueMapping{TopicConfig: config, MappingDetail: &body.TopicQueueMappingDetail{}}, nil
+	case exists:
+		return &body.TopicConfigAndQueueMapping{TopicConfig: config}, nil
 	case err == nil:
-		return old, nil
-	case adminclient.Code(err) == code.TopicNotExist:
 		return nil, nil
 	case adminclient.Code(err) == 0 || t.opts.has(keepOption.key()):
 		return nil, err
@@ -137,7 +141,7 @@ func (t *tool) presentTopic(addr string) (*body.TopicConfigAndQueueMapping, erro
 		return nil, nil
 	}
 	if routeErr == nil {
-		if old = routedTopic(route, addr); old != nil {
+		if old := routedTopic(route, g.Addr); old != nil {
 			return old, nil
 		}
 	}
@@ -163,44 +167,61 @@ func updateTopic(t *tool) error {
 	if err != nil {
 		return err
 	}
-	var c body.TopicConfig
-	keep := t.opts.has(keepOption.key())
-	ordered := map[string]int32{} // The write queues, by broker name.
-	var placements *adminclient.Placements
-	if t.change != nil && len(t.change.Groups()) > 1 {
-		placements = t.client.Placements(t.ctx, t.change.Roster, t.opts.text("t"))
+	w := t.readTopics(t.opts.text("t"))
+	present, ordered := t.requestTopic(w, attributes)
+	plan := w.ReadAndPlan(t.ctx, t.client, w.change)
+	if len(ordered) > 0 { // The list follows the queues.
+		plan.Ignore(planner.ExceedsList, planner.OutdatesList)
 	}
-	err = t.updateMasters(fmt.Sprintf("topic %q", t.opts.text("t")), func(b adminclient.Broker) (bool, error) {
-		old, err := t.presentTopic(b.Addr)
-		hasNothingToKeep := old == nil && keep
-		if err != nil || hasNothingToKeep {
-			return false, err
+	var c body.TopicConfig
+	err = t.writeTopics(w, plan, func(g *planner.Group, requests []body.TopicConfig) error {
+		if len(requests) == 0 {
+			return nil
 		}
-		next := topicFromOptions(t.opts, old)
-		next.Attributes = attributes // The broker keeps those that a request omits.
-		if write, err := t.prepareTopic(placements, b, &next); !write {
-			return false, err
+		c = requests[0]
+		if err := t.client.PutTopic(t.ctx, g.Addr, &c); err != nil {
+			return err
 		}
-		c = next
-		if err := t.client.PutTopic(t.ctx, b.Addr, &c); err != nil {
-			return false, err
+		t.printf("create topic to %s success.\n", g.Addr)
+		if old := present[g.Name]; old != nil && !strings.HasPrefix(c.TopicName, rocketmq.LMQPrefix) {
+			t.warnOfUnasked(g.Addr, topicSettings(&old.TopicConfig), topicSettings(&c))
 		}
-		t.printf("create topic to %s success.\n", b.Addr)
-		if old != nil && !strings.HasPrefix(c.TopicName, rocketmq.LMQPrefix) { // Brokers change no LMQ.
-			t.warnOfUnasked(b.Addr, topicSettings(&old.TopicConfig), topicSettings(&c))
-		}
-		if !c.Order {
-			return true, nil
-		}
-		if !keep || t.opts.has("o") || c.WriteQueueNums != old.WriteQueueNums {
-			ordered[b.Name] = c.WriteQueueNums
-		}
-		return true, nil
+		return nil
 	})
+	if err == nil && len(w.requests) == 0 {
+		err = nothingToKeep(fmt.Sprintf("topic %q", t.opts.text("t")))
+	}
 	if err == nil && len(ordered) > 0 {
 		err = t.putOrderConf(c.TopicName, ordered)
 	}
 	return t.confirm(err, "%s\n", topicText(&c))
+}
+
+// requestTopic adds the requests of updateTopic. It returns, by broker group, the topic as it is and
+// the write queues that its fixed list is to get.
+func (t *tool) requestTopic(
+	w *topicWrites, attributes map[string]string,
+) (map[string]*body.TopicConfigAndQueueMapping, map[string]int32) {
+	present := map[string]*body.TopicConfigAndQueueMapping{}
+	ordered := map[string]int32{}
+	keep := t.opts.has(keepOption.key())
+	for _, g := range w.Groups {
+		old, err := t.presentTopic(g)
+		present[g.Name] = old
+		w.failures[g.Name] = err
+		hasNothingToKeep := old == nil && keep
+		if err != nil || hasNothingToKeep {
+			continue
+		}
+		c := topicFromOptions(t.opts, old)
+		c.Attributes = attributes // The broker keeps those that a request omits.
+		t.request(w, g, c)
+		changesList := !keep || t.opts.has("o") || c.WriteQueueNums != old.WriteQueueNums
+		if c.Order && changesList && len(w.requests[g.Name]) > 0 {
+			ordered[g.Name] = c.WriteQueueNums
+		}
+	}
+	return present, ordered
 }
 
 // parseAttributes parses "+name=value,-name". The keys of the result keep their signs.
@@ -234,7 +255,7 @@ func (t *tool) putOrderConf(topic string, queues map[string]int32) error {
 			return err
 		}
 		scope = "broker"
-		queues = map[string]int32{config["brokerName"]: queues[""]}
+		queues = map[string]int32{config["brokerName"]: slices.Collect(maps.Values(queues))[0]}
 	}
 	if t.opts.has("b") || t.opts.has(keepOption.key()) {
 		current, err := t.client.KV(t.ctx, adminclient.OrderNamespace, topic)
@@ -310,45 +331,59 @@ func updateTopicList(t *tool) error {
 	if err != nil {
 		return err
 	}
-	return t.changeMasters(func(b adminclient.Broker) error {
-		err := t.putListedTopics(b, topics, given)
-		return t.confirm(err, "submit batch of topic config to %s success, please check the result later.\n", b.Addr)
-	})
+	return t.putListedTopics(topics, given)
 }
 
 // putListedTopics writes topics whose entries in a file have the given numbers of queues.
-func (t *tool) putListedTopics(b adminclient.Broker, topics []body.TopicConfig, given []queueNumbers) error {
-	if slices.ContainsFunc(given, func(n queueNumbers) bool { return n.Read == nil || n.Write == nil }) {
-		have, err := t.client.UserTopics(t.ctx, b.Addr, true)
-		if err != nil {
-			return err
+func (t *tool) putListedTopics(topics []body.TopicConfig, given []queueNumbers) error {
+	w := t.readTopics("")
+	for _, g := range w.Groups {
+		if slices.ContainsFunc(given, func(n queueNumbers) bool { return n.Read == nil || n.Write == nil }) {
+			w.failures[g.Name] = g.Unread[adminclient.KindTopic]
 		}
-		for i := range topics {
-			c := &topics[i]
-			old := have.TopicConfigTable[topics[i].TopicName]
+		for i, c := range topics {
+			old, _ := g.Topic(c.TopicName)
 			c.ReadQueueNums, c.WriteQueueNums = given[i].complete(
 				defaultListedQueues, old.ReadQueueNums, old.WriteQueueNums)
+			t.request(w, g, c)
 		}
 	}
-	return t.putTopics(b, topics)
+	plan := w.ReadAndPlan(t.ctx, t.client, w.change)
+	if !w.brokerRefusesValues(plan) {
+		plan.Accept(planner.MovesValues)
+	}
+	return t.writeTopics(w, plan, func(g *planner.Group, requests []body.TopicConfig) error {
+		return t.confirm(t.client.PutTopics(t.ctx, g.Addr, requests),
+			"submit batch of topic config to %s success, please check the result later.\n", g.Addr)
+	})
 }
 
 func updateTopicPerm(t *tool) error {
+	name := t.opts.text("t")
 	perm := t.opts.int32("p", 0)
-	return t.changeMasters(func(b adminclient.Broker) error {
-		c, err := t.client.TopicConfig(t.ctx, b.Addr, t.opts.text("t"))
+	w := t.readTopics(name)
+	for _, g := range w.Groups {
+		w.failures[g.Name] = g.Unread[adminclient.KindTopic]
+		if c, exists := g.Topic(name); exists && g.Masterless() == nil {
+			c.Perm = perm
+			w.change.PutTopic(g, c)
+		}
+	}
+	plan := w.ReadAndPlan(t.ctx, t.client, w.change)
+	return t.writeTopics(w, plan, func(g *planner.Group, _ []body.TopicConfig) error {
+		c, err := t.client.TopicConfig(t.ctx, g.Addr, name) // It fails in the broker's words for an unknown topic.
 		if err != nil {
 			return err
 		}
 		old := c.Perm
 		if old == perm {
-			t.printf("the topic has the perm %d in %s already\n", perm, b.Addr)
+			t.printf("the topic has the perm %d in %s already\n", perm, g.Addr)
 			return nil
 		}
 		c.Perm = perm
 		c.Attributes = nil // The broker keeps attributes that a request omits.
-		return t.confirm(t.client.PutTopic(t.ctx, b.Addr, &c.TopicConfig),
-			"update topic perm from %d to %d in %s success.\n%s.\n", old, perm, b.Addr, topicText(&c.TopicConfig))
+		return t.confirm(t.client.PutTopic(t.ctx, g.Addr, &c.TopicConfig),
+			"update topic perm from %d to %d in %s success.\n%s.\n", old, perm, g.Addr, topicText(&c.TopicConfig))
 	})
 }
 

@@ -66,6 +66,7 @@ const maxLiteMinutes = 30 * 24 * 60
 type Attribute struct {
 	Immutable bool     // can only be set at creation
 	values    []string // nil means any int64 of at least minimum
+	anyCase   bool     // the values are stored in lower case, however they are given
 	minimum   int64
 	maximum   int64              // 0 means no limit
 	unit      string             // of a number, as package typed names it
@@ -90,8 +91,8 @@ var TopicAttributes = map[string]Attribute{
 var GroupAttributes = map[string]Attribute{
 	MemberProtection: {text: checkBoolean},
 	LagAlerts:        {text: checkBoolean},
-	OrderBy:          {values: []string{"queue", "key"}},
-	MessageModel:     {values: []string{"clustering", "broadcasting"}},
+	OrderBy:          {values: []string{"queue", "key"}, anyCase: true},
+	MessageModel:     {values: []string{"clustering", "broadcasting"}, anyCase: true},
 
 	AlertsLagging:       {text: checkBoolean},
 	AlertsUnread:        {text: checkBoolean},
@@ -114,8 +115,11 @@ var GroupAttributes = map[string]Attribute{
 	LiteWildcard:      {text: CheckWildcard},
 }
 
-// Stored returns a value as it is stored, which for a time such as 7d is the bare number. It leaves any other alone.
+// Stored returns a value as it is stored, which for a time such as 7d is the bare number.
 func (a *Attribute) Stored(value string) string {
+	if a.anyCase {
+		return strings.ToLower(value)
+	}
 	if n, ok := typed.Number(value, a.unit); ok && a.unit != "" {
 		return strconv.FormatInt(n, 10)
 	}

@@ -84,11 +84,14 @@ func (c *cluster) run(line string) (exit int, stdout, stderr string) {
 	return exit, out.String(), errs.String()
 }
 
+// retriesHint matches the line that every new number of retries gets.
+var retriesHint = regexp.MustCompile(`.* retries applies to gRPC consumers.*\n`)
+
 // must runs a command that has to work, and checks what it prints. It returns the groups of the pattern.
 func (c *cluster) must(line, pattern string) []string {
 	c.t.Helper()
 	exit, out, errs := c.run(line)
-	errs = undoHint.ReplaceAllString(errs, "")
+	errs = retriesHint.ReplaceAllString(undoHint.ReplaceAllString(errs, ""), "")
 	found := regexp.MustCompile(c.words.Replace(pattern)).FindStringSubmatch(out)
 	if exit != 0 || errs != "" || found == nil {
 		c.t.Fatalf("%s\nexit %d, stderr %q, want output like\n%s\ngot\n%s", line, exit, errs, c.words.Replace(pattern), out)
@@ -100,7 +103,7 @@ func (c *cluster) must(line, pattern string) []string {
 func (c *cluster) warns(line, warning string) string {
 	c.t.Helper()
 	exit, out, errs := c.run(line)
-	errs = undoHint.ReplaceAllString(errs, "")
+	errs = retriesHint.ReplaceAllString(undoHint.ReplaceAllString(errs, ""), "")
 	if exit != 0 || strings.Count(errs, "\n") != 1 || !strings.Contains(errs, warning) {
 		c.t.Errorf("%s: exit %d, stderr %q, want the warning %q", line, exit, errs, warning)
 	}

@@ -69,13 +69,16 @@ func (c *Catalog) checkTopic(t *body.TopicConfig) error {
 	if err := ValidateTopic(t.TopicName); err != nil {
 		return err
 	}
-	isGuardedSystemTopic := cfg.ValidateSystemTopicWhenUpdateTopic && c.IsSystemTopic(t.TopicName)
+	// The trace topic can be given a retention even if traceTopicEnable has created it.
+	definesTraces := t.TopicName == cfg.MsgTraceTopicName && len(t.Attributes) > 0
+	isGuardedSystemTopic := cfg.ValidateSystemTopicWhenUpdateTopic && c.IsSystemTopic(t.TopicName) && !definesTraces
 	if IsInternalTopic(t.TopicName) || isGuardedSystemTopic {
 		return systemConflict(t.TopicName)
 	}
 	for _, key := range []string{MessageTypeAttribute, "+" + MessageTypeAttribute} {
 		if t.Attributes[key] == "MIXED" && !cfg.EnableMixedMessageType {
-			return code.New(code.InvalidParameter, "MIXED message type is not supported.")
+			return code.New(code.InvalidParameter,
+				"MIXED message type is not supported. It needs enableMixedMessageType=true.")
 		}
 	}
 	t.TopicFilterType = cmp.Or(t.TopicFilterType, "SINGLE_TAG")

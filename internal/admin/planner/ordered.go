@@ -1,17 +1,37 @@
-package adminclient
+package planner
 
 import (
 	"fmt"
 	"maps"
 	"slices"
 
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
+// HasFixedList is the reason why a topic with a queue list at the name servers is ordered.
+const HasFixedList = "it has a fixed list of queues"
+
+// whyOrdered returns what in a topic's own definition makes it ordered, or "".
+func whyOrdered(topic body.TopicConfig) string {
+	switch kind := topic.Attributes[schema.MessageType]; {
+	case rocketmq.IsCompacted(topic.Attributes):
+		return "it is compacted, and a key that moves keeps its old value in its old queue"
+	case kind == "FIFO":
+		return "its type is FIFO"
+	case kind == "LITE":
+		return "its type is LITE, and each of its lite topics is a key"
+	case topic.Order:
+		return "it has the order flag"
+	}
+	return ""
+}
+
 // OrderedTopics returns the ordered topics of the groups, each with the reason. It leaves out
 // static topics, whose keys do not move. The groups must have told their topics and consumer groups.
-func OrderedTopics(groups []*Settings, named []string) map[string]string {
+func OrderedTopics(groups []*adminclient.Settings, named []string) map[string]string {
 	orderly := map[string]bool{}
 	for _, g := range groups {
 		for _, value := range g.Values {
@@ -33,14 +53,8 @@ func OrderedTopics(groups []*Settings, named []string) map[string]string {
 		for key, value := range g.Values {
 			switch topic, ok := value.(body.TopicConfig); {
 			case !ok:
-			case rocketmq.IsCompacted(topic.Attributes):
-				ordered[key.Name] = "it is compacted, and a key that moves keeps its old value in its old queue"
-			case topic.Attributes["message.type"] == "FIFO":
-				ordered[key.Name] = "its type is FIFO"
-			case topic.Attributes["message.type"] == "LITE":
-				ordered[key.Name] = "its type is LITE, and each of its lite topics is a key"
-			case topic.Order:
-				ordered[key.Name] = "it has the order flag"
+			case whyOrdered(topic) != "":
+				ordered[key.Name] = whyOrdered(topic)
 			case readers[key.Name] != "":
 				ordered[key.Name] = fmt.Sprintf("the orderly consumer group %q reads it", readers[key.Name])
 			case slices.Contains(named, key.Name):

@@ -1,0 +1,92 @@
+package console
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/planner"
+	"github.com/castor-mq/castor/remoting/body"
+)
+
+// say returns a sentence of the planner in the viewer's language.
+func (p *page) say(s planner.Sentence) string {
+	args := slices.Clone(s.Args)
+	for i, arg := range args {
+		switch arg.(type) {
+		case error, planner.Clause:
+			args[i] = p.sentence(fmt.Sprint(arg))
+		}
+	}
+	return p.T(label(s.Format), args...)
+}
+
+// approved reports whether a plan may be written. If not, it fails, or shows the findings with a
+// question. A harmful change needs the answer to a page that has shown just those refusals.
+func (r *request) approved(plan *planner.Plan, exists bool, question label, name string) (bool, error) {
+	plan.Ignore(planner.Unsupported) // The brokers decide.
+	plan.Accept(planner.Unchecked, planner.StaticQueues)
+	var rules []string
+	for _, f := range plan.Refusals {
+		if f.Rule == planner.Invalid || f.Rule == planner.MovesValues {
+			return false, errors.New(r.say(f.Text))
+		}
+		rules = append(rules, string(f.Rule))
+	}
+	for _, f := range plan.Refusals {
+		r.notify(bad, "This change does harm:", r.say(f.Text))
+	}
+	for _, f := range plan.Warnings {
+		r.notify(caution, "Note:", r.say(f.Text))
+	}
+	if len(rules) == 0 {
+		return !exists || r.confirmed("Save", question, name), nil
+	}
+	var err error
+	if shown := strings.Join(rules, ","); r.http.PostForm.Get("accepted") != shown {
+		if r.http.PostForm.Has("confirmed") { // Its sender must not take the answer for a success.
+			err = r.errorf("The confirmation does not cover this harm.")
+		}
+		r.http.PostForm.Del("confirmed")
+		r.http.PostForm.Set("accepted", shown)
+		r.http.Form.Set("accepted", shown)
+	}
+	return r.confirmed("Save anyway", "Nothing has been saved. Save %s in spite of this?", name), err
+}
+
+// noteOverrides says which settings are not in force.
+func (p *page) noteOverrides(overrides []planner.Sentence) {
+	for _, s := range overrides {
+		p.notify(caution, "Note:", p.say(s))
+	}
+}
+
+// presentGroup returns what some brokers know of a consumer group.
+func (r *request) presentGroup(brokers []adminclient.Broker, name string) *planner.Cluster {
+	present := &planner.Cluster{}
+	for b, all := range askEach(r, brokers, r.admin.Groups) {
+		present.Add(b, all.SubscriptionGroupTable)
+	}
+	present.ReadMembers(r.ctx, r.admin, name)
+	return present
+}
+
+// noteGroupOverrides is for pages that do not show a consumer group's settings. It leaves out what is
+// true of the defaults too.
+func (r *request) noteGroupOverrides(brokers []adminclient.Broker, name string) {
+	var usual body.SubscriptionGroupConfig
+	usual.SetDefaults()
+	present := r.presentGroup(brokers, name)
+	r.noteOverrides(planner.Added(planner.GroupOverrides(usual, present.Members[name]), present.OverridesOfGroup(name)))
+}
+
+// noteSavedGroup notes the overrides of a consumer group on the list to which saveGroup leads.
+func (r *request) noteSavedGroup() {
+	if name := r.text("q"); name != "" && r.text("done") != "" {
+		brokers, err := r.masters()
+		r.warn(err)
+		r.noteGroupOverrides(brokers, name)
+	}
+}
