@@ -32,6 +32,8 @@ type Broker struct {
 	Auth
 	Metrics `scope:"process"`
 	LightQueues
+
+	Leftovers
 }
 
 // Identity is the name and the addresses of a broker.

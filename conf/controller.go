@@ -12,6 +12,8 @@ type Controller struct {
 	Server
 	TLS
 	Metrics
+
+	Leftovers
 }
 
 // Quorum are the keys of the controller itself.

@@ -112,6 +112,7 @@ func loadSources[T any, P Of[T]](
 	for key := range l.given {
 		noteGiven(c, key)
 	}
+	noteUnknown(P(c), l.report)
 	P(c).complete(l.home, l.report)
 	if controller, ok := any(c).(*Controller); ok && tolerant {
 		if err := l.deriveQuorum(controller); err != nil {
@@ -127,6 +128,9 @@ func loadSources[T any, P Of[T]](
 
 // noteGiven tells a component that a key has been set, and reports whether that alone changes it.
 func noteGiven(component any, key string) bool {
+	if p, ok := component.(*Proxy); ok {
+		p.noteGiven(key)
+	}
 	b, ok := component.(*Broker)
 	return ok && b.noteGiven(key)
 }

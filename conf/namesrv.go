@@ -6,6 +6,8 @@ type Namesrv struct {
 	Server
 	TLS
 	Metrics
+
+	Leftovers
 }
 
 // NameServer are the keys of the name server itself.

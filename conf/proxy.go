@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 )
 
 // Proxy is the configuration of mqproxy. Its file is JSON. Java: ProxyConfig.
@@ -21,8 +22,11 @@ type Proxy struct {
 	TLS
 	Auth
 	Metrics
+	Leftovers
 
 	file string
+	// These are set if the keys were given, even with their defaults.
+	sizeGiven, delayGiven bool
 }
 
 // ProxyServer are the keys of a proxy's ports and of its connections to the cluster.
@@ -80,15 +84,18 @@ type ProxyServer struct {
 
 // ProxyMessaging are the keys of the gRPC messaging service.
 type ProxyMessaging struct {
-	// Largest message body.
+	// Largest message body. Unless it is set, the proxy follows the brokers' maxMessageSize.
 	MaxMessageSize int32 `conf:"maxMessageSize" default:"4194304" min:"1" max:"134217728" unit:"B" apply:"restart"`
+	// Follow the brokers even if maxMessageSize is set, which then only sizes the proxy's buffers.
+	FollowBrokerMessageSize bool `conf:"followBrokerMessageSize" default:"false" apply:"restart"`
 	// Largest sum of a message's user properties, tag and keys.
 	MaxUserPropertySize int32 `conf:"maxUserPropertySize" default:"16384" min:"0" unit:"B" apply:"restart"`
 	// Most user properties of a message.
 	UserPropertyMaxNum int32 `conf:"userPropertyMaxNum" default:"128" min:"0" apply:"restart"`
 	// A message group must be shorter than this; 0 sets no limit.
 	MaxMessageGroupSize int32 `conf:"maxMessageGroupSize" default:"64" unit:"B" apply:"restart"`
-	// Longest delay of a message; 0 leaves the limit to the broker.
+	// Longest delay of a message; 0 leaves the limit to the broker. Unless it is set, the proxy follows
+	// the brokers' timerMaxDelaySec.
 	MaxDelayMs int64 `conf:"maxDelayTimeMills" default:"86400000" unit:"ms" apply:"restart"`
 	// Longest time that a producer may set before a transaction's first check; 0 sets no limit.
 	MaxRecoverySeconds int64 `conf:"maxTransactionRecoverySecond" default:"3600" unit:"s" apply:"restart"`
@@ -140,6 +147,9 @@ func (p *Proxy) complete(_ string, r *Report) {
 	if p.MetricCollectorMode == "proxy" {
 		r.add(Finding{Kind: NotSupported, Key: "metricCollectorMode", Value: "proxy",
 			Detail: "the proxy collects no metrics, so the clients' exports fail; use on with metricCollectorAddress"})
+	}
+	if err := schema.CheckTraceTopic(p.GrpcTraceTopic); err != nil {
+		r.add(Finding{Suspicious, cmp.Or(p.file, "environment"), 0, "grpcTraceTopic", p.GrpcTraceTopic, err.Error()})
 	}
 	if p.ProxyName == "" {
 		p.ProxyName, _ = os.Hostname() // The label may stay empty.

@@ -55,6 +55,7 @@ func (s *Server) health(status *Status) adminext.ControllerHealth {
 	h := adminext.ControllerHealth{
 		Term: status.Term, Trouble: status.trouble, Conflicts: s.conflicts.List(),
 		DiskRatio: s.diskRatio.Load(), StorePath: s.cfg.Load().ControllerStorePath,
+		UnknownKeys: s.cfg.Load().UnknownKeys,
 	}
 	if addr := s.node.runningRival(); addr != "" && status.Leader.ID == "" {
 		h.Term = 0 // Brokers and tools would compare it with the term of the other quorum.

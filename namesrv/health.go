@@ -95,6 +95,7 @@ func (l *listener) healthIfAsked(r *remoting.Request) (header.Appender, error) {
 		return nil, nil
 	}
 	health := routeext.Health{ID: l.id, Version: version.Castor, Conflicts: slices.Clone(l.conflicts.List())}
+	health.UnknownKeys = l.cfg.Load().UnknownKeys
 	if err := l.ready(); err != nil { // This comes first, because it can add departures.
 		health.NotReady = err.Error()
 	}

@@ -134,3 +134,16 @@ func TestFile(t *testing.T) {
 		check.Equal(t, "refused: "+text, err != nil, true)
 	}
 }
+
+func TestAProxyFollowsItsBrokersLimits(t *testing.T) {
+	t.Parallel()
+	c := start(t, startCluster(t, 1, keys{"timerMaxDelaySec": "10d", "mappedFileSizeCommitLog": "16MB"}), nil)
+	inDays := func(n int) *system { return &system{DeliveryTimestamp: timestamppb.New(time.Now().AddDate(0, 0, n))} }
+	producer, _ := c.join(false)
+	c.admin(code.UpdateBrokerConfig, nil, "maxMessageSize=5000000")
+	check.Equal(t, "size", next[mqv2.TelemetryCommand](producer).GetSettings().GetPublishing().GetMaxBodySize(),
+		5000000)
+	c.expect(mqv2.Code_OK, c.sending(strings.Repeat("x", 5000000), &system{}))
+	c.expect(mqv2.Code_OK, c.sending("x", inDays(9)))
+	c.expect(mqv2.Code_ILLEGAL_DELIVERY_TIME, c.sending("x", inDays(11)))
+}

@@ -33,6 +33,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/cluster/discovery"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/internal/telemetry"
 	"github.com/castor-mq/castor/internal/version"
 	"github.com/castor-mq/castor/proxy/internal/guard"
@@ -120,11 +121,12 @@ func New(cfg *conf.Proxy, o Options) (_ *Server, err error) {
 	s.relay = &relay.Relay{Cluster: s.cluster, AccessAddr: cfg.RemotingAccessAddr, Requests: requests, Guard: s.guard}
 	router := s.relay.Router(log)
 	router.OnAnswer = s.counters.observeAnswer
-	s.room = flow.NewRoom(cfg.MaxFrame)
+	maxFrame := func() int { return s.messaging.Limits().Config.MaxFrame() }
+	s.room = flow.NewRoom(maxFrame)
 	window := min(cfg.BufferBytes/4, maxRelayedBytes)
 	s.window = &flow.Budget{Name: limits.RequestBytes, Limit: func() int64 { return window }}
 	s.remoting, err = remoting.NewServer(remoting.ServerConfig{
-		Ports: s.ports.Remoting, Mode: s.certs.Mode(), TLS: s.certs.Server, MaxFrame: cfg.MaxFrame,
+		Ports: s.ports.Remoting, Mode: s.certs.Mode(), TLS: s.certs.Server, MaxFrame: maxFrame,
 		Room: s.room, Window: s.window,
 		Connections: limits.NewConns(listener.MaxConns(), s.refusals), HandlerIdentifies: s.guard.Enabled(),
 		Cluster: s.certs, Public: func(code.Request) bool { return true }, // It relays only clients' requests.
@@ -179,6 +181,7 @@ func (s *Server) Run(ctx context.Context) error {
 	front := lifecycle.New(ctx)
 	front.Go("ports", func(ctx context.Context) error {
 		s.guard.AwaitUsers(ctx)
+		s.messaging.FollowBrokers(ctx) // Otherwise a restart would refuse messages for a moment.
 		return s.ports.Run(ctx)
 	})
 	front.Go("metrics", s.endpoint.Run)
@@ -204,6 +207,7 @@ func (s *Server) drainRelay() {
 	}
 }
 
+// announce keeps the brokers informed of the proxy, and the proxy of their limits.
 func (s *Server) announce(ctx context.Context) error {
 	p := adminext.Proxy{Port: s.Addr().Port, Version: version.Castor, StartedMs: time.Now().UnixMilli()}
 	p.Host = s.name // Without one, the broker still knows the address.
@@ -214,7 +218,19 @@ func (s *Server) announce(ctx context.Context) error {
 	// Kubernetes replaces a lost pod by one of another name.
 	hostname, _ := os.Hostname()
 	p.Transient = os.Getenv("KUBERNETES_SERVICE_HOST") != "" && s.name == hostname
+	p.UnknownKeys = s.messaging.Config.UnknownKeys
+	if topic := s.messaging.Config.GrpcTraceTopic; schema.CheckTraceTopic(topic) == nil {
+		p.TraceTopic = topic
+	}
 	return s.cluster.Announce(ctx, func() adminext.Proxy {
+		if ctx.Err() == nil {
+			s.messaging.FollowBrokers(ctx)
+		}
+		inForce := s.messaging.Limits()
+		p.MaxMessageSize = int64(inForce.MaxMessageSize)
+		p.SizeKey = inForce.SizeKey
+		p.MaxDelayMs = inForce.MaxDelayMs
+		p.DelayKey = inForce.DelayKey
 		p.NotReady = ""
 		if err := cmp.Or(s.cluster.Trouble(), s.guard.Trouble()); err != nil {
 			p.NotReady = err.Error()

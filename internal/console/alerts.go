@@ -112,6 +112,9 @@ func (p *page) findings(report *status.Status) *table {
 	for _, name := range report.UnfinishedUpgrades {
 		t.add(badge(caution, "Warning"), prose(p.T("The upgrade of %s waits for castor upgrade finish.", name)), "", "")
 	}
+	for _, line := range report.UnknownSettings {
+		t.add(badge(caution, "Warning"), prose(p.explain(line)), "", "")
+	}
 	for _, line := range report.Differences {
 		t.add(badge(caution, "Settings differ"), prose(p.sentence(line)), "", "")
 	}

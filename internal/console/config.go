@@ -129,6 +129,7 @@ func showConfiguration(r *request) error {
 	total := len(addrs)
 	if r.text("of") == "" {
 		total = len(states)
+		r.noteProxyOverrides(servers)
 	}
 	r.addSettings(compareConfigs(defaults, servers), total)
 	return nil

@@ -8,7 +8,9 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/planner"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
 )
 
 // say returns a sentence of the planner in the viewer's language.
@@ -88,5 +90,25 @@ func (r *request) noteSavedGroup() {
 		brokers, err := r.masters()
 		r.warn(err)
 		r.noteGroupOverrides(brokers, name)
+	}
+}
+
+// noteProxyOverrides names the proxies that do not follow the brokers' limits.
+func (r *request) noteProxyOverrides(brokers []serverConfig) {
+	masters, err := r.masters()
+	r.warn(err)
+	var addrs []string
+	for _, b := range masters {
+		addrs = append(addrs, b.Addr)
+	}
+	proxies, err := r.admin.RunningProxies(r.ctx, addrs)
+	r.warn(ignoring(err, code.RequestCodeNotSupported))
+	for _, setting := range planner.FollowedSettings {
+		var largest int64
+		for _, b := range brokers {
+			largest = max(largest, adminext.StatusTable(b.values).Int(setting).V)
+		}
+		overrides, _ := planner.ProxyOverrides(proxies, setting, largest)
+		r.noteOverrides(overrides)
 	}
 }

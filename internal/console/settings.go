@@ -99,7 +99,9 @@ func (r *request) isChosen(b adminclient.Broker) bool {
 }
 
 // topicRequest returns the request that gives a broker group the values of the form, or nil.
-func (r *request) topicRequest(present *planner.Cluster, g *planner.Group, given body.TopicConfig) (*body.TopicConfig, error) {
+func (r *request) topicRequest(
+	present *planner.Cluster, g *planner.Group, given body.TopicConfig,
+) (*body.TopicConfig, error) {
 	if !r.isChosen(g.Broker) || g.Masterless() != nil {
 		return nil, g.Masterless()
 	}

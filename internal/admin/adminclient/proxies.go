@@ -1,10 +1,12 @@
 package adminclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
@@ -66,4 +68,20 @@ func namesProxy(name string, r adminext.ProcessReport) bool {
 	}
 	isItsIP := r.Proxy != nil && HostOf(name) == r.Proxy.IP
 	return HostOf(name) == HostOf(r.Instance) || isItsIP
+}
+
+// RunningProxies returns the newest announcement that some brokers have of each proxy, sorted by name.
+// It fails if no broker lists its proxies.
+func (c *Client) RunningProxies(ctx context.Context, addrs []string) ([]adminext.Proxy, error) {
+	lists := make([][]adminext.Proxy, len(addrs))
+	errs := make([]error, len(addrs))
+	cluster.Parallel(addrs, func(i int, addr string) { lists[i], errs[i] = c.Proxies(ctx, addr) })
+	if !slices.Contains(errs, nil) {
+		return nil, cmp.Or(errs...)
+	}
+	all := slices.Concat(lists...)
+	slices.SortFunc(all, func(a, b adminext.Proxy) int {
+		return cmp.Or(cmp.Compare(a.Name(), b.Name()), cmp.Compare(b.SeenMs, a.SeenMs))
+	})
+	return slices.CompactFunc(all, func(a, b adminext.Proxy) bool { return a.Name() == b.Name() }), nil
 }

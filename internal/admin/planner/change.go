@@ -95,7 +95,8 @@ func (c *Cluster) Spread(g *Group, request *body.TopicConfig) (staysOff string, 
 	}
 	changesQueues := !exists || have.WriteQueueNums != request.WriteQueueNums || have.Order != request.Order
 	if whyOrdered(model) != "" && len(c.Missing) > 0 && changesQueues {
-		return "", fmt.Errorf("the topic %s is not changed on %s: its sharding keys would move to other queues, because %w",
+		return "", fmt.Errorf("the topic %s is not changed on %s: "+
+			"its sharding keys would move to other queues, because %w",
 			name, g.Name, c.Missing[slices.Min(slices.Collect(maps.Keys(c.Missing)))])
 	}
 	return "", nil

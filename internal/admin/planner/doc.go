@@ -9,7 +9,7 @@
 //	valid.go     what a broker would refuse
 //	queues.go    what would strand messages or move sharding keys
 //	ordered.go   which topics are ordered
-//	override.go  settings that are stored, but not in force
+//	override.go  settings that are stored, but not in force; override_proxy.go has those of brokers
 //	read.go      the requests that fill a Cluster; no other file has I/O
 //
 // Tools differ only in the refusals that they accept. A command that has made a change in some

@@ -73,10 +73,11 @@ func attributeOverrides(t body.TopicConfig, broker adminext.StatusTable) (list [
 	switch kept, _ := RetentionHours(attributes, broker); {
 	case own <= 0 || kept == own || kept < 0:
 	case ignoresReserve(broker):
-		list = append(list, say("the brokers ignore reserve.time, and keep messages for fileReservedTime, %d hours", kept))
+		list = append(list, say("the brokers ignore reserve.time, and keep messages for fileReservedTime, %d hours",
+			kept))
 	default:
-		list = append(list, say("the brokers delete its messages after %d hours, before its retention of %d hours ends; "+
-			"run castor config set fileReservedTime=%d", kept, own, own))
+		list = append(list, say("the brokers delete its messages after %d hours, "+
+			"before its retention of %d hours ends; run castor config set fileReservedTime=%d", kept, own, own))
 	}
 	kind := attributes[schema.MessageType]
 	expirationMs := attributes.Int(schema.LiteExpiration).V * time.Minute.Milliseconds()
@@ -154,7 +155,8 @@ func clientOverrides(g, usual body.SubscriptionGroupConfig, members *body.Consum
 	broadcasts := members.MessageModel == body.Broadcasting
 	switch {
 	case broadcasts:
-		list = append(list, say("its members broadcast over remoting, and make none of the %d retries", g.RetryMaxTimes))
+		list = append(list, say("its members broadcast over remoting, and make none of the %d retries",
+			g.RetryMaxTimes))
 	case g.RetryQueueNums == 0:
 		list = append(list, say("with retryQueueNums=0, a message that a remoting consumer fails gets no retry"))
 	case pushes || g.RetryMaxTimes != usual.RetryMaxTimes:

@@ -23,7 +23,8 @@ func pairs(text string) map[string]string {
 }
 
 func topic(read, write int32, attributes string) body.TopicConfig {
-	return body.TopicConfig{TopicName: "T", ReadQueueNums: read, WriteQueueNums: write, Perm: 6, Attributes: pairs(attributes)}
+	return body.TopicConfig{TopicName: "T", ReadQueueNums: read, WriteQueueNums: write, Perm: 6,
+		Attributes: pairs(attributes)}
 }
 
 var topicKey = adminclient.TopicKey("T")

@@ -148,7 +148,8 @@ func (p *planning) checkKeysStay() {
 		p.refuse(MovesKeys, say("sharding keys of the topic would move to other queues, and %v; stop the producers, "+
 			"wait until there is no lag, and use castor topic update with -force", Clause(reason)))
 	default:
-		p.refuse(MovesKeys, say("sharding keys of the topic would move to other queues, and %v; use castor group add or "+
-			"retire, or stop the producers, wait until there is no lag, and use mqadmin updateTopic --keep", Clause(reason)))
+		p.refuse(MovesKeys, say("sharding keys of the topic would move to other queues, and %v; "+
+			"use castor group add or retire, or stop the producers, wait until there is no lag, "+
+			"and use mqadmin updateTopic --keep", Clause(reason)))
 	}
 }

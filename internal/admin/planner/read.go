@@ -16,7 +16,9 @@ import (
 
 // ReadTopic asks one broker of each group for a topic. A failure is in the Unread of its group.
 // missing has the broker groups without a master.
-func ReadTopic(ctx context.Context, client *adminclient.Client, brokers, missing []adminclient.Broker, name string) *Cluster {
+func ReadTopic(
+	ctx context.Context, client *adminclient.Client, brokers, missing []adminclient.Broker, name string,
+) *Cluster {
 	c, silent := read(ctx, client, brokers, missing, func(g *Group) error {
 		config, err := client.TopicMapping(ctx, g.Addr, name)
 		if err == nil {

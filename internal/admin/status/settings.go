@@ -97,3 +97,32 @@ func staticProblems(groups []*adminclient.Settings) (problems []Reason) {
 	}
 	return problems
 }
+
+// unknownSettings has a line for each list of keys that servers were started with and ignore.
+func (s *survey) unknownSettings() (list []Reason) {
+	servers := map[string][]string{}
+	note := func(keys, server string) {
+		if keys != "" {
+			servers[keys] = append(servers[keys], server)
+		}
+	}
+	for _, b := range s.brokers {
+		note(b.SettingsUnknown, b.Addr)
+	}
+	for i, h := range s.health {
+		note(h.UnknownKeys, s.nameServers[i].Addr)
+	}
+	for _, c := range s.controllers {
+		note(c.Health.UnknownKeys, c.Addr)
+	}
+	for _, r := range s.newestReports() {
+		if r.Proxy != nil && !r.Stopped {
+			note(r.Proxy.UnknownKeys, r.Instance)
+		}
+	}
+	for _, keys := range slices.Sorted(maps.Keys(servers)) {
+		list = append(list, reasonf("no server knows the setting %s; correct the configuration of %s, and restart",
+			keys, strings.Join(servers[keys], ", ")))
+	}
+	return list
+}

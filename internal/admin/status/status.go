@@ -47,6 +47,8 @@ type Status struct {
 	// Differences has the settings that differ between the replicas of a group. Those that differ between
 	// groups are added only with Options.CompareSettings, or by DifferingSettings.
 	Differences []string `json:"differences,omitempty"`
+	// UnknownSettings names the servers that were started with settings that no server has.
+	UnknownSettings []Reason `json:"unknownSettings,omitempty"`
 	// UnfinishedUpgrades names the broker groups whose master supports a higher format level.
 	UnfinishedUpgrades []string `json:"unfinishedUpgrades,omitempty"`
 	// DrainedHosts are out of service on purpose. Their servers raise no alert or problem.
@@ -61,10 +63,11 @@ type Status struct {
 	departed []string // The groups of the brokers that name servers have lost, and the members that none knows.
 }
 
-// NeedsAttention reports whether there is a problem, alert, difference or unfinished upgrade, or something
-// unchecked.
+// NeedsAttention reports whether there is a problem, alert, difference, unknown setting or unfinished
+// upgrade, or something unchecked.
 func (s *Status) NeedsAttention() bool {
-	return !s.Healthy || len(s.Alerts)+len(s.Unchecked)+len(s.Differences)+len(s.UnfinishedUpgrades) > 0
+	notesOnSettings := len(s.Differences) + len(s.UnknownSettings)
+	return !s.Healthy || len(s.Alerts)+len(s.Unchecked)+notesOnSettings+len(s.UnfinishedUpgrades) > 0
 }
 
 // AllWell reports whether nothing needs attention, no replica is catching up, and no probe was left out against the
@@ -233,6 +236,7 @@ func (s *survey) assess() *Status {
 	}
 	st.Problems = append(st.Problems, s.holds...)
 	st.Problems = append(st.Problems, s.listenerProblems()...)
+	st.UnknownSettings = s.unknownSettings()
 	st.departed = s.departedGroups()
 	s.assessDefinitions(st, f)
 	s.findInNameServers(f)

@@ -140,9 +140,10 @@ func TestUsersOfACLFilesAreLeftAlone(t *testing.T) {
 }
 
 func TestSuperUsersStayIfABrokerDoesNotTellItsOwn(t *testing.T) {
-	s := &survey{groups: []*brokerGroup{{Group: planner.Group{Settings: &adminclient.Settings{Values: map[adminclient.Key]any{
+	g := planner.Group{Settings: &adminclient.Settings{Values: map[adminclient.Key]any{
 		userKey("boss"): body.UserInfo{UserType: "Super"}, userKey("shop"): body.UserInfo{UserType: "Normal"},
-	}}}}}}
+	}}}
+	s := &survey{groups: []*brokerGroup{{Group: g}}}
 	p := check.Must(newPlan(s, decode("c.yaml", []byte(nothing)), true))
 	check.Equal(t, "deletions", fmt.Sprint(p.deletions), `[user "shop"]`)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/admin/adminclient"
@@ -25,7 +26,8 @@ func configCommand(env cli.Env) cli.Command {
 		}),
 		subcommand(env, defineConfigSet, cli.Command{
 			Name: "config set", Operands: "SETTING=VALUE...", Brief: "change settings of the brokers",
-			Details: "The exit code is 1 if nothing has changed, or if a broker is left without the change.",
+			Details: "The exit code is 1 if nothing has changed, or if a broker is left without the change.\n" +
+				"Proxies follow maxMessageSize and timerMaxDelaySec. Their other settings change in their files.",
 			Example: "castor config set fileReservedTime=30d\n" +
 				"castor config set diskMaxUsedSpaceRatio=85 -address mq1:10911",
 		}),
@@ -158,6 +160,10 @@ func (set *replicaSet) checkSetting(name string, keys map[string]conf.Key) error
 		}
 	}
 	switch {
+	case name == "maxDelayTimeMills":
+		return errors.New("maxDelayTimeMills is a setting of proxies; set timerMaxDelaySec, which they follow")
+	case isProxySetting(name):
+		return fmt.Errorf("%s is a setting of proxies, and not of brokers; edit their files, and restart them", name)
 	case isIgnored:
 		return fmt.Errorf("%s is a setting of Apache RocketMQ that has no effect in Castor", name)
 	case cli.IsSetting(name):
@@ -172,6 +178,7 @@ type settingValue struct {
 	Value   string   `json:"value"`
 	Unit    string   `json:"unit,omitempty"`
 	Brokers []string `json:"brokers"`
+	Proxy   string   `json:"proxy,omitempty"` // It has the value, if brokers lack the setting.
 }
 
 func defineConfigGet(flags *flag.FlagSet) func(context.Context, *tool) error {
@@ -185,7 +192,7 @@ func defineConfigGet(flags *flag.FlagSet) func(context.Context, *tool) error {
 		keys := brokerKeys()
 		names := t.operands
 		for _, name := range names {
-			if err := set.checkSetting(name, keys); err != nil {
+			if err := set.checkSetting(name, keys); err != nil && announcedSettings[name] == nil {
 				return err
 			}
 		}
@@ -194,7 +201,11 @@ func defineConfigGet(flags *flag.FlagSet) func(context.Context, *tool) error {
 		}
 		list := []settingValue{}
 		for _, name := range names {
-			list = append(list, set.valuesOf(name, keys[name].Unit)...)
+			values, err := t.readSetting(ctx, set, name, keys[name].Unit)
+			if err != nil {
+				return err
+			}
+			list = append(list, values...)
 		}
 		for _, r := range set.absent {
 			t.noteGap(r.failure())
@@ -206,12 +217,27 @@ func defineConfigGet(flags *flag.FlagSet) func(context.Context, *tool) error {
 				brokers := strings.Join(v.Brokers, ",")
 				if len(v.Brokers) == len(set.running) && len(v.Brokers) > 1 && len(t.gaps) == 0 {
 					brokers = "all"
+				} else if v.Proxy != "" {
+					brokers = "proxy " + v.Proxy
 				}
 				rows.add(v.Name, v.Value, v.Unit, brokers)
 			}
 			return rows.String()
 		})
 	}
+}
+
+// readSetting returns the values of a setting, and warns of the proxies that override it.
+func (t *tool) readSetting(ctx context.Context, set *replicaSet, name, unit string) ([]settingValue, error) {
+	if announcedSettings[name] != nil {
+		return t.proxyValues(ctx, set, name)
+	}
+	var largest int64
+	for _, r := range set.running {
+		largest = max(largest, r.State.Config.Int(name).V)
+	}
+	t.warnOfProxies(ctx, set, name, largest, time.Time{})
+	return set.valuesOf(name, unit), nil
 }
 
 func (set *replicaSet) valuesOf(name, unit string) (values []settingValue) {
@@ -221,7 +247,7 @@ func (set *replicaSet) valuesOf(name, unit string) (values []settingValue) {
 		brokers[value] = append(brokers[value], r.Addr)
 	}
 	for _, value := range sortedKeys(brokers) {
-		values = append(values, settingValue{name, value, unit, slices.Sorted(slices.Values(brokers[value]))})
+		values = append(values, settingValue{name, value, unit, slices.Sorted(slices.Values(brokers[value])), ""})
 	}
 	return values
 }

@@ -59,7 +59,11 @@ func defineConfigSet(flags *flag.FlagSet) func(context.Context, *tool) error {
 				c.failures = append(c.failures, err)
 			}
 		}
-		return errors.Join(t.Print(c.text()), c.verdict())
+		err = t.Print(c.text())
+		if len(c.reached) > 0 {
+			c.warnOfEffects(ctx, t)
+		}
+		return errors.Join(err, c.verdict())
 	}
 }
 

@@ -51,6 +51,7 @@ func defineFind(flags *flag.FlagSet) func(context.Context, *tool) error {
 			if err := report.AddTraces(ctx, t.client, *traceTopic, q.Key); err != nil {
 				return err
 			}
+			t.explainNoTrace(report, *traceTopic)
 		}
 		t.warnOfUnknownGroup(ctx, q.Group)
 		var text string

@@ -10,14 +10,18 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/cli/applycmd"
 	"github.com/castor-mq/castor/internal/console"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -85,11 +89,13 @@ func (b *toolbox) setQueues(tool, name string, read, write int32) (bool, string)
 	case "mqadmin":
 		return b.script(line("updateTopic --keep -t %s -r %d -w %d"))
 	case "list":
-		return b.script("updateTopicList -f " + b.file(line(`[{"topicName":%q,"readQueueNums":%d,"writeQueueNums":%d}]`)))
+		return b.script("updateTopicList -f " +
+			b.file(line(`[{"topicName":%q,"readQueueNums":%d,"writeQueueNums":%d}]`)))
 	}
 	form := line("topic=%s&read=%d&write=%d&perm=6&confirmed=yes")
 	ok, page := b.browse("POST", "/topic/edit", form)
-	if field := regexp.MustCompile(`name="accepted" value="(.*?)"`).FindStringSubmatch(page); field != nil && tool == "anyway" {
+	field := regexp.MustCompile(`name="accepted" value="(.*?)"`).FindStringSubmatch(page)
+	if field != nil && tool == "anyway" {
 		ok, _ = b.browse("POST", "/topic/edit", form+"&accepted="+field[1])
 	}
 	return ok, page
@@ -126,13 +132,15 @@ func TestAllToolsJudgeAChangeAlike(t *testing.T) {
 	} {
 		for tool := range strings.FieldsSeq(all) {
 			name, addr := c.name+"-"+tool, b.groups["b"].Addr
-			b.mqadmin(fmt.Sprintf("updateTopic -c DefaultCluster -t %s -r 4 -w 4 -a +%s=%s", name, c.attribute, c.value))
+			b.mqadmin(fmt.Sprintf("updateTopic -c DefaultCluster -t %s -r 4 -w 4 -a +%s=%s", name, c.attribute,
+				c.value))
 			b.OK(addr, code.SendMessage, testcluster.Send(name, 2, "KEYS", "k"), []byte("x"))
 			switch c.name {
 			case "Held":
 				check.NoError(t, b.admin().PutKV(t.Context(), routeext.HoldNamespace, name, "add c"))
 			case "Orderly":
-				check.NoError(t, b.admin().CommitOffset(t.Context(), adminclient.Broker{Addr: addr}.Queue(name, 2), "ledger", 1))
+				check.NoError(t, b.admin().CommitOffset(t.Context(), adminclient.Broker{Addr: addr}.Queue(name, 2),
+					"ledger", 1))
 			}
 			saves := strings.Contains(c.savers, tool)
 			b.says(saves, c.finding)(b.setQueues(tool, name, c.read, c.write))
@@ -144,7 +152,8 @@ func TestAllToolsJudgeAChangeAlike(t *testing.T) {
 	}
 
 	const stranded = "would read only 2 queues of 4"
-	b.says(false, stranded)(b.browse("POST", "/topic/edit", "topic=New&read=2&write=4&perm=6&confirmed=yes&accepted=held"))
+	b.says(false, stranded)(b.browse("POST", "/topic/edit",
+		"topic=New&read=2&write=4&perm=6&confirmed=yes&accepted=held"))
 	b.says(true, stranded)(b.script("updateTopicList -f " +
 		b.file(`{"topicConfigTable":{"New":{"readQueueNums":4,"writeQueueNums":8}},"exportTime":1}`)))
 	b.says(true, "holds the sends")(b.script("updateTopicPerm -t Held-topic -p 4"))
@@ -176,7 +185,7 @@ func TestAllToolsJudgeAChangeAlike(t *testing.T) {
 func TestShowSaysWhatIsInForce(t *testing.T) {
 	withTwoGroups(t, func(d *daily) {
 		d.expect("topic create T -retention 3d", 0, "!warning")
-		d.expect("config set fileReservedTime=24 -broker b", 0)
+		d.expect("config set fileReservedTime=24 -broker b", 0, `warning: topic "T": .* after 24 hours`)
 		d.expect("topic show T", 0, "^Retention: 1d$", "^Note: .* after 24 hours.*fileReservedTime=72$")
 		d.expect("topic list -json", 0, `"retentionHours": 24`, `"notes"`)
 		d.expect("config set fileReservedTime=72", 0, "!warning")
@@ -188,7 +197,8 @@ func TestShowSaysWhatIsInForce(t *testing.T) {
 		d.expect("consumer show g", 0, "!Note")
 		d.join("g", "java")
 		d.mqadmin("updateSubGroup -g g --keep -s false -b " + d.groups["b"].Addr)
-		d.expect("consumer show g", 0, "orderly listener", "maxReconsumeTimes", "consumeEnable is true on a, false on b")
+		d.expect("consumer show g", 0, "orderly listener", "maxReconsumeTimes",
+			"consumeEnable is true on a, false on b")
 	})
 }
 
@@ -199,5 +209,56 @@ func TestTheTraceTopicCanBeCreatedAndGivenARetention(t *testing.T) {
 		d.AwaitRoute("c")
 		d.expect("topic update RMQ_SYS_TRACE_TOPIC -retention 2h", 0)
 		d.expect("topic show RMQ_SYS_TRACE_TOPIC", 0, "^Retention: 2h$", "^c 1 1")
+	})
+}
+
+func TestRightsThatAreNotInForce(t *testing.T) {
+	withTwoGroups(t, func(d *daily) {
+		d.expect("user create u -produce Orders,Ord*,Other -consume Stock", 0, "warning: .*-group gives")
+		d.expect("user show u", 0, "^Note: .*without a consumer group")
+		d.expect("user update u -group g -revoke Topic:Other", 0, "!warning")
+		d.expect("user update u -revoke Topic:Orders", 0,
+			`"Topic:Ord\*" also applies to "Topic:Orders", and still allows Pub`)
+		d.expect("user update u -revoke Topic:Stock", 0, "-consume gives")
+		d.expect("user update u -super", 0, "whatever its rules say")
+	})
+}
+
+func TestConfigSpeaksOfProxies(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		d := &daily{shell: start(t, testcluster.Options{Brokers: 1})}
+		announce := func(p adminext.Proxy) { d.OK(d.Brokers[0].Addr, code.AnnounceProxy, nil, fastjson.Marshal(&p)) }
+		d.expect("config get grpcTraceTopic", 1, "the brokers list none")
+		d.expect("config set grpcTraceTopic=T", 1, "edit their files")
+		d.expect("config set maxDelayTimeMills=1", 1, "set timerMaxDelaySec")
+		d.expect("config set traceOn=false", 0, "grpcTraceTopic")
+
+		announce(adminext.Proxy{Host: "p", MaxMessageSize: 4 << 20})
+		time.AfterFunc(time.Second, func() { announce(adminext.Proxy{Host: "p", MaxMessageSize: 5 << 20}) })
+		d.expect("config set maxMessageSize=5MB", 0, "!warning")
+		d.expect("config set maxMessageSize=6MB", 0, "p:0 has not taken maxMessageSize over")
+
+		announce(adminext.Proxy{
+			Host: "p", MaxMessageSize: 9, SizeKey: "proxyBufferBytes", MaxDelayMs: 7000, DelayKey: "maxDelayTimeMills",
+			TraceTopic: "T",
+		})
+		d.expect("config set timerMaxDelaySec=30d", 0, "is only 7 .*remove maxDelayTimeMills")
+		d.expect("config get maxMessageSize grpcTraceTopic", 0, "only 9 .*raise proxyBufferBytes",
+			"^grpcTraceTopic T .*proxy p:0")
+		announce(adminext.Proxy{Host: "old"})
+		d.expect("config get maxMessageSize maxDelayTimeMills", 3, "old:0 are unknown", "7000 ms", "does not tell")
+	})
+}
+
+func TestStatusNamesSettingsThatNoServerKnows(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		d := &daily{shell: start(t, testcluster.Options{
+			Brokers: 1, Keys: testcluster.Keys{"flushDiskTyp": "SYNC_FLUSH", "grpcServerPort": "1"},
+			NamesKeys: testcluster.Keys{"listenPrt": "1"},
+		})}
+		d.expect("status", 0, "setting flushDiskTyp; .*"+d.Brokers[0].Addr, "setting listenPrt; .*"+d.Names,
+			"!all is well")
+		d.OK(d.Brokers[0].Addr, code.AnnounceProxy, nil, []byte(`{"host":"p","port":1,"unknownKeys":"colour"}`))
+		d.await("status", "setting colour; .*p:1")
 	})
 }

@@ -54,6 +54,7 @@ type userInfo struct {
 	Super   bool       `json:"super"`
 	Enabled bool       `json:"enabled"`
 	Rules   []userRule `json:"rules"`
+	Notes   notes      `json:"notes,omitempty"` // Only for show.
 }
 
 type userRule struct {
@@ -86,17 +87,12 @@ func (t *tool) readUsers(ctx context.Context, filter string) (map[string]userInf
 		}
 		rules := map[string][]userRule{}
 		for _, acl := range acls {
-			for _, p := range acl.Policies {
-				for _, e := range p.Entries {
-					rule := userRule{e.Resource, e.Actions, e.Decision, e.SourceIps, p.PolicyType}
-					rules[acl.Subject] = append(rules[acl.Subject], rule)
-				}
-			}
+			rules[acl.Subject] = rulesOf(acl)
 		}
 		for _, u := range users {
 			if _, seen := all[u.Username]; !seen {
 				own := append([]userRule{}, rules[auth.SubjectPrefix+u.Username]...)
-				all[u.Username] = userInfo{u.Username, isSuper(u), isEnabled(u), own}
+				all[u.Username] = userInfo{u.Username, isSuper(u), isEnabled(u), own, nil}
 			}
 		}
 		return nil
@@ -133,6 +129,10 @@ func defineUserShow(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if !found {
 			return t.userNotFound(ctx)
 		}
+		u.Notes = ruleNotes(u.Super, u.Rules)
+		if r, err := t.roster(ctx); err == nil {
+			u.Notes = append(u.Notes, t.accessNotes(ctx, r)...)
+		}
 		return t.printResult(*asJSON, u, u.text)
 	}
 }
@@ -145,6 +145,7 @@ func (t *tool) userNotFound(ctx context.Context) error {
 
 func (u *userInfo) text() string {
 	text := table{{"User:", u.Name}, {"Super:", asYesOrNo(u.Super)}, {"Enabled:", asYesOrNo(u.Enabled)}}.String()
+	text += u.Notes.text()
 	switch {
 	case u.Super && len(u.Rules) == 0:
 		return text + "\nA super user may do everything.\n"

@@ -135,10 +135,39 @@ func (t *tool) warnOfNewUser(ctx context.Context, r *adminclient.Roster, u body.
 	if !isSuper(u) && len(acl.Policies) == 0 {
 		t.Notef("warning: the user has no rights yet; castor user update -h shows how to give it some")
 	}
-	config, err := t.client.BrokerConfig(ctx, r.Masters()[0].Addr)
-	if err == nil && config["authenticationEnabled"] == "false" && config["aclEnable"] != "true" {
-		t.Notef("warning: the brokers do not check users, because authenticationEnabled is false")
+	t.warnOfRights(ctx, r, ruleNotes(isSuper(u), rulesOf(acl)))
+}
+
+// warnOfRights prints some notes, and whether the brokers ignore users or their rules.
+func (t *tool) warnOfRights(ctx context.Context, r *adminclient.Roster, lines notes) {
+	for _, line := range append(lines, t.accessNotes(ctx, r)...) {
+		t.Notef("warning: %s", line)
 	}
+}
+
+// accessNotes says if the brokers ignore users or their rules.
+func (t *tool) accessNotes(ctx context.Context, r *adminclient.Roster) notes {
+	switch config, err := t.client.BrokerConfig(ctx, r.Masters()[0].Addr); {
+	case err != nil || config["aclEnable"] == "true":
+	case config["authenticationEnabled"] == "false":
+		return notes{"the brokers do not check users, because authenticationEnabled is false"}
+	case config["authorizationEnabled"] == "false":
+		return notes{"the brokers do not check rights, because authorizationEnabled is false"}
+	case config["authLogOnly"] == "true":
+		return notes{"the brokers only log what they would refuse, because authLogOnly is true"}
+	}
+	return nil
+}
+
+// notesAfter returns the notes on a user as the change leaves it.
+func (c *userChange) notesAfter(have storedUser) notes {
+	super := isSuper(have.UserInfo)
+	c.super.applyTo(&super)
+	acl := c.applyTo(have.acl)
+	if super { // A rule that was revoked has had no effect either.
+		return ruleNotes(true, append(rulesOf(have.acl), rulesOf(acl)...))
+	}
+	return append(c.remaining(acl), ruleNotes(false, rulesOf(acl))...)
 }
 
 func defineUserUpdate(flags *flag.FlagSet) func(context.Context, *tool) error {
@@ -177,6 +206,7 @@ func defineUserUpdate(flags *flag.FlagSet) func(context.Context, *tool) error {
 		}
 		// The rights come first, because a new password may be that of this command.
 		if err == nil {
+			t.warnOfRights(ctx, r, change.notesAfter(present[0]))
 			err = t.write(ctx, r, adminclient.Shared, rights)
 		}
 		if err == nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"flag"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -130,4 +131,58 @@ func (c *rightsChange) deniedGrant(acl body.AclInfo) string {
 		}
 	}
 	return ""
+}
+
+// remaining says what other rules of an ACL still allow on the revoked resources.
+func (c *rightsChange) remaining(acl body.AclInfo) (lines []string) {
+	for _, resource := range c.revoked {
+		for _, rule := range rulesOf(acl) {
+			overlaps := covers(rule.Resource, resource) || covers(resource, rule.Resource)
+			isGranted := slices.ContainsFunc(c.granted, func(e body.PolicyEntryInfo) bool {
+				return e.Resource == rule.Resource
+			})
+			if overlaps && !isGranted && rule.Decision == allowDecision {
+				lines = append(lines, fmt.Sprintf("its rule for %q also applies to %q, and still allows %s; "+
+					"-revoke %[1]q removes it",
+					rule.Resource, resource, strings.Join(rule.Actions, ",")))
+			}
+		}
+	}
+	return lines
+}
+
+// covers reports whether a pattern matches all that another one does.
+func covers(pattern, other string) bool {
+	prefix, isPrefix := strings.CutSuffix(pattern, "*")
+	return isPrefix && strings.HasPrefix(other, prefix)
+}
+
+// rulesOf returns the rules of all policies of an ACL.
+func rulesOf(acl body.AclInfo) (rules []userRule) {
+	for _, p := range acl.Policies {
+		for _, e := range p.Entries {
+			rules = append(rules, userRule{e.Resource, e.Actions, e.Decision, e.SourceIps, p.PolicyType})
+		}
+	}
+	return rules
+}
+
+// ruleNotes says why a user's rules do not have the effect that they seem to have.
+func ruleNotes(super bool, rules []userRule) notes {
+	subscribes := func(kind string) bool {
+		return slices.ContainsFunc(rules, func(rule userRule) bool {
+			actions, _ := auth.ParseActions(rule.Actions) // An unknown action allows nothing.
+			isOfKind := rule.Resource == "*" || strings.HasPrefix(rule.Resource, kind)
+			return isOfKind && rule.Decision == allowDecision && actions&auth.Sub != 0
+		})
+	}
+	switch {
+	case super && len(rules) > 0:
+		return notes{"a super user may do everything, whatever its rules say; update it with -super=false"}
+	case subscribes("Topic:") && !subscribes("Group:"):
+		return notes{"the user cannot consume without a consumer group; castor user update -group gives it one"}
+	case subscribes("Group:") && !subscribes("Topic:"):
+		return notes{"the user cannot consume without a topic; castor user update -consume gives it one"}
+	}
+	return nil
 }

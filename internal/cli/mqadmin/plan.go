@@ -71,9 +71,13 @@ func (t *tool) request(w *topicWrites, g *planner.Group, c body.TopicConfig) {
 
 // writeTopics calls put with the requests for each master. If one has taken them, it prints the
 // findings of the plan.
-func (t *tool) writeTopics(w *topicWrites, plan *planner.Plan, put func(*planner.Group, []body.TopicConfig) error) error {
+func (t *tool) writeTopics(
+	w *topicWrites, plan *planner.Plan, put func(*planner.Group, []body.TopicConfig) error,
+) error {
 	if w.spreads && plan.Refuses(planner.MovesValues) { // Only the brokers that hold keys would refuse.
-		plan.Refusals = slices.DeleteFunc(plan.Refusals, func(f planner.Finding) bool { return f.Rule != planner.MovesValues })
+		plan.Refusals = slices.DeleteFunc(plan.Refusals, func(f planner.Finding) bool {
+			return f.Rule != planner.MovesValues
+		})
 		t.change.judged = true
 		return plan.Err()
 	}

@@ -169,6 +169,9 @@ func (t *tool) printStatus(s *status.Status) {
 		t.printf("%s\n", oneLine(note.Text))
 	}
 	t.printDifferences(s.Differences)
+	for _, line := range s.UnknownSettings {
+		t.printf("%s\n", oneLine(line.Text))
+	}
 	for _, remark := range s.Remarks {
 		t.printf("without an alert: %s\n", oneLine(remark.Text))
 	}
@@ -228,7 +231,7 @@ func statusVerdict(s *status.Status) string {
 	count(len(s.Problems), "problem", "problems")
 	count(alerts, "alert", "alerts")
 	count(len(s.Unchecked), "check without a result", "checks without a result")
-	count(len(s.Differences), "note on settings", "notes on settings")
+	count(len(s.Differences)+len(s.UnknownSettings), "note on settings", "notes on settings")
 	count(len(s.UnfinishedUpgrades), "unfinished upgrade", "unfinished upgrades")
 	count(len(s.CatchingUp), "replica is catching up", "replicas are catching up")
 	count(len(s.NotProbed), "path not probed", "paths not probed")

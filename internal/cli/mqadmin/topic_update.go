@@ -126,7 +126,8 @@ func (t *tool) presentTopic(g *planner.Group) (*body.TopicConfigAndQueueMapping,
 	err := g.Unread[adminclient.KindTopic]
 	switch {
 	case g.Static[config.TopicName]:
-		return &body.TopicConfigAndQueueMapping{TopicConfig: config, MappingDetail: &body.TopicQueueMappingDetail{}}, nil
+		static := &body.TopicQueueMappingDetail{}
+		return &body.TopicConfigAndQueueMapping{TopicConfig: config, MappingDetail: static}, nil
 	case exists:
 		return &body.TopicConfigAndQueueMapping{TopicConfig: config}, nil
 	case err == nil:

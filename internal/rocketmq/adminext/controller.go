@@ -18,6 +18,8 @@ type ControllerHealth struct {
 	// DiskRatio is the used part of the partition of StorePath. It is nil if that is unknown.
 	DiskRatio *float64 `json:"diskRatio,omitempty"`
 	StorePath string   `json:"storePath,omitempty"`
+	// UnknownKeys is as in conf.Leftovers.
+	UnknownKeys string `json:"unknownKeys,omitempty"`
 
 	Conflicts identity.Conflicts `json:"conflicts,omitempty"`
 }

@@ -1,6 +1,11 @@
 package adminext
 
-import "time"
+import (
+	"cmp"
+	"net"
+	"strconv"
+	"time"
+)
 
 // ProxyInterval is the time between two ANNOUNCE_PROXY requests of a proxy.
 const ProxyInterval = 5 * time.Second
@@ -21,11 +26,23 @@ type Proxy struct {
 	NotReady string `json:"notReady,omitempty"`
 	// Transient marks a proxy whose successor has another name, so that it is missed only for a while.
 	Transient bool `json:"transient,omitempty"`
+	// UnknownKeys is as in conf.Leftovers.
+	UnknownKeys string `json:"unknownKeys,omitempty"`
+
+	// These are as in conf.ProxyLimits. MaxMessageSize is 0 if the proxy or the broker is of an earlier release.
+	MaxMessageSize int64  `json:"maxMessageSize,omitempty"`
+	MaxDelayMs     int64  `json:"maxDelayMs,omitempty"`
+	SizeKey        string `json:"sizeKey,omitempty"`
+	DelayKey       string `json:"delayKey,omitempty"`
+	TraceTopic     string `json:"traceTopic,omitempty"`
 
 	// The broker sets these.
 	IP     string `json:"ip"`
 	SeenMs int64  `json:"seenMs"`
 }
+
+// Name returns the name under which the status lists the proxy.
+func (p *Proxy) Name() string { return net.JoinHostPort(cmp.Or(p.Host, p.IP), strconv.Itoa(p.Port)) }
 
 // ProxyGroup is the consumer group that Apache's proxies join. RocketMQ Studio takes its members for the proxies.
 const ProxyGroup = "CID_DefaultHeartBeatSyncerTopic"

@@ -37,6 +37,8 @@ type BrokerStatus struct {
 
 	// These say where a replica differs from the settings of its group, or are empty.
 	SettingsOfFile, SettingsUnapplied, SettingsUnlogged, WeakProtection string
+	// SettingsUnknown is as in conf.Leftovers.
+	SettingsUnknown string
 
 	Guarantee    string      // What an acknowledgement means.
 	Retirement   string      // The name of a Stage other than Serving, or empty.
@@ -105,7 +107,8 @@ func DecodeBrokerStatus(t StatusTable) BrokerStatus {
 		RetentionHeld: t["retentionHeld"], Retirement: t["retirement"], Controllers: t["controllers"],
 		ReplicaNotes: t.under("replicaNote."),
 
-		SettingsOfFile: t["settingsOfFile"], SettingsUnapplied: t["settingsUnapplied"],
+		SettingsUnknown: t["settingsUnknown"],
+		SettingsOfFile:  t["settingsOfFile"], SettingsUnapplied: t["settingsUnapplied"],
 		SettingsUnlogged: t["settingsUnlogged"], WeakProtection: t["weakProtection"],
 
 		FormatLevel: t.Int("formatLevel"), MaxFormatLevel: t.Int(MaxLevelKey).V,

@@ -95,6 +95,8 @@ type Health struct {
 	Version  string      `json:"version"`
 	NotReady string      `json:"notReady,omitempty"` // The reason that /readyz gives.
 	Departed []Departure `json:"departed,omitempty"`
+	// UnknownKeys is as in conf.Leftovers.
+	UnknownKeys string `json:"unknownKeys,omitempty"`
 
 	Conflicts identity.Conflicts `json:"conflicts,omitempty"`
 }

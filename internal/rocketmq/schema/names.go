@@ -3,6 +3,8 @@
 package schema
 
 import (
+	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -29,6 +31,20 @@ func ValidateTopic(name string) error {
 	}
 	if len(name) > limit {
 		return code.New(code.InvalidParameter, "The specified topic is longer than topic max length.")
+	}
+	return nil
+}
+
+// CheckTraceTopic fails for a value of grpcTraceTopic to which no trace can be written.
+func CheckTraceTopic(name string) error {
+	switch {
+	case name == "":
+		return nil
+	case ValidateTopic(name) != nil:
+		return fmt.Errorf("all traces are dropped: a topic's name has up to %d letters, digits, %%, |, - and _",
+			MaxTopicLen)
+	case rocketmq.TopicIs(name, rocketmq.NoSends):
+		return errors.New("all traces are dropped: only brokers write to this topic")
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 )
 
 // derivedFrom has the keys by which the parts find each other, and the setting from which the server derives each.
@@ -33,6 +34,10 @@ func (f *File) doubt(s cli.Setting) error {
 			if !HasHost(f.Hosts, h) {
 				return s.Errorf("%.80q is not one of hosts; add it to that setting, or remove it here", h)
 			}
+		}
+	case "grpcTraceTopic", "proxy.grpcTraceTopic":
+		if err := schema.CheckTraceTopic(s.Value); err != nil {
+			return s.Errorf("%w", err)
 		}
 	case "console.login", "console.open":
 		if _, err := strconv.ParseBool(s.Value); err != nil {

@@ -158,6 +158,9 @@ func (f *File) derived(part string, hosts []string) keys {
 			"namesrvAddr":        f.NameServers(append([]string{f.Host}, others...)...),
 			"remotingListenPort": "-1", // The port of gRPC serves both protocols.
 		})
+		if f.given[Proxy]["maxMessageSize"].Key == "maxMessageSize" { // Without a prefix, it is the cluster's limit.
+			all["followBrokerMessageSize"] = "true"
+		}
 	case Console:
 		local := "127.0.0.1"
 		if isLoopback(f.Host) {

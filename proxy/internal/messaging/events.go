@@ -82,7 +82,8 @@ func (ch *channel) translate(record []byte) (*mqv2.Message, error) {
 	if err := d.Record.Parse(record); err != nil {
 		return nil, err
 	}
-	return convert.ToClient(&d, &mqv2.Resource{Name: string(d.Record.Topic())}, ch.service.Config.MaxMessageSize), nil
+	topic := &mqv2.Resource{Name: string(d.Record.Topic())}
+	return convert.ToClient(&d, topic, ch.service.Limits().Config.MaxMessageSize), nil
 }
 
 func (ch *channel) checkTransaction(half convert.Transaction, record []byte) error {

@@ -267,7 +267,7 @@ func (s *Service) deliver(c *call, list []convert.Delivery, topic *mqv2.Resource
 		size += list[i].Record.Size()
 		if v := &list[i].Record; v.SysFlag()&message.FlagCompressed != 0 {
 			const maxRatio = 1000 // That of zlib. Messages are expanded one at a time.
-			expanded = max(expanded, min(v.Size()*maxRatio, int(s.Config.MaxMessageSize)))
+			expanded = max(expanded, min(v.Size()*maxRatio, int(s.Limits().Config.MaxMessageSize)))
 		}
 	}
 	// A delivery that exceeds a limit takes all of it. Otherwise its queue would stand still.
@@ -289,7 +289,9 @@ func (s *Service) deliver(c *call, list []convert.Delivery, topic *mqv2.Resource
 	}
 	bodies := 0
 	for i := range list {
-		m := &mqv2.ReceiveMessageResponse_Message{Message: convert.ToClient(&list[i], topic, s.Config.MaxMessageSize)}
+		m := &mqv2.ReceiveMessageResponse_Message{
+			Message: convert.ToClient(&list[i], topic, s.Limits().Config.MaxMessageSize),
+		}
 		if err := c.stream.SendMsg(&mqv2.ReceiveMessageResponse{Content: m}); err != nil {
 			return err
 		}

@@ -36,7 +36,7 @@ func (s *Service) send(c *call, req *mqv2.SendMessageRequest) (response, error) 
 		if m.Topic.GetName() != name.Name {
 			return nil, mqv2.Code_MESSAGE_CORRUPTED.Errorf("topic in message is not same: a request has one topic")
 		}
-		batch[i], err = convert.ToBroker(m, &s.Config.ProxyMessaging, c.caller.Addr, time.Now())
+		batch[i], err = convert.ToBroker(m, &s.Limits().Config.ProxyMessaging, c.caller.Addr, time.Now())
 		if err != nil {
 			return nil, err
 		}

@@ -73,6 +73,7 @@ type Service struct {
 	ctx        context.Context // Ends when the shutdown begins.
 	subscribes rateLimit       // Counts the requests that add lite topics.
 	returns    returns
+	inForce    atomic.Pointer[conf.ProxyLimits]
 	room       flow.Budget // It bounds the large sends in progress.
 	windows    sync.Map    // It has a *flow.Budget for the name of each broker group.
 
@@ -82,7 +83,7 @@ type Service struct {
 
 // New returns a service that is not running yet.
 func New(o Options) *Service {
-	return &Service{
+	s := &Service{
 		Options: o, sessions: map[string]*session{}, returns: returns{seed: maphash.MakeSeed()},
 		room:      flow.Budget{Limit: func() int64 { return o.Config.BufferBytes / 2 }},
 		Calls:     limits.Budget{Name: limits.Calls, Limit: int64(o.Config.MaxCalls), Refusals: o.Refusals},
@@ -91,6 +92,8 @@ func New(o Options) *Service {
 		strangers: limits.Budget{Name: limits.UnsignedCalls, Limit: maxStrangers, Refusals: o.Refusals},
 		Sessions:  limits.Budget{Name: limits.Clients, Limit: maxSessions, Refusals: o.Refusals},
 	}
+	s.inForce.Store(new(o.Config.Following(0, 0)))
+	return s
 }
 
 // methods lists the service. Unary methods are registered as streams, which is the same on the

@@ -249,7 +249,9 @@ func (ch *channel) sendSettings(p *profile, asked bool) (err error) {
 			return err
 		}
 	}
-	settings := convert.Settings(p.settings, group, &s.Config.ProxyMessaging)
+	told := s.Config.ProxyMessaging
+	told.MaxMessageSize = s.Limits().MaxMessageSize
+	settings := convert.Settings(p.settings, group, &told)
 	encoded, err := proto.Marshal(settings)
 	if err != nil {
 		return err

@@ -50,7 +50,7 @@ func (s *Service) receiveSend(c *call, in *incoming) error {
 		return readError(err)
 	}
 	size := int64(binary.BigEndian.Uint32(head[1:]))
-	switch limit := int64(s.Config.MaxRequestSize); {
+	switch limit := int64(s.Limits().Config.MaxRequestSize); {
 	case head[0] != 0:
 		return status.Error(codes.Internal, "the request is compressed and names no encoding")
 	case size > limit:

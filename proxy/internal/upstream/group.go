@@ -68,6 +68,7 @@ type group struct {
 	cancel  context.CancelFunc
 	master  atomic.Pointer[master]
 	watched sync.Once
+	limits  atomic.Pointer[brokerLimits]
 
 	// These fields are guarded by Cluster.mu.
 	clusterName string

@@ -1,6 +1,8 @@
 package metrics
 
-import "strings"
+import (
+	"strings"
+)
 
 var settingsSection = section{status: settingsStatus, metrics: []Metric{
 	{
@@ -29,6 +31,9 @@ func settingsStatus(s *Sources, t statusTable) {
 		if len(lines) > 0 {
 			t[key] = strings.Join(lines, "; ")
 		}
+	}
+	if keys := s.Config().UnknownKeys; keys != "" {
+		t["settingsUnknown"] = keys
 	}
 	if status.Exposed != nil {
 		t["weakProtection"] = status.Exposed.Remark

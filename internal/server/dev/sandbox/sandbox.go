@@ -100,6 +100,9 @@ func (p *plan) loadKeys() (*conf.Proxy, error) {
 	}
 	p.brokerKeys = keys
 	cfg, _, err := conf.Load[conf.Proxy]("", p.proxyKeys, nil)
+	if err == nil {
+		cfg.FollowBrokerMessageSize = true // A given size is the broker's too.
+	}
 	return cfg, err
 }
 
