@@ -49,6 +49,7 @@ var recipes = []struct {
 		page: "docs/operate/command-line.md", marker: "GreetingsCopy", want: "second",
 		after: "castor consume GreetingsCopy",
 	},
+	{page: "docs/operate/command-line.md", marker: "-where", want: `"price": 25`},
 	{page: "docs/operate/command-line.md", marker: "castor bundle", after: "tar tf support.tar.gz", want: "log.txt"},
 	{
 		page: "docs/develop/sending.md", marker: "dedup.window", want: "dedup.window.seconds=60",

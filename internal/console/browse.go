@@ -1,7 +1,6 @@
 package console
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"maps"
@@ -9,6 +8,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/content"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
@@ -18,31 +18,7 @@ const (
 	// After scanTime a page shows what it has found. After scanTimeout it gives up a request too.
 	scanTime    = 2 * time.Second
 	scanTimeout = 10 * time.Second
-	// maxSearchedBytes is the part of a body that a filter searches. It is the brokers' usual limit.
-	maxSearchedBytes = 4 << 20
 )
-
-// messageFilter selects messages by their content.
-type messageFilter struct {
-	tags string
-	text []byte
-	// partial counts the bodies that did not match, but could not be searched to their end.
-	partial int64
-}
-
-// matches also returns the number of bytes that it has examined.
-func (f *messageFilter) matches(m *adminclient.Message) (_ bool, size int) {
-	size = len(m.Record.Body())
-	if tagged := m.MatchesTags(f.tags); !tagged || len(f.text) == 0 {
-		return tagged, size
-	}
-	plain, whole, _ := m.Preview(maxSearchedBytes)
-	found := bytes.Contains(plain, f.text)
-	if !found && !whole {
-		f.partial++
-	}
-	return found, max(size, len(plain))
-}
 
 // cursor returns a parameter, or nil if it is absent. The caller must check r.invalid.
 func (r *request) cursor(name string) cursor {
@@ -57,20 +33,24 @@ func (r *request) cursor(name string) cursor {
 type rowFunc func(adminclient.Queue, *adminclient.Message) []any
 
 // scan fills a table with one page of the messages that pass the request's filter, newest first.
-func (r *request) scan(t *table, spans []adminclient.Span, row rowFunc) scanResult {
+func (r *request) scan(t *table, search *search, spans []adminclient.Span, row rowFunc) scanResult {
 	soft, cancelSoft := context.WithTimeout(r.ctx, scanTime)
 	defer cancelSoft()
 	hard, cancelHard := context.WithTimeout(r.ctx, scanTimeout)
 	defer cancelHard()
-	filter := &messageFilter{tags: r.text("tag"), text: []byte(r.raw("text"))}
 	client := r.bulkClient()
 	result := scanNewest(soft, spans, func(s adminclient.Span) (list []scanned, _ error) {
 		err := client.ScanSpans(hard, []adminclient.Span{s}, func(m *adminclient.Message) error {
 			if offset := m.OffsetIn(s.Queue); offset < s.End {
-				matches, size := filter.matches(m)
-				if list = append(list, scanned{offset, m.Record.StoreTimestamp(), size, nil}); matches {
-					list[len(list)-1].row = row(s.Queue, m)
+				one := scanned{offset: offset, storedMs: m.Record.StoreTimestamp(), tally: content.Tally{Examined: 1}}
+				if m.MatchesTags(r.text("tag")) {
+					one.tally, one.bytes = search.filter.Examine(m)
 				}
+				one.bytes = max(one.bytes, len(m.Record.Body()))
+				if one.tally.Matched > 0 {
+					one.row = row(s.Queue, m)
+				}
+				list = append(list, one)
 			}
 			return nil
 		})
@@ -80,22 +60,23 @@ func (r *request) scan(t *table, spans []adminclient.Span, row rowFunc) scanResu
 		t.add(values...)
 	}
 	r.warn(result.err)
-	if filter.partial > 0 {
-		r.notify(caution, "Some data is missing.",
-			r.T("Bodies that are damaged or longer than 4 MiB, and were not searched to their end: %d", filter.partial))
-	}
+	search.Add(result.tally)
+	r.reportGaps(search)
 	return result
 }
 
 // browse fills a table with the page of spans that the parameter "at" selects.
 func (r *request) browse(t *table, spans []adminclient.Span, row rowFunc) {
 	at := r.cursor("at")
+	search := r.search()
 	if r.invalid != nil {
 		return
 	}
 	next := cursor{}
-	if at != nil {
-		t.Links = []cell{action("Newest", r.hrefWith("at", ""))}
+	if at == nil {
+		search.Incomplete = r.incomplete
+	} else {
+		t.Links = []cell{action("Newest", r.hrefWith("at", "", "seen", ""))}
 		// A broker that does not answer keeps its offsets.
 		next = maps.Clone(at)
 		spans = slices.Clone(spans)
@@ -104,25 +85,41 @@ func (r *request) browse(t *table, spans []adminclient.Span, row rowFunc) {
 			delete(next, nameOf(s.Queue))
 		}
 	}
-	result := r.scan(t, spans, row)
+	result := r.scan(t, search, spans, row)
 	for _, s := range result.rest {
 		next[nameOf(s.Queue)] = s.End
 	}
 	if len(result.rest) == 0 {
-		if result.examined > 0 && len(r.Notices) == 0 {
-			t.Range = r.T("Messages examined: %d. There are no older ones.", result.examined)
+		if search.Examined > 0 && !r.incomplete {
+			t.Range = r.T("Messages examined: %d. There are no older ones.", search.Examined)
+		}
+		if r.isFiltered() {
+			t.Empty = "No message matches."
+		}
+		if len(next) > 0 && r.incomplete {
+			t.Links = append(t.Links, action("Search the rest", r.hrefWith("at", next, "seen", search)))
 		}
 		return
 	}
+	older := adminclient.CountMessages(result.rest)
 	t.Range = r.T("Messages examined: %d, back to %s. Older ones: %d.",
-		result.examined, r.formatTime(result.oldestMs), adminclient.CountMessages(result.rest))
-	t.Links = append(t.Links, action("Older", r.hrefWith("at", next)))
+		search.Examined, r.formatTime(result.oldestMs), older)
+	target := r.hrefWith("at", next)
+	if r.isFiltered() {
+		target = r.hrefWith("at", next, "seen", search)
+		t.Searched = &progress{search.Examined, search.Examined + older}
+		if result.err == nil {
+			t.More = target
+		}
+	}
+	t.Links = append(t.Links, action("Older", target))
 	t.Empty = "No match so far."
 }
 
 // tail fills a table with the messages after the parameter "after", and lets the page ask for more.
 func (r *request) tail(t *table, spans []adminclient.Span, row rowFunc) {
 	after := r.cursor("after")
+	search := r.search()
 	next := cursor{}
 	if r.invalid != nil {
 		return
@@ -132,13 +129,13 @@ func (r *request) tail(t *table, spans []adminclient.Span, row rowFunc) {
 		spans[i].Begin = max(s.Begin, after[nameOf(s.Queue)])
 		next[nameOf(s.Queue)] = s.End
 	}
-	result := r.scan(t, spans, row)
+	result := r.scan(t, search, spans, row)
 	if skipped := adminclient.CountMessages(result.rest); skipped > 0 && after != nil {
 		t.add(r.T("Messages that the tail has passed over here: %d", skipped))
 	}
 	t.Empty = "Waiting for messages…"
 	r.RefreshSeconds = 1
-	r.TailURL = r.hrefWith("after", next)
+	r.TailURL = r.hrefWith("after", next, "seen", search)
 }
 
 // bulkClient returns a client that, unlike r.admin, asks a server again after a failure.
@@ -157,7 +154,7 @@ func browseMessages(r *request) error {
 	}
 	queues, err := r.readQueues(topic)
 	f := getForm("Show", r.topicField("topic").required(), queueChoice(queues, r.text("queue")),
-		r.textField("Tag", "tag"), input("text", "Body contains", "text", r.raw("text")))
+		r.textField("Tag", "tag"), input("text", "Body contains", "text", r.raw("text")), r.conditionField())
 	r.add(block{Form: f})
 	if following {
 		f.Fields = append(f.Fields, hidden("tail", "1"))
@@ -182,8 +179,10 @@ func browseMessages(r *request) error {
 	if _, err := cli.ParseTags(r.text("tag")); err != nil {
 		r.notify(caution, "Check the tag filter.", r.sentence(err.Error()))
 	}
-	filters := []any{"topic", topic, "queue", r.text("queue"), "tag", r.text("tag"), "text", r.raw("text")}
-	t := newTable("Time", "Queue", "Tag", "Keys", "Body", "Message ID")
+	filters := []any{
+		"topic", topic, "queue", r.text("queue"), "tag", r.text("tag"), "text", r.raw("text"), "where", r.text("where"),
+	}
+	t := newTable("Time", "Queue", "Offset", "Tag", "Keys", "Body", "Message ID")
 	if following {
 		r.Actions = []cell{action("Stop the tail", href("/messages", filters...))}
 		r.tail(t, spans, r.messageRow)
@@ -191,7 +190,9 @@ func browseMessages(r *request) error {
 		r.Actions = []cell{action("Live tail", href("/messages", append(filters, "tail", 1)...))}
 		r.browse(t, spans, r.messageRow)
 	}
-	r.add(block{Table: t})
+	if r.invalid == nil {
+		r.add(block{Table: t})
+	}
 	return r.invalid
 }
 
@@ -212,7 +213,7 @@ func queueChoice(queues []adminclient.Queue, value string) field {
 
 func (r *request) messageRow(q adminclient.Queue, m *adminclient.Message) []any {
 	return []any{
-		timeCell(m.Record.StoreTimestamp()), clipped(toCell(nameOf(q))),
+		timeCell(m.Record.StoreTimestamp()), clipped(toCell(nameOf(q))), m.OffsetIn(q),
 		clipped(toCell(m.Properties[message.PropTags])), keysCell(m.Topic(), m.Properties[message.PropKeys]),
 		r.bodyPreview(m), messageLink(q, m),
 	}

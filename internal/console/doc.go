@@ -3,7 +3,7 @@
 // Pages are rendered on the server. A handler calls the admin client with the credentials of the
 // session and appends blocks (view.go) to a page, which a single html/template renders. A GET
 // request changes nothing in the cluster. The only script reports the browser's zone, fetches
-// suggestions, shows the values of plots and refreshes live pages.
+// suggestions, shows the values of plots, continues searches and refreshes live pages.
 //
 // # Rights
 //

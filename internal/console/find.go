@@ -127,6 +127,7 @@ func findMessages(r *request) error {
 		r.add(b)
 	}
 	if len(report.Matches) == 0 {
+		pager.Links = []cell{action("Search by content", href("/messages", "topic", query.Topic, "text", query.Key))}
 		r.add(block{Table: pager})
 	} else if pager.Range != "" {
 		pager.Empty = "The other matches are on other pages."
@@ -146,6 +147,9 @@ func (r *request) addState(m *adminclient.Message) {
 	b.Heading = r.T("Where it is")
 	if b.Table != nil && match.State == adminext.Stored {
 		b.Facts = nil // The groups' states say more.
+		if len(b.Table.Rows) < len(match.Groups) || match.MoreGroups > 0 {
+			b.Form = r.redeliverForm(match)
+		}
 	}
 	r.add(b)
 }
@@ -165,12 +169,15 @@ func (p *page) matchBlock(m *find.Match) block {
 	if len(m.Groups) > 0 {
 		b.Table = p.groupStates(m)
 	}
+	if slices.ContainsFunc(m.Groups, func(g find.GroupState) bool { return g.Retries > 0 }) {
+		b.Note = "Only the consumer's log has its error. The message's trace shows which client has failed, and when."
+	}
 	return b
 }
 
 // groupStates has a row for each group, except that many groups in the same state share one.
 func (p *page) groupStates(m *find.Match) *table {
-	t := newTable("Consumer group", "State", "Explanation", "")
+	t := newTable("Consumer group", "State", "Explanation", "", "")
 	for groups := m.Groups; len(groups) > 0; {
 		g := groups[0]
 		names := []string{}
@@ -188,11 +195,11 @@ func (p *page) groupStates(m *find.Match) *table {
 		explanation := cell{Text: text, Style: "prose wide"}
 		if len(names) > maxAlikeGroups {
 			list := p.T("%d consumer groups: %s", len(names), abbreviate(strings.Join(names, ", ")))
-			t.add(prose(list), state, explanation, "")
+			t.add(prose(list), state, explanation, "", "")
 			groups = groups[len(names):]
 			continue
 		}
-		t.add(groupLink(g.Group), state, explanation, copyAction(g))
+		t.add(groupLink(g.Group), state, explanation, copyAction(g), redeliverButton(m, g))
 		groups = groups[1:]
 	}
 	if m.MoreGroups > 0 {

@@ -27,10 +27,11 @@ func TestGroupsHaveTheirOwnRowsWhereTheStateDiffers(t *testing.T) {
 		text += "\n"
 	}
 	check.Equal(t, "rows", text, fmt.Sprint(
-		"a|Retried|Its next attempt is due at 1970-01-01 00:00:01. Failed attempts: 2.||\n",
-		"b|Not consumed yet|The consumer group has not received it yet. The consumer group has no consumer online.||\n",
-		"b2|Not consumed yet|It waits for the message at offset 4, which has the same sharding key.||\n",
-		"c|new-state|new-reason||\n",
-		"4 consumer groups: d, e, f, g|Consumed|The consumer group's offset is past it.||\n",
+		"a|Retried|Its next attempt is due at 1970-01-01 00:00:01. Failed attempts: 2.||Send again|\n",
+		"b|Not consumed yet|The consumer group has not received it yet. The consumer group has no consumer online."+
+			"||Send again|\n",
+		"b2|Not consumed yet|It waits for the message at offset 4, which has the same sharding key.||Send again|\n",
+		"c|new-state|new-reason||Send again|\n",
+		"4 consumer groups: d, e, f, g|Consumed|The consumer group's offset is past it.|||\n",
 		"Further consumer groups: 7. Name one in the search to see its state.|\n"))
 }

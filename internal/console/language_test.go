@@ -90,6 +90,8 @@ var sentenceSources = []string{
 	"internal/admin/adminclient/restore*.go lossesAfter awaitRoute notKept Refusal",
 	"broker/internal/metadata/undelete/*.go losses obstacle errExpired errRetiring errIncomplete",
 	"broker/internal/metadata/meta/*.go CheckUnused",
+	"internal/admin/adminclient/redeliver.go", "internal/admin/redeliver/*.go", "message/filter/search_parse.go",
+	"internal/admin/content/*.go NewFilter parsePath Gaps Hints", "internal/admin/find/*.go WhyNoTrace ErrNoTraceTopic",
 	"internal/rocketmq/routeext/*.go String",
 	"internal/admin/planner/override*.go", "internal/admin/planner/queues.go",
 	"internal/admin/planner/ordered.go whyOrdered HasFixedList",
@@ -192,7 +194,7 @@ func TestEveryStateReasonAndCauseIsExplained(t *testing.T) {
 func englishWords(text string) []string {
 	text = regexp.MustCompile("`castor [^`]*`").ReplaceAllString(text, "")
 	const terms = "apache|embedded|broker|mqadmin|castor|key|id|ms|add|group|retire|status|mirror|" +
-		"host|replace|lag|find|true|missed|list"
+		"host|replace|lag|find|true|missed|list|protobuf"
 	name := regexp.MustCompile(`(?i)^(` + terms + `|.|.*[\d_%=].*|.*[./:-]\w.*|\W+)$|(?-i:^[A-Z]+$|.[A-Z])`)
 	return slices.DeleteFunc(regexp.MustCompile(`[\w%./=:-]+`).FindAllString(text, -1), name.MatchString)
 }

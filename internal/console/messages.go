@@ -1,26 +1,19 @@
 package console
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/hex"
-	"encoding/json"
 	"io"
 	"maps"
 	"math"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/message"
 )
 
-const (
-	// maxKeyMatches is the default limit of a broker's index search.
-	maxKeyMatches = 64
-	maxShownBytes = 64 << 10
-)
+// maxKeyMatches is the default limit of a broker's index search.
+const maxKeyMatches = 64
 
 func messageURL(broker, topic string, position int64) string {
 	return href("/message", "broker", broker, "topic", topic, "position", position)
@@ -54,14 +47,6 @@ func keysCell(topic, keys string) cell {
 	return clipped(link(keys, href("/find", "q", first, "topic", topic)))
 }
 
-func (p *page) bodyPreview(m *adminclient.Message) cell {
-	plain, _, err := m.Preview((maxCellRunes + 1) * utf8.UTFMax)
-	if err != nil {
-		plain = []byte(p.sentence(err.Error()))
-	}
-	return cell{Text: abbreviate(strings.ToValidUTF8(string(plain), "\uFFFD")), Style: "fill"}
-}
-
 // message loads the message that messageURL names. The URL has no address, so that it survives a
 // failover and cannot direct the console to another server.
 func (r *request) message() (*adminclient.Message, error) {
@@ -85,7 +70,6 @@ func showMessage(r *request) error {
 	}
 	size, err := m.WriteBody(io.Discard)
 	r.warn(err)
-	plain, _, _ := m.Preview(maxShownBytes + 1) // The warning covers its error.
 	r.Title = abbreviate(cmp.Or(m.Properties[message.PropKeys], m.ID()))
 	r.Actions = []cell{action("Download body", "/message/body?"+r.http.URL.RawQuery)}
 	r.add(block{Facts: []fact{
@@ -95,36 +79,10 @@ func showMessage(r *request) error {
 		{"Message ID", abbreviate(m.ID())},
 	}})
 	r.addState(m)
-	b := bodyBlock(plain, r.text("as"))
-	b.Heading = r.T("Body")
-	for _, o := range []option{{"", "Text"}, {"json", "JSON"}, {"hex", "Hex"}} {
-		b.Tabs = append(b.Tabs, menuItem{o.Label, r.hrefWith("as", o.Value), o.Value == r.text("as")})
-	}
-	r.add(b)
+	r.addBody(m)
 	r.addTrace(m)
 	r.addProperties(m.Properties)
 	return nil
-}
-
-func bodyBlock(data []byte, format string) (b block) {
-	// Indentation grows with the square of the nesting depth.
-	const maxBrackets = 2000
-	if len(data) > maxShownBytes {
-		data = data[:maxShownBytes]
-		b.Note = "Only the first 64 KiB are shown."
-	}
-	b.Text = strings.ToValidUTF8(string(data), "\uFFFD")
-	var indented bytes.Buffer
-	switch {
-	case format == "hex":
-		b.Text = hex.Dump(data)
-	case format != "json" || strings.Count(b.Text, "[")+strings.Count(b.Text, "{") > maxBrackets:
-	case json.Indent(&indented, data, "", "  ") == nil:
-		b.Text = indented.String()
-	default:
-		b.Note = cmp.Or(b.Note, "The body is not JSON.")
-	}
-	return b
 }
 
 func downloadBody(r *request) error {

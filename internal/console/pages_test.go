@@ -92,11 +92,11 @@ func TestPagesOfGroupsAndTopics(t *testing.T) {
 	v.shows("/users", "Access control is off")
 
 	v.shows("/topic?topic=orders", `Type FIFO Queues 2 Messages 1 Size [1-9]\d+ B .*Retention 2 d, that of the log`+
-		` .*message.type=FIFO Consumers .*billing No consumer.* Queues .* Send a test message`)
+		` .*message.type=FIFO .*Consumers .*billing No consumer.* Queues .* Send a test message`)
 	v.shows("/topic?topic=state", "Compacted .*Retention The last message of each key")
 	v.shows("/topics", `Size .* orders 2 1 [1-9]\d+ B `)
 	v.shows("/", `Hosts Host State Role Name server Controller Broker Proxy 127.0.0.1 Running Master `)
-	v.shows("/topics?show=compacted", `Type state 2 0 0 B \S+ – Any messages · Compacted$`)
+	v.shows("/topics?show=compacted", `Type state 2 0 0 B \S+ – NORMAL · Compacted$`)
 	v.shows("/lite", "chats 0 1 h 30 min 0")
 	v.shows("/messages?topic=orders&from=2031-01-01T00:00&before=2030-01-01T00:00", "failed. The time range ends")
 	v.hides(v.shows("/timers?topic=ordres", "does not exist"), "Pending: 0")

@@ -42,8 +42,12 @@ func (p *page) newPlot(title label, times []time.Time, values []float64, marks [
 	}
 	first := times[0]
 	last := times[len(times)-1]
+	layout := time.TimeOnly
+	if last.Sub(first) > 12*time.Hour {
+		layout = "01-02 15:04"
+	}
 	point := func(at time.Time, text string) plotPoint {
-		return plotPoint{int(at.Sub(first) * plotSize / last.Sub(first)), at.In(p.Zone).Format(time.TimeOnly), text}
+		return plotPoint{int(at.Sub(first) * plotSize / last.Sub(first)), at.In(p.Zone).Format(layout), text}
 	}
 	points := make([]plotPoint, len(times))
 	for i, v := range values {

@@ -66,18 +66,21 @@ func href(path string, pairs ...any) string {
 	return strings.TrimSuffix(path+"?"+query.Encode(), "?")
 }
 
-// hrefWith returns the URL of this page with one parameter changed.
-func (r *request) hrefWith(name string, value any) string {
+// hrefWith returns the URL of this page with some parameters changed, which are given as for href.
+func (r *request) hrefWith(pairs ...any) string {
 	if r.http.Method == http.MethodPost {
-		return href("/", name, value)
+		return href("/", pairs...)
 	}
 	query := r.http.URL.Query()
 	for _, once := range []string{"done", "lang", "zone"} {
 		query.Del(once)
 	}
-	query.Set(name, fmt.Sprint(value))
-	if query.Get(name) == "" {
-		query.Del(name)
+	for pair := range slices.Chunk(pairs, 2) {
+		name := fmt.Sprint(pair[0])
+		query.Set(name, fmt.Sprint(pair[1]))
+		if query.Get(name) == "" {
+			query.Del(name)
+		}
 	}
 	return strings.TrimSuffix(r.http.URL.Path+"?"+query.Encode(), "?")
 }
@@ -135,7 +138,7 @@ func (r *request) beginDownload(fileName string) {
 
 func (r *request) audit(err error) {
 	fields := []zap.Field{zap.String("by", r.User), zap.String("from", r.http.RemoteAddr), zap.Error(err)}
-	for _, name := range []string{"broker", "topic", "group", "user", "resource", "subject"} {
+	for _, name := range []string{"broker", "topic", "group", "user", "resource", "subject", "position"} {
 		if value := r.text(name); value != "" {
 			fields = append(fields, zap.String(name, abbreviate(value)))
 		}

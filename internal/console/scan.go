@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/content"
 	"github.com/castor-mq/castor/internal/base/heap"
 )
 
@@ -85,6 +86,7 @@ type scanned struct {
 	offset, storedMs int64
 	bytes            int   // The size that was examined.
 	row              []any // Nil unless the message matches.
+	tally            content.Tally
 }
 
 // queueReader holds the messages of a queue that were read but not taken yet, oldest first.
@@ -108,7 +110,7 @@ func (q *queueReader) before(other *queueReader) bool {
 // scanResult is one page of a scan.
 type scanResult struct {
 	rows     [][]any
-	examined int64
+	tally    content.Tally
 	oldestMs int64              // The store time of the last message that was examined.
 	rest     []adminclient.Span // What remains to examine.
 	err      error              // Why some queues could not be read. They are part of rest.
@@ -136,7 +138,7 @@ func scanNewest(
 			q.buffer = q.buffer[:len(q.buffer)-1]
 			result.oldestMs = m.storedMs
 			progress = true
-			result.examined++
+			result.tally.Add(m.tally)
 			if m.row != nil {
 				result.rows = append(result.rows, m.row)
 			}

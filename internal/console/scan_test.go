@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/content"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
@@ -24,6 +25,7 @@ func TestPagesOfAScanHaveEveryMatchOnceAndNewestFirst(t *testing.T) {
 			id := random.IntN(1 + random.IntN(len(queues)))
 			ends[id] += 1 + int64(random.IntN(20)/19*random.IntN(900))
 			m := scanned{offset: ends[id] - 1, storedMs: int64(n / 70), bytes: random.IntN(1 << (seed + 1))}
+			m.tally.Examined = 1
 			if random.IntN(1+int(seed*seed)) == 0 {
 				m.row, matches = []any{m.storedMs, n}, matches+1
 			}
@@ -46,7 +48,7 @@ func TestPagesOfAScanHaveEveryMatchOnceAndNewestFirst(t *testing.T) {
 				}
 				seen[row[1]], lastMs = true, row[0].(int64)
 			}
-			spans, examined = result.rest, examined+result.examined
+			spans, examined = result.rest, examined+result.tally.Examined
 		}
 		check.Equal(t, "matches", len(seen), matches)
 		check.Equal(t, "examined", examined, 3000)
@@ -61,14 +63,15 @@ func TestAScanStopsAtItsBudgetAndKeepsWhatItCouldNotRead(t *testing.T) {
 				return nil, errors.New("down")
 			}
 			for offset := s.Begin; offset < s.End; offset++ {
-				list = append(list, scanned{offset: offset, storedMs: offset, bytes: size})
+				one := content.Tally{Examined: 1}
+				list = append(list, scanned{offset: offset, storedMs: offset, bytes: size, tally: one})
 			}
 			return list, nil
 		})
-		if result.examined == 0 || result.examined > most || result.err == nil {
-			t.Errorf("with bodies of %d bytes: examined %d, error %v", size, result.examined, result.err)
+		if result.tally.Examined == 0 || result.tally.Examined > most || result.err == nil {
+			t.Errorf("with bodies of %d bytes: examined %d, error %v", size, result.tally.Examined, result.err)
 		}
-		want := []adminclient.Span{spanOf(0, 0, 1e9-result.examined), spans[1]}
+		want := []adminclient.Span{spanOf(0, 0, 1e9-result.tally.Examined), spans[1]}
 		check.Equal(t, "the rest", slices.Equal(result.rest, want), true)
 	}
 }

@@ -65,6 +65,7 @@ func routes() map[string]func(*request) error {
 
 		"GET /messages": browseMessages, "GET /message": showMessage, "GET /message/body": downloadBody,
 		"GET /find": findMessages, "GET /timers": showTimers, "GET /transactions": showTransactions,
+		"POST /message/redeliver": redeliverMessage,
 
 		"GET /dead": showDeadLetterGroups, "GET /dead/group": showDeadLetters,
 		"GET /dead/export": exportDeadLetters, "POST /dead/resend": resendDeadLetters,

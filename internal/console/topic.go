@@ -53,7 +53,9 @@ func showTopic(r *request) error {
 		live = append(live, b)
 	}
 	if len(parts) > 0 {
-		r.addTopicFacts(parts, !r.incomplete)
+		complete := !r.incomplete
+		r.addTopicFacts(parts, complete)
+		r.addTopicPlot(parts, complete)
 		r.addTopicGroups(brokers, live)
 		r.addStaticLayout(live)
 		r.addTopicQueues(parts)

@@ -36,10 +36,7 @@ func reserveHours(c *body.TopicConfig) int64 {
 
 // topicType names the type of a topic's messages, and what else sets the topic apart.
 func (r *request) topicType(c *body.TopicConfig, static bool) string {
-	words := []string{c.Attributes[messageTypeAttribute]}
-	if words[0] == "" || words[0] == "UNSPECIFIED" {
-		words[0] = r.T("Any messages")
-	}
+	words := []string{cmp.Or(c.Attributes[messageTypeAttribute], "NORMAL")}
 	if isCompacted(c) {
 		words = append(words, r.T("Compacted"))
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/find"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -41,7 +42,17 @@ func (r *request) addTrace(m *adminclient.Message) {
 	}
 	b := block{Heading: r.T("Trace"), Table: t}
 	if len(events) == 0 {
-		b.Note = "Only clients and proxies with tracing enabled write a trace."
+		b.Remark = r.T("To trace, set enableMsgTrace in remoting clients, and grpcTraceTopic in proxies.")
+		reason := ""
+		if adminclient.Code(err) == code.TopicNotExist {
+			reason = find.ErrNoTraceTopic.Error()
+		} else if !r.incomplete {
+			reason = find.WhyNoTrace(r.ctx, r.admin, brokers, topic)
+		}
+		if reason != "" {
+			b.Remark = r.join(r.T("No trace: %s.", r.sentence(reason)), b.Remark)
+			b.Table = nil
+		}
 		b.Form = getForm("Search", hidden("broker", m.Broker.Name), hidden("topic", m.Topic()),
 			hidden("position", r.text("position")), input("text", "Trace topic", "trace", topic))
 	}

@@ -56,6 +56,7 @@ type notice struct {
 type block struct {
 	Heading, Question, Text string
 	Note                    label
+	Remark                  string // A note that is translated already.
 	Actions                 []cell // They stand beside the heading.
 	Tabs                    []menuItem
 	Facts                   []fact
@@ -177,8 +178,10 @@ type table struct {
 	Columns               []cell
 	Rows                  [][]cell
 	Range, Previous, Next string
-	Links                 []cell // They stand beside Range.
-	Empty                 label  // It replaces the usual text of a table without rows.
+	Links                 []cell    // They stand beside Range.
+	Empty                 label     // It replaces the usual text of a table without rows.
+	Searched              *progress // How far an unfinished search has come.
+	More                  string    // The page from which the script adds further matches.
 }
 
 func newTable(columns ...label) *table {
@@ -242,6 +245,7 @@ type field struct {
 	Required          bool
 	Options           []option
 	Suggest           string // The kind of name to suggest.
+	Example, Note     string
 }
 
 // option is a choice of a select field. Without a label it shows its value.

@@ -15,6 +15,9 @@
 //
 // One limit is narrower than Java's: only ASCII digits are digits when a property is read as a number.
 //
+// The tools search stored messages with a wider form of the selector, a [Search]. It shares the
+// parser (search_parse.go) and has its own evaluation (search.go). No subscription can use it.
+//
 // Invariants: an Expr and a Tags never change after they are made, keep no memory of the caller, and may be used by any
 // number of goroutines. The size of a text and the height of a tree are limited, so neither compiling nor matching
 // recurses without bound. Matching allocates nothing.

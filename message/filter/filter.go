@@ -38,7 +38,7 @@ func Compile(text string) (*Expr, error) {
 	if err := checkSize(text); err != nil {
 		return nil, err
 	}
-	return parse(strings.Clone(text))
+	return parse(&parser{scanner: newScanner(strings.Clone(text))})
 }
 
 // Cost estimates the work of Match for a message whose properties have this many bytes. One unit

@@ -19,6 +19,7 @@ type parser struct {
 	depth   int
 	names   int // The references to properties so far.
 	err     *CompileError
+	search  *Search // It is nil for a subscription.
 }
 
 // orders are the comparisons of numbers.
@@ -36,8 +37,7 @@ var searches = map[symbol]func(s, pattern string) bool{
 	"ENDSWITH":   strings.HasSuffix,
 }
 
-func parse(text string) (*Expr, error) {
-	p := &parser{scanner: newScanner(text)}
+func parse(p *parser) (*Expr, error) {
 	p.advance()
 	pos := p.token.pos
 	root := p.condition(pos, p.or())
@@ -45,7 +45,7 @@ func parse(text string) (*Expr, error) {
 	if p.err != nil {
 		return nil, p.err
 	}
-	return &Expr{root: root, names: p.names, size: len(text)}, nil
+	return &Expr{root: root, names: p.names, size: len(p.scanner.text)}, nil
 }
 
 // fail records the first error and returns a node to go on with.
@@ -60,7 +60,11 @@ func (p *parser) fail(pos int, format string, args ...any) node {
 // advance moves to the next token and returns the one it leaves.
 func (p *parser) advance() token {
 	t := p.token
-	p.token = p.scanner.next(t.end)
+	if p.search != nil {
+		p.token = p.scanner.nextOfSearch(t.end)
+	} else {
+		p.token = p.scanner.next(t.end)
+	}
 	if p.token.symbol == symBad {
 		p.fail(p.token.pos, "%s", p.token.text)
 	}
@@ -186,6 +190,9 @@ func (p *parser) comparison() node {
 
 // predicate parses what follows a comparison's word op.
 func (p *parser) predicate(op token, left node, inverted bool) node {
+	if p.search != nil {
+		return p.searchPredicate(op, left, inverted)
+	}
 	switch op.symbol {
 	case "BETWEEN":
 		return p.between(op.pos, left, inverted)
@@ -201,6 +208,9 @@ func (p *parser) predicate(op token, left node, inverted bool) node {
 // compare checks the operands of an ordering: only numbers and properties have one.
 func (p *parser) compare(pos int, accepts accepts, left, right node) node {
 	for _, operand := range [...]node{left, right} {
+		if c, ok := operand.(*constant); ok && c.value.kind == kindText && p.search != nil {
+			continue
+		}
 		if c, ok := operand.(*constant); ok && !c.value.isNumber() || !ok && isCondition(operand) {
 			return p.fail(pos, "only numbers and properties can be ordered")
 		}
@@ -246,6 +256,9 @@ func (p *parser) in(pos int, left node, inverted bool) node {
 func (p *parser) unary() node {
 	p.deeper()
 	defer func() { p.depth-- }()
+	if p.search != nil {
+		return p.searchUnary()
+	}
 	switch op := p.token; op.symbol {
 	case "+":
 		p.advance()

@@ -20,14 +20,27 @@ type retryReaders struct {
 	home          Broker                        // The broker that has the letters.
 	config        *body.SubscriptionGroupConfig // Nil if home has no such group.
 	members       *body.ConsumerConnection      // Nil if the group is offline.
+	membersErr    error                         // Why members is nil.
 	origin, retry *body.TopicRouteData          // Nil if the topic does not exist.
 	popsRead      bool                          // The pops of Apache's brokers never read the retry topic.
 }
 
 // retryQueues returns the queues from which a group receives the resent letters of a topic. The first
 // send creates a queue that does not exist yet.
-func (c *Client) retryQueues(ctx context.Context, group, topic string, home Broker) (_ []Queue, err error) {
-	r := retryReaders{group: group, topic: topic, home: home}
+func (c *Client) retryQueues(ctx context.Context, group, topic string, home Broker) ([]Queue, error) {
+	r, err := c.retryReaders(ctx, group, topic, home)
+	if err != nil {
+		return nil, err
+	}
+	// The letters of a group that seems offline wait in the retry topic, and count as its lag.
+	if err := r.check(); err != nil {
+		return nil, err
+	}
+	return r.queues()
+}
+
+func (c *Client) retryReaders(ctx context.Context, group, topic string, home Broker) (_ *retryReaders, err error) {
+	r := &retryReaders{group: group, topic: topic, home: home}
 	if topic != "" {
 		r.origin, err = c.Route(ctx, topic)
 		if err != nil && Code(err) != code.TopicNotExist {
@@ -47,12 +60,8 @@ func (c *Client) retryQueues(ctx context.Context, group, topic string, home Brok
 	if config, ok := groups.SubscriptionGroupTable[group]; ok || rocketmq.IsLMQGroup(group) {
 		r.config = &config
 	}
-	// The letters of a group that seems offline wait in the retry topic, and count as its lag.
-	r.members, _ = c.Consumers(ctx, append(readableBrokers(r.origin), home), group)
-	if err := r.check(); err != nil {
-		return nil, err
-	}
-	return r.queues()
+	r.members, r.membersErr = c.Consumers(ctx, append(readableBrokers(r.origin), home), group)
+	return r, nil
 }
 
 // pulls reports whether the group is online and subscribes to its retry topic.

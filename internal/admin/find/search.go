@@ -94,7 +94,7 @@ func Explain(ctx context.Context, c *adminclient.Client, m *adminclient.Message)
 		}
 	}
 	if len(report.Gaps) > 0 {
-		return nil, errors.New(describeGap(report.Gaps[0]))
+		return nil, errors.New(DescribeGap(report.Gaps[0]))
 	}
 	return nil, errors.New("the broker no longer has the message")
 }

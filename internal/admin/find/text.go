@@ -67,7 +67,8 @@ func describe[K ~string](texts map[K]string, key K) string {
 	return cmp.Or(texts[key], printable(string(key)))
 }
 
-func describeGap(g adminext.Gap) string {
+// DescribeGap says what a broker group has left out of a search.
+func DescribeGap(g adminext.Gap) string {
 	return sentence(printable(g.Broker)+" "+describe(causes, g.Cause), ": ", printable(g.Detail))
 }
 
@@ -117,7 +118,7 @@ func (r *Report) WriteText(w io.Writer, zone *time.Location) error {
 		out.WriteString("\n")
 	}
 	for _, g := range r.Gaps {
-		fmt.Fprintf(&out, "Incomplete: %s.\n", describeGap(g))
+		fmt.Fprintf(&out, "Incomplete: %s.\n", DescribeGap(g))
 	}
 	_, err := io.WriteString(w, out.String())
 	return err

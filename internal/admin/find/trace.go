@@ -3,10 +3,12 @@ package find
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"strings"
+	"sync"
 	"text/tabwriter"
 	"time"
 
@@ -23,6 +25,8 @@ const maxTraceMessages = 64
 type Trace struct {
 	ID     string                   `json:"id"`
 	Events []adminclient.TraceEvent `json:"events"` // Oldest first.
+	// Reason says why there are no events, if every broker group has answered.
+	Reason string `json:"reason,omitempty"`
 
 	cutShort bool // The broker has returned as many trace messages as it can.
 }
@@ -32,6 +36,9 @@ type Trace struct {
 // than it returns, is a gap of the report.
 func (r *Report) AddTraces(ctx context.Context, c *adminclient.Client, topic, key string) error {
 	brokers, err := c.TopicBrokers(ctx, topic)
+	if adminclient.Code(err) == code.TopicNotExist {
+		err = ErrNoTraceTopic
+	}
 	if err != nil {
 		return fmt.Errorf("reading traces from %s: %w", topic, err)
 	}
@@ -62,12 +69,33 @@ func (r *Report) AddTraces(ctx context.Context, c *adminclient.Client, topic, ke
 			}
 		}
 	}
-	for _, t := range r.Traces {
+	reason := sync.OnceValue(func() string { return WhyNoTrace(ctx, c, brokers, topic) })
+	for i, t := range r.Traces {
+		if len(t.Events) == 0 && cmp.Or(failures...) == nil {
+			r.Traces[i].Reason = reason()
+		}
 		slices.SortStableFunc(t.Events, func(a, b adminclient.TraceEvent) int {
 			return cmp.Compare(a.TimeMs, b.TimeMs)
 		})
 	}
 	return nil
+}
+
+// ErrNoTraceTopic means that the trace topic does not exist.
+var ErrNoTraceTopic = errors.New("tracing is off, because the trace topic does not exist")
+
+// WhyNoTrace explains why the brokers of a trace topic have no trace of a message.
+func WhyNoTrace(ctx context.Context, c *adminclient.Client, brokers []adminclient.Broker, topic string) string {
+	for _, b := range brokers {
+		// A user who may not read the settings or the offsets gets the general answer.
+		if settings, err := c.BrokerConfig(ctx, b.Addr); err == nil && settings["traceOn"] == "false" {
+			return fmt.Sprintf("tracing is off for remoting clients, because %s has traceOn=false", b.Name)
+		}
+	}
+	if spans, err := c.Spans(ctx, topic, 0, adminclient.Latest); err == nil && len(spans) == 0 {
+		return "tracing is off in all clients and proxies, or has only just begun: the trace topic is empty"
+	}
+	return "tracing is off in its clients, or its trace has expired or is not written yet"
 }
 
 // readTraces returns what one broker has of each trace, up to its first failure.
@@ -93,6 +121,9 @@ func readTraces(
 func (p printer) trace(out *strings.Builder, t Trace) {
 	if len(t.Events) == 0 {
 		fmt.Fprintf(out, "No trace of %s\n", printable(t.ID))
+		if t.Reason != "" {
+			fmt.Fprintf(out, "  %s\n", printable(t.Reason))
+		}
 		return
 	}
 	const layout = "2006-01-02T15:04:05.000Z07:00"

@@ -49,9 +49,10 @@ flag. These take precedence over the flags. The command stops at the first line 
 		Example: "echo hello | castor produce Orders -key order-42\n" +
 			"castor consume Orders -json -from 1h | castor produce OrdersCopy -json",
 	}), bind(env, defineConsume, cli.Command{
-		Name: "consume", Operands: "TOPIC", Brief: "print the messages of a topic, from the oldest to the newest",
-		Details: "It moves no offsets unless -group is given.",
-		Example: "castor consume Orders -from 15m -count 10\ncastor consume Orders -from now -follow -json",
+		Name: "consume", Operands: "TOPIC", Brief: "print or search the messages of a topic, the oldest first",
+		Details: consumeDetails,
+		Example: "castor consume Orders -from 15m -count 10\ncastor consume Orders -from now -follow -json\n" +
+			`castor consume Orders -where "body.customer = 'alice' AND body.total > 100"`,
 	}), bind(env, defineBundle, cli.Command{
 		Name: "bundle", Brief: "collect the status, configuration, logs and profiles of all servers in one archive",
 		Details: "The archive has no secrets and no message bodies. Its file missing.txt lists what it lacks.",

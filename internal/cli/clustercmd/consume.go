@@ -28,6 +28,7 @@ type consumer struct {
 	out       *bufio.Writer
 	terminal  bool
 	warned    bool
+	search    *search // Nil without -where.
 }
 
 func defineConsume(flags *flag.FlagSet) func(context.Context, *tool) error {
@@ -39,6 +40,7 @@ func defineConsume(flags *flag.FlagSet) func(context.Context, *tool) error {
 	flags.BoolVar(&r.follow, "follow", false, "wait for new messages, also through a failover")
 	cli.Short(flags, "f", "follow")
 	flags.StringVar(&r.tags, "tag", "", "only messages with one of these `tags`, as in 'Paid || Sent'")
+	where := flags.String("where", "", "only messages whose properties or JSON fields meet this `condition`")
 	flags.StringVar(&r.group, "group", "", "start at the offsets of this consumer `group`, and move them")
 	cli.Short(flags, "g", "group")
 	return func(ctx context.Context, t *tool) (err error) {
@@ -69,6 +71,13 @@ func defineConsume(flags *flag.FlagSet) func(context.Context, *tool) error {
 		r.client = t.client
 		r.topic = t.operand
 		r.notef = t.Notef
+		if *where != "" {
+			c.search, err = newSearch(t.Env, *where, r, c.zone)
+			if err != nil {
+				return err
+			}
+			r.notef = c.search.notef
+		}
 		// With a handler, a write to a closed pipe returns an error instead of ending the process.
 		signal.Notify(brokenPipes, syscall.SIGPIPE)
 		if err := c.run(ctx, r); !errors.Is(err, syscall.EPIPE) {
@@ -83,12 +92,21 @@ func defineConsume(flags *flag.FlagSet) func(context.Context, *tool) error {
 var brokenPipes = make(chan os.Signal, 1)
 
 func (c *consumer) run(ctx context.Context, r *reader) error {
-	c.warnOfMissingMasters(ctx, "if it has the topic, messages may be missing")
+	missing := c.warnOfMissingMasters(ctx, "if it has the topic, messages may be missing")
 	if err := r.open(ctx); adminclient.Code(err) == code.TopicNotExist {
 		return c.missingTopic(ctx, c.operand, "")
 	} else if err != nil {
 		return err
 	}
+	err := c.read(ctx, r)
+	if c.search == nil || errors.Is(err, syscall.EPIPE) {
+		return err
+	}
+	c.search.summarize(ctx)
+	return cmp.Or(err, c.search.verdict(missing))
+}
+
+func (c *consumer) read(ctx context.Context, r *reader) error {
 	for c.remaining != 0 && !r.done() {
 		progress, err := r.round(ctx, c.print)
 		// Only what has been written is committed.
@@ -122,6 +140,9 @@ func (c *consumer) run(ctx context.Context, r *reader) error {
 
 // print writes a message, and reports whether more are wanted.
 func (c *consumer) print(m *adminclient.Message, q adminclient.Queue) (more bool, _ error) {
+	if c.search != nil && !c.search.matches(m) {
+		return true, nil
+	}
 	text, err := m.Body()
 	if err != nil {
 		return false, fmt.Errorf("consuming stopped at an unreadable message body on %s, queue %d, offset %d: %w",
@@ -139,6 +160,9 @@ func (c *consumer) print(m *adminclient.Message, q adminclient.Queue) (more bool
 		text = []byte(cli.EscapeControls(string(text)))
 	}
 	_, err = c.out.Write(text)
+	if c.search != nil { // The next match may be far away, and the progress must not split this one.
+		err = c.out.Flush()
+	}
 	c.remaining--
 	return c.remaining != 0, err
 }

@@ -20,7 +20,7 @@ import (
 const memberPatience = 3 * time.Second
 
 func consumerCommand(env cli.Env) cli.Command {
-	const brief = "list, show, create, update, delete and restore consumer groups; replay or skip messages"
+	const brief = "list, show, create, update, delete and restore consumer groups; replay, skip or resend messages"
 	const details = "The exit code is 3 if a broker group has not answered."
 	return cli.Command{Name: "consumer", Brief: brief, Sub: []cli.Command{
 		subcommand(env, defineConsumerList, cli.Command{
@@ -46,6 +46,7 @@ func consumerCommand(env cli.Env) cli.Command {
 			Brief: "delete a consumer group with its offsets, retries and dead letters",
 		}),
 		restoreConsumerCommand(env),
+		redeliverCommand(env),
 	}}
 }
 

@@ -12,9 +12,11 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/find"
+	"github.com/castor-mq/castor/internal/admin/redeliver"
 	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -47,11 +49,13 @@ func defineFind(flags *flag.FlagSet) func(context.Context, *tool) error {
 		} else if err != nil {
 			return err
 		}
+		var traceErr error
 		if *withTrace {
-			if err := report.AddTraces(ctx, t.client, *traceTopic, q.Key); err != nil {
-				return err
-			}
-			t.explainNoTrace(report, *traceTopic)
+			traceErr = report.AddTraces(ctx, t.client, *traceTopic, q.Key)
+		}
+		lacksTraceTopic := errors.Is(traceErr, find.ErrNoTraceTopic)
+		if traceErr != nil && !lacksTraceTopic {
+			return traceErr
 		}
 		t.warnOfUnknownGroup(ctx, q.Group)
 		var text string
@@ -61,9 +65,52 @@ func defineFind(flags *flag.FlagSet) func(context.Context, *tool) error {
 			var b strings.Builder
 			err = report.WriteText(&b, cmp.Or(zone, time.UTC))
 			text = b.String()
-			defer t.pointToDeadLetter(report)
 		}
-		return cmp.Or(err, t.Print(text), verdict(q, report))
+		err = cmp.Or(err, t.Print(text))
+		if !*asJSON {
+			t.pointToDeadLetter(report)
+			t.suggestRedelivery(report)
+			t.suggestTracing(report, *traceTopic, lacksTraceTopic)
+		}
+		if !*asJSON && len(report.Matches) == 0 {
+			t.Notef(`To search by content: castor consume TOPIC -where "body.FIELD = 'VALUE'"`)
+		}
+		return cmp.Or(err, traceErr, verdict(q, report))
+	}
+}
+
+// findLine returns the command that shows the state of a message.
+func findLine(id, topic string) string {
+	line := "castor find " + adminclient.ShellWord(id)
+	if rocketmq.IsGroupTopic(topic) {
+		return line
+	}
+	return line + " -topic " + adminclient.ShellWord(topic)
+}
+
+// suggestRedelivery prints the command for the first consumer group that has lost a match.
+func (t *tool) suggestRedelivery(report *find.Report) {
+	lost := []adminext.State{adminext.Dead, adminext.Missed, adminext.Skipped}
+	word := adminclient.ShellWord
+	for _, m := range report.Matches {
+		for _, g := range m.Groups {
+			if !slices.Contains(lost, g.State) || redeliver.Obstacle(&m, g) != nil {
+				continue
+			}
+			t.Notef("To send it to %s again:\n  castor consumer redeliver %[1]s -topic %s -id %s",
+				word(g.Group), word(m.Topic), word(m.ID))
+			return
+		}
+	}
+}
+
+func (t *tool) suggestTracing(report *find.Report, topic string, lacksTopic bool) {
+	if lacksTopic {
+		t.Notef("To create the trace topic: castor topic create %s", adminclient.ShellWord(topic))
+	}
+	if lacksTopic || slices.ContainsFunc(report.Traces, func(t find.Trace) bool { return t.Reason != "" }) {
+		t.Notef("To trace, set enableMsgTrace in remoting clients, and grpcTraceTopic=%s in proxies.", topic)
+		t.Notef("To see which proxies trace: castor config get grpcTraceTopic")
 	}
 }
 

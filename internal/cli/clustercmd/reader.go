@@ -38,14 +38,16 @@ type reader struct {
 	patience           time.Duration
 	notef              func(format string, args ...any)
 
-	cursors []*cursor
-	routed  time.Time
-	failing bool // The last round had a failure, which has been reported.
+	cursors   []*cursor
+	routed    time.Time
+	failing   bool // The last round had a failure, which has been reported.
+	hasFailed bool // Some round had one, so the messages may not have come in the order of their times.
 }
 
 // cursor is the position in one queue.
 type cursor struct {
 	queue     adminclient.Queue
+	first     int64
 	next      int64 // The offset of the next pull, or -1 before the start is known.
 	end       int64
 	roundEnd  int64
@@ -119,6 +121,19 @@ func (r *reader) readRoute(ctx context.Context) error {
 
 func (r *reader) done() bool {
 	return !slices.ContainsFunc(r.cursors, func(c *cursor) bool { return c.position() < c.end })
+}
+
+// percentRead is known once the start and the end of each queue are.
+func (r *reader) percentRead() (percent int64, known bool) {
+	var read, total int64
+	for _, c := range r.cursors {
+		if c.next < 0 || c.end == unbounded {
+			return 0, false
+		}
+		read += c.position() - c.first
+		total += c.end - c.first
+	}
+	return 100 * read / max(total, 1), true
 }
 
 // round yields messages until yield wants no more, and reports whether any queue has advanced.
@@ -199,6 +214,7 @@ func (r *reader) locate(ctx context.Context, c *cursor) (err error) {
 		start, err = r.client.MinOffset(ctx, c.queue)
 	}
 	if err == nil && c.next < 0 {
+		c.first = start
 		c.next = start
 		c.committed = start
 	}
@@ -267,6 +283,7 @@ func (r *reader) report() error {
 		r.notef("All queues answer again.")
 	}
 	r.failing = failure != nil
+	r.hasFailed = r.hasFailed || r.failing
 	return nil
 }
 

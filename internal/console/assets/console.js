@@ -1,6 +1,7 @@
-// Adds the browser's time zone, suggestions, values of plots and live updates to the pages.
+// Adds the browser's time zone, suggestions, values of plots, long searches and live updates to the pages.
 const main = document.querySelector("main");
 const MAX_TAIL_ROWS = 500;
+const PAGE_ROWS = 50;
 const STALE_AFTER_MS = 10000; // It counts from the time when an update was due.
 
 // The server formats times, so the first page is loaded again once it can know the zone.
@@ -102,7 +103,50 @@ async function refresh() {
   showValues();
 }
 
+// Adds the next part of a search to the page. The form and the buttons stay, because they may be in use.
+function addMatches(bar, next) {
+  const [section, part] = [bar.parentElement, next.querySelector("section:last-of-type")];
+  const rows = section.querySelector("tbody");
+  if (rows) rows.append(...part.querySelectorAll("tbody tr"));
+  else section.querySelector(".empty").replaceWith(part.querySelector(".scroll, .empty"));
+  section.querySelector(".pager").replaceWith(part.querySelector(".pager"));
+  for (const notice of main.querySelectorAll("#stale ~ .notice")) notice.remove();
+  main.querySelector("#stale").after(...next.querySelectorAll("#stale ~ .notice"));
+  const nextBar = part.querySelector("#search");
+  bar.dataset.more = nextBar?.dataset.more ?? "";
+  if (nextBar) bar.querySelector("progress").replaceWith(nextBar.querySelector("progress"));
+  else bar.remove();
+}
+
+// Asks for one part of a search after another, until the page has enough rows or the user stops it.
+async function search(bar, wantedRows) {
+  const [stop, resume, failure] = bar.querySelectorAll("button, p");
+  const rows = () => bar.parentElement.querySelectorAll("tbody tr").length;
+  const swap = (from, to) => {
+    to.hidden = !bar.dataset.more;
+    if (document.activeElement === from) to.focus();
+    from.hidden = true;
+  };
+  const stopper = new AbortController();
+  stop.onclick = () => stopper.abort();
+  resume.onclick = () => search(bar, rows() + PAGE_ROWS);
+  failure.hidden = true;
+  swap(resume, stop);
+  try {
+    while (bar.dataset.more && rows() < wantedRows) {
+      const response = await fetch(bar.dataset.more, { signal: stopper.signal });
+      if (response.redirected) return location.reload(); // The session has ended.
+      if (!response.ok) throw new Error(response.statusText);
+      addMatches(bar, new DOMParser().parseFromString(await response.text(), "text/html"));
+    }
+  } catch {
+    failure.hidden = stopper.signal.aborted;
+  }
+  swap(stop, resume);
+}
+
 announceZone();
+for (const bar of main.querySelectorAll("#search")) search(bar, PAGE_ROWS);
 setInterval(checkAge, 500);
 main.addEventListener("input", () => (edited = true));
 for (const type of ["input", "focusin"]) main.addEventListener(type, suggest);

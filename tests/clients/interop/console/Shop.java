@@ -18,7 +18,8 @@ public class Shop {
     static final int INVOICES = 60;
     static final DefaultMQAdminExt admin = new DefaultMQAdminExt(20_000);
     static final Set<String> billed = ConcurrentHashMap.newKeySet();
-    static volatile boolean repaired;
+    static final Set<String> packed = ConcurrentHashMap.newKeySet();
+    static volatile boolean repaired, restocked;
     static SendResult order;
 
     public static void main(String[] args) {
@@ -27,6 +28,8 @@ public class Shop {
                 case "start" -> start();
                 case "stopParcels" -> Parcels.stop();
                 case "repair" -> repaired = true;
+                case "restock" -> restocked = true;
+                case "awaitPacked" -> await(words[1], () -> packed.remove(words[1]));
                 case "awaitInvoices" -> await("all invoices", () -> billed.size() == INVOICES);
                 case "adminCalls" -> new AdminCalls(admin, master(), order).run();
                 case "accessCalls" -> AdminCalls.access(words[1]);
@@ -77,6 +80,7 @@ public class Shop {
         admin.start();
         await("a master", () -> master() != null);
         for (String topic : new String[] {"orders", "invoices", "payments", "checkout"}) createTopic(topic, 4);
+        createTopic("library", 1);
         createGroup("archive");
         admin.updateConsumeOffset(master(), "archive", new MessageQueue("invoices", "broker-a", 0), 0);
         consume("shipping", "orders", "paid", m -> true);
@@ -84,7 +88,8 @@ public class Shop {
         consume("audit", "payments", "cash", m -> true);
         consume("billing", "invoices", "due",
             m -> repaired && m.getTopic().equals("invoices") && billed.add(m.getKeys()));
-        consume("warehouse", "checkout", "paid", m -> repaired);
+        consume("warehouse", "checkout", "paid",
+            m -> restocked && m.getTopic().equals("checkout") && packed.add(m.getKeys()));
         produce();
         Parcels.start();
     }

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from datetime import datetime, timedelta
 from pathlib import Path
 
-from tests.clients.interop.console import pages
+from tests.clients.interop.console import messages, pages
 from tests.clients.interop.console.browser import ENTER, TAB, WAIT_SECONDS, Browser
 from tests.lib import CASTOR, builds, clusters, frames
 from tests.lib.checks import wait
@@ -158,7 +158,7 @@ def browse(_: Shop, b: Browser) -> None:
     assert len(first) == 50 and "59" in first, first
     assert sorted(map(int, first + re.findall(r"invoice (\d+)", b.text()))) == list(range(60)), b.text()
     b.press("Show", text="invoice 42")
-    b.expect(r"Message ID \S+ \S+ broker-a/\d due invoice-42 invoice 42 \S+ Messages examined: 60")
+    b.expect(r"Message ID \S+ \S+ broker-a/\d \d+ due invoice-42 invoice 42 \S+ Messages examined: 60")
     stored = datetime.fromisoformat(re.findall(r"\d+-\d+-\d+ [\d:]+", b.text())[0])
 
     b.devtools("Emulation.setTimezoneOverride", timezoneId="Asia/Kolkata")
@@ -180,6 +180,24 @@ def browse(_: Shop, b: Browser) -> None:
     wait("new rows", lambda: len(b.script(ids)) > len(earlier), WAIT_SECONDS)
     rows = b.script(ids)
     assert rows[-len(earlier):] == earlier and len(set(rows)) == len(rows), rows
+
+
+def search(shop: Shop, b: Browser) -> None:
+    """A long search that is stopped and continued, the formats of bodies, and a topic's chart."""
+    messages.long_search(b, shop.group.namesrv.address)
+    messages.bodies(b, shop.group.namesrv.address)
+
+
+def send_again(shop: Shop, b: Browser) -> None:
+    """A push consumer gets an order again, first as a dead letter and then as one that it has consumed."""
+    messages.find_the_failed_order(b, shop.group.namesrv.address)
+    shop.java("restock")
+    b.press("Send again")
+    b.expect("Done(?!.*warehouse Dead)")
+    shop.java("awaitPacked", "order-3001")
+    b.press("Send again")
+    b.press("Send again")
+    shop.java("awaitPacked", "order-3001")
 
 
 def layout(_: Shop, b: Browser) -> None:
@@ -365,8 +383,8 @@ def many_topics(shop: Shop, b: Browser) -> None:
 def run(suite: Suite) -> None:
     cases: list[Callable[[Shop, Browser], None]] = [dashboard_and_exporter_calls]
     if suite.castor:
-        cases = [setup, lag, find_message, lost_orders, browse, layout, stale, recover, slow_consumer, *cases,
-                 failover, users, *[many_topics] * LONG]
+        cases = [setup, lag, find_message, lost_orders, browse, search, send_again, layout, stale, recover,
+                 slow_consumer, *cases, failover, users, *[many_topics] * LONG]
     with (clusters.default_group(suite.directory, {"traceTopicEnable": "true"}) if suite.castor else
           clusters.single(suite.directory, "java")) as group:
         shop = Shop(group.start())
