@@ -195,8 +195,15 @@ func TestOnlyAnUploadWithoutProgressIsClosed(t *testing.T) {
 		sent := check.Must(steady.Write(frame[:minProgress]))
 		stalled := s.post(frame[:minProgress])
 		eventually(t, "both have room", func() bool { return s.room.Usage().Bytes == 2*int64(len(frame)) })
+		for _, c := range s.Conns() {
+			eventually(t, "the first piece is read", func() bool {
+				hasArrived := c.missing.Load() == int64(len(frame)-sent)
+				_, owes := c.position()
+				return hasArrived && owes
+			})
+		}
 		var seen map[*Conn]progress
-		for i := 0; i < 2*stallChecks || len(s.Conns()) > 1; i++ {
+		for range 2 * stallChecks {
 			sent += check.Must(steady.Write(frame[sent : sent+minProgress]))
 			hasArrived := func(c *Conn) bool { return c.missing.Load() == int64(len(frame)-sent) }
 			eventually(t, "the piece arrives", func() bool { return slices.ContainsFunc(s.Conns(), hasArrived) })
@@ -250,6 +257,12 @@ func TestOnlyAReaderWithoutProgressIsClosed(t *testing.T) {
 		deaf := s.next()
 		deaf.Reply(code.Success, "", nil, Bytes(make([]byte, 3*mib)))
 		nc := s.post(sized(code.PullMessage, 1, 0, 0))
+		socket := nc
+		if s.secure {
+			socket = nc.(*tls.Conn).NetConn()
+		}
+		// A buffer that grows could serve the reads of many checks while the server does not run.
+		check.NoError(t, socket.(*net.TCPConn).SetReadBuffer(mib/4))
 		steady := s.next()
 		steady.Reply(code.Success, "", nil, Bytes(make([]byte, 15*mib)))
 		var seen map[*Conn]progress
@@ -257,8 +270,11 @@ func TestOnlyAReaderWithoutProgressIsClosed(t *testing.T) {
 			check.Must(io.CopyN(io.Discard, nc, mib/2))
 			seen = s.checkProgress(seen)
 		}
-		eventually(t, "the deaf peer is closed", func() bool { return !deaf.Conn.Alive() })
 		check.Must(io.CopyN(io.Discard, nc, 3*mib))
+		eventually(t, "the deaf peer is closed", func() bool {
+			seen = s.checkProgress(seen)
+			return !deaf.Conn.Alive()
+		})
 	})
 }
 
