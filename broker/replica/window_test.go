@@ -1,9 +1,12 @@
 package replica
 
 import (
+	"context"
 	"math"
+	"net"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
@@ -68,4 +71,24 @@ func TestFollowerReportsAFrameThatIsStillArriving(t *testing.T) {
 	nextFrame()
 	r.cfg.SyncFlush = func() bool { return true }
 	check.Equal(t, "while it waits for its disk", answerToAByte(0), "")
+}
+
+func TestFollowerReportsOnlyToAMasterThatKnowsTheFrame(t *testing.T) {
+	for level, want := range map[format.Level]bool{format.Level5: false, format.Level6: true} {
+		r := stillReplica(t, noRule)
+		w := welcome{Verdict: begin, Epoch: 3, Levels: format.Range{Min: format.Level2, Max: level}}
+		r.cfg.HAAddr = func(context.Context, string) (string, error) { return "master", nil }
+		r.cfg.Dial = func(context.Context, string) (net.Conn, error) {
+			return newTape(w.encode(), dataFrame(data{Epoch: 3})), nil
+		}
+		var l *link
+		r.cfg.HasWaitingReaders = func() bool { // The link asks when it acknowledges the frame.
+			l = r.link.Load()
+			return false
+		}
+		k := r.sink()
+		check.NoError(t, k.follow(t.Context()))
+		k.stopReports()
+		check.Equal(t, "it may report", l.mayReport, want)
+	}
 }
