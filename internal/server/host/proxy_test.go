@@ -8,7 +8,10 @@ import (
 )
 
 func TestOnlyAPrefixedSizeIsTheProxysOwn(t *testing.T) {
-	for text, want := range map[string]int32{"maxMessageSize=1MB": 2 << 20, "proxy.maxMessageSize=1MB": 1 << 20} {
+	for text, want := range map[string]int32{
+		"maxMessageSize=1MB": 2 << 20, "proxy.maxMessageSize=1MB": 1 << 20,
+		"proxy.maxMessageSize=1MB\nfollowBrokerMessageSize=true": 2 << 20,
+	} {
 		p := check.Must(load[conf.Proxy](check.Must(Parse("f", "/", []byte(text), "/data")), Proxy))
 		check.Equal(t, text, p.Following(2<<20, 0).MaxMessageSize, want)
 	}

@@ -1,0 +1,22 @@
+package groupcmd
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/testkit/check"
+)
+
+func TestAddNotesARetentionThatTheNewGroupDoesNotKeep(t *testing.T) {
+	topic := adminclient.NewTopic("T")
+	topic.Attributes = map[string]string{"reserve.time": "72"}
+	source := &adminclient.Settings{Values: map[adminclient.Key]any{adminclient.TopicKey("T"): topic}}
+	s := &addSurvey{
+		target: &adminclient.Settings{Broker: adminclient.Broker{Name: "b"}}, others: []*adminclient.Settings{source},
+	}
+	s.fitness.configs = map[string]map[string]string{"b": {"fileReservedTime": "24", "coldStoreReservedTime": "1"}}
+	notes := fmt.Sprint(check.Must(planAdd(s, addOptions{}, nil)).notes)
+	check.Equal(t, notes, strings.Contains(notes, "fileReservedTime=72"), true)
+}
