@@ -55,7 +55,7 @@ func (r *request) approved(plan *planner.Plan, exists bool, question label, name
 		r.http.PostForm.Set("accepted", shown)
 		r.http.Form.Set("accepted", shown)
 	}
-	return r.confirmed("Save anyway", "Nothing has been saved. Save %s in spite of this?", name), err
+	return r.confirmed("Save anyway", "Nothing has been saved. Save %q in spite of this?", name), err
 }
 
 // noteOverrides says which settings are not in force.
