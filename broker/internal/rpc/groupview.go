@@ -1,7 +1,6 @@
 package rpc
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/castor-mq/castor/internal/auth"
@@ -37,17 +36,12 @@ func (v *groupView) inspects(group string) bool {
 	return v.seesAll || v.allows(auth.Group(group), auth.Get)
 }
 
-// seesFigures honors a denial of Get. Like Guard.authorize, it also asks for the groups whose
-// retries a group's name leads to.
+// seesFigures honors a denial of Get.
 func (v *groupView) seesFigures(group string) bool {
 	if group == adminext.EveryGroup {
 		return v.seesAll
 	}
-	if v.inspects(group) {
-		return true
-	}
-	isForeign := func(name string) bool { return !v.allows(auth.Group(name), auth.Sub|auth.Get) }
-	return !isForeign(group) && !slices.ContainsFunc(v.guard.Meta.RetryOwners(group), isForeign)
+	return v.inspects(group) || v.allows(auth.Group(group), auth.Sub|auth.Get)
 }
 
 // topicName returns the name under which the caller sees a topic of a group.
