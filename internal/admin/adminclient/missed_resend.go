@@ -32,24 +32,31 @@ func (c *Client) StoredMisses(ctx context.Context, b Broker, list []adminext.Mis
 }
 
 // Selector returns a test for the messages that a subscription takes.
-func Selector(s body.SubscriptionData) (func(*Message) bool, error) {
+func Selector(s body.SubscriptionData) (func(message.Props) bool, error) {
 	if s.ExpressionType != "SQL92" {
 		_, err := filter.ParseTags(s.SubString)
-		return func(m *Message) bool { return m.MatchesTags(s.SubString) }, err
+		return func(p message.Props) bool { return (&Message{Properties: p.Map()}).MatchesTags(s.SubString) }, err
 	}
 	expr, err := filter.Compile(s.SubString)
-	return func(m *Message) bool { return expr.Match(m.Record.Properties()) }, err
+	return func(p message.Props) bool { return expr.Match(p) }, err
 }
 
 // ResendSpans delivers messages to one consumer group through its retry topic, and calls progress
-// after each. The group's filter does not apply there.
+// after each. Push consumers do not apply their filter there.
 func (c *Client) ResendSpans(ctx context.Context, group string, spans []Span, progress func()) error {
-	routes := map[string][]Queue{}
-	return c.ScanSpans(ctx, spans, func(m *Message) error {
-		if m.Topic() != message.RetryPrefix+group {
-			_, m.Properties[message.PropRetryTopic] = receipt.SplitTopic(group, m.Topic())
+	var plan *Redelivery
+	return c.ScanSpans(ctx, spans, func(m *Message) (err error) {
+		_, topic := receipt.SplitTopic(group, m.Topic())
+		if topic == message.RetryPrefix+group {
+			topic = m.OriginalTopic()
 		}
-		err := c.resendDeadLetter(ctx, Resend{Group: group}, m, routes, nil)
+		if plan == nil || plan.Topic != topic {
+			if plan, err = c.PlanRedelivery(ctx, group, topic, m); err != nil {
+				return err
+			}
+		}
+		plan.Message = m
+		err = c.Redeliver(ctx, plan)
 		if err == nil {
 			progress()
 		}

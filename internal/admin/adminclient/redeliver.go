@@ -9,7 +9,6 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/message/filter"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -81,11 +80,8 @@ func (r *retryReaders) checkRedelivery(props message.Props) error {
 }
 
 func selects(s body.SubscriptionData, props message.Props) bool {
-	if s.ExpressionType != "SQL92" {
-		return (&Message{Properties: props.Map()}).MatchesTags(s.SubString)
-	}
-	expr, err := filter.Compile(s.SubString)
-	return err == nil && expr.Match(props)
+	takes, err := Selector(s)
+	return err == nil && takes(props)
 }
 
 func (r *retryReaders) warnings() (list []string) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/content"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -27,7 +28,7 @@ func deadLetterCommand(env cli.Env) cli.Command {
 		subcommand(env, defineDeadLetterList, cli.Command{
 			Name: "deadletter list", Operands: "[GROUP]",
 			Brief:   "list a consumer group's dead letters with their causes, or count those of all",
-			Example: "castor deadletter list\ncastor deadletter list billing -from 2h",
+			Example: "castor deadletter list\ncastor deadletter list billing -from 2h -where \"body.customer = 'ada'\"",
 		}),
 		subcommand(env, defineDeadLetterShow, cli.Command{
 			Name: "deadletter show", Operands: "GROUP", Brief: "show why dead letters have failed, and their bodies",
@@ -57,6 +58,8 @@ type letterFilter struct {
 	key, topic string
 	times      cli.TimeRange
 	handled    bool
+	where      *content.Filter
+	tally      content.Tally
 }
 
 func letterFlags(flags *flag.FlagSet) *letterFilter {
@@ -67,6 +70,13 @@ func letterFlags(flags *flag.FlagSet) *letterFilter {
 		}
 		f.ids = append(f.ids, id)
 		return nil
+	})
+	flags.Func("where", "only messages with this `condition`, as in castor consume", func(text string) (err error) {
+		if strings.TrimSpace(text) == "" {
+			return errors.New("the condition is empty")
+		}
+		f.where, err = content.NewFilter(text, "", maxSearchedBytes)
+		return err
 	})
 	flags.StringVar(&f.key, "key", "", "only messages with this `key`")
 	flags.StringVar(&f.topic, "topic", "", "only messages from this `topic`")
@@ -79,14 +89,21 @@ func (f *letterFilter) withHandled(flags *flag.FlagSet) *letterFilter {
 	return f
 }
 
-func (f *letterFilter) readsContent() bool { return len(f.ids) > 0 || f.key+f.topic != "" }
-func (f *letterFilter) isGiven() bool      { return f.readsContent() || f.times.IsGiven() }
+func (f *letterFilter) readsContent() bool {
+	return len(f.ids) > 0 || f.key+f.topic != "" || f.where != nil
+}
+func (f *letterFilter) isGiven() bool { return f.readsContent() || f.times.IsGiven() }
 
 func (f *letterFilter) matches(m *adminclient.Message) bool {
 	hasID := len(f.ids) == 0 || slices.ContainsFunc(m.IDs(), func(id string) bool { return slices.Contains(f.ids, id) })
 	hasKey := f.key == "" || slices.Contains(strings.Fields(m.Properties[message.PropKeys]), f.key)
 	hasTopic := f.topic == "" || f.topic == m.OriginalTopic()
-	return hasID && hasKey && hasTopic
+	if isSelected := hasID && hasKey && hasTopic; !isSelected || f.where == nil {
+		return isSelected
+	}
+	one, _ := f.where.Examine(m)
+	f.tally.Add(one)
+	return one.Matched > 0
 }
 
 // none says that a consumer group has no dead letter that the filter selects.
@@ -147,6 +164,14 @@ func (t *tool) selectLetters(ctx context.Context, f *letterFilter) (*letters, er
 		unseen = slices.DeleteFunc(unseen, func(id string) bool { return slices.Contains(m.IDs(), id) })
 		return true
 	})
+	if f.where != nil {
+		for _, gap := range f.where.Gaps(f.tally) {
+			t.Notef("warning: not searched: %s", gap)
+		}
+		for _, hint := range f.where.Hints(f.tally) {
+			t.Notef("warning: %s", hint)
+		}
+	}
 	if err == nil && len(unseen) > 0 {
 		text := fmt.Sprintf("the id %q was not found: %s", unseen[0], f.none(t.operand))
 		return nil, cmp.Or(t.incomplete(text), errors.New(text))

@@ -97,7 +97,9 @@ func (t *tool) locateMissed(ctx context.Context, p *missedPart, tags string) (er
 	}
 	keep, err := adminclient.Selector(subscription)
 	if err == nil {
-		p.wanted, err = t.client.FilterSpans(ctx, p.wanted, keep)
+		p.wanted, err = t.client.FilterSpans(ctx, p.wanted, func(m *adminclient.Message) bool {
+			return keep(m.Record.Properties())
+		})
 	}
 	return err
 }

@@ -137,6 +137,9 @@ func TestDeadLetters(t *testing.T) {
 			d.fail(name[:1], name, -1)
 		}
 		d.await("deadletter list G", `(?s)id-a1 \S+ T a1 open 1 Client gave up.*id-b2.*id-a3`)
+		d.expect("deadletter list G -where body='body-b2'", 0, "id-b2", "!id-a1")
+		d.expect("deadletter resend G -where body.x=1", 1, "not searched", "no open")
+		d.expect("deadletter dismiss G -where=", 1, "empty")
 		d.expect("deadletter list", 0, "^G 4 0$")
 		d.expect("deadletter list G -count 2", 0, "newest 2 of 4", "id-a3", "!id-b2", "!\x1b")
 		d.expect("deadletter show G", 0, "^Body: body-a1$", "No trace", "resend G -id id-a1$", "!\x1b")
