@@ -1,6 +1,9 @@
 package remoting
 
-import "sync/atomic"
+import (
+	"encoding/binary"
+	"sync/atomic"
+)
 
 // While producers share a poller's round with consumers (see turnSize), a frame that needs several turns
 // is read in pieces and copied once more. So the connections whose frames one read can take wait
@@ -41,19 +44,38 @@ func (q *bulkQueue) endRound() {
 // bulkTurn returns how many bytes to read in place of a turn. With 0 the connection waits for a later round.
 func (p *polled) bulkTurn(turn int) int {
 	c := p.conn
-	bell, size := c.bell(), int(c.lastFrame.Load())
-	if bell == nil || size <= 2*minTurn || size > readChunk || c.member.Load() {
+	bell := c.bell()
+	if bell == nil || !isBulk(int(c.lastFrame.Load())) || c.incomplete() || c.member.Load() {
+		p.place = 0
 		return turn
 	}
 	if p.place == 0 {
-		p.place = bell.bulk.join(size)
+		p.nextFrame = peekFrameSize(p.fd)
+		if !isBulk(p.nextFrame) {
+			return turn
+		}
+		if nowMs()-c.active.Load() > sharedMs { // A sender that pauses is a light one.
+			return max(turn, p.nextFrame)
+		}
+		p.place = bell.bulk.join(p.nextFrame)
 	}
 	if !bell.bulk.isDue(p.place) {
 		bell.ring(bell.turns.Load(), nowMs())
 		return 0
 	}
 	p.place = 0
-	return max(turn, size+smallBytes)
+	return p.nextFrame
+}
+
+func isBulk(frameSize int) bool { return 2*minTurn < frameSize && frameSize <= readChunk }
+
+// peekFrameSize returns the size of the frame at the start of a socket's input, or 0.
+func peekFrameSize(fd int) int {
+	var length [4]byte
+	if peekSocket(fd, length[:]) < len(length) {
+		return 0
+	}
+	return len(length) + int(binary.BigEndian.Uint32(length[:]))
 }
 
 // staysOnPoller reports whether a consumer is served further in this round. A poller with waiting frames

@@ -1,6 +1,7 @@
 package remoting
 
 import (
+	"math"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -29,7 +30,7 @@ func TestLargeFramesAreReadWholeAndInTurn(t *testing.T) {
 		})
 		p := &polled{fd: pair[0], conn: c}
 		c.tr, c.bells = p, bells{shared}
-		c.pulledUntil.Store(nowMs() + 3_600_000)
+		c.pulledUntil.Store(math.MaxInt64)
 		check.NoError(t, c.onData(frame))
 		sockets = append(sockets, p)
 	}
@@ -38,6 +39,8 @@ func TestLargeFramesAreReadWholeAndInTurn(t *testing.T) {
 	for range rounds {
 		shared.rung.Store(false)
 		for _, p := range sockets {
+			p.conn.active.Store(nowMs() + 3_600_000) // No sender pauses.
+			p.conn.lastFrame.Store(size)             // The small frames follow large ones.
 			p.onReadable()
 			check.Equal(t, "a frame is read in part", p.conn.incomplete(), false)
 		}
@@ -47,6 +50,16 @@ func TestLargeFramesAreReadWholeAndInTurn(t *testing.T) {
 		check.Equal(t, "large frames of one sender", n, rounds*4/senders)
 	}
 	check.Equal(t, "small frames", served[senders], rounds)
+	waits := func(p *polled) bool { return p.bulkTurn(minTurn) == 0 }
+	p := sockets[0]
+	p.place = 0
+	p.conn.active.Store(nowMs() - 2*sharedMs)
+	check.Equal(t, "a light sender waits", waits(p), false)
+	p.conn.active.Store(nowMs() + 3_600_000)
+	check.Equal(t, "a heavy one waits", waits(p), true)
+	p.read(smallBytes)
+	check.Equal(t, "the rest of a frame waits", waits(p), false)
+	check.Equal(t, "allocations", testing.AllocsPerRun(9, func() { peekFrameSize(p.fd) }), 0)
 	consumer := sockets[senders].conn
 	for i := range bulkReplies + 1 {
 		check.Equal(t, "a consumer stays on the poller", consumer.staysOnPoller(), i < bulkReplies)

@@ -5,8 +5,6 @@ import (
 	"net"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/castor-mq/castor/internal/base/netw"
 )
 
@@ -114,8 +112,7 @@ func withSocket(t transport, f func(fd int)) {
 
 func hasUnread(fd int) bool {
 	var first [1]byte
-	n, _, _ := unix.Recvfrom(fd, first[:], unix.MSG_PEEK|unix.MSG_DONTWAIT)
-	return n > 0
+	return peekSocket(fd, first[:]) > 0
 }
 
 func (t trying) start(take func(b []byte) error, closed func(err error)) error {

@@ -115,7 +115,9 @@ type polled struct {
 	poller int   // It is an index of pollers.all.
 	conn   *Conn // It is nil for a Feed.
 	server *Server
-	place  int64 // Its place in the poller's bulkQueue, or 0.
+	// place is that of the next frame in the poller's bulkQueue, or 0. nextFrame is its size.
+	place     int64
+	nextFrame int
 
 	mu       sync.Mutex
 	operator *netpoll.FDOperator // It is nil while the socket is not with its poller.

@@ -26,3 +26,10 @@ func rawCall(call uintptr, fd int, b []byte) (int, error) {
 	}
 	return int(n), nil
 }
+
+// peekSocket copies the next input without taking it. The result is not positive if there is none.
+func peekSocket(fd int, b []byte) int {
+	n, _, _ := unix.RawSyscall6(unix.SYS_RECVFROM, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))),
+		uintptr(len(b)), unix.MSG_PEEK|unix.MSG_DONTWAIT, 0, 0)
+	return int(n)
+}

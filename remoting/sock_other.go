@@ -18,3 +18,8 @@ func unsentBytes(int) int64 { return 0 }
 func readSocket(fd int, b []byte) (int, error) { return syscall.Read(fd, b) }
 
 func writeSocket(fd int, b []byte) (int, error) { return syscall.Write(fd, b) }
+
+func peekSocket(fd int, b []byte) int {
+	n, _, _ := syscall.Recvfrom(fd, b, syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
+	return n
+}
