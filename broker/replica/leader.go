@@ -200,6 +200,9 @@ func (l *Leader) Ack(id int64, session uint64, acked, end int64, now time.Time) 
 	}
 	if p.acked = acked; acked >= p.mark {
 		p.caught, p.mark, p.latency = p.marked, math.MaxInt64, now.Sub(p.marked)
+		if p.fastest == 0 || p.latency < p.fastest {
+			p.fastest = max(p.latency, 1)
+		}
 	}
 	return true
 }

@@ -34,6 +34,7 @@ const (
 // slowness is the record of one replica's delays.
 type slowness struct {
 	latency time.Duration // The time that the last timed acknowledgement took.
+	fastest time.Duration // The lowest latency so far, or 0.
 	debt    time.Duration // The time for which it has held up the group, less the repayments.
 	// slow means that the replica is kept out of the set until its debt is zero and returnAt has passed.
 	slow     bool
@@ -52,13 +53,13 @@ func (p *peer) waited(now time.Time) time.Duration {
 // delay is an estimate of the time that an acknowledgement takes.
 func (p *peer) delay(now time.Time) time.Duration { return max(p.latency, p.waited(now)) }
 
-// congested reports whether the last acknowledgements of all members were late, as behind a full link of the
-// master. Such a link drops packets, and TCP needs a second to repair two losses in a row.
+// congested reports whether the last acknowledgements of all members were later than usual, as behind a full
+// link of the master. Such a link drops packets, and TCP needs a second to repair two losses in a row.
 func (l *Leader) congested() bool {
 	const late = 30 * time.Millisecond
 	return len(l.set) > 1 && !slices.ContainsFunc(l.set, func(id int64) bool {
 		p := l.peers[id]
-		return p != nil && p.session != 0 && p.latency < late
+		return p != nil && p.session != 0 && p.latency < p.fastest+late
 	})
 }
 

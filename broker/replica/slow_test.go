@@ -283,10 +283,11 @@ func TestMemberThatKeepsPausingLeavesUnderLoadToo(t *testing.T) {
 	g.run(10_000).expect("[1 2]", "[3]")
 }
 
-func TestMemberMayStandStillLongerOnlyIfAllAreLate(t *testing.T) {
-	for delayMs, set := range map[int]string{60: "[1 2 3]", 5: "[1 2]"} {
-		g := newTimedGroup(t, steady(delayMs), steady(delayMs)).run(1000)
-		delete(g.followers, 3)
+func TestMemberMayStandStillLongerOnlyIfAllAreLaterThanUsual(t *testing.T) {
+	for usualMs, set := range map[int]string{5: "[1 2 3]", 60: "[1 2]"} {
+		g := newTimedGroup(t, steady(usualMs), steady(usualMs)).run(1000)
+		g.followers[2], g.followers[3] = steady(60), steady(60)
+		delete(g.run(1000).followers, 3)
 		check.Equal(t, "after 1.5 s", fmt.Sprint(g.run(1500).set), set)
 		check.Equal(t, "after 2.2 s", fmt.Sprint(g.run(700).set), "[1 2]")
 	}
