@@ -44,10 +44,15 @@ func TestAProxyFollowsItsBrokersUnlessItsKeysAreSet(t *testing.T) {
 
 func TestUnknownKeysShowNoSecret(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "namesrv.conf")
-	text := "colour=red\nflushDiskType=x\nhunter2\nc2VjcmV0cw==\n{\"a\":1}\n" + strings.Repeat("k", 200) + "=1\n"
+	text := "listenPrt=1\nflushDiskType=x\nhunter=2\n"
+	for i := range 20 {
+		text += fmt.Sprintln(i)
+	}
 	check.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 	c, _, err := Load[Namesrv](path, nil, nil)
-	check.Equal(t, "keys", check.Must(c, err).UnknownKeys, "colour, #3, #4, #5, ...")
+	keys := check.Must(c, err).UnknownKeys
+	check.Equal(t, keys, strings.HasPrefix(keys, "listenPrt, (line 3), (line 4)"), true)
+	check.Equal(t, keys, strings.HasSuffix(keys, ", ..."), true)
 }
 
 func TestATraceTopicMustTakeMessages(t *testing.T) {

@@ -15,7 +15,7 @@ const maxUnknownBytes = 120
 // Leftovers has no keys. It is what Load could not use.
 type Leftovers struct {
 	// UnknownKeys lists, with commas, the given keys that no server of Castor or Apache RocketMQ has. A
-	// line that does not look like a setting may be part of a secret, and is listed as #NUMBER. A long
+	// line that resembles no setting may be part of a secret, and is listed by its number. A long
 	// list ends in "...".
 	UnknownKeys string
 }
@@ -34,8 +34,9 @@ func noteUnknown(c Component, report *Report) {
 		}
 		name := f.Key
 		isOdd := func(r rune) bool { return r != '.' && rocketmq.IllegalInName(r) }
-		if strings.ContainsFunc(name, isOdd) || strings.Trim(f.Value, "=") == "" {
-			name = fmt.Sprint("#", f.Line)
+		mayBeSecret := f.Line > 0 && newCatalogue(c).nearest(name) == ""
+		if mayBeSecret || strings.ContainsFunc(name, isOdd) {
+			name = fmt.Sprintf("(line %d)", f.Line)
 		}
 		names = append(names, name)
 		if len(strings.Join(names, ", ")) > maxUnknownBytes {
