@@ -15,7 +15,8 @@ import (
 
 const missedResendDetails = `Only messages that a reset or a member's filter has skipped can still be stored.
 No other consumer group gets them, and their order is not kept. The filter of the online members
-selects them. Afterwards they are dismissed, unless others of their topic are gone.`
+selects them. Afterwards they are dismissed, unless others of their topic are gone or -tags leaves
+some out.`
 
 func missedCommand(env cli.Env) cli.Command {
 	const brief = "list, resend and dismiss the messages that consumer groups have passed unread"

@@ -23,6 +23,8 @@ type missedPart struct {
 	misses []adminext.Miss
 	wanted []adminclient.Span // What is still stored and passes the filter.
 	gone   int64
+	// leftOut counts what -tags excludes. The members may still want it.
+	leftOut int64
 }
 
 // splitMisses takes a list that is sorted by broker group and topic.
@@ -50,13 +52,17 @@ func defineMissedResend(flags *flag.FlagSet) func(context.Context, *tool) error 
 			return err
 		}
 		parts := splitMisses(list, r.Masters())
-		var total, gone int64
+		var total, gone, leftOut int64
 		for _, p := range parts {
 			if err := t.locateMissed(ctx, p, *tags); err != nil {
 				return err
 			}
 			total += adminclient.CountMessages(p.wanted)
 			gone += p.gone
+			leftOut += p.leftOut
+		}
+		if leftOut > 0 {
+			t.Notef("warning: -tags leaves out %s, which will stay listed", counted(leftOut, "missed message"))
 		}
 		if gone > 0 {
 			t.Notef("warning: %s cannot be read any more; only the producer can send those again",
@@ -79,7 +85,7 @@ func defineMissedResend(flags *flag.FlagSet) func(context.Context, *tool) error 
 	}
 }
 
-// locateMissed sets wanted and gone.
+// locateMissed sets wanted, gone and leftOut.
 func (t *tool) locateMissed(ctx context.Context, p *missedPart, tags string) (err error) {
 	p.wanted, p.gone, err = t.client.StoredMisses(ctx, p.master, p.misses)
 	if err != nil || len(p.wanted) == 0 {
@@ -98,7 +104,11 @@ func (t *tool) locateMissed(ctx context.Context, p *missedPart, tags string) (er
 	keep, err := adminclient.Selector(subscription)
 	if err == nil {
 		p.wanted, err = t.client.FilterSpans(ctx, p.wanted, func(m *adminclient.Message) bool {
-			return keep(m.Record.Properties())
+			isKept := keep(m.Record.Properties())
+			if !isKept && tags != "" {
+				p.leftOut++
+			}
+			return isKept
 		})
 	}
 	return err
@@ -137,7 +147,7 @@ func (t *tool) resendMissed(ctx context.Context, p *missedPart, progress func())
 	}
 	q := adminext.MissQuery{Group: t.operand, Topic: p.topic}
 	now, err := t.client.Missed(ctx, p.master.Addr, q)
-	if err == nil && p.gone+left == 0 && slices.Equal(now, p.misses) {
+	if err == nil && p.gone+p.leftOut+left == 0 && slices.Equal(now, p.misses) {
 		if _, err = t.client.DismissMissed(ctx, p.master.Addr, q); err == nil {
 			return nil
 		}
