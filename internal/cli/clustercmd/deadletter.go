@@ -58,6 +58,7 @@ type letterFilter struct {
 	key, topic string
 	times      cli.TimeRange
 	handled    bool
+	forResend  bool // See withoutRepeats.
 	where      *content.Filter
 	tally      content.Tally
 }
@@ -193,6 +194,9 @@ func letterAction(
 			return errors.New("either give -all, or select dead letters, for example with -id or -key")
 		}
 		l, err := t.selectLetters(ctx, f)
+		if err == nil && f.forResend {
+			l.spans, err = t.withoutRepeats(ctx, l.spans, f.handled)
+		}
 		if err != nil {
 			return err
 		}
@@ -210,6 +214,7 @@ func defineDeadLetterResend(flags *flag.FlagSet) func(context.Context, *tool) er
 	toTopic := flags.Bool("to-topic", false,
 		"resend to the original topic, for all its consumer groups; pull and broadcasting consumers need this")
 	f := letterFlags(flags).withHandled(flags)
+	f.forResend = true
 	return letterAction(flags, f, func(ctx context.Context, t *tool, spans []adminclient.Span) bulkAction {
 		rest := " to " + plain(t.operand) + "."
 		if *toTopic {
