@@ -16,6 +16,12 @@ var traceLabels = map[adminclient.TraceKind]label{
 	adminclient.TraceEnded: "Transaction ended", adminclient.TraceRecalled: "Recalled",
 }
 
+// traceResults has the badges for the Failure of an event, and for its Result.
+var traceResults = map[string]cell{
+	"true": badge(good, "Succeeded"), "false": badge(bad, "Failed"), "exception": badge(bad, "Failed: exception"),
+	"timeout": badge(bad, "Failed: timeout"), "no result": badge(bad, "Failed: no result"),
+}
+
 func (r *request) addTrace(m *adminclient.Message) {
 	topic := cmp.Or(r.text("trace"), rocketmq.TraceTopic)
 	brokers, err := r.admin.TopicBrokers(r.ctx, topic)
@@ -30,7 +36,6 @@ func (r *request) addTrace(m *adminclient.Message) {
 		events = append(events, found...)
 	}
 	slices.SortStableFunc(events, func(a, b adminclient.TraceEvent) int { return cmp.Compare(a.TimeMs, b.TimeMs) })
-	results := map[string]cell{"true": badge(good, "Succeeded"), "false": badge(bad, "Failed")}
 	t := newTable("Time", "Event", "Producer or consumer group", "Address", "Duration (ms)", "State")
 	for _, e := range paged(r, t, "events", events) {
 		event := traceLabels[e.Kind]
@@ -38,7 +43,7 @@ func (r *request) addTrace(m *adminclient.Message) {
 			event = "Moved to the dead letters"
 		}
 		t.add(timeCell(e.TimeMs), r.T(event), e.Group, cmp.Or(e.Client, e.Host), e.DurationMs,
-			cmp.Or(results[e.Result], toCell(r.sentence(e.Result))))
+			cmp.Or(traceResults[e.Failure], traceResults[e.Result], toCell(r.sentence(e.Result))))
 	}
 	b := block{Heading: r.T("Trace"), Table: t}
 	if len(events) == 0 {
