@@ -237,5 +237,6 @@ func (p *ResetPlan) Notes() (notes []string) {
 	add(slices.ContainsFunc(p.Moves, OffsetMove.IsUpperBound),
 		"The numbers are upper bounds, because messages were acknowledged out of order.")
 	add(p.Online, "Members are online, so the numbers change while they consume.")
+	add(p.Online, "A remoting consumer may pause for about half a minute before it follows a reset.")
 	return notes
 }

@@ -90,7 +90,7 @@ func TestReset(t *testing.T) {
 		d.join("G", "c")
 		d.fail("a", "retried", 10)
 		d.await(reset+"-to latest -dry-run", "still delivered: 1")
-		d.expect(reset+"-to latest", 0, "Members are online", "-topic %RETRY%G -to latest")
+		d.expect(reset+"-to latest", 0, "Members are online", "may pause", "-topic %RETRY%G -to latest")
 		d.expect("consumer reset G -topic %RETRY%G -to latest -dry-run", 0)
 
 		d.Crash(d.groups["b"])
