@@ -25,6 +25,7 @@ func (b *Broker) createConsumerServices() {
 		Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta, Removals: b.store.Removals,
 		Keeper: lite.Offsets{Table: b.derived.lmqs, Meta: b.meta}, Leased: b.derived.pop.Leased,
 		Used: func(k offset.Key) { b.lite.Used(k) }, Level: b.store.Level,
+		FirstKept: func(topic string) map[int32]int64 { return b.unread.FirstKept(topic) },
 	})
 	b.journal.Register("offsets", b.offsets)
 	b.ha.OnChange(func() {

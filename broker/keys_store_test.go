@@ -29,6 +29,7 @@ func TestKeysOfRetention(t *testing.T) {
 	for range 8 {
 		b.client.send("T", 0, strings.Repeat("x", 40_000))
 	}
+	b.setOffset("G", "T", 8) // Unread messages would get a time of grace.
 	for _, step := range []struct {
 		update  string
 		deleted int64

@@ -22,6 +22,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/produce/dedup"
 	"github.com/castor-mq/castor/broker/internal/replication/acting"
 	"github.com/castor-mq/castor/broker/internal/retention/archive"
+	"github.com/castor-mq/castor/broker/internal/retention/unread"
 	"github.com/castor-mq/castor/broker/internal/retention/waiting"
 	"github.com/castor-mq/castor/broker/internal/transfer/retire"
 	"github.com/castor-mq/castor/conf"
@@ -106,6 +107,9 @@ func newDerivedState(c *conf.Broker) *derivedState {
 	}, {
 		name: "dead letters", start: startDeadLetters,
 	}, {
+		name: "unread messages", start: startUnread,
+		converter: unread.JavaConverter{Table: &d.waiting, OldestLease: d.pop.OldestLease},
+	}, {
 		name: "cold history", start: startColdHistory,
 	}}
 	return d
@@ -116,6 +120,8 @@ func startWaiting(b *Broker) kind.Service {
 		Table: &b.derived.waiting, Store: b.store, Queues: b.store.Queues, CommitLog: b.store.Log, Pins: b.store.Pins,
 		Journal: b.journal, Refusals: b.refusals, Clock: b.clk, Log: b.log, Removals: b.store.Removals,
 	})
+	b.store.Copies = b.waiting
+	b.relocation.Unread = b.waiting
 	return kind.Service{Master: b.waiting, Mover: b.waiting}
 }
 
@@ -241,6 +247,17 @@ func startDeadLetters(b *Broker) kind.Service {
 		Account: b.offsets.Account, Clock: b.clk, FirstKept: b.retirement.FirstUncopied,
 	}
 	return kind.Service{Leaves: b.deadLetters.Leaves}
+}
+
+func startUnread(b *Broker) kind.Service {
+	b.unread = unread.New(unread.Deps{
+		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, Pins: b.store.Pins, Journal: b.journal,
+		Meta: b.meta, Copies: b.waiting, Refusals: b.refusals, Log: b.log, OtherPins: b.relocation.PinnedBytes,
+		FirstUncommitted: b.offsets.FirstUncommitted, OldestLease: b.derived.pop.OldestLease,
+		FirstOpenLetter: b.deadLetters.FirstOpen, Broadcasts: b.sessions.NotedAsBroadcast,
+	})
+	b.store.Pins.HasUnread.Store(new(func(below int64) bool { return len(b.unread.Threatened(below)) > 0 }))
+	return kind.Service{Master: b.unread, Admit: b.unread.Admit, Waiting: b.unread.Waiting}
 }
 
 func startColdHistory(b *Broker) kind.Service {

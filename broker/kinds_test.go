@@ -118,6 +118,10 @@ var kindSamples = map[string]kindSample{
 			b.client.markLetters("G", 0, 1, adminext.Resent)
 		},
 	},
+	"unread messages": {want: kindAnswers{lag: 1, owed: adminext.DebtLag, pins: true}, send: func(b popBroker) {
+		b.client.ok(code.UpdateAndCreateTopic, keptTopic("T"), nil)
+		b.fill(0, "m")
+	}},
 	// It has no messages of its own. TestRetireNamesColdHistory has objects.
 	"cold history": {want: kindAnswers{lag: 1, owed: adminext.DebtLag}, send: func(b popBroker) { b.fill(0, "m") }},
 }

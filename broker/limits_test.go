@@ -134,6 +134,15 @@ var limitCases = map[limits.Name]limitCase{
 			return granted(p.call(code.SendMessage, delayedSend(team+"-t"), bulk))
 		},
 	},
+	limits.Kept: {
+		keys: map[string]string{"mappedFileSizeCommitLog": fmt.Sprint(smallSegment), "maxMessageSize": "65536"},
+		use: func(s *teams, p *peer, team string, n int) bool {
+			if n == 0 {
+				s.root.ok(code.UpdateAndCreateTopic, keptTopic(team+"-kept"), nil)
+			}
+			return granted(p.call(code.SendMessage, sendToQueueZero(team+"-kept"), bulk))
+		},
+	},
 	limits.Throttled: {
 		lower: func(b *Broker) { b.server.Adapter.Throttled.Limit = 40 << 10 },
 		use: func(s *teams, p *peer, team string, n int) bool {

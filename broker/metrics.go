@@ -82,6 +82,8 @@ func (b *Broker) connectMetrics() {
 		Conflicts:      b.conflicts,
 		Reconciler:     b.reconciler,
 		Compaction:     b.derived.compaction,
+		Kept:           b.unread.Reports,
+		Threatened:     b.threatened,
 		CompactedUse:   b.compactionLimits.Use,
 		Retirement:     b.derived.retirement,
 		Settings:       b.settings.Status,

@@ -122,6 +122,8 @@ func TestMetricTable(t *testing.T) {
 	b := promBroker(t, nil)
 	b.client.begin("an open transaction")
 	b.client.ok(code.UpdateAndCreateTopic, compacted("State"), nil)
+	b.client.ok(code.UpdateAndCreateTopic, keptTopic("Kept"), nil)
+	b.client.send("Kept", 0, "unread")
 	b.client.setQuota("Topic:other", "bytesIn", 1)
 	b.client.send("T", 0, "a pending timer", "TIMER_DELAY_SEC", "600")
 	b.client.beat(consumerBeat("c", "G", "T"))
@@ -140,7 +142,7 @@ func TestMetricTable(t *testing.T) {
 	name := regexp.MustCompile(`^rocketmq_[a-z_]+$`)
 	// These have series only for a group in trouble. The tests of their alerts read them.
 	inTrouble := regexp.MustCompile(`_go_(foreign|second|consumer_(missed|unreadable|subscriptions|narrower|twins|` +
-		`ignores|retention|overdue|filter|exempt|unread|quiet|declined))`)
+		`ignores|retention|overdue|filter|exempt|unread|quiet|declined)|deletion_pending)`)
 	seen := map[string]bool{}
 	for _, m := range Metrics() {
 		for _, n := range (metrics.Metric{Name: m.Name, Unit: m.Unit}).Names() {

@@ -13,6 +13,7 @@ import (
 // deleteBySpace makes the disk count as too full, and waits until the log begins at start.
 func (b *smallBroker) deleteBySpace(start int64) {
 	b.t.Helper()
+	b.store.Pins.HasUnread.Store(nil) // The setting stands for a disk that fills, which has no grace.
 	b.client.ok(code.UpdateBrokerConfig, nil, "diskSpaceCleanForciblyRatio=10")
 	b.awaitStart(start)
 }

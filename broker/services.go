@@ -50,6 +50,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/retention/archive"
 	"github.com/castor-mq/castor/broker/internal/retention/expiry"
 	"github.com/castor-mq/castor/broker/internal/retention/relocate"
+	"github.com/castor-mq/castor/broker/internal/retention/unread"
 	"github.com/castor-mq/castor/broker/internal/retention/waiting"
 	"github.com/castor-mq/castor/broker/internal/transfer/retire"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
@@ -101,6 +102,8 @@ type services struct {
 
 	producer     *produce.Service
 	waiting      *waiting.Service
+	unread       *unread.Service
+	relocation   *relocate.Service
 	delays       *delay.Service
 	timers       *timer.Service
 	transactions *txn.Service
@@ -140,6 +143,7 @@ func (b *Broker) createServices() error {
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,
 		Replication: b.ha, Removals: b.store.Removals, KeepEmptied: b.undelete.KeepEmptied,
+		FirstKept: b.unread.FirstKeptOfAll,
 	}
 	b.journal.Register("members", b.sessions)
 	b.journal.Register("retention by topic", b.expiry)
@@ -165,7 +169,7 @@ func (b *Broker) createServices() error {
 	b.inspector = &inspect.Service{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, Index: b.store.Index,
 		Config: b.conf.Load, Clock: b.clk, Journal: b.journal, Positions: b.progress,
-		Meta: b.meta, Sessions: b.sessions, Stats: b.stats,
+		Meta: b.meta, Sessions: b.sessions, Stats: b.stats, Kept: b.unread.FreshReports,
 	}
 	b.inspector.Surveys = &inspect.Surveyor{
 		Clock: b.clk, Topics: b.inspector.ConsumedTopics, Positions: b.progress, Basis: b.surveyBasis,
@@ -268,7 +272,10 @@ func (b *Broker) createClusterServices() (err error) {
 // createKinds starts each row of the table of kinds, and then the services that ask all of them.
 func (b *Broker) createKinds() {
 	b.progress = b.offsets.Progress(&b.kinds)
-	relocation := &relocate.Service{Board: b.store.Pins, Journal: b.journal, Log: b.log, LogEnd: b.store.Log.Appended}
+	b.relocation = &relocate.Service{
+		Board: b.store.Pins, Journal: b.journal, Log: b.log, LogEnd: b.store.Log.Appended,
+		DeletesForSpace: func() bool { return b.conf.Load().CleanFileForciblyEnable },
+	}
 	var admits []func(*kind.Send) error
 	for _, row := range b.derived.kinds {
 		k := row.start(b)
@@ -278,14 +285,14 @@ func (b *Broker) createKinds() {
 			b.journal.Register(row.name, k.Master)
 		}
 		if k.Mover != nil {
-			relocation.Movers = append(relocation.Movers, k.Mover)
+			b.relocation.Movers = append(b.relocation.Movers, k.Mover)
 		}
 		if k.Admit != nil {
 			admits = append(admits, k.Admit)
 		}
 	}
 	b.waiting.Attach(b.kinds.Waiting)
-	b.journal.Register("relocation", relocation)
+	b.journal.Register("relocation", b.relocation)
 	b.producer = produce.New(produce.Deps{
 		Store: b.store, Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,
 		Timers: b.timers, Dedup: b.dedup, Admits: admits, AdmitTransaction: b.transactions.Admit,

@@ -31,7 +31,7 @@ func (s *Store) StoreTime(u queue.Unit) (int64, error) { return s.cold.StoreTime
 // cold.ErrBadObject if all that can be restored were searched.
 func (s *Store) QueryKey(topic, key string, limit int, beginMs, endMs int64, found func(phy int64) bool) error {
 	incomplete := s.reindexer.incomplete.Load()
-	err := s.cold.QueryKey(topic, key, limit, beginMs, endMs, found)
+	err := s.queryKeys(topic, key, limit, beginMs, endMs, found)
 	if errors.Is(err, index.ErrDamaged) {
 		s.reindexer.metDamage.Send()
 	}

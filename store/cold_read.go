@@ -30,6 +30,9 @@ func (s *Store) MinOffset(q *queue.Queue) (int64, error) {
 		return 0, nil
 	}
 	low, err := s.cold.FirstStored(q)
+	if from, to := s.copiedSpan(q, low-1); from < to {
+		low = from
+	}
 	expired, emptied := s.State.Hidden(q.Topic, q.ID)
 	hasLostOldest := low > 0 || expired > 0
 	if hasLostOldest && s.isCompacted(q) { // Survivors can lie at any offset.
@@ -52,7 +55,7 @@ func (s *Store) Unit(q *queue.Queue, offset int64) (queue.Unit, error) {
 	if err == nil {
 		leftLog = u.Phy < s.Log.Min()
 	}
-	if leftLog && s.isCompacted(q) {
+	if leftLog && s.survives(q, offset) {
 		if kept, failure := s.survivorUnit(q, offset); err != nil || failure == nil {
 			return kept, failure
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sort"
 
 	"github.com/castor-mq/castor/internal/storage/projection"
@@ -52,7 +53,7 @@ func (s *Store) collectSurvivors(p *Plan, q *queue.Queue, below int64, lim Limit
 	next := min(below, p.Max)
 	passed := p.Next
 	looked := 0
-	err := s.projections.Compactor.Survivors(q.Topic, q.ID, p.Next, func(v *message.View) bool {
+	lost, err := s.eachSurvivor(q, p.Next, next, func(v *message.View) bool {
 		if v.QueueOffset() >= next {
 			return false
 		}
@@ -84,6 +85,7 @@ func (s *Store) collectSurvivors(p *Plan, q *queue.Queue, below int64, lim Limit
 	}
 	p.Status = NoMatchedMessage
 	p.Next = next
+	p.GivenUp = append(p.GivenUp, slices.DeleteFunc(lost, func(offset int64) bool { return offset >= next })...)
 	p.view = message.View{}
 	if p.Count > 0 {
 		p.Status = Found
@@ -102,7 +104,8 @@ type survivor struct {
 // its time are math.MaxInt64.
 func (s *Store) survivorFrom(q *queue.Queue, offset int64) (survivor, error) {
 	found := survivor{offset: math.MaxInt64, timeMs: math.MaxInt64}
-	err := s.projections.Compactor.Survivors(q.Topic, q.ID, offset, func(v *message.View) bool {
+	from, to := s.copiedSpan(q, max(offset, q.Min()-1))
+	_, err := s.eachSurvivor(q, max(offset, from), to, func(v *message.View) bool {
 		tags := units.HashTags(v.Properties().Lookup(message.PropTags))
 		unit := queue.Unit{Phy: v.PhyOffset(), Size: int32(v.Size()), Tags: tags}
 		found = survivor{unit, v.QueueOffset(), v.StoreTimestamp()}
@@ -121,11 +124,15 @@ func (s *Store) survivorUnit(q *queue.Queue, offset int64) (queue.Unit, error) {
 }
 
 // survivorRecord is Record for a message that the log does not have.
-func (s *Store) survivorRecord(phy int64, buf []byte, v *message.View) (_ []byte, found bool, _ error) {
-	if s.projections.Compactor == nil {
-		return buf, false, nil
+func (s *Store) survivorRecord(phy int64, buf []byte, v *message.View) (_ []byte, found bool, err error) {
+	if s.Copies != nil && phy < s.Log.Min() {
+		if buf, found, err = s.Copies.FindCopy(phy, buf, v); found {
+			buf = append(buf[:0], v.Bytes()...)
+		}
 	}
-	buf, found, err := s.projections.Compactor.Survivor(buf[:0], phy)
+	if s.projections.Compactor != nil && !found && err == nil {
+		buf, found, err = s.projections.Compactor.Survivor(buf[:0], phy)
+	}
 	if err != nil {
 		return buf, false, fmt.Errorf("%w: %w", projection.ErrSurvivorUnreadable, err)
 	}

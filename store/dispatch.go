@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/storage/projection/copies"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/index"
 	"github.com/castor-mq/castor/store/internal/units"
@@ -110,6 +111,9 @@ func (s *Store) dispatch(at int64, v *message.View) (plain bool, _ error) {
 
 // putKeys adds the keys of a record to the index.
 func (t *topicEntry) putKeys(keys *index.Index, at int64, v *message.View, props *units.Props) {
+	if t.name == copies.Topic {
+		putCopyKeys(keys, at, v)
+	}
 	stored := v.StoreTimestamp()
 	if props.Unique != nil {
 		keys.Put(t.hash, props.Unique, at, stored)

@@ -118,6 +118,9 @@ func (s *Store) Read(p *Plan, q *queue.Queue, offset int64, lim Limits, f Filter
 		if horizon, _, ok := s.compacted(q); ok {
 			return s.collectCompacted(p, q, horizon, lim, f, hot)
 		}
+		if from, to := s.copiedSpan(q, offset); from < to {
+			return s.collectSurvivors(p, q, to, lim, f, hot)
+		}
 		return s.collect(p, q, lim, f, hot)
 	}
 	return nil
@@ -168,7 +171,7 @@ func (s *Store) collect(p *Plan, q *queue.Queue, lim Limits, f Filter, hot bool)
 				return err
 			case full:
 				return s.finish(p, q, removed, hot)
-			case !ok && p.stopsAtDeleted:
+			case !ok && (p.stopsAtDeleted || s.isCopied(q, p.Next)):
 				return s.finish(p, q, true, hot)
 			case !ok && u.Phy >= s.MinPhyOffset(): // It has not expired, so cold storage has given it up.
 				if removed = true; f.Tags == nil || f.Tags(u.Tags) {
@@ -349,7 +352,7 @@ func (s *Store) OffsetByTime(q *queue.Queue, ms int64, b Boundary) (int64, error
 		}
 		return t >= ms, err
 	})
-	if err == nil && first <= low && s.isCompacted(q) {
+	if err == nil && first <= low && s.survives(q, low-1) {
 		return s.survivorByTime(q, ms, b, first)
 	}
 	if incomplete != nil && first <= low {
@@ -387,7 +390,7 @@ func (s *Store) timeAt(q *queue.Queue, offset int64, estimateCold bool) int64 {
 	if q == nil {
 		return -1
 	}
-	if offset < q.Min() && s.isCompacted(q) {
+	if offset < q.Min() && s.survives(q, offset) {
 		return s.survivorTime(q, offset)
 	}
 	u, err := q.At(offset)

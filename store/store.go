@@ -70,6 +70,7 @@ import (
 	"github.com/castor-mq/castor/internal/storage/cold"
 	"github.com/castor-mq/castor/internal/storage/logdir"
 	"github.com/castor-mq/castor/internal/storage/projection"
+	"github.com/castor-mq/castor/internal/storage/projection/copies"
 	"github.com/castor-mq/castor/internal/storage/projection/digest"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/internal/storage/removal"
@@ -191,6 +192,8 @@ type Store struct {
 	Digests *digest.Board
 	// Removals is told of all confirmed data that is deleted or hidden.
 	Removals *removal.Ledger
+	// Copies may be nil, and does not change after the first read.
+	Copies copies.Reader
 
 	// The parts, from the lowest up. They are values, so the path of a message follows no pointer
 	// to them.

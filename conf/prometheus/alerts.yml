@@ -428,6 +428,21 @@ groups:
           summary: "{{ $labels.consumer_group }} has {{ $value }} open dead letters."
           description: "`castor deadletter list GROUP` says why they have failed. Repair the consumer. Then run `castor deadletter resend GROUP -all` or `castor deadletter dismiss GROUP -all`, or use the console. If this is intended, run `castor consumer update GROUP -attribute alerts.dead.letters=false`."
 
+      - alert: CastorKeptShareFilling
+        expr: max by (cluster, topic, consumer_group) (rocketmq_go_kept_used_ratio) > 0.5
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Unread messages of {{ $labels.consumer_group }} in {{ $labels.topic }} are filling their share."
+          description: "Start or repair that consumer group, or delete it with `castor consumer delete NAME`. Resend or dismiss its dead letters. A full share refuses the sends of this topic."
+
+      - alert: CastorDeletionPending
+        expr: sum by (cluster, consumer_group, from) (rocketmq_go_deletion_pending_messages) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "A setting deletes unread messages of {{ $labels.consumer_group }} from {{ $labels.from }} on."
+          description: "To keep them, find the former value with `castor history`, and set it with `castor config set SETTING=VALUE`."
+
       - alert: CastorCompactedTopicFull
         expr: max by (topic) (rocketmq_go_compacted_used_ratio) > 0.8
         for: 5m

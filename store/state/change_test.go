@@ -74,6 +74,7 @@ func everyKind() []Change {
 		RestoredPut("T", LogRanges{{From: 1, To: 5}}),
 		QueueUnits("T", 2, 7, "\x00\xff"),
 		SubscriptionPut("g", "t", Subscription{Pushed: true, Starts: EncodeStarts(map[int32]int64{1: 2})}),
+		KeepFromPut("T", 2, 9),
 		CompactionStart("T"),
 		CompactionOp("T", "\x02\x00"),
 		UserOp(`{"op":"delete","username":"u"}`),

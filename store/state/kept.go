@@ -56,10 +56,15 @@ func (t *Tables) Restored(topic string) (ranges LogRanges, restored bool) {
 	if !restored {
 		return nil, false
 	}
+	return DecodeRanges(data), true
+}
+
+// DecodeRanges returns the ranges in the Data of a RestoredPut.
+func DecodeRanges(data string) (ranges LogRanges) {
 	for r := codec.NewReader([]byte(data), ErrMalformed); r.Len() > 0 && r.Err() == nil; {
 		ranges = append(ranges, LogRange{From: r.Int(), To: r.Int()})
 	}
-	return ranges, true
+	return ranges
 }
 
 // Incarnation returns the parts of the log that hold the records of the present topic of a name. The
@@ -113,6 +118,7 @@ func (t *Tables) RowsOfTopic(topic string) (rows []Change) {
 	for _, e := range entriesOf(&t.expired, topic, "") {
 		rows = append(rows, ExpiredPut(topic, e.key.queueID, e.value))
 	}
+	rows = append(rows, t.keepFromRows(topic)...)
 	for _, e := range entriesOf(&t.emptied, topic, "") {
 		rows = append(rows, EmptiedPut(topic, e.key.queueID, e.value))
 	}

@@ -45,8 +45,9 @@ const (
 	KindRestoredPut      Kind = 40
 	KindQueueUnits       Kind = 41
 	KindSubscriptionPut  Kind = 42
+	KindKeepFromPut      Kind = 43
 
-	kindEnd Kind = 43
+	kindEnd Kind = 44
 )
 
 // Versioned names a table that has a DataVersion of its own.
@@ -129,6 +130,7 @@ var kinds = [kindEnd]kind{
 	KindKeptPut:          {"KeptPut", []field{fieldTopic, fieldGroup, fieldQueueID, fieldData}, keptKey, 0},
 	KindRestoredPut:      {"RestoredPut", []field{fieldTopic, fieldData}, []field{fieldTopic}, 0},
 	KindQueueUnits:       {"QueueUnits", []field{fieldTopic, fieldQueueID, fieldOffset, fieldData}, nil, 0},
+	KindKeepFromPut:      {"KeepFromPut", []field{fieldTopic, fieldQueueID, fieldOffset}, topicQueueKey, 0},
 	KindSubscriptionPut:  {"SubscriptionPut", []field{fieldGroup, fieldTopic, fieldData}, groupTopicKey, 0},
 }
 

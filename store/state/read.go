@@ -219,6 +219,7 @@ func (t *Tables) Changes() []Change {
 	for _, e := range entriesOf(&t.expired, "", "") {
 		out = append(out, ExpiredPut(e.key.first, e.key.queueID, e.value))
 	}
+	out = append(out, t.keepFromRows("")...)
 	for _, e := range entriesOf(&t.emptied, "", "") {
 		out = append(out, EmptiedPut(e.key.first, e.key.queueID, e.value))
 	}

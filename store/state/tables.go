@@ -33,6 +33,7 @@ type Tables struct {
 	restored  table[string]
 
 	subscriptions table[string]
+	keepFrom      table[int64]
 
 	byKind [kindEnd]rows // the tables above by the kind that puts their rows
 
@@ -72,6 +73,7 @@ func NewTables() *Tables {
 		KindKeptPut:          &t.kept.rows,
 		KindRestoredPut:      &t.restored.rows,
 		KindSubscriptionPut:  &t.subscriptions.rows,
+		KindKeepFromPut:      &t.keepFrom.rows,
 	}
 	return t
 }
@@ -167,7 +169,7 @@ func (t *Tables) apply(c *Change, timeMs int64) {
 		for _, k := range []Kind{KindOffsetPut, KindResetPut, KindLockPut, KindSubscriptionPut} {
 			t.removeAll(k, "", c.Topic, timeMs)
 		}
-		for _, k := range []Kind{KindRequestModePut, KindCarriedPut, KindExpiredPut, KindEmptiedPut} {
+		for _, k := range []Kind{KindRequestModePut, KindCarriedPut, KindExpiredPut, KindEmptiedPut, KindKeepFromPut} {
 			t.removeAll(k, c.Topic, "", timeMs)
 		}
 		t.removeNotes(c.Topic, "", timeMs)
@@ -223,7 +225,7 @@ func (c *Change) isNothing() bool {
 	switch c.Kind {
 	case KindForbiddenPut:
 		return c.Bits == 0
-	case KindDeletedBefore, KindExpiredPut, KindEmptiedPut:
+	case KindDeletedBefore, KindExpiredPut, KindEmptiedPut, KindKeepFromPut:
 		return c.Offset == 0
 	case KindColdReadLimitPut, KindLogExpiredPut:
 		return c.Offset < 0
@@ -277,6 +279,8 @@ func (t *Tables) set(c *Change) {
 		setRow(&t.history, k, strings.Clone(c.Data))
 	case KindKeptPut:
 		setRow(&t.kept, k, strings.Clone(c.Data))
+	case KindKeepFromPut:
+		setRow(&t.keepFrom, k, c.Offset)
 	case KindSubscriptionPut:
 		setRow(&t.subscriptions, k, strings.Clone(c.Data))
 	case KindRestoredPut:

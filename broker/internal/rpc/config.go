@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"errors"
+	"strings"
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/fastjson"
@@ -17,6 +18,8 @@ type ConfigHandlers struct {
 	Read func() ([]byte, body.DataVersion)
 	// Write applies all of the given properties, or none.
 	Write func(properties []byte) (conf.Outcome, error)
+	// Warn describes the unread messages that the settings are about to delete, if there are any.
+	Warn func() string
 }
 
 // Get serves GET_BROKER_CONFIG.
@@ -36,6 +39,6 @@ func (x *ConfigHandlers) Update(r *remoting.Request) error {
 	case err != nil:
 		return code.New(code.InvalidParameter, "%v", err)
 	}
-	r.Reply(code.Success, outcome.Remark(), nil, nil)
+	r.Reply(code.Success, strings.Trim(outcome.Remark()+"; "+x.Warn(), "; "), nil, nil)
 	return nil
 }

@@ -23,6 +23,7 @@ const (
 	Transactions   Name = "transactions"
 	Timers         Name = "timers"
 	Delayed        Name = "delayed"
+	Kept           Name = "kept_messages"
 	Throttled      Name = "throttled_requests"
 	Calls          Name = "calls"
 	UnsignedCalls  Name = "unauthenticated_calls"
@@ -36,7 +37,7 @@ const (
 var (
 	OfBroker = []Name{
 		Connections, Lanes, SendQueue, HeldPulls, HeldPops, ForwardedPolls, Memberships, Metadata, Transactions,
-		Timers, Delayed, Throttled, RequestBytes,
+		Timers, Delayed, Kept, Throttled, RequestBytes,
 	}
 	OfProxy = []Name{Connections, Calls, UnsignedCalls, RequestBytes, UnreadBytes, Renewals, Clients}
 )

@@ -165,6 +165,7 @@ func (t *tool) reset(ctx context.Context, r *adminclient.Roster, brokers []admin
 		if err := t.client.ApplyReset(ctx, p); err != nil {
 			return "", err
 		}
+		t.warnOfUnprotected(ctx, brokers, p.Topic)
 		return t.afterReset(ctx, brokers, p), nil
 	})
 }

@@ -57,10 +57,11 @@ type topicInfo struct {
 	Name string  `json:"name"`
 	Type *string `json:"type"`
 	// Queues is the sum of the broker groups' read queues, or the number of logical queues.
-	Queues    *int32   `json:"queues"`
-	Messages  *int64   `json:"messages"`
-	Bytes     *int64   `json:"estimatedBytes"`
-	PerSecond *float64 `json:"messagesPerSecond"`
+	Queues    *int32      `json:"queues"`
+	Messages  *int64      `json:"messages"`
+	Bytes     *int64      `json:"estimatedBytes"`
+	PerSecond *float64    `json:"messagesPerSecond"`
+	Kept      *usage.Kept `json:"kept,omitempty"`
 	// RetentionHours is the shortest of the broker groups. It is -1 without a limit.
 	RetentionHours *int64            `json:"retentionHours"`
 	Attributes     map[string]string `json:"attributes"`
@@ -192,6 +193,7 @@ func (info *topicInfo) sumUsage() {
 	}
 	info.Messages = &sum.Messages
 	info.Bytes = &sum.Bytes
+	info.Kept = sum.Kept
 	info.PerSecond = &sum.PerSecond
 }
 
@@ -349,7 +351,7 @@ func (info *topicInfo) text() string {
 		{"Messages a second:", info.atLeast(known(info.PerSecond, asRate))},
 		{"Retention:", info.retentionText()},
 		{"Attributes:", attributes},
-	}.String() + info.Notes.text()}
+	}.String() + info.keptText() + info.Notes.text()}
 	parts := table{{"BROKER GROUP", "READ QUEUES", "WRITE QUEUES", "READABLE", "WRITABLE"}}
 	for _, p := range info.Parts {
 		parts.add(p.Broker, known(p.ReadQueues, asText), known(p.WriteQueues, asText),

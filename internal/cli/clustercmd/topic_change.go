@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -52,6 +53,16 @@ func topicFlags(flags *flag.FlagSet) *topicChange {
 				text = ""
 			}
 			return c.attributes.set(schema.Reserve, text)
+		})
+	flags.BoolFunc("keep-unread", "delete no message, by age or for space, that a consumer group has yet to consume",
+		func(text string) error {
+			keeps, err := strconv.ParseBool(text)
+			if err != nil {
+				return errors.New("give true or false")
+			} else if !keeps {
+				return c.attributes.set(schema.KeepUnread, "")
+			}
+			return c.attributes.set(schema.KeepUnread, "true")
 		})
 	return c
 }
@@ -208,12 +219,17 @@ func defineTopicUpdate(flags *flag.FlagSet) func(context.Context, *tool) error {
 					t.operand, change.attributes.given[schema.Reserve])
 			})
 		}
+		if _, named := change.attributes.given[schema.KeepUnread]; err == nil && named &&
+			!schema.KeepsUnread(change.attributes.given) {
+			err = confirm(ctx, t, func() string { return "The unread messages of " + t.operand + " expire as usual." })
+		}
 		if err != nil {
 			return err
 		}
 		if err := t.write(ctx, r, adminclient.PerGroup, plan.Updates); err != nil {
 			return err
 		}
+		t.warnOfUnprotected(ctx, r.Masters(), t.operand)
 		return t.done(r, "Updated the topic %s.", t.operand)
 	}
 }

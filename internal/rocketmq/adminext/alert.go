@@ -49,6 +49,8 @@ const (
 	DeadLetters             = "CastorDeadLetters"
 	TransactionUndecided    = "CastorTransactionUndecided"
 	TransactionsDiscarded   = "CastorTransactionsDiscarded"
+	KeptShareFilling        = "CastorKeptShareFilling"
+	DeletionPending         = "CastorDeletionPending"
 	CompactedTopicFull      = "CastorCompactedTopicFull"
 	MetricsIncomplete       = "CastorMetricsIncomplete"
 	MirrorStalled           = "CastorMirrorStalled"

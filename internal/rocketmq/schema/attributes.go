@@ -17,6 +17,7 @@ const (
 	MessageType      = "message.type"
 	DedupWindow      = "dedup.window.seconds"
 	Reserve          = "reserve.time"
+	KeepUnread       = "keep.unread"
 	MemberProtection = "member.protection"
 	LagAlerts        = "lag.alerts"
 	PriorityFactor   = "priority.factor"
@@ -42,6 +43,11 @@ const (
 // their own model.
 func Broadcasts(groupAttributes map[string]string) bool {
 	return groupAttributes[MessageModel] == "broadcasting" && groupAttributes[LiteParent] == ""
+}
+
+// KeepsUnread reports whether a topic keeps its messages while a consumer group is owed them.
+func KeepsUnread(topicAttributes map[string]string) bool {
+	return strings.EqualFold(topicAttributes[KeepUnread], "true")
 }
 
 // OrdersByKey reports whether the ordered pops of a consumer group keep only the order of each sharding key.
@@ -82,6 +88,7 @@ var TopicAttributes = map[string]Attribute{
 		"UNSPECIFIED", "MIXED", "TRANSACTION", "FIFO", "DELAY", "NORMAL", "PRIORITY", "LITE",
 	}},
 	Reserve:        {minimum: -1, unit: typed.Hours},
+	KeepUnread:     {text: checkBoolean},
 	LiteExpiration: {minimum: -1, maximum: maxLiteMinutes, unit: typed.Minutes},
 
 	rocketmq.ProtectionAttribute: {text: checkBoolean},

@@ -17,6 +17,8 @@ type Topic struct {
 	Bytes int64 `json:"bytes,omitempty"`
 	// PerSecond is the number of messages stored each second, averaged over the last minute.
 	PerSecond float64 `json:"perSecond,omitempty"`
+	// Kept is set if keep.unread is in force.
+	Kept *Kept `json:"kept,omitempty"`
 }
 
 // Add adds the share of another broker group.
@@ -24,4 +26,46 @@ func (t *Topic) Add(other Topic) {
 	t.Messages += other.Messages
 	t.Bytes += other.Bytes
 	t.PerSecond += other.PerSecond
+	if t.Kept == nil {
+		t.Kept = other.Kept
+	} else if other.Kept != nil {
+		t.Kept = new(t.Kept.plus(*other.Kept))
+	}
+}
+
+// Kept describes the unread messages of a topic with keep.unread, with their retries and dead letters.
+type Kept struct {
+	Messages int64 `json:"messages"`
+	Bytes    int64 `json:"bytes"`
+	// Unprotected counts the older unread messages that expire as usual.
+	Unprotected int64 `json:"unprotected"`
+	// Fullness is the part of the share that counts against the topic. Its sends are refused above 1.
+	Fullness float64 `json:"fullness"`
+	// Behind is the consumer group of the largest backlog. DeadLetters says that it consists of those.
+	Behind      string `json:"behind,omitempty"`
+	DeadLetters bool   `json:"deadLetters,omitempty"`
+}
+
+// plus returns the sum, with the cause of the fuller broker group.
+func (k Kept) plus(other Kept) Kept {
+	if other.Fullness > k.Fullness {
+		k, other = other, k
+	}
+	k.Messages += other.Messages
+	k.Bytes += other.Bytes
+	k.Unprotected += other.Unprotected
+	return k
+}
+
+// Cause says why the share is in use.
+func (k Kept) Cause(topic string) string {
+	switch {
+	case k.Messages == 0:
+		return "they belong to other topics than " + topic
+	case k.DeadLetters:
+		return "the consumer group " + k.Behind + " has open dead letters"
+	case k.Behind != "":
+		return "the consumer group " + k.Behind + " is behind in " + topic
+	}
+	return "no consumer group has read " + topic
 }

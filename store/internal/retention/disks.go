@@ -62,11 +62,11 @@ func (c *Cleaner) cramped(r *Policy) bool {
 // replicas it knows only the capacity. Their disks count as nearly full when the log from the
 // segment on takes nine tenths of it.
 func (c *Cleaner) FillsDisk(base int64) bool {
-	r := c.Policy.Load()
+	r, _ := c.InForce()
 	d := r.decide(max(c.DiskUsed()), c.hour(), false)
 	needsRoom := d.Force || d.full
 	if needsRoom && base == c.Log.Min() && c.dueBelow(d, r) > base {
 		return true
 	}
-	return !c.Pins.Fits((c.Log.End() - base) / 9 * 10)
+	return (c.Log.End()-base)/9*10 > c.Pins.Capacity()
 }

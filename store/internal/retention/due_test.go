@@ -184,7 +184,7 @@ func TestPassRecordsWhatItDeletesAndWhy(t *testing.T) {
 func TestCopiesAreAskedForOnlyWhenAPinnedSegmentIsDue(t *testing.T) {
 	c, _ := newCleaner(t, 3*segment, pinAll{})
 	for force, want := range map[bool]int64{false: 0, true: segment} {
-		c.postRoom(Decision{Force: force}, false)
+		c.postRoom(Decision{Force: force}, c.Policy.Load(), false)
 		check.Equal(t, "copies below", c.Pins.Local().Below, want)
 	}
 }

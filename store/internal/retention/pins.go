@@ -77,8 +77,7 @@ func (c *Cleaner) refreshPins() error {
 }
 
 // postRoom reports the outcome of a pass of retention. d is the decision for the disk as it is now.
-func (c *Cleaner) postRoom(d Decision, deleted bool) {
-	r := c.Policy.Load()
+func (c *Cleaner) postRoom(d Decision, r *Policy, deleted bool) {
 	list := c.Derived.Projections.Pins()
 	start := c.Log.Min()
 	room := pins.Room{Start: start, Capacity: pins.Unlimited, Limit: pins.Unlimited, Stop: pins.Unlimited}

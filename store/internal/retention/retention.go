@@ -57,6 +57,7 @@ type Cleaner struct {
 	// room.
 	FullSince atomic.Int64
 
+	grace    grace
 	requests chan request
 	fetchNow lifecycle.Signal
 	// lackingTimes holds the store times at the ends of the oldest lacking segments, by log offset.
@@ -74,7 +75,7 @@ func (c *Cleaner) Open(deps Deps) {
 	c.RestoreReserve(c.Folders)
 	c.decideNow(c.Policy.Load(), 0)
 	c.Pins.Incomplete.Store(c.HasFile(incompleteFile))
-	c.postRoom(Decision{}, false)
+	c.postRoom(Decision{}, c.Policy.Load(), false)
 	c.postExpiry(Decision{}, c.Policy.Load())
 }
 
@@ -105,6 +106,7 @@ func (r *Policy) decide(used int, hour int, anyHour bool) Decision {
 func (c *Cleaner) Run(ctx context.Context, interval time.Duration) error {
 	tick := c.Clock.NewTicker(max(interval, 10*time.Millisecond))
 	defer tick.Stop()
+	c.InForce() // The rule of the start precedes any change.
 	var requested int64
 	for {
 		var err error
@@ -186,7 +188,7 @@ func (c *Cleaner) Clean(manual bool) error {
 // pass is Clean with the bound of a request, or 0.
 func (c *Cleaner) pass(requested int64) error {
 	err := errors.Join(c.refreshPins(), c.Cold.FollowExpiry())
-	r := c.Policy.Load()
+	r, _ := c.InForce()
 	before := c.Log.Min()
 	d := c.decideNow(r, requested)
 	expired, _ := c.groupExpired()
@@ -198,13 +200,16 @@ func (c *Cleaner) pass(requested int64) error {
 		deleted, failure := c.DeleteOld(d, r)
 		again := deleted && d.Force && failure == nil
 		err = errors.Join(err, failure)
+		if deleted {
+			r, _ = c.InForce()
+		}
 		d = c.decideNow(r, requested)
 		if !again {
 			break
 		}
 	}
 	start := c.Log.Min()
-	c.postRoom(d, start > before)
+	c.postRoom(d, r, start > before)
 	c.postExpiry(d, r)
 	if before < start && start < wanted {
 		c.Pins.Retention.Send()

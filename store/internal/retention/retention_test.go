@@ -110,7 +110,7 @@ func TestRoomIsNotGrantedOnTopOfWhatArrivesDuringTheMeasurement(t *testing.T) {
 	c, disk := newCleaner(t, 1000)
 	c.Policy.Load().Force = true
 	disk.SetFree(100 * segment)
-	c.postRoom(Decision{}, false)
+	c.postRoom(Decision{}, c.Policy.Load(), false)
 	before := c.Pins.Local().Limit
 	disk.Inject(func(op vfs.Op, _ string, _, _ int64) error {
 		if op == vfs.OpUsage {
@@ -118,7 +118,7 @@ func TestRoomIsNotGrantedOnTopOfWhatArrivesDuringTheMeasurement(t *testing.T) {
 		}
 		return nil
 	})
-	c.postRoom(Decision{}, false)
+	c.postRoom(Decision{}, c.Policy.Load(), false)
 	if after := c.Pins.Local().Limit; c.Log.End() != 2000 || after > before {
 		t.Errorf("the limit has moved from %d to %d, and the end to %d", before, after, c.Log.End())
 	}
@@ -127,7 +127,7 @@ func TestRoomIsNotGrantedOnTopOfWhatArrivesDuringTheMeasurement(t *testing.T) {
 func TestDeliveriesWaitUntilRetentionHasFailedTwice(t *testing.T) {
 	c, _ := newCleaner(t, 1000)
 	for pass, limited := range []bool{true, false} {
-		c.postRoom(Decision{Force: true}, false)
+		c.postRoom(Decision{Force: true}, c.Policy.Load(), false)
 		if room := c.Pins.Local(); limited != (room.Limit < room.Stop) {
 			t.Errorf("after pass %d, deliveries may go up to %d, and sends to %d", pass, room.Limit, room.Stop)
 		}

@@ -116,6 +116,17 @@ func (s *Service) Marked(group string) (c adminext.DeadLetterCount) {
 	return c
 }
 
+// FirstOpen returns the offset of the first letter in a queue that no operator has marked.
+func (s *Service) FirstOpen(group string, q *queue.Queue) int64 {
+	first, end := s.bounds(q)
+	for _, r := range ranges(s.Marked(group).Handled).within(q.ID, first, end) {
+		if r.Begin <= first {
+			first = r.End
+		}
+	}
+	return first
+}
+
 // Counts describes the wanted groups that have dead letters, without their ranges. Letters that a worker has
 // consumed need no operator, so they are not open here.
 func (s *Service) Counts(want func(group string) bool) map[string]adminext.DeadLetterCount {

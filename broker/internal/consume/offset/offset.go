@@ -57,6 +57,8 @@ type Deps struct {
 	Keeper Keeper
 	// Leased is pop.State.Leased, or nil.
 	Leased func(Key) (offsets []int64, cursor int64)
+	// FirstKept is unread.Service.FirstKept, or nil.
+	FirstKept func(topic string) map[int32]int64
 	// Used is told of every pull and commit, or is nil.
 	Used func(Key)
 	// Level returns the format level of the store. If it is nil, resets cannot be undone.

@@ -2,6 +2,7 @@ package offset
 
 import (
 	"math"
+	"sync"
 
 	"github.com/castor-mq/castor/broker/internal/consume/account"
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
@@ -71,6 +72,7 @@ func (s *Service) noteStarts(e *account.Entry, keys ...Key) {
 				}
 			}
 		}
+		s.lowerToKept(k.Topic, ends)
 		e.Add(startNotes.Put(k, ends))
 	}
 }
@@ -97,7 +99,36 @@ func (s *Service) FirstOffsets(topic string, from body.ConsumeFromWhere) state.S
 			offsets[q.ID] = end
 		}
 	}
+	if from != body.ConsumeFromTimestamp {
+		s.lowerToKept(topic, offsets)
+	}
 	return state.EncodeStarts(offsets)
+}
+
+// lowerToKept lets a new group start at the messages that keep.unread holds. The first group would
+// otherwise release all that was kept for it.
+func (s *Service) lowerToKept(topic string, offsets map[int32]int64) {
+	if s.FirstKept == nil {
+		return
+	}
+	for id, first := range s.FirstKept(topic) {
+		offsets[id] = min(offsets[id], first)
+	}
+}
+
+// FirstUncommitted returns, by the replicated state, the offsets from which a group may read the queues of a topic
+// again, or math.MaxInt64.
+func (s *Service) FirstUncommitted(group, topic string) func(queueID int32) int64 {
+	owedFrom := sync.OnceValue(func() func(int32) int64 { return s.owedFrom(group, topic) })
+	return func(queueID int32) int64 {
+		if offset, pending := s.Tables.Reset(group, topic, queueID); pending {
+			return offset
+		}
+		if offset, ok := s.Tables.Offset(group, topic, queueID); ok {
+			return offset
+		}
+		return owedFrom()(queueID)
+	}
 }
 
 // owedFrom returns the offsets from which the account counts the queues in which a group has no offset,
@@ -122,5 +153,9 @@ func (s *Service) owedFrom(group, topic string) func(queueID int32) int64 {
 // OwedFrom returns the first stored message that a group without an offset is owed, or math.MaxInt64.
 func (s *Service) OwedFrom(k Key) int64 {
 	low, _ := s.Bounds(k.Topic, k.QueueID)
-	return max(s.owedFrom(k.Group, k.Topic)(k.QueueID), low)
+	starts := map[int32]int64{k.QueueID: s.owedFrom(k.Group, k.Topic)(k.QueueID)}
+	if starts[k.QueueID] == math.MaxInt64 { // Its start is not confirmed yet.
+		s.lowerToKept(k.Topic, starts)
+	}
+	return max(starts[k.QueueID], low)
 }

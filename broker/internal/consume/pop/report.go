@@ -1,6 +1,7 @@
 package pop
 
 import (
+	"math"
 	"strings"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
@@ -115,6 +116,17 @@ func (s *Service) Progress(group, topic string, rows []kind.Position) []kind.Pos
 		}
 	}
 	return rows
+}
+
+// OldestLease returns the first offset that a group has popped and not acknowledged, or math.MaxInt64.
+func (s *State) OldestLease(group, topic string, queueID int32) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	k := lease.Key{Group: group, Topic: topic, QueueID: queueID}
+	if s.table.Progress(k).InFlight == 0 {
+		return math.MaxInt64
+	}
+	return s.table.Oldest(k)
 }
 
 // Delivery describes one message of a group that pops.

@@ -192,7 +192,7 @@ func (c *Catalog) conform(f *definition.Family, t *body.TopicConfig) (*body.Topi
 	next := *t
 	next.Attributes = map[string]string{}
 	maps.Copy(next.Attributes, want.Attributes)
-	if err := errors.Join(c.checkCompaction(&next), c.checkReserve(t, &next)); err != nil {
+	if err := errors.Join(c.checkCompaction(&next), c.checkReserve(t, &next), c.checkKeepUnread(&next)); err != nil {
 		return nil, fmt.Errorf("the topic cannot have the same attributes on this broker as on the others: %w", err)
 	}
 	return &next, nil

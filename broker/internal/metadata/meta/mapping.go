@@ -3,6 +3,7 @@ package meta
 import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/state"
@@ -38,6 +39,8 @@ func (c *Catalog) UpdateStaticTopic(
 	}
 	if err == nil && rocketmq.IsCompacted(t.Attributes) {
 		err = code.New(code.InvalidParameter, "%s cannot be both a compacted and a static topic", t.TopicName)
+	} else if err == nil && schema.KeepsUnread(t.Attributes) {
+		err = code.New(code.InvalidParameter, "%s cannot be static while it has %s", t.TopicName, schema.KeepUnread)
 	} else if err == nil {
 		err = commit(term, t, state.TopicPut(t))
 	}

@@ -121,6 +121,9 @@ func (c *Catalog) mergeTopic(old *body.TopicConfig, update body.TopicConfig) (*b
 	if err := c.checkReserve(old, &update); err != nil {
 		return nil, err
 	}
+	if err := c.checkKeepUnread(&update); err != nil {
+		return nil, err
+	}
 	if err := c.checkProtection(old, &update); err != nil {
 		return nil, err
 	}

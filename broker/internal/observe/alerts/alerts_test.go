@@ -130,6 +130,14 @@ var cases = []struct {
 		firing: values{"discarded_transactions T": 2}, want: "TransactionsDiscarded T 2",
 	},
 	{
+		quiet:  values{"kept_used_ratio T G": .5},
+		firing: values{"kept_used_ratio T G": .6}, want: "KeptShareFilling T G 0.6",
+	},
+	{
+		quiet:  values{"deletion_pending_messages G noon": 0},
+		firing: values{"deletion_pending_messages G noon": 2}, want: "DeletionPending G noon 2",
+	},
+	{
 		quiet:  values{"compacted_used_ratio T": .8},
 		firing: values{"compacted_used_ratio T": .81}, want: "CompactedTopicFull T 0.81",
 	},

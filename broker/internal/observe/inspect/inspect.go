@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/observe/stats"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/rocketmq/usage"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/index"
@@ -29,6 +30,8 @@ type Store interface {
 
 // Service answers queries. It has no state of its own and is safe for concurrent use.
 type Service struct {
+	// Kept is unread.Service.FreshReports, or nil.
+	Kept      func() map[string]usage.Kept
 	Config    func() *conf.Broker
 	Clock     clock.Clock
 	Tables    *state.Tables

@@ -161,6 +161,9 @@ func (x *search) checkQueue(r *record) error {
 		r.gone = false
 	}
 	unit, err := q.At(r.Offset)
+	if errors.Is(err, queue.ErrRange) && !r.gone { // Only a copy has it.
+		unit, err = x.Store.Unit(q, r.Offset)
+	}
 	r.foreign = err != nil || unit.Phy != r.Position
 	r.gone = r.gone || r.foreign
 	if errors.Is(err, queue.ErrRange) {

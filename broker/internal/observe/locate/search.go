@@ -58,6 +58,7 @@ type Store interface {
 	Confirmed() int64
 	DelayOf(level int) time.Duration
 	Deleted(phy int64) bool
+	Unit(q *queue.Queue, offset int64) (queue.Unit, error)
 	MinOffset(q *queue.Queue) (int64, error)
 	QueryKey(topic, key string, limit int, beginMs, endMs int64, found func(phy int64) bool) error
 	Record(phy int64, buf []byte, v *message.View) ([]byte, error)

@@ -44,6 +44,7 @@ import (
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/identity/record"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/usage"
 	"github.com/castor-mq/castor/internal/storage/projection/digest"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/internal/storage/removal"
@@ -109,6 +110,9 @@ type Sources struct {
 	Surveys      *inspect.Surveyor
 	Conflicts    *record.Book
 	Reconciler   *reconcile.Service
+	// Kept describes the topics with keep.unread, and Threatened what a changed setting will delete, and when.
+	Kept       func() map[string]usage.Kept
+	Threatened func() (byGroup map[string]int64, from time.Time)
 	// CompactedUse returns the size of a compacted topic and its limit.
 	CompactedUse func(topic string) (size, limit int64)
 	// HiddenMessages counts the stored messages of a topic that consumers do not get.
@@ -185,6 +189,7 @@ var sections = []section{
 	popSection,
 	storeSection,
 	pinSection,
+	unreadSection,
 	integritySection,
 	coldStoreSection,
 	timerSection,

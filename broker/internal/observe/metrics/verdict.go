@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 )
 
 var verdictSection = section{metrics: []Metric{
@@ -177,6 +178,9 @@ func collectOverdue(s *scrape, t *judgedTopic) {
 
 func collectRetentionUsed(s *scrape, t *judgedTopic) {
 	topic := s.Meta.Topic(t.topic)
+	if topic != nil && schema.KeepsUnread(topic.Attributes) && s.Kept()[t.topic].Unprotected == 0 {
+		return
+	}
 	hours := meta.ReserveHours(topic)
 	if c := s.Config(); hours == 0 {
 		hours = int64(c.FileReservedTime)

@@ -6,7 +6,7 @@
 // # When a segment is deleted
 //
 // Messages leave the disk only with a whole segment of the CommitLog, oldest first, and never with
-// the segment that is being written. Consumption plays no part: a consumed message stays, and one
+// the segment that is being written. By default, a consumed message stays, and one
 // that nobody has consumed goes. Each replica deletes its own files, in store/internal/retention,
 // for one of two reasons.
 //
@@ -32,6 +32,7 @@
 //     not copy messages that were popped in order, popped ones beyond their share of the disk, or
 //     any that are too large. Those are deleted with their segment. It makes no copies for a
 //     replica whose log is more than three quarters pinned, which then keeps the segment.
+//   - Unread messages of a topic with keep.unread, which pin their segment too (package unread).
 //   - Cold storage. While it is on, a segment stays until its object is uploaded. Its messages then
 //     live until the object expires, after coldStoreReservedTime or the longest reserve.time of any
 //     topic, whichever is longer, or until coldStoreDeleteAll deletes them all (package archive).

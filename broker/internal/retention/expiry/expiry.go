@@ -59,6 +59,8 @@ type Service struct {
 	Removals    *removal.Ledger
 	// KeepEmptied keeps aside what brings back topics that are about to be emptied. It may be nil.
 	KeepEmptied func(term *journal.Term, name string, topics []string) error
+	// FirstKept returns the offsets from which keep.unread holds queues. It may be nil.
+	FirstKept func() map[*queue.Queue]int64
 
 	emptying longlock.Mutex // Keeps an earlier call of Empty from lowering the offsets of a later one.
 }
@@ -94,6 +96,10 @@ func (s *Service) pass(ctx context.Context, term *journal.Term) (failure error) 
 		return nil
 	}
 	changes := map[*body.TopicConfig][]state.Change{}
+	var firstKept map[*queue.Queue]int64
+	if s.FirstKept != nil {
+		firstKept = s.FirstKept()
+	}
 	var count int64 // The visible messages that the changes hide.
 	for _, t := range s.Meta.Topics() {
 		hours := meta.ReserveHours(t)
@@ -107,6 +113,9 @@ func (s *Service) pass(ctx context.Context, term *journal.Term) (failure error) 
 				return ctx.Err()
 			}
 			below, err := s.expiredBelow(q, nowMs, hours)
+			if first, kept := firstKept[q]; kept {
+				below = min(below, first)
+			}
 			if old, _ := s.Tables.Hidden(q.Topic, q.ID); err != nil {
 				failure = fmt.Errorf("find the expired messages in queue %d of %s: %w", q.ID, q.Topic, err)
 			} else if below != old {

@@ -33,6 +33,10 @@ type Service struct {
 	Movers  []kind.Mover
 	// LogEnd returns the offset after the last appended record.
 	LogEnd func() int64
+	// Unread is the one of Movers that copies unread messages.
+	Unread kind.Mover
+	// DeletesForSpace returns cleanFileForciblyEnable.
+	DeletesForSpace func() bool
 }
 
 // RunMaster implements journal.MasterService.
@@ -60,13 +64,9 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 
 // Step lifts the pins that are waited for, and wakes retention.
 func (s *Service) Step(ctx context.Context, t *journal.Term) (err error) {
-	var pinnedBytes int64
-	for _, m := range s.Movers {
-		pinnedBytes += m.PinnedBytes()
-	}
-	below := s.Board.Wanted(s.LogEnd(), pinnedBytes)
+	below := s.Board.Wanted(s.LogEnd(), s.PinnedBytes()+s.Board.Unread.Load())
 	if below <= s.Board.Floor.Load() {
-		return nil
+		return s.copyAhead(ctx, t)
 	}
 	for _, m := range s.Movers {
 		err = errors.Join(err, m.Vacate(ctx, t, below))
@@ -78,6 +78,36 @@ func (s *Service) Step(ctx context.Context, t *journal.Term) (err error) {
 	if err != nil {
 		return fmt.Errorf("free the CommitLog below offset %d: %w", below, err)
 	}
+	s.Board.Retention.Send()
+	return nil
+}
+
+// PinnedBytes returns the size of the pinned messages, apart from unread ones.
+func (s *Service) PinnedBytes() (bytes int64) {
+	for _, m := range s.Movers {
+		bytes += m.PinnedBytes()
+	}
+	return bytes
+}
+
+// copyAhead copies the unread messages of one segment before a disk needs it. Segments that are full of
+// them free no space, so others must be ready for deletion meanwhile, or sends would fill the disk.
+func (s *Service) copyAhead(ctx context.Context, t *journal.Term) error {
+	unread, capacity, end := s.Board.Unread.Load(), s.Board.Capacity(), s.LogEnd()
+	size := s.Journal.SegmentSize()
+	// Deletion for space begins at about 15/16 of the capacity. The lead lets sends be twice as fast as copies.
+	due := end - capacity + capacity/16 + min(2*unread, capacity/3)
+	if unread < size || unread > capacity/4 || due <= s.Board.Floor.Load() || !s.DeletesForSpace() {
+		return nil
+	}
+	pinned := s.Unread.Pinned()
+	if pinned >= due-due%size || !s.Board.MayDeliver(end) {
+		return nil
+	}
+	if err := s.Unread.Vacate(ctx, t, pinned-pinned%size+size); err != nil {
+		return fmt.Errorf("copy the unread messages at offset %d: %w", pinned, err)
+	}
+	s.Journal.AwaitApplied(ctx, s.LogEnd())
 	s.Board.Retention.Send()
 	return nil
 }

@@ -17,6 +17,9 @@ import (
 // maxUnconfirmedBytes bounds the copies that wait for confirmation.
 const maxUnconfirmedBytes = 4 << 20
 
+// maxBatchBytes bounds the bodies of several copies that are appended together.
+const maxBatchBytes = 256 << 10
+
 // mover is one call of Vacate.
 type mover struct {
 	*Service
@@ -25,8 +28,11 @@ type mover struct {
 	// leasedBytes is the size of the copies of leased messages that lie at or after below.
 	leasedBytes int64
 	// uncopied counts the messages that can be read, but are left to be deleted with their segment.
-	uncopied     int
-	record, body []byte
+	uncopied int
+	record   []byte
+	// batch holds the copies that are appended together. Sends between them would give each its own run.
+	batch  []commitlog.Entry
+	bodies []byte
 }
 
 // Vacate implements kind.Mover.
@@ -40,7 +46,7 @@ func (s *Service) Vacate(ctx context.Context, t *journal.Term, below int64) (err
 	s.Journal.AwaitApplied(ctx, s.CommitLog.Appended())
 	m := mover{Service: s, term: t, below: min(below, s.Store.Dispatched())}
 	list := s.waiting()
-	m.leasedBytes = s.copiedBytes(list, true, m.below)
+	m.leasedBytes = s.leasedCopies(list, m.below)
 	for _, w := range list {
 		err = cmp.Or(err, m.moveQueue(ctx, w))
 	}
@@ -53,7 +59,7 @@ func (s *Service) Vacate(ctx context.Context, t *journal.Term, below int64) (err
 			"or messages are too large to be copied; they are deleted with their segment",
 			zap.Int("messages", m.uncopied), zap.Int64("below", m.below))
 	}
-	return m.append(&entry{offset: m.below})
+	return cmp.Or(m.append(&entry{offset: m.below}), m.flush())
 }
 
 // moveQueue copies the messages of w whose newest record lies below m.below.
@@ -65,11 +71,12 @@ func (m *mover) moveQueue(ctx context.Context, w Queue) error {
 			due = append(due, Range{max(c.From, r.From), min(c.To, r.To)})
 		}
 	})
-	recopied := Queue{Queue: w.Queue, Ranges: due, Leased: w.Leased}
+	recopied := Queue{Queue: w.Queue, Ranges: due, Leased: w.Leased, Unread: w.Unread}
 	failure := m.moveRange(ctx, recopied, Range{0, math.MaxInt64})
 
 	// Then come the messages whose first record lies there.
-	from, _, err := w.firstFrom(max(m.Table.releasedBelow(), m.CommitLog.Min()))
+	w, floor := m.originals(w, m.Table.releasedBelow(), m.CommitLog.Min())
+	from, _, err := w.firstFrom(floor)
 	if err != nil {
 		return err
 	}
@@ -77,7 +84,9 @@ func (m *mover) moveQueue(ctx context.Context, w Queue) error {
 	if err != nil {
 		return err
 	}
-	m.Journal.AwaitApplied(ctx, m.CommitLog.Appended()) // A message can be in both sets.
+	if !w.Unread {
+		m.Journal.AwaitApplied(ctx, m.CommitLog.Appended()) // A message can be in both sets.
+	}
 	return cmp.Or(failure, m.moveRange(ctx, w, Range{from, to}))
 }
 
@@ -88,22 +97,22 @@ func (m *mover) moveRange(ctx context.Context, w Queue, r Range) (err error) {
 			m.Journal.AwaitApplied(ctx, end)
 		}
 	}
-	return err
+	return cmp.Or(err, m.flush())
 }
 
 // move copies one message, unless its newest record lies at or after m.below. It skips a message
 // that is lost, because the message's own service reports that.
 func (m *mover) move(w Queue, offset int64) error {
 	u, err := unitAt(w.Queue, offset)
-	if c, _ := m.newest(w.Queue, offset, u); err != nil || max(u.Phy, c.begin) >= m.below {
+	if c, _ := m.newest(w.key(), offset, u); err != nil || max(u.Phy, c.begin) >= m.below {
 		return err
 	}
 	var v message.View
 	var e entry
-	e, m.record, err = m.read(w.Queue, offset, u, m.record, &v)
+	e, m.record, err = m.read(w.key(), offset, u, m.record, &v)
 	switch {
 	case errors.Is(err, journal.ErrLost):
-		return nil
+		return m.skip(w, offset)
 	case err != nil:
 		return err
 	case w.Leased:
@@ -118,17 +127,44 @@ func (m *mover) move(w Queue, offset int64) error {
 	err = m.append(&e)
 	if errors.Is(err, commitlog.ErrTooLarge) {
 		m.uncopied++
-		return nil
+		return m.skip(w, offset)
 	}
 	return err
 }
 
+// skip passes over a message that gets no copy.
+func (m *mover) skip(w Queue, offset int64) error {
+	if !w.Unread {
+		return nil
+	}
+	return m.append(&entry{queueKey: w.key(), offset: offset, record: placeholder})
+}
+
+// append adds a record to the batch. A large one is appended alone and at once, so its error is its own.
 func (m *mover) append(e *entry) error {
-	m.body = e.append(m.body[:0])
-	d := journal.OwnDraft(Topic, 0, m.body)
-	entries, err := journal.Prepare(m.Queues, &d)
+	limit := int(min(maxBatchBytes, m.CommitLog.SegmentSize()/16))
+	if len(m.bodies)+len(m.batch)*copyOverhead+len(e.record) > limit {
+		if err := m.flush(); err != nil {
+			return err
+		}
+	}
+	start := len(m.bodies)
+	m.bodies = e.append(m.bodies)
+	entries, err := journal.Prepare(m.Queues, new(journal.OwnDraft(Topic, 0, m.bodies[start:])))
 	if err != nil {
 		return err
 	}
-	return m.term.AppendCopies(entries)
+	m.batch = append(m.batch, entries...)
+	if len(e.record) > limit {
+		return m.flush()
+	}
+	return nil
+}
+
+func (m *mover) flush() (err error) {
+	if len(m.batch) > 0 {
+		err = m.term.AppendCopies(m.batch)
+	}
+	m.batch, m.bodies = m.batch[:0], m.bodies[:0]
+	return err
 }

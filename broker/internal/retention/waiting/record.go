@@ -1,16 +1,17 @@
 package waiting
 
 import (
+	"cmp"
 	"errors"
 	"math"
 
 	"github.com/castor-mq/castor/internal/base/codec"
-	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/storage/projection/copies"
 )
 
 const (
 	// Topic holds the copies and the marks, in its queue 0.
-	Topic = rocketmq.InternalPrefix + "waiting"
+	Topic = copies.Topic
 	// maxOffset bounds decoded offsets, so that their sums cannot overflow.
 	maxOffset = 1 << 60
 )
@@ -22,6 +23,10 @@ var errMalformed = errors.New("cannot read the copy that keeps an undelivered me
 type queueKey struct {
 	topic string
 	id    int32
+}
+
+func (k queueKey) compare(other queueKey) int {
+	return cmp.Or(cmp.Compare(k.topic, other.topic), cmp.Compare(k.id, other.id))
 }
 
 // entry is the body of a record in Topic. It is a mark if its topic is empty, and otherwise a copy.

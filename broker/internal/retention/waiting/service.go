@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/storage/projection/copies"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/message"
@@ -32,6 +33,8 @@ type Queue struct {
 	// Leased means that consumers have received the messages. Otherwise Ranges has one element,
 	// which reaches to the end of the queue.
 	Leased bool
+	// Unread means that consumers read the copies. That needs format level 6.
+	Unread bool
 }
 
 // From appends to list the messages of q from an offset on, if there are any.
@@ -42,7 +45,12 @@ func From(list []Queue, q *queue.Queue, offset int64) []Queue {
 	return list
 }
 
-func (w Queue) key() queueKey { return keyOf(w.Queue) }
+func (w Queue) key() queueKey {
+	if w.Unread {
+		return unreadKey(w.Queue)
+	}
+	return keyOf(w.Queue)
+}
 
 func keyOf(q *queue.Queue) queueKey { return queueKey{q.Topic, q.ID} }
 
@@ -50,6 +58,7 @@ func keyOf(q *queue.Queue) queueKey { return queueKey{q.Topic, q.ID} }
 type Store interface {
 	Dispatched() int64
 	Level() format.Level
+	MinPhyOffset() int64
 	MinOffset(q *queue.Queue) (int64, error)
 }
 
@@ -71,15 +80,17 @@ type Deps struct {
 // Service implements journal.MasterService and kind.Mover. It is safe for concurrent use.
 type Service struct {
 	Deps
-	list    func() []Queue
-	use     usage
-	created time.Time
+	list     func() []Queue
+	logStart func() int64
+	use      usage
+	created  time.Time
 }
 
 // New returns a service that the caller must register with the journal.
 func New(d Deps) *Service {
 	return &Service{
 		Deps: d, list: func() []Queue { return nil }, use: usage{stale: lifecycle.NewSignal()}, created: d.Clock.Now(),
+		logStart: d.Store.MinPhyOffset,
 	}
 }
 
@@ -97,7 +108,7 @@ func (s *Service) waiting() []Queue {
 	if s.Store.Level() < format.Level4 || s.Pins.FollowsJava.Load() {
 		return nil
 	}
-	return s.list()
+	return s.trimUnread(s.list())
 }
 
 // Pinned implements kind.Mover. It may read consume queues from the disk.
@@ -108,18 +119,19 @@ func (s *Service) Pinned() int64 {
 	// have arrived.
 	released := s.Table.releasedBelow()
 	incomplete := s.Pins.Incomplete.Load()
-	floor := released
+	var logMin int64
 	if !incomplete {
-		floor = max(floor, s.CommitLog.Min())
+		logMin = s.CommitLog.Min()
 	}
 	pin := int64(math.MaxInt64)
 	for _, w := range s.waiting() {
-		_, u, err := w.firstFrom(floor)
+		originals, floor := s.originals(w, released, logMin)
+		_, u, err := originals.firstFrom(floor)
 		if err != nil {
 			return floor
 		}
 		if incomplete && s.lacksUnit(w) {
-			return floor
+			pin = min(pin, released)
 		}
 		pin = min(pin, u.Phy)
 		s.Table.each(w, func(c run, _ Range) { pin = min(pin, c.begin) })
@@ -190,7 +202,7 @@ func (s *Service) First(q *queue.Queue, offset int64) (int64, error) {
 // errors of journal.ReadOriginal.
 func (s *Service) Unit(q *queue.Queue, offset int64) (queue.Unit, error) {
 	var v message.View
-	e, _, err := s.read(q, offset, queue.Unit{Phy: Gone}, nil, &v)
+	e, _, err := s.read(keyOf(q), offset, queue.Unit{Phy: Gone}, nil, &v)
 	if err != nil {
 		return queue.Unit{}, err
 	}
@@ -200,7 +212,7 @@ func (s *Service) Unit(q *queue.Queue, offset int64) (queue.Unit, error) {
 // Read is journal.ReadOriginal for the message at an offset of q. phy is the log offset in its
 // unit, or Gone. The view shows the record as it was first stored, even if it comes from a copy.
 func (s *Service) Read(q *queue.Queue, offset, phy int64, buf []byte, v *message.View) ([]byte, error) {
-	_, buf, err := s.read(q, offset, queue.Unit{Phy: phy}, buf, v)
+	_, buf, err := s.read(keyOf(q), offset, queue.Unit{Phy: phy}, buf, v)
 	return buf, err
 }
 
@@ -225,8 +237,8 @@ func unitAt(q *queue.Queue, offset int64) (queue.Unit, error) {
 
 // newest returns the run with the copy of a message. A copy that is older than the unit is that of
 // an earlier topic with the same name.
-func (s *Service) newest(q *queue.Queue, offset int64, u queue.Unit) (_ run, copied bool) {
-	if c, found := s.Table.find(keyOf(q), offset); found && c.begin > u.Phy {
+func (s *Service) newest(k queueKey, offset int64, u queue.Unit) (_ run, copied bool) {
+	if c, found := s.Table.find(k, offset); found && c.begin > u.Phy {
 		return c, true
 	}
 	return run{}, false
@@ -234,29 +246,29 @@ func (s *Service) newest(q *queue.Queue, offset int64, u queue.Unit) (_ run, cop
 
 // read reads the newest record of a message, and follows a move that takes place meanwhile.
 func (s *Service) read(
-	q *queue.Queue, offset int64, u queue.Unit, buf []byte, v *message.View,
+	k queueKey, offset int64, u queue.Unit, buf []byte, v *message.View,
 ) (e entry, _ []byte, err error) {
 	for {
-		c, copied := s.newest(q, offset, u)
+		c, copied := s.newest(k, offset, u)
 		switch {
 		case copied:
-			e, buf, err = s.readCopy(q, offset, c, buf, v)
+			e, buf, err = s.readCopy(k, offset, c, buf, v)
 		case u.Phy == Gone:
 			err = journal.ErrExpired
 		default:
 			buf, err = s.Journal.ReadOriginal(u.Phy, buf, v)
-			e = entry{keyOf(q), offset, u.Tags, v.Bytes()}
+			e = entry{k, offset, u.Tags, v.Bytes()}
 		}
 		if err == nil {
 			return e, buf, nil
 		}
-		if now, _ := s.newest(q, offset, u); now.begin == c.begin {
+		if now, _ := s.newest(k, offset, u); now.begin == c.begin {
 			return e, buf, err
 		}
 	}
 }
 
-func (s *Service) readCopy(q *queue.Queue, offset int64, c run, buf []byte, v *message.View) (entry, []byte, error) {
+func (s *Service) readCopy(k queueKey, offset int64, c run, buf []byte, v *message.View) (entry, []byte, error) {
 	slot := c.slot + offset - c.From
 	u, err := unitAt(s.Queues.GetOrCreate(Topic, 0), slot)
 	switch {
@@ -270,11 +282,14 @@ func (s *Service) readCopy(q *queue.Queue, offset int64, c run, buf []byte, v *m
 		return entry{}, buf, err
 	}
 	e, err := parseEntry(v.Body())
-	if err != nil || e.queueKey != keyOf(q) || e.offset != offset {
+	if err != nil || e.queueKey != k || e.offset != offset {
 		return e, buf, fmt.Errorf("cannot read an undelivered (delayed, POP in-flight or static topic) message that "+
 			"was copied out of an expiring CommitLog segment; it is kept, and the read fails: ConsumeQueue entry %d "+
 			"of %s does not hold offset %d in queue %d of %s",
-			slot, Topic, offset, q.ID, q.Topic)
+			slot, Topic, offset, k.id&^copies.UnreadBit, k.topic)
+	}
+	if len(e.record) == len(placeholder) {
+		return e, buf, journal.ErrDamaged
 	}
 	return e, buf, v.Parse(e.record)
 }
@@ -287,6 +302,6 @@ func (s *Service) Stuck(q *queue.Queue, offset int64) bool {
 		return false
 	}
 	u, err := unitAt(q, offset)
-	c, _ := s.newest(q, offset, u)
+	c, _ := s.newest(keyOf(q), offset, u)
 	return err == nil && s.Pins.Stuck(max(u.Phy, c.begin), end)
 }

@@ -61,9 +61,9 @@ func (s *Service) Admit(owner limits.Owner, bytes int, delay time.Duration, retr
 	if s.Store.Level() < format.Level4 {
 		return nil
 	}
-	if limit := s.CommitLog.SegmentSize() - maxAddedBytes; int64(bytes) > limit {
-		return code.New(code.MessageIllegal, "the message has %d bytes, and mappedFileSizeCommitLog allows "+
-			"%d for one that waits for its delivery", bytes, limit)
+	size, err := s.SizeOfCopy(bytes)
+	if err != nil {
+		return err
 	}
 	share := int64(sendShare)
 	part := "twelfth"
@@ -71,7 +71,6 @@ func (s *Service) Admit(owner limits.Owner, bytes int, delay time.Duration, retr
 		share = retryShare
 		part = "tenth"
 	}
-	size := int64(bytes) + 2*copyOverhead // The header of its record is about as large as that of a copy.
 	total := s.PinnedBytes() + size
 	if !s.Pins.Fits(2 * total * share) { // The estimate still counts the messages that were delivered.
 		s.use.stale.Send()
@@ -86,6 +85,15 @@ func (s *Service) Admit(owner limits.Owner, bytes int, delay time.Duration, retr
 	return nil
 }
 
+// SizeOfCopy estimates the copy of a message with this many bytes of body and properties, or refuses it.
+func (s *Service) SizeOfCopy(bytes int) (int64, error) {
+	if limit := s.CommitLog.SegmentSize() - maxAddedBytes; int64(bytes) > limit {
+		return 0, code.New(code.MessageIllegal, "the message has %d bytes, and mappedFileSizeCommitLog allows "+
+			"%d for one that waits for its delivery", bytes, limit)
+	}
+	return int64(bytes) + 2*copyOverhead, nil // The header of its record is about as large as that of a copy.
+}
+
 func (s *Service) elapsed() time.Duration { return s.Clock.Now().Sub(s.created) }
 
 // PinnedBytes implements kind.Mover.
@@ -95,7 +103,7 @@ func (s *Service) PinnedBytes() int64 { return s.use.queued.Load() + s.use.lease
 func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	defer s.use.queued.Store(0)
 	defer s.use.leased.Store(0)
-	var meters map[queueKey]*meter
+	var meters map[queueKey]*Meter
 	step := func(ctx context.Context) (_ time.Duration, err error) {
 		meters, err = s.measure(ctx, meters)
 		clock.Pause(ctx, measurePause)
@@ -108,36 +116,35 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 }
 
 // measure updates the usage, and returns the meters of the queues that have waiting messages.
-func (s *Service) measure(ctx context.Context, old map[queueKey]*meter) (meters map[queueKey]*meter, err error) {
+func (s *Service) measure(ctx context.Context, old map[queueKey]*Meter) (meters map[queueKey]*Meter, err error) {
 	before := s.use.queued.Load()
 	if before > 0 { // The admitted messages must be in their queues.
 		s.Journal.AwaitApplied(ctx, s.CommitLog.Appended())
 	}
 	s.use.owners.expire(s.elapsed())
 	list := s.waiting()
-	meters = map[queueKey]*meter{}
-	queued := s.copiedBytes(list, false, 0)
+	meters = map[queueKey]*Meter{}
+	var queued int64
 	for _, w := range list {
-		if w.Leased {
+		if w.Leased || w.Unread {
 			continue
 		}
-		m := cmp.Or(old[w.key()], new(meter))
+		m := cmp.Or(old[w.key()], new(Meter))
 		meters[w.key()] = m
-		uncopied := Range{s.Table.firstUncopied(w.key(), w.Ranges[0].From), w.Ranges[0].To}
-		err = cmp.Or(err, m.update(ctx, w.Queue, uncopied, min(s.CommitLog.SegmentSize()/64, maxChunkBytes)))
-		queued += m.bytes
+		bytes, failure := s.Measure(ctx, w, m)
+		err = cmp.Or(err, failure)
+		queued += bytes
 	}
 	s.use.queued.Add(queued - before)
-	s.use.leased.Store(s.copiedBytes(list, true, 0))
+	s.use.leased.Store(s.leasedCopies(list, 0))
 	return meters, err
 }
 
-// copiedBytes returns the size of the copies at or after a log offset, of leased messages or the
-// others.
-func (s *Service) copiedBytes(list []Queue, leased bool, from int64) (bytes int64) {
+// leasedCopies returns the size of the copies of leased messages at or after a log offset.
+func (s *Service) leasedCopies(list []Queue, from int64) (bytes int64) {
 	for _, w := range list {
 		s.Table.each(w, func(c run, r Range) {
-			if w.Leased == leased && c.begin >= from {
+			if w.Leased && c.begin >= from {
 				bytes += c.bytes(r)
 			}
 		})
@@ -145,9 +152,10 @@ func (s *Service) copiedBytes(list []Queue, leased bool, from int64) (bytes int6
 	return bytes
 }
 
-// meter adds up the sizes in a range of a queue that only moves forward. It reads each unit once,
+// Meter adds up the sizes in a range of a queue that mostly moves forward. It reads each unit once,
 // and keeps one sum for a chunk of them. A chunk counts until all its messages have left the range.
-type meter struct {
+type Meter struct {
+	from   int64 // The start of the last range.
 	next   int64 // The first offset that has not been read.
 	chunks []chunk
 	// Invariant: bytes is the sum of the chunks' bytes.
@@ -156,10 +164,11 @@ type meter struct {
 
 type chunk struct{ to, bytes int64 }
 
-func (m *meter) update(ctx context.Context, q *queue.Queue, r Range, chunkBytes int64) error {
-	if m.next > r.To { // The topic was deleted and created again.
-		*m = meter{}
+func (m *Meter) update(ctx context.Context, q *queue.Queue, r Range, chunkBytes int64) error {
+	if m.next > r.To || m.from > r.From { // The topic was created again, or a consumer was reset.
+		*m = Meter{}
 	}
+	m.from = r.From
 	for len(m.chunks) > 0 && m.chunks[0].to <= r.From {
 		m.bytes -= m.chunks[0].bytes
 		m.chunks = m.chunks[1:]
@@ -184,7 +193,7 @@ func (m *meter) update(ctx context.Context, q *queue.Queue, r Range, chunkBytes 
 }
 
 // add counts the message before m.next.
-func (m *meter) add(bytes, chunkBytes int64) {
+func (m *Meter) add(bytes, chunkBytes int64) {
 	if len(m.chunks) == 0 || m.chunks[len(m.chunks)-1].bytes >= chunkBytes {
 		m.chunks = append(m.chunks, chunk{})
 	}

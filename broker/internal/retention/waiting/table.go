@@ -1,7 +1,6 @@
 package waiting
 
 import (
-	"cmp"
 	"errors"
 	"maps"
 	"math"
@@ -15,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/state"
 )
 
 // Range holds the offsets of a queue from From to before To.
@@ -29,6 +29,8 @@ type run struct {
 	begin, end int64
 	// made is the number of copies that were made between begin and end.
 	made int64
+	// originals covers the log offsets at which unread messages were first stored. It stays when a run is cut.
+	originals Range
 }
 
 // bytes estimates the size of the copies of the messages in r.
@@ -42,7 +44,8 @@ func (c run) bytes(r Range) int64 {
 // It does not know whether a message still waits. The copy of one that does not is forgotten with
 // the next mark that passes it.
 type Table struct {
-	service atomic.Pointer[Service] // It is nil until Service.Attach.
+	service   atomic.Pointer[Service] // It is nil until Service.Attach.
+	hasUnread atomic.Bool             // It is set before a key with copies.UnreadBit is added.
 
 	mu sync.Mutex
 	// released is the offset of the highest mark.
@@ -50,6 +53,8 @@ type Table struct {
 	// Invariant: each list is sorted and not empty, and its ranges are disjoint and not empty.
 	// Invariant: c.begin >= released for each run c.
 	runs map[queueKey][]run
+	// spans caches the results of spansOf. A change of runs removes them.
+	spans map[queueKey]spans
 }
 
 // Level implements projection.State.
@@ -68,6 +73,9 @@ func (*Table) IgnoresPlain() bool { return true }
 
 // Apply implements projection.State.
 func (t *Table) Apply(at int64, v *message.View) (changed bool, _ error) {
+	if t.hasUnread.Load() && string(v.Topic()) == state.Topic {
+		return t.applyChanges(v.Body())
+	}
 	if string(v.Topic()) != Topic {
 		return false, nil
 	}
@@ -79,14 +87,22 @@ func (t *Table) Apply(at int64, v *message.View) (changed bool, _ error) {
 	defer t.mu.Unlock()
 	if e.isMark() {
 		t.releaseLocked(e.offset)
-	} else {
-		t.addLocked(e.queueKey, run{Range{e.offset, e.offset + 1}, v.QueueOffset(), at, at + int64(v.Size()), 1})
+		return true, nil
 	}
+	c := run{Range{e.offset, e.offset + 1}, v.QueueOffset(), at, at + int64(v.Size()), 1, Range{}}
+	if e.isUnread() {
+		t.hasUnread.Store(true)
+		if original := new(message.View); original.Parse(e.record) == nil {
+			c.originals = Range{original.PhyOffset(), original.PhyOffset() + 1}
+		}
+	}
+	t.addLocked(e.queueKey, c)
 	return true, nil
 }
 
 func (t *Table) releaseLocked(below int64) {
 	t.released = max(t.released, below)
+	clear(t.spans)
 	for k, list := range t.runs {
 		t.runs[k] = slices.DeleteFunc(list, func(c run) bool { return c.begin < below })
 		if len(t.runs[k]) == 0 {
@@ -97,6 +113,7 @@ func (t *Table) releaseLocked(below int64) {
 
 // addLocked adds the run of one copy, which replaces any earlier copy of its message.
 func (t *Table) addLocked(k queueKey, c run) {
+	delete(t.spans, k)
 	list := t.runs[k]
 	i := firstAfter(list, c.From)
 	if i < len(list) && list[i].From <= c.From {
@@ -116,6 +133,7 @@ func (t *Table) addLocked(k queueKey, c run) {
 		last.To = c.To
 		last.end = c.end
 		last.made++
+		last.originals.To = max(last.originals.To, c.originals.To)
 	} else {
 		list = slices.Insert(list, i, c)
 	}
@@ -198,12 +216,13 @@ func (t *Table) Encode(dst []byte) []byte {
 		return dst
 	}
 	dst = codec.AppendInts(dst, t.released)
-	for _, k := range slices.SortedFunc(maps.Keys(t.runs), func(a, b queueKey) int {
-		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.id, b.id))
-	}) {
+	for _, k := range slices.SortedFunc(maps.Keys(t.runs), queueKey.compare) {
 		dst = codec.AppendInts(codec.AppendString(dst, k.topic), int64(k.id), int64(len(t.runs[k])))
 		for _, c := range t.runs[k] {
 			dst = codec.AppendInts(dst, c.From, c.To, c.slot, c.begin, c.end, c.made)
+			if k.isUnread() {
+				dst = codec.AppendInts(dst, c.originals.From, c.originals.To)
+			}
 		}
 	}
 	return dst
@@ -227,6 +246,10 @@ func (t *Table) Decode(data []byte) error {
 			for _, field := range []*int64{&c.From, &c.To, &c.slot, &c.begin, &c.end, &c.made} {
 				*field = r.UpTo(maxOffset)
 			}
+			if k.isUnread() {
+				c.originals = Range{r.UpTo(maxOffset), r.UpTo(maxOffset)}
+				t.hasUnread.Store(true)
+			}
 			r.Require(previous.To <= c.From && c.From < c.To && c.To-c.From <= c.made, "queue offsets of a run")
 			r.Require(released <= c.begin && c.begin < c.end, "log offsets of a run")
 			runs[k] = append(runs[k], c)
@@ -240,6 +263,7 @@ func (t *Table) Decode(data []byte) error {
 	defer t.mu.Unlock()
 	t.released = released
 	t.runs = runs
+	clear(t.spans)
 	return nil
 }
 

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/castor-mq/castor/internal/storage/projection/copies"
 )
 
 // The table finds what a map of single copies does, also after a checkpoint.
@@ -16,7 +18,8 @@ func TestTableAgreesWithAMap(t *testing.T) {
 		for range rapid.IntRange(1, 20).Draw(t, "batches") {
 			from, begin := rapid.Int64Range(0, 20).Draw(t, "from"), next.at
 			for offset := range rapid.Int64Range(1, 8).Draw(t, "count") {
-				table.addLocked(k, run{Range{from + offset, from + offset + 1}, next.slot, next.at, next.at + 10, 1})
+				one := Range{from + offset, from + offset + 1}
+				table.addLocked(k, run{one, next.slot, next.at, next.at + 10, 1, Range{}})
 				model[from+offset] = next
 				next = place{next.slot + 1, next.at + 10}
 			}
@@ -41,7 +44,8 @@ func TestTableAgreesWithAMap(t *testing.T) {
 
 func FuzzDecode(f *testing.F) {
 	table := &Table{released: 5}
-	table.addLocked(queueKey{"T", 1}, run{Range{1, 2}, 0, 5, 9, 1})
+	table.addLocked(queueKey{"T", 1}, run{Range{1, 2}, 0, 5, 9, 1, Range{}})
+	table.addLocked(queueKey{"T", copies.UnreadBit}, run{Range{1, 2}, 1, 9, 12, 1, Range{2, 3}})
 	f.Add(table.Encode(nil))
 	f.Add((&entry{queueKey{"T", 1}, 2, 3, []byte("record")}).append(nil))
 	f.Fuzz(func(t *testing.T, data []byte) {

@@ -45,6 +45,12 @@ type Hold struct {
 	For time.Duration
 }
 
+// Grace describes a changed setting that waits before it deletes the log below an offset. It is zero if none does.
+type Grace struct {
+	Below int64
+	Until time.Time
+}
+
 type report struct {
 	Room
 	member bool // Only a member of the SyncStateSet limits what the master accepts and delivers.
@@ -80,6 +86,11 @@ type Board struct {
 	Lacking atomic.Int64
 	// Aged is the offset below which the policy of this master makes the log due by age, or 0.
 	Aged atomic.Int64
+	// Unread is the size of the messages that this master keeps for topics with keep.unread.
+	Unread atomic.Int64
+	// HasUnread reports whether a deletion of the log below an offset would take unread messages. While it
+	// is nil, a changed setting has no Grace.
+	HasUnread atomic.Pointer[func(below int64) bool]
 	// Skipped is the offset below which syncFromLastFile has left the log out. That part is not lacking.
 	Skipped atomic.Int64
 	// FollowsJava means that the last master was a Java broker, which logs no expiry.
@@ -130,6 +141,8 @@ func (b *Board) Post(room Room, pins []Pin) (newHold bool) {
 	var held Pin
 	if room.Below > 0 {
 		held = pins[0]
+	}
+	if room.Below > 0 || b.Unread.Load() > 0 {
 		b.Relocation.Send()
 	}
 	if newHold = room.Below > 0 && room.Below != b.local.Below; newHold {
@@ -159,7 +172,7 @@ func (b *Board) PostFollower(id int64, room Room, member bool, needed int) {
 	if member {
 		b.lowerLocked(room)
 	}
-	if room.Below > b.Floor.Load() {
+	if room.Below > b.Floor.Load() || b.Unread.Load() > 0 {
 		b.Relocation.Send()
 	}
 }
@@ -242,11 +255,19 @@ func (b *Board) Stuck(offset, end int64) bool {
 	})
 }
 
-// Fits reports whether the Capacity of every member is at least this many bytes.
+// Fits reports whether this many bytes are within the part of Capacity that is shared out among timers,
+// transactions and delayed messages. They fill three quarters of it, so each Unread byte takes four thirds.
 func (b *Board) Fits(bytes int64) bool {
-	if bytes <= b.capacity.Load() {
+	unread := b.Unread.Load() / 3 * 4
+	if bytes <= b.capacity.Load()-unread {
 		return true
 	}
+	capacity := b.Capacity()
+	return bytes <= capacity-min(unread, capacity/3)
+}
+
+// Capacity returns the lowest Capacity of the members.
+func (b *Board) Capacity() int64 {
 	b.mu.Lock()
 	defer b.checkAndUnlock()
 	capacity := int64(Unlimited)
@@ -256,7 +277,7 @@ func (b *Board) Fits(bytes int64) bool {
 		}
 	}
 	b.capacity.Store(capacity)
-	return bytes <= capacity
+	return capacity
 }
 
 // MayDeliver reports whether due messages may be copied to a log that ends at end. They wait while

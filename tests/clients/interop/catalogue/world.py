@@ -52,12 +52,14 @@ class Reader(NamedTuple):
 class World:
     """The recommended cluster, or a broker and a proxy of Apache. The program `doomed` is there to be killed."""
 
-    def __init__(self, suite: Suite, has_go: bool) -> None:
+    def __init__(self, suite: Suite, has_go: bool, more_keys: frames.Fields = {},
+                 prepare: Callable[[recommended.Recommended], None] = lambda _: None) -> None:
         self.castor, self.clock_file = suite.castor, suite.directory / "clock"
         keys = recommended.ALSO_PLAIN_TEXT if has_go else {}
-        keys = {**BROKER_KEYS, **(keys if suite.castor else APACHE_KEYS)}
+        keys = {**BROKER_KEYS, **(keys if suite.castor else APACHE_KEYS), **more_keys}
         self.cluster = suite.enter_context(recommended.or_peer(suite.directory, suite.impl, keys))
         if isinstance(self.cluster, recommended.Recommended):
+            prepare(self.cluster)
             self.proxy = self.cluster.proxy
             for host in self.cluster.hosts.values():  # Their brokers add the duration in this file to their clocks.
                 host.subcommand, host.env["CASTOR_CHAOS_CLOCK"] = "chaos-server", str(self.clock_file)

@@ -201,6 +201,8 @@ def other_alerts_fire_on_recorded_series(g: Monitored) -> None:
         "CastorSlowSends": {f'rocketmq_go_put_latency_seconds_bucket{{le="{le}"}}': "0+9x20" for le in (2, "+Inf")},
         "CastorConsumerLagging": {'rocketmq_go_consumer_overdue_seconds{offline="true"}': "0+60x20"},
         "CastorFilterFails": {"rocketmq_go_consumer_filter_failures_total": "_ 1+1x19"},
+        "CastorKeptShareFilling": {"rocketmq_go_kept_used_ratio": "0.6+0x20"},
+        "CastorDeletionPending": {"rocketmq_go_deletion_pending_messages": "0+0x10 3+0x10"},
         "CastorCompactedTopicFull": {'rocketmq_go_compacted_used_ratio{topic="state"}': "0.9+0x20"},
         "CastorTransactionUndecided": {'rocketmq_go_stalled_transaction_seconds{topic="orders"}': "0+60x20"},
         "CastorTransactionsDiscarded": {'rocketmq_go_discarded_transactions{topic="orders"}': "0+0x10 2+0x10"},

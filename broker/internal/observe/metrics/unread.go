@@ -1,0 +1,60 @@
+package metrics
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/castor-mq/castor/broker/internal/retention/unread"
+	"github.com/castor-mq/castor/internal/rocketmq/usage"
+)
+
+var unreadSection = section{metrics: []Metric{
+	{
+		Name: "rocketmq_go_kept_bytes", Type: gauge, Labels: []string{"topic"},
+		Help:    "Size of the unread messages that a topic with keep.unread holds, with retries and dead letters.",
+		Collect: perKeptTopic(func(s *scrape, topic string, k usage.Kept) { s.add(float64(k.Bytes), topic) }),
+	},
+	{
+		Name: "rocketmq_go_kept_unprotected_messages", Type: gauge, Labels: []string{"topic"},
+		Help:    "Unread messages of such a topic that expire as usual, because their backlog has exceeded the share.",
+		Collect: perKeptTopic(func(s *scrape, topic string, k usage.Kept) { s.add(float64(k.Unprotected), topic) }),
+	},
+	{
+		Name: "rocketmq_go_kept_used_ratio", Type: gauge, Labels: []string{"topic", "consumer_group"},
+		Help: "Use of the share of keep.unread, for the topic and the consumer group that take most of it. " +
+			"Above 1, that topic's sends are refused.",
+		Collect: func(s *scrape) {
+			var name string
+			var largest usage.Kept
+			for topic, k := range s.Kept() {
+				if cmp.Or(cmp.Compare(k.Bytes, largest.Bytes), cmp.Compare(topic, name)) > 0 {
+					name, largest = topic, k
+				}
+			}
+			if name != "" {
+				s.add(largest.Fullness, name, cmp.Or(largest.Behind, unread.NoGroup))
+			}
+		},
+	},
+	{
+		Name: "rocketmq_go_deletion_pending_messages", Type: gauge, Labels: []string{"consumer_group", "from"},
+		Help: "Unread messages that a changed setting of the master deletes from a time on.",
+		Collect: func(s *scrape) {
+			if s.Journal.Active() == nil {
+				return
+			}
+			counts, from := s.Threatened()
+			for group, n := range counts {
+				s.add(float64(n), group, from.Format(time.RFC3339))
+			}
+		},
+	},
+}}
+
+func perKeptTopic(collect func(*scrape, string, usage.Kept)) func(*scrape) {
+	return func(s *scrape) {
+		for topic, k := range s.Kept() {
+			collect(s, topic, k)
+		}
+	}
+}

@@ -1,0 +1,125 @@
+package waiting
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/storage/projection/copies"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/queue"
+)
+
+// Unread messages differ from the others in two ways. The store serves their copies to consumers. And
+// a reset can make them wait again, so it is their copy that lifts their pin, and not the mark. A message
+// that is lost gets a placeholder for a copy.
+
+// placeholder stands for the record of a lost message. No record is that short.
+var placeholder = []byte{0}
+
+func (s *Service) spans(q *queue.Queue) []Range { return s.Table.spansOf(unreadKey(q), s.logStart) }
+
+// Span implements copies.Reader.
+func (s *Service) Span(q *queue.Queue, offset int64) (from, to int64) {
+	r := spanAt(s.spans(q), offset)
+	return r.From, r.To
+}
+
+// ReadCopy implements copies.Reader.
+func (s *Service) ReadCopy(q *queue.Queue, offset int64, buf []byte, v *message.View) ([]byte, error) {
+	_, buf, err := s.read(unreadKey(q), offset, queue.Unit{Phy: Gone}, buf, v)
+	if errors.Is(err, journal.ErrDamaged) {
+		err = copies.ErrLost
+	}
+	return buf, err
+}
+
+// FindCopy implements copies.Reader. The copies of a queue are in the order of their first records.
+func (s *Service) FindCopy(phy int64, buf []byte, v *message.View) (_ []byte, found bool, failure error) {
+	for _, c := range s.Table.candidates(phy, s.logStart()) {
+		q := s.Queues.Get(c.topic, c.id)
+		for q != nil && c.From < c.To {
+			middle := c.From + (c.To-c.From)/2
+			var err error
+			probe := middle
+			for ; probe < c.To; probe++ {
+				if buf, err = s.ReadCopy(q, probe, buf[:0], v); err == nil {
+					break
+				} else if !errors.Is(err, copies.ErrLost) {
+					failure = cmp.Or(failure, err)
+				}
+			}
+			switch {
+			case err != nil || v.PhyOffset() > phy:
+				c.To = middle
+			case v.PhyOffset() < phy:
+				c.From = probe + 1
+			default:
+				return buf, true, nil
+			}
+		}
+	}
+	return buf, false, failure
+}
+
+// trimUnread leaves out the unread messages that have expired, and the leases that unread ones cover. A replica
+// that has deleted pinned records cannot tell what has expired.
+func (s *Service) trimUnread(list []Queue) []Queue {
+	covered := map[*queue.Queue]int64{}
+	for _, w := range list {
+		if r := &w.Ranges[0]; w.Unread {
+			if low, _ := s.Store.MinOffset(w.Queue); !s.Pins.Incomplete.Load() {
+				r.From = max(r.From, low)
+			}
+			covered[w.Queue] = r.From
+		}
+	}
+	return slices.DeleteFunc(list, func(w Queue) bool {
+		from, ok := covered[w.Queue]
+		return w.Ranges[0].From >= w.Ranges[0].To || w.Leased && ok && from <= w.Ranges[0].From
+	})
+}
+
+// originals returns the messages of w that may need their first records, and the log offset from which they do.
+func (s *Service) originals(w Queue, released, logMin int64) (_ Queue, floor int64) {
+	if !w.Unread {
+		return w, max(released, logMin)
+	}
+	w.Ranges = w.Ranges[0].without(s.spans(w.Queue))
+	return w, logMin
+}
+
+// FirstKeepable returns the lowest offset from a given one on whose message, like all later ones, has a
+// copy or lies in the log of each replica.
+func (s *Service) FirstKeepable(q *queue.Queue, offset int64) (int64, error) {
+	end, floor := q.Max(), s.CommitLog.Min()
+	for _, start := range s.Pins.Starts() {
+		floor = max(floor, start)
+	}
+	local, _, err := Queue{Queue: q, Ranges: []Range{{offset, end}}}.firstFrom(floor)
+	local = min(local, end)
+	if from, to := s.Span(q, local-1); from < to {
+		local = from
+	}
+	return max(local, offset), err
+}
+
+// Measure returns the space that the waiting messages of w take as copies. m belongs to that queue.
+func (s *Service) Measure(ctx context.Context, w Queue, m *Meter) (bytes int64, _ error) {
+	r := w.Ranges[0]
+	uncopied := Range{min(s.Table.firstUncopied(w.key(), r.From), r.To), r.To}
+	err := m.update(ctx, w.Queue, uncopied, min(s.CommitLog.SegmentSize()/64, maxChunkBytes))
+	if r.From < uncopied.From {
+		w.Ranges = []Range{{r.From, uncopied.From}}
+		s.Table.each(w, func(c run, r Range) { bytes += c.bytes(r) })
+	}
+	return bytes + m.bytes, err
+}
+
+// HasOnlyCopies reports whether a store has a copy, at or after an offset of q, whose first record is deleted.
+func (t *Table) HasOnlyCopies(q *queue.Queue, offset int64, logStart func() int64) bool {
+	r := spanAt(t.spansOf(unreadKey(q), logStart), q.Min()-1)
+	return r.From < r.To && offset < q.Min()
+}

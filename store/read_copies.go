@@ -1,0 +1,101 @@
+package store
+
+import (
+	"cmp"
+	"errors"
+	"math"
+
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/storage/projection/copies"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/index"
+	"github.com/castor-mq/castor/store/internal/units"
+	"github.com/castor-mq/castor/store/queue"
+)
+
+// Unread messages that were copied out of their segment are read like the survivors of a compacted
+// topic. A queue has no gap: it begins with the row of copies that reaches its first unit.
+
+// copyIndexSuffix follows a topic's name in the keys of its copies. Their times are those of the copying.
+const copyIndexSuffix = "#copies"
+
+func (s *Store) copiedSpan(q *queue.Queue, offset int64) (from, to int64) {
+	if s.Copies == nil {
+		return 0, 0
+	}
+	return s.Copies.Span(q, offset)
+}
+
+func (s *Store) isCopied(q *queue.Queue, offset int64) bool {
+	from, to := s.copiedSpan(q, offset)
+	return from < to
+}
+
+// survives reports whether the message at an offset may be readable without its segment.
+func (s *Store) survives(q *queue.Queue, offset int64) bool {
+	return s.isCompacted(q) || s.isCopied(q, offset)
+}
+
+// eachSurvivor is Compactor.Survivors for any queue. It returns the offsets of the lost copies that it has passed.
+func (s *Store) eachSurvivor(q *queue.Queue, from, below int64, f func(*message.View) bool) (lost []int64, err error) {
+	if s.isCompacted(q) {
+		return nil, s.projections.Compactor.Survivors(q.Topic, q.ID, from, f)
+	}
+	var v message.View
+	var buf []byte
+	for offset := from; offset < below; offset++ {
+		if buf, err = s.Copies.ReadCopy(q, offset, buf[:0], &v); errors.Is(err, copies.ErrLost) {
+			lost = append(lost, offset)
+		} else if err != nil || !f(&v) {
+			return lost, err
+		}
+	}
+	return lost, nil
+}
+
+// putCopyKeys adds the keys of the unread message in a record of copies.Topic to the index.
+func putCopyKeys(keys *index.Index, at int64, v *message.View) {
+	var original message.View
+	if !copies.Original(v.Body(), &original) {
+		return
+	}
+	topic := string(original.Topic())
+	t := topicEntry{
+		hash: index.HashTopic(topic + copyIndexSuffix),
+		tags: index.HashTopic(topic + rocketmq.TagIndexSuffix + copyIndexSuffix),
+	}
+	props := units.PropsOf(original.Properties())
+	t.putKeys(keys, at, v, &props)
+}
+
+// queryKeys searches the keys of the log, and then those of the copies. found gets each message once, by
+// the log offset at which it was first stored.
+func (s *Store) queryKeys(topic, key string, limit int, beginMs, endMs int64, found func(phy int64) bool) error {
+	seen := map[int64]bool{}
+	more := true
+	visit := func(phy int64) bool {
+		if !seen[phy] {
+			seen[phy] = true
+			more = found(phy) && len(seen) < limit
+		}
+		return more
+	}
+	err := s.cold.QueryKey(topic, key, limit, beginMs, endMs, visit)
+	if !more || s.Copies == nil {
+		return err
+	}
+	var v, original message.View
+	failure := s.Index.Query(topic+copyIndexSuffix, key, math.MaxInt, beginMs, math.MaxInt64, func(at int64) bool {
+		if at < s.Log.Min() {
+			return false
+		}
+		if _, failure := s.Record(at, nil, &v); failure != nil {
+			err = cmp.Or(err, failure)
+			return true
+		}
+		isCopy := string(v.Topic()) == copies.Topic && copies.Original(v.Body(), &original)
+		inRange := isCopy && beginMs <= original.StoreTimestamp() && original.StoreTimestamp() <= endMs
+		return !inRange || visit(original.PhyOffset())
+	})
+	return cmp.Or(err, failure)
+}
