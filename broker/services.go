@@ -309,7 +309,8 @@ func (b *Broker) createUndelete() {
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, CommitLog: b.store.Log,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta, Offsets: b.offsets,
 		Removals: b.store.Removals, RequireLevel: b.ha.RequireLevel, CompactAnew: compact.StartAnew,
-		Retiring: func() bool { return b.derived.retirement.Stage() != adminext.Serving },
+		SaveLeases: b.derived.pop.SaveLeases,
+		Retiring:   func() bool { return b.derived.retirement.Stage() != adminext.Serving },
 	})
 	b.meta.Subscribe(meta.Listener{Deleting: b.undelete.Keep})
 	b.journal.Register("deletions", b.undelete)

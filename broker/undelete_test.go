@@ -86,7 +86,7 @@ func TestDeletedTopicComesBack(t *testing.T) {
 			&header.QueryMessageRequest{Topic: "T", Key: "key", MaxNum: 8, EndTimestamp: 1 << 50}, nil)
 		b.fill(0, "d")
 		b.equal("a consumer that has kept its offset", b.client.bodiesFrom("Pullers", 2), "c d")
-		b.pop("b c d")
+		b.pop("d")
 		b.equal("the history", b.client.events(adminext.HistoryQuery{Subject: topicT})[0].Request, "UNDO_DELETION")
 	})
 }
@@ -219,6 +219,7 @@ func TestDeletedGroupComesBack(t *testing.T) {
 		b.equal("the configuration", b.meta.Group("G").RetryMaxTimes, int32(3))
 		_, stale := b.store.State.Offset("G", "U", 0)
 		b.equal("an offset in the new topic U", stale, false)
+		b.skip(2 * popInvisible)
 		got := b.client.records(b.client.ok(code.PopMessage, popHeader(), nil).Body)
 		b.equal("the messages that were not acknowledged", fmt.Sprint(sorted(bodies(got))), "[leased retried]")
 

@@ -163,15 +163,16 @@ func (c *Catalog) Release(r *Restoration) error {
 	})
 }
 
-// Publish ends a restoration. It logs the changes that rows returns, then the configurations, and last
-// a change that says that all is done.
-func (c *Catalog) Publish(r *Restoration, rows func() []state.Change, done state.Change) error {
+// Publish ends a restoration. It logs the first changes that rows returns, then the configurations,
+// and then the last changes, which say that all is done.
+func (c *Catalog) Publish(r *Restoration, rows func() (first, last []state.Change)) error {
 	var names []string
 	err := c.WhileReserved(r, func(b *definition.Batch) error {
 		if err := c.CheckUnused(r); err != nil {
 			return err
 		}
-		if err := r.Term.CommitAll(rows()); err != nil {
+		first, last := rows()
+		if err := r.Term.CommitAll(first); err != nil {
 			return err
 		}
 		for _, t := range r.Topics {
@@ -181,7 +182,7 @@ func (c *Catalog) Publish(r *Restoration, rows func() []state.Change, done state
 		if r.Group != nil {
 			b.Put(c.describeGroup(b, r.Group, defining), state.GroupPut(r.Group))
 		}
-		b.Put(nil, done)
+		b.Put(nil, last...)
 		return b.Commit()
 	})
 	c.notifyTopicsChanged(names)

@@ -27,6 +27,9 @@ type summary struct {
 	// OldestMs and OldestAt are the store time and the log offset of the first message, if there is one.
 	OldestMs int64 `json:"oldestMs,omitempty"`
 	OldestAt int64 `json:"oldestAt,omitempty"`
+	// Exact means that the deletion was made at format level 6. LacksLeases means that it had too many.
+	Exact       bool `json:"exact,omitempty"`
+	LacksLeases bool `json:"lacksLeases,omitempty"`
 
 	Restored         bool  `json:"restored,omitempty"`
 	RestoredMessages int64 `json:"restoredMessages,omitempty"`

@@ -56,6 +56,10 @@ func (s *Service) Keep(term *journal.Term, list []meta.Deletion) ([]state.Change
 			c.rows = append(c.rows, s.Tables.RowsOfGroup(d.Name)...)
 		}
 		c.rows = s.Offsets.WithPositions(c.rows)
+		e.Exact = s.Store.Level() >= format.Level6
+		if e.Exact {
+			c.rows = append(c.rows, s.saveLeases(e, c.rows)...)
+		}
 		var replaced []state.Change
 		if d.IsGroup && !s.Meta.Exists(d.Entry) {
 			var earlier []state.Change
@@ -82,6 +86,7 @@ func (s *Service) takeOverFirstStep(e *entry, group string) (rows, replaced []st
 		last := earlier[len(earlier)-1]
 		if c, err := last.decode(); err == nil && len(c.topics) == 0 && !last.Restored {
 			e.TimeMs = last.TimeMs
+			e.LacksLeases = last.LacksLeases || e.Exact != last.Exact
 			outdated := func(row state.Change) bool { return isProgress(row) && !s.isCurrent(row.Topic, last) }
 			return slices.DeleteFunc(c.rows, outdated), last.removal(0)
 		}
@@ -89,9 +94,10 @@ func (s *Service) takeOverFirstStep(e *entry, group string) (rows, replaced []st
 	return []state.Change{state.GroupPut(new(meta.DefaultGroup(group)))}, nil
 }
 
-// isProgress reports whether a row is an offset, a subscription or a note of a consumer group.
+// isProgress reports whether a row is an offset, a subscription, a note or the leases of a consumer group.
 func isProgress(row state.Change) bool {
-	return row.Kind == state.KindOffsetPut || row.Kind == state.KindSubscriptionPut || note.Is(row)
+	return row.Kind == state.KindOffsetPut || row.Kind == state.KindSubscriptionPut || note.Is(row) ||
+		row.Kind == state.KindPopOp
 }
 
 // KeepEmptied writes the entry for topics that are about to be emptied by an order that names one of them.
@@ -170,7 +176,7 @@ func (s *Service) finish(e *entry, c content) []state.Change {
 	offsets := map[brokerapi.GroupQueue]bool{} // The rows of a group repeat those of its retry topics.
 	for _, row := range c.rows {
 		if row.Kind == state.KindOffsetPut {
-			offsets[brokerapi.GroupQueue{Group: row.Group, Topic: row.Topic, QueueID: row.QueueID}] = true
+			offsets[queueOf(row)] = true
 		}
 	}
 	e.Offsets = int64(len(offsets))

@@ -99,6 +99,9 @@ func (s *Service) losses(p *plan) (list []string) {
 		list = append(list, fmt.Sprintf("The offsets in %s do not come back, because that topic has been deleted "+
 			"since. They return if you restore that topic.", name))
 	}
+	if !p.Exact || p.LacksLeases {
+		list = append(list, "POP and gRPC consumers may get acknowledged messages again.")
+	}
 	name, isTopic := strings.CutPrefix(p.subject, adminext.TopicSubject)
 	if !isTopic {
 		return append(list, "Retries that were still waiting for their delay, and offsets in lite topics, "+

@@ -342,14 +342,18 @@ func (s *Service) undoDeletion(ctx context.Context, j *job, p *plan) (err error)
 		}
 		messages += n
 	}
-	return s.Meta.Publish(r, func() []state.Change { return s.rowsOf(p) }, p.done(min(messages, p.Messages)))
+	done := []state.Change{p.done(min(messages, p.Messages))}
+	return s.Meta.Publish(r, func() (first, last []state.Change) {
+		return s.rowsOf(p), append(done, s.leasesOf(p)...)
+	})
 }
 
 // rowsOf returns the rows of a plan that are put back before its configurations.
 func (s *Service) rowsOf(p *plan) (rows []state.Change) {
 	nameWasReused := s.wasNameReused(p.entry)
 	for _, row := range p.content.rows {
-		if row.Kind == state.KindTopicPut || row.Kind == state.KindGroupPut || !s.applies(p, row) {
+		comesLater := row.Kind == state.KindTopicPut || row.Kind == state.KindGroupPut || row.Kind == state.KindPopOp
+		if comesLater || !s.applies(p, row) {
 			continue
 		}
 		rows = append(rows, row)

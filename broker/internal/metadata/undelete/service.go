@@ -49,6 +49,8 @@ type Deps struct {
 	RequireLevel func(format.Level) error
 	// CompactAnew returns the change that has a compacted topic take its survivors from its queues again.
 	CompactAnew func(topic string) state.Change
+	// SaveLeases is pop.State.SaveLeases.
+	SaveLeases func(offset state.Change) (state.Change, bool)
 	// Retiring reports whether this broker group is leaving its cluster.
 	Retiring func() bool
 }

@@ -38,6 +38,9 @@ const (
 	// TakeByKey is a Take that adds Entries to their lines. It is also void unless each of Offsets is
 	// then the head of its line, and has no consumer at Now or was taken by Attempt. It needs format level 5.
 	TakeByKey
+	// Reinstate gives a queue the state in Saved, which it had before a deletion. It is void if the
+	// queue has a state. It needs format level 6.
+	Reinstate
 )
 
 // Op is one operation on a Table. Its Kind determines which fields are used.
@@ -57,6 +60,7 @@ type Op struct {
 	Attempt      string
 	Redeliveries int64
 	Entries      []Entry
+	Saved        string
 }
 
 // Append appends the encoding of op, without its key.
@@ -68,7 +72,7 @@ func (op *Op) Append(dst []byte) []byte {
 
 // Decode replaces op with the result of Append. It reuses the memory of Offsets.
 func (op *Op) Decode(k Key, data []byte) error {
-	if len(data) == 0 || Kind(data[0]) < Clock || Kind(data[0]) > TakeByKey {
+	if len(data) == 0 || Kind(data[0]) < Clock || Kind(data[0]) > Reinstate {
 		return fmt.Errorf("cannot apply a stored record of POP deliveries and acks, so the store takes no more "+
 			"messages: POP operation of unknown kind %.1x", data)
 	}
@@ -85,6 +89,9 @@ func (op *Op) code(c *coder) {
 		return
 	case Export:
 		c.ints(&op.Basis)
+		return
+	case Reinstate:
+		c.text(&op.Saved)
 		return
 	case Clear:
 		return

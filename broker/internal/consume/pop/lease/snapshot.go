@@ -71,16 +71,19 @@ func (t *Table) code(c *coder, version byte) {
 			c.in.Require(false, "state")
 			return
 		}
-		q := t.ensure(*k)
-		q.code(c)
-		t.codeBlocks(c, q)
-		if version == linesVersion {
-			t.codeLines(c, q)
-		}
-		if c.decoding {
-			t.open += int64(len(q.held))
-		}
+		t.codeQueue(c, t.ensure(*k), version)
 	})
+}
+
+func (t *Table) codeQueue(c *coder, q *queue, version byte) {
+	q.code(c)
+	t.codeBlocks(c, q)
+	if version == linesVersion {
+		t.codeLines(c, q)
+	}
+	if c.decoding {
+		t.open += int64(len(q.held))
+	}
 }
 
 func (q *queue) code(c *coder) {

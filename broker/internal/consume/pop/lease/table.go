@@ -143,6 +143,8 @@ func (t *Table) Apply(op *Op) bool {
 		}
 	case RestoreOrdered:
 		t.restoreOrdered(op)
+	case Reinstate:
+		return t.reinstate(op)
 	}
 	return true
 }
