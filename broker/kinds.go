@@ -164,10 +164,11 @@ func startDelayLevels(b *Broker) kind.Service {
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, CommitLog: b.store.Log,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Topic: b.meta.Topic,
 		Progress: &b.derived.delays, Delivered: b.countDelayed, Kept: b.waiting, Removals: b.store.Removals,
+		Orphans: b.orphans,
 	})
 	return kind.Service{
 		Master: b.delays, Progress: b.delays.AddRetries, Owes: b.delays.Owes, HandOver: b.delays.HandOver,
-		Waiting: b.delays.Waiting,
+		Waiting: b.delays.Waiting, Delivering: b.delays.Delivering(),
 	}
 }
 
@@ -177,11 +178,11 @@ func startTimers(b *Broker) kind.Service {
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Topic: b.meta.Topic,
 		State: b.derived.timers, Replication: b.ha, Delivered: b.countDelayed, Refusals: b.refusals,
 		ForeignUntilMs: (&retire.Namesake{Config: b.discovery.Config, Transport: b.client}).TimersUntilMs,
-		Removals:       b.store.Removals,
+		Removals:       b.store.Removals, Orphans: b.orphans,
 	})
 	return kind.Service{
 		Master: b.timers, Mover: b.timers, Owes: b.timers.Owes, HandOver: b.timers.HandOver,
-		Deleted: meta.Listener{TopicDeleted: b.derived.timers.ForgetTopic},
+		Deleted: meta.Listener{TopicDeleted: b.derived.timers.ForgetTopic}, Delivering: b.timers.Delivering(),
 	}
 }
 
@@ -192,11 +193,12 @@ func startTransactions(b *Broker) kind.Service {
 		Queues: b.store.Queues, CommitLog: b.store.Log, Pins: b.store.Pins,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,
 		Sessions: b.sessions, Stats: b.stats, HA: b.ha, Table: b.derived.transactions, Refusals: b.refusals,
-		Removals: b.store.Removals,
+		Removals: b.store.Removals, Orphans: b.orphans,
 	})
 	b.transactions = s
 	return kind.Service{
 		Master: s, Run: s.Run, Mover: s, Owes: s.Owes, Deleted: meta.Listener{TopicDeleted: s.ForgetTopic},
+		Delivering: s.Delivering(),
 	}
 }
 

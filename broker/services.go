@@ -21,6 +21,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/kinds/delay"
 	"github.com/castor-mq/castor/broker/internal/kinds/kind"
 	"github.com/castor-mq/castor/broker/internal/kinds/lite"
+	"github.com/castor-mq/castor/broker/internal/kinds/orphan"
 	"github.com/castor-mq/castor/broker/internal/kinds/static"
 	"github.com/castor-mq/castor/broker/internal/kinds/timer"
 	"github.com/castor-mq/castor/broker/internal/kinds/txn"
@@ -99,6 +100,7 @@ type services struct {
 	static     *static.Service
 	expiry     *expiry.Service
 	undelete   *undelete.Service
+	orphans    *orphan.Book
 
 	producer     *produce.Service
 	waiting      *waiting.Service
@@ -137,6 +139,12 @@ func (b *Broker) createServices() error {
 	b.access.Removals = b.store.Removals
 	b.access.Connect(b.journal, b.definitions, b.ha.RequireLevel)
 	b.createConsumerServices()
+	b.orphans = &orphan.Book{
+		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, Journal: b.journal, Meta: b.meta,
+		Copiers: map[orphan.Kind]orphan.Copier{
+			orphan.Timer: timer.CopyOrphan, orphan.Delayed: delay.CopyOrphan, orphan.Transaction: txn.CopyOrphan,
+		},
+	}
 	b.createKinds()
 	b.createUndelete()
 	b.expiry = &expiry.Service{
@@ -309,8 +317,11 @@ func (b *Broker) createUndelete() {
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, CommitLog: b.store.Log,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta, Offsets: b.offsets,
 		Removals: b.store.Removals, RequireLevel: b.ha.RequireLevel, CompactAnew: compact.StartAnew,
-		SaveLeases: b.derived.pop.SaveLeases,
-		Retiring:   func() bool { return b.derived.retirement.Stage() != adminext.Serving },
+		SaveLeases: b.derived.pop.SaveLeases, Orphans: b.orphans, AwaitDeliveries: b.kinds.AwaitDeliveries,
+		Pending: func(topic string) int64 {
+			return b.derived.timers.Pending()[topic] + b.transactions.List(topic).Total
+		},
+		Retiring: func() bool { return b.derived.retirement.Stage() != adminext.Serving },
 	})
 	b.meta.Subscribe(meta.Listener{Deleting: b.undelete.Keep})
 	b.journal.Register("deletions", b.undelete)

@@ -52,6 +52,7 @@ func (c *Client) Restore(ctx context.Context, p *RestorePlan, progress func(Dele
 			return ctx.Err()
 		}
 		for j, err := range errs {
+			p.addLosses(d.Parts[j].Losses)
 			if Code(err) == code.NoPermission {
 				return err
 			}

@@ -80,7 +80,7 @@ func TestRestoreUndoesEachWayToDeleteATopic(t *testing.T) {
 		s.fails("topic restore -id 0", "", "need the name")
 		s.fails("topic restore a,b", "", "has the character")
 		s.fails("topic restore Both OnB", "", "unexpected argument")
-		s.prints("topic restore Both", "a: restored, with 2 of 2 messages\n  b: restored, .*\nTimer messages")
+		s.prints("topic restore Both", "a: restored, with 2 of 2 messages\n  b: restored, .*\n")
 		s.reads("Both", "a1 a2 b1 b2")
 		s.prints("topic restore Both", "a: was restored already")
 

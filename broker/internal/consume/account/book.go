@@ -88,8 +88,8 @@ func (e *Entry) Pass(k Key, begin, end int64, reason adminext.Reason) {
 	e.edit(k, func(l ledger) ledger { return l.with(s) })
 }
 
-// Count notes that a group passes n messages in the lite topics of a parent. Their ledger has the queue
-// id -1, and its offsets only number the messages.
+// Count notes that a group passes n messages that are in no queue of a topic, such as those of its lite
+// topics. Their ledger has the queue id -1, and its offsets only number the messages.
 func (e *Entry) Count(group, parent string, n int64, reason adminext.Reason) {
 	e.edit(Key{Group: group, Topic: parent, QueueID: -1}, func(l ledger) ledger {
 		s := Skip{Reason: reason, Open: true, TimeMs: e.book.Clock.NowMs()}

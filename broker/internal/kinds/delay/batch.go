@@ -2,11 +2,12 @@ package delay
 
 import (
 	"errors"
-	"strconv"
+	"net/netip"
 
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/kinds/orphan"
 	"github.com/castor-mq/castor/broker/internal/retention/waiting"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/storage/removal"
@@ -32,6 +33,7 @@ type batch struct {
 	removals *removal.Ledger
 	topic    func(name string) *body.TopicConfig
 	tables   *state.Tables
+	notes    *orphan.Book
 
 	entries     []commitlog.Entry
 	bytes       int
@@ -76,14 +78,13 @@ func (b *batch) Add(q *queue.Queue, offset, phy int64, readdress func(*message.D
 		rocketmq.TopicIs(name, rocketmq.NoSends) {
 		b.orphans++
 		b.orphanTopic = name
-		return nil
+		return b.addNote(name, &v, phy)
+	}
+	if b.notes.Closed(name) {
+		return errStays
 	}
 	d := &b.drafts[i]
-	*d = rocketmq.DelayDelivery.Draft(&v, b.journal.StoreHost(), d.Properties)
-	d.Topic = topic.TopicName
-	d.QueueID = realQueueID(v.Properties(), topic)
-	// As in Java, the consumer sees the delay level, which is capped at the highest configured one.
-	d.Properties = message.AppendProp(d.Properties, message.PropDelay, strconv.Itoa(int(levelOf(v.QueueID()))))
+	*d = deliveryOf(&v, b.journal.StoreHost(), topic, d.Properties)
 	rocketmq.MarkDelay.Set(d, phy)
 	if readdress != nil {
 		if err := readdress(d); err != nil {
@@ -96,6 +97,20 @@ func (b *batch) Add(q *queue.Queue, offset, phy int64, readdress func(*message.D
 			zap.String("topic", name), zap.Int64("phyOffset", phy), zap.Error(err))
 		return nil
 	}
+	return b.addDraft(d)
+}
+
+// deliveryOf returns the copy of v that consumers receive. It reuses buf.
+func deliveryOf(v *message.View, host netip.AddrPort, topic *body.TopicConfig, buf []byte) message.Draft {
+	d := rocketmq.DelayDelivery.Draft(v, host, buf)
+	d.Topic = topic.TopicName
+	d.QueueID = realQueueID(v.Properties(), topic)
+	// As in Java, the consumer sees the delay level, which is capped at the highest configured one.
+	d.Properties = appendLevel(d.Properties, v)
+	return d
+}
+
+func (b *batch) addDraft(d *message.Draft) error {
 	entry, err := b.journal.Entry(d)
 	if err != nil {
 		return err

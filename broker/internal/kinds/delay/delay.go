@@ -24,6 +24,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/kinds/orphan"
 	"github.com/castor-mq/castor/broker/internal/retention/waiting"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
@@ -62,6 +63,7 @@ type Deps struct {
 	Clock     clock.Clock
 	Log       *zap.Logger
 	Removals  *removal.Ledger
+	Orphans   *orphan.Book
 	Config    func() *conf.Broker
 	// Progress must be a projection of Store.
 	Progress *Progress
@@ -94,7 +96,9 @@ type head struct {
 
 // New returns a service that the caller must register with the journal.
 func New(d Deps) *Service {
-	b := &batch{journal: d.Journal, kept: d.Kept, removals: d.Removals, topic: d.Topic, tables: d.Tables}
+	b := &batch{
+		journal: d.Journal, kept: d.Kept, removals: d.Removals, topic: d.Topic, tables: d.Tables, notes: d.Orphans,
+	}
 	return &Service{Deps: d, batch: b}
 }
 
@@ -174,7 +178,7 @@ func (s *Service) deliver(t *journal.Term, q *queue.Queue, divert journal.Divert
 	s.cursors[levelOf(q.ID)] = next
 	drafts := s.batch.Drafts()
 	for i := range drafts {
-		if drafts[i].Topic != rocketmq.OutboxTopic {
+		if drafts[i].Topic != rocketmq.OutboxTopic && drafts[i].Topic != orphan.Topic {
 			s.Delivered(drafts[i].Topic, drafts[i].Size())
 		}
 	}
@@ -224,7 +228,7 @@ func (s *Service) collect(
 					return next, left, nil
 				}
 				if err := s.batch.Add(q, next, u.Phy, s.early(left, divert)); errors.Is(err, errStays) {
-					return next, left, nil
+					return next, max(left, minSleep), nil
 				} else if err != nil {
 					return 0, 0, err
 				}

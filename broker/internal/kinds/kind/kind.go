@@ -13,6 +13,7 @@ package kind
 import (
 	"bytes"
 	"context"
+	"sync"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
@@ -34,6 +35,16 @@ func (t Table) Waiting() (list []waiting.Queue) {
 		}
 	}
 	return list
+}
+
+// AwaitDeliveries returns once each delivery that has looked at its topic is appended.
+func (t Table) AwaitDeliveries() {
+	for _, k := range t {
+		if k.Delivering != nil {
+			k.Delivering.Lock()
+			k.Delivering.Unlock() //nolint:staticcheck // Taking the lock is the wait.
+		}
+	}
 }
 
 // Service holds the answers of one kind. A field is nil if its question does not concern the kind.
@@ -71,6 +82,9 @@ type Service struct {
 	// A dry run asks it too, so it must change nothing.
 	AdmitRetirement func(*adminext.Retirement) error
 
+	// Delivering is held from the look at a message's topic until the message is appended to it, or is
+	// noted as an orphan.
+	Delivering sync.Locker
 	// Deleted tells the master's memory of a deleted topic or consumer group. A projection learns
 	// of that from the log, with journal.EachDeletedTopic, and must then drop its messages and pins.
 	Deleted meta.Listener

@@ -64,6 +64,10 @@ func (e *termEnvironment) original(timer index.Entry) (_ *message.View, _ fields
 }
 
 func (e *termEnvironment) append(d *message.Draft) (end int64, err error) {
+	delivers := d.Topic != state.Topic && d.Topic != rocketmq.OutboxTopic && d.Topic != rocketmq.TimerTopic
+	if delivers && e.service.deps.Orphans.Closed(d.Topic) {
+		return 0, errTopicClosed
+	}
 	d.StoreHost = e.service.deps.Journal.StoreHost()
 	end, err = e.write(d, e.term.AppendCopies)
 	switch {

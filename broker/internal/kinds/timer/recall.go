@@ -5,6 +5,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/kinds/orphan"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -82,6 +83,12 @@ func (s *Service) cancel(t target, absentOK bool) (verdict, error) {
 	term := s.deps.Journal.Accepting()
 	if err := s.deps.Replication.CheckSend(); err != nil {
 		return undecided, err
+	}
+	if absentOK { // The timer may be absent only until its topic is restored.
+		n := orphan.Note{Kind: orphan.Recalled, Topic: t.topic, Key: t.uniqueKey, DueMs: t.fromMs, UntilMs: t.toMs}
+		if err := s.deps.Orphans.Withdraw(term, n); err != nil {
+			return undecided, recallError(err)
+		}
 	}
 	// The message, or a duplicate of it, may be in the part of the log that is not applied yet.
 	logEnd := s.deps.CommitLog.Appended()

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/kinds/orphan"
 	"github.com/castor-mq/castor/broker/internal/kinds/timer/index"
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/message"
@@ -28,6 +29,7 @@ const (
 var (
 	errNoTopic      = errors.New("the timer message's target topic does not exist")
 	errTopicDeleted = errors.New("the timer message's target topic was deleted")
+	errTopicClosed  = errors.New("the timer message's target topic is being deleted")
 )
 
 // environment is the scheduler's view of the broker during one term.
@@ -52,6 +54,8 @@ type environment interface {
 type scheduler struct {
 	state *State
 	env   environment
+	// noteOrphan appends the note about a timer whose topic is gone.
+	noteOrphan func(orphan.Note) error
 
 	// A timer is claimed from the append that settles it until State has applied that record.
 	// Invariant: no timer is in claims twice, and len(claimed) <= len(claims).
@@ -76,7 +80,10 @@ type claim struct {
 }
 
 func newScheduler(state *State, env environment) *scheduler {
-	return &scheduler{state: state, env: env, claimed: map[int64]bool{}, retryFrom: index.End}
+	return &scheduler{
+		state: state, env: env, claimed: map[int64]bool{}, retryFrom: index.End,
+		noteOrphan: func(orphan.Note) error { return nil },
+	}
 }
 
 // pause says when deliver must be called again.
@@ -111,7 +118,9 @@ func (s *scheduler) deliver(now instant) (p pause, err error) {
 			if invariant.Enabled {
 				checkDue(e, now)
 			}
-			if failure := s.deliverOne(e, now.wallMs); failure != nil {
+			if failure := s.deliverOne(e, now.wallMs); errors.Is(failure, errTopicClosed) {
+				s.retryLater(e.Key, now)
+			} else if failure != nil {
 				err = fmt.Errorf("deliver the timer message at log offset %d: %w", e.Phy, failure)
 				s.retryLater(e.Key, now)
 			}
@@ -178,7 +187,7 @@ func (s *scheduler) deliverOne(e index.Entry, nowMs int64) error {
 	}
 	topic := s.env.topic(f.topic)
 	if topic == nil {
-		return s.drop(e, string(f.topic), chargeOf(v, &f), errNoTopic)
+		return s.dropOrphan(e, v, &f, errNoTopic)
 	}
 	queueID := f.queueID % max(topic.ReadQueueNums, topic.WriteQueueNums, 1) // The topic may have shrunk.
 	draftDelivery(&s.draft, v, topic.TopicName, queueID, nowMs)
@@ -199,7 +208,7 @@ func (s *scheduler) load(e index.Entry) (*message.View, fields, error) {
 	case errors.Is(err, journal.ErrLost):
 		return nil, f, s.drop(e, s.state.topicOf(e), charge{}, err)
 	case err == nil && s.state.orphaned(f.topic, e.Phy):
-		return nil, f, s.drop(e, string(f.topic), chargeOf(v, &f), errTopicDeleted)
+		return nil, f, s.dropOrphan(e, v, &f, errTopicDeleted)
 	}
 	return v, f, err
 }

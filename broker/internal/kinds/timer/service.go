@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/kinds/orphan"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/limits"
@@ -58,6 +59,7 @@ type Deps struct {
 	Clock       clock.Clock
 	Log         *zap.Logger
 	Removals    *removal.Ledger
+	Orphans     *orphan.Book
 	Config      func() *conf.Broker
 	// Topic returns a topic's configuration, or nil.
 	Topic func(name string) *body.TopicConfig
@@ -109,7 +111,11 @@ func (s *Service) BeginTerm(t *journal.Term) {
 	env := &termEnvironment{storeAccess{log: s.deps.CommitLog, queues: s.deps.Queues}, s, t}
 	s.term = t
 	s.scheduler = newScheduler(s.deps.State, env)
+	s.scheduler.noteOrphan = func(n orphan.Note) error { return s.deps.Orphans.Add(t, n) }
 }
+
+// Delivering returns the lock for kind.Service.Delivering.
+func (s *Service) Delivering() sync.Locker { return &s.mu }
 
 // RunMaster implements journal.MasterService.
 func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {

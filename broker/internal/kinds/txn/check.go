@@ -171,6 +171,9 @@ func (s *Service) forgetIfLost(term *journal.Term, x *transaction, err error) er
 // forget ends a transaction without a decision of its producer, and reports that. cause is the
 // reason for the report, unless the transaction's own flags give one.
 func (s *Service) forget(term *journal.Term, x *transaction, cause error) error {
+	if err := s.noteOrphan(term, x); err != nil {
+		return err
+	}
 	d := opDraft(opEnd, s.deps.Clock.NowMs(), x.id)
 	ended, err := s.appendIfUndecided(term, x.id, ending, &d, nil)
 	if ended && !x.discarded {

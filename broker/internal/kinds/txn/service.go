@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/kinds/orphan"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/observe/stats"
 	"github.com/castor-mq/castor/conf"
@@ -44,6 +45,7 @@ type Deps struct {
 	Clock     clock.Clock
 	Log       *zap.Logger
 	Removals  *removal.Ledger
+	Orphans   *orphan.Book
 	Queues    *queue.Set
 	CommitLog *commitlog.Log
 	Pins      *pins.Board
@@ -157,6 +159,7 @@ func (s *Service) EndTransaction(
 		return nil
 	}
 	x, unfinished := s.deps.Table.find(req.Offset)
+	id := x.id
 	if !unfinished {
 		var v message.View
 		if found, err := s.deps.Journal.ReadMessage(req.Offset, call.MayBlock, &v); err != nil {
@@ -169,9 +172,22 @@ func (s *Service) EndTransaction(
 			x = *parse(req.Offset, &v)
 			x.immunityMs = noImmunity // The transaction has ended, so its age does not matter.
 		}
+		id = x.id
+		if original, moved := movedID(&v); moved {
+			id = original
+		}
+	}
+	if err := s.readQueueOffset(&x, req, call.MayBlock); err != nil {
+		return err
 	}
 	if err := s.validate(&x, req); err != nil {
 		return err
+	}
+	if mayComeBack := !unfinished || x.orphaned; mayComeBack && !req.Commit {
+		n := orphan.Note{Kind: orphan.RolledBack, Topic: x.topic, ID: id}
+		if err := s.deps.Orphans.Withdraw(term, n); err != nil {
+			return s.deps.Journal.ClientError(err)
+		}
 	}
 	answer := &pendingEnd{service: s, done: done, topic: x.topic, beganMs: x.seenMs - x.priorMs}
 	switch {
@@ -244,6 +260,9 @@ func (s *Service) end(term *journal.Term, id int64, c claim, d *message.Draft, a
 	answer.claim = c
 	answer.draft = d
 	appended, err := s.appendIfUndecided(term, id, c, d, answer)
+	if errors.Is(err, errTopicClosed) {
+		return err
+	}
 	if err == nil && !appended {
 		answer.claim = unclaimed
 		err = term.AppendBarrier(answer)
@@ -261,6 +280,9 @@ func (s *Service) appendIfUndecided(
 	}
 	s.deciding.Lock()
 	defer s.deciding.Unlock()
+	if c == committing && s.deps.Orphans.Closed(d.Topic) {
+		return false, errTopicClosed
+	}
 	if !s.deps.Table.claim(id, c) {
 		return false, nil
 	}

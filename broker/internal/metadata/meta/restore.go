@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
 	"github.com/castor-mq/castor/internal/base/limits"
@@ -187,4 +188,26 @@ func (c *Catalog) Publish(r *Restoration, rows func() (first, last []state.Chang
 	})
 	c.notifyTopicsChanged(names)
 	return err
+}
+
+// RestoredTopic returns a topic if it is the one whose deletion was prepared at a log offset.
+func (c *Catalog) RestoredTopic(name string, deletedAt int64) (*body.TopicConfig, error) {
+	ranges, _ := c.deps.Tables.Restored(name)
+	if t := c.Topic(name); t != nil && ranges.Contains(deletedAt-1) {
+		return t, nil
+	}
+	return nil, errRestorationEnded
+}
+
+// WhileRestored calls f unless RestoredTopic fails. No topic or group changes meanwhile.
+func (c *Catalog) WhileRestored(term *journal.Term, name string, deletedAt int64, f func() error) error {
+	if c.deps.Journal.Writable() != term { // A planned switch waits for the log to stop growing.
+		return brokerapi.ErrNotMaster
+	}
+	return c.exclusively(term, func(*definition.Batch) error {
+		if _, err := c.RestoredTopic(name, deletedAt); err != nil {
+			return err
+		}
+		return f()
+	})
 }

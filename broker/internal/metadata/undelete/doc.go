@@ -15,6 +15,7 @@
 //   - A restoration is refused if the name is in use again, and it puts no offset into a later
 //     topic of the same name.
 //   - A restored topic's configuration is logged last, so clients never see half a topic.
+//     Only its leases and pending messages follow, and the next master brings back the rest of the latter.
 //
 // # Files
 //
@@ -23,5 +24,7 @@
 //	sweep.go    removing them
 //	list.go     describing them
 //	restore.go  undoing a deletion
+//	leases.go   the POP leases of an entry
+//	orphans.go  bringing back the messages that were pending
 //	service.go  the master's loop, which runs one restoration at a time
 package undelete

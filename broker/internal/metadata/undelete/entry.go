@@ -33,6 +33,9 @@ type summary struct {
 
 	Restored         bool  `json:"restored,omitempty"`
 	RestoredMessages int64 `json:"restoredMessages,omitempty"`
+	// Returning lists the restored topics until their pending messages are back. Lost counts those that are not.
+	Returning []string `json:"returning,omitempty"`
+	Lost      int64    `json:"lost,omitempty"`
 }
 
 // entry is what is kept of one deletion.
@@ -76,9 +79,12 @@ func entriesOf(rows []state.Change) (list []*entry) {
 	return list
 }
 
+// isFinished reports whether nothing is left to bring back.
+func (e *entry) isFinished() bool { return e.Restored && len(e.Returning) == 0 }
+
 // head returns the change that stores the summary.
 func (e *entry) head() state.Change {
-	text, _ := json.Marshal(e.summary) // It holds only numbers.
+	text, _ := json.Marshal(e.summary) // It holds only texts and numbers.
 	return state.KeptPut(e.subject, e.id, 0, string(text))
 }
 

@@ -20,7 +20,7 @@ func TestEntryNeedsAllItsPieces(t *testing.T) {
 	e := &entry{subject: "Topic:T", id: idAt(9), summary: summary{TimeMs: 1, At: 9}}
 	rows := e.encode(sample, 16)
 	stored := entriesOf(rows)[0]
-	check.Equal(t, "the summary", stored.summary, e.summary)
+	check.Equal(t, "the summary", stored.head().Data, e.head().Data)
 	check.Equal(t, "the content", reflect.DeepEqual(check.Must(stored.decode()), sample), true)
 	_, err := entriesOf(rows[:len(rows)-1])[0].decode()
 	check.Equal(t, "the error without the last piece", err, errIncomplete)

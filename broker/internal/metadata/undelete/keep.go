@@ -37,6 +37,7 @@ func (s *Service) Keep(term *journal.Term, list []meta.Deletion) ([]state.Change
 	if !s.keeps() {
 		return nil, nil
 	}
+	s.AwaitDeliveries()
 	if err := s.awaitDispatch(term); err != nil {
 		return nil, err
 	}

@@ -68,7 +68,12 @@ func (s *Service) describe(e *entry, detailed bool) adminext.Deletion {
 		Messages: e.Messages, Offsets: e.Offsets, RestoredMessages: e.RestoredMessages,
 		WholeUntilMs: s.expiresMs(min(cmp.Or(e.OldestMs, e.TimeMs), e.TimeMs)), UntilMs: s.expiresMs(e.TimeMs),
 	}
-	if e.Restored {
+	if e.Lost > 0 {
+		d.Losses = []string{
+			fmt.Sprintf("%d pending messages have expired or are damaged, and count as missed.", e.Lost),
+		}
+	}
+	if e.isFinished() {
 		d.State = adminext.Restored
 		return d
 	}
@@ -76,7 +81,7 @@ func (s *Service) describe(e *entry, detailed bool) adminext.Deletion {
 		d.State = adminext.Restoring
 		d.Percent = j.percent.Load()
 	}
-	if !detailed {
+	if !detailed || e.Restored {
 		return d
 	}
 	p, err := s.plan(e)
@@ -103,13 +108,18 @@ func (s *Service) losses(p *plan) (list []string) {
 		list = append(list, "POP and gRPC consumers may get acknowledged messages again.")
 	}
 	name, isTopic := strings.CutPrefix(p.subject, adminext.TopicSubject)
+	if !isTopic && p.Exact {
+		return append(list, "Offsets in lite topics may not come back.")
+	}
 	if !isTopic {
 		return append(list, "Retries that were still waiting for their delay, and offsets in lite topics, "+
 			"may not come back.")
 	}
 	config, _ := s.Tables.Topic(name)
-	if !p.Emptied {
+	if !p.Emptied && !p.Exact {
 		list = append(list, "Timer messages, delayed messages and transactions that were pending do not come back.")
+	}
+	if !p.Emptied {
 		config = p.configOf(name)
 	}
 	if config != nil && rocketmq.IsCompacted(config.Attributes) {

@@ -85,7 +85,7 @@ func (s *Service) Undo(u adminext.Restoration, owner *limits.Owner) (d adminext.
 		return d, err
 	}
 	e, err := s.find(u.Subject, u.ID)
-	if err != nil || e.Restored {
+	if err != nil || e.isFinished() {
 		return s.describeFound(e, err)
 	}
 	if err := s.admit(e, owner); err != nil {
@@ -269,6 +269,9 @@ func (s *Service) run(ctx context.Context, term *journal.Term, j *job) {
 	if err == nil && !e.Restored {
 		err = s.restore(ctx, term, j, e)
 	}
+	if err == nil && !e.isFinished() {
+		err = s.returnOrphans(ctx, term, e)
+	}
 	if err != nil {
 		j.err = err
 		s.Log.Warn("a deleted topic or consumer group cannot be restored",
@@ -341,6 +344,12 @@ func (s *Service) undoDeletion(ctx context.Context, j *job, p *plan) (err error)
 			return err
 		}
 		messages += n
+		if p.Exact {
+			p.Returning = append(p.Returning, t.Name)
+			if err := s.awaitDrops(ctx, t.Name); err != nil {
+				return err
+			}
+		}
 	}
 	done := []state.Change{p.done(min(messages, p.Messages))}
 	return s.Meta.Publish(r, func() (first, last []state.Change) {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/broker/internal/brokertest"
+	"github.com/castor-mq/castor/broker/internal/kinds/orphan"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -29,7 +30,9 @@ type fixture struct {
 func start(t *testing.T) fixture {
 	b := brokertest.New(t, nil)
 	f := fixture{b, t, New(Deps{
-		Store: b.Store, Tables: b.Store.State, Queues: b.Store.Queues, CommitLog: b.Store.Log, Config: b.Config,
+		AwaitDeliveries: func() {}, Pending: func(string) int64 { return 0 },
+		Orphans: &orphan.Book{Queues: b.Store.Queues},
+		Store:   b.Store, Tables: b.Store.State, Queues: b.Store.Queues, CommitLog: b.Store.Log, Config: b.Config,
 		Clock: b.Clock, Log: b.Log, Journal: b.Journal, Meta: b.Meta, Offsets: b.Offsets,
 		RequireLevel: b.RequireLevel, Retiring: func() bool { return false },
 	})}

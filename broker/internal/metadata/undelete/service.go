@@ -9,6 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/consume/offset"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/kinds/orphan"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
@@ -49,6 +50,11 @@ type Deps struct {
 	RequireLevel func(format.Level) error
 	// CompactAnew returns the change that has a compacted topic take its survivors from its queues again.
 	CompactAnew func(topic string) state.Change
+	Orphans     *orphan.Book
+	// AwaitDeliveries is kind.Table.AwaitDeliveries.
+	AwaitDeliveries func()
+	// Pending counts the timers and open transactions of a topic.
+	Pending func(topic string) int64
 	// SaveLeases is pop.State.SaveLeases.
 	SaveLeases func(offset state.Change) (state.Change, bool)
 	// Retiring reports whether this broker group is leaving its cluster.
@@ -90,6 +96,7 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	s.mu.Unlock()
 	g := lifecycle.New(ctx)
 	g.Go("sweep", func(ctx context.Context) error { return s.runSweep(ctx, t) })
+	g.Go("resume", func(ctx context.Context) error { return s.resume(ctx, t) })
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():

@@ -1,0 +1,69 @@
+package orphan
+
+import (
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/base/longlock"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/store/queue"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// Store is the part of store.Store that this package uses.
+type Store interface {
+	Level() format.Level
+	MinOffset(q *queue.Queue) (int64, error)
+	Unit(q *queue.Queue, offset int64) (queue.Unit, error)
+}
+
+// Copier returns the record by which a dropped message comes back to its topic. It may alias v.
+type Copier func(n Note, v *message.View, topic *body.TopicConfig) message.Draft
+
+// Book writes and reads the notes. It is safe for concurrent use. A nil Book notes nothing.
+type Book struct {
+	Store   Store
+	Tables  *state.Tables
+	Queues  *queue.Set
+	Journal *journal.Journal
+	Meta    *meta.Catalog
+	Copiers map[Kind]Copier
+
+	returning longlock.Mutex // It orders the notes of recalls and the return of messages.
+}
+
+// Keeps reports whether notes are written now.
+func (b *Book) Keeps() bool {
+	return b != nil && b.Store.Level() >= format.Level6 && !b.Journal.Forked()
+}
+
+// Closed reports whether a topic is missing or being deleted. A message that was delivered to it
+// now would be neither among its kept messages nor noted.
+func (b *Book) Closed(topic string) bool { return b != nil && b.Meta.TopicForSend(topic) == nil }
+
+// Add appends a note if notes are kept. The caller must call Journal.Flush afterwards.
+func (b *Book) Add(t *journal.Term, n Note) error {
+	if !b.Keeps() {
+		return nil
+	}
+	entries, err := journal.Prepare(b.Queues, new(n.Draft()))
+	if err != nil {
+		return err
+	}
+	return t.AppendCopies(entries)
+}
+
+// Withdraw is Add for a recall or a rollback. It does nothing unless a deletion of the topic is kept.
+// It may block for a recall. A rollback that comes too late is repeated as the answer to a check.
+func (b *Book) Withdraw(t *journal.Term, n Note) error {
+	if t == nil || !b.Keeps() || len(b.Tables.Kept(adminext.TopicSubject+n.Topic)) == 0 {
+		return nil
+	}
+	if n.Kind == Recalled {
+		b.returning.Lock()
+		defer b.returning.Unlock()
+	}
+	return b.Add(t, n)
+}
