@@ -168,7 +168,7 @@ func startDelayLevels(b *Broker) kind.Service {
 	})
 	return kind.Service{
 		Master: b.delays, Progress: b.delays.AddRetries, Owes: b.delays.Owes, HandOver: b.delays.HandOver,
-		Waiting: b.delays.Waiting, Delivering: b.delays.Delivering(),
+		Waiting: b.delays.Waiting, Delivering: b.delays.Delivering(), Count: b.delays.Count,
 	}
 }
 
@@ -183,6 +183,7 @@ func startTimers(b *Broker) kind.Service {
 	return kind.Service{
 		Master: b.timers, Mover: b.timers, Owes: b.timers.Owes, HandOver: b.timers.HandOver,
 		Deleted: meta.Listener{TopicDeleted: b.derived.timers.ForgetTopic}, Delivering: b.timers.Delivering(),
+		Count: b.timers.Count,
 	}
 }
 
@@ -198,7 +199,7 @@ func startTransactions(b *Broker) kind.Service {
 	b.transactions = s
 	return kind.Service{
 		Master: s, Run: s.Run, Mover: s, Owes: s.Owes, Deleted: meta.Listener{TopicDeleted: s.ForgetTopic},
-		Delivering: s.Delivering(),
+		Delivering: s.Delivering(), Count: s.Count,
 	}
 }
 

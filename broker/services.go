@@ -182,6 +182,7 @@ func (b *Broker) createServices() error {
 	b.inspector.Surveys = &inspect.Surveyor{
 		Clock: b.clk, Topics: b.inspector.ConsumedTopics, Positions: b.progress, Basis: b.surveyBasis,
 	}
+	b.inspector.Kinds = b.kinds
 	b.account = &account.Reporter{
 		Book: b.offsets.Account, Progress: b.progress, Topics: b.inspector.ConsumedTopics,
 	}

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -15,6 +16,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/usage"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/oldstore"
 	"github.com/castor-mq/castor/message"
@@ -191,5 +193,24 @@ func TestUndoAtLevel5SaysWhatItLoses(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		b.pop("a b")
 		b.equal("notes", len(b.all(orphan.Topic, 0)), 0)
+	})
+}
+
+func TestAllThatWaitsForATopicIsCounted(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startPopBroker(t, 2)
+		b.fill(0, "retried")
+		b.change(b.pop("retried")[0], 0)
+		b.client.ok(code.ConsumerSendMsgBack,
+			rawHeader{"group": "Pullers", "delayLevel": "9", "offset": fmt.Sprint(b.all("T", 0)[0].PhyOffset())}, nil)
+		b.fill(0, "a b c d", message.PropTimerDelaySec, "600")
+		b.fill(0, "e f g", message.PropDelay, "9")
+		b.client.send("U", 0, "other", message.PropDelay, "9")
+		b.client.begin("open")
+		time.Sleep(2 * time.Second)
+		reply := b.client.ok(code.ListOwnTopics, rawHeader{usage.Field: "T", usage.WaitingField: "true"}, nil)
+		var reports map[string]usage.Report
+		check.NoError(t, json.Unmarshal(reply.Body, &reports))
+		b.equal("what waits", reports["T"].Waiting.String(), "timers 4, delayed 3, open transactions 1, retries 2")
 	})
 }

@@ -141,3 +141,17 @@ func (r *request) showOtherDeletions(others []adminclient.Deletion) {
 	}
 	r.add(block{Heading: r.T("Other deletions of this name"), Table: t})
 }
+
+// showWaiting adds to the question before a deletion the messages that are not in the topic's queues.
+func (r *request) showWaiting(brokers []adminclient.Broker, topic string) {
+	w := r.admin.TopicWaiting(r.ctx, brokers, topic)
+	if w == nil || w.Partial {
+		r.notify(caution, "Not all messages that wait for this topic could be counted.", "")
+	}
+	if w != nil {
+		r.add(block{Heading: r.T("Messages that wait for this topic"), Facts: []fact{
+			{"Timer messages", w.Timers}, {"Delayed messages", w.Delayed},
+			{"Open transactions", w.Transactions}, {"Retries", w.Retries},
+		}})
+	}
+}

@@ -18,6 +18,7 @@ func TestHistoryRestoresADeletedTopic(t *testing.T) {
 	v.createTopic("kept")
 	c.OK(a, code.SendMessage, testcluster.Send("kept", 0), []byte("text"))
 	v.hides(v.shows("/history?subject=kept", "Created"), "/restore")
+	v.expect("POST /topic/delete?topic=kept", "", "Messages that wait for this topic")
 	v.expect("POST /topic/delete?topic=kept", "confirmed=yes", "Done")
 	page := target(v.shows("/history?subject=kept", "Topic:kept Deleted .* Restore"))
 	form := target(v.shows(page, "Topic:kept a Not restored 1 0 "))

@@ -132,8 +132,12 @@ func deleteTopic(r *request) error {
 	topic := r.text("topic")
 	brokers, err := r.topicBrokers()
 	const question = "Delete the topic %s and all its messages? The history can restore them until they expire."
-	if err != nil || !r.confirmed("Delete", question, topic) {
+	if err != nil {
 		return err
+	}
+	if !r.confirmed("Delete", question, topic) {
+		r.showWaiting(brokers, topic)
+		return nil
 	}
 	roster, err := r.admin.Roster(r.ctx, adminclient.Clusters(brokers)...)
 	if err != nil {

@@ -82,7 +82,9 @@ func (x *BacklogHandlers) OwnTopics(r *remoting.Request) error {
 		}
 	}
 	var answer any = names
-	if withUsage {
+	if _, withWaiting := r.Ext(usage.WaitingField); withWaiting && len(names) == 1 {
+		answer = map[string]usage.Report{names[0]: {Waiting: x.Backlog.Inspect.Waiting(names[0])}}
+	} else if withUsage {
 		answer = x.Backlog.Inspect.Usage(names)
 	}
 	data, err := json.Marshal(answer)

@@ -2,9 +2,11 @@ package adminclient
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -42,4 +44,27 @@ func (c *Client) TopicUsage(ctx context.Context, brokers []Broker, topic string)
 		}
 	}
 	return sums, ForEach(failures, func(err error) error { return err })
+}
+
+// TopicWaiting sums what waits for a topic on some brokers. It returns nil if none of them tells,
+// and a partial sum if some do not.
+func (c *Client) TopicWaiting(ctx context.Context, brokers []Broker, topic string) *usage.Waiting {
+	h := rocketmq.WithFields(nil, usage.Field, topic, usage.WaitingField, "true")
+	req := request{Code: code.ListOwnTopics, Header: h, Timeout: statsTimeout}
+	parts := make([]*usage.Waiting, len(brokers))
+	cluster.Parallel(brokers, func(i int, b Broker) {
+		reports, err := decodeValue[map[string]usage.Report](c.Call(ctx, b.Addr, req))
+		parts[i] = reports[topic].Waiting
+		if err == nil && len(reports) == 0 { // It does not have the topic.
+			parts[i] = &usage.Waiting{}
+		}
+	})
+	var sum *usage.Waiting
+	for _, part := range parts {
+		if part != nil {
+			sum = cmp.Or(sum, &usage.Waiting{Partial: slices.Contains(parts, nil)})
+			sum.Add(*part)
+		}
+	}
+	return sum
 }

@@ -62,6 +62,8 @@ type topicInfo struct {
 	Bytes     *int64      `json:"estimatedBytes"`
 	PerSecond *float64    `json:"messagesPerSecond"`
 	Kept      *usage.Kept `json:"kept,omitempty"`
+	// Waiting is only for show.
+	Waiting *usage.Waiting `json:"waiting,omitempty"`
 	// RetentionHours is the shortest of the broker groups. It is -1 without a limit.
 	RetentionHours *int64            `json:"retentionHours"`
 	Attributes     map[string]string `json:"attributes"`
@@ -287,6 +289,7 @@ func defineTopicShow(flags *flag.FlagSet) func(context.Context, *tool) error {
 			return t.topicNotFound(ctx)
 		}
 		t.readReaders(ctx, r, &info)
+		info.Waiting = t.readWaiting(ctx, r)
 		return t.printResult(*asJSON, info, info.text)
 	}
 }
@@ -349,6 +352,7 @@ func (info *topicInfo) text() string {
 		{"Messages:", info.atLeast(known(info.Messages, asText))},
 		{"Estimated size:", info.atLeast(known(info.Bytes, asSize))},
 		{"Messages a second:", info.atLeast(known(info.PerSecond, asRate))},
+		{"Waiting messages:", info.Waiting.String()},
 		{"Retention:", info.retentionText()},
 		{"Attributes:", attributes},
 	}.String() + info.keptText() + info.Notes.text()}

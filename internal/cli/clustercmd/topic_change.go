@@ -298,7 +298,8 @@ func defineTopicDelete(flags *flag.FlagSet) func(context.Context, *tool) error {
 			if used, err := t.client.TopicUsage(ctx, r.Masters(), t.operand); err == nil {
 				count = asText(used[t.operand].Messages)
 			}
-			return fmt.Sprintf("The topic %s is deleted with its settings and %s messages.", t.operand, count)
+			return fmt.Sprintf("The topic %s is deleted with its settings and %s messages.", t.operand, count) +
+				waitingRemark(t.readWaiting(ctx, r))
 		})
 		if err != nil {
 			return err

@@ -19,6 +19,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/retention/waiting"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/usage"
 	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -72,6 +73,8 @@ type Service struct {
 	// Owes counts, by the applied state, the messages that are in no queue of their topic yet. Every
 	// replica is asked.
 	Owes func(Census) error
+	// Count counts those of one topic for an operator. It may block on the disk.
+	Count func(topic string) usage.Waiting
 	// HandOver offers a batch of those messages to another broker group, and reports whether others
 	// may wait for an offer. Without it, a retirement waits until the kind has delivered them.
 	HandOver func(t *journal.Term, divert journal.Divert) (more bool, err error)

@@ -6,6 +6,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/kinds/timer/index"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/usage"
 	"github.com/castor-mq/castor/message"
 )
 
@@ -64,4 +65,9 @@ func (s *State) Lookup(phy int64, props message.Props) (dueMs int64, pending boo
 		return false
 	})
 	return k.DueMs, pending, err
+}
+
+// Count implements kind.Service.Count.
+func (s *Service) Count(topic string) usage.Waiting {
+	return usage.Waiting{Timers: s.deps.State.Pending()[topic]}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/usage"
 )
 
 // List returns the oldest open transactions of a topic. An empty topic means all topics.
@@ -36,4 +37,9 @@ func (s *Service) List(topic string) *adminext.PendingList {
 func (s *Service) Lookup(offset int64) (checks int64, unfinished bool) {
 	x, ok := s.deps.Table.find(offset)
 	return x.checks, ok && x.at == offset && !x.alreadyCommitted
+}
+
+// Count implements kind.Service.Count.
+func (s *Service) Count(topic string) usage.Waiting {
+	return usage.Waiting{Transactions: s.List(topic).Total}
 }

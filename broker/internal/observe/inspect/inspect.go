@@ -43,6 +43,7 @@ type Service struct {
 	Sessions  *session.Registry
 	Stats     *stats.Recorder
 	Positions kind.ProgressFunc
+	Kinds     kind.Table
 	Surveys   *Surveyor
 }
 
