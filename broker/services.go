@@ -324,6 +324,8 @@ func (b *Broker) createUndelete() {
 		},
 		Retiring: func() bool { return b.derived.retirement.Stage() != adminext.Serving },
 	})
+	b.orphans.Merged = b.undelete.Merged
+	b.meta.Configured = b.undelete.NoteConfigured
 	b.meta.Subscribe(meta.Listener{Deleting: b.undelete.Keep})
 	b.journal.Register("deletions", b.undelete)
 }

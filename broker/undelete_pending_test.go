@@ -90,6 +90,9 @@ func TestUndoIsExact(t *testing.T) {
 				m.client.dropTopic("T")
 				time.Sleep(time.Duration(m.random.IntN(3)) * time.Second)
 				m.withdraw()
+				for range m.random.IntN(2) * 10 { // The first send creates the topic again.
+					m.act()
+				}
 				if m.random.IntN(3) == 0 {
 					m.restart()
 				}

@@ -107,10 +107,8 @@ func TestRestorationOverwritesNothing(t *testing.T) {
 		b.client.dropTopic("T")
 		b.client.restore(topicT, 1)
 		b.equal("a consumer with an offset of the second topic", b.client.bodiesFrom("G", 2), "PULL_OFFSET_MOVED 1")
-		b.equal("the first topic", b.client.bodiesFrom("G", 1), "b c")
-		b.client.dropTopic("T")
-		b.client.restore(topicT, 1)
-		b.equal("the second topic", b.client.bodiesFrom("Other", 0), "x y")
+		b.equal("both topics", b.client.bodiesFrom("G", 1), "b c x y")
+		b.equal("the second deletion", b.client.deletions(topicT)[0].State, adminext.Restored)
 		b.client.refused(code.UndoDeletion, nil, &adminext.Restoration{Subject: topicT, ID: "0"},
 			code.InvalidParameter, "no deletion")
 		b.client.refused(code.UndoDeletion, nil, &adminext.Restoration{ID: d.ID}, code.InvalidParameter, "no deletion")

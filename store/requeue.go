@@ -75,6 +75,22 @@ func (s *Store) Requeue(
 	return messages, r.err
 }
 
+// SearchLog calls found with the log offset of each message of a topic in parts of the log, in order.
+func (s *Store) SearchLog(ctx context.Context, topic string, in state.LogRanges, found func(phy int64) error) error {
+	search := s.cold.NewSearch(topic)
+	var err, failure error
+	for _, part := range in {
+		for at := part.From; at < part.To && err == nil; err = cmp.Or(ctx.Err(), failure, err) {
+			at, err = search.Step(ctx, at, part.To, func(e *cold.Entry) {
+				if failure == nil {
+					failure = found(e.Phy)
+				}
+			})
+		}
+	}
+	return err
+}
+
 // requeued is a queue whose messages are being found.
 type requeued struct {
 	DeletedQueue

@@ -20,9 +20,9 @@ import (
 // maxOthersShown bounds the further deletions of a name that a restoration mentions.
 const maxOthersShown = 5
 
-const restoreDetails = `Without NAME it lists what can be restored, and until when. It overwrites nothing,
-so it refuses if the name is in use again. If a broker group is left out, the exit code is 3, and
-a later run finishes the rest.`
+const restoreDetails = `Without NAME it lists what can be restored, and until when. It refuses if the name
+is in use again, except by a topic that a producer has created, whose messages it appends. If a
+broker group is left out, the exit code is 3, and a later run finishes the rest.`
 
 func restoreTopicCommand(env cli.Env) cli.Command {
 	c := bind(env, defineRestore(adminext.TopicSubject), cli.Command{

@@ -132,8 +132,8 @@ func TestRestoreRefusesANameInUseAndSaysHowToGoOn(t *testing.T) {
 		s.AwaitRoute("Both")
 		s.reads("Both", "new")
 		s.followWayOn("topic restore Both")
-		s.reads("Both", "a1 a2 b1 b2")
-		s.prints("topic restore", `\nBoth .* 1 +0 .* b\n$`)
+		s.reads("Both", "a1 a2 b1 b2 new")
+		s.prints("topic restore", `Nothing was found`)
 	})
 }
 

@@ -74,8 +74,7 @@ func (b *batch) Add(q *queue.Queue, offset, phy int64, readdress func(*message.D
 	}
 	name := string(v.Properties().Lookup(message.PropRealTopic))
 	topic := b.topic(name)
-	if topic == nil || !b.tables.Belongs(rocketmq.GoverningTopic(name), phy) ||
-		rocketmq.TopicIs(name, rocketmq.NoSends) {
+	if topic == nil || !b.belongs(name, phy) || rocketmq.TopicIs(name, rocketmq.NoSends) {
 		b.orphans++
 		b.orphanTopic = name
 		return b.addNote(name, &v, phy)

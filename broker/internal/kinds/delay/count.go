@@ -25,7 +25,7 @@ func (s *Service) Count(topic string) (w usage.Waiting) {
 				break
 			}
 			switch to := string(v.Properties().Lookup(message.PropRealTopic)); {
-			case to == topic && s.Tables.Belongs(topic, v.PhyOffset()):
+			case to == topic && s.batch.belongs(topic, v.PhyOffset()):
 				w.Delayed++
 			case message.IsRetryTopic(to) && string(v.Properties().Lookup(message.PropRetryTopic)) == topic:
 				w.Retries++

@@ -13,6 +13,15 @@ import (
 // Delivering returns the lock for kind.Service.Delivering.
 func (s *Service) Delivering() sync.Locker { return &s.mu }
 
+// belongs reports whether the message at a log offset is one for the present topic of a name. It is
+// safe for concurrent use.
+func (b *batch) belongs(topic string, phy int64) bool {
+	if b.tables.Belongs(rocketmq.GoverningTopic(topic), phy) {
+		return true
+	}
+	return b.notes != nil && b.notes.Merged(topic).Contains(phy)
+}
+
 // addNote adds the note about a message whose topic is gone. It counts as the message's delivery, and
 // holds the message if that fits, because the original may be left only as a copy of package waiting.
 func (b *batch) addNote(topic string, v *message.View, phy int64) error {

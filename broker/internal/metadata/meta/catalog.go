@@ -73,6 +73,9 @@ type Listener struct {
 
 // Catalog holds a broker's topics and groups. It is safe for concurrent use.
 type Catalog struct {
+	// Configured, which may be nil, learns of the topics that an operator has created or changed.
+	Configured func(topics []string) error
+
 	// MaxEntries is the limit of AdmitCreation. It must not change while the broker runs.
 	MaxEntries int64
 	// MaxNames bounds the names that the definitions know. It must not change either.

@@ -45,6 +45,9 @@ type Restoration struct {
 	Topics []RestoredTopic
 	// Group is nil for the deletion of a topic.
 	Group *body.SubscriptionGroupConfig
+	// Merges means that the first topic takes the messages that were sent to its name since DeletedMs.
+	Merges    bool
+	DeletedMs int64
 }
 
 // RestoredTopic is a topic of a Restoration.
@@ -70,6 +73,9 @@ func (c *Catalog) CheckUnused(r *Restoration) error {
 		name := t.Config.TopicName
 		if c.IsStored(name) {
 			return InUse("the topic %s exists again", name)
+		}
+		if r.Merges && !c.deps.Book.Family(definition.Topic, name).Get(definition.Head).Decided() {
+			continue // Nobody has given it attributes on other groups.
 		}
 		// All broker groups share the attributes. The topic may rightly be on others, if it was deleted only here
 		// or is restored there already.

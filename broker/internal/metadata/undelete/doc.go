@@ -12,8 +12,8 @@
 //   - An entry precedes its deletion in the log. If it cannot be appended, nothing is deleted.
 //   - An entry pins no segment, so a deletion never keeps a disk full. The entry goes when the log
 //     has expired up to its deletion, or when the entries exceed defaultLimit.
-//   - A restoration is refused if the name is in use again, and it puts no offset into a later
-//     topic of the same name.
+//   - A restoration is refused if an operator has used the name again. A topic that a client has
+//     created is deleted and kept like any other. No offset is put into a later topic of the same name.
 //   - A restored topic's configuration is logged last, so clients never see half a topic.
 //     Only its leases and pending messages follow, and the next master brings back the rest of the latter.
 //
@@ -26,5 +26,6 @@
 //	restore.go  undoing a deletion
 //	leases.go   the POP leases of an entry
 //	orphans.go  bringing back the messages that were pending
+//	merge.go    appending the messages that were sent to the name meanwhile
 //	service.go  the master's loop, which runs one restoration at a time
 package undelete

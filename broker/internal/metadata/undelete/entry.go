@@ -36,6 +36,10 @@ type summary struct {
 	// Returning lists the restored topics until their pending messages are back. Lost counts those that are not.
 	Returning []string `json:"returning,omitempty"`
 	Lost      int64    `json:"lost,omitempty"`
+	// Merged has the parts of the log of the later topics whose messages were appended.
+	Merged state.LogRanges `json:"merged,omitempty"`
+	// ConfiguredAt is the log offset at which an operator has last configured a later topic of the name.
+	ConfiguredAt int64 `json:"configuredAt,omitempty"`
 }
 
 // entry is what is kept of one deletion.

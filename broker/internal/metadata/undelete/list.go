@@ -115,6 +115,10 @@ func (s *Service) losses(p *plan) (list []string) {
 		return append(list, "Retries that were still waiting for their delay, and offsets in lite topics, "+
 			"may not come back.")
 	}
+	if len(s.namesakes(p)) > 0 || s.displaces(p) {
+		list = append(list, "Messages that were sent to the name since are appended. "+
+			"Consumers that were behind may get them twice.")
+	}
 	config, _ := s.Tables.Topic(name)
 	if !p.Emptied && !p.Exact {
 		list = append(list, "Timer messages, delayed messages and transactions that were pending do not come back.")

@@ -48,11 +48,15 @@ func (s *Service) returnOrphans(ctx context.Context, term *journal.Term, e *entr
 		if err != nil {
 			return err
 		}
-		lost, err := s.Orphans.Return(ctx, term, topic, e.At, s.Tables.Incarnation(name).Contains)
+		own := append(s.Tables.Incarnation(name), s.Merged(name)...)
+		lost, err := s.Orphans.Return(ctx, term, topic, e.At, own.Contains)
 		if err != nil {
 			return err
 		}
 		e.Lost += lost
+		if e.subject == adminext.TopicSubject+name { // It includes what appendNamesakes has lost.
+			lost = e.Lost
+		}
 		e.Returning = e.Returning[1:]
 		err = s.Offsets.Account.Commit(term, func(a *account.Entry) {
 			s.countMissed(a, name, lost)

@@ -211,6 +211,8 @@ func (s *Service) plan(e *entry) (*plan, error) {
 		p.restoration.Topics = append(p.restoration.Topics, t)
 		p.content.rows = append(p.content.rows, s.offsetsLeftFor(c.topics[i], c.rows)...)
 	}
+	p.restoration.Merges = p.merges()
+	p.restoration.DeletedMs = e.TimeMs
 	return p, s.obstacle(p)
 }
 
@@ -252,7 +254,7 @@ func (s *Service) obstacle(p *plan) error {
 		return errRetiring
 	case p.Emptied && !s.isCurrent(name, p.entry):
 		return fmt.Errorf("the topic %s has been deleted since it was emptied; restore that deletion first", name)
-	case p.Emptied:
+	case p.Emptied, s.displaces(p):
 		return nil
 	}
 	group := p.restoration.Group
@@ -268,6 +270,9 @@ func (s *Service) run(ctx context.Context, term *journal.Term, j *job) {
 	e, err := s.find(j.subject, j.id)
 	if err == nil && !e.Restored {
 		err = s.restore(ctx, term, j, e)
+	}
+	if _, inUse := errors.AsType[*meta.InUseError](err); inUse && !e.Restored {
+		err = s.restore(ctx, term, j, e) // A client may have created the topic just after the plan.
 	}
 	if err == nil && !e.isFinished() {
 		err = s.returnOrphans(ctx, term, e)
@@ -285,6 +290,12 @@ func (s *Service) run(ctx context.Context, term *journal.Term, j *job) {
 
 func (s *Service) restore(ctx context.Context, term *journal.Term, j *job, e *entry) error {
 	p, err := s.plan(e)
+	if err == nil && s.displaces(p) {
+		p.restoration.Term = term
+		if err = s.Meta.Displace(&p.restoration); err == nil {
+			p, err = s.plan(e)
+		}
+	}
 	if err != nil {
 		return err
 	}
@@ -351,7 +362,11 @@ func (s *Service) undoDeletion(ctx context.Context, j *job, p *plan) (err error)
 			}
 		}
 	}
-	done := []state.Change{p.done(min(messages, p.Messages))}
+	done, err := s.appendNamesakes(ctx, p)
+	if err != nil {
+		return err
+	}
+	done = append(done, p.done(min(messages, p.Messages)))
 	return s.Meta.Publish(r, func() (first, last []state.Change) {
 		return s.rowsOf(p), append(done, s.leasesOf(p)...)
 	})

@@ -29,6 +29,7 @@ type Store interface {
 	Level() format.Level
 	MinOffset(q *queue.Queue) (int64, error)
 	MinPhyOffset() int64
+	SearchLog(ctx context.Context, topic string, in state.LogRanges, found func(phy int64) error) error
 	Requeue(ctx context.Context, topic string, ranges state.LogRanges, queues []store.DeletedQueue,
 		propose func(record []byte, reached int64) error) (messages int64, _ error)
 }
