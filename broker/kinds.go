@@ -257,9 +257,10 @@ func startUnread(b *Broker) kind.Service {
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, Pins: b.store.Pins, Journal: b.journal,
 		Meta: b.meta, Copies: b.waiting, Refusals: b.refusals, Log: b.log, OtherPins: b.relocation.PinnedBytes,
 		FirstUncommitted: b.offsets.FirstUncommitted, OldestLease: b.derived.pop.OldestLease,
-		FirstOpenLetter: b.deadLetters.FirstOpen, Broadcasts: b.sessions.NotedAsBroadcast,
+		FirstOpenLetter: b.deadLetters.FirstOpen, TimerBytes: b.derived.timers.PendingBytes, Clock: b.clk,
+		OffsetByTime: b.store.OffsetByTime, Grace: b.store.Grace, LogCapacity: b.store.LogCapacity,
 	})
-	b.store.Pins.HasUnread.Store(new(func(below int64) bool { return len(b.unread.Threatened(below)) > 0 }))
+	b.store.Pins.HasUnread.Store(new(func(below int64) bool { return len(b.unread.UnreadBelow(below)) > 0 }))
 	return kind.Service{Master: b.unread, Admit: b.unread.Admit, Waiting: b.unread.Waiting}
 }
 

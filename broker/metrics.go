@@ -83,7 +83,7 @@ func (b *Broker) connectMetrics() {
 		Reconciler:     b.reconciler,
 		Compaction:     b.derived.compaction,
 		Kept:           b.unread.Reports,
-		Threatened:     b.threatened,
+		Threat:         b.unread.Threat,
 		CompactedUse:   b.compactionLimits.Use,
 		Retirement:     b.derived.retirement,
 		Settings:       b.settings.Status,

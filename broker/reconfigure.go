@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"go.uber.org/zap"
 
@@ -16,7 +15,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/registrar"
 	"github.com/castor-mq/castor/broker/internal/metadata/settings"
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
-	"github.com/castor-mq/castor/broker/internal/retention/unread"
 	"github.com/castor-mq/castor/broker/internal/rpc"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/longlock"
@@ -48,17 +46,8 @@ func (b *Broker) configHandlers() rpc.ConfigHandlers {
 	e.Validate = b.validateUpdate
 	e.Apply = b.reconfigureStore
 	e.Show = b.showMajority
-	warn := func() string { return unread.DescribeThreat(b.threatened()) }
+	warn := func() string { return b.unread.Threat().String() }
 	return rpc.ConfigHandlers{Read: b.readConfig, Write: b.settings.Update, Warn: warn}
-}
-
-// threatened returns the unread messages that a changed setting will delete, and the time.
-func (b *Broker) threatened() (map[string]int64, time.Time) {
-	grace := b.store.Grace()
-	if grace.Below == 0 {
-		return nil, grace.Until
-	}
-	return b.unread.Threatened(grace.Below), grace.Until
 }
 
 // showMajority shows whether a DLedger group waits for all replicas, which by default depends on its age.

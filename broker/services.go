@@ -151,7 +151,7 @@ func (b *Broker) createServices() error {
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,
 		Replication: b.ha, Removals: b.store.Removals, KeepEmptied: b.undelete.KeepEmptied,
-		FirstKept: b.unread.FirstKeptOfAll,
+		FirstKept: b.unread.FirstKeptOfAll, Retention: b.unread.Retention,
 	}
 	b.journal.Register("members", b.sessions)
 	b.journal.Register("retention by topic", b.expiry)
@@ -167,6 +167,7 @@ func (b *Broker) createServices() error {
 	b.archive = archive.New(&archive.Service{
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Store: b.store, Journal: b.journal,
 		RequireLevel: b.ha.RequireLevel, Replicated: b.ha.Replicated, WriteConfig: b.updateConfig,
+		Grace:          b.unread,
 		LongestReserve: b.meta.LongestReserveHours, Away: b.replicasAway, Removals: b.store.Removals,
 	})
 	b.journal.Register("cold storage", b.archive)
@@ -177,7 +178,7 @@ func (b *Broker) createServices() error {
 	b.inspector = &inspect.Service{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, Index: b.store.Index,
 		Config: b.conf.Load, Clock: b.clk, Journal: b.journal, Positions: b.progress,
-		Meta: b.meta, Sessions: b.sessions, Stats: b.stats, Kept: b.unread.FreshReports,
+		Meta: b.meta, Sessions: b.sessions, Stats: b.stats, Kept: b.unread.FreshReports, Warning: b.unread.TopicWarning,
 	}
 	b.inspector.Surveys = &inspect.Surveyor{
 		Clock: b.clk, Topics: b.inspector.ConsumedTopics, Positions: b.progress, Basis: b.surveyBasis,
@@ -215,6 +216,7 @@ func (b *Broker) createFoundation() {
 		Config: b.conf.Load, Clock: b.clk, Journal: b.journal, Stats: b.stats, Refusals: b.refusals,
 		AdmitReserve:    func(hours int64) error { return b.expiry.Admit(hours) },
 		RequireLevel:    func(level format.Level) error { return b.ha.RequireLevel(level) },
+		ChangeReserve:   func(topic string, former, wanted int64) { b.unread.ChangeRetention(topic, former, wanted) },
 		AdmitCompaction: b.admitCompaction,
 	})
 	b.stats.Name = b.meta.StatsName

@@ -52,6 +52,7 @@ func TestDeadLettersOfAPlainTopicDoNotStopAKeptOne(t *testing.T) {
 		for range 80 {
 			b.kill("G", "Logs", bulk)
 		}
+		time.Sleep(2 * time.Second)
 		b.setOffset("G", "T", 0)
 		time.Sleep(2 * time.Second)
 		b.client.send("T", 0, "the first invoice")
@@ -153,6 +154,12 @@ func TestDeletingTheGroupThatIsBehindEndsTheRefusal(t *testing.T) {
 					b.setOffset("Other", "T", int64(sent))
 				}
 				b.client.dropGroup(false)
+				if alone { // The topic waits for its next group.
+					time.Sleep(2 * time.Second)
+					b.client.refused(code.SendMessage, sendToQueueZero("T"), bulk+bulk, code.ServiceNotAvailable,
+						"no consumer group")
+					b.client.ok(code.UpdateAndCreateTopic, topicOf("T", 1, "-keep.unread"), nil)
+				}
 				time.Sleep(2 * time.Second)
 				b.client.send("T", 0, bulk+bulk)
 			})
@@ -369,6 +376,10 @@ func TestAGraceCoversTheRetentionOfColdStorageAndOfATopic(t *testing.T) {
 				shorten(b.client)
 				time.Sleep(time.Minute)
 				b.wantReadable("T", "a b")
+				b.want("threatened messages", b.unread.Threat().Counts["G"], int64(2))
+				b.skip(10 * time.Minute)
+				time.Sleep(time.Minute)
+				b.wantReadable("T", "")
 			})
 		})
 	}

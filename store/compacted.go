@@ -118,6 +118,9 @@ func (s *Store) survivorFrom(q *queue.Queue, offset int64) (survivor, error) {
 func (s *Store) survivorUnit(q *queue.Queue, offset int64) (queue.Unit, error) {
 	found, err := s.survivorFrom(q, offset)
 	if err == nil && found.offset != offset {
+		if s.isCopied(q, offset) { // Its copy only holds its place.
+			return queue.Gap, nil
+		}
 		return queue.Unit{}, queue.ErrRange
 	}
 	return found.unit, err

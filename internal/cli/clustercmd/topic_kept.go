@@ -19,6 +19,9 @@ func (info *topicInfo) keptText() (text string) {
 		text += "Warning: " + warning + ".\n"
 	}
 	for _, p := range info.Parts {
+		if p.usage != nil && p.usage.Warning != "" {
+			text += fmt.Sprintf("Warning: on %s, %s.\n", plain(p.Broker), plain(p.usage.Warning))
+		}
 		if schema.KeepsUnread(info.Attributes) && p.usage != nil && p.usage.Kept == nil {
 			text += fmt.Sprintf("Warning: %s is not in force on %s.\n", schema.KeepUnread, plain(p.Broker))
 		}
@@ -39,5 +42,8 @@ func (t *tool) warnOfUnprotected(ctx context.Context, brokers []adminclient.Brok
 	used, _ := t.client.TopicUsage(ctx, brokers, topic)
 	if warning := unprotectedText(used[topic].Kept); warning != "" {
 		t.Notef("warning: %s", warning)
+	}
+	if warning := used[topic].Warning; warning != "" {
+		t.Notef("warning: %s", plain(warning))
 	}
 }

@@ -215,7 +215,8 @@ var consumers = []Rule{
 		Args:     []Arg{PercentRoundedDown, Detail},
 		Meaning:  "[Kept messages](disks.md#keeping-unread-messages) take over half of their share of the disk.",
 		Remedy: "Start or repair that consumer group, or delete it with `castor consumer delete NAME`. " +
-			"Resend or dismiss its dead letters. A full share refuses the sends of this topic.",
+			"Resend or dismiss its dead letters. A topic without a group keeps all, until " +
+			"`castor topic update NAME -keep-unread=false`.",
 	},
 	{
 		Name:     adminext.DeletionPending,

@@ -17,6 +17,8 @@ type Topic struct {
 	Bytes int64 `json:"bytes,omitempty"`
 	// PerSecond is the number of messages stored each second, averaged over the last minute.
 	PerSecond float64 `json:"perSecond,omitempty"`
+	// Warning names the unread messages that a shorter retention is about to hide.
+	Warning string `json:"warning,omitempty"`
 	// Kept is set if keep.unread is in force.
 	Kept *Kept `json:"kept,omitempty"`
 }
@@ -26,6 +28,10 @@ func (t *Topic) Add(other Topic) {
 	t.Messages += other.Messages
 	t.Bytes += other.Bytes
 	t.PerSecond += other.PerSecond
+	if t.Warning != "" && other.Warning != "" {
+		t.Warning += "; on another broker group, "
+	}
+	t.Warning += other.Warning
 	if t.Kept == nil {
 		t.Kept = other.Kept
 	} else if other.Kept != nil {
@@ -61,7 +67,7 @@ func (k Kept) plus(other Kept) Kept {
 func (k Kept) Cause(topic string) string {
 	switch {
 	case k.Messages == 0:
-		return "they belong to other topics than " + topic
+		return "they are timers of " + topic + ", or belong to other topics"
 	case k.DeadLetters:
 		return "the consumer group " + k.Behind + " has open dead letters"
 	case k.Behind != "":

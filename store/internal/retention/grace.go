@@ -14,12 +14,11 @@ import (
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
 )
 
-// A setting that would delete unread messages does so only after graceTime. Some of these settings belong
+// A setting that would delete unread messages does so only after pins.GraceTime. Some of these settings belong
 // to one process, so each replica measures that time for itself, and a failover changes nothing. A restart
 // begins it anew.
 
 const (
-	graceTime = 10 * time.Minute
 	// acceptedFile holds grace.accepted, so that a restart with an edited file counts as a change too.
 	acceptedFile = "castor.retention"
 )
@@ -70,17 +69,18 @@ type grace struct {
 	// The time of wanted runs until deadline. That is zero while no change waits.
 	wanted   rule
 	deadline time.Time
+	logged   time.Time // The deadline of the last warning.
 }
 
 // step takes the present rule, and reports whether it must wait. harms says whether it would delete
 // unread messages.
 func (g *grace) step(next rule, now time.Time, harms func() bool) (waits bool) {
 	if g.deadline.IsZero() || next.deletesMore(g.wanted) {
-		g.deadline = now.Add(graceTime)
+		g.deadline = now.Add(pins.GraceTime)
 	}
 	g.wanted = next
-	if next.deletesMore(*g.accepted) && now.Before(g.deadline) && harms() {
-		return true
+	if next.deletesMore(*g.accepted) && now.Before(g.deadline) {
+		return harms()
 	}
 	*g.accepted = next
 	g.deadline = time.Time{}
@@ -105,7 +105,6 @@ func (c *Cleaner) InForce() (*Policy, pins.Grace) {
 		next.Keep = g.accepted.Keep
 	}
 	var below int64
-	deadline := g.deadline
 	waits := g.step(next, c.Clock.Now(), func() bool {
 		below = c.threatenedBelow(next, *g.accepted)
 		return below > c.Log.Min() && (*hasUnread)(below)
@@ -114,12 +113,17 @@ func (c *Cleaner) InForce() (*Policy, pins.Grace) {
 	if !waits {
 		return p, pins.Grace{}
 	}
-	if !g.deadline.Equal(deadline) {
+	if !g.deadline.Equal(g.logged) {
+		g.logged = g.deadline
 		c.Logger.Warn("a changed setting will delete unread messages; set the former value to keep them",
 			zap.Time("at", g.deadline), zap.Int64("below", below))
 	}
 	limited := g.accepted.limit(*p)
-	if max(c.DiskUsed()) > limited.CleanForced { // The disk is full by the former values. It gets just enough room.
+	full := limited.CleanForced
+	if !limited.Force {
+		full = max(full, p.WarningLevel)
+	}
+	if max(c.DiskUsed()) > full { // The disk is full by the former values. It gets just enough room.
 		limited = new(*p)
 		limited.Batch = 1
 	}
@@ -133,7 +137,7 @@ func (c *Cleaner) threatenedBelow(next, old rule) (below int64) {
 	}
 	last := c.Log.SegmentBase(c.Log.Dispatched.Load())
 	if next.agesSooner(old) {
-		below = c.storedBefore(c.Clock.NowMs()+graceTime.Milliseconds()-next.Keep.Milliseconds(), last)
+		below = c.storedBefore(c.Clock.NowMs()+pins.GraceTime.Milliseconds()-next.Keep.Milliseconds(), last)
 	}
 	if excess := max(c.DiskUsed()) - next.CleanForced; next.forcesSooner(old) && excess > 0 {
 		disk, err := c.measureRoom(c.Policy.Load(), false)

@@ -78,7 +78,9 @@ func (s *Service) firstOffset(k Key, mayBlock bool) (offset int64, found bool, _
 		}
 	}
 	// Some pull consumers state the last offset, wherever they want to start.
-	if owed := s.OwedFrom(k); from == body.ConsumeFromLastOffset && owed < q.Max() && s.Members.Pushes(k.Group) {
+	isKept := s.FirstKept != nil && s.FirstKept(k.Topic) != nil
+	owed := s.OwedFrom(k)
+	if from == body.ConsumeFromLastOffset && owed < q.Max() && (isKept || s.Members.Pushes(k.Group)) {
 		start = owed
 		known = true
 	}

@@ -145,11 +145,6 @@ func (r *Registry) Broadcasts(group string) bool {
 	if g := r.Group(group); g != nil {
 		return g.Broadcasting()
 	}
-	return r.NotedAsBroadcast(group)
-}
-
-// NotedAsBroadcast is Broadcasts by the replicated state alone.
-func (r *Registry) NotedAsBroadcast(group string) bool {
 	p, _ := r.presence(group)
 	return p.Broadcast || r.SetToBroadcast(group)
 }

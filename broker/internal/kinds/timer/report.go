@@ -79,6 +79,15 @@ func (s *State) Pending() map[string]int64 {
 	return all
 }
 
+// PendingBytes estimates the size of the pending timers by topic, from the average size of all.
+func (s *State) PendingBytes() map[string]int64 {
+	all, f := s.Pending(), s.footprint()
+	for topic := range all {
+		all[topic] *= f.bytes / max(f.count, 1)
+	}
+	return all
+}
+
 // countBetween returns the number of timers that are due from each time until before the next.
 func (s *State) countBetween(timesMs ...int64) (counts []int64, _ error) {
 	var previous int64

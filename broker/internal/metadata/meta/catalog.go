@@ -51,6 +51,8 @@ type Deps struct {
 	Removals *removal.Ledger
 	// RequireLevel returns nil if records of a format level may be written. It may block.
 	RequireLevel func(format.Level) error
+	// ChangeReserve is told of another retention for an existing topic, which may yet be refused. It may be nil.
+	ChangeReserve func(topic string, former, wanted int64)
 	// AdmitReserve refuses a retention that a topic cannot have.
 	AdmitReserve func(hours int64) error
 	// AdmitCompaction returns the reason why no topic can be a compacted one now, if there is one.

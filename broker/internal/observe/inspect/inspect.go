@@ -30,7 +30,8 @@ type Store interface {
 
 // Service answers queries. It has no state of its own and is safe for concurrent use.
 type Service struct {
-	// Kept is unread.Service.FreshReports, or nil.
+	// These are TopicWarning and FreshReports of unread.Service, or nil.
+	Warning   func(topic string) string
 	Kept      func() map[string]usage.Kept
 	Config    func() *conf.Broker
 	Clock     clock.Clock

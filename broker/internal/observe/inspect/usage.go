@@ -17,6 +17,9 @@ func (s *Service) Usage(names []string) map[string]usage.Topic {
 	}
 	for _, name := range names {
 		u := usage.Topic{PerSecond: s.Stats.PutTPS(name)}
+		if s.Warning != nil && len(names) == 1 {
+			u.Warning = s.Warning(name)
+		}
 		if k, ok := kept[name]; ok {
 			u.Kept = &k
 		}

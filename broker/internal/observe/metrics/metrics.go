@@ -36,6 +36,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/replication/grouptime"
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/broker/internal/replication/readiness"
+	"github.com/castor-mq/castor/broker/internal/retention/unread"
 	"github.com/castor-mq/castor/broker/internal/transfer/retire"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
@@ -110,9 +111,9 @@ type Sources struct {
 	Surveys      *inspect.Surveyor
 	Conflicts    *record.Book
 	Reconciler   *reconcile.Service
-	// Kept describes the topics with keep.unread, and Threatened what a changed setting will delete, and when.
-	Kept       func() map[string]usage.Kept
-	Threatened func() (byGroup map[string]int64, from time.Time)
+	// Kept describes the topics with keep.unread, and Threat what a changed setting will delete, and when.
+	Kept   func() map[string]usage.Kept
+	Threat func() unread.Threat
 	// CompactedUse returns the size of a compacted topic and its limit.
 	CompactedUse func(topic string) (size, limit int64)
 	// HiddenMessages counts the stored messages of a topic that consumers do not get.

@@ -43,9 +43,9 @@ var unreadSection = section{metrics: []Metric{
 			if s.Journal.Active() == nil {
 				return
 			}
-			counts, from := s.Threatened()
-			for group, n := range counts {
-				s.add(float64(n), group, from.Format(time.RFC3339))
+			threat := s.Threat()
+			for group, n := range threat.Counts {
+				s.add(float64(n), group, threat.From.Format(time.RFC3339))
 			}
 		},
 	},

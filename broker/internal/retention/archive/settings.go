@@ -71,8 +71,12 @@ func (s *Service) policy(t *journal.Term) (cold.Policy, error) {
 	p := cold.Policy{
 		Now: s.Clock.Now(), Retire: s.mayDeleteAll(c), BytesPerSecond: s.Config().ColdStoreUploadBytesPerSecond,
 	}
-	if hours > 0 {
-		p.ExpiredBeforeMs = clock.ExpiryMs(s.Clock) - max(hours, s.LongestReserve())*time.Hour.Milliseconds()
+	applied := hours
+	if s.Grace != nil {
+		applied = s.Grace.Retention("", hours)
+	}
+	if applied > 0 {
+		p.ExpiredBeforeMs = clock.ExpiryMs(s.Clock) - max(applied, s.LongestReserve())*time.Hour.Milliseconds()
 	}
 	if s.Replicated() {
 		p.RepairWait = repairWait
@@ -103,6 +107,9 @@ func (s *Service) UpdateConfig(text []byte) (conf.Outcome, error) {
 	s.settings.Lock()
 	defer s.settings.Unlock()
 	s.followLocked()
+	if former := s.ReservedHours(); s.Grace != nil && s.catalog().Active {
+		defer func() { s.Grace.ChangeRetention("", former, s.ReservedHours()) }()
+	}
 	outcome, err := s.WriteConfig(text)
 	if err != nil {
 		return outcome, err

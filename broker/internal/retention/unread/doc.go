@@ -8,11 +8,13 @@
 // do not fit, the master logs the offset from which each of their queues is kept (state.KeepFromPut).
 //
 // Invariant: that offset never passes a message that was charged. A disk that shrinks thus refuses sends,
-// and deletes no kept message.
+// and deletes no kept message. The exception are retries and dead letters beyond the ceiling, which nothing can refuse.
 //
 //	owed.go    which messages are owed
 //	share.go   the rules of the share (pure)
-//	master.go  measuring, and the admission of sends
+//	master.go  the accounts, and the admission of sends
+//	measure.go what is charged
 //	threat.go  the unread messages of other topics that a deletion would take
+//	shorter.go the time of grace for a shorter retention of a topic or of cold storage
 //	java.go    the export to Apache RocketMQ
 package unread

@@ -22,7 +22,7 @@ func (JavaConverter) ImportJava(*store.Store) error { return nil }
 func (c JavaConverter) ExportJava(s *store.Store, _ string) error {
 	for _, topic := range keptIn(s.State) {
 		names := []string{topic}
-		for _, group := range s.State.Readers(topic) {
+		for _, group := range readersIn(s.State, topic) {
 			names = append(names, groupTopics(group, topic)...)
 		}
 		for _, name := range names {
@@ -36,7 +36,7 @@ func (c JavaConverter) ExportJava(s *store.Store, _ string) error {
 }
 
 func (c JavaConverter) wouldLose(s *store.Store, topic string) bool {
-	groups := s.State.Readers(topic)
+	groups := readersIn(s.State, topic)
 	for _, q := range queuesOf(s.Queues, topic) {
 		from := int64(math.MaxInt64)
 		if len(groups) == 0 {

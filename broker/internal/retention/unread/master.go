@@ -1,15 +1,11 @@
 package unread
 
 import (
-	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
-
-	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/kinds/kind"
@@ -20,10 +16,8 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/internal/rocketmq/usage"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/queue"
-	"github.com/castor-mq/castor/store/state"
 )
 
 // The kept messages are measured at the first interval, and at most at the second.
@@ -31,16 +25,21 @@ const measureInterval, measurePause = time.Second, 100 * time.Millisecond
 
 // account is what a master has charged to one topic.
 type account struct {
-	// bytes is the measured size, with what was admitted since.
+	// bytes is the measured size, with that of pending timers and with what was admitted since.
 	bytes  atomic.Int64
 	report atomic.Pointer[usage.Kept]
-	// A queue that is not listed is charged whole.
-	queues map[*queue.Queue]*charge
+	// inherited is set until the first measurement of an account that an earlier master has begun.
+	inherited bool
+	// measuredAt is the end of the log at the last measurement. Older retries and dead letters that join
+	// the account are not charged.
+	measuredAt int64
+	queues     map[*queue.Queue]*charge
 }
 
 // charge divides the backlog of a queue.
 type charge struct {
 	from               int64 // The messages from here on are charged.
+	end                int64 // That of the queue at the last measurement.
 	charged, uncharged waiting.Meter
 }
 
@@ -51,7 +50,8 @@ func (s *Service) BeginTerm(*journal.Term) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, topic := range s.keptTopics() {
-		s.accounts[topic] = newAccount(nil)
+		s.accounts[topic] = s.newAccount(nil)
+		s.accounts[topic].inherited = true
 	}
 }
 
@@ -66,8 +66,8 @@ func (s *Service) reset() {
 }
 
 // newAccount returns an account to which the present messages of some queues are not charged.
-func newAccount(queues []*queue.Queue) *account {
-	a := &account{queues: map[*queue.Queue]*charge{}}
+func (s *Service) newAccount(queues []*queue.Queue) *account {
+	a := &account{queues: map[*queue.Queue]*charge{}, measuredAt: s.Store.Dispatched()}
 	a.report.Store(new(usage.Kept))
 	for _, q := range queues {
 		a.queues[q] = &charge{from: q.Max()}
@@ -85,7 +85,7 @@ func (s *Service) accountOf(topic string) *account {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.accounts[topic] == nil {
-		s.accounts[topic] = newAccount(queuesOf(s.Queues, topic))
+		s.accounts[topic] = s.newAccount(queuesOf(s.Queues, topic))
 	}
 	return s.accounts[topic]
 }
@@ -127,120 +127,15 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	})
 }
 
-// measured is a backlog with its sizes.
-type measured struct {
-	backlog
-	charge    *charge
-	uncharged stretch
-	end       int64
-	bytes     int64 // Of the charged messages.
-}
-
-// measure brings the accounts up to date.
-func (s *Service) measure(ctx context.Context, t *journal.Term) error {
-	s.measuring.Lock()
-	defer s.measuring.Unlock()
-	s.updateShare()
-	before := map[string]int64{}
-	for _, topic := range s.keptTopics() {
-		before[topic] = s.accountOf(topic).bytes.Load()
-	}
-	if s.total.Load() > 0 { // The admitted messages must be in their queues.
-		s.Journal.AwaitApplied(ctx, s.Copies.CommitLog.Appended())
-	}
-	backlogs := s.backlogs()
-	byTopic := map[string][]*measured{}
-	var all []*measured
-	for _, topic := range slices.Sorted(maps.Keys(backlogs)) {
-		a := s.accountOf(topic)
-		queues := map[*queue.Queue]*charge{}
-		for _, b := range backlogs[topic] {
-			queues[b.Queue] = cmp.Or(a.queues[b.Queue], &charge{from: s.Tables.KeepFrom(b.Topic, b.ID)})
-			m, err := s.measureQueue(ctx, b, queues[b.Queue])
-			if err != nil {
-				return err
-			}
-			byTopic[topic] = append(byTopic[topic], m)
-		}
-		a.queues = queues
-		all = append(all, byTopic[topic]...)
-	}
-	err := s.chargeBacklogs(t, all)
-	s.publish(byTopic, before)
-	return err
-}
-
-func (s *Service) updateShare() { s.share.Store(share(s.Pins.Capacity(), s.OtherPins())) }
-
-func (s *Service) measureQueue(ctx context.Context, b backlog, c *charge) (*measured, error) {
-	low, _ := s.Store.MinOffset(b.Queue) // What is not restored yet cannot be kept.
-	m := &measured{backlog: b, charge: c, end: b.Max()}
-	m.from = min(max(b.from, low), m.end)
-	c.from = min(max(c.from, m.from), m.end)
-	first := m.from
-	var err error
-	if first < c.from {
-		first, err = s.Copies.FirstKeepable(b.Queue, first)
-		first = min(first, c.from)
-	}
-	size := func(from, to int64, meter *waiting.Meter) int64 {
-		w := waiting.Queue{Queue: b.Queue, Ranges: []waiting.Range{{From: from, To: to}}, Unread: true}
-		bytes, failure := s.Copies.Measure(ctx, w, meter)
-		err = cmp.Or(err, failure, ctx.Err())
-		return bytes
-	}
-	m.uncharged = stretch{first, c.from, size(first, c.from, &c.uncharged)}
-	m.bytes = size(c.from, m.end, &c.charged)
-	return m, err
-}
-
-// chargeBacklogs charges as much as fits of what has become owed without a send, and logs where that begins.
-func (s *Service) chargeBacklogs(t *journal.Term, all []*measured) error {
-	var stretches []stretch
-	var charged, left int64
-	for _, m := range all {
-		stretches = append(stretches, m.uncharged)
-		charged += m.bytes
-	}
-	offsets := cut(stretches, s.share.Load(), charged)
-	changes := map[*body.TopicConfig][]state.Change{}
-	for i, m := range all {
-		old, next := s.Tables.KeepFrom(m.Topic, m.ID), offsets[i]
-		switch {
-		case next == m.from:
-			next = 0
-		case old > 0 && old == m.uncharged.to: // It moves again only when all fits, so that few records are needed.
-			next, offsets[i] = old, old
-		default:
-			left += next - m.from
-		}
-		if config := s.Meta.Topic(m.Topic); next != old && config != nil {
-			changes[config] = append(changes[config], state.KeepFromPut(m.Topic, m.ID, next))
-		}
-	}
-	if len(changes) > 0 {
-		if skipped, err := s.Meta.CommitWhileCurrent(t, changes); err != nil || skipped > 0 {
-			return err
-		}
-	}
-	if left > 0 {
-		s.Log.Warn("keep.unread cannot hold all of a backlog, so its oldest messages expire as usual",
-			zap.Int64("messages", left))
-	}
-	for i, m := range all {
-		if u := m.uncharged; offsets[i] < u.to {
-			m.bytes += u.bytes / (u.to - u.from) * (u.to - offsets[i])
-			m.charge.from = offsets[i]
-		}
-	}
-	return nil
-}
-
 // publish replaces what the accounts had before a measurement by its result.
 func (s *Service) publish(byTopic map[string][]*measured, before map[string]int64) {
+	var timers map[string]int64
+	if len(byTopic) > 0 {
+		timers = s.TimerBytes()
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var total int64
+	var total, pending int64
 	for topic, a := range s.accounts {
 		if _, kept := slices.BinarySearch(s.keptTopics(), topic); !kept {
 			delete(s.accounts, topic)
@@ -248,10 +143,11 @@ func (s *Service) publish(byTopic map[string][]*measured, before map[string]int6
 		}
 		report := summarize(byTopic[topic])
 		a.report.Store(&report)
-		total += a.bytes.Add(report.Bytes - before[topic])
+		total += a.bytes.Add(report.Bytes + timers[topic] - before[topic])
+		pending += timers[topic]
 	}
 	s.total.Store(total)
-	s.Pins.Unread.Store(total)
+	s.Pins.Unread.Store(total - pending)
 }
 
 func summarize(list []*measured) (report usage.Kept) {
@@ -276,7 +172,7 @@ func (s *Service) Reports() map[string]usage.Kept {
 	reports := map[string]usage.Kept{}
 	for topic, a := range s.accounts {
 		report := *a.report.Load()
-		report.Fullness = fullness(s.share.Load(), s.Pins.Unread.Load(), report.Bytes)
+		report.Fullness = fullness(s.share.Load(), s.total.Load(), a.bytes.Load())
 		reports[topic] = report
 	}
 	return reports

@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/retention/waiting"
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/longlock"
@@ -23,11 +24,12 @@ import (
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/queue"
 	"github.com/castor-mq/castor/store/state"
 )
 
-// Deps holds the dependencies of a Service. Its functions must answer from the replicated state.
+// Deps holds the dependencies of a Service.
 type Deps struct {
 	Store    waiting.Store
 	Tables   *state.Tables
@@ -37,13 +39,19 @@ type Deps struct {
 	Meta     *meta.Catalog
 	Copies   *waiting.Service
 	Refusals *limits.Refusals
+	Clock    clock.Clock
 	Log      *zap.Logger
 	// FirstUncommitted is that of offset.Service, and OldestLease that of pop.State.
 	FirstUncommitted func(group, topic string) func(queueID int32) int64
 	OldestLease      func(group, topic string, queueID int32) int64
 	// FirstOpenLetter returns the first dead letter in a queue that is neither resent nor dismissed.
 	FirstOpenLetter func(group string, q *queue.Queue) int64
-	Broadcasts      func(group string) bool
+	// These are the methods of store.Store.
+	OffsetByTime func(q *queue.Queue, ms int64, b store.Boundary) (int64, error)
+	Grace        func() pins.Grace
+	LogCapacity  func() (total, free int64, _ error)
+	// TimerBytes estimates the size of the pending timer messages, by topic.
+	TimerBytes func() map[string]int64
 	// OtherPins returns the size of all other pinned messages. Only a master asks.
 	OtherPins func() int64
 }
@@ -60,11 +68,14 @@ type Service struct {
 	// accounts is empty on a follower. total is the sum of their bytes, apart from sends under way.
 	accounts     map[string]*account
 	total, share atomic.Int64
+	shortenings  map[string]shortening
 }
 
 // New returns a service that the caller must register with the journal.
 func New(d Deps) *Service {
-	return &Service{Deps: d, stale: lifecycle.NewSignal(), accounts: map[string]*account{}}
+	return &Service{
+		Deps: d, stale: lifecycle.NewSignal(), accounts: map[string]*account{}, shortenings: map[string]shortening{},
+	}
 }
 
 // keptTopics holds the sorted names of the topics with keep.unread, for one version of the topics.
@@ -104,11 +115,13 @@ type backlog struct {
 	group string
 }
 
-// readers returns the consumer groups of a topic that have an account.
-func (s *Service) readers(topic string) []string {
-	return slices.DeleteFunc(s.Tables.Readers(topic), func(group string) bool {
-		_, exists := s.Tables.Group(group)
-		return !exists || rocketmq.IsSystemGroup(group) || s.Broadcasts(group)
+func (s *Service) readers(topic string) []string { return readersIn(s.Tables, topic) }
+
+// readersIn returns the consumer groups of a topic. Members that broadcast leave no offset and no subscription.
+func readersIn(tables *state.Tables, topic string) []string {
+	return slices.DeleteFunc(tables.Readers(topic), func(group string) bool {
+		config, exists := tables.Group(group)
+		return !exists || rocketmq.IsSystemGroup(group) || schema.Broadcasts(config.Attributes)
 	})
 }
 
@@ -198,14 +211,20 @@ func (s *Service) Waiting() (list []waiting.Queue) {
 	return list
 }
 
-// FirstKept returns, by queue id, the first offset that a topic keeps, or nil if it lacks keep.unread. It
-// does not block.
+// FirstKept returns, by queue id, the first offset that a topic keeps, or nil if it keeps nothing.
 func (s *Service) FirstKept(topic string) map[int32]int64 {
-	if _, kept := slices.BinarySearch(s.keptTopics(), topic); !kept {
+	var list []backlog
+	group, holdsLetters := strings.CutPrefix(topic, message.DLQPrefix)
+	isRead := func(kept string) bool { return slices.Contains(s.readers(kept), group) }
+	if _, kept := slices.BinarySearch(s.keptTopics(), topic); kept {
+		list = s.owed(topic, s.readers(topic))
+	} else if holdsLetters && slices.ContainsFunc(s.keptTopics(), isRead) {
+		list = s.owedOfGroup(topic, group)
+	} else {
 		return nil
 	}
 	offsets := map[int32]int64{}
-	for _, b := range s.owed(topic, s.readers(topic)) {
+	for _, b := range list {
 		low, _ := s.Store.MinOffset(b.Queue) // What is not restored yet is not kept.
 		offsets[b.ID] = min(max(s.keptFrom(b), low), b.Max())
 	}

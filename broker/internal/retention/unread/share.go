@@ -10,6 +10,9 @@ func share(capacity, otherPins int64) int64 {
 	return max(min(capacity/6, (capacity/4*3-otherPins)/5*4), 1)
 }
 
+// ceiling returns the size beyond which retries and dead letters do not grow.
+func ceiling(capacity int64) int64 { return capacity / 3 }
+
 // fullness returns how near a topic is to a refusal, which comes above 1. The largest topic is the nearest.
 func fullness(share, total, own int64) float64 {
 	return float64(limits.Pressure(total, own)) / float64(share)

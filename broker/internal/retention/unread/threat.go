@@ -16,8 +16,22 @@ import (
 // NoGroup stands for the readers of a topic that has none yet. No consumer group can have this name.
 const NoGroup = "(none)"
 
-// Threatened counts, by consumer group, the unread messages that go if the log is deleted below an offset.
-func (s *Service) Threatened(below int64) map[string]int64 {
+// Threat counts, by consumer group, the unread messages that a changed setting deletes from a time on.
+type Threat struct {
+	Counts map[string]int64
+	From   time.Time
+}
+
+// UnreadBelow counts, by consumer group, the unread messages that go if the log is deleted below an offset.
+func (s *Service) UnreadBelow(below int64) map[string]int64 {
+	return s.countUnread("", func(q *queue.Queue) (int64, error) {
+		return q.Search(func(u queue.Unit) (bool, error) { return u.Phy >= below, nil })
+	})
+}
+
+// countUnread counts those of a topic, or of all, that are not kept and lie below an offset of their queue.
+// If that offset cannot be found, the whole backlog counts.
+func (s *Service) countUnread(topic string, below func(*queue.Queue) (int64, error)) map[string]int64 {
 	firstKept := s.FirstKeptOfAll()
 	counts := map[string]int64{}
 	count := func(b backlog) {
@@ -29,12 +43,18 @@ func (s *Service) Threatened(below int64) map[string]int64 {
 		if from >= to {
 			return
 		}
-		if end, err := b.Search(func(u queue.Unit) (bool, error) { return u.Phy >= below, nil }); err == nil {
+		if end, err := below(b.Queue); err == nil {
 			to = min(to, end)
 		}
 		if from < to {
 			counts[cmp.Or(b.group, NoGroup)] += to - from
 		}
+	}
+	if topic != "" {
+		for _, b := range s.owedToEach(topic) {
+			count(b)
+		}
+		return counts
 	}
 	for _, t := range s.Meta.Topics() {
 		if !s.Meta.IsSystemTopic(t.TopicName) && s.Meta.CanHide(t.TopicName) && !rocketmq.IsCompacted(t.Attributes) {
@@ -70,8 +90,9 @@ func (s *Service) FirstKeptOfAll() map[*queue.Queue]int64 {
 	return offsets
 }
 
-// DescribeThreat returns the warning for a result of Threatened, or "" if that is empty.
-func DescribeThreat(counts map[string]int64, from time.Time) string {
+// String returns the warning, or "" if nothing is threatened.
+func (t Threat) String() string {
+	counts := t.Counts
 	const named = 5
 	groups := slices.SortedFunc(maps.Keys(counts), func(a, b string) int {
 		return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a, b))
@@ -90,5 +111,5 @@ func DescribeThreat(counts map[string]int64, from time.Time) string {
 		parts = append(parts, fmt.Sprintf("and those of %d more consumer groups", len(groups)-named))
 	}
 	return fmt.Sprintf("unread messages are deleted from %s on, unless the former value is set again: %s",
-		from.Format(time.RFC3339), strings.Join(parts, ", "))
+		t.From.Format(time.RFC3339), strings.Join(parts, ", "))
 }

@@ -76,6 +76,12 @@ func (s *Service) trimUnread(list []Queue) []Queue {
 			covered[w.Queue] = r.From
 		}
 	}
+	for i, w := range list { // A lease that has outlived the attribute may have no other record.
+		from := w.Ranges[0].From
+		if _, ok := covered[w.Queue]; !ok && w.Leased && spanAt(s.spans(w.Queue), from) != (Range{}) {
+			list[i] = Queue{Queue: w.Queue, Ranges: []Range{{from, w.Max()}}, Unread: true}
+		}
+	}
 	return slices.DeleteFunc(list, func(w Queue) bool {
 		from, ok := covered[w.Queue]
 		return w.Ranges[0].From >= w.Ranges[0].To || w.Leased && ok && from <= w.Ranges[0].From

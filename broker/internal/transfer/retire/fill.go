@@ -231,8 +231,11 @@ func (s *Service) FirstUncopied(q *queue.Queue) (int64, error) {
 	below := s.State.copiedBelow(q.Topic, q.ID)
 	for end := q.Max(); err == nil && below > 0 && first < end; {
 		middle := first + (end-first)/2
-		var unit queue.Unit
-		if unit, err = s.Store.Unit(q, middle); unit.Phy < below {
+		unit := queue.Gap
+		for next := middle; err == nil && unit.Filler() && next < end; next++ { // A lost letter has no log offset.
+			unit, err = s.Store.Unit(q, next)
+		}
+		if unit.Phy < below && !unit.Filler() {
 			first = middle + 1
 		} else {
 			end = middle

@@ -45,6 +45,9 @@ type Hold struct {
 	For time.Duration
 }
 
+// GraceTime is how long a changed setting waits before it deletes unread messages.
+const GraceTime = 10 * time.Minute
+
 // Grace describes a changed setting that waits before it deletes the log below an offset. It is zero if none does.
 type Grace struct {
 	Below int64
