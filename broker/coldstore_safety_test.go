@@ -22,6 +22,7 @@ func TestColdStoreSurvivesClockJump(t *testing.T) {
 	b.awaitPulled("a")
 
 	b.setKeys("coldStoreReservedTime=720")
+	b.skip(10 * time.Minute) // The time of grace.
 	b.awaitColdOnly(b.sealSegment())
 	b.awaitColdOnly(b.sealSegment())
 	b.awaitPulled("a")

@@ -434,7 +434,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Unread messages of {{ $labels.consumer_group }} in {{ $labels.topic }} are filling their share."
-          description: "Start or repair that consumer group, or delete it with `castor consumer delete NAME`. Resend or dismiss its dead letters. A full share refuses the sends of this topic."
+          description: "Start or repair that consumer group, or delete it with `castor consumer delete NAME`. Resend or dismiss its dead letters. A topic without a group keeps all, until `castor topic update NAME -keep-unread=false`."
 
       - alert: CastorDeletionPending
         expr: sum by (cluster, consumer_group, from) (rocketmq_go_deletion_pending_messages) > 0

@@ -130,7 +130,7 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 // publish replaces what the accounts had before a measurement by its result.
 func (s *Service) publish(byTopic map[string][]*measured, before map[string]int64) {
 	var timers map[string]int64
-	if len(byTopic) > 0 {
+	if len(before) > 0 {
 		timers = s.TimerBytes()
 	}
 	s.mu.Lock()
