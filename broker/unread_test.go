@@ -37,7 +37,8 @@ func startKeeping(t *testing.T) (*smallBroker, popBroker) {
 
 func (b *testBroker) setOffset(group, topic string, offset int64) {
 	b.t.Helper()
-	check.NoError(b.t, b.commit(state.GroupPut(new(meta.DefaultGroup(group))), state.OffsetPut(group, topic, 0, offset)))
+	check.NoError(b.t, b.commit(state.GroupPut(new(meta.DefaultGroup(group))),
+		state.OffsetPut(group, topic, 0, offset)))
 }
 
 // readable returns what consumers can get from queue 0 of a topic, without being one.
@@ -77,7 +78,8 @@ func TestUnreadMessagesOutliveAFullDisk(t *testing.T) {
 		b.want("the record by its id", string(byID.Body), string(first.Bytes()))
 		query := queryForKeyK
 		query.EndTimestamp = first.StoreTimestamp()
-		b.want("by key", fmt.Sprint(bodies(b.client.records(b.client.ok(code.QueryMessage, &query, nil).Body))), "[a b]")
+		b.want("by key",
+			fmt.Sprint(bodies(b.client.records(b.client.ok(code.QueryMessage, &query, nil).Body))), "[a b]")
 		b.want("found", len(b.client.search(adminext.FindRequest{Topic: "T", Key: "k"}).Matches), 2)
 		q := b.store.Queues.Get("T", 0)
 		b.want("by time", check.Must(b.store.OffsetByTime(q, first.StoreTimestamp()+1, store.Lower)), int64(2))
@@ -144,7 +146,8 @@ func TestOnlyTheLargestKeptTopicIsRefused(t *testing.T) {
 		b.restart()
 		b.outliveLog()
 		time.Sleep(2 * time.Second)
-		b.client.refused(code.SendMessage, sendToQueueZero("T"), bulk+bulk, code.ServiceNotAvailable, "G is behind in T")
+		b.client.refused(code.SendMessage, sendToQueueZero("T"), bulk+bulk, code.ServiceNotAvailable,
+			"G is behind in T")
 		b.client.send("Small", 0, bulk)
 		b.client.ok(code.SendMessage, delayedSend("Plain"), bulk)
 

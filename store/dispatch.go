@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/internal/storage/projection/copies"
+	"github.com/castor-mq/castor/internal/storage/copies"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/index"
 	"github.com/castor-mq/castor/store/internal/units"

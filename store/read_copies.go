@@ -6,7 +6,7 @@ import (
 	"math"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/internal/storage/projection/copies"
+	"github.com/castor-mq/castor/internal/storage/copies"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/index"
 	"github.com/castor-mq/castor/store/internal/units"
@@ -23,7 +23,7 @@ func (s *Store) copiedSpan(q *queue.Queue, offset int64) (from, to int64) {
 	if s.Copies == nil {
 		return 0, 0
 	}
-	return s.Copies.Span(q, offset)
+	return s.Copies.Span(q.Topic, q.ID, offset)
 }
 
 func (s *Store) isCopied(q *queue.Queue, offset int64) bool {
@@ -44,7 +44,7 @@ func (s *Store) eachSurvivor(q *queue.Queue, from, below int64, f func(*message.
 	var v message.View
 	var buf []byte
 	for offset := from; offset < below; offset++ {
-		if buf, err = s.Copies.ReadCopy(q, offset, buf[:0], &v); errors.Is(err, copies.ErrLost) {
+		if buf, err = s.Copies.ReadCopy(q.Topic, q.ID, offset, buf[:0], &v); errors.Is(err, copies.ErrLost) {
 			lost = append(lost, offset)
 		} else if err != nil || !f(&v) {
 			return lost, err

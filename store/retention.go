@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/internal/storage/logdir"
-	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/internal/retention"
 	"github.com/castor-mq/castor/store/state"
@@ -30,12 +29,6 @@ func (s *Store) WantClean(c Cleaning) { s.retention.Ask(retention.Request(c)) }
 // Clean makes one pass: it deletes what may go (with manual regardless of the hour) and sets or clears the state of a full disk.
 // While the disk is too full the oldest segments go one by one, as many as a batch may have.
 func (s *Store) Clean(manual bool) error { return s.retention.Clean(manual) }
-
-// Grace returns the deletion that a changed setting waits with. It may block on the disk.
-func (s *Store) Grace() pins.Grace {
-	_, grace := s.retention.InForce()
-	return grace
-}
 
 // SetHeld names a function that returns the log offset from which segments are still being sent, or
 // MaxInt64. Those segments are deleted only for lack of space. f must not call the store. Call

@@ -50,8 +50,9 @@ func (c *Cleaner) groupExpired() (offset int64, grouped bool) {
 // instead: an operator's request, and the oldest segment of a disk that is low on space.
 func (c *Cleaner) agedBelow(d Decision, r *Policy) int64 {
 	cutoffByPresent := c.Clock.NowMs() - r.Keep.Milliseconds()
-	aged := c.storedBefore(c.Clock.NowMs()-c.Policy.Load().Keep.Milliseconds(), d.requested) // It has no grace.
-	if !d.Remove && !d.Force {                                                               // Neither the hour nor the disk calls for a deletion.
+	wantedCutoff := c.Clock.NowMs() - c.Policy.Load().Keep.Milliseconds() // A request has no grace.
+	aged := c.storedBefore(wantedCutoff, d.requested)
+	if !d.Remove && !d.Force { // Neither the hour nor the disk calls for a deletion.
 		return aged
 	}
 	batchEnd := c.batchesEnd(r, 1)

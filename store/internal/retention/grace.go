@@ -45,7 +45,8 @@ func (r rule) agesSooner(old rule) bool {
 }
 
 func (r rule) forcesSooner(old rule) bool {
-	return r.Force && (!old.Force || r.CleanForced < old.CleanForced)
+	sooner := !old.Force || r.CleanForced < old.CleanForced
+	return r.Force && sooner
 }
 
 func (r rule) deletesMore(old rule) bool { return r.agesSooner(old) || r.forcesSooner(old) }
@@ -171,7 +172,8 @@ func (c *Cleaner) loadAccepted(present rule) {
 // saveAccepted leaves a failure to the next pass. An outdated file changes only the grace after a restart.
 func (c *Cleaner) saveAccepted() {
 	if g := &c.grace; g.saved != *g.accepted {
-		if data, err := json.Marshal(g.accepted); err == nil && c.FS.WriteFileAtomic(c.Path(acceptedFile), data) == nil {
+		data, err := json.Marshal(g.accepted)
+		if err == nil && c.FS.WriteFileAtomic(c.Path(acceptedFile), data) == nil {
 			g.saved = *g.accepted
 		}
 	}

@@ -80,7 +80,8 @@ func (s *Service) firstOffset(k Key, mayBlock bool) (offset int64, found bool, _
 	// Some pull consumers state the last offset, wherever they want to start.
 	isKept := s.FirstKept != nil && s.FirstKept(k.Topic) != nil
 	owed := s.OwedFrom(k)
-	if from == body.ConsumeFromLastOffset && owed < q.Max() && (isKept || s.Members.Pushes(k.Group)) {
+	takesOwed := func() bool { return isKept || s.Members.Pushes(k.Group) }
+	if from == body.ConsumeFromLastOffset && owed < q.Max() && takesOwed() {
 		start = owed
 		known = true
 	}

@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/castor-mq/castor/broker/internal/kinds/orphan"
+	"github.com/castor-mq/castor/broker/internal/metadata/orphan"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"

@@ -81,7 +81,8 @@ func (s *State) Pending() map[string]int64 {
 
 // PendingBytes estimates the size of the pending timers by topic, from the average size of all.
 func (s *State) PendingBytes() map[string]int64 {
-	all, f := s.Pending(), s.footprint()
+	all := s.Pending()
+	f := s.footprint()
 	for topic := range all {
 		all[topic] *= f.bytes / max(f.count, 1)
 	}

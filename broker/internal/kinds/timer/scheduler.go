@@ -6,8 +6,8 @@ import (
 	"math"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/broker/internal/kinds/orphan"
 	"github.com/castor-mq/castor/broker/internal/kinds/timer/index"
+	"github.com/castor-mq/castor/broker/internal/metadata/orphan"
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"

@@ -28,7 +28,8 @@ var unreadSection = section{metrics: []Metric{
 			var largest usage.Kept
 			for topic, k := range s.Kept() {
 				if cmp.Or(cmp.Compare(k.Bytes, largest.Bytes), cmp.Compare(topic, name)) > 0 {
-					name, largest = topic, k
+					name = topic
+					largest = k
 				}
 			}
 			if name != "" {

@@ -93,7 +93,9 @@ func (s *Service) PinnedBytes() (bytes int64) {
 // copyAhead copies the unread messages of one segment before a disk needs it. Segments that are full of
 // them free no space, so others must be ready for deletion meanwhile, or sends would fill the disk.
 func (s *Service) copyAhead(ctx context.Context, t *journal.Term) error {
-	unread, capacity, end := s.Board.Unread.Load(), s.Board.Capacity(), s.LogEnd()
+	unread := s.Board.Unread.Load()
+	capacity := s.Board.Capacity()
+	end := s.LogEnd()
 	size := s.Journal.SegmentSize()
 	// Deletion for space begins at about 15/16 of the capacity. The lead lets sends be twice as fast as copies.
 	due := end - capacity + capacity/16 + min(2*unread, capacity/3)

@@ -55,7 +55,9 @@ func (s *Service) measure(ctx context.Context, t *journal.Term) error {
 		if a.inherited {
 			s.limitInherited(byTopic[topic])
 		}
-		a.queues, a.inherited, a.measuredAt = queues, false, at
+		a.queues = queues
+		a.inherited = false
+		a.measuredAt = at
 		all = append(all, byTopic[topic]...)
 	}
 	s.limitLetters(all)
@@ -70,7 +72,8 @@ func (s *Service) chargeOf(a *account, q *queue.Queue) *charge {
 		return c
 	}
 	c := &charge{from: s.Tables.KeepFrom(q.Topic, q.ID), end: q.Max()}
-	if _, copied := s.Copies.Span(q, q.Min()-1); rocketmq.IsGroupTopic(q.Topic) && !a.inherited && copied == 0 {
+	_, copied := s.Copies.Span(q.Topic, q.ID, q.Min()-1)
+	if rocketmq.IsGroupTopic(q.Topic) && !a.inherited && copied == 0 {
 		c.from, _ = q.Search(func(u queue.Unit) (bool, error) { return u.Phy >= a.measuredAt, nil }) // 0 keeps all.
 	}
 	return c
@@ -150,12 +153,14 @@ func (s *Service) chargeBacklogs(t *journal.Term, all []*measured) error {
 	offsets := cut(stretches, s.share.Load(), sumBytes(all))
 	changes := map[*body.TopicConfig][]state.Change{}
 	for i, m := range all {
-		old, next := s.Tables.KeepFrom(m.Topic, m.ID), offsets[i]
+		old := s.Tables.KeepFrom(m.Topic, m.ID)
+		next := offsets[i]
 		switch {
 		case next == m.from:
 			next = 0
 		case old > 0 && old == m.uncharged.to: // It moves again only when all fits, so that few records are needed.
-			next, offsets[i] = old, old
+			next = old
+			offsets[i] = old
 		default:
 			left += next - m.from
 		}

@@ -21,7 +21,10 @@ type shortening struct {
 	until          time.Time
 }
 
-func isShorter(hours, than int64) bool { return hours > 0 && (than <= 0 || hours < than) }
+func isShorter(hours, than int64) bool {
+	isBelow := than <= 0 || hours < than
+	return hours > 0 && isBelow
+}
 
 // ChangeRetention is told of each change before it applies.
 func (s *Service) ChangeRetention(topic string, former, wanted int64) {
@@ -50,9 +53,12 @@ func (s *Service) waitingChanges() map[string]shortening {
 
 // Retention returns the hours that apply in place of the wanted ones. It may block.
 func (s *Service) Retention(topic string, wanted int64) int64 {
-	// A count for cold storage would read it at each pass, and it has room to wait in any case.
 	c, waits := s.waitingChanges()[topic]
-	if waits && isShorter(wanted, c.former) && (topic == "" || len(s.threatOf(topic, c).Counts) > 0) {
+	if !waits || !isShorter(wanted, c.former) {
+		return wanted
+	}
+	// A count for cold storage would read it at each pass, and it has room to wait in any case.
+	if topic == "" || len(s.threatOf(topic, c).Counts) > 0 {
 		return c.former
 	}
 	return wanted

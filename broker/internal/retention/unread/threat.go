@@ -36,7 +36,8 @@ func (s *Service) countUnread(topic string, below func(*queue.Queue) (int64, err
 	counts := map[string]int64{}
 	count := func(b backlog) {
 		low, _ := s.Store.MinOffset(b.Queue) // What is not restored yet is not in this log.
-		from, to := max(b.from, low), b.Max()
+		from := max(b.from, low)
+		to := b.Max()
 		if first, kept := firstKept[b.Queue]; kept {
 			to = first
 		}

@@ -165,6 +165,7 @@ func (m *mover) flush() (err error) {
 	if len(m.batch) > 0 {
 		err = m.term.AppendCopies(m.batch)
 	}
-	m.batch, m.bodies = m.batch[:0], m.bodies[:0]
+	m.batch = m.batch[:0]
+	m.bodies = m.bodies[:0]
 	return err
 }

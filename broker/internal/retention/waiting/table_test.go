@@ -6,7 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/castor-mq/castor/internal/storage/projection/copies"
+	"github.com/castor-mq/castor/internal/storage/copies"
 )
 
 // The table finds what a map of single copies does, also after a checkpoint.

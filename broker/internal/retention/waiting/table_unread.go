@@ -6,7 +6,7 @@ import (
 	"sort"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/storage/projection/copies"
+	"github.com/castor-mq/castor/internal/storage/copies"
 	"github.com/castor-mq/castor/store/queue"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -33,7 +33,10 @@ func (t *Table) spansOf(k queueKey, logStart func() int64) []Range {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	list := t.runs[k]
-	if known, ok := t.spans[k]; len(list) == 0 || ok && known.floor == floor {
+	if len(list) == 0 {
+		return nil
+	}
+	if known, ok := t.spans[k]; ok && known.floor == floor {
 		return known.ranges
 	}
 	var ranges []Range
@@ -90,7 +93,9 @@ func (t *Table) candidates(phy, floor int64) (found []candidate) {
 			}
 		}
 	}
-	slices.SortFunc(found, func(a, b candidate) int { return cmp.Or(a.compare(b.queueKey), cmp.Compare(a.From, b.From)) })
+	slices.SortFunc(found, func(a, b candidate) int {
+		return cmp.Or(a.compare(b.queueKey), cmp.Compare(a.From, b.From))
+	})
 	return found
 }
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/internal/storage/projection/copies"
+	"github.com/castor-mq/castor/internal/storage/copies"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/queue"
 )
@@ -22,14 +22,14 @@ var placeholder = []byte{0}
 func (s *Service) spans(q *queue.Queue) []Range { return s.Table.spansOf(unreadKey(q), s.logStart) }
 
 // Span implements copies.Reader.
-func (s *Service) Span(q *queue.Queue, offset int64) (from, to int64) {
-	r := spanAt(s.spans(q), offset)
+func (s *Service) Span(topic string, queueID int32, offset int64) (from, to int64) {
+	r := spanAt(s.Table.spansOf(queueKey{topic, queueID | copies.UnreadBit}, s.logStart), offset)
 	return r.From, r.To
 }
 
 // ReadCopy implements copies.Reader.
-func (s *Service) ReadCopy(q *queue.Queue, offset int64, buf []byte, v *message.View) ([]byte, error) {
-	_, buf, err := s.read(unreadKey(q), offset, queue.Unit{Phy: Gone}, buf, v)
+func (s *Service) ReadCopy(topic string, queueID int32, offset int64, buf []byte, v *message.View) ([]byte, error) {
+	_, buf, err := s.read(queueKey{topic, queueID | copies.UnreadBit}, offset, queue.Unit{Phy: Gone}, buf, v)
 	if errors.Is(err, journal.ErrDamaged) {
 		err = copies.ErrLost
 	}
@@ -39,13 +39,12 @@ func (s *Service) ReadCopy(q *queue.Queue, offset int64, buf []byte, v *message.
 // FindCopy implements copies.Reader. The copies of a queue are in the order of their first records.
 func (s *Service) FindCopy(phy int64, buf []byte, v *message.View) (_ []byte, found bool, failure error) {
 	for _, c := range s.Table.candidates(phy, s.logStart()) {
-		q := s.Queues.Get(c.topic, c.id)
-		for q != nil && c.From < c.To {
+		for c.From < c.To {
 			middle := c.From + (c.To-c.From)/2
 			var err error
 			probe := middle
 			for ; probe < c.To; probe++ {
-				if buf, err = s.ReadCopy(q, probe, buf[:0], v); err == nil {
+				if buf, err = s.ReadCopy(c.topic, c.id, probe, buf[:0], v); err == nil {
 					break
 				} else if !errors.Is(err, copies.ErrLost) {
 					failure = cmp.Or(failure, err)
@@ -84,7 +83,8 @@ func (s *Service) trimUnread(list []Queue) []Queue {
 	}
 	return slices.DeleteFunc(list, func(w Queue) bool {
 		from, ok := covered[w.Queue]
-		return w.Ranges[0].From >= w.Ranges[0].To || w.Leased && ok && from <= w.Ranges[0].From
+		isCovered := w.Leased && ok && from <= w.Ranges[0].From
+		return isCovered || w.Ranges[0].From >= w.Ranges[0].To
 	})
 }
 
@@ -100,13 +100,14 @@ func (s *Service) originals(w Queue, released, logMin int64) (_ Queue, floor int
 // FirstKeepable returns the lowest offset from a given one on whose message, like all later ones, has a
 // copy or lies in the log of each replica.
 func (s *Service) FirstKeepable(q *queue.Queue, offset int64) (int64, error) {
-	end, floor := q.Max(), s.CommitLog.Min()
+	end := q.Max()
+	floor := s.CommitLog.Min()
 	for _, start := range s.Pins.Starts() {
 		floor = max(floor, start)
 	}
 	local, _, err := Queue{Queue: q, Ranges: []Range{{offset, end}}}.firstFrom(floor)
 	local = min(local, end)
-	if from, to := s.Span(q, local-1); from < to {
+	if from, to := s.Span(q.Topic, q.ID, local-1); from < to {
 		local = from
 	}
 	return max(local, offset), err

@@ -54,6 +54,7 @@ def run(suite: Suite) -> None:
 
     if suite.castor:
         w = World(suite, has_go=False, more_keys={**KEYS, "storePathCommitLog": "log/commitlog"}, prepare=mount)
+        assert isinstance(w.cluster, Recommended)
         suite.story([invoices_outlive_logs], w, w.cluster)
 
 

@@ -8,7 +8,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/codec"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/store/queue"
 )
 
 const (
@@ -25,9 +24,9 @@ var ErrLost = errors.New("the kept message is lost")
 // alias the returned buffers. It is safe for concurrent use.
 type Reader interface {
 	// Span returns the longest row of copies that has an offset, or an empty range. It does not block.
-	Span(q *queue.Queue, offset int64) (from, to int64)
+	Span(topic string, queueID int32, offset int64) (from, to int64)
 	// ReadCopy reads the message at an offset within a Span.
-	ReadCopy(q *queue.Queue, offset int64, buf []byte, v *message.View) ([]byte, error)
+	ReadCopy(topic string, queueID int32, offset int64, buf []byte, v *message.View) ([]byte, error)
 	// FindCopy reads the message that was first stored at a log offset.
 	FindCopy(phy int64, buf []byte, v *message.View) (_ []byte, found bool, _ error)
 }
