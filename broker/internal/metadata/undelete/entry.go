@@ -47,6 +47,8 @@ type entry struct {
 	subject, id string
 	summary
 	rows []state.Change // The state.KeptPut of each part that the state has.
+	// outlastsLog keeps the sweep from treating the entry as expired.
+	outlastsLog bool
 }
 
 // content is the bulk of an entry. It is stored as a text with the JSON of the topics, and then the body of

@@ -81,7 +81,7 @@ func (s *Service) namesakes(p *plan) (list []plan) {
 func (s *Service) Merged(topic string) (ranges state.LogRanges) {
 	if own, restored := s.Tables.Restored(topic); restored {
 		for _, e := range entriesOf(s.Tables.Kept(adminext.TopicSubject + topic)) {
-			if own.Contains(e.At - 1) {
+			if own.Contains(e.At-1) || ranges.Contains(e.At-1) { // A namesake may have been restored itself.
 				ranges = append(ranges, e.Merged...)
 			}
 		}

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -29,7 +31,7 @@ var defaultLimit = limit{entries: 10_000, bytes: 32 << 20, largest: 100}
 // because all its messages are then gone. Of the others, those beyond the limit are surplus.
 func (l limit) divide(all []*entry, logStart int64) (expired, surplus, kept []*entry) {
 	for _, e := range all {
-		if e.TimeMs == 0 || e.At < logStart {
+		if e.TimeMs == 0 || e.At < logStart && !e.outlastsLog {
 			expired = append(expired, e)
 		} else {
 			kept = append(kept, e)
@@ -82,8 +84,25 @@ func (s *Service) runSweep(ctx context.Context, t *journal.Term) error {
 	})
 }
 
+// spareMerged keeps the entries that Merged reads while their topic exists or can be restored, because
+// the delayed messages of a namesake outlive their segments as copies.
+func (s *Service) spareMerged(all []*entry, logStart int64) {
+	restorable := map[string]bool{}
+	for _, e := range slices.Backward(all) {
+		if !e.Restored && e.At >= logStart {
+			restorable[e.subject] = true
+		}
+		if len(e.Merged) > 0 {
+			_, exists := s.Tables.Restored(strings.TrimPrefix(e.subject, adminext.TopicSubject))
+			e.outlastsLog = exists || restorable[e.subject]
+		}
+	}
+}
+
 func (s *Service) sweep(t *journal.Term, logStart int64) error {
-	expired, surplus, kept := defaultLimit.divide(entriesOf(s.Tables.Kept("")), logStart)
+	all := entriesOf(s.Tables.Kept(""))
+	s.spareMerged(all, logStart)
+	expired, surplus, kept := defaultLimit.divide(all, logStart)
 	isRestored := func(e *entry) bool { return e.Restored }
 	s.kept.Store(int64(len(slices.DeleteFunc(kept, isRestored))))
 	var changes []state.Change
