@@ -84,3 +84,19 @@ func TestUndoLeavesANamesakeThatIsOnlyCopies(t *testing.T) {
 		b.wantReadable("T", "x")
 	})
 }
+
+func TestUndoCountsMessagesThatAreOnlyCopies(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b, p := startKeeping(t)
+		p.fill(0, "a b")
+		b.outliveLog()
+		b.client.dropTopic("T")
+		b.want("the announced losses", fmt.Sprint(b.client.deletions(topicT)[0].Losses), "[]")
+		p.fill(0, "x")
+		b.want("restored messages", b.client.restore(topicT, 0).RestoredMessages, int64(2))
+		b.wantReadable("T", "a b x")
+		b.restart()
+		b.outliveLog()
+		b.wantReadable("T", "a b x")
+	})
+}

@@ -97,7 +97,8 @@ func (s *Service) describe(e *entry, detailed bool) adminext.Deletion {
 
 // losses says what a restoration does not bring back.
 func (s *Service) losses(p *plan) (list []string) {
-	if p.Messages > 0 && p.OldestAt < s.Store.MinPhyOffset() {
+	hasOriginals := p.OldestMs > 0 || p.OldestAt > 0 // Unread messages may be left only as copies.
+	if hasOriginals && p.OldestAt < s.Store.MinPhyOffset() {
 		list = append(list, "The oldest messages have expired.")
 	}
 	for _, name := range p.otherTopics {

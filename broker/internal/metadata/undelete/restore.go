@@ -354,7 +354,7 @@ func (s *Service) undoDeletion(ctx context.Context, j *job, p *plan) (err error)
 		if err != nil {
 			return err
 		}
-		messages += n
+		messages += n + s.countCopies(t)
 		if p.Exact {
 			p.Returning = append(p.Returning, t.Name)
 			if err := s.awaitDrops(ctx, t.Name); err != nil {
@@ -370,6 +370,17 @@ func (s *Service) undoDeletion(ctx context.Context, j *job, p *plan) (err error)
 	return s.Meta.Publish(r, func() (first, last []state.Change) {
 		return s.rowsOf(p), append(done, s.leasesOf(p)...)
 	})
+}
+
+// countCopies counts the unread messages of a reserved topic that are left only as copies.
+func (s *Service) countCopies(t keptTopic) (n int64) {
+	for _, kept := range t.Queues {
+		if q := s.Queues.Get(t.Name, kept.ID); q != nil {
+			low, _ := s.Store.MinOffset(q)
+			n += max(q.Min()-low, 0)
+		}
+	}
+	return n
 }
 
 // rowsOf returns the rows of a plan that are put back before its configurations.
