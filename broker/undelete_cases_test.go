@@ -100,3 +100,20 @@ func TestUndoCountsMessagesThatAreOnlyCopies(t *testing.T) {
 		b.wantReadable("T", "a b x")
 	})
 }
+
+func TestUndoSkipsNothingForAGroupThatBeganInTheNamesake(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b, p := startKeeping(t)
+		b.putTopic("T", "-keep.unread")
+		p.fill(0, "expired")
+		b.outliveLog()
+		p.fill(0, "a")
+		b.client.dropTopic("T")
+		p.fill(0, "x")
+		p.ack(p.pop("x")...)
+		p.fill(0, "y z")
+		b.client.restore(topicT, 0)
+		p.pop("a x y z", popFromEnd)
+		b.want("missed messages", b.client.missed(), "")
+	})
+}

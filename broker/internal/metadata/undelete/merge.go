@@ -118,6 +118,7 @@ func (s *Service) appendNamesakes(ctx context.Context, p *plan) (done []state.Ch
 		return row.Kind == state.KindOffsetPut
 	})
 	for _, from := range list {
+		m.addNewGroups(&from)
 		copies, err := m.copyAll(ctx, &from)
 		if err != nil {
 			return nil, err
@@ -160,6 +161,28 @@ func (c *content) progress() (visible map[int32]int64, consumed map[int32][]stat
 	return visible, consumed
 }
 
+// queueFor returns the queue that takes the messages of a namesake's queue.
+func (m *merger) queueFor(id int32) int32 {
+	topic := m.into.restoration.Topics[0].Config
+	return id % max(min(topic.ReadQueueNums, topic.WriteQueueNums), 1)
+}
+
+// addNewGroups puts the groups that have an offset only in a namesake at the start of the restored queue.
+// Without an offset, they could begin at its end and pass what they have not consumed.
+func (m *merger) addNewGroups(from *plan) {
+	visible, _ := m.into.progress()
+	for _, row := range from.content.rows {
+		if row.Kind != state.KindOffsetPut || row.Topic != from.topics[0].Name || m.Meta.Group(row.Group) == nil {
+			continue
+		}
+		k := brokerapi.GroupQueue{Group: row.Group, Topic: row.Topic, QueueID: m.queueFor(row.QueueID)}
+		if _, known := m.offsets[k]; !known {
+			low, _ := m.Store.MinOffset(m.Queues.Get(k.Topic, k.QueueID))
+			m.offsets[k] = max(low, visible[k.QueueID])
+		}
+	}
+}
+
 func (m *merger) copyAll(ctx context.Context, from *plan) (copies int64, err error) {
 	visible, consumed := from.progress()
 	err = m.Store.SearchLog(ctx, from.topics[0].Name, from.topics[0].Ranges, func(phy int64) error {
@@ -182,7 +205,7 @@ func (m *merger) add(v *message.View, consumed []state.Change) error {
 	topic := m.into.restoration.Topics[0].Config
 	d := rocketmq.Replay.Draft(v, m.Journal.StoreHost(), nil)
 	d.Topic = topic.TopicName
-	d.QueueID = v.QueueID() % max(min(topic.ReadQueueNums, topic.WriteQueueNums), 1)
+	d.QueueID = m.queueFor(v.QueueID())
 	if err := rocketmq.Fit(&d, m.Journal.SegmentSize()); err != nil {
 		return err
 	}
