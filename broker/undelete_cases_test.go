@@ -117,3 +117,19 @@ func TestUndoSkipsNothingForAGroupThatBeganInTheNamesake(t *testing.T) {
 		b.want("missed messages", b.client.missed(), "")
 	})
 }
+
+func TestUndoThatFailsFreesTheName(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startPopBroker(t, 1)
+		b.fill(0, "a")
+		b.client.dropTopic("T")
+		b.fill(0, "x")
+		b.undelete.Retiring = func() bool { return b.meta.Topic("T") == nil }
+		first := restorationOf(b.client.deletions(topicT)[0])
+		b.client.refused(code.UndoDeletion, nil, first, code.SystemError, "retired")
+		b.fill(0, "y")
+		b.undelete.Retiring = func() bool { return false }
+		b.client.restore(topicT, 1)
+		b.wantReadable("T", "a x y")
+	})
+}

@@ -62,6 +62,21 @@ func (s *Service) displaces(p *plan) bool {
 	return s.Meta.MayDisplace(&p.restoration) && !slices.ContainsFunc(entriesOf(s.Tables.Kept(p.subject)), isConfigured)
 }
 
+// displace deletes that namesake and returns a new plan. If that has an obstacle, it frees the name again.
+func (s *Service) displace(term *journal.Term, p *plan) (*plan, error) {
+	r := &p.restoration
+	r.Term = term
+	if err := s.Meta.Displace(r); err != nil {
+		return nil, err
+	}
+	next, err := s.plan(p.entry)
+	if err != nil {
+		r.Topics[0].Ranges, _ = s.Tables.Restored(p.topics[0].Name)
+		_ = s.Meta.Release(r) // If this fails too, a refused send says how to free the name.
+	}
+	return next, err
+}
+
 // namesakes returns the deleted namesakes of a plan's topic, oldest first.
 func (s *Service) namesakes(p *plan) (list []plan) {
 	for _, e := range entriesOf(s.Tables.Kept(p.subject)) {

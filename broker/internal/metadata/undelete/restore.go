@@ -291,10 +291,7 @@ func (s *Service) run(ctx context.Context, term *journal.Term, j *job) {
 func (s *Service) restore(ctx context.Context, term *journal.Term, j *job, e *entry) error {
 	p, err := s.plan(e)
 	if err == nil && s.displaces(p) {
-		p.restoration.Term = term
-		if err = s.Meta.Displace(&p.restoration); err == nil {
-			p, err = s.plan(e)
-		}
+		p, err = s.displace(term, p)
 	}
 	if err != nil {
 		return err
