@@ -180,7 +180,9 @@ func (c *Client) deletionsOn(ctx context.Context, brokers []Broker, subject stri
 		}
 		all.More = all.More || answers[i].Omitted > 0
 		for _, d := range answers[i].Deletions {
-			parts = append(parts, DeletionPart{Broker: b.Name, Deletion: d, master: b})
+			if d.PartOf == "" {
+				parts = append(parts, DeletionPart{Broker: b.Name, Deletion: d, master: b})
+			}
 		}
 	}
 	all.Deletions = joinDeletions(parts)

@@ -286,3 +286,32 @@ func TestRestoreNeedsTheRightToDelete(t *testing.T) {
 		s.ok("topic restore Ours", "")
 	})
 }
+
+func TestRestoreTakesTheRequestsToAllReplicasAsOneDeletion(t *testing.T) {
+	withOrders(t, func(s *shell, a, b string) {
+		send := func(addr, text string) {
+			h := &header.SendMessageRequestV2{
+				ProducerGroup: "p", Topic: "Both", DefaultTopic: "TBW102", DefaultTopicQueueNums: 4,
+			}
+			s.OK(addr, code.SendMessageV2, h, []byte(text))
+		}
+		for i, addr := range []string{a, a, b, a} {
+			s.mqadmin("deleteTopic -c DefaultCluster -t Both")
+			time.Sleep(100 * time.Millisecond)
+			send(addr, fmt.Sprint("x", i))
+		}
+		time.Sleep(time.Minute)
+		s.prints("topic restore", `^NAME.*\nBoth .* a,b\n$`)
+		s.ok("topic restore Both", "")
+		s.reads("Both", "a1 a2 b1 b2 x0 x1 x2 x3")
+		s.prints("topic restore Both", "a: was restored already, with 2 of 2")
+
+		for _, text := range []string{"y", "z"} { // These deletions are far apart.
+			s.mqadmin("deleteTopic -c DefaultCluster -t Both")
+			time.Sleep(time.Minute)
+			send(a, text)
+		}
+		s.ok("topic restore Both", "")
+		s.reads("Both", "y z")
+	})
+}

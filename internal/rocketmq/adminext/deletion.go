@@ -59,6 +59,8 @@ type Deletion struct {
 	Percent int64 `json:"percent"`
 	// RestoredMessages counts the messages that have come back, once the state is Restored.
 	RestoredMessages int64 `json:"restoredMessages"`
+	// PartOf is the ID of an earlier deletion that this one only repeats, and whose restoration includes it.
+	PartOf string `json:"partOf,omitempty"`
 
 	// The following fields are filled only if the request has named the subject.
 

@@ -40,6 +40,8 @@ type summary struct {
 	Merged state.LogRanges `json:"merged,omitempty"`
 	// ConfiguredAt is the log offset at which an operator has last configured a later topic of the name.
 	ConfiguredAt int64 `json:"configuredAt,omitempty"`
+	// PartOf is the id of the earlier entry whose deletion this one only repeats.
+	PartOf string `json:"partOf,omitempty"`
 }
 
 // entry is what is kept of one deletion.

@@ -59,6 +59,7 @@ func (s *Service) Keep(term *journal.Term, list []meta.Deletion) ([]state.Change
 		c.rows = s.Offsets.WithPositions(c.rows)
 		e.Exact = s.Store.Level() >= format.Level6
 		if e.Exact {
+			e.PartOf = s.repeatedBy(e)
 			c.rows = append(c.rows, s.saveLeases(e, c.rows)...)
 		}
 		var replaced []state.Change

@@ -68,6 +68,11 @@ func (s *Service) describe(e *entry, detailed bool) adminext.Deletion {
 		Messages: e.Messages, Offsets: e.Offsets, RestoredMessages: e.RestoredMessages,
 		WholeUntilMs: s.expiresMs(min(cmp.Or(e.OldestMs, e.TimeMs), e.TimeMs)), UntilMs: s.expiresMs(e.TimeMs),
 	}
+	if e.PartOf != "" {
+		if first, err := s.find(e.subject, e.PartOf); err == nil && first.Restored == e.Restored {
+			d.PartOf = e.PartOf
+		}
+	}
 	if e.Lost > 0 {
 		d.Losses = []string{
 			fmt.Sprintf("%d pending messages have expired or are damaged, and count as missed.", e.Lost),

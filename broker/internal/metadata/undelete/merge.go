@@ -25,6 +25,9 @@ import (
 // maxCopyBytes bounds the copies between two confirmations.
 const maxCopyBytes = 1 << 20
 
+// repeatWithinMs bounds the time that a tool takes to send one deletion to all replicas.
+const repeatWithinMs = 10_000
+
 // merges reports whether a plan restores a topic that can take the messages of any other.
 func (p *plan) merges() bool {
 	if !p.Exact || len(p.topics) == 0 || p.subject != adminext.TopicSubject+p.topics[0].Name {
@@ -75,6 +78,21 @@ func (s *Service) displace(term *journal.Term, p *plan) (*plan, error) {
 		_ = s.Meta.Release(r) // If this fails too, a refused send says how to free the name.
 	}
 	return next, err
+}
+
+// repeatedBy returns the id of the entry whose deletion a new one only repeats, or "". Tools send a deletion
+// to each replica, and a running producer creates the topic again in between. A restoration deletes it too.
+func (s *Service) repeatedBy(e *entry) string {
+	for _, first := range slices.Backward(entriesOf(s.Tables.Kept(e.subject))) {
+		isRelated := e.TimeMs-first.TimeMs <= repeatWithinMs || s.running(first) != nil
+		if !isRelated || first.Restored || first.PartOf != "" {
+			continue
+		}
+		if p, _ := s.plan(first); p != nil && s.displaces(p) {
+			return first.id
+		}
+	}
+	return ""
 }
 
 // namesakes returns the deleted namesakes of a plan's topic, oldest first.
