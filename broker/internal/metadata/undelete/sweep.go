@@ -31,7 +31,8 @@ var defaultLimit = limit{entries: 10_000, bytes: 32 << 20, largest: 100}
 // because all its messages are then gone. Of the others, those beyond the limit are surplus.
 func (l limit) divide(all []*entry, logStart int64) (expired, surplus, kept []*entry) {
 	for _, e := range all {
-		if e.TimeMs == 0 || e.At < logStart && !e.outlastsLog {
+		hasExpired := e.At < logStart && !e.outlastsLog
+		if e.TimeMs == 0 || hasExpired {
 			expired = append(expired, e)
 		} else {
 			kept = append(kept, e)
