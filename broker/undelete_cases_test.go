@@ -133,3 +133,19 @@ func TestUndoThatFailsFreesTheName(t *testing.T) {
 		b.wantReadable("T", "a x y")
 	})
 }
+
+func TestUndoRepeatsNothingForAPopConsumerThatKeepsUp(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startPopBroker(t, 1)
+		b.fill(0, "a")
+		b.ack(b.pop("a")...)
+		b.commitOffset("G", "T", 0, 1)
+		b.client.dropTopic("T")
+		b.fill(0, "x y")
+		b.ack(b.pop("x y")...)
+		time.Sleep(time.Minute)
+		b.fill(0, "z")
+		b.client.restore(topicT, 0)
+		b.pop("z")
+	})
+}

@@ -66,6 +66,8 @@ type keptTopic struct {
 	Name   string               `json:"name"`
 	Ranges state.LogRanges      `json:"ranges"`
 	Queues []store.DeletedQueue `json:"queues"`
+	// Popped has, by consumer group, the queues that it has read with POP. It needs format level 6.
+	Popped map[string][]int32 `json:"popped,omitempty"`
 }
 
 // idAt returns the id of an entry that is made at a log offset. Ids sort as their deletions do.

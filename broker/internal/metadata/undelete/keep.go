@@ -60,6 +60,7 @@ func (s *Service) Keep(term *journal.Term, list []meta.Deletion) ([]state.Change
 		e.Exact = s.Store.Level() >= format.Level6
 		if e.Exact {
 			e.PartOf = s.repeatedBy(e)
+			s.notePopped(&c)
 			c.rows = append(c.rows, s.saveLeases(e, c.rows)...)
 		}
 		var replaced []state.Change

@@ -46,3 +46,20 @@ func (s *Service) leasesOf(p *plan) (leases []state.Change) {
 	}
 	return leases
 }
+
+// notePopped fills Popped of the first topic.
+func (s *Service) notePopped(c *content) {
+	if len(c.topics) == 0 || s.Offsets.Leased == nil {
+		return
+	}
+	t := &c.topics[0]
+	t.Popped = map[string][]int32{}
+	for _, row := range c.rows {
+		if row.Kind != state.KindOffsetPut || row.Topic != t.Name {
+			continue
+		}
+		if _, cursor := s.Offsets.Leased(queueOf(row)); cursor >= 0 {
+			t.Popped[row.Group] = append(t.Popped[row.Group], row.QueueID)
+		}
+	}
+}

@@ -167,16 +167,20 @@ func (s *Service) appendNamesakes(ctx context.Context, p *plan) (done []state.Ch
 
 // progress returns, by queue, the first offset of a namesake that was not hidden, and the offsets below
 // which its groups have consumed everything. That is not known of a group with POP retries, or of one
-// that may have committed its offset in the earlier topic.
+// that may have committed its offset in the earlier topic. A POP consumer commits none.
 func (c *content) progress() (visible map[int32]int64, consumed map[int32][]state.Change) {
 	name := c.topics[0].Name
 	unsure := map[string]bool{}
+	former := map[string]bool{}
 	for _, row := range c.rows {
 		hasRetries := func(t keptTopic) bool {
 			source, _ := receipt.SplitTopic(row.Group, t.Name)
 			return source != receipt.Original && len(t.Queues) > 0
 		}
-		if note.Former.IsPutBy(row) || slices.ContainsFunc(c.topics, hasRetries) {
+		if note.Former.IsPutBy(row) {
+			former[note.GroupOf(row)] = true
+		}
+		if slices.ContainsFunc(c.topics, hasRetries) {
 			unsure[note.GroupOf(row)] = true
 		}
 	}
@@ -187,6 +191,7 @@ func (c *content) progress() (visible map[int32]int64, consumed map[int32][]stat
 		case row.Topic != name:
 		case row.Kind == state.KindEmptiedPut || row.Kind == state.KindExpiredPut:
 			visible[row.QueueID] = max(visible[row.QueueID], row.Offset)
+		case former[row.Group] && !slices.Contains(c.topics[0].Popped[row.Group], row.QueueID):
 		case row.Kind == state.KindOffsetPut && !unsure[row.Group]:
 			consumed[row.QueueID] = append(consumed[row.QueueID], row)
 		}
