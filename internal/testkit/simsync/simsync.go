@@ -25,6 +25,7 @@ func maybeYield() {
 
 // These types are unchanged.
 type (
+	Locker    = sync.Locker
 	Map       = sync.Map
 	Once      = sync.Once
 	Pool      = sync.Pool
