@@ -170,7 +170,11 @@ func (s *Service) Reports() map[string]usage.Kept {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	reports := map[string]usage.Kept{}
-	for topic, a := range s.accounts {
+	for _, topic := range s.keptTopics() {
+		a := s.accounts[topic]
+		if a == nil {
+			continue
+		}
 		report := *a.report.Load()
 		report.Fullness = fullness(s.share.Load(), s.total.Load(), a.bytes.Load())
 		reports[topic] = report
