@@ -88,7 +88,9 @@ func (f *fleet) start(id int64) *member {
 			SegmentSize: testSegment, QueueFile: 1000, Index: true, IndexSlots: 100, IndexItems: 800, FlushInterval: 20 * time.Millisecond,
 			Replicated: true, ReplicaTimeout: time.Minute, SyncTimeout: time.Minute,
 			Retention: store.Retention{MaxUsed: 100, CleanForced: 100, WarningLevel: 100, Batch: 1000, Interval: time.Hour}}
+		f.mu.Lock()
 		f.members[id] = m
+		f.mu.Unlock()
 	}
 	st, err := store.Open(m.cfg, m.fs, clock.Real{}, zap.NewNop())
 	check.NoError(f.t, err)
