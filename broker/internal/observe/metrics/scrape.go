@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/observe/stats"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/usage"
 	"github.com/castor-mq/castor/internal/telemetry"
 )
 
@@ -31,6 +32,7 @@ type scrape struct {
 	ages      func() *backlog.Ages
 	judged    func() []*judgedTopic
 	declining func() []judgedGroup
+	kept      func() map[string]usage.Kept
 	parents   func() map[string]string
 	quotas    func() []adminext.QuotaUse
 	lite      func() lite.Totals
@@ -62,6 +64,7 @@ func (x *Exporter) newScrape(to sink) *scrape {
 	s.ages = sync.OnceValue(func() *backlog.Ages { return backlog.NewAges(s.Clock, ageBudget) })
 	s.judged = sync.OnceValue(s.judge)
 	s.declining = sync.OnceValue(s.decliningGroups)
+	s.kept = sync.OnceValue(s.Kept)
 	s.parents = sync.OnceValue(s.liteParents)
 	s.lags = sync.OnceValue(s.consumerLags)
 	return s

@@ -26,7 +26,7 @@ var unreadSection = section{metrics: []Metric{
 		Collect: func(s *scrape) {
 			var name string
 			var largest usage.Kept
-			for topic, k := range s.Kept() {
+			for topic, k := range s.kept() {
 				if cmp.Or(cmp.Compare(k.Bytes, largest.Bytes), cmp.Compare(topic, name)) > 0 {
 					name = topic
 					largest = k
@@ -54,7 +54,7 @@ var unreadSection = section{metrics: []Metric{
 
 func perKeptTopic(collect func(*scrape, string, usage.Kept)) func(*scrape) {
 	return func(s *scrape) {
-		for topic, k := range s.Kept() {
+		for topic, k := range s.kept() {
 			collect(s, topic, k)
 		}
 	}

@@ -178,7 +178,7 @@ func collectOverdue(s *scrape, t *judgedTopic) {
 
 func collectRetentionUsed(s *scrape, t *judgedTopic) {
 	topic := s.Meta.Topic(t.topic)
-	if topic != nil && schema.KeepsUnread(topic.Attributes) && s.Kept()[t.topic].Unprotected == 0 {
+	if topic != nil && schema.KeepsUnread(topic.Attributes) && s.kept()[t.topic].Unprotected == 0 {
 		return
 	}
 	hours := meta.ReserveHours(topic)
