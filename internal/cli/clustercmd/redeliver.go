@@ -29,7 +29,7 @@ func defineRedeliver(flags *flag.FlagSet) func(context.Context, *tool) error {
 	cli.Short(flags, "t", "topic")
 	id := flags.String("id", "", "the message's `id`, or a key that no other message has")
 	dryRun := flags.Bool("dry-run", false, "only check that the consumer group would receive it")
-	asJSON := flags.Bool("json", false, "print JSON")
+	asJSON := cli.JSONFlag(flags)
 	return func(ctx context.Context, t *tool) error {
 		if *id == "" {
 			return errors.New("-id is required; castor find and castor consume -json show ids")
