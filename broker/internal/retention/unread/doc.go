@@ -8,7 +8,8 @@
 // do not fit, the master logs the offset from which each of their queues is kept (state.KeepFromPut).
 //
 // Invariant: that offset never passes a message that was charged. A disk that shrinks thus refuses sends,
-// and deletes no kept message. The exception are retries and dead letters beyond the ceiling, which nothing can refuse.
+// and deletes no kept message. There are two exceptions: retries and dead letters beyond the ceiling, which
+// nothing can refuse, and a backlog that a new master finds to be larger than half of its disk.
 //
 //	owed.go    which messages are owed
 //	share.go   the rules of the share (pure)
