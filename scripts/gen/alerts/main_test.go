@@ -10,14 +10,16 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 )
 
-// TestUpToDate fails when the table of alerts has changed and nobody has run the generator.
+// TestUpToDate fails when an alert or a dashboard has changed and nobody has run the generator.
 func TestUpToDate(t *testing.T) {
-	got, err := os.ReadFile(filepath.Join("..", "..", "..", outName))
+	files, err := generateFiles("../../..")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !bytes.Equal(got, generate()) {
-		t.Fatalf("%s is old: go run ./scripts/gen/alerts", outName)
+	for name, want := range files {
+		if got, err := os.ReadFile("../../../" + name); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("%s is old: go run ./scripts/gen/alerts (%v)", name, err)
+		}
 	}
 }
 

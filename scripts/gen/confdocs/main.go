@@ -6,12 +6,14 @@ import (
 	"bytes"
 	"cmp"
 	_ "embed"
+	"encoding/json"
 	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/castor-mq/castor/conf"
@@ -20,6 +22,7 @@ import (
 const (
 	outName     = "docs/reference/configuration.md"
 	ignoredName = "docs/reference/ignored-keys.md"
+	chartName   = "deploy/helm/castor/files/settings.json"
 )
 
 func main() {
@@ -41,7 +44,28 @@ func run(root string) error {
 	if err := os.WriteFile(filepath.Join(root, ignoredName), generateIgnored(), 0o644); err != nil {
 		return err
 	}
+	if err := os.WriteFile(filepath.Join(root, chartName), generateChartKeys(), 0o644); err != nil {
+		return err
+	}
 	return os.WriteFile(filepath.Join(root, outName), text, 0o644)
+}
+
+// generateChartKeys returns the keys that each role accepts, by which the chart finds unknown ones.
+func generateChartKeys() []byte {
+	keys := map[string][]string{}
+	for role, c := range map[string]conf.Component{
+		"broker": &conf.Broker{}, "namesrv": &conf.Namesrv{}, "controller": &conf.Controller{}, "proxy": &conf.Proxy{},
+	} {
+		for _, k := range conf.Keys(c) {
+			keys[role] = append(keys[role], k.Name)
+		}
+		for _, k := range conf.Unsupported(c) {
+			keys[role] = append(keys[role], k.Name)
+		}
+		slices.Sort(keys[role])
+	}
+	text, _ := json.Marshal(keys) // Lists of strings always encode.
+	return append(bytes.ReplaceAll(text, []byte("],"), []byte("],\n")), '\n')
 }
 
 //go:embed preface.txt

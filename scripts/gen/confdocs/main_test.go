@@ -25,10 +25,12 @@ func TestDocumentIsUpToDate(t *testing.T) {
 	}
 }
 
-func TestIgnoredKeysAreUpToDate(t *testing.T) {
-	got, err := os.ReadFile(filepath.Join(root, ignoredName))
-	if err != nil || string(got) != string(generateIgnored()) {
-		t.Errorf("%s is stale (read error: %v); go run ./scripts/gen/confdocs", ignoredName, err)
+func TestListsOfKeysAreUpToDate(t *testing.T) {
+	for name, want := range map[string][]byte{ignoredName: generateIgnored(), chartName: generateChartKeys()} {
+		got, err := os.ReadFile(filepath.Join(root, name))
+		if err != nil || string(got) != string(want) {
+			t.Errorf("%s is stale (read error: %v); go run ./scripts/gen/confdocs", name, err)
+		}
 	}
 }
 
