@@ -4,6 +4,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/observe/alerts"
 	"github.com/castor-mq/castor/broker/internal/observe/metrics"
 	"github.com/castor-mq/castor/internal/base/flow"
+	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/store/state"
 )
 
@@ -55,6 +56,7 @@ func (b *Broker) surveyBasis() any {
 func (b *Broker) connectMetrics() {
 	lanes := b.server.Adapter.Lanes
 	b.gauges = metrics.Sources{
+		Pod:    pod.Own(),
 		Config: b.conf.Load, Clock: b.clk, Store: b.store, Journal: b.journal, HA: b.ha,
 		CommitLog: b.store.Log, Tables: b.store.State, Queues: b.store.Queues, Pins: b.store.Pins,
 		Digests: b.store.Digests, Distrusted: b.store.Integrity.Distrusted,

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
@@ -55,7 +56,7 @@ func (s *Server) health(status *Status) adminext.ControllerHealth {
 	h := adminext.ControllerHealth{
 		Term: status.Term, Trouble: status.trouble, Conflicts: s.conflicts.List(),
 		DiskRatio: s.diskRatio.Load(), StorePath: s.cfg.Load().ControllerStorePath,
-		UnknownKeys: s.cfg.Load().UnknownKeys,
+		UnknownKeys: s.cfg.Load().UnknownKeys, Pod: pod.Own(),
 	}
 	if addr := s.node.runningRival(); addr != "" && status.Leader.ID == "" {
 		h.Term = 0 // Brokers and tools would compare it with the term of the other quorum.

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/version"
@@ -96,6 +97,7 @@ func (l *listener) healthIfAsked(r *remoting.Request) (header.Appender, error) {
 	}
 	health := routeext.Health{ID: l.id, Version: version.Castor, Conflicts: slices.Clone(l.conflicts.List())}
 	health.UnknownKeys = l.cfg.Load().UnknownKeys
+	health.Pod = pod.Own()
 	if err := l.ready(); err != nil { // This comes first, because it can add departures.
 		health.NotReady = err.Error()
 	}

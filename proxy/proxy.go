@@ -30,6 +30,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/netw/handoff"
+	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/cluster/discovery"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -207,6 +208,9 @@ func (s *Server) drainRelay() {
 	}
 }
 
+// maxPodBytes keeps an announcement within the size that brokers accept.
+const maxPodBytes = 200
+
 // announce keeps the brokers informed of the proxy, and the proxy of their limits.
 func (s *Server) announce(ctx context.Context) error {
 	p := adminext.Proxy{Port: s.Addr().Port, Version: version.Castor, StartedMs: time.Now().UnixMilli()}
@@ -219,6 +223,9 @@ func (s *Server) announce(ctx context.Context) error {
 	hostname, _ := os.Hostname()
 	p.Transient = os.Getenv("KUBERNETES_SERVICE_HOST") != "" && s.name == hostname
 	p.UnknownKeys = s.messaging.Config.UnknownKeys
+	if own := pod.Own().Encode(); len(own) <= maxPodBytes {
+		p.Pod = own
+	}
 	if topic := s.messaging.Config.GrpcTraceTopic; schema.CheckTraceTopic(topic) == nil {
 		p.TraceTopic = topic
 	}

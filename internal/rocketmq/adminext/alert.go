@@ -128,6 +128,9 @@ const (
 // broker name the ids that never join the SyncStateSet.
 const LearnersField = "castorLearners"
 
+// PodsField in the same response is a JSON object that has a pod.Pod by broker name and id.
+const PodsField = "castorPods"
+
 // LostClientField in UNREGISTER_CLIENT means that a proxy has lost the client, which has not asked to leave.
 const LostClientField = "castorLost"
 

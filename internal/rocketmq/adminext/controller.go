@@ -1,6 +1,9 @@
 package adminext
 
-import "github.com/castor-mq/castor/internal/identity"
+import (
+	"github.com/castor-mq/castor/internal/base/pod"
+	"github.com/castor-mq/castor/internal/identity"
+)
 
 // ControllerHealthField is the ext field by which CONTROLLER_GET_METADATA_INFO asks for a
 // ControllerHealth, and in which it is answered as JSON.
@@ -19,7 +22,8 @@ type ControllerHealth struct {
 	DiskRatio *float64 `json:"diskRatio,omitempty"`
 	StorePath string   `json:"storePath,omitempty"`
 	// UnknownKeys is as in conf.Leftovers.
-	UnknownKeys string `json:"unknownKeys,omitempty"`
+	UnknownKeys string  `json:"unknownKeys,omitempty"`
+	Pod         pod.Pod `json:"pod,omitzero"`
 
 	Conflicts identity.Conflicts `json:"conflicts,omitempty"`
 }

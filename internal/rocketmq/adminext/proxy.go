@@ -28,6 +28,8 @@ type Proxy struct {
 	Transient bool `json:"transient,omitempty"`
 	// UnknownKeys is as in conf.Leftovers.
 	UnknownKeys string `json:"unknownKeys,omitempty"`
+	// Pod is an encoded pod.Pod.
+	Pod string `json:"pod,omitempty"`
 
 	// These are as in conf.ProxyLimits. MaxMessageSize is 0 if the proxy or the broker is of an earlier release.
 	MaxMessageSize int64  `json:"maxMessageSize,omitempty"`

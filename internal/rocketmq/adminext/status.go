@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/version"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -27,6 +28,7 @@ type BrokerStatus struct {
 	IsCastor      bool
 	CastorVersion string // Empty in Castor's early releases.
 	ApacheVersion string // The release that the broker is or imitates, such as "5.5.0".
+	Pod           pod.Pod
 	BootMs        int64
 	Uptime        time.Duration // Negative if it is unknown.
 
@@ -125,6 +127,7 @@ func DecodeBrokerStatus(t StatusTable) BrokerStatus {
 		EscapeWaiting: t.Int("escapeWaitingMessages"), JavaCopyAgeMs: t.Int("javaCopyAgeMillis"),
 		Cold: decodeCold(t),
 	}
+	s.Pod, _ = pod.Parse(t[pod.Field])
 	s.Guarantee, s.IsCastor = t["acknowledged"] // Every release of Castor has this key.
 	if number, ok := strings.CutPrefix(t["brokerVersionDesc"], "V"); ok {
 		s.ApacheVersion = strings.ReplaceAll(number, "_", ".")

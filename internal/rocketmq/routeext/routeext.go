@@ -3,6 +3,7 @@
 package routeext
 
 import (
+	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/identity"
 	"github.com/castor-mq/castor/internal/rocketmq"
 )
@@ -96,7 +97,8 @@ type Health struct {
 	NotReady string      `json:"notReady,omitempty"` // The reason that /readyz gives.
 	Departed []Departure `json:"departed,omitempty"`
 	// UnknownKeys is as in conf.Leftovers.
-	UnknownKeys string `json:"unknownKeys,omitempty"`
+	UnknownKeys string  `json:"unknownKeys,omitempty"`
+	Pod         pod.Pod `json:"pod,omitzero"`
 
 	Conflicts identity.Conflicts `json:"conflicts,omitempty"`
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/remoting"
 )
@@ -36,6 +37,9 @@ func load[T any, P conf.Of[T]](f *serverFlags) (*T, []conf.Finding, error) {
 	}
 	if properties["tls.server.mode"] != "" { // Java takes the mode only from the -D option.
 		delete(overrides, "tls.server.mode")
+	}
+	if _, err := pod.FromEnvironment(); err != nil {
+		return nil, nil, err
 	}
 	if f.names != "" {
 		overrides["namesrvAddr"] = f.names

@@ -42,6 +42,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/flow"
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/identity/record"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -76,6 +77,7 @@ type Store interface {
 
 // Sources holds the services that the reports read.
 type Sources struct {
+	Pod       pod.Pod
 	Group     *gather.Group
 	Store     Store
 	CommitLog *commitlog.Log

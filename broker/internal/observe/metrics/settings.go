@@ -2,6 +2,8 @@ package metrics
 
 import (
 	"strings"
+
+	"github.com/castor-mq/castor/internal/base/pod"
 )
 
 var settingsSection = section{status: settingsStatus, metrics: []Metric{
@@ -34,6 +36,9 @@ func settingsStatus(s *Sources, t statusTable) {
 	}
 	if keys := s.Config().UnknownKeys; keys != "" {
 		t["settingsUnknown"] = keys
+	}
+	if s.Pod.Name != "" {
+		t[pod.Field] = s.Pod.Encode()
 	}
 	if status.Exposed != nil {
 		t["weakProtection"] = status.Exposed.Remark
