@@ -378,11 +378,7 @@ func (s *Server) registerBroker(r *remoting.Request, h *header.RegisterBrokerToC
 	torn, _ := r.Ext(fieldTorn)
 	learner, _ := r.Ext(fieldLearner)
 	c.Torn, c.Learner = torn == "true", learner == "true"
-	var err error
-	if c.Level, err = brokerLevel(r); err != nil {
-		return err
-	}
-	if c.Placement, err = readPlacement(r); err != nil {
+	if err := c.readDescription(r); err != nil {
 		return err
 	}
 	if refuseFenced(r, s.groupOf(c.Name), c.Cluster, c.ID) {
@@ -571,7 +567,7 @@ func (s *Server) syncStateData(r *remoting.Request) error {
 		waiting := s.waitingLocked(st, names, now)
 		s.mu.Unlock()
 		info := &body.BrokerReplicasInfo{ReplicasInfoTable: table}
-		return withLearners(waiting, st, names), fastjson.Marshal(info), nil
+		return withPods(withLearners(waiting, st, names), st, names), fastjson.Marshal(info), nil
 	})
 }
 

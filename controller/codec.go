@@ -34,6 +34,7 @@ var commandKinds = map[byte]reflect.Type{
 	1: reflect.TypeFor[ApplyID](), 2: reflect.TypeFor[Register](), 3: reflect.TypeFor[AlterSyncStateSet](), 4: reflect.TypeFor[Elect](),
 	5: reflect.TypeFor[Clean](), 6: reflect.TypeFor[WantMembers](), 7: reflect.TypeFor[Join](),
 	8: reflect.TypeFor[raiseQuorum](), 9: reflect.TypeFor[promotion](), 10: reflect.TypeFor[forget](),
+	11: reflect.TypeFor[dropFormer](),
 }
 
 // entryHead is version, kind and the ticket of an entry.

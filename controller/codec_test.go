@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/storage/tablefile"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -19,7 +20,7 @@ import (
 var someCommands = []Command{
 	&ApplyID{"C", "g", 1, "a:1;2", 2},
 	&Register{Cluster: "C", Name: "g", ID: 1, Addr: "a:1", Inherits: true, MinInSync: 2, Incarnation: 7, Attempt: 2, Torn: true, Learner: true,
-		Level: 2, Placement: Placement{"a", 2, true}, Store: 8, Group: 9, Copies: 2},
+		Level: 2, Placement: Placement{"a", 2, true}, Store: 8, Group: 9, Copies: 2, Pod: pod.Pod{Name: "p"}},
 	&AlterSyncStateSet{"g", 1, 2, 3, []int64{1, 2}, []int64{1, 2, 3}, map[int64]int64{2: 1 << 62},
 		election.Rule{MinInSync: 2, Copies: 2}},
 	&Elect{Cluster: "C", Name: "g", Trigger: ByController, MasterEpoch: 3, Alive: map[int64]Vitals{2: {1, 2, 3, true}}, KnownEpoch: 4, Unclean: true, Reason: "x",
@@ -30,6 +31,7 @@ var someCommands = []Command{
 	&raiseQuorum{2},
 	&promotion{Name: "g", Epoch: 4, SetEpoch: 5, Seal: Seal{Former: 1, Successor: 2}, Master: 2,
 		Lives: map[int64]int64{2: 1 << 62}, Basis: InSync, Lossy: true, Group: 1<<63 - 1, Level: 4},
+	&dropFormer{"a", []int64{1, 2}},
 	&forget{"g", election.Membership{Group: 7, Epoch: 9, Members: map[int64]string{1: "a:1"}}},
 }
 

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -43,13 +44,31 @@ func brokerLevel(r *remoting.Request) (format.Level, error) {
 	return level, nil
 }
 
+// readDescription takes the level, the placement and the pod from a registration.
+func (c *Register) readDescription(r *remoting.Request) (err error) {
+	if c.Level, err = brokerLevel(r); err != nil {
+		return err
+	}
+	if c.Placement, err = readPlacement(r); err != nil {
+		return err
+	}
+	text, _ := r.Ext(pod.Field)
+	if c.Pod, err = pod.Parse(text); err != nil {
+		return code.New(code.InvalidParameter, "field %s: %v", pod.Field, err)
+	}
+	return nil
+}
+
 // withRecordedLevel adds a replica's level to the answer to its registration, and the group's level
-// if the replica's store was recorded.
+// if the replica's store was recorded. It also repeats a pod that was recorded.
 func withRecordedLevel(h header.Appender, g *Group, r Replica) header.Appender {
 	if r.Level == 0 {
 		return h
 	}
 	fields := []string{fieldLevel, strconv.Itoa(int(r.Level))}
+	if r.Pod.Name != "" {
+		fields = append(fields, pod.Field, r.Pod.Encode())
+	}
 	if r.Store != 0 {
 		fields = append(fields, election.FieldGroupLevel, strconv.Itoa(int(g.level())))
 	}

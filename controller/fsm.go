@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/base/invariant"
+	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting/code"
@@ -50,6 +51,12 @@ type Replica struct {
 	Copies int32 `json:",omitempty"`
 	// Replaced means that another store has registered at the replica's address since.
 	Replaced bool `json:",omitempty"`
+
+	// Pod is where the broker has last registered from. It needs a quorum of level 6.
+	Pod pod.Pod `json:",omitzero"`
+	// SharesPod means that the replica has run beside another with its pod's name, as in a group that
+	// spans two Kubernetes clusters. That one is not its successor.
+	SharesPod bool `json:",omitempty"`
 }
 
 // Group is all that the quorum has decided about one broker name. A published Group never changes: State replaces it.
@@ -313,10 +320,11 @@ type Register struct {
 	// Level is the highest format level that the broker supports.
 	Level format.Level `json:",omitempty"`
 	Placement
-	// Store, Group and Copies are described at Replica.
-	Store  uint64 `json:",omitempty"`
-	Group  uint64 `json:",omitempty"`
-	Copies int32  `json:",omitempty"`
+	// Store, Group, Copies and Pod are described at Replica.
+	Store  uint64  `json:",omitempty"`
+	Group  uint64  `json:",omitempty"`
+	Copies int32   `json:",omitempty"`
+	Pod    pod.Pod `json:",omitzero"`
 }
 
 // Starts is the upper half of an incarnation, in which a broker counts, on its disk, how often it has started. The lower half is drawn.
@@ -354,6 +362,8 @@ func (c *Register) apply(s *State) Result {
 		return Result{Err: err}
 	}
 	next.Level, next.Store, next.Group, next.Copies = c.Level, c.Store, c.Group, c.Copies
+	next.Pod = c.Pod
+	next.SharesPod = r.SharesPod && r.Pod.Is(c.Pod)
 	var err *code.Error
 	if next.Placement, err = c.place(r.Placement); err != nil {
 		return Result{Err: err}
@@ -439,6 +449,7 @@ func (c *AlterSyncStateSet) apply(s *State) Result {
 	g = g.clone()
 	g.Rule = rule
 	g.setSyncStateSet(set)
+	g.markNamesakes(c.Alive)
 	return s.publish(g)
 }
 

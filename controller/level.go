@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -118,6 +119,9 @@ func atLevel(c Command, quorum format.Level) Command {
 		return &old
 	case *Register:
 		old := *c
+		if quorum < format.Level6 {
+			old.Pod = pod.Pod{}
+		}
 		if quorum < format.Level3 {
 			old.Store = 0
 			old.Group = 0

@@ -52,26 +52,27 @@ type Options struct {
 
 // Server is one controller.
 type Server struct {
-	log     *zap.Logger
-	clock   clock.Clock
-	fs      vfs.FS
-	net     netw.Network
-	cfg     atomic.Pointer[conf.Controller]
-	group   string
-	store   *storage
-	node    *node
-	carrier *transport
-	tls     *remoting.TLS // of brokers' connections and, with tls.enable, of those to other controllers and to brokers
-	client  *remoting.Client
-	remote  *remoting.Server
-	notify  *notifier
-	metrics *metrics
-	admin   *remoting.Lane
-	gate    *superuser.Gate
-	work    *lifecycle.Group // set by Run
-	wake    lifecycle.Signal // something has changed that the overseer must look at
-	probes  chan struct{}    // one token per knock
-	led     atomic.Bool      // leadership has begun and the brokers were not told yet
+	log      *zap.Logger
+	clock    clock.Clock
+	fs       vfs.FS
+	net      netw.Network
+	cfg      atomic.Pointer[conf.Controller]
+	group    string
+	store    *storage
+	node     *node
+	carrier  *transport
+	tls      *remoting.TLS // of brokers' connections and, with tls.enable, of those to other controllers and to brokers
+	client   *remoting.Client
+	remote   *remoting.Server
+	notify   *notifier
+	metrics  *metrics
+	admin    *remoting.Lane
+	gate     *superuser.Gate
+	work     *lifecycle.Group // set by Run
+	wake     lifecycle.Signal // something has changed that the overseer must look at
+	probes   chan struct{}    // one token per knock
+	led      atomic.Bool      // leadership has begun and the brokers were not told yet
+	dropping atomic.Bool      // A dropFormer is on its way.
 
 	forwards       *remoting.Lane // Requests on their way to the leader.
 	warnedOutdated atomic.Bool    // See greetPeer.
@@ -359,6 +360,7 @@ func (s *Server) oversee(ctx context.Context) error {
 		case st.Leading:
 			s.elect(now)
 			s.relieve(now)
+			s.dropFormerIDs(now)
 			s.stepAside(now, st)
 		case st.Leader != Member{} && (changed || now.Sub(reported) >= reportPeriod):
 			reported = now

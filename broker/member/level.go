@@ -96,9 +96,11 @@ func (m *Member) saveLevel() error {
 }
 
 // levelUnrecorded reports whether the broker must register again because the quorum was at too low
-// a level to record the broker's level at the last registration.
+// a level to record the broker's level or pod at the last registration.
 func (m *Member) levelUnrecorded() bool {
-	return max(m.recordedLevel, format.Level1) < min(m.levels.Load().quorum, m.supported())
+	quorum := m.levels.Load().quorum
+	lacksPod := m.cfg.Pod.Name != "" && !m.podRecorded && quorum >= format.Level6
+	return lacksPod || max(m.recordedLevel, format.Level1) < min(quorum, m.supported())
 }
 
 // levelField returns 0 if the field is missing or malformed.

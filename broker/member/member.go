@@ -16,6 +16,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/format"
@@ -66,6 +67,8 @@ type Config struct {
 	Placement func() Placement
 	// Election is nil for a broker that supports format levels up to 2 only.
 	Election *Election
+	// Pod is the zero value outside Kubernetes.
+	Pod pod.Pod
 }
 
 // Vitals are what the replica says of itself.
@@ -138,13 +141,14 @@ type Member struct {
 	// Owned by the steps' goroutine.
 	levelLimit    format.Level // See format.WithLimit. Run sets it before any request.
 	recordedLevel format.Level // This broker's level as the controllers have recorded it.
-	resumable     Role         // See reattach.
-	placed        Placement    // As last registered.
-	wishes        wishes       // As last registered.
-	seals         bool         // The group is at level 3, by the controllers' last answer.
-	answered      Role         // The controllers' last answer, which may contradict role.
-	listed        []string     // See listedPeers.
-	departed      []string     // Asked for together with listed.
+	podRecorded   bool
+	resumable     Role      // See reattach.
+	placed        Placement // As last registered.
+	wishes        wishes    // As last registered.
+	seals         bool      // The group is at level 3, by the controllers' last answer.
+	answered      Role      // The controllers' last answer, which may contradict role.
+	listed        []string  // See listedPeers.
+	departed      []string  // Asked for together with listed.
 	listedAt      time.Time
 
 	id         atomic.Int64

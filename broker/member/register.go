@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting"
@@ -34,6 +35,7 @@ type registration struct {
 	log           Vitals
 	placement     Placement
 	store         storeIdentity
+	pod           pod.Pod
 }
 
 // AppendFields implements header.Appender.
@@ -52,6 +54,9 @@ func (h *registration) AppendFields(w *header.Writer) {
 		w.Int("minInSyncReplicas", int64(h.minInSync))
 	}
 	h.placement.appendFields(w)
+	if h.pod.Name != "" {
+		w.String(pod.Field, h.pod.Encode())
+	}
 	w.Int("epoch", int64(h.log.Epoch))
 	w.Int("maxOffset", h.log.MaxOffset)
 	if h.store.Store != 0 {
@@ -62,7 +67,7 @@ func (h *registration) AppendFields(w *header.Writer) {
 }
 
 func (m *Member) register(ctx context.Context) answer {
-	h := &registration{wishes: m.currentWishes(), placement: m.placement(), learner: m.cfg.Learner}
+	h := &registration{wishes: m.currentWishes(), placement: m.placement(), learner: m.cfg.Learner, pod: m.cfg.Pod}
 	// The controllers may record this request although its answer is lost. They would then rely on
 	// its minimums, so stricter ones apply from now on.
 	m.promised.Store(max(h.minInSync, m.promised.Load()))
@@ -151,6 +156,7 @@ func (m *Member) noteRegistered(h *registration, r *remoting.Reply) {
 	m.wishes = h.wishes
 	m.placed = h.placement
 	m.outdated = 0
+	_, m.podRecorded = r.Ext(pod.Field)
 	m.recordedLevel = levelField(r, fieldLevel)
 	groupLevel := levelField(r, election.FieldGroupLevel)
 	if groupLevel == 0 { // The store's id was not recorded.

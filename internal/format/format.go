@@ -30,7 +30,8 @@ const (
 	Level4 Level = 4
 	// Level5 covers what is kept of deletions and its restoration, and the identity of a cluster.
 	Level5 Level = 5
-	// Level6 covers the subscriptions of consumer groups, and a follower's report of an arriving frame.
+	// Level6 covers the subscriptions of consumer groups, a follower's report of an arriving frame,
+	// and the pods of replicas.
 	Level6 Level = 6
 	// Current is the highest level that this binary supports.
 	Current = Level6

@@ -20,6 +20,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/netw"
+	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/format"
@@ -76,6 +77,7 @@ func (c *Controlled) memberConfig() member.Config {
 	return member.Config{
 		Cluster: keys.BrokerClusterName, Name: keys.BrokerName, Addr: c.cfg.Addr,
 		IdentityFile:     keys.StorePathBrokerIdentity,
+		Pod:              pod.Own(),
 		Learner:          keys.AsyncLearner,
 		HeartbeatTimeout: millis(keys.ControllerHeartBeatTimeoutMills),
 		Crowded:          c.cfg.Crowded,
