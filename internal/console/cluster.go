@@ -140,6 +140,11 @@ func (p *page) replicaNode(group string, r status.ReplicaStatus, confirmOffset i
 			n.Facts[0].Value = unknownCell()
 		}
 	}
+	for _, f := range []fact{{"Pod", r.Pod.Name}, {"Node", r.Pod.Node}, {"Zone", r.Zone}} {
+		if f.Value != "" {
+			n.Facts = append(n.Facts, f)
+		}
+	}
 	n.Detail = cmp.Or(n.Detail, p.sentence(cmp.Or(r.Unhealthy, r.Note, r.Retention)))
 	n.Command = r.RemoveCommand
 	if n.Command != "" {

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -35,7 +36,7 @@ func (p *page) hostTable(hosts []status.Host) *table {
 	}
 	t := newTable(append(columns, "")...)
 	for _, h := range hosts {
-		row := []any{h.Name, healthBadges[h.Health], roleCell(h)}
+		row := []any{h.Label(), healthBadges[h.Health], roleCell(h)}
 		if floats {
 			row = append(row, floatingCell(h))
 		}
@@ -89,12 +90,15 @@ func (p *page) partsCell(h status.Host, kind string) cell {
 	return c
 }
 
-// hostDetails says why parts are not up. A lost host has one finding for all of them.
+// hostDetails names the pods, and says why parts are not up. A lost host has one finding for all
+// of them.
 func (p *page) hostDetails(h status.Host) cell {
 	var details []string
 	for _, part := range h.Parts {
 		if part.Detail != "" && h.Health != status.HealthDown {
-			details = append(details, part.Addr+": "+p.sentence(part.Detail))
+			details = append(details, cmp.Or(part.Pod.Name, part.Addr)+": "+p.sentence(part.Detail))
+		} else if part.Pod.Name != "" {
+			details = append(details, part.Pod.Name)
 		}
 	}
 	if len(details) == 0 {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 )
@@ -30,6 +31,7 @@ type Alert struct {
 	// Effects holds further alerts that have the same cause, and MoreEffects counts those that are left out.
 	Effects     []Alert `json:"effects,omitempty"`
 	MoreEffects int     `json:"moreEffects,omitempty"`
+	Pod         pod.Pod `json:"pod,omitzero"` // That of the subject.
 
 	listedArgs []string // They replace Args in Status.Alerts.
 }
@@ -154,13 +156,17 @@ func (f *findings) merged() (list []adminext.Condition) {
 func (f *findings) newAlert(c adminext.Condition) Alert {
 	rule := alertrule.Named(c.Name)
 	a := Alert{Name: c.Name, Severity: rule.Severity, Subject: c.Subject, Args: []string{c.Subject}}
-	values := []any{c.Subject}
+	a.Pod = f.pods[c.Subject]
+	values := []any{a.Pod.After(c.Subject)}
 	for _, arg := range rule.Args {
 		text := f.argText(arg, c)
 		a.Args = append(a.Args, text)
-		if arg == alertrule.Sentence {
+		switch arg {
+		case alertrule.Sentence:
 			values = append(values, Reason{Text: text})
-		} else {
+		case alertrule.Detail:
+			values = append(values, f.pods.nameReplicas(c.Subject, text))
+		default:
 			values = append(values, text)
 		}
 	}
@@ -170,6 +176,9 @@ func (f *findings) newAlert(c adminext.Condition) Alert {
 	if c.Detail == "" && rule.FormerFormat != "" {
 		rule.Format = rule.FormerFormat
 		values = []any{c.Subject, f.argText(alertrule.Count, c)}
+	}
+	if len(f.pods) > 0 {
+		rule = rule.ForPods()
 	}
 	if c.Offline {
 		rule.Format = rule.OfflineFormat

@@ -29,6 +29,7 @@ type findings struct {
 	conditions []adminext.Condition
 	causes     map[caseID][]caseID // By effect, beyond those of the rules.
 	unchecked  []Reason
+	pods       podTable
 	catchingUp []string
 	remarks    map[adminext.Condition]float64 // The keys have no Value.
 	spared     []adminext.Condition           // What those replicas would raise otherwise.

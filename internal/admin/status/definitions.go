@@ -56,6 +56,11 @@ func (s *survey) assessDefinitions(st *Status, f *findings) {
 			st.Problems = append(st.Problems,
 				reasonf("%s has not applied a definition: %v", g.Name, Reason{Text: conflict}))
 		}
+		for _, peer := range b.reconciliation.Peers {
+			if _, retired := s.retired[peer.Name]; peer.Member && !retired {
+				g.Siblings = append(g.Siblings, peer.Name)
+			}
+		}
 		s.assessPeers(st, b)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
@@ -40,7 +41,8 @@ const (
 )
 
 // Host describes the servers whose addresses have one host name or IP. Names are not resolved, so a
-// machine that some servers know by its name and others by its IP is two hosts.
+// machine that some servers know by its name and others by its IP is two hosts. The host of a pod
+// is its node.
 type Host struct {
 	Name string `json:"name"`
 	// Health is HealthUp only if every part is up. It is HealthDown if a part is down and none is
@@ -52,6 +54,8 @@ type Host struct {
 	FloatingIP string `json:"floatingIP,omitempty"`
 	// FloatingIPUnknown means that the host could have one, but its broker does not say.
 	FloatingIPUnknown bool `json:"floatingIPUnknown,omitempty"`
+	// Zone is that of a broker on the host.
+	Zone string `json:"zone,omitempty"`
 	// Parts has the name servers, then the controllers, the brokers and the proxies.
 	Parts []Part `json:"parts"`
 }
@@ -64,8 +68,17 @@ type Part struct {
 	Group  string `json:"group,omitempty"` // The name of a broker's group.
 	Role   string `json:"role,omitempty"`  // Empty for a server that does not answer.
 	// Detail says why the part is not up, in English. It may be a server's own words.
-	Detail  string `json:"detail,omitempty"`
-	Version string `json:"version,omitempty"`
+	Detail  string  `json:"detail,omitempty"`
+	Version string  `json:"version,omitempty"`
+	Pod     pod.Pod `json:"pod,omitzero"`
+}
+
+// Label returns the name, with the zone if that is known.
+func (h Host) Label() string {
+	if h.Zone == "" {
+		return h.Name
+	}
+	return h.Name + " (" + h.Zone + ")"
 }
 
 // hostSet collects hosts by name.
@@ -85,7 +98,7 @@ func (s *survey) assessHosts(st *Status) (hosts []Host) {
 	set := hostSet{}
 	for _, q := range st.Quorums {
 		for _, m := range q.Members {
-			set.add(adminclient.HostOf(m.Addr), s.controllerPart(m))
+			set.add(hostName(m.Addr, m.Pod), s.controllerPart(m))
 		}
 	}
 	s.addBrokers(set, st)
@@ -97,7 +110,7 @@ func (s *survey) assessHosts(st *Status) (hosts []Host) {
 		if set[name] == nil && p.Addr != "" {
 			name = adminclient.HostOf(p.Addr)
 		}
-		set.add(name, proxyPart(p))
+		set.add(cmp.Or(p.Pod.Node, name), proxyPart(p))
 	}
 	order := []string{PartNameServer, PartController, PartBroker, PartProxy}
 	for _, name := range slices.Sorted(maps.Keys(set)) {
@@ -149,7 +162,7 @@ func (p *Part) judge(failure string, refused bool, complaint string) {
 }
 
 func (s *survey) controllerPart(m ControllerStatus) Part {
-	p := Part{Kind: PartController, Addr: m.Addr, Version: m.Version}
+	p := Part{Kind: PartController, Addr: m.Addr, Version: m.Version, Pod: m.Pod}
 	if m.Leader {
 		p.Role = RoleLeader
 	}
@@ -170,7 +183,8 @@ func (s *survey) addBrokers(set hostSet, st *Status) {
 			if r.Stale {
 				continue
 			}
-			h := set.add(adminclient.HostOf(r.Addr), brokerPart(g.Name, r))
+			h := set.add(hostName(r.Addr, r.Pod), brokerPart(g.Name, r))
+			h.Zone = cmp.Or(h.Zone, r.Zone)
 			if role := h.Parts[len(h.Parts)-1].Role; h.Role != RoleMaster {
 				h.Role = cmp.Or(role, h.Role)
 			}
@@ -186,7 +200,7 @@ func (s *survey) addBrokers(set hostSet, st *Status) {
 }
 
 func brokerPart(group string, r ReplicaStatus) Part {
-	p := Part{Kind: PartBroker, Addr: r.Addr, Group: group, Version: r.Version}
+	p := Part{Kind: PartBroker, Addr: r.Addr, Group: group, Version: r.Version, Pod: r.Pod}
 	complaint := cmp.Or(r.Unhealthy, r.State.NotReady)
 	if r.InSync != nil && !*r.InSync {
 		complaint = cmp.Or(complaint, "it is not in sync with the master")
@@ -234,7 +248,11 @@ func (s *survey) addNameServers(set hostSet) {
 		if !isOnKnownHost(t) && slices.ContainsFunc(s.routes, isSameOnKnownHost) {
 			continue
 		}
-		p := Part{Kind: PartNameServer, Addr: t.addr}
+		isSamePod := func(other *routeTable) bool { return other.health.Pod.Is(t.health.Pod) }
+		if slices.ContainsFunc(s.routes[:i], isSamePod) { // A Service has led to it.
+			continue
+		}
+		p := Part{Kind: PartNameServer, Addr: t.addr, Pod: t.health.Pod}
 		switch {
 		case i < len(s.nameServers):
 			n := s.nameServers[i]
@@ -249,12 +267,12 @@ func (s *survey) addNameServers(set hostSet) {
 		default:
 			continue // It may belong to a replaced host.
 		}
-		set.add(adminclient.HostOf(t.addr), p)
+		set.add(hostName(t.addr, p.Pod), p)
 	}
 }
 
 func proxyPart(proxy ProxyStatus) Part {
-	p := Part{Kind: PartProxy, Addr: cmp.Or(proxy.Addr, proxy.Name), Version: proxy.Version}
+	p := Part{Kind: PartProxy, Addr: cmp.Or(proxy.Addr, proxy.Name), Version: proxy.Version, Pod: proxy.Pod}
 	isLate := proxy.SilentMs > lateAfter.Milliseconds()
 	switch {
 	case proxy.Down:

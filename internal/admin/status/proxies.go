@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
@@ -33,7 +34,10 @@ type ProxyStatus struct {
 	// clients need to reach it.
 	Error string `json:"error,omitempty"`
 	// Probed means that probes have passed through it. If one has failed, NotReady says why.
-	Probed bool `json:"probed,omitempty"`
+	Probed bool    `json:"probed,omitempty"`
+	Pod    pod.Pod `json:"pod,omitzero"`
+	// InKubernetes is also set for a release that does not name its pod.
+	InKubernetes bool `json:"-"`
 }
 
 // ForgetCommand returns the command that ends the alert about the proxy.
@@ -70,6 +74,8 @@ func (s *survey) knownProxies() (list []*ProxyStatus) {
 		if r.Proxy != nil {
 			p.Version = adminclient.ServerVersion(r.Proxy.Version)
 			p.NotReady = r.Proxy.NotReady
+			p.Pod, _ = pod.Parse(r.Proxy.Pod)
+			p.InKubernetes = r.Proxy.Transient || p.Pod.Name != ""
 		}
 		if r.Proxy != nil && s.listener() == "" {
 			p.Addr = proxyAddr(r.Proxy, r.broker)

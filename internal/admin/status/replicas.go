@@ -27,10 +27,12 @@ func (s *survey) matchReplicas() (alive []*brokerReport) {
 				})
 				if i >= 0 && s.brokers[i].replica == nil {
 					s.brokers[i].replica = &r
+					s.brokers[i].recordedPod = q.pods[name][r.BrokerID]
 					continue
 				}
 				b := &brokerReport{
 					Broker: adminclient.Broker{Name: name, ID: r.BrokerID, Addr: r.BrokerAddress}, replica: &r,
+					recordedPod: q.pods[name][r.BrokerID],
 				}
 				switch {
 				case i >= 0:
@@ -38,6 +40,9 @@ func (s *survey) matchReplicas() (alive []*brokerReport) {
 					b.err = fmt.Errorf(
 						"replica %d has taken this replica's address, so this entry at the controllers is obsolete",
 						s.brokers[i].replica.BrokerID)
+				case q.successor(name, r) != 0:
+					b.stale = true
+					b.err = fmt.Errorf("its pod has returned with a new volume, as replica %d", q.successor(name, r))
 				case !r.Alive:
 					b.err = errors.New("no heartbeat at the controllers from this replica")
 				case s.listener() != "":
@@ -109,7 +114,7 @@ func (b *brokerReport) status(master *brokerReport, set *body.ReplicasInfo) Repl
 		Note: b.LostTail, Unhealthy: b.Sick, Error: errorText(b.err),
 		Zone: strings.ToLower(b.Config["brokerZone"]), Retention: b.RetentionHeld,
 		Version: b.Version(), Stale: b.stale, Refused: b.refuses(), LargestTopics: b.largestTopics(),
-		Drained: b.drained,
+		Drained: b.drained, Pod: b.pod(),
 	}
 	if b.err == nil {
 		r.State = b.BrokerState

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
@@ -88,7 +89,8 @@ type NameServerStatus struct {
 	Listener string `json:"listener,omitempty"`
 	Version  string `json:"version,omitempty"`
 	// Refused marks a name server that runs, but does not accept the tool's connection. Error is set too.
-	Refused bool `json:"refused,omitempty"`
+	Refused bool    `json:"refused,omitempty"`
+	Pod     pod.Pod `json:"pod,omitzero"`
 
 	err error
 }
@@ -98,6 +100,7 @@ type QuorumStatus struct {
 	Leader  string             `json:"leader"` // An address, or empty.
 	Members []ControllerStatus `json:"members"`
 	Error   string             `json:"error,omitempty"` // Why the quorum cannot elect masters.
+	Refused bool               `json:"-"`               // Its leader refuses this user.
 }
 
 // Addrs returns the addresses of the members.
@@ -110,12 +113,13 @@ func (q QuorumStatus) Addrs() (addrs []string) {
 
 // ControllerStatus describes a controller.
 type ControllerStatus struct {
-	ID      string `json:"id"`
-	Addr    string `json:"addr"`
-	Leader  bool   `json:"leader"`
-	Trouble string `json:"trouble,omitempty"` // Why a controller that answers takes no part.
-	Error   string `json:"error,omitempty"`
-	Version string `json:"version,omitempty"`
+	ID      string  `json:"id"`
+	Addr    string  `json:"addr"`
+	Leader  bool    `json:"leader"`
+	Trouble string  `json:"trouble,omitempty"` // Why a controller that answers takes no part.
+	Error   string  `json:"error,omitempty"`
+	Version string  `json:"version,omitempty"`
+	Pod     pod.Pod `json:"pod,omitzero"`
 }
 
 // GroupStatus describes the brokers of one name.
@@ -146,6 +150,10 @@ type GroupStatus struct {
 	// Probed means that a probe was sent and read back. ReadProblem is why one could be sent but not read.
 	Probed      bool   `json:"probed,omitempty"`
 	ReadProblem Reason `json:"readProblem,omitzero"`
+	// Controllers has the members of the quorum that knows the group, or else those that a broker names.
+	Controllers []string `json:"-"`
+	// Siblings names the other groups that its master counts as members of the cluster.
+	Siblings []string `json:"-"`
 }
 
 // ReplicaStatus describes one id of a group. LogEnd and UnconfirmedBytes are Unknown unless the
@@ -168,7 +176,7 @@ type ReplicaStatus struct {
 	LargestTopics []TopicSize `json:"largestTopics,omitempty"`
 	// OverriddenKeys says where the settings of the group override the replica's file.
 	OverriddenKeys string `json:"overriddenKeys,omitempty"`
-	// Stale marks an id whose address another id has taken. Error is set too.
+	// Stale marks an id whose address or pod another id has taken. Error is set too.
 	Stale bool `json:"stale,omitempty"`
 	// Refused marks a broker that runs, but refuses this user. Error is set too.
 	Refused bool `json:"refused,omitempty"`
@@ -180,7 +188,8 @@ type ReplicaStatus struct {
 	// MaxFormatLevel is the highest level that the broker supports. Releases below level 4 do not say.
 	MaxFormatLevel int64 `json:"maxFormatLevel,omitempty"`
 	// UpgradeUnfinished means that the broker may not write that level yet.
-	UpgradeUnfinished bool `json:"upgradeUnfinished,omitempty"`
+	UpgradeUnfinished bool    `json:"upgradeUnfinished,omitempty"`
+	Pod               pod.Pod `json:"pod,omitzero"`
 
 	State adminclient.BrokerState `json:"-"` // It is the zero value if Error is set.
 }
@@ -196,6 +205,7 @@ func (s *survey) assess() *Status {
 	st := &Status{Problems: []Reason{}, NameServers: s.nameServers, Quorums: []QuorumStatus{}, Groups: []GroupStatus{}}
 	st.DrainedHosts = s.drainedHosts
 	f := &findings{causes: map[caseID][]caseID{}, openDeadLetters: map[string]int64{}, deadLettersComplete: true}
+	f.pods = s.podTable()
 	for _, q := range s.quorums {
 		st.Quorums = append(st.Quorums, q.QuorumStatus)
 	}
@@ -263,11 +273,15 @@ func (s *survey) assessGroup(name string, brokers []*brokerReport, f *findings) 
 			g.MasterEpoch = info.MasterEpoch
 			waiting = q.waiting[name]
 			quorum = q
+			g.Controllers = q.Addrs()
 		}
 	}
 	var master *brokerReport
 	for _, b := range brokers {
 		g.ControllerMode = g.ControllerMode || len(b.controllers) > 0
+		if len(g.Controllers) == 0 {
+			g.Controllers = b.controllers
+		}
 		if b.leads(set) {
 			master = b
 			g.ColdStorage = describeColdStorage(b, brokers)

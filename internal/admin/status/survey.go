@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -71,8 +72,10 @@ type brokerReport struct {
 	controllers []string // Empty unless the broker runs in controller mode.
 
 	replica *body.ReplicaIdentity // What the controllers know of it, or nil.
-	stale   bool                  // Another id has its address.
+	stale   bool                  // Another id has its address or its pod.
 	drained bool                  // It is on a drained host, and not the master.
+
+	recordedPod pod.Pod // What the controllers know.
 
 	alerts           adminext.Conditions
 	deadLetters      map[string]adminext.DeadLetterCount
@@ -86,8 +89,9 @@ type brokerReport struct {
 type quorumReport struct {
 	QuorumStatus
 	groups    map[string]body.ReplicasInfo
-	waiting   map[string]string  // By broker name, why a group has no master.
-	learners  map[string][]int64 // By broker name.
+	waiting   map[string]string            // By broker name, why a group has no master.
+	learners  map[string][]int64           // By broker name.
+	pods      map[string]map[int64]pod.Pod // By broker name and id.
 	elections []adminext.Election
 	unchecked error // Why elections is incomplete.
 }
@@ -126,6 +130,7 @@ func Read(ctx context.Context, c *adminclient.Client, o Options) (*Status, error
 			q.Error = q.explainNoLeader()
 		} else if err := q.readGroups(c.Call(ctx, q.Leader, req)); err != nil {
 			q.Error = err.Error()
+			q.Refused = isRefusal(err)
 		} else {
 			askElections(ctx, c, q, s.isDrained)
 		}
@@ -180,7 +185,9 @@ func (q *quorumReport) readGroups(r *remoting.Reply, err error) error {
 		return err
 	}
 	q.groups = info.ReplicasInfoTable
-	for field, into := range map[string]any{election.FieldWaiting: &q.waiting, adminext.LearnersField: &q.learners} {
+	for field, into := range map[string]any{
+		election.FieldWaiting: &q.waiting, adminext.LearnersField: &q.learners, adminext.PodsField: &q.pods,
+	} {
 		if text, ok := r.Ext(field); ok {
 			err = cmp.Or(err, json.Unmarshal([]byte(text), into))
 		}
@@ -204,6 +211,7 @@ func surveyNameServers(ctx context.Context, c *adminclient.Client, clusterName s
 		s.routes[i] = &routeTable{addr: addr, health: s.health[i], info: info}
 		if err == nil {
 			listed[i] = adminclient.BrokersIn(info, clusterName)
+			n.Pod = s.health[i].Pod
 			n.Listener = reports[i].Asked
 			n.Version = adminclient.ServerVersion(s.health[i].Version)
 			n.Drained, err = c.DrainedBrokers(ctx, addr)
@@ -264,11 +272,11 @@ func groupQuorums(views []cluster.Controller) (quorums []*quorumReport) {
 	var down []ControllerStatus
 	failures := map[string]string{}
 	versions := map[string]string{}
-	troubles := map[string]string{}
+	health := map[string]adminext.ControllerHealth{}
 	for _, v := range views {
 		if v.Err == nil {
 			versions[v.Addr] = adminclient.ServerVersion(v.Version)
-			troubles[v.Addr] = v.Health.Trouble
+			health[v.Addr] = v.Health
 		}
 		switch {
 		case v.Err != nil:
@@ -299,7 +307,8 @@ func groupQuorums(views []cluster.Controller) (quorums []*quorumReport) {
 				status.Error = failures[m.Addr]
 			}
 			status.Version = versions[m.Addr]
-			status.Trouble = troubles[m.Addr]
+			status.Trouble = health[m.Addr].Trouble
+			status.Pod = health[m.Addr].Pod
 			q.Members = append(q.Members, status)
 		}
 		quorums = append(quorums, q)

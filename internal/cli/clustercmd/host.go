@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -56,18 +57,18 @@ func hostsText(hosts []status.Host) string {
 		var up, others []string
 		for _, p := range h.Parts {
 			if p.Health == status.HealthUp {
-				up = append(up, p.Kind)
+				up = append(up, cmp.Or(p.Pod.Name, p.Kind))
 				continue
 			}
-			others = append(others, fmt.Sprintf("%s (%s)", p.Kind, p.Health))
-			line := fmt.Sprintf("%s %s is %s: %s", p.Kind, p.Addr, p.Health, cluster.WithoutCodes(p.Detail))
+			others = append(others, fmt.Sprintf("%s (%s)", cmp.Or(p.Pod.Name, p.Kind), p.Health))
+			line := fmt.Sprintf("%s %s is %s: %s", p.Kind, p.Pod.After(p.Addr), p.Health, cluster.WithoutCodes(p.Detail))
 			details += plain(line) + "\n"
 		}
 		floating := h.FloatingIP
 		if floating == "" && h.FloatingIPUnknown {
 			floating = unknownCell
 		}
-		rows.add(h.Name, string(h.Health), h.Role, floating, strings.Join(up, ","), strings.Join(others, ", "))
+		rows.add(h.Label(), string(h.Health), h.Role, floating, strings.Join(up, ","), strings.Join(others, ", "))
 	}
 	if details == "" {
 		return rows.String()

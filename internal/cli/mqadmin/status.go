@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/status"
+	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/format"
 )
 
@@ -119,7 +120,7 @@ func (t *tool) printStatus(s *status.Status) {
 			state = "unknown: " + n.Error
 			n.Error = ""
 		}
-		t.printServer("", n.Addr, state, n.Version, n.Error)
+		t.printServer("", n.Addr, state, n.Version, n.Error, n.Pod)
 	}
 	for _, q := range s.Quorums {
 		t.printf("controllers\n")
@@ -132,7 +133,7 @@ func (t *tool) printStatus(s *status.Status) {
 			} else if q.Leader == "" {
 				role = "up"
 			}
-			t.printServer(m.ID, m.Addr, role, m.Version, m.Error)
+			t.printServer(m.ID, m.Addr, role, m.Version, m.Error, m.Pod)
 		}
 		t.printNote("cannot elect masters", q.Error)
 	}
@@ -198,7 +199,7 @@ func (t *tool) printProxies(proxies []status.ProxyStatus) {
 		case !p.Answers:
 			state = fmt.Sprintf("reported %v ago, not tried from here", silence)
 		}
-		t.printServer("", p.Name, state, p.Version, failure)
+		t.printServer("", p.Name, state, p.Version, failure, p.Pod)
 		if p.Down && !p.Drained {
 			t.printNote("            if it is gone for good, remove it with", p.ForgetCommand())
 		}
@@ -363,7 +364,7 @@ func (t *tool) printReplicaStatus(r status.ReplicaStatus, controlled bool) {
 		state = "unknown: " + r.Error
 		failure = ""
 	}
-	t.printServer(fmt.Sprintf("%-7s %d", role, r.ID), r.Addr, state, r.Version, failure)
+	t.printServer(fmt.Sprintf("%-7s %d", role, r.ID), r.Addr, state, r.Version, failure, r.Pod)
 	t.printNote("            "+advice, r.RemoveCommand)
 	var largest []string
 	for _, size := range r.LargestTopics {
@@ -372,11 +373,14 @@ func (t *tool) printReplicaStatus(r status.ReplicaStatus, controlled bool) {
 	t.printNote("            its disk is almost full; the largest topics take about", strings.Join(largest, ", "))
 }
 
-func (t *tool) printServer(label, addr, state, version, failure string) {
+func (t *tool) printServer(label, addr, state, version, failure string, in pod.Pod) {
 	if state = oneLine(state); failure != "" {
 		state = "absent: " + oneLine(failure)
 	} else if version != "" {
 		state += " (" + oneLine(version) + ")"
+	}
+	if in.Name != "" {
+		state = oneLine(in.String()) + ": " + state
 	}
 	t.printf("  %-11s %-22s %s\n", oneLine(label), oneLine(addr), state)
 }

@@ -14,6 +14,7 @@
 package alertrule
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -101,6 +102,18 @@ type Rule struct {
 	See             []string
 	// These replace Format and Remedy for a consumer group that is offline, if they are set.
 	OfflineFormat, OfflineRemedy string
+	// PodRemedy replaces Remedy in Kubernetes, if it is set.
+	PodRemedy string
+}
+
+// podLabels names a scraped pod and its node, as far as the series has those labels.
+const podLabels = "{{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }}"
+
+// ForPods returns the rule in the words for a cluster in Kubernetes.
+func (r Rule) ForPods() Rule {
+	r.Remedy = cmp.Or(r.PodRemedy, r.Remedy)
+	r.Summary = strings.ReplaceAll(r.Summary, "{{ $labels.instance }}", podLabels)
+	return r
 }
 
 // PromQL returns the expression for Prometheus.

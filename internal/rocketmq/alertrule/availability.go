@@ -33,6 +33,9 @@ var availability = []Rule{
 			"If it is gone for good, run `castor host replace OLD NEW` for a host, or " +
 			"`castor admin forgetProxy -p NAME` for a proxy.",
 		See: []string{"replicas.md"},
+		PodRemedy: "Read the pod's events and log with kubectl describe and kubectl logs. If its volume is lost " +
+			"while the other pods are in sync, delete its claim and then the pod. `castor host list` " +
+			"shows the pods of each node.",
 	},
 	{
 		Name:     adminext.ProcessNotReady,
@@ -60,6 +63,8 @@ var availability = []Rule{
 		Remedy: "Replace the certificate's files. No restart is needed. Check the result with " +
 			"`castor status`.",
 		See: []string{"../deploy/tls.md"},
+		PodRemedy: "Renew the certificate in its Secret. No restart is needed. Check the result with `castor " +
+			"status`.",
 	},
 	{
 		Name:     adminext.CertificateInvalid,
@@ -74,6 +79,8 @@ var availability = []Rule{
 		Remedy: "Replace the certificate's files. No restart is needed. Check the result with " +
 			"`castor status`.",
 		See: []string{"../deploy/tls.md"},
+		PodRemedy: "Renew the certificate in its Secret. No restart is needed. Check the result with `castor " +
+			"status`.",
 	},
 	{
 		Name:     adminext.GroupRefusesSends,
@@ -151,6 +158,8 @@ var availability = []Rule{
 		Remedy: "Start the replicas that are out of sync, and let them catch up. If one is gone for good, run " +
 			"`castor host replace OLD NEW`, or the command that `castor status` prints for it.",
 		See: []string{"replicas.md"},
+		PodRemedy: "Check the pods with kubectl describe, and let them catch up. If you have removed one, run " +
+			"the command that `castor status` prints for it.",
 	},
 	{
 		Name:     adminext.SingleCopy,
@@ -175,6 +184,8 @@ var availability = []Rule{
 		Meaning:  "A replica is much slower than the others.",
 		Remedy: "Check the slow replica's disk, its processors and its link to the master. " +
 			"`castor host drain HOST` takes its host out of service.",
+		PodRemedy: "Check the slow pod's volume, its processor limit and its node, which `castor status` names. " +
+			"kubectl drain takes the node out of service.",
 	},
 	{
 		Name:     adminext.ClockSkew,

@@ -66,7 +66,7 @@ func write(root string) error {
 
 // generateFiles returns the files that are generated as a whole, by their paths below root.
 func generateFiles(root string) (map[string][]byte, error) {
-	files := map[string][]byte{outName: generate(), chartFiles + "alerts.yml": generate()}
+	files := map[string][]byte{outName: generate(false), chartFiles + "alerts.yml": generate(true)}
 	dashboards, err := filepath.Glob(filepath.Join(root, "conf/grafana/*.json"))
 	if err != nil {
 		return nil, err
@@ -122,12 +122,15 @@ func linkText(link string) string {
 	return strings.ReplaceAll(cmp.Or(anchor, strings.TrimSuffix(filepath.Base(name), ".md")), "-", " ")
 }
 
-// generate returns the file.
-func generate() []byte {
+// generate returns the file of rules.
+func generate(forPods bool) []byte {
 	out := bytes.NewBufferString(preface)
 	for _, g := range alertrule.Groups {
 		fmt.Fprintf(out, "  - name: %s\n    rules:\n", g.Name)
 		for _, r := range g.Rules {
+			if forPods {
+				r = r.ForPods()
+			}
 			writeRule(out, r)
 			out.WriteString("\n")
 		}

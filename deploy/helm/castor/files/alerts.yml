@@ -16,8 +16,8 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} of {{ or $labels.part $labels.job }} does not answer."
-          description: "Start the host or process, and read its log. If it runs, check its address and the network. If it is gone for good, run `castor host replace OLD NEW` for a host, or `castor admin forgetProxy -p NAME` for a proxy."
+          summary: "{{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} of {{ or $labels.part $labels.job }} does not answer."
+          description: "Read the pod's events and log with kubectl describe and kubectl logs. If its volume is lost while the other pods are in sync, delete its claim and then the pod. `castor host list` shows the pods of each node."
 
       - alert: CastorProcessNotReady
         expr: >-
@@ -27,22 +27,22 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} is not ready. Its /readyz gives the reason."
+          summary: "{{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} is not ready. Its /readyz gives the reason."
           description: "Remove the cause that the server names. A new replica first copies the log. `castor status -wait 5m` waits for the recovery."
 
       - alert: CastorCertificateExpiring
         expr: rocketmq_go_certificate_expiry_timestamp_seconds - time() > 0 < 30 * 86400
         labels: {severity: warning}
         annotations:
-          summary: "The certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}."
-          description: "Replace the certificate's files. No restart is needed. Check the result with `castor status`."
+          summary: "The certificate of {{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} ends in {{ $value | humanizeDuration }}."
+          description: "Renew the certificate in its Secret. No restart is needed. Check the result with `castor status`."
 
       - alert: CastorCertificateInvalid
         expr: rocketmq_go_certificate_expiry_timestamp_seconds <= time()
         labels: {severity: critical}
         annotations:
-          summary: "The certificate of {{ $labels.instance }} has ended. Clients that check it cannot connect."
-          description: "Replace the certificate's files. No restart is needed. Check the result with `castor status`."
+          summary: "The certificate of {{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} has ended. Clients that check it cannot connect."
+          description: "Renew the certificate in its Secret. No restart is needed. Check the result with `castor status`."
 
       # This rule and the next also fire when all processes are gone, for up to a day.
       - alert: CastorGroupRefusesSends
@@ -98,7 +98,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.broker_set }} has {{ $value }} replicas out of sync."
-          description: "Start the replicas that are out of sync, and let them catch up. If one is gone for good, run `castor host replace OLD NEW`, or the command that `castor status` prints for it."
+          description: "Check the pods with kubectl describe, and let them catch up. If you have removed one, run the command that `castor status` prints for it."
 
       - alert: CastorSingleCopy
         expr: rocketmq_go_single_copy > 0
@@ -114,13 +114,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Replica {{ $labels.replica }} of {{ $labels.node_id }} is much slower than the others."
-          description: "Check the slow replica's disk, its processors and its link to the master. `castor host drain HOST` takes its host out of service."
+          description: "Check the slow pod's volume, its processor limit and its node, which `castor status` names. kubectl drain takes the node out of service."
 
       - alert: CastorClockSkew
         expr: rocketmq_go_clock_skew_seconds > 10
         labels: {severity: warning}
         annotations:
-          summary: "The clock of {{ $labels.instance }} is {{ $value }} s away from the time of its broker group."
+          summary: "The clock of {{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} is {{ $value }} s away from the time of its broker group."
           description: "Correct that clock. If it is right, the alert ends within an hour. Check the result with `castor status`."
 
       - alert: CastorFrequentElections
@@ -144,7 +144,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.path }} on {{ $labels.instance }} is {{ $value | humanizePercentage }} full."
+          summary: "{{ $labels.path }} on {{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} is {{ $value | humanizePercentage }} full."
           description: "Add space, or shorten the retention with `castor config set fileReservedTime=HOURS`. Above diskSpaceCleanForciblyRatio, a broker deletes messages before they expire."
 
       - alert: CastorReplicaLacksSegments
@@ -152,14 +152,14 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} lacks {{ $value }} segments that have not expired."
+          summary: "{{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} lacks {{ $value }} segments that have not expired."
           description: "Give the replica's disk more room. The replica then fetches the missing segments. `castor doctor -address ADDRESS` checks a broker."
 
       - alert: CastorRetentionHeld
         expr: rocketmq_go_retention_held_seconds > 300 and on (instance) rocketmq_go_disk_used_ratio > 0.8
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.service }} keep {{ $labels.instance }} from freeing its disk."
+          summary: "{{ $labels.service }} keep {{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} from freeing its disk."
           description: "Add space. The broker's log says why the named service keeps the oldest segment. `castor bundle` collects the logs."
 
       - alert: CastorMessageGivenUp
@@ -169,7 +169,7 @@ groups:
           unless on (job, instance) last_over_time(rocketmq_go_given_up_messages[1h])
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has given up a message whose record is damaged. Its log names the offset."
+          summary: "{{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} has given up a message whose record is damaged. Its log names the offset."
           description: "Check the disk, and resend the messages that the broker's log names. Then run `castor missed dismiss -all`, which dismisses all missed messages."
 
       - alert: CastorStoreUnusable
@@ -177,7 +177,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has a file that its log cannot rebuild."
+          summary: "{{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} has a file that its log cannot rebuild."
           description: "Repair the store. The broker's log names the file. `castor doctor -config FILE` checks a stopped broker's store."
 
       - alert: CastorReplicasDiffer
@@ -185,7 +185,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} and another replica have derived different content from one log."
+          summary: "{{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} and another replica have derived different content from one log."
           description: "Choose the replica that is right, and let the others copy it anew. First save each one with `castor backup -address ADDRESS -o FILE`."
 
       - alert: CastorLogDamaged
@@ -193,7 +193,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "The commit log of {{ $labels.instance }} is damaged. Check its disk."
+          summary: "The commit log of {{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} is damaged. Check its disk."
           description: "Check the broker's disk, and repair the commit log. `castor doctor -address ADDRESS` checks a broker."
 
       - alert: CastorColdStorageFailing
@@ -203,7 +203,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} cannot use cold storage. Its log names the cause."
+          summary: "{{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} cannot use cold storage. Its log names the cause."
           description: "Restore the broker's access to the bucket. The broker's log names the cause. `castor cold list -config FILE -check` reads the objects."
 
       - alert: CastorColdObjectLost
@@ -211,7 +211,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} finds {{ $value }} objects in cold storage {{ $labels.fault }}."
+          summary: "{{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} finds {{ $value }} objects in cold storage {{ $labels.fault }}."
           description: "Put back the objects that `castor status` names, or give them up with `castor admin giveUpColdObject -b ADDRESS -k KEY`."
 
       - alert: CastorColdObjectArchived
@@ -219,7 +219,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} cannot read {{ $value }} objects, which are in an archive class."
+          summary: "{{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} cannot read {{ $value }} objects, which are in an archive class."
           description: "Restore the objects, and change the bucket's lifecycle rules. `castor cold list -config FILE -check` reads the objects."
 
       - alert: CastorColdStorageUnchecked
@@ -229,7 +229,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not know whether {{ $value }} objects in cold storage exist."
+          summary: "{{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} does not know whether {{ $value }} objects in cold storage exist."
           description: "Restore the broker's access to the bucket. `castor cold list -config FILE -check` reads the objects."
 
       - alert: CastorColdStorageDamage
@@ -238,7 +238,7 @@ groups:
           or delta(rocketmq_go_cold_store_given_up_bytes[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has replaced a bad object, or damaged records were given up. See its log."
+          summary: "{{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} has replaced a bad object, or damaged records were given up. See its log."
           description: "Find the cause in the broker's log. `castor bundle` collects the logs."
 
       - alert: CastorDefinitionsUnchecked
@@ -246,7 +246,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} may have missed changes of users and topics. See castor status."
+          summary: "{{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} may have missed changes of users and topics. See castor status."
           description: "Start the other broker groups. `castor host list` shows what each host runs."
 
       - alert: CastorDefinitionConflict
@@ -254,14 +254,14 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has not applied {{ $value }} definitions. See castor status."
+          summary: "{{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} has not applied {{ $value }} definitions. See castor status."
           description: "Resolve each conflict that `castor status` lists."
 
       - alert: CastorForeignBrokerGroup
         expr: rocketmq_go_foreign_broker_groups > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} and {{ $labels.other_group }} have the histories of two clusters."
+          summary: "{{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} and {{ $labels.other_group }} have the histories of two clusters."
           description: "Stop the broker group that is in the wrong cluster, or run `castor admin joinCluster -b NAME -t OTHER` for it."
 
       - alert: CastorSecondHistory
@@ -271,14 +271,14 @@ groups:
           or rocketmq_namesrv_second_histories > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has met a second history, whose messages may lie there: {{ $labels.other }}."
+          summary: "{{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} has met a second history, whose messages may lie there: {{ $labels.other }}."
           description: "Save the data folders at those addresses, also one that a mounted disk hides. If the right broker group is refused, run `castor admin assignBrokerName -b NAME -a ADDRESS`. Then run `castor admin dismissConflicts`."
 
       - alert: CastorTwinReplica
         expr: rocketmq_controller_twin_replicas > 0 or rocketmq_namesrv_twin_replicas > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has met two brokers that claim to be one replica: {{ $labels.other }}."
+          summary: "{{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} has met two brokers that claim to be one replica: {{ $labels.other }}."
           description: "Stop the copy. Then run `castor admin dismissConflicts`."
 
       - alert: CastorColdRetentionDiffers
@@ -286,7 +286,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "The retention of cold storage on {{ $labels.instance }} is not its broker group's."
+          summary: "The retention of cold storage on {{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} is not its broker group's."
           description: "Give all replicas the same retention of cold storage. `castor config get` shows their settings."
 
       - alert: CastorColdStorageBehind
@@ -294,7 +294,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "Segments of {{ $labels.instance }} wait for their upload and cannot be deleted."
+          summary: "Segments of {{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} wait for their upload and cannot be deleted."
           description: "Check the bucket and the network. `castor cold list -config FILE -check` reads the objects."
 
       - alert: CastorSlowSends
@@ -472,7 +472,7 @@ groups:
         expr: increase(rocketmq_go_metrics_dropped_series_total[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has too many topics or consumer groups to report on all of them."
+          summary: "{{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} has too many topics or consumer groups to report on all of them."
           description: "Delete unused topics and consumer groups. `castor topic list` and `castor consumer list` show their use."
 
   - name: castor-mirror
@@ -482,7 +482,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The mirror {{ $labels.instance }} cannot copy some queues. Run castor mirror status."
+          summary: "The mirror {{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} cannot copy some queues. Run castor mirror status."
           description: "Run `castor mirror status -from OLD:9876 -to NEW:9876 -topics NAMES`, and remove the cause that it names."
 
       - alert: CastorMirrorLagging
