@@ -51,18 +51,21 @@ func run(root string) error {
 }
 
 // generateChartKeys returns the keys that each role accepts, by which the chart finds unknown ones.
+// Under "ignored", it repeats those that have no effect.
 func generateChartKeys() []byte {
-	keys := map[string][]string{}
+	ignored := map[string][]string{}
+	keys := map[string]any{"ignored": ignored}
 	for role, c := range map[string]conf.Component{
 		"broker": &conf.Broker{}, "namesrv": &conf.Namesrv{}, "controller": &conf.Controller{}, "proxy": &conf.Proxy{},
 	} {
+		var effective []string
 		for _, k := range conf.Keys(c) {
-			keys[role] = append(keys[role], k.Name)
+			effective = append(effective, k.Name)
 		}
 		for _, k := range conf.Unsupported(c) {
-			keys[role] = append(keys[role], k.Name)
+			ignored[role] = append(ignored[role], k.Name)
 		}
-		slices.Sort(keys[role])
+		keys[role] = slices.Concat(effective, ignored[role])
 	}
 	text, _ := json.Marshal(keys) // Lists of strings always encode.
 	return append(bytes.ReplaceAll(text, []byte("],"), []byte("],\n")), '\n')
