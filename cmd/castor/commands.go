@@ -16,6 +16,7 @@ import (
 	"github.com/castor-mq/castor/internal/cli/doctorcmd"
 	"github.com/castor-mq/castor/internal/cli/groupcmd"
 	"github.com/castor-mq/castor/internal/cli/hostcmd"
+	"github.com/castor-mq/castor/internal/cli/kubecmd"
 	"github.com/castor-mq/castor/internal/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/cli/storecmd"
 	"github.com/castor-mq/castor/internal/mirror"
@@ -28,7 +29,7 @@ import (
 var sections = []cli.Section{
 	{Title: "Daily work", Names: "status topic consumer user quota config history export apply"},
 	{Title: "Messages", Names: "produce consume find deadletter missed"},
-	{Title: "Hosts and broker groups", Names: "init host group upgrade mirror"},
+	{Title: "Hosts and broker groups", Names: "init host group upgrade mirror kube"},
 	{Title: "Backups and stores", Names: "backup restore store cold"},
 	{Title: "Finding faults and measuring", Names: "doctor bundle bench chaos"},
 	{Title: "Running servers", Names: "dev server console namesrv broker controller container proxy shutdown"},
@@ -91,6 +92,9 @@ func operatorCommands() []cli.Command {
 	}, {
 		Name: "group", Brief: "add, retire or rebalance broker groups; for consumer groups, see consumer",
 		Sub: groupcmd.Commands(cli.OS()),
+	}, {
+		Name: "kube", Brief: "check a change of a Helm release, or find the zone of a pod",
+		Sub: kubecmd.Commands(cli.OS()),
 	}, applycmd.ExportCommand(cli.OS()), applycmd.ApplyCommand(cli.OS()), {
 		Name: "backup", Brief: "copy a running broker group's messages and state to a file", Run: runBackup,
 		Example: "castor backup -n 127.0.0.1:9876 -g broker-a -o broker-a.backup",

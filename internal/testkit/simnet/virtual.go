@@ -19,6 +19,11 @@ var networks sync.Map
 // work ends between two requests, so a test in which requests must outrun it needs real time.
 func InVirtualTime(t *testing.T, test func(*testing.T)) {
 	t.Parallel()
+	AloneInVirtualTime(t, test)
+}
+
+// AloneInVirtualTime is InVirtualTime for a test that sets variables of the process.
+func AloneInVirtualTime(t *testing.T, test func(*testing.T)) {
 	const day, delay = 24 * time.Hour, 100 * time.Microsecond
 	start := time.Now().Truncate(day).Add(day)
 	synctest.Test(t, func(t *testing.T) {

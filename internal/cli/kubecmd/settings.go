@@ -1,0 +1,134 @@
+package kubecmd
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/rocketmq"
+)
+
+const (
+	minReplicasKey = "minInSyncReplicas"
+	minZonesKey    = "minInSyncZones"
+	allAckKey      = "allAckInSyncStateSet"
+)
+
+// guard says which changes of some keys do harm.
+type guard struct {
+	keys  string // Separated by blanks. Each role has only some of them.
+	harms func(key string, old, next settings) bool
+	harm  string
+	// settable means that an operator who wants the effect can have it from castor config set.
+	settable bool
+}
+
+var guards = []guard{{
+	keys:  "storePathRootDir storePathEpochFile storePathBrokerIdentity controllerStorePath kvConfigPath coldStorePath",
+	harms: differs, harm: "its servers would not find their data",
+}, {
+	keys: "storePathCommitLog", harms: dropsLogFolder, harm: "its servers would not find their data",
+}, {
+	keys:  "mappedFileSizeCommitLog mappedFileSizeConsumeQueue maxHashSlotNum maxIndexNum",
+	harms: differs, harm: "the files of its stores have the former size",
+}, {
+	keys:  "brokerName brokerClusterName brokerZone enableControllerMode enableDLegerCommitLog controllerDLegerGroup",
+	harms: differs, harm: "its stores have the former identity",
+}, {
+	keys: "listenPort", harms: differs, harm: "its Service leads to the former port",
+}, {
+	// A file cannot shorten the retention of cold storage.
+	keys: "fileReservedTime diskSpaceCleanForciblyRatio", harms: falls,
+	harm: "messages would be deleted sooner", settable: true,
+}, {
+	keys: "cleanFileForciblyEnable", harms: turnsOn, harm: "a full disk would delete messages", settable: true,
+}, {
+	keys: "diskSpaceWarningLevelRatio", harms: falls, harm: "sends would be refused sooner", settable: true,
+}, {
+	keys: "brokerPermission", harms: dropsPermission, harm: "clients would be refused", settable: true,
+}}
+
+func number(values settings, key string) int64 {
+	n, _ := strconv.ParseInt(values[key], 10, 64)
+	return n
+}
+
+// differs allows a key to get its first value.
+func differs(key string, old, next settings) bool {
+	return old[key] != "" && next[key] != old[key] && next[key] != placeholderZone
+}
+
+func falls(key string, old, next settings) bool { return number(next, key) < number(old, key) }
+
+func turnsOn(key string, old, next settings) bool { return old[key] == "false" && next[key] == "true" }
+
+func dropsPermission(key string, old, next settings) bool {
+	return number(old, key)&^number(next, key)&(rocketmq.PermRead|rocketmq.PermWrite) != 0
+}
+
+// dropsLogFolder allows further folders, and a folder that becomes read-only.
+func dropsLogFolder(key string, old, next settings) bool {
+	folders := func(values settings) (writable, readOnly []string) {
+		s := conf.Store{
+			StorePathCommitLog: values[key], ReadOnlyCommitLogStorePaths: values["readOnlyCommitLogStorePaths"],
+			RocketmqBrokerMultiPathSplitter: values["rocketmq.broker.multiPathSplitter"],
+		}
+		return s.CommitLogDirs()
+	}
+	used, _ := folders(old)
+	kept := slices.Concat(folders(next))
+	return slices.ContainsFunc(used, func(folder string) bool { return !slices.Contains(kept, folder) })
+}
+
+// judgeSettings compares the wanted settings of a set with those of its running servers. A value
+// that one of them has is accepted, so that a rollout that has stopped halfway can be undone.
+func (v *verdict) judgeSettings(set string, servers []settings) {
+	next := v.settings[set]
+	var said []string // Several paths follow from one, so each harm is named once.
+	for _, g := range guards {
+		for key := range strings.FieldsSeq(g.keys) {
+			_, hasKey := next[key]
+			isSafe := func(old settings) bool { return !g.harms(key, old, next) }
+			if !hasKey || len(servers) == 0 || slices.ContainsFunc(servers, isSafe) || slices.Contains(said, g.harm) {
+				continue
+			}
+			f := v.refuse("%s runs with %s=%q, and would get %q: %s. Give its config the running value.",
+				set, key, servers[0][key], next[key], g.harm)
+			if g.settable {
+				f.text += " If you want the change, first run:"
+				f.run(v.setCommand(set, key, next[key]))
+			} else {
+				said = append(said, g.harm)
+			}
+		}
+	}
+	if v.groups[set] > 0 {
+		v.judgeWantedRule(set, next, servers)
+	}
+}
+
+// judgeWantedRule refuses settings with which a group of the wanted size can never take a send.
+func (v *verdict) judgeWantedRule(group string, next settings, servers []settings) {
+	keys := []string{minReplicasKey, minZonesKey}
+	if next[allAckKey] == "false" {
+		keys = append(keys, "inSyncReplicas")
+	}
+	for _, key := range keys {
+		if n := number(next, key); n > int64(v.groups[group]) {
+			v.refuse("with %s=%d and %d replicas, every send to %s would fail. Lower it in its config.",
+				key, n, v.groups[group], group)
+		}
+	}
+	zones := map[string]bool{}
+	for _, old := range servers {
+		zones[strings.ToLower(old["brokerZone"])] = true
+	}
+	if n := number(next, minZonesKey); len(servers) >= v.groups[group] && n > int64(len(zones)) {
+		v.refuse("the pods of %s run in %d zones, so with %s=%d every send would fail. Give them their zones first.",
+			group, len(zones), minZonesKey, n)
+	}
+	if next["asyncLearner"] == "true" {
+		v.refuse("with asyncLearner=true, no replica of %s could be master. Remove it from its config.", group)
+	}
+}

@@ -1,0 +1,142 @@
+package kubecmd
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/admin/status"
+	"github.com/castor-mq/castor/internal/cluster"
+)
+
+// settings has the values of a server's keys, in the form in which the server reports them.
+type settings = map[string]string
+
+// wanted is the release after the change. A set is a broker group, or one of the other roles.
+type wanted struct {
+	cluster                           string
+	groups                            map[string]int // The number of replicas, by name.
+	controllers, nameServers, proxies uint
+	files                             map[string]string   // By set.
+	settings                          map[string]settings // By set, for the files that load.
+	exec                              string              // It precedes the commands of Castor.
+}
+
+func (w *wanted) define(flags *flag.FlagSet) {
+	w.files = map[string]string{}
+	flags.StringVar(&w.cluster, "cluster", "", "the `name` of the cluster")
+	flags.Func("groups", "the broker groups, as `NAME=REPLICAS,...`", func(text string) (err error) {
+		w.groups, err = parseGroups(text)
+		return err
+	})
+	flags.UintVar(&w.controllers, "controllers", 0, "the `number` of controllers")
+	flags.UintVar(&w.nameServers, "namesrvs", 0, "the `number` of name servers")
+	flags.UintVar(&w.proxies, "proxies", 0, "the `number` of proxies")
+	flags.StringVar(&w.exec, "exec", "", "the `words` to print before each command of Castor")
+	flags.Func("config", "the file of a broker group, namesrv, controller or proxy, as `SET=FILE`; may be repeated",
+		func(text string) error {
+			set, file, _ := strings.Cut(text, "=")
+			if file == "" || w.files[set] != "" {
+				return errors.New("want SET=FILE, once for each set")
+			}
+			w.files[set] = file
+			return nil
+		})
+}
+
+func parseGroups(text string) (map[string]int, error) {
+	groups := map[string]int{}
+	for item := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' }) {
+		name, count, _ := strings.Cut(strings.TrimSpace(item), "=")
+		n, err := strconv.ParseUint(count, 10, 16)
+		if _, repeated := groups[name]; err != nil || name == "" || repeated {
+			return nil, errors.New("want NAME=REPLICAS, once for each broker group")
+		}
+		groups[name] = int(n)
+	}
+	return groups, nil
+}
+
+// checkFlags fails if a part of the wanted state is missing, which would look like its removal.
+func (w *wanted) checkFlags(flags *flag.FlagSet) error {
+	given := map[string]bool{}
+	flags.Visit(func(f *flag.Flag) { given[f.Name] = true })
+	for _, name := range []string{"cluster", "groups", "controllers", "namesrvs", "proxies"} {
+		if !given[name] {
+			return fmt.Errorf("-%s is missing", name)
+		}
+	}
+	roles := []string{status.PartNameServer, status.PartController, status.PartProxy}
+	for set := range w.files {
+		if _, isGroup := w.groups[set]; !isGroup && !slices.Contains(roles, set) {
+			return fmt.Errorf("-config names %q, which is neither a role nor one of -groups", set)
+		}
+	}
+	return nil
+}
+
+// load reads the files as their servers would, and refuses those that would stop a start.
+func (w *wanted) load(v *verdict) {
+	w.settings = map[string]settings{}
+	for _, set := range slices.Sorted(maps.Keys(w.files)) {
+		var err error
+		switch file := w.files[set]; set {
+		case status.PartNameServer:
+			w.settings[set], err = loadFile[conf.Namesrv](v, file, nil)
+		case status.PartController: // Each pod adds its own id.
+			w.settings[set], err = loadFile[conf.Controller](v, file, settings{"controllerDLegerSelfId": "n0"})
+		case status.PartProxy:
+			w.settings[set], err = loadFile[conf.Proxy](v, file, nil)
+		default:
+			w.settings[set], err = loadFile[conf.Broker](v, file, nil)
+		}
+		if err != nil {
+			v.refuse("%s would not start: %s. Correct its config.", set, strings.ReplaceAll(err.Error(), "\n", "; "))
+		}
+	}
+}
+
+// placeholderZone stands for the zone that each pod may learn from its node.
+const placeholderZone = "zone-of-the-node"
+
+func podVariable(name string) (string, bool) {
+	if name == "ROCKETMQ_ZONE" {
+		return placeholderZone, true
+	}
+	return "", false
+}
+
+func loadFile[T any, P conf.Of[T]](v *verdict, file string, overrides settings) (settings, error) {
+	c, report, err := conf.LoadTolerant[T, P](file, overrides, podVariable)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range report.Findings {
+		if f.Source == file {
+			v.note("%v", f)
+		}
+	}
+	var names []string
+	for _, k := range conf.Keys(P(c)) {
+		names = append(names, k.Name)
+	}
+	return conf.Values(P(c), names), nil
+}
+
+// controllerAddrs returns the controllers that the wanted broker groups use.
+func (w *wanted) controllerAddrs() (addrs []string) {
+	for name := range w.groups {
+		addrs = append(addrs, cluster.SplitAddrs(w.settings[name]["controllerAddr"])...)
+	}
+	peers, _ := conf.Peers(w.settings[status.PartController][peersKey]) // Loading has checked them.
+	for _, p := range peers {
+		addrs = append(addrs, p.Addr)
+	}
+	slices.Sort(addrs)
+	return slices.Compact(addrs)
+}
