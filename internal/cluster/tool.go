@@ -5,13 +5,13 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
-	"sync"
 
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/remoting"
@@ -24,21 +24,26 @@ type Tool struct {
 	tls   *remoting.TLS
 }
 
-// Connect returns an unsigned tool with the given settings. It reads their files once.
+// Connect returns an unsigned tool with the given settings. It reads their files once, unless
+// FollowFiles is called.
 func Connect(keys conf.TLS) (*Tool, error) {
 	t, err := remoting.NewTLS(keys, vfs.OS{}, clock.Real{}, zap.NewNop())
 	if err != nil {
 		return nil, err
 	}
 	transport := &toolTransport{conns: t.NewClient(nil), keys: keys}
-	transport.ordinary = sync.OnceValues(func() (*tls.Config, error) {
+	transport.ordinary = func() (*tls.Config, error) {
+		if keys.TLSEnable {
+			return t.Client(), nil
+		}
+		keys := keys
 		keys.TLSEnable = true
 		encrypting, err := remoting.NewTLS(keys, vfs.OS{}, clock.Real{}, zap.NewNop())
 		if err != nil {
 			return nil, err
 		}
 		return encrypting.Client(), nil
-	})
+	}
 	return &Tool{New(Config{Transport: transport}), transport.conns, t}, nil
 }
 
@@ -62,6 +67,14 @@ func OpenTool(getenv func(string) string, broker *conf.Broker, nameServers ...st
 		t.NameServers = nameServers
 	}
 	return t, err
+}
+
+// FollowFiles makes a tool that runs for long use renewed certificates, authorities and secrets,
+// until stop is called.
+func (t *Tool) FollowFiles() (stop func()) {
+	g := lifecycle.New(context.Background())
+	g.Go("certificates", t.tls.Run)
+	return func() { _ = g.Stop() } // Run does not fail.
 }
 
 // UseNetwork makes the tool use n in place of the machine's TCP. It serves simulations; nil changes

@@ -15,9 +15,11 @@ import (
 // so it proves membership only in the requests to name servers and controllers that need it.
 type Transport struct {
 	user, member *cluster.Tool
+	stops        []func()
 }
 
-// NewTransport returns a transport with the TLS settings and the cluster secret of a tool.
+// NewTransport returns a transport with the TLS settings and the cluster secret of a tool. It
+// follows their files.
 func NewTransport(getenv func(string) string) (*Transport, error) {
 	keys, err := cluster.ToolKeys(getenv, nil)
 	if err != nil {
@@ -39,7 +41,7 @@ func NewTransport(getenv func(string) string) (*Transport, error) {
 		member.Close()
 		return nil, err
 	}
-	return &Transport{user, member}, nil
+	return &Transport{user, member, []func(){user.FollowFiles(), member.FollowFiles()}}, nil
 }
 
 // Call implements adminclient.Transport.
@@ -61,6 +63,9 @@ func (t *Transport) Handshake(ctx context.Context, addr string) (cluster.Handsha
 
 // Close closes all connections.
 func (t *Transport) Close() {
+	for _, stop := range t.stops {
+		stop()
+	}
 	t.user.Close()
 	t.member.Close()
 }

@@ -40,6 +40,8 @@ func Main(ctx context.Context, args []string, lookupEnv func(string) (string, bo
 		return fmt.Errorf("set up the client of the target: %w", err)
 	}
 	defer to.Close()
+	defer from.FollowFiles()()
+	defer to.FollowFiles()()
 	from.Conns.UseEncoding(header.Binary) // JSON cannot carry properties that are not UTF-8.
 	to.Conns.UseEncoding(header.Binary)
 	m, err := connect(ctx, o, from.Config, to.Config, newLogger(stderr))

@@ -11,12 +11,17 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/pemfile"
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/cli"
 	remote "github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/console"
 	"github.com/castor-mq/castor/internal/server/serverlog"
 	"github.com/castor-mq/castor/internal/server/service"
+	"github.com/castor-mq/castor/remoting"
 )
 
 // Port is the default port of the console.
@@ -46,13 +51,6 @@ func Run(ctx context.Context, args []string) (err error) {
 	if len(cfg.Admin.NameServers) == 0 {
 		return errors.New("give -n HOST:PORT or set NAMESRV_ADDR")
 	}
-	if *certFile != "" || *keyFile != "" {
-		pair, err := pemfile.ReadPair(*certFile, *keyFile)
-		if err != nil {
-			return fmt.Errorf("-cert and -key: %w", err)
-		}
-		cfg.TLS = &tls.Config{Certificates: []tls.Certificate{pair}}
-	}
 	if log := serverlog.ForJournal(); log != nil {
 		cfg.Log = log.Named("console")
 	} else {
@@ -61,7 +59,32 @@ func Run(ctx context.Context, args []string) (err error) {
 			return err
 		}
 	}
+	if *certFile != "" || *keyFile != "" {
+		g := lifecycle.New(ctx)
+		defer g.Stop() //nolint:errcheck // Following files does not fail.
+		if cfg.TLS, err = followPair(g, *certFile, *keyFile, cfg.Log); err != nil {
+			return fmt.Errorf("-cert and -key: %w", err)
+		}
+	}
 	return Serve(ctx, cfg, os.Getenv)
+}
+
+// followPair returns a configuration that shows the latest certificate in the files, while g runs.
+func followPair(g *lifecycle.Group, certFile, keyFile string, log *zap.Logger) (*tls.Config, error) {
+	for _, path := range []string{certFile, keyFile} {
+		if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() { // A pipe can be read only once.
+			pair, err := pemfile.ReadPair(certFile, keyFile)
+			return &tls.Config{Certificates: []tls.Certificate{pair}}, err
+		}
+	}
+	keys := conf.TLS{TLSServerMode: "enforcing", TLSServerCertPath: certFile, TLSServerKeyPath: keyFile}
+	files, err := remoting.NewTLS(keys, vfs.OS{}, clock.Real{}, log)
+	if err != nil {
+		return nil, err
+	}
+	g.Go("certificates", files.Run)
+	current := func(*tls.ClientHelloInfo) (*tls.Config, error) { return files.Server(), nil }
+	return &tls.Config{GetConfigForClient: current}, nil
 }
 
 // Serve prints the address of a console, and runs it until ctx ends.
