@@ -218,7 +218,7 @@ deploy-test: release ## run the packages, the container files and the manual's t
 
 packages-test: release ## the part of deploy-test in the gate: the archive, the Debian package, the chart and the README
 	tests/deploy/run test_packages.PackageTest.test_archives test_packages.PackageTest.test_debian_package_on_three_machines \
-	  test_chart test_readme
+	  test_chart test_chart_values test_readme
 
 hosts-test: release ## drain, partition, lose and replace a host under official clients, and print their gaps; needs root
 	tests/deploy/run hosts_under_load
@@ -229,7 +229,7 @@ install-test: release ## run what go install makes of the last commit; needs roo
 readme-test: ## the part of deploy-test that runs the blocks of the README
 	tests/deploy/run test_readme
 
-kube-test: build ## the Helm chart on a real control plane, under load (SCENARIOS=names selects some); needs root
+kube-test: build ## the Helm chart on real nodes, under load (SCENARIOS=names selects some); needs root
 	tests/deploy/kube/run.py $(SCENARIOS)
 
 ##@ Benchmarks

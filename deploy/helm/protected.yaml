@@ -1,4 +1,4 @@
-# Values for a cluster that takes only TLS, members and users. docs/deploy/containers.md creates the Secrets.
+# Values for a cluster that takes only TLS, members and users. docs/deploy/kubernetes.md creates the Secrets.
 tlsSecret: mq-tls
 tlsMode: enforcing
 clusterSecret: mq-cluster

@@ -1,8 +1,10 @@
-"""Renders the Helm chart. test_containers.py runs its pods."""
+"""Renders the Helm chart. kube/run.py runs its pods."""
 
 import json
 import re
 import unittest
+from pathlib import Path
+from typing import Any
 
 import yaml
 
@@ -11,11 +13,12 @@ from tests.lib import REPOSITORY
 
 CHART = REPOSITORY / "deploy/helm/castor"
 PROTECTED = f"--values={CHART.parent}/protected.yaml"
+TEMPLATE = "helm", "template", "--namespace=prod", "--set=image.repository=castor", "mq"
 
 
-def render(*options):
+def render(*options: str, chart: Path = CHART, hooks: bool = False) -> dict[tuple[str, str], Any]:
     """Returns the chart's objects by kind and name."""
-    text = run("helm", "template", "mq", CHART, "--namespace=prod", "--set=image.repository=castor", *options)
+    text = run(*TEMPLATE, chart, f"--no-hooks={not hooks}", *options)
     return {(item["kind"], item["metadata"]["name"]): item for item in yaml.safe_load_all(text) if item}
 
 
@@ -76,7 +79,7 @@ class ChartTest(unittest.TestCase):
         pod = templates(objects)["mq-b"]
         self.assertEqual(services[31000]["selector"], pod["metadata"]["labels"])
         self.assertEqual(services[31003]["selector"]["statefulset.kubernetes.io/pod-name"], "mq-b-2")
-        lines = [line for line in pod["spec"]["containers"][0]["command"][2].splitlines() if "port" in line]
+        lines = re.findall(r".*\bport.*", pod["spec"]["containers"][0]["command"][2])
         self.assertEqual(run("sh", "-ec", "\n".join(["POD_NAME=mq-b-2 file=/dev/stdout", *lines])).strip(),
                          "namedAddresses=outside=mq.example.com:31003")
         self.assertRaisesRegex(AssertionError, "set outside.nodePorts.b", render, published)
@@ -87,11 +90,11 @@ class ChartTest(unittest.TestCase):
         for kind, name in ("StatefulSet", "mq-broker-a"), ("Deployment", "mq-proxy"):
             pod = objects[kind, name]["spec"]["template"]["spec"]
             self.assertIn({"name": "users", "secret": {"secretName": "users", "defaultMode": 0o440}}, pod["volumes"])
-            (folder,) = [m["mountPath"] for m in pod["containers"][0]["volumeMounts"] if m["name"] == "users"]
+            folder, _ = [m["mountPath"] for m in pod["containers"][0]["volumeMounts"] if m["name"] == "users"]
             self.assertIn(f"file:{folder}/initAuthenticationUser", objects["ConfigMap", name]["data"]["castor.conf"])
         self.assertEqual([key for key, item in objects.items() if "hidden" in str(item)], [("Secret", "mq-namesrv")])
         volumes = objects["StatefulSet", "mq-namesrv"]["spec"]["template"]["spec"]["volumes"]
-        self.assertEqual(volumes, [{"name": "config", "secret": {"secretName": "mq-namesrv"}}])
+        self.assertIn({"name": "config", "secret": {"secretName": "mq-namesrv"}}, volumes)
 
     def test_secrets_are_mounted_as_folders(self):
         self.assertNotRegex(str(render("--set=proxy.replicas=1")), "secretName|TLS_CONFIG_FILE|tools.yml")
@@ -100,7 +103,8 @@ class ChartTest(unittest.TestCase):
             users = ["mq-users"] if container["name"] in ("broker", "proxy") else []
             secrets = [volume["secret"]["secretName"] for volume in pod["spec"]["volumes"] if "secret" in volume]
             self.assertCountEqual(secrets, ["mq-tls", "mq-cluster", *users], name)
-            self.assertNotIn("subPath", str(container["volumeMounts"]))
+            fixed = [Path(mount["mountPath"]).name for mount in container["volumeMounts"] if "subPath" in mount]
+            self.assertEqual(fixed, ["tools.yml"] * len(users))
 
     def test_modes_of_protection(self):
         def script(options):

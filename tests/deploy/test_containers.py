@@ -1,4 +1,4 @@
-"""Runs the real image under Podman: the manual's blocks, the Compose file, and the pods of the rendered Helm chart."""
+"""Runs the real image under Podman: the manual's blocks and the Compose file."""
 
 import json
 import os
@@ -9,9 +9,8 @@ from pathlib import Path
 
 from tests.deploy import image
 from tests.deploy.image import PAGE, Container, docker, shell
-from tests.deploy.machine import Machine, run
+from tests.deploy.machine import run
 from tests.deploy.support import DeploymentTest
-from tests.deploy.test_chart import PROTECTED, render, templates
 from tests.lib import REPOSITORY, builds, manual
 from tests.lib.checks import Failed, until
 
@@ -61,8 +60,7 @@ class EngineTest(DeploymentTest):
             self.assertIn(printed, run(*command, cwd=self.folder, env=env, timeout=120))
         self.assertIn("Greetings", shell(f"{CURL} http://127.0.0.1:8082/topics"))
 
-    def kill_master(self, client: Container, brokers: list[Container],
-                    settle: Callable[[Container], None] = lambda _: None) -> None:
+    def kill_master(self, client: Container, brokers: list[Container]) -> None:
         """Kills the master's container, checks the messages, and starts it again."""
         self.repeat(client, "mqadmin status", "all 3 replicas")
         self.pass_message(client, "before-failover")
@@ -70,7 +68,6 @@ class EngineTest(DeploymentTest):
         (master,) = (broker for broker in brokers if re.search(rf"\s0\s+{broker.address}:", table))
         docker("stop", "--time=0", master.name)
         self.pass_message(client, "after-failover")
-        settle(master)
         self.assertIn("before-failover", client.sh("mqadmin printMsg -t Orders"))  # The failover is over.
         self.repeat(client, "mqadmin status || true", "all 2 replicas")
         docker("start", master.name)
@@ -162,114 +159,3 @@ class ImageTest(EngineTest):
         for volume in json.loads(docker("volume", "ls", "--format=json")):
             self.assertTrue(list(Path(volume["Mountpoint"]).rglob("*.db")), volume["Name"])
         self.kill_master(tools, [Container(f"castor-broker{number}-1") for number in range(3)])
-
-
-class PodTest(EngineTest):
-    """Gives each pod a container. Its addresses, names, files and Service are what Kubernetes would provide."""
-
-    def setUp(self) -> None:
-        super().setUp()
-        docker("network", "create", "--disable-dns", "--subnet=10.78.0.0/24", "pods")
-        self.addresses: dict[str, str] = {}
-        self.names: dict[str, str] = {}
-
-    def plan(self, objects) -> None:
-        """Gives addresses to the pods. A Service leads to the first of its pods."""
-        for name in templates(objects):
-            replicas = (objects.get(("StatefulSet", name)) or objects["Deployment", name])["spec"]["replicas"]
-            for pod in (f"{name}-{ordinal}" for ordinal in range(replicas)):
-                self.addresses[pod] = self.names[f"{pod}.{name}-pods"] = f"10.78.0.{len(self.addresses) + 10}"
-                self.names.setdefault(name, self.addresses[pod])
-
-    def network(self) -> list[str]:
-        hosts = [f"--add-host={name}.prod.svc.cluster.local:{address}" for name, address in self.names.items()]
-        return ["--network=pods", *hosts]
-
-    def pod(self, name: str, objects) -> Container:
-        spec = templates(objects)[name.rpartition("-")[0]]["spec"]
-        (container,), user = spec["containers"], spec["securityContext"]
-        options = [*self.network(), f"--ip={self.addresses[name]}", f"--user={user['runAsUser']}:{user['runAsGroup']}",
-                   "--cap-drop=ALL", "--security-opt=no-new-privileges", "--entrypoint="]
-        fields = {"metadata.name": name, "status.podIP": self.addresses[name]}
-        for variable in container["env"]:
-            value = variable.get("value") or fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
-            options.append(f"--env={variable['name']}={value}")
-        for mount in container["volumeMounts"]:
-            folder = self.folder / name / mount["name"]
-            folder.mkdir(parents=True)
-            options.append(f"--volume={folder}:{mount['mountPath']}:{'ro' if mount.get('readOnly') else 'rw'}")
-            if mount["name"] == "store":  # A new volume belongs to root and the fsGroup.
-                run("sh", "-ec", f"mkdir -m 700 lost+found; chown 0:{user['fsGroup']} .; chmod 2775 .", cwd=folder)
-        for volume in spec["volumes"]:
-            secret = volume.get("secret")
-            source = ("Secret", secret["secretName"]) if secret else ("ConfigMap", volume["configMap"]["name"])
-            for file, text in objects[source]["data"].items():
-                (self.folder / name / volume["name"] / file).write_text(text)
-        return Container.start(name, *options, "castor", *container["command"])
-
-    def test_protected_cluster_serves_the_tools_in_its_pods(self) -> None:
-        shell(manual.blocks(PAGE, "Certificates and Secrets")[0], self.folder)
-        objects = render(PROTECTED, "--set=namesrv.replicas=1,controller.replicas=1,broker.replicas=1,proxy.replicas=1")
-        for name, files in {
-            "mq-tls": {"tls.crt": "server.pem", "tls.key": "server.key"},
-            "mq-cluster": {"cluster.secret": "cluster.secret"},
-            "mq-users": {"initAuthenticationUser": "admin.json", "innerClientAuthenticationCredentials": "inner.json"},
-        }.items():
-            objects["Secret", name] = {"data": {key: (self.folder / file).read_text() for key, file in files.items()}}
-        self.plan(objects)
-        pods = {"mq-controller-0": self.pod("mq-controller-0", objects)}  # Only this one gets no authority.
-        objects["Secret", "mq-tls"]["data"]["ca.crt"] = (self.folder / "ca.pem").read_text()
-        pods |= {name: self.pod(name, objects) for name in self.addresses if name not in pods}
-        for name, pod in pods.items():
-            self.repeat(pod, "docker-healthcheck.sh 5556")
-            self.assertNotRegex(pod.log(), "finding|self-signed")
-            self.assertEqual("has no ca.crt" in pod.log(), name == "mq-controller-0")
-            self.assertEqual("trustCertPath" in pod.sh("cat $TLS_CONFIG_FILE"), name != "mq-controller-0")
-        broker = pods["mq-broker-a-0"]
-        self.pass_message(broker, "protected")
-        ask = "mqadmin getBrokerConfig -b $POD_IP:10911"
-        broker.sh(ask)
-        broker.sh(f"! env -u TLS_CONFIG_FILE {ask}")
-        self.assertIn("signature failed", broker.sh(f"! ROCKETMQ_ACCESS_KEY=inner ROCKETMQ_SECRET_KEY=wrong {ask}"))
-
-    def test_rendered_cluster_fails_over(self) -> None:
-        objects = render()
-        self.plan(objects)
-        balancer = self.balancer(objects, "mq-broker-a")
-        pods = {name: self.pod(name, objects) for name in self.addresses}
-        for name, pod in pods.items():
-            (container,) = templates(objects)[name.rpartition("-")[0]]["spec"]["containers"]
-            probes = [container[probe]["httpGet"] for probe in ("livenessProbe", "readinessProbe")]
-            for get in [*probes, {"port": "metrics", "path": "/metrics"}]:
-                self.until(balancer, f"{CURL} {self.addresses[name]}:{port(container, get['port'])}{get['path']}")
-            self.assertNotIn("finding", pod.log())
-        brokers = [pods[f"mq-broker-a-{ordinal}"] for ordinal in range(3)]
-        client = Container.start("client", *self.network(), "--ip=10.78.0.100",
-                                 "--env=NAMESRV_ADDR=mq-namesrv.prod.svc.cluster.local:9876", "castor", "sleep", "inf")
-
-        def await_balancer(master: Container) -> None:
-            # The election can end before HAProxy marks the old master down. At that moment HAProxy closes every
-            # connection that it is still trying to pass to that master.
-            state = re.compile(rf"castor/replica{brokers.index(master) + 1} is (\w+)")
-            until("HAProxy has noticed", lambda: state.findall(balancer.log())[-1:] == ["DOWN"])
-
-        self.kill_master(client, brokers, await_balancer)
-        self.assertIn("mq-broker-a.prod.svc.cluster.local:10911", client.sh("mqadmin topicRoute -t Orders"))
-        brokers[0].sh("mqadmin updateBrokerConfig -b $POD_IP:10911 -k fileReservedTime -v 96")
-
-    def balancer(self, objects, name: str) -> Machine:
-        """Starts HAProxy in place of a broker group's Service."""
-        (remoting,) = (p for p in objects["Service", name]["spec"]["ports"] if p["name"] == "remoting")
-        target = port(templates(objects)[name]["spec"]["containers"][0], remoting["targetPort"])
-        machine = self.machine()
-        self.names[name] = machine.address
-        machine.env["GROUP_ADDRESS"] = f"{machine.address}:{remoting['port']}"
-        for ordinal in range(3):
-            machine.env[f"REPLICA_{ordinal + 1}"] = f"{self.addresses[f'{name}-{ordinal}']}:{target}"
-        machine.copy(REPOSITORY / "conf/ha/haproxy.cfg", "/home/haproxy.cfg")
-        machine.start(["haproxy", "-db", "-n", "100", "-f", "haproxy.cfg"])
-        return machine
-
-
-def port(container, name):
-    return next(p["containerPort"] for p in container["ports"] if p["name"] == name)

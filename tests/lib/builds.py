@@ -100,34 +100,6 @@ def node(driver: Path = CLIENTS / "driver.js") -> list[str]:
     return ["env", f"NODE_PATH={folder}/node_modules", "node", str(driver)]
 
 
-def conda(*packages: str) -> Path:
-    """Returns a folder with the programs of some packages of conda-forge. They must not depend on their location."""
-    return _cached("conda", repr(packages), lambda out: output(
-        "micromamba", "create", "-q", "-y", "-p", out / "env", "--override-channels", "-c", "conda-forge", *packages,
-        seconds=None)) / "env/bin"
-
-
-def debian(package: str, program: str) -> Path:
-    """Returns a folder with one program of a Debian package, such as usr/sbin/nft. Nothing is installed."""
-    def unpack(out: Path) -> None:
-        for folder in "lists/partial", "archives/partial", "bin":
-            (out / folder).mkdir(parents=True)
-        apt = ("apt-get", "-qq", "-o", f"Dir::State::Lists={out}/lists", "-o", f"Dir::Cache={out}",
-               "-o", "Debug::NoLocking=true")
-        output(*apt, "update", seconds=None)
-        output(*apt, "install", "--download-only", "--reinstall", "--no-install-recommends", package, seconds=None)
-        for archive in out.glob("archives/*.deb"):  # The package, and the libraries that this machine lacks.
-            output("dpkg-deb", "--extract", archive, out / "root")
-        output("rm", "-r", out / "lists", out / "archives", *out.glob("*.bin"))
-        libraries = sorted({f"$root/{file.parent.relative_to(out / 'root')}" for file in out.glob("root/**/lib*.so.*")})
-        script = out / "bin" / Path(program).name
-        script.write_text(f'#!/bin/sh\nroot=${{0%/*}}/../root\n'
-                          f'LD_LIBRARY_PATH={":".join(libraries)} exec "$root/{program}" "$@"\n')
-        script.chmod(0o755)
-
-    return _cached("debian", f"{package} {program}", unpack) / "bin"
-
-
 @contextlib.contextmanager
 def _locked(name: str) -> Iterator[None]:
     CACHE.mkdir(parents=True, exist_ok=True)

@@ -2,4 +2,5 @@ apiVersion: v2
 name: castor
 description: Name servers, controllers and replicated broker groups for RocketMQ clients
 type: application
-version: 0.1.0
+version: 0.6.0
+appVersion: 0.6.0

@@ -1,3 +1,8 @@
+# Refuses unknown values and settings. Otherwise Helm's output only names them.
+strict: false
+# Skips the checks of one upgrade. A refusal prints the number to give.
+skipChecksInRevision: 0
+
 image:
   # Required: the repository to which you pushed the image of Castor's Dockerfile.
   repository: ""
@@ -12,7 +17,21 @@ clusterDomain: cluster.local
 antiAffinity: required
 topologyKey: kubernetes.io/hostname
 
-# These name Secrets that exist in the release's namespace. See docs/deploy/containers.md.
+# The pods of each set spread over the zones where they can.
+zones:
+  # Tells each broker its zone. This creates a ClusterRole that may read nodes.
+  enabled: false
+  label: topology.kubernetes.io/zone
+
+# Fields for every object (all), every pod (pod) and the main container of every pod (container).
+# Each part below has a `merge` of its own, which also takes the kinds of its objects. known.yaml lists them.
+merge: {}
+# The pods of the checks and of `helm test`. Like the console, backups and apply, they have the
+# image, nodeSelector, tolerations, variables and files of the first broker group.
+hooks:
+  merge: {}
+
+# These name Secrets that exist in the release's namespace. See docs/deploy/kubernetes.md.
 #
 # The certificate of all servers: tls.crt, tls.key and optionally ca.crt, as cert-manager writes them.
 # With ca.crt, servers and the tools in their pods check the certificates of the servers that they call.
@@ -29,7 +48,13 @@ clusterAuthMode: enforcing
 # Otherwise the cluster stays OPEN, unless the config of brokers and proxies turns them on.
 usersSecret: ""
 
-# Serves remoting clients outside Kubernetes through node ports. See docs/deploy/containers.md.
+certManager:
+  # With an issuer, such as {name: company, kind: ClusterIssuer}, cert-manager writes and renews tlsSecret.
+  issuerRef: {}
+  # Names and addresses beside those of the Services, outside.host and console.hosts.
+  hosts: []
+
+# Serves remoting clients outside Kubernetes through node ports. See docs/deploy/kubernetes.md.
 outside:
   # The name or address at which those clients reach the nodes. If it is empty, nothing is published.
   host: ""
@@ -40,6 +65,35 @@ podMonitor:
   # Needs the Prometheus Operator.
   enabled: false
   labels: {}
+alerts:
+  # A PrometheusRule. Its rules cover all releases that a Prometheus scrapes.
+  enabled: false
+  # If empty, those of podMonitor.
+  labels: {}
+dashboards:
+  # A ConfigMap with the label grafana_dashboard, for Grafana's sidecar.
+  enabled: false
+
+console:
+  # On port 8082 of the Service RELEASE-console. It has HTTPS and a login if the brokers have TLS and users.
+  enabled: false
+  # Further names that browsers use, such as that of an Ingress.
+  hosts: []
+
+backup:
+  # A cron schedule, such as "0 3 * * *", on which each broker group is copied and the copy verified.
+  schedule: ""
+  # The backups that each group keeps. The volume needs room for one more.
+  keep: 3
+  # The claim RELEASE-backup, which Helm never deletes, or else your own.
+  storage: {size: 100Gi, className: ""}
+  existingClaim: ""
+
+apply:
+  # The file of docs/operate/apply.md, as a map or a text. Each install and upgrade applies it, without -prune.
+  definitions:
+  # A Secret whose keys the definitions name in passwordFile.
+  passwordsSecret: ""
 
 # Each role also takes nodeSelector, tolerations, podAnnotations, serviceAccountName, env, volumes
 # and volumeMounts in the form of a pod's fields. "config" holds keys of
@@ -54,7 +108,7 @@ namesrv:
     limits: {memory: 512Mi}
 
 controller:
-  # To change this in a running cluster, follow docs/operate/maintenance.md.
+  # To change this in a running cluster, follow "Shrinking" in docs/deploy/kubernetes.md.
   replicas: 3
   config: {}
   storage: {size: 1Gi, className: ""}
@@ -65,9 +119,11 @@ controller:
 broker:
   # Each brokerName gets a StatefulSet, a disruption budget, and a Service as its groupAddress.
   groups: [broker-a]
+  # Any other value of `broker` for one group, such as {broker-b: {replicas: 2, storage: {size: 1Ti}}}.
+  perGroup: {}
   replicas: 3
   config: {}
-  # To change a size later, follow "Enlarging the volumes" in docs/deploy/containers.md.
+  # To change a size later, follow "Enlarging the volumes" in docs/deploy/kubernetes.md.
   storage: {size: 100Gi, className: ""}
   # Memory budgets follow the limit. Avoid a CPU limit: a throttled master misses heartbeats.
   resources:

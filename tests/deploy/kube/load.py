@@ -14,14 +14,13 @@ from pathlib import Path
 
 from tests.clients.failover.history import CONSUMERS, READERS, History
 from tests.clients.failover.probes import Probe, Session
-from tests.deploy.kube.network import ROUTER
-from tests.deploy.kube.release import PATIENCE, Release
+from tests.deploy.kube.release import PATIENCE, ROUTER, Release
 from tests.lib import REPOSITORY, builds, frames
-from tests.lib.checks import check, expect, until, wait
+from tests.lib.checks import Failed, check, expect, until, wait
 from tests.lib.drivers import Driver
 
 ENTRANCES = {"direct": ("mq-namesrv", 9876), "proxied": ("mq-proxy", 8080), "outside": (ROUTER, 30876)}
-GRPC_ENDPOINT, GRPC_TIMEOUT_SECONDS = "mq-proxy.prod.svc.cluster.local:8081", 15
+GRPC_ENDPOINT, GRPC_TIMEOUT_SECONDS = "mq-proxy.default.svc.cluster.local:8081", 15
 PERIOD_MS = 200
 QUEUES = 4
 
@@ -41,13 +40,16 @@ def any_certificate() -> ssl.SSLContext:
     return context
 
 
+class RequestsFailed(Failed):
+    """Requests have failed, but the cluster is whole, so the next scenario can run."""
+
+
 class Load(contextlib.ExitStack):
     """Clients on new topics, which sign and use TLS if they get a user. Leaving the `with` block kills them."""
 
     def __init__(self, release: Release, name: str, user: tuple[str, str] | None = None) -> None:
         super().__init__()
         self._user = user
-        self.forbidden_failures: list[str] = []  # Set by finish.
         self._release, self._name, self._home = release, name, release.directory / name
         self._sessions: list[Session] = []
         self._threads: list[threading.Thread] = []
@@ -58,6 +60,7 @@ class Load(contextlib.ExitStack):
 
     def start(self) -> None:
         self._home.mkdir()
+        self.callback(self._delete_topics)
         self._topic = f"{self._name}-grpc"
         for kind in *ENTRANCES, "grpc":
             self._release.admin("updateTopic", "-c", "DefaultCluster", "-t", f"{self._name}-{kind}",
@@ -81,14 +84,16 @@ class Load(contextlib.ExitStack):
         self.flows()
         self._since = time.time()
 
-    def delete_topics(self) -> None:
+    def _delete_topics(self) -> None:
         """Deletes what the killed clients have left, for which a later retirement would wait."""
         topics = [session.topic for session in self._sessions]
         # Topics come first, because a broker finds their POP retry topics by the groups' offsets.
-        for topic in self._topic, *topics:
-            self._release.admin("deleteTopic", "-c", "DefaultCluster", "-t", topic)
-        for group in self._topic, *(f"{topic}-{reader}" for topic in topics for reader in READERS):
-            self._release.admin("deleteSubGroup", "-c", "DefaultCluster", "-g", group, "-r", "true")
+        commands = [f"deleteTopic -t {topic}" for topic in (self._topic, *topics)]
+        groups = [self._topic, *(f"{topic}-{reader}" for topic in topics for reader in READERS)]
+        commands += [f"deleteSubGroup -r true -g {group}" for group in groups]
+        script = "; ".join(f"mqadmin {command} -c DefaultCluster" for command in commands)
+        with contextlib.suppress(Failed):  # That would hide the failure of the scenario.
+            self._release.sh(f"{self._release.tool()} sh -ec '{script}'")
 
     def _repeat(self, step: Callable[[], None]) -> None:
         def loop() -> None:
@@ -151,7 +156,8 @@ class Load(contextlib.ExitStack):
                  for at, text in sorted(failures) if at >= self._since]
         (self._home / "failures").write_text("".join(lines))
         print(f"  {acked} messages acknowledged and delivered; {len(lines)} sends or lookups failed", flush=True)
-        self.forbidden_failures = [] if sends_may_fail else lines
+        if lines and not sends_may_fail:
+            raise RequestsFailed(f"{len(lines)} requests failed: {''.join(lines[:3])}")
 
 
 def _delivered(history: History, readers: tuple[str, ...]) -> bool:

@@ -1,11 +1,26 @@
 {{/*
-A set is one StatefulSet with its companions. These templates take a dict with:
+A set is a role, a broker group or a tool, with all its objects. Most templates take its dict:
   root    the chart's context
-  role    namesrv, controller or broker
-  set     the role, or the name of a broker group
+  role    the key of its values, such as broker or console
+  set     the role, or the name of a broker group or a hook
+castor.load adds:
+  name    the name of its objects
+  values  those of the role, and over them those of the group
+  merges  the values of `merge` that apply, the most general first
+castor.server adds:
   ports   container ports by name
-  config  keys that the chart derives
+  file    the configuration file
+
+--reuse-values brings no defaults from a newer chart, so a value that a release lacked may be nil.
 */}}
+{{- define "castor.load" -}}
+{{- $role := index .root.Values .role | default dict -}}
+{{- $group := and (eq .role "broker") (get ($role.perGroup | default dict) .set) | default dict -}}
+{{- $_ := set . "name" (include "castor.name" .) -}}
+{{- $_ := set . "values" (omit $role "merge" "perGroup" | deepCopy) -}}
+{{- include "castor.merge" (list .values (omit $group "merge")) -}}
+{{- $_ := set . "merges" (list .root.Values.merge $role.merge $group.merge | compact) -}}
+{{- end }}
 
 {{- define "castor.name" -}}
 {{- $name := printf "%s-%s" .root.Release.Name .set -}}
@@ -43,30 +58,27 @@ castor/set: {{ .set | quote }}
 {{ index $ports .set | required (printf "set outside.nodePorts.%s" .set) | int }}
 {{- end }}
 
-{{/* JSON escapes are valid in a properties file, and JSON prints large numbers without an exponent. */}}
-{{- define "castor.properties" -}}
-{{- $probes := dict "metricsExporterType" "PROM" "healthPort" 5556 -}}
-{{- $users := include "castor.users" . | fromJson -}}
-{{- range $key, $value := mergeOverwrite $probes $users .config (index .root.Values .role).config -}}
-{{ $key }}={{ toRawJson $value | trimPrefix "\"" | trimSuffix "\"" }}
-{{ end -}}
+{{/* JSON prints large numbers without an exponent, and its escapes are valid in a properties file. */}}
+{{- define "castor.text" -}}
+{{ toRawJson . | trimPrefix "\"" | trimSuffix "\"" }}
 {{- end }}
 
-{{/* Is not empty if a role's config has a password. Its file is then a Secret, and not a ConfigMap. */}}
-{{- define "castor.confidential" -}}
-{{- range $key, $_ := (index .root.Values .role).config -}}
-{{- if regexMatch "(?i)^initAuthenticationUser$|credentials$|password$|secretKey$" $key }}true{{ end -}}
-{{- end -}}
+{{- define "castor.image" -}}
+{{- $image := .root.Values.image -}}
+{{- required "set image.repository to your build of the Dockerfile" $image.repository }}:
+{{- include "castor.text" (.values.imageTag | default $image.tag) -}}
 {{- end }}
 
-{{/* The object that holds .file. */}}
-{{- define "castor.configFile" -}}
-{{- $confidential := include "castor.confidential" . -}}
-apiVersion: v1
-kind: {{ if $confidential }}Secret{{ else }}ConfigMap{{ end }}
-metadata:
-  name: {{ include "castor.name" . }}
-  labels: {{- include "castor.labels" . | nindent 4 }}
-{{ if $confidential }}stringData{{ else }}data{{ end }}:
-  castor.conf: | {{- .file | nindent 4 }}
+{{- define "castor.zoneLabel" -}}
+{{ (.Values.zones).label | default "topology.kubernetes.io/zone" }}
+{{- end }}
+
+{{/* The names by which a Service is known, as a list in YAML. It takes the context and the set's name. */}}
+{{- define "castor.serviceNames" -}}
+{{- $root := first . -}}
+{{- $name := printf "%s-%s" $root.Release.Name (last .) }}
+- {{ $name }}
+- {{ $name }}.{{ $root.Release.Namespace }}
+- {{ $name }}.{{ $root.Release.Namespace }}.svc
+- {{ $name }}.{{ include "castor.domain" $root }}
 {{- end }}

@@ -1,7 +1,6 @@
 {{/*
 The operator's Secrets. Each is mounted as a whole folder, because Kubernetes does not update a subPath.
-These templates take the dict of a set. The modes have defaults here too, because --reuse-values
-brings none from a newer chart.
+These templates take the dict of a set.
 */}}
 
 {{/* The Secrets that a role mounts, by the name of their volume and folder, as JSON. */}}
@@ -44,7 +43,7 @@ the checks. usersSecret alone must not, because released charts took it without 
 {{- $_ := set $keys "clusterSecretFile" "/home/rocketmq/membership/cluster.secret" -}}
 {{- $_ := set $keys "clusterAuthMode" ($all.clusterAuthMode | default "enforcing") -}}
 {{- end -}}
-{{- range $key, $_ := (index $all .role).config -}}
+{{- range $key, $_ := .values.config -}}
 {{- if or (hasKey $keys $key) (and $all.tlsSecret (eq $key "tls.client.trustCertPath")) -}}
 {{- fail (printf "remove %s from %s.config: tlsSecret or clusterSecret sets it" $key $.role) -}}
 {{- end -}}
@@ -69,10 +68,5 @@ if [ -s $authority ]; then
 else
   echo "tlsSecret has no ca.crt, so this pod does not check the certificates of other servers"
 fi
-{{- end }}
-{{- if include "castor.users" . | fromJson }}
-tools=$ROCKETMQ_HOME/conf/tools.yml
-[ -e "$tools" ] || ln -s /home/rocketmq/users/innerClientAuthenticationCredentials "$tools" ||
-  echo "the tools in this pod need ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY"
 {{- end }}
 {{- end }}

@@ -1,73 +1,90 @@
+{{/* All objects of a set with volumes. */}}
 {{- define "castor.set" }}
-{{- $name := include "castor.name" . }}
-{{- $labels := include "castor.labels" . }}
-{{- $values := index .root.Values .role }}
----
-{{ include "castor.configFile" (dict "root" .root "role" .role "set" .set "file" (include "castor.properties" . | trim)) }}
----
+{{- include "castor.server" . }}
+{{- range list "config" "headlessService" "service" "podDisruptionBudget" "statefulSet" }}
+{{- include "castor.object" (list $ .) }}
+{{- end }}
+{{- end }}
+
+{{- define "castor.headlessService" -}}
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ $name }}-pods
-  labels: {{- $labels | nindent 4 }}
+  name: {{ .name }}-pods
 spec:
   clusterIP: None
   # Pods must find each other before they can become ready.
   publishNotReadyAddresses: true
-  selector: {{- $labels | nindent 4 }}
+  selector: {{- include "castor.labels" . | nindent 4 }}
   ports:
     - {name: remoting, port: {{ .ports.remoting }}}
----
+{{- end }}
+
+{{- define "castor.service" -}}
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ $name }}
-  labels: {{- $labels | nindent 4 }}
 spec:
-  selector: {{- $labels | nindent 4 }}
+  {{- if eq .role "proxy" }}
+  type: {{ .values.serviceType }}
+  {{- end }}
+  selector: {{- include "castor.labels" . | nindent 4 }}
   ports:
     {{- range $port, $number := omit .ports "replication" }}
     - {name: {{ $port }}, port: {{ $number }}, targetPort: {{ $port }}}
     {{- end }}
----
+{{- end }}
+
+{{/* Publishes .port of the set, or with an .offset above 0, of one of its pods. */}}
+{{- define "castor.outsideService" -}}
+{{- $name := .name }}
+{{- with .offset }}{{ $name = printf "%s-%d" $name (sub . 1) }}{{ end -}}
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-outside
+spec:
+  type: NodePort
+  selector: {{- include "castor.labels" . | nindent 4 }}
+  {{- if .offset }}
+    statefulset.kubernetes.io/pod-name: {{ $name }}
+  publishNotReadyAddresses: true
+  {{- end }}
+  ports:
+    - {name: remoting, port: {{ .port }}, nodePort: {{ add (include "castor.nodePort" .) (.offset | default 0) }}}
+{{- end }}
+
+{{- define "castor.podDisruptionBudget" -}}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata:
-  name: {{ $name }}
-  labels: {{- $labels | nindent 4 }}
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels: {{- $labels | nindent 6 }}
----
+    matchLabels: {{- include "castor.labels" . | nindent 6 }}
+{{- end }}
+
+{{- define "castor.claimSpec" -}}
+accessModes: [ReadWriteOnce]
+{{- with .className }}
+storageClassName: {{ quote . }}
+{{- end }}
+resources:
+  requests:
+    storage: {{ .size | default "100Gi" | toJson }}
+{{- end }}
+
+{{- define "castor.statefulSet" -}}
 apiVersion: apps/v1
 kind: StatefulSet
-metadata:
-  name: {{ $name }}
-  labels: {{- $labels | nindent 4 }}
 spec:
-  serviceName: {{ $name }}-pods
-  replicas: {{ $values.replicas }}
+  serviceName: {{ .name }}-pods
+  replicas: {{ .values.replicas | required (printf "set %s.replicas" .role) }}
   podManagementPolicy: Parallel
   minReadySeconds: 10
   selector:
-    matchLabels: {{- $labels | nindent 6 }}
-  template:
-    metadata:
-      labels: {{- $labels | nindent 8 }}
-      annotations:
-        checksum/config: {{ include "castor.properties" . | sha256sum | quote }}
-        {{- with $values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
-    spec: {{- include "castor.pod" . | nindent 6 }}
+    matchLabels: {{- include "castor.labels" . | nindent 6 }}
+  template: {{- include "castor.serverPod" . | nindent 4 }}
   volumeClaimTemplates:
     - metadata:
         name: store
-      spec:
-        accessModes: [ReadWriteOnce]
-        {{- with $values.storage.className }}
-        storageClassName: {{ quote . }}
-        {{- end }}
-        resources:
-          requests:
-            storage: {{ $values.storage.size }}
+      spec: {{- include "castor.claimSpec" .values.storage | nindent 8 }}
 {{- end }}

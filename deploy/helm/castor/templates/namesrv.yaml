@@ -1,4 +1,12 @@
-{{- $config := dict "kvConfigPath" "/home/rocketmq/store/kvConfig.json" }}
-{{- if (.Values.outside).host }}{{ $_ := set $config "namedListeners" "outside=9880" }}{{ end }}
-{{- $ports := dict "remoting" 9876 }}
-{{- include "castor.set" (dict "root" $ "role" "namesrv" "set" "namesrv" "ports" $ports "config" $config) }}
+{{- define "castor.role.namesrv" -}}
+ports: {remoting: 9876}
+config:
+  kvConfigPath: /home/rocketmq/store/kvConfig.json
+  {{- if (.root.Values.outside).host }}
+  namedListeners: outside=9880
+  {{- end }}
+{{- end }}
+
+{{- $set := dict "root" $ "role" "namesrv" "set" "namesrv" "port" 9880 }}
+{{- include "castor.set" $set }}
+{{- if (.Values.outside).host }}{{ include "castor.object" (list $set "outsideService") }}{{ end }}

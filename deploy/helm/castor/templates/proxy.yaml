@@ -1,55 +1,30 @@
-{{- if .Values.proxy.replicas }}
-{{- $set := dict "root" $ "role" "proxy" "set" "proxy" "ports" (dict "grpc" 8081 "remoting" 8080) }}
-{{- $name := include "castor.name" $set }}
-{{- $labels := include "castor.labels" $set }}
-{{- $config := dict "metricsExporterType" "PROM" "healthPort" 5556 "namesrvAddr" (include "castor.nameServers" $) }}
-{{- $_ := set $config "remotingAccessAddr" (printf "%s.%s" $name (include "castor.domain" $)) }}
-{{- $names := dict "rocketMQClusterName" .Values.clusterName "proxyClusterName" .Values.clusterName }}
-{{- $users := include "castor.users" $set | fromJson }}
-{{- $file := mergeOverwrite $config $names $users .Values.proxy.config | toPrettyJson }}
-{{ include "castor.configFile" (dict "root" $ "role" "proxy" "set" "proxy" "file" $file) }}
----
-apiVersion: v1
-kind: Service
-metadata:
-  name: {{ $name }}
-  labels: {{- $labels | nindent 4 }}
-spec:
-  type: {{ .Values.proxy.serviceType }}
-  selector: {{- $labels | nindent 4 }}
-  ports:
-    {{- range $port, $number := $set.ports }}
-    - {name: {{ $port }}, port: {{ $number }}, targetPort: {{ $port }}}
-    {{- end }}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: {{ $name }}
-  labels: {{- $labels | nindent 4 }}
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: {{- $labels | nindent 6 }}
----
+{{- define "castor.role.proxy" -}}
+ports: {grpc: 8081, remoting: 8080}
+config:
+  namesrvAddr: {{ include "castor.nameServers" .root | quote }}
+  remotingAccessAddr: {{ printf "%s.%s" .name (include "castor.domain" .root) | quote }}
+  rocketMQClusterName: {{ toJson .root.Values.clusterName }}
+  proxyClusterName: {{ toJson .root.Values.clusterName }}
+{{- end }}
+
+{{- define "castor.deployment" -}}
 apiVersion: apps/v1
 kind: Deployment
-metadata:
-  name: {{ $name }}
-  labels: {{- $labels | nindent 4 }}
 spec:
-  replicas: {{ .Values.proxy.replicas }}
+  replicas: {{ int .values.replicas }}
   # A single proxy must wait for its successor. Several must not: with required anti-affinity there
   # may be no node for an additional pod.
   strategy:
-    rollingUpdate: {maxUnavailable: {{ min 1 (sub .Values.proxy.replicas 1) }}, maxSurge: 1}
+    rollingUpdate: {maxUnavailable: {{ min 1 (sub .values.replicas 1) }}, maxSurge: 1}
   selector:
-    matchLabels: {{- $labels | nindent 6 }}
-  template:
-    metadata:
-      labels: {{- $labels | nindent 8 }}
-      annotations:
-        checksum/config: {{ sha256sum $file | quote }}
-        {{- with .Values.proxy.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
-    spec: {{- include "castor.pod" $set | nindent 6 }}
+    matchLabels: {{- include "castor.labels" . | nindent 6 }}
+  template: {{- include "castor.serverPod" . | nindent 4 }}
+{{- end }}
+
+{{- if .Values.proxy.replicas }}
+{{- $set := dict "root" $ "role" "proxy" "set" "proxy" }}
+{{- include "castor.server" $set }}
+{{- range list "config" "service" "podDisruptionBudget" "deployment" }}
+{{- include "castor.object" (list $set .) }}
+{{- end }}
 {{- end }}

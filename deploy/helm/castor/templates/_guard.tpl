@@ -1,0 +1,145 @@
+{{/* Compares the values with the objects in Kubernetes. That needs no hook, and works with any image. */}}
+
+{{/* The override names a revision, so --reuse-values or a file cannot carry it into the next one. */}}
+{{- define "castor.skipsChecks" -}}
+{{- $revision := int .Values.skipChecksInRevision -}}
+{{- if gt $revision .Release.Revision -}}
+{{- fail (printf "skipChecksInRevision is %d, but this is revision %d" $revision .Release.Revision) -}}
+{{- end -}}
+{{- if and $revision (eq $revision .Release.Revision) }}true{{ end -}}
+{{- end }}
+
+{{/* The release's StatefulSets in Kubernetes by their sets, as JSON. `helm template` sees none. */}}
+{{- define "castor.live" -}}
+{{- $sets := dict -}}
+{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items -}}
+  {{- $labels := .metadata.labels | default dict -}}
+  {{- if and (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) (hasKey $labels "castor/set") -}}
+    {{- $_ := set $sets (get $labels "castor/set") . -}}
+  {{- end -}}
+{{- end -}}
+{{- toJson $sets -}}
+{{- end }}
+
+{{/* Those of the broker groups that broker.groups lacks. */}}
+{{- define "castor.unlisted" -}}
+{{- $sets := omit (include "castor.live" . | fromJson) "namesrv" "controller" -}}
+{{- range .Values.broker.groups }}{{ $_ := unset $sets . }}{{ end -}}
+{{- toJson $sets -}}
+{{- end }}
+
+{{/* What a server with this .pod and these .settings must keep to find its data, as JSON. */}}
+{{- define "castor.fixed" -}}
+{{- $fixed := pick .settings "brokerName" "brokerClusterName" "groupAddress" "listenPort" "controllerDLegerGroup"
+  "enableControllerMode" "enableDLegerCommitLog" "mappedFileSizeCommitLog" "mappedFileSizeConsumeQueue"
+  "maxHashSlotNum" "maxIndexNum" "messageDelayLevel" -}}
+{{- range $key, $paths := .settings -}}
+  {{- if regexMatch "^storePath|^(controllerStore|kvConfig|coldStore|authKey)Path$" $key -}}
+    {{- $_ := set $fixed $key $paths -}}
+  {{- end -}}
+{{- end -}}
+{{- $paths := values $fixed | toStrings | join "," | splitList "," -}}
+{{- range $mount := (first .pod.containers).volumeMounts -}}
+  {{- $folder := print (get $mount "mountPath" | clean) "/" -}}
+  {{- $source := $mount.name -}}
+  {{- range $.pod.volumes -}}
+    {{- if eq .name $mount.name -}}
+      {{- $kind := omit . "name" | keys | sortAlpha | join "" -}}
+      {{- $source = coalesce (.persistentVolumeClaim).claimName (.hostPath).path (.nfs).path (.secret).secretName $kind -}}
+    {{- end -}}
+  {{- end -}}
+  {{- range compact $paths -}}
+    {{- if or (hasPrefix $folder (print . "/")) (hasPrefix (print . "/") $folder) -}}
+      {{- $_ := set $fixed (print "the volume at " $folder) (list $source $mount.subPath | compact | join "/") -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+{{- toJson $fixed -}}
+{{- end }}
+
+{{/* Prints a line for each fixed thing that differs between the sets .old and .new. */}}
+{{- define "castor.guard.store" -}}
+{{- /* Cold storage and a key for the passwords can be added. */ -}}
+{{- $wanted := deepCopy .new.settings -}}
+{{- range list "coldStorePath" "authKeyPath" }}{{ if not (get $.old.settings .) }}{{ $_ := unset $wanted . }}{{ end }}{{ end -}}
+{{- $old := include "castor.fixed" .old | fromJson -}}
+{{- $new := include "castor.fixed" (dict "pod" .new.pod "settings" $wanted) | fromJson -}}
+{{- $sources := dict "brokerClusterName" " (clusterName)" "groupAddress" " (clusterDomain)" -}}
+{{- range keys $old $new | uniq | sortAlpha -}}
+  {{- $from := get $old . | toString -}}
+  {{- $to := get $new . | toString -}}
+  {{- /* A cluster that is down may need another value, but not one that leaves its volume. */ -}}
+  {{- $guarded := or $.serves (hasPrefix "/home/rocketmq/store" $from) -}}
+  {{- if and $guarded (ne $from $to) }}
+{{ $.new.name }} depends on {{ . }}{{ get $sources . }}, which would change from {{ quote $from }} to {{ quote $to }}. Keep it.
+  {{- end -}}
+{{- end -}}
+{{- end }}
+
+{{/* The name, the object and the mode of the Secret in a volume, as JSON. It takes a set and the volume's name. */}}
+{{- define "castor.protection" -}}
+{{- $set := first . -}}
+{{- $found := dict "name" "" "mode" "off" "object" dict -}}
+{{- $key := get (dict "certificate" "tls.server.mode" "membership" "clusterAuthMode") (last .) -}}
+{{- range $set.pod.volumes -}}
+  {{- if and (eq .name (last $)) .secret -}}
+    {{- $_ := set $found "name" .secret.secretName -}}
+    {{- $_ := set $found "object" (lookup "v1" "Secret" $set.root.Release.Namespace .secret.secretName) -}}
+    {{- $line := regexFind (printf `(?m)^%s=\w+` $key) (last (first $set.pod.containers).command) -}}
+    {{- $_ := set $found "mode" (splitList "=" $line | last) -}}
+  {{- end -}}
+{{- end -}}
+{{- toJson $found -}}
+{{- end }}
+
+{{/* Prints a line for each change of protection after which new pods could not work with old ones. */}}
+{{- define "castor.guard.secrets" -}}
+{{- $issuer := (.new.root.Values.certManager).issuerRef -}}
+{{- range list
+  (dict "volume" "certificate" "value" "tlsSecret" "mode" "tlsMode" "key" "ca.crt" "issuer" $issuer)
+  (dict "volume" "membership" "value" "clusterSecret" "mode" "clusterAuthMode" "key" "cluster.secret")
+  (dict "volume" "users" "value" "usersSecret" "key" "innerClientAuthenticationCredentials") -}}
+  {{- $old := include "castor.protection" (list $.old .volume) | fromJson -}}
+  {{- $new := include "castor.protection" (list $.new .volume) | fromJson -}}
+  {{- $unchecked := and (eq .volume "certificate") (eq $old.mode "permissive") -}}
+  {{- $binding := and $old.object (not $unchecked) -}}
+  {{- $same := eq (dig "data" .key "" $old.object) (dig "data" .key "" $new.object) -}}
+  {{- $issued := dig "metadata" "annotations" dict $old.object -}}
+  {{- $oldIssuer := list (get $issued "cert-manager.io/issuer-kind" | default "Issuer") (get $issued "cert-manager.io/issuer-name") -}}
+  {{- if and $old.name (not $old.object) -}}
+    {{- /* Any change may be the repair. */ -}}
+  {{- else if eq (list $old.mode $new.mode | sortAlpha | join " ") "enforcing off" }}
+{{ .value }} cannot go from {{ $old.mode }} to {{ $new.mode }} in one step. First upgrade with --set {{ .value }}={{ or $old.name $new.name }},{{ .mode }}=permissive
+  {{- else if .issuer -}}
+    {{- if and $binding (not (deepEqual $oldIssuer (list (.issuer.kind | default "Issuer") .issuer.name))) }}
+The running pods may not trust another issuer. Let the clients trust it, and first upgrade with --set tlsMode=permissive
+    {{- end -}}
+  {{- else if and $new.name (not $new.object) }}
+{{ .value }} names the Secret {{ $new.name }}, which does not exist. Create it first.
+  {{- else if and $binding $new.name (not $same) }}
+The Secret {{ $new.name }} has another {{ .key }} than the running pods. Keep {{ .value }}={{ $old.name }}, and follow "Changing a Secret" in the manual.
+  {{- else if and (eq .volume "users") $old.name (not $new.name) (include "castor.closed" $.old) }}
+The brokers require users, and need usersSecret for that. First upgrade with --set clusterAuthMode=permissive
+  {{- end -}}
+{{- end -}}
+{{- end }}
+
+{{- define "castor.guard" -}}
+{{- $live := include "castor.live" . | fromJson -}}
+{{- $serves := false -}}
+{{- range omit $live "namesrv" "controller" }}{{ $serves = or $serves .status.readyReplicas }}{{ end -}}
+{{- $all := dict "root" . -}}
+{{- include "castor.servers" $all -}}
+{{- range $new := $all.sets -}}
+  {{- with get $live $new.set -}}
+    {{- $old := dict "root" $ "role" $new.role "pod" .spec.template.spec -}}
+    {{- $secret := not (first $old.pod.volumes).configMap -}}
+    {{- $file := dig "data" "castor.conf" "" (lookup "v1" (ternary "Secret" "ConfigMap" $secret) $.Release.Namespace $new.name) -}}
+    {{- $_ := set $old "file" (ternary (b64dec $file) $file $secret | default $new.file) -}}
+    {{- $_ := set $old "settings" (include "castor.settings" $old | fromJson) -}}
+    {{- $change := dict "old" $old "new" $new "serves" $serves -}}
+    {{- include "castor.guard.store" $change -}}
+    {{- if $serves }}{{ include "castor.guard.secrets" $change }}{{ end -}}
+  {{- end -}}
+{{- end -}}
+{{- end }}

@@ -1,0 +1,20 @@
+{{- define "castor.definitions" -}}
+{{- $definitions := .values.definitions -}}
+apiVersion: v1
+kind: ConfigMap
+data:
+  definitions.yaml: {{ kindIs "string" $definitions | ternary $definitions (toYaml $definitions) | toJson }}
+{{- end }}
+
+{{- if (.Values.apply).definitions }}
+{{- $set := dict "root" $ "role" "apply" "set" "apply" "events" "post-install,post-upgrade" "weight" "1"
+  "args" .Values.broker.groups "script" (.Files.Get "scripts/apply.sh")
+  "env" (dict "CLUSTER" .Values.clusterName "UNCHECKED" (include "castor.skipsChecks" $)) }}
+{{- include "castor.load" $set }}
+{{- include "castor.object" (list $set "config" "definitions") }}
+{{- $_ := set $set "volumes" (dict "definitions" (dict "configMap" (dict "name" $set.name))) }}
+{{- with $set.values.passwordsSecret }}
+{{- $_ := set $set.volumes "passwords" (dict "secret" (dict "secretName" . "defaultMode" 288)) }}
+{{- end }}
+{{- include "castor.hook" $set }}
+{{- end }}

@@ -1,0 +1,34 @@
+{{- define "castor.certificate" -}}
+{{- $all := .root.Values -}}
+{{- $names := list -}}
+{{- $addresses := list -}}
+{{- range concat (list "proxy" "namesrv" "console") $all.broker.groups -}}
+  {{- $names = concat $names (include "castor.serviceNames" (list $.root .) | fromYamlArray) -}}
+{{- end -}}
+{{- range concat (list ($all.outside).host) (($all.console).hosts | default list) (.values.hosts | default list) | compact -}}
+  {{- if regexMatch "^[0-9.]+$|:" . -}}
+    {{- $addresses = append $addresses (trimAll "[]" .) -}}
+  {{- else -}}
+    {{- $names = append $names . -}}
+  {{- end -}}
+{{- end -}}
+apiVersion: cert-manager.io/v1
+kind: Certificate
+spec:
+  secretName: {{ $all.tlsSecret | required "set tlsSecret to the Secret that cert-manager shall write" | quote }}
+  issuerRef: {{ toJson .values.issuerRef }}
+  commonName: {{ first $names }}
+  # Castor raises an alert 30 days before a certificate ends.
+  renewBefore: 840h
+  usages: [digital signature, key encipherment, server auth]
+  dnsNames: {{ uniq $names | toJson }}
+  {{- with $addresses }}
+  ipAddresses: {{ uniq . | toJson }}
+  {{- end }}
+{{- end }}
+
+{{- if (.Values.certManager).issuerRef }}
+{{- $set := dict "root" $ "role" "certManager" "set" "tls" }}
+{{- include "castor.load" $set }}
+{{- include "castor.object" (list $set "certificate") }}
+{{- end }}

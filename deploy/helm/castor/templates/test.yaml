@@ -1,0 +1,2 @@
+{{- $script := "exec castor status -wait 30s" }}
+{{- include "castor.hook" (dict "root" $ "role" "hooks" "set" "test" "events" "test" "script" $script) }}
