@@ -28,7 +28,13 @@ func TestReplicasShrinkOneByOne(t *testing.T) {
 			r.obey(notes)
 			r.await(upgrade+"broker-a=1", passed)
 			r.sends()
+			if _, out := castor(t, r.variables, r.Net, "status"); strings.Contains(out, pod.Addr) {
+				t.Errorf("the removed pod is missed:\n%s", out)
+			}
 		}
+		r.Restart(r.Brokers[:2]...) // A rollback finds their volumes.
+		r.AwaitInSync(3)
+		r.await("status", "all is well")
 	})
 }
 

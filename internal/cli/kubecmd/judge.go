@@ -57,8 +57,8 @@ func (v *verdict) waitCommand() string { return v.castor("status -wait 10m") }
 // judge compares the wanted release with the running one.
 func (v *verdict) judge(r *running) {
 	if len(r.refusing) > 0 {
-		v.refuse("the change cannot be checked, because %s does not admit this command: %s. "+
-			"Use the Secrets with which the cluster runs.", r.refusing[0], r.advice)
+		v.refuse("%s does not admit this command. Give it the Secrets with which the cluster runs (%s).",
+			r.refusing[0], r.advice)
 		return
 	}
 	v.judgeRoles(r)
