@@ -54,8 +54,8 @@ type Replica struct {
 
 	// Pod is where the broker has last registered from. It needs a quorum of level 6.
 	Pod pod.Pod `json:",omitzero"`
-	// SharesPod means that the replica has run beside another with its pod's name, as in a group that
-	// spans two Kubernetes clusters. That one is not its successor.
+	// SharesPod means that the replica has run beside another with its pod's name, as in a group
+	// that spans two Kubernetes clusters. That one is not its successor.
 	SharesPod bool `json:",omitempty"`
 }
 

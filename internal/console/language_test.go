@@ -34,7 +34,9 @@ func TestChineseIsComplete(t *testing.T) {
 		}
 	}
 	for _, r := range alertrule.All() {
-		for _, text := range []string{r.Format, r.Remedy, r.PodRemedy, r.OfflineFormat, r.OfflineRemedy, r.FormerFormat} {
+		for _, text := range []string{
+			r.Format, r.Remedy, r.PodRemedy, r.OfflineFormat, r.OfflineRemedy, r.FormerFormat,
+		} {
 			if text != "" && chinese()[label(text)] == "" {
 				t.Errorf("%s: no translation of %q", r.Name, text)
 			}

@@ -150,7 +150,7 @@ type GroupStatus struct {
 	// Probed means that a probe was sent and read back. ReadProblem is why one could be sent but not read.
 	Probed      bool   `json:"probed,omitempty"`
 	ReadProblem Reason `json:"readProblem,omitzero"`
-	// Controllers has the members of the quorum that knows the group, or else those that a broker names.
+	// Controllers has the quorum that knows the group, or else the one that a broker names.
 	Controllers []string `json:"-"`
 	// Siblings names the other groups that its master counts as members of the cluster.
 	Siblings []string `json:"-"`

@@ -61,7 +61,8 @@ func hostsText(hosts []status.Host) string {
 				continue
 			}
 			others = append(others, fmt.Sprintf("%s (%s)", cmp.Or(p.Pod.Name, p.Kind), p.Health))
-			line := fmt.Sprintf("%s %s is %s: %s", p.Kind, p.Pod.After(p.Addr), p.Health, cluster.WithoutCodes(p.Detail))
+			server := p.Pod.After(p.Addr)
+			line := fmt.Sprintf("%s %s is %s: %s", p.Kind, server, p.Health, cluster.WithoutCodes(p.Detail))
 			details += plain(line) + "\n"
 		}
 		floating := h.FloatingIP

@@ -1,6 +1,7 @@
 package kubecmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -13,6 +14,7 @@ import (
 func runCheck(ctx context.Context, env cli.Env, args []string) error {
 	flags := flag.NewFlagSet("castor kube check", flag.ContinueOnError)
 	nameServers := cli.NameServerFlag(flags)
+	asJSON := cli.JSONFlag(flags)
 	var w wanted
 	w.define(flags)
 	if err := cli.Parse(flags, args); err != nil {
@@ -33,11 +35,18 @@ func runCheck(ctx context.Context, env cli.Env, args []string) error {
 		return err
 	}
 	v.judge(r)
+	if len(v.refusals) > 0 {
+		err = errors.New("the change is refused")
+	}
+	if *asJSON {
+		result := cli.Object{"clusterAnswers": r.answers(), "refusals": v.refusals, "notes": v.notes}
+		return cmp.Or(cli.PrintJSON(env.Stdout, result), err)
+	}
 	for _, f := range v.refusals {
 		f.print(env, "refused")
 	}
-	if len(v.refusals) > 0 {
-		return errors.New("the change is refused")
+	if err != nil {
+		return err
 	}
 	for _, f := range v.notes {
 		f.print(env, "note")
@@ -49,8 +58,8 @@ func runCheck(ctx context.Context, env cli.Env, args []string) error {
 }
 
 func (f *finding) print(env cli.Env, kind string) {
-	env.Notef("%s: %s", kind, f.text)
-	for _, command := range f.commands {
+	env.Notef("%s: %s", kind, f.Text)
+	for _, command := range f.Commands {
 		env.Notef("    %s", command)
 	}
 }

@@ -123,6 +123,7 @@ func TestFilesAreComparedWithTheServers(t *testing.T) {
 		r.expect(with("mappedFileSizeCommitLog", "2g"), 1, "the former size")
 		r.obey(r.expect(with("fileReservedTime", "1d"), 1, "would be deleted"))
 		r.expect(with("fileReservedTime", "1d"), 0)
+		r.expect(upgrade+"broker-a=0 -json", 1, `"EXEC castor group retire broker-a -yes"`)
 		moved := r.config("controller", r.Quorum[0], settings{"controllerStorePath": t.TempDir()})
 		r.expect(upgrade+"broker-a=1"+moved, 1, "runs with controllerStorePath")
 		r.expect(upgrade+"broker-a=1 -n 127.0.0.1:"+r.FreePort(), 0, "does not answer")

@@ -22,20 +22,20 @@ type verdict struct {
 
 // finding is a few sentences, and the commands that they introduce.
 type finding struct {
-	text     string
-	commands []string
+	Text     string   `json:"text"`
+	Commands []string `json:"commands"`
 }
 
-func (f *finding) run(commands ...string) { f.commands = append(f.commands, commands...) }
+func (f *finding) run(commands ...string) { f.Commands = append(f.Commands, commands...) }
 
 func (v *verdict) refuse(format string, args ...any) *finding {
-	f := &finding{text: fmt.Sprintf(format, args...)}
+	f := &finding{Text: fmt.Sprintf(format, args...)}
 	v.refusals = append(v.refusals, f)
 	return f
 }
 
 func (v *verdict) note(format string, args ...any) *finding {
-	f := &finding{text: fmt.Sprintf(format, args...)}
+	f := &finding{Text: fmt.Sprintf(format, args...)}
 	v.notes = append(v.notes, f)
 	return f
 }

@@ -102,6 +102,6 @@ func (r *running) noteRefusal(refuses bool, addr, why string) {
 
 // answers reports whether anything is known of the cluster.
 func (r *running) answers() bool {
-	return len(r.groups)+len(r.settings) > 0 ||
+	return len(r.groups)+len(r.settings)+len(r.refusing) > 0 ||
 		slices.ContainsFunc(r.nameServers, func(n status.NameServerStatus) bool { return n.Error == "" })
 }

@@ -96,7 +96,7 @@ func (v *verdict) judgeSettings(set string, servers []settings) {
 			f := v.refuse("%s runs with %s=%q, and would get %q: %s. Give its config the running value.",
 				set, key, servers[0][key], next[key], g.harm)
 			if g.settable {
-				f.text += " If you want the change, first run:"
+				f.Text += " If you want the change, first run:"
 				f.run(v.setCommand(set, key, next[key]))
 			} else {
 				said = append(said, g.harm)

@@ -34,6 +34,7 @@ func runZone(ctx context.Context, env cli.Env, args []string) error {
 	label := flags.String("label", "topology.kubernetes.io/zone", "the node's `label` that names its zone")
 	account := flags.String("account", "/var/run/secrets/kubernetes.io/serviceaccount",
 		"the `folder` with the service account's token and ca.crt")
+	asJSON := cli.JSONFlag(flags)
 	if err := cli.Parse(flags, args); err != nil {
 		return usageError(err)
 	}
@@ -48,6 +49,8 @@ func runZone(ctx context.Context, env cli.Env, args []string) error {
 	switch zone := labels[*label]; {
 	case err != nil:
 		return fmt.Errorf("get the node %q: %w", node, err)
+	case *asJSON:
+		return cli.PrintJSON(env.Stdout, cli.Object{"node": node, "zone": cli.OrNull(zone)})
 	case zone == "":
 		env.Notef("the node %q has no label %q", node, *label)
 		return nil

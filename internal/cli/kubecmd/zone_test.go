@@ -41,6 +41,7 @@ func TestZone(t *testing.T) {
 		{host, "n1", "good\n", authority, "", 0, "east\n"},
 		{host, "n1", "good", authority, "-label rack", 0, `has no label "rack"`},
 		{host, "n1", "good", authority, "-label odd", 1, "is not the value of a label"},
+		{host, "n1", "good", authority, "-json", 0, `"zone":"east"`},
 		{host, "n1", "bad", authority, "", 1, "403 Forbidden"},
 		{host, "n1", "good", "", "", 1, "has no certificate"},
 		{"localhost", "n1", "good", authority, "", 1, "failed to verify certificate"},

@@ -1,6 +1,6 @@
 // Command alerts writes conf/prometheus/alerts.yml and the table in docs/operate/monitoring.md from the
-// table in package alertrule. It also writes the rules and the dashboards of the Helm chart, which can
-// read only its own files.
+// table in package alertrule. It also writes the rules and the dashboards of the Helm chart, which
+// can read only its own files.
 //
 //	go run ./scripts/gen/alerts [repository root]
 package main
