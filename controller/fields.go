@@ -46,14 +46,17 @@ func brokerLevel(r *remoting.Request) (format.Level, error) {
 
 // readDescription takes the level, the placement and the pod from a registration.
 func (c *Register) readDescription(r *remoting.Request) (err error) {
-	if c.Level, err = brokerLevel(r); err != nil {
+	c.Level, err = brokerLevel(r)
+	if err != nil {
 		return err
 	}
-	if c.Placement, err = readPlacement(r); err != nil {
+	c.Placement, err = readPlacement(r)
+	if err != nil {
 		return err
 	}
 	text, _ := r.Ext(pod.Field)
-	if c.Pod, err = pod.Parse(text); err != nil {
+	c.Pod, err = pod.Parse(text)
+	if err != nil {
 		return code.New(code.InvalidParameter, "field %s: %v", pod.Field, err)
 	}
 	return nil

@@ -62,7 +62,8 @@ func Run(ctx context.Context, args []string) (err error) {
 	if *certFile != "" || *keyFile != "" {
 		g := lifecycle.New(ctx)
 		defer g.Stop() //nolint:errcheck // Following files does not fail.
-		if cfg.TLS, err = followPair(g, *certFile, *keyFile, cfg.Log); err != nil {
+		cfg.TLS, err = followPair(g, *certFile, *keyFile, cfg.Log)
+		if err != nil {
 			return fmt.Errorf("-cert and -key: %w", err)
 		}
 	}
