@@ -33,6 +33,7 @@ type nameServer struct {
 	// followed by a registration of all topics.
 	accepted atomic.Pointer[Role]
 	id       atomic.Pointer[string] // From the last answer to a heartbeat. See routeext.NameServer.
+	isJava   atomic.Bool            // The last registration showed that it is not extended.
 	begun    atomic.Int64           // The number of registrations of all topics that have begun.
 
 	// mu is held from reading topics until the name server has answered. Otherwise an older table
@@ -96,7 +97,15 @@ func (s *nameServer) heartbeat() {
 	ctx, cancel := context.WithTimeout(s.r.ctx, millis(c.SendHeartbeatTimeoutMillis))
 	defer cancel()
 	fields := rocketmq.WithFields(&h, routeext.NameServersField, routeext.FormatNameServers(s.r.working()))
-	reply, err := s.r.opts.Client.Call(ctx, s.addr, code.BrokerHeartbeat, fields, nil)
+	rc := code.BrokerHeartbeat
+	var version []byte
+	if s.isJava.Load() {
+		// Release 4 never answers a heartbeat, and release 5 does not say whether it knows the broker.
+		// This request has the same fields, and renews the registration where that needs a heartbeat.
+		rc = code.QueryDataVersion
+		version = []byte("{}")
+	}
+	reply, err := s.r.opts.Client.Call(ctx, s.addr, rc, fields, version)
 	if err != nil {
 		if s.accepted.Swap(nil) != nil && s.r.ctx.Err() == nil {
 			s.log.Warn("a name server does not answer the heartbeat; the broker registers again when it does",
@@ -109,7 +118,8 @@ func (s *nameServer) heartbeat() {
 	s.id.Store(new(strings.Clone(id)))
 	s.r.learned.add(routeext.ParseNameServers(others), c.BrokerIP1, s.r.opts.Clock.Now())
 	registered, _ := reply.Ext("registered")
-	if accepted := s.accepted.Load(); registered == "false" || accepted == nil || *accepted != role {
+	isForgotten := rc == code.QueryDataVersion && len(reply.Body) == 0
+	if accepted := s.accepted.Load(); registered == "false" || isForgotten || accepted == nil || *accepted != role {
 		s.registerAll()
 	}
 }
@@ -150,6 +160,7 @@ func (s *nameServer) registerAllLocked() {
 	s.brokerAddr = req.BrokerAddr
 	s.topics = len(req.topics)
 	_, s.extended = reply.Ext(routeext.Supported)
+	s.isJava.Store(!s.extended)
 	_, s.takesChanges = reply.Ext(tablechange.Current)
 	listenerNames, _ := reply.Ext(routeext.ListenerNames)
 	s.warnOfNamesLocked(compareNames(req, listenerNames))

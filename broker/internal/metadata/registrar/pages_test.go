@@ -36,7 +36,11 @@ func (n *olderNameServer) serve(r *remoting.Request) error {
 	if code.Request(r.Code) == code.QueryDataVersion {
 		var version body.DataVersion
 		err := fastjson.Unmarshal(r.Body, &version)
-		return r.OK(&header.QueryDataVersionResponse{Changed: err != nil || version != n.version}, nil)
+		var known []byte
+		if len(n.topics) > 0 {
+			known = fastjson.Marshal(&n.version)
+		}
+		return r.OK(&header.QueryDataVersionResponse{Changed: err != nil || version != n.version}, known)
 	}
 	table := check.Must(body.DecodeRegisterBrokerBody(slices.Clone(r.Body))).TopicConfigSerializeWrapper
 	if _, full := r.Ext(routeext.FullTable); full {
@@ -93,6 +97,18 @@ func TestPagesForANameServerThatKnowsNone(t *testing.T) {
 			check.Equal(t, "the flag of "+name, c.TopicSysFlag, 1)
 		}
 	})
+}
+
+func TestAHeartbeatNoticesTheRestartOfJavasNameServer(t *testing.T) {
+	s, n := registerWithOlderNameServer(t, 2)
+	s.r.opts.Config().SendHeartbeatTimeoutMillis = 60_000
+	s.heartbeat()
+	n.look(func() {
+		check.Equal(t, "registrations", n.registrations, 1)
+		clear(n.topics)
+	})
+	s.heartbeat()
+	n.look(func() { check.Equal(t, "topics", len(n.topics), 2) })
 }
 
 func TestAnIdleBrokerDoesNotRepeatALargeTable(t *testing.T) {
