@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/consume/account"
@@ -276,6 +277,7 @@ func (b *Broker) createClusterServices() (err error) {
 		Config: b.discovery.Config, Transport: b.client, Log: b.log, Addr: b.names.Addr, Replicated: b.ha.Replicated,
 	}
 	b.ha.OnChange(b.names.RoleChanged)
+	b.tls.AllowForeign(func(addr string) bool { return slices.Contains(b.names.NameServers(), addr) })
 	b.meta.Subscribe(meta.Listener{TopicsChanged: b.names.TopicsChanged})
 	return nil
 }

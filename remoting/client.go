@@ -165,7 +165,7 @@ func (cl *Client) dial(addr string) (nc net.Conn, tcp *net.TCPConn, err error) {
 		return nc, nil, err
 	}
 	target := cl.cluster.target(addr)
-	if nc, err = cl.cluster.dialMember(ctx, target, cl.origin); nc != nil || err != nil {
+	if nc, err = cl.cluster.dialMember(ctx, target, cl.origin, cl.cluster.mayBeForeign(addr)); nc != nil || err != nil {
 		return nc, nil, err
 	}
 	d := net.Dialer{KeepAliveConfig: keepAlive}

@@ -21,13 +21,17 @@ import (
 // warnInterval is the shortest time between two log lines about callers that are not members.
 const warnInterval = time.Second
 
+// inboundMode is the clusterAuthMode in which a Client may call some servers that prove nothing.
+const inboundMode = "inbound"
+
 // cluster is the part of TLS that concerns cluster membership.
 type cluster struct {
 	credentials atomic.Pointer[membership.Credentials] // nil if none are configured
 	proxies     []netip.Prefix
-	restricted  bool                  // see RestrictProxies
-	isReplica   func(netip.Addr) bool // may be nil
-	network     netw.Network          // see UseNetwork
+	restricted  bool                              // see RestrictProxies
+	isReplica   func(netip.Addr) bool             // may be nil
+	network     netw.Network                      // see UseNetwork
+	foreign     atomic.Pointer[func(string) bool] // see AllowForeign
 	unproven    atomic.Int64
 	nextWarning atomic.Int64 // in nowMs
 }
@@ -64,6 +68,18 @@ func (t *TLS) RestrictProxies() { t.cluster.restricted = true }
 // TrustRelays names the hosts whose port keepers are trusted unless a cluster secret is enforced.
 // Call it before a server runs.
 func (t *TLS) TrustRelays(isReplica func(netip.Addr) bool) { t.cluster.isReplica = isReplica }
+
+// AllowForeign names the servers that need not prove membership to a Client if clusterAuthMode is inbound.
+func (t *TLS) AllowForeign(allows func(addr string) bool) { t.cluster.foreign.Store(&allows) }
+
+// mayBeForeign accepts a nil receiver.
+func (t *TLS) mayBeForeign(addr string) bool {
+	if t == nil || t.keys.ClusterAuthMode != inboundMode {
+		return false
+	}
+	allows := t.cluster.foreign.Load()
+	return allows != nil && (*allows)(addr)
+}
 
 // ProxyPolicy returns the current rules for PROXY headers.
 func (t *TLS) ProxyPolicy() membership.ProxyPolicy {
@@ -170,6 +186,12 @@ func (s *Server) refuseNonMember(r *Request) bool {
 	if enforced {
 		r.Reply(code.NoPermission, "only members of the cluster may send this request: "+
 			"set clusterSecretFile on a server, or CASTOR_CLUSTER_SECRET_FILE for a tool", nil, nil)
+	}
+	if enforced && t.keys.ClusterAuthMode == inboundMode {
+		// A member whose handshake has failed once proves itself when it reconnects.
+		r.Conn.mu.Lock()
+		r.Conn.flushLocked()
+		r.Conn.Close()
 	}
 	return enforced
 }

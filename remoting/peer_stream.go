@@ -22,7 +22,7 @@ func (t *TLS) DialPeer(ctx context.Context, addr string, allowPlain bool) (net.C
 	if n := t.network(); n != nil {
 		return n.Dial(ctx, addr)
 	}
-	if nc, err := t.dialMember(ctx, addr, nil); nc != nil || err != nil {
+	if nc, err := t.dialMember(ctx, addr, nil, false); nc != nil || err != nil {
 		return nc, err
 	}
 	var dialer net.Dialer
@@ -45,7 +45,7 @@ func (t *TLS) DialPeer(ctx context.Context, addr string, allowPlain bool) (net.C
 
 // dialMember opens a connection on which both sides have proved membership. It returns nil and no
 // error if the caller is to open an ordinary connection instead. It accepts a nil receiver.
-func (t *TLS) dialMember(ctx context.Context, addr string, origin *Origin) (net.Conn, error) {
+func (t *TLS) dialMember(ctx context.Context, addr string, origin *Origin, mayBeForeign bool) (net.Conn, error) {
 	credentials := t.members()
 	if credentials == nil {
 		return nil, nil
@@ -63,7 +63,7 @@ func (t *TLS) dialMember(ctx context.Context, addr string, origin *Origin) (net.
 		return socket.nonblocking(tc), nil
 	}
 	_ = nc.Close()
-	if t.MembershipEnforced() {
+	if t.MembershipEnforced() && !mayBeForeign {
 		return nil, err
 	}
 	return nil, nil

@@ -114,6 +114,33 @@ func TestMembership(t *testing.T) {
 	}
 }
 
+func TestInboundModeCallsStrangersAndServesNone(t *testing.T) {
+	p := newPKI(t)
+	keys := p.secretKeys("a", "a")
+	keys.ClusterAuthMode = inboundMode
+	member := p.load(keys)
+	stranger := p.load(conf.TLS{TLSServerMode: "permissive"})
+	own := startMember(t, member)
+	foreign := startMember(t, stranger)
+	check.Equal(t, "an unnamed stranger", registerWith(t, member, foreign), "no connection")
+	member.AllowForeign(func(addr string) bool { return addr == foreign })
+	got := fmt.Sprintln(registerWith(t, member, own), registerWith(t, member, foreign), registerWith(t, stranger, own))
+	if got != "member anonymous refused\n" {
+		t.Errorf("got %s", got)
+	}
+	if _, err := member.DialPeer(t.Context(), foreign, true); err == nil {
+		t.Error("a replica follows a stranger")
+	}
+	cl := stranger.NewClient(nil)
+	defer cl.Close()
+	before := check.Must(cl.Call(t.Context(), own, code.HeartBeat, nil, nil))
+	check.Must(cl.Call(t.Context(), own, code.RegisterBroker, nil, nil))
+	check.Eventually(t, "a new connection after the refusal", func() bool {
+		r, err := cl.Call(t.Context(), own, code.HeartBeat, nil, nil)
+		return err == nil && !bytes.Equal(r.Body, before.Body)
+	})
+}
+
 func TestSecretRotation(t *testing.T) {
 	p := newPKI(t)
 	server, client := p.load(p.secretKeys("0", "a")), p.load(p.secretKeys("1", "a"))

@@ -92,7 +92,8 @@ func (t *toolTransport) Call(
 
 // findCause returns the advice for a connection that a server has ended, or "" if no setting explains it.
 func (t *toolTransport) findCause(ctx context.Context, addr string, err error) string {
-	member := t.keys.ClusterSecretFile+t.keys.ClusterTrustCertPath != "" && t.keys.ClusterAuthMode != "permissive"
+	callsOthers := t.keys.ClusterAuthMode == "permissive" || t.keys.ClusterAuthMode == "inbound"
+	member := t.keys.ClusterSecretFile+t.keys.ClusterTrustCertPath != "" && !callsOthers
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok && !member {
 		return untrusted
 	}

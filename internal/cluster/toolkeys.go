@@ -18,6 +18,9 @@ import (
 // SecretVariable is the environment variable that names the file of the cluster secret.
 const SecretVariable = "CASTOR_CLUSTER_SECRET_FILE"
 
+// AuthModeVariable is the environment variable with a tool's clusterAuthMode.
+const AuthModeVariable = "CASTOR_CLUSTER_AUTH_MODE"
+
 var (
 	// clientKeys describe the TLS that tls.enable turns on.
 	clientKeys = []string{
@@ -57,6 +60,9 @@ func ToolKeys(getenv func(string) string, broker *conf.Broker) (conf.TLS, error)
 	}
 	if file := getenv(SecretVariable); file != "" {
 		given["clusterSecretFile"] = setting{file, SecretVariable}
+	}
+	if mode := getenv(AuthModeVariable); mode != "" {
+		given["clusterAuthMode"] = setting{mode, AuthModeVariable}
 	}
 	if err := cmp.Or(given.checkNames(), given.checkEnabled()); err != nil {
 		return conf.TLS{}, err

@@ -105,6 +105,7 @@ func New(cfg Config) *Cluster {
 	c := &Cluster{cfg: cfg, client: cfg.TLS.NewClient(nil), groups: map[string]*group{}}
 	c.client.SignWith(func(h header.Appender, data []byte) header.Appender { return cfg.Credentials().Sign(h, data) })
 	c.names.Store(cluster.Via(c.client, nameServerTimeout, cfg.NameServers...))
+	cfg.TLS.AllowForeign(func(addr string) bool { return slices.Contains(c.names.Load().NameServers, addr) })
 	c.tasks = lifecycle.New(context.Background())
 	c.ctx = c.tasks.Context()
 	for range min(max(1, runtime.GOMAXPROCS(0)/processorsPerLink), maxSharedLinks) {
