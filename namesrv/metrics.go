@@ -26,7 +26,7 @@ var (
 	brokersMetric = telemetry.GaugeOf[scrape]("rocketmq_namesrv_brokers", "Registered brokers.", nil, nil)
 	topicsMetric  = telemetry.GaugeOf[scrape]("rocketmq_namesrv_topics", "Topics with a route.", nil, nil)
 	heldMetric    = telemetry.GaugeOf[scrape]("rocketmq_namesrv_held_topics",
-		"Topics whose sends `castor group` holds.", nil, nil)
+		"Topics whose sends `castor group` or `castor topic move` holds.", nil, nil)
 	routesMetric = telemetry.CounterOf[scrape]("rocketmq_namesrv_route_requests_total",
 		"Route lookups.", []string{"result"}, nil)
 	registrationsMetric = telemetry.CounterOf[scrape]("rocketmq_namesrv_registrations_total",

@@ -26,7 +26,7 @@ type plainDocument struct {
 
 type plainAccount struct {
 	Credentials      `yaml:",inline"`
-	Addresses        string   `yaml:"whiteRemoteAddress"`
+	Addresses        string   `yaml:"whiteRemoteAddress" json:"whiteRemoteAddress"`
 	Admin            bool     `yaml:"admin"`
 	DefaultTopicPerm string   `yaml:"defaultTopicPerm"`
 	DefaultGroupPerm string   `yaml:"defaultGroupPerm"`

@@ -119,7 +119,9 @@ func (e Env) Connect(nameServers string) (_ *adminclient.Client, closeAll func()
 	for _, warning := range auth.ToolWarnings(e.Getenv) {
 		e.Notef("warning: %s", warning)
 	}
-	return adminclient.New(tool.Config), tool.Close, nil
+	client := adminclient.New(tool.Config)
+	client.Cluster = e.Getenv(ClusterVariable)
+	return client, tool.Close, nil
 }
 
 // The -D settings that name an address server, as for Java's tools (MixAll.getWSAddr).

@@ -23,6 +23,9 @@ import (
 // ProfileVariable names the file of a profile. The value off keeps the tools from looking for one.
 const ProfileVariable = "CASTOR_PROFILE"
 
+// ClusterVariable gives the default of -cluster.
+const ClusterVariable = "CASTOR_CLUSTER"
+
 // PackageDataDir is the dataDir of castor server in the Debian package.
 const PackageDataDir = "/var/lib/castor"
 
@@ -33,7 +36,8 @@ func ServerDataDir(home string) string { return filepath.Join(home, ".castor", "
 func profileVariables() map[string]string {
 	variables := map[string]string{
 		"namesrvAddr": "NAMESRV_ADDR", "accessKey": "ROCKETMQ_ACCESS_KEY", "secretKey": "ROCKETMQ_SECRET_KEY",
-		"clusterSecretFile": cluster.SecretVariable,
+		"clusterSecretFile": cluster.SecretVariable, "clusterAuthMode": cluster.AuthModeVariable,
+		"brokerClusterName": ClusterVariable,
 	}
 	for _, key := range []string{
 		"enable", "client.authServer", "client.trustCertPath", "client.certPath", "client.keyPath",

@@ -119,7 +119,7 @@ func (r *request) addHolds() {
 	}
 	t := newTable("Topic", "Held until this command ends")
 	for _, topic := range slices.Sorted(maps.Keys(holds)) {
-		t.add(topicLink(topic), "castor group "+holds[topic])
+		t.add(topicLink(topic), adminclient.HoldCommand(holds[topic]))
 	}
 	r.addTable("Held sends", "holds", t)
 }

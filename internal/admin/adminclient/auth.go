@@ -130,3 +130,13 @@ func decodeValue[T any](r *remoting.Reply, err error) (value T, _ error) {
 	}
 	return value, err
 }
+
+// Accounts returns those of an Apache broker with aclEnable.
+func (c *Client) Accounts(ctx context.Context, addr string) (*auth.Accounts, error) {
+	const getBrokerClusterACLConfig = 54 // Apache RocketMQ has dropped it during release 5.
+	reply, err := c.Call(ctx, addr, request{Code: getBrokerClusterACLConfig})
+	if err != nil {
+		return nil, err
+	}
+	return auth.ParseAccounts(reply.Body)
+}

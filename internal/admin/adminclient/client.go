@@ -22,7 +22,9 @@ type (
 // Client administers a cluster. It is safe for concurrent use and cheap to create.
 type Client struct {
 	*cluster.Client
-	Clock clock.Clock
+	// Cluster is the one that a command means unless it names one. It may be empty.
+	Cluster string
+	Clock   clock.Clock
 	// PageRows limits the rows in one page of a table. Zero means as many as the server sends.
 	PageRows int
 }

@@ -60,7 +60,11 @@ func (c *Client) PutGroups(ctx context.Context, addr string, groups []body.Subsc
 	for part := range slices.Chunk(groups, maxListed) {
 		data := fastjson.Marshal(&body.SubscriptionGroupList{GroupConfigList: part})
 		req := request{Code: code.UpdateAndCreateSubscriptionGroupList, Body: data, Timeout: statsTimeout}
-		if err := c.Do(ctx, addr, req); err != nil {
+		err := c.Do(ctx, addr, req)
+		if Code(err) == code.RequestCodeNotSupported { // Apache RocketMQ before 5.3.
+			err = ForEach(part, func(g body.SubscriptionGroupConfig) error { return c.PutGroup(ctx, addr, &g) })
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -4,14 +4,23 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 )
 
-// Holds returns, for each topic whose sends are held, the `castor group` command that holds them.
+// Holds returns, for each topic whose sends are held, their owner. See HoldCommand.
 func (c *Client) Holds(ctx context.Context) (map[string]string, error) {
 	return c.KVTable(ctx, routeext.HoldNamespace)
+}
+
+// HoldCommand returns the command line of a hold's owner. `castor group` records only its arguments.
+func HoldCommand(owner string) string {
+	if strings.HasPrefix(owner, "castor ") {
+		return owner
+	}
+	return "castor group " + owner
 }
 
 // KVTable returns the keys that any name server has in a namespace. It fails if none answers.

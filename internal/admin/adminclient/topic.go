@@ -100,6 +100,9 @@ func (c *Client) PutTopics(ctx context.Context, addr string, topics []body.Topic
 			Code: code.UpdateAndCreateTopicList, Header: &header.CreateTopicListRequest{}, Timeout: statsTimeout,
 			Body: fastjson.Marshal(&body.CreateTopicListRequestBody{TopicConfigList: part}),
 		})
+		if Code(err) == code.RequestCodeNotSupported { // Apache RocketMQ before 5.3.
+			err = ForEach(part, func(t body.TopicConfig) error { return c.PutTopic(ctx, addr, &t) })
+		}
 		if err != nil {
 			return err
 		}
@@ -225,7 +228,18 @@ func (c *Client) TopicGroups(ctx context.Context, brokers []Broker, topic string
 func (c *Client) TopicMapping(ctx context.Context, addr, topic string) (*body.TopicConfigAndQueueMapping, error) {
 	h := &header.GetTopicConfigRequest{Topic: topic, TopicRequest: header.TopicRequest{Lo: header.Some(true)}}
 	req := request{Code: code.GetTopicConfig, Header: h}
-	return cluster.Body[body.TopicConfigAndQueueMapping](c.Call(ctx, addr, req))
+	config, err := cluster.Body[body.TopicConfigAndQueueMapping](c.Call(ctx, addr, req))
+	if Code(err) != code.RequestCodeNotSupported {
+		return config, err
+	}
+	all, err := c.UserTopics(ctx, addr, true) // Release 4 has only the whole table.
+	if err != nil {
+		return nil, err
+	}
+	if found, ok := all.TopicConfigTable[topic]; ok {
+		return &body.TopicConfigAndQueueMapping{TopicConfig: found}, nil
+	}
+	return nil, &ResponseError{Code: code.TopicNotExist, Remark: "no topic " + topic, Addr: addr}
 }
 
 // PutStaticTopic gives a broker the configuration and the mapping of a static topic.

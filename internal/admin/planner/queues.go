@@ -34,7 +34,8 @@ func (p *planning) checkQueues(g *Group, want body.TopicConfig) {
 			want.ReadQueueNums, want.WriteQueueNums, g.Name), here...)
 	}
 	if command := p.Holds[name]; command != "" {
-		p.refuse(Held, say("castor group %s holds the sends of the topic; finish that first", command), here...)
+		command = adminclient.HoldCommand(command)
+		p.refuse(Held, say("%s holds the sends of the topic; finish that first", command), here...)
 	}
 	if g.Retiring {
 		p.refuse(Retiring, say("%s is being retired; finish or cancel that first", g.Name), here...)

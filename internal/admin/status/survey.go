@@ -102,6 +102,7 @@ func Read(ctx context.Context, c *adminclient.Client, o Options) (*Status, error
 	if len(c.NameServers) == 0 {
 		return nil, cluster.ErrNoNameServer
 	}
+	o.Cluster = cmp.Or(o.Cluster, c.Cluster)
 	s := surveyNameServers(ctx, c, o.Cluster)
 	s.holds = describeHolds(ctx, c, s)
 	surveyBrokers(ctx, c, s.brokers, !o.WithoutAlerts)
@@ -350,8 +351,15 @@ func describeHolds(ctx context.Context, c *adminclient.Client, s *survey) (lines
 		return []Reason{reasonf("whether sends are held is unknown: %v", reasonOf(err))}
 	}
 	for _, topic := range slices.Sorted(maps.Keys(holds)) {
-		lines = append(lines, reasonf("the sends of %q are held until castor group %v ends or is run again",
-			topic, holds[topic]))
+		lines = append(lines, reasonf("the sends of %q are held until %v ends or is run again",
+			topic, adminclient.HoldCommand(holds[topic])))
+	}
+	moves, _ := c.Moves(ctx) // The same name servers have just answered.
+	for _, topic := range slices.Sorted(maps.Keys(moves)) {
+		if moves[topic].Unfinished() && holds[topic] == "" {
+			lines = append(lines, reasonf("a move is running or was interrupted: %v",
+				adminclient.MoveCommand([]string{topic}, moves[topic].To)))
+		}
 	}
 	return lines
 }

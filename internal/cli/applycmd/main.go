@@ -1,6 +1,7 @@
 package applycmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -51,7 +52,7 @@ func bind(env cli.Env, define func(*flag.FlagSet) func(context.Context, *tool) e
 			return err
 		}
 		defer closeAll()
-		return run(ctx, &tool{env, client, *cluster})
+		return run(ctx, &tool{env, client, cmp.Or(*cluster, client.Cluster)})
 	}
 	return c
 }

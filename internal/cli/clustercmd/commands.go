@@ -18,9 +18,10 @@ type tool struct {
 	operands []string
 	operand  string // The first of them.
 
-	cluster string   // It is empty if the name servers are to know only one.
-	gaps    []string // Why the result is incomplete.
-	unknown []string // The details of whose absence the command has warned.
+	cluster      string   // It is empty if the name servers are to know only one.
+	namesCluster bool     // The flag has chosen it.
+	gaps         []string // Why the result is incomplete.
+	unknown      []string // The details of whose absence the command has warned.
 }
 
 // definition adds a command's flags, and returns what runs once they are parsed.

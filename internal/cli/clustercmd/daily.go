@@ -24,7 +24,8 @@ func subcommand(env cli.Env, define definition, c cli.Command) cli.Command {
 		name := flags.String("cluster", "", "the `cluster`, if the name servers know several")
 		run := define(flags)
 		return func(ctx context.Context, t *tool) error {
-			t.cluster = *name
+			t.cluster = cmp.Or(*name, t.client.Cluster)
+			t.namesCluster = *name != ""
 			return run(ctx, t)
 		}
 	}, c)

@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/cli/groupcmd"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
@@ -25,7 +26,7 @@ const sizeDetails = `The size is estimated from a sample of the messages, and co
 the average of the last minute. The exit code is 3 if a broker group has not answered.`
 
 func topicCommand(env cli.Env) cli.Command {
-	const brief = "list, show, create, update, delete and restore topics"
+	const brief = "list, show, create, update, move, delete and restore topics"
 	return cli.Command{Name: "topic", Brief: brief, Sub: []cli.Command{
 		subcommand(env, defineTopicList, cli.Command{
 			Name: "topic list", Brief: "list the topics with their sizes and rates", Details: sizeDetails,
@@ -48,7 +49,7 @@ func topicCommand(env cli.Env) cli.Command {
 			Name: "topic delete", Operands: "TOPIC", Brief: "delete a topic with its messages",
 			Example: "castor topic delete Orders",
 		}),
-		restoreTopicCommand(env),
+		restoreTopicCommand(env), groupcmd.MoveCommand(env),
 	}}
 }
 
@@ -71,6 +72,7 @@ type topicInfo struct {
 	// Incomplete means that a broker group which may have the topic has not answered.
 	Incomplete bool          `json:"incomplete"`
 	Readers    []topicReader `json:"consumerGroups,omitzero"` // Only for show.
+	Move       *topicMove    `json:"move,omitempty"`          // Only for show.
 	Notes      notes         `json:"notes,omitempty"`
 }
 
@@ -276,7 +278,7 @@ func defineTopicShow(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if err := cli.CheckName(t.operand); err != nil {
 			return err
 		}
-		r, err := t.roster(ctx)
+		r, err := t.topicRoster(ctx)
 		if err != nil {
 			return err
 		}
@@ -290,6 +292,7 @@ func defineTopicShow(flags *flag.FlagSet) func(context.Context, *tool) error {
 		}
 		t.readReaders(ctx, r, &info)
 		info.Waiting = t.readWaiting(ctx, r)
+		info.Move = t.readMove(ctx, r, &info)
 		return t.printResult(*asJSON, info, info.text)
 	}
 }
@@ -370,6 +373,9 @@ func (info *topicInfo) text() string {
 		sections = append(sections, readers.String())
 	} else if info.Readers != nil && !info.Incomplete {
 		sections = append(sections, "No consumer group reads it.\n")
+	}
+	if info.Move != nil {
+		sections = append(sections, info.Move.text(info.Name))
 	}
 	return strings.Join(sections, "\n")
 }

@@ -95,7 +95,7 @@ func (t *tool) add(ctx context.Context, name string, o addOptions) error {
 		return fmt.Errorf("%w; run the command again to finish", err)
 	}
 	open := func() error { return t.openOrdered(ctx, p, o.holdOptions) }
-	err = t.whileHeld(ctx, "add "+name, held, o.holdOptions, open)
+	err = t.whileHeld(ctx, hold{command: "add " + name, topics: held}, o.holdOptions, open)
 	if err != nil {
 		return err
 	}

@@ -2,12 +2,8 @@ package groupcmd
 
 import (
 	"context"
-	"fmt"
-	"slices"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
-	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/remoting/body"
 )
 
 // copySettings writes the plan to the target, but leaves the ordered topics closed to sends.
@@ -19,51 +15,21 @@ func (t *tool) copySettings(ctx context.Context, p *addPlan) error {
 	})
 }
 
-// openOrdered lets the target take the sends of the ordered topics, and waits until every name
-// server knows of it. The target's master may have changed during the hold.
+// openOrdered lets the target take the sends of the ordered topics.
 func (t *tool) openOrdered(ctx context.Context, p *addPlan, o holdOptions) error {
-	var topics []body.TopicConfig
+	opened := placement{}
+	lists := map[string]string{}
 	for name := range p.ordered {
-		if topic, ok := p.topic(name); ok {
-			topic.Attributes = nil // copySettings has written them.
-			topics = append(topics, topic)
+		topic, ok := p.topic(name)
+		if ok {
+			opened.add(p.target.Name, topic, topic.Perm)
+		}
+		if list := p.orderList(name); ok && list != "" {
+			lists[name] = list
 		}
 	}
-	if len(topics) == 0 {
-		return nil
-	}
-	written := false
-	return t.awaitSteady(ctx, o, "", func() (string, error) {
-		if !written {
-			if err := t.writeOrdered(ctx, p, topics); err != nil {
-				return "", err
-			}
-			written = true
-		}
-		return "", adminclient.UntilFailure(ctx, topics, func(ctx context.Context, topic body.TopicConfig) error {
-			routes, err := t.routes(ctx, topic.TopicName)
-			for i := 0; err == nil && i < len(routes); i++ {
-				if !slices.ContainsFunc(routes[i].QueueDatas, func(q body.QueueData) bool {
-					return q.BrokerName == p.target.Name && q.Perm|rocketmq.PermWrite == topic.Perm|rocketmq.PermWrite
-				}) {
-					err = fmt.Errorf("%s is not yet in every route of the ordered topics", p.target.Name)
-				}
-			}
-			return err
-		})
-	})
-}
-
-func (t *tool) writeOrdered(ctx context.Context, p *addPlan, topics []body.TopicConfig) error {
-	addr, err := t.masterOf(ctx, p.target.Name)
-	if err != nil {
+	if err := t.place(ctx, o, opened, true); err != nil {
 		return err
 	}
-	err = t.client.PutTopics(ctx, addr, topics)
-	for _, topic := range topics {
-		if list := p.orderList(topic.TopicName); err == nil && list != "" {
-			err = t.client.PutKV(ctx, adminclient.OrderNamespace, topic.TopicName, list)
-		}
-	}
-	return err
+	return t.retry(ctx, o, func() error { return t.putOrderLists(ctx, lists) })
 }

@@ -47,7 +47,8 @@ func planAdd(s *addSurvey, o addOptions, ordered map[string]string) (*addPlan, e
 	}
 	for topic, command := range s.holds {
 		if command != "add "+s.target.Name {
-			return nil, fmt.Errorf("the sends of %q are held by castor group %s; finish that first", topic, command)
+			return nil, fmt.Errorf("the sends of %q are held by %s; finish that first",
+				topic, adminclient.HoldCommand(command))
 		}
 	}
 	sources, err := p.chooseSources(o)

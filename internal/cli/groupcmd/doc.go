@@ -1,4 +1,6 @@
-// Package groupcmd implements `castor group`, which adds, retires and rebalances broker groups.
+// Package groupcmd implements `castor group`, which adds, retires and rebalances broker groups, and
+// `castor topic move`. They share the code that opens (place.go), holds (hold.go) and drains
+// (drain.go) queues.
 //
 // The commands keep no state of their own. Each run plans from what the brokers and name servers
 // store, and every step can be repeated, so a run that follows an interruption does the rest.
@@ -23,4 +25,14 @@
 // deliver, because one that is behind could return later and deliver its timer messages again.
 // Before the first of them stops, the name servers get a record of the removal (leavingGroup), from
 // which a later run continues when no broker can be asked any more.
+//
+// # Moving a topic
+//
+// A move only changes the permissions of a topic's queues, so it works with Apache's servers too.
+// The name servers keep its adminclient.Move. Invariants:
+//   - A queue takes sends only after every known consumer group has an offset there, and the
+//     running clients have arrived.
+//   - An unordered topic always has a writable queue.
+//   - Before the stage MoveSwitching no new queue has taken a send, so going back needs no wait.
+//   - A queue that may have taken a send stays readable.
 package groupcmd

@@ -1,6 +1,7 @@
 package groupcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -16,7 +17,6 @@ import (
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -32,15 +32,31 @@ type holdOptions struct {
 	ordered, ignore      nameList
 	yes, noHold, release bool
 	routeWait, timeout   time.Duration
+
+	guard func() error // If it is set, it must succeed before each attempt of a wait.
+}
+
+// hold is a pause in the sends of some topics.
+type hold struct {
+	command string // See adminclient.HoldCommand.
+	topics  []string
+	// These are for name servers that ignore a hold, and may be nil. resume undoes stop for the
+	// topics whose keys have not moved, and returns those.
+	stop   func(context.Context) error
+	resume func(context.Context) ([]string, error)
 }
 
 func (o *holdOptions) define(flags *flag.FlagSet) {
-	flags.BoolVar(&o.yes, "yes", false, "do not ask, and hold the sends of ordered topics")
 	flags.BoolVar(&o.release, "release", false, "only undo the hold that an interrupted run has left")
+	o.defineWaits(flags, time.Minute)
+}
+
+func (o *holdOptions) defineWaits(flags *flag.FlagSet, routeWait time.Duration) {
+	flags.BoolVar(&o.yes, "yes", false, "do not ask, and hold the sends of ordered topics")
 	flags.Var(&o.ordered, "ordered", "treat these `topics` as ordered too")
 	flags.BoolVar(&o.noHold, "no-hold", false, "let the sharding keys of ordered topics move at once")
 	flags.Var(&o.ignore, "ignore", "consumer `groups` that a hold does not wait for")
-	flags.DurationVar(&o.routeWait, "route-wait", time.Minute, "the `time` in which all producers learn a route")
+	flags.DurationVar(&o.routeWait, "route-wait", routeWait, "the `time` in which all producers learn a route")
 	flags.DurationVar(&o.timeout, "timeout", 5*time.Minute, "undo a hold if consumers need more than this `time`")
 }
 
@@ -96,7 +112,8 @@ func (t *tool) planHold(
 	}
 	for _, topic := range topics {
 		if owner, held := holds[topic]; held && owner != command {
-			return nil, nil, fmt.Errorf("the sends of %q are held by castor group %s; finish that first", topic, owner)
+			return nil, nil, fmt.Errorf("the sends of %q are held by %s; finish that first",
+				topic, adminclient.HoldCommand(owner))
 		} else if !held && !o.noHold {
 			fresh = append(fresh, topic)
 		}
@@ -116,29 +133,37 @@ func (e unchangedError) Unwrap() error { return e.error }
 // whileHeld calls change while nothing is sent to the topics and their consumers have caught up.
 // A failure before change, or an unchangedError, undoes the holds that this call has made. The holds of an
 // earlier run of the command, and all after another failure of change, stay: the routes may be half changed.
-func (t *tool) whileHeld(
-	ctx context.Context, command string, topics []string, o holdOptions, change func() error,
-) error {
-	inherited, fresh, err := t.planHold(ctx, command, topics, o)
+func (t *tool) whileHeld(ctx context.Context, h hold, o holdOptions, change func() error) error {
+	inherited, fresh, err := t.planHold(ctx, h.command, h.topics, o)
 	if err != nil {
 		return err
 	}
-	topics = slices.Sorted(slices.Values(slices.Concat(inherited, fresh)))
+	topics := sortedSet(inherited, fresh)
 	if len(topics) == 0 {
 		return change()
 	}
 	stillHeld := func(err error) error {
-		return fmt.Errorf("%w; sends stay held until castor group %s is run again, or with -release", err, command)
+		if h.resume != nil {
+			return fmt.Errorf("%w; sends stay held", err)
+		}
+		return fmt.Errorf("%w; sends stay held until castor group %s is run again, or with -release", err, h.command)
 	}
 	undo := func(err error) error {
-		if failure := t.deleteHolds(context.WithoutCancel(ctx), fresh); failure != nil || len(inherited) > 0 {
+		var failure error
+		if h.resume != nil {
+			fresh, failure = h.resume(context.WithoutCancel(ctx))
+		}
+		if failure == nil {
+			failure = t.deleteHolds(context.WithoutCancel(ctx), fresh)
+		}
+		if failure != nil || len(fresh) < len(topics) {
 			return stillHeld(errors.Join(err, failure))
 		}
 		return fmt.Errorf(
 			"%w; the hold is undone, so the ordered topics take sends again, and no sharding key has moved", err)
 	}
 	if !o.noHold {
-		if err := t.holdUntilConsumed(ctx, command, topics, o); err != nil {
+		if err := t.holdUntilConsumed(ctx, h, topics, o); err != nil {
 			return undo(err)
 		}
 	}
@@ -215,14 +240,17 @@ func (t *tool) checkNameServers(ctx context.Context) error {
 
 // holdUntilConsumed records the holds, and returns once the producers know of them and the
 // consumers have caught up.
-func (t *tool) holdUntilConsumed(ctx context.Context, command string, topics []string, o holdOptions) error {
+func (t *tool) holdUntilConsumed(ctx context.Context, h hold, topics []string, o holdOptions) error {
 	// An interrupt lets the requests end, so that none of them can overtake the undoing.
 	err := adminclient.UntilFailure(context.WithoutCancel(ctx), topics, func(_ context.Context, topic string) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		return t.client.PutKV(context.WithoutCancel(ctx), routeext.HoldNamespace, topic, command)
+		return t.client.PutKV(context.WithoutCancel(ctx), routeext.HoldNamespace, topic, h.command)
 	})
+	if err == nil && h.stop != nil {
+		err = h.stop(context.WithoutCancel(ctx))
+	}
 	if err != nil {
 		return fmt.Errorf("tell the name servers to hold sends: %w", err)
 	}
@@ -236,7 +264,8 @@ func (t *tool) holdUntilConsumed(ctx context.Context, command string, topics []s
 		if err := t.checkHeld(ctx, topics, hosts); err != nil { // A name server may have lost its file.
 			return "", err
 		}
-		return t.consumedEnds(ctx, hosts, o.ignore)
+		all, err := t.positions(ctx, hosts, o.ignore)
+		return fmt.Sprint(all), cmp.Or(err, checkCaughtUp(all))
 	})
 }
 
@@ -247,6 +276,9 @@ func (t *tool) routes(ctx context.Context, topic string) (routes []*body.TopicRo
 		if adminclient.Code(err) == code.TopicNotExist {
 			route = &body.TopicRouteData{}
 			err = nil
+		}
+		if err == nil { // Apache's name servers have no order.
+			slices.SortFunc(route.QueueDatas, func(a, b body.QueueData) int { return cmp.Compare(a.BrokerName, b.BrokerName) })
 		}
 		routes = append(routes, route)
 		return err
@@ -263,8 +295,9 @@ func (t *tool) checkHeld(ctx context.Context, topics []string, hosts map[string]
 			return err
 		}
 		for i, route := range routes {
+			listsQueues := route.OrderTopicConf != "" && route.OrderTopicConf != noQueues
 			for _, q := range route.QueueDatas {
-				if q.Perm&rocketmq.PermWrite != 0 || route.OrderTopicConf != "" {
+				if q.Perm&rocketmq.PermWrite != 0 || listsQueues {
 					return fmt.Errorf("%w: the name server %s routes sends to %q. It is Apache's, is too old, or has "+
 						"lost the hold; stop the producers yourself and give -no-hold",
 						errNotHeld, t.client.NameServers[i], topic)
@@ -277,84 +310,6 @@ func (t *tool) checkHeld(ctx context.Context, topics []string, hosts map[string]
 		}
 	}
 	return nil
-}
-
-// consumedEnds describes the ends of the topics' queues. It fails while a consumer group is behind.
-func (t *tool) consumedEnds(ctx context.Context, hosts map[string][]string, ignored []string) (string, error) {
-	// Only a master is asked, since another replica may lack messages.
-	masters, err := t.client.Masters(ctx)
-	if err != nil {
-		return "", err
-	}
-	var ends int64
-	var behind []string
-	for _, topic := range slices.Sorted(maps.Keys(hosts)) {
-		var brokers []adminclient.Broker
-		for _, name := range hosts[topic] {
-			if masters[name] == "" {
-				return "", fmt.Errorf("%s has no master", name)
-			}
-			brokers = append(brokers, adminclient.Broker{Name: name, Addr: masters[name]})
-		}
-		groups, err := t.client.TopicGroups(ctx, brokers, topic)
-		if err != nil {
-			return "", err
-		}
-		liteLags, err := t.liteLags(ctx, brokers, topic)
-		if err != nil {
-			return "", err
-		}
-		groups = slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(groups, maps.Keys(liteLags)))))
-		for _, group := range groups {
-			if rocketmq.IsSystemGroup(group) || adminext.NamesGroup(ignored, group) {
-				continue
-			}
-			stats, err := t.client.ConsumeStats(ctx, brokers, group, topic)
-			if err != nil {
-				return "", err
-			}
-			unacked, err := t.client.UnackedPops(ctx, brokers, group, topic)
-			if err != nil {
-				return "", err
-			}
-			var lag int64
-			for _, o := range stats.OffsetTable {
-				lag = lag + max(0, o.BrokerOffset-o.ConsumerOffset)
-				ends = ends + o.BrokerOffset
-			}
-			// The rows include unacknowledged pops, except those of retries and those on an earlier release.
-			lag = max(lag, unacked)
-			if liteLag, lite := liteLags[group]; lite { // It has no offsets in the topic's own queues.
-				lag = liteLag
-			}
-			if lag > 0 {
-				behind = append(behind, fmt.Sprintf("%q is %d behind in %q", group, lag, topic))
-			}
-		}
-	}
-	if len(behind) > 0 {
-		return "", errors.New(strings.Join(behind, ", "))
-	}
-	return fmt.Sprint(ends), nil
-}
-
-// liteLags returns the lag of each group in the lite topics of a topic.
-func (t *tool) liteLags(ctx context.Context, brokers []adminclient.Broker, topic string) (map[string]int64, error) {
-	lags := map[string]int64{}
-	for _, b := range brokers {
-		groups, err := t.client.LiteGroups(ctx, b.Addr, topic)
-		if err != nil {
-			return nil, err
-		}
-		for _, group := range groups {
-			info, err := t.client.LiteGroupInfo(ctx, b.Addr, group, "", 1)
-			if err != nil {
-				return nil, err
-			}
-			lags[group] += info.TotalLagCount
-		}
-	}
-	return lags, nil
 }
 
 // agreedRoutes describes the topics' queues. It fails while the name servers differ in them, or a
@@ -380,42 +335,4 @@ func (t *tool) agreedRoutes(ctx context.Context, topics []string) (string, error
 		fmt.Fprintln(&all, routes[0].QueueDatas)
 	}
 	return all.String(), nil
-}
-
-// awaitSteady returns once look has succeeded twice in a row with the same value. It shows look's
-// errors and waits them out, as in a failover. unsteady says what another value means.
-func (t *tool) awaitSteady(ctx context.Context, o holdOptions, unsteady string, look func() (string, error)) error {
-	deadline := t.client.Clock.Now().Add(o.timeout)
-	var last *string
-	for shown := ""; ctx.Err() == nil; clock.Sleep(ctx, t.client.Clock, o.pollInterval()) {
-		value, err := look()
-		switch {
-		case errors.Is(err, errNotHeld):
-			return err
-		case err != nil:
-			last = nil
-		case last == nil:
-			last = &value
-			continue
-		case *last == value:
-			return nil
-		default:
-			last = &value
-			err = errors.New(unsteady)
-		}
-		if err.Error() != shown && ctx.Err() == nil {
-			shown = err.Error()
-			t.printf("Waiting: %s.\n", shown)
-		}
-		if t.client.Clock.Now().After(deadline) {
-			return fmt.Errorf("the wait for the ordered topics' routes or consumers gave up after %v: %w",
-				o.timeout, err)
-		}
-	}
-	return ctx.Err()
-}
-
-// pollInterval returns the time between two looks at the cluster.
-func (o *holdOptions) pollInterval() time.Duration {
-	return min(max(o.routeWait, 10*time.Millisecond), time.Second)
 }

@@ -23,7 +23,8 @@ import (
 func (g *growing) holdKeys(client *adminclient.Client, on map[string]func(), change error) string {
 	out := &watcher{on: on}
 	t := &tool{client: client, stdout: out}
-	err := t.whileHeld(g.t.Context(), "retire a", []string{"Keys"}, holdOptions{timeout: check.Timeout}, func() error {
+	h := hold{command: "retire a", topics: []string{"Keys"}}
+	err := t.whileHeld(g.t.Context(), h, holdOptions{timeout: check.Timeout}, func() error {
 		t.printf("changed\n")
 		return change
 	})
@@ -119,15 +120,15 @@ func TestHoldOutlastsAFailedChange(t *testing.T) {
 		g.expect(g.holdKeys(g.client, nil, errors.New("half done")), "error: half done; sends stay held")
 		again, o := &tool{client: g.client, stdout: &watcher{}}, holdOptions{timeout: check.Timeout}
 		unchanged := func() error { return nil }
-		err := again.whileHeld(t.Context(), "add c", []string{"Keys"}, o, unchanged)
+		err := again.whileHeld(t.Context(), hold{command: "add c", topics: []string{"Keys"}}, o, unchanged)
 		g.expect(fmt.Sprint(err), "by castor group retire a")
 
 		ctx, interrupt := context.WithCancel(t.Context())
 		defer interrupt()
 		again.stdout = &watcher{on: map[string]func(){"Sends are held": interrupt}}
-		g.expect(fmt.Sprint(again.whileHeld(ctx, "retire a", nil, o, unchanged)), "sends stay held")
+		g.expect(fmt.Sprint(again.whileHeld(ctx, hold{command: "retire a"}, o, unchanged)), "sends stay held")
 		g.awaitSenders("Keys", "")
-		check.NoError(t, again.whileHeld(t.Context(), "retire a", nil, o, unchanged))
+		check.NoError(t, again.whileHeld(t.Context(), hold{command: "retire a"}, o, unchanged))
 		g.awaitSenders("Keys", "a")
 	})
 }
@@ -176,10 +177,9 @@ func TestHoldIgnoresTheBroadcastOffsetsOfAnIgnoredGroup(t *testing.T) {
 		cfg.Transport = broadcasting{g.Transport}
 		tool, hosts := &tool{client: adminclient.New(cfg)}, map[string][]string{"Keys": {"a"}}
 		check.Eventually(t, "the group is behind", func() bool {
-			_, err := tool.consumedEnds(t.Context(), hosts, nil)
-			return err != nil
+			return checkCaughtUp(check.Must(tool.positions(t.Context(), hosts, nil))) != nil
 		})
-		check.Must(tool.consumedEnds(t.Context(), hosts, []string{"g"}))
+		check.NoError(t, checkCaughtUp(check.Must(tool.positions(t.Context(), hosts, []string{"g"}))))
 	})
 }
 

@@ -38,10 +38,14 @@ type tool struct {
 	ctx context.Context // It ends the wait for an answer.
 }
 
-// bind gives a subcommand its Run.
 func bind(env cli.Env, define definition, c cli.Command) cli.Command {
+	return bindTo("castor group", env, define, c)
+}
+
+// bindTo gives a subcommand its Run.
+func bindTo(parent string, env cli.Env, define definition, c cli.Command) cli.Command {
 	c.Run = func(ctx context.Context, args []string) error {
-		flags := flag.NewFlagSet("castor group "+c.Name, flag.ContinueOnError)
+		flags := flag.NewFlagSet(parent+" "+c.Name, flag.ContinueOnError)
 		nameServers := cli.NameServerFlag(flags)
 		run := define(flags)
 		operands, err := cli.ParseOperands(flags, args, c.Operands)
@@ -63,13 +67,22 @@ func bind(env cli.Env, define definition, c cli.Command) cli.Command {
 
 func (t *tool) printf(format string, args ...any) { _, _ = fmt.Fprintf(t.stdout, format, args...) }
 
+// mastersOf returns the masters of some groups, and fails if one has none.
+func (t *tool) mastersOf(ctx context.Context, groups []string) (brokers []adminclient.Broker, _ error) {
+	masters, err := t.client.Masters(ctx)
+	for _, name := range groups {
+		if err == nil && masters[name] == "" {
+			err = fmt.Errorf("%s has no master", name)
+		}
+		brokers = append(brokers, adminclient.Broker{Name: name, Addr: masters[name]})
+	}
+	return brokers, err
+}
+
 // masterOf returns the address of a group's master, and fails if it has none.
 func (t *tool) masterOf(ctx context.Context, group string) (string, error) {
-	masters, err := t.client.Masters(ctx)
-	if err == nil && masters[group] == "" {
-		err = fmt.Errorf("%s has no master", group)
-	}
-	return masters[group], err
+	brokers, err := t.mastersOf(ctx, []string{group})
+	return brokers[0].Addr, err
 }
 
 // section prints a list under its title, unless it is empty.

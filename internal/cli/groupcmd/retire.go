@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/base/clock"
@@ -182,24 +181,14 @@ func (r *retirement) pause(ctx context.Context, who string) {
 
 // moveKeys changes the stage, and with it the writable queues, while the ordered topics are held.
 func (r *retirement) moveKeys(ctx context.Context, stage adminext.Stage, done string) error {
-	err := r.whileHeld(ctx, r.command(), slices.Collect(maps.Keys(r.plan.ordered)), r.holdOptions, func() error {
+	h := hold{command: r.command(), topics: slices.Collect(maps.Keys(r.plan.ordered))}
+	err := r.whileHeld(ctx, h, r.holdOptions, func() error {
 		if err := r.setStage(ctx, stage); adminclient.Code(err) == code.InvalidParameter {
 			return unchangedError{err} // The cluster has changed since the plan was made.
 		} else if err != nil {
 			return err
 		}
-		for topic, list := range r.plan.orderLists {
-			var err error
-			if list == "" { // Producers then use the queues of the route.
-				err = r.client.DeleteKV(ctx, adminclient.OrderNamespace, topic)
-			} else {
-				err = r.client.PutKV(ctx, adminclient.OrderNamespace, topic, list)
-			}
-			if err != nil {
-				return err
-			}
-		}
-		return nil
+		return r.putOrderLists(ctx, r.plan.orderLists)
 	})
 	if err == nil {
 		r.printf("%s", done)
@@ -272,27 +261,7 @@ func (r *retirement) awaitNoDebts(ctx context.Context) error {
 	})
 }
 
-var errChanged = errors.New(
-	"this command stops, because another command has changed the retirement (removal) of this broker group")
-
-// progressInterval is the least time between two lines about one wait.
-const progressInterval = 2 * time.Second
-
-// await repeats attempt until it succeeds or is refused for good, and shows why it waits.
+// await is retry without a timeout.
 func (r *retirement) await(ctx context.Context, attempt func() error) error {
-	var shownAt time.Time
-	for shown := ""; ctx.Err() == nil; clock.Sleep(ctx, r.client.Clock, r.pollInterval()) {
-		err := attempt()
-		final := []code.Response{code.InvalidParameter, code.NoPermission, code.RequestCodeNotSupported}
-		if err == nil || errors.Is(err, errChanged) || slices.Contains(final, adminclient.Code(err)) {
-			return err
-		}
-		now := r.client.Clock.Now()
-		if err.Error() != shown && ctx.Err() == nil && now.Sub(shownAt) >= min(r.routeWait, progressInterval) {
-			shown = err.Error()
-			shownAt = now
-			r.printf("Waiting: %s.\n", shown)
-		}
-	}
-	return ctx.Err()
+	return r.retry(ctx, holdOptions{routeWait: r.routeWait}, attempt)
 }

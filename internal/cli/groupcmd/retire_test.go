@@ -154,7 +154,7 @@ func TestRetireRefusesToStrandATopicAndCanBeCancelled(t *testing.T) {
 			`Waiting: unread: 1 in "fifo"`: func() {
 				g.retire("a -cancel -yes", `"fifo": its type is FIFO`, "Sends are held", "a takes sends again")
 			},
-		}), `unread: 1 in "own"`, `a has no topic "typo"`, "because another command has changed the retirement")
+		}), `unread: 1 in "own"`, `a has no topic "typo"`, "another command has changed this retirement")
 		g.awaitSenders("fifo", "a b")
 		check.NoError(t, g.trySend("a", "fifo"))
 	})

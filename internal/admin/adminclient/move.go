@@ -1,0 +1,75 @@
+package adminclient
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+)
+
+// MoveNamespace is the key-value namespace with the last Move of each topic, as JSON.
+const MoveNamespace = "CASTOR_MOVED_TOPICS"
+
+// MoveStage says how far a move has come. It is recorded before its first change is made.
+type MoveStage int
+
+// The stages, in their order.
+const (
+	MoveOpening   MoveStage = iota + 1 // The new queues become readable.
+	MoveHolding                        // The sends of an ordered topic stop.
+	MoveSwitching                      // The new queues may have taken sends.
+	MoveDone
+)
+
+// Move is what `castor topic move` cannot read from the brokers when it is repeated or reversed.
+type Move struct {
+	From    []string  `json:"from"` // The broker groups that took the sends before, sorted.
+	To      []string  `json:"to"`   // Sorted.
+	Stage   MoveStage `json:"stage"`
+	Opened  []string  `json:"opened,omitempty"` // The groups that the move has made readable.
+	Ordered bool      `json:"ordered,omitempty"`
+	List    string    `json:"list,omitempty"` // The topic's fixed list of queues before the move.
+	Run     string    `json:"run"`            // A command stops when this is no longer its own.
+	Version int64     `json:"version"`        // It rises with each write.
+	AtMs    int64     `json:"atMs"`           // When the stage began.
+}
+
+// Unfinished reports whether the move has begun and not ended.
+func (m Move) Unfinished() bool { return m.Stage != 0 && m.Stage != MoveDone }
+
+// MoveCommand returns the command line that moves topics to some broker groups.
+func MoveCommand(topics, to []string) string {
+	words := []string{"castor topic move"}
+	for _, topic := range topics {
+		words = append(words, ShellWord(topic))
+	}
+	return strings.Join(words, " ") + " -to " + ShellWord(strings.Join(to, ","))
+}
+
+// Moves returns the last move of each topic. An interrupted write leaves the name servers with
+// different versions, so all are asked. It returns what it has read together with their errors.
+func (c *Client) Moves(ctx context.Context) (map[string]Move, error) {
+	moves := map[string]Move{}
+	return moves, c.ForEachNameServer(func(addr string) error {
+		table, err := c.kvTableAt(ctx, addr, MoveNamespace)
+		for topic, text := range table {
+			var m Move
+			if err := json.Unmarshal([]byte(text), &m); err != nil {
+				return fmt.Errorf("the key %q of %s is damaged: %w", topic, MoveNamespace, err)
+			}
+			if m.Version > moves[topic].Version {
+				moves[topic] = m
+			}
+		}
+		return err
+	})
+}
+
+// PutMove records a move on every name server.
+func (c *Client) PutMove(ctx context.Context, topic string, m Move) error {
+	text, err := json.Marshal(m)
+	if err != nil {
+		return err
+	}
+	return c.PutKV(ctx, MoveNamespace, topic, string(text))
+}

@@ -1,0 +1,144 @@
+package groupcmd
+
+import (
+	"context"
+	"slices"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
+)
+
+// noQueues is a fixed list without a queue. Apache's name server ignores a hold, so a move also closes
+// the queues on the brokers. Several broker groups close and open one after another, and a producer
+// would hash its keys over some of them for 30 s. While this list is in the route, it uses none.
+const noQueues = "castor-hold:0"
+
+// waitOptions leaves out of a wait the consumer groups that have been deleted.
+func (m *move) waitOptions(moves []*topicMove) holdOptions {
+	o := m.holdOptions
+	for _, t := range moves {
+		o.ignore = slices.Concat(o.ignore, t.deleted)
+	}
+	return o
+}
+
+// checkKeepUp fails unless the consumers of the ordered topics soon pass the present ends of the queues.
+// A hold would otherwise stop the sends in vain.
+func (m *move) checkKeepUp(ctx context.Context) error {
+	moves := m.plan.selected(func(t *topicMove) bool {
+		return t.isOrdered() && !m.noHold && t.record.Stage == adminclient.MoveOpening
+	})
+	hosts := map[string][]string{}
+	for _, t := range moves {
+		hosts[t.name] = t.hosts
+	}
+	o := m.waitOptions(moves)
+	o.timeout = min(o.timeout, o.routeWait)
+	ends := map[adminclient.Subscription]int64{}
+	return m.retry(ctx, o, func() error {
+		all, err := m.positions(ctx, hosts, o.ignore)
+		if err != nil {
+			return err
+		}
+		for i, p := range all {
+			if _, seen := ends[p.Subscription]; !seen {
+				ends[p.Subscription] = p.ends
+			}
+			all[i].lag -= p.ends - ends[p.Subscription]
+		}
+		return checkCaughtUp(all)
+	})
+}
+
+// shiftOrdered is shift under a hold.
+func (m *move) shiftOrdered(ctx context.Context, moves []*topicMove) error {
+	if len(moves) == 0 {
+		return nil
+	}
+	h := hold{
+		command: adminclient.MoveCommand(topicNames(moves), m.to), topics: topicNames(moves),
+		stop: func(ctx context.Context) error { return m.stop(ctx, moves) },
+	}
+	intact := slices.DeleteFunc(slices.Clone(moves), func(t *topicMove) bool {
+		return t.record.Stage == adminclient.MoveSwitching
+	})
+	h.resume = func(ctx context.Context) ([]string, error) { return topicNames(intact), m.resume(ctx, intact) }
+	for _, t := range moves { // An earlier run may have had other topics or targets.
+		if m.plan.holds[t.name] != "" {
+			if err := m.client.PutKV(ctx, routeext.HoldNamespace, t.name, h.command); err != nil {
+				return err
+			}
+		}
+	}
+	return m.whileHeld(ctx, h, m.waitOptions(moves), func() error { return m.shift(ctx, moves, true) })
+}
+
+// stop takes all writable queues out of the routes.
+func (m *move) stop(ctx context.Context, moves []*topicMove) error {
+	lists := map[string]string{}
+	closed := placement{}
+	for _, t := range moves {
+		if t.needsList {
+			lists[t.name] = noQueues
+		}
+		for name, config := range t.configs {
+			if isWritable(config.Perm) {
+				closed.add(name, config, config.Perm&^rocketmq.PermWrite)
+			}
+		}
+	}
+	if err := m.change(ctx, moves, adminclient.MoveHolding, true, lists); err != nil {
+		return err
+	}
+	return m.change(ctx, moves, adminclient.MoveHolding, true, nil, closed)
+}
+
+// resume undoes stop.
+func (m *move) resume(ctx context.Context, moves []*topicMove) error {
+	lists := map[string]string{}
+	opened := placement{}
+	for _, t := range moves {
+		if t.needsList {
+			lists[t.name] = t.record.List
+		}
+		for name, config := range t.configs {
+			if slices.Contains(t.record.From, name) {
+				opened.add(name, config, config.Perm|rocketmq.PermWrite)
+			}
+		}
+	}
+	if err := m.change(ctx, moves, adminclient.MoveOpening, true, lists, opened); err != nil {
+		return err
+	}
+	for _, t := range moves {
+		t.record.Stage = adminclient.MoveOpening
+	}
+	return m.record(ctx, moves, adminclient.MoveOpening)
+}
+
+// undo ends moves whose new queues have taken no send, and closes those queues again.
+func (m *move) undo(ctx context.Context, moves []*topicMove) error {
+	if len(moves) == 0 {
+		return nil
+	}
+	if err := m.resume(ctx, moves); err != nil {
+		return err
+	}
+	if err := m.deleteHolds(ctx, topicNames(moves)); err != nil {
+		return err
+	}
+	closed := placement{}
+	for _, t := range moves {
+		for name, config := range t.configs {
+			if slices.Contains(t.record.Opened, name) && !slices.Contains(m.to, name) {
+				closed.add(name, config, 0)
+			}
+		}
+	}
+	if err := m.change(ctx, moves, adminclient.MoveOpening, false, nil, closed); err != nil {
+		return err
+	}
+	m.printf("The move of %q is undone.\n", topicNames(moves))
+	return m.record(ctx, moves, adminclient.MoveDone)
+}

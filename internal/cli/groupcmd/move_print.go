@@ -1,0 +1,95 @@
+package groupcmd
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/remoting/body"
+)
+
+// commitTime covers the 5 s in which a consumer commits its offsets, and two looks at them.
+const commitTime = 10 * time.Second
+
+func (m *move) printPlan() {
+	p := m.plan
+	for _, line := range p.settled {
+		m.printf("%s\n", line)
+	}
+	for _, t := range p.moves {
+		if t.undoes {
+			m.printf("%q stays on %s, and its unfinished move is undone.\n", t.name, p.describe(t, t.record.To))
+			continue
+		}
+		var lines []string
+		for _, id := range slices.Sorted(maps.Keys(t.producers)) {
+			lines = append(lines, fmt.Sprint("recent producer ", t.producers[id]))
+		}
+		for _, r := range t.readers {
+			lines = append(lines, fmt.Sprint("consumer group ", r))
+		}
+		switch {
+		case !t.isOrdered():
+			lines = append(lines, "nothing shows that it is ordered, so its sends go on; if it is, name it in -ordered")
+		case m.noHold:
+			lines = append(lines, "ordered, because "+t.ordered)
+		default:
+			lines = append(lines, "ordered, because "+t.ordered, fmt.Sprintf(
+				"ITS SENDS FAIL for up to %v if its consumers keep up; otherwise the pause is undone after %v",
+				m.pause(), m.routeWait+m.timeout))
+		}
+		m.section(fmt.Sprintf("%q moves from %s to %s", t.name, p.describe(t, t.record.From), p.describe(t, t.record.To)),
+			lines)
+	}
+	for _, name := range m.to {
+		m.section("To be written to "+name, describeUpdate(p.updates[name]))
+	}
+	m.section("What will be different", p.differences)
+	m.section("What keeps the move from starting", p.refusals)
+}
+
+// pause returns the time for which the sends of an ordered topic can fail.
+func (m *move) pause() time.Duration {
+	if m.plan.mayUseApacheProxy() {
+		return m.routeWait + proxyRouteLife
+	}
+	return m.routeWait + commitTime
+}
+
+func (p *movePlan) describe(t *topicMove, names []string) string {
+	var parts []string
+	for _, name := range names {
+		if g := p.groups[name]; g != nil {
+			kind := "Apache " + g.ApacheVersion
+			if g.IsCastor {
+				kind = "Castor"
+			}
+			name = fmt.Sprintf("%s (%s, %d queues)", name, kind, t.configs[name].WriteQueueNums)
+		}
+		parts = append(parts, name)
+	}
+	if len(parts) == 0 {
+		parts = p.o.without
+	}
+	return strings.Join(parts, ", ")
+}
+
+func describeUpdate(u *adminclient.Update) (lines []string) {
+	for _, key := range adminclient.SortedKeys(u.Want) {
+		line := key.String()
+		if have := u.Have.Values[key]; have != nil {
+			fields := adminclient.DifferingFields([]string{u.Have.Name, "the plan"}, []any{have, u.Want[key]})
+			line = adminclient.Difference{Key: key, Fields: fields}.String()
+		} else if user, ok := u.Want[key].(body.UserInfo); ok && isSuper(user) {
+			line += ", a super user; -skip-users leaves it out"
+		}
+		lines = append(lines, line)
+	}
+	if len(u.Offsets) > 0 {
+		lines = append(lines, fmt.Sprintf("%d offsets, which start consumer groups at the first message", len(u.Offsets)))
+	}
+	return lines
+}

@@ -1,0 +1,86 @@
+package groupcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// errChanged ends a wait at once.
+var errChanged = errors.New("another command has changed this retirement or move")
+
+// progressInterval is the least time between two lines about one wait.
+const progressInterval = 2 * time.Second
+
+// retry repeats attempt until it succeeds, is refused for good or has failed for o.timeout, unless
+// that is zero. It shows why it waits.
+func (t *tool) retry(ctx context.Context, o holdOptions, attempt func() error) error {
+	var shownAt time.Time
+	start := t.client.Clock.Now()
+	for shown := ""; ctx.Err() == nil; clock.Sleep(ctx, t.client.Clock, o.pollInterval()) {
+		var err error
+		if o.guard != nil {
+			err = o.guard()
+		}
+		if err == nil {
+			err = attempt()
+		}
+		if err == nil || isFinal(err) {
+			return err
+		}
+		now := t.client.Clock.Now()
+		if errors.Is(err, errFirstLook) {
+			continue
+		}
+		if err.Error() != shown && ctx.Err() == nil && now.Sub(shownAt) >= min(o.routeWait, progressInterval) {
+			shown = err.Error()
+			shownAt = now
+			t.printf("Waiting: %s.\n", cli.EscapeControls(shown))
+		}
+		if o.timeout > 0 && now.Sub(start) > o.timeout {
+			return fmt.Errorf("gave up after %v: %w", o.timeout, err)
+		}
+	}
+	return ctx.Err()
+}
+
+func isFinal(err error) bool {
+	final := []code.Response{code.InvalidParameter, code.NoPermission, code.RequestCodeNotSupported}
+	return errors.Is(err, errChanged) || errors.Is(err, errNotHeld) || slices.Contains(final, adminclient.Code(err))
+}
+
+// errFirstLook asks retry for another attempt without counting as a failure.
+var errFirstLook = errors.New("there is no earlier value to compare with")
+
+// awaitSteady returns once look has succeeded twice in a row with the same value. unsteady says
+// what another value means.
+func (t *tool) awaitSteady(ctx context.Context, o holdOptions, unsteady string, look func() (string, error)) error {
+	var last *string
+	return t.retry(ctx, o, func() error {
+		value, err := look()
+		before := last
+		last = &value
+		switch {
+		case err != nil:
+			last = nil
+			return err
+		case before == nil:
+			return errFirstLook
+		case *before != value:
+			return errors.New(unsteady)
+		}
+		return nil
+	})
+}
+
+// pollInterval returns the time between two looks at the cluster.
+func (o *holdOptions) pollInterval() time.Duration {
+	return min(max(o.routeWait, 10*time.Millisecond), time.Second)
+}
