@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"crypto/rand"
 	"embed"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -58,10 +59,12 @@ type files map[string][]byte
 // clusterFiles is all that castor init is about to write. It is complete before anything is written, so a bad
 // argument changes nothing.
 type clusterFiles struct {
-	options initOptions
-	shared  files
-	hosts   map[string]files
-	file    *host.File // That of the first host.
+	options   initOptions
+	shared    files
+	hosts     map[string]files
+	file      *host.File        // That of the first host.
+	settings  map[string]string // Those of the shared file.
+	adminName string
 
 	before     []string       // The hosts that the folder had.
 	priorities map[string]int // For keepalived, by the name of a host in lower case.
@@ -124,6 +127,12 @@ func (c *clusterFiles) planSecrets() error {
 		adminFile:  fmt.Appendf(nil, `{"username":%q,"password":%q}`+"\n", adminUser, rand.Text()),
 		innerFile:  fmt.Appendf(nil, `{"accessKey":"inner","secretKey":%q}`+"\n", rand.Text()),
 	}
+	if user := c.options.admin; user.AccessKey != "" {
+		text, _ := json.Marshal(map[string]string{"username": user.AccessKey, "password": user.SecretKey}) // Texts.
+		secrets[adminFile] = append(text, '\n')
+		// The other cluster may have a user "inner" with another password.
+		secrets[innerFile] = bytes.Replace(secrets[innerFile], []byte("inner"), []byte("castor-inner"), 1)
+	}
 	for _, name := range slices.Sorted(maps.Keys(secrets)) {
 		switch {
 		case len(c.shared[name]) > 0:
@@ -155,6 +164,10 @@ func (c *clusterFiles) planSettings() (err error) {
 	} else if before["tls.client.trustCertPath"] == authorityFile {
 		changes["tls.client.trustCertPath"] = ""
 	}
+	if cmp.Or(o.settings["clusterAuthMode"], before["clusterAuthMode"]) == inbound {
+		// The other cluster's certificates need not be of this authority.
+		changes = map[string]string{"hosts": changes["hosts"]}
+	}
 	if added := addedHosts(before, o.hosts); added != before["addedHosts"] {
 		changes["addedHosts"] = added
 	}
@@ -166,6 +179,10 @@ func (c *clusterFiles) planSettings() (err error) {
 		return err
 	}
 	c.shared[settingsFile] = text
+	c.settings, _ = valuesOf(text) // EditProperties has parsed it.
+	if c.isBeside() && c.settings["floatingIP"]+c.settings["groupAddress"] != "" {
+		return errors.New("the name servers of Apache cannot route to -address or groupAddress")
+	}
 	c.hostsDiffer = strings.Contains(before["hosts"], ";") && before["hosts"] != changes["hosts"]
 	for _, name := range slices.Backward(o.hosts) { // A value may suit one host and not the others.
 		c.file, err = host.Parse(filepath.Join(o.dir, settingsFile), "/etc/castor", c.settingsOf(name), "")
@@ -180,6 +197,9 @@ func (c *clusterFiles) planSettings() (err error) {
 	}
 	return nil
 }
+
+// isBeside reports whether the cluster uses the name servers of another.
+func (c *clusterFiles) isBeside() bool { return c.settings["clusterAuthMode"] == inbound }
 
 // addedHosts returns those of next that this or an earlier run has added to a cluster with a
 // quorum. They only join it: a majority of them could otherwise create a second one.
@@ -345,7 +365,12 @@ func (c *clusterFiles) planProfile() error {
 			"tls.enable": strconv.FormatBool(c.file.TLSMode() != "disabled"), "tls.client.authServer": "true",
 		})
 	}
-	if kept, _ := valuesOf(text); kept["accessKey"] == user.AccessKey && kept["secretKey"] != user.SecretKey {
+	c.adminName = user.AccessKey
+	kept, _ := valuesOf(text)
+	if c.isBeside() || kept["clusterAuthMode"] != "" {
+		maps.Copy(changes, c.besideProfile())
+	}
+	if kept["accessKey"] == user.AccessKey && kept["secretKey"] != user.SecretKey {
 		c.warnings = append(c.warnings, fmt.Sprintf("%s and %s have different passwords for %s.\n"+
 			"The first start of a cluster takes the one of %[1]s, and the tools use the other.",
 			adminFile, profileFile, user.AccessKey))

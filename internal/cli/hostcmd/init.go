@@ -11,7 +11,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/server/host"
 )
 
@@ -22,6 +24,8 @@ type initOptions struct {
 	address  netip.Addr // The zero value keeps the one that the folder has.
 	settings map[string]string
 	renew    bool
+	beside   string           // The name servers of a running cluster, or empty.
+	admin    auth.Credentials // The super user of a new cluster. If it is empty, one is made up.
 	warnings []string
 	// These name the operator's own files, or are empty. In cert and key, hostMark stands for each host.
 	cert, key, authority string
@@ -35,11 +39,17 @@ func InitCommand(env cli.Env) cli.Command {
 		Name: "init", Operands: "HOST...", Brief: "write the files of a protected cluster, one folder for each host",
 		Details: `It can be repeated with other hosts or flags, and then keeps the secret, the users and the authority.
 The first host creates the cluster. To grow a single server, name that one first.`,
-		Example: "castor init mq0 mq1 mq2 -address 10.0.0.10\ncastor init mq0 mq1 mq2 -renew",
-		Run: func(_ context.Context, args []string) error {
+		Example: "castor init mq0 mq1 mq2 -address 10.0.0.10\ncastor init mq0 mq1 mq2 -renew\n" +
+			"castor init mq0 mq1 mq2 -beside 'ns0:9876;ns1:9876'",
+		Run: func(ctx context.Context, args []string) error {
 			o, err := parseInit(args)
 			if err != nil {
 				return err
+			}
+			if o.beside != "" {
+				if err := o.joinNeighbor(ctx, env); err != nil {
+					return fmt.Errorf("-beside: %w", err)
+				}
 			}
 			c, err := planCluster(o, time.Now())
 			if err != nil {
@@ -71,6 +81,12 @@ func parseInit(args []string) (o initOptions, err error) {
 			return errors.New("want key=value, for any setting but host and hosts")
 		}
 		o.settings[key] = value
+		return nil
+	})
+	fs.Func("beside", "join the running cluster of these name `servers`, for castor topic move", func(s string) error {
+		if o.beside = s; len(cluster.SplitAddrs(s)) == 0 {
+			return errors.New("want HOST:PORT of every name server")
+		}
 		return nil
 	})
 	fs.BoolVar(&o.renew, "renew", false, "issue new certificates for all hosts")
@@ -133,23 +149,11 @@ func (c *clusterFiles) instructions() string {
 	abs, _ := filepath.Abs(dir) // The files were written, so there is a working directory.
 	fmt.Fprintf(&b, "\nFor castor and mqadmin on this machine:\n  export %s=%s\n  castor status -wait 2m\n",
 		cli.ProfileVariable, filepath.Join(abs, profileFile))
-	entries := c.options.hosts
-	if c.file.FloatingIP.IsValid() {
-		entries = []string{c.file.FloatingIP.String()}
+	if c.isBeside() {
+		b.WriteString(besideInstructions(c.settings, c.shared[authorityKeyFile] != nil && c.options.cert == ""))
+	} else {
+		b.WriteString(c.forApplications(abs))
 	}
-	trust := "signed by an authority that the system trusts"
-	if c.shared[authorityFile] != nil {
-		trust = "trust " + filepath.Join(abs, authorityFile)
-	}
-	tls := map[string]string{"enforcing": "required; " + trust, "permissive": "optional; " + trust, "disabled": "off"}
-	fmt.Fprintf(&b, `
-For applications:
-  name servers    %s
-  gRPC endpoints  %s
-  TLS             %s
-  access key      %s, whose secret key is in %s; castor user create adds others
-`, c.file.NameServers(entries...), c.file.Endpoints(entries...), tls[c.file.TLSMode()], adminUser,
-		filepath.Join(abs, adminFile))
 	for _, warning := range c.warnings {
 		fmt.Fprintf(&b, "\nWarning: %s\n", warning)
 	}
@@ -161,6 +165,27 @@ For applications:
 		}
 	}
 	return b.String()
+}
+
+// forApplications says how to connect. abs is the folder.
+func (c *clusterFiles) forApplications(abs string) string {
+	entries := c.options.hosts
+	if c.file.FloatingIP.IsValid() {
+		entries = []string{c.file.FloatingIP.String()}
+	}
+	trust := "signed by an authority that the system trusts"
+	if c.shared[authorityFile] != nil {
+		trust = "trust " + filepath.Join(abs, authorityFile)
+	}
+	tls := map[string]string{"enforcing": "required; " + trust, "permissive": "optional; " + trust, "disabled": "off"}
+	return fmt.Sprintf(`
+For applications:
+  name servers    %s
+  gRPC endpoints  %s
+  TLS             %s
+  access key      %s, whose secret key is in %s; castor user create adds others
+`, c.file.NameServers(entries...), c.file.Endpoints(entries...), tls[c.file.TLSMode()], c.adminName,
+		filepath.Join(abs, adminFile))
 }
 
 // bracketed returns a host as scp needs it.

@@ -16,14 +16,15 @@ import (
 // folder is the folder of castor init.
 type folder struct {
 	*testing.T
-	dir string
+	dir    string
+	getenv func(string) string
 }
 
-func newFolder(t *testing.T) folder { return folder{t, filepath.Join(t.TempDir(), "cluster")} }
+func newFolder(t *testing.T) folder { return folder{T: t, dir: filepath.Join(t.TempDir(), "cluster")} }
 
 func (f folder) try(line string) (string, error) {
 	var out strings.Builder
-	err := InitCommand(cli.Env{Stdout: &out}).Run(f.Context(), append(strings.Fields(line), "-dir", f.dir))
+	err := InitCommand(cli.Env{Stdout: &out, Stderr: &out, Getenv: f.getenv}).Run(f.Context(), append(strings.Fields(line), "-dir", f.dir))
 	return out.String(), err
 }
 

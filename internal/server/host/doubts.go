@@ -45,6 +45,9 @@ func (f *File) doubt(s cli.Setting) error {
 		}
 	}
 	key := s.Key[strings.LastIndex(s.Key, ".")+1:]
+	if key == "namesrvAddr" && f.value(Broker, "clusterAuthMode", "") == "inbound" {
+		return nil // They are those of another cluster.
+	}
 	for _, part := range f.parts() {
 		if derivedFrom[key] == "" || f.given[part][key].Line != s.Line {
 			continue

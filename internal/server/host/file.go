@@ -148,6 +148,7 @@ func (f *File) add(p cli.Setting, known keyTable) error {
 	switch {
 	case slices.Contains(ownKeys, p.Key):
 		f.own[p.Key] = p
+	case p.Key == "namesrvAddr" && p.Value == "": // It is derived again.
 	case part == Console && slices.Contains(consoleFlags, key):
 		f.given[Console][key] = p
 	case part == Console:

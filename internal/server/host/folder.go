@@ -124,6 +124,10 @@ func (f *File) writeProfile(broker *conf.Broker, hosts []string) error {
 		"namesrvAddr": f.keys(Broker, hosts)["namesrvAddr"], "accessKey": user.AccessKey, "secretKey": user.SecretKey,
 		"clusterSecretFile": broker.ClusterSecretFile,
 	}
+	if broker.ClusterAuthMode == "inbound" { // The name servers have another cluster too.
+		all["clusterAuthMode"] = broker.ClusterAuthMode
+		all["brokerClusterName"] = broker.BrokerClusterName
+	}
 	if broker.TLSEnable || broker.TLSServerMode == "enforcing" {
 		maps.Copy(all, keys{
 			"tls.enable": "true", "tls.client.trustCertPath": broker.TLSClientTrustCertPath,
