@@ -22,6 +22,7 @@ const (
 var translatedPages = []string{
 	"README.md", "docs/start/glossary.md", "docs/deploy/install.md", "docs/deploy/hosts.md",
 	"docs/develop/applications.md", "docs/develop/guarantees.md", "docs/migrate/migration.md",
+	"docs/migrate/move.md",
 	"docs/operate/recovery.md",
 }
 

@@ -35,8 +35,10 @@ class ReadmeTest(unittest.TestCase):
     def test_every_block_runs_without_a_complaint(self) -> None:
         text = (self.checkout / "README.md").read_text()
         # test_containers.py runs the first block.
-        _, dev, test, *others = re.findall(r"^```\w*\n(.*?)^```", text, re.DOTALL | re.MULTILINE)
+        _, dev, test, move, *others = re.findall(r"^```\w*\n(.*?)^```", text, re.DOTALL | re.MULTILINE)
         self.assertEqual((dev, test), ("make dev\n", "make test\n"))
+        for line in move.splitlines():  # tests/clients/migration/move.py runs that page.
+            self.assertIn(f"\n{line}\n", (self.checkout / "docs/migrate/move.md").read_text())
         required = re.findall(r"^go (\d+\.\d+)", (self.checkout / "go.mod").read_text(), re.MULTILINE)
         self.assertEqual(re.findall(r"\bGo (\d+\.\d+)", text), required)
 

@@ -2,6 +2,7 @@ import castor.Protocol;
 import castor.Push;
 import java.util.List;
 import org.apache.rocketmq.acl.common.*;
+import org.apache.rocketmq.client.ClientConfig;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.*;
 import org.apache.rocketmq.client.consumer.rebalance.AllocateMessageQueueAveragely;
@@ -21,10 +22,11 @@ public class Shop implements TransactionListener {
         signer = new AclClientRPCHook(new SessionCredentials(args[2], args[3]));
         TransactionMQProducer producer = new TransactionMQProducer("ShopWriters", signer);
         producer.setTransactionListener(new Shop());
+        hasten(producer);
         producer.start();
         Protocol.serve(words -> {
             String verb = words[0], topic = words[1], word = words[2];
-            if (verb.equals("push") || verb.equals("orderly")) {
+            if (List.of("push", "orderly", "latest", "broadcast").contains(verb)) {
                 consume(verb, topic, word);
                 return null;
             }
@@ -45,6 +47,20 @@ public class Shop implements TransactionListener {
 
     static void consume(String verb, String topic, String group) throws Exception {
         DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(group, signer, new AllocateMessageQueueAveragely());
+        hasten(consumer);
+        if (verb.equals("latest") || verb.equals("broadcast")) {
+            // The package of MessageModel differs between the releases.
+            if (verb.equals("broadcast")) {
+                consumer.setMessageModel(Enum.valueOf(consumer.getMessageModel().getDeclaringClass(), "BROADCASTING"));
+            }
+            consumer.subscribe(topic, "*");
+            consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
+                report(group, messages);
+                return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
+            });
+            consumer.start();
+            return;
+        }
         if (verb.equals("push")) {
             Push.start(consumer, topic, "*", m -> report(group, List.of(m)));
             return;
@@ -56,6 +72,14 @@ public class Shop implements TransactionListener {
             return ConsumeOrderlyStatus.SUCCESS;
         });
         consumer.start();
+    }
+
+    /** With -Dperiod=MS, a client asks for routes, sends heartbeats and commits at that period. */
+    static void hasten(ClientConfig client) {
+        if (Integer.getInteger("period") == null) return;
+        client.setPollNameServerInterval(Integer.getInteger("period"));
+        client.setHeartbeatBrokerInterval(Integer.getInteger("period"));
+        client.setPersistConsumerOffsetInterval(Integer.getInteger("period"));
     }
 
     static boolean report(String group, List<MessageExt> messages) {

@@ -37,8 +37,10 @@ class Application:
     A body is KEY-NUMBER, and the numbers rise. The topic's consumer group has the topic's name.
     """
 
-    def __init__(self, driver: Driver, topic: str, verbs: Sequence[str], consume: str) -> None:
+    def __init__(self, driver: Driver, topic: str, verbs: Sequence[str], consume: str,
+                 pending_seconds: int = PENDING_SECONDS) -> None:
         self.driver, self.topic, self.verbs, self.consume = driver, topic, verbs, consume
+        self.pending_seconds = pending_seconds
         self.sends: list[Send] = []
         self._stopping = threading.Event()
         self._thread = threading.Thread(target=self._run, daemon=True)
@@ -113,12 +115,13 @@ class Application:
             check(send.verb != "rollback", f"{group} received {body}")
             check(send.verb not in ORDERED or int(number) >= last[key], f"{group} received {body} after {last[key]}")
             # Java records only the second of a timer.
-            check(send.verb not in PENDING or at - send.began > PENDING_SECONDS - 2, f"{group} received {body} early")
+            check(send.verb not in PENDING or at - send.began > self.pending_seconds - 2,
+                  f"{group} received {body} early")
             last[key] = int(number)
         repeated, again = len(self.sends) - len(self.acknowledged()), len(self.driver.bodies[group]) - len(first)
         return f"{group}: {len(wanted)} acknowledged, {repeated} sent again, {again} delivered again"
 
     def pending_at(self, moment: float) -> dict[str, int]:
         """Counts by kind the messages that were acknowledged before a moment and not due until after it."""
-        verbs = [s.verb for s in self.acknowledged() if s.ended < moment < s.began + PENDING_SECONDS - 2]
+        verbs = [s.verb for s in self.acknowledged() if s.ended < moment < s.began + self.pending_seconds - 2]
         return {verb: verbs.count(verb) for verb in self.verbs if verb not in ORDERED}

@@ -16,13 +16,12 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from tests.clients.migration.apache import BROKER_KEYS, USERS, Apache
 from tests.clients.migration.load import PENDING_SECONDS, Application
 from tests.clients.migration.page import Page
-from tests.lib import CASTOR, REPOSITORY, builds, frames
+from tests.lib import CASTOR, frames
 from tests.lib.checks import check, expect, until, wait
-from tests.lib.clusters import BROKER_NAME, CLUSTER_NAME, TOLERANT, Cluster
-from tests.lib.drivers import Driver
-from tests.lib.processes import execute, output
+from tests.lib.processes import execute
 from tests.lib.servers import Server, start_all
 from tests.lib.suites import Suite, exit_on_sigterm
 
@@ -37,62 +36,22 @@ WALKS = {
     "sync": Origin("4.9.7", "SYNC_MASTER"),
     "async": Origin("5.5.0", "ASYNC_MASTER"),
 }
-ROOT, SHOP = ("administrator", "root-password"), ("shop-user", "shop-password")
-INNER = json.dumps({"accessKey": "inner-user", "secretKey": "inner-password"})
-CHECKS = {"authenticationEnabled": "true", "authorizationEnabled": "true",
-          "innerClientAuthenticationCredentials": INNER}
-USERS = CHECKS | {"initAuthenticationUser": json.dumps({"username": ROOT[0], "password": ROOT[1]})}
-ACCOUNTS = [{"accessKey": ROOT[0], "secretKey": ROOT[1], "admin": True},
-            {"accessKey": SHOP[0], "secretKey": SHOP[1], "defaultTopicPerm": "PUB|SUB", "defaultGroupPerm": "SUB"}]
-BROKER_KEYS = {
-    **TOLERANT, "osPageCacheBusyTimeOutMills": 20_000, "mappedFileSizeCommitLog": 1 << 20, "maxHashSlotNum": 1000,
-    "maxIndexNum": 100_000, "mappedFileSizeConsumeQueue": 60_000, "mappedFileSizeTimerLog": 4 << 20,
-    "messageDelayLevel": " ".join([f"{PENDING_SECONDS}s"] * 18),
-    "transactionTimeOut": 5000, "transactionCheckInterval": 5000, "transactionCheckMax": 1000,
-}
 # A busy machine must not cause an election.
 PATIENT = {"controllerHeartBeatTimeoutMills": 20_000}
 NO_PERMISSION, GET_KV = 16, 101
 KV = {"namespace": "Shop", "key": "region"}
 
 
-def providers(pattern: str) -> dict[str, str]:
-    """Returns the keys that tell a Java server where its users are."""
-    return {f"{kind.lower()}MetadataProvider": "org.apache.rocketmq." + pattern.format(kind.lower(), kind)
-            for kind in ("Authentication", "Authorization")}
-
-
-class Walk(Cluster):
+class Walk(Apache):
     """One cluster on its way. Each method with a number is that step of the page."""
 
     def __init__(self, directory: Path, origin: Origin, page: Page) -> None:
-        self.origin, self.page, self.fixed, self.v4 = origin, page, bool(origin.role), origin.release < "5"
-        access = {"aclEnable": "true"} if self.v4 else USERS | providers("auth.{}.provider.Local{}MetadataProvider")
-        keys = BROKER_KEYS | access | ({} if self.fixed else PATIENT)
-        super().__init__(directory, "java", keys, 0, 0 if self.fixed else 1, {"mappedFileSize": 4 << 20})
-        self.variables = {"NAMESRV_ADDR": self.namesrv.address, "GROUP": BROKER_NAME,
-                          "ROCKETMQ_ACCESS_KEY": ROOT[0], "ROCKETMQ_SECRET_KEY": ROOT[1]}
+        self.origin, self.page, self.fixed = origin, page, bool(origin.role)
+        super().__init__(directory, origin.release, {} if self.fixed else PATIENT, 0 if self.fixed else 1)
         self.applications: list[Application] = []
         self.replicas: list[Server] = []  # Castor's.
         self.proxy: Server | None = None
         self.switched = 0.0
-
-    def add(self, name: str, kind: str, keys: frames.Fields, impl: str = "", ip: str = "") -> Server:
-        server = super().add(name, kind, keys, impl, ip)
-        opened = ("java.nio", "java.lang", "sun.nio.ch", "jdk.internal.ref")
-        server.jvm = ["-Xmx320m", "-XX:MaxDirectMemorySize=512m", *builds.QUICK_JVM,
-                      *(f"--add-opens=java.base/{package}=ALL-UNNAMED" for package in opened)]
-        server.conf, server.env["ROCKETMQ_HOME"] = server.directory / "server.conf", str(server.directory)
-        (home := server.directory / "conf").mkdir(parents=True)
-        if self.v4:
-            server.artifacts = f"namesrv,broker:{self.origin.release}"
-            (home / f"logback_{kind}.xml").write_text('<configuration><root level="OFF"/></configuration>')
-            (home / "plain_acl.yml").write_text(json.dumps({"accounts": ACCOUNTS}))
-            (home / "tools.yml").write_text(json.dumps({"accessKey": ROOT[0], "secretKey": ROOT[1]}))
-        return server
-
-    def admin(self, *words: object) -> str:
-        return output(CASTOR, "admin", *words, env=self.variables)
 
     def sh(self, marker: str) -> str:
         """Runs a block of the page, which must succeed."""
@@ -132,17 +91,8 @@ class Walk(Cluster):
         self.old = next(broker for broker in self.brokers if broker.address == self.routed()["0"])
         self.variables["JAVA_MASTER"] = self.old.address
         self.admin("updateKvConfig", "-s", KV["namespace"], "-k", KV["key"], "-v", "north")
-        if not self.v4:
-            until("the user", lambda: self.admin("createUser", "-b", self.old.address, "-u", SHOP[0], "-p", SHOP[1]))
-            for broker in self.brokers:
-                if broker is not self.old:
-                    self.admin("copyUser", "-f", self.old.address, "-t", broker.address)
-                self.admin("createAcl", "-b", broker.address, "-s", f"User:{SHOP[0]}", "-r", "Topic:Shop*,Group:Shop*",
-                           "-a", "Pub,Sub", "-d", "Allow")
-        home = self.directory / "remoting"
-        command = builds.java(home, "Shop", Path(__file__).with_name("Shop.java"), heap="128m",
-                              artifacts=builds.CLIENT_4 if self.v4 else builds.CLIENT)
-        shop = self.enter_context(Driver(home, *command, self.namesrv.address, PENDING_SECONDS, *SHOP))
+        self.create_user("Pub,Sub")
+        shop = self.shop("remoting", PENDING_SECONDS)
         self.create("ShopOrders")
         self.create("ShopPending")
         pending = ["delay", "commit", "rollback", *([] if self.v4 else ["timer"])]
@@ -155,15 +105,8 @@ class Walk(Cluster):
 
     def begin_grpc(self) -> None:
         self.create("ShopGrpc", "-a", "+message.type=FIFO")
-        keys = {"rocketMQClusterName": CLUSTER_NAME, "enableAclRpcHookForClusterMode": "true"}
-        self.proxy = self.add_proxy(keys | CHECKS | providers("proxy.auth.Proxy{1}MetadataProvider"))
-        del self.proxy.keys["bindAddress"]
-        self.proxy.start()
-        home = self.directory / "grpc"
-        command = builds.java(home, "Driver", REPOSITORY / "tests/clients/interop/grpc/Driver.java", heap="128m",
-                              artifacts="client-java:5.2.0")
-        driver = self.enter_context(Driver(home, *command, self.proxy.address, 15, *SHOP))
-        self.applications.append(Application(driver, "ShopGrpc", ["fifo"], "push"))
+        self.proxy = self.start_proxy()
+        self.applications.append(Application(self.grpc("grpc", self.proxy.address), "ShopGrpc", ["fifo"], "push"))
 
     def create(self, topic: str, *options: str) -> None:
         """Creates a topic, its consumer group and one for the last audit."""
