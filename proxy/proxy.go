@@ -110,7 +110,8 @@ func New(cfg *conf.Proxy, o Options) (_ *Server, err error) {
 	}
 	s.cluster = upstream.New(upstream.Config{
 		NameServers: nameServers, Controllers: controllers, ClusterName: cfg.RocketMQClusterName,
-		AddressServer: addressServer(cfg), Credentials: s.guard.Own,
+		OwnClusterOnly: cfg.ClusterAuthMode == "inbound",
+		AddressServer:  addressServer(cfg), Credentials: s.guard.Own,
 		TLS: s.certs, Log: log,
 	})
 	requests := &limits.Budget{Name: limits.RequestBytes, Limit: cfg.BufferBytes, Refusals: s.refusals}

@@ -63,7 +63,7 @@ func (f *File) isOpenContainer() bool {
 func (f *File) readyLine() string {
 	if f.clientHost == "" {
 		return fmt.Sprintf("castor server is ready: name server %s, gRPC endpoint %s, data in %s",
-			f.NameServers(f.Host), f.Endpoints(f.Host), f.DataDir)
+			f.value(Broker, "namesrvAddr", f.NameServers(f.Host)), f.Endpoints(f.Host), f.DataDir)
 	}
 	line := fmt.Sprintf("castor server is ready: name server %s, gRPC endpoint %s, console http://%s, data in %s",
 		net.JoinHostPort(f.clientHost, "9876"), f.Endpoints(f.clientHost), net.JoinHostPort(f.clientHost, "8082"),

@@ -72,8 +72,10 @@ type Config struct {
 	// Credentials returns the signer of the proxy's own requests.
 	Credentials func() auth.Credentials
 	ClusterName string
-	TLS         *remoting.TLS
-	Log         *zap.Logger
+	// OwnClusterOnly leaves the brokers of other clusters alone, which could not prove membership.
+	OwnClusterOnly bool
+	TLS            *remoting.TLS
+	Log            *zap.Logger
 }
 
 // Cluster is a proxy's view of the brokers. It is safe for concurrent use.
@@ -272,6 +274,9 @@ func (c *Cluster) refresh(ctx context.Context) error {
 }
 
 func (c *Cluster) update(info *body.ClusterInfo) {
+	maps.DeleteFunc(info.BrokerAddrTable, func(_ string, b body.BrokerData) bool {
+		return c.cfg.OwnClusterOnly && b.Cluster != c.cfg.ClusterName
+	})
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for name, data := range info.BrokerAddrTable {

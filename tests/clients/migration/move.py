@@ -127,6 +127,8 @@ class Trip(Apache):
         for application in self.applications:
             application.await_progress()
         expect(json.loads(self.castor("topic", "list", "-json")), [], "Castor's topics")
+        for host in self.hosts.values():
+            check("broker-a" not in host.log(), f"{host.name} has called Apache's brokers")
         if len(self.names) > 1:
             self.admin("updateNamesrvConfig", "-k", "orderMessageEnable", "-v", "true")
 
