@@ -314,7 +314,7 @@ func (t *tool) readReaders(ctx context.Context, r *adminclient.Roster, info *top
 		return
 	}
 	info.Readers = []topicReader{}
-	names = slices.DeleteFunc(names, rocketmq.IsSystemGroup)
+	names = slices.DeleteFunc(names, isBookkeeping)
 	if len(names) == 0 {
 		return
 	}

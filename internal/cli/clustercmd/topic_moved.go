@@ -93,7 +93,7 @@ func (t *tool) readLeftovers(ctx context.Context, b adminclient.Broker, left *le
 	for _, group := range groups {
 		online, err := t.client.Consumers(ctx, one, group)
 		broadcasts := err == nil && online.MessageModel == "BROADCASTING"
-		if broadcasts || rocketmq.IsSystemGroup(group) || strings.Contains(group, "@") {
+		if broadcasts || isBookkeeping(group) {
 			continue
 		}
 		retry := message.RetryPrefix + group
@@ -117,6 +117,11 @@ func (t *tool) readLeftovers(ctx context.Context, b adminclient.Broker, left *le
 		left.Unknown = append(left.Unknown, uncounted(left.part.settings, moved)...)
 	}
 	return nil
+}
+
+// isBookkeeping reports whether a name with offsets is no application's consumer group.
+func isBookkeeping(group string) bool {
+	return rocketmq.IsSystemGroup(group) || strings.HasSuffix(group, "@broadcast")
 }
 
 // uncounted names what Apache's broker does not count by topic, with the time by which its settings end that.

@@ -23,6 +23,8 @@ const (
 	// proxyRouteLife is topicRouteServiceCacheRefreshSeconds of Apache's proxy. It comes on top, because
 	// only a client's request makes the proxy ask.
 	proxyRouteLife = 20 * time.Second
+	// slowPlans is how often the first plan is repeated after a timeout.
+	slowPlans = 3
 )
 
 // MoveCommand returns castor topic move, which runs in env.
@@ -92,7 +94,13 @@ type move struct {
 }
 
 func (m *move) run(ctx context.Context) error {
-	if err := m.makePlan(ctx); err != nil {
+	err := m.makePlan(ctx)
+	// A slow server must not end a command that is to lift a hold.
+	for i := 0; i < slowPlans && errors.Is(err, context.DeadlineExceeded); i++ {
+		m.printf("Waiting: %v.\n", err)
+		err = m.makePlan(ctx)
+	}
+	if err != nil {
 		return err
 	}
 	if m.routeWait == 0 {
@@ -121,7 +129,7 @@ func (m *move) run(ctx context.Context) error {
 		return err
 	}
 	first := m.plan.moves[0]
-	err := m.carryOut(ctx)
+	err = m.carryOut(ctx)
 	if errors.Is(err, errChanged) {
 		return errChanged
 	} else if err != nil {
