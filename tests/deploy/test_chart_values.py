@@ -128,6 +128,8 @@ class ValuesTest(unittest.TestCase):
             self.refused("merge may not change", value(f"broker.merge.{path}", content))
         for role in "namesrv", "controller", "broker", "broker.perGroup.broker-a":
             self.refused("minimum", f"--set={role}.replicas=0")
+        self.refused("missing property 'groups'", "--set=broker.groups=null")
+        self.refused("the names of the broker group", "--set=broker.groups={dashboards},dashboards.enabled=true")
 
     def test_the_override_holds_for_one_upgrade(self) -> None:
         skipped = render(hooks=True).keys() - render("--set=skipChecksInRevision=1", hooks=True).keys()

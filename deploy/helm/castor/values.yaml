@@ -27,7 +27,7 @@ zones:
 # Each part below has a `merge` of its own, which also takes the kinds of its objects. known.yaml lists them.
 merge: {}
 # The pods of the checks and of `helm test`. Like the console, backups and apply, they have the
-# image, nodeSelector, tolerations, variables and files of the first broker group.
+# image, nodeSelector, tolerations, serviceAccountName, variables and files of the first broker group.
 hooks:
   merge: {}
 

@@ -21,7 +21,7 @@ from tests.lib.drivers import Driver
 
 ENTRANCES = {"direct": ("mq-namesrv", 9876), "proxied": ("mq-proxy", 8080), "outside": (ROUTER, 30876)}
 GRPC_ENDPOINT, GRPC_TIMEOUT_SECONDS = "mq-proxy.default.svc.cluster.local:8081", 15
-PERIOD_MS = 200
+PERIOD_MS = 500
 QUEUES = 4
 
 

@@ -143,9 +143,9 @@ def lost_volumes(release: Release, load: Load) -> None:
     release.follow("A lost volume", replace={"mq-broker-a-1": lost.name})
     release.settle("broker-a")
     release.elect(lost.name)
-    for pod in release.pods():
-        if "web" not in pod.ports:
-            release.says(f"{release.tool()} castor status -no-probes || true", f"{pod.name}.*{pod.node}")
+    _, text = release.attempt(f"{release.tool()} castor status -no-probes")
+    unnamed = [pod.name for pod in release.pods() if not re.search(f"{pod.name}.*{pod.node}", text)]
+    expect(unnamed, [pod.name for pod in release.pods("mq-console")], "the pods that the status does not name")
     load.finish()
 
 

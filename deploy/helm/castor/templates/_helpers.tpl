@@ -14,6 +14,9 @@ castor.server adds:
 --reuse-values brings no defaults from a newer chart, so a value that a release lacked may be nil.
 */}}
 {{- define "castor.load" -}}
+{{- if and (has .set .root.Values.broker.groups) (not (has .role (list "broker" "hooks"))) -}}
+{{- fail (printf "the objects of %s would have the names of the broker group %s" .role .set) -}}
+{{- end -}}
 {{- $role := index .root.Values .role | default dict -}}
 {{- $group := and (eq .role "broker") (get ($role.perGroup | default dict) .set) | default dict -}}
 {{- $_ := set . "name" (include "castor.name" .) -}}

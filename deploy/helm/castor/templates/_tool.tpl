@@ -28,6 +28,9 @@ metadata:
   labels: {{- include "castor.labels" . | nindent 4 }}
 spec:
   {{- include "castor.podBase" .broker | nindent 2 }}
+  {{- with .broker.values.serviceAccountName }}
+  serviceAccountName: {{ quote . }}
+  {{- end }}
   {{- if not $console }}
   restartPolicy: Never
   {{- end }}
@@ -49,7 +52,7 @@ spec:
         {{- end }}
       resources:
         requests: {cpu: 50m, memory: 64Mi}
-        limits: {memory: 512Mi}
+        limits: {cpu: "1", memory: 512Mi} # A ResourceQuota can require both.
       {{- with .container }}{{ toYaml . | nindent 6 }}{{ end }}
       volumeMounts:
         - {name: castor-tmp, mountPath: /tmp}

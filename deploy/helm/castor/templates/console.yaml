@@ -10,7 +10,6 @@ spec:
 {{- end }}
 
 {{- if (.Values.console).enabled }}
-{{- if has "console" .Values.broker.groups }}{{ fail "the console and the broker group console need the same Service" }}{{ end }}
 {{- $set := dict "root" $ "role" "console" "set" "console" "ports" (dict "web" 8082) "script" `exec castor console "$@"` }}
 {{- include "castor.tool" $set }}
 {{- $args := list "-listen=:8082" (printf "-label=%s/%s" .Release.Namespace .Release.Name) }}
