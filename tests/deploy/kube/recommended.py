@@ -7,7 +7,7 @@ import urllib.request
 
 from tests.deploy.kube import protection
 from tests.deploy.kube.load import Load
-from tests.deploy.kube.release import PATIENCE, ROUTER, UPGRADE, WAIT, Pod, Release
+from tests.deploy.kube.release import PATIENCE, ROUTER, UNSET, UPGRADE, WAIT, Pod, Release
 from tests.deploy.kube.story import GROUPS, RESTRICT, SITE_VALUES, Scenario, check_unread, leave_unread, under_load
 from tests.lib import REPOSITORY
 from tests.lib.checks import check, expect, until
@@ -198,8 +198,9 @@ def repair(release: Release) -> None:
           PATIENCE, 2)
     release.refuses("helm test mq", "mq-test-see-kubectl-logs failed")
     release.refuses(f"{UPGRADE} --set broker.config.storePathRootDir=/home/rocketmq/store/new", "storePathRootDir")
-    release.refuses(f"{UPGRADE} --set broker.groups={{broker-a}}", "mq-broker-b-0 does not say that it is retired")
-    release.sh(f"{UPGRADE} {selector}=null {WAIT}")
+    release.refuses(f"{UPGRADE} --set broker.groups={{broker-a}},strict=false",
+                    "mq-broker-b-0 does not say that it is retired")
+    release.sh(f"{UNSET} {selector}=null {WAIT}")
     release.settle("broker-b", replicas=1, controllers=1)
     check_unread(release, "repaired")
 

@@ -18,6 +18,7 @@ PAGE = "deploy/kubernetes.md"
 NODES = Path(__file__).resolve().with_name("nodes")
 ROUTER = "node4"  # The test reaches the Services and the node ports through this node.
 UPGRADE = "helm upgrade mq deploy/helm/castor --reuse-values"
+UNSET = "helm upgrade mq deploy/helm/castor --reset-then-reuse-values"  # Only this lets null remove a value.
 WAIT = "--wait --timeout 15m"
 
 

@@ -2,7 +2,7 @@
 
 from tests.deploy.kube import protection
 from tests.deploy.kube.load import Load
-from tests.deploy.kube.release import UPGRADE, WAIT, Release
+from tests.deploy.kube.release import UNSET, UPGRADE, WAIT, Release
 from tests.deploy.kube.story import GROUPS, RESTRICT, SITE_VALUES, Scenario, check_unread, leave_unread, under_load
 from tests.lib.checks import expect
 
@@ -43,13 +43,15 @@ def old_rollback(release: Release) -> None:
     release.settle("broker-a", "broker-b")
     check_unread(release, "rolled-back")
     release.refuses(UPGRADE, "broker-b is not retired")
+    release.sh(f"{UPGRADE} --set 'broker.groups={{broker-a,broker-b}}' {WAIT}")
+    release.settle("broker-a", "broker-b")
 
 
 @under_load
 def upgrade(release: Release, load: Load) -> None:
-    """The group is listed again, and the roles get this image in the manual's order. No send fails."""
+    """The roles get this image in the manual's order. No send fails."""
     old = release.pods()
-    release.follow("Upgrading", replace={"--wait": "--set 'broker.groups={broker-a,broker-b}' --wait"})
+    release.follow("Upgrading")
     release.await_replacement(old)
     expect({pod.image for pod in release.pods()}, {f"{IMAGE}:1.2.4"}, "the images")
     release.sh(f"{release.tool()} castor upgrade finish -yes")
@@ -57,7 +59,8 @@ def upgrade(release: Release, load: Load) -> None:
 
 
 def secrets(release: Release) -> None:
-    """The Secrets are created, and the cluster cannot be closed in one step."""
+    """The unknown value goes, and the Secrets are created. The cluster cannot be closed in one step."""
+    release.sh(f"{UNSET} --set broker.replicaCount=null,strict=true")
     protection.create_secrets(release)
     release.refuses(f"{UPGRADE} -f deploy/helm/protected.yaml", "(?s)tlsMode=permissive.*clusterAuthMode=permissive")
 
@@ -67,7 +70,7 @@ def protect(release: Release, load: Load) -> None:
     """The cluster gets a certificate, a secret and users in two steps."""
     for step in 0, 1:
         old = release.pods()
-        release.follow("Protecting a running cluster", step, {"--wait": "--set broker.replicaCount=null --wait"})
+        release.follow("Protecting a running cluster", step)
         release.await_replacement(old)
         load.flows()
     protection.check_certificates(release)

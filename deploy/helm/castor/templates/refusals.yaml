@@ -11,7 +11,8 @@
 {{- end }}
 
 {{- with include "castor.ignored" . }}
-{{- if $.Values.strict }}{{ fail (print "strict refuses these values:\n" .) }}{{ end }}
+{{- $hint := "\nTo remove a value of an earlier revision, use --reset-then-reuse-values --set NAME=null" }}
+{{- if $.Values.strict }}{{ fail (print "strict refuses these values:\n" . (ternary $hint "" $.Release.IsUpgrade)) }}{{ end }}
 {{- /* `helm template` prints no notes. */}}
 {{- range splitList "\n" . }}
 # WARNING: {{ . }}

@@ -11,7 +11,7 @@ a hook, and then that hook. So no pod needs rights in Kubernetes, and no deletio
 {{- $name := $live.metadata.name }}
 {{- $empty := dict "clusterIP" "None" }}
 {{- range list
-  (list "apps/v1" "StatefulSet" $name (set (pick $live.spec "selector" "template" "serviceName") "replicas" 0))
+  (list "apps/v1" "StatefulSet" $name (set (pick $live.spec "selector" "template" "serviceName" "volumeClaimTemplates") "replicas" 0))
   (list "policy/v1" "PodDisruptionBudget" $name dict)
   (list "v1" "Service" $name $empty)
   (list "v1" "Service" (print $name "-pods") $empty)
