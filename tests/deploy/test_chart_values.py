@@ -148,7 +148,7 @@ class ValuesTest(unittest.TestCase):
     def test_monitoring_has_the_shipped_files(self) -> None:
         objects = render(*EVERYTHING)
         self.assertEqual(objects["PrometheusRule", "mq-alerts"]["spec"],
-                         yaml.safe_load((REPOSITORY / "conf/prometheus/alerts.yml").read_text()))
+                         yaml.safe_load((CHART / "files/alerts.yml").read_text()))
         shipped = {f"castor-{file.name}": json.loads(file.read_text()) for file in REPOSITORY.glob("conf/grafana/*")}
         data = objects["ConfigMap", "mq-dashboards"]["data"]
         self.assertEqual({name: json.loads(text) for name, text in data.items()}, shipped)

@@ -123,6 +123,7 @@ class Release:
 
     def elect(self, name: str) -> None:
         """Makes a pod of the first group its master."""
+        self.settle(*self.groups())
         if self.master().name != name:
             (pod,), group = self.pods(name), self.status()["groups"][0]
             (number,) = (r["id"] for r in group["replicas"] if r["addr"] == f"{pod.address}:10911")
@@ -134,7 +135,8 @@ class Release:
         def whole() -> None:
             expect([pod.name for pod in self.pods() if not pod.ready], [], "the pods that are not ready")
             status = self.status()
-            expect(status["problems"], [], "the problems")
+            problems = [p for p in status["problems"] if replicas > 1 or "cannot fail over" not in str(p)]
+            expect(problems, [], "the problems")
             expect({g["name"]: [r["inSync"] for r in g["replicas"]] for g in status["groups"]},
                    {name: [True] * replicas for name in groups}, "the replicas in sync")
             expect([[m.get("error") for m in q["members"]] for q in status["quorums"]], [[None] * controllers],

@@ -8,11 +8,14 @@ for group; do
     sleep 2
   done
 done
-# A cluster that has just started needs a moment. One with a lasting problem still gets the definitions.
-castor status -no-probes -wait 1m >/dev/null 2>&1 || true
 cp /tool/definitions/definitions.yaml .
 [ ! -d /tool/passwords ] || ln -s /tool/passwords/* .
-plan=$(castor apply -cluster "$CLUSTER" -f definitions.yaml -dry-run 2>&1) || true
+make_plan() { plan=$(castor apply -cluster "$CLUSTER" -f definitions.yaml -dry-run 2>&1); }
+# A cluster whose pods have just started needs a moment.
+if ! make_plan; then
+  castor status -no-probes -wait 1m >/dev/null 2>&1 || true
+  make_plan || { echo "$plan" && exit 1; }
+fi
 
 # Prints the changes after which a topic would keep messages for less time. 0 is the brokers' retention.
 shortenings() {
