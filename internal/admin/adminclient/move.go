@@ -5,6 +5,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
+	"github.com/castor-mq/castor/remoting/code"
 )
 
 // MoveNamespace is the key-value namespace with the last Move of each topic, as JSON.
@@ -23,8 +26,11 @@ const (
 
 // Move is what `castor topic move` cannot read from the brokers when it is repeated or reversed.
 type Move struct {
-	From    []string  `json:"from"` // The broker groups that took the sends before, sorted.
-	To      []string  `json:"to"`   // Sorted.
+	From    []string  `json:"from"`              // The broker groups that took the sends before, sorted.
+	To      []string  `json:"to"`                // Sorted.
+	Back    []string  `json:"back"`              // The groups to name for going back.
+	Arrived []string  `json:"arrived,omitempty"` // The groups that the running clients have reached.
+	Drained bool      `json:"drained,omitempty"` // The hold for To has done its work.
 	Stage   MoveStage `json:"stage"`
 	Opened  []string  `json:"opened,omitempty"` // The groups that the move has made readable.
 	Ordered bool      `json:"ordered,omitempty"`
@@ -72,4 +78,33 @@ func (c *Client) PutMove(ctx context.Context, topic string, m Move) error {
 		return err
 	}
 	return c.PutKV(ctx, MoveNamespace, topic, string(text))
+}
+
+// forgetMove deletes the move of a topic that no cluster has any more. A user who may only
+// delete topics leaves the record, which then costs a needless line in `castor topic show`.
+func (c *Client) forgetMove(ctx context.Context, topic string) {
+	if moves, _ := c.Moves(ctx); moves[topic].Stage == 0 {
+		return
+	}
+	if _, err := c.Route(ctx, topic); Code(err) == code.TopicNotExist {
+		_ = c.DeleteKV(ctx, routeext.HoldNamespace, topic)
+		_ = c.DeleteKV(ctx, MoveNamespace, topic)
+	}
+}
+
+// CheckOwnTopic fails if Client.Cluster hides from a command that a topic has queues in another cluster.
+func (c *Client) CheckOwnTopic(ctx context.Context, topic string) error {
+	if c.Cluster == "" {
+		return nil
+	}
+	brokers, err := c.TopicBrokers(ctx, topic)
+	if Code(err) == code.TopicNotExist {
+		return nil
+	}
+	for _, b := range brokers {
+		if b.Cluster != c.Cluster {
+			return fmt.Errorf("%q has queues in the cluster %s; see castor topic move, or give -cluster", topic, b.Cluster)
+		}
+	}
+	return err
 }

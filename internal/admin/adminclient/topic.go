@@ -153,6 +153,7 @@ func (c *Client) DeleteTopicOn(ctx context.Context, r *Roster, topic string) err
 			return &RouteError{err}
 		}
 	}
+	c.forgetMove(ctx, topic)
 	return c.DeleteKV(ctx, OrderNamespace, topic)
 }
 

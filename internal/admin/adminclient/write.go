@@ -23,10 +23,11 @@ type Update struct {
 	Warn func(Key, string)
 }
 
-// FirstOffset is a queue that a consumer group is to read from its beginning.
+// FirstOffset is a queue that a consumer group is to read from its beginning, or from Offset.
 type FirstOffset struct {
 	Subscription
 	QueueID int32
+	Offset  int64
 }
 
 // WriteSettings makes an update on the group's master, and stops at the first failure.
@@ -110,7 +111,7 @@ func (u *Update) topics(keys map[Kind][]Key) (first, last []body.TopicConfig) {
 // CommitFirstOffsets makes consumer groups start at the beginning of some queues of a master.
 func (c *Client) CommitFirstOffsets(ctx context.Context, addr string, offsets []FirstOffset) error {
 	return UntilFailure(ctx, offsets, func(ctx context.Context, o FirstOffset) error {
-		return c.CommitOffset(ctx, Broker{Addr: addr}.Queue(o.Topic, o.QueueID), o.Group, 0)
+		return c.CommitOffset(ctx, Broker{Addr: addr}.Queue(o.Topic, o.QueueID), o.Group, o.Offset)
 	})
 }
 

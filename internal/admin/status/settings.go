@@ -9,6 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/static"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -32,13 +33,34 @@ func DifferingSettings(ctx context.Context, c *adminclient.Client, s *Status) []
 		if masters := clusters[name]; len(masters) > 1 || len(clusters) > 1 {
 			groups := c.ReadDefinitions(ctx, masters)
 			if all = append(all, groups...); len(masters) > 1 {
-				lines = append(lines, describeDifferences(groups)...)
+				moves, _ := c.Moves(ctx) // Without them, more differences are listed.
+				lines = append(lines, describeDifferences(withoutOldQueues(groups, moves))...)
 			}
 		}
 	}
 	s.Problems = append(s.Problems, staticProblems(all)...)
 	s.Healthy = len(s.Problems) == 0
 	return lines
+}
+
+// withoutOldQueues gives the queues from which a topic has moved the placement of its new ones, in
+// copies of the groups. They differ on purpose while they take no sends.
+func withoutOldQueues(groups []*adminclient.Settings, moves map[string]adminclient.Move) (list []*adminclient.Settings) {
+	for _, g := range groups {
+		own := *g
+		own.Values = maps.Clone(g.Values)
+		for topic, move := range moves {
+			old, has := g.Topic(topic)
+			i := slices.IndexFunc(groups, func(o *adminclient.Settings) bool { return slices.Contains(move.To, o.Name) })
+			if has && i >= 0 && old.Perm&rocketmq.PermWrite == 0 && !slices.Contains(move.To, g.Name) {
+				current, _ := groups[i].Topic(topic)
+				current.Attributes = old.Attributes
+				own.Values[adminclient.TopicKey(topic)] = current
+			}
+		}
+		list = append(list, &own)
+	}
+	return list
 }
 
 func describeDifferences(groups []*adminclient.Settings) (lines []string) {

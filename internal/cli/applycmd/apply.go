@@ -11,7 +11,9 @@ import (
 	"github.com/castor-mq/castor/internal/admin/static"
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
 )
 
 func (t *tool) apply(ctx context.Context, f *file, o applyOptions) error {
@@ -59,7 +61,19 @@ func (t *tool) plan(ctx context.Context, f *file, o applyOptions) (*plan, error)
 	if err != nil {
 		return nil, err
 	}
-	return newPlan(s, f, o.prune)
+	p, err := newPlan(s, f, o.prune)
+	if err != nil {
+		return p, err
+	}
+	for _, g := range p.groups {
+		for key, value := range p.change.Want[g.Name] {
+			have, _ := g.Topic(key.Name)
+			if want, _ := value.(body.TopicConfig); err == nil && want.Perm&^have.Perm&rocketmq.PermWrite != 0 {
+				err = t.client.CheckOwnTopic(ctx, key.Name)
+			}
+		}
+	}
+	return p, err
 }
 
 // verify reads the cluster again, because a broker group may have returned or lost a write meanwhile.

@@ -52,6 +52,9 @@ func bind(env cli.Env, define func(*flag.FlagSet) func(context.Context, *tool) e
 			return err
 		}
 		defer closeAll()
+		if *cluster != "" {
+			client.Cluster = ""
+		}
 		return run(ctx, &tool{env, client, cmp.Or(*cluster, client.Cluster)})
 	}
 	return c

@@ -25,7 +25,9 @@ func subcommand(env cli.Env, define definition, c cli.Command) cli.Command {
 		run := define(flags)
 		return func(ctx context.Context, t *tool) error {
 			t.cluster = cmp.Or(*name, t.client.Cluster)
-			t.namesCluster = *name != ""
+			if t.namesCluster = *name != ""; t.namesCluster {
+				t.client.Cluster = ""
+			}
 			return run(ctx, t)
 		}
 	}, c)

@@ -107,6 +107,9 @@ func defineTopicCreate(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if err := cli.CheckName(t.operand); err != nil {
 			return err
 		}
+		if err := t.client.CheckOwnTopic(ctx, t.operand); err != nil {
+			return unchanged("%w", err)
+		}
 		r, err := t.rosterForChange(ctx, adminclient.PerGroup)
 		if err != nil {
 			return err
@@ -280,6 +283,9 @@ func (t *tool) withDefaultType(ctx context.Context, b adminclient.Broker, topic 
 func defineTopicDelete(flags *flag.FlagSet) func(context.Context, *tool) error {
 	confirm := confirmFlag(flags)
 	return func(ctx context.Context, t *tool) error {
+		if err := t.client.CheckOwnTopic(ctx, t.operand); err != nil {
+			return unchanged("%w", err)
+		}
 		r, err := t.rosterForChange(ctx, adminclient.TopicScope(t.operand))
 		if err != nil {
 			return err

@@ -33,7 +33,9 @@ type holdOptions struct {
 	yes, noHold, release bool
 	routeWait, timeout   time.Duration
 
-	guard func() error // If it is set, it must succeed before each attempt of a wait.
+	without, absentNames nameList     // The broker groups and name servers without which the operator goes on.
+	skipsClosed          bool         // A hold does not wait for queues without any permission.
+	guard                func() error // If it is set, it must succeed before each attempt of a wait.
 }
 
 // hold is a pause in the sends of some topics.
@@ -119,7 +121,7 @@ func (t *tool) planHold(
 		}
 	}
 	if inherited = heldFor(holds, command); len(inherited)+len(fresh) > 0 && !o.noHold {
-		err = t.checkNameServers(ctx)
+		err = t.checkNameServers(ctx, len(o.absentNames))
 	}
 	return inherited, fresh, err
 }
@@ -170,18 +172,23 @@ func (t *tool) whileHeld(ctx context.Context, h hold, o holdOptions, change func
 	if err = change(); errors.As(err, new(unchangedError)) {
 		return undo(err)
 	} else if err == nil {
-		err = t.awaitSteady(ctx, o, "the routes of the ordered topics still change", func() (string, error) {
-			return t.agreedRoutes(ctx, topics)
-		})
-	}
-	if err == nil {
-		err = t.deleteHolds(context.WithoutCancel(ctx), topics)
+		err = t.endHold(ctx, topics, o)
 	}
 	if err != nil {
 		return stillHeld(err)
 	}
 	t.printf("Sends are no longer held.\n")
 	return nil
+}
+
+// endHold deletes the holds once the name servers agree on the new queues.
+func (t *tool) endHold(ctx context.Context, topics []string, o holdOptions) error {
+	if err := t.awaitSteady(ctx, o, "the routes of the ordered topics still change", func() (string, error) {
+		return t.agreedRoutes(ctx, topics, o.without)
+	}); err != nil {
+		return err
+	}
+	return t.deleteHolds(context.WithoutCancel(ctx), topics)
 }
 
 // releaseHolds deletes the holds of a command without any wait.
@@ -219,7 +226,7 @@ func (t *tool) nameServer(addr string) *adminclient.Client {
 
 // checkNameServers refuses a hold that cannot reach all name servers. Brokers may know them by other
 // names, so only the numbers are compared.
-func (t *tool) checkNameServers(ctx context.Context) error {
+func (t *tool) checkNameServers(ctx context.Context, absent int) error {
 	var masters map[string]string
 	if err := t.client.ForEachNameServer(func(addr string) (err error) {
 		masters, err = t.nameServer(addr).Masters(ctx)
@@ -229,7 +236,7 @@ func (t *tool) checkNameServers(ctx context.Context) error {
 	}
 	for name, addr := range masters {
 		state, _ := t.client.ReadBroker(ctx, addr) // A master may be changing; the others tell.
-		if list := state.NameServerList(); len(cluster.SplitAddrs(list)) > len(t.client.NameServers) {
+		if list := state.NameServerList(); len(cluster.SplitAddrs(list)) > len(t.client.NameServers)+absent {
 			return fmt.Errorf("pausing sends to the ordered topics needs every name server, and %s uses %q; "+
 				"give all of them in -n",
 				name, list)
@@ -255,13 +262,13 @@ func (t *tool) holdUntilConsumed(ctx context.Context, h hold, topics []string, o
 		return fmt.Errorf("tell the name servers to hold sends: %w", err)
 	}
 	hosts := map[string][]string{}
-	if err := t.checkHeld(ctx, topics, hosts); err != nil {
+	if err := t.checkHeld(ctx, topics, hosts, o); err != nil {
 		return err
 	}
 	t.printf("Sends are held. Waiting %v for the producers to learn that.\n", o.routeWait)
 	clock.Sleep(ctx, t.client.Clock, o.routeWait)
 	return t.awaitSteady(ctx, o, "messages still arrive in the ordered topics", func() (string, error) {
-		if err := t.checkHeld(ctx, topics, hosts); err != nil { // A name server may have lost its file.
+		if err := t.checkHeld(ctx, topics, hosts, o); err != nil { // A name server may have lost its file.
 			return "", err
 		}
 		all, err := t.positions(ctx, hosts, o.ignore)
@@ -288,7 +295,7 @@ func (t *tool) routes(ctx context.Context, topic string) (routes []*body.TopicRo
 
 // checkHeld checks the routes on every name server. It adds the groups of each topic to hosts, so
 // that a group which leaves the routes is still waited for.
-func (t *tool) checkHeld(ctx context.Context, topics []string, hosts map[string][]string) error {
+func (t *tool) checkHeld(ctx context.Context, topics []string, hosts map[string][]string, o holdOptions) error {
 	for _, topic := range topics {
 		routes, err := t.routes(ctx, topic)
 		if err != nil {
@@ -303,7 +310,8 @@ func (t *tool) checkHeld(ctx context.Context, topics []string, hosts map[string]
 						errNotHeld, t.client.NameServers[i], topic)
 				}
 				standby := strings.HasSuffix(q.BrokerName, routeext.StandbySuffix)
-				if !standby && !slices.Contains(hosts[topic], q.BrokerName) {
+				isSkipped := o.skipsClosed && q.Perm == 0
+				if !standby && !isSkipped && !slices.Contains(hosts[topic], q.BrokerName) {
 					hosts[topic] = append(hosts[topic], q.BrokerName)
 				}
 			}
@@ -314,7 +322,7 @@ func (t *tool) checkHeld(ctx context.Context, topics []string, hosts map[string]
 
 // agreedRoutes describes the topics' queues. It fails while the name servers differ in them, or a
 // group has no address for sends.
-func (t *tool) agreedRoutes(ctx context.Context, topics []string) (string, error) {
+func (t *tool) agreedRoutes(ctx context.Context, topics, down []string) (string, error) {
 	var all strings.Builder
 	for _, topic := range topics {
 		routes, err := t.routes(ctx, topic)
@@ -322,12 +330,15 @@ func (t *tool) agreedRoutes(ctx context.Context, topics []string) (string, error
 			return "", err
 		}
 		for _, route := range routes {
+			for i := range route.QueueDatas { // One name server may hide this under a hold, and another not.
+				route.QueueDatas[i].Perm &^= rocketmq.PermWrite
+			}
 			if !slices.Equal(route.QueueDatas, routes[0].QueueDatas) {
 				return "", fmt.Errorf("the name servers differ in the route of %q, and must agree before the change "+
 					"of its queues can finish", topic)
 			}
 			for _, b := range route.BrokerDatas {
-				if b.BrokerAddrs[0] == "" {
+				if b.BrokerAddrs[0] == "" && !slices.Contains(down, b.BrokerName) {
 					return "", fmt.Errorf("%s has no master", b.BrokerName)
 				}
 			}

@@ -40,18 +40,18 @@ interrupted, repeat it to go on, or name the former broker groups in -to to go b
 // moveOptions are the arguments of `castor topic move`.
 type moveOptions struct {
 	holdOptions
-	topics                 []string
-	to, without, skipUsers nameList
-	self                   string // The command's own user, which every broker group has.
-	dryRun                 bool
+	topics        []string
+	to, skipUsers nameList
+	self          string // The command's own user, which every broker group has.
+	dryRun        bool
 }
 
 func defineMove(flags *flag.FlagSet) func(context.Context, *tool) error {
 	var o moveOptions
 	flags.Var(&o.to, "to", "the broker `groups` that are to take all sends")
 	flags.BoolVar(&o.dryRun, "dry-run", false, "show the plan and change nothing")
-	flags.Var(&o.without, "without", "go on without these broker `groups`, which are down")
-	flags.Var(&o.skipUsers, "skip-users", "neither copy nor compare these `users`")
+	flags.Var(&o.without, "without", "go on without these broker `groups` or name servers, which are down")
+	flags.Var(&o.skipUsers, "skip-users", "neither copy nor compare these `users`; * means all")
 	o.defineWaits(flags, 0)
 	flags.Lookup("ignore").Usage = "consumer or producer `groups` that are not waited for"
 	flags.Lookup("route-wait").Usage = "the `time` in which all clients learn a route (35s, or 55s with Apache's proxy)"
@@ -60,6 +60,16 @@ func defineMove(flags *flag.FlagSet) func(context.Context, *tool) error {
 		o.topics = sortedSet(t.operands)
 		o.self = t.client.Credentials.AccessKey
 		o.to = sortedSet(o.to)
+		for _, name := range slices.Clone(o.without) {
+			if isName := func(s string) bool { return s == name }; slices.Contains(t.client.NameServers, name) {
+				if t.client.Answers(ctx, name) == nil {
+					return fmt.Errorf("-without: the name server %s is running", name)
+				}
+				o.absentNames = append(o.absentNames, name)
+				o.without = slices.DeleteFunc(o.without, isName)
+				t.client.NameServers = slices.DeleteFunc(slices.Clone(t.client.NameServers), isName)
+			}
+		}
 		if err := o.checkMove(); err != nil {
 			return err
 		}
@@ -122,19 +132,17 @@ func (m *move) run(ctx context.Context) error {
 		return nil
 	}
 	question := "Move the sends?"
-	if ordered := topicNames(m.plan.selected((*topicMove).isOrdered)); len(ordered) > 0 && !m.noHold {
+	if ordered := topicNames(m.plan.selected((*topicMove).needsHold)); len(ordered) > 0 && !m.noHold {
 		question = fmt.Sprintf("Move the sends, and let those to %q fail for up to %v?", ordered, m.pause())
 	}
 	if err := m.agree(question, false, &m.holdOptions); err != nil {
 		return err
 	}
-	first := m.plan.moves[0]
 	err = m.carryOut(ctx)
 	if errors.Is(err, errChanged) {
 		return errChanged
 	} else if err != nil {
-		m.printf("Repeat the command to go on. To go back, name the former broker groups, as in: %s\n",
-			adminclient.MoveCommand([]string{first.name}, first.record.From))
+		m.printWaysOut(context.WithoutCancel(ctx))
 	}
 	return err
 }
@@ -166,8 +174,12 @@ func (m *move) carryOut(ctx context.Context) error {
 	if err := m.shift(ctx, m.plan.selected((*topicMove).isUnordered), false); err != nil {
 		return err
 	}
-	ordered := m.plan.selected((*topicMove).isOrdered)
-	if err := m.shiftOrdered(ctx, ordered); err != nil {
+	drained := m.plan.selected(func(t *topicMove) bool { return t.isOrdered() && t.record.Drained })
+	if err := m.shiftOrdered(ctx, drained, true); err != nil {
+		return err
+	}
+	ordered := m.plan.selected((*topicMove).needsHold)
+	if err := m.shiftOrdered(ctx, ordered, m.noHold); err != nil {
 		return err
 	}
 	if len(ordered) == 0 || m.noHold { // Otherwise the hold has taken that long.
@@ -189,23 +201,25 @@ func (m *move) carryOut(ctx context.Context) error {
 // record stores the stage that some moves enter. It never lowers one. The first record of a topic takes
 // its move over from any other command, which stops at its next record.
 func (m *move) record(ctx context.Context, moves []*topicMove, stage adminclient.MoveStage) error {
-	return m.retry(ctx, m.holdOptions, func() error {
-		stored, err := m.checkOwned(ctx)
-		for i := 0; err == nil && i < len(moves); i++ {
-			t := moves[i]
-			if now := stored[t.name]; now.Run != m.id && now.Version != t.last.Version {
-				return errChanged
-			}
-			t.record.Stage = max(t.record.Stage, stage)
-			t.record.Run = m.id
-			t.record.Version = stored[t.name].Version + 1
-			t.record.AtMs = m.client.Clock.Now().UnixMilli()
-			if err = m.client.PutMove(ctx, t.name, t.record); err == nil {
-				m.owned = sortedSet(m.owned, []string{t.name})
-			}
+	return m.retry(ctx, m.holdOptions, func() error { return m.tryRecord(ctx, moves, stage) })
+}
+
+func (m *move) tryRecord(ctx context.Context, moves []*topicMove, stage adminclient.MoveStage) error {
+	stored, err := m.checkOwned(ctx)
+	for i := 0; err == nil && i < len(moves); i++ {
+		t := moves[i]
+		if now := stored[t.name]; now.Run != m.id && now.Version != t.last.Version {
+			return errChanged
 		}
-		return err
-	})
+		t.record.Stage = max(t.record.Stage, stage)
+		t.record.Run = m.id
+		t.record.Version = stored[t.name].Version + 1
+		t.record.AtMs = m.client.Clock.Now().UnixMilli()
+		if err = m.client.PutMove(ctx, t.name, t.record); err == nil {
+			m.owned = sortedSet(m.owned, []string{t.name})
+		}
+	}
+	return err
 }
 
 func (m *move) checkOwned(ctx context.Context) (map[string]adminclient.Move, error) {
@@ -247,10 +261,13 @@ func (m *move) change(
 ) error {
 	o := m.holdOptions
 	o.guard = func() error {
+		if stage == adminclient.MoveHolding && m.ctx.Err() != nil { // An interrupt ends a hold between requests.
+			return m.ctx.Err()
+		}
 		_, err := m.checkOwned(ctx)
 		return err
 	}
-	err := m.record(ctx, moves, stage)
+	err := m.retry(ctx, o, func() error { return m.tryRecord(ctx, moves, stage) })
 	for i := 0; err == nil && i < len(placements); i++ {
 		err = m.place(ctx, o, placements[i], held)
 	}

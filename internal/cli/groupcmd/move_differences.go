@@ -129,5 +129,6 @@ func (p *movePlan) compareClients(t *topicMove) {
 	}
 	p.differ("consumers rebalance once, which can repeat some messages")
 	p.differ("consumers share the old queues too, so some idle and SimpleConsumers slow down until you close those")
+	p.differ("a client that keeps a fixed list of queues stays with the old ones")
 	p.differ("a broadcasting process that is not running now will start at the end of the new queues")
 }

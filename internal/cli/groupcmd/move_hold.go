@@ -14,9 +14,10 @@ import (
 // would hash its keys over some of them for 30 s. While this list is in the route, it uses none.
 const noQueues = "castor-hold:0"
 
-// waitOptions leaves out of a wait the consumer groups that have been deleted.
+// waitOptions leaves out of a wait the consumer groups that have been deleted, and closed queues.
 func (m *move) waitOptions(moves []*topicMove) holdOptions {
 	o := m.holdOptions
+	o.skipsClosed = true
 	for _, t := range moves {
 		o.ignore = slices.Concat(o.ignore, t.deleted)
 	}
@@ -31,7 +32,10 @@ func (m *move) checkKeepUp(ctx context.Context) error {
 	})
 	hosts := map[string][]string{}
 	for _, t := range moves {
-		hosts[t.name] = t.hosts
+		hosts[t.name] = slices.DeleteFunc(slices.Clone(t.hosts), func(name string) bool {
+			config, _ := m.plan.groups[name].Topic(t.name)
+			return config.Perm == 0
+		})
 	}
 	o := m.waitOptions(moves)
 	o.timeout = min(o.timeout, o.routeWait)
@@ -51,10 +55,15 @@ func (m *move) checkKeepUp(ctx context.Context) error {
 	})
 }
 
-// shiftOrdered is shift under a hold.
-func (m *move) shiftOrdered(ctx context.Context, moves []*topicMove) error {
+// shiftOrdered is shift under a hold. With noHold it only ends the hold of an earlier run.
+func (m *move) shiftOrdered(ctx context.Context, moves []*topicMove, noHold bool) error {
 	if len(moves) == 0 {
 		return nil
+	} else if noHold {
+		if err := m.shift(ctx, moves, true); err != nil {
+			return err
+		}
+		return m.endHold(ctx, topicNames(moves), m.holdOptions)
 	}
 	h := hold{
 		command: adminclient.MoveCommand(topicNames(moves), m.to), topics: topicNames(moves),
@@ -63,7 +72,10 @@ func (m *move) shiftOrdered(ctx context.Context, moves []*topicMove) error {
 	intact := slices.DeleteFunc(slices.Clone(moves), func(t *topicMove) bool {
 		return t.record.Stage == adminclient.MoveSwitching
 	})
-	h.resume = func(ctx context.Context) ([]string, error) { return topicNames(intact), m.resume(ctx, intact) }
+	h.resume = func(ctx context.Context) ([]string, error) {
+		m.dropSilentNameServers(ctx)
+		return topicNames(intact), m.resume(ctx, intact)
+	}
 	for _, t := range moves { // An earlier run may have had other topics or targets.
 		if m.plan.holds[t.name] != "" {
 			if err := m.client.PutKV(ctx, routeext.HoldNamespace, t.name, h.command); err != nil {
@@ -71,7 +83,23 @@ func (m *move) shiftOrdered(ctx context.Context, moves []*topicMove) error {
 			}
 		}
 	}
-	return m.whileHeld(ctx, h, m.waitOptions(moves), func() error { return m.shift(ctx, moves, true) })
+	return m.whileHeld(ctx, h, m.waitOptions(moves), func() error {
+		for _, t := range moves {
+			t.record.Drained = true
+		}
+		return m.shift(ctx, moves, true)
+	})
+}
+
+// dropSilentNameServers lets a hold be undone on the others.
+func (m *move) dropSilentNameServers(ctx context.Context) {
+	m.client.NameServers = slices.DeleteFunc(slices.Clone(m.client.NameServers), func(addr string) bool {
+		err := m.client.Answers(ctx, addr)
+		if err != nil {
+			m.printf("The name server %s does not answer, and keeps the hold until the command is repeated.\n", addr)
+		}
+		return err != nil
+	})
 }
 
 // stop takes all writable queues out of the routes.

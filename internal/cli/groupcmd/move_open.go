@@ -41,6 +41,9 @@ func (m *move) open(ctx context.Context) error {
 	if err := m.retry(ctx, m.holdOptions, arrived); err != nil {
 		return err
 	}
+	for _, t := range m.plan.moves {
+		t.record.Arrived = m.to
+	}
 	m.printf("The running clients have arrived.\n")
 	return nil
 }
@@ -62,7 +65,7 @@ func (m *move) prepare(ctx context.Context, agreed []string) error {
 				return nil
 			}
 		}
-		err := m.record(ctx, m.plan.moves, adminclient.MoveOpening)
+		err := m.tryRecord(ctx, m.plan.moves, adminclient.MoveOpening)
 		for i := 0; err == nil && i < len(m.to); i++ {
 			err = m.write(ctx, m.plan.groups[m.to[i]], *m.plan.updates[m.to[i]])
 		}
@@ -97,7 +100,9 @@ func (m *move) checkArrived(ctx context.Context, t *topicMove, waited time.Durat
 	}
 	var targets []string
 	for _, name := range m.to {
-		hasArrived := t.record.Stage > adminclient.MoveOpening && slices.Contains(t.record.From, name)
+		// A repeated command must not prolong a hold by a wait that has ended before.
+		wasAwaited := slices.Contains(t.record.Arrived, name) || slices.Contains(t.record.From, name)
+		hasArrived := t.record.Stage > adminclient.MoveOpening && wasAwaited
 		if !takesSends(t.configs[name]) && !hasArrived {
 			targets = append(targets, name)
 			if err := m.checkPlaced(ctx, name, t.configs[name], false); err != nil {
@@ -105,7 +110,9 @@ func (m *move) checkArrived(ctx context.Context, t *topicMove, waited time.Durat
 			}
 		}
 	}
-	isNew := t.record.Stage == adminclient.MoveOpening && len(t.record.Opened) > 0
+	if len(targets) == 0 {
+		return nil
+	}
 	for _, known := range t.readers {
 		if adminext.NamesGroup(m.ignore, known.group) {
 			continue
@@ -121,7 +128,7 @@ func (m *move) checkArrived(ctx context.Context, t *topicMove, waited time.Durat
 		for _, name := range targets {
 			if shown, err := r.checkArrived(name, t.configs[name]); err != nil {
 				return err
-			} else if !shown && isNew && waited < needed {
+			} else if !shown && slices.Contains(t.record.Opened, name) && waited < needed {
 				return fmt.Errorf("%q does not show its queues, and gets %v to find the new ones", r.group, needed)
 			}
 		}

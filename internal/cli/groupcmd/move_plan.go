@@ -51,7 +51,7 @@ func addLine(lines *[]string, format string, args ...any) {
 func planMove(s *moveSurvey, o moveOptions, nameServers int) *movePlan {
 	p := &movePlan{moveSurvey: s, o: o, updates: map[string]*adminclient.Update{}}
 	for _, name := range slices.Sorted(maps.Keys(s.groups)) {
-		if list := s.groups[name].NameServerList(); len(cluster.SplitAddrs(list)) > nameServers {
+		if list := s.groups[name].NameServerList(); len(cluster.SplitAddrs(list)) > nameServers+len(o.absentNames) {
 			p.refuse("%s uses the name servers %q; give all of them in -n", name, list)
 		}
 	}
@@ -66,6 +66,9 @@ func planMove(s *moveSurvey, o moveOptions, nameServers int) *movePlan {
 	}
 	for _, name := range o.without {
 		p.differ("%s keeps its messages, and takes sends again if it returns; then repeat this command", name)
+	}
+	for _, addr := range o.absentNames {
+		p.differ("the name server %s may still hold sends when it returns; then repeat this command", addr)
 	}
 	for _, use := range s.topics {
 		if why := p.whyImmovable(use); why != "" {
@@ -114,9 +117,20 @@ func (p *movePlan) planTopic(use *topicUse) {
 	switch {
 	case last.Stage == adminclient.MoveOpening:
 		t.record.From = writers
+		t.record.Back = writers
 	case last.Stage == adminclient.MoveSwitching && !slices.Equal(last.To, p.o.to):
 		t.record.From = sortedSet(last.From, last.To)
+		t.record.Back = last.To
+		t.record.Drained = false
 	case last.Unfinished():
+	case p.holds[use.name] != "" && last.Stage == adminclient.MoveDone: // A name server has missed the end.
+		if !slices.Equal(last.To, p.o.to) {
+			p.refuse("%q is still held; first run %s", use.name, adminclient.MoveCommand([]string{use.name}, last.To))
+			return
+		}
+		t.record.Stage = adminclient.MoveSwitching
+		t.record.From = last.To
+		t.record.Drained = true
 	case slices.Equal(writers, p.o.to):
 		addLine(&p.settled, "%q already takes its sends on %s.", use.name, strings.Join(writers, ", "))
 		return
@@ -125,7 +139,7 @@ func (p *movePlan) planTopic(use *topicUse) {
 		return
 	default:
 		t.record = adminclient.Move{
-			From: writers, Stage: adminclient.MoveOpening, List: p.orderLists[use.name], Version: last.Version,
+			From: writers, Back: writers, Stage: adminclient.MoveOpening, List: p.orderLists[use.name],
 		}
 	}
 	t.record.To = p.o.to
@@ -242,8 +256,13 @@ func (p *movePlan) planReader(t *topicMove, r reader, target *brokerGroup) {
 	sub := adminclient.Subscription{Group: r.group, Topic: t.name}
 	u := p.updates[target.Name]
 	for id := range t.configs[target.Name].ReadQueueNums {
+		first := adminclient.FirstOffset{Subscription: sub, QueueID: id}
+		// What lies in a closed queue is older than a consumer group without an offset there.
+		if slices.Contains(t.record.Opened, target.Name) && t.record.Stage < adminclient.MoveSwitching {
+			first.Offset = t.queues[body.MessageQueue{Topic: t.name, BrokerName: target.Name, QueueID: id}].MaxOffset
+		}
 		if _, has := target.Offsets[sub][id]; !has && !r.broadcasts {
-			u.Offsets = append(u.Offsets, adminclient.FirstOffset{Subscription: sub, QueueID: id})
+			u.Offsets = append(u.Offsets, first)
 		}
 	}
 }
@@ -295,11 +314,11 @@ func (p *movePlan) planOrder(t *topicMove) {
 		t.ordered = planner.HasFixedList
 	case t.properties[message.PropShardingKey]:
 		t.ordered = "its messages have sharding keys"
-	case t.last.Ordered:
+	case t.last.Ordered || p.holds[t.name] != "":
 		t.ordered = "it was at its last move"
 	}
-	t.record.Ordered = t.ordered != ""
-	if t.ordered == "" {
+	t.record.Ordered = t.ordered != "" && !p.o.noHold
+	if t.ordered == "" || t.record.Drained {
 		return
 	} else if p.o.noHold {
 		p.differ("with -no-hold, a key of %q can be consumed out of order", t.name)
@@ -338,6 +357,7 @@ func (p *movePlan) selected(keep func(*topicMove) bool) []*topicMove {
 }
 
 func (t *topicMove) isOrdered() bool   { return t.ordered != "" }
+func (t *topicMove) needsHold() bool   { return t.isOrdered() && !t.record.Drained }
 func (t *topicMove) isUnordered() bool { return t.ordered == "" && !t.undoes }
 
 func topicNames(moves []*topicMove) (names []string) {

@@ -77,6 +77,10 @@ var moveRefusals = map[string]func(*scene){
 	"would refuse the":       func(s *scene) { s.uses("", "aclEnable", "", "true") },
 	"broadcasts and is off":  func(s *scene) { s.readers[0].broadcasts = true },
 	"only a super user":      func(s *scene) { s.hasUser("") },
+	"does not list its accounts": func(s *scene) {
+		s.hasUser("secret")
+		s.b.Unread = map[adminclient.Kind]error{adminclient.KindUser: errChanged}
+	},
 	"plain_acl.yml of b": func(s *scene) {
 		s.hasUser("secret")
 		s.b.hasAccounts = true

@@ -1,6 +1,7 @@
 package groupcmd
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -34,8 +35,10 @@ func (m *move) printPlan() {
 		switch {
 		case !t.isOrdered():
 			lines = append(lines, "nothing shows that it is ordered, so its sends go on; if it is, name it in -ordered")
-		case m.noHold:
+		case m.noHold || t.record.Drained:
 			lines = append(lines, "ordered, because "+t.ordered)
+		case t.record.Stage == adminclient.MoveSwitching:
+			lines = append(lines, "ordered, because "+t.ordered, "ITS SENDS FAIL until its consumers have caught up")
 		default:
 			lines = append(lines, "ordered, because "+t.ordered, fmt.Sprintf(
 				"ITS SENDS FAIL for up to %v if its consumers keep up; otherwise the pause is undone after %v",
@@ -89,7 +92,22 @@ func describeUpdate(u *adminclient.Update) (lines []string) {
 		lines = append(lines, line)
 	}
 	if len(u.Offsets) > 0 {
-		lines = append(lines, fmt.Sprintf("%d offsets, which start consumer groups at the first message", len(u.Offsets)))
+		lines = append(lines, fmt.Sprintf("%d offsets, which start consumer groups at the first new message", len(u.Offsets)))
 	}
 	return lines
+}
+
+// printWaysOut follows a failure.
+func (m *move) printWaysOut(ctx context.Context) {
+	holds, _ := m.client.Holds(ctx) // The failure says if no name server answers.
+	var lines []string
+	for _, t := range m.plan.moves {
+		if holds[t.name] != "" {
+			m.printf("THE SENDS OF %q STILL FAIL. With -no-hold they resume at once, in any order.\n", t.name)
+		}
+		if len(t.record.Back) > 0 {
+			lines = append(lines, adminclient.MoveCommand([]string{t.name}, t.record.Back))
+		}
+	}
+	m.section("Repeat the command to go on, or go back with", lines)
 }

@@ -62,6 +62,7 @@ type topicUse struct {
 	readers   []reader
 	deleted   []string // Consumer groups of which only offsets are left.
 	producers map[string]producer
+	queues    map[body.MessageQueue]body.TopicOffset
 	// These are of the sample.
 	properties map[string]bool
 	largest    int
@@ -101,7 +102,7 @@ func (m *move) survey(ctx context.Context) (s *moveSurvey, err error) {
 func (m *move) surveyNameServers(ctx context.Context, s *moveSurvey) error {
 	moves, err := m.client.Moves(ctx)
 	if err != nil {
-		return fmt.Errorf("a move needs every name server: %w", err)
+		return fmt.Errorf("%w; start that name server, or name it in -without", err)
 	}
 	for _, name := range m.topics {
 		s.topics = append(s.topics, &topicUse{
@@ -242,7 +243,14 @@ func (m *move) surveyClients(ctx context.Context, s *moveSurvey, use *topicUse) 
 		use.hosts = append(use.hosts, name)
 		brokers = append(brokers, g.Broker)
 		names = append(names, recordedReaders(g.Settings, use.name)...)
-		if err := m.sample(ctx, g, use); err != nil {
+	}
+	stats, err := m.client.TopicStats(ctx, brokers, use.name)
+	if err != nil {
+		return err
+	}
+	use.queues = stats.OffsetTable
+	for _, name := range use.hosts {
+		if err := m.sample(ctx, s.groups[name], use); err != nil {
 			return err
 		}
 	}
@@ -317,12 +325,8 @@ func (m *move) sample(ctx context.Context, g *brokerGroup, use *topicUse) error 
 	for _, p := range connected {
 		byAddr[p.ClientAddr] = p
 	}
-	stats, err := m.client.TopicStats(ctx, []adminclient.Broker{g.Broker}, use.name)
-	if err != nil {
-		return err
-	}
-	for q, stored := range stats.OffsetTable {
-		if stored.MaxOffset == stored.MinOffset || q.QueueID >= config.ReadQueueNums {
+	for q, stored := range use.queues {
+		if q.BrokerName != g.Name || stored.MaxOffset == stored.MinOffset || q.QueueID >= config.ReadQueueNums {
 			continue
 		}
 		found, err := m.client.Pull(ctx, g.Queue(use.name, q.QueueID), adminclient.PullOptions{

@@ -2,6 +2,7 @@ package groupcmd
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"slices"
@@ -28,6 +29,8 @@ type moving struct {
 	*growing
 	apacheNames bool // The name server ignores holds, and does not look like Castor's.
 
+	lost string // The address of a name server that does not answer.
+
 	mu        sync.Mutex
 	writes    int // The command dies when this reaches 0.
 	afterEach func()
@@ -45,6 +48,9 @@ func startMoving(t *testing.T, keys testcluster.Keys) *moving {
 func (g *moving) Call(
 	ctx context.Context, addr string, rc code.Request, h header.Appender, data []byte,
 ) (*remoting.Reply, error) {
+	if addr == g.lost {
+		return nil, errors.New("no answer")
+	}
 	rename := func(namespace *string) {
 		if g.apacheNames && *namespace == routeext.HoldNamespace {
 			*namespace = "IGNORED"
@@ -261,6 +267,50 @@ func TestAMoveGoesBackWithoutAGroupThatIsDown(t *testing.T) {
 		g.move("T -to a -without c -ordered T", "-no-hold gives it up", "nothing was changed")
 		g.move("T -to a -without c", "takes sends again if it returns", succeeds)
 		check.Equal(t, "senders", g.senders("T"), "a")
+	})
+}
+
+func TestALostNameServerDoesNotKeepATopicPaused(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		second := testcluster.Start(t, testcluster.Options{})
+		g := startMoving(t, nil)
+		for _, addr := range g.addr {
+			check.Must(g.client.UpdateBrokerConfig(t.Context(), addr, "namesrvAddr", g.Names+";"+second.Names))
+		}
+		second.AwaitRoute("a", "b", "c", "d")
+		g.create("T", "a")
+		g.client.NameServers = []string{g.Names, second.Names}
+		const line = "T -ordered T -to c"
+		g.move(line+" -without "+second.Names, "is running")
+		lose := func() { g.lost = second.Names }
+		g.expect(g.watchMove(line+" -yes", "", map[string]func(){"Sends are held": lose}), "the hold is undone")
+		check.Equal(t, "senders", g.senders("T"), "a")
+		g.move(line, "name it in -without")
+		g.move(line+" -without "+second.Names, succeeds)
+		g.lost = ""
+		g.move("T -to a", "is still held")
+		g.afterEach = func() { check.Equal(t, "senders", g.senders("T"), "c") }
+		g.move(line, succeeds)
+		check.Equal(t, "holds", g.holds(), 0)
+	})
+}
+
+func TestReopenedQueuesAreNotReplayedToANewGroup(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startMoving(t, nil)
+		g.create("T", "a")
+		check.NoError(t, g.trySend("a", "T"))
+		g.commit("a", "readers", "T", 1)
+		g.move("T -ordered T -to c", succeeds)
+		g.client.Cluster = "New"
+		g.expect(fmt.Sprint(g.client.CheckOwnTopic(t.Context(), "T")), "has queues in the cluster DefaultCluster")
+		check.NoError(t, g.client.CheckOwnTopic(t.Context(), "Other"))
+		g.setUp("updateTopic -b @a -t T -p 0 --keep", "updateSubGroup -g young -b @c")
+		g.commit("c", "young", "T", 0)
+		g.move("T -to d", succeeds)
+		g.move("T -to a", succeeds)
+		offsets := check.Must(g.client.CommittedOffsets(t.Context(), g.addr["a"]))
+		check.Equal(t, "the offset", offsets[adminclient.Subscription{Group: "young", Topic: "T"}][0], 1)
 	})
 }
 

@@ -15,9 +15,13 @@ func (p *movePlan) planUsers(t *topicMove, source, target *brokerGroup) {
 	if !source.checks("authentication") || !target.checks("authentication") {
 		return
 	}
+	if slices.Contains(p.o.skipUsers, "*") {
+		p.differ("no user is copied or compared")
+		return
+	}
 	for _, g := range []*brokerGroup{source, target} {
-		if err := g.Unread[adminclient.KindUser]; err != nil {
-			p.differ("no user is copied, because %s does not list its accounts: %v", g.Name, err)
+		if g.Unread[adminclient.KindUser] != nil {
+			p.refuse("%s does not list its accounts; copy them yourself, and give -skip-users '*'", g.Name)
 			return
 		}
 	}

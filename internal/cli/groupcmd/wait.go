@@ -53,7 +53,8 @@ func (t *tool) retry(ctx context.Context, o holdOptions, attempt func() error) e
 
 func isFinal(err error) bool {
 	final := []code.Response{code.InvalidParameter, code.NoPermission, code.RequestCodeNotSupported}
-	return errors.Is(err, errChanged) || errors.Is(err, errNotHeld) || slices.Contains(final, adminclient.Code(err))
+	return errors.Is(err, errChanged) || errors.Is(err, errNotHeld) || errors.Is(err, context.Canceled) ||
+		slices.Contains(final, adminclient.Code(err))
 }
 
 // errFirstLook asks retry for another attempt without counting as a failure.

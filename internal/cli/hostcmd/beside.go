@@ -16,6 +16,7 @@ import (
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/remoting/code"
 )
 
 // inbound is the clusterAuthMode of servers that call Apache's.
@@ -63,7 +64,7 @@ func readNeighbor(ctx context.Context, env cli.Env, nameServers string) (*neighb
 	n.config = state.Config
 	if auth.Protection(n.config).Has("authentication") != "" {
 		n.user = client.Credentials
-		if err := checkSuperUser(ctx, client, master, state.Config["aclEnable"] == "true"); err != nil {
+		if err := checkSuperUser(ctx, env, client, master, state.Config["aclEnable"] == "true"); err != nil {
 			return nil, fmt.Errorf("set ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY to a super user: %w", err)
 		}
 	}
@@ -71,7 +72,9 @@ func readNeighbor(ctx context.Context, env cli.Env, nameServers string) (*neighb
 }
 
 // checkSuperUser keeps an application's user from becoming the super user of the new cluster.
-func checkSuperUser(ctx context.Context, client *adminclient.Client, b adminclient.Broker, hasAccounts bool) error {
+func checkSuperUser(
+	ctx context.Context, env cli.Env, client *adminclient.Client, b adminclient.Broker, hasAccounts bool,
+) error {
 	name := client.Credentials.AccessKey
 	if name == "" {
 		return errors.New("they are empty")
@@ -79,7 +82,13 @@ func checkSuperUser(ctx context.Context, client *adminclient.Client, b adminclie
 	var isSuper bool
 	if hasAccounts {
 		accounts, err := client.Accounts(ctx, b.Addr)
-		isSuper = err != nil || slices.Contains(accounts.Admins, name) // Not every release lists them.
+		if adminclient.Code(err) == code.RequestCodeNotSupported {
+			env.Notef("warning: %s lists no accounts, so make sure that %q is no application's", b.Name, name)
+			return nil
+		} else if err != nil {
+			return err
+		}
+		isSuper = slices.Contains(accounts.Admins, name)
 	} else {
 		user, err := client.User(ctx, b.Addr, name)
 		if err != nil {

@@ -90,6 +90,12 @@ func (c *Cluster) loadTopic(ctx context.Context, name string) (*Topic, error) {
 	if err != nil {
 		return nil, err
 	}
+	if c.cfg.OwnClusterOnly { // The queues that a topic has left behind may be closed, on brokers of Apache.
+		own := c.Brokers()
+		route.QueueDatas = slices.DeleteFunc(route.QueueDatas, func(q body.QueueData) bool {
+			return q.Perm&rocketmq.PermReadWrite == 0 && !slices.Contains(own, q.BrokerName)
+		})
+	}
 	t := newTopic(route)
 	t.Turn.Store(uint32(time.Now().UnixMicro()))
 	// The first answer counts, so that a lost broker does not delay the route.
