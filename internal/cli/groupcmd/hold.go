@@ -302,7 +302,7 @@ func (t *tool) checkHeld(ctx context.Context, topics []string, hosts map[string]
 			return err
 		}
 		for i, route := range routes {
-			listsQueues := route.OrderTopicConf != "" && route.OrderTopicConf != noQueues
+			listsQueues := route.OrderTopicConf != "" && !isNoQueues(route.OrderTopicConf)
 			for _, q := range route.QueueDatas {
 				if q.Perm&rocketmq.PermWrite != 0 || listsQueues {
 					return fmt.Errorf("%w: the name server %s routes sends to %q. It is Apache's, is too old, or has "+

@@ -6,8 +6,11 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"os"
+	"os/signal"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
@@ -73,7 +76,12 @@ func defineMove(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if err := o.checkMove(); err != nil {
 			return err
 		}
-		return (&move{tool: t, moveOptions: o, id: rand.Text()}).run(ctx)
+		if t.stdin == os.Stdin && !signal.Ignored(syscall.SIGHUP) { // A lost terminal must not leave a hold.
+			var stop func()
+			t.ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
+			defer stop()
+		}
+		return (&move{tool: t, moveOptions: o, id: rand.Text()}).run(t.ctx)
 	}
 }
 

@@ -144,7 +144,7 @@ func (p *movePlan) planTopic(use *topicUse) {
 	}
 	t.record.To = p.o.to
 	t.undoes = t.record.Stage < adminclient.MoveSwitching && slices.Equal(t.record.From, p.o.to)
-	t.needsList = p.orderLists[use.name] == noQueues
+	t.needsList = isNoQueues(p.orderLists[use.name])
 	p.moves = append(p.moves, t)
 	if t.undoes {
 		return

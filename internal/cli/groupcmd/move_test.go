@@ -105,9 +105,12 @@ func (g *moving) move(line string, want ...string) {
 // senders returns the broker groups over whose queues a producer would hash its keys.
 func (g *moving) senders(topic string) string {
 	route := check.Must(g.client.Route(g.t.Context(), topic))
+	if first, _, _ := strings.Cut(route.OrderTopicConf, ":"); first != "" && g.topic(first, topic).TopicName == "" {
+		g.t.Errorf("Apache's proxy would not accept the list %s", route.OrderTopicConf)
+	}
 	var names []string
 	for _, q := range route.QueueDatas {
-		isListed := strings.Contains(";"+route.OrderTopicConf, ";"+q.BrokerName+":")
+		isListed := strings.Contains(";"+route.OrderTopicConf, ";"+q.BrokerName+":1")
 		isOpen := route.OrderTopicConf == "" && isWritable(q.Perm) && q.WriteQueueNums > 0
 		if isListed || isOpen {
 			names = append(names, q.BrokerName)

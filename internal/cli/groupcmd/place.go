@@ -49,7 +49,7 @@ func (t *tool) checkPlaced(ctx context.Context, group string, topic body.TopicCo
 	}
 	for i, route := range routes {
 		var hidden int32
-		if held && route.OrderTopicConf != noQueues { // Castor's name server hides the permission instead.
+		if held && !isNoQueues(route.OrderTopicConf) { // Castor's name server hides the permission instead.
 			hidden = rocketmq.PermWrite
 		}
 		if !slices.ContainsFunc(route.QueueDatas, func(q body.QueueData) bool {
