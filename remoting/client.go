@@ -165,8 +165,13 @@ func (cl *Client) dial(addr string) (nc net.Conn, tcp *net.TCPConn, err error) {
 		return nc, nil, err
 	}
 	target := cl.cluster.target(addr)
-	if nc, err = cl.cluster.dialMember(ctx, target, cl.origin, cl.cluster.mayBeForeign(addr)); nc != nil || err != nil {
+	mayBeForeign := cl.cluster.mayBeForeign(addr)
+	if nc, err = cl.cluster.dialMember(ctx, target, cl.origin, mayBeForeign); nc != nil || err != nil {
 		return nc, nil, err
+	}
+	if mayBeForeign { // A JVM's first handshake can use up the time.
+		ctx, cancel = context.WithTimeout(cl.ctx, connectTimeout)
+		defer cancel()
 	}
 	d := net.Dialer{KeepAliveConfig: keepAlive}
 	if nc, err = d.DialContext(ctx, "tcp", target); err != nil {

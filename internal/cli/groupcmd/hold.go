@@ -34,7 +34,7 @@ type holdOptions struct {
 	routeWait, timeout   time.Duration
 
 	without, absentNames nameList     // The broker groups and name servers without which the operator goes on.
-	skipsClosed          bool         // A hold does not wait for queues without any permission.
+	isMove               bool         // Its plan has checked the name servers, and it does not wait for closed queues.
 	guard                func() error // If it is set, it must succeed before each attempt of a wait.
 }
 
@@ -120,8 +120,8 @@ func (t *tool) planHold(
 			fresh = append(fresh, topic)
 		}
 	}
-	if inherited = heldFor(holds, command); len(inherited)+len(fresh) > 0 && !o.noHold {
-		err = t.checkNameServers(ctx, len(o.absentNames))
+	if inherited = heldFor(holds, command); len(inherited)+len(fresh) > 0 && !o.noHold && !o.isMove {
+		err = t.checkNameServers(ctx)
 	}
 	return inherited, fresh, err
 }
@@ -226,7 +226,7 @@ func (t *tool) nameServer(addr string) *adminclient.Client {
 
 // checkNameServers refuses a hold that cannot reach all name servers. Brokers may know them by other
 // names, so only the numbers are compared.
-func (t *tool) checkNameServers(ctx context.Context, absent int) error {
+func (t *tool) checkNameServers(ctx context.Context) error {
 	var masters map[string]string
 	if err := t.client.ForEachNameServer(func(addr string) (err error) {
 		masters, err = t.nameServer(addr).Masters(ctx)
@@ -236,7 +236,7 @@ func (t *tool) checkNameServers(ctx context.Context, absent int) error {
 	}
 	for name, addr := range masters {
 		state, _ := t.client.ReadBroker(ctx, addr) // A master may be changing; the others tell.
-		if list := state.NameServerList(); len(cluster.SplitAddrs(list)) > len(t.client.NameServers)+absent {
+		if list := state.NameServerList(); len(cluster.SplitAddrs(list)) > len(t.client.NameServers) {
 			return fmt.Errorf("pausing sends to the ordered topics needs every name server, and %s uses %q; "+
 				"give all of them in -n",
 				name, list)
@@ -310,7 +310,7 @@ func (t *tool) checkHeld(ctx context.Context, topics []string, hosts map[string]
 						errNotHeld, t.client.NameServers[i], topic)
 				}
 				standby := strings.HasSuffix(q.BrokerName, routeext.StandbySuffix)
-				isSkipped := o.skipsClosed && q.Perm == 0
+				isSkipped := o.isMove && q.Perm == 0
 				if !standby && !isSkipped && !slices.Contains(hosts[topic], q.BrokerName) {
 					hosts[topic] = append(hosts[topic], q.BrokerName)
 				}

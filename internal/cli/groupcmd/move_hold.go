@@ -23,7 +23,7 @@ func isNoQueues(list string) bool {
 // waitOptions leaves out of a wait the consumer groups that have been deleted, and closed queues.
 func (m *move) waitOptions(moves []*topicMove) holdOptions {
 	o := m.holdOptions
-	o.skipsClosed = true
+	o.isMove = true
 	for _, t := range moves {
 		o.ignore = slices.Concat(o.ignore, t.deleted)
 	}
@@ -99,13 +99,16 @@ func (m *move) shiftOrdered(ctx context.Context, moves []*topicMove, noHold bool
 
 // dropSilentNameServers lets a hold be undone on the others.
 func (m *move) dropSilentNameServers(ctx context.Context) {
-	m.client.NameServers = slices.DeleteFunc(slices.Clone(m.client.NameServers), func(addr string) bool {
+	answering := slices.DeleteFunc(slices.Clone(m.client.NameServers), func(addr string) bool {
 		err := m.client.Answers(ctx, addr)
 		if err != nil {
-			m.printf("The name server %s does not answer, and keeps the hold until the command is repeated.\n", addr)
+			m.printf("The name server %s does not answer, and may keep the hold until the command is repeated.\n", addr)
 		}
 		return err != nil
 	})
+	if len(answering) > 0 {
+		m.client.NameServers = answering
+	}
 }
 
 // stop takes all writable queues out of the routes.

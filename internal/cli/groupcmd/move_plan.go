@@ -86,7 +86,7 @@ func (p *movePlan) whyImmovable(use *topicUse) string {
 	} else if len(use.hosts) == 0 {
 		return "is no topic of an application on any running broker group"
 	}
-	if owner := p.holds[use.name]; owner != "" && !strings.HasPrefix(owner, "castor topic move") {
+	if owner := p.holds[use.name]; owner != "" && adminclient.HoldCommand(owner) != owner {
 		return "is held by " + adminclient.HoldCommand(owner) + "; finish that first"
 	}
 	for _, name := range use.hosts {

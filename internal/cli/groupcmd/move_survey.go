@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/auth"
@@ -173,6 +174,10 @@ func (m *move) involved(ctx context.Context, s *moveSurvey, r *adminclient.Roste
 		if !slices.Contains(names, name) {
 			return nil, fmt.Errorf("-without: %q takes no part in this move", name)
 		}
+		i := adminclient.IndexOf(r.Masters(), name)
+		if m.plan == nil && i >= 0 && m.client.Answers(ctx, r.Masters()[i].Addr) == nil {
+			return nil, fmt.Errorf("-without: %s is running", name)
+		}
 	}
 	return masters, nil
 }
@@ -181,7 +186,7 @@ func (m *move) surveyGroup(
 	ctx context.Context, settings *adminclient.Settings, r *adminclient.Roster,
 ) (g *brokerGroup, err error) {
 	g = &brokerGroup{Settings: settings}
-	g.BrokerState, err = m.client.ReadBroker(ctx, g.Addr)
+	g.BrokerState, err = m.readState(ctx, g.Broker)
 	unread := g.Unread
 	err = cmp.Or(err, unread[adminclient.KindTopic], unread[adminclient.KindGroup], unread[adminclient.KindMode])
 	if err != nil {
@@ -213,6 +218,17 @@ func (m *move) surveyGroup(
 		err = unread[adminclient.KindRules]
 	}
 	return g, errors.Join(err, unread[adminclient.KindUser])
+}
+
+// readState asks a broker of Apache only once, and patiently, because it scans its whole timer wheel
+// for the answer (TimerWheel.getAllNum).
+func (m *move) readState(ctx context.Context, b adminclient.Broker) (adminclient.BrokerState, error) {
+	if m.plan != nil && m.plan.groups[b.Name] != nil && !m.plan.groups[b.Name].IsCastor {
+		return m.plan.groups[b.Name].BrokerState, nil
+	}
+	patient := m.client.Config
+	patient.Timeout = 30 * time.Second
+	return adminclient.New(patient).ReadBroker(ctx, b.Addr)
 }
 
 func (g *brokerGroup) takeAccounts(accounts *auth.Accounts, err error) error {

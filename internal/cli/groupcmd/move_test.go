@@ -261,6 +261,7 @@ func TestAMoveGoesBackWithoutAGroupThatIsDown(t *testing.T) {
 		for line, want := range map[string]string{
 			"T": "name the broker groups", "T -to e": `no broker group "e"`, "T -to c -without c": "is both in",
 			"T -to c -ordered U": "none of the topics", "T -to c -without d": "takes no part", "U -to c": "is no topic",
+			"T -to c -without a": "a is running",
 		} {
 			g.move(line, want)
 		}
