@@ -35,6 +35,26 @@ class ChartTest(unittest.TestCase):
         self.assertNotIn("store", [mount["name"] for mount in pod["spec"]["containers"][0]["volumeMounts"]])
         self.assertIn('"maxMessageSize": 8388608', objects["ConfigMap", "mq-proxy"]["data"]["castor.conf"])
 
+    def test_beside_apache_attracts_no_message(self):
+        beside = "--set=beside=ns0:9876;ns1:9876"
+        objects = render(beside, f"--values={CHART.parent}/recommended.yaml", "--set=backup.schedule=@daily", hooks=True)
+        for text in "broker-a", "DefaultCluster", "groupAddress=", "tls.enable=", "mode=enforcing", "namesrv-0":
+            self.assertFalse(text in str(objects), text)
+        for line in "brokerClusterName=Castor", "autoCreateTopicEnable=false", "authenticationEnabled=true":
+            self.assertIn(line, objects["ConfigMap", "mq-castor-a"]["data"]["castor.conf"])
+        self.assertRegex(str(templates(objects)["mq-castor-a"]), "clusterAuthMode=inbound.*ns0:9876;ns1:9876")
+        self.assertRaisesRegex(Exception, "does not work with beside", render, beside, "--set=outside.host=x")
+        self.assertRaisesRegex(Exception, "match pattern", render, "--set=beside=ns0")
+
+    def test_values_that_lack_their_effect_are_refused(self):
+        for value in ("global.storageClass=x", "certManager.hosts={x}", "outside.nodePorts.typo=31000",
+                      "backup.existingClaim=x,backup.storage.size=1Ti"):
+            self.assertRaisesRegex(Exception, "has no effect", render, f"--set=strict=true,{value}")
+        self.assertRaisesRegex(Exception, "may not change the port", render,
+                               "--set=broker.merge.service.spec.ports[0].port=1")
+        cron = render("--set=backup.schedule=@daily,backup.merge.job.spec.backoffLimit=7")["CronJob", "mq-backup"]
+        self.assertEqual(cron["spec"]["jobTemplate"]["spec"]["backoffLimit"], 7)
+
     def test_a_single_proxy_waits_for_its_successor(self):
         for replicas, unavailable in (1, 0), (2, 1):
             spec = render(f"--set=proxy.replicas={replicas}")["Deployment", "mq-proxy"]["spec"]

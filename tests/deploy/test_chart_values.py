@@ -45,7 +45,7 @@ class ValuesTest(unittest.TestCase):
             self.assertEqual(chart["version"], newest)
 
     def test_what_has_no_effect_is_named_or_refused(self) -> None:
-        self.assertNotIn("WARNING", run(*TEMPLATE, CHART, *EVERYTHING, "--set=global.a=b,x-anchors.a=b"))
+        self.assertNotIn("WARNING", run(*TEMPLATE, CHART, *EVERYTHING, "--set=x-anchors.a=b"))
         unknown = ("broker.storage.storageClassName", "broker.replicaCount", "broker.affinity", "proxy.service",
                    "proxy.storage", "commonLabels", "fullnameOverride", "imagePullSecrets", "nodeSelector",
                    "broker.perGroup.broker-z", "broker.perGroup.broker-a.size", "proxy.merge.statefulSet")

@@ -4,6 +4,7 @@ global: any
 strict: any
 skipChecksInRevision: any
 image: {repository: any, tag: any, pullPolicy: any, pullSecrets: any}
+beside: any
 clusterName: any
 clusterDomain: any
 antiAffinity: any

@@ -10,6 +10,9 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
+# The name servers of a running Apache RocketMQ, such as "ns0:9876;ns1:9876", for `castor topic move`.
+# The default names then become Castor and castor-a, and TLS is optional whatever tlsMode says.
+beside: ""
 clusterName: DefaultCluster
 clusterDomain: cluster.local
 

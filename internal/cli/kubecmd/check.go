@@ -29,7 +29,7 @@ func runCheck(ctx context.Context, env cli.Env, args []string) error {
 	}
 	defer closeAll()
 	v := &verdict{wanted: &w}
-	w.load(v)
+	w.load(v, env.Getenv)
 	r, err := observe(ctx, client, v)
 	if err != nil {
 		return err

@@ -121,6 +121,16 @@ func TestFilesAreComparedWithTheServers(t *testing.T) {
 		r.expect(with("haListenPort", "many"), 1, "broker-a would not start")
 		r.expect(with("storePathRootDir", t.TempDir()), 1, "runs with storePathRootDir")
 		r.expect(with("mappedFileSizeCommitLog", "2g"), 1, "the former size")
+		for name, value := range (settings{
+			"ROCKETMQ_FILE_RESERVED_TIME": "0", "JAVA_OPT_EXT": "-Drocketmq.broker.diskSpaceCleanForciblyRatio=0.1",
+		}) {
+			r.variables[name] = value
+			r.expect(with("traceOn", "true")+" -env broker-a", 1, "would be deleted")
+			delete(r.variables, name)
+		}
+		r.expect("config set fileReservedTime=30d -yes", 0)
+		r.expect(with("fileReservedTime", "72"), 0) // The file is as before, so the command's value stays.
+		r.expect(with("fileReservedTime", "73"), 1, "would be deleted")
 		r.obey(r.expect(with("fileReservedTime", "1d"), 1, "would be deleted"))
 		r.expect(with("fileReservedTime", "1d"), 0)
 		r.expect(upgrade+"broker-a=0 -json", 1, `"EXEC castor group retire broker-a -yes"`)

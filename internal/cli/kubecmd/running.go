@@ -2,6 +2,7 @@ package kubecmd
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/castor-mq/castor/internal/admin/status"
@@ -76,7 +77,12 @@ func (r *running) addGroup(g status.GroupStatus) {
 	for _, replica := range g.Replicas {
 		r.noteRefusal(replica.Refused, replica.Addr, replica.Error)
 		if answers(replica) {
-			r.settings[g.Name] = append(r.settings[g.Name], replica.State.Config)
+			own := settings{}
+			maps.Copy(own, replica.State.Config)
+			for key, value := range replica.State.Unedited {
+				own[uneditedPrefix+key] = value
+			}
+			r.settings[g.Name] = append(r.settings[g.Name], own)
 		}
 	}
 }

@@ -13,6 +13,8 @@ const (
 	minReplicasKey = "minInSyncReplicas"
 	minZonesKey    = "minInSyncZones"
 	allAckKey      = "allAckInSyncStateSet"
+	// uneditedPrefix marks, among a running broker's settings, the value of its file that a command has overridden.
+	uneditedPrefix = "file:"
 )
 
 // guard says which changes of some keys do harm.
@@ -27,6 +29,8 @@ type guard struct {
 var guards = []guard{{
 	keys:  "storePathRootDir storePathEpochFile storePathBrokerIdentity controllerStorePath kvConfigPath coldStorePath",
 	harms: differs, harm: "its servers would not find their data",
+}, {
+	keys: "objectStoreEndpoint", harms: differs, harm: "its servers would not find their data",
 }, {
 	keys: "storePathCommitLog", harms: dropsLogFolder, harm: "its servers would not find their data",
 }, {
@@ -76,7 +80,7 @@ func dropsLogFolder(key string, old, next settings) bool {
 		}
 		return s.CommitLogDirs()
 	}
-	used, _ := folders(old)
+	used := slices.Concat(folders(old))
 	kept := slices.Concat(folders(next))
 	return slices.ContainsFunc(used, func(folder string) bool { return !slices.Contains(kept, folder) })
 }
@@ -89,7 +93,11 @@ func (v *verdict) judgeSettings(set string, servers []settings) {
 	for _, g := range guards {
 		for key := range strings.FieldsSeq(g.keys) {
 			_, hasKey := next[key]
-			isSafe := func(old settings) bool { return !g.harms(key, old, next) }
+			isSafe := func(old settings) bool {
+				inFile, isOverridden := old[uneditedPrefix+key]
+				isUnedited := isOverridden && inFile == next[key]
+				return isUnedited || !g.harms(key, old, next)
+			}
 			if !hasKey || len(servers) == 0 || slices.ContainsFunc(servers, isSafe) || slices.Contains(said, g.harm) {
 				continue
 			}

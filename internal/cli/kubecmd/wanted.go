@@ -24,6 +24,7 @@ type wanted struct {
 	controllers, nameServers, proxies uint
 	files                             map[string]string   // By set.
 	settings                          map[string]settings // By set, for the files that load.
+	sameVariables                     []string            // The sets whose pods have the variables of this process.
 	exec                              string              // It precedes the commands of Castor.
 }
 
@@ -38,6 +39,10 @@ func (w *wanted) define(flags *flag.FlagSet) {
 	flags.UintVar(&w.nameServers, "namesrvs", 0, "the `number` of name servers")
 	flags.UintVar(&w.proxies, "proxies", 0, "the `number` of proxies")
 	flags.StringVar(&w.exec, "exec", "", "the `words` to print before each command of Castor")
+	flags.Func("env", "a `set` whose pods have this process's variables; may be repeated", func(set string) error {
+		w.sameVariables = append(w.sameVariables, set)
+		return nil
+	})
 	flags.Func("config", "the file of a broker group, namesrv, controller or proxy, as `SET=FILE`; may be repeated",
 		func(text string) error {
 			set, file, _ := strings.Cut(text, "=")
@@ -81,19 +86,20 @@ func (w *wanted) checkFlags(flags *flag.FlagSet) error {
 }
 
 // load reads the files as their servers would, and refuses those that would stop a start.
-func (w *wanted) load(v *verdict) {
+func (w *wanted) load(v *verdict, getenv func(string) string) {
 	w.settings = map[string]settings{}
 	for _, set := range slices.Sorted(maps.Keys(w.files)) {
 		var err error
+		lookup := w.variablesOf(set, getenv)
 		switch file := w.files[set]; set {
 		case status.PartNameServer:
-			w.settings[set], err = loadFile[conf.Namesrv](v, file, nil)
+			w.settings[set], err = loadFile[conf.Namesrv](v, file, lookup, nil)
 		case status.PartController: // Each pod adds its own id.
-			w.settings[set], err = loadFile[conf.Controller](v, file, settings{"controllerDLegerSelfId": "n0"})
+			w.settings[set], err = loadFile[conf.Controller](v, file, lookup, settings{"controllerDLegerSelfId": "n0"})
 		case status.PartProxy:
-			w.settings[set], err = loadFile[conf.Proxy](v, file, nil)
+			w.settings[set], err = loadFile[conf.Proxy](v, file, lookup, nil)
 		default:
-			w.settings[set], err = loadFile[conf.Broker](v, file, nil)
+			w.settings[set], err = loadFile[conf.Broker](v, file, lookup, nil)
 		}
 		if err != nil {
 			v.refuse("%s would not start: %s. Correct its config.", set, strings.ReplaceAll(err.Error(), "\n", "; "))
@@ -104,15 +110,24 @@ func (w *wanted) load(v *verdict) {
 // placeholderZone stands for the zone that each pod may learn from its node.
 const placeholderZone = "zone-of-the-node"
 
-func podVariable(name string) (string, bool) {
-	if name == "ROCKETMQ_ZONE" {
-		return placeholderZone, true
+// variablesOf returns the variables that override a set's file, as far as they are known.
+func (w *wanted) variablesOf(set string, getenv func(string) string) func(string) (string, bool) {
+	return func(name string) (string, bool) {
+		hasSettings := strings.HasPrefix(name, "ROCKETMQ_") || strings.Contains(name, "JAVA_")
+		switch {
+		case name == "ROCKETMQ_ZONE":
+			return placeholderZone, true
+		case hasSettings && slices.Contains(w.sameVariables, set):
+			return getenv(name), getenv(name) != ""
+		}
+		return "", false
 	}
-	return "", false
 }
 
-func loadFile[T any, P conf.Of[T]](v *verdict, file string, overrides settings) (settings, error) {
-	c, report, err := conf.LoadTolerant[T, P](file, overrides, podVariable)
+func loadFile[T any, P conf.Of[T]](
+	v *verdict, file string, lookup func(string) (string, bool), overrides settings,
+) (settings, error) {
+	c, report, err := conf.LoadTolerant[T, P](file, overrides, lookup)
 	if err != nil {
 		return nil, err
 	}

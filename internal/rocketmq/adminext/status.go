@@ -39,6 +39,8 @@ type BrokerStatus struct {
 
 	// These say where a replica differs from the settings of its group, or are empty.
 	SettingsOfFile, SettingsUnapplied, SettingsUnlogged, WeakProtection string
+	// Unedited has the values of the file, defaults included, that a command has overridden.
+	Unedited StatusTable
 	// SettingsUnknown is as in conf.Leftovers.
 	SettingsUnknown string
 
@@ -107,7 +109,7 @@ func DecodeBrokerStatus(t StatusTable) BrokerStatus {
 		Active: t["brokerActive"] == "true", Inactive: t["brokerActive"] == "false",
 		NotReady: t["notReady"], Sick: t["sick"], SendRefusal: t["sendRefusal"], LostTail: t["lostTail"],
 		RetentionHeld: t["retentionHeld"], Retirement: t["retirement"], Controllers: t["controllers"],
-		ReplicaNotes: t.under("replicaNote."),
+		ReplicaNotes: t.under("replicaNote."), Unedited: t.under("uneditedSetting."),
 
 		SettingsUnknown: t["settingsUnknown"],
 		SettingsOfFile:  t["settingsOfFile"], SettingsUnapplied: t["settingsUnapplied"],

@@ -68,6 +68,9 @@ def refusals(release: Release, load: Load) -> None:
     for value, reason in {
         "broker.replicas=1": "kubectl exec -n default mq-broker-a-0 -- castor config set minInSyncReplicas=1",
         "controller.replicas=1": "updateControllerConfig",
+        "image.tag=0.5.0": "too old for the format level",
+        "broker.env[0].name=JAVA_OPT_EXT,broker.env[0].value=-Drocketmq.broker.diskSpaceCleanForciblyRatio=0.1":
+            "deleted sooner",
         "proxy.replicas=0": "kubectl scale",
         "broker.groups={broker-b}": "mq-broker-a-0 -- castor group retire broker-a",
         "broker.config.fileReservedTime=0": "config set fileReservedTime=0",
@@ -75,6 +78,10 @@ def refusals(release: Release, load: Load) -> None:
     }.items():
         release.refuses(f"{UPGRADE} --set '{value}'", reason)
     for value, reason in {
+        "proxy.config.grpcServerPort=9000": "shut the clients of mq-proxy out",
+        "broker.config.controllerAddr=mq-namesrv:9878": "shut the clients of mq-broker-a out",
+        "broker.env[0].name=NAMESRV_ADDR,broker.env[0].value=mq-proxy:9876": "leave all its name servers",
+        "zones.enabled=false": "lose their zones",
         "clusterName=other": "brokerClusterName",
         "clusterDomain=other.local": "clusterDomain",
         "broker.config.brokerName=other": "brokerName",

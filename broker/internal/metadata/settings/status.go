@@ -16,6 +16,8 @@ type Status struct {
 	// File has the keys whose value in the file is overridden by the group's. A mere default is
 	// not listed.
 	File []string
+	// Unedited has the overridden values with which the file can start again without changing the group's.
+	Unedited map[string]string
 	// Unapplied has the keys whose value in force is not the group's.
 	Unapplied []string
 	// Unlogged has the changes of this replica that the group does not have yet, and why.
@@ -61,6 +63,10 @@ func (s *Service) reportLocked(refused values) {
 	for _, key := range overridden.keys() {
 		next.File = append(next.File,
 			fmt.Sprintf("%s is %.80q in the broker group and %.80q in the file", key, wanted[key], file[key]))
+	}
+	next.Unedited = s.local.File.only(wanted.has).differingFrom(wanted).without(isProtection).without(isTemporary)
+	for key := range s.local.Pending {
+		delete(next.Unedited, key)
 	}
 	unapplied := own.only(wanted.has).differingFrom(wanted).without(waiting.has)
 	for _, key := range unapplied.keys() {

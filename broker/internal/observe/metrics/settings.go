@@ -34,6 +34,9 @@ func settingsStatus(s *Sources, t statusTable) {
 			t[key] = strings.Join(lines, "; ")
 		}
 	}
+	for key, value := range status.Unedited {
+		t["uneditedSetting."+key] = value
+	}
 	if keys := s.Config().UnknownKeys; keys != "" {
 		t["settingsUnknown"] = keys
 	}

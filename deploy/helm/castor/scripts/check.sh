@@ -6,6 +6,9 @@ setting() { sed -nE "s/^$1 *= *//p"; }
 # An image without `castor kube` cannot tell when a set may shrink, so then none may.
 refusals_of_old_image() {
   local size group key old new
+  if timeout 60 castor status 2>&1 | grep -qE 'format level ([6-9]|[1-9][0-9])'; then
+    echo "This image is too old for the format level of the stores. Keep the image."
+  fi
   for size in $SIZES; do
     if runs "${size%=*}" "${size#*=}"; then
       echo "${size%=*} would lose pods. First upgrade to an image that can check that."

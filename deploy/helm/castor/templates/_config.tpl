@@ -3,6 +3,7 @@
 {{- include "castor.load" . -}}
 {{- $role := include (print "castor.role." .role) . | fromYaml -}}
 {{- $probes := dict "metricsExporterType" "PROM" "healthPort" 5556 -}}
+{{- $_ := set . "derived" $role.config -}}
 {{- $config := mergeOverwrite $probes (include "castor.users" . | fromJson) $role.config (.values.config | default dict) -}}
 {{- $lines := list -}}
 {{- range $key, $value := $config }}{{ $lines = append $lines (print $key "=" (include "castor.text" $value)) }}{{ end -}}

@@ -59,9 +59,9 @@
 
 {{/* Prints a line for each fixed thing that differs between the sets .old and .new. */}}
 {{- define "castor.guard.store" -}}
-{{- /* Cold storage and a key for the passwords can be added. */ -}}
+{{- /* Cold storage, a key for the passwords and the address of a group can be added. */ -}}
 {{- $wanted := deepCopy .new.settings -}}
-{{- range list "coldStorePath" "authKeyPath" }}{{ if not (get $.old.settings .) }}{{ $_ := unset $wanted . }}{{ end }}{{ end -}}
+{{- range list "coldStorePath" "authKeyPath" "groupAddress" }}{{ if not (get $.old.settings .) }}{{ $_ := unset $wanted . }}{{ end }}{{ end -}}
 {{- $old := include "castor.fixed" .old | fromJson -}}
 {{- $new := include "castor.fixed" (dict "pod" .new.pod "settings" $wanted) | fromJson -}}
 {{- $sources := dict "brokerClusterName" " (clusterName)" "groupAddress" " (clusterDomain)" -}}
@@ -86,7 +86,7 @@
     {{- $_ := set $found "name" .secret.secretName -}}
     {{- $_ := set $found "object" (lookup "v1" "Secret" $set.root.Release.Namespace .secret.secretName) -}}
     {{- $line := regexFind (printf `(?m)^%s=\w+` $key) (last (first $set.pod.containers).command) -}}
-    {{- $_ := set $found "mode" (splitList "=" $line | last) -}}
+    {{- $_ := set $found "mode" (splitList "=" $line | last | replace "inbound" "enforcing") -}}
   {{- end -}}
 {{- end -}}
 {{- toJson $found -}}
@@ -124,12 +124,59 @@ The brokers require users, and need usersSecret for that. First upgrade with --s
 {{- end -}}
 {{- end }}
 
+{{/* The variables of a pod that can hold settings which the templates cannot read, by name. */}}
+{{- define "castor.opaque" -}}
+{{- $found := dict -}}
+{{- range (first .containers).env -}}
+  {{- $retention := and .valueFrom (regexMatch "^ROCKETMQ_.*(RESERVED_TIME|RATIO|FORCIBLY|PERMISSION|IN_SYNC)" .name) -}}
+  {{- $options := and (contains "JAVA_" .name) (or .valueFrom (contains "-Drocketmq." (toString .value))) -}}
+  {{- if or $retention $options }}{{ $_ := set $found .name . }}{{ end -}}
+{{- end -}}
+{{- toJson $found -}}
+{{- end }}
+
+{{/* Prints a line for each change after which the pods would be ready, but would serve fewer clients. */}}
+{{- define "castor.guard.service" -}}
+{{- $usual := merge (dict "grpcServerPort" 8081 "remotingListenPort" 8080 "bindAddress" "0.0.0.0"
+  "startAcceptSendRequestTimeStamp" 0 "tls.server.need.client.auth" "none" "rejectTransactionMessage" false)
+  (pick .new.derived "controllerAddr") (dict "namesrvAddr" (include "castor.nameServers" .new.root)) -}}
+{{- $wanted := deepCopy .new.settings -}}
+{{- $running := deepCopy .old.settings -}}
+{{- $_ := set $usual "NAMESRV_ADDR" $usual.namesrvAddr -}}
+{{- range (first .new.pod.containers).env }}{{ $_ := set $wanted .name (.valueFrom | default .value) }}{{ end -}}
+{{- range (first .old.pod.containers).env }}{{ $_ := set $running .name (.valueFrom | default .value) }}{{ end -}}
+{{- range $key, $value := $usual -}}
+  {{- $to := get $wanted $key | toString -}}
+  {{- if not (has $to (list "" (toString $value) (get $running $key | toString))) }}
+{{ $key }}={{ $to }} could shut the clients of {{ $.new.name }} out.
+  {{- end -}}
+{{- end -}}
+{{- if eq .new.role "broker" -}}
+  {{- $kept := false -}}
+  {{- range splitList ";" (toString $wanted.NAMESRV_ADDR) }}{{ $kept = or $kept (contains . (toString $running.NAMESRV_ADDR)) }}{{ end -}}
+  {{- if not $kept }}
+{{ .new.name }} would leave all its name servers. First list the old and the new ones in `beside`.
+  {{- end -}}
+{{- end -}}
+{{- $hadZone := $running.brokerZone -}}
+{{- range .old.pod.initContainers }}{{ $hadZone = or $hadZone (eq .name "zone") }}{{ end -}}
+{{- if and $hadZone (not $wanted.brokerZone) (not (.new.root.Values.zones).enabled) }}
+The replicas of {{ .new.name }} would lose their zones. Keep zones.enabled or brokerZone.
+{{- end -}}
+{{- /* The hook has the variables of the first group, and judges those. */ -}}
+{{- $opaque := include "castor.opaque" .new.pod -}}
+{{- if and (eq .new.role "broker") (ne $opaque (include "castor.opaque" .old.pod)) (not .hookSeesVariables) }}
+The changed variables of {{ .new.name }} cannot be checked. Put their settings into its config.
+{{- end -}}
+{{- end }}
+
 {{- define "castor.guard" -}}
 {{- $live := include "castor.live" . | fromJson -}}
 {{- $serves := false -}}
 {{- range omit $live "namesrv" "controller" }}{{ $serves = or $serves .status.readyReplicas }}{{ end -}}
 {{- $all := dict "root" . -}}
 {{- include "castor.servers" $all -}}
+{{- $_ := set $live "proxy" (lookup "apps/v1" "Deployment" .Release.Namespace (print .Release.Name "-proxy")) -}}
 {{- range $new := $all.sets -}}
   {{- with get $live $new.set -}}
     {{- $old := dict "root" $ "role" $new.role "pod" .spec.template.spec -}}
@@ -138,6 +185,9 @@ The brokers require users, and need usersSecret for that. First upgrade with --s
     {{- $_ := set $old "file" (ternary (b64dec $file) $file $secret | default $new.file) -}}
     {{- $_ := set $old "settings" (include "castor.settings" $old | fromJson) -}}
     {{- $change := dict "old" $old "new" $new "serves" $serves -}}
+    {{- $_ := set $change "hookSeesVariables" (deepEqual (first $new.pod.containers).env (first (first $all.sets).pod.containers).env) -}}
+    {{- if $serves }}{{ include "castor.guard.service" $change }}{{ end -}}
+    {{- if eq $new.role "proxy" }}{{ continue }}{{ end -}}
     {{- include "castor.guard.store" $change -}}
     {{- if $serves }}{{ include "castor.guard.secrets" $change }}{{ end -}}
   {{- end -}}

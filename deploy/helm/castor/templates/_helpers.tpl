@@ -52,7 +52,18 @@ castor/set: {{ .set | quote }}
 {{- end }}
 
 {{- define "castor.nameServers" -}}
-{{ include "castor.addresses" (dict "root" . "set" "namesrv" "port" 9876) }}
+{{ .Values.beside | default (include "castor.addresses" (dict "root" . "set" "namesrv" "port" 9876)) }}
+{{- end }}
+
+{{/* Replaces the defaults that do not fit beside Apache RocketMQ. Every file that prints objects begins with it. */}}
+{{- define "castor.beside" -}}
+{{- with $all := and .Values.beside .Values -}}
+  {{- if ($all.outside).host }}{{ fail "outside.host needs Castor's name servers, so it does not work with beside" }}{{ end -}}
+  {{- if eq $all.clusterName "DefaultCluster" }}{{ $_ := set $all "clusterName" "Castor" }}{{ end -}}
+  {{- if eq (join "," $all.broker.groups) "broker-a" }}{{ $_ := set $all.broker "groups" (list "castor-a") }}{{ end -}}
+  {{- if ne ($all.clusterAuthMode | default "") "permissive" }}{{ $_ := set $all "clusterAuthMode" "inbound" }}{{ end -}}
+  {{- $_ := set $all "tlsMode" "permissive" -}}
+{{- end -}}
 {{- end }}
 
 {{/* The node port of a set. The replicas of a group have the following ones. */}}

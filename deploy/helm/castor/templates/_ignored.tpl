@@ -65,7 +65,18 @@ The image tag {{ $tag }} was read as a number, which drops zeros at its end. Quo
 {{- $_ := merge $known.broker (dict "groups" "any" "perGroup" $groups) -}}
 {{- /* A parent chart's condition is usually named so. */ -}}
 {{- if contains "/charts/" .Template.BasePath }}{{ $_ := set $known "enabled" "any" }}{{ end -}}
+{{- /* The globals of a parent chart are meant for its other charts too. */ -}}
+{{- if and .Values.global (not $known.enabled) }}{{ $_ := unset $known "global" }}{{ end -}}
+{{- $ports := dict -}}
+{{- range concat (list "namesrv" "broker-a") .Values.broker.groups }}{{ $_ := set $ports . "any" }}{{ end -}}
+{{- $_ := set $known.outside "nodePorts" $ports -}}
 {{- include "castor.unknownValues" (list .Values $known "") -}}
+{{- if and (.Values.certManager).hosts (not .Values.certManager.issuerRef) }}
+"certManager.hosts" has no effect without certManager.issuerRef.
+{{- end -}}
+{{- if and (.Values.backup).existingClaim (without (values (.Values.backup.storage | default dict)) "100Gi" "") }}
+"backup.storage" has no effect with backup.existingClaim.
+{{- end -}}
 {{- $all := dict "root" . -}}
 {{- include "castor.servers" $all -}}
 {{- range $all.sets }}{{ include "castor.ignoredSettings" . }}{{ end -}}

@@ -43,6 +43,12 @@ value replaces the old one. "$delete" removes a field, because Helm drops some n
     {{- end -}}
   {{- end -}}
 {{- end -}}
+{{- range $spec.ports -}}
+  {{- if has .name (list "remoting" "fast" "grpc") -}}
+    {{- /* gRPC clients keep the port that they have dialed, so it may change. */ -}}
+    {{- $_ := set $fields (print "the port " .name) (list .targetPort (and (ne .name "grpc") (toString .port))) -}}
+  {{- end -}}
+{{- end -}}
 {{- with $spec.volumeClaimTemplates -}}
   {{- $_ := set $fields "the first claim" (pick (first .).metadata "name" "ownerReferences") -}}
 {{- end -}}
@@ -75,6 +81,7 @@ than castor.KEY. It adds the name and the labels, merges the user's fields, and 
 
 {{- $spec := (($object.spec).jobTemplate).spec | default $object.spec | default dict -}}
 {{- $parts := dict $key $object -}}
+{{- with ($object.spec).jobTemplate }}{{ $_ := set $parts "job" . }}{{ end -}}
 {{- with $spec.template }}{{ $_ := set $parts "pod" . }}{{ end -}}
 {{- with $parts.pod }}{{ $_ := set $parts "container" (first .spec.containers) }}{{ end -}}
 {{- with $spec.volumeClaimTemplates }}{{ $_ := set $parts "claim" (first .) }}{{ end -}}

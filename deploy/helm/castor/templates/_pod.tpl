@@ -118,6 +118,9 @@ spec:
         {{- if eq .role "broker" }}
         - name: NAMESRV_ADDR
           value: {{ include "castor.nameServers" .root | quote }}
+        {{- if $all.beside }}
+        - {name: CASTOR_CLUSTER, value: {{ quote $all.clusterName }}}
+        {{- end }}
         # A StatefulSet restarts every container that ends.
         - name: CASTOR_WHEN_RETIRED
           value: wait

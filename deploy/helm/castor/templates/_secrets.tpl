@@ -34,7 +34,7 @@ the checks. usersSecret alone must not, because released charts took it without 
 {{- $all := .root.Values -}}
 {{- $keys := dict -}}
 {{- if $all.tlsSecret -}}
-{{- $_ := set $keys "tls.enable" "true" -}}
+{{- if not $all.beside }}{{ $_ := set $keys "tls.enable" "true" }}{{ end -}}
 {{- $_ := set $keys "tls.server.mode" ($all.tlsMode | default "enforcing") -}}
 {{- $_ := set $keys "tls.server.certPath" "/home/rocketmq/certificate/tls.crt" -}}
 {{- $_ := set $keys "tls.server.keyPath" "/home/rocketmq/certificate/tls.key" -}}

@@ -1,3 +1,4 @@
+{{- include "castor.beside" . -}}
 {{- define "castor.definitions" -}}
 {{- $definitions := .values.definitions -}}
 apiVersion: v1

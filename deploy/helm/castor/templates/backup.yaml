@@ -1,3 +1,4 @@
+{{- include "castor.beside" . -}}
 {{- define "castor.cronJob" -}}
 apiVersion: batch/v1
 kind: CronJob

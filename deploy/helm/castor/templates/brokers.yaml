@@ -1,3 +1,4 @@
+{{- include "castor.beside" . -}}
 {{- define "castor.role.broker" -}}
 ports: {remoting: 10911, fast: 10909, replication: 10912}
 config:
@@ -5,7 +6,11 @@ config:
   brokerName: {{ quote .set }}
   enableControllerMode: true
   controllerAddr: {{ include "castor.addresses" (dict "root" .root "set" "controller" "port" 9878) | quote }}
+  {{- if .root.Values.beside }}
+  autoCreateTopicEnable: false
+  {{- else }}
   groupAddress: {{ printf "%s.%s:10911" .name (include "castor.domain" .root) | quote }}
+  {{- end }}
   storePathRootDir: /home/rocketmq/store
   {{- with (.root.Values.outside).host }}
   namedGroupAddresses: "outside={{ . }}:{{ include "castor.nodePort" $ }}"

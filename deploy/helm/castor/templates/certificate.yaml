@@ -1,3 +1,4 @@
+{{- include "castor.beside" . -}}
 {{- define "castor.certificate" -}}
 {{- $all := .root.Values -}}
 {{- $names := list -}}

@@ -1,3 +1,4 @@
+{{- include "castor.beside" . -}}
 {{- /* The hooks that ask the running cluster. A rollback runs the hook of the revision to which it leads. */}}
 
 {{- define "castor.wantedFiles" -}}
@@ -35,6 +36,9 @@ stringData:
   {{- $size := printf "%s=%d" .set (int .values.replicas) }}
   {{- $sizes = append $sizes $size }}
   {{- if eq .role "broker" }}{{ $groups = append $groups $size }}{{ end }}
+  {{- if deepEqual (first .pod.containers).env (first (first $files.sets).pod.containers).env }}
+    {{- $args = append $args (print "-env=" .set) }}
+  {{- end }}
   {{- if .values.replicas }}{{ $args = append $args (printf "-config=%s=/home/rocketmq/conf/%s" .set .set) }}{{ end }}
 {{- end }}
 {{- $args = concat $args (list

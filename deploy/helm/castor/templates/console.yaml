@@ -1,3 +1,4 @@
+{{- include "castor.beside" . -}}
 {{- define "castor.console" -}}
 apiVersion: apps/v1
 kind: Deployment

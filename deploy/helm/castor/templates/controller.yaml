@@ -1,3 +1,4 @@
+{{- include "castor.beside" . -}}
 {{- define "castor.role.controller" -}}
 ports: {remoting: 9878}
 config:

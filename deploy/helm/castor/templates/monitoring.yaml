@@ -1,3 +1,4 @@
+{{- include "castor.beside" . -}}
 {{- define "castor.podMonitor" -}}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor

@@ -1,3 +1,4 @@
+{{- include "castor.beside" . -}}
 {{- define "castor.role.namesrv" -}}
 ports: {remoting: 9876}
 config:

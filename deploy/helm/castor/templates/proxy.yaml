@@ -1,3 +1,4 @@
+{{- include "castor.beside" . -}}
 {{- define "castor.role.proxy" -}}
 ports: {grpc: 8081, remoting: 8080}
 config:

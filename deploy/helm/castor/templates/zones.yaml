@@ -1,3 +1,4 @@
+{{- include "castor.beside" . -}}
 {{- define "castor.clusterRole" -}}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
