@@ -187,14 +187,15 @@ func TestSizingCalculation(t *testing.T) {
 		t.Errorf("%v: the page shows\n%sbut the calculation prints\n%s", err, shown, out)
 	}
 	for _, c := range []struct{ old, new, want string }{
-		{"sync=0", "sync=1", " 4 (rate 4, disk 2, network 1)"},
+		{"measured=7600", "measured=0", "measured must be above 0"},
+		{"measured=7600", "measured=3800", " 4 (rate 4, disk 2, network 1)"},
 		{"hours=72", "hours=720", " 15 (rate 2, disk 15, network 1)"},
-		{"link_mbit=10000", "link_mbit=1000", " 4 (rate 2, disk 2, network 4)"},
+		{"link_mbit=10000", "link_mbit=250", " 4 (rate 2, disk 2, network 4)"},
 		{"disk_gib=2000", "disk_gib=10", "must be at least 16"},
 		{"rate=5000", "rate=5,000", "plain numbers"},
 		{"hours=72", "hours=3d", "plain numbers"},
 		{"link_mbit=10000", "link_mbit=0", "above 0"},
-		{"peak=30000", "peak=100", "rate is at most peak"},
+		{"peak=7000", "peak=100", "rate is at most peak"},
 		{"popping=1", "popping=5", "popping at most readers"},
 	} {
 		if out, _ := calculate(t, c.old, c.new); !strings.Contains(out, c.want) {
