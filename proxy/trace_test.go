@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/manual"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/message"
 	fake "github.com/castor-mq/castor/proxy/internal/proxytest"
@@ -54,6 +55,11 @@ func TestOnlyReadersOfTheTraceTopicSeeATimeline(t *testing.T) {
 		text := check.Must(search("inner", "order"))
 		return text, timeline.MatchString(text)
 	})
+	names := strings.NewReplacer("Orders", c.name.Name, "billing", c.name.Name)
+	printed := strings.Replace(check.Must(search("inner", "order")), "Trace of ID", "Trace of 0123ABCD", 1)
+	for _, step := range manual.Steps(manual.Pages(t, "..")["docs/operate/traces.md"]) {
+		check.NoError(t, manual.Match(names.Replace(step.Sample), printed))
+	}
 	c.contains(check.Must(search("inner", "REMOTE")), "No trace of REMOTE")
 
 	text, err := search("tenant", "ID")

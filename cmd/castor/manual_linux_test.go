@@ -17,15 +17,27 @@ import (
 
 const repositoryRoot = "../.."
 
-// recipes lists code blocks of the manual, which run in this order in one shell. tests/deploy runs
-// those of the README and of install.md.
-var recipes = []struct {
+// recipe is a code block of the manual. Its output must match the sample that follows it, if any.
+type recipe struct {
 	page, marker  string // The first block of page that contains marker is run.
 	before, after string // Setup and checks that the page does not print.
 	want          string
-}{
+}
+
+func (r recipe) step(t *testing.T, pages map[string]string) manual.Step {
+	t.Helper()
+	steps := manual.Steps(pages[r.page])
+	i := slices.IndexFunc(steps, func(s manual.Step) bool { return strings.Contains(s.Commands, r.marker) })
+	if i < 0 {
+		t.Fatalf("%s has no code block with %q", r.page, r.marker)
+	}
+	return steps[i]
+}
+
+// recipes run on one broker. tests/deploy runs those of the README and of install.md.
+var recipes = []recipe{
 	{
-		page: "docs/start/running.md", marker: "nohup", want: "SEND_OK",
+		page: "docs/deploy/daemons.md", marker: "nohup", want: "SEND_OK",
 		after: "until mqadmin updateTopic -c DefaultCluster -t Orders; do sleep 1; done\n" +
 			"mqadmin sendMessage -t Orders -p hello",
 	},
@@ -40,7 +52,7 @@ var recipes = []struct {
 	},
 	{page: "docs/operate/topics.md", marker: "create Payments", want: "Deleted the topic Payments"},
 	{page: "docs/operate/topics.md", marker: "-queues 16", want: "16           16"},
-	{page: "docs/operate/command-line.md", marker: "accounting", want: "master"},
+	{page: "docs/operate/command-line.md", marker: "consumer show", want: "master"},
 	{page: "docs/operate/settings.md", marker: "config set", want: "-> 720 h"},
 	{page: "docs/operate/limits.md", marker: "quota set", want: "Deleted the quotas"},
 	{page: "docs/operate/settings.md", marker: "config get", want: "720"},
@@ -59,38 +71,109 @@ var recipes = []struct {
 		page: "docs/operate/apply.md", marker: "cat >", want: "needs no change",
 		before: "echo 'a long password' > shop.secret",
 	},
-	{page: "docs/start/running.md", marker: "mqshutdown", want: "OK"},
+	{page: "docs/deploy/daemons.md", marker: "mqshutdown", want: "OK"},
 	{
 		page: "docs/migrate/stores.md", marker: "store export", want: "dedup.window",
 		after: "cat store/config/topics.json",
 	},
 	{
-		page: "docs/start/running.md", marker: "nohup", want: "BODY: hello",
+		page: "docs/deploy/daemons.md", marker: "nohup", want: "BODY: hello",
 		after: "until mqadmin printMsg -t Orders; do sleep 1; done",
 	},
-	{page: "docs/start/running.md", marker: "mqshutdown", want: "OK"},
+	{
+		page: "docs/operate/restore.md", marker: "topic restore", want: "hello",
+		before: "castor topic delete Orders\ncastor consumer delete billing", after: "castor consume Orders",
+	},
+	{page: "docs/deploy/daemons.md", marker: "mqshutdown", want: "OK"},
+}
+
+// protectedRecipes run on one broker that checks its users.
+var protectedRecipes = []recipe{
+	{
+		page: "docs/deploy/daemons.md", marker: "nohup",
+		after: "export ROCKETMQ_ACCESS_KEY=root ROCKETMQ_SECRET_KEY=change-me\n" +
+			"until castor topic create orders; do sleep 1; done",
+	},
+	{page: "docs/deploy/security.md", marker: "user check"},
+	{page: "docs/deploy/security.md", marker: "castor doctor"},
+	{
+		page: "docs/operate/history.md", marker: "castor history",
+		before: "castor config set fileReservedTime=30d\nuntil castor history | grep Reserved; do sleep 1; done",
+	},
+}
+
+// tutorialRecipes returns every block of the tutorial. Before the last one stops the cluster, they
+// ask for its status.
+func tutorialRecipes(pages map[string]string) (all []recipe) {
+	for _, step := range manual.Steps(pages[tutorialPage]) {
+		all = append(all, recipe{page: tutorialPage, marker: step.Commands})
+	}
+	return slices.Insert(all, len(all)-1, recipe{
+		page: "docs/operate/monitoring.md", marker: "castor status", want: "all 3 replicas",
+		before: "until castor status | grep 'all is well'; do sleep 1; done",
+		after:  `castor status | grep "^ *replica .*:$port .*in sync"`, // The killed master now follows.
+	})
 }
 
 // recipeSetup confines the servers to the test's loopback address and keeps their files small. The
-// test binary stands in for the result of make build.
+// test binary stands in for the result of make build. As at a terminal, nohup writes to a file.
 const recipeSetup = `set -e
 export PATH="$HOME/bin:$PATH" ROCKETMQ_BIND_ADDRESS=HOST ROCKETMQ_BROKER_IP1=HOST ROCKETMQ_BROKER_IP2=HOST
 export ROCKETMQ_NAMESRV_ADDR=HOST:9876 ROCKETMQ_MAPPED_FILE_SIZE_COMMIT_LOG=8m ROCKETMQ_MESSAGE_INDEX_ENABLE=false
 export NAMESRV_ADDR=HOST:9876
 ln -s . bin
+nohup() { command nohup "$@" >>servers.log 2>&1; }
 `
 
 func TestManualRecipes(t *testing.T) {
-	const separator = "END-OF-RECIPE"
-	c, pages, script := install(t, 97), manual.Pages(t, repositoryRoot), recipeSetup
+	install(t, 97).follow(recipeSetup, recipes)
+}
+
+func TestManualRecipesWithUsers(t *testing.T) {
+	settings := printed(t, "docs/deploy/security.md", "Users and ACLs")[0]
+	install(t, 199).follow(recipeSetup+"cat >>conf/broker.conf <<'END'\n"+settings+"END\n", protectedRecipes)
+}
+
+func TestTutorial(t *testing.T) {
+	const setup = taskSetup + `export PATH="$HOME/bin:$PATH"` + "\n"
+	install(t, 200).follow(setup, tutorialRecipes(manual.Pages(t, repositoryRoot)))
+}
+
+// comparedElsewhere names the tests that compare all samples of a page without being recipes.
+var comparedElsewhere = map[string]string{
+	"docs/operate/find.md":   "internal/cli/clustercmd/manual_test.go",
+	"docs/operate/traces.md": "proxy/trace_test.go",
+	sizingPage:               "cmd/castor/tasks_linux_test.go",
+}
+
+func TestEverySampleIsCompared(t *testing.T) {
+	pages, compared := manual.Pages(t, repositoryRoot), map[manual.Step]bool{}
+	for _, r := range slices.Concat(recipes, protectedRecipes, tutorialRecipes(pages)) {
+		compared[r.step(t, pages)] = true
+	}
+	for page, file := range comparedElsewhere {
+		source := string(check.Must(os.ReadFile(filepath.Join(repositoryRoot, file))))
+		for _, step := range manual.Steps(pages[page]) {
+			compared[step] = strings.Contains(source, page) && strings.Contains(source, "step.Sample")
+		}
+	}
+	for page, text := range pages {
+		for _, step := range manual.Steps(text) {
+			if step.Sample != "" && !compared[step] && !strings.HasPrefix(page, "docs/internals/") {
+				t.Errorf("%s: no test compares this sample; add its commands to recipes:\n%s", page, step.Sample)
+			}
+		}
+	}
+}
+
+// follow runs a script and then the recipes in one shell, and checks what each recipe prints.
+func (c *cluster) follow(script string, recipes []recipe) {
+	const separator, edge = "END-OF-RECIPE", "EDGE-OF-BLOCK"
+	t, pages := c.t, manual.Pages(c.t, repositoryRoot)
 	check.NoError(t, os.CopyFS(filepath.Join(c.dir, "conf"), os.DirFS(filepath.Join(repositoryRoot, "conf"))))
 	for _, r := range recipes {
-		blocks := manual.Blocks(pages[r.page])
-		i := slices.IndexFunc(blocks, func(block string) bool { return strings.Contains(block, r.marker) })
-		if i < 0 {
-			t.Fatalf("%s has no code block with %q", r.page, r.marker)
-		}
-		script += strings.Join([]string{r.before, blocks[i], r.after, "echo " + separator, ""}, "\n")
+		script += strings.Join([]string{r.before, r.step(t, pages).Commands, r.after}, "\necho "+edge+"\n")
+		script += "\necho " + separator + "\n"
 	}
 	shell := c.shell("exec >recipes.log 2>&1\n" +
 		strings.NewReplacer("127.0.0.1", c.host, "localhost", c.host).Replace(script))
@@ -100,12 +183,16 @@ func TestManualRecipes(t *testing.T) {
 	defer killGroup()
 	defer time.AfterFunc(2*time.Minute, killGroup).Stop()
 	if err := shell.Wait(); err != nil {
-		t.Fatalf("%v:\n%s", err, c.log("recipes"))
+		servers, _ := os.ReadFile(filepath.Join(c.dir, "servers.log")) // The tutorial has none.
+		t.Fatalf("%v:\n%s\n%s", err, c.log("recipes"), servers)
 	}
 	outputs := strings.Split(c.log("recipes"), separator)
 	for i, r := range recipes {
 		if !strings.Contains(outputs[i], r.want) {
 			t.Errorf("%s, block with %q: want %q in:\n%s", r.page, r.marker, r.want, outputs[i])
+		}
+		if err := manual.Match(r.step(t, pages).Sample, strings.Split(outputs[i], edge)[1]); err != nil {
+			t.Errorf("%s: %v", r.page, err)
 		}
 	}
 }

@@ -29,18 +29,21 @@ import (
 // These tests do an operator's tasks with the commands that the manual prints.
 
 const (
-	installPage  = "docs/deploy/install.md"
+	tutorialPage = "docs/start/tutorial.md"
 	replicasPage = "docs/operate/replicas.md"
 	backupPage   = "docs/operate/backup.md"
 	sizingPage   = "docs/operate/sizing.md"
 )
 
-// printed returns the code blocks of one section of a page.
+// printed returns the code blocks of one section of a page, without the samples of their output.
 func printed(t *testing.T, page, heading string) []string {
 	t.Helper()
 	_, section, _ := strings.Cut(manual.Pages(t, repositoryRoot)[page], "\n## "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
-	blocks := manual.Blocks(section)
+	var blocks []string
+	for _, step := range manual.Steps(section) {
+		blocks = append(blocks, step.Commands)
+	}
 	if len(blocks) == 0 {
 		t.Fatalf("%s has no commands under %q", page, heading)
 	}
@@ -60,12 +63,14 @@ result() { name=$1; shift; "$@" >$name.log; }
 lose() { for name; do kill -9 $(cat data/$name.pid); wait $(cat data/$name.pid) || rm -r data/$name; done; }
 `
 
-// perform starts the cluster of install.md, sends its message, and runs the steps in the same shell.
+// perform starts the tutorial's cluster, sends its message, and runs the steps in the same shell.
 func (c *cluster) perform(steps ...[]string) {
 	c.t.Helper()
 	check.NoError(c.t, os.CopyFS(filepath.Join(c.dir, "conf"), os.DirFS(filepath.Join(repositoryRoot, "conf"))))
 	script := "exec >task.log 2>&1\n" + taskSetup
-	first := [][]string{printed(c.t, installPage, "Start three replicas"), printed(c.t, installPage, "Send a message")}
+	first := [][]string{
+		printed(c.t, tutorialPage, "Start three replicas"), printed(c.t, tutorialPage, "Send a message"),
+	}
 	for _, step := range append(first, steps...) {
 		script += strings.ReplaceAll(strings.Join(step, "\n"), "127.0.0.1", c.host) + "\n"
 	}
@@ -183,8 +188,11 @@ func figure(t *testing.T, text, label string) float64 {
 func TestSizingCalculation(t *testing.T) {
 	t.Parallel()
 	out, err := calculate(t)
-	if shown := printed(t, sizingPage, "Calculate")[1]; err != nil || out != shown {
-		t.Errorf("%v: the page shows\n%sbut the calculation prints\n%s", err, shown, out)
+	check.NoError(t, err)
+	for _, step := range manual.Steps(manual.Pages(t, repositoryRoot)[sizingPage]) {
+		if step.Sample != "" && step.Sample != out { // Here the numbers count too.
+			t.Errorf("the page shows\n%sbut the calculation prints\n%s", step.Sample, out)
+		}
 	}
 	for _, c := range []struct{ old, new, want string }{
 		{"measured=7600", "measured=0", "measured must be above 0"},

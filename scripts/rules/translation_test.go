@@ -20,7 +20,8 @@ const (
 
 // translatedPages lists the English pages that have a Chinese version.
 var translatedPages = []string{
-	"README.md", "docs/start/glossary.md", "docs/deploy/install.md", "docs/deploy/hosts.md",
+	"README.md", "docs/start/tutorial.md", "docs/start/concepts.md",
+	"docs/deploy/install.md", "docs/deploy/hosts.md",
 	"docs/develop/applications.md", "docs/develop/guarantees.md", "docs/migrate/migration.md",
 	"docs/migrate/move.md",
 	"docs/operate/recovery.md",

@@ -1,10 +1,12 @@
-"""Runs the commands of docs/deploy/install.md and docs/operate/backup.md on the unpacked archive."""
+"""Runs the tutorial, docs/deploy/install.md and docs/operate/backup.md on the unpacked archive."""
 
 import re
 
 from tests.deploy.support import DIST, VERSION, DeploymentTest, recipe
 
 TOP = f"castor_{VERSION}_linux_amd64"
+TUTORIAL, INSTALL = "start/tutorial.md", "deploy/install.md"
+BODIES = r"(?m)^(first|second|third)$"
 
 # Pauses a backup part of the way through, kills the master, and lets the backup continue.
 KILL_MASTER_DURING_BACKUP = f"""
@@ -16,7 +18,7 @@ while :; do
   wait $!
   rm broker-a.backup
 done
-{recipe("deploy/install.md", "Kill the master", 1)}
+{recipe(TUTORIAL, "Kill the master", 1)}
 kill -CONT $!
 wait $!
 start $master
@@ -24,8 +26,8 @@ until bin/mqadmin status | grep 'all 3 replicas'; do sleep 1; done
 """
 
 
-def steps(*headings):
-    return "".join(recipe("deploy/install.md", heading) for heading in headings)
+def steps(*headings, page=TUTORIAL):
+    return "".join(recipe(page, heading) for heading in headings)
 
 
 class ManualTest(DeploymentTest):
@@ -33,7 +35,7 @@ class ManualTest(DeploymentTest):
         machine = self.machine()
         for name in (f"{TOP}.tar.gz", "checksums.txt"):
             machine.copy(DIST / name, f"/home/{name}")
-        self.assertIn(VERSION, machine.sh(steps("Archives and packages")).split("OK\n")[1])
+        self.assertIn(VERSION, machine.sh(steps("Archives and packages", page=INSTALL)).split("OK\n")[1])
         machine.workdir = f"/home/{TOP}"
         machine.env["NAMESRV_ADDR"] = "127.0.0.1:9876"
         return machine
@@ -45,15 +47,15 @@ class ManualTest(DeploymentTest):
             curl -fsS 127.0.0.1:9091/api/v1/rules | grep -c alerting
             curl -fsS 127.0.0.1:8082 | grep -c broker-a
         """
-        script = steps("Start three replicas", "Send a message", "Add the proxy and the console", "Monitor")
+        script = steps("Start three replicas", "Send a message", "Consume it")
+        script += steps("Add the proxy and the console", "Monitor", page=INSTALL)
         script += steps("Kill the master") + monitored
         output = machine.sh(script + steps("Stop"))
-        self.assertEqual(output.count("SEND_OK"), 2, output)
-        self.assertCountEqual(re.findall(r"BODY: (\w+)", output), ["first", "second"])
+        self.assertEqual(re.findall(BODIES, output), ["first", "second", "third"] * 2, output)
         self.until(machine, "! pgrep -a 'castor|^mq|prometheus'")
 
         output = machine.sh(steps("Start three replicas") + "bin/mqadmin printMsg -t Orders")
-        self.assertCountEqual(re.findall(r"BODY: (\w+)", output), ["first", "second"])
+        self.assertCountEqual(re.findall(r"BODY: (\w+)", output), ["first", "second", "third"])
 
     def test_backup_across_a_failover_restores_into_a_new_cluster(self):
         old, new = self.installed(), self.installed()
@@ -74,7 +76,7 @@ class ManualTest(DeploymentTest):
         queues = old.sh("bin/mqadmin topicStatus -t Bulk")
         old.close()
 
-        controllers = recipe("deploy/install.md", "Start three replicas", 1)
-        output = new.sh(controllers + restore + steps("Kill the master"))
-        self.assertCountEqual(re.findall(r"BODY: (\w+)", output), ["first", "second"])
+        controllers = recipe(TUTORIAL, "Start three replicas", 1)
+        output = new.sh(controllers + restore + steps("Consume it", "Kill the master"))
+        self.assertEqual(re.findall(BODIES, output), ["first", "second", "third"] * 2, output)
         self.assertEqual(new.sh("bin/mqadmin topicStatus -t Bulk"), queues)

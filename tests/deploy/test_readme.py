@@ -35,7 +35,7 @@ class ReadmeTest(unittest.TestCase):
     def test_every_block_runs_without_a_complaint(self) -> None:
         text = (self.checkout / "README.md").read_text()
         # test_containers.py runs the first block.
-        _, dev, test, move, *others = re.findall(r"^```\w*\n(.*?)^```", text, re.DOTALL | re.MULTILINE)
+        _, dev, test, move, application = re.findall(r"^```\w*\n(.*?)^```", text, re.DOTALL | re.MULTILINE)
         self.assertEqual((dev, test), ("make dev\n", "make test\n"))
         for line in move.splitlines():  # tests/clients/migration/move.py runs that page.
             self.assertIn(f"\n{line}\n", (self.checkout / "docs/migrate/move.md").read_text())
@@ -52,13 +52,13 @@ class ReadmeTest(unittest.TestCase):
         until("make dev", lambda: self.assertRegex(screen.read_text(), "(?s)(?=.*:8081)(?=.*:8082)"), 600, 0.1)
         self.assertIn("go test", self.shell(f"{test.strip()} --dry-run"))  # It is a stage of its own.
 
-        first, second = self.shell("echo NEXT BLOCK\n".join(others)).split("NEXT BLOCK\n")
-        self.assertRegex(first, r"(?ms)^hello$.*order-1.*\bstored\b.*all 3 replicas.*^all is well$")
-        self.assertTrue(second.endswith("\nhello from gRPC\n"), second)
+        printed = self.shell(application)
+        self.assertTrue(printed.endswith("\nhello from gRPC\n"), printed)
+        self.assertIn("all 3 replicas", self.shell("bin/castor status -n 127.0.0.1:9876"))
         self.assertIn("broker-a", self.shell("curl -fsS 127.0.0.1:8082"))
 
         os.killpg(make.pid, signal.SIGINT)
         make.wait(60)
-        self.assertNotRegex(screen.read_text() + first + second, COMPLAINT)
+        self.assertNotRegex(screen.read_text() + printed, COMPLAINT)
         self.assertEqual(list(self.home.glob("castor-dev-*")), [])
         self.assertRegex(self.shell(manual.blocks("deploy/install.md", "Build")[0]), r"(?m)^castor devel \(")

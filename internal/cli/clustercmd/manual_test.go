@@ -2,7 +2,6 @@ package clustercmd
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -16,7 +15,7 @@ import (
 )
 
 // TestFindingAnOrderFromTheManual runs the commands of the page in their order, and compares its
-// example with the real output.
+// samples with the real output.
 func TestFindingAnOrderFromTheManual(t *testing.T) {
 	page := manual.Pages(t, "../../..")["docs/operate/find.md"]
 	s := start(t, testcluster.Options{Brokers: 1})
@@ -24,19 +23,18 @@ func TestFindingAnOrderFromTheManual(t *testing.T) {
 	s.loseOrders()
 
 	var printed strings.Builder
-	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(page, -1) {
-		for line := range strings.Lines(block[1]) {
+	for _, step := range manual.Steps(page) {
+		begin := printed.Len()
+		for line := range strings.Lines(step.Commands) {
 			if rest, ok := strings.CutPrefix(line, "castor "); ok {
 				printed.WriteString(s.ok(rest, ""))
 			} else if exit := mqadmin.Main(t.Context(), strings.Fields(line)[1:], &printed, &printed); exit != 0 {
 				t.Fatalf("%s%s", line, &printed)
 			}
 		}
-	}
-	varying := regexp.MustCompile(`\d{4}-\S+Z|\d+ failed attempts?|queue \d+, offset \d+|^[0-9A-F]{32}`)
-	example := varying.ReplaceAllString(manual.Blocks(page)[1], "")
-	if got := varying.ReplaceAllString(printed.String(), ""); !strings.HasPrefix(got, example) {
-		t.Errorf("the page shows\n%s\nbut the commands print\n%s", example, got)
+		if err := manual.Match(step.Sample, printed.String()[begin:]); err != nil {
+			t.Error(err)
+		}
 	}
 	for _, want := range []string{"Resent 1 dead", "Dismissed 1", "repeats 1", fmt.Sprintf("%032d", 1002)} {
 		check.Equal(t, "the commands print "+want, strings.Contains(printed.String(), want), true)
