@@ -65,8 +65,8 @@ func (c *ColdStore) checkColdStore() error {
 	if c.ColdStoreReservedTime != 0 {
 		return nil
 	}
-	return errors.New("coldStoreReservedTime=0 is ambiguous: give a number of hours, " +
-		"or -1 to keep cold messages forever, or set coldStoreDeleteAll=true to delete them all")
+	return errors.New(
+		"coldStoreReservedTime=0 is ambiguous: give hours, -1 to keep forever, or coldStoreDeleteAll=true")
 }
 
 // reportColdStore explains settings whose effect may be unexpected. Java's tiered store never turns

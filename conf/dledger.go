@@ -137,8 +137,8 @@ func (b *Broker) checkDLedger() error {
 	case members == 0:
 		return errors.New("enableDLegerCommitLog=true needs dLegerPeers")
 	case b.ControllerAddr != joinAddrs(peers):
-		return errors.New("enableDLegerCommitLog=true contradicts enableControllerMode=true " +
-			"with a controllerAddr other than dLegerPeers")
+		return errors.New(
+			"enableDLegerCommitLog contradicts enableControllerMode with a controllerAddr other than dLegerPeers")
 	case port == 0:
 		return fmt.Errorf("dLegerSelfId=%q is not in dLegerPeers", b.DLegerSelfId)
 	case port == b.ListenPort || port == b.FastListenPort:

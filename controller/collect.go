@@ -52,8 +52,8 @@ func (s *Server) takeReport(r *remoting.Request, h *header.ElectMasterRequest, t
 		return code.New(code.ControllerBrokerNeedToBeRegistered, "Broker hasn't been registered")
 	}
 	if g.level() < format.Level3 || g.revivedElsewhere(h.BrokerID, max(report.Floor, report.Known.Epoch)) {
-		return code.New(code.ControllerInvalidRequest, "election report for %s refused: "+
-			"the broker group is below format level 3, or another site was revived", g.Name)
+		return code.New(code.ControllerInvalidRequest,
+			"election report for %s refused: the group is below format level 3, or another site was revived", g.Name)
 	}
 	if g.outdatedBy(&report.Known) {
 		s.log.Error("the controllers' record of a broker group is older than a replica's; "+

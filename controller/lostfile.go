@@ -36,8 +36,8 @@ func openMemberStorage(dir string, alone bool, log *zap.Logger) (*storage, error
 	case !errors.Is(err, ErrDamaged):
 		return s, err
 	case alone:
-		return nil, fmt.Errorf("%w; no other controller has a copy: empty the folder %s, "+
-			"and the controller learns the broker groups from their brokers (see docs/operate/recovery.md)", err, dir)
+		return nil, fmt.Errorf("%w; no other controller has a copy: empty the folder %s (see docs/operate/recovery.md)",
+			err, dir)
 	}
 	log.Error("the damaged raft.db is set aside, and this controller will rejoin its quorum", zap.Error(err))
 	s = newStorage(dir)

@@ -73,14 +73,13 @@ func (p promise) check(s *storage) error {
 	last, _ := s.LastIndex()
 	switch term := hard.GetTerm(); {
 	case term < p.Term:
-		return fmt.Errorf("the raft log has lost data, which is fetched again from the other controllers: "+
-			"it ends in term %d, but this controller has been in term %d", term, p.Term)
+		return fmt.Errorf("the raft log has lost data: it ends in term %d, but this controller has been in term %d",
+			term, p.Term)
 	case term == p.Term && last < p.Index:
-		return fmt.Errorf("the raft log has lost data, which is fetched again from the other controllers: "+
-			"it ends at entry %d, but this controller has had entry %d", last, p.Index)
+		return fmt.Errorf("the raft log has lost data: it ends at entry %d, but this controller has had entry %d",
+			last, p.Index)
 	case term == p.Term && p.Voted && hard.GetVote() == 0:
-		return fmt.Errorf("the raft log has lost data, which is fetched again from the other controllers: "+
-			"it lacks this controller's vote in term %d", term)
+		return fmt.Errorf("the raft log has lost data: it lacks this controller's vote in term %d", term)
 	}
 	return nil
 }

@@ -34,8 +34,8 @@ func planRevival(
 	old *State, cluster uint64, self Member, zone string, alive func(*Group) map[int64]Vitals,
 ) (*revival, error) {
 	if old.quorum.level() < format.Level2 {
-		return nil, fmt.Errorf("%w: reviveSite cannot restore a lost controller quorum that was not upgraded to "+
-			"level 2 before; bring back a majority of the controllers", format.ErrTooLow)
+		return nil, fmt.Errorf("%w: reviveSite needs a quorum that was at level 2; "+
+			"bring back a majority of the controllers", format.ErrTooLow)
 	}
 	p := &revival{zone: zone, state: NewState()}
 	q := &p.state.quorum
@@ -82,11 +82,10 @@ func (p *revival) addGroup(g *Group, alive map[int64]Vitals) error {
 		p.report = append(p.report, g.Name+": removed until its brokers register again")
 		return nil
 	case g.level() < format.Level2:
-		return fmt.Errorf("%w: reviveSite is refused, because %s has replicas of level 1 (an old release), "+
-			"which cannot be kept from acting as a second master", format.ErrTooLow, g.Name)
+		return fmt.Errorf("%w: %s has replicas of level 1, which cannot be kept from acting as a second master",
+			format.ErrTooLow, g.Name)
 	case next > generation(maxMasterEpoch):
-		return fmt.Errorf("reviveSite is refused: broker group %s has used up its master epochs, "+
-			"so no new master can be elected for it", g.Name)
+		return fmt.Errorf("broker group %s has used up its master epochs", g.Name)
 	}
 	p.assess(g, local, alive)
 	g.Eligible = g.revivalCandidates(local, alive)

@@ -27,8 +27,7 @@ type reviveRequest struct {
 	AcceptLoss bool
 }
 
-var errQuorumAlive = errors.New("reviveSite is refused, because a majority of the controllers works: " +
-	"the quorum is not lost; castor status says what keeps a broker group from taking sends")
+var errQuorumAlive = errors.New("a majority of the controllers works: the quorum is not lost; see castor status")
 
 // reviveSite serves REVIVE_SITE. It blocks.
 func (s *Server) reviveSite(r *remoting.Request) error {

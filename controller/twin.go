@@ -47,8 +47,8 @@ func (s *Server) admitReplica(g *Group, c *Register) error {
 	}
 	hasHadID := holder.Addr == c.Addr || strings.HasPrefix(holder.CheckCode, c.Addr+";")
 	if holder.Addr != "" && !hasHadID && s.conflicts.List().Has(twin) {
-		return code.New(code.ControllerBrokerIDInvalid, "this store has run beside broker %d of %s at %s, and is a "+
-			"copy of it: to let it take that place, run mqadmin dismissConflicts", c.ID, c.Name, holder.Addr)
+		return code.New(code.ControllerBrokerIDInvalid, "this store is a copy of broker %d of %s at %s: "+
+			"to take that place, run mqadmin dismissConflicts", c.ID, c.Name, holder.Addr)
 	}
 	return nil
 }

@@ -55,8 +55,8 @@ func (t *RouteTable) claimName(r *Registration, now time.Time, fx *Effects) erro
 	if n.Admits(c) {
 		return nil
 	}
-	return code.New(code.ControllerFencedMasterEpoch, "the name %s belongs to another broker group, seen at %v; "+
-		"to give it to this one, run mqadmin assignBrokerName -b %s -a %s", name, n.Owner.Addrs, name, r.Addr)
+	return code.New(code.ControllerFencedMasterEpoch, "%s belongs to another broker group, seen at %v; "+
+		"to move it, run mqadmin assignBrokerName -b %s -a %s", name, n.Owner.Addrs, name, r.Addr)
 }
 
 func (t *RouteTable) presence(name string, against identity.Claim, now time.Time) (p identity.Presence) {

@@ -25,8 +25,7 @@ const (
 	handOffPoll   = 2 * time.Millisecond
 )
 
-var errNotMovable = errors.New("the stopping broker cannot pass a client connection to the process that relays " +
-	"its clients, so the client must reconnect")
+var errNotMovable = errors.New("the client connection cannot be passed to another process")
 
 // frozenInput collects the input of a connection that is being handed off.
 type frozenInput struct {

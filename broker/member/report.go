@@ -96,8 +96,8 @@ func (m *Member) noteMembership(group *election.Membership) (usable bool) {
 func (m *Member) compareGroup(known, group *election.Membership) (foreign bool) {
 	foreign = history.Differ(known.Group, group.Group)
 	if foreign {
-		err := fmt.Errorf("%w: it ends at offset %d of the history %d, and the controllers know the history %d "+
-			"with its messages on %v; neither has the other's messages, so see docs/operate/recovery.md", errForeign,
+		err := fmt.Errorf("%w: it ends at offset %d of the history %d, "+
+			"and the controllers know the history %d on %v; see docs/operate/recovery.md", errForeign,
 			m.replica.Vitals().MaxOffset, known.Group, group.Group, slices.Sorted(maps.Values(group.Members)))
 		if m.foreign.Swap(&err) == nil {
 			m.log.Error("this replica takes no role and serves no clients", zap.Error(err))

@@ -34,8 +34,7 @@ func (n *Node) compareDigests(others []digest.Report) {
 	if len(now.Outvoted) == 0 || n.outvoted.Swap(true) {
 		return
 	}
-	cause := fmt.Errorf("this store must be replaced by a copy of the master's, "+
-		"because most other replicas have different content in: %s", strings.Join(now.Outvoted, ", "))
+	cause := fmt.Errorf("most other replicas have different content in: %s", strings.Join(now.Outvoted, ", "))
 	if err := n.store.Integrity.Distrust(n.store.Dir(), cause); err != nil && !errors.Is(err, cause) {
 		n.log.Warn("this store differs from most replicas, "+
 			"but could not be marked for replacement by a copy of the master's; check the disk", zap.Error(err))

@@ -14,8 +14,7 @@ import (
 )
 
 // errDisown means that the controllers still rely on log bytes that must be dropped.
-var errDisown = errors.New(
-	"the end of the CommitLog may be damaged; it is fetched again once the controllers no longer rely on it")
+var errDisown = errors.New("the end of the CommitLog may be damaged, and the controllers still rely on it")
 
 // Leave announces a replica's shutdown to its master, and returns when the replica is out of the
 // SyncStateSet or ctx ends. Call it once.
@@ -134,8 +133,7 @@ func (n *Node) appendFrame(d *data) error {
 		return nil
 	}
 	if end := log.Appended(); d.Offset != end {
-		return fmt.Errorf("this replica drops the connection and reconnects: the master sends offset %d, but the "+
-			"local CommitLog ends at %d", d.Offset, end)
+		return fmt.Errorf("the master sends offset %d, but the local CommitLog ends at %d", d.Offset, end)
 	}
 	if err := n.checkJoin(d); err != nil {
 		return err

@@ -61,8 +61,7 @@ func (n *Node) checkCopy(h *hello) error {
 	case n.store.Damaged():
 		return errMasterDamaged
 	case lacked < start && start <= h.End && !heldByThird:
-		return event.ReplicaHasLastCopy.NewError("this replica's store is kept, not replaced by a copy of the " +
-			"master's: the master lacks unexpired segments that only this replica has")
+		return event.ReplicaHasLastCopy.NewError("the master lacks unexpired segments that only this replica has")
 	}
 	return nil
 }
@@ -91,8 +90,7 @@ func (n *Node) verifyForCopy(ctx context.Context, h *hello) error {
 	for at := start; at < end && ctx.Err() == nil; at += log.SegmentSize() {
 		n.verified.Store(&verification{replica: h.ID, segment: at, at: time.Now()})
 		if time.Since(began) > preparing/2 {
-			return errors.New("a replica must wait for its copy of the master's store: " +
-				"the master is still verifying its CommitLog, which will replace the only other copy")
+			return errors.New("the master is still verifying its CommitLog, which will replace the only other copy")
 		}
 		if err := n.store.Integrity.Verify(ctx, at, at+log.SegmentSize()); err != nil {
 			n.cfg.AbleChanged()

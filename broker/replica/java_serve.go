@@ -169,8 +169,7 @@ func (j *javaSource) readAcks(r io.Reader) error {
 			return err
 		}
 		if acked > j.needs.Load() {
-			return fmt.Errorf("the master closes the replication connection: a Java slave acknowledges offset %d, "+
-				"which it was not sent", acked)
+			return fmt.Errorf("a Java slave acknowledges offset %d, which it was not sent", acked)
 		}
 		j.endsMu.Lock()
 		acked = j.ends.floor(acked)

@@ -46,8 +46,7 @@ func (m *FixedMaster) RaiseLevel(level format.Level) error {
 	}
 	for _, s := range *m.sources.Load() {
 		if s.level < level {
-			return fmt.Errorf("%w: this feature's data cannot be stored until every slave can read level %d: "+
-				"upgrade or stop the slave at %s",
+			return fmt.Errorf("%w: not every slave can read level %d: upgrade or stop the slave at %s",
 				format.ErrTooLow, level, s.addr)
 		}
 	}

@@ -35,8 +35,7 @@ const (
 
 var (
 	// errLacks means that a broker has answered, but not with the record that was expected.
-	errLacks = errors.New("a local CommitLog record cannot be repaired or verified from another replica, which " +
-		"has supplied no matching copy")
+	errLacks       = errors.New("the other replica has supplied no matching copy of the CommitLog record")
 	errMasterLacks = errors.New("the master has no usable copy of a CommitLog record that this replica cannot read")
 )
 
@@ -102,7 +101,7 @@ func (n *Node) readLocal(q *readRequest) ([]byte, error) {
 	identified := part.Epoch != 0 && n.cfg.ofGroup()
 	known := status.aligned() || identified
 	if q.Cluster != n.cfg.Cluster || q.Group != n.cfg.Group || !known {
-		return nil, errors.New("a replica's request for CommitLog records is refused: " +
+		return nil, errors.New(
 			"this broker is not the master of that replica's broker group, and does not follow that master")
 	}
 	body, err := n.store.Integrity.ReadBelow(nil, q.Offset, min(int(q.Limit), farBatch), min(end, n.store.Log.End()))
@@ -248,8 +247,7 @@ func readPeer(ctx context.Context, cfg *Config, status Status, addr string, offs
 	canCompare := part.Epoch != 0 || status.aligned()
 	followsMaster := status.Role.Master != 0 && canCompare
 	if !identified && !followsMaster {
-		return nil, errors.New("cannot repair a CommitLog record from another replica: " +
-			"this broker does not follow a master, so it cannot trust that replica's copy")
+		return nil, errors.New("this broker does not follow a master, so it cannot trust another replica's copy")
 	}
 	d, err := askPeer(ctx, cfg, addr, offset, int(min(int64(limit), end-offset)))
 	switch {
@@ -268,8 +266,7 @@ func askPeer(ctx context.Context, cfg *Config, addr string, offset int64, limit 
 	q := readRequest{cfg.Cluster, cfg.Group, offset, int32(min(max(limit, 1), farBatch))}
 	frame, err := exchange(ctx, cfg, addr, q.encode())
 	if err != nil {
-		return d, fmt.Errorf("cannot fetch CommitLog records to repair or verify the local ones: "+
-			"replica %s does not answer, or needs an upgrade: %w", addr, err)
+		return d, fmt.Errorf("replica %s does not answer, or needs an upgrade: %w", addr, err)
 	}
 	if r := (reading{b: frame}); r.u8() == kindRefusal {
 		return d, fmt.Errorf("%w: %s refuses: %s", errLacks, addr, r.text())

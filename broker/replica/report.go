@@ -89,8 +89,7 @@ func (n *Node) appendEpochRecord() {
 // to drop confirmed records.
 func (n *Node) Diverged() error {
 	if n.diverged.Load() {
-		return errors.New("this replica holds acknowledged messages that the master lacks, " +
-			"so it keeps them and stops replicating: " +
+		return errors.New("this replica holds acknowledged messages that the master lacks: " +
 			chooseLog(*n.assigned.Load()))
 	}
 	return nil

@@ -118,8 +118,7 @@ func (n *Node) serveRoom(nc net.Conn, request []byte) error {
 	case !status.Master || q.Epoch != status.Role.Epoch:
 		return nil // The follower learns of the new master from the controllers.
 	case q.Below > min(q.Start+n.store.Log.SegmentSize(), n.store.Log.End()):
-		return errors.New("the master rejects a replica's invalid disk report, and deletes nothing for it: " +
-			"it asks to delete more than one CommitLog segment at once")
+		return errors.New("a replica's disk report asks to delete more than one CommitLog segment at once")
 	}
 	member, minimum := n.standing(q.ID)
 	n.store.Pins.PostFollower(q.ID, q.Room, member, minimum-1)

@@ -32,8 +32,7 @@ func (n *Node) serveUploads(nc net.Conn, request []byte) error {
 	list := n.store.ListUploads(q.Offset, int(min(q.Limit, maxListedUploads)))
 	status := n.Status()
 	if q.Cluster != n.cfg.Cluster || q.Group != n.cfg.Group || !status.Master {
-		return errors.New("cannot list the segments in cold storage for a replica: " +
-			"this broker is not the master of that broker group")
+		return errors.New("this broker is not the master of that broker group")
 	}
 	be := binary.BigEndian
 	frame := append(be.AppendUint32([]byte{0, 0, 0, 0, kindUploads}, uint32(status.Role.Epoch)), list...)

@@ -107,8 +107,8 @@ func (r *runner) report(ctx context.Context, routeChanges int) error {
 			v.broken[workload.NotEarly], line)
 	}
 	if routeChanges > 0 {
-		err = errors.Join(err, fmt.Errorf("the fault test fails: the number of queues in a route has changed %d "+
-			"times, which moves ordering keys to other queues", routeChanges))
+		err = errors.Join(err, fmt.Errorf("the number of queues in a route has changed %d times, "+
+			"which moves ordering keys to other queues", routeChanges))
 	}
 	if r.external != nil {
 		err = errors.Join(err, r.reportExternal(ctx))

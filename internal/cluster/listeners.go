@@ -55,8 +55,8 @@ func (c *Client) RequireInside(ctx context.Context) error {
 	errs := make([]error, len(c.NameServers))
 	Parallel(c.NameServers, func(i int, addr string) {
 		if _, report, _ := c.At(addr).Listeners(ctx); report.Asked != "" {
-			errs[i] = fmt.Errorf("%s is the named listener %.32q, but this command needs the main addresses: "+
-				"run it in the cluster's network, with the name servers' listenPort", addr, report.Asked)
+			errs[i] = fmt.Errorf("%s is the named listener %.32q: "+
+				"run this in the cluster's network, with the name servers' listenPort", addr, report.Asked)
 		}
 	})
 	return errors.Join(errs...)

@@ -93,8 +93,7 @@ func (s settings) addFile(path string) error {
 	}
 	file, err := remoting.TLSOverrides(vfs.OS{}, path)
 	if _, decided := s["tls.enable"]; err == nil && len(file) == 0 && !decided {
-		return fmt.Errorf("cannot tell whether to use TLS: the tls.config.file "+
-			"%s has no settings; set tls.enable to true or false", path)
+		return fmt.Errorf("the tls.config.file %s has no settings; set tls.enable to true or false", path)
 	}
 	for key, text := range file {
 		s[key] = setting{text, path}

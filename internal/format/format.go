@@ -41,7 +41,7 @@ const (
 
 var (
 	// ErrTooLow is wrapped when a feature needs a level that the group has not reached.
-	ErrTooLow = errors.New("format level too low (the stored data's version predates the requested feature)")
+	ErrTooLow = errors.New("format level too low")
 	// ErrUnfinished is wrapped, beside ErrTooLow, when the missing level is above Automatic.
 	ErrUnfinished = errors.New(
 		"new features are off until you upgrade every server, and then run castor upgrade finish")

@@ -21,10 +21,8 @@ import (
 const verifyAfter = 100 * time.Millisecond
 
 var (
-	errSourceChanged = errors.New("the source queue does not match the checkpoint, the mirror's saved position; " +
-		"its copying pauses and is retried")
-	errTargetChanged = errors.New("the target queue does not match the checkpoint, the mirror's saved position; " +
-		"its copying pauses and is retried")
+	errSourceChanged = errors.New("the source queue does not match the checkpoint")
+	errTargetChanged = errors.New("the target queue does not match the checkpoint")
 )
 
 // counters holds the totals of a shard.

@@ -159,9 +159,8 @@ func (s shardStore) locate(ctx context.Context, group string) (place, document, 
 		}
 		failure = cmp.Or(failure, err)
 	}
-	missing := fmt.Errorf("no broker of the target has the mirror's state in the consumer group %s; "+
-		"bring that broker back, or at the source delete %s to start over",
-		p.group, progressGroup(s.target.id, s.topic))
+	missing := fmt.Errorf("the target lacks the mirror's state in group %s; "+
+		"bring its broker back, or at the source delete %s to start over", p.group, progressGroup(s.target.id, s.topic))
 	return p, document{}, cmp.Or(failure, missing)
 }
 

@@ -169,6 +169,6 @@ func (c *cluster) saveIdentity(ctx context.Context, addr string, id identity) er
 }
 
 func (c *cluster) foreignID(stored identity) error {
-	return fmt.Errorf("the broker has the cluster id %q instead of %q; delete the consumer group %s "+
-		"on the brokers that came from another cluster", stored.Cluster, c.id, identityGroup)
+	return fmt.Errorf("the broker has the cluster id %q, not %q; "+
+		"delete consumer group %s on brokers from another cluster", stored.Cluster, c.id, identityGroup)
 }

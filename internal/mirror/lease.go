@@ -15,8 +15,7 @@ import (
 
 var (
 	errStandby      = errors.New("another instance of the mirror holds the lock")
-	errLeaseExpired = errors.New("the mirror's lock at the source has not been renewed in time; " +
-		"copying pauses until the mirror holds the lock again")
+	errLeaseExpired = errors.New("the mirror's lock at the source has not been renewed in time")
 )
 
 // queueLock is the lock that orderly consumers use. Brokers keep it for 60 s.

@@ -55,8 +55,8 @@ func connect(ctx context.Context, o options, from, to adminclient.Config, log *z
 		}
 	}
 	if m.source.id == m.target.id {
-		return nil, fmt.Errorf("-from and -to are the same cluster; if one was restored from the other's files, "+
-			"delete the consumer group %s on all its brokers", identityGroup)
+		return nil, fmt.Errorf("-from and -to are the same cluster; "+
+			"if one is a copy, delete consumer group %s on all its brokers", identityGroup)
 	}
 	if len(m.target.names(o.targetCluster)) == 0 {
 		return nil, fmt.Errorf("-to-cluster: the target has no broker in a cluster %q", o.targetCluster)

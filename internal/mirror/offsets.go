@@ -222,8 +222,8 @@ func (m *mirror) storeMoves(ctx context.Context, group string, moves []move) err
 func expectOffset(ctx context.Context, q remoteQueue, group string, want int64) error {
 	got, err := q.committed(ctx, group)
 	if err == nil && got != want {
-		return fmt.Errorf("a consumer or a pending reset has set the target's offset in %s/%s/%d to %d; "+
-			"the mirror leaves that offset as it is", q.topic, q.broker, q.id, got)
+		return fmt.Errorf("a consumer or a pending reset has set the target's offset in %s/%s/%d to %d",
+			q.topic, q.broker, q.id, got)
 	}
 	return err
 }

@@ -64,7 +64,6 @@ func (b backlog) refusal(ignored []string) error {
 		return nil
 	}
 	return fmt.Errorf("the source has unfinished messages, or cannot rule them out; "+
-		"they await delivery or an ack, and a switch to the target would leave them behind; "+
 		"let them finish, or give -ignore %s", strings.Join(kinds, ","))
 }
 
@@ -250,8 +249,8 @@ func (c *census) countPopsIndirectly(ctx context.Context) error {
 	case err != nil || total == "0":
 		return err
 	case isCastor:
-		return fmt.Errorf("the broker's release does not tell to which consumer groups its %s unacknowledged "+
-			"messages belong, so they may be left behind by any group that switches to the target", total)
+		return fmt.Errorf(
+			"the broker's release does not tell to which consumer groups its %s unacknowledged messages belong", total)
 	}
 	return c.countJavaPops(ctx)
 }
@@ -312,8 +311,7 @@ func (c *census) countRetryTopics(ctx context.Context) error {
 	return nil
 }
 
-var errTooMany = errors.New("too many messages to read for a count of the unfinished ones, " +
-	"which await delivery or an ack; a switch to the target may leave some behind")
+var errTooMany = errors.New("too many messages to read for a count of the unfinished ones")
 
 // readFrom visits the messages of a system topic's queue from an offset on. It does not pull if
 // there are none, because brokers do not let all users read all such queues.

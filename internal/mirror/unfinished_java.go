@@ -20,8 +20,7 @@ import (
 // requireFileStore fails if a key has moved some state to RocksDB, which no request reads.
 func (c *census) requireFileStore(key string) error {
 	if c.config[key] == "true" {
-		return fmt.Errorf("a broker with %s=true cannot count its unfinished messages, which await delivery "+
-			"or an ack; a switch to the target may leave some behind", key)
+		return fmt.Errorf("a broker with %s=true cannot count its unfinished messages", key)
 	}
 	return nil
 }
@@ -76,8 +75,8 @@ func (c *census) javaTimers(ctx context.Context, topics ...string) (map[string]i
 		return nil, err
 	}
 	if behind := info.Table["timerOffsetBehind"]; behind != "0" {
-		return nil, fmt.Errorf("the broker has not counted its newest timers yet (timerOffsetBehind=%s), "+
-			"so the mirror cannot tell how many are still to be delivered; try again later", behind)
+		return nil, fmt.Errorf(
+			"the broker has not counted its newest timers yet (timerOffsetBehind=%s); try again later", behind)
 	}
 	var metrics body.TimerMetricsSerializeWrapper
 	if err := c.query(ctx, code.GetTimerMetrics, nil, &metrics); err != nil {
@@ -96,8 +95,7 @@ func (c *census) javaTimers(ctx context.Context, topics ...string) (map[string]i
 		wrong = wrong || counts[topic] < 0
 	}
 	if wrong && total.Or(-1) != 0 {
-		return counts, errors.New("the broker's counts of timers do not match its timer wheel, " +
-			"so a switch to the target may leave undelivered timer messages behind")
+		return counts, errors.New("the broker's counts of timers do not match its timer wheel")
 	}
 	return counts, nil
 }
@@ -162,8 +160,7 @@ func (c *census) readPopTimers(ctx context.Context, reviveTopic string, pops pop
 		}
 		return pops.add(r)
 	}); err != nil {
-		return fmt.Errorf("cannot count the unacknowledged POP messages at the source: "+
-			"%d records of pops and acks wait as timers and cannot be read: %w", timers[reviveTopic], err)
+		return fmt.Errorf("%d records of pops and acks wait as timers and cannot be read: %w", timers[reviveTopic], err)
 	}
 	return nil
 }

@@ -66,8 +66,7 @@ func (l *Log) checkFiles(files []logdir.File) (whole int, err error) {
 			return i, nil
 		case info.Size() != l.cfg.SegmentSize:
 			return 0, fmt.Errorf("commit log: %s has %d bytes, mappedFileSizeCommitLog is %d: "+
-				"restore the file if it was cut, or set the size that the store was written with",
-				f.Path, info.Size(), l.cfg.SegmentSize)
+				"restore the file, or the earlier setting", f.Path, info.Size(), l.cfg.SegmentSize)
 		case i > 0 && f.Base != files[i-1].Base+l.cfg.SegmentSize:
 			return 0, errors.Join(fmt.Errorf("commit log: %s does not follow %s: a segment between them is "+
 				"missing; restore %020d or a backup, or give it up with `castor store accept-loss -c FILE`",

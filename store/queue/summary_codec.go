@@ -22,8 +22,7 @@ const (
 var (
 	errSummaryDamaged = errors.New("castor.queues, the summary of the offsets of all consume queues, " +
 		"is damaged or has an unknown format")
-	errSummaryStale = errors.New("castor.queues, the summary of the offsets of all consume queues, " +
-		"is outdated: the store has changed since it was written")
+	errSummaryStale = errors.New("castor.queues is outdated: the store has changed since it was written")
 )
 
 // summary is the content of the file. See SummaryFile.

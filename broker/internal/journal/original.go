@@ -37,8 +37,8 @@ var (
 	// ErrDamaged is the ErrLost of a record that is damaged and was not repaired in time.
 	ErrDamaged = fmt.Errorf("%w: its record is damaged", ErrLost)
 
-	errAltered = errors.New("a timer or half message cannot be delivered: it was read from the CommitLog, " +
-		"but its properties differ from those that were stored")
+	errAltered = errors.New(
+		"the properties of a timer or half message in the CommitLog differ from those that were stored")
 )
 
 // damage tracks the records that services could not read.

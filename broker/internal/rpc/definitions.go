@@ -87,8 +87,8 @@ func (s *Server) behindGate(row route, next remoting.Route) remoting.Route {
 			return s.Forwarder.Lane.Redo()
 		}
 		if !s.Gate.Wait(forwardTimeout - r.Age()) {
-			return code.New(code.ServiceNotAvailable, "%s has just started, and waits for the users and topics of "+
-				"the other broker groups, or for %v if none answers", s.Forwarder.BrokerName, reconcile.ReturnWait)
+			return code.New(code.ServiceNotAvailable, "%s has just started, and waits for other broker groups' users "+
+				"and topics, or for %v if none answers", s.Forwarder.BrokerName, reconcile.ReturnWait)
 		}
 		r.AwaitTurn(forwardTimeout - r.Age())
 		return serve(r)

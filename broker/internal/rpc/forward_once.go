@@ -23,7 +23,7 @@ import (
 const minLifetime = masterProbeTimeout
 
 var errLate = code.New(code.ServiceNotAvailable,
-	"the forwarded request has arrived too late, after its deadline or a new election, and was not executed")
+	"the forwarded request has arrived too late, after its deadline or a new election")
 
 // isExpired reports whether a request has a deadline that has passed. No replica may serve it then.
 func isExpired(r *remoting.Request) bool {

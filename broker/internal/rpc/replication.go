@@ -48,7 +48,7 @@ func (x *ReplicationHandlers) ReplicaTime(r *remoting.Request) error {
 func (x *ReplicationHandlers) ExchangeHAInfo(r *remoting.Request, h *header.ExchangeHAInfoRequest) error {
 	if h.MasterHAAddress != "" {
 		return code.New(code.SystemError,
-			"masterHaAddress cannot be set by a request: the master is named by the controllers or the name servers")
+			"masterHaAddress cannot be set by a request: the controllers or the name servers name the master")
 	}
 	if len(r.Body) > 0 {
 		return x.compareOrigin(r)

@@ -131,8 +131,7 @@ func (c *Client) originQueues(ctx context.Context, group, topic string) ([]Queue
 	if reads, err := c.consumes(ctx, group, topic, topic); err != nil {
 		return nil, err
 	} else if !reads {
-		return nil, fmt.Errorf(
-			"cannot resend the dead letter to its original topic %q, in which the consumer group %s has no offsets",
+		return nil, fmt.Errorf("cannot resend to its original topic %q, in which the consumer group %s has no offsets",
 			topic, group)
 	}
 	queues, err := c.WriteQueues(ctx, topic)
@@ -144,8 +143,8 @@ func (c *Client) originQueues(ctx context.Context, group, topic string) ([]Queue
 		return nil, fmt.Errorf("check whether the dead letter's topic %s is compacted: %w", topic, err)
 	}
 	if err == nil && rocketmq.IsCompacted(config.Attributes) { // The letter does not name the queue of its key either.
-		return nil, fmt.Errorf("its topic %s is compacted, so it would replace a later value of its key or bring "+
-			"a deleted key back; resend it to the consumer group's retry topic instead", topic)
+		return nil, fmt.Errorf("its topic %s is compacted; resend it to the consumer group's retry topic instead",
+			topic)
 	}
 	return queues, nil
 }

@@ -90,9 +90,7 @@ func (r *retryReaders) check() error {
 		return fmt.Errorf("the consumer group does not read %s"+remedy, message.RetryPrefix+r.group)
 	case r.popsRead && len(readableBrokers(r.origin)) == 0:
 		return fmt.Errorf(
-			"no consumer would receive the resent dead letters: their original topic %s is missing or not readable, "+
-				"and no push consumer of the group is online",
-			r.topic)
+			"the original topic %s is missing or not readable, and no push consumer of the group is online", r.topic)
 	case online && r.members.SubscriptionTable[r.topic].Topic == "":
 		return fmt.Errorf("the consumers of the group do not subscribe to its topic %s", r.topic)
 	}

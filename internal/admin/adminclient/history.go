@@ -77,8 +77,7 @@ func (c *Client) historyOf(ctx context.Context, b Broker, q adminext.HistoryQuer
 		return h, err
 	case h.Off:
 		return h, errors.New(
-			"the broker keeps no history of administrative changes until its data format is upgraded to level 4; " +
-				"see its log, or run castor upgrade finish")
+			"the broker keeps no history below format level 4; see its log, or run castor upgrade finish")
 	}
 	return h, b.Masterless()
 }

@@ -43,8 +43,8 @@ func AskMisses(
 		var err error
 		parts[i], err = ask(ctx, b.Addr, q)
 		if Code(err) == code.RequestCodeNotSupported {
-			errs[i] = fmt.Errorf("%s runs a release that cannot report the messages that consumer groups have missed, "+
-				"such as those that expired unread", b.Name)
+			errs[i] = fmt.Errorf("%s runs a release that cannot report the messages that consumer groups have missed",
+				b.Name)
 		} else if err != nil {
 			errs[i] = fmt.Errorf("%s: %w", b.Name, err)
 		}

@@ -49,8 +49,7 @@ func IsLite(stats *body.ConsumeStats) bool {
 func (c *Client) queueOffsets(ctx context.Context, b Broker, group, topic string) (*body.ConsumeStats, error) {
 	stats, err := c.ConsumeStats(ctx, []Broker{b}, group, topic)
 	if err == nil && IsLite(stats) {
-		return nil, fmt.Errorf("cannot reset or copy queue offsets: "+
-			"%s has an offset in each lite topic of %s, and none in its queues", group, topic)
+		return nil, fmt.Errorf("%s has an offset in each lite topic of %s, and none in its queues", group, topic)
 	}
 	if err != nil {
 		return nil, err

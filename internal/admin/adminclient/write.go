@@ -192,8 +192,7 @@ func (c *Client) PutConsumerSetting(ctx context.Context, addr string, value any)
 	case body.SetMessageRequestModeRequestBody:
 		err = c.SetRequestMode(ctx, addr, &value)
 	default:
-		err = fmt.Errorf("internal error: a setting of type %T was not written to the broker, because it cannot be "+
-			"sent singly and needs a batch request", value)
+		err = fmt.Errorf("internal error: a setting of type %T needs a batch request", value)
 	}
 	return err
 }

@@ -31,8 +31,8 @@ func (r *staticRun) finish(ctx context.Context, force bool) error {
 	case id >= 0 && force:
 		return nil
 	case id >= 0:
-		return fmt.Errorf("no broker group leads the queue %d of %q: start the broker group that has it, or, if the "+
-			"topic's creation was interrupted, repeat updateStaticTopic with -fr true", id, r.Topic)
+		return fmt.Errorf("no broker group leads the queue %d of %q: "+
+			"start its group, or if creation was interrupted, repeat updateStaticTopic with -fr true", id, r.Topic)
 	}
 	return r.apply(ctx, r.Queues, r.NextEpoch(r.Clock.NowMs()), force)
 }
@@ -182,8 +182,8 @@ func (r *staticRun) checkContradictions(ctx context.Context, want []Queue) error
 				return err
 			}
 			if held := ranges[physicalQueue(r.Topic, item)]; held.MinOffset < held.MaxOffset {
-				return fmt.Errorf("two remappings of %q contradict each other, and the one that lost has %d messages "+
-					"in the physical queue %d on %s; -fr true abandons them",
+				return fmt.Errorf("two remappings of %q contradict, "+
+					"and the loser has %d messages in the physical queue %d on %s; -fr true abandons them",
 					r.Topic, held.MaxOffset-held.MinOffset, item.QueueID, item.BrokerName)
 			}
 		}

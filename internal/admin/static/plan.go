@@ -263,8 +263,7 @@ func (l *Layout) drop(
 				continue
 			}
 			if reason := unconsumed(physicalQueue(l.Topic, item), ranges, offsets); reason != "" {
-				return nil, nil, fmt.Errorf("cannot remove the broker group from the static topic yet: "+
-					"the queue %d of %q has messages on %s that precede those on %s, and %s",
+				return nil, nil, fmt.Errorf("the queue %d of %q has messages on %s that precede those on %s, and %s",
 					id, l.Topic, item.BrokerName, group, reason)
 			}
 		}

@@ -191,7 +191,7 @@ func (c *Conn) Identify(user string, addr netip.Addr, privileged bool, quota int
 			t.mu.Unlock()
 			t.Refusals.Add(Connections, owner)
 			return fmt.Errorf("%s already has its share of the server's limit of %d connections; "+
-				"raise ulimit -n or the memory of the server", owner, t.Limit)
+				"raise its ulimit -n or memory", owner, t.Limit)
 		}
 	}
 	c.removeLocked()

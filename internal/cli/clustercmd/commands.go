@@ -103,8 +103,8 @@ func refuseEmpty(flags *flag.FlagSet) (err error) {
 // which a name server that has just started cannot tell.
 func (t *tool) missingTopic(ctx context.Context, name, advice string) error {
 	if info, err := t.client.ClusterInfo(ctx); err == nil && len(info.BrokerAddrTable) == 0 {
-		return fmt.Errorf("the name server knows no broker, so it cannot find the topic %q; "+
-			"try again if it has just started, or else start the brokers", name)
+		return fmt.Errorf("the name server knows no broker for the topic %q; "+
+			"retry if it has just started, or start the brokers", name)
 	}
 	if _, err := t.client.Route(ctx, name); err == nil {
 		return fmt.Errorf("the name server has only just learned of the topic %q; try again", name)

@@ -63,8 +63,8 @@ func defineConsume(flags *flag.FlagSet) func(context.Context, *tool) error {
 			}
 		})
 		if r.group != "" && r.fromMs != 0 {
-			return errors.New("-group starts at the consumer group's offsets, so -from cannot be given; " +
-				"castor consumer reset moves them")
+			return errors.New(
+				"-from cannot be given with -group, which starts at its offsets; castor consumer reset moves them")
 		}
 		c.out = bufio.NewWriter(t.Stdout)
 		c.terminal = cli.IsTerminal(t.Stdout)

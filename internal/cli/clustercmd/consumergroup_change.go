@@ -190,7 +190,7 @@ func defineConsumerDelete(flags *flag.FlagSet) func(context.Context, *tool) erro
 			return t.groupNotFound(ctx, tables)
 		}
 		if members, err := t.client.Consumers(ctx, r.Masters(), t.operand); err == nil && !*force {
-			return unchanged("the consumer group has members online, such as %q, which may create it again; "+
+			return unchanged("the group has members online, such as %q, which may create it again; "+
 				"stop them first, or give -force", members.ConnectionSet[0].ClientID)
 		}
 		err = confirm(ctx, t, func() string {

@@ -136,7 +136,7 @@ func (t *tool) notFound(ctx context.Context, kind adminclient.Kind, hint string)
 
 // unchanged returns the error of a command that has written nothing.
 func unchanged(format string, args ...any) error {
-	return fmt.Errorf("the command was not carried out, so nothing was changed: "+format, args...)
+	return fmt.Errorf("nothing was changed: "+format, args...)
 }
 
 // errNothingNamed is the error of an update without a flag that changes something.

@@ -66,8 +66,8 @@ func (t *tool) add(ctx context.Context, name string, o addOptions) error {
 	t.printAddPlan(p)
 	switch {
 	case len(p.disputes) > 0:
-		return errors.New("nothing was changed, because the existing broker groups disagree on the definitions to " +
-			"copy, as listed above; make them agree, or name the one to follow with -like")
+		return errors.New(
+			"nothing was changed: the broker groups disagree as listed; make them agree, or choose one with -like")
 	case len(p.impossible) > 0 && !o.incomplete:
 		return errors.New("some settings cannot be copied, so nothing was changed; -incomplete goes on without them")
 	case len(p.changes)+len(p.offsets)+len(p.ordered)+len(p.static) == 0:
@@ -134,8 +134,8 @@ func (t *tool) requireAllGroups(ctx context.Context, cluster string) error {
 		err = errors.Join(err, b.Masterless())
 	}
 	if err != nil {
-		return fmt.Errorf("%w; every broker group must run, so start it, or if it is gone for good, run "+
-			"mqadmin deleteKvConfig -s %s -k BROKERNAME", err, routeext.DepartedNamespace)
+		return fmt.Errorf("%w; start it, or if it is gone for good, run mqadmin deleteKvConfig -s %s -k BROKERNAME",
+			err, routeext.DepartedNamespace)
 	}
 	return nil
 }

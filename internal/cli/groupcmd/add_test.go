@@ -95,7 +95,7 @@ func TestAddDoesNotGuess(t *testing.T) {
 			"updateTopic -b @a -t OnlyA", "updateTopic -b @b -t OnlyB", "updateSubGroup -b @a -g some",
 		)
 		g.add("c -yes", `topic "T": attributes.dedup.window.seconds is "60" on a, unset on b`,
-			"failed: nothing was changed, because the existing")
+			"failed: nothing was changed: the broker groups disagree")
 		check.Equal(t, "settings besides the super user", len(g.settings()[2].Values)-1, 0)
 		g.add("d", `no broker group "d"`)
 		g.add("c -like c", "-like")

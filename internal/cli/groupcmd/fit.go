@@ -25,8 +25,7 @@ type fitness struct {
 func (f *fitness) check(group string, sources ...string) (err error) {
 	for _, source := range sources {
 		for _, remedy := range remedies(f.configs[group], f.configs[source]) {
-			err = errors.Join(err, fmt.Errorf("%s would let in clients that %s keeps out: %s on its brokers; a "+
-				"broker group with weaker ACL or TLS settings is refused another's traffic",
+			err = errors.Join(err, fmt.Errorf("%s would let in clients that %s keeps out: %s on its brokers",
 				group, source, remedy))
 		}
 		if err != nil {

@@ -97,9 +97,8 @@ func (c *clusterFiles) planCertificate(name string, old files, now time.Time) (c
 		!o.renew && issuer != nil && c.verify(old[certFile], old[keyFile], now, names...) == nil:
 		return old[certFile], old[keyFile], nil
 	case issuer == nil:
-		return nil, nil, fmt.Errorf("cannot issue the host's certificate: "+
-			"%s has no CA (a pair of %s and %s) to sign it; give -cert and -key",
-			o.dir, authorityFile, authorityKeyFile)
+		return nil, nil, fmt.Errorf("%s has no CA (a pair of %s and %s) to sign the host's certificate; "+
+			"give -cert and -key", o.dir, authorityFile, authorityKeyFile)
 	}
 	leaf := &x509.Certificate{
 		Subject: pkix.Name{CommonName: "Castor"}, NotBefore: now.Add(-clockSlack),

@@ -126,8 +126,8 @@ func checkGroupWithout(g status.GroupStatus, host string) error {
 	case master == nil:
 		return fmt.Errorf("the broker group %s has no master that answers; see castor status", g.Name)
 	case master.UpgradeUnfinished && g.FormatLevel < int64(format.Level4), master.MaxFormatLevel == 0:
-		return fmt.Errorf("the broker group %s cannot mark a host as drained "+
-			"until all servers are upgraded and castor upgrade finish has run", g.Name)
+		return fmt.Errorf("the broker group %s cannot mark a host as drained: "+
+			"upgrade all servers and run castor upgrade finish", g.Name)
 	}
 	left := int64(0)
 	zones := map[string]bool{}
@@ -155,9 +155,8 @@ func (v view) checkLeft(host string) error {
 			return fmt.Errorf("%s has no master on another host yet", g.Name)
 		}
 		if !netw.SameHost(drainedHost(g), host) {
-			return fmt.Errorf("the broker group %s does not have %s as its drainedHost, and may elect a master there; "+
-				"another command may have changed that",
-				g.Name, host)
+			return fmt.Errorf("the broker group %s does not have %s as its drainedHost; "+
+				"another command may have changed that", g.Name, host)
 		}
 	}
 	return nil

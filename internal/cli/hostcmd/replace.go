@@ -20,8 +20,8 @@ func (t *tool) replace(ctx context.Context, operands []string) error {
 	old := operands[0]
 	next := operands[1]
 	if netw.SameHost(old, next) {
-		return errors.New("cannot replace a host by itself: a host that keeps its name needs only its folder from " +
-			"castor init installed again; its servers then rejoin")
+		return errors.New(
+			"cannot replace a host by itself: to keep its name, install its folder from castor init again")
 	}
 	v, err := t.look(ctx)
 	if err != nil {
@@ -35,8 +35,8 @@ func (t *tool) replace(ctx context.Context, operands []string) error {
 	}
 	for _, g := range v.groupsOn(old) {
 		if slices.ContainsFunc(replicasOn(g, old), func(r status.ReplicaStatus) bool { return r.Error == "" }) {
-			return fmt.Errorf("%s has all messages, but %s still runs: drain it, stop castor there for good, and run "+
-				"this command again", next, old)
+			return fmt.Errorf("%s has all messages, but %s still runs: "+
+				"drain it, stop castor there for good, and run this again", next, old)
 		}
 	}
 	for _, q := range v.Quorums {
@@ -72,8 +72,8 @@ func (t *tool) awaitCopy(ctx context.Context, old, next string) (view, error) {
 	}
 	listed := slices.ContainsFunc(t.client.NameServers, func(addr string) bool { return isOn(addr, next) })
 	if !listed && len(v.groupsOn(next)) == 0 {
-		return v, fmt.Errorf("no broker runs on %s; run castor init with %[1]s in place of %s, install the folder of "+
-			"%[1]s, and run this command again", next, old)
+		return v, fmt.Errorf("no broker runs on %s; "+
+			"run castor init with %[1]s in place of %s, install %[1]s's folder, and retry", next, old)
 	}
 	if v, err = t.await(ctx, func(v view) error { return checkCaughtUp(v.groupsOn(old), next) }); err != nil {
 		return v, fmt.Errorf("nothing was changed, because %w", err)
@@ -91,8 +91,8 @@ func (t *tool) replaceController(ctx context.Context, q status.QuorumStatus, old
 		return fmt.Errorf("nothing was changed: %s", q.Error)
 	}
 	if slices.ContainsFunc(q.Addrs(), func(addr string) bool { return isOn(addr, next) }) {
-		return fmt.Errorf("nothing was changed: %s is a host of the cluster already; if an earlier run of this "+
-			"command has added it, run it again in a moment", next)
+		return fmt.Errorf(
+			"nothing was changed: %s is a host of the cluster already; if this command added it, retry shortly", next)
 	}
 	_, port, _ := net.SplitHostPort(q.Members[i].Addr)
 	addr := net.JoinHostPort(strings.Trim(next, "[]"), port)
@@ -123,8 +123,7 @@ func (v view) checkRemovable(old, next string) error {
 	for _, g := range v.groupsOn(old) {
 		for _, r := range replicasOn(g, old) {
 			if r.InSync == nil || *r.InSync || masterOf(g) == nil {
-				return fmt.Errorf("the old host cannot be removed while "+
-					"%s has no master, or its replica on %s may still be in the SyncStateSet",
+				return fmt.Errorf("%s has no master, or its replica on %s may still be in the SyncStateSet",
 					g.Name, old)
 			}
 		}

@@ -23,7 +23,7 @@ func TestABrokerWithoutAnAccountIsNamed(t *testing.T) {
 	brokers := []adminclient.Broker{{Name: "old", Addr: "h:1"}}
 	_, err := adminclient.AskMisses(t.Context(), brokers, adminext.MissQuery{}, refuse)
 	check.Equal(t, "error", fmt.Sprint(err), "old runs a release that cannot report the messages that "+
-		"consumer groups have missed, such as those that expired unread")
+		"consumer groups have missed")
 }
 
 // Of three messages of an ordered pop, only the first is not acknowledged.

@@ -38,8 +38,8 @@ func Reply[T any](r *remoting.Request, h header.Appender, rows []T, key func(T) 
 	if !paged {
 		data := fastjson.Marshal(build(rows))
 		if len(data) > MaxBytes {
-			return code.New(code.SystemError, "the table has %d rows in %d bytes, which is more than a frame holds; "+
-				"use a tool that reads it in pages, such as Castor's mqadmin", len(rows), len(data))
+			return code.New(code.SystemError, "the table has %d rows in %d bytes, more than a frame holds; "+
+				"Castor's mqadmin reads it in pages", len(rows), len(data))
 		}
 		return r.OK(h, data)
 	}
@@ -92,8 +92,8 @@ func Read(h header.Appender, rows int, call Call, take func(*remoting.Reply) err
 		}
 		next, more := reply.Ext(nextField)
 		if more && next <= from {
-			return fmt.Errorf("cannot read the server's list, as its pages do not advance: malformed response: the "+
-				"page after %.64q begins at %.64q", from, next)
+			return fmt.Errorf("malformed response: the pages do not advance: the page after %.64q begins at %.64q",
+				from, next)
 		}
 		if err := take(reply); err != nil || !more {
 			return err

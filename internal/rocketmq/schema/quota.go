@@ -23,8 +23,8 @@ func ParseQuotaSubject(text string) (_ int, name string, _ error) {
 	odd := func(r rune) bool { return r < ' ' || r == '*' }
 	if i < 0 || name == "" || len(name) > maxSubjectLen || name != strings.TrimSpace(name) ||
 		strings.ContainsFunc(name, odd) {
-		return 0, "", fmt.Errorf("the subject %.300q is not User:name, Topic:name or Group:name, without a wildcard, "+
-			"so it cannot have a quota", text)
+		return 0, "", fmt.Errorf("the subject %.300q is not User:name, Topic:name or Group:name, without a wildcard",
+			text)
 	}
 	return i, name, nil
 }

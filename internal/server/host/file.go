@@ -210,8 +210,7 @@ func (f *File) readOwnKeys(dataDir string) (err error) {
 		}
 	}
 	if p := f.own["dataDir"]; strings.ContainsAny(p.Value, `"'#$`) {
-		return p.Errorf("want a plain path; quotes, comments and variables would become part of the folder's name, " +
-			"so dataDir is refused")
+		return p.Errorf("want a plain path; quotes, comments and variables would become part of the folder's name")
 	}
 	f.DataDir = f.absolute(cmp.Or(f.own["dataDir"].Value, dataDir))
 	f.MetricsHost = cmp.Or(f.own["metricsPromExporterHost"].Value, f.bindAddress())

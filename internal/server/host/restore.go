@@ -26,11 +26,11 @@ func (f *File) BrokerToRestore() (*conf.Broker, error) {
 	hasFounders := !f.Added && 2*len(added) < len(f.Hosts)
 	switch {
 	case isNew && f.Host != f.Hosts[0]:
-		return nil, fmt.Errorf("cannot restore on this host: the first host %s creates the cluster, "+
-			"and would do so without this store; restore the backup there", f.Hosts[0])
+		return nil, fmt.Errorf("the first host %s creates the cluster, and would do so without this store; "+
+			"restore the backup there", f.Hosts[0])
 	case isNew && !hasFounders:
 		return nil, fmt.Errorf("the hosts %v only join a running cluster; "+
-			"run castor init with -set addedHosts= and copy this host's folder again", added)
+			"run castor init -set addedHosts= and copy the folder again", added)
 	}
 	return load[conf.Broker](f, Broker)
 }

@@ -58,8 +58,7 @@ func (m *message) close() {
 	}
 }
 
-var errNoSocket = errors.New("cannot pass a socket between the broker and " +
-	"the port keeper (the relay for a stopped broker's clients): the control message holds no TCP socket")
+var errNoSocket = errors.New("the port keeper's control message holds no TCP socket")
 
 // listener returns a duplicate of the message's socket.
 func (m *message) listener() (*net.TCPListener, error) {
@@ -99,8 +98,7 @@ func fileChannel(fd int) (*channel, error) {
 	if conn, ok := nc.(*net.UnixConn); ok {
 		return &channel{UnixConn: conn}, nil
 	}
-	return nil, errors.Join(errors.New("cannot start the port keeper (the relay for a stopped broker's clients): "+
-		"its channel to the broker is not a Unix socket"), err)
+	return nil, errors.Join(errors.New("the port keeper's channel to the broker is not a Unix socket"), err)
 }
 
 // send writes a message. The files must stay open until it returns.
@@ -151,8 +149,7 @@ func (c *channel) receive() (*message, error) {
 
 func (c *channel) readBody(m *message, size uint32) error {
 	if size > maxMessageSize {
-		return fmt.Errorf("cannot read a control message of %d bytes, which is too large, between the broker and "+
-			"the port keeper (the relay for a stopped broker's clients)", size)
+		return fmt.Errorf("the port keeper's control message of %d bytes is too large", size)
 	}
 	text := make([]byte, size)
 	if _, err := io.ReadFull(c, text); err != nil {

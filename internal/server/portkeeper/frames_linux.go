@@ -26,8 +26,7 @@ const (
 
 var (
 	buffered    atomic.Int64
-	errOverload = errors.New("the port keeper (the relay for a stopped broker's clients) " +
-		"holds too much data, so it closes this client's connection")
+	errOverload = errors.New("the port keeper holds too much data")
 )
 
 // eachFrame calls visit for the complete frames at the start of p and returns their total size.

@@ -40,8 +40,7 @@ func Run(ctx context.Context, log *zap.Logger) (int, error) {
 	runtime.LockOSThread() // Pdeathsig refers to the thread that starts the child.
 	defer runtime.UnlockOSThread()
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
-		return 0, fmt.Errorf("the broker does not start: supervisorMode: cannot adopt orphaned processes "+
-			"(PR_SET_CHILD_SUBREAPER): %w", err)
+		return 0, fmt.Errorf("supervisorMode: cannot adopt orphaned processes (PR_SET_CHILD_SUBREAPER): %w", err)
 	}
 	exits := make(chan os.Signal, 1)
 	stops := make(chan os.Signal, 2)

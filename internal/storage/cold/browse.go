@@ -32,8 +32,7 @@ func ParseKey(key string) (base int64, ok bool) {
 func EachRecord(ctx context.Context, objects objstore.Store, o objstore.Object, f func(*message.View) error) error {
 	base, ok := ParseKey(o.Key)
 	if !ok {
-		return fmt.Errorf("cannot read messages from this object in cold storage: %.200q is not the key of a segment "+
-			"of the CommitLog", o.Key)
+		return fmt.Errorf("%.200q is not the key of a segment of the CommitLog", o.Key)
 	}
 	blocks := (o.Size + frameSize - 1) / frameSize
 	// A last frame that is too short for its checksum is the rest of an object that was cut.

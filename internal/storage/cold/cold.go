@@ -31,11 +31,10 @@ var (
 	ErrUnavailable = code.New(code.SystemBusy, "the messages are in cold storage, which is unavailable; try again")
 	// ErrBadObject is the ErrUnavailable of messages whose own object has a Fault.
 	ErrBadObject error = unavailableError{code.New(code.SystemBusy,
-		"the messages are in cold storage, in an object that is missing, damaged, archived or "+
-			"unreadable; see castor status")}
+		"the messages' object in cold storage is missing, damaged, archived or unreadable; see castor status")}
 	// ErrLacking is the ErrUnavailable of messages that only other replicas have.
 	ErrLacking error = unavailableError{code.New(code.SystemBusy,
-		"this broker lacks the segments of the messages, and waits for another replica to supply them; try again")}
+		"this broker lacks the segments of the messages until another replica supplies them; try again")}
 	// ErrCorrupt means that stored bytes are malformed or have a wrong checksum.
 	ErrCorrupt = errors.New("cannot read an object or the list of objects: corrupt cold storage data")
 )

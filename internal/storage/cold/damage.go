@@ -118,18 +118,17 @@ func (a *Archiver) GiveUp(ctx context.Context, key string) error {
 	case err == nil:
 		return fmt.Errorf("the cold object %s is intact, and is not given up as lost: its messages stay readable", key)
 	case holder != "" && a.owns(&segments[i]):
-		return fmt.Errorf("the cold object %s is not given up as lost, because the replica %s still has its "+
-			"segment and uploads it again, at the latest before it deletes the segment", key, holder)
+		return fmt.Errorf("the cold object %s is not lost: the replica %s still has its segment and uploads it again",
+			key, holder)
 	case FaultOf(err) == "":
 		return fmt.Errorf("the cold object %s may be intact, and is not given up as lost while cold storage "+
 			"fails: %w", key, err)
 	case FaultOf(a.Reader.Probe(ctx, &segments[i])) != FaultOf(err):
-		return fmt.Errorf("the cold object %s may be intact, and is not given up as lost, because its read error "+
-			"did not recur: %w", key, err)
+		return fmt.Errorf("the cold object %s may be intact: its read error did not recur: %w", key, err)
 	}
 	if wait := unreadableWait - time.Since(a.Reader.health.get(key).since); FaultOf(err) == Unreadable && wait > 0 {
-		return fmt.Errorf("the cold object %s may be intact, and is not given up as lost unless reading it "+
-			"still fails in %v: %w", key, wait.Round(time.Second), err)
+		return fmt.Errorf("the cold object %s may be intact; try again if reading it still fails in %v: %w",
+			key, wait.Round(time.Second), err)
 	}
 	return a.Commit(Op{OpGiveUp, Segment{Key: key}})
 }

@@ -14,10 +14,8 @@ import (
 const maxFailedMends = 3
 
 var (
-	errInherited = errors.New("cannot overwrite the object in cold storage: " +
-		"it belongs to the broker group from whose backup this one was restored")
-	errDiffers = fmt.Errorf("%w: the local segment differs from the one that was uploaded, "+
-		"so it cannot repair the object in cold storage", ErrUnreadable)
+	errInherited = errors.New("the cold object belongs to the broker group from whose backup this one was restored")
+	errDiffers   = fmt.Errorf("%w: the local segment differs from the one that was uploaded", ErrUnreadable)
 )
 
 // Reupload replaces a listed object with one that is built from the local log. Any replica may call
@@ -167,5 +165,5 @@ func (a *Archiver) CheckLocation(ctx context.Context) error {
 		return nil
 	}
 	return fmt.Errorf("%s lacks the group's earlier objects, such as %s: mount it or correct coldStorePath; "+
-		"if they are lost, give them up with mqadmin giveUpColdObject", a.Objects, segments[0].Key)
+		"if they are lost, run mqadmin giveUpColdObject", a.Objects, segments[0].Key)
 }

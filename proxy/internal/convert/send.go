@@ -192,9 +192,8 @@ func checkSystem(sys *mqv2.SystemProperties, limits *conf.ProxyMessaging, now ti
 		return mqv2.Code_BAD_REQUEST.Errorf("the max transaction recovery time of message is too large, "+
 			"max is %d (maxTransactionRecoverySecond)", limits.MaxRecoverySeconds)
 	case due != nil && Exceeds(due.AsTime().Sub(now).Milliseconds(), limits.MaxDelayMs):
-		return mqv2.Code_ILLEGAL_DELIVERY_TIME.Errorf(
-			"the max delay time of message is too large, max is %d (maxDelayTimeMills), "+
-				"which follows the brokers' timerMaxDelaySec unless the proxy sets it", limits.MaxDelayMs)
+		return mqv2.Code_ILLEGAL_DELIVERY_TIME.Errorf("the max delay time of message is too large, "+
+			"max is %d (maxDelayTimeMills, or else timerMaxDelaySec)", limits.MaxDelayMs)
 	case due != nil && !due.IsValid():
 		return mqv2.Code_ILLEGAL_DELIVERY_TIME.Errorf("the delivery time is invalid")
 	case Exceeds(int64(len(group))+1, int64(limits.MaxMessageGroupSize)):

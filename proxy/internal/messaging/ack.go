@@ -170,8 +170,8 @@ func (s *Service) deadLetter(c *call, l lease) error {
 // a client could copy a message of any topic into its own dead-letter topic. It returns the message's id.
 func (s *Service) checkLogOffset(c *call, l lease, h convert.Handle) (string, error) {
 	if h.LogOffset < 0 {
-		return "", mqv2.Code_INVALID_RECEIPT_HANDLE.Errorf("commit log offset is empty: the receipt handle was " +
-			"not issued by a proxy, so the message is not moved to the dead-letter queue")
+		return "", mqv2.Code_INVALID_RECEIPT_HANDLE.Errorf(
+			"commit log offset is empty: the receipt handle was not issued by a proxy")
 	}
 	reply, err := s.Cluster.Shared.Do(c.ctx, h.BrokerName, upstream.Request{
 		Code: code.ViewMessageByID, Header: &header.ViewMessageRequest{Topic: l.topic, Offset: h.LogOffset},

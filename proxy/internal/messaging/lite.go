@@ -233,8 +233,8 @@ func (s *Service) liteTopicsOn(c *call, broker string, p *popRequest) ([]string,
 		}
 	}
 	if len(names) != int(known.LiteTopicCount) {
-		return nil, fmt.Errorf("cannot copy a lite subscription to another broker, so the receive fails: "+
-			"the broker %s lists only %d of the client's %d lite topics", broker, len(names), known.LiteTopicCount)
+		return nil, fmt.Errorf("the broker %s lists only %d of the client's %d lite topics",
+			broker, len(names), known.LiteTopicCount)
 	}
 	return names, nil
 }

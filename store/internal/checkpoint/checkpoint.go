@@ -57,8 +57,7 @@ const (
 )
 
 // ErrNone means that the file is missing, or has no whole slot.
-var ErrNone = errors.New("no checkpoint: the store's checkpoint file is missing or damaged, " +
-	"so a start reads the whole commit log")
+var ErrNone = errors.New("no checkpoint: the store's checkpoint file is missing or damaged")
 
 // numbers lists the numbers in the order of the format.
 func (c *Record) numbers() []*int64 {

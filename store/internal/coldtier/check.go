@@ -25,8 +25,7 @@ const (
 )
 
 // ErrStaleCatalog is why a replica that is behind does not upload a faulty object again.
-var ErrStaleCatalog = errors.New("the repair of cold storage waits, as " +
-	"this replica has not caught up with a master, which may have deleted the object")
+var ErrStaleCatalog = errors.New("this replica has not caught up with a master, which may have deleted the cold object")
 
 // objectCheck is the full read of an object that precedes the deletion of its local segment.
 type objectCheck struct {

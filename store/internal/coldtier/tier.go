@@ -107,8 +107,7 @@ func (t *Tier) Open() error {
 		return fmt.Errorf("read %s: %w", t.Path(layout.ColdProgressFile), err)
 	}
 	if p.QueuesFrom < t.Log.Min() && !t.everUsed() {
-		lost := errors.New("the store has messages in cold storage, but their catalog is missing, " +
-			"so they cannot be read without a copy of this local folder")
+		lost := errors.New("the store has messages in cold storage, but their catalog is missing; restore this folder")
 		if err := t.Distrust(t.Path(layout.ColdDir), lost); err != nil {
 			return err
 		}
@@ -211,8 +210,7 @@ func (t *Tier) update(resets int64, f func() error) error {
 	return f()
 }
 
-var errStartedOver = errors.New("a cold storage task is abandoned: " +
-	"the store's content was replaced meanwhile by a copy of the master's")
+var errStartedOver = errors.New("the store's content was replaced meanwhile by a copy of the master's")
 
 // Current returns the catalog with the value for update.
 func (t *Tier) Current() (c *cold.Catalog, resets int64) {

@@ -36,7 +36,7 @@ func (d *Files) noteUncheckedQueueEnds(summary queue.SummaryFile) error {
 	}
 	if d.Queues.SummaryLost() && len(d.Queues.All()) == 0 {
 		cause := errors.New("the consume queues are lost together with " + queueSummaryFile +
-			", so the offsets of expired queues are unknown, and would restart at 0")
+			", so the offsets of expired queues are unknown")
 		if err := d.Distrust(d.Path(layout.QueuesDir), cause); err != nil {
 			return err
 		}
@@ -60,8 +60,8 @@ func (d *Files) CheckQueueEnds() error {
 		if !short {
 			continue
 		}
-		cause := fmt.Errorf("the queue in this folder would reuse offsets: it ends at offset %d, "+
-			"but state.db shows that it had reached %d, and %s was lost or outdated", end, w.Offset, queueSummaryFile)
+		cause := fmt.Errorf("the queue ends at offset %d, but state.db shows that it had reached %d, "+
+			"and %s was lost or outdated", end, w.Offset, queueSummaryFile)
 		err := d.Distrust(d.Path(layout.QueuesDir, w.Topic, strconv.Itoa(int(w.QueueID))), cause)
 		if err != nil || !d.AcceptLoss {
 			return err

@@ -27,8 +27,7 @@ const (
 	syncRecords = 500_000
 )
 
-var errForked = errors.New("store: state.db is not saved while this broker is the acting master or a master " +
-	"with too few replicas in sync, as changes such as consumer offsets are not in the commit log yet")
+var errForked = errors.New("store: the state has changes that are not in the commit log yet")
 
 // Save writes the files and moves the checkpoint. With sync they become durable first. The log is
 // synced in any case, because neither the state nor a deletion of queues may be ahead of it.

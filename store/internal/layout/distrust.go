@@ -12,8 +12,7 @@ import (
 const distrustFile = "castor.distrusted"
 
 // ErrDistrusted is wrapped by the errors that name a file which the store cannot rebuild.
-var ErrDistrusted = errors.New("the commit log cannot rebuild this file, " +
-	"so the store does not serve until the file is restored or its loss is accepted")
+var ErrDistrusted = errors.New("the commit log cannot rebuild this file")
 
 // Remedy is for a store that no master can replace.
 const Remedy = "restore the file or a backup, or give up what it held with `castor store accept-loss -c FILE`"
@@ -37,8 +36,7 @@ func (d *Dir) Rebuild(path string, cause error, reflects, logStart int64) error 
 
 // Outdated returns the cause for Rebuild of a file that reflects less of the log than it once did.
 func Outdated(reflects, wanted int64) error {
-	return fmt.Errorf("the named store file is lost or outdated: it reflects the log up to offset %d, not %d, "+
-		"and must be rebuilt or restored", reflects, wanted)
+	return fmt.Errorf("the file is lost or outdated: it reflects the log up to offset %d, not %d", reflects, wanted)
 }
 
 // Distrust reports that the file at path is lost, outdated or damaged, and that the log does not
@@ -75,8 +73,7 @@ func (d *Dir) NoteRemoved(path string) {
 		d.removed.Store(nil)
 		return
 	}
-	err := fmt.Errorf("%s: another program has removed or replaced this open file, "+
-		"so its content is lost when this broker stops", path)
+	err := fmt.Errorf("%s: another program has removed or replaced this open file", path)
 	if d.removed.Swap(&err) == nil {
 		d.Logger.Error("a file of the store is unusable; stop the program that has removed or replaced it",
 			zap.Error(err))

@@ -157,8 +157,7 @@ func (r *Recovery) checkEnd(cp checkpoint.Record, end int64) error {
 		return nil
 	}
 	return r.Distrust(filepath.Join(filepath.Dir(r.segmentPath(end-1)), fmt.Sprintf("%020d", end)),
-		errors.New("the newest CommitLog segment is missing, so the store cannot be used as it is; it must have "+
-			"existed, because the one before it is full"))
+		errors.New("the newest CommitLog segment is missing: the one before it is full"))
 }
 
 // segmentPath returns the file that holds an offset of the log, or the nearest file.

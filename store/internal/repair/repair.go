@@ -45,8 +45,7 @@ func (r *Repairer) Repair(ctx context.Context, fetch Fetch) error {
 func (r *Repairer) repairSegment(ctx context.Context, damaged int64, fetch Fetch) error {
 	job := r.newJob(damaged, fetch)
 	if damaged >= job.end {
-		return fmt.Errorf("the damaged record at offset %d is not confirmed yet, so it cannot be repaired "+
-			"until the confirm offset passes it", damaged)
+		return fmt.Errorf("the damaged record at offset %d is not confirmed yet", damaged)
 	}
 	repaired := int64(-1)
 	for from := job.base; ; from = repaired {

@@ -73,8 +73,7 @@ func Write(w io.Writer, files *derived.Files, base int64) (applied int64, err er
 	}
 	applied, err = files.DB.Snapshot(w)
 	if err == nil && applied < base {
-		err = fmt.Errorf("cannot write the store's snapshot for a replica or a backup: "+
-			"the metadata is as of offset %d, before the start of the commit log at %d", applied, base)
+		err = fmt.Errorf("the metadata is as of offset %d, before the start of the commit log at %d", applied, base)
 	}
 	return applied, err
 }
@@ -97,8 +96,7 @@ func Check(r io.Reader, files *derived.Files) (base int64, err error) {
 	applied, err := state.CheckSnapshot(in.r)
 	in.fail(err)
 	if applied < base {
-		in.fail(fmt.Errorf("the store stays unchanged, as the metadata to install is as of offset %d, before the "+
-			"start of the commit log at %d",
+		in.fail(fmt.Errorf("the metadata to install is as of offset %d, before the start of the commit log at %d",
 			applied, base))
 	}
 	return base, in.err

@@ -58,9 +58,8 @@ func checkBatchQueues(fsys vfs.FS, root string) (failures error) {
 	visit(filepath.Join(root, batchQueueDir), 2) // The folders of topics hold those of queues.
 	for _, path := range slices.Sorted(maps.Keys(sizes)) {
 		if size := sizes[path]; size < whole || size%batchUnitSize != 0 {
-			failures = errors.Join(failures, fmt.Errorf("%s is truncated to %d bytes: if all messages of its queue "+
-				"have expired, the queue repeats offsets; restore the file, or set %s=true",
-				path, size, unsupported.OverrideKey))
+			failures = errors.Join(failures, fmt.Errorf("%s is truncated to %d bytes; "+
+				"restore the file, or set %s=true and risk repeated offsets", path, size, unsupported.OverrideKey))
 		}
 	}
 	return failures

@@ -59,10 +59,8 @@ func (m *Migration) CheckOutboxes() error {
 		_, static := m.State.QueueMapping(q.Topic)
 		carried, _ := m.State.Carried(q.Topic, q.ID)
 		if static && q.ID >= rocketmq.MaxStaticQueues && max(carried, q.Min()) < q.Max() {
-			return fmt.Errorf("messages of the static topic %s have yet to reach the broker group "+
-				"that leads queue %d; "+
-				"run this broker until consumerProgress shows none in queue %d",
-				q.Topic, q.ID-rocketmq.MaxStaticQueues, q.ID)
+			return fmt.Errorf("the static topic %s has unforwarded messages for queue %d; run this broker until "+
+				"consumerProgress shows none in queue %d", q.Topic, q.ID-rocketmq.MaxStaticQueues, q.ID)
 		}
 	}
 	return nil

@@ -188,8 +188,8 @@ func (s *Service) Mark(m *adminext.DeadLetterMarks) error {
 		n.Ranges = n.Ranges.with(r)
 	}
 	if len(n.Ranges) > MaxRanges {
-		return code.New(code.InvalidParameter, "the handled dead letters of %s would lie in more than %d separate "+
-			"ranges; resend or dismiss those between them first", m.Group, MaxRanges)
+		return code.New(code.InvalidParameter, "handled dead letters of %s need more than %d separate ranges; "+
+			"resend or dismiss those between them", m.Group, MaxRanges)
 	}
 	n.Below = s.Store.Confirmed()
 	put := markNotes.Put(note.Key{Group: m.Group, Topic: topic.TopicName}, n)

@@ -101,8 +101,8 @@ func (r *request) Admit() error {
 		return err
 	}
 	if m.Meta.IsImplied(r.Topic) && !fitsRetryTopic(r.Topic) {
-		return code.New(code.InvalidParameter, "the LMQ %q cannot be popped, because the name of its retry topic "+
-			"must be UTF-8 without slashes, backslashes and control characters", r.Topic)
+		return code.New(code.InvalidParameter, "the LMQ %q cannot be popped: "+
+			"its name must be UTF-8 without slash, backslash or control character", r.Topic)
 	}
 	if r.subscription == nil {
 		r.subscription, err = m.Sessions.ParseSubscription(r.Topic, r.Expression, r.ExpressionType, 0)

@@ -40,8 +40,7 @@ func (m *master) readLeased(l lease.Lease, v *message.View) error {
 	case err != nil:
 		return err
 	case unit.Size <= 0 || misplaced(m.CommitLog, unit):
-		return fmt.Errorf("cannot read a message for POP, which will be tried again: consume queue %s-%d has no "+
-			"valid unit at offset %d", l.Topic, l.QueueID, l.Offset)
+		return fmt.Errorf("consume queue %s-%d has no valid unit at offset %d", l.Topic, l.QueueID, l.Offset)
 	}
 	_, err = m.Kept.Read(q, l.Offset, unit.Phy, nil, v)
 	return err

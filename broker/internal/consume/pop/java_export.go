@@ -69,11 +69,11 @@ func checkExport(table *lease.Table, inPlace bool) (err error) {
 	for _, k := range table.Keys() {
 		switch p := table.Progress(k); {
 		case p.Cancelled > 0:
-			err = errors.Join(err, fmt.Errorf("queue %d of %s holds %d retries that were cancelled and that Java "+
-				"would deliver: let group %s consume that topic first", k.QueueID, k.Topic, p.Cancelled, k.Group))
+			err = errors.Join(err, fmt.Errorf("queue %d of %s holds %d retries that were cancelled but Java would "+
+				"deliver: let group %s consume it", k.QueueID, k.Topic, p.Cancelled, k.Group))
 		case p.InFlight > 0 && !inPlace:
 			err = errors.Join(err, fmt.Errorf("group %s has %d unacknowledged messages in queue %d of %s: "+
-				"export without -to, or let it acknowledge them first", k.Group, p.InFlight, k.QueueID, k.Topic))
+				"export without -to, or await their acks", k.Group, p.InFlight, k.QueueID, k.Topic))
 		}
 	}
 	return err

@@ -70,8 +70,7 @@ func (r *Registry) Heartbeat(call brokerapi.Call, d *body.HeartbeatData) (resend
 	groups := len(d.ConsumerDataSet) + len(d.ProducerDataSet)
 	if d.ClientID == "" || len(d.ClientID) > MaxNameLen || groups > MaxGroups {
 		return false, fmt.Errorf("invalid heartbeat of client id %.99q with %d groups: "+
-			"the id must have 1 to %d bytes, and at most %d groups are allowed",
-			d.ClientID, groups, MaxNameLen, MaxGroups)
+			"want an id of 1 to %d bytes, at most %d groups", d.ClientID, groups, MaxNameLen, MaxGroups)
 	}
 	if err := r.checkLimits(call.Session, call.Owner(), d); err != nil {
 		return false, err
@@ -224,8 +223,7 @@ func (r *Registry) checkLimits(s brokerapi.Session, owner limits.Owner, d *body.
 	if added > 0 && !limits.Fits(r.MaxBytes, total, own, int64(added)) {
 		r.deps.Refusals.Add(limits.Memberships, owner)
 		return code.New(code.SystemBusy,
-			"heartbeat refused: %s has used up its share of the broker's %d bytes for memberships and subscriptions",
-			owner, r.MaxBytes)
+			"%s has used up its share of the broker's %d bytes for memberships and subscriptions", owner, r.MaxBytes)
 	}
 	return nil
 }

@@ -255,7 +255,7 @@ func TestGroupsOfASessionAreLimited(t *testing.T) {
 		return d
 	}
 	prints(t, `invalid heartbeat of client id "a" with 10001 groups: `+
-		"the id must have 1 to 1024 bytes, and at most 10000 groups are allowed",
+		"want an id of 1 to 1024 bytes, at most 10000 groups",
 		f.try(s, withConsumer(producer("a", groups...))))
 	f.Disconnect(f.join(producer("a", groups...)))
 	f.beat(s, withConsumer(producer("a", groups[1:]...)))

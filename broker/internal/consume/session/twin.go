@@ -155,7 +155,7 @@ func (r *Registry) identify(g *Group, s brokerapi.Session, clientID string) {
 }
 
 var errUnidentified = code.New(code.SystemBusy,
-	"several consumers of the group share a client id, and the broker cannot tell yet which one is asking; try again")
+	"several consumers of the group share a client id, and cannot be told apart yet; try again")
 
 // strangers records when connections without a heartbeat have asked for the list of a group that
 // has twins. It is safe for concurrent use.

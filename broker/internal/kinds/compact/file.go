@@ -124,8 +124,7 @@ func (f *file) discardLeftover() error {
 		}
 		applied, err := tablefile.Applied(t.meta)
 		if applied > 0 {
-			return fmt.Errorf("compacted topics cannot be opened: the compaction file has data, "+
-				"but its empty marker file %s, which shows that it was fully created, is missing: %w",
+			return fmt.Errorf("the compaction file has data, but its empty marker file %s is missing: %w",
 				f.path(presentName), fs.ErrNotExist)
 		}
 		return err

@@ -48,8 +48,8 @@ func (c *JavaConverter) ExportJava(s *store.Store, dir string) error {
 		return nil
 	}
 	if !samePath(dir, s.Dir("config")) {
-		return fmt.Errorf("the compacted topics %v can be converted for a Java broker only in the store's own "+
-			"directory: export without -to", names)
+		return fmt.Errorf(
+			"the compacted topics %v can be converted only in the store's own directory: export without -to", names)
 	}
 	fsys := c.State.file.fs
 	position := s.Dir(javaDir, javaPositionFile)
@@ -77,8 +77,7 @@ func (c *JavaConverter) exportTopic(s *store.Store, fsys vfs.FS, name string) er
 		return commitTo(s)(decision{verb: verbStatus, topicID: t.id, status: st}.change(name))
 	}
 	if !t.complete {
-		return errors.New("cannot export a compacted topic whose messages are not all in the compaction file yet; " +
-			"run the broker as master first")
+		return errors.New("a compacted topic is not fully in the compaction file yet; run the broker as master first")
 	} else if t.status == exported {
 		if err := mark(ready); err != nil {
 			return err

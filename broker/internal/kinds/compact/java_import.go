@@ -137,8 +137,7 @@ func eachSegment(fsys vfs.FS, dir string, use func(path string, data []byte) err
 }
 
 func damagedSegment(path string, cause error) error {
-	return fmt.Errorf("%s is damaged, and the CommitLog no longer has its messages: %w; "+
-		"restore it from another replica, or set %s=true to go on without the rest of it",
+	return fmt.Errorf("%s is damaged: %w; restore it from another replica, or set %s=true to give up the rest of it",
 		path, cause, unsupported.OverrideKey)
 }
 

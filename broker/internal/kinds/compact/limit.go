@@ -120,9 +120,8 @@ func (l *Limiter) Admit(m *kind.Send) error {
 	} else if err != nil {
 		return err
 	}
-	return code.New(code.ServiceNotAvailable, "%sthe compacted topic %s has %d bytes, and its limit is %d, so it "+
-		"takes no new keys or larger values; delete keys, or raise compactionMaxTopicBytes",
-		rocketmq.QuotaMarker, m.Topic.TopicName, size, limit)
+	return code.New(code.ServiceNotAvailable, "%scompacted topic %s has %d bytes, its limit is %d; "+
+		"delete keys, or raise compactionMaxTopicBytes", rocketmq.QuotaMarker, m.Topic.TopicName, size, limit)
 }
 
 // replacesAsMuch reports whether the key of a message has a survivor that is at least as large. The

@@ -29,8 +29,7 @@ const maxPause = 10 * time.Second
 // agesIntervalMs is the least time between two records of the ages.
 const agesIntervalMs = 60_000
 
-var errLevel = errors.New("the topic is not compacted while the store is below format level 3 " +
-	"(of its disk format): run mqadmin updateTopic --keep on the topic to turn compaction on")
+var errLevel = errors.New("the topic is not compacted below format level 3: run mqadmin updateTopic --keep on it")
 
 // Store is the part of store.Store that this package uses.
 type Store interface {
@@ -135,8 +134,7 @@ func (s *Service) adopt(term *journal.Term, config *body.TopicConfig) error {
 	a.commit = func(changes ...state.Change) error {
 		skipped, err := s.Meta.CommitWhileCurrent(term, map[*body.TopicConfig][]state.Change{config: changes})
 		if err == nil && skipped > 0 {
-			err = errors.New("the topic's configuration has changed meanwhile, " +
-				"so the copying of its messages to the compaction file stops unfinished")
+			err = errors.New("the topic's configuration has changed meanwhile")
 		}
 		return err
 	}

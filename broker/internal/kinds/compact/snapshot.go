@@ -111,8 +111,7 @@ func readRows(r *bufio.Reader, l *loader) error {
 			err = verifyRecord(key, value, new(message.View)) // An earlier release sends them unchecked.
 		}
 		if err != nil || int(place) >= len(tableNames) {
-			return errors.Join(fmt.Errorf("cannot install the master's copy of the compacted topics: the snapshot "+
-				"has a bad row [%.32x] for table %d",
+			return errors.Join(fmt.Errorf("the snapshot of the compacted topics has a bad row [%.32x] for table %d",
 				key, place), err)
 		}
 		if err := l.add(place, key, value); err != nil {

@@ -13,8 +13,7 @@ import (
 	"github.com/castor-mq/castor/store/queue"
 )
 
-var errStays = errors.New("the delayed message is due too soon or no other broker group takes it, " +
-	"so it stays on this retiring broker until it is due")
+var errStays = errors.New("the delayed message is due too soon, or no other broker group takes it")
 
 // HandOver implements kind.Service.HandOver. A level has a single cursor, so a message that stays holds up
 // those behind it until it is due.

@@ -199,9 +199,8 @@ func (t *Table) load(view func(func(*tablefile.Tx) error) error, applied int64, 
 		t.merged, err = verify(tx)
 		fitsCheckpoint := u.merged <= t.merged && t.merged <= applied
 		if err == nil && !fitsCheckpoint {
-			err = tablefile.Damagedf("the LMQ database is at log offset %d, which does not fit its checkpoint: "+
-				"%s is at %d and needs the database at %d or later",
-				t.merged, t.checkpointPath, applied, u.merged)
+			err = tablefile.Damagedf("the LMQ database is at log offset %d, but its checkpoint %s is at %d and needs "+
+				"it at %d or later", t.merged, t.checkpointPath, applied, u.merged)
 		}
 		if err != nil {
 			return err

@@ -70,8 +70,7 @@ type Item struct {
 	Messages                      []int64 // ascending offsets
 }
 
-var errOp = errors.New("malformed operation on lite topics in a CommitLog record; the record cannot be applied, so " +
-	"the store takes no more messages")
+var errOp = errors.New("malformed operation on lite topics in a CommitLog record")
 
 // Change returns op as a change of the state.
 func (op *Op) Change() state.Change {

@@ -31,8 +31,7 @@ const (
 const maxRun = 256
 
 var (
-	errRow = errors.New("malformed row in the index of the light message queues; the read or update of the index " +
-		"that needs this row fails")
+	errRow     = errors.New("malformed row in the index of the light message queues")
 	castagnoli = tablefile.Castagnoli
 )
 

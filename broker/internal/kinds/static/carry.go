@@ -204,8 +204,7 @@ func (s *Service) receiver(ctx context.Context, v *view, id int32) (string, erro
 	if owner := cluster.StaticOwner(route, id); owner != "" && owner != s.self {
 		return owner, nil
 	}
-	return "", fmt.Errorf("messages of a static topic wait on this broker to be forwarded: "+
-		"the route names no other broker group that owns logical queue %d", id)
+	return "", fmt.Errorf("the static topic's route names no other broker group that owns logical queue %d", id)
 }
 
 // ship sends the next messages of an outbox. It returns the offset below which none is owed any more.
@@ -240,9 +239,8 @@ func (s *Service) ship(
 	}
 	below, err := strconv.ParseInt(string(reply.Body), 10, 64)
 	if err != nil || below <= offset || below > end {
-		return offset, fmt.Errorf("forwarding messages of a static topic to their queue's owner will be retried: "+
-			"broker group %s gave the invalid answer %.20q to the messages from offset %d to %d",
-			receiver, reply.Body, offset, end)
+		return offset, fmt.Errorf("broker group %s gave the invalid answer %.20q to a static topic's messages from "+
+			"offset %d to %d", receiver, reply.Body, offset, end)
 	}
 	return below, nil
 }
@@ -265,8 +263,8 @@ func (s *Service) handOver(
 		if !precedes {
 			return reply, reply.Err()
 		} else if req.Header != nil {
-			return nil, errors.New("a message for a moved queue of a static topic is not forwarded: " +
-				"the receiving broker group has meanwhile stored a later message from this queue")
+			return nil, errors.New(
+				"the receiving broker group has already stored a later message from this queue of the static topic")
 		}
 		if err := term.Confirm(); err != nil { // A successor may have sent the later message.
 			return nil, err

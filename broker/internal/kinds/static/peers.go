@@ -40,8 +40,7 @@ const (
 )
 
 // errNoRoute means that the name servers do not list a group for the topic.
-var errNoRoute = errors.New("cannot reach a static topic's queue on another broker group: " +
-	"the topic's route does not list that group")
+var errNoRoute = errors.New("the static topic's route does not list the queue's broker group")
 
 // forOwner returns the header with which a logical request goes to the queue's owner. Client does not
 // sign a request that names a user, so that one is signed here.

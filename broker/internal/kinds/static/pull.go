@@ -30,8 +30,8 @@ func (s *Service) Pull(o Origin, h *header.PullMessageRequest) (Shift, *Task, er
 	}
 	// Such a client takes the physical queues of the route for the topic's, and would miss messages.
 	if !v.plain && o.Version < code.V5_0_0 && !h.Lo.Ok && !strings.HasPrefix(h.BName, cluster.StaticBrokerPrefix) {
-		return Shift{}, nil, code.New(code.VersionNotSupported, "%s is a static topic, whose queues this client "+
-			"cannot find; consume it with a Java client of version 5 or with a gRPC client", v.Topic)
+		return Shift{}, nil, code.New(code.VersionNotSupported,
+			"%s is a static topic; consume it with a Java client of version 5 or with a gRPC client", v.Topic)
 	}
 	items := s.owned(v, id)
 	if items != nil && items.last().LogicOffset >= 0 && h.QueueOffset >= items.last().LogicOffset {

@@ -165,8 +165,8 @@ func (s *State) ExportJava(st *store.Store, dir string) error {
 	}
 	timers := s.footprint()
 	if timers.count > 0 && !inPlace {
-		return fmt.Errorf("%d timer messages are pending (by topic: %v) and can only be handed over inside the "+
-			"store: export without -to, or wait until they are delivered", timers.count, s.Pending())
+		return fmt.Errorf("%d timer messages are pending (by topic: %v): "+
+			"export without -to, or wait until they are delivered", timers.count, s.Pending())
 	}
 	earliestMs, err := s.earliestDueMs(st.BootTime().UnixMilli())
 	if err != nil {

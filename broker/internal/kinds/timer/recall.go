@@ -38,8 +38,8 @@ func (s *Service) Recall(call brokerapi.Call, req *brokerapi.RecallRequest) (uni
 		if untilMs, err := s.deps.ForeignUntilMs(); err != nil {
 			return "", recallError(err)
 		} else if h.DueMs <= untilMs {
-			return "", code.New(code.IllegalOperation, "recall failed, the message is not pending here, "+
-				"and a retired broker group of this name may have handed it to another")
+			return "", code.New(code.IllegalOperation,
+				"recall failed, the message is not pending here; a retired broker group may have handed it to another")
 		}
 	}
 	return h.UniqueKey, nil

@@ -20,8 +20,7 @@ const (
 	flagOrphaned  = 4 // A broker of level 2 ignores it, and keeps the transaction open.
 )
 
-var errEncoding = errors.New("the store cannot be loaded: the transaction table is malformed or has an unknown " +
-	"version, so its open transactions cannot be read")
+var errEncoding = errors.New("the transaction table is malformed or has an unknown version")
 
 func (x *transaction) numbers() [7]*int64 {
 	return [...]*int64{&x.id, &x.queueOffset, &x.at, &x.atQueueOffset, &x.sinceMs, &x.immunityMs, &x.checks}

@@ -98,7 +98,7 @@ func (s *Service) configureUsers(cfg *conf.Broker) (err error) {
 		return nil
 	}
 	if cfg.AclEnable && !cfg.AuthenticationEnabled {
-		return errors.New("migrateAuthFromV1Enabled would hide later edits of the ACL files: " +
+		return errors.New("migrateAuthFromV1Enabled would hide ACL file edits: " +
 			"replace aclEnable by authenticationEnabled and authorizationEnabled")
 	}
 	files, err := auth.OpenFiles(s.deps.FS, cfg.RocketmqHome, cfg.AclFilePath)

@@ -61,8 +61,7 @@ func (c *Catalog) checkNews(n definition.News) (err error) {
 	badGroup := n.Kind == definition.Group && !sharesGroup(n.Name)
 	badTopic := n.Kind == definition.Topic && len(n.Name) > MaxNameLen
 	if badGroup || badTopic {
-		return errors.New("a consumer group with a reserved name, or a topic or group with too long a name, " +
-			"cannot be shared between broker groups, and is not copied here")
+		return errors.New("a reserved or overlong name cannot be shared between broker groups")
 	}
 	for _, e := range n.Entries {
 		if e.Part == definition.Head && n.Kind == definition.Group {
@@ -175,16 +174,16 @@ func (c *Catalog) conform(f *definition.Family, t *body.TopicConfig) (*body.Topi
 	if f.Get(c.deps.Book.Self).Value == kept {
 		if err := c.CheckUnprotected(t.TopicName); err != nil {
 			return nil, errors.New("the topic was deleted for the cluster, but is protected here; " +
-				"end its protection and run deleteTopic again, or updateTopic to keep it")
+				"unprotect it and run deleteTopic again, or updateTopic to keep it")
 		}
-		return nil, errors.New("the topic was deleted for the cluster, but has messages here that were " +
-			"stored after that; run deleteTopic again, or updateTopic to keep it")
+		return nil, errors.New(
+			"the topic has messages stored after its deletion; run deleteTopic again, or updateTopic to keep it")
 	}
 	want, _ := decodeTopic(head)
 	have := topicDefinition{t.Attributes, c.QueueMapping(t.TopicName) != nil}
 	if have.kind() != want.kind() && c.holders(f) != nil {
-		return nil, fmt.Errorf("the topic is not synchronized between broker groups: "+
-			"it is %s here, and %s for the cluster; delete it on one side", have.kind(), want.kind())
+		return nil, fmt.Errorf("the topic is %s here, and %s for the cluster; delete it on one side",
+			have.kind(), want.kind())
 	}
 	if !head.Decided() || have.kind() != want.kind() || maps.Equal(have.Attributes, want.Attributes) {
 		return nil, nil

@@ -37,8 +37,7 @@ func (c *Catalog) conflict(f *definition.Family) string {
 	}
 	next, err := c.conform(f, t)
 	if next != nil && c.holders(f) != nil {
-		err = errors.New("the topic exists on other broker groups too, but is not synchronized with them: " +
-			"its attributes differ from the cluster's; set them again with updateTopic")
+		err = errors.New("the topic's attributes differ from the cluster's; set them again with updateTopic")
 	}
 	if err != nil {
 		return fmt.Sprintf("topic %q: %v", f.Name, err)

@@ -76,9 +76,8 @@ func (c *Catalog) AdmitPopped(group, topic string, queues int) error {
 		return nil
 	}
 	if c.IsImplied(topic) || c.IsImpliedGroup(group) {
-		return code.New(code.LMQQuotaExceeded, "%.255q cannot begin to pop %.255q, because consumer groups have "+
-			"popped %d queues, which is the limit; delete LMQs or consumer groups that are no longer used",
-			group, topic, limit)
+		return code.New(code.LMQQuotaExceeded, "%.255q cannot pop %.255q: groups have popped %d queues, the limit; "+
+			"delete unused LMQs or groups", group, topic, limit)
 	}
 	return nil
 }

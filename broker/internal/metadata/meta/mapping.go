@@ -62,8 +62,8 @@ func (c *Catalog) keepStaticQueues(update *body.TopicConfig) error {
 	case old == nil || c.QueueMapping(update.TopicName) == nil:
 		return nil
 	case update.ReadQueueNums < old.ReadQueueNums || update.WriteQueueNums < old.WriteQueueNums:
-		return code.New(code.InvalidParameter, "%s is a static topic with %d read and %d write queues on this broker; "+
-			"with fewer, messages would become unreachable", old.TopicName, old.ReadQueueNums, old.WriteQueueNums)
+		return code.New(code.InvalidParameter, "%s is a static topic with %d read and %d write queues here; "+
+			"fewer would make messages unreachable", old.TopicName, old.ReadQueueNums, old.WriteQueueNums)
 	case max(update.ReadQueueNums, update.WriteQueueNums) > rocketmq.MaxStaticQueues:
 		return code.New(code.InvalidParameter,
 			"%s is a static topic, which has at most %d physical queues on a broker group",

@@ -102,8 +102,8 @@ func (c *Catalog) admit(o limits.Owner, growth int64, entries []Entry) error {
 	defer created.mu.Unlock()
 	if _, own := created.counts.Held(o); !limits.Fits(c.MaxEntries, total, min(own, total), growth) {
 		c.deps.Refusals.Add(limits.Metadata, o)
-		return code.New(code.SystemBusy, "%s has its share of the limit of %d topics and groups, and cannot "+
-			"create more or enlarge one; configurations, offsets and subscriptions count too", o, c.MaxEntries)
+		return code.New(code.SystemBusy, "%s has its share of the limit of %d topics and groups; "+
+			"settings, offsets and subscriptions count too", o, c.MaxEntries)
 	}
 	o.User = strings.Clone(o.User)
 	for _, e := range entries {

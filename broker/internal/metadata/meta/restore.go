@@ -94,8 +94,8 @@ func (c *Catalog) groupInUse(kept *body.SubscriptionGroupConfig) bool {
 	return c.Exists(Entry{kept.GroupName, true}) && !adopted
 }
 
-var errNoRoom = errors.New("this broker is at its limit of topics and consumer groups; the deletion is still " +
-	"kept, so ask an administrator to restore it, or delete others first")
+var errNoRoom = errors.New(
+	"the broker is at its limit of topics and groups; ask an administrator to restore, or delete others")
 
 // AdmitRestoration refuses a restoration that exceeds what all owners together may hold. The share of
 // its owner does not bound it, because a refusal can cost the messages of a topic that was deleted by

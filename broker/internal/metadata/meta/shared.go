@@ -103,8 +103,8 @@ func (c *Catalog) checkWidening(name string) error {
 // checkNames refuses a further name once the definitions know too many.
 func (c *Catalog) checkNames() error {
 	if limit := c.MaxNames; int64(c.deps.Book.Table.Names()) >= limit {
-		return code.New(code.SystemBusy, "the cluster has had %d names of topics, consumer groups and users, "+
-			"which is the limit for the memory of this broker; a long name counts several times", limit)
+		return code.New(code.SystemBusy,
+			"the cluster has had %d names of topics, groups and users, the limit for this broker's memory", limit)
 	}
 	return nil
 }
@@ -242,8 +242,7 @@ func decodeGroup(name string, head definition.Entry) (*body.SubscriptionGroupCon
 		return &g, err
 	}
 	if defined.GroupName != name {
-		return &g, fmt.Errorf("the consumer group's configuration names another group, %.255q, so it is not copied "+
-			"to this broker group", defined.GroupName)
+		return &g, fmt.Errorf("the consumer group's configuration names another group, %.255q", defined.GroupName)
 	}
 	return &defined, checkGroup(&defined)
 }

@@ -24,12 +24,10 @@ const loggedNames = 50
 
 // errCatchingUp puts off the exchange with a returning group until that group announces that it
 // serves clients.
-var errCatchingUp = errors.New("the synchronization of topics, consumer groups and users is put off: " +
-	"the other broker group is still catching up on them")
+var errCatchingUp = errors.New("the other broker group is still catching up on topics, consumer groups and users")
 
 // errRefusal marks an answer that this broker does not accept.
-var errRefusal = errors.New("topics, consumer groups and users are not copied from another broker group, because its " +
-	"answer fails this broker's checks")
+var errRefusal = errors.New("the other broker group's answer fails this broker's checks")
 
 // exchange tells a group this broker's root, and fetches the entries that this broker lacks. A
 // master adopts them. Any other replica applies them to its users in memory.
@@ -175,8 +173,7 @@ func (s *Service) ask(ctx context.Context, name, addr string, q question) (a ans
 		return a, 0, fmt.Errorf("%w: %w", errRefusal, err)
 	}
 	if a.Group != name {
-		return a, 0, fmt.Errorf("topics, consumer groups and users are not synchronized with this peer: the broker "+
-			"at %s belongs to %.255q, not to the broker group %s", addr, a.Group, name)
+		return a, 0, fmt.Errorf("the broker at %s belongs to %.255q, not to the broker group %s", addr, a.Group, name)
 	}
 	return a, sentMs - a.NowMs, nil
 }
@@ -221,9 +218,8 @@ func (s *Service) fetch(
 		q.From = a.Next
 	}
 	if !proven && slices.ContainsFunc(news, func(n definition.News) bool { return n.Kind == definition.User }) {
-		return nil, fmt.Errorf("%w: it has users, and that group has not proved that it belongs to the cluster "+
-			"(by authentication or the cluster secret)",
-			errRefusal)
+		return nil, fmt.Errorf("%w: it has users, "+
+			"and that group has not proved itself by authentication or the cluster secret", errRefusal)
 	}
 	return news, nil
 }

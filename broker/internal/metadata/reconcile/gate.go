@@ -14,8 +14,8 @@ type Gate struct {
 // IsOpen reports whether requests may be served. It does not block or allocate.
 func (g *Gate) IsOpen() bool { return g.opened.Load() == nil }
 
-var errHeld = errors.New("the broker has just started, and holds its clients until it has the users and topics " +
-	"of the other broker groups")
+var errHeld = errors.New(
+	"the broker has just started, and holds its clients until it has the cluster's users and topics")
 
 // Check returns an error while the gate is closed.
 func (g *Gate) Check() error {

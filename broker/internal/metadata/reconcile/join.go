@@ -17,12 +17,10 @@ import (
 )
 
 var (
-	errForeign = errors.New("the other broker group has the history of another cluster; " +
-		"stop the broker group that is in the wrong cluster, or run mqadmin joinCluster for it")
-	errNotJoined = errors.New("the synchronization of topics, consumer groups and users is put off: " +
-		"the other broker group is new, and has not copied this cluster's yet")
-	errRejoined = errors.New("the synchronization of topics, consumer groups and users must start again: " +
-		"this broker group or the other one has just joined another cluster")
+	errForeign = errors.New(
+		"the other broker group is of another cluster; stop the wrong one, or run mqadmin joinCluster for it")
+	errNotJoined = errors.New("the other broker group is new, and has not copied this cluster's definitions yet")
+	errRejoined  = errors.New("this broker group or the other one has just joined another cluster")
 )
 
 // foreignVerdict records when a group was found to be foreign, and the roots of that time.

@@ -93,8 +93,8 @@ const (
 	sealed = 1
 )
 
-var errOtherKey = errors.New("the two broker groups' innerClientAuthenticationCredentials differ; " +
-	"give all brokers the same ones, or a clusterSecretFile")
+var errOtherKey = errors.New(
+	"the brokers' innerClientAuthenticationCredentials differ; make them equal, or set clusterSecretFile")
 
 // envelope encodes bodies. With a key it encrypts them, which proves to each side that the other has the
 // same inner credentials, and hides the passwords from everyone else.
@@ -132,8 +132,7 @@ func (e envelope) wrap(message any, request []byte) []byte {
 func (e envelope) unwrap(data, request []byte, message any) (err error) {
 	switch {
 	case len(data) == 0 || data[0] > sealed:
-		return errors.New("the body of EXCHANGE_DEFINITIONS, by which brokers synchronize topics, groups and users, " +
-			"is malformed and ignored")
+		return errors.New("the body of EXCHANGE_DEFINITIONS is malformed")
 	case (data[0] == sealed) != (e.key != nil):
 		return errOtherKey
 	}
@@ -146,8 +145,7 @@ func (e envelope) unwrap(data, request []byte, message any) (err error) {
 		data, a.Entries, _ = bytes.Cut(data, []byte("\n"))
 	}
 	if err := json.Unmarshal(data, message); err != nil {
-		return fmt.Errorf("cannot read another broker's topic, group and user metadata: "+
-			"the body of EXCHANGE_DEFINITIONS is malformed: %w", err)
+		return fmt.Errorf("the body of EXCHANGE_DEFINITIONS is malformed: %w", err)
 	}
 	return nil
 }

@@ -91,9 +91,8 @@ func (s *Service) reportLocked(refused values) {
 		next.Unlogged = append(next.Unlogged, line)
 	}
 	if lacking := own.weakerThan(own.with(wanted)); len(lacking) > 0 {
-		next.Exposed = code.New(code.ServiceNotAvailable,
-			"this replica serves no clients, because its protection is weaker than its broker group's: "+
-				"give %s the group's values in its file, and restart it", strings.Join(lacking, ", "))
+		next.Exposed = code.New(code.ServiceNotAvailable, "this replica's protection is weaker than its group's: "+
+			"give %s the group's values in its file, and restart it", strings.Join(lacking, ", "))
 	}
 	s.logChanges(s.status.Swap(&next), &next)
 }

@@ -288,8 +288,7 @@ func (w *Window) Decode(data []byte) error {
 		size := rowSize(data[0])
 		isKnownVersion := data[0] == encodingVersion || data[0] == versionWithAnswers
 		if !isKnownVersion || (len(data)-1)%size != 0 {
-			return errors.New("cannot load the broker's snapshot of recent sends, by which it detects duplicates: " +
-				"the deduplication window is malformed or has an unknown version")
+			return errors.New("the deduplication window is malformed or has an unknown version")
 		}
 		for b := range slices.Chunk(data[1:], size) {
 			var a answer

@@ -132,8 +132,7 @@ func (s *Service) findTarget(ctx context.Context, topic string) (target, error) 
 		return other.Broker == c.BrokerName || other.Writable == 0
 	})
 	if len(targets) == 0 {
-		return target{}, cmp.Or(err, errors.New("the acting master cannot forward a due message yet: "+
-			"no other broker group takes messages of the topic"))
+		return target{}, cmp.Or(err, errors.New("no other broker group takes messages of the topic"))
 	}
 	shard := targets[rand.IntN(len(targets))]
 	return target{cluster.RouteMasters(route)[shard.Broker], shard.Writable}, nil

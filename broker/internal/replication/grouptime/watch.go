@@ -139,9 +139,7 @@ func (w *Watch) write() {
 	now := w.deps.Clock.monotonic()
 	text, _ := json.Marshal(saved{now + t.former, now + t.expiryAt(now)}) // It holds only numbers.
 	if err := w.deps.FS.WriteFileAtomic(w.deps.Path, codec.SealJSON(text)); err != nil {
-		w.deps.Log.Warn("the time by which this broker group measures the age of messages cannot be saved, so old "+
-			"messages may expire later after a restart",
-			zap.Error(err))
+		w.deps.Log.Warn("cannot save castor.time; expiry may lag after a restart", zap.Error(err))
 	}
 }
 

@@ -65,8 +65,7 @@ func (s *Slave) actLocked(ctx context.Context) {
 	s.unfollow()
 	java, err := s.cfg.Store.JavaImportDeferred()
 	if java {
-		err = errors.New("the master is a Java broker, which on its return could not fetch the offsets that " +
-			"consumers would commit at this slave as acting master; so this slave does not take that role")
+		err = errors.New("the master is a Java broker, which could not fetch an acting master's offsets on its return")
 	}
 	if err == nil {
 		s.cfg.Time.await(ctx)

@@ -81,8 +81,7 @@ func (c *Controlled) checkMinimum(now time.Time) error {
 
 func (c *Controlled) beginAsideLocked(r *Role) error {
 	if java, err := c.cfg.Store.JavaImportDeferred(); java || err != nil {
-		return errors.Join(errors.New("consumer offsets cannot be saved locally yet: "+
-			"the state of the Java master is not imported into this store"), err)
+		return errors.Join(errors.New("the state of the Java master is not imported into this store"), err)
 	}
 	next := c.enter(&Role{Role: r.Role, IsMaster: true, Aside: true})
 	r.term.Stop()

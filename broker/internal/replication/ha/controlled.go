@@ -30,8 +30,7 @@ import (
 // identityFile holds the ids of a store and of its group.
 const identityFile = "castor.identity"
 
-var errUnconfirmed = errors.New("too few replicas acknowledge the master's messages, so sends to this master may " +
-	"fail until slaves catch up")
+var errUnconfirmed = errors.New("too few replicas acknowledge the master's messages")
 
 // Controlled is the Mode in which the controller quorum elects the master. It connects a
 // member.Member, which talks to the controllers, to a replica.Node, which replicates the log.

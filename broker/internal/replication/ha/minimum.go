@@ -65,8 +65,7 @@ func (c *Controlled) CheckSend() error {
 		return c.zoneRefusal(s.Guarantee.Zones)
 	}
 	return code.New(code.ServiceNotAvailable,
-		"too few replicas of %s confirm messages: the SyncStateSet is %v, connected replicas: %d, "+
-			"%s: %d; check the other brokers and the controllers",
+		"too few replicas of %s confirm messages: the SyncStateSet is %v, connected replicas: %d, %s: %d",
 		c.cfg.Conf().BrokerName, s.Role.SyncStateSet, len(s.Acked), s.Guarantee.minimumKey(), s.Guarantee.MinInSync)
 }
 

@@ -209,8 +209,8 @@ func (s *Slave) explain(c comparison, addr string) *mismatch {
 	sides := fmt.Sprintf("it has %v, and the master has %v", c.own.Holds, c.other.Holds)
 	sameAddr := s.groupRecord().Master == addr
 	if s.followed.Load() || identity.MayBeLastCopy(s.cfg.Conf().BrokerId, sameAddr, c.own, c.other) {
-		reason := fmt.Errorf("this replica holds acknowledged messages that the master lacks, so it "+
-			"keeps them and stops replicating: %s; make this slave the master to keep its log", sides)
+		reason := fmt.Errorf("this replica holds acknowledged messages that the master lacks: %s; "+
+			"make this slave the master to keep its log", sides)
 		return &mismatch{reason: reason, replaced: sameAddr}
 	}
 	return &mismatch{foreign: true, reason: fmt.Errorf("this store holds the log of another group than its "+

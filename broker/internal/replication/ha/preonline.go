@@ -53,8 +53,7 @@ func (m *Master) watchActing(ctx context.Context) error {
 	return nil
 }
 
-var errReplay = errors.New("cannot write to the CommitLog the consumer progress " +
-	"that was saved while the master was away or lacked in-sync replicas")
+var errReplay = errors.New("cannot write the locally saved consumer progress to the CommitLog")
 
 func (m *Master) takeOverFromSlaves(ctx context.Context) error {
 	group, err := m.members(ctx)

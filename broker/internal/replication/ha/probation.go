@@ -12,8 +12,7 @@ const ProbationTime = 2 * time.Second
 
 // ErrProbation is the result of Mode.CheckGroup during that time.
 var ErrProbation = errors.New(
-	"clients must wait a moment: this broker has just started, " +
-		"and does not know yet whether its store belongs to this broker group")
+	"this broker has just started, and does not know yet whether its store belongs to this broker group")
 
 // probation is the time in which a replica holds its clients. The zero value has ended.
 type probation struct{ until atomic.Pointer[time.Time] }

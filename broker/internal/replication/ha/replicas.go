@@ -7,8 +7,7 @@ import (
 	"slices"
 )
 
-var errSlaveAway = errors.New("cannot compare the settings of all replicas: " +
-	"a slave of this master is not registered with the name servers")
+var errSlaveAway = errors.New("cannot compare the replicas' settings: a slave is not registered with the name servers")
 
 // OtherReplicas returns the addresses of all other replicas of a master's group, or fails if it
 // knows of one whose address it lacks.

@@ -17,8 +17,7 @@ import (
 // replicaHostTTL is how long a host stays trusted after the controllers last named it.
 const replicaHostTTL = 10 * time.Minute
 
-var errJavaReplication = errors.New(
-	"enableJavaReplication needs clusterAuthMode=permissive, because Java's replication has no authentication")
+var errJavaReplication = errors.New("enableJavaReplication has no authentication, and needs clusterAuthMode=permissive")
 
 // secure makes replication use the cluster's credentials and TLS settings.
 func (l *roles) secure(cfg *replica.Config) {

@@ -130,9 +130,8 @@ func (m *Master) searchTail(ctx context.Context, wait bool) (*tailSearch, error)
 	s := &tailSearch{expected: max(expectedSlaves(keys), len(m.followers)), outcomes: map[int64]error{}}
 	for id := range m.followers {
 		if id < replica.FirstJavaID {
-			s.outcomes[id] = fmt.Errorf("slave %d followed this master, and no name server lists it, so its log "+
-				"cannot be checked for messages that the master lost; after a power loss the master waits up to "+
-				"slaveTailWaitMillis for it, then goes on", id)
+			s.outcomes[id] = fmt.Errorf(
+				"slave %d followed this master, and no name server lists it; slaveTailWaitMillis limits the wait", id)
 		}
 	}
 	deadline := time.Now().Add(millis(keys.SlaveTailWaitMillis))

@@ -145,9 +145,8 @@ func (s *Service) GiveUp(key string) error {
 	// A replica deletes a local segment that the catalog does not list. One that is away may have
 	// the last copy of this segment, and would delete it when it returns.
 	if n := s.Away(); n > 0 {
-		return fmt.Errorf("the unreadable object %.200s stays in the cold storage catalog, because offline replicas "+
-			"may have its CommitLog segment (%d of them): start them, or remove them with mqadmin "+
-			"cleanBrokerMetadata or from totalReplicas", key, n)
+		return fmt.Errorf("%.200s may have a copy on offline replicas (%d): "+
+			"start them, or remove them with mqadmin cleanBrokerMetadata or from totalReplicas", key, n)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), giveUpTimeout)
 	defer cancel()
@@ -158,13 +157,12 @@ func (s *Service) GiveUp(key string) error {
 func (s *Service) TakeOver() error {
 	inherited := s.catalog().Inherited()
 	if len(inherited) == 0 {
-		return errors.New("the broker group has no inherited objects in cold storage to take over; " +
-			"only a restore from a backup leaves such objects")
+		return errors.New("the broker group has no inherited objects in cold storage to take over")
 	}
 	a := s.archiver(s.Journal.Accepting())
 	if key := inherited[len(inherited)-1].Key; !a.Names(key) {
-		return fmt.Errorf("takeOverColdObjects is refused: this broker group can own cold storage objects such as %s "+
-			"only under the brokerClusterName and brokerName in their keys", key)
+		return fmt.Errorf(
+			"cold objects such as %s can be owned only under the brokerClusterName and brokerName in their keys", key)
 	}
 	return a.Commit(cold.Op{Kind: cold.OpTakeOver})
 }

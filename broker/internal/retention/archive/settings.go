@@ -123,8 +123,8 @@ func (s *Service) UpdateConfig(text []byte) (conf.Outcome, error) {
 		return len(others) == 0 && slices.ContainsFunc(properties, func(p conf.Property) bool { return p.Key == key })
 	}
 	if err := s.commandLocked(commanded(keyHours), commanded(keyDeleteAll)); err != nil {
-		return outcome, fmt.Errorf("this broker has saved the change of the cold storage settings, but its broker "+
-			"group has not; repeat the configuration update: %w", err)
+		return outcome, fmt.Errorf(
+			"this broker has saved the cold storage settings, but its broker group has not; repeat the update: %w", err)
 	}
 	return outcome, nil
 }

@@ -28,8 +28,7 @@ import (
 // intervals is the pause between passes, in multiples of cleanResourceInterval.
 const intervals = 6
 
-var errLevel = errors.New("reserve.time needs format level 3, and the store is below it; " +
-	"set reserve.time again to another value, which raises the level")
+var errLevel = errors.New("reserve.time needs format level 3; set it again to another value, which raises the level")
 
 // Replication is the part of ha.Mode that the service needs.
 type Replication interface {

@@ -16,8 +16,7 @@ const (
 	maxOffset = 1 << 60
 )
 
-var errMalformed = errors.New("cannot read the copy that keeps an undelivered message past CommitLog expiry: " +
-	"malformed record of a waiting message (delayed, POP in-flight or static topic)")
+var errMalformed = errors.New("malformed record of a waiting message")
 
 // queueKey names a consume queue.
 type queueKey struct {

@@ -283,9 +283,7 @@ func (s *Service) readCopy(k queueKey, offset int64, c run, buf []byte, v *messa
 	}
 	e, err := parseEntry(v.Body())
 	if err != nil || e.queueKey != k || e.offset != offset {
-		return e, buf, fmt.Errorf("cannot read an undelivered (delayed, POP in-flight or static topic) message that "+
-			"was copied out of an expiring CommitLog segment; it is kept, and the read fails: ConsumeQueue entry %d "+
-			"of %s does not hold offset %d in queue %d of %s",
+		return e, buf, fmt.Errorf("ConsumeQueue entry %d of %s does not hold offset %d in queue %d of %s",
 			slot, Topic, offset, k.id&^copies.UnreadBit, k.topic)
 	}
 	if len(e.record) == len(placeholder) {

@@ -230,8 +230,7 @@ func (t *Table) Encode(dst []byte) []byte {
 
 // Decode implements projection.State.
 func (t *Table) Decode(data []byte) error {
-	r := codec.NewReader(data, errors.New("the store cannot be loaded: malformed table of waiting messages (delayed, "+
-		"POP in-flight or static topic), which lists the undelivered messages kept past CommitLog expiry"))
+	r := codec.NewReader(data, errors.New("malformed table of waiting messages"))
 	var released int64
 	if r.Len() > 0 {
 		released = r.UpTo(maxOffset)
@@ -278,8 +277,8 @@ func (t *Table) ExportJava(s *store.Store, _ string) error {
 		q := s.Queues.Get(store.ScheduleTopic, level)
 		c, found := t.next(queueKey{store.ScheduleTopic, level}, next)
 		if found && q != nil && max(c.From, next) < q.Min() {
-			return errors.New("cannot export the store: a Java broker would skip messages with a delay level whose " +
-				"original CommitLog segment is deleted; start the broker until they are delivered")
+			return errors.New(
+				"Java would skip messages with a delay level in deleted segments; let this broker deliver them first")
 		}
 	}
 	return nil

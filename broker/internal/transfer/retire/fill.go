@@ -62,8 +62,7 @@ func (c *sender) fill(ctx context.Context, planID string, open []int) (more bool
 			checkEmpty(outboxes, open)
 		}
 		if !c.Journal.MayDeliver() {
-			return errors.New("moving this retiring broker group's messages to other groups must wait: " +
-				"a replica's disk has no room for their temporary copies")
+			return errors.New("a replica's disk has no room for temporary copies of the messages to move")
 		}
 		for _, k := range *c.Kinds {
 			if k.HandOver != nil {

@@ -67,8 +67,7 @@ func draftTaken(m *shipment.Message, host netip.AddrPort, stream string) (messag
 	}
 	dueMs, err := strconv.ParseUint(string(due), 10, 62)
 	if err != nil || dueMs == 0 {
-		return d, errors.New("a message from a retiring broker group is refused: " +
-			"it is no dead letter and has no delivery time, and only such messages can be moved")
+		return d, errors.New("a message from a retiring broker group is no dead letter and has no delivery time")
 	}
 	d.Topic = rocketmq.TimerTopic
 	d.Properties = rocketmq.AppendDestination(d.Properties, topic, m.QueueID)

@@ -251,8 +251,7 @@ func nextPlan(old plan, inTransit bool, want adminext.Retirement, self string) (
 	case want.Stage != adminext.Serving && len(next.Heirs) == 0:
 		return next, errors.New("a retirement needs a broker group that takes the messages")
 	case slices.Contains(want.IgnoredGroups, "") || slices.Contains(want.AbandonedTopics, ""):
-		return next, errors.New("the request to retire this broker group is refused: " +
-			"a consumer group in -ignore or a topic in -abandon has an empty name")
+		return next, errors.New("a consumer group in -ignore or a topic in -abandon has an empty name")
 	}
 	return next, nil
 }

@@ -85,9 +85,8 @@ func (c *sender) ship(ctx context.Context, p *plan, index int, o outbox, addr st
 			return err
 		}
 		if taken, err := strconv.ParseInt(string(reply.Body), 10, 64); err != nil || taken > end {
-			return fmt.Errorf("moving this retiring broker group's messages has stopped: the receiving group reports "+
-				"%.20q messages, but only %d were sent; if this group was restored, "+
-				"cancel the retirement and begin again", reply.Body, end)
+			return fmt.Errorf("the receiver has %.20q messages of %d sent; "+
+				"after a restore, cancel the retirement and begin again", reply.Body, end)
 		}
 	}
 	if len(o.Waiting) == 0 {
@@ -102,8 +101,7 @@ func (c *sender) ship(ctx context.Context, p *plan, index int, o outbox, addr st
 func (c *sender) readWaiting(m *shipment.Message, offset int64, heir string) error {
 	_, err := c.Journal.ReadOriginal(offset, nil, &m.Record)
 	if errors.Is(err, journal.ErrLost) && offset < c.State.Pinned() { // The next round finds its copy.
-		return fmt.Errorf("the message at CommitLog offset %d was moved out of an expired segment; the next attempt "+
-			"sends it from its new place to the broker group that takes this retiring group's messages", offset)
+		return fmt.Errorf("the message at CommitLog offset %d was moved out of an expired segment", offset)
 	} else if err != nil {
 		return err
 	}

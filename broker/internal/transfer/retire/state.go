@@ -167,8 +167,7 @@ func (s *State) Decode(data []byte) error {
 		}
 	}
 	if len(t.Outboxes) != len(t.Plan.Heirs) {
-		return fmt.Errorf("cannot load the progress of castor group retire: it has %d lists of messages to send for "+
-			"%d receiving broker groups",
+		return fmt.Errorf("the retirement's progress has %d lists of messages to send for %d receiving broker groups",
 			len(t.Outboxes), len(t.Plan.Heirs))
 	}
 	s.mu.Lock()

@@ -81,15 +81,14 @@ func Pack(stream string, from, end int64, read func(m *Message) error) (data []b
 // Parse returns a shipment that aliases data.
 func Parse(data []byte) (s Shipment, _ error) {
 	if len(data) < StreamSize || strings.Trim(string(data[:StreamSize]), "0123456789abcdef") != "" {
-		return s, errors.New("a batch of messages moved from another broker group is refused: " +
-			"it does not begin with its sender's id")
+		return s, errors.New("a batch from another broker group does not begin with its sender's id")
 	}
 	s.Stream = string(data[:StreamSize])
 	data = data[StreamSize:]
 	for next := uint64(0); len(data) > 0; {
 		if len(data) < headerSize || binary.BigEndian.Uint64(data) < next || binary.BigEndian.Uint64(data) >= 1<<60 {
-			return s, fmt.Errorf("a batch of messages moved from another broker group is refused: "+
-				"message %d is cut short or out of sequence", len(s.Messages))
+			return s, fmt.Errorf("message %d of a batch from another broker group is cut short or out of sequence",
+				len(s.Messages))
 		}
 		m := Message{Number: int64(binary.BigEndian.Uint64(data)), QueueID: int32(binary.BigEndian.Uint32(data[8:]))}
 		err := m.Record.Parse(data[headerSize:])

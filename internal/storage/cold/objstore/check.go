@@ -92,8 +92,8 @@ func checkStored(ctx context.Context, s Store, key string) error {
 		return nil
 	})
 	if err == nil && !listed {
-		return fmt.Errorf("%s does not list %q after it was written; objectStoreEndpoint must not contain the "+
-			"bucket's name, and objectStoreVirtualHost must suit the server", s, key)
+		return fmt.Errorf("%s does not list %q after it was written; "+
+			"omit the bucket from objectStoreEndpoint, and check objectStoreVirtualHost", s, key)
 	}
 	return err
 }

@@ -52,8 +52,8 @@ func (s *s3) newKeyring(c Config) (k *keyring, err error) {
 	hasFileAndRole := c.CredentialsFile != "" && c.Role != ""
 	switch {
 	case hasKeysAndMore || hasFileAndRole:
-		return nil, errors.New("set only one of objectStoreAccessKey with its secret key and session token, " +
-			"objectStoreCredentialsFile and objectStoreRole")
+		return nil, errors.New(
+			"set only one of objectStoreAccessKey (with secrets), objectStoreCredentialsFile and objectStoreRole")
 	case c.Role == "" && c.RoleEndpoint+c.RoleARN+c.RoleTokenFile != "":
 		return nil, errors.New("objectStoreRoleEndpoint, objectStoreRoleArn and objectStoreRoleTokenFile " +
 			"need objectStoreRole")
@@ -67,8 +67,8 @@ func (s *s3) newKeyring(c Config) (k *keyring, err error) {
 		k.origin = "objectStoreCredentialsFile"
 		k.fetch = s.fileSource(c.CredentialsFile)
 	case c.AccessKey == "" || c.SecretKey == "":
-		return nil, errors.New("an S3 location needs an access key and a secret key, " +
-			"or objectStoreCredentialsFile, or objectStoreRole")
+		return nil, errors.New(
+			"an S3 location needs an access key and a secret key, objectStoreCredentialsFile, or objectStoreRole")
 	case !isWord(c.AccessKey + c.SessionToken):
 		return nil, errors.New("objectStoreAccessKey or objectStoreSessionToken holds a space or an odd character")
 	default:

@@ -146,8 +146,8 @@ func parseJSONCredentials(data []byte) (credentials.Value, error) {
 	id := cmp.Or(k.AccessKeyID, k.TmpSecretID, k.SecretID)
 	secret := cmp.Or(k.SecretAccessKey, k.AccessKeySecret, k.TmpSecretKey, k.SecretKey)
 	if id == "" || secret == "" {
-		return credentials.Value{}, errors.New("the JSON lacks AccessKeyId or SecretAccessKey, " +
-			"or Alibaba's AccessKeySecret, or Tencent's TmpSecretId or TmpSecretKey")
+		return credentials.Value{}, errors.New(
+			"the JSON lacks AccessKeyId (or TmpSecretId), or SecretAccessKey (or AccessKeySecret, TmpSecretKey)")
 	}
 	return newValue(id, secret, cmp.Or(k.SessionToken, k.SecurityToken, k.Token)), nil
 }

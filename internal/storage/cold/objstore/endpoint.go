@@ -28,8 +28,8 @@ func resolveEndpoint(c Config, bucket string) (endpoint, error) {
 	u, ok := parseHTTP(strings.ToLower(strings.TrimSuffix(c.Endpoint, "/")))
 	if !ok || u.String() != u.Scheme+"://"+u.Host {
 		// The value is not quoted because it may hold a password.
-		return endpoint{}, errors.New("an S3 location needs an endpoint of the form https://host[:port] or " +
-			"http://host[:port] in objectStoreEndpoint")
+		return endpoint{}, errors.New(
+			"an S3 location needs an endpoint of the form http[s]://host[:port] in objectStoreEndpoint")
 	}
 	e := endpoint{u, cmp.Or(c.Region, s3utils.GetRegionFromURL(*u), "us-east-1"), c.VirtualHost}
 	if _, err := netip.ParseAddr(u.Hostname()); err == nil && c.VirtualHost {

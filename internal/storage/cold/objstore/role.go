@@ -86,8 +86,8 @@ func resolveRole(c Config, e endpoint, getenv func(string) string) (role, error)
 	}
 	for _, name := range others {
 		if getenv(name) != "" {
-			return r, fmt.Errorf("the environment variable %s belongs to another kind of role than "+
-				"objectStoreRole (%s); unset it or change that key", name, c.Role)
+			return r, fmt.Errorf("the variable %s belongs to another kind of role than objectStoreRole (%s); "+
+				"unset it or change that", name, c.Role)
 		}
 	}
 	var ok bool
@@ -96,8 +96,8 @@ func resolveRole(c Config, e endpoint, getenv func(string) string) (role, error)
 	strayTokenFile := r.kind == roleInstance && r.tokenFile != ""
 	switch {
 	case strayARN || strayTokenFile:
-		return r, errors.New("objectStoreRoleArn is only for the role webIdentity, " +
-			"and objectStoreRoleTokenFile is not for the role instance")
+		return r, errors.New(
+			"objectStoreRoleArn is only for the role webIdentity; objectStoreRoleTokenFile is not for instance")
 	case address == "" && !s3utils.IsAmazonEndpoint(*e.url):
 		return r, errors.New("objectStoreEndpoint is not Amazon's, so objectStoreRoleEndpoint must be set")
 	case !ok:

@@ -73,8 +73,7 @@ func (op *Op) Append(dst []byte) []byte {
 // Decode replaces op with the result of Append. It reuses the memory of Offsets.
 func (op *Op) Decode(k Key, data []byte) error {
 	if len(data) == 0 || Kind(data[0]) < Clock || Kind(data[0]) > Reinstate {
-		return fmt.Errorf("cannot apply a stored record of POP deliveries and acks, so the store takes no more "+
-			"messages: POP operation of unknown kind %.1x", data)
+		return fmt.Errorf("POP operation of unknown kind %.1x", data)
 	}
 	*op = Op{Kind: Kind(data[0]), Key: k, Offsets: op.Offsets[:0]}
 	c := newDecoder(data[1:])
