@@ -237,9 +237,7 @@ func (t *tool) checkNameServers(ctx context.Context) error {
 	for name, addr := range masters {
 		state, _ := t.client.ReadBroker(ctx, addr) // A master may be changing; the others tell.
 		if list := state.NameServerList(); len(cluster.SplitAddrs(list)) > len(t.client.NameServers) {
-			return fmt.Errorf("pausing sends to the ordered topics needs every name server, and %s uses %q; "+
-				"give all of them in -n",
-				name, list)
+			return fmt.Errorf("%s uses the name servers %q; give all of them in -n", name, list)
 		}
 	}
 	return nil
@@ -334,8 +332,7 @@ func (t *tool) agreedRoutes(ctx context.Context, topics, down []string) (string,
 				route.QueueDatas[i].Perm &^= rocketmq.PermWrite
 			}
 			if !slices.Equal(route.QueueDatas, routes[0].QueueDatas) {
-				return "", fmt.Errorf("the name servers differ in the route of %q, and must agree before the change "+
-					"of its queues can finish", topic)
+				return "", fmt.Errorf("the name servers differ in the route of %q", topic)
 			}
 			for _, b := range route.BrokerDatas {
 				if b.BrokerAddrs[0] == "" && !slices.Contains(down, b.BrokerName) {

@@ -229,8 +229,7 @@ func (r *retirement) checkRoutes(ctx context.Context, stage adminext.Stage) erro
 		at := slices.IndexFunc(route.QueueDatas, func(q body.QueueData) bool { return q.BrokerName == r.name })
 		if at < 0 || route.QueueDatas[at].Perm&(needed|withheld) != needed&^withheld ||
 			!slices.Contains(routes[0].QueueDatas, route.QueueDatas[at]) {
-			return fmt.Errorf("the broker group's new permission is not yet in the routes: "+
-				"the name server %s does not show that %s is %v", r.client.NameServers[i], r.name, stage)
+			return fmt.Errorf("the name server %s does not show that %s is %v", r.client.NameServers[i], r.name, stage)
 		}
 	}
 	return nil
@@ -249,9 +248,7 @@ func (r *retirement) awaitNoDebts(ctx context.Context) error {
 		case report.Retirement.Stage != adminext.Closed:
 			return errChanged
 		case len(report.Owed()) > 0 && report.Trouble != "":
-			return fmt.Errorf("the broker group cannot be removed yet: %s; "+
-				"the handover of its waiting messages to other broker groups fails: %q",
-				summarize(report.Owed()), report.Trouble)
+			return fmt.Errorf("%s; the handover to other broker groups fails: %q", summarize(report.Owed()), report.Trouble)
 		case len(report.Owed()) > 0:
 			return errors.New(summarize(report.Owed()))
 		case !report.Exact:
