@@ -44,6 +44,7 @@ class ChartTest(unittest.TestCase):
             self.assertIn(line, objects["ConfigMap", "mq-castor-a"]["data"]["castor.conf"])
         self.assertRegex(str(templates(objects)["mq-castor-a"]), "clusterAuthMode=inbound.*ns0:9876;ns1:9876")
         self.assertRaisesRegex(Exception, "does not work with beside", render, beside, "--set=outside.host=x")
+        self.assertRaisesRegex(Exception, "name the groups", render, beside, "--set=broker.groups={broker-a,b}")
         self.assertRaisesRegex(Exception, "match pattern", render, "--set=beside=ns0")
 
     def test_values_that_lack_their_effect_are_refused(self):

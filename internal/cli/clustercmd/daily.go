@@ -42,6 +42,7 @@ func (t *tool) roster(ctx context.Context) (*adminclient.Roster, error) {
 	if err != nil {
 		return nil, err
 	}
+	t.noteOtherClusters(ctx)
 	if clusters := adminclient.Clusters(r.Brokers); len(clusters) > 1 {
 		return nil, fmt.Errorf("the name servers know the clusters %q; choose one with -cluster", clusters)
 	}

@@ -66,7 +66,7 @@ func (t *tool) readMove(ctx context.Context, r *adminclient.Roster, info *topicI
 			move.Left = append(move.Left, left)
 		}
 	}
-	for _, name := range last.From {
+	for _, name := range last.Back {
 		if adminclient.IndexOf(masters, name) < 0 && !t.namesCluster {
 			move.Left = append(move.Left, leftovers{Broker: name, Unknown: []string{"it is down, or no longer has the topic"}})
 		}
@@ -178,4 +178,16 @@ func asCounts(byGroup map[string]int64) string {
 		return "none"
 	}
 	return strings.Join(parts, ", ")
+}
+
+// noteOtherClusters says what the default cluster leaves out, because a moved topic has queues in two.
+func (t *tool) noteOtherClusters(ctx context.Context) {
+	if t.client.Cluster == "" {
+		return
+	}
+	brokers, _ := t.client.Brokers(ctx, "") // The roster has just been read.
+	others := slices.DeleteFunc(adminclient.Clusters(brokers), func(name string) bool { return name == t.cluster })
+	if len(others) > 0 {
+		t.Notef("warning: this covers only the cluster %s; repeat it with -cluster for the queues in %q", t.cluster, others)
+	}
 }

@@ -157,6 +157,7 @@ func (t *tool) surveyForAdd(ctx context.Context, name string) (*addSurvey, error
 	if err != nil {
 		return nil, err
 	}
+	s.moves, _ = t.client.Moves(ctx) // One name server is enough, and one has just answered.
 	s.orderLists, err = t.client.KVTable(ctx, adminclient.OrderNamespace)
 	if err != nil {
 		return nil, err

@@ -21,7 +21,8 @@ type addSurvey struct {
 	subscriptions map[adminclient.Subscription]bool // Those with offsets on the other groups.
 	holds         map[string]string                 // The command that holds each topic.
 	orderLists    map[string]string                 // By topic.
-	refusesQuotas bool                              // The target is held below format level 3.
+	moves         map[string]adminclient.Move
+	refusesQuotas bool // The target is held below format level 3.
 	fitness       fitness
 	checksUsers   bool // The target refuses unknown users.
 }
@@ -148,6 +149,7 @@ func (p *addPlan) chooseSettings(sources []*adminclient.Settings, o addOptions) 
 		return left[key.Topic] || isLeftTopic
 	}
 	p.leaveCompacted(left)
+	p.leaveMoved(left, sources)
 	var disputed []adminclient.Difference
 	for _, d := range adminclient.Compare(sources) {
 		if d.Kind == adminclient.KindTopic && len(d.Missing) > 0 && !left[d.Name] && p.holds[d.Name] == "" &&
@@ -189,6 +191,21 @@ func (p *addPlan) leaveCompacted(left map[string]bool) {
 		}
 	}
 	slices.Sort(p.compacted)
+}
+
+// leaveMoved adds to left the topics of which a source has only the queues that a move has left behind.
+// Their permission must not spread.
+func (p *addPlan) leaveMoved(left map[string]bool, sources []*adminclient.Settings) {
+	for _, topic := range slices.Sorted(maps.Keys(p.moves)) {
+		if !left[topic] && slices.ContainsFunc(sources, func(g *adminclient.Settings) bool {
+			config, has := g.Topic(topic)
+			isOld := !takesSends(config) || p.moves[topic].Unfinished()
+			return has && isOld
+		}) {
+			left[topic] = true
+			p.notes = append(p.notes, fmt.Sprintf("%q is not copied, because castor topic move places it", topic))
+		}
+	}
 }
 
 // dropImpossible removes from p.wanted what cannot be read or stored, and says why.

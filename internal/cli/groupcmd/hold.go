@@ -27,6 +27,8 @@ import (
 // errNotHeld ends a wait at once, because producers may still be sending.
 var errNotHeld = errors.New("sends to the ordered topics are not paused, so their queues cannot be changed safely")
 
+const orderedAtLastMove = "it was at its last move"
+
 // holdOptions are the flags of the commands that move keys.
 type holdOptions struct {
 	ordered, ignore      nameList
@@ -69,9 +71,16 @@ func (o *holdOptions) check() error {
 	return nil
 }
 
-// orderedTopics is planner.OrderedTopics with the topics of -ordered.
+// orderedTopics is planner.OrderedTopics with the topics of -ordered, and those that a move has found ordered.
 func (t *tool) orderedTopics(groups []*adminclient.Settings, o holdOptions) map[string]string {
-	return planner.OrderedTopics(groups, o.ordered)
+	ordered := planner.OrderedTopics(groups, o.ordered)
+	moves, _ := t.client.Moves(t.ctx) // One name server is enough.
+	for topic, move := range moves {
+		if move.Ordered && ordered[topic] == "" {
+			ordered[topic] = orderedAtLastMove
+		}
+	}
+	return ordered
 }
 
 func (t *tool) printOrdered(ordered map[string]string) {

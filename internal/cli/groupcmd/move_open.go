@@ -129,7 +129,7 @@ func (m *move) checkArrived(ctx context.Context, t *topicMove, waited time.Durat
 			if shown, err := r.checkArrived(name, t.configs[name]); err != nil {
 				return err
 			} else if !shown && slices.Contains(t.record.Opened, name) && waited < needed {
-				return fmt.Errorf("%q does not show its queues, and gets %v to find the new ones", r.group, needed)
+				return fmt.Errorf("%q is offline or silent, and gets %v to find the new queues", r.group, needed)
 			}
 		}
 	}

@@ -117,7 +117,7 @@ func (p *movePlan) planTopic(use *topicUse) {
 	switch {
 	case last.Stage == adminclient.MoveOpening:
 		t.record.From = writers
-		t.record.Back = writers
+		t.record.Back = sortedSet(writers, p.o.without)
 	case last.Stage == adminclient.MoveSwitching && !slices.Equal(last.To, p.o.to):
 		t.record.From = sortedSet(last.From, last.To)
 		t.record.Back = last.To
@@ -139,7 +139,8 @@ func (p *movePlan) planTopic(use *topicUse) {
 		return
 	default:
 		t.record = adminclient.Move{
-			From: writers, Back: writers, Stage: adminclient.MoveOpening, List: p.orderLists[use.name],
+			From: writers, Back: sortedSet(writers, p.o.without), Stage: adminclient.MoveOpening,
+			List: p.orderLists[use.name],
 		}
 	}
 	t.record.To = p.o.to
@@ -315,7 +316,7 @@ func (p *movePlan) planOrder(t *topicMove) {
 	case t.properties[message.PropShardingKey]:
 		t.ordered = "its messages have sharding keys"
 	case t.last.Ordered || p.holds[t.name] != "":
-		t.ordered = "it was at its last move"
+		t.ordered = orderedAtLastMove
 	}
 	t.record.Ordered = t.ordered != "" && !p.o.noHold
 	if t.ordered == "" || t.record.Drained {

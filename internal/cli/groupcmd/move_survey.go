@@ -82,6 +82,17 @@ func (m *move) survey(ctx context.Context) (s *moveSurvey, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := m.client.ForEachNameServer(func(addr string) error { // Each must show every change.
+		known, err := m.nameServer(addr).Masters(ctx)
+		for _, b := range masters {
+			if err == nil && known[b.Name] == "" {
+				err = fmt.Errorf("%s is not registered with the name server %s; add that to its namesrvAddr", b.Name, addr)
+			}
+		}
+		return err
+	}); err != nil {
+		return nil, err
+	}
 	s.fitness, err = m.readFitness(ctx, masters)
 	if err != nil {
 		return nil, err

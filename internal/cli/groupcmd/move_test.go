@@ -278,12 +278,13 @@ func TestALostNameServerDoesNotKeepATopicPaused(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		second := testcluster.Start(t, testcluster.Options{})
 		g := startMoving(t, nil)
+		g.create("T", "a")
+		g.client.NameServers = []string{g.Names, second.Names}
+		g.move("T -to c", "is not registered with the name server")
 		for _, addr := range g.addr {
 			check.Must(g.client.UpdateBrokerConfig(t.Context(), addr, "namesrvAddr", g.Names+";"+second.Names))
 		}
 		second.AwaitRoute("a", "b", "c", "d")
-		g.create("T", "a")
-		g.client.NameServers = []string{g.Names, second.Names}
 		const line = "T -ordered T -to c"
 		g.move(line+" -without "+second.Names, "is running")
 		lose := func() { g.lost = second.Names }
@@ -315,6 +316,18 @@ func TestReopenedQueuesAreNotReplayedToANewGroup(t *testing.T) {
 		g.move("T -to a", succeeds)
 		offsets := check.Must(g.client.CommittedOffsets(t.Context(), g.addr["a"]))
 		check.Equal(t, "the offset", offsets[adminclient.Subscription{Group: "young", Topic: "T"}][0], 1)
+	})
+}
+
+func TestAddingAGroupRespectsEarlierMoves(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startMoving(t, nil)
+		g.create("T", "c")
+		g.create("Keys", "a")
+		g.move("T -to d", succeeds)
+		g.move("Keys -ordered Keys -to c", succeeds)
+		g.add("d -yes", `"T" is not copied`, `"Keys": it was at its last move`, "d is added")
+		check.Equal(t, "senders", g.senders("T"), "d")
 	})
 }
 

@@ -238,7 +238,7 @@ func besideInstructions(settings map[string]string, hasOwnAuthority bool) string
 		open = append(open, "Clients that check certificates will refuse Castor's. For them, give -cert, -key and -ca.")
 	}
 	return fmt.Sprintf(`
-Applications need no change, and send nothing to Castor until you run:
+Applications need no change. To give Castor the sends of an existing topic, run:
   castor topic move TOPIC -to %s
 
 What this leaves open:

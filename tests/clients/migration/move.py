@@ -18,7 +18,7 @@ from tests.lib.checks import check, expect, until, wait
 from tests.lib.clusters import ANY_DISK, CLUSTER_NAME, SMALL_SEGMENTS
 from tests.lib.hosts import Host
 from tests.lib.ports import free_ports
-from tests.lib.processes import Process, output
+from tests.lib.processes import Process, execute, output
 from tests.lib.recommended import HOSTS
 from tests.lib.servers import Server, start_all
 from tests.lib.suites import Suite, exit_on_sigterm
@@ -53,6 +53,7 @@ class Trip(Apache):
         self.variables |= {"PATH": f"{BIN}:{os.environ['PATH']}", "HOSTS": " ".join(HOSTS),
                            "APACHE": self.namesrv.address}
         self.applications: list[Application] = []
+        self.missed: list[str] = []
         self.proxies: list[Server] = []
         self.hosts = {ip: self.enter_context(Host(directory / "cluster" / ip)) for ip in HOSTS}
 
@@ -129,6 +130,11 @@ class Trip(Apache):
         expect(json.loads(self.castor("topic", "list", "-json")), [], "Castor's topics")
         for host in self.hosts.values():
             check("broker-a" not in host.log(), f"{host.name} has called Apache's brokers")
+        check("covers only the cluster Castor" in execute(CASTOR, "consumer", "list", env=self.variables).stderr,
+              "a command hides Apache's cluster")
+        for verb in "create", "delete":
+            said = execute(CASTOR, "topic", verb, "ShopPlain", env=self.variables).stderr
+            check("has queues in the cluster" in said, said)
         if len(self.names) > 1:
             self.admin("updateNamesrvConfig", "-k", "orderMessageEnable", "-v", "true")
 
@@ -150,10 +156,10 @@ class Trip(Apache):
             if application.verbs[0] in ORDERED:
                 pause = longest_gap(began, [send.ended for send in application.acknowledged()])
                 print(f"#   its pause: {pause:.0f} s (floor {PAUSE_FLOOR} s, aim {PAUSE_AIM} s)", flush=True)
-                check(pause <= PAUSE_FLOOR or not measured, "the pause is above its floor")
+                self.missed += [f"a pause of {pause:.0f} s"] * (measured and pause > PAUSE_FLOOR)
             else:
                 expect([s for s in application.sends if s.error and s.began >= began], [], "the failed sends")
-        check(took <= MOVE_FLOOR or not measured, "the move is slower than its floor")
+        self.missed += [f"a move of {took:.0f} s"] * (measured and took > MOVE_FLOOR)
 
     def move(self) -> None:
         dry_run, command = self.commands("Move a topic")
@@ -227,6 +233,7 @@ class Trip(Apache):
     def take(self, suite: Suite) -> None:
         steps = [self.begin, self.join, self.move, self.go_back_through_faults, self.audit]
         suite.story(steps + [self.remove_apache] * (len(self.origin.brokers) > 1 and not self.origin.dledger))
+        suite.case("floors", expect, self.missed, [], "the missed floors")
 
 
 def main() -> int:

@@ -61,6 +61,7 @@ castor/set: {{ .set | quote }}
   {{- if ($all.outside).host }}{{ fail "outside.host needs Castor's name servers, so it does not work with beside" }}{{ end -}}
   {{- if eq $all.clusterName "DefaultCluster" }}{{ $_ := set $all "clusterName" "Castor" }}{{ end -}}
   {{- if eq (join "," $all.broker.groups) "broker-a" }}{{ $_ := set $all.broker "groups" (list "castor-a") }}{{ end -}}
+  {{- if has "broker-a" $all.broker.groups }}{{ fail "with beside, name the groups castor-a, castor-b and so on" }}{{ end -}}
   {{- if ne ($all.clusterAuthMode | default "") "permissive" }}{{ $_ := set $all "clusterAuthMode" "inbound" }}{{ end -}}
   {{- $_ := set $all "tlsMode" "permissive" -}}
 {{- end -}}
