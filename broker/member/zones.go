@@ -10,8 +10,8 @@ import (
 	"github.com/castor-mq/castor/remoting/header"
 )
 
-var errFenced = errors.New(
-	"this replica is fenced because another site was revived: move its store and brokerIdentity away")
+var errFenced = errors.New("this replica is fenced because another site was revived: " +
+	"move its store away, including brokerIdentity, and start it as a new replica")
 
 // Placement is this broker's zone and the rule that it applies as master.
 type Placement struct {

@@ -64,7 +64,7 @@ func (b backlog) refusal(ignored []string) error {
 		return nil
 	}
 	return fmt.Errorf("the source has unfinished messages, or cannot rule them out; "+
-		"let them finish, or give -ignore %s", strings.Join(kinds, ","))
+		"let them finish, or give -ignore %s to leave them behind", strings.Join(kinds, ","))
 }
 
 func (b backlog) lines() []string {

@@ -46,6 +46,7 @@ func (c *clusterFiles) checkUnedited(name string, old, next []byte) error {
 	if len(changing) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%s was edited, and this run would overwrite %.80q in it; "+
-		"put the edit into %s, or move the file away", path, changing, filepath.Join(c.options.dir, settingsFile))
+	return fmt.Errorf("%s was edited, and this run would overwrite %.80q in it; make an edit for all hosts in %s, or "+
+		"move the file away and repeat its edits afterwards",
+		path, changing, filepath.Join(c.options.dir, settingsFile))
 }

@@ -75,8 +75,8 @@ func (d *Dir) NoteRemoved(path string) {
 	}
 	err := fmt.Errorf("%s: another program has removed or replaced this open file", path)
 	if d.removed.Swap(&err) == nil {
-		d.Logger.Error("a file of the store is unusable; stop the program that has removed or replaced it",
-			zap.Error(err))
+		d.Logger.Error("a file of the store is unusable, and is lost when this broker stops; "+
+			"stop the program that has removed or replaced it", zap.Error(err))
 	}
 }
 

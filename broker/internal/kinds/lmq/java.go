@@ -197,8 +197,8 @@ func (c JavaConverter) ExportJava(s *store.Store, _ string) error {
 		}
 	}
 	if len(homeless) > 0 {
-		return fmt.Errorf("Java needs a folder for each LMQ, and %d names are no valid file names; "+
-			"delete these LMQs first: %q", len(homeless), homeless[:min(len(homeless), 20)])
+		return fmt.Errorf("a Java broker needs a folder for each LMQ, and %d names have a slash, a backslash or "+
+			"more than 255 bytes; delete these LMQs first: %q", len(homeless), homeless[:min(len(homeless), 20)])
 	}
 	return nil
 }

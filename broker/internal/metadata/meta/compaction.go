@@ -49,8 +49,8 @@ func (c *Catalog) checkQueuesStay(t *body.TopicConfig) error {
 	}) {
 		return nil
 	}
-	return code.New(code.InvalidParameter, "compacted topic %s holds keys, which must stay in their queues (%d "+
-		"write, %d read); empty it first", t.TopicName, old.WriteQueueNums, old.ReadQueueNums)
+	return code.New(code.InvalidParameter, "the compacted topic %s holds keys, which must stay in their queues; "+
+		"keep its %d write and %d read queues, or empty it first", t.TopicName, old.WriteQueueNums, old.ReadQueueNums)
 }
 
 // CompactedTopics returns the names of the compacted topics.

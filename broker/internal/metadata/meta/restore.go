@@ -95,7 +95,7 @@ func (c *Catalog) groupInUse(kept *body.SubscriptionGroupConfig) bool {
 }
 
 var errNoRoom = errors.New(
-	"the broker is at its limit of topics and groups; ask an administrator to restore, or delete others")
+	"the broker is at its limit of topics and groups; delete others, or ask an administrator")
 
 // AdmitRestoration refuses a restoration that exceeds what all owners together may hold. The share of
 // its owner does not bound it, because a refusal can cost the messages of a topic that was deleted by

@@ -125,6 +125,6 @@ func (s *Service) logChanges(last, next *Status) {
 			"which runs with other values for these keys", zap.Strings("keys", next.Unapplied))
 	}
 	if next.Exposed != nil && last.Exposed == nil {
-		s.log.Error(next.Exposed.Remark)
+		s.log.Error("this replica serves no clients: " + next.Exposed.Remark)
 	}
 }
