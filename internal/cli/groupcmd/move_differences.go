@@ -99,6 +99,10 @@ func (p *movePlan) compareProtection(source, target *brokerGroup) {
 			p.refuse("%s has %s and %s has not, so it would refuse the topic's clients", target.Name, check, source.Name)
 		}
 	}
+	if source.IsCastor && !target.IsCastor && !target.hasAccounts && target.checks("authorization") {
+		p.differ("on %s, the answer to a transaction's check needs Pub on %s, and a start at the last offset needs Get",
+			target.Name, rocketmq.HalfTopic)
+	}
 	f := fitness{problems: p.fitness.problems, configs: map[string]map[string]string{
 		source.Name: maps.Clone(source.Config), target.Name: target.Config,
 	}}

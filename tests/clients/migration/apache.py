@@ -60,12 +60,12 @@ class Apache(Cluster):
     def admin(self, *words: object) -> str:
         return output(CASTOR, "admin", *words, env=self.variables)
 
-    def create_user(self, actions: str) -> None:
+    def create_user(self, actions: str, *further: str) -> None:
         """Gives each broker the applications' user, which release 4 has in its file."""
         for broker in [] if self.v4 else self.brokers:
             until("the user", lambda: self.admin("createUser", "-b", broker.address, "-u", SHOP[0], "-p", SHOP[1]))
-            self.admin("createAcl", "-b", broker.address, "-s", f"User:{SHOP[0]}", "-r", "Topic:Shop*,Group:Shop*",
-                       "-a", actions, "-d", "Allow")
+            self.admin("createAcl", "-b", broker.address, "-s", f"User:{SHOP[0]}",
+                       "-r", ",".join(["Topic:Shop*", "Group:Shop*", *further]), "-a", actions, "-d", "Allow")
 
     def shop(self, name: str, pending_seconds: int, *properties: str, namesrv: str = "") -> Driver:
         home = self.directory / name

@@ -77,7 +77,7 @@ class Trip(Apache):
         start_all(*(self.add_broker(keys=keys) for keys in self.origin.brokers))
         self.names = sorted({str(broker.keys["brokerName"]) for broker in self.brokers})
         wait("Apache's masters", lambda: sorted(self.masters(CLUSTER_NAME)) == self.names, 300)
-        self.create_user("Pub,Sub,Get")
+        self.create_user("Pub,Sub,Get", "Topic:RMQ_SYS_TRANS_HALF_TOPIC")  # Apache needs it for the answer to a check.
         self.driver = self.shop("shop", self.pending, *QUICK_CLIENT * self.origin.quick)
         pending = ["delay", "commit", "rollback", *["timer"] * (not self.v4)]
         self.add_application(Application(self.driver, "ShopPlain", ["send"], "push"))
