@@ -54,7 +54,7 @@ func runCheck(ctx context.Context, env cli.Env, args []string) error {
 	if !r.answers() {
 		return env.Print("The cluster does not answer, so the change was not compared with it.\n")
 	}
-	return env.Print("The change takes no data or service away from the servers that answer.\n")
+	return env.Print("The sizes, stores and retention of the servers that answer allow the change.\n")
 }
 
 func (f *finding) print(env cli.Env, kind string) {

@@ -13,7 +13,7 @@ import (
 const (
 	// upgrade is followed by the groups, and by flags that override these.
 	upgrade = "kube check -exec EXEC -cluster DefaultCluster -controllers 3 -namesrvs 1 -proxies 0 -groups "
-	passed  = "takes no data or service away"
+	passed  = "allow the change"
 )
 
 func TestReplicasShrinkOneByOne(t *testing.T) {

@@ -81,6 +81,7 @@ def refusals(release: Release, load: Load) -> None:
         "proxy.config.grpcServerPort=9000": "shut the clients of mq-proxy out",
         "broker.config.controllerAddr=mq-namesrv:9878": "shut the clients of mq-broker-a out",
         "broker.env[0].name=NAMESRV_ADDR,broker.env[0].value=mq-proxy:9876": "leave all its name servers",
+        "merge.pod.spec.securityContext.runAsUser=4000": "fsGroupChangePolicy=Always",
         "zones.enabled=false": "lose their zones",
         "clusterName=other": "brokerClusterName",
         "clusterDomain=other.local": "clusterDomain",

@@ -158,6 +158,14 @@ The brokers require users, and need usersSecret for that. First upgrade with --s
 {{ .new.name }} would leave all its name servers. First list the old and the new ones in `beside`.
   {{- end -}}
 {{- end -}}
+{{- $oldUser := ((first .old.pod.containers).securityContext).runAsUser | default (.old.pod.securityContext).runAsUser -}}
+{{- $newUser := ((first .new.pod.containers).securityContext).runAsUser | default (.new.pod.securityContext).runAsUser -}}
+{{- $context := .new.pod.securityContext | default dict -}}
+{{- $sameFiles := and (eq (int $context.fsGroup) (int (.old.pod.securityContext).fsGroup))
+  (eq (toString $context.fsGroupChangePolicy) "OnRootMismatch") -}}
+{{- if and (ne .new.role "proxy") $newUser (ne (int $oldUser) (int $newUser)) $sameFiles }}
+Another user could not write the files of {{ .new.name }}. Add --set merge.pod.spec.securityContext.fsGroupChangePolicy=Always
+{{- end -}}
 {{- $hadZone := $running.brokerZone -}}
 {{- range .old.pod.initContainers }}{{ $hadZone = or $hadZone (eq .name "zone") }}{{ end -}}
 {{- if and $hadZone (not $wanted.brokerZone) (not (.new.root.Values.zones).enabled) }}
