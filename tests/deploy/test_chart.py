@@ -37,7 +37,8 @@ class ChartTest(unittest.TestCase):
 
     def test_beside_apache_attracts_no_message(self):
         beside = "--set=beside=ns0:9876;ns1:9876"
-        objects = render(beside, f"--values={CHART.parent}/recommended.yaml", "--set=backup.schedule=@daily", hooks=True)
+        objects = render(beside, f"--values={CHART.parent}/recommended.yaml", "--set=backup.schedule=@daily",
+                         hooks=True)
         for text in "broker-a", "DefaultCluster", "groupAddress=", "tls.enable=", "mode=enforcing", "namesrv-0":
             self.assertFalse(text in str(objects), text)
         for line in "brokerClusterName=Castor", "autoCreateTopicEnable=false", "authenticationEnabled=true":

@@ -103,7 +103,8 @@ func (c *Client) CheckOwnTopic(ctx context.Context, topic string) error {
 	}
 	for _, b := range brokers {
 		if b.Cluster != c.Cluster {
-			return fmt.Errorf("%q has queues in the cluster %s; see castor topic move, or give -cluster", topic, b.Cluster)
+			return fmt.Errorf("%q has queues in the cluster %s; see castor topic move, or give -cluster",
+				topic, b.Cluster)
 		}
 	}
 	return err

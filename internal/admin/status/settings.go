@@ -45,13 +45,17 @@ func DifferingSettings(ctx context.Context, c *adminclient.Client, s *Status) []
 
 // withoutOldQueues gives the queues from which a topic has moved the placement of its new ones, in
 // copies of the groups. They differ on purpose while they take no sends.
-func withoutOldQueues(groups []*adminclient.Settings, moves map[string]adminclient.Move) (list []*adminclient.Settings) {
+func withoutOldQueues(
+	groups []*adminclient.Settings, moves map[string]adminclient.Move,
+) (list []*adminclient.Settings) {
 	for _, g := range groups {
 		own := *g
 		own.Values = maps.Clone(g.Values)
 		for topic, move := range moves {
 			old, has := g.Topic(topic)
-			i := slices.IndexFunc(groups, func(o *adminclient.Settings) bool { return slices.Contains(move.To, o.Name) })
+			i := slices.IndexFunc(groups, func(o *adminclient.Settings) bool {
+				return slices.Contains(move.To, o.Name)
+			})
 			if has && i >= 0 && old.Perm&rocketmq.PermWrite == 0 && !slices.Contains(move.To, g.Name) {
 				current, _ := groups[i].Topic(topic)
 				current.Attributes = old.Attributes

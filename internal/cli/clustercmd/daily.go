@@ -25,7 +25,8 @@ func subcommand(env cli.Env, define definition, c cli.Command) cli.Command {
 		run := define(flags)
 		return func(ctx context.Context, t *tool) error {
 			t.cluster = cmp.Or(*name, t.client.Cluster)
-			if t.namesCluster = *name != ""; t.namesCluster {
+			t.namesCluster = *name != ""
+			if t.namesCluster {
 				t.client.Cluster = ""
 			}
 			return run(ctx, t)

@@ -59,16 +59,21 @@ func (t *tool) readMove(ctx context.Context, r *adminclient.Roster, info *topicI
 	for _, part := range info.Parts {
 		if move.Finished && part.config != nil && !slices.Contains(last.To, part.Broker) {
 			left := leftovers{Broker: part.Broker, part: part, Unread: map[string]int64{}, Retries: map[string]int64{}}
-			if err := t.readLeftovers(ctx, masters[adminclient.IndexOf(masters, part.Broker)], &left, move.At); err != nil {
+			err := t.readLeftovers(ctx, masters[adminclient.IndexOf(masters, part.Broker)], &left, move.At)
+			if err != nil {
 				t.noteUnknown("what is left on "+part.Broker, err)
-				left = leftovers{Broker: part.Broker, part: part, Unknown: []string{"everything, because it has not answered"}}
+				left = leftovers{
+					Broker: part.Broker, part: part, Unknown: []string{"everything, because it has not answered"},
+				}
 			}
 			move.Left = append(move.Left, left)
 		}
 	}
 	for _, name := range last.Back {
 		if adminclient.IndexOf(masters, name) < 0 && !t.namesCluster {
-			move.Left = append(move.Left, leftovers{Broker: name, Unknown: []string{"it is down, or no longer has the topic"}})
+			move.Left = append(move.Left, leftovers{
+				Broker: name, Unknown: []string{"it is down, or no longer has the topic"},
+			})
 		}
 	}
 	return move
@@ -113,7 +118,8 @@ func (t *tool) readLeftovers(ctx context.Context, b adminclient.Broker, left *le
 			}
 		}
 	}
-	if left.Waiting = t.client.TopicWaiting(ctx, one, t.operand); left.Waiting == nil {
+	left.Waiting = t.client.TopicWaiting(ctx, one, t.operand)
+	if left.Waiting == nil {
 		left.Unknown = append(left.Unknown, uncounted(left.part.settings, moved)...)
 	}
 	return nil
@@ -188,6 +194,7 @@ func (t *tool) noteOtherClusters(ctx context.Context) {
 	brokers, _ := t.client.Brokers(ctx, "") // The roster has just been read.
 	others := slices.DeleteFunc(adminclient.Clusters(brokers), func(name string) bool { return name == t.cluster })
 	if len(others) > 0 {
-		t.Notef("warning: this covers only the cluster %s; repeat it with -cluster for the queues in %q", t.cluster, others)
+		t.Notef("warning: this covers only the cluster %s; repeat it with -cluster for the queues in %q",
+			t.cluster, others)
 	}
 }

@@ -79,7 +79,7 @@ func followPair(g *lifecycle.Group, certFile, keyFile string, log *zap.Logger) (
 		}
 	}
 	keys := conf.TLS{TLSServerMode: "enforcing", TLSServerCertPath: certFile, TLSServerKeyPath: keyFile}
-	files, err := remoting.NewTLS(keys, vfs.OS{}, clock.Real{}, log)
+	files, err := remoting.NewTLS(keys, vfs.OS{}, clock.Real{}, log) //nolint:forbidigo // It is a server's.
 	if err != nil {
 		return nil, err
 	}

@@ -48,7 +48,9 @@ func (t *tool) readMembers(ctx context.Context, brokers []adminclient.Broker, gr
 			byID[c.ClientID] = member{Connection: c, at: append(byID[c.ClientID].at, b.Name)}
 		}
 	}
-	r.members = slices.SortedFunc(maps.Values(byID), func(a, b member) int { return cmp.Compare(a.ClientID, b.ClientID) })
+	r.members = slices.SortedFunc(maps.Values(byID), func(a, b member) int {
+		return cmp.Compare(a.ClientID, b.ClientID)
+	})
 	cluster.Parallel(r.members, func(i int, m member) {
 		via := adminclient.IndexOf(brokers, m.at[0])
 		info, err := t.client.RunningInfo(ctx, brokers[via:via+1], group, m.ClientID, false)
@@ -69,7 +71,9 @@ func (m *member) takeReport(info *body.ConsumerRunningInfo, topic string) {
 			m.queues[q] = state.CommitOffset
 		}
 	}
-	subscribes := slices.ContainsFunc(info.SubscriptionSet, func(s body.SubscriptionData) bool { return s.Topic == topic })
+	subscribes := slices.ContainsFunc(info.SubscriptionSet, func(s body.SubscriptionData) bool {
+		return s.Topic == topic
+	})
 	if len(info.SubscriptionSet) > 0 && !subscribes && m.isSilent() {
 		m.at = nil
 	}

@@ -292,7 +292,9 @@ func (t *tool) routes(ctx context.Context, topic string) (routes []*body.TopicRo
 			err = nil
 		}
 		if err == nil { // Apache's name servers have no order.
-			slices.SortFunc(route.QueueDatas, func(a, b body.QueueData) int { return cmp.Compare(a.BrokerName, b.BrokerName) })
+			slices.SortFunc(route.QueueDatas, func(a, b body.QueueData) int {
+				return cmp.Compare(a.BrokerName, b.BrokerName)
+			})
 		}
 		routes = append(routes, route)
 		return err

@@ -33,7 +33,8 @@ const (
 // MoveCommand returns castor topic move, which runs in env.
 func MoveCommand(env cli.Env) cli.Command {
 	return bindTo("castor topic", env, defineMove, cli.Command{
-		Name: "move", Operands: "TOPIC...", Brief: "move the sends of live topics to other broker groups, also Apache's",
+		Name: "move", Operands: "TOPIC...",
+		Brief: "move the sends of live topics to other broker groups, also Apache's",
 		Details: `It copies no message and deletes none: consumers read the old queues and the new ones. If it is
 interrupted, repeat it to go on, or name the former broker groups in -to to go back.`,
 		Example: "castor topic move Orders -to castor-a -dry-run\ncastor topic move Orders -to broker-a,broker-b",

@@ -96,7 +96,8 @@ func (p *movePlan) compareBrokers(t *topicMove, source, target *brokerGroup) {
 func (p *movePlan) compareProtection(source, target *brokerGroup) {
 	for _, check := range []string{"authentication", "authorization"} {
 		if target.checks(check) && !source.checks(check) && target.Config["authLogOnly"] != "true" {
-			p.refuse("%s has %s and %s has not, so it would refuse the topic's clients", target.Name, check, source.Name)
+			p.refuse("%s has %s and %s has not, so it would refuse the topic's clients",
+				target.Name, check, source.Name)
 		}
 	}
 	if source.IsCastor && !target.IsCastor && !target.hasAccounts && target.checks("authorization") {

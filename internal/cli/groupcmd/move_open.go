@@ -83,7 +83,8 @@ func (m *move) write(ctx context.Context, g *brokerGroup, u adminclient.Update) 
 	// Apache's replicas do not copy users. They come first, because a plan looks only at the master.
 	if !g.IsCastor && len(access) > 0 {
 		for _, have := range m.client.ReadDefinitions(ctx, g.followers) {
-			if err := m.client.WriteSettings(ctx, adminclient.Update{Have: have, Want: access, Warn: u.Warn}); err != nil {
+			err := m.client.WriteSettings(ctx, adminclient.Update{Have: have, Want: access, Warn: u.Warn})
+			if err != nil {
 				return err
 			}
 		}
@@ -151,7 +152,9 @@ func (m *move) checkProducers(ctx context.Context, t *topicMove, brokers []admin
 	}
 	for _, id := range slices.Sorted(maps.Keys(t.producers)) {
 		groups := running[id].groups
-		if len(groups) == 0 || slices.ContainsFunc(groups, func(g string) bool { return slices.Contains(m.ignore, g) }) {
+		if len(groups) == 0 || slices.ContainsFunc(groups, func(g string) bool {
+			return slices.Contains(m.ignore, g)
+		}) {
 			continue
 		}
 		for _, name := range targets {

@@ -37,7 +37,8 @@ func newScene() *scene {
 
 func (s *scene) define(g *brokerGroup, perm int32, attribute, value string) {
 	g.Values[adminclient.TopicKey("T")] = body.TopicConfig{
-		TopicName: "T", ReadQueueNums: 2, WriteQueueNums: 2, Perm: perm, Attributes: map[string]string{attribute: value},
+		TopicName:     "T",
+		ReadQueueNums: 2, WriteQueueNums: 2, Perm: perm, Attributes: map[string]string{attribute: value},
 	}
 	s.hosts = sortedSet(s.hosts, []string{g.Name})
 }
@@ -50,7 +51,9 @@ func (s *scene) uses(property, key, onA, onB string) {
 
 func (s *scene) hasUser(password string) {
 	s.uses("", "authenticationEnabled", "true", "true")
-	s.a.Values[adminclient.Key{Kind: adminclient.KindUser, Name: "u"}] = body.UserInfo{Username: "u", Password: password}
+	s.a.Values[adminclient.Key{Kind: adminclient.KindUser, Name: "u"}] = body.UserInfo{
+		Username: "u", Password: password,
+	}
 }
 
 func (s *scene) plan() *movePlan {
@@ -107,7 +110,9 @@ var moveRefusals = map[string]func(*scene){
 		s.a.Values[adminclient.Key{Kind: adminclient.KindMode, Name: "G", Topic: "T"}] = true
 	},
 	"broadcasts to gRPC": func(s *scene) {
-		s.a.Values[groupKey("G")] = body.SubscriptionGroupConfig{Attributes: map[string]string{"message.model": "broadcasting"}}
+		s.a.Values[groupKey("G")] = body.SubscriptionGroupConfig{
+			Attributes: map[string]string{"message.model": "broadcasting"},
+		}
 	},
 	"reads other topics there": func(s *scene) {
 		s.b.Values[groupKey("G")] = body.SubscriptionGroupConfig{GroupName: "G"}

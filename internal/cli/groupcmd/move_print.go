@@ -44,7 +44,8 @@ func (m *move) printPlan() {
 				"ITS SENDS FAIL for up to %v if its consumers keep up; otherwise the pause is undone after %v",
 				m.pause(), m.routeWait+m.timeout))
 		}
-		m.section(fmt.Sprintf("%q moves from %s to %s", t.name, p.describe(t, t.record.From), p.describe(t, t.record.To)),
+		m.section(fmt.Sprintf("%q moves from %s to %s",
+			t.name, p.describe(t, t.record.From), p.describe(t, t.record.To)),
 			lines)
 	}
 	for _, name := range m.to {
@@ -92,7 +93,8 @@ func describeUpdate(u *adminclient.Update) (lines []string) {
 		lines = append(lines, line)
 	}
 	if len(u.Offsets) > 0 {
-		lines = append(lines, fmt.Sprintf("%d offsets, which start consumer groups at the first new message", len(u.Offsets)))
+		lines = append(lines, fmt.Sprintf("%d offsets, which start consumer groups at the first new message",
+			len(u.Offsets)))
 	}
 	return lines
 }

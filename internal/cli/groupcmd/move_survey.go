@@ -86,7 +86,8 @@ func (m *move) survey(ctx context.Context) (s *moveSurvey, err error) {
 		known, err := m.nameServer(addr).Masters(ctx)
 		for _, b := range masters {
 			if err == nil && known[b.Name] == "" {
-				err = fmt.Errorf("%s is not registered with the name server %s; add that to its namesrvAddr", b.Name, addr)
+				err = fmt.Errorf("%s is not registered with the name server %s; add that to its namesrvAddr",
+					b.Name, addr)
 			}
 		}
 		return err
@@ -121,10 +122,12 @@ func (m *move) surveyNameServers(ctx context.Context, s *moveSurvey) error {
 			name: name, last: moves[name], producers: map[string]producer{}, properties: map[string]bool{},
 		})
 	}
-	if s.holds, err = m.client.Holds(ctx); err != nil {
+	s.holds, err = m.client.Holds(ctx)
+	if err != nil {
 		return err
 	}
-	if s.orderLists, err = m.client.KVTable(ctx, adminclient.OrderNamespace); err != nil {
+	s.orderLists, err = m.client.KVTable(ctx, adminclient.OrderNamespace)
+	if err != nil {
 		return err
 	}
 	_, err = m.client.Route(ctx, apacheProxyTopic)

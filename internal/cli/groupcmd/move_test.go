@@ -235,7 +235,8 @@ func TestAMoveWaitsForRunningClients(t *testing.T) {
 		g.OK(g.addr["a"], code.HeartBeat, nil, fastjson.Marshal(producer))
 		till.OK(g.addr["a"], code.HeartBeat, nil, fastjson.Marshal(consumer))
 		check.NoError(t, g.trySend("a", "T"))
-		g.move("T -to c", `recent producer "shop" of ["writers"]`, `1s: the consumer "till" of "readers" has not reached c`)
+		g.move("T -to c", `recent producer "shop" of ["writers"]`,
+			`1s: the consumer "till" of "readers" has not reached c`)
 		till.OK(g.addr["c"], code.HeartBeat, nil, fastjson.Marshal(consumer))
 		g.move("T -to c", `1s: the producer "shop" of ["writers"] has not reached c`, "move T -to a")
 		check.Equal(t, "senders", g.senders("T"), "a")
@@ -336,7 +337,8 @@ func TestAMoveCopiesOnlyTheUsersOfItsTopic(t *testing.T) {
 		g := startMoving(t, rootKeys)
 		g.create("T", "a")
 		g.create("U", "a")
-		g.setUp("createUser -b @a -u shop -p secret-1", "createAcl -b @a -s User:shop -r Topic:T*,Group:readers -a Sub -d Allow",
+		g.setUp("createUser -b @a -u shop -p secret-1",
+			"createAcl -b @a -s User:shop -r Topic:T*,Group:readers -a Sub -d Allow",
 			"createUser -b @a -u other -p secret-2", "createAcl -b @a -s User:other -r Topic:V -a Pub -d Allow")
 		g.move("T -to c", succeeds)
 		g.setUp("createAcl -b @a -s User:shop -r Topic:U,Topic:W -a Pub -d Allow")

@@ -26,7 +26,8 @@ func (p *movePlan) planUsers(t *topicMove, source, target *brokerGroup) {
 		}
 	}
 	if len(source.whitelisted) > 0 && !target.hasAccounts {
-		p.differ("clients at %q need no signature on %s, but need one on %s", source.whitelisted, source.Name, target.Name)
+		p.differ("clients at %q need no signature on %s, but need one on %s",
+			source.whitelisted, source.Name, target.Name)
 	}
 	for _, key := range adminclient.SortedKeys(source.Values) {
 		if key.Kind == adminclient.KindUser && key.Name != p.o.self && source.mayUse(key, t) {
@@ -72,7 +73,9 @@ func covers(pattern, resource string) bool {
 func keepRules(acl body.AclInfo, keep func(body.PolicyEntryInfo) bool) body.AclInfo {
 	kept := body.AclInfo{Subject: acl.Subject}
 	for _, policy := range acl.Policies {
-		policy.Entries = slices.DeleteFunc(slices.Clone(policy.Entries), func(e body.PolicyEntryInfo) bool { return !keep(e) })
+		policy.Entries = slices.DeleteFunc(slices.Clone(policy.Entries), func(e body.PolicyEntryInfo) bool {
+			return !keep(e)
+		})
 		if len(policy.Entries) > 0 {
 			kept.Policies = append(kept.Policies, policy)
 		}

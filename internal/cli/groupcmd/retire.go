@@ -248,7 +248,8 @@ func (r *retirement) awaitNoDebts(ctx context.Context) error {
 		case report.Retirement.Stage != adminext.Closed:
 			return errChanged
 		case len(report.Owed()) > 0 && report.Trouble != "":
-			return fmt.Errorf("%s; the handover to other broker groups fails: %q", summarize(report.Owed()), report.Trouble)
+			return fmt.Errorf("%s; the handover to other broker groups fails: %q",
+				summarize(report.Owed()), report.Trouble)
 		case len(report.Owed()) > 0:
 			return errors.New(summarize(report.Owed()))
 		case !report.Exact:

@@ -43,10 +43,12 @@ func readNeighbor(ctx context.Context, env cli.Env, nameServers string) (*neighb
 	if err := client.ForEachNameServer(func(addr string) error { return client.Answers(ctx, addr) }); err != nil {
 		return nil, err
 	}
-	if n.brokers, err = client.Brokers(ctx, ""); err != nil {
+	n.brokers, err = client.Brokers(ctx, "")
+	if err != nil {
 		return nil, err
 	}
-	if n.topics, err = client.Topics(ctx); err != nil {
+	n.topics, err = client.Topics(ctx)
+	if err != nil {
 		return nil, err
 	}
 	i := slices.IndexFunc(n.brokers, func(b adminclient.Broker) bool { return b.ID == 0 })
@@ -111,7 +113,8 @@ func (n *neighbor) readTLS(ctx context.Context, env cli.Env, client *adminclient
 	defer plain.Close()
 	plain.UseNetwork(env.Net)
 	_, err = plain.BrokerStatus(ctx, addr)
-	if n.refusesPlainText = err != nil && cluster.Code(err) == 0; !n.refusesPlainText {
+	n.refusesPlainText = err != nil && cluster.Code(err) == 0
+	if !n.refusesPlainText {
 		return nil
 	}
 	shown, err := cluster.HandshakeOver(ctx, client.Transport, addr)
@@ -164,7 +167,8 @@ func (n *neighbor) check(settings map[string]string, o initOptions) error {
 	taken := slices.Concat(adminclient.Clusters(n.brokers), adminclient.Names(n.brokers), n.topics)
 	for _, key := range []string{"brokerClusterName", "brokerName"} { // A broker has a topic of each name.
 		if slices.Contains(taken, settings[key]) {
-			return fmt.Errorf("the name servers know %q already; give another name with -set %s=NAME", settings[key], key)
+			return fmt.Errorf("the name servers know %q already; give another name with -set %s=NAME",
+				settings[key], key)
 		}
 	}
 	for _, key := range []string{"autoCreateTopicEnable", "traceTopicEnable"} {
@@ -232,7 +236,8 @@ func besideInstructions(settings map[string]string, hasOwnAuthority bool) string
 		open = append(open, "Your super user is Castor's too, and "+adminFile+" and the profile hold its password.")
 	}
 	if settings["tls.server.mode"] != "enforcing" {
-		open = append(open, "Clients may use plain text, so the network can read their messages and repeat their requests.")
+		open = append(open,
+			"Clients may use plain text, so the network can read their messages and repeat their requests.")
 	}
 	if hasOwnAuthority {
 		open = append(open, "Clients that check certificates will refuse Castor's. For them, give -cert, -key and -ca.")

@@ -84,7 +84,8 @@ func parseInit(args []string) (o initOptions, err error) {
 		return nil
 	})
 	fs.Func("beside", "join the running cluster of these name `servers`, for castor topic move", func(s string) error {
-		if o.beside = s; len(cluster.SplitAddrs(s)) == 0 {
+		o.beside = s
+		if len(cluster.SplitAddrs(s)) == 0 {
 			return errors.New("want HOST:PORT of every name server")
 		}
 		return nil

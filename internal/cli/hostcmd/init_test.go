@@ -24,7 +24,8 @@ func newFolder(t *testing.T) folder { return folder{T: t, dir: filepath.Join(t.T
 
 func (f folder) try(line string) (string, error) {
 	var out strings.Builder
-	err := InitCommand(cli.Env{Stdout: &out, Stderr: &out, Getenv: f.getenv}).Run(f.Context(), append(strings.Fields(line), "-dir", f.dir))
+	env := cli.Env{Stdout: &out, Stderr: &out, Getenv: f.getenv}
+	err := InitCommand(env).Run(f.Context(), append(strings.Fields(line), "-dir", f.dir))
 	return out.String(), err
 }
 

@@ -85,7 +85,7 @@ func (v *verdict) judgeReplicas(g status.GroupStatus, keep int) {
 		v.refuse("the remaining replicas of %s may lack acknowledged messages. Make sends wait for all first:", g.Name).
 			run(v.setCommand(g.Name, allAckKey, true))
 	}
-	clean := func(id int64) string { return v.castor("admin cleanBrokerMetadata -bn %s -b %s --yes", g.Name, id) }
+	clean := func(id int64) string { return v.castor("admin cleanBrokerMetadata -bn %s -b %v --yes", g.Name, id) }
 	switch need := min(rule.replicas, int64(keep)); {
 	case !c.takesActive:
 	case c.fit < need:

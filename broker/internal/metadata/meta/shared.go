@@ -104,7 +104,8 @@ func (c *Catalog) checkWidening(name string) error {
 func (c *Catalog) checkNames() error {
 	if limit := c.MaxNames; int64(c.deps.Book.Table.Names()) >= limit {
 		return code.New(code.SystemBusy,
-			"the cluster has had %d names of topics, groups and users, this broker's limit; long ones count more", limit)
+			"the cluster has had %d names of topics, groups and users, this broker's limit; long ones count more",
+			limit)
 	}
 	return nil
 }

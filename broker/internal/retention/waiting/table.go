@@ -278,7 +278,7 @@ func (t *Table) ExportJava(s *store.Store, _ string) error {
 		c, found := t.next(queueKey{store.ScheduleTopic, level}, next)
 		if found && q != nil && max(c.From, next) < q.Min() {
 			return errors.New(
-				"Java would skip messages with a delay level in deleted segments; let this broker deliver them first")
+				"a Java broker would skip messages with a delay level in deleted segments; deliver them first")
 		}
 	}
 	return nil
