@@ -90,7 +90,7 @@ func TestNewQueuesGetOffsetsOnlyIfAllOffsetsAreKnown(t *testing.T) {
 	c := twoGroups("")
 	c.Groups[0].addConsumers(map[string]body.SubscriptionGroupConfig{"g": {}})
 	c.Groups[0].Offsets = map[adminclient.Subscription]map[int32]int64{{Group: "g", Topic: "T"}: {4: 7}}
-	check.Equal(t, "offsets", fmt.Sprint(everywhere(c, topic(6, 6, "")).Updates["a"].Offsets), "[{{g T} 5}]")
+	check.Equal(t, "offsets", fmt.Sprint(everywhere(c, topic(6, 6, "")).Updates["a"].Offsets), "[{{g T} 5 0}]")
 	c.UseUnknown = io.EOF
 	check.Equal(t, "offsets", len(everywhere(c, topic(6, 6, "")).Updates["a"].Offsets), 0)
 }

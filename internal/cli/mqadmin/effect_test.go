@@ -48,6 +48,7 @@ func TestQueuesThatCannotBeReadAreTakenFromTheRoute(t *testing.T) {
 	for _, cause := range []code.Response{code.NoPermission, code.RequestCodeNotSupported} {
 		out, _, err := runLine(t, "updateTopic -b h:1 -t T -p 4", responses{
 			code.GetTopicConfig: &refusal{code: cause}, code.GetRouteInfoByTopic: wide, code.UpdateAndCreateTopic: nil,
+			code.GetAllTopicConfig: &refusal{code: code.NoPermission},
 		})
 		if want := "readQueueNums=16, writeQueueNums=12, perm=R--"; err != nil || !strings.Contains(out, want) {
 			t.Errorf("%v: got %q and %v, want %s", cause, out, err, want)
