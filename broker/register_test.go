@@ -32,6 +32,7 @@ func newSlowNames(t *testing.T) *slowNames {
 	s := &slowNames{t: t, asked: map[code.Request]int{}, topics: map[string]bool{}}
 	var err error
 	s.Server, err = remoting.NewServer(remoting.ServerConfig{Addr: "127.0.0.1:0"}, remoting.NewRouter(zap.NewNop(), []remoting.Route{
+		{Code: code.QueryDataVersion, Serve: s.other},
 		{Code: code.RegisterBroker, Serve: s.register}, {Code: code.BrokerHeartbeat, Serve: s.other}, {Code: code.UnregisterBroker, Serve: s.other}}), zap.NewNop())
 	check.NoError(t, err)
 	g := lifecycle.New(t.Context())
@@ -44,7 +45,7 @@ func (s *slowNames) other(r *remoting.Request) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.asked[code.Request(r.Code)]++
-	return r.OK(nil, nil)
+	return r.OK(nil, []byte("{}"))
 }
 
 func (s *slowNames) register(r *remoting.Request) error {
@@ -130,12 +131,12 @@ func TestHungNameServer(t *testing.T) {
 	hung.answer(false)
 	b.names.RoleChanged()
 	b.until("a registration hangs", func() bool { hung.mu.Lock(); defer hung.mu.Unlock(); return len(hung.parked) > 0 })
-	beats := well.count(code.BrokerHeartbeat)
+	beats := well.count(code.QueryDataVersion)
 	b.client.ok(code.UpdateAndCreateTopic, newTopic("T-1", 1), nil)
 	if got := well.knows(); !slices.Equal(got, []string{"T-1"}) {
 		t.Errorf("the other name server knows %v", got)
 	}
-	b.until("heartbeats of the other", func() bool { return well.count(code.BrokerHeartbeat) > beats+2 })
+	b.until("heartbeats of the other", func() bool { return well.count(code.QueryDataVersion) > beats+2 })
 	hung.answer(true)
 	b.until("all is registered", func() bool { return slices.Equal(hung.knows(), []string{"T-1"}) })
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -335,7 +336,7 @@ func TestPlanAdd(t *testing.T) {
 				c.edit(s)
 			}
 			var out strings.Builder
-			if p, err := planAdd(s, c.options, (&tool{}).orderedTopics(s.others, c.options.holdOptions)); err != nil {
+			if p, err := planAdd(s, c.options, planner.OrderedTopics(s.others, c.options.ordered)); err != nil {
 				out.WriteString(err.Error())
 			} else {
 				(&tool{stdout: &out}).printAddPlan(p)

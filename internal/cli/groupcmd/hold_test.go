@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
@@ -201,6 +202,6 @@ func TestAwaitSteadyNeedsTwoEqualLooks(t *testing.T) {
 func TestStaticTopicsAreNotOrdered(t *testing.T) {
 	fifo := map[adminclient.Key]any{adminclient.TopicKey("T"): body.TopicConfig{Order: true}}
 	groups := []*adminclient.Settings{{Static: map[string]bool{"T": true}}, {Values: fifo}}
-	check.Equal(t, "with a mapping", len((&tool{}).orderedTopics(groups, holdOptions{})), 0)
-	check.Equal(t, "without one", len((&tool{}).orderedTopics(groups[1:], holdOptions{})), 1)
+	check.Equal(t, "with a mapping", len(planner.OrderedTopics(groups, nil)), 0)
+	check.Equal(t, "without one", len(planner.OrderedTopics(groups[1:], nil)), 1)
 }
