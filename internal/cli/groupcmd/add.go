@@ -59,7 +59,7 @@ func (t *tool) add(ctx context.Context, name string, o addOptions) error {
 	if err != nil {
 		return err
 	}
-	p, err := planAdd(s, o, t.orderedTopics(s.others, o.holdOptions))
+	p, err := planAdd(s, o, t.orderedTopics(ctx, s.others, o.holdOptions))
 	if err != nil {
 		return err
 	}

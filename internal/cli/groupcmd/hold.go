@@ -72,9 +72,9 @@ func (o *holdOptions) check() error {
 }
 
 // orderedTopics is planner.OrderedTopics with the topics of -ordered, and those that a move has found ordered.
-func (t *tool) orderedTopics(groups []*adminclient.Settings, o holdOptions) map[string]string {
+func (t *tool) orderedTopics(ctx context.Context, groups []*adminclient.Settings, o holdOptions) map[string]string {
 	ordered := planner.OrderedTopics(groups, o.ordered)
-	moves, _ := t.client.Moves(t.ctx) // One name server is enough.
+	moves, _ := t.client.Moves(ctx) // One name server is enough.
 	for topic, move := range moves {
 		if move.Ordered && ordered[topic] == "" {
 			ordered[topic] = orderedAtLastMove

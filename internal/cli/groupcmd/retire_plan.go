@@ -108,7 +108,7 @@ func (r *retirement) survey(ctx context.Context) (*retireSurvey, error) {
 			s.heirs = append(s.heirs, g)
 		}
 	}
-	s.ordered = r.orderedTopics(all, r.holdOptions)
+	s.ordered = r.orderedTopics(ctx, all, r.holdOptions)
 	s.static, err = static.TopicsIn(all)
 	if err != nil {
 		return nil, err
