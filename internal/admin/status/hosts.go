@@ -54,7 +54,7 @@ type Host struct {
 	FloatingIP string `json:"floatingIP,omitempty"`
 	// FloatingIPUnknown means that the host could have one, but its broker does not say.
 	FloatingIPUnknown bool `json:"floatingIPUnknown,omitempty"`
-	// Zone is that of a broker on the host.
+	// Zone is that of a Kubernetes node, as a broker on it reports.
 	Zone string `json:"zone,omitempty"`
 	// Parts has the name servers, then the controllers, the brokers and the proxies.
 	Parts []Part `json:"parts"`
@@ -184,7 +184,9 @@ func (s *survey) addBrokers(set hostSet, st *Status) {
 				continue
 			}
 			h := set.add(hostName(r.Addr, r.Pod), brokerPart(g.Name, r))
-			h.Zone = cmp.Or(h.Zone, r.Zone)
+			if r.Pod.Name != "" {
+				h.Zone = cmp.Or(h.Zone, r.Zone)
+			}
 			if role := h.Parts[len(h.Parts)-1].Role; h.Role != RoleMaster {
 				h.Role = cmp.Or(role, h.Role)
 			}
