@@ -20,7 +20,7 @@ var notReading = []string{
 	"init", "host drain", "host resume", "host replace", "group add", "group retire", "group rebalance",
 	"apply", "mirror offsets", "store export", "store import", "store accept-loss",
 	"topic create", "topic update", "topic delete", "consumer create", "consumer update", "consumer delete",
-	"user create", "user update", "user delete", "config set",
+	"user create", "user update", "user delete", "config set", "topic move",
 	"user deny", "quota set", "quota delete", "deadletter export",
 	"bundle", "backup", "completion", "scripts",
 }

@@ -71,7 +71,7 @@ func TestUnfinishedMessagesOnCastor(t *testing.T) {
 	contains(t, a.command(b, "status", "-wait", "1ms", "-groups", "typo"), "has no offsets in these topics")
 	got := a.command(b, "offsets", "-groups", "push,holds,done")
 	contains(t, got, "MESSAGE done T broker-a/0 - 3 end of the queue Not carried")
-	contains(t, got, "give -ignore pops\n")
+	contains(t, got, "give -ignore pops to leave")
 	check.NoError(t, expectOffset(ctx, b.queue("T", "broker-a", 0), "push", noOffset))
 	check.NoError(t, expectOffset(ctx, b.queue("T", "broker-a", 0), "holds", noOffset))
 
