@@ -217,17 +217,20 @@ func (p *peer) kill() {
 // agree waits until all know one master in an epoch above after, and returns their role.
 func agree(t *testing.T, after int32, peers ...*peer) (r Role) {
 	t.Helper()
+	told := make([]Role, len(peers))
 	check.Eventually(t, "all agree on a master", func() bool {
 		r = peers[0].told()
-		for _, p := range peers {
-			if got := p.told(); got.Master == 0 || got.Epoch <= after || got.Epoch != r.Epoch || got.SetEpoch != r.SetEpoch {
+		for i, p := range peers {
+			got := p.told()
+			told[i] = got
+			if got.Master == 0 || got.Epoch <= after || got.Epoch != r.Epoch || got.SetEpoch != r.SetEpoch {
 				return false
 			}
 		}
 		return true
 	})
-	for _, p := range peers {
-		if got := p.told(); got.Master != r.Master || got.MasterAddr != r.MasterAddr || !slices.Equal(got.SyncStateSet, r.SyncStateSet) {
+	for _, got := range told {
+		if got.Master != r.Master || got.MasterAddr != r.MasterAddr || !slices.Equal(got.SyncStateSet, r.SyncStateSet) {
 			t.Errorf("%+v and %+v in one epoch", got, r)
 		}
 	}
