@@ -45,7 +45,8 @@ func (s *Service) admit(call *brokerapi.Call, req *brokerapi.PullRequest) (r rea
 		return r, delivery.IllegalQueue(code.InvalidParameter, call, topic, req.QueueID)
 	}
 	online := s.Sessions.Group(req.Group)
-	sub, err := s.subscription(call.Consumer(), online, req, group)
+	consumer := s.consumer(call.Consumer(), online, req)
+	sub, err := s.subscription(consumer, online, req, group)
 	switch {
 	case err != nil && s.mayAskMaster(req, err):
 		return r, brokerapi.ErrNotMaster
@@ -63,8 +64,8 @@ func (s *Service) admit(call *brokerapi.Call, req *brokerapi.PullRequest) (r rea
 	}
 	filter := sub.Filter(topic.TopicName, c)
 	filter.MaxWork = call.FilterWork(sub.Cost(message.MaxProperties))
-	s.Sessions.NoteRead(online, call.Consumer(), topic.TopicName, sub, session.Pulled)
-	share := s.Sessions.Share(online, call.Consumer(), topic.TopicName, sub)
+	s.Sessions.NoteRead(online, consumer, topic.TopicName, sub, session.Pulled)
+	share := s.Sessions.Share(online, consumer, topic.TopicName, sub)
 	if share != nil {
 		filter = share.Filter(topic.TopicName, c)
 		filter.MaxWork = call.FilterWork(share.Cost(message.MaxProperties))
@@ -91,6 +92,20 @@ func (s *Service) admit(call *brokerapi.Call, req *brokerapi.PullRequest) (r rea
 		topicFlag:   topic.TopicSysFlag,
 		groupFlag:   group.GroupSysFlag,
 	}, nil
+}
+
+// consumer returns the session of the member that pulls. If the members differ, a connection without
+// heartbeats stands for the member whose subscription has the pull's version.
+func (s *Service) consumer(
+	own brokerapi.Session, group *session.Group, req *brokerapi.PullRequest,
+) brokerapi.Session {
+	if !group.Mixed() || req.HasExpression || s.Sessions.MemberID(req.Group, own) != "" {
+		return own
+	}
+	if member := s.Sessions.Subscriber(req.Group, req.Topic, req.SubVersion); member != nil {
+		return member
+	}
+	return own
 }
 
 // stillAdmits reports whether no operator has withdrawn the permission for a pull that was admitted.
