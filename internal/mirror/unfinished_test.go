@@ -235,6 +235,12 @@ func TestUnfinishedMessagesOnApache(t *testing.T) {
 	}
 }
 
+func TestPopsOfAGroupThatHasLeftTheRoutesAreUnknown(t *testing.T) {
+	c := census{cluster: &cluster{}, broker: "broker-a", config: keys{"reviveQueueNum": "1"}}
+	c.view.Store(&map[string]brokerGroup{})
+	check.Equal(t, "error", fmt.Sprint(c.countJavaPops(t.Context())), "the name servers do not list broker-a")
+}
+
 func FuzzPopRecord(f *testing.F) {
 	f.Add(`{"c":"G","t":"T","q":0,"pt":2,"so":10,"n":5,"bm":1,"d":[0,2]}`)
 	f.Fuzz(func(t *testing.T, text string) {
