@@ -104,7 +104,7 @@ type Replication struct {
 	MaxHaTransferByteInSecond int64 `conf:"maxHaTransferByteInSecond" default:"104857600" min:"1048576" unit:"B" apply:"hot" scope:"process"`
 	// Bytes per second for a replica that catches up beside producers; 0 is whatever they leave.
 	HaCatchUpBytesPerSecond int64 `conf:"haCatchUpBytesPerSecond" default:"0" min:"0" unit:"B" apply:"hot" scope:"process"`
-	// Time after which a replica that lags leaves the set of in-sync replicas.
+	// Time after which a replica that lags leaves the set of in-sync replicas. A full link can extend it to 15 s.
 	HaMaxTimeSlaveNotCatchup int64 `conf:"haMaxTimeSlaveNotCatchup" default:"3000" min:"100" unit:"ms" apply:"hot" scope:"group"`
 	// Longest time a send waits for replicas before it is answered FLUSH_SLAVE_TIMEOUT.
 	SlaveTimeout int32 `conf:"slaveTimeout" default:"3000" min:"1" unit:"ms" apply:"hot" scope:"group"`
