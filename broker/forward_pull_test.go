@@ -57,22 +57,3 @@ func TestUnknownConsumersNeedFreeWorkersAndACurrentMaster(t *testing.T) {
 	check.Equal(t, "with half of them busy", rpc.ForwardsStrangers(format.Level6, 32), false)
 	check.Equal(t, "during an upgrade", rpc.ForwardsStrangers(format.Level5, 0), false)
 }
-
-// Java 4.x pulls on a new connection for up to 30 s before it sends a heartbeat there.
-func TestAConsumerKeepsItsFilterOnAConnectionWithoutHeartbeats(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		g := startTrio(t, nil)
-		for i, tag := range []string{"A", "B"} {
-			d := consumerBeat(tag, "G", "T")
-			s := &d.ConsumerDataSet[0].SubscriptionDataSet[0]
-			s.SubString, s.SubVersion = tag, int64(i+1)
-			g.master.connect().beat(d)
-			g.master.client.send("T", 0, tag, "TAGS", tag)
-		}
-		p := g.master.connect()
-		for version, want := range map[int64]string{1: "[A]", 2: "[B]"} {
-			pull := &header.PullMessageRequest{ConsumerGroup: "G", Topic: "T", MaxMsgNums: 32, SubVersion: version}
-			check.Equal(t, "messages", fmt.Sprint(bodies(p.records(p.ok(code.PullMessage, pull, nil).Body))), want)
-		}
-	})
-}

@@ -45,8 +45,14 @@ func (s *Service) admit(call *brokerapi.Call, req *brokerapi.PullRequest) (r rea
 		return r, delivery.IllegalQueue(code.InvalidParameter, call, topic, req.QueueID)
 	}
 	online := s.Sessions.Group(req.Group)
-	consumer := s.consumer(call.Consumer(), online, req)
-	sub, err := s.subscription(consumer, online, req, group)
+	consumer := call.Consumer()
+	if !req.HasExpression {
+		consumer, err = s.Sessions.Puller(online, consumer, req.Topic, req.SubVersion)
+	}
+	var sub *session.Subscription
+	if err == nil {
+		sub, err = s.subscription(consumer, online, req, group)
+	}
 	switch {
 	case err != nil && s.mayAskMaster(req, err):
 		return r, brokerapi.ErrNotMaster
@@ -92,20 +98,6 @@ func (s *Service) admit(call *brokerapi.Call, req *brokerapi.PullRequest) (r rea
 		topicFlag:   topic.TopicSysFlag,
 		groupFlag:   group.GroupSysFlag,
 	}, nil
-}
-
-// consumer returns the session of the member that pulls. If the members differ, a connection without
-// heartbeats stands for the member whose subscription has the pull's version.
-func (s *Service) consumer(
-	own brokerapi.Session, group *session.Group, req *brokerapi.PullRequest,
-) brokerapi.Session {
-	if !group.Mixed() || req.HasExpression || s.Sessions.MemberID(req.Group, own) != "" {
-		return own
-	}
-	if member := s.Sessions.Subscriber(req.Group, req.Topic, req.SubVersion); member != nil {
-		return member
-	}
-	return own
 }
 
 // stillAdmits reports whether no operator has withdrawn the permission for a pull that was admitted.

@@ -29,6 +29,8 @@
 //     it reads, or during one trial. Otherwise it would hold up the group forever (reading.go).
 //   - A wider member that disconnects without unregistering, or that its proxy loses, will probably
 //     return. The others get its queues at once, but leave its messages for awaitTime (await.go).
+//   - A pull without a heartbeat is matched to a member by its version, or waits for a member that
+//     has just been lost (puller.go).
 //   - Processes with one id are twins, and are told apart by their start times (twin.go).
 //
 // Broadcasting members have offsets of their own, so they may differ freely. The group attribute

@@ -42,8 +42,10 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 	}
 	m.uncalled = m.uncalled && !r.hasUsedAll(d.GroupName, stated)
 	var awaited *Member
+	var lacksMember bool
 	if known := r.Group(d.GroupName).Settings(); known == nil || len(known.Subscriptions) == 0 {
 		awaited = r.widerPeer(d.GroupName, stated)
+		lacksMember = r.usesOtherFilters(d.GroupName, stated)
 	}
 	m.consumeType = d.ConsumeType
 	wasAutomatic := m.tellsCommitMode() && r.recordedAutomatic(d.GroupName, stated)
@@ -64,6 +66,9 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 	}
 	if g.visit.only != m.ClientID {
 		g.visit.only = ""
+	}
+	if lacksMember {
+		r.noteAbsence(g)
 	}
 	previous := g.members[m.Session]
 	m.inherit(previous, stated)
@@ -262,7 +267,11 @@ func (r *Registry) Disconnect(s brokerapi.Session) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for group := range cmp.Or(r.clients[s], &client{}).consumers {
-		r.awaitLocked(r.consumers[group], r.consumers[group].members[s])
+		g := r.consumers[group]
+		if g.Mixed() {
+			r.noteAbsence(g)
+		}
+		r.awaitLocked(g, g.members[s])
 	}
 	r.removeBeforeLocked(s, math.MaxInt64)
 }

@@ -129,6 +129,8 @@ type Group struct {
 	// ids holds the sorted client ids of the members, or nil. It is set only if they all differ.
 	// Invariant: whoever adds or removes a member, or changes its id, clears it under the write lock.
 	ids atomic.Pointer[[]string]
+	// absentUntil ends the time in which a member with other subscriptions may return. It can be nil.
+	absentUntil atomic.Pointer[time.Time]
 	// These fields are guarded by Registry.mu.
 	members memberSet
 	visit   visit

@@ -61,28 +61,6 @@ func (r *Registry) Subscription(g *Group, s brokerapi.Session, topic string) *Su
 	return g.Subscription(topic)
 }
 
-// Subscriber returns the session of a member whose subscription to a topic has a version. It returns nil if
-// there is none, or if members with different subscriptions have that version.
-func (r *Registry) Subscriber(group, topic string, version int64) brokerapi.Session {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	g := r.consumers[group]
-	if g == nil {
-		return nil
-	}
-	found := &Member{}
-	for _, m := range g.members {
-		switch s := m.subscriptions[topic]; {
-		case s == nil || s.Data.SubVersion != version:
-		case found.Session != nil && found.classKey != m.classKey:
-			return nil
-		case m.Seq > found.Seq:
-			found = m
-		}
-	}
-	return found.Session
-}
-
 // Share returns the share of a session that reads a topic with a subscription. It returns nil, and
 // does not allocate, if the group's members agree. g and s may be nil.
 func (r *Registry) Share(g *Group, s brokerapi.Session, topic string, own *Subscription) *Share {

@@ -77,7 +77,12 @@ func (s *Service) attachSubscription(o *Origin, h *header.PullMessageRequest) er
 		return code.New(code.NoPermission, "the consumer group[%s] is forbidden for topic[%s]",
 			meta.Clip(h.ConsumerGroup), h.Topic)
 	}
-	sub := s.deps.Sessions.Subscription(s.deps.Sessions.Group(h.ConsumerGroup), o.Consumer(), h.Topic)
+	group := s.deps.Sessions.Group(h.ConsumerGroup)
+	consumer, err := s.deps.Sessions.Puller(group, o.Consumer(), h.Topic, h.SubVersion)
+	if err != nil {
+		return err
+	}
+	sub := s.deps.Sessions.Subscription(group, consumer, h.Topic)
 	switch {
 	case sub == nil:
 		return session.ErrNoSubscription

@@ -473,6 +473,23 @@ func TestConsumersAreToldOfAMove(t *testing.T) {
 	})
 }
 
+func TestAPullWithoutAHeartbeatKeepsItsFilterAfterAMove(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		w := start(t, testcluster.Options{})
+		w.send("a", "first", "TAGS", "A")
+		w.move("b")
+		for i, tag := range []string{"A", "B"} {
+			consumer := testcluster.NewServingClient(t, noticeCounter{new(atomic.Int32)}).Transport
+			own := body.SubscriptionData{Topic: topic, SubString: tag, SubVersion: int64(i + 1)}
+			group := body.ConsumerData{GroupName: "g", SubscriptionDataSet: []body.SubscriptionData{own}}
+			beat := fastjson.Marshal(&body.HeartbeatData{ClientID: tag, ConsumerDataSet: []body.ConsumerData{group}})
+			check.Must(consumer.Call(t.Context(), w.addrs["b"], code.HeartBeat, nil, beat))
+		}
+		h := &header.PullMessageRequest{ConsumerGroup: "g", Topic: topic, QueueID: queue, MaxMsgNums: 1, SubVersion: 1}
+		check.Equal(t, "has a message", len(w.OK(w.addrs["b"], code.PullMessage, h, nil).Body) > 0, true)
+	})
+}
+
 type noticeCounter struct {
 	notices *atomic.Int32
 }
