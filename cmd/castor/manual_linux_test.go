@@ -141,9 +141,11 @@ func TestTutorial(t *testing.T) {
 
 // comparedElsewhere names the tests that compare all samples of a page without being recipes.
 var comparedElsewhere = map[string]string{
-	"docs/operate/find.md":   "internal/cli/clustercmd/manual_test.go",
-	"docs/operate/traces.md": "proxy/trace_test.go",
-	sizingPage:               "cmd/castor/tasks_linux_test.go",
+	"docs/migrate/mirror.md":       "internal/mirror/manual_test.go",
+	"docs/operate/cold-storage.md": "internal/cli/backupcmd/manual_test.go",
+	"docs/operate/find.md":         "internal/cli/clustercmd/manual_test.go",
+	"docs/operate/traces.md":       "proxy/trace_test.go",
+	sizingPage:                     "cmd/castor/tasks_linux_test.go",
 }
 
 func TestEverySampleIsCompared(t *testing.T) {
