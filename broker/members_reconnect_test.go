@@ -2,6 +2,7 @@ package broker
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -53,6 +54,16 @@ func TestAPullWithoutAHeartbeatGetsNoOtherMembersFilter(t *testing.T) {
 		time.Sleep(35 * time.Second)
 		check.Equal(t, "when it has not returned", p.pullVersion(0), "[B]")
 		check.Equal(t, "after its heartbeat", p.joinWith("A", 1).pullVersion(1), "[A]")
+	})
+}
+
+func TestAPullWithoutAHeartbeatWaitsIfTheFiltersAreTooLongToKeep(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g := startTrio(t, nil)
+		g.master.connect().joinWith(strings.Repeat("B", 5000), 2)
+		g.master.connect().joinWith(strings.Repeat("A", 5000), 1).Close()
+		time.Sleep(time.Second)
+		check.Equal(t, "messages", g.master.client.pullVersion(1), "waits")
 	})
 }
 

@@ -47,11 +47,11 @@ func (s *Service) admit(call *brokerapi.Call, req *brokerapi.PullRequest) (r rea
 	online := s.Sessions.Group(req.Group)
 	consumer := call.Consumer()
 	if !req.HasExpression {
-		consumer, err = s.Sessions.Puller(online, consumer, req.Topic, req.SubVersion)
+		consumer, err = s.puller(consumer, online, req, group)
 	}
 	var sub *session.Subscription
 	if err == nil {
-		sub, err = s.subscription(consumer, online, req, group)
+		sub, err = s.subscription(consumer, online, req)
 	}
 	switch {
 	case err != nil && s.mayAskMaster(req, err):
@@ -111,17 +111,10 @@ func (s *Service) stillAdmits(k offset.Key) bool {
 	return perm&rocketmq.PermRead != 0 && !isDisabled && s.Meta.Readable(k.Group, k.Topic)
 }
 
-// subscription returns the pull's own expression, or the one from its member's heartbeats.
-func (s *Service) subscription(
+// puller admits a pull that relies on heartbeats, and returns the session that has sent them.
+func (s *Service) puller(
 	sess brokerapi.Session, group *session.Group, req *brokerapi.PullRequest, config *body.SubscriptionGroupConfig,
-) (*session.Subscription, error) {
-	if req.HasExpression {
-		sub, err := s.Sessions.ParseSubscription(req.Topic, req.Expression, req.ExpressionType, req.SubVersion)
-		if err != nil {
-			return nil, code.New(code.SubscriptionParseFailed, "parse the consumer's subscription failed")
-		}
-		return sub, nil
-	}
+) (brokerapi.Session, error) {
 	switch {
 	case group == nil:
 		return nil, code.New(code.SubscriptionNotExist, "the consumer's group info not exist%s", meta.FAQ)
@@ -131,6 +124,20 @@ func (s *Service) subscription(
 	}
 	if err := delivery.CheckGroup(s.Meta, config, req.Topic); err != nil {
 		return nil, err
+	}
+	return s.Sessions.Puller(group, sess, req.Topic, req.SubVersion)
+}
+
+// subscription returns the pull's own expression, or the one from its member's heartbeats.
+func (s *Service) subscription(
+	sess brokerapi.Session, group *session.Group, req *brokerapi.PullRequest,
+) (*session.Subscription, error) {
+	if req.HasExpression {
+		sub, err := s.Sessions.ParseSubscription(req.Topic, req.Expression, req.ExpressionType, req.SubVersion)
+		if err != nil {
+			return nil, code.New(code.SubscriptionParseFailed, "parse the consumer's subscription failed")
+		}
+		return sub, nil
 	}
 	sub := s.Sessions.Subscription(group, sess, req.Topic)
 	if sub == nil {

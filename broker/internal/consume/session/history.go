@@ -80,6 +80,11 @@ func (h history) since(position int64) history {
 	return slices.DeleteFunc(slices.Clone(h), func(p period) bool { return p.Until != 0 && p.Until <= position })
 }
 
+// mayHaveSeveral reports whether the group may have used more than one filter.
+func (h history) mayHaveSeveral() bool {
+	return len(h) > 1 || slices.ContainsFunc(h, func(p period) bool { return p.Lost })
+}
+
 func (r *Registry) history(group, topic string) (h history) {
 	h, _ = historyNotes.Get(r.deps.Tables, note.Key{Group: group, Topic: topic})
 	return h

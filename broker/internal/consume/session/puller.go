@@ -23,7 +23,7 @@ func (r *Registry) Puller(g *Group, s brokerapi.Session, topic string, version i
 	if member := r.Subscriber(g.name, topic, version); member != nil {
 		return member, nil
 	}
-	if lacksMember && len(r.history(g.name, rocketmq.GoverningTopic(topic))) > 1 {
+	if lacksMember && r.history(g.name, rocketmq.GoverningTopic(topic)).mayHaveSeveral() {
 		return nil, ErrNoSubscription
 	}
 	return s, nil
