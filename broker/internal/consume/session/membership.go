@@ -56,7 +56,7 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 	if g == nil {
 		g = &Group{name: d.GroupName, members: memberSet{}, classes: classes{}}
 		r.consumers[g.name] = g
-		g.visit = visit{only: m.ClientID, fresh: fresh}
+		g.visit = visit{sinceMs: r.deps.Clock.NowMs(), only: m.ClientID, fresh: fresh}
 		last, wasOnline := r.departed[g.name]
 		reconnects := last.only == m.ClientID && !last.unregistered
 		if wasOnline && !reconnects {
@@ -106,6 +106,7 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 		unidentified = nil
 	}
 	unasked := r.unknownStrategiesLocked(g)
+	begun := g.visit
 	r.removeIfClosedLocked(m.Session)
 	r.mu.Unlock()
 
@@ -118,6 +119,9 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 	var changes []state.Change
 	if r.deps.Journal.Accepting() != nil {
 		changes = r.subscriptionChanges(g, next)
+		if old == nil {
+			changes = append(changes, r.arrivalChanges(g.name, begun)...)
+		}
 		if !m.uncalled {
 			changes = append(changes, r.extendHistories(g.name, next, d.SubscriptionDataSet)...)
 		}

@@ -81,6 +81,9 @@ func (r *Registry) notifyChanged() {
 			_ = m.Session.Notify(event) // A closed session is about to leave the group.
 		}
 	}
+	for _, name := range names {
+		r.noteDeparted(name)
+	}
 }
 
 func (r *Registry) notificationsEnabled(group string) bool {

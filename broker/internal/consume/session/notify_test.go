@@ -107,12 +107,13 @@ func TestSQLFiltersAreStoredForTools(t *testing.T) {
 	step(1, "T@G:a=3:3:true", beat(sql("T", "a=3", 3)))
 	step(1, "T@G:a=3:3:false", beat(sql("T", "a=", 4)))
 	step(0, "T@G:a=3:3:false", beat(sql("T", "a=", 5)))
-	step(0, "T@G:a=3:3:false", leave)
+	const departure = 1 // The note of the group's presence is a record of its own.
+	step(departure, "T@G:a=3:3:false", leave)
 	step(1, "T@G:a=1:1:true", beat(sql("T", "a=1", 1)))
 	step(1, "T@G:a=1:1:false U@G:b=1:1:true", beat(sql("U", "b=1", 1)))
 	f.join(consumer("b", "H", sql("T", "c=1", 1)))
 	const dead = "T@G:a=1:1:false T@H:c=1:1:true U@G:b=1:1:false"
-	step(1, dead, leave)
+	step(1+departure, dead, leave)
 	check.Equal(t, "warnings", f.logs.Len(), 0)
 
 	f.Store.Demote(store.ErrNotMaster)

@@ -2,29 +2,17 @@ package session
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"sync"
-	"time"
 
-	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
-	"github.com/castor-mq/castor/internal/base/invariant"
-	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
 // This file remembers the last members of each consumer group, so that every replica can judge the group
-// while it is offline. The master writes a note only when the answer changes.
-
-const (
-	// maxLeftTopics bounds a note. A group counts as a reader of any further topics.
-	maxLeftTopics = 64
-	// returnTime is how long after a broker's start a group may be offline without having lost its members.
-	returnTime = 2 * time.Minute
-)
+// while it is offline. sighting.go writes the notes.
 
 // Run describes the present members of a consumer group, or else its last ones. A pause below
 // adminext.MaxLag does not end a run, so an application that restarts again and again has one.
@@ -39,26 +27,6 @@ type Run struct {
 	Single bool
 	// SinceMs is 0 if it is unknown. UntilMs is the present until the end is known.
 	SinceMs, UntilMs int64
-}
-
-// visit describes the members that a group has had since it came online.
-type visit struct {
-	// only is the client id of all of them, or "" if they differ.
-	only string
-	// fresh means that the group had no offsets before.
-	fresh bool
-	// unregistered means that the member that has left last had unregistered.
-	unregistered bool
-	// replaced has the topics of a party that has shut down soon after another had joined, until that is noted.
-	replaced map[string]*Subscription
-}
-
-// sighting is a group that is online, or has been since the last notes were written.
-type sighting struct {
-	visit
-	settings *Settings
-	online   bool
-	atMs     int64
 }
 
 // presence is the note about a group. The zero value also stands for a group without one.
@@ -147,101 +115,4 @@ func (r *Registry) Broadcasts(group string) bool {
 	}
 	p, _ := r.presence(group)
 	return p.Broadcast || r.SetToBroadcast(group)
-}
-
-// NoteDeparture implements brokerapi.Sessions.
-func (r *Registry) NoteDeparture(s brokerapi.Session, group string, goodbye bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	g := r.consumers[group]
-	if g == nil || g.members[s] == nil {
-		return
-	}
-	g.members[s].unregistered = goodbye
-	if !goodbye {
-		r.awaitLocked(g, g.members[s])
-	}
-}
-
-// takeSightings returns the groups that are online or have departed, and forgets the latter.
-func (r *Registry) takeSightings() map[string]sighting {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	seen := r.departed
-	r.departed = map[string]sighting{}
-	for name, g := range r.consumers {
-		if invariant.Enabled {
-			g.checkInvariantsLocked()
-		}
-		seen[name] = sighting{visit: g.visit, settings: g.Settings(), online: true, atMs: r.deps.Clock.NowMs()}
-		g.visit.replaced = nil
-	}
-	return seen
-}
-
-// notePresence brings the notes of all groups up to date, if the broker is master.
-func (r *Registry) notePresence() {
-	seen := r.takeSightings()
-	term := r.deps.Journal.Accepting()
-	if term == nil {
-		return
-	}
-	var topics map[string][]string
-	if len(seen) > 0 {
-		topics = r.deps.Tables.OffsetTopics(slices.Collect(maps.Keys(seen)))
-	}
-	nowMs := r.deps.Clock.NowMs()
-	settled := r.deps.Clock.Now().Sub(r.began) > returnTime
-	for _, config := range r.deps.Tables.Groups() {
-		group := config.GroupName
-		s, wasSeen := seen[group]
-		p, noted := r.presence(group)
-		switch {
-		case rocketmq.IsSystemGroup(group):
-			continue
-		case wasSeen:
-			if s.settings.Model == body.Broadcasting && !p.Broadcast && r.deps.BeginsToBroadcast != nil {
-				r.deps.BeginsToBroadcast(group)
-			}
-			r.noteReplacement(term, group, s.replaced)
-			p = p.after(s, !noted)
-			p.Left = r.leftTopics(group, s.settings, topics[group])
-			r.noteAssignments(term, group, s.settings, topics[group])
-		case settled && p.SinceMs != 0 && p.UntilMs == 0:
-			p.UntilMs = nowMs
-		default:
-			continue
-		}
-		if put, differs := presenceNotes.Update(r.deps.Tables, note.Key{Group: group}, p); differs {
-			// The next round repairs a failure, unless the group has left. It then counts as lost.
-			_ = term.Propose(nil, put)
-		}
-	}
-}
-
-// after returns the note after a sighting. isFirst means that the group had no note.
-func (p presence) after(s sighting, isFirst bool) presence {
-	next := presence{Broadcast: s.settings.Model == body.Broadcasting, SinceMs: p.runSince(s.atMs)}
-	isNew := isFirst && s.fresh
-	// A client that returns after a stop is a recurring job.
-	continues := p.Only == s.only && !p.Stopped && next.SinceMs == p.SinceMs
-	if isNew || continues {
-		next.Only = s.only
-	}
-	if !s.online {
-		next.Stopped = s.unregistered
-		next.UntilMs = s.atMs
-	}
-	return next
-}
-
-func (r *Registry) leftTopics(group string, s *Settings, withOffsets []string) (left []string) {
-	for _, topic := range slices.Concat(withOffsets, r.deps.Tables.SubscribedTopics(group)) {
-		if s.lacks(group, topic) && r.deps.Meta.IsStored(topic) {
-			left = append(left, topic)
-		}
-	}
-	slices.Sort(left)
-	left = slices.Compact(left)
-	return left[:min(len(left), maxLeftTopics)]
 }

@@ -4,7 +4,6 @@ The brokers' clocks are stepped, so the alerts keep their real thresholds and th
 the broken applications also show that the time has passed.
 """
 import json
-import time
 
 from tests.clients.interop.catalogue.broken import BROKEN, EXPIRING, LAGGING, UNREAD, members, restart
 from tests.clients.interop.catalogue.world import COUNT, DEADLINE, QUEUES, World
@@ -15,7 +14,6 @@ from tests.lib.processes import execute, output
 MISSED = "CastorMessagesMissed"
 OF_THE_MACHINE = {"CastorDiskAlmostFull", "CastorSlowSends"}
 CRASHED = "Crashed"
-NOTE_SECONDS = 21  # A broker notes every 10 s which groups have left, and shows no sign of it.
 
 
 class Watch:
@@ -74,8 +72,6 @@ def no_alert_while_connected(watch: Watch) -> None:
         restart(w, group)
     for group in CRASHED, *BROKEN:
         w.send(group)
-    # The broker must date the end of the killed process before the step, or that would seem to have run for an hour.
-    time.sleep(max(w.killed_at + NOTE_SECONDS - time.monotonic(), 0))
     w.cluster.hand_over()  # The new master has seen none of the pulls.
     watch.pass_time(50, (LAGGING, CRASHED), (EXPIRING, CRASHED), *((b.alert, group) for group, b in BROKEN.items()))
     expect(watch.missed(), dict.fromkeys(BROKEN, 0), "the account before the expiry")

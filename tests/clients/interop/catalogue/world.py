@@ -71,7 +71,7 @@ class World:
         self.groups: set[str] = set()
         self.owners: dict[str, Driver] = {}  # By the name of a consumer.
         self.may_kill: Callable[[], bool] = lambda: True
-        self.rounds, self.killed_at = itertools.count(), 0.0
+        self.rounds = itertools.count()
         with ThreadPoolExecutor() as pool:
             started = pool.submit(self.cluster.start)
             self.programs = dict(zip(JAVA, pool.map(self.java, JAVA), strict=True))
@@ -150,7 +150,6 @@ class World:
         if doomed := self.programs.pop("doomed", None):
             wait("the time to kill a program", self.may_kill, DEADLINE)
             doomed.end()
-            self.killed_at = time.monotonic()
 
     def shut_down(self) -> None:
         """Shuts down the clients of the Java programs in order, and kills the other programs."""
