@@ -106,7 +106,7 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 		unidentified = nil
 	}
 	unasked := r.unknownStrategiesLocked(g)
-	begun := g.visit
+	joined := g.visit
 	r.removeIfClosedLocked(m.Session)
 	r.mu.Unlock()
 
@@ -119,8 +119,8 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 	var changes []state.Change
 	if r.deps.Journal.Accepting() != nil {
 		changes = r.subscriptionChanges(g, next)
-		if old == nil {
-			changes = append(changes, r.arrivalChanges(g.name, begun)...)
+		if isNew {
+			changes = append(changes, r.arrivalChanges(g.name, joined)...)
 		}
 		if !m.uncalled {
 			changes = append(changes, r.extendHistories(g.name, next, d.SubscriptionDataSet)...)

@@ -40,6 +40,9 @@ type presence struct {
 	Only    string `json:"only,omitempty"`
 	SinceMs int64  `json:"sinceMs,omitempty"`
 	UntilMs int64  `json:"untilMs,omitempty"`
+	// The group has last come online at ArrivedMs. Client is the id of all its members since, or "".
+	ArrivedMs int64  `json:"arrivedMs,omitempty"`
+	Client    string `json:"client,omitempty"`
 }
 
 var presenceNotes = note.Table[presence]{Subject: note.Presence}

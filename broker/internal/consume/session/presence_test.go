@@ -1,9 +1,11 @@
 package session
 
 import (
+	"cmp"
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
@@ -21,8 +23,9 @@ func (f *fixture) arrive(id, topic string) *conn {
 	return s
 }
 
+// depart leaves G. A connection that has had no heartbeat speaks for the client c.
 func (f *fixture) depart(s *conn, goodbye bool) {
-	f.NoteDeparture(s, "G", goodbye)
+	f.NoteDeparture(s, "G", cmp.Or(f.MemberID("G", s), "c"), goodbye)
 	f.Unregister(s, "", "G")
 	f.notifyChanged()
 	f.awaitNotes()
@@ -97,9 +100,71 @@ func TestNextMasterKnowsHowARunHasEnded(t *testing.T) {
 			f.replica().depart(f.arrive("c", "T"), false)
 		}, false, true},
 		"killed before a stranger unregisters": {func(f *fixture) {
-			f.depart(f.arrive("c", "T"), false)
+			f.depart(f.arrive("d", "T"), false)
 			f.replica().depart(&conn{}, true)
 		}, false, true},
+		"killed long before its id unregisters": {func(f *fixture) {
+			f.depart(f.arrive("c", "T"), false)
+			f.Clock.Advance(awaitTime)
+			f.replica().depart(&conn{}, true)
+		}, false, true},
+		"stopped on a new connection": {func(f *fixture) {
+			f.depart(f.arrive("c", "T"), false)
+			f.depart(&conn{}, true)
+		}, true, true},
+		"a job's second run, stopped at a restarted master": {func(f *fixture) {
+			f.depart(f.arrive("d", "T"), true)
+			f.notePresence()
+			f.replica().depart(f.arrive("c", "T"), true)
+		}, true, false},
+		"one of two stopped at a restarted master": {live: func(f *fixture) {
+			f.arrive("c", "T")
+			f.arrive("d", "T")
+			f.replica().arrive("c", "T")
+			next := f.replica()
+			next.NoteDeparture(&conn{}, "G", "", true)
+			next.depart(&conn{}, true)
+		}},
+		"stopped at the master, and lost at a follower": {func(f *fixture) {
+			next := f.replica()
+			s, same := f.arrive("c", "T"), next.arrive("c", "T")
+			f.depart(s, true)
+			next.depart(same, false)
+		}, true, true},
+		"begun again after a stop that a follower has seen": {live: func(f *fixture) {
+			next := f.replica()
+			next.depart(next.arrive("c", "T"), true)
+			f.arrive("d", "T")
+			next.notePresence()
+		}},
+		"outlived by a member that a follower has not seen": {live: func(f *fixture) {
+			next := f.replica()
+			s, other := next.arrive("c", "T"), f.arrive("d", "T")
+			next.NoteDeparture(s, "G", "c", true)
+			next.Unregister(s, "", "G")
+			f.awaitNotes()
+			f.depart(other, false)
+			next.notePresence()
+		}},
+		"begun again during an election, and killed": {live: func(f *fixture) {
+			f.depart(f.arrive("c", "T"), true)
+			f.notePresence()
+			f.Demote()
+			s := f.arrive("c", "T")
+			f.Start()
+			f.depart(s, false)
+		}},
+		"still online at the next master": {live: func(f *fixture) {
+			next := f.replica()
+			next.arrive("c", "T")
+			f.depart(f.arrive("c", "T"), true)
+			next.notePresence()
+		}},
+		"stopped after the clock was set back": {func(f *fixture) {
+			s := f.arrive("c", "T")
+			f.deps.Clock = clock.NewManual(f.Clock.Now().Add(-time.Hour))
+			f.depart(s, true)
+		}, true, false},
 		"never begun": {live: func(f *fixture) { f.depart(&conn{}, true) }},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -124,6 +189,29 @@ func TestNextMasterKnowsThatAReleaseWasReplaced(t *testing.T) {
 	check.Equal(t, "separate while both run", f.LastSubscription("G", "T").Separate, true)
 	f.depart(former, true)
 	check.Equal(t, "separate afterwards", f.replica().LastSubscription("G", "T").Separate, false)
+}
+
+func TestLateGoodbyeKeepsTheRestOfTheNote(t *testing.T) {
+	f := newFixture(t)
+	f.PutGroup("G")
+	f.Commit(state.OffsetPut("G", "U", 0, 0))
+	beat := consumer("c", "G", tag("T", "*", 1))
+	beat.ConsumerDataSet[0].MessageModel = body.Broadcasting
+	s := f.join(beat)
+	f.notePresence()
+	next := f.replica()
+	next.depart(s, true)
+	prints(t, "true true true", next.LastRun("G").Stopped, next.HasLeft("G", "U"), next.Broadcasts("G"))
+}
+
+func TestSystemGroupGetsNoNote(t *testing.T) {
+	const group = "CID_RMQ_SYS_Tool"
+	f := newFixture(t)
+	f.PutGroup(group)
+	f.join(consumer("c", group, tag("T", "*", 1)))
+	f.awaitNotes()
+	_, noted := f.presence(group)
+	check.Equal(t, "noted", noted, false)
 }
 
 func TestDeletedGroupGetsNoNote(t *testing.T) {

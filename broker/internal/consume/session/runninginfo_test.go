@@ -88,7 +88,7 @@ func TestASilenceHoldsForOneGroupUntilAShutdown(t *testing.T) {
 	f.RefreshSubscriptions(s, "H")
 	s.Events()[1].Answer(&brokerapi.EventReply{Body: []byte("{}")}, nil)
 	prints(t, "0", len(f.join(d).Events()))
-	f.NoteDeparture(s, "G", true)
+	f.NoteDeparture(s, "G", f.MemberID("G", s), true)
 	f.Unregister(s, "", "G")
 	prints(t, "1", len(f.join(d).Events()))
 }

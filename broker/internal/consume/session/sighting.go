@@ -1,8 +1,10 @@
 package session
 
 import (
+	"cmp"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
@@ -16,8 +18,7 @@ import (
 
 // This file writes the notes of presence.go. The master notes an arrival or a departure at once, because its
 // successor cannot observe it again. A periodic round adds what depends on offsets, and repairs failed writes.
-//
-// Invariant: a sighting may be noted several times, and by several masters, with the same result.
+// So one departure can be noted several times, and by several masters.
 
 const (
 	// maxLeftTopics bounds a note. A group counts as a reader of any further topics.
@@ -50,22 +51,36 @@ type sighting struct {
 }
 
 // NoteDeparture implements brokerapi.Sessions.
-func (r *Registry) NoteDeparture(s brokerapi.Session, group string, goodbye bool) {
+func (r *Registry) NoteDeparture(s brokerapi.Session, group, clientID string, goodbye bool) {
 	p, _ := r.presence(group)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	_, hasDeparted := r.departed[group]
 	switch g := r.consumers[group]; {
+	case g == nil && goodbye:
+		r.acceptLateGoodbyeLocked(strings.Clone(group), clientID, p)
 	case g != nil && g.members[s] != nil:
 		g.members[s].unregistered = goodbye
 		if !goodbye {
 			r.awaitLocked(g, g.members[s])
 		}
-	case g == nil && !hasDeparted && p.isRunning(): // The broker has started after the member's last heartbeat.
-		v := visit{sinceMs: p.SinceMs, only: p.Only, unregistered: goodbye}
-		r.departed[group] = sighting{visit: v, atMs: r.deps.Clock.NowMs()}
-		r.markChangedLocked(&Group{name: group})
 	}
+}
+
+// acceptLateGoodbyeLocked handles a client that has reconnected, and unregisters before its next heartbeat.
+// That counts only if it was alone, because nothing tells what has become of other members.
+func (r *Registry) acceptLateGoodbyeLocked(group, clientID string, p presence) {
+	nowMs := r.deps.Clock.NowMs()
+	s, hasDeparted := r.departed[group]
+	if !hasDeparted {
+		s = sighting{visit: visit{sinceMs: p.ArrivedMs, only: p.Client}, atMs: cmp.Or(p.UntilMs, nowMs)}
+	}
+	if s.only == "" || s.only != clientID || nowMs-s.atMs > awaitTime.Milliseconds() {
+		return
+	}
+	s.unregistered = true
+	r.departed[group] = s
+	r.changed[group] = struct{}{}
+	r.wake.Send()
 }
 
 func (r *Registry) takesNotes(group string) bool {
@@ -73,10 +88,10 @@ func (r *Registry) takesNotes(group string) bool {
 	return isStored && !rocketmq.IsSystemGroup(group)
 }
 
-// arrivalChanges returns the change, if any, that notes the start of a visit.
+// arrivalChanges returns the change, if any, that notes a new member.
 func (r *Registry) arrivalChanges(group string, v visit) []state.Change {
 	p, noted := r.presence(group)
-	p = p.after(sighting{visit: v, online: true, atMs: v.sinceMs}, !noted)
+	p = p.after(sighting{visit: v, online: true, atMs: r.deps.Clock.NowMs()}, !noted)
 	if put, differs := presenceNotes.Update(r.deps.Tables, note.Key{Group: group}, p); differs && r.takesNotes(group) {
 		return []state.Change{put}
 	}
@@ -153,7 +168,7 @@ func (r *Registry) notePresence() {
 
 func (r *Registry) noteSighting(term *journal.Term, group string, s sighting, withOffsets []string) {
 	p, noted := r.presence(group)
-	if !s.online && s.atMs < p.UntilMs { // A former master has seen a later departure.
+	if p.outdates(s) {
 		return
 	}
 	p = p.after(s, !noted)
@@ -178,19 +193,40 @@ func (r *Registry) putPresence(term *journal.Term, group string, p presence) {
 
 func (p presence) isRunning() bool { return p.SinceMs != 0 && p.UntilMs == 0 }
 
+// outdates reports whether a former master has noted an event after a departure that this broker saw as a follower.
+func (p presence) outdates(s sighting) bool {
+	isOwnVisit := p.ArrivedMs == s.sinceMs // It can end before its start if the clock is set back.
+	hasArrivedSince := s.atMs < p.ArrivedMs && !isOwnVisit
+	isOlder := s.atMs < p.UntilMs || hasArrivedSince
+	return !s.online && isOlder
+}
+
+// precedes reports whether the noted members had left before those of a sighting came.
+func (p presence) precedes(s sighting) bool {
+	isLater := s.online || p.UntilMs < s.sinceMs
+	return !p.isRunning() && isLater
+}
+
 // after returns the note with the run of a sighting. isFirst means that the group had no note.
 func (p presence) after(s sighting, isFirst bool) presence {
 	next := presence{Left: p.Left, Broadcast: p.Broadcast, SinceMs: p.runSince(s.atMs)}
+	isNewVisit := p.precedes(s)
+	next.ArrivedMs = min(p.ArrivedMs, s.atMs)
+	if isNewVisit {
+		next.ArrivedMs = s.sinceMs
+	}
+	if isNewVisit || p.Client == s.only {
+		next.Client = s.only
+	}
 	isNew := isFirst && s.fresh
-	// A client that returns after a stop is a recurring job.
-	isLater := s.online || p.UntilMs < s.sinceMs
-	hasReturned := p.Stopped && isLater
-	continues := p.Only == s.only && !hasReturned && next.SinceMs == p.SinceMs
+	isRecurringJob := p.Stopped && isNewVisit
+	continues := p.Only == s.only && !isRecurringJob && next.SinceMs == p.SinceMs
 	if isNew || continues {
 		next.Only = s.only
 	}
 	if !s.online {
-		next.Stopped = s.unregistered
+		hasToldFormerMaster := p.Stopped && !isNewVisit
+		next.Stopped = s.unregistered || hasToldFormerMaster
 		next.UntilMs = s.atMs
 	}
 	return next
