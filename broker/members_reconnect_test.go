@@ -57,6 +57,18 @@ func TestAPullWithoutAHeartbeatGetsNoOtherMembersFilter(t *testing.T) {
 	})
 }
 
+func TestABannedPullWithoutAHeartbeatIsRefusedAtOnce(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startTrio(t, nil).master
+		b.connect().joinWith("B", 2)
+		b.connect().joinWith("A", 1).Close()
+		time.Sleep(time.Second)
+		b.client.ok(code.UpdateAndGetGroupForbidden, rawHeader{"group": "G", "topic": "T", "readable": "false"}, nil)
+		h := &header.PullMessageRequest{ConsumerGroup: "G", Topic: "T", MaxMsgNums: 32, SubVersion: 1}
+		check.Equal(t, "code", code.Response(b.client.call(code.PullMessage, h, nil).Code), code.NoPermission)
+	})
+}
+
 func TestAPullWithoutAHeartbeatWaitsIfTheFiltersAreTooLongToKeep(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		g := startTrio(t, nil)

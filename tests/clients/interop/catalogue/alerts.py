@@ -76,7 +76,9 @@ def no_alert_while_connected(watch: Watch) -> None:
     watch.pass_time(50, (LAGGING, CRASHED), (EXPIRING, CRASHED), *((b.alert, group) for group, b in BROKEN.items()))
     expect(watch.missed(), dict.fromkeys(BROKEN, 0), "the account before the expiry")
     watch.pass_time(20, (MISSED, CRASHED), *((MISSED, group) for group, b in BROKEN.items() if b.missed))
-    expect(watch.missed(), {group: b.missed for group, b in BROKEN.items()}, "the account")
+    owed = {group: b.missed for group, b in BROKEN.items()}
+    # The first queue that expires raises the alert.
+    until("the expiry of all queues", lambda: expect(watch.missed(), owed, "the account"), DEADLINE)
     for group in BROKEN:
         for name in members(w, group):
             w.stop(name)
@@ -87,8 +89,9 @@ def no_alert_while_connected(watch: Watch) -> None:
 def no_alert_after_they_have_left(watch: Watch) -> None:
     """Each topic gets further messages, which the applications read before they shut down."""
     w = watch.w
-    for topic in w.plain_topics:
-        w.send(topic, w.bodies(2 * QUEUES))
+    sent = {topic: w.send(topic, w.bodies(2 * QUEUES)) for topic in w.plain_topics}
+    for (_, topic), names in w.audiences().items():
+        w.arrive_in_their_queues(names, sent.get(topic, []))
     watch.pass_time(11, (LAGGING, CRASHED))
     w.shut_down()
     watch.pass_time(39, (EXPIRING, CRASHED))

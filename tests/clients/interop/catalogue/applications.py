@@ -118,6 +118,7 @@ def release_drops_a_topic_without_shutdown(w: World) -> str:
     new = w.start(g, "-new")
     shares = w.divide_evenly(g, [old, new])
     w.kill_doomed()
+    w.await_leaving(anonymous)
     w.send(dropped)
     return f"{shares}; then {w.arrive([new], w.send(g), seconds=TAKEOVER_SECONDS)}"
 

@@ -3,7 +3,6 @@
 Each topic gets messages of its own kind before, during and after the fault. No send may fail, and each consumer group
 that still runs must get them all.
 """
-import collections
 from collections.abc import Callable
 from concurrent import futures
 
@@ -15,10 +14,7 @@ ROUND_SECONDS = 0.5
 
 
 def ride_through(w: World, cluster: Recommended, fault: Callable[[], object]) -> None:
-    audiences = collections.defaultdict(list)
-    for name, reader in w.readers.items():
-        for topic in set(reader.topics) & set(w.senders):
-            audiences[reader.audience, topic].append(name)
+    audiences = w.audiences()
     sent: dict[str, list[str]] = {topic: [] for _, topic in audiences}
 
     def send_round() -> None:
@@ -35,9 +31,8 @@ def ride_through(w: World, cluster: Recommended, fault: Callable[[], object]) ->
         broken.result()
     send_round()
     for (_, topic), names in audiences.items():
-        reader = w.readers[names[0]]
-        w.arrive(names, [body for i, body in enumerate(sent[topic]) if i % QUEUES in reader.queues])
-        if reader.is_ordered:
+        w.arrive_in_their_queues(names, sent[topic])
+        if w.readers[names[0]].is_ordered:
             check_order(w, names, sent[topic])
     print(f"  {fault.__name__}: {sum(map(len, sent.values()))} messages for {len(audiences)} subscriptions", flush=True)
     cluster.heal()

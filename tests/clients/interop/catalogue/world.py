@@ -197,6 +197,17 @@ class World:
              lambda: not self.missing(names, bodies, times), seconds)
         return f"{len(bodies)} of {len(bodies)} in {time.monotonic() - began:.1f} s"
 
+    def audiences(self) -> dict[tuple[str, str], list[str]]:
+        """Returns the running consumers by their audience and by each topic that has had messages."""
+        audiences = collections.defaultdict(list)
+        for name, reader in self.readers.items():
+            for topic in set(reader.topics) & set(self.senders):
+                audiences[reader.audience, topic].append(name)
+        return audiences
+
+    def arrive_in_their_queues(self, names: Sequence[str], bodies: Sequence[str]) -> None:
+        self.arrive(names, [body for i, body in enumerate(bodies) if i % QUEUES in self.readers[names[0]].queues])
+
     def arrive_on_castor(self, names: Sequence[str], bodies: Sequence[str], times: int = 1) -> str:
         """Is arrive for messages that Apache loses or holds back. There it only counts them."""
         if self.castor:
