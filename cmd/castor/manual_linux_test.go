@@ -142,6 +142,7 @@ func TestTutorial(t *testing.T) {
 // comparedElsewhere names the tests that compare all samples of a page without being recipes.
 var comparedElsewhere = map[string]string{
 	"docs/migrate/mirror.md":       "internal/mirror/manual_test.go",
+	"docs/migrate/move.md":         "internal/cli/clustercmd/topic_moved_test.go",
 	"docs/operate/cold-storage.md": "internal/cli/backupcmd/manual_test.go",
 	"docs/operate/find.md":         "internal/cli/clustercmd/manual_test.go",
 	"docs/operate/traces.md":       "proxy/trace_test.go",

@@ -1,6 +1,12 @@
 package clustercmd
 
-import "testing"
+import (
+	"strings"
+	"testing"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/manual"
+)
 
 func TestShowTellsWhatAMoveHasLeft(t *testing.T) {
 	withTwoGroups(t, func(d *daily) {
@@ -10,8 +16,11 @@ func TestShowTellsWhatAMoveHasLeft(t *testing.T) {
 		d.expect("produce Plain -deliver-at +1h < later", 0)
 		d.expect("consume Plain -group billing -count 1", 0)
 		d.expect("topic move Plain -to b -yes -route-wait 1ms", 0, "have moved to b")
-		d.expect("topic show Plain", 0, "^a 1 1 yes no$", "Left on a", "Unread: 2 of billing", "Waiting: timers 1")
-		d.expect("status -no-probes", 0, "all is well", "!Plain")
+		shown := d.expect("topic show Plain", 0, "^a 1 1 yes no$", "Unread: 2 of billing", "Waiting: timers 1")
+		for _, step := range manual.Steps(manual.Pages(t, "../../..")["docs/migrate/move.md"]) {
+			check.NoError(t, manual.Match(step.Sample, strings.Replace(shown, "Left on a", "Left on broker-a", 1)))
+		}
+		d.expect("status -no-probes", 0, "all is well", "billing has 2 messages waiting", "!(?s)Plain.*Plain")
 		d.expect("topic update Plain -retention 1d", 0)
 		d.expect("topic show Plain", 0, "!takes sends again")
 
