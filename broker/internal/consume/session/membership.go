@@ -364,7 +364,10 @@ func (r *Registry) leaveConsumerLocked(s brokerapi.Session, group string) {
 	delete(g.members, s)
 	if len(g.members) == 0 {
 		delete(r.consumers, group)
-		r.departed[g.name] = sighting{visit: g.visit, settings: g.Settings().topicsOnly(), atMs: r.deps.Clock.NowMs()}
+		r.departed[g.name] = sighting{
+			visit: g.visit, settings: g.Settings().topicsOnly(), atMs: r.deps.Clock.NowMs(),
+			asFollower: r.deps.Journal.Accepting() == nil,
+		}
 	} else if ended || g.Mixed() {
 		r.arrangeLocked(g)
 		g.publishLocked(*g.Settings())

@@ -31,6 +31,13 @@ func (f *fixture) depart(s *conn, goodbye bool) {
 	f.awaitNotes()
 }
 
+// stopAtFollower is a goodbye at a broker that becomes master afterwards.
+func (f *fixture) stopAtFollower(s *conn) {
+	f.Demote()
+	f.depart(s, true)
+	f.Start()
+}
+
 func (f *fixture) awaitNotes() {
 	f.Clock.Advance(time.Second)
 	if f.Journal.Active() != nil {
@@ -89,7 +96,7 @@ func TestNextMasterKnowsHowARunHasEnded(t *testing.T) {
 		}, false, true},
 		"killed after a stop that a follower has seen": {func(f *fixture) {
 			next := f.replica()
-			next.depart(next.arrive("c", "T"), true)
+			next.stopAtFollower(next.arrive("c", "T"))
 			f.depart(f.arrive("d", "T"), false)
 			next.notePresence()
 		}, false, false},
@@ -133,16 +140,15 @@ func TestNextMasterKnowsHowARunHasEnded(t *testing.T) {
 		}, true, true},
 		"begun again after a stop that a follower has seen": {live: func(f *fixture) {
 			next := f.replica()
-			next.depart(next.arrive("c", "T"), true)
+			next.stopAtFollower(next.arrive("c", "T"))
+			f.depart(f.arrive("c", "T"), true)
 			f.arrive("d", "T")
 			next.notePresence()
 		}},
 		"outlived by a member that a follower has not seen": {live: func(f *fixture) {
 			next := f.replica()
 			s, other := next.arrive("c", "T"), f.arrive("d", "T")
-			next.NoteDeparture(s, "G", "c", true)
-			next.Unregister(s, "", "G")
-			f.awaitNotes()
+			next.stopAtFollower(s)
 			f.depart(other, false)
 			next.notePresence()
 		}},
@@ -161,10 +167,20 @@ func TestNextMasterKnowsHowARunHasEnded(t *testing.T) {
 			next.notePresence()
 		}},
 		"stopped after the clock was set back": {func(f *fixture) {
-			s := f.arrive("c", "T")
-			f.deps.Clock = clock.NewManual(f.Clock.Now().Add(-time.Hour))
-			f.depart(s, true)
+			f.arrive("c", "T")
+			next := f.replica()
+			s := next.arrive("c", "T")
+			next.deps.Clock = clock.NewManual(f.Clock.Now().Add(-time.Hour))
+			next.depart(s, true)
 		}, true, false},
+		"outlived by a member that the former master has not seen": {live: func(f *fixture) {
+			next := f.replica()
+			f.Demote()
+			other := next.arrive("d", "T")
+			f.Start()
+			f.depart(f.arrive("c", "T"), true)
+			next.depart(other, false)
+		}},
 		"never begun": {live: func(f *fixture) { f.depart(&conn{}, true) }},
 	} {
 		t.Run(name, func(t *testing.T) {

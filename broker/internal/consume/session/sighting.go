@@ -46,6 +46,8 @@ type sighting struct {
 	settings *Settings // It is nil if the broker has had no heartbeat.
 	online   bool
 	atMs     int64
+	// asFollower means that the broker could not write when the group departed.
+	asFollower bool
 	// hasWaited means that a round has passed in which the broker could not write.
 	hasWaited bool
 }
@@ -78,6 +80,7 @@ func (r *Registry) acceptLateGoodbyeLocked(group, clientID string, p presence) {
 		return
 	}
 	s.unregistered = true
+	s.asFollower = r.deps.Journal.Accepting() == nil
 	r.departed[group] = s
 	r.changed[group] = struct{}{}
 	r.wake.Send()
@@ -195,10 +198,7 @@ func (p presence) isRunning() bool { return p.SinceMs != 0 && p.UntilMs == 0 }
 
 // outdates reports whether a former master has noted an event after a departure that this broker saw as a follower.
 func (p presence) outdates(s sighting) bool {
-	isOwnVisit := p.ArrivedMs == s.sinceMs // It can end before its start if the clock is set back.
-	hasArrivedSince := s.atMs < p.ArrivedMs && !isOwnVisit
-	isOlder := s.atMs < p.UntilMs || hasArrivedSince
-	return !s.online && isOlder
+	return s.asFollower && s.atMs < max(p.ArrivedMs, p.UntilMs)
 }
 
 // precedes reports whether the noted members had left before those of a sighting came.
@@ -225,7 +225,7 @@ func (p presence) after(s sighting, isFirst bool) presence {
 		next.Only = s.only
 	}
 	if !s.online {
-		hasToldFormerMaster := p.Stopped && !isNewVisit
+		hasToldFormerMaster := p.Stopped && !isNewVisit && p.Client == s.only
 		next.Stopped = s.unregistered || hasToldFormerMaster
 		next.UntilMs = s.atMs
 	}
