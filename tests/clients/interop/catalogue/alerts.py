@@ -4,6 +4,7 @@ The brokers' clocks are stepped, so the alerts keep their real thresholds and th
 the broken applications also show that the time has passed.
 """
 import json
+from functools import partial
 
 from tests.clients.interop.catalogue.broken import BROKEN, EXPIRING, LAGGING, UNREAD, members, restart
 from tests.clients.interop.catalogue.world import COUNT, DEADLINE, QUEUES, World
@@ -89,7 +90,7 @@ def no_alert_while_connected(watch: Watch) -> None:
 def no_alert_after_they_have_left(watch: Watch) -> None:
     """Each topic gets further messages, which the applications read before they shut down."""
     w = watch.w
-    sent = {topic: w.send(topic, w.bodies(2 * QUEUES)) for topic in w.plain_topics}
+    sent = {topic: w.senders.get(topic, partial(w.send, topic))(w.bodies(2 * QUEUES)) for topic in w.plain_topics}
     for (_, topic), names in w.audiences().items():
         w.arrive_in_their_queues(names, sent.get(topic, []))
     watch.pass_time(11, (LAGGING, CRASHED))
