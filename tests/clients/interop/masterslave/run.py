@@ -12,7 +12,7 @@ from pathlib import Path
 from tests.clients.interop.masterslave.servers import SEGMENT, Load, await_slaves, create_topic, start_broker
 from tests.lib import frames
 from tests.lib.checks import check, until, wait
-from tests.lib.clusters import CLUSTER_NAME, Cluster
+from tests.lib.clusters import Cluster
 from tests.lib.servers import Server
 from tests.lib.suites import LONG, Suite, main
 
@@ -82,13 +82,18 @@ def migrate_with_controller(w: Cluster) -> None:
     await_copy(new)
     spare = start_broker(w, "castor", "a", **keys)
     await_copy(spare)
-    await_slaves(old, 2)
-    election = {"clusterName": CLUSTER_NAME, "brokerName": "a", "brokerId": 2, "designateElect": "true"}
-    until("the election", lambda: controller.must(frames.ELECT_MASTER, **election))
-    await_slaves(new, 1)
-    old.end()
+
+    def kill_master(*members: Server) -> None:
+        """Kills the master if the controller has just these replicas in sync."""
+        record = controller.must(frames.SYNC_STATE, ["a"]).json()["replicasInfoTable"]["a"]
+        by_address = {member.address: member for member in members}
+        check({r["brokerAddress"] for r in record["inSyncReplicas"]} == set(by_address), str(record))
+        by_address[record["masterAddress"]].end()
+
+    # The manual kills the master, because electMaster lets a Java master confirm records that its successor lacks.
+    until("three replicas in sync", lambda: kill_master(old, new, spare))
     load.await_more("a")
-    new.end()
+    until("two replicas in sync", lambda: kill_master(new, spare))
     load.await_more("a")
     load.audit("on-castor")
 
