@@ -16,7 +16,8 @@ func TestShowTellsWhatAMoveHasLeft(t *testing.T) {
 		d.expect("produce Plain -deliver-at +1h < later", 0)
 		d.expect("consume Plain -group billing -count 1", 0)
 		d.expect("topic move Plain -to b -yes -route-wait 1ms", 0, "have moved to b")
-		shown := d.expect("topic show Plain", 0, "^a 1 1 yes no$", "Unread: 2 of billing", "Waiting: timers 1")
+		shown := d.expect("topic show Plain", 0,
+			"^a 1 1 yes no$", "Left on a", "Unread: 2 of billing", "Waiting: timers 1")
 		for _, step := range manual.Steps(manual.Pages(t, "../../..")["docs/migrate/move.md"]) {
 			check.NoError(t, manual.Match(step.Sample, strings.Replace(shown, "Left on a", "Left on broker-a", 1)))
 		}

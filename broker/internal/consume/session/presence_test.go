@@ -17,8 +17,7 @@ func (f *fixture) replica() *fixture { return &fixture{f.Broker, New(f.deps), f.
 
 // arrive joins G, and waits until all that was proposed is applied.
 func (f *fixture) arrive(id, topic string) *conn {
-	s := &conn{}
-	f.beat(s, consumer(id, "G", tag(topic, "*", 1)))
+	s := f.join(consumer(id, "G", tag(topic, "*", 1)))
 	f.awaitNotes()
 	return s
 }
