@@ -16,11 +16,11 @@ from tests.bench.broker import Broker, Group
 from tests.bench.model import CASTOR, Load, Row, Scenario, figure, only_directory
 from tests.bench.rows_pipelines import BATCHES, DEEP
 from tests.bench.steps import SLACK_SECONDS, Steps
-from tests.lib import BIN
+from tests.lib import BIN, REPOSITORY
 from tests.lib.checks import check
 from tests.lib.processes import execute
 
-RELEASE = "3dbbdf5"
+RELEASE = (REPOSITORY / "scripts/releases").read_text().split()[-1]
 FLOOR, AIM = 0.97, 1.1
 # The title and the arguments of `castor bench` for each load.
 SINGLE = {
