@@ -2,11 +2,13 @@ package waiting
 
 import (
 	"bytes"
+	"fmt"
 	"testing"
 
 	"pgregory.net/rapid"
 
 	"github.com/castor-mq/castor/internal/storage/copies"
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 // The table finds what a map of single copies does, also after a checkpoint.
@@ -40,6 +42,19 @@ func TestTableAgreesWithAMap(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestOnlyAdjacentCopiesThatExistFormASpan(t *testing.T) {
+	table, k := new(Table), queueKey{"T", copies.UnreadBit}
+	table.hasUnread.Store(true)
+	for i, r := range []Range{{0, 2}, {2, 4}, {5, 7}} {
+		at := int64(i) * 100
+		table.addLocked(k, run{r, at, at, at + 10, 1, Range{}})
+	}
+	for logStart, want := range map[int64]string{0: "[{0 4} {5 7}]", 100: "[{2 4} {5 7}]", 201: "[]"} {
+		spans := table.spansOf(k, func() int64 { return logStart })
+		check.Equal(t, fmt.Sprint("in a log from ", logStart), fmt.Sprint(spans), want)
+	}
 }
 
 func FuzzDecode(f *testing.F) {

@@ -1,0 +1,25 @@
+package session
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/store/state"
+)
+
+func TestOnlyTheFirstSubscriptionSetsItsStart(t *testing.T) {
+	at := func(offset int64) state.Starts { return state.EncodeStarts(map[int32]int64{0: offset}) }
+	for old, want := range map[state.Subscription]int64{{Starts: at(3)}: 3, {Assigned: true}: 9} {
+		f := newFixture(t)
+		f.deps.Level = func() format.Level { return format.Level6 }
+		f.deps.FirstOffsets = func(string, body.ConsumeFromWhere) state.Starts { return at(9) }
+		f.PutGroup("G")
+		f.Commit(state.SubscriptionPut("G", "T", old))
+		f.arrive("c", "T")
+		got := f.LastSubscription("G", "T")
+		check.Equal(t, fmt.Sprintf("after %#v", old), got, state.Subscription{Pushed: true, Starts: at(want)})
+	}
+}
