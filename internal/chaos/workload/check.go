@@ -303,6 +303,7 @@ func (c *checker) checkNotLate(m *Message, last *Delivery, next *Message, first 
 // checkLeases judges the repeated deliveries to a consumer that pops. It passes over messages that
 // may have several copies, because a retry does not say which copy it repeats.
 func (c *checker) checkLeases(l *Ledger, consumer Consumer) {
+	retaken := retakenReplies{}
 	for n, m := range l.Messages {
 		if !m.storedOnce() {
 			continue
@@ -312,17 +313,35 @@ func (c *checker) checkLeases(l *Ledger, consumer Consumer) {
 			if consumer.popsInOrder() && !consumer.ordersByKey() {
 				c.checkBlocked(l.Messages[max(0, n-maxPop*int(l.Queues)):n], d, i == 0)
 			}
-			c.checkReturn(m, d, deliveries[i+1:])
+			c.checkReturn(m, d, deliveries[i+1:], retaken)
 		}
 	}
 }
 
+// retakenReplies holds the replies, by the starts of their pops, whose late acks had no effect.
+type retakenReplies map[time.Time]bool
+
+// explain reports whether a pop without an answer can have taken the batch of d before its ack, and
+// notes that. The consumer works on one reply at a time, so each such pop explains only one.
+func (r retakenReplies) explain(d *Delivery) bool {
+	left := d.rivals
+	for begin := range r {
+		if begin.Before(d.Begin) {
+			left--
+		}
+	}
+	if left > 0 {
+		r[d.Begin] = true
+	}
+	return left > 0
+}
+
 // checkReturn judges the deliveries that have arrived after d. The pop of another member can
 // overlap d or its ack, and the broker may have served that pop first.
-func (c *checker) checkReturn(m *Message, d *Delivery, later []*Delivery) {
+func (c *checker) checkReturn(m *Message, d *Delivery, later []*Delivery, retaken retakenReplies) {
 	if d.Ack.Succeeded() {
 		i := slices.IndexFunc(later, func(e *Delivery) bool { return !e.Begin.Before(d.Ack.End) })
-		if c.broken(AckHolds, i >= 0) {
+		if c.broken(AckHolds, i >= 0 && !retaken.explain(d)) {
 			c.add(shownBy(AckHolds, m, later[i], d.Request, d.Ack), "the message was delivered again")
 			return
 		}

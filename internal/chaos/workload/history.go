@@ -89,6 +89,7 @@ type Delivery struct {
 	hiddenUntil time.Time
 	consumedAt  time.Time // It is the start of the ack, whatever has become of that.
 	maybeKnown  bool      // The message may have been in a reply that was lost.
+	rivals      int       // The ack of an ordered batch was late, and followed this many pops without an answer.
 }
 
 // fate is the decision about a message that can be withdrawn.

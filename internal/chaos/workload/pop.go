@@ -39,8 +39,8 @@ type popper struct {
 	received int64
 	// For each queue, no offset from ends on has arrived, and none from unseenEnds on was in a lost reply.
 	ends, unseenEnds map[int32]int64
-	// hasUnansweredPop means that a pop may still be served, for example when a paused replica goes on.
-	hasUnansweredPop bool
+	// unansweredPops counts the pops that can still be served, as when a paused replica goes on.
+	unansweredPops int
 }
 
 // lease is a message that the consumer holds.
@@ -103,7 +103,9 @@ func (p *popper) take() (leases []lease) {
 	w, limit := p.w, 1+p.w.draw(maxPop)
 	reply, request := w.call(w.cfg.Target(), p.popRequest(int32(limit)), code.PollingTimeout)
 	if !request.Succeeded() {
-		p.hasUnansweredPop = p.hasUnansweredPop || request.Code == 0
+		if request.unanswered() {
+			p.unansweredPops++
+		}
 		for queue := range p.ledger.Queues {
 			p.unseenEnds[queue] = max(p.unseenEnds[queue], p.ends[queue]+limit)
 		}
@@ -252,20 +254,17 @@ func (p *popper) ack(l lease, binding bool) (ok bool) {
 	p.w.Inspect(func(*History) {
 		d := &l.message.Deliveries[l.delivery]
 		d.Consumed = true
-		if binding && !p.mayBeTakenAgain(l, request.End) && request.Succeeded() {
+		// A late ack succeeds without an effect if another pop has taken its ordered batch.
+		late := request.End.After(l.expires)
+		otherMemberMayHaveIt := late && p.consumer == Switching
+		if binding && !otherMemberMayHaveIt && request.Succeeded() {
 			d.Ack = request
+		}
+		if late && p.consumer.popsInOrder() && !p.consumer.ordersByKey() {
+			d.rivals = p.unansweredPops
 		}
 	})
 	return request.Succeeded()
-}
-
-// mayBeTakenAgain reports whether another pop may have taken the ordered batch of a lease. An ack with the
-// earlier handle then succeeds without an effect.
-func (p *popper) mayBeTakenAgain(l lease, now time.Time) bool {
-	takesBatches := p.consumer.popsInOrder() && !p.consumer.ordersByKey()
-	overlapsItself := takesBatches && p.hasUnansweredPop
-	hasRival := overlapsItself || p.consumer == Switching
-	return hasRival && now.After(l.expires)
 }
 
 func (p *popper) extend(l lease) { p.noteExtension(&l, p.change(l, extendedTime, false), extendedTime) }

@@ -28,30 +28,40 @@ func (b ackingBroker) Call(
 	return &remoting.Reply{Command: remoting.Command{Code: int32(b.popCode)}}, nil
 }
 
+// After some failed pops, three batches of two messages are acknowledged, and all come back.
 func TestLateAckBindsUnlessAnotherPopMayHaveItsBatch(t *testing.T) {
 	for _, c := range []struct {
 		consumer Consumer
+		pops     int
 		popCode  code.Response
 		left     time.Duration
-		binds    bool
+		breaches int
 	}{
-		{Subscribing, 0, -time.Hour, false},
-		{Orderly, 0, -time.Hour, false},
-		{Subscribing, 0, time.Hour, true},
-		{Subscribing, code.NoPermission, -time.Hour, true},
-		{Popping, 0, -time.Hour, true},
-		{Keyed, 0, -time.Hour, true},
-		{Switching, code.NoPermission, -time.Hour, false},
+		{Subscribing, 1, 0, -time.Hour, 4},
+		{Subscribing, 3, 0, -time.Hour, 0},
+		{Orderly, 2, 0, -time.Hour, 2},
+		{Subscribing, 3, 0, time.Hour, 6},
+		{Subscribing, 3, code.NoPermission, -time.Hour, 6},
+		{Popping, 3, 0, -time.Hour, 6},
+		{Keyed, 3, 0, -time.Hour, 6},
+		{Switching, 0, 0, -time.Hour, 0},
 	} {
 		w := New(t.Context(), Config{
 			Client: adminclient.New(adminclient.Config{Transport: ackingBroker{c.popCode}}),
 			Target: func() string { return "master" },
-			Flows:  []Flow{{Name: "t"}},
+			Flows:  []Flow{{Name: "t", Consumers: []Consumer{c.consumer}}},
 		})
 		p := &popper{w: w, ledger: w.history.Ledgers[0], consumer: c.consumer, unseenEnds: map[int32]int64{}}
-		p.take()
-		m := &Message{Deliveries: make([]Delivery, 1)}
-		p.ack(lease{message: m, expires: time.Now().Add(c.left)}, true)
-		check.Equal(t, fmt.Sprintf("%+v", c), m.Deliveries[0].Ack.Succeeded(), c.binds)
+		for range c.pops {
+			p.take()
+		}
+		later := int(time.Now().Add(time.Hour).Unix())
+		for n := range 6 {
+			m := w.draft(p.ledger, 1, 0)[0]
+			m.Sends = []Send{{Request: at(0), StoreHost: "master", Offset: int64(n)}}
+			m.Deliveries = []Delivery{delivery(c.consumer, 1+n/2, int64(n)), delivery(c.consumer, later, int64(n))}
+			p.ack(lease{message: m, expires: time.Now().Add(c.left)}, true)
+		}
+		check.Equal(t, fmt.Sprintf("%+v", c), w.check().Count(AckHolds), c.breaches)
 	}
 }
