@@ -34,7 +34,11 @@ const (
 	direct           clusterKind = ""
 	simulatedNetwork clusterKind = "network"
 	smallDisks       clusterKind = "disks"
+	// Here all topics with consumers have keep.unread, and each round begins with slipInTurn.
+	keptTopics clusterKind = "kept"
 )
+
+var keysOfKind = map[clusterKind]map[string]string{smallDisks: smallDiskKeys, keptTopics: keptTopicKeys}
 
 type clusterOptions struct {
 	dir        string
@@ -156,9 +160,7 @@ func (c *cluster) configure() error {
 			"transactionCheckInterval":    "1000",
 			"transactionCheckMax":         "1000",
 		}
-		if c.kind == smallDisks {
-			maps.Copy(keys, smallDiskKeys)
-		}
+		maps.Copy(keys, keysOfKind[c.kind])
 		maps.Copy(keys, c.brokerKeys)
 		p := c.newProcess(brokerCommand, fmt.Sprint("broker-", i), host, ports[2*i], keys)
 		c.brokers = append(c.brokers, p)

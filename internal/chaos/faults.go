@@ -121,6 +121,11 @@ var faults = []fault{
 	{name: "full-disks", description: "the disks of all brokers are full",
 		inject: fillBrokerDisks, kind: smallDisks, halts: true},
 
+	{name: "kept-failover", description: "slips and deletions beside a kept backlog; the master is killed",
+		inject: kill(master), kind: keptTopics},
+	{name: "kept-copy", description: "slips and deletions beside a kept backlog; a replica is emptied",
+		inject: apply(replica, (*process).kill, (*process).restartEmpty), kind: keptTopics},
+
 	{name: "cut-master", description: "the master is cut off from replicas and controllers",
 		inject: onProcess(master, isolate), kind: simulatedNetwork},
 	{name: "mute-master", description: "replicas and controllers do not hear the master",

@@ -72,6 +72,11 @@ func (l *load) create(ctx context.Context, cfg workload.Config) (*clients, error
 	if cfg.Excuse == nil {
 		cfg.Excuse = line.excuse
 	}
+	if l.cluster.kind == keptTopics {
+		for i, f := range cfg.Flows {
+			cfg.Flows[i].Kept = len(f.Consumers) > 0
+		}
+	}
 	sent, failed := cfg.Sent, cfg.Failed
 	cfg.Sent = func(m *workload.Message, s workload.Send) {
 		// Some other kinds are refused, or are answered with the id that a former master gave.

@@ -95,7 +95,7 @@ func Main(ctx context.Context, args []string, out io.Writer) (err error) {
 			return err
 		}
 		printf(out, "skipping the full-disk faults, which need user namespaces: %v\n", err)
-		p.faults = ofKind(p.faults, direct, simulatedNetwork)
+		p.faults = ofKind(p.faults, direct, keptTopics, simulatedNetwork)
 	}
 	o.brokerKeys = parseKeys(*keys)
 	return runPlan(ctx, p, o, out)
@@ -145,7 +145,7 @@ func runPlan(ctx context.Context, p plan, o clusterOptions, out io.Writer) (err 
 func (p plan) split() (parts []plan) {
 	faultCount := 0
 	roundCount := 0
-	for _, kind := range []clusterKind{direct, smallDisks, simulatedNetwork} {
+	for _, kind := range []clusterKind{direct, smallDisks, keptTopics, simulatedNetwork} {
 		part := p
 		part.faults = ofKind(p.faults, kind)
 		part.secondFaults = slices.DeleteFunc(ofKind(p.faults, direct, kind), func(f fault) bool { return f.lengthy })

@@ -54,7 +54,7 @@ func runCluster(ctx context.Context, p plan, o clusterOptions, out io.Writer) (e
 	r.measured.Start()
 	routeChanges := r.cluster.watchRoute(ctx, keyedFlow)
 	defer routeChanges()
-	if p.externalCommand != "" {
+	if p.externalCommand != "" && o.kind != keptTopics { // Its audit needs the whole log.
 		r.external, err = startExternalLoad(ctx, r.load, p.externalCommand)
 		if err != nil {
 			return err
@@ -89,6 +89,11 @@ func (r *runner) round(ctx context.Context, number int, f fault) error {
 		return err
 	}
 	defer fresh.close()
+	if r.cluster.kind == keptTopics {
+		if err := r.slipInTurn(ctx); err != nil {
+			return err
+		}
+	}
 	for _, m := range r.meters {
 		if err := m.waitAcks(ctx, 1); err != nil {
 			return err

@@ -34,9 +34,13 @@ func withinRoundsLag(_ int64, age time.Duration) bool { return age < roundsLag }
 // measuredConfig describes the producers whose gaps the run reports.
 func (r *runner) measuredConfig() workload.Config {
 	cfg := workload.Config{RetryPause: pollInterval, Behind: withinRoundsLag}
+	consumer := workload.Lagging
+	if r.cluster.kind == keptTopics { // Each deletion would copy a backlog of any size.
+		consumer = workload.Prompt
+	}
 	for i := range r.producers {
 		cfg.Flows = append(cfg.Flows, workload.Flow{
-			Name: fmt.Sprint(loadPrefix, i), Consumers: []workload.Consumer{workload.Lagging},
+			Name: fmt.Sprint(loadPrefix, i), Consumers: []workload.Consumer{consumer},
 			Size: bodySize, Repeat: true, Pause: r.pause,
 		})
 	}
@@ -52,6 +56,9 @@ func (r *runner) measuredConfig() workload.Config {
 
 // kindsConfig describes the clients of every kind of message and setting.
 func (o clusterOptions) kindsConfig() workload.Config {
+	if o.kind == keptTopics {
+		return keptConfig()
+	}
 	cfg := workload.Config{Settings: workload.Settings(), RetryPause: retryPause, Behind: withinRoundsLag}
 	for _, f := range workload.Flows() {
 		f.Delay = min(f.Delay, time.Second) // The end of the run waits for it.

@@ -189,6 +189,7 @@ func (s *soak) run(ctx context.Context) error {
 	nextFault := between / 2
 	nextStep := s.cycle()
 	steppedAt := int64(0)
+	slips := workload.Slips()
 	var nextSweep time.Duration
 	var expiring time.Time // The next step lets the messages expire that were due before then.
 	for round := 0; clock.Pause(ctx, retryPause); {
@@ -216,8 +217,9 @@ func (s *soak) run(ctx context.Context) error {
 			expiring = time.Now().Add(stepTime + requestTimeout)
 		case now >= nextFault && now < s.duration:
 			f := soakFaults[round%len(soakFaults)]
-			s.logf("%s", f.name)
-			if err := s.runFault(ctx, f); err != nil {
+			slip := slips[round%len(slips)]
+			s.logf("%s, during the slip %s", f.name, slip.Name)
+			if err := s.runFault(ctx, f, slip); err != nil {
 				return fmt.Errorf("fault %d, %s: %w", round+1, f.name, err)
 			}
 			round++

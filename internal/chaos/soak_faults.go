@@ -45,9 +45,13 @@ var soakFaults = []soakFault{
 	{"kill-names", survivor, survivor, kill(nameServer)},
 }
 
-// runFault takes a healthy cluster through one fault.
-func (s *soak) runFault(ctx context.Context, f soakFault) error {
+// runFault takes a healthy cluster through one fault, during which an operator's slip is in force.
+func (s *soak) runFault(ctx context.Context, f soakFault, slip workload.Slip) error {
 	if err := s.elect(ctx, s.cluster.brokers[f.before]); err != nil {
+		return err
+	}
+	takeBack, err := s.load.slip(ctx, s.clients, slip)
+	if err != nil {
 		return err
 	}
 	clock.Pause(ctx, time.Second) // A new master takes some messages first.
@@ -56,7 +60,7 @@ func (s *soak) runFault(ctx context.Context, f soakFault) error {
 	if err := errors.Join(err, repair()); err != nil {
 		return err
 	}
-	return s.elect(ctx, s.cluster.brokers[f.after])
+	return errors.Join(s.elect(ctx, s.cluster.brokers[f.after]), takeBack())
 }
 
 // elect waits until the cluster is healthy and p is its master.

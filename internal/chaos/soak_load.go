@@ -42,6 +42,7 @@ func (s *soak) config() workload.Config {
 		f.Pause = time.Second
 		cfg.Flows = append(cfg.Flows, f)
 	}
+	cfg.Flows = append(cfg.Flows, workload.KeptFlow(3*s.cycle())) // Its backlog outlives the cold objects.
 	for i, setting := range cfg.Settings {
 		if setting.Name == "compacted" { // A key lasts three cycles, and so outlives the cold objects.
 			cfg.Settings[i].Pause = 3 * s.cycle() / time.Duration(2*setting.Slots)

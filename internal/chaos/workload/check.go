@@ -27,7 +27,7 @@ type checker struct {
 func (h *History) Check(cutoff time.Time, excuse Excuse) *Report {
 	c := &checker{Report{Held: map[Promise]int{}, Excused: map[Exemption]int{}}, excuse, slices.Clone(h.Account)}
 	for _, l := range h.Ledgers {
-		c.checkLedger(l, h.Created, cutoff)
+		c.checkLedger(l, h.Created, h.cutoffOf(l, cutoff))
 		for _, m := range l.Messages {
 			c.checkAccount(m, h.Account)
 		}
@@ -79,7 +79,8 @@ func (c *checker) broken(p Promise, condition bool) bool {
 
 func (c *checker) add(b Breach, format string, args ...any) {
 	if c.excuse != nil {
-		if exemption := c.excuse(b); exemption != "" {
+		exemption := c.excuse(b)
+		if applies := exemption != Expired || b.mayExpire(); applies && exemption != "" {
 			c.Excused[exemption]++
 			return
 		}
@@ -192,7 +193,7 @@ func (c *checker) checkArrival(l *Ledger, m *Message, consumers []Consumer) {
 		b.Witness = l.skipOver(m, consumer)
 		// A message that has never reached its queue must not use up the count of another.
 		unplaced := len(m.places(l)) == 0 && c.excuse != nil && c.excuse(b) != ""
-		if !unplaced && c.reported(l, m, consumer) {
+		if !unplaced && b.mayExpire() && c.reported(l, m, consumer) {
 			c.Excused[Missed]++
 		} else {
 			c.add(b, "%s lacks the message, and has passed its offset %v", consumer, b.Witness)

@@ -64,6 +64,9 @@ func TestCheck(t *testing.T) {
 	f("nothing", func() { h.AllWell = true })
 	f("one group misses", func() { a.Deliveries = a.Deliveries[1:] }, Delivered)
 	f("a retry is missing", func() { a.Deliveries[0].Consumed = false }, Delivered)
+	behind := func() { a.Deliveries, a.Flow.Lag = nil, time.Hour }
+	f("within the lag", behind)
+	f("the lag has ended", func() { behind(); h.forget(at(50).Begin); h.stopped = true }, Delivered)
 	f("not yet due", func() { a.Deliveries, a.Delay = nil, time.Hour })
 	f("unanswered and unseen", func() { a.Sends[0].Request, a.Deliveries = failed(1, 0), nil })
 	f("unanswered, seen by one",
@@ -189,5 +192,23 @@ func TestGivenUpTimerLeavesTheAccountToAnExpiredOne(t *testing.T) {
 	excuse := func(b Breach) Exemption { return map[*Message]Exemption{givenUp: Reported}[b.Message] }
 	if err := h.Check(at(100).Begin, excuse).Err(); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestRetentionExcusesNoKeptMessage(t *testing.T) {
+	for exemption, wantIfKept := range map[Exemption]int{Missed: 1, Expired: 1, CopiesLost: 0} {
+		for kept, want := range map[bool]int{false: 0, true: wantIfKept} {
+			h, a, _ := sound()
+			a.Flow.Kept = kept
+			a.Deliveries = a.Deliveries[1:]
+			excuse := func(Breach) Exemption { return exemption }
+			if exemption == Missed {
+				h.Account = []Miss{{Miss: adminext.Miss{Group: string(Prompt), Topic: "t", End: 1, Count: 1}}}
+				excuse = nil
+			}
+			if got := h.Check(at(100).Begin, excuse).Count(Delivered); got != want {
+				t.Errorf("kept: %t, %q: got %d breaches, want %d", kept, exemption, got, want)
+			}
+		}
 	}
 }

@@ -12,6 +12,7 @@
 //
 //	flow.go      the kinds of message, and the consumer groups of each
 //	setting.go   offsets, locks, topics and other values that must stay as they were set
+//	kept.go      a topic with keep.unread, and the slips of an operator that it must survive
 //	workload.go  starts, sweeps and finishes a run
 //	produce.go, pull.go, pop.go   the clients
 //	keys.go, members.go   the clients that order by key, and those of a broadcast

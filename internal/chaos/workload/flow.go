@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 )
 
 // Kind says how the messages of a flow are sent.
@@ -37,6 +38,7 @@ type Consumer string
 const (
 	Prompt      Consumer = "prompt"      // It is a push consumer that restarts now and then.
 	Lagging     Consumer = "lagging"     // It is a push consumer that Config.Behind holds back.
+	Owed        Consumer = "owed"        // It is a push consumer that stays behind by Flow.Lag.
 	Retrying    Consumer = "retrying"    // It is a push consumer that sends some messages back.
 	ThroughLMQ  Consumer = "through-lmq" // It pulls a light message queue that each message names.
 	Popping     Consumer = "popping"     // It lets some leases expire, and extends others.
@@ -83,6 +85,9 @@ type Flow struct {
 	Delay  time.Duration
 	// Repeat makes the producer send each message until it is acknowledged, before the next one.
 	Repeat bool
+	// Kept gives the topic of a Plain flow keep.unread. Retention then excuses no missing message.
+	Kept bool
+	Lag  time.Duration // Owed stays this far behind until the producers stop.
 
 	Pause  time.Duration // It is the mean time from an answer to the next message.
 	For    time.Duration // If it is not 0, the producer stops after this time.
@@ -146,7 +151,7 @@ func named[T any](all []T, names []string, nameOf func(T) string) (found []T) {
 	for _, name := range names {
 		i := slices.IndexFunc(all, func(item T) bool { return nameOf(item) == name })
 		if i < 0 {
-			panic("workload: there is no flow or setting " + name)
+			panic("workload: there is no flow, setting or slip " + name)
 		}
 		found = append(found, all[i])
 	}
@@ -161,6 +166,9 @@ func (f Flow) withDefaults() Flow {
 }
 
 func (f *Flow) attributes() map[string]string {
+	if f.Kept {
+		return map[string]string{"+" + schema.KeepUnread: "true"}
+	}
 	switch f.Kind {
 	case Batch:
 		return map[string]string{"+queue.type": "BatchCQ"}

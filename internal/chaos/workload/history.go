@@ -282,6 +282,16 @@ type History struct {
 	AllWell bool
 	// Account holds the messages that the broker has last reported as missed.
 	Account []Miss
+	// stopped is set once the consumers no longer stay behind.
+	stopped bool
+}
+
+// cutoffOf moves a cutoff back by the time for which a consumer of a flow stays behind on purpose.
+func (h *History) cutoffOf(l *Ledger, cutoff time.Time) time.Time {
+	if h.stopped {
+		return cutoff
+	}
+	return cutoff.Add(-l.Lag)
 }
 
 // Ledger returns the history of the flow with a name, or nil.
@@ -298,7 +308,7 @@ func (h *History) Ledger(flow string) *Ledger {
 // before t has superseded. The size of a history then follows the rate of a run and not its length.
 func (h *History) forget(t time.Time) {
 	for _, l := range h.Ledgers {
-		for len(l.Messages) > 0 && l.Messages[0].settledBefore(t) {
+		for len(l.Messages) > 0 && l.Messages[0].settledBefore(h.cutoffOf(l, t)) {
 			l.Messages = l.Messages[1:]
 			l.forgotten++
 		}

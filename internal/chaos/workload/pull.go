@@ -73,8 +73,8 @@ func (p *puller) run() {
 		}
 		limit := int32(32)
 		producing := w.producing.Err() == nil
-		if p.consumer == Lagging && producing {
-			if w.cfg.Behind == nil || w.cfg.Behind(p.position, time.Since(p.created)) {
+		if lags := p.consumer == Lagging || p.consumer == Owed; lags && producing {
+			if p.staysBehind() {
 				clock.Pause(w.producing, pollPause)
 				continue
 			}
@@ -96,6 +96,14 @@ func (p *puller) run() {
 			committed = p.next.Offset
 		}
 	}
+}
+
+func (p *puller) staysBehind() bool {
+	age := time.Since(p.created)
+	if p.consumer == Owed {
+		return age < p.ledger.Lag
+	}
+	return p.w.cfg.Behind == nil || p.w.cfg.Behind(p.position, age)
 }
 
 // seek moves to where a consumer starts: the committed offset, or else the end of the topic's queue.

@@ -194,7 +194,7 @@ func (w *Workload) Inspect(f func(*History)) {
 }
 
 // Sweep judges the history of a run that goes on. A message that is overdue by more than the patience
-// counts as missed. Such old messages are then forgotten, so no consumer may lag that far.
+// counts as missed. Such old messages are then forgotten, so only Owed may lag that far.
 func (w *Workload) Sweep(patience time.Duration) *Report {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -210,6 +210,7 @@ func (w *Workload) Rewind() { w.rewinds.Add(1) }
 // Stop ends the producers, lets the lagging consumers catch up, and waits for the last sends.
 func (w *Workload) Stop() {
 	w.stop()
+	w.Inspect(func(h *History) { h.stopped = true })
 	w.producers.Wait()
 }
 

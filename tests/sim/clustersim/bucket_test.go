@@ -116,8 +116,9 @@ func (s *sim) removing(b *server, file string) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// Only a deletion on a disk that has filled counts as retention.
-	if _, again := s.deleted[base]; !again && b.disk.percentUsed() >= filledPercent {
+	// A deletion counts as retention only if the disk has filled, or a slip has aged the segment.
+	isDue := b.disk.percentUsed() >= filledPercent || base < s.agedBelow
+	if _, again := s.deleted[base]; !again && isDue {
 		s.deleted[base] = time.Now()
 	}
 	if s.bucket.lost[base] {

@@ -32,7 +32,8 @@
 //	groups      two broker groups, and settings for the whole cluster
 //	upgrade     replicas that go from any earlier format level to the current one
 //	retention   disks of about a hundred segments, with timers and transactions that retention passes,
-//	            consumers just ahead of it, flipped bits, and sometimes a faulty bucket
+//	            consumers just ahead of it, flipped bits, and sometimes a faulty bucket;
+//	            most runs have a kept topic, and half have slips of an operator
 //
 // Each seed takes about half of the workload's flows, which include order by key and broadcasts.
 // Only the first profile has faults that may lose what was answered. TestMistakes and TestMistakeSeeds make
@@ -51,6 +52,7 @@
 //	mistakes, wrongclock, restore, foreign   an operator's mistakes
 //	histories                 empty folders, returning disks, clones and strangers
 //	retention, load, damage, bucket, space   small disks
+//	kept                      the slips that a kept topic must survive
 //
 // The test's goroutine injects all faults. Each server, each client and the observer have their own.
 // Virtual time passes only while all of them are blocked, and waiting for a sync.Mutex does not count.

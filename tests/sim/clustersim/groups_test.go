@@ -85,7 +85,9 @@ func (s *sim) clusterSettings() (settings []workload.Setting) {
 			return int(groups.SubscriptionGroupTable[fmt.Sprint("team", slot)].RetryMaxTimes), nil
 		})
 	}
-	if s.lossless && s.level == 0 { // Below format level 4, each replica has its own settings.
+	slips := s.retention != nil && s.retention.slips > 0 // They change fileReservedTime by themselves.
+
+	if s.lossless && s.level == 0 && !slips { // Below format level 4, each replica has its own settings.
 		command := func(int) string { return "updateBrokerConfig -k fileReservedTime -v" }
 		add("fileReservedTime", 1, command, func(addr string, _ int) (int, error) {
 			keys, err := s.client.admin.BrokerConfig(ctx, addr)

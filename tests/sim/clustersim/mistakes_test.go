@@ -82,6 +82,7 @@ func mistakes() map[string]mistake {
 
 		"UndoneDeletion":             undoneDeletion(false),
 		"UndoneDeletionAfterRestart": undoneDeletion(true),
+		"ShortRetention":             shortRetention(asMaster),
 	}
 }
 
@@ -96,6 +97,7 @@ func drawMistake(rng *rand.Rand) (string, mistake) {
 		"foreign-broker": foreignBroker(),
 		"foreign-store":  foreignStore(r),
 		"deletion":       undoneDeletion(r == asMaster),
+		"retention":      shortRetention(r),
 	}
 	name := pick(rng, slices.Sorted(maps.Keys(kinds))...)
 	return name, kinds[name]

@@ -48,12 +48,13 @@ const (
 	deletionReleases    guarantee = "a deleted topic releases its timers and transactions"
 	objectIsChecked     guarantee = "a segment stays while its object is missing"
 	coldIsReadable      guarantee = "messages in cold storage are readable"
+	unreadIsKept        guarantee = "an unread message of a kept topic outlives its segment"
 )
 
 var (
 	retentionGuarantees = []guarantee{
 		loadIsNotRefused, retentionGoesOn, smallReplicaFollows, damageIsRepaired,
-		deletionReleases, objectIsChecked, coldIsReadable,
+		deletionReleases, objectIsChecked, coldIsReadable, unreadIsKept,
 	}
 	tableRows = []guarantee{processesCrash, oneSurvives, allLosePower, allLoseDisks}
 )

@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/castor-mq/castor/internal/chaos/workload"
 )
 
 const (
@@ -28,6 +30,9 @@ type retention struct {
 	flips        int  // This many pending records are damaged once the disks have filled.
 	bucketFaults int  // This many faults of the bucket follow.
 	otherFaults  bool // Faults of processes, links and hosts follow too.
+
+	keptLag time.Duration // If it is not 0, there is a kept topic, whose reader stays this far behind.
+	slips   int           // An operator makes this many slips, and takes them back.
 }
 
 // drawRetention puts a topology on small disks.
@@ -54,6 +59,10 @@ func drawRetention(rng *rand.Rand, t topology) topology {
 	if r.cold {
 		r.bucketFaults = rng.IntN(4)
 	}
+	r.keptLag = pick(rng, 0, cruiseTime*3/4, workload.UntilStop, workload.UntilStop)
+	if r.keptLag > 0 {
+		r.slips = rng.IntN(3)
+	}
 	t.retention = r
 	return t
 }
@@ -71,6 +80,7 @@ func (r *retention) addKeys(keys map[string]string) {
 func (s *sim) injectRetentionFaults(rng *rand.Rand) {
 	r := s.retention
 	s.awaitFilled()
+	s.startSlips()
 	for range r.flips {
 		s.flipFault()
 	}

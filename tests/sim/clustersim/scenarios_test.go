@@ -30,6 +30,9 @@ func scenarios() map[string]scenario {
 		t.level5, t.allServed, t.kinds = true, true, []string{"keyed", "keyed-switching", "broadcast"}
 	})
 	fixedPair := topology{replicas: 2, fixed: true, copies: 2, lossless: true}
+	kept := smallDisks(false, 80, 80)
+	kept.retention.keptLag = workload.UntilStop
+	kept.retention.slips = len(workload.Slips())
 	return map[string]scenario{
 		"DeposedMasterConfirmsNothing":     {three, func(s *sim) { s.deposeLoneMaster(false) }},
 		"DeposedMasterAcknowledgesNothing": {three, func(s *sim) { s.deposeLoneMaster(true) }},
@@ -66,6 +69,7 @@ func scenarios() map[string]scenario {
 		"EmptiedStoresAreNewReplicas": {with(func(t *topology) { t.separateID = true }), (*sim).emptyAllStores},
 
 		"KeysAndMembersSurviveFailovers": {keysAndMembers, (*sim).killMastersInTurn},
+		"KeptTopicSurvivesSlips":         {kept, (*sim).slipInTurn},
 
 		"ReplicasDeriveTheSameContent": {three, (*sim).awaitComparison},
 		"LostMessageIsReported":        {smallDisks(false, 80), (*sim).damageOnlyCopy},
@@ -105,11 +109,16 @@ func (s *sim) followers() []*server { return without(s.brokers, s.master()) }
 func (s *sim) killMastersInTurn() {
 	for range 3 {
 		time.Sleep(between(s.rng, 5*time.Second, 7*time.Second))
-		master := s.master()
-		s.kill(master)
-		s.await(recoveryTime, func() bool { return s.master() != master && s.serving() })
-		s.release(master)
+		s.replaceMaster()
 	}
+}
+
+// replaceMaster kills the master, and starts it again when another one serves.
+func (s *sim) replaceMaster() {
+	master := s.master()
+	s.kill(master)
+	s.await(recoveryTime, func() bool { return s.master() != master && s.serving() })
+	s.release(master)
 }
 
 // delayFollower makes the acknowledgements of one follower late for a while.

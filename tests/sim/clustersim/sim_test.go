@@ -93,7 +93,7 @@ func TestOnSmallDisks(t *testing.T) {
 	t.Parallel()
 	top := topology{replicas: 3, controllers: 1, lossless: true, someKinds: true, retention: &retention{
 		disks: []int64{130 * segmentSize, 130 * segmentSize, 100 * segmentSize}, maxUsedRatio: 75, cold: true,
-		timerPercent: 10, dueWithin: time.Second, deleteTopic: true, bucketFaults: 5,
+		timerPercent: 10, dueWithin: time.Second, deleteTopic: true, bucketFaults: 5, keptLag: workload.UntilStop,
 	}}
 	r := simulate(t, 1, top, func(s *sim) {
 		s.awaitFilled()
@@ -167,6 +167,7 @@ type sim struct {
 	spoiled     *server          // See victim.
 	queueRotted bool             // A file of a queue was damaged under the running victim.
 	recreated   bool             // The deleted topic was created again before its timers were due.
+	agedBelow   int64            // A slip has made the segments below this offset old enough to be deleted.
 	oracle
 	outcome
 }

@@ -92,6 +92,9 @@ func (s *sim) keepsLagging(position int64, _ time.Duration) bool {
 // checkRetained requires the topic that was deleted and created again to be empty. The workload has
 // audited the other topics.
 func (s *sim) checkRetained(replicas []*server) {
+	if s.retention.keptLag > 0 && s.countOutlived() > 0 {
+		s.locked(func() { s.exerciseLocked(unreadIsKept) })
+	}
 	for _, b := range replicas {
 		queue := adminclient.Broker{Name: groupName, Addr: b.addr}.Queue(deletedTopic, 0)
 		end, err := s.operator.admin.MaxOffset(context.Background(), queue)

@@ -51,6 +51,9 @@ func (s *sim) flows() ([]workload.Flow, []workload.Setting) {
 	}
 	if s.retention != nil {
 		flows = append(flows, s.retentionFlows()...)
+		if lag := s.retention.keptLag; lag > 0 {
+			flows = append(flows, workload.KeptFlow(lag))
+		}
 	} else if s.aged {
 		flows = append(flows, workload.Flow{Name: bulk, Size: segmentSize * 2 / 3, Manual: true})
 	}
