@@ -58,8 +58,8 @@ func visit(t *testing.T, cfg Config) *visitor {
 	return &visitor{t: t, base: s.URL(), origin: s.URL(), client: http.Client{Jar: jar}}
 }
 
-// try makes a request, given as "METHOD path", and looks for a text in the response.
-func (v *visitor) try(line, form, want string) error {
+// do makes a request, given as "METHOD path", and returns the status and the page.
+func (v *visitor) do(line, form string) (int, string) {
 	method, path, _ := strings.Cut(line, " ")
 	req, err := http.NewRequest(method, v.base+path, strings.NewReader(form))
 	check.NoError(v.t, err)
@@ -70,8 +70,13 @@ func (v *visitor) try(line, form, want string) error {
 	check.NoError(v.t, err)
 	text, err := io.ReadAll(response.Body)
 	check.NoError(v.t, errors.Join(err, response.Body.Close()))
-	if !strings.Contains(string(text), want) {
-		return fmt.Errorf("%s: no %q in %s", line, want, strings.Join(strings.Fields(string(text)), " "))
+	return response.StatusCode, string(text)
+}
+
+// try looks for a text in the response to a request.
+func (v *visitor) try(line, form, want string) error {
+	if _, text := v.do(line, form); !strings.Contains(text, want) {
+		return fmt.Errorf("%s: no %q in %s", line, want, strings.Join(strings.Fields(text), " "))
 	}
 	return nil
 }

@@ -25,9 +25,19 @@ func (p *page) say(s planner.Sentence) string {
 	return p.T(label(s.Format), args...)
 }
 
+// acceptedField lists the harm that a person has seen. The form of a topic sends it empty. A request
+// without it comes from a script, which cannot answer a question about harm.
+const acceptedField = "accepted"
+
 // approved reports whether a plan may be written. If not, it fails, or shows the findings with a
-// question. A harmful change needs the answer to a page that has shown just those refusals.
+// question. A form's harmful change needs the answer to a page that has shown just those refusals.
 func (r *request) approved(plan *planner.Plan, exists bool, question label, name string) (bool, error) {
+	isConfirmed := !exists || r.http.PostForm.Has("confirmed")
+	// Each broker guards only its own keys, so this change would reach some broker groups and not others.
+	splitsKeys := r.text("broker") == "" && plan.Refuses(planner.MovesValues)
+	if isConfirmed && !splitsKeys && !r.http.PostForm.Has(acceptedField) {
+		return true, nil
+	}
 	plan.Ignore(planner.Unsupported) // The brokers decide.
 	plan.Accept(planner.Unchecked, planner.StaticQueues)
 	var rules []string
@@ -47,13 +57,13 @@ func (r *request) approved(plan *planner.Plan, exists bool, question label, name
 		return !exists || r.confirmed("Save", question, name), nil
 	}
 	var err error
-	if shown := strings.Join(rules, ","); r.http.PostForm.Get("accepted") != shown {
-		if r.http.PostForm.Has("confirmed") { // Its sender must not take the answer for a success.
+	if shown := strings.Join(rules, ","); r.http.PostForm.Get(acceptedField) != shown {
+		if r.http.PostForm.Has("confirmed") {
 			err = r.errorf("The confirmation does not cover this harm.")
 		}
 		r.http.PostForm.Del("confirmed")
-		r.http.PostForm.Set("accepted", shown)
-		r.http.Form.Set("accepted", shown)
+		r.http.PostForm.Set(acceptedField, shown)
+		r.http.Form.Set(acceptedField, shown)
 	}
 	return r.confirmed("Save anyway", "Nothing has been saved. Save %q in spite of this?", name), err
 }

@@ -37,7 +37,7 @@ func (p *page) finishCell(value any) cell {
 
 // render writes the page, with the handler's error above the blocks that it had added.
 func (r *request) render(err error) {
-	status := http.StatusOK
+	status := r.status
 	if err != nil {
 		status = http.StatusUnprocessableEntity
 		if adminclient.Code(err) == code.NoPermission {

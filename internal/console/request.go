@@ -31,6 +31,7 @@ type request struct {
 	absent    []adminclient.Broker // The broker groups without a master.
 	pending   bool                 // Groups that are down have yet to take the change over.
 	responded bool                 // The response is not a page, and has been written.
+	status    int                  // The status of a page without an error.
 	invalid   error                // The first malformed parameter.
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"net/http"
 	"slices"
 	"time"
 
@@ -59,7 +60,12 @@ func restoreDeletion(r *request) error {
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, restoreWait)
 	defer cancel()
+	before := countRestored(plan)
 	err = client.Restore(ctx, plan, func(adminclient.DeletionPart) {})
+	isComplete := err == nil && len(plan.Gaps) == 0
+	if isComplete || countRestored(plan) > before || errors.Is(err, context.DeadlineExceeded) {
+		r.status = http.StatusOK
+	}
 	if err == nil || plan.Refusal() != nil {
 		r.audit(err) // The server audits only redirections and returned errors, and this page shows the outcome.
 		err = nil
@@ -71,6 +77,17 @@ func restoreDeletion(r *request) error {
 	}
 	r.showRestoration(plan)
 	return err
+}
+
+func countRestored(plan *adminclient.RestorePlan) (parts int) {
+	for _, step := range plan.Steps {
+		for _, p := range step.Parts {
+			if p.State == adminext.Restored {
+				parts++
+			}
+		}
+	}
+	return parts
 }
 
 // showRestoration shows a plan before or after it is carried out.

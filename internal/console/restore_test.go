@@ -2,6 +2,7 @@ package console
 
 import (
 	"html"
+	"net/http"
 	"regexp"
 	"testing"
 
@@ -25,10 +26,12 @@ func TestHistoryRestoresADeletedTopic(t *testing.T) {
 
 	v.createTopic("kept")
 	v.expect("POST "+form, "", "the topic kept exists again")
+	v.post(form, "", http.StatusUnprocessableEntity)
 	v.hides(v.shows(page, "mqadmin deleteTopic -c DefaultCluster -t kept castor topic restore kept -id"), form)
 	v.shows(page+"&lang=zh", "未做任何更改；.*a：主题 kept 已再次存在")
 	v.expect("POST /topic/delete?topic=kept&lang=en", "confirmed=yes", "Done")
 	v.shows(page, "are appended.*Other deletions of this name")
+	v.post(form, "", http.StatusOK)
 	v.expect("POST "+form, "", "It is restored.")
 	v.shows(page, "Topic:kept a Restored 1 1 ")
 	v.expect("GET /restore?subject=Topic:<b>", "", "no deletion of Topic:&lt;b&gt;")

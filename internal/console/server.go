@@ -179,7 +179,10 @@ func (s *Server) guard(next http.Handler) http.Handler {
 }
 
 func (s *Server) serve(w http.ResponseWriter, req *http.Request, handler func(*request) error) {
-	r := &request{server: s, w: w, http: req, ctx: req.Context()}
+	r := &request{server: s, w: w, http: req, ctx: req.Context(), status: http.StatusOK}
+	if req.Method == http.MethodPost { // One that is carried out redirects, or sets the status itself.
+		r.status = http.StatusUnprocessableEntity
+	}
 	r.Lang = chooseLanguage(w, req)
 	r.chooseZone()
 	r.session = r.findSession()
@@ -187,11 +190,7 @@ func (s *Server) serve(w http.ResponseWriter, req *http.Request, handler func(*r
 		r.User = r.session.credentials.AccessKey
 		r.admin = s.client(r.session.credentials, &failFastTransport{next: s.cfg.Admin.Transport})
 	} else if req.URL.Path != "/login" {
-		next := "/"
-		if req.Method == http.MethodGet {
-			next = req.URL.RequestURI()
-		}
-		http.Redirect(w, req, href("/login", "next", next), http.StatusSeeOther)
+		r.demandLogin()
 		return
 	}
 	if req.URL.Query().Get("done") == donePending {

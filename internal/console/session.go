@@ -136,6 +136,16 @@ func (r *request) checkPassword(addr string, c auth.Credentials) error {
 	return err
 }
 
+// demandLogin answers a request without a session. To a POST, a redirection would mean success.
+func (r *request) demandLogin() {
+	if r.http.Method == http.MethodPost {
+		r.status = http.StatusForbidden
+		r.render(showLogin(r))
+		return
+	}
+	http.Redirect(r.w, r.http, href("/login", "next", r.http.URL.RequestURI()), http.StatusSeeOther)
+}
+
 func showLogin(r *request) error {
 	r.Title = r.T("Log in")
 	r.add(block{Note: "Use an account of the brokers. The console acts with its rights.", Form: postForm(

@@ -26,7 +26,7 @@ func yesOrNo(text label, name string, value bool) field {
 }
 
 func topicForm(c body.TopicConfig, name, broker field) *form {
-	return postForm("/topic/edit", "Save", name, broker,
+	return postForm("/topic/edit", "Save", name, broker, hidden(acceptedField, ""),
 		input("number", "Read queues", "read", c.ReadQueueNums).required(),
 		input("number", "Write queues", "write", c.WriteQueueNums).required(),
 		choice("Permission", "perm", c.Perm, option{"6", "Read and write"}, option{"4", "Read"}, option{"2", "Write"}),

@@ -93,7 +93,7 @@ func (b *toolbox) setQueues(tool, name string, read, write int32) (bool, string)
 			b.file(line(`[{"topicName":%q,"readQueueNums":%d,"writeQueueNums":%d}]`)))
 	}
 	form := line("topic=%s&read=%d&write=%d&perm=6&confirmed=yes")
-	ok, page := b.browse("POST", "/topic/edit", form)
+	ok, page := b.browse("POST", "/topic/edit", form+"&accepted=") // The browser's form has this field.
 	field := regexp.MustCompile(`name="accepted" value="(.*?)"`).FindStringSubmatch(page)
 	if field != nil && tool == "anyway" {
 		ok, _ = b.browse("POST", "/topic/edit", form+"&accepted="+field[1])
@@ -164,7 +164,7 @@ func TestAllToolsJudgeAChangeAlike(t *testing.T) {
 	mixed(b.castor("topic create M -type MIXED"))
 	mixed(b.apply("topics: {M: {attributes: {message.type: MIXED}}}"))
 	mixed(b.script("updateTopic -t M -a +message.type=MIXED"))
-	mixed(b.browse("POST", "/topic/edit", "topic=M&read=1&write=1&perm=6&type=MIXED"))
+	mixed(b.browse("POST", "/topic/edit", "topic=M&read=1&write=1&perm=6&type=MIXED&accepted="))
 
 	retries := b.says(true, "the limit of 2 retries applies to gRPC consumers")
 	retries(b.castor("consumer create g1 -retries 2"))
