@@ -1,15 +1,14 @@
 #!/usr/bin/env python3
-"""Lists the commands and flags that the help texts of castor binaries show: commands.py BINARY...
+"""Adds the commands and flags that the help texts of a castor binary show to a list: commands.py BINARY LIST
 
-Each line has a command, a colon and its flags. A flag ends in "=" if it takes a value, and in "?" if the help of a
-parent command shows it for a subcommand. The output for all releases is cmd/castor/testdata/released.txt.
+Each line has a command, a colon and its flags. A flag ends in "=" if it takes a value, and in "?" if an early release
+showed it in the help of a parent command. The list for all releases is cmd/castor/testdata/released.txt.
 """
 
 import re
 import subprocess
 import sys
-
-PARENTS = {"", "admin", "bench", "cold", "config", "consumer", "group", "host", "mirror", "store", "topic", "user"}
+from pathlib import Path
 
 
 def flags_in(command: str, text: str) -> set[str]:
@@ -20,32 +19,29 @@ def flags_in(command: str, text: str) -> set[str]:
             for name in (short, long)
             if name and " " not in name  # A few of Apache's long names have a space.
         }
-    flags = {name + ("=" if value else "") for name, value in re.findall(r"(?m)^  (-[\w.-]+)( \S)?", text)}
-    if flags or command not in PARENTS:
-        return flags
-    usage = " ".join(re.findall(r"(?m)(?:usage: |^or: |^)castor .*", text))
-    return {name + "?" for name in re.findall(r"[ \[|](-[a-z]+) [A-Z]", usage)}
+    return {name + ("=" if value else "") for name, value in re.findall(r"(?m)^  (-[\w.-]+)( \S)?", text)}
 
 
 def visit(binary: str, command: str, found: dict[str, set[str]]) -> None:
-    done = subprocess.run([binary, *command.split(), "-h"], capture_output=True, text=True, timeout=30, check=False)
+    done = subprocess.run([binary, *command.split(), "-h"], capture_output=True, text=True, timeout=30, check=True)
     text = (done.stdout + done.stderr).partition("\nExample:")[0]
     found.setdefault(command, set()).update(flags_in(command, text))
     for alias in re.findall(r"\(also as (mq\w+)\)", text):
         found.setdefault(alias, set())
-    if command in PARENTS:
-        names = re.findall(r"(?m)^ {2,3}([a-z]\w+) +\S", text) + re.findall(rf": castor {command} ([a-z]+) ", text)
-        for name in set(names) - {"castor", "mqadmin"}:
+    if re.search(r"(?m)^usage: [a-z ]+ \[?COMMAND\b", text):
+        for name in set(re.findall(r"(?m)^ {2,3}([a-z][\w-]+) +\S", text)) - {"castor", "mqadmin"}:
             visit(binary, f"{command} {name}".strip(), found)
 
 
-def main(binaries: list[str]) -> None:
-    found: dict[str, set[str]] = {}
-    for binary in binaries:
-        visit(binary, "", found)
-    for command in sorted(found.keys() - {""}):
-        print(f"{command}:", *sorted(found[command]))
+def main(binary: str, listed: Path) -> None:
+    rows = (line.partition(":") for line in listed.read_text().splitlines())
+    found = {command: set(flags.split()) for command, _, flags in rows}
+    visit(binary, "", found)
+    listed.write_text("".join(" ".join([f"{command}:", *sorted(found[command])]) + "\n"
+                              for command in sorted(found.keys() - {""})))
 
 
 if __name__ == "__main__":
-    main(sys.argv[1:])
+    if len(sys.argv) != 3:
+        sys.exit(__doc__)
+    main(sys.argv[1], Path(sys.argv[2]))

@@ -3,6 +3,8 @@ package main
 import (
 	"flag"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -10,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
 )
 
 // helpAndFlags returns the help text of a command, and the flags that its parser takes. Those that
@@ -34,6 +37,34 @@ func helpAndFlags(t *testing.T, command string) (help string, taken map[string]b
 		flags.VisitAll(func(f *flag.Flag) { taken["-"+f.Name+suffix[cli.IsSwitch(f)]] = true })
 	}
 	return out.String(), taken
+}
+
+// commandsBelow returns the words that lead to each command for users, with those of mqadmin.
+func commandsBelow(prefix string, commands []cli.Command) (all []string) {
+	for _, c := range commands {
+		if c.OwnSub != nil {
+			c.Sub = c.OwnSub()
+		}
+		if c.Brief != "" {
+			all = append(append(all, prefix+c.Name), commandsBelow(prefix+c.Name+" ", c.Sub)...)
+		}
+	}
+	return all
+}
+
+func TestTheListOfAReleaseGetsEveryCommand(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "list")
+	check.NoError(t, os.WriteFile(path, []byte("former: -x=\n"), 0o600))
+	script := exec.CommandContext(t.Context(), "../../scripts/commands.py", testcluster.Binary(t), path)
+	script.Stderr = t.Output()
+	check.NoError(t, script.Run())
+	list := "\n" + string(check.Must(os.ReadFile(path)))
+	check.Equal(t, "an earlier release's line stays", strings.Contains(list, "\nformer: -x=\n"), true)
+	for _, command := range commandsBelow("", program().Sub) {
+		if !strings.Contains(list, "\n"+command+":") {
+			t.Errorf("scripts/commands.py does not find castor %s", command)
+		}
+	}
 }
 
 // scripts/commands.py writes the list from the released binaries, and describes it.
