@@ -28,6 +28,7 @@ const (
 	thirdRelease  = "8eafd67"
 	fourthRelease = "38b974a"
 	fifthRelease  = "3dbbdf5"
+	sixthRelease  = "4918938"
 	repository    = "../../.."
 	clusterName   = "DefaultCluster"
 	groupName     = "broker-a"
@@ -49,10 +50,17 @@ func run(t *testing.T, dir, program string, args ...string) string {
 	return string(out)
 }
 
-// build returns the binary of a commit, or of the working tree if commit is empty.
+// latestRelease returns the commit in the last line of scripts/releases.
+func latestRelease() string {
+	words := strings.Fields(string(check.Must(os.ReadFile(filepath.Join(repository, "scripts/releases")))))
+	return words[len(words)-1]
+}
+
+// build returns the binary of a commit, or of the working tree if commit is empty. With -short it
+// skips the test unless that is the latest release.
 func build(t *testing.T, commit string) string {
-	if testing.Short() {
-		t.Skip("builds binaries and needs the git history")
+	if testing.Short() && commit != latestRelease() {
+		t.Skip("-short runs only the upgrades from the latest release")
 	}
 	if commit != "" {
 		lines := strings.Split(strings.TrimSpace(run(t, repository, "scripts/released", commit, "castor")), "\n")

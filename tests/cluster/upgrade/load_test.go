@@ -172,6 +172,15 @@ func (l *load) awaitProgress() {
 	eventually(l.T, "sends are acknowledged", func() bool { return acknowledged() >= goal })
 }
 
+// lookUp requires a master to find by its key each message that was acknowledged until some time.
+func (l *load) lookUp(master *process, until time.Time) {
+	l.T.Helper()
+	n, err := l.clients.LookUp(master.Addr, workload.Span{End: until})
+	check.NoError(l.T, err)
+	check.Equal(l.T, "there are keys to look up", n > 0, true)
+	l.T.Logf("%s finds %d keys", master.Name, n)
+}
+
 // verify ends the sends, and requires all consumers and replicas to have what was acknowledged.
 func (l *load) verify() {
 	l.T.Helper()
@@ -179,6 +188,7 @@ func (l *load) verify() {
 	l.stopped = time.Now()
 	report := l.clients.Finish(40*time.Second, l.replicas...)
 	check.NoError(l.T, report.Err())
+	l.lookUp(l.awaitInSync(), time.Now())
 	l.clients.Inspect(func(h *workload.History) {
 		check.NoError(l.T, h.Unserved())
 		l.T.Logf("%d flows, %d deliveries, excused: %v",

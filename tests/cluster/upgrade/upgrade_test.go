@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -65,10 +66,31 @@ func TestRollingUpgradeFromFourthReleaseAndBack(t *testing.T) {
 	})
 }
 
-func TestRollingUpgradeFromFifthReleaseAndBack(t *testing.T) {
+// fromRecentReleases runs a change under keepsAllState for each release from the fifth on, and then
+// finishes the upgrade if there is a level to turn on.
+func fromRecentReleases(t *testing.T, change func(l *load, old, current string)) {
+	levels := map[string]format.Level{fifthRelease: format.Level5, sixthRelease: format.Level6}
+	if _, ok := levels[latestRelease()]; !ok {
+		t.Fatalf("the latest release, %s, has no case", latestRelease())
+	}
+	for commit, level := range levels {
+		t.Run(commit, func(t *testing.T) {
+			t.Parallel()
+			old, current := build(t, commit), testcluster.Binary(t)
+			keepsAllState(t, old, level, func(l *load) {
+				change(l, old, current)
+				l.awaitLevel(level)
+				if level < format.Current {
+					l.finish(current)
+				}
+			})
+		})
+	}
+}
+
+func TestRollingUpgradeAndBack(t *testing.T) {
 	t.Parallel()
-	old, current := build(t, fifthRelease), build(t, "")
-	keepsAllState(t, old, format.Level5, func(l *load) {
+	fromRecentReleases(t, func(l *load, old, current string) {
 		l.roll(current, nil)
 		master := l.awaitInSync()
 		leader := l.leader()
@@ -78,8 +100,32 @@ func TestRollingUpgradeFromFifthReleaseAndBack(t *testing.T) {
 		l.awaitProgress()
 		l.restart(leader, current)
 		l.restart(master, current)
-		l.awaitLevel(format.Level5)
-		l.finish(current)
+	})
+}
+
+// The new build recovers what a killed broker of the release has left. Only a master answers from its
+// own key index, so each broker is elected.
+func TestUpgradeOfKilledBrokers(t *testing.T) {
+	t.Parallel()
+	fromRecentReleases(t, func(l *load, old, current string) {
+		for _, p := range append([]*process{l.namesrv}, l.controllers...) {
+			l.restart(p, current)
+		}
+		for _, p := range l.brokers {
+			l.restart(p, old) // This saves the index, so the kill leaves some keys on the disk and loses others.
+		}
+		for _, p := range l.brokers {
+			p.End(syscall.SIGKILL)
+			p.Launch(current).AwaitLog("boot success", 1)
+			l.awaitInSync()
+			l.awaitProgress()
+		}
+		for _, p := range l.brokers {
+			l.elect(p)
+			elected := time.Now()
+			l.awaitProgress()
+			l.lookUp(p, elected)
+		}
 	})
 }
 

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -21,8 +19,6 @@ import (
 const (
 	brokerName = "crash"
 	patience   = time.Minute
-	// sampled is the number of the last messages of a pipeline, and of random ones, that are looked up.
-	sampled = 7
 )
 
 // pipelines holds the size of the bodies of each flow that has a pipeline.
@@ -31,9 +27,9 @@ var pipelines = map[string]int{"tiny": 1, "small": 500, "medium": 1200}
 type load struct {
 	*workload.Workload
 	addr    string
-	client  *adminclient.Client
-	rng     *rand.Rand
+	round   workload.Span // It is the period whose keys verify has last looked up.
 	senders sync.WaitGroup
+	killed  chan time.Time // It tells verify when the senders have lost their connections.
 	// outage is locked from send to verify. A client whose request gets no answer waits for it, so that
 	// the last settings before a kill are read before they are replaced.
 	outage sync.RWMutex
@@ -57,11 +53,11 @@ func flows() []workload.Flow {
 }
 
 func newLoad(ctx context.Context, addr string, seed uint64) *load {
-	l := &load{addr: addr, rng: rand.New(rand.NewPCG(seed, 0))}
+	l := &load{addr: addr, killed: make(chan time.Time)}
 	router := remoting.NewRouter(zap.NewNop(), []remoting.Route{{
 		Code: code.CheckTransactionState, Serve: func(r *remoting.Request) error { return l.AnswerCheck(r) },
 	}})
-	l.client = adminclient.New(adminclient.Config{Transport: remoting.NewClient(router, nil), Timeout: patience})
+	client := adminclient.New(adminclient.Config{Transport: remoting.NewClient(router, nil), Timeout: patience})
 	settings := workload.Settings()
 	for i := range settings {
 		settings[i].Pause /= 40
@@ -70,7 +66,7 @@ func newLoad(ctx context.Context, addr string, seed uint64) *load {
 		}
 	}
 	l.Workload = workload.New(ctx, workload.Config{
-		Client: l.client, BrokerName: brokerName, Replicas: []string{addr}, Target: func() string { return addr },
+		Client: client, BrokerName: brokerName, Replicas: []string{addr}, Target: func() string { return addr },
 		Flows: flows(), Settings: settings, Seed: seed, RetryPause: 10 * time.Millisecond, Failed: l.awaitRestart,
 	})
 	return l
@@ -91,48 +87,26 @@ func (l *load) send(ctx context.Context) error {
 			return fmt.Errorf("start the flow %s: %w", flow, err)
 		}
 	}
+	go func() {
+		l.senders.Wait()
+		l.killed <- time.Now()
+	}()
 	return nil
 }
 
-func (l *load) verify(ctx context.Context) (err error) {
+func (l *load) verify(context.Context) error {
 	l.outage.Unlock()
-	l.senders.Wait()
-	var sample []*workload.Message
-	l.Inspect(func(h *workload.History) {
-		err = h.Check(time.Time{}, nil).Err()
-		for flow := range pipelines {
-			acked := slices.DeleteFunc(slices.Clone(h.Ledger(flow).Messages), func(m *workload.Message) bool {
-				return !m.Sends[0].Succeeded()
-			})
-			for i := range min(sampled, len(acked)) {
-				sample = append(sample, acked[len(acked)-1-i], acked[l.rng.IntN(len(acked))])
-			}
-		}
-	})
-	for _, m := range sample {
-		err = errors.Join(err, l.lookUp(ctx, m))
-	}
+	l.round = workload.Span{Begin: l.round.End, End: <-l.killed}
+	_, err := l.LookUp(l.addr, l.round)
+	l.Inspect(func(h *workload.History) { err = errors.Join(err, h.Check(time.Time{}, nil).Err()) })
 	return err
 }
 
-// lookUp requires the unique key of a message to lead to the offset of its acknowledgement.
-func (l *load) lookUp(ctx context.Context, m *workload.Message) error {
-	found, err := l.client.QueryMessages(ctx, []adminclient.Broker{{Addr: l.addr}}, adminclient.KeyQuery{
-		Topic: m.Flow.Topic, Key: m.Name(), Type: adminclient.ByUniqueID, End: math.MaxInt64, Limit: 64,
-	})
-	if err != nil {
-		return fmt.Errorf("find %s by its key: %w", m.Name(), err)
-	}
-	if got, want := found[0].Record.QueueOffset(), m.Sends[0].Offset; got != want {
-		return fmt.Errorf("the key %s leads to offset %d in place of %d", m.Name(), got, want)
-	}
-	return nil
-}
-
 func (l *load) finish(context.Context) error {
-	err := l.Finish(patience, l.addr).Err()
+	report := l.Finish(patience, l.addr)
+	_, err := l.LookUp(l.addr, workload.Span{End: time.Now()})
 	l.Inspect(func(h *workload.History) {
-		err = errors.Join(err, h.Unserved())
+		err = errors.Join(report.Err(), err, h.Unserved())
 		for flow := range pipelines {
 			err = errors.Join(err, checkPipeline(h.Ledger(flow).Messages))
 		}
