@@ -69,9 +69,8 @@ func (s *sim) excuseMissingLocked(b workload.Breach) workload.Exemption {
 		return workload.Expired
 	case audited != nil && queued && !cold && position < audited.disk.start() && s.deletedBy(position, time.Now()):
 		return workload.Expired
-	case b.Consumer.Broadcasts() && queued && !cold && s.deletedBy(position, offered.Add(2*workload.InvisibleTime)):
-		// Members have no account of misses. The time is that for which the message is invisible, and
-		// as much again for the member's next pop.
+	case b.Consumer.Broadcasts() && queued && !cold && s.deletedBy(position, s.poppedAgainByLocked(offered)):
+		// Members have no account of misses.
 		return workload.Expired
 	case f != nil && s.givenUp[f.position] != nil && (f.mayBeLost || b.Consumer == workload.Popping):
 		return workload.Reported
@@ -81,6 +80,19 @@ func (s *sim) excuseMissingLocked(b workload.Breach) workload.Exemption {
 		}
 	}
 	return ""
+}
+
+// poppedAgainByLocked returns the time by which a member has popped a message that it was offered.
+// It allows for the invisible time, and as much again for the next pop. That time begins anew after
+// a request without an answer, because the member may have been waiting for the same replica.
+func (s *sim) poppedAgainByLocked(offered time.Time) time.Time {
+	const needed = 2 * workload.InvisibleTime
+	for _, request := range s.unanswered {
+		if request.Overlaps(workload.Span{Begin: offered, End: offered.Add(needed)}) {
+			offered = request.End
+		}
+	}
+	return offered.Add(needed)
 }
 
 // electedDuring reports whether the replica that got a send has become master before it answered. It may

@@ -156,3 +156,11 @@ func TestMemberIsExcusedOnlyIfRetentionPrecedesItsNextDelivery(t *testing.T) {
 	breach.Consumer = workload.Popping
 	check.Equal(t, "the exemption of a group with an account", s.excuse(breach), "")
 }
+
+func TestMemberHasNoTimeToPopWhileRequestsGoUnanswered(t *testing.T) {
+	at := func(second int64) time.Time { return time.Unix(second, 0) }
+	s := &sim{unanswered: []workload.Span{{Begin: at(11), End: at(14)}, {Begin: at(15), End: at(18)}}}
+	for offered, want := range map[int64]int64{7: 10, 10: 21, 19: 22} {
+		check.Equal(t, "the time of the next pop", s.poppedAgainByLocked(at(offered)).Unix(), want)
+	}
+}

@@ -73,7 +73,7 @@ func (s *sim) newWorkload(ctx context.Context) *workload.Workload {
 	return workload.New(ctx, workload.Config{
 		Client: s.client.admin, BrokerName: groupName, Replicas: addrsOf(s.brokers), Target: s.target,
 		Flows: flows, Settings: settings, Seed: s.seed, RetryPause: 200 * time.Millisecond,
-		Excuse: s.excuse, Sent: s.noteSend, Behind: s.keepsLagging,
+		Excuse: s.excuse, Sent: s.noteSend, Failed: s.noteFailure, Behind: s.keepsLagging,
 	})
 }
 
@@ -147,6 +147,12 @@ func (s *sim) send(b *server) *sent {
 
 func (s *sim) describe(m *workload.Message, attempt workload.Send) *sent {
 	return &sent{attempt, m.Name(), m.Size, s.brokerAt(attempt.StoreHost)}
+}
+
+func (s *sim) noteFailure(_ context.Context, r workload.Request) {
+	if r.Code == 0 {
+		s.locked(func() { s.unanswered = append(s.unanswered, r.Span) })
+	}
 }
 
 // noteSend checks the answer to a send against the disks, as they are when it arrives.
