@@ -5,6 +5,7 @@ import contextlib
 import functools
 import operator
 import statistics
+from collections.abc import Mapping
 from pathlib import Path
 
 from tests.bench.broker import Group
@@ -31,6 +32,11 @@ def _epochs(steps: Steps) -> int:
     return int(state["masterEpoch"] + state["syncStateSetEpoch"])
 
 
+def late_share(light: Mapping[str, float]) -> float:
+    """Returns the share of a producer's sends that were refused. It is 1 if none succeeded after the warm-up."""
+    return light["refused"] / (light["refused"] + light["accepted"]) if light["sent"] else 1
+
+
 def overload(producers: int, window: int, size: int, steps: Steps, turns: int = TURNS, *flags: str) -> dict[str, float]:
     """Moderate loads and the overload take turns, because the speed of the page cache drifts by a factor of two."""
     seconds = steps.timing.seconds / 4
@@ -51,20 +57,20 @@ def overload(producers: int, window: int, size: int, steps: Steps, turns: int = 
 
     before = _epochs(steps)
     moderate: dict[int, list[float]] = {amount: [] for amount in MODERATE_BYTES}
-    loaded, p99_ms, late = [], [], 0.0
+    loaded, p99_ms, late = [], [], []
     for _ in range(turns):
         with concurrent.futures.ThreadPoolExecutor() as pool:
             light = pool.submit(shapes, steps, *flags, "-topic=light", "-producers=1", "-window=64", "-rate=100",
                                 seconds=2 * seconds)
             loaded.append(heavy(producers, window, seconds))
         p99_ms.append(light.result()["p99_ms"] if light.result()["sent"] else 2000 * seconds)
-        late += light.result()["refused"]
+        late.append(late_share(light.result()))
         settle()
         for amount, rates in moderate.items():
             rates.append(heavy(2, max(1, amount // size // 2), seconds / 5))
     kept = min(statistics.median(map(operator.truediv, loaded, rates)) for rates in moderate.values())
     return {"changes": _epochs(steps) - before, "kept": kept, "p99_ms": statistics.median(p99_ms),
-            "rate": statistics.median(loaded), "late": late}
+            "rate": statistics.median(loaded), "late": max(late)}
 
 
 def _rows(load: str, title: str) -> list[Row]:

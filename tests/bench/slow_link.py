@@ -1,5 +1,8 @@
 #!/usr/bin/env -S sh -c 'PYTHONPATH="$(cd "${0%/*}/../.." && pwd)" exec python3 "$0" "$@"'
-"""Runs the overloads on three hosts whose links carry 100 Mbit/s each way. Fails if the master or the set changes."""
+"""Runs the overloads on three hosts whose links carry 100 Mbit/s each way.
+
+Fails if the master or the SyncStateSet changes, or if too many of a light producer's sends are refused as late.
+"""
 
 import contextlib
 import dataclasses
@@ -17,6 +20,7 @@ from tests.clients.failover import hosts
 
 ISOLATED, SKIPPED = "--isolated", 77
 SECONDS = 72  # The overload has half of that, and its first uploads of 4 MB need 20 s.
+MAX_LATE_SHARE = 0.1  # The sends just behind a record of 4 MB can wait for over 3 s.
 
 
 def measure(producers: int, window: int, size: int) -> dict[str, float]:
@@ -32,6 +36,13 @@ def measure(producers: int, window: int, size: int) -> dict[str, float]:
             return overload(producers, window, size, steps, 1, "-late")  # A record of 4 MB can take over 3 s.
 
 
+def faults(figures: dict[str, float]) -> list[str]:
+    found = ["the master or the SyncStateSet has changed"] if figures["changes"] else []
+    if figures["late"] > MAX_LATE_SHARE:
+        found.append(f"{figures['late']:.0%} of the light sends were refused, and the limit is {MAX_LATE_SHARE:.0%}")
+    return found
+
+
 def main() -> int:
     if reason := hosts.unavailable():
         print(f"skipped: {reason}")
@@ -40,12 +51,14 @@ def main() -> int:
         programs.shapes()  # Its build may need the network.
         os.execvp("unshare", [*hosts.UNSHARE, sys.executable, sys.argv[0], ISOLATED])
     hosts.create_bridge()
-    changes = 0.0
+    status = 0
     for title, producers, window, size in OVERLOADS.values():
         figures = measure(producers, window, size)
         print(f"{title}:", ", ".join(f"{name} {value:.3g}" for name, value in figures.items()), flush=True)
-        changes += figures["changes"]
-    return int(changes > 0)
+        for fault in faults(figures):
+            print(f"FAIL {title}: {fault}", flush=True)
+            status = 1
+    return status
 
 
 if __name__ == "__main__":

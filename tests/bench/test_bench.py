@@ -26,8 +26,10 @@ from tests.bench import (
     progress,
     report,
     rows,
+    rows_overload,
     rows_release,
     run,
+    slow_link,
     steady,
     steps,
 )
@@ -216,6 +218,21 @@ class AgainstARelease(unittest.TestCase):
     def test_wrong_usage(self):
         for arguments in ["no-such-load"], ["--seconds", "0"]:
             self.assertEqual(2, subprocess.run([HERE / "compare", *arguments], capture_output=True).returncode)
+
+
+class SlowLink(unittest.TestCase):
+    def test_verdict(self):
+        for changes, sent, accepted, refused, want in [
+            (0, 100, 3600, 0, ""),
+            (0, 25, 900, 100, ""),
+            (0, 20, 700, 300, "30% of the light sends"),
+            (0, 0, 0, 700, "100% of the light sends"),
+            (0, 0, 100, 0, "100% of the light sends"),
+            (1, 100, 3600, 0, "the master or"),
+        ]:
+            late = rows_overload.late_share({"sent": sent, "accepted": accepted, "refused": refused})
+            got = "".join(slow_link.faults({"changes": changes, "late": late}))
+            self.assertRegex(got, f"^{want or '$'}")
 
 
 class Plan(unittest.TestCase):

@@ -50,6 +50,7 @@ type result struct {
 	SendP99Ms  float64 `json:"p99_ms"`
 	DeliveryMs float64 `json:"delivery_ms"` // The median.
 	Refused    int64   `json:"refused"`     // A count, which includes the warm-up.
+	Accepted   int64   `json:"accepted"`    // A count, which includes the warm-up.
 	CPUMicros  float64 `json:"cpu_us"`      // The servers' processor time for each send.
 	Seconds    float64 `json:"seconds"`
 	Finished   bool    `json:"finished"` // The count of sends or the end of the backlog was reached.
@@ -126,6 +127,7 @@ func (l *load) run(warmup, limit time.Duration) (r result, err error) {
 	err = errors.Join(err, beforeErr, afterErr)
 	r.CPUMicros = (after - before) / max(r.Sent*r.Seconds, 1)
 	r.Refused = l.refused.Load()
+	r.Accepted = l.sent.Load()
 	sends, deliveries := l.takeTimes()
 	r.SendP99Ms, r.DeliveryMs = percentileMs(sends, 99), percentileMs(deliveries, 50)
 	return r, err
