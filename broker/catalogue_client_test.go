@@ -17,16 +17,19 @@ import (
 // service is one application of the catalogues. Its consumer group and its topic have its name. The topic
 // has two queues, and keeps its messages for an hour.
 type service struct {
-	popBroker
+	popBroker // The present master.
+	replicas  []*testBroker
 	name      string
 	minute    int
 	instances []*instance
 	plan      map[int][]func() // By minute.
 }
 
-// instance is a consumer. Each minute it sends a heartbeat, and then does its work.
+// instance is a consumer. Each minute it sends a heartbeat to every replica, and then does its work at
+// the replica that was the master when it started.
 type instance struct {
 	*peer
+	links []*peer
 	s     *service
 	data  *body.HeartbeatData
 	work  func(*instance)
@@ -54,7 +57,14 @@ func (s *service) decline(attribute string) {
 }
 
 func (s *service) run(consumeType body.ConsumeType, work func(*instance), topics ...string) *instance {
-	i := &instance{peer: s.connect(), s: s, work: work}
+	i := &instance{s: s, work: work}
+	for _, b := range s.replicas {
+		link := b.connect()
+		i.links = append(i.links, link)
+		if b == s.testBroker {
+			i.peer = link
+		}
+	}
 	i.data = consumerBeat(fmt.Sprint(s.name, len(s.instances)), s.name, topics...)
 	i.data.ConsumerDataSet[0].ConsumeType = consumeType
 	for queue := range i.next {
@@ -72,23 +82,37 @@ func (s *service) listener(work func(*instance)) *instance {
 func (s *service) worker(work func(*instance)) *instance { return s.run(body.ConsumePop, work, s.name) }
 
 func (i *instance) step() {
-	for len(i.pushed) > 0 {
-		<-i.pushed
+	if i.ended {
+		return
 	}
-	if !i.ended {
-		i.beat(i.data)
-		i.work(i)
+	for _, link := range i.links {
+		for len(link.pushed) > 0 {
+			<-link.pushed
+		}
+		link.beat(i.data)
 	}
+	i.work(i)
+}
+
+// subscribe changes the filter of the first topic.
+func (i *instance) subscribe(tags string) {
+	sub := &i.data.ConsumerDataSet[0].SubscriptionDataSet[0]
+	sub.SubString = tags
+	sub.SubVersion++
 }
 
 func (i *instance) kill() {
 	i.ended = true
-	i.Close()
+	for _, link := range i.links {
+		link.Close()
+	}
 }
 
 func (i *instance) shutDown() {
 	h := &header.UnregisterClientRequest{ClientID: i.data.ClientID, ConsumerGroup: i.s.name}
-	i.ok(code.UnregisterClient, h, nil)
+	for _, link := range i.links {
+		link.ok(code.UnregisterClient, h, nil)
+	}
 	i.kill()
 }
 
@@ -101,6 +125,9 @@ func (i *instance) consume(queue, n int32) {
 func (i *instance) fetch(queue, n int32) {
 	h := pullRequest(i.s.name, i.s.name, queue, i.next[queue])
 	h.MaxMsgNums = n
+	if subscriptions := i.data.ConsumerDataSet[0].SubscriptionDataSet; len(subscriptions) > 0 {
+		h.Subscription = subscriptions[0].SubString
+	}
 	var answer header.PullMessageResponse
 	if r := i.call(code.PullMessage, h, nil); code.Response(r.Code) != code.NoPermission && r.Decode(&answer) == nil {
 		i.next[queue] = answer.NextBeginOffset

@@ -204,75 +204,147 @@ var healthyApplications = map[string]catalogued{
 		query := &adminext.MissQuery{Group: s.name, Topic: s.name}
 		s.at(faultMinute+1, func() { s.client.ok(code.DismissMissed, nil, query) })
 	}},
+	"Listener": {start: func(s *service) { s.listener(consumesAll) }},
+	"RareTag":  {start: func(s *service) { s.listener(consumesAll).subscribe("rare") }},
+	"RollingRelease": {start: func(s *service) {
+		s.at(faultMinute, s.listener(consumesAll).shutDown)
+		s.at(faultMinute-1, func() { s.run(body.ConsumePassively, consumesAll, s.name, "Other") })
+	}},
+	"BlueAndGreen": {start: func(s *service) {
+		s.at(faultMinute, s.listener(consumesFirstQueue).shutDown)
+		s.listener(fromTheFault(doesNothing, consumesAll))
+	}},
+	"CommitsWhenItStops": {start: func(s *service) {
+		reader := s.run(body.ConsumeActively, fetchesAll, s.name)
+		s.at(faultMinute+30, func() {
+			consumesAll(reader)
+			reader.shutDown()
+		})
+	}},
+	"SeeksBack": {start: func(s *service) {
+		reader := s.run(body.ConsumeActively, consumesAll, s.name)
+		s.at(faultMinute+30, func() { reader.next = [2]int64{} })
+	}},
+	"ChangesToBroadcasting": {start: func(s *service) {
+		i := s.listener(consumesAll)
+		s.at(faultMinute-1, func() { i.data.ConsumerDataSet[0].MessageModel, i.work = body.Broadcasting, fetchesAll })
+	}},
+	"NightlyJob": {named: "waiting", start: func(s *service) {
+		s.define(func(*body.SubscriptionGroupConfig) {})
+		for _, minute := range []int{1, faultMinute, faultMinute + 30} {
+			s.at(minute, func() { s.run(body.ConsumeActively, consumesAll, s.name).shutDown() })
+		}
+	}},
 	"SlowPayment": {start: func(s *service) {
-		s.at(faultMinute, func() {
+		const began = faultMinute + 1
+		s.at(began, func() {
 			producer := s.connect()
 			producer.joinProducers("P")
 			commit := producer.begin("payment")
 			unknown := *commit
 			unknown.CommitOrRollback, unknown.FromTransactionCheck = 0, true
 			for minute := range 4 {
-				s.at(faultMinute+1+minute, func() {
+				s.at(began+1+minute, func() {
 					producer.joinProducers("P")
 					producer.nextCheck()
 					producer.ok(code.EndTransaction, &unknown, nil)
 				})
 			}
-			s.at(faultMinute+5, func() { producer.ok(code.EndTransaction, commit, nil) })
+			s.at(began+5, func() { producer.ok(code.EndTransaction, commit, nil) })
 		})
 	}},
 }
 
-func TestCatalogueOfBrokenApplications(t *testing.T) { runCatalogue(t, brokenApplications) }
+func TestCatalogueOfBrokenApplications(t *testing.T) { runCatalogueAlone(t, brokenApplications) }
 
-func TestCatalogueOfHealthyApplications(t *testing.T) { runCatalogue(t, healthyApplications) }
+func TestCatalogueOfHealthyApplications(t *testing.T) { runCatalogueAlone(t, healthyApplications) }
 
-func runCatalogue(t *testing.T, catalogue map[string]catalogued) {
+func runCatalogueAlone(t *testing.T, catalogue map[string]catalogued) {
 	inVirtualTime(t, func(t *testing.T) {
 		b := startPopBroker(t, 2)
-		var services []*service
-		for _, name := range slices.Sorted(maps.Keys(catalogue)) {
-			topic := newTopic(name, 2)
-			topic.Attributes = "+reserve.time=1"
-			b.client.ok(code.UpdateAndCreateTopic, topic, nil)
-			s := &service{popBroker: b, name: name, plan: map[int][]func(){}}
-			catalogue[name].start(s)
-			s.at(faultMinute, func() { s.produce(10) })
-			services = append(services, s)
-		}
-		named := map[string][]string{}
-		for minute := 1; minute <= lastMinute; minute++ {
-			time.Sleep(time.Minute)
-			found := b.client.conditionsAndRemarks()
-			check.Equal(t, "alerts about transactions", fmt.Sprint((&service{name: "T"}).namesIn(found)), "[]")
-			for _, s := range services {
-				for _, name := range s.namesIn(found) {
-					if !slices.Contains(named[s.name], name) && s.missedCount() == 0 {
-						named[s.name] = append(named[s.name], name)
-					}
-				}
-				s.minute = minute
-				for _, i := range s.instances {
-					i.step()
-				}
-				for _, f := range s.plan[minute] {
-					f()
-				}
-			}
-		}
-		for _, when := range []string{"at the end", "after a restart"} {
-			found := b.client.conditionsAndRemarks()
-			for _, s := range services {
-				want := catalogue[s.name]
-				isOther := func(name string) bool { return name != missedAlert && name != adminext.QuietMisses }
-				got := fmt.Sprint(named[s.name], s.missedCount(), slices.DeleteFunc(s.namesIn(found), isOther))
-				if text := fmt.Sprintf("[%s] %d [%s]", want.named, want.missed, want.reported); got != text {
-					t.Errorf("%s %s: got %s, want %s", s.name, when, got, text)
-				}
-			}
-			b.restart()
-		}
+		run := startCatalogue(catalogue, b.testBroker)
+		run.until(lastMinute)
+		run.judge("at the end")
+		b.restart()
+		run.judge("after a restart")
 	})
+}
+
+// The new master has seen none of the pulls, and the running consumers stay at the former one.
+func TestCataloguesThroughASwitch(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g := startTrio(t, nil)
+		g.master.client.ok(code.UpdateAndCreateTopic, newTopic("T", 2), nil)
+		both := maps.Clone(brokenApplications)
+		maps.Copy(both, healthyApplications)
+		run := startCatalogue(both, g.master, g.follower, g.other)
+		run.until(faultMinute)
+		g.beginSwitch()
+		g.follower.awaitMastership()
+		run.master = g.follower
+		run.until(lastMinute)
+		run.judge("at the end")
+	})
+}
+
+// catalogueRun has all applications of a catalogue on one broker group.
+type catalogueRun struct {
+	catalogue map[string]catalogued
+	master    *testBroker
+	services  []*service
+	minute    int
+	named     map[string][]string // By service. See catalogued.named.
+}
+
+// startCatalogue takes the master first.
+func startCatalogue(catalogue map[string]catalogued, replicas ...*testBroker) *catalogueRun {
+	r := &catalogueRun{catalogue: catalogue, master: replicas[0], named: map[string][]string{}}
+	for _, name := range slices.Sorted(maps.Keys(catalogue)) {
+		topic := newTopic(name, 2)
+		topic.Attributes = "+reserve.time=1"
+		r.master.client.ok(code.UpdateAndCreateTopic, topic, nil)
+		s := &service{replicas: replicas, name: name, plan: map[int][]func(){}}
+		s.testBroker = r.master
+		catalogue[name].start(s)
+		s.at(faultMinute, func() { s.produce(10) })
+		r.services = append(r.services, s)
+	}
+	return r
+}
+
+func (r *catalogueRun) until(minute int) {
+	for r.minute < minute {
+		time.Sleep(time.Minute)
+		r.minute++
+		found := r.master.client.conditionsAndRemarks()
+		check.Equal(r.master.t, "alerts about transactions", fmt.Sprint((&service{name: "T"}).namesIn(found)), "[]")
+		for _, s := range r.services {
+			s.minute, s.testBroker = r.minute, r.master
+			for _, name := range s.namesIn(found) {
+				if !slices.Contains(r.named[s.name], name) && s.missedCount() == 0 {
+					r.named[s.name] = append(r.named[s.name], name)
+				}
+			}
+			for _, i := range s.instances {
+				i.step()
+			}
+			for _, f := range s.plan[r.minute] {
+				f()
+			}
+		}
+	}
+}
+
+func (r *catalogueRun) judge(when string) {
+	found := r.master.client.conditionsAndRemarks()
+	isOther := func(name string) bool { return name != missedAlert && name != adminext.QuietMisses }
+	for _, s := range r.services {
+		want := r.catalogue[s.name]
+		got := fmt.Sprint(r.named[s.name], s.missedCount(), slices.DeleteFunc(s.namesIn(found), isOther))
+		if text := fmt.Sprintf("[%s] %d [%s]", want.named, want.missed, want.reported); got != text {
+			r.master.t.Errorf("%s %s: got %s, want %s", s.name, when, got, text)
+		}
+	}
 }
 
 func (p *peer) conditionsAndRemarks() []adminext.Condition {
