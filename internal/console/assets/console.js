@@ -10,6 +10,7 @@ function announceZone() {
   const cookie = `castor-browser-zone=${zone}`;
   const announced = () => document.cookie.split("; ").includes(cookie);
   if (announced()) return;
+  // biome-ignore lint/suspicious/noDocumentCookie: A page without TLS has no Cookie Store API.
   document.cookie = `${cookie}; path=/; max-age=31536000; samesite=lax`;
   if (announced() && zone !== "UTC" && "repeatable" in document.documentElement.dataset) location.reload();
 }
@@ -18,7 +19,7 @@ function announceZone() {
 async function suggest({ target: input }) {
   if (!input.list) return;
   const q = input.value;
-  const response = await fetch("/names?" + new URLSearchParams({ kind: input.list.id.split("-")[0], q }))
+  const response = await fetch(`/names?${new URLSearchParams({ kind: input.list.id.split("-")[0], q })}`)
     .catch(() => null);
   if (!response?.ok || response.redirected) return;
   const names = await response.json();

@@ -1,5 +1,5 @@
 # What ./nodes and ./site share.
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2034 # Those scripts use the variables.
 nodes="1 2 3 4"
 controllers="cpu cpuacct cpuset memory devices freezer blkio pids systemd"
 

@@ -1,4 +1,5 @@
 # Applies the definitions once each named broker group has a master, so that new topics reach all.
+# shellcheck shell=bash
 for group; do
   until mqadmin clusterList 2>/dev/null | awk -v group="$group" '$2 == group && $3 == 0' | grep -q .; do
     if ((SECONDS > 600)); then

@@ -1,4 +1,5 @@
 # Asks the cluster whether the change named $0 is safe. SIZES lists the wanted SET=REPLICAS.
+# shellcheck shell=bash
 runs() { getent hosts "$RELEASE-$1-$2.$RELEASE-$1-pods.$DOMAIN" >/dev/null; }
 
 setting() { sed -nE "s/^$1 *= *//p"; }

@@ -1,4 +1,5 @@
 # Succeeds if every pod of each GROUP=REPLICAS says that it is retired. No answer is no proof.
+# shellcheck shell=bash
 says_retired() {
   timeout 5 bash -c 'exec 3<>"/dev/tcp/$0/5556" && printf "GET /readyz HTTP/1.0\r\n\r\n" >&3 && cat <&3' "$1" \
     2>/dev/null | grep -q "has been retired"

@@ -1,4 +1,5 @@
 # Gives a tool the TLS settings and the inner user of the brokers. It needs no certificate of its own.
+# shellcheck shell=bash
 conf=/home/rocketmq/conf/castor.conf
 grep -hsE '^(tls\.(enable|client|test)|cluster(Secret|Trust|Auth))' \
   "${TLS_CONFIG_FILE:-/etc/rocketmq/tls.properties}" $conf >/tmp/tls.properties || true

@@ -1,4 +1,5 @@
 # Writes the node's zone into the store, once. The controllers refuse a replica that changes its zone.
+# shellcheck shell=sh
 if ! castor kube zone -h >/dev/null 2>&1; then
   echo "this image cannot read the zone of its node"
 elif [ ! -s .zone ]; then
