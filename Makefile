@@ -10,13 +10,13 @@ BUILD := version=$$(scripts/version) && go build -buildvcs=false -ldflags "-X ma
 # These packages run clusters or processes with real timeouts, so their tests run one package at a time.
 SLOW  := ./castortest ./cmd/castor ./internal/admin/lag ./internal/cli/bench ./internal/cli/clustercmd \
   ./internal/cli/doctorcmd ./internal/console ./internal/mirror ./internal/server/container ./internal/server/daemon \
-  ./internal/server/dev/sandbox ./internal/server/watchdog ./proxy ./tests/cluster/admin ./tests/cluster/robust
+  ./internal/server/dev/sandbox ./internal/server/watchdog ./proxy ./tests/cluster/admin
 # These each link whole servers, and run them mostly in virtual time or on a stopped store.
 LARGE := ./broker ./broker/internal/kinds/static ./internal/admin/find ./internal/cli/applycmd ./internal/cli/groupcmd \
   ./internal/cli/storecmd ./tests/sim/clustersim/... ./tests/cluster/group ./tests/cluster/masterslave
 # These check the source and the manual.
 RULES := ./scripts/gen/... ./scripts/rules
-QUICK := $$(go list -e ./... | grep -vxF "$$(go list $(SLOW) $(LARGE) $(RULES) ./tests/cluster/upgrade)")
+QUICK := $$(go list -e ./... | grep -vxF "$$(go list $(SLOW) $(LARGE) $(RULES) ./tests/cluster/robust ./tests/cluster/upgrade)")
 # robust and upgrade-test run the two that this leaves out.
 CUT   := $$(grep -rlF --include='*_test.go' 'testing.Short()' . | xargs -n 1 dirname | sort -u | grep -v ^./tests/cluster/)
 # Property tests draw from SEED, so that a run can be repeated.
@@ -73,7 +73,7 @@ help-all: ## all targets
 check: export LINT_SINCE ?= HEAD~1
 check: build test broker-test verify ## what to run before a commit; `.ci/install linters` installs its tools
 
-search: ## look for faults with fresh seeds and long runs (PARTS=stages of .ci/search; SEED=n repeats a run)
+search: ## look for faults with fresh seeds and long runs (MINUTES=budget; PARTS=stages of .ci/search; SEED=n repeats a run)
 	.ci/search $(PARTS)
 
 test: ## single packages and one failover, with invariants; needs Go alone (PKGS selects packages)
@@ -98,7 +98,8 @@ race-short: ## a fixed part of those
 race-wide: ## that part and the proxy with eight processors, which gives a server several pollers, workers and links
 	$(RACE) -count=1 -exec 'env GOMAXPROCS=8' $(RACY) ./proxy/internal/...
 
-robust: ## bad input at its full size, and each default limit of a broker with 512 MiB
+robust: ## bad input with invariants and at its full size, and each default limit of a broker with 512 MiB
+	$(TEST) ./tests/cluster/robust
 	go test -count=1 -timeout 30m ./tests/cluster/robust
 
 sizes-test: ## the sizes of stores that depend on the machine's speed; needs an idle machine
@@ -110,10 +111,10 @@ fuzz: ## every fuzz target for a few seconds
 verify: lint api ## lint, api, the generated files, and the rules of the code and the manual
 	$(TEST) $(RULES)
 
-lint: ## formatting, layers, and the linters of Go, Python and the workflows
+lint: ## formatting, layers, and the linters of Go, Python, shell, JavaScript and the workflows
 	scripts/lint
 
-api: ## the exported Go API against the releases
+api: ## the exported Go API against the latest release, or with LONG=1 against all
 	scripts/apidiff
 
 harness-test: ## the unit tests of the benchmark's and the failover table's scripts
@@ -201,7 +202,7 @@ failover-short: build ## a part of the failover table
 	tests/clients/failover/run.py --short
 
 rounds-short: checked topologies-short ## one fault of each kind, and two rounds in each topology
-	$(CHECKED) chaos -delay 1ms -rounds 16 -faults stall-hosts,stall-disks,kill-master,stop-master,switch,kill-leader,grow-quorum,clock-failover,queue-sync,empty-replica,rolling,damage,hung-disk,full-start,cut-master,ring
+	$(CHECKED) chaos -delay 1ms -rounds 17 -faults stall-hosts,stall-disks,kill-master,stop-master,switch,kill-leader,grow-quorum,clock-failover,queue-sync,empty-replica,rolling,damage,hung-disk,full-start,cut-master,ring,kept-failover
 	$(CHECKED) chaos -delay 1ms -rounds 2 -faults kill-master,switch -set flushDiskType=SYNC_FLUSH -pause 0 -producers 8
 
 topologies-short: checked ## the latter alone
@@ -214,12 +215,16 @@ upgrade-test: build ## check the records of all releases, and upgrade their clus
 	tests/cluster/contract/run.py
 	go test -count=1 -v -timeout 9m ./tests/cluster/upgrade
 
+upgrade-short: build ## the same records, and the upgrade from the latest release
+	tests/cluster/contract/run.py
+	go test -count=1 -short -vet=off -v -timeout 9m ./tests/cluster/upgrade
+
 ##@ Deployment
 
 deploy-test: release ## run the packages, the container files and the manual's tasks; needs root
 	tests/deploy/run
 
-packages-test: release ## the part of deploy-test in the gate: the archive, the Debian package, the chart and the README
+packages-test: release ## the quick part of deploy-test: the archive, the Debian package, the chart and the README
 	tests/deploy/run test_packages.PackageTest.test_archives test_packages.PackageTest.test_debian_package_on_three_machines \
 	  test_chart test_chart_values test_readme
 

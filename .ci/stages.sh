@@ -1,66 +1,37 @@
-# The functions with which .ci/run and .ci/search select, run and report their stages.
-# The folder out/ci or out/search keeps the output of each stage, and times.tsv with its result and its seconds.
+# The functions with which .ci/run and .ci/search declare, select, run and report their stages.
+# The folder $out keeps the last output of each stage, and times.tsv with the results and seconds of the last run.
 # shellcheck shell=bash
-for name; do
-  awk '$1 ~ /^(offline_)?stage$/ { print $2; sub(/\..*/, "", $2); print $2 }' "$script" | grep -Fx -- "$name" >/dev/null ||
-    { echo "$script has no stage $name" >&2; exit 2; }
-done
-selected=" $* "
-rm -rf "$out"
-mkdir -p "$out"
-printf 'stage\tresult\twall\tcpu\n' >"$out/times.tsv"
+: "${out:?}" "${stage_limit_seconds:?}"
 
 export CASTOR_TOOLS=${CASTOR_TOOLS:-$HOME/.cache/castor-tools}
 export PATH="$CASTOR_TOOLS/bin:$PATH:/usr/sbin"
 export CGO_ENABLED=0 GOFLAGS="-buildvcs=false -trimpath"
 # The caller's variables must not select other tests. make passes those of its command line on in MAKEFLAGS.
 unset MAKEFLAGS MFLAGS MAKEOVERRIDES GNUMAKEFLAGS
-unset SEED SEEDS SCHEDULE REPEAT ATTEMPTS BASE_OVERLAY FAULTS PKGS LONG PEER JOBS VERSION
+unset SEED SEEDS SCHEDULE REPEAT ATTEMPTS BASE_OVERLAY FAULTS PKGS LONG PEER JOBS VERSION LINT_SINCE
 export CASTOR_BIN=$PWD/bin
-
-# Each stage has a session of its own, which a signal to this script does not reach.
-trap 'kill -- "-$(cat "$out/pid")" 2>/dev/null; exit 130' INT TERM HUP
 
 # A command exits with this code if something outside the project keeps it from checking anything.
 unchecked=77
 
-# step NAME COMMAND... runs a command for at most $stage_limit, prints its output and records its result.
-step() {
-  local name=$1 code=0 result=ok wall user system TIMEFORMAT='%0R %0U %0S'
-  shift
-  echo "==== $name: started at $SECONDS s"
-  (
-    time {
-      env --default-signal=INT,QUIT setsid timeout --verbose --kill-after 30s "$stage_limit" "$@" \
-        </dev/null >"$out/$name.log" 2>&1 &
-      echo $! >"$out/pid"
-      wait $!
-    }
-  ) 2>"$out/time" &
-  wait $! || code=$?
-  read -r wall user system < <(tail -n 1 "$out/time")
-  rm "$out/pid" "$out/time"
-  case $code in
-    0) ;;
-    "$unchecked") result=UNCHECKED ;;
-    *) result=FAILED ;;
-  esac
-  printf '%s\t%s\t%d\t%d\n' "$name" "$result" "$wall" $((user + system)) >>"$out/times.tsv"
-  cat "$out/$name.log"
-  printf '==== %s: %s in %d s\n\n' "$name" "$result" "$wall"
+prerequisites=() stages=() selected=()
+declare -A commands results wall_seconds
+
+refuse() {
+  echo "$0: $1" >&2
+  exit 2
 }
 
-# prerequisite NAME COMMAND... is a step that runs whatever is selected. Its failure ends the run.
+# prerequisite NAME COMMAND... declares a step that runs whatever is selected. Its failure ends the run.
 prerequisite() {
-  step "$@"
-  [ -z "$(stages_with FAILED)" ] || report
+  prerequisites+=("$1")
+  commands[$1]=$(printf '%q ' "${@:2}")
 }
 
-# stage NAME COMMAND... is a step that runs if NAME, or its part before a dot, is selected.
+# stage NAME COMMAND... declares a step that runs if it is selected. It may rely only on the prerequisites.
 stage() {
-  if [[ $selected == "  " || $selected == *" $1 "* || $selected == *" ${1%%.*} "* ]]; then
-    step "$@"
-  fi
+  stages+=("$1")
+  commands[$1]=$(printf '%q ' "${@:2}")
 }
 
 # offline_stage is a stage with a loopback interface of its own, on which no other program takes a port.
@@ -68,28 +39,97 @@ offline_stage() {
   stage "$1" unshare --net sh -c 'ip link set lo up && exec "$@"' sh "${@:2}"
 }
 
+# select_stages NAME... selects the stages that have one of these names, whole or before a dot, or else all stages.
+select_stages() {
+  local name
+  for name; do
+    [[ " ${stages[*]} " == *" $name"[\ .]* ]] || refuse "there is no stage $name; --list names them"
+  done
+  for name in "${stages[@]}"; do
+    if [[ $# = 0 || " $* " == *" $name "* || " $* " == *" ${name%%.*} "* ]]; then
+      selected+=("$name")
+    fi
+  done
+}
+
+# prepare takes the output folder for this run, and runs the prerequisites.
+prepare() {
+  local name
+  mkdir -p "$out"
+  exec 9>"$out/lock"
+  flock --nonblock 9 || refuse "another run uses $out"
+  rm -f "$out/pid"
+  # Each step has a session of its own, which a signal to this script does not reach.
+  trap 'kill -- "-$(cat "$out/pid")" 2>/dev/null; exit 130' INT TERM HUP
+  printf 'stage\tresult\twall\tcpu\n' >"$out/times.tsv"
+  for name in "${prerequisites[@]}"; do
+    step "$name"
+    [ "${results[$name]}" = ok ] || { report; exit 1; }
+  done
+}
+
+# step NAME [SECONDS] runs a step, prints its output and records its result. A step that outlasts
+# $stage_limit_seconds has failed. One that outlasts a shorter time that it was given is unfinished.
+step() {
+  local name=$1 limit=${2:-$stage_limit_seconds} code=0 result=FAILED wall user system TIMEFORMAT='%0R %0U %0S'
+  limit=$((limit < stage_limit_seconds ? limit : stage_limit_seconds))
+  echo "==== $name: started at $SECONDS s"
+  (
+    time {
+      env --default-signal=INT,QUIT setsid timeout --verbose --kill-after 30s "$limit" \
+        bash -c "exec ${commands[$name]}" </dev/null >"$out/$name.log" 2>&1 &
+      echo $! >"$out/pid"
+      wait $!
+    }
+  ) 2>"$out/time" 9>&- &
+  wait $! || code=$?
+  read -r wall user system < <(tail -n 1 "$out/time")
+  rm "$out/pid" "$out/time"
+  if ((code == 0)); then
+    result=ok
+  elif ((code == unchecked)); then
+    result=UNCHECKED
+  elif ((wall >= limit && limit < stage_limit_seconds)) && ! failures_in "$name" >/dev/null; then
+    result=UNFINISHED
+  fi
+  results[$name]=$result wall_seconds[$name]=$wall
+  printf '%s\t%s\t%d\t%d\n' "$name" "$result" "$wall" $((user + system)) >>"$out/times.tsv"
+  cat "$out/$name.log"
+  printf '==== %s: %s in %d s\n\n' "$name" "$result" "${wall_seconds[$name]}"
+}
+
+failures_in() { grep -aE -A 5 -m 20 '^ *(--- )?(FAIL|ERROR)|^panic:|DATA RACE' "$out/$1.log"; }
+
 stages_with() { awk -v result="$1" '$2 == result { print $1 }' "$out/times.tsv"; }
 
-# report repeats the failures, prints the table of times and ends the run.
+# report repeats the failures and prints the table of times. It fails if a step has failed.
 report() {
   local name failed
   failed=$(stages_with FAILED)
   for name in $failed; do
     printf '\n==== %s FAILED; all its output is in %s\n' "$name" "$out/$name.log"
-    grep -aE -A 5 -m 20 '^ *(--- )?(FAIL|ERROR)|^panic:|DATA RACE' "$out/$name.log" || true
+    failures_in "$name" || true
     echo ...
     tail -n 20 "$out/$name.log"
   done
   echo
-  awk '{ printf "%-18s %-9s %6s %6s\n", $1, $2, $3, $4; cpu += $4 }
-    END { printf "%-18s %-9s %6d %6d\n\n", "all", "", seconds, cpu }' seconds="$SECONDS" "$out/times.tsv"
+  awk '{ printf "%-18s %-10s %6s %6s\n", $1, $2, $3, $4; cpu += $4 }
+    END { printf "%-18s %-10s %6d %6d\n\n", "all", "", seconds, cpu }' seconds="$SECONDS" "$out/times.tsv"
   for name in $(stages_with UNCHECKED); do
     echo "$name has checked nothing: $(tail -n 1 "$out/$name.log")"
   done
-  if [ -n "$failed" ]; then
-    echo "FAILED in $SECONDS s: ${failed//$'\n'/ }"
-    exit 1
-  fi
+  [ -z "$failed" ] || { echo "FAILED in $SECONDS s: ${failed//$'\n'/ }"; return 1; }
+}
+
+# gate ARGUMENT... runs the selected stages in the order of their declaration, or lists all with --list.
+gate() {
+  local name
+  [ "$*" != --list ] || { printf '%s\n' "${stages[@]}"; return; }
+  select_stages "$@"
+  prepare
+  for name in "${selected[@]}"; do
+    step "$name"
+  done
+  report
   echo "passed in $SECONDS s"
-  exit 0
 }

@@ -21,11 +21,23 @@ jobs:
         with:
           fetch-depth: 0 # The releases are built from the history.
       - uses: ./.github/actions/machine
-      - run: make search
+        with:
+          cache: search
+      - uses: actions/cache/restore@v4
+        with:
+          path: out/search/history.tsv
+          key: history-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: history-
+      - run: make search MINUTES=330
         env:
           SEED: ${{ inputs.seed }}
+      - uses: actions/cache/save@v4
+        if: always()
+        with:
+          path: out/search/history.tsv
+          key: history-${{ github.run_id }}-${{ github.run_attempt }}
       - uses: actions/upload-artifact@v4
-        if: failure()
+        if: always()
         with:
           name: output
           path: |

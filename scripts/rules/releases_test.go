@@ -4,7 +4,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -24,21 +23,12 @@ func TestChangelogHasEveryRelease(t *testing.T) {
 }
 
 func TestTagGivesEachReleaseItsTagOrChangesNothing(t *testing.T) {
-	if _, err := exec.LookPath("git"); err != nil {
-		t.Skip(err)
-	}
-	dir := t.TempDir()
+	shell := inRepository(t)
 	run := func(script, want string) {
 		t.Helper()
-		cmd := exec.CommandContext(t.Context(), "sh", "-c", script+"; echo exit $? tags $(git tag)")
-		cmd.Dir = dir
-		cmd.Env = []string{"HOME=" + dir, "PATH=" + os.Getenv("PATH"), "ROOT=" + check.Must(filepath.Abs(root))}
-		if out := check.Must(cmd.CombinedOutput()); !regexp.MustCompile("(?s)" + want + "\n$").Match(out) {
-			t.Fatalf("%s printed:\n%s\nwant %s", script, out, want)
-		}
+		shell(script+"; echo exit $? tags $(git tag)", want+"\nexit 0")
 	}
-	run(`git init -q && git config user.name n && git config user.email n@example.com &&
-		mkdir scripts && cp "$ROOT/scripts/tag" scripts && for version in 0.1.0 0.2.0; do
+	run(`mkdir scripts && cp "$ROOT/scripts/tag" scripts && for version in 0.1.0 0.2.0; do
 			git commit -q --allow-empty -m $version && echo $version $(git rev-parse --short HEAD) >>good
 		done`, "exit 0 tags")
 	list := func(line string) string { return "{ cat good; echo " + line + "; } >scripts/releases; scripts/tag" }

@@ -1,5 +1,9 @@
 name: Prepare the machine
 description: Adds to a Debian container with Go what .ci/run and .ci/search expect, and restores their caches.
+inputs:
+  cache:
+    description: The name of the job's own cache
+    required: true
 runs:
   using: composite
   steps:
@@ -19,5 +23,5 @@ runs:
           ~/.cache/go-build
           ~/.m2
           /go/pkg/mod
-        key: ${{ github.workflow }}-${{ hashFiles('go.sum', 'scripts/releases', 'tests/lib/builds.py') }}
-        restore-keys: ${{ github.workflow }}-
+        key: ${{ inputs.cache }}-${{ hashFiles('go.sum', 'scripts/releases', 'tests/lib/builds.py') }}
+        restore-keys: ${{ inputs.cache }}-
