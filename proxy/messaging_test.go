@@ -127,11 +127,7 @@ func TestMessagesReturn(t *testing.T) {
 
 	c = start(t, shared, nil)
 	poll := c.call(c.receiving(time.Minute))
-	h := &header.PollingInfoRequest{ConsumerGroup: c.name.Name, Topic: c.name.Name, QueueID: -1}
-	check.Eventually(t, "the poll", func() bool {
-		n, _ := check.Must(c.tool.Call(c.ctx, shared.Brokers[0].Addr, code.PollingInfo, h, nil)).Ext("pollingNum")
-		return n == "1"
-	})
+	c.awaitHeldPop()
 	c.expect(ok, &mqv2.NotifyClientTerminationRequest{})
 	check.Equal(t, "ended poll", next[mqv2.HeartbeatResponse](poll).Status.Code, mqv2.Code_MESSAGE_NOT_FOUND)
 	c.expect(ok, c.sending("x", &system{}))
@@ -160,4 +156,12 @@ func TestFailoverKeepsPollsSessionsAndTransactions(t *testing.T) {
 	h := &header.GetConsumerRunningInfoRequest{ConsumerGroup: c.name.Name, ClientID: t.Name()}
 	c.contains(c.admin(code.GetConsumerConnectionList, h, ""), "CONSUME_POP", "RUST", t.Name())
 	c.contains(c.admin(code.GetConsumerRunningInfo, h, ""), c.name.Name)
+}
+
+func (c *client) awaitHeldPop() {
+	h := &header.PollingInfoRequest{ConsumerGroup: c.name.Name, Topic: c.name.Name, QueueID: -1}
+	check.Eventually(c.T, "the poll", func() bool {
+		n, _ := check.Must(c.tool.Call(c.ctx, shared.Brokers[0].Addr, code.PollingInfo, h, nil)).Ext("pollingNum")
+		return n == "1"
+	})
 }

@@ -220,12 +220,12 @@ func (s *Store) take(p *Plan, q *queue.Queue, u queue.Unit, lim Limits, f Filter
 	case forgotten:
 		return false, true, s.cold.RestoreAgain()
 	}
+	if p.Count > 0 && (p.Count >= lim.Count || p.bytes+int(u.Size) > lim.Bytes) {
+		return true, true, nil
+	}
 	if f.Tags != nil && !f.Tags(u.Tags) {
 		p.LastPhy = u.Phy
 		return false, true, nil
-	}
-	if p.Count > 0 && (p.Count >= lim.Count || p.bytes+int(u.Size) > lim.Bytes) {
-		return true, true, nil
 	}
 	switch k := (pick{p.Next, u}); {
 	case !local && hot:

@@ -18,6 +18,8 @@ const (
 	EpochField = HopField + "Epoch"
 	// ConsumerField names the consumer whose request a replica passes on.
 	ConsumerField = HopField + "Consumer"
+	// HopWaitedField holds the milliseconds for which a replica has been repeating a poll.
+	HopWaitedField = HopField + "Waited"
 	// PollSliceField limits how long the master holds one part of a forwarded poll.
 	PollSliceField = "castorPollSlice"
 	// ReplicaField asks for the rates or clients of one replica, rather than those of its group. It holds
@@ -44,3 +46,6 @@ const (
 
 // TurnField marks a forwarded request that has had its turn at a follower.
 const TurnField = HopField + "Turn"
+
+// WaitedField holds the milliseconds for which a proxy has been repeating the pop of one receive.
+const WaitedField = "castorWaited"

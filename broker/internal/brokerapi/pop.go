@@ -43,6 +43,8 @@ type PopRequest struct {
 	InvisibleMs int64
 	// PollTime is how long the request may wait for a message.
 	PollTime time.Duration
+	// Waited is how long the request has waited already, here and at servers that repeat it.
+	Waited time.Duration
 	// FromFirst starts a new group at the first message of a queue instead of near its end.
 	FromFirst bool
 

@@ -76,7 +76,7 @@ func (f *Forwarder) MasterPoll(serve ServeFunc) ServeFunc {
 		}
 		p := &forwardedPoll{
 			forwarder: f, ticket: r.Hold(), code: code.Request(r.Code), fields: fieldsOf(&r.Command),
-			deadline: time.Now().Add(remaining),
+			began: time.Now(), deadline: time.Now().Add(remaining),
 		}
 		go func() { // It ends within one slice of the connection's close.
 			defer running.Release(owner, 1)
@@ -92,6 +92,7 @@ type forwardedPoll struct {
 	ticket    remoting.Ticket
 	code      code.Request
 	fields    extFields
+	began     time.Time
 	deadline  time.Time
 }
 
@@ -137,6 +138,7 @@ func (p *forwardedPoll) ask(role *ha.Role, lifetime time.Duration) (*remoting.Re
 	}
 	slice := max(0, min(pollSlice, time.Until(p.deadline)))
 	p.fields[rocketmq.PollSliceField] = strconv.FormatInt(slice.Milliseconds(), 10)
+	p.fields[rocketmq.HopWaitedField] = strconv.FormatInt(time.Since(p.began).Milliseconds(), 10)
 	ctx, cancel := context.WithTimeout(role.Context(), slice+forwardTimeout)
 	defer cancel()
 	f := p.forwarder

@@ -46,7 +46,7 @@ func (x *PopHandlers) Pop(r *remoting.Request, h *header.PopMessageRequest) erro
 		GroupQueue:  brokerapi.GroupQueue{Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID},
 		MaxMessages: meter.MaxMessages(h.MaxMsgNums), InvisibleMs: h.InvisibleTime, PollTime: pollTime(r, h.PollTime),
 		FromFirst: h.InitMode == initModeMin, Expression: h.Exp, ExpressionType: h.ExpType,
-		Ordered: h.Order, AttemptID: h.AttemptID,
+		Ordered: h.Order, AttemptID: h.AttemptID, Waited: waited(r),
 	}
 	if member, ok := r.Ext(receipt.MemberField); ok {
 		joinedMs, err := millisField(r, receipt.JoinedField, 1)
@@ -193,6 +193,18 @@ func pollTime(r *remoting.Request, askedMs int64) time.Duration {
 		remaining = min(remaining, time.Duration(sliceMs)*time.Millisecond-r.Age())
 	}
 	return remaining
+}
+
+// waited returns the time since a consumer has sent a pop, which followers and proxies may have repeated.
+func waited(r *remoting.Request) time.Duration {
+	sum := r.Age()
+	for _, field := range [...]string{rocketmq.WaitedField, rocketmq.HopWaitedField} {
+		if text, ok := r.Ext(field); ok {
+			ms, _ := strconv.ParseUint(text, 10, 31) // A malformed time counts as none.
+			sum += time.Duration(ms) * time.Millisecond
+		}
+	}
+	return sum
 }
 
 // popReply encodes the result of one pop. The tickets are as in pullReply.

@@ -85,8 +85,8 @@ func (s *Service) popAny(
 				brief.until = brief.until.Add(min(visitInterval, time.Until(p.until)))
 			}
 			list, err := s.visit(c, client, brief, broker)
-			if err == nil {
-				return list, nil
+			if err == nil || errors.Is(err, errFilterChanged) {
+				return list, err
 			}
 			if broker == named && !static && !isPassedOver(err) {
 				return list, err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"strconv"
 	"strings"
 	"time"
 
@@ -33,13 +34,18 @@ const (
 	initModeMax = 1
 )
 
-var errNoMessage = mqv2.Code_MESSAGE_NOT_FOUND.Errorf("no new message")
+var (
+	errNoMessage = mqv2.Code_MESSAGE_NOT_FOUND.Errorf("no new message")
+	// errFilterChanged ends a receive on all brokers.
+	errFilterChanged = mqv2.Code_MESSAGE_NOT_FOUND.Errorf("the consumer has changed its filter")
+)
 
 // popRequest is a validated ReceiveMessage. As a header it asks for the remaining poll time, which
 // is shorter when it is repeated on a new master.
 type popRequest struct {
 	fields      header.PopMessageRequest
 	broker      string // Set by popFrom, as are maxAttempts, liteClient and the field Order.
+	began       time.Time
 	until       time.Time
 	selector    convert.Filter
 	maxAttempts int32
@@ -56,6 +62,9 @@ func (p *popRequest) AppendFields(w *header.Writer) {
 	h.BornTime = time.Now().UnixMilli()
 	h.PollTime = max(0, time.Until(p.until).Milliseconds())
 	h.AttemptID = cmp.Or(p.heldAttempt, h.AttemptID)
+	if !p.began.IsZero() {
+		w.String(rocketmq.WaitedField, strconv.FormatInt(time.Since(p.began).Milliseconds(), 10))
+	}
 	if p.joined != nil {
 		w.String(receipt.MemberField, p.member)
 		p.joined.AppendFields(w)
@@ -105,7 +114,8 @@ func (s *Service) receive(c *call, req *mqv2.ReceiveMessageRequest) error {
 	}
 	defer client.release()
 	defer context.AfterFunc(client.ctx, cancel)()
-	client.noteReceive()
+	client.noteReceive(req)
+	p.began = time.Now()
 	p.assignment = assignmentOf(req)
 	client.noteArrival(c, p)
 	list, err := s.popAny(c, client, p, req)
@@ -206,7 +216,9 @@ func (s *Service) popFrom(c *call, client *session, request popRequest, broker s
 		switch {
 		case errors.Is(err, context.Canceled), errors.Is(err, upstream.ErrLinkClosed):
 			return nil, errNoMessage
-		case upstream.HasCode(err, code.PollingTimeout, code.PullNotFound):
+		case upstream.HasCode(err, code.PullNotFound):
+			return nil, errFilterChanged
+		case upstream.HasCode(err, code.PollingTimeout):
 			if time.Now().Before(p.until) {
 				time.Sleep(10 * time.Millisecond) // A master that is resigning answers at once.
 			}

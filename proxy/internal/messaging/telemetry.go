@@ -34,6 +34,8 @@ const (
 	registerInterval = 20 * time.Second
 	leaveTimeout     = time.Second
 	maxTopics        = 4096
+	// maxAmendedBytes bounds the settings that receives can change, because that growth is not charged.
+	maxAmendedBytes = 16 << 10
 )
 
 var errNoStream = code.New(code.SystemError, "the client has no telemetry stream")
@@ -307,17 +309,43 @@ func (ch *channel) isSimpleLocked() bool {
 
 // noteReceive tells all brokers of a simple consumer when its application first asks for messages. From then
 // on, they keep the messages that only its filter takes from the other members of its group.
-func (s *session) noteReceive() {
-	if s.called.Swap(true) {
+// It also tells them of a new filter, which the client's settings bring only minutes later.
+func (s *session) noteReceive(req *mqv2.ReceiveMessageRequest) {
+	isFirst := !s.called.Swap(true)
+	ch := s.channel.Load()
+	if ch == nil {
 		return
 	}
-	if ch := s.channel.Load(); ch != nil {
-		ch.mu.Lock()
-		defer ch.mu.Unlock()
-		if ch.isSimpleLocked() {
-			ch.timer.Reset(0)
-		}
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	if !ch.isSimpleLocked() {
+		return
 	}
+	if p := ch.profile.withFilterOf(req); isFirst || p != ch.profile {
+		ch.profile = p
+		ch.timer.Reset(0)
+	}
+}
+
+// withFilterOf returns the profile with the filter of a receive. That is p itself if nothing changes.
+func (p *profile) withFilterOf(req *mqv2.ReceiveMessageRequest) *profile {
+	sub := p.settings.GetSubscription()
+	i := slices.Index(p.topics, req.MessageQueue.Topic.Name)
+	if i < 0 || sub.GetGroup().GetName() != req.Group.Name ||
+		sub.Subscriptions[i].Expression.GetExpression() == req.FilterExpression.GetExpression() ||
+		proto.Size(p.settings)+proto.Size(req.FilterExpression) > maxAmendedBytes {
+		return p
+	}
+	settings := proto.CloneOf(p.settings)
+	settings.GetSubscription().Subscriptions[i].Expression = proto.CloneOf(req.FilterExpression)
+	amended, err := newProfile(settings)
+	if err != nil {
+		return p
+	}
+	// A broker takes only a later version, and two changes can fall into one millisecond.
+	data := &amended.consumer.SubscriptionDataSet[i]
+	data.SubVersion = max(data.SubVersion, p.consumer.SubscriptionDataSet[i].SubVersion+1)
+	return amended
 }
 
 // register sends the client's heartbeat to the brokers. The next round repairs a failure.

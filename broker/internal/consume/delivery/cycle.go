@@ -9,6 +9,10 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
+// ErrOutdated is returned by Admit for a pop that only its consumer may repeat. It is answered with
+// PULL_NOT_FOUND, because followers and proxies repeat a pop after POLLING_TIMEOUT.
+var ErrOutdated = errors.New("the consumer has changed its filter")
+
 // Source is the part of a pop that knows where its messages and leases are. S is the implementing
 // type. It embeds a Pop, from which it gets the methods of Request and a default for Abandoned.
 type Source[S any] interface {
@@ -97,6 +101,8 @@ func (p *Pop[K, S]) attempt() error {
 		}
 	}
 	switch {
+	case errors.Is(err, ErrOutdated):
+		p.answer(code.PullNotFound)
 	case !found:
 		p.Request.Release()
 		if err != nil {

@@ -120,6 +120,9 @@ func (r *request) Admit() error {
 			m.notePop(r.Group, r.Topic)
 		}
 	}
+	if !r.ReadOnly && r.hasFormerFilter() {
+		return delivery.ErrOutdated
+	}
 	if r.mode == broadcasting {
 		return r.admitMember(topic, group)
 	}
@@ -135,6 +138,16 @@ func (r *request) Admit() error {
 	clear(r.yieldsAt)
 	r.listSources(topic, group)
 	return nil
+}
+
+// hasFormerFilter reports whether the consumer has changed its filter since it has sent the request.
+func (r *request) hasFormerFilter() bool {
+	since := r.began
+	if r.wasParked {
+		since = since.Add(-session.Overtaking)
+	}
+	changed := r.master.Sessions.ChangedAfter(r.Group, r.Call.Consumer(), r.Topic, since)
+	return changed != nil && !changed.SameFilter(r.subscription)
 }
 
 func (r *request) listTopics() {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/consume/delivery"
@@ -43,6 +44,7 @@ type request struct {
 	topics     []string
 	topicArray [3]string // saves an allocation
 	wasMember  bool      // the session was in the group when the request arrived
+	began      time.Time // when the consumer has asked
 	wasParked  bool
 	noted      bool // the request has recorded that its group is new to the topic
 
@@ -136,7 +138,7 @@ func (s *Service) serve(
 	req.QueueID = max(req.QueueID, -1)
 	req.InvisibleMs = max(req.InvisibleMs, 0)
 	req.AttemptID = strings.Clone(req.AttemptID)
-	r := &request{PopRequest: req, mode: mode, master: m}
+	r := &request{PopRequest: req, mode: mode, master: m, began: s.Clock.Now().Add(-req.Waited)}
 	r.Request = r
 	r.Call = call
 	r.ReadOnly = mode == notifying || mode == peeking

@@ -12,8 +12,20 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// admit checks a pull, in the order that Java does, and resolves its queue and filter.
-func (s *Service) admit(call *brokerapi.Call, req *brokerapi.PullRequest) (r read, err error) {
+// admission is what the checks of a pull have looked up.
+type admission struct {
+	topic    *body.TopicConfig
+	group    *body.SubscriptionGroupConfig
+	online   *session.Group    // nil if the group has no members
+	consumer brokerapi.Session // the session with the consumer's heartbeats, as far as that is known
+	sub      *session.Subscription
+}
+
+// check makes the checks of a pull, in the order that Java does. A held pull passes them again before it
+// is answered, and then gives its own expression as compiled. Otherwise compiled is nil.
+func (s *Service) check(
+	call *brokerapi.Call, req *brokerapi.PullRequest, compiled *session.Subscription,
+) (r admission, err error) {
 	c := s.Config()
 	switch {
 	case c.BrokerPermission&rocketmq.PermRead == 0:
@@ -49,8 +61,8 @@ func (s *Service) admit(call *brokerapi.Call, req *brokerapi.PullRequest) (r rea
 	if !req.HasExpression {
 		consumer, err = s.puller(consumer, online, req, group)
 	}
-	var sub *session.Subscription
-	if err == nil {
+	sub := compiled
+	if err == nil && sub == nil {
 		sub, err = s.subscription(consumer, online, req)
 	}
 	switch {
@@ -65,19 +77,29 @@ func (s *Service) admit(call *brokerapi.Call, req *brokerapi.PullRequest) (r rea
 		return r, code.New(code.FilterDataNotExist,
 			"The broker's consumer filter data is not exist!Your expression may be wrong!: %v", sub.Err)
 	}
-	if req.HasExpression || sub != session.MatchAll { // Otherwise the client filters by unknown tags.
-		s.Sessions.NoteFilter(group.GroupName, topic.TopicName, sub)
+	return admission{topic: topic, group: group, online: online, consumer: consumer, sub: sub}, nil
+}
+
+// admit checks a pull, notes that its consumer reads, and resolves its queue and filter.
+func (s *Service) admit(call *brokerapi.Call, req *brokerapi.PullRequest) (read, error) {
+	a, err := s.check(call, req, nil)
+	if err != nil {
+		return read{}, err
 	}
-	filter := sub.Filter(topic.TopicName, c)
-	filter.MaxWork = call.FilterWork(sub.Cost(message.MaxProperties))
-	s.Sessions.NoteRead(online, consumer, topic.TopicName, sub, session.Pulled)
-	share := s.Sessions.Share(online, consumer, topic.TopicName, sub)
+	c := s.Config()
+	if req.HasExpression || a.sub != session.MatchAll { // Otherwise the client filters by unknown tags.
+		s.Sessions.NoteFilter(a.group.GroupName, a.topic.TopicName, a.sub)
+	}
+	filter := a.sub.Filter(a.topic.TopicName, c)
+	filter.MaxWork = call.FilterWork(a.sub.Cost(message.MaxProperties))
+	s.Sessions.NoteRead(a.online, a.consumer, a.topic.TopicName, a.sub, session.Pulled)
+	share := s.Sessions.Share(a.online, a.consumer, a.topic.TopicName, a.sub)
 	if share != nil {
-		filter = share.Filter(topic.TopicName, c)
+		filter = share.Filter(a.topic.TopicName, c)
 		filter.MaxWork = call.FilterWork(share.Cost(message.MaxProperties))
 	}
 	var member brokerapi.Session
-	if online != nil && !req.HasExpression && !online.Broadcasting() && !c.SlaveReadEnable && call.Origin == nil {
+	if a.online != nil && !req.HasExpression && !a.online.Broadcasting() && !c.SlaveReadEnable && call.Origin == nil {
 		member = call.Session
 	}
 	unfinished := req.Offset
@@ -86,29 +108,18 @@ func (s *Service) admit(call *brokerapi.Call, req *brokerapi.PullRequest) (r rea
 	}
 	return read{
 		unfinished:  unfinished,
-		own:         sub,
+		own:         a.sub,
 		share:       share,
 		member:      member,
-		key:         offset.Key{Group: group.GroupName, Topic: topic.TopicName, QueueID: req.QueueID},
-		queue:       s.Queues.Get(topic.TopicName, req.QueueID),
+		key:         offset.Key{Group: a.group.GroupName, Topic: a.topic.TopicName, QueueID: req.QueueID},
+		queue:       s.Queues.Get(a.topic.TopicName, req.QueueID),
 		owner:       call.Owner(),
 		offset:      req.Offset,
 		maxMessages: req.MaxMessages,
 		filter:      filter,
-		topicFlag:   topic.TopicSysFlag,
-		groupFlag:   group.GroupSysFlag,
+		topicFlag:   a.topic.TopicSysFlag,
+		groupFlag:   a.group.GroupSysFlag,
 	}, nil
-}
-
-// stillAdmits reports whether no operator has withdrawn the permission for a pull that was admitted.
-func (s *Service) stillAdmits(k offset.Key) bool {
-	perm := s.Config().BrokerPermission
-	if topic := s.Meta.Topic(k.Topic); topic != nil {
-		perm &= topic.Perm
-	}
-	group := s.Meta.Group(k.Group)
-	isDisabled := group != nil && !group.ConsumeEnable
-	return perm&rocketmq.PermRead != 0 && !isDisabled && s.Meta.Readable(k.Group, k.Topic)
 }
 
 // puller admits a pull that relies on heartbeats, and returns the session that has sent them.

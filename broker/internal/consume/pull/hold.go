@@ -6,6 +6,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/consume/delivery"
+	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
 )
@@ -15,14 +16,30 @@ type heldPull struct {
 	read
 	service   *Service
 	done      completion
-	boundary  int64 // where the last deletion of the topic's name lay when the pull arrived
-	wasMember bool  // the session was in the group when the pull arrived
-	wasMixed  bool  // the members of the group differed then
+	call      brokerapi.Call
+	request   brokerapi.PullRequest // It borrows nothing, and lacks its expression.
+	since     time.Time             // A later change of the consumer's filter can outdate the pull.
+	boundary  int64                 // where the last deletion of the topic's name lay when the pull arrived
+	wasMember bool                  // the session was in the group when the pull arrived
+	wasMixed  bool                  // the members of the group differed then
 	poll      delivery.Pull
 }
 
+// newHeldPull keeps what is needed to check a pull again.
+func (s *Service) newHeldPull(call brokerapi.Call, req *brokerapi.PullRequest, r read, done completion) heldPull {
+	call.MayBlock = false
+	return heldPull{
+		read: r, service: s, done: done, call: call, since: s.Clock.Now().Add(-session.Overtaking),
+		wasMember: s.Sessions.MemberID(r.key.Group, call.Session) != "",
+		request: brokerapi.PullRequest{
+			GroupQueue: r.key, Lite: req.Lite, HasExpression: req.HasExpression,
+			ExpressionType: r.own.Data.ExpressionType, SubVersion: req.SubVersion,
+		},
+	}
+}
+
 // hold parks a pull, or returns nil if that is refused.
-func (s *Service) hold(sess brokerapi.Session, req *brokerapi.PullRequest, r read, done completion) *heldPull {
+func (s *Service) hold(call brokerapi.Call, req *brokerapi.PullRequest, r read, done completion) *heldPull {
 	// A read that ends early is answered with its position, and the next pull can use a lane.
 	r.held = true
 	r.filter.MaxWork = brokerapi.QuickWork
@@ -33,13 +50,12 @@ func (s *Service) hold(sess brokerapi.Session, req *brokerapi.PullRequest, r rea
 	if c := s.Config(); !c.LongPollingEnable {
 		timeout = time.Duration(c.ShortPollingTimeMills) * time.Millisecond
 	}
-	h := &heldPull{read: r, service: s, done: done}
+	h := new(s.newHeldPull(call, req, r, done))
 	h.poll = delivery.Pull{
-		Request: h, Owner: r.owner, Key: r.queue, Session: sess, FilterBytes: len(req.Expression),
+		Request: h, Owner: r.owner, Key: r.queue, Session: call.Session, FilterBytes: len(req.Expression),
 		Deadline: s.Clock.Now().Add(timeout),
 	}
 	h.boundary, _ = s.Tables.DeletedBefore(r.key.Topic)
-	h.wasMember = h.isMember()
 	h.wasMixed = s.Sessions.Group(r.key.Group).Mixed()
 	if r.queue == nil || !s.Polls.Park(&h.poll) {
 		return nil
@@ -62,7 +78,7 @@ func (h *heldPull) Resume(mayBlock bool) bool {
 		return true
 	}
 	s := h.service
-	if !s.stillAdmits(h.key) { // The next pull gets the refusal.
+	if !h.isStillAdmitted() { // The next pull gets the refusal, or the new filter.
 		h.completeEmpty(code.PullRetryImmediately, "the pull must be repeated")
 		return true
 	}
@@ -95,6 +111,27 @@ func (h *heldPull) completeEmpty(rc code.Response, remark string) {
 	}, nil)
 }
 
+// isStillAdmitted reports whether the pull would pass its checks now, and has its consumer's present filter.
+func (h *heldPull) isStillAdmitted() bool {
+	s := h.service
+	var compiled *session.Subscription
+	if h.request.HasExpression {
+		compiled = h.own
+	}
+	a, err := s.check(&h.call, &h.request, compiled)
+	if err != nil || !a.sub.SameFilter(h.own) || !s.Meta.Readable(h.key.Group, h.key.Topic) {
+		return false
+	}
+	switch changed := s.Sessions.ChangedAfter(h.key.Group, a.consumer, h.key.Topic, h.since); {
+	case changed == nil:
+		return true
+	case h.request.HasExpression:
+		return changed.SameFilter(h.own)
+	default:
+		return h.request.SubVersion >= changed.Data.SubVersion
+	}
+}
+
 // mustRepeat reports whether a plan would move the consumer on, although the group's members, its
 // offset or the topic may have changed since the pull was admitted.
 func (h *heldPull) mustRepeat(plan *store.Plan) bool {
@@ -118,8 +155,6 @@ func (h *heldPull) outlivedTopic() bool {
 
 func (h *heldPull) abandoned() bool { return h.poll.Disconnected() || h.hasLeftGroup() }
 
-func (h *heldPull) hasLeftGroup() bool { return h.wasMember && !h.isMember() }
-
-func (h *heldPull) isMember() bool {
-	return h.service.Sessions.MemberID(h.key.Group, h.poll.Session) != ""
+func (h *heldPull) hasLeftGroup() bool {
+	return h.wasMember && h.service.Sessions.MemberID(h.key.Group, h.poll.Session) == ""
 }

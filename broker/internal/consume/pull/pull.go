@@ -156,11 +156,11 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 		s.Broadcasts.Record(broadcaster, req, position)
 	}
 	if r.throttled {
-		return s.delay(call.Session, r, buf, done)
+		return s.delay(s.newHeldPull(call, req, r, done), buf)
 	}
 	if buf.result.Code == code.PullNotFound && req.Hold {
 		s.recordPull(&r, &buf.result) // The consumer commits meanwhile, and may leave.
-		if held := s.hold(call.Session, req, r, done); held != nil {
+		if held := s.hold(call, req, r, done); held != nil {
 			return held, nil
 		}
 	}

@@ -54,19 +54,15 @@ func (c copiedRecords) Len() int                   { return len(c) }
 func (c copiedRecords) AppendTo(dst []byte) []byte { return append(dst, c...) }
 
 // delay parks the result in buf for throttleDelay.
-func (s *Service) delay(sess brokerapi.Session, r read, buf *scratch, done completion) (brokerapi.Poll, error) {
+func (s *Service) delay(h heldPull, buf *scratch) (brokerapi.Poll, error) {
 	s.ColdReads.RecordThrottled()
-	d := &delayedPull{
-		heldPull: heldPull{read: r, service: s, done: done},
-		result:   buf.result, records: buf.plan.AppendTo(nil), count: buf.plan.Count,
-	}
+	d := &delayedPull{heldPull: h, result: buf.result, records: buf.plan.AppendTo(nil), count: buf.plan.Count}
 	if d.result.Records != nil {
 		d.result.Records = d.records
 	}
 	d.poll = delivery.Pull{
-		Request: d, Owner: r.owner, Key: r.queue, Session: sess, Deadline: s.Clock.Now().Add(throttleDelay),
+		Request: d, Owner: h.owner, Key: h.queue, Session: h.call.Session, Deadline: s.Clock.Now().Add(throttleDelay),
 	}
-	d.wasMember = d.isMember()
 	d.result.Held = true
 	if len(d.records) != buf.plan.Len() || !s.Polls.Park(&d.poll) {
 		return nil, errThrottled
@@ -83,7 +79,7 @@ func (d *delayedPull) Resume(bool) bool {
 	s := d.service
 	s.delayedBytes.Add(-int64(len(d.records)))
 	_, reset := s.Tables.Reset(d.key.Group, d.key.Topic, d.key.QueueID)
-	if reset || d.abandoned() {
+	if reset || d.abandoned() || !d.isStillAdmitted() {
 		d.completeEmpty(code.PullRetryImmediately, "the consumer group has changed during the pull")
 		return true
 	}

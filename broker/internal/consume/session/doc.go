@@ -31,6 +31,7 @@
 //     return. The others get its queues at once, but leave its messages for awaitTime (await.go).
 //   - A pull without a heartbeat is matched to a member by its version, or waits for a member that
 //     has just been lost (puller.go).
+//   - A held request ends when its member changes its filter (change.go).
 //   - Processes with one id are twins, and are told apart by their start times (twin.go).
 //
 // Broadcasting members have offsets of their own, so they may differ freely. The group attribute

@@ -90,6 +90,8 @@ type Member struct {
 	bytes         int                      // estimated memory, with the subscriptions
 	subscriptions map[string]*Subscription // by topic; immutable, and nil while they are unknown
 	classKey      uint64                   // the digest of subscriptions
+	changes       map[string]change        // by topic; immutable
+	joinedAt      time.Time
 	consumeType   body.ConsumeType
 	fingerprint   int32 // of the last heartbeat; 0 for version 1 heartbeats
 	unregistered  bool  // It is about to unregister at its own request.
