@@ -101,7 +101,7 @@ func (p *popper) run() {
 // take pops once.
 func (p *popper) take() (leases []lease) {
 	w, limit := p.w, 1+p.w.draw(maxPop)
-	reply, request := w.call(w.cfg.Target(), p.popRequest(int32(limit)), code.PollingTimeout)
+	reply, request := p.call(p.popRequest(int32(limit)), code.PollingTimeout)
 	if !request.Succeeded() {
 		if request.unanswered() {
 			p.unansweredPops++
@@ -250,7 +250,7 @@ func (p *popper) ack(l lease, binding bool) (ok bool) {
 			d.consumedAt = time.Now()
 		}
 	})
-	_, request := p.w.call(p.w.cfg.Target(), cluster.Request{Code: code.AckMessage, Header: p.asMember(h)})
+	_, request := p.call(cluster.Request{Code: code.AckMessage, Header: p.asMember(h)})
 	p.w.Inspect(func(*History) {
 		d := &l.message.Deliveries[l.delivery]
 		d.Consumed = true
@@ -270,7 +270,7 @@ func (p *popper) ack(l lease, binding bool) (ok bool) {
 func (p *popper) extend(l lease) { p.noteExtension(&l, p.change(l, extendedTime, false), extendedTime) }
 
 func (p *popper) change(l lease, invisible time.Duration, suspend bool) Request {
-	_, request := p.w.call(p.w.cfg.Target(), cluster.Request{
+	_, request := p.call(cluster.Request{
 		Code: code.ChangeMessageInvisibleTime, Header: &header.ChangeInvisibleTimeRequest{
 			ConsumerGroup: string(p.consumer), Topic: p.topicOf(l.handle), QueueID: l.handle.QueueID,
 			ExtraInfo: l.handle.String(), Offset: l.handle.Offset, InvisibleTime: invisible.Milliseconds(),
@@ -289,4 +289,13 @@ func (p *popper) noteExtension(l *lease, request Request, invisible time.Duratio
 			d.hiddenUntil = l.expires
 		})
 	}
+}
+
+// call sends one request of the consumer.
+func (p *popper) call(req cluster.Request, benign ...code.Response) (*remoting.Reply, Request) {
+	reply, request := p.w.call(p.w.cfg.Target(), req, benign...)
+	if request.unanswered() && p.w.cfg.Unanswered != nil {
+		p.w.cfg.Unanswered(p.consumer, request.Span)
+	}
+	return reply, request
 }

@@ -49,6 +49,8 @@ type Config struct {
 	Excuse Excuse
 	// Failed is called after a request has failed, so that the run can look for the master.
 	Failed func(context.Context, Request)
+	// Unanswered is called after a consumer that pops has waited in vain for an answer.
+	Unanswered func(Consumer, Span)
 	// Sent is called after each attempt to send. It may read only the constant fields of the message.
 	Sent func(*Message, Send)
 	// Behind reports whether a Lagging consumer goes on waiting, given the position in the log and the

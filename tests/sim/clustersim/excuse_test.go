@@ -69,7 +69,7 @@ func (s *sim) excuseMissingLocked(b workload.Breach) workload.Exemption {
 		return workload.Expired
 	case audited != nil && queued && !cold && position < audited.disk.start() && s.deletedBy(position, time.Now()):
 		return workload.Expired
-	case b.Consumer.Broadcasts() && queued && !cold && s.deletedBy(position, s.poppedAgainByLocked(offered)):
+	case b.Consumer.Broadcasts() && queued && !cold && s.deletedBy(position, s.poppedAgainByLocked(b.Consumer, offered)):
 		// Members have no account of misses.
 		return workload.Expired
 	case f != nil && s.givenUp[f.position] != nil && (f.mayBeLost || b.Consumer == workload.Popping):
@@ -84,11 +84,11 @@ func (s *sim) excuseMissingLocked(b workload.Breach) workload.Exemption {
 
 // poppedAgainByLocked returns the time by which a member has popped a message that it was offered.
 // It allows for the invisible time, and as much again for the next pop. That time begins anew after
-// a request without an answer, because the member may have been waiting for the same replica.
-func (s *sim) poppedAgainByLocked(offered time.Time) time.Time {
+// each of the member's own requests that has had no answer.
+func (s *sim) poppedAgainByLocked(member workload.Consumer, offered time.Time) time.Time {
 	const needed = 2 * workload.InvisibleTime
 	for _, request := range s.unanswered {
-		if request.Overlaps(workload.Span{Begin: offered, End: offered.Add(needed)}) {
+		if request.consumer == member && request.Overlaps(workload.Span{Begin: offered, End: offered.Add(needed)}) {
 			offered = request.End
 		}
 	}

@@ -159,8 +159,11 @@ func TestMemberIsExcusedOnlyIfRetentionPrecedesItsNextDelivery(t *testing.T) {
 
 func TestMemberHasNoTimeToPopWhileRequestsGoUnanswered(t *testing.T) {
 	at := func(second int64) time.Time { return time.Unix(second, 0) }
-	s := &sim{unanswered: []workload.Span{{Begin: at(11), End: at(14)}, {Begin: at(15), End: at(18)}}}
+	s := new(sim)
+	s.noteUnanswered(workload.MovingMember, workload.Span{Begin: at(11), End: at(14)})
+	s.noteUnanswered(workload.MovingMember, workload.Span{Begin: at(15), End: at(18)})
+	s.noteUnanswered(workload.LateMember, workload.Span{Begin: at(20), End: at(23)})
 	for offered, want := range map[int64]int64{7: 10, 10: 21, 19: 22} {
-		check.Equal(t, "the time of the next pop", s.poppedAgainByLocked(at(offered)).Unix(), want)
+		check.Equal(t, "the time of the next pop", s.poppedAgainByLocked(workload.MovingMember, at(offered)).Unix(), want)
 	}
 }

@@ -162,7 +162,7 @@ type sim struct {
 	clientRand *rand.Rand
 	// acks holds the acknowledged sends that have appended a record, in the order of their answers.
 	acks        []*sent
-	unanswered  []workload.Span // It holds the requests without an answer, in the order of their ends.
+	unanswered  []vainWait // They are in the order of their ends.
 	operations  []operation
 	flips       map[string]*flip // The keys are the names of messages.
 	spoiled     *server          // See victim.

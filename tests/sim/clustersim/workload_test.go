@@ -73,7 +73,7 @@ func (s *sim) newWorkload(ctx context.Context) *workload.Workload {
 	return workload.New(ctx, workload.Config{
 		Client: s.client.admin, BrokerName: groupName, Replicas: addrsOf(s.brokers), Target: s.target,
 		Flows: flows, Settings: settings, Seed: s.seed, RetryPause: 200 * time.Millisecond,
-		Excuse: s.excuse, Sent: s.noteSend, Failed: s.noteFailure, Behind: s.keepsLagging,
+		Excuse: s.excuse, Sent: s.noteSend, Unanswered: s.noteUnanswered, Behind: s.keepsLagging,
 	})
 }
 
@@ -149,10 +149,14 @@ func (s *sim) describe(m *workload.Message, attempt workload.Send) *sent {
 	return &sent{attempt, m.Name(), m.Size, s.brokerAt(attempt.StoreHost)}
 }
 
-func (s *sim) noteFailure(_ context.Context, r workload.Request) {
-	if r.Code == 0 {
-		s.locked(func() { s.unanswered = append(s.unanswered, r.Span) })
-	}
+// vainWait is a consumer's request that has had no answer.
+type vainWait struct {
+	workload.Span
+	consumer workload.Consumer
+}
+
+func (s *sim) noteUnanswered(c workload.Consumer, span workload.Span) {
+	s.locked(func() { s.unanswered = append(s.unanswered, vainWait{span, c}) })
 }
 
 // noteSend checks the answer to a send against the disks, as they are when it arrives.
