@@ -90,7 +90,7 @@ slow-test: ## whole brokers and clusters with their tools, and the recipes of th
 	$(TEST) -p 1 $(SLOW)
 
 race: ## test and slow-test under the race detector
-	$(RACE) $(PKGS)
+	$(RACE) $$(go list $(PKGS) | grep -v /tests/cluster/upgrade)
 
 race-short: ## a fixed part of those
 	$(RACE) $(RACY)

@@ -5,7 +5,7 @@
 source .ci/stages.sh
 
 history=$out/history.tsv
-declare -A passed_commit passed_seed passed_date last_commit last_result last_line needed_seconds
+declare -A passed_commit passed_seed passed_date last_commit last_result last_line passed_seconds needed_seconds
 
 # current_commit prints the commit of the tree, with "+dirty" if the tree differs from it.
 current_commit() {
@@ -20,11 +20,13 @@ read_history() {
   while IFS=$'\t' read -r name result commit seed seconds date _ || [ -n "$name" ]; do
     line=$((line + 1))
     [[ $seconds =~ ^(0|[1-9][0-9]*)$ && -n $date ]] || refuse "line $line of $history is damaged; delete that line"
-    last_commit[$name]=$commit last_result[$name]=$result last_line[$name]=$line
+    last_line[$name]=$line
+    [ "$result" = UNFINISHED ] || last_commit[$name]=$commit
+    [[ ${last_result[$name]:-} = FAILED && $result != ok ]] || last_result[$name]=$result # Only a pass ends a failure.
     case $result in
       ok)
         passed_commit[$name]=$commit passed_seed[$name]=$seed passed_date[$name]=$date
-        needed_seconds[$name]=$seconds
+        passed_seconds[$name]=$seconds needed_seconds[$name]=$seconds
         ;;
       UNFINISHED) needed_seconds[$name]=$((seconds + 1)) ;;
     esac
@@ -47,7 +49,7 @@ stalest_first() {
   local name is_judged count
   for name; do
     is_judged=0 count=$(distance "$name")
-    [[ ${last_commit[$name]:-} != "$tree" || ${last_result[$name]} = UNFINISHED ]] || is_judged=1
+    [[ ${last_commit[$name]:-} != "$tree" ]] || is_judged=1
     echo "$is_judged ${count:-inf} ${last_line[$name]:-0} $name"
   done | sort --stable -k 1,1n -k 2,2gr -k 3,3n | cut -d ' ' -f 4
 }
@@ -69,7 +71,7 @@ print_history() {
 # search BUDGET_SECONDS ARGUMENT... runs the selected stages, stalest first, or prints their history with --list.
 # Unless the budget is 0, it leaves out a stage that has needed more time than is left, and ends one that runs out of it.
 search() {
-  local budget=$1 name left
+  local budget=$1 name left limit left_out=()
   shift
   tree=$(current_commit)
   read_history
@@ -81,9 +83,13 @@ search() {
     left=$((budget > 0 ? budget - SECONDS : stage_limit_seconds))
     if ((budget > 0 && left <= ${needed_seconds[$name]:-0})); then
       echo "==== $name: left out, because it does not fit into the remaining $((left > 0 ? left : 0)) s"
+      left_out+=("$name")
       continue
     fi
-    step "$name" "$left"
+    # Otherwise a stage that hangs would only ever be unfinished. The margin allows for empty caches.
+    limit=$((5 * ${passed_seconds[$name]:-$stage_limit_seconds} + ${hang_margin_seconds:-1800}))
+    step "$name" "$left" $((budget > 0 && limit < stage_limit_seconds ? limit : stage_limit_seconds))
+    [ "${results[$name]}" != FAILED ] || cp "$out/$name.log" "$out/$name.failed-$seed.log"
     # After an edit or a commit, the binary and the source no longer belong to one commit.
     [ "$(current_commit)" = "$tree" ] || tree=${tree%+dirty}+dirty
     printf '%s\t%s\t%s\t%s\t%d\t%s\t%s\n' "$name" "${results[$name]}" "$tree" "$seed" "${wall_seconds[$name]}" \
@@ -91,6 +97,7 @@ search() {
   done
   read_history
   print_history
+  [ ${#left_out[@]} = 0 ] || echo "These need a larger budget or another run: ${left_out[*]}"
   report
   local passed=$(($(stages_with ok | wc -l) - ${#prerequisites[@]}))
   echo "$passed of ${#selected[@]} selected stages passed in $SECONDS s, and none failed"

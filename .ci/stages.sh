@@ -60,7 +60,7 @@ prepare() {
   flock --nonblock 9 || refuse "another run uses $out"
   rm -f "$out/pid"
   # Each step has a session of its own, which a signal to this script does not reach.
-  trap 'kill -- "-$(cat "$out/pid")" 2>/dev/null; exit 130' INT TERM HUP
+  trap 'end_processes; exit 130' INT TERM HUP
   printf 'stage\tresult\twall\tcpu\n' >"$out/times.tsv"
   for name in "${prerequisites[@]}"; do
     step "$name"
@@ -68,15 +68,25 @@ prepare() {
   done
 }
 
-# step NAME [SECONDS] runs a step, prints its output and records its result. A step that outlasts
-# $stage_limit_seconds has failed. One that outlasts a shorter time that it was given is unfinished.
+# end_processes ends what is left of the last step. It gives them some time to stop their own servers.
+end_processes() {
+  local session deadline=$((SECONDS + 30))
+  session=$(cat "$out/pid" 2>/dev/null) && pkill -TERM --session "$session" || return 0
+  while ((SECONDS < deadline)) && pgrep --session "$session" --runstates D,R,S,T >/dev/null; do
+    sleep 0.2
+  done
+  pkill -KILL --session "$session" || true
+}
+
+# step NAME [SECONDS [LIMIT]] runs a step, prints its output and records its result. A step that outlasts its limit,
+# by default $stage_limit_seconds, has failed. One that outlasts a shorter time that it was given is unfinished.
 step() {
-  local name=$1 limit=${2:-$stage_limit_seconds} code=0 result=FAILED wall user system TIMEFORMAT='%0R %0U %0S'
-  limit=$((limit < stage_limit_seconds ? limit : stage_limit_seconds))
+  local name=$1 given=${2:-$stage_limit_seconds} limit=${3:-$stage_limit_seconds}
+  local code=0 result=FAILED wall user system TIMEFORMAT='%0R %0U %0S'
   echo "==== $name: started at $SECONDS s"
   (
     time {
-      env --default-signal=INT,QUIT setsid timeout --verbose --kill-after 30s "$limit" \
+      env --default-signal=INT,QUIT setsid timeout --verbose --kill-after 30s $((given < limit ? given : limit)) \
         bash -c "exec ${commands[$name]}" </dev/null >"$out/$name.log" 2>&1 &
       echo $! >"$out/pid"
       wait $!
@@ -84,12 +94,13 @@ step() {
   ) 2>"$out/time" 9>&- &
   wait $! || code=$?
   read -r wall user system < <(tail -n 1 "$out/time")
+  end_processes
   rm "$out/pid" "$out/time"
   if ((code == 0)); then
     result=ok
   elif ((code == unchecked)); then
     result=UNCHECKED
-  elif ((wall >= limit && limit < stage_limit_seconds)) && ! failures_in "$name" >/dev/null; then
+  elif ((wall >= given && given < limit)) && ! failures_in "$name" >/dev/null; then
     result=UNFINISHED
   fi
   results[$name]=$result wall_seconds[$name]=$wall
@@ -98,7 +109,10 @@ step() {
   printf '==== %s: %s in %d s\n\n' "$name" "$result" "${wall_seconds[$name]}"
 }
 
-failures_in() { grep -aE -A 5 -m 20 '^ *(--- )?(FAIL|ERROR)|^panic:|DATA RACE' "$out/$1.log"; }
+# failures_in NAME prints the failures in a step's output, except those that stopping it has caused.
+failures_in() {
+  grep -aE -A 5 -m 20 '^ *(--- )?(FAIL|ERROR)|^panic:|DATA RACE' <(sed '/timeout: sending signal/q' "$out/$1.log")
+}
 
 stages_with() { awk -v result="$1" '$2 == result { print $1 }' "$out/times.tsv"; }
 

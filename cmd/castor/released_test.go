@@ -53,6 +53,9 @@ func commandsBelow(prefix string, commands []cli.Command) (all []string) {
 }
 
 func TestTheListOfAReleaseGetsEveryCommand(t *testing.T) {
+	if _, err := exec.LookPath("python3"); err != nil {
+		t.Skip(err)
+	}
 	path := filepath.Join(t.TempDir(), "list")
 	check.NoError(t, os.WriteFile(path, []byte("former: -x=\n"), 0o600))
 	script := exec.CommandContext(t.Context(), "../../scripts/commands.py", testcluster.Binary(t), path)

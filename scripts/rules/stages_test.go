@@ -40,7 +40,7 @@ func withStages(t *testing.T) func(script, want string) {
 		t.Skip("the stages need Linux")
 	}
 	t.Parallel()
-	run := inRepository(t)
+	run := inRepository(t, "pkill")
 	run(`cp -r "$ROOT/.ci" . && mkdir out && echo out >.gitignore && cat >ci <<'END' &&
 #!/usr/bin/env bash
 set -euo pipefail
@@ -65,6 +65,7 @@ func TestGateRunsTheSelectedStagesAndPrintsTheirTimes(t *testing.T) {
 	run("./ci gate b"+onlyResults, "^0 build ok b.x ok b.y ok\nexit 0")
 	run("./ci gate a x", "there is no stage x.*exit 2")
 	run("flock out/lock ./ci gate", "another run uses out\nexit 2")
+	run("echo 'exec 5>out/held; flock 5; sleep 600 &' >out/a.sh; ./ci gate a && flock -w 30 out/held true", "exit 0")
 	run("echo exit 3 >out/a.sh; ./ci gate"+onlyResults, "^1 build ok a FAILED b.x ok b.y ok\nexit 0")
 	run("echo sleep 600 >out/build.sh; LIMIT=1 ./ci gate"+onlyResults, "^1 build FAILED\nexit 0")
 }
@@ -81,6 +82,7 @@ func TestSearchGoesOnWithTheStalestStages(t *testing.T) {
 		`\nb.y +ok +\w+\+dirty +1 .*\n2 of 3 stages.*exit 0`)
 	run("./ci search 0 b.y", "\n3 of 3 stages.*exit 0")
 	run("echo exit 1 >out/a.sh; ./ci search 0 a", "\n2 of 3 stages.*exit 1")
+	run("echo exit 77 >out/a.sh; ./ci search 0 a; ls out/*failed*", "\n2 of 3 stages.*out/a.failed-1.log.*exit 0")
 	run("printf 'a\tok' >>out/history.tsv; ./ci search 0", `line \d+ of out/history.tsv is damaged.*exit 2`)
 }
 
@@ -90,8 +92,9 @@ func TestSearchKeepsToItsBudget(t *testing.T) {
 		"a: left out.*\n2 of 3 selected.*exit 0")
 	run("./ci search 0 a", "\n1 of 1 selected.*exit 0")
 	const cut = "./ci eval 'prepare; step a 2; report'" + onlyResults
-	run("echo sleep 600 >out/a.sh; "+cut, "^0 build ok a UNFINISHED\nexit 0")
+	run(`echo 'trap "echo FAIL stopped; exit 1" TERM; sleep 600' >out/a.sh; `+cut, "^0 build ok a UNFINISHED\nexit 0")
 	run("echo 'echo FAIL case; sleep 600' >out/a.sh; "+cut, "^1 build ok a FAILED\nexit 0")
+	run("echo sleep 600 >out/a.sh; hang_margin_seconds=1 ./ci search 300 a", "FAILED in [^\n]+\nexit 1")
 	run("MINUTES=1.5 .ci/search", "MINUTES=1.5 is not a whole number above 0\nexit 2")
 }
 
@@ -102,7 +105,7 @@ func TestScriptsAreLintedUnlessTheFirstReleaseHadThem(t *testing.T) {
 		echo 0.1.0 HEAD >scripts/releases && git mv old moved && scripts/lint-scripts`, "^exit 0")
 	for file, text := range map[string]string{
 		"new":           `#!/usr/bin/env bash\nrm $2\n`,
-		"hook.sh":       `# shellcheck shell=sh\nrm $2\n`,
+		"钩子.sh":         `# shellcheck shell=sh\nrm $2\n`,
 		"templates/run": `#!/bin/sh\n{{- if .A}}\nrm $2 {{.B}}\n{{- end}}\n`,
 		"page.js":       `undeclared();\n`,
 	} {
