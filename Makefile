@@ -148,7 +148,7 @@ interop: build ## official clients and tools against a real cluster; JOBS=2 suit
 	tests/clients/interop/run
 
 interop-short: build ## the suites of the gate, one at a time: each official client, those of gRPC through a failover, and ordinary applications
-	tests/clients/interop/run java goclient grpc mqadmin catalogue
+	tests/clients/interop/run java goclient grpc catalogue
 
 lite-test: build ## lite topics with the Java, Python and Node clients, through a failover and a new group
 	LONG=1 tests/clients/interop/run lite

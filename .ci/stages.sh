@@ -14,8 +14,8 @@ export CASTOR_BIN=$PWD/bin
 # A command exits with this code if something outside the project keeps it from checking anything.
 unchecked=77
 
-prerequisites=() stages=() selected=()
-declare -A commands results wall_seconds
+prerequisites=() stages=() selected=() idle_steps=()
+declare -A commands is_idle results wall_seconds
 
 refuse() {
   echo "$0: $1" >&2
@@ -39,6 +39,13 @@ offline_stage() {
   stage "$1" unshare --net sh -c 'ip link set lo up && exec "$@"' sh "${@:2}"
 }
 
+# idle_stage is a stage without real timeouts. The gate runs it beside the next ordinary stage, and it gets only the
+# processor time that this leaves. Linux may weigh each session as a whole, so its session gets the least weight too.
+idle_stage() {
+  is_idle[$1]=1
+  stage "$1" sh -c '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec chrt --idle 0 "$@"' sh "${@:2}"
+}
+
 # select_stages NAME... selects the stages that have one of these names, whole or before a dot, or else all stages.
 select_stages() {
   local name
@@ -58,9 +65,9 @@ prepare() {
   mkdir -p "$out"
   exec 9>"$out/lock"
   flock --nonblock 9 || refuse "another run uses $out"
-  rm -f "$out/pid"
+  rm -f "$out"/*.pid
   # Each step has a session of its own, which a signal to this script does not reach.
-  trap 'end_processes; exit 130' INT TERM HUP
+  trap 'end_processes "$out"/*.pid; exit 130' INT TERM HUP
   printf 'stage\tresult\twall\tcpu\n' >"$out/times.tsv"
   for name in "${prerequisites[@]}"; do
     step "$name"
@@ -68,10 +75,10 @@ prepare() {
   done
 }
 
-# end_processes ends what is left of the last step. It gives them some time to stop their own servers.
+# end_processes PID_FILE... ends what is left of some steps. They get some time to stop their own servers.
 end_processes() {
   local session deadline=$((SECONDS + 30))
-  session=$(cat "$out/pid" 2>/dev/null) && pkill -TERM --session "$session" || return 0
+  session=$(cat "$@" 2>/dev/null | paste -sd ,) && pkill -TERM --session "$session" || return 0
   while ((SECONDS < deadline)) && pgrep --session "$session" --runstates D,R,S,T >/dev/null; do
     sleep 0.2
   done
@@ -88,14 +95,14 @@ step() {
     time {
       env --default-signal=INT,QUIT setsid timeout --verbose --kill-after 30s $((given < limit ? given : limit)) \
         bash -c "exec ${commands[$name]}" </dev/null >"$out/$name.log" 2>&1 &
-      echo $! >"$out/pid"
+      echo $! >"$out/$name.pid"
       wait $!
     }
-  ) 2>"$out/time" 9>&- &
+  ) 2>"$out/$name.time" 9>&- &
   wait $! || code=$?
-  read -r wall user system < <(tail -n 1 "$out/time")
-  end_processes
-  rm "$out/pid" "$out/time"
+  read -r wall user system < <(tail -n 1 "$out/$name.time")
+  end_processes "$out/$name.pid"
+  rm "$out/$name.pid" "$out/$name.time"
   if ((code == 0)); then
     result=ok
   elif ((code == unchecked)); then
@@ -135,6 +142,14 @@ report() {
   [ -z "$failed" ] || { echo "FAILED in $SECONDS s: ${failed//$'\n'/ }"; return 1; }
 }
 
+await_idle_steps() {
+  local pid
+  for pid in "${idle_steps[@]}"; do
+    wait "$pid"
+  done
+  idle_steps=()
+}
+
 # gate ARGUMENT... runs the selected stages in the order of their declaration, or lists all with --list.
 gate() {
   local name
@@ -142,8 +157,15 @@ gate() {
   select_stages "$@"
   prepare
   for name in "${selected[@]}"; do
-    step "$name"
+    if [ -n "${is_idle[$name]:-}" ]; then
+      step "$name" &
+      idle_steps+=($!)
+    else
+      step "$name"
+      await_idle_steps
+    fi
   done
+  await_idle_steps
   report
   echo "passed in $SECONDS s"
 }

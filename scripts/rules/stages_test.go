@@ -48,7 +48,8 @@ out=out stage_limit_seconds=${LIMIT:-600} seed=${SEED:-1}
 source .ci/history.sh
 declare_step() { "$1" "$2" sh -c '[ ! -f "$0" ] || . "$0"' "out/$2.sh"; }
 declare_step prerequisite build
-for name in a b.x b.y; do declare_step stage $name; done
+declare_step "${A:-stage}" a
+for name in b.x b.y; do declare_step stage $name; done
 "$@"
 END
 		chmod +x ci && git add . && git commit -qm first`, "exit 0")
@@ -68,6 +69,13 @@ func TestGateRunsTheSelectedStagesAndPrintsTheirTimes(t *testing.T) {
 	run("echo 'exec 5>out/held; flock 5; sleep 600 &' >out/a.sh; ./ci gate a && flock -w 30 out/held true", "exit 0")
 	run("echo exit 3 >out/a.sh; ./ci gate"+onlyResults, "^1 build ok a FAILED b.x ok b.y ok\nexit 0")
 	run("echo sleep 600 >out/build.sh; LIMIT=1 ./ci gate"+onlyResults, "^1 build FAILED\nexit 0")
+}
+
+func TestIdleStageRunsBesideTheNextOneAndCanFailTheGate(t *testing.T) {
+	run := withStages(t)
+	run(`echo 'until grep -q b.x out/times.tsv; do sleep 0.1; done; chrt -p $$; exit 3' >out/a.sh;
+		A=idle_stage ./ci gate`+onlyResults+"; cat out/a.log", "^1 build ok b.x ok a FAILED b.y ok\n.*SCHED_IDLE.*exit 0")
+	run("echo exit 3 >out/a.sh; A=idle_stage ./ci gate a"+onlyResults, "^1 build ok a FAILED\nexit 0")
 }
 
 func TestSearchGoesOnWithTheStalestStages(t *testing.T) {
@@ -93,7 +101,7 @@ func TestSearchKeepsToItsBudget(t *testing.T) {
 	run("./ci search 0 a", "\n1 of 1 selected.*exit 0")
 	const cut = "./ci eval 'prepare; step a 2; report'" + onlyResults
 	run(`echo 'trap "echo FAIL stopped; exit 1" TERM; sleep 600' >out/a.sh; `+cut, "^0 build ok a UNFINISHED\nexit 0")
-	run("echo 'echo FAIL case; sleep 600' >out/a.sh; "+cut, "^1 build ok a FAILED\nexit 0")
+	run(`printf 'FAIL case\ntimeout: sending signal\n' >out/a.log; ./ci failures_in a`, "^FAIL case.*exit 0")
 	run("echo sleep 600 >out/a.sh; hang_margin_seconds=1 ./ci search 300 a", "FAILED in [^\n]+\nexit 1")
 	run("MINUTES=1.5 .ci/search", "MINUTES=1.5 is not a whole number above 0\nexit 2")
 }
