@@ -138,6 +138,9 @@ func TestHeldRequestEndsIfTheFirstHeartbeatBringsAnotherFilter(t *testing.T) {
 		held := c.poll(body.SubscriptionData{SubString: "a", ExpressionType: session.TypeTag, SubVersion: 1})
 		time.Sleep(2500 * time.Millisecond)
 		c.subscribe("b")
+		if c.request == "pop" && c.b != c.replicas[0] {
+			time.Sleep(time.Second) // A follower names the consumer only in its next slice. That is a known limit.
+		}
 		c.sendTags("b")
 		check.Equal(t, "with the former filter", c.await(held), "")
 		check.Equal(t, "with the new one", c.await(c.poll(c.filter)), "b")

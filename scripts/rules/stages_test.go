@@ -74,7 +74,8 @@ func TestGateRunsTheSelectedStagesAndPrintsTheirTimes(t *testing.T) {
 func TestIdleStageRunsBesideTheNextOneAndCanFailTheGate(t *testing.T) {
 	run := withStages(t)
 	run(`echo 'until grep -q b.x out/times.tsv; do sleep 0.1; done; chrt -p $$; exit 3' >out/a.sh;
-		A=idle_stage ./ci gate`+onlyResults+"; cat out/a.log", "^1 build ok b.x ok a FAILED b.y ok\n.*SCHED_IDLE.*exit 0")
+		A=idle_stage ./ci gate`+onlyResults+"; cat out/a.log",
+		"^1 build ok b.x ok a FAILED b.y ok\n.*SCHED_IDLE.*exit 0")
 	run("echo exit 3 >out/a.sh; A=idle_stage ./ci gate a"+onlyResults, "^1 build ok a FAILED\nexit 0")
 }
 

@@ -69,7 +69,8 @@ func (s *sim) excuseMissingLocked(b workload.Breach) workload.Exemption {
 		return workload.Expired
 	case audited != nil && queued && !cold && position < audited.disk.start() && s.deletedBy(position, time.Now()):
 		return workload.Expired
-	case b.Consumer.Broadcasts() && queued && !cold && s.deletedBy(position, s.poppedAgainByLocked(b.Consumer, offered)):
+	case b.Consumer.Broadcasts() && queued && !cold &&
+		s.deletedBy(position, s.poppedAgainByLocked(b.Consumer, offered)):
 		// Members have no account of misses.
 		return workload.Expired
 	case f != nil && s.givenUp[f.position] != nil && (f.mayBeLost || b.Consumer == workload.Popping):
