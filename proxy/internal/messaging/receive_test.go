@@ -106,9 +106,19 @@ func TestAPollIsRepeatedForItsRemainingTime(t *testing.T) {
 		c.Pass(19890 * ms)
 		fake.Refuse(code.PollingTimeout)(c.A.One(code.PopMessage))
 		c.Pass(10 * ms)
-		fake.Refuse(code.PullNotFound)(c.A.One(code.PopMessage, "pollTime=100"))
+		fake.Refuse(code.PollingTimeout)(c.A.One(code.PopMessage, "pollTime=100", "castorWaited=19900"))
 		c.Takes(10*ms, func() { poll.has(mqv2.Code_MESSAGE_NOT_FOUND) })
 		c.Takes(30*time.Second, func() { c.expect(mqv2.Code_PROXY_TIMEOUT, receive, "$G $Q") })
+	})
+}
+
+func TestAPollWithAFormerFilterIsNotRepeated(t *testing.T) {
+	run(t, nil, func(c *client) {
+		c.A.On(code.PopMessage, fake.Refuse(code.PullNotFound))
+		poll := c.open(receive, `$G message_queue{topic{name:"wide"} broker{name:"a"}}`)
+		poll.has(mqv2.Code_MESSAGE_NOT_FOUND)
+		c.A.Count(code.PopMessage, 1)
+		c.B.Count(code.PopMessage, 0)
 	})
 }
 
