@@ -78,20 +78,13 @@ type TLS struct {
 	cluster  cluster
 	redirect func(addr string) string // See Redirect.
 
-	seen map[string]stamp // NewTLS and Run only: the files as they were looked at last
+	seen map[string][sha256.Size]byte // NewTLS and Run only: the files as they were looked at last
 }
 
 // identity is what one end shows, and whom it believes.
 type identity struct {
 	certs []tls.Certificate // none or one
 	roots *x509.CertPool    // nil: the system's
-}
-
-// stamp tells whether a file may have changed, and whether it has.
-type stamp struct {
-	size     int64
-	modified time.Time
-	sum      [sha256.Size]byte
 }
 
 // NewTLS loads the files that keys name. Without a server certificate it generates a self-signed one
@@ -101,7 +94,7 @@ type stamp struct {
 func NewTLS(keys conf.TLS, files Files, clk clock.Clock, log *zap.Logger) (*TLS, error) {
 	keys.TLSServerAuthClient = keys.TLSServerAuthClient || keys.TLSServerTrustCertPath != ""
 	keys.TLSClientAuthServer = keys.TLSClientAuthServer || keys.TLSClientTrustCertPath != ""
-	t := &TLS{keys: keys, files: files, clk: clk, log: log, seen: map[string]stamp{}}
+	t := &TLS{keys: keys, files: files, clk: clk, log: log, seen: map[string][sha256.Size]byte{}}
 	var err error
 	if t.cluster.proxies, err = membership.ParseNetworks(keys.TrustedProxyAddresses); err != nil {
 		return nil, fmt.Errorf("trustedProxyAddresses: %w", err)
@@ -189,18 +182,13 @@ func (t *TLS) follow() {
 func (t *TLS) changed() bool {
 	dirty := false
 	for _, path := range t.paths() {
-		info, err := t.files.Stat(path)
-		old := t.seen[path]
-		if err != nil || info.Size() == old.size && info.ModTime().Equal(old.modified) {
-			continue
-		}
 		text, err := t.files.ReadFile(path)
 		if err != nil {
 			continue
 		}
 		sum := sha256.Sum256(text)
-		dirty = dirty || sum != old.sum
-		t.seen[path] = stamp{info.Size(), info.ModTime(), sum}
+		dirty = dirty || sum != t.seen[path]
+		t.seen[path] = sum
 	}
 	return dirty
 }

@@ -11,6 +11,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"errors"
+	"fmt"
 	"io"
 	"math/big"
 	"net"
@@ -274,9 +275,8 @@ func TestReloadWhenThePairMatches(t *testing.T) {
 	p := newPKI(t)
 	key := p.newKey()
 	stamp := time.Now().Add(-time.Hour)
-	put := func(name string, text []byte) { // whose time differs from the last
-		p.put(name, text)
-		stamp = stamp.Add(time.Second)
+	put := func(name string, text []byte) { // Neither the time nor the size shows a change.
+		p.put(name, fmt.Appendf(nil, "%-4096s", text))
 		check.NoError(t, os.Chtimes(p.path(name), stamp, stamp))
 	}
 	cert, pair := p.issue("server", key)

@@ -22,10 +22,6 @@ func TestRenewedFilesNeedNoRestart(t *testing.T) {
 	end := time.Now().AddDate(2, 0, 0).Truncate(time.Second)
 	old := testcert.Keys(t, end.AddDate(-1, 0, 0))
 	renewed := testcert.Keys(t, end)
-	// A file counts as unchanged while its size and time are, and both pairs can be written in one tick.
-	for _, name := range []string{certKey, keyKey} {
-		check.NoError(t, os.Chtimes(old[name], time.Time{}, time.Now().Add(-time.Hour)))
-	}
 	link := filepath.Join(t.TempDir(), "secret")
 	check.NoError(t, os.Symlink(filepath.Dir(old[certKey]), link))
 	cert := filepath.Join(link, filepath.Base(old[certKey]))

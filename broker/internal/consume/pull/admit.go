@@ -12,7 +12,7 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// admission is what the checks of a pull have looked up.
+// admission holds the topic, group and subscription of a pull that has passed its checks.
 type admission struct {
 	topic    *body.TopicConfig
 	group    *body.SubscriptionGroupConfig
