@@ -20,6 +20,14 @@ var withoutSums = []string{"/", "/switch", "/names", "/login", "/logout", "/job"
 // as 0, or as what a replica has that may be far behind.
 func (r *request) noteAbsentGroups() {
 	r.absent, _ = r.admin.MissingMasters(r.ctx, r.surveyedGroups()) // The page reports a failure.
+	if slices.Contains(ownPaths, r.http.URL.Path) {
+		r.absent = r.admin.WithoutNeighbors(r.absent)
+	}
+	if own := r.admin.Cluster; own != "" && len(r.absent) == 0 {
+		if _, err := r.masters(); err != nil { // Apache's name servers forget a cluster that is down.
+			r.absent = []adminclient.Broker{{Cluster: own, Name: own}}
+		}
+	}
 	var errs []error
 	for _, b := range r.absent {
 		errs = append(errs, b.Masterless())
@@ -38,9 +46,11 @@ func (r *request) surveyedGroups() []string {
 	return names
 }
 
-// allGroups adds the absent groups to masters. They have no address.
+// allGroups adds the absent groups to mastersWithNeighbors. They have no address. It pauses a
+// page that is about to ask a neighbor.
 func (r *request) allGroups() ([]adminclient.Broker, error) {
-	brokers, err := r.masters()
+	brokers, err := r.mastersWithNeighbors()
+	r.Paused = r.Paused || slices.ContainsFunc(brokers, r.admin.IsNeighbor)
 	for _, absent := range r.absent {
 		if adminclient.IndexOf(brokers, absent.Name) < 0 {
 			brokers = append(brokers, absent)

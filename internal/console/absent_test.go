@@ -72,4 +72,5 @@ func TestFiguresOfAReplicaAreNotShownAsWhole(t *testing.T) {
 	v.shows("/messages?topic=orders", "b has no master")
 	v.expect("POST /quotas", "subject=Topic:orders&quota=bytesIn&limit=9&confirmed=yes", "The request failed")
 	v.expect("POST /topic/delete?topic=orders", "confirmed=yes", "nothing was changed")
+	v.expect("POST /group/delete?group=billing", "confirmed=yes", "nothing was changed")
 }

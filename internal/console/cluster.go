@@ -16,14 +16,17 @@ import (
 func showCluster(r *request) error {
 	r.Title = r.T("Cluster")
 	r.RefreshSeconds = 2
-	report, err := status.Read(r.ctx, r.admin, status.Options{Prober: &r.session.prober})
+	report, err := r.readStatus(status.Options{Prober: &r.session.prober})
 	if err != nil {
 		return err
 	}
 	refused := r.noteRefusal(report)
-	r.session.history.wanted.Store(!refused)
+	r.session.history.wanted.Store(!refused && !r.Paused)
 	if refused {
 		return nil
+	}
+	if r.Paused {
+		r.session.history.recordStatus(report, r.server.clock.Now())
 	}
 	consumers := r.compareSettings(report)
 	controllers := answeringControllers(report)

@@ -44,6 +44,7 @@ type visitor struct {
 	t                  *testing.T
 	base, origin, host string
 	client             http.Client
+	server             *Server
 }
 
 func visit(t *testing.T, cfg Config) *visitor {
@@ -55,7 +56,7 @@ func visit(t *testing.T, cfg Config) *visitor {
 	t.Cleanup(func() { check.NoError(t, <-done) })
 	jar, err := cookiejar.New(nil)
 	check.NoError(t, err)
-	return &visitor{t: t, base: s.URL(), origin: s.URL(), client: http.Client{Jar: jar}}
+	return &visitor{t: t, base: s.URL(), origin: s.URL(), client: http.Client{Jar: jar}, server: s}
 }
 
 // do makes a request, given as "METHOD path", and returns the status and the page.

@@ -19,13 +19,15 @@ import (
 // deadLetterCounts sums the brokers' counts by group. If a broker does not tell its counts, the
 // result has every group with a dead-letter topic, and is not complete.
 func (r *request) deadLetterCounts() (_ map[string]adminext.DeadLetterCount, complete bool, _ error) {
-	brokers, err := r.masters()
+	brokers, err := r.mastersWithNeighbors()
 	if err != nil {
 		return nil, false, err
 	}
 	sums := map[string]adminext.DeadLetterCount{}
 	answers := 0
-	for _, part := range askEachAbout(r, brokers, r.admin.DeadLetterCounts, "") {
+	for _, part := range gather(r, brokers, func(b adminclient.Broker) (map[string]adminext.DeadLetterCount, error) {
+		return r.admin.CountDeadLetters(r.ctx, b)
+	}) {
 		answers++
 		adminext.AddDeadLetters(sums, part)
 	}
@@ -117,12 +119,25 @@ func (r *request) selectedDeadLetters(all bool) ([]adminclient.Span, error) {
 		}
 	}
 	if err = cmp.Or(err, r.invalid); err == nil && !all {
-		spans, err = r.admin.OpenDeadLetters(r.ctx, r.text("group"), spans)
+		var unmarked []adminclient.Span
+		spans, unmarked, err = r.admin.SplitDeadLetters(r.ctx, r.text("group"), spans)
+		if r.http.Method == http.MethodGet { // An export repeats nothing.
+			spans = append(spans, unmarked...)
+		}
+		r.noteUnmarked(unmarked)
 	}
 	if err == nil && adminclient.CountMessages(spans) == 0 {
 		err = r.errorf("No dead letter of this selection is still to do.")
 	}
 	return spans, err
+}
+
+// noteUnmarked names the dead letters of brokers that keep no marks.
+func (r *request) noteUnmarked(spans []adminclient.Span) {
+	const text = "Dead letters on %s, which cannot mark them: %d. Resend them one by one, or with Resend all."
+	for _, s := range spans {
+		r.notify(caution, "Note:", r.T(text, s.Queue.BrokerName, s.End-s.Begin))
+	}
 }
 
 // confirmedFor asks a question about spans, with their length and their group as its arguments.
@@ -141,11 +156,14 @@ func (r *request) confirmedFor(spans []adminclient.Span, action, question label,
 
 func (r *request) deadLetterMarks(spans []adminclient.Span) adminclient.DeadLetterMarks {
 	marks := adminclient.DeadLetterMarks{}
-	for s, ranges := range gather(r, spans, func(s adminclient.Span) ([]adminext.DeadLetterRange, error) {
+	for _, s := range spans {
 		counts, err := r.admin.DeadLetterCounts(r.ctx, s.Queue.Addr, r.text("group"))
-		return counts[r.text("group")].Handled, err
-	}) {
-		marks[s.Queue.BrokerName] = ranges
+		r.warn(ignoring(err, code.RequestCodeNotSupported))
+		if err == nil {
+			marks[s.Queue.BrokerName] = counts[r.text("group")].Handled
+		} else if adminclient.Code(err) == code.RequestCodeNotSupported {
+			r.noteUnmarked([]adminclient.Span{s})
+		}
 	}
 	return marks
 }

@@ -47,6 +47,7 @@ func showGroups(r *request) error {
 		return err
 	}
 	r.warn(err)
+	r.Paused = r.Paused || slices.ContainsFunc(groups, func(g *lag.Group) bool { return g.Coarse })
 	groups = slices.DeleteFunc(groups, func(g *lag.Group) bool { return !r.matches(g.Group) })
 	lag.SortWorstFirst(groups)
 	switch r.text("sort") {
@@ -93,7 +94,7 @@ func (r *request) groupTable(parameter string, groups []*lag.Group) *table {
 func (r *request) askUnevenGroups(groups []*lag.Group) {
 	var chosen []int
 	for i, g := range groups {
-		if g.Uneven() && !g.Coarse && len(g.Silent) == 0 && len(chosen) < maxAskedGroups {
+		if g.Uneven() && g.IsDetailed() && len(g.Silent) == 0 && len(chosen) < maxAskedGroups {
 			chosen = append(chosen, i)
 		}
 	}
@@ -209,6 +210,7 @@ func showGroup(r *request) error {
 		return err
 	}
 	r.RefreshSeconds = 10
+	r.Paused = r.Paused || g.Coarse
 	if !g.Denied {
 		r.Actions = []cell{
 			action("Dead letters", href("/dead/group", "group", g.Group)),
@@ -237,12 +239,12 @@ func showGroup(r *request) error {
 	summary := block{Facts: []fact{
 		{"Lag", lagCell(g)}, {"Trend", trendCell(g)}, {"Oldest", r.ageCell(g)},
 		{"Produced/s", produced}, {"Completed/s", completed}, {"Failed/s", failed},
-		{"Waiting retries", leastCell(g.LagKnown() && !g.Coarse && !g.MoreRetries, g.Retries)},
+		{"Waiting retries", leastCell(g.LagKnown() && g.IsDetailed() && !g.MoreRetries, g.Retries)},
 		{"Missed messages", leastCell(!g.MoreMisses, adminclient.CountMissed(g.Misses))},
 		{"Open dead letters", leastCell(len(g.Silent) == 0, g.DeadLetters)},
 	}}
 	r.Blocks = slices.Insert(r.Blocks, 0, summary)
-	r.noteGroupOverrides(g.Brokers, g.Group)
+	r.noteGroupOverrides(r.admin.WithoutNeighbors(g.Brokers), g.Group)
 	r.addMisses(g)
 	r.addClients(g)
 	r.addQueues(g)
@@ -308,7 +310,7 @@ func (r *request) addQueues(g *lag.Group) {
 func showClient(r *request) error {
 	r.Title = r.text("client")
 	r.Actions = []cell{action("Consumer group", href("/group", "group", r.text("group")))}
-	brokers, err := r.masters()
+	brokers, err := r.mastersWithNeighbors()
 	if err != nil {
 		return err
 	}

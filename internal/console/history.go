@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
@@ -97,11 +98,11 @@ type sample struct {
 
 // history holds the samples that were taken with one session's rights.
 type history struct {
-	wanted   atomic.Bool        // The session has seen the cluster page, and may read the brokers.
-	readings map[string]reading // The last round. Only the sampler uses it.
+	wanted atomic.Bool // The session has seen the cluster page, and may read the brokers.
 
-	mu      sync.Mutex
-	samples []sample
+	mu       sync.Mutex
+	readings map[string]reading // The last round.
+	samples  []sample
 }
 
 // sample fills the histories and expires sessions until ctx ends.
@@ -121,7 +122,7 @@ func (s *Server) sample(ctx context.Context) {
 
 // readBrokers takes one round of readings. The cluster page reports failures.
 func (r *request) readBrokers() map[string]reading {
-	brokers, _ := r.admin.Brokers(r.ctx, "")
+	brokers, _ := r.admin.Brokers(r.ctx, r.admin.Cluster)
 	readings := map[string]reading{}
 	for b, one := range gather(r, adminclient.WithoutStandbys(brokers), func(b adminclient.Broker) (reading, error) {
 		info, _ := r.admin.BrokerStatus(r.ctx, b.Addr)
@@ -130,6 +131,21 @@ func (r *request) readBrokers() map[string]reading {
 		readings[b.Addr] = one
 	}
 	return readings
+}
+
+// recordStatus takes a round of readings from a status, in place of the sampler.
+func (h *history) recordStatus(report *status.Status, now time.Time) {
+	readings := map[string]reading{}
+	for _, g := range report.Groups {
+		for _, replica := range g.Replicas {
+			b := adminclient.Broker{Name: g.Name}
+			if !replica.Master {
+				b.ID = max(replica.ID, 1)
+			}
+			readings[replica.Addr] = reading{b, now, replica.State.BrokerStatus}
+		}
+	}
+	h.record(readings, now)
 }
 
 func (h *history) record(readings map[string]reading, now time.Time) {

@@ -51,7 +51,7 @@ func keysCell(topic, keys string) cell {
 // failover and cannot direct the console to another server.
 func (r *request) message() (*adminclient.Message, error) {
 	position := r.number("position", 0, math.MaxInt64)
-	brokers, err := r.masters()
+	brokers, err := r.mastersWithNeighbors()
 	if err = cmp.Or(r.invalid, err); err != nil {
 		return nil, err
 	}

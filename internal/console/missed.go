@@ -32,6 +32,7 @@ func dismissMissed(r *request) error {
 	if err != nil {
 		return err
 	}
+	brokers = r.admin.WithoutNeighbors(brokers)
 	list, err := adminclient.AskMisses(r.ctx, brokers, q, r.admin.Missed)
 	const text = "Dismiss %d missed messages of %s? They are no longer listed, and raise no alert."
 	if err != nil || !r.confirmed("Dismiss", text, adminclient.CountMissed(list), q.Group) {

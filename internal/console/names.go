@@ -58,12 +58,12 @@ func (c *nameCache) forget() {
 	c.at = time.Time{}
 }
 
-// clusterName names the clusters that the name servers know. Pages report their own failures.
+// clusterName names the console's own cluster, or else all. Pages report their own failures.
 func (r *request) clusterName() string {
 	names, _ := r.server.clusters.get(r.server.clock.Now(), func() ([]string, error) {
 		ctx, cancel := context.WithTimeout(r.ctx, clusterNameTimeout)
 		defer cancel()
-		brokers, err := r.admin.Brokers(ctx, "")
+		brokers, err := r.admin.Brokers(ctx, r.admin.Cluster)
 		return adminclient.Clusters(brokers), err
 	})
 	return strings.Join(names, ", ")
@@ -75,7 +75,12 @@ func (r *request) visibleTopics() ([]string, error) {
 	if r.User == "" {
 		return r.admin.Topics(r.ctx)
 	}
-	brokers, err := r.masters()
+	brokers, err := r.mastersWithNeighbors()
+	return r.topicsOn(brokers), errors.Join(err, r.ctx.Err())
+}
+
+// topicsOn is visibleTopics for some brokers.
+func (r *request) topicsOn(brokers []adminclient.Broker) []string {
 	var names []string
 	for _, part := range gather(r, brokers, func(b adminclient.Broker) ([]string, error) {
 		own, err := r.admin.OwnTopics(r.ctx, b.Addr)
@@ -87,7 +92,7 @@ func (r *request) visibleTopics() ([]string, error) {
 		names = append(names, part...)
 	}
 	slices.Sort(names)
-	return slices.Compact(names), errors.Join(err, r.ctx.Err())
+	return slices.Compact(names)
 }
 
 func (r *request) topicNames() ([]string, error) {
@@ -96,7 +101,7 @@ func (r *request) topicNames() ([]string, error) {
 
 func (r *request) groupNames() ([]string, error) {
 	return r.session.groups.get(r.server.clock.Now(), func() ([]string, error) {
-		brokers, err := r.masters()
+		brokers, err := r.mastersWithNeighbors()
 		groups := map[string]body.SubscriptionGroupConfig{}
 		for _, all := range askEach(r, brokers, r.admin.UserGroups) {
 			maps.Copy(groups, all.SubscriptionGroupTable)

@@ -80,6 +80,7 @@ func TestPagesOfGroupsAndTopics(t *testing.T) {
 	beat.ConsumerDataSet = []body.ConsumerData{{GroupName: "shipping", MessageModel: body.Clustering}}
 	c.OK(a, code.HeartBeat, nil, fastjson.Marshal(&beat))
 	v.shows("/groups", "shipping Keeping up 0 .* billing Idle 0")
+	v.expect("POST /group/delete?group=shipping", "", "Members are online")
 	var sent header.SendMessageResponse
 	check.NoError(t, c.OK(a, code.SendMessage, testcluster.Send("orders", 0), []byte("x")).Decode(&sent))
 	_, position, _ := message.ParseID(sent.MsgID)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -74,13 +75,19 @@ func (r *request) addProducers(brokers []adminclient.Broker) {
 
 func (r *request) addProxies(brokers []adminclient.Broker) {
 	latest := map[[2]string]adminext.Proxy{}
-	for _, list := range askEach(r, brokers, r.admin.Proxies) {
+	var isApache atomic.Bool
+	for _, list := range gather(r, brokers, func(b adminclient.Broker) ([]adminext.Proxy, error) {
+		list, err := r.admin.Proxies(r.ctx, b.Addr)
+		isApache.CompareAndSwap(false, adminclient.Code(err) == code.RequestCodeNotSupported)
+		return list, err
+	}) {
 		for _, p := range list {
 			if key := [2]string{p.Host, proxyAddr(p)}; p.SeenMs >= latest[key].SeenMs {
 				latest[key] = p
 			}
 		}
 	}
+	r.Paused = isApache.Load()
 	t := newTable("Address", "Host", "Version", "Clients (gRPC)", "Connections (remoting)", "Held requests", "Started")
 	t.Empty = "No proxy has reported in the last 15 s."
 	for _, p := range paged(r, t, "proxies", slices.SortedFunc(maps.Values(latest), func(a, b adminext.Proxy) int {

@@ -147,12 +147,6 @@ func (r *request) audit(err error) {
 	r.server.cfg.Log.Info(r.http.Pattern, fields...)
 }
 
-// masters returns one broker of each name: the master, or else a replica.
-func (r *request) masters() ([]adminclient.Broker, error) {
-	all, err := r.admin.Brokers(r.ctx, "")
-	return adminclient.OnePerName(all), err
-}
-
 // changeMasters applies a change to the broker name in the parameter "broker", or else to all.
 func (r *request) changeMasters(scope adminclient.Scope, change func(adminclient.Broker) error) error {
 	return r.changeGroups(func(roster *adminclient.Roster) error { return roster.Change(scope, change) }, change)
@@ -161,7 +155,7 @@ func (r *request) changeMasters(scope adminclient.Scope, change func(adminclient
 // changeGroups calls one for the master of the parameter "broker". Without it, it calls all, which
 // succeeds only if the change is sure to reach every group.
 func (r *request) changeGroups(all func(*adminclient.Roster) error, one func(adminclient.Broker) error) error {
-	roster, err := r.admin.Roster(r.ctx)
+	roster, err := r.admin.Roster(r.ctx, r.admin.Cluster)
 	if err != nil {
 		return err
 	}

@@ -31,6 +31,8 @@ const (
 type Config struct {
 	// Admin reaches the cluster. Its credentials are replaced by those of each session.
 	Admin adminclient.Config
+	// Cluster is the console's own, if the name servers know others too. See adminclient.Client.
+	Cluster string
 	// Listen is a host:port. Any host but loopback requires a login.
 	Listen string
 	// Hosts are the DNS names under which browsers reach the console. They require a login too.
@@ -204,6 +206,7 @@ func (s *Server) serve(w http.ResponseWriter, req *http.Request, handler func(*r
 			r.noteAbsentGroups()
 		}
 		err = handler(r)
+		r.noteScope()
 	}
 	hasOutcome := r.responded || err != nil
 	if req.Method == http.MethodPost && hasOutcome {
@@ -218,5 +221,7 @@ func (s *Server) client(credentials auth.Credentials, transport adminclient.Tran
 	cfg := s.cfg.Admin
 	cfg.Credentials = credentials
 	cfg.Transport = transport
-	return adminclient.New(cfg)
+	client := adminclient.New(cfg)
+	client.Cluster = s.cfg.Cluster
+	return client
 }

@@ -25,7 +25,7 @@ func (s *brokerState) title() string { return s.Name + " #" + strconv.FormatInt(
 // readCluster returns the status and every replica, also those that are down. The status is nil if
 // the page cannot be shown.
 func (r *request) readCluster() (*status.Status, []*brokerState, error) {
-	report, err := status.Read(r.ctx, r.admin, status.Options{WithoutAlerts: true})
+	report, err := r.readStatus(status.Options{WithoutAlerts: true})
 	if err != nil {
 		return nil, nil, err
 	}

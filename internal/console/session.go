@@ -117,7 +117,7 @@ func (r *request) recheck(s *session, now time.Time) bool {
 
 // authenticate returns the address and the verdict of the first broker that responds.
 func (r *request) authenticate(c auth.Credentials) (addr string, _ error) {
-	brokers, err := r.server.client(c, r.server.cfg.Admin.Transport).Brokers(r.ctx, "")
+	brokers, err := r.server.client(c, r.server.cfg.Admin.Transport).Brokers(r.ctx, r.server.cfg.Cluster)
 	for _, b := range brokers {
 		if err = r.checkPassword(b.Addr, c); ignoring(err, code.NoPermission) == nil {
 			return b.Addr, err

@@ -51,6 +51,9 @@ func editTopic(r *request) error {
 	if err == nil {
 		r.Title = r.T("Edit") + " · " + topic
 	}
+	if brokers = r.admin.WithoutNeighbors(brokers); err == nil && len(brokers) == 0 {
+		return r.admin.CheckOwnTopic(r.ctx, topic)
+	}
 	for b, c := range askEachAbout(r, brokers, r.admin.TopicConfig, topic) {
 		r.add(block{Heading: b.Name, Form: topicForm(c.TopicConfig, hidden("topic", topic), hidden("broker", b.Name))})
 	}
@@ -63,7 +66,7 @@ func saveTopic(r *request) error {
 		TopicName: topic, ReadQueueNums: int32(r.number("read", 1, maxQueues)),
 		WriteQueueNums: int32(r.number("write", 1, maxQueues)), Perm: int32(r.number("perm", 0, 7)),
 	}
-	roster, err := r.admin.Roster(r.ctx)
+	roster, err := r.admin.Roster(r.ctx, r.admin.Cluster)
 	if err = cmp.Or(r.invalid, err); err != nil {
 		return err
 	}
@@ -74,6 +77,10 @@ func saveTopic(r *request) error {
 	for _, g := range present.Groups {
 		requests[g.Name], failures[g.Name] = r.topicRequest(present, g, given)
 		if c := requests[g.Name]; c != nil {
+			have, _ := g.Topic(topic)
+			if err := r.admin.CheckOpening(r.ctx, have, *c); err != nil {
+				return err
+			}
 			wanted.PutTopic(g, *c)
 		}
 	}
@@ -131,9 +138,12 @@ func (r *request) topicRequest(
 func deleteTopic(r *request) error {
 	topic := r.text("topic")
 	brokers, err := r.topicBrokers()
-	const question = "Delete the topic %s and all its messages? The history can restore them until they expire."
-	if err != nil {
+	if err = cmp.Or(err, r.admin.CheckOwnTopic(r.ctx, topic)); err != nil {
 		return err
+	}
+	question := label("Delete the topic %s and all its messages? They may be lost for good.")
+	if r.admin.CanRestore(r.ctx, brokers, topic) {
+		question = "Delete the topic %s and all its messages? The history can restore them until they expire."
 	}
 	if !r.confirmed("Delete", question, topic) {
 		r.showWaiting(brokers, topic)
@@ -240,18 +250,21 @@ func saveGroup(r *request) error {
 
 func deleteGroup(r *request) error {
 	group := r.text("group")
-	if _, err := r.readGroup(); err != nil {
+	g, err := r.readGroup()
+	if err != nil {
 		return err
+	}
+	if len(r.admin.WithoutNeighbors(g.Brokers)) == 0 {
+		return r.errorf("There is no consumer group %s.", group)
+	}
+	if g.Clients > 0 {
+		r.notify(caution, "Members are online, and may create the consumer group again.", "")
 	}
 	const question = "Delete the consumer group %s, its offsets and its retries? Its dead letters remain."
 	if !r.confirmed("Delete", question, group) {
 		return nil
 	}
-	scope := adminclient.GroupScope(body.SubscriptionGroupConfig{GroupName: group}, body.SubscriptionGroupConfig{})
-	return r.redirect(r.changeMasters(scope, func(b adminclient.Broker) error {
-		if r.text("broker") == "" {
-			return r.admin.DeleteGroupInCluster(r.ctx, b.Addr, group, true)
-		}
-		return r.admin.DeleteGroup(r.ctx, b.Addr, group, true)
-	}), "/groups?done=1")
+	all := func(roster *adminclient.Roster) error { return r.admin.DeleteGroupOn(r.ctx, roster, group) }
+	one := func(b adminclient.Broker) error { return r.admin.DeleteGroup(r.ctx, b.Addr, group, true) }
+	return r.redirect(r.changeGroups(all, one), "/groups?done=1")
 }

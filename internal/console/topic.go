@@ -134,7 +134,7 @@ func describeAttributes(attributes map[string]string) string {
 
 // topicRetention returns the retention in force, and notes the settings that are not.
 func (r *request) topicRetention(p *topicPart) string {
-	s, err := r.admin.ReadBroker(r.ctx, p.Addr)
+	s, err := r.admin.SkimBroker(r.ctx, p.Addr)
 	r.noteOverrides(planner.TopicOverrides(p.config.TopicConfig, s.Config))
 	if own := r.ownRetention(&p.config.TopicConfig, s.Config); own != "" {
 		return own

@@ -136,6 +136,8 @@ func showTopics(r *request) error {
 		topics = slices.Sorted(maps.Keys(found))
 	} else if show != "" && show != "all" {
 		return r.errorf("There is no kind of topic %s.", abbreviate(show))
+	} else if show == "" && r.admin.Cluster != "" {
+		topics = r.topicsOn(brokers)
 	}
 	topics = slices.DeleteFunc(topics, func(name string) bool {
 		isHidden := show == "" && adminclient.IsSystemTopic(name, brokers)

@@ -39,6 +39,7 @@ type page struct {
 	Menu                  []menuSection
 	Repeatable            bool // Loading the page again changes nothing.
 	RefreshSeconds        int
+	Paused                bool   // Live updates start switched off, because they would load Apache's brokers.
 	TailURL               string // The page with the rows that follow those of this one.
 	Actions               []cell
 	Notices               []notice

@@ -8,9 +8,9 @@ import (
 // unregistered is the id of a Broker that stands for a group which the name server does not list.
 const unregistered = -1
 
-// SurveyGroups names the broker groups of a Roster of all clusters.
+// SurveyGroups names the broker groups of a Roster of the client's cluster.
 func (c *Client) SurveyGroups(ctx context.Context) ([]string, error) {
-	r, err := c.Roster(ctx)
+	r, err := c.Roster(ctx, c.Cluster)
 	if err != nil {
 		return nil, err
 	}

@@ -33,6 +33,17 @@ func (c *Client) ReadBroker(ctx context.Context, addr string) (s BrokerState, er
 	return s, err
 }
 
+// SkimBroker is ReadBroker without the status of Apache's broker, which reads its whole timer wheel for that.
+func (c *Client) SkimBroker(ctx context.Context, addr string) (s BrokerState, err error) {
+	err = c.Do(ctx, addr, request{Code: code.GetReconciliation})
+	if Code(err) == code.RequestCodeNotSupported {
+		s.Config, err = c.BrokerConfig(ctx, addr)
+	} else if err == nil || Code(err) != 0 { // The broker answers.
+		s, err = c.ReadBroker(ctx, addr)
+	}
+	return s, err
+}
+
 // ControllerList returns the addresses of the broker's controllers, or "" outside controller mode. A
 // Castor broker reports the members that it has learned, which outlive controllerAddr.
 func (s *BrokerState) ControllerList() string {

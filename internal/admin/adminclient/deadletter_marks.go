@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -25,6 +28,52 @@ func (c *Client) DeadLetterCounts(
 ) (map[string]adminext.DeadLetterCount, error) {
 	req := request{Code: code.GetDeadLetters, Body: []byte(group)}
 	return decodeValue[map[string]adminext.DeadLetterCount](c.Call(ctx, addr, req))
+}
+
+// CountDeadLetters returns a broker's totals for at least the given consumer groups, or else for all. On a
+// neighbor that keeps no marks, every stored dead letter counts as open.
+func (c *Client) CountDeadLetters(
+	ctx context.Context, b Broker, groups ...string,
+) (map[string]adminext.DeadLetterCount, error) {
+	counts, err := c.DeadLetterCounts(ctx, b.Addr, "")
+	if Code(err) != code.RequestCodeNotSupported || !c.IsNeighbor(b) {
+		return counts, err
+	}
+	topics, err := c.Topics(ctx)
+	counts = map[string]adminext.DeadLetterCount{}
+	for _, topic := range topics {
+		group, isDead := strings.CutPrefix(topic, message.DLQPrefix)
+		isWanted := len(groups) == 0 || slices.Contains(groups, group)
+		if !isDead || !isWanted {
+			continue
+		}
+		stats, err := c.TopicStats(ctx, []Broker{b}, topic)
+		if Code(err) == code.TopicNotExist {
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		for _, q := range stats.OffsetTable {
+			n := counts[group].Total + q.MaxOffset - q.MinOffset
+			counts[group] = adminext.DeadLetterCount{Total: n, Open: n}
+		}
+	}
+	return counts, err
+}
+
+// SplitDeadLetters is OpenDeadLetters, but beside another cluster it returns the spans of brokers without
+// marks instead of failing. Resending those as open ones would repeat them each time.
+func (c *Client) SplitDeadLetters(ctx context.Context, group string, spans []Span) (open, unmarked []Span, _ error) {
+	for _, s := range spans {
+		part, err := c.OpenDeadLetters(ctx, group, []Span{s})
+		if Code(err) == code.RequestCodeNotSupported && c.Cluster != "" {
+			unmarked = append(unmarked, s)
+		} else if err != nil {
+			return nil, nil, err
+		}
+		open = append(open, part...)
+	}
+	return open, unmarked, nil
 }
 
 // OpenDeadLetters returns the parts of spans that were neither resent nor dismissed. It fails with

@@ -146,7 +146,7 @@ type Deletions struct {
 // Deletions asks every broker group for the deletions that an adminext.DeletionQuery with this subject
 // selects, and joins them.
 func (c *Client) Deletions(ctx context.Context, subject string) (*Deletions, error) {
-	roster, err := c.Roster(ctx)
+	roster, err := c.Roster(ctx, c.Cluster)
 	if err != nil {
 		return nil, err
 	}
@@ -187,6 +187,12 @@ func (c *Client) deletionsOn(ctx context.Context, brokers []Broker, subject stri
 	}
 	all.Deletions = joinDeletions(parts)
 	return all, nil
+}
+
+// CanRestore reports whether all of some brokers are known to keep what the deletion of a topic removes.
+func (c *Client) CanRestore(ctx context.Context, brokers []Broker, topic string) bool {
+	kept, err := c.deletionsOn(ctx, brokers, adminext.TopicSubject+topic)
+	return err == nil && len(kept.Gaps) == 0
 }
 
 var errKeepsNoDeletions = errors.New("the broker keeps no deletions to undo; that needs Castor at format level 5")

@@ -22,6 +22,14 @@
 //   - A topic brings clients to a broker group, so [Client.WriteSettings] opens it only after the
 //     users, consumer groups and offsets that those clients need.
 //
+// # Beside another cluster
+//
+// Castor can share its name servers with Apache's cluster. [Client.Cluster] is then set, and the
+// brokers of all other clusters are neighbors.
+//   - Health, definitions, the history and deletions cover only the client's own cluster.
+//   - Messages, lag, dead letters and resets follow the routes, and so include the neighbors.
+//   - A topic of which a neighbor has queues is neither deleted nor opened for sends (neighbor.go).
+//
 // # Resending dead letters
 //
 // [Client.ResendDeadLetters] sends each dead letter to the consumer group's retry topic, or to its

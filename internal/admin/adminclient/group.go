@@ -1,7 +1,9 @@
 package adminclient
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -81,6 +83,19 @@ func (c *Client) DeleteGroup(ctx context.Context, addr, group string, removeOffs
 func (c *Client) DeleteGroupInCluster(ctx context.Context, addr, group string, removeOffsets bool) error {
 	h := &header.DeleteSubscriptionGroupRequest{GroupName: group, CleanOffset: removeOffsets}
 	return c.Do(ctx, addr, request{Code: code.DeleteSubscriptionGroup, Header: inCluster(h)})
+}
+
+// DeleteGroupOn deletes a consumer group and its offsets from the broker groups of a roster. It changes
+// nothing if one of them would keep it.
+func (c *Client) DeleteGroupOn(ctx context.Context, r *Roster, group string) error {
+	if rocketmq.IsSystemGroup(group) {
+		return fmt.Errorf("the consumer group %q belongs to a server or a tool", group)
+	}
+	scope := GroupScope(body.SubscriptionGroupConfig{GroupName: group}, body.SubscriptionGroupConfig{})
+	if err := cmp.Or(c.checkOwnRoster(r), r.RequireAll(scope)); err != nil {
+		return err
+	}
+	return r.Change(scope, func(b Broker) error { return c.DeleteGroupInCluster(ctx, b.Addr, group, true) })
 }
 
 // Consumers returns the online members of a group by client id. It fails if there is none.

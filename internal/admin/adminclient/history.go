@@ -44,7 +44,7 @@ func (c *Client) History(ctx context.Context, q adminext.HistoryQuery) (*History
 		return nil, fmt.Errorf("the number of history events to list must be 1 to %d, not %d",
 			adminext.MaxHistoryEvents, q.Limit)
 	}
-	roster, err := c.Roster(ctx)
+	roster, err := c.Roster(ctx, c.Cluster)
 	if err != nil {
 		return nil, err
 	}

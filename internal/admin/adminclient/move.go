@@ -101,21 +101,3 @@ func (c *Client) forgetMove(ctx context.Context, topic string) {
 	_ = c.DeleteKV(ctx, routeext.HoldNamespace, topic)
 	_ = c.DeleteKV(ctx, MoveNamespace, topic)
 }
-
-// CheckOwnTopic fails if Client.Cluster hides from a command that a topic has queues in another cluster.
-func (c *Client) CheckOwnTopic(ctx context.Context, topic string) error {
-	if c.Cluster == "" {
-		return nil
-	}
-	brokers, err := c.TopicBrokers(ctx, topic)
-	if Code(err) == code.TopicNotExist {
-		return nil
-	}
-	for _, b := range brokers {
-		if b.Cluster != c.Cluster {
-			return fmt.Errorf("%q has queues in the cluster %s; see castor topic move, or give -cluster",
-				topic, b.Cluster)
-		}
-	}
-	return err
-}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
@@ -91,6 +92,9 @@ type ResetPlan struct {
 	// NewTopic is set if the group has neither offsets nor a subscription in the topic.
 	NewTopic bool
 
+	// These name the neighbors that the plan leaves out, and those that cannot undo it.
+	closed, final []string
+
 	brokers []Broker
 	byQueue bool // The moves differ from what the brokers would make of the time.
 }
@@ -110,9 +114,14 @@ func (c *Client) PlanReset(ctx context.Context, brokers []Broker, r Reset) (*Res
 	if err != nil {
 		return nil, err
 	}
-	p := &ResetPlan{Reset: r, brokers: brokers}
+	p := &ResetPlan{Reset: r}
 	p.NewTopic = !slices.Contains(groups, r.Group) && r.Topic != message.RetryPrefix+r.Group
 	for _, b := range brokers {
+		if c.IsNeighbor(b) && c.isClosedTo(ctx, b, r) {
+			p.closed = append(p.closed, b.Name)
+			continue
+		}
+		p.brokers = append(p.brokers, b)
 		list, err := c.Backlogs(ctx, b.Addr, adminext.BacklogQuery{Groups: []string{r.Group}, Queues: true})
 		if err != nil && Code(err) != code.RequestCodeNotSupported {
 			return nil, err
@@ -128,7 +137,21 @@ func (c *Client) PlanReset(ctx context.Context, brokers []Broker, r Reset) (*Res
 		}
 		p.Moves = append(p.Moves, moves...)
 	}
+	if len(p.brokers) == 0 && len(p.closed) > 0 {
+		return nil, fmt.Errorf("the consumer group %s cannot read %s on any broker group", r.Group, r.Topic)
+	}
+	_, p.final = c.SplitUndoable(ctx, p.brokers, r.Group, r.Topic)
 	return p, nil
+}
+
+// isClosedTo reports whether a broker is known to lack the consumer group of a reset, or to have closed
+// its topic. After a move, a replay would leave a lag there that nobody can consume.
+func (c *Client) isClosedTo(ctx context.Context, b Broker, r Reset) bool {
+	if t, err := c.TopicMapping(ctx, b.Addr, r.Topic); err == nil && t.Perm&rocketmq.PermRead == 0 {
+		return true
+	}
+	groups, err := c.Groups(ctx, b.Addr)
+	return err == nil && groups.SubscriptionGroupTable[r.Group].GroupName == ""
 }
 
 // skipsRetries reports whether a broker would skip the retries of popped messages. Earlier releases do not.
@@ -229,6 +252,12 @@ func (p *ResetPlan) Notes() (notes []string) {
 		if holds {
 			notes = append(notes, text)
 		}
+	}
+	for _, name := range p.closed {
+		add(true, fmt.Sprintf("The consumer group cannot read the topic on %s, so nothing changes there.", name))
+	}
+	for _, name := range p.final {
+		add(true, fmt.Sprintf("The reset cannot be undone on %s.", name))
 	}
 	add(p.Broadcast, "The members of a broadcast keep their own offsets, which these numbers do not describe.")
 	add(p.SkippedRetries > 0, fmt.Sprintf("Waiting retries that are skipped too: %d.", p.SkippedRetries))

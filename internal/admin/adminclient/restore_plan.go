@@ -45,7 +45,7 @@ func (c *Client) PlanRestore(ctx context.Context, q RestoreQuery) (*RestorePlan,
 	if name == "" || !isRestorable {
 		return nil, fmt.Errorf("%.300q names neither a topic nor a consumer group", q.Subject)
 	}
-	roster, err := c.Roster(ctx)
+	roster, err := c.Roster(ctx, c.Cluster)
 	if err != nil {
 		return nil, err
 	}

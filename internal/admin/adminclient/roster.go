@@ -141,7 +141,7 @@ func (c *Client) groupsOfControllers(ctx context.Context, r *Roster) (list []Bro
 	brokers := OnePerName(r.Brokers)
 	seeds := make([][]string, len(brokers))
 	cluster.Parallel(brokers, func(i int, b Broker) {
-		state, _ := c.ReadBroker(ctx, b.Addr)
+		state, _ := c.SkimBroker(ctx, b.Addr)
 		seeds[i] = cluster.SplitAddrs(state.ControllerList())
 	})
 	clusters := r.clusters

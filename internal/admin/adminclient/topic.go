@@ -124,7 +124,16 @@ func (c *Client) DeleteTopic(ctx context.Context, cluster, topic string) error {
 
 // DeleteTopicOn deletes a topic from all brokers of a roster and then from the name servers. It changes
 // nothing if a group would keep the topic, because the next user of the name would get its messages.
+// It refuses a topic that a neighbor has too, except that of a consumer group, which each cluster has for itself.
 func (c *Client) DeleteTopicOn(ctx context.Context, r *Roster, topic string) error {
+	if err := c.checkOwnRoster(r); err != nil {
+		return err
+	}
+	if !rocketmq.IsGroupTopic(topic) {
+		if err := c.CheckOwnTopic(ctx, topic); err != nil {
+			return err
+		}
+	}
 	scope := TopicScope(topic)
 	if len(r.Missing) > 0 && slices.ContainsFunc(r.Masters(), func(b Broker) bool {
 		t, err := c.TopicMapping(ctx, b.Addr, topic)
@@ -153,8 +162,39 @@ func (c *Client) DeleteTopicOn(ctx context.Context, r *Roster, topic string) err
 			return &RouteError{err}
 		}
 	}
+	err = c.unlistQueues(ctx, r, topic)
 	c.forgetMove(ctx, topic)
-	return c.DeleteKV(ctx, OrderNamespace, topic)
+	return err
+}
+
+// unlistQueues deletes a topic's fixed list of queues. If another cluster may still have the topic, it
+// removes only the broker groups of the roster.
+func (c *Client) unlistQueues(ctx context.Context, r *Roster, topic string) error {
+	routed, err := c.TopicBrokers(ctx, topic)
+	moves, _ := c.Moves(ctx) // The other side of a move is missing from the route while it is down.
+	isElsewhere := slices.ContainsFunc(routed, func(b Broker) bool { return !r.covers(b) })
+	isUnknown := err != nil && Code(err) != code.TopicNotExist
+	if !isElsewhere && !isUnknown && moves[topic].Stage == 0 {
+		return c.DeleteKV(ctx, OrderNamespace, topic)
+	}
+	list, err := c.KV(ctx, OrderNamespace, topic)
+	if Code(err) == code.QueryNotFound {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	if list = r.Unlist(list); list == "" {
+		return c.DeleteKV(ctx, OrderNamespace, topic)
+	}
+	return c.PutKV(ctx, OrderNamespace, topic, list)
+}
+
+// Unlist returns a fixed list of queues without the roster's broker groups.
+func (r *Roster) Unlist(list string) string {
+	return strings.Join(slices.DeleteFunc(strings.Split(list, ";"), func(entry string) bool {
+		name, _, _ := strings.Cut(entry, ":")
+		return IndexOf(r.Groups(), name) >= 0
+	}), ";")
 }
 
 // RouteError means that the brokers have deleted a topic, but a name server could not be told.

@@ -28,6 +28,22 @@ func (c *Client) LastReset(ctx context.Context, addr, group, topic string) (admi
 	return decodeValue[adminext.LastReset](c.Call(ctx, addr, req))
 }
 
+// SplitUndoable takes the neighbors that cannot undo a reset out of some brokers, and returns their names.
+func (c *Client) SplitUndoable(
+	ctx context.Context, brokers []Broker, group, topic string,
+) (undoable []Broker, final []string) {
+	for _, b := range brokers {
+		if c.IsNeighbor(b) {
+			if _, err := c.LastReset(ctx, b.Addr, group, topic); Code(err) == code.RequestCodeNotSupported {
+				final = append(final, b.Name)
+				continue
+			}
+		}
+		undoable = append(undoable, b)
+	}
+	return undoable, final
+}
+
 // PlanUndo returns the parts of the last reset that are not undone yet. It fails unless all brokers
 // have answered, and all parts can be undone.
 func (c *Client) PlanUndo(ctx context.Context, brokers []Broker, u adminext.Undo) ([]BrokerReset, error) {

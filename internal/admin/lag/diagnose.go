@@ -87,6 +87,9 @@ var (
 
 	well = reason(Well, "Keeping up", "")
 	idle = reason(Idle, "Idle", "")
+
+	// This only qualifies the other findings, so it comes last.
+	beside = reason(Idle, "Note", "Rates, scheduled retries and missed messages are not counted on %s.")
 )
 
 // Finding is a reason with the figures and names of one group.
@@ -155,7 +158,8 @@ func (g *Group) Diagnose() []Finding {
 
 	list.addIf(len(g.Silent) > 0, silent, strings.Join(g.Silent, ", "))
 	list.addIf(g.Broadcast, broadcast)
-	list.addIf(g.Coarse, coarse)
+	isOnlyBeside := len(g.Beside) > 0 && len(g.Beside) == len(g.Brokers)
+	list.addIf(g.Coarse || isOnlyBeside || g.Clients == Unknown, coarse)
 	list.addIf(g.MoreRetries, moreRetries)
 	list.addIf(g.DeadLetters == Unknown && !g.Coarse && len(g.Silent) == 0, noDeadCount)
 	list.addIf(g.MoreMisses && !g.Coarse && len(g.Silent) == 0, noMissCount)
@@ -166,6 +170,7 @@ func (g *Group) Diagnose() []Finding {
 	isConsuming := g.Clients > 0 || moving
 	list.addIf(len(list) == 0 && isConsuming, well)
 	list.addIf(len(list) == 0, idle)
+	list.addIf(len(g.Beside) > 0 && !isOnlyBeside, beside, strings.Join(g.Beside, ", "))
 	slices.SortStableFunc(list, func(a, b Finding) int { return cmp.Compare(b.Severity, a.Severity) })
 	return list
 }

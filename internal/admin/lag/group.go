@@ -26,6 +26,9 @@ type Group struct {
 	Silent  []string
 	// Coarse is set if a broker gives only offsets, as Apache's and earlier releases do.
 	Coarse bool
+	// Beside names the neighbors that give only offsets and dead letters. They do not make a group Coarse, and
+	// the rates and misses leave them out.
+	Beside []string
 	// DeadLetters counts those that were neither resent nor dismissed, or is Unknown.
 	DeadLetters int64
 	// Misses lists the missed messages that nobody has dismissed. MoreMisses means that it may lack some.
@@ -36,7 +39,8 @@ type Group struct {
 	Members  []Member
 	Assigned bool
 
-	unsampled bool // A broker has no rates.
+	knownAgeMs int64 // The greatest age that a broker has told.
+	unsampled  bool  // A broker has no rates.
 }
 
 // Queue is a group's position in a queue of one broker.
@@ -69,6 +73,9 @@ func Hidden(name string) *Group {
 // LagKnown reports whether Lag covers all brokers.
 func (g *Group) LagKnown() bool { return !g.Denied && !g.Broadcast && len(g.Silent) == 0 }
 
+// IsDetailed reports whether every broker has given more than offsets.
+func (g *Group) IsDetailed() bool { return !g.Coarse && len(g.Beside) == 0 }
+
 // add sums up the report of one more broker.
 func (g *Group) add(broker adminclient.Broker, b *adminext.Backlog) {
 	g.Group = b.Group
@@ -97,6 +104,7 @@ func (g *Group) add(broker adminclient.Broker, b *adminext.Backlog) {
 	excusedSoFar := g.Excused || len(g.Brokers) == 1
 	g.Excused = b.Excused && excusedSoFar
 	g.AgeMs = older(g.AgeMs, b.AgeMs)
+	g.knownAgeMs = max(g.knownAgeMs, b.AgeMs)
 	g.QueueCount += b.QueueCount
 	g.LateQueues += b.LateQueues
 	g.StuckQueues += b.StuckQueues
@@ -107,6 +115,9 @@ func (g *Group) add(broker adminclient.Broker, b *adminext.Backlog) {
 	g.LongestKeys = append(g.LongestKeys, b.LongestKeys...)
 	for _, q := range b.Queues {
 		g.Queues = append(g.Queues, Queue{QueueBacklog: q, Broker: broker.Name})
+	}
+	if slices.Contains(g.Beside, broker.Name) {
+		return
 	}
 	g.unsampled = g.unsampled || b.Rates == nil
 	if g.unsampled {

@@ -22,6 +22,7 @@ type answer struct {
 	backlogs    []adminext.Backlog
 	deadLetters map[string]adminext.DeadLetterCount
 	coarse      bool
+	beside      bool // It has the coarse figures of a neighbor, with its dead letters.
 	err         error
 	deadErr     error
 	misses      []adminext.Miss
@@ -35,32 +36,53 @@ func One(group string) adminext.BacklogQuery {
 
 // Read returns the groups that a query selects, in no particular order. It takes one broker of each
 // name, and sends each a fixed number of requests. One without an address stands for a group that
-// is down. An error means that figures are missing.
+// is down. An error means that figures are missing. A query without names leaves out the groups that
+// only neighbors have.
 func Read(
 	ctx context.Context, c *adminclient.Client, brokers []adminclient.Broker, q adminext.BacklogQuery,
 ) ([]*Group, error) {
 	answers := make([]answer, len(brokers))
 	cluster.Parallel(brokers, func(i int, b adminclient.Broker) {
-		a := &answers[i]
-		if b.Addr == "" {
-			a.err = b.Masterless()
-			return
+		if len(q.Groups) > 0 || !c.IsNeighbor(b) {
+			answers[i] = ask(ctx, c, b, q)
 		}
-		a.backlogs, a.err = c.Backlogs(ctx, b.Addr, q)
-		a.coarse = adminclient.Code(a.err) == code.RequestCodeNotSupported
-		if a.coarse {
-			a.backlogs, a.err = readOffsets(ctx, c, b, q)
-		} else if a.err == nil {
-			a.deadLetters, a.deadErr = c.DeadLetterCounts(ctx, b.Addr, "")
-			var only adminext.MissQuery
-			if len(q.Groups) == 1 {
-				only.Group = q.Groups[0]
-			}
-			a.misses, a.missErr = c.Missed(ctx, b.Addr, only)
-		}
-		a.err = cmp.Or(a.err, b.Masterless()) // A replica may lack any number of messages.
 	})
+	if len(q.Groups) == 0 && slices.ContainsFunc(brokers, c.IsNeighbor) {
+		own, _ := merge(brokers, answers)
+		for _, g := range own {
+			q.Groups = append(q.Groups, g.Group)
+		}
+		cluster.Parallel(brokers, func(i int, b adminclient.Broker) {
+			if len(own) > 0 && c.IsNeighbor(b) {
+				answers[i] = ask(ctx, c, b, q)
+			}
+		})
+	}
 	return merge(brokers, answers)
+}
+
+func ask(ctx context.Context, c *adminclient.Client, b adminclient.Broker, q adminext.BacklogQuery) (a answer) {
+	if b.Addr == "" {
+		return answer{err: b.Masterless()}
+	}
+	a.backlogs, a.err = c.Backlogs(ctx, b.Addr, q)
+	if adminclient.Code(a.err) == code.RequestCodeNotSupported {
+		a.beside = c.IsNeighbor(b)
+		a.coarse = !a.beside
+		a.backlogs, a.err = readOffsets(ctx, c, b, q)
+	}
+	if a.err == nil && !a.coarse {
+		a.deadLetters, a.deadErr = c.CountDeadLetters(ctx, b, q.Groups...)
+	}
+	if a.err == nil && !a.coarse && !c.IsNeighbor(b) {
+		var only adminext.MissQuery
+		if len(q.Groups) == 1 {
+			only.Group = q.Groups[0]
+		}
+		a.misses, a.missErr = c.Missed(ctx, b.Addr, only)
+	}
+	a.err = cmp.Or(a.err, b.Masterless()) // A replica may lack any number of messages.
+	return a
 }
 
 func merge(brokers []adminclient.Broker, answers []answer) ([]*Group, error) {
@@ -77,6 +99,9 @@ func merge(brokers []adminclient.Broker, answers []answer) ([]*Group, error) {
 			if g == nil {
 				g = &Group{}
 				byName[name] = g
+			}
+			if a.beside {
+				g.Beside = append(g.Beside, brokers[i].Name)
 			}
 			g.add(brokers[i], &a.backlogs[k])
 			g.Coarse = g.Coarse || a.coarse
@@ -120,8 +145,12 @@ func readOffsets(
 	if len(configs) == 0 {
 		return nil, nil
 	}
-	offsets, err := offsetsByGroup(ctx, c, b, q.Groups)
-	refused := adminclient.Code(err) == code.NoPermission
+	var names []string
+	if len(q.Groups) == 1 || c.IsNeighbor(b) { // A neighbor may have many more groups than these.
+		names = slices.Collect(maps.Keys(configs))
+	}
+	offsets, err := offsetsByGroup(ctx, c, b, names)
+	refused := adminclient.Code(err) == code.NoPermission && !c.IsNeighbor(b) // That would hide all other figures.
 	if err != nil && !refused {
 		return nil, err
 	}
@@ -134,21 +163,25 @@ func readOffsets(
 	return list, nil
 }
 
+// offsetsByGroup asks for each of some groups, or without names for all at once.
 func offsetsByGroup(
 	ctx context.Context, c *adminclient.Client, b adminclient.Broker, names []string,
 ) (map[string][]body.ConsumeStats, error) {
-	if len(names) == 1 {
-		stats, err := c.ConsumeStats(ctx, []adminclient.Broker{b}, names[0], "")
+	offsets := map[string][]body.ConsumeStats{}
+	for _, name := range names {
+		stats, err := c.ConsumeStats(ctx, []adminclient.Broker{b}, name, "")
 		if err != nil {
 			return nil, err
 		}
-		return map[string][]body.ConsumeStats{names[0]: {*stats}}, nil
+		offsets[name] = []body.ConsumeStats{*stats}
+	}
+	if len(names) > 0 {
+		return offsets, nil
 	}
 	all, err := c.GroupLags(ctx, b.Addr)
 	if err != nil {
 		return nil, err
 	}
-	offsets := map[string][]body.ConsumeStats{}
 	for _, entry := range all.ConsumeStatsList {
 		maps.Copy(offsets, entry)
 	}
@@ -181,9 +214,9 @@ func backlogOf(group string, offsets []body.ConsumeStats) adminext.Backlog {
 	return b
 }
 
-// Refine reads the ages and the number of clients of a Coarse group, with requests of its own.
+// Refine reads the ages and the number of clients where a broker has given only offsets.
 func (g *Group) Refine(ctx context.Context, c *adminclient.Client) error {
-	if !g.Coarse || g.Denied {
+	if g.IsDetailed() || g.Denied {
 		return nil
 	}
 	members, err := g.connections(ctx, c)
@@ -193,7 +226,7 @@ func (g *Group) Refine(ctx context.Context, c *adminclient.Client) error {
 	g.Clients = len(members.ConnectionSet)
 	g.Broadcast = members.MessageModel == body.Broadcasting
 	ages := map[body.MessageQueue]int64{} // The id -1 stands for all queues of a topic.
-	var oldestMs int64
+	oldestMs := g.knownAgeMs
 	late := 0
 	for i := range g.Queues {
 		q := &g.Queues[i]
@@ -223,6 +256,9 @@ func (g *Group) Refine(ctx context.Context, c *adminclient.Client) error {
 	}
 	g.AgeMs = oldestMs
 	g.LateQueues = g.LateQueues + late
+	if late > 0 { // The rates of the other brokers would not explain this lag.
+		g.Rates = nil
+	}
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package applycmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,7 +12,6 @@ import (
 	"github.com/castor-mq/castor/internal/admin/static"
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/cli"
-	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -65,15 +65,34 @@ func (t *tool) plan(ctx context.Context, f *file, o applyOptions) (*plan, error)
 	if err != nil {
 		return p, err
 	}
+	return p, t.checkOwnTopics(ctx, p)
+}
+
+// checkOwnTopics fails if a plan would open or delete another cluster's topic, or take its queues out of a
+// fixed list.
+func (t *tool) checkOwnTopics(ctx context.Context, p *plan) (err error) {
 	for _, g := range p.groups {
 		for key, value := range p.change.Want[g.Name] {
 			have, _ := g.Topic(key.Name)
-			if want, _ := value.(body.TopicConfig); err == nil && want.Perm&^have.Perm&rocketmq.PermWrite != 0 {
-				err = t.client.CheckOwnTopic(ctx, key.Name)
+			if want, isTopic := value.(body.TopicConfig); isTopic && err == nil {
+				err = t.client.CheckOpening(ctx, have, want)
 			}
 		}
 	}
-	return p, err
+	for _, key := range p.deletions {
+		if key.Kind == adminclient.KindTopic && err == nil {
+			err = t.client.CheckOwnTopic(ctx, key.Name)
+		}
+	}
+	for _, config := range p.newStatic {
+		err = cmp.Or(err, t.client.CheckOwnTopic(ctx, config.TopicName))
+	}
+	for topic, list := range p.newLists {
+		if p.roster.Unlist(list) != p.roster.Unlist(p.orderLists[topic]) {
+			err = cmp.Or(err, t.client.CheckOwnTopic(ctx, topic))
+		}
+	}
+	return err
 }
 
 // verify reads the cluster again, because a broker group may have returned or lost a write meanwhile.
@@ -158,12 +177,10 @@ func (t *tool) delete(ctx context.Context, p *plan, key adminclient.Key) error {
 				return err
 			}
 		}
+		return t.client.DeleteGroupOn(ctx, p.roster, key.Name)
 	}
-	return adminclient.ForEach(p.groups, func(g *brokerGroup) (err error) {
-		if key.Kind == adminclient.KindGroup {
-			return t.client.DeleteGroupInCluster(ctx, g.Addr, key.Name, true)
-		}
-		_, err = t.client.DeleteUser(ctx, g.Addr, key.Name)
+	return adminclient.ForEach(p.groups, func(g *brokerGroup) error {
+		_, err := t.client.DeleteUser(ctx, g.Addr, key.Name)
 		return err
 	})
 }

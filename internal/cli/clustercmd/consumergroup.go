@@ -149,7 +149,7 @@ func asAge(ms int64) string { return lag.Duration(time.Duration(ms) * time.Milli
 func defineConsumerList(flags *flag.FlagSet) func(context.Context, *tool) error {
 	asJSON := cli.JSONFlag(flags)
 	return func(ctx context.Context, t *tool) error {
-		r, err := t.roster(ctx)
+		r, err := t.routeRoster(ctx, "")
 		if err != nil {
 			return err
 		}
@@ -158,8 +158,14 @@ func defineConsumerList(flags *flag.FlagSet) func(context.Context, *tool) error 
 			return err
 		}
 		t.noteGap(err)
+		if slices.ContainsFunc(r.Brokers, t.client.IsNeighbor) {
+			t.Notef("warning: the list covers only the cluster %s, but each group's figures cover all", t.cluster)
+		}
 		list := []groupInfo{}
 		for _, g := range groups {
+			if len(g.Beside) > 0 {
+				t.noteUnknown("the age of the lag", g.Refine(ctx, t.client))
+			}
 			list = append(list, describeGroup(g))
 		}
 		slices.SortFunc(list, func(a, b groupInfo) int { return cmp.Compare(a.Name, b.Name) })
@@ -204,23 +210,38 @@ func (t *tool) groupNotFound(ctx context.Context, all groupTables) error {
 	return t.notFound(ctx, adminclient.KindGroup, nearest.Hint(t.operand, slices.Compact(names)))
 }
 
-// existingGroup returns the roster and the consumer groups, which include the command line's. It notes
-// the broker groups that are left out.
-func (t *tool) existingGroup(ctx context.Context) (r *adminclient.Roster, _ groupTables, err error) {
-	tables := groupTables{}
-	if r, err = t.roster(ctx); err == nil {
-		err = t.askMasters(r, func(b adminclient.Broker) error { return tables.read(ctx, t.client, b) })
+// existingGroup returns the routeRoster of a topic, and the result of groupsOn for it.
+func (t *tool) existingGroup(ctx context.Context, topic string) (*adminclient.Roster, groupTables, error) {
+	r, err := t.routeRoster(ctx, topic)
+	if err != nil {
+		return nil, nil, err
 	}
-	if _, found := tables.first(t.operand); err == nil && !found {
-		err = t.groupNotFound(ctx, tables)
-	}
+	tables, err := t.groupsOn(ctx, r)
 	return r, tables, err
+}
+
+// groupsOn returns the consumer groups of a roster, which include the command line's. They are the neighbors'
+// if only those have it. It notes the broker groups that are left out.
+func (t *tool) groupsOn(ctx context.Context, r *adminclient.Roster) (groupTables, error) {
+	own, others := groupTables{}, groupTables{}
+	err := t.askMasters(r, func(b adminclient.Broker) error {
+		if t.client.IsNeighbor(b) {
+			return others.read(ctx, t.client, b)
+		}
+		return own.read(ctx, t.client, b)
+	})
+	for _, tables := range []groupTables{own, others} {
+		if _, found := tables.first(t.operand); found || err != nil {
+			return tables, err
+		}
+	}
+	return nil, t.groupNotFound(ctx, own)
 }
 
 func defineConsumerShow(flags *flag.FlagSet) func(context.Context, *tool) error {
 	asJSON := cli.JSONFlag(flags)
 	return func(ctx context.Context, t *tool) error {
-		r, tables, err := t.existingGroup(ctx)
+		r, tables, err := t.existingGroup(ctx, "")
 		if err != nil {
 			return err
 		}

@@ -182,7 +182,7 @@ func defineConsumerDelete(flags *flag.FlagSet) func(context.Context, *tool) erro
 	confirm := confirmFlag(flags)
 	force := flags.Bool("force", false, "delete it even while members are online")
 	return func(ctx context.Context, t *tool) error {
-		r, tables, scope, err := t.prepareGroupChange(ctx, false)
+		r, tables, _, err := t.prepareGroupChange(ctx, false)
 		if err != nil {
 			return err
 		}
@@ -200,10 +200,7 @@ func defineConsumerDelete(flags *flag.FlagSet) func(context.Context, *tool) erro
 			return err
 		}
 		// Its topics go last, so that a consumer group whose deletion is refused keeps them.
-		err = r.Change(scope, func(b adminclient.Broker) error {
-			return t.client.DeleteGroupInCluster(ctx, b.Addr, t.operand, true)
-		})
-		if err != nil {
+		if err := t.client.DeleteGroupOn(ctx, r, t.operand); err != nil {
 			return err
 		}
 		if err := t.deleteGroupTopics(ctx, r, tables); err != nil {

@@ -56,6 +56,26 @@ func (t *tool) roster(ctx context.Context) (*adminclient.Roster, error) {
 	return nil, r.RequireAll(adminclient.PerGroup) // It names the clusters that exist.
 }
 
+// routeRoster is roster for a command about messages. Unless -cluster is given, it adds the neighbors in the
+// route of a topic, or all neighbors if topic is empty.
+func (t *tool) routeRoster(ctx context.Context, topic string) (*adminclient.Roster, error) {
+	if t.client.Cluster == "" {
+		return t.roster(ctx)
+	}
+	own, err := t.client.Brokers(ctx, t.cluster) // Apache's name servers forget a cluster that is down.
+	if err != nil {
+		return nil, err
+	}
+	if topic == "" {
+		return t.client.Roster(ctx)
+	}
+	routed, err := t.client.TopicBrokers(ctx, topic)
+	if err != nil && adminclient.Code(err) != code.TopicNotExist {
+		return nil, err
+	}
+	return t.client.Roster(ctx, adminclient.Clusters(append(own, routed...))...)
+}
+
 // rosterForChange is roster, but fails unless a change of the given scope would reach every broker
 // group.
 func (t *tool) rosterForChange(ctx context.Context, scope adminclient.Scope) (*adminclient.Roster, error) {
@@ -71,7 +91,7 @@ func (t *tool) rosterForChange(ctx context.Context, scope adminclient.Scope) (*a
 func (t *tool) askMasters(r *adminclient.Roster, ask func(adminclient.Broker) error) error {
 	outcome := r.Send(ask)
 	if len(outcome.Reached) == 0 {
-		return outcome.Err
+		return cmp.Or(outcome.Err, adminclient.ForEach(r.Missing, adminclient.Broker.Masterless))
 	}
 	t.noteGap(outcome.Err)
 	for _, b := range r.Missing {

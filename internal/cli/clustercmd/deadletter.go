@@ -121,9 +121,22 @@ func (f *letterFilter) none(group string) string {
 
 // letters are some dead letters of the command line's consumer group.
 type letters struct {
-	spans []adminclient.Span
-	group body.SubscriptionGroupConfig
-	zone  *time.Location
+	spans    []adminclient.Span
+	unmarked []adminclient.Span // The queues whose letters are included because they may be open.
+	group    body.SubscriptionGroupConfig
+	zone     *time.Location
+}
+
+// dropUnmarked keeps only the letters that are known to be open.
+func (t *tool) dropUnmarked(l *letters) {
+	for _, u := range l.unmarked {
+		before := adminclient.CountMessages(l.spans)
+		l.spans = slices.DeleteFunc(l.spans, func(s adminclient.Span) bool { return s.Queue == u.Queue })
+		if n := before - adminclient.CountMessages(l.spans); n > 0 {
+			t.Notef("warning: this leaves out %s on %s, which cannot mark them; resend them with -cluster and -handled",
+				counted(n, "dead letter"), u.Queue.BrokerName)
+		}
+	}
 }
 
 // selectLetters locates dead letters, and notes the broker groups that are left out. It fails for
@@ -134,7 +147,7 @@ func (t *tool) selectLetters(ctx context.Context, f *letterFilter) (*letters, er
 	if err != nil {
 		return nil, err
 	}
-	r, tables, err := t.existingGroup(ctx)
+	r, tables, err := t.existingGroup(ctx, message.DLQPrefix+t.operand)
 	if err != nil {
 		return nil, err
 	}
@@ -147,12 +160,13 @@ func (t *tool) selectLetters(ctx context.Context, f *letterFilter) (*letters, er
 	}
 	l.spans = slices.DeleteFunc(l.spans, func(s adminclient.Span) bool { return !hasMaster(r, s.Queue.BrokerName) })
 	if !f.handled {
-		l.spans, err = t.client.OpenDeadLetters(ctx, t.operand, l.spans)
+		l.spans, l.unmarked, err = t.client.SplitDeadLetters(ctx, t.operand, l.spans)
 		if adminclient.Code(err) == code.RequestCodeNotSupported {
 			return nil, errors.New("a broker cannot mark dead letters as handled; -handled lists or resends all")
 		} else if err != nil {
 			return nil, err
 		}
+		l.spans = append(l.spans, l.unmarked...)
 	}
 	if !f.readsContent() {
 		return l, nil
@@ -194,13 +208,20 @@ func letterAction(
 			return errors.New("either give -all, or select dead letters, for example with -id or -key")
 		}
 		l, err := t.selectLetters(ctx, f)
-		if err == nil && f.forResend {
+		if err != nil {
+			return err
+		}
+		t.dropUnmarked(l)
+		if f.forResend {
 			l.spans, err = t.withoutRepeats(ctx, l.spans, f.handled)
 		}
 		if err != nil {
 			return err
 		}
 		if len(l.spans) == 0 && !*action.dryRun {
+			if len(l.unmarked) > 0 {
+				return t.nothingToDo("no selected dead letter is known to be open")
+			}
 			return t.nothingToDo(f.none(t.operand))
 		}
 		a := plan(ctx, t, l.spans)

@@ -148,13 +148,13 @@ func defineDeadLetterList(flags *flag.FlagSet) func(context.Context, *tool) erro
 
 // countDeadLetters lists the consumer groups that have dead letters.
 func (t *tool) countDeadLetters(ctx context.Context, asJSON bool) error {
-	r, err := t.roster(ctx)
+	r, err := t.routeRoster(ctx, "")
 	if err != nil {
 		return err
 	}
 	sums := map[string]adminext.DeadLetterCount{}
 	err = t.askMasters(r, func(b adminclient.Broker) error {
-		counts, err := t.client.DeadLetterCounts(ctx, b.Addr, "")
+		counts, err := t.client.CountDeadLetters(ctx, b)
 		if adminclient.Code(err) == code.RequestCodeNotSupported {
 			return fmt.Errorf("%s does not count dead letters; name a consumer group, and give -handled", b.Name)
 		}

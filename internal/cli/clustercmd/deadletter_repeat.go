@@ -28,7 +28,7 @@ func (t *tool) withoutRepeats(ctx context.Context, spans []adminclient.Span, han
 	open := spans
 	if handled {
 		var err error
-		open, err = t.client.OpenDeadLetters(ctx, t.operand, spans)
+		open, _, err = t.client.SplitDeadLetters(ctx, t.operand, spans)
 		if adminclient.Code(err) == code.RequestCodeNotSupported {
 			return t.withoutRepeats(ctx, spans, false)
 		} else if err != nil {

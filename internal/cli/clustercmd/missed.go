@@ -60,10 +60,8 @@ func missedTopicFlag(flags *flag.FlagSet) *string {
 func (t *tool) readMisses(
 	ctx context.Context, topic string,
 ) (r *adminclient.Roster, _ []adminclient.BrokerMiss, err error) {
-	if t.operand == "" {
-		r, err = t.roster(ctx)
-	} else {
-		r, _, err = t.existingGroup(ctx)
+	if r, err = t.roster(ctx); err == nil && t.operand != "" {
+		_, err = t.groupsOn(ctx, r)
 	}
 	if err != nil {
 		return nil, nil, err

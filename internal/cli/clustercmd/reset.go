@@ -63,7 +63,7 @@ func defineReset(flags *flag.FlagSet) func(context.Context, *tool) error {
 		case rocketmq.IsLMQ(*f.topic):
 			return errors.New("reset a light message queue with castor admin resetOffsetByTime")
 		}
-		r, _, err := t.existingGroup(ctx)
+		r, _, err := t.existingGroup(ctx, *f.topic)
 		if err != nil {
 			return err
 		}
@@ -165,7 +165,7 @@ func (t *tool) reset(ctx context.Context, r *adminclient.Roster, brokers []admin
 		if err := t.client.ApplyReset(ctx, p); err != nil {
 			return "", err
 		}
-		t.warnOfUnprotected(ctx, brokers, p.Topic)
+		t.warnOfUnprotected(ctx, t.client.WithoutNeighbors(brokers), p.Topic)
 		return t.afterReset(ctx, brokers, p), nil
 	})
 }
@@ -175,6 +175,7 @@ func (t *tool) afterReset(ctx context.Context, brokers []adminclient.Broker, p *
 	skipped, _ := adminclient.SumMoves(p.Moves)
 	group := adminclient.ShellWord(p.Group)
 	target := group + " -topic " + adminclient.ShellWord(p.Topic)
+	brokers, _ = t.client.SplitUndoable(ctx, brokers, p.Group, p.Topic) // The plan has named the others.
 	if _, err := t.client.PlanUndo(ctx, brokers, adminext.Undo{Group: p.Group, Topic: p.Topic}); err == nil {
 		advice = "To undo this: castor consumer reset " + target + " -undo\n"
 		if skipped+p.SkippedRetries > 0 {
@@ -190,6 +191,10 @@ func (t *tool) afterReset(ctx context.Context, brokers []adminclient.Broker, p *
 
 func (t *tool) undoReset(ctx context.Context, brokers []adminclient.Broker, f resetFlags) error {
 	u := adminext.Undo{Group: t.operand, Topic: *f.topic, AllowExpired: *f.force}
+	brokers, final := t.client.SplitUndoable(ctx, brokers, u.Group, u.Topic)
+	if len(final) > 0 {
+		t.Notef("warning: a reset cannot be undone on %s; use -to with -cluster there", strings.Join(final, ", "))
+	}
 	parts, err := t.client.PlanUndo(ctx, brokers, u)
 	if errors.Is(err, adminclient.ErrOffsetsExpired) {
 		return fmt.Errorf("%w; -force goes to the oldest that are left", err)

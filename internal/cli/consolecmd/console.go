@@ -96,6 +96,7 @@ func Serve(ctx context.Context, cfg console.Config, getenv func(string) string) 
 	}
 	defer transport.Close()
 	cfg.Admin.Transport = transport
+	cfg.Cluster = getenv(cli.ClusterVariable)
 	s, err := console.New(cfg)
 	if err != nil {
 		return err

@@ -29,6 +29,7 @@ func TestRenewedFilesNeedNoRestart(t *testing.T) {
 	settings := link + ".properties"
 	check.NoError(t, os.WriteFile(settings, []byte("tls.enable=true\ntls.client.trustCertPath="+cert), 0o600))
 	t.Setenv("TLS_CONFIG_FILE", settings)
+	t.Setenv("CASTOR_CLUSTER", "Own")
 
 	c := testcluster.Start(t, testcluster.Options{NamesKeys: renewed})
 	addr := "127.0.0.1:" + c.FreePort()
@@ -53,4 +54,5 @@ func TestRenewedFilesNeedNoRestart(t *testing.T) {
 	check.NoError(t, os.Symlink(filepath.Dir(renewed[certKey]), link+".new"))
 	check.NoError(t, os.Rename(link+".new", link))
 	await("broker is registered", true)
+	await("covers only the cluster Own", true)
 }

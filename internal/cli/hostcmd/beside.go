@@ -56,7 +56,7 @@ func readNeighbor(ctx context.Context, env cli.Env, nameServers string) (*neighb
 		return nil, errors.New("the name servers know no master")
 	}
 	master := n.brokers[i]
-	state, err := client.ReadBroker(ctx, master.Addr)
+	state, err := client.SkimBroker(ctx, master.Addr)
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", master.Name, err)
 	}
@@ -112,7 +112,7 @@ func (n *neighbor) readTLS(ctx context.Context, env cli.Env, client *adminclient
 	}
 	defer plain.Close()
 	plain.UseNetwork(env.Net)
-	_, err = plain.BrokerStatus(ctx, addr)
+	_, err = adminclient.New(plain.Config).BrokerConfig(ctx, addr)
 	n.refusesPlainText = err != nil && cluster.Code(err) == 0
 	if !n.refusesPlainText {
 		return nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/base/pod"
+	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/format"
 )
 
@@ -80,7 +81,8 @@ func finishUpgrade(t *tool) error {
 }
 
 func watchStatus(t *tool) error {
-	o := status.Options{Cluster: t.opts.text("c"), Controllers: t.controllers(), CompareSettings: true}
+	name := cmp.Or(t.opts.text("c"), t.getenv(cli.ClusterVariable))
+	o := status.Options{Cluster: name, Controllers: t.controllers(), CompareSettings: true}
 	if !t.opts.has("noProbes") {
 		o.Prober = new(status.Prober)
 	}
