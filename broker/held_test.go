@@ -138,9 +138,6 @@ func TestHeldRequestEndsIfTheFirstHeartbeatBringsAnotherFilter(t *testing.T) {
 		held := c.poll(body.SubscriptionData{SubString: "a", ExpressionType: session.TypeTag, SubVersion: 1})
 		time.Sleep(2500 * time.Millisecond)
 		c.subscribe("b")
-		if c.request == "pop" && c.b != c.replicas[0] {
-			time.Sleep(time.Second) // A follower names the consumer only in its next slice. That is a known limit.
-		}
 		c.sendTags("b")
 		check.Equal(t, "with the former filter", c.await(held), "")
 		check.Equal(t, "with the new one", c.await(c.poll(c.filter)), "b")
@@ -167,4 +164,33 @@ func TestFullAnswerPassesNoMessageBehindItsLast(t *testing.T) {
 	}
 	b.pop("a", popAtMost(1), popWhere(session.TypeTag, "a"))
 	b.pop("b a")
+}
+
+func TestOrderedBatchPassesNoMessageBehindItsLast(t *testing.T) {
+	b := startPopBroker(t, 1)
+	for _, tag := range []string{"c", "a", "b"} {
+		b.fill(0, tag, message.PropTags, tag)
+	}
+	b.ack(b.pop("a", popOrdered("1"), popWhere(session.TypeTag, "a"))...)
+	b.pop("b", popOrdered("2"))
+}
+
+// The connection stays open, because the process has other clients.
+func TestHeldRequestGetsNothingAfterItsConsumerHasLeft(t *testing.T) {
+	withChangingConsumer(t, func(t *testing.T, c *changingConsumer) {
+		for _, pause := range []time.Duration{0, 3 * time.Second} {
+			c.subscribe("a")
+			held := c.poll(c.filter)
+			time.Sleep(2500 * time.Millisecond)
+			goodbye := &header.UnregisterClientRequest{ClientID: "c", ConsumerGroup: "G"}
+			for _, b := range c.replicas {
+				b.client.ok(code.UnregisterClient, goodbye, nil)
+			}
+			time.Sleep(pause)
+			c.sendTags("a")
+			check.Equal(t, "after leaving", c.await(held), "")
+			c.subscribe("a")
+			check.Equal(t, "the next member", c.await(c.poll(c.filter)), "a")
+		}
+	})
 }

@@ -11,7 +11,7 @@ import (
 )
 
 func TestHeldReceiveEndsWhenItsConsumerChangesItsFilter(t *testing.T) {
-	for _, by := range []string{"settings", "receive"} {
+	for _, by := range []string{"settings", "receive", "unlisted", "large"} {
 		t.Run(by, func(t *testing.T) {
 			c := start(t, shared, nil)
 			settings := func(tags string) *mqv2.TelemetryCommand {
@@ -34,9 +34,17 @@ func TestHeldReceiveEndsWhenItsConsumerChangesItsFilter(t *testing.T) {
 					return strings.Contains(text, `"subString":"`+tags+`"`)
 				})
 			}
-			stream := c.open("Telemetry", settings("a"))
-			awaitFilter("a")
+			stated := settings("a")
+			switch sub := stated.GetSettings().GetSubscription(); by {
+			case "unlisted": // The application subscribes after its consumer has started.
+				sub.Subscriptions = nil
+			case "large":
+				stated.GetSettings().UserAgent = &mqv2.UA{Hostname: strings.Repeat("h", 20<<10)}
+			}
+			stream := c.open("Telemetry", stated)
+			next[mqv2.TelemetryCommand](stream)
 			held := c.call(receiving("a", time.Minute))
+			awaitFilter("a")
 			c.awaitHeldPop()
 			if by == "settings" {
 				check.NoError(t, stream.SendMsg(settings("a||b")))

@@ -45,6 +45,8 @@ type PopRequest struct {
 	PollTime time.Duration
 	// Waited is how long the request has waited already, here and at servers that repeat it.
 	Waited time.Duration
+	// Unnamed marks a slice of a follower's poll whose consumer is not a known member.
+	Unnamed bool
 	// FromFirst starts a new group at the first message of a queue instead of near its end.
 	FromFirst bool
 

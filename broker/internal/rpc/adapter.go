@@ -16,6 +16,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"strings"
 	"sync/atomic"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
@@ -81,6 +82,15 @@ func (a *Adapter) ConsumerCall(r *remoting.Request) brokerapi.Call {
 		call.Origin = a.Sessions.Resolve(name)
 	}
 	return call
+}
+
+// departure returns a function that reports whether the consumer of a request has since closed its
+// connection, or left its group.
+func (a *Adapter) departure(r *remoting.Request, group string) func() bool {
+	s := SessionOf(r.Conn)
+	group = strings.Clone(group)
+	wasMember := a.Sessions.MemberID(group, s) != ""
+	return func() bool { return !s.Alive() || wasMember && a.Sessions.MemberID(group, s) == "" }
 }
 
 // Finish turns the error of a service into the return value of a handler. After an error the

@@ -78,7 +78,8 @@ func (f *Forwarder) MasterPoll(serve ServeFunc) ServeFunc {
 			forwarder: f, ticket: r.Hold(), code: code.Request(r.Code), fields: fieldsOf(&r.Command),
 			began: time.Now(), deadline: time.Now().Add(remaining),
 		}
-		go func() { // It ends within one slice of the connection's close.
+		p.hasLeft = f.Adapter.departure(r, p.fields["consumerGroup"])
+		go func() { // It ends within one slice of the consumer's departure.
 			defer running.Release(owner, 1)
 			p.run()
 		}()
@@ -94,6 +95,7 @@ type forwardedPoll struct {
 	fields    extFields
 	began     time.Time
 	deadline  time.Time
+	hasLeft   func() bool
 }
 
 // run polls the master until it has something. If this replica becomes master, the poll ends empty
@@ -101,7 +103,7 @@ type forwardedPoll struct {
 func (p *forwardedPoll) run() {
 	f := p.forwarder
 	answered := time.Now()
-	for p.ticket.Conn.Alive() && !f.isMaster() {
+	for !p.hasLeft() && !f.isMaster() {
 		asked := time.Now()
 		reply, err := p.ask(f.HA.Role(), minLifetime+asked.Sub(answered))
 		switch {

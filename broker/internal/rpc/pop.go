@@ -60,7 +60,11 @@ func (x *PopHandlers) Pop(r *remoting.Request, h *header.PopMessageRequest) erro
 	if !x.Config().PopResponseReturnActualRetryTopic {
 		reply.topicLen = len(h.Topic)
 	}
-	_, err := x.Popper.Pop(x.ConsumerCall(r), &req, reply)
+	call := x.ConsumerCall(r)
+	if call.Origin == nil {
+		_, req.Unnamed = r.Ext(rocketmq.PollSliceField)
+	}
+	_, err := x.Popper.Pop(call, &req, reply)
 	if r.OnLane() { // No burst ends after a request in the pull lane.
 		x.Popper.Flush()
 	}

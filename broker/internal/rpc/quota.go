@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"math/rand/v2"
-	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/metadata/access"
@@ -125,15 +124,7 @@ func (a *Adapter) postponeRead(r *remoting.Request, group string, debt quota.Deb
 	if !r.In(a.Lanes.Deferred) {
 		debt.CountDelay()
 	}
-	session := SessionOf(r.Conn)
-	group = strings.Clone(group)
-	wasMember := a.Sessions.MemberID(group, session) != ""
-	_, redo := a.postpone(r, debt, min(debt.Wait+rand.N(readJitter), patience, maxPullDelay), func() bool {
-		if !session.Alive() {
-			return true
-		}
-		return wasMember && a.Sessions.MemberID(group, session) == ""
-	})
+	_, redo := a.postpone(r, debt, min(debt.Wait+rand.N(readJitter), patience, maxPullDelay), a.departure(r, group))
 	return redo
 }
 

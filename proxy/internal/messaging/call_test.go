@@ -168,3 +168,24 @@ func TestShutdownEndsPollsAndLetsCallsFinish(t *testing.T) {
 		})
 	}
 }
+
+func TestTheFilterOfAReceiveIsChargedWhileItsClientStays(t *testing.T) {
+	run(t, nil, func(c *client) {
+		c.A.On(code.PopMessage, popped(record(1)))
+		stream := c.join(`settings{client_type:SIMPLE_CONSUMER subscription{$G}}`)
+		before := c.s.Requests.Used()
+		receive := `$G $Q filter_expression{type:SQL expression:"a = '` + strings.Repeat("x", 5000) + `'"}`
+
+		taken := int(c.s.Requests.Limit-before) - 9000
+		c.s.Requests.Take(owner, taken)
+		c.expect(mqv2.Code_TOO_MANY_REQUESTS, "ReceiveMessage", receive)
+		c.s.Requests.Release(owner, taken)
+
+		c.expect(mqv2.Code_OK, "ReceiveMessage", receive)
+		c.Pass(0)
+		check.Equal(c, "it is charged", c.s.Requests.Used() > before+5000, true)
+		check.NoError(c, stream.CloseSend())
+		c.Pass(time.Second)
+		check.Equal(c, "after the client's end", c.s.Requests.Used(), 0)
+	})
+}

@@ -114,7 +114,9 @@ func (s *Service) receive(c *call, req *mqv2.ReceiveMessageRequest) error {
 	}
 	defer client.release()
 	defer context.AfterFunc(client.ctx, cancel)()
-	client.noteReceive(req)
+	if err := client.noteReceive(req); err != nil {
+		return err
+	}
 	p.began = time.Now()
 	p.assignment = assignmentOf(req)
 	client.noteArrival(c, p)

@@ -34,8 +34,6 @@ const (
 	registerInterval = 20 * time.Second
 	leaveTimeout     = time.Second
 	maxTopics        = 4096
-	// maxAmendedBytes bounds the settings that receives can change, because that growth is not charged.
-	maxAmendedBytes = 16 << 10
 )
 
 var errNoStream = code.New(code.SystemError, "the client has no telemetry stream")
@@ -60,6 +58,7 @@ type channel struct {
 	timer     *time.Timer // Runs register.
 	left      bool
 	profile   *profile
+	amended   int               // The bytes by which receives have grown the profile. They are charged as a request.
 	client    *session          // Set with the first profile of a stream.
 	sentTo    []string          // Topics of transactions, which the settings need not list.
 	answered  [md5.Size]byte    // The digest of the last settings sent.
@@ -215,6 +214,7 @@ func (ch *channel) configure(client *session, settings *mqv2.Settings) error {
 	ch.mu.Lock()
 	first := ch.profile == nil
 	ch.profile = p
+	ch.chargeLocked(0)
 	if first {
 		ch.client = client
 		ch.timer = time.AfterFunc(registerInterval, ch.registerSoon)
@@ -307,47 +307,6 @@ func (ch *channel) isSimpleLocked() bool {
 	return ch.client != nil && ch.profile.settings.GetClientType() == mqv2.ClientType_SIMPLE_CONSUMER
 }
 
-// noteReceive tells all brokers of a simple consumer when its application first asks for messages. From then
-// on, they keep the messages that only its filter takes from the other members of its group.
-// It also tells them of a new filter, which the client's settings bring only minutes later.
-func (s *session) noteReceive(req *mqv2.ReceiveMessageRequest) {
-	isFirst := !s.called.Swap(true)
-	ch := s.channel.Load()
-	if ch == nil {
-		return
-	}
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
-	if !ch.isSimpleLocked() {
-		return
-	}
-	if p := ch.profile.withFilterOf(req); isFirst || p != ch.profile {
-		ch.profile = p
-		ch.timer.Reset(0)
-	}
-}
-
-// withFilterOf returns the profile with the filter of a receive. That is p itself if nothing changes.
-func (p *profile) withFilterOf(req *mqv2.ReceiveMessageRequest) *profile {
-	sub := p.settings.GetSubscription()
-	i := slices.Index(p.topics, req.MessageQueue.Topic.Name)
-	if i < 0 || sub.GetGroup().GetName() != req.Group.Name ||
-		sub.Subscriptions[i].Expression.GetExpression() == req.FilterExpression.GetExpression() ||
-		proto.Size(p.settings)+proto.Size(req.FilterExpression) > maxAmendedBytes {
-		return p
-	}
-	settings := proto.CloneOf(p.settings)
-	settings.GetSubscription().Subscriptions[i].Expression = proto.CloneOf(req.FilterExpression)
-	amended, err := newProfile(settings)
-	if err != nil {
-		return p
-	}
-	// A broker takes only a later version, and two changes can fall into one millisecond.
-	data := &amended.consumer.SubscriptionDataSet[i]
-	data.SubVersion = max(data.SubVersion, p.consumer.SubscriptionDataSet[i].SubVersion+1)
-	return amended
-}
-
 // register sends the client's heartbeat to the brokers. The next round repairs a failure.
 func (ch *channel) register(context.Context) {
 	ch.mu.Lock()
@@ -395,6 +354,7 @@ func (ch *channel) unregister() {
 	ch.mu.Lock()
 	p := ch.profile
 	ch.left = true
+	ch.chargeLocked(0)
 	if p != nil {
 		ch.timer.Stop()
 	}

@@ -259,8 +259,14 @@ func (r *request) Release() {
 
 // Abandoned implements delivery.Source. The connection of a consumer
 // that has left its group stays open if its process has other producers or consumers.
-func (r *request) Abandoned() bool { return r.Pop.Abandoned() || r.hasLeftGroup() }
+func (r *request) Abandoned() bool { return r.Pop.Abandoned() || r.hasLeftGroup() || r.mayHaveJoined() }
+
+// mayHaveJoined reports whether the unknown consumer of a held slice may have become a member, possibly with
+// another filter. Its follower then names it in the next slice.
+func (r *request) mayHaveJoined() bool {
+	return r.Unnamed && r.wasParked && r.master.Sessions.JoinedAfter(r.Group, r.began.Add(r.Waited-session.Overtaking))
+}
 
 func (r *request) hasLeftGroup() bool { return r.wasMember && !r.isMember() }
 
-func (r *request) isMember() bool { return r.master.Sessions.MemberID(r.Group, r.Call.Session) != "" }
+func (r *request) isMember() bool { return r.master.Sessions.MemberID(r.Group, r.Call.Consumer()) != "" }

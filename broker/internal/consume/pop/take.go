@@ -160,6 +160,11 @@ func (r *request) collectFrom(src *source) (err error) {
 		if err != nil {
 			return err
 		}
+		if n := len(r.picks); r.Ordered && n > int(r.MaxMessages)-count {
+			// What follows an ordered batch is judged by the filter that the consumer has after it.
+			op.To = r.picks[n-1].offset + 1
+			r.passNothingFrom(op.To)
+		}
 	}
 	renewsBatch := pos.Held && !full
 	switch {
@@ -356,9 +361,13 @@ func (r *request) read(src *source, from int64, count int) (int64, error) {
 	return r.plan.Next, nil
 }
 
+func (r *request) passNothingFrom(offset int64) {
+	r.passed = slices.DeleteFunc(r.passed, func(p passed) bool { return p.begin >= offset })
+}
+
 // yieldAt ends the read of a queue before a message for a wider member.
 func (r *request) yieldAt(k lease.Key, offset int64) {
-	r.passed = slices.DeleteFunc(r.passed, func(p passed) bool { return p.begin > offset })
+	r.passNothingFrom(offset)
 	if r.yieldsAt == nil {
 		r.yieldsAt = map[lease.Key]int64{}
 	}

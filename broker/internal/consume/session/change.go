@@ -21,9 +21,10 @@ type change struct {
 }
 
 // noteChanges records which of a member's filters differ from those of its previous heartbeat.
-func (m *Member) noteChanges(previous *Member, now time.Time) {
+func (g *Group) noteChanges(m, previous *Member, now time.Time) {
 	if previous == nil {
 		m.joinedAt = now
+		g.joined = now
 		return
 	}
 	m.joinedAt = previous.joinedAt
@@ -56,6 +57,14 @@ func (r *Registry) ChangedAfter(group string, s brokerapi.Session, topic string,
 		return m.subscriptions[topic]
 	}
 	return nil
+}
+
+// JoinedAfter reports whether a group has gained a member after a time.
+func (r *Registry) JoinedAfter(group string, t time.Time) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	g := r.consumers[group]
+	return g != nil && g.joined.After(t)
 }
 
 // SameFilter reports whether two subscriptions have the same tags or the same expression. o may be nil.

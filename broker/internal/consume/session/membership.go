@@ -72,7 +72,7 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 	}
 	previous := g.members[m.Session]
 	m.inherit(previous, stated)
-	m.noteChanges(previous, r.deps.Clock.Now())
+	g.noteChanges(&m, previous, r.deps.Clock.Now())
 	if m.tellsCommitMode() && g.commits.answered == 0 {
 		g.commits.automatic = wasAutomatic
 	}

@@ -134,6 +134,7 @@ type Group struct {
 	// absentUntil ends the time in which a member with other subscriptions may return. It can be nil.
 	absentUntil atomic.Pointer[time.Time]
 	// These fields are guarded by Registry.mu.
+	joined  time.Time // When the newest member has joined.
 	members memberSet
 	visit   visit
 	commits commitMode
