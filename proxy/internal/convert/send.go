@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/probe"
 	"github.com/castor-mq/castor/internal/rocketmq/unsupported"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
@@ -97,6 +98,10 @@ func encodeProperties(m *mqv2.Message, from netip.AddrPort, born int64) message.
 	}
 	if sys.Priority != nil {
 		add(rocketmq.PropPriority, strconv.Itoa(int(*sys.Priority)))
+	}
+	// This note of Apache's proxy must not cause a refusal, by its size or in a probe.
+	if len(props) < message.MaxProperties/2 && m.GetTopic().GetName() != probe.Topic {
+		add(message.PropReconsumeTime, "0")
 	}
 	return props
 }

@@ -129,7 +129,7 @@ func TestPropertiesFitARecord(t *testing.T) {
 	traced := func(n int) (*Outgoing, error) {
 		return toBroker(system(`trace_context:"`+strings.Repeat("x", n)+`"`), tight)
 	}
-	room := message.MaxProperties - len(check.Must(traced(1)).Header.Properties) + 1
+	room := message.MaxProperties - len(check.Must(traced(30_000)).Header.Properties) + 30_000
 	check.Must(traced(room))
 	_, err := traced(room + 1)
 	check.Equal(t, "status", codeOf(err), mqv2.Code_MESSAGE_PROPERTIES_TOO_LARGE)
@@ -157,12 +157,12 @@ func TestAGzipBodyIsStoredExpandedOrAsItWasSent(t *testing.T) {
 }
 
 func TestToBroker(t *testing.T) {
-	const usual = "UNIQ_KEY=id PGROUP=t BORN_TIMESTAMP=100000 __BORNHOST=127.0.0.3:1 "
+	const usual = "UNIQ_KEY=id PGROUP=t BORN_TIMESTAMP=100000 __BORNHOST=127.0.0.3:1 RECONSUME_TIME=0 "
 	full := property("a", "b") + system(`tag:"x" keys:"k" trace_context:"c" born_host:"h" born_timestamp{seconds:2}`)
 	for text, want := range map[string]string{
 		"": "NORMAL 0 100000 " + usual,
 		full: "NORMAL 0 2000 a=b UNIQ_KEY=id TAGS=x KEYS=k PGROUP=t " +
-			"TRACE_CONTEXT=c BORN_TIMESTAMP=2000 __BORNHOST=h",
+			"TRACE_CONTEXT=c BORN_TIMESTAMP=2000 __BORNHOST=h RECONSUME_TIME=0",
 		system(`priority:2`):                   "PRIORITY 0 100000 " + usual + "_SYS_MSG_PRIORITY_=2",
 		system(`message_group:"m" priority:2`): "FIFO 0 100000 " + usual + "__SHARDINGKEY=m _SYS_MSG_PRIORITY_=2",
 		system(`message_group:"m" delivery_timestamp{seconds:1}`): "DELAY 0 100000 " + usual +
