@@ -58,7 +58,7 @@ func (r *runner) purge(ctx context.Context) error {
 	})
 }
 
-// fillerFlow completes segments, however slow the other producers are. Nobody reads it.
+// fillerFlow completes segments, however slow the other producers are. It has no consumer.
 const fillerFlow = "filler"
 
 // keptConfig takes the place of kindsConfig in a cluster that deletes its log.

@@ -1,0 +1,80 @@
+package twin
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/castor-mq/castor/internal/testkit/manual"
+)
+
+// row is a difference from Apache RocketMQ, in the words with which the manual lists it.
+type row struct{ words string }
+
+var rows []row
+
+func listed(words string) row {
+	rows = append(rows, row{words})
+	return row{words}
+}
+
+var (
+	laterDispatch     = listed("An acknowledged message can be read at once.")
+	roundedTimers     = listed("A timer message is due to the millisecond")
+	recreatedTopic    = listed("A consumer that pulls a recreated topic at its old offset is sent to the start.")
+	endedTransactions = listed("Deleting a topic ends its timer messages and open transactions.")
+	ownSubscriptions  = listed("has its own subscription.")
+	heldFilters       = listed("A held pull or pop ends without messages once its consumer has changed its filter.")
+	earlierLocks      = listed("A disconnected member's lock is free after 31 s.")
+	deletedRetries    = listed("Deleting a consumer group with its offsets deletes its retry topics.")
+	repeatedBatch     = listed("A repeated ordered batch has no new messages.")
+	heldAfterLeaving  = listed("Returns nothing to a held pull or pop of a member that has left")
+	listedClients     = listed("Brokers list the proxy's clients.")
+	resetLeases       = listed("An offset reset ends invisible times without a retry.")
+	addedProperties   = listed("Leaves `CASTOR_OWNER` on a user's timer message")
+	refusalStatus     = listed("A broker's refusal has a status that names its cause")
+	retryFilter       = listed("Repeats an ordered batch whatever the filter is now, and applies SQL92")
+	forgottenBatch    = listed("Forgets the deliveries of an ordered batch")
+	returnedMessage   = listed("Leaves `WAIT` as it is on a returned message")
+	passedAgain       = listed("may be judged again by the next pop")
+	undelayedLetter   = listed("Gives a dead letter no property of a delay")
+	promptRetry       = listed("In POP, a retry is visible as soon as the invisible time ends")
+	followingRetries  = listed("Retries follow a change between push and POP.")
+	skippedRetries    = listed("A reset to the present also skips the waiting retries.")
+	closedQueue       = listed("Commits a transaction to another queue if its own has been closed")
+	deadLetterOrigin  = listed("Sets `DLQ_ORIGIN_TOPIC` and `DLQ_ORIGIN_MESSAGE_ID`")
+)
+
+// isListed reports whether a property of a message is a listed difference.
+func (s *side) isListed(name string, properties map[string]string) bool {
+	isDead := properties["DELAY"] == "0" || properties["DELAY"] == "-1" || properties["DLQ_ORIGIN_TOPIC"] != ""
+	isDestination := strings.HasPrefix(name, "REAL_")
+	switch {
+	case strings.HasPrefix(name, "DLQ_ORIGIN_"):
+		return !s.allows(deadLetterOrigin)
+	case isDead && (isDestination || name+properties[name] == "DELAY0" || name == "TIMER_DELIVER_MS"):
+		return s.allows(undelayedLetter)
+	case name == "CASTOR_OWNER", isDestination && properties["TRAN_MSG"] != "" && properties["DELAY"] == "":
+		return !s.allows(addedProperties)
+	case name == "WAIT" && properties["ORIGIN_MESSAGE_ID"] != "":
+		s.allows(returnedMessage)
+		return true
+	case isDestination && properties["ORIGIN_GROUP"] != "" && properties["DELAY"] != "": // Apache delays it again.
+		s.allows(promptRetry)
+		return true
+	}
+	return false
+}
+
+// allows marks a place that makes allowance for a listed difference. It reports whether this is Apache's side.
+func (s *side) allows(row) bool { return s.Name == apacheName }
+
+func TestEachAllowedDifferenceIsInTheManual(t *testing.T) {
+	pages := manual.Pages(t, "../../..")
+	_, rare, _ := strings.Cut(pages["docs/reference/delivery.md"], "## Rare differences")
+	text := strings.ReplaceAll(pages["docs/reference/differences.md"]+rare, "\n", " ")
+	for _, r := range rows {
+		if !strings.Contains(text, r.words) {
+			t.Errorf("the manual does not list %q", r.words)
+		}
+	}
+}

@@ -1,0 +1,177 @@
+package twin
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// retryQueue stands for the only queue of the group's retry topic.
+const retryQueue = -1
+
+// puller is a push consumer, an orderly one or a lite pull consumer. It commits after each answer.
+type puller struct {
+	remotingMember
+	mu   sync.Mutex
+	next map[int]int64 // By the queues that it reads.
+}
+
+func (p *puller) place(queue int, more ...any) []any {
+	if queue == retryQueue {
+		return append(more, "consumerGroup", p.group, "topic", p.retryTopic(), "queueId", 0)
+	}
+	return append(more, "consumerGroup", p.group, "topic", p.topic, "queueId", queue)
+}
+
+func (p *puller) rebalance() (queues []int) {
+	p.beatIfDue()
+	ids := p.memberIDs(p.client)
+	for queue := range p.readQueues {
+		if len(ids) > 0 && ids[queue%len(ids)] == p.id {
+			queues = append(queues, queue)
+		}
+	}
+	if p.kind == push && slices.Contains(queues, 0) {
+		queues = append(queues, retryQueue)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for queue := range p.next {
+		if !slices.Contains(queues, queue) {
+			delete(p.next, queue)
+			p.unlock(queue)
+		}
+	}
+	if p.kind == orderly {
+		queues = p.lock(queues...)
+	}
+	for _, queue := range queues {
+		if _, isRead := p.next[queue]; !isRead {
+			p.next[queue] = 0
+			reply := p.call(p.client, p.Broker, code.QueryConsumerOffset, nil, p.place(queue)...)
+			if reply.Err() == nil {
+				p.next[queue] = number(reply, "offset")
+			}
+		}
+	}
+	return queues
+}
+
+func (p *puller) forgetOffsets() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for queue := range p.next {
+		if queue != retryQueue {
+			p.next[queue] = 0
+		}
+	}
+}
+
+func (p *puller) lockRequest(queues []int) object {
+	set := []object{}
+	for _, queue := range queues {
+		set = append(set, object{"topic": p.topic, "brokerName": brokerName, "queueId": queue})
+	}
+	return object{"consumerGroup": p.group, "clientId": p.id, "mqSet": set}
+}
+
+func (p *puller) lock(queues ...int) (granted []int) {
+	if len(queues) == 0 {
+		return nil
+	}
+	var answer struct{ LockOKMQSet []struct{ QueueID int } }
+	reply := p.call(p.client, p.Broker, code.LockBatchMQ, p.lockRequest(queues))
+	check.Must(0, json.Unmarshal(check.Must(reply.Body, reply.Err()), &answer))
+	for _, queue := range answer.LockOKMQSet {
+		granted = append(granted, queue.QueueID)
+	}
+	slices.Sort(granted)
+	return granted
+}
+
+func (p *puller) unlock(queues ...int) {
+	if p.kind == orderly && len(queues) > 0 {
+		check.Must(0, p.call(p.client, p.Broker, code.UnlockBatchMQ, p.lockRequest(queues)).Err())
+	}
+}
+
+// tryAllLocks is the rebalance of a member that has not yet heard of the other one.
+func (p *puller) tryAllLocks() {
+	all := []int{0, 1, 2}[:p.readQueues]
+	own := slices.Collect(maps.Keys(p.next))
+	p.unlock(slices.DeleteFunc(slices.Clone(all), func(queue int) bool { return slices.Contains(own, queue) })...)
+	p.note("locked %v", p.lock(all...))
+}
+
+func (p *puller) poll(queue, limit int, wait time.Duration) func() ([]delivery, string, bool) {
+	client, f, offset := p.client, p.filter, p.next[queue]
+	if queue == retryQueue {
+		f = "*"
+	}
+	rc, flags := code.PullMessage, 0
+	fields := p.place(queue, "queueOffset", offset, "maxMsgNums", limit, "commitOffset", 0,
+		"suspendTimeoutMillis", wait.Milliseconds(), "subVersion", p.version, "expressionType", f.kind())
+	if p.kind == litePull {
+		rc, flags, fields = code.LitePullMessage, rocketmq.PullSubscription, append(fields, "subscription", f)
+	}
+	if wait > 0 {
+		flags |= rocketmq.PullSuspend
+	}
+	return func() (got []delivery, _ string, _ bool) {
+		reply := p.call(client, p.Broker, rc, nil, append(fields, "sysFlag", flags)...)
+		answer := code.Response(reply.Code)
+		switch answer {
+		case code.Success, code.PullNotFound, code.PullRetryImmediately, code.PullOffsetMoved:
+		default:
+			return nil, statusOf(reply), false
+		}
+		for _, v := range records(reply.Body) {
+			if f.passes(string(v.Properties().Lookup(message.PropTags))) {
+				got = append(got, delivery{queue, f, p.describe(&v), p.finisher(&v)})
+			}
+		}
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.next[queue] = number(reply, "nextBeginOffset")
+		if wait == 0 { // A read follows a held pull, unless its consumer has stopped.
+			p.call(client, p.Broker, code.UpdateConsumerOffset, nil, p.place(queue, "commitOffset", p.next[queue])...)
+		}
+		return got, ok, answer != code.PullNotFound
+	}
+}
+
+// giveUp sends a copy to the retry topic, as an orderly consumer does after its last attempt.
+func (p *puller) giveUp(v *message.View) string {
+	properties := v.Properties().Map()
+	delete(properties, "TRAN_MSG")
+	maps.Copy(properties, map[string]string{"RETRY_TOPIC": p.topic, "ORIGIN_MESSAGE_ID": "first", "DELAY": "4"})
+	var props []byte
+	for name, value := range properties {
+		props = message.AppendProp(props, name, value)
+	}
+	fields := append(sendFields(p.retryTopic(), 0, 0, string(props)), "j", 2, "l", 1)
+	return statusOf(p.call(p.application, p.Broker, code.SendMessageV2, v.Body(), fields...))
+}
+
+// finisher sends a message back. A lite pull consumer never does that.
+func (p *puller) finisher(v *message.View) func(string) string {
+	return func(how string) string {
+		if how == "bury" && p.kind == orderly {
+			return p.giveUp(v)
+		}
+		level, sendsBack := map[string]int{"retry": 1, "bury": -1}[how]
+		if !sendsBack || p.kind != push {
+			return ""
+		}
+		return statusOf(p.call(p.application, p.Broker, code.ConsumerSendMsgBack, nil, "group", p.group,
+			"offset", v.PhyOffset(), "delayLevel", level, "originMsgId", p.idOf(string(v.Body())),
+			"originTopic", p.topic, "unitMode", false, "maxReconsumeTimes", 1))
+	}
+}

@@ -1,0 +1,472 @@
+package twin
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/castor-mq/castor/message"
+)
+
+const (
+	// patience bounds the wait for an effect that must come. It is no claim about speed.
+	patience = 45 * time.Second
+	// holdTime is how long a request is held. If the step outlasts it, the step only tests less.
+	holdTime = 3 * time.Second
+	// leaseTime outlasts every program, and shortLease is the invisible time before a retry.
+	leaseTime, shortLease = 30 * time.Minute, time.Second
+	// recallTime is the delay of a timer message that is recalled at once.
+	recallTime = 5 * time.Second
+	ok         = "ok"
+)
+
+// outgoing is a message to be sent.
+type outgoing struct {
+	body, tag string
+	due       time.Time
+}
+
+// half is an open transaction.
+type half struct {
+	queue int
+	end   func(how string) string
+}
+
+// delivery is a message that an application has received.
+type delivery struct {
+	queue  int    // It is -1 for a retry.
+	filter filter // That of its request.
+	text   string // All that the application can see of it, without what differs from run to run.
+	// finish acknowledges, retries, extends or buries the message, and returns the status.
+	finish func(how string) string
+}
+
+// producer and consumer are the clients of one protocol. A status is ok, or the code of an error.
+type producer interface {
+	// send also returns a function that commits, rolls back or recalls the message.
+	send(how string, queue int, list []outgoing) (status string, end func(how string) string)
+}
+
+type consumer interface {
+	// announce connects if need be, and tells the servers of the group's present filter.
+	announce()
+	disconnect(goodbye bool)
+	// rebalance returns the queues that the consumer reads from now on.
+	rebalance() []int
+	// poll prepares one request, which its result makes. more means that the queue may have further messages.
+	poll(queue, limit int, wait time.Duration) func() (got []delivery, status string, more bool)
+}
+
+// side is the run of one program on one product.
+type side struct {
+	*site
+	program
+	ctx          context.Context
+	topic, group string
+	producer     producer
+	members      [2]consumer // Nil for one that is not running.
+	joins, sent  int
+	version      int64 // Of the subscription.
+
+	readQueues, writeQueues, permission int
+	isEnabled                           bool
+
+	halves     []half
+	unfinished []delivery
+	hasRetried bool // A popped message is due again.
+	notes      []string
+}
+
+// run returns the transcript of a program, which has a line for each step, one before them and one after them.
+func (at *site) run(ctx context.Context, p program) (lines []string) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	name := rand.Text()[:12]
+	s := &side{site: at, program: p, ctx: ctx, topic: "T" + name, group: "G" + name}
+	defer func() { _ = attempt(s.cleanUp) }()
+	for _, st := range slices.Concat([]step{{verb: "begin"}}, p.steps, []step{{verb: "end"}}) {
+		s.notes = nil
+		err := attempt(func() { s.do(st) })
+		names := strings.NewReplacer(s.topic, "T", s.group, "G")
+		lines = append(lines, names.Replace(fmt.Sprint(st, " ", strings.Join(s.notes, "; "))))
+		if err != nil { // The name of the side keeps two broken runs from being equal.
+			lines[len(lines)-1] += fmt.Sprintf(" %s has broken off in %s: %v", at.Name, s.topic, err)
+			break
+		}
+	}
+	return lines
+}
+
+// attempt returns the panic with which a step has given up.
+func attempt(f func()) (err any) {
+	defer func() { err = recover() }()
+	f()
+	return nil
+}
+
+func (s *side) note(format string, args ...any) {
+	s.notes = append(s.notes, fmt.Sprintf(format, args...))
+}
+
+func (s *side) await(what string, isDone func() bool) {
+	deadline := time.Now().Add(patience)
+	for pause := 10 * time.Millisecond; !isDone(); pause = min(2*pause, 500*time.Millisecond) {
+		if time.Now().After(deadline) {
+			panic("waited in vain for " + what)
+		}
+		time.Sleep(pause)
+	}
+}
+
+func (s *side) do(st step) {
+	switch st.verb {
+	case "begin":
+		s.begin()
+	case "end":
+		s.end()
+	case "send":
+		s.send(st.how, st.queue, st.tags)
+	case "decide":
+		s.decide(st.how)
+	case "read":
+		s.read(st.member, st.n, nil)
+	case "hold":
+		s.hold(st)
+	case "finish":
+		s.finish(st.how)
+	case "subscribe":
+		s.subscribe(filter(st.how))
+	case "join":
+		s.join(st.member)
+	case "leave":
+		s.leave(st.member, st.how == "goodbye")
+	case "reconnect":
+		if m := s.members[st.member]; m != nil {
+			m.disconnect(false)
+			s.awaitMembers(len(s.running()) - 1)
+			m.announce()
+			s.awaitMembers(len(s.running()))
+		}
+	case "lock":
+		if m, _ := s.members[st.member].(*puller); m != nil && s.kind == orderly {
+			s.rebalance()
+			m.tryAllLocks()
+		}
+	default:
+		s.operate(st)
+	}
+	s.settle()
+}
+
+func (s *side) begin() {
+	s.version, s.readQueues, s.writeQueues = time.Now().UnixMilli(), 2, 2
+	s.operate(step{verb: "open"})
+	s.producer = remotingProducer{s}
+	if s.usesGRPC() {
+		s.producer = newGRPCProducer(s)
+	}
+	s.join(0)
+}
+
+// end reads all that is left, and the dead letters.
+func (s *side) end() {
+	s.do(step{verb: "open", n: maxQueues})
+	s.leave(1, true)
+	if s.hasRetried {
+		s.read(0, 0, nil)
+	}
+	s.do(step{verb: "subscribe", how: "*"})
+	for rounds := 0; rounds == 0 || len(s.unfinished) > 0; rounds++ {
+		if rounds > 2*s.sent+2 {
+			panic("acknowledged messages keep coming")
+		}
+		s.acknowledgeAll()
+		s.read(0, 0, nil)
+	}
+	s.note("dead letters %v", s.stored(message.DLQPrefix+s.group))
+	if s.usesGRPC() {
+		s.note("a remoting consumer sees %v", s.stored(s.topic))
+	}
+}
+
+func (s *side) send(how string, queue int, tags []string) {
+	var list []outgoing
+	for _, tag := range tags {
+		s.sent++
+		list = append(list, outgoing{body: fmt.Sprint("m", s.sent), tag: tag})
+	}
+	if s.usesGRPC() {
+		queue = 0
+	}
+	send := func(list ...outgoing) (bool, func(string) string) {
+		status, end := s.producer.send(how, queue, list)
+		s.note("%s", status)
+		return status == ok, end
+	}
+	switch m := list[0]; how {
+	case "plain":
+		for _, m := range list {
+			send(m)
+		}
+	case "batch":
+		send(list...)
+	case "half":
+		if isSent, end := send(m); isSent {
+			s.halves = append(s.halves, half{queue, end})
+		}
+	default:
+		before := s.maxOffset(s.topic, queue)
+		m.due = time.Now().Add(2 * time.Second)
+		if how == "recalled" { // A later message shows when the recalled one would have come.
+			m.due = time.Now().Add(recallTime)
+			if isSent, end := send(m); isSent {
+				s.note("recall %s", end("recall"))
+			}
+			m.body, m.due = m.body+"-later", m.due.Add(time.Second)
+		}
+		if isSent, _ := send(m); isSent {
+			s.await("a delayed message", func() bool { return s.maxOffset(s.topic, queue) > before })
+			if how != "delayed" && time.Until(m.due) > 0 && !s.allows(roundedTimers) {
+				s.note("it is early")
+			}
+		}
+	}
+}
+
+func (s *side) decide(how string) {
+	if len(s.halves) == 0 {
+		return
+	}
+	stored := func() (n int64) {
+		for queue := range maxQueues {
+			n += s.maxOffset(s.topic, queue)
+		}
+		return n
+	}
+	before := stored()
+	if s.halves[0].queue >= max(s.readQueues, s.writeQueues) {
+		s.allows(closedQueue)
+		how = "rollback"
+	}
+	status := s.halves[0].end(how)
+	s.halves = s.halves[1:]
+	s.note("%s", status)
+	if how == "commit" && status == ok {
+		s.await("a committed message", func() bool { return stored() > before })
+	}
+}
+
+func (s *side) running() []consumer {
+	return slices.DeleteFunc(slices.Clone(s.members[:]), func(m consumer) bool { return m == nil })
+}
+
+func (s *side) join(member int) {
+	if s.members[member] != nil {
+		return
+	}
+	s.joins++
+	id := fmt.Sprintf("%s@%d-%d", s.group, member, s.joins)
+	switch {
+	case s.usesGRPC():
+		s.members[member] = &grpcClient{side: s, id: id}
+	case s.pulls():
+		s.members[member] = &puller{remotingMember: remotingMember{side: s, id: id}, next: map[int]int64{}}
+	default:
+		s.members[member] = &popper{remotingMember{side: s, id: id}}
+	}
+	s.members[member].announce()
+	s.awaitMembers(len(s.running()))
+}
+
+func (s *side) leave(member int, goodbye bool) {
+	m := s.members[member]
+	if m == nil {
+		return
+	}
+	if s.usesGRPC() { // A closed client makes no further call.
+		s.acknowledgeAll()
+	}
+	s.members[member] = nil
+	if p, _ := m.(*puller); p != nil && s.kind == orderly {
+		s.allows(earlierLocks)
+		p.unlock(0, 1, 2)
+	}
+	m.disconnect(goodbye)
+	s.awaitMembers(len(s.running()))
+}
+
+// subscribe changes the filter of each member in turn.
+func (s *side) subscribe(f filter) {
+	s.allows(ownSubscriptions)
+	if s.hasRetried && s.judgesRetriesAnew(f) {
+		return
+	}
+	s.filter = f
+	s.version++
+	for _, m := range s.running() {
+		m.announce()
+	}
+	s.awaitFilter()
+}
+
+// judgesRetriesAnew reports whether only Apache applies a new filter to the messages that are due again.
+func (s *side) judgesRetriesAnew(f filter) bool {
+	s.allows(retryFilter)
+	return s.popsInOrder() || f.isSQL() && !s.pulls()
+}
+
+// rebalance returns the queues of each member. The second round takes what the first has released.
+func (s *side) rebalance() (queues [2][]int) {
+	for range s.running() {
+		for i, m := range s.members {
+			if m != nil {
+				queues[i] = m.rebalance()
+			}
+		}
+	}
+	return queues
+}
+
+// read starts a member if need be, which then makes one request for up to limit messages to each of its
+// queues. With a limit of 0 it reads all that there is. got is what it has received just before.
+func (s *side) read(member, limit int, got []delivery) {
+	s.join(member)
+	if s.hasRetried { // Pops take retries and new messages in a random order.
+		limit = 0
+	}
+	for _, queue := range s.rebalance()[member] {
+		got = append(got, s.readQueue(s.members[member], queue, limit)...)
+	}
+	if s.hasRetried && s.usesGRPC() { // Apache's proxy makes a dead letter after it has answered.
+		time.Sleep(time.Second)
+		got = append(got, s.readQueue(s.members[member], 0, 0)...)
+	}
+	s.hasRetried = s.hasRetried && (!s.isEnabled || s.permission&4 == 0)
+	slices.SortStableFunc(got, func(a, b delivery) int { return cmp.Compare(a.queue, b.queue) })
+	for _, d := range got {
+		s.note("%s", d.text)
+	}
+	s.unfinished = append(s.unfinished, got...)
+}
+
+func (s *side) readQueue(m consumer, queue, limit int) (got []delivery) {
+	repeats := 0 // Of an empty pop.
+	if !s.pulls() && s.filter != "*" && !s.allows(passedAgain) {
+		repeats = 2
+	}
+	for range 2*s.sent + 10 {
+		list, status, more := m.poll(queue, s.batchSize(limit), 0)()
+		got = append(got, list...)
+		switch {
+		case status != ok:
+			s.note("queue %d: %s", queue, status)
+			return got
+		case limit > 0 && len(list) > 0, !more && repeats == 0:
+			return got
+		case !more:
+			repeats--
+			s.settle()
+		}
+	}
+	panic("a queue has no end")
+}
+
+func (s *side) batchSize(limit int) int {
+	if s.popsInOrder() {
+		return s.batch
+	}
+	return cmp.Or(limit, 32)
+}
+
+// hold lets the first member wait at the end of queue 0. Something changes meanwhile, and then messages come.
+// The application sees only which of them it gets, not which request has brought them.
+func (s *side) hold(st step) {
+	s.read(0, 0, nil)
+	m := s.members[0]
+	var got []delivery
+	ended := make(chan any, 1)
+	if slices.Contains(m.rebalance(), 0) && s.mayHoldDuring(*st.during) {
+		request := m.poll(0, s.batchSize(0), holdTime)
+		go func() { ended <- attempt(func() { got, _, _ = request() }) }()
+		time.Sleep(holdTime / 10) // No request tells whether a pull is held.
+	} else {
+		ended <- nil
+	}
+	s.do(*st.during)
+	s.do(step{verb: "send", how: "plain", tags: st.tags})
+	if err := <-ended; s.members[0] != m {
+		got = nil
+	} else if err != nil {
+		panic(err)
+	}
+	s.read(0, 0, got)
+}
+
+func (s *side) mayHoldDuring(change step) bool {
+	switch {
+	case s.popsInOrder() && s.batch > 1: // The size of its batch would depend on when it wakes.
+		return false
+	case s.popsInOrder() && len(s.unfinished) > 0 && strings.Contains("reset recreate leave queues", change.verb):
+		return false // The acknowledgements before the change would wake it.
+	case change.verb == "subscribe":
+		return !s.allows(heldFilters)
+	case change.verb == "leave":
+		return !s.allows(heldAfterLeaving)
+	case change.verb == "recreate":
+		return !s.allows(recreatedTopic)
+	}
+	return true
+}
+
+// finish deals with the oldest message that the application has not finished.
+func (s *side) finish(how string) {
+	if len(s.unfinished) == 0 {
+		return
+	}
+	if how == "retry" && s.popsInOrder() && s.batch > 1 {
+		s.allows(repeatedBatch)
+		how = "ack"
+	}
+	if how == "retry" && s.unfinished[0].filter != s.filter && s.judgesRetriesAnew(s.filter) {
+		how = "ack"
+	}
+	stored := func() int64 {
+		return s.maxOffset(s.retryTopic(), 0) + s.maxOffset(message.DLQPrefix+s.group, 0)
+	}
+	before := stored()
+	status := s.unfinished[0].finish(how)
+	s.note("%s", status)
+	if how != "extend" {
+		s.unfinished = s.unfinished[1:]
+	}
+	switch {
+	case how != "retry" || status != ok:
+	case s.popsInOrder():
+		s.hasRetried = true
+		time.Sleep(shortLease + shortLease/2)
+	default:
+		s.hasRetried = !s.pulls()
+		s.await("a retry", func() bool { return stored() > before })
+	}
+}
+
+func (s *side) acknowledgeAll() {
+	for _, d := range s.unfinished {
+		if status := d.finish("ack"); status != ok && status != "" {
+			s.note("ack: %s", status)
+		}
+	}
+	s.unfinished = nil
+	s.settle()
+}
+
+func (s *side) retryTopic() string {
+	if s.pulls() {
+		return message.RetryPrefix + s.group
+	}
+	return message.RetryPrefix + s.group + "_" + s.topic
+}
