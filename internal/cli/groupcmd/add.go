@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/handover"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -44,11 +45,11 @@ func defineAdd(flags *flag.FlagSet) func(context.Context, *tool) error {
 	flags.BoolVar(&o.incomplete, "incomplete", false, "go on without the settings that cannot be copied")
 	o.define(flags)
 	return func(ctx context.Context, t *tool) error {
-		if err := o.check(); err != nil {
+		if err := o.Check(); err != nil {
 			return err
 		}
 		if o.release {
-			return t.releaseHolds(ctx, "add "+t.operands[0], o.dryRun)
+			return t.runner().ReleaseHolds(ctx, "add "+t.operands[0], o.dryRun)
 		}
 		return t.add(ctx, t.operands[0], o)
 	}
@@ -59,7 +60,7 @@ func (t *tool) add(ctx context.Context, name string, o addOptions) error {
 	if err != nil {
 		return err
 	}
-	p, err := planAdd(s, o, t.orderedTopics(ctx, s.others, o.holdOptions))
+	p, err := planAdd(s, o, t.runner().OrderedTopics(ctx, s.others, o.Options))
 	if err != nil {
 		return err
 	}
@@ -82,7 +83,7 @@ func (t *tool) add(ctx context.Context, name string, o addOptions) error {
 		return err
 	}
 	held := slices.Collect(maps.Keys(p.ordered))
-	if _, _, err := t.planHold(ctx, "add "+name, held, o.holdOptions); err != nil {
+	if _, _, err := t.runner().PlanHold(ctx, "add "+name, held, o.Options); err != nil {
 		return err
 	} else if o.dryRun {
 		t.printf("This was a dry run.\n")
@@ -94,8 +95,8 @@ func (t *tool) add(ctx context.Context, name string, o addOptions) error {
 	if err != nil {
 		return fmt.Errorf("%w; run the command again to finish", err)
 	}
-	open := func() error { return t.openOrdered(ctx, p, o.holdOptions) }
-	err = t.whileHeld(ctx, hold{command: "add " + name, topics: held}, o.holdOptions, open)
+	open := func() error { return t.openOrdered(ctx, p, o.Options) }
+	err = t.runner().WhileHeld(ctx, handover.Hold{Command: "add " + name, Topics: held}, o.Options, open)
 	if err != nil {
 		return err
 	}
@@ -149,7 +150,7 @@ func (t *tool) surveyForAdd(ctx context.Context, name string) (*addSurvey, error
 		return nil, err
 	}
 	s := &addSurvey{subscriptions: map[adminclient.Subscription]bool{}}
-	s.fitness, err = t.readFitness(ctx, masters)
+	s.fitness, err = t.runner().ReadFitness(ctx, masters)
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/handover"
 )
 
 // copySettings writes the plan to the target, but leaves the ordered topics closed to sends.
@@ -16,20 +17,20 @@ func (t *tool) copySettings(ctx context.Context, p *addPlan) error {
 }
 
 // openOrdered lets the target take the sends of the ordered topics.
-func (t *tool) openOrdered(ctx context.Context, p *addPlan, o holdOptions) error {
-	opened := placement{}
+func (t *tool) openOrdered(ctx context.Context, p *addPlan, o handover.Options) error {
+	opened := handover.Placement{}
 	lists := map[string]string{}
 	for name := range p.ordered {
 		topic, ok := p.topic(name)
 		if ok {
-			opened.add(p.target.Name, topic, topic.Perm)
+			opened.Add(p.target.Name, topic, topic.Perm)
 		}
 		if list := p.orderList(name); ok && list != "" {
 			lists[name] = list
 		}
 	}
-	if err := t.place(ctx, o, opened, true); err != nil {
+	if err := t.runner().Place(ctx, o, opened, true); err != nil {
 		return err
 	}
-	return t.retry(ctx, o, func() error { return t.putOrderLists(ctx, lists) })
+	return t.runner().Retry(ctx, o, func() error { return t.runner().PutOrderLists(ctx, lists) })
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/handover"
 	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -23,7 +24,7 @@ type addSurvey struct {
 	orderLists    map[string]string                 // By topic.
 	moves         map[string]adminclient.Move
 	refusesQuotas bool // The target is held below format level 3.
-	fitness       fitness
+	fitness       handover.Fitness
 	checksUsers   bool // The target refuses unknown users.
 }
 
@@ -60,7 +61,7 @@ func planAdd(s *addSurvey, o addOptions, ordered map[string]string) (*addPlan, e
 	for _, g := range sources {
 		names = append(names, g.Name)
 	}
-	if err := s.fitness.check(s.target.Name, names...); err != nil {
+	if err := s.fitness.Check(s.target.Name, names...); err != nil {
 		return nil, err
 	}
 	p.chooseSettings(sources, o)
@@ -84,7 +85,7 @@ func planAdd(s *addSurvey, o addOptions, ordered map[string]string) (*addPlan, e
 
 // noteFindings adds what the planner says of the topics that the target gets.
 func (p *addPlan) noteFindings() {
-	target := &planner.Group{Settings: p.target, Config: p.fitness.configs[p.target.Name]}
+	target := &planner.Group{Settings: p.target, Config: p.fitness.Configs[p.target.Name]}
 	present := planner.Cluster{
 		Groups: []*planner.Group{target},
 		// planChange keeps the queues that are in use, and the command holds sends while keys move.
@@ -115,7 +116,7 @@ func (p *addPlan) chooseSources(o addOptions) (sources []*adminclient.Settings, 
 	if o.like != "" && !slices.ContainsFunc(sources, func(g *adminclient.Settings) bool { return g.Name == o.like }) {
 		return nil, fmt.Errorf("-like: %q is none of the broker groups to copy from", o.like)
 	}
-	for _, topic := range slices.Concat(o.spread, o.skip, o.ordered) {
+	for _, topic := range slices.Concat(o.spread, o.skip, o.Ordered) {
 		has := func(g *adminclient.Settings) bool { return g.Values[adminclient.TopicKey(topic)] != nil }
 		meansAll := topic == "*" && slices.Contains(o.spread, topic)
 		if !slices.ContainsFunc(sources, has) && !meansAll {
@@ -185,7 +186,7 @@ func (p *addPlan) leaveCompacted(left map[string]bool) {
 	for key, value := range p.wanted {
 		t, _ := value.(body.TopicConfig)
 		old, _ := p.target.Topic(key.Name)
-		if rocketmq.IsCompacted(t.Attributes) && !takesSends(old) && !left[key.Name] {
+		if rocketmq.IsCompacted(t.Attributes) && !handover.TakesSends(old) && !left[key.Name] {
 			left[key.Name] = true
 			p.compacted = append(p.compacted, strconv.Quote(key.Name))
 		}
@@ -199,7 +200,7 @@ func (p *addPlan) leaveMoved(left map[string]bool, sources []*adminclient.Settin
 	for _, topic := range slices.Sorted(maps.Keys(p.moves)) {
 		if !left[topic] && slices.ContainsFunc(sources, func(g *adminclient.Settings) bool {
 			config, has := g.Topic(topic)
-			isOld := !takesSends(config) || p.moves[topic].Unfinished()
+			isOld := !handover.TakesSends(config) || p.moves[topic].Unfinished()
 			return has && isOld
 		}) {
 			left[topic] = true
@@ -278,9 +279,9 @@ func (p *addPlan) findOrdered(ordered map[string]string) {
 		t, ok := value.(body.TopicConfig)
 		name := t.TopicName
 		old, _ := p.target.Topic(name)
-		hasMoved := takesSends(old) && p.orderList(name) == p.orderLists[name]
+		hasMoved := handover.TakesSends(old) && p.orderList(name) == p.orderLists[name]
 		switch {
-		case !ok || !takesSends(t) || hasMoved:
+		case !ok || !handover.TakesSends(t) || hasMoved:
 		case ordered[name] != "":
 			p.ordered[name] = ordered[name]
 		case p.orderLists[name] != "":
@@ -290,10 +291,6 @@ func (p *addPlan) findOrdered(ordered map[string]string) {
 	for name := range p.holds {
 		p.ordered[name] = "an interrupted run holds its sends"
 	}
-}
-
-func takesSends(t body.TopicConfig) bool {
-	return t.Perm&rocketmq.PermWrite != 0 && t.WriteQueueNums > 0
 }
 
 // orderList returns the fixed list of a topic's queues with the target in it, or "" if it has none.

@@ -16,7 +16,7 @@ func TestAddNotesARetentionThatTheNewGroupDoesNotKeep(t *testing.T) {
 	s := &addSurvey{
 		target: &adminclient.Settings{Broker: adminclient.Broker{Name: "b"}}, others: []*adminclient.Settings{source},
 	}
-	s.fitness.configs = map[string]map[string]string{"b": {"fileReservedTime": "24", "coldStoreReservedTime": "1"}}
+	s.fitness.Configs = map[string]map[string]string{"b": {"fileReservedTime": "24", "coldStoreReservedTime": "1"}}
 	notes := fmt.Sprint(check.Must(planAdd(s, addOptions{}, nil)).notes)
 	check.Equal(t, notes, strings.Contains(notes, "fileReservedTime=72"), true)
 }

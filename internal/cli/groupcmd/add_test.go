@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/handover"
 	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
@@ -196,7 +197,8 @@ func (g *growing) addUntilKilled(name string, changes int32) bool {
 	transport.changes.Store(changes)
 	cfg.Transport = transport
 	t := &tool{client: adminclient.New(cfg), stdout: io.Discard}
-	err := t.add(ctx, name, addOptions{holdOptions: holdOptions{yes: true, timeout: check.Timeout}})
+	o := handover.Options{Yes: true, Timeout: check.Timeout}
+	err := t.add(ctx, name, addOptions{holdOptions: holdOptions{Options: o}})
 	if ctx.Err() == nil {
 		check.NoError(g.t, err)
 	}
@@ -290,7 +292,7 @@ func TestPlanAdd(t *testing.T) {
 	}
 	quota := values{{Kind: adminclient.KindQuota, Name: "Topic:T"}: adminext.Quota{Subject: "Topic:T"}}
 	user := values{{Kind: adminclient.KindUser, Name: "u"}: body.UserInfo{Username: "u", Password: "p"}}
-	named := addOptions{holdOptions: holdOptions{ordered: nameList{"T"}}}
+	named := addOptions{holdOptions: holdOptions{Options: handover.Options{Ordered: nameList{"T"}}}}
 	unread := func(s *addSurvey) { s.others[0].Unread[adminclient.KindUser] = errors.New("denied") }
 	for name, c := range map[string]struct {
 		a, b, target values
@@ -336,7 +338,7 @@ func TestPlanAdd(t *testing.T) {
 				c.edit(s)
 			}
 			var out strings.Builder
-			if p, err := planAdd(s, c.options, planner.OrderedTopics(s.others, c.options.ordered)); err != nil {
+			if p, err := planAdd(s, c.options, planner.OrderedTopics(s.others, c.options.Ordered)); err != nil {
 				out.WriteString(err.Error())
 			} else {
 				(&tool{stdout: &out}).printAddPlan(p)

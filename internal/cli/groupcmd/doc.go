@@ -1,22 +1,8 @@
 // Package groupcmd implements `castor group`, which adds, retires and rebalances broker groups, and
-// `castor topic move`. They share the code that opens (place.go), holds (hold.go) and drains
-// (drain.go) queues.
+// `castor topic move`. Package handover opens, holds and drains the queues for them.
 //
 // The commands keep no state of their own. Each run plans from what the brokers and name servers
 // store, and every step can be repeated, so a run that follows an interruption does the rest.
-//
-// # Holding sends
-//
-// Producers choose the queue of a sharding key from the list of writable queues. Adding or retiring
-// a broker group changes that list, so a key's new messages could be consumed before its old ones.
-// whileHeld in hold.go therefore changes the routes only under a hold. The name servers show no
-// writable queue of a held topic, so a producer sees the old list, none, or the new list.
-//
-// Invariants, unless the operator gives -no-hold:
-//   - The routes change only after every name server shows the hold, the producers have had
-//     -route-wait to learn of it, and the consumers have caught up.
-//   - After a failure that may have changed the routes in part, the hold stays until the command is
-//     run again, or with -release.
 //
 // # Retiring
 //
@@ -25,14 +11,4 @@
 // deliver, because one that is behind could return later and deliver its timer messages again.
 // Before the first of them stops, the name servers get a record of the removal (leavingGroup), from
 // which a later run continues when no broker can be asked any more.
-//
-// # Moving a topic
-//
-// A move only changes the permissions of a topic's queues, so it works with Apache's servers too.
-// The name servers keep its adminclient.Move. Invariants:
-//   - A queue takes sends only after every known consumer group has an offset there, and the
-//     running clients have arrived.
-//   - An unordered topic always has a writable queue.
-//   - Before the stage MoveSwitching no new queue has taken a send, so going back needs no wait.
-//   - A queue that may have taken a send stays readable.
 package groupcmd

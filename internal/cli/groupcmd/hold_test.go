@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"testing"
+	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/handover"
 	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -24,8 +27,8 @@ import (
 func (g *growing) holdKeys(client *adminclient.Client, on map[string]func(), change error) string {
 	out := &watcher{on: on}
 	t := &tool{client: client, stdout: out}
-	h := hold{command: "retire a", topics: []string{"Keys"}}
-	err := t.whileHeld(g.t.Context(), h, holdOptions{timeout: check.Timeout}, func() error {
+	h := handover.Hold{Command: "retire a", Topics: []string{"Keys"}}
+	err := t.runner().WhileHeld(g.t.Context(), h, handover.Options{Timeout: check.Timeout}, func() error {
 		t.printf("changed\n")
 		return change
 	})
@@ -119,17 +122,19 @@ func TestHoldOutlastsAFailedChange(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		g := startIdle(t)
 		g.expect(g.holdKeys(g.client, nil, errors.New("half done")), "error: half done; sends stay held")
-		again, o := &tool{client: g.client, stdout: &watcher{}}, holdOptions{timeout: check.Timeout}
+		again, o := &tool{client: g.client, stdout: &watcher{}}, handover.Options{Timeout: check.Timeout}
 		unchanged := func() error { return nil }
-		err := again.whileHeld(t.Context(), hold{command: "add c", topics: []string{"Keys"}}, o, unchanged)
+		other := handover.Hold{Command: "add c", Topics: []string{"Keys"}}
+		err := again.runner().WhileHeld(t.Context(), other, o, unchanged)
 		g.expect(fmt.Sprint(err), "by castor group retire a")
 
 		ctx, interrupt := context.WithCancel(t.Context())
 		defer interrupt()
 		again.stdout = &watcher{on: map[string]func(){"Sends are held": interrupt}}
-		g.expect(fmt.Sprint(again.whileHeld(ctx, hold{command: "retire a"}, o, unchanged)), "sends stay held")
+		g.expect(fmt.Sprint(again.runner().WhileHeld(ctx, handover.Hold{Command: "retire a"}, o, unchanged)),
+			"sends stay held")
 		g.awaitSenders("Keys", "")
-		check.NoError(t, again.whileHeld(t.Context(), hold{command: "retire a"}, o, unchanged))
+		check.NoError(t, again.runner().WhileHeld(t.Context(), handover.Hold{Command: "retire a"}, o, unchanged))
 		g.awaitSenders("Keys", "a")
 	})
 }
@@ -176,28 +181,13 @@ func TestHoldIgnoresTheBroadcastOffsetsOfAnIgnoredGroup(t *testing.T) {
 		g.OK(g.addr["a"], code.SendMessage, testcluster.Send("Keys", 0), []byte("first"))
 		cfg := g.client.Config
 		cfg.Transport = broadcasting{g.Transport}
-		tool, hosts := &tool{client: adminclient.New(cfg)}, map[string][]string{"Keys": {"a"}}
-		check.Eventually(t, "the group is behind", func() bool {
-			return checkCaughtUp(check.Must(tool.positions(t.Context(), hosts, holdOptions{}))) != nil
-		})
-		ignoring := holdOptions{ignore: []string{"g"}}
-		check.NoError(t, checkCaughtUp(check.Must(tool.positions(t.Context(), hosts, ignoring))))
+		run := (&tool{client: adminclient.New(cfg), stdout: io.Discard}).runner()
+		h, unchanged := handover.Hold{Topics: []string{"Keys"}}, func() error { return nil }
+		o := handover.Options{RouteWait: time.Second, Timeout: time.Second}
+		g.expect(fmt.Sprint(run.WhileHeld(t.Context(), h, o, unchanged)), "is 1 behind")
+		o.Ignore = []string{"g"}
+		check.NoError(t, run.WhileHeld(t.Context(), h, o, unchanged))
 	})
-}
-
-func TestAwaitSteadyNeedsTwoEqualLooks(t *testing.T) {
-	looks, out := []string{"1", "2", "", "2", "2"}, &watcher{}
-	tool := &tool{client: adminclient.New(adminclient.Config{}), stdout: out}
-	o := holdOptions{timeout: check.Timeout}
-	check.NoError(t, tool.awaitSteady(t.Context(), o, "moving", func() (string, error) {
-		value := looks[0]
-		if looks = looks[1:]; value == "" {
-			return "", errors.New("away")
-		}
-		return value, nil
-	}))
-	check.Equal(t, "looks left", len(looks), 0)
-	check.Equal(t, "output", out.String(), "Waiting: moving.\nWaiting: away.\n")
 }
 
 func TestStaticTopicsAreNotOrdered(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/handover"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
@@ -120,14 +121,14 @@ func TestAGroupMustBeFitForTheClientsOfTheOthers(t *testing.T) {
 		g.add("b -yes -incomplete", "failed: b would let in clients that a keeps out: set authenticationEnabled")
 		g.retire("a -dry-run -abandon t", "b would let in clients that a keeps out: set authorizationEnabled")
 
-		f := fitness{
-			configs:  map[string]map[string]string{"tls": {"tls.server.mode": "enforcing"}},
-			problems: []routeext.AddressProblem{{Listener: "out", Broker: "b"}, {Listener: "out", Broker: "c"}},
+		f := handover.Fitness{
+			Configs:  map[string]map[string]string{"tls": {"tls.server.mode": "enforcing"}},
+			Problems: []routeext.AddressProblem{{Listener: "out", Broker: "b"}, {Listener: "out", Broker: "c"}},
 		}
-		g.expect(fmt.Sprint(f.check("b", "a")), "the listener out cannot reach b", "namedAddresses")
-		g.expect(fmt.Sprint(f.check("a", "tls")), "tls.server.mode")
-		check.NoError(t, f.check("b", "c"))
-		check.NoError(t, f.check("tls", "a"))
+		g.expect(fmt.Sprint(f.Check("b", "a")), "the listener out cannot reach b", "namedAddresses")
+		g.expect(fmt.Sprint(f.Check("a", "tls")), "tls.server.mode")
+		check.NoError(t, f.Check("b", "c"))
+		check.NoError(t, f.Check("tls", "a"))
 	})
 }
 
@@ -257,7 +258,7 @@ func TestAGroupThatOnlyLogsOrExemptsRequestsIsUnfit(t *testing.T) {
 	checking := func(key, value string) map[string]string {
 		return map[string]string{"authenticationEnabled": "true", "authorizationEnabled": "true", key: value}
 	}
-	f := fitness{configs: map[string]map[string]string{
+	f := handover.Fitness{Configs: map[string]map[string]string{
 		"strict": checking("authLogOnly", "false"), "logs": checking("authLogOnly", "true"),
 		"unsigned": checking("authenticationWhitelist", "10, 11"), "sends": checking("authenticationWhitelist", "10"),
 		"unruled": checking("authorizationWhitelist", "11"), "open": {},
@@ -268,7 +269,7 @@ func TestAGroupThatOnlyLogsOrExemptsRequestsIsUnfit(t *testing.T) {
 		{"strict", "logs", "<nil>"}, {"logs", "logs", "<nil>"}, {"sends", "unsigned", "<nil>"},
 		{"unsigned", "logs", "<nil>"}, {"unsigned", "open", "<nil>"}, {"logs", "open", "<nil>"},
 	} {
-		(&growing{t: t}).expect(fmt.Sprint(f.check(c[0], c[1])), c[2])
+		(&growing{t: t}).expect(fmt.Sprint(f.Check(c[0], c[1])), c[2])
 	}
 }
 

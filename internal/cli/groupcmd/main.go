@@ -2,12 +2,13 @@ package groupcmd
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/handover"
 	"github.com/castor-mq/castor/internal/cli"
 )
 
@@ -65,29 +66,19 @@ func bindTo(parent string, env cli.Env, define definition, c cli.Command) cli.Co
 	return c
 }
 
-func (t *tool) printf(format string, args ...any) { _, _ = fmt.Fprintf(t.stdout, format, args...) }
-
-// mastersOf returns the masters of some groups, and fails if one has none.
-func (t *tool) mastersOf(ctx context.Context, groups []string) (brokers []adminclient.Broker, _ error) {
-	masters, err := t.client.Masters(ctx)
-	for _, name := range groups {
-		if err == nil && masters[name] == "" {
-			err = fmt.Errorf("%s has no master", name)
-		}
-		brokers = append(brokers, adminclient.Broker{Name: name, Addr: masters[name]})
-	}
-	return brokers, err
+func (t *tool) printf(format string, args ...any) {
+	_, _ = fmt.Fprint(t.stdout, cli.EscapeControls(fmt.Sprintf(format, args...)))
 }
 
-// masterOf returns the address of a group's master, and fails if it has none.
-func (t *tool) masterOf(ctx context.Context, group string) (string, error) {
-	brokers, err := t.mastersOf(ctx, []string{group})
-	return brokers[0].Addr, err
+func (t *tool) section(title string, lines []string) { t.runner().Section(title, lines) }
+
+func (t *tool) runner() *handover.Runner {
+	return &handover.Runner{Client: t.client, Printf: t.printf, Confirm: t.confirm}
 }
 
-// section prints a list under its title, unless it is empty.
-func (t *tool) section(title string, lines []string) {
-	if len(lines) > 0 {
-		t.printf("%s:\n  %s\n", title, strings.Join(lines, "\n  "))
+func (t *tool) confirm(question string) error {
+	if agreed, err := cli.Ask(t.ctx, t.stdin, t.stdout, question); !agreed {
+		return errors.Join(cli.ErrDeclined, err)
 	}
+	return nil
 }

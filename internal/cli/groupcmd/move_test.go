@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/handover"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/cluster"
@@ -111,7 +112,7 @@ func (g *moving) senders(topic string) string {
 	var names []string
 	for _, q := range route.QueueDatas {
 		isListed := strings.Contains(";"+route.OrderTopicConf, ";"+q.BrokerName+":1")
-		isOpen := route.OrderTopicConf == "" && isWritable(q.Perm) && q.WriteQueueNums > 0
+		isOpen := route.OrderTopicConf == "" && handover.IsWritable(q.Perm) && q.WriteQueueNums > 0
 		if isListed || isOpen {
 			names = append(names, q.BrokerName)
 		}
@@ -211,7 +212,8 @@ func TestAnOrderedTopicMovesOnlyWhenItIsConsumed(t *testing.T) {
 		g.commit("a", "readers", "Keys", 2)
 
 		reverse := func() { g.move("Keys -to a", "is undone", succeeds) }
-		g.expect(g.watchMove("Keys -to c -yes", "", map[string]func(){"Sends are held": reverse}), errChanged.Error())
+		g.expect(g.watchMove("Keys -to c -yes", "", map[string]func(){"Sends are held": reverse}),
+			handover.ErrChanged.Error())
 		check.Equal(t, "senders", g.senders("Keys"), "a")
 		check.Equal(t, "the permission on c", g.topic("c", "Keys").Perm, 0)
 

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/handover"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -32,12 +33,12 @@ func defineRetire(flags *flag.FlagSet) func(context.Context, *tool) error {
 	o.define(flags)
 	flags.Lookup("ignore").Usage = "consumer `groups` that are not waited for"
 	return func(ctx context.Context, t *tool) error {
-		if err := o.check(); err != nil {
+		if err := o.Check(); err != nil {
 			return err
 		}
 		r := &retirement{tool: t, name: t.operands[0], retireOptions: o}
 		if o.release {
-			return t.releaseHolds(ctx, r.command(), o.dryRun)
+			return t.runner().ReleaseHolds(ctx, r.command(), o.dryRun)
 		}
 		return r.run(ctx)
 	}
@@ -76,13 +77,13 @@ func (r *retirement) run(ctx context.Context) error {
 		}
 	}
 	held := slices.Collect(maps.Keys(r.plan.ordered))
-	if _, _, err := r.planHold(ctx, r.command(), held, r.holdOptions); err != nil {
+	if _, _, err := r.runner().PlanHold(ctx, r.command(), held, r.Options); err != nil {
 		return err
 	} else if r.dryRun {
 		r.printf("This was a dry run.\n")
 		return nil
 	}
-	if r.cancel && !isWritable(r.plan.permission) {
+	if r.cancel && !handover.IsWritable(r.plan.permission) {
 		return r.moveKeys(ctx, adminext.Serving, r.name+" is no longer being retired, and stays read-only.\n")
 	} else if r.cancel {
 		return r.moveKeys(ctx, adminext.Serving, r.name+" takes sends again.\n")
@@ -119,7 +120,7 @@ func (r *retirement) catchUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	addr, err := r.masterOf(ctx, r.name)
+	addr, err := r.runner().MasterOf(ctx, r.name)
 	if err = cmp.Or(err, p.check()); err != nil {
 		return err
 	}
@@ -175,20 +176,20 @@ func (r *retirement) retire(ctx context.Context) error {
 }
 
 func (r *retirement) pause(ctx context.Context, who string) {
-	r.printf("Waiting %v for the %s to learn that.\n", r.routeWait, who)
-	clock.Sleep(ctx, r.client.Clock, r.routeWait)
+	r.printf("Waiting %v for the %s to learn that.\n", r.RouteWait, who)
+	clock.Sleep(ctx, r.client.Clock, r.RouteWait)
 }
 
 // moveKeys changes the stage, and with it the writable queues, while the ordered topics are held.
 func (r *retirement) moveKeys(ctx context.Context, stage adminext.Stage, done string) error {
-	h := hold{command: r.command(), topics: slices.Collect(maps.Keys(r.plan.ordered))}
-	err := r.whileHeld(ctx, h, r.holdOptions, func() error {
+	h := handover.Hold{Command: r.command(), Topics: slices.Collect(maps.Keys(r.plan.ordered))}
+	err := r.runner().WhileHeld(ctx, h, r.Options, func() error {
 		if err := r.setStage(ctx, stage); adminclient.Code(err) == code.InvalidParameter {
-			return unchangedError{err} // The cluster has changed since the plan was made.
+			return handover.UnchangedError{Err: err} // The cluster has changed since the plan was made.
 		} else if err != nil {
 			return err
 		}
-		return r.putOrderLists(ctx, r.plan.orderLists)
+		return r.runner().PutOrderLists(ctx, r.plan.orderLists)
 	})
 	if err == nil {
 		r.printf("%s", done)
@@ -201,7 +202,7 @@ func (r *retirement) setStage(ctx context.Context, stage adminext.Stage) error {
 	want := r.plan.want
 	want.Stage = stage
 	if err := r.await(ctx, func() error {
-		addr, err := r.masterOf(ctx, r.name)
+		addr, err := r.runner().MasterOf(ctx, r.name)
 		if err != nil {
 			return err
 		}
@@ -215,7 +216,7 @@ func (r *retirement) setStage(ctx context.Context, stage adminext.Stage) error {
 // checkRoutes fails while a name server has not learned of the stage. A hold hides the permission of
 // an ordered topic, so it looks at a topic that every broker has.
 func (r *retirement) checkRoutes(ctx context.Context, stage adminext.Stage) error {
-	routes, err := r.routes(ctx, rocketmq.SelfTestTopic)
+	routes, err := r.runner().Routes(ctx, rocketmq.SelfTestTopic)
 	if err != nil {
 		return err
 	}
@@ -237,7 +238,7 @@ func (r *retirement) checkRoutes(ctx context.Context, stage adminext.Stage) erro
 
 func (r *retirement) awaitNoDebts(ctx context.Context) error {
 	return r.await(ctx, func() error {
-		addr, err := r.masterOf(ctx, r.name)
+		addr, err := r.runner().MasterOf(ctx, r.name)
 		if err != nil {
 			return err
 		}
@@ -246,7 +247,7 @@ func (r *retirement) awaitNoDebts(ctx context.Context) error {
 		case err != nil:
 			return err
 		case report.Retirement.Stage != adminext.Closed:
-			return errChanged
+			return handover.ErrChanged
 		case len(report.Owed()) > 0 && report.Trouble != "":
 			return fmt.Errorf("%s; the handover to other broker groups fails: %q",
 				summarize(report.Owed()), report.Trouble)
@@ -261,5 +262,5 @@ func (r *retirement) awaitNoDebts(ctx context.Context) error {
 
 // await is retry without a timeout.
 func (r *retirement) await(ctx context.Context, attempt func() error) error {
-	return r.retry(ctx, holdOptions{routeWait: r.routeWait}, attempt)
+	return r.runner().Retry(ctx, handover.Options{RouteWait: r.RouteWait}, attempt)
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/handover"
 	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/admin/static"
 	"github.com/castor-mq/castor/internal/format"
@@ -30,7 +31,7 @@ type retireSurvey struct {
 	ordered    map[string]string
 	orderLists map[string]string
 	static     []static.Topic
-	fitness    fitness
+	fitness    handover.Fitness
 	// light holds the group's LMQs and lite topics that have messages. The offsets of lite groups in
 	// these are added to those of the group and of its heirs.
 	light      map[string]bool
@@ -76,7 +77,7 @@ func (r *retirement) survey(ctx context.Context) (*retireSurvey, error) {
 	}
 	s := &retireSurvey{}
 	all := r.client.ReadSettings(ctx, masters)
-	s.fitness, err = r.readFitness(ctx, masters)
+	s.fitness, err = r.runner().ReadFitness(ctx, masters)
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +109,7 @@ func (r *retirement) survey(ctx context.Context) (*retireSurvey, error) {
 			s.heirs = append(s.heirs, g)
 		}
 	}
-	s.ordered = r.orderedTopics(ctx, all, r.holdOptions)
+	s.ordered = r.runner().OrderedTopics(ctx, all, r.Options)
 	s.static, err = static.TopicsIn(all)
 	if err != nil {
 		return nil, err
@@ -141,18 +142,16 @@ func (r *retirement) surveyLightQueues(ctx context.Context, s *retireSurvey) err
 	return nil
 }
 
-func isWritable(perm int32) bool { return perm&rocketmq.PermWrite != 0 }
-
 func planRetirement(s *retireSurvey, o retireOptions) (*retirePlan, error) {
 	name := s.group.Name
 	p := &retirePlan{
 		cluster: s.group.Cluster, stage: s.report.Retirement.Stage, ordered: maps.Clone(s.ordered),
-		want: adminext.Retirement{IgnoredGroups: o.ignore, AbandonedTopics: o.abandon}, permission: s.permission,
+		want: adminext.Retirement{IgnoredGroups: o.Ignore, AbandonedTopics: o.abandon}, permission: s.permission,
 	}
 	// Keys move once, when the group leaves the producers' routes or returns to them.
 	maps.DeleteFunc(p.ordered, func(topic, _ string) bool {
 		config, _ := s.group.Topic(topic)
-		return !isWritable(config.Perm) || (p.stage != adminext.Serving) != o.cancel
+		return !handover.IsWritable(config.Perm) || (p.stage != adminext.Serving) != o.cancel
 	})
 	if o.cancel {
 		if len(s.orderLists) > 0 {
@@ -166,16 +165,16 @@ func planRetirement(s *retireSurvey, o retireOptions) (*retirePlan, error) {
 	if len(s.heirs) == 0 {
 		return nil, fmt.Errorf("no other broker group of the cluster %s takes sends; add one first", p.cluster)
 	}
-	for _, topic := range slices.Concat(o.abandon, o.ordered) {
+	for _, topic := range slices.Concat(o.abandon, o.Ordered) {
 		if _, ok := s.group.Topic(topic); !ok && !rocketmq.IsGroupTopic(topic) && topic != rocketmq.LMQPrefix {
 			p.notes = append(p.notes, fmt.Sprintf("%s has no topic %q", name, topic))
 		}
 	}
 	p.orderLists = listsWithout(s.orderLists, name)
-	maxDelaySec, _ := strconv.ParseInt(s.fitness.configs[name]["timerMaxDelaySec"], 10, 32) // Every release tells it.
+	maxDelaySec, _ := strconv.ParseInt(s.fitness.Configs[name]["timerMaxDelaySec"], 10, 32) // Every release tells it.
 	p.maxDelayMs = maxDelaySec * 1000
 	for _, heir := range p.want.Heirs {
-		p.refusals = append(p.refusals, s.fitness.check(heir, name))
+		p.refusals = append(p.refusals, s.fitness.Check(heir, name))
 	}
 	for topic := range p.orderLists {
 		p.ordered[topic] = cmp.Or(s.ordered[topic], planner.HasFixedList)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/handover"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/code"
@@ -30,7 +31,7 @@ type leavingGroup struct {
 // could return later, and deliver its timers again. The result is nil if the group owes something again.
 func (r *retirement) awaitReplicas(ctx context.Context) (group *leavingGroup, _ error) {
 	err := r.await(ctx, func() error {
-		master, err := r.masterOf(ctx, r.name)
+		master, err := r.runner().MasterOf(ctx, r.name)
 		if err != nil {
 			return err
 		}
@@ -53,7 +54,7 @@ func (r *retirement) awaitReplicas(ctx context.Context) (group *leavingGroup, _ 
 			case err != nil:
 				return err
 			case addr == master && report.Retirement.Stage != adminext.Hidden:
-				return errChanged
+				return handover.ErrChanged
 			case addr == master && len(report.Owed()) > 0:
 				return nil
 			case report.Retirement.Stage == adminext.Hidden && len(report.Owed()) > 0:
@@ -190,7 +191,7 @@ func (r *retirement) stopBrokers(ctx context.Context, g *leavingGroup) error {
 	for _, addr := range slices.Sorted(maps.Keys(replicas)) {
 		switch err := r.client.LeaveCluster(ctx, addr); adminclient.Code(err) {
 		case code.IllegalOperation: // It is a later group of the same name, or it owes something again.
-			return errors.Join(fmt.Errorf("%w: %w", errChanged, err),
+			return errors.Join(fmt.Errorf("%w: %w", handover.ErrChanged, err),
 				r.client.DeleteKV(ctx, routeext.LeavingNamespace, r.name))
 		case code.NoPermission:
 			return err

@@ -240,7 +240,7 @@ func (g *growing) retireUntil(name string, changes int, out io.Writer) bool {
 	config := g.client.Config
 	config.Transport = &mortal{Config: config, kill: kill, changes: changes}
 	r := &retirement{tool: &tool{client: adminclient.New(config), stdout: out}, name: name}
-	r.yes, r.timeout = true, check.Timeout
+	r.Yes, r.Timeout = true, check.Timeout
 	return r.run(ctx) == nil
 }
 

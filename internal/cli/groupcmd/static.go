@@ -20,7 +20,7 @@ func (m staticMove) String() string {
 	return fmt.Sprintf("%q: %d of %d queues", m.topic, m.moved, m.total)
 }
 
-// planStatic gives the target a share of each static topic, by the rules for other topics: one that
+// planStatic gives the target a share of each static topic, by the rules for other Topics: one that
 // only some of the sources lead needs -spread.
 func (p *addPlan) planStatic(sources []*adminclient.Settings, o addOptions) {
 	topics, err := static.TopicsIn(append(slices.Clone(p.others), p.target))

@@ -1,4 +1,4 @@
-package groupcmd
+package handover
 
 import (
 	"fmt"
@@ -30,7 +30,7 @@ func newScene() *scene {
 	}}
 	s.moveSurvey = moveSurvey{groups: map[string]*brokerGroup{"a": s.a, "b": s.b}, topics: []*topicUse{s.topicUse}}
 	s.a.IsCastor = true
-	s.a.Values[groupKey("G")] = defaultGroup("G")
+	s.a.Values[groupKey("G")] = body.SubscriptionGroupConfig{GroupName: "G", ConsumeEnable: true}
 	s.define(s.a, 6, "message.type", "NORMAL")
 	return s
 }
@@ -57,7 +57,7 @@ func (s *scene) hasUser(password string) {
 }
 
 func (s *scene) plan() *movePlan {
-	return planMove(&s.moveSurvey, moveOptions{topics: []string{"T"}, to: nameList{"b"}}, 1)
+	return planMove(&s.moveSurvey, MoveOptions{Topics: []string{"T"}, To: []string{"b"}}, 1)
 }
 
 var moveRefusals = map[string]func(*scene){
@@ -82,7 +82,7 @@ var moveRefusals = map[string]func(*scene){
 	"only a super user":      func(s *scene) { s.hasUser("") },
 	"does not list its accounts": func(s *scene) {
 		s.hasUser("secret")
-		s.b.Unread = map[adminclient.Kind]error{adminclient.KindUser: errChanged}
+		s.b.Unread = map[adminclient.Kind]error{adminclient.KindUser: ErrChanged}
 	},
 	"plain_acl.yml of b": func(s *scene) {
 		s.hasUser("secret")
@@ -140,7 +140,7 @@ func TestAMoveListsWhatItsTopicDoesNotNeed(t *testing.T) {
 	p := s.plan()
 	check.Equal(t, "refusals", fmt.Sprint(p.refusals), "[]")
 	check.Equal(t, "attributes", len(p.moves[0].configs["b"].Attributes), 0)
-	(&growing{t: t}).expect(fmt.Sprint(p.differences), "but absent on b", "loses keep.unread=true", "unknown of b")
+	expect(t, fmt.Sprint(p.differences), "but absent on b", "loses keep.unread=true", "unknown of b")
 }
 
 func TestArrivalOfConsumers(t *testing.T) {
@@ -173,4 +173,13 @@ func TestArrivalOfConsumers(t *testing.T) {
 		OffsetTable: map[body.MessageQueue]body.TopicOffset{{Topic: "T", BrokerName: "a"}: {MaxOffset: 5}},
 	})
 	check.Equal(t, "a broadcast's lag", lag, 2)
+}
+
+func expect(t *testing.T, text string, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(text, part) {
+			t.Errorf("want %q in %s", part, text)
+		}
+	}
 }

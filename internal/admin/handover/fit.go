@@ -1,4 +1,4 @@
-package groupcmd
+package handover
 
 import (
 	"context"
@@ -12,19 +12,19 @@ import (
 )
 
 // tlsProtections holds the values with which a group keeps clients out before it checks their requests.
-var tlsProtections = [][2]string{{"tls.server.mode", "enforcing"}, {"tls.server.need.client.auth", "require"}}
+var tlsProtections = [][2]string{{"tls.server.mode", "enforcing"}, {"tls.server.need.Client.auth", "require"}}
 
-// fitness is what decides whether a group can serve the clients of another.
-type fitness struct {
-	configs  map[string]map[string]string // By group.
-	problems []routeext.AddressProblem
+// Fitness is what decides whether a group can serve the clients of another.
+type Fitness struct {
+	Configs  map[string]map[string]string // By group.
+	Problems []routeext.AddressProblem
 }
 
-// check fails if a group lets in clients that one of the sources keeps out, or if a listener's clients
+// Check fails if a group lets in clients that one of the sources keeps out, or if a listener's clients
 // can reach one of the sources but not the group.
-func (f *fitness) check(group string, sources ...string) (err error) {
+func (f *Fitness) Check(group string, sources ...string) (err error) {
 	for _, source := range sources {
-		for _, remedy := range remedies(f.configs[group], f.configs[source]) {
+		for _, remedy := range remedies(f.Configs[group], f.Configs[source]) {
 			err = errors.Join(err, fmt.Errorf("%s would let in clients that %s keeps out: %s on its brokers",
 				group, source, remedy))
 		}
@@ -33,10 +33,10 @@ func (f *fitness) check(group string, sources ...string) (err error) {
 		}
 	}
 	unreached := map[string][]string{} // The groups, by listener.
-	for _, p := range f.problems {
+	for _, p := range f.Problems {
 		unreached[p.Listener] = append(unreached[p.Listener], p.Broker)
 	}
-	for _, p := range f.problems {
+	for _, p := range f.Problems {
 		reached := func(name string) bool { return !slices.Contains(unreached[p.Listener], name) }
 		if p.Broker == group && slices.ContainsFunc(sources, reached) {
 			err = errors.Join(err, fmt.Errorf("some clients could not reach the broker group: %v; correct its %s",
@@ -66,14 +66,15 @@ func remedies(own, other auth.Protection) (list []string) {
 	return list
 }
 
-func (t *tool) readFitness(ctx context.Context, masters []adminclient.Broker) (f fitness, _ error) {
-	_, listeners, err := t.client.Listeners(ctx)
+// ReadFitness asks some masters and the name servers.
+func (run *Runner) ReadFitness(ctx context.Context, masters []adminclient.Broker) (f Fitness, _ error) {
+	_, listeners, err := run.Client.Listeners(ctx)
 	if err != nil {
 		return f, err
 	}
-	f = fitness{configs: map[string]map[string]string{}, problems: listeners.Problems}
+	f = Fitness{Configs: map[string]map[string]string{}, Problems: listeners.Problems}
 	for _, m := range masters {
-		f.configs[m.Name], err = t.client.BrokerConfig(ctx, m.Addr)
+		f.Configs[m.Name], err = run.Client.BrokerConfig(ctx, m.Addr)
 		if err != nil {
 			return f, fmt.Errorf("read the configuration of %s: %w", m.Name, err)
 		}

@@ -1,4 +1,4 @@
-package groupcmd
+package handover
 
 import (
 	"cmp"
@@ -32,11 +32,11 @@ type member struct {
 func (m member) isSilent() bool { return len(m.queues) == 0 }
 
 // readMembers asks the brokers for the members of a consumer group, and those for their queues.
-func (t *tool) readMembers(ctx context.Context, brokers []adminclient.Broker, group, topic string) (reader, error) {
+func (run *Runner) readMembers(ctx context.Context, brokers []adminclient.Broker, group, topic string) (reader, error) {
 	r := reader{group: group}
 	byID := map[string]member{}
 	for _, b := range brokers {
-		online, err := t.client.Consumers(ctx, []adminclient.Broker{b}, group)
+		online, err := run.Client.Consumers(ctx, []adminclient.Broker{b}, group)
 		if adminclient.Code(err) == code.ConsumerNotOnline {
 			continue
 		} else if err != nil {
@@ -53,7 +53,7 @@ func (t *tool) readMembers(ctx context.Context, brokers []adminclient.Broker, gr
 	})
 	cluster.Parallel(r.members, func(i int, m member) {
 		via := adminclient.IndexOf(brokers, m.at[0])
-		info, err := t.client.RunningInfo(ctx, brokers[via:via+1], group, m.ClientID, false)
+		info, err := run.Client.RunningInfo(ctx, brokers[via:via+1], group, m.ClientID, false)
 		if err == nil { // Some clients never answer.
 			r.members[i].takeReport(info, topic)
 		}
@@ -144,8 +144,8 @@ func (p producer) String() string {
 }
 
 // readProducers returns the producers of a master by their ids. It is nil before Apache RocketMQ 4.9.4.
-func (t *tool) readProducers(ctx context.Context, addr string) (map[string]producer, error) {
-	table, err := t.client.AllProducers(ctx, addr)
+func (run *Runner) readProducers(ctx context.Context, addr string) (map[string]producer, error) {
+	table, err := run.Client.AllProducers(ctx, addr)
 	if adminclient.Code(err) == code.RequestCodeNotSupported {
 		return nil, nil
 	} else if err != nil {

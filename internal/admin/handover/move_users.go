@@ -1,4 +1,4 @@
-package groupcmd
+package handover
 
 import (
 	"slices"
@@ -15,7 +15,7 @@ func (p *movePlan) planUsers(t *topicMove, source, target *brokerGroup) {
 	if !source.checks("authentication") || !target.checks("authentication") {
 		return
 	}
-	if slices.Contains(p.o.skipUsers, "*") {
+	if slices.Contains(p.o.SkipUsers, "*") {
 		p.differ("no user is copied or compared")
 		return
 	}
@@ -88,7 +88,7 @@ func (p *movePlan) planUser(t *topicMove, key adminclient.Key, source, target *b
 	have, exists := target.Values[key].(body.UserInfo)
 	fields := adminclient.DifferingFields([]string{source.Name, target.Name}, []any{user, have})
 	switch {
-	case slices.Contains(p.o.skipUsers, key.Name):
+	case slices.Contains(p.o.SkipUsers, key.Name):
 		p.differ("%v is skipped, so its clients may be refused on %s", key, target.Name)
 		return
 	case user.Password == "":

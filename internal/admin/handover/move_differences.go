@@ -1,4 +1,4 @@
-package groupcmd
+package handover
 
 import (
 	"cmp"
@@ -104,20 +104,20 @@ func (p *movePlan) compareProtection(source, target *brokerGroup) {
 		p.differ("on %s, the answer to a transaction's check needs Pub on %s, and a start at the last offset needs Get",
 			target.Name, rocketmq.HalfTopic)
 	}
-	f := fitness{problems: p.fitness.problems, configs: map[string]map[string]string{
+	f := Fitness{Problems: p.fitness.Problems, Configs: map[string]map[string]string{
 		source.Name: maps.Clone(source.Config), target.Name: target.Config,
 	}}
 	for _, tls := range tlsProtections {
 		key := tls[0]
 		strict := tls[1]
 		if source.Config[key] == strict && !target.IsCastor { // Apache's broker does not tell its TLS settings.
-			delete(f.configs[source.Name], key)
+			delete(f.Configs[source.Name], key)
 			p.differ("%s has %s=%s, which is unknown of %s", source.Name, key, strict, target.Name)
 		} else if target.Config[key] == strict && source.Config[key] != strict {
 			p.differ("%s has %s=%s, which every client must meet", target.Name, key, strict)
 		}
 	}
-	if err := f.check(target.Name, source.Name); err != nil {
+	if err := f.Check(target.Name, source.Name); err != nil {
 		p.refuse("%v", err)
 	}
 }
@@ -128,7 +128,7 @@ func (p *movePlan) compareClients(t *topicMove) {
 		return
 	}
 	for _, r := range t.readers {
-		if r.broadcasts && len(r.members) == 0 && !adminext.NamesGroup(p.o.ignore, r.group) {
+		if r.broadcasts && len(r.members) == 0 && !adminext.NamesGroup(p.o.Ignore, r.group) {
 			p.refuse("%q broadcasts and is offline, so it would skip messages; start it, or give -ignore", r.group)
 		}
 	}

@@ -1,4 +1,4 @@
-package groupcmd
+package handover
 
 import (
 	"context"
@@ -35,27 +35,27 @@ func checkCaughtUp(all []position) error {
 }
 
 // positions returns those of the consumer groups of some topics. hosts has each topic's broker groups.
-func (t *tool) positions(ctx context.Context, hosts map[string][]string, o holdOptions) (all []position, _ error) {
+func (run *Runner) positions(ctx context.Context, hosts map[string][]string, o Options) (all []position, _ error) {
 	for _, topic := range slices.Sorted(maps.Keys(hosts)) {
-		brokers, err := t.mastersOf(ctx, hosts[topic]) // Another replica may lack messages.
+		brokers, err := run.mastersOf(ctx, hosts[topic]) // Another replica may lack messages.
 		if err != nil {
 			return nil, err
 		}
-		groups, err := t.client.TopicGroups(ctx, brokers, topic)
+		groups, err := run.Client.TopicGroups(ctx, brokers, topic)
 		if err != nil {
 			return nil, err
 		}
-		liteLags, err := t.liteLags(ctx, brokers, topic)
+		liteLags, err := run.liteLags(ctx, brokers, topic)
 		if err != nil {
 			return nil, err
 		}
 		groups = slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(groups, maps.Keys(liteLags)))))
-		ignored := slices.Concat(o.ignore, o.deleted[topic])
+		ignored := slices.Concat(o.Ignore, o.deleted[topic])
 		for _, group := range groups {
 			if rocketmq.IsSystemGroup(group) || adminext.NamesGroup(ignored, group) {
 				continue
 			}
-			p, err := t.position(ctx, brokers, adminclient.Subscription{Group: group, Topic: topic})
+			p, err := run.position(ctx, brokers, adminclient.Subscription{Group: group, Topic: topic})
 			if err != nil {
 				return nil, err
 			}
@@ -68,25 +68,26 @@ func (t *tool) positions(ctx context.Context, hosts map[string][]string, o holdO
 	return all, nil
 }
 
-func (t *tool) position(
+func (run *Runner) position(
 	ctx context.Context, brokers []adminclient.Broker, sub adminclient.Subscription,
 ) (position, error) {
 	p := position{Subscription: sub}
 	plain, _, _ := strings.Cut(sub.Group, "@")
-	if online, err := t.client.Consumers(ctx, brokers, plain); err == nil && online.MessageModel == body.Broadcasting {
-		r, err := t.readMembers(ctx, brokers, plain, sub.Topic)
+	online, err := run.Client.Consumers(ctx, brokers, plain)
+	if err == nil && online.MessageModel == body.Broadcasting {
+		r, err := run.readMembers(ctx, brokers, plain, sub.Topic)
 		if err != nil {
 			return p, err
 		}
 		if len(r.members) > 0 && !slices.ContainsFunc(r.members, member.isSilent) {
-			queues, err := t.client.TopicStats(ctx, brokers, sub.Topic)
+			queues, err := run.Client.TopicStats(ctx, brokers, sub.Topic)
 			if err == nil {
 				p.ends, p.lag = broadcastLag(r.members, queues)
 			}
 			return p, err
 		}
 	}
-	stats, err := t.client.ConsumeStats(ctx, brokers, sub.Group, sub.Topic)
+	stats, err := run.Client.ConsumeStats(ctx, brokers, sub.Group, sub.Topic)
 	if err != nil {
 		return p, err
 	}
@@ -95,7 +96,7 @@ func (t *tool) position(
 		p.ends += o.BrokerOffset
 	}
 	// The rows include unacknowledged pops, except those of retries and those on an earlier release.
-	unacked, err := t.client.UnackedPops(ctx, brokers, sub.Group, sub.Topic)
+	unacked, err := run.Client.UnackedPops(ctx, brokers, sub.Group, sub.Topic)
 	p.lag = max(p.lag, unacked)
 	return p, err
 }
@@ -116,15 +117,15 @@ func broadcastLag(members []member, queues *body.TopicStatsTable) (ends, lag int
 }
 
 // liteLags returns the lag of each group in the lite topics of a topic.
-func (t *tool) liteLags(ctx context.Context, brokers []adminclient.Broker, topic string) (map[string]int64, error) {
+func (run *Runner) liteLags(ctx context.Context, brokers []adminclient.Broker, topic string) (map[string]int64, error) {
 	lags := map[string]int64{}
 	for _, b := range brokers {
-		groups, err := t.client.LiteGroups(ctx, b.Addr, topic)
+		groups, err := run.Client.LiteGroups(ctx, b.Addr, topic)
 		if err != nil {
 			return nil, err
 		}
 		for _, group := range groups {
-			info, err := t.client.LiteGroupInfo(ctx, b.Addr, group, "", 1)
+			info, err := run.Client.LiteGroupInfo(ctx, b.Addr, group, "", 1)
 			if err != nil {
 				return nil, err
 			}

@@ -1,4 +1,4 @@
-package groupcmd
+package handover
 
 import (
 	"cmp"
@@ -32,7 +32,7 @@ type moveSurvey struct {
 	groups            map[string]*brokerGroup // The targets, and those that have one of the topics.
 	topics            []*topicUse
 	holds, orderLists map[string]string
-	fitness           fitness
+	fitness           Fitness
 	// apacheNames has the name servers of Apache, each with its orderMessageEnable.
 	apacheNames    map[string]bool
 	hasApacheProxy bool
@@ -74,7 +74,7 @@ func (m *move) survey(ctx context.Context) (s *moveSurvey, err error) {
 	if err := m.surveyNameServers(ctx, s); err != nil {
 		return nil, err
 	}
-	roster, err := m.client.Roster(ctx)
+	roster, err := m.Client.Roster(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +82,7 @@ func (m *move) survey(ctx context.Context) (s *moveSurvey, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := m.client.ForEachNameServer(func(addr string) error { // Each must show every change.
+	if err := m.Client.ForEachNameServer(func(addr string) error { // Each must show every change.
 		known, err := m.nameServer(addr).Masters(ctx)
 		for _, b := range masters {
 			if err == nil && known[b.Name] == "" {
@@ -94,11 +94,11 @@ func (m *move) survey(ctx context.Context) (s *moveSurvey, err error) {
 	}); err != nil {
 		return nil, err
 	}
-	s.fitness, err = m.readFitness(ctx, masters)
+	s.fitness, err = m.ReadFitness(ctx, masters)
 	if err != nil {
 		return nil, err
 	}
-	for _, settings := range m.client.ReadSettings(ctx, masters) {
+	for _, settings := range m.Client.ReadSettings(ctx, masters) {
 		s.groups[settings.Name], err = m.surveyGroup(ctx, settings, roster)
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", settings.Name, err)
@@ -113,34 +113,34 @@ func (m *move) survey(ctx context.Context) (s *moveSurvey, err error) {
 }
 
 func (m *move) surveyNameServers(ctx context.Context, s *moveSurvey) error {
-	moves, err := m.client.Moves(ctx, m.topics...)
+	moves, err := m.Client.Moves(ctx, m.Topics...)
 	if errors.Is(err, adminclient.ErrDamagedMove) {
 		return err
 	} else if err != nil {
 		return fmt.Errorf("%w; start that name server, or name it in -without", err)
 	}
-	for _, name := range m.topics {
+	for _, name := range m.Topics {
 		s.topics = append(s.topics, &topicUse{
 			name: name, last: moves[name], producers: map[string]producer{}, properties: map[string]bool{},
 		})
 	}
-	s.holds, err = m.client.Holds(ctx)
+	s.holds, err = m.Client.Holds(ctx)
 	if err != nil {
 		return err
 	}
-	s.orderLists, err = m.client.KVTable(ctx, adminclient.OrderNamespace)
+	s.orderLists, err = m.Client.KVTable(ctx, adminclient.OrderNamespace)
 	if err != nil {
 		return err
 	}
-	_, err = m.client.Route(ctx, apacheProxyTopic)
+	_, err = m.Client.Route(ctx, apacheProxyTopic)
 	s.hasApacheProxy = adminclient.Code(err) != code.TopicNotExist
-	return m.client.ForEachNameServer(func(addr string) error {
+	return m.Client.ForEachNameServer(func(addr string) error {
 		var health json.RawMessage
-		_, err := m.client.At(addr).ClusterInfoWith(ctx, map[string]any{routeext.HealthField: &health})
+		_, err := m.Client.At(addr).ClusterInfoWith(ctx, map[string]any{routeext.HealthField: &health})
 		if err != nil || health != nil {
 			return err
 		}
-		config, err := m.client.NameServerConfig(ctx, addr)
+		config, err := m.Client.NameServerConfig(ctx, addr)
 		s.apacheNames[addr] = config["orderMessageEnable"] == "true"
 		return err
 	})
@@ -149,14 +149,14 @@ func (m *move) surveyNameServers(ctx context.Context, s *moveSurvey) error {
 // involved returns the masters of the targets and of the broker groups that have one of the topics.
 func (m *move) involved(ctx context.Context, s *moveSurvey, r *adminclient.Roster) ([]adminclient.Broker, error) {
 	known := adminclient.Names(r.Groups())
-	for _, name := range m.to {
+	for _, name := range m.To {
 		if !slices.Contains(known, name) {
 			return nil, fmt.Errorf("there is no broker group %q%s", name, nearest.Hint(name, known))
 		}
 	}
-	names := slices.Concat(m.to, adminclient.Names(r.Stopped())) // The topics of a stopped group are unknown.
+	names := slices.Concat(m.To, adminclient.Names(r.Stopped())) // The topics of a stopped group are unknown.
 	for _, use := range s.topics {
-		routes, err := m.routes(ctx, use.name)
+		routes, err := m.Routes(ctx, use.name)
 		if err != nil {
 			return nil, err
 		}
@@ -164,7 +164,7 @@ func (m *move) involved(ctx context.Context, s *moveSurvey, r *adminclient.Roste
 		for _, route := range routes {
 			for _, q := range route.QueueDatas {
 				names = append(names, strings.TrimSuffix(q.BrokerName, routeext.StandbySuffix))
-				isWritten = isWritten || isWritable(q.Perm)
+				isWritten = isWritten || IsWritable(q.Perm)
 			}
 		}
 		// Apache's name server forgets a group that is down.
@@ -175,23 +175,23 @@ func (m *move) involved(ctx context.Context, s *moveSurvey, r *adminclient.Roste
 		}
 	}
 	masters := slices.DeleteFunc(r.Masters(), func(b adminclient.Broker) bool {
-		return !slices.Contains(names, b.Name) || slices.Contains(m.without, b.Name)
+		return !slices.Contains(names, b.Name) || slices.Contains(m.Without, b.Name)
 	})
 	for _, name := range names {
 		switch {
-		case adminclient.IndexOf(masters, name) >= 0 || slices.Contains(m.without, name):
-		case slices.Contains(m.to, name):
+		case adminclient.IndexOf(masters, name) >= 0 || slices.Contains(m.Without, name):
+		case slices.Contains(m.To, name):
 			return nil, fmt.Errorf("%s has no master", name)
 		default:
 			return nil, fmt.Errorf("%s has no master; start it, or give -without %[1]s", name)
 		}
 	}
-	for _, name := range m.without {
+	for _, name := range m.Without {
 		if !slices.Contains(names, name) {
 			return nil, fmt.Errorf("-without: %q takes no part in this move", name)
 		}
 		i := adminclient.IndexOf(r.Masters(), name)
-		if m.plan == nil && i >= 0 && m.client.Answers(ctx, r.Masters()[i].Addr) == nil {
+		if m.plan == nil && i >= 0 && m.Client.Answers(ctx, r.Masters()[i].Addr) == nil {
 			return nil, fmt.Errorf("-without: %s is running", name)
 		}
 	}
@@ -208,7 +208,7 @@ func (m *move) surveyGroup(
 	if err != nil {
 		return nil, err
 	}
-	drained, err := m.client.KVTable(ctx, adminclient.DrainNamespace)
+	drained, err := m.Client.KVTable(ctx, adminclient.DrainNamespace)
 	g.permission = int32(g.Config.Int("brokerPermission").V)
 	if _, isDrained := drained[g.Name]; isDrained || g.Retirement != "" {
 		g.permission &^= rocketmq.PermWrite
@@ -221,9 +221,9 @@ func (m *move) surveyGroup(
 	case err != nil || !g.checks("authentication"):
 		return g, err
 	case g.hasAccounts:
-		return g, g.takeAccounts(m.client.Accounts(ctx, g.Addr))
+		return g, g.takeAccounts(m.Client.Accounts(ctx, g.Addr))
 	case g.IsCastor:
-		reserved, err := m.client.ReservedUsers(ctx, g.Addr)
+		reserved, err := m.Client.ReservedUsers(ctx, g.Addr)
 		if err != nil {
 			return nil, err
 		} else if reserved != nil {
@@ -242,7 +242,7 @@ func (m *move) readState(ctx context.Context, b adminclient.Broker) (adminclient
 	if m.plan != nil && m.plan.groups[b.Name] != nil && !m.plan.groups[b.Name].IsCastor {
 		return m.plan.groups[b.Name].BrokerState, nil
 	}
-	patient := m.client.Config
+	patient := m.Client.Config
 	patient.Timeout = 30 * time.Second
 	return adminclient.New(patient).ReadBroker(ctx, b.Addr)
 }
@@ -276,7 +276,7 @@ func (m *move) surveyClients(ctx context.Context, s *moveSurvey, use *topicUse) 
 		brokers = append(brokers, g.Broker)
 		names = append(names, recordedReaders(g.Settings, use.name)...)
 	}
-	stats, err := m.client.TopicStats(ctx, brokers, use.name)
+	stats, err := m.Client.TopicStats(ctx, brokers, use.name)
 	if err != nil {
 		return err
 	}
@@ -286,7 +286,7 @@ func (m *move) surveyClients(ctx context.Context, s *moveSurvey, use *topicUse) 
 			return err
 		}
 	}
-	subscribers, err := m.client.TopicGroups(ctx, brokers, use.name)
+	subscribers, err := m.Client.TopicGroups(ctx, brokers, use.name)
 	if err != nil {
 		return err
 	}
@@ -346,7 +346,7 @@ func (m *move) sample(ctx context.Context, g *brokerGroup, use *topicUse) error 
 	if config.Perm&g.permission&rocketmq.PermReadWrite != rocketmq.PermReadWrite || g.Static[use.name] {
 		return nil
 	}
-	if w := m.client.TopicWaiting(ctx, []adminclient.Broker{g.Broker}, use.name); w != nil && w.Timers > 0 {
+	if w := m.Client.TopicWaiting(ctx, []adminclient.Broker{g.Broker}, use.name); w != nil && w.Timers > 0 {
 		use.properties[message.PropTimerOutMs] = true
 	}
 	connected, err := m.readProducers(ctx, g.Addr)
@@ -361,7 +361,7 @@ func (m *move) sample(ctx context.Context, g *brokerGroup, use *topicUse) error 
 		if q.BrokerName != g.Name || stored.MaxOffset == stored.MinOffset || q.QueueID >= config.ReadQueueNums {
 			continue
 		}
-		found, err := m.client.Pull(ctx, g.Queue(use.name, q.QueueID), adminclient.PullOptions{
+		found, err := m.Client.Pull(ctx, g.Queue(use.name, q.QueueID), adminclient.PullOptions{
 			Offset: max(stored.MinOffset, stored.MaxOffset-sampleSize), Limit: sampleSize,
 		})
 		if err != nil {

@@ -1,4 +1,4 @@
-package groupcmd
+package handover
 
 import (
 	"fmt"

@@ -1,4 +1,4 @@
-package groupcmd
+package handover
 
 import (
 	"cmp"
@@ -19,7 +19,7 @@ import (
 // movePlan is what remains to be done.
 type movePlan struct {
 	*moveSurvey
-	o       moveOptions
+	o       MoveOptions
 	moves   []*topicMove
 	updates map[string]*adminclient.Update // By target.
 
@@ -48,14 +48,14 @@ func addLine(lines *[]string, format string, args ...any) {
 	}
 }
 
-func planMove(s *moveSurvey, o moveOptions, nameServers int) *movePlan {
+func planMove(s *moveSurvey, o MoveOptions, nameServers int) *movePlan {
 	p := &movePlan{moveSurvey: s, o: o, updates: map[string]*adminclient.Update{}}
 	for _, name := range slices.Sorted(maps.Keys(s.groups)) {
 		if list := s.groups[name].NameServerList(); len(cluster.SplitAddrs(list)) > nameServers+len(o.absentNames) {
 			p.refuse("%s uses the name servers %q; give all of them in -n", name, list)
 		}
 	}
-	for _, name := range o.to {
+	for _, name := range o.To {
 		g := s.groups[name]
 		p.updates[name] = &adminclient.Update{Have: g.Settings, Want: map[adminclient.Key]any{}}
 		if g.permission&rocketmq.PermReadWrite != rocketmq.PermReadWrite {
@@ -64,7 +64,7 @@ func planMove(s *moveSurvey, o moveOptions, nameServers int) *movePlan {
 			p.refuse("%s refuses sends: %s", name, g.SendRefusal)
 		}
 	}
-	for _, name := range o.without {
+	for _, name := range o.Without {
 		p.differ("%s keeps its messages, and takes sends again if it returns; then repeat this command", name)
 	}
 	for _, addr := range o.absentNames {
@@ -97,7 +97,7 @@ func (p *movePlan) whyImmovable(use *topicUse) string {
 			return "is compacted, so its old queues would keep outdated values for good"
 		case config.Attributes[schema.MessageType] == "LITE" || use.properties[message.PropMultiDispatch]:
 			return "feeds lite topics or light message queues, whose consumers would not follow"
-		case takesSends(config) && config.Perm&rocketmq.PermRead == 0:
+		case TakesSends(config) && config.Perm&rocketmq.PermRead == 0:
 			return "is closed to consumers on " + name
 		}
 	}
@@ -109,7 +109,7 @@ func (p *movePlan) planTopic(use *topicUse) {
 	var writers []string
 	for _, name := range use.hosts {
 		t.configs[name], _ = p.groups[name].Topic(use.name)
-		if takesSends(t.configs[name]) && isWritable(p.groups[name].permission) {
+		if TakesSends(t.configs[name]) && IsWritable(p.groups[name].permission) {
 			writers = append(writers, name)
 		}
 	}
@@ -117,40 +117,40 @@ func (p *movePlan) planTopic(use *topicUse) {
 	switch {
 	case last.Stage == adminclient.MoveOpening:
 		t.record.From = writers
-		t.record.Back = sortedSet(writers, p.o.without)
-	case last.Stage == adminclient.MoveSwitching && !slices.Equal(last.To, p.o.to):
+		t.record.Back = sortedSet(writers, p.o.Without)
+	case last.Stage == adminclient.MoveSwitching && !slices.Equal(last.To, p.o.To):
 		t.record.From = sortedSet(last.From, last.To)
 		t.record.Back = last.To
 		t.record.Drained = false
 	case last.Unfinished():
 	case p.holds[use.name] != "" && last.Stage == adminclient.MoveDone: // A name server has missed the end.
-		if !slices.Equal(last.To, p.o.to) {
+		if !slices.Equal(last.To, p.o.To) {
 			p.refuse("%q is still held; first run %s", use.name, adminclient.MoveCommand([]string{use.name}, last.To))
 			return
 		}
 		t.record.Stage = adminclient.MoveSwitching
 		t.record.From = last.To
 		t.record.Drained = true
-	case slices.Equal(writers, p.o.to):
+	case slices.Equal(writers, p.o.To):
 		addLine(&p.settled, "%q already takes its sends on %s.", use.name, strings.Join(writers, ", "))
 		return
-	case len(writers)+len(p.o.without) == 0:
+	case len(writers)+len(p.o.Without) == 0:
 		p.refuse("%q takes no sends on any broker group", use.name)
 		return
 	default:
 		t.record = adminclient.Move{
-			From: writers, Back: sortedSet(writers, p.o.without), Stage: adminclient.MoveOpening,
+			From: writers, Back: sortedSet(writers, p.o.Without), Stage: adminclient.MoveOpening,
 			List: p.orderLists[use.name],
 		}
 	}
-	t.record.To = p.o.to
-	t.undoes = t.record.Stage < adminclient.MoveSwitching && slices.Equal(t.record.From, p.o.to)
+	t.record.To = p.o.To
+	t.undoes = t.record.Stage < adminclient.MoveSwitching && slices.Equal(t.record.From, p.o.To)
 	t.needsList = isNoQueues(p.orderLists[use.name])
 	p.moves = append(p.moves, t)
 	if t.undoes {
 		return
 	}
-	for _, name := range p.o.to {
+	for _, name := range p.o.To {
 		p.planTarget(t, p.groups[name])
 	}
 	p.planOrder(t)
@@ -193,13 +193,13 @@ func (p *movePlan) planTarget(t *topicMove, target *brokerGroup) {
 		p.planUsers(t, source, target)
 	}
 	if want.Attributes[schema.MessageType] == "PRIORITY" { // Each queue of a broker group is one priority.
-		queues = want.WriteQueueNums * int32(len(p.o.to))
+		queues = want.WriteQueueNums * int32(len(p.o.To))
 	}
 	// The topic keeps its number of queues. Those that the target has already may hold messages.
-	want.WriteQueueNums = cmp.Or(have.WriteQueueNums, (queues-1)/int32(len(p.o.to))+1)
+	want.WriteQueueNums = cmp.Or(have.WriteQueueNums, (queues-1)/int32(len(p.o.To))+1)
 	want.ReadQueueNums = max(have.ReadQueueNums, want.WriteQueueNums)
 	want.Perm = have.Perm | rocketmq.PermRead
-	if !takesSends(have) {
+	if !TakesSends(have) {
 		want.Perm &^= rocketmq.PermWrite
 	}
 	key := adminclient.TopicKey(t.name)
@@ -282,7 +282,7 @@ func (p *movePlan) planGroup(want body.SubscriptionGroupConfig, source, target *
 	readsOthers := false
 	for sub := range target.Offsets {
 		other, _ := target.Topic(sub.Topic)
-		if exists && sub.Group == want.GroupName && takesSends(other) && !slices.Contains(p.o.topics, sub.Topic) {
+		if exists && sub.Group == want.GroupName && TakesSends(other) && !slices.Contains(p.o.Topics, sub.Topic) {
 			readsOthers = true
 		}
 	}
@@ -303,7 +303,7 @@ func (p *movePlan) planOrder(t *topicMove) {
 	for _, name := range t.hosts {
 		hosts = append(hosts, p.groups[name].Settings)
 	}
-	t.ordered = planner.OrderedTopics(hosts, p.o.ordered)[t.name]
+	t.ordered = planner.OrderedTopics(hosts, p.o.Ordered)[t.name]
 	for _, r := range t.readers {
 		if slices.ContainsFunc(r.members, func(m member) bool { return m.orderly }) {
 			t.ordered = cmp.Or(t.ordered, fmt.Sprintf("%q consumes it orderly", r.group))
@@ -318,19 +318,19 @@ func (p *movePlan) planOrder(t *topicMove) {
 	case t.last.Ordered || p.holds[t.name] != "":
 		t.ordered = orderedAtLastMove
 	}
-	t.record.Ordered = t.ordered != "" && !p.o.noHold
+	t.record.Ordered = t.ordered != "" && !p.o.NoHold
 	if t.ordered == "" || t.record.Drained {
 		return
-	} else if p.o.noHold {
+	} else if p.o.NoHold {
 		p.differ("with -no-hold, a key of %q can be consumed out of order", t.name)
 		return
 	}
-	if len(p.o.without) > 0 {
+	if len(p.o.Without) > 0 {
 		p.refuse("the order of %q needs all its broker groups; -no-hold gives it up", t.name)
 	}
 	writers := 0
 	for _, name := range t.record.From {
-		if takesSends(t.configs[name]) {
+		if TakesSends(t.configs[name]) {
 			writers++
 		}
 	}

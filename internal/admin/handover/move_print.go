@@ -1,4 +1,4 @@
-package groupcmd
+package handover
 
 import (
 	"context"
@@ -18,11 +18,11 @@ const commitTime = 10 * time.Second
 func (m *move) printPlan() {
 	p := m.plan
 	for _, line := range p.settled {
-		m.printf("%s\n", line)
+		m.Printf("%s\n", line)
 	}
 	for _, t := range p.moves {
 		if t.undoes {
-			m.printf("%q stays on %s, and its unfinished move is undone.\n", t.name, p.describe(t, t.record.To))
+			m.Printf("%q stays on %s, and its unfinished move is undone.\n", t.name, p.describe(t, t.record.To))
 			continue
 		}
 		var lines []string
@@ -35,32 +35,32 @@ func (m *move) printPlan() {
 		switch {
 		case !t.isOrdered():
 			lines = append(lines, "nothing shows that it is ordered, so its sends go on; if it is, name it in -ordered")
-		case m.noHold || t.record.Drained:
+		case m.NoHold || t.record.Drained:
 			lines = append(lines, "ordered, because "+t.ordered)
 		case t.record.Stage == adminclient.MoveSwitching:
 			lines = append(lines, "ordered, because "+t.ordered, "ITS SENDS FAIL until its consumers have caught up")
 		default:
 			lines = append(lines, "ordered, because "+t.ordered, fmt.Sprintf(
 				"ITS SENDS FAIL for up to %v if its consumers keep up; otherwise the pause is undone after %v",
-				m.pause(), m.routeWait+m.timeout))
+				m.pause(), m.RouteWait+m.Timeout))
 		}
-		m.section(fmt.Sprintf("%q moves from %s to %s",
+		m.Section(fmt.Sprintf("%q moves from %s to %s",
 			t.name, p.describe(t, t.record.From), p.describe(t, t.record.To)),
 			lines)
 	}
-	for _, name := range m.to {
-		m.section("To be written to "+name, describeUpdate(p.updates[name]))
+	for _, name := range m.To {
+		m.Section("To be written to "+name, describeUpdate(p.updates[name]))
 	}
-	m.section("What will be different", p.differences)
-	m.section("What keeps the move from starting", p.refusals)
+	m.Section("What will be different", p.differences)
+	m.Section("What keeps the move from starting", p.refusals)
 }
 
 // pause returns the time for which the sends of an ordered topic can fail.
 func (m *move) pause() time.Duration {
 	if m.plan.mayUseApacheProxy() {
-		return m.routeWait + proxyRouteLife
+		return m.RouteWait + proxyRouteLife
 	}
-	return m.routeWait + commitTime
+	return m.RouteWait + commitTime
 }
 
 func (p *movePlan) describe(t *topicMove, names []string) string {
@@ -76,7 +76,7 @@ func (p *movePlan) describe(t *topicMove, names []string) string {
 		parts = append(parts, name)
 	}
 	if len(parts) == 0 {
-		parts = p.o.without
+		parts = p.o.Without
 	}
 	return strings.Join(parts, ", ")
 }
@@ -101,15 +101,15 @@ func describeUpdate(u *adminclient.Update) (lines []string) {
 
 // printWaysOut follows a failure.
 func (m *move) printWaysOut(ctx context.Context) {
-	holds, _ := m.client.Holds(ctx) // The failure says if no name server answers.
+	holds, _ := m.Client.Holds(ctx) // The failure says if no name server answers.
 	var lines []string
 	for _, t := range m.plan.moves {
 		if holds[t.name] != "" {
-			m.printf("THE SENDS OF %q STILL FAIL. With -no-hold they resume at once, in any order.\n", t.name)
+			m.Printf("THE SENDS OF %q STILL FAIL. With -no-hold they resume at once, in any order.\n", t.name)
 		}
 		if len(t.record.Back) > 0 {
 			lines = append(lines, adminclient.MoveCommand([]string{t.name}, t.record.Back))
 		}
 	}
-	m.section("Repeat the command to go on, or go back with", lines)
+	m.Section("Repeat the command to go on, or go back with", lines)
 }

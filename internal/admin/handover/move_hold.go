@@ -1,4 +1,4 @@
-package groupcmd
+package handover
 
 import (
 	"context"
@@ -21,8 +21,8 @@ func isNoQueues(list string) bool {
 }
 
 // waitOptions leaves out of a wait the consumer groups that have been deleted, and closed queues.
-func (m *move) waitOptions(moves []*topicMove) holdOptions {
-	o := m.holdOptions
+func (m *move) waitOptions(moves []*topicMove) Options {
+	o := m.Options
 	o.isMove = true
 	o.deleted = map[string][]string{}
 	for _, t := range moves {
@@ -35,7 +35,7 @@ func (m *move) waitOptions(moves []*topicMove) holdOptions {
 // A hold would otherwise stop the sends in vain.
 func (m *move) checkKeepUp(ctx context.Context) error {
 	moves := m.plan.selected(func(t *topicMove) bool {
-		return t.isOrdered() && !m.noHold && t.record.Stage == adminclient.MoveOpening
+		return t.isOrdered() && !m.NoHold && t.record.Stage == adminclient.MoveOpening
 	})
 	hosts := map[string][]string{}
 	for _, t := range moves {
@@ -45,9 +45,9 @@ func (m *move) checkKeepUp(ctx context.Context) error {
 		})
 	}
 	o := m.waitOptions(moves)
-	o.timeout = min(o.timeout, o.routeWait)
+	o.Timeout = min(o.Timeout, o.RouteWait)
 	ends := map[adminclient.Subscription]int64{}
-	return m.retry(ctx, o, func() error {
+	return m.Retry(ctx, o, func() error {
 		all, err := m.positions(ctx, hosts, o)
 		if err != nil {
 			return err
@@ -70,10 +70,10 @@ func (m *move) shiftOrdered(ctx context.Context, moves []*topicMove, noHold bool
 		if err := m.shift(ctx, moves, true); err != nil {
 			return err
 		}
-		return m.endHold(ctx, topicNames(moves), m.holdOptions)
+		return m.endHold(ctx, topicNames(moves), m.Options)
 	}
-	h := hold{
-		command: adminclient.MoveCommand(topicNames(moves), m.to), topics: topicNames(moves),
+	h := Hold{
+		Command: adminclient.MoveCommand(topicNames(moves), m.To), Topics: topicNames(moves),
 		stop: func(ctx context.Context) error { return m.stop(ctx, moves) },
 	}
 	intact := slices.DeleteFunc(slices.Clone(moves), func(t *topicMove) bool {
@@ -85,12 +85,12 @@ func (m *move) shiftOrdered(ctx context.Context, moves []*topicMove, noHold bool
 	}
 	for _, t := range moves { // An earlier run may have had other topics or targets.
 		if m.plan.holds[t.name] != "" {
-			if err := m.client.PutKV(ctx, routeext.HoldNamespace, t.name, h.command); err != nil {
+			if err := m.Client.PutKV(ctx, routeext.HoldNamespace, t.name, h.Command); err != nil {
 				return err
 			}
 		}
 	}
-	return m.whileHeld(ctx, h, m.waitOptions(moves), func() error {
+	return m.WhileHeld(ctx, h, m.waitOptions(moves), func() error {
 		for _, t := range moves {
 			t.record.Drained = true
 		}
@@ -100,29 +100,29 @@ func (m *move) shiftOrdered(ctx context.Context, moves []*topicMove, noHold bool
 
 // dropSilentNameServers lets a hold be undone on the others.
 func (m *move) dropSilentNameServers(ctx context.Context) {
-	answering := slices.DeleteFunc(slices.Clone(m.client.NameServers), func(addr string) bool {
-		err := m.client.Answers(ctx, addr)
+	answering := slices.DeleteFunc(slices.Clone(m.Client.NameServers), func(addr string) bool {
+		err := m.Client.Answers(ctx, addr)
 		if err != nil {
-			m.printf("The name server %s does not answer, and may keep the hold until the command is repeated.\n", addr)
+			m.Printf("The name server %s does not answer, and may keep the hold until the command is repeated.\n", addr)
 		}
 		return err != nil
 	})
 	if len(answering) > 0 {
-		m.client.NameServers = answering
+		m.Client.NameServers = answering
 	}
 }
 
 // stop takes all writable queues out of the routes.
 func (m *move) stop(ctx context.Context, moves []*topicMove) error {
 	lists := map[string]string{}
-	closed := placement{}
+	closed := Placement{}
 	for _, t := range moves {
 		if t.needsList {
-			lists[t.name] = noQueues(m.to[0])
+			lists[t.name] = noQueues(m.To[0])
 		}
 		for name, config := range t.configs {
-			if isWritable(config.Perm) {
-				closed.add(name, config, config.Perm&^rocketmq.PermWrite)
+			if IsWritable(config.Perm) {
+				closed.Add(name, config, config.Perm&^rocketmq.PermWrite)
 			}
 		}
 	}
@@ -135,14 +135,14 @@ func (m *move) stop(ctx context.Context, moves []*topicMove) error {
 // resume undoes stop.
 func (m *move) resume(ctx context.Context, moves []*topicMove) error {
 	lists := map[string]string{}
-	opened := placement{}
+	opened := Placement{}
 	for _, t := range moves {
 		if t.needsList {
 			lists[t.name] = t.record.List
 		}
 		for name, config := range t.configs {
 			if slices.Contains(t.record.From, name) {
-				opened.add(name, config, config.Perm|rocketmq.PermWrite)
+				opened.Add(name, config, config.Perm|rocketmq.PermWrite)
 			}
 		}
 	}
@@ -166,17 +166,17 @@ func (m *move) undo(ctx context.Context, moves []*topicMove) error {
 	if err := m.deleteHolds(ctx, topicNames(moves)); err != nil {
 		return err
 	}
-	closed := placement{}
+	closed := Placement{}
 	for _, t := range moves {
 		for name, config := range t.configs {
-			if slices.Contains(t.record.Opened, name) && !slices.Contains(m.to, name) {
-				closed.add(name, config, 0)
+			if slices.Contains(t.record.Opened, name) && !slices.Contains(m.To, name) {
+				closed.Add(name, config, 0)
 			}
 		}
 	}
 	if err := m.change(ctx, moves, adminclient.MoveOpening, false, nil, closed); err != nil {
 		return err
 	}
-	m.printf("The move of %q is undone.\n", topicNames(moves))
+	m.Printf("The move of %q is undone.\n", topicNames(moves))
 	return m.record(ctx, moves, adminclient.MoveDone)
 }

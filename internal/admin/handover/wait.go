@@ -1,4 +1,4 @@
-package groupcmd
+package handover
 
 import (
 	"context"
@@ -9,22 +9,21 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/base/clock"
-	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// errChanged ends a wait at once.
-var errChanged = errors.New("another command has changed this retirement or move")
+// ErrChanged ends a wait at once.
+var ErrChanged = errors.New("another command has changed this retirement or move")
 
 // progressInterval is the least time between two lines about one wait.
 const progressInterval = 2 * time.Second
 
-// retry repeats attempt until it succeeds, is refused for good or has failed for o.timeout, unless
+// Retry repeats attempt until it succeeds, is refused for good or has failed for o.Timeout, unless
 // that is zero. It shows why it waits.
-func (t *tool) retry(ctx context.Context, o holdOptions, attempt func() error) error {
+func (run *Runner) Retry(ctx context.Context, o Options, attempt func() error) error {
 	var shownAt time.Time
-	start := t.client.Clock.Now()
-	for shown := ""; ctx.Err() == nil; clock.Sleep(ctx, t.client.Clock, o.pollInterval()) {
+	start := run.Client.Clock.Now()
+	for shown := ""; ctx.Err() == nil; clock.Sleep(ctx, run.Client.Clock, o.pollInterval()) {
 		var err error
 		if o.guard != nil {
 			err = o.guard()
@@ -35,17 +34,17 @@ func (t *tool) retry(ctx context.Context, o holdOptions, attempt func() error) e
 		if err == nil || isFinal(err) {
 			return err
 		}
-		now := t.client.Clock.Now()
+		now := run.Client.Clock.Now()
 		if errors.Is(err, errFirstLook) {
 			continue
 		}
-		if err.Error() != shown && ctx.Err() == nil && now.Sub(shownAt) >= min(o.routeWait, progressInterval) {
+		if err.Error() != shown && ctx.Err() == nil && now.Sub(shownAt) >= min(o.RouteWait, progressInterval) {
 			shown = err.Error()
 			shownAt = now
-			t.printf("Waiting: %s.\n", cli.EscapeControls(shown))
+			run.Printf("Waiting: %s.\n", shown)
 		}
-		if o.timeout > 0 && now.Sub(start) > o.timeout {
-			return fmt.Errorf("gave up after %v: %w", o.timeout, err)
+		if o.Timeout > 0 && now.Sub(start) > o.Timeout {
+			return fmt.Errorf("gave up after %v: %w", o.Timeout, err)
 		}
 	}
 	return ctx.Err()
@@ -53,7 +52,7 @@ func (t *tool) retry(ctx context.Context, o holdOptions, attempt func() error) e
 
 func isFinal(err error) bool {
 	final := []code.Response{code.InvalidParameter, code.NoPermission, code.RequestCodeNotSupported}
-	return errors.Is(err, errChanged) || errors.Is(err, errNotHeld) || errors.Is(err, context.Canceled) ||
+	return errors.Is(err, ErrChanged) || errors.Is(err, errNotHeld) || errors.Is(err, context.Canceled) ||
 		slices.Contains(final, adminclient.Code(err))
 }
 
@@ -62,9 +61,9 @@ var errFirstLook = errors.New("there is no earlier value to compare with")
 
 // awaitSteady returns once look has succeeded twice in a row with the same value. unsteady says
 // what another value means.
-func (t *tool) awaitSteady(ctx context.Context, o holdOptions, unsteady string, look func() (string, error)) error {
+func (run *Runner) awaitSteady(ctx context.Context, o Options, unsteady string, look func() (string, error)) error {
 	var last *string
-	return t.retry(ctx, o, func() error {
+	return run.Retry(ctx, o, func() error {
 		value, err := look()
 		before := last
 		last = &value
@@ -82,6 +81,6 @@ func (t *tool) awaitSteady(ctx context.Context, o holdOptions, unsteady string, 
 }
 
 // pollInterval returns the time between two looks at the cluster.
-func (o *holdOptions) pollInterval() time.Duration {
-	return min(max(o.routeWait, 10*time.Millisecond), time.Second)
+func (o *Options) pollInterval() time.Duration {
+	return min(max(o.RouteWait, 10*time.Millisecond), time.Second)
 }

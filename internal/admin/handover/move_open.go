@@ -1,4 +1,4 @@
-package groupcmd
+package handover
 
 import (
 	"context"
@@ -23,35 +23,35 @@ func (m *move) open(ctx context.Context) error {
 	if err := m.prepare(ctx, agreed); err != nil || len(m.plan.moves) == 0 {
 		return err
 	}
-	opened := m.client.Clock.Now()
-	m.printf("The queues on %s are readable.\n", strings.Join(m.to, ", "))
+	opened := m.Client.Clock.Now()
+	m.Printf("The queues on %s are readable.\n", strings.Join(m.To, ", "))
 	arrived := func() error {
 		_, err := m.checkOwned(ctx)
 		for i := 0; err == nil && i < len(m.plan.moves); i++ {
-			err = m.checkArrived(ctx, m.plan.moves[i], m.client.Clock.Now().Sub(opened))
+			err = m.checkArrived(ctx, m.plan.moves[i], m.Client.Clock.Now().Sub(opened))
 		}
 		return err
 	}
-	if err := m.retry(ctx, m.holdOptions, arrived); err != nil {
+	if err := m.Retry(ctx, m.Options, arrived); err != nil {
 		return err
 	}
 	if err := m.prepare(ctx, agreed); err != nil {
 		return err
 	}
-	if err := m.retry(ctx, m.holdOptions, arrived); err != nil {
+	if err := m.Retry(ctx, m.Options, arrived); err != nil {
 		return err
 	}
 	for _, t := range m.plan.moves {
-		t.record.Arrived = m.to
+		t.record.Arrived = m.To
 	}
-	m.printf("The running clients have arrived.\n")
+	m.Printf("The running clients have arrived.\n")
 	return nil
 }
 
 // prepare plans again, and writes the definitions and offsets. agreed has the topics that may be held.
 func (m *move) prepare(ctx context.Context, agreed []string) error {
 	var refusal error
-	err := m.retry(ctx, m.holdOptions, func() error {
+	err := m.Retry(ctx, m.Options, func() error {
 		if err := m.makePlan(ctx); err != nil {
 			return err
 		} else if len(m.plan.refusals) > 0 { // A failover can be the reason.
@@ -59,15 +59,15 @@ func (m *move) prepare(ctx context.Context, agreed []string) error {
 		}
 		for _, t := range m.plan.moves {
 			if t.undoes {
-				return errChanged
-			} else if t.isOrdered() && !m.yes && !slices.Contains(agreed, t.name) {
+				return ErrChanged
+			} else if t.isOrdered() && !m.Yes && !slices.Contains(agreed, t.name) {
 				refusal = fmt.Errorf("%q has turned out to be ordered, because %s", t.name, t.ordered)
 				return nil
 			}
 		}
 		err := m.tryRecord(ctx, m.plan.moves, adminclient.MoveOpening)
-		for i := 0; err == nil && i < len(m.to); i++ {
-			err = m.write(ctx, m.plan.groups[m.to[i]], *m.plan.updates[m.to[i]])
+		for i := 0; err == nil && i < len(m.To); i++ {
+			err = m.write(ctx, m.plan.groups[m.To[i]], *m.plan.updates[m.To[i]])
 		}
 		return err
 	})
@@ -75,21 +75,21 @@ func (m *move) prepare(ctx context.Context, agreed []string) error {
 }
 
 func (m *move) write(ctx context.Context, g *brokerGroup, u adminclient.Update) error {
-	u.Warn = func(key adminclient.Key, warning string) { m.printf("%s: %s\n", key, warning) }
+	u.Warn = func(key adminclient.Key, warning string) { m.Printf("%s: %s\n", key, warning) }
 	access := maps.Clone(u.Want)
 	maps.DeleteFunc(access, func(key adminclient.Key, _ any) bool {
 		return key.Kind != adminclient.KindUser && key.Kind != adminclient.KindRules
 	})
 	// Apache's replicas do not copy users. They come first, because a plan looks only at the master.
 	if !g.IsCastor && len(access) > 0 {
-		for _, have := range m.client.ReadDefinitions(ctx, g.followers) {
-			err := m.client.WriteSettings(ctx, adminclient.Update{Have: have, Want: access, Warn: u.Warn})
+		for _, have := range m.Client.ReadDefinitions(ctx, g.followers) {
+			err := m.Client.WriteSettings(ctx, adminclient.Update{Have: have, Want: access, Warn: u.Warn})
 			if err != nil {
 				return err
 			}
 		}
 	}
-	return m.client.WriteSettings(ctx, u)
+	return m.Client.WriteSettings(ctx, u)
 }
 
 // checkArrived fails while a running client of a topic is missing on a target. Those that show
@@ -100,11 +100,11 @@ func (m *move) checkArrived(ctx context.Context, t *topicMove, waited time.Durat
 		return err
 	}
 	var targets []string
-	for _, name := range m.to {
+	for _, name := range m.To {
 		// A repeated command must not prolong a hold by a wait that has ended before.
 		wasAwaited := slices.Contains(t.record.Arrived, name) || slices.Contains(t.record.From, name)
 		hasArrived := t.record.Stage > adminclient.MoveOpening && wasAwaited
-		if !takesSends(t.configs[name]) && !hasArrived {
+		if !TakesSends(t.configs[name]) && !hasArrived {
 			targets = append(targets, name)
 			if err := m.checkPlaced(ctx, name, t.configs[name], false); err != nil {
 				return err
@@ -115,16 +115,16 @@ func (m *move) checkArrived(ctx context.Context, t *topicMove, waited time.Durat
 		return nil
 	}
 	for _, known := range t.readers {
-		if adminext.NamesGroup(m.ignore, known.group) {
+		if adminext.NamesGroup(m.Ignore, known.group) {
 			continue
 		}
 		r, err := m.readMembers(ctx, brokers, known.group, t.name)
 		if err != nil {
 			return err
 		}
-		needed := m.routeWait
+		needed := m.RouteWait
 		if r.broadcasts {
-			needed += min(m.routeWait, rebalanceTime)
+			needed += min(m.RouteWait, rebalanceTime)
 		}
 		for _, name := range targets {
 			if shown, err := r.checkArrived(name, t.configs[name]); err != nil {
@@ -153,7 +153,7 @@ func (m *move) checkProducers(ctx context.Context, t *topicMove, brokers []admin
 	for _, id := range slices.Sorted(maps.Keys(t.producers)) {
 		groups := running[id].groups
 		if len(groups) == 0 || slices.ContainsFunc(groups, func(g string) bool {
-			return slices.Contains(m.ignore, g)
+			return slices.Contains(m.Ignore, g)
 		}) {
 			continue
 		}

@@ -1,0 +1,268 @@
+package handover
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
+)
+
+const (
+	// clientRouteLife is a client's pollNameServerInterval, and a send's timeout with a margin.
+	clientRouteLife = 35 * time.Second
+	// proxyRouteLife is topicRouteServiceCacheRefreshSeconds of Apache's proxy. It comes on top, because
+	// only a client's request makes the proxy ask.
+	proxyRouteLife = 20 * time.Second
+	// slowPlans is how often the first plan is repeated after a timeout.
+	slowPlans = 3
+)
+
+// MoveOptions say which topics move, and where.
+type MoveOptions struct {
+	Options
+	Topics    []string
+	To        []string // The broker groups that are to take all sends.
+	SkipUsers []string // These users are neither copied nor compared. "*" means all.
+	DryRun    bool
+
+	self        string   // The command's own user, which every broker group has.
+	absentNames []string // The name servers of Without.
+}
+
+// Move shows a plan, asks the operator, and moves the sends of some topics.
+func (run *Runner) Move(ctx context.Context, o MoveOptions) error {
+	o.Topics = sortedSet(o.Topics)
+	o.To = sortedSet(o.To)
+	o.self = run.Client.Credentials.AccessKey
+	for _, name := range slices.Clone(o.Without) {
+		if isName := func(s string) bool { return s == name }; slices.Contains(run.Client.NameServers, name) {
+			if run.Client.Answers(ctx, name) == nil {
+				return fmt.Errorf("-without: the name server %s is running", name)
+			}
+			o.absentNames = append(o.absentNames, name)
+			o.Without = slices.DeleteFunc(o.Without, isName)
+			run.Client.NameServers = slices.DeleteFunc(slices.Clone(run.Client.NameServers), isName)
+		}
+	}
+	if err := o.checkMove(); err != nil {
+		return err
+	}
+	return (&move{Runner: run, MoveOptions: o, id: rand.Text(), interrupted: ctx.Err}).run(ctx)
+}
+
+func (o *MoveOptions) checkMove() error {
+	if len(o.To) == 0 {
+		return errors.New("name the broker groups in -to")
+	}
+	for _, name := range o.Without {
+		if slices.Contains(o.To, name) {
+			return fmt.Errorf("%q is both in -to and in -without", name)
+		}
+	}
+	for _, topic := range o.Ordered {
+		if !slices.Contains(o.Topics, topic) {
+			return fmt.Errorf("-ordered: %q is none of the topics to move", topic)
+		}
+	}
+	return o.Check()
+}
+
+// move is one run of the command.
+type move struct {
+	*Runner
+	MoveOptions
+	id    string
+	plan  *movePlan
+	owned []string // The topics whose records have had the id.
+
+	interrupted func() error // It fails once the operator has interrupted the command.
+}
+
+func (m *move) run(ctx context.Context) error {
+	err := m.makePlan(ctx)
+	// A slow server must not end a command that is to lift a hold.
+	for i := 0; i < slowPlans && errors.Is(err, context.DeadlineExceeded); i++ {
+		m.Printf("Waiting: %v.\n", err)
+		err = m.makePlan(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	if m.RouteWait == 0 {
+		m.RouteWait = clientRouteLife
+		if m.plan.mayUseApacheProxy() {
+			m.RouteWait += proxyRouteLife
+		}
+	}
+	m.printPlan()
+	if len(m.plan.refusals) > 0 {
+		return errors.New("nothing was changed, for the reasons above")
+	} else if len(m.plan.moves) == 0 {
+		return nil
+	}
+	if err := m.checkKeepUp(ctx); err != nil {
+		return fmt.Errorf("nothing was changed: %w; -ignore gives up the order for a consumer group", err)
+	} else if m.DryRun {
+		m.Printf("This was a dry run.\n")
+		return nil
+	}
+	question := "Move the sends?"
+	if ordered := topicNames(m.plan.selected((*topicMove).needsHold)); len(ordered) > 0 && !m.NoHold {
+		question = fmt.Sprintf("Move the sends, and let those to %q fail for up to %v?", ordered, m.pause())
+	}
+	if err := m.confirm(question); err != nil {
+		return err
+	}
+	err = m.carryOut(ctx)
+	if errors.Is(err, ErrChanged) {
+		return ErrChanged
+	} else if err != nil {
+		m.printWaysOut(context.WithoutCancel(ctx))
+	}
+	return err
+}
+
+func (m *move) makePlan(ctx context.Context) error {
+	s, err := m.survey(ctx)
+	if err == nil {
+		m.plan = planMove(s, m.MoveOptions, len(m.Client.NameServers))
+	}
+	return err
+}
+
+// mayUseApacheProxy also suspects a proxy inside a broker, which leaves no sign, where order is at stake.
+func (p *movePlan) mayUseApacheProxy() bool {
+	return p.hasApacheProxy || slices.ContainsFunc(p.moves, func(t *topicMove) bool {
+		return slices.ContainsFunc(t.hosts, func(name string) bool {
+			return !p.groups[name].IsCastor && t.configs[name].Attributes[schema.MessageType] == "FIFO"
+		})
+	})
+}
+
+func (m *move) carryOut(ctx context.Context) error {
+	if err := m.undo(ctx, m.plan.selected(func(t *topicMove) bool { return t.undoes })); err != nil {
+		return err
+	}
+	if err := m.open(ctx); err != nil || len(m.plan.moves) == 0 {
+		return err
+	}
+	if err := m.shift(ctx, m.plan.selected((*topicMove).isUnordered), false); err != nil {
+		return err
+	}
+	drained := m.plan.selected(func(t *topicMove) bool { return t.isOrdered() && t.record.Drained })
+	if err := m.shiftOrdered(ctx, drained, true); err != nil {
+		return err
+	}
+	ordered := m.plan.selected((*topicMove).needsHold)
+	if err := m.shiftOrdered(ctx, ordered, m.NoHold); err != nil {
+		return err
+	}
+	if len(ordered) == 0 || m.NoHold { // Otherwise the hold has taken that long.
+		m.Printf("Waiting %v for the producers to learn the new route.\n", m.RouteWait)
+		clock.Sleep(ctx, m.Client.Clock, m.RouteWait)
+	}
+	// A slave of Apache that has become master meanwhile may have lacked the change.
+	if err := m.shift(ctx, m.plan.moves, false); err != nil {
+		return err
+	}
+	if err := m.record(ctx, m.plan.moves, adminclient.MoveDone); err != nil {
+		return err
+	}
+	m.Printf("The sends of %q have moved to %s. castor topic show tells what is left in the old queues.\n",
+		topicNames(m.plan.moves), strings.Join(m.To, ", "))
+	return nil
+}
+
+// record stores the stage that some moves enter. It never lowers one. The first record of a topic takes
+// its move over from any other command, which stops at its next record.
+func (m *move) record(ctx context.Context, moves []*topicMove, stage adminclient.MoveStage) error {
+	return m.Retry(ctx, m.Options, func() error { return m.tryRecord(ctx, moves, stage) })
+}
+
+func (m *move) tryRecord(ctx context.Context, moves []*topicMove, stage adminclient.MoveStage) error {
+	stored, err := m.checkOwned(ctx)
+	for i := 0; err == nil && i < len(moves); i++ {
+		t := moves[i]
+		if now := stored[t.name]; now.Run != m.id && now.Version != t.last.Version {
+			return ErrChanged
+		}
+		t.record.Stage = max(t.record.Stage, stage)
+		t.record.Run = m.id
+		t.record.Version = stored[t.name].Version + 1
+		t.record.AtMs = m.Client.Clock.Now().UnixMilli()
+		if err = m.Client.PutMove(ctx, t.name, t.record); err == nil {
+			m.owned = sortedSet(m.owned, []string{t.name})
+		}
+	}
+	return err
+}
+
+func (m *move) checkOwned(ctx context.Context) (map[string]adminclient.Move, error) {
+	stored, err := m.Client.Moves(ctx, m.Topics...)
+	if err == nil && slices.ContainsFunc(m.owned, func(topic string) bool { return stored[topic].Run != m.id }) {
+		err = ErrChanged
+	}
+	return stored, err
+}
+
+// shift lets the targets take the sends, and then no other broker group.
+func (m *move) shift(ctx context.Context, moves []*topicMove, held bool) error {
+	opened := Placement{}
+	closed := Placement{}
+	lists := map[string]string{}
+	for _, t := range moves {
+		queues := map[string]int32{}
+		for name, config := range t.configs {
+			if slices.Contains(m.To, name) {
+				opened.Add(name, config, config.Perm|rocketmq.PermReadWrite)
+				queues[name] = config.WriteQueueNums
+			} else if IsWritable(config.Perm) || slices.Contains(t.record.From, name) {
+				closed.Add(name, config, config.Perm&^rocketmq.PermWrite)
+			}
+		}
+		if t.record.List != "" {
+			lists[t.name] = adminclient.OrderList(queues)
+		} else if t.needsList {
+			lists[t.name] = ""
+		}
+	}
+	return m.change(ctx, moves, adminclient.MoveSwitching, held, lists, opened, closed)
+}
+
+// change records a stage, makes the placements in turn, and then replaces the fixed lists of queues.
+func (m *move) change(
+	ctx context.Context, moves []*topicMove, stage adminclient.MoveStage, held bool,
+	lists map[string]string, placements ...Placement,
+) error {
+	o := m.Options
+	o.guard = func() error {
+		if stage == adminclient.MoveHolding && m.interrupted() != nil { // An interrupt ends a hold between requests.
+			return m.interrupted()
+		}
+		_, err := m.checkOwned(ctx)
+		return err
+	}
+	err := m.Retry(ctx, o, func() error { return m.tryRecord(ctx, moves, stage) })
+	for i := 0; err == nil && i < len(placements); i++ {
+		err = m.Place(ctx, o, placements[i], held)
+	}
+	if err != nil {
+		return err
+	}
+	return m.Retry(ctx, o, func() error { return m.PutOrderLists(ctx, lists) })
+}
+
+func (m *move) confirm(question string) error {
+	if m.Yes {
+		return nil
+	}
+	return m.Confirm(question)
+}

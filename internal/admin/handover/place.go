@@ -1,0 +1,86 @@
+package handover
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/remoting/body"
+)
+
+// Placement has the queues and permissions that topics are to have, by broker group.
+type Placement map[string][]body.TopicConfig
+
+// Add gives a topic a permission on a broker group.
+func (p Placement) Add(group string, topic body.TopicConfig, perm int32) {
+	topic.Perm = perm
+	topic.Attributes = nil // They stay as they are.
+	p[group] = append(p[group], topic)
+}
+
+// Place opens or closes queues, and returns once every name server shows that. A master may change
+// meanwhile. held says that the topics' sends are held.
+func (run *Runner) Place(ctx context.Context, o Options, p Placement, held bool) error {
+	for _, group := range slices.Sorted(maps.Keys(p)) {
+		if err := run.Retry(ctx, o, func() error {
+			addr, err := run.MasterOf(ctx, group)
+			if err != nil {
+				return err
+			}
+			if err := run.Client.PutTopics(ctx, addr, p[group]); err != nil {
+				return err
+			}
+			return adminclient.UntilFailure(ctx, p[group], func(ctx context.Context, topic body.TopicConfig) error {
+				return run.checkPlaced(ctx, group, topic, held)
+			})
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (run *Runner) checkPlaced(ctx context.Context, group string, topic body.TopicConfig, held bool) error {
+	routes, err := run.Routes(ctx, topic.TopicName)
+	if err != nil {
+		return err
+	}
+	for i, route := range routes {
+		var hidden int32
+		if held && !isNoQueues(route.OrderTopicConf) { // Castor's name server hides the permission instead.
+			hidden = rocketmq.PermWrite
+		}
+		if !slices.ContainsFunc(route.QueueDatas, func(q body.QueueData) bool {
+			return q.BrokerName == group && (q.Perm^topic.Perm)&rocketmq.PermReadWrite&^hidden == 0
+		}) {
+			return fmt.Errorf("the name server %s does not show the change of %q on %s",
+				run.Client.NameServers[i], topic.TopicName, group)
+		}
+	}
+	return nil
+}
+
+// PutOrderLists replaces the fixed lists of queues of some topics. With an empty one, producers use
+// the queues of the route.
+func (run *Runner) PutOrderLists(ctx context.Context, lists map[string]string) (err error) {
+	for topic, list := range lists {
+		if list == "" {
+			err = run.Client.DeleteKV(ctx, adminclient.OrderNamespace, topic)
+		} else {
+			err = run.Client.PutKV(ctx, adminclient.OrderNamespace, topic, list)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// IsWritable reports whether a permission allows sends.
+func IsWritable(perm int32) bool { return perm&rocketmq.PermWrite != 0 }
+
+// TakesSends reports whether a topic has a writable queue.
+func TakesSends(t body.TopicConfig) bool { return IsWritable(t.Perm) && t.WriteQueueNums > 0 }
