@@ -174,6 +174,9 @@ migration-test: build ## the migration page under load, from Apache RocketMQ 5.5
 move-test: build ## topics under load go from Apache RocketMQ to Castor and back (TRIPS=short, fixed5, fixed4, dledger5 or dledger4)
 	tests/clients/migration/move.py $(TRIPS)
 
+move-failures: build ## topics under load leave a side that has failed, beside Apache's name server
+	tests/clients/migration/failures.py
+
 mirror-matrix: build ## castor mirror against five releases of Apache RocketMQ, or those in RELEASES
 	tests/clients/interop/mirror/matrix.py $(RELEASES)
 

@@ -272,6 +272,12 @@ func (b *Broker) createClusterServices() (err error) {
 		Topics: b.store.State, TopicsVersion: b.meta.TopicsVersion, IsSystemTopic: b.meta.IsSystemTopic,
 		Role: b.registeredRole, HAAddr: b.ha.HAAddr, BoundPort: int(b.storeHost.Port()),
 		QueueMapping: b.meta.QueueMapping,
+		UpdateTopics: func(list []body.TopicConfig) error {
+			if err := b.ha.CheckSend(); err != nil { // The change would only wait for the missing replicas.
+				return err
+			}
+			return b.meta.UpdateTopics(list)
+		},
 	})
 	b.group = &gather.Group{
 		Config: b.discovery.Config, Transport: b.client, Log: b.log, Addr: b.names.Addr, Replicated: b.ha.Replicated,

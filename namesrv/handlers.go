@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/cluster/closing"
 	"github.com/castor-mq/castor/internal/cluster/tablechange"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -326,6 +327,9 @@ func (s *Server) heartbeat(r *remoting.Request, h *header.BrokerHeartbeatRequest
 	}
 	if !known {
 		answer = rocketmq.WithFields(answer, fieldRegistered, "false")
+	}
+	if learns && len(s.kv.namespace(closing.Namespace)) > 0 {
+		answer = rocketmq.WithFields(answer, closing.PresentField, "true")
 	}
 	return r.OK(answer, nil)
 }

@@ -96,7 +96,7 @@ var sentenceSources = []string{
 	"internal/admin/content/*.go NewFilter parsePath Gaps Hints", "internal/admin/find/*.go WhyNoTrace ErrNoTraceTopic",
 	"internal/rocketmq/routeext/*.go String",
 	"internal/admin/planner/override*.go", "internal/admin/planner/queues.go",
-	"internal/admin/planner/ordered.go whyOrdered HasFixedList",
+	"internal/admin/planner/ordered.go whyOrdered HasFixedList AtLastMove hasKeys",
 	"internal/cluster/controller.go ErrNoLeader", "namesrv/named.go Reason",
 	"internal/cluster/access.go", "proxy/internal/upstream/cluster.go Trouble Ready",
 	"proxy/internal/guard/*.go errNoUsers",

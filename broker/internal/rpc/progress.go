@@ -7,6 +7,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/offset"
 	"github.com/castor-mq/castor/broker/internal/observe/inspect"
 	"github.com/castor-mq/castor/broker/internal/observe/stats"
+	"github.com/castor-mq/castor/internal/cluster/readers"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -71,6 +72,12 @@ func (x *ProgressHandlers) TimeSpans(r *remoting.Request, h *header.QueryConsume
 // GroupsOfTopic serves QUERY_TOPIC_CONSUME_BY_WHO.
 func (x *ProgressHandlers) GroupsOfTopic(r *remoting.Request, h *header.QueryTopicConsumeByWhoRequest) error {
 	groups := x.Inspect.GroupsOfTopic(h.Topic)
+	if _, asked := r.Ext(readers.Field); asked {
+		return replyJSON(r, &readers.Report{
+			Groups: groups, Extended: true,
+			Locking: x.Inspect.LockersOfTopic(h.Topic), Pulling: x.Offsets.Pullers(h.Topic),
+		})
+	}
 	if r.Language == code.Java {
 		groups = inspect.GroupsForJava(groups)
 	}

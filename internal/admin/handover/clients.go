@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -19,20 +20,21 @@ type reader struct {
 	group               string
 	members             []member // None if the group is offline, or behind Apache's proxy.
 	broadcasts, usesSQL bool
+	onlyPulls           bool // It has no subscription and no offset.
+	pops                bool // Its members share all queues.
 }
 
 // member is a running consumer.
 type member struct {
 	body.Connection
-	at      []string                    // The broker groups that know it.
-	queues  map[body.MessageQueue]int64 // Its offsets in the queues that it says it pulls.
-	orderly bool
+	at     []string                    // The broker groups that know it.
+	queues map[body.MessageQueue]int64 // Its offsets in the queues that it says it pulls.
 }
 
 func (m member) isSilent() bool { return len(m.queues) == 0 }
 
-// readMembers asks the brokers for the members of a consumer group, and those for their queues.
-func (run *Runner) readMembers(ctx context.Context, brokers []adminclient.Broker, group, topic string) (reader, error) {
+// listMembers asks the brokers for the members of a consumer group.
+func (run *Runner) listMembers(ctx context.Context, brokers []adminclient.Broker, group, topic string) (reader, error) {
 	r := reader{group: group}
 	byID := map[string]member{}
 	for _, b := range brokers {
@@ -43,6 +45,7 @@ func (run *Runner) readMembers(ctx context.Context, brokers []adminclient.Broker
 			return r, err
 		}
 		r.broadcasts = r.broadcasts || online.MessageModel == body.Broadcasting
+		r.pops = r.pops || online.ConsumeType == "CONSUME_POP"
 		r.usesSQL = r.usesSQL || online.SubscriptionTable[topic].ExpressionType == "SQL92"
 		for _, c := range online.ConnectionSet {
 			byID[c.ClientID] = member{Connection: c, at: append(byID[c.ClientID].at, b.Name)}
@@ -51,6 +54,12 @@ func (run *Runner) readMembers(ctx context.Context, brokers []adminclient.Broker
 	r.members = slices.SortedFunc(maps.Values(byID), func(a, b member) int {
 		return cmp.Compare(a.ClientID, b.ClientID)
 	})
+	return r, nil
+}
+
+// readMembers is listMembers, and asks the members for their queues.
+func (run *Runner) readMembers(ctx context.Context, brokers []adminclient.Broker, group, topic string) (reader, error) {
+	r, err := run.listMembers(ctx, brokers, group, topic)
 	cluster.Parallel(r.members, func(i int, m member) {
 		via := adminclient.IndexOf(brokers, m.at[0])
 		info, err := run.Client.RunningInfo(ctx, brokers[via:via+1], group, m.ClientID, false)
@@ -59,22 +68,18 @@ func (run *Runner) readMembers(ctx context.Context, brokers []adminclient.Broker
 		}
 	})
 	r.members = slices.DeleteFunc(r.members, func(m member) bool { return m.at == nil })
-	return r, nil
+	return r, err
 }
 
 // takeReport clears m.at if the member reads only other topics.
 func (m *member) takeReport(info *body.ConsumerRunningInfo, topic string) {
-	m.orderly = info.Properties["PROP_CONSUMEORDERLY"] == "true"
 	m.queues = map[body.MessageQueue]int64{}
 	for q, state := range info.MqTable {
 		if q.Topic == topic {
 			m.queues[q] = state.CommitOffset
 		}
 	}
-	subscribes := slices.ContainsFunc(info.SubscriptionSet, func(s body.SubscriptionData) bool {
-		return s.Topic == topic
-	})
-	if len(info.SubscriptionSet) > 0 && !subscribes && m.isSilent() {
+	if planner.ReadsOnlyOthers(info, topic) && m.isSilent() {
 		m.at = nil
 	}
 }

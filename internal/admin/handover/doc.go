@@ -11,6 +11,7 @@
 // writable queue of a held topic, so a producer sees the old list, none, or the new list.
 //
 // Invariants, unless the operator gives -no-hold:
+//   - A hold begins only after the consumers have passed the ends that the queues had just before.
 //   - The routes change only after every name server shows the hold, the producers have had
 //     -route-wait to learn of it, and the consumers have caught up.
 //   - After a failure that may have changed the routes in part, the hold stays until the command is
@@ -25,4 +26,10 @@
 //   - An unordered topic always has a writable queue.
 //   - Before the stage MoveSwitching no new queue has taken a send, so going back needs no wait.
 //   - A queue that may have taken a send stays readable.
+//
+// # When a broker group has failed
+//
+// The first survey finds the groups that take no sends (move_failure.go), and the move writes nothing
+// to them. Their topics get the target's queues without a wait for clients or a hold (move_rescue.go).
+// An ordered topic needs the operator's consent for that. Package closing finishes the move.
 package handover

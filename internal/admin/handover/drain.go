@@ -1,6 +1,7 @@
 package handover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,13 +12,17 @@ import (
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
 )
 
 // position is a consumer group's place in all queues of a topic.
 type position struct {
 	adminclient.Subscription
 	ends, lag int64 // Sums over the queues.
+	offline   bool
+	ofMembers bool // The members of a broadcast have told it.
 }
 
 // checkCaughtUp names the positions that have a lag.
@@ -32,6 +37,57 @@ func checkCaughtUp(all []position) error {
 		return errors.New(strings.Join(behind, ", "))
 	}
 	return nil
+}
+
+// checkPresent fails if a consumer group is behind and offline, and has not advanced since first. Apache's
+// broker does not list the consumers behind a proxy, so being offline is not enough.
+func checkPresent(first, now []position) error {
+	for _, p := range now {
+		isSame := func(old position) bool {
+			return old.Subscription == p.Subscription && old.ends-old.lag == p.ends-p.lag
+		}
+		if p.lag > 0 && p.offline && slices.ContainsFunc(first, isSame) {
+			return fmt.Errorf("%w: %w", checkCaughtUp([]position{p}), errAbsent)
+		}
+	}
+	return nil
+}
+
+// checkKeepUp fails unless the consumers of some topics pass the present ends of the queues within o.Timeout.
+// A hold would otherwise stop the sends in vain.
+func (run *Runner) checkKeepUp(ctx context.Context, topics []string, o Options) error {
+	hosts := map[string][]string{}
+	ends := map[adminclient.Subscription]int64{}
+	return run.Retry(ctx, o, func() error {
+		for _, topic := range topics {
+			routes, err := run.Routes(ctx, topic)
+			if err != nil {
+				return err
+			}
+			hosts[topic] = sortedSet(hosts[topic], hostsIn(routes, o))
+		}
+		all, err := run.positions(ctx, hosts, o)
+		for i, p := range all {
+			if _, seen := ends[p.Subscription]; !seen {
+				ends[p.Subscription] = p.ends
+			}
+			all[i].lag -= p.ends - ends[p.Subscription]
+		}
+		return cmp.Or(err, checkCaughtUp(all))
+	})
+}
+
+// hostsIn returns the broker groups of a topic's routes whose queues a hold waits for.
+func hostsIn(routes []*body.TopicRouteData, o Options) (names []string) {
+	for _, route := range routes {
+		for _, q := range route.QueueDatas {
+			isSkipped := o.isMove && q.Perm == 0
+			if !isSkipped && !strings.HasSuffix(q.BrokerName, routeext.StandbySuffix) {
+				names = append(names, q.BrokerName)
+			}
+		}
+	}
+	return names
 }
 
 // positions returns those of the consumer groups of some topics. hosts has each topic's broker groups.
@@ -68,12 +124,22 @@ func (run *Runner) positions(ctx context.Context, hosts map[string][]string, o O
 	return all, nil
 }
 
+// BroadcastLag returns what the members of a broadcasting consumer group have yet to read on a master. Each
+// keeps its own offsets, so that is known only if all of them are running and answer.
+func (run *Runner) BroadcastLag(
+	ctx context.Context, master adminclient.Broker, sub adminclient.Subscription,
+) (lag int64, known bool) {
+	p, err := run.position(ctx, []adminclient.Broker{master}, sub)
+	return p.lag, err == nil && p.ofMembers
+}
+
 func (run *Runner) position(
 	ctx context.Context, brokers []adminclient.Broker, sub adminclient.Subscription,
 ) (position, error) {
 	p := position{Subscription: sub}
 	plain, _, _ := strings.Cut(sub.Group, "@")
 	online, err := run.Client.Consumers(ctx, brokers, plain)
+	p.offline = adminclient.Code(err) == code.ConsumerNotOnline
 	if err == nil && online.MessageModel == body.Broadcasting {
 		r, err := run.readMembers(ctx, brokers, plain, sub.Topic)
 		if err != nil {
@@ -82,6 +148,7 @@ func (run *Runner) position(
 		if len(r.members) > 0 && !slices.ContainsFunc(r.members, member.isSilent) {
 			queues, err := run.Client.TopicStats(ctx, brokers, sub.Topic)
 			if err == nil {
+				p.ofMembers = true
 				p.ends, p.lag = broadcastLag(r.members, queues)
 			}
 			return p, err

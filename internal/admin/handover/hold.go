@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
-	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -25,13 +24,14 @@ import (
 // errNotHeld ends a wait at once, because producers may still be sending.
 var errNotHeld = errors.New("sends to the ordered topics are not paused, so their queues cannot be changed safely")
 
-const orderedAtLastMove = "it was at its last move"
+// errAbsent ends a hold at once, because waiting would only prolong the pause.
+var errAbsent = errors.New("it is offline, and has consumed nothing during the pause")
 
 // Options are the operator's choices for a command that moves sharding keys.
 type Options struct {
 	Ordered   []string      // These topics count as ordered in any case.
 	Ignore    []string      // These consumer or producer groups are not waited for.
-	Without   []string      // The command goes on without these broker groups and name servers.
+	Failed    []string      // The command goes on without these broker groups and name servers.
 	Yes       bool          // No question is asked.
 	NoHold    bool          // Keys move at once.
 	RouteWait time.Duration // All clients learn a route in this time.
@@ -58,18 +58,6 @@ func (o *Options) Check() error {
 		return errors.New("-timeout must be positive, and -route-wait not negative")
 	}
 	return nil
-}
-
-// OrderedTopics is planner.OrderedTopics with the topics of -ordered, and those that a move has found ordered.
-func (run *Runner) OrderedTopics(ctx context.Context, groups []*adminclient.Settings, o Options) map[string]string {
-	ordered := planner.OrderedTopics(groups, o.Ordered)
-	moves, _ := run.Client.Moves(ctx) // One name server is enough.
-	for topic, move := range moves {
-		if move.Ordered && ordered[topic] == "" {
-			ordered[topic] = orderedAtLastMove
-		}
-	}
-	return ordered
 }
 
 // PlanHold returns the topics that an earlier run of a command holds, and those that this one would add.
@@ -118,6 +106,11 @@ func (run *Runner) WhileHeld(ctx context.Context, h Hold, o Options, change func
 	if len(topics) == 0 {
 		return change()
 	}
+	if len(inherited) == 0 {
+		if err := run.checkKeepUp(ctx, topics, o); err != nil {
+			return fmt.Errorf("no send was paused: %w; -ignore gives up the order for a consumer group", err)
+		}
+	}
 	stillHeld := func(err error) error {
 		if h.resume != nil {
 			return fmt.Errorf("%w; sends stay held", err)
@@ -158,7 +151,7 @@ func (run *Runner) WhileHeld(ctx context.Context, h Hold, o Options, change func
 // endHold deletes the holds once the name servers agree on the new queues.
 func (run *Runner) endHold(ctx context.Context, topics []string, o Options) error {
 	if err := run.awaitSteady(ctx, o, "the routes of the ordered topics still change", func() (string, error) {
-		return run.agreedRoutes(ctx, topics, o.Without)
+		return run.agreedRoutes(ctx, topics, o.Failed)
 	}); err != nil {
 		return err
 	}
@@ -237,6 +230,8 @@ func (run *Runner) holdUntilConsumed(ctx context.Context, h Hold, topics []strin
 	if err := run.checkHeld(ctx, topics, hosts, o); err != nil {
 		return err
 	}
+	first, _ := run.positions(ctx, hosts, o) // Without them, the hold lasts until o.Timeout.
+	deadline := run.Client.Clock.Now().Add(o.RouteWait + commitTime)
 	run.Printf("Sends are held. Waiting %v for the producers to learn that.\n", o.RouteWait)
 	clock.Sleep(ctx, run.Client.Clock, o.RouteWait)
 	return run.awaitSteady(ctx, o, "messages still arrive in the ordered topics", func() (string, error) {
@@ -244,6 +239,9 @@ func (run *Runner) holdUntilConsumed(ctx context.Context, h Hold, topics []strin
 			return "", err
 		}
 		all, err := run.positions(ctx, hosts, o)
+		if err == nil && run.Client.Clock.Now().After(deadline) {
+			err = checkPresent(first, all)
+		}
 		return fmt.Sprint(all), cmp.Or(err, checkCaughtUp(all))
 	})
 }
@@ -275,6 +273,7 @@ func (run *Runner) checkHeld(ctx context.Context, topics []string, hosts map[str
 		if err != nil {
 			return err
 		}
+		hosts[topic] = sortedSet(hosts[topic], hostsIn(routes, o))
 		for i, route := range routes {
 			listsQueues := route.OrderTopicConf != "" && !isNoQueues(route.OrderTopicConf)
 			for _, q := range route.QueueDatas {
@@ -282,11 +281,6 @@ func (run *Runner) checkHeld(ctx context.Context, topics []string, hosts map[str
 					return fmt.Errorf("%w: the name server %s routes sends to %q. It is Apache's, is too old, or has "+
 						"lost the hold; stop the producers yourself and give -no-hold",
 						errNotHeld, run.Client.NameServers[i], topic)
-				}
-				standby := strings.HasSuffix(q.BrokerName, routeext.StandbySuffix)
-				isSkipped := o.isMove && q.Perm == 0
-				if !standby && !isSkipped && !slices.Contains(hosts[topic], q.BrokerName) {
-					hosts[topic] = append(hosts[topic], q.BrokerName)
 				}
 			}
 		}
@@ -304,6 +298,9 @@ func (run *Runner) agreedRoutes(ctx context.Context, topics, down []string) (str
 			return "", err
 		}
 		for _, route := range routes {
+			route.QueueDatas = slices.DeleteFunc(route.QueueDatas, func(q body.QueueData) bool {
+				return slices.Contains(down, q.BrokerName)
+			})
 			for i := range route.QueueDatas { // One name server may hide this under a hold, and another not.
 				route.QueueDatas[i].Perm &^= rocketmq.PermWrite
 			}

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -28,13 +29,15 @@ const (
 // MoveOptions say which topics move, and where.
 type MoveOptions struct {
 	Options
-	Topics    []string
-	To        []string // The broker groups that are to take all sends.
+	Topics []string
+	To     []string // The broker groups that are to take all sends.
+	// From takes the place of Topics. All topics that have moved to these broker groups go back, or to To.
+	From      []string
 	SkipUsers []string // These users are neither copied nor compared. "*" means all.
 	DryRun    bool
 
 	self        string   // The command's own user, which every broker group has.
-	absentNames []string // The name servers of Without.
+	absentNames []string // The name servers of Failed.
 }
 
 // Move shows a plan, asks the operator, and moves the sends of some topics.
@@ -42,33 +45,47 @@ func (run *Runner) Move(ctx context.Context, o MoveOptions) error {
 	o.Topics = sortedSet(o.Topics)
 	o.To = sortedSet(o.To)
 	o.self = run.Client.Credentials.AccessKey
-	for _, name := range slices.Clone(o.Without) {
+	for _, name := range slices.Clone(o.Failed) {
 		if isName := func(s string) bool { return s == name }; slices.Contains(run.Client.NameServers, name) {
 			if run.Client.Answers(ctx, name) == nil {
 				return fmt.Errorf("-without: the name server %s is running", name)
 			}
 			o.absentNames = append(o.absentNames, name)
-			o.Without = slices.DeleteFunc(o.Without, isName)
+			o.Failed = slices.DeleteFunc(o.Failed, isName)
 			run.Client.NameServers = slices.DeleteFunc(slices.Clone(run.Client.NameServers), isName)
 		}
 	}
 	if err := o.checkMove(); err != nil {
 		return err
 	}
-	return (&move{Runner: run, MoveOptions: o, id: rand.Text(), interrupted: ctx.Err}).run(ctx)
+	failures := map[string]*failure{}
+	for _, name := range o.Failed {
+		failures[name] = &failure{reason: "-without names it"}
+	}
+	batches, err := run.batches(ctx, o)
+	for _, to := range slices.Sorted(maps.Keys(batches)) {
+		o.To = strings.Split(to, ",")
+		o.Topics = batches[to]
+		m := &move{Runner: run, MoveOptions: o, id: rand.Text(), failures: failures, interrupted: ctx.Err}
+		err = errors.Join(err, m.run(ctx))
+	}
+	return err
 }
 
 func (o *MoveOptions) checkMove() error {
-	if len(o.To) == 0 {
+	if (len(o.Topics) == 0) == (len(o.From) == 0) {
+		return errors.New("name either the topics, or in -from the broker groups that all moved topics are to leave")
+	}
+	if len(o.To)+len(o.From) == 0 {
 		return errors.New("name the broker groups in -to")
 	}
-	for _, name := range o.Without {
+	for _, name := range slices.Concat(o.Failed, o.From) {
 		if slices.Contains(o.To, name) {
-			return fmt.Errorf("%q is both in -to and in -without", name)
+			return fmt.Errorf("%q is both in -to and in -without or -from", name)
 		}
 	}
 	for _, topic := range o.Ordered {
-		if !slices.Contains(o.Topics, topic) {
+		if len(o.From) == 0 && !slices.Contains(o.Topics, topic) {
 			return fmt.Errorf("-ordered: %q is none of the topics to move", topic)
 		}
 	}
@@ -79,9 +96,10 @@ func (o *MoveOptions) checkMove() error {
 type move struct {
 	*Runner
 	MoveOptions
-	id    string
-	plan  *movePlan
-	owned []string // The topics whose records have had the id.
+	id       string
+	plan     *movePlan
+	failures map[string]*failure
+	owned    []string // The topics whose records have had the id.
 
 	interrupted func() error // It fails once the operator has interrupted the command.
 }
@@ -102,13 +120,27 @@ func (m *move) run(ctx context.Context) error {
 			m.RouteWait += proxyRouteLife
 		}
 	}
+	all := len(m.Topics)
+	err = m.rescue(ctx)
+	if len(m.Topics) == 0 {
+		return err
+	}
+	if len(m.Topics) < all {
+		m.Printf("This leaves %q.\n", m.Topics)
+		m.plan = m.planFor(m.Topics)
+	}
+	return errors.Join(err, m.moveInOrder(ctx))
+}
+
+// moveInOrder is the move of topics that take sends, and so can wait for their clients.
+func (m *move) moveInOrder(ctx context.Context) error {
 	m.printPlan()
 	if len(m.plan.refusals) > 0 {
 		return errors.New("nothing was changed, for the reasons above")
 	} else if len(m.plan.moves) == 0 {
 		return nil
 	}
-	if err := m.checkKeepUp(ctx); err != nil {
+	if err := m.checkHoldable(ctx); err != nil {
 		return fmt.Errorf("nothing was changed: %w; -ignore gives up the order for a consumer group", err)
 	} else if m.DryRun {
 		m.Printf("This was a dry run.\n")
@@ -121,7 +153,7 @@ func (m *move) run(ctx context.Context) error {
 	if err := m.confirm(question); err != nil {
 		return err
 	}
-	err = m.carryOut(ctx)
+	err := m.carryOut(ctx)
 	if errors.Is(err, ErrChanged) {
 		return ErrChanged
 	} else if err != nil {
@@ -136,6 +168,13 @@ func (m *move) makePlan(ctx context.Context) error {
 		m.plan = planMove(s, m.MoveOptions, len(m.Client.NameServers))
 	}
 	return err
+}
+
+// planFor plans some of the topics of the last survey.
+func (m *move) planFor(topics []string) *movePlan {
+	o := m.MoveOptions
+	o.Topics = topics
+	return planMove(m.plan.moveSurvey, o, len(m.Client.NameServers))
 }
 
 // mayUseApacheProxy also suspects a proxy inside a broker, which leaves no sign, where order is at stake.
@@ -173,11 +212,21 @@ func (m *move) carryOut(ctx context.Context) error {
 	if err := m.shift(ctx, m.plan.moves, false); err != nil {
 		return err
 	}
+	return m.finish(ctx)
+}
+
+func (m *move) finish(ctx context.Context) error {
+	routed := m.hideFailed(ctx)
 	if err := m.record(ctx, m.plan.moves, adminclient.MoveDone); err != nil {
 		return err
 	}
 	m.Printf("The sends of %q have moved to %s. castor topic show tells what is left in the old queues.\n",
 		topicNames(m.plan.moves), strings.Join(m.To, ", "))
+	m.Section("Warning: producers still try a failed broker group. This stops that, for all its topics", routed)
+	for _, t := range m.plan.moves {
+		m.Section("Warning", t.describeUncommitted())
+	}
+	m.printWayBack("The way back")
 	return nil
 }
 
@@ -219,12 +268,15 @@ func (m *move) shift(ctx context.Context, moves []*topicMove, held bool) error {
 	closed := Placement{}
 	lists := map[string]string{}
 	for _, t := range moves {
+		if err := m.Retry(ctx, m.Options, func() error { return m.deleteNotes(ctx, t, m.To) }); err != nil {
+			return err
+		}
 		queues := map[string]int32{}
 		for name, config := range t.configs {
 			if slices.Contains(m.To, name) {
 				opened.Add(name, config, config.Perm|rocketmq.PermReadWrite)
 				queues[name] = config.WriteQueueNums
-			} else if IsWritable(config.Perm) || slices.Contains(t.record.From, name) {
+			} else if IsWritable(config.Perm) || slices.Contains(t.record.From, name) || t.notes[name] {
 				closed.Add(name, config, config.Perm&^rocketmq.PermWrite)
 			}
 		}
@@ -234,7 +286,10 @@ func (m *move) shift(ctx context.Context, moves []*topicMove, held bool) error {
 			lists[t.name] = ""
 		}
 	}
-	return m.change(ctx, moves, adminclient.MoveSwitching, held, lists, opened, closed)
+	if err := m.change(ctx, moves, adminclient.MoveSwitching, held, lists, opened, closed); err != nil {
+		return err
+	}
+	return m.Retry(ctx, m.Options, func() error { return m.leaveNotes(ctx, moves) })
 }
 
 // change records a stage, makes the placements in turn, and then replaces the fixed lists of queues.
@@ -252,6 +307,9 @@ func (m *move) change(
 	}
 	err := m.Retry(ctx, o, func() error { return m.tryRecord(ctx, moves, stage) })
 	for i := 0; err == nil && i < len(placements); i++ {
+		for name := range m.failures {
+			delete(placements[i], name)
+		}
 		err = m.Place(ctx, o, placements[i], held)
 	}
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
 )
 
 // apacheAttributes are those of movable topics and their groups that Apache RocketMQ 5 accepts.
@@ -124,6 +125,19 @@ func (p *movePlan) compareProtection(source, target *brokerGroup) {
 
 // compareClients says what the further queues mean for a topic's consumers.
 func (p *movePlan) compareClients(t *topicMove) {
+	for _, name := range except(t.stuck, t.hosts) {
+		p.differ("users and settings that were changed only on %s are not copied", name)
+	}
+	for _, r := range t.readers {
+		mode, _ := p.inForce(t, adminclient.Key{Kind: adminclient.KindMode, Name: r.group, Topic: t.name})
+		request, _ := mode.(body.SetMessageRequestModeRequestBody)
+		sharesQueues := r.broadcasts || r.pops || request.Mode == "POP"
+		if idle := idleMembers(len(r.members), t.configs, p.o.To); idle > 0 && !sharesQueues {
+			p.differ("%d of the %d members of %q get no new message of %q until you close the old queues; "+
+				"AllocateMessageQueueAveragelyByCircle avoids that, and further members make up for it",
+				idle, len(r.members), r.group, t.name)
+		}
+	}
 	if len(t.record.Opened) == 0 || t.record.Stage != adminclient.MoveOpening {
 		return
 	}
@@ -132,8 +146,37 @@ func (p *movePlan) compareClients(t *topicMove) {
 			p.refuse("%q broadcasts and is offline, so it would skip messages; start it, or give -ignore", r.group)
 		}
 	}
+	for _, name := range except(t.stuck, t.hosts) {
+		p.differ("a consumer group that only %s knows starts where its clients are set to, and may skip messages", name)
+	}
 	p.differ("consumers rebalance once, which can repeat some messages")
-	p.differ("consumers share the old queues too, so some idle and SimpleConsumers slow down until you close those")
+	p.differ("SimpleConsumers poll the old queues too, and so slow down until you close those")
 	p.differ("a client that keeps a fixed list of queues stays with the old ones")
 	p.differ("a broadcasting process that is not running now will start at the end of the new queues")
+}
+
+// idleMembers counts the members of a consumer group that are idle because of the old queues. By default, clients
+// sort the readable queues and deal them in contiguous ranges (AllocateMessageQueueAveragely).
+func idleMembers(members int, configs map[string]body.TopicConfig, targets []string) int {
+	var isNew []bool
+	newQueues := 0
+	for _, name := range slices.Sorted(maps.Keys(configs)) {
+		c := configs[name]
+		for id := int32(0); c.Perm&rocketmq.PermRead != 0 && id < c.ReadQueueNums; id++ {
+			takesSends := slices.Contains(targets, name) && id < c.WriteQueueNums
+			isNew = append(isNew, takesSends)
+			if takesSends {
+				newQueues++
+			}
+		}
+	}
+	idle := min(members, newQueues) // Any further members are idle in any case.
+	for left := members; left > 0; left-- {
+		share := (len(isNew) + left - 1) / left
+		if slices.Contains(isNew[:share], true) {
+			idle--
+		}
+		isNew = isNew[share:]
+	}
+	return idle
 }

@@ -2,6 +2,7 @@ package handover
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -24,6 +25,7 @@ func isNoQueues(list string) bool {
 func (m *move) waitOptions(moves []*topicMove) Options {
 	o := m.Options
 	o.isMove = true
+	o.Failed = slices.Collect(maps.Keys(m.failures))
 	o.deleted = map[string][]string{}
 	for _, t := range moves {
 		o.deleted[t.name] = t.deleted
@@ -31,35 +33,14 @@ func (m *move) waitOptions(moves []*topicMove) Options {
 	return o
 }
 
-// checkKeepUp fails unless the consumers of the ordered topics soon pass the present ends of the queues.
-// A hold would otherwise stop the sends in vain.
-func (m *move) checkKeepUp(ctx context.Context) error {
+// checkHoldable fails before a move has changed anything if its hold could not begin.
+func (m *move) checkHoldable(ctx context.Context) error {
 	moves := m.plan.selected(func(t *topicMove) bool {
 		return t.isOrdered() && !m.NoHold && t.record.Stage == adminclient.MoveOpening
 	})
-	hosts := map[string][]string{}
-	for _, t := range moves {
-		hosts[t.name] = slices.DeleteFunc(slices.Clone(t.hosts), func(name string) bool {
-			config, _ := m.plan.groups[name].Topic(t.name)
-			return config.Perm == 0
-		})
-	}
 	o := m.waitOptions(moves)
 	o.Timeout = min(o.Timeout, o.RouteWait)
-	ends := map[adminclient.Subscription]int64{}
-	return m.Retry(ctx, o, func() error {
-		all, err := m.positions(ctx, hosts, o)
-		if err != nil {
-			return err
-		}
-		for i, p := range all {
-			if _, seen := ends[p.Subscription]; !seen {
-				ends[p.Subscription] = p.ends
-			}
-			all[i].lag -= p.ends - ends[p.Subscription]
-		}
-		return checkCaughtUp(all)
-	})
+	return m.checkKeepUp(ctx, topicNames(moves), o)
 }
 
 // shiftOrdered is shift under a hold. With noHold it only ends the hold of an earlier run.
@@ -70,7 +51,7 @@ func (m *move) shiftOrdered(ctx context.Context, moves []*topicMove, noHold bool
 		if err := m.shift(ctx, moves, true); err != nil {
 			return err
 		}
-		return m.endHold(ctx, topicNames(moves), m.Options)
+		return m.endHold(ctx, topicNames(moves), m.waitOptions(moves))
 	}
 	h := Hold{
 		Command: adminclient.MoveCommand(topicNames(moves), m.To), Topics: topicNames(moves),

@@ -44,7 +44,7 @@ func (m *move) open(ctx context.Context) error {
 	for _, t := range m.plan.moves {
 		t.record.Arrived = m.To
 	}
-	m.Printf("The running clients have arrived.\n")
+	m.Printf("The running producers and subscribers have arrived.\n")
 	return nil
 }
 
@@ -65,13 +65,18 @@ func (m *move) prepare(ctx context.Context, agreed []string) error {
 				return nil
 			}
 		}
-		err := m.tryRecord(ctx, m.plan.moves, adminclient.MoveOpening)
-		for i := 0; err == nil && i < len(m.To); i++ {
-			err = m.write(ctx, m.plan.groups[m.To[i]], *m.plan.updates[m.To[i]])
-		}
-		return err
+		return m.writeTargets(ctx)
 	})
 	return errors.Join(err, refusal)
+}
+
+// writeTargets gives the targets their definitions and offsets, and readable queues.
+func (m *move) writeTargets(ctx context.Context) error {
+	err := m.tryRecord(ctx, m.plan.moves, adminclient.MoveOpening)
+	for i := 0; err == nil && i < len(m.To); i++ {
+		err = m.write(ctx, m.plan.groups[m.To[i]], *m.plan.updates[m.To[i]])
+	}
+	return err
 }
 
 func (m *move) write(ctx context.Context, g *brokerGroup, u adminclient.Update) error {
@@ -95,7 +100,7 @@ func (m *move) write(ctx context.Context, g *brokerGroup, u adminclient.Update) 
 // checkArrived fails while a running client of a topic is missing on a target. Those that show
 // nothing get the time that a client with its defaults needs.
 func (m *move) checkArrived(ctx context.Context, t *topicMove, waited time.Duration) error {
-	brokers, err := m.mastersOf(ctx, slices.Sorted(maps.Keys(t.configs)))
+	brokers, err := m.mastersOf(ctx, slices.DeleteFunc(slices.Sorted(maps.Keys(t.configs)), m.plan.hasFailed))
 	if err != nil {
 		return err
 	}
@@ -115,7 +120,7 @@ func (m *move) checkArrived(ctx context.Context, t *topicMove, waited time.Durat
 		return nil
 	}
 	for _, known := range t.readers {
-		if adminext.NamesGroup(m.Ignore, known.group) {
+		if adminext.NamesGroup(m.Ignore, known.group) || known.onlyPulls {
 			continue
 		}
 		r, err := m.readMembers(ctx, brokers, known.group, t.name)

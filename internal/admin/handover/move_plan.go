@@ -37,6 +37,10 @@ type topicMove struct {
 	undoes bool
 	// needsList is set if only a fixed list of queues can stop the sends. See noQueues.
 	needsList bool
+
+	failed []string // Those of senders that have failed.
+	stuck  []string // Those of failed that no earlier move has left.
+	urgent bool     // It waits for no client. See rescue.
 }
 
 func (p *movePlan) refuse(format string, args ...any) { addLine(&p.refusals, format, args...) }
@@ -64,13 +68,13 @@ func planMove(s *moveSurvey, o MoveOptions, nameServers int) *movePlan {
 			p.refuse("%s refuses sends: %s", name, g.SendRefusal)
 		}
 	}
-	for _, name := range o.Without {
-		p.differ("%s keeps its messages, and takes sends again if it returns; then repeat this command", name)
-	}
 	for _, addr := range o.absentNames {
 		p.differ("the name server %s may still hold sends when it returns; then repeat this command", addr)
 	}
 	for _, use := range s.topics {
+		if !slices.Contains(o.Topics, use.name) {
+			continue
+		}
 		if why := p.whyImmovable(use); why != "" {
 			p.refuse("%q %s", use.name, why)
 		} else {
@@ -109,39 +113,22 @@ func (p *movePlan) planTopic(use *topicUse) {
 	var writers []string
 	for _, name := range use.hosts {
 		t.configs[name], _ = p.groups[name].Topic(use.name)
-		if TakesSends(t.configs[name]) && IsWritable(p.groups[name].permission) {
+		if config := t.configs[name]; use.notes[name] { // The route shows them as read-only.
+			config.Perm &^= rocketmq.PermWrite
+			t.configs[name] = config
+		}
+		if !p.hasFailed(name) && TakesSends(t.configs[name]) && IsWritable(p.groups[name].permission) {
 			writers = append(writers, name)
 		}
 	}
-	last := use.last
-	switch {
-	case last.Stage == adminclient.MoveOpening:
-		t.record.From = writers
-		t.record.Back = sortedSet(writers, p.o.Without)
-	case last.Stage == adminclient.MoveSwitching && !slices.Equal(last.To, p.o.To):
-		t.record.From = sortedSet(last.From, last.To)
-		t.record.Back = last.To
-		t.record.Drained = false
-	case last.Unfinished():
-	case p.holds[use.name] != "" && last.Stage == adminclient.MoveDone: // A name server has missed the end.
-		if !slices.Equal(last.To, p.o.To) {
-			p.refuse("%q is still held; first run %s", use.name, adminclient.MoveCommand([]string{use.name}, last.To))
-			return
+	for _, name := range use.senders {
+		if p.hasFailed(name) {
+			t.failed = append(t.failed, name)
 		}
-		t.record.Stage = adminclient.MoveSwitching
-		t.record.From = last.To
-		t.record.Drained = true
-	case slices.Equal(writers, p.o.To):
-		addLine(&p.settled, "%q already takes its sends on %s.", use.name, strings.Join(writers, ", "))
+	}
+	t.stuck = slices.DeleteFunc(slices.Clone(t.failed), func(name string) bool { return use.notes[name] })
+	if !p.planStage(t, writers) {
 		return
-	case len(writers)+len(p.o.Without) == 0:
-		p.refuse("%q takes no sends on any broker group", use.name)
-		return
-	default:
-		t.record = adminclient.Move{
-			From: writers, Back: sortedSet(writers, p.o.Without), Stage: adminclient.MoveOpening,
-			List: p.orderLists[use.name],
-		}
 	}
 	t.record.To = p.o.To
 	t.undoes = t.record.Stage < adminclient.MoveSwitching && slices.Equal(t.record.From, p.o.To)
@@ -150,11 +137,70 @@ func (p *movePlan) planTopic(use *topicUse) {
 	if t.undoes {
 		return
 	}
+	returns := len(except(p.o.To, use.hosts)) == 0
+	if len(t.stuck) > 0 {
+		t.urgent = returns || len(except(writers, p.o.To)) == 0
+	}
+	before := len(p.refusals)
 	for _, name := range p.o.To {
 		p.planTarget(t, p.groups[name])
 	}
 	p.planOrder(t)
 	p.compareClients(t)
+	if t.urgent && returns { // No difference is a reason to keep a topic without sends from its former queues.
+		for _, line := range p.refusals[before:] {
+			p.differ("%s", line)
+		}
+		p.refusals = p.refusals[:before]
+	}
+}
+
+// planStage decides where a move begins or goes on, and reports whether there is anything to do. writers are
+// the healthy broker groups that take the topic's sends.
+func (p *movePlan) planStage(t *topicMove, writers []string) bool {
+	from := sortedSet(writers, t.stuck)
+	last := t.last
+	switch {
+	case last.Stage == adminclient.MoveOpening:
+		t.record.From = sortedSet(writers, except(t.stuck, except(last.To, last.From)))
+		t.record.Back = t.record.From
+	case last.Stage == adminclient.MoveSwitching && !slices.Equal(last.To, p.o.To):
+		t.record.From = sortedSet(last.From, last.To)
+		t.record.Back = last.To
+		t.record.Drained = false
+	case last.Unfinished():
+	case p.holds[t.name] != "" && last.Stage == adminclient.MoveDone: // A name server has missed the end.
+		if !slices.Equal(last.To, p.o.To) {
+			p.refuse("%q is still held; first run %s", t.name, adminclient.MoveCommand([]string{t.name}, last.To))
+			return false
+		}
+		t.record.Stage = adminclient.MoveSwitching
+		t.record.From = last.To
+		t.record.Drained = true
+	case slices.Equal(from, p.o.To) && len(t.notes) > len(t.failed): // A group with a note has returned.
+		t.record.Stage = adminclient.MoveSwitching
+		t.record.From = from
+		t.record.List = p.orderLists[t.name]
+		t.record.Drained = true
+		t.urgent = true
+	case slices.Equal(from, p.o.To):
+		addLine(&p.settled, "%q already takes its sends on %s.", t.name, strings.Join(writers, ", "))
+		return false
+	case len(from) == 0:
+		p.refuse("%q takes no sends on any broker group", t.name)
+		return false
+	default:
+		t.record = adminclient.Move{
+			From: from, Back: from, Stage: adminclient.MoveOpening,
+			List: p.orderLists[t.name],
+		}
+	}
+	return true
+}
+
+// except returns the names of a list that are not in another.
+func except(names, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(others, name) })
 }
 
 func sortedSet(lists ...[]string) []string {
@@ -262,7 +308,7 @@ func (p *movePlan) planReader(t *topicMove, r reader, target *brokerGroup) {
 		if slices.Contains(t.record.Opened, target.Name) && t.record.Stage < adminclient.MoveSwitching {
 			first.Offset = t.queues[body.MessageQueue{Topic: t.name, BrokerName: target.Name, QueueID: id}].MaxOffset
 		}
-		if _, has := target.Offsets[sub][id]; !has && !r.broadcasts {
+		if _, has := target.Offsets[sub][id]; !has && !r.broadcasts && !r.onlyPulls {
 			u.Offsets = append(u.Offsets, first)
 		}
 	}
@@ -299,33 +345,22 @@ func (p *movePlan) planGroup(want body.SubscriptionGroupConfig, source, target *
 
 // planOrder decides whether and how the sends of a topic are held.
 func (p *movePlan) planOrder(t *topicMove) {
-	var hosts []*adminclient.Settings
-	for _, name := range t.hosts {
-		hosts = append(hosts, p.groups[name].Settings)
+	t.ordered = t.order.Reason
+	if t.last.Ordered || p.holds[t.name] != "" {
+		t.ordered = cmp.Or(t.ordered, planner.AtLastMove)
 	}
-	t.ordered = planner.OrderedTopics(hosts, p.o.Ordered)[t.name]
-	for _, r := range t.readers {
-		if slices.ContainsFunc(r.members, func(m member) bool { return m.orderly }) {
-			t.ordered = cmp.Or(t.ordered, fmt.Sprintf("%q consumes it orderly", r.group))
-		}
+	t.record.Ordered = t.ordered != ""
+	if t.urgent {
+		return
 	}
-	switch {
-	case t.ordered != "":
-	case t.record.List != "":
-		t.ordered = planner.HasFixedList
-	case t.properties[message.PropShardingKey]:
-		t.ordered = "its messages have sharding keys"
-	case t.last.Ordered || p.holds[t.name] != "":
-		t.ordered = orderedAtLastMove
-	}
-	t.record.Ordered = t.ordered != "" && !p.o.NoHold
+	t.record.Ordered = t.record.Ordered && !p.o.NoHold
 	if t.ordered == "" || t.record.Drained {
 		return
 	} else if p.o.NoHold {
 		p.differ("with -no-hold, a key of %q can be consumed out of order", t.name)
 		return
 	}
-	if len(p.o.Without) > 0 {
+	if len(t.stuck) > 0 {
 		p.refuse("the order of %q needs all its broker groups; -no-hold gives it up", t.name)
 	}
 	writers := 0

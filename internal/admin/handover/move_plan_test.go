@@ -57,7 +57,7 @@ func (s *scene) hasUser(password string) {
 }
 
 func (s *scene) plan() *movePlan {
-	return planMove(&s.moveSurvey, MoveOptions{Topics: []string{"T"}, To: []string{"b"}}, 1)
+	return planMove(&s.moveSurvey, MoveOptions{Topics: []string{s.name}, To: []string{"b"}}, 1)
 }
 
 var moveRefusals = map[string]func(*scene){
@@ -98,6 +98,7 @@ var moveRefusals = map[string]func(*scene){
 	},
 	"orderMessageEnable": func(s *scene) {
 		s.define(s.b, 6, "message.type", "FIFO")
+		s.order.Reason = "its type is FIFO"
 		s.apacheNames = map[string]bool{"x:1": false}
 	},
 	"different types": func(s *scene) {
@@ -141,6 +142,27 @@ func TestAMoveListsWhatItsTopicDoesNotNeed(t *testing.T) {
 	check.Equal(t, "refusals", fmt.Sprint(p.refusals), "[]")
 	check.Equal(t, "attributes", len(p.moves[0].configs["b"].Attributes), 0)
 	expect(t, fmt.Sprint(p.differences), "but absent on b", "loses keep.unread=true", "unknown of b")
+}
+
+func TestAPlanCountsIdleMembers(t *testing.T) {
+	for members, idle := range map[int]string{1: "", 2: "1 of the 2", 3: "", 4: ""} {
+		s := newScene() // It has two old queues and two new ones.
+		s.readers[0].members = make([]member, members)
+		text := fmt.Sprint(s.plan().differences)
+		expect(t, text, idle)
+		check.Equal(t, text, strings.Contains(text, "ByCircle"), idle != "")
+	}
+}
+
+func TestNoDifferenceBlocksTheWayBackFromAFailure(t *testing.T) {
+	s := newScene()
+	s.define(s.b, 4, "message.type", "NORMAL")
+	s.uses("DELAY", "messageDelayLevel", "1s", "2s")
+	expect(t, fmt.Sprint(s.plan().refusals), "messageDelayLevel")
+	s.senders = []string{"a"}
+	s.failures = map[string]*failure{"a": {answers: true}}
+	check.Equal(t, "refusals", len(s.plan().refusals), 0)
+	expect(t, fmt.Sprint(s.plan().differences), "messageDelayLevel")
 }
 
 func TestArrivalOfConsumers(t *testing.T) {

@@ -17,6 +17,9 @@ const commitTime = 10 * time.Second
 
 func (m *move) printPlan() {
 	p := m.plan
+	for _, name := range slices.Sorted(maps.Keys(p.failures)) {
+		m.Printf("The move goes on without %s, because %s.\n", name, p.failures[name].reason)
+	}
 	for _, line := range p.settled {
 		m.Printf("%s\n", line)
 	}
@@ -30,12 +33,21 @@ func (m *move) printPlan() {
 			lines = append(lines, fmt.Sprint("recent producer ", t.producers[id]))
 		}
 		for _, r := range t.readers {
-			lines = append(lines, fmt.Sprint("consumer group ", r))
+			if !r.onlyPulls {
+				lines = append(lines, fmt.Sprint("consumer group ", r))
+			}
+		}
+		lines = append(lines, t.describeUncommitted()...)
+		for _, name := range t.failed {
+			lines = append(lines, p.describeFailed(t, name))
 		}
 		switch {
+		case !t.isOrdered() && t.order.Unknown != nil:
+			lines = append(lines, fmt.Sprint("whether it is ordered is unknown: ", t.order.Unknown),
+				"its sends are paused only if it turns out to be, or if -ordered names it")
 		case !t.isOrdered():
 			lines = append(lines, "nothing shows that it is ordered, so its sends go on; if it is, name it in -ordered")
-		case m.NoHold || t.record.Drained:
+		case m.NoHold || t.record.Drained || t.urgent:
 			lines = append(lines, "ordered, because "+t.ordered)
 		case t.record.Stage == adminclient.MoveSwitching:
 			lines = append(lines, "ordered, because "+t.ordered, "ITS SENDS FAIL until its consumers have caught up")
@@ -53,6 +65,15 @@ func (m *move) printPlan() {
 	}
 	m.Section("What will be different", p.differences)
 	m.Section("What keeps the move from starting", p.refusals)
+}
+
+// describeUncommitted names the readers whose arrival no broker can show.
+func (t *topicMove) describeUncommitted() (lines []string) {
+	for _, group := range t.uncommitted {
+		addLine(&lines, "%q has pulled %q and committed nothing; if it assigns its queues only once, "+
+			"it gets no new message until you restart it", group, t.name)
+	}
+	return lines
 }
 
 // pause returns the time for which the sends of an ordered topic can fail.
@@ -74,9 +95,6 @@ func (p *movePlan) describe(t *topicMove, names []string) string {
 			name = fmt.Sprintf("%s (%s, %d queues)", name, kind, t.configs[name].WriteQueueNums)
 		}
 		parts = append(parts, name)
-	}
-	if len(parts) == 0 {
-		parts = p.o.Without
 	}
 	return strings.Join(parts, ", ")
 }
@@ -102,14 +120,10 @@ func describeUpdate(u *adminclient.Update) (lines []string) {
 // printWaysOut follows a failure.
 func (m *move) printWaysOut(ctx context.Context) {
 	holds, _ := m.Client.Holds(ctx) // The failure says if no name server answers.
-	var lines []string
 	for _, t := range m.plan.moves {
 		if holds[t.name] != "" {
 			m.Printf("THE SENDS OF %q STILL FAIL. With -no-hold they resume at once, in any order.\n", t.name)
 		}
-		if len(t.record.Back) > 0 {
-			lines = append(lines, adminclient.MoveCommand([]string{t.name}, t.record.Back))
-		}
 	}
-	m.Section("Repeat the command to go on, or go back with", lines)
+	m.printWayBack("Repeat the command to go on, or go back with")
 }

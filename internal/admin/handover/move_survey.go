@@ -3,7 +3,6 @@ package handover
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,17 +11,15 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/auth"
-	"github.com/castor-mq/castor/internal/base/nearest"
+	"github.com/castor-mq/castor/internal/cluster/closing"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
-
-// sampleSize is the number of each queue's last messages from which a plan learns who sends what.
-const sampleSize = 32
 
 // apacheProxyTopic exists where Apache's proxy runs in cluster mode (ProxyConfig).
 const apacheProxyTopic = "DefaultHeartBeatSyncerTopic"
@@ -36,6 +33,7 @@ type moveSurvey struct {
 	// apacheNames has the name servers of Apache, each with its orderMessageEnable.
 	apacheNames    map[string]bool
 	hasApacheProxy bool
+	failures       map[string]*failure // By broker group. A move changes nothing there.
 }
 
 // brokerGroup is one side of a move.
@@ -44,9 +42,10 @@ type brokerGroup struct {
 	adminclient.BrokerState
 	permission  int32 // What brokerPermission, wipeWritePerm and a retirement leave to it.
 	followers   []adminclient.Broker
-	serverUser  string   // The user as which Castor's servers sign.
-	hasAccounts bool     // Its users are those of plain_acl.yml, which no request of ours changes.
-	whitelisted []string // The addresses that need no account.
+	serverUser  string              // The user as which Castor's servers sign.
+	hasAccounts bool                // Its users are those of plain_acl.yml, which no request of ours changes.
+	pullers     map[string][]string // By topic.
+	whitelisted []string            // The addresses that need no account.
 }
 
 func (g *brokerGroup) isApache4() bool {
@@ -64,52 +63,107 @@ type topicUse struct {
 	deleted   []string // Consumer groups of which only offsets are left.
 	producers map[string]producer
 	queues    map[body.MessageQueue]body.TopicOffset
+	order     planner.Order
+	// uncommitted has the consumer groups that have pulled it, but have committed nothing.
+	uncommitted []string
+	// senders has the broker groups that may take its sends, by its routes, its records and -without.
+	senders []string
+	// notes has the broker groups with a closing.Note, each with whether that is in force.
+	notes map[string]bool
+
 	// These are of the sample.
 	properties map[string]bool
 	largest    int
 }
 
-func (m *move) survey(ctx context.Context) (s *moveSurvey, err error) {
-	s = &moveSurvey{groups: map[string]*brokerGroup{}, apacheNames: map[string]bool{}}
+func (m *move) survey(ctx context.Context) (*moveSurvey, error) {
+	s := &moveSurvey{apacheNames: map[string]bool{}, failures: m.failures}
 	if err := m.surveyNameServers(ctx, s); err != nil {
 		return nil, err
 	}
-	roster, err := m.Client.Roster(ctx)
+	names, err := m.involved(ctx, s)
+	if err == nil && m.plan == nil { // A later failure may be a failover, so it is waited for.
+		err = m.findFailures(ctx, s, names)
+	}
 	if err != nil {
 		return nil, err
 	}
-	masters, err := m.involved(ctx, s, roster)
-	if err != nil {
-		return nil, err
-	}
-	if err := m.Client.ForEachNameServer(func(addr string) error { // Each must show every change.
-		known, err := m.nameServer(addr).Masters(ctx)
-		for _, b := range masters {
-			if err == nil && known[b.Name] == "" {
-				err = fmt.Errorf("%s is not registered with the name server %s; add that to its namesrvAddr",
-					b.Name, addr)
-			}
+	answering := slices.DeleteFunc(names, func(name string) bool {
+		return s.hasFailed(name) && !s.failures[name].answers
+	})
+	healthy := slices.DeleteFunc(slices.Clone(answering), s.hasFailed)
+	if len(healthy) < len(answering) { // A group that only refuses sends can tell what the clients need.
+		limited, cancel := context.WithTimeout(ctx, patience)
+		defer cancel()
+		if full, err := m.surveyGroups(limited, *s, answering); err == nil {
+			return full, nil
 		}
-		return err
-	}); err != nil {
+	}
+	return m.surveyGroups(ctx, *s, healthy)
+}
+
+func (s *moveSurvey) hasFailed(group string) bool { return s.failures[group] != nil }
+
+// surveyGroups returns a copy of a survey with what some broker groups tell.
+func (m *move) surveyGroups(ctx context.Context, s moveSurvey, names []string) (*moveSurvey, error) {
+	masters, err := m.mastersOf(ctx, names)
+	if err != nil {
 		return nil, err
+	}
+	if err := m.checkRegistered(ctx, names...); err != nil {
+		return nil, err
+	}
+	brokers, err := m.Client.Brokers(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	for _, b := range brokers {
+		if i := adminclient.IndexOf(masters, b.Name); i >= 0 {
+			masters[i].Cluster = b.Cluster
+		}
 	}
 	s.fitness, err = m.ReadFitness(ctx, masters)
 	if err != nil {
 		return nil, err
 	}
-	for _, settings := range m.Client.ReadSettings(ctx, masters) {
-		s.groups[settings.Name], err = m.surveyGroup(ctx, settings, roster)
+	s.groups = map[string]*brokerGroup{}
+	query := planner.OrderQuery{Groups: m.Client.ReadSettings(ctx, masters), Topics: m.Topics, Named: m.Ordered}
+	for _, settings := range query.Groups {
+		s.groups[settings.Name], err = m.surveyGroup(ctx, settings, brokers)
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", settings.Name, err)
 		}
 	}
-	for _, use := range s.topics {
-		if err := m.surveyClients(ctx, s, use); err != nil {
+	if m.isHurried() {
+		query.Patience = time.Second
+	}
+	orders := query.Read(ctx, m.Client)
+	s.topics = slices.Clone(s.topics)
+	for i := range s.topics {
+		use := *s.topics[i]
+		use.order = orders[use.name]
+		if err := m.surveyClients(ctx, &s, &use); err != nil {
 			return nil, fmt.Errorf("find the clients of %q: %w", use.name, err)
 		}
+		s.topics[i] = &use
 	}
-	return s, nil
+	return &s, nil
+}
+
+// isHurried reports whether sends may be failing while the survey runs.
+func (m *move) isHurried() bool { return m.plan == nil && len(m.failures) > 0 }
+
+// checkRegistered fails unless every name server knows the masters, because each must show every change.
+func (m *move) checkRegistered(ctx context.Context, groups ...string) error {
+	return m.Client.ForEachNameServer(func(addr string) error {
+		known, err := m.nameServer(addr).Masters(ctx)
+		for _, name := range groups {
+			if err == nil && known[name] == "" {
+				err = fmt.Errorf("%s is not registered with the name server %s; check its namesrvAddr", name, addr)
+			}
+		}
+		return err
+	})
 }
 
 func (m *move) surveyNameServers(ctx context.Context, s *moveSurvey) error {
@@ -134,77 +188,81 @@ func (m *move) surveyNameServers(ctx context.Context, s *moveSurvey) error {
 	}
 	_, err = m.Client.Route(ctx, apacheProxyTopic)
 	s.hasApacheProxy = adminclient.Code(err) != code.TopicNotExist
-	return m.Client.ForEachNameServer(func(addr string) error {
-		var health json.RawMessage
-		_, err := m.Client.At(addr).ClusterInfoWith(ctx, map[string]any{routeext.HealthField: &health})
-		if err != nil || health != nil {
-			return err
-		}
+	apache, err := m.apacheNameServers(ctx)
+	return cmp.Or(err, adminclient.ForEach(apache, func(addr string) error {
 		config, err := m.Client.NameServerConfig(ctx, addr)
 		s.apacheNames[addr] = config["orderMessageEnable"] == "true"
 		return err
-	})
+	}))
 }
 
-// involved returns the masters of the targets and of the broker groups that have one of the topics.
-func (m *move) involved(ctx context.Context, s *moveSurvey, r *adminclient.Roster) ([]adminclient.Broker, error) {
-	known := adminclient.Names(r.Groups())
-	for _, name := range m.To {
-		if !slices.Contains(known, name) {
-			return nil, fmt.Errorf("there is no broker group %q%s", name, nearest.Hint(name, known))
-		}
+// involved returns the targets and the broker groups that have one of the topics. Apache's name server forgets
+// a group that is down, so the records count as well as the routes.
+func (m *move) involved(ctx context.Context, s *moveSurvey) ([]string, error) {
+	table, err := m.Client.KVTable(ctx, closing.Namespace)
+	if err != nil {
+		return nil, err
 	}
-	names := slices.Concat(m.To, adminclient.Names(r.Stopped())) // The topics of a stopped group are unknown.
+	notes := closing.Parse(table)
+	retired, err := m.Client.KVTable(ctx, routeext.RetiredNamespace)
+	if err != nil {
+		return nil, err
+	}
+	running, err := m.Client.Masters(ctx)
+	if err != nil {
+		return nil, err
+	}
+	names := m.To
 	for _, use := range s.topics {
 		routes, err := m.Routes(ctx, use.name)
 		if err != nil {
 			return nil, err
 		}
-		isWritten := false
-		for _, route := range routes {
-			for _, q := range route.QueueDatas {
-				names = append(names, strings.TrimSuffix(q.BrokerName, routeext.StandbySuffix))
-				isWritten = isWritten || IsWritable(q.Perm)
+		use.notes = map[string]bool{}
+		for _, n := range notes {
+			if n.Topic == use.name {
+				use.notes[n.Group] = slices.ContainsFunc(routes, n.InForce)
 			}
 		}
-		// Apache's name server forgets a group that is down.
-		if use.last.Unfinished() {
-			names = slices.Concat(names, use.last.From, use.last.To)
-		} else if !isWritten && len(routes[0].QueueDatas) > 0 {
-			names = append(names, use.last.To...)
+		use.senders = sortedSet(sendersOf(routes, use.last), slices.Collect(maps.Keys(use.notes)))
+		use.senders = slices.DeleteFunc(use.senders, func(name string) bool {
+			return retired[name] != "" && !slices.Contains(hostsIn(routes, Options{}), name)
+		})
+		if use.last.Stage == 0 { // Nothing else says whether a group that is down has the topic.
+			use.senders = sortedSet(use.senders, except(m.Failed, slices.Collect(maps.Keys(running))))
+		}
+		names = sortedSet(names, use.senders, hostsIn(routes, Options{}))
+	}
+	return names, nil
+}
+
+// sendersOf returns the broker groups that take a topic's sends, or would if they were running.
+func sendersOf(routes []*body.TopicRouteData, last adminclient.Move) (names []string) {
+	routed := hostsIn(routes, Options{})
+	for _, route := range routes {
+		for _, q := range route.QueueDatas {
+			if IsWritable(q.Perm) && slices.Contains(routed, q.BrokerName) {
+				names = append(names, q.BrokerName)
+			}
 		}
 	}
-	masters := slices.DeleteFunc(r.Masters(), func(b adminclient.Broker) bool {
-		return !slices.Contains(names, b.Name) || slices.Contains(m.Without, b.Name)
-	})
-	for _, name := range names {
-		switch {
-		case adminclient.IndexOf(masters, name) >= 0 || slices.Contains(m.Without, name):
-		case slices.Contains(m.To, name):
-			return nil, fmt.Errorf("%s has no master", name)
-		default:
-			return nil, fmt.Errorf("%s has no master; start it, or give -without %[1]s", name)
-		}
+	if last.Unfinished() {
+		return slices.Concat(names, last.From, last.Back, last.To)
 	}
-	for _, name := range m.Without {
-		if !slices.Contains(names, name) {
-			return nil, fmt.Errorf("-without: %q takes no part in this move", name)
-		}
-		i := adminclient.IndexOf(r.Masters(), name)
-		if m.plan == nil && i >= 0 && m.Client.Answers(ctx, r.Masters()[i].Addr) == nil {
-			return nil, fmt.Errorf("-without: %s is running", name)
-		}
-	}
-	return masters, nil
+	return append(names, last.To...)
 }
 
 func (m *move) surveyGroup(
-	ctx context.Context, settings *adminclient.Settings, r *adminclient.Roster,
+	ctx context.Context, settings *adminclient.Settings, brokers []adminclient.Broker,
 ) (g *brokerGroup, err error) {
 	g = &brokerGroup{Settings: settings}
-	g.BrokerState, err = m.readState(ctx, g.Broker)
+	g.BrokerState, err = m.readState(ctx, g.Addr)
 	unread := g.Unread
 	err = cmp.Or(err, unread[adminclient.KindTopic], unread[adminclient.KindGroup], unread[adminclient.KindMode])
+	if err != nil {
+		return nil, err
+	}
+	g.pullers, err = m.Client.Pullers(ctx, g.Addr, m.Topics)
 	if err != nil {
 		return nil, err
 	}
@@ -213,7 +271,7 @@ func (m *move) surveyGroup(
 	if _, isDrained := drained[g.Name]; isDrained || g.Retirement != "" {
 		g.permission &^= rocketmq.PermWrite
 	}
-	g.followers = slices.DeleteFunc(slices.Clone(r.Brokers), func(b adminclient.Broker) bool {
+	g.followers = slices.DeleteFunc(slices.Clone(brokers), func(b adminclient.Broker) bool {
 		return b.Name != g.Name || b.ID == 0
 	})
 	g.hasAccounts = !g.IsCastor && auth.Protection(g.Config).Has("authentication") == "aclEnable"
@@ -236,15 +294,19 @@ func (m *move) surveyGroup(
 	return g, errors.Join(err, unread[adminclient.KindUser])
 }
 
-// readState asks a broker of Apache only once, and patiently, because it scans its whole timer wheel
-// for the answer (TimerWheel.getAllNum).
-func (m *move) readState(ctx context.Context, b adminclient.Broker) (adminclient.BrokerState, error) {
-	if m.plan != nil && m.plan.groups[b.Name] != nil && !m.plan.groups[b.Name].IsCastor {
-		return m.plan.groups[b.Name].BrokerState, nil
+// readState does not ask a broker of Apache for its status, because it scans its whole timer wheel for that
+// (TimerWheel.getAllNum). Its settings tell enough of its release.
+func (m *move) readState(ctx context.Context, addr string) (s adminclient.BrokerState, err error) {
+	s.Config, err = m.Client.BrokerConfig(ctx, addr)
+	switch {
+	case s.Config["clusterAuthMode"] != "":
+		s.BrokerStatus, err = m.Client.BrokerStatus(ctx, addr)
+	case s.Config["enableControllerMode"] != "":
+		s.ApacheVersion = "5.x"
+	default:
+		s.ApacheVersion = "4.x"
 	}
-	patient := m.Client.Config
-	patient.Timeout = 30 * time.Second
-	return adminclient.New(patient).ReadBroker(ctx, b.Addr)
+	return s, err
 }
 
 func (g *brokerGroup) takeAccounts(accounts *auth.Accounts, err error) error {
@@ -266,7 +328,7 @@ func (g *brokerGroup) takeAccounts(accounts *auth.Accounts, err error) error {
 
 func (m *move) surveyClients(ctx context.Context, s *moveSurvey, use *topicUse) error {
 	var brokers []adminclient.Broker
-	var names []string
+	var names, pullers []string
 	for _, name := range slices.Sorted(maps.Keys(s.groups)) {
 		g := s.groups[name]
 		if _, has := g.Topic(use.name); !has {
@@ -275,6 +337,7 @@ func (m *move) surveyClients(ctx context.Context, s *moveSurvey, use *topicUse) 
 		use.hosts = append(use.hosts, name)
 		brokers = append(brokers, g.Broker)
 		names = append(names, recordedReaders(g.Settings, use.name)...)
+		pullers = append(pullers, g.pullers[use.name]...)
 	}
 	stats, err := m.Client.TopicStats(ctx, brokers, use.name)
 	if err != nil {
@@ -290,8 +353,12 @@ func (m *move) surveyClients(ctx context.Context, s *moveSurvey, use *topicUse) 
 	if err != nil {
 		return err
 	}
+	read := m.readMembers
+	if m.isHurried() {
+		read = m.listMembers
+	}
 	broadcasts := map[string]bool{}
-	for _, name := range append(names, subscribers...) {
+	for _, name := range slices.Concat(names, subscribers, pullers) {
 		plain, hasSuffix := strings.CutSuffix(name, "@broadcast")
 		broadcasts[plain] = broadcasts[plain] || hasSuffix
 	}
@@ -300,16 +367,33 @@ func (m *move) surveyClients(ctx context.Context, s *moveSurvey, use *topicUse) 
 			use.deleted = append(use.deleted, name)
 			continue
 		}
-		r, err := m.readMembers(ctx, brokers, name, use.name)
+		r, err := read(ctx, brokers, name, use.name)
 		if err != nil {
 			return err
 		}
 		if len(r.members) == 0 {
 			r.broadcasts = broadcasts[name]
 		}
+		if !r.broadcasts && !s.hasCommitted(name, use.name) && slices.Contains(pullers, name) {
+			use.uncommitted = append(use.uncommitted, name)
+		}
+		// A first offset would make a hold wait for a reader that never commits.
+		r.onlyPulls = !slices.Contains(names, name) && !slices.Contains(subscribers, name)
 		use.readers = append(use.readers, r)
 	}
 	return nil
+}
+
+// hasCommitted does not count an offset of 0, which a move may have written.
+func (s *moveSurvey) hasCommitted(group, topic string) bool {
+	for _, g := range s.groups {
+		for _, offset := range g.Offsets[adminclient.Subscription{Group: group, Topic: topic}] {
+			if offset > 0 {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func groupKey(name string) adminclient.Key {
@@ -357,27 +441,15 @@ func (m *move) sample(ctx context.Context, g *brokerGroup, use *topicUse) error 
 	for _, p := range connected {
 		byAddr[p.ClientAddr] = p
 	}
-	for q, stored := range use.queues {
-		if q.BrokerName != g.Name || stored.MaxOffset == stored.MinOffset || q.QueueID >= config.ReadQueueNums {
-			continue
+	return m.Client.Sample(ctx, g.Broker, config, func(msg *adminclient.Message) {
+		p, isConnected := byAddr[msg.Record.BornHost().String()]
+		if !isConnected {
+			p.ClientAddr = msg.Record.BornHost().Addr().String()
 		}
-		found, err := m.Client.Pull(ctx, g.Queue(use.name, q.QueueID), adminclient.PullOptions{
-			Offset: max(stored.MinOffset, stored.MaxOffset-sampleSize), Limit: sampleSize,
-		})
-		if err != nil {
-			return err
+		use.producers[cmp.Or(p.ClientID, p.ClientAddr)] = p
+		use.largest = max(use.largest, msg.Record.Size())
+		for name := range msg.Properties {
+			use.properties[name] = true
 		}
-		for _, msg := range found.Messages {
-			p, isConnected := byAddr[msg.Record.BornHost().String()]
-			if !isConnected {
-				p.ClientAddr = msg.Record.BornHost().Addr().String()
-			}
-			use.producers[cmp.Or(p.ClientID, p.ClientAddr)] = p
-			use.largest = max(use.largest, msg.Record.Size())
-			for name := range msg.Properties {
-				use.properties[name] = true
-			}
-		}
-	}
-	return nil
+	})
 }

@@ -26,6 +26,8 @@ type Cluster struct {
 	// HasMessages reports whether a topic has messages in its queues from first on. It is a function
 	// because a plan needs that for few topics.
 	HasMessages func(g *Group, topic string, first int32) (bool, error)
+	// OrderOf is asked about a topic whose keys move although no definition makes it ordered. It may be nil.
+	OrderOf func(groups []*adminclient.Settings, topic string) Order
 }
 
 // Group is what one broker group has told. All but Settings is zero while it is unknown.

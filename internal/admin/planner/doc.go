@@ -10,7 +10,7 @@
 //	queues.go    what would strand messages or move sharding keys
 //	ordered.go   which topics are ordered
 //	override.go  settings that are stored, but not in force; override_proxy.go has those of brokers
-//	read.go      the requests that fill a Cluster; no other file has I/O
+//	read.go      the requests that fill a Cluster; only this file and read_order.go have I/O
 //
 // Tools differ only in the refusals that they accept. A command that has made a change in some
 // release accepts its refusal, and prints it as a warning.

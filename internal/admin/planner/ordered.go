@@ -14,6 +14,11 @@ import (
 // HasFixedList is the reason why a topic with a queue list at the name servers is ordered.
 const HasFixedList = "it has a fixed list of queues"
 
+// AtLastMove is the reason why a topic is ordered whose clients may be out of reach now.
+const AtLastMove = "it was ordered at its last move"
+
+const hasKeys = "its messages have sharding keys"
+
 // whyOrdered returns what in a topic's own definition makes it ordered, or "".
 func whyOrdered(topic body.TopicConfig) string {
 	switch kind := topic.Attributes[schema.MessageType]; {
@@ -29,7 +34,7 @@ func whyOrdered(topic body.TopicConfig) string {
 	return ""
 }
 
-// OrderedTopics returns the ordered topics of the groups, each with the reason. It leaves out
+// OrderedTopics returns the topics that definitions make ordered, each with the reason. It leaves out
 // static topics, whose keys do not move. The groups must have told their topics and consumer groups.
 func OrderedTopics(groups []*adminclient.Settings, named []string) map[string]string {
 	orderly := map[string]bool{}
@@ -66,4 +71,39 @@ func OrderedTopics(groups []*adminclient.Settings, named []string) map[string]st
 		maps.DeleteFunc(ordered, func(topic, _ string) bool { return g.Static[topic] })
 	}
 	return ordered
+}
+
+// Order says whether a topic is ordered. It is not if both Reason and Unknown are empty.
+type Order struct {
+	Reason string
+	// Observed is set if only the topic's clients or messages show the order, and no definition or record.
+	Observed bool
+	// Unknown is the question that has got no answer, while nothing else shows an order.
+	Unknown error
+}
+
+// evidence is all that can show that a topic is ordered.
+type evidence struct {
+	defined             string // The result of OrderedTopics.
+	hasList, atLastMove bool
+	orderly             string // A consumer group that locks its queues.
+	hasKeys             bool
+	unanswered          error
+}
+
+// order is the one rule by which all tools call a topic ordered.
+func (e *evidence) order() Order {
+	switch {
+	case e.defined != "":
+		return Order{Reason: e.defined}
+	case e.hasList:
+		return Order{Reason: HasFixedList}
+	case e.atLastMove:
+		return Order{Reason: AtLastMove}
+	case e.orderly != "":
+		return Order{Reason: fmt.Sprintf("the orderly consumer group %q reads it", e.orderly), Observed: true}
+	case e.hasKeys:
+		return Order{Reason: hasKeys, Observed: true}
+	}
+	return Order{Unknown: e.unanswered}
 }

@@ -124,15 +124,16 @@ func (p *planning) checkKeysStay() {
 	if p.OrderLists[p.key.Name] != "" {
 		reason = cmp.Or(reason, HasFixedList)
 	}
-	if reason == "" {
-		return
-	}
 	open := p.writeQueues(before, rocketmq.PermWrite)
 	opened := p.writeQueues(p.after, rocketmq.PermWrite)
 	_, changesList := p.orderList()
 	sameNumbers := maps.Equal(p.writeQueues(before, 0), p.writeQueues(p.after, 0))
 	sameWritable := len(open) == 0 || len(opened) == 0 || maps.Equal(open, opened)
 	keysStay := sameNumbers && sameWritable && !changesList
+	if !keysStay && reason == "" {
+		p.warnOfUse()
+		return
+	}
 	if keysStay || !slices.ContainsFunc(p.Groups, func(g *Group) bool { return p.hasMessages(g, 0) }) {
 		return
 	}
@@ -153,4 +154,27 @@ func (p *planning) checkKeysStay() {
 			"use castor group add or retire, or stop the producers, wait until there is no lag, "+
 			"and use mqadmin updateTopic --keep", Clause(reason)))
 	}
+}
+
+// warnOfUse is for a topic whose keys move, and that no definition makes ordered. Releases have accepted that.
+func (p *planning) warnOfUse() {
+	if p.OrderOf == nil || !p.HasTopic(p.key.Name) {
+		return
+	}
+	var all []*adminclient.Settings
+	for _, g := range p.Groups {
+		all = append(all, g.Settings)
+	}
+	f := Finding{Rule: MovesKeys, Key: p.key}
+	switch order := p.OrderOf(all, p.key.Name); {
+	case order.Reason != "":
+		f.Text = say("sharding keys of the topic move to other queues, and %v; "+
+			"new messages can overtake those that are not consumed yet", Clause(order.Reason))
+	case order.Unknown != nil:
+		f.Text = say("sharding keys of the topic move to other queues, and whether it is ordered is unknown: %v",
+			order.Unknown)
+	default:
+		return
+	}
+	p.result.Warnings = append(p.result.Warnings, f)
 }

@@ -66,6 +66,7 @@ func read(
 	ctx context.Context, client *adminclient.Client, brokers, missing []adminclient.Broker, ask func(*Group) error,
 ) (_ *Cluster, silent []string) {
 	c := &Cluster{Missing: map[string]error{}, HasMessages: AskForMessages(ctx, client)}
+	c.OrderOf = AskForOrder(ctx, client)
 	for _, b := range missing {
 		c.Missing[b.Name] = b.Masterless()
 	}

@@ -106,6 +106,7 @@ func Read(ctx context.Context, c *adminclient.Client, o Options) (*Status, error
 	s := surveyNameServers(ctx, c, o.Cluster)
 	s.holds = describeHolds(ctx, c, s)
 	surveyBrokers(ctx, c, s.brokers, !o.WithoutAlerts)
+	s.holds = append(s.holds, describeFailedMoves(ctx, c, s)...)
 	s.findDrainedHosts()
 	seeds := slices.Clone(o.Controllers)
 	names := []string{}

@@ -29,6 +29,7 @@ type leftovers struct {
 	// These are by consumer group. A retry topic has the messages of all topics of its group.
 	Unread      map[string]int64 `json:"unread"`
 	Retries     map[string]int64 `json:"retries"`
+	DeadLetters map[string]int64 `json:"deadLetters"` // The open ones. It is nil for Apache's broker.
 	LastMessage time.Time        `json:"lastMessage,omitzero"`
 	Waiting     *usage.Waiting   `json:"waiting"`
 	Unknown     []string         `json:"unknown"`
@@ -121,6 +122,18 @@ func (t *tool) readLeftovers(ctx context.Context, b adminclient.Broker, left *le
 	left.Waiting = t.client.TopicWaiting(ctx, one, t.operand)
 	if left.Waiting == nil {
 		left.Unknown = append(left.Unknown, uncounted(left.part.settings, moved)...)
+		return nil
+	}
+	report, err := t.client.Retirement(ctx, b.Addr)
+	if err != nil { // It needs a right on the cluster.
+		left.Unknown = append(left.Unknown, "dead letters: "+err.Error())
+		return nil
+	}
+	left.DeadLetters = map[string]int64{}
+	for _, d := range report.Debts {
+		if group, ok := strings.CutPrefix(d.Topic, message.DLQPrefix); ok && slices.Contains(groups, group) {
+			left.DeadLetters[group] += d.Count
+		}
 	}
 	return nil
 }
@@ -133,7 +146,7 @@ func isBookkeeping(group string) bool {
 // uncounted names what Apache's broker does not count by topic, with the time by which its settings end that.
 func uncounted(settings adminext.StatusTable, moved time.Time) []string {
 	by := func(ms int64) string { return moved.Add(time.Duration(ms) * time.Millisecond).Format(time.DateTime) }
-	lines := []string{"retries that wait for their delay, and unacknowledged POP messages"}
+	lines := []string{"dead letters, retries that wait for their delay, and unacknowledged POP messages"}
 	if settings == nil {
 		return append(lines, "timers, delayed messages and open transactions")
 	}
@@ -160,6 +173,9 @@ func (m *topicMove) text(topic string) string {
 		if left.Unread != nil {
 			rows.add("  Unread:", asCounts(left.Unread))
 			rows.add("  Due retries:", asCounts(left.Retries))
+		}
+		if left.DeadLetters != nil {
+			rows.add("  Dead letters:", asCounts(left.DeadLetters))
 		}
 		if left.Waiting != nil {
 			rows.add("  Waiting:", left.Waiting.String())

@@ -16,6 +16,10 @@ func TestShowTellsWhatAMoveHasLeft(t *testing.T) {
 		d.expect("produce Plain -deliver-at +1h < later", 0)
 		d.expect("consume Plain -group billing -count 1", 0)
 		d.expect("topic move Plain -to b -yes -route-wait 1ms", 0, "have moved to b")
+		d.mqadmin("updateTopic -c DefaultCluster -t %DLQ%billing -r 1 -w 1")
+		d.mqadmin("sendMessage -t %DLQ%billing -b a -i 0 -p dead")
+		d.expect("topic show Plain", 0, "Dead letters: 1 of billing")
+		d.mqadmin("deleteTopic -c DefaultCluster -t %DLQ%billing")
 		shown := d.expect("topic show Plain", 0,
 			"^a 1 1 yes no$", "Left on a", "Unread: 2 of billing", "Waiting: timers 1")
 		for _, step := range manual.Steps(manual.Pages(t, "../../..")["docs/migrate/move.md"]) {

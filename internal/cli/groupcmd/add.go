@@ -60,7 +60,9 @@ func (t *tool) add(ctx context.Context, name string, o addOptions) error {
 	if err != nil {
 		return err
 	}
-	p, err := planAdd(s, o, t.runner().OrderedTopics(ctx, s.others, o.Options))
+	p, err := planAdd(s, o, func(topics []string) map[string]string {
+		return t.runner().TopicsToHold(ctx, s.others, topics, o.Options)
+	})
 	if err != nil {
 		return err
 	}

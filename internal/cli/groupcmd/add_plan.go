@@ -42,7 +42,10 @@ type addPlan struct {
 	overwritten, notes, partial, compacted, impossible, disputes []string
 }
 
-func planAdd(s *addSurvey, o addOptions, ordered map[string]string) (*addPlan, error) {
+// orderFunc returns those of some topics that are to be held, each with the reason.
+type orderFunc func(topics []string) map[string]string
+
+func planAdd(s *addSurvey, o addOptions, ordered orderFunc) (*addPlan, error) {
 	p := &addPlan{
 		addSurvey: s, wanted: map[adminclient.Key]any{}, changes: map[adminclient.Key]any{},
 		ordered: map[string]string{},
@@ -274,20 +277,18 @@ func (p *addPlan) planChange(key adminclient.Key) {
 }
 
 // findOrdered keeps those of the cluster's ordered topics whose keys move.
-func (p *addPlan) findOrdered(ordered map[string]string) {
+func (p *addPlan) findOrdered(ordered orderFunc) {
+	var moving []string
 	for _, value := range p.wanted {
 		t, ok := value.(body.TopicConfig)
 		name := t.TopicName
 		old, _ := p.target.Topic(name)
 		hasMoved := handover.TakesSends(old) && p.orderList(name) == p.orderLists[name]
-		switch {
-		case !ok || !handover.TakesSends(t) || hasMoved:
-		case ordered[name] != "":
-			p.ordered[name] = ordered[name]
-		case p.orderLists[name] != "":
-			p.ordered[name] = planner.HasFixedList
+		if ok && handover.TakesSends(t) && !hasMoved {
+			moving = append(moving, name)
 		}
 	}
+	maps.Copy(p.ordered, ordered(moving))
 	for name := range p.holds {
 		p.ordered[name] = "an interrupted run holds its sends"
 	}

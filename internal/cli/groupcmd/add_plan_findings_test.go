@@ -17,6 +17,6 @@ func TestAddNotesARetentionThatTheNewGroupDoesNotKeep(t *testing.T) {
 		target: &adminclient.Settings{Broker: adminclient.Broker{Name: "b"}}, others: []*adminclient.Settings{source},
 	}
 	s.fitness.Configs = map[string]map[string]string{"b": {"fileReservedTime": "24", "coldStoreReservedTime": "1"}}
-	notes := fmt.Sprint(check.Must(planAdd(s, addOptions{}, nil)).notes)
+	notes := fmt.Sprint(check.Must(planAdd(s, addOptions{}, func([]string) map[string]string { return nil })).notes)
 	check.Equal(t, notes, strings.Contains(notes, "fileReservedTime=72"), true)
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -134,18 +136,20 @@ func TestHoldLastsUntilConsumersHaveCaughtUp(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		g := startBehind(t)
 		g.add("c -yes -timeout 1ms", `the orderly consumer group "ledger" reads it`, "gave up after 1ms",
-			"the hold is undone")
+			"no send was paused")
 		g.awaitSenders("Keys", "a b")
+		g.commit("a", "ledger", "Keys", 1)
 		ctx, interrupt := context.WithCancel(t.Context())
 		defer interrupt()
 		g.expect(g.watch(ctx, "c -yes", "", map[string]func(){"Sends are held": interrupt}), "the hold is undone")
 		g.awaitSenders("Keys", "a b")
 		check.Equal(t, "holds", g.holds(), 0)
 
-		g.expect(g.watch(t.Context(), "c -yes", "", map[string]func(){`"ledger" is 1 behind in "Keys"`: func() {
+		send := func() { check.NoError(t, g.trySend("a", "Keys")) }
+		g.expect(g.watch(t.Context(), "c -yes", "", map[string]func(){"Sends are held": send, "is 1 behind": func() {
 			g.awaitSenders("Keys", "")
 			g.awaitSenders("Plain", "a b c")
-			g.commit("a", "ledger", "Keys", 1)
+			g.commit("a", "ledger", "Keys", 2)
 		}}), "is 1 behind", "c is added")
 		g.awaitSenders("Keys", "a b c")
 		check.Equal(t, "holds", g.holds(), 0)
@@ -338,7 +342,12 @@ func TestPlanAdd(t *testing.T) {
 				c.edit(s)
 			}
 			var out strings.Builder
-			if p, err := planAdd(s, c.options, planner.OrderedTopics(s.others, c.options.Ordered)); err != nil {
+			ordered := func(topics []string) map[string]string {
+				all := planner.OrderedTopics(s.others, c.options.Ordered)
+				maps.DeleteFunc(all, func(topic, _ string) bool { return !slices.Contains(topics, topic) })
+				return all
+			}
+			if p, err := planAdd(s, c.options, ordered); err != nil {
 				out.WriteString(err.Error())
 			} else {
 				(&tool{stdout: &out}).printAddPlan(p)

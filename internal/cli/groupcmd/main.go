@@ -23,6 +23,9 @@ func Commands(env cli.Env) []cli.Command {
 	}), bind(env, defineRetire, cli.Command{
 		Name: "retire", Operands: "BROKERNAME", Example: "castor group retire broker-a",
 		Brief: "empty a broker group without losing a message, and remove it from the cluster",
+	}), bind(env, defineLeft, cli.Command{
+		Name: "left", Operands: "BROKERNAME", Example: "castor group left castor-a",
+		Brief: "list all that would be lost with a broker group, and fail unless that is nothing",
 	}), bind(env, defineRebalance, cli.Command{
 		Name: "rebalance", Example: "castor group rebalance -n 127.0.0.1:9876",
 		Brief: "spread the masters over their hosts by planned switches",

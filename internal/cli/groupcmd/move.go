@@ -14,19 +14,22 @@ import (
 // MoveCommand returns castor topic move, which runs in env.
 func MoveCommand(env cli.Env) cli.Command {
 	return bindTo("castor topic", env, defineMove, cli.Command{
-		Name: "move", Operands: "TOPIC...",
+		Name: "move", Operands: "[TOPIC]...",
 		Brief: "move the sends of live topics to other broker groups, also Apache's",
 		Details: `It copies no message and deletes none: consumers read the old queues and the new ones. If it is
-interrupted, repeat it to go on, or name the former broker groups in -to to go back.`,
-		Example: "castor topic move Orders -to castor-a -dry-run\ncastor topic move Orders -to broker-a,broker-b",
+interrupted, repeat it to go on, or name the former broker groups in -to to go back. It also works
+while the broker groups that the sends leave have failed.`,
+		Example: "castor topic move Orders -to castor-a -dry-run\ncastor topic move Orders -to broker-a,broker-b\n" +
+			"castor topic move -from castor-a",
 	})
 }
 
 func defineMove(flags *flag.FlagSet) func(context.Context, *tool) error {
 	var o handover.MoveOptions
 	flags.Var((*nameList)(&o.To), "to", "the broker `groups` that are to take all sends")
+	flags.Var((*nameList)(&o.From), "from", "take all moved topics back from these broker `groups`")
 	flags.BoolVar(&o.DryRun, "dry-run", false, "show the plan and change nothing")
-	flags.Var((*nameList)(&o.Without), "without", "go on without these broker `groups` or name servers, which are down")
+	flags.Var((*nameList)(&o.Failed), "without", "go on without these failed broker `groups` or name servers")
 	flags.Var((*nameList)(&o.SkipUsers), "skip-users", "neither copy nor compare these `users`; * means all")
 	defineWaits(flags, &o.Options, 0)
 	flags.Lookup("ignore").Usage = "consumer or producer `groups` that are not waited for"

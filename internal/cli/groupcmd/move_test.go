@@ -30,7 +30,8 @@ type moving struct {
 	*growing
 	apacheNames bool // The name server ignores holds, and does not look like Castor's.
 
-	lost string // The address of a name server that does not answer.
+	lost    string // The address of a name server that does not answer.
+	hanging string // The address of a broker that lets every request time out.
 
 	mu        sync.Mutex
 	writes    int // The command dies when this reaches 0.
@@ -49,6 +50,10 @@ func startMoving(t *testing.T, keys testcluster.Keys) *moving {
 func (g *moving) Call(
 	ctx context.Context, addr string, rc code.Request, h header.Appender, data []byte,
 ) (*remoting.Reply, error) {
+	if addr == g.hanging {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
 	if addr == g.lost {
 		return nil, errors.New("no answer")
 	}
@@ -87,7 +92,8 @@ func (g *moving) Call(
 func (g *moving) watchMove(line, answers string, on map[string]func()) string {
 	flags := flag.NewFlagSet("move", flag.ContinueOnError)
 	run := defineMove(flags)
-	topics := check.Must(cli.ParseOperands(flags, strings.Fields("-route-wait 20ms -timeout 1s "+line), "TOPIC..."))
+	topics := check.Must(cli.ParseOperands(flags, strings.Fields("-route-wait 20ms -timeout 1s "+line),
+		"[TOPIC]..."))
 	cfg := g.client.Config
 	cfg.Transport = g
 	out := &watcher{on: on}
@@ -220,7 +226,7 @@ func TestAnOrderedTopicMovesOnlyWhenItIsConsumed(t *testing.T) {
 		send()
 		g.move("Keys -to c -ignore readers", succeeds)
 		g.move("Keys -to c", "already takes its sends on c", succeeds)
-		g.move("Keys -to a -no-hold", "it was at its last move", "out of order", succeeds)
+		g.move("Keys -to a -no-hold", "it was ordered at its last move", "out of order", succeeds)
 	})
 }
 
@@ -302,24 +308,28 @@ func TestAMoveWaitsForRunningClients(t *testing.T) {
 	})
 }
 
-func TestAMoveGoesBackWithoutAGroupThatIsDown(t *testing.T) {
+func TestAMoveChecksItsArguments(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		g := startMoving(t, nil)
-		g.apacheNames = true
 		g.create("T", "a")
 		for line, want := range map[string]string{
 			"T": "name the broker groups", "T -to e": `no broker group "e"`, "T -to c -without c": "is both in",
-			"T -to c -ordered U": "none of the topics", "T -to c -without d": "takes no part", "U -to c": "is no topic",
-			"T -to c -without a": "a is running",
+			"T -to c -ordered U": "none of the topics", "U -to c": "is no topic", "-to c": "name either",
+			"T -from c": "name either", "-from c -to c": "is both in", "-from c": "no record of a move",
+			"T -to c -without d -dry-run": "takes no part",
 		} {
 			g.move(line, want)
 		}
 		g.move("T -to c", succeeds)
-		g.stop("c")
-		g.move("T -to a", "give -without c")
-		g.move("T -to a -without c -ordered T", "-no-hold gives it up", "nothing was changed")
-		g.move("T -to a -without c", "takes sends again if it returns", succeeds)
-		check.Equal(t, "senders", g.senders("T"), "a")
+		g.move("-from c -ordered U", "none of the topics")
+		g.move("T -to a -without typo -dry-run", "takes no part")
+		g.move("-from a,c", "give -to")
+		g.move("-from a,c -to b", succeeds)
+		g.create("U", "a,d")
+		g.stop("d")
+		g.move("U -to c", "give -without d")
+		g.move("U -to c -without d -ordered U", "-no-hold gives it up", "nothing was changed")
+		g.move("U -to c -without d", "have arrived", succeeds)
 	})
 }
 
@@ -375,7 +385,7 @@ func TestAddingAGroupRespectsEarlierMoves(t *testing.T) {
 		g.create("Keys", "a")
 		g.move("T -to d", succeeds)
 		g.move("Keys -ordered Keys -to c", succeeds)
-		g.add("d -yes", `"T" is not copied`, `"Keys": it was at its last move`, "d is added")
+		g.add("d -yes", `"T" is not copied`, `"Keys": it was ordered at its last move`, "d is added")
 		check.Equal(t, "senders", g.senders("T"), "d")
 	})
 }

@@ -109,7 +109,7 @@ func (r *retirement) survey(ctx context.Context) (*retireSurvey, error) {
 			s.heirs = append(s.heirs, g)
 		}
 	}
-	s.ordered = r.runner().OrderedTopics(ctx, all, r.Options)
+	s.ordered = r.runner().TopicsToHold(ctx, all, s.movingTopics(r.cancel), r.Options)
 	s.static, err = static.TopicsIn(all)
 	if err != nil {
 		return nil, err
@@ -119,6 +119,18 @@ func (r *retirement) survey(ctx context.Context) (*retireSurvey, error) {
 		return nil, err
 	}
 	return s, r.surveyLightQueues(ctx, s)
+}
+
+// movingTopics returns the topics whose keys move. They move once, when the group leaves the producers'
+// routes or returns to them.
+func (s *retireSurvey) movingTopics(cancel bool) (topics []string) {
+	isRetiring := s.report.Retirement.Stage != adminext.Serving
+	for key, value := range s.group.Values {
+		if config, _ := value.(body.TopicConfig); handover.IsWritable(config.Perm) && isRetiring == cancel {
+			topics = append(topics, key.Name)
+		}
+	}
+	return topics
 }
 
 // surveyLightQueues fills in s.light.
@@ -148,11 +160,6 @@ func planRetirement(s *retireSurvey, o retireOptions) (*retirePlan, error) {
 		cluster: s.group.Cluster, stage: s.report.Retirement.Stage, ordered: maps.Clone(s.ordered),
 		want: adminext.Retirement{IgnoredGroups: o.Ignore, AbandonedTopics: o.abandon}, permission: s.permission,
 	}
-	// Keys move once, when the group leaves the producers' routes or returns to them.
-	maps.DeleteFunc(p.ordered, func(topic, _ string) bool {
-		config, _ := s.group.Topic(topic)
-		return !handover.IsWritable(config.Perm) || (p.stage != adminext.Serving) != o.cancel
-	})
 	if o.cancel {
 		if len(s.orderLists) > 0 {
 			p.notes = append(p.notes, "castor group add "+name+" puts the group back into fixed lists of queues")

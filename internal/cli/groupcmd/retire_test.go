@@ -96,9 +96,10 @@ func TestRetireHandsOverWaitsAndRemoves(t *testing.T) {
 
 		g.expect(g.watchRetire("a", "y\ny\n", map[string]func(){
 			`"g" is 1 behind in "fifo"`: func() {
-				g.awaitSenders("fifo", "")
+				g.awaitSenders("fifo", "a b")
 				g.commit("a", "g", "fifo", 1)
 			},
+			"Sends are held": func() { g.awaitSenders("fifo", "") },
 			"has left the producers' routes": func() { // A producer has not learned that yet.
 				g.awaitSenders("fifo", "b")
 				g.awaitSenders("plain", "b")

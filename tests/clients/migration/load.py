@@ -100,7 +100,7 @@ class Application:
             first.setdefault(body, at)
         return first
 
-    def audit(self, group: str) -> str:
+    def audit(self, group: str, in_order: bool = True) -> str:
         """Checks that a group has received all that was acknowledged, in order, and nothing before its time."""
         wanted = {send.body for send in self.acknowledged() if send.verb != "rollback"}
 
@@ -113,7 +113,8 @@ class Application:
         for body, at in first.items():
             send, (key, number) = sends[body], body.split("-")
             check(send.verb != "rollback", f"{group} received {body}")
-            check(send.verb not in ORDERED or int(number) >= last[key], f"{group} received {body} after {last[key]}")
+            check(not in_order or send.verb not in ORDERED or int(number) >= last[key],
+                  f"{group} received {body} after {last[key]}")
             # Java records only the second of a timer.
             check(send.verb not in PENDING or at - send.began > self.pending_seconds - 2,
                   f"{group} received {body} early")

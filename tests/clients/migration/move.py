@@ -165,7 +165,7 @@ class Trip(Apache):
         dry_run, command = self.commands("Move a topic")
         plan = self.sh(dry_run)
         (self.directory / "plan").write_text(plan)
-        for words in "ShopWriters", "broadcasting", "consumes it orderly", 'user "shop-user"', "1 of JAVA":
+        for words in "ShopWriters", "broadcasting", "the orderly consumer group", 'user "shop-user"', "1 of JAVA":
             check(words in plan, f"the plan lacks {words}: {plan}")
         began = time.monotonic()
         self.sh(command)

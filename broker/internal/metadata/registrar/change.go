@@ -23,7 +23,7 @@ func (s *nameServer) registerChange(names []string) (done bool) {
 	var deleted []string
 	role := s.r.opts.Role()
 	accepted := s.accepted.Load()
-	req := s.r.newRequest(role, func() (topics []*body.TopicConfig) {
+	req := s.newRequestLocked(role, func() (topics []*body.TopicConfig) {
 		for _, name := range names {
 			if t, ok := s.r.opts.Topics.Topic(name); ok {
 				topics = append(topics, t)

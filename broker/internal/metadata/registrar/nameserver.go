@@ -11,9 +11,12 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/longlock"
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/cluster/closing"
 	"github.com/castor-mq/castor/internal/cluster/tablechange"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
+	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -49,6 +52,8 @@ type nameServer struct {
 	renewed     basis            // That of the last periodic registration.
 
 	takesChanges bool // The name server reads the fields of package tablechange.
+
+	closings closings
 }
 
 func newNameServer(r *Registrar, addr string) *nameServer {
@@ -121,7 +126,10 @@ func (s *nameServer) heartbeat() {
 	isForgotten := rc == code.QueryDataVersion && len(reply.Body) == 0
 	if accepted := s.accepted.Load(); registered == "false" || isForgotten || accepted == nil || *accepted != role {
 		s.registerAll()
+		return
 	}
+	_, hasNotes := reply.Ext(closing.PresentField)
+	s.followNotes(role, hasNotes || s.isJava.Load())
 }
 
 // registerAll sends nothing if another call has read the topics since this one began. So a series of
@@ -142,9 +150,14 @@ func (s *nameServer) registerAllLocked() {
 		s.withdrawLocked(role)
 		return
 	}
-	req := s.r.newRequest(role, s.r.opts.Topics.Topics)
+	_, err := s.readNotesLocked(role, s.r.opts.Config().RegisterBrokerTimeoutMills)
+	req := s.newRequestLocked(role, s.r.opts.Topics.Topics)
 	req.complete = role.ID != 0 || role.Active
-	reply, err := s.sendLocked(req)
+	var reply *remoting.Reply
+	// After a hang, the question can be lost with the old connection while a new one would take the registration.
+	if isAnswered := err == nil || cluster.Code(err) != 0; isAnswered {
+		reply, err = s.sendLocked(req)
+	}
 	if err != nil {
 		s.accepted.Store(nil)
 		if s.r.ctx.Err() == nil {

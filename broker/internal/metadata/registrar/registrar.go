@@ -7,6 +7,7 @@
 // registrar.go schedules the work, nameserver.go talks to one name server, request.go builds the
 // requests, pages.go sends large tables, and change.go single topics. standby.go holds the optional
 // standby route, address.go the advertised address, and learn.go the name servers of other replicas.
+// closing.go closes the queues of topics that have moved away while the group had failed.
 package registrar
 
 import (
@@ -68,6 +69,8 @@ type Options struct {
 	Role          func() Role
 	// QueueMapping returns the mapping of a static topic, or nil. It may be nil.
 	QueueMapping func(topic string) *body.TopicQueueMappingDetail
+	// UpdateTopics stores changed topics. It alone may block.
+	UpdateTopics func([]body.TopicConfig) error
 	// HAAddr returns the address of the replication port.
 	HAAddr func() string
 	// BoundPort is the client port, which is advertised while listenPort is 0.

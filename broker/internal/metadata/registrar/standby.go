@@ -79,7 +79,7 @@ func (s *nameServer) syncStandby() {
 	isDue := !state.current || state.version != version || age < standbyRepeat
 	switch {
 	case state.chosen && isDue:
-		_, err := s.sendLocked(standbyRequest(s.r.newRequest(role, s.r.opts.Topics.Topics)))
+		_, err := s.sendLocked(standbyRequest(s.newRequestLocked(role, s.r.opts.Topics.Topics)))
 		state.registered = true
 		state.current = err == nil
 		state.version = version

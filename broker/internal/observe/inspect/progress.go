@@ -32,6 +32,17 @@ func (s *Service) GroupsOfTopic(topic string) []string {
 	return slices.Compact(groups)
 }
 
+// LockersOfTopic returns the sorted groups that have a lock on a queue of a topic.
+func (s *Service) LockersOfTopic(topic string) (groups []string) {
+	for _, lock := range s.Tables.Locks() {
+		if lock.Topic == topic {
+			groups = append(groups, lock.Group)
+		}
+	}
+	slices.Sort(groups)
+	return slices.Compact(groups)
+}
+
 // ConsumedTopics returns, by group, the sorted topics of the account. only is empty for all groups. A
 // topic counts if the group has an offset or a subscription in it, if it is the parent of the group's
 // lite topics, or if it holds retries of such a topic. A broadcasting group has none.

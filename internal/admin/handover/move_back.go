@@ -1,0 +1,104 @@
+package handover
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/cluster/closing"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
+)
+
+// batches returns the topics to move by their targets, which are joined with commas. Without o.From that is
+// one batch. An error about some topics comes with the batches of the others.
+func (run *Runner) batches(ctx context.Context, o MoveOptions) (map[string][]string, error) {
+	if len(o.From) == 0 {
+		return map[string][]string{strings.Join(o.To, ","): o.Topics}, nil
+	}
+	moves, err := run.Client.Moves(ctx)
+	notes, unread := run.Client.KVTable(ctx, closing.Namespace)
+	if err = cmp.Or(err, unread); err != nil {
+		return nil, fmt.Errorf("%w; start that name server, or name it in -without", err)
+	}
+	isLeft := func(name string) bool { return slices.Contains(o.From, name) }
+	maps.DeleteFunc(moves, func(_ string, m adminclient.Move) bool {
+		return !slices.ContainsFunc(slices.Concat(m.From, m.Back, m.To), isLeft)
+	})
+	if len(moves) == 0 {
+		return nil, fmt.Errorf("the name servers have no record of a move to or from %q", o.From)
+	}
+	topics := slices.Sorted(maps.Keys(moves))
+	if others := except(o.Ordered, topics); len(others) > 0 {
+		return nil, fmt.Errorf("-ordered: %q is none of the topics to move", others[0])
+	}
+	batches := map[string][]string{}
+	for _, topic := range topics {
+		last := moves[topic]
+		hasNote := func(name string) bool { return notes[closing.Note{Topic: topic, Group: name}.Key()] != "" }
+		to := strings.Join(except(last.To, o.From), ",")
+		if slices.ContainsFunc(last.To, isLeft) {
+			to = cmp.Or(strings.Join(o.To, ","), strings.Join(except(last.Back, o.From), ","), to)
+		} else if !last.Unfinished() && !slices.ContainsFunc(o.From, hasNote) {
+			run.Printf("%q has moved to %s already.\n", topic, to)
+			continue
+		}
+		batches[to] = append(batches[to], topic)
+	}
+	if homeless := batches[""]; homeless != nil {
+		delete(batches, "")
+		err = fmt.Errorf("no record says where %q came from; give -to", homeless)
+	}
+	return batches, err
+}
+
+// printWayBack prints the commands that reverse the moves of the plan.
+func (m *move) printWayBack(title string) {
+	var own, byHand []string
+	for _, t := range m.plan.moves {
+		if len(t.record.Back) > 0 && !slices.Equal(t.record.Back, m.To) {
+			own = append(own, adminclient.MoveCommand([]string{t.name}, t.record.Back))
+			byHand = append(byHand, m.plan.linesForApache(t, m.Client.NameServers)...)
+		}
+	}
+	m.Section(title, own)
+	m.Section("Or with Apache's mqadmin alone, which gives up the order of keys", byHand)
+}
+
+// linesForApache reverses a move without a request to its targets. It is empty if a former group is unknown.
+func (p *movePlan) linesForApache(t *topicMove, nameServers []string) (lines []string) {
+	add := func(command string, args ...any) {
+		line := "mqadmin " + command + " -n " + adminclient.ShellWord(strings.Join(nameServers, ";"))
+		for _, arg := range args {
+			line += " " + adminclient.ShellWord(fmt.Sprint(arg))
+		}
+		lines = append(lines, line)
+	}
+	for _, name := range t.record.Back {
+		c, known := t.configs[name]
+		if !known || p.hasFailed(name) {
+			return nil
+		}
+		// With -o true, mqadmin also writes a fixed list of queues.
+		add("updateTopic", "-b", p.groups[name].Addr, "-t", t.name, "-r", c.ReadQueueNums, "-w", c.WriteQueueNums,
+			"-p", c.Perm|rocketmq.PermReadWrite, "-o", c.Order && t.record.List != "")
+	}
+	for _, name := range except(t.record.To, t.record.Back) {
+		n := closing.Note{Topic: t.name, Group: name, To: t.record.Back}
+		add("updateKvConfig", "-s", closing.Namespace, "-k", n.Key(), "-v", n.Value())
+	}
+	if t.record.List != "" {
+		add("updateKvConfig", "-s", adminclient.OrderNamespace, "-k", t.name, "-v", t.record.List)
+	} else if t.needsList && t.record.Unfinished() {
+		add("deleteKvConfig", "-s", adminclient.OrderNamespace, "-k", t.name)
+	}
+	if t.isOrdered() && t.record.Unfinished() {
+		add("deleteKvConfig", "-s", routeext.HoldNamespace, "-k", t.name)
+	}
+	add("deleteKvConfig", "-s", adminclient.MoveNamespace, "-k", t.name)
+	return lines
+}

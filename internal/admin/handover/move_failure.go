@@ -1,0 +1,128 @@
+package handover
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/nearest"
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq/probe"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// patience is the time in which a broker group must show that it takes sends. It covers a failover.
+const patience = cluster.DefaultTimeout
+
+// failure says why a broker group takes no sends.
+type failure struct {
+	reason  string
+	answers bool // It still tells its definitions.
+	certain bool // Another look would not help.
+}
+
+// findFailures examines the broker groups of a move, other than its targets.
+func (m *move) findFailures(ctx context.Context, s *moveSurvey, names []string) error {
+	masters, err := m.Client.Masters(ctx)
+	if err != nil {
+		return err
+	}
+	for _, name := range m.To {
+		if _, known := masters[name]; !known || s.hasFailed(name) {
+			return fmt.Errorf("no broker group %q is running%s", name,
+				nearest.Hint(name, slices.Sorted(maps.Keys(masters))))
+		}
+	}
+	for _, name := range except(m.Failed, names) {
+		m.Printf("Warning: -without names %q, which takes no part in this move.\n", name)
+	}
+	found := make([]*failure, len(names))
+	cluster.Parallel(names, func(i int, name string) {
+		wasTarget := slices.ContainsFunc(s.topics, func(use *topicUse) bool {
+			return slices.Contains(use.last.To, name)
+		})
+		if slices.Contains(m.To, name) || s.hasFailed(name) {
+			return
+		}
+		found[i] = m.examine(ctx, name, wasTarget)
+	})
+	for i, name := range names {
+		if found[i] != nil {
+			m.failures[name] = found[i]
+		}
+	}
+	isFirstMove := slices.ContainsFunc(s.topics, func(use *topicUse) bool { return use.last.Stage == 0 })
+	if !isFirstMove || m.isHurried() { // The roster would wait for a hanging group once more.
+		return ctx.Err()
+	}
+	roster, err := m.Client.Roster(ctx)
+	if err != nil {
+		return err
+	}
+	for _, b := range roster.Stopped() { // No record says whether it has the topic.
+		if !s.hasFailed(b.Name) {
+			return fmt.Errorf("%s has no master; start it, or give -without %[1]s", b.Name)
+		}
+	}
+	return nil
+}
+
+// examine returns nil as soon as a broker group takes sends. One that has been the target of a move was
+// registered with all name servers, so it is cut off if one lacks it now.
+func (m *move) examine(ctx context.Context, name string, wasTarget bool) (last *failure) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	for ; ctx.Err() == nil; clock.Sleep(ctx, m.Client.Clock, patience/10) {
+		f := m.look(ctx, name)
+		if f == nil && wasTarget && m.checkRegistered(ctx, name) != nil {
+			f = &failure{reason: "a name server has lost it"}
+		}
+		if f == nil || f.certain {
+			return f
+		}
+		last = cmp.Or(last, f) // The deadline may have cut a later look short.
+	}
+	return last
+}
+
+// look takes a refusal of this tool for no failure, because the clients may have other rights.
+func (m *move) look(ctx context.Context, name string) *failure {
+	masters, err := m.Client.Masters(ctx)
+	addr, isRegistered := masters[name]
+	switch {
+	case err != nil:
+		return &failure{reason: err.Error()}
+	case !isRegistered:
+		return &failure{reason: "it is down, or cut off from the name servers", certain: true}
+	case addr == "":
+		return &failure{reason: "it has no master"}
+	}
+	state, err := m.readState(ctx, addr)
+	if state.SendRefusal != "" {
+		return &failure{reason: "it refuses sends: " + state.SendRefusal, answers: true, certain: true}
+	} else if state.IsCastor { // Apache's broker takes no probe.
+		return m.probe(ctx, adminclient.Broker{Name: name, Addr: addr})
+	}
+	isRefused := adminclient.Code(err) == code.NoPermission || cluster.Advice(err) != ""
+	if err == nil || isRefused {
+		return nil
+	}
+	return &failure{reason: "it does not answer: " + err.Error()}
+}
+
+func (m *move) probe(ctx context.Context, b adminclient.Broker) *failure {
+	sent, err := m.Client.Send(ctx, b.Queue(probe.Topic, 0), adminclient.Outgoing{Body: []byte(probe.Body)})
+	switch rc := adminclient.Code(err); {
+	case rc == code.NoPermission || rc == code.FlowControl:
+		return nil
+	case err != nil:
+		return &failure{reason: "it takes no send: " + err.Error(), answers: true}
+	case sent.Status != "SEND_OK":
+		return &failure{reason: "it answers a send with " + sent.Status, answers: true}
+	}
+	return nil
+}

@@ -1,0 +1,56 @@
+package status
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/cluster/closing"
+)
+
+// describeFailedMoves names the moved topics that a failed broker group leaves without a writable queue, and the
+// queues that a move could not close. The brokers must have been surveyed.
+func describeFailedMoves(ctx context.Context, c *adminclient.Client, s *survey) (lines []Reason) {
+	c = s.throughAnsweringNameServers(c)
+	// describeHolds reports name servers that do not tell their records.
+	moves, _ := c.Moves(ctx)
+	notes, _ := c.KVTable(ctx, closing.Namespace)
+	stuck := map[string][]string{} // The topics, by their broker groups.
+	for _, topic := range slices.Sorted(maps.Keys(moves)) {
+		if moves[topic].Unfinished() || slices.ContainsFunc(moves[topic].To, s.takesSends) {
+			continue
+		}
+		// The record may be that of a deleted topic, or of one that was reopened by hand.
+		route, err := c.Route(ctx, topic)
+		if err == nil && !slices.ContainsFunc(closing.Writers(route), s.takesSends) {
+			groups := strings.Join(moves[topic].To, ",")
+			stuck[groups] = append(stuck[groups], topic)
+		}
+	}
+	for _, groups := range slices.Sorted(maps.Keys(stuck)) {
+		lines = append(lines, reasonf("no queue takes the sends of %s; repair %s, or run castor topic move -from %s",
+			strings.Join(stuck[groups], ", "), groups, groups))
+	}
+	for _, n := range closing.Parse(notes) {
+		if route, err := c.Route(ctx, n.Topic); err == nil && n.InForce(route) {
+			lines = append(lines, reasonf("%s has not closed its queues of %q; once it has recovered, run %v",
+				n.Group, n.Topic, adminclient.MoveCommand([]string{n.Topic}, n.To)))
+		}
+	}
+	return lines
+}
+
+// takesSends reports whether a broker group has a master that is not known to be silent or to refuse sends.
+func (s *survey) takesSends(group string) bool {
+	for _, b := range s.brokers {
+		if b.Name == group && b.registered && b.ID == 0 {
+			answers := b.err == nil || isRefusal(b.err)
+			return answers && b.SendRefusal == ""
+		}
+	}
+	return slices.ContainsFunc(s.routes, func(t *routeTable) bool {
+		return t.info != nil && t.info.BrokerAddrTable[group].BrokerAddrs[0] != ""
+	})
+}

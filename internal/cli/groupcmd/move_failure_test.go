@@ -1,0 +1,167 @@
+package groupcmd
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/cluster/closing"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
+)
+
+// These tests have Castor's name server. tests/clients/migration/failures.py has Apache's.
+
+func (g *moving) awaitClosed(group string, topics ...string) {
+	g.t.Helper()
+	check.Eventually(g.t, "the notes are deleted", func() bool {
+		return len(check.Must(g.client.KVTable(g.t.Context(), closing.Namespace))) == 0
+	})
+	for _, topic := range topics {
+		check.Equal(g.t, "the permission of "+topic, g.topic(group, topic).Perm, 4)
+	}
+}
+
+func (g *growing) status() string {
+	out, _ := g.mqadmin("status")
+	return out
+}
+
+// restart fails if the group ever offers writable queues of a topic.
+func (g *moving) restart(name string, b *testcluster.Server, topic string) {
+	g.Restart(b)
+	g.addr[name] = b.Addr
+	for range 50 {
+		check.Equal(g.t, name+" takes sends", strings.Contains(g.senders(topic), name), false)
+		time.Sleep(time.Millisecond)
+	}
+}
+
+func TestAllTopicsLeaveAGroupThatIsDown(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startMoving(t, nil)
+		g.create("T", "a,b")
+		g.create("Keys", "a")
+		g.create("Closed", "a")
+		g.create("Deleted", "a")
+		g.move("T Keys Closed Deleted -ordered Keys -to c", "castor topic move T -to 'a,b'", succeeds)
+		g.setUp("updateTopic -b @a -t Closed -p 0 --keep", "deleteTopic -c DefaultCluster -t Deleted")
+		check.Equal(t, "a healthy cluster has the finding", strings.Contains(g.status(), "no queue"), false)
+		g.stop("c")
+		g.expect(g.status(), "no queue takes the sends of Closed, Keys, T; repair c, or run castor topic move -from c")
+		g.move("-from c -dry-run", "left on c until it recovers")
+		check.Equal(t, "senders", g.senders("T"), "")
+
+		began := time.Now()
+		g.move("-from c -route-wait 35s", `["Keys"] did not move`, `"Deleted" is no topic`)
+		check.Equal(t, "it is quick", time.Since(began) < time.Second, true)
+		check.Equal(t, "senders", g.senders("T")+" "+g.senders("Closed")+" "+g.senders("Keys"), "a,b a ")
+		g.expect(g.watchMove("Keys -to a", "y\nn\n", nil), "can overtake", "did not move")
+		g.expect(g.watchMove("Keys -to a", "y\ny\n", nil), succeeds)
+		g.move("Keys -to a", "already takes its sends", succeeds)
+		g.expect(g.status(), `c has not closed its queues of "Keys"`)
+
+		g.restart("c", g.Brokers[2], "Keys")
+		g.awaitClosed("c", "T", "Keys", "Closed")
+		check.Equal(t, "senders", g.senders("Deleted"), "c")
+		g.move("Keys -to c", "Sends are held", succeeds)
+		check.Equal(t, "senders", g.senders("Keys"), "c")
+	})
+}
+
+func TestTheWayBackStartsFromAnyInterruptedMove(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startMoving(t, nil)
+		g.apacheNames = true
+		var topics []string
+		step := 1
+		if testing.Short() {
+			step = 7
+		}
+		for _, to := range []string{"c", "a,b"} {
+			for n, killed := 1, true; killed; n += step {
+				topic := fmt.Sprint("T", len(topics))
+				topics = append(topics, topic)
+				g.create(topic, "a,b")
+				line := topic + " -ordered " + topic + " -yes -to "
+				if to != "c" {
+					g.move(line+"c", succeeds)
+				}
+				g.writes = n
+				killed = !strings.HasSuffix(g.watchMove(line+to, "", nil), succeeds)
+				g.writes = -1
+			}
+		}
+		g.hanging = g.addr["c"]
+		began := time.Now()
+		g.move("-from c -no-hold", "it does not answer", succeeds)
+		check.Equal(t, "it is quick", time.Since(began) < 10*time.Second, true)
+		for _, topic := range topics {
+			check.Equal(t, "the senders of "+topic, g.senders(topic), "a,b")
+		}
+		check.Equal(t, "holds", len(check.Must(g.client.KVTable(t.Context(), "IGNORED"))), 0)
+		g.awaitClosed("c")
+	})
+}
+
+func TestATopicLeavesAGroupThatIsShortOfReplicas(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		o := testcluster.Options{Controllers: 1, Brokers: 3, FixedPorts: true}
+		g := &moving{growing: startGrowingWith(t, o, "b"), writes: -1, afterEach: func() {}}
+		master := g.AwaitMaster("")
+		g.addr["broker-a"] = master
+		g.AwaitRoute("broker-a")
+		check.Must(g.client.UpdateBrokerConfig(t.Context(), master, "minInSyncReplicas", "2"))
+		g.create("T", "b")
+		g.move("T -to broker-a", succeeds)
+		check.NoError(t, g.trySend("broker-a", "T"))
+		followers := slices.DeleteFunc(slices.Clone(g.Brokers[:3]), func(b *testcluster.Server) bool {
+			return b.Addr == master
+		})
+		g.Crash(followers...)
+		g.move("T -to b", "goes on without broker-a", `up to 1 for "readers"`, succeeds)
+		for range 35 { // The master registers again in this time.
+			check.Equal(t, "senders", g.senders("T"), "b")
+			time.Sleep(time.Second)
+		}
+		g.Restart(followers...)
+		g.awaitClosed("broker-a", "T")
+	})
+}
+
+func TestAWrongNoteClosesNoQueue(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startMoving(t, nil)
+		g.create("T", "a")
+		g.move("T -to c", succeeds)
+		for _, targets := range []string{"c", "typo", "{", "a"} {
+			check.NoError(t, g.client.PutKV(t.Context(), closing.Namespace, "T@c", targets))
+			time.Sleep(2 * time.Second)
+			check.Equal(t, "senders", g.senders("T"), "c")
+		}
+		g.move("T -to c", succeeds)
+		g.awaitClosed("a", "T")
+	})
+}
+
+func TestThePrintedLinesGoBackWithoutTheTarget(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startMoving(t, nil)
+		g.create("T", "a,b")
+		check.NoError(t, g.client.PutKV(t.Context(), adminclient.OrderNamespace, "T", "a:1;b:1"))
+		out := g.watchMove("T -to c -yes", "", nil)
+		g.stop("c")
+		for line := range strings.Lines(strings.ReplaceAll(out, "'", "")) {
+			if command, ok := strings.CutPrefix(line, "  mqadmin "); ok {
+				g.setUp(command)
+			}
+		}
+		check.Equal(t, "senders", g.senders("T"), "a,b")
+		g.restart("c", g.Brokers[2], "T")
+		g.awaitClosed("c", "T")
+	})
+}

@@ -1,0 +1,129 @@
+package groupcmd
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/handover"
+	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
+	"github.com/castor-mq/castor/internal/testkit/testcluster"
+	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
+)
+
+func TestAllCommandsSeeTheOrderInATopicsUse(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startMoving(t, nil)
+		for _, topic := range []string{"Locked", "Keyed", "Plain"} {
+			g.create(topic, "a")
+		}
+		g.OK(g.addr["a"], code.LockBatchMQ, nil, fastjson.Marshal(&body.LockBatchRequestBody{
+			ConsumerGroup: "readers", ClientID: "till", MqSet: []body.MessageQueue{{Topic: "Locked", BrokerName: "a"}},
+		}))
+		check.NoError(t, g.trySend("a", "Keyed", "__SHARDINGKEY", "k"))
+		const locks, keys = `the orderly consumer group "readers" reads it`, "its messages have sharding keys"
+		for topic, reason := range map[string]string{"Locked": locks, "Keyed": keys, "Plain": ""} {
+			g.move(topic+" -to c -dry-run", reason)
+			out, exit := g.mqadmin("updateTopic -b @a -r 2 -w 2 -t " + topic)
+			check.Equal(t, "exit code", exit, 0)
+			check.Equal(t, "it warns", strings.Contains(g.expect(out, reason), "overtake"), reason != "")
+		}
+		g.add("b -yes -timeout 50ms -ordered Keyed", "no send was paused")
+		g.add("b -yes -timeout 50ms", `"Locked": `+locks, keys+", but cannot be held", "Sends are held", "b is added")
+		g.commit("a", "readers", "Keyed", 1)
+		g.retire("a -dry-run", `"Locked": `+locks, `"Keyed": `+keys)
+	})
+}
+
+// withoutLocks answers as Apache's broker does, which does not tell its locks.
+type withoutLocks struct{ adminclient.Transport }
+
+func (w withoutLocks) Call(
+	ctx context.Context, addr string, rc code.Request, h header.Appender, data []byte,
+) (*remoting.Reply, error) {
+	if rc == code.QueryTopicConsumeByWho {
+		h = &header.QueryTopicConsumeByWhoRequest{Topic: "T"}
+	}
+	return w.Transport.Call(ctx, addr, rc, h, data)
+}
+
+func TestASilentConsumerLeavesTheOrderUnknown(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startMoving(t, nil)
+		g.create("T", "a")
+		g.OK(g.addr["a"], code.HeartBeat, nil, fastjson.Marshal(&body.HeartbeatData{
+			ClientID:        "till",
+			ConsumerDataSet: []body.ConsumerData{{GroupName: "readers", MessageModel: body.Clustering}},
+		}))
+		cfg := g.client.Config
+		cfg.Transport = withoutLocks{g.Transport}
+		var out strings.Builder
+		run := (&tool{client: adminclient.New(cfg), stdout: &out}).runner()
+		o := handover.MoveOptions{Topics: []string{"T"}, To: []string{"c"}, DryRun: true}
+		o.Timeout = time.Second
+		check.NoError(t, run.Move(t.Context(), o))
+		run.TopicsToHold(t.Context(), g.settings(), o.Topics, o.Options)
+		check.Equal(t, out.String(), strings.Count(out.String(), `unknown: a consumer of "readers" has not`), 2)
+	})
+}
+
+func TestAHoldDoesNotWaitForAnOfflineGroup(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startMoving(t, nil)
+		g.create("T", "a")
+		send := func() { check.NoError(t, g.trySend("a", "T")) }
+		const line = "T -ordered T -to c -yes -route-wait 1s"
+		g.expect(g.watchMove(line, "", map[string]func(){"are readable": send}), "no send was paused")
+		g.commit("a", "readers", "T", 1)
+		g.expect(g.watchMove(line+" -timeout 30s", "", map[string]func(){"Sends are held": send}),
+			"has consumed nothing during the pause; the hold is undone")
+		check.Equal(t, "senders", g.senders("T"), "a")
+	})
+}
+
+func TestAPlanNamesAReaderThatCommitsNothing(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startMoving(t, nil)
+		g.create("T", "a")
+		check.NoError(t, g.trySend("a", "T"))
+		g.OK(g.addr["a"], code.PullMessage, testcluster.Pull("job", "T", 0, 0), nil)
+		g.move("T -to c", `"job" has pulled "T" and committed nothing`, succeeds)
+	})
+}
+
+func TestLeftListsAllThatWouldBeLost(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startMoving(t, nil)
+		left := func(line string, want ...string) {
+			t.Helper()
+			var out strings.Builder
+			err := runGroup(t.Context(), g.env("", &out, &out), strings.Fields("left "+line))
+			g.expect(fmt.Sprint(out.String(), "error: ", err), want...)
+		}
+		g.create("T", "a")
+		g.move("T -to c", succeeds)
+		g.setUp("updateTopic -b @c -t %DLQ%other -r 1 -w 1")
+		check.NoError(t, g.trySend("c", "T"))
+		check.NoError(t, g.trySend("c", "%DLQ%other"))
+		left("c", "send to c:\n  T", "still takes sends")
+		g.move("-from c", succeeds)
+		left("c", "still takes retries")
+		check.Must(g.client.UpdateBrokerConfig(t.Context(), g.addr["c"], "brokerPermission", "4"))
+		left("c", `lag: 1 of "readers" in "T"`, `dead letters: 1 in "%DLQ%other"`, "still has messages")
+		left("c -json", `"kind":"dead letters"`, "still has messages")
+		left("c -ignore readers -abandon %DLQ%other", "given up: lag: 1", succeeds)
+		g.commit("c", "readers", "T", 1)
+		g.setUp("deleteTopic -c New -t %DLQ%other")
+		left("c", "Nothing is left", "CASTOR_MOVED_TOPICS -k T", succeeds)
+		g.stop("c")
+		left("c", "is unknown")
+	})
+}

@@ -1,0 +1,89 @@
+// Package closing keeps a broker group that has failed from taking a topic's sends again when it returns.
+//
+// A move cannot close the queues of such a group, so it leaves a Note with the name servers. A broker of
+// Castor reads the notes before it registers, closes its queues, and deletes its note. Apache's broker reads
+// none, so the group that has taken the sends hides its queues in the route until the move is repeated.
+//
+// A note counts only while the route shows writable queues on one of its targets. So a note that is lost,
+// outdated or wrong never takes the last writable queues from a topic.
+package closing
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
+)
+
+const (
+	// Namespace is the key-value namespace of the notes. A key is TOPIC@GROUP, and its value lists the targets
+	// with commas. Operators also write notes with mqadmin.
+	Namespace = "CASTOR_CLOSING"
+	// PresentField, in the answer of Castor's name server to a heartbeat, says that it has notes.
+	PresentField = "hasClosings"
+)
+
+// Note says that the sends of a topic have left a broker group whose queues may still be writable.
+type Note struct {
+	Topic, Group string
+	To           []string // The broker groups that have taken the sends.
+}
+
+// Parse returns the notes in a table of Namespace, sorted by their keys.
+func Parse(table map[string]string) (notes []Note) {
+	for _, key := range slices.Sorted(maps.Keys(table)) {
+		topic, group, _ := strings.Cut(key, "@")
+		notes = append(notes, Note{Topic: topic, Group: group, To: strings.Split(table[key], ",")})
+	}
+	return notes
+}
+
+// Key returns the note's key in Namespace.
+func (n Note) Key() string { return n.Topic + "@" + n.Group }
+
+// Value returns the note's value in Namespace.
+func (n Note) Value() string { return strings.Join(n.To, ",") }
+
+// InForce reports whether the topic's route confirms that its sends have moved away.
+func (n Note) InForce(route *body.TopicRouteData) bool {
+	return !slices.Contains(n.To, n.Group) && slices.ContainsFunc(Writers(route), func(name string) bool {
+		return slices.Contains(n.To, name)
+	})
+}
+
+// Writers returns the broker groups that have a master and writable queues in a route.
+func Writers(route *body.TopicRouteData) (names []string) {
+	masters := cluster.RouteMasters(route)
+	for _, q := range route.QueueDatas {
+		if q.Perm&rocketmq.PermWrite != 0 && q.WriteQueueNums > 0 && masters[q.BrokerName] != "" {
+			names = append(names, q.BrokerName)
+		}
+	}
+	return names
+}
+
+// Hide makes the group's queues read-only in a route of c's name server, if the note is in force. That lasts
+// until the group registers a change of its topics. A name server of Apache RocketMQ 4 refuses it.
+func (n Note) Hide(ctx context.Context, c *cluster.Client, route *body.TopicRouteData) error {
+	var hidden body.TopicRouteData
+	for _, q := range route.QueueDatas {
+		if q.BrokerName == n.Group && q.Perm&rocketmq.PermWrite != 0 {
+			q.Perm &^= rocketmq.PermWrite
+			hidden.QueueDatas = append(hidden.QueueDatas, q)
+		}
+	}
+	if len(hidden.QueueDatas) == 0 || !n.InForce(route) {
+		return nil
+	}
+	_, err := c.Lookup(ctx, cluster.Request{
+		Code: code.RegisterTopicInNamesrv, Header: &header.RegisterTopicRequest{Topic: n.Topic},
+		Body: body.EncodeRoute(&hidden, false),
+	})
+	return err
+}
