@@ -129,7 +129,7 @@ var Properties = map[string]Property{
 	message.PropPopCK: {ByBroker, byTools | PopDelivery},
 	PropFirstPopTime:  {ByClient, PopRetry | Resend},
 	PropOriginGroup:   {ByClient, PopRetry},
-	PropPopOrigin:     {ByClient, sentAgain | PopRetry | PopDelivery},
+	PropPopOrigin:     {ByClient, sentAgain | Retry | PopRetry | PopDelivery},
 
 	// The copy of a packed batch takes one queue offset. Brokers refuse the next two in a send.
 	message.PropInnerNum:      {ByUser, sentAgain | Retry | PopRetry | Handover},

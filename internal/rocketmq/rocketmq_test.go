@@ -84,7 +84,7 @@ func TestEachCopyOfAMessageWithEveryProperty(t *testing.T) {
 		Send:          broker + real + " TIMER_DUE_MS TIMER_CLOCK_ERA CASTOR_OWNER __RMQ.TRANSIENT.x",
 		Half:          "__transactionId__ TRANSACTION_CHECK_TIMES",
 		DeadLetter:    "DELAY" + dlq,
-		Retry:         "DELAY RETRY_TOPIC ORIGIN_MESSAGE_ID CASTOR_OWNER" + dlq + real + times + packed,
+		Retry:         "DELAY RETRY_TOPIC ORIGIN_MESSAGE_ID CASTOR_OWNER CASTOR_POP_ORIGIN" + dlq + real + times + packed,
 		DelayDelivery: "DELAY" + times,
 		TimerDelivery: "TIMER_CLOCK_ERA" + history,
 		TimerRoll:     "TIMER_ROLL_TIMES",
