@@ -8,13 +8,15 @@
 //
 // Apache RocketMQ dispatches, retries and delivers timers in the background. So a step ends only when its
 // effect can be read, and no line depends on how long that took. If the transcripts still differ, Apache's
-// side runs again. Castor's side gets no second chance, because a race there is a fault.
+// side runs again. Castor's side does not, because a race there is a fault. Either side starts again once if
+// the machine was too slow to send a timer message in time.
 //
 // The comparison excuses nothing. Where the manual lists a difference, Apache's side is driven so that it
 // gives Castor's result, or both sides avoid the case. Each such place names its row with side.allows.
 //
 //	program_test.go    the steps, and how they are drawn
 //	side_test.go       runs a program on one side
+//	hold_test.go       the step in which a request is held
 //	operator_test.go   the operator's steps
 //	remoting_test.go, pull_test.go, grpc_test.go   the clients, which behave as Java's do
 //	listed_test.go     the differences that the manual lists

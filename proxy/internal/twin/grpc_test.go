@@ -43,7 +43,8 @@ func (c *grpcClient) codeOf(status *mqv2.Status) string {
 	if status.GetCode() == mqv2.Code_OK {
 		return ok
 	}
-	if strings.HasSuffix(status.GetMessage(), "(NO_PERMISSION)") && !c.allows(refusalStatus) {
+	isFromBroker := strings.HasSuffix(status.GetMessage(), "(NO_PERMISSION)")
+	if isFromBroker && status.GetCode() == mqv2.Code_FORBIDDEN && !c.allows(refusalStatus) {
 		return mqv2.Code_INTERNAL_SERVER_ERROR.String()
 	}
 	return status.GetCode().String()
@@ -93,7 +94,19 @@ func (c *grpcClient) hasPresentRoute() bool {
 	return readable == mayRead*c.readQueues && writable == mayWrite*c.writeQueues
 }
 
+// configure opens a new stream if Apache's proxy has waited too long for its broker, as a client does.
 func (c *grpcClient) configure(settings *mqv2.Settings) {
+	c.await("the settings", func() bool {
+		err := c.sendSettings(settings)
+		if err != nil && c.Name == apacheName {
+			c.disconnect(false)
+			return false
+		}
+		return check.Must(true, err)
+	})
+}
+
+func (c *grpcClient) sendSettings(settings *mqv2.Settings) error {
 	if c.telemetry == nil {
 		c.calls, c.hangUp = context.WithCancel(c.ctx)
 		c.telemetry = c.open(c.calls, "Telemetry")
@@ -101,7 +114,7 @@ func (c *grpcClient) configure(settings *mqv2.Settings) {
 	defer time.AfterFunc(patience, c.hangUp).Stop()
 	settings.RequestTimeout = durationpb.New(3 * time.Second)
 	_ = c.telemetry.SendMsg(&mqv2.TelemetryCommand{Command: &mqv2.TelemetryCommand_Settings{Settings: settings}})
-	check.Must(0, c.telemetry.RecvMsg(new(mqv2.TelemetryCommand)))
+	return c.telemetry.RecvMsg(new(mqv2.TelemetryCommand))
 }
 
 func (c *grpcClient) send(how string, _ int, list []outgoing) (string, func(string) string) {

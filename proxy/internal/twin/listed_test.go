@@ -35,12 +35,14 @@ var (
 	retryFilter       = listed("Repeats an ordered batch whatever the filter is now, and applies SQL92")
 	forgottenBatch    = listed("Forgets the deliveries of an ordered batch")
 	returnedMessage   = listed("Leaves `WAIT` as it is on a returned message")
-	passedAgain       = listed("may be judged again by the next pop")
+	passedAgain       = listed("Can judge messages again that an empty pop has passed")
 	undelayedLetter   = listed("Gives a dead letter no property of a delay")
-	promptRetry       = listed("In POP, a retry is visible as soon as the invisible time ends")
+	promptRetry       = listed("Does not delay the retry of a popped message again")
 	followingRetries  = listed("Retries follow a change between push and POP.")
-	skippedRetries    = listed("A reset to the present also skips the waiting retries.")
+	skippedRetries    = listed("A reset to the present also skips the waiting retries of pops.")
 	closedQueue       = listed("Commits a transaction to another queue if its own has been closed")
+	closedBatch       = listed("Keeps an ordered batch invisible while its queue is closed")
+	resetOfNoQueue    = listed("Refuses to reset a queue that the topic lacks")
 	deadLetterOrigin  = listed("Sets `DLQ_ORIGIN_TOPIC` and `DLQ_ORIGIN_MESSAGE_ID`")
 )
 
@@ -56,8 +58,7 @@ func (s *side) isListed(name string, properties map[string]string) bool {
 	case name == "CASTOR_OWNER", isDestination && properties["TRAN_MSG"] != "" && properties["DELAY"] == "":
 		return !s.allows(addedProperties)
 	case name == "WAIT" && properties["ORIGIN_MESSAGE_ID"] != "":
-		s.allows(returnedMessage)
-		return true
+		return s.allows(returnedMessage) || properties[name] == "true"
 	case isDestination && properties["ORIGIN_GROUP"] != "" && properties["DELAY"] != "": // Apache delays it again.
 		s.allows(promptRetry)
 		return true

@@ -27,7 +27,8 @@ func (s *side) operate(st step) {
 		s.permission = st.n
 		s.putTopic()
 	case "queues":
-		if s.popsInOrder() && st.queue < s.readQueues { // Apache releases the batch of a closed queue at some time.
+		if s.popsInOrder() && st.queue < s.readQueues {
+			s.allows(closedBatch)
 			s.acknowledgeAll()
 			if s.hasRetried {
 				return
@@ -38,7 +39,7 @@ func (s *side) operate(st step) {
 	case "enable":
 		s.putGroup(st.how == "true")
 	case "reset":
-		s.reset(st.how)
+		s.reset(st)
 	case "recreate":
 		s.recreateTopic()
 	case "regroup":
@@ -67,17 +68,27 @@ func (s *side) putGroup(isEnabled bool) {
 	})
 }
 
-func (s *side) reset(to string) {
+func (s *side) reset(st step) {
 	if !s.pulls() {
 		s.allows(resetLeases)
 		s.acknowledgeAll()
 	}
+	target := []any{"timestamp", -1}
+	switch {
+	case st.how == "offset":
+		s.allows(resetOfNoQueue)
+		target = append(target, "queueId", st.queue%s.readQueues, "offset", st.n)
+	case st.how == "time" && !s.hasRetried: // Otherwise it would matter whether that time is still the present.
+		target[1] = s.beforeSendMs
+	case st.how != "last":
+		target[1] = 0
+	}
 	reset := func(topic string) string {
 		return statusOf(s.call(s.operator, s.Broker, code.InvokeBrokerToResetOffset, nil,
-			"topic", topic, "group", s.group, "isForce", true, "timestamp", map[string]int{"first": 0, "last": -1}[to]))
+			append(target, "topic", topic, "group", s.group, "isForce", true)...))
 	}
 	s.note("%s", reset(s.topic))
-	if s.hasRetried && to == "last" && s.allows(skippedRetries) {
+	if s.hasRetried && st.how == "last" && s.allows(skippedRetries) {
 		reset(s.retryTopic())
 	}
 }

@@ -48,6 +48,14 @@ func (f filter) tags() []string {
 // passes is the check that a client repeats on each message of an answer.
 func (f filter) passes(tag string) bool { return f.tags() == nil || slices.Contains(f.tags(), tag) }
 
+// wants reports whether a broker should deliver a message.
+func (f filter) wants(tag string) bool {
+	if !f.isSQL() {
+		return f.passes(tag)
+	}
+	return strings.Contains(string(f), "'"+tag+"'") != strings.Contains(string(f), "<>")
+}
+
 type program struct {
 	kind   string
 	filter filter
@@ -92,7 +100,7 @@ func oneOf[T any](t *rapid.T, values ...T) T {
 var (
 	changes = strings.Fields("subscribe subscribe subscribe permit enable queues reset recreate join leave")
 	verbs   = append(strings.Fields(`send send send send send send read read read read read hold hold hold
-		finish finish finish finish decide decide reconnect lock open open regroup`), changes...)
+		finish finish finish finish fail reset decide decide reconnect lock open open regroup`), changes...)
 )
 
 func drawStep(t *rapid.T, among []string) step {
@@ -105,13 +113,15 @@ func drawStep(t *rapid.T, among []string) step {
 	case "read":
 		s.member, s.n = oneOf(t, 0, 0, 1), oneOf(t, 0, 0, 1, 2)
 	case "hold":
-		s.tags, s.during = tags.Draw(t, "tags"), new(drawStep(t, append([]string{"decide"}, changes...)))
+		s.tags, s.during = tags.Draw(t, "tags"), new(drawStep(t, append([]string{"decide", "open", "open"}, changes...)))
+	case "fail":
+		s.tags = tags.Draw(t, "tags")
 	case "finish":
 		s.how = oneOf(t, "ack", "ack", "retry", "retry", "extend", "bury")
 	case "decide":
 		s.how = oneOf(t, "commit", "commit", "rollback")
 	case "subscribe":
-		s.how = string(oneOf(t, filters...))
+		s.how, s.n = string(oneOf(t, filters...)), oneOf(t, 0, 1)
 	case "permit":
 		s.n = oneOf(t, 6, 4, 2)
 	case "enable":
@@ -119,7 +129,8 @@ func drawStep(t *rapid.T, among []string) step {
 	case "queues":
 		s.queue, s.n = oneOf(t, 1, 2, maxQueues), oneOf(t, 1, 2, maxQueues)
 	case "reset":
-		s.how = oneOf(t, "first", "last")
+		s.how = oneOf(t, "first", "last", "time", "offset", "offset")
+		s.queue, s.n = oneOf(t, 0, 0, 1), oneOf(t, 0, 0, 1, 2)
 	case "leave":
 		s.member, s.how = oneOf(t, 0, 1), oneOf(t, "goodbye", "crash")
 	case "join", "reconnect", "lock":

@@ -108,7 +108,14 @@ func TestApplicationsSeeTheSameOnBothSides(t *testing.T) {
 	check.NoError(t, json.Unmarshal(check.Must(os.ReadFile(*sitesFile)), &sites))
 	runner := func(at *site) func(program) []string {
 		at.connect(t)
-		return func(p program) []string { return at.run(t.Context(), p) }
+		return func(p program) []string {
+			lines := at.run(t.Context(), p)
+			if strings.HasSuffix(lines[len(lines)-1], tooSlow) {
+				t.Logf("%s repeats a program, because %s", at.Name, tooSlow)
+				return at.run(t.Context(), p)
+			}
+			return lines
+		}
 	}
 	c := &comparison{apache: runner(sites[0]), castor: runner(sites[1])}
 	selected := strings.Split(*onlyKinds, ",")

@@ -15,12 +15,13 @@ import (
 const (
 	// patience bounds the wait for an effect that must come. It is no claim about speed.
 	patience = 45 * time.Second
-	// holdTime is how long a request is held. If the step outlasts it, the step only tests less.
-	holdTime = 3 * time.Second
+	// timeMargin separates the time of a reset from the times of messages.
+	timeMargin = 50 * time.Millisecond
 	// leaseTime outlasts every program, and shortLease is the invisible time before a retry.
 	leaseTime, shortLease = 30 * time.Minute, time.Second
 	// recallTime is the delay of a timer message that is recalled at once.
 	recallTime = 5 * time.Second
+	tooSlow    = "a timer message was due before its request had ended"
 	ok         = "ok"
 )
 
@@ -28,6 +29,13 @@ const (
 type outgoing struct {
 	body, tag string
 	due       time.Time
+}
+
+// checkPending ends a run that was too slow to send or recall a timer message before it was due.
+func (m outgoing) checkPending() {
+	if !m.due.IsZero() && time.Until(m.due) < 0 {
+		panic(tooSlow)
+	}
 }
 
 // half is an open transaction.
@@ -70,6 +78,7 @@ type side struct {
 	producer     producer
 	members      [2]consumer // Nil for one that is not running.
 	joins, sent  int
+	beforeSendMs int64 // A time just before the latest send, at which nothing was stored.
 	version      int64 // Of the subscription.
 
 	readQueues, writeQueues, permission int
@@ -138,8 +147,10 @@ func (s *side) do(st step) {
 		s.hold(st)
 	case "finish":
 		s.finish(st.how)
+	case "fail":
+		s.fail(st.tags)
 	case "subscribe":
-		s.subscribe(filter(st.how))
+		s.subscribe(filter(st.how), st.n == 1)
 	case "join":
 		s.join(st.member)
 	case "leave":
@@ -194,6 +205,9 @@ func (s *side) end() {
 }
 
 func (s *side) send(how string, queue int, tags []string) {
+	time.Sleep(timeMargin)
+	s.beforeSendMs = time.Now().UnixMilli()
+	time.Sleep(timeMargin)
 	var list []outgoing
 	for _, tag := range tags {
 		s.sent++
@@ -204,6 +218,7 @@ func (s *side) send(how string, queue int, tags []string) {
 	}
 	send := func(list ...outgoing) (bool, func(string) string) {
 		status, end := s.producer.send(how, queue, list)
+		list[0].checkPending()
 		s.note("%s", status)
 		return status == ok, end
 	}
@@ -225,6 +240,7 @@ func (s *side) send(how string, queue int, tags []string) {
 			m.due = time.Now().Add(recallTime)
 			if isSent, end := send(m); isSent {
 				s.note("recall %s", end("recall"))
+				m.checkPending()
 			}
 			m.body, m.due = m.body+"-later", m.due.Add(time.Second)
 		}
@@ -299,16 +315,20 @@ func (s *side) leave(member int, goodbye bool) {
 	s.awaitMembers(len(s.running()))
 }
 
-// subscribe changes the filter of each member in turn.
-func (s *side) subscribe(f filter) {
+// subscribe changes the filter of each member in turn. A simple consumer may just use it in its next receive.
+func (s *side) subscribe(f filter, byReceive bool) {
 	s.allows(ownSubscriptions)
 	if s.hasRetried && s.judgesRetriesAnew(f) {
 		return
 	}
 	s.filter = f
 	s.version++
-	for _, m := range s.running() {
-		m.announce()
+	if byReceive && s.usesGRPC() && s.members[1] == nil {
+		s.read(0, 0, nil)
+	} else {
+		for _, m := range s.running() {
+			m.announce()
+		}
 	}
 	s.awaitFilter()
 }
@@ -345,7 +365,7 @@ func (s *side) read(member, limit int, got []delivery) {
 		time.Sleep(time.Second)
 		got = append(got, s.readQueue(s.members[member], 0, 0)...)
 	}
-	s.hasRetried = s.hasRetried && (!s.isEnabled || s.permission&4 == 0)
+	s.hasRetried = s.hasRetried && !s.isReadable()
 	slices.SortStableFunc(got, func(a, b delivery) int { return cmp.Compare(a.queue, b.queue) })
 	for _, d := range got {
 		s.note("%s", d.text)
@@ -382,46 +402,6 @@ func (s *side) batchSize(limit int) int {
 	return cmp.Or(limit, 32)
 }
 
-// hold lets the first member wait at the end of queue 0. Something changes meanwhile, and then messages come.
-// The application sees only which of them it gets, not which request has brought them.
-func (s *side) hold(st step) {
-	s.read(0, 0, nil)
-	m := s.members[0]
-	var got []delivery
-	ended := make(chan any, 1)
-	if slices.Contains(m.rebalance(), 0) && s.mayHoldDuring(*st.during) {
-		request := m.poll(0, s.batchSize(0), holdTime)
-		go func() { ended <- attempt(func() { got, _, _ = request() }) }()
-		time.Sleep(holdTime / 10) // No request tells whether a pull is held.
-	} else {
-		ended <- nil
-	}
-	s.do(*st.during)
-	s.do(step{verb: "send", how: "plain", tags: st.tags})
-	if err := <-ended; s.members[0] != m {
-		got = nil
-	} else if err != nil {
-		panic(err)
-	}
-	s.read(0, 0, got)
-}
-
-func (s *side) mayHoldDuring(change step) bool {
-	switch {
-	case s.popsInOrder() && s.batch > 1: // The size of its batch would depend on when it wakes.
-		return false
-	case s.popsInOrder() && len(s.unfinished) > 0 && strings.Contains("reset recreate leave queues", change.verb):
-		return false // The acknowledgements before the change would wake it.
-	case change.verb == "subscribe":
-		return !s.allows(heldFilters)
-	case change.verb == "leave":
-		return !s.allows(heldAfterLeaving)
-	case change.verb == "recreate":
-		return !s.allows(recreatedTopic)
-	}
-	return true
-}
-
 // finish deals with the oldest message that the application has not finished.
 func (s *side) finish(how string) {
 	if len(s.unfinished) == 0 {
@@ -453,6 +433,18 @@ func (s *side) finish(how string) {
 		s.await("a retry", func() bool { return stored() > before })
 	}
 }
+
+// fail sends messages, and fails the first that arrives until its retries are used up.
+func (s *side) fail(tags []string) {
+	s.do(step{verb: "send", how: "plain", tags: tags})
+	for range 3 {
+		s.acknowledgeAll()
+		s.read(0, 0, nil)
+		s.finish("retry")
+	}
+}
+
+func (s *side) isReadable() bool { return s.isEnabled && s.permission&4 != 0 }
 
 func (s *side) acknowledgeAll() {
 	for _, d := range s.unfinished {
