@@ -87,9 +87,11 @@ func TestUpdateConfigEditsTheFile(t *testing.T) {
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	b.changes.mu.Lock()
 	c := *b.conf.Load()
 	c.BrokerConfigPath = path
 	b.conf.Store(&c)
+	b.changes.mu.Unlock()
 	b.client.ok(code.UpdateBrokerConfig, nil, "fileReservedTime=24\n")
 	got, err := os.ReadFile(path)
 	rest, marks := confmark.Cut(got)
