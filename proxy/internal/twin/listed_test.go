@@ -43,6 +43,7 @@ var (
 	closedQueue       = listed("Commits a transaction to another queue if its own has been closed")
 	closedBatch       = listed("Keeps an ordered batch invisible while its queue is closed")
 	resetOfNoQueue    = listed("Refuses to reset a queue that the topic lacks")
+	resetPastTheEnd   = listed("Brings a pop back to the end of an empty queue after a reset beyond it")
 	deadLetterOrigin  = listed("Sets `DLQ_ORIGIN_TOPIC` and `DLQ_ORIGIN_MESSAGE_ID`")
 )
 

@@ -77,7 +77,12 @@ func (s *side) reset(st step) {
 	switch {
 	case st.how == "offset":
 		s.allows(resetOfNoQueue)
-		target = append(target, "queueId", st.queue%s.readQueues, "offset", st.n)
+		queue := st.queue % s.readQueues
+		if st.n == 1 && !s.pulls() && s.maxOffset(s.topic, queue) == 0 {
+			s.allows(resetPastTheEnd)
+			st.n--
+		}
+		target = append(target, "queueId", queue, "offset", st.n)
 	case st.how == "time" && !s.hasRetried: // Otherwise it would matter whether that time is still the present.
 		target[1] = s.beforeSendMs
 	case st.how != "last":

@@ -127,6 +127,9 @@ func (p *puller) poll(queue, limit int, wait time.Duration) func() ([]delivery, 
 	return func() (got []delivery, _ string, _ bool) {
 		reply := p.call(client, p.Broker, rc, nil, append(fields, "sysFlag", flags)...)
 		answer := code.Response(reply.Code)
+		if queue == retryQueue && answer == code.TopicNotExist { // A client waits for its route in silence.
+			return nil, ok, false
+		}
 		switch answer {
 		case code.Success, code.PullNotFound, code.PullRetryImmediately, code.PullOffsetMoved:
 		default:

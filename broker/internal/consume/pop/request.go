@@ -269,4 +269,6 @@ func (r *request) mayHaveJoined() bool {
 
 func (r *request) hasLeftGroup() bool { return r.wasMember && !r.isMember() }
 
-func (r *request) isMember() bool { return r.master.Sessions.MemberID(r.Group, r.Call.Consumer()) != "" }
+func (r *request) isMember() bool {
+	return r.master.Sessions.MemberID(r.Group, r.Call.Consumer()) != ""
+}
