@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/cluster/closing"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -90,13 +91,18 @@ func (c *Client) PutMove(ctx context.Context, topic string, m Move) error {
 // forgetMove deletes the move of a topic that no cluster has any more. A user who may only
 // delete topics leaves the record, which then costs a needless line in `castor topic show`.
 func (c *Client) forgetMove(ctx context.Context, topic string) {
-	if moves, _ := c.Moves(ctx); moves[topic].Stage == 0 {
+	table, _ := c.KVTable(ctx, closing.Namespace)
+	notes := slices.DeleteFunc(closing.Parse(table), func(n closing.Note) bool { return n.Topic != topic })
+	if moves, _ := c.Moves(ctx); moves[topic].Stage == 0 && len(notes) == 0 {
 		return
 	}
 	for _, addr := range c.NameServers { // One that has just started knows no route.
 		if _, err := c.At(addr).Route(ctx, topic); Code(err) != code.TopicNotExist {
 			return
 		}
+	}
+	for _, n := range notes {
+		_ = c.DeleteKV(ctx, closing.Namespace, n.Key())
 	}
 	_ = c.DeleteKV(ctx, routeext.HoldNamespace, topic)
 	_ = c.DeleteKV(ctx, MoveNamespace, topic)

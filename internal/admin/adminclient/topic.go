@@ -93,8 +93,24 @@ func createTopicRequest(t *body.TopicConfig) *header.CreateTopicRequest {
 // maxListed is the number of topics or groups that a broker takes in one request.
 const maxListed = 10_000
 
-// PutTopics creates or updates several topics on a broker.
+// PutTopics creates or updates several topics on a broker. Apache's broker drops a whole list, and reports
+// success, if one topic in it is unchanged. So it gets only the others.
 func (c *Client) PutTopics(ctx context.Context, addr string, topics []body.TopicConfig) error {
+	if len(topics) > 1 && Code(c.Do(ctx, addr, request{Code: code.GetReconciliation})) == code.RequestCodeNotSupported {
+		stored, err := c.UserTopics(ctx, addr, true)
+		if err != nil {
+			return err
+		}
+		topics = slices.DeleteFunc(slices.Clone(topics), func(t body.TopicConfig) bool {
+			have := stored.TopicConfigTable[t.TopicName]
+			return *createTopicRequest(&t) == *createTopicRequest(&have)
+		})
+	}
+	return c.PutTopicList(ctx, addr, topics)
+}
+
+// PutTopicList is PutTopics with the requests of Apache's updateTopicList.
+func (c *Client) PutTopicList(ctx context.Context, addr string, topics []body.TopicConfig) error {
 	for part := range slices.Chunk(topics, maxListed) {
 		err := c.Do(ctx, addr, request{
 			Code: code.UpdateAndCreateTopicList, Header: &header.CreateTopicListRequest{}, Timeout: statsTimeout,

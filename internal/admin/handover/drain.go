@@ -14,15 +14,13 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/body"
-	"github.com/castor-mq/castor/remoting/code"
 )
 
 // position is a consumer group's place in all queues of a topic.
 type position struct {
 	adminclient.Subscription
 	ends, lag int64 // Sums over the queues.
-	offline   bool
-	ofMembers bool // The members of a broadcast have told it.
+	ofMembers bool  // The members of a broadcast have told it.
 }
 
 // checkCaughtUp names the positions that have a lag.
@@ -35,20 +33,6 @@ func checkCaughtUp(all []position) error {
 	}
 	if len(behind) > 0 {
 		return errors.New(strings.Join(behind, ", "))
-	}
-	return nil
-}
-
-// checkPresent fails if a consumer group is behind and offline, and has not advanced since first. Apache's
-// broker does not list the consumers behind a proxy, so being offline is not enough.
-func checkPresent(first, now []position) error {
-	for _, p := range now {
-		isSame := func(old position) bool {
-			return old.Subscription == p.Subscription && old.ends-old.lag == p.ends-p.lag
-		}
-		if p.lag > 0 && p.offline && slices.ContainsFunc(first, isSame) {
-			return fmt.Errorf("%w: %w", checkCaughtUp([]position{p}), errAbsent)
-		}
 	}
 	return nil
 }
@@ -139,7 +123,6 @@ func (run *Runner) position(
 	p := position{Subscription: sub}
 	plain, _, _ := strings.Cut(sub.Group, "@")
 	online, err := run.Client.Consumers(ctx, brokers, plain)
-	p.offline = adminclient.Code(err) == code.ConsumerNotOnline
 	if err == nil && online.MessageModel == body.Broadcasting {
 		r, err := run.readMembers(ctx, brokers, plain, sub.Topic)
 		if err != nil {

@@ -24,9 +24,6 @@ import (
 // errNotHeld ends a wait at once, because producers may still be sending.
 var errNotHeld = errors.New("sends to the ordered topics are not paused, so their queues cannot be changed safely")
 
-// errAbsent ends a hold at once, because waiting would only prolong the pause.
-var errAbsent = errors.New("it is offline, and has consumed nothing during the pause")
-
 // Options are the operator's choices for a command that moves sharding keys.
 type Options struct {
 	Ordered   []string      // These topics count as ordered in any case.
@@ -230,8 +227,6 @@ func (run *Runner) holdUntilConsumed(ctx context.Context, h Hold, topics []strin
 	if err := run.checkHeld(ctx, topics, hosts, o); err != nil {
 		return err
 	}
-	first, _ := run.positions(ctx, hosts, o) // Without them, the hold lasts until o.Timeout.
-	deadline := run.Client.Clock.Now().Add(o.RouteWait + commitTime)
 	run.Printf("Sends are held. Waiting %v for the producers to learn that.\n", o.RouteWait)
 	clock.Sleep(ctx, run.Client.Clock, o.RouteWait)
 	return run.awaitSteady(ctx, o, "messages still arrive in the ordered topics", func() (string, error) {
@@ -239,9 +234,6 @@ func (run *Runner) holdUntilConsumed(ctx context.Context, h Hold, topics []strin
 			return "", err
 		}
 		all, err := run.positions(ctx, hosts, o)
-		if err == nil && run.Client.Clock.Now().After(deadline) {
-			err = checkPresent(first, all)
-		}
 		return fmt.Sprint(all), cmp.Or(err, checkCaughtUp(all))
 	})
 }

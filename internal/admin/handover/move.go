@@ -121,7 +121,7 @@ func (m *move) run(ctx context.Context) error {
 		}
 	}
 	all := len(m.Topics)
-	err = m.rescue(ctx)
+	err = errors.Join(m.spreadNotes(ctx), m.rescue(ctx))
 	if len(m.Topics) == 0 {
 		return err
 	}
@@ -268,7 +268,7 @@ func (m *move) shift(ctx context.Context, moves []*topicMove, held bool) error {
 	closed := Placement{}
 	lists := map[string]string{}
 	for _, t := range moves {
-		if err := m.Retry(ctx, m.Options, func() error { return m.deleteNotes(ctx, t, m.To) }); err != nil {
+		if err := m.Retry(ctx, m.Options, func() error { return m.settleTargetNotes(ctx, t) }); err != nil {
 			return err
 		}
 		queues := map[string]int32{}

@@ -20,11 +20,17 @@ func (run *Runner) batches(ctx context.Context, o MoveOptions) (map[string][]str
 	if len(o.From) == 0 {
 		return map[string][]string{strings.Join(o.To, ","): o.Topics}, nil
 	}
-	moves, err := run.Client.Moves(ctx)
-	notes, unread := run.Client.KVTable(ctx, closing.Namespace)
-	if err = cmp.Or(err, unread); err != nil {
+	limited, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	moves, err := run.Client.Moves(limited)
+	if err != nil {
 		return nil, fmt.Errorf("%w; start that name server, or name it in -without", err)
 	}
+	notes, err := run.Client.KVTable(ctx, closing.Namespace)
+	if err != nil {
+		return nil, err
+	}
+	_, absent := run.mastersOf(ctx, o.From)
 	isLeft := func(name string) bool { return slices.Contains(o.From, name) }
 	maps.DeleteFunc(moves, func(_ string, m adminclient.Move) bool {
 		return !slices.ContainsFunc(slices.Concat(m.From, m.Back, m.To), isLeft)
@@ -41,9 +47,18 @@ func (run *Runner) batches(ctx context.Context, o MoveOptions) (map[string][]str
 		last := moves[topic]
 		hasNote := func(name string) bool { return notes[closing.Note{Topic: topic, Group: name}.Key()] != "" }
 		to := strings.Join(except(last.To, o.From), ",")
-		if slices.ContainsFunc(last.To, isLeft) {
-			to = cmp.Or(strings.Join(o.To, ","), strings.Join(except(last.Back, o.From), ","), to)
-		} else if !last.Unfinished() && !slices.ContainsFunc(o.From, hasNote) {
+		routes, unread := run.Routes(ctx, topic)
+		if unread != nil {
+			return nil, unread
+		}
+		switch hosts := sortedSet(hostsIn(routes, Options{})); {
+		case len(hosts) == 0 && absent == nil:
+			run.Printf("%q has been deleted.\n", topic)
+			continue
+		case slices.ContainsFunc(last.To, isLeft): // The record of a way back that was undone names no other group.
+			to = cmp.Or(strings.Join(o.To, ","), strings.Join(except(last.Back, o.From), ","), to,
+				strings.Join(except(hosts, o.From), ","))
+		case !last.Unfinished() && !slices.ContainsFunc(o.From, hasNote):
 			run.Printf("%q has moved to %s already.\n", topic, to)
 			continue
 		}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/cluster/closing"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/remoting/body"
 )
 
 // rescue moves at once the topics that a failed broker group keeps from taking sends. It takes them out of
@@ -81,6 +83,42 @@ func (m *move) leaveNotes(ctx context.Context, moves []*topicMove) (err error) {
 		err = cmp.Or(err, m.deleteNotes(ctx, t, except(t.senders, t.failed)))
 	}
 	return err
+}
+
+// spreadNotes repeats the notes of groups that are still failed, for a name server that has missed them.
+func (m *move) spreadNotes(ctx context.Context) (err error) {
+	for _, use := range m.plan.topics {
+		for name, inForce := range use.notes {
+			if inForce && m.plan.hasFailed(name) && slices.Equal(use.last.To, m.To) && !m.DryRun {
+				n := closing.Note{Topic: use.name, Group: name, To: m.To}
+				err = cmp.Or(err, m.Client.PutKV(ctx, closing.Namespace, n.Key(), n.Value()))
+			}
+		}
+	}
+	return err
+}
+
+// settleTargetNotes deletes the notes that name a target. Queues that such a note has only hidden are closed
+// first, because Apache's broker would not register their opening otherwise.
+func (m *move) settleTargetNotes(ctx context.Context, t *topicMove) error {
+	hidden := Placement{}
+	for _, name := range m.To {
+		if _, has := t.notes[name]; !has {
+			continue
+		}
+		routes, err := m.Routes(ctx, t.name)
+		if err != nil {
+			return err
+		}
+		hides := func(route *body.TopicRouteData) bool { return !slices.Contains(closing.Writers(route), name) }
+		if config := t.configs[name]; slices.ContainsFunc(routes, hides) {
+			hidden.Add(name, config, config.Perm&^rocketmq.PermWrite)
+		}
+	}
+	if err := m.Place(ctx, m.Options, hidden, false); err != nil {
+		return err
+	}
+	return m.deleteNotes(ctx, t, m.To)
 }
 
 func (m *move) deleteNotes(ctx context.Context, t *topicMove, groups []string) (err error) {

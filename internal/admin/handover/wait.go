@@ -53,7 +53,7 @@ func (run *Runner) Retry(ctx context.Context, o Options, attempt func() error) e
 func isFinal(err error) bool {
 	final := []code.Response{code.InvalidParameter, code.NoPermission, code.RequestCodeNotSupported}
 	return errors.Is(err, ErrChanged) || errors.Is(err, errNotHeld) || errors.Is(err, context.Canceled) ||
-		errors.Is(err, errAbsent) || slices.Contains(final, adminclient.Code(err))
+		slices.Contains(final, adminclient.Code(err))
 }
 
 // errFirstLook asks retry for another attempt without counting as a failure.

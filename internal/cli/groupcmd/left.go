@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/handover"
 	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/cluster/closing"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -114,12 +115,20 @@ func (t *tool) readRemains(ctx context.Context, name string, excused adminext.Re
 			left.Topics = append(left.Topics, key.Name)
 		}
 	}
+	clean := func(namespace, key string) {
+		left.Cleanup = append(left.Cleanup, fmt.Sprintf("mqadmin deleteKvConfig -n %s -s %s -k %s",
+			adminclient.ShellWord(strings.Join(t.client.NameServers, ";")), namespace, adminclient.ShellWord(key)))
+	}
 	for _, topic := range slices.Sorted(maps.Keys(moves)) {
 		if m := moves[topic]; slices.Contains(slices.Concat(m.From, m.Back, m.To, m.Opened), name) {
-			left.Cleanup = append(left.Cleanup, fmt.Sprintf("mqadmin deleteKvConfig -n %s -s %s -k %s",
-				adminclient.ShellWord(strings.Join(t.client.NameServers, ";")), adminclient.MoveNamespace,
-				adminclient.ShellWord(topic)))
+			clean(adminclient.MoveNamespace, topic)
 		}
 	}
-	return left, err
+	notes, unread := t.client.KVTable(ctx, closing.Namespace)
+	for _, n := range closing.Parse(notes) {
+		if n.Group == name || slices.Equal(n.To, []string{name}) {
+			clean(closing.Namespace, n.Key())
+		}
+	}
+	return left, cmp.Or(err, unread)
 }

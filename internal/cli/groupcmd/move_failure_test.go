@@ -1,6 +1,7 @@
 package groupcmd
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
+	"github.com/castor-mq/castor/remoting/body"
 )
 
 // These tests have Castor's name server. tests/clients/migration/failures.py has Apache's.
@@ -163,5 +165,91 @@ func TestThePrintedLinesGoBackWithoutTheTarget(t *testing.T) {
 		check.Equal(t, "senders", g.senders("T"), "a,b")
 		g.restart("c", g.Brokers[2], "T")
 		g.awaitClosed("c", "T")
+	})
+}
+
+func (g *moving) hasUnchangedTopic(addr string, request []byte) bool {
+	var list body.CreateTopicListRequestBody
+	check.NoError(g.t, json.Unmarshal(request, &list))
+	return slices.ContainsFunc(list.TopicConfigList, func(want body.TopicConfig) bool {
+		have, err := g.client.TopicMapping(g.t.Context(), addr, want.TopicName)
+		return err == nil && have.Perm == want.Perm
+	})
+}
+
+func TestTheWayBackOpensEveryTopicWhateverCameBefore(t *testing.T) {
+	for name, before := range map[string]func(g *moving){
+		"one topic is opened by hand": func(g *moving) {
+			g.move("T U -to c", succeeds)
+			g.setUp("updateTopic -b @a -t T -p 6 --keep")
+			g.stop("c")
+		},
+		"the former queues are only hidden": func(g *moving) {
+			g.move("T U -to c", succeeds)
+			g.setUp("updateTopic -b @a -t T -p 6 --keep")
+			ctx, n := g.t.Context(), closing.Note{Topic: "T", Group: "a", To: []string{"c"}}
+			route := check.Must(g.client.Route(ctx, "T"))
+			g.stop("c")
+			g.afterEach = func() { // Castor's broker would undo the hiding at any registration.
+				if g.topic("a", "T").Perm == 4 {
+					g.afterEach = func() {}
+				} else {
+					check.NoError(g.t, n.Hide(ctx, g.client.At(g.Names), route))
+				}
+			}
+			check.NoError(g.t, g.client.PutKV(ctx, closing.Namespace, n.Key(), n.Value()))
+		},
+		"a way back is undone": func(g *moving) {
+			g.move("T U -to c", succeeds)
+			g.writes = 1
+			g.move("T -to a", "killed")
+			g.writes = -1
+			g.move("T -to c", "is undone")
+			g.stop("c")
+		},
+		"Apache's tool has deleted a topic": func(g *moving) {
+			g.move("T U -to c", succeeds)
+			check.NoError(g.t, g.client.PutMove(g.t.Context(), "Gone", check.Must(g.client.Moves(g.t.Context()))["T"]))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simnet.InVirtualTime(t, func(t *testing.T) {
+				g := startMoving(t, nil)
+				g.apache = g.addr["a"]
+				g.create("T", "a")
+				g.create("U", "a")
+				before(g)
+				g.move("-from c", succeeds)
+				check.Equal(t, "senders", g.senders("T")+" "+g.senders("U"), "a a")
+			})
+		})
+	}
+}
+
+func TestNotesReachEachNameServerAndEndWithTheirTopic(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		second := testcluster.Start(t, testcluster.Options{})
+		g := startMoving(t, nil)
+		g.client.NameServers = []string{g.Names, second.Names}
+		for _, addr := range g.addr {
+			check.Must(g.client.UpdateBrokerConfig(t.Context(), addr, "namesrvAddr", g.Names+";"+second.Names))
+		}
+		second.AwaitRoute("a", "b", "c", "d")
+		g.create("T", "a")
+		g.move("T -to c", succeeds)
+		g.stop("c")
+		g.hanging = second.Names
+		began := time.Now()
+		g.move("-from c", "name it in -without")
+		check.Equal(t, "the wait for the name server", time.Since(began), 5*time.Second)
+		g.move("-from c -without "+second.Names, succeeds)
+		g.hanging = ""
+		g.move("-from c", succeeds)
+		late := &adminclient.Client{Client: g.client.At(second.Names)}
+		if notes := check.Must(late.KVTable(t.Context(), closing.Namespace)); notes["T@c"] != "a" {
+			t.Errorf("the second name server has the notes %v", notes)
+		}
+		check.NoError(t, g.client.DeleteTopic(t.Context(), "DefaultCluster", "T"))
+		check.Equal(t, "notes", len(check.Must(g.client.KVTable(t.Context(), closing.Namespace))), 0)
 	})
 }

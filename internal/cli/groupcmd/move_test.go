@@ -31,6 +31,7 @@ type moving struct {
 	apacheNames bool // The name server ignores holds, and does not look like Castor's.
 
 	lost    string // The address of a name server that does not answer.
+	apache  string // The address of a broker that drops a list of topics if one is unchanged, as Apache's does.
 	hanging string // The address of a broker that lets every request time out.
 
 	mu        sync.Mutex
@@ -56,6 +57,12 @@ func (g *moving) Call(
 	}
 	if addr == g.lost {
 		return nil, errors.New("no answer")
+	}
+	if addr == g.apache && rc == code.GetReconciliation {
+		return nil, &cluster.ResponseError{Code: code.RequestCodeNotSupported}
+	}
+	if addr == g.apache && rc == code.UpdateAndCreateTopicList && g.hasUnchangedTopic(addr, data) {
+		return &remoting.Reply{}, nil
 	}
 	rename := func(namespace *string) {
 		if g.apacheNames && *namespace == routeext.HoldNamespace {

@@ -75,7 +75,7 @@ func TestASilentConsumerLeavesTheOrderUnknown(t *testing.T) {
 	})
 }
 
-func TestAHoldDoesNotWaitForAnOfflineGroup(t *testing.T) {
+func TestAHoldBeginsOnlyWhenTheConsumersKeepUp(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		g := startMoving(t, nil)
 		g.create("T", "a")
@@ -84,7 +84,7 @@ func TestAHoldDoesNotWaitForAnOfflineGroup(t *testing.T) {
 		g.expect(g.watchMove(line, "", map[string]func(){"are readable": send}), "no send was paused")
 		g.commit("a", "readers", "T", 1)
 		g.expect(g.watchMove(line+" -timeout 30s", "", map[string]func(){"Sends are held": send}),
-			"has consumed nothing during the pause; the hold is undone")
+			"gave up after 30s", "the hold is undone")
 		check.Equal(t, "senders", g.senders("T"), "a")
 	})
 }
@@ -122,7 +122,8 @@ func TestLeftListsAllThatWouldBeLost(t *testing.T) {
 		left("c -ignore readers -abandon %DLQ%other", "given up: lag: 1", succeeds)
 		g.commit("c", "readers", "T", 1)
 		g.setUp("deleteTopic -c New -t %DLQ%other")
-		left("c", "Nothing is left", "CASTOR_MOVED_TOPICS -k T", succeeds)
+		check.NoError(t, g.client.PutKV(t.Context(), "CASTOR_CLOSING", "Gone@c", "a"))
+		left("c", "Nothing is left", "CASTOR_MOVED_TOPICS -k T", "Gone@c", succeeds)
 		g.stop("c")
 		left("c", "is unknown")
 	})

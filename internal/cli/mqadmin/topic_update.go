@@ -354,7 +354,7 @@ func (t *tool) putListedTopics(topics []body.TopicConfig, given []queueNumbers) 
 		plan.Accept(planner.MovesValues)
 	}
 	return t.writeTopics(w, plan, func(g *planner.Group, requests []body.TopicConfig) error {
-		return t.confirm(t.client.PutTopics(t.ctx, g.Addr, requests),
+		return t.confirm(t.client.PutTopicList(t.ctx, g.Addr, requests),
 			"submit batch of topic config to %s success, please check the result later.\n", g.Addr)
 	})
 }
