@@ -21,8 +21,10 @@ import (
 // The first pull outside of it shows that the group is in the new queue, and empties the note. A consumer
 // that starts afresh pulls from the start, and so never notices the note.
 
-// A range that cannot be read holds every offset, so the group repeats messages and skips none.
-var formerRanges = note.Table[note.Range]{Subject: note.Former, Malformed: note.Range{High: math.MaxInt64}}
+// anyOffset stands for a range that is not known, so that the group repeats messages and skips none.
+var anyOffset = note.Range{High: math.MaxInt64}
+
+var formerRanges = note.Table[note.Range]{Subject: note.Former, Malformed: anyOffset}
 
 // NoteReaders implements meta.Listener.Deleting.
 func (s *Service) NoteReaders(_ *journal.Term, list []meta.Deletion) (notes []state.Change, _ error) {
@@ -48,7 +50,9 @@ func (s *Service) NoteReaders(_ *journal.Term, list []meta.Deletion) (notes []st
 		}
 	}
 	for k, low := range lowest {
-		if _, end := s.Bounds(k.Topic, k.QueueID); end > 0 && !s.MayBeOutdated(k) {
+		if s.resetPending(k) { // The consumers have not learned the group's offset.
+			notes = append(notes, formerRanges.Put(k, anyOffset))
+		} else if _, end := s.Bounds(k.Topic, k.QueueID); end > 0 && !s.MayBeOutdated(k) {
 			notes = append(notes, formerRanges.Put(k, note.Range{Low: min(low, end), High: end}))
 		}
 	}

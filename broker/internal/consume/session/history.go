@@ -173,7 +173,10 @@ func (r *Registry) NoteFilter(group, topic string, sub *Subscription) {
 		return
 	}
 	hasOthers := func() bool {
-		return others > 0 || r.Group(group).Subscription(topic) != nil || r.widerAtStart(group, topic, sub) != nil
+		g := r.Group(group)
+		stated := g.Subscription(topic)
+		membersDiffer := stated != nil && (g.Mixed() || !stated.sameText(sub))
+		return others > 0 || membersDiffer || r.widerAtStart(group, topic, sub) != nil
 	}
 	r.proposeFilters(term, group, r.extendHistory(group, topic, []period{periodOf(sub.Data)}, hasOthers))
 }

@@ -1,0 +1,51 @@
+package broker
+
+import (
+	"testing"
+	"time"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
+)
+
+// The deletion takes the history of filters away, and a group without one counts as having taken all messages.
+func TestRecreatedTopicDoesNotMakeItsConsumerWaitForAWiderOne(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startBroker(t, nil)
+		c := &changingConsumer{peer: b.client, replicas: []*testBroker{b}, request: "pull", next: 1}
+		c.ok(code.UpdateAndCreateTopic, newTopic("Lanes", 1), nil)
+		c.subscribe("a")
+		time.Sleep(time.Minute)
+		c.ok(code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: "Lanes"}, nil)
+		c.ok(code.UpdateAndCreateTopic, newTopic("Lanes", 1), nil)
+		c.sendTags("a a")
+		served := &header.UpdateConsumerOffsetRequest{ConsumerGroup: "G", Topic: "Lanes"}
+		served.QueueID, served.CommitOffset = header.Some[int32](0), header.Some[int64](1)
+		c.ok(code.UpdateConsumerOffset, served, nil) // A follower notes no filter.
+		time.Sleep(time.Second)
+		check.Equal(t, "before the restart", c.await(c.poll(c.filter)), "a")
+		time.Sleep(time.Second)
+		c.ok(code.UnregisterClient, &header.UnregisterClientRequest{ClientID: "c", ConsumerGroup: "G"}, nil)
+		c.subscribe("a")
+		c.sendTags("b a")
+		check.NoError(t, (<-c.poll(c.filter)).Err())
+	})
+}
+
+func TestConsumerThatHasMissedAResetStartsARecreatedTopicAtItsBeginning(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startBroker(t, nil)
+		c := &changingConsumer{peer: b.client, replicas: []*testBroker{b}, request: "pull", next: 1}
+		c.ok(code.UpdateAndCreateTopic, newTopic("Lanes", 1), nil)
+		c.subscribe("*")
+		c.sendTags("x y z") // The consumer has read the first at a follower.
+		toEnd := &header.ResetOffsetRequest{Topic: "Lanes", Group: "G", Timestamp: -1, IsForce: true}
+		c.ok(code.InvokeBrokerToResetOffset, toEnd, nil)
+		c.ok(code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: "Lanes"}, nil)
+		c.ok(code.UpdateAndCreateTopic, newTopic("Lanes", 1), nil)
+		c.sendTags("a b")
+		check.Equal(t, "at the former offset", c.await(c.poll(c.filter)), "")
+		check.Equal(t, "then", c.await(c.poll(c.filter)), "a b")
+	})
+}
