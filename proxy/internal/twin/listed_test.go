@@ -1,6 +1,8 @@
 package twin
 
 import (
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -65,6 +67,21 @@ func (s *side) isListed(name string, properties map[string]string) bool {
 		return true
 	}
 	return false
+}
+
+var deliveredBody = regexp.MustCompile(`\bm\d+(-later)? at=`)
+
+// mayBeJudgedAgain reports whether the first difference can be that of the row passedAgain: only Castor
+// delivers a message, and for the first time. That depends on the resets and deletions of other programs.
+func mayBeJudgedAgain(castor, apache []string) bool {
+	n := equalLines(castor, apache)
+	if n == len(castor) {
+		return false
+	}
+	known := strings.Join(apache[:n+1], "\n")
+	return slices.ContainsFunc(deliveredBody.FindAllString(castor[n], -1), func(body string) bool {
+		return !strings.Contains(known, body)
+	})
 }
 
 // allows marks a place that makes allowance for a listed difference. It reports whether this is Apache's side.

@@ -71,7 +71,8 @@ func (at *site) dial(user auth.Credentials) *remoting.Client {
 // comparison runs programs on both sides.
 type comparison struct {
 	apache, castor func(program) []string
-	repeats        atomic.Int64 // The runs of Apache's side beyond the first of each program.
+	// These count the runs of each side beyond the first of a program.
+	repeats, castorRepeats atomic.Int64
 }
 
 // difference returns the transcript up to the first line in which the sides differ, or "".
@@ -79,6 +80,10 @@ func (c *comparison) difference(p program) string {
 	transcript := make(chan []string)
 	go func() { transcript <- c.castor(p) }()
 	want, got := c.apache(p), <-transcript
+	if !p.pulls() && mayBeJudgedAgain(got, want) {
+		c.castorRepeats.Add(1)
+		got = c.castor(p)
+	}
 	for run := 1; run < *apacheRuns && !slices.Equal(got, want); run++ {
 		c.repeats.Add(1)
 		if again := c.apache(p); equalLines(got, again) >= equalLines(got, want) {
@@ -148,8 +153,8 @@ func TestApplicationsSeeTheSameOnBothSides(t *testing.T) {
 		})
 	}
 	workers.Wait()
-	t.Logf("%d of %d programs differ; they have %d steps, and Apache's side was repeated %d times",
-		len(found), started, steps, c.repeats.Load())
+	t.Logf("%d of %d programs differ; they have %d steps; Apache's side was repeated %d times, and Castor's %d",
+		len(found), started, steps, c.repeats.Load(), c.castorRepeats.Load())
 	shortest := 0
 	for seed, text := range found {
 		if shortest == 0 || len(text) < len(found[shortest]) {
