@@ -81,10 +81,11 @@ func TestEachCopyOfAMessageWithEveryProperty(t *testing.T) {
 		tools = held + broker + history + " WAIT TIMER_ROLL_TIMES INNER_MULTI_QUEUE_OFFSET"
 	)
 	drops := map[Copy]string{
-		Send:          broker + real + " TIMER_DUE_MS TIMER_CLOCK_ERA CASTOR_OWNER __RMQ.TRANSIENT.x",
-		Half:          "__transactionId__ TRANSACTION_CHECK_TIMES",
-		DeadLetter:    "DELAY" + dlq,
-		Retry:         "DELAY RETRY_TOPIC ORIGIN_MESSAGE_ID CASTOR_OWNER CASTOR_POP_ORIGIN" + dlq + real + times + packed,
+		Send:       broker + real + " TIMER_DUE_MS TIMER_CLOCK_ERA CASTOR_OWNER __RMQ.TRANSIENT.x",
+		Half:       "__transactionId__ TRANSACTION_CHECK_TIMES",
+		DeadLetter: "DELAY" + dlq,
+		Retry: "DELAY RETRY_TOPIC ORIGIN_MESSAGE_ID CASTOR_OWNER CASTOR_POP_ORIGIN" +
+			dlq + real + times + packed,
 		DelayDelivery: "DELAY" + times,
 		TimerDelivery: "TIMER_CLOCK_ERA" + history,
 		TimerRoll:     "TIMER_ROLL_TIMES",

@@ -38,7 +38,7 @@ var (
 	forgottenBatch    = listed("Forgets the deliveries of an ordered batch")
 	returnedMessage   = listed("Leaves `WAIT` as it is on a returned message")
 	passedAgain       = listed("Can judge messages again that an empty pop has passed")
-	undelayedLetter   = listed("Gives a dead letter no property of a delay")
+	undelayedLetter   = listed("Gives a dead letter no `REAL_TOPIC` and `REAL_QID`")
 	promptRetry       = listed("Does not delay the retry of a popped message again")
 	followingRetries  = listed("Retries follow a change between push and POP.")
 	skippedRetries    = listed("A reset to the present also skips the waiting retries of pops.")
@@ -51,12 +51,12 @@ var (
 
 // isListed reports whether a property of a message is a listed difference.
 func (s *side) isListed(name string, properties map[string]string) bool {
-	isDead := properties["DELAY"] == "0" || properties["DELAY"] == "-1" || properties["DLQ_ORIGIN_TOPIC"] != ""
+	isDead := properties["DELAY"] == "0" || properties["DELAY"] == "-1" // On Apache's side.
 	isDestination := strings.HasPrefix(name, "REAL_")
 	switch {
 	case strings.HasPrefix(name, "DLQ_ORIGIN_"):
 		return !s.allows(deadLetterOrigin)
-	case isDead && (isDestination || name+properties[name] == "DELAY0" || name == "TIMER_DELIVER_MS"):
+	case isDead && isDestination, properties["DELAY"] == "0" && (name == "DELAY" || name == "TIMER_DELIVER_MS"):
 		return s.allows(undelayedLetter)
 	case name == "CASTOR_OWNER", isDestination && properties["TRAN_MSG"] != "" && properties["DELAY"] == "":
 		return !s.allows(addedProperties)

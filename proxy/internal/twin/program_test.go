@@ -113,7 +113,8 @@ func drawStep(t *rapid.T, among []string) step {
 	case "read":
 		s.member, s.n = oneOf(t, 0, 0, 1), oneOf(t, 0, 0, 1, 2)
 	case "hold":
-		s.tags, s.during = tags.Draw(t, "tags"), new(drawStep(t, append([]string{"decide", "open", "open"}, changes...)))
+		s.tags = tags.Draw(t, "tags")
+		s.during = new(drawStep(t, append([]string{"decide", "open", "open"}, changes...)))
 	case "fail":
 		s.tags = tags.Draw(t, "tags")
 	case "finish":

@@ -1,8 +1,8 @@
 #!/usr/bin/env -S sh -c 'PYTHONPATH="$(cd "${0%/*}/../../.." && pwd)" exec python3 "$0" "$@"'
 """Gives Castor and Apache RocketMQ the same random programs: run.py [-seed N] [-runs N] [-kinds A,B] [-shrink=false]
 
-Castor's side is the recommended cluster, whose master is switched again and again. proxy/internal/twin has the programs,
-and further flags. CASTOR_BIN names a folder with another binary. A failed run leaves the logs of its servers.
+Castor's side is the recommended cluster, whose master is switched again and again. proxy/internal/twin has the
+programs, and further flags. CASTOR_BIN names a folder with another binary. A failed run leaves the servers' logs.
 """
 import contextlib
 import json
@@ -21,8 +21,8 @@ from tests.lib.suites import exit_on_sigterm
 SWITCH_SECONDS = 30
 # The programs decide their transactions themselves.
 BROKER_KEYS: Fields = {
-    "timerWheelEnable": "true", "transactionTimeOut": 3600_000, "autoCreateTopicEnable": "false", "enableMixedMessageType": "true",
-    "recallMessageEnable": "true",
+    "timerWheelEnable": "true", "transactionTimeOut": 3600_000, "autoCreateTopicEnable": "false",
+    "enableMixedMessageType": "true", "recallMessageEnable": "true",
 }
 PROXY_KEYS: Fields = {"grpcClientConsumerMinLongPollingTimeoutMillis": 0}
 APACHE_BROKER_KEYS: Fields = {
