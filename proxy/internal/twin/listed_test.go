@@ -46,6 +46,7 @@ var (
 	closedBatch       = listed("Keeps an ordered batch invisible while its queue is closed")
 	resetOfNoQueue    = listed("Refuses to reset a queue that the topic lacks")
 	resetPastTheEnd   = listed("Brings a pop back to the end of an empty queue after a reset beyond it")
+	unconfirmedSend   = listed("A send that cannot be confirmed gets `SERVICE_NOT_AVAILABLE`")
 	deadLetterOrigin  = listed("Sets `DLQ_ORIGIN_TOPIC` and `DLQ_ORIGIN_MESSAGE_ID`")
 )
 
@@ -78,8 +79,9 @@ func mayBeJudgedAgain(castor, apache []string) bool {
 	if n == len(castor) {
 		return false
 	}
-	known := strings.Join(apache[:n+1], "\n")
-	return slices.ContainsFunc(deliveredBody.FindAllString(castor[n], -1), func(body string) bool {
+	known, _, _ := strings.Cut(strings.Join(apache[:n+1], "\n"), storedNote)
+	line, _, _ := strings.Cut(castor[n], storedNote)
+	return slices.ContainsFunc(deliveredBody.FindAllString(line, -1), func(body string) bool {
 		return !strings.Contains(known, body)
 	})
 }

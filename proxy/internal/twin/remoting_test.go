@@ -38,11 +38,14 @@ func (s *side) call(c *remoting.Client, addr string, rc code.Request, content an
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, patience)
 	defer cancel()
-	for attempt := 1; ; attempt++ {
+	for {
 		reply := check.Must(c.Call(ctx, addr, rc, rocketmq.WithFields(nil, pairs...), data))
 		isBusy := code.Response(reply.Code) == code.ServiceNotAvailable || code.Response(reply.Code) == code.SystemBusy
-		if !isBusy || attempt == 3 {
+		if !isBusy {
 			return reply
+		}
+		if c == s.application && !s.allows(unconfirmedSend) { // A second try could store a second copy.
+			panic(reply.Err().Error() + void)
 		}
 		time.Sleep(time.Second)
 	}

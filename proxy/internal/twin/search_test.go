@@ -115,8 +115,8 @@ func TestApplicationsSeeTheSameOnBothSides(t *testing.T) {
 		at.connect(t)
 		return func(p program) []string {
 			lines := at.run(t.Context(), p)
-			if strings.HasSuffix(lines[len(lines)-1], tooSlow) {
-				t.Logf("%s repeats a program, because %s", at.Name, tooSlow)
+			if last := lines[len(lines)-1]; strings.HasSuffix(last, void) {
+				t.Log(last)
 				return at.run(t.Context(), p)
 			}
 			return lines

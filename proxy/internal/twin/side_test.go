@@ -21,7 +21,9 @@ const (
 	leaseTime, shortLease = 30 * time.Minute, time.Second
 	// recallTime is the delay of a timer message that is recalled at once.
 	recallTime = 5 * time.Second
-	tooSlow    = "a timer message was due before its request had ended"
+	// void ends the last line of a run that says nothing, and is therefore repeated once.
+	void       = ", so the run is void"
+	storedNote = "a remoting consumer sees"
 	ok         = "ok"
 )
 
@@ -34,7 +36,7 @@ type outgoing struct {
 // checkPending ends a run that was too slow to send or recall a timer message before it was due.
 func (m outgoing) checkPending() {
 	if !m.due.IsZero() && time.Until(m.due) < 0 {
-		panic(tooSlow)
+		panic("a timer message was due before its request had ended" + void)
 	}
 }
 
@@ -200,7 +202,7 @@ func (s *side) end() {
 	}
 	s.note("dead letters %v", s.stored(message.DLQPrefix+s.group))
 	if s.usesGRPC() {
-		s.note("a remoting consumer sees %v", s.stored(s.topic))
+		s.note("%s %v", storedNote, s.stored(s.topic))
 	}
 }
 
