@@ -90,7 +90,10 @@ func (a *Adapter) departure(r *remoting.Request, group string) func() bool {
 	s := SessionOf(r.Conn)
 	group = strings.Clone(group)
 	wasMember := a.Sessions.MemberID(group, s) != ""
-	return func() bool { return !s.Alive() || wasMember && a.Sessions.MemberID(group, s) == "" }
+	return func() bool {
+		hasLeft := wasMember && a.Sessions.MemberID(group, s) == ""
+		return hasLeft || !s.Alive()
+	}
 }
 
 // Finish turns the error of a service into the return value of a handler. After an error the

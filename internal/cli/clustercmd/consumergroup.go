@@ -223,7 +223,8 @@ func (t *tool) existingGroup(ctx context.Context, topic string) (*adminclient.Ro
 // groupsOn returns the consumer groups of a roster, which include the command line's. They are the neighbors'
 // if only those have it. It notes the broker groups that are left out.
 func (t *tool) groupsOn(ctx context.Context, r *adminclient.Roster) (groupTables, error) {
-	own, others := groupTables{}, groupTables{}
+	own := groupTables{}
+	others := groupTables{}
 	err := t.askMasters(r, func(b adminclient.Broker) error {
 		if t.client.IsNeighbor(b) {
 			return others.read(ctx, t.client, b)

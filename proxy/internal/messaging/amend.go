@@ -56,8 +56,10 @@ func (p *profile) size() int { return proto.Size(p.settings) + len(p.topics)*5*f
 func (p *profile) withFilterOf(req *mqv2.ReceiveMessageRequest) (*profile, error) {
 	sub := p.settings.GetSubscription()
 	i := slices.Index(p.topics, req.MessageQueue.Topic.Name)
-	if sub.GetGroup().GetName() != req.Group.Name ||
-		i >= 0 && sub.Subscriptions[i].Expression.GetExpression() == req.FilterExpression.GetExpression() {
+	if sub.GetGroup().GetName() != req.Group.Name {
+		return p, nil
+	}
+	if i >= 0 && sub.Subscriptions[i].Expression.GetExpression() == req.FilterExpression.GetExpression() {
 		return p, nil
 	}
 	settings := proto.CloneOf(p.settings)

@@ -175,7 +175,8 @@ func (r *Registry) NoteFilter(group, topic string, sub *Subscription) {
 	hasOthers := func() bool {
 		g := r.Group(group)
 		stated := g.Subscription(topic)
-		membersDiffer := stated != nil && (g.Mixed() || !stated.sameText(sub))
+		isOfAllMembers := stated != nil && !g.Mixed() && stated.sameText(sub)
+		membersDiffer := stated != nil && !isOfAllMembers
 		return others > 0 || membersDiffer || r.widerAtStart(group, topic, sub) != nil
 	}
 	r.proposeFilters(term, group, r.extendHistory(group, topic, []period{periodOf(sub.Data)}, hasOthers))
