@@ -12,7 +12,7 @@ import (
 )
 
 // tlsProtections holds the values with which a group keeps clients out before it checks their requests.
-var tlsProtections = [][2]string{{"tls.server.mode", "enforcing"}, {"tls.server.need.Client.auth", "require"}}
+var tlsProtections = [][2]string{{"tls.server.mode", "enforcing"}, {"tls.server.need.client.auth", "require"}}
 
 // Fitness is what decides whether a group can serve the clients of another.
 type Fitness struct {
