@@ -35,14 +35,14 @@ func (r *request) approved(plan *planner.Plan, exists bool, question label, name
 	isConfirmed := !exists || r.http.PostForm.Has("confirmed")
 	// Each broker guards only its own keys, so this change would reach some broker groups and not others.
 	splitsKeys := r.text("broker") == "" && plan.Refuses(planner.MovesValues)
-	if isConfirmed && !splitsKeys && !r.http.PostForm.Has(acceptedField) {
+	if isConfirmed && !splitsKeys && !plan.Refuses(planner.OtherCluster) && !r.http.PostForm.Has(acceptedField) {
 		return true, nil
 	}
 	plan.Ignore(planner.Unsupported) // The brokers decide.
 	plan.Accept(planner.Unchecked, planner.StaticQueues)
 	var rules []string
 	for _, f := range plan.Refusals {
-		if f.Rule == planner.Invalid || f.Rule == planner.MovesValues {
+		if f.Rule == planner.Invalid || f.Rule == planner.MovesValues || f.Rule == planner.OtherCluster {
 			return false, errors.New(r.say(f.Text))
 		}
 		rules = append(rules, string(f.Rule))

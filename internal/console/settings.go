@@ -77,10 +77,6 @@ func saveTopic(r *request) error {
 	for _, g := range present.Groups {
 		requests[g.Name], failures[g.Name] = r.topicRequest(present, g, given)
 		if c := requests[g.Name]; c != nil {
-			have, _ := g.Topic(topic)
-			if err := r.admin.CheckOpening(r.ctx, have, *c); err != nil {
-				return err
-			}
 			wanted.PutTopic(g, *c)
 		}
 	}

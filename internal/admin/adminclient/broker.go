@@ -33,12 +33,21 @@ func (c *Client) ReadBroker(ctx context.Context, addr string) (s BrokerState, er
 	return s, err
 }
 
+// isApache reports whether a broker is Apache's. It fails only if the broker does not answer.
+func (c *Client) isApache(ctx context.Context, addr string) (bool, error) {
+	err := c.Do(ctx, addr, request{Code: code.GetReconciliation})
+	if Code(err) == 0 {
+		return false, err
+	}
+	return Code(err) == code.RequestCodeNotSupported, nil
+}
+
 // SkimBroker is ReadBroker without the status of Apache's broker, which reads its whole timer wheel for that.
 func (c *Client) SkimBroker(ctx context.Context, addr string) (s BrokerState, err error) {
-	err = c.Do(ctx, addr, request{Code: code.GetReconciliation})
-	if Code(err) == code.RequestCodeNotSupported {
+	isApache, err := c.isApache(ctx, addr)
+	if isApache {
 		s.Config, err = c.BrokerConfig(ctx, addr)
-	} else if err == nil || Code(err) != 0 { // The broker answers.
+	} else if err == nil {
 		s, err = c.ReadBroker(ctx, addr)
 	}
 	return s, err

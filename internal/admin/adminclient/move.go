@@ -90,10 +90,10 @@ func (c *Client) PutMove(ctx context.Context, topic string, m Move) error {
 
 // forgetMove deletes the move of a topic that no cluster has any more. A user who may only
 // delete topics leaves the record, which then costs a needless line in `castor topic show`.
-func (c *Client) forgetMove(ctx context.Context, topic string) {
+func (c *Client) forgetMove(ctx context.Context, topic string, hasMoved bool) {
 	table, _ := c.KVTable(ctx, closing.Namespace)
 	notes := slices.DeleteFunc(closing.Parse(table), func(n closing.Note) bool { return n.Topic != topic })
-	if moves, _ := c.Moves(ctx); moves[topic].Stage == 0 && len(notes) == 0 {
+	if !hasMoved && len(notes) == 0 {
 		return
 	}
 	for _, addr := range c.NameServers { // One that has just started knows no route.

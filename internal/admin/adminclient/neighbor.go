@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -42,13 +40,4 @@ func (c *Client) CheckOwnTopic(ctx context.Context, topic string) error {
 			topic, brokers[i].Cluster)
 	}
 	return err
-}
-
-// CheckOpening fails if a change would draw the sends of a neighbor's topic, which only a move may do.
-// have is the zero value on a broker group that lacks the topic.
-func (c *Client) CheckOpening(ctx context.Context, have, want body.TopicConfig) error {
-	if want.Perm&^have.Perm&rocketmq.PermWrite == 0 {
-		return nil
-	}
-	return c.CheckOwnTopic(ctx, want.TopicName)
 }

@@ -96,7 +96,10 @@ const maxListed = 10_000
 // PutTopics creates or updates several topics on a broker. Apache's broker drops a whole list, and reports
 // success, if one topic in it is unchanged. So it gets only the others.
 func (c *Client) PutTopics(ctx context.Context, addr string, topics []body.TopicConfig) error {
-	if len(topics) > 1 && Code(c.Do(ctx, addr, request{Code: code.GetReconciliation})) == code.RequestCodeNotSupported {
+	if len(topics) < 2 {
+		return c.PutTopicList(ctx, addr, topics)
+	}
+	if isApache, _ := c.isApache(ctx, addr); isApache { // The list reports a broker that does not answer.
 		stored, err := c.UserTopics(ctx, addr, true)
 		if err != nil {
 			return err
@@ -178,19 +181,20 @@ func (c *Client) DeleteTopicOn(ctx context.Context, r *Roster, topic string) err
 			return &RouteError{err}
 		}
 	}
-	err = c.unlistQueues(ctx, r, topic)
-	c.forgetMove(ctx, topic)
+	moves, _ := c.Moves(ctx) // One name server is enough.
+	_, hasMoved := moves[topic]
+	err = c.unlistQueues(ctx, r, topic, hasMoved)
+	c.forgetMove(ctx, topic, hasMoved)
 	return err
 }
 
 // unlistQueues deletes a topic's fixed list of queues. If another cluster may still have the topic, it
-// removes only the broker groups of the roster.
-func (c *Client) unlistQueues(ctx context.Context, r *Roster, topic string) error {
+// removes only the broker groups of the roster. The other side of a move is missing from the route while it is down.
+func (c *Client) unlistQueues(ctx context.Context, r *Roster, topic string, hasMoved bool) error {
 	routed, err := c.TopicBrokers(ctx, topic)
-	moves, _ := c.Moves(ctx) // The other side of a move is missing from the route while it is down.
 	isElsewhere := slices.ContainsFunc(routed, func(b Broker) bool { return !r.covers(b) })
 	isUnknown := err != nil && Code(err) != code.TopicNotExist
-	if !isElsewhere && !isUnknown && moves[topic].Stage == 0 {
+	if !isElsewhere && !isUnknown && !hasMoved {
 		return c.DeleteKV(ctx, OrderNamespace, topic)
 	}
 	list, err := c.KV(ctx, OrderNamespace, topic)
@@ -199,17 +203,22 @@ func (c *Client) unlistQueues(ctx context.Context, r *Roster, topic string) erro
 	} else if err != nil {
 		return err
 	}
-	if list = r.Unlist(list); list == "" {
+	return c.PutOrderList(ctx, topic, Unlist(list, func(name string) bool { return IndexOf(r.Groups(), name) >= 0 }))
+}
+
+// PutOrderList replaces a topic's fixed list of queues. With an empty one, producers use the queues of the route.
+func (c *Client) PutOrderList(ctx context.Context, topic, list string) error {
+	if list == "" {
 		return c.DeleteKV(ctx, OrderNamespace, topic)
 	}
 	return c.PutKV(ctx, OrderNamespace, topic, list)
 }
 
-// Unlist returns a fixed list of queues without the roster's broker groups.
-func (r *Roster) Unlist(list string) string {
+// Unlist returns a fixed list of queues without the broker groups that drop selects.
+func Unlist(list string, drop func(group string) bool) string {
 	return strings.Join(slices.DeleteFunc(strings.Split(list, ";"), func(entry string) bool {
 		name, _, _ := strings.Cut(entry, ":")
-		return IndexOf(r.Groups(), name) >= 0
+		return drop(name)
 	}), ";")
 }
 

@@ -14,7 +14,7 @@ import (
 // tlsProtections holds the values with which a group keeps clients out before it checks their requests.
 var tlsProtections = [][2]string{{"tls.server.mode", "enforcing"}, {"tls.server.need.client.auth", "require"}}
 
-// Fitness is what decides whether a group can serve the clients of another.
+// Fitness has the settings and address problems that decide whether a group can serve the clients of another.
 type Fitness struct {
 	Configs  map[string]map[string]string // By group.
 	Problems []routeext.AddressProblem

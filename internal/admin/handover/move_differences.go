@@ -25,7 +25,7 @@ func (p *movePlan) portableAttributes(
 	merged := map[string]string{}
 	maps.Copy(merged, have)
 	for _, name := range slices.Sorted(maps.Keys(want)) {
-		isApaches := !target.isApache4() && slices.Contains(apacheAttributes, name)
+		isApaches := !target.isApache4 && slices.Contains(apacheAttributes, name)
 		switch {
 		case target.IsCastor || isApaches:
 			merged[name] = want[name]
@@ -89,7 +89,7 @@ func (p *movePlan) compareBrokers(t *topicMove, source, target *brokerGroup) {
 	if source.IsCastor != target.IsCastor {
 		p.differ("docs/reference/differences.md lists where Castor and Apache RocketMQ behave differently")
 	}
-	if target.isApache4() && !source.isApache4() {
+	if target.isApache4 && !source.isApache4 {
 		p.differ("%s serves no POP or gRPC consumer", target.Name)
 	}
 }
@@ -105,7 +105,7 @@ func (p *movePlan) compareProtection(source, target *brokerGroup) {
 		p.differ("on %s, the answer to a transaction's check needs Pub on %s, and a start at the last offset needs Get",
 			target.Name, rocketmq.HalfTopic)
 	}
-	f := Fitness{Problems: p.fitness.Problems, Configs: map[string]map[string]string{
+	f := Fitness{Problems: p.addressProblems, Configs: map[string]map[string]string{
 		source.Name: maps.Clone(source.Config), target.Name: target.Config,
 	}}
 	for _, tls := range tlsProtections {

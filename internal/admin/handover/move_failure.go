@@ -27,14 +27,10 @@ type failure struct {
 
 // findFailures examines the broker groups of a move, other than its targets.
 func (m *move) findFailures(ctx context.Context, s *moveSurvey, names []string) error {
-	masters, err := m.Client.Masters(ctx)
-	if err != nil {
-		return err
-	}
 	for _, name := range m.To {
-		if _, known := masters[name]; !known || s.hasFailed(name) {
+		if _, known := s.masters[name]; !known || s.hasFailed(name) {
 			return fmt.Errorf("no broker group %q is running%s", name,
-				nearest.Hint(name, slices.Sorted(maps.Keys(masters))))
+				nearest.Hint(name, slices.Sorted(maps.Keys(s.masters))))
 		}
 	}
 	for _, name := range except(m.Failed, names) {
@@ -45,10 +41,9 @@ func (m *move) findFailures(ctx context.Context, s *moveSurvey, names []string) 
 		wasTarget := slices.ContainsFunc(s.topics, func(use *topicUse) bool {
 			return slices.Contains(use.last.To, name)
 		})
-		if slices.Contains(m.To, name) || s.hasFailed(name) {
-			return
+		if !slices.Contains(m.To, name) && !s.hasFailed(name) {
+			found[i] = m.examine(ctx, name, wasTarget)
 		}
-		found[i] = m.examine(ctx, name, wasTarget)
 	})
 	for i, name := range names {
 		if found[i] != nil {
@@ -101,7 +96,7 @@ func (m *move) look(ctx context.Context, name string) *failure {
 	case addr == "":
 		return &failure{reason: "it has no master"}
 	}
-	state, err := m.readState(ctx, addr)
+	state, err := m.Client.SkimBroker(ctx, addr)
 	if state.SendRefusal != "" {
 		return &failure{reason: "it refuses sends: " + state.SendRefusal, answers: true, certain: true}
 	} else if state.IsCastor { // Apache's broker takes no probe.

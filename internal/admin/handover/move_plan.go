@@ -16,7 +16,7 @@ import (
 	"github.com/castor-mq/castor/remoting/body"
 )
 
-// movePlan is what remains to be done.
+// movePlan has the writes that some moves still need, and the reasons against them.
 type movePlan struct {
 	*moveSurvey
 	o       MoveOptions
@@ -292,7 +292,7 @@ func (p *movePlan) planReader(t *topicMove, r reader, target *brokerGroup) {
 	for _, kind := range []adminclient.Kind{adminclient.KindBan, adminclient.KindMode} {
 		key := adminclient.Key{Kind: kind, Name: r.group, Topic: t.name}
 		switch value, _ := p.inForce(t, key); {
-		case value != nil && target.isApache4():
+		case value != nil && target.isApache4:
 			p.refuse("%s cannot have the %v", target.Name, key)
 		case value != nil:
 			p.write(target, key, value)
@@ -319,7 +319,7 @@ func (p *movePlan) planGroup(want body.SubscriptionGroupConfig, source, target *
 	key := groupKey(want.GroupName)
 	have, exists := target.Values[key].(body.SubscriptionGroupConfig)
 	want.Attributes = p.portableAttributes(key, target, have.Attributes, want.Attributes)
-	lacksFields := source.isApache4() || target.isApache4()
+	lacksFields := source.isApache4 || target.isApache4
 	if exists && lacksFields {
 		want.ConsumeMessageOrderly = have.ConsumeMessageOrderly
 		want.GroupRetryPolicy = have.GroupRetryPolicy
@@ -345,7 +345,7 @@ func (p *movePlan) planGroup(want body.SubscriptionGroupConfig, source, target *
 
 // planOrder decides whether and how the sends of a topic are held.
 func (p *movePlan) planOrder(t *topicMove) {
-	t.ordered = t.order.Reason
+	t.ordered = p.orders[t.name].Reason
 	if t.last.Ordered || p.holds[t.name] != "" {
 		t.ordered = cmp.Or(t.ordered, planner.AtLastMove)
 	}

@@ -98,7 +98,7 @@ var moveRefusals = map[string]func(*scene){
 	},
 	"orderMessageEnable": func(s *scene) {
 		s.define(s.b, 6, "message.type", "FIFO")
-		s.order.Reason = "its type is FIFO"
+		s.last.Ordered = true
 		s.apacheNames = map[string]bool{"x:1": false}
 	},
 	"different types": func(s *scene) {
@@ -107,7 +107,7 @@ var moveRefusals = map[string]func(*scene){
 		s.define(s.groups["c"], 6, "message.type", "DELAY")
 	},
 	"cannot have the request mode": func(s *scene) {
-		s.b.ApacheVersion = "4.9.7"
+		s.b.isApache4 = true
 		s.a.Values[adminclient.Key{Kind: adminclient.KindMode, Name: "G", Topic: "T"}] = true
 	},
 	"broadcasts to gRPC": func(s *scene) {

@@ -42,8 +42,8 @@ func (m *move) printPlan() {
 			lines = append(lines, p.describeFailed(t, name))
 		}
 		switch {
-		case !t.isOrdered() && t.order.Unknown != nil:
-			lines = append(lines, fmt.Sprint("whether it is ordered is unknown: ", t.order.Unknown),
+		case !t.isOrdered() && p.orders[t.name].Unknown != nil:
+			lines = append(lines, fmt.Sprint("whether it is ordered is unknown: ", p.orders[t.name].Unknown),
 				"its sends are paused only if it turns out to be, or if -ordered names it")
 		case !t.isOrdered():
 			lines = append(lines, "nothing shows that it is ordered, so its sends go on; if it is, name it in -ordered")
@@ -88,9 +88,11 @@ func (p *movePlan) describe(t *topicMove, names []string) string {
 	var parts []string
 	for _, name := range names {
 		if g := p.groups[name]; g != nil {
-			kind := "Apache " + g.ApacheVersion
+			kind := "Apache 5.x"
 			if g.IsCastor {
 				kind = "Castor"
+			} else if g.isApache4 {
+				kind = "Apache 4.x"
 			}
 			name = fmt.Sprintf("%s (%s, %d queues)", name, kind, t.configs[name].WriteQueueNums)
 		}

@@ -26,10 +26,13 @@ const apacheProxyTopic = "DefaultHeartBeatSyncerTopic"
 
 // moveSurvey is the cluster before a move.
 type moveSurvey struct {
-	groups            map[string]*brokerGroup // The targets, and those that have one of the topics.
-	topics            []*topicUse
-	holds, orderLists map[string]string
-	fitness           Fitness
+	groups          map[string]*brokerGroup // The targets, and those that have one of the topics.
+	topics          []*topicUse
+	masters         map[string]string // The address for each registered broker group.
+	orders          map[string]planner.Order
+	addressProblems []routeext.AddressProblem
+	// These are the name servers' tables.
+	holds, orderLists, closings, retired, drained map[string]string
 	// apacheNames has the name servers of Apache, each with its orderMessageEnable.
 	apacheNames    map[string]bool
 	hasApacheProxy bool
@@ -40,16 +43,13 @@ type moveSurvey struct {
 type brokerGroup struct {
 	*adminclient.Settings
 	adminclient.BrokerState
+	isApache4   bool
 	permission  int32 // What brokerPermission, wipeWritePerm and a retirement leave to it.
 	followers   []adminclient.Broker
 	serverUser  string              // The user as which Castor's servers sign.
 	hasAccounts bool                // Its users are those of plain_acl.yml, which no request of ours changes.
 	pullers     map[string][]string // By topic.
 	whitelisted []string            // The addresses that need no account.
-}
-
-func (g *brokerGroup) isApache4() bool {
-	return !g.IsCastor && strings.HasPrefix(g.ApacheVersion, "4.")
 }
 
 func (g *brokerGroup) checks(what string) bool { return auth.Protection(g.Config).Has(what) != "" }
@@ -63,7 +63,6 @@ type topicUse struct {
 	deleted   []string // Consumer groups of which only offsets are left.
 	producers map[string]producer
 	queues    map[body.MessageQueue]body.TopicOffset
-	order     planner.Order
 	// uncommitted has the consumer groups that have pulled it, but have committed nothing.
 	uncommitted []string
 	// senders has the broker groups that may take its sends, by its routes, its records and -without.
@@ -106,47 +105,43 @@ func (s *moveSurvey) hasFailed(group string) bool { return s.failures[group] != 
 
 // surveyGroups returns a copy of a survey with what some broker groups tell.
 func (m *move) surveyGroups(ctx context.Context, s moveSurvey, names []string) (*moveSurvey, error) {
-	masters, err := m.mastersOf(ctx, names)
-	if err != nil {
-		return nil, err
-	}
 	if err := m.checkRegistered(ctx, names...); err != nil {
 		return nil, err
 	}
-	brokers, err := m.Client.Brokers(ctx, "")
+	info, listeners, err := m.Client.Listeners(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for _, b := range brokers {
-		if i := adminclient.IndexOf(masters, b.Name); i >= 0 {
-			masters[i].Cluster = b.Cluster
-		}
-	}
-	s.fitness, err = m.ReadFitness(ctx, masters)
-	if err != nil {
-		return nil, err
+	s.addressProblems = listeners.Problems
+	brokers := adminclient.BrokersIn(info, "")
+	var masters []adminclient.Broker
+	for _, name := range names {
+		group := info.BrokerAddrTable[name]
+		masters = append(masters, adminclient.Broker{Cluster: group.Cluster, Name: name, Addr: group.BrokerAddrs[0]})
 	}
 	s.groups = map[string]*brokerGroup{}
-	query := planner.OrderQuery{Groups: m.Client.ReadSettings(ctx, masters), Topics: m.Topics, Named: m.Ordered}
+	query := planner.OrderQuery{
+		Groups: m.Client.ReadSettings(ctx, masters), Topics: m.Topics, Named: m.Ordered, Keyed: map[string]bool{},
+	}
 	for _, settings := range query.Groups {
-		s.groups[settings.Name], err = m.surveyGroup(ctx, settings, brokers)
+		s.groups[settings.Name], err = m.surveyGroup(ctx, &s, settings, brokers)
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", settings.Name, err)
 		}
 	}
-	if m.isHurried() {
-		query.Patience = time.Second
-	}
-	orders := query.Read(ctx, m.Client)
 	s.topics = slices.Clone(s.topics)
 	for i := range s.topics {
 		use := *s.topics[i]
-		use.order = orders[use.name]
 		if err := m.surveyClients(ctx, &s, &use); err != nil {
 			return nil, fmt.Errorf("find the clients of %q: %w", use.name, err)
 		}
+		query.Keyed[use.name] = use.properties[message.PropShardingKey]
 		s.topics[i] = &use
 	}
+	if m.isHurried() {
+		query.Patience = time.Second
+	}
+	s.orders = query.Read(ctx, m.Client)
 	return &s, nil
 }
 
@@ -178,11 +173,16 @@ func (m *move) surveyNameServers(ctx context.Context, s *moveSurvey) error {
 			name: name, last: moves[name], producers: map[string]producer{}, properties: map[string]bool{},
 		})
 	}
-	s.holds, err = m.Client.Holds(ctx)
-	if err != nil {
-		return err
+	for namespace, table := range map[string]*map[string]string{
+		routeext.HoldNamespace: &s.holds, adminclient.OrderNamespace: &s.orderLists, closing.Namespace: &s.closings,
+		routeext.RetiredNamespace: &s.retired, adminclient.DrainNamespace: &s.drained,
+	} {
+		*table, err = m.Client.KVTable(ctx, namespace)
+		if err != nil {
+			return err
+		}
 	}
-	s.orderLists, err = m.Client.KVTable(ctx, adminclient.OrderNamespace)
+	s.masters, err = m.Client.Masters(ctx)
 	if err != nil {
 		return err
 	}
@@ -199,19 +199,7 @@ func (m *move) surveyNameServers(ctx context.Context, s *moveSurvey) error {
 // involved returns the targets and the broker groups that have one of the topics. Apache's name server forgets
 // a group that is down, so the records count as well as the routes.
 func (m *move) involved(ctx context.Context, s *moveSurvey) ([]string, error) {
-	table, err := m.Client.KVTable(ctx, closing.Namespace)
-	if err != nil {
-		return nil, err
-	}
-	notes := closing.Parse(table)
-	retired, err := m.Client.KVTable(ctx, routeext.RetiredNamespace)
-	if err != nil {
-		return nil, err
-	}
-	running, err := m.Client.Masters(ctx)
-	if err != nil {
-		return nil, err
-	}
+	notes := closing.Parse(s.closings)
 	names := m.To
 	for _, use := range s.topics {
 		routes, err := m.Routes(ctx, use.name)
@@ -226,10 +214,10 @@ func (m *move) involved(ctx context.Context, s *moveSurvey) ([]string, error) {
 		}
 		use.senders = sortedSet(sendersOf(routes, use.last), slices.Collect(maps.Keys(use.notes)))
 		use.senders = slices.DeleteFunc(use.senders, func(name string) bool {
-			return retired[name] != "" && !slices.Contains(hostsIn(routes, Options{}), name)
+			return s.retired[name] != "" && !slices.Contains(hostsIn(routes, Options{}), name)
 		})
 		if use.last.Stage == 0 { // Nothing else says whether a group that is down has the topic.
-			use.senders = sortedSet(use.senders, except(m.Failed, slices.Collect(maps.Keys(running))))
+			use.senders = sortedSet(use.senders, except(m.Failed, slices.Collect(maps.Keys(s.masters))))
 		}
 		names = sortedSet(names, use.senders, hostsIn(routes, Options{}))
 	}
@@ -253,10 +241,10 @@ func sendersOf(routes []*body.TopicRouteData, last adminclient.Move) (names []st
 }
 
 func (m *move) surveyGroup(
-	ctx context.Context, settings *adminclient.Settings, brokers []adminclient.Broker,
+	ctx context.Context, s *moveSurvey, settings *adminclient.Settings, brokers []adminclient.Broker,
 ) (g *brokerGroup, err error) {
 	g = &brokerGroup{Settings: settings}
-	g.BrokerState, err = m.readState(ctx, g.Addr)
+	g.BrokerState, err = m.Client.SkimBroker(ctx, g.Addr)
 	unread := g.Unread
 	err = cmp.Or(err, unread[adminclient.KindTopic], unread[adminclient.KindGroup], unread[adminclient.KindMode])
 	if err != nil {
@@ -266,9 +254,9 @@ func (m *move) surveyGroup(
 	if err != nil {
 		return nil, err
 	}
-	drained, err := m.Client.KVTable(ctx, adminclient.DrainNamespace)
+	g.isApache4 = !g.IsCastor && g.Config["enableControllerMode"] == "" // That setting is new in release 5.
 	g.permission = int32(g.Config.Int("brokerPermission").V)
-	if _, isDrained := drained[g.Name]; isDrained || g.Retirement != "" {
+	if _, isDrained := s.drained[g.Name]; isDrained || g.Retirement != "" {
 		g.permission &^= rocketmq.PermWrite
 	}
 	g.followers = slices.DeleteFunc(slices.Clone(brokers), func(b adminclient.Broker) bool {
@@ -276,8 +264,8 @@ func (m *move) surveyGroup(
 	})
 	g.hasAccounts = !g.IsCastor && auth.Protection(g.Config).Has("authentication") == "aclEnable"
 	switch {
-	case err != nil || !g.checks("authentication"):
-		return g, err
+	case !g.checks("authentication"):
+		return g, nil
 	case g.hasAccounts:
 		return g, g.takeAccounts(m.Client.Accounts(ctx, g.Addr))
 	case g.IsCastor:
@@ -292,21 +280,6 @@ func (m *move) surveyGroup(
 		err = unread[adminclient.KindRules]
 	}
 	return g, errors.Join(err, unread[adminclient.KindUser])
-}
-
-// readState does not ask a broker of Apache for its status, because it scans its whole timer wheel for that
-// (TimerWheel.getAllNum). Its settings tell enough of its release.
-func (m *move) readState(ctx context.Context, addr string) (s adminclient.BrokerState, err error) {
-	s.Config, err = m.Client.BrokerConfig(ctx, addr)
-	switch {
-	case s.Config["clusterAuthMode"] != "":
-		s.BrokerStatus, err = m.Client.BrokerStatus(ctx, addr)
-	case s.Config["enableControllerMode"] != "":
-		s.ApacheVersion = "5.x"
-	default:
-		s.ApacheVersion = "4.x"
-	}
-	return s, err
 }
 
 func (g *brokerGroup) takeAccounts(accounts *auth.Accounts, err error) error {
@@ -338,17 +311,15 @@ func (m *move) surveyClients(ctx context.Context, s *moveSurvey, use *topicUse) 
 		brokers = append(brokers, g.Broker)
 		names = append(names, recordedReaders(g.Settings, use.name)...)
 		pullers = append(pullers, g.pullers[use.name]...)
+		if err := m.sample(ctx, g, use); err != nil {
+			return err
+		}
 	}
 	stats, err := m.Client.TopicStats(ctx, brokers, use.name)
 	if err != nil {
 		return err
 	}
 	use.queues = stats.OffsetTable
-	for _, name := range use.hosts {
-		if err := m.sample(ctx, s.groups[name], use); err != nil {
-			return err
-		}
-	}
 	subscribers, err := m.Client.TopicGroups(ctx, brokers, use.name)
 	if err != nil {
 		return err

@@ -63,16 +63,10 @@ func (run *Runner) checkPlaced(ctx context.Context, group string, topic body.Top
 	return nil
 }
 
-// PutOrderLists replaces the fixed lists of queues of some topics. With an empty one, producers use
-// the queues of the route.
-func (run *Runner) PutOrderLists(ctx context.Context, lists map[string]string) (err error) {
+// PutOrderLists calls adminclient.Client.PutOrderList for some topics.
+func (run *Runner) PutOrderLists(ctx context.Context, lists map[string]string) error {
 	for topic, list := range lists {
-		if list == "" {
-			err = run.Client.DeleteKV(ctx, adminclient.OrderNamespace, topic)
-		} else {
-			err = run.Client.PutKV(ctx, adminclient.OrderNamespace, topic, list)
-		}
-		if err != nil {
+		if err := run.Client.PutOrderList(ctx, topic, list); err != nil {
 			return err
 		}
 	}

@@ -23,11 +23,17 @@ type Cluster struct {
 	UseUnknown error
 	// Members has the consumers that are known to be online, by consumer group.
 	Members map[string]*body.ConsumerConnection
-	// HasMessages reports whether a topic has messages in its queues from first on. It is a function
-	// because a plan needs that for few topics.
+	Questions
+}
+
+// Questions are functions, because a plan needs their answers for few topics.
+type Questions struct {
+	// HasMessages reports whether a topic has messages in its queues from first on.
 	HasMessages func(g *Group, topic string, first int32) (bool, error)
-	// OrderOf is asked about a topic whose keys move although no definition makes it ordered. It may be nil.
-	OrderOf func(groups []*adminclient.Settings, topic string) Order
+
+	// These are nil for a plan that has no client.
+	orders   func(OrderQuery) map[string]Order
+	checkOwn func(topic string) error
 }
 
 // Group is what one broker group has told. All but Settings is zero while it is unknown.

@@ -22,6 +22,7 @@ const (
 	Retiring     Rule = "retiring"      // The broker group is being retired.
 	ExceedsList  Rule = "exceeds-list"  // The fixed list would name queues that do not exist.
 	OutdatesList Rule = "outdates-list" // The queues would change without their fixed list.
+	OtherCluster Rule = "other-cluster" // The sends of another cluster's topic would move.
 	Unchecked    Rule = "unchecked"     // Another rule needs something that could not be read.
 	Overridden   Rule = "overridden"    // A setting is stored, but something else decides.
 )

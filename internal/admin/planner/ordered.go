@@ -81,29 +81,3 @@ type Order struct {
 	// Unknown is the question that has got no answer, while nothing else shows an order.
 	Unknown error
 }
-
-// evidence is all that can show that a topic is ordered.
-type evidence struct {
-	defined             string // The result of OrderedTopics.
-	hasList, atLastMove bool
-	orderly             string // A consumer group that locks its queues.
-	hasKeys             bool
-	unanswered          error
-}
-
-// order is the one rule by which all tools call a topic ordered.
-func (e *evidence) order() Order {
-	switch {
-	case e.defined != "":
-		return Order{Reason: e.defined}
-	case e.hasList:
-		return Order{Reason: HasFixedList}
-	case e.atLastMove:
-		return Order{Reason: AtLastMove}
-	case e.orderly != "":
-		return Order{Reason: fmt.Sprintf("the orderly consumer group %q reads it", e.orderly), Observed: true}
-	case e.hasKeys:
-		return Order{Reason: hasKeys, Observed: true}
-	}
-	return Order{Unknown: e.unanswered}
-}

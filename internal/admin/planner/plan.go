@@ -62,6 +62,7 @@ type planning struct {
 	change  Change
 	result  Plan
 	ordered map[string]string // The result of OrderedTopics.
+	moving  []string          // The other topics whose keys move.
 
 	key  adminclient.Key // The definition that is being planned.
 	said map[string]bool // Its findings so far.
@@ -84,6 +85,7 @@ func (c *Cluster) Plan(change Change) *Plan {
 	p.ordered = OrderedTopics(all, nil)
 	for _, key := range adminclient.SortedKeys(keys) {
 		p.begin(key)
+		p.checkCluster(key.Kind == adminclient.KindTopic && p.drawsSends())
 		for _, g := range c.Groups {
 			p.planOn(g)
 		}
@@ -95,11 +97,13 @@ func (c *Cluster) Plan(change Change) *Plan {
 	}
 	for _, topic := range change.NewStatic {
 		p.begin(adminclient.TopicKey(topic.TopicName))
+		p.checkCluster(true)
 		for _, g := range c.Groups {
 			p.checkTopic(g, topic, true)
 		}
 	}
 	p.planOffsets()
+	p.warnOfUse(all)
 	return &p.result
 }
 

@@ -31,7 +31,8 @@ var topicKey = adminclient.TopicKey("T")
 
 // twoGroups returns a cluster whose topic has four queues on each group, and messages in the first two.
 func twoGroups(attributes string) *Cluster {
-	c := &Cluster{HasMessages: func(_ *Group, _ string, first int32) (bool, error) { return first < 2, nil }}
+	c := &Cluster{}
+	c.HasMessages = func(_ *Group, _ string, first int32) (bool, error) { return first < 2, nil }
 	for _, name := range []string{"a", "b"} {
 		c.Add(adminclient.Broker{Name: name}, nil).Values[topicKey] = topic(4, 4, attributes)
 	}

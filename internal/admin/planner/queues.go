@@ -130,11 +130,10 @@ func (p *planning) checkKeysStay() {
 	sameNumbers := maps.Equal(p.writeQueues(before, 0), p.writeQueues(p.after, 0))
 	sameWritable := len(open) == 0 || len(opened) == 0 || maps.Equal(open, opened)
 	keysStay := sameNumbers && sameWritable && !changesList
-	if !keysStay && reason == "" {
-		p.warnOfUse()
-		return
+	if !keysStay && reason == "" && p.HasTopic(p.key.Name) {
+		p.moving = append(p.moving, p.key.Name)
 	}
-	if keysStay || !slices.ContainsFunc(p.Groups, func(g *Group) bool { return p.hasMessages(g, 0) }) {
+	if keysStay || reason == "" || !slices.ContainsFunc(p.Groups, func(g *Group) bool { return p.hasMessages(g, 0) }) {
 		return
 	}
 	isCompacted := func(g *Group) bool {
@@ -156,25 +155,45 @@ func (p *planning) checkKeysStay() {
 	}
 }
 
-// warnOfUse is for a topic whose keys move, and that no definition makes ordered. Releases have accepted that.
-func (p *planning) warnOfUse() {
-	if p.OrderOf == nil || !p.HasTopic(p.key.Name) {
+// warnOfUse only warns of an order that no definition shows, because releases have accepted such a change.
+func (p *planning) warnOfUse(all []*adminclient.Settings) {
+	if p.orders == nil || len(p.moving) == 0 {
 		return
 	}
-	var all []*adminclient.Settings
-	for _, g := range p.Groups {
-		all = append(all, g.Settings)
+	orders := p.orders(OrderQuery{Groups: all, Topics: p.moving})
+	for _, topic := range p.moving {
+		f := Finding{Rule: MovesKeys, Key: adminclient.TopicKey(topic)}
+		switch order := orders[topic]; {
+		case order.Reason != "":
+			f.Text = say("sharding keys of the topic move to other queues, and %v; "+
+				"new messages can overtake those that are not consumed yet", Clause(order.Reason))
+		case order.Unknown != nil:
+			f.Text = say("sharding keys of the topic move to other queues, and whether it is ordered is unknown: %v",
+				order.Unknown)
+		default:
+			continue
+		}
+		p.result.Warnings = append(p.result.Warnings, f)
 	}
-	f := Finding{Rule: MovesKeys, Key: p.key}
-	switch order := p.OrderOf(all, p.key.Name); {
-	case order.Reason != "":
-		f.Text = say("sharding keys of the topic move to other queues, and %v; "+
-			"new messages can overtake those that are not consumed yet", Clause(order.Reason))
-	case order.Unknown != nil:
-		f.Text = say("sharding keys of the topic move to other queues, and whether it is ordered is unknown: %v",
-			order.Unknown)
-	default:
-		return
+}
+
+// drawsSends reports whether the current topic opens for sends, or its fixed list changes for another cluster.
+func (p *planning) drawsSends() bool {
+	list, _ := p.orderList()
+	isOwn := func(name string) bool { return p.Group(name) != nil }
+	opens := slices.ContainsFunc(p.Groups, func(g *Group) bool {
+		have, _ := g.Topic(p.key.Name)
+		want, _ := p.after(g, p.key).(body.TopicConfig)
+		return want.Perm&^have.Perm&rocketmq.PermWrite != 0
+	})
+	return opens || adminclient.Unlist(list, isOwn) != adminclient.Unlist(p.OrderLists[p.key.Name], isOwn)
+}
+
+// checkCluster refuses to draw the sends of another cluster's topic, which only a move may do.
+func (p *planning) checkCluster(drawsSends bool) {
+	if drawsSends && p.checkOwn != nil {
+		if err := p.checkOwn(p.key.Name); err != nil {
+			p.refuse(OtherCluster, say("%v", err))
+		}
 	}
-	p.result.Warnings = append(p.result.Warnings, f)
 }

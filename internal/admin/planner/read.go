@@ -65,8 +65,7 @@ func ReadTopics(ctx context.Context, client *adminclient.Client, brokers, missin
 func read(
 	ctx context.Context, client *adminclient.Client, brokers, missing []adminclient.Broker, ask func(*Group) error,
 ) (_ *Cluster, silent []string) {
-	c := &Cluster{Missing: map[string]error{}, HasMessages: AskForMessages(ctx, client)}
-	c.OrderOf = AskForOrder(ctx, client)
+	c := &Cluster{Missing: map[string]error{}, Questions: Ask(ctx, client)}
 	for _, b := range missing {
 		c.Missing[b.Name] = b.Masterless()
 	}
@@ -83,9 +82,11 @@ func read(
 	return c, silent
 }
 
-// AskForMessages returns a Cluster.HasMessages that asks the brokers.
-func AskForMessages(ctx context.Context, client *adminclient.Client) func(*Group, string, int32) (bool, error) {
-	return func(g *Group, topic string, first int32) (bool, error) {
+// Ask returns the Questions that a client answers.
+func Ask(ctx context.Context, client *adminclient.Client) (ask Questions) {
+	ask.orders = func(q OrderQuery) map[string]Order { return q.Read(ctx, client) }
+	ask.checkOwn = func(topic string) error { return client.CheckOwnTopic(ctx, topic) }
+	ask.HasMessages = func(g *Group, topic string, first int32) (bool, error) {
 		stats, err := client.TopicStats(ctx, []adminclient.Broker{g.Broker}, topic)
 		if err != nil {
 			return false, err
@@ -97,6 +98,7 @@ func AskForMessages(ctx context.Context, client *adminclient.Client) func(*Group
 		}
 		return false, nil
 	}
+	return ask
 }
 
 // ReadState asks a broker for its settings, its format level and its retirement.

@@ -21,9 +21,11 @@ type OrderQuery struct {
 	Topics   []string
 	Named    []string      // The operator says that these are ordered.
 	Patience time.Duration // For the answer of a consumer. Zero means cluster.DefaultTimeout.
+	// Keyed says whether a topic's last messages have sharding keys, if the caller has read them already.
+	Keyed map[string]bool
 }
 
-// Read returns the order of each topic. It asks about a topic's use only if no definition or record decides.
+// Read returns the order of each topic. It is the one rule by which all tools call a topic ordered.
 func (q OrderQuery) Read(ctx context.Context, client *adminclient.Client) map[string]Order {
 	defined := OrderedTopics(q.Groups, q.Named)
 	// One name server is enough for these, and the callers report it if none answers.
@@ -31,29 +33,49 @@ func (q OrderQuery) Read(ctx context.Context, client *adminclient.Client) map[st
 	lists, _ := client.KVTable(ctx, adminclient.OrderNamespace)
 	found := make([]Order, len(q.Topics))
 	cluster.Parallel(q.Topics, func(i int, topic string) {
-		if slices.ContainsFunc(q.Groups, func(g *adminclient.Settings) bool { return g.Static[topic] }) {
-			return
+		switch {
+		case slices.ContainsFunc(q.Groups, func(g *adminclient.Settings) bool { return g.Static[topic] }):
+		case defined[topic] != "":
+			found[i].Reason = defined[topic]
+		case lists[topic] != "":
+			found[i].Reason = HasFixedList
+		case moves[topic].Ordered:
+			found[i].Reason = AtLastMove
+		default:
+			found[i] = q.observe(ctx, client, topic)
 		}
-		e := evidence{defined: defined[topic], hasList: lists[topic] != "", atLastMove: moves[topic].Ordered}
-		asked := map[string]bool{}
-		for _, g := range q.Groups {
-			config, has := g.Topic(topic)
-			if !has || e.order().Reason != "" {
-				continue
-			}
-			var err error
-			e.orderly, err = q.findOrderly(ctx, client, g.Broker, topic, asked)
-			e.unanswered = cmp.Or(e.unanswered, err, client.Sample(ctx, g.Broker, config, func(m *adminclient.Message) {
-				e.hasKeys = e.hasKeys || m.Properties[message.PropShardingKey] != ""
-			}))
-		}
-		found[i] = e.order()
 	})
 	orders := map[string]Order{}
 	for i, topic := range q.Topics {
 		orders[topic] = found[i]
 	}
 	return orders
+}
+
+// observe looks for an order in a topic's consumers and in its last messages.
+func (q OrderQuery) observe(ctx context.Context, client *adminclient.Client, topic string) (order Order) {
+	asked := map[string]bool{}
+	isKeyed, isSampled := q.Keyed[topic]
+	for _, g := range q.Groups {
+		config, has := g.Topic(topic)
+		if !has {
+			continue
+		}
+		orderly, err := q.findOrderly(ctx, client, g.Broker, topic, asked)
+		if orderly != "" {
+			return Order{Reason: fmt.Sprintf("the orderly consumer group %q reads it", orderly), Observed: true}
+		}
+		if !isSampled {
+			err = cmp.Or(err, client.Sample(ctx, g.Broker, config, func(m *adminclient.Message) {
+				isKeyed = isKeyed || m.Properties[message.PropShardingKey] != ""
+			}))
+		}
+		if isKeyed {
+			return Order{Reason: hasKeys, Observed: true}
+		}
+		order.Unknown = cmp.Or(order.Unknown, err)
+	}
+	return order
 }
 
 // findOrderly returns a consumer group that locks the topic's queues on a broker, or "". Apache's broker does
@@ -100,11 +122,4 @@ func (q OrderQuery) findOrderly(
 func ReadsOnlyOthers(info *body.ConsumerRunningInfo, topic string) bool {
 	isTopic := func(s body.SubscriptionData) bool { return s.Topic == topic }
 	return len(info.SubscriptionSet) > 0 && !slices.ContainsFunc(info.SubscriptionSet, isTopic)
-}
-
-// AskForOrder returns a Cluster.OrderOf that asks the cluster.
-func AskForOrder(ctx context.Context, client *adminclient.Client) func([]*adminclient.Settings, string) Order {
-	return func(groups []*adminclient.Settings, topic string) Order {
-		return OrderQuery{Groups: groups, Topics: []string{topic}}.Read(ctx, client)[topic]
-	}
 }

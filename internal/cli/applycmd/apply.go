@@ -1,7 +1,6 @@
 package applycmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,7 +12,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/remoting/body"
 )
 
 func (t *tool) apply(ctx context.Context, f *file, o applyOptions) error {
@@ -62,37 +60,12 @@ func (t *tool) plan(ctx context.Context, f *file, o applyOptions) (*plan, error)
 		return nil, err
 	}
 	p, err := newPlan(s, f, o.prune)
-	if err != nil {
-		return p, err
-	}
-	return p, t.checkOwnTopics(ctx, p)
-}
-
-// checkOwnTopics fails if a plan would open or delete another cluster's topic, or take its queues out of a
-// fixed list.
-func (t *tool) checkOwnTopics(ctx context.Context, p *plan) (err error) {
-	for _, g := range p.groups {
-		for key, value := range p.change.Want[g.Name] {
-			have, _ := g.Topic(key.Name)
-			if want, isTopic := value.(body.TopicConfig); isTopic && err == nil {
-				err = t.client.CheckOpening(ctx, have, want)
-			}
-		}
-	}
-	for _, key := range p.deletions {
+	for _, key := range p.deletions { // DeleteTopicOn would refuse only after the other changes.
 		if key.Kind == adminclient.KindTopic && err == nil {
 			err = t.client.CheckOwnTopic(ctx, key.Name)
 		}
 	}
-	for _, config := range p.newStatic {
-		err = cmp.Or(err, t.client.CheckOwnTopic(ctx, config.TopicName))
-	}
-	for topic, list := range p.newLists {
-		if p.roster.Unlist(list) != p.roster.Unlist(p.orderLists[topic]) {
-			err = cmp.Or(err, t.client.CheckOwnTopic(ctx, topic))
-		}
-	}
-	return err
+	return p, err
 }
 
 // verify reads the cluster again, because a broker group may have returned or lost a write meanwhile.
@@ -122,7 +95,7 @@ func (t *tool) write(ctx context.Context, p *plan) error {
 		}
 	}
 	for _, topic := range sortedKeys(p.newLists) {
-		if err := t.putOrderList(ctx, topic, p.newLists[topic]); err != nil {
+		if err := t.client.PutOrderList(ctx, topic, p.newLists[topic]); err != nil {
 			return fmt.Errorf("cannot write the orderTopicConf of the ordered topic %q to the name servers: %w",
 				topic, err)
 		}
@@ -153,13 +126,6 @@ func (t *tool) write(ctx context.Context, p *plan) error {
 		}
 		return nil
 	})
-}
-
-func (t *tool) putOrderList(ctx context.Context, topic, list string) error {
-	if list == "" {
-		return t.client.DeleteKV(ctx, adminclient.OrderNamespace, topic)
-	}
-	return t.client.PutKV(ctx, adminclient.OrderNamespace, topic, list)
 }
 
 // delete removes a topic, a consumer group or a user from the cluster.

@@ -426,7 +426,7 @@ func TestPlanRefusesWhatTheStateOfAGroupForbids(t *testing.T) {
 			adminclient.TopicKey("Table"): table, adminclient.TopicKey("Listed"): adminclient.NewTopic("Listed"),
 		}}
 		s := &survey{groups: []*brokerGroup{{Group: c.g}}, orderLists: map[string]string{"Listed": "a:8"}}
-		s.hasMessages = func(*planner.Group, string, int32) (bool, error) { return false, nil }
+		s.questions.HasMessages = func(*planner.Group, string, int32) (bool, error) { return false, nil }
 		_, err := newPlan(s, decode("c.yaml", []byte("topics: {"+c.text+"}")), false)
 		expect(t, fmt.Sprint(c.text, ": ", err), c.want)
 	}

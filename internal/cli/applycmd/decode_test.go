@@ -97,7 +97,7 @@ func FuzzDecode(f *testing.F) {
 		check.Equal(t, "the second text", string(check.Must(encode(&second.document))), string(encoded))
 		g := new(planner.Cluster).Add(adminclient.Broker{Name: "a"}, nil)
 		s := &survey{groups: []*brokerGroup{{Group: *g}}}
-		s.hasMessages = func(*planner.Group, string, int32) (bool, error) { return false, nil }
+		s.questions.HasMessages = func(*planner.Group, string, int32) (bool, error) { return false, nil }
 		_, _ = newPlan(s, first, true)
 	})
 }

@@ -82,7 +82,7 @@ func newPlan(s *survey, f *file, prune bool) (*plan, error) {
 
 // planWrites gives the wanted definitions to the planner, and finds the lines of its refusals.
 func (p *plan) planWrites() {
-	present := planner.Cluster{Holds: p.holds, OrderLists: p.orderLists, HasMessages: p.hasMessages, OrderOf: p.orderOf}
+	present := planner.Cluster{Holds: p.holds, OrderLists: p.orderLists, Questions: p.questions}
 	for _, g := range p.groups {
 		present.Groups = append(present.Groups, &g.Group)
 	}

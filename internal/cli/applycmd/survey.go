@@ -33,8 +33,7 @@ type survey struct {
 	orderLists  map[string]string // By topic.
 	unevenLists map[string]bool   // The topics whose list some name server lacks, or has with another value.
 
-	hasMessages func(g *planner.Group, topic string, first int32) (bool, error) // See planner.Cluster.
-	orderOf     func([]*adminclient.Settings, string) planner.Order
+	questions planner.Questions
 	// hadRetries reports whether a message was ever stored in the retry topic of a consumer group.
 	hadRetries func(g *brokerGroup, name string) bool
 }
@@ -61,9 +60,8 @@ func (t *tool) survey(ctx context.Context, kinds []adminclient.Kind) (*survey, e
 	}
 	s := &survey{
 		roster: roster, cluster: roster.Brokers[0].Cluster, caller: t.client.Credentials,
-		static:      map[string]static.Topic{},
-		hasMessages: planner.AskForMessages(ctx, t.client),
-		orderOf:     planner.AskForOrder(ctx, t.client),
+		static:    map[string]static.Topic{},
+		questions: planner.Ask(ctx, t.client),
 		hadRetries: func(g *brokerGroup, name string) bool {
 			end, err := t.client.MaxOffset(ctx, g.Queue(message.RetryPrefix+name, 0))
 			return err == nil && end > 0

@@ -89,11 +89,9 @@ func planAdd(s *addSurvey, o addOptions, ordered orderFunc) (*addPlan, error) {
 // noteFindings adds what the planner says of the topics that the target gets.
 func (p *addPlan) noteFindings() {
 	target := &planner.Group{Settings: p.target, Config: p.fitness.Configs[p.target.Name]}
-	present := planner.Cluster{
-		Groups: []*planner.Group{target},
-		// planChange keeps the queues that are in use, and the command holds sends while keys move.
-		HasMessages: func(*planner.Group, string, int32) (bool, error) { return false, nil },
-	}
+	present := planner.Cluster{Groups: []*planner.Group{target}}
+	// planChange keeps the queues that are in use, and the command holds sends while keys move.
+	present.HasMessages = func(*planner.Group, string, int32) (bool, error) { return false, nil }
 	var change planner.Change
 	for _, key := range p.keys(adminclient.KindTopic) {
 		change.Set(target.Name, key, p.changes[key])

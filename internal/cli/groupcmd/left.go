@@ -19,7 +19,7 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// remains is what would be lost if a broker group were switched off.
+// remains lists the topics and messages that would be lost if a broker group were switched off.
 type remains struct {
 	Topics []string `json:"writableTopics"`
 	// TakesRetries is set while consumers may give it retries and dead letters, also of other groups' topics.

@@ -209,10 +209,9 @@ func (p *retirePlan) takeReport(s *retireSurvey, report *adminext.RetirementRepo
 func listsWithout(lists map[string]string, group string) map[string]string {
 	changed := map[string]string{}
 	for topic, list := range lists {
-		entries := strings.Split(strings.TrimSuffix(list, ";"), ";")
-		rest := slices.DeleteFunc(slices.Clone(entries), func(e string) bool { return strings.HasPrefix(e, group+":") })
-		if len(rest) < len(entries) {
-			changed[topic] = strings.Join(rest, ";")
+		list = strings.TrimSuffix(list, ";")
+		if rest := adminclient.Unlist(list, func(name string) bool { return name == group }); rest != list {
+			changed[topic] = rest
 		}
 	}
 	return changed
