@@ -15,14 +15,13 @@ import (
 	"github.com/castor-mq/castor/remoting/header"
 )
 
-// closings is what one name server's notes mean for this broker. See package closing. Each name server gets
-// its registrations by its own notes, so one that is out of reach decides nothing.
+// closings lists the topics that one name server's notes take from this broker. See package closing. Each name
+// server gets its registrations by its own notes, so one that is out of reach decides nothing.
 type closings struct {
-	// These are guarded by nameServer.mu.
-	own     map[string]bool // The topics whose notes name this group, each with whether its note is in force.
-	changes int64           // The number of changes of own.
-
-	named   atomic.Bool // own is not empty.
+	// own has the topics whose notes name this group, each with whether its note is in force. It is never nil.
+	// It is replaced under nameServer.mu, which also guards changes.
+	own     atomic.Pointer[map[string]bool]
+	changes int64       // The number of changes of own.
 	running atomic.Bool // A call of closeQueues has not returned.
 }
 
@@ -31,7 +30,7 @@ type closings struct {
 func (s *nameServer) newRequestLocked(role Role, read func() []*body.TopicConfig) *request {
 	req := s.r.newRequest(role, read)
 	req.version.Counter += s.closings.changes // A name server skips the topics of a version that it knows.
-	for name, inForce := range s.closings.own {
+	for name, inForce := range *s.closings.own.Load() {
 		if t, has := req.topics[name]; has && inForce {
 			t.Perm &^= rocketmq.PermWrite
 			req.topics[name] = t
@@ -42,20 +41,28 @@ func (s *nameServer) newRequestLocked(role Role, read func() []*body.TopicConfig
 
 // followNotes follows a heartbeat. mayExist is false if the name server has said that it has no note.
 func (s *nameServer) followNotes(role Role, mayExist bool) {
-	if !mayExist && !s.closings.named.Load() {
+	registered := *s.closings.own.Load()
+	if !mayExist && len(registered) == 0 {
 		return
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	// After a failure, the next heartbeat asks again.
-	if changed, _ := s.readNotesLocked(role, s.r.opts.Config().SendHeartbeatTimeoutMillis); changed {
-		s.registerAllLocked()
+	own, err := s.readNotes(role, s.r.opts.Config().SendHeartbeatTimeoutMillis)
+	if err == nil && !maps.Equal(own, registered) { // After a failure, the next heartbeat asks again.
+		s.registerAll()
 	}
 }
 
-// readNotesLocked acts on the name server's notes, and reports whether those of this group have changed.
-// After an error they are as before.
-func (s *nameServer) readNotesLocked(role Role, timeoutMs int32) (changed bool, _ error) {
+// takeNotesLocked reads the notes for a registration. After an error they are as before.
+func (s *nameServer) takeNotesLocked(role Role) error {
+	own, err := s.readNotes(role, s.r.opts.Config().RegisterBrokerTimeoutMills)
+	if err == nil && !maps.Equal(own, *s.closings.own.Swap(&own)) {
+		s.closings.changes++
+		s.log.Info("the notes of topics whose sends have moved away have changed", zap.Any("readOnly", own))
+	}
+	return err
+}
+
+// readNotes acts on the name server's notes, and returns those of this group in the form of closings.own.
+func (s *nameServer) readNotes(role Role, timeoutMs int32) (map[string]bool, error) {
 	cfg := s.r.opts.Config()
 	c := cluster.Via(s.r.opts.Client, millis(timeoutMs), s.addr)
 	list, err := cluster.Body[body.KVTable](c.Lookup(s.r.ctx, cluster.Request{
@@ -64,7 +71,7 @@ func (s *nameServer) readNotesLocked(role Role, timeoutMs int32) (changed bool, 
 	if cluster.Code(err) == code.QueryNotFound {
 		list = &body.KVTable{}
 	} else if err != nil {
-		return false, err
+		return nil, err
 	}
 	isMaster := role.ID == 0 && role.Active
 	own := map[string]bool{}
@@ -79,7 +86,7 @@ func (s *nameServer) readNotesLocked(role Role, timeoutMs int32) (changed bool, 
 		switch {
 		case cluster.Code(err) == code.TopicNotExist:
 		case err != nil:
-			return false, err
+			return nil, err
 		case !isOwn:
 			_ = n.Hide(s.r.ctx, c, route) // castor status reports the note until the queues are closed.
 		case n.InForce(route):
@@ -92,17 +99,7 @@ func (s *nameServer) readNotesLocked(role Role, timeoutMs int32) (changed bool, 
 	if isMaster && len(due) > 0 && s.closings.running.CompareAndSwap(false, true) {
 		s.r.start(func() { s.closeQueues(c, due) })
 	}
-	if maps.Equal(own, s.closings.own) {
-		return false, nil
-	}
-	if len(due) > 0 {
-		s.log.Info("the sends of some topics have moved to other broker groups, so their queues become read-only",
-			zap.Any("topics", due))
-	}
-	s.closings.own = own
-	s.closings.changes++
-	s.closings.named.Store(len(own) > 0)
-	return true, nil
+	return own, nil
 }
 
 // closeQueues makes the queues read-only in the log, and then deletes their notes. After a failure the notes

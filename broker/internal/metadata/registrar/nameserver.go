@@ -58,7 +58,9 @@ type nameServer struct {
 
 func newNameServer(r *Registrar, addr string) *nameServer {
 	log := r.opts.Log.With(zap.String("nameServer", addr))
-	return &nameServer{r: r, addr: addr, log: log, wake: lifecycle.NewSignal()}
+	s := &nameServer{r: r, addr: addr, log: log, wake: lifecycle.NewSignal()}
+	s.closings.own.Store(&map[string]bool{})
+	return s
 }
 
 // schedule asks run for a registration of all topics, or else for a heartbeat.
@@ -150,7 +152,7 @@ func (s *nameServer) registerAllLocked() {
 		s.withdrawLocked(role)
 		return
 	}
-	_, err := s.readNotesLocked(role, s.r.opts.Config().RegisterBrokerTimeoutMills)
+	err := s.takeNotesLocked(role)
 	req := s.newRequestLocked(role, s.r.opts.Topics.Topics)
 	req.complete = role.ID != 0 || role.Active
 	var reply *remoting.Reply
