@@ -35,6 +35,7 @@ type Options struct {
 	Timeout   time.Duration // It bounds each wait.
 
 	isMove  bool                // Its plan has checked the name servers, and it does not wait for closed queues.
+	began   time.Time           // If it is set, several waits share the Timeout that has begun then.
 	guard   func() error        // If it is set, it must succeed before each attempt of a wait.
 	deleted map[string][]string // By topic, the consumer groups of which only offsets are left.
 }
@@ -43,6 +44,9 @@ type Options struct {
 type Hold struct {
 	Command string // See adminclient.HoldCommand.
 	Topics  []string
+	// Observed has further topics, whose order only their use shows. Releases have moved their keys without a
+	// hold, so a failure of theirs is only a warning.
+	Observed []string
 	// These are for name servers that ignore a hold, and may be nil. resume undoes stop for the
 	// topics whose keys have not moved, and returns those.
 	stop   func(context.Context) error
@@ -99,14 +103,15 @@ func (run *Runner) WhileHeld(ctx context.Context, h Hold, o Options, change func
 	if err != nil {
 		return err
 	}
-	topics := sortedSet(inherited, fresh)
-	if len(topics) == 0 {
-		return change()
-	}
+	h.Topics = sortedSet(inherited, fresh)
 	if len(inherited) == 0 {
-		if err := run.checkKeepUp(ctx, topics, o); err != nil {
+		if err := run.checkKeepUp(ctx, h.Topics, o); err != nil {
 			return fmt.Errorf("no send was paused: %w; -ignore gives up the order for a consumer group", err)
 		}
+	}
+	h.Observed = run.holdable(ctx, h.Observed, o)
+	if len(h.Topics)+len(h.Observed) == 0 {
+		return change()
 	}
 	stillHeld := func(err error) error {
 		if h.resume != nil {
@@ -120,23 +125,23 @@ func (run *Runner) WhileHeld(ctx context.Context, h Hold, o Options, change func
 			fresh, failure = h.resume(context.WithoutCancel(ctx))
 		}
 		if failure == nil {
-			failure = run.deleteHolds(context.WithoutCancel(ctx), fresh)
+			failure = run.deleteHolds(context.WithoutCancel(ctx), slices.Concat(fresh, h.Observed))
 		}
-		if failure != nil || len(fresh) < len(topics) {
+		if failure != nil || len(fresh) < len(h.Topics) {
 			return stillHeld(errors.Join(err, failure))
 		}
 		return fmt.Errorf(
 			"%w; the hold is undone, so the ordered topics take sends again, and no sharding key has moved", err)
 	}
 	if !o.NoHold {
-		if err := run.holdUntilConsumed(ctx, h, topics, o); err != nil {
+		if err := run.holdUntilConsumed(ctx, h, o); err != nil {
 			return undo(err)
 		}
 	}
 	if err = change(); errors.As(err, new(UnchangedError)) {
 		return undo(err)
 	} else if err == nil {
-		err = run.endHold(ctx, topics, o)
+		err = run.endHold(ctx, h, o)
 	}
 	if err != nil {
 		return stillHeld(err)
@@ -146,13 +151,16 @@ func (run *Runner) WhileHeld(ctx context.Context, h Hold, o Options, change func
 }
 
 // endHold deletes the holds once the name servers agree on the new queues.
-func (run *Runner) endHold(ctx context.Context, topics []string, o Options) error {
+func (run *Runner) endHold(ctx context.Context, h Hold, o Options) error {
 	if err := run.awaitSteady(ctx, o, "the routes of the ordered topics still change", func() (string, error) {
-		return run.agreedRoutes(ctx, topics, o.Failed)
+		return run.agreedRoutes(ctx, h.Topics, o.Failed)
 	}); err != nil {
 		return err
 	}
-	return run.deleteHolds(context.WithoutCancel(ctx), topics)
+	if err := run.deleteHolds(context.WithoutCancel(ctx), h.Observed); err != nil {
+		run.Printf("Warning: sends may stay held until castor group %s -release: %v.\n", h.Command, err)
+	}
+	return run.deleteHolds(context.WithoutCancel(ctx), h.Topics)
 }
 
 // ReleaseHolds deletes the holds of a command without any wait.
@@ -209,14 +217,15 @@ func (run *Runner) checkNameServers(ctx context.Context) error {
 
 // holdUntilConsumed records the holds, and returns once the producers know of them and the
 // consumers have caught up.
-func (run *Runner) holdUntilConsumed(ctx context.Context, h Hold, topics []string, o Options) error {
+func (run *Runner) holdUntilConsumed(ctx context.Context, h Hold, o Options) error {
 	// An interrupt lets the requests end, so that none of them can overtake the undoing.
-	err := adminclient.UntilFailure(context.WithoutCancel(ctx), topics, func(_ context.Context, topic string) error {
+	put := func(ctx context.Context, topic string) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
 		return run.Client.PutKV(context.WithoutCancel(ctx), routeext.HoldNamespace, topic, h.Command)
-	})
+	}
+	err := adminclient.UntilFailure(ctx, h.Topics, put)
 	if err == nil && h.stop != nil {
 		err = h.stop(context.WithoutCancel(ctx))
 	}
@@ -224,11 +233,21 @@ func (run *Runner) holdUntilConsumed(ctx context.Context, h Hold, topics []strin
 		return fmt.Errorf("tell the name servers to hold sends: %w", err)
 	}
 	hosts := map[string][]string{}
-	if err := run.checkHeld(ctx, topics, hosts, o); err != nil {
+	if err := run.checkHeld(ctx, h.Topics, hosts, o); err != nil {
 		return err
 	}
+	observed := run.passing(h.Observed, func(_ *Runner, topic string) error { return put(ctx, topic) })
 	run.Printf("Sends are held. Waiting %v for the producers to learn that.\n", o.RouteWait)
 	clock.Sleep(ctx, run.Client.Clock, o.RouteWait)
+	o.began = run.Client.Clock.Now()
+	run.passing(observed, func(quiet *Runner, topic string) error {
+		return quiet.awaitConsumed(ctx, []string{topic}, map[string][]string{}, o)
+	})
+	return run.awaitConsumed(ctx, h.Topics, hosts, o)
+}
+
+// awaitConsumed returns once some held topics get no more messages, and their consumers have caught up.
+func (run *Runner) awaitConsumed(ctx context.Context, topics []string, hosts map[string][]string, o Options) error {
 	return run.awaitSteady(ctx, o, "messages still arrive in the ordered topics", func() (string, error) {
 		if err := run.checkHeld(ctx, topics, hosts, o); err != nil { // A name server may have lost its file.
 			return "", err

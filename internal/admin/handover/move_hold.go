@@ -51,7 +51,7 @@ func (m *move) shiftOrdered(ctx context.Context, moves []*topicMove, noHold bool
 		if err := m.shift(ctx, moves, true); err != nil {
 			return err
 		}
-		return m.endHold(ctx, topicNames(moves), m.waitOptions(moves))
+		return m.endHold(ctx, Hold{Topics: topicNames(moves)}, m.waitOptions(moves))
 	}
 	h := Hold{
 		Command: adminclient.MoveCommand(topicNames(moves), m.To), Topics: topicNames(moves),

@@ -198,9 +198,14 @@ func (p *movePlan) planStage(t *topicMove, writers []string) bool {
 	return true
 }
 
+// filter returns a new list of the items that keep selects.
+func filter[T any](items []T, keep func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(items), func(item T) bool { return !keep(item) })
+}
+
 // except returns the names of a list that are not in another.
 func except(names, others []string) []string {
-	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(others, name) })
+	return filter(names, func(name string) bool { return !slices.Contains(others, name) })
 }
 
 func sortedSet(lists ...[]string) []string {

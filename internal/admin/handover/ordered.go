@@ -1,9 +1,11 @@
 package handover
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
@@ -12,49 +14,66 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 )
 
-// TopicsToHold returns the ordered ones of some topics whose keys a change of broker groups moves, each with
-// the reason. Releases have made that change for a topic whose order only its use shows. So if such a topic
-// cannot be held, it is left out with a warning.
+// TopicsToHold returns the ordered ones of some topics whose keys a change of broker groups moves. It leaves out
+// those of Hold.Observed that could not be held now, or are held already.
 func (run *Runner) TopicsToHold(
 	ctx context.Context, groups []*adminclient.Settings, topics []string, o Options,
-) map[string]string {
-	topics = sortedSet(topics)
+) map[string]planner.Order {
 	orders := planner.OrderQuery{Groups: groups, Topics: topics, Named: o.Ordered}.Read(ctx, run.Client)
-	holds, _ := run.Client.Holds(ctx) // PlanHold reports a failure.
-	mayBeLeft := func(topic string) bool { return orders[topic].Observed && !o.NoHold && holds[topic] == "" }
-	var unfit error
-	if slices.ContainsFunc(topics, mayBeLeft) {
-		unfit = run.checkNameServers(ctx)
-		if apache, _ := run.apacheNameServers(ctx); len(apache) > 0 {
-			unfit = errors.New("a name server is Apache's")
+	holdable := run.holdable(ctx, NewHold("", orders).Observed, o)
+	for _, topic := range sortedSet(topics) {
+		order := orders[topic]
+		if order.Unknown != nil {
+			run.Printf("Warning: the keys of %q move without a hold, unless -ordered names it. "+
+				"Whether it is ordered is unknown: %v.\n", topic, order.Unknown)
 		}
+		isGivenUp := order.Observed && !o.NoHold && !slices.Contains(holdable, topic)
+		if order.Reason == "" || isGivenUp {
+			delete(orders, topic)
+		}
+	}
+	return orders
+}
+
+// NewHold returns a command's hold of some ordered topics.
+func NewHold(command string, orders map[string]planner.Order) Hold {
+	all := slices.Sorted(maps.Keys(orders))
+	observed := filter(all, func(topic string) bool { return orders[topic].Observed })
+	return Hold{Command: command, Topics: except(all, observed), Observed: observed}
+}
+
+// holdable returns those of some observed topics whose hold can begin.
+func (run *Runner) holdable(ctx context.Context, observed []string, o Options) []string {
+	if len(observed) == 0 || o.NoHold {
+		return nil
+	}
+	holds, unfit := run.Client.Holds(ctx)
+	unfit = cmp.Or(unfit, run.checkNameServers(ctx))
+	if apache, _ := run.apacheNameServers(ctx); len(apache) > 0 {
+		unfit = errors.New("a name server is Apache's")
 	}
 	o.Timeout = min(o.Timeout, max(o.RouteWait, commitTime))
-	quiet := &Runner{Client: run.Client, Printf: func(string, ...any) {}}
-	obstacles := make([]error, len(topics))
-	cluster.Parallel(topics, func(i int, topic string) {
-		if !mayBeLeft(topic) {
-			return
+	return run.passing(except(observed, slices.Collect(maps.Keys(holds))), func(quiet *Runner, topic string) error {
+		if unfit != nil {
+			return unfit
 		}
-		obstacles[i] = unfit
-		if unfit == nil {
-			obstacles[i] = quiet.checkKeepUp(ctx, []string{topic}, o)
-		}
+		return quiet.checkKeepUp(ctx, []string{topic}, o)
 	})
-	held := map[string]string{}
-	var warnings []string
-	for i, topic := range topics {
-		switch order := orders[topic]; {
-		case obstacles[i] != nil:
-			addLine(&warnings, "%q is ordered, because %s, but cannot be held: %v", topic, order.Reason, obstacles[i])
-		case order.Unknown != nil:
-			addLine(&warnings, "whether %q is ordered is unknown: %v", topic, order.Unknown)
-		case order.Reason != "":
-			held[topic] = order.Reason
+}
+
+// passing returns the observed topics for which a step of their hold succeeds, and warns of the others.
+func (run *Runner) passing(observed []string, step func(quiet *Runner, topic string) error) (passed []string) {
+	quiet := &Runner{Client: run.Client, Printf: func(string, ...any) {}}
+	errs := make([]error, len(observed))
+	cluster.Parallel(observed, func(i int, topic string) { errs[i] = step(quiet, topic) })
+	for i, topic := range observed {
+		if errs[i] == nil {
+			passed = append(passed, topic)
+		} else if !errors.Is(errs[i], context.Canceled) {
+			run.Printf("Warning: %q cannot be held, so its keys may be consumed out of order: %v.\n", topic, errs[i])
 		}
 	}
-	run.Section("Warning: these keys move without a hold, unless -ordered names their topics", warnings)
-	return held
+	return passed
 }
 
 // apacheNameServers returns the name servers that ignore a hold.

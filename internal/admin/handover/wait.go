@@ -1,6 +1,7 @@
 package handover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,7 +23,7 @@ const progressInterval = 2 * time.Second
 // that is zero. It shows why it waits.
 func (run *Runner) Retry(ctx context.Context, o Options, attempt func() error) error {
 	var shownAt time.Time
-	start := run.Client.Clock.Now()
+	start := cmp.Or(o.began, run.Client.Clock.Now())
 	for shown := ""; ctx.Err() == nil; clock.Sleep(ctx, run.Client.Clock, o.pollInterval()) {
 		var err error
 		if o.guard != nil {

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/handover"
+	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -60,13 +60,14 @@ func (t *tool) add(ctx context.Context, name string, o addOptions) error {
 	if err != nil {
 		return err
 	}
-	p, err := planAdd(s, o, func(topics []string) map[string]string {
+	p, err := planAdd(s, o, func(topics []string) map[string]planner.Order {
 		return t.runner().TopicsToHold(ctx, s.others, topics, o.Options)
 	})
 	if err != nil {
 		return err
 	}
 	t.printAddPlan(p)
+	h := handover.NewHold("add "+name, p.ordered)
 	switch {
 	case len(p.disputes) > 0:
 		return errors.New(
@@ -77,15 +78,14 @@ func (t *tool) add(ctx context.Context, name string, o addOptions) error {
 		t.printf("%s needs no change.\n", name)
 		return nil
 	case !o.dryRun:
-		if err := t.agree("Change "+name+"?", len(p.ordered) > 0, &o.holdOptions); err != nil {
+		if err := t.agree("Change "+name+"?", h, &o.holdOptions); err != nil {
 			return err
 		}
 	}
 	if err := t.requireAllGroups(ctx, s.target.Cluster); err != nil { // One may have failed during the question.
 		return err
 	}
-	held := slices.Collect(maps.Keys(p.ordered))
-	if _, _, err := t.runner().PlanHold(ctx, "add "+name, held, o.Options); err != nil {
+	if _, _, err := t.runner().PlanHold(ctx, h.Command, h.Topics, o.Options); err != nil {
 		return err
 	} else if o.dryRun {
 		t.printf("This was a dry run.\n")
@@ -98,8 +98,7 @@ func (t *tool) add(ctx context.Context, name string, o addOptions) error {
 		return fmt.Errorf("%w; run the command again to finish", err)
 	}
 	open := func() error { return t.openOrdered(ctx, p, o.Options) }
-	err = t.runner().WhileHeld(ctx, handover.Hold{Command: "add " + name, Topics: held}, o.Options, open)
-	if err != nil {
+	if err := t.runner().WhileHeld(ctx, h, o.Options, open); err != nil {
 		return err
 	}
 	t.printf("%s is added.\n", name)

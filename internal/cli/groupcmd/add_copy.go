@@ -11,7 +11,7 @@ import (
 func (t *tool) copySettings(ctx context.Context, p *addPlan) error {
 	return t.client.WriteSettings(ctx, adminclient.Update{
 		Have: p.target, Want: p.changes, Offsets: p.offsets,
-		Closed: func(topic string) bool { return p.ordered[topic] != "" },
+		Closed: func(topic string) bool { return p.ordered[topic].Reason != "" },
 		Warn:   func(key adminclient.Key, warning string) { t.printf("%s: %s\n", key, warning) },
 	})
 }

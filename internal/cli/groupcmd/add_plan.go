@@ -36,19 +36,19 @@ type addPlan struct {
 	changes map[adminclient.Key]any // Those of them that it lacks.
 	offsets []adminclient.FirstOffset
 	static  []staticMove
-	ordered map[string]string // The ordered topics whose keys move, with the reason.
+	ordered map[string]planner.Order // The ordered topics whose keys move, with the reason.
 
 	// These lines are for the operator.
 	overwritten, notes, partial, compacted, impossible, disputes []string
 }
 
 // orderFunc returns those of some topics that are to be held, each with the reason.
-type orderFunc func(topics []string) map[string]string
+type orderFunc func(topics []string) map[string]planner.Order
 
 func planAdd(s *addSurvey, o addOptions, ordered orderFunc) (*addPlan, error) {
 	p := &addPlan{
 		addSurvey: s, wanted: map[adminclient.Key]any{}, changes: map[adminclient.Key]any{},
-		ordered: map[string]string{},
+		ordered: map[string]planner.Order{},
 	}
 	for topic, command := range s.holds {
 		if command != "add "+s.target.Name {
@@ -288,7 +288,7 @@ func (p *addPlan) findOrdered(ordered orderFunc) {
 	}
 	maps.Copy(p.ordered, ordered(moving))
 	for name := range p.holds {
-		p.ordered[name] = "an interrupted run holds its sends"
+		p.ordered[name] = planner.Order{Reason: "an interrupted run holds its sends"}
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
@@ -17,6 +18,7 @@ func TestAddNotesARetentionThatTheNewGroupDoesNotKeep(t *testing.T) {
 		target: &adminclient.Settings{Broker: adminclient.Broker{Name: "b"}}, others: []*adminclient.Settings{source},
 	}
 	s.fitness.Configs = map[string]map[string]string{"b": {"fileReservedTime": "24", "coldStoreReservedTime": "1"}}
-	notes := fmt.Sprint(check.Must(planAdd(s, addOptions{}, func([]string) map[string]string { return nil })).notes)
+	unordered := func([]string) map[string]planner.Order { return nil }
+	notes := fmt.Sprint(check.Must(planAdd(s, addOptions{}, unordered)).notes)
 	check.Equal(t, notes, strings.Contains(notes, "fileReservedTime=72"), true)
 }

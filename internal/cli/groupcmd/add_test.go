@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -342,9 +341,13 @@ func TestPlanAdd(t *testing.T) {
 				c.edit(s)
 			}
 			var out strings.Builder
-			ordered := func(topics []string) map[string]string {
-				all := planner.OrderedTopics(s.others, c.options.Ordered)
-				maps.DeleteFunc(all, func(topic, _ string) bool { return !slices.Contains(topics, topic) })
+			ordered := func(topics []string) map[string]planner.Order {
+				all := map[string]planner.Order{}
+				for topic, reason := range planner.OrderedTopics(s.others, c.options.Ordered) {
+					if slices.Contains(topics, topic) {
+						all[topic] = planner.Order{Reason: reason}
+					}
+				}
 				return all
 			}
 			if p, err := planAdd(s, c.options, ordered); err != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/handover"
+	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/cli"
 )
 
@@ -32,21 +33,25 @@ func defineWaits(flags *flag.FlagSet, o *handover.Options, routeWait time.Durati
 	flags.DurationVar(&o.Timeout, "timeout", 5*time.Minute, "undo a hold if consumers need more than this `time`")
 }
 
-func (t *tool) printOrdered(ordered map[string]string) {
+func (t *tool) printOrdered(ordered map[string]planner.Order) {
 	var lines []string
 	for _, topic := range slices.Sorted(maps.Keys(ordered)) {
-		lines = append(lines, fmt.Sprintf("%q: %s", topic, ordered[topic]))
+		lines = append(lines, fmt.Sprintf("%q: %s", topic, ordered[topic].Reason))
 	}
 	t.section("Ordered topics whose keys move to other queues", lines)
 }
 
-// agree fails unless the operator agrees to a command. If keys move, it also offers a hold.
-func (t *tool) agree(question string, keysMove bool, o *holdOptions) error {
+// agree fails unless the operator agrees to a command. It also offers the hold of h.Topics. That of
+// h.Observed is part of the first question, because scripts answer as many questions as releases have asked.
+func (t *tool) agree(question string, h handover.Hold, o *holdOptions) error {
 	if o.Yes {
 		return nil
 	}
+	if len(h.Topics) == 0 && len(h.Observed) > 0 && !o.NoHold {
+		t.printf("The sends of %q will fail for at least %v, unless you give -no-hold.\n", h.Observed, o.RouteWait)
+	}
 	agreed, err := cli.Ask(t.ctx, t.stdin, t.stdout, question)
-	if agreed && keysMove && !o.NoHold {
+	if agreed && len(h.Topics) > 0 && !o.NoHold {
 		var hold bool
 		hold, err = cli.Ask(t.ctx, t.stdin, t.stdout, fmt.Sprintf(
 			"Hold the sends of the ordered topics for %v and until their consumers have caught up?", o.RouteWait))

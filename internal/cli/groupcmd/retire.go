@@ -71,13 +71,13 @@ func (r *retirement) run(ctx context.Context) error {
 	if r.cancel {
 		question = "Let " + r.name + " take sends again?"
 	}
+	h := handover.NewHold(r.command(), r.plan.ordered)
 	if !r.dryRun {
-		if err := r.agree(question, len(r.plan.ordered) > 0, &r.holdOptions); err != nil {
+		if err := r.agree(question, h, &r.holdOptions); err != nil {
 			return err
 		}
 	}
-	held := slices.Collect(maps.Keys(r.plan.ordered))
-	if _, _, err := r.runner().PlanHold(ctx, r.command(), held, r.Options); err != nil {
+	if _, _, err := r.runner().PlanHold(ctx, h.Command, h.Topics, r.Options); err != nil {
 		return err
 	} else if r.dryRun {
 		r.printf("This was a dry run.\n")
@@ -182,8 +182,7 @@ func (r *retirement) pause(ctx context.Context, who string) {
 
 // moveKeys changes the stage, and with it the writable queues, while the ordered topics are held.
 func (r *retirement) moveKeys(ctx context.Context, stage adminext.Stage, done string) error {
-	h := handover.Hold{Command: r.command(), Topics: slices.Collect(maps.Keys(r.plan.ordered))}
-	err := r.runner().WhileHeld(ctx, h, r.Options, func() error {
+	err := r.runner().WhileHeld(ctx, handover.NewHold(r.command(), r.plan.ordered), r.Options, func() error {
 		if err := r.setStage(ctx, stage); adminclient.Code(err) == code.InvalidParameter {
 			return handover.UnchangedError{Err: err} // The cluster has changed since the plan was made.
 		} else if err != nil {

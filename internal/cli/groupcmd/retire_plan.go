@@ -28,7 +28,7 @@ type retireSurvey struct {
 	group      *adminclient.Settings
 	heirs      []*adminclient.Settings // The other groups that take sends.
 	report     *adminext.RetirementReport
-	ordered    map[string]string
+	ordered    map[string]planner.Order
 	orderLists map[string]string
 	static     []static.Topic
 	fitness    handover.Fitness
@@ -45,14 +45,14 @@ type retirePlan struct {
 	stage           adminext.Stage // Before the run.
 	want            adminext.Retirement
 	debts           []adminext.Debt
-	ordered         map[string]string // The topics whose keys move, each with the reason why it is ordered.
-	orderLists      map[string]string // The fixed lists of queues without the group.
-	remaps          []staticMove      // In the order of their topics.
-	static          []string          // The static topics that have messages on the group.
-	exclusiveTopics []string          // The topics that would take no sends any more.
-	refusals        []error           // The other reasons why the group cannot retire.
-	left            []string          // What is neither waited for nor handed over.
-	maxDelayMs      int64             // It bounds the group's timers.
+	ordered         map[string]planner.Order // The topics whose keys move, each with the reason why it is ordered.
+	orderLists      map[string]string        // The fixed lists of queues without the group.
+	remaps          []staticMove             // In the order of their topics.
+	static          []string                 // The static topics that have messages on the group.
+	exclusiveTopics []string                 // The topics that would take no sends any more.
+	refusals        []error                  // The other reasons why the group cannot retire.
+	left            []string                 // What is neither waited for nor handed over.
+	maxDelayMs      int64                    // It bounds the group's timers.
 	permission      int32
 	notes           []string
 
@@ -184,7 +184,7 @@ func planRetirement(s *retireSurvey, o retireOptions) (*retirePlan, error) {
 		p.refusals = append(p.refusals, s.fitness.Check(heir, name))
 	}
 	for topic := range p.orderLists {
-		p.ordered[topic] = cmp.Or(s.ordered[topic], planner.HasFixedList)
+		p.ordered[topic] = cmp.Or(s.ordered[topic], planner.Order{Reason: planner.HasFixedList})
 	}
 	p.planStatic(s)
 	p.findExclusive(s)

@@ -37,7 +37,7 @@ func TestAllCommandsSeeTheOrderInATopicsUse(t *testing.T) {
 			check.Equal(t, "it warns", strings.Contains(g.expect(out, reason), "overtake"), reason != "")
 		}
 		g.add("b -yes -timeout 50ms -ordered Keyed", "no send was paused")
-		g.add("b -yes -timeout 50ms", `"Locked": `+locks, keys+", but cannot be held", "Sends are held", "b is added")
+		g.add("b -yes -timeout 50ms", `"Locked": `+locks, `"Keyed" cannot be held`, "Sends are held", "b is added")
 		g.commit("a", "readers", "Keyed", 1)
 		g.retire("a -dry-run", `"Locked": `+locks, `"Keyed": `+keys)
 	})
@@ -126,5 +126,55 @@ func TestLeftListsAllThatWouldBeLost(t *testing.T) {
 		left("c", "Nothing is left", "CASTOR_MOVED_TOPICS -k T", "Gone@c", succeeds)
 		g.stop("c")
 		left("c", "is unknown")
+	})
+}
+
+// withKeys returns the groups a and b. Only a has the topics, and only their messages show an order.
+func withKeys(t *testing.T, topics ...string) *moving {
+	g := &moving{growing: startGrowing(t, nil, "a", "b")}
+	for _, topic := range topics {
+		g.create(topic, "a")
+		check.NoError(t, g.trySend("a", topic, "__SHARDINGKEY", "k"))
+		g.commit("a", "readers", topic, 1)
+	}
+	return g
+}
+
+func TestAnOrderThatOnlyUseShowsFailsNoCommand(t *testing.T) {
+	const warning = `"T" cannot be held`
+	for name, c := range map[string]struct{ flags, answers, lagsAt, want, senders string }{
+		"one question":           {"", "y\n", "never", "Sends are held", "a,b"},
+		"a lag before the hold":  {"-yes", "", "To be written", warning, "a,b"},
+		"a lag in the hold":      {"-yes", "", "Sends are held", warning, "a,b"},
+		"another topic is named": {"-yes -ordered U", "", "Sends are held", warning, "a,b"},
+		"this topic is named":    {"-yes -ordered T", "", "Sends are held", "the hold is undone", "a"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simnet.InVirtualTime(t, func(t *testing.T) {
+				g := withKeys(t, "T", "U")
+				on := map[string]func(){c.lagsAt: func() { check.NoError(t, g.trySend("a", "T")) }}
+				out := g.expect(g.watch(t.Context(), "b -timeout 1s "+c.flags, c.answers, on), c.want)
+				check.Equal(t, out, strings.Contains(out, "b is added"), c.senders == "a,b")
+				check.Equal(t, out, strings.Contains(out, `"U" cannot`), false)
+				check.Equal(t, "senders", g.senders("T")+" "+g.senders("U"), c.senders+" "+c.senders)
+				check.Equal(t, "holds", g.holds(), 0)
+			})
+		})
+	}
+}
+
+func TestARetirementOutlastsTheHoldOfAnObservedOrder(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := withKeys(t, "T")
+		g.create("T", "b")
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		const goesOn = "has left the producers' routes"
+		out := &watcher{on: map[string]func(){
+			"Sends are held": func() { check.NoError(t, g.trySend("a", "T")) }, goesOn: cancel,
+		}}
+		err := runGroup(ctx, g.env("y\n", out, out), strings.Fields("retire a -route-wait 1ms -timeout 1s"))
+		g.expect(fmt.Sprint(out.String(), err), `"T" cannot be held`, goesOn)
+		check.Equal(t, "senders", g.senders("T"), "b")
 	})
 }
