@@ -63,7 +63,11 @@ func Profile(getenv func(string) string, args []string) (variables map[string]st
 		return nil, nil, nil
 	}
 	variables, doubts, err = readProfile(path, getenv("HOME"))
-	if err != nil {
+	// The profile may be lost with its cluster. Other commands than these need its guard of other clusters.
+	isRemedy := slices.Index(args, "status") == 0 || strings.HasPrefix(strings.Join(args, " "), "topic move ")
+	if errors.Is(err, fs.ErrNotExist) && isRemedy && len(flagValues(args, "n")) > 0 {
+		return nil, []error{fmt.Errorf("the command goes on without the profile: %w", err)}, nil
+	} else if err != nil {
 		return nil, nil, fmt.Errorf("cannot read the profile, the file of connection settings: %w", err)
 	}
 	if !chosen && leadsElsewhere(variables, getenv, args) {

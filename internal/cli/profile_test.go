@@ -122,3 +122,14 @@ func TestSudoIsAdvisedOnlyIfItWouldBringAProfile(t *testing.T) {
 		check.Equal(t, fmt.Sprint(c), strings.Contains(advice, "sudo"), c.want)
 	}
 }
+
+func TestTheWayBackNeedsNoProfile(t *testing.T) {
+	env := map[string]string{ProfileVariable: filepath.Join(t.TempDir(), "lost")}
+	for args, goesOn := range map[string]bool{
+		"topic move -from c -n a:1": true, "status -n a:1": true,
+		"topic move -from c": false, "topic delete T -n a:1": false,
+	} {
+		_, doubts, err := Profile(func(name string) string { return env[name] }, strings.Fields(args))
+		check.Equal(t, args, err == nil && len(doubts) == 1, goesOn)
+	}
+}

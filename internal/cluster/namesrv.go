@@ -103,6 +103,16 @@ func (c *Client) Route(ctx context.Context, topic string) (*body.TopicRouteData,
 	return Body[body.TopicRouteData](c.Lookup(ctx, Request{Code: code.GetRouteInfoByTopic, Header: h}))
 }
 
+// RegisterQueues replaces a broker group's part of a route on one name server, until the group registers a
+// change of its topics. A name server of Apache RocketMQ 4 refuses it.
+func (c *Client) RegisterQueues(ctx context.Context, topic string, q body.QueueData) error {
+	_, err := c.Lookup(ctx, Request{
+		Code: code.RegisterTopicInNamesrv, Header: &header.RegisterTopicRequest{Topic: topic},
+		Body: body.EncodeRoute(&body.TopicRouteData{QueueDatas: []body.QueueData{q}}, false),
+	})
+	return err
+}
+
 // RouteMasters returns the address of the master of each broker name, or "" for a name without one.
 func RouteMasters(route *body.TopicRouteData) map[string]string {
 	masters := map[string]string{}

@@ -45,6 +45,17 @@ type Move struct {
 	Run     string    `json:"run"`            // A command stops when this is no longer its own.
 	Version int64     `json:"version"`        // It rises with each write.
 	AtMs    int64     `json:"atMs"`           // When the stage began.
+
+	Earlier []string       `json:"earlier,omitempty"` // It becomes Back again if the move is undone.
+	Gaps    map[string]Gap `json:"gaps,omitempty"`    // By broker group. Later moves keep them.
+}
+
+// Gap says that a move has opened queues without knowing all consumer groups, because its sources had failed.
+// The unknown ones have no offsets there, so they may skip messages until the move is repeated.
+type Gap struct {
+	Sources []string `json:"sources"`
+	Known   []string `json:"known"`  // The consumer groups that have got offsets.
+	Starts  []int64  `json:"starts"` // The offset of the first new message, by queue id.
 }
 
 // Unfinished reports whether the move has begun and not ended.

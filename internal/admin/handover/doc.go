@@ -32,4 +32,5 @@
 // The first survey finds the groups that take no sends (move_failure.go), and the move writes nothing
 // to them. Their topics get the target's queues without a wait for clients or a hold (move_rescue.go).
 // An ordered topic needs the operator's consent for that. Package closing finishes the move.
+// Consumer groups that only the failed side knows get their offsets after its return (move_gap.go).
 package handover

@@ -34,6 +34,8 @@ type Options struct {
 	RouteWait time.Duration // All clients learn a route in this time.
 	Timeout   time.Duration // It bounds each wait.
 
+	lacksNames bool // A name server is left out. See putAndRegister.
+
 	isMove  bool                // Its plan has checked the name servers, and it does not wait for closed queues.
 	began   time.Time           // If it is set, several waits share the Timeout that has begun then.
 	guard   func() error        // If it is set, it must succeed before each attempt of a wait.

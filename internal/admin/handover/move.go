@@ -1,6 +1,7 @@
 package handover
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -24,6 +25,8 @@ const (
 	proxyRouteLife = 20 * time.Second
 	// slowPlans is how often the first plan is repeated after a timeout.
 	slowPlans = 3
+	// namesPatience is the time in which a name server must answer to take part in a rescue.
+	namesPatience = 2 * time.Second
 )
 
 // MoveOptions say which topics move, and where.
@@ -37,7 +40,8 @@ type MoveOptions struct {
 	DryRun    bool
 
 	self        string   // The command's own user, which every broker group has.
-	absentNames []string // The name servers of Failed.
+	nameServers []string // All of them.
+	needed      []string // The name servers that Failed does not name.
 }
 
 // Move shows a plan, asks the operator, and moves the sends of some topics.
@@ -45,17 +49,16 @@ func (run *Runner) Move(ctx context.Context, o MoveOptions) error {
 	o.Topics = sortedSet(o.Topics)
 	o.To = sortedSet(o.To)
 	o.self = run.Client.Credentials.AccessKey
-	for _, name := range slices.Clone(o.Failed) {
-		if isName := func(s string) bool { return s == name }; slices.Contains(run.Client.NameServers, name) {
-			if run.Client.Answers(ctx, name) == nil {
-				return fmt.Errorf("-without: the name server %s is running", name)
-			}
-			o.absentNames = append(o.absentNames, name)
-			o.Failed = slices.DeleteFunc(o.Failed, isName)
-			run.Client.NameServers = slices.DeleteFunc(slices.Clone(run.Client.NameServers), isName)
-		}
+	o.nameServers = run.Client.NameServers
+	o.needed = except(o.nameServers, o.Failed)
+	o.Failed = except(o.Failed, o.nameServers)
+	limited, cancel := context.WithTimeout(ctx, namesPatience)
+	defer cancel()
+	if running := except(o.nameServers, sortedSet(o.needed, run.dropSilentNameServers(limited))); len(running) > 0 {
+		return fmt.Errorf("-without: the name server %s is running", running[0])
 	}
-	if err := o.checkMove(); err != nil {
+	answering := filter(o.needed, func(addr string) bool { return slices.Contains(run.Client.NameServers, addr) })
+	if err := cmp.Or(run.Client.RequireInside(ctx), o.checkMove()); err != nil {
 		return err
 	}
 	failures := map[string]*failure{}
@@ -66,6 +69,7 @@ func (run *Runner) Move(ctx context.Context, o MoveOptions) error {
 	for _, to := range slices.Sorted(maps.Keys(batches)) {
 		o.To = strings.Split(to, ",")
 		o.Topics = batches[to]
+		run.Client.NameServers = answering
 		m := &move{Runner: run, MoveOptions: o, id: rand.Text(), failures: failures, interrupted: ctx.Err}
 		err = errors.Join(err, m.run(ctx))
 	}
@@ -105,13 +109,7 @@ type move struct {
 }
 
 func (m *move) run(ctx context.Context) error {
-	err := m.makePlan(ctx)
-	// A slow server must not end a command that is to lift a hold.
-	for i := 0; i < slowPlans && errors.Is(err, context.DeadlineExceeded); i++ {
-		m.Printf("Waiting: %v.\n", err)
-		err = m.makePlan(ctx)
-	}
-	if err != nil {
+	if err := m.makeFirstPlan(ctx); err != nil {
 		return err
 	}
 	if m.RouteWait == 0 {
@@ -120,20 +118,40 @@ func (m *move) run(ctx context.Context) error {
 			m.RouteWait += proxyRouteLife
 		}
 	}
-	all := len(m.Topics)
-	err = errors.Join(m.spreadNotes(ctx), m.rescue(ctx))
+	var err error
+	if len(m.failures) == 0 {
+		err = adminclient.ForEach(m.plan.topics, func(use *topicUse) error { return m.closeGaps(ctx, use) })
+	}
+	err = errors.Join(err, m.rescue(ctx))
 	if len(m.Topics) == 0 {
 		return err
 	}
-	if len(m.Topics) < all {
+	if len(m.Topics) < len(m.plan.topics) {
 		m.Printf("This leaves %q.\n", m.Topics)
-		m.plan = m.planFor(m.Topics)
 	}
+	m.plan = m.planFor(m.Topics)
 	return errors.Join(err, m.moveInOrder(ctx))
+}
+
+// makeFirstPlan outlasts a slow server, which must not end a command that is to lift a hold.
+func (m *move) makeFirstPlan(ctx context.Context) error {
+	err := m.makePlan(ctx)
+	for i := 0; i < slowPlans && errors.Is(err, context.DeadlineExceeded); i++ {
+		m.Printf("Waiting: %v.\n", err)
+		err = m.makePlan(ctx)
+	}
+	return err
 }
 
 // moveInOrder is the move of topics that take sends, and so can wait for their clients.
 func (m *move) moveInOrder(ctx context.Context) error {
+	isRefusedRescue := len(m.failures) > 0 && len(m.plan.moves) == 0 // It must not delay the next batch.
+	if len(m.Client.NameServers) < len(m.needed) && !isRefusedRescue {
+		m.Client.NameServers = m.needed // Only a rescue goes on without one that may just be slow.
+		if err := m.makeFirstPlan(ctx); err != nil {
+			return err
+		}
+	}
 	m.printPlan()
 	if len(m.plan.refusals) > 0 {
 		return errors.New("nothing was changed, for the reasons above")
@@ -147,7 +165,7 @@ func (m *move) moveInOrder(ctx context.Context) error {
 		return nil
 	}
 	question := "Move the sends?"
-	if ordered := topicNames(m.plan.selected((*topicMove).needsHold)); len(ordered) > 0 && !m.NoHold {
+	if ordered := topicNames(filter(m.plan.moves, (*topicMove).needsHold)); len(ordered) > 0 && !m.NoHold {
 		question = fmt.Sprintf("Move the sends, and let those to %q fail for up to %v?", ordered, m.pause())
 	}
 	if err := m.confirm(question); err != nil {
@@ -165,7 +183,7 @@ func (m *move) moveInOrder(ctx context.Context) error {
 func (m *move) makePlan(ctx context.Context) error {
 	s, err := m.survey(ctx)
 	if err == nil {
-		m.plan = planMove(s, m.MoveOptions, len(m.Client.NameServers))
+		m.plan = planMove(s, m.MoveOptions)
 	}
 	return err
 }
@@ -174,7 +192,7 @@ func (m *move) makePlan(ctx context.Context) error {
 func (m *move) planFor(topics []string) *movePlan {
 	o := m.MoveOptions
 	o.Topics = topics
-	return planMove(m.plan.moveSurvey, o, len(m.Client.NameServers))
+	return planMove(m.plan.moveSurvey, o)
 }
 
 // mayUseApacheProxy also suspects a proxy inside a broker, which leaves no sign, where order is at stake.
@@ -187,20 +205,20 @@ func (p *movePlan) mayUseApacheProxy() bool {
 }
 
 func (m *move) carryOut(ctx context.Context) error {
-	if err := m.undo(ctx, m.plan.selected(func(t *topicMove) bool { return t.undoes })); err != nil {
+	if err := m.undo(ctx, filter(m.plan.moves, func(t *topicMove) bool { return t.undoes })); err != nil {
 		return err
 	}
 	if err := m.open(ctx); err != nil || len(m.plan.moves) == 0 {
 		return err
 	}
-	if err := m.shift(ctx, m.plan.selected((*topicMove).isUnordered), false); err != nil {
+	if err := m.shift(ctx, filter(m.plan.moves, (*topicMove).isUnordered), false); err != nil {
 		return err
 	}
-	drained := m.plan.selected(func(t *topicMove) bool { return t.isOrdered() && t.record.Drained })
+	drained := filter(m.plan.moves, func(t *topicMove) bool { return t.isOrdered() && t.record.Drained })
 	if err := m.shiftOrdered(ctx, drained, true); err != nil {
 		return err
 	}
-	ordered := m.plan.selected((*topicMove).needsHold)
+	ordered := filter(m.plan.moves, (*topicMove).needsHold)
 	if err := m.shiftOrdered(ctx, ordered, m.NoHold); err != nil {
 		return err
 	}
@@ -298,6 +316,7 @@ func (m *move) change(
 	lists map[string]string, placements ...Placement,
 ) error {
 	o := m.Options
+	o.lacksNames = len(m.plan.absentNames) > 0
 	o.guard = func() error {
 		if stage == adminclient.MoveHolding && m.interrupted() != nil { // An interrupt ends a hold between requests.
 			return m.interrupted()

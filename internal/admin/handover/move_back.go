@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/internal/cluster/closing"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
+	"github.com/castor-mq/castor/remoting/code"
 )
 
 // batches returns the topics to move by their targets, which are joined with commas. Without o.From that is
@@ -20,14 +21,9 @@ func (run *Runner) batches(ctx context.Context, o MoveOptions) (map[string][]str
 	if len(o.From) == 0 {
 		return map[string][]string{strings.Join(o.To, ","): o.Topics}, nil
 	}
-	limited, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	moves, err := run.Client.Moves(limited)
-	if err != nil {
-		return nil, fmt.Errorf("%w; start that name server, or name it in -without", err)
-	}
-	notes, err := run.Client.KVTable(ctx, closing.Namespace)
-	if err != nil {
+	moves, err := run.Client.Moves(ctx)
+	notes, unread := run.Client.KVTable(ctx, closing.Namespace)
+	if err = cmp.Or(err, unread); err != nil {
 		return nil, err
 	}
 	_, absent := run.mastersOf(ctx, o.From)
@@ -35,7 +31,9 @@ func (run *Runner) batches(ctx context.Context, o MoveOptions) (map[string][]str
 	maps.DeleteFunc(moves, func(_ string, m adminclient.Move) bool {
 		return !slices.ContainsFunc(slices.Concat(m.From, m.Back, m.To), isLeft)
 	})
-	if len(moves) == 0 {
+	if len(moves) == 0 && absent == nil {
+		run.Printf("There is no record of a move to or from %q.\n", o.From)
+	} else if len(moves) == 0 {
 		return nil, fmt.Errorf("the name servers have no record of a move to or from %q", o.From)
 	}
 	topics := slices.Sorted(maps.Keys(moves))
@@ -47,18 +45,13 @@ func (run *Runner) batches(ctx context.Context, o MoveOptions) (map[string][]str
 		last := moves[topic]
 		hasNote := func(name string) bool { return notes[closing.Note{Topic: topic, Group: name}.Key()] != "" }
 		to := strings.Join(except(last.To, o.From), ",")
-		routes, unread := run.Routes(ctx, topic)
-		if unread != nil {
-			return nil, unread
-		}
-		switch hosts := sortedSet(hostsIn(routes, Options{})); {
-		case len(hosts) == 0 && absent == nil:
+		switch _, unrouted := run.Client.Route(ctx, topic); {
+		case adminclient.Code(unrouted) == code.TopicNotExist && absent == nil:
 			run.Printf("%q has been deleted.\n", topic)
 			continue
-		case slices.ContainsFunc(last.To, isLeft): // The record of a way back that was undone names no other group.
-			to = cmp.Or(strings.Join(o.To, ","), strings.Join(except(last.Back, o.From), ","), to,
-				strings.Join(except(hosts, o.From), ","))
-		case !last.Unfinished() && !slices.ContainsFunc(o.From, hasNote):
+		case slices.ContainsFunc(last.To, isLeft):
+			to = cmp.Or(strings.Join(o.To, ","), strings.Join(except(last.Back, o.From), ","), to)
+		case !last.Unfinished() && len(last.Gaps) == 0 && !slices.ContainsFunc(o.From, hasNote):
 			run.Printf("%q has moved to %s already.\n", topic, to)
 			continue
 		}
@@ -77,7 +70,7 @@ func (m *move) printWayBack(title string) {
 	for _, t := range m.plan.moves {
 		if len(t.record.Back) > 0 && !slices.Equal(t.record.Back, m.To) {
 			own = append(own, adminclient.MoveCommand([]string{t.name}, t.record.Back))
-			byHand = append(byHand, m.plan.linesForApache(t, m.Client.NameServers)...)
+			byHand = append(byHand, m.plan.linesForApache(t)...)
 		}
 	}
 	m.Section(title, own)
@@ -85,9 +78,9 @@ func (m *move) printWayBack(title string) {
 }
 
 // linesForApache reverses a move without a request to its targets. It is empty if a former group is unknown.
-func (p *movePlan) linesForApache(t *topicMove, nameServers []string) (lines []string) {
+func (p *movePlan) linesForApache(t *topicMove) (lines []string) {
 	add := func(command string, args ...any) {
-		line := "mqadmin " + command + " -n " + adminclient.ShellWord(strings.Join(nameServers, ";"))
+		line := "mqadmin " + command + " -n " + adminclient.ShellWord(strings.Join(p.o.nameServers, ";"))
 		for _, arg := range args {
 			line += " " + adminclient.ShellWord(fmt.Sprint(arg))
 		}
@@ -98,9 +91,14 @@ func (p *movePlan) linesForApache(t *topicMove, nameServers []string) (lines []s
 		if !known || p.hasFailed(name) {
 			return nil
 		}
-		// With -o true, mqadmin also writes a fixed list of queues.
-		add("updateTopic", "-b", p.groups[name].Addr, "-t", t.name, "-r", c.ReadQueueNums, "-w", c.WriteQueueNums,
-			"-p", c.Perm|rocketmq.PermReadWrite, "-o", c.Order && t.record.List != "")
+		update := func(perm int32) { // With -o true, mqadmin also writes a fixed list of queues.
+			add("updateTopic", "-b", p.groups[name].Addr, "-t", t.name, "-r", c.ReadQueueNums, "-w", c.WriteQueueNums,
+				"-p", perm, "-o", c.Order && t.record.List != "")
+		}
+		// A later note may hide these queues. See settleTargetNotes.
+		add("deleteKvConfig", "-s", closing.Namespace, "-k", closing.Note{Topic: t.name, Group: name}.Key())
+		update(rocketmq.PermRead)
+		update(c.Perm | rocketmq.PermReadWrite)
 	}
 	for _, name := range except(t.record.To, t.record.Back) {
 		n := closing.Note{Topic: t.name, Group: name, To: t.record.Back}

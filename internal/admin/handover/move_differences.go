@@ -147,7 +147,7 @@ func (p *movePlan) compareClients(t *topicMove) {
 		}
 	}
 	for _, name := range except(t.stuck, t.hosts) {
-		p.differ("a consumer group that only %s knows starts where its clients are set to, and may skip messages", name)
+		p.differ("a consumer group that only %s knows may skip messages; repeat this command when it is back", name)
 	}
 	p.differ("consumers rebalance once, which can repeat some messages")
 	p.differ("SimpleConsumers poll the old queues too, and so slow down until you close those")

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 )
@@ -35,7 +36,7 @@ func (m *move) waitOptions(moves []*topicMove) Options {
 
 // checkHoldable fails before a move has changed anything if its hold could not begin.
 func (m *move) checkHoldable(ctx context.Context) error {
-	moves := m.plan.selected(func(t *topicMove) bool {
+	moves := filter(m.plan.moves, func(t *topicMove) bool {
 		return t.isOrdered() && !m.NoHold && t.record.Stage == adminclient.MoveOpening
 	})
 	o := m.waitOptions(moves)
@@ -57,11 +58,11 @@ func (m *move) shiftOrdered(ctx context.Context, moves []*topicMove, noHold bool
 		Command: adminclient.MoveCommand(topicNames(moves), m.To), Topics: topicNames(moves),
 		stop: func(ctx context.Context) error { return m.stop(ctx, moves) },
 	}
-	intact := slices.DeleteFunc(slices.Clone(moves), func(t *topicMove) bool {
-		return t.record.Stage == adminclient.MoveSwitching
-	})
+	intact := filter(moves, func(t *topicMove) bool { return t.record.Stage != adminclient.MoveSwitching })
 	h.resume = func(ctx context.Context) ([]string, error) {
-		m.dropSilentNameServers(ctx)
+		for _, addr := range m.dropSilentNameServers(ctx) {
+			m.Printf("The name server %s does not answer, and may keep the hold until the command is repeated.\n", addr)
+		}
 		return topicNames(intact), m.resume(ctx, intact)
 	}
 	for _, t := range moves { // An earlier run may have had other topics or targets.
@@ -79,18 +80,16 @@ func (m *move) shiftOrdered(ctx context.Context, moves []*topicMove, noHold bool
 	})
 }
 
-// dropSilentNameServers lets a hold be undone on the others.
-func (m *move) dropSilentNameServers(ctx context.Context) {
-	answering := slices.DeleteFunc(slices.Clone(m.Client.NameServers), func(addr string) bool {
-		err := m.Client.Answers(ctx, addr)
-		if err != nil {
-			m.Printf("The name server %s does not answer, and may keep the hold until the command is repeated.\n", addr)
-		}
-		return err != nil
-	})
-	if len(answering) > 0 {
-		m.Client.NameServers = answering
+// dropSilentNameServers lets a command go on with the name servers that answer, if any does.
+func (run *Runner) dropSilentNameServers(ctx context.Context) (silent []string) {
+	all := run.Client.NameServers
+	errs := make([]error, len(all))
+	cluster.Parallel(all, func(i int, addr string) { errs[i] = run.Client.Answers(ctx, addr) })
+	silent = filter(all, func(addr string) bool { return errs[slices.Index(all, addr)] != nil })
+	if len(silent) < len(all) {
+		run.Client.NameServers = except(all, silent)
 	}
+	return silent
 }
 
 // stop takes all writable queues out of the routes.
@@ -157,6 +156,11 @@ func (m *move) undo(ctx context.Context, moves []*topicMove) error {
 	}
 	if err := m.change(ctx, moves, adminclient.MoveOpening, false, nil, closed); err != nil {
 		return err
+	}
+	for _, t := range moves {
+		if len(t.record.Earlier) > 0 {
+			t.record.Back = t.record.Earlier
+		}
 	}
 	m.Printf("The move of %q is undone.\n", topicNames(moves))
 	return m.record(ctx, moves, adminclient.MoveDone)

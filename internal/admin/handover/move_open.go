@@ -19,7 +19,7 @@ const rebalanceTime = 20 * time.Second
 // open makes the new queues readable, and returns once the running clients have arrived there. It
 // plans again before and after that wait, because consumer groups and users may have been added.
 func (m *move) open(ctx context.Context) error {
-	agreed := topicNames(m.plan.selected((*topicMove).isOrdered))
+	agreed := topicNames(filter(m.plan.moves, (*topicMove).isOrdered))
 	if err := m.prepare(ctx, agreed); err != nil || len(m.plan.moves) == 0 {
 		return err
 	}

@@ -52,10 +52,10 @@ func addLine(lines *[]string, format string, args ...any) {
 	}
 }
 
-func planMove(s *moveSurvey, o MoveOptions, nameServers int) *movePlan {
+func planMove(s *moveSurvey, o MoveOptions) *movePlan {
 	p := &movePlan{moveSurvey: s, o: o, updates: map[string]*adminclient.Update{}}
 	for _, name := range slices.Sorted(maps.Keys(s.groups)) {
-		if list := s.groups[name].NameServerList(); len(cluster.SplitAddrs(list)) > nameServers+len(o.absentNames) {
+		if list := s.groups[name].NameServerList(); len(cluster.SplitAddrs(list)) > len(o.nameServers) {
 			p.refuse("%s uses the name servers %q; give all of them in -n", name, list)
 		}
 	}
@@ -68,13 +68,10 @@ func planMove(s *moveSurvey, o MoveOptions, nameServers int) *movePlan {
 			p.refuse("%s refuses sends: %s", name, g.SendRefusal)
 		}
 	}
-	for _, addr := range o.absentNames {
-		p.differ("the name server %s may still hold sends when it returns; then repeat this command", addr)
+	for _, addr := range s.absentNames {
+		p.differ("the name server %s misses this move and may still hold sends; repeat it when that is back", addr)
 	}
-	for _, use := range s.topics {
-		if !slices.Contains(o.Topics, use.name) {
-			continue
-		}
+	for _, use := range filter(s.topics, func(use *topicUse) bool { return slices.Contains(o.Topics, use.name) }) {
 		if why := p.whyImmovable(use); why != "" {
 			p.refuse("%q %s", use.name, why)
 		} else {
@@ -121,12 +118,8 @@ func (p *movePlan) planTopic(use *topicUse) {
 			writers = append(writers, name)
 		}
 	}
-	for _, name := range use.senders {
-		if p.hasFailed(name) {
-			t.failed = append(t.failed, name)
-		}
-	}
-	t.stuck = slices.DeleteFunc(slices.Clone(t.failed), func(name string) bool { return use.notes[name] })
+	t.failed = filter(use.senders, p.hasFailed)
+	t.stuck = filter(t.failed, func(name string) bool { return !use.notes[name] })
 	if !p.planStage(t, writers) {
 		return
 	}
@@ -177,7 +170,7 @@ func (p *movePlan) planStage(t *topicMove, writers []string) bool {
 		t.record.Stage = adminclient.MoveSwitching
 		t.record.From = last.To
 		t.record.Drained = true
-	case slices.Equal(from, p.o.To) && len(t.notes) > len(t.failed): // A group with a note has returned.
+	case slices.Equal(from, p.o.To) && len(t.notes) > 0: // Their group may be back, or a name server may lack them.
 		t.record.Stage = adminclient.MoveSwitching
 		t.record.From = from
 		t.record.List = p.orderLists[t.name]
@@ -192,7 +185,7 @@ func (p *movePlan) planStage(t *topicMove, writers []string) bool {
 	default:
 		t.record = adminclient.Move{
 			From: from, Back: from, Stage: adminclient.MoveOpening,
-			List: p.orderLists[t.name],
+			List: p.orderLists[t.name], Earlier: last.Back, Gaps: last.Gaps,
 		}
 	}
 	return true
@@ -214,9 +207,7 @@ func sortedSet(lists ...[]string) []string {
 
 // sources returns the broker groups whose definitions of a topic and its clients are in force.
 func (p *movePlan) sources(t *topicMove) (list []*brokerGroup) {
-	names := slices.DeleteFunc(slices.Clone(t.record.From), func(name string) bool {
-		return !slices.Contains(t.hosts, name)
-	})
+	names := filter(t.record.From, func(name string) bool { return slices.Contains(t.hosts, name) })
 	if len(names) == 0 {
 		names = t.hosts
 	}
@@ -256,9 +247,13 @@ func (p *movePlan) planTarget(t *topicMove, target *brokerGroup) {
 	key := adminclient.TopicKey(t.name)
 	want.Attributes = p.portableAttributes(key, target, have.Attributes, want.Attributes)
 	t.configs[target.Name] = want
+	if t.urgent && exists { // One write opens the queues to consumers and producers.
+		want.Perm = have.Perm
+	}
 	p.write(target, key, want)
 	if have.Perm&rocketmq.PermRead == 0 {
 		t.record.Opened = sortedSet(t.record.Opened, []string{target.Name})
+		t.planGap(target.Name)
 	}
 	for _, r := range t.readers {
 		p.planReader(t, r, target)
@@ -311,7 +306,7 @@ func (p *movePlan) planReader(t *topicMove, r reader, target *brokerGroup) {
 		first := adminclient.FirstOffset{Subscription: sub, QueueID: id}
 		// What lies in a closed queue is older than a consumer group without an offset there.
 		if slices.Contains(t.record.Opened, target.Name) && t.record.Stage < adminclient.MoveSwitching {
-			first.Offset = t.queues[body.MessageQueue{Topic: t.name, BrokerName: target.Name, QueueID: id}].MaxOffset
+			first.Offset = t.queue(target.Name, id).MaxOffset
 		}
 		if _, has := target.Offsets[sub][id]; !has && !r.broadcasts && !r.onlyPulls {
 			u.Offsets = append(u.Offsets, first)
@@ -368,13 +363,8 @@ func (p *movePlan) planOrder(t *topicMove) {
 	if len(t.stuck) > 0 {
 		p.refuse("the order of %q needs all its broker groups; -no-hold gives it up", t.name)
 	}
-	writers := 0
-	for _, name := range t.record.From {
-		if TakesSends(t.configs[name]) {
-			writers++
-		}
-	}
-	isSpread := max(writers, len(t.record.To)) > 1
+	writers := filter(t.record.From, func(name string) bool { return TakesSends(t.configs[name]) })
+	isSpread := max(len(writers), len(t.record.To)) > 1
 	for _, addr := range slices.Sorted(maps.Keys(p.apacheNames)) {
 		t.needsList = t.needsList || isSpread || t.record.List != ""
 		if isSpread && !p.apacheNames[addr] {
@@ -390,11 +380,6 @@ func (p *movePlan) refuseWithoutLists(t *topicMove, nameServer string) {
 		p.refuse("that also turns on the fixed lists of queues of %q, which moves their keys if a list is outdated",
 			slices.Sorted(maps.Keys(p.orderLists)))
 	}
-}
-
-// selected returns the moves that keep says to.
-func (p *movePlan) selected(keep func(*topicMove) bool) []*topicMove {
-	return slices.DeleteFunc(slices.Clone(p.moves), func(t *topicMove) bool { return !keep(t) })
 }
 
 func (t *topicMove) isOrdered() bool   { return t.ordered != "" }

@@ -57,7 +57,7 @@ func (s *scene) hasUser(password string) {
 }
 
 func (s *scene) plan() *movePlan {
-	return planMove(&s.moveSurvey, MoveOptions{Topics: []string{s.name}, To: []string{"b"}}, 1)
+	return planMove(&s.moveSurvey, MoveOptions{Topics: []string{s.name}, To: []string{"b"}})
 }
 
 var moveRefusals = map[string]func(*scene){

@@ -15,12 +15,10 @@ import (
 // rescue moves at once the topics that a failed broker group keeps from taking sends. It takes them out of
 // m.Topics. A topic that cannot move stays there, and does not hold up the others.
 func (m *move) rescue(ctx context.Context) error {
-	var urgent []string
-	for _, topic := range m.Topics {
-		if p := m.planFor([]string{topic}); len(p.refusals) == 0 && len(p.moves) > 0 && p.moves[0].urgent {
-			urgent = append(urgent, topic)
-		}
-	}
+	urgent := filter(m.Topics, func(topic string) bool {
+		p := m.planFor([]string{topic})
+		return len(p.refusals) == 0 && len(p.moves) > 0 && p.moves[0].urgent
+	})
 	if len(urgent) == 0 {
 		return nil
 	}
@@ -35,7 +33,7 @@ func (m *move) rescue(ctx context.Context) error {
 		return err
 	}
 	var declined error
-	if ordered := topicNames(m.plan.selected((*topicMove).needsHold)); len(ordered) > 0 && !m.NoHold {
+	if ordered := topicNames(filter(m.plan.moves, (*topicMove).needsHold)); len(ordered) > 0 && !m.NoHold {
 		question := fmt.Sprintf("Resume %q too, although new messages can overtake those that are left?", ordered)
 		if m.Yes || m.Confirm(question) != nil { // -yes promises to keep the order.
 			m.plan = m.planFor(except(urgent, ordered))
@@ -66,7 +64,7 @@ func (m *move) switchNow(ctx context.Context) error {
 	if err := m.shift(ctx, slices.DeleteFunc(slices.Clone(moves), isHeld), false); err != nil {
 		return err
 	}
-	if err := m.shiftOrdered(ctx, m.plan.selected(isHeld), true); err != nil {
+	if err := m.shiftOrdered(ctx, filter(m.plan.moves, isHeld), true); err != nil {
 		return err
 	}
 	m.Printf("The new queues are writable. Producers learn that within %v.\n", m.RouteWait)
@@ -81,19 +79,6 @@ func (m *move) leaveNotes(ctx context.Context, moves []*topicMove) (err error) {
 			err = cmp.Or(err, m.Client.PutKV(ctx, closing.Namespace, n.Key(), n.Value()))
 		}
 		err = cmp.Or(err, m.deleteNotes(ctx, t, except(t.senders, t.failed)))
-	}
-	return err
-}
-
-// spreadNotes repeats the notes of groups that are still failed, for a name server that has missed them.
-func (m *move) spreadNotes(ctx context.Context) (err error) {
-	for _, use := range m.plan.topics {
-		for name, inForce := range use.notes {
-			if inForce && m.plan.hasFailed(name) && slices.Equal(use.last.To, m.To) && !m.DryRun {
-				n := closing.Note{Topic: use.name, Group: name, To: m.To}
-				err = cmp.Or(err, m.Client.PutKV(ctx, closing.Namespace, n.Key(), n.Value()))
-			}
-		}
 	}
 	return err
 }

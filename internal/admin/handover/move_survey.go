@@ -35,6 +35,7 @@ type moveSurvey struct {
 	holds, orderLists, closings, retired, drained map[string]string
 	// apacheNames has the name servers of Apache, each with its orderMessageEnable.
 	apacheNames    map[string]bool
+	absentNames    []string // The name servers that the move leaves out.
 	hasApacheProxy bool
 	failures       map[string]*failure // By broker group. A move changes nothing there.
 }
@@ -77,6 +78,7 @@ type topicUse struct {
 
 func (m *move) survey(ctx context.Context) (*moveSurvey, error) {
 	s := &moveSurvey{apacheNames: map[string]bool{}, failures: m.failures}
+	s.absentNames = except(m.nameServers, m.Client.NameServers)
 	if err := m.surveyNameServers(ctx, s); err != nil {
 		return nil, err
 	}
@@ -87,9 +89,7 @@ func (m *move) survey(ctx context.Context) (*moveSurvey, error) {
 	if err != nil {
 		return nil, err
 	}
-	answering := slices.DeleteFunc(names, func(name string) bool {
-		return s.hasFailed(name) && !s.failures[name].answers
-	})
+	answering := filter(names, func(name string) bool { return !s.hasFailed(name) || s.failures[name].answers })
 	healthy := slices.DeleteFunc(slices.Clone(answering), s.hasFailed)
 	if len(healthy) < len(answering) { // A group that only refuses sends can tell what the clients need.
 		limited, cancel := context.WithTimeout(ctx, patience)
@@ -259,9 +259,7 @@ func (m *move) surveyGroup(
 	if _, isDrained := s.drained[g.Name]; isDrained || g.Retirement != "" {
 		g.permission &^= rocketmq.PermWrite
 	}
-	g.followers = slices.DeleteFunc(slices.Clone(brokers), func(b adminclient.Broker) bool {
-		return b.Name != g.Name || b.ID == 0
-	})
+	g.followers = filter(brokers, func(b adminclient.Broker) bool { return b.Name == g.Name && b.ID != 0 })
 	g.hasAccounts = !g.IsCastor && auth.Protection(g.Config).Has("authentication") == "aclEnable"
 	switch {
 	case !g.checks("authentication"):

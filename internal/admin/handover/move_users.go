@@ -73,9 +73,7 @@ func covers(pattern, resource string) bool {
 func keepRules(acl body.AclInfo, keep func(body.PolicyEntryInfo) bool) body.AclInfo {
 	kept := body.AclInfo{Subject: acl.Subject}
 	for _, policy := range acl.Policies {
-		policy.Entries = slices.DeleteFunc(slices.Clone(policy.Entries), func(e body.PolicyEntryInfo) bool {
-			return !keep(e)
-		})
+		policy.Entries = filter(policy.Entries, keep)
 		if len(policy.Entries) > 0 {
 			kept.Policies = append(kept.Policies, policy)
 		}

@@ -2,9 +2,11 @@ package handover
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -25,12 +27,19 @@ func (p Placement) Add(group string, topic body.TopicConfig, perm int32) {
 // meanwhile. held says that the topics' sends are held.
 func (run *Runner) Place(ctx context.Context, o Options, p Placement, held bool) error {
 	for _, group := range slices.Sorted(maps.Keys(p)) {
+		hurries := o.lacksNames
 		if err := run.Retry(ctx, o, func() error {
 			addr, err := run.MasterOf(ctx, group)
 			if err != nil {
 				return err
 			}
-			if err := run.Client.PutTopics(ctx, addr, p[group]); err != nil {
+			if hurries {
+				hurries = false // A broker that is only slow gets its time in the next attempt.
+				err = run.putAndRegister(ctx, adminclient.Broker{Name: group, Addr: addr}, p[group])
+			} else {
+				err = run.Client.PutTopics(ctx, addr, p[group])
+			}
+			if err != nil {
 				return err
 			}
 			return adminclient.UntilFailure(ctx, p[group], func(ctx context.Context, topic body.TopicConfig) error {
@@ -41,6 +50,28 @@ func (run *Runner) Place(ctx context.Context, o Options, p Placement, held bool)
 		}
 	}
 	return nil
+}
+
+// putAndRegister is PutTopics beside a name server that may hang. Apache's broker then stores a change at once,
+// but each registration delays the next by registerBrokerTimeoutMills, 24 s.
+func (run *Runner) putAndRegister(ctx context.Context, b adminclient.Broker, topics []body.TopicConfig) error {
+	limited, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	if err := run.Client.PutTopics(limited, b.Addr, topics); !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	return adminclient.UntilFailure(ctx, topics, func(ctx context.Context, t body.TopicConfig) error {
+		if stored, err := run.Client.TopicMapping(ctx, b.Addr, t.TopicName); err != nil || stored.Perm != t.Perm {
+			return fmt.Errorf("%s does not show the change of %q", b.Name, t.TopicName)
+		}
+		for _, addr := range run.Client.NameServers { // Place checks the routes.
+			_ = run.Client.At(addr).RegisterQueues(ctx, t.TopicName, body.QueueData{
+				BrokerName: b.Name, ReadQueueNums: t.ReadQueueNums, WriteQueueNums: t.WriteQueueNums,
+				Perm: t.Perm, TopicSysFlag: t.TopicSysFlag,
+			})
+		}
+		return nil
+	})
 }
 
 func (run *Runner) checkPlaced(ctx context.Context, group string, topic body.TopicConfig, held bool) error {

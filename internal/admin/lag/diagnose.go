@@ -88,7 +88,8 @@ var (
 	well = reason(Well, "Keeping up", "")
 	idle = reason(Idle, "Idle", "")
 
-	// This only qualifies the other findings, so it comes last.
+	// These only qualify the other findings, so they come last.
+	absent = reason(Idle, "Note", "The figures leave out %s, which is down or has been removed.")
 	beside = reason(Idle, "Note", "Rates, scheduled retries and missed messages are not counted on %s.")
 )
 
@@ -170,6 +171,7 @@ func (g *Group) Diagnose() []Finding {
 	isConsuming := g.Clients > 0 || moving
 	list.addIf(len(list) == 0 && isConsuming, well)
 	list.addIf(len(list) == 0, idle)
+	list.addIf(len(g.Absent) > 0, absent, strings.Join(g.Absent, ", "))
 	list.addIf(len(g.Beside) > 0 && !isOnlyBeside, beside, strings.Join(g.Beside, ", "))
 	slices.SortStableFunc(list, func(a, b Finding) int { return cmp.Compare(b.Severity, a.Severity) })
 	return list

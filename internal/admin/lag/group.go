@@ -29,6 +29,8 @@ type Group struct {
 	// Beside names the neighbors that give only offsets and dead letters. They do not make a group Coarse, and
 	// the rates and misses leave them out.
 	Beside []string
+	// Absent names the broker groups that its topics have moved from or to, and that no name server lists.
+	Absent []string
 	// DeadLetters counts those that were neither resent nor dismissed, or is Unknown.
 	DeadLetters int64
 	// Misses lists the missed messages that nobody has dismissed. MoreMisses means that it may lack some.

@@ -11,7 +11,7 @@ import (
 )
 
 // describeFailedMoves names the moved topics that a failed broker group leaves without a writable queue, and the
-// queues that a move could not close. The brokers must have been surveyed.
+// work that a move has left for its return. The brokers must have been surveyed.
 func describeFailedMoves(ctx context.Context, c *adminclient.Client, s *survey) (lines []Reason) {
 	c = s.throughAnsweringNameServers(c)
 	// describeHolds reports name servers that do not tell their records.
@@ -19,6 +19,12 @@ func describeFailedMoves(ctx context.Context, c *adminclient.Client, s *survey) 
 	notes, _ := c.KVTable(ctx, closing.Namespace)
 	stuck := map[string][]string{} // The topics, by their broker groups.
 	for _, topic := range slices.Sorted(maps.Keys(moves)) {
+		for _, target := range slices.Sorted(maps.Keys(moves[topic].Gaps)) {
+			if slices.ContainsFunc(moves[topic].Gaps[target].Sources, s.takesSends) && s.takesSends(target) {
+				lines = append(lines, reasonf("consumer groups may skip messages of %q on %s until you run %v",
+					topic, target, adminclient.MoveCommand([]string{topic}, moves[topic].To)))
+			}
+		}
 		if moves[topic].Unfinished() || slices.ContainsFunc(moves[topic].To, s.takesSends) {
 			continue
 		}

@@ -61,8 +61,10 @@ func bindTo(parent string, env cli.Env, define definition, c cli.Command) cli.Co
 			return err
 		}
 		defer closeAll()
-		if err := client.RequireInside(ctx); err != nil {
-			return err
+		if c.Name != "move" { // A move checks this itself, without waiting for a name server that hangs.
+			if err := client.RequireInside(ctx); err != nil {
+				return err
+			}
 		}
 		return run(ctx, &tool{client: client, operands: operands, stdin: env.Stdin, stdout: env.Stdout, ctx: ctx})
 	}

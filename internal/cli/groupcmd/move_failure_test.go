@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/lag"
 	"github.com/castor-mq/castor/internal/cluster/closing"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
@@ -64,7 +65,7 @@ func TestAllTopicsLeaveAGroupThatIsDown(t *testing.T) {
 		check.Equal(t, "senders", g.senders("T")+" "+g.senders("Closed")+" "+g.senders("Keys"), "a,b a ")
 		g.expect(g.watchMove("Keys -to a", "y\nn\n", nil), "can overtake", "did not move")
 		g.expect(g.watchMove("Keys -to a", "y\ny\n", nil), succeeds)
-		g.move("Keys -to a", "already takes its sends", succeeds)
+		g.move("Keys -to a", succeeds)
 		g.expect(g.status(), `c has not closed its queues of "Keys"`)
 
 		g.restart("c", g.Brokers[2], "Keys")
@@ -157,6 +158,9 @@ func TestThePrintedLinesGoBackWithoutTheTarget(t *testing.T) {
 		check.NoError(t, g.client.PutKV(t.Context(), adminclient.OrderNamespace, "T", "a:1;b:1"))
 		out := g.watchMove("T -to c -yes", "", nil)
 		g.stop("c")
+		// A move away from a failed broker group has left this since.
+		check.NoError(t, g.client.PutKV(t.Context(), closing.Namespace, "T@a", "c"))
+		g.expect(out, "-p 4", "-p 6") // Apache's broker registers only a change.
 		for line := range strings.Lines(strings.ReplaceAll(out, "'", "")) {
 			if command, ok := strings.CutPrefix(line, "  mqadmin "); ok {
 				g.setUp(command)
@@ -201,6 +205,7 @@ func TestTheWayBackOpensEveryTopicWhateverCameBefore(t *testing.T) {
 		},
 		"a way back is undone": func(g *moving) {
 			g.move("T U -to c", succeeds)
+			g.setUp("updateTopic -b @b -t T -p 4")
 			g.writes = 1
 			g.move("T -to a", "killed")
 			g.writes = -1
@@ -238,11 +243,13 @@ func TestNotesReachEachNameServerAndEndWithTheirTopic(t *testing.T) {
 		g.create("T", "a")
 		g.move("T -to c", succeeds)
 		g.stop("c")
+		g.setUp("updateTopic -b @a -t T -p 0 --keep")
+		g.apache = g.addr["a"]
 		g.hanging = second.Names
 		began := time.Now()
-		g.move("-from c", "name it in -without")
-		check.Equal(t, "the wait for the name server", time.Since(began), 5*time.Second)
-		g.move("-from c -without "+second.Names, succeeds)
+		g.move("-from c", "the name server "+second.Names, succeeds)
+		check.Equal(t, "it is quick", time.Since(began) < 4*time.Second, true)
+		check.Equal(t, "senders", g.senders("T"), "a")
 		g.hanging = ""
 		g.move("-from c", succeeds)
 		late := &adminclient.Client{Client: g.client.At(second.Names)}
@@ -251,5 +258,60 @@ func TestNotesReachEachNameServerAndEndWithTheirTopic(t *testing.T) {
 		}
 		check.NoError(t, g.client.DeleteTopic(t.Context(), "DefaultCluster", "T"))
 		check.Equal(t, "notes", len(check.Must(g.client.KVTable(t.Context(), closing.Namespace))), 0)
+	})
+}
+
+func TestAConsumerGroupThatOnlyTheFailedSideKnowsSkipsNothing(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startMoving(t, nil)
+		g.create("T", "a")
+		check.NoError(t, g.trySend("a", "T"))
+		g.move("T -to c", succeeds)
+		g.setUp("updateTopic -b @a -t T -p 0 --keep")
+		for _, group := range []string{"offline", "started", "unused"} {
+			g.setUp("updateSubGroup -b @c -g " + group)
+			g.commit("c", group, "T", 0)
+		}
+		g.stop("c")
+		g.move("-from c", succeeds)
+		check.NoError(t, g.trySend("a", "T"))
+		for _, group := range []string{"readers", "started", "unused"} {
+			g.setUp("updateSubGroup -b @a -g " + group)
+			g.commit("a", group, "T", 2)
+		}
+		g.move("-from c", succeeds)
+		g.restart("c", g.Brokers[2], "T")
+		g.awaitClosed("c", "T")
+		offsets := func() (list []int64) {
+			all := check.Must(g.client.CommittedOffsets(t.Context(), g.addr["a"]))
+			for _, group := range []string{"offline", "started", "readers", "unused"} {
+				list = append(list, all[adminclient.Subscription{Group: group, Topic: "T"}][0])
+			}
+			return list
+		}
+		g.move("-from c -dry-run", succeeds)
+		check.Equal(t, "offsets", fmt.Sprint(offsets()), "[0 2 2 2]")
+		before := g.status()
+		g.move("-from c -ignore unused", succeeds)
+		check.Equal(t, "offsets", fmt.Sprint(offsets()), "[1 1 2 2]")
+		g.expect(before, "may skip messages", "castor topic move T -to a")
+		check.Equal(t, "the finding stays", strings.Contains(g.status(), "may skip"), false)
+		g.move("-from c", "has moved to a already", succeeds)
+	})
+}
+
+func TestALagNamesTheAbsentSideOfAMove(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startMoving(t, nil)
+		g.create("T", "a")
+		g.move("T -to c", succeeds)
+		g.client.Cluster = "New"
+		findings := func() string {
+			brokers := check.Must(g.client.TopicBrokers(t.Context(), "T"))
+			return fmt.Sprint(check.Must(lag.Read(t.Context(), g.client, brokers, lag.One("readers")))[0].Diagnose())
+		}
+		check.Equal(t, "a healthy cluster has the note", strings.Contains(findings(), "leave out"), false)
+		g.stop("a")
+		g.expect(findings(), "leave out")
 	})
 }

@@ -64,6 +64,11 @@ func (g *moving) Call(
 	if addr == g.apache && rc == code.UpdateAndCreateTopicList && g.hasUnchangedTopic(addr, data) {
 		return &remoting.Reply{}, nil
 	}
+	if addr == g.apache && rc == code.UpdateAndCreateTopicList && g.hanging != "" { // It waits for all name servers.
+		_, err := g.Transport.Call(ctx, addr, rc, h, data)
+		<-ctx.Done()
+		return nil, errors.Join(err, ctx.Err())
+	}
 	rename := func(namespace *string) {
 		if g.apacheNames && *namespace == routeext.HoldNamespace {
 			*namespace = "IGNORED"
@@ -327,6 +332,8 @@ func TestAMoveChecksItsArguments(t *testing.T) {
 		} {
 			g.move(line, want)
 		}
+		g.move("-from c", succeeds) // The lines for mqadmin leave no record either.
+		g.move("-from typo", "error: the name servers have no record")
 		g.move("T -to c", succeeds)
 		g.move("-from c -ordered U", "none of the topics")
 		g.move("T -to a -without typo -dry-run", "takes no part")

@@ -17,8 +17,6 @@ import (
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
-	"github.com/castor-mq/castor/remoting/code"
-	"github.com/castor-mq/castor/remoting/header"
 )
 
 const (
@@ -59,31 +57,21 @@ func (n Note) InForce(route *body.TopicRouteData) bool {
 
 // Writers returns the broker groups that have a master and writable queues in a route.
 func Writers(route *body.TopicRouteData) (names []string) {
-	masters := cluster.RouteMasters(route)
-	for _, q := range route.QueueDatas {
-		if q.Perm&rocketmq.PermWrite != 0 && q.WriteQueueNums > 0 && masters[q.BrokerName] != "" {
-			names = append(names, q.BrokerName)
+	for _, shard := range cluster.Shards(route) {
+		if shard.Writable > 0 {
+			names = append(names, shard.Broker)
 		}
 	}
 	return names
 }
 
-// Hide makes the group's queues read-only in a route of c's name server, if the note is in force. That lasts
-// until the group registers a change of its topics. A name server of Apache RocketMQ 4 refuses it.
+// Hide makes the group's queues read-only in a route of c's name server, if the note is in force.
 func (n Note) Hide(ctx context.Context, c *cluster.Client, route *body.TopicRouteData) error {
-	var hidden body.TopicRouteData
 	for _, q := range route.QueueDatas {
-		if q.BrokerName == n.Group && q.Perm&rocketmq.PermWrite != 0 {
+		if q.BrokerName == n.Group && q.Perm&rocketmq.PermWrite != 0 && n.InForce(route) {
 			q.Perm &^= rocketmq.PermWrite
-			hidden.QueueDatas = append(hidden.QueueDatas, q)
+			return c.RegisterQueues(ctx, n.Topic, q)
 		}
 	}
-	if len(hidden.QueueDatas) == 0 || !n.InForce(route) {
-		return nil
-	}
-	_, err := c.Lookup(ctx, cluster.Request{
-		Code: code.RegisterTopicInNamesrv, Header: &header.RegisterTopicRequest{Topic: n.Topic},
-		Body: body.EncodeRoute(&hidden, false),
-	})
-	return err
+	return nil
 }

@@ -16,6 +16,7 @@ from tests.clients.migration.apache import ROOT
 from tests.clients.migration.move import Origin, Trip
 from tests.lib import CASTOR, frames, manual
 from tests.lib.checks import check, expect, until, wait
+from tests.lib.clusters import CLUSTER_NAME
 from tests.lib.hosts import Host
 from tests.lib.mqadmin import MQAdmin
 from tests.lib.processes import Process, execute
@@ -23,10 +24,18 @@ from tests.lib.suites import Suite, exit_on_sigterm
 
 PAGE = "migrate/move.md"
 FLOOR, AIM = 15, 3  # Seconds from the command until only the healthy side has writable queues.
-FAILURES = "down", "hanging", "short_of_replicas", "full", "by_hand", "apache_hanging", "apache_down"
+FAILURES = ("down", "hanging", "short_of_replicas", "full", "by_hand", "apache_hanging", "apache_down",
+            "name_server_hanging", "closed_queues")
 
 
 class Failures(Trip):
+    def begin(self) -> None:
+        """Adds a second name server, which only the brokers and the tools use."""
+        self.second = self.add("namesrv1", "namesrv", {}).start()
+        self.variables["APACHE"] += f";{self.second.address}"
+        self.keys = {**self.keys, "namesrvAddr": self.variables["APACHE"]}
+        super().begin()
+
     def writers(self) -> set[tuple[str, ...]]:
         """Returns the distinct lists of the topics' writable broker groups."""
         return {tuple(sorted(name for name, perm in self.route(a.topic).items() if perm & 2))
@@ -55,6 +64,9 @@ class Failures(Trip):
 
     def go_back(self) -> None:
         self.leave(manual.blocks(PAGE, "If Castor fails")[0], self.names)
+
+    def repeat(self) -> str:
+        return self.sh(manual.blocks(PAGE, "If Castor fails")[0].strip() + " -yes")
 
     @contextlib.contextmanager
     def on_castor(self) -> Iterator[str]:
@@ -95,6 +107,34 @@ class Failures(Trip):
             self.go_back()
             for host in self.hosts.values():
                 host.signal_all(signal.SIGCONT)
+
+    def name_server_hanging(self) -> None:
+        with self.on_castor(), self.killed(*self.hosts.values()):
+            self.second.send_signal(signal.SIGSTOP)
+            self.go_back()
+            self.second.send_signal(signal.SIGCONT)
+            self.repeat()
+
+    def closed_queues(self) -> None:
+        """A consumer group that only Castor knows starts at the end of the queues that the way back has opened."""
+        def create_late_group(cluster: str) -> None:
+            self.admin("updateSubGroup", "-c", cluster, "-g", "ShopLate")
+            self.castor("consumer", "reset", "ShopLate", "-t", "ShopPlain", "-to", "latest", "-cluster", cluster,
+                        "-force", "-yes")
+
+        with self.on_castor():
+            self.admin("updateTopic", "-c", CLUSTER_NAME, "-t", "ShopPlain", "-p", 0, "--keep")
+            create_late_group("Castor")
+            with self.killed(*self.hosts.values()):
+                began = time.monotonic()
+                self.go_back()
+                skipped = [send.body for send in self.applications[0].acknowledged(began)]
+                create_late_group(CLUSTER_NAME)
+                self.driver("latest", "ShopPlain", "ShopLate")
+                wait("the late consumer", lambda: self.driver.bodies["ShopLate"], 120)
+                check(skipped[0] not in self.driver.bodies["ShopLate"], "the late consumer has skipped nothing")
+            until("the rewinding", lambda: check("ShopLate" in self.repeat(), "Castor is not back"), 120, 2)
+            self.driver.received("ShopLate", *skipped, seconds=120)
 
     def short_of_replicas(self) -> None:
         with self.on_castor():
