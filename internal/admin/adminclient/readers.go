@@ -21,24 +21,9 @@ func (c *Client) Readers(ctx context.Context, addr, topic string) (*readers.Repo
 	return cluster.Body[readers.Report](c.Call(ctx, addr, request{Code: code.QueryTopicConsumeByWho, Header: h}))
 }
 
-// Pullers returns the consumer groups that have pulled each of some topics from a broker, whether they
-// commit or not. Apache's broker lists them with all its offsets, and its release 4 does not record them.
-func (c *Client) Pullers(ctx context.Context, addr string, topics []string) (map[string][]string, error) {
-	pullers := map[string][]string{}
-	for _, topic := range topics {
-		report, err := c.Readers(ctx, addr, topic)
-		if err != nil {
-			return nil, err
-		}
-		if !report.Extended {
-			return c.pullersInOffsets(ctx, addr)
-		}
-		pullers[topic] = report.Pulling
-	}
-	return pullers, nil
-}
-
-func (c *Client) pullersInOffsets(ctx context.Context, addr string) (map[string][]string, error) {
+// Pullers returns, by topic, the consumer groups that have pulled from a broker of Apache RocketMQ 5, whether
+// they commit or not. Castor's broker names them in Readers.
+func (c *Client) Pullers(ctx context.Context, addr string) (map[string][]string, error) {
 	pullers := map[string][]string{}
 	req := request{Code: code.GetAllConsumerOffset, Timeout: statsTimeout}
 	err := readPages(c, c.pageCall(ctx, addr, req), func(page *body.ConsumerOffsetSerializeWrapper) {

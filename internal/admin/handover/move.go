@@ -88,10 +88,8 @@ func (o *MoveOptions) checkMove() error {
 			return fmt.Errorf("%q is both in -to and in -without or -from", name)
 		}
 	}
-	for _, topic := range o.Ordered {
-		if len(o.From) == 0 && !slices.Contains(o.Topics, topic) {
-			return fmt.Errorf("-ordered: %q is none of the topics to move", topic)
-		}
+	if others := except(o.Ordered, o.Topics); len(o.From) == 0 && len(others) > 0 {
+		return fmt.Errorf("-ordered: %q is none of the topics to move", others[0])
 	}
 	return o.Check()
 }

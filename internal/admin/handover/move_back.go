@@ -27,16 +27,14 @@ func (run *Runner) batches(ctx context.Context, o MoveOptions) (map[string][]str
 		return nil, err
 	}
 	_, absent := run.mastersOf(ctx, o.From)
-	isLeft := func(name string) bool { return slices.Contains(o.From, name) }
-	maps.DeleteFunc(moves, func(_ string, m adminclient.Move) bool {
-		return !slices.ContainsFunc(slices.Concat(m.From, m.Back, m.To), isLeft)
+	topics := filter(slices.Sorted(maps.Keys(moves)), func(topic string) bool {
+		return overlap(o.From, slices.Concat(moves[topic].From, moves[topic].Back, moves[topic].To))
 	})
-	if len(moves) == 0 && absent == nil {
+	if len(topics) == 0 && absent == nil {
 		run.Printf("There is no record of a move to or from %q.\n", o.From)
-	} else if len(moves) == 0 {
+	} else if len(topics) == 0 {
 		return nil, fmt.Errorf("the name servers have no record of a move to or from %q", o.From)
 	}
-	topics := slices.Sorted(maps.Keys(moves))
 	if others := except(o.Ordered, topics); len(others) > 0 {
 		return nil, fmt.Errorf("-ordered: %q is none of the topics to move", others[0])
 	}
@@ -49,7 +47,7 @@ func (run *Runner) batches(ctx context.Context, o MoveOptions) (map[string][]str
 		case adminclient.Code(unrouted) == code.TopicNotExist && absent == nil:
 			run.Printf("%q has been deleted.\n", topic)
 			continue
-		case slices.ContainsFunc(last.To, isLeft):
+		case overlap(last.To, o.From):
 			to = cmp.Or(strings.Join(o.To, ","), strings.Join(except(last.Back, o.From), ","), to)
 		case !last.Unfinished() && len(last.Gaps) == 0 && !slices.ContainsFunc(o.From, hasNote):
 			run.Printf("%q has moved to %s already.\n", topic, to)

@@ -157,9 +157,7 @@ func (m *move) checkProducers(ctx context.Context, t *topicMove, brokers []admin
 	}
 	for _, id := range slices.Sorted(maps.Keys(t.producers)) {
 		groups := running[id].groups
-		if len(groups) == 0 || slices.ContainsFunc(groups, func(g string) bool {
-			return slices.Contains(m.Ignore, g)
-		}) {
+		if len(groups) == 0 || overlap(groups, m.Ignore) {
 			continue
 		}
 		for _, name := range targets {

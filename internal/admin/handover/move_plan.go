@@ -201,6 +201,8 @@ func except(names, others []string) []string {
 	return filter(names, func(name string) bool { return !slices.Contains(others, name) })
 }
 
+func overlap(a, b []string) bool { return len(except(a, b)) < len(a) }
+
 func sortedSet(lists ...[]string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(lists...))))
 }

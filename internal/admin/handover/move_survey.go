@@ -226,10 +226,9 @@ func (m *move) involved(ctx context.Context, s *moveSurvey) ([]string, error) {
 
 // sendersOf returns the broker groups that take a topic's sends, or would if they were running.
 func sendersOf(routes []*body.TopicRouteData, last adminclient.Move) (names []string) {
-	routed := hostsIn(routes, Options{})
 	for _, route := range routes {
 		for _, q := range route.QueueDatas {
-			if IsWritable(q.Perm) && slices.Contains(routed, q.BrokerName) {
+			if IsWritable(q.Perm) && !strings.HasSuffix(q.BrokerName, routeext.StandbySuffix) {
 				names = append(names, q.BrokerName)
 			}
 		}
@@ -247,10 +246,9 @@ func (m *move) surveyGroup(
 	g.BrokerState, err = m.Client.SkimBroker(ctx, g.Addr)
 	unread := g.Unread
 	err = cmp.Or(err, unread[adminclient.KindTopic], unread[adminclient.KindGroup], unread[adminclient.KindMode])
-	if err != nil {
-		return nil, err
+	if err == nil && !g.IsCastor {
+		g.pullers, err = m.Client.Pullers(ctx, g.Addr)
 	}
-	g.pullers, err = m.Client.Pullers(ctx, g.Addr, m.Topics)
 	if err != nil {
 		return nil, err
 	}
@@ -307,8 +305,12 @@ func (m *move) surveyClients(ctx context.Context, s *moveSurvey, use *topicUse) 
 		}
 		use.hosts = append(use.hosts, name)
 		brokers = append(brokers, g.Broker)
-		names = append(names, recordedReaders(g.Settings, use.name)...)
-		pullers = append(pullers, g.pullers[use.name]...)
+		report, err := m.Client.Readers(ctx, g.Addr, use.name)
+		if err != nil {
+			return err
+		}
+		names = slices.Concat(names, report.Groups, recordedReaders(g.Settings, use.name))
+		pullers = slices.Concat(pullers, report.Pulling, g.pullers[use.name])
 		if err := m.sample(ctx, g, use); err != nil {
 			return err
 		}
@@ -318,16 +320,12 @@ func (m *move) surveyClients(ctx context.Context, s *moveSurvey, use *topicUse) 
 		return err
 	}
 	use.queues = stats.OffsetTable
-	subscribers, err := m.Client.TopicGroups(ctx, brokers, use.name)
-	if err != nil {
-		return err
-	}
 	read := m.readMembers
 	if m.isHurried() {
 		read = m.listMembers
 	}
 	broadcasts := map[string]bool{}
-	for _, name := range slices.Concat(names, subscribers, pullers) {
+	for _, name := range slices.Concat(names, pullers) {
 		plain, hasSuffix := strings.CutSuffix(name, "@broadcast")
 		broadcasts[plain] = broadcasts[plain] || hasSuffix
 	}
@@ -347,7 +345,7 @@ func (m *move) surveyClients(ctx context.Context, s *moveSurvey, use *topicUse) 
 			use.uncommitted = append(use.uncommitted, name)
 		}
 		// A first offset would make a hold wait for a reader that never commits.
-		r.onlyPulls = !slices.Contains(names, name) && !slices.Contains(subscribers, name)
+		r.onlyPulls = !slices.Contains(names, name)
 		use.readers = append(use.readers, r)
 	}
 	return nil
