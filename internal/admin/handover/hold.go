@@ -243,7 +243,11 @@ func (run *Runner) holdUntilConsumed(ctx context.Context, h Hold, o Options) err
 	clock.Sleep(ctx, run.Client.Clock, o.RouteWait)
 	o.began = run.Client.Clock.Now()
 	run.passing(observed, func(quiet *Runner, topic string) error {
-		return quiet.awaitConsumed(ctx, []string{topic}, map[string][]string{}, o)
+		err := quiet.awaitConsumed(ctx, []string{topic}, map[string][]string{}, o)
+		if err != nil {
+			_ = run.deleteHolds(ctx, []string{topic}) // The end of the hold repeats this, and reports a failure.
+		}
+		return err
 	})
 	return run.awaitConsumed(ctx, h.Topics, hosts, o)
 }

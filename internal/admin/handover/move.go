@@ -54,7 +54,7 @@ func (run *Runner) Move(ctx context.Context, o MoveOptions) error {
 	o.Failed = except(o.Failed, o.nameServers)
 	limited, cancel := context.WithTimeout(ctx, namesPatience)
 	defer cancel()
-	if running := except(o.nameServers, sortedSet(o.needed, run.dropSilentNameServers(limited))); len(running) > 0 {
+	if running := except(o.nameServers, sortedSet(o.needed, run.DropSilentNameServers(limited))); len(running) > 0 {
 		return fmt.Errorf("-without: the name server %s is running", running[0])
 	}
 	answering := filter(o.needed, func(addr string) bool { return slices.Contains(run.Client.NameServers, addr) })

@@ -60,7 +60,7 @@ func (m *move) shiftOrdered(ctx context.Context, moves []*topicMove, noHold bool
 	}
 	intact := filter(moves, func(t *topicMove) bool { return t.record.Stage != adminclient.MoveSwitching })
 	h.resume = func(ctx context.Context) ([]string, error) {
-		for _, addr := range m.dropSilentNameServers(ctx) {
+		for _, addr := range m.DropSilentNameServers(ctx) {
 			m.Printf("The name server %s does not answer, and may keep the hold until the command is repeated.\n", addr)
 		}
 		return topicNames(intact), m.resume(ctx, intact)
@@ -80,8 +80,8 @@ func (m *move) shiftOrdered(ctx context.Context, moves []*topicMove, noHold bool
 	})
 }
 
-// dropSilentNameServers lets a command go on with the name servers that answer, if any does.
-func (run *Runner) dropSilentNameServers(ctx context.Context) (silent []string) {
+// DropSilentNameServers lets a command go on with the name servers that answer, if any does.
+func (run *Runner) DropSilentNameServers(ctx context.Context) (silent []string) {
 	all := run.Client.NameServers
 	errs := make([]error, len(all))
 	cluster.Parallel(all, func(i int, addr string) { errs[i] = run.Client.Answers(ctx, addr) })

@@ -97,7 +97,14 @@ func (t *tool) add(ctx context.Context, name string, o addOptions) error {
 	if err != nil {
 		return fmt.Errorf("%w; run the command again to finish", err)
 	}
-	open := func() error { return t.openOrdered(ctx, p, o.Options) }
+	open := func() error {
+		if len(h.Topics) == 0 && len(h.Observed) > 0 { // These topics need not open on every name server at once.
+			all := t.client.NameServers
+			defer func() { t.client.NameServers = all }()
+			t.runner().DropSilentNameServers(ctx)
+		}
+		return t.openOrdered(ctx, p, o.Options)
+	}
 	if err := t.runner().WhileHeld(ctx, h, o.Options, open); err != nil {
 		return err
 	}

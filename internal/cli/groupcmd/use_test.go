@@ -2,6 +2,7 @@ package groupcmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -176,5 +177,22 @@ func TestARetirementOutlastsTheHoldOfAnObservedOrder(t *testing.T) {
 		err := runGroup(ctx, g.env("y\n", out, out), strings.Fields("retire a -route-wait 1ms -timeout 1s"))
 		g.expect(fmt.Sprint(out.String(), err), `"T" cannot be held`, goesOn)
 		check.Equal(t, "senders", g.senders("T"), "b")
+	})
+}
+
+func TestAGroupIsAddedIfANameServerFailsInTheHoldOfAnObservedOrder(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := withKeys(t, "T")
+		var failure error
+		client := g.withSecondNames(func(code.Request) (*remoting.Reply, error) { return nil, failure })
+		out := &watcher{on: map[string]func(){
+			"Sends are held": func() { failure = errors.New("away") },
+			"cannot be held": func() { check.Equal(t, "holds", g.holds(), 0) },
+		}}
+		var o addOptions
+		o.Options = handover.Options{Yes: true, Timeout: time.Second}
+		err := (&tool{client: client, stdout: out}).add(t.Context(), "b", o)
+		g.expect(fmt.Sprint(out.String(), err), "cannot be held", "add b -release", "b is added")
+		check.Equal(t, "senders", g.senders("T"), "a,b")
 	})
 }
