@@ -67,13 +67,8 @@ func (p *profile) withFilterOf(req *mqv2.ReceiveMessageRequest) (*profile, error
 	entry := proto.CloneOf(&mqv2.SubscriptionEntry{Topic: req.MessageQueue.Topic, Expression: req.FilterExpression})
 	if i < 0 {
 		sub.Subscriptions = append(sub.Subscriptions, entry)
-		return newProfile(settings)
+	} else {
+		sub.Subscriptions[i] = entry
 	}
-	sub.Subscriptions[i] = entry
-	amended, err := newProfile(settings)
-	if err == nil { // A broker takes only a later version, and two changes can fall into one millisecond.
-		data := &amended.consumer.SubscriptionDataSet[i]
-		data.SubVersion = max(data.SubVersion, p.consumer.SubscriptionDataSet[i].SubVersion+1)
-	}
-	return amended, err
+	return newProfile(settings, p)
 }

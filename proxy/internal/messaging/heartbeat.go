@@ -48,7 +48,7 @@ func (s *Service) heartbeat(c *call, req *mqv2.HeartbeatRequest) (response, erro
 func (s *session) registerWithoutStream(c *call, r role, old *channel) error {
 	p, err := newProfile(&mqv2.Settings{ClientType: &r.kind, PubSub: &mqv2.Settings_Subscription{
 		Subscription: &mqv2.Subscription{Group: &mqv2.Resource{Name: r.group}},
-	}})
+	}}, nil)
 	if err != nil {
 		return err
 	}

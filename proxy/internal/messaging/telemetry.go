@@ -71,10 +71,17 @@ type profile struct {
 	settings *mqv2.Settings
 	topics   []string
 	consumer *body.ConsumerData // Nil for a producer.
+	// version is that of the subscriptions. A broker takes only a later one, so it rises also if two changes
+	// fall into one millisecond, or if the clock is set back.
+	version int64
 }
 
-func newProfile(settings *mqv2.Settings) (*profile, error) {
-	p := &profile{settings: settings}
+// newProfile returns the profile that replaces a former one, which may be nil.
+func newProfile(settings *mqv2.Settings, former *profile) (*profile, error) {
+	p := &profile{settings: settings, version: time.Now().UnixMilli()}
+	if former != nil {
+		p.version = max(p.version, former.version+1)
+	}
 	sub := settings.GetSubscription()
 	topics := settings.GetPublishing().GetTopics()
 	switch kind := settings.GetClientType(); {
@@ -102,7 +109,7 @@ func newProfile(settings *mqv2.Settings) (*profile, error) {
 		if err != nil {
 			return nil, err
 		}
-		data := selector.Subscription(entry.Topic.GetName(), time.Now().UnixMilli())
+		data := selector.Subscription(entry.Topic.GetName(), p.version)
 		topics = append(topics, entry.Topic)
 		p.consumer.SubscriptionDataSet = append(p.consumer.SubscriptionDataSet, data)
 	}
@@ -207,11 +214,12 @@ func (ch *channel) serve() error {
 
 // configure answers a client's settings and schedules its registration.
 func (ch *channel) configure(client *session, settings *mqv2.Settings) error {
-	p, err := newProfile(settings)
+	ch.mu.Lock()
+	p, err := newProfile(settings, ch.profile)
 	if err != nil {
+		ch.mu.Unlock()
 		return err
 	}
-	ch.mu.Lock()
 	first := ch.profile == nil
 	ch.profile = p
 	ch.chargeLocked(0)

@@ -257,3 +257,14 @@ func TestAStreamThatIsNotReadIsClosed(t *testing.T) {
 		check.Equal(c, "clients after 30 s", c.s.Clients(), 0)
 	})
 }
+
+func TestSettingsWithinAMillisecondGetRisingVersions(t *testing.T) {
+	run(t, nil, func(c *client) {
+		const settings = `settings{client_type:SIMPLE_CONSUMER subscription{$G subscriptions{$T}}}`
+		stream := c.join(settings)
+		first := c.heartbeat().ConsumerDataSet[0].SubscriptionDataSet[0].SubVersion
+		stream.write(settings)
+		stream.command()
+		check.Equal(t, "the version", c.heartbeat().ConsumerDataSet[0].SubscriptionDataSet[0].SubVersion, first+1)
+	})
+}
