@@ -9,16 +9,25 @@ import (
 	"github.com/castor-mq/castor/remoting/header"
 )
 
+func startPulling(t *testing.T, filter string) *changingConsumer {
+	b := startBroker(t, nil)
+	c := &changingConsumer{peer: b.client, replicas: []*testBroker{b}, request: "pull", next: 1}
+	c.ok(code.UpdateAndCreateTopic, newTopic("Lanes", 1), nil)
+	c.subscribe(filter)
+	return c
+}
+
+func (c *changingConsumer) recreateTopic() {
+	c.ok(code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: "Lanes"}, nil)
+	c.ok(code.UpdateAndCreateTopic, newTopic("Lanes", 1), nil)
+}
+
 // The deletion takes the history of filters away, and a group without one counts as having taken all messages.
 func TestRecreatedTopicDoesNotMakeItsConsumerWaitForAWiderOne(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		b := startBroker(t, nil)
-		c := &changingConsumer{peer: b.client, replicas: []*testBroker{b}, request: "pull", next: 1}
-		c.ok(code.UpdateAndCreateTopic, newTopic("Lanes", 1), nil)
-		c.subscribe("a")
+		c := startPulling(t, "a")
 		time.Sleep(time.Minute)
-		c.ok(code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: "Lanes"}, nil)
-		c.ok(code.UpdateAndCreateTopic, newTopic("Lanes", 1), nil)
+		c.recreateTopic()
 		c.sendTags("a a")
 		served := &header.UpdateConsumerOffsetRequest{ConsumerGroup: "G", Topic: "Lanes"}
 		served.QueueID, served.CommitOffset = header.Some[int32](0), header.Some[int64](1)
@@ -35,15 +44,11 @@ func TestRecreatedTopicDoesNotMakeItsConsumerWaitForAWiderOne(t *testing.T) {
 
 func TestConsumerThatHasMissedAResetStartsARecreatedTopicAtItsBeginning(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		b := startBroker(t, nil)
-		c := &changingConsumer{peer: b.client, replicas: []*testBroker{b}, request: "pull", next: 1}
-		c.ok(code.UpdateAndCreateTopic, newTopic("Lanes", 1), nil)
-		c.subscribe("*")
+		c := startPulling(t, "*")
 		c.sendTags("x y z") // The consumer has read the first at a follower.
 		toEnd := &header.ResetOffsetRequest{Topic: "Lanes", Group: "G", Timestamp: -1, IsForce: true}
 		c.ok(code.InvokeBrokerToResetOffset, toEnd, nil)
-		c.ok(code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: "Lanes"}, nil)
-		c.ok(code.UpdateAndCreateTopic, newTopic("Lanes", 1), nil)
+		c.recreateTopic()
 		c.sendTags("a b")
 		check.Equal(t, "at the former offset", c.await(c.poll(c.filter)), "")
 		check.Equal(t, "then", c.await(c.poll(c.filter)), "a b")

@@ -16,7 +16,6 @@ import (
 	"errors"
 	"net"
 	"net/netip"
-	"strings"
 	"sync/atomic"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
@@ -88,12 +87,8 @@ func (a *Adapter) ConsumerCall(r *remoting.Request) brokerapi.Call {
 // connection, or left its group.
 func (a *Adapter) departure(r *remoting.Request, group string) func() bool {
 	s := SessionOf(r.Conn)
-	group = strings.Clone(group)
-	wasMember := a.Sessions.MemberID(group, s) != ""
-	return func() bool {
-		hasLeft := wasMember && a.Sessions.MemberID(group, s) == ""
-		return hasLeft || !s.Alive()
-	}
+	membership := a.Sessions.Membership(group, s)
+	return func() bool { return a.Sessions.HasEnded(membership) || !s.Alive() }
 }
 
 // Finish turns the error of a service into the return value of a handler. After an error the

@@ -42,9 +42,9 @@ type request struct {
 	yieldsAt map[lease.Key]int64
 	// topics holds the topic and its retry topics of versions 1 and 2.
 	topics     []string
-	topicArray [3]string // saves an allocation
-	wasMember  bool      // the session was in the group when the request arrived
-	began      time.Time // when the consumer has asked
+	topicArray [3]string          // saves an allocation
+	membership session.Membership // as of the arrival of the request
+	began      time.Time          // when the consumer has asked
 	wasParked  bool
 	noted      bool // the request has recorded that its group is new to the topic
 
@@ -144,7 +144,7 @@ func (s *Service) serve(
 	r.ReadOnly = mode == notifying || mode == peeking
 	r.FilterBytes = len(req.Expression)
 	r.Result.InvisibleMs = req.InvisibleMs
-	r.wasMember = r.isMember()
+	r.membership = m.Sessions.Membership(r.Group, r.Call.Consumer())
 	if err := r.Start(m.polls, req.PollTime, done); err != nil {
 		return nil, err
 	}
@@ -257,18 +257,13 @@ func (r *request) Release() {
 	r.Result.Messages = nil
 }
 
-// Abandoned implements delivery.Source. The connection of a consumer
-// that has left its group stays open if its process has other producers or consumers.
-func (r *request) Abandoned() bool { return r.Pop.Abandoned() || r.hasLeftGroup() || r.mayHaveJoined() }
+// Abandoned implements delivery.Source.
+func (r *request) Abandoned() bool {
+	return r.Pop.Abandoned() || r.master.Sessions.HasEnded(r.membership) || r.mayHaveJoined()
+}
 
 // mayHaveJoined reports whether the unknown consumer of a held slice may have become a member, possibly with
 // another filter. Its follower then names it in the next slice.
 func (r *request) mayHaveJoined() bool {
 	return r.Unnamed && r.wasParked && r.master.Sessions.JoinedAfter(r.Group, r.began.Add(r.Waited-session.Overtaking))
-}
-
-func (r *request) hasLeftGroup() bool { return r.wasMember && !r.isMember() }
-
-func (r *request) isMember() bool {
-	return r.master.Sessions.MemberID(r.Group, r.Call.Consumer()) != ""
 }

@@ -14,15 +14,15 @@ import (
 // heldPull is a pull that waits for a message.
 type heldPull struct {
 	read
-	service   *Service
-	done      completion
-	call      brokerapi.Call
-	request   brokerapi.PullRequest // It borrows nothing, and lacks its expression.
-	since     time.Time             // A later change of the consumer's filter can outdate the pull.
-	boundary  int64                 // where the last deletion of the topic's name lay when the pull arrived
-	wasMember bool                  // the session was in the group when the pull arrived
-	wasMixed  bool                  // the members of the group differed then
-	poll      delivery.Pull
+	service  *Service
+	done     completion
+	call     brokerapi.Call
+	request  brokerapi.PullRequest // It borrows nothing, and lacks its expression.
+	since    time.Time             // A later change of the consumer's filter can outdate the pull.
+	boundary int64                 // where the last deletion of the topic's name lay when the pull arrived
+	member   session.Membership    // as of the arrival of the pull
+	wasMixed bool                  // the members of the group differed then
+	poll     delivery.Pull
 }
 
 // newHeldPull keeps what is needed to check a pull again.
@@ -30,7 +30,7 @@ func (s *Service) newHeldPull(call brokerapi.Call, req *brokerapi.PullRequest, r
 	call.MayBlock = false
 	return heldPull{
 		read: r, service: s, done: done, call: call, since: s.Clock.Now().Add(-session.Overtaking),
-		wasMember: s.Sessions.MemberID(r.key.Group, call.Session) != "",
+		member: s.Sessions.Membership(r.key.Group, call.Consumer()),
 		request: brokerapi.PullRequest{
 			GroupQueue: r.key, Lite: req.Lite, HasExpression: req.HasExpression,
 			ExpressionType: r.own.Data.ExpressionType, SubVersion: req.SubVersion,
@@ -153,8 +153,6 @@ func (h *heldPull) outlivedTopic() bool {
 	return boundary != h.boundary || h.service.Offsets.MayBeOutdated(h.key)
 }
 
-func (h *heldPull) abandoned() bool { return h.poll.Disconnected() || h.hasLeftGroup() }
-
-func (h *heldPull) hasLeftGroup() bool {
-	return h.wasMember && h.service.Sessions.MemberID(h.key.Group, h.poll.Session) == ""
+func (h *heldPull) abandoned() bool {
+	return h.poll.Disconnected() || h.service.Sessions.HasEnded(h.member)
 }

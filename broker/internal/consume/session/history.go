@@ -175,7 +175,7 @@ func (r *Registry) NoteFilter(group, topic string, sub *Subscription) {
 	hasOthers := func() bool {
 		g := r.Group(group)
 		stated := g.Subscription(topic)
-		isOfAllMembers := stated != nil && !g.Mixed() && stated.sameText(sub)
+		isOfAllMembers := stated != nil && !g.Mixed() && stated.SameFilter(sub)
 		membersDiffer := stated != nil && !isOfAllMembers
 		return others > 0 || membersDiffer || r.widerAtStart(group, topic, sub) != nil
 	}

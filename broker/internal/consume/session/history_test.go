@@ -5,8 +5,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/store/state"
 )
 
 func TestHistoryKeepsTheLatestFilters(t *testing.T) {
@@ -54,4 +57,24 @@ func TestDecodedNotesAreBounded(t *testing.T) {
 		notes.decode(fmt.Sprint(i))
 	}
 	check.Equal(t, "kept", len(notes.byText), 1)
+}
+
+// Otherwise the next master would wait for a member with the former filter.
+func TestOvertakenHeartbeatDoesNotReviveAFilter(t *testing.T) {
+	f := newFixture(t)
+	first, second := f.arrive("c", "T"), f.arrive("d", "T")
+	f.Commit(state.OffsetPut("G", "T", 0, 1))
+	narrow := func(s *conn, id string) {
+		check.Must(f.Heartbeat(brokerapi.Call{Session: s, MayBlock: true}, consumer(id, "G", tag("T", "a", 2))))
+	}
+	f.deps.Level = func() format.Level { // A heartbeat asks for it after it has changed the members.
+		f.deps.Level = nil
+		narrow(second, "d")
+		return format.Level1
+	}
+	narrow(first, "c")
+	f.awaitNotes()
+	next := f.replica()
+	next.join(consumer("c", "G", tag("T", "a", 2)))
+	check.Equal(t, "the next master's filter", next.Group("G").Subscription("T").Data.SubString, "a")
 }

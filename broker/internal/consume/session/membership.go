@@ -123,9 +123,11 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 		if isNew {
 			changes = append(changes, r.arrivalChanges(g.name, joined)...)
 		}
-		if !m.uncalled {
-			changes = append(changes, r.extendHistories(g.name, next, d.SubscriptionDataSet)...)
-		}
+	}
+	g.noting.Lock()
+	defer g.noting.Unlock()
+	if r.deps.Journal.Accepting() != nil && !m.uncalled {
+		changes = append(changes, r.extendHistories(g.name, g.Settings(), d.SubscriptionDataSet)...)
 	}
 	r.saveFilters(g.name, old, next, changes)
 	return mustResend(previous, &m, withoutSub)

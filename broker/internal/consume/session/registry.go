@@ -17,6 +17,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
@@ -133,6 +134,9 @@ type Group struct {
 	ids atomic.Pointer[[]string]
 	// absentUntil ends the time in which a member with other subscriptions may return. It can be nil.
 	absentUntil atomic.Pointer[time.Time]
+	// noting orders the histories that concurrent heartbeats write, so that the last one has the latest settings.
+	// It is held across a proposal, so the store's dispatcher must not take it.
+	noting longlock.Mutex
 	// These fields are guarded by Registry.mu.
 	joined  time.Time // When the newest member has joined.
 	members memberSet
@@ -286,6 +290,28 @@ func (r *Registry) MemberID(group string, s brokerapi.Session) string {
 		return g.members[s].ClientID
 	}
 	return ""
+}
+
+// Membership is the place of a held request's consumer in its group. It is zero for a consumer that is no member.
+type Membership struct {
+	group   string
+	session brokerapi.Session
+}
+
+// Membership does not retain the name of the group.
+func (r *Registry) Membership(group string, s brokerapi.Session) Membership {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	if g := r.consumers[group]; g != nil && g.members[s] != nil {
+		return Membership{g.name, s}
+	}
+	return Membership{}
+}
+
+// HasEnded reports whether a consumer has left its group. Its connection stays open if its process has other
+// producers or consumers.
+func (r *Registry) HasEnded(m Membership) bool {
+	return m.session != nil && r.MemberID(m.group, m.session) == ""
 }
 
 // ProducerGroups returns the sorted names of the online producer groups.
