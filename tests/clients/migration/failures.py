@@ -133,7 +133,8 @@ class Failures(Trip):
                 self.driver("latest", "ShopPlain", "ShopLate")
                 wait("the late consumer", lambda: self.driver.bodies["ShopLate"], 120)
                 check(skipped[0] not in self.driver.bodies["ShopLate"], "the late consumer has skipped nothing")
-            until("the rewinding", lambda: check("ShopLate" in self.repeat(), "Castor is not back"), 120, 2)
+            wait(self.status, lambda: "may skip messages" in self.status(), 120)
+            until("the rewinding", lambda: "may have skipped" in self.repeat(), pause=2)
             self.driver.received("ShopLate", *skipped, seconds=120)
 
     def short_of_replicas(self) -> None:
