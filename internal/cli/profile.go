@@ -64,7 +64,7 @@ func Profile(getenv func(string) string, args []string) (variables map[string]st
 	}
 	variables, doubts, err = readProfile(path, getenv("HOME"))
 	// The profile may be lost with its cluster. Other commands than these need its guard of other clusters.
-	isRemedy := slices.Index(args, "status") == 0 || strings.HasPrefix(strings.Join(args, " "), "topic move ")
+	isRemedy := slices.Index(args, "status") == 0 || slices.Equal(args[:min(2, len(args))], []string{"topic", "move"})
 	if errors.Is(err, fs.ErrNotExist) && isRemedy && len(flagValues(args, "n")) > 0 {
 		return nil, []error{fmt.Errorf("the command goes on without the profile: %w", err)}, nil
 	} else if err != nil {
