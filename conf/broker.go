@@ -79,11 +79,11 @@ type Identity struct {
 	// Settings that cannot be changed at run time, separated by semicolons. Paths never can.
 	ConfigBlackList string `conf:"configBlackList" default:"configBlackList;brokerConfigPath" apply:"deny" scope:"process"`
 	// Client permissions: 2 write, 4 read, 6 both, 0 none.
-	BrokerPermission int32 `conf:"brokerPermission" default:"6" min:"0" max:"7" apply:"hot" scope:"group"`
+	BrokerPermission int32 `conf:"brokerPermission" default:"6" min:"0" max:"7" apply:"hot" scope:"group" harm:"rights,refuses,either"`
 	// Region name that send responses carry for message traces.
 	RegionId string `conf:"regionId" default:"DefaultRegion" apply:"hot" scope:"process"`
 	// Ask producers, in send responses, to record message traces.
-	TraceOn bool `conf:"traceOn" default:"true" apply:"hot" scope:"group"`
+	TraceOn bool `conf:"traceOn" default:"true" apply:"hot" scope:"group" harm:"none"`
 	// The watchdog kills a master or standby that hangs for this long, if other replicas can take
 	// over. 0 switches the watchdog off.
 	WatchdogTimeoutMillis int64 `conf:"watchdogTimeoutMillis" default:"1000" min:"0" max:"600000" unit:"ms" apply:"restart" scope:"process"`
@@ -104,7 +104,7 @@ type Topics struct {
 	AutoCreateTopicEnable bool `conf:"autoCreateTopicEnable" default:"true" apply:"hot" scope:"group"`
 	// Maximum number of queues of an automatically created topic. It sets the size of TBW102,
 	// except that a start with the default leaves an existing TBW102 unchanged.
-	DefaultTopicQueueNums int32 `conf:"defaultTopicQueueNums" default:"8" min:"1" max:"65535" apply:"hot" scope:"group"`
+	DefaultTopicQueueNums int32 `conf:"defaultTopicQueueNums" default:"8" min:"1" max:"65535" apply:"hot" scope:"group" harm:"lower"`
 	// Create a consumer group when an unknown one asks for messages.
 	AutoCreateSubscriptionGroup bool `conf:"autoCreateSubscriptionGroup" default:"true" apply:"hot" scope:"group"`
 	// Allow reading and writing of the topic named like the cluster.
@@ -112,7 +112,7 @@ type Topics struct {
 	// Allow reading and writing of the topic named like the broker.
 	BrokerTopicEnable bool `conf:"brokerTopicEnable" default:"true" apply:"restart" scope:"group"`
 	// Create the message trace topic at start.
-	TraceTopicEnable bool `conf:"traceTopicEnable" default:"false" apply:"restart" scope:"group"`
+	TraceTopicEnable bool `conf:"traceTopicEnable" default:"false" apply:"restart" scope:"group" harm:"false"`
 	// Name of the message trace topic.
 	MsgTraceTopicName string `conf:"msgTraceTopicName" default:"RMQ_SYS_TRACE_TOPIC" apply:"restart" scope:"group"`
 	// Topics per second that a deletion by list removes. 0 or less: no limit.
@@ -122,7 +122,7 @@ type Topics struct {
 	// Refuse administrative changes of system topics.
 	ValidateSystemTopicWhenUpdateTopic bool `conf:"validateSystemTopicWhenUpdateTopic" default:"true" apply:"hot" scope:"group"`
 	// Delete a topic's retry topics of pop consumers together with it.
-	ClearRetryTopicWhenDeleteTopic bool `conf:"clearRetryTopicWhenDeleteTopic" default:"true" apply:"hot" scope:"group"`
+	ClearRetryTopicWhenDeleteTopic bool `conf:"clearRetryTopicWhenDeleteTopic" default:"true" apply:"hot" scope:"group" harm:"true"`
 	// Allow topics of message type MIXED.
 	EnableMixedMessageType bool `conf:"enableMixedMessageType" default:"false" apply:"hot" scope:"group"`
 }
@@ -152,25 +152,25 @@ type Sending struct {
 	// Sends before this time (milliseconds since 1970) are refused; 0 refuses none.
 	StartAcceptSendRequestTimeStamp int64 `conf:"startAcceptSendRequestTimeStamp" default:"0" min:"0" unit:"ms" apply:"hot" scope:"group"`
 	// Also store the replies of request-reply messaging in the reply topic.
-	StoreReplyMessageEnable bool `conf:"storeReplyMessageEnable" default:"true" apply:"hot" scope:"group"`
+	StoreReplyMessageEnable bool `conf:"storeReplyMessageEnable" default:"true" apply:"hot" scope:"group" harm:"false"`
 	// Keep a table of connected producers.
-	EnableRegisterProducer bool `conf:"enableRegisterProducer" default:"true" apply:"hot" scope:"group"`
+	EnableRegisterProducer bool `conf:"enableRegisterProducer" default:"true" apply:"hot" scope:"group" harm:"false"`
 }
 
 // Consuming are the rules and limits of pull and pop consumers.
 type Consuming struct {
 	// Hold an empty pull until a message arrives or its timeout expires.
-	LongPollingEnable bool `conf:"longPollingEnable" default:"true" apply:"hot" scope:"group"`
+	LongPollingEnable bool `conf:"longPollingEnable" default:"true" apply:"hot" scope:"group" harm:"false"`
 	// Time for which an empty pull is held when longPollingEnable is false.
-	ShortPollingTimeMills int64 `conf:"shortPollingTimeMills" default:"1000" min:"1" unit:"ms" apply:"hot" scope:"group"`
+	ShortPollingTimeMills int64 `conf:"shortPollingTimeMills" default:"1000" min:"1" unit:"ms" apply:"hot" scope:"group" harm:"none"`
 	// Accept subscriptions by SQL92 expression on message properties.
-	EnablePropertyFilter bool `conf:"enablePropertyFilter" default:"false" apply:"hot" scope:"group"`
+	EnablePropertyFilter bool `conf:"enablePropertyFilter" default:"false" apply:"hot" scope:"group" harm:"false,refuses"`
 	// Filter retry messages by the expression too.
 	FilterSupportRetry bool `conf:"filterSupportRetry" default:"false" apply:"hot" scope:"group"`
 	// Refuse pull consumers. Push consumers are not affected.
-	RejectPullConsumerEnable bool `conf:"rejectPullConsumerEnable" default:"false" apply:"hot" scope:"group"`
+	RejectPullConsumerEnable bool `conf:"rejectPullConsumerEnable" default:"false" apply:"hot" scope:"group" harm:"true,refuses"`
 	// Accept lite pull requests.
-	LitePullMessageEnable bool `conf:"litePullMessageEnable" default:"true" apply:"hot" scope:"group"`
+	LitePullMessageEnable bool `conf:"litePullMessageEnable" default:"true" apply:"hot" scope:"group" harm:"false,refuses"`
 	// How long an order lock lasts without a renewal, in ms. Clients renew every 20 s, and rely on a grant for 30 s.
 	LockMaxLiveTime int64 `conf:"lockMaxLiveTime" default:"60000" min:"1000" max:"3600000" unit:"ms" apply:"hot" scope:"group"`
 	// Grant no order lock on an acting master, or on a master that has too few replicas in sync.
@@ -179,19 +179,19 @@ type Consuming struct {
 	// messages are recent.
 	StartNewGroupsAtEnd bool `conf:"startNewGroupsAtEnd" default:"false" apply:"hot" scope:"group"`
 	// Notify the members of a consumer group when one joins or leaves.
-	NotifyConsumerIdsChangedEnable bool `conf:"notifyConsumerIdsChangedEnable" default:"true" apply:"hot" scope:"group"`
+	NotifyConsumerIdsChangedEnable bool `conf:"notifyConsumerIdsChangedEnable" default:"true" apply:"hot" scope:"group" harm:"false"`
 	// Reset offsets in the broker instead of asking the clients to do it.
 	UseServerSideResetOffset bool `conf:"useServerSideResetOffset" default:"true" apply:"hot" scope:"group"`
 	// Remember offsets of broadcast consumers that come through a proxy.
-	EnableBroadcastOffsetStore bool `conf:"enableBroadcastOffsetStore" default:"true" apply:"hot" scope:"group"`
+	EnableBroadcastOffsetStore bool `conf:"enableBroadcastOffsetStore" default:"true" apply:"hot" scope:"group" harm:"false"`
 	// Time after which the broadcast offset of a disconnected client expires.
-	BroadcastOffsetExpireSecond int64 `conf:"broadcastOffsetExpireSecond" default:"120" min:"1" unit:"s" apply:"hot" scope:"group"`
+	BroadcastOffsetExpireSecond int64 `conf:"broadcastOffsetExpireSecond" default:"120" min:"1" unit:"s" apply:"hot" scope:"group" harm:"lower"`
 	// Time after which an unused broadcast offset expires even if its client is connected.
-	BroadcastOffsetExpireMaxSecond int64 `conf:"broadcastOffsetExpireMaxSecond" default:"300" min:"1" unit:"s" apply:"hot" scope:"group"`
+	BroadcastOffsetExpireMaxSecond int64 `conf:"broadcastOffsetExpireMaxSecond" default:"300" min:"1" unit:"s" apply:"hot" scope:"group" harm:"lower"`
 	// Close a client's connection that has sent no heartbeat for this long.
-	ChannelExpiredTimeout int64 `conf:"channelExpiredTimeout" default:"120000" min:"1000" unit:"ms" apply:"hot" scope:"group"`
+	ChannelExpiredTimeout int64 `conf:"channelExpiredTimeout" default:"120000" min:"1000" unit:"ms" apply:"hot" scope:"group" harm:"lower"`
 	// Let the broker assign queues to consumers that ask for it.
-	ServerLoadBalancerEnable bool `conf:"serverLoadBalancerEnable" default:"true" apply:"hot" scope:"group"`
+	ServerLoadBalancerEnable bool `conf:"serverLoadBalancerEnable" default:"true" apply:"hot" scope:"group" harm:"false"`
 	// Request mode of consumer groups that setConsumeMode has not configured.
 	DefaultMessageRequestMode string `conf:"defaultMessageRequestMode" default:"PULL" enum:"PULL,POP" apply:"hot" scope:"group"`
 }
@@ -199,15 +199,15 @@ type Consuming struct {
 // Transactions are the rules of transactional messages.
 type Transactions struct {
 	// Refuse new transactions. Open ones can still end.
-	RejectTransactionMessage bool `conf:"rejectTransactionMessage" default:"false" apply:"hot" scope:"group"`
+	RejectTransactionMessage bool `conf:"rejectTransactionMessage" default:"false" apply:"hot" scope:"group" harm:"true"`
 	// Age from which an undecided transaction is checked with its producer group.
 	TransactionTimeOut int64 `conf:"transactionTimeOut" default:"6000" min:"0" unit:"ms" apply:"hot" scope:"group"`
 	// Time between two rounds of checks.
-	TransactionCheckInterval int64 `conf:"transactionCheckInterval" default:"30000" min:"1" unit:"ms" apply:"hot" scope:"group"`
+	TransactionCheckInterval int64 `conf:"transactionCheckInterval" default:"30000" min:"1" unit:"ms" apply:"hot" scope:"group" harm:"lower,discards,either"`
 	// Number of checks after which an undecided transaction is discarded.
-	TransactionCheckMax int32 `conf:"transactionCheckMax" default:"15" min:"0" apply:"hot" scope:"group"`
+	TransactionCheckMax int32 `conf:"transactionCheckMax" default:"15" min:"0" apply:"hot" scope:"group" harm:"lower,discards"`
 	// Refuse new transactions while this many are open. As many discarded ones can be resumed.
-	TransactionMaxOpen int32 `conf:"transactionMaxOpen" default:"100000" min:"1" apply:"hot" scope:"group"`
+	TransactionMaxOpen int32 `conf:"transactionMaxOpen" default:"100000" min:"1" apply:"hot" scope:"group" harm:"lower,refuses"`
 }
 
 // Registration is how a broker announces itself to name servers.

@@ -5,9 +5,9 @@ type ColdReads struct {
 	// Slow down consumer groups that pull more cold data than their limit.
 	ColdDataFlowControlEnable bool `conf:"coldDataFlowControlEnable" default:"false" apply:"hot" scope:"group"`
 	// Cold data that a consumer group without a limit of its own may pull in five seconds.
-	CgColdReadThreshold int64 `conf:"cgColdReadThreshold" default:"3145728" unit:"B" apply:"hot" scope:"group"`
+	CgColdReadThreshold int64 `conf:"cgColdReadThreshold" default:"3145728" unit:"B" apply:"hot" scope:"group" harm:"lower"`
 	// Cold data that all consumer groups together may pull in five seconds.
-	GlobalColdReadThreshold int64 `conf:"globalColdReadThreshold" default:"104857600" unit:"B" apply:"hot" scope:"group"`
+	GlobalColdReadThreshold int64 `conf:"globalColdReadThreshold" default:"104857600" unit:"B" apply:"hot" scope:"group" harm:"lower"`
 	// Raise the limits of consumer groups above cgColdReadThreshold while the global limit has
 	// room.
 	ColdCtrStrategyEnable bool `conf:"coldCtrStrategyEnable" default:"false" apply:"hot" scope:"group"`

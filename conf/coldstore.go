@@ -12,9 +12,9 @@ type ColdStore struct {
 	ColdStorePath string `conf:"coldStorePath" apply:"deny" scope:"process"`
 	// Age at which a segment in cold storage expires. -1 is unlimited, and 0 is refused. In a
 	// broker group, only updateBrokerConfig can lower it.
-	ColdStoreReservedTime int32 `conf:"coldStoreReservedTime" default:"720" min:"-1" unit:"h" apply:"hot" scope:"group"`
+	ColdStoreReservedTime int32 `conf:"coldStoreReservedTime" default:"720" min:"-1" unit:"h" apply:"hot" scope:"group" harm:"lower,deletes"`
 	// Longest reserve.time that a topic can be given. Such a topic keeps the segments of all topics.
-	ColdStoreMaxReserveTime int32 `conf:"coldStoreMaxReserveTime" default:"8760" min:"1" unit:"h" apply:"hot" scope:"group"`
+	ColdStoreMaxReserveTime int32 `conf:"coldStoreMaxReserveTime" default:"8760" min:"1" unit:"h" apply:"hot" scope:"group" harm:"lower"`
 	// Delete all of the broker group's messages in cold storage and end the uploads. This cannot be
 	// undone. In a broker group, it takes effect only through updateBrokerConfig.
 	ColdStoreDeleteAll bool `conf:"coldStoreDeleteAll" default:"false" apply:"hot" scope:"group"`

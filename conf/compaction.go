@@ -4,9 +4,9 @@ package conf
 type Compaction struct {
 	// Age at which a message that a later one has replaced is no longer delivered, and the pause
 	// between the master's passes over the compacted topics.
-	CompactionScheduleInternal int32 `conf:"compactionScheduleInternal" default:"900000" min:"1" unit:"ms" apply:"hot" scope:"group"`
+	CompactionScheduleInternal int32 `conf:"compactionScheduleInternal" default:"900000" min:"1" unit:"ms" apply:"hot" scope:"group" harm:"lower"`
 	// How long a marker that deletes a key is delivered. A reader that falls further behind can miss it.
-	CompactionDeleteRetentionMs int64 `conf:"compactionDeleteRetentionMs" default:"86400000" min:"0" unit:"ms" apply:"hot" scope:"group"`
+	CompactionDeleteRetentionMs int64 `conf:"compactionDeleteRetentionMs" default:"86400000" min:"0" unit:"ms" apply:"hot" scope:"group" harm:"lower,deletes"`
 	// Size from which a compacted topic refuses new keys and larger values. 0 stands for a tenth of the disk, or less
 	// if all compacted topics would take more than a quarter.
 	CompactionMaxTopicBytes int64 `conf:"compactionMaxTopicBytes" default:"0" min:"0" unit:"B" apply:"hot" scope:"group"`

@@ -57,6 +57,7 @@ type Key struct {
 	Enum     []string
 	Apply    Apply
 	Scope    Scope // It is decided for every key of a Broker.
+	Harm     Harm
 
 	form  string
 	index []int
@@ -97,6 +98,7 @@ func newKey(name string, f reflect.StructField, owner reflect.Type) Key {
 		Default: f.Tag.Get("default"), Unit: f.Tag.Get("unit"), Min: f.Tag.Get("min"), Max: f.Tag.Get("max"),
 		Apply: Apply(f.Tag.Get("apply")), Group: owner.FieldByIndex(f.Index[:1]).Name,
 		Scope: Scope(cmp.Or(f.Tag.Get("scope"), owner.FieldByIndex(f.Index[:1]).Tag.Get("scope"))),
+		Harm:  parseHarm(f.Tag.Get("harm")),
 	}
 	for _, word := range split(f.Tag.Get("enum"), ",") {
 		spellings := strings.Split(word, "|")

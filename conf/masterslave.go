@@ -31,7 +31,7 @@ type MasterSlave struct {
 	SlaveTailWaitMillis int64 `conf:"slaveTailWaitMillis" default:"30000" min:"0" unit:"ms" apply:"restart" scope:"process"`
 	// Direct consumers to the broker that their consumer group names: whichBrokerWhenConsumeSlowly
 	// if they are far behind, and otherwise brokerId.
-	SlaveReadEnable bool `conf:"slaveReadEnable" default:"false" apply:"hot" scope:"group"`
+	SlaveReadEnable bool `conf:"slaveReadEnable" default:"false" apply:"hot" scope:"group" harm:"none"`
 	// A consumer is far behind if the log after its position exceeds this part of the memory.
 	AccessMessageInMemoryMaxRatio int32 `conf:"accessMessageInMemoryMaxRatio" default:"40" min:"0" unit:"%" apply:"hot" scope:"process"`
 }

@@ -23,14 +23,14 @@ type Store struct {
 
 	// SYNC_FLUSH acknowledges a send once it is on disk, and ASYNC_FLUSH once it is in the page
 	// cache.
-	FlushDiskType string `conf:"flushDiskType" default:"ASYNC_FLUSH" enum:"ASYNC_FLUSH,SYNC_FLUSH" apply:"hot" scope:"group"`
+	FlushDiskType string `conf:"flushDiskType" default:"ASYNC_FLUSH" enum:"ASYNC_FLUSH,SYNC_FLUSH" apply:"hot" scope:"group" harm:"ASYNC_FLUSH"`
 	// Longest time a send waits for the disk before it is answered FLUSH_DISK_TIMEOUT.
-	SyncFlushTimeout int32 `conf:"syncFlushTimeout" default:"5000" min:"1" unit:"ms" apply:"hot" scope:"group"`
+	SyncFlushTimeout int32 `conf:"syncFlushTimeout" default:"5000" min:"1" unit:"ms" apply:"hot" scope:"group" harm:"lower"`
 	// Time between two flushes of the commit log with ASYNC_FLUSH.
 	FlushIntervalCommitLog int32 `conf:"flushIntervalCommitLog" default:"500" min:"1" unit:"ms" apply:"hot" scope:"group"`
 
 	// Largest message body.
-	MaxMessageSize int32 `conf:"maxMessageSize" default:"4194304" min:"1" max:"134217728" unit:"B" apply:"hot" scope:"group"`
+	MaxMessageSize int32 `conf:"maxMessageSize" default:"4194304" min:"1" max:"134217728" unit:"B" apply:"hot" scope:"group" harm:"lower,refuses"`
 	// Largest remoting frame, as -Dcom.rocketmq.remoting.frameMaxLength sets it. A larger maxMessageSize raises it.
 	FrameMaxLength int32 `conf:"frameMaxLength" default:"16777216" min:"1048576" unit:"B" apply:"restart" scope:"process"`
 	// Add a checksum over the properties to every message.
@@ -40,40 +40,40 @@ type Store struct {
 	ScrubBytesPerSecond int64 `conf:"scrubBytesPerSecond" default:"-1" min:"-1" unit:"B" apply:"hot" scope:"process"`
 
 	// Age at which a log segment expires.
-	FileReservedTime int32 `conf:"fileReservedTime" default:"72" min:"0" unit:"h" apply:"hot" scope:"group"`
+	FileReservedTime int32 `conf:"fileReservedTime" default:"72" min:"0" unit:"h" apply:"hot" scope:"group" harm:"lower,deletes"`
 	// Hours of the day at which expired segments are deleted, separated by semicolons.
-	DeleteWhen string `conf:"deleteWhen" default:"04" form:"hours" apply:"hot" scope:"group"`
+	DeleteWhen string `conf:"deleteWhen" default:"04" form:"hours" apply:"hot" scope:"group" harm:"more,hastens,either"`
 	// Disk usage above which expired segments are deleted at any hour.
-	DiskMaxUsedSpaceRatio int32 `conf:"diskMaxUsedSpaceRatio" default:"75" min:"1" max:"100" unit:"%" apply:"hot" scope:"process"`
+	DiskMaxUsedSpaceRatio int32 `conf:"diskMaxUsedSpaceRatio" default:"75" min:"1" max:"100" unit:"%" apply:"hot" scope:"process" harm:"lower,hastens"`
 	// Disk usage above which the oldest segments are deleted before they expire. While timer,
 	// delayed, transactional or popped messages are pending, they are also deleted when the disk has
 	// room for fewer than four more segments.
-	DiskSpaceCleanForciblyRatio int32 `conf:"diskSpaceCleanForciblyRatio" default:"85" min:"1" max:"100" unit:"%" apply:"hot" scope:"process"`
+	DiskSpaceCleanForciblyRatio int32 `conf:"diskSpaceCleanForciblyRatio" default:"85" min:"1" max:"100" unit:"%" apply:"hot" scope:"process" harm:"lower,deletes"`
 	// Disk usage above which sends are refused. The master of a broker group waits 3 s first, so
 	// that another replica can take over.
-	DiskSpaceWarningLevelRatio int32 `conf:"diskSpaceWarningLevelRatio" default:"90" min:"1" max:"100" unit:"%" apply:"hot" scope:"process"`
+	DiskSpaceWarningLevelRatio int32 `conf:"diskSpaceWarningLevelRatio" default:"90" min:"1" max:"100" unit:"%" apply:"hot" scope:"process" harm:"lower,refuses"`
 	// Allow the deletion of unexpired segments for lack of space. See diskSpaceCleanForciblyRatio.
-	CleanFileForciblyEnable bool `conf:"cleanFileForciblyEnable" default:"true" apply:"hot" scope:"group"`
+	CleanFileForciblyEnable bool `conf:"cleanFileForciblyEnable" default:"true" apply:"hot" scope:"group" harm:"true,deletes,either"`
 	// Maximum number of segments deleted in one retention check.
 	DeleteFileBatchMax int32 `conf:"deleteFileBatchMax" default:"10" min:"1" apply:"hot" scope:"process"`
 	// Interval between retention checks.
 	CleanResourceInterval int32 `conf:"cleanResourceInterval" default:"10000" min:"100" unit:"ms" apply:"restart" scope:"process"`
 
 	// Maximum size of the messages in a pull response. One with several messages stays below 16 MiB.
-	MaxTransferBytesOnMessageInMemory int32 `conf:"maxTransferBytesOnMessageInMemory" default:"262144" min:"1" unit:"B" apply:"hot" scope:"group"`
+	MaxTransferBytesOnMessageInMemory int32 `conf:"maxTransferBytesOnMessageInMemory" default:"262144" min:"1" unit:"B" apply:"hot" scope:"group" harm:"lower"`
 	// Maximum number of messages in a pull response.
-	MaxTransferCountOnMessageInMemory int32 `conf:"maxTransferCountOnMessageInMemory" default:"32" min:"1" apply:"hot" scope:"group"`
+	MaxTransferCountOnMessageInMemory int32 `conf:"maxTransferCountOnMessageInMemory" default:"32" min:"1" apply:"hot" scope:"group" harm:"lower"`
 
 	// Keep the index by message key.
-	MessageIndexEnable bool `conf:"messageIndexEnable" default:"true" apply:"restart" scope:"group"`
+	MessageIndexEnable bool `conf:"messageIndexEnable" default:"true" apply:"restart" scope:"group" harm:"false"`
 	// Hash slots of an index file.
 	MaxHashSlotNum int32 `conf:"maxHashSlotNum" default:"5000000" min:"1" apply:"startup" scope:"process"`
 	// Entries of an index file.
 	MaxIndexNum int32 `conf:"maxIndexNum" default:"20000000" min:"1" apply:"startup" scope:"process"`
 	// Maximum number of messages that a query by key returns.
-	MaxMsgsNumBatch int32 `conf:"maxMsgsNumBatch" default:"64" min:"1" apply:"hot" scope:"group"`
+	MaxMsgsNumBatch int32 `conf:"maxMsgsNumBatch" default:"64" min:"1" apply:"hot" scope:"group" harm:"lower"`
 	// Number of messages that a query by key returns if the request sets no limit.
-	DefaultQueryMaxNum int32 `conf:"defaultQueryMaxNum" default:"32" min:"1" apply:"hot" scope:"group"`
+	DefaultQueryMaxNum int32 `conf:"defaultQueryMaxNum" default:"32" min:"1" apply:"hot" scope:"group" harm:"lower"`
 
 	// Delays of the levels 1, 2, 3 ... of delayed messages.
 	MessageDelayLevel string `conf:"messageDelayLevel" default:"1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h" form:"delays" apply:"startup" scope:"group"`
@@ -107,7 +107,7 @@ type Replication struct {
 	// Time after which a replica that lags leaves the set of in-sync replicas. A full link can extend it to 15 s.
 	HaMaxTimeSlaveNotCatchup int64 `conf:"haMaxTimeSlaveNotCatchup" default:"3000" min:"100" unit:"ms" apply:"hot" scope:"group"`
 	// Longest time a send waits for replicas before it is answered FLUSH_SLAVE_TIMEOUT.
-	SlaveTimeout int32 `conf:"slaveTimeout" default:"3000" min:"1" unit:"ms" apply:"hot" scope:"group"`
+	SlaveTimeout int32 `conf:"slaveTimeout" default:"3000" min:"1" unit:"ms" apply:"hot" scope:"group" harm:"lower,refuses"`
 	// Replicas, the master included, that must have a message before it is acknowledged:
 	// by a SYNC_MASTER, or in controller mode if allAckInSyncStateSet is false.
 	InSyncReplicas int32 `conf:"inSyncReplicas" default:"1" min:"1" max:"100" apply:"hot" scope:"group"`

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/rocketmq"
 )
 
 const (
@@ -25,11 +24,11 @@ type guard struct {
 	keys  string // Separated by blanks. Each role has only some of them.
 	harms func(key string, old, next settings) bool
 	harm  string
-	// settable means that an operator who wants the effect can have it from castor config set.
-	settable bool
+	// effect is set if an operator who wants it can have it from castor config set.
+	effect conf.Effect
 }
 
-var guards = []guard{{
+var guards = append([]guard{{
 	keys:  "storePathRootDir storePathEpochFile storePathBrokerIdentity controllerStorePath kvConfigPath coldStorePath",
 	harms: differs, harm: "its servers would not find their data",
 }, {
@@ -44,30 +43,22 @@ var guards = []guard{{
 	harms: differs, harm: "its stores have the former identity",
 }, {
 	keys: "listenPort", harms: differs, harm: "its Service leads to the former port",
-}, {
-	// A file cannot shorten the retention of cold storage.
-	keys: "fileReservedTime diskSpaceCleanForciblyRatio minLiteTTl compactionDeleteRetentionMs", harms: falls,
-	harm: "messages would be deleted sooner", settable: true,
-}, {
-	keys: "cleanFileForciblyEnable", harms: turnsOn, harm: "a full disk would delete messages", settable: true,
-}, {
-	keys: "diskSpaceWarningLevelRatio", harms: falls, harm: "sends would be refused sooner", settable: true,
-}, {
-	keys: "brokerPermission", harms: dropsPermission, harm: "clients would be refused", settable: true,
-}, {
-	keys: "maxMessageSize timerMaxDelaySec timerCongestNumEachSlot transactionMaxOpen slaveTimeout " +
-		"popPollingSize maxPopPollingSize",
-	harms: falls, harm: "requests that succeed now could fail", settable: true,
-}, {
-	keys:  "timerWheelEnable litePullMessageEnable enablePropertyFilter retrieveMessageFromPopRetryTopicV1",
-	harms: turnsOff, harm: "some clients would not be served", settable: true,
-}, {
-	keys:  "rejectPullConsumerEnable timerStopDequeue",
-	harms: turnsOn, harm: "some clients would not be served", settable: true,
-}, {
-	keys:  "transactionCheckMax transactionCheckInterval",
-	harms: falls, harm: "open transactions would be discarded sooner", settable: true,
-}}
+}}, declaredGuards()...)
+
+var effects = map[conf.Effect]string{
+	conf.Deletes: "messages would be deleted sooner", conf.Hastens: "expired messages would be deleted sooner",
+	conf.Refuses: "requests that succeed now could fail", conf.Discards: "open transactions would be discarded sooner",
+}
+
+func declaredGuards() (list []guard) {
+	for _, k := range conf.Keys(&conf.Broker{}) {
+		if k.Harm.Effect != "" {
+			harms := func(key string, old, next settings) bool { return k.Harm.IsDone(old[key], next[key]) }
+			list = append(list, guard{keys: k.Name, harms: harms, harm: effects[k.Harm.Effect], effect: k.Harm.Effect})
+		}
+	}
+	return list
+}
 
 func number(values settings, key string) int64 {
 	n, _ := strconv.ParseInt(values[key], 10, 64)
@@ -77,16 +68,6 @@ func number(values settings, key string) int64 {
 // differs allows a key to get its first value.
 func differs(key string, old, next settings) bool {
 	return old[key] != "" && next[key] != old[key] && next[key] != placeholderZone
-}
-
-func falls(key string, old, next settings) bool { return number(next, key) < number(old, key) }
-
-func turnsOn(key string, old, next settings) bool { return old[key] == "false" && next[key] == "true" }
-
-func turnsOff(key string, old, next settings) bool { return turnsOn(key, next, old) }
-
-func dropsPermission(key string, old, next settings) bool {
-	return number(old, key)&^number(next, key)&(rocketmq.PermRead|rocketmq.PermWrite) != 0
 }
 
 // dropsLogFolder allows further folders, and a folder that becomes read-only.
@@ -111,17 +92,22 @@ func (v *verdict) judgeSettings(set string, servers []settings) {
 	for _, g := range guards {
 		for key := range strings.FieldsSeq(g.keys) {
 			_, hasKey := next[key]
+			// A file cannot shorten the retention of cold storage.
 			isSafe := func(old settings) bool {
 				inFile, isOverridden := old[uneditedPrefix+key]
 				isUnedited := isOverridden && inFile == next[key]
-				return isUnedited || !g.harms(key, old, next)
+				return isUnedited || key == coldHoursKey || !g.harms(key, old, next)
 			}
 			if !hasKey || len(servers) == 0 || slices.ContainsFunc(servers, isSafe) || slices.Contains(said, g.harm) {
 				continue
 			}
+			if g.effect == conf.Hastens {
+				v.note("%s runs with %s=%q, and gets %q: %s.", set, key, servers[0][key], next[key], g.harm)
+				continue
+			}
 			f := v.refuse("%s runs with %s=%q, and would get %q: %s. Give its config the running value.",
 				set, key, servers[0][key], next[key], g.harm)
-			if g.settable {
+			if g.effect != "" {
 				f.Text += " If you want the change, first run:"
 				f.run(v.setCommand(set, key, next[key]))
 			} else {
@@ -160,11 +146,8 @@ func (v *verdict) judgeNewGroup(group string, others []settings) {
 }
 
 func isWorse(key string, old, next settings) bool {
-	if key == coldHoursKey { // -1 is unlimited.
-		return uint64(number(next, key)) < uint64(number(old, key))
-	}
 	return slices.ContainsFunc(guards, func(g guard) bool {
-		return slices.Contains(strings.Fields(g.keys), key) && g.harms(key, old, next)
+		return slices.Contains(strings.Fields(g.keys), key) && g.effect != conf.Hastens && g.harms(key, old, next)
 	})
 }
 

@@ -2,7 +2,8 @@ package settings
 
 import (
 	"maps"
-	"strconv"
+
+	"github.com/castor-mq/castor/conf"
 )
 
 // edit is a value that an operator has changed in this replica's file, and that the group does not have yet.
@@ -54,33 +55,9 @@ func (v values) harmless(rows values) values {
 	return v.only(func(key string) bool { return rows.has(key) && isHarmless(key, rows[key], v[key]) })
 }
 
-// isHarmless reports whether a change of a key is known to be harmless. A change of a key that is
-// not listed here never counts as harmless.
 func isHarmless(key, from, to string) bool {
-	old, _ := strconv.ParseInt(from, 10, 64)
-	next, _ := strconv.ParseInt(to, 10, 64)
-	switch key {
-	case "traceOn", "enableLmqStats", "shortPollingTimeMills", "slaveReadEnable":
-		return true
-	case "fileReservedTime", "compactionDeleteRetentionMs", "compactionScheduleInternal", "coldStoreMaxReserveTime",
-		"minLiteTTl", "broadcastOffsetExpireSecond", "broadcastOffsetExpireMaxSecond", "transactionCheckMax",
-		"timerMaxDelaySec", "channelExpiredTimeout", "slaveTimeout", "syncFlushTimeout":
-		return next > old
-	case "maxMessageSize", "transactionMaxOpen", "timerCongestNumEachSlot", "popPollingSize", "maxPopPollingSize",
-		"popInflightMessageThreshold", "maxLmqConsumeQueueNum", "maxLiteSubscriptionCount", "cgColdReadThreshold",
-		"globalColdReadThreshold", "maxTransferBytesOnMessageInMemory", "maxTransferCountOnMessageInMemory",
-		"maxMsgsNumBatch", "defaultQueryMaxNum", "defaultTopicQueueNums":
-		return next > old && old > 0 // A limit of 0 or less may stand for none.
-	case "traceTopicEnable", "enablePropertyFilter", "litePullMessageEnable", "longPollingEnable", "timerWheelEnable",
-		"messageIndexEnable", "storeReplyMessageEnable", "enableRegisterProducer", "serverLoadBalancerEnable",
-		"notifyConsumerIdsChangedEnable", "enableBroadcastOffsetStore":
-		return to == "true"
-	case "rejectTransactionMessage", "rejectPullConsumerEnable", "clearRetryTopicWhenDeleteTopic", "timerStopDequeue":
-		return to == "false"
-	case "flushDiskType":
-		return to == "SYNC_FLUSH"
-	}
-	return false
+	k, _ := conf.GroupKey(key)
+	return k.Harm.IsExcluded(from, to)
 }
 
 // majority returns the values that more than half of the replicas have as edits. votes has one entry for each
