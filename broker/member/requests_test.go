@@ -28,7 +28,7 @@ func TestRegistrationSaysWhatTheBrokerIs(t *testing.T) {
 	s := newScripted(t)
 	s.cfg.MinInSync = func() int32 { return 0 }
 	s.registers(level3)
-	s.sent(code.ControllerRegisterBroker, fmt.Sprint("formatLevel=6 attempt=1 copies=2 groupId=0 maxOffset=100 ",
+	s.sent(code.ControllerRegisterBroker, fmt.Sprint("formatLevel=7 attempt=1 copies=2 groupId=0 maxOffset=100 ",
 		"minInSyncReplicas= learner= torn= zone= minInSyncZones= storeId=", s.store.get().Store))
 	check.Equal(t, "the store's replica", s.store.get().Replica, 2)
 	check.Equal(t, "starts", s.Life()>>32, 1)

@@ -33,8 +33,10 @@ const (
 	// Level6 covers the subscriptions of consumer groups, a follower's report of an arriving frame,
 	// and the pods of replicas.
 	Level6 Level = 6
+	// Level7 covers the grace of changes, the named readers of a topic, and the end of a subscription.
+	Level7 Level = 7
 	// Current is the highest level that this binary supports.
-	Current = Level6
+	Current = Level7
 	// Automatic is the highest level to which existing data rises without the operator.
 	Automatic = Level3
 )

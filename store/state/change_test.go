@@ -75,6 +75,7 @@ func everyKind() []Change {
 		QueueUnits("T", 2, 7, "\x00\xff"),
 		SubscriptionPut("g", "t", Subscription{Pushed: true, Starts: EncodeStarts(map[int32]int64{1: 2})}),
 		KeepFromPut("T", 2, 9),
+		GracePut("reserve.time", "T", "{}"),
 		CompactionStart("T"),
 		CompactionOp("T", "\x02\x00"),
 		UserOp(`{"op":"delete","username":"u"}`),

@@ -46,8 +46,9 @@ const (
 	KindQueueUnits       Kind = 41
 	KindSubscriptionPut  Kind = 42
 	KindKeepFromPut      Kind = 43
+	KindGracePut         Kind = 44
 
-	kindEnd Kind = 44
+	kindEnd Kind = 45
 )
 
 // Versioned names a table that has a DataVersion of its own.
@@ -131,6 +132,7 @@ var kinds = [kindEnd]kind{
 	KindRestoredPut:      {"RestoredPut", []field{fieldTopic, fieldData}, []field{fieldTopic}, 0},
 	KindQueueUnits:       {"QueueUnits", []field{fieldTopic, fieldQueueID, fieldOffset, fieldData}, nil, 0},
 	KindKeepFromPut:      {"KeepFromPut", []field{fieldTopic, fieldQueueID, fieldOffset}, topicQueueKey, 0},
+	KindGracePut:         {"GracePut", []field{fieldGroup, fieldTopic, fieldData}, groupTopicKey, 0},
 	KindSubscriptionPut:  {"SubscriptionPut", []field{fieldGroup, fieldTopic, fieldData}, groupTopicKey, 0},
 }
 

@@ -220,6 +220,7 @@ func (t *Tables) Changes() []Change {
 		out = append(out, ExpiredPut(e.key.first, e.key.queueID, e.value))
 	}
 	out = append(out, t.keepFromRows("")...)
+	out = append(out, t.Graces()...)
 	for _, e := range entriesOf(&t.emptied, "", "") {
 		out = append(out, EmptiedPut(e.key.first, e.key.queueID, e.value))
 	}

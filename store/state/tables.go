@@ -34,6 +34,7 @@ type Tables struct {
 
 	subscriptions table[string]
 	keepFrom      table[int64]
+	graces        table[string]
 
 	byKind [kindEnd]rows // the tables above by the kind that puts their rows
 
@@ -74,6 +75,7 @@ func NewTables() *Tables {
 		KindRestoredPut:      &t.restored.rows,
 		KindSubscriptionPut:  &t.subscriptions.rows,
 		KindKeepFromPut:      &t.keepFrom.rows,
+		KindGracePut:         &t.graces.rows,
 	}
 	return t
 }
@@ -229,7 +231,7 @@ func (c *Change) isNothing() bool {
 		return c.Offset == 0
 	case KindColdReadLimitPut, KindLogExpiredPut:
 		return c.Offset < 0
-	case KindHistoryPut, KindKeptPut:
+	case KindHistoryPut, KindKeptPut, KindGracePut:
 		return c.Data == ""
 	}
 	return false
@@ -281,6 +283,8 @@ func (t *Tables) set(c *Change) {
 		setRow(&t.kept, k, strings.Clone(c.Data))
 	case KindKeepFromPut:
 		setRow(&t.keepFrom, k, c.Offset)
+	case KindGracePut:
+		setRow(&t.graces, k, strings.Clone(c.Data))
 	case KindSubscriptionPut:
 		setRow(&t.subscriptions, k, strings.Clone(c.Data))
 	case KindRestoredPut:

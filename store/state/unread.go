@@ -21,6 +21,23 @@ func (t *Tables) keepFromRows(topic string) []Change {
 	})
 }
 
+// GracePut replaces what is known of the last change of a topic's attribute, or of a setting if the topic is
+// empty. Empty data removes the row. It needs format level 7.
+func GracePut(name, topic, data string) Change {
+	return Change{Kind: KindGracePut, Group: name, Topic: topic, Data: data}
+}
+
+// Grace returns the data of a GracePut, or "".
+func (t *Tables) Grace(name, topic string) string {
+	data, _ := getRow(&t.graces, key{first: name, second: topic})
+	return data
+}
+
+// Graces returns all rows of GracePut.
+func (t *Tables) Graces() []Change {
+	return list(&t.graces, "", "", func(e entry[string]) Change { return GracePut(e.key.first, e.key.second, e.value) })
+}
+
 // Readers returns the sorted groups that have an offset in a topic, or a subscription to it.
 func (t *Tables) Readers(topic string) (groups []string) {
 	for _, k := range slices.Concat(t.offsets.rows.keys("", topic), t.subscriptions.rows.keys("", topic)) {

@@ -18,6 +18,7 @@ const (
 	DedupWindow      = "dedup.window.seconds"
 	Reserve          = "reserve.time"
 	KeepUnread       = "keep.unread"
+	KeepFor          = "keep.for"
 	MemberProtection = "member.protection"
 	LagAlerts        = "lag.alerts"
 	PriorityFactor   = "priority.factor"
@@ -47,7 +48,37 @@ func Broadcasts(groupAttributes map[string]string) bool {
 
 // KeepsUnread reports whether a topic keeps its messages while a consumer group is owed them.
 func KeepsUnread(topicAttributes map[string]string) bool {
-	return strings.EqualFold(topicAttributes[KeepUnread], "true")
+	if given := topicAttributes[KeepUnread]; given != "" {
+		return strings.EqualFold(given, "true")
+	}
+	return topicAttributes[KeepFor] != ""
+}
+
+// GroupSeparator stands between the names in KeepFor, because a comma separates attributes.
+const GroupSeparator = ";"
+
+// maxKeptFor bounds the names in KeepFor.
+const maxKeptFor = 64
+
+// KeptFor returns the only consumer groups for which a topic keeps messages, or nil if it names none.
+func KeptFor(topicAttributes map[string]string) []string {
+	if !KeepsUnread(topicAttributes) || topicAttributes[KeepFor] == "" {
+		return nil
+	}
+	return strings.Split(topicAttributes[KeepFor], GroupSeparator)
+}
+
+func checkKeptFor(text string) error {
+	groups := strings.Split(text, GroupSeparator)
+	if len(groups) > maxKeptFor {
+		return code.New(code.SystemError, "%s can name at most %d consumer groups", KeepFor, maxKeptFor)
+	}
+	for _, group := range groups {
+		if ValidateGroup(group) != nil || rocketmq.IsSystemGroup(group) {
+			return code.New(code.SystemError, "%s names %.130q, which cannot be a consumer group", KeepFor, group)
+		}
+	}
+	return nil
 }
 
 // OrdersByKey reports whether the ordered pops of a consumer group keep only the order of each sharding key.
@@ -89,6 +120,7 @@ var TopicAttributes = map[string]Attribute{
 	}},
 	Reserve:        {minimum: -1, unit: typed.Hours},
 	KeepUnread:     {text: checkBoolean},
+	KeepFor:        {text: checkKeptFor},
 	LiteExpiration: {minimum: -1, maximum: maxLiteMinutes, unit: typed.Minutes},
 
 	rocketmq.ProtectionAttribute: {text: checkBoolean},

@@ -14,7 +14,7 @@ import (
 func (c *cluster) unfinishedPair() (master, slave *node) {
 	master, slave = c.pair()
 	for _, n := range []*node{slave, master} {
-		n.awaitStatus("formatLevel", "6")
+		n.awaitStatus("formatLevel", "7")
 		n.stop()
 		oldstore.SetLevel(c.T, n.StorePath(), format.Level2)
 	}
@@ -41,6 +41,7 @@ func TestOnlyTheMasterFinishesAnUpgrade(t *testing.T) {
 			{master, `{"level":4}`, "4", code.Success},
 			{master, `{"level":5}`, "5", code.Success},
 			{master, `{"level":6}`, "6", code.Success},
+			{master, `{"level":7}`, "7", code.Success},
 		} {
 			master.awaitStatus("acknowledged", oneSlaveInSync)
 			got := step.to.call(code.FinishUpgrade, nil, []byte(step.body))
