@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/retention/grace"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/format"
@@ -200,6 +201,8 @@ func TestCompactionByAgeKeepsMarkersForAWhile(t *testing.T) {
 	b.update("d1 d2 e1 e-")
 	b.awaitContent("3:a2 4:b- 5: 7:d2 9:e-")
 	b.setKeys("compactionDeleteRetentionMs=0")
+	b.want("during its grace", b.retentionInForce().CompactionDeleteRetentionMs > 0, true)
+	b.skip(grace.Time)
 	b.awaitContent("3:a2 7:d2 9:e-") // The last message of a queue always stays.
 }
 

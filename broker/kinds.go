@@ -155,6 +155,7 @@ func startLMQs(b *Broker) kind.Service {
 func startLiteTopics(b *Broker) kind.Service {
 	b.lite = lite.New(lite.Deps{
 		Env: b.leasing, Offsets: b.offsets, Table: b.derived.lmqs, Appender: b.derived.lmqAppender,
+		Lifetime: b.liteLifetime,
 	})
 	return kind.Service{Master: b.lite, Progress: b.lite.Progress, Owes: b.lite.Owes}
 }
@@ -233,7 +234,7 @@ func startRetirement(b *Broker) kind.Service {
 func startCompaction(b *Broker) kind.Service {
 	b.derived.compaction.GivesUp = b.journal.GivesUpAlone
 	s := &compact.Service{
-		Config: b.conf.Load, Clock: b.clk, Log: b.log, Store: b.store, Meta: b.meta, State: b.derived.compaction,
+		Config: b.retentionInForce, Clock: b.clk, Log: b.log, Store: b.store, Meta: b.meta, State: b.derived.compaction,
 		Tables: b.store.State, Queues: b.store.Queues, CommitLog: b.store.Log, Removals: b.store.Removals,
 	}
 	usage := func() (total, free int64, _ error) { return b.fs.Usage(b.store.Dir()) }
@@ -250,18 +251,6 @@ func startDeadLetters(b *Broker) kind.Service {
 		Account: b.offsets.Account, Clock: b.clk, FirstKept: b.retirement.FirstUncopied,
 	}
 	return kind.Service{Leaves: b.deadLetters.Leaves}
-}
-
-func startUnread(b *Broker) kind.Service {
-	b.unread = unread.New(unread.Deps{
-		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, Pins: b.store.Pins, Journal: b.journal,
-		Meta: b.meta, Copies: b.waiting, Refusals: b.refusals, Log: b.log, OtherPins: b.relocation.PinnedBytes,
-		FirstUncommitted: b.offsets.FirstUncommitted, OldestLease: b.derived.pop.OldestLease,
-		FirstOpenLetter: b.deadLetters.FirstOpen, TimerBytes: b.derived.timers.PendingBytes, Clock: b.clk,
-		OffsetByTime: b.store.OffsetByTime, Grace: b.store.Grace, LogCapacity: b.store.LogCapacity,
-	})
-	b.store.Pins.HasUnread.Store(new(func(below int64) bool { return len(b.unread.UnreadBelow(below)) > 0 }))
-	return kind.Service{Master: b.unread, Admit: b.unread.Admit, Waiting: b.unread.Waiting}
 }
 
 func startColdHistory(b *Broker) kind.Service {

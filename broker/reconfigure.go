@@ -46,7 +46,10 @@ func (b *Broker) configHandlers() rpc.ConfigHandlers {
 	e.Validate = b.validateUpdate
 	e.Apply = b.reconfigureStore
 	e.Show = b.showMajority
-	warn := func() string { return b.unread.Threat().String() }
+	warn := func() string {
+		b.grace.NoteSettings()
+		return b.unread.Threat().String()
+	}
 	return rpc.ConfigHandlers{Read: b.readConfig, Write: b.settings.Update, Warn: warn}
 }
 
@@ -61,6 +64,7 @@ func (b *Broker) showMajority(shown map[string]string) {
 func (b *Broker) connectSettings() error {
 	b.store.AddApplied(b.settings.Applied)
 	b.ha.OnChange(b.settings.Wake)
+	defer b.grace.NoteSettings() // The values of the start precede any change.
 	return b.settings.Connect(settings.Deps{
 		Config: b.conf.Load, Store: b.store, Tables: b.store.State, Journal: b.journal, HA: b.ha, FS: b.fs,
 		Client: b.client, Read: b.changes.editor.Text,
@@ -178,6 +182,7 @@ func (b *Broker) reconfigureStore(c *conf.Broker) error {
 
 // reconfigureServices updates the services that do not read the configuration for each request.
 func (b *Broker) reconfigureServices(changed []string) {
+	b.grace.NoteSettings()
 	b.server.Configure(b.conf.Load())
 	b.store.Log.SetReadAhead(b.conf.Load().DataReadAheadEnable)
 	if slices.Contains(changed, "autoCreateTopicEnable") && b.journal.Accepting() != nil {

@@ -51,6 +51,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/replication/readiness"
 	"github.com/castor-mq/castor/broker/internal/retention/archive"
 	"github.com/castor-mq/castor/broker/internal/retention/expiry"
+	"github.com/castor-mq/castor/broker/internal/retention/grace"
 	"github.com/castor-mq/castor/broker/internal/retention/relocate"
 	"github.com/castor-mq/castor/broker/internal/retention/unread"
 	"github.com/castor-mq/castor/broker/internal/retention/waiting"
@@ -106,6 +107,7 @@ type services struct {
 	producer     *produce.Service
 	waiting      *waiting.Service
 	unread       *unread.Service
+	grace        *grace.Book
 	relocation   *relocate.Service
 	delays       *delay.Service
 	timers       *timer.Service
@@ -152,7 +154,7 @@ func (b *Broker) createServices() error {
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,
 		Replication: b.ha, Removals: b.store.Removals, KeepEmptied: b.undelete.KeepEmptied,
-		FirstKept: b.unread.FirstKeptOfAll, Retention: b.unread.Retention,
+		FirstKept: b.unread.FirstKeptOfAll, Retentions: b.unread.Retentions,
 	}
 	b.journal.Register("members", b.sessions)
 	b.journal.Register("retention by topic", b.expiry)
@@ -168,8 +170,8 @@ func (b *Broker) createServices() error {
 	b.archive = archive.New(&archive.Service{
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Store: b.store, Journal: b.journal,
 		RequireLevel: b.ha.RequireLevel, Replicated: b.ha.Replicated, WriteConfig: b.updateConfig,
-		Grace:          b.unread,
-		LongestReserve: b.meta.LongestReserveHours, Away: b.replicasAway, Removals: b.store.Removals,
+		InForce:        b.retentionInForce,
+		LongestReserve: b.longestReserve, Away: b.replicasAway, Removals: b.store.Removals,
 	})
 	b.journal.Register("cold storage", b.archive)
 	b.coldCheck = &archive.Checker{
@@ -217,7 +219,8 @@ func (b *Broker) createFoundation() {
 		Config: b.conf.Load, Clock: b.clk, Journal: b.journal, Stats: b.stats, Refusals: b.refusals,
 		AdmitReserve:    func(hours int64) error { return b.expiry.Admit(hours) },
 		RequireLevel:    func(level format.Level) error { return b.ha.RequireLevel(level) },
-		ChangeReserve:   func(topic string, former, wanted int64) { b.unread.ChangeRetention(topic, former, wanted) },
+		BeforeUpdate:    func(old, next *body.TopicConfig) []state.Change { return b.unread.BeforeUpdate(old, next) },
+		BeforeBroadcast: func(topics map[string]bool) []state.Change { return b.unread.BeforeRemoval(topics) },
 		AdmitCompaction: b.admitCompaction,
 	})
 	b.stats.Name = b.meta.StatsName
@@ -332,7 +335,8 @@ func (b *Broker) createUndelete() {
 		Pending: func(topic string) int64 {
 			return b.derived.timers.Pending()[topic] + b.transactions.List(topic).Total
 		},
-		Retiring: func() bool { return b.derived.retirement.Stage() != adminext.Serving },
+		BeforeRemoval: b.unread.BeforeRemoval,
+		Retiring:      func() bool { return b.derived.retirement.Stage() != adminext.Serving },
 	})
 	b.orphans.Merged = b.undelete.Merged
 	b.meta.Configured = b.undelete.NoteConfigured

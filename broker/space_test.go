@@ -202,9 +202,9 @@ func TestFollowerWithASmallerDiskGetsItsPinsLifted(t *testing.T) {
 	})
 }
 
-func TestSmallestFollowerLimitsTimers(t *testing.T) {
+func TestANeededFollowerLimitsTimers(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		g := startSmallGroup(t, 200, 20)
+		g := startSmallGroup(t, 200, 20, 20)
 		g[0].until("the follower has reported", func() bool { return !g[0].store.Pins.Fits(20 * smallSegment) })
 		timed := timedSend("TIMER_DELAY_SEC", "86400")
 		timed.DefaultTopicQueueNums = 4

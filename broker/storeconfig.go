@@ -18,8 +18,7 @@ func (d *derivedState) storeConfig(c *conf.Broker) (store.Config, error) {
 	if err != nil {
 		return store.Config{}, err
 	}
-	hours, err := conf.Hours(c.DeleteWhen)
-	if err != nil {
+	if _, err := conf.Hours(c.DeleteWhen); err != nil {
 		return store.Config{}, err
 	}
 	dirs, readOnly := c.CommitLogDirs()
@@ -58,24 +57,29 @@ func (d *derivedState) storeConfig(c *conf.Broker) (store.Config, error) {
 		FlushInterval:  ms(c.FlushIntervalCommitLog),
 		SyncTimeout:    ms(c.SyncFlushTimeout),
 		DelayLevels:    levels,
-		Retention: store.Retention{
-			Keep:         min(time.Duration(c.FileReservedTime), math.MaxInt64/time.Hour) * time.Hour,
-			Hours:        hours,
-			MaxUsed:      int(c.DiskMaxUsedSpaceRatio),
-			CleanForced:  int(c.DiskSpaceCleanForciblyRatio),
-			WarningLevel: int(c.DiskSpaceWarningLevelRatio),
-			Force:        c.CleanFileForciblyEnable,
-			Batch:        int(c.DeleteFileBatchMax),
-			Interval:     ms(c.CleanResourceInterval),
-		},
-		DespiteLosses: c.TakeOverDespiteLosses,
-		NoMapping:     c.IsInBrokerContainer,
-		ScrubRate:     c.ScrubBytesPerSecond,
-		Projections:   projections,
-		Converters:    converters,
-		Cold:          archive.StoreConfig(c),
-		ReserveBytes:  1 << 20,
+		Retention:      retentionOf(c),
+		DespiteLosses:  c.TakeOverDespiteLosses,
+		NoMapping:      c.IsInBrokerContainer,
+		ScrubRate:      c.ScrubBytesPerSecond,
+		Projections:    projections,
+		Converters:     converters,
+		Cold:           archive.StoreConfig(c),
+		ReserveBytes:   1 << 20,
 	}, nil
 }
 
 func ms[N int32 | int64](n N) time.Duration { return time.Duration(n) * time.Millisecond }
+
+func retentionOf(c *conf.Broker) store.Retention {
+	hours, _ := conf.Hours(c.DeleteWhen) // storeConfig reports the error.
+	return store.Retention{
+		Keep:         min(time.Duration(c.FileReservedTime), math.MaxInt64/time.Hour) * time.Hour,
+		Hours:        hours,
+		MaxUsed:      int(c.DiskMaxUsedSpaceRatio),
+		CleanForced:  int(c.DiskSpaceCleanForciblyRatio),
+		WarningLevel: int(c.DiskSpaceWarningLevelRatio),
+		Force:        c.CleanFileForciblyEnable,
+		Batch:        int(c.DeleteFileBatchMax),
+		Interval:     ms(c.CleanResourceInterval),
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/broker/internal/retention/grace"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
@@ -75,6 +76,7 @@ func TestUndoLeavesANamesakeThatIsOnlyCopies(t *testing.T) {
 		b.outliveLog()
 		b.client.dropTopic("T")
 		first := restorationOf(b.client.deletions(topicT)[0])
+		time.Sleep(grace.Time + time.Minute)
 		b.client.ok(code.UpdateAndCreateTopic, keptTopic("T"), nil)
 		p.fill(0, "x")
 		b.outliveLog()
@@ -105,6 +107,7 @@ func TestUndoSkipsNothingForAGroupThatBeganInTheNamesake(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		b, p := startKeeping(t)
 		b.putTopic("T", "-keep.unread")
+		time.Sleep(grace.Time)
 		p.fill(0, "expired")
 		b.outliveLog()
 		p.fill(0, "a")

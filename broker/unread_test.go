@@ -189,6 +189,7 @@ func TestKeptMessagesFollowTheDeletionOfTheirTopic(t *testing.T) {
 		p.fill(0, "a b")
 		b.outliveLog()
 		b.client.dropTopic("T")
+		time.Sleep(11 * time.Minute)
 		b.want("the pin", b.waiting.Pinned(), int64(math.MaxInt64))
 		b.client.restore("Topic:T", 0)
 		b.wantReadable("T", "a b")

@@ -29,10 +29,7 @@ func (s *Store) MinOffset(q *queue.Queue) (int64, error) {
 	if q == nil {
 		return 0, nil
 	}
-	low, err := s.cold.FirstStored(q)
-	if from, to := s.copiedSpan(q, low-1); from < to {
-		low = from
-	}
+	low, err := s.nextStored(q, 0)
 	expired, emptied := s.State.Hidden(q.Topic, q.ID)
 	hasLostOldest := low > 0 || expired > 0
 	if hasLostOldest && s.isCompacted(q) { // Survivors can lie at any offset.

@@ -104,8 +104,11 @@ type survivor struct {
 // its time are math.MaxInt64.
 func (s *Store) survivorFrom(q *queue.Queue, offset int64) (survivor, error) {
 	found := survivor{offset: math.MaxInt64, timeMs: math.MaxInt64}
-	from, to := s.copiedSpan(q, max(offset, q.Min()-1))
-	_, err := s.eachSurvivor(q, max(offset, from), to, func(v *message.View) bool {
+	if !s.isCompacted(q) {
+		offset, _ = s.nextStored(q, offset) // What is not restored yet has no copy.
+	}
+	_, to := s.copiedSpan(q, offset)
+	_, err := s.eachSurvivor(q, offset, to, func(v *message.View) bool {
 		tags := units.HashTags(v.Properties().Lookup(message.PropTags))
 		unit := queue.Unit{Phy: v.PhyOffset(), Size: int32(v.Size()), Tags: tags}
 		found = survivor{unit, v.QueueOffset(), v.StoreTimestamp()}

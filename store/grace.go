@@ -1,9 +1,27 @@
 package store
 
-import "github.com/castor-mq/castor/internal/storage/projection/pins"
+import (
+	"github.com/castor-mq/castor/internal/storage/projection/pins"
+	"github.com/castor-mq/castor/store/internal/retention"
+)
 
 // Grace returns the deletion that a changed setting waits with. It may block on the disk.
 func (s *Store) Grace() pins.Grace {
 	_, grace := s.retention.InForce()
 	return grace
+}
+
+// SetGrace names the source of the retention that applies to unread messages until a deadline, which is 0 if
+// no change waits. It must be called before Run.
+func (s *Store) SetGrace(milder func() (_ Retention, untilMs int64)) {
+	s.retention.Milder = func() (retention.Policy, int64) {
+		r, untilMs := milder()
+		return retention.Policy(r), untilMs
+	}
+}
+
+// DeletesBelow estimates the log offset below which the retention deletes at a time, where it differs from a
+// milder one. It may block on the disk.
+func (s *Store) DeletesBelow(milder Retention, atMs int64) int64 {
+	return s.retention.DeletesBelow(s.retention.Policy.Load(), new(retention.Policy(milder)), atMs)
 }

@@ -121,6 +121,14 @@ func (s *Store) Read(p *Plan, q *queue.Queue, offset int64, lim Limits, f Filter
 		if from, to := s.copiedSpan(q, offset); from < to {
 			return s.collectSurvivors(p, q, to, lim, f, hot)
 		}
+		if s.isCopied(q, low) {
+			if next, err := s.nextStored(q, offset); next > offset { // The reader has come to a gap.
+				p.Status = NoMatchedMessage
+				p.Min = next
+				p.Next = next
+				return err
+			}
+		}
 		return s.collect(p, q, lim, f, hot)
 	}
 	return nil

@@ -14,7 +14,8 @@ import (
 )
 
 // Unread messages that were copied out of their segment are read like the survivors of a compacted
-// topic. A queue has no gap: it begins with the row of copies that reaches its first unit.
+// topic. A queue begins with the row of copies that reaches its first unit, or with an earlier row that is
+// still unread. The messages between those rows have expired.
 
 // copyIndexSuffix follows a topic's name in the keys of its copies. Their times are those of the copying.
 const copyIndexSuffix = "#copies"
@@ -24,6 +25,19 @@ func (s *Store) copiedSpan(q *queue.Queue, offset int64) (from, to int64) {
 		return 0, 0
 	}
 	return s.Copies.Span(q.Topic, q.ID, offset)
+}
+
+// nextStored returns the first offset from a given one on that has a copy or is still in the log. Its error is
+// that of MinOffset.
+func (s *Store) nextStored(q *queue.Queue, offset int64) (int64, error) {
+	low, err := s.cold.FirstStored(q)
+	if s.Copies == nil || low <= offset {
+		return max(low, offset), err
+	}
+	if from, to := s.copiedSpan(q, low-1); from < to {
+		low = max(from, offset)
+	}
+	return min(low, s.Copies.Next(q.Topic, q.ID, offset)), err
 }
 
 func (s *Store) isCopied(q *queue.Queue, offset int64) bool {

@@ -25,6 +25,9 @@ var ErrLost = errors.New("the kept message is lost")
 type Reader interface {
 	// Span returns the longest row of copies that has an offset, or an empty range. It does not block.
 	Span(topic string, queueID int32, offset int64) (from, to int64)
+	// Next returns the first offset from a given one on that has a copy, or math.MaxInt64. It passes over
+	// the rows that all readers have left behind. It does not block.
+	Next(topic string, queueID int32, offset int64) int64
 	// ReadCopy reads the message at an offset within a Span.
 	ReadCopy(topic string, queueID int32, offset int64, buf []byte, v *message.View) ([]byte, error)
 	// FindCopy reads the message that was first stored at a log offset.

@@ -1,7 +1,7 @@
 // Package retention watches the disks, and deletes the oldest segments of the local commit log.
 //
 // A message leaves the disk only with its whole segment. Segments go oldest first, and the last one
-// never does. Unread messages matter only in grace.go. A topic's own retention, and emptying
+// never does. Unread messages matter only in milder.go. A topic's own retention, and emptying
 // or deleting a topic, only hide its messages. The master's side of all this is in
 // broker/internal/retention: expiry, relocate and waiting for the log, and archive for cold
 // storage.

@@ -53,11 +53,13 @@ type Cleaner struct {
 	// Those segments are deleted only for lack of space. Held may be nil, and does not change
 	// during Run.
 	Held func() int64
+	// Milder returns the policy that applies to unread messages until a deadline, which is 0 if no change
+	// waits. It may be nil, and does not change during Run.
+	Milder func() (_ Policy, untilMs int64)
 	// FullSince is the time in ms at which the disk passed Policy.WarningLevel, or 0 if it has
 	// room.
 	FullSince atomic.Int64
 
-	grace    grace
 	requests chan request
 	fetchNow lifecycle.Signal
 	// lackingTimes holds the store times at the ends of the oldest lacking segments, by log offset.
@@ -106,7 +108,6 @@ func (r *Policy) decide(used int, hour int, anyHour bool) Decision {
 func (c *Cleaner) Run(ctx context.Context, interval time.Duration) error {
 	tick := c.Clock.NewTicker(max(interval, 10*time.Millisecond))
 	defer tick.Stop()
-	c.InForce() // The rule of the start precedes any change.
 	var requested int64
 	for {
 		var err error

@@ -43,6 +43,11 @@ type Book struct {
 	Meta    *meta.Catalog
 	Clock   clock.Clock
 	Log     *zap.Logger
+	// Keeper returns what is logged before an order moves offsets in a topic. It may be nil.
+	Keeper interface {
+		BeforeSkip(topic string) []state.Change
+		BeforeRewind(topic string) []state.Change
+	}
 
 	writing sync.Mutex // It keeps the versions of a ledger in order in the log, and is taken before mu.
 
@@ -76,12 +81,17 @@ type Entry struct {
 	book    *Book
 	ledgers map[Key]*ledger
 	changes []state.Change
+	// These have the topics in which an order passes messages, or may return to earlier ones.
+	skipped, rewound []string
 }
 
 // Pass notes that a group passes the messages from begin to before end, if there are any.
 func (e *Entry) Pass(k Key, begin, end int64, reason adminext.Reason) {
 	if begin >= end {
 		return
+	}
+	if reason == adminext.Reset || reason == adminext.Seek {
+		e.skipped = append(e.skipped, k.Topic)
 	}
 	s := Skip{Begin: begin, End: end, Reason: reason, Reset: reason == adminext.Reset, TimeMs: e.book.Clock.NowMs()}
 	s.Open = reason.Missed() && !rocketmq.IsSystemGroup(k.Group)
@@ -103,11 +113,24 @@ func (e *Entry) Count(group, parent string, n int64, reason adminext.Reason) {
 
 // Rewind notes that a group reads everything from an offset on.
 func (e *Entry) Rewind(k Key, offset int64) {
+	e.rewound = append(e.rewound, k.Topic)
 	e.edit(k, func(l ledger) ledger { return l.before(offset) })
 }
 
 // Add appends further changes together with the ledgers.
 func (e *Entry) Add(changes ...state.Change) { e.changes = append(e.changes, changes...) }
+
+func (e *Entry) keeperChanges() (changes []state.Change) {
+	if keeper := e.book.Keeper; keeper != nil {
+		for _, topic := range slices.Compact(e.skipped) {
+			changes = append(changes, keeper.BeforeSkip(topic)...)
+		}
+		for _, topic := range slices.Compact(e.rewound) {
+			changes = append(changes, keeper.BeforeRewind(topic)...)
+		}
+	}
+	return changes
+}
 
 func (e *Entry) edit(k Key, change func(ledger) ledger) {
 	b := e.book
@@ -173,7 +196,7 @@ func (b *Book) append(t *journal.Term, fill func(*Entry), w store.Waiter) (appen
 	for k, l := range e.ledgers {
 		records.Add(ledgerNotes.Put(k, *l))
 	}
-	for _, c := range e.changes {
+	for _, c := range append(e.keeperChanges(), e.changes...) {
 		records.Add(c)
 	}
 	applied := false // It is guarded by mu.

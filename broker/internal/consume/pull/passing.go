@@ -70,7 +70,9 @@ func (s *Service) accountFor(r *read, plan *store.Plan, mayBlock bool) (err erro
 	term := s.Journal.Active()
 	committed, started := s.Offsets.Committed(r.key)
 	givenUp := slices.DeleteFunc(plan.GivenUp, func(offset int64) bool { return offset < committed })
-	passes := len(rivals)+len(givenUp) > 0
+	// No commit shows a gap between kept messages, because the queue begins before it.
+	isAtGap := r.offset < plan.Min && plan.Status == store.NoMatchedMessage
+	passes := len(rivals)+len(givenUp) > 0 || isAtGap
 	switch {
 	case !passes && term == nil:
 		return nil
@@ -82,7 +84,9 @@ func (s *Service) accountFor(r *read, plan *store.Plan, mayBlock bool) (err erro
 		return brokerapi.ErrColdRead
 	}
 	fill := func(e *account.Entry) {
-		if started && r.offset < plan.Min { // Told of that, a push consumer also discards what it has fetched.
+		if isAtGap {
+			e.Pass(r.key, max(r.offset, committed), plan.Min, adminext.Retention)
+		} else if started && r.offset < plan.Min { // Told of that, a push consumer discards what it has fetched.
 			e.Pass(r.key, max(r.unfinished, committed), min(plan.Min, plan.Next), adminext.Retention)
 		}
 		for _, offset := range givenUp {

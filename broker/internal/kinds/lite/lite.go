@@ -49,6 +49,8 @@ type Deps struct {
 	Table    *lmq.Table
 	Appender *lmq.Appender
 	Offsets  *offset.Service
+	// Lifetime returns meta.LiteMinutes and minLiteTTl as they apply during a grace. It may be nil.
+	Lifetime func(*body.TopicConfig) (minutes, minMs int64)
 }
 
 // Service implements journal.MasterService. It is safe for concurrent use. Its operations follow the

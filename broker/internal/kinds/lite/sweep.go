@@ -73,10 +73,17 @@ func (m *master) expire(ctx context.Context) error {
 		if topic == nil || meta.LiteMinutes(topic) <= 0 {
 			continue
 		}
+		minutes := meta.LiteMinutes(topic)
+		minMs := m.Config().MinLiteTTl
+		if m.Lifetime != nil {
+			if minutes, minMs = m.Lifetime(topic); minutes <= 0 {
+				continue
+			}
+		}
 		if rows == nil {
 			rows = m.watchPulled()
 		}
-		ageMs := max(meta.LiteMinutes(topic)*60_000, m.Config().MinLiteTTl)
+		ageMs := max(minutes*60_000, minMs)
 		before := clock.ExpiryMs(m.Clock) - ageMs
 		for more := true; more; {
 			pulled := m.lowestOffsets(rows[parent], milliseconds(ageMs))

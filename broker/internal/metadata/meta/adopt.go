@@ -10,7 +10,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
-	"github.com/castor-mq/castor/store/state"
 )
 
 // This file applies the entries of other broker groups. See shared.go for what they hold.
@@ -117,7 +116,7 @@ func (c *Catalog) adoptTopics(term *journal.Term, news []definition.News, recent
 		if t := c.mergeTopicNews(b, f, news[i].Entries, recent); t == nil {
 			b.Put(f)
 		} else {
-			b.Put(f, state.TopicPut(t))
+			b.Put(f, c.topicPut(t)...)
 			// Routes depend on no other attribute that can change, so nothing waits for the name servers then.
 			if t.Attributes[MessageTypeAttribute] != c.Topic(t.TopicName).Attributes[MessageTypeAttribute] {
 				changed = append(changed, t.TopicName)
@@ -271,7 +270,7 @@ func (c *Catalog) adoptGroups(term *journal.Term, news []definition.News, recent
 		if stored {
 			g = withPlacement(*g, old)
 		}
-		b.Put(f, state.GroupPut(g))
+		b.Put(f, c.groupPut(g)...)
 		changed = append(changed, *g)
 	}
 	if err == nil {

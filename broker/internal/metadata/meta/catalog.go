@@ -24,6 +24,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/removal"
+	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/queue"
 	"github.com/castor-mq/castor/store/state"
@@ -51,8 +52,10 @@ type Deps struct {
 	Removals *removal.Ledger
 	// RequireLevel returns nil if records of a format level may be written. It may block.
 	RequireLevel func(format.Level) error
-	// ChangeReserve is told of another retention for an existing topic, which may yet be refused. It may be nil.
-	ChangeReserve func(topic string, former, wanted int64)
+	// BeforeUpdate and BeforeBroadcast return what is logged before the next configuration of a topic, and before
+	// a consumer group is set to broadcast. They may be nil.
+	BeforeUpdate    func(old, next *body.TopicConfig) []state.Change
+	BeforeBroadcast func(topics map[string]bool) []state.Change
 	// AdmitReserve refuses a retention that a topic cannot have.
 	AdmitReserve func(hours int64) error
 	// AdmitCompaction returns the reason why no topic can be a compacted one now, if there is one.

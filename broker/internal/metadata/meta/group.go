@@ -153,7 +153,7 @@ func (c *Catalog) commitGroups(list []body.SubscriptionGroupConfig, owner *limit
 		}
 		family := b.Family(definition.Group, g.GroupName)
 		before := family.ConfigBlocks()
-		b.Put(c.describeGroup(b, &g, defining), state.GroupPut(&g))
+		b.Put(c.describeGroup(b, &g, defining), c.groupPut(&g)...)
 		entry := Entry{Name: g.GroupName, IsGroup: true}
 		entries = append(entries, entry)
 		if family.ConfigBlocks() > before {

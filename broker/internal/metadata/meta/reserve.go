@@ -49,9 +49,6 @@ func (c *Catalog) LongestReserveHours() int64 {
 // checkReserve refuses a new retention that the broker would not honour.
 func (c *Catalog) checkReserve(old, t *body.TopicConfig) error {
 	hours := ReserveHours(t)
-	if old != nil && hours != ReserveHours(old) && c.deps.ChangeReserve != nil {
-		c.deps.ChangeReserve(t.TopicName, ReserveHours(old), hours)
-	}
 	switch {
 	case hours == 0 || hours == ReserveHours(old):
 		return nil

@@ -200,7 +200,7 @@ func (c *Catalog) commitTopics(
 			shrunk = append(shrunk, t)
 		}
 		if old != t {
-			changes = append(changes, state.TopicPut(t))
+			changes = append(changes, c.topicPut(t)...)
 			names = append(names, t.TopicName)
 		}
 		b.Put(c.describeTopic(b, t, intents[t.TopicName], since), changes...)

@@ -6,11 +6,17 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/store/state"
 )
 
 // checkKeepUnread refuses keep.unread for a topic whose messages the broker would not keep.
 func (c *Catalog) checkKeepUnread(t *body.TopicConfig) error {
-	if !schema.KeepsUnread(t.Attributes) {
+	attribute := schema.KeepUnread
+	level := format.Level6
+	if t.Attributes[schema.KeepFor] != "" {
+		attribute = schema.KeepFor
+		level = format.Level7
+	} else if !schema.KeepsUnread(t.Attributes) {
 		return nil
 	}
 	var reason any
@@ -28,11 +34,45 @@ func (c *Catalog) checkKeepUnread(t *body.TopicConfig) error {
 	case c.QueueMapping(name) != nil:
 		reason = "it is static"
 	default:
-		err := c.deps.RequireLevel(format.Level6)
+		err := c.deps.RequireLevel(level)
 		if err == nil {
 			return nil
 		}
 		reason = err
 	}
-	return code.New(code.SystemError, "%s cannot have %s: %v", t.TopicName, schema.KeepUnread, reason)
+	return code.New(code.SystemError, "%s cannot have %s: %v", t.TopicName, attribute, reason)
+}
+
+// topicPut returns the changes that store a topic whose attributes may be new.
+func (c *Catalog) topicPut(t *body.TopicConfig) (changes []state.Change) {
+	if old := c.Topic(t.TopicName); old != nil && c.deps.BeforeUpdate != nil {
+		changes = c.deps.BeforeUpdate(old, t)
+	}
+	return append(changes, state.TopicPut(t))
+}
+
+// groupPut is topicPut for a consumer group. Nothing is kept for one that broadcasts.
+func (c *Catalog) groupPut(g *body.SubscriptionGroupConfig) (changes []state.Change) {
+	old := c.Group(g.GroupName)
+	begins := old != nil && !schema.Broadcasts(old.Attributes) && schema.Broadcasts(g.Attributes)
+	if begins && c.deps.BeforeBroadcast != nil {
+		changes = c.deps.BeforeBroadcast(TopicsOf(c.deps.Tables.RowsOfGroup(g.GroupName)))
+	}
+	return append(changes, state.GroupPut(g))
+}
+
+// TopicsOf returns the topics that rows of the state name.
+func TopicsOf(rows []state.Change) map[string]bool {
+	topics := map[string]bool{}
+	for _, row := range rows {
+		topics[row.Topic] = true
+	}
+	return topics
+}
+
+// WhileTopicsStay calls f while no topic can be changed, deleted or restored.
+func (c *Catalog) WhileTopicsStay(f func() error) error {
+	c.topicMu.Lock()
+	defer c.topicMu.Unlock()
+	return f()
 }

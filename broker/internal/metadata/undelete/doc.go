@@ -10,8 +10,8 @@
 // # Invariants
 //
 //   - An entry precedes its deletion in the log. If it cannot be appended, nothing is deleted.
-//   - An entry pins no segment, so a deletion never keeps a disk full. The entry goes when the log
-//     has expired up to its deletion, or when the entries exceed defaultLimit.
+//   - An entry pins no segment, but kept messages have their grace. The entry goes when the log has expired
+//     up to its deletion and that grace has ended, or when the entries exceed defaultLimit.
 //   - A restoration is refused if an operator has used the name again. A topic that a client has
 //     created is deleted and kept like any other. No offset is put into a later topic of the same name.
 //   - A restored topic's configuration is logged last, so clients never see half a topic.

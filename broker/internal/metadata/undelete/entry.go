@@ -30,6 +30,8 @@ type summary struct {
 	// Exact means that the deletion was made at format level 6. LacksLeases means that it had too many.
 	Exact       bool `json:"exact,omitempty"`
 	LacksLeases bool `json:"lacksLeases,omitempty"`
+	// GraceUntilMs is set if the deletion has released kept messages, whose copies may outlast At until then.
+	GraceUntilMs int64 `json:"graceUntilMs,omitempty"`
 
 	Restored         bool  `json:"restored,omitempty"`
 	RestoredMessages int64 `json:"restoredMessages,omitempty"`

@@ -8,6 +8,8 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
+	"github.com/castor-mq/castor/broker/internal/retention/grace"
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/store"
@@ -169,6 +171,13 @@ func (s *Service) describeTopic(e *entry, name string) keptTopic {
 
 // finish completes an entry, and returns the changes that store it.
 func (s *Service) finish(e *entry, c content) []state.Change {
+	var holds []state.Change
+	if s.BeforeRemoval != nil {
+		holds = s.BeforeRemoval(meta.TopicsOf(c.rows))
+	}
+	if len(holds) > 0 {
+		e.GraceUntilMs = clock.ExpiryMs(s.Clock) + grace.Time.Milliseconds()
+	}
 	e.At = s.Store.Dispatched() // It is read last, so the ranges hold every message below the ends of the queues.
 	e.id = idAt(e.At)
 	for _, t := range c.topics {
@@ -183,7 +192,7 @@ func (s *Service) finish(e *entry, c content) []state.Change {
 		}
 	}
 	e.Offsets = int64(len(offsets))
-	return e.encode(c, s.pieceBytes())
+	return append(e.encode(c, s.pieceBytes()), holds...)
 }
 
 func (s *Service) pieceBytes() int { return int(min(maxPieceBytes, s.CommitLog.SegmentSize()/8)) }

@@ -248,7 +248,7 @@ func (s *Service) applies(p *plan, row state.Change) bool {
 
 func (s *Service) obstacle(p *plan) error {
 	switch name := strings.TrimPrefix(p.subject, adminext.TopicSubject); {
-	case p.At < s.Store.MinPhyOffset():
+	case p.At < s.Store.MinPhyOffset() && !s.hasGrace(p.entry):
 		return errExpired
 	case s.Retiring():
 		return errRetiring

@@ -58,6 +58,8 @@ type Deps struct {
 	Pending func(topic string) int64
 	// SaveLeases is pop.State.SaveLeases.
 	SaveLeases func(offset state.Change) (state.Change, bool)
+	// BeforeRemoval is that of unread.Service. It may be nil.
+	BeforeRemoval func(topics map[string]bool) []state.Change
 	// Retiring reports whether this broker group is leaving its cluster.
 	Retiring func() bool
 }

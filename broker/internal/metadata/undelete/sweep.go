@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/store/state"
@@ -100,9 +101,14 @@ func (s *Service) spareMerged(all []*entry, logStart int64) {
 	}
 }
 
+func (s *Service) hasGrace(e *entry) bool { return clock.ExpiryMs(s.Clock) < e.GraceUntilMs }
+
 func (s *Service) sweep(t *journal.Term, logStart int64) error {
 	all := entriesOf(s.Tables.Kept(""))
 	s.spareMerged(all, logStart)
+	for _, e := range all {
+		e.outlastsLog = e.outlastsLog || s.hasGrace(e)
+	}
 	expired, surplus, kept := defaultLimit.divide(all, logStart)
 	isRestored := func(e *entry) bool { return e.Restored }
 	s.kept.Store(int64(len(slices.DeleteFunc(kept, isRestored))))

@@ -65,11 +65,8 @@ type Service struct {
 	Store        Store
 	Journal      *journal.Journal
 	RequireLevel func(format.Level) error
-	// Grace delays a shorter retention. It may be nil.
-	Grace interface {
-		ChangeRetention(topic string, former, wanted int64)
-		Retention(topic string, wanted int64) int64
-	}
+	// InForce returns the settings that apply during the grace of a shorter retention. It may be nil.
+	InForce func() *conf.Broker
 	// LongestReserve returns the longest retention of a topic in hours, or 0.
 	LongestReserve func() int64
 	// Replicated reports whether the broker has replicas.

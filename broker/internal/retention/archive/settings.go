@@ -72,8 +72,8 @@ func (s *Service) policy(t *journal.Term) (cold.Policy, error) {
 		Now: s.Clock.Now(), Retire: s.mayDeleteAll(c), BytesPerSecond: s.Config().ColdStoreUploadBytesPerSecond,
 	}
 	applied := hours
-	if s.Grace != nil {
-		applied = s.Grace.Retention("", hours)
+	if s.InForce != nil {
+		applied = longer(hours, int64(s.InForce().ColdStoreReservedTime))
 	}
 	if applied > 0 {
 		p.ExpiredBeforeMs = clock.ExpiryMs(s.Clock) - max(applied, s.LongestReserve())*time.Hour.Milliseconds()
@@ -107,9 +107,6 @@ func (s *Service) UpdateConfig(text []byte) (conf.Outcome, error) {
 	s.settings.Lock()
 	defer s.settings.Unlock()
 	s.followLocked()
-	if former := s.ReservedHours(); s.Grace != nil && s.catalog().Active {
-		defer func() { s.Grace.ChangeRetention("", former, s.ReservedHours()) }()
-	}
 	outcome, err := s.WriteConfig(text)
 	if err != nil {
 		return outcome, err

@@ -58,8 +58,8 @@ type Service struct {
 	Removals    *removal.Ledger
 	// KeepEmptied keeps aside what brings back topics that are about to be emptied. It may be nil.
 	KeepEmptied func(term *journal.Term, name string, topics []string) error
-	// Retention is that of unread.Service. It may be nil.
-	Retention func(topic string, hours int64) int64
+	// Retentions is that of unread.Service. It may be nil.
+	Retentions func() func(*body.TopicConfig) int64
 	// FirstKept returns the offsets from which keep.unread holds queues. It may be nil.
 	FirstKept func() map[*queue.Queue]int64
 
@@ -102,11 +102,13 @@ func (s *Service) pass(ctx context.Context, term *journal.Term) (failure error) 
 		firstKept = s.FirstKept()
 	}
 	var count int64 // The visible messages that the changes hide.
-	for _, t := range s.Meta.Topics() {
-		hours := meta.ReserveHours(t)
-		if hours != 0 && s.Retention != nil {
-			hours = s.Retention(t.TopicName, hours)
-		}
+	topics := s.Meta.Topics()
+	hoursOf := meta.ReserveHours
+	if s.Retentions != nil {
+		hoursOf = s.Retentions()
+	}
+	for _, t := range topics {
+		hours := hoursOf(t)
 		_, hasHidden := slices.BinarySearch(hidden, t.TopicName)
 		needsPass := hours != 0 || hasHidden
 		if !needsPass || !s.Meta.CanHide(t.TopicName) {

@@ -64,7 +64,7 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 
 // Step lifts the pins that are waited for, and wakes retention.
 func (s *Service) Step(ctx context.Context, t *journal.Term) (err error) {
-	below := s.Board.Wanted(s.LogEnd(), s.PinnedBytes()+s.Board.Unread.Load())
+	below := s.Board.Wanted(s.LogEnd(), s.PinnedBytes()+s.Board.Kept())
 	if below <= s.Board.Floor.Load() {
 		return s.copyAhead(ctx, t)
 	}
@@ -93,7 +93,7 @@ func (s *Service) PinnedBytes() (bytes int64) {
 // copyAhead copies the unread messages of one segment before a disk needs it. Segments that are full of
 // them free no space, so others must be ready for deletion meanwhile, or sends would fill the disk.
 func (s *Service) copyAhead(ctx context.Context, t *journal.Term) error {
-	unread := s.Board.Unread.Load()
+	unread := s.Board.Kept()
 	capacity := s.Board.Capacity()
 	end := s.LogEnd()
 	size := s.Journal.SegmentSize()

@@ -8,14 +8,15 @@
 // do not fit, the master logs the offset from which each of their queues is kept (state.KeepFromPut).
 //
 // Invariant: that offset never passes a message that was charged. A disk that shrinks thus refuses sends,
-// and deletes no kept message. There are two exceptions: retries and dead letters beyond the ceiling, which
-// nothing can refuse, and a backlog that a new master finds to be larger than half of its disk.
+// and deletes no kept message. The exceptions are the messages that nothing can refuse: retries and dead letters
+// beyond the ceiling, and those that only a grace keeps, beyond its room.
 //
-//	owed.go    which messages are owed
+//	owed.go    which messages are owed, or kept for a grace
+//	orders.go  what is logged before an operator's order
 //	share.go   the rules of the share (pure)
 //	master.go  the accounts, and the admission of sends
 //	measure.go what is charged
-//	threat.go  the unread messages of other topics that a deletion would take
-//	shorter.go the time of grace for a shorter retention of a topic or of cold storage
+//	origin.go  to which topics retries and dead letters are charged
+//	threat.go  the unread messages that a change deletes
 //	java.go    the export to Apache RocketMQ
 package unread

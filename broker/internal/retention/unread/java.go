@@ -1,12 +1,15 @@
 package unread
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 
+	"github.com/castor-mq/castor/broker/internal/retention/grace"
 	"github.com/castor-mq/castor/broker/internal/retention/waiting"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/state"
 )
 
 // JavaConverter implements store.JavaConverter.
@@ -22,7 +25,7 @@ func (JavaConverter) ImportJava(*store.Store) error { return nil }
 func (c JavaConverter) ExportJava(s *store.Store, _ string) error {
 	for _, topic := range keptIn(s.State) {
 		names := []string{topic}
-		for _, group := range readersIn(s.State, topic) {
+		for _, group := range keepersOf(s.State, topic) {
 			names = append(names, groupTopics(group, topic)...)
 		}
 		for _, name := range names {
@@ -36,7 +39,7 @@ func (c JavaConverter) ExportJava(s *store.Store, _ string) error {
 }
 
 func (c JavaConverter) wouldLose(s *store.Store, topic string) bool {
-	groups := readersIn(s.State, topic)
+	groups := keepersOf(s.State, topic)
 	for _, q := range queuesOf(s.Queues, topic) {
 		from := int64(math.MaxInt64)
 		if len(groups) == 0 {
@@ -54,4 +57,9 @@ func (c JavaConverter) wouldLose(s *store.Store, topic string) bool {
 		}
 	}
 	return false
+}
+
+func keepersOf(tables *state.Tables, topic string) []string {
+	t, _ := tables.Topic(topic)
+	return keepersIn(tables, topic, cmp.Or(grace.Keeping(t), grace.AnyReader))
 }

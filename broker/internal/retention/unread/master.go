@@ -17,7 +17,6 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/usage"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
-	"github.com/castor-mq/castor/store/queue"
 )
 
 // The kept messages are measured at the first interval, and at most at the second.
@@ -28,31 +27,21 @@ type account struct {
 	// bytes is the measured size, with that of pending timers and with what was admitted since.
 	bytes  atomic.Int64
 	report atomic.Pointer[usage.Kept]
-	// inherited is set until the first measurement of an account that an earlier master has begun.
-	inherited bool
-	// measuredAt is the end of the log at the last measurement. Older retries and dead letters that join
-	// the account are not charged.
-	measuredAt int64
-	queues     map[*queue.Queue]*charge
 }
 
 // charge divides the backlog of a queue.
 type charge struct {
-	from               int64 // The messages from here on are charged.
-	end                int64 // That of the queue at the last measurement.
-	charged, uncharged waiting.Meter
+	from                         int64 // The messages from here on are charged.
+	end                          int64 // That of the queue at the last measurement.
+	isCut                        bool  // This master has logged that the older messages do not fit.
+	charged, released, uncharged waiting.Meter
+	sample                       sample
 }
 
 // BeginTerm implements journal.Beginner. What an earlier master has kept counts as charged.
 func (s *Service) BeginTerm(*journal.Term) {
 	s.reset()
 	s.updateShare()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, topic := range s.keptTopics() {
-		s.accounts[topic] = s.newAccount(nil)
-		s.accounts[topic].inherited = true
-	}
 }
 
 func (s *Service) reset() {
@@ -63,16 +52,9 @@ func (s *Service) reset() {
 	clear(s.accounts)
 	s.total.Store(0)
 	s.Pins.Unread.Store(0)
-}
-
-// newAccount returns an account to which the present messages of some queues are not charged.
-func (s *Service) newAccount(queues []*queue.Queue) *account {
-	a := &account{queues: map[*queue.Queue]*charge{}, measuredAt: s.Store.Dispatched()}
-	a.report.Store(new(usage.Kept))
-	for _, q := range queues {
-		a.queues[q] = &charge{from: q.Max()}
-	}
-	return a
+	s.Pins.Released.Store(0)
+	s.charges = nil
+	s.measuredAt = 0
 }
 
 func (s *Service) accountOf(topic string) *account {
@@ -85,7 +67,8 @@ func (s *Service) accountOf(topic string) *account {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.accounts[topic] == nil {
-		s.accounts[topic] = s.newAccount(queuesOf(s.Queues, topic))
+		s.accounts[topic] = new(account)
+		s.accounts[topic].report.Store(new(usage.Kept))
 	}
 	return s.accounts[topic]
 }
@@ -100,7 +83,7 @@ func (s *Service) Admit(m *kind.Send) error {
 		return err
 	}
 	a := s.accountOf(m.Topic.TopicName)
-	full := fullness(s.share.Load(), s.total.Load()+size, a.bytes.Load()+size)
+	full := fullness(s.share.Load(), s.equalPart.Load(), s.total.Load()+size, a.bytes.Load()+size)
 	if full > 0.5 { // The estimate still counts the messages that were consumed.
 		s.stale.Send()
 	}
@@ -128,41 +111,62 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 }
 
 // publish replaces what the accounts had before a measurement by its result.
-func (s *Service) publish(byTopic map[string][]*measured, before map[string]int64) {
+func (s *Service) publish(all []*measured, before map[string]int64) {
 	var timers map[string]int64
 	if len(before) > 0 {
 		timers = s.TimerBytes()
 	}
+	total, released := sumBytes(all)
+	reports := s.summarize(all, total > s.share.Load()/4)
+	for _, d := range s.Deleted() {
+		if !d.Exists {
+			released += d.Bytes
+		}
+	}
+	s.Pins.Released.Store(released)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var total, pending int64
+	s.sizes = map[string]int64{}
+	for _, m := range all {
+		s.sizes[m.Topic] += m.bytes + m.released
+	}
+	var pending int64
 	for topic, a := range s.accounts {
 		if _, kept := slices.BinarySearch(s.keptTopics(), topic); !kept {
 			delete(s.accounts, topic)
 			continue
 		}
-		report := summarize(byTopic[topic])
+		report := reports[topic]
 		a.report.Store(&report)
-		total += a.bytes.Add(report.Bytes + timers[topic] - before[topic])
+		total += a.bytes.Add(report.Bytes+timers[topic]-before[topic]) - report.Bytes
 		pending += timers[topic]
 	}
 	s.total.Store(total)
 	s.Pins.Unread.Store(total - pending)
 }
 
-func summarize(list []*measured) (report usage.Kept) {
-	var largest int64
-	for _, m := range list {
-		report.Messages += m.end - m.charge.from
-		report.Unprotected += m.charge.from - m.from
-		report.Bytes += m.bytes
-		if m.bytes > largest {
-			largest = m.bytes
-			report.Behind = m.group
-			report.DeadLetters = strings.HasPrefix(m.Topic, message.DLQPrefix)
+// summarize describes the backlogs by the topics that their messages come from.
+func (s *Service) summarize(all []*measured, isCrowded bool) map[string]usage.Kept {
+	reports := map[string]usage.Kept{}
+	largest := map[string]int64{}
+	for _, m := range all {
+		for topic, parts := range s.origins(m, isCrowded) {
+			report := reports[topic]
+			bytes := m.bytes * parts / sampleSize
+			report.Messages += (m.end - m.owedFrom()) * parts / sampleSize
+			report.Bytes += bytes
+			if bytes > largest[topic] {
+				largest[topic] = bytes
+				report.Behind = m.group
+				report.DeadLetters = strings.HasPrefix(m.Topic, message.DLQPrefix)
+			}
+			reports[topic] = report
 		}
+		report := reports[m.owner]
+		report.Unprotected += m.owedFrom() - m.from
+		reports[m.owner] = report
 	}
-	return report
+	return reports
 }
 
 // Reports describes the kept topics of a master, as of the last measurement.
@@ -176,7 +180,7 @@ func (s *Service) Reports() map[string]usage.Kept {
 			continue
 		}
 		report := *a.report.Load()
-		report.Fullness = fullness(s.share.Load(), s.total.Load(), a.bytes.Load())
+		report.Fullness = fullness(s.share.Load(), s.equalPart.Load(), s.total.Load(), a.bytes.Load())
 		reports[topic] = report
 	}
 	return reports

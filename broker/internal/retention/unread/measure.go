@@ -3,7 +3,7 @@ package unread
 import (
 	"cmp"
 	"context"
-	"maps"
+	"math"
 	"slices"
 
 	"go.uber.org/zap"
@@ -22,8 +22,12 @@ type measured struct {
 	charge    *charge
 	uncharged stretch
 	end       int64
-	bytes     int64 // Of the charged messages.
+	// These are the sizes of the charged messages that are owed, and of those that only a grace keeps.
+	bytes, released int64
 }
+
+// owedFrom returns the first charged message that is owed.
+func (m *measured) owedFrom() int64 { return max(m.from, m.charge.from) }
 
 // measure brings the accounts up to date.
 func (s *Service) measure(ctx context.Context, t *journal.Term) error {
@@ -38,95 +42,92 @@ func (s *Service) measure(ctx context.Context, t *journal.Term) error {
 		s.Journal.AwaitApplied(ctx, s.Copies.CommitLog.Appended())
 	}
 	at := s.Store.Dispatched()
-	backlogs := s.backlogs()
-	byTopic := map[string][]*measured{}
+	charges := map[*queue.Queue]*charge{}
 	var all []*measured
-	for _, topic := range slices.Sorted(maps.Keys(backlogs)) {
-		a := s.accountOf(topic)
-		queues := map[*queue.Queue]*charge{}
-		for _, b := range backlogs[topic] {
-			queues[b.Queue] = s.chargeOf(a, b.Queue)
-			m, err := s.measureQueue(ctx, b, queues[b.Queue])
-			if err != nil {
-				return err
-			}
-			byTopic[topic] = append(byTopic[topic], m)
+	for _, b := range s.backlogs() {
+		charges[b.Queue] = s.chargeOf(b)
+		m, err := s.measureQueue(ctx, *b, charges[b.Queue])
+		if err != nil {
+			return err
 		}
-		if a.inherited {
-			s.limitInherited(byTopic[topic])
-		}
-		a.queues = queues
-		a.inherited = false
-		a.measuredAt = at
-		all = append(all, byTopic[topic]...)
+		all = append(all, m)
 	}
-	s.limitLetters(all)
+	s.charges = charges
+	s.measuredAt = at
+	limit(all, s.Pins.Capacity(), s.OtherPins())
 	err := s.chargeBacklogs(t, all)
-	s.publish(byTopic, before)
+	s.publish(all, before)
 	return err
 }
 
-// chargeOf returns the charge of a queue, which may be new to its account.
-func (s *Service) chargeOf(a *account, q *queue.Queue) *charge {
-	if c := a.queues[q]; c != nil {
+// chargeOf returns the charge of a queue, which may not have been kept so far.
+func (s *Service) chargeOf(b *backlog) *charge {
+	if c := s.charges[b.Queue]; c != nil && c.end <= b.Max() {
 		return c
 	}
-	c := &charge{from: s.Tables.KeepFrom(q.Topic, q.ID), end: q.Max()}
-	_, copied := s.Copies.Span(q.Topic, q.ID, q.Min()-1)
-	if rocketmq.IsGroupTopic(q.Topic) && !a.inherited && copied == 0 {
-		c.from, _ = q.Search(func(u queue.Unit) (bool, error) { return u.Phy >= a.measuredAt, nil }) // 0 keeps all.
+	c := &charge{from: s.Tables.KeepFrom(b.Topic, b.ID), end: b.Max()}
+	_, copied := s.Copies.Span(b.Topic, b.ID, b.Min()-1)
+	if rocketmq.IsGroupTopic(b.Topic) && s.measuredAt > 0 && copied == 0 && !b.hasHold {
+		c.from, _ = logBelow(s.measuredAt)(b.Queue) // 0 keeps all.
 	}
 	return c
 }
 
-// release takes the oldest n charged messages out of the charge.
-func (m *measured) release(n int64) {
-	if n = min(n, m.end-m.charge.from); n > 0 {
-		bytes := m.bytes / (m.end - m.charge.from) * n
-		m.bytes -= bytes
+// uncharge takes up to n of the oldest charged messages below an offset out of the charge, and so out of size.
+func (m *measured) uncharge(n, below int64, size *int64) {
+	if n = min(n, below-m.charge.from); n > 0 {
+		bytes := *size / (below - m.charge.from) * n
+		*size -= bytes
 		m.charge.from += n
 		m.uncharged.to += n
 		m.uncharged.bytes += bytes
 	}
 }
 
-func sumBytes(list []*measured) (bytes int64) {
+func sumBytes(list []*measured) (owed, released int64) {
 	for _, m := range list {
-		bytes += m.bytes
+		owed += m.bytes
+		released += m.released
 	}
-	return bytes
+	return owed, released
 }
 
-// limitInherited handles a backlog that arose just before a term ended. No sends can take half of the whole
-// disk, and a quarter covers their share.
-func (s *Service) limitInherited(list []*measured) {
-	bytes := sumBytes(list)
-	if disk, _, err := s.LogCapacity(); err == nil && 0 < disk && disk/2 < bytes {
-		for _, m := range list {
-			m.release(int64(float64(m.end-m.charge.from) * float64(bytes-disk/4) / float64(bytes)))
+// limit bounds the messages that nothing can refuse. Beyond the ceiling, each new retry or dead letter displaces
+// the oldest of its queue. Beyond the room for graces, the largest lose their oldest messages.
+func limit(all []*measured, capacity, otherPins int64) {
+	owed, _ := sumBytes(all)
+	room := graceRoom(capacity, otherPins+owed)
+	bySize := slices.SortedStableFunc(slices.Values(all), func(a, b *measured) int {
+		return cmp.Compare(a.released, b.released)
+	})
+	for i, m := range bySize {
+		if part := room / int64(len(all)-i); m.released > part {
+			excess := float64(m.released-part) / float64(m.released)
+			m.uncharge(int64(math.Ceil(excess*float64(m.from-m.charge.from))), m.from, &m.released)
 		}
-	}
-}
-
-// limitLetters lets each new retry or dead letter displace the oldest of its queue, beyond the ceiling.
-func (s *Service) limitLetters(all []*measured) {
-	isFull := sumBytes(all) > ceiling(s.Pins.Capacity())
-	for _, m := range all {
-		if isFull && rocketmq.IsGroupTopic(m.Topic) {
-			m.release(m.end - m.charge.end)
+		room = max(room-m.released, 0)
+		if owed > ceiling(capacity) && rocketmq.IsGroupTopic(m.Topic) {
+			m.uncharge(m.end-m.charge.end, m.end, &m.bytes)
 		}
 		m.charge.end = m.end
 	}
 }
 
-func (s *Service) updateShare() { s.share.Store(share(s.Pins.Capacity(), s.OtherPins())) }
+func (s *Service) updateShare() {
+	s.share.Store(share(s.Pins.Capacity(), s.OtherPins()))
+	s.equalPart.Store(max(s.share.Load()/int64(max(len(s.keptTopics()), 1)), 1))
+}
 
 func (s *Service) measureQueue(ctx context.Context, b backlog, c *charge) (*measured, error) {
 	low, _ := s.Store.MinOffset(b.Queue) // What is not restored yet cannot be kept.
 	m := &measured{backlog: b, charge: c, end: b.Max()}
 	m.from = min(max(b.from, low), m.end)
-	c.from = min(max(c.from, m.from), m.end)
-	first := m.from
+	if b.hasHold { // It also keeps what an order has hidden.
+		low = min(low, b.Min(), s.Copies.Next(b.Topic, b.ID, 0))
+	}
+	m.held = min(max(b.held, low), m.from)
+	c.from = min(max(c.from, m.held), m.end)
+	first := m.held
 	var err error
 	if first < c.from {
 		first, err = s.Copies.FirstKeepable(b.Queue, first)
@@ -139,7 +140,8 @@ func (s *Service) measureQueue(ctx context.Context, b backlog, c *charge) (*meas
 		return bytes
 	}
 	m.uncharged = stretch{first, c.from, size(first, c.from, &c.uncharged)}
-	m.bytes = size(c.from, m.end, &c.charged)
+	m.released = size(c.from, m.owedFrom(), &c.released)
+	m.bytes = size(m.owedFrom(), m.end, &c.charged)
 	return m, err
 }
 
@@ -150,20 +152,22 @@ func (s *Service) chargeBacklogs(t *journal.Term, all []*measured) error {
 	for _, m := range all {
 		stretches = append(stretches, m.uncharged)
 	}
-	offsets := cut(stretches, s.share.Load(), sumBytes(all))
+	owed, released := sumBytes(all)
+	offsets := cut(stretches, s.share.Load(), owed+released)
 	changes := map[*body.TopicConfig][]state.Change{}
 	for i, m := range all {
 		old := s.Tables.KeepFrom(m.Topic, m.ID)
 		next := offsets[i]
 		switch {
-		case next == m.from:
+		case next == m.held:
 			next = 0
-		case old > 0 && old == m.uncharged.to: // It moves again only when all fits, so that few records are needed.
+		case m.charge.isCut && old == m.uncharged.to: // It moves again only when all fits, which saves records.
 			next = old
 			offsets[i] = old
 		default:
-			left += next - m.from
+			left += next - m.held
 		}
+		m.charge.isCut = next > 0
 		if config := s.Meta.Topic(m.Topic); next != old && config != nil {
 			changes[config] = append(changes[config], state.KeepFromPut(m.Topic, m.ID, next))
 		}

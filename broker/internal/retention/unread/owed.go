@@ -1,7 +1,7 @@
 package unread
 
 import (
-	"maps"
+	"cmp"
 	"math"
 	"slices"
 	"strings"
@@ -12,8 +12,9 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/broker/internal/retention/grace"
 	"github.com/castor-mq/castor/broker/internal/retention/waiting"
-	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/longlock"
@@ -39,17 +40,17 @@ type Deps struct {
 	Meta     *meta.Catalog
 	Copies   *waiting.Service
 	Refusals *limits.Refusals
-	Clock    clock.Clock
 	Log      *zap.Logger
 	// FirstUncommitted is that of offset.Service, and OldestLease that of pop.State.
 	FirstUncommitted func(group, topic string) func(queueID int32) int64
 	OldestLease      func(group, topic string, queueID int32) int64
 	// FirstOpenLetter returns the first dead letter in a queue that is neither resent nor dismissed.
 	FirstOpenLetter func(group string, q *queue.Queue) int64
-	// These are the methods of store.Store.
-	OffsetByTime func(q *queue.Queue, ms int64, b store.Boundary) (int64, error)
-	Grace        func() pins.Grace
-	LogCapacity  func() (total, free int64, _ error)
+	Grace           *grace.Book
+	// These are the methods of store.Store. UsesColdStorage reports whether its catalog is active.
+	OffsetByTime    func(q *queue.Queue, ms int64, b store.Boundary) (int64, error)
+	DeletesBelow    func(milder *conf.Broker, atMs int64) int64
+	UsesColdStorage func() bool
 	// TimerBytes estimates the size of the pending timer messages, by topic.
 	TimerBytes func() map[string]int64
 	// OtherPins returns the size of all other pinned messages. Only a master asks.
@@ -62,20 +63,23 @@ type Service struct {
 	topics atomic.Pointer[keptTopics]
 	stale  lifecycle.Signal // It asks for a measurement.
 
-	measuring longlock.Mutex // It guards the queues of the accounts, and is taken before mu.
+	measuring longlock.Mutex // It is taken before mu.
+	charges   map[*queue.Queue]*charge
+	// measuredAt is the end of the log at this master's last measurement, or 0. Older retries and dead letters
+	// that come to be kept are not charged.
+	measuredAt int64
 
 	mu sync.RWMutex
-	// accounts is empty on a follower. total is the sum of their bytes, apart from sends under way.
+	// accounts is empty on a follower. total is the size of all that is owed, apart from sends under way.
 	accounts     map[string]*account
 	total, share atomic.Int64
-	shortenings  map[string]shortening
+	sizes        map[string]int64 // The charged bytes in the queues of each topic, at the last measurement.
+	equalPart    atomic.Int64     // The share, divided among the kept topics.
 }
 
 // New returns a service that the caller must register with the journal.
 func New(d Deps) *Service {
-	return &Service{
-		Deps: d, stale: lifecycle.NewSignal(), accounts: map[string]*account{}, shortenings: map[string]shortening{},
-	}
+	return &Service{Deps: d, stale: lifecycle.NewSignal(), accounts: map[string]*account{}}
 }
 
 // keptTopics holds the sorted names of the topics with keep.unread, for one version of the topics.
@@ -113,6 +117,11 @@ type backlog struct {
 	// from can lie below the first message. group is owed it, or is empty if the topic has no readers.
 	from  int64
 	group string
+	// The rest is set by backlogs. The grace of an order keeps the messages from held on, which is at most from.
+	// owner is the kept topic, whose retries or dead letters the queue may have.
+	held    int64
+	hasHold bool
+	owner   string
 }
 
 func (s *Service) readers(topic string) []string { return readersIn(s.Tables, topic) }
@@ -125,8 +134,17 @@ func readersIn(tables *state.Tables, topic string) []string {
 	})
 }
 
-// owed returns the backlog of each queue of a topic. A queue that none of the groups has begun is owed whole.
-func (s *Service) owed(topic string, groups []string) (list []backlog) {
+// keepersIn returns the consumer groups for which a topic keeps messages, by a result of grace.Keeping.
+func keepersIn(tables *state.Tables, topic, keeping string) []string {
+	if keeping == grace.AnyReader {
+		return readersIn(tables, topic)
+	}
+	return strings.Split(keeping, schema.GroupSeparator)
+}
+
+// owed returns the backlog of each queue of a topic. A queue that none of the groups has begun is owed whole,
+// and so is one that any of them has not begun, if the topic names them.
+func (s *Service) owed(topic string, groups []string, areNamed bool) (list []backlog) {
 	for _, q := range queuesOf(s.Queues, topic) {
 		list = append(list, backlog{Queue: q, from: math.MaxInt64})
 	}
@@ -134,8 +152,12 @@ func (s *Service) owed(topic string, groups []string) (list []backlog) {
 		uncommitted := s.FirstUncommitted(group, topic)
 		for i, b := range list {
 			// The offset is read first, because it passes a message only after its lease.
-			if from := min(uncommitted(b.ID), s.OldestLease(group, topic, b.ID)); from < b.from {
-				list[i] = backlog{b.Queue, max(from, 0), group}
+			from := uncommitted(b.ID)
+			if areNamed && from == math.MaxInt64 {
+				from = 0
+			}
+			if from = min(from, s.OldestLease(group, topic, b.ID)); from < b.from {
+				list[i] = backlog{Queue: b.Queue, from: max(from, 0), group: group}
 			}
 		}
 	}
@@ -165,45 +187,86 @@ func groupTopics(group, topic string) []string {
 // owedOfGroup is owed for one of groupTopics. A dead letter is done once an operator or a worker has dealt with it.
 func (s *Service) owedOfGroup(topic, group string) []backlog {
 	if !strings.HasPrefix(topic, message.DLQPrefix) {
-		return s.owed(topic, append(s.readers(topic), group))
+		return s.owed(topic, append(s.readers(topic), group), false)
 	}
 	workers := slices.DeleteFunc(s.readers(topic), func(g string) bool { return !s.Meta.IsDefinedGroup(g) })
-	list := s.owed(topic, workers)
+	list := s.owed(topic, workers, false)
 	for i, b := range list {
-		list[i] = backlog{b.Queue, max(b.from, s.FirstOpenLetter(group, b.Queue)), group}
+		list[i] = backlog{Queue: b.Queue, from: max(b.from, s.FirstOpenLetter(group, b.Queue)), group: group}
 	}
 	return list
 }
 
-// backlogs returns the queues of each kept topic, with those of its retries and dead letters. A queue that
-// several topics share belongs to the first.
-func (s *Service) backlogs() map[string][]backlog {
-	all := map[string][]backlog{}
-	seen := map[string]bool{}
-	for _, topic := range s.keptTopics() {
-		groups := s.readers(topic)
-		all[topic] = s.owed(topic, groups)
-		for _, group := range groups {
-			for _, name := range groupTopics(group, topic) {
-				if !seen[name] && s.Queues.Topic(name) != nil {
-					seen[name] = true
-					all[topic] = append(all[topic], s.owedOfGroup(name, group)...)
-				}
+// family returns the backlogs of a topic by a result of grace.Keeping, with those of its retries and dead letters.
+// It leaves out the topics in seen, and adds the others to it.
+func (s *Service) family(topic, keeping string, seen map[string]bool) []backlog {
+	if keeping == "" {
+		return nil
+	}
+	groups := keepersIn(s.Tables, topic, keeping)
+	list := s.owed(topic, groups, keeping != grace.AnyReader)
+	for _, group := range groups {
+		for _, name := range groupTopics(group, topic) {
+			if !seen[name] && s.Queues.Topic(name) != nil {
+				seen[name] = true
+				list = append(list, s.owedOfGroup(name, group)...)
 			}
 		}
 	}
-	return all
+	for i, b := range list {
+		expired, emptied := s.Tables.Hidden(b.Topic, b.ID)
+		list[i].from = max(b.from, expired, emptied)
+	}
+	return list
 }
 
-func (s *Service) keptFrom(b backlog) int64 { return max(b.from, s.Tables.KeepFrom(b.Topic, b.ID)) }
+// backlogs returns all queues that are kept, by the present values or for a grace. A queue that several topics
+// share belongs to the first.
+func (s *Service) backlogs() (list []*backlog) {
+	index := map[*queue.Queue]*backlog{}
+	hold := func(owner string, q *queue.Queue, from int64) *backlog {
+		if index[q] == nil {
+			index[q] = &backlog{Queue: q, from: math.MaxInt64, held: from, owner: owner}
+			list = append(list, index[q])
+		}
+		index[q].held = min(index[q].held, from)
+		return index[q]
+	}
+	seen := map[string]bool{}
+	for _, topic := range s.keptTopics() {
+		for _, owed := range s.family(topic, grace.Keeping(s.Meta.Topic(topic)), seen) {
+			b := hold(topic, owed.Queue, owed.from)
+			b.from = owed.from
+			b.group = owed.group
+		}
+	}
+	changes := s.Grace.Waiting()
+	for _, c := range changes {
+		if c.Name == schema.KeepUnread {
+			for _, owed := range s.family(c.Topic, c.Former, seen) {
+				hold(c.Topic, owed.Queue, owed.from)
+			}
+		}
+	}
+	for _, h := range grace.HoldsIn(changes) {
+		if s.isCurrent(h) {
+			for _, q := range queuesOf(s.Queues, h.Topic) {
+				hold(h.Owner, q, h.From[q.ID]).hasHold = true
+			}
+		}
+	}
+	return list
+}
+
+// keptFrom returns where keeping begins for a queue that is owed or held from an offset on.
+func (s *Service) keptFrom(q *queue.Queue, from int64) int64 {
+	return min(max(from, s.Tables.KeepFrom(q.Topic, q.ID)), q.Max())
+}
 
 // Waiting implements kind.Service.Waiting.
 func (s *Service) Waiting() (list []waiting.Queue) {
-	all := s.backlogs()
-	for _, topic := range slices.Sorted(maps.Keys(all)) {
-		for _, b := range all[topic] {
-			list = waiting.From(list, b.Queue, s.keptFrom(b))
-		}
+	for _, b := range s.backlogs() {
+		list = waiting.From(list, b.Queue, s.keptFrom(b.Queue, b.held))
 	}
 	for i := range list {
 		list[i].Unread = true
@@ -211,13 +274,25 @@ func (s *Service) Waiting() (list []waiting.Queue) {
 	return list
 }
 
+// FirstKeptOfAll returns the first offset that each queue keeps, be it only for a grace.
+func (s *Service) FirstKeptOfAll() map[*queue.Queue]int64 {
+	offsets := map[*queue.Queue]int64{}
+	for _, b := range s.backlogs() {
+		offsets[b.Queue] = s.keptFrom(b.Queue, b.held)
+	}
+	return offsets
+}
+
 // FirstKept returns, by queue id, the first offset that a topic keeps, or nil if it keeps nothing.
 func (s *Service) FirstKept(topic string) map[int32]int64 {
 	var list []backlog
 	group, holdsLetters := strings.CutPrefix(topic, message.DLQPrefix)
-	isRead := func(kept string) bool { return slices.Contains(s.readers(kept), group) }
+	isRead := func(kept string) bool {
+		return slices.Contains(keepersIn(s.Tables, kept, grace.Keeping(s.Meta.Topic(kept))), group)
+	}
 	if _, kept := slices.BinarySearch(s.keptTopics(), topic); kept {
-		list = s.owed(topic, s.readers(topic))
+		keeping := grace.Keeping(s.Meta.Topic(topic))
+		list = s.owed(topic, keepersIn(s.Tables, topic, keeping), keeping != grace.AnyReader)
 	} else if holdsLetters && slices.ContainsFunc(s.keptTopics(), isRead) {
 		list = s.owedOfGroup(topic, group)
 	} else {
@@ -226,7 +301,34 @@ func (s *Service) FirstKept(topic string) map[int32]int64 {
 	offsets := map[int32]int64{}
 	for _, b := range list {
 		low, _ := s.Store.MinOffset(b.Queue) // What is not restored yet is not kept.
-		offsets[b.ID] = min(max(s.keptFrom(b), low), b.Max())
+		offsets[b.ID] = s.keptFrom(b.Queue, max(b.from, low))
 	}
 	return offsets
+}
+
+// FirstOwed returns, by queue id, the lowest offset that a reader of any topic is owed.
+func (s *Service) FirstOwed(topic string) map[int32]int64 {
+	offsets := map[int32]int64{}
+	for _, b := range s.owedToEach(topic, grace.Keeping(s.Meta.Topic(topic))) {
+		if lowest, ok := offsets[b.ID]; !ok || b.from < lowest {
+			offsets[b.ID] = b.from
+		}
+	}
+	return offsets
+}
+
+// owedToEach returns the backlogs of a topic for each of its consumer groups, or for those that keeping names.
+func (s *Service) owedToEach(topic, keeping string) (list []backlog) {
+	if group, ok := strings.CutPrefix(topic, message.DLQPrefix); ok {
+		return s.owedOfGroup(topic, group)
+	}
+	keeping = cmp.Or(keeping, grace.AnyReader)
+	groups := keepersIn(s.Tables, topic, keeping)
+	if len(groups) == 0 {
+		return s.owed(topic, nil, false)
+	}
+	for _, group := range groups {
+		list = append(list, s.owed(topic, []string{group}, keeping != grace.AnyReader)...)
+	}
+	return list
 }

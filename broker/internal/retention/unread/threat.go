@@ -8,8 +8,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/broker/internal/retention/grace"
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/queue"
 )
 
@@ -22,27 +26,52 @@ type Threat struct {
 	From   time.Time
 }
 
-// UnreadBelow counts, by consumer group, the unread messages that go if the log is deleted below an offset.
-func (s *Service) UnreadBelow(below int64) map[string]int64 {
-	return s.countUnread("", func(q *queue.Queue) (int64, error) {
-		return q.Search(func(u queue.Unit) (bool, error) { return u.Phy >= below, nil })
-	})
+// cutoff returns the offset below which a deletion takes the messages of a queue.
+type cutoff func(*queue.Queue) (int64, error)
+
+func logBelow(phy int64) cutoff {
+	return func(q *queue.Queue) (int64, error) {
+		return q.Search(func(u queue.Unit) (bool, error) { return u.Phy >= phy, nil })
+	}
 }
 
-// countUnread counts those of a topic, or of all, that are not kept and lie below an offset of their queue.
-// If that offset cannot be found, the whole backlog counts.
-func (s *Service) countUnread(topic string, below func(*queue.Queue) (int64, error)) map[string]int64 {
-	firstKept := s.FirstKeptOfAll()
+func (s *Service) olderThan(hours, atMs int64) cutoff {
+	return func(q *queue.Queue) (int64, error) {
+		return s.OffsetByTime(q, atMs-hours*time.Hour.Milliseconds(), store.Lower)
+	}
+}
+
+// HasUnreadBelow reports whether unread messages go if the log is deleted below an offset.
+func (s *Service) HasUnreadBelow(phy int64) bool {
+	return len(s.count(s.owedInAll(), logBelow(phy))) > 0
+}
+
+func (s *Service) owedInAll() (list []backlog) {
+	for _, t := range s.Meta.Topics() {
+		if !s.Meta.IsSystemTopic(t.TopicName) && s.Meta.CanHide(t.TopicName) && !rocketmq.IsCompacted(t.Attributes) {
+			list = append(list, s.owedToEach(t.TopicName, "")...)
+		}
+	}
+	return list
+}
+
+// count counts, by consumer group, the messages of some backlogs that lie below a cutoff, and that the present
+// values do not keep. If the cutoff cannot be found, the whole backlog counts.
+func (s *Service) count(list []backlog, below cutoff) map[string]int64 {
+	firstKept := map[*queue.Queue]int64{}
+	for _, b := range s.backlogs() {
+		firstKept[b.Queue] = s.keptFrom(b.Queue, b.from)
+	}
 	counts := map[string]int64{}
-	count := func(b backlog) {
+	for _, b := range list {
 		low, _ := s.Store.MinOffset(b.Queue) // What is not restored yet is not in this log.
 		from := max(b.from, low)
-		to := b.Max()
-		if first, kept := firstKept[b.Queue]; kept {
-			to = first
+		to, isKept := firstKept[b.Queue]
+		if !isKept {
+			to = b.Max()
 		}
 		if from >= to {
-			return
+			continue
 		}
 		if end, err := below(b.Queue); err == nil {
 			to = min(to, end)
@@ -51,44 +80,88 @@ func (s *Service) countUnread(topic string, below func(*queue.Queue) (int64, err
 			counts[cmp.Or(b.group, NoGroup)] += to - from
 		}
 	}
-	if topic != "" {
-		for _, b := range s.owedToEach(topic) {
-			count(b)
-		}
-		return counts
-	}
-	for _, t := range s.Meta.Topics() {
-		if !s.Meta.IsSystemTopic(t.TopicName) && s.Meta.CanHide(t.TopicName) && !rocketmq.IsCompacted(t.Attributes) {
-			for _, b := range s.owedToEach(t.TopicName) {
-				count(b)
-			}
-		}
-	}
 	return counts
 }
 
-// owedToEach returns the backlogs of a topic for each of its consumer groups.
-func (s *Service) owedToEach(topic string) (list []backlog) {
-	if group, ok := strings.CutPrefix(topic, message.DLQPrefix); ok {
-		return s.owedOfGroup(topic, group)
+// threatOf counts the unread messages that a change deletes at its deadline, or has yet to delete since. A hold
+// has none, because its order has given them up by name.
+func (s *Service) threatOf(c grace.Change) map[string]int64 {
+	present := s.Grace.Settings()
+	milder, _ := grace.Without(present, c)
+	t := s.Meta.Topic(c.Topic)
+	switch {
+	case milder.ColdStoreReservedTime != present.ColdStoreReservedTime && s.UsesColdStorage():
+		hours := max(int64(present.ColdStoreReservedTime), s.Meta.LongestReserveHours())
+		if former := int64(milder.ColdStoreReservedTime); former < 0 || hours < former {
+			return s.count(s.owedInAll(), s.olderThan(hours, c.UntilMs))
+		}
+	case c.Topic == "":
+		if below := s.DeletesBelow(milder, c.UntilMs); below > 0 {
+			return s.count(s.owedInAll(), logBelow(below))
+		}
+	case t == nil || !c.Harms(t):
+	case c.Name == schema.Reserve:
+		return s.count(s.owedToEach(c.Topic, ""), s.olderThan(meta.ReserveHours(t), c.UntilMs))
+	case c.Name == schema.KeepUnread:
+		milder.FileReservedTime++ // Any longer retention makes the store tell what has expired.
+		expired := logBelow(0)
+		if !s.UsesColdStorage() {
+			expired = logBelow(max(s.DeletesBelow(milder, c.UntilMs), s.Copies.CommitLog.Min()))
+		}
+		isOwn := func(b backlog) bool { return b.Topic == c.Topic }
+		list := slices.DeleteFunc(s.family(c.Topic, c.Former, map[string]bool{}), isOwn)
+		list = append(list, s.owedToEach(c.Topic, c.Former)...)
+		isMisspelled := func(b backlog) bool { return b.group != "" && s.Meta.Group(b.group) == nil }
+		return s.count(slices.DeleteFunc(list, isMisspelled), func(q *queue.Queue) (int64, error) {
+			below, err := expired(q)
+			if hours := meta.ReserveHours(t); hours > 0 && q.Topic == c.Topic && err == nil {
+				hidden, err := s.olderThan(hours, c.UntilMs)(q)
+				return max(below, hidden), err
+			}
+			return below, err
+		})
 	}
-	groups := s.readers(topic)
-	if len(groups) == 0 {
-		return s.owed(topic, nil)
-	}
-	for _, group := range groups {
-		list = append(list, s.owed(topic, []string{group})...)
-	}
-	return list
+	return nil
 }
 
-// FirstKeptOfAll returns the first kept offset of each queue that has kept messages.
-func (s *Service) FirstKeptOfAll() map[*queue.Queue]int64 {
-	offsets := map[*queue.Queue]int64{}
-	for _, w := range s.Waiting() {
-		offsets[w.Queue] = w.Ranges[0].From
+// Threatens implements grace.Book.Threatens.
+func (s *Service) Threatens(c grace.Change) bool { return len(s.threatOf(c)) > 0 }
+
+// Retentions returns a function that gives the hours after which the messages of a topic are hidden, or 0. A
+// shorter time that hides no unread message does not wait. It must be called after the topics were read.
+func (s *Service) Retentions() func(*body.TopicConfig) int64 {
+	changes := slices.DeleteFunc(s.Grace.Waiting(), func(c grace.Change) bool {
+		return c.Name != schema.Reserve || !s.Threatens(c)
+	})
+	return func(t *body.TopicConfig) int64 { return grace.Lifetime(t, schema.Reserve, changes) }
+}
+
+// TopicWarning describes what the changes of a topic are about to delete, if anything.
+func (s *Service) TopicWarning(topic string) string {
+	return s.sum(slices.DeleteFunc(s.Grace.Changes(), func(c grace.Change) bool { return c.Topic != topic })).String()
+}
+
+// Threat returns what all changes delete, with the earliest of their deadlines.
+func (s *Service) Threat() Threat { return s.sum(s.Grace.Changes()) }
+
+// sum adds up the threats to different topics. Of changes whose messages overlap, the highest count stands.
+func (s *Service) sum(changes []grace.Change) Threat {
+	all := Threat{Counts: map[string]int64{}}
+	highest := map[[2]string]int64{}
+	ofTopics := map[string]int64{}
+	for _, c := range changes {
+		for group, n := range s.threatOf(c) {
+			if k := [2]string{c.Topic, group}; c.Topic != "" && n > highest[k] {
+				ofTopics[group] += n - highest[k]
+				highest[k] = n
+			}
+			all.Counts[group] = max(all.Counts[group], ofTopics[group], n)
+			if deadline := s.Grace.Deadline(c); all.From.IsZero() || deadline.Before(all.From) {
+				all.From = deadline
+			}
+		}
 	}
-	return offsets
+	return all
 }
 
 // String returns the warning, or "" if nothing is threatened.

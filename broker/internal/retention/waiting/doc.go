@@ -22,6 +22,7 @@
 //	table.go    the projection, which finds the newest copy of a message
 //	service.go  the pin, and the reading of a message
 //	unread.go   what differs for the messages of topics with keep.unread
+//	deleted.go  what differs again once such a topic is deleted
 //	move.go     the two steps
 //	share.go    the part of the disk that the messages may take
 //	owners.go   who has taken it

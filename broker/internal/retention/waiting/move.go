@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 
 	"go.uber.org/zap"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/commitlog"
+	"github.com/castor-mq/castor/store/queue"
 )
 
 // maxUnconfirmedBytes bounds the copies that wait for confirmation.
@@ -25,6 +27,8 @@ type mover struct {
 	*Service
 	term  *journal.Term
 	below int64
+	// topics has the kept topics. If one is deleted or restored, its copies would get the wrong key.
+	topics []string
 	// leasedBytes is the size of the copies of leased messages that lie at or after below.
 	leasedBytes int64
 	// uncopied counts the messages that can be read, but are left to be deleted with their segment.
@@ -45,7 +49,22 @@ func (s *Service) Vacate(ctx context.Context, t *journal.Term, below int64) (err
 	// again.
 	s.Journal.AwaitApplied(ctx, s.CommitLog.Appended())
 	m := mover{Service: s, term: t, below: min(below, s.Store.Dispatched())}
+	s.Table.setToggled(map[string]bool{})
+	defer s.Table.setToggled(nil)
+	deleted := s.Deleted() // It is read first, so that a topic which is restored meanwhile is in either list.
 	list := s.waiting()
+	for _, d := range s.Deleted() {
+		m.topics = append(m.topics, d.Topic)
+	}
+	for _, w := range list {
+		if w.Unread {
+			m.topics = append(m.topics, w.Topic)
+		}
+	}
+	m.topics = slices.Compact(m.topics)
+	for _, d := range deleted {
+		err = cmp.Or(err, m.moveDeleted(ctx, d))
+	}
 	m.leasedBytes = s.leasedCopies(list, m.below)
 	for _, w := range list {
 		err = cmp.Or(err, m.moveQueue(ctx, w))
@@ -92,30 +111,33 @@ func (m *mover) moveQueue(ctx context.Context, w Queue) error {
 
 func (m *mover) moveRange(ctx context.Context, w Queue, r Range) (err error) {
 	for offset := w.next(r.From); offset < r.To && ctx.Err() == nil; offset = w.next(offset + 1) {
-		err = cmp.Or(err, m.move(w, offset))
-		if end := m.CommitLog.Appended() - maxUnconfirmedBytes; m.Store.Dispatched() < end {
-			m.Journal.AwaitApplied(ctx, end)
+		u, failure := unitAt(w.Queue, offset)
+		if failure == nil {
+			failure = m.move(ctx, w.key(), offset, u, w.Leased)
 		}
+		err = cmp.Or(err, failure)
 	}
 	return cmp.Or(err, m.flush())
 }
 
 // move copies one message, unless its newest record lies at or after m.below. It skips a message
 // that is lost, because the message's own service reports that.
-func (m *mover) move(w Queue, offset int64) error {
-	u, err := unitAt(w.Queue, offset)
-	if c, _ := m.newest(w.key(), offset, u); err != nil || max(u.Phy, c.begin) >= m.below {
-		return err
+func (m *mover) move(ctx context.Context, k queueKey, offset int64, u queue.Unit, isLeased bool) (err error) {
+	if c, _ := m.newest(k, offset, u); max(u.Phy, c.begin) >= m.below {
+		return nil
+	}
+	if end := m.CommitLog.Appended() - maxUnconfirmedBytes; m.Store.Dispatched() < end {
+		m.Journal.AwaitApplied(ctx, end)
 	}
 	var v message.View
 	var e entry
-	e, m.record, err = m.read(w.key(), offset, u, m.record, &v)
+	e, m.record, err = m.read(k, offset, u, m.record, &v)
 	switch {
 	case errors.Is(err, journal.ErrLost):
-		return m.skip(w, offset)
+		return m.skip(k, offset)
 	case err != nil:
 		return err
-	case w.Leased:
+	case isLeased:
 		size := int64(len(e.record)) + copyOverhead
 		leased := m.leasedBytes + size
 		if !m.Pins.Fits(max(leased*leaseShare, (leased+m.use.queued.Load())*retryShare)) {
@@ -127,17 +149,17 @@ func (m *mover) move(w Queue, offset int64) error {
 	err = m.append(&e)
 	if errors.Is(err, commitlog.ErrTooLarge) {
 		m.uncopied++
-		return m.skip(w, offset)
+		return m.skip(k, offset)
 	}
 	return err
 }
 
 // skip passes over a message that gets no copy.
-func (m *mover) skip(w Queue, offset int64) error {
-	if !w.Unread {
+func (m *mover) skip(k queueKey, offset int64) error {
+	if !k.isUnread() {
 		return nil
 	}
-	return m.append(&entry{queueKey: w.key(), offset: offset, record: placeholder})
+	return m.append(&entry{queueKey: k, offset: offset, record: placeholder})
 }
 
 // append adds a record to the batch. A large one is appended alone and at once, so its error is its own.
@@ -162,8 +184,17 @@ func (m *mover) append(e *entry) error {
 }
 
 func (m *mover) flush() (err error) {
-	if len(m.batch) > 0 {
+	switch {
+	case len(m.batch) == 0:
+	case len(m.topics) == 0:
 		err = m.term.AppendCopies(m.batch)
+	default:
+		err = m.Exclusively(func() error {
+			if slices.ContainsFunc(m.topics, m.Table.wasToggled) {
+				return errors.New("a kept topic was deleted or restored meanwhile")
+			}
+			return m.term.AppendCopies(m.batch)
+		})
 	}
 	m.batch = m.batch[:0]
 	m.bodies = m.bodies[:0]

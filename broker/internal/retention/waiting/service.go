@@ -1,10 +1,12 @@
 package waiting
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math"
 	"sort"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -20,6 +22,7 @@ import (
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/queue"
+	"github.com/castor-mq/castor/store/state"
 )
 
 // Gone stands for the log offset of a message whose unit is deleted.
@@ -35,6 +38,8 @@ type Queue struct {
 	Leased bool
 	// Unread means that consumers read the copies. That needs format level 6.
 	Unread bool
+	// Copies below this log offset are deleted.
+	floor int64
 }
 
 // From appends to list the messages of q from an offset on, if there are any.
@@ -60,6 +65,7 @@ type Store interface {
 	Level() format.Level
 	MinPhyOffset() int64
 	MinOffset(q *queue.Queue) (int64, error)
+	SearchLog(ctx context.Context, topic string, in state.LogRanges, found func(phy int64) error) error
 }
 
 // Deps holds the dependencies of a Service.
@@ -80,6 +86,14 @@ type Deps struct {
 // Service implements journal.MasterService and kind.Mover. It is safe for concurrent use.
 type Service struct {
 	Deps
+	// These may be replaced before Attach. Deleted lists the deleted topics that are kept. FirstOwed returns the
+	// lowest offset that is owed in each queue. Exclusively calls a function while no topic can change.
+	Deleted     func() []Deleted
+	FirstOwed   func(topic string) map[int32]int64
+	Exclusively func(func() error) error
+
+	// owed has the results of FirstOwed for the queues with copies, as of the last list.
+	owed     atomic.Pointer[map[queueKey]int64]
 	list     func() []Queue
 	logStart func() int64
 	use      usage
@@ -90,7 +104,8 @@ type Service struct {
 func New(d Deps) *Service {
 	return &Service{
 		Deps: d, list: func() []Queue { return nil }, use: usage{stale: lifecycle.NewSignal()}, created: d.Clock.Now(),
-		logStart: d.Store.MinPhyOffset,
+		logStart: d.Store.MinPhyOffset, Deleted: func() []Deleted { return nil },
+		FirstOwed: func(string) map[int32]int64 { return nil }, Exclusively: func(f func() error) error { return f() },
 	}
 }
 
@@ -108,7 +123,9 @@ func (s *Service) waiting() []Queue {
 	if s.Store.Level() < format.Level4 || s.Pins.FollowsJava.Load() {
 		return nil
 	}
-	return s.trimUnread(s.list())
+	list := s.trimUnread(s.list())
+	s.noteOwed(list)
+	return list
 }
 
 // Pinned implements kind.Mover. It may read consume queues from the disk.
@@ -136,7 +153,7 @@ func (s *Service) Pinned() int64 {
 		pin = min(pin, u.Phy)
 		s.Table.each(w, func(c run, _ Range) { pin = min(pin, c.begin) })
 	}
-	return pin
+	return min(pin, s.deletedPin(max(released, logMin)))
 }
 
 // lacksUnit reports whether a waiting message has neither a unit nor a copy.
@@ -282,6 +299,7 @@ func (s *Service) readCopy(k queueKey, offset int64, c run, buf []byte, v *messa
 		return entry{}, buf, err
 	}
 	e, err := parseEntry(v.Body())
+	e.id = e.id&^deletedBit | k.id&deletedBit // The topic may have been deleted or restored since the copying.
 	if err != nil || e.queueKey != k || e.offset != offset {
 		return e, buf, fmt.Errorf("ConsumeQueue entry %d of %s does not hold offset %d in queue %d of %s",
 			slot, Topic, offset, k.id&^copies.UnreadBit, k.topic)

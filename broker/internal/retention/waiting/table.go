@@ -46,6 +46,7 @@ func (c run) bytes(r Range) int64 {
 type Table struct {
 	service   atomic.Pointer[Service] // It is nil until Service.Attach.
 	hasUnread atomic.Bool             // It is set before a key with copies.UnreadBit is added.
+	isMoving  atomic.Bool             // It is set while toggled is not nil.
 
 	mu sync.Mutex
 	// released is the offset of the highest mark.
@@ -55,6 +56,8 @@ type Table struct {
 	runs map[queueKey][]run
 	// spans caches the results of spansOf. A change of runs removes them.
 	spans map[queueKey]spans
+	// toggled has the topics that were deleted or restored during the present Vacate. It is nil outside of one.
+	toggled map[string]bool
 }
 
 // Level implements projection.State.
@@ -73,7 +76,7 @@ func (*Table) IgnoresPlain() bool { return true }
 
 // Apply implements projection.State.
 func (t *Table) Apply(at int64, v *message.View) (changed bool, _ error) {
-	if t.hasUnread.Load() && string(v.Topic()) == state.Topic {
+	if followsTopics := t.hasUnread.Load() || t.isMoving.Load(); followsTopics && string(v.Topic()) == state.Topic {
 		return t.applyChanges(v.Body())
 	}
 	if string(v.Topic()) != Topic {
@@ -183,13 +186,17 @@ func (t *Table) find(k queueKey, offset int64) (_ run, found bool) {
 }
 
 // each calls f, under the table's lock, for every run that overlaps a range of w.
-func (t *Table) each(w Queue, f func(run, Range)) {
+func (t *Table) each(w Queue, f func(run, Range)) { t.eachOf(w.key(), w.Ranges, w.floor, f) }
+
+func (t *Table) eachOf(k queueKey, ranges []Range, floor int64, f func(run, Range)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	list := t.runs[w.key()]
-	for _, r := range w.Ranges {
+	list := t.runs[k]
+	for _, r := range ranges {
 		for i := firstAfter(list, r.From); i < len(list) && list[i].From < r.To; i++ {
-			f(list[i], r)
+			if list[i].begin >= floor {
+				f(list[i], r)
+			}
 		}
 	}
 }

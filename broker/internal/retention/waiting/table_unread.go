@@ -11,7 +11,7 @@ import (
 	"github.com/castor-mq/castor/store/state"
 )
 
-// deletedBit is set, beside copies.UnreadBit, in the keys of a deleted topic. Its runs pin nothing.
+// deletedBit is set, beside copies.UnreadBit, in the keys of a deleted topic.
 const deletedBit = 1 << 29
 
 func unreadKey(q *queue.Queue) queueKey { return queueKey{q.Topic, q.ID | copies.UnreadBit} }
@@ -119,9 +119,15 @@ func (t *Table) toggleDeleted(topic string, value int32, belongs func(logOffset 
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	moved := map[int32][]run{}
+	if t.toggled != nil {
+		t.toggled[strings.Clone(topic)] = true
+	}
+	isOwn := func(c run) bool { // A copy can be younger than the deletion.
+		return belongs(cmp.Or(c.originals.To, c.end) - 1)
+	}
 	for k, list := range t.runs {
-		if k.topic == topic && k.isUnread() && k.id&deletedBit == value && belongs(list[0].begin) {
-			moved[k.id^deletedBit] = list
+		if k.topic == topic && k.isUnread() && k.id&deletedBit == value && slices.ContainsFunc(list, isOwn) {
+			moved[k.id^deletedBit] = slices.DeleteFunc(list, func(c run) bool { return !isOwn(c) })
 			delete(t.runs, k)
 		}
 	}
@@ -130,4 +136,31 @@ func (t *Table) toggleDeleted(topic string, value int32, belongs func(logOffset 
 	}
 	clear(t.spans)
 	return len(moved) > 0
+}
+
+// setToggled begins to note the topics that are deleted or restored, or ends that with nil.
+func (t *Table) setToggled(toggled map[string]bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.toggled = toggled
+	t.isMoving.Store(toggled != nil)
+}
+
+func (t *Table) wasToggled(topic string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.toggled[topic]
+}
+
+// unreadTopics returns the topics that have copies of unread messages.
+func (t *Table) unreadTopics() map[string]bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	topics := map[string]bool{}
+	for k := range t.runs {
+		if k.isUnread() {
+			topics[k.topic] = true
+		}
+	}
+	return topics
 }

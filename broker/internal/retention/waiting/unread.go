@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
@@ -25,6 +26,43 @@ func (s *Service) spans(q *queue.Queue) []Range { return s.Table.spansOf(unreadK
 func (s *Service) Span(topic string, queueID int32, offset int64) (from, to int64) {
 	r := spanAt(s.Table.spansOf(queueKey{topic, queueID | copies.UnreadBit}, s.logStart), offset)
 	return r.From, r.To
+}
+
+// Next implements copies.Reader.
+func (s *Service) Next(topic string, queueID int32, offset int64) int64 {
+	k := queueKey{topic, queueID | copies.UnreadBit}
+	if all := s.owed.Load(); all != nil {
+		for _, r := range s.Table.spansOf(k, s.logStart) {
+			if owed, isRead := (*all)[k]; isRead && r.To > max(offset, owed) {
+				return max(r.From, offset)
+			}
+		}
+	}
+	return math.MaxInt64
+}
+
+func (s *Service) noteOwed(list []Queue) {
+	owed := map[queueKey]int64{}
+	for topic := range s.Table.unreadTopics() {
+		for id, from := range s.FirstOwed(topic) {
+			owed[queueKey{topic, id | copies.UnreadBit}] = from
+		}
+	}
+	for _, w := range list {
+		if from, hasCopies := owed[w.key()]; hasCopies {
+			owed[w.key()] = min(from, w.Ranges[0].From)
+		}
+	}
+	s.owed.Store(&owed)
+}
+
+// ReadUnread is ReadAt for an unread message.
+func (s *Service) ReadUnread(q *queue.Queue, offset int64, buf []byte, v *message.View) ([]byte, error) {
+	u, err := unitAt(q, offset)
+	if err == nil {
+		_, buf, err = s.read(unreadKey(q), offset, u, buf, v)
+	}
+	return buf, err
 }
 
 // ReadCopy implements copies.Reader.
@@ -63,28 +101,35 @@ func (s *Service) FindCopy(phy int64, buf []byte, v *message.View) (_ []byte, fo
 	return buf, false, failure
 }
 
-// trimUnread leaves out the unread messages that have expired, and the leases that unread ones cover. A replica
-// that has deleted pinned records cannot tell what has expired.
+// copyFloor returns the log offset below which copies have expired. A replica that has deleted pinned records
+// cannot tell that.
+func (s *Service) copyFloor() int64 {
+	if s.Pins.Incomplete.Load() {
+		return 0
+	}
+	return s.logStart()
+}
+
+// trimUnread leaves out the unread messages that have expired, and the leases that unread ones cover.
 func (s *Service) trimUnread(list []Queue) []Queue {
 	covered := map[*queue.Queue]int64{}
-	for _, w := range list {
-		if r := &w.Ranges[0]; w.Unread {
-			if low, _ := s.Store.MinOffset(w.Queue); !s.Pins.Incomplete.Load() {
-				r.From = max(r.From, low)
-			}
-			covered[w.Queue] = r.From
+	for i, w := range list {
+		if w.Unread {
+			list[i].floor = s.copyFloor()
+			covered[w.Queue] = w.Ranges[0].From
 		}
 	}
 	for i, w := range list { // A lease that has outlived the attribute may have no other record.
 		from := w.Ranges[0].From
 		if _, ok := covered[w.Queue]; !ok && w.Leased && spanAt(s.spans(w.Queue), from) != (Range{}) {
-			list[i] = Queue{Queue: w.Queue, Ranges: []Range{{from, w.Max()}}, Unread: true}
+			list[i] = Queue{Queue: w.Queue, Ranges: []Range{{from, w.Max()}}, Unread: true, floor: s.copyFloor()}
 		}
 	}
 	return slices.DeleteFunc(list, func(w Queue) bool {
 		from, ok := covered[w.Queue]
-		isCovered := w.Leased && ok && from <= w.Ranges[0].From
-		return isCovered || w.Ranges[0].From >= w.Ranges[0].To
+		// A lease that is older than the attribute can have a copy of its own.
+		low, _ := s.Store.MinOffset(w.Queue)
+		return w.Leased && ok && max(from, low) <= w.Ranges[0].From
 	})
 }
 
@@ -98,17 +143,17 @@ func (s *Service) originals(w Queue, released, logMin int64) (_ Queue, floor int
 }
 
 // FirstKeepable returns the lowest offset from a given one on whose message, like all later ones, has a
-// copy or lies in the log of each replica.
+// copy, has expired, or lies in the logs of the replicas that suffice.
 func (s *Service) FirstKeepable(q *queue.Queue, offset int64) (int64, error) {
 	end := q.Max()
-	floor := s.CommitLog.Min()
-	for _, start := range s.Pins.Starts() {
-		floor = max(floor, start)
-	}
+	floor := max(s.CommitLog.Min(), s.Pins.Start())
 	local, _, err := Queue{Queue: q, Ranges: []Range{{offset, end}}}.firstFrom(floor)
 	local = min(local, end)
 	if from, to := s.Span(q.Topic, q.ID, local-1); from < to {
 		local = from
+	}
+	if local <= q.Min() {
+		local = min(local, s.Next(q.Topic, q.ID, offset))
 	}
 	return max(local, offset), err
 }
@@ -116,7 +161,7 @@ func (s *Service) FirstKeepable(q *queue.Queue, offset int64) (int64, error) {
 // Measure returns the space that the waiting messages of w take as copies. m belongs to that queue.
 func (s *Service) Measure(ctx context.Context, w Queue, m *Meter) (bytes int64, _ error) {
 	r := w.Ranges[0]
-	uncopied := Range{min(s.Table.firstUncopied(w.key(), r.From), r.To), r.To}
+	uncopied := Range{min(s.Table.firstUncopied(w.key(), max(r.From, w.Min())), r.To), r.To}
 	err := m.update(ctx, w.Queue, uncopied, min(s.CommitLog.SegmentSize()/64, maxChunkBytes))
 	if r.From < uncopied.From {
 		w.Ranges = []Range{{r.From, uncopied.From}}
@@ -127,6 +172,7 @@ func (s *Service) Measure(ctx context.Context, w Queue, m *Meter) (bytes int64, 
 
 // HasOnlyCopies reports whether a store has a copy, at or after an offset of q, whose first record is deleted.
 func (t *Table) HasOnlyCopies(q *queue.Queue, offset int64, logStart func() int64) bool {
-	r := spanAt(t.spansOf(unreadKey(q), logStart), q.Min()-1)
-	return r.From < r.To && offset < q.Min()
+	return slices.ContainsFunc(t.spansOf(unreadKey(q), logStart), func(r Range) bool {
+		return max(r.From, offset) < min(r.To, q.Min())
+	})
 }

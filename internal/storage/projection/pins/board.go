@@ -45,9 +45,6 @@ type Hold struct {
 	For time.Duration
 }
 
-// GraceTime is how long a changed setting waits before it deletes unread messages.
-const GraceTime = 10 * time.Minute
-
 // Grace describes a changed setting that waits before it deletes the log below an offset. It is zero if none does.
 type Grace struct {
 	Below int64
@@ -89,8 +86,9 @@ type Board struct {
 	Lacking atomic.Int64
 	// Aged is the offset below which the policy of this master makes the log due by age, or 0.
 	Aged atomic.Int64
-	// Unread is the size of the messages that this master keeps for topics with keep.unread.
-	Unread atomic.Int64
+	// Unread is the size of the messages that this master keeps for topics with keep.unread. Released is
+	// that of the messages which it keeps only for the grace of an order.
+	Unread, Released atomic.Int64
 	// HasUnread reports whether a deletion of the log below an offset would take unread messages. While it
 	// is nil, a changed setting has no Grace.
 	HasUnread atomic.Pointer[func(below int64) bool]
@@ -105,9 +103,8 @@ type Board struct {
 	clock clock.Clock
 	// These are lower bounds of what the reports allow. A request beyond them reads the reports.
 	//
-	// Invariant: capacity <= r.Capacity, for local and for the report r of each member.
-	// Invariant: r.Below == 0 implies limit <= r.Limit, for the same reports.
-	// Invariant: local.Below == 0 implies stop <= local.Stop.
+	// Invariant: capacity <= local.Capacity.
+	// Invariant: local.Below == 0 implies limit <= local.Limit and stop <= local.Stop.
 	//
 	// A report with Below > 0 is exempt, because it is ignored while its copies are futile.
 	capacity, limit, stop atomic.Int64
@@ -145,7 +142,7 @@ func (b *Board) Post(room Room, pins []Pin) (newHold bool) {
 	if room.Below > 0 {
 		held = pins[0]
 	}
-	if room.Below > 0 || b.Unread.Load() > 0 {
+	if room.Below > 0 || b.Kept() > 0 {
 		b.Relocation.Send()
 	}
 	if newHold = room.Below > 0 && room.Below != b.local.Below; newHold {
@@ -171,14 +168,14 @@ func (b *Board) PostFollower(id int64, room Room, member bool, needed int) {
 	b.needed = needed
 	b.lastHeard[id] = b.followers[id]
 	b.Expiry.Send()
-	b.stop.Store(0) // Another follower may decide it now.
-	if member {
-		b.lowerLocked(room)
-	}
-	if room.Below > b.Floor.Load() || b.Unread.Load() > 0 {
+	b.lowerLocked(Room{}) // Another follower may decide them now.
+	if room.Below > b.Floor.Load() || b.Kept() > 0 {
 		b.Relocation.Send()
 	}
 }
+
+// Kept returns the sum of Unread and Released.
+func (b *Board) Kept() int64 { return b.Unread.Load() + b.Released.Load() }
 
 // Holder returns the lowest id of the followers whose logs begin at or below an offset.
 func (b *Board) Holder(offset int64) (id int64, found bool) {
@@ -266,21 +263,47 @@ func (b *Board) Fits(bytes int64) bool {
 		return true
 	}
 	capacity := b.Capacity()
-	return bytes <= capacity-min(unread, capacity/3)
+	return bytes <= capacity-min(unread, capacity/2)
 }
 
-// Capacity returns the lowest Capacity of the members.
+// sufficientLocked returns the highest figure that this replica and enough members for an acknowledgement all
+// reach. So a follower that is full, small or slow costs no more than one that is down.
+func (b *Board) sufficientLocked(figure func(Room) int64) int64 {
+	b.expireLocked()
+	figures := make([]int64, 0, 8)
+	for _, r := range b.followers {
+		if r.member {
+			figures = append(figures, figure(r.Room))
+		}
+	}
+	if b.needed <= 0 || b.needed > len(figures) {
+		return figure(b.local)
+	}
+	slices.Sort(figures)
+	return min(figure(b.local), figures[len(figures)-b.needed])
+}
+
+// Capacity returns the Capacity of the replicas that suffice.
 func (b *Board) Capacity() int64 {
 	b.mu.Lock()
 	defer b.checkAndUnlock()
-	capacity := int64(Unlimited)
-	for _, r := range b.reportsLocked() {
-		if r.member {
-			capacity = min(capacity, r.Capacity)
-		}
+	b.capacity.Store(b.sufficientLocked(func(r Room) int64 { return r.Capacity }))
+	return b.capacity.Load()
+}
+
+// Start returns the offset from which the replicas that suffice have the log.
+func (b *Board) Start() int64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return -b.sufficientLocked(func(r Room) int64 { return -r.Start })
+}
+
+// unlessFutileLocked returns a limit of a replica, or none if it waits for copies that are not made.
+func (b *Board) unlessFutileLocked(r Room, end, limit int64) int64 {
+	if r.futile(end, b.pinnedBytes) {
+		return Unlimited
 	}
-	b.capacity.Store(capacity)
-	return capacity
+	return limit
 }
 
 // MayDeliver reports whether due messages may be copied to a log that ends at end. They wait while
@@ -291,12 +314,7 @@ func (b *Board) MayDeliver(end int64) bool {
 	}
 	b.mu.Lock()
 	defer b.checkAndUnlock()
-	limit := int64(Unlimited)
-	for _, r := range b.reportsLocked() {
-		if r.member && !r.futile(end, b.pinnedBytes) {
-			limit = min(limit, r.Limit)
-		}
-	}
+	limit := b.sufficientLocked(func(r Room) int64 { return b.unlessFutileLocked(r, end, r.Limit) })
 	b.limit.Store(limit)
 	if end >= b.local.Limit {
 		b.Retention.Send()
@@ -312,23 +330,7 @@ func (b *Board) MaySend(end int64) bool {
 	}
 	b.mu.Lock()
 	defer b.checkAndUnlock()
-	b.expireLocked()
-	var stops []int64
-	for _, r := range b.followers {
-		if r.member && r.futile(end, b.pinnedBytes) {
-			stops = append(stops, Unlimited)
-		} else if r.member {
-			stops = append(stops, r.Stop)
-		}
-	}
-	stop := int64(Unlimited)
-	slices.Sort(stops)
-	if 0 < b.needed && b.needed <= len(stops) {
-		stop = stops[len(stops)-b.needed]
-	}
-	if !b.local.futile(end, b.pinnedBytes) {
-		stop = min(stop, b.local.Stop)
-	}
+	stop := b.sufficientLocked(func(r Room) int64 { return b.unlessFutileLocked(r, end, r.Stop) })
 	b.stop.Store(stop)
 	if end >= b.local.Stop {
 		b.Retention.Send()
@@ -380,15 +382,7 @@ func (b *Board) checkAndUnlock() {
 	if stop := b.stop.Load(); b.local.Below == 0 && stop > b.local.Stop {
 		invariant.Check(false, "stop %d exceeds the room %+v", stop, b.local)
 	}
-	b.checkBounds(b.local)
-	for _, r := range b.followers {
-		if r.member {
-			b.checkBounds(r.Room)
-		}
-	}
-}
-
-func (b *Board) checkBounds(r Room) {
+	r := b.local
 	if capacity := b.capacity.Load(); capacity > r.Capacity {
 		invariant.Check(false, "capacity %d exceeds the room %+v", capacity, r)
 	}

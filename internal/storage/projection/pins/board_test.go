@@ -103,13 +103,33 @@ func TestOnlyMembersLimitTheMaster(t *testing.T) {
 	expect("gone", true)
 }
 
-func TestSendsWaitOnlyForFollowersThatAreNeeded(t *testing.T) {
-	for needed, stop := range []int64{Unlimited, 200, 100, Unlimited} {
+func TestEachLimitIsThatOfTheReplicasThatSuffice(t *testing.T) {
+	room := func(n int64) Room { return Room{Capacity: n, Start: 1000 - n, Limit: n, Stop: n} }
+	for _, c := range []struct {
+		own, want int64
+		needed    int
+	}{{300, 300, 0}, {300, 200, 1}, {300, 100, 2}, {300, 300, 3}, {150, 150, 1}} {
 		b, _ := newBoard()
-		b.PostFollower(2, Room{Stop: 100}, true, needed)
-		b.PostFollower(3, Room{Stop: 200}, true, needed)
-		if !b.MaySend(stop-1) || b.MaySend(stop) {
-			t.Errorf("with %d followers needed, sends do not stop at %d", needed, stop)
+		b.Post(room(c.own), nil)
+		b.PostFollower(2, room(100), true, c.needed)
+		b.PostFollower(3, room(200), true, c.needed)
+		b.PostFollower(4, room(250), false, c.needed)
+		fits := func(n int64) bool { return b.Fits(n + 1) }
+		for i, allows := range []func(int64) bool{b.MaySend, b.MayDeliver, fits} {
+			if !allows(c.want-1) || allows(c.want) {
+				t.Errorf("%+v: limit %d is another", c, i)
+			}
+		}
+		check.Equal(t, "the start", b.Start(), 1000-c.want)
+	}
+}
+
+func TestKeptMessagesTakeUpToHalfOfTheOtherShares(t *testing.T) {
+	for unread, left := range map[int64]int64{0: 1200, 300: 800, 900: 600} {
+		b, _ := newBoard()
+		b.Post(Room{Capacity: 1200}, nil)
+		if b.Unread.Store(unread); !b.Fits(left) || b.Fits(left+1) {
+			t.Errorf("%d kept bytes do not leave %d", unread, left)
 		}
 	}
 }
@@ -155,7 +175,7 @@ func TestBoardAssertsItsInvariants(t *testing.T) {
 		"not sorted":    func(b *Board) { b.Post(Room{}, []Pin{{"a", 2}, {"b", 1}}) },
 		"a pin below 5": func(b *Board) { b.Post(Room{Below: 5}, timers) },
 		"capacity 11":   func(b *Board) { b.capacity.Store(11) },
-		"limit 11":      func(b *Board) { b.limit.Store(11) },
+		"limit 21":      func(b *Board) { b.limit.Store(21) },
 		"stop 21":       func(b *Board) { b.stop.Store(21) },
 	} {
 		b, _ := newBoard()

@@ -1,0 +1,135 @@
+package grace
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"hash/crc32"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/base/longlock"
+	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// Time is how long a change waits before it deletes unread messages.
+const Time = 10 * time.Minute
+
+const sweepInterval = 10 * time.Second
+
+// Change records the value that an order has replaced.
+type Change struct {
+	// Name is that of a setting if Topic is empty, and otherwise that of an attribute or holdName.
+	Name   string `json:"name"`
+	Topic  string `json:"topic,omitempty"`
+	Former string `json:"former"`
+	// UntilMs is the deadline by clock.ExpiryMs, so that a step of the clock does not bring it forward.
+	UntilMs int64 `json:"untilMs"`
+}
+
+// row returns the row of the state, whose name no other change of the topic has.
+func (c Change) row() state.Change {
+	data, _ := json.Marshal(c) // It holds only texts and a number.
+	return state.GracePut(fmt.Sprintf("%d-%08x", c.UntilMs, crc32.ChecksumIEEE(data)), c.Topic, string(data))
+}
+
+// Book holds the changes. It is safe for concurrent use.
+type Book struct {
+	// Settings returns the present settings.
+	Settings func() *conf.Broker
+	Level    func() format.Level
+	Tables   *state.Tables
+	Journal  *journal.Journal
+	Clock    clock.Clock
+	Log      *zap.Logger
+	FS       vfs.FS
+	Dir      string
+	// Threatens reports whether a change has yet to delete unread messages. It may block.
+	Threatens func(Change) bool
+
+	mu    longlock.Mutex
+	local file
+	// isDirty means that local differs from the file.
+	isDirty bool
+}
+
+// Waits reports whether the deadline of a change is still to come.
+func (b *Book) Waits(c Change) bool { return clock.ExpiryMs(b.Clock) < c.UntilMs }
+
+// Deadline returns the time at which a change comes into force.
+func (b *Book) Deadline(c Change) time.Time {
+	lag := time.Duration(b.Clock.NowMs()-clock.ExpiryMs(b.Clock)) * time.Millisecond
+	return time.UnixMilli(c.UntilMs).Add(lag.Round(time.Second))
+}
+
+// Changes returns all changes. Of those with the same former value, it returns only the latest.
+func (b *Book) Changes() []Change {
+	b.mu.Lock()
+	list := slices.Clone(b.local.Changes)
+	b.mu.Unlock()
+	for _, row := range b.Tables.Graces() {
+		list = append(list, decode(row))
+	}
+	bySubject := func(x, y Change) int {
+		return cmp.Or(cmp.Compare(x.Topic, y.Topic), cmp.Compare(x.Name, y.Name), cmp.Compare(x.Former, y.Former))
+	}
+	slices.SortFunc(list, func(x, y Change) int { return cmp.Or(bySubject(x, y), cmp.Compare(y.UntilMs, x.UntilMs)) })
+	return slices.CompactFunc(list, func(x, y Change) bool { return bySubject(x, y) == 0 })
+}
+
+// Waiting returns the Changes whose deadline is still to come.
+func (b *Book) Waiting() []Change {
+	return slices.DeleteFunc(b.Changes(), func(c Change) bool { return !b.Waits(c) })
+}
+
+func decode(row state.Change) (c Change) {
+	_ = json.Unmarshal([]byte(row.Data), &c) // A malformed row has no deadline, and is swept.
+	return c
+}
+
+func (b *Book) newChange(name, topic, former string) Change {
+	return Change{name, topic, former, clock.ExpiryMs(b.Clock) + Time.Milliseconds()}
+}
+
+func (b *Book) usesLog() bool { return b.Level() >= format.Level7 && !b.Journal.Forked() }
+
+// Run calls Sweep on every replica until ctx ends.
+func (b *Book) Run(ctx context.Context) error {
+	for range lifecycle.Ticks(ctx, b.Clock, sweepInterval, nil) {
+		b.Sweep()
+	}
+	return nil
+}
+
+// Sweep removes the changes that have ended, and repeats the writes that have failed.
+func (b *Book) Sweep() {
+	lasting := slices.DeleteFunc(b.Changes(), func(c Change) bool { return b.Waits(c) || !b.Threatens(c) })
+	hasEnded := func(c Change) bool { // The margin spares a change whose deadline has passed just now.
+		return c.UntilMs+sweepInterval.Milliseconds() < clock.ExpiryMs(b.Clock) && !slices.Contains(lasting, c)
+	}
+	b.mu.Lock()
+	b.isDirty = b.isDirty || slices.ContainsFunc(b.local.Changes, hasEnded)
+	b.local.Changes = slices.DeleteFunc(b.local.Changes, hasEnded)
+	b.mu.Unlock()
+	b.NoteSettings()
+	for _, row := range b.Tables.Graces() {
+		if hasEnded(decode(row)) {
+			b.propose(state.GracePut(row.Group, row.Topic, ""))
+		}
+	}
+}
+
+func (b *Book) propose(row state.Change) {
+	if b.usesLog() {
+		_ = b.Journal.Accepting().Propose(nil, row) // The master's next sweep repeats it.
+	}
+}

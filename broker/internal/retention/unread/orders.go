@@ -1,0 +1,136 @@
+package unread
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/castor-mq/castor/broker/internal/retention/grace"
+	"github.com/castor-mq/castor/broker/internal/retention/waiting"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// This file has what is logged before an operator's order. One that makes older messages owed is preceded by the
+// offsets from which the topic is kept so far, and the next measurement lowers them as far as the share allows.
+// One that releases messages is preceded by its grace.
+
+// BeforeUpdate returns what precedes the next configuration of a topic.
+func (s *Service) BeforeUpdate(old, next *body.TopicConfig) []state.Change {
+	changes := s.Grace.NoteTopic(old, next)
+	if keeping := grace.Keeping(next); keeping != "" && keeping != grace.Keeping(old) {
+		changes = append(changes, s.bounds(old.TopicName)...)
+	}
+	return changes
+}
+
+// BeforeRewind returns what precedes a reset of offsets in a topic.
+func (s *Service) BeforeRewind(topic string) []state.Change {
+	if _, isKept := slices.BinarySearch(s.keptTopics(), topic); !isKept || s.Journal.Forked() {
+		return nil
+	}
+	return s.bounds(topic)
+}
+
+func (s *Service) bounds(topic string) (changes []state.Change) {
+	firstKept := s.FirstKeptOfAll()
+	for _, q := range queuesOf(s.Queues, topic) {
+		first, isKept := firstKept[q]
+		if !isKept {
+			first = q.Max()
+		}
+		changes = append(changes, state.KeepFromPut(topic, q.ID, first))
+	}
+	return changes
+}
+
+// BeforeSkip returns what precedes an order by which a consumer group passes messages of a topic.
+func (s *Service) BeforeSkip(topic string) (changes []state.Change) {
+	if _, isKept := slices.BinarySearch(s.keptTopics(), topic); !isKept && !rocketmq.IsGroupTopic(topic) {
+		return nil
+	}
+	for _, h := range s.holds(func(b *backlog) (int64, bool) { return b.from, b.Topic == topic }) {
+		changes = append(changes, s.Grace.NoteHold(h)...)
+	}
+	return changes
+}
+
+// BeforeRemoval returns what precedes an order that deletes or empties topics, or ends subscriptions to them.
+// It covers their retries and dead letters too. It may block.
+func (s *Service) BeforeRemoval(topics map[string]bool) (changes []state.Change) {
+	for _, h := range s.holds(func(b *backlog) (int64, bool) {
+		losesOwner := topics[b.owner] && b.held < b.Max()
+		return b.held, topics[b.Topic] || losesOwner
+	}) {
+		s.mu.RLock()
+		h.Bytes = s.sizes[h.Topic]
+		s.mu.RUnlock()
+		h.Start = h.At
+		for id, from := range h.From {
+			if q := s.Queues.Get(h.Topic, id); q != nil && max(from, q.Min()) < q.Max() {
+				u, _ := q.At(max(from, q.Min())) // Without the unit, the whole log is searched.
+				h.Start = min(h.Start, u.Phy)
+			}
+		}
+		for _, r := range s.Tables.Incarnation(h.Topic) {
+			h.Ranges = append(h.Ranges, state.LogRange{From: r.From, To: min(r.To, h.At)})
+		}
+		changes = append(changes, s.Grace.NoteHold(h)...)
+	}
+	return changes
+}
+
+// holds returns a hold for each topic of the chosen backlogs.
+func (s *Service) holds(choose func(*backlog) (from int64, isChosen bool)) (list []grace.Hold) {
+	index := map[string]int{}
+	for _, b := range s.backlogs() {
+		from, isChosen := choose(b)
+		if !isChosen {
+			continue
+		}
+		if _, ok := index[b.Topic]; !ok {
+			index[b.Topic] = len(list)
+			list = append(list, grace.Hold{
+				Topic: b.Topic, Owner: b.owner, From: map[int32]int64{}, At: s.Store.Dispatched(),
+			})
+		}
+		list[index[b.Topic]].From[b.ID] = s.keptFrom(b.Queue, from)
+	}
+	return list
+}
+
+// Deleted lists the kept messages of deleted topics that have their grace. Topics of one name share the place of
+// their copies, so it takes the largest.
+func (s *Service) Deleted() (list []waiting.Deleted) {
+	seen := map[string]bool{}
+	holds := lastOfEach(grace.HoldsIn(s.Grace.Waiting()))
+	slices.SortStableFunc(holds, func(a, b grace.Hold) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	for _, h := range holds {
+		exists := s.isCurrent(h)
+		if seen[h.Topic] && !exists {
+			continue
+		}
+		seen[h.Topic] = seen[h.Topic] || !exists
+		restored, _ := s.Tables.Restored(h.Topic)
+		list = append(list, waiting.Deleted{
+			Topic: h.Topic, From: h.From, Ranges: h.Ranges, Start: h.Start, Bytes: h.Bytes,
+			Restoring: restored.Contains(h.At - 1), Exists: exists,
+		})
+	}
+	return list
+}
+
+// lastOfEach returns the last hold with ranges of each topic, which covers the earlier ones.
+func lastOfEach(holds []grace.Hold) (list []grace.Hold) {
+	for _, h := range slices.Backward(holds) {
+		isSame := func(later grace.Hold) bool { return later.Topic == h.Topic && later.Ranges.Contains(h.At-1) }
+		if h.Ranges != nil && !slices.ContainsFunc(list, isSame) {
+			list = append(list, h)
+		}
+	}
+	return list
+}
+
+func (s *Service) isCurrent(h grace.Hold) bool {
+	return s.Meta.IsStored(h.Topic) && s.Tables.Belongs(h.Topic, h.At-1)
+}

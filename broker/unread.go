@@ -1,0 +1,69 @@
+package broker
+
+import (
+	"strconv"
+
+	"github.com/castor-mq/castor/broker/internal/kinds/kind"
+	"github.com/castor-mq/castor/broker/internal/retention/grace"
+	"github.com/castor-mq/castor/broker/internal/retention/unread"
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/store"
+)
+
+// This file connects the keeping of unread messages, and the grace of the orders that release them.
+
+func startUnread(b *Broker) kind.Service {
+	b.grace = &grace.Book{
+		Settings: b.retentionSettings, Level: b.store.Level, Tables: b.store.State, Journal: b.journal,
+		Clock: b.clk, Log: b.log, FS: b.fs, Dir: b.store.Dir(),
+	}
+	b.grace.Load()
+	b.unread = unread.New(unread.Deps{
+		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, Pins: b.store.Pins, Journal: b.journal,
+		Meta: b.meta, Copies: b.waiting, Refusals: b.refusals, Log: b.log, OtherPins: b.relocation.PinnedBytes,
+		FirstUncommitted: b.offsets.FirstUncommitted, OldestLease: b.derived.pop.OldestLease,
+		FirstOpenLetter: b.deadLetters.FirstOpen, TimerBytes: b.derived.timers.PendingBytes, Grace: b.grace,
+		OffsetByTime: b.store.OffsetByTime, UsesColdStorage: func() bool { return b.store.ColdStatus().Catalog.Active },
+		DeletesBelow: func(c *conf.Broker, atMs int64) int64 { return b.store.DeletesBelow(retentionOf(c), atMs) },
+	})
+	b.grace.Threatens = b.unread.Threatens
+	b.offsets.Account.Keeper = b.unread
+	b.waiting.Deleted = b.unread.Deleted
+	b.waiting.FirstOwed = b.unread.FirstOwed
+	b.waiting.Exclusively = b.meta.WhileTopicsStay
+	b.store.Pins.HasUnread.Store(new(b.unread.HasUnreadBelow))
+	b.store.SetGrace(func() (store.Retention, int64) {
+		c, untilMs := b.grace.InForce()
+		return retentionOf(c), untilMs
+	})
+	return kind.Service{Master: b.unread, Run: b.grace.Run, Admit: b.unread.Admit, Waiting: b.unread.Waiting}
+}
+
+// retentionSettings returns the settings with the retention of cold storage that the catalog has.
+func (b *Broker) retentionSettings() *conf.Broker {
+	c := *b.conf.Load()
+	c.ColdStoreReservedTime = int32(b.archive.ReservedHours())
+	return &c
+}
+
+func (b *Broker) retentionInForce() *conf.Broker {
+	c, _ := b.grace.InForce()
+	return c
+}
+
+// longestReserve returns the hours for which cold storage keeps segments for the sake of a topic.
+func (b *Broker) longestReserve() int64 {
+	hours := b.meta.LongestReserveHours()
+	for _, c := range b.grace.Waiting() {
+		if former, err := strconv.ParseInt(c.Former, 10, 64); err == nil && c.Name == schema.Reserve {
+			hours = max(hours, former)
+		}
+	}
+	return hours
+}
+
+func (b *Broker) liteLifetime(t *body.TopicConfig) (minutes, minMs int64) {
+	return grace.Lifetime(t, schema.LiteExpiration, b.grace.Waiting()), b.retentionInForce().MinLiteTTl
+}

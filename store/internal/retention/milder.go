@@ -1,0 +1,62 @@
+package retention
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/castor-mq/castor/internal/storage/projection/pins"
+)
+
+// While a change of the policy has its grace, a milder policy decides what is deleted. Package
+// broker/internal/retention/grace keeps the former values and the deadlines.
+
+// InForce returns the policy for the next deletion, and the deletion that waits, if there is one.
+func (c *Cleaner) InForce() (*Policy, pins.Grace) {
+	p := c.Policy.Load()
+	hasUnread := c.Pins.HasUnread.Load()
+	if hasUnread == nil || c.Milder == nil {
+		return p, pins.Grace{}
+	}
+	milder, untilMs := c.Milder()
+	milder.Keep = max(milder.Keep, p.Keep)
+	// The store gets a new policy just before the broker has the new settings, and so a deadline.
+	untilMs = cmp.Or(untilMs, c.Clock.NowMs())
+	below := c.DeletesBelow(p, &milder, untilMs)
+	if below <= c.Log.Min() || !(*hasUnread)(below) {
+		return p, pins.Grace{}
+	}
+	full := milder.CleanForced
+	if !milder.Force {
+		full = max(full, p.WarningLevel)
+	}
+	if max(c.DiskUsed()) > full { // The disk is full by the former values. It gets just enough room.
+		milder = *p
+		milder.Batch = 1
+	}
+	return &milder, pins.Grace{Below: below, Until: time.UnixMilli(untilMs)}
+}
+
+// DeletesBelow estimates the log offset below which a policy deletes at a time, where it differs from a milder one.
+func (c *Cleaner) DeletesBelow(p, milder *Policy, atMs int64) (below int64) {
+	if c.Cold.Catalog().Active { // Local segments are only copies.
+		return 0
+	}
+	last := c.Log.SegmentBase(c.Log.Dispatched.Load())
+	isNewHour := func(hour int) bool { return !slices.Contains(milder.Hours, hour) }
+	if p.Keep < milder.Keep || p.MaxUsed < milder.MaxUsed || slices.ContainsFunc(p.Hours, isNewHour) {
+		below = c.storedBefore(atMs-p.Keep.Milliseconds(), last)
+	}
+	if isSooner := !milder.Force || p.CleanForced < milder.CleanForced; !p.Force || !isSooner {
+		return below
+	}
+	if excess := max(c.DiskUsed()) - p.CleanForced; excess > 0 {
+		disk, err := c.measureRoom(p, false)
+		if logUsed, _ := c.DiskUsed(); err != nil || logUsed < p.CleanForced+excess {
+			return last // No deletion may bring that disk below the ratio.
+		}
+		segments := disk.Total/100*int64(excess)/disk.SegmentSize + 1
+		below = max(below, min(c.Log.Min()+min(segments, disk.Segments)*disk.SegmentSize, last))
+	}
+	return below
+}
