@@ -131,12 +131,11 @@ func TestOfflineGroupIsJudgedByItsLastMembers(t *testing.T) {
 			time.Sleep(time.Minute)
 		}, offline, missed},
 		"a nightly job": {func(a application) {
-			a.push("c").leaveG("c")
-			time.Sleep(noted)
+			a.define(map[string]string{"+alerts.lagging": "false"})
 			a.push("c").leaveG("c")
 		}, "", missed},
-		"stopped, but must always run": {func(a application) {
-			a.define(map[string]string{"+lag.alerts": "true"})
+		"defined and stopped": {func(a application) {
+			a.define(nil)
 			a.push("c").leaveG("c")
 		}, offline, missed},
 		"exempt": {live: func(a application) {
@@ -187,7 +186,7 @@ func TestConnectedPullConsumerIsJudgedByItsPulls(t *testing.T) {
 }
 
 func TestStoppedGroupThatNeverCommitsIsJudgedByItsPulls(t *testing.T) {
-	const expiring = "CastorMessagesExpiring G T"
+	const expiring = "CastorConsumerLagging G T; CastorMessagesExpiring G T (offline)"
 	for name, c := range map[string]struct {
 		live func(application, *peer)
 		want string
@@ -206,7 +205,7 @@ func TestStoppedGroupThatNeverCommitsIsJudgedByItsPulls(t *testing.T) {
 		"was killed": {func(_ application, p *peer) {
 			p.pull("G", "T", 0, 0)
 			p.Close()
-		}, "CastorConsumerLagging G T; " + expiring + " (offline)"},
+		}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {

@@ -35,7 +35,7 @@ const (
 )
 
 var brokenApplications = map[string]catalogued{
-	"ReleaseNeverStarts": {"waiting MessagesExpiring", 20, missedAlert, func(s *service) {
+	"ReleaseNeverStarts": {namedAsLate, 20, missedAlert, func(s *service) {
 		s.at(faultMinute, s.listener(consumesAll).shutDown)
 	}},
 	"FirstReleaseEndsAtOnce": {"waiting", 20, "missed", func(s *service) { s.listener(consumesAll).shutDown() }},
@@ -98,7 +98,7 @@ var brokenApplications = map[string]catalogued{
 		s.listener(consumesAll)
 		s.at(faultMinute, func() { s.define(func(g *body.SubscriptionGroupConfig) { g.ConsumeEnable = false }) })
 	}},
-	"JobLosesItsSchedule": {"waiting MessagesExpiring", 20, missedAlert, func(s *service) {
+	"JobLosesItsSchedule": {namedAsLate, 20, missedAlert, func(s *service) {
 		s.worker(acknowledgesAll).kill()
 		s.at(faultMinute-1, func() { s.worker(acknowledgesAll).kill() })
 	}},
@@ -173,6 +173,7 @@ var healthyApplications = map[string]catalogued{
 		})
 	}},
 	"JobWithoutShutdown": {named: "waiting", start: func(s *service) {
+		s.decline("alerts.lagging")
 		for minute := 1; minute < lastMinute; minute += 30 {
 			s.at(minute, func() { s.worker(acknowledgesAll).kill() })
 			s.at(minute+1, func() { s.produce(1) })
@@ -230,7 +231,7 @@ var healthyApplications = map[string]catalogued{
 		s.at(faultMinute-1, func() { i.data.ConsumerDataSet[0].MessageModel, i.work = body.Broadcasting, fetchesAll })
 	}},
 	"NightlyJob": {named: "waiting", start: func(s *service) {
-		s.define(func(*body.SubscriptionGroupConfig) {})
+		s.decline("alerts.lagging")
 		for _, minute := range []int{1, faultMinute, faultMinute + 30} {
 			s.at(minute, func() { s.run(body.ConsumeActively, consumesAll, s.name).shutDown() })
 		}

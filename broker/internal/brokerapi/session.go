@@ -54,7 +54,7 @@ type Sessions interface {
 	Heartbeat(call Call, data *body.HeartbeatData) (resend bool, err error)
 	// NoteDeparture precedes Unregister. goodbye means that the consumer itself has asked to leave its
 	// group. Otherwise its proxy has lost it.
-	NoteDeparture(s Session, consumerGroup, clientID string, goodbye bool)
+	NoteDeparture(s Session, consumerGroup string, goodbye bool)
 	// Unregister removes a session from the named groups. Either name may be empty.
 	Unregister(s Session, producerGroup, consumerGroup string)
 	// Disconnect removes a closed session from all groups.

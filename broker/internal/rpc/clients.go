@@ -70,7 +70,7 @@ func (x *ClientHandlers) PrepareGroups(r *remoting.Request) error {
 // Unregister serves UNREGISTER_CLIENT.
 func (x *ClientHandlers) Unregister(r *remoting.Request, h *header.UnregisterClientRequest) error {
 	_, lost := r.Ext(adminext.LostClientField)
-	x.Sessions.NoteDeparture(SessionOf(r.Conn), h.ConsumerGroup, h.ClientID, !lost)
+	x.Sessions.NoteDeparture(SessionOf(r.Conn), h.ConsumerGroup, !lost)
 	x.Sessions.Unregister(SessionOf(r.Conn), h.ProducerGroup, h.ConsumerGroup)
 	if member, named := r.Ext(receipt.MemberField); named {
 		x.LeaveBroadcast(h.ConsumerGroup, member)

@@ -48,7 +48,6 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 		lacksMember = r.usesOtherFilters(d.GroupName, stated)
 	}
 	m.consumeType = d.ConsumeType
-	wasAutomatic := m.tellsCommitMode() && r.recordedAutomatic(d.GroupName, stated)
 	fresh := r.Group(d.GroupName) == nil && len(r.deps.Tables.OffsetsOfGroup(d.GroupName)) == 0
 	r.mu.Lock()
 	g := r.consumers[d.GroupName]
@@ -57,9 +56,7 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 		g = &Group{name: d.GroupName, members: memberSet{}, classes: classes{}}
 		r.consumers[g.name] = g
 		g.visit = visit{sinceMs: r.deps.Clock.NowMs(), only: m.ClientID, fresh: fresh}
-		last, wasOnline := r.departed[g.name]
-		reconnects := last.only == m.ClientID && !last.unregistered
-		if wasOnline && !reconnects {
+		if last, wasOnline := r.departed[g.name]; wasOnline && last.only != m.ClientID {
 			g.visit.only = ""
 		}
 		delete(r.departed, g.name)
@@ -73,9 +70,6 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 	previous := g.members[m.Session]
 	m.inherit(previous, stated)
 	g.noteChanges(&m, previous, r.deps.Clock.Now())
-	if m.tellsCommitMode() && g.commits.answered == 0 {
-		g.commits.automatic = wasAutomatic
-	}
 	g.classes.add(&m)
 	g.classes.remove(previous)
 	if awaited != nil && d.MessageModel != body.Broadcasting && r.protects(g.name) {
@@ -162,7 +156,7 @@ func (g *Group) publishLocked(s Settings) *Settings {
 	s.Subscriptions = g.classes.union()
 	s.mixed = len(list) > 1
 	s.split = slices.ContainsFunc(list, func(c *class) bool { return c.party != list[0].party })
-	s.pushed = s.ConsumeType == body.ConsumeActively && g.commits.automatic
+	s.pushed = false
 	for _, c := range g.classes {
 		s.pushed = s.pushed || c.pushes || c.listens
 	}
@@ -354,23 +348,19 @@ func (r *Registry) leaveConsumerLocked(s brokerapi.Session, group string) {
 			break
 		}
 	}
-	g.visit.unregistered = g.members[s].unregistered
-	if g.visit.unregistered {
+	if g.members[s].unregistered {
 		r.silences.end(consumerID{group, g.members[s].ClientID})
 	}
 	g.ids.Store(nil)
 	ended := g.classes.remove(g.members[s])
 	isNewlySplit := g.Settings().split && r.deps.Clock.NowMs()-g.splitMs < adminext.MaxLag.Milliseconds()
-	if ended && g.visit.unregistered && isNewlySplit {
+	if ended && g.members[s].unregistered && isNewlySplit {
 		g.visit.replaced = g.members[s].subscriptions
 	}
 	delete(g.members, s)
 	if len(g.members) == 0 {
 		delete(r.consumers, group)
-		r.departed[g.name] = sighting{
-			visit: g.visit, settings: g.Settings().topicsOnly(), atMs: r.deps.Clock.NowMs(),
-			asFollower: r.deps.Journal.Accepting() == nil,
-		}
+		r.departed[g.name] = sighting{visit: g.visit, settings: g.Settings().topicsOnly(), atMs: r.deps.Clock.NowMs()}
 	} else if ended || g.Mixed() {
 		r.arrangeLocked(g)
 		g.publishLocked(*g.Settings())
@@ -384,5 +374,5 @@ func (s *Settings) topicsOnly() *Settings {
 	for topic := range s.Subscriptions {
 		topics[topic] = MatchAll
 	}
-	return &Settings{ConsumeType: s.ConsumeType, Model: s.Model, Subscriptions: topics, pushed: s.pushed}
+	return &Settings{ConsumeType: s.ConsumeType, Model: s.Model, Subscriptions: topics}
 }

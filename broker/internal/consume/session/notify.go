@@ -28,7 +28,6 @@ func (r *Registry) Run(ctx context.Context) error {
 			r.Expire(r.deps.Clock.NowMs() - r.deps.Config().ChannelExpiredTimeout)
 			r.recent.clear()
 			r.notePresence()
-			r.askCommitModes()
 		}
 	}
 }

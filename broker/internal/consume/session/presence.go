@@ -18,11 +18,9 @@ import (
 // adminext.MaxLag does not end a run, so an application that restarts again and again has one.
 type Run struct {
 	Online bool
-	// ReadsAhead means that pull consumers are online, whose application decides when to commit. Pops
+	// ReadsAhead means that pull consumers are online, which may keep their offsets elsewhere. Pops
 	// means that the online members pop.
 	ReadsAhead, Pops bool
-	// Stopped means that the last member has unregistered.
-	Stopped bool
 	// Single means that the group has had only this run, with one client.
 	Single bool
 	// SinceMs is 0 if it is unknown. UntilMs is the present until the end is known.
@@ -34,15 +32,11 @@ type presence struct {
 	// Left holds the topics in which the group has offsets or a subscription, and that its members lack.
 	Left      []string `json:"left,omitempty"`
 	Broadcast bool     `json:"broadcast,omitempty"`
-	Stopped   bool     `json:"stopped,omitempty"`
 	// Only is the client id of the only member that the group has ever had, or "". The last Run lasted
 	// from SinceMs to UntilMs, which is 0 until it has ended.
 	Only    string `json:"only,omitempty"`
 	SinceMs int64  `json:"sinceMs,omitempty"`
 	UntilMs int64  `json:"untilMs,omitempty"`
-	// The group has last come online at ArrivedMs. Client is the id of all its members since, or "".
-	ArrivedMs int64  `json:"arrivedMs,omitempty"`
-	Client    string `json:"client,omitempty"`
 }
 
 var presenceNotes = note.Table[presence]{Subject: note.Presence}
@@ -89,7 +83,7 @@ func (r *Registry) LastRun(group string) Run {
 			ReadsAhead: s.ConsumeType == body.ConsumeActively && !s.pushed, Pops: s.ConsumeType == body.ConsumePop,
 		}
 	}
-	return Run{Stopped: p.Stopped, Single: p.Only != "", SinceMs: p.SinceMs, UntilMs: cmp.Or(p.UntilMs, nowMs)}
+	return Run{Single: p.Only != "", SinceMs: p.SinceMs, UntilMs: cmp.Or(p.UntilMs, nowMs)}
 }
 
 // runSince returns the start of the run to which a member at a time belongs.

@@ -17,14 +17,12 @@ func (s *Settings) assigns() bool {
 	return s != nil && s.ConsumeType == body.ConsumeActively && len(s.Subscriptions) == 0
 }
 
-// LastSubscription returns how a group has last asked for a topic. Without a record, the group counts
-// as a service of push consumers, which is owed the most, unless its online members assign their queues.
+// LastSubscription returns how a group has last asked for a topic. Without a record, its online members tell.
 func (r *Registry) LastSubscription(group, topic string) state.Subscription {
 	if s, ok := r.deps.Tables.Subscription(group, topic); ok || message.IsRetryTopic(topic) {
 		return s
 	}
-	assigns := r.Group(group).Settings().assigns()
-	return state.Subscription{Assigned: assigns, Pushed: !assigns}
+	return state.Subscription{Assigned: r.Group(group).Settings().assigns()}
 }
 
 func (r *Registry) records(group, topic string, s *Settings) bool {
@@ -58,7 +56,7 @@ func (r *Registry) noteAssignments(term *journal.Term, group string, s *Settings
 	if !s.assigns() {
 		return
 	}
-	next := state.Subscription{Assigned: true, Pushed: s.pushed}
+	next := state.Subscription{Assigned: true}
 	for _, topic := range withOffsets {
 		old, known := r.deps.Tables.Subscription(group, topic)
 		hasSubscribed := known && !old.Assigned

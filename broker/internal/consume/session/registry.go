@@ -69,8 +69,7 @@ type Registry struct {
 	clients       map[brokerapi.Session]*client
 	producersByID map[string][]producerRef // the newest session of a client id is last
 	lastSeq       int64
-	changed       map[string]struct{}  // consumer groups whose members must be notified
-	silent        map[string]time.Time // consumer groups that have not told their commitMode, and since when
+	changed       map[string]struct{} // consumer groups whose members must be notified
 	isMaster      bool
 }
 
@@ -141,7 +140,6 @@ type Group struct {
 	joined  time.Time // When the newest member has joined.
 	members memberSet
 	visit   visit
-	commits commitMode
 	splitMs int64   // When the members last began to form several parties.
 	classes classes // Invariant: it counts the members whose subscriptions are known, and the awaited.
 }
@@ -192,7 +190,6 @@ func New(deps Deps) *Registry {
 		wake:          lifecycle.NewSignal(),
 		consumers:     map[string]*Group{},
 		departed:      map[string]sighting{},
-		silent:        map[string]time.Time{},
 		producers:     map[string]memberSet{},
 		clients:       map[brokerapi.Session]*client{},
 		producersByID: map[string][]producerRef{},

@@ -2,10 +2,12 @@ package session
 
 import (
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -77,7 +79,8 @@ func (s *silences) expire(now time.Time) {
 // there is no answer. It does so at once, and returns false, if the question might stall the consumer.
 func (r *Registry) askRunningInfo(g *Group, m *Member, done func(*body.ConsumerRunningInfo)) (asked bool) {
 	id := consumerID{g.name, m.ClientID}
-	lacksOffsets := m.tellsCommitMode() && !g.Broadcasting() && !r.hasAllOffsets(g.name, m.subscriptions)
+	pullsWithJava := m.consumeType == body.ConsumeActively && m.Language == code.Java
+	lacksOffsets := pullsWithJava && !g.Broadcasting() && !r.hasAllOffsets(g.name, m.subscriptions)
 	if lacksOffsets || !r.silences.admit(id, r.deps.Clock.Now()) {
 		done(nil)
 		return false
@@ -98,4 +101,24 @@ func (r *Registry) askRunningInfo(g *Group, m *Member, done func(*body.ConsumerR
 		done(&info)
 	})
 	return true
+}
+
+// hasAllOffsets looks at the topics of a group's subscriptions, or else at those of its offsets.
+func (r *Registry) hasAllOffsets(group string, subscriptions map[string]*Subscription) bool {
+	topics := slices.Collect(maps.Keys(subscriptions))
+	if len(topics) == 0 {
+		topics = r.deps.Tables.OffsetTopics([]string{group})[group]
+	}
+	topics = slices.DeleteFunc(topics, func(t string) bool {
+		return message.IsRetryTopic(t) || !r.deps.Meta.IsStored(t)
+	})
+	for _, name := range topics {
+		topic := r.deps.Meta.Topic(name)
+		for id := int32(0); topic != nil && id < topic.ReadQueueNums; id++ {
+			if _, ok := r.deps.Tables.Offset(group, name, id); !ok {
+				return false
+			}
+		}
+	}
+	return len(topics) > 0
 }

@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/store/state"
 )
 
 func TestAGeneratedIDIsOneProcess(t *testing.T) {
@@ -88,18 +90,38 @@ func TestASilenceHoldsForOneGroupUntilAShutdown(t *testing.T) {
 	f.RefreshSubscriptions(s, "H")
 	s.Events()[1].Answer(&brokerapi.EventReply{Body: []byte("{}")}, nil)
 	prints(t, "0", len(f.join(d).Events()))
-	f.NoteDeparture(s, "G", f.MemberID("G", s), true)
+	f.NoteDeparture(s, "G", true)
 	f.Unregister(s, "", "G")
 	prints(t, "1", len(f.join(d).Events()))
 }
 
-func TestAQuestionThatIsLeftOutCostsTheGroupNoPause(t *testing.T) {
+func puller(group string) *body.HeartbeatData {
+	d := consumer("a", group, tag("T", "*", 1), tag("U", "*", 1))
+	d.ConsumerDataSet[0].ConsumeType = body.ConsumeActively
+	return d
+}
+
+func (f *fixture) commitAll(group string) {
+	f.Commit(state.OffsetPut(group, "T", 0, 0), state.OffsetPut(group, "U", 0, 0))
+}
+
+func TestAConsumerThatAssignsItsQueuesIsNotAskedForItsStart(t *testing.T) {
+	f, d := newFixture(t), puller("G")
+	d.ConsumerDataSet[0].SubscriptionDataSet = nil
+	f.commitAll("G")
+	first, second := f.join(d), f.join(d)
+	prints(t, "0 0", len(first.Events()), len(second.Events()))
+	f.beat(second, puller("G"))
+	prints(t, "1", len(second.Events()))
+}
+
+func TestAPullConsumerIsJudgedByItsPullsWhateverWasRecorded(t *testing.T) {
 	f := newFixture(t)
+	f.deps.Level = func() format.Level { return format.Level6 }
+	recorded := state.Subscription{Pushed: true}
+	f.Commit(state.SubscriptionPut("G", "T", recorded), state.SubscriptionPut("G", "U", recorded))
 	f.commitAll("G")
 	s := f.join(puller("G"))
-	f.RefreshSubscriptions(s, "G")
-	f.Clock.Advance(statusTimeout)
-	prints(t, "1 1", f.round(s, "true"), f.round(s, "true"))
-	f.Clock.Advance(retryPause)
-	prints(t, "2", f.round(s, "true"))
+	f.awaitNotes()
+	prints(t, "0 true false", len(s.Events()), f.LastRun("G").ReadsAhead, f.LastSubscription("G", "T").Pushed)
 }

@@ -1,10 +1,8 @@
 package session
 
 import (
-	"cmp"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
@@ -34,8 +32,6 @@ type visit struct {
 	only string
 	// fresh means that the group had no offsets before.
 	fresh bool
-	// unregistered means that the member that has left last had unregistered.
-	unregistered bool
 	// replaced has the topics of a party that has shut down soon after another had joined, until that is noted.
 	replaced map[string]*Subscription
 }
@@ -43,47 +39,21 @@ type visit struct {
 // sighting is a group that is online, or has been since the last round of notes.
 type sighting struct {
 	visit
-	settings *Settings // It is nil if the broker has had no heartbeat.
+	settings *Settings
 	online   bool
 	atMs     int64
-	// asFollower means that the broker could not write when the group departed.
-	asFollower bool
-	// hasWaited means that a round has passed in which the broker could not write.
-	hasWaited bool
 }
 
 // NoteDeparture implements brokerapi.Sessions.
-func (r *Registry) NoteDeparture(s brokerapi.Session, group, clientID string, goodbye bool) {
-	p, _ := r.presence(group)
+func (r *Registry) NoteDeparture(s brokerapi.Session, group string, goodbye bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	switch g := r.consumers[group]; {
-	case g == nil && goodbye:
-		r.acceptLateGoodbyeLocked(strings.Clone(group), clientID, p)
-	case g != nil && g.members[s] != nil:
+	if g := r.consumers[group]; g != nil && g.members[s] != nil {
 		g.members[s].unregistered = goodbye
 		if !goodbye {
 			r.awaitLocked(g, g.members[s])
 		}
 	}
-}
-
-// acceptLateGoodbyeLocked handles a client that has reconnected, and unregisters before its next heartbeat.
-// That counts only if it was alone, because nothing tells what has become of other members.
-func (r *Registry) acceptLateGoodbyeLocked(group, clientID string, p presence) {
-	nowMs := r.deps.Clock.NowMs()
-	s, hasDeparted := r.departed[group]
-	if !hasDeparted {
-		s = sighting{visit: visit{sinceMs: p.ArrivedMs, only: p.Client}, atMs: cmp.Or(p.UntilMs, nowMs)}
-	}
-	if s.only == "" || s.only != clientID || nowMs-s.atMs > awaitTime.Milliseconds() {
-		return
-	}
-	s.unregistered = true
-	s.asFollower = r.deps.Journal.Accepting() == nil
-	r.departed[group] = s
-	r.changed[group] = struct{}{}
-	r.wake.Send()
 }
 
 func (r *Registry) takesNotes(group string) bool {
@@ -120,19 +90,12 @@ func (r *Registry) noteDeparted(group string) {
 	}
 }
 
-// takeSightings returns the groups that are online or have departed, and forgets the latter. A broker that
-// cannot write keeps them for one more round, because an election may be about to make it master.
-func (r *Registry) takeSightings(canWrite bool) map[string]sighting {
+// takeSightings returns the groups that are online or have departed, and forgets the latter.
+func (r *Registry) takeSightings() map[string]sighting {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	seen := r.departed
 	r.departed = map[string]sighting{}
-	for name, s := range seen {
-		if !canWrite && !s.hasWaited {
-			s.hasWaited = true
-			r.departed[name] = s
-		}
-	}
 	for name, g := range r.consumers {
 		if invariant.Enabled {
 			g.checkInvariantsLocked()
@@ -146,7 +109,7 @@ func (r *Registry) takeSightings(canWrite bool) map[string]sighting {
 // notePresence is the round. It brings the notes of all groups up to date, if the broker is master.
 func (r *Registry) notePresence() {
 	term := r.deps.Journal.Accepting()
-	seen := r.takeSightings(term != nil)
+	seen := r.takeSightings()
 	if term == nil {
 		return
 	}
@@ -171,18 +134,13 @@ func (r *Registry) notePresence() {
 
 func (r *Registry) noteSighting(term *journal.Term, group string, s sighting, withOffsets []string) {
 	p, noted := r.presence(group)
-	if p.outdates(s) {
-		return
-	}
 	p = p.after(s, !noted)
-	if s.settings != nil {
-		broadcasts := s.settings.Model == body.Broadcasting
-		if broadcasts && !p.Broadcast && r.deps.BeginsToBroadcast != nil {
-			r.deps.BeginsToBroadcast(group)
-		}
-		p.Broadcast = broadcasts
-		p.Left = r.leftTopics(group, s.settings, withOffsets)
+	broadcasts := s.settings.Model == body.Broadcasting
+	if broadcasts && !p.Broadcast && r.deps.BeginsToBroadcast != nil {
+		r.deps.BeginsToBroadcast(group)
 	}
+	p.Broadcast = broadcasts
+	p.Left = r.leftTopics(group, s.settings, withOffsets)
 	r.noteReplacement(term, group, s.replaced)
 	r.noteAssignments(term, group, s.settings, withOffsets)
 	r.putPresence(term, group, p)
@@ -190,43 +148,21 @@ func (r *Registry) noteSighting(term *journal.Term, group string, s sighting, wi
 
 func (r *Registry) putPresence(term *journal.Term, group string, p presence) {
 	if put, differs := presenceNotes.Update(r.deps.Tables, note.Key{Group: group}, p); differs {
-		_ = term.Propose(nil, put) // A group whose departure also fails in the round counts as lost.
+		_ = term.Propose(nil, put) // The next round repairs a failure.
 	}
 }
 
 func (p presence) isRunning() bool { return p.SinceMs != 0 && p.UntilMs == 0 }
 
-// outdates reports whether a former master has noted an event after a departure that this broker saw as a follower.
-func (p presence) outdates(s sighting) bool {
-	return s.asFollower && s.atMs < max(p.ArrivedMs, p.UntilMs)
-}
-
-// precedes reports whether the noted members had left before those of a sighting came.
-func (p presence) precedes(s sighting) bool {
-	isLater := s.online || p.UntilMs < s.sinceMs
-	return !p.isRunning() && isLater
-}
-
 // after returns the note with the run of a sighting. isFirst means that the group had no note.
 func (p presence) after(s sighting, isFirst bool) presence {
 	next := presence{Left: p.Left, Broadcast: p.Broadcast, SinceMs: p.runSince(s.atMs)}
-	isNewVisit := p.precedes(s)
-	next.ArrivedMs = min(p.ArrivedMs, s.atMs)
-	if isNewVisit {
-		next.ArrivedMs = s.sinceMs
-	}
-	if isNewVisit || p.Client == s.only {
-		next.Client = s.only
-	}
 	isNew := isFirst && s.fresh
-	isRecurringJob := p.Stopped && isNewVisit
-	continues := p.Only == s.only && !isRecurringJob && next.SinceMs == p.SinceMs
+	continues := p.Only == s.only && next.SinceMs == p.SinceMs
 	if isNew || continues {
 		next.Only = s.only
 	}
 	if !s.online {
-		hasToldFormerMaster := p.Stopped && !isNewVisit && p.Client == s.only
-		next.Stopped = s.unregistered || hasToldFormerMaster
 		next.UntilMs = s.atMs
 	}
 	return next

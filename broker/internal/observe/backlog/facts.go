@@ -6,7 +6,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/observe/inspect"
 	"github.com/castor-mq/castor/broker/internal/observe/verdict"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
-	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -56,8 +55,7 @@ func (s *Service) Facts(
 	g.ResetMs = func(topic string) int64 { return s.LastResetMs(name, topic) }
 	for _, c := range consumed {
 		g.Topics = append(g.Topics, verdict.Topic{
-			Name: c.Topic, Retry: message.IsRetryTopic(c.Topic), Positions: c.Positions,
-			Subscription: sessions.LastSubscription(name, c.Topic),
+			Name: c.Topic, Positions: c.Positions, Subscription: sessions.LastSubscription(name, c.Topic),
 		})
 	}
 	for _, m := range misses {

@@ -21,7 +21,6 @@ const readBudget = 300 * time.Millisecond
 type report struct {
 	*Service
 	run         session.Run // That of the group which is being described.
-	ages        *Ages
 	deadline    time.Time
 	retries     map[string]int64 // By retry topic.
 	moreRetries bool
@@ -42,14 +41,10 @@ func (s *Service) Report(query adminext.BacklogQuery, allowed func(group string)
 	s.measure(query.Groups, allowed, func(p *pass, c *body.SubscriptionGroupConfig, g *group, positions []position) {
 		if r.deadline.IsZero() {
 			r.deadline = clk.Now().Add(readBudget)
-			r.ages = NewAges(clk, readBudget)
 		}
 		b := r.describe(c, positions)
 		r.run = g.run
-		facts := s.Facts(c, p.survey.Of(c.GroupName), nil)
-		facts.NowMs = clk.NowMs()
-		facts.AgeMs = r.ages.Ms
-		b.Excused = facts.Excuses()
+		b.Excused = s.Facts(c, nil, nil).Excuses()
 		b.Automatic = len(query.Groups) > 0 && !s.Inspect.Meta.IsDefinedGroup(c.GroupName)
 		b.Lag = g.lag
 		b.Rates = g.history.rates(p.nowMs, g.totals)

@@ -21,7 +21,7 @@ var verdictSection = section{metrics: []Metric{
 		Labels: []string{"consumer_group", "topic", "offline"},
 		Help: "Age of the oldest message that a consumer group should have consumed. It leaves out what connected " +
 			"pull consumers have read, messages within their invisible time, queues that no member asks for, " +
-			"and groups that are catching up, stopped or exempt.",
+			"and groups that are catching up or exempt.",
 		Collect: perJudgedTopic(collectOverdue),
 	},
 	{

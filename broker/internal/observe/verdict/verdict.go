@@ -48,7 +48,6 @@ type Group struct {
 type Topic struct {
 	state.Subscription
 	Name      string
-	Retry     bool
 	Positions []kind.Position
 	Misses    []adminext.Miss
 }
@@ -64,8 +63,6 @@ type Verdict struct {
 	Exempt   string
 	// Topics is in the order of Group.Topics.
 	Topics []Figures
-
-	excused bool
 }
 
 // Figures describes a group in one topic.
@@ -100,7 +97,6 @@ func Judge(g *Group) (v Verdict) {
 	} else if exempt {
 		v.Exempt = "attribute"
 	}
-	v.excused = g.Excuses()
 	for i := range g.Topics {
 		v.Topics = append(v.Topics, g.judgeTopic(&v, &g.Topics[i]))
 	}
@@ -121,46 +117,29 @@ func (g *Group) raises(r *alertrule.Rule) bool {
 var lagging = alertrule.Named(adminext.ConsumerLagging)
 
 // Excuses reports whether the group's lag raises no alert until it is about to expire.
-func (g *Group) Excuses() bool { return !g.raises(&lagging) || g.rests() }
+func (g *Group) Excuses() bool { return !g.raises(&lagging) }
 
-func (g *Group) isThrownAway() bool { return g.Automatic && g.Single && g.hasEndedSoon() }
+// isThrownAway reports whether a client has created the group, and has used it alone and briefly.
+func (g *Group) isThrownAway() bool {
+	return g.Automatic && g.Single && !g.Online && g.UntilMs-g.SinceMs < patienceMs
+}
 
 func (g *Group) demands(attribute string) bool {
 	return strings.EqualFold(g.Attributes[attribute], "true")
 }
 
-func (g *Group) hasEndedSoon() bool { return !g.Online && g.UntilMs-g.SinceMs < patienceMs }
-
-// rests reports whether the group is a job between two runs. Its last member has shut down in order,
-// or its application has asked for messages during a brief run, until none was left.
-func (g *Group) rests() bool {
-	if g.Online || g.demands(schema.LagAlerts) || g.demands(schema.AlertsLagging) {
-		return false
-	}
-	if g.Stopped {
-		return true
-	}
-	return g.hasEndedSoon() && !slices.ContainsFunc(g.Topics, func(t Topic) bool {
-		return t.Pushed || slices.ContainsFunc(t.Positions, func(p kind.Position) bool {
-			oldest, _, _ := p.Unconsumed()
-			hasFailed := t.Retry && p.Remaining() > 0
-			wasLeftOver := !p.Unsubscribed && g.AgeMs(&p, oldest) > g.NowMs-g.UntilMs+adminext.LateMs
-			return hasFailed || wasLeftOver
-		})
-	})
-}
-
 // Due returns the offset of the oldest message that a group should have consumed by now, or End.
 func Due(run session.Run, p *kind.Position) int64 {
 	oldest, next, _ := p.Unconsumed()
-	keepsOffsetElsewhere := run.Stopped && p.Committed == 0 && p.Owed > 0
 	switch {
 	case p.Leased > 0:
 		return min(max(p.AskedBelow, oldest), next)
-	case run.ReadsAhead || keepsOffsetElsewhere:
+	case run.ReadsAhead:
 		oldest = next
 	}
-	if !p.Started && p.Pulled < 0 && p.Owed <= p.End {
+	hasNotBegun := !p.Started && p.Pulled < 0
+	neverCommitted := !run.Online && p.Committed == 0 // It may keep its offsets elsewhere, so its pulls count.
+	if lacksOffset := hasNotBegun || neverCommitted; lacksOffset && p.Owed <= p.End {
 		return max(oldest, p.Owed)
 	}
 	return oldest
@@ -185,7 +164,7 @@ func (g *Group) judgeTopic(v *Verdict, t *Topic) (f Figures) {
 			}
 		default:
 			g.judgeQueue(&f, &late, t.Name, p)
-			if v.excused && !g.Online {
+			if g.Excuses() && !g.Online {
 				f.QuietLag += p.End - Due(g.Run, p)
 			}
 		}
@@ -193,7 +172,7 @@ func (g *Group) judgeTopic(v *Verdict, t *Topic) (f Figures) {
 	if g.Online && f.OverdueMs > patienceMs && f.OverdueMs != UnknownAge {
 		f.allowForProgress(late, g.NowMs-max(g.SinceMs, g.ResetMs(t.Name)), g.ReadsAhead)
 	}
-	if v.excused {
+	if g.Excuses() {
 		f.OverdueMs = 0
 	}
 	for _, m := range t.Misses {

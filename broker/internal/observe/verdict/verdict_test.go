@@ -69,6 +69,10 @@ func ran(since, until int64) change {
 	return func(f *facts) { f.Online, f.SinceMs, f.UntilMs = false, now-since*minute, now-until*minute }
 }
 
+func received(committed, owed int64) change {
+	return func(f *facts) { f.Committed, f.Owed = committed, owed }
+}
+
 func leased(askedBelow int64) change {
 	return func(f *facts) { f.Pops, f.Leased, f.OldestLease, f.Popped, f.AskedBelow = true, 30, 10, 40, askedBelow }
 }
@@ -76,7 +80,7 @@ func leased(askedBelow int64) change {
 func TestJudge(t *testing.T) {
 	var (
 		unpulled     = func(f *facts) { f.Pulled = -1 }
-		stopped      = func(f *facts) { f.Stopped = true }
+		young        = func(f *facts) { f.SinceMs = now - 2*minute }
 		automatic    = func(f *facts) { f.Automatic = true }
 		single       = func(f *facts) { f.Single = true }
 		unsubscribed = func(f *facts) { f.Unsubscribed = true }
@@ -108,18 +112,20 @@ func TestJudge(t *testing.T) {
 		"reads ahead":          {judge(func(f *facts) { f.ReadsAhead, f.Pulled = true, 40 }), ""},
 		"has asked for time":   {judge(leased(40)), "expiring 30"},
 		"has not asked":        {judge(leased(0)), late},
-		"died":                 {judge(long), late},
-		"stopped":              {judge(long, stopped), rests},
-		"must always run":      {judge(long, stopped, set("lag.alerts", "true")), late},
-		"must never lag":       {judge(long, stopped, set("alerts.lagging", "TRUE")), late},
-		"job has finished":     {judge(brief), rests},
-		"job has not finished": {judge(ran(25, 20)), late},
-		"job has failed":       {judge(brief, func(f *facts) { f.Retry = true }), late},
-		"listener died soon":   {judge(brief, func(f *facts) { f.Pushed = true }), late},
+		"offline":              {judge(long), late},
+		"ran briefly":          {judge(brief), late},
+		"a declared job":       {judge(brief, set("alerts.lagging", "false")), rests},
+		"must always run":      {judge(brief, automatic, single, set("lag.alerts", "true")), late},
+		"must never lag":       {judge(brief, automatic, single, set("alerts.lagging", "TRUE")), "overdue 30"},
+		"offsets elsewhere":    {judge(long, received(0, 40)), ""},
+		"elsewhere and late":   {judge(long, received(0, 10)), late},
+		"has only fetched":     {judge(long, received(10, 40)), late},
+		"stuck at its first":   {judge(received(0, 40), was(0, 40)), "overdue 40, expiring 40"},
+		"new and online":       {judge(automatic, single, young), "expiring 30"},
 		"thrown away":          {judge(brief, automatic, single, expired), "quiet lag 30, quiet miss 1 thrown-away"},
 		"automatic for long":   {judge(long, automatic, single, expired), late + ", missed 1"},
-		"automatic, many runs": {judge(brief, automatic), rests},
-		"defined, one run":     {judge(brief, single), rests},
+		"automatic, many runs": {judge(brief, automatic), late},
+		"defined, one run":     {judge(brief, single), late},
 		"dropped topic":        {judge(unsubscribed, dropped), "quiet lag 30, quiet miss 1"},
 		"dropped, and said so": {judge(unsubscribed, set("alerts.unread", "false")), ""},
 		"must drop none":       {judge(unsubscribed, dropped, set("alerts.unread", "true")), unread + ", missed 1"},

@@ -173,7 +173,7 @@ def offsets_kept_elsewhere(w: World) -> str:
 
 def nightly_job(w: World) -> str:
     """Each run reads what has come since the last one. Messages then wait for hours, well within their retention."""
-    g, figures = w.service("Nightly", hours=48), []
+    g, figures = w.job("Nightly"), []
     for night in range(2):
         sent = w.send(g)
         job = w.start(g, f"-{night}", "lite")
@@ -405,7 +405,7 @@ def counter_needs_no_order(w: World) -> str:
 
 
 def python_job_without_shutdown(w: World) -> str:
-    g = w.service("Cron", hours=48)
+    g = w.job("Cron")
     w.owners[g] = job = w.launch("cron", *builds.python(), w.proxy.address, 30)
     job("simple", g, g)
     job("send", g, "report")

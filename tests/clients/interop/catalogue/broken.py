@@ -37,9 +37,8 @@ def stuck_behind_a_proxy(w: World, g: str) -> None:
 
 BROKEN = {
     "StuckGrpc": Broken(stuck_behind_a_proxy, LAGGING, 0),  # Its messages stay in flight.
-    "NeverStarts": Broken(release_never_starts, EXPIRING),
+    "NeverStarts": Broken(release_never_starts, LAGGING),
     "Stuck": Broken(lambda w, g: w.start(g, stuck=True), LAGGING),
-    "NeverPolls": Broken(lambda w, g: w.start(g, verb="lite", idle=True), LAGGING),
     "NeverReceives": Broken(lambda w, g: w.start(g, verb="simple", program="grpc", idle=True), LAGGING),
     "NeverPulls": Broken(member_never_pulls, UNREAD, COUNT // 2),
     "HalfLack": Broken(half_lack_the_topic, UNREAD, COUNT // 2),

@@ -122,6 +122,11 @@ class World:
         self.group(name, consumeMessageOrderly=kind == "FIFO")
         return self.topic(name, queues, kind, hours)
 
+    def job(self, name: str) -> str:
+        """Like service, for consumers that do not always run. Their messages may wait for hours."""
+        self.group(name, attributes={"+alerts.lagging": "false"} if self.castor else {})
+        return self.topic(name, hours=48)
+
     def command(self, program: str, verb: str, **options: object) -> None:
         self.programs[program](verb, *(f"{key}={value}" for key, value in options.items()))
 
