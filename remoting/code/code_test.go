@@ -54,7 +54,7 @@ func TestCodesAreUpstreams(t *testing.T) {
 		GiveUpColdObject, TakeOverColdObjects, UpdateQuotas, ListQuotas, FindMessages, GetDeadLetters, MarkDeadLetters,
 		ExchangeDefinitions, GetReconciliation, ForgetBrokerGroup,
 		GetMissed, DismissMissed, GetHistory, GetLastReset, UndoReset,
-		ReportReadings, KeepConsumer,
+		ReportReadings, KeepConsumer, EndSubscription,
 		ListDeletions, UndoDeletion, JoinCluster, GetReplicaTime, PrepareGroups, CheckSuperUser,
 		DismissConflicts, AssignBrokerName,
 		ListLightQueues, FetchDedupWindow,

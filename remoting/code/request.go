@@ -256,6 +256,9 @@ const (
 	GetReplicaSettings Request = 1934
 )
 
+// EndSubscription is Castor's own request for `castor consumer unsubscribe`.
+const EndSubscription Request = 1959
+
 // ExplainACL is Castor's own request for `mqadmin explainAcl`.
 const ExplainACL Request = 1951
 
@@ -472,6 +475,7 @@ var requestNames = map[Request]string{
 	UndoReset:                            "UNDO_RESET",
 	ListDeletions:                        "LIST_DELETIONS",
 	UndoDeletion:                         "UNDO_DELETION",
+	EndSubscription:                      "END_SUBSCRIPTION",
 	JoinCluster:                          "JOIN_CLUSTER",
 	PrepareGroups:                        "PREPARE_GROUPS",
 	CheckSuperUser:                       "CHECK_SUPER_USER",

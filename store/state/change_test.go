@@ -74,6 +74,8 @@ func everyKind() []Change {
 		RestoredPut("T", LogRanges{{From: 1, To: 5}}),
 		QueueUnits("T", 2, 7, "\x00\xff"),
 		SubscriptionPut("g", "t", Subscription{Pushed: true, Starts: EncodeStarts(map[int32]int64{1: 2})}),
+		FilteredPut("G", "T", 2, 5, 9),
+		Unsubscribe("other", "t"),
 		KeepFromPut("T", 2, 9),
 		GracePut("reserve.time", "T", "{}"),
 		CompactionStart("T"),

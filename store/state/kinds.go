@@ -47,8 +47,10 @@ const (
 	KindSubscriptionPut  Kind = 42
 	KindKeepFromPut      Kind = 43
 	KindGracePut         Kind = 44
+	KindFilteredPut      Kind = 45
+	KindUnsubscribe      Kind = 46
 
-	kindEnd Kind = 45
+	kindEnd Kind = 47
 )
 
 // Versioned names a table that has a DataVersion of its own.
@@ -133,6 +135,8 @@ var kinds = [kindEnd]kind{
 	KindQueueUnits:       {"QueueUnits", []field{fieldTopic, fieldQueueID, fieldOffset, fieldData}, nil, 0},
 	KindKeepFromPut:      {"KeepFromPut", []field{fieldTopic, fieldQueueID, fieldOffset}, topicQueueKey, 0},
 	KindGracePut:         {"GracePut", []field{fieldGroup, fieldTopic, fieldData}, groupTopicKey, 0},
+	KindFilteredPut:      {"FilteredPut", []field{fieldGroup, fieldTopic, fieldQueueID, fieldData}, queueKey, 0},
+	KindUnsubscribe:      {"Unsubscribe", groupTopicKey, nil, 0},
 	KindSubscriptionPut:  {"SubscriptionPut", []field{fieldGroup, fieldTopic, fieldData}, groupTopicKey, 0},
 }
 

@@ -81,9 +81,51 @@ func (t *Tables) SubscribedQueues() (n int64) {
 	return n
 }
 
-// subscriptionRows returns the rows with these names. An empty name stands for all.
+// subscriptionRows returns the rows of SubscriptionPut and FilteredPut with these names. An empty one stands for all.
 func (t *Tables) subscriptionRows(group, topic string) []Change {
-	return list(&t.subscriptions, group, topic, func(e entry[string]) Change {
-		return Change{Kind: KindSubscriptionPut, Group: e.key.first, Topic: e.key.second, Data: e.value}
-	})
+	as := func(kind Kind) func(entry[string]) Change {
+		return func(e entry[string]) Change {
+			return Change{Kind: kind, Group: e.key.first, Topic: e.key.second, QueueID: e.key.queueID, Data: e.value}
+		}
+	}
+	return append(list(&t.subscriptions, group, topic, as(KindSubscriptionPut)),
+		list(&t.filtered, group, topic, as(KindFilteredPut))...)
+}
+
+// Unsubscribe removes all rows of a group in a topic, apart from its notes. It needs format level 7.
+func Unsubscribe(group, topic string) Change {
+	return Change{Kind: KindUnsubscribe, Group: group, Topic: topic}
+}
+
+func (t *Tables) removeProgress(group, topic string, timeMs int64) {
+	for _, k := range []Kind{KindOffsetPut, KindResetPut, KindLockPut, KindSubscriptionPut, KindFilteredPut} {
+		t.removeAll(k, group, topic, timeMs)
+	}
+}
+
+// FilteredPut says that a group's filter has rejected all messages in [begin, end) of a queue. An empty range
+// removes the row. It needs format level 7.
+func FilteredPut(group, topic string, queueID int32, begin, end int64) Change {
+	c := Change{Kind: KindFilteredPut, Group: group, Topic: topic, QueueID: queueID}
+	if begin < end {
+		c.Data = string(codec.AppendInts(nil, begin, end))
+	}
+	return c
+}
+
+// Filtered returns the range of a FilteredPut, or an empty one.
+func (t *Tables) Filtered(group, topic string, queueID int32) (begin, end int64) {
+	if data, ok := getRow(&t.filtered, key{group, topic, queueID}); ok {
+		r := codec.NewReader([]byte(data), ErrMalformed)
+		return r.Int(), r.Int()
+	}
+	return 0, 0
+}
+
+// PastFiltered returns the end of that range if it holds an offset, and otherwise the offset.
+func (t *Tables) PastFiltered(group, topic string, queueID int32, offset int64) int64 {
+	if begin, end := t.Filtered(group, topic, queueID); begin <= offset {
+		return max(offset, end)
+	}
+	return offset
 }

@@ -33,6 +33,7 @@ type Tables struct {
 	restored  table[string]
 
 	subscriptions table[string]
+	filtered      table[string]
 	keepFrom      table[int64]
 	graces        table[string]
 
@@ -74,6 +75,7 @@ func NewTables() *Tables {
 		KindKeptPut:          &t.kept.rows,
 		KindRestoredPut:      &t.restored.rows,
 		KindSubscriptionPut:  &t.subscriptions.rows,
+		KindFilteredPut:      &t.filtered.rows,
 		KindKeepFromPut:      &t.keepFrom.rows,
 		KindGracePut:         &t.graces.rows,
 	}
@@ -168,9 +170,7 @@ func (t *Tables) apply(c *Change, timeMs int64) {
 		t.remove(KindTopicPut, key{first: c.Topic}, timeMs)
 		t.remove(KindQueueMappingPut, key{first: c.Topic}, timeMs)
 		t.remove(KindRestoredPut, key{first: c.Topic}, timeMs)
-		for _, k := range []Kind{KindOffsetPut, KindResetPut, KindLockPut, KindSubscriptionPut} {
-			t.removeAll(k, "", c.Topic, timeMs)
-		}
+		t.removeProgress("", c.Topic, timeMs)
 		for _, k := range []Kind{KindRequestModePut, KindCarriedPut, KindExpiredPut, KindEmptiedPut, KindKeepFromPut} {
 			t.removeAll(k, c.Topic, "", timeMs)
 		}
@@ -180,11 +180,11 @@ func (t *Tables) apply(c *Change, timeMs int64) {
 		t.removeAll(KindForbiddenPut, c.Group, "", timeMs)
 		t.remove(KindColdReadLimitPut, key{first: c.Group}, timeMs)
 		if c.CleanOffsets {
-			for _, k := range []Kind{KindOffsetPut, KindResetPut, KindLockPut, KindSubscriptionPut} {
-				t.removeAll(k, c.Group, "", timeMs)
-			}
+			t.removeProgress(c.Group, "", timeMs)
 			t.removeNotes("", c.Group, timeMs)
 		}
+	case KindUnsubscribe:
+		t.removeProgress(c.Group, c.Topic, timeMs)
 	case KindUserOp, KindColdOp, KindPopOp, KindCompactionStart, KindCompactionOp, KindLiteOp, KindMark,
 		KindDefinitionOp, KindQueueUnits:
 	case KindPopOffset:
@@ -231,7 +231,7 @@ func (c *Change) isNothing() bool {
 		return c.Offset == 0
 	case KindColdReadLimitPut, KindLogExpiredPut:
 		return c.Offset < 0
-	case KindHistoryPut, KindKeptPut, KindGracePut:
+	case KindHistoryPut, KindKeptPut, KindGracePut, KindFilteredPut:
 		return c.Data == ""
 	}
 	return false
@@ -285,6 +285,8 @@ func (t *Tables) set(c *Change) {
 		setRow(&t.keepFrom, k, c.Offset)
 	case KindGracePut:
 		setRow(&t.graces, k, strings.Clone(c.Data))
+	case KindFilteredPut:
+		setRow(&t.filtered, k, strings.Clone(c.Data))
 	case KindSubscriptionPut:
 		setRow(&t.subscriptions, k, strings.Clone(c.Data))
 	case KindRestoredPut:

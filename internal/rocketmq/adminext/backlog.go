@@ -54,6 +54,8 @@ type Backlog struct {
 	// queues that no member asks for. Neither makes a queue late.
 	Uncommitted int64 `json:"uncommitted,omitempty"`
 	Untaken     int64 `json:"untaken,omitempty"`
+	// Holds is the part of Untaken that its topics keep for the group.
+	Holds int64 `json:"holds,omitempty"`
 	// Retries counts the failed messages that wait for their delay or in a retry topic.
 	Retries int64 `json:"retries,omitempty"`
 	// MoreRetries is set if the broker has not examined all delayed messages yet.

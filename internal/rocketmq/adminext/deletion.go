@@ -40,6 +40,8 @@ const (
 type Deletion struct {
 	// Subject is TopicSubject or GroupSubject with the name.
 	Subject string `json:"subject"`
+	// Topic is set if only the subscription of a consumer group to this topic was ended.
+	Topic string `json:"topic,omitempty"`
 	// ID tells the deletions of a subject apart. It differs between broker groups.
 	ID      string        `json:"id"`
 	Emptied bool          `json:"emptied"`
@@ -70,4 +72,15 @@ type Deletion struct {
 	InUse bool `json:"inUse"`
 	// Losses has a sentence for each kind of thing that does not come back.
 	Losses []string `json:"losses"`
+}
+
+// Unsubscription is the body of END_SUBSCRIPTION, and its answer. A Restoration undoes it.
+type Unsubscription struct {
+	Group  string `json:"group"`
+	Topic  string `json:"topic"`
+	DryRun bool   `json:"dryRun"`
+	// The answer says whether the group was a reader of the topic, and counts the messages and POP retries
+	// that it gives up.
+	Found    bool  `json:"found"`
+	Messages int64 `json:"messages"`
 }

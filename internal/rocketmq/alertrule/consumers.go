@@ -7,6 +7,8 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 )
 
+const unsubscribe = " If it no longer reads the topic, run `castor consumer unsubscribe GROUP -topic TOPIC`."
+
 var consumers = []Rule{
 	{
 		Name:      adminext.ConsumerLagging,
@@ -23,15 +25,14 @@ var consumers = []Rule{
 			"$labels.consumer_group | query }} It is offline.{{ end }}",
 		OfflineFormat: "%s is offline, and is %s behind in %s.",
 		OfflineRemedy: "Start the consumers. If the consumer group is no longer used, run " +
-			"`castor consumer delete GROUP`.",
+			"`castor consumer delete GROUP`." + unsubscribe,
 		Format:  "%s is %s behind in %s.",
 		Args:    []Arg{Milliseconds, Detail},
 		Causes:  []string{adminext.QueuesUnread, adminext.ConsumerLagging},
 		Exempts: true,
-		Meaning: "A consumer group is [over 10 minutes behind](#which-lag-raises-an-alert), or its consumers have " +
-			"died.",
-		Remedy: "`castor consumer show GROUP` says why. Repair the slow consumer, or add consumers.",
-		See:    []string{"console.md#find-the-slow-consumer"},
+		Meaning: "A consumer group is [over 10 minutes behind](#which-lag-raises-an-alert).",
+		Remedy:  "`castor consumer show GROUP` says why. Repair the slow consumer, or add consumers.",
+		See:     []string{"console.md#find-the-slow-consumer"},
 	},
 	{
 		Name:      adminext.QueuesUnread,
@@ -49,7 +50,7 @@ var consumers = []Rule{
 		Causes:    []string{adminext.QueuesUnread},
 		Meaning:   "A consumer group is online, but messages have waited 10 minutes in queues that no member reads.",
 		Remedy: "Give all members the same topics, start the missing ones, and restart those that do not " +
-			"pull. Run `castor consumer show GROUP` for the members and their queues.",
+			"pull. Run `castor consumer show GROUP` for the members and their queues." + unsubscribe,
 	},
 	{
 		Name:      adminext.MessagesMissed,
@@ -70,7 +71,7 @@ var consumers = []Rule{
 		Meaning:      "A consumer group has missed messages.",
 		Remedy: "List the messages with `castor missed list GROUP`, and then run " +
 			"`castor missed dismiss GROUP`. If the consumer group is no longer used, run " +
-			"`castor consumer delete GROUP`.",
+			"`castor consumer delete GROUP`." + unsubscribe,
 		See: []string{"find.md#missed-messages"},
 	},
 	{
@@ -86,9 +87,10 @@ var consumers = []Rule{
 		Args:      []Arg{Detail, PercentRoundedDown},
 		Exempts:   true,
 		Causes:    []string{adminext.QueuesUnread, adminext.ConsumerLagging, adminext.MessagesExpiring},
-		Meaning:   "Unconsumed messages have used over 75% of their retention.",
-		Remedy: "Start or add consumers, or raise the retention that `castor topic show TOPIC` prints. If the " +
-			"consumer group is no longer used, run `castor consumer delete GROUP`.",
+		Meaning:   "Unconsumed messages or open dead letters have used over 75% of their retention.",
+		Remedy: "Start or add consumers, resend or dismiss dead letters, or raise the retention that " +
+			"`castor topic show TOPIC` prints. If the consumer group is no longer used, run " +
+			"`castor consumer delete GROUP`." + unsubscribe,
 	},
 	{
 		Name:      adminext.QueuesUnreadable,
@@ -214,9 +216,9 @@ var consumers = []Rule{
 		Format:   "%s has used %s of the share for unread messages, most for the consumer group %s.",
 		Args:     []Arg{PercentRoundedDown, Detail},
 		Meaning:  "[Kept messages](disks.md#keeping-unread-messages) take over half of their share of the disk.",
-		Remedy: "Start or repair that consumer group, or delete it with `castor consumer delete NAME`. " +
-			"Resend or dismiss its dead letters. A topic without a group keeps all, until " +
-			"`castor topic update NAME -keep-unread=false`.",
+		Remedy: "Start or repair that consumer group, and resend or dismiss its dead letters." + unsubscribe +
+			" If the topic names it, use `castor topic update TOPIC -keep-for` instead. " +
+			"A topic without a group keeps all, until `castor topic update TOPIC -keep-unread=false`.",
 	},
 	{
 		Name:     adminext.DeletionPending,

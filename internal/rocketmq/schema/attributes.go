@@ -68,6 +68,17 @@ func KeptFor(topicAttributes map[string]string) []string {
 	return strings.Split(topicAttributes[KeepFor], GroupSeparator)
 }
 
+// NamesReader reports whether KeptFor has a consumer group.
+func NamesReader(topicAttributes map[string]string, group string) bool {
+	return slices.Contains(KeptFor(topicAttributes), group)
+}
+
+// KeepsFor reports whether a topic keeps the messages that a consumer group is owed.
+func KeepsFor(topicAttributes map[string]string, group string) bool {
+	keepsForAll := topicAttributes[KeepFor] == "" && KeepsUnread(topicAttributes)
+	return keepsForAll || NamesReader(topicAttributes, group)
+}
+
 func checkKeptFor(text string) error {
 	groups := strings.Split(text, GroupSeparator)
 	if len(groups) > maxKeptFor {
@@ -104,6 +115,7 @@ type Attribute struct {
 	Immutable bool     // can only be set at creation
 	values    []string // nil means any int64 of at least minimum
 	anyCase   bool     // the values are stored in lower case, however they are given
+	isList    bool     // commas may stand for GroupSeparator
 	minimum   int64
 	maximum   int64              // 0 means no limit
 	unit      string             // of a number, as package typed names it
@@ -120,7 +132,7 @@ var TopicAttributes = map[string]Attribute{
 	}},
 	Reserve:        {minimum: -1, unit: typed.Hours},
 	KeepUnread:     {text: checkBoolean},
-	KeepFor:        {text: checkKeptFor},
+	KeepFor:        {text: checkKeptFor, isList: true},
 	LiteExpiration: {minimum: -1, maximum: maxLiteMinutes, unit: typed.Minutes},
 
 	rocketmq.ProtectionAttribute: {text: checkBoolean},
@@ -156,6 +168,9 @@ var GroupAttributes = map[string]Attribute{
 
 // Stored returns a value as it is stored, which for a time such as 7d is the bare number.
 func (a *Attribute) Stored(value string) string {
+	if a.isList {
+		return strings.NewReplacer(", ", GroupSeparator, ",", GroupSeparator).Replace(value)
+	}
 	if a.anyCase {
 		return strings.ToLower(value)
 	}

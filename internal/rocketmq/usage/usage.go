@@ -50,6 +50,8 @@ type Kept struct {
 	// Behind is the consumer group of the largest backlog. DeadLetters says that it consists of those.
 	Behind      string `json:"behind,omitempty"`
 	DeadLetters bool   `json:"deadLetters,omitempty"`
+	// Named means that the topic has keep.for.
+	Named bool `json:"named,omitempty"`
 }
 
 // plus returns the sum, with the cause of the fuller broker group.
@@ -71,7 +73,12 @@ func (k Kept) Cause(topic string) string {
 	case k.DeadLetters:
 		return "the consumer group " + k.Behind + " has open dead letters"
 	case k.Behind != "":
-		return "the consumer group " + k.Behind + " is behind in " + topic
+		remedy := "castor consumer unsubscribe " + k.Behind + " -topic " + topic
+		if k.Named {
+			remedy = "castor topic update " + topic + " -keep-for without it"
+		}
+		return "the consumer group " + k.Behind + " is behind in " + topic +
+			"; if it no longer reads that, run " + remedy
 	}
 	return "no consumer group has read " + topic
 }

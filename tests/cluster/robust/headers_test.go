@@ -88,7 +88,7 @@ var bareRequests = []code.Request{code.CheckClientConfig, code.GetAllProducerInf
 	code.GetAlertConditions, code.ReportMirror, code.FindMessages, code.GetDeadLetters, code.MarkDeadLetters,
 	code.ExchangeDefinitions, code.GetReconciliation, code.ForgetBrokerGroup,
 	code.SyncGroupSettings, code.GetReplicaSettings,
-	code.ReportReadings,
+	code.ReportReadings, code.EndSubscription,
 	code.ListDeletions, code.UndoDeletion, code.JoinCluster, code.GetReplicaTime,
 	code.PrepareGroups, code.CheckSuperUser, code.DismissConflicts, code.AssignBrokerName,
 	code.GetMissed, code.DismissMissed, code.GetHistory, code.GetLastReset, code.UndoReset,
