@@ -136,6 +136,13 @@ var brokenApplications = map[string]catalogued{
 		s.at(faultMinute+5, func() { s.produce(1) })
 		s.at(faultMinute+63, func() { s.client.ok(code.DismissMissed, nil, &adminext.MissQuery{Group: s.name}) })
 	}},
+	"DeadLetterIsForgotten": {"MessagesExpiring", 1, missedAlert, func(s *service) {
+		s.listener(consumesAll)
+		letters := newTopic("%DLQ%"+s.name, 1)
+		letters.Attributes = "+reserve.time=1"
+		s.client.ok(code.UpdateAndCreateTopic, letters, nil)
+		s.at(faultMinute, func() { s.client.send("%DLQ%"+s.name, 0, "m") })
+	}},
 	"LagIsDeclined": {"waiting MessagesExpiring", 20, missedAlert, func(s *service) {
 		s.decline("alerts.lagging")
 		s.at(faultMinute, s.listener(consumesAll).kill)
@@ -207,6 +214,17 @@ var healthyApplications = map[string]catalogued{
 	}},
 	"Listener": {start: func(s *service) { s.listener(consumesAll) }},
 	"RareTag":  {start: func(s *service) { s.listener(consumesAll).subscribe("rare") }},
+	"RareTagWithoutCommits": {start: func(s *service) {
+		s.produce(1)
+		i := s.run(body.ConsumeActively, consumesAll, s.name)
+		i.work = fetchesAll
+		i.subscribe("rare")
+		s.at(faultMinute+5, i.shutDown)
+	}},
+	"IsUnsubscribed": {start: func(s *service) {
+		s.at(faultMinute, s.listener(consumesAll).kill)
+		s.at(faultMinute+5, func() { s.client.unsubscribe(s.name, s.name) })
+	}},
 	"RollingRelease": {start: func(s *service) {
 		s.at(faultMinute, s.listener(consumesAll).shutDown)
 		s.at(faultMinute-1, func() { s.run(body.ConsumePassively, consumesAll, s.name, "Other") })

@@ -70,6 +70,7 @@ func (b *Broker) createConsumerServices() {
 			return rpc.ForwardsStrangers(b.store.Level(), b.server.Forwarder.Lane.Busy())
 		},
 	})
+	b.journal.Register("filtered messages", b.puller)
 	b.leasing = &delivery.Env{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, CommitLog: b.store.Log,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta, Stats: b.stats,

@@ -248,9 +248,9 @@ func startCompaction(b *Broker) kind.Service {
 func startDeadLetters(b *Broker) kind.Service {
 	b.deadLetters = &deadletter.Service{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, Journal: b.journal, Meta: b.meta,
-		Account: b.offsets.Account, Clock: b.clk, FirstKept: b.retirement.FirstUncopied,
+		Account: b.offsets.Account, Clock: b.clk, FirstKept: b.retirement.FirstUncopied, KeptFrom: b.offsets.FirstKept,
 	}
-	return kind.Service{Leaves: b.deadLetters.Leaves}
+	return kind.Service{Master: b.deadLetters, Leaves: b.deadLetters.Leaves}
 }
 
 func startColdHistory(b *Broker) kind.Service {

@@ -331,6 +331,7 @@ func (b *Broker) createUndelete() {
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, CommitLog: b.store.Log,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta, Offsets: b.offsets,
 		Removals: b.store.Removals, RequireLevel: b.ha.RequireLevel, CompactAnew: compact.StartAnew,
+		MayRead: b.sessions.MayRead, Progress: b.progress,
 		SaveLeases: b.derived.pop.SaveLeases, Orphans: b.orphans, AwaitDeliveries: b.kinds.AwaitDeliveries,
 		Pending: func(topic string) int64 {
 			return b.derived.timers.Pending()[topic] + b.transactions.List(topic).Total

@@ -84,6 +84,7 @@ var (
 	createGroups  = binding(auth.InBody(listedGroups), auth.InBody(listedParents))
 	deleteGroup   = audited(auth.OnGroups(auth.Delete, "groupName"))
 	deleteGroups  = audited(auth.Needs{Actions: auth.Delete, More: auth.InBody(deletedGroups)})
+	unsubscribe   = audited(auth.Needs{Actions: auth.Delete, More: auth.InBody(unsubscribedGroup)})
 	undoDeletion  = audited(auth.Needs{Actions: auth.Delete, More: auth.InBody(restoredResources)})
 	updateGroup   = audited(auth.OnTopic(auth.Update, "group"))
 	wakeGroup     = audited(auth.OnGroups(auth.Update, "group"))

@@ -99,6 +99,7 @@ func (h *Handlers) adminRoutes() []route {
 		// Undoing deletions.
 		{code.ListDeletions, admin, masterOnly, anyUser, h.Undelete.List},
 		{code.UndoDeletion, admin, masterOnly, undoDeletion, h.Undelete.Undo},
+		{code.EndSubscription, admin, masterOnly, unsubscribe, h.Undelete.Unsubscribe},
 
 		// The progress of groups.
 		{code.GetAllConsumerOffset, admin, preferMaster, getCluster, h.Store.ConsumerOffsets},

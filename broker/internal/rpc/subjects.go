@@ -55,6 +55,7 @@ var descriptions = map[code.Request]description{
 	code.UpdateAndGetGroupForbidden:           (*Subjects).ban,
 	code.SetMessageRequestMode:                inBody((*Subjects).requestMode),
 	code.InvokeBrokerToResetOffset:            (*Subjects).reset,
+	code.EndSubscription:                      inBody((*Subjects).unsubscription),
 	code.UndoReset:                            inBody((*Subjects).undo),
 	code.CloneGroupOffset:                     inField("destGroup", (*Subjects).offsets),
 	code.MarkDeadLetters:                      inBody((*Subjects).markedLetters),

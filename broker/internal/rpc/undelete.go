@@ -58,3 +58,23 @@ func restoredResources(u *adminext.Restoration) []auth.Resource {
 func (*Subjects) restoration(u *adminext.Restoration) []history.Subject {
 	return []history.Subject{{Name: u.Subject, Watch: stating(history.Values{"restored": "true"})}}
 }
+
+// Unsubscribe serves END_SUBSCRIPTION.
+func (x *UndeleteHandlers) Unsubscribe(r *remoting.Request) error {
+	var u adminext.Unsubscription
+	if err := decodeBody(r, &u); err != nil {
+		return err
+	}
+	return replyJSONUnless(r, &u, x.Service.Unsubscribe(&u))
+}
+
+func unsubscribedGroup(u *adminext.Unsubscription) []auth.Resource {
+	return []auth.Resource{auth.Group(u.Group)}
+}
+
+func (*Subjects) unsubscription(u *adminext.Unsubscription) []history.Subject {
+	if u.DryRun {
+		return nil
+	}
+	return inTopic(u.Group, u.Topic, stating(history.Values{"subscribed": "false"}))
+}

@@ -87,6 +87,9 @@ type Entry struct {
 
 // Pass notes that a group passes the messages from begin to before end, if there are any.
 func (e *Entry) Pass(k Key, begin, end int64, reason adminext.Reason) {
+	if reason == adminext.Retention || reason == adminext.Reset { // What its filter has rejected was not owed.
+		begin = e.book.Tables.PastFiltered(k.Group, k.Topic, k.QueueID, begin)
+	}
 	if begin >= end {
 		return
 	}

@@ -1,7 +1,8 @@
 // Package deadletter remembers which dead letters an operator has resent or dismissed.
 //
 // The letters stay in their topic until they expire. The marks are ranges of queue offsets, which the
-// replicated state keeps as a note. No delivery depends on them.
+// replicated state keeps as a note. No delivery depends on them. A letter that expires while it is open
+// counts as missed (expiry.go).
 package deadletter
 
 import (
@@ -16,6 +17,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/longlock"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -36,11 +38,14 @@ type marks struct {
 	// belongs to a new topic, whose predecessor a replica of an earlier release has deleted.
 	Below  int64  `json:"below"`
 	Ranges ranges `json:"ranges"`
+	// Accounted has, by queue id, the offset below which no letter can still be missed. It needs format level 7.
+	Accounted map[int32]int64 `json:"accounted,omitempty"`
 }
 
 // Store is the part of store.Store that this package uses.
 type Store interface {
 	Confirmed() int64
+	Level() format.Level
 	MinOffset(q *queue.Queue) (int64, error)
 	EstimateTimeAt(q *queue.Queue, offset int64) int64
 }
@@ -56,6 +61,8 @@ type Service struct {
 	Clock   clock.Clock
 	// FirstKept returns the offset of the first letter in a queue that no retirement has handed over.
 	FirstKept func(*queue.Queue) (int64, error)
+	// KeptFrom is offset.Deps.FirstKept.
+	KeptFrom func(topic string) map[int32]int64
 
 	marking longlock.Mutex // A change reads the note and writes all of it.
 }
@@ -134,7 +141,13 @@ func (s *Service) Counts(want func(group string) bool) map[string]adminext.DeadL
 	for _, t := range s.Meta.Topics() {
 		if group, ok := strings.CutPrefix(t.TopicName, message.DLQPrefix); ok && want(group) {
 			if c := s.Count(group); c.Total > 0 {
-				c.Open = s.unattended(group, c.Handled)
+				c.Open = 0
+				for _, q := range s.queues(group) {
+					low, end := s.bounds(q)
+					for _, r := range s.unattended(q, low, end, c.Handled) {
+						c.Open += r.End - r.Begin
+					}
+				}
 				c.Handled = nil
 				counts[group] = c
 			}
@@ -180,7 +193,10 @@ func (s *Service) Mark(m *adminext.DeadLetterMarks) error {
 	if err := term.Confirm(); err != nil { // An earlier change that has timed out may be in the log.
 		return err
 	}
-	n := marks{Ranges: s.Marked(m.Group).Handled}
+	n, _ := markNotes.Get(s.Tables, note.Key{Group: m.Group, Topic: topic.TopicName})
+	if n.Accounted == nil { // Otherwise accountFor drops the marks of expired letters, once it has read them.
+		n.Ranges = s.Marked(m.Group).Handled
+	}
 	for _, r := range m.Ranges {
 		if err := s.check(topic.TopicName, r); err != nil {
 			return err

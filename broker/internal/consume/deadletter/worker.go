@@ -1,10 +1,10 @@
 package deadletter
 
 import (
+	"slices"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/consume/account"
-	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/queue"
 )
 
@@ -15,28 +15,19 @@ import (
 // letters would always have open ones.
 const workerPatience = time.Minute
 
-// unattended counts the letters of a group that are neither in some ranges nor a worker's.
-func (s *Service) unattended(group string, handled ranges) (n int64) {
-	topic := message.DLQPrefix + group
-	offsets := s.Tables.OffsetsOfTopic(topic)
-	for _, q := range s.queues(group) {
-		low, end := s.bounds(q)
-		open := ranges{{QueueID: q.ID, Begin: low, End: end}}
-		for _, o := range offsets {
-			if o.QueueID == q.ID && s.Meta.IsDefinedGroup(o.Group) {
-				for _, r := range s.taken(account.Key{Group: o.Group, Topic: topic, QueueID: q.ID}, q, o.Offset) {
-					open = open.without(r)
-				}
-			}
-		}
-		for _, r := range open {
-			n += r.End - r.Begin
-			for _, marked := range handled.within(q.ID, r.Begin, r.End) {
-				n -= marked.End - marked.Begin
-			}
+// unattended returns the letters in [begin, end) of a queue that are neither in some ranges nor a worker's.
+func (s *Service) unattended(q *queue.Queue, begin, end int64, handled ranges) ranges {
+	for _, o := range s.Tables.OffsetsOfTopic(q.Topic) {
+		if o.QueueID == q.ID && s.Meta.IsDefinedGroup(o.Group) {
+			worker := account.Key{Group: o.Group, Topic: q.Topic, QueueID: q.ID}
+			handled = slices.Concat(handled, s.taken(worker, q, o.Offset))
 		}
 	}
-	return n
+	open := ranges{{QueueID: q.ID, Begin: begin, End: end}}
+	for _, r := range handled {
+		open = open.without(r)
+	}
+	return open.within(q.ID, begin, end)
 }
 
 // taken returns the letters that a worker with an offset has consumed or is about to. It has not consumed those
@@ -47,9 +38,9 @@ func (s *Service) taken(k account.Key, q *queue.Queue, offset int64) ranges {
 	if reached < end && s.Clock.NowMs()-s.Store.EstimateTimeAt(q, reached) < workerPatience.Milliseconds() {
 		reached = end
 	}
-	list := ranges{{QueueID: q.ID, Begin: low, End: reached}}
+	list := ranges{{QueueID: q.ID, End: min(offset, low)}, {QueueID: q.ID, Begin: low, End: reached}}
 	for _, skip := range s.Account.Skips(k) {
 		list = list.without(Range{QueueID: q.ID, Begin: skip.Begin, End: skip.End})
 	}
-	return list.within(q.ID, low, end)
+	return list.within(q.ID, 0, end)
 }

@@ -148,6 +148,12 @@ func (s *Service) ForgetTopic(topic string) {
 	s.forget(func(k Key) bool { return k.Topic == topic }, func() { s.readings.removeTopic(topic) })
 }
 
+// ForgetSubscription drops the pull offsets and unwritten commits of a group in a topic.
+func (s *Service) ForgetSubscription(group, topic string) {
+	matches := func(k Key) bool { return k.Group == group && k.Topic == topic }
+	s.forget(matches, func() { s.readings.remove(group, topic) })
+}
+
 func (s *Service) forget(match func(Key) bool, removeReadings func()) {
 	s.mu.Lock()
 	maps.DeleteFunc(s.open.offsets, func(k Key, _ *int64) bool { return match(k) })

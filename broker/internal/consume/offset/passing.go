@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/store/state"
 )
 
 // This file tells the account which messages an offset passes although no consumer has received them.
@@ -159,8 +160,8 @@ func (s *Service) RecordStart(k Key, offset int64) {
 	})
 }
 
-// passExpired notes the expired messages between two offsets, which no commit passes. A group that commits
-// automatically has then not consumed those that it has pulled.
+// passExpired notes the expired messages between two offsets, which no commit passes. A group of push
+// consumers has then not consumed those that it has pulled.
 func (s *Service) passExpired(e *account.Entry, k Key, from, below int64) {
 	sub, _ := s.Tables.Subscription(k.Group, k.Topic)
 	begin, end := s.expired(k, below, !sub.Pushed)
@@ -260,6 +261,9 @@ func (s *Service) passByReset(e *account.Entry, k Key, target int64) {
 		return
 	}
 	s.clearSaved(e, k)
+	if _, end := s.Tables.Filtered(k.Group, k.Topic, k.QueueID); end > 0 { // A replay may have another filter.
+		e.Add(state.FilteredPut(k.Group, k.Topic, k.QueueID, 0, 0))
+	}
 	from, owed := s.position(k)
 	committed, started := s.Committed(k)
 	if started {

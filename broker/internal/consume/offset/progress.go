@@ -1,14 +1,16 @@
 package offset
 
 import (
+	"math"
 	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/kinds/kind"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 )
 
 // Progress returns the function that reads the positions of a consumer group. It begins with the
-// group's offsets, and lets each kind add what it knows.
+// offsets of FirstUncommitted, and lets each kind add what it knows.
 func (s *Service) Progress(kinds *kind.Table) kind.ProgressFunc {
 	storedMs := s.Store.EstimateTimeAt
 	return func(group, topic string) (rows []kind.Position) {
@@ -32,7 +34,13 @@ func (s *Service) Progress(kinds *kind.Table) kind.ProgressFunc {
 				rows = k.Progress(group, topic, rows)
 			}
 		}
-		s.markUnsubscribed(group, topic, rows)
+		if !schema.NamesReader(config.Attributes, group) {
+			s.markUnsubscribed(group, topic, rows)
+		} else if s.owedFrom(group, topic)(0) == math.MaxInt64 {
+			for i := range rows { // It has never run, and has not missed what expired before it was named.
+				rows[i].Owed = rows[i].Min
+			}
+		}
 		return rows
 	}
 }
@@ -72,26 +80,23 @@ func positionOf(rows []kind.Position, queueID int32) *kind.Position {
 
 // addOffsets sets what the state knows of the positions.
 func (s *Service) addOffsets(group, topic string, rows []kind.Position) {
-	s.Tables.EachOffset(group, topic, func(queueID int32, offset int64) {
+	s.Tables.EachOffset(group, topic, func(queueID int32, _ int64) {
 		if p := positionOf(rows, queueID); p != nil {
-			p.Committed = offset
 			p.Started = true
 		}
 	})
-	var owedFrom func(queueID int32) int64
+	uncommitted := s.FirstUncommitted(group, topic)
 	for i := range rows {
 		p := &rows[i]
+		p.Owed = uncommitted(p.QueueID)
 		if k := (Key{Group: group, Topic: topic, QueueID: p.QueueID}); s.hasKeeper(k) {
 			p.Committed, p.Started = s.Keeper.Offset(k)
+			if p.Started {
+				p.Owed = p.Committed
+			}
+		} else if _, filtered := s.Tables.Filtered(group, topic, p.QueueID); p.Started || filtered == p.Owed {
+			p.Committed = p.Owed
 		}
-		if p.Started {
-			p.Owed = p.Committed
-			continue
-		}
-		if owedFrom == nil {
-			owedFrom = s.owedFrom(group, topic)
-		}
-		p.Owed = owedFrom(p.QueueID)
 	}
 }
 

@@ -58,6 +58,9 @@ func (s *Service) firstOffset(k Key, mayBlock bool) (offset int64, found bool, _
 	if owedWholeQueue || q == nil || q.Max() == 0 {
 		return start, true, nil
 	}
+	if s.isNamed(k.Group, k.Topic) {
+		return s.OwedFrom(k), true, nil
+	}
 	var from body.ConsumeFromWhere
 	if s.Members != nil {
 		from = s.Members.StartsFrom(k.Group)

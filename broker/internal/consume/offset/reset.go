@@ -72,8 +72,8 @@ func (s *Service) addReset(e *account.Entry, req ResetRequest, topic string, tar
 	return series
 }
 
-// popRetryTopics returns the topics that hold the retries of a group's pops from a topic.
-func (s *Service) popRetryTopics(group, topic string) []string {
+// PopRetryTopics returns the topics that hold the retries of a group's pops from a topic.
+func (s *Service) PopRetryTopics(group, topic string) []string {
 	names := []string{receipt.RetryV1.Topic(group, topic), receipt.RetryV2.Topic(group, topic)}
 	return slices.DeleteFunc(names, func(name string) bool {
 		isOfAnotherGroup := s.Meta.Group(strings.TrimPrefix(name, message.RetryPrefix)) != nil
@@ -81,14 +81,14 @@ func (s *Service) popRetryTopics(group, topic string) []string {
 	})
 }
 
-// retryTargets returns the offsets that a reset moves in popRetryTopics, by topic and queue id.
+// retryTargets returns the offsets that a reset moves in PopRetryTopics, by topic and queue id.
 func (s *Service) retryTargets(req ResetRequest) (map[string]map[int32]int64, error) {
 	all := map[string]map[int32]int64{}
 	// The retries of all queues lie together.
 	if req.QueueID >= 0 || !adminext.SkipsRetries(req.TimestampMs, s.Clock.NowMs()) {
 		return all, nil
 	}
-	for _, topic := range s.popRetryTopics(req.Group, req.Topic) {
+	for _, topic := range s.PopRetryTopics(req.Group, req.Topic) {
 		req.Topic = topic
 		targets, err := s.resetTargets(req)
 		if err != nil {

@@ -2,10 +2,10 @@ package offset
 
 import (
 	"math"
-	"sync"
 
 	"github.com/castor-mq/castor/broker/internal/consume/account"
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/state"
@@ -67,7 +67,9 @@ func (s *Service) noteStarts(e *account.Entry, keys ...Key) {
 		ends := map[int32]int64{}
 		if queues := s.Queues.Topic(k.Topic); queues != nil {
 			for _, q := range queues.Queues() {
-				if q.Max() > 0 {
+				if s.isNamed(k.Group, k.Topic) {
+					ends[q.ID], _ = s.Bounds(k.Topic, q.ID)
+				} else if q.Max() > 0 {
 					ends[q.ID] = q.Max()
 				}
 			}
@@ -116,18 +118,32 @@ func (s *Service) lowerToKept(topic string, offsets map[int32]int64) {
 	}
 }
 
-// FirstUncommitted returns, by the replicated state, the offsets from which a group may read the queues of a topic
-// again, or math.MaxInt64.
+// isNamed reports whether a topic's keep.for names a group.
+func (s *Service) isNamed(group, topic string) bool {
+	config, ok := s.Tables.Topic(topic)
+	return ok && schema.NamesReader(config.Attributes, group)
+}
+
+// FirstUncommitted returns the offsets from which a group is owed the queues of a topic, or math.MaxInt64.
+// Retention and Progress both start from it, and it follows from the replicated state alone. It passes what the
+// group's filter has rejected, but nothing that was only pulled.
 func (s *Service) FirstUncommitted(group, topic string) func(queueID int32) int64 {
-	owedFrom := sync.OnceValue(func() func(int32) int64 { return s.owedFrom(group, topic) })
+	var owedFrom func(queueID int32) int64
 	return func(queueID int32) int64 {
 		if offset, pending := s.Tables.Reset(group, topic, queueID); pending {
 			return offset
 		}
-		if offset, ok := s.Tables.Offset(group, topic, queueID); ok {
-			return offset
+		offset, started := s.Tables.Offset(group, topic, queueID)
+		if !started {
+			if owedFrom == nil {
+				owedFrom = s.owedFrom(group, topic)
+			}
+			offset = owedFrom(queueID)
 		}
-		return owedFrom()(queueID)
+		if offset == math.MaxInt64 && s.isNamed(group, topic) {
+			return 0
+		}
+		return s.Tables.PastFiltered(group, topic, queueID, offset)
 	}
 }
 
@@ -153,7 +169,7 @@ func (s *Service) owedFrom(group, topic string) func(queueID int32) int64 {
 // OwedFrom returns the first stored message that a group without an offset is owed, or math.MaxInt64.
 func (s *Service) OwedFrom(k Key) int64 {
 	low, _ := s.Bounds(k.Topic, k.QueueID)
-	starts := map[int32]int64{k.QueueID: s.owedFrom(k.Group, k.Topic)(k.QueueID)}
+	starts := map[int32]int64{k.QueueID: s.FirstUncommitted(k.Group, k.Topic)(k.QueueID)}
 	if starts[k.QueueID] == math.MaxInt64 { // Its start is not confirmed yet.
 		s.lowerToKept(k.Topic, starts)
 	}

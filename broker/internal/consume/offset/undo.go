@@ -181,7 +181,7 @@ func (s *Service) UndoReset(u adminext.Undo) (adminext.LastReset, error) {
 			"the reset is not undone: %d messages from the old offsets on have expired", last.Expired())
 	}
 	n := s.resetNote(u.Group, u.Topic)
-	for _, topic := range s.popRetryTopics(u.Group, u.Topic) { // They come first, so that a failure can be repeated.
+	for _, topic := range s.PopRetryTopics(u.Group, u.Topic) { // They come first, so that a failure can be repeated.
 		if n.Series != "" && s.resetNote(u.Group, topic).ID == n.Series {
 			retries := adminext.Undo{Group: u.Group, Topic: topic, ID: n.Series, AllowExpired: true}
 			if _, err := s.UndoReset(retries); err != nil {

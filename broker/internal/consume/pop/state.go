@@ -123,6 +123,9 @@ func (s *State) applyChanges(at int64, record []byte) (changed bool, err error) 
 			s.table.DeleteTopic(at, k.Topic)
 			m.forgetMembersLocked(&c)
 			maps.DeleteFunc(s.counts, func(g groupTopic, _ *Counts) bool { return g.topic == k.Topic })
+		case state.KindUnsubscribe:
+			changed = true
+			s.table.Unsubscribe(at, k.Group, k.Topic)
 		case state.KindGroupDelete:
 			changed = true
 			s.table.DeleteGroup(at, k.Group)

@@ -22,6 +22,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/queue"
@@ -37,6 +38,7 @@ const (
 // Store is the part of store.Store that this package uses.
 type Store interface {
 	Dispatched() int64
+	Level() format.Level
 	MinOffset(q *queue.Queue) (int64, error)
 	Read(p *store.Plan, q *queue.Queue, offset int64, lim store.Limits, f store.Filter, hot bool) error
 }

@@ -2,10 +2,12 @@ package session
 
 import (
 	"maps"
+	"math"
 
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/state"
 )
 
@@ -73,4 +75,18 @@ func (r *Registry) proposeFilters(term *journal.Term, group string, changes []st
 		r.deps.Log.Warn("cannot store the subscription filters of a consumer group; admin tools may show outdated ones",
 			zap.String("group", group), zap.Error(err))
 	}
+}
+
+// OnlyFilter returns the filter with which all members of a group read a topic, or last did. It returns nil if
+// they differ, if it is unknown, or if they take every message.
+func (r *Registry) OnlyFilter(group, topic string) *Subscription {
+	inUse := r.history(group, topic).since(math.MaxInt64)
+	if len(inUse) != 1 || inUse[0].Lost || inUse[0] == matchAll {
+		return nil
+	}
+	data := &body.SubscriptionData{SubString: inUse[0].Expression}
+	if inUse[0].SQL {
+		data.ExpressionType = TypeSQL
+	}
+	return r.compile(data)
 }

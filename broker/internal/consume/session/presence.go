@@ -105,6 +105,11 @@ func (r *Registry) HasLeft(group, topic string) bool {
 	return slices.Contains(p.Left, topic) || slices.Contains(p.Left, original)
 }
 
+// MayRead reports whether online members of a group subscribe to a topic, or do not name their topics.
+func (r *Registry) MayRead(group, topic string) bool {
+	return r.Group(group) != nil && !r.Unsubscribed(group, topic)
+}
+
 // Broadcasts reports whether the members of a group broadcast, or its last ones did.
 func (r *Registry) Broadcasts(group string) bool {
 	if g := r.Group(group); g != nil {

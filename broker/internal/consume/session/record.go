@@ -4,6 +4,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/state"
@@ -44,7 +45,11 @@ func (r *Registry) subscriptionChanges(g *Group, s *Settings) (changes []state.C
 			continue
 		}
 		if !known || old.Assigned {
-			next.Starts = r.deps.FirstOffsets(topic, s.From)
+			from := s.From
+			if config := r.deps.Meta.Topic(topic); config != nil && schema.NamesReader(config.Attributes, g.name) {
+				from = body.ConsumeFromFirstOffset
+			}
+			next.Starts = r.deps.FirstOffsets(topic, from)
 		}
 		changes = append(changes, state.SubscriptionPut(g.name, topic, next))
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/state"
@@ -22,4 +23,21 @@ func TestOnlyTheFirstSubscriptionSetsItsStart(t *testing.T) {
 		got := f.LastSubscription("G", "T")
 		check.Equal(t, fmt.Sprintf("after %#v", old), got, state.Subscription{Pushed: true, Starts: at(want)})
 	}
+}
+
+func TestANamedGroupSubscribesFromTheFirstMessage(t *testing.T) {
+	f := newFixture(t)
+	f.deps.Level = func() format.Level { return format.Level7 }
+	f.deps.FirstOffsets = func(_ string, from body.ConsumeFromWhere) state.Starts { return state.Starts(from) }
+	f.PutTopic("T", 1, func(c *body.TopicConfig) { c.Attributes[schema.KeepFor] = "G" })
+	for group, want := range map[string]body.ConsumeFromWhere{
+		"G": body.ConsumeFromFirstOffset, "H": body.ConsumeFromTimestamp,
+	} {
+		beat := consumer("c", group, tag("T", "*", 1))
+		beat.ConsumerDataSet[0].ConsumeFromWhere = body.ConsumeFromTimestamp
+		f.join(beat)
+		f.awaitNotes()
+		check.Equal(t, group, f.LastSubscription(group, "T").Starts, state.Starts(want))
+	}
+	prints(t, "true false false", f.MayRead("G", "T"), f.MayRead("G", "U"), f.MayRead("Offline", "T"))
 }

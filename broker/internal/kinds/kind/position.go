@@ -41,7 +41,8 @@ type Position struct {
 	// Consumers can get the messages in [Min, End). If Err is set, Min is unknown.
 	Min, End int64
 	Err      error
-	// Committed is the group's offset, which is 0 unless it has Started. It can lie outside [Min, End].
+	// Committed is the group's offset or 0, moved past what its filter has rejected from there on.
+	// It can lie outside [Min, End].
 	Committed int64
 	// Pulled is the offset of the group's next pull on this replica, or negative.
 	Pulled int64

@@ -1,5 +1,6 @@
-// Package undelete lets an operator undo the deletion of a topic or a consumer group, and the
-// emptying of a topic. Package expiry has the overview of when a message may be deleted.
+// Package undelete lets an operator undo the deletion of a topic or a consumer group, the emptying of a
+// topic, and the end of a subscription (unsubscribe.go).
+// Package expiry has the overview of when a message may be deleted.
 //
 // A deleted topic or consumer group is gone for clients at once, on every replica. But its messages
 // stay in the log until their segments are deleted. So before a deletion, the master logs an entry

@@ -20,6 +20,8 @@ type summary struct {
 	// At is the log offset up to which the state was applied when the entry was made.
 	At      int64 `json:"at"`
 	Emptied bool  `json:"emptied,omitempty"`
+	// Topic is set in the entry of Unsubscribe. It needs format level 7.
+	Topic string `json:"topic,omitempty"`
 	// Parts is the number of pieces of the content. It is 0 once nothing is left to undo.
 	Parts    int   `json:"parts"`
 	Messages int64 `json:"messages"`

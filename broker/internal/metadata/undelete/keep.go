@@ -89,7 +89,7 @@ func (s *Service) Keep(term *journal.Term, list []meta.Deletion) ([]state.Change
 func (s *Service) takeOverFirstStep(e *entry, group string) (rows, replaced []state.Change) {
 	if earlier := entriesOf(s.Tables.Kept(adminext.GroupSubject + group)); len(earlier) > 0 {
 		last := earlier[len(earlier)-1]
-		if c, err := last.decode(); err == nil && len(c.topics) == 0 && !last.Restored {
+		if c, err := last.decode(); err == nil && len(c.topics) == 0 && !last.Restored && last.Topic == "" {
 			e.TimeMs = last.TimeMs
 			e.LacksLeases = last.LacksLeases || e.Exact != last.Exact
 			outdated := func(row state.Change) bool { return isProgress(row) && !s.isCurrent(row.Topic, last) }
@@ -102,7 +102,7 @@ func (s *Service) takeOverFirstStep(e *entry, group string) (rows, replaced []st
 // isProgress reports whether a row is an offset, a subscription, a note or the leases of a consumer group.
 func isProgress(row state.Change) bool {
 	return row.Kind == state.KindOffsetPut || row.Kind == state.KindSubscriptionPut || note.Is(row) ||
-		row.Kind == state.KindPopOp
+		row.Kind == state.KindPopOp || row.Kind == state.KindFilteredPut
 }
 
 // KeepEmptied writes the entry for topics that are about to be emptied by an order that names one of them.

@@ -64,7 +64,7 @@ func (s *Service) expiresMs(storedMs int64) int64 {
 // describe returns the public form of an entry.
 func (s *Service) describe(e *entry, detailed bool) adminext.Deletion {
 	d := adminext.Deletion{
-		Subject: e.subject, ID: e.id, Emptied: e.Emptied, State: adminext.Kept, TimeMs: e.TimeMs,
+		Subject: e.subject, ID: e.id, Emptied: e.Emptied, State: adminext.Kept, TimeMs: e.TimeMs, Topic: e.Topic,
 		Messages: e.Messages, Offsets: e.Offsets, RestoredMessages: e.RestoredMessages,
 		WholeUntilMs: s.expiresMs(min(cmp.Or(e.OldestMs, e.TimeMs), e.TimeMs)), UntilMs: s.expiresMs(e.TimeMs),
 	}
@@ -114,6 +114,9 @@ func (s *Service) losses(p *plan) (list []string) {
 		list = append(list, "POP and gRPC consumers may get acknowledged messages again.")
 	}
 	name, isTopic := strings.CutPrefix(p.subject, adminext.TopicSubject)
+	if p.Topic != "" {
+		return list
+	}
 	if !isTopic && p.Exact {
 		return append(list, "Offsets in lite topics may not come back.")
 	}
@@ -149,7 +152,7 @@ func (s *Service) isCurrent(topic string, e *entry) bool {
 // wasNameReused reports whether an entry's name was created and deleted again after that entry.
 func (s *Service) wasNameReused(e *entry) bool {
 	return slices.ContainsFunc(entriesOf(s.Tables.Kept(e.subject)), func(other *entry) bool {
-		return other.At > e.At && !other.Emptied
+		return other.At > e.At && !other.Emptied && other.Topic == ""
 	})
 }
 

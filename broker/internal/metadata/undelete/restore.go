@@ -252,6 +252,8 @@ func (s *Service) obstacle(p *plan) error {
 		return errExpired
 	case s.Retiring():
 		return errRetiring
+	case p.Topic != "":
+		return s.subscriptionObstacle(p.entry)
 	case p.Emptied && !s.isCurrent(name, p.entry):
 		return fmt.Errorf("the topic %s has been deleted since it was emptied; restore that deletion first", name)
 	case p.Emptied, s.displaces(p):
@@ -298,9 +300,12 @@ func (s *Service) restore(ctx context.Context, term *journal.Term, j *job, e *en
 	}
 	defer s.changed.Store(true)
 	p.restoration.Term = term
-	if e.Emptied {
+	switch {
+	case e.Emptied:
 		err = s.undoEmptying(term, p)
-	} else {
+	case e.Topic != "":
+		err = s.undoUnsubscribe(term, p)
+	default:
 		err = s.undoDeletion(ctx, j, p)
 	}
 	if err == nil && e.Parts == 0 {

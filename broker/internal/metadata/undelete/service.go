@@ -9,6 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/consume/offset"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/kinds/kind"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/metadata/orphan"
 	"github.com/castor-mq/castor/conf"
@@ -60,6 +61,9 @@ type Deps struct {
 	SaveLeases func(offset state.Change) (state.Change, bool)
 	// BeforeRemoval is that of unread.Service. It may be nil.
 	BeforeRemoval func(topics map[string]bool) []state.Change
+	// MayRead is session.Registry.MayRead.
+	MayRead  func(group, topic string) bool
+	Progress kind.ProgressFunc
 	// Retiring reports whether this broker group is leaving its cluster.
 	Retiring func() bool
 }

@@ -151,6 +151,9 @@ func (r *report) addLateness(b *adminext.Backlog, p *position) {
 	switch {
 	case p.Unsubscribed:
 		b.Untaken += p.Lag
+		if r.Inspect.KeepsFor(b.Group, p.Topic) {
+			b.Holds += p.Lag
+		}
 	case due > p.Offset:
 		b.Uncommitted += min(due-p.Offset, p.InFlight)
 		if due < p.End && r.mayBeLate(p, due) {

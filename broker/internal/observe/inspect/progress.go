@@ -9,6 +9,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/kinds/kind"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -21,12 +22,17 @@ func (s *Service) TopicsOfGroup(group string) (topics []string) {
 	return slices.Compact(topics)
 }
 
-// GroupsOfTopic returns the sorted groups that subscribe to a topic, have offsets in it, or are
-// bound to its lite topics.
+// GroupsOfTopic returns the sorted groups that subscribe to a topic, have offsets in it, are
+// bound to its lite topics, or are owed what it keeps.
 func (s *Service) GroupsOfTopic(topic string) []string {
 	groups := append(s.Sessions.Subscribers(topic), s.Meta.BoundGroups(topic)...)
 	for _, o := range s.Tables.OffsetsOfTopic(topic) {
 		groups = append(groups, o.Group)
+	}
+	if config := s.Meta.Topic(topic); config != nil && schema.KeepsUnread(config.Attributes) {
+		isMissing := func(group string) bool { return s.Meta.Group(group) == nil }
+		owed := append(s.Tables.Readers(topic), schema.KeptFor(config.Attributes)...)
+		groups = append(groups, slices.DeleteFunc(owed, isMissing)...)
 	}
 	slices.Sort(groups)
 	return slices.Compact(groups)
@@ -45,7 +51,7 @@ func (s *Service) LockersOfTopic(topic string) (groups []string) {
 
 // ConsumedTopics returns, by group, the sorted topics of the account. only is empty for all groups. A
 // topic counts if the group has an offset or a subscription in it, if it is the parent of the group's
-// lite topics, or if it holds retries of such a topic. A broadcasting group has none.
+// lite topics, if it names the group, or if it holds retries of such a topic. A broadcasting group has none.
 func (s *Service) ConsumedTopics(only []string) map[string][]string {
 	all := s.Tables.OffsetTopics(only)
 	if len(only) == 0 {
@@ -54,6 +60,11 @@ func (s *Service) ConsumedTopics(only []string) map[string][]string {
 			if all[g.GroupName] == nil {
 				only = append(only, g.GroupName)
 			}
+		}
+	}
+	for _, t := range s.Tables.Topics() {
+		for _, group := range schema.KeptFor(t.Attributes) {
+			all[group] = append(all[group], t.TopicName)
 		}
 	}
 	consumed := map[string][]string{}
@@ -94,9 +105,17 @@ func (s *Service) completeTopics(config *body.SubscriptionGroupConfig, topics []
 	return slices.Compact(topics)
 }
 
-// IsLag reports whether a topic counts as lag. As in Java, one that the online members lack does not.
+// KeepsFor reports whether a topic keeps the messages that a group is owed.
+func (s *Service) KeepsFor(group, topic string) bool {
+	config := s.Meta.Topic(topic)
+	return config != nil && schema.KeepsFor(config.Attributes, group)
+}
+
+// IsLag reports whether a topic counts as lag. As in Java, one that the online members lack does not, unless
+// it keeps its messages for them.
 func (s *Service) IsLag(group string, c Consumed) bool {
-	return len(c.Positions) == 0 || !c.Positions[0].Unsubscribed || !s.Sessions.Unsubscribed(group, c.Topic)
+	isDropped := len(c.Positions) > 0 && c.Positions[0].Unsubscribed && s.Sessions.Unsubscribed(group, c.Topic)
+	return !isDropped || s.KeepsFor(group, c.Topic)
 }
 
 // ActiveTopics returns topic, unless the group has unsubscribed from it. If topic is empty, it returns

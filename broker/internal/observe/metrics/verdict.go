@@ -12,7 +12,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
-	"github.com/castor-mq/castor/internal/rocketmq/schema"
+	"github.com/castor-mq/castor/message"
 )
 
 var verdictSection = section{metrics: []Metric{
@@ -28,7 +28,7 @@ var verdictSection = section{metrics: []Metric{
 		Name: "rocketmq_go_consumer_retention_used_ratio", Type: gauge, Labels: []string{"consumer_group", "topic"},
 		Help: "Age of the oldest message that a consumer group has not consumed, as a share of its topic's " +
 			"retention. It leaves out what connected pull consumers have read, queues that no member asks for, " +
-			"and queues in which that age falls.",
+			"and queues in which that age falls. An open dead letter counts as not consumed.",
 		Collect: perJudgedTopic(collectRetentionUsed),
 	},
 	{
@@ -140,7 +140,13 @@ func (s *scrape) judge() (list []*judgedTopic) {
 		facts := s.Backlog.Facts(config, s.usedTopics(group), misses[group])
 		facts.AgeMs = s.ages().Ms
 		facts.NowMs = s.Clock.NowMs()
-		for i, f := range verdict.Judge(facts).Topics {
+		facts.Letters = s.DeadLetters.Expiring(group)
+		v := verdict.Judge(facts)
+		if v.LettersMs > 0 {
+			t := row(group, message.DLQPrefix+group)
+			t.ExpiringMs = max(t.ExpiringMs, v.LettersMs)
+		}
+		for i, f := range v.Topics {
 			name := facts.Topics[i].Name
 			if len(facts.Topics[i].Misses) > 0 {
 				t := row(group, name)
@@ -178,7 +184,7 @@ func collectOverdue(s *scrape, t *judgedTopic) {
 
 func collectRetentionUsed(s *scrape, t *judgedTopic) {
 	topic := s.Meta.Topic(t.topic)
-	if topic != nil && schema.KeepsUnread(topic.Attributes) && s.kept()[t.topic].Unprotected == 0 {
+	if s.Backlog.Inspect.KeepsFor(t.group, t.topic) && s.kept()[t.topic].Unprotected == 0 {
 		return
 	}
 	hours := meta.ReserveHours(topic)

@@ -16,6 +16,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
+	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/state"
 )
 
@@ -36,6 +37,8 @@ type Group struct {
 	Automatic bool
 	Topics    []Topic
 	NowMs     int64
+	// Letters is the result of deadletter.Service.Expiring.
+	Letters []kind.Position
 	// AgeMs returns the age of a message, 0 at the end of its queue, or UnknownAge.
 	AgeMs func(p *kind.Position, offset int64) int64
 	// Earlier returns where the group was in a queue up to ten minutes ago, if it has had lag there since.
@@ -63,6 +66,8 @@ type Verdict struct {
 	Exempt   string
 	// Topics is in the order of Group.Topics.
 	Topics []Figures
+	// LettersMs is like Figures.ExpiringMs for the open dead letters.
+	LettersMs int64
 }
 
 // Figures describes a group in one topic.
@@ -96,6 +101,9 @@ func Judge(g *Group) (v Verdict) {
 		v.Exempt = "thrown-away"
 	} else if exempt {
 		v.Exempt = "attribute"
+	}
+	for i := 0; i < len(g.Letters) && v.Raises(adminext.DeadLetters); i++ {
+		v.LettersMs = max(v.LettersMs, g.AgeMs(&g.Letters[i], g.Letters[i].Owed))
 	}
 	for i := range g.Topics {
 		v.Topics = append(v.Topics, g.judgeTopic(&v, &g.Topics[i]))
@@ -177,6 +185,9 @@ func (g *Group) judgeTopic(v *Verdict, t *Topic) (f Figures) {
 	}
 	for _, m := range t.Misses {
 		isWanted := m.Reason != adminext.Unsubscribed || wantsAll
+		if m.Topic == message.DLQPrefix+m.Group {
+			isWanted = v.Raises(adminext.DeadLetters)
+		}
 		if isWanted {
 			f.Missed = append(f.Missed, m)
 		}

@@ -152,3 +152,15 @@ func TestEachAlertIsDeclinedByItself(t *testing.T) {
 		check.Equal(t, r.Attribute, fmt.Sprint(isKnown, v.Declined, v.Exempt), "true ["+r.Name+"]")
 	}
 }
+
+func TestDeadLettersExpireAloudUnlessTheirAlertIsDeclined(t *testing.T) {
+	for attribute, want := range map[string]string{"": "7 1 0", "false": "0 0 6"} {
+		v := Judge(&Group{
+			Attributes: map[string]string{schema.AlertsDeadLetters: attribute},
+			Letters:    []kind.Position{{Owed: 3}, {Owed: 8}},
+			AgeMs:      func(_ *kind.Position, offset int64) int64 { return 10 - offset },
+			Topics:     []Topic{{Misses: []adminext.Miss{{Group: "g", Topic: "%DLQ%g", Count: 6}}}},
+		})
+		check.Equal(t, attribute, fmt.Sprint(v.LettersMs, len(v.Topics[0].Missed), v.Topics[0].QuietMisses), want)
+	}
+}

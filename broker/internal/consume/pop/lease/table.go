@@ -249,6 +249,11 @@ func (t *Table) DeleteTopic(at int64, topic string) {
 	t.deleteQueues(at, func(k Key) bool { return k.Topic == topic })
 }
 
+// Unsubscribe applies the end of a group's subscription to a topic at a log offset.
+func (t *Table) Unsubscribe(at int64, group, topic string) {
+	t.deleteQueues(at, func(k Key) bool { return k.Group == group && k.Topic == topic })
+}
+
 // DeleteGroup applies the deletion of a group at a log offset.
 func (t *Table) DeleteGroup(at int64, group string) {
 	t.deleteQueues(at, func(k Key) bool { return k.Group == group })

@@ -1,0 +1,52 @@
+package broker
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+func (p *peer) unsubscribe(group, topic string) int64 {
+	reply := p.ok(code.EndSubscription, nil, &adminext.Unsubscription{Group: group, Topic: topic})
+	return decode[adminext.Unsubscription](p.b.t, reply.Body).Messages
+}
+
+func TestADroppedKeptTopicIsLagUntilItsSubscriptionEnds(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		a := startApplication(t)
+		topic := newTopic("T", 2)
+		topic.Attributes = "+keep.unread=true"
+		a.client.ok(code.UpdateAndCreateTopic, topic, nil)
+		p := a.push("c")
+		a.client.refused(code.EndSubscription, nil, &adminext.Unsubscription{Group: "G", Topic: "T"},
+			code.InvalidParameter, "still ask for T")
+		p.beat(consumerBeat("c", "G", "Other"))
+		lag := func() string { return fmt.Sprint(a.backlog().Lag, a.backlog().Holds) }
+		check.Equal(t, "dropped", lag(), "1 1")
+		check.Equal(t, "given up", a.client.unsubscribe("G", "T"), 1)
+		time.Sleep(noted)
+		a.restart()
+		check.Equal(t, "unsubscribed", lag(), "0 0")
+		a.client.ok(code.UndoDeletion, nil, restorationOf(a.client.deletions(groupG)[0]))
+		check.Equal(t, "restored", a.backlog().Lag, 1)
+	})
+}
+
+func TestLeasesEndAndReturnWithTheirSubscription(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startPopBroker(t, 1)
+		b.fill(0, "a b c")
+		b.client.ok(code.AckMessage, ackHeader(b.pop("a b c")[1].handle), nil)
+		time.Sleep(2 * time.Second)
+		check.Equal(t, "given up", b.client.unsubscribe("G", "T"), 2)
+		check.Equal(t, "leases", b.popper.Gauges().InFlight, 0)
+		time.Sleep(2 * time.Second)
+		check.Equal(t, "readers", len(b.store.State.Readers("T")), 0)
+		b.client.ok(code.UndoDeletion, nil, restorationOf(b.client.deletions(groupG)[0]))
+		check.Equal(t, "leases after the restoration", b.popper.Gauges().InFlight, 2)
+	})
+}
