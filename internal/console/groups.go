@@ -216,6 +216,7 @@ func showGroup(r *request) error {
 			action("Dead letters", href("/dead/group", "group", g.Group)),
 			replayAction(g),
 			action("Reset offsets", href("/reset", "group", g.Group)),
+			action("Unsubscribe", href("/group/unsubscribe", "group", g.Group)),
 			action("Edit", href("/group/edit", "group", g.Group)),
 			button("Delete", href("/group/delete", "group", g.Group)),
 		}

@@ -41,3 +41,28 @@ func dismissMissed(r *request) error {
 	_, err = adminclient.AskMisses(r.ctx, brokers, q, r.admin.DismissMissed)
 	return r.redirect(err, href("/group", "group", q.Group, "done", 1))
 }
+
+func chooseSubscription(r *request) error {
+	r.Title = r.T("Unsubscribe")
+	r.add(block{Form: postForm("/group/unsubscribe", "Unsubscribe",
+		r.groupField("group").required(), r.topicField("topic").required())})
+	return nil
+}
+
+func unsubscribe(r *request) error {
+	const question = "Unsubscribe %s from %s? It gives up %d unread messages. You can undo that in the history."
+	group := r.text("group")
+	roster, err := r.admin.Roster(r.ctx, r.admin.Cluster)
+	if err != nil {
+		return err
+	}
+	var approved bool
+	_, err = r.admin.Unsubscribe(r.ctx, roster, group, r.text("topic"), func(n int64) bool {
+		approved = r.confirmed("Unsubscribe", question, group, r.text("topic"), n)
+		return approved
+	})
+	if !approved {
+		return err
+	}
+	return r.redirect(err, href("/group", "group", group, "done", 1))
+}

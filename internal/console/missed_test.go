@@ -31,3 +31,24 @@ func TestAGroupShowsWhatItHasMissedUntilThatIsDismissed(t *testing.T) {
 	c.Crash(c.Brokers[1])
 	v.shows("/group?group=billing", "Missed messages Unknown")
 }
+
+func TestNamingAndUnsubscribingAGroup(t *testing.T) {
+	c, a, cfg := twoGroups(t, nil)
+	v := visit(t, Config{Admin: cfg})
+	c.OK(a, code.UpdateAndCreateTopic, testcluster.NewTopic("plain", 1), nil)
+	c.OK(a, code.SendMessage, testcluster.Send("plain", 0), []byte("x"))
+	c.OK(a, code.UpdateConsumerOffset, testcluster.Commit("billing", "plain", 0, 0), nil)
+	const edit = "POST /topic/edit?topic=plain&broker=a&read=1&write=1&perm=6"
+	const end = "POST /group/unsubscribe?group=billing&topic=plain"
+	v.expect(edit, "keepFor=billing,audti", "for audti, but there is no such consumer group")
+	v.expect(edit, "keepFor=billing,audti&confirmed=yes", "Done")
+	v.expect(edit, "confirmed=yes", "Done")
+	v.expect(end, "confirmed=yes", "keeps its messages for billing")
+	v.expect(edit, "keepFor=&confirmed=yes", "Done")
+	v.shows("/group/unsubscribe?group=billing", "Unsubscribe")
+	v.expect(end, "", "gives up 1 unread messages")
+	v.expect(end, "confirmed=yes", "Done")
+	v.expect(end, "confirmed=yes", "has no subscription")
+	v.expect("POST /restore?subject=Group:billing", "", "It is restored")
+	v.expect(end, "", "gives up 1 unread messages")
+}

@@ -21,7 +21,7 @@ const restoreWait = 25 * time.Second
 func restoreLink(e *adminext.Event) cell {
 	deleting := []code.Request{
 		code.DeleteTopicInBroker, code.DeleteTopicInBrokerList, code.EmptyTopic,
-		code.DeleteSubscriptionGroup, code.DeleteSubscriptionGroupList,
+		code.DeleteSubscriptionGroup, code.DeleteSubscriptionGroupList, code.EndSubscription,
 	}
 	if !slices.ContainsFunc(deleting, func(rc code.Request) bool { return rc.String() == e.Request }) {
 		return cell{}
@@ -108,6 +108,9 @@ func (r *request) showRestoration(plan *adminclient.RestorePlan) {
 		what = "Emptied"
 	}
 	card := block{Facts: []fact{{"Subject", d.Subject}, {what, timeCell(d.TimeMs)}}, Table: t}
+	if topic := d.Parts[0].Topic; topic != "" {
+		card.Facts = append(card.Facts, fact{"Topic", topic})
+	}
 	refusal := plan.Refusal()
 	switch {
 	case refusal != nil:

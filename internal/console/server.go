@@ -81,6 +81,7 @@ func routes() map[string]func(*request) error {
 		"GET /groups": showGroups, "GET /group": showGroup, "GET /client": showClient,
 		"GET /group/edit": editGroup, "POST /group/edit": saveGroup, "POST /group/delete": deleteGroup,
 		"GET /reset": previewReset, "POST /reset": resetOffsets, "POST /group/dismiss": dismissMissed,
+		"GET /group/unsubscribe": chooseSubscription, "POST /group/unsubscribe": unsubscribe,
 
 		"GET /topics": showTopics, "GET /topic": showTopic, "POST /topic/send": sendMessage,
 		"GET /topic/edit": editTopic, "POST /topic/edit": saveTopic, "POST /topic/delete": deleteTopic,

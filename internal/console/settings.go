@@ -3,10 +3,12 @@ package console
 import (
 	"cmp"
 	"math"
+	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -30,6 +32,8 @@ func topicForm(c body.TopicConfig, name, broker field) *form {
 		input("number", "Read queues", "read", c.ReadQueueNums).required(),
 		input("number", "Write queues", "write", c.WriteQueueNums).required(),
 		choice("Permission", "perm", c.Perm, option{"6", "Read and write"}, option{"4", "Read"}, option{"2", "Write"}),
+		input("text", "Keep unread messages for these groups", "keepFor",
+			strings.Join(schema.KeptFor(c.Attributes), ",")),
 	)
 }
 
@@ -119,9 +123,16 @@ func (r *request) topicRequest(
 	c.ReadQueueNums = given.ReadQueueNums
 	c.WriteQueueNums = given.WriteQueueNums
 	c.Perm = given.Perm
-	c.Attributes = nil // An update lists only changes.
+	named := strings.Join(schema.KeptFor(c.Attributes), ",")
+	c.Attributes = map[string]string{} // An update lists only changes.
 	if kind := r.text("type"); kind != "" && !exists {
-		c.Attributes = map[string]string{"+" + messageTypeAttribute: kind}
+		c.Attributes["+"+messageTypeAttribute] = kind
+	}
+	// Only the form of one broker group has shown the present names, so no other removes them.
+	if names := r.text("keepFor"); names != "" && names != named {
+		c.Attributes["+"+schema.KeepFor] = new(schema.TopicAttributes[schema.KeepFor]).Stored(names)
+	} else if names != named && r.http.Form.Has("keepFor") && r.text("broker") != "" {
+		c.Attributes["-"+schema.KeepFor] = ""
 	}
 	if r.text("broker") == "" {
 		if staysOff, err := present.Spread(g, &c); staysOff != "" || err != nil {

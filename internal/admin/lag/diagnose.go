@@ -65,6 +65,8 @@ var (
 	coldReads  = reason(Warning, "Throttled", "The limit on cold reads delays it.")
 	fullQueues = reason(Warning, "Behind", "Queues that deliver no further keys, because too many messages "+
 		"wait for an earlier one of their key: %s. Keys with the most messages: %s.")
+	holds = reason(Warning, "Behind", "Kept messages that no member asks for: %s. "+
+		"If the consumer group no longer reads their topic, run castor consumer unsubscribe.")
 	catchingUp = reason(Warning, "Catching up", "At this rate it catches up in %s.")
 	behind     = reason(Warning, "Behind", "Messages have waited for more than %s.")
 	uneven     = reason(Warning, "Behind", "Only %s of %s queues are behind.")
@@ -167,7 +169,8 @@ func (g *Group) Diagnose() []Finding {
 	list.addIf(g.AgeMs == adminext.UnknownAge && !g.Coarse, noAge)
 
 	list.addIf(g.Uncommitted > 0, uncommitted, g.Uncommitted)
-	list.addIf(g.Untaken > 0, untaken, g.Untaken)
+	list.addIf(g.Holds > 0, holds, g.Holds)
+	list.addIf(g.Untaken > g.Holds, untaken, g.Untaken-g.Holds)
 	isConsuming := g.Clients > 0 || moving
 	list.addIf(len(list) == 0 && isConsuming, well)
 	list.addIf(len(list) == 0, idle)

@@ -103,6 +103,7 @@ func (g *Group) add(broker adminclient.Broker, b *adminext.Backlog) {
 	g.Postponed = g.Postponed + b.Postponed
 	g.Uncommitted = g.Uncommitted + b.Uncommitted
 	g.Untaken = g.Untaken + b.Untaken
+	g.Holds += b.Holds
 	excusedSoFar := g.Excused || len(g.Brokers) == 1
 	g.Excused = b.Excused && excusedSoFar
 	g.AgeMs = older(g.AgeMs, b.AgeMs)

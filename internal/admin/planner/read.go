@@ -155,7 +155,20 @@ func (c *Cluster) ReadAndPlan(ctx context.Context, client *adminclient.Client, c
 	if changesQueues || changesPerm {
 		c.UseUnknown = cmp.Or(c.UseUnknown, c.readRecords(ctx, client))
 	}
+	c.ReadNamedGroups(ctx, client, change)
 	return c.Plan(change)
+}
+
+// ReadNamedGroups reads the consumer groups if a topic of a change names some.
+func (c *Cluster) ReadNamedGroups(ctx context.Context, client *adminclient.Client, change Change) {
+	for _, g := range c.Groups {
+		for _, value := range change.Want[g.Name] {
+			if topic, _ := value.(body.TopicConfig); schema.KeptFor(topic.Attributes) != nil {
+				g.Unread[adminclient.KindGroup] = c.readConsumers(ctx, client)
+				return
+			}
+		}
+	}
 }
 
 // readConsumers reads the consumer groups and their offsets.

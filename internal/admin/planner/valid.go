@@ -31,6 +31,7 @@ func (p *planning) checkTopic(g *Group, want body.TopicConfig, becomesStatic boo
 		p.refuse(Invalid, say("%v", remarkOf(err)))
 	}
 	p.checkAttributes(schema.TopicAttributes, isKnown, model.Attributes, want.Attributes)
+	p.checkNamedGroups(model, want)
 	kind := want.Attributes[schema.MessageType]
 	if kind == "MIXED" && have.Attributes[schema.MessageType] != kind && g.Config["enableMixedMessageType"] == "false" {
 		p.refuse(Invalid, say("the type MIXED is off on %s; run castor config set enableMixedMessageType=true", g.Name),
@@ -113,4 +114,16 @@ func remarkOf(err error) Clause {
 		return Clause(refusal.Remark)
 	}
 	return Clause(err.Error())
+}
+
+// checkNamedGroups warns of each new name in keep.for that is known to be no consumer group's.
+func (p *planning) checkNamedGroups(have, want body.TopicConfig) {
+	for _, name := range schema.KeptFor(want.Attributes) {
+		mayHave := func(g *Group) bool {
+			return g.Unread[adminclient.KindGroup] != nil || p.after(g, groupKey(name)) != nil
+		}
+		if !schema.NamesReader(have.Attributes, name) && !slices.ContainsFunc(p.Groups, mayHave) {
+			p.warn([]Sentence{say("it keeps all messages for %s, but there is no such consumer group", name)})
+		}
+	}
 }

@@ -431,3 +431,14 @@ func TestPlanRefusesWhatTheStateOfAGroupForbids(t *testing.T) {
 		expect(t, fmt.Sprint(c.text, ": ", err), c.want)
 	}
 }
+
+func TestApplyNamesTheReadersOfATopic(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		f := start(t, nil)
+		const topics = "topics: {Invoices: {attributes: {keep.for: 'billing, audti'}}}\n"
+		f.apply(topics+"consumerGroups: {billing: {}}", "", "for audti, but", "!for billing, but", applied)
+		f.apply(topics, "", unchanged)
+		f.apply(expect(t, f.export(), "billing;audti"), "", unchanged)
+		f.apply("topics: {Orders: {attributes: {keep.for: billing}}}", "", "!no such", applied)
+	})
+}

@@ -41,6 +41,10 @@ func consumerCommand(env cli.Env) cli.Command {
 			Example: "castor consumer update billing -retries 5\ncastor consumer update billing -enabled=false",
 		}),
 		resetCommand(env),
+		subcommand(env, defineUnsubscribe, cli.Command{
+			Name: "consumer unsubscribe", Operands: "GROUP", Example: "castor consumer unsubscribe shop -topic Orders",
+			Brief: "give up the messages of a topic that a consumer group no longer reads",
+		}),
 		subcommand(env, defineConsumerDelete, cli.Command{
 			Name: "consumer delete", Operands: "GROUP", Example: "castor consumer delete billing",
 			Brief: "delete a consumer group with its offsets, retries and dead letters",

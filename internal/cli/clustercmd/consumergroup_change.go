@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -237,4 +238,38 @@ func (t *tool) deleteGroupTopics(ctx context.Context, r *adminclient.Roster, tab
 		}
 	}
 	return errors.Join(failures...)
+}
+
+func defineUnsubscribe(flags *flag.FlagSet) func(context.Context, *tool) error {
+	topic := flags.String("topic", "", "the `topic` to give up; the group's other topics stay")
+	cli.Short(flags, "t", "topic")
+	action := newActionFlags(flags)
+	return func(ctx context.Context, t *tool) error {
+		if *topic == "" {
+			return errors.New("name the topic with -topic")
+		}
+		r, err := t.roster(ctx)
+		if err != nil {
+			return err
+		}
+		effect := func(verb string, n int64) string {
+			return fmt.Sprintf("%s %s up %s, with %s.", t.operand, verb, *topic, counted(n, "unread message"))
+		}
+		var declined error
+		n, err := t.client.Unsubscribe(ctx, r, t.operand, *topic, func(n int64) bool {
+			if !*action.dryRun {
+				declined = action.confirm(ctx, t, func() string { return effect("will give", n) })
+			}
+			return !*action.dryRun && declined == nil
+		})
+		if err = cmp.Or(err, declined); err != nil {
+			return err
+		}
+		text := effect("has given", n) + "\nTo undo that, run castor consumer restore " +
+			adminclient.ShellWord(t.operand) + "\n"
+		if *action.dryRun {
+			text = effect("would give", n) + "\n" + dryRunNote
+		}
+		return t.printChange(*action.asJSON, cli.Object{"messages": n, "dryRun": *action.dryRun}, text)
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -96,8 +97,14 @@ func (r *reader) visitIfNew(ctx context.Context, brokers []adminclient.Broker) {
 	if err != nil || len(stats.OffsetTable) > 0 {
 		return
 	}
+	creates := true
 	for _, b := range brokers {
+		known, err := r.client.Backlogs(ctx, b.Addr, adminext.BacklogQuery{Groups: []string{r.group}})
 		_ = r.client.Visit(ctx, b.Addr, r.group, "castor-consume")
+		creates = creates && err == nil && len(known) == 0
+	}
+	if creates {
+		r.notef("there is no consumer group %s, so this creates it; castor consumer delete removes it", r.group)
 	}
 }
 

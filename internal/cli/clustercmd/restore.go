@@ -37,7 +37,7 @@ func restoreTopicCommand(env cli.Env) cli.Command {
 func restoreConsumerCommand(env cli.Env) cli.Command {
 	c := bind(env, defineRestore(adminext.GroupSubject), cli.Command{
 		Name: "consumer restore", Operands: "[NAME]", Details: restoreDetails,
-		Brief:   "bring back a deleted consumer group, with its offsets, retries and dead letters",
+		Brief:   "bring back a deleted consumer group or an ended subscription, with offsets and retries",
 		Example: "castor consumer restore\ncastor consumer restore billing",
 	})
 	c.Name = "restore"
@@ -113,6 +113,9 @@ func verbOf(d *adminclient.Deletion) string {
 	if d.Emptied {
 		return "emptied"
 	}
+	if topic := d.Parts[0].Topic; topic != "" {
+		return "unsubscribed from " + topic
+	}
 	return "deleted"
 }
 
@@ -176,9 +179,12 @@ func restoredText(plan *adminclient.RestorePlan, already bool, zone *time.Locati
 		fmt.Fprintf(&b, "%s, %s at %s (id %s)\n", d.Subject, verbOf(&d), formatMs(d.TimeMs, zone), d.ID)
 		for _, name := range d.Brokers() {
 			p := d.Parts[slices.IndexFunc(d.Parts, func(p adminclient.DeletionPart) bool { return p.Broker == name })]
-			if p.State == adminext.Restored {
+			switch {
+			case p.State == adminext.Restored && p.Topic != "":
+				fmt.Fprintf(&b, "  %s: %s, with its offsets in %s\n", name, outcome, p.Topic)
+			case p.State == adminext.Restored:
 				fmt.Fprintf(&b, "  %s: %s, with %d of %d messages\n", name, outcome, p.RestoredMessages, p.Messages)
-			} else {
+			default:
 				fmt.Fprintf(&b, "  %s: not restored\n", name)
 			}
 		}

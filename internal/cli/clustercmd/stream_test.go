@@ -270,6 +270,7 @@ func testBadInput(t *testing.T, s *shell) {
 }
 
 func testClosedPipe(t *testing.T, s *shell) {
+	s.ok("consumer create H", "")
 	for _, line := range []string{"consume Keyed -group H", "consume Keyed -from now -follow"} {
 		r, w, err := os.Pipe()
 		check.NoError(t, err)

@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -60,10 +61,12 @@ func topicFlags(flags *flag.FlagSet) *topicChange {
 			if err != nil {
 				return errors.New("give true or false")
 			} else if !keeps {
-				return c.attributes.set(schema.KeepUnread, "")
+				return cmp.Or(c.attributes.set(schema.KeepUnread, ""), c.attributes.set(schema.KeepFor, ""))
 			}
 			return c.attributes.set(schema.KeepUnread, "true")
 		})
+	flags.Func("keep-for", "like -keep-unread, but only for these consumer `groups`, as in billing,audit",
+		func(text string) error { return c.attributes.set(schema.KeepFor, text) })
 	return c
 }
 
@@ -129,6 +132,7 @@ func defineTopicCreate(flags *flag.FlagSet) func(context.Context, *tool) error {
 		} else if len(open) == 0 {
 			return unchanged("every broker group is being retired")
 		}
+		present.ReadNamedGroups(ctx, t.client, wanted)
 		if err := t.createTopic(ctx, r, present.Plan(wanted)); err != nil {
 			return err
 		}
@@ -222,9 +226,8 @@ func defineTopicUpdate(flags *flag.FlagSet) func(context.Context, *tool) error {
 					t.operand, change.attributes.given[schema.Reserve])
 			})
 		}
-		if _, named := change.attributes.given[schema.KeepUnread]; err == nil && named &&
-			!schema.KeepsUnread(change.attributes.given) {
-			err = confirm(ctx, t, func() string { return "The unread messages of " + t.operand + " expire as usual." })
+		if loss := t.keepingLoss(plan); err == nil && loss != "" {
+			err = confirm(ctx, t, func() string { return loss })
 		}
 		if err != nil {
 			return err

@@ -1,12 +1,17 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/internal/rocketmq/usage"
+	"github.com/castor-mq/castor/remoting/body"
 )
 
 // keptText says what keep.unread holds of a topic, and where it is not in force.
@@ -17,6 +22,12 @@ func (info *topicInfo) keptText() (text string) {
 	}
 	if warning := unprotectedText(info.Kept); warning != "" {
 		text += "Warning: " + warning + ".\n"
+	}
+	for _, name := range schema.KeptFor(info.Attributes) {
+		isIt := func(r topicReader) bool { return r.Name == name }
+		if info.Readers != nil && !slices.ContainsFunc(info.Readers, isIt) {
+			text += fmt.Sprintf("Warning: it keeps all messages for %s, but there is no such consumer group.\n", name)
+		}
 	}
 	for _, p := range info.Parts {
 		if p.usage != nil && p.usage.Warning != "" {
@@ -46,4 +57,21 @@ func (t *tool) warnOfUnprotected(ctx context.Context, brokers []adminclient.Brok
 	if warning := used[topic].Warning; warning != "" {
 		t.Notef("warning: %s", plain(warning))
 	}
+}
+
+// keepingLoss says which messages a plan no longer keeps, or returns "".
+func (t *tool) keepingLoss(plan *planner.Plan) string {
+	for _, u := range plan.Updates {
+		have, _ := u.Have.Topic(t.operand)
+		want := u.Want[adminclient.TopicKey(t.operand)].(body.TopicConfig)
+		names := strings.Join(schema.KeptFor(want.Attributes), ", ")
+		switch {
+		case !schema.KeepsUnread(have.Attributes):
+		case !schema.KeepsUnread(want.Attributes):
+			return "The unread messages of " + t.operand + " expire as usual."
+		case have.Attributes[schema.KeepFor] != want.Attributes[schema.KeepFor]:
+			return t.operand + " keeps unread messages only for " + cmp.Or(names, "the groups that have read it") + "."
+		}
+	}
+	return ""
 }
