@@ -332,7 +332,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "No member of {{ $labels.consumer_group }} reads some queues of {{ $labels.topic }}."
-          description: "Give all members the same topics, start the missing ones, and restart those that do not pull. Run `castor consumer show GROUP` for the members and their queues. If this is intended, run `castor consumer update GROUP -attribute alerts.unread=false`."
+          description: "Give all members the same topics, start the missing ones, and restart those that do not pull. Run `castor consumer show GROUP` for the members and their queues. If it no longer reads the topic, run `castor consumer unsubscribe GROUP -topic TOPIC`. If this is intended, run `castor consumer update GROUP -attribute alerts.unread=false`."
 
       # A reset is left out, because a person has ordered it.
       - alert: CastorMessagesMissed
@@ -343,7 +343,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumer_group }} has missed messages of {{ $labels.topic }}. Run castor missed list."
-          description: "List the messages with `castor missed list GROUP`, and then run `castor missed dismiss GROUP`. If the consumer group is no longer used, run `castor consumer delete GROUP`. If this is intended, run `castor consumer update GROUP -attribute alerts.missed=false`."
+          description: "List the messages with `castor missed list GROUP`, and then run `castor missed dismiss GROUP`. If the consumer group is no longer used, run `castor consumer delete GROUP`. If it no longer reads the topic, run `castor consumer unsubscribe GROUP -topic TOPIC`. If this is intended, run `castor consumer update GROUP -attribute alerts.missed=false`."
 
       - alert: CastorMessagesExpiring
         expr: >-
@@ -353,7 +353,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Messages of {{ $labels.topic }} that {{ $labels.consumer_group }} has not read will expire soon."
-          description: "Start or add consumers, or raise the retention that `castor topic show TOPIC` prints. If the consumer group is no longer used, run `castor consumer delete GROUP`. If this is intended, run `castor consumer update GROUP -attribute alerts.expiring=false`."
+          description: "Start or add consumers, resend or dismiss dead letters, or raise the retention that `castor topic show TOPIC` prints. If the consumer group is no longer used, run `castor consumer delete GROUP`. If it no longer reads the topic, run `castor consumer unsubscribe GROUP -topic TOPIC`. If this is intended, run `castor consumer update GROUP -attribute alerts.expiring=false`."
 
       - alert: CastorQueuesUnreadable
         expr: >-
@@ -434,7 +434,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Unread messages of {{ $labels.consumer_group }} in {{ $labels.topic }} are filling their share."
-          description: "Start or repair that consumer group, or delete it with `castor consumer delete NAME`. Resend or dismiss its dead letters. A topic without a group keeps all, until `castor topic update NAME -keep-unread=false`."
+          description: "Start or repair that consumer group, and resend or dismiss its dead letters. If it no longer reads the topic, run `castor consumer unsubscribe GROUP -topic TOPIC`. If the topic names it, use `castor topic update TOPIC -keep-for` instead. A topic without a group keeps all, until `castor topic update TOPIC -keep-unread=false`."
 
       - alert: CastorDeletionPending
         expr: sum by (cluster, consumer_group, from) (rocketmq_go_deletion_pending_messages) > 0
