@@ -149,7 +149,7 @@ var routeCases = []routeCase{
 	{code: code.InvokeBrokerToResetOffset, fields: "offset=0"},
 	{code: code.GetLastReset, before: afterReset},
 	{code: code.UndoReset, before: afterReset, body: `{"group":"$G","topic":"$T","id":"r"}`},
-	{code: code.EndSubscription, before: afterReset, body: `{"group":"$G","topic":"$T"}`},
+	{code: code.EndSubscription, body: `{"group":"$N","topic":"$T"}`},
 	{code: code.ListDeletions, before: afterDeletion},
 	{code: code.UndoDeletion, before: afterDeletion, body: `{"subject":"Topic:$T","id":"$H"}`},
 	{code: code.GetDeadLetters, before: after(code.ConsumerSendMsgBack, "delayLevel=-1", ""), body: "$G"},

@@ -12,6 +12,7 @@ import (
 // destructive matches the uses of what removes or hides confirmed data, and the recording of that.
 var destructive = regexp.MustCompile(strings.Join([]string{
 	`state\.(TopicDelete|GroupDelete|DeletedBefore|EmptiedPut|ExpiredPut|LogExpiredPut|ResetPut|HistoryPut)\(`,
+	`state\.Unsubscribe\(`,
 	`(Log|log)\.(RemoveBefore|Truncate|Reset)\(`,
 	`\b(st|[sS]tore|recovery)\.(Truncate|Reset|Install)\(`,
 	`\b[oO]bjects\.Delete\(`,
