@@ -30,6 +30,8 @@ func (s *sim) excuse(b workload.Breach) workload.Exemption {
 	case m == nil:
 	case is(workload.AccountIsTrue) && s.flips[m.Name()] != nil && s.givenUp[s.flips[m.Name()].position] != nil:
 		return workload.Reported // The consumer has read it again before it had committed.
+	case is(workload.Blocks) && s.retention != nil && s.deletedBy(m.Deliveries[0].Position, b.Witness.End):
+		return workload.Expired // A message that is gone blocks nothing. The account must still report it.
 	case is(workload.InOrder) && s.retention != nil && b.Consumer != workload.Prompt:
 		// The consumer has found only a late copy of a message that retention had deleted.
 		first := m.Deliveries[0].Position
