@@ -31,7 +31,9 @@ const (
 var delayLevels = []time.Duration{1: time.Second, 5 * time.Second, 10 * time.Second, 30 * time.Second, time.Minute}
 
 func (w *Workload) keepProducing(l *Ledger) {
-	for begin := time.Now(); l.For == 0 || time.Since(begin) < l.For; {
+	yield, leave := w.join(l)
+	defer leave()
+	for begin := time.Now(); l.For == 0 || time.Since(begin) < l.For; yield() {
 		w.Produce(l.Name, l.Size, l.Delay)
 		if !clock.Pause(w.producing, w.about(l.Pause)) {
 			return

@@ -57,6 +57,8 @@ func (w *Workload) pullers(l *Ledger, c Consumer) (list []*puller) {
 
 func (p *puller) run() {
 	w := p.w
+	yield, leave := w.join(p.ledger)
+	defer leave()
 	for !p.seek() || !p.commit() {
 		if !clock.Pause(w.running, pollPause) {
 			break
@@ -66,7 +68,7 @@ func (p *puller) run() {
 	told := committed // The last one-way commit. If no later one follows, it is repeated with a reply.
 	commitTime := time.Now()
 	rewinds := int64(0)
-	for w.running.Err() == nil {
+	for ; w.running.Err() == nil; yield() {
 		if n := w.rewinds.Load(); n != rewinds {
 			rewinds = n
 			p.next.Offset = 0

@@ -68,6 +68,9 @@ type Workload struct {
 	close, stop          context.CancelFunc
 	producers, consumers sync.WaitGroup
 	rewinds              atomic.Int64
+	// keptClients counts the clients of KeptFlow that do not wait for the end of isKeptPaused.
+	keptClients  atomic.Int64
+	isKeptPaused atomic.Bool
 
 	mu      sync.Mutex // It is never held during a request.
 	rng     *rand.Rand

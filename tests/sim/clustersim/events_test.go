@@ -64,7 +64,7 @@ func (s *sim) noteEventLocked(p *process, id event.ID, fields map[string]any) {
 	case event.ReplicaCopying, event.ReplicaFollowing:
 		p.copying = id == event.ReplicaCopying
 		p.unidentified = false
-		if p.lastCopy { // It now gets the usual time to rejoin.
+		if p.lastCopy && !p.copying { // It now gets the usual time to rejoin. A repeated refusal is not logged.
 			p.lastCopy = false
 			s.disturb(0)
 		}

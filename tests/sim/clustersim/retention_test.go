@@ -33,6 +33,7 @@ type retention struct {
 
 	keptLag time.Duration // If it is not 0, there is a kept topic, whose reader stays this far behind.
 	slips   int           // An operator makes this many slips, and takes them back.
+	crowded bool          // Another kept topic has lost its reader, and fills the share.
 }
 
 // drawRetention puts a topology on small disks.
@@ -62,6 +63,7 @@ func drawRetention(rng *rand.Rand, t topology) topology {
 	r.keptLag = pick(rng, 0, cruiseTime*3/4, workload.UntilStop, workload.UntilStop)
 	if r.keptLag > 0 {
 		r.slips = rng.IntN(3)
+		r.crowded = size/segmentSize%3 == 0
 	}
 	t.retention = r
 	return t

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/chaos/workload"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/commitlog"
 )
@@ -40,7 +42,10 @@ func (s *sim) watchDisksLocked() {
 		if used <= fullPercent {
 			b.hadRoom = time.Now()
 		}
-		if !s.load.filled.Load() || !s.calm(rejoinTime) || s.ended {
+		// A full share is measured by the larger disks, so it can fill a follower that is not needed.
+		isOutgrown := s.retention.crowded && b != s.view.lastMaster && b.disk.size < slices.Max(s.retention.disks) &&
+			b.disk.size == slices.Min(s.retention.disks)
+		if !s.load.filled.Load() || !s.calm(rejoinTime) || s.ended || isOutgrown {
 			continue
 		}
 		s.expectLocked(retentionGoesOn, time.Since(b.hadRoom) < overflowTime,
@@ -59,6 +64,10 @@ func (s *sim) checkRoomLocked(m *sent) {
 	// A full disk shares its response code with other causes, so only the end of the remark tells them
 	// apart. It is the text of the store's error, to which the store adds a reason if it keeps the last room.
 	remark := fmt.Sprint(m.Err)
+	if strings.HasPrefix(m.name, workload.NeighborTopic) {
+		isRefused := strings.Contains(remark, rocketmq.QuotaMarker)
+		s.expectLocked(loadIsNotRefused, !isRefused, "%s is refused %v", m.name, m.Request)
+	}
 	names := func(cause error) bool { return strings.Contains(remark, cause.Error()) }
 	full := slices.ContainsFunc([]error{store.ErrDiskFull, commitlog.ErrFull, syscall.ENOSPC}, names)
 	keepsRoom := strings.Contains(remark, store.ErrDiskFull.Error()+": ")

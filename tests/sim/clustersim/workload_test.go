@@ -54,6 +54,9 @@ func (s *sim) flows() ([]workload.Flow, []workload.Setting) {
 		if lag := s.retention.keptLag; lag > 0 {
 			flows = append(flows, workload.KeptFlow(lag))
 		}
+		if s.retention.crowded {
+			flows = append(flows, workload.CrowdingFlows(segmentSize/6)...)
+		}
 	} else if s.aged {
 		flows = append(flows, workload.Flow{Name: bulk, Size: segmentSize * 2 / 3, Manual: true})
 	}
