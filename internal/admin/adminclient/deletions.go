@@ -101,7 +101,7 @@ func (d *Deletion) sumUp() {
 func (d *Deletion) continuesWith(p DeletionPart) bool {
 	last := d.Parts[len(d.Parts)-1]
 	return p.Subject == last.Subject && p.Emptied == last.Emptied && p.TimeMs-last.TimeMs <= sameDeletionWithinMs &&
-		!slices.Contains(d.Brokers(), p.Broker)
+		p.Topic == last.Topic && !slices.Contains(d.Brokers(), p.Broker)
 }
 
 // joinDeletions returns the deletions that the parts belong to, the newest first.

@@ -105,11 +105,11 @@ func (b *Book) NoteSettings() *conf.Broker {
 // InForce returns the settings that decide what is removed, and the last deadline of their changes or 0.
 func (b *Book) InForce() (_ *conf.Broker, untilMs int64) {
 	present := b.NoteSettings()
-	return Without(present, b.Waiting()...)
+	return Milder(present, b.Waiting()...)
 }
 
-// Without returns settings without the harm of some changes, and the last deadline of those that do any, or 0.
-func Without(present *conf.Broker, changes ...Change) (_ *conf.Broker, untilMs int64) {
+// Milder returns settings without the harm of some changes, and the last deadline of those that do any, or 0.
+func Milder(present *conf.Broker, changes ...Change) (_ *conf.Broker, untilMs int64) {
 	milder := present.WithRetention(func(k conf.Key, value string) string {
 		mildest := value
 		for _, c := range changes {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/kinds/kind"
+	"github.com/castor-mq/castor/broker/internal/retention/grace"
 	"github.com/castor-mq/castor/broker/internal/retention/waiting"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/limits"
@@ -137,6 +138,7 @@ func (s *Service) publish(all []*measured, before map[string]int64) {
 			continue
 		}
 		report := reports[topic]
+		report.Named = grace.Keeping(s.Meta.Topic(topic)) != grace.AnyReader
 		a.report.Store(&report)
 		total += a.bytes.Add(report.Bytes+timers[topic]-before[topic]) - report.Bytes
 		pending += timers[topic]

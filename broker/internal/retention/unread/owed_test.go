@@ -261,3 +261,13 @@ func TestWhatAChangeThreatens(t *testing.T) {
 		plain + "reserve.time=1 10m":                   "map[G:7 H:3] 1",
 	}, func(f *fixture) string { return fmt.Sprint(f.s.Threat().Counts, f.s.Retentions()(f.Meta.Topic("T"))) })
 }
+
+func TestARefusalNamesItsRemedy(t *testing.T) {
+	playAll(t, map[string]string{
+		"share:1":              "castor consumer unsubscribe G -topic T",
+		"keep.for=G;H share:1": "castor topic update T -keep-for without it",
+	}, func(f *fixture) string {
+		_, remedy, _ := strings.Cut(f.s.Admit(&kind.Send{Topic: f.Meta.Topic("T")}).Error(), "run ")
+		return remedy
+	})
+}

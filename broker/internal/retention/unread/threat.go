@@ -87,7 +87,7 @@ func (s *Service) count(list []backlog, below cutoff) map[string]int64 {
 // has none, because its order has given them up by name.
 func (s *Service) threatOf(c grace.Change) map[string]int64 {
 	present := s.Grace.Settings()
-	milder, _ := grace.Without(present, c)
+	milder, _ := grace.Milder(present, c)
 	t := s.Meta.Topic(c.Topic)
 	switch {
 	case milder.ColdStoreReservedTime != present.ColdStoreReservedTime && s.UsesColdStorage():
