@@ -230,6 +230,7 @@ func TestSomeKindsOfTopicCannotKeepUnreadMessages(t *testing.T) {
 		"it is compacted": keptTopic("C", "+cleanup.policy=COMPACTION"),
 		"BatchCQ":         keptTopic("B", "+queue.type=BatchCQ"),
 		"lite topics":     keptTopic("L", "+message.type=LITE"),
+		"remove one":      topicOf("O", 1, "+keep.for=G,+keep.unread=false"),
 		"are kept with":   keptTopic("%DLQ%G"),
 	} {
 		b.client.refused(code.UpdateAndCreateTopic, h, nil, code.SystemError, reason)

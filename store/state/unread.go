@@ -21,8 +21,8 @@ func (t *Tables) keepFromRows(topic string) []Change {
 	})
 }
 
-// GracePut replaces what is known of the last change of a topic's attribute, or of a setting if the topic is
-// empty. Empty data removes the row. It needs format level 7.
+// GracePut stores the former value and the deadline of a change, under a name of its own. The topic is empty for
+// a setting. Empty data removes the row. It needs format level 7.
 func GracePut(name, topic, data string) Change {
 	return Change{Kind: KindGracePut, Group: name, Topic: topic, Data: data}
 }

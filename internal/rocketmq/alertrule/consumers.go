@@ -232,7 +232,7 @@ var consumers = []Rule{
 		Summed:   true,
 		Meaning:  "A [changed setting](settings.md#changing-the-retention) is about to delete unread messages.",
 		Remedy: "To keep them, find the former value with `castor history`, and set it with `castor config " +
-			"set SETTING=VALUE`.",
+			"set SETTING=VALUE` or `castor topic update`.",
 	},
 	{
 		Name:     adminext.CompactedTopicFull,

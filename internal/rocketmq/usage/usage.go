@@ -50,8 +50,9 @@ type Kept struct {
 	// Behind is the consumer group of the largest backlog. DeadLetters says that it consists of those.
 	Behind      string `json:"behind,omitempty"`
 	DeadLetters bool   `json:"deadLetters,omitempty"`
-	// Named means that the topic has keep.for.
+	// Named means that the topic has keep.for, and Alone that it keeps messages for only one group.
 	Named bool `json:"named,omitempty"`
+	Alone bool `json:"alone,omitempty"`
 }
 
 // plus returns the sum, with the cause of the fuller broker group.
@@ -67,18 +68,21 @@ func (k Kept) plus(other Kept) Kept {
 
 // Cause says why the share is in use.
 func (k Kept) Cause(topic string) string {
+	turnOff := "castor topic update " + topic + " -keep-unread=false"
 	switch {
 	case k.Messages == 0:
 		return "they are timers of " + topic + ", or belong to other topics"
 	case k.DeadLetters:
-		return "the consumer group " + k.Behind + " has open dead letters"
+		return "the consumer group " + k.Behind + " has open dead letters; run castor deadletter resend or dismiss"
 	case k.Behind != "":
 		remedy := "castor consumer unsubscribe " + k.Behind + " -topic " + topic
-		if k.Named {
+		if k.Alone { // A topic without readers keeps everything.
+			remedy = turnOff
+		} else if k.Named {
 			remedy = "castor topic update " + topic + " -keep-for without it"
 		}
 		return "the consumer group " + k.Behind + " is behind in " + topic +
 			"; if it no longer reads that, run " + remedy
 	}
-	return "no consumer group has read " + topic
+	return "no consumer group has read " + topic + "; if none will, run " + turnOff
 }

@@ -123,10 +123,16 @@ func (s *Service) Marked(group string) (c adminext.DeadLetterCount) {
 	return c
 }
 
-// FirstOpen returns the offset of the first letter in a queue that no operator has marked.
-func (s *Service) FirstOpen(group string, q *queue.Queue) int64 {
+// FirstOpen returns the offset of the first letter in a queue that is still owed. All workers are done below an
+// offset, but they may have skipped letters.
+func (s *Service) FirstOpen(group string, q *queue.Queue, workedBelow int64) int64 {
 	first, end := s.bounds(q)
-	for _, r := range ranges(s.Marked(group).Handled).within(q.ID, first, end) {
+	handled := ranges(s.Marked(group).Handled)
+	if open := s.unattended(q, first, end, handled); len(open) > 0 && open[0].Begin < workedBelow {
+		return open[0].Begin
+	}
+	first = max(first, workedBelow)
+	for _, r := range handled.within(q.ID, first, end) {
 		if r.Begin <= first {
 			first = r.End
 		}

@@ -23,7 +23,11 @@ const expiryInterval = 10 * time.Second
 func (s *Service) Expiring(group string) (list []kind.Position) {
 	for _, q := range s.queues(group) {
 		low, end := s.bounds(q)
-		if open := s.unattended(q, low, end, s.Count(group).Handled); len(open) > 0 && s.KeptFrom(q.Topic) == nil {
+		below := end
+		if kept := s.KeptFrom(q.Topic); kept != nil {
+			below = kept[q.ID]
+		}
+		if open := s.unattended(q, low, end, s.Count(group).Handled); len(open) > 0 && open[0].Begin < below {
 			p := kind.Position{Queue: q, Owed: open[0].Begin, End: end, StoredMs: s.Store.EstimateTimeAt}
 			list = append(list, p)
 		}

@@ -56,12 +56,14 @@ func TestOnlyOpenLettersAreAnnouncedAndMissed(t *testing.T) {
 	defined := func(f fixture) { f.Book.Level = func() format.Level { return format.Level3 } }
 	handedOver := func(f fixture) { f.service.FirstKept = func(*queue.Queue) (int64, error) { return 5, nil } }
 	kept := func(f fixture) { f.service.KeptFrom = func(string) map[int32]int64 { return map[int32]int64{} } }
+	displaced := func(f fixture) { f.service.KeptFrom = func(string) map[int32]int64 { return map[int32]int64{0: 1} } }
 	for name, c := range map[string]struct {
 		steps steps
 		want  string
 	}{
 		"stored":                    {steps{round, dismiss(0, 2)}, "oldest 2"},
 		"kept":                      {steps{kept}, ""},
+		"displaced":                 {steps{displaced}, "oldest 0"},
 		"expired":                   {steps{round, expire(2), round, expire(6)}, "missed 0-6, "},
 		"handled":                   {steps{dismiss(1, 3), round, expire(4)}, "missed 0-1, missed 3-4, oldest 4"},
 		"marked after the expiry":   {steps{round, dismiss(0, 4), expire(4), dismiss(4, 6)}, ""},
@@ -93,4 +95,17 @@ func TestNothingIsRecordedBelowFormatLevel7(t *testing.T) {
 	f := start(t, format.Level6)
 	round(f)
 	check.Equal(t, "noted", markNotes.Has(f.Store.State, account.Key{Group: "g", Topic: letters}), false)
+}
+
+func TestALetterThatAWorkerHasSkippedStaysOwed(t *testing.T) {
+	f := start(t, format.Level7)
+	f.Book.Level = func() format.Level { return format.Level3 } // Every group counts as defined.
+	f.Commit(state.OffsetPut("w", letters, 0, 3))
+	dismiss(3, 4)(f)
+	q := f.Store.Queues.Get(letters, 0)
+	check.Equal(t, "after its work", f.service.FirstOpen("g", q, 3), 4)
+	check.NoError(t, f.service.Account.Commit(f.Term, func(e *account.Entry) {
+		e.Pass(account.Key{Group: "w", Topic: letters}, 1, 2, adminext.Reset)
+	}))
+	check.Equal(t, "after a skip", f.service.FirstOpen("g", q, 3), 1)
 }

@@ -21,6 +21,8 @@ func (c *Catalog) checkKeepUnread(t *body.TopicConfig) error {
 	}
 	var reason any
 	switch name := t.TopicName; {
+	case !schema.KeepsUnread(t.Attributes):
+		reason = "it has " + schema.KeepUnread + "=false; remove one of the two"
 	case rocketmq.IsGroupTopic(name):
 		reason = "retries and dead letters are kept with the topic of their messages"
 	case c.IsSystemTopic(name) || rocketmq.TopicIs(name, rocketmq.System):

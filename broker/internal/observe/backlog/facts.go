@@ -6,6 +6,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/observe/inspect"
 	"github.com/castor-mq/castor/broker/internal/observe/verdict"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -54,6 +55,9 @@ func (s *Service) Facts(
 	g.Earlier = func(topic string, queueID int32) (verdict.Mark, bool) { return s.earlier(name, topic, queueID) }
 	g.ResetMs = func(topic string) int64 { return s.LastResetMs(name, topic) }
 	for _, c := range consumed {
+		if t := s.Inspect.Meta.Topic(c.Topic); g.Automatic && t != nil && schema.NamesReader(t.Attributes, name) {
+			g.Automatic = false
+		}
 		g.Topics = append(g.Topics, verdict.Topic{
 			Name: c.Topic, Positions: c.Positions, Subscription: sessions.LastSubscription(name, c.Topic),
 		})

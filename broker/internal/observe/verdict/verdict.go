@@ -33,7 +33,7 @@ const firstCommitMs = 90_000
 type Group struct {
 	session.Run
 	Attributes map[string]string
-	// Automatic means that no operator has created or changed the group.
+	// Automatic means that no operator has created, changed or named the group.
 	Automatic bool
 	Topics    []Topic
 	NowMs     int64

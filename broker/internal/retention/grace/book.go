@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -60,6 +61,8 @@ type Book struct {
 	local file
 	// isDirty means that local differs from the file.
 	isDirty bool
+	// own is a copy of local.Changes, whose readers do not wait for the disk.
+	own atomic.Pointer[[]Change]
 }
 
 // Waits reports whether the deadline of a change is still to come.
@@ -73,9 +76,7 @@ func (b *Book) Deadline(c Change) time.Time {
 
 // Changes returns all changes. Of those with the same former value, it returns only the latest.
 func (b *Book) Changes() []Change {
-	b.mu.Lock()
-	list := slices.Clone(b.local.Changes)
-	b.mu.Unlock()
+	list := slices.Clone(*b.own.Load())
 	for _, row := range b.Tables.Graces() {
 		list = append(list, decode(row))
 	}

@@ -34,7 +34,8 @@ type Hold struct {
 // HoldsIn returns the holds among some changes, the oldest first.
 func HoldsIn(changes []Change) (list []Hold) {
 	for _, c := range changes {
-		if h := (Hold{Topic: c.Topic}); c.Name == holdName && json.Unmarshal([]byte(c.Former), &h) == nil {
+		h := Hold{Topic: c.Topic}
+		if c.Name == holdName && json.Unmarshal([]byte(c.Former), &h) == nil && h.From != nil {
 			list = append(list, h)
 		}
 	}

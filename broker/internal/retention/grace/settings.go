@@ -37,6 +37,7 @@ func (b *Book) Load() {
 	if b.local.Settings == nil {
 		b.local.Settings = map[string]string{}
 	}
+	b.own.Store(new(slices.Clone(b.local.Changes)))
 }
 
 func (b *Book) readFile(name string, into any) error {
@@ -72,6 +73,7 @@ func (b *Book) readFormerFile() (map[string]string, error) {
 
 // saveLocked leaves a failure to the next sweep. An outdated file changes only the grace after a restart.
 func (b *Book) saveLocked() {
+	b.own.Store(new(slices.Clone(b.local.Changes)))
 	if b.isDirty {
 		data, _ := json.Marshal(b.local) // It holds only texts and numbers.
 		b.isDirty = b.FS.WriteFileAtomic(filepath.Join(b.Dir, fileName), data) != nil
@@ -92,9 +94,8 @@ func (b *Book) NoteSettings() *conf.Broker {
 		return present
 	})
 	b.saveLocked()
-	changes := slices.Clone(b.local.Changes)
 	b.mu.Unlock()
-	for _, c := range changes {
+	for _, c := range *b.own.Load() {
 		if _, isShared := conf.GroupKey(c.Name); isShared && b.Waits(c) && b.Tables.Grace(c.row().Group, "") == "" {
 			b.propose(c.row())
 		}

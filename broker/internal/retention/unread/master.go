@@ -138,7 +138,9 @@ func (s *Service) publish(all []*measured, before map[string]int64) {
 			continue
 		}
 		report := reports[topic]
-		report.Named = grace.Keeping(s.Meta.Topic(topic)) != grace.AnyReader
+		keeping := grace.Keeping(s.Meta.Topic(topic))
+		report.Named = keeping != grace.AnyReader
+		report.Alone = len(keepersIn(s.Tables, topic, keeping)) == 1
 		a.report.Store(&report)
 		total += a.bytes.Add(report.Bytes+timers[topic]-before[topic]) - report.Bytes
 		pending += timers[topic]

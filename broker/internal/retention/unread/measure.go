@@ -93,10 +93,13 @@ func sumBytes(list []*measured) (owed, released int64) {
 }
 
 // limit bounds the messages that nothing can refuse. Beyond the ceiling, each new retry or dead letter displaces
-// the oldest of its queue. Beyond the room for graces, the largest lose their oldest messages.
+// the oldest of its queue, unless that is within its equal part of a share. Beyond the room for graces, the largest
+// lose their oldest messages.
 func limit(all []*measured, capacity, otherPins int64) {
 	owed, _ := sumBytes(all)
 	room := graceRoom(capacity, otherPins+owed)
+	lacksLetters := func(m *measured) bool { return m.bytes == 0 || !rocketmq.IsGroupTopic(m.Topic) }
+	letterQueues := int64(len(slices.DeleteFunc(slices.Clone(all), lacksLetters)))
 	bySize := slices.SortedStableFunc(slices.Values(all), func(a, b *measured) int {
 		return cmp.Compare(a.released, b.released)
 	})
@@ -106,7 +109,7 @@ func limit(all []*measured, capacity, otherPins int64) {
 			m.uncharge(int64(math.Ceil(excess*float64(m.from-m.charge.from))), m.from, &m.released)
 		}
 		room = max(room-m.released, 0)
-		if owed > ceiling(capacity) && rocketmq.IsGroupTopic(m.Topic) {
+		if owed > ceiling(capacity) && !lacksLetters(m) && m.bytes > share(capacity, otherPins)/letterQueues {
 			m.uncharge(m.end-m.charge.end, m.end, &m.bytes)
 		}
 		m.charge.end = m.end

@@ -3,6 +3,7 @@ package unread
 import (
 	"cmp"
 	"slices"
+	"sync"
 
 	"github.com/castor-mq/castor/broker/internal/retention/grace"
 	"github.com/castor-mq/castor/broker/internal/retention/waiting"
@@ -26,7 +27,7 @@ func (s *Service) BeforeUpdate(old, next *body.TopicConfig) []state.Change {
 
 // BeforeRewind returns what precedes a reset of offsets in a topic.
 func (s *Service) BeforeRewind(topic string) []state.Change {
-	if _, isKept := slices.BinarySearch(s.keptTopics(), topic); !isKept || s.Journal.Forked() {
+	if s.recentKeeping(topic) == "" || s.Journal.Forked() {
 		return nil
 	}
 	return s.bounds(topic)
@@ -46,10 +47,10 @@ func (s *Service) bounds(topic string) (changes []state.Change) {
 
 // BeforeSkip returns what precedes an order by which a consumer group passes messages of a topic.
 func (s *Service) BeforeSkip(topic string) (changes []state.Change) {
-	if _, isKept := slices.BinarySearch(s.keptTopics(), topic); !isKept && !rocketmq.IsGroupTopic(topic) {
+	if s.recentKeeping(topic) == "" && !rocketmq.IsGroupTopic(topic) {
 		return nil
 	}
-	for _, h := range s.holds(func(b *backlog) (int64, bool) { return b.from, b.Topic == topic }) {
+	for _, h := range s.holds(func(b *backlog) bool { return b.Topic == topic }) {
 		changes = append(changes, s.Grace.NoteHold(h)...)
 	}
 	return changes
@@ -58,17 +59,19 @@ func (s *Service) BeforeSkip(topic string) (changes []state.Change) {
 // BeforeRemoval returns what precedes an order that deletes or empties topics, or ends subscriptions to them.
 // It covers their retries and dead letters too. It may block.
 func (s *Service) BeforeRemoval(topics map[string]bool) (changes []state.Change) {
-	for _, h := range s.holds(func(b *backlog) (int64, bool) {
-		losesOwner := topics[b.owner] && b.held < b.Max()
-		return b.held, topics[b.Topic] || losesOwner
-	}) {
+	firstKept := sync.OnceValue(s.FirstKeptOfAll)
+	isConcerned := func(b *backlog) bool {
+		losesOwner := topics[b.owner] && b.formerly < b.Max()
+		return topics[b.Topic] || losesOwner
+	}
+	for _, h := range s.holds(isConcerned) {
 		s.mu.RLock()
 		h.Bytes = s.sizes[h.Topic]
 		s.mu.RUnlock()
 		h.Start = h.At
-		for id, from := range h.From {
-			if q := s.Queues.Get(h.Topic, id); q != nil && max(from, q.Min()) < q.Max() {
-				u, _ := q.At(max(from, q.Min())) // Without the unit, the whole log is searched.
+		for _, q := range queuesOf(s.Queues, h.Topic) {
+			if from := max(firstKept()[q], q.Min()); from < q.Max() {
+				u, _ := q.At(from) // Without the unit, the whole log is searched.
 				h.Start = min(h.Start, u.Phy)
 			}
 		}
@@ -80,12 +83,11 @@ func (s *Service) BeforeRemoval(topics map[string]bool) (changes []state.Change)
 	return changes
 }
 
-// holds returns a hold for each topic of the chosen backlogs.
-func (s *Service) holds(choose func(*backlog) (from int64, isChosen bool)) (list []grace.Hold) {
+// holds returns a hold for each topic of the chosen backlogs. It does not renew earlier holds.
+func (s *Service) holds(isChosen func(*backlog) bool) (list []grace.Hold) {
 	index := map[string]int{}
 	for _, b := range s.backlogs() {
-		from, isChosen := choose(b)
-		if !isChosen {
+		if !isChosen(b) {
 			continue
 		}
 		if _, ok := index[b.Topic]; !ok {
@@ -94,7 +96,7 @@ func (s *Service) holds(choose func(*backlog) (from int64, isChosen bool)) (list
 				Topic: b.Topic, Owner: b.owner, From: map[int32]int64{}, At: s.Store.Dispatched(),
 			})
 		}
-		list[index[b.Topic]].From[b.ID] = s.keptFrom(b.Queue, from)
+		list[index[b.Topic]].From[b.ID] = s.keptFrom(b.Queue, b.formerly)
 	}
 	return list
 }
@@ -120,11 +122,15 @@ func (s *Service) Deleted() (list []waiting.Deleted) {
 	return list
 }
 
-// lastOfEach returns the last hold with ranges of each topic, which covers the earlier ones.
+// lastOfEach returns the last hold with ranges of each topic, lowered to the earlier ones.
 func lastOfEach(holds []grace.Hold) (list []grace.Hold) {
 	for _, h := range slices.Backward(holds) {
 		isSame := func(later grace.Hold) bool { return later.Topic == h.Topic && later.Ranges.Contains(h.At-1) }
-		if h.Ranges != nil && !slices.ContainsFunc(list, isSame) {
+		if i := slices.IndexFunc(list, isSame); i >= 0 {
+			for id, from := range h.From {
+				list[i].From[id] = min(list[i].From[id], from)
+			}
+		} else if h.Ranges != nil {
 			list = append(list, h)
 		}
 	}

@@ -44,8 +44,8 @@ type Deps struct {
 	// FirstUncommitted is that of offset.Service, and OldestLease that of pop.State.
 	FirstUncommitted func(group, topic string) func(queueID int32) int64
 	OldestLease      func(group, topic string, queueID int32) int64
-	// FirstOpenLetter returns the first dead letter in a queue that is neither resent nor dismissed.
-	FirstOpenLetter func(group string, q *queue.Queue) int64
+	// FirstOpenLetter is deadletter.Service.FirstOpen.
+	FirstOpenLetter func(group string, q *queue.Queue, workedBelow int64) int64
 	Grace           *grace.Book
 	// These are the methods of store.Store. UsesColdStorage reports whether its catalog is active.
 	OffsetByTime    func(q *queue.Queue, ms int64, b store.Boundary) (int64, error)
@@ -118,10 +118,10 @@ type backlog struct {
 	from  int64
 	group string
 	// The rest is set by backlogs. The grace of an order keeps the messages from held on, which is at most from.
-	// owner is the kept topic, whose retries or dead letters the queue may have.
-	held    int64
-	hasHold bool
-	owner   string
+	// formerly is held without the holds. owner is the kept topic, whose retries or dead letters the queue may have.
+	held, formerly int64
+	hasHold        bool
+	owner          string
 }
 
 func (s *Service) readers(topic string) []string { return readersIn(s.Tables, topic) }
@@ -192,7 +192,7 @@ func (s *Service) owedOfGroup(topic, group string) []backlog {
 	workers := slices.DeleteFunc(s.readers(topic), func(g string) bool { return !s.Meta.IsDefinedGroup(g) })
 	list := s.owed(topic, workers, false)
 	for i, b := range list {
-		list[i] = backlog{Queue: b.Queue, from: max(b.from, s.FirstOpenLetter(group, b.Queue)), group: group}
+		list[i] = backlog{Queue: b.Queue, from: s.FirstOpenLetter(group, b.Queue, b.from), group: group}
 	}
 	return list
 }
@@ -226,7 +226,7 @@ func (s *Service) backlogs() (list []*backlog) {
 	index := map[*queue.Queue]*backlog{}
 	hold := func(owner string, q *queue.Queue, from int64) *backlog {
 		if index[q] == nil {
-			index[q] = &backlog{Queue: q, from: math.MaxInt64, held: from, owner: owner}
+			index[q] = &backlog{Queue: q, from: math.MaxInt64, held: from, formerly: math.MaxInt64, owner: owner}
 			list = append(list, index[q])
 		}
 		index[q].held = min(index[q].held, from)
@@ -247,6 +247,9 @@ func (s *Service) backlogs() (list []*backlog) {
 				hold(c.Topic, owed.Queue, owed.from)
 			}
 		}
+	}
+	for _, b := range list {
+		b.formerly = b.held
 	}
 	for _, h := range grace.HoldsIn(changes) {
 		if s.isCurrent(h) {
@@ -283,6 +286,19 @@ func (s *Service) FirstKeptOfAll() map[*queue.Queue]int64 {
 	return offsets
 }
 
+// recentKeeping is grace.Keeping, or its former result for a topic whose attribute was just turned off.
+func (s *Service) recentKeeping(topic string) string {
+	if _, isKept := slices.BinarySearch(s.keptTopics(), topic); isKept {
+		return grace.Keeping(s.Meta.Topic(topic))
+	}
+	for _, c := range s.Grace.Waiting() {
+		if c.Topic == topic && c.Name == schema.KeepUnread {
+			return c.Former
+		}
+	}
+	return ""
+}
+
 // FirstKept returns, by queue id, the first offset that a topic keeps, or nil if it keeps nothing.
 func (s *Service) FirstKept(topic string) map[int32]int64 {
 	var list []backlog
@@ -290,8 +306,7 @@ func (s *Service) FirstKept(topic string) map[int32]int64 {
 	isRead := func(kept string) bool {
 		return slices.Contains(keepersIn(s.Tables, kept, grace.Keeping(s.Meta.Topic(kept))), group)
 	}
-	if _, kept := slices.BinarySearch(s.keptTopics(), topic); kept {
-		keeping := grace.Keeping(s.Meta.Topic(topic))
+	if keeping := s.recentKeeping(topic); keeping != "" {
 		list = s.owed(topic, keepersIn(s.Tables, topic, keeping), keeping != grace.AnyReader)
 	} else if holdsLetters && slices.ContainsFunc(s.keptTopics(), isRead) {
 		list = s.owedOfGroup(topic, group)

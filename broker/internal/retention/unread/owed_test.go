@@ -57,7 +57,8 @@ func (f *fixture) open() {
 	f.s = New(Deps{
 		Store: f.Store, Tables: f.Store.State, Queues: f.Store.Queues, Meta: f.Meta, Journal: f.Journal, Log: f.Log,
 		Pins: pins.NewBoard(f.Clock), Copies: f.Waiting, Grace: book, OffsetByTime: f.Store.OffsetByTime,
-		FirstUncommitted: f.Offsets.FirstUncommitted, FirstOpenLetter: func(string, *queue.Queue) int64 { return 0 },
+		FirstUncommitted: f.Offsets.FirstUncommitted,
+		FirstOpenLetter:  func(string, *queue.Queue, int64) int64 { return 0 },
 		OldestLease: func(group, topic string, _ int32) int64 {
 			return map[bool]int64{true: f.lease, false: math.MaxInt64}[group+topic == "GT"]
 		},
@@ -183,6 +184,7 @@ func TestWhatIsKept(t *testing.T) {
 		"-all measure":                        "T:3",
 		"-all 11m":                            "",
 		"G>10 -T":                             "deleted T:3",
+		"G>10 6m -G 6m":                       "T:7",
 		"-T 11m":                              "",
 		"failover share:1":                    "T:3",
 		"G@10 H@10 share:8 G>0 measure":       "T:4",
@@ -190,9 +192,10 @@ func TestWhatIsKept(t *testing.T) {
 		"share:7 G>10 measure G>3 measure":    "T:3",
 		"keep.unread=false share:2":           "T:6",
 		"share:5 letters:3 measure":           "T:3 %DLQ%G:0",
-		"letters:3 share:5 letters:2 measure": "T:3 %DLQ%G:2",
+		"letters:4 share:5 letters:2 measure": "T:3 %DLQ%G:2",
 
 		"keep.unread=false 10m keep.unread=true failover share:4":    "T:7",
+		"foreign:9 %DLQ%H:1 share:5 %DLQ%H:1 measure":                "T:3 %DLQ%G:0 %DLQ%H:0",
 		"share:7 keep.unread=false measure keep.unread=true measure": "T:3",
 	}, (*fixture).kept)
 }
@@ -254,7 +257,7 @@ func TestWhatAChangeThreatens(t *testing.T) {
 		"expired:8 keep.unread=false 5h":               "map[G:5 H:1] 0",
 		"expired:8 keep.unread=false keep.unread=true": "map[] 0",
 		"expired:8 keep.for=H":                         "map[G:4] 0",
-		"expired:8 keep.for=g keep.for=G":              "map[] 0",
+		"expired:8 keep.for=g keep.for=G":              "map[g:3] 0",
 		"2h reserve.time=1":                            "map[] 1",
 		plain + "reserve.time=3":                       "map[] 3",
 		plain + "reserve.time=3 reserve.time=1":        "map[G:7 H:3] 0",
@@ -265,9 +268,18 @@ func TestWhatAChangeThreatens(t *testing.T) {
 func TestARefusalNamesItsRemedy(t *testing.T) {
 	playAll(t, map[string]string{
 		"share:1":              "castor consumer unsubscribe G -topic T",
+		"-G share:1":           "castor topic update T -keep-unread=false",
+		"letters:9 share:1":    "castor deadletter resend or dismiss",
 		"keep.for=G;H share:1": "castor topic update T -keep-for without it",
 	}, func(f *fixture) string {
 		_, remedy, _ := strings.Cut(f.s.Admit(&kind.Send{Topic: f.Meta.Topic("T")}).Error(), "run ")
 		return remedy
 	})
+}
+
+func TestWhereANewGroupStarts(t *testing.T) {
+	playAll(t, map[string]string{
+		"G>10": "map[0:7]", "keep.unread=false": "map[0:3]", "keep.unread=false 10m": "map[]",
+		"keep.for=billing measure": "map[0:0]",
+	}, func(f *fixture) string { return fmt.Sprint(f.s.FirstKept("T")) })
 }

@@ -111,8 +111,7 @@ func (s *Service) threatOf(c grace.Change) map[string]int64 {
 		isOwn := func(b backlog) bool { return b.Topic == c.Topic }
 		list := slices.DeleteFunc(s.family(c.Topic, c.Former, map[string]bool{}), isOwn)
 		list = append(list, s.owedToEach(c.Topic, c.Former)...)
-		isMisspelled := func(b backlog) bool { return b.group != "" && s.Meta.Group(b.group) == nil }
-		return s.count(slices.DeleteFunc(list, isMisspelled), func(q *queue.Queue) (int64, error) {
+		return s.count(list, func(q *queue.Queue) (int64, error) {
 			below, err := expired(q)
 			if hours := meta.ReserveHours(t); hours > 0 && q.Topic == c.Topic && err == nil {
 				hidden, err := s.olderThan(hours, c.UntilMs)(q)
