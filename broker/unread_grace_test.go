@@ -45,6 +45,10 @@ var keptSlips = map[string][2]func(*smallBroker){
 		func(b *smallBroker) { b.alter("+keep.for=Prompt") }, func(b *smallBroker) { b.alter("+keep.for=G;Prompt") },
 	},
 	"reset": {func(b *smallBroker) { b.resetTo(-1) }, func(b *smallBroker) { b.resetTo(0) }},
+	"subscription": {
+		func(b *smallBroker) { b.client.unsubscribe("G", "T") },
+		func(b *smallBroker) { b.client.restore("Group:G", 0) },
+	},
 	"group": {
 		func(b *smallBroker) { b.client.dropGroup(true) }, func(b *smallBroker) { b.client.restore("Group:G", 0) },
 	},

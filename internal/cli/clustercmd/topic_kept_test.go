@@ -53,7 +53,7 @@ func TestUnsubscribe(t *testing.T) {
 		d.expect("produce Invoices < one\ntwo\nthree", 0)
 		d.expect("consume Invoices -group look", 0, "no consumer group look, so this creates it")
 		d.expect("consumer reset look -topic Invoices -to earliest -yes", 0)
-		d.expect("topic show Invoices", 0, "castor consumer unsubscribe look -topic Invoices")
+		d.expect("topic show Invoices", 0, "look is behind .* castor topic update Invoices -keep-unread=false")
 		d.expect("consumer unsubscribe look", 1, "-topic")
 		d.expect("consumer unsubscribe look -topic Invoices -dry-run", 0, "would give up Invoices, with 3 unread")
 		d.expect("history", 0, "!subscribed")

@@ -116,6 +116,7 @@ func (e *Entry) Count(group, parent string, n int64, reason adminext.Reason) {
 
 // Rewind notes that a group reads everything from an offset on.
 func (e *Entry) Rewind(k Key, offset int64) {
+	e.skipped = append(e.skipped, k.Topic) // The first offset of a group can release messages too.
 	e.rewound = append(e.rewound, k.Topic)
 	e.edit(k, func(l ledger) ledger { return l.before(offset) })
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokertest"
 	"github.com/castor-mq/castor/broker/internal/consume/offset"
 	"github.com/castor-mq/castor/broker/internal/kinds/kind"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
@@ -84,5 +85,14 @@ func TestANamedGroupStartsAtTheOldestMessage(t *testing.T) {
 		_ = f.Offsets.QueryOffset(brokerapi.Call{MayBlock: true}, brokerapi.OffsetQuery{GroupQueue: key}, &answer)
 		f.Offsets.RecordFirstPop("g", "t")
 		brokertest.Prints(t, want, answer.offset, f.Offsets.FirstUncommitted("g", "t")(0))
+	}
+}
+
+func TestAResetBeforeItsFirstRunIsAMissOfANamedGroup(t *testing.T) {
+	for names, want := range map[string]adminext.Reason{"g": adminext.Reset, "other": adminext.StartedLater} {
+		f := start(t)
+		f.name(names)
+		check.NoError(t, f.Offsets.RecordClientReset("g", "t", map[int32]int64{0: 5}))
+		check.Equal(t, names, f.Offsets.Account.Skips(key)[0].Reason, want)
 	}
 }

@@ -265,6 +265,10 @@ func (s *Service) passByReset(e *account.Entry, k Key, target int64) {
 		e.Add(state.FilteredPut(k.Group, k.Topic, k.QueueID, 0, 0))
 	}
 	from, owed := s.position(k)
+	if !owed && s.isNamed(k.Group, k.Topic) {
+		from = s.OwedFrom(k)
+		owed = true
+	}
 	committed, started := s.Committed(k)
 	if started {
 		from = committed

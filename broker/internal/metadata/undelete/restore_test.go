@@ -3,12 +3,15 @@ package undelete
 import (
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/castor-mq/castor/broker/internal/brokertest"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/metadata/orphan"
+	"github.com/castor-mq/castor/broker/internal/retention/grace"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -204,3 +207,26 @@ func TestEmptyingIsUndoneOnlyOnce(t *testing.T) {
 	low, _ := f.Offsets.Bounds("t", 0)
 	check.Equal(t, "the start of the queue", low, 5)
 }
+
+func TestAnEntryOutlastsItsSegmentOnlyDuringAGrace(t *testing.T) {
+	for _, c := range []struct {
+		isKept, want bool
+		after        time.Duration
+	}{{true, true, grace.Time - time.Second}, {true, false, grace.Time}, {false, false, 0}} {
+		f := start(t)
+		f.service.BeforeRemoval = func(topics map[string]bool) []state.Change {
+			return map[bool][]state.Change{true: {state.GracePut("hold", "t", "{}")}}[c.isKept && topics["t"]]
+		}
+		f.deleteTopic()
+		check.Equal(t, "the hold is logged", len(f.Store.State.Graces()) > 0, c.isKept)
+		f.Clock.Advance(c.after)
+		f.service.Store = expiredStore{f.Store}
+		_, obstacle := f.service.plan(entriesOf(f.Store.State.Kept(theTopic))[0])
+		check.NoError(t, f.service.sweep(f.Term, math.MaxInt64))
+		brokertest.Prints(t, fmt.Sprint(c.want, c.want), obstacle == nil, len(f.Store.State.Kept(theTopic)) > 0)
+	}
+}
+
+type expiredStore struct{ Store }
+
+func (expiredStore) MinPhyOffset() int64 { return math.MaxInt64 }

@@ -107,6 +107,7 @@ func limit(all []*measured, capacity, otherPins int64) {
 		if part := room / int64(len(all)-i); m.released > part {
 			excess := float64(m.released-part) / float64(m.released)
 			m.uncharge(int64(math.Ceil(excess*float64(m.from-m.charge.from))), m.from, &m.released)
+			m.uncharged = stretch{from: m.charge.from, to: m.charge.from} // Only what is owed is charged again.
 		}
 		room = max(room-m.released, 0)
 		if owed > ceiling(capacity) && !lacksLetters(m) && m.bytes > share(capacity, otherPins)/letterQueues {
@@ -130,7 +131,7 @@ func (s *Service) measureQueue(ctx context.Context, b backlog, c *charge) (*meas
 	}
 	m.held = min(max(b.held, low), m.from)
 	c.from = min(max(c.from, m.held), m.end)
-	first := m.held
+	first := min(m.from, c.from)
 	var err error
 	if first < c.from {
 		first, err = s.Copies.FirstKeepable(b.Queue, first)
@@ -155,8 +156,8 @@ func (s *Service) chargeBacklogs(t *journal.Term, all []*measured) error {
 	for _, m := range all {
 		stretches = append(stretches, m.uncharged)
 	}
-	owed, released := sumBytes(all)
-	offsets := cut(stretches, s.share.Load(), owed+released)
+	owed, _ := sumBytes(all)
+	offsets := cut(stretches, s.share.Load(), owed)
 	changes := map[*body.TopicConfig][]state.Change{}
 	for i, m := range all {
 		old := s.Tables.KeepFrom(m.Topic, m.ID)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -58,7 +59,7 @@ func (f *fixture) open() {
 		Store: f.Store, Tables: f.Store.State, Queues: f.Store.Queues, Meta: f.Meta, Journal: f.Journal, Log: f.Log,
 		Pins: pins.NewBoard(f.Clock), Copies: f.Waiting, Grace: book, OffsetByTime: f.Store.OffsetByTime,
 		FirstUncommitted: f.Offsets.FirstUncommitted,
-		FirstOpenLetter:  func(string, *queue.Queue, int64) int64 { return 0 },
+		FirstOpenLetter:  func(_ string, _ *queue.Queue, workedBelow int64) int64 { return workedBelow },
 		OldestLease: func(group, topic string, _ int32) int64 {
 			return map[bool]int64{true: f.lease, false: math.MaxInt64}[group+topic == "GT"]
 		},
@@ -123,6 +124,12 @@ func (f *fixture) act(name string, n int64) {
 		fallthrough
 	case "measure":
 		check.NoError(f.t, f.s.measure(f.t.Context(), f.Term))
+	case "works":
+		f.Book.Level = func() format.Level { return format.Level3 } // Every group counts as defined.
+		fallthrough
+	case "looks":
+		f.PutGroup("W")
+		f.Commit(state.OffsetPut("W", "%DLQ%G", 0, n))
 	case "lease":
 		f.lease = n
 	case "expired":
@@ -185,6 +192,12 @@ func TestWhatIsKept(t *testing.T) {
 		"-all 11m":                            "",
 		"G>10 -T":                             "deleted T:3",
 		"G>10 6m -G 6m":                       "T:7",
+		"keep.for=H 10m keep.for=G":           "T:7",
+		"G@10 H@10 -G measure T:2 H@12":       "T:10",
+		"-all share:7 G>0 measure":            "T:3",
+		"letters:3 looks:2":                   "T:3 %DLQ%G:0",
+		"letters:3 works:2":                   "T:3 %DLQ%G:2",
+		"share:9 keep.for=H %DLQ%H:1 11m":     "T:7 %DLQ%H:0",
 		"-T 11m":                              "",
 		"failover share:1":                    "T:3",
 		"G@10 H@10 share:8 G>0 measure":       "T:4",
@@ -196,6 +209,10 @@ func TestWhatIsKept(t *testing.T) {
 
 		"keep.unread=false 10m keep.unread=true failover share:4":    "T:7",
 		"foreign:9 %DLQ%H:1 share:5 %DLQ%H:1 measure":                "T:3 %DLQ%G:0 %DLQ%H:0",
+		"keep.for=H 10m keep.unread=false keep.for=":                 "T:7",
+		"G>10 H@10 share:7 T:1 G>8 measure 11m":                      "T:8",
+		"H@10 share:7 G>10 %DLQ%I:2 measure I@10 measure":            "T:3 %DLQ%I:0",
+		"H@10 share:4 G@10 %DLQ%I:5 measure I@10 measure":            "%DLQ%I:2",
 		"share:7 keep.unread=false measure keep.unread=true measure": "T:3",
 	}, (*fixture).kept)
 }
@@ -282,4 +299,36 @@ func TestWhereANewGroupStarts(t *testing.T) {
 		"G>10": "map[0:7]", "keep.unread=false": "map[0:3]", "keep.unread=false 10m": "map[]",
 		"keep.for=billing measure": "map[0:0]",
 	}, func(f *fixture) string { return fmt.Sprint(f.s.FirstKept("T")) })
+}
+
+func TestWhatAMeasurementReports(t *testing.T) {
+	playAll(t, map[string]string{
+		"share:20":                             "7+0 of G, pinned 7+0",
+		"G>10 share:20":                        "3+0 of H, pinned 3+4",
+		"G@10 H@10 G>0 share:8":                "6+4 of G, pinned 6+0",
+		"letters:8 share:20":                   "15+0 of G, pinned 15+0",
+		"foreign:8 share:20":                   "7+0 of G, pinned 15+0",
+		"foreign:4 share:20 letters:4 measure": "11+0 of G, pinned 15+0",
+		"-all share:20":                        "0+0 of , pinned 0+7",
+		"G>5 share:20 -T measure":              "0+0 of , pinned 0+7",
+	}, func(f *fixture) string {
+		r := f.s.Reports()["T"]
+		count := func(bytes *atomic.Int64) int64 { return (bytes.Load() + messageBytes/2) / messageBytes }
+		return fmt.Sprintf("%d+%d of %s, pinned %d+%d",
+			r.Messages, r.Unprotected, r.Behind, count(&f.s.Pins.Unread), count(&f.s.Pins.Released))
+	})
+}
+
+func TestTheFirstOwedMessage(t *testing.T) {
+	playAll(t, map[string]string{
+		"G@9": "map[0:7]", "keep.for=H": "map[0:7]", "keep.for=H;new": "map[0:0]", "keep.unread=false 1h": "map[0:3]",
+	}, func(f *fixture) string { return fmt.Sprint(f.s.FirstOwed("T")) })
+}
+
+func TestAThreatHasTheEarliestDeadline(t *testing.T) {
+	f := newFixture(t)
+	f.play("expired:8 keep.unread=false 2m hours:1")
+	check.Equal(t, "from", f.s.Threat().From.UnixMilli(), brokertest.StartMs+grace.Time.Milliseconds())
+	check.Equal(t, "of T", strings.HasSuffix(f.s.TopicWarning("T"), "5 of G, 1 of H"), true)
+	check.Equal(t, "of another topic", f.s.TopicWarning("U"), "")
 }

@@ -1,0 +1,39 @@
+package meta
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/store/state"
+)
+
+func TestNamedReadersNeedTheirFormatLevel(t *testing.T) {
+	c := newFirstMaster(t)
+	c.deps.RequireLevel = func(l format.Level) error { return fmt.Errorf("level %d", l) }
+	for attribute, level := range map[string]int{schema.KeepUnread: 6, schema.KeepFor: 7} {
+		err := c.checkKeepUnread(&body.TopicConfig{TopicName: "T", Attributes: map[string]string{attribute: "true"}})
+		check.Equal(t, attribute, strings.Contains(fmt.Sprint(err), fmt.Sprint(attribute, ": level ", level)), true)
+	}
+}
+
+func TestAGracePrecedesAnUpdate(t *testing.T) {
+	c := newFirstMaster(t)
+	row := []state.Change{state.GracePut("name", "T", "{}")}
+	c.deps.BeforeUpdate = func(_, _ *body.TopicConfig) []state.Change { return row }
+	c.deps.BeforeBroadcast = func(topics map[string]bool) []state.Change {
+		check.Equal(t, "the group's topic is named", topics["T"], true)
+		return row
+	}
+	topic, group := newTopic("T", 1, 6), DefaultGroup("G")
+	check.Equal(t, "a new topic", c.topicPut(topic)[0].Kind, state.KindTopicPut)
+	c.deps.Tables.ApplyUnlogged(0, state.TopicPut(topic), state.GroupPut(new(group)), state.OffsetPut("G", "T", 0, 0))
+	check.Equal(t, "an update", c.topicPut(topic)[0].Kind, state.KindGracePut)
+	check.Equal(t, "the same model", c.groupPut(&group)[0].Kind, state.KindGroupPut)
+	group.Attributes = map[string]string{schema.MessageModel: "broadcasting"}
+	check.Equal(t, "a broadcast", c.groupPut(&group)[0].Kind, state.KindGracePut)
+}
