@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
@@ -240,5 +241,18 @@ func TestAGraceOutlastsASwitchToAWipedReplica(t *testing.T) {
 		}
 		g[1].wantReadable("T", "invoice")
 		g[1].wantPending(true)
+	})
+}
+
+func TestAResetBeforeTheFirstRunCanBeUndone(t *testing.T) {
+	whileKeeping(t, func(b *smallBroker, p popBroker) {
+		b.client.ok(code.UpdateAndCreateSubscriptionGroup, nil, meta.DefaultGroup("G"))
+		p.fill(0, "a b")
+		b.resetTo(-1)
+		b.turnLogOver()
+		b.client.undo(false)
+		time.Sleep(11 * time.Minute)
+		b.turnLogOver()
+		b.wantReadable("T", "a b")
 	})
 }

@@ -24,16 +24,19 @@ func (keeper) BeforeRewind(topic string) []state.Change {
 func TestTheKeeperPrecedesEachOrder(t *testing.T) {
 	k := account.Key{Group: "G", Topic: "T"}
 	for reason, want := range map[adminext.Reason]string{
-		adminext.Reset: "1 0", adminext.Seek: "1 0", adminext.Retention: "0 0", "": "1 1",
+		adminext.Reset: "1 0", adminext.Seek: "1 0", adminext.Retention: "0 0", "rewind": "1 1", "undo": "1 0",
 	} {
 		b := brokertest.New(t, nil)
 		b.Start()
 		b.PutTopic("T", 1)
 		b.Offsets.Account.Keeper = keeper{}
 		check.NoError(t, b.Offsets.Account.Commit(b.Term, func(e *account.Entry) {
-			if reason == "" {
+			switch reason {
+			case "rewind":
 				e.Rewind(k, 0)
-			} else {
+			case "undo":
+				e.Restore(k, 0, nil)
+			default:
 				e.Pass(k, 0, 1, reason)
 			}
 		}))

@@ -16,6 +16,7 @@ func (e *Entry) Between(k Key, begin, end int64) (skips []Skip) {
 // Restore takes back a Rewind for the messages from an offset on. skips is what Between returned before it.
 // Of a skip that is not exact, all offsets count, because it is unknown which of them were read since.
 func (e *Entry) Restore(k Key, offset int64, skips []Skip) {
+	e.skipped = append(e.skipped, k.Topic)
 	e.edit(k, func(l ledger) ledger {
 		for _, s := range skips {
 			s.Begin = max(s.Begin, offset)

@@ -125,6 +125,9 @@ func (s *Service) noteReset(e *account.Entry, r *ResetRequest, targets map[int32
 	for id, target := range targets {
 		k := Key{Group: r.Group, Topic: r.Topic, QueueID: id}
 		m := queueMove{Old: s.resumeAt(k), New: target}
+		if m.Old < 0 && s.FirstKept != nil && s.FirstKept(r.Topic) != nil { // It would have started at those.
+			m.Old = min(s.OwedFrom(k), target)
+		}
 		if low, _ := s.Bounds(r.Topic, id); m.Old >= 0 {
 			m.Old = max(m.Old, low) // What has expired by now is not lost by the reset.
 			m.Skips = e.Between(k, target, m.Old)

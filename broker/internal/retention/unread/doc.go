@@ -11,7 +11,8 @@
 // and deletes no kept message. The exceptions are the messages that nothing can refuse: retries and dead letters
 // beyond the ceiling, and those that only a grace keeps, beyond its room.
 //
-//	owed.go    which messages are owed, or kept for a grace
+//	owed.go    which messages are owed
+//	kept.go    which are kept, also for a grace
 //	orders.go  what is logged before an operator's order
 //	share.go   the rules of the share (pure)
 //	master.go  the accounts, and the admission of sends

@@ -155,6 +155,10 @@ func (s *Service) summarize(all []*measured, isCrowded bool) map[string]usage.Ke
 	largest := map[string]int64{}
 	for _, m := range all {
 		for topic, parts := range s.origins(m, isCrowded) {
+			keeping := grace.Keeping(s.Meta.Topic(topic))
+			if topic != m.owner && !slices.Contains(keepersIn(s.Tables, topic, keeping), m.group) {
+				continue
+			}
 			report := reports[topic]
 			bytes := m.bytes * parts / sampleSize
 			report.Messages += (m.end - m.owedFrom()) * parts / sampleSize

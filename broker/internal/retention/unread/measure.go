@@ -165,7 +165,7 @@ func (s *Service) chargeBacklogs(t *journal.Term, all []*measured) error {
 		switch {
 		case next == m.held:
 			next = 0
-		case m.charge.isCut && old == m.uncharged.to: // It moves again only when all fits, which saves records.
+		case m.charge.isCut && old == m.uncharged.to && next > m.from: // It moves again only when all fits.
 			next = old
 			offsets[i] = old
 		default:

@@ -27,7 +27,7 @@ func (s *Service) BeforeUpdate(old, next *body.TopicConfig) []state.Change {
 
 // BeforeRewind returns what precedes a reset of offsets in a topic.
 func (s *Service) BeforeRewind(topic string) []state.Change {
-	if s.recentKeeping(topic) == "" || s.Journal.Forked() {
+	if s.recentKeepings(topic) == nil || s.Journal.Forked() {
 		return nil
 	}
 	return s.bounds(topic)
@@ -47,7 +47,7 @@ func (s *Service) bounds(topic string) (changes []state.Change) {
 
 // BeforeSkip returns what precedes an order by which a consumer group passes messages of a topic.
 func (s *Service) BeforeSkip(topic string) (changes []state.Change) {
-	if s.recentKeeping(topic) == "" && !rocketmq.IsGroupTopic(topic) {
+	if s.recentKeepings(topic) == nil && !rocketmq.IsGroupTopic(topic) {
 		return nil
 	}
 	for _, h := range s.holds(func(b *backlog) bool { return b.Topic == topic }) {

@@ -213,6 +213,7 @@ func TestWhatIsKept(t *testing.T) {
 		"G>10 H@10 share:7 T:1 G>8 measure 11m":                      "T:8",
 		"H@10 share:7 G>10 %DLQ%I:2 measure I@10 measure":            "T:3 %DLQ%I:0",
 		"H@10 share:4 G@10 %DLQ%I:5 measure I@10 measure":            "%DLQ%I:2",
+		"G@10 H@10 G>0 share:4 G@5 share:20":                         "T:5",
 		"share:7 keep.unread=false measure keep.unread=true measure": "T:3",
 	}, (*fixture).kept)
 }
@@ -240,17 +241,18 @@ func TestADeletedTopicIsSearchedFromItsFirstKeptMessage(t *testing.T) {
 
 func TestWhichTopicsAreRefused(t *testing.T) {
 	playAll(t, map[string]string{
-		"share:9":                   "",
-		"share:7":                   "T",
-		"G>10 share:7":              "",
-		"kept share:4":              "T",
-		"kept U:1 share:4":          "T",
-		"kept U:2 share:4":          "TU",
-		"kept share:9":              "",
-		"letters:3 share:9":         "T",
-		"foreign:9 share:9":         "",
-		"kept foreign:9 share:9":    "T",
-		"keep.unread=false share:7": "",
+		"share:9":          "",
+		"share:7":          "T",
+		"G>10 share:7":     "",
+		"kept share:4":     "T",
+		"kept U:1 share:4": "T",
+		"kept U:2 share:4": "TU",
+		"kept share:9":     "",
+		"keep.for=G kept keep.for=H letters:9 share:9": "",
+		"letters:3 share:9":                            "T",
+		"foreign:9 share:9":                            "",
+		"kept foreign:9 share:9":                       "T",
+		"keep.unread=false share:7":                    "",
 	}, func(f *fixture) (refused string) {
 		for _, name := range []string{"T", "U"} {
 			send := kind.Send{Topic: f.Meta.Topic(name), Body: make([]byte, messageBytes/2)}
@@ -297,7 +299,8 @@ func TestARefusalNamesItsRemedy(t *testing.T) {
 func TestWhereANewGroupStarts(t *testing.T) {
 	playAll(t, map[string]string{
 		"G>10": "map[0:7]", "keep.unread=false": "map[0:3]", "keep.unread=false 10m": "map[]",
-		"keep.for=billing measure": "map[0:0]",
+		"keep.for=H;billing measure 1h keep.for=H": "map[0:0]",
+		"keep.for=billing measure":                 "map[0:0]",
 	}, func(f *fixture) string { return fmt.Sprint(f.s.FirstKept("T")) })
 }
 

@@ -1,0 +1,115 @@
+package unread
+
+import (
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/castor-mq/castor/broker/internal/retention/grace"
+	"github.com/castor-mq/castor/broker/internal/retention/waiting"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/queue"
+)
+
+// backlogs returns all queues that are kept, by the present values or for a grace. A queue that several topics
+// share belongs to the first.
+func (s *Service) backlogs() (list []*backlog) {
+	index := map[*queue.Queue]*backlog{}
+	hold := func(owner string, q *queue.Queue, from int64) *backlog {
+		if index[q] == nil {
+			index[q] = &backlog{Queue: q, from: math.MaxInt64, held: from, formerly: math.MaxInt64, owner: owner}
+			list = append(list, index[q])
+		}
+		index[q].held = min(index[q].held, from)
+		return index[q]
+	}
+	seen := map[string]bool{}
+	for _, topic := range s.keptTopics() {
+		for _, owed := range s.family(topic, grace.Keeping(s.Meta.Topic(topic)), seen) {
+			b := hold(topic, owed.Queue, owed.from)
+			b.from = owed.from
+			b.group = owed.group
+		}
+	}
+	changes := s.Grace.Waiting()
+	for _, c := range changes {
+		if c.Name == schema.KeepUnread {
+			for _, owed := range s.family(c.Topic, c.Former, seen) {
+				hold(c.Topic, owed.Queue, owed.from)
+			}
+		}
+	}
+	for _, b := range list {
+		b.formerly = b.held
+	}
+	for _, h := range grace.HoldsIn(changes) {
+		if s.isCurrent(h) {
+			for _, q := range queuesOf(s.Queues, h.Topic) {
+				hold(h.Owner, q, h.From[q.ID]).hasHold = true
+			}
+		}
+	}
+	return list
+}
+
+// keptFrom returns where keeping begins for a queue that is owed or held from an offset on.
+func (s *Service) keptFrom(q *queue.Queue, from int64) int64 {
+	return min(max(from, s.Tables.KeepFrom(q.Topic, q.ID)), q.Max())
+}
+
+// Waiting implements kind.Service.Waiting.
+func (s *Service) Waiting() (list []waiting.Queue) {
+	for _, b := range s.backlogs() {
+		list = waiting.From(list, b.Queue, s.keptFrom(b.Queue, b.held))
+	}
+	for i := range list {
+		list[i].Unread = true
+	}
+	return list
+}
+
+// FirstKeptOfAll returns the first offset that each queue keeps, be it only for a grace.
+func (s *Service) FirstKeptOfAll() map[*queue.Queue]int64 {
+	offsets := map[*queue.Queue]int64{}
+	for _, b := range s.backlogs() {
+		offsets[b.Queue] = s.keptFrom(b.Queue, b.held)
+	}
+	return offsets
+}
+
+// recentKeepings returns the present result of grace.Keeping, and the former ones that have their grace.
+func (s *Service) recentKeepings(topic string) (list []string) {
+	if _, isKept := slices.BinarySearch(s.keptTopics(), topic); isKept {
+		list = append(list, grace.Keeping(s.Meta.Topic(topic)))
+	}
+	for _, c := range s.Grace.Waiting() {
+		if c.Topic == topic && c.Name == schema.KeepUnread {
+			list = append(list, c.Former)
+		}
+	}
+	return list
+}
+
+// FirstKept returns, by queue id, the first offset that a topic keeps, or nil if it keeps nothing.
+func (s *Service) FirstKept(topic string) map[int32]int64 {
+	var list []backlog
+	group, holdsLetters := strings.CutPrefix(topic, message.DLQPrefix)
+	isRead := func(kept string) bool {
+		return slices.Contains(keepersIn(s.Tables, kept, grace.Keeping(s.Meta.Topic(kept))), group)
+	}
+	if keepings := s.recentKeepings(topic); keepings != nil {
+		for _, keeping := range keepings {
+			list = append(list, s.owed(topic, keepersIn(s.Tables, topic, keeping), keeping != grace.AnyReader)...)
+		}
+	} else if holdsLetters && slices.ContainsFunc(s.keptTopics(), isRead) {
+		list = s.owedOfGroup(topic, group)
+	} else {
+		return nil
+	}
+	for i, b := range list {
+		low, _ := s.Store.MinOffset(b.Queue) // What is not restored yet is not kept.
+		list[i].from = s.keptFrom(b.Queue, max(b.from, low))
+	}
+	return lowestByQueue(list)
+}
