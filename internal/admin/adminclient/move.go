@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/castor-mq/castor/internal/cluster/closing"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
@@ -117,4 +118,24 @@ func (c *Client) forgetMove(ctx context.Context, topic string, hasMoved bool) {
 	}
 	_ = c.DeleteKV(ctx, routeext.HoldNamespace, topic)
 	_ = c.DeleteKV(ctx, MoveNamespace, topic)
+}
+
+// AbsentSides returns a function that names the broker groups from or to which some topics have moved, and which
+// no name server lists. Apache's name servers forget a broker group that is down.
+func (c *Client) AbsentSides(ctx context.Context) func(isWanted func(topic string) bool) []string {
+	running, err := c.Masters(ctx)
+	limited, cancel := context.WithTimeout(ctx, time.Second) // One name server is enough, and another may hang.
+	defer cancel()
+	moves, _ := c.Moves(limited)
+	return func(isWanted func(string) bool) (names []string) {
+		for topic, m := range moves {
+			for _, name := range slices.Concat(m.Back, m.To) {
+				if _, runs := running[name]; err == nil && !runs && isWanted(topic) {
+					names = append(names, name)
+				}
+			}
+		}
+		slices.Sort(names)
+		return slices.Compact(names)
+	}
 }

@@ -117,7 +117,7 @@ func (m *move) run(ctx context.Context) error {
 		}
 	}
 	var err error
-	if len(m.failures) == 0 {
+	if !slices.ContainsFunc(m.plan.moves, func(t *topicMove) bool { return len(t.stuck) > 0 }) { // No send waits.
 		err = adminclient.ForEach(m.plan.topics, func(use *topicUse) error { return m.closeGaps(ctx, use) })
 	}
 	err = errors.Join(err, m.rescue(ctx))
@@ -143,8 +143,9 @@ func (m *move) makeFirstPlan(ctx context.Context) error {
 
 // moveInOrder is the move of topics that take sends, and so can wait for their clients.
 func (m *move) moveInOrder(ctx context.Context) error {
-	isRefusedRescue := len(m.failures) > 0 && len(m.plan.moves) == 0 // It must not delay the next batch.
-	if len(m.Client.NameServers) < len(m.needed) && !isRefusedRescue {
+	// An undoing lifts a hold, and a rescue that is refused must not delay the next batch.
+	isRescue := len(m.failures) > 0 && !slices.ContainsFunc(m.plan.moves, func(t *topicMove) bool { return !t.undoes })
+	if len(m.Client.NameServers) < len(m.needed) && !isRescue {
 		m.Client.NameServers = m.needed // Only a rescue goes on without one that may just be slow.
 		if err := m.makeFirstPlan(ctx); err != nil {
 			return err
@@ -182,6 +183,7 @@ func (m *move) makePlan(ctx context.Context) error {
 	s, err := m.survey(ctx)
 	if err == nil {
 		m.plan = planMove(s, m.MoveOptions)
+		m.lacksNames = len(m.plan.absentNames) > 0
 	}
 	return err
 }
@@ -314,7 +316,6 @@ func (m *move) change(
 	lists map[string]string, placements ...Placement,
 ) error {
 	o := m.Options
-	o.lacksNames = len(m.plan.absentNames) > 0
 	o.guard = func() error {
 		if stage == adminclient.MoveHolding && m.interrupted() != nil { // An interrupt ends a hold between requests.
 			return m.interrupted()

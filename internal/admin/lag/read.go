@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/cluster"
@@ -61,27 +60,12 @@ func Read(
 	}
 	groups, err := merge(brokers, answers)
 	if c.Cluster != "" {
-		findAbsent(ctx, c, groups)
-	}
-	return groups, err
-}
-
-// findAbsent sets Group.Absent from the records of moves, because Apache's name servers forget a broker group
-// that is down.
-func findAbsent(ctx context.Context, c *adminclient.Client, groups []*Group) {
-	running, err := c.Masters(ctx)
-	limited, cancel := context.WithTimeout(ctx, time.Second) // One name server is enough, and another may hang.
-	defer cancel()
-	moves, _ := c.Moves(limited)
-	for _, g := range groups {
-		for _, topic := range g.Topics {
-			for _, name := range slices.Concat(moves[topic].Back, moves[topic].To) {
-				if _, runs := running[name]; err == nil && !runs && !slices.Contains(g.Absent, name) {
-					g.Absent = append(g.Absent, name)
-				}
-			}
+		absent := c.AbsentSides(ctx)
+		for _, g := range groups {
+			g.Absent = absent(func(topic string) bool { return slices.Contains(g.Topics, topic) })
 		}
 	}
+	return groups, err
 }
 
 func ask(ctx context.Context, c *adminclient.Client, b adminclient.Broker, q adminext.BacklogQuery) (a answer) {

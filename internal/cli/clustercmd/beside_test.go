@@ -141,3 +141,13 @@ func TestCommandsSayWhatANeighborCannotRemember(t *testing.T) {
 		expect(defineReset, "g -t T -undo", "repeats 1", "cannot be undone on b", "<nil>")
 	})
 }
+
+func TestCommandsAboutMessagesNameAnAbsentSideOfAMove(t *testing.T) {
+	withNeighbor(t, func(d *daily) {
+		d.expect("deadletter list g", 0, "!leaves out")
+		move := adminclient.Move{Back: []string{"gone"}, To: []string{"a"}, Stage: adminclient.MoveDone, Version: 1}
+		check.NoError(d.t, d.admin().PutMove(d.t.Context(), "T", move))
+		d.expect("deadletter list g", 0, "leaves out gone")
+		d.expect("consumer reset g -t T -to latest -dry-run", 0, "leaves out gone")
+	})
+}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -65,6 +66,13 @@ func (t *tool) routeRoster(ctx context.Context, topic string) (*adminclient.Rost
 	own, err := t.client.Brokers(ctx, t.cluster) // Apache's name servers forget a cluster that is down.
 	if err != nil {
 		return nil, err
+	}
+	concerns := func(moved string) bool { return topic == "" || topic == moved || rocketmq.IsGroupTopic(topic) }
+	for _, name := range t.client.AbsentSides(ctx)(concerns) {
+		if !slices.Contains(t.unknown, name) {
+			t.unknown = append(t.unknown, name)
+			t.Notef("warning: this leaves out %s, which is down or has been removed", plain(name))
+		}
 	}
 	if topic == "" {
 		return t.client.Roster(ctx)

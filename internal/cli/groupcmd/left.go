@@ -28,6 +28,8 @@ type remains struct {
 	Exact        bool            `json:"exact"` // See adminext.RetirementReport.
 	Notes        []string        `json:"notes"`
 	Cleanup      []string        `json:"cleanup"` // The commands that delete the records of its moves.
+	// Rewind is the command that is still due for consumer groups which only this broker group knows.
+	Rewind string `json:"rewind,omitempty"`
 }
 
 func defineLeft(flags *flag.FlagSet) func(context.Context, *tool) error {
@@ -66,6 +68,8 @@ func (r *remains) check(name string) error {
 		return fmt.Errorf("%s still takes sends; move its topics with castor topic move", name)
 	case r.TakesRetries:
 		return fmt.Errorf("%s still takes retries and dead letters; set its brokerPermission to 4", name)
+	case r.Rewind != "":
+		return fmt.Errorf("consumer groups of %s may have skipped messages; first run %s", name, r.Rewind)
 	case len(r.Messages) > 0:
 		return fmt.Errorf("%s still has messages; -ignore and -abandon give some up", name)
 	case !r.Exact:
@@ -120,7 +124,13 @@ func (t *tool) readRemains(ctx context.Context, name string, excused adminext.Re
 			adminclient.ShellWord(strings.Join(t.client.NameServers, ";")), namespace, adminclient.ShellWord(key)))
 	}
 	for _, topic := range slices.Sorted(maps.Keys(moves)) {
-		if m := moves[topic]; slices.Contains(slices.Concat(m.From, m.Back, m.To, m.Opened), name) {
+		m := moves[topic]
+		for _, gap := range m.Gaps {
+			if slices.Contains(gap.Sources, name) {
+				left.Rewind = adminclient.MoveCommand([]string{topic}, m.To)
+			}
+		}
+		if slices.Contains(slices.Concat(m.From, m.Back, m.To, m.Opened), name) {
 			clean(adminclient.MoveNamespace, topic)
 		}
 	}

@@ -231,15 +231,20 @@ func TestTheWayBackOpensEveryTopicWhateverCameBefore(t *testing.T) {
 	}
 }
 
+func startWithTwoNameServers(t *testing.T) (*moving, *testcluster.Cluster) {
+	second := testcluster.Start(t, testcluster.Options{})
+	g := startMoving(t, nil)
+	g.client.NameServers = []string{g.Names, second.Names}
+	for _, addr := range g.addr {
+		check.Must(g.client.UpdateBrokerConfig(t.Context(), addr, "namesrvAddr", g.Names+";"+second.Names))
+	}
+	second.AwaitRoute("a", "b", "c", "d")
+	return g, second
+}
+
 func TestNotesReachEachNameServerAndEndWithTheirTopic(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
-		second := testcluster.Start(t, testcluster.Options{})
-		g := startMoving(t, nil)
-		g.client.NameServers = []string{g.Names, second.Names}
-		for _, addr := range g.addr {
-			check.Must(g.client.UpdateBrokerConfig(t.Context(), addr, "namesrvAddr", g.Names+";"+second.Names))
-		}
-		second.AwaitRoute("a", "b", "c", "d")
+		g, second := startWithTwoNameServers(t)
 		g.create("T", "a")
 		g.move("T -to c", succeeds)
 		g.stop("c")
@@ -291,6 +296,8 @@ func TestAConsumerGroupThatOnlyTheFailedSideKnowsSkipsNothing(t *testing.T) {
 		}
 		g.move("-from c -dry-run", succeeds)
 		check.Equal(t, "offsets", fmt.Sprint(offsets()), "[0 2 2 2]")
+		g.setUp("updateBrokerConfig -b @c -k brokerPermission -v 4")
+		g.left("c", "first run castor topic move T -to a")
 		before := g.status()
 		g.move("-from c -ignore unused", succeeds)
 		check.Equal(t, "offsets", fmt.Sprint(offsets()), "[1 1 2 2]")
@@ -313,5 +320,22 @@ func TestALagNamesTheAbsentSideOfAMove(t *testing.T) {
 		check.Equal(t, "a healthy cluster has the note", strings.Contains(findings(), "leave out"), false)
 		g.stop("a")
 		g.expect(findings(), "leave out")
+	})
+}
+
+func TestAHoldIsUndoneWithoutTheTargetAndANameServer(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g, second := startWithTwoNameServers(t)
+		g.create("T", "a")
+		for n := 1; g.senders("T") != "" && n < 50; n++ {
+			g.writes = n
+			g.watchMove("T -ordered T -yes -to c", "", nil)
+			g.writes = -1
+		}
+		check.Equal(t, "senders during the hold", g.senders("T"), "")
+		g.stop("c")
+		g.hanging = second.Names
+		g.move("-from c", succeeds)
+		check.Equal(t, "senders", g.senders("T"), "a")
 	})
 }

@@ -100,33 +100,34 @@ func TestAPlanNamesAReaderThatCommitsNothing(t *testing.T) {
 	})
 }
 
+func (g *moving) left(line string, want ...string) {
+	g.t.Helper()
+	var out strings.Builder
+	err := runGroup(g.t.Context(), g.env("", &out, &out), strings.Fields("left "+line))
+	g.expect(fmt.Sprint(out.String(), "error: ", err), want...)
+}
+
 func TestLeftListsAllThatWouldBeLost(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		g := startMoving(t, nil)
-		left := func(line string, want ...string) {
-			t.Helper()
-			var out strings.Builder
-			err := runGroup(t.Context(), g.env("", &out, &out), strings.Fields("left "+line))
-			g.expect(fmt.Sprint(out.String(), "error: ", err), want...)
-		}
 		g.create("T", "a")
 		g.move("T -to c", succeeds)
 		g.setUp("updateTopic -b @c -t %DLQ%other -r 1 -w 1")
 		check.NoError(t, g.trySend("c", "T"))
 		check.NoError(t, g.trySend("c", "%DLQ%other"))
-		left("c", "send to c:\n  T", "still takes sends")
+		g.left("c", "send to c:\n  T", "still takes sends")
 		g.move("-from c", succeeds)
-		left("c", "still takes retries")
+		g.left("c", "still takes retries")
 		check.Must(g.client.UpdateBrokerConfig(t.Context(), g.addr["c"], "brokerPermission", "4"))
-		left("c", `lag: 1 of "readers" in "T"`, `dead letters: 1 in "%DLQ%other"`, "still has messages")
-		left("c -json", `"kind":"dead letters"`, "still has messages")
-		left("c -ignore readers -abandon %DLQ%other", "given up: lag: 1", succeeds)
+		g.left("c", `lag: 1 of "readers" in "T"`, `dead letters: 1 in "%DLQ%other"`, "still has messages")
+		g.left("c -json", `"kind":"dead letters"`, "still has messages")
+		g.left("c -ignore readers -abandon %DLQ%other", "given up: lag: 1", succeeds)
 		g.commit("c", "readers", "T", 1)
 		g.setUp("deleteTopic -c New -t %DLQ%other")
 		check.NoError(t, g.client.PutKV(t.Context(), "CASTOR_CLOSING", "Gone@c", "a"))
-		left("c", "Nothing is left", "CASTOR_MOVED_TOPICS -k T", "Gone@c", succeeds)
+		g.left("c", "Nothing is left", "CASTOR_MOVED_TOPICS -k T", "Gone@c", succeeds)
 		g.stop("c")
-		left("c", "is unknown")
+		g.left("c", "is unknown")
 	})
 }
 
