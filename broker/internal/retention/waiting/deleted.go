@@ -83,7 +83,8 @@ func (m *mover) moveDeleted(ctx context.Context, d Deleted) error {
 	parts := d.within(max(m.Table.releasedBelow(), m.CommitLog.Min()), m.below)
 	err := m.Store.SearchLog(ctx, d.Topic, parts, func(phy int64) (err error) {
 		var v message.View
-		if m.record, err = m.Journal.ReadOriginal(phy, m.record, &v); err != nil {
+		m.record, err = m.Journal.ReadOriginal(phy, m.record, &v)
+		if err != nil {
 			return err
 		}
 		if from, isKept := d.From[v.QueueID()]; isKept && from <= v.QueueOffset() {
