@@ -23,12 +23,14 @@ func (run *Runner) batches(ctx context.Context, o MoveOptions) (map[string][]str
 	}
 	moves, err := run.Client.Moves(ctx)
 	notes, unread := run.Client.KVTable(ctx, closing.Namespace)
-	if err = cmp.Or(err, unread); err != nil {
+	holds, unknown := run.Client.Holds(ctx)
+	if err = cmp.Or(err, unread, unknown); err != nil {
 		return nil, err
 	}
 	_, absent := run.mastersOf(ctx, o.From)
 	topics := filter(slices.Sorted(maps.Keys(moves)), func(topic string) bool {
-		return overlap(o.From, slices.Concat(moves[topic].From, moves[topic].Back, moves[topic].To))
+		m := moves[topic]
+		return overlap(o.From, slices.Concat(m.From, m.Back, m.To, m.Opened))
 	})
 	if len(topics) == 0 && absent == nil {
 		run.Printf("There is no record of a move to or from %q.\n", o.From)
@@ -49,7 +51,7 @@ func (run *Runner) batches(ctx context.Context, o MoveOptions) (map[string][]str
 			continue
 		case overlap(last.To, o.From):
 			to = cmp.Or(strings.Join(o.To, ","), strings.Join(except(last.Back, o.From), ","), to)
-		case !last.Unfinished() && len(last.Gaps) == 0 && !slices.ContainsFunc(o.From, hasNote):
+		case !last.Unfinished() && len(last.Gaps) == 0 && holds[topic] == "" && !slices.ContainsFunc(o.From, hasNote):
 			run.Printf("%q has moved to %s already.\n", topic, to)
 			continue
 		}

@@ -25,12 +25,15 @@ type failure struct {
 	certain bool // Another look would not help.
 }
 
-// findFailures examines the broker groups of a move, other than its targets.
+// findFailures examines the broker groups of a move. Its targets are examined only on the way back, which goes on
+// without some of them if a source has failed too.
 func (m *move) findFailures(ctx context.Context, s *moveSurvey, names []string) error {
+	mayDropTargets := len(m.From) > 0 && len(m.To) > 1
 	for _, name := range m.To {
-		if _, known := s.masters[name]; !known || s.hasFailed(name) {
+		_, known := s.masters[name]
+		if runs := known && !s.hasFailed(name); !runs && !mayDropTargets {
 			return fmt.Errorf("no broker group %q is running%s", name,
-				nearest.Hint(name, slices.Sorted(maps.Keys(s.masters))))
+				nearest.Hint(name, except(slices.Sorted(maps.Keys(s.masters)), []string{name})))
 		}
 	}
 	for _, name := range except(m.Failed, names) {
@@ -43,12 +46,22 @@ func (m *move) findFailures(ctx context.Context, s *moveSurvey, names []string) 
 		})
 		if !slices.Contains(m.To, name) && !s.hasFailed(name) {
 			found[i] = m.examine(ctx, name, wasTarget)
+		} else if mayDropTargets && !s.hasFailed(name) {
+			found[i] = m.examine(ctx, name, false)
 		}
 	})
 	for i, name := range names {
 		if found[i] != nil {
 			m.failures[name] = found[i]
 		}
+	}
+	if failed := filter(m.To, s.hasFailed); len(failed) > 0 {
+		if len(failed) == len(m.To) || !slices.ContainsFunc(m.From, s.hasFailed) {
+			return fmt.Errorf("%s cannot take the sends: %s; -to names others", failed[0], m.failures[failed[0]].reason)
+		}
+		m.Printf("Warning: the queues of %q stay closed. Once they have recovered, run %s.\n",
+			failed, adminclient.MoveCommand(m.Topics, m.To))
+		m.To = except(m.To, failed)
 	}
 	isFirstMove := slices.ContainsFunc(s.topics, func(use *topicUse) bool { return use.last.Stage == 0 })
 	if !isFirstMove || m.isHurried() { // The roster would wait for a hanging group once more.

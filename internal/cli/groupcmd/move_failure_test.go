@@ -232,7 +232,7 @@ func TestTheWayBackOpensEveryTopicWhateverCameBefore(t *testing.T) {
 }
 
 func startWithTwoNameServers(t *testing.T) (*moving, *testcluster.Cluster) {
-	second := testcluster.Start(t, testcluster.Options{})
+	second := testcluster.Start(t, testcluster.Options{NamesKeys: testcluster.Keys{"orderMessageEnable": "true"}})
 	g := startMoving(t, nil)
 	g.client.NameServers = []string{g.Names, second.Names}
 	for _, addr := range g.addr {
@@ -326,16 +326,46 @@ func TestALagNamesTheAbsentSideOfAMove(t *testing.T) {
 func TestAHoldIsUndoneWithoutTheTargetAndANameServer(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		g, second := startWithTwoNameServers(t)
-		g.create("T", "a")
-		for n := 1; g.senders("T") != "" && n < 50; n++ {
+		g.apacheNames = true
+		late := &adminclient.Client{Client: g.client.At(second.Names)}
+		var topic string
+		isListed := func() bool {
+			return check.Must(late.KVTable(t.Context(), adminclient.OrderNamespace))[topic] != ""
+		}
+		for n := 2; !isListed() && n < 50; n += 2 {
+			topic = fmt.Sprint("T", n)
+			g.create(topic, "a,b")
 			g.writes = n
-			g.watchMove("T -ordered T -yes -to c", "", nil)
+			g.watchMove(topic+" -ordered "+topic+" -yes -to c", "", nil)
 			g.writes = -1
 		}
-		check.Equal(t, "senders during the hold", g.senders("T"), "")
+		check.Equal(t, "it is held", isListed(), true)
 		g.stop("c")
 		g.hanging = second.Names
 		g.move("-from c", succeeds)
+		check.Equal(t, "senders", g.senders(topic), "a,b")
+		g.hanging = ""
+		check.Equal(t, "it is held on the returned server", isListed(), true)
+		g.move("-from c", succeeds)
+		check.Equal(t, "holds", len(check.Must(g.client.Holds(t.Context()))), 0)
+		check.Equal(t, "it is still held", isListed(), false)
+	})
+}
+
+func TestTheWayBackGoesOnWithoutAFormerGroup(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		g := startMoving(t, nil)
+		g.create("T", "a,b")
+		g.move("T -to c", succeeds)
+		g.hanging = g.addr["b"]
+		g.move("-from c", "b cannot take the sends")
+		g.stop("c")
+		began := time.Now()
+		g.move("-from c", "run castor topic move T -to 'a,b'", succeeds)
+		check.Equal(t, "it is quick", time.Since(began) < 10*time.Second, true)
 		check.Equal(t, "senders", g.senders("T"), "a")
+		g.hanging = ""
+		g.move("T -to a,b", succeeds)
+		check.Equal(t, "senders", g.senders("T"), "a,b")
 	})
 }
