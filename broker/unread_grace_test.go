@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
+	"github.com/castor-mq/castor/store"
 )
 
 func (b *smallBroker) alter(attributes string) {
@@ -145,6 +146,7 @@ func TestOneLostSegmentHidesNoOtherKeptMessage(t *testing.T) {
 		time.Sleep(11 * time.Minute)
 		expireBelow(3)
 		b.wantReadable("T", "a b d")
+		b.want("the earliest by time", check.Must(b.store.OffsetByTime(q, 0, store.Lower)), int64(0))
 		b.wantPending(true)
 		b.alter("+keep.unread=true")
 		time.Sleep(2 * time.Second)

@@ -360,7 +360,7 @@ func (s *Store) OffsetByTime(q *queue.Queue, ms int64, b Boundary) (int64, error
 		}
 		return t >= ms, err
 	})
-	if err == nil && first <= low && s.survives(q, low-1) {
+	if err == nil && s.hasOnlySurvivorsBelow(q, first) {
 		return s.survivorByTime(q, ms, b, first)
 	}
 	if incomplete != nil && first <= low {

@@ -50,6 +50,18 @@ func (s *Store) survives(q *queue.Queue, offset int64) bool {
 	return s.isCompacted(q) || s.isCopied(q, offset)
 }
 
+// hasOnlySurvivorsBelow reports whether the messages below an offset have left the log, and some may be
+// readable without it. A search of the units passes them, also those that are deleted during that search.
+func (s *Store) hasOnlySurvivorsBelow(q *queue.Queue, offset int64) bool {
+	u, err := q.At(offset - 1)
+	isDeleted := err == nil && !u.Filler() && s.Deleted(u.Phy)
+	if offset > q.Min() && !isDeleted {
+		return false
+	}
+	first, _ := s.nextStored(q, 0)
+	return s.survives(q, min(first, offset-1)) || s.survives(q, offset-1)
+}
+
 // eachSurvivor is Compactor.Survivors for any queue. It returns the offsets of the lost copies that it has passed.
 func (s *Store) eachSurvivor(q *queue.Queue, from, below int64, f func(*message.View) bool) (lost []int64, err error) {
 	if s.isCompacted(q) {
