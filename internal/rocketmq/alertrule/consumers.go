@@ -217,7 +217,7 @@ var consumers = []Rule{
 		Args:     []Arg{PercentRoundedDown, Detail},
 		Meaning:  "[Kept messages](disks.md#keeping-unread-messages) take over half of their share of the disk.",
 		Remedy: "Start or repair that consumer group, and resend or dismiss its dead letters." + unsubscribe +
-			" If the topic names it, use `castor topic update TOPIC -keep-for` instead. " +
+			" If the topic names it, name the others with `castor topic update TOPIC -keep-for GROUP`. " +
 			"A topic without a group keeps all, until `castor topic update TOPIC -keep-unread=false`.",
 	},
 	{
@@ -232,7 +232,7 @@ var consumers = []Rule{
 		Summed:   true,
 		Meaning:  "A [changed setting](settings.md#changing-the-retention) is about to delete unread messages.",
 		Remedy: "To keep them, find the former value with `castor history`, and set it with `castor config " +
-			"set SETTING=VALUE` or `castor topic update`.",
+			"set SETTING=VALUE` or `castor topic update TOPIC`.",
 	},
 	{
 		Name:     adminext.CompactedTopicFull,

@@ -434,14 +434,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Unread messages of {{ $labels.consumer_group }} in {{ $labels.topic }} are filling their share."
-          description: "Start or repair that consumer group, and resend or dismiss its dead letters. If it no longer reads the topic, run `castor consumer unsubscribe GROUP -topic TOPIC`. If the topic names it, use `castor topic update TOPIC -keep-for` instead. A topic without a group keeps all, until `castor topic update TOPIC -keep-unread=false`."
+          description: "Start or repair that consumer group, and resend or dismiss its dead letters. If it no longer reads the topic, run `castor consumer unsubscribe GROUP -topic TOPIC`. If the topic names it, name the others with `castor topic update TOPIC -keep-for GROUP`. A topic without a group keeps all, until `castor topic update TOPIC -keep-unread=false`."
 
       - alert: CastorDeletionPending
         expr: sum by (cluster, consumer_group, from) (rocketmq_go_deletion_pending_messages) > 0
         labels: {severity: critical}
         annotations:
           summary: "A setting deletes unread messages of {{ $labels.consumer_group }} from {{ $labels.from }} on."
-          description: "To keep them, find the former value with `castor history`, and set it with `castor config set SETTING=VALUE` or `castor topic update`."
+          description: "To keep them, find the former value with `castor history`, and set it with `castor config set SETTING=VALUE` or `castor topic update TOPIC`."
 
       - alert: CastorCompactedTopicFull
         expr: max by (topic) (rocketmq_go_compacted_used_ratio) > 0.8
