@@ -93,9 +93,6 @@ func (e *Entry) Pass(k Key, begin, end int64, reason adminext.Reason) {
 	if begin >= end {
 		return
 	}
-	if reason == adminext.Reset || reason == adminext.Seek {
-		e.skipped = append(e.skipped, k.Topic)
-	}
 	s := Skip{Begin: begin, End: end, Reason: reason, Reset: reason == adminext.Reset, TimeMs: e.book.Clock.NowMs()}
 	s.Open = reason.Missed() && !rocketmq.IsSystemGroup(k.Group)
 	e.edit(k, func(l ledger) ledger { return l.with(s) })
@@ -116,7 +113,7 @@ func (e *Entry) Count(group, parent string, n int64, reason adminext.Reason) {
 
 // Rewind notes that a group reads everything from an offset on.
 func (e *Entry) Rewind(k Key, offset int64) {
-	e.skipped = append(e.skipped, k.Topic) // The first offset of a group can release messages too.
+	e.skipped = append(e.skipped, k.Topic) // Every reset begins here, in either direction.
 	e.rewound = append(e.rewound, k.Topic)
 	e.edit(k, func(l ledger) ledger { return l.before(offset) })
 }

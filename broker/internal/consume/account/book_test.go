@@ -24,7 +24,7 @@ func (keeper) BeforeRewind(topic string) []state.Change {
 func TestTheKeeperPrecedesEachOrder(t *testing.T) {
 	k := account.Key{Group: "G", Topic: "T"}
 	for reason, want := range map[adminext.Reason]string{
-		adminext.Reset: "1 0", adminext.Seek: "1 0", adminext.Retention: "0 0", "rewind": "1 1", "undo": "1 0",
+		adminext.Seek: "0 0", "rewind": "1 1", "undo": "1 0",
 	} {
 		b := brokertest.New(t, nil)
 		b.Start()

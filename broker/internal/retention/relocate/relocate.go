@@ -99,7 +99,8 @@ func (s *Service) copyAhead(ctx context.Context, t *journal.Term) error {
 	size := s.Journal.SegmentSize()
 	// Deletion for space begins at about 15/16 of the capacity. The lead lets sends be twice as fast as copies.
 	due := end - capacity + capacity/16 + min(2*unread, capacity/3)
-	if unread < size || unread > capacity/4 || due <= s.Board.Floor.Load() || !s.DeletesForSpace() {
+	isTooMuch := s.Board.Unread.Load() > capacity/4 || unread > capacity/2 // Copies would soon be due again.
+	if unread < size || isTooMuch || due <= s.Board.Floor.Load() || !s.DeletesForSpace() {
 		return nil
 	}
 	pinned := s.Unread.Pinned()
