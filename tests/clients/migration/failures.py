@@ -175,7 +175,9 @@ class Failures(Trip):
         check("broker-a has not closed its queues" in self.status(), "status hides the open queues")
         self.sh(there)
         self.castor("status", "-wait", "2m")
-        self.sh(self.commands("Go back")[0])
+        # After a hang, Apache's broker lists a member for each dead connection for 120 s. Their queues are not
+        # consumed meanwhile, so the move refuses to pause the sends.
+        until("the way back", lambda: self.sh(self.commands("Go back")[0]), 180, 2)
 
     def apache_hanging(self) -> None:
         for broker in self.brokers:
