@@ -82,15 +82,30 @@ type rowMap struct {
 	listing *listing
 }
 
-// listing keeps the sorted rows of a table until one of them changes.
+// maxListedChanges is the number of changes beyond which a listing is sorted anew.
+const maxListedChanges = 256
+
+// listing keeps the sorted rows of a table.
 type listing struct {
-	changes atomic.Int64 // It grows under the lock of the shard that has changed.
-	last    atomic.Pointer[sortedRows]
+	sorting sync.Mutex   // It is taken before the locks of the shards.
+	sorted  []entry[any] // Its elements are never changed.
+
+	mu sync.Mutex
+	// Invariant: while isCurrent is set, sorted differs from the table only in the rows of changed.
+	isCurrent bool
+	changed   []key
 }
 
-type sortedRows struct {
-	changes int64 // Those before the first row was read.
-	entries []entry[any]
+// note follows the change of a row, or of all rows if k is nil. l may be nil.
+func (l *listing) note(k *key) {
+	if l == nil {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.isCurrent = l.isCurrent && k != nil && len(l.changed) < maxListedChanges; l.isCurrent {
+		l.changed = append(l.changed, k.clone())
+	}
 }
 
 type shard struct {
@@ -115,11 +130,9 @@ func (t *rowMap) occupiedShard(first string) *shard {
 	return &t.shards[i]
 }
 
-// markLocked follows each change of the rows of shard i.
-func (t *rowMap) markLocked(i uint64) {
-	if t.listing != nil {
-		t.listing.changes.Add(1)
-	}
+// markLocked follows each change of a row of shard i, or of all its rows if k is nil.
+func (t *rowMap) markLocked(i uint64, k *key) {
+	defer t.listing.note(k)
 	if len(t.shards[i].rows) > 0 {
 		t.occupied.Or(1 << i)
 	} else {
@@ -152,7 +165,7 @@ func (t *rowMap) set(k key, v any) {
 		s.rows = make(map[key]any)
 	}
 	s.rows[k] = v
-	t.markLocked(i)
+	t.markLocked(i, &k)
 	s.Unlock()
 }
 
@@ -170,7 +183,7 @@ func (t *rowMap) remove(k key) bool {
 	s.Lock()
 	_, ok := s.rows[k]
 	delete(s.rows, k)
-	t.markLocked(i)
+	t.markLocked(i, &k)
 	s.Unlock()
 	return ok
 }
@@ -187,7 +200,7 @@ func (t *rowMap) take(o rows) {
 		s := &t.shards[i]
 		s.Lock()
 		s.rows = from.shards[i].rows
-		t.markLocked(i)
+		t.markLocked(i, nil)
 		s.Unlock()
 	}
 }
@@ -206,12 +219,38 @@ func (t *rowMap) entries(first, second string) []entry[any] {
 }
 
 func (t *rowMap) listed() []entry[any] {
-	changes, last := t.listing.changes.Load(), t.listing.last.Load()
-	if last == nil || last.changes != changes {
-		last = &sortedRows{changes, sortEntries(t.scan("", ""))}
-		t.listing.last.Store(last)
+	l := t.listing
+	l.sorting.Lock()
+	defer l.sorting.Unlock()
+	l.mu.Lock()
+	changed := l.changed
+	wasCurrent := l.isCurrent
+	l.changed = nil
+	l.isCurrent = true
+	l.mu.Unlock()
+	if !wasCurrent {
+		l.sorted = sortEntries(t.scan("", ""))
+	} else if len(changed) > 0 {
+		l.sorted = t.merge(l.sorted, changed)
 	}
-	return last.entries
+	return l.sorted
+}
+
+// merge returns sorted rows in which those with some keys are as the table has them now.
+func (t *rowMap) merge(old []entry[any], changed []key) []entry[any] {
+	merged := make([]entry[any], 0, len(old)+len(changed))
+	slices.SortFunc(changed, key.compare)
+	for _, k := range slices.Compact(changed) {
+		i, found := slices.BinarySearchFunc(old, k, func(e entry[any], k key) int { return e.key.compare(k) })
+		merged = append(merged, old[:i]...)
+		if old = old[i:]; found {
+			old = old[1:]
+		}
+		if v := t.get(k); v != nil {
+			merged = append(merged, entry[any]{k, v})
+		}
+	}
+	return append(merged, old...)
 }
 
 func sortEntries(entries []entry[any]) []entry[any] {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
@@ -53,6 +54,8 @@ type charge struct {
 
 // creations remembers who has created the topics and groups that this process has admitted.
 type creations struct {
+	credit, queues atomic.Int64 // See subscribedQueues.
+
 	mu      sync.Mutex
 	charges map[Entry]charge
 	counts  limits.Ledger // Invariant: it has the sum of the weights of each owner in charges.
@@ -117,8 +120,19 @@ func (c *Catalog) admit(o limits.Owner, growth int64, entries []Entry) error {
 func (c *Catalog) usage() int64 {
 	offsets, subscriptions := c.deps.Tables.OffsetsAndSubscriptions()
 	keptBytes := int64(offsets)*offsetBytes + int64(subscriptions)*subscriptionBytes +
-		c.deps.Tables.SubscribedQueues()*positionBytes
+		c.subscribedQueues(subscriptions)*positionBytes
 	return int64(c.deps.Tables.TopicsAndGroups()) + c.deps.Book.Table.ConfigBlocks() + keptBytes/entryBytes
+}
+
+// subscribedQueues walks all subscriptions. With many of them it does so only for every few calls, so that
+// a creation costs the same at any size.
+func (c *Catalog) subscribedQueues(subscriptions int) int64 {
+	const walkedPerCall = 64
+	if c.created.credit.Add(walkedPerCall) >= int64(subscriptions) || c.created.queues.Load() == 0 {
+		c.created.credit.Store(0)
+		c.created.queues.Store(c.deps.Tables.SubscribedQueues())
+	}
+	return c.created.queues.Load()
 }
 
 // weight returns how many times an entry counts: once, and once more for each block of its configuration.

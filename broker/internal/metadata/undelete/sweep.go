@@ -16,7 +16,8 @@ import (
 	"github.com/castor-mq/castor/store/state"
 )
 
-const sweepInterval = time.Second
+// A sweep decodes all entries, so the next one waits longer if there are many.
+const sweepInterval, sweepPerEntry = time.Second, 5 * time.Millisecond
 
 // limit bounds the entries of a broker group.
 type limit struct {
@@ -78,7 +79,7 @@ func (s *Service) runSweep(ctx context.Context, t *journal.Term) error {
 		if err == nil {
 			sweptAt = start
 		}
-		return sweepInterval, err
+		return max(sweepInterval, time.Duration(s.kept.Load())*sweepPerEntry), err
 	}
 	return t.Run(ctx, journal.Job{
 		Step: step, Log: s.Log.Warn,
