@@ -26,7 +26,9 @@ const (
 	// hopeless is how long what comes is taken although too few members are there to confirm it, and stuck the same while a member
 	// is there no more and the controllers do not say that they can do without it.
 	hopeless = 300 * time.Millisecond
-	stuck    = time.Second
+	// The controllers' leader may share that member's disk, and raft needs up to a second to replace it. With
+	// blocked, a refusal still comes within the three seconds of a client.
+	stuck = 2 * time.Second
 	// near is how far behind the end a replica may be to be proposed, in bytes, and recent how long ago it must have had the whole log: what comes
 	// then waits for it.
 	near   = 4 << 20

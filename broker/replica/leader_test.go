@@ -328,23 +328,23 @@ func TestWhatCannotBeConfirmedIsNotTaken(t *testing.T) {
 	l := three()
 	able(l, 10, true)
 	l.Detach(3, 30, at(20))
-	for ms := 30; ms <= 1000; ms += 10 { // the controllers do not answer
+	for ms := 30; ms <= 2000; ms += 10 { // the controllers do not answer
 		l.mustAck(t, 2, 20, 200, 200, at(ms))
 		able(l, ms, true)
 	}
-	l.mustAck(t, 2, 20, 200, 200, at(1100))
-	able(l, 1100, false)
+	l.mustAck(t, 2, 20, 200, 200, at(2100))
+	able(l, 2100, false)
 	l.Committed([]int64{1, 2}, 5)
-	able(l, 1110, true)
-	l.Detach(2, 20, at(1120))
-	able(l, 1130, true)
-	able(l, 1160, true)
-	able(l, 1450, true)
-	able(l, 1470, false)
-	l.Attach(2, 21, 200, 0, false, at(1480))
-	able(l, 1490, true)
+	able(l, 2110, true)
+	l.Detach(2, 20, at(2120))
+	able(l, 2130, true)
+	able(l, 2160, true)
+	able(l, 2450, true)
+	able(l, 2470, false)
+	l.Attach(2, 21, 200, 0, false, at(2480))
+	able(l, 2490, true)
 	l.Committed([]int64{1}, 6)
-	able(l, 1500, false)
+	able(l, 2500, false)
 
 	l = three()
 	l.Copies = 1
@@ -355,9 +355,9 @@ func TestWhatCannotBeConfirmedIsNotTaken(t *testing.T) {
 	}
 
 	l = NewLeader(1, 7, []int64{1, 2, 3}, 4, 2, time.Second, t0) // nobody has come yet
-	able(l, 1000, true)
-	able(l, 1010, true)
-	able(l, 1400, false)
+	able(l, 2000, true)
+	able(l, 2010, true)
+	able(l, 2400, false)
 }
 
 // The controllers may have committed a proposal whose answer is still on its way.

@@ -46,7 +46,7 @@ func TestTimeLimitsOfALeader(t *testing.T) {
 			l.mustAck(t, 3, 30, 101, 200, now)
 			return shrinks(l, 200, now)
 		}},
-		"stuck":    {1000 * ms, unable},
+		"stuck":    {2000 * ms, unable},
 		"hopeless": {300 * ms, func(l *Leader, now time.Time) bool { l.MinInSync = 3; return unable(l, now) }},
 		"recent":   {200 * ms, func(_ *Leader, now time.Time) bool { return invited(now).proposed == nil }},
 		"entering": {2000 * ms, func(_ *Leader, now time.Time) bool {

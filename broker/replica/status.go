@@ -91,8 +91,10 @@ func (n *Node) LastEpoch() int32 {
 // promotion is blocked. It takes no lock.
 func (n *Node) Able() bool { return !n.unable.Load() && !n.promotionBlocked.Load() }
 
-// Hears reports whether this replica has recently received a frame from its master.
+// Hears reports whether this replica has recently received a frame from its master. It reads none while it
+// waits for its own disk, so that time does not count, for as long as the link survives it.
 func (n *Node) Hears() bool {
 	l := n.link.Load()
-	return l != nil && time.Now().UnixMilli()-l.read.Load() < hearing.Milliseconds()
+	patience := min(hearing+max(n.store.Log.Waits()), silence)
+	return l != nil && time.Now().UnixMilli()-l.read.Load() < patience.Milliseconds()
 }

@@ -18,8 +18,9 @@ const (
 	stallCheckInterval = 50 * time.Millisecond
 	// staleRouteLifetime is how long clients may use an outdated route. They poll every 30 s.
 	staleRouteLifetime = 35 * time.Second
-	// briefStall is how long a stall must last before it stops the broker, unless the broker knows
-	// that the other disks work. Neither its removal from the set nor an election shows that.
+	// briefStall is longer than the stalls that are ordinary on a cloud disk, and leaves a client time for another
+	// attempt. It counts from the hanging call if the broker knows that the other disks work, which neither its
+	// removal from the set nor an election shows. Otherwise it counts from when the store has reported the stall.
 	briefStall = 2500 * time.Millisecond
 )
 
@@ -54,7 +55,9 @@ func (c *Controlled) WatchDisk(ctx context.Context) error {
 		if write, sync := st.Log.Waits(); max(write, sync) < diskCheckInterval {
 			wasMaster = r.Master == c.member.ID()
 		}
-		onlyThisDiskHangs := func() bool { return wasMaster && c.overtakenBy(ctx, r.MasterAddr) && st.Stalled() }
+		onlyThisDiskHangs := func() bool {
+			return wasMaster && max(st.Log.Waits()) >= briefStall && c.overtakenBy(ctx, r.MasterAddr) && st.Stalled()
+		}
 		switch {
 		case r.Master == 0:
 		case inSync && stalled:
