@@ -169,7 +169,7 @@ func startDelayLevels(b *Broker) kind.Service {
 	})
 	return kind.Service{
 		Master: b.delays, Progress: b.delays.AddRetries, Owes: b.delays.Owes, HandOver: b.delays.HandOver,
-		Waiting: b.delays.Waiting, Delivering: b.delays.Delivering(), Count: b.delays.Count,
+		Waiting: b.delays.Waiting, Delivering: b.delays.Delivering(), Count: b.delays.Count, Run: b.delays.RunRetries,
 	}
 }
 

@@ -25,8 +25,9 @@ func startUnread(b *Broker) kind.Service {
 		Meta: b.meta, Copies: b.waiting, Refusals: b.refusals, Log: b.log, OtherPins: b.relocation.PinnedBytes,
 		FirstUncommitted: b.offsets.FirstUncommitted, OldestLease: b.derived.pop.OldestLease,
 		FirstOpenLetter: b.deadLetters.FirstOpen, TimerBytes: b.derived.timers.PendingBytes, Grace: b.grace,
-		OffsetByTime: b.store.OffsetByTime, UsesColdStorage: func() bool { return b.store.ColdStatus().Catalog.Active },
-		DeletesBelow: func(c *conf.Broker, atMs int64) int64 { return b.store.DeletesBelow(retentionOf(c), atMs) },
+		KnownOffsetByTime: b.store.KnownOffsetByTime, KnownOffsetByPhy: b.store.KnownOffsetByPhy,
+		UsesColdStorage: func() bool { return b.store.ColdStatus().Catalog.Active },
+		DeletesBelow:    func(c *conf.Broker, atMs int64) int64 { return b.store.DeletesBelow(retentionOf(c), atMs) },
 	})
 	b.grace.Threatens = b.unread.Threatens
 	b.offsets.Account.Keeper = b.unread

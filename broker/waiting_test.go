@@ -64,7 +64,7 @@ func TestDelayedMessagesAndRetriesOutliveRetentionInOrder(t *testing.T) {
 		}
 		b.client.send("T", 0, "c", message.PropDelay, "1")
 		b.restart()
-		retries, _ := b.delays.WaitingRetries(time.Now().Add(time.Second))
+		retries, _ := b.delays.WaitingRetries()
 		b.want("waiting retries", retries["%RETRY%G"], int64(1))
 		b.want("an export is refused", b.derived.waiting.ExportJava(b.store, "") != nil, true)
 		b.want("early messages", len(b.all("T", 0)), 0)

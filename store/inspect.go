@@ -117,7 +117,7 @@ func (i *Inspection) readLog(
 		if string(v.Topic()) == state.Topic {
 			return state.EachDeletion(v.Body(), func(topic string) { delete(wrong, topic) })
 		}
-		if offset < cp.Soft {
+		if offset < cp.Hard {
 			if text := checkUnit(queues, offset, v); text != "" && len(wrong[string(v.Topic())]) < maxProblems {
 				wrong[string(v.Topic())] = append(wrong[string(v.Topic())], text)
 			}

@@ -23,6 +23,7 @@ import (
 	"github.com/castor-mq/castor/store/internal/coldtier"
 	"github.com/castor-mq/castor/store/internal/derived"
 	"github.com/castor-mq/castor/store/internal/layout"
+	"github.com/castor-mq/castor/store/internal/lookup"
 	"github.com/castor-mq/castor/store/internal/projections"
 	"github.com/castor-mq/castor/store/internal/recovery"
 	"github.com/castor-mq/castor/store/internal/repair"
@@ -99,8 +100,10 @@ func newStore(cfg Config, fsys vfs.FS, clk clock.Clock, log *zap.Logger) (*Store
 	s.cold.Deps = coldtier.Deps{
 		Files: &s.derived, Pins: s.Pins, Repairs: &s.repairs,
 		Keys: cfg.index(), Indexing: cfg.Index, DelayLevels: cfg.DelayLevels,
-		FillsDisk: s.retention.FillsDisk, Writeable: s.Writeable,
+		FillsDisk: s.retention.FillsDisk, Writeable: s.Writeable, Expiring: lifecycle.NewSignal(),
 	}
+	s.pacer.Clock = clk
+	s.figures = lookup.Cache[figure]{Pacer: &s.pacer, Read: s.readFigure}
 	s.java = takeover.Migration{
 		Files: &s.derived, Replicated: cfg.Replicated, Follower: cfg.Follower, DespiteLosses: cfg.DespiteLosses,
 	}
@@ -143,6 +146,7 @@ func (s *Store) recover(skipIndex bool) error {
 	if err := s.openParts(skipIndex); err != nil {
 		return err
 	}
+	wasClean := s.checkpoint.Last.Clean
 	java, err := s.java.Begin(s.recovery.Fresh)
 	if err != nil {
 		return err
@@ -169,7 +173,10 @@ func (s *Store) recover(skipIndex bool) error {
 		}
 	}
 	s.Queues.SetMender(&s.mender)
-	if err := s.cold.DropExpired(); err != nil {
+	if err = s.cold.DropExpired(); err == nil && !wasClean { // The queues were loaded from their first files on.
+		err = s.Queues.CorrectMin(s.MinPhyOffset())
+	}
+	if err != nil {
 		return err
 	}
 	s.Queues.Recount()

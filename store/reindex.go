@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/internal/repair"
 	"github.com/castor-mq/castor/store/internal/units"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -44,11 +45,7 @@ func (r *reindexer) run(ctx context.Context) error {
 	s := r.store
 	daily := s.clk.NewTicker(indexCheckPeriod)
 	defer daily.Stop()
-	pace := func(bytes int) bool {
-		rate := s.derivedScrubRate()
-		return rate > 0 && clock.Sleep(ctx, s.clk, time.Duration(bytes)*time.Second/time.Duration(rate))
-	}
-	needsRebuild := func() bool { return r.incomplete.Load() || !s.Index.Verify(s.Log.Min(), pace) }
+	needsRebuild := func() bool { return r.incomplete.Load() || !r.verify(ctx) }
 	for {
 		again := s.tracked.Suspended.Load()
 		if !again && s.live.Load().index && needsRebuild() {
@@ -71,6 +68,24 @@ func (r *reindexer) run(ctx context.Context) error {
 		case <-r.metDamage:
 		}
 	}
+}
+
+// verify reports whether the index is intact. It goes on where the check of an earlier process has stopped.
+func (r *reindexer) verify(ctx context.Context) bool {
+	s := r.store
+	mark := func(phy int64) {
+		if ctx.Err() == nil {
+			s.repairs.Bookmark(func(b *repair.Bookmark) { b.IndexPhy = phy })
+		}
+	}
+	var from int64
+	s.repairs.Bookmark(func(b *repair.Bookmark) { from = b.IndexPhy })
+	defer mark(0)
+	return s.Index.VerifyFrom(s.Log.Min(), from, func(phy int64, bytes int) bool {
+		mark(phy)
+		rate := s.derivedScrubRate()
+		return rate > 0 && clock.Sleep(ctx, s.clk, time.Duration(bytes)*time.Second/time.Duration(rate))
+	})
 }
 
 // rebuild drops the damaged part of the index, and puts the keys of the log from there on.

@@ -42,7 +42,7 @@
 // # Goroutines
 //
 // Run starts: prepare and flush (commitlog), housekeeping (writes projections and checkpoints),
-// retention, scrub, cold storage, deadlines.
+// retention, scrub, the reads of figures.go, cold storage, deadlines.
 // It also starts the goroutines of SetWorkers.
 //
 // # Locks
@@ -81,6 +81,7 @@ import (
 	"github.com/castor-mq/castor/store/internal/coldtier"
 	"github.com/castor-mq/castor/store/internal/derived"
 	"github.com/castor-mq/castor/store/internal/layout"
+	"github.com/castor-mq/castor/store/internal/lookup"
 	"github.com/castor-mq/castor/store/internal/projections"
 	"github.com/castor-mq/castor/store/internal/recovery"
 	"github.com/castor-mq/castor/store/internal/repair"
@@ -208,6 +209,8 @@ type Store struct {
 	retention   retention.Cleaner
 	java        takeover.Migration
 	recovery    recovery.Recovery
+	pacer       lookup.Pacer
+	figures     lookup.Cache[figure]
 
 	pauseForks func() (resume func()) // See SetForkPause.
 	live       atomic.Pointer[live]
@@ -514,6 +517,9 @@ func (s *Store) Run(ctx context.Context) error {
 	})
 	g.Go("store housekeeping", func(ctx context.Context) error { return s.derived.Run(ctx, &s.stats.Dispatched) })
 	g.Go("retention", func(ctx context.Context) error { return s.retention.Run(ctx, s.cfg.Retention.Interval) })
+	g.Go("expired units", func(ctx context.Context) error { return s.cold.RunExpiry(ctx, &s.pacer) })
+	g.Go("figures", s.figures.Run)
+	g.Go("segment times", s.readSegmentTimes)
 	g.Go("lacking segments", s.retention.RunFetch)
 	g.Go("scrub", func(ctx context.Context) error {
 		var survivors repair.ScrubFunc

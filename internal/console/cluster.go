@@ -118,7 +118,7 @@ func (p *page) replicaNode(group string, r status.ReplicaStatus, confirmOffset i
 	switch {
 	case r.Stale:
 		n.Role = badge(caution, "Stale id")
-	case r.Refused:
+	case r.Refused, r.Slow:
 		n.Role = unknownCell()
 	case r.Error != "" && !r.Drained:
 		n.Role = badge(bad, "Down")

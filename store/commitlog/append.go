@@ -189,7 +189,7 @@ func (l *Log) nextSegmentLocked() (*segment, error) {
 	}
 	l.lateRolls++
 	l.begins(&l.rolls)
-	defer l.rolls.ends()
+	defer l.ends(&l.rolls)
 	if err := l.makeSpare(); err != nil {
 		return nil, err
 	}

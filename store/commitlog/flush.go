@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
+
+	"github.com/castor-mq/castor/internal/storage/iotime"
 )
 
 // Flush makes everything written before the call durable. A failed sync poisons the log
@@ -30,7 +32,7 @@ func (l *Log) Flush() error {
 		}
 		l.begins(&l.syncs)
 		err := s.file.SyncData()
-		l.syncs.ends()
+		l.ends(&l.syncs)
 		if err != nil {
 			return l.fail(fmt.Errorf("sync %s: %w", s.path, err))
 		}
@@ -45,10 +47,20 @@ func (l *Log) Flush() error {
 func (l *Log) SyncTook() time.Duration { return time.Duration(l.syncTook.Load()) }
 
 // since is when something began that goes on, in ns since Open; 0: nothing does.
-type since struct{ at atomic.Int64 }
+type since struct {
+	at    atomic.Int64
+	times iotime.Histogram
+}
 
 func (l *Log) begins(s *since) { s.at.Store(1 + int64(l.clk.Now().Sub(l.began))) }
-func (s *since) ends()         { s.at.Store(0) }
+
+func (l *Log) ends(s *since) {
+	s.times.Observe(l.took(s))
+	s.at.Store(0)
+}
+
+// Times returns how long the writes and the syncs have taken.
+func (l *Log) Times() (writes, syncs *iotime.Histogram) { return &l.writes.times, &l.syncs.times }
 
 func (l *Log) took(s *since) time.Duration {
 	if at := s.at.Load(); at != 0 {

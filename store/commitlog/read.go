@@ -225,11 +225,36 @@ func touchBoundaries(b []byte, size int) {
 
 // FirstStoreTime returns the store time in ms of the record at offset, 0 if there is none. A segment begins with a record.
 func (l *Log) FirstStoreTime(offset int64) int64 {
+	s := l.segmentOf(offset)
+	isFirst := s != nil && s.base == offset
+	if isFirst && s.firstMs.Load() != 0 {
+		return s.firstMs.Load()
+	}
 	var v message.View
 	if _, err := l.Record(offset, nil, &v); err != nil {
 		return 0
 	}
+	if isFirst && s.end <= l.Flushed() && v.Verify(offset) == nil {
+		s.firstMs.Store(v.StoreTimestamp())
+	}
 	return v.StoreTimestamp()
+}
+
+// CachedTimes returns bounds of the store time of the record at an offset, without waiting for the disk. They
+// are equal if the record is in the page cache. A bound is 0 if it is unknown.
+func (l *Log) CachedTimes(offset int64) (from, to int64) {
+	head := make([]byte, message.FixedSize)
+	s, err := l.locate(offset, len(head))
+	if err != nil {
+		return 0, 0
+	}
+	if n, _ := s.file.ReadCached(head, offset-s.base); n == len(head) {
+		return message.StoreTimeAt(head), message.StoreTimeAt(head)
+	}
+	if next := l.segmentOf(s.end); next != nil {
+		to = next.firstMs.Load()
+	}
+	return s.firstMs.Load(), to
 }
 
 // visitor gets each record of a scan. The view is borrowed.

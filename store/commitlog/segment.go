@@ -17,6 +17,8 @@ type segment struct {
 
 	randomReads atomic.Bool // read-ahead is off for file
 	windows     []window    // see readahead.go
+	// firstMs is the store time of the first record, or 0 until that has been read and verified.
+	firstMs atomic.Int64
 
 	m    vfs.Mapping
 	b    []byte       // the mapping's bytes, nil if not mapped

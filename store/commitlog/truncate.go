@@ -25,6 +25,7 @@ func (l *Log) Truncate(to int64) error {
 		later = l.takeFrom(to)
 		segs := l.all()
 		l.tail = segs[len(segs)-1]
+		l.tail.firstMs.Store(0)
 		t = torn{end: to, seg: l.tail, dirty: min(dirty, l.tail.end)}
 		l.zeroed = min(l.zeroed, l.tail.end)
 		l.opened.Store(min(l.opened.Load(), to))

@@ -58,7 +58,7 @@ func (l *Log) put(b *batch) error {
 	for _, p := range b.pieces {
 		l.begins(&l.writes)
 		_, err := p.s.file.WriteAt(b.buf[at:at+p.n], p.at)
-		l.writes.ends()
+		l.ends(&l.writes)
 		if err != nil {
 			err = fmt.Errorf("write %s: %w", p.s.path, err)
 			if errors.Is(err, vfs.ErrNoSpace) {

@@ -144,6 +144,12 @@ type fault struct{ name, endPhy int64 }
 // Verify reports whether the index holds what was put for the records from a log offset on. If not,
 // DropDamaged must follow. It calls pace with the bytes of each read, and gives up if that is false.
 func (x *Index) Verify(logMin int64, pace func(bytes int) bool) (intact bool) {
+	return x.VerifyFrom(logMin, 0, func(_ int64, bytes int) bool { return pace(bytes) })
+}
+
+// VerifyFrom is like Verify, but does not read the files that begin below a log offset. pace also gets the
+// log offset at which the file begins.
+func (x *Index) VerifyFrom(logMin, from int64, pace func(phy int64, bytes int) bool) (intact bool) {
 	x.io.Lock()
 	x.faults = slices.DeleteFunc(x.faults, func(f fault) bool { return f.endPhy < logMin })
 	intact = len(x.faults) == 0
@@ -152,7 +158,13 @@ func (x *Index) Verify(logMin int64, pace func(bytes int) bool) (intact bool) {
 	files := x.files
 	x.mu.Unlock()
 	for i := 0; i < len(files) && intact; i++ {
-		err := x.verifyFile(files[i], pace)
+		x.mu.Lock()
+		phy := files[i].hdr.BeginPhy
+		x.mu.Unlock()
+		if phy < from {
+			continue
+		}
+		err := x.verifyFile(files[i], func(bytes int) bool { return pace(phy, bytes) })
 		if errors.Is(err, ErrDamaged) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.EIO) {
 			x.log.Warn("a file of the key index is damaged; check the disk. Key queries may miss messages until the "+
 				"broker has rebuilt it",

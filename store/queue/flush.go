@@ -3,19 +3,16 @@ package queue
 import (
 	"errors"
 	"io/fs"
+	"math"
 	"path/filepath"
-	"sync/atomic"
+	"slices"
 
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/store/internal/layout"
 )
 
-const (
-	// flushUnits is how many units one write moves.
-	flushUnits = 64 * chunkUnits
-	// correctWorkers is the concurrency of CorrectMin, which runs beside sends and pulls.
-	correctWorkers = 2
-)
+// flushUnits is how many units one write moves.
+const flushUnits = 64 * chunkUnits
 
 // Flush writes what is pending in every queue. With sync it also makes everything durable that was written so far, directories
 // included. What fails stays pending. After a failed sync no call succeeds any more.
@@ -25,21 +22,59 @@ const (
 func (s *Set) Flush(sync bool, durable int64) (complete bool, err error) {
 	s.io.Lock()
 	defer s.io.Unlock()
-	if s.poison != nil {
-		return false, s.poison
+	left, err := s.flushOldest(math.MaxInt, durable)
+	if sync && err == nil {
+		err = s.sync()
 	}
-	if err := s.summarizeBeforeFlush(); err != nil {
-		return false, err
+	return left == 0 && err == nil, err
+}
+
+// Unsaved returns the numbers of the queues that wait for Flush, and of those that wait for a sync.
+func (s *Set) Unsaved() (unwritten, unsynced int) {
+	s.io.Lock()
+	defer s.io.Unlock()
+	s.dirtyMu.Lock()
+	defer s.dirtyMu.Unlock()
+	return len(s.dirty), len(s.touched)
+}
+
+// FlushOldest is Flush for the n queues that have waited longest, and has the disk begin with their files. It
+// returns n less the queues that have to wait, which keep their places.
+func (s *Set) FlushOldest(n int, durable int64) (done int, err error) {
+	s.io.Lock()
+	defer s.io.Unlock()
+	s.writesBack = true
+	defer func() { s.writesBack = false }()
+	left, err := s.flushOldest(n, durable)
+	return n - left, err
+}
+
+// Sync makes everything durable that was written so far.
+func (s *Set) Sync() error {
+	s.io.Lock()
+	defer s.io.Unlock()
+	if s.poison != nil {
+		return s.poison
+	}
+	return s.sync()
+}
+
+// flushOldest returns how many of the queues are not done. The caller holds io.
+func (s *Set) flushOldest(n int, durable int64) (left int, err error) {
+	if s.poison != nil {
+		return n, s.poison
 	}
 	s.dirtyMu.Lock()
-	dirty := s.dirty
-	s.dirty = nil
+	all := s.dirty // It only grows while io is held.
 	s.dirtyMu.Unlock()
-	if err := s.noteWriting(dirty...); err != nil {
-		for _, q := range dirty {
-			s.addDirty(q)
+	dirty := all[:min(n, len(all))]
+	if err := s.summarizeBeforeFlush(dirty); err != nil {
+		return n, err
+	}
+	if slices.ContainsFunc(dirty, s.summary.written.lacks) { // One list serves the following calls too.
+		if err := s.noteWriting(all...); err != nil {
+			return n, err
 		}
-		return false, err
 	}
 	s.noteChanged(dirty...)
 	for _, q := range dirty {
@@ -48,23 +83,25 @@ func (s *Set) Flush(sync bool, durable int64) (complete bool, err error) {
 	if s.parent == nil { // It must be open before a write to learn of that write's failure.
 		s.parent = vfs.OpenTree(s.fs, filepath.Dir(s.cfg.Dir))
 	}
-	complete = true
+	var failed []*Queue
+	hasFailed := map[*Queue]bool{}
 	for _, q := range dirty {
-		done, e := q.flush(len(s.touched), durable)
-		complete = complete && done
-		if e != nil {
+		if done, e := q.flush(len(s.touched), durable); !done {
 			err = errors.Join(err, q.wrap(e))
-		}
-		if e != nil || !done {
+			failed = append(failed, q)
 			q.mu.Lock()
 			q.markLocked()
 			q.mu.Unlock()
+			hasFailed[q] = true
 		}
 	}
-	if sync && err == nil {
-		err = s.sync()
+	s.dirtyMu.Lock()
+	defer s.dirtyMu.Unlock()
+	clear(s.dirty[:len(dirty)])
+	if s.dirty = s.dirty[len(dirty):]; len(failed) > 0 {
+		s.dirty = slices.Concat(failed, slices.DeleteFunc(s.dirty, func(q *Queue) bool { return hasFailed[q] }))
 	}
-	return complete && err == nil, err
+	return len(failed), err
 }
 
 // flush brings the files up to what the queue was when it is called, and keeps some written units in memory. It is not done
@@ -105,6 +142,8 @@ func (q *Queue) flush(activeQueues int, durable int64) (done bool, err error) {
 		q.mu.Lock()
 		if q.life == life {
 			q.written = min(from+int64(len(b)/UnitSize), q.max.Load())
+			q.lastWritten = Unit{}
+			q.isUsed = true
 			q.addSumsLocked(from, b[:max(q.written-from, 0)*UnitSize])
 		}
 		q.mu.Unlock()
@@ -177,6 +216,9 @@ func (q *Queue) writeFile(first, pos int64, b []byte) error {
 		return err
 	}
 	_, err = f.WriteAt(b, pos)
+	if q.set.writesBack {
+		vfs.StartWriteback(f)
+	}
 	return errors.Join(err, f.Close())
 }
 
@@ -219,109 +261,4 @@ func (q *Queue) zero(from, to int64) error {
 		from += n
 	}
 	return nil
-}
-
-// CorrectMin moves every queue's Min up to the first message at or above logMin, the log's first offset, and deletes files that
-// hold none.
-func (s *Set) CorrectMin(logMin int64) error {
-	if logMin == 0 {
-		return nil
-	}
-	s.io.Lock()
-	defer s.io.Unlock()
-	queues := s.matching(func(q *Queue) bool { return q.mayStartBelow(logMin) })
-	errs := make([]error, len(queues))
-	var frees atomic.Bool
-	_ = forEach(len(queues), correctWorkers, func(i int) error { // A failure does not stop the others.
-		q, file := queues[i], queues[i].Min()/s.perFile()
-		errs[i] = q.wrap(q.correctMin(logMin))
-		if q.Min()/s.perFile() > file {
-			frees.Store(true)
-		}
-		return nil
-	})
-	s.noteChanged(queues...)
-	if frees.Load() {
-		if err := s.saveSummary(); err != nil {
-			return errors.Join(append(errs, err)...)
-		}
-	}
-	s.writing.Lock()
-	defer s.writing.Unlock()
-	_ = forEach(len(queues), correctWorkers, func(i int) error {
-		errs[i] = errors.Join(errs[i], queues[i].wrap(queues[i].removeFiles(queues[i].Min())))
-		return nil
-	})
-	return errors.Join(errs...)
-}
-
-// mayStartBelow reports, without I/O, whether the queue may have a message below a log offset.
-func (q *Queue) mayStartBelow(phy int64) bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.Min() < q.Max() && q.firstPhy < phy
-}
-
-// firstFrom returns the offset of the first message at or above logMin, or Max, and a lower bound of
-// that message's log offset.
-func (q *Queue) firstFrom(logMin int64) (offset, phy int64, err error) {
-	if top, last := q.end(); last.below(logMin) {
-		return top, logMin, nil
-	}
-	offset, per := q.Min(), q.set.perFile()
-	if r, err := q.openReader(offset / per * per); err == nil { // The search reuses the open file.
-		defer q.release(r)
-	}
-	if first, err := q.At(offset); err == nil && !first.Filler() && first.Phy >= logMin {
-		return offset, first.Phy, nil
-	}
-	phy = logMin
-	offset, err = q.Search(func(u Unit) (bool, error) {
-		if u.Phy >= logMin {
-			phy = u.Phy // The last match of a bisection is its result.
-		}
-		return u.Phy >= logMin, nil
-	})
-	return offset, phy, err
-}
-
-func (q *Queue) correctMin(logMin int64) error {
-	q.mu.Lock()
-	life := q.life
-	q.mu.Unlock()
-	low, phy, err := q.firstFrom(logMin)
-	if err != nil && q.livesAgain(life) {
-		return nil // its topic was deleted meanwhile
-	}
-	if errors.Is(err, errUnmended) { // That must not stop a start or retention. The next call tries again.
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.life == life && low <= q.max.Load() { // Otherwise the topic was deleted meanwhile.
-		q.min.Store(max(low, q.min.Load()))
-		q.firstPhy = phy
-		block, _, _ := q.set.blockOf(q.min.Load())
-		q.sums.dropBelow(block)
-	}
-	return nil
-}
-
-// removeFiles deletes files whose units are all below offset, never the one that holds the last unit: it keeps Max.
-func (q *Queue) removeFiles(offset int64) error {
-	per := q.set.perFile()
-	if offset < per {
-		return nil
-	}
-	files, err := q.set.listFiles(q.dir())
-	for _, first := range files {
-		if first+per > min(offset, q.Max()-1) {
-			break
-		}
-		err = errors.Join(err, q.set.fs.Remove(q.filePath(first)))
-	}
-	return err
 }

@@ -83,12 +83,8 @@ func (s *Set) Truncate(logEnd int64) error {
 		_, last := q.end()
 		return !last.below(logEnd)
 	}
-	for _, q := range s.matching(mayReachEnd) {
-		if err := q.truncate(logEnd); err != nil {
-			return q.wrap(err)
-		}
-	}
-	return nil
+	queues := s.matching(mayReachEnd)
+	return forEach(len(queues), ioWorkers, func(i int) error { return queues[i].wrap(queues[i].truncate(logEnd)) })
 }
 
 func (q *Queue) truncate(logEnd int64) error {

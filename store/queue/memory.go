@@ -57,6 +57,9 @@ func (q *Queue) appendLocked(u Unit) {
 	if q.min.Load() == top {
 		q.firstPhy = u.Phy
 	}
+	if top == q.written {
+		q.lastWritten = q.last
+	}
 	q.last = u
 	q.max.Store(top + 1)
 }

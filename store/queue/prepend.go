@@ -112,6 +112,7 @@ func (q *Queue) Prepend(r *Run) error {
 	if low == q.Max() {
 		q.last = readUnit(units[len(units)-UnitSize:])
 	}
+	q.lastWritten = Unit{}
 	q.letGoLocked(q.reader)
 	q.synced = min(q.synced, r.first)
 	q.firstPhy = readUnit(units).Phy

@@ -31,6 +31,8 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+
+	"github.com/castor-mq/castor/internal/base/vfs"
 )
 
 // UnitSize is the size of one unit in bytes.
@@ -103,6 +105,12 @@ type Queue struct {
 	wipe     bool // the files are those of a former life
 	odd      bool // a file is not as this set would have made it
 	dirty    bool // in the set's list of queues to flush
+	// isUsed means that this process has opened one of its files, so that opening it again needs no disk.
+	isUsed bool
+	// lastWritten is the unit at written-1 while later ones are pending. It has size 0 if it is unknown.
+	lastWritten Unit
+	// These count the messages that Put has added in this life.
+	added, addedBytes int64
 
 	mending sync.Mutex // It lets one reader at a time search the log.
 	listed  bool       // Set.io: the summary may list the queue.
@@ -147,6 +155,10 @@ func (q *Queue) Put(offset int64, u Unit) error {
 	case offset < top:
 		q.emptyLocked(offset, 0)
 	}
+	q.added++
+	if u != q.last { // The messages of an inner batch share their record.
+		q.addedBytes += int64(u.Size)
+	}
 	q.appendLocked(u)
 	q.markLocked()
 	q.mu.Unlock()
@@ -180,6 +192,8 @@ func (q *Queue) emptyLocked(offset, logEnd int64) {
 	q.releaseLocked(offset)
 	q.written, q.synced, q.stale, q.last = offset, offset, 0, Unit{}
 	q.sums = blockSums{}
+	q.added = 0
+	q.addedBytes = 0
 	q.min.Store(offset)
 	q.max.Store(offset)
 	q.wipe, q.wipeAt, q.odd = true, max(q.wipeAt, logEnd), false
@@ -265,10 +279,14 @@ func (q *Queue) read(offset int64, dst []Unit, cached bool) (int, error) {
 		return 0, q.rangeError(offset)
 	}
 	if offset < q.memBase {
-		end, life := q.memBase, q.life
+		end, life, isUsed := q.memBase, q.life, q.isUsed
 		q.mu.Unlock()
+		if cached && !isUsed {
+			return 0, vfs.ErrWouldBlock
+		}
 		n, err := q.readFile(offset, dst[:min(int64(len(dst)), end-offset)], cached)
-		if q.livesAgain(life) || err != nil && (offset < q.Min() || offset >= q.Max()) { // deleted with its topic, or expired
+		isOutside := offset < q.Min() || offset >= q.Max()
+		if hasExpired := err != nil && isOutside; hasExpired || q.Life() != life {
 			return 0, q.rangeError(offset)
 		}
 		return n, err
@@ -279,13 +297,6 @@ func (q *Queue) read(offset int64, dst []Unit, cached bool) (int, error) {
 	}
 	q.mu.Unlock()
 	return n, nil
-}
-
-// livesAgain tells whether the queue was emptied since it had that life.
-func (q *Queue) livesAgain(life int) bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.life != life
 }
 
 func (q *Queue) rangeError(offset int64) error {

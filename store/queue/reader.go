@@ -69,6 +69,7 @@ func (q *Queue) openReader(first int64) (*reader, error) {
 	}
 	q.letGoLocked(q.reader)
 	q.reader = r
+	q.isUsed = true
 	q.set.readers.Add(1)
 	return r, nil
 }

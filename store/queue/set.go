@@ -51,7 +51,7 @@ type Set struct {
 	readers atomic.Int64 // queues that keep a file open
 
 	dirtyMu sync.Mutex
-	dirty   []*Queue // to be flushed
+	dirty   []*Queue // to be flushed, in the order of their first change
 	changes changeList
 
 	io      sync.Mutex          // held over I/O by whoever changes files
@@ -61,6 +61,9 @@ type Set struct {
 	buf     []byte
 	poison  error // a sync has failed
 	summary summaryState
+	expired []*Queue // These may have files that hold no message.
+	// writesBack is set during FlushOldest.
+	writesBack bool
 
 	// writing is held for each change of a file. A reader that mends a block holds no other lock of the
 	// set, because it may run under io.

@@ -14,7 +14,10 @@ func (q *Queue) Expired(phy int64) (top int64, last Unit, ok bool, err error) {
 			return 0, last, false, nil
 		}
 		empty := q.Min() >= top
-		if empty {
+		if end, known := q.end(); empty && end == top && known.Size > 0 {
+			last = known
+			err = nil
+		} else if empty {
 			last, err = q.unitOnDisk(top - 1)
 		} else {
 			last, err = q.At(top - 1)

@@ -63,10 +63,7 @@ func (s *Set) SaveSummary(synced int64) error {
 }
 
 // summarizeBeforeFlush replaces a summary that lists units which Flush is about to remove.
-func (s *Set) summarizeBeforeFlush() error {
-	s.dirtyMu.Lock()
-	dirty := s.dirty // It only grows while io is held.
-	s.dirtyMu.Unlock()
+func (s *Set) summarizeBeforeFlush(dirty []*Queue) error {
 	shrinks := func(q *Queue) bool {
 		q.mu.Lock()
 		defer q.mu.Unlock()
@@ -199,7 +196,7 @@ func (q *Queue) summarize() queueSummary {
 		return queueSummary{}
 	case q.written < e.Max:
 		e.Max = q.written
-		e.Last = Unit{}
+		e.Last = q.lastWritten
 		if q.written > q.memBase {
 			e.Last = readUnit(q.memoryLocked(q.written - 1))
 		}
@@ -285,14 +282,19 @@ func (s *Set) restoreTopic(t topicSummary) *Topic {
 // from the summary and becomes odd. The log cannot restore the offset of an expired queue, so its
 // file is written again at once, while the summary is still valid.
 func (s *Set) findLosses(topics []topicSummary, exact bool, cutAt int64) error {
+	_ = forEach(len(topics), ioWorkers, func(i int) error { // It leaves the entries that the files do not hold.
+		t := &topics[i]
+		t.queues = slices.DeleteFunc(t.queues, func(e queueSummary) bool {
+			q := s.GetOrCreate(t.name, e.ID)
+			q.listed = true
+			return q.adopt(e, exact, cutAt)
+		})
+		return nil
+	})
 	var lost []*Queue
 	for _, t := range topics {
 		for _, e := range t.queues {
 			q := s.GetOrCreate(t.name, e.ID)
-			q.listed = true
-			if q.adopt(e, exact, cutAt) {
-				continue
-			}
 			q.sums = blockSums{}
 			q.setBounds(e.Min, e.Max)
 			q.last = e.Last

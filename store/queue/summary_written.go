@@ -109,6 +109,12 @@ func (s *Set) dropWritten() error {
 	return nil
 }
 
+// lacks reports whether noteWriting has work to do for a queue.
+func (w *writtenList) lacks(q *Queue) bool {
+	_, listed := w.topics[q.Topic]
+	return !listed
+}
+
 // isUnwritten reports whether the list vouches for the stamp of a topic.
 func (w *writtenList) isUnwritten(t topicSummary) bool {
 	_, written := w.topics[t.name]

@@ -38,7 +38,7 @@ func (x *ProgressHandlers) Group(r *remoting.Request, h *header.GetConsumeStatsR
 	if len(topics) > 0 {
 		elsewhere = x.othersFor(r).OtherMinutes(h.ConsumerGroup)
 	}
-	progress := x.Inspect.Progress(h.ConsumerGroup, topics)
+	progress := x.Inspect.Progress(h.ConsumerGroup, topics, r.Conn.Alive)
 	for _, topic := range topics {
 		progress.ConsumeTps += elsewhere.GetTPS(h.ConsumerGroup, topic)
 	}
@@ -59,7 +59,7 @@ func (x *ProgressHandlers) AllGroups(r *remoting.Request, h *header.GetConsumeSt
 // TimeSpans serves QUERY_CONSUME_TIME_SPAN.
 func (x *ProgressHandlers) TimeSpans(r *remoting.Request, h *header.QueryConsumeTimeSpanRequest) error {
 	duplicate := x.Duplicates.IsDuplicate(r, h.Group, h.Topic)
-	spans, err := x.Inspect.TimeSpans(h.Group, h.Topic)
+	spans, err := x.Inspect.TimeSpans(h.Group, h.Topic, r.Conn.Alive)
 	if err != nil {
 		return err
 	}

@@ -63,7 +63,7 @@ func (x *StoreHandlers) ViewMessage(r *remoting.Request, h *header.ViewMessageRe
 
 // TopicStats serves GET_TOPIC_STATS_INFO.
 func (x *StoreHandlers) TopicStats(r *remoting.Request, h *header.GetTopicStatsInfoRequest) error {
-	table, err := x.Inspect.TopicStats(h.Topic)
+	table, err := x.Inspect.TopicStats(h.Topic, r.Conn.Alive)
 	if err != nil {
 		return err
 	}

@@ -228,7 +228,7 @@ func (f *findings) findInBroker(b *brokerReport, group []*brokerReport, gains bo
 	switch {
 	case b.stale, cluster.Advice(b.err) != "": // The latter is a problem.
 		return
-	case b.refuses():
+	case b.refuses(), b.isSlow():
 		f.unchecked = append(f.unchecked, reasonf("%v: %v", b.Addr, reasonOf(b.err)))
 		return
 	case b.err != nil:
@@ -243,7 +243,7 @@ func (f *findings) findInBroker(b *brokerReport, group []*brokerReport, gains bo
 	if b.NotReady != "" && !gains {
 		f.add(adminext.ProcessNotReady, b.Addr, b.NotReady, 0)
 	}
-	f.addRemarks(b.alerts.Remarks)
+	f.addRemarks(b.Addr, b.alerts.Remarks)
 	for _, c := range b.alerts.Conditions {
 		switch c.Name {
 		case adminext.GroupRefusesSends: // Every replica but the master reports it.

@@ -40,6 +40,7 @@ type watched struct {
 
 	shown      map[string]cluster.Handshake // By address.
 	hangsInTLS string
+	slow       string
 	leaderRuns bool // If c1 is among those that are down, only the tool cannot reach it.
 
 	mu sync.RWMutex // A test holds it to change the answers while a status is read.
@@ -70,6 +71,9 @@ func (w *watched) Call(
 ) (*remoting.Reply, error) {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
+	if addr == w.slow {
+		return nil, context.DeadlineExceeded
+	}
 	r, err := w.fakeCluster.Call(ctx, addr, rc, h, data)
 	if err != nil {
 		return nil, err
@@ -378,6 +382,24 @@ func TestWhatCannotBeCheckedIsNotWell(t *testing.T) {
 	check.Equal(t, "alerts for a user without rights", brief(s), "")
 	check.Equal(t, "the problem", strings.Contains(s.Problems[0].Text, "unknown, because the master refuses"), true)
 	check.Equal(t, "the replica", s.Groups[0].Replicas[0].Refused, true)
+}
+
+func TestSlowMasterIsNotCalledDown(t *testing.T) {
+	w := newWatched()
+	w.slow = "b1"
+	s := w.status(t)
+	check.Equal(t, "alerts", brief(s), "")
+	check.Equal(t, "the problem", strings.Contains(s.Problems[0].Text, "the master runs but has not answered"), true)
+	check.Equal(t, "the replica", s.Groups[0].Replicas[0].Slow, true)
+}
+
+func TestAgesThatAreBeingReadAreNotWell(t *testing.T) {
+	w := newWatched()
+	w.answers["b1"] = adminext.Conditions{Remarks: []adminext.Condition{{Name: adminext.PendingAges, Value: 7}}}
+	s := w.status(t)
+	check.Equal(t, "alerts", brief(s), "")
+	check.Equal(t, "all is well", s.AllWell(), false)
+	check.Equal(t, "the reason", strings.Contains(fmt.Sprint(s.Unchecked), "the age of the lag in 7 queues"), true)
 }
 
 func TestUnknownFiguresAreNotZero(t *testing.T) {

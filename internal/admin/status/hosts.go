@@ -207,7 +207,7 @@ func brokerPart(group string, r ReplicaStatus) Part {
 	if r.InSync != nil && !*r.InSync {
 		complaint = cmp.Or(complaint, "it is not in sync with the master")
 	}
-	p.judge(r.Error, r.Refused, complaint)
+	p.judge(r.Error, r.Refused || r.Slow, complaint)
 	switch {
 	case p.Health == HealthDown:
 	case r.Master:

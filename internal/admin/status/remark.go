@@ -12,11 +12,15 @@ import (
 const maxRemarksOfOneName = 10
 
 // addRemarks adds those of one broker. Each broker group counts its own messages.
-func (f *findings) addRemarks(list []adminext.Condition) {
+func (f *findings) addRemarks(addr string, list []adminext.Condition) {
 	if f.remarks == nil {
 		f.remarks = map[adminext.Condition]float64{}
 	}
 	for _, c := range list {
+		if c.Name == adminext.PendingAges {
+			f.unchecked = append(f.unchecked,
+				reasonf("%s is still reading the age of the lag in %d queues; ask again soon", addr, int64(c.Value)))
+		}
 		f.remarks[adminext.Condition{Name: c.Name, Subject: c.Subject, Detail: c.Detail}] += c.Value
 	}
 }

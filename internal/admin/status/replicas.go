@@ -2,6 +2,7 @@ package status
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -81,8 +82,14 @@ func (b *brokerReport) leads(set *body.ReplicasInfo) bool {
 // refuses reports whether the broker runs, but does not show its state to this user.
 func (b *brokerReport) refuses() bool { return isRefusal(b.err) }
 
-// runs reports whether the broker has answered, if only with a refusal.
-func (b *brokerReport) runs() bool { return b.err == nil || b.refuses() }
+// isSlow reports whether the broker has taken a request without answering in time, while the controllers hear it.
+func (b *brokerReport) isSlow() bool {
+	_, isUnreachable := errors.AsType[*net.OpError](b.err)
+	return errors.Is(b.err, context.DeadlineExceeded) && !isUnreachable && b.replica != nil && b.replica.Alive
+}
+
+// runs reports whether the broker has shown a sign of life.
+func (b *brokerReport) runs() bool { return b.err == nil || b.refuses() || b.isSlow() }
 
 // isRefusal reports whether an error comes from a running server that does not accept this tool or
 // user.
@@ -114,7 +121,7 @@ func (b *brokerReport) status(master *brokerReport, set *body.ReplicasInfo) Repl
 		Note: b.LostTail, Unhealthy: b.Sick, Error: errorText(b.err),
 		Zone: strings.ToLower(b.Config["brokerZone"]), Retention: b.RetentionHeld,
 		Version: b.Version(), Stale: b.stale, Refused: b.refuses(), LargestTopics: b.largestTopics(),
-		Drained: b.drained, Pod: b.pod(),
+		Slow: b.isSlow(), Drained: b.drained, Pod: b.pod(),
 	}
 	if b.err == nil {
 		r.State = b.BrokerState

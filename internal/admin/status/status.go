@@ -169,9 +169,11 @@ type ReplicaStatus struct {
 	UnconfirmedBytes int64  `json:"unconfirmedBytes"`
 	Unhealthy        string `json:"unhealthy,omitempty"` // The broker's own diagnosis.
 	Error            string `json:"error,omitempty"`     // Why the broker is absent.
-	Note             string `json:"note,omitempty"`      // A special duty or state of a replica.
-	Retention        string `json:"retention,omitempty"` // The pin that holds up retention.
-	Version          string `json:"version,omitempty"`
+	// Slow means that Error is a timeout, although the controllers get the broker's heartbeats.
+	Slow      bool   `json:"slow,omitempty"`
+	Note      string `json:"note,omitempty"`      // A special duty or state of a replica.
+	Retention string `json:"retention,omitempty"` // The pin that holds up retention.
+	Version   string `json:"version,omitempty"`
 	// LargestTopics is set while a disk is almost full. It has only topics that the user may see.
 	LargestTopics []TopicSize `json:"largestTopics,omitempty"`
 	// OverriddenKeys says where the settings of the group override the replica's file.
@@ -338,6 +340,8 @@ func (s *survey) sendProblem(master *brokerReport, set *body.ReplicasInfo) Reaso
 		return reasonf("there is no master")
 	case master.refuses():
 		return reasonf("unknown, because the master refuses this user: %v", reasonOf(master.err))
+	case master.isSlow():
+		return reasonf("unknown, because the master runs but has not answered in time")
 	case master.err != nil:
 		return reasonf("the master is absent: %v", reasonOf(master.err))
 	case master.WeakProtection != "":

@@ -20,6 +20,13 @@ func WillNeed(f File, offset, n int64) {
 	}
 }
 
+// StartWriteback starts to write the changed pages of f to the disk. It is advice, as SetReadAhead is.
+func StartWriteback(f File) {
+	if o, ok := f.(*osFile); ok {
+		_ = withFd(o.f, startWriteback) // The next sync reports a failure.
+	}
+}
+
 // Load maps a range of f that begins at a page, and waits until all of it is in memory. It fails with
 // errors.ErrUnsupported unless f is a file of OS on Linux.
 func Load(f File, offset, n int64) (m Mapping, err error) {

@@ -16,6 +16,8 @@ func setReadAhead(fd int, on bool) error {
 
 func willNeed(fd int, offset, n int64) error { return unix.Fadvise(fd, offset, n, unix.FADV_WILLNEED) }
 
+func startWriteback(fd int) error { return unix.SyncFileRange(fd, 0, 0, unix.SYNC_FILE_RANGE_WRITE) }
+
 func mapLoaded(fd int, offset int64, n int) ([]byte, error) {
 	b, err := unix.Mmap(fd, offset, n, unix.PROT_READ, unix.MAP_SHARED)
 	if err != nil {

@@ -362,7 +362,7 @@ func (t *tool) printReplicaStatus(r status.ReplicaStatus, controlled bool) {
 		state = "stale: " + r.Error
 		failure = ""
 		advice = "remove it with"
-	} else if r.Refused {
+	} else if r.Refused || r.Slow {
 		state = "unknown: " + r.Error
 		failure = ""
 	}

@@ -95,6 +95,8 @@ type Conditions struct {
 const (
 	QuietLag    = "waiting"
 	QuietMisses = "missed"
+	// PendingAges counts the unconsumed messages whose age the broker has yet to read.
+	PendingAges = "pendingAges"
 )
 
 // ProcessReport is the last that a broker has heard of a mirror or a proxy. It is also the body of

@@ -13,7 +13,7 @@ const All = "*"
 // hide.
 type Topic struct {
 	Messages int64 `json:"messages,omitempty"`
-	// Bytes estimates their size as records in one replica's log, from a sample.
+	// Bytes estimates their size as records in one replica's log.
 	Bytes int64 `json:"bytes,omitempty"`
 	// PerSecond is the number of messages stored each second, averaged over the last minute.
 	PerSecond float64 `json:"perSecond,omitempty"`

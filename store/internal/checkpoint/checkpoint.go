@@ -24,7 +24,7 @@ import (
 // also after a power loss. Boot tells the two cases apart. The index keeps its own offset.
 type Record struct {
 	Seq       int64 // It counts the writes.
-	Soft      int64 // Queues and state are written up to here.
+	Soft      int64 // The state is written up to here.
 	Hard      int64 // Queues and state are synced up to here.
 	Durable   int64 // The log is synced up to here, or -1 if that is unknown.
 	StoreTime int64 // Of the last record, in ms.

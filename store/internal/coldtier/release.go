@@ -2,7 +2,6 @@ package coldtier
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/castor-mq/castor/internal/base/vfs"
@@ -71,30 +70,6 @@ func (t *Tier) Release(to int64, force bool) (int64, error) {
 		}
 	}
 	return to, t.RemoveAll(layout.ColdDir, queueEndsFile) // It is outdated, and cannot be rewritten.
-}
-
-// DropExpired removes the queue units and index files of messages that are in neither tier.
-func (t *Tier) DropExpired() error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	oldest := t.MinPhyOffset()
-	if err := t.amendLocked(func(p *progress) { p.QueuesFrom = max(p.QueuesFrom, oldest) }); err != nil {
-		return err
-	}
-	from := max(t.queuesFrom.Load(), oldest)
-	t.queuesFrom.Store(from)
-	err := t.Queues.CorrectMin(from)
-	if t.Index != nil {
-		err = errors.Join(err, t.Index.RemoveBefore(oldest))
-	}
-	x := t.index.Load()
-	if x == nil {
-		return err
-	}
-	if _, last := x.Range(); last < oldest {
-		return errors.Join(err, t.dropIndex())
-	}
-	return errors.Join(err, x.RemoveBefore(oldest))
 }
 
 // writeQueueEnds leaves no file on a full disk, where it must not hold up the deletion of segments.

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/cold"
 	"github.com/castor-mq/castor/internal/storage/projection"
@@ -26,6 +27,8 @@ const queueEndsFile = "queue-ends"
 
 // Deps is what a Tier works with.
 type Deps struct {
+	// Expiring wakes RunExpiry.
+	Expiring lifecycle.Signal
 	// Files are the queues and the index that the tier extends below the start of their log.
 	*derived.Files
 	Pins    *pins.Board

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// saveInterval is how often the files are written. A save of ten thousand busy queues takes
-	// hundreds of milliseconds, so the next one waits saveRest times as long, up to saveLatest.
+	// saveInterval is how often the files are written. A save can take hundreds of
+	// milliseconds, so the next one waits saveRest times as long, up to saveLatest.
 	saveInterval = time.Second
 	saveRest     = 9
 	saveLatest   = 10 * time.Second
@@ -31,13 +31,31 @@ var errForked = errors.New("store: the state has changes that are not in the com
 
 // Save writes the files and moves the checkpoint. With sync they become durable first. The log is
 // synced in any case, because neither the state nor a deletion of queues may be ahead of it.
-func (d *Files) Save(sync bool) (err error) {
+func (d *Files) Save(sync bool) error {
+	return d.save(sync, func(at int64) (int64, error) {
+		if complete, err := d.Queues.Flush(sync, d.Log.Flushed()); !complete {
+			return incomplete, err // A topic has been deleted meanwhile; the next save will do.
+		}
+		return at, nil
+	})
+}
+
+// incomplete is the offset with which the queues end a save.
+const incomplete = -1
+
+// maySave is false for a distrusted start too, because saving its files would make the next start trust them.
+func (d *Files) maySave() bool {
+	awaitsCopy := d.Log.Suspended.Load() && d.Distrusted() != nil
+	return !d.Log.Forked() && !awaitsCopy
+}
+
+// save leaves the queues to a function, which gets the dispatched offset. With sync, it returns the offset below
+// which they are durable. A start does not trust their files beyond that.
+func (d *Files) save(sync bool, saveQueues func(at int64) (int64, error)) (err error) {
 	defer func() { d.noteFailure(err) }()
 	d.Saving.Lock()
 	defer d.Saving.Unlock()
-	// Saving the files of a distrusted start would make the next start trust them.
-	awaitsCopy := d.Log.Suspended.Load() && d.Distrusted() != nil
-	if d.Log.Forked() || awaitsCopy {
+	if !d.maySave() {
 		return nil
 	}
 	at := d.Log.Dispatched.Load()
@@ -51,8 +69,8 @@ func (d *Files) Save(sync bool) (err error) {
 	if d.Level() >= format.Level5 {
 		d.Queues.AllowSplitSummary()
 	}
-	complete, err := d.Queues.Flush(sync, d.Log.Flushed())
-	if err != nil || !complete { // A topic has been deleted meanwhile; the next save will do.
+	hard, err := saveQueues(at)
+	if err != nil || hard == incomplete {
 		return err
 	}
 	d.Queues.ForgetDeleted(at, d.Log.Appended())
@@ -72,10 +90,10 @@ func (d *Files) Save(sync bool) (err error) {
 		c.Durable = flushed
 	}
 	if sync {
-		if err := errors.Join(d.Queues.SaveSummary(at), d.raiseFloorLocked(), d.SaveProjections()); err != nil {
+		if err := errors.Join(d.Queues.SaveSummary(hard), d.raiseFloorLocked(), d.SaveProjections()); err != nil {
 			return errors.Join(err, indexErr)
 		}
-		c.Hard = at
+		c.Hard = hard
 	}
 	c.Joining = c.Joining && at < d.Log.JoinsAt.Load() // The log is durable up to at.
 	return errors.Join(d.Checkpoint.Write(c, sync), indexErr)
@@ -174,7 +192,19 @@ func (d *Files) Run(ctx context.Context, dispatched *atomic.Int64) error {
 			records = dispatched.Load()
 			synced = began
 		}
-		err := d.Save(sync)
+		var err error
+		switch unwritten, unsynced := d.Queues.Unsaved(); {
+		case sync && unwritten <= manyQueues, max(unwritten, unsynced) <= manyQueues:
+			err = d.Save(sync)
+		case sync:
+			err = d.syncInTurn(ctx, func() float64 {
+				bytes := d.Log.Dispatched.Load() - at
+				return max(float64(bytes)/syncBytes, float64(dispatched.Load()-records)/syncRecords)
+			})
+			began = d.Clock.Now() // It has rested between its steps.
+		default:
+			err = d.save(false, skipQueues)
+		}
 		ended := d.Clock.Now()
 		rested = ended.Add(min(saveRest*ended.Sub(began), saveLatest))
 		if err != nil && !failing {

@@ -35,6 +35,7 @@ type Repairer struct {
 	Resume func() error
 
 	scrubSeconds atomic.Int64
+	bookmarks    bookmarks
 
 	peers  atomic.Pointer[Fetch] // It is nil in a store without replicas.
 	giveUp atomic.Pointer[func(at int64, cause error) bool]

@@ -278,7 +278,13 @@ func (m *QueueMender) Scrub(ctx context.Context, queues *queue.Set, rate func() 
 			continue
 		}
 		pause = scrubPeriod
+		var first string
+		m.Bookmark(func(b *Bookmark) { first = b.Topic })
 		for _, q := range queues.All() {
+			if q.Topic < first {
+				continue
+			}
+			m.Bookmark(func(b *Bookmark) { b.Topic = q.Topic })
 			opening := int64(scrubOpenBytes)
 			for offset := q.Min(); offset < q.Max() && rate() > 0; opening = 0 {
 				began := m.readBytes.Load() - opening
@@ -294,6 +300,7 @@ func (m *QueueMender) Scrub(ctx context.Context, queues *queue.Set, rate func() 
 				}
 			}
 		}
+		m.Bookmark(func(b *Bookmark) { b.Topic = "" })
 	}
 	return nil
 }

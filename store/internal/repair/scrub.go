@@ -39,6 +39,7 @@ type scrubber struct {
 	*Repairer
 	at, to   int64     // The part of the log that this pass has yet to read.
 	next     time.Time // The start of the next pass.
+	resumeAt int64     // Where the first pass begins, and 0 afterwards.
 	failedAt int64     // The offset of the last failed read. A second failure there is damage.
 	buf      []byte
 	rate     int64 // The automatic rate of the last piece of the log.
@@ -58,12 +59,18 @@ func (r *Repairer) Scrub(ctx context.Context, rate func() int64, survivors Scrub
 	timer := r.Clock.NewTimer(scrubLook)
 	defer timer.Stop()
 	c := scrubber{Repairer: r, failedAt: -1, survivors: survivors}
+	r.Bookmark(func(b *Bookmark) { c.resumeAt = b.Segment })
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-timer.C:
 			timer.Reset(c.step(r.Clock.Now(), rate()))
+			r.Bookmark(func(b *Bookmark) {
+				if b.Segment = c.resumeAt; c.at < c.to {
+					b.Segment = r.Log.SegmentBase(c.at)
+				}
+			})
 		}
 	}
 }
@@ -91,6 +98,11 @@ func (c *scrubber) step(now time.Time, rate int64) time.Duration {
 		c.at = log.Min()
 		c.to = end
 		c.next = now.Add(scrubPeriod)
+		if c.at < c.resumeAt && c.resumeAt < end { // The part that is done has had its share of the day.
+			c.next = c.next.Add(-time.Duration(float64(c.resumeAt-c.at) / float64(end-c.at) * float64(scrubAim)))
+			c.at = log.SegmentBase(c.resumeAt)
+		}
+		c.resumeAt = 0
 		c.survivorsDue = c.survivors != nil
 		c.warned = false
 	}

@@ -7,8 +7,10 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store/internal/layout"
+	"github.com/castor-mq/castor/store/internal/parttest"
 )
 
 func TestScrubKeepsItsPeriodOrSaysSo(t *testing.T) {
@@ -47,4 +49,33 @@ func TestAutomaticScrubFindsDamage(t *testing.T) {
 		now = now.Add(pause)
 	}
 	check.Equal(t, "damaged", c.Damaged(), true)
+}
+
+func TestScrubGoesOnAfterARestart(t *testing.T) {
+	r := newRepairer(t)
+	clk := clock.NewManual(time.UnixMilli(1_700_000_000_000))
+	r.Clock = clk
+	restart := func() (saved Bookmark) {
+		r.bookmarks = bookmarks{}
+		r.Bookmark(func(b *Bookmark) { saved = *b })
+		return saved
+	}
+	want := Bookmark{Segment: 2 * parttest.SegmentSize, Topic: "T", IndexPhy: 7}
+	r.Bookmark(func(b *Bookmark) { *b = want })
+	check.Equal(t, "after a short check", restart(), Bookmark{})
+	clk.Advance(bookmarkInterval)
+	r.Bookmark(func(b *Bookmark) { *b = want })
+	check.Equal(t, "after a long one", restart(), want)
+	check.NoError(t, r.FS.WriteFileAtomic(r.Path(bookmarkFile), []byte(`{"segment":1,"topic":2}`)))
+	check.Equal(t, "with a damaged file", restart(), Bookmark{})
+
+	damage(r) // It lies before the bookmark.
+	c := scrubber{Repairer: r, failedAt: -1, resumeAt: want.Segment + 1}
+	for _, isFound := range []bool{false, true} {
+		for range 20 {
+			c.step(clk.Now(), -1)
+		}
+		check.Equal(t, "the damage is found", r.Damaged(), isFound)
+		clk.Advance(scrubPeriod)
+	}
 }

@@ -3,6 +3,7 @@ package retention
 import (
 	"cmp"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
@@ -45,7 +46,17 @@ func (c *Cleaner) DeletesBelow(p, milder *Policy, atMs int64) (below int64) {
 	last := c.Log.SegmentBase(c.Log.Dispatched.Load())
 	isNewHour := func(hour int) bool { return !slices.Contains(milder.Hours, hour) }
 	if p.Keep < milder.Keep || p.MaxUsed < milder.MaxUsed || slices.ContainsFunc(p.Hours, isNewHour) {
-		below = c.storedBefore(atMs-p.Keep.Milliseconds(), last)
+		// A bisection reads few segments. After a step of the clock it can find more than retention deletes.
+		limit := atMs - p.Keep.Milliseconds()
+		start := c.Log.Min()
+		size := c.Log.SegmentSize()
+		aged := sort.Search(int((last-start)/size), func(i int) bool {
+			t := c.firstPastTime(start+int64(i+1)*size, c.Clock.NowMs())
+			return t == 0 || t > limit
+		})
+		if below = c.storedBefore(limit, start); aged > 0 {
+			below = start + int64(aged)*size
+		}
 	}
 	if isSooner := !milder.Force || p.CleanForced < milder.CleanForced; !p.Force || !isSooner {
 		return below

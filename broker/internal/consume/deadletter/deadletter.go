@@ -47,7 +47,7 @@ type Store interface {
 	Confirmed() int64
 	Level() format.Level
 	MinOffset(q *queue.Queue) (int64, error)
-	EstimateTimeAt(q *queue.Queue, offset int64) int64
+	KnownTimeAt(q *queue.Queue, offset int64) int64
 }
 
 // Service reads and writes marks. It is safe for concurrent use, and its methods may block.
@@ -109,7 +109,7 @@ func (s *Service) Marked(group string) (c adminext.DeadLetterCount) {
 		low, end := s.bounds(q)
 		c.Total += end - low
 		marked := n.Ranges.within(q.ID, low, end)
-		if len(marked) > 0 {
+		if _, last := q.LogBounds(); len(marked) > 0 && last >= n.Below {
 			if first, err := q.At(marked[0].Begin); err == nil && first.Phy >= n.Below {
 				continue
 			}

@@ -28,7 +28,7 @@ func (s *Service) Expiring(group string) (list []kind.Position) {
 			below = kept[q.ID]
 		}
 		if open := s.unattended(q, low, end, s.Count(group).Handled); len(open) > 0 && open[0].Begin < below {
-			p := kind.Position{Queue: q, Owed: open[0].Begin, End: end, StoredMs: s.Store.EstimateTimeAt}
+			p := kind.Position{Queue: q, Owed: open[0].Begin, End: end, StoredMs: s.Store.KnownTimeAt}
 			list = append(list, p)
 		}
 	}

@@ -35,7 +35,7 @@ func (s *Service) unattended(q *queue.Queue, begin, end int64, handled ranges) r
 func (s *Service) taken(k account.Key, q *queue.Queue, offset int64) ranges {
 	low, end := s.bounds(q)
 	reached := min(max(offset, low), end)
-	if reached < end && s.Clock.NowMs()-s.Store.EstimateTimeAt(q, reached) < workerPatience.Milliseconds() {
+	if reached < end && s.Clock.NowMs()-s.Store.KnownTimeAt(q, reached) < workerPatience.Milliseconds() {
 		reached = end
 	}
 	list := ranges{{QueueID: q.ID, End: min(offset, low)}, {QueueID: q.ID, Begin: low, End: reached}}

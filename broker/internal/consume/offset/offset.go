@@ -30,7 +30,7 @@ type Key = brokerapi.GroupQueue
 type Store interface {
 	Dispatched() int64
 	EarliestTime(q *queue.Queue) int64
-	EstimateTimeAt(q *queue.Queue, offset int64) int64
+	KnownTimeAt(q *queue.Queue, offset int64) int64
 	MinOffset(q *queue.Queue) (int64, error)
 	MinPhyOffset() int64
 	OffsetByTime(q *queue.Queue, ms int64, b store.Boundary) (int64, error)

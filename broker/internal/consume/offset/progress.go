@@ -12,7 +12,7 @@ import (
 // Progress returns the function that reads the positions of a consumer group. It begins with the
 // offsets of FirstUncommitted, and lets each kind add what it knows.
 func (s *Service) Progress(kinds *kind.Table) kind.ProgressFunc {
-	storedMs := s.Store.EstimateTimeAt
+	storedMs := s.Store.KnownTimeAt
 	return func(group, topic string) (rows []kind.Position) {
 		config := s.Meta.Topic(topic)
 		if config == nil {

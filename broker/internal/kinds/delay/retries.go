@@ -1,6 +1,7 @@
 package delay
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"sync/atomic"
@@ -9,6 +10,8 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/kinds/kind"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/queue"
 )
@@ -19,6 +22,8 @@ type retryIndex struct {
 	mu     sync.Mutex
 	levels map[int32]*levelRetries
 	last   atomic.Pointer[retryCounts]
+	// isBehind means that a report has run out of time. RunRetries then reads the rest, and reports read nothing.
+	isBehind atomic.Bool
 }
 
 type levelRetries struct {
@@ -32,9 +37,27 @@ type retryRun struct {
 	topic      unique.Handle[string]
 }
 
-// WaitingRetries counts, by retry topic, the messages whose delay has not ended. It reads the disk
-// until the deadline, and sets more if that did not suffice. The next call goes on from there.
-func (s *Service) WaitingRetries(deadline time.Time) (counts map[string]int64, more bool) {
+// WaitingRetries counts, by retry topic, the messages whose delay has not ended. It sets more while some of them
+// have yet to be read.
+func (s *Service) WaitingRetries() (counts map[string]int64, more bool) {
+	if s.retries.isBehind.Load() {
+		return s.countRetries(time.Time{})
+	}
+	return s.countRetries(s.Clock.Now().Add(retriesBudget))
+}
+
+// RunRetries reads for half of the time while the counts are incomplete, until ctx ends.
+func (s *Service) RunRetries(ctx context.Context) error {
+	for range lifecycle.Ticks(ctx, s.Clock, time.Second, nil) {
+		for s.retries.isBehind.Load() && clock.Sleep(ctx, s.Clock, retriesAge) {
+			s.countRetries(s.Clock.Now().Add(retriesAge))
+		}
+	}
+	return nil
+}
+
+// countRetries reads the disk until a deadline. The next call goes on from there.
+func (s *Service) countRetries(deadline time.Time) (counts map[string]int64, more bool) {
 	x := &s.retries
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -62,11 +85,12 @@ func (s *Service) WaitingRetries(deadline time.Time) (counts map[string]int64, m
 			counts[run.topic.Value()] += run.end - max(run.begin, first)
 		}
 	}
+	x.isBehind.Store(more && s.Clock.Now().After(deadline))
 	return counts, more
 }
 
-// retriesBudget bounds the reads of one call of AddRetries, and retriesAge how long it uses their result.
-const retriesBudget, retriesAge = 300 * time.Millisecond, 10 * time.Millisecond
+// retriesBudget bounds the reads of a report, and retriesAge how long AddRetries uses their result.
+const retriesBudget, retriesAge = 50 * time.Millisecond, 10 * time.Millisecond
 
 // AddRetries implements kind.Service.Progress. The retries that wait count in the first queue of their
 // retry topic.
@@ -79,7 +103,7 @@ func (s *Service) AddRetries(group, topic string, rows []kind.Position) []kind.P
 	last := s.retries.last.Load()
 	mayHaveChanged := last != nil && last.logEnd != logEnd && now.Sub(last.at) > retriesAge
 	if last == nil || mayHaveChanged || now.Sub(last.at) > time.Second {
-		counts, _ := s.WaitingRetries(now.Add(retriesBudget))
+		counts, _ := s.WaitingRetries()
 		last = &retryCounts{counts, s.Clock.Now(), logEnd}
 		s.retries.last.Store(last)
 	}

@@ -59,7 +59,7 @@ type Position struct {
 	AskedBelow int64
 
 	// StoredMs estimates the store time of the message at an offset of Queue. For a sum it returns that
-	// of the oldest unconsumed message. The result is positive if it is known. It may block on the disk.
+	// of the oldest unconsumed message. The result is positive if it is known. See store.KnownTimeAt.
 	StoredMs func(q *queue.Queue, offset int64) int64
 }
 

@@ -128,6 +128,9 @@ func remarks(v *view) (found []condition) {
 	for _, s := range v.series(alertrule.QuietMetric) {
 		found = append(found, condition{Name: s.Labels[2], Subject: s.Labels[0], Detail: s.Labels[1], Value: s.Value})
 	}
+	if n := sum(v.series("rocketmq_go_consumer_pending_ages")); n > 0 {
+		found = append(found, condition{Name: adminext.PendingAges, Value: n})
+	}
 	for _, s := range v.series(alertrule.DeclinedMetric) {
 		if s.Labels[1] == adminext.DeadLetters {
 			found = append(found, condition{Name: adminext.DeadLetters, Subject: s.Labels[0]})

@@ -1,7 +1,6 @@
 package backlog
 
 import (
-	"math"
 	"testing"
 	"time"
 
@@ -17,9 +16,10 @@ func TestAgeOfAnUnreadableMessageIsUnknown(t *testing.T) {
 	b := brokertest.New(t, nil)
 	q := b.Store.Queues.GetOrCreate("T", 0)
 	check.NoError(t, q.Put(0, queue.Unit{Phy: 1 << 40, Size: 100})) // The log has no such record.
-	p := &kind.Position{Queue: q, End: 1, StoredMs: b.Store.EstimateTimeAt}
-	ages := &Ages{clock: b.Clock, deadlineMs: math.MaxInt64}
+	p := &kind.Position{Queue: q, End: 1, StoredMs: b.Store.KnownTimeAt}
+	ages := NewAges(b.Clock, time.Hour)
 	check.Equal(t, "the age", ages.Ms(p, 0), verdict.UnknownAge)
+	check.Equal(t, "pending and failed", [2]int{ages.Pending, ages.Failed}, [2]int{0, 1})
 	check.Equal(t, "the age at the end", ages.Ms(p, 1), 0)
 }
 
@@ -29,7 +29,7 @@ func TestGroupsAtOneMessageShareItsAge(t *testing.T) {
 		reads++
 		return 1000 + offset
 	}}
-	ages := &Ages{clock.NewManual(time.UnixMilli(5000)), math.MaxInt64, map[messagePlace]int64{}}
+	ages := NewAges(clock.NewManual(time.UnixMilli(5000)), time.Hour)
 	check.Equal(t, "the ages", [...]int64{ages.Ms(p, 0), ages.Ms(p, 1), ages.Ms(p, 0)}, [...]int64{4000, 3999, 4000})
 	check.Equal(t, "reads", reads, 2)
 }

@@ -79,7 +79,6 @@ type head struct {
 	topic           string
 	id              int32
 	offset, sinceMs int64
-	storedMs        int64 // It is 0 until a report has read it.
 	marks           marks
 }
 
@@ -103,16 +102,25 @@ func (s *Service) Run(ctx context.Context) error {
 	clk := s.Inspect.Clock
 	for pause := sampleMs * time.Millisecond; clock.Sleep(ctx, clk, pause); {
 		start := clk.Now()
-		s.measure(nil, func(string) bool { return true }, nil)
+		s.measure(nil, func(string) bool { return true }, askForTimes)
 		pause = max(sampleMs*time.Millisecond, idleFactor*clk.Now().Sub(start))
 	}
 	return nil
 }
 
+// askForTimes has the store keep the times of the oldest messages, so that a report finds them in memory.
+func askForTimes(_ *pass, _ *body.SubscriptionGroupConfig, _ *group, positions []position) {
+	for i := range positions {
+		if p := &positions[i]; p.head != nil && p.Queue != nil && !p.Queue.IsView() {
+			p.StoredMs(p.Queue, p.Offset)
+		}
+	}
+}
+
 // visitor is called for each measured group. It must not keep the positions.
 type visitor func(*pass, *body.SubscriptionGroupConfig, *group, []position)
 
-// measure updates the allowed groups, or only those of them that are named. visit may be nil.
+// measure updates the allowed groups, or only those of them that are named.
 func (s *Service) measure(only []string, allowed func(group string) bool, visit visitor) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -159,9 +167,7 @@ func (s *Service) measure(only []string, allowed func(group string) bool, visit 
 		}
 		g.run = s.Inspect.Sessions.LastRun(name)
 		g.update(p.nowMs, positions, p.failures[name])
-		if visit != nil {
-			visit(p, config, g, positions)
-		}
+		visit(p, config, g, positions)
 	}
 }
 

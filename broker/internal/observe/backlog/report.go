@@ -14,14 +14,14 @@ import (
 	"github.com/castor-mq/castor/remoting/body"
 )
 
-// readBudget bounds the reads of the log for retries, and again for ages. A later report goes on.
+// readBudget bounds the wait for ages in a report on named groups.
 const readBudget = 300 * time.Millisecond
 
 // report builds one response.
 type report struct {
 	*Service
 	run         session.Run // That of the group which is being described.
-	deadline    time.Time
+	ages        *Ages
 	retries     map[string]int64 // By retry topic.
 	moreRetries bool
 	usedUp      map[string]bool // By subject.
@@ -31,7 +31,7 @@ type report struct {
 func (s *Service) Report(query adminext.BacklogQuery, allowed func(group string) bool) (list []adminext.Backlog) {
 	clk := s.Inspect.Clock
 	r := &report{Service: s, usedUp: map[string]bool{}}
-	r.retries, r.moreRetries = s.Delays.WaitingRetries(clk.Now().Add(readBudget))
+	r.retries, r.moreRetries = s.Delays.WaitingRetries()
 	for _, u := range s.Quotas.Report("", func(string, quota.Kind) int64 { return 0 }) {
 		onReads := u.Kind == "messagesOut" || u.Kind == "bytesOut"
 		if onReads && u.Throttled > 0 && u.Use >= adminext.QuotaUsedUp*float64(u.Limit) {
@@ -39,8 +39,10 @@ func (s *Service) Report(query adminext.BacklogQuery, allowed func(group string)
 		}
 	}
 	s.measure(query.Groups, allowed, func(p *pass, c *body.SubscriptionGroupConfig, g *group, positions []position) {
-		if r.deadline.IsZero() {
-			r.deadline = clk.Now().Add(readBudget)
+		if r.ages == nil {
+			if r.ages = NewAges(clk, readBudget); len(query.Groups) > 0 {
+				r.ages.read = s.Inspect.Store.EstimateTimeAt
+			}
 		}
 		b := r.describe(c, positions)
 		r.run = g.run
@@ -103,9 +105,8 @@ func (r *report) describe(config *body.SubscriptionGroupConfig, positions []posi
 // addQueue sets the age of a position and adds it to the group's figures.
 func (r *report) addQueue(b *adminext.Backlog, p *position, pass *pass) {
 	if p.head != nil {
-		p.AgeMs = adminext.UnknownAge
-		if r.storeTime(p) > 0 {
-			p.AgeMs = max(r.Inspect.Clock.NowMs()-p.head.storedMs, 0)
+		if p.AgeMs = r.ages.Ms(&p.Position, p.Offset); p.AgeMs == verdict.UnknownAge {
+			p.AgeMs = adminext.UnknownAge
 		}
 	}
 	if p.Retry {
@@ -121,7 +122,7 @@ func (r *report) addQueue(b *adminext.Backlog, p *position, pass *pass) {
 	} else {
 		b.AgeMs = max(b.AgeMs, p.AgeMs)
 	}
-	if at := pass.extendedMs[[2]string{b.Group, p.Topic}]; at > 0 && at >= p.head.storedMs {
+	if at := pass.extendedMs[[2]string{b.Group, p.Topic}]; at > 0 && at >= p.StoredMs(p.Queue, p.Offset) {
 		b.Postponed += p.Leased
 	}
 	r.addLateness(b, p)
@@ -167,18 +168,7 @@ func (r *report) addLateness(b *adminext.Backlog, p *position) {
 	}
 }
 
-// mayBeLate is also true if there is no time to read the age of the message.
+// mayBeLate is also true if the age of the message is unknown.
 func (r *report) mayBeLate(p *position, offset int64) bool {
-	clk := r.Inspect.Clock
-	return clk.Now().After(r.deadline) || clk.NowMs()-p.StoredMs(p.Queue, offset) >= adminext.LateMs
-}
-
-// storeTime returns the time of a position's head, or 0 if it is unknown.
-func (r *report) storeTime(p *position) int64 {
-	isCached := p.head.storedMs > 0 && p.ID >= 0
-	if isCached || r.Inspect.Clock.Now().After(r.deadline) {
-		return p.head.storedMs
-	}
-	p.head.storedMs = max(p.StoredMs(p.Queue, p.Offset), 0)
-	return p.head.storedMs
+	return r.ages.Ms(&p.Position, offset) >= adminext.LateMs
 }

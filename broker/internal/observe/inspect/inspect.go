@@ -25,7 +25,9 @@ type Store interface {
 	MinOffset(q *queue.Queue) (int64, error)
 	QueryKey(topic, key string, limit int, beginMs, endMs int64, found func(phy int64) bool) error
 	Record(phy int64, buf []byte, v *message.View) ([]byte, error)
-	TimeAt(q *queue.Queue, offset int64) int64
+	EstimateTimeAt(q *queue.Queue, offset int64) int64
+	KnownTimeAt(q *queue.Queue, offset int64) int64
+	PacedTimeAt(q *queue.Queue, offset int64) int64
 }
 
 // Service answers queries. It has no state of its own and is safe for concurrent use.
@@ -58,13 +60,23 @@ const lookupBudgetMs = 2000
 // storeTimeFunc returns the store time of a message in ms, or 0 if it is unknown.
 type storeTimeFunc func(q *queue.Queue, offset int64) int64
 
-// storeTimes returns a lookup for one query, which yields 0 once its time budget is spent.
-func (s *Service) storeTimes() storeTimeFunc {
+// storeTimes returns a lookup for a query of one topic or group. It stops waiting for the disk when its time
+// budget is spent, or when its caller is no longer there.
+func (s *Service) storeTimes(isAwaited func() bool) storeTimeFunc {
 	deadline := s.Clock.NowMs() + lookupBudgetMs
-	return func(q *queue.Queue, offset int64) int64 {
-		if low, _ := s.Store.MinOffset(q); q == nil || offset < low || s.Clock.NowMs() > deadline {
+	return s.visibleTimes(func(q *queue.Queue, offset int64) int64 {
+		if s.Clock.NowMs() > deadline || !isAwaited() {
 			return 0
 		}
-		return max(s.Store.TimeAt(q, offset), 0)
+		return s.Store.PacedTimeAt(q, offset)
+	})
+}
+
+func (s *Service) visibleTimes(read storeTimeFunc) storeTimeFunc {
+	return func(q *queue.Queue, offset int64) int64 {
+		if low, _ := s.Store.MinOffset(q); q == nil || offset < low || offset >= q.Max() {
+			return 0
+		}
+		return max(read(q, offset), 0)
 	}
 }

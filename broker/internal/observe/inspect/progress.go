@@ -137,8 +137,8 @@ func (s *Service) ActiveTopics(group, topic string) []string {
 }
 
 // Progress returns a group's offsets in the topics. A queue without an offset counts as unread.
-func (s *Service) Progress(group string, topics []string) *body.ConsumeStats {
-	return s.progress(group, topics, s.storeTimes())
+func (s *Service) Progress(group string, topics []string, isAwaited func() bool) *body.ConsumeStats {
+	return s.progress(group, topics, s.storeTimes(isAwaited))
 }
 
 func (s *Service) progress(group string, topics []string, storeTime storeTimeFunc) *body.ConsumeStats {
@@ -173,7 +173,7 @@ func (s *Service) progress(group string, topics []string, storeTime storeTimeFun
 // otherTPS returns the rate at which a group reads a topic from the other replicas.
 func (s *Service) AllProgress(orderedOnly bool, otherTPS func(group, topic string) float64) *body.ConsumeStatsList {
 	list := &body.ConsumeStatsList{}
-	storeTime := s.storeTimes()
+	storeTime := s.visibleTimes(s.Store.KnownTimeAt)
 	for _, g := range s.Tables.Groups() {
 		perTopic := []body.ConsumeStats{}
 		for _, name := range s.ActiveTopics(g.GroupName, "") {
@@ -199,12 +199,12 @@ func (s *Service) AllProgress(orderedOnly bool, otherTPS func(group, topic strin
 
 // TimeSpans returns, per queue, the store times of the first, last and last consumed message.
 // A lite group has none, because it does not consume the queues of its parent.
-func (s *Service) TimeSpans(group, name string) (spans []body.QueueTimeSpan, _ error) {
+func (s *Service) TimeSpans(group, name string, isAwaited func() bool) (spans []body.QueueTimeSpan, _ error) {
 	topic := s.Meta.Topic(name)
 	if topic == nil {
 		return nil, meta.UnknownTopic(name)
 	}
-	storeTime := s.storeTimes()
+	storeTime := s.storeTimes(isAwaited)
 	for _, p := range s.Positions(group, name) {
 		if p.QueueID < 0 || p.QueueID >= topic.ReadQueueNums {
 			continue

@@ -20,13 +20,13 @@ const (
 )
 
 // TopicStats returns the offset range and the time of the last message of each queue of a topic.
-func (s *Service) TopicStats(name string) (*body.TopicStatsTable, error) {
+func (s *Service) TopicStats(name string, isAwaited func() bool) (*body.TopicStatsTable, error) {
 	topic := s.Meta.Topic(name)
 	if topic == nil {
 		return nil, meta.UnknownTopic(name)
 	}
 	table := map[body.MessageQueue]body.TopicOffset{}
-	storeTime := s.storeTimes()
+	storeTime := s.storeTimes(isAwaited)
 	for id := range max(topic.WriteQueueNums, topic.ReadQueueNums) {
 		var o body.TopicOffset
 		if q := s.Queues.Get(name, id); q != nil {

@@ -5,10 +5,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/usage"
 )
 
-// usageSamples is about the most units that one query reads, unless it has more queues than that.
-const usageSamples = 64 * topicSamples
-
-// Usage estimates what topics hold, from samples as Sizes does.
+// Usage estimates what topics hold, from memory.
 func (s *Service) Usage(names []string) map[string]usage.Topic {
 	all := make(map[string]usage.Topic, len(names))
 	var kept map[string]usage.Kept
@@ -24,16 +21,14 @@ func (s *Service) Usage(names []string) map[string]usage.Topic {
 			u.Kept = &k
 		}
 		if topic := s.Queues.Topic(name); topic != nil {
-			queues := topic.Queues()
-			samples := min(topicSamples, usageSamples/len(names))
-			for _, q := range queues {
+			for _, q := range topic.Queues() {
 				first, _ := s.Store.MinOffset(q) // While a queue is being restored, its units count.
 				if t := s.Meta.Topic(name); t != nil && !rocketmq.IsCompacted(t.Attributes) {
 					u.Messages += max(q.Min()-first, 0) // Only copies have them.
 				}
 				first = max(first, q.Min())
 				u.Messages += max(q.Max()-first, 0)
-				u.Bytes += sampleBytes(q, first, int64(max(samples/len(queues), 2)))
+				u.Bytes += q.EstimateBytes(first, 0)
 			}
 		}
 		u.Bytes = max(u.Bytes, kept[name].Bytes)

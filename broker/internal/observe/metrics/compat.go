@@ -180,7 +180,7 @@ func collectUnconsumedAges(s *scrape) {
 	}
 	for key, age := range ages {
 		if age == unknownAge {
-			s.unknown++
+			s.omitAge()
 			continue
 		}
 		s.add(float64(age), c.BrokerClusterName, c.BrokerName, key[0], key[1])

@@ -14,7 +14,7 @@ import (
 	"github.com/castor-mq/castor/message"
 )
 
-// ageBudget bounds the time that one scrape spends reading store times, which may be on disk.
+// ageBudget bounds the time that one scrape spends reading the store times of lite topics.
 const ageBudget = 2 * time.Second
 
 const unknownAge = verdict.UnknownAge
@@ -64,12 +64,19 @@ type lagKey struct {
 	retry        bool // The messages are in the POP retry topics of the topic, or it is a retry topic.
 }
 
+// omitAge notes a series whose age is unknown. It does not count as dropped if the age is merely being read.
+func (s *scrape) omitAge() {
+	if s.ages().Failed > 0 {
+		s.unknown++
+	}
+}
+
 func perLag(value func(*lag) int64) func(*scrape) {
 	return func(s *scrape) {
 		lags := s.lags()
 		for i := range lags {
 			if v := value(&lags[i]); v == unknownAge {
-				s.unknown++
+				s.omitAge()
 			} else {
 				s.add(float64(v), lags[i].labels[:]...)
 			}

@@ -3,6 +3,7 @@ package metrics
 import (
 	"fmt"
 
+	"github.com/castor-mq/castor/broker/internal/observe/stats"
 	"github.com/castor-mq/castor/store"
 )
 
@@ -41,6 +42,23 @@ var storeSection = section{status: storeStatus, metrics: []Metric{
 		Name: "rocketmq_go_log_delayed_writes_total", Type: counter,
 		Help:    "Writes of the commit log that waited for further sends to share their sync.",
 		Collect: func(s *scrape) { s.add(float64(s.Store.Stats().DelayedWrites.Load())) },
+	},
+	{
+		Name: "rocketmq_go_log_io_seconds", Type: histogram, Labels: []string{"operation"},
+		Help: "Time of the commit log's finished operations, which are write and sync.",
+		Collect: func(s *scrape) {
+			var h stats.Histogram
+			writes, syncs := s.CommitLog.Times()
+			h.Count, h.Sum, h.Buckets = writes.Read()
+			s.addHistogram(h, "write")
+			h.Count, h.Sum, h.Buckets = syncs.Read()
+			s.addHistogram(h, "sync")
+		},
+	},
+	{
+		Name: "rocketmq_go_log_io_waiting_seconds", Type: gauge,
+		Help:    "Time for which the commit log has waited for a write or a sync that has not finished.",
+		Collect: func(s *scrape) { s.add(max(s.CommitLog.Waits()).Seconds()) },
 	},
 	{
 		Name: "rocketmq_go_log_damaged", Type: gauge,

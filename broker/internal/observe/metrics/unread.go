@@ -39,7 +39,8 @@ var unreadSection = section{metrics: []Metric{
 	},
 	{
 		Name: "rocketmq_go_deletion_pending_messages", Type: gauge, Labels: []string{"consumer_group", "from"},
-		Help: "Unread messages that a changed setting of the master deletes from a time on.",
+		Help: "Unread messages that a changed setting of the master deletes from a time on. " +
+			"It is an upper bound until the queues have been searched.",
 		Collect: func(s *scrape) {
 			if s.Journal.Active() == nil {
 				return

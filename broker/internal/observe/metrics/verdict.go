@@ -32,6 +32,15 @@ var verdictSection = section{metrics: []Metric{
 		Collect: perJudgedTopic(collectRetentionUsed),
 	},
 	{
+		Name: "rocketmq_go_consumer_pending_ages", Type: gauge,
+		Help: "Unconsumed messages whose age is still being read from the disk. Their consumer groups have no " +
+			"series of ages, and no alerts about them, until then.",
+		Collect: onMaster(func(s *scrape) {
+			s.judged()
+			s.add(float64(s.ages().Pending))
+		}),
+	},
+	{
 		Name: "rocketmq_go_consumer_unread_messages", Type: gauge, Labels: []string{"consumer_group", "topic"},
 		Help:    "Messages in late queues that no member of an online consumer group reads.",
 		Collect: perJudgedTopic(func(s *scrape, t *judgedTopic) { s.addCount(t.Unread, t.group, t.topic) }),
@@ -176,7 +185,7 @@ func collectOverdue(s *scrape, t *judgedTopic) {
 	switch {
 	case t.OverdueMs == 0 || s.isSystem(t.topic, t.group) == "true":
 	case t.OverdueMs == unknownAge:
-		s.unknown++
+		s.omitAge()
 	default:
 		s.add(float64(t.OverdueMs)/1000, t.group, t.topic, strconv.FormatBool(t.offline))
 	}

@@ -194,15 +194,18 @@ func (s *Service) Reports() map[string]usage.Kept {
 	return reports
 }
 
-// reportTimeout bounds the wait of FreshReports for a group that confirms nothing.
+// reportTimeout bounds the wait of FreshReports for a cold disk, or for a group that confirms nothing.
 const reportTimeout = time.Second
 
 // FreshReports is Reports after a measurement, so that a command sees its own change. It may block.
 func (s *Service) FreshReports() map[string]usage.Kept {
 	if term := s.Journal.Active(); term != nil && len(s.keptTopics()) > 0 {
 		ctx, cancel := context.WithTimeout(context.Background(), reportTimeout)
-		defer cancel()
-		_ = s.measure(ctx, term) // The periodic measurement reports a failure.
+		go func() { // It may have to wait for the periodic measurement, which also reports a failure.
+			defer cancel()
+			_ = s.measure(ctx, term)
+		}()
+		<-ctx.Done()
 	}
 	return s.Reports()
 }

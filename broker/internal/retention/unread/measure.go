@@ -68,7 +68,7 @@ func (s *Service) chargeOf(b *backlog) *charge {
 	c := &charge{from: s.Tables.KeepFrom(b.Topic, b.ID), end: b.Max()}
 	_, copied := s.Copies.Span(b.Topic, b.ID, b.Min()-1)
 	if rocketmq.IsGroupTopic(b.Topic) && s.measuredAt > 0 && copied == 0 && !b.hasHold {
-		c.from, _ = logBelow(s.measuredAt)(b.Queue) // 0 keeps all.
+		c.from, _ = b.Search(func(u queue.Unit) (bool, error) { return u.Phy >= s.measuredAt, nil }) // 0 keeps all.
 	}
 	return c
 }

@@ -25,7 +25,6 @@ import (
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
-	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/queue"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -48,9 +47,9 @@ type Deps struct {
 	FirstOpenLetter func(group string, q *queue.Queue, workedBelow int64) int64
 	Grace           *grace.Book
 	// These are the methods of store.Store. UsesColdStorage reports whether its catalog is active.
-	OffsetByTime    func(q *queue.Queue, ms int64, b store.Boundary) (int64, error)
-	DeletesBelow    func(milder *conf.Broker, atMs int64) int64
-	UsesColdStorage func() bool
+	KnownOffsetByTime, KnownOffsetByPhy func(q *queue.Queue, from, limit int64) (int64, bool)
+	DeletesBelow                        func(milder *conf.Broker, atMs int64) int64
+	UsesColdStorage                     func() bool
 	// TimerBytes estimates the size of the pending timer messages, by topic.
 	TimerBytes func() map[string]int64
 	// OtherPins returns the size of all other pinned messages. Only a master asks.

@@ -57,7 +57,8 @@ func (f *fixture) open() {
 	book.NoteSettings()
 	f.s = New(Deps{
 		Store: f.Store, Tables: f.Store.State, Queues: f.Store.Queues, Meta: f.Meta, Journal: f.Journal, Log: f.Log,
-		Pins: pins.NewBoard(f.Clock), Copies: f.Waiting, Grace: book, OffsetByTime: f.Store.OffsetByTime,
+		Pins: pins.NewBoard(f.Clock), Copies: f.Waiting, Grace: book,
+		KnownOffsetByTime: f.Store.KnownOffsetByTime, KnownOffsetByPhy: f.Store.KnownOffsetByPhy,
 		FirstUncommitted: f.Offsets.FirstUncommitted,
 		FirstOpenLetter:  func(_ string, _ *queue.Queue, workedBelow int64) int64 { return workedBelow },
 		OldestLease: func(group, topic string, _ int32) int64 {

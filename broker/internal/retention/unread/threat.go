@@ -13,7 +13,6 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/body"
-	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/queue"
 )
 
@@ -24,26 +23,27 @@ const NoGroup = "(none)"
 type Threat struct {
 	Counts map[string]int64
 	From   time.Time
+	// IsBound means that some queues count whole, because the store has yet to search them.
+	IsBound bool
 }
 
-// cutoff returns the offset below which a deletion takes the messages of a queue.
-type cutoff func(*queue.Queue) (int64, error)
+// cutoff returns the offset up to which a deletion takes the messages of a queue from an offset on. That is the
+// queue's end while it is not known.
+type cutoff func(q *queue.Queue, from int64) (to int64, isKnown bool)
 
-func logBelow(phy int64) cutoff {
-	return func(q *queue.Queue) (int64, error) {
-		return q.Search(func(u queue.Unit) (bool, error) { return u.Phy >= phy, nil })
-	}
+func (s *Service) logBelow(phy int64) cutoff {
+	return func(q *queue.Queue, from int64) (int64, bool) { return s.KnownOffsetByPhy(q, from, phy) }
 }
 
 func (s *Service) olderThan(hours, atMs int64) cutoff {
-	return func(q *queue.Queue) (int64, error) {
-		return s.OffsetByTime(q, atMs-hours*time.Hour.Milliseconds(), store.Lower)
+	return func(q *queue.Queue, from int64) (int64, bool) {
+		return s.KnownOffsetByTime(q, from, atMs-hours*time.Hour.Milliseconds())
 	}
 }
 
 // HasUnreadBelow reports whether unread messages go if the log is deleted below an offset.
 func (s *Service) HasUnreadBelow(phy int64) bool {
-	return len(s.count(s.owedInAll(), logBelow(phy))) > 0
+	return len(s.count(s.owedInAll(), s.logBelow(phy)).Counts) > 0
 }
 
 func (s *Service) owedInAll() (list []backlog) {
@@ -56,13 +56,13 @@ func (s *Service) owedInAll() (list []backlog) {
 }
 
 // count counts, by consumer group, the messages of some backlogs that lie below a cutoff, and that the present
-// values do not keep. If the cutoff cannot be found, the whole backlog counts.
-func (s *Service) count(list []backlog, below cutoff) map[string]int64 {
+// values do not keep.
+func (s *Service) count(list []backlog, below cutoff) Threat {
 	firstKept := map[*queue.Queue]int64{}
 	for _, b := range s.backlogs() {
 		firstKept[b.Queue] = s.keptFrom(b.Queue, b.from)
 	}
-	counts := map[string]int64{}
+	t := Threat{Counts: map[string]int64{}}
 	for _, b := range list {
 		low, _ := s.Store.MinOffset(b.Queue) // What is not restored yet is not in this log.
 		from := max(b.from, low)
@@ -73,19 +73,17 @@ func (s *Service) count(list []backlog, below cutoff) map[string]int64 {
 		if from >= to {
 			continue
 		}
-		if end, err := below(b.Queue); err == nil {
-			to = min(to, end)
-		}
-		if from < to {
-			counts[cmp.Or(b.group, NoGroup)] += to - from
+		if end, isKnown := below(b.Queue, from); from < end {
+			t.Counts[cmp.Or(b.group, NoGroup)] += min(to, end) - from
+			t.IsBound = t.IsBound || !isKnown
 		}
 	}
-	return counts
+	return t
 }
 
 // threatOf counts the unread messages that a change deletes at its deadline, or has yet to delete since. A hold
 // has none, because its order has given them up by name.
-func (s *Service) threatOf(c grace.Change) map[string]int64 {
+func (s *Service) threatOf(c grace.Change) Threat {
 	present := s.Grace.Settings()
 	milder, _ := grace.Milder(present, c)
 	t := s.Meta.Topic(c.Topic)
@@ -97,34 +95,33 @@ func (s *Service) threatOf(c grace.Change) map[string]int64 {
 		}
 	case c.Topic == "":
 		if below := s.DeletesBelow(milder, c.UntilMs); below > 0 {
-			return s.count(s.owedInAll(), logBelow(below))
+			return s.count(s.owedInAll(), s.logBelow(below))
 		}
 	case t == nil || !c.Harms(t):
 	case c.Name == schema.Reserve:
 		return s.count(s.owedToEach(c.Topic, ""), s.olderThan(meta.ReserveHours(t), c.UntilMs))
 	case c.Name == schema.KeepUnread:
 		milder.FileReservedTime++ // Any longer retention makes the store tell what has expired.
-		expired := logBelow(0)
+		expired := s.logBelow(0)
 		if !s.UsesColdStorage() {
-			expired = logBelow(max(s.DeletesBelow(milder, c.UntilMs), s.Copies.CommitLog.Min()))
+			expired = s.logBelow(max(s.DeletesBelow(milder, c.UntilMs), s.Copies.CommitLog.Min()))
 		}
 		isOwn := func(b backlog) bool { return b.Topic == c.Topic }
 		list := slices.DeleteFunc(s.family(c.Topic, c.Former, map[string]bool{}), isOwn)
 		list = append(list, s.owedToEach(c.Topic, c.Former)...)
-		return s.count(list, func(q *queue.Queue) (int64, error) {
-			below, err := expired(q)
-			if hours := meta.ReserveHours(t); hours > 0 && q.Topic == c.Topic && err == nil {
-				hidden, err := s.olderThan(hours, c.UntilMs)(q)
-				return max(below, hidden), err
+		return s.count(list, func(q *queue.Queue, from int64) (int64, bool) {
+			to, isKnown := expired(q, from)
+			if hours := meta.ReserveHours(t); hours > 0 && q.Topic == c.Topic && to < q.Max() {
+				return s.olderThan(hours, c.UntilMs)(q, to)
 			}
-			return below, err
+			return to, isKnown
 		})
 	}
-	return nil
+	return Threat{}
 }
 
 // Threatens implements grace.Book.Threatens.
-func (s *Service) Threatens(c grace.Change) bool { return len(s.threatOf(c)) > 0 }
+func (s *Service) Threatens(c grace.Change) bool { return len(s.threatOf(c).Counts) > 0 }
 
 // Retentions returns a function that gives the hours after which the messages of a topic are hidden, or 0. A
 // shorter time that hides no unread message does not wait. It must be called after the topics were read.
@@ -149,7 +146,9 @@ func (s *Service) sum(changes []grace.Change) Threat {
 	highest := map[[2]string]int64{}
 	ofTopics := map[string]int64{}
 	for _, c := range changes {
-		for group, n := range s.threatOf(c) {
+		one := s.threatOf(c)
+		all.IsBound = all.IsBound || one.IsBound
+		for group, n := range one.Counts {
 			if k := [2]string{c.Topic, group}; c.Topic != "" && n > highest[k] {
 				ofTopics[group] += n - highest[k]
 				highest[k] = n
@@ -182,6 +181,9 @@ func (t Threat) String() string {
 		return ""
 	} else if len(groups) > named {
 		parts = append(parts, fmt.Sprintf("and those of %d more consumer groups", len(groups)-named))
+	}
+	if t.IsBound {
+		parts[0] = "at most " + parts[0]
 	}
 	return fmt.Sprintf("unread messages are deleted from %s on, unless the former value is set again: %s",
 		t.From.Format(time.RFC3339), strings.Join(parts, ", "))

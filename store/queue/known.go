@@ -1,0 +1,47 @@
+package queue
+
+import "math"
+
+// This file has what a queue can tell without waiting for the disk.
+
+// Life changes whenever the queue is emptied, after which its offsets can stand for other messages.
+func (q *Queue) Life() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.life
+}
+
+// LogBounds returns log offsets between which, inclusively, all messages of the queue begin.
+func (q *Queue) LogBounds() (first, last int64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.last.Size <= 0 || q.last.Filler() {
+		return q.firstPhy, math.MaxInt64
+	}
+	return q.firstPhy, q.last.Phy
+}
+
+// CachedAt returns the unit of a message if it is in memory or in the page cache.
+func (q *Queue) CachedAt(offset int64) (_ Unit, ok bool) {
+	var one [1]Unit
+	_, err := q.ReadCached(offset, one[:])
+	return one[0], err == nil && one[0].Size > 0 && !one[0].Filler()
+}
+
+// EstimateBytes estimates the size of the messages from an offset on that are not below a log offset. It
+// takes the mean size of those that were added since the start, or else the size of the last one.
+func (q *Queue) EstimateBytes(from, logMin int64) int64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.last.Size <= 0 || q.last.Filler() || q.last.Phy < logMin {
+		return 0
+	}
+	mean := float64(q.last.Size)
+	if q.added > 0 {
+		mean = float64(q.addedBytes) / float64(q.added)
+	}
+	end := q.last.Phy + int64(q.last.Size)
+	span := float64(max(end-q.firstPhy, 1))
+	bytes := min(mean*float64(max(q.Max()-max(from, q.Min()), 0)), span)
+	return int64(math.Round(bytes * min(float64(end-logMin)/span, 1)))
+}
