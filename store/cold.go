@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/castor-mq/castor/internal/storage/cold"
+	"github.com/castor-mq/castor/internal/storage/keywalk"
 	"github.com/castor-mq/castor/store/index"
 	"github.com/castor-mq/castor/store/internal/coldtier"
 	"github.com/castor-mq/castor/store/queue"
@@ -30,8 +31,15 @@ func (s *Store) StoreTime(u queue.Unit) (int64, error) { return s.cold.StoreTime
 // returns ErrColdUnavailable if keys in the time range are not restored yet. That is a
 // cold.ErrBadObject if all that can be restored were searched.
 func (s *Store) QueryKey(topic, key string, limit int, beginMs, endMs int64, found func(phy int64) bool) error {
+	q := keywalk.Query{Topics: []string{topic}, Keys: []string{key}, BeginMs: beginMs, EndMs: endMs}
+	return s.WalkKeys(q, keywalk.Hits(limit, found))
+}
+
+// WalkKeys is to QueryKey what Index.Walk is to Index.Query. The messages that were copied out of their segments
+// come last, with a negative Step.At.
+func (s *Store) WalkKeys(q keywalk.Query, visit func(keywalk.Step) bool) error {
 	incomplete := s.reindexer.incomplete.Load()
-	err := s.queryKeys(topic, key, limit, beginMs, endMs, found)
+	err := s.walkKeys(q, visit)
 	if errors.Is(err, index.ErrDamaged) {
 		s.reindexer.metDamage.Send()
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/storage/copies"
+	"github.com/castor-mq/castor/internal/storage/keywalk"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/index"
 	"github.com/castor-mq/castor/store/internal/units"
@@ -94,34 +95,49 @@ func putCopyKeys(keys *index.Index, at int64, v *message.View) {
 	t.putKeys(keys, at, v, &props)
 }
 
-// queryKeys searches the keys of the log, and then those of the copies. found gets each message once, by
+// copiesShift is taken from the log offset of a copy to give its place in a walk, after all of the log.
+const copiesShift = 1 << 62
+
+// walkKeys searches the keys of the log, and then those of the copies. Each message is one hit, with
 // the log offset at which it was first stored.
-func (s *Store) queryKeys(topic, key string, limit int, beginMs, endMs int64, found func(phy int64) bool) error {
+func (s *Store) walkKeys(q keywalk.Query, f func(keywalk.Step) bool) error {
 	seen := map[int64]bool{}
 	more := true
-	visit := func(phy int64) bool {
-		if !seen[phy] {
-			seen[phy] = true
-			more = found(phy) && len(seen) < limit
+	visit := func(step keywalk.Step) bool {
+		if step.Hit = step.Hit && !seen[step.Phy]; step.Hit {
+			seen[step.Phy] = true
 		}
+		more = f(step)
 		return more
 	}
-	err := s.cold.QueryKey(topic, key, limit, beginMs, endMs, visit)
+	err := s.cold.WalkKeys(q, visit)
 	if !more || s.Copies == nil {
 		return err
 	}
+	copied := keywalk.Query{Keys: q.Keys, BeginMs: q.BeginMs, EndMs: math.MaxInt64}
+	copied.Before = min(q.Before, 0) + copiesShift
+	hasCopies := s.Copies.CopiedTopics()
+	for _, topic := range q.Topics {
+		if hasCopies[topic] {
+			copied.Topics = append(copied.Topics, topic+copyIndexSuffix)
+		}
+	}
 	var v, original message.View
-	failure := s.Index.Query(topic+copyIndexSuffix, key, math.MaxInt, beginMs, math.MaxInt64, func(at int64) bool {
-		if at < s.Log.Min() {
+	failure := s.Index.Walk(copied, func(entry keywalk.Step) bool {
+		if entry.At < s.Log.Min() || len(copied.Topics) == 0 {
 			return false
 		}
-		if _, failure := s.Record(at, nil, &v); failure != nil {
-			err = cmp.Or(err, failure)
-			return true
+		step := keywalk.Step{At: entry.At - copiesShift}
+		if !entry.Hit {
+			return visit(step)
 		}
-		isCopy := string(v.Topic()) == copies.Topic && copies.Original(v.Body(), &original)
-		inRange := isCopy && beginMs <= original.StoreTimestamp() && original.StoreTimestamp() <= endMs
-		return !inRange || visit(original.PhyOffset())
+		if _, failure := s.Record(entry.Phy, nil, &v); failure != nil {
+			err = cmp.Or(err, failure)
+		} else if string(v.Topic()) == copies.Topic && copies.Original(v.Body(), &original) {
+			step.Hit = q.BeginMs <= original.StoreTimestamp() && original.StoreTimestamp() <= q.EndMs
+			step.Phy = original.PhyOffset()
+		}
+		return visit(step)
 	})
 	return cmp.Or(err, failure)
 }

@@ -67,7 +67,7 @@ func (x *Index) truncateFiles(logEnd int64) (end int64, err error) {
 // cut drops the newest entries of a file until the last one is below logEnd. Each gives its slot back to its predecessor. The
 // header on disk goes first: entries that it counts must not be overwritten (I3).
 func (x *Index) cut(f *file, logEnd int64) error {
-	entries := reader{index: x, buf: make([]byte, pageEntries*entrySize)}
+	entries := reader{index: x}
 	entries.open(f)
 	hdr := f.hdr
 	for n := hdr.Count - 1; ; n-- {

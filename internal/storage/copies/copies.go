@@ -28,6 +28,8 @@ type Reader interface {
 	// Next returns the first offset from a given one on that has a copy, or math.MaxInt64. It passes over
 	// the rows that all readers have left behind. It does not block.
 	Next(topic string, queueID int32, offset int64) int64
+	// CopiedTopics returns the topics that have copies. It does not block.
+	CopiedTopics() map[string]bool
 	// ReadCopy reads the message at an offset within a Span.
 	ReadCopy(topic string, queueID int32, offset int64, buf []byte, v *message.View) ([]byte, error)
 	// FindCopy reads the message that was first stored at a log offset.

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/internal/storage/cold"
+	"github.com/castor-mq/castor/internal/storage/keywalk"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/internal/units"
@@ -183,26 +184,25 @@ func (t *Tier) verifiedTime(u queue.Unit) (ms int64, ok bool) {
 	return v.StoreTimestamp(), true
 }
 
-// QueryKey is like Index.Query, but includes the keys that were restored from cold storage.
-func (t *Tier) QueryKey(topic, key string, limit int, beginMs, endMs int64, found func(phy int64) bool) error {
+// WalkKeys is like Index.Walk, but includes the keys that were restored from cold storage.
+func (t *Tier) WalkKeys(q keywalk.Query, f func(keywalk.Step) bool) error {
 	c := t.Catalog()
 	x := t.index.Load()
-	inRange := func(segment *cold.Segment) bool { return segment.MinTimeMs <= endMs && segment.MaxTimeMs >= beginMs }
+	inRange := func(s *cold.Segment) bool { return s.MinTimeMs <= q.EndMs && s.MaxTimeMs >= q.BeginMs }
 	incomplete := slices.ContainsFunc(t.unindexed(c), inRange)
 	skipped := slices.ContainsFunc(t.skippedKeys(c), inRange)
 	more := true
 	previous := int64(math.MaxInt64)
-	visit := func(phy int64) bool {
-		if phy < previous { // The two indexes can overlap.
-			previous = phy
-			limit--
-			more = found(phy) && limit > 0
+	visit := func(s keywalk.Step) bool {
+		if s.Hit = s.Hit && s.Phy < previous; s.Hit { // The two indexes can overlap.
+			previous = s.Phy
 		}
+		more = f(s)
 		return more
 	}
-	err := t.Index.Query(topic, key, limit, beginMs, endMs, visit)
+	err := t.Index.Walk(q, visit)
 	if more && !incomplete && x != nil {
-		err = errors.Join(err, x.Query(topic, key, math.MaxInt, beginMs, endMs, visit))
+		err = errors.Join(err, x.Walk(q, visit))
 	}
 	mayLackKeys := incomplete || x != t.index.Load()
 	switch {

@@ -74,6 +74,9 @@ func (s *Service) ReadCopy(topic string, queueID int32, offset int64, buf []byte
 	return buf, err
 }
 
+// CopiedTopics implements copies.Reader.
+func (s *Service) CopiedTopics() map[string]bool { return s.Table.unreadTopics() }
+
 // FindCopy implements copies.Reader. The copies of a queue are in the order of their first records.
 func (s *Service) FindCopy(phy int64, buf []byte, v *message.View) (_ []byte, found bool, failure error) {
 	for _, c := range s.Table.candidates(phy, s.logStart()) {
