@@ -358,8 +358,9 @@ func TestFindSaysWhenItIsIncomplete(t *testing.T) {
 		b.client.send([]string{"T", "U"}[i%2], 0, "x", message.PropKeys, "hot", message.PropUniqueKey, strconv.Itoa(i))
 	}
 	result := b.client.search(adminext.FindRequest{Key: "hot"})
-	b.equal("the newest", fmt.Sprint(len(result.Matches), " ", result.Matches[0].ID, result.Gaps),
-		"64 64[{ too-many }]")
+	b.equal("the newest", fmt.Sprint(len(result.Matches), " ", result.Matches[0].ID, " ", len(result.Gaps), " ",
+		result.Gaps[0].Cause),
+		"64 64 1 too-many")
 	b.equal("the gaps in one topic", len(b.client.search(adminext.FindRequest{Key: "hot", Topic: "U"}).Gaps), 0)
 	for i := range adminext.MaxGroups + 1 {
 		b.commitOffset(fmt.Sprintf("g%03d", i), "T", 0, int64(min(1, adminext.MaxGroups-i)))

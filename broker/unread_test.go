@@ -81,6 +81,8 @@ func TestUnreadMessagesOutliveAFullDisk(t *testing.T) {
 		b.want("by key",
 			fmt.Sprint(bodies(b.client.records(b.client.ok(code.QueryMessage, &query, nil).Body))), "[a b]")
 		b.want("found", len(b.client.search(adminext.FindRequest{Topic: "T", Key: "k"}).Matches), 2)
+		resumed := adminext.FindRequest{Key: "k", Resume: -1} // It has passed the log, and no copy yet.
+		b.want("found among the copies", len(b.client.search(resumed).Matches), 2)
 		q := b.store.Queues.Get("T", 0)
 		b.want("by time", check.Must(b.store.OffsetByTime(q, first.StoreTimestamp()+1, store.Lower)), int64(2))
 		b.want("the oldest time", b.store.TimeAt(q, 1), first.StoreTimestamp())

@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"encoding/json"
 	"slices"
 	"strings"
 
@@ -106,17 +107,34 @@ func findMessages(r *request) error {
 		r.Blocks[0].Note = findNote
 		return r.invalid
 	}
-	report, err := find.Search(r.ctx, r.admin, query)
+	options := find.Options{From: map[string]int64{}}
+	if text := r.text("resume"); text != "" && json.Unmarshal([]byte(text), &options.From) != nil {
+		return r.errorf("The position in this link is damaged. Search again.")
+	}
+	report, err := options.Search(r.ctx, r.admin, query)
 	if err != nil {
 		return err
 	}
+	rest := map[string]int64{}
 	for _, g := range report.Gaps {
 		cause := cmp.Or(r.T(gapCauses[g.Cause]), string(g.Cause))
+		if g.ReachedMs != 0 {
+			cause = r.join(cause, r.T("It was searched back to %s.", r.formatTime(g.ReachedMs)))
+		}
+		if at, asked := options.From[g.Broker]; g.Resume != 0 || asked && g.Cause == adminext.Unreachable {
+			rest[g.Broker] = cmp.Or(g.Resume, rest[g.Broker], at)
+		}
 		r.notify(caution, "The search is incomplete.", r.join(g.Broker+": "+cause, r.sentence(g.Detail)))
 	}
 	pager := &table{Empty: "No message has this key or ID. It may have expired, or its send may have failed."}
 	if len(report.Gaps) > 0 {
 		pager.Empty = "No match in what could be searched."
+	} else if len(options.From) > 0 {
+		pager.Empty = "No older message has this key or ID."
+	}
+	if len(rest) > 0 {
+		text, _ := json.Marshal(rest) // A map of numbers does not fail.
+		pager.Links = []cell{action("Continue the search", r.hrefWith("resume", string(text), "page", ""))}
 	}
 	for _, m := range paged(r, pager, "page", report.Matches) {
 		b := r.matchBlock(&m)
@@ -127,10 +145,14 @@ func findMessages(r *request) error {
 		r.add(b)
 	}
 	if len(report.Matches) == 0 {
-		pager.Links = []cell{action("Search by content", href("/messages", "topic", query.Topic, "text", query.Key))}
+		byContent := href("/messages", "topic", query.Topic, "text", query.Key)
+		pager.Links = append(pager.Links, action("Search by content", byContent))
 		r.add(block{Table: pager})
 	} else if pager.Range != "" {
 		pager.Empty = "The other matches are on other pages."
+		r.add(block{Table: pager})
+	} else if len(rest) > 0 {
+		pager.Empty = "The search is incomplete."
 		r.add(block{Table: pager})
 	}
 	return nil

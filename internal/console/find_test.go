@@ -7,6 +7,7 @@ import (
 	"github.com/castor-mq/castor/internal/admin/find"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/message"
 )
 
 func TestGroupsHaveTheirOwnRowsWhereTheStateDiffers(t *testing.T) {
@@ -34,4 +35,14 @@ func TestGroupsHaveTheirOwnRowsWhereTheStateDiffers(t *testing.T) {
 		"c|new-state|new-reason||Send again|\n",
 		"4 consumer groups: d, e, f, g|Consumed|The consumer group's offset is past it.|||\n",
 		"Further consumer groups: 7. Name one in the search to see its state.|\n"))
+}
+
+func TestFindGoesOnWhereItHasStopped(t *testing.T) {
+	s := startShop(t)
+	for i := range adminext.MaxMatches + 1 {
+		s.send("t1", 0, "x", message.PropKeys, "hot", message.PropUniqueKey, fmt.Sprint("ID-", i))
+	}
+	s.await("GET /find?q=hot", "", "It was searched back to")
+	s.expect("GET "+captures(`href="([^"]*resume=[^"]*)"`, s.get("/find?q=hot"))[0], "", "ID-0")
+	s.expect("GET /find?q=hot&resume=x", "", "link is damaged")
 }

@@ -26,7 +26,7 @@ func (x *FindHandlers) Find(r *remoting.Request) error {
 	if err := decodeBody(r, &q); err != nil {
 		return err
 	}
-	result, err := x.Locator.Find(&q, x.Rights(r))
+	result, err := x.Locator.Find(&q, x.Rights(r), r.Conn.Alive)
 	if err != nil {
 		return err
 	}

@@ -18,9 +18,27 @@ import (
 // surveyTime bounds the delay that a silent server adds to the search for stopped groups.
 const surveyTime = time.Second
 
+// maxClockSkew is how much older than its message a retry on another broker group may seem.
+const maxClockSkew = time.Minute
+
 // Search returns the messages that match a query. A broker group that fails is a gap of the report.
 // Search fails if the query is refused, or if no name server lists a broker.
 func Search(ctx context.Context, c *adminclient.Client, q Query) (*Report, error) {
+	return Options{}.Search(ctx, c, q)
+}
+
+// Options say which part of a large store is searched. By default it is what the brokers reach in 3 s.
+type Options struct {
+	// From, unless it is empty, names the broker groups to search, each with the Resume of its gap.
+	From map[string]int64
+	// All goes on to the end of the store.
+	All bool
+	// Show, unless it is nil, gets the new matches of each round, and the gaps at which the next one will resume.
+	Show func(matches []Match, rest []adminext.Gap) error
+}
+
+// Search is like the function Search.
+func (o Options) Search(ctx context.Context, c *adminclient.Client, q Query) (*Report, error) {
 	q.Key = strings.TrimSpace(q.Key)
 	if q.Key == "" {
 		return nil, errors.New("the key or id to search for is empty")
@@ -29,19 +47,9 @@ func Search(ctx context.Context, c *adminclient.Client, q Query) (*Report, error
 	if err != nil {
 		return nil, err
 	}
-	report, err := askAll(ctx, c, groups, q)
+	report, err := o.askInRounds(ctx, c, groups, q)
 	if err != nil {
 		return nil, err
-	}
-	// Only one group knows an offset id. A time range or a hot key can exclude the retries on other groups.
-	cut := q.BeginMs != 0 || q.EndMs != 0 ||
-		slices.ContainsFunc(report.Gaps, func(g adminext.Gap) bool { return g.Cause == adminext.TooMany })
-	_, _, idErr := message.ParseID(q.Key)
-	mayLackCopies := idErr == nil || cut
-	if len(groups) > 1 && mayLackCopies {
-		if err := addCopies(ctx, c, groups, q, report); err != nil {
-			return nil, err
-		}
 	}
 	report.Matches = join(report.Matches)
 	report.Gaps = append(report.Gaps, absentGroups(ctx, c)...)
@@ -51,6 +59,51 @@ func Search(ctx context.Context, c *adminclient.Client, q Query) (*Report, error
 		}
 	}
 	return report, ctx.Err()
+}
+
+// askInRounds asks each group again from where it has stopped.
+func (o Options) askInRounds(
+	ctx context.Context, c *adminclient.Client, groups [][]adminclient.Broker, q Query,
+) (*Report, error) {
+	var roundsMs []int64
+	if o.Show != nil {
+		roundsMs = []int64{100, 300, 600, 1000, 1000} // The first matches are shown early.
+	}
+	report := &Report{Gaps: []adminext.Gap{}}
+	known := map[adminext.Place]bool{}
+	for {
+		if q.WithinMs = 0; len(roundsMs) > 0 {
+			q.WithinMs, roundsMs = roundsMs[0], roundsMs[1:]
+		}
+		round, err := askAll(ctx, c, groups, q, o.From)
+		if err != nil {
+			return nil, err
+		}
+		if err := addCopies(ctx, c, groups, q, round, len(o.From) > 0); err != nil {
+			return nil, err
+		}
+		fresh := slices.DeleteFunc(join(round.Matches), func(m Match) bool { return known[m.Place] })
+		for _, m := range fresh {
+			known[m.Place] = true
+		}
+		report.Matches = append(report.Matches, fresh...)
+		o.From = map[string]int64{}
+		var rest []adminext.Gap
+		for _, g := range round.Gaps {
+			if g.Resume != 0 && (o.All || g.Cause == adminext.TooSlow && len(roundsMs) > 0) {
+				o.From[g.Broker] = g.Resume
+				rest = append(rest, g)
+			} else if !slices.Contains(report.Gaps, g) {
+				report.Gaps = append(report.Gaps, g)
+			}
+		}
+		if o.Show != nil {
+			err = o.Show(fresh, rest)
+		}
+		if err != nil || len(rest) == 0 {
+			return report, err
+		}
+	}
 }
 
 // absentGroups returns the groups whose brokers have all stopped. They can have a match, or a dead
@@ -115,12 +168,19 @@ func brokerGroups(ctx context.Context, c *adminclient.Client) (groups [][]adminc
 	return groups, nil
 }
 
-// askAll fails only if every group refuses the query.
-func askAll(ctx context.Context, c *adminclient.Client, groups [][]adminclient.Broker, q Query) (*Report, error) {
+// askAll fails only if every group refuses the query. from is as in Options.
+func askAll(
+	ctx context.Context, c *adminclient.Client, groups [][]adminclient.Broker, q Query, from map[string]int64,
+) (*Report, error) {
 	results := make([]*adminext.FindResult, len(groups))
 	failures := make([]error, len(groups))
 	cluster.Parallel(groups, func(i int, replicas []adminclient.Broker) {
-		results[i], failures[i] = ask(ctx, c, replicas, q)
+		results[i] = &adminext.FindResult{}
+		if resume, named := from[replicas[0].Name]; named || len(from) == 0 {
+			resumed := q
+			resumed.Resume = resume
+			results[i], failures[i] = ask(ctx, c, replicas, resumed)
+		}
 	})
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -175,16 +235,30 @@ func ask(
 	return nil, first
 }
 
-// addCopies searches by id and without a time range, and adds what other groups have of the matches.
-func addCopies(ctx context.Context, c *adminclient.Client, groups [][]adminclient.Broker, q Query, r *Report) error {
+// addCopies searches by id, and adds what other groups have of the matches. Only one group knows an offset id, and
+// a time range or a search that covers a part of the store can exclude the retries on other groups.
+func addCopies(
+	ctx context.Context, c *adminclient.Client, groups [][]adminclient.Broker, q Query, r *Report, resumed bool,
+) error {
+	partial := resumed || slices.ContainsFunc(r.Gaps, func(g adminext.Gap) bool {
+		return g.Resume != 0 || g.Cause == adminext.TooMany
+	})
+	cut := partial || q.BeginMs != 0 || q.EndMs != 0
+	if _, _, idErr := message.ParseID(q.Key); len(groups) == 1 || idErr != nil && !cut {
+		return nil
+	}
 	asked := map[identity]bool{}
 	for _, m := range slices.Clone(r.Matches) {
-		isSameQuery := m.ID == q.Key && q.BeginMs == 0 && q.EndMs == 0
+		isSameQuery := m.ID == q.Key && !cut
 		if asked[identityOf(m)] || isSameQuery {
 			continue
 		}
 		asked[identityOf(m)] = true
-		more, err := askAll(ctx, c, groups, Query{Topic: m.Topic, Key: m.ID, Group: q.Group})
+		byID := Query{Topic: m.Topic, Key: m.ID, Group: q.Group}
+		if partial && m.Reason != adminext.NoOriginal {
+			byID.BeginMs = m.StoredMs - maxClockSkew.Milliseconds()
+		}
+		more, err := askAll(ctx, c, groups, byID, nil)
 		if err != nil {
 			return err
 		}
@@ -196,7 +270,9 @@ func addCopies(ctx context.Context, c *adminclient.Client, groups [][]adminclien
 		}
 		// A group that has failed would delay each of the remaining queries.
 		for _, g := range more.Gaps {
-			if !slices.ContainsFunc(r.Gaps, func(old adminext.Gap) bool { return old.Broker == g.Broker }) {
+			g.Resume, g.ReachedMs = 0, 0 // They belong to another query.
+			covers := func(old adminext.Gap) bool { return old.Broker == g.Broker && old.Resume == 0 }
+			if !slices.ContainsFunc(r.Gaps, covers) {
 				r.Gaps = append(r.Gaps, g)
 			}
 			groups = slices.DeleteFunc(slices.Clone(groups), func(replicas []adminclient.Broker) bool {

@@ -328,7 +328,29 @@ func TestAStoppedGroupWithoutControllersIsAGap(t *testing.T) {
 		for _, key := range []string{"k", "absent"} {
 			report := check.Must(Search(t.Context(), s.admin, Query{Key: key}))
 			check.Equal(t, "the gaps", fmt.Sprint(report.Gaps),
-				"[{broker-b unreachable no broker of broker-b is running}]")
+				"[{broker-b unreachable no broker of broker-b is running 0 0}]")
 		}
+	})
+}
+
+func TestASearchOfEverythingListsEachMessageOfEachGroupOnce(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		s := startShop(t, testcluster.Options{Brokers: 1})
+		other := s.AddBroker(testcluster.Keys{"brokerName": "broker-b"})
+		for addr, n := range map[string]int{s.Brokers[0].Addr: 200, other.Addr: 70} {
+			s.createTopics(addr, "T")
+			for i := range n { // Some sends are repeated.
+				h := testcluster.Send("T", 0, message.PropKeys, "hot", message.PropUniqueKey, fmt.Sprint(addr, i*9/10))
+				s.OK(addr, code.SendMessage, h, []byte("x"))
+			}
+		}
+		var shown, rounds int
+		o := Options{All: true, Show: func(matches []Match, _ []adminext.Gap) error {
+			shown += len(matches)
+			rounds++
+			return nil
+		}}
+		r := check.Must(o.Search(t.Context(), s.admin, Query{Key: "hot"}))
+		check.Equal(t, "the counts", fmt.Sprint(rounds, shown, len(r.Matches), r.Gaps), "4 270 270 []")
 	})
 }

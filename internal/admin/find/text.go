@@ -72,6 +72,14 @@ func DescribeGap(g adminext.Gap) string {
 	return sentence(printable(g.Broker)+" "+describe(causes, g.Cause), ": ", printable(g.Detail))
 }
 
+// DescribeReach says how far back a search has come, or returns "" if its gap does not tell.
+func DescribeReach(g adminext.Gap, zone *time.Location) string {
+	if g.ReachedMs == 0 {
+		return ""
+	}
+	return "Searched back to " + printer{zone}.time(g.ReachedMs)
+}
+
 // sentence joins those of two parts that are not empty.
 func sentence(first, separator, second string) string {
 	if first == "" || second == "" {
@@ -118,7 +126,7 @@ func (r *Report) WriteText(w io.Writer, zone *time.Location) error {
 		out.WriteString("\n")
 	}
 	for _, g := range r.Gaps {
-		fmt.Fprintf(&out, "Incomplete: %s.\n", DescribeGap(g))
+		fmt.Fprintf(&out, "Incomplete: %s.\n", sentence(DescribeGap(g), ". ", DescribeReach(g, zone)))
 	}
 	_, err := io.WriteString(w, out.String())
 	return err

@@ -32,6 +32,8 @@ func defineFind(flags *flag.FlagSet) func(context.Context, *tool) error {
 	withTrace := flags.Bool("trace", false, "also show who has sent and received the message, and when")
 	traceTopic := flags.String("trace-topic", rocketmq.TraceTopic, "the `topic` that -trace reads")
 	times := cli.TimeRangeFlags(flags)
+	var options find.Options
+	flags.BoolVar(&options.All, "all", false, "go on to the oldest message, however long that takes")
 	asJSON := flags.Bool("json", false, "print JSON")
 	return func(ctx context.Context, t *tool) (err error) {
 		zone := t.Zone()
@@ -43,7 +45,11 @@ func defineFind(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if q.EndMs > 1 {
 			q.EndMs-- // The bound of a query is inclusive.
 		}
-		report, err := find.Search(ctx, t.client, q)
+		out := findOutput{tool: t, zone: cmp.Or(zone, time.UTC), showsProgress: options.All}
+		if !*asJSON {
+			options.Show = out.round
+		}
+		report, err := options.Search(ctx, t.client, q)
 		if adminclient.Code(err) == code.TopicNotExist {
 			return t.missingTopic(ctx, q.Topic, "")
 		} else if err != nil {
@@ -58,16 +64,14 @@ func defineFind(flags *flag.FlagSet) func(context.Context, *tool) error {
 			return traceErr
 		}
 		t.warnOfUnknownGroup(ctx, q.Group)
-		var text string
 		if *asJSON {
-			text, err = indentedJSON(report)
+			text, failure := indentedJSON(report)
+			err = cmp.Or(failure, t.Print(text))
 		} else {
-			var b strings.Builder
-			err = report.WriteText(&b, cmp.Or(zone, time.UTC))
-			text = b.String()
-		}
-		err = cmp.Or(err, t.Print(text))
-		if !*asJSON {
+			err = out.print(find.Report{Traces: report.Traces, Gaps: report.Gaps})
+			if slices.ContainsFunc(report.Gaps, func(g adminext.Gap) bool { return g.Resume != 0 }) {
+				t.Notef("To search the older messages too, add -all.")
+			}
 			t.pointToDeadLetter(report)
 			t.suggestRedelivery(report)
 			t.suggestTracing(report, *traceTopic, lacksTraceTopic)
@@ -77,6 +81,34 @@ func defineFind(flags *flag.FlagSet) func(context.Context, *tool) error {
 		}
 		return cmp.Or(err, traceErr, verdict(q, report))
 	}
+}
+
+// findOutput prints a report in parts, as they arrive.
+type findOutput struct {
+	*tool
+	zone          *time.Location
+	showsProgress bool
+	separator     string
+}
+
+func (o *findOutput) round(matches []find.Match, rest []adminext.Gap) error {
+	err := o.print(find.Report{Matches: matches})
+	if o.showsProgress {
+		for _, g := range rest {
+			o.Notef("%s on %s.", cmp.Or(find.DescribeReach(g, o.zone), "Searching the kept messages"), g.Broker)
+		}
+	}
+	return err
+}
+
+func (o *findOutput) print(part find.Report) error {
+	var b strings.Builder
+	if err := part.WriteText(&b, o.zone); err != nil || b.Len() == 0 {
+		return err
+	}
+	text := o.separator + b.String()
+	o.separator = "\n"
+	return o.Print(text)
 }
 
 // findLine returns the command that shows the state of a message.

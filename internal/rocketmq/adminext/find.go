@@ -23,6 +23,10 @@ type FindRequest struct {
 	EndMs   int64 `json:"endMs"`
 	// Group restricts the consumer groups of each match to one.
 	Group string `json:"group"`
+	// Resume is that of a Gap of the same broker group, or 0 to begin with the newest messages.
+	Resume int64 `json:"resume,omitempty"`
+	// WithinMs, unless it is 0, shortens the time in which the broker looks for the key.
+	WithinMs int64 `json:"withinMs,omitempty"`
 }
 
 // FindResult is the response to FIND_MESSAGES.
@@ -172,4 +176,8 @@ type Gap struct {
 	Broker string `json:"broker"`
 	Cause  Cause  `json:"cause"`
 	Detail string `json:"detail,omitempty"` // An error's text.
+	// Resume, unless it is 0, lets another request go on where this search has stopped.
+	Resume int64 `json:"resume,omitempty"`
+	// ReachedMs is the store time back to which such a search has come, if that is known.
+	ReachedMs int64 `json:"reachedMs,omitempty"`
 }

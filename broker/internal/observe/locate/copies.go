@@ -10,11 +10,13 @@ import (
 
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
+	"github.com/castor-mq/castor/internal/storage/keywalk"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/queue"
 )
 
-// collect reads the copies of a message.
+// collect reads the copies of a message. Its states depend on those that follow what its producer has sent, so
+// the walk ends soon after that record.
 func (x *search) collect(f *family) {
 	found := map[int64]*record{}
 	for _, r := range f.seeds {
@@ -28,32 +30,43 @@ func (x *search) collect(f *family) {
 	f.incomplete = !x.indexed() || x.Index.Dropped() > 0
 	searched := map[string]bool{}
 	firstIsIndexed := false
-	for range 2 { // The first pass can find the light message queues, whose groups have retries too.
+	sent := int64(math.MinInt64) // The place of the oldest such record that is known.
+	for range 2 {                // The first pass can find the light message queues, whose groups have retries too.
+		q := keywalk.Query{Keys: []string{key}}
 		for _, topic := range x.topicsOf(f, slices.Collect(maps.Values(found))) {
-			if searched[topic] {
-				continue
+			if !searched[topic] {
+				searched[topic] = true
+				q.Topics = append(q.Topics, topic)
 			}
-			searched[topic] = true
-			originals := 0
-			visit := func(r *record) bool {
-				if r.isCopyOf(first, x.Meta) {
-					found[r.Position] = r
-					firstIsIndexed = firstIsIndexed || r.Position == first.Position
-					if r.group == "" && topic == f.topic {
-						originals++
-					}
+		}
+		originals, beyond := 0, 0
+		visit := func(s keywalk.Step, r *record) bool {
+			if r != nil && r.isCopyOf(first, x.Meta) {
+				firstIsIndexed = firstIsIndexed || r.Position == first.Position
+				if r.group == "" {
+					sent, beyond = s.At, 0
 				}
-				return originals < maxOriginals
+				isOriginal := r.group == "" && r.StoredIn == f.topic
+				if isOriginal {
+					originals++
+				}
+				if !isOriginal || originals <= maxOriginals {
+					found[r.Position] = r
+				}
 			}
-			// The loss of older keys cannot hide what has become of the message.
-			if err := x.each(topic, key, 0, 0, visit); err != nil {
-				x.report(err)
-				f.incomplete = f.incomplete || x.each(topic, key, first.StoredMs, 0, visit) != nil
+			if firstIsIndexed && 0 <= s.At && s.At < min(sent, f.oldest.At) {
+				beyond++
 			}
-			if originals >= maxOriginals {
-				x.gap(adminext.TooMany, nil)
-				firstIsIndexed = true // It may be among the others.
-			}
+			return beyond < minSteps && (originals < maxOriginals || s.At > first.Position)
+		}
+		// The loss of older keys cannot hide what has become of the message.
+		if err := x.each(q, visit); err != nil {
+			x.report(err)
+			q.BeginMs, originals, beyond = first.StoredMs, 0, 0
+			f.incomplete = f.incomplete || x.each(q, visit) != nil
+		}
+		if originals >= maxOriginals {
+			x.gap(adminext.TooMany, nil)
 		}
 	}
 	f.records = slices.SortedFunc(maps.Values(found), byPosition)
@@ -91,28 +104,43 @@ func (x *search) topicsOf(f *family, records []*record) []string {
 	return topics
 }
 
-// each calls f for the records of a topic that have a key, newest first, until it returns false.
-func (x *search) each(topic, key string, beginMs, endMs int64, f func(*record) bool) error {
-	if x.Index == nil {
+// each is walk within the limits of the search for a message's copies.
+func (x *search) each(q keywalk.Query, f func(keywalk.Step, *record) bool) (failure error) {
+	reads := map[string]int{}
+	err := x.walk(q, func(s keywalk.Step, r *record) bool {
+		if x.Clock.Now().After(x.deadline) {
+			failure = errTooSlow
+		} else if r != nil {
+			if reads[r.StoredIn]++; reads[r.StoredIn] == maxReads {
+				failure = errTooMany
+			}
+		}
+		return failure == nil && f(s, r)
+	})
+	return cmp.Or(failure, err)
+}
+
+// walk calls f for each step through the index, until it returns false. The record is nil unless the step has
+// found one with a topic and a key of the query.
+func (x *search) walk(q keywalk.Query, f func(keywalk.Step, *record) bool) (failure error) {
+	if x.Index == nil || len(q.Topics) == 0 || !x.awaited() {
 		return nil
 	}
 	if x.Clock.Now().After(x.deadline) {
 		return errTooSlow
 	}
-	var failure error
-	reads := 0
-	err := x.Store.QueryKey(topic, key, maxReads, beginMs, cmp.Or(endMs, math.MaxInt64), func(position int64) bool {
-		reads++
-		if reads == maxReads {
-			failure = cmp.Or(failure, errTooMany)
+	q.EndMs = cmp.Or(q.EndMs, math.MaxInt64)
+	err := x.Store.WalkKeys(q, func(s keywalk.Step) bool {
+		var found *record
+		if s.Hit {
+			r, err := x.read(s.Phy)
+			failure = cmp.Or(failure, err)
+			if err == nil && r != nil && slices.Contains(q.Topics, r.StoredIn) &&
+				slices.ContainsFunc(q.Keys, r.hasKey) {
+				found = r
+			}
 		}
-		if x.Clock.Now().After(x.deadline) {
-			failure = errTooSlow
-			return false
-		}
-		r, err := x.read(position)
-		failure = cmp.Or(failure, err)
-		return err != nil || r == nil || r.StoredIn != topic || !r.hasKey(key) || f(r)
+		return x.awaited() && f(s, found)
 	})
 	return cmp.Or(failure, err)
 }

@@ -8,6 +8,9 @@
 // a message behind a group's offset without one was consumed. A search reads the copies, then the
 // states, and then the copies again. It trusts the states only if no copy has appeared meanwhile.
 //
+// The index is walked once for all topics, from its newest entries on. A search that runs out of time
+// or of room says where it has stopped, and another request can resume it there.
+//
 //	record.go   what a record says about itself, without I/O
 //	search.go   the choice of messages
 //	copies.go   the queries of the index

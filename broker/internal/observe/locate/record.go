@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
+	"github.com/castor-mq/castor/internal/storage/keywalk"
 	"github.com/castor-mq/castor/message"
 )
 
@@ -124,6 +125,8 @@ type family struct {
 	identity
 	// seeds are the records that the first query has found.
 	seeds []*record
+	// newest and oldest are the first and the last step at which that query has met the message.
+	newest, oldest keywalk.Step
 	// records holds all, in log order.
 	records []*record
 	// incomplete is set if a copy after the first one may be missing.

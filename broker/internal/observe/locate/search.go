@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -24,6 +23,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/storage/keywalk"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/index"
@@ -33,12 +33,16 @@ import (
 
 // Limits of one search.
 const (
-	maxReads     = 4096 // Records read for one key in one topic, with the collisions of hashes.
+	maxReads     = 4096 // Records read for one message in one topic.
 	maxOriginals = 128  // Stored messages with one id. The newest are kept.
 	maxAttempts  = 3    // Readings of the states of a message that keeps changing.
 	// The keys are looked up within seedTime, and the states of what was found within totalTime.
 	seedTime  = 3 * time.Second
 	totalTime = 6 * time.Second
+	// minSteps is how far a walk goes although it could stop. A small index is thus searched whole.
+	minSteps = 64
+	// A long search works and pauses in turns of this length, which leaves half of the disk to others.
+	turnTime = 20 * time.Millisecond
 )
 
 // heldTopics lists the topics in which messages of any topic can wait.
@@ -60,7 +64,7 @@ type Store interface {
 	Deleted(phy int64) bool
 	Unit(q *queue.Queue, offset int64) (queue.Unit, error)
 	MinOffset(q *queue.Queue) (int64, error)
-	QueryKey(topic, key string, limit int, beginMs, endMs int64, found func(phy int64) bool) error
+	WalkKeys(q keywalk.Query, visit func(keywalk.Step) bool) error
 	Record(phy int64, buf []byte, v *message.View) ([]byte, error)
 }
 
@@ -97,6 +101,7 @@ type search struct {
 	*Service
 	query    *adminext.FindRequest
 	rights   Rights
+	awaited  func() bool
 	deadline time.Time
 	result   adminext.FindResult
 
@@ -106,8 +111,9 @@ type search struct {
 	selectors map[identity]selector
 }
 
-// Find returns the newest messages that match a query. It blocks on the disk.
-func (s *Service) Find(q *adminext.FindRequest, rights Rights) (*adminext.FindResult, error) {
+// Find returns the newest messages that match a query. It blocks on the disk, and gives up once awaited
+// returns false.
+func (s *Service) Find(q *adminext.FindRequest, rights Rights, awaited func() bool) (*adminext.FindResult, error) {
 	switch {
 	case q.Key == "" || len(q.Key) > message.MaxProperties:
 		return nil, code.New(code.InvalidParameter, "a key or an id has 1 to %d bytes", message.MaxProperties)
@@ -118,9 +124,8 @@ func (s *Service) Find(q *adminext.FindRequest, rights Rights) (*adminext.FindRe
 	case q.Group != "" && !rights.Group(q.Group):
 		return nil, code.New(code.NoPermission, "no permission to see the group %s", meta.Clip(q.Group))
 	}
-	start := s.Clock.Now()
 	x := &search{
-		Service: s, query: q, rights: rights, deadline: start.Add(seedTime),
+		Service: s, query: q, rights: rights, awaited: awaited,
 		readers: map[string][]string{}, groups: map[string][]string{}, selectors: map[identity]selector{},
 	}
 	if s.Journal.Active() == nil || s.Journal.Forked() {
@@ -131,11 +136,16 @@ func (s *Service) Find(q *adminext.FindRequest, rights Rights) (*adminext.FindRe
 	} else if s.Index.Dropped() > 0 {
 		x.report(errDropped)
 	}
+	x.deadline = s.Clock.Now().Add(totalTime)
 	families := x.findFamilies()
-	x.deadline = start.Add(totalTime)
 	adopted := map[int64]bool{} // The copies that bear another id than their message.
-	for _, f := range families {
-		x.result.Matches = append(x.result.Matches, x.explain(f)...)
+	for i, f := range families {
+		matches := x.explain(f)
+		if i > 0 && len(x.result.Matches)+len(matches) > adminext.MaxMatches {
+			x.stopAt(f.newest, adminext.TooMany)
+			break
+		}
+		x.result.Matches = append(x.result.Matches, matches...)
 		for _, r := range f.records {
 			adopted[r.Position] = adopted[r.Position] || r.id != f.id
 		}
@@ -155,7 +165,7 @@ func (x *search) indexed() bool { return x.Index != nil && x.Config().MessageInd
 
 // gap records the first occurrence of a cause.
 func (x *search) gap(cause adminext.Cause, err error) {
-	if slices.ContainsFunc(x.result.Gaps, func(g adminext.Gap) bool { return g.Cause == cause }) {
+	if slices.ContainsFunc(x.result.Gaps, func(g adminext.Gap) bool { return g.Cause == cause && g.Resume == 0 }) {
 		return
 	}
 	g := adminext.Gap{Cause: cause}
@@ -163,6 +173,12 @@ func (x *search) gap(cause adminext.Cause, err error) {
 		g.Detail, _, _ = strings.Cut(err.Error(), "\n")
 	}
 	x.result.Gaps = append(x.result.Gaps, g)
+}
+
+// stopAt records the step with which a resumed search must begin.
+func (x *search) stopAt(s keywalk.Step, cause adminext.Cause) {
+	others := slices.DeleteFunc(x.result.Gaps, func(g adminext.Gap) bool { return g.Resume != 0 })
+	x.result.Gaps = append(others, adminext.Gap{Cause: cause, Resume: s.At + 1, ReachedMs: s.TimeMs})
 }
 
 func (x *search) report(err error) {
@@ -193,39 +209,71 @@ func (x *search) wanted(r *record) bool {
 }
 
 // findFamilies returns the newest messages that have a wanted record with the key.
-func (x *search) findFamilies() []*family {
-	byIdentity := map[identity]*family{}
-	add := func(r *record) {
-		if byIdentity[r.identity] == nil {
-			byIdentity[r.identity] = &family{identity: r.identity}
+func (x *search) findFamilies() (families []*family) {
+	add := func(r *record, at keywalk.Step) bool {
+		i := slices.IndexFunc(families, func(f *family) bool { return f.identity == r.identity })
+		if i < 0 {
+			if i = len(families); i == adminext.MaxMatches {
+				return false
+			}
+			families = append(families, &family{identity: r.identity, newest: at})
 		}
-		byIdentity[r.identity].seeds = append(byIdentity[r.identity].seeds, r)
+		f := families[i]
+		f.oldest = at
+		if !slices.ContainsFunc(f.seeds, func(seed *record) bool { return seed.StoredIn == r.StoredIn }) {
+			f.seeds = append(f.seeds, r)
+		}
+		return true
 	}
-	keys, fits := keysOf(x.query.Key)
+	q := keywalk.Query{
+		Topics: x.topicsToSearch(), BeginMs: x.query.BeginMs, EndMs: x.query.EndMs, Before: x.query.Resume,
+	}
+	var fits func(*record) bool
+	q.Keys, fits = keysOf(x.query.Key)
 	if named := x.atOffsetID(); named != nil && x.wanted(named) {
-		add(named)
-		keys = []string{named.id}
+		add(named, keywalk.Step{At: named.Position})
+		q.Keys = []string{named.id}
+		q.BeginMs = named.StoredMs // The earlier copies are left to collect.
 		fits = func(r *record) bool { return r.identity == named.identity }
 	}
-	for _, topic := range x.topicsToSearch() {
-		seen := map[identity]bool{}
-		for _, key := range keys {
-			x.report(x.each(topic, key, x.query.BeginMs, x.query.EndMs, func(r *record) bool {
-				if fits(r) && x.wanted(r) && !seen[r.identity] {
-					seen[r.identity] = true
-					add(r)
-				}
-				return len(seen) <= adminext.MaxMatches
-			}))
+	hasTime := x.pacer()
+	x.report(x.walk(q, func(s keywalk.Step, r *record) bool {
+		switch {
+		case !hasTime(s):
+			x.stopAt(s, adminext.TooSlow)
+		case r != nil && fits(r) && x.wanted(r) && !add(r, s):
+			x.stopAt(s, adminext.TooMany)
+		default:
+			return true
 		}
-		if len(byIdentity) > adminext.MaxMatches {
-			for _, f := range newestFirst(byIdentity)[adminext.MaxMatches:] {
-				delete(byIdentity, f.identity)
-			}
-			x.gap(adminext.TooMany, nil)
+		return false
+	}))
+	return families
+}
+
+// pacer returns a function that reports whether the walk for the key may take a step. A resumed walk first has to
+// find its place within an index file again, so the time runs from the first step that is new.
+func (x *search) pacer() func(keywalk.Step) bool {
+	within := cmp.Or(time.Duration(min(x.query.WithinMs, seedTime.Milliseconds()))*time.Millisecond, seedTime)
+	isLong := x.query.Resume != 0 && within == seedTime
+	reached := cmp.Or(x.query.Resume, math.MaxInt64)
+	steps := 0
+	var start, turn time.Time
+	return func(s keywalk.Step) bool {
+		if s.At >= reached {
+			return true
 		}
+		reached = s.At
+		now := x.Clock.Now()
+		if steps++; steps == 1 {
+			start, turn, x.deadline = now, now, now.Add(totalTime)
+		}
+		if isLong && now.Sub(turn) >= turnTime {
+			clock.Pause(context.Background(), turnTime)
+			turn = x.Clock.Now()
+		}
+		return now.Sub(start) <= within || steps <= minSteps && now.Sub(start) <= seedTime
 	}
-	return newestFirst(byIdentity)
 }
 
 // keysOf returns the keys of the index under which to look for a text, and a test of what they yield.
@@ -236,11 +284,6 @@ func keysOf(text string) (keys []string, fits func(*record) bool) {
 	return slices.Compact(append([]string{text}, words[max(0, len(words)-1):]...)), func(r *record) bool {
 		return r.hasKey(text) || !slices.ContainsFunc(words, func(word string) bool { return !r.hasKey(word) })
 	}
-}
-
-func newestFirst(families map[identity]*family) []*family {
-	newest := func(f *family) int64 { return slices.MaxFunc(f.seeds, byPosition).Position }
-	return slices.SortedFunc(maps.Values(families), func(a, b *family) int { return cmp.Compare(newest(b), newest(a)) })
 }
 
 func byPosition(a, b *record) int { return cmp.Compare(a.Position, b.Position) }
@@ -262,24 +305,20 @@ func (x *search) atOffsetID() *record {
 	return r
 }
 
-// topicsToSearch returns the topics that can hold a wanted record, the likeliest first.
+// topicsToSearch returns the topics that can hold a wanted record.
 func (x *search) topicsToSearch() []string {
-	var plain, ofGroups []string
-	if x.query.Topic != "" {
-		plain = append(plain, x.query.Topic)
-	}
+	topics := append([]string{x.query.Topic}, heldTopics...)
 	queues := slices.DeleteFunc(x.Queues.All(), func(q *queue.Queue) bool { return q.Max() == 0 })
 	for _, q := range slices.CompactFunc(queues, func(a, b *queue.Queue) bool { return a.Topic == b.Topic }) {
 		switch name := q.Topic; {
-		case name == x.query.Topic:
 		case rocketmq.IsGroupTopic(name):
-			ofGroups = append(ofGroups, name)
+			topics = append(topics, name)
 		case x.query.Topic == "" && !rocketmq.TopicIs(name, rocketmq.NoSends) && !x.isTrace(name) &&
 			x.rights.Topic(name, false):
-			plain = append(plain, name)
+			topics = append(topics, name)
 		}
 	}
-	return slices.Concat(heldTopics, plain, ofGroups)
+	return topics
 }
 
 // isTrace reports whether a topic holds traces, whose keys are those of the traced messages.
