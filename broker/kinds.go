@@ -224,7 +224,7 @@ func startRetirement(b *Broker) kind.Service {
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, CommitLog: b.store.Log,
 		Config: b.discovery.Config, Clock: b.clk, Log: b.log, FS: b.fs, Journal: b.journal, Meta: b.meta,
 		Replication: b.ha, State: b.derived.retirement, Transport: b.client, StageChanged: b.names.RegisterAll,
-		Kinds: &b.kinds, Progress: b.progress, Subscribers: b.sessions.Subscribers,
+		Kinds: &b.kinds, Progress: b.progress, Subscribers: b.sessions.AllSubscribers,
 		AdmitsTimers: b.timers.HasRoom, Static: b.static, Removals: b.store.Removals,
 		Handled: func(group string) []deadletter.Range { return b.deadLetters.Marked(group).Handled },
 	})

@@ -112,9 +112,7 @@ func (g *Group) ReadState(ctx context.Context, client *adminclient.Client) error
 	// Without controllers nothing blocks level 3: it rises when it is needed.
 	g.Below3 = info.FormatLevel.V < int64(format.Level3) && info.FormatLevelBlocked != ""
 	g.Below4 = info.FormatLevel.V < int64(format.Level4)
-	if report, err := client.Retirement(ctx, g.Addr); err == nil {
-		g.Retiring = report.Retirement.Stage != adminext.Serving
-	}
+	g.Retiring = info.Retirement != ""
 	return nil
 }
 

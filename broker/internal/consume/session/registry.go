@@ -246,6 +246,19 @@ func (r *Registry) Subscribers(topic string) (groups []string) {
 	return groups
 }
 
+// AllSubscribers returns Subscribers for every topic.
+func (r *Registry) AllSubscribers() map[string][]string {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	all := map[string][]string{}
+	for name, g := range r.consumers {
+		for topic := range g.Settings().Subscriptions {
+			all[topic] = append(all[topic], name)
+		}
+	}
+	return all
+}
+
 // Unsubscribed reports whether a group is online and subscribes only to other topics. A POP retry
 // topic is in no heartbeat, and counts as its original topic. A group never leaves its own retry topic.
 func (r *Registry) Unsubscribed(group, topic string) bool {

@@ -79,8 +79,10 @@ func (s *State) Owes(c kind.Census) error {
 
 // consumers returns the applications' groups that subscribe to a topic or have the given offsets in it.
 // Replicas differ in their subscribers, so an ignored one must not hide that a topic is unread.
-func (s *Service) consumers(topic string, offsets []state.QueueOffset, r *adminext.Retirement) []string {
-	groups := append(slices.DeleteFunc(s.Subscribers(topic), r.Ignores), s.Meta.BoundGroups(topic)...)
+func (s *Service) consumers(
+	topic string, online []string, offsets []state.QueueOffset, r *adminext.Retirement,
+) []string {
+	groups := append(slices.DeleteFunc(slices.Clone(online), r.Ignores), s.Meta.BoundGroups(topic)...)
 	for _, o := range offsets {
 		groups = append(groups, o.Group)
 	}
@@ -95,13 +97,14 @@ func isConsumed(groups []string, r *adminext.Retirement) bool {
 
 // listConsumers fills in c.Consumers.
 func (s *Service) listConsumers(c kind.Census, r *adminext.Retirement) {
+	online := s.Subscribers()
 	offsets := map[string][]state.QueueOffset{}
 	for o := range s.Tables.Offsets() {
 		offsets[o.Topic] = append(offsets[o.Topic], o)
 	}
 	for _, config := range s.Meta.Topics() {
 		if topic := config.TopicName; !s.Meta.IsSystemTopic(topic) && !rocketmq.TopicIs(topic, rocketmq.System) {
-			c.Consumers[topic] = s.consumers(topic, offsets[topic], r)
+			c.Consumers[topic] = s.consumers(topic, online[topic], offsets[topic], r)
 		}
 	}
 }

@@ -153,6 +153,7 @@ func (c *sender) lookUpRoutes(ctx context.Context) (learned bool, _ error) {
 func (f *filler) copyDeadLetters() (err error) {
 	count := 0
 	size := 0
+	online := f.Subscribers()
 	for _, q := range f.Queues.All() {
 		if !strings.HasPrefix(q.Topic, message.DLQPrefix) || f.Meta.Topic(q.Topic) == nil {
 			continue
@@ -162,7 +163,7 @@ func (f *filler) copyDeadLetters() (err error) {
 			continue
 		}
 		r := &f.plan.Retirement
-		if failure == nil && isConsumed(f.consumers(q.Topic, f.Tables.OffsetsOfTopic(q.Topic), r), r) {
+		if failure == nil && isConsumed(f.consumers(q.Topic, online[q.Topic], f.Tables.OffsetsOfTopic(q.Topic), r), r) {
 			continue
 		}
 		for failure == nil && len(spans) > 0 && count < maxDeadLetters && size < maxDeadLetterBytes {

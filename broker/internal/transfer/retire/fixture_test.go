@@ -94,7 +94,7 @@ func (n *network) add(t *testing.T, name string) *group {
 		AdmitsTimers: func() bool { return !g.full }, StageChanged: func() {},
 		Handled: func(string) []adminext.DeadLetterRange { return nil },
 		Kinds:   kinds, Progress: g.Offsets.Progress(kinds),
-		Subscribers: func(topic string) []string { return slices.Clone(g.subscribers[topic]) },
+		Subscribers: func() map[string][]string { return g.subscribers },
 	})
 	g.Start()
 	g.beginTerm()

@@ -82,8 +82,8 @@ type Deps struct {
 	AdmitsTimers func() bool
 	// StageChanged tells the name servers.
 	StageChanged func()
-	// Subscribers returns the consumer groups that subscribe to a topic now.
-	Subscribers func(topic string) []string
+	// Subscribers returns the consumer groups that subscribe to each topic now.
+	Subscribers func() map[string][]string
 }
 
 // Service implements journal.MasterService and kind.Mover. It is safe for concurrent use.
