@@ -17,6 +17,9 @@ import (
 // therefore adds up what all readers want of each window of a segment. Once that would cost more in single reads
 // than the whole window does, the window is loaded and mapped, and is read as the hot range is. If it is in such
 // demand again, the next windows are loaded in the background. Readers who want less get only their own pages.
+//
+// A write of the log can wait behind all requests that the disk has queued. While the log grows, each reader
+// therefore has only one request there at a time.
 
 const (
 	windowSize = 8 << 20
@@ -30,6 +33,8 @@ const (
 	demandPeriod = time.Second
 	// windowLife is the number of those periods for which a loaded window is expected to stay in memory.
 	windowLife = 10
+	// leastGrowth is the growth of the log in a period that counts, and loadStep is one request for a window.
+	leastGrowth, loadStep = 8 << 10, 256 << 10
 )
 
 // window is a part of a segment. Only the last one of a segment is shorter than windowSize.
@@ -72,6 +77,8 @@ type readAhead struct {
 	period atomic.Uint32
 	wanted chan int64 // Offsets in windows to load. A request that finds no room is dropped.
 	bytes  atomic.Int64
+	// isGrowing describes the log in the last period.
+	isGrowing atomic.Bool
 
 	mu sync.Mutex
 	// Invariant: windows holds the loaded windows, oldest first, and Config.ReadAheadBytes bounds their number.
@@ -105,7 +112,7 @@ func (l *Log) mappingOf(r Range) *segment {
 }
 
 // Announce tells the log that a reader is about to read some ranges, which are in ascending order. If mayBlock is
-// set, it loads their windows where that pays, and has the disk fetch the other ranges side by side.
+// set, it loads their windows where that pays, and may have the disk fetch the other ranges side by side.
 func (l *Log) Announce(ranges []Range, mayBlock bool) {
 	for len(ranges) > 0 && !l.Hot(ranges[0].Offset) {
 		s := l.segmentOf(ranges[0].Offset)
@@ -121,7 +128,8 @@ func (l *Log) Announce(ranges []Range, mayBlock bool) {
 		case loaded && before < windowSize && after == windowSize:
 			l.requestWindows(end)
 		case loaded || !mayBlock:
-		case after < windowSize || !l.loadWindow(first):
+		case after == windowSize && l.loadWindow(first):
+		case !l.ahead.isGrowing.Load():
 			adviseRanges(s, ranges[:n])
 		}
 		if last := ranges[n-1]; end-last.Offset-int64(last.Size) < windowSize/8 {
@@ -200,7 +208,10 @@ func (l *Log) RunReadAhead(ctx context.Context) error {
 			}
 		})
 	}
+	end := l.End()
 	for range lifecycle.Ticks(ctx, l.clk, demandPeriod, nil) {
+		l.ahead.isGrowing.Store(l.End()-end >= leastGrowth)
+		end = l.End()
 		l.ahead.period.Add(1)
 		l.releaseWindows(nil)
 	}
@@ -222,6 +233,11 @@ func (l *Log) loadWindow(offset int64) bool {
 	}
 	at := (offset - s.base) / windowSize * windowSize
 	end := min(s.windowEnd(offset), l.End())
+	for from := at; from < end-s.base && l.ahead.isGrowing.Load(); from += loadStep {
+		n := min(loadStep, end-s.base-from)
+		vfs.WillNeed(s.file, from, n)
+		_, _ = s.file.ReadAt(make([]byte, 1), from+n-1) // It waits for the request.
+	}
 	if m, err := vfs.Load(s.file, at, end-s.base-at); err == nil {
 		part = &segment{base: s.base + at, end: end, path: s.path, m: m, b: m.Bytes()}
 		w.passed.Store(false)
