@@ -6,6 +6,9 @@ import os
 import subprocess
 from pathlib import Path
 
+from tests.lib.checks import wait
+
+CGROUPS = Path("/sys/fs/cgroup")
 PROCESS_MADVISE, MADV_PAGEOUT = 440, 21
 
 
@@ -34,6 +37,32 @@ def evict_mapped(pid: int, folder: Path) -> None:
     finally:
         os.close(process)
     evict(folder)
+
+
+def memory_cgroup(owner: contextlib.ExitStack, name: str, cap_bytes: int) -> Path:
+    """Returns a new cgroup of either version, whose cap includes the page cache. It needs root."""
+    own = dict(line.split(":", 2)[1:] for line in Path("/proc/self/cgroup").read_text().splitlines())
+    parent = CGROUPS / f"memory{own['memory']}" if "memory" in own else CGROUPS
+    cgroup = parent / name
+    cgroup.mkdir()
+    owner.callback(wait, f"the end of {cgroup}", lambda: _remove_if_empty(cgroup))
+    (cgroup / ("memory.limit_in_bytes" if "memory" in own else "memory.max")).write_text(str(cap_bytes))
+    return cgroup
+
+
+def _remove_if_empty(cgroup: Path) -> bool:
+    with contextlib.suppress(OSError):
+        cgroup.rmdir()
+    return not cgroup.exists()
+
+
+def evict_cgroup(cgroup: Path) -> None:
+    """Drops the clean pages that a cgroup's processes have read, with mapped ones and those of folders."""
+    if (cgroup / "memory.force_empty").exists():
+        (cgroup / "memory.force_empty").write_text("0")
+        return
+    with contextlib.suppress(BlockingIOError):  # The anonymous memory stays.
+        (cgroup / "memory.reclaim").write_text((cgroup / "memory.current").read_text())
 
 
 def cached_bytes(files: list[Path]) -> int:

@@ -58,6 +58,11 @@ def crowd() -> Path:
     return _build("tests/bench/crowd")
 
 
+def fleet() -> Path:
+    """Builds the program that acts as a company's applications, and returns its binary."""
+    return _build("tests/bench/fleet")
+
+
 def grpc_load() -> Path:
     """Builds the load program for proxies, and returns its binary."""
     return _build("proxy/internal/load")

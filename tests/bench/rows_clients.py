@@ -4,12 +4,12 @@ import contextlib
 import statistics
 import time
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 from tests.bench import programs
 from tests.bench.broker import Group
 from tests.bench.model import Load, Row, Scenario, figure
+from tests.bench.pagecache import CGROUPS
 from tests.bench.rows_definitions import is_idle
 from tests.lib import frames
 from tests.lib.checks import check, wait
@@ -23,7 +23,7 @@ PAIRS, IDLE_SECONDS, JOIN_SECONDS = 3, 15, 180
 SETTLE_SECONDS = 15
 # Within this time, the replicas have also saved those writes and compared their stores at a last mark.
 LAST_MARK_SECONDS = SETTLE_SECONDS + 30
-CGROUPS, PERIOD_US = Path("/sys/fs/cgroup"), 100_000
+PERIOD_US = 100_000
 
 
 def with_default_timeouts(impl: str, directory: str, scenario: Scenario) -> Group:

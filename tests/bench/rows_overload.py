@@ -1,7 +1,6 @@
 """Three replicas under more sends than they can take, with a light producer beside the heavy ones."""
 
 import concurrent.futures
-import contextlib
 import functools
 import operator
 import statistics
@@ -10,7 +9,7 @@ from pathlib import Path
 
 from tests.bench.broker import Group
 from tests.bench.model import ALL_ACK, Load, Row, Scenario, figure
-from tests.bench.rows_clients import CGROUPS
+from tests.bench.pagecache import memory_cgroup
 from tests.bench.rows_shapes import shapes
 from tests.bench.steps import SLACK_SECONDS, Steps
 from tests.lib.checks import wait
@@ -87,22 +86,11 @@ def _rows(load: str, title: str) -> list[Row]:
 def _capped(impl: str, directory: str, scenario: Scenario) -> Group:
     """Puts each broker into a cgroup of either version, which also bounds its page cache. That needs root."""
     group = Group(impl, directory, scenario.conf, scenario.heap, 0)
-    own = dict(line.split(":", 2)[1:] for line in Path("/proc/self/cgroup").read_text().splitlines())
-    parent = CGROUPS / f"memory{own['memory']}" if "memory" in own else CGROUPS
     for number in range(scenario.group):
-        cgroup = parent / f"{Path(directory).name}-{number}"
-        cgroup.mkdir()
-        group.callback(wait, f"the end of {cgroup}", functools.partial(_remove_if_empty, cgroup))
-        (cgroup / ("memory.limit_in_bytes" if "memory" in own else "memory.max")).write_text(str(CAP_BYTES))
+        cgroup = memory_cgroup(group, f"{Path(directory).name}-{number}", CAP_BYTES)
         broker = group.add_broker()
         broker.program = ["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', cgroup, *broker.program]
     return group
-
-
-def _remove_if_empty(cgroup: Path) -> bool:
-    with contextlib.suppress(OSError):
-        cgroup.rmdir()
-    return not cgroup.exists()
 
 
 CASES = {f"overload-{name}{cap}": shape for cap in ("", "-capped") for name, shape in OVERLOADS.items()}
