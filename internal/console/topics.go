@@ -9,6 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -54,7 +55,7 @@ func (r *request) topicRow(topic string) (*topicRow, error) {
 	if err != nil {
 		return nil, ignoring(err, code.TopicNotExist) // It has just been deleted.
 	}
-	stats, err := r.admin.TopicStats(r.ctx, brokers, topic)
+	stats, err := r.admin.ListedTopicStats(r.ctx, brokers, topic)
 	if err != nil {
 		return nil, ignoring(err, code.NoPermission)
 	}
@@ -65,6 +66,11 @@ func (r *request) topicRow(topic string) (*topicRow, error) {
 	row := &topicRow{
 		queues: leastCell(whole, int64(len(stats.OffsetTable))), messages: leastCell(whole, messages),
 		size: unknown, rate: unknown, last: timeCell(lastMs), kind: unknown,
+	}
+	for _, o := range stats.OffsetTable {
+		if o.LastUpdateTimestamp == adminext.UnknownAge {
+			row.last = unknown
+		}
 	}
 	if whole {
 		row.size = r.topicSize(brokers, topic)

@@ -29,6 +29,7 @@ from tests.lib.suites import Suite, exit_on_sigterm
 
 CONSUMER_CONNECTIONS, CONSUME_STATS, BROKER_STATS = 203, 208, 315
 ALONE_SECONDS, BESIDE_SECONDS, BACKGROUND_SECONDS = 8, 15, 0.3
+SHARED_SECONDS = 5  # Within this time, a call could use the answer to an earlier one.
 NOISE_SECONDS = 0.1  # A quicker call counts as taking this long.
 PAGES = "", "topics", "groups", "disks", "topic?topic=t1", "group?group=g1"
 
@@ -110,6 +111,7 @@ def cold_and_warm(run: Run, what: str, call: Callable[[], object], undo: Callabl
 
     with run.phase(what, rate=0):
         try:
+            time.sleep(SHARED_SECONDS)
             before, (reads, cold), after = background(), measure(call), background()
             undo()
             if reads > 1000:  # A deadline may have ended the call before it had warmed the cache.
@@ -117,6 +119,7 @@ def cold_and_warm(run: Run, what: str, call: Callable[[], object], undo: Callabl
                 call()
                 undo()
                 run.limit(cloud_disk.CLOUD)
+            time.sleep(SHARED_SECONDS)
             warm, rate = timed(call), max(before, after)
             print(f"  {what}: {cold:.2f} s cold, {warm:.2f} s warm; {reads} reads, background {rate:.0f} a second")
             run.figure(f"{what}: own reads", max(round(reads - rate * cold), 0), 100, 0)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/observe/inspect"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/unsupported"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -63,7 +64,8 @@ func (x *StoreHandlers) ViewMessage(r *remoting.Request, h *header.ViewMessageRe
 
 // TopicStats serves GET_TOPIC_STATS_INFO.
 func (x *StoreHandlers) TopicStats(r *remoting.Request, h *header.GetTopicStatsInfoRequest) error {
-	table, err := x.Inspect.TopicStats(h.Topic, r.Conn.Alive)
+	_, perTopic := r.Ext(adminext.PerTopicField)
+	table, err := x.Inspect.TopicStats(h.Topic, perTopic, r.Conn.Alive)
 	if err != nil {
 		return err
 	}

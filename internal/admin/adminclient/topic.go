@@ -262,8 +262,17 @@ func (c *Client) EmptyTopic(ctx context.Context, r *Roster, topic string, emptie
 
 // TopicStats returns the offset range of each queue of a topic.
 func (c *Client) TopicStats(ctx context.Context, brokers []Broker, topic string) (*body.TopicStatsTable, error) {
+	return c.topicStats(ctx, brokers, &header.GetTopicStatsInfoRequest{Topic: topic})
+}
+
+// ListedTopicStats is TopicStats for a list of many topics. See adminext.PerTopicField.
+func (c *Client) ListedTopicStats(ctx context.Context, brokers []Broker, topic string) (*body.TopicStatsTable, error) {
+	return c.topicStats(ctx, brokers, rocketmq.WithFields(nil, "topic", topic, adminext.PerTopicField, "true"))
+}
+
+func (c *Client) topicStats(ctx context.Context, brokers []Broker, h header.Appender) (*body.TopicStatsTable, error) {
 	all := &body.TopicStatsTable{OffsetTable: map[body.MessageQueue]body.TopicOffset{}}
-	req := request{Code: code.GetTopicStatsInfo, Header: &header.GetTopicStatsInfoRequest{Topic: topic}}
+	req := request{Code: code.GetTopicStatsInfo, Header: h}
 	for _, b := range brokers {
 		part, err := cluster.Body[body.TopicStatsTable](c.Call(ctx, b.Addr, req))
 		if err != nil {

@@ -53,5 +53,6 @@ type PendingList struct {
 }
 
 // PerTopicField in GET_BROKER_CONSUME_STATS asks for one row per group and topic, which holds the
-// sums over the queues. Other brokers ignore it.
+// sums over the queues. In GET_TOPIC_STATS_INFO it asks only for the time of the topic's last message, which is
+// UnknownAge until the broker has it in memory. Other brokers ignore it.
 const PerTopicField = "castorPerTopic"

@@ -1,11 +1,13 @@
 package inspect
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -20,13 +22,17 @@ const (
 )
 
 // TopicStats returns the offset range and the time of the last message of each queue of a topic.
-func (s *Service) TopicStats(name string, isAwaited func() bool) (*body.TopicStatsTable, error) {
+// perTopic stands for adminext.PerTopicField.
+func (s *Service) TopicStats(name string, perTopic bool, isAwaited func() bool) (*body.TopicStatsTable, error) {
 	topic := s.Meta.Topic(name)
 	if topic == nil {
 		return nil, meta.UnknownTopic(name)
 	}
 	table := map[body.MessageQueue]body.TopicOffset{}
 	storeTime := s.storeTimes(isAwaited)
+	if perTopic {
+		storeTime = s.newestTime(name)
+	}
 	for id := range max(topic.WriteQueueNums, topic.ReadQueueNums) {
 		var o body.TopicOffset
 		if q := s.Queues.Get(name, id); q != nil {
@@ -39,6 +45,27 @@ func (s *Service) TopicStats(name string, isAwaited func() bool) (*body.TopicSta
 		table[s.messageQueue(topic.TopicName, id)] = o
 	}
 	return &body.TopicStatsTable{OffsetTable: table, TopicPutTps: s.Stats.PutTPS(name)}, nil
+}
+
+// newestTime returns a lookup that knows only the queue with a topic's newest message.
+func (s *Service) newestTime(topic string) storeTimeFunc {
+	var newest *queue.Queue
+	newestPhy := int64(-1)
+	if t := s.Queues.Topic(topic); t != nil {
+		for _, q := range t.Queues() {
+			low, _ := s.Store.MinOffset(q)
+			if _, phy := q.LogBounds(); low < q.Max() && phy > newestPhy {
+				newest = q
+				newestPhy = phy
+			}
+		}
+	}
+	return func(q *queue.Queue, offset int64) int64 {
+		if q != newest {
+			return 0
+		}
+		return cmp.Or(s.Store.KnownTimeAt(q, offset), adminext.UnknownAge)
+	}
 }
 
 // QueueUnits lists units of a ConsumeQueue and, if k names a group, whether its subscription
