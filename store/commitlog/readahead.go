@@ -33,8 +33,8 @@ const (
 	demandPeriod = time.Second
 	// windowLife is the number of those periods for which a loaded window is expected to stay in memory.
 	windowLife = 10
-	// leastGrowth is the growth of the log in a period that counts, and loadStep is one request for a window.
-	leastGrowth, loadStep = 8 << 10, 256 << 10
+	// leastGrowth is the growth of the log in a period that counts.
+	leastGrowth = 8 << 10
 )
 
 // window is a part of a segment. Only the last one of a segment is shorter than windowSize.
@@ -233,10 +233,8 @@ func (l *Log) loadWindow(offset int64) bool {
 	}
 	at := (offset - s.base) / windowSize * windowSize
 	end := min(s.windowEnd(offset), l.End())
-	for from := at; from < end-s.base && l.ahead.isGrowing.Load(); from += loadStep {
-		n := min(loadStep, end-s.base-from)
-		vfs.WillNeed(s.file, from, n)
-		_, _ = s.file.ReadAt(make([]byte, 1), from+n-1) // It waits for the request.
+	if l.ahead.isGrowing.Load() {
+		vfs.Fetch(s.file, at, end-s.base-at)
 	}
 	if m, err := vfs.Load(s.file, at, end-s.base-at); err == nil {
 		part = &segment{base: s.base + at, end: end, path: s.path, m: m, b: m.Bytes()}

@@ -144,6 +144,7 @@ func (q *Queue) readBounds(first int64, findEnd bool) (b fileBounds, err error) 
 		return b, err
 	}
 	defer func() { _ = f.Close() }() // It was only read.
+	vfs.SetReadAhead(f, false)
 	b.size, err = f.Size()
 	if err != nil {
 		return b, err

@@ -60,6 +60,7 @@ func (q *Queue) openReader(first int64) (*reader, error) {
 	if err != nil {
 		return nil, err
 	}
+	vfs.SetReadAhead(f, false) // Most of a file is a hole, whose zeros would fill the page cache.
 	r := &reader{first: first, f: f, users: 1}
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -155,6 +155,7 @@ func (db *DB) writePending() error {
 			return db.explain("commit", err)
 		}
 	}
+	db.file.Preload()
 	if err := db.pending.commit(db.file); err != nil {
 		return db.explain("commit", err)
 	}

@@ -34,6 +34,7 @@ func (db *DB) sumRows() (sum uint64, _ error) {
 		}
 	}
 	var encoded []byte
+	db.file.Preload()
 	err := db.file.View(func(tx *tablefile.Tx) error {
 		rows, err := openRows(tx, new(meta))
 		if err != nil {

@@ -52,7 +52,7 @@ class Run(Company):
         self.missed.append(what)
 
     @contextlib.contextmanager
-    def phase(self, what: str, rate: int = RATE, elects: bool = False, fails: bool = False) -> Iterator[dict[str, Any]]:
+    def phase(self, what: str, rate: int = RATE, elects: bool = False) -> Iterator[dict[str, Any]]:
         """Sends during a block, from a cold cache. It yields a report that it fills in afterwards."""
         self.tell("rate", 0)
         self.tell("report")
@@ -68,7 +68,7 @@ class Run(Company):
             if rate:
                 print(f"  {what}: sends' p99 {report['p99_ms']:.1f} ms, longest {report['max_ms']:.0f} ms, "
                       f"{report['failed']} failed; {report['pulls']} deliveries")
-            if report["failed"] and not fails:
+            if report["failed"]:
                 self.fault(f"{what}: failed sends", report["failure"])
             self.note_exits()
             while self.exits:
@@ -264,7 +264,7 @@ def stall(run: Run) -> None:
                 run.disks[host()].limit(stall=2)
                 time.sleep(5)
             run.limit(cloud_disk.UNLIMITED)
-        with run.phase("a dead disk at the master", rate=50, elects=True, fails=True):
+        with run.phase("a dead disk at the master", rate=50, elects=True):
             time.sleep(1)
             old = run.master()
             run.disks[old].limit(stall=PATIENCE_SECONDS)

@@ -45,6 +45,34 @@ func Load(f File, offset, n int64) (m Mapping, err error) {
 	return &mapping{bytes: b}, nil
 }
 
+// Fetch brings a range of f into the page cache, with one request to the disk at a time. It ignores failures.
+func Fetch(f File, offset, n int64) {
+	const step = 256 << 10
+	for end := offset + n; offset < end; offset += step {
+		WillNeed(f, offset, min(step, end-offset))
+		_, _ = f.ReadAt(make([]byte, 1), min(offset+step, end)-1)
+	}
+}
+
+// Preload fetches those of the first size bytes of a file that are not in the page cache. It ignores failures.
+func Preload(path string, size int64) {
+	f, err := OS{}.Open(path)
+	if err != nil {
+		return
+	}
+	defer func() { _ = f.Close() }() // It was only read.
+	resident, _ := SampleResident(f, size, 1)
+	page := int64(os.Getpagesize())
+	for from := 0; from < len(resident); from++ {
+		to := from
+		for to < len(resident) && !resident[to] {
+			to++
+		}
+		Fetch(f, int64(from)*page, int64(to-from)*page)
+		from = to
+	}
+}
+
 // BypassPageCache turns off read-ahead for f, and returns a function that evicts a range of it.
 // Both are only advice, for a caller that keeps its own cache.
 func BypassPageCache(f *os.File, offset, n int64) (evict func()) {

@@ -12,6 +12,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/vfs"
 )
 
@@ -84,6 +85,15 @@ func (f *File) Missing() string {
 
 // Size returns the size of the file, which is 0 unless it is open. It never waits for the disk.
 func (f *File) Size() int64 { return f.size.Load() }
+
+// Preload precedes a transaction that touches many pages. bbolt reads them through a mapping, and a goroutine that
+// waits for the disk there holds up the garbage collector, and so the whole process. A file that would take much
+// of the memory is left alone.
+func (f *File) Preload() {
+	if size := f.Size(); size > 0 && size <= limits.MemoryShare(8) {
+		vfs.Preload(f.Path, size)
+	}
+}
 
 // IsOpen reports whether the file is neither absent nor closed.
 func (f *File) IsOpen() bool {
