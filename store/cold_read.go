@@ -2,6 +2,7 @@ package store
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -39,6 +40,14 @@ func (s *Store) MinOffset(q *queue.Queue) (int64, error) {
 		return hidden, nil
 	}
 	return low, err
+}
+
+// SettleMin makes MinOffset exact for q, which may be nil. After a deletion of segments that concerns many queues,
+// that offset is too low until the queue has been searched. SettleMin may block.
+func (s *Store) SettleMin(q *queue.Queue) {
+	if s.cold.IsUnsettled(q) {
+		s.pacer.Do(context.Background(), func() { _ = s.cold.Settle(q) }) // The background search reports a failure.
+	}
 }
 
 // Unit is like q.At, but leaves out hidden messages, and returns ErrColdUnavailable for a unit that

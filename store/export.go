@@ -30,6 +30,9 @@ func Export(cfg Config, fsys vfs.FS, log *zap.Logger, dir string) error {
 	if err != nil {
 		return err
 	}
+	if err := s.Queues.CorrectMin(s.MinPhyOffset()); err != nil { // The start may have left that to Run.
+		return errors.Join(err, s.Close())
+	}
 	log.Info("exporting metadata", zap.Int("topics", len(s.State.Topics())), zap.Int("groups", len(s.State.Groups())))
 	if s.MinPhyOffset() < s.Log.Min() {
 		log.Warn("a Java broker cannot read the messages that are only in cold storage",

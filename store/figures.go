@@ -69,7 +69,7 @@ func (s *Store) KnownTimeAt(q *queue.Queue, offset int64) int64 {
 }
 
 // cachedTime returns the time of a message if it is in memory, and otherwise 0. A consumer that replays old
-// messages has moved on before Run reads the time, so it gets an estimate if its segment allows a close one.
+// messages has moved on before Run reads the time, so it gets an estimate from its segment or its last message.
 func (s *Store) cachedTime(f figure) (ms, estimate int64) {
 	u, ok := f.queue.CachedAt(f.argument)
 	if !ok {
@@ -85,6 +85,11 @@ func (s *Store) cachedTime(f figure) (ms, estimate int64) {
 	}
 	if from > 0 && from < to && to-from < (nowMs-to)/10 {
 		return 0, to
+	}
+	if before, ok := f.queue.CachedAt(f.argument - 1); ok {
+		if from, to = s.Log.CachedTimes(before.Phy); from == to {
+			return 0, to
+		}
 	}
 	return 0, 0
 }

@@ -92,8 +92,11 @@ func TestDeletionDoesNotWaitForTheSearchOfManyQueues(t *testing.T) {
 
 		q := w.Queues.Get("T0", 0)
 		var p Plan
-		check.NoError(t, w.Read(&p, q, 0, Limits{Count: 9, Bytes: 1 << 20, ScanUnits: 9}, Filter{}, false))
-		check.Equal(t, "a read meanwhile", fmt.Sprint(p.Status, p.Min, p.Count), "FOUND 2 1")
+		limits := Limits{Count: 9, Bytes: 1 << 20, ScanUnits: 9}
+		check.Equal(t, "a read that may not wait", w.Read(&p, q, 0, limits, Filter{}, true), ErrCold)
+		check.NoError(t, w.Read(&p, q, 0, limits, Filter{}, false))
+		check.Equal(t, "a read meanwhile", fmt.Sprint(p.Status, p.Next, q.Min()), "OFFSET_TOO_SMALL 2 2")
+		check.Equal(t, "the first time", w.EarliestTime(w.Queues.Get("T0", 1)), time.Now().UnixMilli())
 		w.g = newGroup(w.Store)
 		time.Sleep(time.Second)
 		for _, m := range w.acked {

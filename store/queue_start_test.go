@@ -73,7 +73,7 @@ func TestStartAfterAKillOpensOnlyTheQueuesInUse(t *testing.T) {
 				check.Equal(t, "files opened "+when, files, 3)
 				s.verify(acked)
 			}
-			time.Sleep(time.Minute) // The sync begins after 30 s, and takes 20 s.
+			time.Sleep(55 * time.Second) // The sync begins after 30 s, and takes 20 s.
 			useAndKill("without a clean stop")
 			time.Sleep(40 * time.Second)
 			s.stop()

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -93,6 +94,18 @@ var ErrCold = errors.New("store: the read must be repeated in the background, as
 // Read looks for messages in q from offset on and says in p what to send and where to go on. With hot it fails with ErrCold
 // rather than touch the disk.
 func (s *Store) Read(p *Plan, q *queue.Queue, offset int64, lim Limits, f Filter, hot bool) error {
+	err := s.read(p, q, offset, lim, f, hot)
+	hasPassedDeleted := p.Status == MessageWasRemoving || offset < p.Min
+	switch {
+	case err != nil || !hasPassedDeleted || !s.cold.IsUnsettled(q):
+		return err
+	case hot:
+		return ErrCold
+	}
+	return cmp.Or(s.cold.Settle(q), s.read(p, q, offset, lim, f, hot))
+}
+
+func (s *Store) read(p *Plan, q *queue.Queue, offset int64, lim Limits, f Filter, hot bool) error {
 	*p = Plan{picks: p.picks[:0], ranges: p.ranges, records: p.records[:0], LastPhy: -1, Next: offset}
 	if q == nil {
 		p.Status, p.Next = NoMatchedLogicQueue, 0
@@ -349,6 +362,7 @@ func (s *Store) OffsetByTime(q *queue.Queue, ms int64, b Boundary) (int64, error
 	if q == nil {
 		return 0, nil
 	}
+	s.SettleMin(q)
 	low, incomplete := s.cold.FirstStored(q)
 	if skipped := s.cold.SkippedBelow(q); skipped != nil && ms > skipped.MaxTimeMs {
 		incomplete = cold.IgnoreBadObject(incomplete)
@@ -374,6 +388,7 @@ func (s *Store) OffsetByTime(q *queue.Queue, ms int64, b Boundary) (int64, error
 
 // EarliestTime is the store time of the queue's first message, -1 if it has none.
 func (s *Store) EarliestTime(q *queue.Queue) int64 {
+	s.SettleMin(q)
 	return s.timeOf(q, func(low int64) int64 { return low })
 }
 
@@ -404,6 +419,9 @@ func (s *Store) timeAt(q *queue.Queue, offset int64, estimateCold bool) int64 {
 	u, err := q.At(offset)
 	if err != nil || u.Filler() {
 		return -1
+	}
+	if s.Deleted(u.Phy) && s.survives(q, offset) {
+		return s.survivorTime(q, offset)
 	}
 	if !estimateCold || u.Phy >= s.Log.Min() {
 		if t, err := s.StoreTime(u); err == nil {

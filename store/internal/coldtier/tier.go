@@ -56,6 +56,8 @@ type Tier struct {
 	index atomic.Pointer[index.Index]
 	// queuesFrom is the log offset from which the consume queues are complete. It changes under mu.
 	queuesFrom atomic.Int64
+	// leftBelow is the last log offset for which DropExpired has left queues to RunExpiry.
+	leftBelow atomic.Int64
 	// skipped lists the objects above queuesFrom that the restore could not read, newest first.
 	// reached maps a *queue.Queue that has units below one of them to the base of their oldest
 	// segment. skipMarks holds the LastKeyed of the objects that index lacks. All change under mu.

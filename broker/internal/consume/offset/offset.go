@@ -32,6 +32,7 @@ type Store interface {
 	EarliestTime(q *queue.Queue) int64
 	KnownTimeAt(q *queue.Queue, offset int64) int64
 	MinOffset(q *queue.Queue) (int64, error)
+	SettleMin(q *queue.Queue)
 	MinPhyOffset() int64
 	OffsetByTime(q *queue.Queue, ms int64, b store.Boundary) (int64, error)
 }

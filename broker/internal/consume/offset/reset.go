@@ -39,6 +39,11 @@ func (s *Service) Reset(req ResetRequest) (map[int32]int64, error) {
 	if s.Meta.Group(req.Group) == nil && s.Meta.Topic(req.Topic) != nil {
 		return nil, errUnknownGroup(req.Group)
 	}
+	if t := s.Queues.Topic(req.Topic); t != nil {
+		for _, q := range t.Queues() {
+			s.Store.SettleMin(q)
+		}
+	}
 	targets, err := s.resetTargets(req)
 	if err != nil {
 		return nil, err

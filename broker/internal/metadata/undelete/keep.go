@@ -145,6 +145,7 @@ func (s *Service) describeTopic(e *entry, name string) keptTopic {
 		if kept.End == 0 {
 			continue
 		}
+		s.Store.SettleMin(q)
 		low, incomplete := s.Store.MinOffset(q)
 		e.Messages += kept.End - low
 		first, err := q.At(q.Min())

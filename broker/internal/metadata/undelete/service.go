@@ -29,6 +29,7 @@ type Store interface {
 	EstimateTimeAt(q *queue.Queue, offset int64) int64
 	Level() format.Level
 	MinOffset(q *queue.Queue) (int64, error)
+	SettleMin(q *queue.Queue)
 	MinPhyOffset() int64
 	SearchLog(ctx context.Context, topic string, in state.LogRanges, found func(phy int64) error) error
 	Requeue(ctx context.Context, topic string, ranges state.LogRanges, queues []store.DeletedQueue,

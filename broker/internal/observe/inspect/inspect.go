@@ -23,6 +23,7 @@ import (
 // Store is the part of store.Store that this package uses.
 type Store interface {
 	MinOffset(q *queue.Queue) (int64, error)
+	SettleMin(q *queue.Queue)
 	QueryKey(topic, key string, limit int, beginMs, endMs int64, found func(phy int64) bool) error
 	Record(phy int64, buf []byte, v *message.View) ([]byte, error)
 	EstimateTimeAt(q *queue.Queue, offset int64) int64

@@ -36,6 +36,9 @@ func (s *Service) TopicStats(name string, perTopic bool, isAwaited func() bool) 
 	for id := range max(topic.WriteQueueNums, topic.ReadQueueNums) {
 		var o body.TopicOffset
 		if q := s.Queues.Get(name, id); q != nil {
+			if !perTopic && isAwaited() {
+				s.Store.SettleMin(q)
+			}
 			low, err := s.Store.MinOffset(q)
 			if err != nil { // A reader that starts here must not skip messages that are being restored.
 				low = 0
