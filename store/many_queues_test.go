@@ -120,3 +120,22 @@ func TestFiguresEndWithTheirTopic(t *testing.T) {
 		}
 	})
 }
+
+func TestColdQueuesAreNotTriedOneAfterTheOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWideStore(t)
+		w.putInEach()
+		check.NoError(t, w.Sync())
+		w.reads.Store(0)
+		w.disk.Inject(func(op vfs.Op, _ string, _, _ int64) error {
+			return map[vfs.Op]error{vfs.OpReadAt: vfs.ErrWouldBlock}[op]
+		})
+		defer w.disk.Inject(nil)
+		for _, q := range w.Queues.All() {
+			limits := Limits{Count: 1, Bytes: 1 << 20, ScanUnits: 1}
+			check.Equal(t, "a read that may not wait", w.Read(new(Plan), q, 0, limits, Filter{}, true), ErrCold)
+			q.CachedAt(0)
+		}
+		check.Equal(t, "attempts", w.reads.Load(), 2)
+	})
+}

@@ -1,8 +1,26 @@
 package queue
 
-import "math"
+import (
+	"math"
+	"sync/atomic"
+)
 
 // This file has what a queue can tell without waiting for the disk.
+
+// skipsAfterMiss is the number of files that are taken for cold after one was. Opening a cold file waits for its
+// folder, and a read that misses still starts a request. Thousands of those in a row would take seconds.
+const skipsAfterMiss = 1024
+
+// missCount guards the attempts to read a file that is not open from the page cache.
+type missCount struct{ left atomic.Int32 }
+
+// skips reports whether an attempt is left out.
+func (m *missCount) skips(isUsed bool) bool {
+	if !isUsed {
+		return true
+	}
+	return m.left.Load() > 0 && m.left.Add(-1) >= 0
+}
 
 // Life changes whenever the queue is emptied, after which its offsets can stand for other messages.
 func (q *Queue) Life() int {
@@ -23,8 +41,11 @@ func (q *Queue) LogBounds() (first, last int64) {
 
 // CachedAt returns the unit of a message if it is in memory or in the page cache.
 func (q *Queue) CachedAt(offset int64) (_ Unit, ok bool) {
+	if q.source != nil {
+		return Unit{}, false
+	}
 	var one [1]Unit
-	_, err := q.ReadCached(offset, one[:])
+	_, err := q.read(offset, one[:], &q.set.reportMisses)
 	return one[0], err == nil && one[0].Size > 0 && !one[0].Filler()
 }
 

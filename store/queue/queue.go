@@ -105,7 +105,7 @@ type Queue struct {
 	wipe     bool // the files are those of a former life
 	odd      bool // a file is not as this set would have made it
 	dirty    bool // in the set's list of queues to flush
-	// isUsed means that this process has opened one of its files, so that opening it again needs no disk.
+	// isUsed means that this process has opened one of its files, so that it may be in the page cache.
 	isUsed bool
 	// lastWritten is the unit at written-1 while later ones are pending. It has size 0 if it is unknown.
 	lastWritten Unit
@@ -260,7 +260,7 @@ func (q *Queue) Read(offset int64, dst []Unit) (int, error) {
 	if q.source != nil {
 		return q.readView(offset, dst, false)
 	}
-	return q.read(offset, dst, false)
+	return q.read(offset, dst, nil)
 }
 
 // ReadCached is Read for a caller that may not wait for the disk: vfs.ErrWouldBlock if the units are on disk only.
@@ -268,10 +268,11 @@ func (q *Queue) ReadCached(offset int64, dst []Unit) (int, error) {
 	if q.source != nil {
 		return q.readView(offset, dst, true)
 	}
-	return q.read(offset, dst, true)
+	return q.read(offset, dst, &q.set.readerMisses)
 }
 
-func (q *Queue) read(offset int64, dst []Unit, cached bool) (int, error) {
+// read may wait for the disk if misses is nil.
+func (q *Queue) read(offset int64, dst []Unit, misses *missCount) (int, error) {
 	q.mu.Lock()
 	top := q.max.Load()
 	if offset < q.min.Load() || offset >= top || len(dst) == 0 {
@@ -279,12 +280,17 @@ func (q *Queue) read(offset int64, dst []Unit, cached bool) (int, error) {
 		return 0, q.rangeError(offset)
 	}
 	if offset < q.memBase {
-		end, life, isUsed := q.memBase, q.life, q.isUsed
+		end, life := q.memBase, q.life
+		cached := misses != nil
+		isLikelyCold := cached && q.reader == nil && misses.skips(q.isUsed)
 		q.mu.Unlock()
-		if cached && !isUsed {
+		if isLikelyCold {
 			return 0, vfs.ErrWouldBlock
 		}
 		n, err := q.readFile(offset, dst[:min(int64(len(dst)), end-offset)], cached)
+		if cached && errors.Is(err, vfs.ErrWouldBlock) {
+			misses.left.Store(skipsAfterMiss)
+		}
 		isOutside := offset < q.Min() || offset >= q.Max()
 		if hasExpired := err != nil && isOutside; hasExpired || q.Life() != life {
 			return 0, q.rangeError(offset)

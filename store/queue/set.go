@@ -49,6 +49,8 @@ type Set struct {
 	mender Mender // It may be nil.
 
 	readers atomic.Int64 // queues that keep a file open
+	// These belong to ReadCached and to CachedAt.
+	readerMisses, reportMisses missCount
 
 	dirtyMu sync.Mutex
 	dirty   []*Queue // to be flushed, in the order of their first change
