@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -190,8 +191,13 @@ func (f *findings) newAlert(c adminext.Condition) Alert {
 		a.Remedy = reasonf("%v If this is intended, run `castor consumer update GROUP -attribute %s=false`.",
 			a.Remedy, rule.Attribute)
 	}
-	a.Remedy.Operands = []string{
-		" GROUP", " " + shellWord(c.Subject), " TOPIC", " " + shellWord(cmp.Or(c.Detail, c.Subject)),
+	if rule.Operands == nil {
+		rule.Operands = []string{"GROUP", "TOPIC"}
+	}
+	names := []string{c.Subject, cmp.Or(f.argText(alertrule.DetailHead, c), c.Subject)}
+	for i, words := range rule.Operands {
+		before := strings.TrimRightFunc(words, unicode.IsUpper)
+		a.Remedy.Operands = append(a.Remedy.Operands, " "+words, " "+before+shellWord(names[i]))
 	}
 	a.Remedy.Text = a.Remedy.Fill(a.Remedy.Text)
 	return a

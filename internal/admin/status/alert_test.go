@@ -499,3 +499,15 @@ func TestStatusListsTheLargestTopicsOfAFullDisk(t *testing.T) {
 	got := w.status(t).Groups[0].Replicas[0].LargestTopics
 	check.Equal(t, "the largest topics", fmt.Sprint(got), "[{f 30} {e 25} {d 20} {c 15} {b 10}]")
 }
+
+func TestRemediesNameTheirOwnOperands(t *testing.T) {
+	f := func(name, subject, detail string, want ...string) {
+		text := new(findings).newAlert(adminext.Condition{Name: name, Subject: subject, Detail: detail}).Remedy.Text
+		for _, part := range want {
+			check.Equal(t, part+" in "+text, strings.Contains(text, part), true)
+		}
+	}
+	f(adminext.MessagesMissed, "g", "t"+adminext.DetailSeparator+"retention", "unsubscribe g -topic t`")
+	f(adminext.KeptShareFilling, "t", "g", "unsubscribe g -topic t`", "update t -keep-for GROUP`")
+	f(adminext.DeletionPending, "g", "2027-01-02T11:59:29Z", "update TOPIC`")
+}

@@ -97,9 +97,12 @@ type Rule struct {
 
 	// Meaning says in Markdown what has happened. Remedy says in plain text what a person must do, and See
 	// has the pages that say more, relative to docs/operate. A remedy names at least one command of
-	// castor, in backquotes. For GROUP the status puts the subject, and for TOPIC the detail or else the subject.
+	// castor, in backquotes.
 	Meaning, Remedy string
 	See             []string
+	// Operands has the words of Remedy for which the status puts the subject and the detail. If it is nil, they
+	// are GROUP and TOPIC, and a subject without a detail stands for both.
+	Operands []string
 	// These replace Format and Remedy for a consumer group that is offline, if they are set.
 	OfflineFormat, OfflineRemedy string
 	// PodRemedy replaces Remedy in Kubernetes, if it is set.

@@ -206,6 +206,7 @@ var consumers = []Rule{
 	},
 	{
 		Name:     adminext.KeptShareFilling,
+		Operands: []string{"TOPIC", "unsubscribe GROUP"},
 		Severity: Warning,
 		Expr:     `max by (cluster, topic, consumer_group) ($gauge) > $limit`,
 		Gauge:    "rocketmq_go_kept_used_ratio",
@@ -222,6 +223,7 @@ var consumers = []Rule{
 	},
 	{
 		Name:     adminext.DeletionPending,
+		Operands: []string{"GROUP"},
 		Severity: Critical,
 		Expr:     `sum by (cluster, consumer_group, from) ($gauge) > $limit`,
 		Gauge:    "rocketmq_go_deletion_pending_messages",
