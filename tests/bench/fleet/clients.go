@@ -157,7 +157,7 @@ func (f *fleet) pull(c *remoting.Client, n int, queue int32, offset int64) {
 			SuspendTimeoutMillis: rand.N(2 * holdTime).Milliseconds(),
 		}, nil)
 		var h header.PullMessageResponse
-		if err != nil || reply.Decode(&h) != nil {
+		if err != nil || reply.Decode(&h) != nil || h.MaxOffset == 0 { // A refusal has no offsets.
 			time.Sleep(pullBackoff)
 			continue
 		}
