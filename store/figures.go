@@ -62,7 +62,8 @@ func (s *Store) KnownTimeAt(q *queue.Queue, offset int64) int64 {
 			return estimate
 		}
 	}
-	if first, _ := q.LogBounds(); ms < 0 && first < s.MinPhyOffset() { // The queue has yet to learn of the expiry.
+	// The queue or the caller may have yet to learn of an expiry.
+	if isGone := offset < q.Min() || s.cold.IsUnsettled(q); ms < 0 && isGone && !s.survives(q, offset) {
 		return s.OldestTime()
 	}
 	return ms

@@ -96,6 +96,7 @@ func TestDeletionDoesNotWaitForTheSearchOfManyQueues(t *testing.T) {
 		check.Equal(t, "a read that may not wait", w.Read(&p, q, 0, limits, Filter{}, true), ErrCold)
 		check.NoError(t, w.Read(&p, q, 0, limits, Filter{}, false))
 		check.Equal(t, "a read meanwhile", fmt.Sprint(p.Status, p.Next, q.Min()), "OFFSET_TOO_SMALL 2 2")
+		check.Equal(t, "the time of an expired message", w.KnownTimeAt(q, 0), w.OldestTime())
 		check.Equal(t, "the first time", w.EarliestTime(w.Queues.Get("T0", 1)), time.Now().UnixMilli())
 		w.g = newGroup(w.Store)
 		time.Sleep(time.Second)

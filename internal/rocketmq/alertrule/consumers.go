@@ -234,7 +234,8 @@ var consumers = []Rule{
 		Summed:   true,
 		Meaning:  "A [changed setting](settings.md#changing-the-retention) is about to delete unread messages.",
 		Remedy: "To keep them, find the former value with `castor history`, and set it with `castor config " +
-			"set SETTING=VALUE` or `castor topic update TOPIC`.",
+			"set SETTING=VALUE` or `castor topic update TOPIC`. To free the disk now, run " +
+			"`castor admin deleteExpiredCommitLog`.",
 	},
 	{
 		Name:     adminext.CompactedTopicFull,

@@ -38,6 +38,15 @@ func (c *Cleaner) InForce() (*Policy, pins.Grace) {
 	return &milder, pins.Grace{Below: below, Until: time.UnixMilli(untilMs)}
 }
 
+// inForceFor is InForce for a pass. The log below wanted has no grace, so it goes in whole batches.
+func (c *Cleaner) inForceFor(wanted int64) *Policy {
+	inForce, _ := c.InForce()
+	r := *inForce
+	segments := (wanted - c.Log.Min()) / c.Log.SegmentSize()
+	r.Batch = max(r.Batch, int(min(segments, int64(c.Policy.Load().Batch))))
+	return &r
+}
+
 // DeletesBelow estimates the log offset below which a policy deletes at a time, where it differs from a milder one.
 func (c *Cleaner) DeletesBelow(p, milder *Policy, atMs int64) (below int64) {
 	if c.Cold.Catalog().Active { // Local segments are only copies.

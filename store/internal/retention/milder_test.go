@@ -38,6 +38,8 @@ func TestOnlyUnreadMessagesWaitForAGrace(t *testing.T) {
 			p, waits := c.InForce()
 			check.Equal(t, name, waits.Below/segment, test.waitsBelow)
 			check.Equal(t, name+": the milder policy applies", p.Interval < 0, test.isMilder)
+			check.Equal(t, name+": the batch of a request", c.inForceFor(100*segment).Batch, present.Batch)
+			check.Equal(t, name+": the batch without one", c.inForceFor(0).Batch, p.Batch)
 		})
 	}
 }

@@ -189,12 +189,12 @@ func (c *Cleaner) Clean(manual bool) error {
 // pass is Clean with the bound of a request, or 0.
 func (c *Cleaner) pass(requested int64) error {
 	err := errors.Join(c.refreshPins(), c.Cold.FollowExpiry())
-	r, _ := c.InForce()
-	before := c.Log.Min()
-	d := c.decideNow(r, requested)
 	expired, _ := c.groupExpired()
 	wanted := max(requested, expired)
-	for range max(1, r.Batch) {
+	r := c.inForceFor(wanted)
+	before := c.Log.Min()
+	d := c.decideNow(r, requested)
+	for range max(1, c.Policy.Load().Batch) {
 		if !d.Remove && !d.Force && wanted <= before {
 			break
 		}
@@ -202,7 +202,7 @@ func (c *Cleaner) pass(requested int64) error {
 		again := deleted && d.Force && failure == nil
 		err = errors.Join(err, failure)
 		if deleted {
-			r, _ = c.InForce()
+			r = c.inForceFor(wanted)
 		}
 		d = c.decideNow(r, requested)
 		if !again {

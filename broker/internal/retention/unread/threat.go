@@ -43,11 +43,17 @@ func (s *Service) olderThan(hours, atMs int64) cutoff {
 
 // HasUnreadBelow reports whether unread messages go if the log is deleted below an offset.
 func (s *Service) HasUnreadBelow(phy int64) bool {
-	return len(s.count(s.owedInAll(), s.logBelow(phy)).Counts) > 0
+	const topicsAtOnce = 128 // Retention asks for each segment, and the first topics usually decide.
+	for topics := range slices.Chunk(s.Meta.Topics(), topicsAtOnce) {
+		if len(s.count(s.owedIn(topics), s.logBelow(phy)).Counts) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
-func (s *Service) owedInAll() (list []backlog) {
-	for _, t := range s.Meta.Topics() {
+func (s *Service) owedIn(topics []*body.TopicConfig) (list []backlog) {
+	for _, t := range topics {
 		if !s.Meta.IsSystemTopic(t.TopicName) && s.Meta.CanHide(t.TopicName) && !rocketmq.IsCompacted(t.Attributes) {
 			list = append(list, s.owedToEach(t.TopicName, "")...)
 		}
@@ -91,11 +97,11 @@ func (s *Service) threatOf(c grace.Change) Threat {
 	case milder.ColdStoreReservedTime != present.ColdStoreReservedTime && s.UsesColdStorage():
 		hours := max(int64(present.ColdStoreReservedTime), s.Meta.LongestReserveHours())
 		if former := int64(milder.ColdStoreReservedTime); former < 0 || hours < former {
-			return s.count(s.owedInAll(), s.olderThan(hours, c.UntilMs))
+			return s.count(s.owedIn(s.Meta.Topics()), s.olderThan(hours, c.UntilMs))
 		}
 	case c.Topic == "":
 		if below := s.DeletesBelow(milder, c.UntilMs); below > 0 {
-			return s.count(s.owedInAll(), s.logBelow(below))
+			return s.count(s.owedIn(s.Meta.Topics()), s.logBelow(below))
 		}
 	case t == nil || !c.Harms(t):
 	case c.Name == schema.Reserve:

@@ -441,7 +441,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A setting deletes unread messages of {{ $labels.consumer_group }} from {{ $labels.from }} on."
-          description: "To keep them, find the former value with `castor history`, and set it with `castor config set SETTING=VALUE` or `castor topic update TOPIC`."
+          description: "To keep them, find the former value with `castor history`, and set it with `castor config set SETTING=VALUE` or `castor topic update TOPIC`. To free the disk now, run `castor admin deleteExpiredCommitLog`."
 
       - alert: CastorCompactedTopicFull
         expr: max by (topic) (rocketmq_go_compacted_used_ratio) > 0.8
