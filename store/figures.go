@@ -62,8 +62,10 @@ func (s *Store) KnownTimeAt(q *queue.Queue, offset int64) int64 {
 			return estimate
 		}
 	}
-	// The queue or the caller may have yet to learn of an expiry.
-	if isGone := offset < q.Min() || s.cold.IsUnsettled(q); ms < 0 && isGone && !s.survives(q, offset) {
+	// The caller or the queue may have yet to learn of a deletion. Such a message is older than all others.
+	first, _ := q.LogBounds()
+	mayBeDeleted := ms < 0 && first < s.Log.Min()
+	if isGone := offset < q.Min() || mayBeDeleted; ms <= 0 && isGone && !s.survives(q, offset) {
 		return s.OldestTime()
 	}
 	return ms

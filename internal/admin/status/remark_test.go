@@ -12,9 +12,9 @@ import (
 func TestRemarksAreSummedAndBounded(t *testing.T) {
 	f := &findings{openDeadLetters: map[string]int64{"Declines": 1, "Other": 1}}
 	miss := adminext.Condition{Name: adminext.QuietMisses, Subject: "G", Detail: "T", Value: 20}
-	f.addRemarks([]adminext.Condition{miss, miss, {Name: adminext.DeadLetters, Subject: "Declines"}})
+	f.addRemarks("b", []adminext.Condition{miss, miss, {Name: adminext.DeadLetters, Subject: "Declines"}})
 	for i := range maxRemarksOfOneName + 2 {
-		f.addRemarks([]adminext.Condition{{Name: adminext.QuietLag, Subject: fmt.Sprint(i), Value: 99}})
+		f.addRemarks("b", []adminext.Condition{{Name: adminext.QuietLag, Subject: fmt.Sprint(i), Value: 99}})
 	}
 	var s Status
 	f.report(&s)

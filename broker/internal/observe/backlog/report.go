@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/store/queue"
 )
 
 // readBudget bounds the wait for ages in a report on named groups.
@@ -41,7 +42,7 @@ func (s *Service) Report(query adminext.BacklogQuery, allowed func(group string)
 	s.measure(query.Groups, allowed, func(p *pass, c *body.SubscriptionGroupConfig, g *group, positions []position) {
 		if r.ages == nil {
 			if r.ages = NewAges(clk, readBudget); len(query.Groups) > 0 {
-				r.ages.read = s.Inspect.Store.EstimateTimeAt
+				r.ages.read = s.readTime
 			}
 		}
 		b := r.describe(c, positions)
@@ -61,6 +62,15 @@ func (s *Service) Report(query adminext.BacklogQuery, allowed func(group string)
 		list = append(list, b)
 	})
 	return list
+}
+
+// readTime is KnownTimeAt for a caller that may wait for the disk.
+func (s *Service) readTime(q *queue.Queue, offset int64) int64 {
+	if ms := s.Inspect.Store.EstimateTimeAt(q, offset); ms > 0 {
+		return ms
+	}
+	s.Inspect.Store.SettleMin(q)
+	return s.Inspect.Store.KnownTimeAt(q, offset)
 }
 
 // describe returns the facts about a group that do not come from its offsets.
