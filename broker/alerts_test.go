@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,6 +12,8 @@ import (
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/rules"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/store/queue"
+	"github.com/castor-mq/castor/store/state"
 )
 
 // conditions leaves out the disk, which the test does not control.
@@ -26,17 +27,9 @@ func (p *peer) conditions() string {
 	return strings.Join(texts, "; ")
 }
 
-// racingClock is ahead by an offset, which grows by a step whenever it is read in milliseconds.
-type racingClock struct {
-	clock.Real
-	offsetMs, stepMs atomic.Int64
-}
-
-func (c *racingClock) NowMs() int64 { return c.Real.NowMs() + c.offsetMs.Add(c.stepMs.Load()) }
-
 // startLagging returns a broker with a message that the group G has not consumed.
-func startLagging(t *testing.T, keys map[string]string) (*testBroker, *racingClock) {
-	b, clk := newTestBroker(t, clock.Real{}, keys), &racingClock{}
+func startLagging(t *testing.T, keys map[string]string) (*testBroker, *shiftedClock) {
+	b, clk := newTestBroker(t, clock.Real{}, keys), &shiftedClock{}
 	b.prepare = func(b *Broker) { b.gauges.Clock = clk }
 	b.start()
 	b.client.send("T", 0, "waiting")
@@ -49,7 +42,7 @@ func TestAlertsNeedNoExporter(t *testing.T) {
 	t.Parallel()
 	b, clk := startLagging(t, quickChecks(nil))
 	check.Equal(t, "at first", b.client.conditions(), "")
-	clk.offsetMs.Store((11 * time.Minute).Milliseconds())
+	clk.stepMs.Store((11 * time.Minute).Milliseconds())
 	b.stats.DeadLettered("G", "T")
 	b.client.begin("undecided")
 	b.connect().joinProducers("P")
@@ -73,11 +66,13 @@ func TestAlertsNeedNoExporter(t *testing.T) {
 	}
 }
 
-func TestLagThatTakesTooLongIsNotZero(t *testing.T) {
+func TestLagWhoseAgeCannotBeReadIsNotZero(t *testing.T) {
 	t.Parallel()
-	b, clk := startLagging(t, map[string]string{"metricsExporterType": "PROM", "metricsPromExporterPort": "0",
+	b, _ := startLagging(t, map[string]string{"metricsExporterType": "PROM", "metricsPromExporterPort": "0",
 		"metricsExporterCompat": "true"})
-	clk.stepMs.Store(3000)
+	noRecord := queue.Unit{Phy: 1 << 40, Size: 100}
+	check.NoError(t, b.store.Queues.GetOrCreate("T", 1).Put(0, noRecord))
+	check.NoError(t, b.commit(state.OffsetPut("G", "T", 1, 0)))
 	check.Equal(t, "conditions", b.client.conditions(), "CastorMetricsIncomplete")
 	for name, value := range b.scraped() {
 		if strings.Contains(name, `group="G"`) && strings.Contains(name, "latency") ||
@@ -106,7 +101,7 @@ func TestAlertsAreNotShownToTenants(t *testing.T) {
 func TestTopicThatAGroupHasLeftIsNoLag(t *testing.T) {
 	t.Parallel()
 	b, clk := startLagging(t, nil)
-	clk.offsetMs.Store((11 * time.Minute).Milliseconds())
+	clk.stepMs.Store((11 * time.Minute).Milliseconds())
 	check.Equal(t, "while subscribed", b.client.conditions(), unreadLag)
 	b.client.beat(consumerBeat("c", "G", "Other"))
 	check.Equal(t, "with another subscription", b.client.conditions(), "")

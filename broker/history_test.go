@@ -358,7 +358,7 @@ func TestAChangeWaitsOnlyBrieflyForItsEvent(t *testing.T) {
 		heal := g.master.cutOff(g.replica.Addr(), g.controller) // Nobody tells it that the replica is gone.
 		began := time.Now()
 		g.master.setKeys("allAckInSyncStateSet=false")
-		if took := time.Since(began); took >= 2*time.Second {
+		if took := time.Since(began); took >= 3*time.Second { // The master waits 2 s for the controllers.
 			t.Errorf("the answer took %v", took)
 		}
 		heal()

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -34,6 +35,15 @@ type nearlyFull struct{ vfs.Unsynced }
 
 func (nearlyFull) Usage(string) (total, avail int64, err error) { return 100 << 30, 18 << 30, nil }
 
+// isBackground reports whether the goroutine serves neither a request nor a scrape.
+func isBackground() bool {
+	var callers [64]uintptr
+	return !slices.ContainsFunc(callers[:runtime.Callers(0, callers[:])], func(pc uintptr) bool {
+		name := runtime.FuncForPC(pc).Name()
+		return strings.Contains(name, "/remoting.") || strings.Contains(name, "/metrics.")
+	})
+}
+
 func startCold(t *testing.T, topics int) *coldBroker {
 	b := &coldBroker{testBroker: startBroker(t, map[string]string{
 		"mappedFileSizeCommitLog": "131072", "maxMessageSize": "4096", "scrubBytesPerSecond": "0",
@@ -51,7 +61,7 @@ func startCold(t *testing.T, topics int) *coldBroker {
 		check.NoError(t, b.commit(state.OffsetPut(group, fmt.Sprint("T", i/4), i%4, 1)))
 	}
 	b.disk = vfs.Faulty(nearlyFull{}, func(op vfs.Op, _ string, _, _ int64) error {
-		if op == vfs.OpReadAt || op == vfs.OpReadDir || op == vfs.OpOpen {
+		if isRead := op == vfs.OpReadAt || op == vfs.OpReadDir || op == vfs.OpOpen; isRead && !isBackground() {
 			b.reads.Add(1)
 		}
 		return nil
@@ -74,7 +84,7 @@ func (b *coldBroker) readAll(name string) (count int, sum float64) {
 	return len(series), sum
 }
 
-// walk counts the reads of each request. The background reads nothing meanwhile, because little time passes.
+// walk counts the reads of each request.
 func (b *coldBroker) walk() map[code.Request]int64 {
 	s := &scene{variables: []string{"$T", "T0", "$G", "G0", "$C", "C", "$P", "P", "$N", "N", "$M", b.first.MsgID}}
 	s.set("$O", check.Must(b.store.Queues.Get("T0", 0).At(0)).Phy)
@@ -116,7 +126,7 @@ func TestReadsOfARequestDoNotGrowWithTheStore(t *testing.T) {
 					b := startCold(t, topics)
 					synctest.Wait()
 					b.reads.Store(0)
-					b.readAll("rocketmq_go_log_io_seconds") // Reads take no time here, so the allowance is large.
+					b.readAll("rocketmq_go_log_io_seconds")
 					scrapes[i] = b.reads.Load()
 					counts[i] = b.walk()
 				})
@@ -126,11 +136,14 @@ func TestReadsOfARequestDoNotGrowWithTheStore(t *testing.T) {
 	if !walked {
 		return
 	}
-	const bisection = 8 // The reads that a few more steps take.
+	// Package lookup allows 256 figures of three reads at once, because a read takes no time here. That is less
+	// than one read for each queue of the larger store.
+	const allowance = 3*256 + 32
 	check.Equal(t, "the reads of a scrape", scrapes[1], scrapes[0])
+	check.Equal(t, "reads are counted", scrapes[0] > 0 && counts[0][code.ViewMessageByID] > 0, true)
 	for rc, large := range counts[1] {
 		small := counts[0][rc]
-		if grows := large > small+bisection; grows != (growingReads[rc] != "") || large > 100 && !grows {
+		if grows := large > max(small, allowance); grows != (growingReads[rc] != "") {
 			t.Errorf("%s reads %d and then %d times; its listed reason is %q", rc, small, large, growingReads[rc])
 		}
 	}

@@ -33,3 +33,12 @@ func TestGroupsAtOneMessageShareItsAge(t *testing.T) {
 	check.Equal(t, "the ages", [...]int64{ages.Ms(p, 0), ages.Ms(p, 1), ages.Ms(p, 0)}, [...]int64{4000, 3999, 4000})
 	check.Equal(t, "reads", reads, 2)
 }
+
+func TestAgeOfASumIsNotReadAfterTheDeadline(t *testing.T) {
+	clk := clock.NewManual(time.UnixMilli(5000))
+	p := &kind.Position{End: 1, StoredMs: func(*queue.Queue, int64) int64 { return 1000 }}
+	ages := NewAges(clk, time.Second)
+	check.Equal(t, "in time", ages.Ms(p, 0), 4000)
+	clk.Advance(2 * time.Second)
+	check.Equal(t, "too late", ages.Ms(p, 0), verdict.UnknownAge)
+}
