@@ -19,7 +19,7 @@ import (
 // application is the consumer group G on a broker that has one message in each of two queues of T.
 type application struct {
 	*testBroker
-	ages *racingClock
+	ages *shiftedClock
 }
 
 // unreadLag has the alerts of a group that is online and does not pull.
@@ -29,13 +29,13 @@ const unreadLag = "CastorConsumerLagging G T; CastorQueuesUnread G T"
 const noted = 21 * time.Second
 
 func startApplication(t *testing.T) application {
-	a := application{newTestBroker(t, clock.Real{}, nil), &racingClock{}}
+	a := application{newTestBroker(t, clock.Real{}, nil), &shiftedClock{}}
 	a.prepare = func(b *Broker) { b.gauges.Clock = a.ages }
 	a.start()
 	a.client.ok(code.UpdateAndCreateTopic, newTopic("T", 2), nil)
 	a.client.send("T", 0, "a")
 	a.client.send("T", 1, "b")
-	a.ages.offsetMs.Store((11 * time.Minute).Milliseconds())
+	a.ages.stepMs.Store((11 * time.Minute).Milliseconds())
 	return a
 }
 
@@ -213,7 +213,7 @@ func TestStoppedGroupThatNeverCommitsIsJudgedByItsPulls(t *testing.T) {
 				a.define(nil)
 				c.live(a, a.join("c", body.ConsumeActively))
 				time.Sleep(noted)
-				a.ages.offsetMs.Store((60 * time.Hour).Milliseconds())
+				a.ages.stepMs.Store((60 * time.Hour).Milliseconds())
 				check.Equal(t, "alerts", a.alerts(), c.want)
 			})
 		})

@@ -15,7 +15,7 @@ import (
 
 // Package mqadmin parses the options of these commands, whose work no daily command does.
 var rareRemedies = strings.Fields(`addWritePerm assignBrokerName cleanBrokerMetadata deleteKvConfig dismissConflicts
-	forgetProxy giveUpColdObject joinCluster resumeCheckHalfMessage reviveQuorum`)
+	deleteExpiredCommitLog forgetProxy giveUpColdObject joinCluster resumeCheckHalfMessage reviveQuorum`)
 
 func TestEveryRemedyOfAnAlertParses(t *testing.T) {
 	for _, line := range manual.Remedies(t) {
