@@ -104,7 +104,8 @@ func (s *Store) walkKeys(q keywalk.Query, f func(keywalk.Step) bool) error {
 	seen := map[int64]bool{}
 	more := true
 	visit := func(step keywalk.Step) bool {
-		if step.Hit = step.Hit && !seen[step.Phy]; step.Hit {
+		step.Hit = step.Hit && !seen[step.Phy]
+		if step.Hit {
 			seen[step.Phy] = true
 		}
 		more = f(step)

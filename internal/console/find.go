@@ -121,7 +121,8 @@ func findMessages(r *request) error {
 		if g.ReachedMs != 0 {
 			cause = r.join(cause, r.T("It was searched back to %s.", r.formatTime(g.ReachedMs)))
 		}
-		if at, asked := options.From[g.Broker]; g.Resume != 0 || asked && g.Cause == adminext.Unreachable {
+		at, asked := options.From[g.Broker]
+		if mustRepeat := asked && g.Cause == adminext.Unreachable; g.Resume != 0 || mustRepeat {
 			rest[g.Broker] = cmp.Or(g.Resume, rest[g.Broker], at)
 		}
 		r.notify(caution, "The search is incomplete.", r.join(g.Broker+": "+cause, r.sentence(g.Detail)))

@@ -76,7 +76,8 @@ func (q *Queue) firstFrom(logMin int64) (offset, phy int64, err error) {
 	if top, last := q.end(); last.below(logMin) {
 		return top, logMin, nil
 	}
-	offset, per := q.Min(), q.set.perFile()
+	offset = q.Min()
+	per := q.set.perFile()
 	if r, err := q.openReader(offset / per * per); err == nil { // The search reuses the open file.
 		defer q.release(r)
 	}

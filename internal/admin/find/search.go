@@ -72,8 +72,10 @@ func (o Options) askInRounds(
 	report := &Report{Gaps: []adminext.Gap{}}
 	known := map[adminext.Place]bool{}
 	for {
-		if q.WithinMs = 0; len(roundsMs) > 0 {
-			q.WithinMs, roundsMs = roundsMs[0], roundsMs[1:]
+		q.WithinMs = 0
+		if len(roundsMs) > 0 {
+			q.WithinMs = roundsMs[0]
+			roundsMs = roundsMs[1:]
 		}
 		round, err := askAll(ctx, c, groups, q, o.From)
 		if err != nil {
@@ -90,7 +92,8 @@ func (o Options) askInRounds(
 		o.From = map[string]int64{}
 		var rest []adminext.Gap
 		for _, g := range round.Gaps {
-			if g.Resume != 0 && (o.All || g.Cause == adminext.TooSlow && len(roundsMs) > 0) {
+			hasRoundLeft := g.Cause == adminext.TooSlow && len(roundsMs) > 0
+			if goesOn := o.All || hasRoundLeft; g.Resume != 0 && goesOn {
 				o.From[g.Broker] = g.Resume
 				rest = append(rest, g)
 			} else if !slices.Contains(report.Gaps, g) {
@@ -244,7 +247,8 @@ func addCopies(
 		return g.Resume != 0 || g.Cause == adminext.TooMany
 	})
 	cut := partial || q.BeginMs != 0 || q.EndMs != 0
-	if _, _, idErr := message.ParseID(q.Key); len(groups) == 1 || idErr != nil && !cut {
+	_, _, idErr := message.ParseID(q.Key)
+	if isWholeByKey := idErr != nil && !cut; len(groups) == 1 || isWholeByKey {
 		return nil
 	}
 	asked := map[identity]bool{}
@@ -270,7 +274,8 @@ func addCopies(
 		}
 		// A group that has failed would delay each of the remaining queries.
 		for _, g := range more.Gaps {
-			g.Resume, g.ReachedMs = 0, 0 // They belong to another query.
+			g.Resume = 0
+			g.ReachedMs = 0 // They belong to another query.
 			covers := func(old adminext.Gap) bool { return old.Broker == g.Broker && old.Resume == 0 }
 			if !slices.ContainsFunc(r.Gaps, covers) {
 				r.Gaps = append(r.Gaps, g)

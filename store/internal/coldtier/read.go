@@ -194,7 +194,8 @@ func (t *Tier) WalkKeys(q keywalk.Query, f func(keywalk.Step) bool) error {
 	more := true
 	previous := int64(math.MaxInt64)
 	visit := func(s keywalk.Step) bool {
-		if s.Hit = s.Hit && s.Phy < previous; s.Hit { // The two indexes can overlap.
+		s.Hit = s.Hit && s.Phy < previous
+		if s.Hit { // The two indexes can overlap.
 			previous = s.Phy
 		}
 		more = f(s)

@@ -67,7 +67,8 @@ func (r *Repairer) Scrub(ctx context.Context, rate func() int64, survivors Scrub
 		case <-timer.C:
 			timer.Reset(c.step(r.Clock.Now(), rate()))
 			r.Bookmark(func(b *Bookmark) {
-				if b.Segment = c.resumeAt; c.at < c.to {
+				b.Segment = c.resumeAt
+				if c.at < c.to {
 					b.Segment = r.Log.SegmentBase(c.at)
 				}
 			})

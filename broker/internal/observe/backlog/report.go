@@ -41,7 +41,8 @@ func (s *Service) Report(query adminext.BacklogQuery, allowed func(group string)
 	}
 	s.measure(query.Groups, allowed, func(p *pass, c *body.SubscriptionGroupConfig, g *group, positions []position) {
 		if r.ages == nil {
-			if r.ages = NewAges(clk, readBudget); len(query.Groups) > 0 {
+			r.ages = NewAges(clk, readBudget)
+			if len(query.Groups) > 0 {
 				r.ages.read = s.readTime
 			}
 		}
@@ -115,7 +116,8 @@ func (r *report) describe(config *body.SubscriptionGroupConfig, positions []posi
 // addQueue sets the age of a position and adds it to the group's figures.
 func (r *report) addQueue(b *adminext.Backlog, p *position, pass *pass) {
 	if p.head != nil {
-		if p.AgeMs = r.ages.Ms(&p.Position, p.Offset); p.AgeMs == verdict.UnknownAge {
+		p.AgeMs = r.ages.Ms(&p.Position, p.Offset)
+		if p.AgeMs == verdict.UnknownAge {
 			p.AgeMs = adminext.UnknownAge
 		}
 	}

@@ -39,12 +39,14 @@ func (x *search) collect(f *family) {
 				q.Topics = append(q.Topics, topic)
 			}
 		}
-		originals, beyond := 0, 0
+		originals := 0
+		beyond := 0
 		visit := func(s keywalk.Step, r *record) bool {
 			if r != nil && r.isCopyOf(first, x.Meta) {
 				firstIsIndexed = firstIsIndexed || r.Position == first.Position
 				if r.group == "" {
-					sent, beyond = s.At, 0
+					sent = s.At
+					beyond = 0
 				}
 				isOriginal := r.group == "" && r.StoredIn == f.topic
 				if isOriginal {
@@ -57,12 +59,15 @@ func (x *search) collect(f *family) {
 			if firstIsIndexed && 0 <= s.At && s.At < min(sent, f.oldest.At) {
 				beyond++
 			}
-			return beyond < minSteps && (originals < maxOriginals || s.At > first.Position)
+			hasRoom := originals < maxOriginals || s.At > first.Position
+			return beyond < minSteps && hasRoom
 		}
 		// The loss of older keys cannot hide what has become of the message.
 		if err := x.each(q, visit); err != nil {
 			x.report(err)
-			q.BeginMs, originals, beyond = first.StoredMs, 0, 0
+			q.BeginMs = first.StoredMs
+			originals = 0
+			beyond = 0
 			f.incomplete = f.incomplete || x.each(q, visit) != nil
 		}
 		if originals >= maxOriginals {
@@ -111,7 +116,8 @@ func (x *search) each(q keywalk.Query, f func(keywalk.Step, *record) bool) (fail
 		if x.Clock.Now().After(x.deadline) {
 			failure = errTooSlow
 		} else if r != nil {
-			if reads[r.StoredIn]++; reads[r.StoredIn] == maxReads {
+			reads[r.StoredIn]++
+			if reads[r.StoredIn] == maxReads {
 				failure = errTooMany
 			}
 		}

@@ -265,14 +265,18 @@ func (x *search) pacer() func(keywalk.Step) bool {
 		}
 		reached = s.At
 		now := x.Clock.Now()
-		if steps++; steps == 1 {
-			start, turn, x.deadline = now, now, now.Add(totalTime)
+		steps++
+		if steps == 1 {
+			start = now
+			turn = now
+			x.deadline = now.Add(totalTime)
 		}
 		if isLong && now.Sub(turn) >= turnTime {
 			clock.Pause(context.Background(), turnTime)
 			turn = x.Clock.Now()
 		}
-		return now.Sub(start) <= within || steps <= minSteps && now.Sub(start) <= seedTime
+		hasJustBegun := steps <= minSteps && now.Sub(start) <= seedTime
+		return now.Sub(start) <= within || hasJustBegun
 	}
 }
 
