@@ -44,8 +44,9 @@ func (s *Service) olderThan(hours, atMs int64) cutoff {
 // HasUnreadBelow reports whether unread messages go if the log is deleted below an offset.
 func (s *Service) HasUnreadBelow(phy int64) bool {
 	const topicsAtOnce = 128 // Retention asks for each segment, and the first topics usually decide.
+	firstKept := s.firstKeptOffsets()
 	for topics := range slices.Chunk(s.Meta.Topics(), topicsAtOnce) {
-		if len(s.count(s.owedIn(topics), s.logBelow(phy)).Counts) > 0 {
+		if len(s.countUnkept(s.owedIn(topics), s.logBelow(phy), firstKept).Counts) > 0 {
 			return true
 		}
 	}
@@ -64,10 +65,19 @@ func (s *Service) owedIn(topics []*body.TopicConfig) (list []backlog) {
 // count counts, by consumer group, the messages of some backlogs that lie below a cutoff, and that the present
 // values do not keep.
 func (s *Service) count(list []backlog, below cutoff) Threat {
+	return s.countUnkept(list, below, s.firstKeptOffsets())
+}
+
+// firstKeptOffsets returns the offset from which the present values keep each queue. It walks all kept topics.
+func (s *Service) firstKeptOffsets() map[*queue.Queue]int64 {
 	firstKept := map[*queue.Queue]int64{}
 	for _, b := range s.backlogs() {
 		firstKept[b.Queue] = s.keptFrom(b.Queue, b.from)
 	}
+	return firstKept
+}
+
+func (s *Service) countUnkept(list []backlog, below cutoff, firstKept map[*queue.Queue]int64) Threat {
 	t := Threat{Counts: map[string]int64{}}
 	for _, b := range list {
 		low, _ := s.Store.MinOffset(b.Queue) // What is not restored yet is not in this log.
