@@ -92,7 +92,7 @@ func (b *coldBroker) walk() map[code.Request]int64 {
 		{code: code.UpdateBrokerConfig, body: "fileReservedTime=0"},
 		{code: code.ListOwnTopics, fields: usage.Field + "=" + usage.All},
 	}
-	for _, text := range []string{noBody, usualBody} { // Without a body, some requests concern everything.
+	for _, text := range []string{noBody, usualBody} { // Without a body, some requests concern all groups.
 		for _, rc := range rpc.Codes() {
 			if !slices.Contains(requestsOfServers, rc) {
 				cases = append(cases, routeCase{code: rc, body: text})

@@ -27,7 +27,7 @@ func Search(ctx context.Context, c *adminclient.Client, q Query) (*Report, error
 	return Options{}.Search(ctx, c, q)
 }
 
-// Options say which part of a large store is searched. By default it is what the brokers reach in 3 s.
+// Options say which part of a large store is searched. By default each broker searches for 3 s.
 type Options struct {
 	// From, unless it is empty, names the broker groups to search, each with the Resume of its gap.
 	From map[string]int64

@@ -12,7 +12,7 @@ import (
 )
 
 // fewSearches is the number of queues that DropExpired searches itself. More would hold up the next deletion
-// and crowd out the log. Whoever needs the Min of a queue before its turn calls Settle.
+// and crowd out the log. A reader that needs the Min of a queue before its turn calls Settle.
 const fewSearches = 128
 
 // DropExpired removes the queue units and index files of messages that are in neither tier.

@@ -21,7 +21,7 @@ const (
 )
 
 // spreadStep returns how many queues the next step writes, and the least time that it takes. grown is the growth
-// of the log since the first step, as a share of what calls for a sync. All queues are due at a half.
+// of the log since the first step, as a share of syncBytes or syncRecords. All queues are due when it reaches 0.5.
 func spreadStep(all, left int, grown float64) (n int, least time.Duration) {
 	if behind := left - int(float64(all)*(1-2*min(grown, 1))); behind > leastStep {
 		return min(behind, left, mostStep), 0

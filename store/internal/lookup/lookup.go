@@ -154,7 +154,7 @@ func (c *Cache[K]) readNext() bool {
 	return true
 }
 
-// sweep drops the figures that nobody wants any more, and the failures, which are then tried again.
+// sweep drops the figures that no report asks for any more, and the failures, which are then tried again.
 func (c *Cache[K]) sweep(now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
