@@ -30,6 +30,7 @@ from tests.lib.suites import Suite, exit_on_sigterm
 CONSUMER_CONNECTIONS, CONSUME_STATS, BROKER_STATS = 203, 208, 315
 ALONE_SECONDS, BESIDE_SECONDS, BACKGROUND_SECONDS = 8, 15, 0.3
 SHARED_SECONDS = 5  # Within this time, a call could use the answer to an earlier one.
+TURNS = 3  # The ratio of a single turn varies threefold when the three hosts share two processors.
 NOISE_SECONDS = 0.1  # A quicker call counts as taking this long.
 PAGES = "", "topics", "groups", "disks", "topic?topic=t1", "group?group=g1"
 
@@ -38,6 +39,7 @@ class Run(Company):
     """Collects what the present case has missed, so that one miss hides no other figure."""
 
     missed: list[str]
+    beside_ms: list[float]
     alone_ms: tuple[float, ...] = ()
 
     def figure(self, what: str, value: float, floor: float | None = None, aim: float | None = None) -> None:
@@ -77,14 +79,17 @@ class Run(Company):
                 self.fault(f"{what}: elections", self.epoch() - epoch)
 
     @contextlib.contextmanager
-    def beside(self, what: str) -> Iterator[None]:
-        """Compares the sends during a block with sends alone."""
+    def beside(self, what: str, turns: int = 1) -> Iterator[None]:
+        """Compares the sends during a block with sends alone. The last of its turns judges their median."""
         with self.phase("alone") as alone:
             time.sleep(ALONE_SECONDS)
         with self.phase(f"beside {what}") as beside:
             yield
         self.alone_ms += (alone["p99_ms"],)  # One slow turn alone must not hide a miss.
-        self.figure("p99 against alone", beside["p99_ms"] / statistics.median_low(self.alone_ms), 5, 1.5)
+        self.beside_ms.append(beside["p99_ms"])
+        if len(self.beside_ms) == turns:
+            ratio = statistics.median(self.beside_ms) / statistics.median_low(self.alone_ms)
+            self.figure("p99 against alone", ratio, 5, 1.5)
 
 
 def timed(action: Callable[[], object]) -> float:
@@ -109,8 +114,8 @@ def cold_and_warm(run: Run, what: str, call: Callable[[], object], undo: Callabl
         reads, seconds = measure(lambda: time.sleep(BACKGROUND_SECONDS))
         return reads / seconds
 
-    with run.phase(what, rate=0):
-        try:
+    def turn() -> tuple[float, float]:
+        with run.phase(what, rate=0):
             time.sleep(SHARED_SECONDS)
             before, (reads, cold), after = background(), measure(call), background()
             undo()
@@ -121,13 +126,18 @@ def cold_and_warm(run: Run, what: str, call: Callable[[], object], undo: Callabl
                 run.limit(cloud_disk.CLOUD)
             time.sleep(SHARED_SECONDS)
             warm, rate = timed(call), max(before, after)
-            print(f"  {what}: {cold:.2f} s cold, {warm:.2f} s warm; {reads} reads, background {rate:.0f} a second")
-            run.figure(f"{what}: own reads", max(round(reads - rate * cold), 0), 100, 0)
-            run.figure(f"{what}: cold against warm", max(cold, NOISE_SECONDS) / max(warm, NOISE_SECONDS), 2, 1.1)
-        except (Failed, OSError) as error:
-            run.fault(what, error)
-            run.limit(cloud_disk.UNLIMITED)  # Work that the broker goes on with must not burden the next call.
-            time.sleep(2)
+            undo()
+        print(f"  {what}: {cold:.2f} s cold, {warm:.2f} s warm; {reads} reads, background {rate:.0f} a second")
+        return max(round(reads - rate * cold), 0), max(cold, NOISE_SECONDS) / max(warm, NOISE_SECONDS)
+
+    try:
+        own, ratios = zip(*(turn() for _ in range(TURNS)), strict=True)
+        run.figure(f"{what}: own reads", statistics.median(own), 100, 0)
+        run.figure(f"{what}: cold against warm", statistics.median(ratios), 2, 1.1)
+    except (Failed, OSError) as error:
+        run.fault(what, error)
+        run.limit(cloud_disk.UNLIMITED)  # Work that the broker goes on with must not burden the next call.
+        time.sleep(2)
         undo()
 
 
@@ -207,9 +217,10 @@ def exporter(run: Run) -> None:
 
 
 def replay(run: Run) -> None:
-    with run.beside("a replay"):
-        master, places = run.master(), list(itertools.product(range(run.topics), range(0, run.depth, 32)))
-        run.figure("replay, MB/s", crawl(len(places), lambda n: pull_each_queue(master, *places[n], 32), 4) / 1e6)
+    master, places = run.master(), list(itertools.product(range(run.topics), range(0, run.depth, 32)))
+    for _ in range(TURNS):
+        with run.beside("a replay", TURNS):
+            run.figure("replay, MB/s", crawl(len(places), lambda n: pull_each_queue(master, *places[n], 32), 4) / 1e6)
 
 
 def create(run: Run) -> None:
@@ -355,7 +366,7 @@ def perform(run: Run, name: str, profile_seconds: int) -> None:
         (run.directory / f"{name}.pprof").write_bytes(reply.body)
 
     print(f"{name}, at a load average of {os.getloadavg()[0]:.1f}")
-    run.missed = []
+    run.missed, run.beside_ms = [], []
     run.limit(cloud_disk.UNLIMITED)
     run.heal()
     profiler = threading.Thread(target=profile if profile_seconds else None, daemon=True)
