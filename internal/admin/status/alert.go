@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -186,20 +185,7 @@ func (f *findings) newAlert(c adminext.Condition) Alert {
 		rule.Remedy = rule.OfflineRemedy
 	}
 	a.Summary = reasonf(cmp.Or(rule.Format, "%s has an alert that only a newer castor can describe."), values...)
-	a.Remedy = Reason{Text: rule.Remedy, ID: rule.Remedy}
-	if rule.Attribute != "" {
-		a.Remedy = reasonf("%v If this is intended, run `castor consumer update GROUP -attribute %s=false`.",
-			a.Remedy, rule.Attribute)
-	}
-	if rule.Operands == nil {
-		rule.Operands = []string{"GROUP", "TOPIC"}
-	}
-	names := []string{c.Subject, cmp.Or(f.argText(alertrule.DetailHead, c), c.Subject)}
-	for i, words := range rule.Operands {
-		before := strings.TrimRightFunc(words, unicode.IsUpper)
-		a.Remedy.Operands = append(a.Remedy.Operands, " "+words, " "+before+shellWord(names[i]))
-	}
-	a.Remedy.Text = a.Remedy.Fill(a.Remedy.Text)
+	a.Remedy = f.remedy(rule, c)
 	return a
 }
 

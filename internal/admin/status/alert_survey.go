@@ -26,6 +26,7 @@ const (
 
 // findings collects the cases of the shipped rules. Here every condition has a subject.
 type findings struct {
+	survey     survey // It has the names for the remedies.
 	conditions []adminext.Condition
 	causes     map[caseID][]caseID // By effect, beyond those of the rules.
 	unchecked  []Reason

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/identity"
@@ -474,7 +475,7 @@ func TestEachReplicaIDIsListed(t *testing.T) {
 	w.set.NotInSyncReplicas = []body.ReplicaIdentity{{BrokerID: 4, BrokerAddress: "b1", Alive: true}}
 	lines := replicas(w)
 	check.Equal(t, "the old and the new id", lines[0]+"; "+lines[3], "1 b1 true true; 4 b1 false false")
-	check.Equal(t, "a name in a command", shellWord("it's; ls"), `'it'\''s; ls'`)
+	check.Equal(t, "a name in a command", adminclient.ShellWord("it's; ls"), `'it'\''s; ls'`)
 }
 
 func TestSecondQuorumThatIsSilentIsListed(t *testing.T) {
@@ -508,6 +509,6 @@ func TestRemediesNameTheirOwnOperands(t *testing.T) {
 		}
 	}
 	f(adminext.MessagesMissed, "g", "t"+adminext.DetailSeparator+"retention", "unsubscribe g -topic t`")
-	f(adminext.KeptShareFilling, "t", "g", "unsubscribe g -topic t`", "update t -keep-for GROUP`")
+	f(adminext.KeptShareFilling, "t", "g", "unsubscribe g -topic t`", "update t -keep-for OTHER_GROUP`")
 	f(adminext.DeletionPending, "g", "2027-01-02T11:59:29Z", "update TOPIC`")
 }

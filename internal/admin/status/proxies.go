@@ -41,7 +41,9 @@ type ProxyStatus struct {
 }
 
 // ForgetCommand returns the command that ends the alert about the proxy.
-func (p ProxyStatus) ForgetCommand() string { return "mqadmin forgetProxy -p " + shellWord(p.Name) }
+func (p ProxyStatus) ForgetCommand() string {
+	return "mqadmin forgetProxy -p " + adminclient.ShellWord(p.Name)
+}
 
 // heardReport is the newest report of a process, and the broker that has it.
 type heardReport struct {

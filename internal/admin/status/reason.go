@@ -14,12 +14,9 @@ type Reason struct {
 	// of a server, which arrive as a finished sentence.
 	ID   string
 	Args []any // Each is a name, a number or another Reason.
-	// Operands has pairs of a placeholder in the commands of ID, and of its value.
-	Operands []string
-}
 
-// Fill puts the operands into the sentence, or into its translation.
-func (r Reason) Fill(text string) string { return strings.NewReplacer(r.Operands...).Replace(text) }
+	operands operands // Only a remedy has them.
+}
 
 func reasonf(id string, args ...any) Reason { return Reason{fmt.Sprintf(id, args...), id, args, nil} }
 

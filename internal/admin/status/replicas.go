@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -166,17 +165,9 @@ func (q QuorumStatus) isOfHosts() bool {
 // the host of a stale id still runs.
 func removeCommand(q QuorumStatus, g *GroupStatus, r ReplicaStatus) string {
 	if host, _, err := net.SplitHostPort(r.Addr); err == nil && !r.Stale && q.isOfHosts() {
-		return fmt.Sprintf("castor host replace %s NEW_HOST", shellWord(host))
+		return fmt.Sprintf("castor host replace %s NEW_HOST", adminclient.ShellWord(host))
 	}
 	return fmt.Sprintf("mqadmin cleanBrokerMetadata -a %s -c %s -bn %s -b %d",
-		shellWord(q.Leader), shellWord(cmp.Or(g.Cluster, "CLUSTER")), shellWord(g.Name), r.ID)
-}
-
-var plainWord = regexp.MustCompile(`^[\w.:%-]+$`)
-
-func shellWord(s string) string {
-	if plainWord.MatchString(s) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+		adminclient.ShellWord(q.Leader), adminclient.ShellWord(cmp.Or(g.Cluster, "CLUSTER")),
+		adminclient.ShellWord(g.Name), r.ID)
 }

@@ -207,6 +207,7 @@ func (s *survey) assess() *Status {
 	st := &Status{Problems: []Reason{}, NameServers: s.nameServers, Quorums: []QuorumStatus{}, Groups: []GroupStatus{}}
 	st.DrainedHosts = s.drainedHosts
 	f := &findings{causes: map[caseID][]caseID{}, openDeadLetters: map[string]int64{}, deadLettersComplete: true}
+	f.survey = *s
 	f.pods = s.podTable()
 	for _, q := range s.quorums {
 		st.Quorums = append(st.Quorums, q.QuorumStatus)

@@ -8,7 +8,8 @@
 //  2. Unless it has a Gauge, detect it without Prometheus: in broker/internal/observe/alerts if it reads a
 //     broker's metrics, and otherwise in the survey of the status.
 //  3. Translate its Format and its Remedy in internal/console/assets/zh.
-//  4. Run make generate.
+//  4. Rehearse its remedy in tests/cluster/drills.
+//  5. Run make generate.
 //
 // A test fails for each step that is left out.
 package alertrule
@@ -100,8 +101,9 @@ type Rule struct {
 	// castor, in backquotes.
 	Meaning, Remedy string
 	See             []string
-	// Operands has the words of Remedy for which the status puts the subject and the detail. If it is nil, they
-	// are GROUP and TOPIC, and a subject without a detail stands for both.
+	// Operands has the placeholders of Remedy for the subject, and for the head and the tail of the detail. If it is
+	// nil, they are GROUP and TOPIC. ADDRESS also stands for the subject. Package status finds further names, and
+	// leaves out a sentence whose placeholder has no name in the case at hand.
 	Operands []string
 	// These replace Format and Remedy for a consumer group that is offline, if they are set.
 	OfflineFormat, OfflineRemedy string
@@ -177,7 +179,7 @@ type Group struct {
 // Groups holds every rule, in the order of alerts.yml.
 var Groups = []Group{
 	{"castor-availability", availability},
-	{"castor-storage", storage},
+	{"castor-storage", slices.Concat(storage, histories)},
 	{"castor-consumers", consumers},
 	{"castor-mirror", mirror},
 }

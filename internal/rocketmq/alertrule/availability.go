@@ -84,6 +84,7 @@ var availability = []Rule{
 	},
 	{
 		Name:     adminext.GroupRefusesSends,
+		Operands: []string{"NAME"},
 		Severity: Critical,
 		Comment:  "This rule and the next also fire when all processes are gone, for up to a day.",
 		Expr: `

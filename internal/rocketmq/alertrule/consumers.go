@@ -206,7 +206,7 @@ var consumers = []Rule{
 	},
 	{
 		Name:     adminext.KeptShareFilling,
-		Operands: []string{"TOPIC", "unsubscribe GROUP"},
+		Operands: []string{"TOPIC", "GROUP"},
 		Severity: Warning,
 		Expr:     `max by (cluster, topic, consumer_group) ($gauge) > $limit`,
 		Gauge:    "rocketmq_go_kept_used_ratio",
@@ -218,7 +218,7 @@ var consumers = []Rule{
 		Args:     []Arg{PercentRoundedDown, Detail},
 		Meaning:  "[Kept messages](disks.md#keeping-unread-messages) take over half of their share of the disk.",
 		Remedy: "Start or repair that consumer group, and resend or dismiss its dead letters." + unsubscribe +
-			" If the topic names it, name the others with `castor topic update TOPIC -keep-for GROUP`. " +
+			" If the topic names it, name the others with `castor topic update TOPIC -keep-for OTHER_GROUP`. " +
 			"A topic without a group keeps all, until `castor topic update TOPIC -keep-unread=false`.",
 	},
 	{
@@ -253,6 +253,7 @@ var consumers = []Rule{
 	},
 	{
 		Name:     adminext.TransactionUndecided,
+		Operands: []string{"TOPIC"},
 		Severity: Warning,
 		Expr:     `max by (cluster, topic) ($gauge) > $limit`,
 		FormerExpr: `max by (cluster, topic) (rocketmq_go_oldest_transaction_seconds

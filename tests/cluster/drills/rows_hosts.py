@@ -1,0 +1,192 @@
+"""Hosts, replicas and controllers that fail."""
+
+import os
+import signal
+import uuid
+from pathlib import Path
+
+from tests.cluster.drills.cluster import Site
+from tests.cluster.drills.table import drill
+from tests.lib.checks import check, expect, wait
+from tests.lib.hosts import Host
+from tests.lib.processes import output
+from tests.lib.recommended import HOSTS
+
+NEW_HOST = "127.0.0.5"
+
+
+def part_of(host: Host, name: str) -> int:
+    """Returns the process id of one of a host's servers."""
+    return int(output("pgrep", "--parent", host.process.pid, "--full", f"castor (chaos-)?{name} "))
+
+
+def has_three_controllers(site: Site) -> None:
+    site.await_status(r"controllers\n(  \S+ +\S+ +(leader|follower) .*\n){3}")
+
+
+def replace(site: Site, new: str) -> None:
+    finding = site.finding("CastorProcessDown: host ")
+    finding.run("castor init", NEW_HOST=new)
+    finding.says("install the new host's folder")
+    site.add_host(site.folder / new).launch()
+    finding.run("castor host replace", NEW_HOST=new)
+
+
+@drill("CastorProcessDown", "the master's loss would leave %d in sync")
+def the_masters_host_crashes(site: Site) -> None:
+    host = site.master_host()
+    host.close()
+    site.finding("cannot fail over: the master's loss")
+    site.finding().says("Start the host")
+    host.launch()
+
+
+@drill("CastorProcessDown")
+def a_host_is_lost(site: Site) -> None:
+    site.master_host().close()
+    site.finding("castor host replace")
+    replace(site, NEW_HOST)
+    has_three_controllers(site)
+
+
+@drill("CastorProcessDown")
+def a_proxy_is_lost(site: Site) -> None:
+    os.kill(part_of(site.master_host(), "proxy"), signal.SIGSTOP)
+    finding = site.finding()
+    check("host replace" not in finding.text, finding.text)
+    finding.run("castor admin forgetProxy")
+
+
+@drill("no name server responds", "CastorUncleanElection")
+def all_hosts_lose_power(site: Site) -> None:
+    for host in site.hosts.values():
+        host.signal_all(signal.SIGSTOP)
+    for host in site.hosts.values():
+        host.close()
+    (site.directory / "boot").write_text(f"{uuid.uuid4()}\n")
+    output("mount", "--bind", site.directory / "boot", Path("/proc/sys/kernel/random/boot_id"))
+    site.finding()
+    site.finding("CastorProcessDown").says("Start the host")
+    last = max(site.shop.acknowledged)
+    for host in site.hosts.values():
+        host.launch()
+    finding = site.finding("CastorUncleanElection")
+    site.shop.works()
+    check("Orders" in finding.run("castor find", KEY=f"order-{last}"), "the last order was not found")
+    site.pass_time(61)
+
+
+@drill("CastorControllersHaveNoLeader", "no controller leader reports the broker group")
+def two_hosts_are_stopped(site: Site) -> None:
+    stopped = site.follower_hosts()
+    for host in stopped:
+        host.close()
+    site.finding("have no leader").says("Start the controllers")
+    for host in stopped:
+        host.launch()
+
+
+@drill("CastorControllersHaveNoLeader", "there is no master")
+def two_hosts_lose_their_disks(site: Site) -> None:
+    lost = site.master_host(), site.follower_hosts()[0]
+    for host in lost:
+        site.lose_disk(host)
+    for host in lost:
+        host.launch()
+    site.finding("CastorControllersHaveNoLeader").run("castor admin reviveQuorum")
+    site.finding("--acceptLoss").run("mqadmin electMaster")
+    has_three_controllers(site)
+
+
+@drill("CastorControllersHaveNoLeader", "CastorSingleCopy", "no healthy in-sync replica can take over")
+def two_hosts_are_lost(site: Site) -> None:
+    for host in site.master_host(), site.follower_hosts()[0]:
+        host.close()
+    site.finding("have no leader").run("castor admin reviveQuorum")
+    site.finding("--acceptLoss").run("mqadmin electMaster")
+    site.finding("minInSyncReplicas=1").run("castor config set", "-yes")
+    site.shop.works()
+    site.finding("only its master has").says("Start another replica")
+    for new in NEW_HOST, "127.0.0.6":
+        replace(site, new)
+    has_three_controllers(site)
+
+
+def in_two_sites(site: Site) -> None:
+    for ip, zone in zip(HOSTS, ("east", "east", "west"), strict=True):
+        with (site.folder / ip / "castor.conf").open("a") as file:
+            print(f"brokerZone={zone}", file=file)
+
+
+@drill("CastorControllersHaveNoLeader", keys={"minInSyncZones": 2}, prepare=in_two_sites)
+def a_site_is_lost(site: Site) -> None:
+    east = [site.hosts[ip] for ip in HOSTS[:2]]
+    for host in east:
+        site.lose_disk(host)
+    finding = site.finding("have no leader")
+    expect("reviveQuorum" in site.await_status("reviveSite"), False, "a second command")
+    finding.run("castor admin reviveSite")
+    site.finding("minInSyncReplicas=1").run("castor config set", "-yes")
+    site.shop.works()
+    site.finding("CastorProcessDown").says("Start the host")
+    for host in east:
+        host.launch()
+    has_three_controllers(site)
+    site.finding("fewer zones in sync than minInSyncZones").run("mqadmin electMaster")
+
+
+@drill("CastorGroupRefusesSends", "CastorReplicaOutOfSync", "CastorProcessNotReady")
+def a_firewall_stops_replication(site: Site) -> None:
+    port = site.broker.port + 1
+    rule = "INPUT", "-p", "tcp", "--dport", port, "-j", "REJECT", "--reject-with", "tcp-reset"
+    output("iptables", "-A", *rule)
+    site.finding("cannot take sends")
+    site.finding("is not ready")
+    site.finding("replicas out of sync").says(f":{port}")
+    output("iptables", "-D", *rule)
+
+
+@drill("CastorProcessNotReady")
+def a_followers_disk_hangs(site: Site) -> None:
+    host = site.follower_hosts()[0]
+    site.control(host, "disk", "hung")
+    finding = site.finding("CastorProcessNotReady")
+    finding.says("disk")
+    site.control(host, "disk", "")
+    finding.run("castor status -wait")
+
+
+@drill("CastorReplicaSlow", "is drained, and its servers raise no alerts", keys={"flushDiskType": "SYNC_FLUSH"})
+def a_followers_disk_is_slow(site: Site) -> None:
+    host = site.follower_hosts()[0]
+    site.control(host, "disk", "slow")
+    site.shop.pause = 0.01
+    finding = site.finding()
+    site.shop.pause = 0.5
+    finding.run("castor host drain")
+    site.await_status("\nall is well; ")
+    finding.says("Check the slow replica's disk")
+    site.control(host, "disk", "")
+    site.finding("is drained, and").run("castor host resume")
+
+
+@drill("CastorClockSkew")
+def the_masters_clock_is_wrong(site: Site) -> None:
+    host = site.master_host()
+    site.control(host, "clock", "100h")
+    finding = site.finding()
+    finding.says(f"The clock of {host.name}:")
+    finding.says("Correct that clock")
+    site.control(host, "clock", "0h")
+
+
+@drill("CastorFrequentElections")
+def masters_keep_crashing(site: Site) -> None:
+    for _ in range(6):
+        old = site.master()
+        epoch = site.state()["masterEpoch"]
+        os.kill(part_of(site.hosts[old.ip], "broker"), signal.SIGKILL)
+        wait("an election", lambda: site.state().get("masterEpoch", 0) > epoch)
+        site.await_in_sync(site.brokers)
+    site.finding().run("castor bundle")
+    site.pass_time(16)

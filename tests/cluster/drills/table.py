@@ -1,0 +1,55 @@
+"""The table of drills, whose rows are in the files rows_*.py.
+
+    @drill("CastorOrderIgnored")
+    def a_fifo_topic_is_popped_without_order(site: Site) -> None:
+        ...                                      # Cause the trouble.
+        site.finding().run("castor consumer update")
+
+A row names the findings that it causes: an alert, or a part of a format of package status. It takes each command from
+what the status prints, and where a person must act, it first checks that the text says so. Before and after it, all
+must be well. Afterwards the application must work, and must have lost nothing. scripts/rules checks that no finding
+lacks a row.
+"""
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import NamedTuple
+
+from tests.cluster.drills.cluster import Site
+from tests.lib.checks import expect
+from tests.lib.frames import Fields
+
+Step = Callable[[Site], None]
+
+
+class Drill(NamedTuple):
+    name: str
+    findings: tuple[str, ...]
+    keys: Fields
+    prepare: Step
+    body: Step
+
+    def __str__(self) -> str:
+        return f"{self.name}: {'; '.join(self.findings)}"
+
+    def perform(self, directory: Path) -> None:
+        with Site(directory, self.findings, self.keys) as site:
+            self.prepare(site)
+            site.open()
+            self.body(site)
+            expect(site.unseen(), [], "the findings that never came")
+            site.all_is_well()
+            site.shop.verify()
+
+
+DRILLS: dict[str, Drill] = {}
+
+
+def drill(*findings: str, keys: Fields = {}, prepare: Step = lambda _: None) -> Callable[[Step], Step]:
+    """Adds a row. keys go to castor init, and prepare runs before the hosts start."""
+    def add(body: Step) -> Step:
+        name = f"{body.__module__.rpartition('rows_')[2]}.{body.__name__}"
+        DRILLS[name] = Drill(name, findings, keys, prepare, body)
+        return body
+
+    return add
