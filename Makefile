@@ -231,6 +231,9 @@ packages-test: release ## the quick part of deploy-test: the archive, the Debian
 	tests/deploy/run test_packages.PackageTest.test_archives test_packages.PackageTest.test_debian_package_on_three_machines \
 	  test_chart test_chart_values test_readme
 
+drills: ## cause each finding of castor status, and end it by its remedy (ONLY=words selects drills)
+	tests/cluster/drills/run $(ONLY)
+
 hosts-test: release ## drain, partition, lose and replace a host under official clients, and print their gaps; needs root
 	tests/deploy/run hosts_under_load
 

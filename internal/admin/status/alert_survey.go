@@ -169,9 +169,19 @@ func (s *survey) findInControllers(f *findings) {
 // countElections counts epochs, so it includes the elections of a leader that has been lost since.
 // As in the rule for Prometheus, a group's first master is no change.
 func (q *quorumReport) countElections(name string, g body.ReplicasInfo, now time.Time) (n int32) {
+	const leastJump = 1 << 10 // The first election after a revival skips many epochs.
+	epochs := []int32{g.MasterEpoch}
 	for _, e := range q.elections {
 		if e.Group == name && now.Sub(time.UnixMilli(e.TimeMs)) <= electionWindow {
-			n = max(n, g.MasterEpoch-max(e.MasterEpoch-1, 1))
+			epochs = append(epochs, min(max(e.MasterEpoch-1, 1), g.MasterEpoch))
+		}
+	}
+	slices.Sort(epochs)
+	for i, epoch := range epochs[1:] {
+		if step := epoch - epochs[i]; step < leastJump {
+			n += step
+		} else {
+			n++
 		}
 	}
 	return n

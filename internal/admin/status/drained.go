@@ -104,12 +104,11 @@ func (s *Status) DrainNotes() (notes []Reason) {
 				waiting = append(waiting, g.Name)
 			}
 		}
-		if waiting == nil {
-			notes = append(notes, reasonf("%s is drained, and its servers raise no alerts", host))
-		} else {
-			notes = append(notes, reasonf("%s is drained, and its servers raise no alerts; "+
-				"%s cannot fail over until it is back", host, strings.Join(waiting, ", ")))
+		note := reasonf("%s is drained, and its servers raise no alerts", host)
+		if waiting != nil {
+			note = reasonf("%v; %s cannot fail over until it is back", note, strings.Join(waiting, ", "))
 		}
+		notes = append(notes, reasonf("%v; `castor host resume %s` ends the drain", note, adminclient.ShellWord(host)))
 	}
 	return notes
 }

@@ -73,18 +73,23 @@ func visit(ctx context.Context, c *adminclient.Client, a *groupAddress) {
 	a.problem = Reason{}
 	a.unchecked = Reason{}
 	name := a.group.Name
+	correct := setOn(name, "groupAddress=RIGHT_ADDRESS")
+	if a.addr != a.group.Config["groupAddress"] {
+		correct = setOn(name, "namedGroupAddresses=RIGHT_ADDRESSES")
+	}
 	switch {
 	case adminclient.Code(err) == code.RequestCodeNotSupported:
-		a.problem = reasonf("the address %s of %s leads to a server that is no broker", a.addr, name)
+		a.problem = reasonf("the address %s of %s leads to a server that is no broker", a.addr, name).run(correct...)
 	case adminclient.Code(err) != 0 || cluster.Advice(err) != "":
 		a.unchecked = reasonf("the address %s of %s: %v", a.addr, name, reasonOf(err))
 	case err != nil:
-		a.problem = reasonf("nothing answers at the address %s of %s, to which clients are sent: %v",
+		a.problem = reasonf("nothing answers at the address %s of %s, to which clients are sent: %v; "+
+			"check its load balancer or floating IP, and the setting groupAddress",
 			a.addr, name, reasonOf(err))
 	case config["brokerName"] != a.group.Config["brokerName"] ||
 		config["brokerClusterName"] != a.group.Config["brokerClusterName"]:
 		a.problem = reasonf("the address %s of %s leads to the broker group %s of %s",
-			a.addr, name, config["brokerName"], config["brokerClusterName"])
+			a.addr, name, config["brokerName"], config["brokerClusterName"]).run(correct...)
 	}
 }
 

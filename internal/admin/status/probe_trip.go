@@ -41,12 +41,13 @@ func (t *trip) toGroup(ctx context.Context, name string) outcome {
 	}
 	isWritable := func(s cluster.Shard) bool { return s.Broker == name && s.Writable > 0 }
 	if !slices.ContainsFunc(cluster.Shards(route), isWritable) {
-		return outcome{notSent: reasonf("its route has no writable queue; run mqadmin addWritePerm")}
+		return outcome{notSent: reasonf("its route has no writable queue").run("admin", "addWritePerm", "-b", name)}
 	}
 	master := cluster.RouteMasters(route)[name]
 	_, o := t.sendAndRead(ctx, name, master)
 	if o.notRead.Text != "" && t.isReaderDisabled(ctx, master) {
-		return outcome{notProbed: reasonf("the consumer group %s is disabled; run mqadmin updateSubGroup", probe.Group)}
+		return outcome{notProbed: reasonf("the consumer group %s is disabled", probe.Group).run(
+			"admin", "updateSubGroup", "-b", master, "-g", probe.Group, "-s", "true")}
 	}
 	return o
 }
@@ -68,13 +69,13 @@ func (t *trip) sendAndRead(ctx context.Context, group, addr string) (offset int6
 	queue := adminclient.Broker{Name: group, Addr: addr}.Queue(probe.Topic, 0)
 	sent, err := t.client.Send(ctx, queue, adminclient.Outgoing{Body: []byte(probe.Body)})
 	if err != nil {
-		return 0, t.judgeSend(addr, err)
+		return 0, t.judgeSend(group, addr, err)
 	}
 	if sent.Status != "SEND_OK" {
 		return 0, outcome{notSent: reasonf("a probe got %s; check the disks and the replicas", sent.Status)}
 	}
 	if err := t.readBack(ctx, queue, sent); err != nil {
-		return 0, t.judgeRead(addr, err)
+		return 0, t.judgeRead(group, addr, err)
 	}
 	return sent.Offset, outcome{}
 }
@@ -97,25 +98,25 @@ func (t *trip) readBack(ctx context.Context, queue adminclient.Queue, sent *admi
 }
 
 // judgeSend tells a refusal of this user from a fault that producers meet too.
-func (t *trip) judgeSend(addr string, err error) outcome {
+func (t *trip) judgeSend(group, addr string, err error) outcome {
 	switch {
 	case t.isDenied(err):
 		return outcome{notProbed: reasonf("this user lacks Pub on Topic:%s", probe.Topic)}
 	case adminclient.Code(err) == code.NoPermission, concernsUser(err):
 		return outcome{notProbed: causeOf(err)}
 	}
-	return outcome{notSent: reasonf("a probe to %s failed: %v; %v", addr, causeOf(err), remedyOf(err))}
+	return outcome{notSent: reasonf("a probe to %s failed: %v; %v", addr, causeOf(err), remedyOf(group, err))}
 }
 
 // judgeRead is judgeSend for consumers.
-func (t *trip) judgeRead(addr string, err error) outcome {
+func (t *trip) judgeRead(group, addr string, err error) outcome {
 	switch {
 	case t.isDenied(err):
 		return outcome{notProbed: reasonf("this user lacks Sub on Topic:%s or on Group:%s", probe.Topic, probe.Group)}
 	case adminclient.Code(err) == code.SubscriptionGroupNotExist, concernsUser(err):
 		return outcome{notProbed: causeOf(err)}
 	}
-	return outcome{notRead: reasonf("a probe was not read from %s: %v; %v", addr, causeOf(err), remedyOf(err))}
+	return outcome{notRead: reasonf("a probe was not read from %s: %v; %v", addr, causeOf(err), remedyOf(group, err))}
 }
 
 // isDenied reports whether the rules of the tool's user have refused a request.
@@ -140,14 +141,14 @@ func causeOf(err error) Reason {
 	return reasonOf(err)
 }
 
-func remedyOf(err error) Reason {
+func remedyOf(group string, err error) Reason {
 	switch adminclient.Code(err) {
 	case 0:
 		return reasonf("check that address, and read the log of its server")
 	case code.MessageIllegal:
-		return reasonf("raise maxMessageSize")
+		return reasonf("raise maxMessageSize").run(setOn(group, "maxMessageSize=4MiB")...)
 	case code.NoPermission:
-		return reasonf("check brokerPermission")
+		return reasonf("check brokerPermission").run(setOn(group, "brokerPermission=6")...)
 	}
 	return reasonf("read the log of that server")
 }

@@ -3,6 +3,7 @@ package status
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -45,4 +46,20 @@ func (s *Status) Err() error {
 		return nil
 	}
 	return errors.New(strings.Join(texts, "; "))
+}
+
+// OtherProblems returns the problems that neither a broker group nor an alert carries.
+func (s *Status) OtherProblems() []Reason {
+	var carried []Reason
+	for _, g := range s.Groups {
+		carried = append(carried, g.SendProblem, g.ReadProblem, g.FailoverProblem, g.AddressProblem)
+	}
+	for _, a := range s.Alerts {
+		carried = append(carried, a.Summary)
+	}
+	return slices.DeleteFunc(slices.Clone(s.Problems), func(p Reason) bool {
+		return slices.ContainsFunc(carried, func(r Reason) bool {
+			return r.Text != "" && strings.HasSuffix(p.Text, r.Text)
+		})
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
@@ -34,11 +35,7 @@ func (r Reason) Fill(text string) string {
 				return placeholder
 			}
 			applies = applies && cmp.Or(words...) != ""
-			var quoted []string
-			for _, word := range words {
-				quoted = append(quoted, adminclient.ShellWord(word))
-			}
-			return strings.Join(quoted, " ")
+			return shellWords(words)
 		})
 		if !applies {
 			return ""
@@ -72,4 +69,22 @@ func (f *findings) remedy(rule alertrule.Rule, c adminext.Condition) Reason {
 // namers find the operands that a condition does not carry itself. Each returns nil for the alerts of the others.
 var namers = []func(*survey, adminext.Condition) operands{
 	(*survey).hostOperands,
+}
+
+// run adds the command of castor that ends a problem.
+func (r Reason) run(args ...string) Reason {
+	return reasonf("%v; run `castor %s`", r, shellWords(args))
+}
+
+func shellWords(words []string) string {
+	var quoted []string
+	for _, word := range words {
+		quoted = append(quoted, adminclient.ShellWord(word))
+	}
+	return strings.Join(quoted, " ")
+}
+
+// setOn returns the arguments that change settings of one broker group.
+func setOn(group string, settings ...string) []string {
+	return slices.Concat([]string{"config", "set"}, settings, []string{"-broker", group})
 }

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,38 +19,87 @@ func (s *survey) hostOperands(c adminext.Condition) operands {
 		if proxy, isProxy := strings.CutPrefix(c.Subject, "proxy "); isProxy {
 			o["PROXY"] = []string{proxy}
 		} else if host, isHost := strings.CutPrefix(c.Subject, hostPrefix); isHost {
-			o["HOST"] = []string{host}
 			o["OTHER_HOSTS"] = s.hostsBeside(host)
+			isOnHost := func(b *brokerReport) bool { return adminclient.HostOf(b.Addr) == host }
+			// The revival of a site has already removed the replicas of the other.
+			if o["OTHER_HOSTS"] != nil && slices.ContainsFunc(s.brokers, isOnHost) {
+				o["HOST"] = []string{host}
+			}
 		}
 		return o
 	case adminext.ControllersHaveNoLeader:
 		return s.revivalOperands(strings.Split(c.Subject, ", "))
 	case adminext.GroupRefusesSends:
-		if slices.ContainsFunc(s.brokers, func(b *brokerReport) bool { return b.Name == c.Subject && b.runs() }) {
-			return operands{"NAME": nil}
-		}
-	case adminext.ReplicaOutOfSync, adminext.ReplicaSlow:
-		first, _, _ := strings.Cut(c.Detail, ",")
+		return s.refusalOperands(c.Subject)
+	case adminext.ProcessNotReady:
+		return operands{"REPLICATION_ADDRESS": {s.replicationAddress(c.Subject)}}
+	case adminext.ReplicaSlow:
 		for _, b := range s.brokers {
-			if b.Name == c.Subject && b.replica != nil && strconv.FormatInt(b.replica.BrokerID, 10) == first {
-				return operands{"ADDRESS": {b.Addr}, "HOST": {adminclient.HostOf(b.Addr)}}
+			if b.Name == c.Subject && b.replica != nil && strconv.FormatInt(b.replica.BrokerID, 10) == c.Detail {
+				return operands{"HOST": {adminclient.HostOf(b.Addr)}}
 			}
 		}
-		return operands{"ADDRESS": nil, "HOST": nil}
+		return operands{"HOST": nil}
 	}
 	return nil
 }
 
-// hostsBeside returns the other hosts of castor server, if they can replace a lost one.
-func (s *survey) hostsBeside(lost string) (hosts []string) {
+// electedMaster returns the master that the controllers name for a group, if it answers.
+func (s *survey) electedMaster(group string) *brokerReport {
 	for _, q := range s.quorums {
-		for _, addr := range q.Addrs() {
-			hosts = append(hosts, adminclient.HostOf(addr))
+		for _, b := range s.brokers {
+			if set, ok := q.groups[group]; ok && b.Name == group && b.err == nil && b.leads(&set) {
+				return b
+			}
 		}
-		if i := slices.Index(hosts, lost); i >= 0 && q.Leader != "" && q.isOfHosts() {
-			return slices.Delete(hosts, i, i+1)
+	}
+	return nil
+}
+
+// replicationAddress returns where the follower at addr copies the log, or "" for any other server.
+func (s *survey) replicationAddress(addr string) string {
+	if i := slices.IndexFunc(s.brokers, func(b *brokerReport) bool { return b.Addr == addr }); i >= 0 {
+		if master := s.electedMaster(s.brokers[i].Name); master != nil && master.Addr != addr {
+			return net.JoinHostPort(master.Config["brokerIP2"], master.Config["haListenPort"])
 		}
-		hosts = nil
+	}
+	return ""
+}
+
+// refusalOperands tells a group whose master lacks running replicas from one that has no replica at all.
+func (s *survey) refusalOperands(group string) operands {
+	o := operands{"COPIES": nil, "REMOVED_NAME": {group}}
+	running := int64(0)
+	for _, b := range s.brokers {
+		if b.Name == group && b.runs() && b.Config["asyncLearner"] != "true" {
+			running++
+			o["REMOVED_NAME"] = nil
+		}
+	}
+	if master := s.electedMaster(group); master != nil && running < master.setting("minInSyncReplicas") {
+		o["COPIES"] = []string{strconv.FormatInt(running, 10)}
+	}
+	return o
+}
+
+// hostsBeside returns the other hosts of castor server, if they can replace a lost one. A revived quorum has
+// forgotten the lost hosts, but the profile of castor init still lists their name servers.
+func (s *survey) hostsBeside(lost string) []string {
+	var nameServers []string
+	for _, n := range s.nameServers {
+		nameServers = append(nameServers, n.Addr)
+	}
+	for _, q := range s.quorums {
+		for _, addrs := range [][]string{nameServers, q.Addrs()} {
+			var hosts []string
+			for _, addr := range addrs {
+				hosts = append(hosts, adminclient.HostOf(addr))
+			}
+			isComplete := len(hosts) >= len(q.Members) && slices.Contains(hosts, adminclient.HostOf(q.Leader))
+			if i := slices.Index(hosts, lost); i >= 0 && isComplete && q.isOfHosts() {
+				return slices.Delete(hosts, i, i+1)
+			}
+		}
 	}
 	return nil
 }

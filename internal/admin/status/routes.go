@@ -137,19 +137,28 @@ func confirmGaps(ctx context.Context, c *adminclient.Client, t *routeTable) {
 func (t *routeTable) problems() (problems []Reason) {
 	missing := map[string]bool{}
 	for _, b := range t.gaps {
+		var problem Reason
 		switch {
 		case missing[b.Name]:
+			continue
 		case len(t.info.BrokerAddrTable[b.Name].BrokerAddrs) == 0:
 			missing[b.Name] = true
-			problems = append(problems, reasonf("name server %s does not know the broker group %s; "+
-				"check the namesrvAddr of its brokers", t.addr, b.Name))
+			problem = reasonf("name server %s does not know the broker group %s; "+
+				"check the namesrvAddr of its brokers", t.addr, b.Name)
 		case b.isRoutedAsMaster():
-			problems = append(problems, reasonf("name server %s does not know %s as the master of %s; "+
-				"check the namesrvAddr of that broker", t.addr, b.Addr, b.Name))
+			problem = reasonf("name server %s does not know %s as the master of %s; "+
+				"check the namesrvAddr of that broker", t.addr, b.Addr, b.Name)
 		default:
-			problems = append(problems, reasonf("name server %s does not know the replica %s of %s; "+
-				"check the namesrvAddr of that broker", t.addr, b.Addr, b.Name))
+			problem = reasonf("name server %s does not know the replica %s of %s; "+
+				"check the namesrvAddr of that broker", t.addr, b.Addr, b.Name)
 		}
+		if list := cluster.SplitAddrs(b.NameServerList()); slices.Contains(list, t.addr) {
+			problem = reasonf("%v, and the network between them", problem)
+		} else {
+			own := strings.Join(list, ";") // A change is refused while one of the tool's name servers lacks the group.
+			problem = problem.run(append(setOn(b.Name, "namesrvAddr="+own+";"+t.addr), "-n", own)...)
+		}
+		problems = append(problems, problem)
 	}
 	return problems
 }

@@ -2,6 +2,7 @@ package status
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -247,6 +248,9 @@ func (s *survey) assess() *Status {
 		}
 		st.Groups = append(st.Groups, g)
 	}
+	for _, q := range s.quorums {
+		st.Problems = append(st.Problems, s.quorumProblems(q)...)
+	}
 	st.Problems = append(st.Problems, s.holds...)
 	st.Problems = append(st.Problems, s.listenerProblems()...)
 	st.UnknownSettings = s.unknownSettings()
@@ -356,7 +360,7 @@ func (s *survey) sendProblem(master *brokerReport, set *body.ReplicasInfo) Reaso
 	case !master.registered || master.ID != 0:
 		return reasonf("the master is not registered with the name servers")
 	case master.Config["brokerPermission"] != "" && master.setting("brokerPermission")&rocketmq.PermWrite == 0:
-		return reasonf("brokerPermission forbids writing")
+		return reasonf("brokerPermission forbids writing").run(setOn(master.Name, "brokerPermission=6")...)
 	case set != nil && int64(len(set.InSyncReplicas)) < master.setting("minInSyncReplicas"):
 		return reasonf("the SyncStateSet is smaller than minInSyncReplicas")
 	case master.reports(adminext.GroupRefusesSends):
@@ -364,7 +368,8 @@ func (s *survey) sendProblem(master *brokerReport, set *body.ReplicasInfo) Reaso
 	}
 	for _, n := range s.nameServers {
 		if slices.Contains(n.Drained, master.Name) {
-			return reasonf("it is drained on %s until addWritePerm", n.Addr)
+			return reasonf("it is drained on %s until addWritePerm", n.Addr).run(
+				"admin", "addWritePerm", "-b", master.Name)
 		}
 	}
 	return Reason{}
@@ -377,23 +382,35 @@ func failoverProblem(master *brokerReport, set *body.ReplicasInfo, replicas []Re
 	}
 	survivors := int64(0)
 	zones := map[string]bool{}
+	spare := "" // A replica whose zone has another.
 	for _, member := range set.InSyncReplicas {
 		i := slices.IndexFunc(replicas, func(r ReplicaStatus) bool {
 			return r.ID == member.BrokerID && !r.Master && r.Error == "" && r.Unhealthy == ""
 		})
 		if member.Alive && i >= 0 {
 			survivors++
+			if zones[replicas[i].Zone] {
+				spare = strconv.FormatInt(member.BrokerID, 10)
+			}
 			zones[replicas[i].Zone] = true
 		}
 	}
+	isWhole := int(survivors)+1 == len(replicas) // Otherwise an alert has the remedy.
+	var problem Reason
 	switch {
 	case survivors == 0:
-		return reasonf("no healthy in-sync replica can take over")
+		problem = reasonf("no healthy in-sync replica can take over")
 	case master != nil && survivors < master.setting("minInSyncReplicas"):
-		return reasonf("the master's loss would leave %d in sync, and minInSyncReplicas is %d",
+		problem = reasonf("the master's loss would leave %d in sync, and minInSyncReplicas is %d",
 			survivors, master.setting("minInSyncReplicas"))
+		if isWhole && survivors > 1 {
+			problem = problem.run(setOn(master.Name, fmt.Sprint("minInSyncReplicas=", survivors))...)
+		}
 	case master != nil && int64(len(zones)) < master.setting("minInSyncZones"):
-		return reasonf("the master's loss would leave fewer zones in sync than minInSyncZones")
+		problem = reasonf("the master's loss would leave fewer zones in sync than minInSyncZones")
+		if isWhole && spare != "" {
+			problem = problem.run("admin", "electMaster", "-bn", master.Name, "-b", spare)
+		}
 	}
-	return Reason{}
+	return problem
 }

@@ -129,7 +129,7 @@ func Read(ctx context.Context, c *adminclient.Client, o Options) (*Status, error
 		if q.Leader == "" && s.mayHaveLeader(q) {
 			q.Error = leaderUnknown
 		} else if q.Leader == "" {
-			q.Error = q.explainNoLeader()
+			q.Error = cluster.ErrNoLeader.Error()
 		} else if err := q.readGroups(c.Call(ctx, q.Leader, req)); err != nil {
 			q.Error = err.Error()
 			q.Refused = isRefusal(err)
@@ -169,15 +169,6 @@ func (s *survey) mayHaveLeader(q *quorumReport) bool {
 		mayLeadOrFollow := cluster.Advice(v.Err) != "" || v.ControllerLeaderAddress != ""
 		return mayLeadOrFollow && slices.Contains(q.Addrs(), v.Addr)
 	})
-}
-
-// explainNoLeader names the way out if a member survives.
-func (q *quorumReport) explainNoLeader() string {
-	if !slices.ContainsFunc(q.Members, func(m ControllerStatus) bool { return m.Error == "" }) {
-		return cluster.ErrNoLeader.Error()
-	}
-	return cluster.ErrNoLeader.Error() +
-		"; if a majority has lost its disks, run mqadmin reviveQuorum on a member that has not"
 }
 
 // readGroups takes the answer to CONTROLLER_GET_SYNC_STATE_DATA.

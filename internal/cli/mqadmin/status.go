@@ -178,6 +178,9 @@ func (t *tool) printStatus(s *status.Status) {
 	for _, remark := range s.Remarks {
 		t.printf("without an alert: %s\n", oneLine(remark.Text))
 	}
+	for _, problem := range s.OtherProblems() {
+		t.printf("problem: %s\n", oneLine(problem.Text))
+	}
 	t.printAlerts(s)
 	t.printProbes(s)
 	t.printf("%s\n", statusVerdict(s))

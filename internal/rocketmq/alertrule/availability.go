@@ -29,9 +29,10 @@ var availability = []Rule{
 		Summary: "{{ $labels.instance }} of {{ or $labels.part $labels.job }} does not answer.",
 		Format:  "%s is down or cannot be reached.",
 		Meaning: "A host, server or mirror is down.",
-		Remedy: "Start the host or process, and read its log. If it runs, check its address and the network. " +
-			"If it is gone for good, run `castor host replace OLD NEW` for a host, or " +
-			"`castor admin forgetProxy -p NAME` for a proxy.",
+		Remedy: "Start the host or process, and read its log. If it runs, check its address and the network. If " +
+			"the host is gone for good, run `castor init OTHER_HOSTS NEW_HOST`, and install the new host's folder. " +
+			"Then run `castor host replace HOST NEW_HOST`. If the proxy is gone for good, run `castor admin " +
+			"forgetProxy -p PROXY`.",
 		See: []string{"replicas.md"},
 		PodRemedy: "Read the pod's events and log with kubectl describe and kubectl logs. If its volume is lost " +
 			"while the other pods are in sync, delete its claim and then the pod. `castor host list` " +
@@ -47,8 +48,9 @@ var availability = []Rule{
 		Args:     []Arg{Sentence},
 		Causes:   []string{adminext.StoreUnusable, adminext.LogDamaged},
 		Meaning:  "A server is not [ready](#probes).",
-		Remedy: "Remove the cause that the server names. A new replica first copies the log. " +
-			"`castor status -wait 5m` waits for the recovery.",
+		Remedy: "Remove the cause that the server names. A replica must be able to connect to its master at " +
+			"REPLICATION_ADDRESS, and a new one first copies the log. `castor status -wait 5m` waits for the " +
+			"recovery.",
 		See: []string{"#probes"},
 	},
 	{
@@ -95,8 +97,10 @@ var availability = []Rule{
 		Summary: "{{ $labels.node_id }} has no master, or fewer than minInSyncReplicas in sync. Run castor status.",
 		Format:  "%s has no master, or fewer than minInSyncReplicas in sync.",
 		Meaning: "A broker group has no master, or too few replicas in sync.",
-		Remedy: "Start the broker group's replicas, or bring a master back. If you have removed the group, " +
-			"run `castor admin deleteKvConfig -s CASTOR_DEPARTED_BROKERS -k NAME`.",
+		Remedy: "Start the broker group's replicas, and remove the cause that the status names for the group. " +
+			"If they cannot return soon, `castor config set minInSyncReplicas=COPIES -broker NAME` lets it take " +
+			"sends with fewer copies, at the risk of losing them. If you have removed the group, run `castor admin " +
+			"deleteKvConfig -s CASTOR_DEPARTED_BROKERS -k REMOVED_NAME`.",
 		See: []string{"recovery.md#a-group-without-a-master", "../reference/mqadmin.md#broker-groups-that-are-down"},
 	},
 	{
@@ -110,8 +114,8 @@ var availability = []Rule{
 		Format:  "The controllers %s have no leader. A failed master will not be replaced.",
 		Problem: true,
 		Meaning: "Most controllers are down.",
-		Remedy: "Start the controllers. If most are lost for good, revive the quorum. `castor host list` " +
-			"shows what each host runs.",
+		Remedy: "Start the controllers. If most have lost their data for good, run `castor admin reviveQuorum " +
+			"-a SURVIVOR`. If most are lost with their site, run `castor admin reviveSite -a CONTROLLER -z ZONE`.",
 		See: []string{"recovery.md#reviving-the-quorum"},
 	},
 	{
@@ -156,14 +160,16 @@ var availability = []Rule{
 		Format:  "%s has replicas out of sync: %s.",
 		Args:    []Arg{Detail},
 		Meaning: "A replica has left the SyncStateSet, and is not catching up or has tried for 15 minutes.",
-		Remedy: "Start the replicas that are out of sync, and let them catch up. If one is gone for good, run " +
-			"`castor host replace OLD NEW`, or the command that `castor status` prints for it.",
+		Remedy: "Start the replicas that are out of sync, and let them catch up. If one runs, check its disk " +
+			"and its link to the master. If one is gone for good, run the command that `castor status` prints for " +
+			"it.",
 		See: []string{"replicas.md"},
 		PodRemedy: "Check the pods with kubectl describe, and let them catch up. If you have removed one, run " +
 			"the command that `castor status` prints for it.",
 	},
 	{
 		Name:     adminext.SingleCopy,
+		Operands: []string{"NAME"},
 		Severity: Critical,
 		Expr:     `$gauge > $limit`,
 		Gauge:    "rocketmq_go_single_copy",
@@ -171,7 +177,8 @@ var availability = []Rule{
 		Summary:  "{{ $labels.node_id }} acknowledges messages that only its master has.",
 		Format:   "%s acknowledges messages that only its master has.",
 		Meaning:  "Only the master stores new messages.",
-		Remedy:   "Start another replica. `castor host list` shows what each host runs.",
+		Remedy: "Start another replica. Once three are in sync, `castor config set minInSyncReplicas=2 -broker " +
+			"NAME` makes the group refuse a send that it can store only once.",
 	},
 	{
 		Name:     adminext.ReplicaSlow,

@@ -2,9 +2,13 @@
 
 import os
 import signal
+import threading
+import time
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from tests.cluster.drills import shop
 from tests.cluster.drills.cluster import Site
 from tests.cluster.drills.table import drill
 from tests.lib.checks import check, expect, wait
@@ -18,6 +22,11 @@ NEW_HOST = "127.0.0.5"
 def part_of(host: Host, name: str) -> int:
     """Returns the process id of one of a host's servers."""
     return int(output("pgrep", "--parent", host.process.pid, "--full", f"castor (chaos-)?{name} "))
+
+
+def complete_quorum(site: Site) -> None:
+    site.finding("the quorum lacks the controllers of %s, ").run("castor admin updateControllerConfig")
+    has_three_controllers(site)
 
 
 def has_three_controllers(site: Site) -> None:
@@ -86,7 +95,7 @@ def two_hosts_are_stopped(site: Site) -> None:
         host.launch()
 
 
-@drill("CastorControllersHaveNoLeader", "there is no master")
+@drill("CastorControllersHaveNoLeader", "there is no master", "the quorum lacks")
 def two_hosts_lose_their_disks(site: Site) -> None:
     lost = site.master_host(), site.follower_hosts()[0]
     for host in lost:
@@ -95,7 +104,7 @@ def two_hosts_lose_their_disks(site: Site) -> None:
         host.launch()
     site.finding("CastorControllersHaveNoLeader").run("castor admin reviveQuorum")
     site.finding("--acceptLoss").run("mqadmin electMaster")
-    has_three_controllers(site)
+    complete_quorum(site)
 
 
 @drill("CastorControllersHaveNoLeader", "CastorSingleCopy", "no healthy in-sync replica can take over")
@@ -106,19 +115,21 @@ def two_hosts_are_lost(site: Site) -> None:
     site.finding("--acceptLoss").run("mqadmin electMaster")
     site.finding("minInSyncReplicas=1").run("castor config set", "-yes")
     site.shop.works()
-    site.finding("only its master has").says("Start another replica")
+    single = site.finding("only its master has")
+    single.says("Start another replica")
     for new in NEW_HOST, "127.0.0.6":
         replace(site, new)
-    has_three_controllers(site)
+    complete_quorum(site)
+    single.run("castor config set minInSyncReplicas=2", "-yes")
 
 
 def in_two_sites(site: Site) -> None:
     for ip, zone in zip(HOSTS, ("east", "east", "west"), strict=True):
         with (site.folder / ip / "castor.conf").open("a") as file:
-            print(f"brokerZone={zone}", file=file)
+            print(f"brokerZone={zone}\nminInSyncZones=2", file=file)
 
 
-@drill("CastorControllersHaveNoLeader", keys={"minInSyncZones": 2}, prepare=in_two_sites)
+@drill("CastorControllersHaveNoLeader", "fewer zones in sync", prepare=in_two_sites)
 def a_site_is_lost(site: Site) -> None:
     east = [site.hosts[ip] for ip in HOSTS[:2]]
     for host in east:
@@ -126,13 +137,14 @@ def a_site_is_lost(site: Site) -> None:
     finding = site.finding("have no leader")
     expect("reviveQuorum" in site.await_status("reviveSite"), False, "a second command")
     finding.run("castor admin reviveSite")
-    site.finding("minInSyncReplicas=1").run("castor config set", "-yes")
     site.shop.works()
-    site.finding("CastorProcessDown").says("Start the host")
+    finding = site.finding("CastorProcessDown")
+    check("host replace" not in finding.text, finding.text)
+    finding.says("Start the host")
     for host in east:
         host.launch()
-    has_three_controllers(site)
-    site.finding("fewer zones in sync than minInSyncZones").run("mqadmin electMaster")
+    complete_quorum(site)
+    site.finding("fewer zones in sync than minInSyncZones").run("castor admin electMaster")
 
 
 @drill("CastorGroupRefusesSends", "CastorReplicaOutOfSync", "CastorProcessNotReady")
@@ -141,33 +153,47 @@ def a_firewall_stops_replication(site: Site) -> None:
     rule = "INPUT", "-p", "tcp", "--dport", port, "-j", "REJECT", "--reject-with", "tcp-reset"
     output("iptables", "-A", *rule)
     site.finding("cannot take sends")
-    site.finding("is not ready")
-    site.finding("replicas out of sync").says(f":{port}")
+    site.finding("replicas out of sync")
+    finding = site.finding(f"connect to its master at %s:{port}")
     output("iptables", "-D", *rule)
-
-
-@drill("CastorProcessNotReady")
-def a_followers_disk_hangs(site: Site) -> None:
-    host = site.follower_hosts()[0]
-    site.control(host, "disk", "hung")
-    finding = site.finding("CastorProcessNotReady")
-    finding.says("disk")
-    site.control(host, "disk", "")
     finding.run("castor status -wait")
 
 
-@drill("CastorReplicaSlow", "is drained, and its servers raise no alerts", keys={"flushDiskType": "SYNC_FLUSH"})
-def a_followers_disk_is_slow(site: Site) -> None:
+@drill("CastorProcessDown")
+def a_followers_disk_hangs(site: Site) -> None:
     host = site.follower_hosts()[0]
-    site.control(host, "disk", "slow")
-    site.shop.pause = 0.01
+    site.control(host, "disk", "hung")
+    site.finding().says("read its log")
+    wait("the cause in the log", lambda: "disk hangs" in host.log())
+    site.control(host, "disk", "")
+
+
+@drill("CastorReplicaSlow", "is drained, and its servers raise no alerts", "cannot fail over until it is back",
+       "ends the drain")
+def a_follower_lacks_processor_time(site: Site) -> None:
+    pid, mended = part_of(site.follower_hosts()[0], "broker"), threading.Event()
+
+    def starve() -> None:
+        while not mended.wait(0.05):
+            os.kill(pid, signal.SIGSTOP)
+            time.sleep(0.4)
+            os.kill(pid, signal.SIGCONT)
+
+    def produce() -> None:
+        with ThreadPoolExecutor(16) as pool:
+            while not mended.wait(0.05):
+                pool.submit(shop.send, broker, "Clicks", b"click")
+
+    site.shell("castor topic create Clicks")
+    broker = site.app()
+    for work in starve, produce:
+        threading.Thread(target=work, daemon=True).start()
     finding = site.finding()
-    site.shop.pause = 0.5
     finding.run("castor host drain")
     site.await_status("\nall is well; ")
-    finding.says("Check the slow replica's disk")
-    site.control(host, "disk", "")
-    site.finding("is drained, and").run("castor host resume")
+    finding.says("its processors")
+    mended.set()
+    site.finding("ends the drain").run("castor host resume")
 
 
 @drill("CastorClockSkew")

@@ -1,7 +1,11 @@
 """Settings and addresses that keep clients from a sound cluster."""
 
+import os
+import signal
+
 from tests.cluster.drills.cluster import Site
-from tests.cluster.drills.table import drill
+from tests.cluster.drills.rows_hosts import part_of
+from tests.cluster.drills.table import drill, drill_in_test
 from tests.lib.clusters import BROKER_NAME
 
 
@@ -16,7 +20,7 @@ def the_load_balancer_is_down(site: Site) -> None:
 def the_group_address_has_a_wrong_port(site: Site) -> None:
     right = site.entry().address
     site.shell(f"castor config set groupAddress={site.namesrv.address} -yes")
-    site.finding().run("castor config set", "-yes", ADDRESS=right)
+    site.finding().run("castor config set", "-yes", RIGHT_ADDRESS=right)
 
 
 @drill("brokerPermission forbids writing")
@@ -25,7 +29,7 @@ def writing_is_forbidden(site: Site) -> None:
     site.finding().run("castor config set")
 
 
-@drill("cannot deliver messages", "a probe was not read")
+@drill("cannot deliver messages", "a probe was not read", "check brokerPermission")
 def reading_is_forbidden(site: Site) -> None:
     site.shell("castor config set brokerPermission=2 -yes")
     site.finding().run("castor config set")
@@ -37,10 +41,10 @@ def a_script_has_left_the_group_drained(site: Site) -> None:
     site.finding().run("castor admin addWritePerm")
 
 
-@drill("a probe to %s failed")
+@drill("a probe to %s failed", "raise maxMessageSize")
 def the_size_of_messages_lacks_its_unit(site: Site) -> None:
     site.shell("mqadmin updateBrokerConfig -c DefaultCluster -k maxMessageSize -v 4")
-    site.finding("cannot take sends").run("castor config set", SIZE="4MiB")
+    site.finding("cannot take sends").run("castor config set")
 
 
 @drill("the consumer group %s is disabled")
@@ -55,36 +59,45 @@ def every_replica_is_required(site: Site) -> None:
     site.finding().run("castor config set", "-yes")
 
 
-@drill("does not know the replica", "as the master of", "does not know the broker group")
+@drill("does not know the broker group")
 def brokers_leave_out_a_name_server(site: Site) -> None:
-    others = ";".join(n.address for n in site.name_servers[1:])
-    for brokers, words in zip((site.followers()[:1], [site.master()], site.brokers), site.findings, strict=True):
-        for broker in brokers:
-            site.shell(f"castor config set 'namesrvAddr={others}' -address {broker.address} -yes")
-        site.finding(words).run("castor config set")
-        site.all_is_well()
+    first, *others = site.name_servers
+    site.shell(f"castor config set 'namesrvAddr={';'.join(n.address for n in others)}' -yes")
+    for namesrv in site.name_servers:  # They forget the brokers, and the name servers that those have named.
+        os.kill(part_of(site.hosts[namesrv.ip], "namesrv"), signal.SIGKILL)
+    for broker in site.brokers:
+        os.kill(part_of(site.hosts[broker.ip], "broker"), signal.SIGTERM)
+    site.finding(f"{first.address} does not know the broker group")
+    site.await_in_sync(site.brokers)
+    site.finding(f"{first.address} does not know the broker group").run("castor config set")
 
 
-@drill("no server knows the setting")
-def a_setting_is_misspelled(site: Site) -> None:
+# One host alone has an address only if each has a network of its own.
+drill_in_test("CastorFloatingIPMisplaced", file="tests/deploy/test_hosts.py",
+              test="test_the_floating_ip_is_on_one_host_and_the_master_follows_it")
+
+
+def edit_and_undo(site: Site, lines: str, advice: str) -> None:
     host = site.follower_hosts()[0]
     file = host.directory / "castor.conf"
     right = file.read_text()
-    file.write_text(f"{right}fileReservedTme=720\n")
+    file.write_text(right + lines)
     host.terminate()
     host.launch()
-    finding = site.finding()
-    finding.says("fileReservedTme")
-    finding.says(f"correct the configuration of {host.name}")
+    site.finding(advice).says(host.name)
     file.write_text(right)
     host.terminate()
     host.launch()
 
 
 @drill("settings that differ")
-def one_replica_has_another_setting(site: Site) -> None:
-    site.shell(f"castor config set flushDiskType=SYNC_FLUSH -address {site.followers()[0].address} -yes")
-    site.finding().run("castor config set", "-yes", VALUE="ASYNC_FLUSH")
+def one_hosts_file_is_edited(site: Site) -> None:
+    edit_and_undo(site, "fileReservedTime=1\n", "undo the edit")
+
+
+@drill("protection is weaker than its group's")
+def one_hosts_file_admits_everyone(site: Site) -> None:
+    edit_and_undo(site, "authorizationEnabled=false\n", "give authorizationEnabled the group's values in its file")
 
 
 @drill("refuses this tool")

@@ -16,7 +16,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from tests.cluster.drills.cluster import Site
-from tests.lib.checks import expect
+from tests.lib import REPOSITORY
+from tests.lib.checks import check, expect
 from tests.lib.frames import Fields
 
 Step = Callable[[Site], None]
@@ -43,6 +44,7 @@ class Drill(NamedTuple):
 
 
 DRILLS: dict[str, Drill] = {}
+ELSEWHERE: list[str] = []
 
 
 def drill(*findings: str, keys: Fields = {}, prepare: Step = lambda _: None) -> Callable[[Step], Step]:
@@ -53,3 +55,9 @@ def drill(*findings: str, keys: Fields = {}, prepare: Step = lambda _: None) -> 
         return body
 
     return add
+
+
+def drill_in_test(*findings: str, file: str, test: str) -> None:
+    """Adds a row that another stage of the search runs, because it needs that stage's machines or servers."""
+    check(test in (REPOSITORY / file).read_text(), f"{file} has no {test}")
+    ELSEWHERE.append(f"{file}, {test}: {'; '.join(findings)}")
