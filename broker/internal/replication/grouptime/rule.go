@@ -59,9 +59,6 @@ type observation struct {
 	peers    []reading
 	replicas int   // The size of the group, with this replica and those that have not answered.
 	keep     int64 // How long the log keeps a message.
-	// woke means that the wall clock has stepped forward to the time of the hardware clock. A virtual machine
-	// that was paused learns of its sleep only in that way.
-	woke bool
 }
 
 // timeline is the time of the group as one replica has it.
@@ -173,7 +170,7 @@ func (t timeline) undecided(o observation, before int64) timeline {
 		t.apartSince = o.now
 	case contradicted:
 		t.apartSince = o.now
-	case o.woke, o.now-t.apartSince >= minStepDuration:
+	case o.now-t.apartSince >= minStepDuration:
 		t.offset = o.wall
 		t.apartSince = o.now
 		t.stepped = true

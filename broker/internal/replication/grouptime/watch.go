@@ -6,8 +6,6 @@ import (
 	"errors"
 	"io/fs"
 	"math/rand/v2"
-	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -34,8 +32,6 @@ const (
 	refusalPause = 30 * time.Second
 	// saveInterval bounds how far the time of expiry is behind after a crash.
 	saveInterval = 10 * time.Minute
-	// hardwareClock shows the time of the real-time clock on Linux, in seconds since 1970.
-	hardwareClock = "/sys/class/rtc/rtc0/since_epoch"
 	// maxTimeMs bounds the times that are believed, so that no sum of them overflows.
 	maxTimeMs = 1 << 50
 )
@@ -207,20 +203,12 @@ func (w *Watch) observe(ctx context.Context) {
 	if distance(o.wall, before.offset) <= 1 { // The two readings are rounded apart.
 		o.wall = before.offset
 	}
-	o.woke = o.wall-before.offset > tolerance && w.hardwareShows(o.now+o.wall)
 	after := before.observe(o)
 	c.line.Store(&after)
 	if distance(after.former, before.former) > tolerance {
 		w.save.Send()
 	}
 	w.logChange(before, &after)
-}
-
-// hardwareShows reports whether the hardware clock has a time. Setting the wall clock does not move that one.
-func (w *Watch) hardwareShows(ms int64) bool {
-	text, _ := w.deps.FS.ReadFile(hardwareClock) // Not every machine has one.
-	seconds, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 40)
-	return err == nil && distance(seconds*1000, ms) <= tolerance/2
 }
 
 // askAll returns the answers of the other replicas, and the size of the group.

@@ -127,17 +127,18 @@ func TestClockDoesNotAllocate(t *testing.T) {
 	check.Equal(t, "allocations", testing.AllocsPerRun(10, func() { clock.StampMs(c, c.NowMs()) }), 0)
 }
 
-func TestHardwareClockConfirmsThePauseOfAVirtualMachine(t *testing.T) {
-	for _, paused := range []int64{0, day} {
-		synctest.Test(t, func(t *testing.T) {
-			h := &host{}
-			c := h.start(t, 0)
-			check.NoError(t, h.disk.MkdirAll(filepath.Dir(hardwareClock)))
-			check.NoError(t, h.disk.WriteFileAtomic(hardwareClock, fmt.Appendln(nil, (h.NowMs()+paused)/1000)))
-			h.stepMs.Store(day)
-			time.Sleep(2 * tickInterval)
-			expectNear(t, "the time", offBy(c.NowMs()), paused)
-			check.Equal(t, "expiry stays guarded", offBy(c.ExpiryMs()) < tolerance, true)
-		})
-	}
+// timedatectl set-time sets the hardware clock too, so that clock confirms nothing.
+func TestStepOfBothClocksWaitsLikeAnyOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const hardwareClock = "/sys/class/rtc/rtc0/since_epoch"
+		h := &host{}
+		c := h.start(t, 0)
+		h.stepMs.Store(day)
+		check.NoError(t, h.disk.MkdirAll(filepath.Dir(hardwareClock)))
+		check.NoError(t, h.disk.WriteFileAtomic(hardwareClock, fmt.Appendln(nil, h.NowMs()/1000)))
+		time.Sleep(10 * time.Second)
+		expectNear(t, "the time", offBy(c.NowMs()), 0)
+		time.Sleep(time.Minute)
+		expectNear(t, "the time after a minute", offBy(c.NowMs()), day)
+	})
 }
