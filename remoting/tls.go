@@ -226,14 +226,14 @@ func (t *TLS) load() error {
 }
 
 func (t *TLS) warnOfExpiry() {
-	end, ok := servercert.EndOf(t.Server())
+	dates, ok := servercert.OfServer(t.Server())
 	if !ok || t.Mode() == TLSDisabled {
 		return
 	}
-	fields := []zap.Field{zap.String("file", t.keys.TLSServerCertPath), zap.Time("end", end)}
-	if left := end.Sub(t.clk.Now()); left < 0 {
+	fields := []zap.Field{zap.String("file", t.keys.TLSServerCertPath), zap.Time("end", dates.End)}
+	if now := t.clk.Now(); now.After(dates.End) {
 		t.log.Warn("the TLS certificate has expired, and clients that check it cannot connect", fields...)
-	} else if left < servercert.WarningPeriod {
+	} else if now.After(dates.Overdue) {
 		t.log.Warn("the TLS certificate expires soon; renew it", fields...)
 	}
 }

@@ -31,7 +31,7 @@ groups:
           description: "Remove the cause that the server names. A new replica first copies the log. `castor status -wait 5m` waits for the recovery."
 
       - alert: CastorCertificateExpiring
-        expr: rocketmq_go_certificate_expiry_timestamp_seconds - time() > 0 < 30 * 86400
+        expr: rocketmq_go_certificate_expiry_timestamp_seconds - time() > 0 < 30 * 86400 unless rocketmq_go_certificate_overdue_timestamp_seconds > time()
         labels: {severity: warning}
         annotations:
           summary: "The certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}."

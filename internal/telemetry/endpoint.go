@@ -47,8 +47,13 @@ var certificateFamily = Family{
 	Help: "The time at which the certificate of tls.server.certPath ends; absent without one.",
 }
 
+var overdueFamily = Family{
+	Name: "rocketmq_go_certificate_overdue_timestamp_seconds", Type: Gauge,
+	Help: "The time from which the renewal of the certificate of tls.server.certPath is overdue; absent without one.",
+}
+
 // Families lists the metrics of every daemon, without those of the Go runtime and the process.
-func Families() []Family { return []Family{readyFamily, certificateFamily} }
+func Families() []Family { return []Family{readyFamily, certificateFamily, overdueFamily} }
 
 // Options configures an Endpoint.
 type Options struct {
@@ -224,9 +229,11 @@ func (e *Endpoint) export(x *Export) error {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	if e.source != nil && e.source.TLS != nil {
-		if end, ok := servercert.EndOf(e.source.TLS()); ok {
+		if dates, ok := servercert.OfServer(e.source.TLS()); ok {
 			x.Begin(certificateFamily, x.Labels)
-			x.Add(float64(end.Unix()))
+			x.Add(float64(dates.End.Unix()))
+			x.Begin(overdueFamily, x.Labels)
+			x.Add(float64(dates.Overdue.Unix()))
 		}
 	}
 	if e.source != nil {

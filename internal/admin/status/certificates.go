@@ -62,15 +62,15 @@ func (f *findings) findInCertificate(r certificateReport, now time.Time) []Certi
 	if r.err != nil {
 		f.unchecked = append(f.unchecked, reasonf("the certificate of %s: %v", r.addr, reasonOf(r.err)))
 	}
-	end, ok := servercert.End(r.Chain)
+	dates, ok := servercert.OfChain(r.Chain)
 	if !ok {
 		return nil
 	}
 	day := func(t time.Time) string { return t.UTC().Format(time.DateOnly) }
-	c := CertificateStatus{Addr: r.addr, Subject: r.Chain[0].Subject.String(), End: end.UTC()}
+	c := CertificateStatus{Addr: r.addr, Subject: r.Chain[0].Subject.String(), End: dates.End.UTC()}
 	switch start := r.Chain[0].NotBefore; {
-	case now.After(end):
-		c.Problem = "it ended on " + day(end)
+	case now.After(dates.End):
+		c.Problem = "it ended on " + day(dates.End)
 	case now.Before(start):
 		c.Problem = "it begins only on " + day(start)
 	case r.Untrusted != nil:
@@ -78,8 +78,8 @@ func (f *findings) findInCertificate(r certificateReport, now time.Time) []Certi
 	}
 	if c.Problem != "" {
 		f.add(adminext.CertificateInvalid, r.addr, c.Problem, 0)
-	} else if end.Sub(now) < servercert.WarningPeriod {
-		f.add(adminext.CertificateExpiring, r.addr, day(end), 0)
+	} else if now.After(dates.Overdue) {
+		f.add(adminext.CertificateExpiring, r.addr, day(dates.End), 0)
 	}
 	return []CertificateStatus{c}
 }

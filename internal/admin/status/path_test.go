@@ -179,6 +179,22 @@ func TestProxyIsJudgedByItsReportAndItsAnswer(t *testing.T) {
 	}
 }
 
+func TestACertificateAlertsOnceItsRenewalIsOverdue(t *testing.T) {
+	lasting := func(life, left int) *x509.Certificate {
+		end := time.Now().AddDate(0, 0, left)
+		return &x509.Certificate{NotBefore: end.AddDate(0, 0, -life), NotAfter: end}
+	}
+	for _, c := range []struct {
+		life, left, issuerLeft int
+		overdue                bool
+	}{{30, 8, 99, false}, {30, 7, 99, true}, {90, 29, 99, false}, {365, 29, 99, true}, {1, 1, 29, true}} {
+		w := newWatched()
+		chain := []*x509.Certificate{lasting(c.life, c.left), lasting(3650, c.issuerLeft)}
+		w.shown = map[string]cluster.Handshake{"b1": {Chain: chain}}
+		check.Equal(t, fmt.Sprint(c), !w.status(t).AllWell(), c.overdue)
+	}
+}
+
 func TestCertificatesThatRaiseNothing(t *testing.T) {
 	for name, change := range map[string]func(*watched){
 		"a long one":        shows("b1", "mq", 31, nil),

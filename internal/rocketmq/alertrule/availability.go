@@ -56,12 +56,14 @@ var availability = []Rule{
 	{
 		Name:     adminext.CertificateExpiring,
 		Severity: Warning,
-		Expr:     `rocketmq_go_certificate_expiry_timestamp_seconds - time() > 0 < 30 * 86400`,
-		Summary:  "The certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}.",
-		Format:   "The certificate that %s shows to clients ends on %s.",
-		Args:     []Arg{Detail},
-		Shared:   true,
-		Meaning:  "A server's certificate ends within 30 days.",
+		// Servers up to 0.6.0 lack the second metric.
+		Expr: `rocketmq_go_certificate_expiry_timestamp_seconds - time() > 0 < 30 * 86400 ` +
+			`unless rocketmq_go_certificate_overdue_timestamp_seconds > time()`,
+		Summary: "The certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}.",
+		Format:  "The certificate that %s shows to clients ends on %s.",
+		Args:    []Arg{Detail},
+		Shared:  true,
+		Meaning: "A server's certificate ends within 30 days, and is in the last quarter of its life.",
 		Remedy: "Replace the certificate's files. No restart is needed. Check the result with " +
 			"`castor status`.",
 		See: []string{"../deploy/tls.md"},

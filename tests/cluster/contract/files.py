@@ -13,7 +13,7 @@ from tests.lib.processes import execute
 SERVERS = ("namesrv", "broker", "controller", "proxy", "container")
 RULES, CHART = "conf/prometheus/alerts.yml", "deploy/helm/castor"
 # These metrics silence alerts.
-SILENCERS = re.compile("exempt|drained|retired|gaining")
+SILENCERS = re.compile("certificate_overdue|exempt|drained|retired|gaining")
 # All series take each of these courses in turn, which makes most rules fire.
 COURSES = ("0+0x20", "1+0x20", "3+0x20", "9999+0x20", "0+10000000000x20")
 LABEL_VALUES = {"job": "castor", "is_system": "false", "floating": "true"}

@@ -19,8 +19,6 @@ spec:
   secretName: {{ $all.tlsSecret | required "set tlsSecret to the Secret that cert-manager shall write" | quote }}
   issuerRef: {{ toJson .values.issuerRef }}
   commonName: {{ first $names }}
-  # Castor raises an alert 30 days before a certificate ends.
-  renewBefore: 840h
   usages: [digital signature, key encipherment, server auth]
   dnsNames: {{ uniq $names | toJson }}
   {{- with $addresses }}

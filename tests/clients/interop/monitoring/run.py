@@ -164,7 +164,9 @@ def embedded_controller_shares_the_port(g: Monitored) -> None:
 def other_alerts_fire_on_recorded_series(g: Monitored) -> None:
     series = {
         "CastorSingleCopy": {"rocketmq_go_single_copy": "1+0x20"},
-        "CastorCertificateExpiring": {"rocketmq_go_certificate_expiry_timestamp_seconds": f"{30 * 86400 + 60}+0x20"},
+        "CastorCertificateExpiring": {"rocketmq_go_certificate_expiry_timestamp_seconds": f"{30 * 86400 + 60}+0x20",
+                                      'rocketmq_go_certificate_expiry_timestamp_seconds{job="brief"}': "8000+0x20",
+                                      'rocketmq_go_certificate_overdue_timestamp_seconds{job="brief"}': "6000+0x20"},
         "CastorCertificateInvalid": {"rocketmq_go_certificate_expiry_timestamp_seconds": "600+0x20"},
         "CastorFloatingIPMisplaced": {'rocketmq_go_has_group_address{floating="true", instance="a"}': "1+0x20",
                                       'rocketmq_go_has_group_address{floating="true", instance="b"}': "1+0x20"},
