@@ -268,7 +268,7 @@ func (b *Broker) createClusterServices() (err error) {
 		Config: b.conf.Load, HA: b.ha, Log: b.log, Active: func() bool { return b.journal.Active() != nil },
 		Peers: b.Peers, Ask: readiness.AskWith(b.client), Abort: b.client.Abort, Dismiss: b.dismissClients,
 		WriteDisk: readiness.WriteIn(b.fs, b.conf.Load().StorePathRootDir), Exposed: b.settings.Exposed,
-		Holds: func() error { return b.server.Gate.Check() },
+		Holds: func() error { return b.server.Gate.Check() }, Refused: func() error { return b.names.Refusal() },
 	})
 	b.names = registrar.New(registrar.Options{
 		Config: b.discovery.Config, Client: b.client, Clock: b.clk, Log: b.log,

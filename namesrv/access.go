@@ -37,9 +37,20 @@ func (s *Server) newGate() *superuser.Gate {
 	}
 }
 
+// brokerAddrs returns the registered brokers. Without any, it returns those that wait for a name, so that a super
+// user can assign it. They have proved their membership too.
 func (s *Server) brokerAddrs() (addrs []string) {
 	for _, b := range s.view.world.Load().brokers {
 		addrs = slices.AppendSeq(addrs, maps.Values(b.BrokerAddrs))
+	}
+	if len(addrs) == 0 {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		for _, n := range s.table.owners {
+			if n.Wait.Lasts(s.clock.Now()) {
+				addrs = append(addrs, n.Wait.Addr)
+			}
+		}
 	}
 	slices.Sort(addrs)
 	return slices.Compact(addrs)

@@ -275,7 +275,6 @@ func checkMember(cluster, name, addr string) error {
 }
 
 func (s *Server) unregisterBroker(r *remoting.Request, h *header.UnRegisterBrokerRequest) error {
-	s.noteYield(r, h.BrokerName, h.BrokerAddr)
 	s.change(func(t *RouteTable) Effects { return t.Unregister(h.ClusterName, h.BrokerName, h.BrokerAddr) })
 	return r.OK(nil, nil)
 }

@@ -4,7 +4,6 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -56,7 +55,8 @@ func (t *RouteTable) claimName(r *Registration, now time.Time, fx *Effects) erro
 		return nil
 	}
 	return code.New(code.ControllerFencedMasterEpoch, "%s belongs to another broker group, seen at %v; "+
-		"to move it, run mqadmin assignBrokerName -b %s -a %s", name, n.Owner.Addrs, name, r.Addr)
+		"it moves once that has been away for a minute, or with mqadmin assignBrokerName -b %s -a %s",
+		name, n.Owner.Addrs, name, r.Addr)
 }
 
 func (t *RouteTable) presence(name string, against identity.Claim, now time.Time) (p identity.Presence) {
@@ -88,6 +88,10 @@ func (t *RouteTable) membersOf(name string) (all []*member) {
 
 // setOwner records the state of a name, and removes the members that it does not admit.
 func (t *RouteTable) setOwner(name string, n identity.Name, fx *Effects) {
+	if old, known := t.owners[name]; known { // A change of the wait alone is not written to the disk.
+		old.Wait = n.Wait
+		t.owners[name] = old
+	}
 	if reflect.DeepEqual(t.owners[name], n) {
 		return
 	}
@@ -109,23 +113,6 @@ func (t *RouteTable) noteDisplacement(m, holder *member, r *Registration) {
 	m.displaced = holder.link
 	if holder.displaced == r.Link {
 		t.news.conflicts = append(t.news.conflicts, identity.MetTwin(r.Name, r.ID, holder.at.addr, r.Addr))
-	}
-}
-
-// yield calls Name.Yield if the broker at addr is registered under the name.
-func (t *RouteTable) yield(name, addr string, to uint64) (fx Effects) {
-	if g := t.groups[name]; g != nil && len(g.at(addr)) > 0 {
-		n := t.owners[name]
-		n.Yield(to)
-		t.setOwner(name, n, &fx)
-	}
-	return fx
-}
-
-func (s *Server) noteYield(r *remoting.Request, name, addr string) {
-	text, _ := r.Ext(routeext.YieldsTo)
-	if to, err := strconv.ParseUint(text, 10, 64); err == nil {
-		s.change(func(t *RouteTable) Effects { return t.yield(name, addr, to) })
 	}
 }
 

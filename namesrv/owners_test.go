@@ -28,14 +28,16 @@ func TestStrangersStayOutOfTheOwnersRoute(t *testing.T) {
 	check.Equal(t, "a follower", b.refuses(ofGroup(8, replicaOf("a", 2, false, false))), true)
 	check.Equal(t, "a slave", b.refuses(ofGroup(9, reg("a", 3, "x:1", full))), true)
 	check.Equal(t, "a standby", b.refuses(ofGroup(8, reg("a"+standbySuffix, 0, "x:2", full))), true)
-	b.apply(b.table.yield("a", "x:2", 8))
 	b.apply(b.table.Unregister(owner.Cluster, "a", owner.Addr))
 	check.Equal(t, "without the owner", b.refuses(ofGroup(8, replicaOf("a", 2, true, false))), true)
 
-	b.join(owner)
-	b.apply(b.table.yield("a", owner.Addr, 8))
-	b.apply(b.table.Unregister(owner.Cluster, "a", owner.Addr))
-	check.Equal(t, "after the owner has yielded", b.refuses(ofGroup(8, replicaOf("a", 2, true, false))), false)
+	for second := 1; second <= 60; second++ {
+		b.now = b.now.Add(time.Second)
+		b.table.news.changed = false
+		refused := b.refuses(ofGroup(8, replicaOf("a", 2, true, false)))
+		check.Equal(t, fmt.Sprint("refused in second ", second), refused, second < 60)
+		check.Equal(t, "the file is written", b.table.news.changed, !refused)
+	}
 }
 
 func TestBrokerIsMadeAgainAfterItsHostHasVanished(t *testing.T) {

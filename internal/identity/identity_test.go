@@ -13,20 +13,27 @@ import (
 
 // TestName plays claims. Each is an id, then s for a slave, then + beside a living owner, = beside one that
 // was last heard before the first claim, and - once that owner has been silent for long. ! assigns the name.
-// With @, the claim comes from the address of 2.
+// With @, the claim comes from the address of 2. Each dot lets 20 s pass before it, and a second passes anyway.
 func TestName(t *testing.T) {
 	for name, c := range map[string]struct{ claims, admitted, reported string }{
 		"the first gets the name":            {"1 1+", "yy", "[]"},
 		"an earlier release has no id":       {"1 0+", "yy", "[]"},
 		"a broker is made again":             {"1 2 3", "yyy", "[]"},
-		"a stranger never gets the name":     {"1 2+ 2+ 2 1", "ynnny", "[2 2]"},
+		"a restart gives a stranger nothing": {"1 2+ 2+ 2 1", "ynnny", "[2 2]"},
 		"one claim makes a stranger":         {"1 2+ 2", "ynn", "[2]"},
 		"nor do its slaves enter":            {"1 2s+ 2+ 2s", "ynnn", "[2 2]"},
 		"a slave makes no stranger":          {"1 2s+ 2", "yny", "[2]"},
 		"the owner only seemed to live":      {"1 2= 2= 2-", "ynny", "[]"},
 		"the owner hangs later":              {"1 2= 2+ 2-", "ynnn", "[2 2]"},
 		"the owner returns beside another":   {"1 2 1+ 1 1s 2", "yynnny", "[2 1 2 1 2 1]"},
-		"its disks return":                   {"1 2 1+ 1@+ 1+ 1", "yynnny", "[2 1 2 1 2 1 2]"},
+		"its disks return":                   {"1 2 1@+ 1 1. 1. 1.", "yynnnny", "[2 1 2 1 2 1 2 1 2 1]"},
+		"the owner stays away":               {"1 2+ 2 2. 2. 2. 1+", "ynnnnyn", "[2 2 2 1 2 2 1]"},
+		"the owner restarts twice":           {"1 2+ 2 2. 2. 1 2.", "ynnnnyn", "[2 2 2 2]"},
+		"the owner hangs twice":              {"1 2+ 2 2. 2.+ 2.", "ynnnnn", "[2 2 2 2]"},
+		"the name server stands still":       {"1 2+ 2 2....", "ynnn", "[2 2]"},
+		"two strangers wait":                 {"1 2+ 3+ 2 2. 3 2. 2.", "ynnnnnnn", "[2 2 3 2 2]"},
+		"slaves break no wait":               {"1 2+ 2 2. 1s 2s+ 2. 2.", "ynnnynny", "[2 2 2 2 1 2]"},
+		"a slave waits in vain":              {"1 2+ 2s 2s. 2s. 2s.", "ynnnnn", "[2 2 2 2]"},
 		"a stranger gets an old address":     {"2 1+ 1@", "ynn", "[1]"},
 		"an order outlasts a returning disk": {"1 2 1+ 2! 1@", "yynyn", "[2 1 1]"},
 		"the displaced owner is remembered":  {"1 2 1 2", "yyyy", "[2 1]"},
@@ -39,8 +46,9 @@ func TestName(t *testing.T) {
 		var n Name
 		var admitted string
 		var reported []uint64
+		now := time.Unix(9, 0)
 		for i, word := range strings.Fields(c.claims) {
-			now := time.Unix(int64(10+i), 0)
+			now = now.Add(time.Duration(1+20*strings.Count(word, ".")) * time.Second)
 			claim := Claim{ID: uint64(word[0] - '0'), Addr: word[:1], Slave: strings.Contains(word, "s")}
 			if strings.Contains(word, "@") {
 				claim.Addr = "2"
@@ -68,9 +76,7 @@ func TestNameStaysSoundUnderAnyClaims(t *testing.T) {
 		before, text := n, fmt.Sprint(n)
 		c := Claim{ID: rng.Uint64N(60), Addr: fmt.Sprint(rng.IntN(30)), Slave: rng.IntN(3) == 0}
 		living := rng.IntN(2) == 0
-		if rng.IntN(50) == 0 {
-			n.Yield(c.ID)
-		} else if rng.IntN(40) == 0 {
+		if rng.IntN(40) == 0 {
 			n.Assign(c.Addr)
 		} else if n.Claim(c, Presence{Living: living}, time.Unix(int64(i), 0)); living {
 			check.Equal(t, "a living owner loses its name", Differ(before.Owner.ID, n.Owner.ID), false)

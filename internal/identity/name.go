@@ -5,8 +5,15 @@ import (
 	"time"
 )
 
-// maxRemembered bounds the former owners of a name, and its strangers. The newest ones are kept.
-const maxRemembered = 16
+const (
+	// maxRemembered bounds the former owners of a name, and its strangers. The newest ones are kept.
+	maxRemembered = 16
+	// Vacancy is how long a stranger must be the only claimant of a name before it gets it.
+	Vacancy = time.Minute
+	// maxClaimGap bounds the time between two claims of one wait. A refused broker claims with each heartbeat,
+	// so after a longer gap either it or the name server has been away.
+	maxClaimGap = Vacancy / 2
+)
 
 // Name is what a name server remembers of a broker name. No id is in it twice. Its methods do not modify
 // the slices, so a copy stays as it is.
@@ -14,18 +21,26 @@ type Name struct {
 	Owner History `json:"owner"`
 	// Former have lost the name while they were absent. The earliest comes first.
 	Former []History `json:"former,omitempty"`
-	// Strangers get the name only by Assign, or as heirs.
+	// Strangers get the name only by Assign, or after Vacancy.
 	Strangers []Stranger `json:"strangers,omitempty"`
+	// Wait is not stored, because a name server that was down cannot know that the owner has stayed away.
+	Wait Wait `json:"-"`
 }
+
+// Wait is an unbroken series of claims by one stranger, during which no other history has shown itself.
+type Wait struct {
+	Claim       // The latest one.
+	first, last time.Time
+}
+
+// Lasts reports whether the stranger is still claiming the name.
+func (w Wait) Lasts(now time.Time) bool { return now.Sub(w.last) <= maxClaimGap }
 
 // Stranger is a history that was seen beside the living owner of a name, or that an operator has ruled out.
 type Stranger struct {
 	History
 	// Returned means that it has owned the name before.
 	Returned bool `json:"returned,omitempty"`
-	// Heir means that it is taking the owner's place, so it gets the name once the owner is absent. It has
-	// returned at an address of the owner, as with a mounted disk, or the owner has yielded to it.
-	Heir bool `json:"heir,omitempty"`
 	// doubtedSince is the time of its first claim, until the owner is known to have lived after that.
 	doubtedSince time.Time
 }
@@ -59,6 +74,9 @@ func (n *Name) Claim(c Claim, owner Presence, now time.Time) (met []History) {
 	claimant := History{ID: c.ID, Addrs: []string{c.Addr}}
 	former := n.former(c.ID)
 	stranger := n.stranger(c.ID)
+	if isBroken := owner.Living || c.ID != n.Wait.ID; isBroken && !c.Slave {
+		n.Wait = Wait{}
+	}
 	switch {
 	case c.ID == Unknown:
 		return nil
@@ -68,12 +86,12 @@ func (n *Name) Claim(c Claim, owner Presence, now time.Time) (met []History) {
 	case former >= 0 && owner.Living:
 		n.Strangers = remember(n.Strangers, Stranger{History: n.Former[former], Returned: true})
 		n.Former = slices.Concat(n.Former[:former], n.Former[former+1:])
-		met = n.claimAgain(len(n.Strangers)-1, claimant, owner)
+		met = n.claimAgain(len(n.Strangers)-1, c, owner, now)
 	case former >= 0:
 		met = append(slices.Clone(n.Former[former+1:]), n.Owner)
 		n.pass(n.Former[former])
 	case stranger >= 0:
-		met = n.claimAgain(stranger, claimant, owner)
+		met = n.claimAgain(stranger, c, owner, now)
 	case !owner.Living:
 		n.pass(claimant)
 	case c.Slave: // Its master decides whether the history is a stranger.
@@ -87,35 +105,36 @@ func (n *Name) Claim(c Claim, owner Presence, now time.Time) (met []History) {
 
 // claimAgain takes a further claim of a stranger. A host can fail without closing its connections, so
 // an owner may have seemed to live at the first claim although it was gone.
-func (n *Name) claimAgain(i int, claimant History, owner Presence) (met []History) {
+func (n *Name) claimAgain(i int, c Claim, owner Presence, now time.Time) (met []History) {
 	n.Strangers = slices.Clone(n.Strangers)
 	s := &n.Strangers[i]
-	if s.Returned && slices.Contains(n.Owner.Addrs, claimant.Addrs[0]) {
-		s.Heir = true
+	if !owner.Living && !c.Slave {
+		if !n.Wait.Lasts(now) {
+			n.Wait.first = now
+		}
+		n.Wait = Wait{Claim: c, first: n.Wait.first, last: now}
 	}
-	silentSinceClaim := !owner.Heard.IsZero() && !owner.Heard.After(s.doubtedSince)
-	succeeds := s.Heir || silentSinceClaim
-	if s.Returned || s.Heir {
+	hasWaited := n.Wait.last.Sub(n.Wait.first) >= Vacancy
+	if s.Returned || hasWaited {
 		met = append(met, n.Owner)
 	}
-	switch {
-	case succeeds && !owner.Living:
-		n.pass(s.History)
-	case !silentSinceClaim:
+	silentSinceClaim := !owner.Heard.IsZero() && !owner.Heard.After(s.doubtedSince)
+	if !silentSinceClaim {
 		s.doubtedSince = time.Time{}
-		met = append(met, claimant)
+		met = append(met, History{ID: c.ID, Addrs: []string{c.Addr}})
+	}
+	if wasGone := silentSinceClaim && !owner.Living; wasGone || hasWaited {
+		n.pass(s.History)
 	}
 	return met
 }
 
-// pass gives the name to another history. The heirs of the last owner are not its heirs.
+// pass gives the name to another history.
 func (n *Name) pass(to History) {
 	n.Former = slices.DeleteFunc(remember(n.Former, n.Owner), func(h History) bool { return h.ID == to.ID })
 	n.Strangers = slices.DeleteFunc(slices.Clone(n.Strangers), func(s Stranger) bool { return s.ID == to.ID })
-	for i := range n.Strangers {
-		n.Strangers[i].Heir = false
-	}
 	n.Owner = to
+	n.Wait = Wait{}
 }
 
 // histories returns all that the name remembers, after it has made them its own to modify.
@@ -141,19 +160,6 @@ func (n *Name) locate(c Claim) {
 			h.Addrs = slices.Concat(h.Addrs[:i], h.Addrs[i+1:])
 		}
 	}
-}
-
-// Yield takes the word of one of the owner's replicas that its controllers now know another history.
-func (n *Name) Yield(to uint64) {
-	if !Differ(n.Owner.ID, to) {
-		return
-	}
-	if n.stranger(to) < 0 { // It may claim the name before the owner's other replicas have left.
-		n.Former = slices.DeleteFunc(slices.Clone(n.Former), func(h History) bool { return h.ID == to })
-		n.Strangers = remember(n.Strangers, Stranger{History: History{ID: to}})
-	}
-	n.Strangers = slices.Clone(n.Strangers)
-	n.Strangers[n.stranger(to)].Heir = true
 }
 
 // Assign is an operator's order that gives the name to the history at an address, and makes all others

@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/broker"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/admin/status"
+	"github.com/castor-mq/castor/internal/identity"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -312,6 +313,8 @@ func (h *histories) isRouted(v *server) bool {
 
 // awaitResumption requires the routed master to acknowledge a message that all replicas then hold.
 func (h *histories) awaitResumption() bool {
+	// A second history may have had the name.
+	h.await(identity.Vacancy, func() bool { return h.isRouted(h.brokers[0]) })
 	resumed := h.await(recoveryTime, func() bool {
 		before := len(h.original)
 		h.produce(time.Millisecond)

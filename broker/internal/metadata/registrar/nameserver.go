@@ -2,6 +2,7 @@ package registrar
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -35,9 +36,10 @@ type nameServer struct {
 	// accepted is the role that the name server knows. While it is nil, the next heartbeat is
 	// followed by a registration of all topics.
 	accepted atomic.Pointer[Role]
-	id       atomic.Pointer[string] // From the last answer to a heartbeat. See routeext.NameServer.
-	isJava   atomic.Bool            // The last registration showed that it is not extended.
-	begun    atomic.Int64           // The number of registrations of all topics that have begun.
+	refusal  atomic.Pointer[code.Error] // Why the name server has refused the last registration, or nil.
+	id       atomic.Pointer[string]     // From the last answer to a heartbeat. See routeext.NameServer.
+	isJava   atomic.Bool                // The last registration showed that it is not extended.
+	begun    atomic.Int64               // The number of registrations of all topics that have begun.
 
 	// mu is held from reading topics until the name server has answered. Otherwise an older table
 	// could overtake a newer one and remove its topics. Stopping the registrar ends the request.
@@ -114,6 +116,7 @@ func (s *nameServer) heartbeat() {
 	}
 	reply, err := s.r.opts.Client.Call(ctx, s.addr, rc, fields, version)
 	if err != nil {
+		s.refusal.Store(nil)
 		if s.accepted.Swap(nil) != nil && s.r.ctx.Err() == nil {
 			s.log.Warn("a name server does not answer the heartbeat; the broker registers again when it does",
 				zap.Error(err))
@@ -160,6 +163,8 @@ func (s *nameServer) registerAllLocked() {
 	if isAnswered := err == nil || cluster.Code(err) != 0; isAnswered {
 		reply, err = s.sendLocked(req)
 	}
+	refusal, _ := errors.AsType[*code.Error](err)
+	s.refusal.Store(refusal)
 	if err != nil {
 		s.accepted.Store(nil)
 		if s.r.ctx.Err() == nil {

@@ -12,6 +12,8 @@ package registrar
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -23,6 +25,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
 )
 
 // announceWait bounds how long a change waits for the name servers. The registration continues
@@ -161,6 +164,21 @@ func (r *Registrar) NameServers() []string {
 
 // Registered reports whether the name server at addr accepted the last registration.
 func (r *Registrar) Registered(addr string) bool { return r.server(addr).accepted.Load() != nil }
+
+// Refusal returns an error while no name server routes clients to the broker, and one has refused to. Name servers
+// that are merely down or busy cause none, because clients keep their routes then.
+func (r *Registrar) Refusal() (err error) {
+	lasting := []code.Response{code.ControllerFencedMasterEpoch, code.InvalidParameter, code.NoPermission}
+	for _, addr := range r.NameServers() {
+		if r.Registered(addr) {
+			return nil
+		}
+		if refusal := r.server(addr).refusal.Load(); refusal != nil && slices.Contains(lasting, refusal.Code) {
+			err = fmt.Errorf("the name servers refuse this broker: %s", refusal.Remark)
+		}
+	}
+	return err
+}
 
 func (r *Registrar) server(addr string) *nameServer {
 	r.mu.Lock()

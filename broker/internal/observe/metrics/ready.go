@@ -20,7 +20,7 @@ var readySection = section{status: readyStatus, metrics: []Metric{
 }}
 
 func readyStatus(s *Sources, t statusTable) {
-	if err := cmp.Or(s.Readiness.Trouble(), s.Readiness.Holds()); err != nil {
+	if err := cmp.Or(s.Readiness.Trouble(), s.Readiness.Holds(), s.Readiness.Refused()); err != nil {
 		t["notReady"] = err.Error()
 	}
 	if err := s.checkTail(); err != nil {

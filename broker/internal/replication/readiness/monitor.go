@@ -63,6 +63,8 @@ type Deps struct {
 	Exposed func() error
 	// Holds returns an error while this broker holds the requests of its clients. It may be nil.
 	Holds func() error
+	// Refused returns an error while the name servers refuse this broker. It may be nil.
+	Refused func() error
 }
 
 // Monitor tracks the readiness of one broker. Its methods are safe for concurrent use.
@@ -192,13 +194,13 @@ func (m *Monitor) lastVerdict() error {
 // Ready returns the reason why the broker should get no clients, or nil.
 func (m *Monitor) Ready() error {
 	if m.joined.Load() {
-		return cmp.Or(m.exposed(), m.drained(), m.lastVerdict(), m.Holds())
+		return cmp.Or(m.exposed(), m.drained(), m.lastVerdict(), m.Holds(), m.Refused())
 	}
-	return cmp.Or(m.Trouble(), m.drained(), m.Holds())
+	return cmp.Or(m.Trouble(), m.drained(), m.Holds(), m.Refused())
 }
 
-// Trouble is Ready without patience: it also returns an error during a failover. Neither a drain nor
-// Holds is trouble.
+// Trouble is Ready without patience: it also returns an error during a failover. A drain, Holds and
+// Refused are no trouble.
 func (m *Monitor) Trouble() error {
 	joinErr := m.checkJoined()
 	m.mu.Lock()
@@ -216,19 +218,19 @@ func (m *Monitor) drained() error {
 	return nil
 }
 
-func (m *Monitor) exposed() error {
-	if m.deps.Exposed == nil {
-		return nil
-	}
-	return m.deps.Exposed()
-}
+func (m *Monitor) exposed() error { return callIfSet(m.deps.Exposed) }
 
 // Holds returns an error while the broker holds the requests of its clients.
-func (m *Monitor) Holds() error {
-	if m.deps.Holds == nil {
+func (m *Monitor) Holds() error { return callIfSet(m.deps.Holds) }
+
+// Refused returns an error while the name servers refuse the broker.
+func (m *Monitor) Refused() error { return callIfSet(m.deps.Refused) }
+
+func callIfSet(check func() error) error {
+	if check == nil {
 		return nil
 	}
-	return m.deps.Holds()
+	return check()
 }
 
 // Dismissed returns the number of connections that have been dismissed.
