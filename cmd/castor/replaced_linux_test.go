@@ -34,8 +34,8 @@ func TestAReplacedHostDoesNotStartAgain(t *testing.T) {
 	const castor = "CASTOR_PROFILE=cluster/profile ./castor "
 	write(hosts[:3])
 	stopOld := start(old)
-	start(hosts[1])
-	start(hosts[2])
+	stopSecond := start(hosts[1])
+	stopThird := start(hosts[2])
 	await(castor + "status && test -e cluster/HOST/data/parts/member")
 	stopOld()
 	await(castor + "status | grep -F 'castor host replace " + old + " NEW'")
@@ -47,6 +47,9 @@ func TestAReplacedHostDoesNotStartAgain(t *testing.T) {
 	await(castor + "status | grep -q 'waits to be added'")
 	await(castor + "host replace " + old + " " + next)
 	await(castor + "status")
+	c.run("timeout 60 ./castor server -c cluster/HOST/castor.conf", 1, "was replaced")
+	stopSecond()
+	stopThird() // Its service keeps starting it, also while no controller leads.
 	c.run("timeout 60 ./castor server -c cluster/HOST/castor.conf", 1, "was replaced")
 	c.run("sed -i /^hosts=/d cluster/HOST/castor.conf; timeout 60 ./castor server -c cluster/HOST/castor.conf", 1,
 		"second master")

@@ -88,17 +88,17 @@ class HostsTest(SiteTest):
             self.follow("Three hosts")
         self.assert_failed("mq2", "8081.*already in use")
         self.assertRegex(self.operate("! castor status -wait 3s"), "after 3s: .*not in service: .*mq2")
-        self.on("mq2", "systemctl stop other; mkdir /var/lib/castor/store")
+        self.on("mq2", "mkdir /var/lib/castor/store; systemctl stop other")
         self.assertRegex(self.operate("! ssh mq2 sudo mq2/install"), "the broker cannot start: .*permission denied")
         self.assert_failed("mq2", "permission denied")
-        self.operate("ssh mq2 sudo rmdir /var/lib/castor/store; ssh mq2 sudo mq2/install; castor status -wait 2m")
+        self.operate("ssh mq2 sudo rmdir /var/lib/castor/store; castor status -wait 2m")  # It starts by itself.
 
         self.on("mq2", "kill -9 $(pgrep --oldest --full '^castor proxy')")
         self.expect("ssh mq2 sudo journalctl -u castor -p warning -o cat",
                     r"(?m)^error\s+server\s+the proxy has exited unexpectedly")
         self.assertNotIn("\ninfo", self.on("mq2", "journalctl -u castor -p warning -o cat"))
         self.on("mq2", "systemctl kill --kill-who main --signal KILL castor")
-        self.expect(f"ssh mq2 {STATE.format('castor')}", "(?s)(?=.*NRestarts=1)(?=.*=active)(?=.*=ready)")
+        self.expect(f"ssh mq2 {STATE.format('castor')}", "(?s)(?=.*NRestarts=[1-9])(?=.*=active)(?=.*=ready)")
 
         self.on("mq2", "mkdir /disk1; echo /var/lib/castor /disk1 none bind,noauto >>/etc/fstab")
         self.on("mq2", "echo storePathRootDir=/disk1/store >>/etc/castor/castor.conf; ! systemctl restart castor")
@@ -138,9 +138,7 @@ class HostsTest(SiteTest):
         self.assert_failed("mq1", "listenPort", "castor-namesrv")
 
     def assert_failed(self, name: str, cause: str, unit: str = "castor") -> None:
-        state = self.on(name, STATE.format(unit))
-        self.assertRegex(state, f"StatusText=.*{cause}")
-        self.assertIn("ActiveState=failed", state)
+        self.expect(f"ssh {name} {STATE.format(unit)}", f"(?s)(?=.*StatusText=.*{cause})(?=.*=deactivating)")
         self.assertRegex(self.on(name, f"journalctl -u {unit} -p err"), cause)
 
     def expect_misplaced(self, count: int) -> None:

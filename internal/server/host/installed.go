@@ -36,8 +36,8 @@ func (f *File) checkInstalled(log *zap.Logger) error {
 	}
 	_, err = os.Stat(filepath.Join(f.DataDir, markFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("the disk of %s seems to be missing, because that folder lacks the file %q; mount the disk "+
-			"and start castor; only if its data is lost, run this host's script install again", f.DataDir, markFile)
+		return fmt.Errorf("the disk of %s seems to be missing, because that folder lacks the file %q; mount the disk; "+
+			"only if its data is lost, run this host's script install again", f.DataDir, markFile)
 	}
 	return explainPermission(err)
 }

@@ -90,7 +90,7 @@ func (s *Server) keepRunning(ctx context.Context, p *part) error {
 			continue
 		}
 		if errors.Is(err, errMistake) && !p.hasServed.Load() {
-			return fmt.Errorf("%w, then start the server again", err)
+			return err
 		}
 		p.failure.Store(new(cmp.Or(err, errors.New(
 			"this server's process has exited unexpectedly, though without an error; the host restarts it"))))

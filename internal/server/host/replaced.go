@@ -2,9 +2,11 @@ package host
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/cluster"
@@ -21,17 +23,26 @@ func (f *File) recordMembership() error {
 	return WritePrivate(f.memberPath(), []byte("The quorum of controllers has listed this host.\n"))
 }
 
-// checkNotReplaced fails if the quorum has removed this host. While no leader answers, the host counts as a member.
+// checkNotReplaced fails if the quorum has removed this host. While no leader answers, the last answer holds:
+// a service manager keeps starting a replaced host, and one of those starts would meet an election.
 func (s *Server) checkNotReplaced(ctx context.Context, c *adminclient.Client) error {
 	f := s.file
-	if _, err := os.Stat(f.memberPath()); err != nil {
+	last, err := os.ReadFile(f.memberPath())
+	if err != nil {
 		return nil //nolint:nilerr // The host is not known to have been a member.
 	}
+	replaced := f.Host + " was replaced"
 	for _, view := range c.SurveyControllers(ctx, cluster.SplitAddrs(f.controllers(s.knownHosts()...))) {
-		if hosts := f.membersOf(view); view.IsLeader && hosts != nil && !slices.Contains(hosts, f.Host) {
-			return fmt.Errorf("%s was replaced, and the cluster's hosts are now %v; disable castor here, or empty %s "+
-				"to use this as a new host", f.Host, hosts, f.DataDir)
+		if hosts := f.membersOf(view); view.IsLeader && slices.Contains(hosts, f.Host) {
+			last = nil
+		} else if view.IsLeader && hosts != nil {
+			err := fmt.Errorf("%s, and the cluster's hosts are now %v; disable castor here, or empty %s "+
+				"to use this as a new host", replaced, hosts, f.DataDir)
+			return errors.Join(err, WritePrivate(f.memberPath(), []byte(err.Error())))
 		}
+	}
+	if strings.HasPrefix(string(last), replaced) {
+		return errors.New(string(last))
 	}
 	return nil
 }

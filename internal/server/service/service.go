@@ -1,10 +1,9 @@
 // Package service tells a service manager how a server is doing, in the protocol of systemd's
 // Type=notify. castor server is such a manager for its parts. Without a manager, nothing is sent.
 //
-// A server that fails before it has started would fail in the same way again, unless the cause is
-// one that passes by itself. It then exits with MistakeCode, and its manager gives up. A server
-// that fails later is always started again, so a mistake that arises while it runs is found by
-// that start.
+// A server that fails before it has started exits with MistakeCode, unless the cause is known to pass
+// by itself. castor server then ends too, so that whoever has started it learns the cause. The units
+// still try again after a pause, because a late disk or port looks like a wrong setting.
 package service
 
 import (
@@ -23,7 +22,7 @@ import (
 )
 
 const (
-	// MistakeCode is EX_CONFIG of sysexits.h. The units name it in RestartPreventExitStatus.
+	// MistakeCode is EX_CONFIG of sysexits.h. The units pause after it.
 	MistakeCode = 78
 	// SocketVariable holds the name of the manager's socket.
 	SocketVariable = "NOTIFY_SOCKET"
