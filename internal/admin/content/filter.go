@@ -1,15 +1,16 @@
 package content
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"unicode/utf8"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/message/filter"
 )
@@ -26,7 +27,7 @@ type Filter struct {
 	paths        map[string]path
 	bits         map[string]uint64
 	members      map[string]bool // The first steps of the paths.
-	text         []byte
+	text         string
 	maxBodyBytes int
 }
 
@@ -35,7 +36,7 @@ type Filter struct {
 func NewFilter(condition, text string, maxBodyBytes int) (_ *Filter, err error) {
 	f := &Filter{
 		paths: map[string]path{}, bits: map[string]uint64{}, members: map[string]bool{},
-		text: []byte(text), maxBodyBytes: maxBodyBytes,
+		text: text, maxBodyBytes: maxBodyBytes,
 	}
 	if condition == "" {
 		return f, nil
@@ -110,8 +111,9 @@ type examination struct {
 }
 
 func (e *examination) decide() (match, decided bool) {
-	if len(e.filter.text) > 0 {
-		if whole := e.readBody(); !bytes.Contains(e.body.Data, e.filter.text) {
+	if e.filter.text != "" {
+		contains := func(body string) bool { return strings.Contains(body, e.filter.text) }
+		if whole := e.readBody(); !slices.ContainsFunc(withUnescaped(string(e.body.Data)), contains) {
 			return false, whole
 		}
 	}
@@ -166,13 +168,13 @@ func (e *examination) values(name string) (values []string, known bool) {
 	case !e.readBody():
 		return nil, false
 	case len(p.steps) == 0:
-		values = []string{string(e.body.Data)}
+		values = withUnescaped(string(e.body.Data))
 	default:
 		document, ok := e.document()
 		if !ok {
 			return nil, false
 		}
-		values = follow(document, p.steps)
+		values = withUnescaped(follow(document, p.steps)...)
 	}
 	if len(values) > 0 {
 		e.tally.Present |= e.filter.bits[name]
@@ -202,10 +204,13 @@ func (f *Filter) Hints(t Tally) (sentences []string) {
 		return nil
 	}
 	for _, name := range f.search.Names() {
-		switch property := f.paths[name].property; {
+		property := f.paths[name].property
+		switch meant := nearest.Of(property, []string{message.PropTags, message.PropKeys}); {
 		case t.Absent&^t.Present&f.bits[name] == 0:
 		case property == "":
 			sentences = append(sentences, fmt.Sprintf("the field %q was not found", name))
+		case meant != "" && meant != property:
+			sentences = append(sentences, fmt.Sprintf("the property %q was not found; try %s", property, meant))
 		default:
 			sentences = append(sentences,
 				fmt.Sprintf("the property %q was not found; a JSON field is body.NAME, and a text is 'TEXT'", property))

@@ -71,6 +71,9 @@ func TestConditions(t *testing.T) {
 
 		`0 the property "eu" was not found; a JSON field is body.NAME, and a text is 'TEXT'`: {`region = eu`},
 
+		`0 the property "tag" was not found; try TAGS`:  {`tag = 'paid'`},
+		`0 the property "keys" was not found; try KEYS`: {`keys = 'k1'`},
+
 		"at character 5: expected an operand, found end of text":               {`地区 =`},
 		"at character 5: string without end":                                   {`a = 'x`, `a = "x`},
 		"at character 5: number outside the range of a double":                 {`a = 1e999`},
@@ -96,6 +99,18 @@ func TestConditions(t *testing.T) {
 	check.Equal(t, "many names", examine(many, nil), "the condition has more than 64 names")
 	long := stored("["+strings.Repeat("1,", 100)+"1]", 0)
 	check.Equal(t, "two long arrays", strings.Contains(examine("body[*] < $[*]", long), "cannot be compared"), true)
+}
+
+func TestSearchesSeeThroughTheEscapesOfJSON(t *testing.T) {
+	m := stored(`{"a":"\u5f20\u4E09 R\u0026D \ud83d\ude00 x\/y \\u0051","inner":"{\"b\":\"\\u674e\"}"}`, 0)
+	for text, want := range map[string]int64{"张三": 1, "R&D": 1, "😀": 1, "x/y": 1, `\u5f20`: 1, "Q": 0} {
+		check.Equal(t, text, examine("body CONTAINS '"+text+"'", m), fmt.Sprint(want))
+		check.Equal(t, "not "+text, examine("body NOT CONTAINS '"+text+"'", m), fmt.Sprint(1-want))
+		tally, _ := check.Must(NewFilter("", text, 1<<20)).Examine(m)
+		check.Equal(t, "the text "+text, tally.Matched, want)
+	}
+	check.Equal(t, "JSON in a field", examine("body.inner CONTAINS '李'", m), "1")
+	check.Equal(t, "no JSON", examine("body CONTAINS 'Q'", stored(`C:\u0051`, 0)), "0")
 }
 
 func TestSubscriptionsDoNotGainTheSyntaxOfSearches(t *testing.T) {

@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"regexp"
 	"strings"
+	"sync"
 )
 
 // newDecoder keeps the digits of numbers, and skips a byte order mark.
@@ -23,6 +25,23 @@ func decodeJSON(data []byte, target any) (ok bool) {
 func isAtEnd(d *json.Decoder) bool {
 	_, err := d.Token()
 	return errors.Is(err, io.EOF)
+}
+
+// escapes matches a run of JSON's escapes, so that the halves of a surrogate pair stay together.
+var escapes = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?:\\(?:u....|.))+`) })
+
+// withUnescaped adds to some texts, for each that is JSON with escapes, the spelling that a person would type.
+// Python escapes all but ASCII, and Go and Gson escape signs such as &.
+func withUnescaped(texts ...string) []string {
+	for _, text := range texts {
+		if strings.Contains(text, `\`) && decodeJSON([]byte(text), new(json.RawMessage)) {
+			texts = append(texts, escapes().ReplaceAllStringFunc(text, func(run string) (plain string) {
+				_ = json.Unmarshal([]byte(`"`+run+`"`), &plain) // The whole text is valid.
+				return plain
+			}))
+		}
+	}
+	return texts
 }
 
 func encodeJSON(decoded any) string {
