@@ -80,3 +80,28 @@ func TestNamesThatAShellWouldInterpretAreNotOffered(t *testing.T) {
 		t.Errorf("offered %s", got)
 	}
 }
+
+func TestADroppedValueGetsAWarning(t *testing.T) {
+	for line, want := range map[string]string{
+		"-topic A -topic B G": "-topic", "-t A G --topic=B": "-topic", "-c A -config B G": "-config",
+		"-json G -json=false": "-json", "-set a=secret -set b=2 -set a=3 G": "-set a",
+		"-t A -t A -json -json G": "", "-id 1 -id 2 G": "", "-t A -- -t=B": "", "-t -t G": "",
+	} {
+		var warnings strings.Builder
+		fs := flag.NewFlagSet("x", flag.ContinueOnError)
+		fs.SetOutput(&warnings)
+		fs.Bool("json", false, "")
+		fs.String("topic", "", "")
+		Short(fs, "t", "topic")
+		fs.String("c", "", "")
+		Long(fs, "c", "config")
+		ListFlag(fs, "id", "", func(string) error { return nil })
+		MapFlag(fs, "set", "", func(string) error { return nil })
+		if want != "" {
+			want = "warning: " + want + " is repeated; only its last value is used\n"
+		}
+		if _, err := ParseOperands(fs, strings.Fields(line), "GROUP"); err != nil || warnings.String() != want {
+			t.Errorf("%s: got %q, %v, want %q", line, warnings.String(), err, want)
+		}
+	}
+}

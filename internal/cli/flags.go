@@ -24,7 +24,8 @@ type Help struct{ Flags *flag.FlagSet }
 func (*Help) Error() string { return flag.ErrHelp.Error() }
 func (*Help) Unwrap() error { return flag.ErrHelp }
 
-// Parse parses the arguments of a command that takes only flags. It prints nothing.
+// Parse parses the arguments of a command that takes only flags. It prints only the warnings of
+// watchRepeats, to the output of fs.
 func Parse(fs *flag.FlagSet, args []string) error {
 	_, err := ParseOperands(fs, args, "")
 	return err
@@ -34,6 +35,7 @@ func Parse(fs *flag.FlagSet, args []string) error {
 // before, between and after the flags. After "--", every word is an operand. A last name
 // that ends in "..." stands for one operand or more, and one in brackets may be left out.
 func ParseOperands(fs *flag.FlagSet, args []string, names string) (operands []string, _ error) {
+	repeats := watchRepeats(fs)
 	fs.SetOutput(io.Discard)
 	fs.Usage = func() {}
 	for len(args) > 0 {
@@ -47,6 +49,7 @@ func ParseOperands(fs *flag.FlagSet, args []string, names string) (operands []st
 		if err != nil {
 			return nil, err
 		}
+		_ = repeats.Parse(args) // It accepts whatever fs does.
 		taken := min(fs.NArg(), 1)
 		if parsed := args[:len(args)-fs.NArg()]; len(parsed) > 0 && parsed[len(parsed)-1] == "--" {
 			taken = fs.NArg()
@@ -61,6 +64,56 @@ func ParseOperands(fs *flag.FlagSet, args []string, names string) (operands []st
 		return nil, fmt.Errorf("usage: %s %s [FLAGS]", fs.Name(), names)
 	}
 	return operands, nil
+}
+
+// repeatable is the value of a flag that keeps all its values, or one for each key.
+type repeatable struct {
+	flag.Value
+	keyed bool
+}
+
+func (repeatable) String() string { return "" }
+
+// ListFlag is fs.Func for a flag that keeps all its values.
+func ListFlag(fs *flag.FlagSet, name, usage string, add func(string) error) {
+	fs.Func(name, usage+"; may be repeated", add)
+	fs.Lookup(name).Value = repeatable{Value: fs.Lookup(name).Value}
+}
+
+// MapFlag is ListFlag for values of the form key=value, of which the last one of each key counts.
+func MapFlag(fs *flag.FlagSet, name, usage string, put func(string) error) {
+	ListFlag(fs, name, usage, put)
+	fs.Lookup(name).Value = repeatable{Value: fs.Lookup(name).Value, keyed: true}
+}
+
+// watchRepeats returns flags like those of fs, which only warn when a value replaces another. The warnings
+// omit the values, which may be secrets.
+func watchRepeats(fs *flag.FlagSet) *flag.FlagSet {
+	out := Env{Stderr: fs.Output()}
+	watcher := flag.NewFlagSet(fs.Name(), flag.ContinueOnError)
+	given := map[string]string{}
+	fs.VisitAll(func(f *flag.Flag) {
+		define := watcher.Func
+		if IsSwitch(f) {
+			define = watcher.BoolFunc
+		}
+		long := cmp.Or(fs.Lookup(strings.TrimPrefix(f.Usage, shortPrefix)), f)
+		define(f.Name, "", func(value string) error {
+			name := long.Name
+			if list, ok := f.Value.(repeatable); list.keyed {
+				key, _, _ := strings.Cut(value, "=")
+				name += " " + key
+			} else if ok {
+				return nil
+			}
+			if earlier, ok := given[name]; ok && earlier != value {
+				out.Notef("warning: -%s is repeated; only its last value is used", name)
+			}
+			given[name] = value
+			return nil
+		})
+	})
+	return watcher
 }
 
 // FlagHint suggests a flag in place of an unknown one, as nearest.Hint does.

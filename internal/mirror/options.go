@@ -112,7 +112,7 @@ func (o *options) flags() *flag.FlagSet {
 	fs := flag.NewFlagSet("castor mirror", flag.ContinueOnError)
 	fs.Func("from", "the source's name servers, `host:port` separated by semicolons", addressesInto(&o.from))
 	fs.Func("to", "the target's name servers, `host:port` separated by semicolons", addressesInto(&o.to))
-	fs.Func("topics", "`names` separated by commas; 'Orders:Paid||Sent' selects tags", o.addTopics)
+	cli.ListFlag(fs, "topics", "`names` separated by commas; 'Orders:Paid||Sent' selects tags", o.addTopics)
 	fs.IntVar(&o.parallel, "parallel", 64, "number of queues to work on at a time")
 	switch o.command {
 	case commandCopy:
@@ -121,7 +121,7 @@ func (o *options) flags() *flag.FlagSet {
 		fs.BoolVar(&o.nativeOnly, "native-only", false, "leave out messages that another mirror brought to the source")
 		fs.BoolVar(&o.shareBornTime, "share-born-time", false,
 			"batch messages with different born times; the original moves to the property "+propBornTime)
-		fs.Func("skip", "leave out the message at `topic/broker/queue/offset`; may be repeated", o.addSkip)
+		cli.ListFlag(fs, "skip", "leave out the message at `topic/broker/queue/offset`", o.addSkip)
 		fs.DurationVar(&o.reportInterval, "report", o.reportInterval, "time between progress lines")
 	case commandStatus:
 		fs.DurationVar(&o.wait, "wait", 0,
@@ -136,9 +136,10 @@ func (o *options) flags() *flag.FlagSet {
 		fs.BoolVar(&o.yes, "yes", false, "with -rewind, do not ask first")
 	}
 	if o.command != commandCopy {
-		fs.Func("groups", "consumer `groups` separated by commas (default: all)", namesInto(&o.groups))
-		fs.Func("gone", "do not fail for the absence of these broker `groups` of the source", namesInto(&o.gone))
-		fs.Func("ignore", "do not fail for these `kinds` of unfinished messages at the source: "+
+		cli.ListFlag(fs, "groups", "consumer `groups` separated by commas (default: all)", namesInto(&o.groups))
+		cli.ListFlag(fs, "gone", "do not fail for the absence of these broker `groups` of the source",
+			namesInto(&o.gone))
+		cli.ListFlag(fs, "ignore", "do not fail for these `kinds` of unfinished messages at the source: "+
 			strings.Join(allKinds, ",")+" or all", o.addIgnored)
 	}
 	return fs

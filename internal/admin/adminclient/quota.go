@@ -2,11 +2,13 @@ package adminclient
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/code"
@@ -31,13 +33,17 @@ func NoLimits() map[string]int64 {
 	return limits
 }
 
-// MissingSubjects returns those subjects of quotas that are known to exist on none of the masters.
+// MissingSubjects returns a remark for each name such as Topic:Orders, Group:billing or User:alice that is known
+// to exist on none of the masters. It passes over patterns and other kinds.
 func (c *Client) MissingSubjects(ctx context.Context, masters []Broker, subjects []string) (missing []string) {
 	known := map[string][]string{} // By kind.
 	failures := map[string]error{}
-	for _, subject := range subjects {
+	for _, subject := range slices.Compact(slices.Sorted(slices.Values(subjects))) {
 		kind, name, _ := strings.Cut(subject, ":")
 		kind = strings.ToLower(kind)
+		if name == "" || strings.HasSuffix(name, "*") || !slices.Contains([]string{"topic", "group", "user"}, kind) {
+			continue
+		}
 		if _, listed := failures[kind]; !listed {
 			failures[kind] = ForEach(masters, func(b Broker) error {
 				names, err := c.subjectNames(ctx, b.Addr, kind)
@@ -46,8 +52,9 @@ func (c *Client) MissingSubjects(ctx context.Context, masters []Broker, subjects
 			})
 		}
 		unlisted := rocketmq.TopicIs(name, rocketmq.System) || rocketmq.IsLMQGroup(name)
-		if failures[kind] == nil && !slices.Contains(known[kind], name) && !unlisted {
-			missing = append(missing, subject)
+		isKnown := len(masters) > 0 && failures[kind] == nil
+		if isKnown && !slices.Contains(known[kind], name) && !unlisted {
+			missing = append(missing, fmt.Sprintf("%q does not exist%s", subject, nearest.Hint(name, known[kind])))
 		}
 	}
 	return missing

@@ -93,9 +93,9 @@ func planRestore(q RestoreQuery, lists [][]Deletion, gaps []HistoryGap) (*Restor
 	p := &RestorePlan{Others: []Deletion{}, Losses: []string{}, Gaps: gaps, broker: q.Broker}
 	for _, topics := range lists[1:] {
 		topics = slices.DeleteFunc(topics, func(d Deletion) bool {
-			return d.Emptied || nearest(own, d.TimeMs) != chosen
+			return d.Emptied || closestTo(own, d.TimeMs) != chosen
 		})
-		i := nearest(topics, own[chosen].TimeMs)
+		i := closestTo(topics, own[chosen].TimeMs)
 		if i >= 0 {
 			p.Steps = q.appendNarrowed(p.Steps, topics[i])
 		}
@@ -114,8 +114,8 @@ func planRestore(q RestoreQuery, lists [][]Deletion, gaps []HistoryGap) (*Restor
 	return p, nil
 }
 
-// nearest returns the index of the deletion that was ordered at about a time, or -1.
-func nearest(list []Deletion, ms int64) int {
+// closestTo returns the index of the deletion that was ordered at about a time, or -1.
+func closestTo(list []Deletion, ms int64) int {
 	best := -1
 	limit := sameDeletionWithinMs + 1
 	for i := range list {
@@ -145,7 +145,7 @@ func (q RestoreQuery) choose(list []Deletion, incomplete bool) int {
 			return slices.ContainsFunc(d.Parts, func(p DeletionPart) bool { return p.shortID() == q.ID })
 		})
 	case q.AtMs != 0:
-		chosen = nearest(list, q.AtMs)
+		chosen = closestTo(list, q.AtMs)
 	case chosen < 0:
 		chosen = slices.IndexFunc(list, covered)
 	}

@@ -40,6 +40,7 @@ func ApplyCommand(env cli.Env) cli.Command {
 func bind(env cli.Env, define func(*flag.FlagSet) func(context.Context, *tool) error, c cli.Command) cli.Command {
 	c.Run = func(ctx context.Context, args []string) error {
 		flags := flag.NewFlagSet("castor "+c.Name, flag.ContinueOnError)
+		flags.SetOutput(env.Stderr)
 		nameServers := cli.NameServerFlag(flags)
 		run := define(flags)
 		cluster := flags.String("c", "", "the `cluster`, if the name servers know several")

@@ -156,7 +156,7 @@ func commonFlags(f *flag.FlagSet, o *options) {
 	cli.Long(f, "b", "address")
 	f.StringVar(&o.topic, "t", "", "`topic`")
 	cli.Long(f, "t", "topic")
-	f.Func("pid", "broker `processes`, with commas, whose processor time is measured (Linux)", o.addPids)
+	cli.ListFlag(f, "pid", "broker `processes`, with commas, whose processor time is measured (Linux)", o.addPids)
 	f.BoolVar(&o.json, "json", false, "print JSON")
 	f.Float64Var(&o.seconds, "seconds", 10, "how long to measure; with --messages: at most")
 	f.IntVar(&o.size, "size", 1024, "`bytes` of a body")

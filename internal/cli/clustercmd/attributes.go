@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/base/nearest"
+	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -23,7 +24,7 @@ type attributes struct {
 // attributeFlag adds -attribute.
 func attributeFlag(flags *flag.FlagSet, known map[string]schema.Attribute) *attributes {
 	a := &attributes{schema: known, given: map[string]string{}}
-	flags.Func("attribute", "an attribute as `name=value`, or name= to remove it; may be repeated",
+	cli.MapFlag(flags, "attribute", "an attribute as `name=value`, or name= to remove it",
 		func(text string) error {
 			name, value, ok := strings.Cut(text, "=")
 			if !ok {

@@ -68,6 +68,7 @@ func bind(env cli.Env, define definition, c cli.Command) cli.Command {
 	wanted := c.Operands
 	c.Run = func(ctx context.Context, args []string) error {
 		flags := flag.NewFlagSet("castor "+name, flag.ContinueOnError)
+		flags.SetOutput(env.Stderr)
 		nameServers := cli.NameServerFlag(flags)
 		run := define(flags)
 		operands, err := cli.ParseOperands(flags, args, wanted)

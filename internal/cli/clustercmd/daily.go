@@ -164,6 +164,13 @@ func (t *tool) notFound(ctx context.Context, kind adminclient.Kind, hint string)
 	return fmt.Errorf("there is no %s %q%s", kind, t.operand, hint)
 }
 
+// warnOfMissing remarks on the names, such as Topic:Orders, that a command accepts although they do not exist.
+func (t *tool) warnOfMissing(ctx context.Context, r *adminclient.Roster, subjects ...string) {
+	for _, remark := range t.client.MissingSubjects(ctx, r.Masters(), subjects) {
+		t.Notef("warning: %s", remark)
+	}
+}
+
 // unchanged returns the error of a command that has written nothing.
 func unchanged(format string, args ...any) error {
 	return fmt.Errorf("nothing was changed: "+format, args...)

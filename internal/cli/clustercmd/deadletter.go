@@ -65,7 +65,7 @@ type letterFilter struct {
 
 func letterFlags(flags *flag.FlagSet) *letterFilter {
 	f := &letterFilter{times: cli.TimeRangeFlags(flags)}
-	flags.Func("id", "only the message with this `id`; may be repeated", func(id string) error {
+	cli.ListFlag(flags, "id", "only the message with this `id`", func(id string) error {
 		if id == "" {
 			return errors.New("the id is empty")
 		}
@@ -151,6 +151,7 @@ func (t *tool) selectLetters(ctx context.Context, f *letterFilter) (*letters, er
 	if err != nil {
 		return nil, err
 	}
+	t.warnOfMissing(ctx, r, "Topic:"+f.topic)
 	l.group, _ = tables.first(t.operand)
 	l.spans, err = t.client.Spans(ctx, message.DLQPrefix+t.operand, fromMs, cmp.Or(untilMs, adminclient.Latest))
 	if isDenied(err) {

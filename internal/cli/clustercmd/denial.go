@@ -140,6 +140,7 @@ func defineDeny(flags *flag.FlagSet) func(context.Context, *tool) error {
 			return err
 		}
 		if !*lift {
+			t.warnOfMissing(ctx, r, resourcesOf(denials)...)
 			t.warnOfDenials(ctx, present[0], denials)
 		}
 		return t.done(r, "Updated the denials of the user %s.", plain(t.operand))
@@ -188,6 +189,7 @@ func defineCheck(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if err != nil {
 			return err
 		}
+		t.warnOfMissing(ctx, r, resourcesOf(asked)...)
 		var list []decision
 		var denied error
 		rows := table{{"RESOURCE", "ACTION", "BROKER GROUP", "ALLOWED", "REASON"}}

@@ -46,6 +46,11 @@ func defineHistory(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if err != nil {
 			return err
 		}
+		if len(h.Events) == 0 { // A name that has events may have been deleted since.
+			if r, err := t.client.Roster(ctx); err == nil {
+				t.warnOfMissing(ctx, r, q.Subject, "User:"+q.User)
+			}
+		}
 		text := h.Text(cmp.Or(zone, time.UTC))
 		if *asJSON {
 			text, err = indentedJSON(h)

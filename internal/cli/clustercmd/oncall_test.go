@@ -240,6 +240,25 @@ func TestAConsumerSeesOnlyItsOwnLag(t *testing.T) {
 	})
 }
 
+func TestAMistypedNameGetsARemark(t *testing.T) {
+	withConsumerGroup(t, func(d *daily) {
+		const remark = `"Topic:t" does not exist .did you mean "T"`
+		for _, line := range []string{
+			"user create app -produce t", "user update app -consume t", "user check app -produce t",
+			"user deny app -produce t", "deadletter list G -topic t", "history -subject Topic:t", "quota list Topic:t",
+		} {
+			d.expect(line, 0, remark)
+		}
+		d.expect("user update app -group g,G", 0, `"Group:g" does not`, `!"Group:G"`)
+		d.expect("user update app -produce x* -allow Cluster:c=Get", 0, "!does not exist")
+		d.expect("history -user rot", 0, `mean "root"`)
+		d.expect("deadletter list G -key a -key b", 0, "-key is repeated")
+		var stdout, stderr output
+		exit := d.runMqadmin("createAcl -c DefaultCluster -s User:app -r Topic:t -a Get -d Deny", &stdout, &stderr)
+		check.Equal(t, stderr.String(), exit == 0 && strings.Contains(stderr.String(), "does not exist"), true)
+	})
+}
+
 func TestQuotasDenialsAndUpgrades(t *testing.T) {
 	withConsumerGroup(t, func(d *daily) {
 		d.expect("quota set topic:T messagesIn=5 bytesIn=1MB", 0, "!warning")

@@ -50,13 +50,13 @@ type producer struct {
 func defineProduce(flags *flag.FlagSet) func(context.Context, *tool) error {
 	p := &producer{warned: map[string]bool{}}
 	flags.BoolVar(&p.json, "json", false, "each line is a JSON object, as consume -json prints it")
-	flags.Func("without", "broker `groups` that are down and do not have the topic, separated by commas",
+	cli.ListFlag(flags, "without", "broker `groups` that are down and do not have the topic, separated by commas",
 		func(list string) error {
 			p.without = append(p.without, cli.SplitList(list, ",")...)
 			return nil
 		})
-	add := func(name, usage string, set func(d *draft, value string) error) {
-		flags.Func(name, usage, func(value string) error {
+	byDefault := func(name string, set func(d *draft, value string) error) func(string) error {
+		return func(value string) error {
 			p.defaults = append(p.defaults, func(d *draft) error {
 				if err := set(d, value); err != nil {
 					return fmt.Errorf("-%s: %w", name, err)
@@ -64,24 +64,26 @@ func defineProduce(flags *flag.FlagSet) func(context.Context, *tool) error {
 				return nil
 			})
 			return nil
-		})
+		}
 	}
-	member := func(name string) func(*draft, string) error {
-		return func(d *draft, value string) error { return d.set(name, value) }
+	add := func(name, usage, member string) {
+		flags.Func(name, usage, byDefault(name, func(d *draft, value string) error { return d.set(member, value) }))
 	}
-	add("key", "a `key` by which the messages can be found; may be repeated", func(d *draft, key string) error {
+	addKey := func(d *draft, key string) error {
 		return d.set("keys", strings.TrimSpace(d.Properties[message.PropKeys]+" "+key))
-	})
-	add("tag", "the `tag` of the messages", member("tag"))
-	add("ordering-key", "messages with the same sharding `key` go to the same queue", member("orderingKey"))
-	add("deliver-at", "hold the messages until this `time`: ISO 8601, or a duration such as 30s", member("deliverAt"))
-	add("property", "a property as `name=value`; may be repeated", func(d *draft, text string) error {
+	}
+	cli.ListFlag(flags, "key", "a `key` by which the messages can be found", byDefault("key", addKey))
+	add("tag", "the `tag` of the messages", "tag")
+	add("ordering-key", "messages with the same sharding `key` go to the same queue", "orderingKey")
+	add("deliver-at", "hold the messages until this `time`: ISO 8601, or a duration such as 30s", "deliverAt")
+	addProperty := func(d *draft, text string) error {
 		name, value, ok := strings.Cut(text, "=")
 		if !ok {
 			return errors.New("a property must have the form name=value")
 		}
 		return d.setProperty(name, value)
-	})
+	}
+	cli.MapFlag(flags, "property", "a property as `name=value`", byDefault("property", addProperty))
 	return func(ctx context.Context, t *tool) error {
 		p.tool = t
 		p.zone = t.Zone()

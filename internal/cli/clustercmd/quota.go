@@ -82,10 +82,11 @@ func (t *tool) readQuotas(ctx context.Context) (*adminclient.Roster, []quotaInfo
 func defineQuotaList(flags *flag.FlagSet) func(context.Context, *tool) error {
 	asJSON := cli.JSONFlag(flags)
 	return func(ctx context.Context, t *tool) error {
-		_, list, err := t.readQuotas(ctx)
+		r, list, err := t.readQuotas(ctx)
 		if err != nil {
 			return err
 		}
+		t.warnOfMissing(ctx, r, t.operand)
 		rows := table{{"SUBJECT", "QUOTA", "BROKER GROUP", "LIMIT", "USE", "THROTTLED"}}
 		for _, q := range list {
 			show := asText[int64]
@@ -165,9 +166,7 @@ func defineQuotaSet(*flag.FlagSet) func(context.Context, *tool) error {
 		if err := t.writeQuotas(ctx, r, limits); err != nil {
 			return err
 		}
-		for _, subject := range t.client.MissingSubjects(ctx, r.Masters(), []string{t.operand}) {
-			t.Notef("warning: %q does not exist, so its quotas have no effect yet", subject)
-		}
+		t.warnOfMissing(ctx, r, t.operand)
 		return t.done(r, "Set the quotas of %s. Each broker group counts by itself.", plain(t.operand))
 	}
 }

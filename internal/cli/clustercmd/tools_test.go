@@ -216,7 +216,7 @@ func TestRightsThatAreNotInForce(t *testing.T) {
 	withTwoGroups(t, func(d *daily) {
 		d.expect("user create u -produce Orders,Ord*,Other -consume Stock", 0, "warning: .*-group gives")
 		d.expect("user show u", 0, "^Note: .*without a consumer group")
-		d.expect("user update u -group g -revoke Topic:Other", 0, "!warning")
+		d.expect("user update u -group g -revoke Topic:Other", 0, "!cannot consume|still allows")
 		d.expect("user update u -revoke Topic:Orders", 0,
 			`"Topic:Ord\*" also applies to "Topic:Orders", and still allows Pub`)
 		d.expect("user update u -revoke Topic:Stock", 0, "-consume gives")

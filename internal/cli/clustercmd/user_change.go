@@ -125,6 +125,7 @@ func defineUserCreate(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if err != nil {
 			return fmt.Errorf("the user exists, but castor user update must still give it its rights: %w", err)
 		}
+		t.warnOfMissing(ctx, r, resourcesOf(change.granted)...)
 		t.warnOfNewUser(ctx, r, u, acl)
 		return t.done(r, "Created the user %s.", plain(t.operand))
 	}
@@ -172,7 +173,7 @@ func (c *userChange) notesAfter(have storedUser) notes {
 
 func defineUserUpdate(flags *flag.FlagSet) func(context.Context, *tool) error {
 	change := userFlags(flags)
-	flags.Func("revoke", "remove all its rules for this `resource`, such as Topic:Orders; may be repeated",
+	cli.ListFlag(flags, "revoke", "remove all its rules for this `resource`, such as Topic:Orders",
 		change.revoke)
 	return func(ctx context.Context, t *tool) error {
 		u, err := change.record(t)
@@ -206,6 +207,7 @@ func defineUserUpdate(flags *flag.FlagSet) func(context.Context, *tool) error {
 		}
 		// The rights come first, because a new password may be that of this command.
 		if err == nil {
+			t.warnOfMissing(ctx, r, resourcesOf(change.granted)...)
 			t.warnOfRights(ctx, r, change.notesAfter(present[0]))
 			err = t.write(ctx, r, adminclient.Shared, rights)
 		}

@@ -26,7 +26,7 @@ type rightsChange struct {
 func grantFlags(flags *flag.FlagSet) *rightsChange {
 	c := &rightsChange{}
 	add := func(name, prefix, action, usage string) {
-		flags.Func(name, usage, func(list string) error {
+		cli.ListFlag(flags, name, usage, func(list string) error {
 			names := cli.SplitList(list, ",")
 			if len(names) == 0 {
 				return errors.New("the list of topics or consumer groups names nothing")
@@ -39,10 +39,10 @@ func grantFlags(flags *flag.FlagSet) *rightsChange {
 			return nil
 		})
 	}
-	add("produce", "Topic:", "Pub", "let it send to this `topic`; may be repeated")
-	add("consume", "Topic:", "Sub", "let it consume this `topic`; may be repeated")
-	add("group", "Group:", "Sub", "let it consume as this consumer `group`; may be repeated")
-	flags.Func("allow", "any other right as `resource=actions`, such as 'Topic:shop*=Create,Get'; may be repeated",
+	add("produce", "Topic:", "Pub", "let it send to this `topic`")
+	add("consume", "Topic:", "Sub", "let it consume this `topic`")
+	add("group", "Group:", "Sub", "let it consume as this consumer `group`")
+	cli.ListFlag(flags, "allow", "any other right as `resource=actions`, such as 'Topic:shop*=Create,Get'",
 		func(text string) error {
 			resource, actions, ok := strings.Cut(text, "=")
 			if !ok {
@@ -108,6 +108,13 @@ func (c *rightsChange) applyTo(old body.AclInfo) body.AclInfo {
 	return acl
 }
 
+func resourcesOf(entries []body.PolicyEntryInfo) (resources []string) {
+	for _, e := range entries {
+		resources = append(resources, e.Resource)
+	}
+	return resources
+}
+
 // hasRules reports whether an ACL has a rule for exactly this resource.
 func hasRules(acl body.AclInfo, resource string) bool {
 	return slices.ContainsFunc(acl.Policies, func(p body.PolicyInfo) bool {
@@ -138,9 +145,7 @@ func (c *rightsChange) remaining(acl body.AclInfo) (lines []string) {
 	for _, resource := range c.revoked {
 		for _, rule := range rulesOf(acl) {
 			overlaps := covers(rule.Resource, resource) || covers(resource, rule.Resource)
-			isGranted := slices.ContainsFunc(c.granted, func(e body.PolicyEntryInfo) bool {
-				return e.Resource == rule.Resource
-			})
+			isGranted := slices.Contains(resourcesOf(c.granted), rule.Resource)
 			if overlaps && !isGranted && rule.Decision == allowDecision {
 				lines = append(lines, fmt.Sprintf("its rule for %q also applies to %q, and still allows %s; "+
 					"-revoke %[1]q removes it",

@@ -37,7 +37,7 @@ func Run(ctx context.Context, args []string) (err error) {
 		"address; any but loopback implies -login")
 	fs.BoolVar(&cfg.RequireLogin, "login", false, "require a login as a user of the brokers")
 	fs.BoolVar(&cfg.Open, "open", false, "let -listen and -host imply no login, as in a container")
-	fs.Func("host", "a DNS `name` of the console; may be repeated, and implies -login", func(name string) error {
+	cli.ListFlag(fs, "host", "a DNS `name` of the console, which implies -login", func(name string) error {
 		cfg.Hosts = append(cfg.Hosts, name)
 		return nil
 	})

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/server/dev/sandbox"
 )
 
@@ -38,10 +39,10 @@ func (f *devFlags) registerSingle(fs *flag.FlagSet) {
 	fs.StringVar(&f.Listen, "listen", "127.0.0.1", "with -single, the IP `address` to bind")
 	fs.StringVar(&f.Advertise, "advertise", "",
 		"with -single, the `host` at which clients reach it, if that is not the address of -listen")
-	fs.Func("topic", "with -single, create the topic `NAME[:TYPE[:QUEUES]]`; may be repeated", appendTo(&f.Topics))
-	fs.Func("ordered-group",
-		"with -single, create an orderly consumer group of this `name`; may be repeated", appendTo(&f.OrderedGroups))
-	fs.Func("set", "with -single, a `key=value` of the broker or the proxy; may be repeated", func(text string) error {
+	cli.ListFlag(fs, "topic", "with -single, create the topic `NAME[:TYPE[:QUEUES]]`", appendTo(&f.Topics))
+	cli.ListFlag(fs, "ordered-group",
+		"with -single, create an orderly consumer group of this `name`", appendTo(&f.OrderedGroups))
+	cli.MapFlag(fs, "set", "with -single, a `key=value` of the broker or the proxy", func(text string) error {
 		key, value, ok := strings.Cut(text, "=")
 		if !ok {
 			return errors.New("want key=value, as -set takes one setting of the broker or the proxy")

@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/internal/admin/handover"
 	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
@@ -22,26 +23,24 @@ import (
 type addOptions struct {
 	holdOptions
 	like               string
-	spread, skip       nameList
+	spread, skip       []string
 	dryRun, incomplete bool
 }
 
-// nameList is a flag with names that are separated by commas.
-type nameList []string
-
-func (l *nameList) String() string { return strings.Join(*l, ",") }
-
-func (l *nameList) Set(text string) error {
-	*l = append(*l, strings.Fields(strings.ReplaceAll(text, ",", " "))...)
-	return nil
+// listFlag adds a flag with names that are separated by commas.
+func listFlag(flags *flag.FlagSet, list *[]string, name, usage string) {
+	cli.ListFlag(flags, name, usage, func(text string) error {
+		*list = append(*list, strings.Fields(strings.ReplaceAll(text, ",", " "))...)
+		return nil
+	})
 }
 
 func defineAdd(flags *flag.FlagSet) func(context.Context, *tool) error {
 	var o addOptions
 	flags.BoolVar(&o.dryRun, "dry-run", false, "show the plan and change nothing")
 	flags.StringVar(&o.like, "like", "", "the `group` to follow where the existing groups disagree")
-	flags.Var(&o.spread, "spread", "also copy these `topics`, which only some groups have; * means all")
-	flags.Var(&o.skip, "skip", "do not copy these `topics`")
+	listFlag(flags, &o.spread, "spread", "also copy these `topics`, which only some groups have; * means all")
+	listFlag(flags, &o.skip, "skip", "do not copy these `topics`")
 	flags.BoolVar(&o.incomplete, "incomplete", false, "go on without the settings that cannot be copied")
 	o.define(flags)
 	return func(ctx context.Context, t *tool) error {

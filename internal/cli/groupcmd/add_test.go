@@ -295,7 +295,7 @@ func TestPlanAdd(t *testing.T) {
 	}
 	quota := values{{Kind: adminclient.KindQuota, Name: "Topic:T"}: adminext.Quota{Subject: "Topic:T"}}
 	user := values{{Kind: adminclient.KindUser, Name: "u"}: body.UserInfo{Username: "u", Password: "p"}}
-	named := addOptions{holdOptions: holdOptions{Options: handover.Options{Ordered: nameList{"T"}}}}
+	named := addOptions{holdOptions: holdOptions{Options: handover.Options{Ordered: []string{"T"}}}}
 	unread := func(s *addSurvey) { s.others[0].Unread[adminclient.KindUser] = errors.New("denied") }
 	for name, c := range map[string]struct {
 		a, b, target values
@@ -310,13 +310,13 @@ func TestPlanAdd(t *testing.T) {
 				TopicName: "T", Perm: 6, ReadQueueNums: 1, WriteQueueNums: 1,
 				Attributes: map[string]string{"cleanup.policy": "COMPACTION"},
 			}},
-			options: addOptions{spread: nameList{"*"}}, want: "must stay in their queues:\n  \"T\"",
+			options: addOptions{spread: []string{"*"}}, want: "must stay in their queues:\n  \"T\"",
 		},
 		"named": {a: topic(6, 1, ""), options: named, want: "-ordered", changes: 1},
 		"empty": {a: topic(6, 1, ""), want: "b has no topics", changes: 1},
 		"spread": {
 			a: topic(6, 1, ""), b: values{adminclient.TopicKey("U"): body.TopicConfig{}},
-			options: addOptions{spread: nameList{"*"}}, want: "topic: 2", changes: 2,
+			options: addOptions{spread: []string{"*"}}, want: "topic: 2", changes: 2,
 		},
 		"queues stay":  {a: topic(6, 1, ""), target: topic(6, 4, ""), want: "keeps its numbers of queues"},
 		"no source":    {target: topic(6, 1, ""), want: "no other broker group to copy from"},

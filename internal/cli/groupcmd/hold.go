@@ -26,9 +26,9 @@ func (o *holdOptions) define(flags *flag.FlagSet) {
 
 func defineWaits(flags *flag.FlagSet, o *handover.Options, routeWait time.Duration) {
 	flags.BoolVar(&o.Yes, "yes", false, "do not ask, and hold the sends of ordered topics")
-	flags.Var((*nameList)(&o.Ordered), "ordered", "treat these `topics` as ordered too")
+	listFlag(flags, &o.Ordered, "ordered", "treat these `topics` as ordered too")
 	flags.BoolVar(&o.NoHold, "no-hold", false, "let the sharding keys of ordered topics move at once")
-	flags.Var((*nameList)(&o.Ignore), "ignore", "consumer `groups` that a hold does not wait for")
+	listFlag(flags, &o.Ignore, "ignore", "consumer `groups` that a hold does not wait for")
 	flags.DurationVar(&o.RouteWait, "route-wait", routeWait, "the `time` in which all producers learn a route")
 	flags.DurationVar(&o.Timeout, "timeout", 5*time.Minute, "undo a hold if consumers need more than this `time`")
 }

@@ -35,8 +35,8 @@ type remains struct {
 func defineLeft(flags *flag.FlagSet) func(context.Context, *tool) error {
 	asJSON := cli.JSONFlag(flags)
 	var excused adminext.Retirement
-	flags.Var((*nameList)(&excused.IgnoredGroups), "ignore", "give up the messages of these consumer `groups`")
-	flags.Var((*nameList)(&excused.AbandonedTopics), "abandon", "give up the messages of these `topics`")
+	listFlag(flags, &excused.IgnoredGroups, "ignore", "give up the messages of these consumer `groups`")
+	listFlag(flags, &excused.AbandonedTopics, "abandon", "give up the messages of these `topics`")
 	return func(ctx context.Context, t *tool) error {
 		name := t.operands[0]
 		left, err := t.readRemains(ctx, name, excused)

@@ -50,6 +50,7 @@ func bind(env cli.Env, define definition, c cli.Command) cli.Command {
 func bindTo(parent string, env cli.Env, define definition, c cli.Command) cli.Command {
 	c.Run = func(ctx context.Context, args []string) error {
 		flags := flag.NewFlagSet(parent+" "+c.Name, flag.ContinueOnError)
+		flags.SetOutput(env.Stderr)
 		nameServers := cli.NameServerFlag(flags)
 		run := define(flags)
 		operands, err := cli.ParseOperands(flags, args, c.Operands)

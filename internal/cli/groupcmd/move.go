@@ -26,11 +26,11 @@ while the broker groups that the sends leave have failed.`,
 
 func defineMove(flags *flag.FlagSet) func(context.Context, *tool) error {
 	var o handover.MoveOptions
-	flags.Var((*nameList)(&o.To), "to", "the broker `groups` that are to take all sends")
-	flags.Var((*nameList)(&o.From), "from", "take all moved topics back from these broker `groups`")
+	listFlag(flags, &o.To, "to", "the broker `groups` that are to take all sends")
+	listFlag(flags, &o.From, "from", "take all moved topics back from these broker `groups`")
 	flags.BoolVar(&o.DryRun, "dry-run", false, "show the plan and change nothing")
-	flags.Var((*nameList)(&o.Failed), "without", "go on without these failed broker `groups` or name servers")
-	flags.Var((*nameList)(&o.SkipUsers), "skip-users", "neither copy nor compare these `users`; * means all")
+	listFlag(flags, &o.Failed, "without", "go on without these failed broker `groups` or name servers")
+	listFlag(flags, &o.SkipUsers, "skip-users", "neither copy nor compare these `users`; * means all")
 	defineWaits(flags, &o.Options, 0)
 	flags.Lookup("ignore").Usage = "consumer or producer `groups` that are not waited for"
 	flags.Lookup("route-wait").Usage = "the `time` in which all clients learn a route (35s, or 55s with Apache's proxy)"

@@ -21,14 +21,14 @@ import (
 // retireOptions are the flags of `castor group retire`.
 type retireOptions struct {
 	holdOptions
-	abandon        nameList
+	abandon        []string
 	dryRun, cancel bool
 }
 
 func defineRetire(flags *flag.FlagSet) func(context.Context, *tool) error {
 	var o retireOptions
 	flags.BoolVar(&o.dryRun, "dry-run", false, "show the plan and what is left on the broker group, and change nothing")
-	flags.Var(&o.abandon, "abandon", "do not wait for the messages of these `topics`")
+	listFlag(flags, &o.abandon, "abandon", "do not wait for the messages of these `topics`")
 	flags.BoolVar(&o.cancel, "cancel", false, "let a group that is being retired take sends again")
 	o.define(flags)
 	flags.Lookup("ignore").Usage = "consumer `groups` that are not waited for"

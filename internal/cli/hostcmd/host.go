@@ -51,6 +51,7 @@ func bind(
 ) cli.Command {
 	c.Run = func(ctx context.Context, args []string) error {
 		flags := flag.NewFlagSet("castor host "+c.Name, flag.ContinueOnError)
+		flags.SetOutput(env.Stderr)
 		t := &tool{Env: env}
 		nameServers := cli.NameServerFlag(flags)
 		flags.DurationVar(&t.timeout, "timeout", timeout, "the longest wait for each step")

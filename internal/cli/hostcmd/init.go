@@ -75,7 +75,7 @@ func parseInit(args []string) (o initOptions, err error) {
 		}
 		return nil
 	})
-	fs.Func("set", "a further setting of all hosts, as `key=value`; may be repeated", func(s string) error {
+	cli.MapFlag(fs, "set", "a further setting of all hosts, as `key=value`", func(s string) error {
 		key, value, ok := strings.Cut(s, "=")
 		if !ok || key == "" || key == "host" || key == "hosts" {
 			return errors.New("want key=value, for any setting but host and hosts")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/admin/status"
+	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/cluster"
 )
 
@@ -39,11 +40,11 @@ func (w *wanted) define(flags *flag.FlagSet) {
 	flags.UintVar(&w.nameServers, "namesrvs", 0, "the `number` of name servers")
 	flags.UintVar(&w.proxies, "proxies", 0, "the `number` of proxies")
 	flags.StringVar(&w.exec, "exec", "", "the `words` to print before each command of Castor")
-	flags.Func("env", "a `set` whose pods have this process's variables; may be repeated", func(set string) error {
+	cli.ListFlag(flags, "env", "a `set` whose pods have this process's variables", func(set string) error {
 		w.sameVariables = append(w.sameVariables, set)
 		return nil
 	})
-	flags.Func("config", "the file of a broker group, namesrv, controller or proxy, as `SET=FILE`; may be repeated",
+	cli.ListFlag(flags, "config", "the file of a broker group, namesrv, controller or proxy, as `SET=FILE`",
 		func(text string) error {
 			set, file, _ := strings.Cut(text, "=")
 			if file == "" || w.files[set] != "" {

@@ -104,9 +104,15 @@ func (t *tool) putRules(verb string, put func(context.Context, string, body.AclI
 		})
 	}
 	acl := body.AclInfo{Subject: t.opts.text("s"), Policies: []body.PolicyInfo{policy}}
-	return t.changeMasters(func(b adminclient.Broker) error {
+	err = t.changeMasters(func(b adminclient.Broker) error {
 		return t.confirm(put(t.ctx, b.Addr, acl), "%s acl to %s success.\n", verb, b.Addr)
 	})
+	// A mistyped denial has no other symptom. Scripts allow names before they exist, and those for Apache's tool
+	// take any text on standard error for a failure.
+	if err == nil && strings.EqualFold(t.opts.text("d"), "Deny") {
+		t.warnOfMissingSubjects(resources)
+	}
+	return err
 }
 
 func deleteACL(t *tool) error {

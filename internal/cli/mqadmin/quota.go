@@ -71,8 +71,8 @@ func (t *tool) warnOfMissingSubjects(subjects []string) {
 	if err != nil {
 		return
 	}
-	for _, subject := range t.client.MissingSubjects(t.ctx, masters, subjects) {
-		t.warnf("%q does not exist, so its quotas have no effect yet", subject)
+	for _, remark := range t.client.MissingSubjects(t.ctx, masters, subjects) {
+		t.warnf("%s", remark)
 	}
 }
 

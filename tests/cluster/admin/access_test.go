@@ -19,7 +19,8 @@ func usersAndRules(c *cluster) {
 	c.must("copyUser -f $BROKER -t $BROKER -u bob", `^copy user of bob from $BROKER to $BROKER success\.\n$`)
 
 	c.must("createAcl -b $BROKER -s User:bob -r Topic:*,Group:* -a Pub,Sub -i 10.0.0.0/24 -d Allow", `^create acl to`)
-	c.must("updateAcl -b $BROKER -s User:bob -r Topic:Test -a Pub -d Deny", `^update acl to`)
+	c.warns("updateAcl -b $BROKER -s User:bob -r Topic:Test -a Pub -d Deny", "does not exist")
+	c.must("updateAcl -b $BROKER -s User:bob -r Topic:* -a Pub,Sub -i 10.0.0.0/24 -d Allow", `^update acl to`)
 	c.refused("createAcl -b $BROKER -s User:eve -r * -a Pub -d Allow", `The subject of User:eve is not exist`)
 	c.refused("createAcl -b $BROKER -s User:bob -r * -a Publish -d Allow", `"Publish" is none of`)
 	c.must("copyAcl -f $BROKER -t $BROKER", `^copy acl of User:bob from`)

@@ -56,7 +56,7 @@ func TestValuesThatMatchNothingAreNamed(t *testing.T) {
 		check.Equal(t, stderr, exit == 1 && strings.Contains(stderr, want), true)
 	}
 	for _, w := range [][2]string{
-		{acl + "Topic:%RETRY%G", "those of Group:G apply"},
+		{"createAcl -b $BROKER -s User:ann -a Sub -d Allow -r Topic:%RETRY%G", "those of Group:G apply"},
 		{"printMsg -t T -b 1798442097", "13 digits"},
 		{"printMsg -t T -b 202612280714", "13 digits"},
 		{"updateQuota -b $BROKER --messagesIn 5 -s User:ann,User:anne", `"User:anne" does not exist`},
