@@ -200,6 +200,7 @@ func TestResetOffset(t *testing.T) {
 	if err := r.Decode(&resp); err != nil || code.Response(r.Code) != code.PullOffsetMoved || resp.NextBeginOffset != 0 {
 		t.Errorf("the pull after the reset: %v, next %d, %v", code.Response(r.Code), resp.NextBeginOffset, err)
 	}
+	b.client.call(code.PullMessage, pullRequest("G", "T", 0, 0), nil)
 	b.until("the reset is taken", func() bool { _, pending := b.store.State.Reset("G", "T", 0); return !pending })
 	b.commitOffset("G", "T", 0, 2)
 	if got := b.offset("G", "T", 0); got != 2 {

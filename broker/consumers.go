@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/rpc"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/store/queue"
 )
 
 func (b *Broker) createConsumerServices() {
@@ -25,6 +26,7 @@ func (b *Broker) createConsumerServices() {
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, CommitLog: b.store.Log,
 		Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta, Removals: b.store.Removals,
 		Keeper: lite.Offsets{Table: b.derived.lmqs, Meta: b.meta}, Leased: b.derived.pop.Leased,
+		Wake: func(q *queue.Queue) { b.polls.WakeQueue(q) },
 		Used: func(k offset.Key) { b.lite.Used(k) }, Level: b.store.Level,
 		FirstKept: func(topic string) map[int32]int64 { return b.unread.FirstKept(topic) },
 	})

@@ -280,8 +280,7 @@ func TestFindTellsSkippedMessagesFromConsumedOnes(t *testing.T) {
 	p.awaitState("jumped", "T stored [G stored(offline), Pull skipped(reset)]")
 
 	reset(2)
-	p.pull("Pull", "T", 0, 2) // This takes the reset.
-	b.until("the reset is taken", func() bool { _, pending := b.store.State.Reset("Pull", "T", 0); return !pending })
+	p.pull("Pull", "T", 0, 2) // This is told of the reset.
 	p.pull("Pull", "T", 0, 2)
 	b.commitOffset("Pull", "T", 0, 5)
 	p.awaitState("jumped", "T stored [G stored(offline), Pull consumed]")

@@ -42,6 +42,7 @@ func TestOffsetsSurviveARestart(t *testing.T) {
 	if rc, _ := b.client.pull("g", "t", 0, 9); rc != code.PullOffsetMoved {
 		t.Errorf("the pull is answered %s", rc)
 	}
+	b.client.pull("g", "t", 0, 1)
 	b.until("the reset is taken", func() bool { _, pending := b.store.State.Reset("g", "t", 0); return !pending })
 	commit(2)
 	if got := query(); got != 2 {

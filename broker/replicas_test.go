@@ -148,8 +148,8 @@ func TestReplicaLeavesResetsToTheMaster(t *testing.T) {
 			t.Errorf("the first pull gets %s", rc)
 		}
 		for range 2 {
-			if rc, list := r.pull("G", "T", 0, 3); rc != code.Success || len(list) != 1 {
-				t.Fatalf("the replica answers %s with %d messages, want the one from offset 3 on", rc, len(list))
+			if rc, list := r.pull("G", "T", 0, 1); rc != code.Success || len(list) != 3 {
+				t.Fatalf("the replica answers %s with %d messages, want those from offset 1 on", rc, len(list))
 			}
 		}
 		poll := pullRequest("G", "T", 0, 4)

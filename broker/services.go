@@ -199,7 +199,7 @@ func (b *Broker) createServices() error {
 	}
 	b.backlog = &backlog.Service{
 		Inspect: b.inspector, Pop: b.popper, Delays: b.delays, ColdReads: b.coldReads,
-		Quotas: b.access.Quotas(), LastResetMs: b.offsets.LastResetMs,
+		Quotas: b.access.Quotas(), LastResetMs: b.offsets.LastResetMs, ResetPending: b.offsets.ResetPending,
 	}
 	return b.createReconciler()
 }

@@ -362,7 +362,7 @@ groups:
           unless on (cluster, consumer_group) rocketmq_go_consumer_exempt
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.consumer_group }} has unread messages beyond the read queues of {{ $labels.topic }}."
+          summary: "{{ or $labels.consumer_group `Every consumer` }} has unread messages beyond the read queues of {{ $labels.topic }}."
           description: "Bring the queues back with `castor topic update TOPIC -queues N` until they are consumed. If this is intended, run `castor consumer update GROUP -attribute alerts.unreadable=false`."
 
       - alert: CastorSubscriptionsDiffer
@@ -409,6 +409,16 @@ groups:
         annotations:
           summary: "The filter of {{ $labels.consumer_group }} cannot be evaluated for messages of {{ $labels.topic }}."
           description: "Run `castor find KEY -group GROUP` for such a message, which shows the value that is no number. Correct the producer or the filter. If this is intended, run `castor consumer update GROUP -attribute alerts.filter=false`."
+
+      # The broker has waited for 2 minutes before the series begins.
+      - alert: CastorConsumerFailing
+        expr: >-
+          (sum by (cluster, consumer_group) (rocketmq_go_consumer_failing_messages) > 0)
+          unless on (cluster, consumer_group) rocketmq_go_consumer_declined_alert{alert="CastorConsumerFailing"}
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.consumer_group }} fails on nearly every message."
+          description: "Repair the consumer or what it depends on; its log says why it fails. `castor consumer show GROUP` lists its members, and counts the retries that come by themselves. If this is intended, run `castor consumer update GROUP -attribute alerts.failing=false`."
 
       # The wait lets a worker find the topic that the first dead letter creates. A consumer group has one
       # count, and an alert for each topic whose messages it has given up, as far as the brokers remember.

@@ -138,8 +138,11 @@ func (p *page) describeAlert(a status.Alert) string {
 
 // alertAction leads to the page on which an alert is dealt with.
 func alertAction(a status.Alert) cell {
+	if a.Name == adminext.QueuesUnreadable && slices.Contains(a.Args, "") { // It names no consumer group.
+		return action("Details", href("/topic", "topic", a.Subject))
+	}
 	switch a.Name {
-	case adminext.QueuesUnread,
+	case adminext.QueuesUnread, adminext.ConsumerFailing,
 		adminext.ConsumerLagging, adminext.MessagesMissed, adminext.MessagesExpiring, adminext.QueuesUnreadable,
 		adminext.SubscriptionsDiffer, adminext.ClientIDShared, adminext.OrderIgnored, adminext.FilterFails:
 		return action("Details", href("/group", "group", a.Subject))

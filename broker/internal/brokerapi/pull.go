@@ -54,7 +54,7 @@ func (k GroupQueue) Clone() GroupQueue {
 
 // CommitResult is the outcome of a commit.
 type CommitResult struct {
-	// Ignored means that the queue has an offset reset that the group has not seen yet.
+	// Ignored means that the queue has an offset reset that the group has not followed yet.
 	Ignored bool
 }
 

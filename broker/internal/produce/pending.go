@@ -119,6 +119,7 @@ func (p *pendingSend) complete(appended []message.Draft, storedMs int64, err err
 		deps.Stats.Stored(appended, p.kind, storedMs)
 		if p.deadOf != "" {
 			deps.Stats.DeadLettered(p.deadOf, p.deadFrom)
+			deps.Stats.FailedFirst(p.deadOf, p.deadFrom) // An orderly consumer has retried by itself.
 		}
 	}
 	p.outcome = err

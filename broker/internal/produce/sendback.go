@@ -82,13 +82,20 @@ func (s *Service) SendBack(
 	origin := originalTopic(&v)
 	return s.appendCopy(term, &d, func(err error) {
 		if err == nil {
-			s.deps.Stats.SentBack(group.GroupName, origin, d.Size())
-			if dead {
-				s.deps.Stats.DeadLettered(group.GroupName, origin)
-			}
+			s.countSentBack(group.GroupName, origin, &d, dead)
 		}
 		done.Done(&struct{}{}, err)
 	})
+}
+
+func (s *Service) countSentBack(group, origin string, d *message.Draft, dead bool) {
+	s.deps.Stats.SentBack(group, origin, d.Size())
+	if d.ReconsumeTimes == 1 {
+		s.deps.Stats.FailedFirst(group, origin)
+	}
+	if dead {
+		s.deps.Stats.DeadLettered(group, origin)
+	}
 }
 
 func (s *Service) readOriginal(req *brokerapi.SendBackRequest, mayBlock bool, v *message.View) error {

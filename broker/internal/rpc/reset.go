@@ -3,18 +3,15 @@ package rpc
 import (
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/consume/offset"
 	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/broker/internal/kinds/static"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
-	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -50,6 +47,7 @@ func (x *ResetHandlers) Reset(r *remoting.Request, h *header.ResetOffsetRequest)
 		Group: h.Group, Topic: h.Topic, QueueID: h.QueueID.Or(-1), Offset: h.Offset.Or(-1), TimestampMs: h.Timestamp,
 		ID: meta.Clip(id),
 	}
+	_, req.DeadLettered = r.Ext(adminext.DeadLetteredField)
 	if !x.Config().UseServerSideResetOffset && lite == "" {
 		return x.resetByClients(r, h, req)
 	}
@@ -65,7 +63,7 @@ func (x *ResetHandlers) Reset(r *remoting.Request, h *header.ResetOffsetRequest)
 				"consumerProgress may fail until a consumer connects", zap.String("group", h.Group), zap.Error(err))
 		}
 	}
-	return replyJSON(r, x.resetBody(h.Topic, targets))
+	return replyJSON(r, x.Sessions.ResetBody(h.Topic, targets))
 }
 
 // resetByClients sends the new offsets to the group's members, which commit them.
@@ -80,8 +78,7 @@ func (x *ResetHandlers) resetByClients(
 	if err := x.Offsets.NoteClientReset(req, targets); err != nil {
 		return err
 	}
-	members := x.Sessions.Consumers(h.Group)
-	if len(members) == 0 {
+	if len(x.Sessions.Consumers(h.Group)) == 0 {
 		return code.New(code.ConsumerNotOnline,
 			"Consumer not online, so can not reset offset, Group: %.255s Topic: %s Timestamp: %d",
 			h.Group, h.Topic, h.Timestamp)
@@ -89,36 +86,7 @@ func (x *ResetHandlers) resetByClients(
 	if err := x.Offsets.RecordClientReset(h.Group, h.Topic, targets); err != nil {
 		return err
 	}
-	table := x.resetBody(h.Topic, targets)
-	encoded := fastjson.Marshal(table)
 	push := &header.ResetOffsetRequest{Group: h.Group, Topic: h.Topic, Timestamp: h.Timestamp, IsForce: h.IsForce}
-	for _, m := range members {
-		event := brokerapi.Event{Code: code.ResetConsumerClientOffset, Header: push, Body: encoded}
-		if m.Language == code.CPP {
-			event.Body = fastjson.Marshal(resetBodyForCPP(table))
-		}
-		if err := m.Session.Notify(event); err != nil {
-			x.Log.Warn("cannot send an offset reset to a consumer, which keeps its old offsets",
-				zap.String("group", h.Group), zap.String("client", m.ClientID), zap.Error(err))
-		}
-	}
-	return r.OK(nil, encoded)
-}
-
-func (x *ResetHandlers) resetBody(topic string, targets map[int32]int64) *body.ResetOffsetBody {
-	table := make(map[body.MessageQueue]int64, len(targets))
-	for id, target := range targets {
-		table[body.MessageQueue{Topic: topic, BrokerName: x.Config().BrokerName, QueueID: id}] = target
-	}
-	return &body.ResetOffsetBody{OffsetTable: table}
-}
-
-// resetBodyForCPP converts the table to the list that the C++ client expects.
-func resetBodyForCPP(table *body.ResetOffsetBody) *body.ResetOffsetBodyForC {
-	var list body.ResetOffsetBodyForC
-	for mq, target := range table.OffsetTable {
-		list.OffsetTable = append(list.OffsetTable,
-			body.MessageQueueForC{BrokerName: mq.BrokerName, Topic: mq.Topic, QueueID: mq.QueueID, Offset: target})
-	}
-	return &list
+	x.Sessions.SendReset(nil, push, targets)
+	return replyJSON(r, x.Sessions.ResetBody(h.Topic, targets))
 }

@@ -3,11 +3,13 @@ package lag
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
@@ -48,6 +50,7 @@ var (
 	noConsumer  = reason(Critical, "No consumer", "No consumer is online.")
 	unowned     = reason(Critical, "No consumer", "Queues with lag and without a consumer: %s, such as %s.")
 	failing     = reason(Critical, "Failing", "Most messages fail: %s a second, while %s succeed.")
+	allFail     = reason(Critical, "Failing", "Nearly every message fails, %s so far.")
 	slowClient  = reason(Critical, "Slow client", "The client %s holds %s of the lag.")
 	slowHandler = reason(Critical, "Slow client", "The client %s takes %s for a message, and the others at most %s.")
 	stalled     = reason(Critical, "Stalled", "Consumers are online, but have completed nothing for %s.")
@@ -61,6 +64,8 @@ var (
 	disagree    = reason(Critical, "Mismatch", "The clients have different filters for a topic. "+
 		"One gets no queues while another takes all its messages. Otherwise messages can be missed.")
 
+	resetting = reason(Warning, "Resetting", "A reset waits for the consumers of %s. "+
+		"If they have not followed within two minutes, restart them; the reset stays.")
 	throttled  = reason(Warning, "Throttled", "The quota of %s limits its reads.")
 	coldReads  = reason(Warning, "Throttled", "The limit on cold reads delays it.")
 	fullQueues = reason(Warning, "Behind", "Queues that deliver no further keys, because too many messages "+
@@ -91,8 +96,11 @@ var (
 	idle = reason(Idle, "Idle", "")
 
 	// These only qualify the other findings, so they come last.
-	absent = reason(Idle, "Note", "The figures leave out %s, which is down or has been removed.")
-	beside = reason(Idle, "Note", "Rates, scheduled retries and missed messages are not counted on %s.")
+	resetKept = reason(Idle, "Note", "A reset of %s applies when a consumer starts.")
+	skipHint  = reason(Idle, "Note", "To make a dead letter of the message at which a queue is stuck, and go on: %s")
+	unmatched = reason(Idle, "Note", "On a broker group, the filter has matched none of the last %s messages of %s.")
+	absent    = reason(Idle, "Note", "The figures leave out %s, which is down or has been removed.")
+	beside    = reason(Idle, "Note", "Rates, scheduled retries and missed messages are not counted on %s.")
 )
 
 // Finding is a reason with the figures and names of one group.
@@ -144,7 +152,10 @@ func (g *Group) Diagnose() []Finding {
 	list.addIf(g.Clients == 0 && g.Lag+g.Retries > 0 && !moving, noConsumer)
 	explained := len(list) > 0
 	list.addIf(g.Disagree, disagree)
-	if r := g.Rates; r != nil && r.Failed > 0 {
+	list.addIf(g.Failing > 0, allFail, g.Failing)
+	awaiting := NameQueues(g.awaitingReset())
+	list.addIf(awaiting != "" && g.Clients > 0, resetting, awaiting)
+	if r := g.Rates; r != nil && r.Failed > 0 && g.Failing == 0 {
 		list.addIf(r.Failed > r.Completed, failing, r.Failed, r.Completed)
 		list.addIf(r.Failed <= r.Completed, someFail, r.Failed)
 	}
@@ -152,6 +163,7 @@ func (g *Group) Diagnose() []Finding {
 	list.addIf(!explained && g.StuckKeyCount > 0, stuckKeys, g.StuckKeyCount, g.BehindStuckKeys, nameKeys(g.StuckKeys))
 	if !explained && g.LateQueues > 0 {
 		g.explainLateness(&list)
+		g.offerSkips(&list)
 	}
 	list.addIf(g.DeadLetters > 0, deadLetters, g.DeadLetters)
 	isWanted := func(m adminclient.BrokerMiss) bool { return m.Reason != adminext.Unsubscribed }
@@ -174,10 +186,51 @@ func (g *Group) Diagnose() []Finding {
 	isConsuming := g.Clients > 0 || moving
 	list.addIf(len(list) == 0 && isConsuming, well)
 	list.addIf(len(list) == 0, idle)
+	list.addIf(awaiting != "" && g.Clients == 0, resetKept, awaiting)
+	for _, topic := range slices.Sorted(maps.Keys(g.Unmatched)) {
+		list.addIf(true, unmatched, g.Unmatched[topic], topic)
+	}
 	list.addIf(len(g.Absent) > 0, absent, strings.Join(g.Absent, ", "))
 	list.addIf(len(g.Beside) > 0 && !isOnlyBeside, beside, strings.Join(g.Beside, ", "))
 	slices.SortStableFunc(list, func(a, b Finding) int { return cmp.Compare(b.Severity, a.Severity) })
 	return list
+}
+
+// maxNamedQueues bounds the queues that the findings of one kind name.
+const maxNamedQueues = 8
+
+// awaitingReset returns the names of the queues whose consumers have not followed a reset.
+func (g *Group) awaitingReset() (names []string) {
+	for _, q := range g.Queues {
+		if q.AwaitsReset {
+			names = append(names, q.name())
+		}
+	}
+	return names
+}
+
+// NameQueues joins the first names of a list, and counts the others.
+func NameQueues(names []string) string {
+	if more := len(names) - maxNamedQueues; more > 0 {
+		return fmt.Sprintf("%s (+%d)", strings.Join(names[:maxNamedQueues], ", "), more)
+	}
+	return strings.Join(names, ", ")
+}
+
+// offerSkips adds a command for each stuck queue, if the findings blame those queues.
+func (g *Group) offerSkips(list *findings) {
+	blamesQueues := func(f Finding) bool { return f.State == stuckQueue.State || f.Reason == stalled }
+	if !g.TracksResets || g.StuckKeyCount > 0 || !slices.ContainsFunc(*list, blamesQueues) {
+		return
+	}
+	stuck := slices.DeleteFunc(slices.Clone(g.Queues), func(q Queue) bool {
+		return q.StillMs < adminext.StuckMs || q.Retry || q.Logical || q.ID < 0 || rocketmq.IsLMQ(q.Topic)
+	})
+	word := adminclient.ShellWord
+	for _, q := range stuck[:min(len(stuck), maxNamedQueues)] {
+		list.addIf(true, skipHint, fmt.Sprintf("castor consumer reset %s -topic %s -skip %s/%d@%d",
+			word(g.Group), word(q.Topic), word(q.Broker), q.ID, q.Offset))
+	}
 }
 
 // nameKeys quotes the keys, which are users' text.

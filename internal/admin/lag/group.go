@@ -104,6 +104,14 @@ func (g *Group) add(broker adminclient.Broker, b *adminext.Backlog) {
 	g.Uncommitted = g.Uncommitted + b.Uncommitted
 	g.Untaken = g.Untaken + b.Untaken
 	g.Holds += b.Holds
+	g.TracksResets = g.TracksResets || b.TracksResets
+	g.Failing += b.Failing
+	for topic, n := range b.Unmatched {
+		if g.Unmatched == nil {
+			g.Unmatched = map[string]int64{}
+		}
+		g.Unmatched[topic] = max(g.Unmatched[topic], n)
+	}
 	excusedSoFar := g.Excused || len(g.Brokers) == 1
 	g.Excused = b.Excused && excusedSoFar
 	g.AgeMs = older(g.AgeMs, b.AgeMs)

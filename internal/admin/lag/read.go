@@ -362,3 +362,20 @@ func describeSubscriptions(info *body.ConsumerRunningInfo) string {
 	slices.Sort(parts)
 	return strings.Join(parts, "; ")
 }
+
+// ReadReset returns the queues of a topic whose consumers have not followed a reset, and whether any consumer is
+// online. The list is nil if a broker does not tell.
+func ReadReset(
+	ctx context.Context, c *adminclient.Client, brokers []adminclient.Broker, group, topic string,
+) (awaiting []string, online bool) {
+	var g Group
+	for _, b := range brokers {
+		list, _ := c.Backlogs(ctx, b.Addr, One(group))
+		if len(list) == 0 || !list[0].TracksResets || b.Static {
+			return nil, false
+		}
+		g.add(b, &list[0])
+	}
+	g.Queues = slices.DeleteFunc(g.Queues, func(q Queue) bool { return q.Topic != topic })
+	return append([]string{}, g.awaitingReset()...), g.Clients > 0
+}

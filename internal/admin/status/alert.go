@@ -118,12 +118,14 @@ func (f *findings) withEffects(c cause) Alert {
 // merged combines what several servers say of one case. The worst cases of a name come first.
 func (f *findings) merged() (list []adminext.Condition) {
 	values := map[adminext.Condition]float64{}
+	queues := map[adminext.Condition]int{}
 	online := map[string]bool{} // By consumer group. One broker that has a member is enough.
 	for _, c := range f.conditions {
 		if c.Name == adminext.ConsumerLagging && !c.Offline {
 			online[c.Subject] = true
 		}
 		key := adminext.Condition{Name: c.Name, Subject: c.Subject, Detail: c.Detail}
+		queues[key] = max(queues[key], c.Queues)
 		if alertrule.Named(c.Name).Summed {
 			values[key] += c.Value
 		} else {
@@ -139,6 +141,7 @@ func (f *findings) merged() (list []adminext.Condition) {
 		}
 	}
 	for c, value := range values {
+		c.Queues = queues[c]
 		c.Value = value
 		c.Offline = c.Name == adminext.ConsumerLagging && !online[c.Subject]
 		list = append(list, c)
@@ -175,6 +178,7 @@ func (f *findings) newAlert(c adminext.Condition) Alert {
 	}
 	if c.Detail == "" && rule.FormerFormat != "" {
 		rule.Format = rule.FormerFormat
+		rule.Attribute = ""
 		values = []any{c.Subject, f.argText(alertrule.Count, c)}
 	}
 	if len(f.pods) > 0 {

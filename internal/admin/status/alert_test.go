@@ -259,6 +259,7 @@ var scenarios = []scenario{
 	fromMaster(adminext.ClientIDShared, "G", "a\nb\nh:1, h:2", 1, `G|"a\nb"|h:1, h:2`, false),
 	fromMaster(adminext.QueuesUnread, "G", "T", 20, "G|20|T", false),
 	fromMaster(adminext.OrderIgnored, "G", "T", 1, "G|T", false),
+	fromMaster(adminext.ConsumerFailing, "G", "", 12, "G|12", false),
 	fromMaster(adminext.FilterFails, "G", "T", 2, "G|2|T", false),
 	fromMaster(adminext.DeadLetters, "G", "", 3, "G|0|3", false),
 	{func(w *watched) {

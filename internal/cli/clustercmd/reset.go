@@ -6,12 +6,15 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/lag"
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -20,10 +23,20 @@ import (
 )
 
 const resetDetails = `The command says how many messages the consumer group skips and how many it receives again,
-including those that its filter excludes. Its members may keep running.
+including those that its filter excludes. Its members may keep running. It then says whether they have
+followed. A reset waits for them, also through their restart.
 
 A consumer group that has not yet reached the time moves forward, unless you give -no-skip.
--to latest also skips the waiting retries of gRPC and POP consumers. Those of push consumers stay.`
+-to latest also skips the waiting retries of gRPC and POP consumers. Those of push consumers stay.
+
+-skip passes only the message at which a queue is stuck, and keeps it as a dead letter.
+castor consumer show prints the command for such a queue.`
+
+// The command asks followChecks times whether the consumers have followed, with followPause in between.
+const (
+	followChecks = 7
+	followPause  = 500 * time.Millisecond
+)
 
 func resetCommand(env cli.Env) cli.Command {
 	return subcommand(env, defineReset, cli.Command{
@@ -31,6 +44,7 @@ func resetCommand(env cli.Env) cli.Command {
 		Brief: "replay or skip messages, by moving a consumer group's offsets",
 		Example: "castor consumer reset billing -topic Orders -to -1h -no-skip  # replay the last hour\n" +
 			"castor consumer reset billing -topic Orders -to latest -dry-run\n" +
+			"castor consumer reset billing -topic Orders -skip broker-a/3@1207\n" +
 			"castor consumer reset billing -topic Orders -undo",
 	})
 }
@@ -38,7 +52,7 @@ func resetCommand(env cli.Env) cli.Command {
 // resetFlags is what the command line of a reset says.
 type resetFlags struct {
 	actionFlags
-	topic, to           *string
+	topic, to, skip     *string
 	noSkip, undo, force *bool
 }
 
@@ -48,6 +62,7 @@ func defineReset(flags *flag.FlagSet) func(context.Context, *tool) error {
 		topic:       flags.String("topic", "", "the `topic` in which the offsets move"),
 		to: flags.String("to", "",
 			"`earliest|latest|TIME`, where a time is in ISO 8601, or relative such as -2h"),
+		skip:   flags.String("skip", "", "instead of -to: make a dead letter of the message at `BROKER/QUEUE@OFFSET`"),
 		noSkip: flags.Bool("no-skip", false, "only replay: keep every message that is not consumed yet"),
 		undo:   flags.Bool("undo", false, "instead of -to: return to the offsets from before the last reset"),
 		force: flags.Bool("force", false,
@@ -55,15 +70,18 @@ func defineReset(flags *flag.FlagSet) func(context.Context, *tool) error {
 	}
 	cli.Short(flags, "t", "topic")
 	return func(ctx context.Context, t *tool) error {
+		hasTarget := *f.undo || *f.to != ""
 		switch {
-		case *f.undo == (*f.to != ""):
+		case *f.skip != "" && hasTarget:
+			return errors.New("give -skip without -to and -undo")
+		case *f.skip == "" && *f.undo == (*f.to != ""):
 			return errors.New("give either -undo, or -to with earliest, latest or a time such as -1h")
-		case *f.undo && *f.noSkip:
+		case *f.to == "" && *f.noSkip:
 			return errors.New("-no-skip needs -to")
 		case rocketmq.IsLMQ(*f.topic):
 			return errors.New("reset a light message queue with castor admin resetOffsetByTime")
 		}
-		r, _, err := t.existingGroup(ctx, *f.topic)
+		r, tables, err := t.existingGroup(ctx, *f.topic)
 		if err != nil {
 			return err
 		}
@@ -72,12 +90,15 @@ func defineReset(flags *flag.FlagSet) func(context.Context, *tool) error {
 		}
 		// A broker group that is missing may have had a later reset, so nothing is undone without it.
 		mayBePartial := *f.force && !*f.undo
-		if !mayBePartial && !*f.dryRun && len(t.gaps) > 0 {
+		if !mayBePartial && *f.skip == "" && !*f.dryRun && len(t.gaps) > 0 {
 			return unchanged("%s; -force with -to resets the other broker groups", strings.Join(t.gaps, "; "))
 		}
 		brokers, err := t.topicMasters(ctx, r, *f.topic)
 		if err != nil {
 			return err
+		}
+		if *f.skip != "" {
+			return t.skipMessage(ctx, brokers, tables, f)
 		}
 		if *f.undo {
 			return t.undoReset(ctx, brokers, f)
@@ -148,6 +169,9 @@ func (t *tool) reset(ctx context.Context, r *adminclient.Roster, brokers []admin
 		p.AvoidSkips()
 	}
 	report := newResetReport(t.operand, f, p.Moves)
+	if ms > 0 {
+		report.Time = asTime(ms, t.Zone())
+	}
 	report.Notes = append(report.Notes, p.Notes()...)
 	report.SkippedRetries = p.SkippedRetries
 	if !p.MoreRetries {
@@ -159,9 +183,9 @@ func (t *tool) reset(ctx context.Context, r *adminclient.Roster, brokers []admin
 	hasEffect := report.Skipped+report.Repeated+p.SkippedRetries > 0
 	if !hasEffect && !*f.dryRun && !*f.force {
 		return unchanged("%s", strings.Join(append([]string{"no message would be skipped or repeated."},
-			report.Notes...), " "))
+			report.remarks()...), " "))
 	}
-	return t.moveOffsets(ctx, f, report, func() (string, error) {
+	return t.moveOffsets(ctx, brokers, f, report, func() (string, error) {
 		if err := t.client.ApplyReset(ctx, p); err != nil {
 			return "", err
 		}
@@ -202,15 +226,47 @@ func (t *tool) undoReset(ctx context.Context, brokers []adminclient.Broker, f re
 		return err
 	}
 	report := newResetReport(u.Group, f, adminclient.UndoMoves(parts, u.Topic))
-	return t.moveOffsets(ctx, f, report, func() (string, error) {
+	return t.moveOffsets(ctx, brokers, f, report, func() (string, error) {
 		_, err := t.client.UndoReset(ctx, parts, u)
 		return "", err
 	})
 }
 
+// skipOperand matches the value of -skip. Its numbers cannot overflow.
+var skipOperand = regexp.MustCompile(`^(.+)/(\d{1,9})@(\d{1,18})$`)
+
+func (t *tool) skipMessage(ctx context.Context, brokers []adminclient.Broker, tables groupTables, f resetFlags) error {
+	parts := skipOperand.FindStringSubmatch(*f.skip)
+	if parts == nil {
+		return errors.New("-skip takes a broker group, a queue and an offset, such as broker-a/3@1207")
+	}
+	i := adminclient.IndexOf(brokers, parts[1])
+	if i < 0 {
+		return fmt.Errorf("no master of a broker group %q has the topic %q", parts[1], *f.topic)
+	}
+	if config, ok := tables[parts[1]][t.operand]; ok && config.RetryQueueNums <= 0 {
+		return unchanged("%q has no retry queues, and so keeps no dead letters", t.operand)
+	}
+	id, _ := strconv.Atoi(parts[2])
+	offset, _ := strconv.ParseInt(parts[3], 10, 64)
+	s, err := t.client.PlanSkip(ctx, brokers[i], t.operand, *f.topic, int32(id), offset)
+	if err != nil {
+		return err
+	}
+	t.gaps = nil // No other broker group is needed.
+	report := newResetReport(t.operand, f, []adminclient.OffsetMove{s.OffsetMove})
+	report.Notes = append(report.Notes, "The message "+plain(s.Message.ID())+" becomes a dead letter.",
+		"A consumer that does not keep the order of the queue receives the later messages again.")
+	return t.moveOffsets(ctx, brokers[i:i+1], f, report, func() (string, error) {
+		advice := "For the dead letter: castor deadletter list " + adminclient.ShellWord(t.operand) + "\n"
+		return advice, t.client.ApplySkip(ctx, s)
+	})
+}
+
 // moveOffsets prints a report. Unless this is a dry run, it first asks, and calls move.
 func (t *tool) moveOffsets(
-	ctx context.Context, f resetFlags, report *resetReport, move func() (advice string, _ error),
+	ctx context.Context, brokers []adminclient.Broker, f resetFlags, report *resetReport,
+	move func() (advice string, _ error),
 ) error {
 	if *f.dryRun {
 		text := report.text("would skip", "repeat") + dryRunNote
@@ -224,7 +280,28 @@ func (t *tool) moveOffsets(
 	if err != nil {
 		return err
 	}
-	return t.printChange(*f.asJSON, report, report.text("now skips", "repeats")+advice)
+	seen := t.awaitConsumers(ctx, brokers, report)
+	return t.printChange(*f.asJSON, report, report.text("now skips", "repeats")+seen+"\n"+advice)
+}
+
+// awaitConsumers gives the consumers a moment to follow a reset. It sets report.Waiting, and says what it has seen.
+func (t *tool) awaitConsumers(ctx context.Context, brokers []adminclient.Broker, report *resetReport) string {
+	show := "castor consumer show " + adminclient.ShellWord(report.Group)
+	for checks := 1; ; checks++ {
+		var online bool
+		report.Waiting, online = lag.ReadReset(ctx, t.client, brokers, report.Group, report.Topic)
+		switch {
+		case report.Waiting == nil:
+			return "Not every broker group tells whether the consumers have followed. Watch their offsets: " + show
+		case !online:
+			return "No consumer is online. The reset applies when one starts."
+		case len(report.Waiting) == 0:
+			return "The consumers have followed."
+		case checks == followChecks || !clock.Sleep(ctx, t.client.Clock, followPause):
+			return "The reset still waits for the consumers of " + plain(lag.NameQueues(report.Waiting)) +
+				".\nTo see when they have followed: " + show
+		}
+	}
 }
 
 // resetReport describes the effect of a reset.
@@ -238,6 +315,10 @@ type resetReport struct {
 	KeptRetries    *int64      `json:"keptRetries"`
 	Notes          []string    `json:"notes"`
 	Queues         []queueMove `json:"queues"`
+	// Time is the instant of -to, if that is a time.
+	Time string `json:"time,omitempty"`
+	// Waiting names the queues whose consumers have not followed yet. It is nil if that is unknown.
+	Waiting []string `json:"waiting"`
 }
 
 type queueMove struct {
@@ -259,10 +340,18 @@ func newResetReport(group string, f resetFlags, moves []adminclient.OffsetMove) 
 	return r
 }
 
+// remarks returns the sentences that follow the numbers.
+func (r *resetReport) remarks() []string {
+	if r.Time == "" {
+		return r.Notes
+	}
+	return append([]string{"The target is the first message from " + r.Time + " on."}, r.Notes...)
+}
+
 func (r *resetReport) summary(skip, repeat string) string {
 	first := fmt.Sprintf("In %s, %s %s %s and %s %d.",
 		plain(r.Topic), plain(r.Group), skip, counted(r.Skipped, "message"), repeat, r.Repeated)
-	return strings.Join(append([]string{first}, r.Notes...), "\n") + "\n"
+	return strings.Join(append([]string{first}, r.remarks()...), "\n") + "\n"
 }
 
 func (r *resetReport) text(skip, repeat string) string {

@@ -45,6 +45,7 @@ const (
 	ClientIDShared          = "CastorClientIDShared"
 	QueuesUnread            = "CastorQueuesUnread"
 	OrderIgnored            = "CastorOrderIgnored"
+	ConsumerFailing         = "CastorConsumerFailing"
 	FilterFails             = "CastorFilterFails"
 	DeadLetters             = "CastorDeadLetters"
 	TransactionUndecided    = "CastorTransactionUndecided"
@@ -80,6 +81,8 @@ type Condition struct {
 	Value   float64 `json:"value,omitempty"`
 	// Offline means that the subject is a consumer group without members.
 	Offline bool `json:"offline,omitempty"`
+	// Queues is set for QueuesUnreadable. With so many queues, all messages of the topic can be read.
+	Queues int `json:"queues,omitempty"`
 }
 
 // Conditions is the response to GET_ALERT_CONDITIONS.

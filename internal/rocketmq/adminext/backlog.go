@@ -66,6 +66,12 @@ type Backlog struct {
 	// AgeMs is the age of the oldest message of Lag, or UnknownAge.
 	AgeMs int64 `json:"ageMs,omitempty"`
 
+	// Failing counts the messages that have failed since nearly all do. It is 0 unless that has lasted.
+	Failing int64 `json:"failing,omitempty"`
+	// Unmatched counts by topic the messages that the group's filter has rejected since its last match, if they
+	// are many. Only a query for the queues has it.
+	Unmatched map[string]int64 `json:"unmatched,omitempty"`
+
 	// Rates is nil until the broker has sampled the group.
 	Rates *Rates `json:"rates,omitempty"`
 	// Trend has earlier values of Lag and ends with the present one. It is empty if they are all equal.
@@ -75,7 +81,10 @@ type Backlog struct {
 	QueueCount  int `json:"queueCount,omitempty"`
 	LateQueues  int `json:"lateQueues,omitempty"`
 	StuckQueues int `json:"stuckQueues,omitempty"`
-	// Queues has all queues if the query asks for them, and otherwise one that is stuck, if any.
+	// TracksResets is set if the broker says in AwaitsReset which resets its consumers have not followed.
+	TracksResets bool `json:"tracksResets,omitempty"`
+	// Queues has all queues if the query asks for them. Otherwise it has one that is stuck and one that awaits
+	// a reset, if there are any.
 	Queues []QueueBacklog `json:"queues,omitempty"`
 
 	// In a group that orders by key, StuckKeyCount counts the keys whose first message has been
@@ -118,4 +127,6 @@ type QueueBacklog struct {
 	InFlight int64  `json:"inFlight"`
 	AgeMs    int64  `json:"ageMs"`
 	StillMs  int64  `json:"stillMs"` // For how long there has been lag at this Offset.
+	// AwaitsReset is set while no consumer has followed a reset to Offset.
+	AwaitsReset bool `json:"awaitsReset,omitempty"`
 }

@@ -3,6 +3,9 @@ package adminext
 // ResetIDField is the ext field with which a tool marks the requests that make up one offset reset.
 const ResetIDField = "castorReset"
 
+// DeadLetteredField marks the reset of one queue past one message, which the tool has made a dead letter.
+const DeadLetteredField = "castorDeadLettered"
+
 // NoUndoRemark is the reason with which brokers and tools refuse to undo a reset in a light message queue.
 const NoUndoRemark = "a reset in a light message queue or a lite topic cannot be undone"
 

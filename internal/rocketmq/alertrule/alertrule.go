@@ -82,7 +82,8 @@ type Rule struct {
 	Args   []Arg
 	// ListedArgs replaces Args in the list "alerts" of the JSON, whose readers rely on their positions.
 	ListedArgs []Arg
-	// FormerFormat takes the subject and the Count, for a broker before 0.5.0 that reports no detail.
+	// FormerFormat takes the subject and the Count, for a case without a detail, which cannot be declined. It
+	// comes from a broker before 0.5.0, or concerns no consumer group.
 	FormerFormat string
 	// Problem means that the alert makes the status unhealthy. Critical alerts lack it if they are
 	// remembered events, are normal with fixed roles, or come with a problem that says more.

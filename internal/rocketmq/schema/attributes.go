@@ -36,6 +36,7 @@ const (
 	AlertsSubscriptions = "alerts.subscriptions"
 	AlertsClientID      = "alerts.client.id"
 	AlertsOrder         = "alerts.order"
+	AlertsFailing       = "alerts.failing"
 	AlertsFilter        = "alerts.filter"
 	AlertsDeadLetters   = "alerts.dead.letters"
 )
@@ -153,6 +154,7 @@ var GroupAttributes = map[string]Attribute{
 	AlertsSubscriptions: {text: checkBoolean},
 	AlertsClientID:      {text: checkBoolean},
 	AlertsOrder:         {text: checkBoolean},
+	AlertsFailing:       {text: checkBoolean},
 	AlertsFilter:        {text: checkBoolean},
 	AlertsDeadLetters:   {text: checkBoolean},
 

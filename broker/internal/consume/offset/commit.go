@@ -56,6 +56,12 @@ func (s *Service) CommitOffset(
 	if !configured && s.Queues.Get(k.Topic, k.QueueID) == nil {
 		return errIllegalQueue(topic, k.QueueID)
 	}
+	if s.Members != nil && call.Consumer() != nil {
+		s.remind(call.Consumer(), k, offset)
+		if s.isStale(k, offset) {
+			return answer(done, true)
+		}
+	}
 	s.noteProgress(call.Consumer(), k, offset)
 	return s.enqueue(k, offset, call.Session, done)
 }
@@ -135,7 +141,7 @@ func (s *Service) enqueue(
 	switch {
 	case s.isBehindOtherParty(k, offset):
 		return answer(done, false)
-	case s.resetPending(k):
+	case s.ResetPending(k):
 		return answer(done, true)
 	case s.commitLocally(k, offset, done):
 		return nil
@@ -163,6 +169,9 @@ func (s *Service) enqueue(
 
 // BeginTerm implements journal.Beginner.
 func (s *Service) BeginTerm(t *journal.Term) {
+	s.resetMu.Lock()
+	clear(s.followings)
+	s.resetMu.Unlock()
 	s.readingsMu.Lock()
 	clear(s.inNewQueue) // Another master may have deleted their topics.
 	s.readingsMu.Unlock()
@@ -256,7 +265,7 @@ func (s *Service) propose(t *journal.Term, b *batch) error {
 	}
 	var records journal.Records
 	for k, offset := range b.offsets {
-		if !s.resetPending(k) {
+		if !s.ResetPending(k) {
 			records.Add(s.put(k, *offset))
 		}
 	}

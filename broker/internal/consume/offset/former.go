@@ -50,7 +50,7 @@ func (s *Service) NoteReaders(_ *journal.Term, list []meta.Deletion) (notes []st
 		}
 	}
 	for k, low := range lowest {
-		if s.resetPending(k) { // The consumers have not learned the group's offset.
+		if s.ResetPending(k) { // The consumers have not learned the group's offset.
 			notes = append(notes, formerRanges.Put(k, anyOffset))
 		} else if _, end := s.Bounds(k.Topic, k.QueueID); end > 0 && !s.MayBeOutdated(k) {
 			notes = append(notes, formerRanges.Put(k, note.Range{Low: min(low, end), High: end}))

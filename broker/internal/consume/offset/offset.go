@@ -3,6 +3,7 @@ package offset
 import (
 	"maps"
 	"sync"
+	"sync/atomic"
 
 	"go.uber.org/zap"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/queue"
@@ -62,6 +64,8 @@ type Deps struct {
 	FirstKept func(topic string) map[int32]int64
 	// Used is told of every pull and commit, or is nil.
 	Used func(Key)
+	// Wake resumes the pulls that wait on a queue, or is nil.
+	Wake func(*queue.Queue)
 	// Level returns the format level of the store. If it is nil, resets cannot be undone.
 	Level func() format.Level
 }
@@ -72,6 +76,8 @@ type Members interface {
 	Pushes(group string) bool
 	HasLeft(group, topic string) bool
 	LastSubscription(group, topic string) state.Subscription
+	MayHaveMembers(group string) bool
+	SendReset(only brokerapi.Session, h *header.ResetOffsetRequest, targets map[int32]int64)
 	Split(group string) bool
 	Contested(group string) bool
 	NoteCommit(group string, s brokerapi.Session, topic string, advanced bool)
@@ -122,6 +128,13 @@ type Service struct {
 	// was confirmed. Invariant: resolved <= failures.
 	failures, resolved int64
 
+	// moving counts the resets that are being written. No reset ends meanwhile, because the record of its end
+	// could follow that of a newer one.
+	moving atomic.Int32
+
+	resetMu    sync.Mutex // No other lock of the service is taken under it.
+	followings map[Key]*following
+
 	readingsMu sync.RWMutex
 	readings   readingTable
 	unsaved    map[Key]struct{} // The keys of the readings that saveReadings has to look at.
@@ -135,7 +148,7 @@ type Service struct {
 func New(d Deps) *Service {
 	return &Service{
 		Deps: d, wakeup: lifecycle.NewSignal(), open: newBatch(0),
-		inNewQueue: map[Key]bool{}, unsaved: map[Key]struct{}{},
+		inNewQueue: map[Key]bool{}, unsaved: map[Key]struct{}{}, followings: map[Key]*following{},
 	}
 }
 
@@ -159,6 +172,9 @@ func (s *Service) forget(match func(Key) bool, removeReadings func()) {
 	s.mu.Lock()
 	maps.DeleteFunc(s.open.offsets, func(k Key, _ *int64) bool { return match(k) })
 	s.mu.Unlock()
+	s.resetMu.Lock()
+	maps.DeleteFunc(s.followings, func(k Key, _ *following) bool { return match(k) })
+	s.resetMu.Unlock()
 	s.readingsMu.Lock()
 	removeReadings()
 	maps.DeleteFunc(s.unsaved, func(k Key, _ struct{}) bool { return match(k) })

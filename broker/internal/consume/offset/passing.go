@@ -25,10 +25,13 @@ type reading struct {
 	next int64 // It is where the last pull was told to go on, or starting.
 	// Every message in [first, end) was delivered or filtered, or left out by the consumer while it was stored.
 	first, end int64
+	// lowest is the lowest offset that this replica was asked for since the last move, if hasLowest is set.
+	lowest int64
 	// endAtLastSave is end at the last saveReadings. restored is set from restoreReadings until the
 	// next pull.
 	endAtLastSave int64
 	restored      bool
+	hasLowest     bool
 	// unsaved spares most pulls two operations on maps. Invariant: if it is set, Service.unsaved has the key.
 	unsaved bool
 	// roundsLeft is above 0 while Service.recent has the reading. See served.go.
@@ -53,6 +56,10 @@ func (r *reading) add(p Pulled) (skippedFrom int64, jumped bool) {
 	jumped = r.next != starting && p.Offset > skippedFrom
 	// Retention has deleted the messages between the range and the start of the queue.
 	resumesAfterExpiry := p.Offset > r.end && r.end < p.Min
+	if !r.hasLowest || p.Offset < r.lowest {
+		r.lowest = p.Offset
+	}
+	r.hasLowest = !p.Moved
 	switch {
 	case p.Moved:
 		r.first = p.Next
@@ -228,7 +235,7 @@ func (s *Service) accountFor(t *journal.Term, b *batch) error {
 	var passes []pass
 	var unstarted []Key
 	for k, offset := range b.offsets {
-		if s.hasKeeper(k) || s.resetPending(k) {
+		if s.hasKeeper(k) || s.ResetPending(k) {
 			continue
 		}
 		stored, ok := s.Stored(k)

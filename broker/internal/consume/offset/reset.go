@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/consume/account"
+	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
@@ -29,10 +30,12 @@ type ResetRequest struct {
 	TimestampMs int64
 	// ID, unless it is empty, is shared by the requests that make up one reset.
 	ID string
+	// DeadLettered means that the group must be at the message before Offset, which has become a dead letter.
+	DeadLettered bool
 }
 
 // Reset sets offsets and returns them by queue id. It blocks until they are confirmed. A queue's
-// reset stays pending until the group pulls from it, and commits are ignored in the meantime. A reset
+// reset stays pending until a consumer has followed it, and commits are ignored in the meantime. A reset
 // of all queues to the present also skips the retries of popped messages.
 func (s *Service) Reset(req ResetRequest) (map[int32]int64, error) {
 	term := s.Journal.Active()
@@ -48,11 +51,15 @@ func (s *Service) Reset(req ResetRequest) (map[int32]int64, error) {
 	if err != nil {
 		return nil, err
 	}
+	k := Key{Group: req.Group, Topic: req.Topic, QueueID: req.QueueID}
+	if req.DeadLettered && s.resumeAt(k) >= req.Offset {
+		return nil, code.New(code.InvalidParameter, "the consumer group has passed that message by itself")
+	}
 	retries, err := s.retryTargets(req)
 	if err != nil {
 		return nil, err
 	}
-	err = s.Account.Commit(term, func(e *account.Entry) {
+	err = s.commitMoves(term, req.Topic, func(e *account.Entry) {
 		s.noteStarts(e, Key{Group: req.Group, Topic: req.Topic})
 		req.ID = s.addReset(e, req, req.Topic, targets)
 		for topic, targets := range retries {
@@ -71,7 +78,11 @@ func (s *Service) addReset(e *account.Entry, req ResetRequest, topic string, tar
 	series := s.noteReset(e, &req, targets)
 	for id, offset := range targets {
 		k := Key{Group: req.Group, Topic: topic, QueueID: id}
-		s.passByReset(e, k, offset)
+		if req.DeadLettered { // A dead letter is not missed as well.
+			s.passByReset(e, k, offset-1)
+		} else {
+			s.passByReset(e, k, offset)
+		}
 		s.move(e, k, offset)
 	}
 	return series
@@ -112,8 +123,24 @@ func (s *Service) recordReset(text, group, topic string) {
 	s.Removals.Record("offsets", removal.Order, text, zap.String("group", group), zap.String("topic", topic))
 }
 
+// commitMoves commits an entry that calls move, and then wakes the pulls that wait in a topic.
+func (s *Service) commitMoves(term *journal.Term, topic string, fill func(*account.Entry)) error {
+	s.moving.Add(1)
+	err := s.Account.Commit(term, fill)
+	s.moving.Add(-1)
+	if t := s.Queues.Topic(topic); t != nil && s.Wake != nil {
+		for _, q := range t.Queues() {
+			s.Wake(q)
+		}
+	}
+	return err
+}
+
 // move adds the changes that set an offset, and that send a running consumer there.
 func (s *Service) move(e *account.Entry, k Key, offset int64) {
+	s.resetMu.Lock()
+	delete(s.followings, k)
+	s.resetMu.Unlock()
 	if !s.hasKeeper(k) {
 		e.Add(state.ResetPut(k.Group, k.Topic, k.QueueID, offset))
 	}
@@ -152,26 +179,6 @@ func (s *Service) PlanClientReset(group, topic string, timestampMs int64, force 
 		}
 	}
 	return targets, nil
-}
-
-// TakeReset returns and clears a pending reset. Only the master reports one: a replica cannot clear
-// it, and would send the consumer back on every pull.
-func (s *Service) TakeReset(k Key) (offset int64, ok bool) {
-	term := s.Journal.Accepting()
-	if offset, ok = s.Tables.Reset(k.Group, k.Topic, k.QueueID); !ok || term == nil {
-		return 0, false
-	}
-	k = k.Clone()
-	if err := term.Propose(nil, state.ResetTake(k.Group, k.Topic, k.QueueID)); err != nil {
-		s.Log.Warn("cannot record that a consumer has received an offset reset; its next pull is reset again",
-			zap.Error(err))
-	}
-	return offset, true
-}
-
-func (s *Service) resetPending(k Key) bool {
-	_, pending := s.Tables.Reset(k.Group, k.Topic, k.QueueID)
-	return pending
 }
 
 func (s *Service) resetTargets(req ResetRequest) (map[int32]int64, error) {

@@ -39,7 +39,7 @@ func (s *Service) saveReadings() {
 				committed = s.owedFrom(k.Group, k.Topic)(k.QueueID)
 			}
 			commitsLate := committed < min(r.end, r.endAtLastSave)
-			if !commitsLate || !s.canMiss(k) || s.resetPending(k) {
+			if !commitsLate || !s.canMiss(k) || s.ResetPending(k) {
 				s.clearSaved(e, k)
 				continue
 			}

@@ -74,7 +74,7 @@ func (s *Service) AddServed(list []Served) {
 	for _, r := range list {
 		_, end := s.Bounds(r.Topic, r.QueueID)
 		exists := s.Meta.Topic(r.Topic) != nil && s.Meta.Group(r.Group) != nil
-		if exists && 0 <= r.First && r.First <= r.End && r.End <= end && !s.resetPending(r.Key) {
+		if exists && 0 <= r.First && r.First <= r.End && r.End <= end && !s.ResetPending(r.Key) {
 			s.extend(r)
 		}
 	}
@@ -116,5 +116,6 @@ func (s *Service) DropReading(k Key) {
 		r.first = 0
 		r.end = 0
 		r.next = 0
+		r.hasLowest = false
 	}
 }

@@ -194,7 +194,7 @@ func (s *Service) UndoReset(u adminext.Undo) (adminext.LastReset, error) {
 		}
 	}
 	n.Undone = true
-	err = s.Account.Commit(term, func(e *account.Entry) {
+	err = s.commitMoves(term, u.Topic, func(e *account.Entry) {
 		for _, q := range last.Queues {
 			k := Key{Group: u.Group, Topic: u.Topic, QueueID: q.QueueID}
 			target := max(q.Old, q.Min)

@@ -21,6 +21,8 @@ type Counts struct {
 	// Retries, Failures and Dropped count expired messages that were copied to the retry topic,
 	// could not be copied, or were deleted or damaged.
 	Retries, Failures, Dropped int64
+	// FirstFailures is the part of Retries that were first deliveries, and were not put off for long.
+	FirstFailures int64
 	// ExtendedMs is the time of the last change of an invisible time.
 	ExtendedMs int64
 	// Unordered means that the last take was not ordered.

@@ -164,7 +164,7 @@ func TestExpiredMessage(t *testing.T) {
 		f.pop().is(nothing)
 		f.Pass(tick)
 		f.pop().is("first")
-		check.Equal(t, "counts", f.counts(), pop.Counts{Checkpoints: 2, Retries: 2, Failures: 1})
+		check.Equal(t, "counts", f.counts(), pop.Counts{Checkpoints: 2, Retries: 2, Failures: 1, FirstFailures: 2})
 		check.Equal(t, "log lines", f.logs.Len(), 1)
 	})
 	scenario(t, "is dropped after retention", func(t *testing.T, f *fixture) {

@@ -9,6 +9,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/internal/storage/projection/digest"
@@ -173,7 +174,11 @@ func (s *State) applyCopy(v *message.View) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if m := s.master.Load(); s.table.Copy(expired, to, v.QueueOffset()) && m != nil {
-		s.countsLocked(expired.Key).Retries++
+		counts := s.countsLocked(expired.Key)
+		counts.Retries++
+		if !isRetry(expired.Key) && m.Clock.NowMs()-expired.PopTime < adminext.MaxLag.Milliseconds() {
+			counts.FirstFailures++
+		}
 		m.movedLocked(to)
 		if m.Config().EnablePopMessageThreshold {
 			m.offerLocked(expired.Key)

@@ -126,6 +126,9 @@ func (r *request) takesByKeyLocked(k lease.Key) bool {
 func (r *request) collectFrom(src *source) (err error) {
 	m := r.master
 	before := len(r.picks)
+	if r.mode == popping {
+		m.Offsets.EndReset(brokerapi.GroupQueue(src.key))
+	}
 	var again []lease.Lease
 	m.mu.Lock()
 	pos := r.positionLocked(src.key)
@@ -153,6 +156,7 @@ func (r *request) collectFrom(src *source) (err error) {
 	if err := r.reread(src, again); err != nil {
 		return err
 	}
+	repeated := len(r.picks)
 	end := src.end()
 	if !r.full() && !pos.Repeated && !pos.Open && op.From != end {
 		count := int(r.MaxMessages) - len(r.picks)
@@ -178,7 +182,7 @@ func (r *request) collectFrom(src *source) (err error) {
 		if err := r.claim(&op, pos, r.picks[before:]); err != nil {
 			return err
 		}
-		m.Offsets.TakeReset(brokerapi.GroupQueue(src.key))
+		m.Stats.Rejected(r.Group, r.Topic, op.To-op.From-int64(len(r.picks)-repeated))
 		m.Stats.FilterFailed(r.Group, r.Topic, r.tally.Failed)
 	}
 	r.Result.Backlog += max(0, end-op.To)

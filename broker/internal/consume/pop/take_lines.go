@@ -3,7 +3,6 @@ package pop
 import (
 	"slices"
 
-	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
 	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/internal/format"
@@ -98,6 +97,7 @@ func (r *request) takeByKey(src *source, count int) (next int64, more bool, err 
 		r.noteScanned(src.key, op.To)
 		return op.To, false, nil
 	}
+	rejected := op.To - op.From - int64(len(r.picks)-before-heads)
 	if op.To == pos.Next && len(due)+len(acked) == 0 {
 		return op.To, false, nil
 	}
@@ -107,7 +107,7 @@ func (r *request) takeByKey(src *source, count int) (next int64, more bool, err 
 	if err := r.claimByKey(&op, pos, before, due, acked); err != nil {
 		return 0, false, err
 	}
-	m.Offsets.TakeReset(brokerapi.GroupQueue(src.key))
+	m.Stats.Rejected(r.Group, r.Topic, rejected)
 	m.Stats.FilterFailed(r.Group, r.Topic, r.tally.Failed)
 	return op.To, len(op.Entries) > 0, nil
 }

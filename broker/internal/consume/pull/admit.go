@@ -103,11 +103,14 @@ func (s *Service) admit(call *brokerapi.Call, req *brokerapi.PullRequest) (read,
 		member = call.Session
 	}
 	unfinished := req.Offset
+	committed := int64(-1)
 	if req.Commit && req.CommitOffset >= 0 {
 		unfinished = min(unfinished, req.CommitOffset)
+		committed = req.CommitOffset
 	}
 	return read{
 		unfinished:  unfinished,
+		committed:   committed,
 		own:         a.sub,
 		share:       share,
 		member:      member,

@@ -81,6 +81,7 @@ type read struct {
 	queue       *queue.Queue // nil if the queue never held a message
 	offset      int64
 	unfinished  int64 // the first offset that the consumer has not consumed, as far as the pull tells
+	committed   int64 // the offset that the pull commits, or -1
 	maxMessages int32
 	filter      store.Filter
 	own         *session.Subscription
@@ -118,7 +119,9 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 	r.yield = req.Yield
 	buf := getScratch()
 	defer scratchPool.Put(buf)
-	target, moved := s.Offsets.TakeReset(r.key)
+	// A follower passes a pull on while a reset is pending, and must not be kept waiting for the answer.
+	mayHold := req.Hold && !s.Offsets.ResetPending(r.key)
+	target, moved := s.Offsets.Redirect(r.key, r.offset, r.committed)
 	if !moved {
 		target, moved, err = s.Offsets.Outdated(r.key, r.offset)
 		if err != nil && s.HearsMaster() {
@@ -160,7 +163,7 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 	if r.throttled {
 		return s.delay(s.newHeldPull(call, req, r, done), buf)
 	}
-	if buf.result.Code == code.PullNotFound && req.Hold {
+	if buf.result.Code == code.PullNotFound && mayHold {
 		s.recordPull(&r, &buf.result) // The consumer commits meanwhile, and may leave.
 		if held := s.hold(call, req, r, done); held != nil {
 			return held, nil
@@ -205,6 +208,9 @@ func (s *Service) isOld(plan *store.Plan) bool {
 func (s *Service) fillResult(r *read, buf *scratch) {
 	s.Stats.FilterFailed(r.key.Group, r.key.Topic, buf.tally.Failed)
 	plan := &buf.plan
+	if plan.Status == store.Found || plan.Status == store.NoMatchedMessage {
+		s.Stats.Rejected(r.key.Group, r.key.Topic, plan.Next-max(r.offset, plan.Min)-int64(plan.Count))
+	}
 	buf.result = brokerapi.PullResult{
 		Code: responseCode(plan.Status, r.offset), Remark: plan.Status.String(),
 		NextOffset: plan.Next, MinOffset: plan.Min, MaxOffset: plan.Max,

@@ -430,6 +430,7 @@ func TestColdReaderIsThrottled(t *testing.T) {
 	f.Commit(state.ResetPut("G", "T", 0, 2))
 	prints(t, changed, f.wake(a))
 	f.expect(from(0), "PULL_OFFSET_MOVED [] 2")
+	f.Commit(state.ResetTake("G", "T", 0))
 
 	f.service.delayedBytes.Store(maxDelayedBytes)
 	check.Equal[error](t, "with too many delayed bytes", f.refuse(from(0)), errThrottled)

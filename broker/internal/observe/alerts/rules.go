@@ -34,6 +34,7 @@ var findersOfNow = map[string]finder{
 	},
 	adminext.ColdObjectLost:      badObjects(false),
 	adminext.ColdObjectArchived:  badObjects(true),
+	adminext.QueuesUnreadable:    unreadableQueues,
 	adminext.ConsumerLagging:     laggingConsumers,
 	adminext.SubscriptionsDiffer: differingSubscriptions,
 }
@@ -120,7 +121,8 @@ func withoutDeclined(v *view, r alertrule.Rule, found []condition) []condition {
 			declined[s.Labels[0]] = true
 		}
 	}
-	return slices.DeleteFunc(found, func(c condition) bool { return declined[c.Subject] })
+	isOfTopic := func(c condition) bool { return r.Name == adminext.QueuesUnreadable && c.Detail == "" }
+	return slices.DeleteFunc(found, func(c condition) bool { return declined[c.Subject] && !isOfTopic(c) })
 }
 
 // remarks returns adminext.Conditions.Remarks.
@@ -166,6 +168,26 @@ func laggingConsumers(v *view, r alertrule.Rule) (found []condition) {
 			offline := s.Labels[2] == "true"
 			found = append(found, condition{Subject: group, Detail: topic, Value: 1000 * s.Value, Offline: offline})
 		}
+	}
+	return found
+}
+
+// unreadableQueues adds the number of queues that each topic needs. Without a consumer group, the topic is the
+// subject, and there is no detail.
+func unreadableQueues(v *view, r alertrule.Rule) []condition {
+	found := aboveLimit(v, r)
+	if len(found) == 0 {
+		return nil
+	}
+	needed := map[string]int{}
+	for _, s := range v.series("rocketmq_go_topic_needed_queues") {
+		needed[s.Labels[0]] = int(s.Value)
+	}
+	for i, c := range found {
+		if c.Subject == "" {
+			found[i] = condition{Subject: c.Detail, Value: c.Value}
+		}
+		found[i].Queues = needed[c.Detail]
 	}
 	return found
 }

@@ -5,6 +5,7 @@
 //
 //	backlog.go  the samples
 //	history.go  rates and trends
+//	failing.go  the groups that fail nearly everything
 //	facts.go    the input of package verdict
 //	report.go   the response to GET_BACKLOGS
 package backlog
@@ -17,6 +18,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/consume/coldread"
 	"github.com/castor-mq/castor/broker/internal/consume/pop"
 	"github.com/castor-mq/castor/broker/internal/consume/session"
@@ -47,6 +49,8 @@ type Service struct {
 	Quotas    *quota.Table
 	// LastResetMs returns the time of a group's last reset in a topic, or 0.
 	LastResetMs func(group, topic string) int64
+	// ResetPending reports whether no consumer has followed the last reset of a queue.
+	ResetPending func(brokerapi.GroupQueue) bool
 
 	mu     sync.Mutex
 	epoch  time.Time // Times are measured from here, so that a step of the clock changes no rate.
@@ -60,18 +64,19 @@ type group struct {
 	totals
 	run      session.Run
 	history  history
-	failures int64 // The broker's counters at the last measurement.
-	// unpassed counts failed messages that are still lag. Passing them later completes nothing.
-	unpassed int64
-	topics   []topicEnds
-	waiting  []head // The queues that have lag, by topic and id.
+	outcomes outcomes // The broker's counters at the last measurement.
+	// Passing a failed message completes nothing. Passing a rejected one is no success either.
+	uncompleted, unsuccessful unpassed
+	streak                    streak
+	topics                    []topicEnds
+	waiting                   []head // The queues that have lag, by topic and id.
 }
 
 // topicEnds holds sums over the queues of a topic.
 type topicEnds struct {
-	name        string
-	retry       bool
-	end, passed int64
+	name                 string
+	retry                bool
+	end, passed, delayed int64
 }
 
 // head is the oldest unconsumed message of a queue.
@@ -93,7 +98,7 @@ type position struct {
 type pass struct {
 	nowMs      int64
 	survey     *inspect.Survey
-	failures   map[string]int64
+	outcomes   map[string]outcomes
 	extendedMs map[[2]string]int64 // By group and topic.
 }
 
@@ -153,7 +158,8 @@ func (s *Service) measure(only []string, allowed func(group string) bool, visit 
 		}
 		g := s.groups[name]
 		if g == nil {
-			g = &group{failures: p.failures[name], unpassed: p.failures[name]}
+			failed := unpassed(p.outcomes[name].failed)
+			g = &group{outcomes: p.outcomes[name], uncompleted: failed, unsuccessful: failed}
 			s.groups[name] = g
 		}
 		topics := s.topicsOf(config, p.survey.Of(name))
@@ -166,13 +172,23 @@ func (s *Service) measure(only []string, allowed func(group string) bool, visit 
 			positions = appendPositions(positions, name, consumed)
 		}
 		g.run = s.Inspect.Sessions.LastRun(name)
-		g.update(p.nowMs, positions, p.failures[name])
+		s.markResets(name, g.run, positions)
+		g.update(p.nowMs, positions, p.outcomes[name])
 		visit(p, config, g, positions)
 	}
 }
 
+// markResets sets AwaitsReset. A group that pops has no offsets of its own, and so follows at once.
+func (s *Service) markResets(group string, run session.Run, positions []position) {
+	for i := range positions {
+		p := &positions[i]
+		k := brokerapi.GroupQueue{Group: group, Topic: p.Topic, QueueID: p.ID}
+		p.AwaitsReset = !run.Pops && !p.Unsubscribed && s.ResetPending(k)
+	}
+}
+
 func (s *Service) newPass(only []string) *pass {
-	p := &pass{failures: map[string]int64{}, extendedMs: map[[2]string]int64{}}
+	p := &pass{outcomes: map[string]outcomes{}, extendedMs: map[[2]string]int64{}}
 	if len(only) == 0 {
 		p.survey = s.Inspect.Surveys.Recent(s.surveyed)
 	} else {
@@ -181,10 +197,17 @@ func (s *Service) newPass(only []string) *pass {
 	s.surveyed = p.survey.Began
 	p.nowMs = s.surveyed.Sub(s.epoch).Milliseconds()
 	s.Inspect.Stats.EachGroup(func(c stats.Consumption) {
-		p.failures[c.Group] += max(c.SentBack, c.DeadLetters) // Most dead letters are sent back.
+		o := p.outcomes[c.Group]
+		o.failed += max(c.SentBack, c.DeadLetters) // Most dead letters are sent back.
+		o.first += c.FirstFailures
+		o.rejected += c.Rejected
+		p.outcomes[c.Group] = o
 	})
 	for _, c := range s.Pop.Counts() {
-		p.failures[c.Group] += c.Retries
+		o := p.outcomes[c.Group]
+		o.failed += c.Retries
+		o.first += c.FirstFailures
+		p.outcomes[c.Group] = o
 		p.extendedMs[[2]string{c.Group, c.Topic}] = c.ExtendedMs
 	}
 	return p
@@ -227,7 +250,7 @@ func appendPositions(list []position, group string, consumed inspect.Consumed) [
 
 // update adds the movement since the last measurement, and sets the heads of the positions, which
 // are sorted by topic and queue. A topic that is new to the group, and a move backwards, add nothing.
-func (g *group) update(nowMs int64, positions []position, failures int64) {
+func (g *group) update(nowMs int64, positions []position, counters outcomes) {
 	var topics []topicEnds
 	g.lag = 0
 	g.moveHeads(nowMs, positions)
@@ -238,12 +261,13 @@ func (g *group) update(nowMs int64, positions []position, failures int64) {
 		}
 		t := &topics[len(topics)-1]
 		t.end += p.End
+		t.delayed += p.Delayed
 		t.passed += p.End - p.Lag
 		if !p.Retry {
 			g.lag += p.Lag
 		}
 	}
-	g.count(topics, failures)
+	g.count(nowMs, topics, counters)
 	g.history.add(nowMs, g.totals)
 }
 
@@ -267,7 +291,7 @@ func (g *group) moveHeads(nowMs int64, positions []position) {
 			earlier = earlier[1:]
 		}
 		if len(earlier) > 0 && earlier[0].compareQueue(&h) == 0 {
-			if earlier[0].offset == h.offset {
+			if earlier[0].offset == h.offset && !p.AwaitsReset { // No consumer is stuck at a message that it lacks.
 				h = earlier[0]
 			}
 			h.marks = earlier[0].marks
@@ -284,10 +308,11 @@ func (h *head) compareQueue(other *head) int {
 	return cmp.Or(cmp.Compare(h.topic, other.topic), cmp.Compare(h.id, other.id))
 }
 
-func (g *group) count(topics []topicEnds, failures int64) {
-	var passed, left int64
+func (g *group) count(nowMs int64, topics []topicEnds, counters outcomes) {
+	var passed, left, delayed int64
 	for _, t := range topics {
 		left += t.end - t.passed
+		delayed += t.delayed
 		i, known := slices.BinarySearchFunc(g.topics, t.name, func(a topicEnds, name string) int {
 			return cmp.Compare(a.name, name)
 		})
@@ -299,10 +324,10 @@ func (g *group) count(topics []topicEnds, failures int64) {
 			g.produced += max(t.end-g.topics[i].end, 0)
 		}
 	}
-	failed := max(failures-g.failures, 0)
-	g.failed, g.unpassed = g.failed+failed, g.unpassed+failed
-	g.completed += max(passed-g.unpassed, 0)
+	added := counters.since(g.outcomes)
+	g.failed += added.failed
+	g.completed += g.uncompleted.deduct(added.failed, passed, left)
+	g.streak.add(nowMs, added, g.unsuccessful.deduct(added.failed+added.rejected, passed, left), left+delayed > 0)
 	g.topics = topics
-	g.failures = failures
-	g.unpassed = min(max(g.unpassed-passed, 0), left)
+	g.outcomes = counters
 }

@@ -58,7 +58,7 @@ func TestOnlyMovesForwardInKnownTopicsCount(t *testing.T) {
 		{"a reset", []position{at("%RETRY%g", 0, 0), at("a", 0, 112)}, totals{lag: 112, produced: 2, completed: 5}, 0},
 		{"retries", []position{at("%RETRY%g", 1, 3), at("a", 112, 112)}, totals{produced: 2, completed: 118}, 0},
 	} {
-		g.update(int64(i)*1000, step.positions, 0)
+		g.update(int64(i)*1000, step.positions, outcomes{})
 		check.Equal(t, step.what, g.totals, step.want)
 		check.Equal(t, fmt.Sprint("time without a move after ", step.what), step.positions[0].StillMs, step.stillMs)
 	}
@@ -72,7 +72,29 @@ func TestAnOffsetThatPassesFailedMessagesCompletesNothing(t *testing.T) {
 		{10, 0, 0, 0}, {10, 0, 8, 0}, {10, 10, 8, 2},
 		{10, 10, 9, 2}, {20, 20, 9, 12}, // A message can also be sent back after its offset.
 	} {
-		g.count([]topicEnds{{name: "T", end: step.end, passed: step.passed}}, step.failures)
+		g.count(0, []topicEnds{{name: "T", end: step.end, passed: step.passed}}, outcomes{failed: step.failures})
 		check.Equal(t, fmt.Sprint("completed at ", step), g.completed, step.completed)
+	}
+}
+
+func TestStreakOfFailures(t *testing.T) {
+	for name, c := range map[string]struct {
+		failed, succeeded, idleMinutes int64
+		hasWork, want                  bool
+	}{
+		"one message in a minute":  {failed: 1, want: true},
+		"nineteen in twenty":       {failed: 1900, succeeded: 100, want: true},
+		"four in five":             {failed: 400, succeeded: 100},
+		"retries that wait":        {failed: 5, idleMinutes: 120, hasWork: true, want: true},
+		"nothing is left to retry": {failed: 5, idleMinutes: 11},
+	} {
+		var s streak
+		const minute, minutes = 60_000, 13
+		for i := range int64(minutes) {
+			s.add(i*minute, outcomes{failed: c.failed, first: c.failed}, c.succeeded, true)
+		}
+		nowMs := (minutes + c.idleMinutes) * minute
+		s.add(nowMs, outcomes{}, 0, c.hasWork)
+		check.Equal(t, name, s.failing(nowMs) > 0, c.want)
 	}
 }

@@ -18,6 +18,9 @@ import (
 // readBudget bounds the wait for ages in a report on named groups.
 const readBudget = 300 * time.Millisecond
 
+// manyUnmatched is the number of rejected messages in a row from which a filter is mentioned.
+const manyUnmatched = 20
+
 // report builds one response.
 type report struct {
 	*Service
@@ -53,16 +56,34 @@ func (s *Service) Report(query adminext.BacklogQuery, allowed func(group string)
 		b.Lag = g.lag
 		b.Rates = g.history.rates(p.nowMs, g.totals)
 		b.Trend = g.history.trend(p.nowMs, g.lag)
+		b.Failing = g.streak.failing(p.nowMs)
+		if query.Queues {
+			b.TracksResets = s.Inspect.Config().UseServerSideResetOffset && !b.Broadcast
+			b.Unmatched = r.unmatched(&b)
+		}
+		firstAwaiting := slices.IndexFunc(positions, func(p position) bool { return p.AwaitsReset && b.Clients > 0 })
 		for i := range positions {
+			stuckBefore := b.StuckQueues
 			r.addQueue(&b, &positions[i], p)
-			isFirstStuck := len(b.Queues) == 0 && b.StuckQueues == 1
-			if query.Queues || isFirstStuck {
+			isFirstStuck := stuckBefore == 0 && b.StuckQueues == 1
+			if query.Queues || isFirstStuck || i == firstAwaiting {
 				b.Queues = append(b.Queues, positions[i].QueueBacklog)
 			}
 		}
 		list = append(list, b)
 	})
 	return list
+}
+
+// unmatched returns adminext.Backlog.Unmatched.
+func (r *report) unmatched(b *adminext.Backlog) map[string]int64 {
+	counts := map[string]int64{}
+	for _, topic := range b.Topics {
+		if n := r.Inspect.Stats.Unmatched(b.Group, topic); n >= manyUnmatched {
+			counts[topic] = n
+		}
+	}
+	return counts
 }
 
 // readTime is KnownTimeAt for a caller that may wait for the disk.
@@ -162,6 +183,7 @@ func (r *report) addLateness(b *adminext.Backlog, p *position) {
 		}
 	}
 	switch {
+	case p.AwaitsReset && b.Clients > 0: // The reset explains the lag.
 	case p.Unsubscribed:
 		b.Untaken += p.Lag
 		if r.Inspect.KeepsFor(b.Group, p.Topic) {

@@ -26,8 +26,19 @@ var missedSection = section{metrics: []Metric{
 	},
 	{
 		Name: "rocketmq_go_consumer_unreadable_messages", Type: gauge, Labels: []string{"consumer_group", "topic"},
-		Help:    "Messages that a consumer group has not consumed, in queues beyond the read queues of their topic.",
-		Collect: collectUnreadable,
+		Help: "Messages that a consumer group has not consumed, in queues beyond the read queues of their topic. " +
+			"The consumer group is empty for those that none is owed and none has read.",
+		Collect: onMaster(collectUnreadable),
+	},
+	{
+		Name: "rocketmq_go_topic_needed_queues", Type: gauge, Labels: []string{"topic"},
+		Help:    "Read queues with which all messages of a topic could be read, if it has fewer.",
+		Collect: onMaster(collectNeededQueues),
+	},
+	{
+		Name: "rocketmq_go_consumer_failing_messages", Type: gauge, Labels: []string{"consumer_group"},
+		Help:    "Messages that have failed since a consumer group fails nearly all, once that has lasted 2 minutes.",
+		Collect: onMaster(collectFailing),
 	},
 	{
 		Name: "rocketmq_go_consumer_subscriptions", Type: gauge, Labels: []string{"consumer_group"},
@@ -69,11 +80,10 @@ func collectFilterFailures(s *scrape) {
 	})
 }
 
-func collectUnreadable(s *scrape) {
-	for _, l := range s.lags() {
-		if l.unreadable > 0 && !l.retry && !rocketmq.IsSystemGroup(l.group) {
-			s.add(float64(l.unreadable), l.group, l.topic)
-		}
+func collectFailing(s *scrape) {
+	counts := s.Backlog.Failing()
+	for _, group := range slices.Sorted(maps.Keys(counts)) {
+		s.add(float64(counts[group]), group)
 	}
 }
 

@@ -118,6 +118,9 @@ type groupStats struct {
 	sentBackHistory history
 	deadLetters     atomic.Int64
 	filterFailures  atomic.Int64
+	firstFailures   atomic.Int64
+	rejected        atomic.Int64
+	unmatched       atomic.Int64 // It is the part of rejected since the last delivery.
 }
 
 // New returns a recorder with all counters at zero.
@@ -192,8 +195,32 @@ func (s *Recorder) Pulled(group, topic string, messages, bytes int) {
 	}
 	s.found.Add(1)
 	s.out.add(int64(messages), int64(bytes))
-	s.consumption(group, topic).pulled.add(int64(messages), int64(bytes))
+	row := s.consumption(group, topic)
+	row.pulled.add(int64(messages), int64(bytes))
+	if row.unmatched.Load() != 0 {
+		row.unmatched.Store(0)
+	}
 }
+
+// Rejected counts the messages that a read has passed without delivering them. It precedes the read's Pulled.
+func (s *Recorder) Rejected(group, topic string, messages int64) {
+	if messages > 0 && topic != probe.Topic {
+		row := s.consumption(group, topic)
+		row.rejected.Add(messages)
+		row.unmatched.Add(messages)
+	}
+}
+
+// Unmatched returns the number of messages that were Rejected since the last delivery.
+func (s *Recorder) Unmatched(group, topic string) int64 {
+	if row := s.groups.get(groupTopic{group, topic}); row != nil {
+		return row.unmatched.Load()
+	}
+	return 0
+}
+
+// FailedFirst counts a message of whose failure the broker hears for the first time.
+func (s *Recorder) FailedFirst(group, topic string) { s.consumption(group, topic).firstFailures.Add(1) }
 
 // SentBack counts a message that a consumer returned for a retry, under its original topic.
 func (s *Recorder) SentBack(group, topic string, size int) {

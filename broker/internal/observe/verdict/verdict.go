@@ -23,6 +23,9 @@ import (
 // UnknownAge exceeds every age, so it prevails in a maximum.
 const UnknownAge = math.MaxInt64
 
+// ThrownAway is Verdict.Exempt for a group that one client has created and used briefly.
+const ThrownAway = "thrown-away"
+
 // patienceMs is the age from which a message is late. A shorter run of consumers counts as brief.
 var patienceMs = adminext.MaxLag.Milliseconds()
 
@@ -98,7 +101,7 @@ func Judge(g *Group) (v Verdict) {
 		}
 	}
 	if exempt && g.isThrownAway() {
-		v.Exempt = "thrown-away"
+		v.Exempt = ThrownAway
 	} else if exempt {
 		v.Exempt = "attribute"
 	}

@@ -203,6 +203,7 @@ def other_alerts_fire_on_recorded_series(g: Monitored) -> None:
         "CastorColdStorageBehind": {"rocketmq_go_cold_store_backlog_bytes": "1+0x20"},
         "CastorSlowSends": {f'rocketmq_go_put_latency_seconds_bucket{{le="{le}"}}': "0+9x20" for le in (2, "+Inf")},
         "CastorConsumerLagging": {'rocketmq_go_consumer_overdue_seconds{offline="true"}': "0+60x20"},
+        "CastorConsumerFailing": {"rocketmq_go_consumer_failing_messages": "_ 12+1x19"},
         "CastorFilterFails": {"rocketmq_go_consumer_filter_failures_total": "_ 1+1x19"},
         "CastorKeptShareFilling": {"rocketmq_go_kept_used_ratio": "0.6+0x20"},
         "CastorDeletionPending": {"rocketmq_go_deletion_pending_messages": "0+0x10 3+0x10"},

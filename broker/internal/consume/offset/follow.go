@@ -1,0 +1,195 @@
+package offset
+
+import (
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/remoting/header"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// A reset is pending until a consumer pulls from its target. To have told the consumer is not enough:
+//
+//   - A push consumer of Java 4 or Go commits its old offset for ten more seconds, and also at a shutdown.
+//   - A push consumer whose buffer is full does not pull. It still commits, and is then sent the reset.
+//   - A lite pull consumer pulls from the target at once, but commits old offsets until its application has
+//     polled a message from there. See isStale.
+//
+// Only the pending reset is replicated. A new master tells the consumer again.
+
+const (
+	// maxTellings is how often pulls are sent to a target. A consumer that still pulls elsewhere keeps its own
+	// offsets, and would otherwise never receive a message again.
+	maxTellings = 3
+	// pullPatience covers the longest poll of a client.
+	pullPatience = 20 * time.Second
+	// replayGuard is for how long after a replay a commit must not be ahead of the pulls. It is bounded
+	// because the master may never hear of the pulls from another replica.
+	replayGuard = 10 * time.Minute
+)
+
+// following is what the master has seen of the consumer of a queue since a reset.
+type following struct {
+	target   int64
+	tellings int
+	// committer has committed another offset than the target from the time since on. sent is set once it was
+	// sent the reset.
+	committer brokerapi.Session
+	since     time.Time
+	sent      bool
+	// arrived means that pulls are served again, and ended that the end of the reset is in the log.
+	arrived, ended bool
+}
+
+// followingLocked returns nil unless the applied state has a pending reset.
+func (s *Service) followingLocked(k Key) *following {
+	target, pending := s.Tables.Reset(k.Group, k.Topic, k.QueueID)
+	if !pending {
+		return nil
+	}
+	f := s.followings[k]
+	if f == nil || f.target != target {
+		f = &following{target: target}
+		s.followings[k.Clone()] = f
+	}
+	return f
+}
+
+// Redirect returns the target of a pending reset if a pull must be sent there. unfinished is the first offset
+// that the consumer has not consumed, or negative if the pull does not tell. Only the master redirects, because
+// no other replica can end a reset. Without a pending reset, Redirect does not allocate.
+func (s *Service) Redirect(k Key, offset, unfinished int64) (target int64, moved bool) {
+	arrives := false
+	s.updateFollowing(k, func(f *following) {
+		// A consumer that is at the target by chance may be stuck at an earlier message, which it drops when told.
+		holdsNothing := unfinished == f.target || f.target == 0
+		mayHaveDropped := unfinished < 0 && f.tellings > 0
+		isClean := holdsNothing || mayHaveDropped
+		follows := offset == f.target && isClean
+		switch {
+		case f.arrived:
+		case follows || f.tellings == maxTellings:
+			f.arrived = true
+			arrives = true
+		default:
+			f.tellings++
+			target = f.target
+			moved = true
+			// The reset of a static topic can lead to another broker group, so no pull may come from the target.
+			f.arrived = s.Meta.QueueMapping(k.Topic) != nil
+		}
+	})
+	if arrives {
+		s.RecordPull(k, Pulled{Offset: offset, Next: offset, Moved: true})
+	}
+	return target, moved
+}
+
+// EndReset ends a pending reset for a group that pops, whose position the broker keeps.
+func (s *Service) EndReset(k Key) { s.updateFollowing(k, func(f *following) { f.arrived = true }) }
+
+// updateFollowing calls update under resetMu if the master has a pending reset, and ends that reset if its
+// consumer has arrived.
+func (s *Service) updateFollowing(k Key, update func(*following)) {
+	term := s.Journal.Accepting()
+	if term == nil || !s.ResetPending(k) {
+		return
+	}
+	defer s.Journal.Flush()
+	s.resetMu.Lock()
+	defer s.resetMu.Unlock()
+	f := s.followingLocked(k)
+	if f == nil || f.ended {
+		return
+	}
+	update(f)
+	if !f.arrived || s.moving.Load() > 0 {
+		return
+	}
+	own := k.Clone()
+	forget := journal.WaiterFunc(func(err error) {
+		s.resetMu.Lock()
+		defer s.resetMu.Unlock()
+		f.ended = false
+		if err == nil && s.followings[own] == f {
+			delete(s.followings, own)
+		}
+	})
+	err := term.AppendBody(state.Append(nil, state.ResetTake(own.Group, own.Topic, own.QueueID)), forget)
+	f.ended = err == nil
+	if err != nil {
+		s.Log.Warn("cannot record that a consumer has followed an offset reset; retrying at its next read",
+			zap.Error(err))
+	}
+}
+
+// ResetPending reports whether a queue has a reset that no consumer has followed yet.
+func (s *Service) ResetPending(k Key) bool {
+	if _, pending := s.Tables.Reset(k.Group, k.Topic, k.QueueID); !pending {
+		return false
+	}
+	s.resetMu.Lock()
+	defer s.resetMu.Unlock()
+	target, pending := s.Tables.Reset(k.Group, k.Topic, k.QueueID) // Its end may just have been applied.
+	f := s.followings[k]
+	hasEnded := f != nil && f.ended && f.target == target
+	return pending && !hasEnded
+}
+
+// remind sends pending resets to a push consumer that goes on committing its old offset without a pull. Each
+// such request pauses the client for ten seconds, so one has all its queues of the topic.
+func (s *Service) remind(from brokerapi.Session, k Key, offset int64) {
+	var targets map[int32]int64
+	s.updateFollowing(k, func(f *following) {
+		switch {
+		case offset == f.target || f.arrived:
+		case f.committer != from:
+			f.committer = from
+			f.since = s.Clock.Now()
+			f.sent = false
+		case f.awaitsReminder(from) && s.Clock.Now().Sub(f.since) >= pullPatience:
+			targets = map[int32]int64{}
+			for other, f := range s.followings {
+				if other.Group == k.Group && other.Topic == k.Topic && f.awaitsReminder(from) {
+					targets[other.QueueID] = f.target
+					f.sent = true
+				}
+			}
+		}
+	})
+	if len(targets) > 0 && s.Members.Pushes(k.Group) && s.Meta.QueueMapping(k.Topic) == nil {
+		s.Members.SendReset(from, &header.ResetOffsetRequest{Group: k.Group, Topic: k.Topic, IsForce: true}, targets)
+	}
+}
+
+func (f *following) awaitsReminder(from brokerapi.Session) bool {
+	return f.committer == from && f.tellings == 0 && !f.sent && !f.arrived
+}
+
+// isStale reports whether a consumer's commit would take back the last reset: the group is still at the target,
+// and the commit lies on the side of the old offset, where no pull has been since. Without consumers, it is a tool's.
+func (s *Service) isStale(k Key, offset int64) bool {
+	stored, _ := s.Stored(k)
+	r := s.readingOf(k)
+	wasPulled := r.hasLowest && r.lowest <= offset
+	isBehind := offset < stored && !wasPulled
+	isAhead := offset > max(stored, r.next)
+	if !isBehind && !isAhead {
+		return false
+	}
+	s.mu.Lock()
+	isMaster := s.term != nil
+	s.mu.Unlock()
+	n := s.resetNote(k.Group, k.Topic)
+	m, moved := n.Queues[k.QueueID]
+	if n.Undone {
+		m.Old, m.New = m.New, m.Old
+	}
+	undoesSkip := isBehind && m.Old <= m.New
+	undoesReplay := isAhead && m.Old > m.New && s.Clock.NowMs()-n.TimeMs < replayGuard.Milliseconds()
+	undoes := undoesSkip || undoesReplay
+	return isMaster && moved && stored == m.New && undoes && s.Members.MayHaveMembers(k.Group)
+}

@@ -1,0 +1,140 @@
+package broker
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
+)
+
+// withMemberAt runs a test in which a member of G has pulled all four messages of a queue, and is at an offset.
+func withMemberAt(t *testing.T, offset int64, test func(popBroker, *peer)) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startPopBroker(t, 2)
+		p := b.member("c", "T", "*")
+		b.fill(0, "a b c d")
+		p.pullAsMember("T", 0)
+		p.commits(offset)
+		time.Sleep(noted)
+		test(b, p)
+	})
+}
+
+// commits returns the stored offset after a commit.
+func (p *peer) commits(offset int64) int64 {
+	p.ok(code.UpdateConsumerOffset, commitOf(offset), nil)
+	return p.b.offset("G", "T", 0)
+}
+
+func (p *peer) pullCommitting(offset, commit int64) code.Response {
+	h := pullRequest("G", "T", 0, offset)
+	h.SysFlag |= pullCommit
+	h.CommitOffset = commit
+	return code.Response(p.call(code.PullMessage, h, nil).Code)
+}
+
+func TestResetOutlastsTheLastCommitOfAConsumerThatWasTold(t *testing.T) {
+	withMemberAt(t, 4, func(b popBroker, p *peer) {
+		b.client.resetQueue(0, 1)
+		b.equal("told", p.pullCommitting(4, 4), code.PullOffsetMoved)
+		time.Sleep(time.Second)
+		b.equal("after the commit of its shutdown", p.commits(4), int64(1))
+		b.restart()
+		p = b.member("next", "T", "*")
+		b.equal("a consumer that starts at the target", p.pullCommitting(1, 1), code.Success)
+		b.equal("its first commit", p.commits(4), int64(4))
+	})
+}
+
+func TestResetReachesAConsumerThatIsStuckBeforeItsTarget(t *testing.T) {
+	withMemberAt(t, 3, func(b popBroker, p *peer) {
+		b.client.resetQueue(0, 4)
+		for range 2 { // The first answer is lost.
+			b.equal("with the skipped message", p.pullCommitting(4, 3), code.PullOffsetMoved)
+			time.Sleep(time.Second)
+		}
+		b.equal("without it", p.pullCommitting(4, 4), code.PullNotFound)
+	})
+}
+
+func TestResetGivesWayToAConsumerWithItsOwnOffsets(t *testing.T) {
+	withMemberAt(t, 0, func(b popBroker, p *peer) {
+		b.client.resetQueue(0, 1)
+		for _, want := range []string{"[] 1", "[] 1", "[] 1", "[d] 4"} {
+			b.equal("pulled", p.pullAsMember("T", 3), want)
+			time.Sleep(time.Second)
+		}
+		b.equal("committed", p.commits(4), int64(4))
+	})
+}
+
+func TestResetOutlastsTheBufferOfALitePullConsumer(t *testing.T) {
+	withMemberAt(t, 1, func(b popBroker, p *peer) {
+		b.client.resetQueue(0, 4)
+		p.pullAsMember("T", 3)
+		p.pullAsMember("T", 4)
+		time.Sleep(time.Second)
+		b.equal("pending", len(b.store.State.Resets()), 0)
+		b.equal("after a commit from the buffer", p.commits(2), int64(4))
+		b.restart()
+		b.equal("before a heartbeat to the next master", b.connect().commits(3), int64(4))
+		p = b.member("c", "T", "*")
+		p.pullAsMember("T", 0)
+		b.equal("after a seek", p.commits(1), int64(1))
+	})
+}
+
+func TestResetIgnoresACommitAheadOfItsReplay(t *testing.T) {
+	withMemberAt(t, 4, func(b popBroker, p *peer) {
+		b.client.resetQueue(0, 0)
+		p.pullAsMember("T", 4)
+		time.Sleep(time.Second)
+		h := pullRequest("G", "T", 0, 0)
+		h.MaxMsgNums = 2
+		p.ok(code.PullMessage, h, nil)
+		b.equal("the consumer's", p.commits(4), int64(0))
+		b.equal("on a connection without heartbeats", b.connect().commits(4), int64(0))
+		p.leaveG("c")
+		time.Sleep(3 * time.Minute)
+		b.equal("a tool's", b.connect().commits(4), int64(4))
+	})
+}
+
+func TestResetIsSentOnceToAConsumerThatOnlyCommits(t *testing.T) {
+	withMemberAt(t, 0, func(b popBroker, p *peer) {
+		b.fill(1, "e")
+		other := b.member("other", "T", "*")
+		toEnd := &header.ResetOffsetRequest{Group: "G", Topic: "T", Timestamp: -1}
+		b.client.ok(code.InvokeBrokerToResetOffset, toEnd, nil)
+		second := commitOf(0)
+		second.QueueID.V = 1
+		for range 10 {
+			p.commits(0)
+			p.ok(code.UpdateConsumerOffset, second, nil)
+			time.Sleep(5 * time.Second)
+		}
+		for member, want := range map[*peer]string{p: "[4 1]", other: "[]"} {
+			var offsets []int64
+			for len(member.pushed) > 0 {
+				if sent := <-member.pushed; sent.code == code.ResetConsumerClientOffset {
+					table := decode[body.ResetOffsetBody](b.t, []byte(sent.body)).OffsetTable
+					offsets = append(offsets, table[mq(0)], table[mq(1)])
+				}
+			}
+			check.Equal(b.t, "sent", fmt.Sprint(offsets), want)
+		}
+	})
+}
+
+func TestResetEndsAtAPopThatFindsNothing(t *testing.T) {
+	withMemberAt(t, 0, func(b popBroker, _ *peer) {
+		b.client.resetQueue(0, 4)
+		b.pop("")
+		time.Sleep(time.Second)
+		b.equal("pending", len(b.store.State.Resets()), 0)
+	})
+}
