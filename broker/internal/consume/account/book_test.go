@@ -43,3 +43,16 @@ func TestTheKeeperPrecedesEachOrder(t *testing.T) {
 		brokertest.Prints(t, want, b.Store.State.KeepFrom("T", 0), b.Store.State.KeepFrom("T", 1))
 	}
 }
+
+func TestFollowerReportsOnlyWhatItHasGivenUpAlone(t *testing.T) {
+	b := brokertest.New(t, nil)
+	b.Start()
+	book := b.Offsets.Account
+	check.NoError(t, book.Commit(b.Term, func(e *account.Entry) {
+		e.Pass(account.Key{Group: adminext.EveryGroup, Topic: state.Topic}, 7, 8, adminext.Damaged)
+	}))
+	b.Demote()
+	book.GiveUp(7)
+	book.GiveUp(90)
+	check.Equal(t, "the records", book.GivenUp(), 1)
+}

@@ -57,11 +57,17 @@ func (b *Book) unwritten() []int64 {
 // GivenUp counts the damaged records whose loss nobody has dismissed. Only a master counts the ledger,
 // so that a sum over the replicas is right.
 func (b *Book) GivenUp() (n int64) {
-	var l ledger
-	if b.Journal.Active() != nil {
-		l = b.applied(everyGroup)
+	l := b.applied(everyGroup)
+	unwritten := b.unwritten()
+	if b.Journal.Active() == nil {
+		// A record that the master has given up too is the master's to report, until it is dismissed there.
+		unwritten = slices.DeleteFunc(unwritten, func(phy int64) bool {
+			_, isListed := l.at(phy)
+			return isListed
+		})
+		l = nil
 	}
-	for _, phy := range b.unwritten() {
+	for _, phy := range unwritten {
 		l = l.with(Skip{Begin: phy, End: phy + 1, Reason: adminext.Damaged, Open: true})
 	}
 	for _, s := range l {
