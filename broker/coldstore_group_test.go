@@ -201,6 +201,7 @@ func TestDisconnectedSlaveUploadsNoDeletedObject(t *testing.T) {
 	slave.until("the link is gone", func() bool { return slave.store.Pins.MasterEnd.Load() == 0 })
 	b.equal("removal", os.Remove(coldObjects(folder)[0]), nil) // As the master would on expiry.
 	slave.awaitStatus("coldStoreFailing", "true")
+	slave.equal("the status has a cause", slave.gauges.Status()["coldStoreFailure"] != "", true)
 	b.equal("objects", len(coldObjects(folder)), 0)
 }
 

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"cmp"
+
 	"github.com/castor-mq/castor/broker/internal/observe/alerts"
 	"github.com/castor-mq/castor/broker/internal/observe/metrics"
 	"github.com/castor-mq/castor/internal/base/flow"
@@ -68,8 +70,10 @@ func (b *Broker) connectMetrics() {
 		Progress: b.progress, HeldPulls: b.polls.Len, RelayedConnections: b.server.Relayed,
 		Unproven: b.tls.Unproven, TLS: b.tls.Server, PacedPulls: b.server.Handlers.Pull.Paced,
 		Readiness: b.readiness, DetouredRequests: b.server.Adapter.Detoured, ColdCheck: b.coldCheck.Status,
-		ArchiveFailing: func() bool { return b.archive.Failing() || b.coldCheck.Failing() },
-		ColdSettings:   b.archive, Refusals: b.refusals, Quotas: b.reportQuotas, Static: b.static,
+		ColdFailure: func() error {
+			return cmp.Or(b.coldCheck.Failure(), b.archive.Failure(), b.store.ColdFailure())
+		},
+		ColdSettings: b.archive, Refusals: b.refusals, Quotas: b.reportQuotas, Static: b.static,
 		Budgets:        []*flow.Budget{b.server.Room, b.server.Window},
 		Lite:           b.lite,
 		HiddenMessages: b.expiry.Hidden,

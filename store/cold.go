@@ -16,6 +16,9 @@ type ColdStatus coldtier.Status
 // ColdStatus returns the state of cold storage without any I/O.
 func (s *Store) ColdStatus() ColdStatus { return ColdStatus(s.cold.Status()) }
 
+// ColdFailure returns the cause of ColdStatus.Failing, or nil.
+func (s *Store) ColdFailure() error { return s.cold.Failure() }
+
 // MinPhyOffset returns the first log offset that is local, in cold storage, or lacking here and
 // unexpired in the group.
 func (s *Store) MinPhyOffset() int64 { return s.cold.MinPhyOffset() }

@@ -77,7 +77,8 @@ func ailments(s adminclient.BrokerState) (problems []string) {
 	}
 	problems = append(problems, coldCheckProblems(s.Cold.Check, s.Cold.CheckCause)...)
 	if s.Cold.Failing && s.Cold.Check != adminext.ColdFailed {
-		problems = append(problems, "cold storage is failing, so the disk may fill up; the log names the cause")
+		problems = append(problems, "cold storage is failing, so the disk may fill up; "+
+			cmp.Or(s.Cold.Failure, "the log names the cause"))
 	}
 	add := func(prefix, reason string) {
 		if reason != "" {

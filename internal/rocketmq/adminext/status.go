@@ -79,6 +79,7 @@ type ColdStatus struct {
 	Path, Conflict, BadObjectKeys string
 	Check                         ColdCheck
 	CheckCause                    string
+	Failure                       string // The cause of Failing. Earlier releases only log it.
 
 	Segments, Bytes, BacklogBytes                   header.Opt[int64]
 	GivenUpBytes                                    int64
@@ -148,7 +149,7 @@ func decodeCold(t StatusTable) ColdStatus {
 		Used: t["coldStoreSegments"] != "", Failing: t["coldStoreFailing"] == "true",
 		Restoring: t["coldStoreRestoring"] == "true", Check: ColdCheck(check), CheckCause: cause,
 		Path: t["coldStorePath"], Conflict: t["coldStoreConflict"], BadObjectKeys: t["coldStoreBadObjectKeys"],
-		Segments: t.Int("coldStoreSegments"), Bytes: t.Int("coldStoreBytes"),
+		Segments: t.Int("coldStoreSegments"), Bytes: t.Int("coldStoreBytes"), Failure: t["coldStoreFailure"],
 		BacklogBytes: t.Int("coldStoreBacklogBytes"), GivenUpBytes: t.Int("coldStoreGivenUpBytes").V,
 		InheritedSegments: t.Int("coldStoreInheritedSegments").V, BadObjects: t.Int("coldStoreBadObjects").V,
 		UncheckedObjects: t.Int("coldStoreUncheckedObjects").V, ReservedHours: t.Int("coldStoreReservedHours").V,

@@ -189,7 +189,7 @@ func (a *Archiver) upload(ctx context.Context, p Policy, s *Segment, skipDamage 
 	if err := a.prepareChange(ctx); err != nil {
 		return nil, err
 	}
-	t := newTransfer(ctx, p.BytesPerSecond)
+	t := a.Reader.newTransfer(ctx, p.BytesPerSecond)
 	defer t.close()
 	var err error
 	o := a.unsent

@@ -7,6 +7,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"reflect"
+	"sync/atomic"
 	"testing"
 	"testing/iotest"
 	"testing/synctest"
@@ -17,6 +18,7 @@ import (
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/cold/objstore"
 	"github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest"
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 var sampleEntry = Entry{
@@ -130,6 +132,19 @@ func TestTransferIsPacedAndEndsOnStall(t *testing.T) {
 		if got := time.Since(start).Round(time.Second); got != 200*time.Second+stallTimeout {
 			t.Errorf("the transfer ended after %v", got)
 		}
+	})
+}
+
+func TestRunningTransferFollowsACorrectedRate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var rate atomic.Int64
+		rate.Store(1)
+		time.AfterFunc(9500*time.Millisecond, func() { rate.Store(500) })
+		transfer := (&Reader{Rate: rate.Load}).newTransfer(t.Context(), 1)
+		defer transfer.close()
+		start := time.Now()
+		check.NoError(t, errors.Join(transfer.advance(1000), transfer.advance(1000)))
+		check.Equal(t, "the duration", time.Since(start).Round(time.Second), 12*time.Second)
 	})
 }
 

@@ -33,6 +33,8 @@ type blockID struct {
 type Reader struct {
 	// Objects is nil if no object store is configured. Every read then fails.
 	Objects objstore.Store
+	// Rate returns the present Config.BytesPerSecond. It may be nil, and is set before the first use.
+	Rate func() int64
 
 	cfg      Config
 	catalog  func() *Catalog
@@ -190,7 +192,7 @@ func (r *Reader) stream(
 	if r.Objects == nil {
 		return from, errNotConfigured
 	}
-	t := newTransfer(ctx, bytesPerSecond)
+	t := r.newTransfer(ctx, bytesPerSecond)
 	next := from
 	defer t.close()
 	err := s.readBlocks(t.ctx, r.Objects, from, to, func(block []byte) error {

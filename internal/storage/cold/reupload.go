@@ -28,7 +28,7 @@ func (a *Archiver) Reupload(ctx context.Context, s *Segment, bytesPerSecond int6
 	if err := a.prepareChange(ctx); err != nil {
 		return err
 	}
-	t := newTransfer(ctx, bytesPerSecond)
+	t := a.Reader.newTransfer(ctx, bytesPerSecond)
 	defer t.close()
 	o, err := a.rebuild(t, s)
 	if err != nil {
@@ -93,7 +93,7 @@ func (a *Archiver) replace(ctx context.Context, p Policy, old *Segment) error {
 		return err
 	}
 	if d := &a.replacing; d.base != old.Base || !d.isPlanned(a.Log.Catalog()) {
-		t := newTransfer(ctx, p.BytesPerSecond)
+		t := a.Reader.newTransfer(ctx, p.BytesPerSecond)
 		_, err := a.rebuild(t, old)
 		t.close()
 		if err == nil && a.Reader.health.get(old.Key).failedMends >= maxFailedMends {

@@ -40,16 +40,27 @@ type transfer struct {
 	ctx            context.Context
 	cancel         context.CancelFunc
 	watchdog       *time.Timer
-	bytesPerSecond int64 // 0 is unlimited.
+	bytesPerSecond func() int64 // 0 is unlimited.
 
-	mu  sync.Mutex
-	due time.Time
+	mu   sync.Mutex
+	due  time.Time
+	rate int64 // The one for which due was computed.
 }
 
 func newTransfer(ctx context.Context, bytesPerSecond int64) *transfer {
-	t := &transfer{bytesPerSecond: bytesPerSecond}
+	t := &transfer{bytesPerSecond: func() int64 { return bytesPerSecond }}
 	t.ctx, t.cancel = context.WithCancel(ctx)
 	t.watchdog = time.AfterFunc(stallTimeout, t.cancel)
+	return t
+}
+
+// newTransfer returns a transfer that follows r.Rate, unless it begins without a limit. A rate that is far too low
+// would otherwise outlast its correction by days.
+func (r *Reader) newTransfer(ctx context.Context, bytesPerSecond int64) *transfer {
+	t := newTransfer(ctx, bytesPerSecond)
+	if bytesPerSecond > 0 && r.Rate != nil {
+		t.bytesPerSecond = r.Rate
+	}
 	return t
 }
 
@@ -58,26 +69,28 @@ func (t *transfer) close() {
 	t.cancel()
 }
 
-// advance accounts for n bytes and waits until the rate allows more.
+// advance accounts for n bytes and waits until the rate allows more, or changes.
 func (t *transfer) advance(n int64) error {
-	wait := t.reserve(n)
+	rate := t.bytesPerSecond()
+	wait := t.reserve(n, rate)
 	t.watchdog.Reset(wait + stallTimeout)
-	if wait > 0 {
-		clock.Sleep(t.ctx, clock.Real{}, wait)
+	for wait > 0 && t.bytesPerSecond() == rate && clock.Sleep(t.ctx, clock.Real{}, min(wait, time.Second)) {
+		wait -= time.Second
 	}
 	return t.ctx.Err()
 }
 
-func (t *transfer) reserve(n int64) time.Duration {
-	if t.bytesPerSecond == 0 {
+func (t *transfer) reserve(n, rate int64) time.Duration {
+	if rate == 0 {
 		return 0
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if earliest := time.Now().Add(-paceBurst); t.due.Before(earliest) {
+	if earliest := time.Now().Add(-paceBurst); t.due.Before(earliest) || rate != t.rate {
+		t.rate = rate
 		t.due = earliest
 	}
-	t.due = t.due.Add(time.Duration(n * int64(time.Second) / t.bytesPerSecond))
+	t.due = t.due.Add(time.Duration(n * int64(time.Second) / rate))
 	return time.Until(t.due)
 }
 

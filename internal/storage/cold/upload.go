@@ -93,5 +93,5 @@ func (a *Archiver) verify(t *transfer, o *object) error {
 type watchedReader struct{ pacedReader }
 
 func (r watchedReader) Progressed() {
-	r.transfer.watchdog.Reset(max(0, r.transfer.reserve(0)) + stallTimeout)
+	r.transfer.watchdog.Reset(max(0, r.transfer.reserve(0, r.transfer.bytesPerSecond())) + stallTimeout)
 }

@@ -132,12 +132,6 @@ func (t *Tier) noteCheck(segment *cold.Segment, err error) {
 	}
 }
 
-// holdsUnverified reports whether a failed check keeps a local segment.
-func (t *Tier) holdsUnverified(c *cold.Catalog) bool {
-	segment := t.unverified.Load()
-	return segment != nil && segment.Base >= t.Log.Min() && c.Find(segment.Base) != nil
-}
-
 // catalogIsCurrent reports whether this store is the master, or has applied what its master has.
 func (t *Tier) catalogIsCurrent(ctx context.Context) bool {
 	if t.Log.IsMaster() {

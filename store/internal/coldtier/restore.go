@@ -35,13 +35,14 @@ func (t *Tier) Run(ctx context.Context, period time.Duration) error {
 			scrubbedAt = t.Clock.Now()
 		}
 		err = errors.Join(err, scrubErr)
-		if ctx.Err() != nil || errors.Is(err, errStartedOver) || t.failing.Swap(err != nil) == (err != nil) {
+		if ctx.Err() != nil || errors.Is(err, errStartedOver) {
 			continue
 		}
-		if err != nil {
+		former := t.failure.Swap(&err)
+		if wasFailing := former != nil && *former != nil; err != nil && !wasFailing {
 			t.Logger.Error("this replica cannot use cold storage; it keeps its local segments and retries",
 				zap.Error(err))
-		} else {
+		} else if err == nil && wasFailing {
 			t.Logger.Info("this replica can use cold storage again")
 		}
 	}

@@ -66,8 +66,8 @@ type Tier struct {
 	skipMarks atomic.Pointer[[]int64]
 	// replacing is set while the store starts over, and the catalog may not match the queues.
 	replacing atomic.Bool
-	// failing is set while this replica cannot check or restore segments.
-	failing atomic.Bool
+	// failure is why this replica cannot check or restore segments. It is nil, or points to nil, while it can.
+	failure atomic.Pointer[error]
 	// unverified is the segment whose check before its deletion has failed last, or nil.
 	unverified atomic.Pointer[cold.Segment]
 	reuploads  atomic.Int64
@@ -97,6 +97,9 @@ type progress struct {
 func (t *Tier) Connect(cfg *cold.Config, dir *layout.Dir) (_ projection.Projection, err error) {
 	t.cfg = cfg
 	t.Reader, err = cold.NewReader(*cfg, t.Catalog, dir.Logger)
+	if err == nil {
+		t.Reader.Rate = func() int64 { return t.Live.Load().BytesPerSecond }
+	}
 	return catalogProjection{projection.InMemory(catalogName, &t.catalog), dir.Path(layout.ColdDir)}, err
 }
 
@@ -281,7 +284,7 @@ type Status struct {
 func (t *Tier) Status() Status {
 	c := t.Catalog()
 	status := Status{
-		Catalog: c, Location: t.location(), Failing: t.failing.Load() || t.holdsUnverified(c),
+		Catalog: c, Location: t.location(), Failing: t.Failure() != nil,
 		Restoring: t.queuesIncomplete() || len(t.unindexed(c)) > 0, Reuploads: t.reuploads.Load(),
 		Objects: &cold.Survey{},
 	}
@@ -293,6 +296,17 @@ func (t *Tier) Status() Status {
 		*status.Objects = t.Reader.Survey(c)
 	}
 	return status
+}
+
+// Failure returns why this replica cannot check or restore uploaded segments, or nil.
+func (t *Tier) Failure() error {
+	if err := t.failure.Load(); err != nil && *err != nil {
+		return *err
+	}
+	if s := t.unverified.Load(); s != nil && s.Base >= t.Log.Min() && t.Catalog().Find(s.Base) != nil {
+		return fmt.Errorf("the object %s cannot be verified, so its local segment is kept", s.Key)
+	}
+	return nil
 }
 
 // inUse reports whether local segments must wait for their upload.

@@ -22,7 +22,7 @@ var coldStoreSection = section{status: coldStoreStatus, metrics: []Metric{
 	{
 		Name: "rocketmq_go_cold_store_failing", Type: gauge,
 		Help:    "Whether this broker's last attempt to upload, delete, check or restore a segment failed.",
-		Collect: func(s *scrape) { s.addBool(s.Store.ColdStatus().Failing || s.ArchiveFailing()) },
+		Collect: func(s *scrape) { s.addBool(s.ColdFailure() != nil) },
 	},
 	{
 		Name: "rocketmq_go_cold_store_bad_objects", Type: gauge, Labels: []string{"fault"},
@@ -113,7 +113,11 @@ func coldStoreStatus(s *Sources, t statusTable) {
 	t.setInt("coldStoreBytes", coldStoreBytes(status))
 	t.setInt("coldStoreBacklogBytes", status.BacklogBytes)
 	t["coldStoreRestoring"] = strconv.FormatBool(status.Restoring)
-	t["coldStoreFailing"] = strconv.FormatBool(status.Failing || s.ArchiveFailing())
+	failure := s.ColdFailure()
+	t["coldStoreFailing"] = strconv.FormatBool(failure != nil)
+	if failure != nil {
+		t["coldStoreFailure"], _, _ = strings.Cut(failure.Error(), "\n")
+	}
 	t.setInt("coldStoreReservedHours", s.ColdSettings.ReservedHours())
 	t.setInt("coldStoreInheritedSegments", int64(len(status.Catalog.Inherited())))
 	t.setInt("coldStoreGivenUpBytes", coldStoreHoleBytes(status))

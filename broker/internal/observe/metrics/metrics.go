@@ -131,8 +131,8 @@ type Sources struct {
 	Progress                          kind.ProgressFunc
 	HeldPulls                         func() int
 	PacedPulls                        func() int64
-	// ArchiveFailing reports whether this replica cannot reach or update cold storage.
-	ArchiveFailing func() bool
+	// ColdFailure returns why this replica cannot use cold storage, or nil.
+	ColdFailure func() error
 	// ColdSettings describes the retention of cold storage.
 	ColdSettings interface {
 		Conflict() string

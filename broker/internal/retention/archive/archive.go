@@ -102,9 +102,20 @@ func (s *Service) idleInterval() time.Duration {
 	return min(max(time.Duration(s.Config().CleanResourceInterval), 10)*time.Millisecond, maxIdleInterval)
 }
 
-// Failing reports whether the last attempt to upload, expire or delete segments failed, or
-// whether overdue segments are held back.
-func (s *Service) Failing() bool { return s.trouble.Load() != nil || s.overdue.Load() }
+const overdueWarning = "cold segments are more than a day past their retention and are deleted gradually; " +
+	"check the clock and coldStoreReservedTime"
+
+// Failure returns why the last attempt to upload, expire or delete segments failed, or that
+// overdue segments are held back.
+func (s *Service) Failure() error {
+	if err := s.trouble.Load(); err != nil {
+		return *err
+	}
+	if s.overdue.Load() {
+		return errors.New(overdueWarning)
+	}
+	return nil
+}
 
 // RunMaster implements journal.MasterService.
 func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
@@ -120,8 +131,7 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 			err = archiver.Step(ctx, p)
 		}
 		if overdue := archiver.Overdue(); s.overdue.Swap(overdue) != overdue && overdue {
-			s.Log.Warn("cold segments are more than a day past their retention and are deleted gradually; "+
-				"check the clock and coldStoreReservedTime", zap.Int64("hours", s.ReservedHours()))
+			s.Log.Warn(overdueWarning, zap.Int64("hours", s.ReservedHours()))
 		}
 		switch {
 		case archiver.Log.Catalog() != before:

@@ -107,11 +107,11 @@ func (c *Checker) record(checks int, warning, err error) {
 	c.err = err
 }
 
-// Failing reports whether the last check has failed.
-func (c *Checker) Failing() bool {
+// Failure returns the error of the last check.
+func (c *Checker) Failure() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.err != nil
+	return c.err
 }
 
 // Status returns "ok", "pending", or "failed: " or "warning: " and the cause. It returns "" without

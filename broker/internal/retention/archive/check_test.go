@@ -29,7 +29,7 @@ func TestChecker(t *testing.T) {
 			time.Sleep(after)
 			synctest.Wait()
 			got := c.Status()
-			if !strings.HasPrefix(got, status) || c.Failing() != strings.HasPrefix(got, "failed") ||
+			if !strings.HasPrefix(got, status) || (c.Failure() != nil) != strings.HasPrefix(got, "failed") ||
 				logs.Len() != lines {
 				t.Errorf("got %q and %d log lines, want %q and %d", got, logs.Len(), status, lines)
 			}

@@ -51,12 +51,10 @@ func (s *Service) Conflict() string {
 	switch hours := c.Retention.Hours; {
 	case !c.Active:
 	case cfg.ColdStoreDeleteAll && !s.mayDeleteAll(c):
-		return "coldStoreDeleteAll=true has no effect in a replica's file: remove it, or send it to the master " +
-			"with updateBrokerConfig"
+		return "coldStoreDeleteAll=true has no effect in a replica's file"
 	case hours != 0 && hours != int64(cfg.ColdStoreReservedTime):
 		return fmt.Sprintf("coldStoreReservedTime is %d here and %d for the group, whose value applies unless "+
-			"the master's is longer: correct the file, or send the value to the master with updateBrokerConfig",
-			cfg.ColdStoreReservedTime, hours)
+			"the master's is longer", cfg.ColdStoreReservedTime, hours)
 	}
 	return ""
 }
