@@ -55,7 +55,11 @@ func coldStorageProblems(replicas []*brokerReport) (problems []Reason) {
 			worst = b
 		}
 		if b.Cold.Failing {
-			problems = append(problems, reasonf("it is failing on %s, whose log names the cause", b.Addr))
+			problem := reasonf("it is failing on %s, whose log names the cause", b.Addr)
+			if b.Cold.Failure != "" {
+				problem = reasonf("%v: %v", problem, Reason{Text: b.Cold.Failure})
+			}
+			problems = append(problems, problem)
 		}
 		if conflict := b.Cold.Conflict; conflict != "" {
 			problems = append(problems, reasonf("on %s, %v", b.Addr, Reason{Text: conflict}))
@@ -72,9 +76,7 @@ func coldStorageProblems(replicas []*brokerReport) (problems []Reason) {
 		}
 	}
 	if worst != nil && worst.Cold.BadObjects > 0 {
-		problems = append(problems, reasonf(
-			"%s cannot read %d of the objects; put them back, or, if no replica has their segments, "+
-				"run giveUpColdObject: %v",
+		problems = append(problems, reasonf("%s cannot read %d of the objects: %v",
 			worst.Addr, worst.Cold.BadObjects, Reason{Text: worst.Cold.BadObjectKeys}))
 	}
 	return problems

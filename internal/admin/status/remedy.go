@@ -69,6 +69,7 @@ func (f *findings) remedy(rule alertrule.Rule, c adminext.Condition) Reason {
 // namers find the operands that a condition does not carry itself. Each returns nil for the alerts of the others.
 var namers = []func(*survey, adminext.Condition) operands{
 	(*survey).hostOperands,
+	(*survey).storageOperands,
 }
 
 // run adds the command of castor that ends a problem.

@@ -18,10 +18,11 @@ var storage = []Rule{
 		Summary:  "{{ $labels.path }} on {{ $labels.instance }} is {{ $value | humanizePercentage }} full.",
 		Format:   "On %s, the disk of %s is %s full.",
 		Args:     []Arg{Detail, Percent},
-		Causes:   []string{adminext.RetentionHeld},
+		Causes:   []string{adminext.RetentionHeld, adminext.DiskAlmostFull}, // Folders often share a disk.
 		Meaning:  "A disk is over 80% full.",
-		Remedy: "Add space, or shorten the retention with `castor config set fileReservedTime=HOURS`. Above " +
-			"diskSpaceCleanForciblyRatio, a broker deletes messages before they expire.",
+		Remedy: "Enlarge the disk, or remove other programs' files from it. Or delete older messages with " +
+			"`castor config set fileReservedTime=HOURS -broker NAME`. Above diskSpaceCleanForciblyRatio, a " +
+			"broker deletes messages before they expire.",
 		See: []string{"disks.md#a-full-disk"},
 	},
 	{
@@ -36,8 +37,8 @@ var storage = []Rule{
 		Args:     []Arg{Count},
 		Causes:   []string{adminext.DiskAlmostFull},
 		Meaning:  "A replica lacks more than two unexpired segments.",
-		Remedy: "Give the replica's disk more room. The replica then fetches the missing segments. " +
-			"`castor doctor -address ADDRESS` checks a broker.",
+		Remedy: "Give the replica's disk more room. The replica then fetches the missing segments, and " +
+			"`castor status` counts them down.",
 		See: []string{"disks.md#retention-in-a-group"},
 	},
 	{
@@ -51,8 +52,8 @@ var storage = []Rule{
 		Args:    []Arg{Detail},
 		Problem: true,
 		Meaning: "An almost full disk has waited 5 minutes to delete a segment.",
-		Remedy: "Add space. The broker's log says why the named service keeps the oldest segment. " +
-			"`castor bundle` collects the logs.",
+		Remedy: "Enlarge the disk, or remove other programs' files from it. A shorter retention does not help, " +
+			"because these messages still wait for their delivery. Then run `castor status -wait 2m`.",
 		See: []string{"disks.md#pinned-segments"},
 	},
 	{
@@ -66,8 +67,8 @@ var storage = []Rule{
 		Format:  "%s has given up damaged messages: %s.",
 		Args:    []Arg{Count},
 		Meaning: "A damaged message could not be repaired.",
-		Remedy: "Check the disk, and resend the messages that the broker's log names. Then run " +
-			"`castor missed dismiss -all`, which dismisses all missed messages.",
+		Remedy: "Check the disk, and let the producers repeat the messages. `castor missed list` shows which ones " +
+			"consumers have missed. Then run `castor missed dismiss -all`, which dismisses all missed messages.",
 		See: []string{"find.md#missed-messages"},
 	},
 	{
@@ -79,8 +80,10 @@ var storage = []Rule{
 		Summary:  "{{ $labels.instance }} has a file that its log cannot rebuild.",
 		Format:   "%s has a file that its log cannot rebuild.",
 		Meaning:  "A file is lost or damaged, and the log cannot rebuild it.",
-		Remedy: "Repair the store. The broker's log names the file. `castor doctor -config FILE` checks a " +
-			"stopped broker's store.",
+		Remedy: "`castor doctor -address ADDRESS` names the file. If it was moved, move it back. Otherwise the " +
+			"replica copies a healthy master by itself. If no replica or backup has the file, stop one broker " +
+			"that is in sync, give up the file's content with `castor store accept-loss -config FILE` on its " +
+			"host, and start it.",
 		See: []string{"recovery.md#a-damaged-store"},
 	},
 	{
@@ -93,8 +96,10 @@ var storage = []Rule{
 		Format:   "%s and another replica have derived different content from one log.",
 		Problem:  true,
 		Meaning:  "Two replicas have different topics, offsets or other state.",
-		Remedy: "Choose the replica that is right, and let the others copy it anew. First save each one with " +
-			"`castor backup -address ADDRESS -o FILE`.",
+		Remedy: "Start any stopped replica, so that a majority can decide. If the alert stays, save this replica " +
+			"with `castor backup -address ADDRESS -o FILE`. Then let one follower at a time copy the master, " +
+			"whose content the clients see. For this one, stop it, move STORE aside, start it, and wait until it " +
+			"is in sync.",
 		See: []string{"recovery.md#replicas-that-differ"},
 	},
 	{
@@ -107,8 +112,9 @@ var storage = []Rule{
 		Format:   "The commit log of %s is damaged.",
 		Problem:  true,
 		Meaning:  "The commit log is damaged.",
-		Remedy: "Check the broker's disk, and repair the commit log. `castor doctor -address ADDRESS` checks " +
-			"a broker.",
+		Remedy: "Start the stopped replicas, and check the disk. The broker repairs its log from any intact copy, if " +
+			"it has room for one more segment. Without a copy, consumers skip the damage after ten minutes, as " +
+			"`castor missed list` shows, and the alert stays until its segment expires.",
 		See: []string{"recovery.md#a-damaged-log"},
 	},
 	{
@@ -122,8 +128,8 @@ var storage = []Rule{
 		Format:  "%s cannot use cold storage.",
 		Shared:  true,
 		Meaning: "Requests to cold storage fail.",
-		Remedy: "Restore the broker's access to the bucket. The broker's log names the cause. " +
-			"`castor cold list -config FILE -check` reads the objects.",
+		Remedy: "Remove the cause that `castor doctor -address ADDRESS` names. The alert ends two minutes after the " +
+			"last failed read.",
 		See: []string{"cold-storage.md#when-it-is-unavailable"},
 	},
 	{
@@ -136,8 +142,8 @@ var storage = []Rule{
 		Args:     []Arg{Count},
 		Shared:   true,
 		Meaning:  "An object in cold storage is missing or unreadable.",
-		Remedy: "Put back the objects that `castor status` names, or give them up with " +
-			"`castor admin giveUpColdObject -b ADDRESS -k KEY`.",
+		Remedy: "Put back the objects that `castor status` names. If the first is gone for good, give up its " +
+			"messages with `castor admin giveUpColdObject -b MASTER -k KEY`.",
 		See: []string{"cold-storage.md#missing-damaged-and-archived-objects"},
 	},
 	{
@@ -150,8 +156,8 @@ var storage = []Rule{
 		Args:     []Arg{Count},
 		Shared:   true,
 		Meaning:  "The bucket has archived an object.",
-		Remedy: "Restore the objects, and change the bucket's lifecycle rules. " +
-			"`castor cold list -config FILE -check` reads the objects.",
+		Remedy: "Restore the objects that `castor doctor -address ADDRESS` names, and change the bucket's lifecycle " +
+			"rules.",
 		See: []string{"cold-storage.md#missing-damaged-and-archived-objects"},
 	},
 	{
@@ -168,8 +174,7 @@ var storage = []Rule{
 		Shared:  true,
 		Causes:  []string{adminext.ColdStorageFailing},
 		Meaning: "No object could be checked for 10 minutes.",
-		Remedy: "Restore the broker's access to the bucket. `castor cold list -config FILE -check` reads the " +
-			"objects.",
+		Remedy:  "Restore the broker's access to the bucket. `castor doctor -address ADDRESS` says what fails.",
 	},
 	{
 		Name:     adminext.ColdStorageDamage,
@@ -181,7 +186,7 @@ var storage = []Rule{
 		Format:  "%s has replaced a bad object or given up damaged records in the last hour.",
 		Causes:  []string{adminext.ColdObjectLost},
 		Meaning: "Cold storage had damage in the last hour.",
-		Remedy:  "Find the cause in the broker's log. `castor bundle` collects the logs.",
+		Remedy:  "Find the cause in the broker's log. `castor bundle` collects the logs. The alert ends after an hour.",
 	},
 	{
 		Name:     adminext.ColdRetentionDiffers,
@@ -192,8 +197,9 @@ var storage = []Rule{
 		Summary:  "The retention of cold storage on {{ $labels.instance }} is not its broker group's.",
 		Format:   "The retention of cold storage on %s is not its broker group's.",
 		Meaning:  "Replicas disagree on the retention of cold storage.",
-		Remedy: "Give all replicas the same retention of cold storage. `castor config get` shows their " +
-			"settings.",
+		Remedy: "Give all replicas the same retention of cold storage. " +
+			"`castor config set coldStoreReservedTime=HOURS coldStoreDeleteAll=false -address ADDRESS` keeps the " +
+			"one in force.",
 		See: []string{"cold-storage.md#retention"},
 	},
 	{
@@ -209,7 +215,8 @@ var storage = []Rule{
 		Shared:   true,
 		Causes:   []string{adminext.ColdStorageFailing},
 		Meaning:  "Segments have waited 15 minutes for their upload.",
-		Remedy:   "Check the bucket and the network. `castor cold list -config FILE -check` reads the objects.",
+		Remedy: "Check the network to the bucket. If it has capacity to spare, lift the limit of uploads with " +
+			"`castor config set coldStoreUploadBytesPerSecond=0 -broker NAME`.",
 	},
 	{
 		Name:     adminext.SlowSends,
@@ -222,7 +229,7 @@ var storage = []Rule{
 		Summary: "1% of the sends to {{ $labels.node_id }} take over {{ $value | humanizeDuration }}.",
 		Format:  "One in a hundred sends to %s takes over a second.",
 		Meaning: "For 10 minutes, over 1% of sends took more than a second.",
-		Remedy: "Check the disks and the network of the replicas. `castor doctor -address ADDRESS` checks a " +
-			"broker.",
+		Remedy: "Check the disks and the network of the replicas. `castor bundle` collects their logs. The alert " +
+			"ends five minutes after the slow sends.",
 	},
 }
