@@ -76,6 +76,34 @@ func (c *Client) ResumeCheck(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
+	return c.resume(ctx, m)
+}
+
+// ResumeChecks restarts the checks of a topic's discarded transactions on the brokers that answer, and counts them.
+func (c *Client) ResumeChecks(ctx context.Context, topic string) (int, error) {
+	resumed := map[string]bool{} // A transaction has a message for each time that it was discarded.
+	spans, unreached := c.Spans(ctx, rocketmq.CheckMaxTopic, 0, Latest)
+	err := c.ScanSpans(ctx, spans, func(m *Message) error {
+		// Only Castor marks these messages. Apache's broker does not know which of them were committed since.
+		mark, isMarked := rocketmq.MarkTransaction.In(&m.Record)
+		if m.Properties[message.PropRealTopic] != topic || !isMarked || mark == 0 {
+			return nil
+		}
+		err := c.resume(ctx, m)
+		if err == nil {
+			resumed[m.ID()] = true
+		} else if strings.Contains(err.Error(), "no open or discarded transaction") { // It was decided since.
+			return nil
+		}
+		return err
+	})
+	if err = cmp.Or(unreached, err); err == nil && len(resumed) == 0 {
+		err = fmt.Errorf("the topic %q has no discarded transaction on a broker of Castor", topic)
+	}
+	return len(resumed), err
+}
+
+func (c *Client) resume(ctx context.Context, m *Message) error {
 	h := &header.ResumeCheckHalfMessageRequest{Topic: rocketmq.CheckMaxTopic, MsgID: m.OffsetID()}
 	return c.Do(ctx, m.Broker.Addr, request{Code: code.ResumeCheckHalfMessage, Header: h})
 }

@@ -15,6 +15,8 @@ import (
 const (
 	// maxSearchedBytes is the largest body that consume prints.
 	maxSearchedBytes = 64 << 20
+	// maxNamedMessages bounds the warnings about single messages.
+	maxNamedMessages = 20
 	// A terminal has one line of progress, which is replaced. A file gets a new line each time.
 	terminalProgress = 500 * time.Millisecond
 	fileProgress     = 2 * time.Second
@@ -64,6 +66,9 @@ func (s *search) matches(m *adminclient.Message) bool {
 	s.reachedMs = m.Record.StoreTimestamp()
 	if s.reader.follow { // It has no end at which to tell of a new kind of gap.
 		s.warnOfFirstGap(one)
+	}
+	if one.Incomparable > 0 && s.tally.Incomparable <= maxNamedMessages {
+		s.notef("warning: the condition cannot be evaluated for the message %q", m.ID())
 	}
 	s.showProgress()
 	if one.Matched > 0 {

@@ -167,12 +167,20 @@ func transactionCommands() []command {
 	return []command{{
 		name: "resumeCheckHalfMessage", brief: "Restarts the checks of a discarded transaction.",
 		example: "-i 7F00000100002A9F0000000000000000",
-		run:     resumeCheckHalfMessage,
-		options: []option{required("i", "msgId", kindName, "id of a message in TRANS_CHECK_MAX_TIME_TOPIC")},
+		run:     resumeCheckHalfMessage, oneOf: []string{"i", "t"},
+		options: []option{
+			opt("i", "msgId", kindName, "id of a message in TRANS_CHECK_MAX_TIME_TOPIC"),
+			opt("t", "topic", kindName, "all discarded transactions of this topic"),
+		},
 	}}
 }
 
 func resumeCheckHalfMessage(t *tool) error {
+	if t.opts.has("t") {
+		n, err := t.client.ResumeChecks(t.ctx, t.opts.text("t"))
+		t.printf("Transactions that will be checked again: %d\n", n)
+		return err
+	}
 	if err := t.client.ResumeCheck(t.ctx, t.opts.text("i")); err != nil {
 		return err
 	}

@@ -24,6 +24,9 @@ func transactions(c *cluster, m *member) {
 	id := c.must(list, `msgId=(\w+)`)[0]
 	c.must("resumeCheckHalfMessage -i "+id, "checked again")
 	discard()
+	c.refused("resumeCheckHalfMessage -t other", "no discarded transaction")
+	c.must("resumeCheckHalfMessage -t orders", "checked again: 1")
+	discard()
 	c.must("resumeCheckHalfMessage -i order1", "checked again")
 	c.must("brokerStatus -b $BROKER", `transactionsOpen\s*: 1`)
 	c.refused("resumeCheckHalfMessage -i unknown", ".")
