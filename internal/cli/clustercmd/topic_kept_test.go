@@ -70,6 +70,6 @@ func TestUnsubscribe(t *testing.T) {
 func TestAGroupThatHoldsKeptMessagesDoesNotKeepUp(t *testing.T) {
 	info := describeGroup(&lag.Group{Backlog: adminext.Backlog{Clients: 1, Lag: 3, Untaken: 3, Holds: 3}})
 	check.Equal(t, "the state", fmt.Sprint(info.State, len(info.Findings)), "Behind1")
-	cause := usage.Kept{Messages: 3, Behind: "g", Named: true}.Cause("T")
+	cause := usage.Kept{Messages: 3, Behind: "g", Others: "h"}.Cause("T")
 	check.Equal(t, cause, strings.Contains(cause, "castor topic update T -keep-for"), true)
 }

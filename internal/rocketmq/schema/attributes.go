@@ -69,6 +69,11 @@ func KeptFor(topicAttributes map[string]string) []string {
 	return strings.Split(topicAttributes[KeepFor], GroupSeparator)
 }
 
+// KeptForOthers returns KeptFor without one consumer group, as the value of the flag -keep-for.
+func KeptForOthers(topicAttributes map[string]string, group string) string {
+	return strings.Join(slices.DeleteFunc(KeptFor(topicAttributes), func(g string) bool { return g == group }), ",")
+}
+
 // NamesReader reports whether KeptFor has a consumer group.
 func NamesReader(topicAttributes map[string]string, group string) bool {
 	return slices.Contains(KeptFor(topicAttributes), group)

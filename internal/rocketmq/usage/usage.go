@@ -50,9 +50,9 @@ type Kept struct {
 	// Behind is the consumer group of the largest backlog. DeadLetters says that it consists of those.
 	Behind      string `json:"behind,omitempty"`
 	DeadLetters bool   `json:"deadLetters,omitempty"`
-	// Named means that the topic has keep.for, and Alone that it keeps messages for only one group.
-	Named bool `json:"named,omitempty"`
-	Alone bool `json:"alone,omitempty"`
+	// Others lists the further groups of keep.for. Alone means that the topic keeps messages for only one group.
+	Others string `json:"others,omitempty"`
+	Alone  bool   `json:"alone,omitempty"`
 }
 
 // plus returns the sum, with the cause of the fuller broker group.
@@ -78,8 +78,8 @@ func (k Kept) Cause(topic string) string {
 		remedy := "castor consumer unsubscribe " + k.Behind + " -topic " + topic
 		if k.Alone { // A topic without readers keeps everything.
 			remedy = turnOff
-		} else if k.Named {
-			remedy = "castor topic update " + topic + " -keep-for without it"
+		} else if k.Others != "" {
+			remedy = "castor topic update " + topic + " -keep-for '" + k.Others + "'"
 		}
 		return "the consumer group " + k.Behind + " is behind in " + topic +
 			"; if it no longer reads that, run " + remedy

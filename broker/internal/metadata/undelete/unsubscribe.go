@@ -79,8 +79,12 @@ func (s *Service) checkUnsubscribe(u *adminext.Unsubscription, topic *body.Topic
 	case message.IsRetryTopic(u.Topic):
 		return code.New(code.InvalidParameter, "retries have no subscription; castor consumer reset skips them")
 	case topic != nil && schema.NamesReader(topic.Attributes, u.Group):
+		flag := "-keep-unread=false"
+		if others := schema.KeptForOthers(topic.Attributes, u.Group); others != "" {
+			flag = "-keep-for '" + others + "'"
+		}
 		return code.New(code.InvalidParameter,
-			"%s keeps its messages for %s; first run castor topic update %[1]s -keep-for without it", u.Topic, u.Group)
+			"%s keeps its messages for %s; first run `castor topic update %[1]s %[3]s`", u.Topic, u.Group, flag)
 	case !u.Found:
 		return nil
 	case s.MayRead(u.Group, u.Topic):

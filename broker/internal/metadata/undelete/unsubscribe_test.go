@@ -61,7 +61,10 @@ func TestUnsubscribe(t *testing.T) {
 		"from their subscriptions 0 " + subscribed: func(f fixture, _ *request) {
 			f.service.MayRead = func(string, string) bool { return true }
 		},
-		"update t -keep-for without it 0 " + subscribed: func(f fixture, _ *request) {
+		"update t -keep-for 'f,h'` 0 " + subscribed: func(f fixture, _ *request) {
+			f.PutTopic("t", 1, func(c *body.TopicConfig) { c.Attributes[schema.KeepFor] = "f;g;h" })
+		},
+		"update t -keep-unread=false` 0 " + subscribed: func(f fixture, _ *request) {
 			f.PutTopic("t", 1, func(c *body.TopicConfig) { c.Attributes[schema.KeepFor] = "g" })
 		},
 		"try again 1 " + subscribed: func(f fixture, _ *request) {

@@ -139,7 +139,9 @@ func (s *Service) publish(all []*measured, before map[string]int64) {
 		}
 		report := reports[topic]
 		keeping := grace.Keeping(s.Meta.Topic(topic))
-		report.Named = keeping != grace.AnyReader
+		if t := s.Meta.Topic(topic); t != nil {
+			report.Others = schema.KeptForOthers(t.Attributes, report.Behind)
+		}
 		report.Alone = len(keepersIn(s.Tables, topic, keeping)) == 1
 		a.report.Store(&report)
 		total += a.bytes.Add(report.Bytes+timers[topic]-before[topic]) - report.Bytes
