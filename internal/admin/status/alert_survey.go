@@ -55,6 +55,7 @@ func askConditions(ctx context.Context, c *adminclient.Client, b *brokerReport) 
 	b.unchecked = err
 	if err == nil {
 		b.alerts = *answer
+		askOperands(ctx, c, b)
 	}
 	if err == nil && b.Active {
 		b.deadLetters, b.unchecked = c.DeadLetterCounts(ctx, b.Addr, "")

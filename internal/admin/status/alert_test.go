@@ -510,6 +510,7 @@ func TestRemediesNameTheirOwnOperands(t *testing.T) {
 		}
 	}
 	f(adminext.MessagesMissed, "g", "t"+adminext.DetailSeparator+"retention", "unsubscribe g -topic t`")
-	f(adminext.KeptShareFilling, "t", "g", "unsubscribe g -topic t`", "update t -keep-for OTHER_GROUP`")
-	f(adminext.DeletionPending, "g", "2027-01-02T11:59:29Z", "update TOPIC`")
+	f(adminext.KeptShareFilling, "t", "g", "repair g,", "update t -keep-for OTHER_GROUPS`")
+	f(adminext.MessagesExpiring, "g", "%DLQ%g", "delete g`. If this is intended")
+	f(adminext.DeletionPending, "g", "2027-01-02T11:59:29Z", "update TOPIC -attribute")
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
@@ -35,16 +36,22 @@ func (f *findings) describeRemarks() (list []Reason) {
 	omitted := 0
 	for _, c := range sorted {
 		counts[c.Name]++
+		group := adminclient.ShellWord(c.Subject)
+		topic := adminclient.ShellWord(c.Detail)
 		switch n := int64(f.remarks[c]); {
 		case n == 0:
 		case counts[c.Name] > maxRemarksOfOneName:
 			omitted++
 		case c.Name == adminext.QuietMisses:
-			list = append(list, reasonf("%s has missed %d messages of %s; see castor missed list",
-				c.Subject, n, c.Detail))
+			list = append(list, reasonf("%s has missed %d messages of %s; see `castor missed list %s`, "+
+				"and accept the loss with `castor missed dismiss %s -topic %s`",
+				c.Subject, n, c.Detail, group, group, topic))
 		case c.Name == adminext.QuietLag:
-			list = append(list, reasonf("%s has %d messages waiting in %s, and no member asks for them",
-				c.Subject, n, c.Detail))
+			r := reasonf("%s has %d messages waiting in %s, and no member asks for them", c.Subject, n, c.Detail)
+			if !isOwnTopic(c) {
+				r = reasonf("%v; if none will, run `castor consumer unsubscribe %s -topic %s`", r, group, topic)
+			}
+			list = append(list, r)
 		}
 	}
 	if omitted > 0 {

@@ -18,7 +18,8 @@ func TestRemarksAreSummedAndBounded(t *testing.T) {
 	}
 	var s Status
 	f.report(&s)
-	check.Equal(t, "first", s.Remarks[0].Text, "G has missed 40 messages of T; see castor missed list")
+	check.Equal(t, "first", s.Remarks[0].Text, "G has missed 40 messages of T; see `castor missed list G`, "+
+		"and accept the loss with `castor missed dismiss G -topic T`")
 	check.Equal(t, "last", s.Remarks[maxRemarksOfOneName+1].Args[0], any(2))
 	check.Equal(t, "alerts", fmt.Sprint(len(s.Alerts), s.Alerts[0].Subject), "1Other")
 	check.Equal(t, "remedy", strings.HasSuffix(s.Alerts[0].Remedy.Text, "alerts.dead.letters=false`."), true)

@@ -70,6 +70,7 @@ func (f *findings) remedy(rule alertrule.Rule, c adminext.Condition) Reason {
 var namers = []func(*survey, adminext.Condition) operands{
 	(*survey).hostOperands,
 	(*survey).storageOperands,
+	(*survey).consumerOperands,
 }
 
 // run adds the command of castor that ends a problem.

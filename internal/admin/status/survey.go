@@ -77,6 +77,8 @@ type brokerReport struct {
 
 	recordedPod pod.Pod // What the controllers know.
 
+	asked map[adminext.Condition]operands // The keys are those of caseOf.
+
 	alerts           adminext.Conditions
 	deadLetters      map[string]adminext.DeadLetterCount
 	knowsDeadLetters bool  // Only masters are asked.

@@ -7,7 +7,10 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 )
 
-const unsubscribe = " If it no longer reads the topic, run `castor consumer unsubscribe GROUP -topic TOPIC`."
+const (
+	unsubscribe = " If it no longer reads the topic, run `castor consumer unsubscribe GROUP -topic TOPIC`."
+	giveUp      = " If the consumer group is no longer used, run `castor consumer delete GROUP`." + unsubscribe
+)
 
 var consumers = []Rule{
 	{
@@ -24,15 +27,14 @@ var consumers = []Rule{
 			"{{ if printf `rocketmq_go_consumer_overdue_seconds{consumer_group=%q, offline='true'}` " +
 			"$labels.consumer_group | query }} It is offline.{{ end }}",
 		OfflineFormat: "%s is offline, and is %s behind in %s.",
-		OfflineRemedy: "Start the consumers. If the consumer group is no longer used, run " +
-			"`castor consumer delete GROUP`." + unsubscribe,
-		Format:  "%s is %s behind in %s.",
-		Args:    []Arg{Milliseconds, Detail},
-		Causes:  []string{adminext.QueuesUnread, adminext.ConsumerLagging},
-		Exempts: true,
-		Meaning: "A consumer group is [over 10 minutes behind](#which-lag-raises-an-alert).",
-		Remedy:  "`castor consumer show GROUP` says why. Repair the slow consumer, or add consumers.",
-		See:     []string{"console.md#find-the-slow-consumer"},
+		OfflineRemedy: "Start the consumers." + giveUp,
+		Format:        "%s is %s behind in %s.",
+		Args:          []Arg{Milliseconds, Detail},
+		Causes:        []string{adminext.QueuesUnread, adminext.ConsumerLagging},
+		Exempts:       true,
+		Meaning:       "A consumer group is [over 10 minutes behind](#which-lag-raises-an-alert).",
+		Remedy:        "`castor consumer show GROUP` says why. Repair the slow consumer, or add consumers.",
+		See:           []string{"console.md#find-the-slow-consumer"},
 	},
 	{
 		Name:      adminext.QueuesUnread,
@@ -69,9 +71,9 @@ var consumers = []Rule{
 		ExceptReason: string(adminext.Reset),
 		Causes:       []string{adminext.MessagesMissed},
 		Meaning:      "A consumer group has missed messages.",
-		Remedy: "List the messages with `castor missed list GROUP`, and then run " +
-			"`castor missed dismiss GROUP`. If the consumer group is no longer used, run " +
-			"`castor consumer delete GROUP`." + unsubscribe,
+		Remedy: "List the messages with `castor missed list GROUP`. If a member's filter has skipped them, deliver " +
+			"them with `castor missed resend GROUP`. Otherwise accept the loss with `castor missed dismiss " +
+			"GROUP`." + giveUp,
 		See: []string{"find.md#missed-messages"},
 	},
 	{
@@ -88,9 +90,9 @@ var consumers = []Rule{
 		Exempts:   true,
 		Causes:    []string{adminext.QueuesUnread, adminext.ConsumerLagging, adminext.MessagesExpiring},
 		Meaning:   "Unconsumed messages or open dead letters have used over 75% of their retention.",
-		Remedy: "Start or add consumers, resend or dismiss dead letters, or raise the retention that " +
-			"`castor topic show TOPIC` prints. If the consumer group is no longer used, run " +
-			"`castor consumer delete GROUP`." + unsubscribe,
+		Remedy: "Start or add consumers, or resend or dismiss dead letters. To gain time, run `castor config set " +
+			"fileReservedTime=HOURS`. With cold storage, or if `castor topic show TOPIC` lists reserve.time, " +
+			"run `castor topic update TOPIC -retention TIME` instead." + giveUp,
 	},
 	{
 		Name:      adminext.QueuesUnreadable,
@@ -128,9 +130,8 @@ var consumers = []Rule{
 		FormerFormat: "The members of %s have %s different subscriptions.",
 		Meaning: "The [members](../develop/consumer-groups.md#members) of a consumer group filter one topic " +
 			"differently, so those named get nothing or skip messages.",
-		Remedy: "Give all members one filter, or each application its own group. " +
-			"`castor consumer update GROUP -attribute member.protection=false` gives every member queues, " +
-			"as on Apache RocketMQ.",
+		Remedy: "Give all members one filter, or each application its own group. `castor consumer show GROUP` " +
+			"lists their filters.",
 	},
 	{
 		Name:      adminext.ClientIDShared,
@@ -157,7 +158,8 @@ var consumers = []Rule{
 		Format:    "%s reads the FIFO topic %s without order.",
 		Args:      []Arg{Detail},
 		Meaning:   "A consumer group pops a FIFO topic without order.",
-		Remedy:    "Run `castor consumer update GROUP -ordered`.",
+		Remedy: "For gRPC clients, run `castor consumer update GROUP -ordered`. A remoting client must ask for " +
+			"order itself. The alert ends with the next message that is popped in order.",
 	},
 	{
 		Name:      adminext.FilterFails,
@@ -176,8 +178,9 @@ var consumers = []Rule{
 		Exempts: true,
 		Meaning: "In the last 10 minutes, an SQL92 filter has dropped messages for which it could not be " +
 			"evaluated.",
-		Remedy: "Run `castor find KEY -group GROUP` for such a message, which shows the value that is no " +
-			"number. Correct the producer or the filter.",
+		Remedy: "`castor consume TOPIC -where FILTER` warns of such messages, and `castor find ID -group GROUP` " +
+			"shows the value that is no number. Correct the producer or the filter. `castor consumer redeliver " +
+			"GROUP -id ID` delivers a dropped message.",
 		See: []string{"find.md#its-state-in-a-consumer-group"},
 	},
 	consumerFailing,
@@ -220,9 +223,10 @@ var consumers = []Rule{
 		Format:   "%s has used %s of the share for unread messages, most for the consumer group %s.",
 		Args:     []Arg{PercentRoundedDown, Detail},
 		Meaning:  "[Kept messages](disks.md#keeping-unread-messages) take over half of their share of the disk.",
-		Remedy: "Start or repair that consumer group, and resend or dismiss its dead letters." + unsubscribe +
-			" If the topic names it, name the others with `castor topic update TOPIC -keep-for OTHER_GROUP`. " +
-			"A topic without a group keeps all, until `castor topic update TOPIC -keep-unread=false`.",
+		Remedy: "Start or repair GROUP, and resend or dismiss its dead letters. If it no longer reads the topic, " +
+			"run `castor consumer unsubscribe READER -topic TOPIC`. To keep messages only for the other named " +
+			"groups, run `castor topic update TOPIC -keep-for OTHER_GROUPS`. If no group will read them, run " +
+			"`castor topic update UNREAD_TOPIC -keep-unread=false`.",
 	},
 	{
 		Name:     adminext.DeletionPending,
@@ -237,8 +241,8 @@ var consumers = []Rule{
 		Summed:   true,
 		Meaning:  "A [changed setting](settings.md#changing-the-retention) is about to delete unread messages.",
 		Remedy: "To keep them, find the former value with `castor history`, and set it with `castor config " +
-			"set SETTING=VALUE` or `castor topic update TOPIC`. To free the disk now, run " +
-			"`castor admin deleteExpiredCommitLog`.",
+			"set SETTING=VALUE`, or for attributes.NAME with `castor topic update TOPIC -attribute NAME=VALUE`. " +
+			"To free the disk now, run `castor admin deleteExpiredCommitLog`.",
 	},
 	{
 		Name:     adminext.CompactedTopicFull,
@@ -269,12 +273,13 @@ var consumers = []Rule{
 		Args:    []Arg{Seconds},
 		Meaning: "A transaction has been open for over 2 minutes beyond its immunity time, and its producer " +
 			"answers no checks or has used 75% of them.",
-		Remedy: "Start the transaction's producer, or repair the producer's check. " +
-			"`castor find KEY -topic TOPIC` names its producer group.",
+		Remedy: "Start the transaction's producer, or repair the producer's check. The oldest open one is from the " +
+			"producer group PRODUCER. `castor find ID -topic TOPIC` shows it.",
 		See: []string{"../develop/sending.md#checks"},
 	},
 	{
 		Name:     adminext.TransactionsDiscarded,
+		Operands: []string{"TOPIC"},
 		Severity: Warning,
 		Expr:     `sum by (cluster, topic) ($gauge) > $limit`,
 		Gauge:    "rocketmq_go_discarded_transactions",
@@ -284,19 +289,20 @@ var consumers = []Rule{
 		Args:     []Arg{Count},
 		Summed:   true,
 		Meaning:  "Transactions were still open after their last check.",
-		Remedy: "Repair the producer's check, and run `castor admin resumeCheckHalfMessage -i ID` before the " +
+		Remedy: "Repair the producer's check, and run `castor admin resumeCheckHalfMessage -t TOPIC` before the " +
 			"log's retention deletes the discarded messages.",
 		See: []string{"../develop/sending.md#transactions"},
 	},
 	{
 		Name:     adminext.MetricsIncomplete,
+		Operands: []string{"ADDRESS"},
 		Severity: Warning,
 		Expr:     `increase(rocketmq_go_metrics_dropped_series_total[10m]) > 0`,
 		Summary:  "{{ $labels.instance }} has too many topics or consumer groups to report on all of them.",
 		Format:   "%s has too many topics or consumer groups to report on all of them.",
 		Shared:   true,
 		Meaning:  "There are too many series to report, so alerts may be missing.",
-		Remedy: "Delete unused topics and consumer groups. `castor topic list` and `castor consumer list` " +
-			"show their use.",
+		Remedy: "Find the unused ones with `castor topic list` and `castor consumer list`, and run `castor topic " +
+			"delete TOPIC` or `castor consumer delete GROUP`. The alert ends 10 minutes later.",
 	},
 }

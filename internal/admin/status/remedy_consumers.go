@@ -1,0 +1,76 @@
+package status
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/usage"
+	"github.com/castor-mq/castor/message"
+)
+
+// operandsTimeout bounds all questions of askOperands to one broker.
+const operandsTimeout = 3 * time.Second
+
+// consumerOperands serves the alerts about consumer groups and topics.
+func (s *survey) consumerOperands(c adminext.Condition) operands {
+	for _, b := range s.brokers {
+		if o := b.asked[caseOf(c)]; o != nil {
+			return o
+		}
+	}
+	if isOwnTopic(c) && c.Name != adminext.QueuesUnreadable {
+		return operands{"TOPIC": nil}
+	}
+	return nil
+}
+
+// isOwnTopic reports whether a case is about retries or dead letters, from which a consumer group cannot unsubscribe.
+func isOwnTopic(c adminext.Condition) bool {
+	return message.IsRetryTopic(c.Detail) || strings.HasPrefix(c.Detail, message.DLQPrefix)
+}
+
+func caseOf(c adminext.Condition) adminext.Condition {
+	return adminext.Condition{Name: c.Name, Subject: c.Subject, Detail: c.Detail}
+}
+
+// askOperands asks a broker for the names that its conditions lack. Without an answer, their placeholders stay.
+func askOperands(ctx context.Context, client *adminclient.Client, b *brokerReport) {
+	ctx, cancel := context.WithTimeout(ctx, operandsTimeout)
+	defer cancel()
+	b.asked = map[adminext.Condition]operands{}
+	broker := []adminclient.Broker{b.Broker}
+	for _, c := range b.alerts.Conditions {
+		switch c.Name {
+		case adminext.FilterFails:
+			members, err := client.Consumers(ctx, broker, c.Subject)
+			if err == nil && members.SubscriptionTable[c.Detail].ExpressionType == "SQL92" {
+				b.asked[caseOf(c)] = operands{"FILTER": {members.SubscriptionTable[c.Detail].SubString}}
+			}
+		case adminext.TransactionUndecided:
+			if open, err := client.OpenTransactions(ctx, b.Addr, c.Subject); err == nil && len(open.Messages) > 0 {
+				b.asked[caseOf(c)] = operands{"ID": {open.Messages[0].ID}, "PRODUCER": {open.Messages[0].ProducerGroup}}
+			}
+		case adminext.KeptShareFilling:
+			if used, err := client.TopicUsage(ctx, broker, c.Subject); err == nil && used[c.Subject].Kept != nil {
+				b.asked[caseOf(c)] = keptOperands(c.Subject, used[c.Subject].Kept)
+			}
+		}
+	}
+}
+
+// keptOperands leaves the one command that releases the kept messages.
+func keptOperands(topic string, k *usage.Kept) operands {
+	o := operands{"GROUP": {k.Behind}, "READER": nil, "OTHER_GROUPS": nil, "UNREAD_TOPIC": nil}
+	switch {
+	case k.Alone || k.Behind == "":
+		o["UNREAD_TOPIC"] = []string{topic}
+	case k.Others != "":
+		o["OTHER_GROUPS"] = []string{k.Others}
+	default:
+		o["READER"] = []string{k.Behind}
+	}
+	return o
+}
