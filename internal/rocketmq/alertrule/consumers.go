@@ -179,8 +179,7 @@ var consumers = []Rule{
 		Meaning: "In the last 10 minutes, an SQL92 filter has dropped messages for which it could not be " +
 			"evaluated.",
 		Remedy: "`castor consume TOPIC -where FILTER` warns of such messages, and `castor find ID -group GROUP` " +
-			"shows the value that is no number. Correct the producer or the filter. `castor consumer redeliver " +
-			"GROUP -id ID` delivers a dropped message.",
+			"shows the value that is no number. Correct the producer or the filter, and send them again.",
 		See: []string{"find.md#its-state-in-a-consumer-group"},
 	},
 	consumerFailing,

@@ -88,9 +88,7 @@ class Client(threading.Thread):
         """Follows each round of heartbeats."""
 
     def serve(self, link: Link, request: Reply, opaque: int) -> None:
-        if request.code == RUNNING_INFO:
-            info = {"properties": {"PROP_CONSUMER_START_TIMESTAMP": str(self.began)}}
-            link.write(0, {}, info, flag=RESPONSE, opaque=opaque)
+        raise NotImplementedError
 
     def begin(self) -> Self:
         self.start()
@@ -132,6 +130,11 @@ class Consumer(Client):
         self.heartbeat["consumerDataSet"] = [{
             "groupName": self.group, "consumeType": self.kind, "messageModel": "CLUSTERING",
             "consumeFromWhere": "CONSUME_FROM_FIRST_OFFSET", "subscriptionDataSet": subscriptions}]
+        self.info = {"properties": {"PROP_CONSUMER_START_TIMESTAMP": str(self.began)}, "subscriptionSet": subscriptions}
+
+    def serve(self, link: Link, request: Reply, opaque: int) -> None:
+        if request.code == RUNNING_INFO:
+            link.write(0, {}, self.info, flag=RESPONSE, opaque=opaque)
 
     def gets(self, sent: set[int]) -> Self:
         until("the deliveries", lambda: expect(sent - self.received, set(), "the missing messages"), 60)
