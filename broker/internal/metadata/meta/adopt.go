@@ -171,18 +171,22 @@ func (c *Catalog) mergeTopicNews(
 func (c *Catalog) conform(f *definition.Family, t *body.TopicConfig) (*body.TopicConfig, error) {
 	head := f.Get(definition.Head)
 	if f.Get(c.deps.Book.Self).Value == kept {
+		keep := fmt.Sprintf("run `castor admin updateTopic -t '%s' -c %s --keep` to keep it",
+			t.TopicName, c.deps.Config().BrokerClusterName)
 		if err := c.CheckUnprotected(t.TopicName); err != nil {
-			return nil, errors.New("the topic was deleted for the cluster, but is protected here; " +
-				"unprotect it and run deleteTopic again, or updateTopic to keep it")
+			return nil, fmt.Errorf("the topic was deleted for the cluster, but is protected here; %s, or "+
+				"`castor topic update '%s' -attribute deletion.protection=false` and `castor topic delete '%[2]s'`",
+				keep, t.TopicName)
 		}
-		return nil, errors.New(
-			"the topic has messages stored after its deletion; run deleteTopic again, or updateTopic to keep it")
+		return nil, fmt.Errorf("the topic has messages stored after its deletion; %s, or `castor topic delete '%s'`",
+			keep, t.TopicName)
 	}
 	want, _ := decodeTopic(head)
 	have := topicDefinition{t.Attributes, c.QueueMapping(t.TopicName) != nil}
 	if have.kind() != want.kind() && c.holders(f) != nil {
-		return nil, fmt.Errorf("the topic is %s here, and %s for the cluster; delete it on one side",
-			have.kind(), want.kind())
+		return nil, fmt.Errorf("the topic is %s here, and %s for the cluster; save the output of "+
+			"`castor consume '%s' -json`, run `castor topic delete '%[3]s'`, and create it again",
+			have.kind(), want.kind(), t.TopicName)
 	}
 	if !head.Decided() || have.kind() != want.kind() || maps.Equal(have.Attributes, want.Attributes) {
 		return nil, nil
@@ -191,7 +195,8 @@ func (c *Catalog) conform(f *definition.Family, t *body.TopicConfig) (*body.Topi
 	next.Attributes = map[string]string{}
 	maps.Copy(next.Attributes, want.Attributes)
 	if err := errors.Join(c.checkCompaction(&next), c.checkReserve(t, &next), c.checkKeepUnread(&next)); err != nil {
-		return nil, fmt.Errorf("the topic cannot have the same attributes on this broker as on the others: %w", err)
+		return nil, fmt.Errorf("the topic cannot have the same attributes on this broker as on the others: %w; "+
+			"correct this broker group's setting, or run `%s`", err, updateCommand(&next, t))
 	}
 	return &next, nil
 }

@@ -1,12 +1,13 @@
 package meta
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
+	"github.com/castor-mq/castor/remoting/body"
 )
 
 func (c *Catalog) noteConflict(f *definition.Family) {
@@ -27,9 +28,14 @@ func (c *Catalog) conflict(f *definition.Family) string {
 		if !f.Get(c.deps.Book.Self).Exists() {
 			return ""
 		}
+		remedy := fmt.Sprintf("run `castor consumer create '%s'` to keep it, and after that", f.Name)
+		if c.Exists(Entry{f.Name, true}) {
+			remedy = fmt.Sprintf("run `castor admin updateSubGroup -g '%s' -c %s --keep` to keep it, or",
+				f.Name, c.deps.Config().BrokerClusterName)
+		}
 		return fmt.Sprintf("consumer group %q: it was deleted with its offsets, but has consumed or retried "+
-			"messages here that were stored after that; run deleteSubGroup -r true again, or updateSubGroup to keep it",
-			f.Name)
+			"messages here that were stored after that; %s `castor consumer delete '%[1]s'` if it is to go",
+			f.Name, remedy)
 	}
 	t, stored := c.deps.Tables.Topic(f.Name)
 	if !stored || !c.sharesTopic(f.Name) {
@@ -37,12 +43,23 @@ func (c *Catalog) conflict(f *definition.Family) string {
 	}
 	next, err := c.conform(f, t)
 	if next != nil && c.holders(f) != nil {
-		err = errors.New("the topic's attributes differ from the cluster's; set them again with updateTopic")
+		err = fmt.Errorf("the topic's attributes differ from the cluster's; run `%s`", updateCommand(t, next))
 	}
 	if err != nil {
 		return fmt.Sprintf("topic %q: %v", f.Name, err)
 	}
 	return ""
+}
+
+// updateCommand returns the command line that changes a topic's attributes. Valid names and values have no quotes.
+func updateCommand(from, to *body.TopicConfig) string {
+	line := fmt.Sprintf("castor topic update '%s'", to.TopicName)
+	for _, name := range slices.Sorted(maps.Keys(schema.TopicAttributes)) {
+		if from.Attributes[name] != to.Attributes[name] {
+			line += fmt.Sprintf(" -attribute %s='%s'", name, to.Attributes[name])
+		}
+	}
+	return line
 }
 
 // Conflicts describes the definitions that this group has not applied, in sorted order.
