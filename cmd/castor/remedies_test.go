@@ -15,7 +15,8 @@ import (
 
 // Package mqadmin parses the options of these commands, whose work no daily command does.
 var rareRemedies = strings.Fields(`addWritePerm assignBrokerName cleanBrokerMetadata deleteKvConfig dismissConflicts
-	deleteExpiredCommitLog forgetProxy giveUpColdObject joinCluster resumeCheckHalfMessage reviveQuorum`)
+	deleteExpiredCommitLog forgetProxy giveUpColdObject joinCluster remappingStaticTopic resumeCheckHalfMessage
+	reviveQuorum`)
 
 func TestEveryRemedyOfAnAlertParses(t *testing.T) {
 	for _, line := range manual.Remedies(t) {
@@ -50,6 +51,9 @@ func TestEveryCommandThatTheStatusNamesExists(t *testing.T) {
 }
 
 func checkMention(t *testing.T, tool string, words []string) {
+	if words[0] == "admin" {
+		tool, words = "mqadmin", words[1:]
+	}
 	if tool == "mqadmin" { // castor consumer does not change the consumer group of the probes.
 		isRare := slices.Contains(rareRemedies, words[0]) || words[0] == "updateSubGroup"
 		check.Equal(t, words[0]+" needs mqadmin", isRare, true)

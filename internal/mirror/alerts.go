@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
@@ -25,6 +26,8 @@ const (
 	refusalPause = 10 * time.Minute
 	// lossMemory is the window of the rule CastorMirrorLostMessages.
 	lossMemory = time.Hour
+	// maxStalledTopics bounds the names in a report.
+	maxStalledTopics = 200
 )
 
 // alertReporter evaluates the shipped rules about mirrors and tells the brokers of both clusters,
@@ -56,10 +59,16 @@ func (m *mirror) reportAlerts(ctx context.Context, to *cluster) {
 }
 
 func (r *alertReporter) report(now time.Time) adminext.ProcessReport {
-	stalled := r.missingTopics.Load() > 0 || r.total(stalledQueues) > 0
+	var stalled []string
+	if r.missingTopics.Load() > 0 {
+		stalled = r.topicNames()
+	}
 	lags := map[string]float64{}
 	lost := map[string]bool{}
 	for _, h := range *r.shards.Load() {
+		if stalledQueues(h) > 0 && !slices.Contains(stalled, h.topic) {
+			stalled = append(stalled, h.topic)
+		}
 		if seconds := lagSeconds(h); seconds > int64(adminext.MaxLag.Seconds()) {
 			lags[h.topic] = max(lags[h.topic], float64(1000*seconds))
 		}
@@ -71,7 +80,7 @@ func (r *alertReporter) report(now time.Time) adminext.ProcessReport {
 		}
 	}
 	var list []adminext.Condition
-	if stalled {
+	if len(stalled) > 0 {
 		list = append(list, adminext.Condition{Name: adminext.MirrorStalled})
 	}
 	for _, topic := range slices.Sorted(maps.Keys(lost)) {
@@ -84,6 +93,8 @@ func (r *alertReporter) report(now time.Time) adminext.ProcessReport {
 	return adminext.ProcessReport{
 		Instance: r.instance, Job: fmt.Sprintf("%x", job[:8]), UptimeMs: now.Sub(r.started).Milliseconds(),
 		Conditions: list[:min(len(list), adminext.MaxMirrorConditions)],
+		From:       strings.Join(r.from, ";"), To: strings.Join(r.to, ";"),
+		Topics: strings.Join(stalled[:min(len(stalled), maxStalledTopics)], ","),
 	}
 }
 

@@ -25,6 +25,8 @@ func TestStatusOfBothClustersShowsAStalledMirror(t *testing.T) {
 	eventually(t, "the alert", func() bool {
 		return a.shows(adminext.MirrorStalled) && b.shows(adminext.MirrorStalled)
 	})
+	remedy := check.Must(status.Read(t.Context(), a.admin, status.Options{})).Alerts[0].Remedy.Text
+	contains(t, remedy, fmt.Sprintf("-from %s -to %s -topics T`", a.admin.NameServers[0], b.admin.NameServers[0]))
 	m.stop()
 	equal(t, false, a.shows(adminext.MirrorStalled) || b.shows(adminext.MirrorStalled))
 }
@@ -56,6 +58,7 @@ func TestReportFollowsTheMetrics(t *testing.T) {
 	equal(t, "", conditions(0))
 	h.gauges.Store(&gauges{oldestMs: now.Add(-11 * time.Minute).UnixMilli()})
 	h.counts.expired.Add(1)
+	m.topics = map[string][]string{"T": nil}
 	m.missingTopics.Store(1)
 	equal(t, "Stalled  0;LostMessages T 0;Lagging T 11;", conditions(0))
 	h.gauges.Store(&gauges{})

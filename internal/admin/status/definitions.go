@@ -75,7 +75,7 @@ func (s *survey) assessPeers(st *Status, b *brokerReport) {
 		case i < 0 && peer.Member:
 			st.departed = append(st.departed, peer.Name)
 			st.Problems = append(st.Problems, reasonf("%s belongs to the cluster, but no name server knows it; "+
-				"if it is gone for good, run mqadmin deleteKvConfig -s %s -k %s",
+				"if it is gone for good, run `castor admin deleteKvConfig -s %s -k %s`",
 				peer.Name, routeext.DepartedNamespace, peer.Name))
 		case slices.Contains(b.reconciliation.Foreign, peer.Name): // An alert reports it.
 		case peer.Problem != "":

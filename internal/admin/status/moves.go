@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -10,18 +11,58 @@ import (
 	"github.com/castor-mq/castor/internal/cluster/closing"
 )
 
+// describeMoves names the held topics, and the moves that have not ended well. The brokers must have been surveyed.
+func describeMoves(ctx context.Context, c *adminclient.Client, s *survey) (lines []Reason) {
+	holds, err := c.Holds(ctx)
+	if err != nil && len(c.NameServers) > 0 {
+		lines = append(lines, reasonf("whether sends are held is unknown: %v", reasonOf(err)))
+	}
+	moves, _ := c.Moves(ctx) // The same name servers have just been asked.
+	for _, topic := range slices.Sorted(maps.Keys(holds)) {
+		command := adminclient.HoldCommand(holds[topic])
+		failed, undo := s.wayBack(topic, moves[topic])
+		if _, group, _ := strings.Cut(holds[topic], " "); command != holds[topic] && !s.hasGroup(group) {
+			failed = group
+			undo = command + " -release"
+		}
+		line := reasonf("the sends of %q are held until `%v` ends or is run again, with its former flags",
+			topic, command)
+		if failed != "" {
+			line = reasonf("the sends of %q are held until you run `%v`, or repair %s and go on", topic, undo, failed)
+		}
+		lines = append(lines, line)
+	}
+	for _, topic := range slices.Sorted(maps.Keys(moves)) {
+		if moves[topic].Unfinished() && holds[topic] == "" {
+			_, undo := s.wayBack(topic, moves[topic])
+			lines = append(lines, reasonf("a move is running or was interrupted: `%v`",
+				cmp.Or(undo, adminclient.MoveCommand([]string{topic}, moves[topic].To))))
+		}
+	}
+	return append(lines, describeFailedMoves(ctx, c, s, moves)...)
+}
+
+// wayBack returns the failed targets that keep a move from going on, if it has any, and the command that undoes it.
+func (s *survey) wayBack(topic string, m adminclient.Move) (failed, command string) {
+	failed = strings.Join(slices.DeleteFunc(slices.Clone(m.To), s.takesSends), ",")
+	back := slices.DeleteFunc(slices.Clone(m.Back), func(group string) bool { return !s.takesSends(group) })
+	if !m.Unfinished() || failed == "" || len(back) == 0 {
+		return "", ""
+	}
+	return failed, adminclient.MoveCommand([]string{topic}, back)
+}
+
 // describeFailedMoves names the moved topics that a failed broker group leaves without a writable queue, and the
-// work that a move has left for its return. The brokers must have been surveyed.
-func describeFailedMoves(ctx context.Context, c *adminclient.Client, s *survey) (lines []Reason) {
-	c = s.throughAnsweringNameServers(c)
-	// describeHolds reports name servers that do not tell their records.
-	moves, _ := c.Moves(ctx)
+// work that a move has left for its return.
+func describeFailedMoves(
+	ctx context.Context, c *adminclient.Client, s *survey, moves map[string]adminclient.Move,
+) (lines []Reason) {
 	notes, _ := c.KVTable(ctx, closing.Namespace)
 	stuck := map[string][]string{} // The topics, by their broker groups.
 	for _, topic := range slices.Sorted(maps.Keys(moves)) {
 		for _, target := range slices.Sorted(maps.Keys(moves[topic].Gaps)) {
 			if slices.ContainsFunc(moves[topic].Gaps[target].Sources, s.takesSends) && s.takesSends(target) {
-				lines = append(lines, reasonf("consumer groups may skip messages of %q on %s until you run %v",
+				lines = append(lines, reasonf("consumer groups may skip messages of %q on %s until you run `%v`",
 					topic, target, adminclient.MoveCommand([]string{topic}, moves[topic].To)))
 			}
 		}
@@ -36,12 +77,12 @@ func describeFailedMoves(ctx context.Context, c *adminclient.Client, s *survey) 
 		}
 	}
 	for _, groups := range slices.Sorted(maps.Keys(stuck)) {
-		lines = append(lines, reasonf("no queue takes the sends of %s; repair %s, or run castor topic move -from %s",
+		lines = append(lines, reasonf("no queue takes the sends of %s; repair %s, or run `castor topic move -from %s`",
 			strings.Join(stuck[groups], ", "), groups, groups))
 	}
 	for _, n := range closing.Parse(notes) {
-		if route, err := c.Route(ctx, n.Topic); err == nil && n.InForce(route) {
-			lines = append(lines, reasonf("%s has not closed its queues of %q; once it has recovered, run %v",
+		if route, err := c.Route(ctx, n.Topic); err == nil && n.InForce(route) && s.retired[n.Group] == "" {
+			lines = append(lines, reasonf("%s has not closed its queues of %q; once it has recovered, run `%v`",
 				n.Group, n.Topic, adminclient.MoveCommand([]string{n.Topic}, n.To)))
 		}
 	}

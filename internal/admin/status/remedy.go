@@ -71,6 +71,7 @@ var namers = []func(*survey, adminext.Condition) operands{
 	(*survey).hostOperands,
 	(*survey).storageOperands,
 	(*survey).consumerOperands,
+	(*survey).neighborOperands,
 }
 
 // run adds the command of castor that ends a problem.

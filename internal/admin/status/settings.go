@@ -118,7 +118,8 @@ func staticProblems(groups []*adminclient.Settings) (problems []Reason) {
 	for _, t := range topics {
 		if t.Unfinished {
 			problems = append(problems, reasonf("the static topic %q has an unfinished remapping, which "+
-				"remappingStaticTopic finishes: %v", t.Name, Reason{Text: t.Layout.Unfinished()}))
+				"`castor admin remappingStaticTopic -t %s -b %s` finishes: %v", t.Name,
+				adminclient.ShellWord(t.Name), strings.Join(t.Leaders, ","), Reason{Text: t.Layout.Unfinished()}))
 		}
 	}
 	return problems

@@ -354,7 +354,9 @@ func (s *survey) sendProblem(master *brokerReport, set *body.ReplicasInfo) Reaso
 	case master.SendRefusal != "":
 		return Reason{Text: master.SendRefusal}
 	case master.Retirement != "":
-		return reasonf("it is %v until castor group retire ends or is cancelled", Reason{Text: master.Retirement})
+		return reasonf("it is %v until castor group retire ends or is cancelled; if it was interrupted, "+
+			"run `castor group retire %s` or `castor group retire %s -cancel`",
+			Reason{Text: master.Retirement}, master.Name, master.Name)
 	case master.Inactive:
 		return reasonf("the master is not active")
 	case !master.registered || master.ID != 0:

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -106,9 +105,7 @@ func Read(ctx context.Context, c *adminclient.Client, o Options) (*Status, error
 	}
 	o.Cluster = cmp.Or(o.Cluster, c.Cluster)
 	s := surveyNameServers(ctx, c, o.Cluster)
-	s.holds = describeHolds(ctx, c, s)
 	surveyBrokers(ctx, c, s.brokers, !o.WithoutAlerts)
-	s.holds = append(s.holds, describeFailedMoves(ctx, c, s)...)
 	s.findDrainedHosts()
 	seeds := slices.Clone(o.Controllers)
 	names := []string{}
@@ -140,6 +137,7 @@ func Read(ctx context.Context, c *adminclient.Client, o Options) (*Status, error
 		}
 	})
 	dropRetiredGroups(ctx, c, s)
+	s.holds = describeMoves(ctx, s.throughAnsweringNameServers(c), s)
 	s.translateGroups()
 	surveyBrokers(ctx, c, s.matchReplicas(), !o.WithoutAlerts)
 	s.findDrainedHosts() // A master that no name server lists has only just been asked.
@@ -335,27 +333,6 @@ func (s *survey) throughAnsweringNameServers(c *adminclient.Client) *adminclient
 		}
 	}
 	return adminclient.New(cfg)
-}
-
-// describeHolds names the holds for a status.
-func describeHolds(ctx context.Context, c *adminclient.Client, s *survey) (lines []Reason) {
-	c = s.throughAnsweringNameServers(c)
-	holds, err := c.Holds(ctx)
-	if err != nil && len(c.NameServers) > 0 {
-		return []Reason{reasonf("whether sends are held is unknown: %v", reasonOf(err))}
-	}
-	for _, topic := range slices.Sorted(maps.Keys(holds)) {
-		lines = append(lines, reasonf("the sends of %q are held until %v ends or is run again",
-			topic, adminclient.HoldCommand(holds[topic])))
-	}
-	moves, _ := c.Moves(ctx) // The same name servers have just answered.
-	for _, topic := range slices.Sorted(maps.Keys(moves)) {
-		if moves[topic].Unfinished() && holds[topic] == "" {
-			lines = append(lines, reasonf("a move is running or was interrupted: %v",
-				adminclient.MoveCommand([]string{topic}, moves[topic].To)))
-		}
-	}
-	return lines
 }
 
 func firstLine(s string) string {

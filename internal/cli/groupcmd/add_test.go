@@ -253,7 +253,7 @@ func TestReleaseNeedsNoNewGroup(t *testing.T) {
 		g := startBehind(t)
 		g.leaveHold()
 		out, exit := g.mqadmin("status")
-		g.expect(out, `the sends of "Keys" are held until castor group add c`)
+		g.expect(out, "the sends of \"Keys\" are held until `castor group add c`")
 		check.Equal(t, "exit code of status", exit, 1)
 		g.add("b -yes", "held by castor group add c")
 		g.Crash(g.Brokers[2])

@@ -55,7 +55,7 @@ func TestAllTopicsLeaveAGroupThatIsDown(t *testing.T) {
 		g.setUp("updateTopic -b @a -t Closed -p 0 --keep", "deleteTopic -c DefaultCluster -t Deleted")
 		check.Equal(t, "a healthy cluster has the finding", strings.Contains(g.status(), "no queue"), false)
 		g.stop("c")
-		g.expect(g.status(), "no queue takes the sends of Closed, Keys, T; repair c, or run castor topic move -from c")
+		g.expect(g.status(), "takes the sends of Closed, Keys, T; repair c, or run `castor topic move -from c`")
 		g.move("-from c -dry-run", "left on c until it recovers")
 		check.Equal(t, "senders", g.senders("T"), "")
 

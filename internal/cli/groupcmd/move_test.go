@@ -226,7 +226,7 @@ func TestAnOrderedTopicMovesOnlyWhenItIsConsumed(t *testing.T) {
 		g.expect(g.watchMove("Keys -to c -yes", "", map[string]func(){"Sends are held": send}), "the hold is undone")
 		check.Equal(t, "senders", g.senders("Keys"), "a")
 		status, _ := g.mqadmin("status")
-		g.expect(status, "a move is running or was interrupted: castor topic move Keys -to c")
+		g.expect(status, "a move is running or was interrupted: `castor topic move Keys -to c`")
 		g.commit("a", "readers", "Keys", 2)
 
 		reverse := func() { g.move("Keys -to a", "is undone", succeeds) }

@@ -115,6 +115,11 @@ type ProcessReport struct {
 	Conditions []Condition `json:"conditions,omitempty"`
 	AgeMs      int64       `json:"ageMs,omitempty"` // The broker sets it when it passes the report on.
 	Proxy      *Proxy      `json:"proxy,omitempty"` // The announcement of a proxy.
+
+	// These are a mirror's arguments for castor mirror status. Earlier mirrors and brokers leave them out.
+	From   string `json:"from,omitempty"`
+	To     string `json:"to,omitempty"`
+	Topics string `json:"topics,omitempty"` // Those that may be stalled.
 }
 
 const (

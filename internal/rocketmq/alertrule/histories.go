@@ -16,7 +16,7 @@ var histories = []Rule{
 		Summary:  "{{ $labels.instance }} may have missed changes of users and topics. See castor status.",
 		Format:   "%s may have missed changes of users and topics: no other broker group answered.",
 		Meaning:  "A broker group started alone, and may have old users and ACLs.",
-		Remedy:   "Start the other broker groups. `castor host list` shows what each host runs.",
+		Remedy:   "Start the other broker groups. `castor status` names them, and says how to forget a lost one.",
 		See:      []string{"definitions.md#a-broker-group-that-is-down"},
 	},
 	{
@@ -43,8 +43,8 @@ var histories = []Rule{
 		Problem:  true,
 		Shared:   true,
 		Meaning:  "A broker group with another cluster's history uses these name servers.",
-		Remedy: "Stop the broker group that is in the wrong cluster, or run " +
-			"`castor admin joinCluster -b NAME -t OTHER` for it.",
+		Remedy: "If NAME is the newcomer, stop it and correct its namesrvAddr, or let it join with " +
+			"`castor admin joinCluster -b NAME -t OTHER`.",
 		See: []string{"definitions.md#two-clusters-that-meet"},
 	},
 	{
@@ -57,10 +57,11 @@ var histories = []Rule{
 		Summary: "{{ $labels.instance }} has met a second history, whose messages may lie there: {{ $labels.other }}.",
 		Format:  "%s has met a second history, whose messages may lie there: %s.",
 		Args:    []Arg{Detail},
+		Shared:  true,
 		Meaning: "A server has met another broker group or controller quorum with the name of its own.",
-		Remedy: "Save the data folders at those addresses, also one that a mounted disk hides. If the right " +
-			"broker group is refused, run `castor admin assignBrokerName -b NAME -a ADDRESS`. Then run " +
-			"`castor admin dismissConflicts`.",
+		Remedy: "Stop the servers of the wrong history, and save their data folders, also one that a mounted disk " +
+			"hides. If ADDRESS has the right history, run `castor admin assignBrokerName -b NAME -a ADDRESS`. " +
+			"Then run `castor admin dismissConflicts`.",
 		See: []string{"recovery.md#a-second-history"},
 	},
 	{

@@ -15,12 +15,13 @@ var mirror = []Rule{
 		Summary:  "The mirror {{ $labels.instance }} cannot copy some queues. Run castor mirror status.",
 		Format:   "The mirror %s cannot copy some queues.",
 		Meaning:  "A mirror cannot copy a queue or a topic.",
-		Remedy: "Run `castor mirror status -from OLD:9876 -to NEW:9876 -topics NAMES`, " +
+		Remedy: "With the mirror's environment, run `castor mirror status -from SOURCE -to TARGET -topics TOPICS`, " +
 			"and remove the cause that it names.",
 		See: []string{"../migrate/mirror.md#failures"},
 	},
 	{
 		Name:     adminext.MirrorLagging,
+		Operands: []string{"TOPIC"},
 		Severity: Warning,
 		Expr:     `rocketmq_go_mirror_lag_seconds > $limit`,
 		Limit:    adminext.MaxLag.Seconds(),
@@ -29,12 +30,13 @@ var mirror = []Rule{
 		Format:   "The mirror of %s is %s behind.",
 		Args:     []Arg{Milliseconds},
 		Meaning:  "A mirror is over 10 minutes behind.",
-		Remedy: "Run `castor mirror status -from OLD:9876 -to NEW:9876 -topics NAMES`, " +
+		Remedy: "With the mirror's environment, run `castor mirror status -from SOURCE -to TARGET -topics TOPIC`, " +
 			"and check the link between the clusters.",
 		See: []string{"../migrate/mirror.md#lag"},
 	},
 	{
 		Name:     adminext.MirrorLostMessages,
+		Operands: []string{"TOPIC"},
 		Severity: Critical,
 		Comment:  "The second part is for a server that has missed the 0 with which the series begins.",
 		Expr: `
@@ -44,9 +46,8 @@ var mirror = []Rule{
 		Summary: "Messages of {{ $labels.topic }} expired before they were copied. Run castor mirror status.",
 		Format:  "Messages of %s expired before they were copied.",
 		Meaning: "In the last hour, messages expired before a mirror copied them.",
-		Remedy: "Run `castor mirror status -from OLD:9876 -to NEW:9876 -topics NAMES`, " +
-			"which counts them. Send them again, and raise the retention of " +
-			"the source.",
+		Remedy: "With the mirror's environment, run `castor mirror status -from SOURCE -to TARGET -topics TOPIC`, " +
+			"which counts them. Send them again, and raise the retention of the source. The alert ends after an hour.",
 		See: []string{"../migrate/mirror.md#losses"},
 	},
 }

@@ -295,7 +295,7 @@ func TestMirrorsAreRememberedForAnHour(t *testing.T) {
 		clk.Advance(20 * time.Minute)
 	}
 	check.Equal(t, "reports", fmt.Sprint(m.List()),
-		"[{mirror b  0 false [] 2400000 <nil>} {mirror a  7 false [] 1200000 <nil>}]")
+		"[{mirror b  0 false [] 2400000 <nil>   } {mirror a  7 false [] 1200000 <nil>   }]")
 	clk.Advance(21 * time.Minute)
 	check.Equal(t, "reports", len(m.List()), 1)
 }
