@@ -1,7 +1,9 @@
 package status
 
 import (
+	"cmp"
 	"context"
+	"strconv"
 	"strings"
 	"time"
 
@@ -21,7 +23,14 @@ func (s *survey) consumerOperands(c adminext.Condition) operands {
 			return o
 		}
 	}
-	if isOwnTopic(c) && c.Name != adminext.QueuesUnreadable {
+	if c.Name == adminext.QueuesUnreadable {
+		o := operands{"TOPIC": {cmp.Or(c.Detail, c.Subject)}}
+		if c.Queues > 0 { // A broker up to 0.6.0 does not say.
+			o["N"] = []string{strconv.Itoa(c.Queues)}
+		}
+		return o
+	}
+	if isOwnTopic(c) {
 		return operands{"TOPIC": nil}
 	}
 	return nil

@@ -39,7 +39,7 @@ func InitCommand(env cli.Env) cli.Command {
 		Name: "init", Operands: "HOST...", Brief: "write the files of a protected cluster, one folder for each host",
 		Details: `It can be repeated with other hosts or flags, and then keeps the secret, the users and the authority.
 The first host creates the cluster. To grow a single server, name that one first.`,
-		Example: "castor init mq0 mq1 mq2 -address 10.0.0.10\ncastor init mq0 mq1 mq2 -renew\n" +
+		Example: "castor init mq0 mq1 mq2 -address 10.0.0.10\ncastor init -renew\n" +
 			"castor init mq0 mq1 mq2 -beside 'ns0:9876;ns1:9876'",
 		Run: func(ctx context.Context, args []string) error {
 			o, err := parseInit(args)
@@ -90,13 +90,20 @@ func parseInit(args []string) (o initOptions, err error) {
 		}
 		return nil
 	})
-	fs.BoolVar(&o.renew, "renew", false, "issue new certificates for all hosts")
+	fs.BoolVar(&o.renew, "renew", false, "issue new certificates for all hosts, by default those of the folder")
 	fs.StringVar(&o.cert, "cert", "", "your own certificate chain, PEM; "+hostMark+" in the `path` is each host")
 	fs.StringVar(&o.key, "key", "", "its private key, PEM without a password; the `path` may have "+hostMark+" too")
 	fs.StringVar(&o.authority, "ca", "", "the `path` of its authority, unless the system trusts that")
-	words, err := cli.ParseOperands(fs, args, "HOST...")
+	words, err := cli.ParseOperands(fs, args, "[HOST]...")
 	if err != nil {
 		return o, err
+	}
+	if len(words) == 0 {
+		shared, _ := readFiles(o.dir, settingsFile) // Without a readable file there are no hosts.
+		values, _ := valuesOf(shared[settingsFile])
+		if words = host.SplitHosts(values["hosts"]); !o.renew || len(words) == 0 {
+			return o, fmt.Errorf("name each HOST; only -renew takes them from an existing folder, here %s", o.dir)
+		}
 	}
 	o.hosts = host.SplitHosts(strings.Join(words, " "))
 	for _, h := range o.hosts {

@@ -14,6 +14,9 @@ const unlessDrained = `
 // hostOfInstance is a raw string of PromQL that captures the host of an address.
 const hostOfInstance = "`\\[?(.*?)\\]?:\\d+`"
 
+const renewCertificate = "Run `castor init -renew`, and then the commands that it prints. If the certificate " +
+	"is your own, replace its files instead. No restart is needed."
+
 var availability = []Rule{
 	{
 		Name:     adminext.ProcessDown,
@@ -64,9 +67,8 @@ var availability = []Rule{
 		Args:    []Arg{Detail},
 		Shared:  true,
 		Meaning: "A server's certificate ends within 30 days, and is in the last quarter of its life.",
-		Remedy: "Replace the certificate's files. No restart is needed. Check the result with " +
-			"`castor status`.",
-		See: []string{"../deploy/tls.md"},
+		Remedy:  renewCertificate,
+		See:     []string{"../deploy/tls.md"},
 		PodRemedy: "Renew the certificate in its Secret. No restart is needed. Check the result with `castor " +
 			"status`.",
 	},
@@ -80,9 +82,8 @@ var availability = []Rule{
 		Problem:  true,
 		Shared:   true,
 		Meaning:  "A certificate has ended, or the tool cannot verify it.",
-		Remedy: "Replace the certificate's files. No restart is needed. Check the result with " +
-			"`castor status`.",
-		See: []string{"../deploy/tls.md"},
+		Remedy:   renewCertificate,
+		See:      []string{"../deploy/tls.md"},
 		PodRemedy: "Renew the certificate in its Secret. No restart is needed. Check the result with `castor " +
 			"status`.",
 	},

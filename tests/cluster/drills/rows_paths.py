@@ -2,11 +2,14 @@
 
 import os
 import signal
+import time
 
 from tests.cluster.drills.cluster import Site
 from tests.cluster.drills.rows_hosts import part_of
 from tests.cluster.drills.table import drill, drill_in_test
+from tests.lib.checks import expect
 from tests.lib.clusters import BROKER_NAME
+from tests.lib.processes import output
 
 
 @drill("nothing answers at the address")
@@ -105,3 +108,25 @@ def the_tool_lacks_its_profile(site: Site) -> None:
     right, site.tool_env = site.tool_env, {"NAMESRV_ADDR": site.namesrv.address, "HOME": str(site.directory)}
     site.finding().says("CASTOR_PROFILE")
     site.tool_env = right
+
+
+def issue_old_certificates(site: Site, seconds_left: int) -> None:
+    """Gives each host a certificate of the cluster's authority that is two years old."""
+    (site.folder / "index").touch()
+    (site.folder / "old.cnf").write_text(
+        "[ca]\ndefault_ca=own\n[own]\ndatabase=index\nnew_certs_dir=.\nrand_serial=yes\nunique_subject=no\n"
+        "default_md=sha256\npolicy=any\n[any]\ncommonName=supplied\n")
+    start, end = (time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + s)) for s in (-730 * 86400, seconds_left))
+    for host in site.hosts:
+        output("sh", "-c", f"openssl req -new -key {host}/server.key -subj /CN=Castor -out request && openssl ca "
+               f"-batch -notext -config old.cnf -cert ca.pem -keyfile ca.key -startdate {start} -enddate {end} "
+               f"-in request -out old.pem && mv old.pem {host}/server.pem", cwd=site.folder)
+
+
+@drill("CastorCertificateExpiring", "CastorCertificateInvalid")
+def the_certificates_run_out(site: Site) -> None:
+    for words, seconds_left in zip(site.findings, (86400, -60), strict=True):
+        issue_old_certificates(site, seconds_left)
+        printed = site.finding(words).run("castor init")  # The hosts run in the folders that it writes.
+        expect(printed.count("/install certificate"), len(site.hosts), "the hosts to install")
+        site.all_is_well()

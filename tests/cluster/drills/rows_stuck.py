@@ -1,0 +1,84 @@
+"""Messages that consumers cannot reach or cannot process."""
+
+import re
+import time
+
+from tests.cluster.drills import shop
+from tests.cluster.drills.clients import GROUP, TOPIC, Consumer, Link, define, produce, records
+from tests.cluster.drills.cluster import Finding, Site
+from tests.cluster.drills.table import drill
+from tests.lib import frames
+from tests.lib.checks import check, until
+from tests.lib.clusters import BROKER_NAME, CLUSTER_NAME
+
+LOCK_QUEUES = 41
+
+
+@drill("CastorQueuesUnreadable")
+def a_script_adds_only_write_queues(site: Site) -> None:
+    define(site)
+    for queue in 2, 5:  # Only the second time has the topic a reader.
+        site.shell(f"mqadmin updateTopic -c {CLUSTER_NAME} -t {TOPIC} -r 1 -w {queue + 1}")
+        until("a send", lambda: shop.send(site.app(), TOPIC, b"order %d." % queue, queue).ok)
+        site.finding().run("castor topic update", "-yes")
+        check(f"order {queue}." in site.shell(f"castor consume {TOPIC} -group {GROUP}"), "the message is missing")
+        site.all_is_well()
+
+
+class Retrying(Consumer):
+    """Sends each message back for a retry, until its mode is works."""
+
+    def read(self, link: Link, topic: str) -> None:
+        if self.mode == "works":
+            return super().read(link, topic)
+        offset = self.offsets.get(topic, 0)
+        pulled = link.call(frames.PULL, **shop.pull_fields(self.group, topic, offset))
+        for _, position in records(pulled.body):
+            link.call(frames.SEND_BACK, group=self.group, offset=position, delayLevel=0, originTopic=TOPIC)
+        self.offsets[topic] = int(pulled.fields.get("nextBeginOffset", offset))
+
+
+@drill("CastorConsumerFailing")
+def a_consumers_database_is_down(site: Site) -> None:
+    define(site)
+    consumer, sent = Retrying(site, mode="fails").begin(), set[int]()
+
+    def is_reported() -> bool:
+        sent.update(produce(site, 10))
+        time.sleep(5)
+        site.pass_time(1)
+        return "CastorConsumerFailing" in site.await_status("")
+
+    until("the alert", is_reported)
+    finding = site.finding()
+    check(consumer.name in finding.run("castor consumer show"), "the consumer is not named")
+    finding.says("Repair the consumer")
+    consumer.mode = "works"
+    consumer.gets(sent | produce(site, 10))
+
+
+class Orderly(Consumer):
+    """Locks its queue, and cannot get past the first message."""
+
+    def read(self, link: Link, topic: str) -> None:
+        queues = [{"topic": TOPIC, "brokerName": BROKER_NAME, "queueId": 0}]
+        link.call(LOCK_QUEUES, {"consumerGroup": self.group, "clientId": self.name, "mqSet": queues})
+        if topic != TOPIC or self.offsets.get(topic):
+            return super().read(link, topic)
+        pulled = link.call(frames.PULL, **shop.pull_fields(self.group, topic, 0))
+        if not pulled.ok:
+            self.offsets[topic] = int(pulled.fields.get("nextBeginOffset", 0))
+
+
+@drill("CastorConsumerLagging", "CastorDeadLetters")
+def an_orderly_consumer_is_stuck(site: Site) -> None:
+    define(site)
+    consumer, bad, behind = Orderly(site).begin(), produce(site, 1), produce(site)
+    site.pass_time(11)
+    finding = site.finding()
+    until("the command that skips", lambda: "-skip" in finding.run("castor consumer show"), pause=3)
+    shown = finding.run("castor consumer show")
+    Finding(site, re.sub(r"(@\d+'?).*", r"\1", shown)).run("castor consumer reset", "-yes")
+    consumer.gets(behind)
+    site.finding("1 are open").run("castor deadletter resend", "-yes")
+    consumer.gets(bad)
