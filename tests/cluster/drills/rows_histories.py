@@ -41,9 +41,7 @@ def a_group_does_not_return_after_an_outage(site: Site) -> None:
     site.finding()
     site.await_in_sync(site.brokers)
     site.finding(UNKNOWN).run("castor admin deleteKvConfig")
-    # Restarted name servers still wait for the forgotten group, and then record its departure anew.
-    if "deleteKvConfig" in site.await_status(r"(?s)\A(?!.*have not registered since)", 180):
-        site.finding("If you have removed the group").run("castor admin deleteKvConfig")
+    site.all_is_well(150)  # A restarted name server waits a minute for the groups of its last run.
 
 
 @drill("cannot share definitions with")
@@ -134,15 +132,16 @@ def a_stranger_claims_the_broker_name(site: Site) -> None:
 
 @drill("CastorSecondHistory")
 def a_stranger_takes_the_name_during_an_outage(site: Site) -> None:
-    brokers = [part_of(host, "broker") for host in site.hosts.values()]
-    for pid in brokers:
-        os.kill(pid, signal.SIGSTOP)
-    site.await_status("there is no master|the master is absent")
+    for host in site.hosts.values():
+        host.send_signal(signal.SIGSTOP)  # It would start its broker again.
+        os.kill(part_of(host, "broker"), signal.SIGKILL)
+    for namesrv in site.name_servers:
+        wait("the end of the route", lambda: not namesrv.must(frames.CLUSTER_INFO).json()["brokerAddrTable"])
     stranger = new_broker(site, BROKER_NAME).start()
     for namesrv in site.name_servers:
         wait("the stranger's route", lambda: stranger.address.encode() in namesrv.call(frames.CLUSTER_INFO).body)
-    for pid in brokers:
-        os.kill(pid, signal.SIGCONT)
+    for host in site.hosts.values():
+        host.send_signal(signal.SIGCONT)
     finding = site.finding(f"whose messages may lie there: %v:{site.broker.port}")
     finding.says("Stop the servers of the wrong history")
     stranger.terminate()
