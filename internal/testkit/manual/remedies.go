@@ -13,8 +13,10 @@ import (
 // for a remedy that has no command of castor.
 func Remedies(t testing.TB) (commands []Command) {
 	t.Helper()
+	samples := strings.NewReplacer("-retention TIME", "-retention 7d", "-attribute NAME=VALUE", "-attribute keep.for=g")
 	for _, r := range alertrule.All() {
 		for _, text := range []string{r.Remedy, cmp.Or(r.OfflineRemedy, r.Remedy), r.Advice(), r.ForPods().Remedy} {
+			text = samples.Replace(text)
 			found := Commands(map[string]string{r.Name: regexp.MustCompile(`\bN\b`).ReplaceAllString(text, "1")})
 			if len(found) == 0 || len(found) != strings.Count(text, "castor ") || strings.Contains(text, "mqadmin") {
 				t.Errorf("%s: a remedy names only commands of castor, at least one, in backquotes: %s", r.Name, text)

@@ -169,18 +169,3 @@ def a_producer_cannot_decide(site: Site) -> None:
         consumer.gets(sent)
         site.all_is_well()
     expect(site.app().must(frames.MAX_OFFSET, topic=TOPIC, queueId=0).fields["offset"], "6", "the committed messages")
-
-
-@drill("CastorMetricsIncomplete")
-def tests_have_left_their_topics_and_groups(site: Site) -> None:
-    names, broker = [f"test-{n}" for n in range(224)], site.app()  # A broker counts 50,000 pairs.
-    for topic in names:
-        produce(site, 1, topic)
-    for group in names:
-        broker.exchange(frames.PULL, [(shop.pull_fields(group, topic, 0, commits=False), b"") for topic in names], 60)
-    finding = site.finding()
-    for kind, placeholder in ("topic", "TOPIC"), ("consumer", "GROUP"):
-        check(names[0] in finding.run(f"castor {kind} list"), f"the {kind} is not listed")
-        finding.run(f"castor {kind} delete", "-yes", code=0, **{placeholder: names[0]})
-    finding.says("10 minutes")
-    site.pass_time(11)
