@@ -275,7 +275,7 @@ func (d *Deletion) clustersInUse() []string {
 
 // ShellWord quotes a text unless a shell takes it as it is.
 func ShellWord(text string) string {
-	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789%_-+.:="
+	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789%_-+.:=/"
 	if strings.Trim(text, plain) == "" {
 		return text
 	}

@@ -294,13 +294,14 @@ var consumers = []Rule{
 	},
 	{
 		Name:     adminext.MetricsIncomplete,
+		Operands: []string{"ADDRESS"},
 		Severity: Warning,
 		Expr:     `increase(rocketmq_go_metrics_dropped_series_total[10m]) > 0`,
 		Summary:  "{{ $labels.instance }} has too many topics or consumer groups to report on all of them.",
 		Format:   "%s has too many topics or consumer groups to report on all of them.",
 		Shared:   true,
 		Meaning:  "There are too many series to report, so alerts may be missing.",
-		Remedy: "Delete unused topics and consumer groups. `castor topic list` and `castor consumer list` " +
-			"show their use.",
+		Remedy: "Find the unused ones with `castor topic list` and `castor consumer list`, and run `castor topic " +
+			"delete TOPIC` or `castor consumer delete GROUP`. The alert ends 10 minutes later.",
 	},
 }

@@ -71,6 +71,7 @@ var histories = []Rule{
 		Summary:  "{{ $labels.instance }} has met two brokers that claim to be one replica: {{ $labels.other }}.",
 		Format:   "%s has met two brokers that claim to be one replica: %s.",
 		Args:     []Arg{Detail},
+		Shared:   true,
 		Meaning:  "A broker has run on a copy of another broker's store, or with its id.",
 		Remedy:   "Stop the copy. Then run `castor admin dismissConflicts`.",
 		See:      []string{"recovery.md#a-twin"},

@@ -130,7 +130,8 @@ class Consumer(Client):
         self.heartbeat["consumerDataSet"] = [{
             "groupName": self.group, "consumeType": self.kind, "messageModel": "CLUSTERING",
             "consumeFromWhere": "CONSUME_FROM_FIRST_OFFSET", "subscriptionDataSet": subscriptions}]
-        self.info = {"properties": {"PROP_CONSUMER_START_TIMESTAMP": str(self.began)}, "subscriptionSet": subscriptions}
+        self.info: dict[str, object] = {
+            "properties": {"PROP_CONSUMER_START_TIMESTAMP": str(self.began)}, "subscriptionSet": subscriptions}
 
     def serve(self, link: Link, request: Reply, opaque: int) -> None:
         if request.code == RUNNING_INFO:

@@ -84,7 +84,7 @@ def a_wanted_topic_is_dropped(site: Site) -> None:
     consumer.gets(produce(site, topic=OTHER))
 
 
-@drill(WAITING, MISSED)
+@drill("and no member asks for them", "has missed %d messages of %s; see", "if none will, run")
 def a_release_drops_a_topic(site: Site) -> None:
     define(site, "-retention 1h")
     consumer = drops_the_topic(site)
@@ -122,6 +122,8 @@ def a_job_runs_late(site: Site) -> None:
     check("reserve.time" in finding.run("castor topic show"), "the topic's retention is not shown")
     finding.run("castor topic update", TIME="4h")
     site.all_is_well()
+    site.shell("castor config set fileReservedTime=1 -yes")  # It overrides the topic's retention.
+    site.finding().run("castor config set", HOURS=4)
     site.shell(f"castor topic update {TOPIC} -retention 0 -yes")
     site.pass_time(140)
     site.finding().run("castor config set", HOURS=8)
@@ -183,7 +185,7 @@ def members_have_different_filters(site: Site) -> None:
     site.finding().run("castor consumer update")
 
 
-@drill("CastorClientIDShared")
+@drill("CastorClientIDShared", "If this is intended")
 def two_containers_have_one_client_id(site: Site) -> None:
     define(site)
     first, second = (Consumer(site, name="172.17.0.2@app").begin() for _ in range(2))

@@ -32,7 +32,7 @@ def with_payments(site: Site, ordered: bool = False) -> Server:
     return broker
 
 
-@drill(HELD, "CastorGroupRefusesSends", "or repair %s and go on")
+@drill("the sends of %q are held until", "CastorGroupRefusesSends", "or repair %s and go on")
 def a_group_is_lost_while_it_is_added(site: Site) -> None:
     broker = with_payments(site, ordered=True)
     interrupt(site, f"castor group add {SECOND}", HELD)
@@ -43,7 +43,7 @@ def a_group_is_lost_while_it_is_added(site: Site) -> None:
     carries(site, "Payments", "old")
 
 
-@drill(HELD, "ends or is run again")
+@drill("the sends of %q are held until", "ends or is run again")
 def an_addition_is_interrupted(site: Site) -> None:
     broker = with_payments(site, ordered=True)
     interrupt(site, f"castor group add {SECOND}", HELD)
@@ -68,7 +68,7 @@ def a_retirement_is_interrupted(site: Site) -> None:
     carries(site, "Payments")
 
 
-@drill(INTERRUPTED)
+@drill("a move is running or was interrupted")
 def a_move_is_interrupted(site: Site) -> None:
     broker = with_payments(site)
     interrupt(site, f"castor topic move Payments -to {SECOND}", INTERRUPTED)
@@ -77,7 +77,7 @@ def a_move_is_interrupted(site: Site) -> None:
     check(b"new" in broker.pull("Payments", 0, 1).body, "the sends have not moved")
 
 
-@drill(HELD)
+@drill("the sends of %q are held until")
 def the_target_fails_during_a_move(site: Site) -> None:
     broker = with_payments(site, ordered=True)
     with begin(site, f"castor topic move Payments -to {SECOND} -yes -route-wait 10s") as move:

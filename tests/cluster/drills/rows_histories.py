@@ -13,7 +13,6 @@ from tests.lib.clusters import BROKER_NAME
 from tests.lib.processes import output
 from tests.lib.servers import Server
 
-CONFLICT = "has not applied a definition"
 UNKNOWN = "belongs to the cluster, but no name server knows it"
 
 
@@ -30,7 +29,7 @@ def restart_alone(site: Site, broker: Server) -> None:
         host.launch()
 
 
-@drill("CastorDefinitionsUnchecked", UNKNOWN)
+@drill("CastorDefinitionsUnchecked", "belongs to the cluster, but no name server knows it")
 def a_group_does_not_return_after_an_outage(site: Site) -> None:
     broker = second_group(site)
     restart_alone(site, broker)
@@ -51,7 +50,7 @@ def a_group_has_other_access_control(site: Site) -> None:
     start(broker, authorizationEnabled="true")
 
 
-@drill(CONFLICT, "CastorDefinitionConflict")
+@drill("has not applied a definition", "CastorDefinitionConflict")
 def a_group_that_is_cut_off_misses_deletions(site: Site) -> None:
     broker, topics, groups = second_group(site), ("Kept", "Dropped", "Guarded"), ("kept", "dropped", "renewed")
     for topic, group in zip(topics, groups, strict=True):
@@ -82,7 +81,7 @@ def a_group_that_is_cut_off_misses_deletions(site: Site) -> None:
         expect(site.castor("consume", "Kept", "-group", group), "new\n", f"the messages of {group}")
 
 
-@drill(CONFLICT)
+@drill("has not applied a definition")
 def groups_define_topics_differently(site: Site) -> None:
     broker = second_group(site)
     site.shell("castor topic create Long -queues 1 && castor topic create Short -queues 1")

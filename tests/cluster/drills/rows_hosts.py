@@ -5,10 +5,8 @@ import signal
 import threading
 import time
 import uuid
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from tests.cluster.drills import shop
 from tests.cluster.drills.cluster import Site
 from tests.cluster.drills.table import drill
 from tests.lib.checks import check, expect, wait
@@ -171,7 +169,8 @@ def a_followers_disk_hangs(site: Site) -> None:
 @drill("CastorReplicaSlow", "is drained, and its servers raise no alerts", "cannot fail over until it is back",
        "ends the drain")
 def a_follower_lacks_processor_time(site: Site) -> None:
-    pid, mended = part_of(site.follower_hosts()[0], "broker"), threading.Event()
+    watchdog, mended = part_of(site.follower_hosts()[0], "broker"), threading.Event()
+    pid = int(output("pgrep", "--parent", watchdog, "--full", "chaos-broker"))
 
     def starve() -> None:
         while not mended.wait(0.05):
@@ -179,20 +178,14 @@ def a_follower_lacks_processor_time(site: Site) -> None:
             time.sleep(0.4)
             os.kill(pid, signal.SIGCONT)
 
-    def produce() -> None:
-        with ThreadPoolExecutor(16) as pool:
-            while not mended.wait(0.05):
-                pool.submit(shop.send, broker, "Clicks", b"click")
-
-    site.shell("castor topic create Clicks")
-    broker = site.app()
-    for work in starve, produce:
-        threading.Thread(target=work, daemon=True).start()
+    threading.Thread(target=starve, daemon=True).start()
+    site.shop.pause = 0.05
     finding = site.finding()
     finding.run("castor host drain")
     site.await_status("\nall is well; ")
     finding.says("its processors")
     mended.set()
+    site.shop.pause = 0.5
     site.finding("ends the drain").run("castor host resume")
 
 

@@ -10,6 +10,7 @@ from tests.cluster.drills.table import drill, drill_in_test
 from tests.lib.checks import expect
 from tests.lib.clusters import BROKER_NAME
 from tests.lib.processes import output
+from tests.lib.recommended import PASSWORD, USER
 
 
 @drill("nothing answers at the address")
@@ -26,7 +27,7 @@ def the_group_address_has_a_wrong_port(site: Site) -> None:
     site.finding().run("castor config set", "-yes", RIGHT_ADDRESS=right)
 
 
-@drill("brokerPermission forbids writing")
+@drill("brokerPermission forbids writing", "cannot take sends", "%v; run `castor %s`")
 def writing_is_forbidden(site: Site) -> None:
     site.shell("castor config set brokerPermission=4 -yes")
     site.finding().run("castor config set")
@@ -50,13 +51,13 @@ def the_size_of_messages_lacks_its_unit(site: Site) -> None:
     site.finding("cannot take sends").run("castor config set")
 
 
-@drill("the consumer group %s is disabled")
+@drill("the consumer group %s is disabled", "was not probed", "none of its broker groups has passed")
 def the_reader_of_probes_is_disabled(site: Site) -> None:
     site.shell("mqadmin updateSubGroup -c DefaultCluster -g SELF_TEST_C_GROUP -s false")
     site.finding("is disabled").run("castor admin updateSubGroup")
 
 
-@drill("and minInSyncReplicas is")
+@drill("and minInSyncReplicas is", "cannot fail over: ")
 def every_replica_is_required(site: Site) -> None:
     site.shell("castor config set minInSyncReplicas=3 inSyncReplicas=3 -yes")
     site.finding().run("castor config set", "-yes")
@@ -107,6 +108,15 @@ def one_hosts_file_admits_everyone(site: Site) -> None:
 def the_tool_lacks_its_profile(site: Site) -> None:
     right, site.tool_env = site.tool_env, {"NAMESRV_ADDR": site.namesrv.address, "HOME": str(site.directory)}
     site.finding().says("CASTOR_PROFILE")
+    site.tool_env = right
+
+
+@drill("the master refuses this user")
+def the_tool_has_an_applications_user(site: Site) -> None:
+    right, site.tool_env = site.tool_env, {
+        "NAMESRV_ADDR": site.namesrv.address, "HOME": str(site.directory), "ROCKETMQ_TLS_ENABLE": "true",
+        "ROCKETMQ_ACCESS_KEY": USER, "ROCKETMQ_SECRET_KEY": PASSWORD}
+    site.finding().says(f"User:{USER} has no permission")
     site.tool_env = right
 
 

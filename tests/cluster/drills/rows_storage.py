@@ -43,8 +43,8 @@ def old_messages_fill_the_disks(site: Site) -> None:
 @drill("CastorDiskAlmostFull")
 def other_files_fill_all_disks(site: Site) -> None:
     files = [site.fill_disk(host, 99) for host in site.hosts.values()]
-    wait("a refusal", lambda: "disk" in site.shop.refusal)
-    site.finding("cannot take sends").says("disk")
+    site.finding("cannot take sends: %vdisk")
+    wait("a refusal", lambda: site.shop.refusal)
     finding = site.finding()
     finding.says("remove other programs' files")
     for file in files:
@@ -152,6 +152,7 @@ def all_hosts_lose_a_file(site: Site) -> None:
     master.terminate()
     finding.run("castor store accept-loss")
     master.launch()
+    site.shop.works()
     stock.arrives()
 
 
@@ -203,12 +204,12 @@ def each_replica_has_another_offset(site: Site) -> None:
 
 
 @drill("CastorSlowSends", keys={"flushDiskType": "SYNC_FLUSH"})
-def the_followers_disks_stall(site: Site) -> None:
-    followers = site.follower_hosts()
+def a_shared_storage_stalls(site: Site) -> None:
+    site.shop.pause = 0.05
     for _ in range(7):
         site.pass_time(2)
-        for mode, seconds in ("hung", 1.9), ("", 0):
-            for host in followers:
+        for mode, seconds in ("hung", 1.6), ("", 0):
+            for host in site.hosts.values():
                 site.control(host, "disk", mode)
             time.sleep(seconds)
         site.shop.works()

@@ -1,5 +1,6 @@
 """Messages that consumers cannot reach or cannot process."""
 
+import json
 import re
 import time
 
@@ -42,14 +43,9 @@ class Retrying(Consumer):
 def a_consumers_database_is_down(site: Site) -> None:
     define(site)
     consumer, sent = Retrying(site, mode="fails").begin(), set[int]()
-
-    def is_reported() -> bool:
-        sent.update(produce(site, 10))
-        time.sleep(5)
-        site.pass_time(1)
-        return "CastorConsumerFailing" in site.await_status("")
-
-    until("the alert", is_reported)
+    for _ in range(10):
+        sent |= produce(site, 5)
+        time.sleep(2)
     finding = site.finding()
     check(consumer.name in finding.run("castor consumer show"), "the consumer is not named")
     finding.says("Repair the consumer")
@@ -62,6 +58,7 @@ class Orderly(Consumer):
 
     def read(self, link: Link, topic: str) -> None:
         queues = [{"topic": TOPIC, "brokerName": BROKER_NAME, "queueId": 0}]
+        self.info["mqTable"] = {json.dumps(queues[0]): {"locked": True}}
         link.call(LOCK_QUEUES, {"consumerGroup": self.group, "clientId": self.name, "mqSet": queues})
         if topic != TOPIC or self.offsets.get(topic):
             return super().read(link, topic)

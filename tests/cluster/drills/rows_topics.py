@@ -169,3 +169,20 @@ def a_producer_cannot_decide(site: Site) -> None:
         consumer.gets(sent)
         site.all_is_well()
     expect(site.app().must(frames.MAX_OFFSET, topic=TOPIC, queueId=0).fields["offset"], "6", "the committed messages")
+
+
+@drill("CastorMetricsIncomplete")
+def tests_have_left_their_topics_and_groups(site: Site) -> None:
+    names, broker = [f"test-{n}" for n in range(32)], site.app()  # The drills' brokers report 1,000 pairs.
+    for name in names:
+        site.entry().create_topic(name, 1)
+        site.entry().must(frames.CREATE_GROUP, {"groupName": name})
+    for group in names:
+        commits = [{"consumerGroup": group, "topic": topic, "queueId": 0, "commitOffset": 0} for topic in names]
+        broker.exchange(frames.COMMIT_OFFSET, [(fields, b"") for fields in commits], 60)
+    finding = site.finding()
+    for kind, placeholder in ("topic", "TOPIC"), ("consumer", "GROUP"):
+        check(names[0] in finding.run(f"castor {kind} list"), f"the {kind} is not listed")
+        finding.run(f"castor {kind} delete", "-yes", code=0, **{placeholder: names[0]})
+    finding.says("10 minutes")
+    site.pass_time(11)

@@ -202,6 +202,8 @@ func collectRetentionUsed(s *scrape, t *judgedTopic) {
 		if c.ColdStorePath != "" {
 			hours = max(hours, s.ColdSettings.ReservedHours())
 		}
+	} else if c.ColdStorePath == "" {
+		hours = min(hours, int64(c.FileReservedTime))
 	}
 	isCompacted := topic != nil && rocketmq.IsCompacted(topic.Attributes)
 	if hours > 0 && !isCompacted && t.ExpiringMs > 0 && t.ExpiringMs != unknownAge {
