@@ -88,6 +88,15 @@ func TestResetOutlastsTheBufferOfALitePullConsumer(t *testing.T) {
 	})
 }
 
+func TestResetAdmitsACommitThatNoBufferCanHold(t *testing.T) {
+	withMemberAt(t, 2, func(b popBroker, p *peer) {
+		b.client.resetQueue(0, 4)
+		p.pullCommitting(4, 4)
+		time.Sleep(time.Second)
+		b.equal("before the former offset", p.commits(1), int64(1))
+	})
+}
+
 func TestResetIgnoresACommitAheadOfItsReplay(t *testing.T) {
 	withMemberAt(t, 4, func(b popBroker, p *peer) {
 		b.client.resetQueue(0, 0)

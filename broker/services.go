@@ -200,6 +200,7 @@ func (b *Broker) createServices() error {
 	b.backlog = &backlog.Service{
 		Inspect: b.inspector, Pop: b.popper, Delays: b.delays, ColdReads: b.coldReads,
 		Quotas: b.access.Quotas(), LastResetMs: b.offsets.LastResetMs, ResetPending: b.offsets.ResetPending,
+		ResetIgnored: b.offsets.ResetIgnored,
 	}
 	return b.createReconciler()
 }

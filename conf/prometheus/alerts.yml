@@ -17,7 +17,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} of {{ or $labels.part $labels.job }} does not answer."
-          description: "Start the host or process, and read its log. If it runs, check its address and the network. If it is gone for good, run `castor host replace OLD NEW` for a host, or `castor admin forgetProxy -p NAME` for a proxy."
+          description: "Start the host or process, and read its log. If it runs, check its address and the network. If the host is gone for good, run `castor init OTHER_HOSTS NEW_HOST`, and install the new host's folder. Then run `castor host replace HOST NEW_HOST`. If the proxy is gone for good, run `castor admin forgetProxy -p PROXY`."
 
       - alert: CastorProcessNotReady
         expr: >-
@@ -28,21 +28,21 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is not ready. Its /readyz gives the reason."
-          description: "Remove the cause that the server names. A new replica first copies the log. `castor status -wait 5m` waits for the recovery."
+          description: "Remove the cause that the server names. A replica must be able to connect to its master at REPLICATION_ADDRESS, and a new one first copies the log. `castor status -wait 5m` waits for the recovery."
 
       - alert: CastorCertificateExpiring
         expr: rocketmq_go_certificate_expiry_timestamp_seconds - time() > 0 < 30 * 86400 unless rocketmq_go_certificate_overdue_timestamp_seconds > time()
         labels: {severity: warning}
         annotations:
           summary: "The certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}."
-          description: "Replace the certificate's files. No restart is needed. Check the result with `castor status`."
+          description: "Run `castor init -renew`, and then the commands that it prints. If the certificate is your own, replace its files instead. No restart is needed."
 
       - alert: CastorCertificateInvalid
         expr: rocketmq_go_certificate_expiry_timestamp_seconds <= time()
         labels: {severity: critical}
         annotations:
           summary: "The certificate of {{ $labels.instance }} has ended. Clients that check it cannot connect."
-          description: "Replace the certificate's files. No restart is needed. Check the result with `castor status`."
+          description: "Run `castor init -renew`, and then the commands that it prints. If the certificate is your own, replace its files instead. No restart is needed."
 
       # This rule and the next also fire when all processes are gone, for up to a day.
       - alert: CastorGroupRefusesSends
@@ -54,7 +54,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node_id }} has no master, or fewer than minInSyncReplicas in sync. Run castor status."
-          description: "Start the broker group's replicas, or bring a master back. If you have removed the group, run `castor admin deleteKvConfig -s CASTOR_DEPARTED_BROKERS -k NAME`."
+          description: "Start the broker group's replicas, and remove the cause that the status names for the group. If they cannot return soon, `castor config set minInSyncReplicas=COPIES -broker NAME` lets it take sends with fewer copies, at the risk of losing them. If you have removed the group, run `castor admin deleteKvConfig -s CASTOR_DEPARTED_BROKERS -k REMOVED_NAME`."
 
       - alert: CastorControllersHaveNoLeader
         expr: >-
@@ -64,7 +64,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The controllers of {{ $labels.group }} have no leader. A failed master will not be replaced."
-          description: "Start the controllers. If most are lost for good, revive the quorum. `castor host list` shows what each host runs."
+          description: "Start the controllers. If most have lost their data for good, run `castor admin reviveQuorum -a SURVIVOR`. If most are lost with their site, run `castor admin reviveSite -a CONTROLLER -z ZONE`."
 
       # A replica that does not report may have the address, so none counts only if all report.
       - alert: CastorFloatingIPMisplaced
@@ -98,7 +98,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.broker_set }} has {{ $value }} replicas out of sync."
-          description: "Start the replicas that are out of sync, and let them catch up. If one is gone for good, run `castor host replace OLD NEW`, or the command that `castor status` prints for it."
+          description: "Start the replicas that are out of sync, and let them catch up. If one runs, check its disk and its link to the master. If one is gone for good, run the command that `castor status` prints for it."
 
       - alert: CastorSingleCopy
         expr: rocketmq_go_single_copy > 0
@@ -106,7 +106,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node_id }} acknowledges messages that only its master has."
-          description: "Start another replica. `castor host list` shows what each host runs."
+          description: "Start another replica. Once three are in sync, `castor config set minInSyncReplicas=2 -broker NAME` makes the group refuse a send that it can store only once."
 
       - alert: CastorReplicaSlow
         expr: rocketmq_go_replica_slow > 0
@@ -145,7 +145,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.path }} on {{ $labels.instance }} is {{ $value | humanizePercentage }} full."
-          description: "Add space, or shorten the retention with `castor config set fileReservedTime=HOURS`. Above diskSpaceCleanForciblyRatio, a broker deletes messages before they expire."
+          description: "Enlarge the disk, or remove other programs' files from it. Or delete older messages with `castor config set fileReservedTime=HOURS -broker NAME`. Above diskSpaceCleanForciblyRatio, a broker deletes messages before they expire."
 
       - alert: CastorReplicaLacksSegments
         expr: rocketmq_go_log_lacking_segments > 2
@@ -153,14 +153,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} lacks {{ $value }} segments that have not expired."
-          description: "Give the replica's disk more room. The replica then fetches the missing segments. `castor doctor -address ADDRESS` checks a broker."
+          description: "Give the replica's disk more room. The replica then fetches the missing segments, and `castor status` counts them down."
 
       - alert: CastorRetentionHeld
         expr: rocketmq_go_retention_held_seconds > 300 and on (instance) rocketmq_go_disk_used_ratio > 0.8
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.service }} keep {{ $labels.instance }} from freeing its disk."
-          description: "Add space. The broker's log says why the named service keeps the oldest segment. `castor bundle` collects the logs."
+          description: "Enlarge the disk, or remove other programs' files from it. A shorter retention does not help, because these messages still wait for their delivery. Then run `castor status -wait 2m`."
 
       - alert: CastorMessageGivenUp
         expr: >-
@@ -170,7 +170,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has given up a message whose record is damaged. Its log names the offset."
-          description: "Check the disk, and resend the messages that the broker's log names. Then run `castor missed dismiss -all`, which dismisses all missed messages."
+          description: "Check the disk, and let the producers repeat the messages. `castor missed list` shows which ones consumers have missed. Then run `castor missed dismiss -all`, which dismisses all missed messages."
 
       - alert: CastorStoreUnusable
         expr: rocketmq_go_store_unusable > 0
@@ -178,7 +178,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has a file that its log cannot rebuild."
-          description: "Repair the store. The broker's log names the file. `castor doctor -config FILE` checks a stopped broker's store."
+          description: "`castor doctor -address ADDRESS` names the file. If it was moved, move it back. Otherwise the replica copies a healthy master by itself. If no replica or backup has the file, stop one broker that is in sync, give up the file's content with `castor store accept-loss -config FILE` on its host, and start it."
 
       - alert: CastorReplicasDiffer
         expr: rocketmq_go_store_differing_parts > 0
@@ -186,7 +186,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} and another replica have derived different content from one log."
-          description: "Choose the replica that is right, and let the others copy it anew. First save each one with `castor backup -address ADDRESS -o FILE`."
+          description: "Start any stopped replica, so that a majority can decide. If the alert stays, save this replica with `castor backup -address ADDRESS -o FILE`. Then let one follower at a time copy the master, whose content the clients see. For this one, stop it, move STORE aside, start it, and wait until it is in sync."
 
       - alert: CastorLogDamaged
         expr: rocketmq_go_log_damaged > 0
@@ -194,7 +194,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The commit log of {{ $labels.instance }} is damaged. Check its disk."
-          description: "Check the broker's disk, and repair the commit log. `castor doctor -address ADDRESS` checks a broker."
+          description: "Start the stopped replicas, and check the disk. The broker repairs its log from any intact copy, if it has room for one more segment. Without a copy, consumers skip the damage after ten minutes, as `castor missed list` shows, and the alert stays until its segment expires."
 
       - alert: CastorColdStorageFailing
         expr: >-
@@ -204,7 +204,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot use cold storage. Its log names the cause."
-          description: "Restore the broker's access to the bucket. The broker's log names the cause. `castor cold list -config FILE -check` reads the objects."
+          description: "Remove the cause that `castor doctor -address ADDRESS` names. The alert ends two minutes after the last failed read."
 
       - alert: CastorColdObjectLost
         expr: rocketmq_go_cold_store_bad_objects{fault!="archived"} > 0
@@ -212,7 +212,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} finds {{ $value }} objects in cold storage {{ $labels.fault }}."
-          description: "Put back the objects that `castor status` names, or give them up with `castor admin giveUpColdObject -b ADDRESS -k KEY`."
+          description: "Put back the objects that `castor status` names. If the first is gone for good, give up its messages with `castor admin giveUpColdObject -b MASTER -k KEY`."
 
       - alert: CastorColdObjectArchived
         expr: rocketmq_go_cold_store_bad_objects{fault="archived"} > 0
@@ -220,7 +220,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot read {{ $value }} objects, which are in an archive class."
-          description: "Restore the objects, and change the bucket's lifecycle rules. `castor cold list -config FILE -check` reads the objects."
+          description: "Restore the objects that `castor doctor -address ADDRESS` names, and change the bucket's lifecycle rules."
 
       - alert: CastorColdStorageUnchecked
         expr: >-
@@ -230,7 +230,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not know whether {{ $value }} objects in cold storage exist."
-          description: "Restore the broker's access to the bucket. `castor cold list -config FILE -check` reads the objects."
+          description: "Restore the broker's access to the bucket. `castor doctor -address ADDRESS` says what fails."
 
       - alert: CastorColdStorageDamage
         expr: >-
@@ -239,7 +239,33 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has replaced a bad object, or damaged records were given up. See its log."
-          description: "Find the cause in the broker's log. `castor bundle` collects the logs."
+          description: "Find the cause in the broker's log. `castor bundle` collects the logs. The alert ends after an hour."
+
+      - alert: CastorColdRetentionDiffers
+        expr: rocketmq_go_cold_store_settings_conflict > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The retention of cold storage on {{ $labels.instance }} is not its broker group's."
+          description: "Give all replicas the same retention of cold storage. `castor config set coldStoreReservedTime=HOURS coldStoreDeleteAll=false -address ADDRESS` keeps the one in force."
+
+      - alert: CastorColdStorageBehind
+        expr: rocketmq_go_cold_store_backlog_bytes > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Segments of {{ $labels.instance }} wait for their upload and cannot be deleted."
+          description: "Check the network to the bucket. If it has capacity to spare, lift the limit of uploads with `castor config set coldStoreUploadBytesPerSecond=0 -broker NAME`."
+
+      - alert: CastorSlowSends
+        expr: >-
+          histogram_quantile(0.99,
+          sum by (cluster, node_id, le) (rate(rocketmq_go_put_latency_seconds_bucket[5m]))) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "1% of the sends to {{ $labels.node_id }} take over {{ $value | humanizeDuration }}."
+          description: "Check the disks and the network of the replicas. `castor bundle` collects their logs. The alert ends five minutes after the slow sends."
 
       - alert: CastorDefinitionsUnchecked
         expr: rocketmq_go_definitions_unchecked > 0
@@ -247,7 +273,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} may have missed changes of users and topics. See castor status."
-          description: "Start the other broker groups. `castor host list` shows what each host runs."
+          description: "Start the other broker groups. `castor status` names them, and says how to forget a lost one."
 
       - alert: CastorDefinitionConflict
         expr: rocketmq_go_definition_conflicts > 0
@@ -262,7 +288,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} and {{ $labels.other_group }} have the histories of two clusters."
-          description: "Stop the broker group that is in the wrong cluster, or run `castor admin joinCluster -b NAME -t OTHER` for it."
+          description: "If NAME is the newcomer, stop it and correct its namesrvAddr, or let it join with `castor admin joinCluster -b NAME -t OTHER`."
 
       - alert: CastorSecondHistory
         expr: >-
@@ -272,7 +298,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has met a second history, whose messages may lie there: {{ $labels.other }}."
-          description: "Save the data folders at those addresses, also one that a mounted disk hides. If the right broker group is refused, run `castor admin assignBrokerName -b NAME -a ADDRESS`. Then run `castor admin dismissConflicts`."
+          description: "Stop the servers of the wrong history, and save their data folders, also one that a mounted disk hides. If ADDRESS has the right history, run `castor admin assignBrokerName -b NAME -a ADDRESS`. Then run `castor admin dismissConflicts`."
 
       - alert: CastorTwinReplica
         expr: rocketmq_controller_twin_replicas > 0 or rocketmq_namesrv_twin_replicas > 0
@@ -280,32 +306,6 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has met two brokers that claim to be one replica: {{ $labels.other }}."
           description: "Stop the copy. Then run `castor admin dismissConflicts`."
-
-      - alert: CastorColdRetentionDiffers
-        expr: rocketmq_go_cold_store_settings_conflict > 0
-        for: 15m
-        labels: {severity: warning}
-        annotations:
-          summary: "The retention of cold storage on {{ $labels.instance }} is not its broker group's."
-          description: "Give all replicas the same retention of cold storage. `castor config get` shows their settings."
-
-      - alert: CastorColdStorageBehind
-        expr: rocketmq_go_cold_store_backlog_bytes > 0
-        for: 15m
-        labels: {severity: warning}
-        annotations:
-          summary: "Segments of {{ $labels.instance }} wait for their upload and cannot be deleted."
-          description: "Check the bucket and the network. `castor cold list -config FILE -check` reads the objects."
-
-      - alert: CastorSlowSends
-        expr: >-
-          histogram_quantile(0.99,
-          sum by (cluster, node_id, le) (rate(rocketmq_go_put_latency_seconds_bucket[5m]))) > 1
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: "1% of the sends to {{ $labels.node_id }} take over {{ $value | humanizeDuration }}."
-          description: "Check the disks and the network of the replicas. `castor doctor -address ADDRESS` checks a broker."
 
   - name: castor-consumers
     rules:
@@ -343,7 +343,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumer_group }} has missed messages of {{ $labels.topic }}. Run castor missed list."
-          description: "List the messages with `castor missed list GROUP`, and then run `castor missed dismiss GROUP`. If the consumer group is no longer used, run `castor consumer delete GROUP`. If it no longer reads the topic, run `castor consumer unsubscribe GROUP -topic TOPIC`. If this is intended, run `castor consumer update GROUP -attribute alerts.missed=false`."
+          description: "List the messages with `castor missed list GROUP`. If a member's filter has skipped them, deliver them with `castor missed resend GROUP`. Otherwise accept the loss with `castor missed dismiss GROUP`. If the consumer group is no longer used, run `castor consumer delete GROUP`. If it no longer reads the topic, run `castor consumer unsubscribe GROUP -topic TOPIC`. If this is intended, run `castor consumer update GROUP -attribute alerts.missed=false`."
 
       - alert: CastorMessagesExpiring
         expr: >-
@@ -353,7 +353,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Messages of {{ $labels.topic }} that {{ $labels.consumer_group }} has not read will expire soon."
-          description: "Start or add consumers, resend or dismiss dead letters, or raise the retention that `castor topic show TOPIC` prints. If the consumer group is no longer used, run `castor consumer delete GROUP`. If it no longer reads the topic, run `castor consumer unsubscribe GROUP -topic TOPIC`. If this is intended, run `castor consumer update GROUP -attribute alerts.expiring=false`."
+          description: "Start or add consumers, or resend or dismiss dead letters. To gain time, run `castor config set fileReservedTime=HOURS`. With cold storage, or if `castor topic show TOPIC` lists reserve.time, run `castor topic update TOPIC -retention TIME` instead. If the consumer group is no longer used, run `castor consumer delete GROUP`. If it no longer reads the topic, run `castor consumer unsubscribe GROUP -topic TOPIC`. If this is intended, run `castor consumer update GROUP -attribute alerts.expiring=false`."
 
       - alert: CastorQueuesUnreadable
         expr: >-
@@ -375,7 +375,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Members of {{ $labels.consumer_group }} filter {{ or $labels.topic `topics` }} differently{{ with $labels.client_ids }}, so these get nothing or skip messages: {{ . }}{{ end }}."
-          description: "Give all members one filter, or each application its own group. `castor consumer update GROUP -attribute member.protection=false` gives every member queues, as on Apache RocketMQ. If this is intended, run `castor consumer update GROUP -attribute alerts.subscriptions=false`."
+          description: "Give all members one filter, or each application its own group. `castor consumer show GROUP` lists their filters. If this is intended, run `castor consumer update GROUP -attribute alerts.subscriptions=false`."
 
       - alert: CastorClientIDShared
         expr: >-
@@ -394,7 +394,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumer_group }} reads the FIFO topic {{ $labels.topic }} without order."
-          description: "Run `castor consumer update GROUP -ordered`. If this is intended, run `castor consumer update GROUP -attribute alerts.order=false`."
+          description: "For gRPC clients, run `castor consumer update GROUP -ordered`. A remoting client must ask for order itself. The alert ends with the next message that is popped in order. If this is intended, run `castor consumer update GROUP -attribute alerts.order=false`."
 
       # A series begins with the first failure, which increase() alone would miss.
       - alert: CastorFilterFails
@@ -408,7 +408,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The filter of {{ $labels.consumer_group }} cannot be evaluated for messages of {{ $labels.topic }}."
-          description: "Run `castor find KEY -group GROUP` for such a message, which shows the value that is no number. Correct the producer or the filter. If this is intended, run `castor consumer update GROUP -attribute alerts.filter=false`."
+          description: "`castor consume TOPIC -where FILTER` warns of such messages, and `castor find ID -group GROUP` shows the value that is no number. Correct the producer or the filter, and send them again. If this is intended, run `castor consumer update GROUP -attribute alerts.filter=false`."
 
       # The broker has waited for 2 minutes before the series begins.
       - alert: CastorConsumerFailing
@@ -444,14 +444,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Unread messages of {{ $labels.consumer_group }} in {{ $labels.topic }} are filling their share."
-          description: "Start or repair that consumer group, and resend or dismiss its dead letters. If it no longer reads the topic, run `castor consumer unsubscribe GROUP -topic TOPIC`. If the topic names it, name the others with `castor topic update TOPIC -keep-for GROUP`. A topic without a group keeps all, until `castor topic update TOPIC -keep-unread=false`."
+          description: "Start or repair GROUP, and resend or dismiss its dead letters. If it no longer reads the topic, run `castor consumer unsubscribe READER -topic TOPIC`. To keep messages only for the other named groups, run `castor topic update TOPIC -keep-for OTHER_GROUPS`. If no group will read them, run `castor topic update UNREAD_TOPIC -keep-unread=false`."
 
       - alert: CastorDeletionPending
         expr: sum by (cluster, consumer_group, from) (rocketmq_go_deletion_pending_messages) > 0
         labels: {severity: critical}
         annotations:
           summary: "A setting deletes unread messages of {{ $labels.consumer_group }} from {{ $labels.from }} on."
-          description: "To keep them, find the former value with `castor history`, and set it with `castor config set SETTING=VALUE` or `castor topic update TOPIC`. To free the disk now, run `castor admin deleteExpiredCommitLog`."
+          description: "To keep them, find the former value with `castor history`, and set it with `castor config set SETTING=VALUE`, or for attributes.NAME with `castor topic update TOPIC -attribute NAME=VALUE`. To free the disk now, run `castor admin deleteExpiredCommitLog`."
 
       - alert: CastorCompactedTopicFull
         expr: max by (topic) (rocketmq_go_compacted_used_ratio) > 0.8
@@ -469,21 +469,21 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.topic }} has a transaction that is undecided after {{ $value | humanizeDuration }}."
-          description: "Start the transaction's producer, or repair the producer's check. `castor find KEY -topic TOPIC` names its producer group."
+          description: "Start the transaction's producer, or repair the producer's check. The oldest open one is from the producer group PRODUCER. `castor find ID -topic TOPIC` shows it."
 
       - alert: CastorTransactionsDiscarded
         expr: sum by (cluster, topic) (rocketmq_go_discarded_transactions) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.topic }} has {{ $value }} transactions that were discarded after their last check."
-          description: "Repair the producer's check, and run `castor admin resumeCheckHalfMessage -i ID` before the log's retention deletes the discarded messages."
+          description: "Repair the producer's check, and run `castor admin resumeCheckHalfMessage -t TOPIC` before the log's retention deletes the discarded messages."
 
       - alert: CastorMetricsIncomplete
         expr: increase(rocketmq_go_metrics_dropped_series_total[10m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has too many topics or consumer groups to report on all of them."
-          description: "Delete unused topics and consumer groups. `castor topic list` and `castor consumer list` show their use."
+          description: "Find the unused ones with `castor topic list` and `castor consumer list`, and run `castor topic delete TOPIC` or `castor consumer delete GROUP`. The alert ends 10 minutes later."
 
   - name: castor-mirror
     rules:
@@ -493,7 +493,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The mirror {{ $labels.instance }} cannot copy some queues. Run castor mirror status."
-          description: "Run `castor mirror status -from OLD:9876 -to NEW:9876 -topics NAMES`, and remove the cause that it names."
+          description: "With the mirror's environment, run `castor mirror status -from SOURCE -to TARGET -topics TOPICS`, and remove the cause that it names."
 
       - alert: CastorMirrorLagging
         expr: rocketmq_go_mirror_lag_seconds > 600
@@ -501,7 +501,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The mirror of {{ $labels.topic }} is {{ $value | humanizeDuration }} behind."
-          description: "Run `castor mirror status -from OLD:9876 -to NEW:9876 -topics NAMES`, and check the link between the clusters."
+          description: "With the mirror's environment, run `castor mirror status -from SOURCE -to TARGET -topics TOPIC`, and check the link between the clusters."
 
       # The second part is for a server that has missed the 0 with which the series begins.
       - alert: CastorMirrorLostMessages
@@ -512,4 +512,4 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Messages of {{ $labels.topic }} expired before they were copied. Run castor mirror status."
-          description: "Run `castor mirror status -from OLD:9876 -to NEW:9876 -topics NAMES`, which counts them. Send them again, and raise the retention of the source."
+          description: "With the mirror's environment, run `castor mirror status -from SOURCE -to TARGET -topics TOPIC`, which counts them. Send them again, and raise the retention of the source. The alert ends after an hour."

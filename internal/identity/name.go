@@ -41,6 +41,8 @@ type Stranger struct {
 	History
 	// Returned means that it has owned the name before.
 	Returned bool `json:"returned,omitempty"`
+	// RuledOut means that an operator has assigned the name to another history, which no wait overrides.
+	RuledOut bool `json:"ruledOut,omitempty"`
 	// doubtedSince is the time of its first claim, until the owner is known to have lived after that.
 	doubtedSince time.Time
 }
@@ -108,7 +110,7 @@ func (n *Name) Claim(c Claim, owner Presence, now time.Time) (met []History) {
 func (n *Name) claimAgain(i int, c Claim, owner Presence, now time.Time) (met []History) {
 	n.Strangers = slices.Clone(n.Strangers)
 	s := &n.Strangers[i]
-	if !owner.Living && !c.Slave {
+	if !owner.Living && !c.Slave && !s.RuledOut {
 		if !n.Wait.Lasts(now) {
 			n.Wait.first = now
 		}
@@ -175,7 +177,7 @@ func (n *Name) Assign(addr string) bool {
 		n.Strangers = remember(n.Strangers, Stranger{History: h})
 	}
 	for i := range n.Strangers {
-		n.Strangers[i] = Stranger{History: n.Strangers[i].History}
+		n.Strangers[i] = Stranger{History: n.Strangers[i].History, RuledOut: true}
 	}
 	n.Former = nil
 	return true

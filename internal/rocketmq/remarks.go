@@ -25,3 +25,8 @@ func RefusesOptionalAttribute(err error, change string) bool {
 
 // BlamesDisk reports whether a refusal names the broker's disk as its cause.
 func BlamesDisk(err error) bool { return strings.Contains(err.Error(), "disk") }
+
+// IsDecided reports whether a check cannot be resumed, because the transaction has been committed or rolled back.
+func IsDecided(err error) bool {
+	return strings.Contains(err.Error(), "no open or discarded transaction")
+}

@@ -92,7 +92,7 @@ func (c *Client) ResumeChecks(ctx context.Context, topic string) (int, error) {
 		err := c.resume(ctx, m)
 		if err == nil {
 			resumed[m.ID()] = true
-		} else if strings.Contains(err.Error(), "no open or discarded transaction") { // It was decided since.
+		} else if rocketmq.IsDecided(err) {
 			return nil
 		}
 		return err

@@ -96,11 +96,12 @@ var (
 	idle = reason(Idle, "Idle", "")
 
 	// These only qualify the other findings, so they come last.
-	resetKept = reason(Idle, "Note", "A reset of %s applies when a consumer starts.")
-	skipHint  = reason(Idle, "Note", "To make a dead letter of the message at which a queue is stuck, and go on: %s")
-	unmatched = reason(Idle, "Note", "On a broker group, the filter has matched none of the last %s messages of %s.")
-	absent    = reason(Idle, "Note", "The figures leave out %s, which is down or has been removed.")
-	beside    = reason(Idle, "Note", "Rates, scheduled retries and missed messages are not counted on %s.")
+	resetIgnored = reason(Idle, "Note", IgnoredReset)
+	resetKept    = reason(Idle, "Note", "A reset of %s applies when a consumer starts.")
+	skipHint     = reason(Idle, "Note", "To make a dead letter of the message at which a queue is stuck, and go on: %s")
+	unmatched    = reason(Idle, "Note", "On a broker group, the filter has matched none of the last %s messages of %s.")
+	absent       = reason(Idle, "Note", "The figures leave out %s, which is down or has been removed.")
+	beside       = reason(Idle, "Note", "Rates, scheduled retries and missed messages are not counted on %s.")
 )
 
 // Finding is a reason with the figures and names of one group.
@@ -153,7 +154,8 @@ func (g *Group) Diagnose() []Finding {
 	explained := len(list) > 0
 	list.addIf(g.Disagree, disagree)
 	list.addIf(g.Failing > 0, allFail, g.Failing)
-	awaiting := NameQueues(g.awaitingReset())
+	pending, ignoring := g.unfollowedResets()
+	awaiting := NameQueues(pending)
 	list.addIf(awaiting != "" && g.Clients > 0, resetting, awaiting)
 	if r := g.Rates; r != nil && r.Failed > 0 && g.Failing == 0 {
 		list.addIf(r.Failed > r.Completed, failing, r.Failed, r.Completed)
@@ -187,6 +189,7 @@ func (g *Group) Diagnose() []Finding {
 	list.addIf(len(list) == 0 && isConsuming, well)
 	list.addIf(len(list) == 0, idle)
 	list.addIf(awaiting != "" && g.Clients == 0, resetKept, awaiting)
+	list.addIf(ignoring != nil, resetIgnored, NameQueues(ignoring))
 	for _, topic := range slices.Sorted(maps.Keys(g.Unmatched)) {
 		list.addIf(true, unmatched, g.Unmatched[topic], topic)
 	}
@@ -196,17 +199,23 @@ func (g *Group) Diagnose() []Finding {
 	return list
 }
 
+// IgnoredReset takes the names of some queues.
+const IgnoredReset = "The consumers of %s have ignored a reset. They keep offsets of their own, so move those."
+
 // maxNamedQueues bounds the queues that the findings of one kind name.
 const maxNamedQueues = 8
 
-// awaitingReset returns the names of the queues whose consumers have not followed a reset.
-func (g *Group) awaitingReset() (names []string) {
+// unfollowedResets names the queues whose consumers have not followed a reset yet, and those that have ignored one.
+func (g *Group) unfollowedResets() (awaiting, ignoring []string) {
+	awaiting = []string{}
 	for _, q := range g.Queues {
 		if q.AwaitsReset {
-			names = append(names, q.name())
+			awaiting = append(awaiting, q.name())
+		} else if q.IgnoresReset {
+			ignoring = append(ignoring, q.name())
 		}
 	}
-	return names
+	return awaiting, ignoring
 }
 
 // NameQueues joins the first names of a list, and counts the others.

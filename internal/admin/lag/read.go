@@ -364,18 +364,19 @@ func describeSubscriptions(info *body.ConsumerRunningInfo) string {
 }
 
 // ReadReset returns the queues of a topic whose consumers have not followed a reset, and whether any consumer is
-// online. The list is nil if a broker does not tell.
+// online. awaiting is nil if a broker does not tell.
 func ReadReset(
 	ctx context.Context, c *adminclient.Client, brokers []adminclient.Broker, group, topic string,
-) (awaiting []string, online bool) {
+) (awaiting, ignoring []string, online bool) {
 	var g Group
 	for _, b := range brokers {
 		list, _ := c.Backlogs(ctx, b.Addr, One(group))
 		if len(list) == 0 || !list[0].TracksResets || b.Static {
-			return nil, false
+			return nil, nil, false
 		}
 		g.add(b, &list[0])
 	}
 	g.Queues = slices.DeleteFunc(g.Queues, func(q Queue) bool { return q.Topic != topic })
-	return append([]string{}, g.awaitingReset()...), g.Clients > 0
+	awaiting, ignoring = g.unfollowedResets()
+	return awaiting, ignoring, g.Clients > 0
 }

@@ -30,17 +30,18 @@ func (w *watched) statusOfTwo(t *testing.T) *Status {
 
 func TestDrainedHostIsNoAlarm(t *testing.T) {
 	const note = "[b3 is drained, and its servers raise no alerts"
+	const end = "; `castor host resume b3` ends the drain]"
 	w := drained()
 	w.info["b3"]["notReady"] = "why"
 	w.says("b3", adminext.LogDamaged, "", "", 1)
 	w.says("b1", adminext.ReplicaSlow, "", "3", 1)
 	s := w.statusOfTwo(t)
-	check.Equal(t, "running", fmt.Sprint(s.AllWell(), s.Groups[0].CanFailOver, s.DrainNotes()), "true true "+note+"]")
+	check.Equal(t, "running", fmt.Sprint(s.AllWell(), s.Groups[0].CanFailOver, s.DrainNotes()), "true true "+note+end)
 
 	w.stopsB3()
 	s = w.statusOfTwo(t)
 	check.Equal(t, "stopped", fmt.Sprint(s.AllWell(), s.Groups[0].CanFailOver, s.DrainNotes()),
-		"true false "+note+"; g cannot fail over until it is back]")
+		"true false "+note+"; g cannot fail over until it is back"+end)
 	check.Equal(t, "the advice", s.Groups[0].Replicas[2].RemoveCommand, "")
 
 	w = newWatched()

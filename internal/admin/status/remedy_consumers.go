@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/usage"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
 )
 
 // operandsTimeout bounds all questions of askOperands to one broker.
@@ -24,16 +25,29 @@ func (s *survey) consumerOperands(c adminext.Condition) operands {
 		}
 	}
 	if c.Name == adminext.QueuesUnreadable {
-		o := operands{"TOPIC": {cmp.Or(c.Detail, c.Subject)}}
-		if c.Queues > 0 { // A broker up to 0.6.0 does not say.
-			o["N"] = []string{strconv.Itoa(c.Queues)}
-		}
-		return o
+		return s.queueOperands(c)
 	}
 	if isOwnTopic(c) {
 		return operands{"TOPIC": nil}
 	}
 	return nil
+}
+
+// queueOperands adds read queues and keeps the write queues, so that no sharding key moves.
+func (s *survey) queueOperands(c adminext.Condition) operands {
+	topic := cmp.Or(c.Detail, c.Subject)
+	read := c.Queues // A broker up to 0.6.0 does not say.
+	write := 0
+	for _, b := range s.brokers {
+		for _, q := range b.queues[topic] {
+			read = max(read, int(q.ReadQueueNums))
+			write = max(write, int(q.WriteQueueNums))
+		}
+	}
+	if c.Queues == 0 || write == 0 {
+		return operands{"TOPIC": {topic}}
+	}
+	return operands{"TOPIC": {topic}, "N": {strconv.Itoa(read)}, "WRITE_QUEUES": {strconv.Itoa(write)}}
 }
 
 // isOwnTopic reports whether a case is about retries or dead letters, from which a consumer group cannot unsubscribe.
@@ -50,6 +64,7 @@ func askOperands(ctx context.Context, client *adminclient.Client, b *brokerRepor
 	ctx, cancel := context.WithTimeout(ctx, operandsTimeout)
 	defer cancel()
 	b.asked = map[adminext.Condition]operands{}
+	b.queues = map[string][]body.QueueData{}
 	broker := []adminclient.Broker{b.Broker}
 	for _, c := range b.alerts.Conditions {
 		switch c.Name {
@@ -61,6 +76,11 @@ func askOperands(ctx context.Context, client *adminclient.Client, b *brokerRepor
 		case adminext.TransactionUndecided:
 			if open, err := client.OpenTransactions(ctx, b.Addr, c.Subject); err == nil && len(open.Messages) > 0 {
 				b.asked[caseOf(c)] = operands{"ID": {open.Messages[0].ID}, "PRODUCER": {open.Messages[0].ProducerGroup}}
+			}
+		case adminext.QueuesUnreadable:
+			topic := cmp.Or(c.Detail, c.Subject)
+			if route, err := client.Route(ctx, topic); err == nil {
+				b.queues[topic] = route.QueueDatas
 			}
 		case adminext.KeptShareFilling:
 			if used, err := client.TopicUsage(ctx, broker, c.Subject); err == nil && used[c.Subject].Kept != nil {

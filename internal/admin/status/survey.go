@@ -83,6 +83,8 @@ type brokerReport struct {
 	knowsDeadLetters bool  // Only masters are asked.
 	unchecked        error // Why the alerts are unknown although the broker answers.
 
+	queues map[string][]body.QueueData // The routes of the topics that have unreadable queues.
+
 	reconciliation    *adminext.Reconciliation // Only masters are asked.
 	reconciliationErr error
 }

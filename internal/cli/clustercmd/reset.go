@@ -289,10 +289,12 @@ func (t *tool) awaitConsumers(ctx context.Context, brokers []adminclient.Broker,
 	show := "castor consumer show " + adminclient.ShellWord(report.Group)
 	for checks := 1; ; checks++ {
 		var online bool
-		report.Waiting, online = lag.ReadReset(ctx, t.client, brokers, report.Group, report.Topic)
+		report.Waiting, report.Ignored, online = lag.ReadReset(ctx, t.client, brokers, report.Group, report.Topic)
 		switch {
 		case report.Waiting == nil:
 			return "Not every broker group tells whether the consumers have followed. Watch their offsets: " + show
+		case report.Ignored != nil:
+			return fmt.Sprintf(lag.IgnoredReset, plain(lag.NameQueues(report.Ignored)))
 		case !online:
 			return "No consumer is online. The reset applies when one starts."
 		case len(report.Waiting) == 0:
@@ -319,6 +321,8 @@ type resetReport struct {
 	Time string `json:"time,omitempty"`
 	// Waiting names the queues whose consumers have not followed yet. It is nil if that is unknown.
 	Waiting []string `json:"waiting"`
+	// Ignored names those whose consumers have gone on at offsets of their own.
+	Ignored []string `json:"ignored,omitempty"`
 }
 
 type queueMove struct {

@@ -1,10 +1,12 @@
 package clustercmd
 
 import (
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -61,5 +63,27 @@ func TestShowMentionsAFilterWithoutMatches(t *testing.T) {
 		d.pullFrom(0)
 		d.commit("a", 20)
 		d.expect("consumer show G", 0, "Keeping up", "none of the last 20 messages of T")
+	})
+}
+
+func TestResetNamesAConsumerThatHasIgnoredIt(t *testing.T) {
+	withConsumerGroup(t, func(d *daily) {
+		says := func(line, words string, want bool) {
+			_, text := d.try(line, "")
+			check.Equal(t, words+" in "+text, strings.Contains(text, words), want)
+		}
+		d.order("a", "m", "x")
+		d.order("a", "m", "x")
+		d.subscribe("c", "CLUSTERING", "TAG", "x")
+		d.pullFrom(0)
+		time.AfterFunc(time.Second, func() {
+			for range 4 {
+				d.pullFrom(0)
+			}
+		})
+		says("consumer reset G -topic T -to latest", "T/a/0 have ignored", true)
+		says("consumer show G", "T/a/0 have ignored", true)
+		says("consumer reset G -topic T -to latest", "still waits", true)
+		says("consumer show G", "have ignored", false)
 	})
 }

@@ -129,4 +129,6 @@ type QueueBacklog struct {
 	StillMs  int64  `json:"stillMs"` // For how long there has been lag at this Offset.
 	// AwaitsReset is set while no consumer has followed a reset to Offset.
 	AwaitsReset bool `json:"awaitsReset,omitempty"`
+	// IgnoresReset is set if the consumer has lately gone on at offsets of its own, which has ended a reset.
+	IgnoresReset bool `json:"ignoresReset,omitempty"`
 }

@@ -109,7 +109,8 @@ var consumers = []Rule{
 		Summed:       true,
 		Exempts:      true,
 		Meaning:      "Unread messages lie beyond the read queues of their topic, whoever reads it.",
-		Remedy:       "Bring the queues back with `castor topic update TOPIC -queues N` until they are consumed.",
+		Remedy: "Let consumers read those queues with `castor topic update TOPIC -queues N -write-queues " +
+			"WRITE_QUEUES`.",
 	},
 	{
 		Name:      adminext.SubscriptionsDiffer,

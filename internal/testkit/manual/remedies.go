@@ -13,7 +13,8 @@ import (
 // for a remedy that has no command of castor.
 func Remedies(t testing.TB) (commands []Command) {
 	t.Helper()
-	samples := strings.NewReplacer("-retention TIME", "-retention 7d", "-attribute NAME=VALUE", "-attribute keep.for=g")
+	samples := strings.NewReplacer("-retention TIME", "-retention 7d", "-attribute NAME=VALUE", "-attribute keep.for=g",
+		"WRITE_QUEUES", "1")
 	for _, r := range alertrule.All() {
 		for _, text := range []string{r.Remedy, cmp.Or(r.OfflineRemedy, r.Remedy), r.Advice(), r.ForPods().Remedy} {
 			text = samples.Replace(text)

@@ -4,7 +4,7 @@ import socket
 
 from tests.cluster.drills.cluster import Site
 from tests.cluster.drills.neighbors import SECOND, begin, carries, name_servers, second_group, start, store
-from tests.cluster.drills.table import drill
+from tests.cluster.drills.table import drill, drill_in_test
 from tests.lib import frames
 from tests.lib.checks import check, expect
 from tests.lib.servers import Server
@@ -97,7 +97,7 @@ def take_back(site: Site, broker: Server) -> None:
     store(site.app(), "Payments", "meanwhile")
 
 
-@drill("no queue takes the sends of", "has not closed its queues of", "consumer groups may skip messages of")
+@drill("no queue takes the sends of", "has not closed its queues of")
 def the_target_fails_after_a_move(site: Site) -> None:
     broker = with_payments(site)
     site.shell(f"castor topic move Payments -to {SECOND} -yes -route-wait 1s && castor consumer create billing")
@@ -107,9 +107,13 @@ def the_target_fails_after_a_move(site: Site) -> None:
     take_back(site, broker)
     unclosed = site.finding("has not closed its queues of")
     start(broker)
-    site.finding("consumer groups may skip messages of").run("castor topic move", "-yes")
+    site.all_is_well()  # Castor closes the queues by itself.
     unclosed.run("castor topic move", "-yes")
     expect(set(site.castor("consume", "Payments", "-group", "billing").split()), {"left", "meanwhile"}, "the messages")
+
+
+# Broker groups of Castor share their consumer groups, so only a way back to Apache RocketMQ can miss one.
+drill_in_test("consumer groups may skip messages of", file="tests/clients/migration/failures.py", test="closed_queues")
 
 
 @drill("has not closed its queues of", "CastorGroupRefusesSends")

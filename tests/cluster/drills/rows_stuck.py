@@ -2,7 +2,6 @@
 
 import json
 import re
-import time
 
 from tests.cluster.drills import shop
 from tests.cluster.drills.clients import GROUP, TOPIC, Consumer, Link, define, produce, records
@@ -13,6 +12,7 @@ from tests.lib.checks import check, until
 from tests.lib.clusters import BROKER_NAME, CLUSTER_NAME
 
 LOCK_QUEUES = 41
+PAID = {"TAGS": "Paid"}
 
 
 @drill("CastorQueuesUnreadable")
@@ -26,6 +26,15 @@ def a_script_adds_only_write_queues(site: Site) -> None:
         site.all_is_well()
 
 
+@drill("CastorQueuesUnreadable")
+def a_fifo_topic_is_shrunk_too_early(site: Site) -> None:
+    site.shell(f"castor topic create {TOPIC} -queues 4 -type FIFO")
+    until("a send", lambda: shop.send(site.app(), TOPIC, b"order 3.", 3, __SHARDINGKEY="customer").ok)
+    site.shell(f"castor topic update {TOPIC} -queues 2 -force -yes")
+    site.finding().run("castor topic update", "-yes")
+    check("order 3." in site.shell(f"castor consume {TOPIC}"), "the message is missing")
+
+
 class Retrying(Consumer):
     """Sends each message back for a retry, until its mode is works."""
 
@@ -33,7 +42,9 @@ class Retrying(Consumer):
         if self.mode == "works":
             return super().read(link, topic)
         offset = self.offsets.get(topic, 0)
-        pulled = link.call(frames.PULL, **shop.pull_fields(self.group, topic, offset))
+        link.call(frames.COMMIT_OFFSET, consumerGroup=self.group, topic=topic, queueId=0, commitOffset=offset)
+        fields = shop.pull_fields(self.group, topic, offset)
+        pulled = link.call(frames.PULL, **fields | {"subscription": self.filters[topic][1]})
         for _, position in records(pulled.body):
             link.call(frames.SEND_BACK, group=self.group, offset=position, delayLevel=0, originTopic=TOPIC)
         self.offsets[topic] = int(pulled.fields.get("nextBeginOffset", offset))
@@ -42,15 +53,20 @@ class Retrying(Consumer):
 @drill("CastorConsumerFailing")
 def a_consumers_database_is_down(site: Site) -> None:
     define(site)
-    consumer, sent = Retrying(site, mode="fails").begin(), set[int]()
-    for _ in range(10):
-        sent |= produce(site, 5)
-        time.sleep(2)
+    site.balancer.avoid(site.master().ip)
+    consumer, sent = Retrying(site, mode="fails", tags="Paid").begin(), set[int]()
+
+    def is_reported() -> bool:
+        sent.update(produce(site, 5, properties=PAID))
+        produce(site, 5, properties={"TAGS": "Sent"})  # What its filter rejects at a follower is no success.
+        return "CastorConsumerFailing" in site.await_status("")
+
+    until("the alert", is_reported, pause=2)
     finding = site.finding()
     check(consumer.name in finding.run("castor consumer show"), "the consumer is not named")
     finding.says("Repair the consumer")
     consumer.mode = "works"
-    consumer.gets(sent | produce(site, 10))
+    consumer.gets(sent | produce(site, 30, properties=PAID))
 
 
 class Orderly(Consumer):

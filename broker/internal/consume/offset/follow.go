@@ -24,6 +24,8 @@ const (
 	// maxTellings is how often pulls are sent to a target. A consumer that still pulls elsewhere keeps its own
 	// offsets, and would otherwise never receive a message again.
 	maxTellings = 3
+	// ignoredMemory is for how long the tools then say so.
+	ignoredMemory = time.Hour
 	// pullPatience covers the longest poll of a client.
 	pullPatience = 20 * time.Second
 	// replayGuard is for how long after a replay a commit must not be ahead of the pulls. It is bounded
@@ -42,6 +44,8 @@ type following struct {
 	sent      bool
 	// arrived means that pulls are served again, and ended that the end of the reset is in the log.
 	arrived, ended bool
+	// ignoredAt is when the master has given the reset up. Only such an entry outlasts its reset.
+	ignoredAt time.Time
 }
 
 // followingLocked returns nil unless the applied state has a pending reset.
@@ -63,6 +67,7 @@ func (s *Service) followingLocked(k Key) *following {
 // no other replica can end a reset. Without a pending reset, Redirect does not allocate.
 func (s *Service) Redirect(k Key, offset, unfinished int64) (target int64, moved bool) {
 	arrives := false
+	isBroadcast := s.ResetPending(k) && s.Members != nil && s.Members.Broadcasts(k.Group)
 	s.updateFollowing(k, func(f *following) {
 		// A consumer that is at the target by chance may be stuck at an earlier message, which it drops when told.
 		holdsNothing := unfinished == f.target || f.target == 0
@@ -74,12 +79,16 @@ func (s *Service) Redirect(k Key, offset, unfinished int64) (target int64, moved
 		case follows || f.tellings == maxTellings:
 			f.arrived = true
 			arrives = true
+			if !follows {
+				f.ignoredAt = s.Clock.Now()
+			}
 		default:
 			f.tellings++
 			target = f.target
 			moved = true
 			// The reset of a static topic can lead to another broker group, so no pull may come from the target.
-			f.arrived = s.Meta.QueueMapping(k.Topic) != nil
+			// Each member of a broadcast has offsets of its own, so the next pull may be another's.
+			f.arrived = s.Meta.QueueMapping(k.Topic) != nil || isBroadcast
 		}
 	})
 	if arrives {
@@ -114,7 +123,7 @@ func (s *Service) updateFollowing(k Key, update func(*following)) {
 		s.resetMu.Lock()
 		defer s.resetMu.Unlock()
 		f.ended = false
-		if err == nil && s.followings[own] == f {
+		if err == nil && s.followings[own] == f && f.ignoredAt.IsZero() {
 			delete(s.followings, own)
 		}
 	})
@@ -137,6 +146,14 @@ func (s *Service) ResetPending(k Key) bool {
 	f := s.followings[k]
 	hasEnded := f != nil && f.ended && f.target == target
 	return pending && !hasEnded
+}
+
+// ResetIgnored reports whether the consumer of a queue has lately gone on elsewhere, although it was told of a reset.
+func (s *Service) ResetIgnored(k Key) bool {
+	s.resetMu.Lock()
+	defer s.resetMu.Unlock()
+	f := s.followings[k]
+	return f != nil && s.Clock.Now().Sub(f.ignoredAt) < ignoredMemory
 }
 
 // remind sends pending resets to a push consumer that goes on committing its old offset without a pull. Each
@@ -188,7 +205,7 @@ func (s *Service) isStale(k Key, offset int64) bool {
 	if n.Undone {
 		m.Old, m.New = m.New, m.Old
 	}
-	undoesSkip := isBehind && m.Old <= m.New
+	undoesSkip := isBehind && m.Old <= offset
 	undoesReplay := isAhead && m.Old > m.New && s.Clock.NowMs()-n.TimeMs < replayGuard.Milliseconds()
 	undoes := undoesSkip || undoesReplay
 	return isMaster && moved && stored == m.New && undoes && s.Members.MayHaveMembers(k.Group)

@@ -64,6 +64,8 @@ type Deps struct {
 	FirstKept func(topic string) map[int32]int64
 	// Used is told of every pull and commit, or is nil.
 	Used func(Key)
+	// Rejected counts the messages that a filter has excluded at a follower.
+	Rejected func(group, topic string, messages int64)
 	// Wake resumes the pulls that wait on a queue, or is nil.
 	Wake func(*queue.Queue)
 	// Level returns the format level of the store. If it is nil, resets cannot be undone.
@@ -74,6 +76,7 @@ type Deps struct {
 type Members interface {
 	StartsFrom(group string) body.ConsumeFromWhere
 	Pushes(group string) bool
+	Broadcasts(group string) bool
 	HasLeft(group, topic string) bool
 	LastSubscription(group, topic string) state.Subscription
 	MayHaveMembers(group string) bool

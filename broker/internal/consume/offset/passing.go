@@ -27,6 +27,8 @@ type reading struct {
 	first, end int64
 	// lowest is the lowest offset that this replica was asked for since the last move, if hasLowest is set.
 	lowest int64
+	// rejected counts what the filter has excluded since the last report to the master.
+	rejected int64
 	// endAtLastSave is end at the last saveReadings. restored is set from restoreReadings until the
 	// next pull.
 	endAtLastSave int64
@@ -43,6 +45,7 @@ type reading struct {
 // Pulled describes a pull that is answered.
 type Pulled struct {
 	Offset, Next int64
+	Rejected     int64 // The messages between them that the filter has excluded.
 	// Min is the start of the queue. Moved means that a reset has set Next.
 	Min   int64
 	Moved bool
@@ -105,6 +108,7 @@ func (s *Service) RecordPull(k Key, p Pulled) {
 	from, jumped := r.add(p)
 	jumped = jumped && s.seesAllPulls(r, p.Member)
 	r.member = p.Member
+	r.rejected += p.Rejected
 	r.restored = false
 	s.noteRecentLocked(r)
 	if r.end != oldEnd && !r.unsaved && s.readings.get(k) == r {

@@ -24,6 +24,7 @@ const (
 type Served struct {
 	Key
 	First, End int64
+	Rejected   int64 `json:",omitempty"` // Since the last report. The master would take them for successes.
 }
 
 // noteRecentLocked marks a reading that has just been pulled.
@@ -41,8 +42,9 @@ func (s *Service) takeServed(wanted, all bool) (list []Served) {
 	s.recent = slices.DeleteFunc(s.recent, func(r *reading) bool {
 		isDue := all || r.roundsLeft == recentRounds
 		if wanted && isDue && s.readings.get(r.key) == r {
-			list = append(list, Served{r.key, r.first, min(r.end, r.next)})
+			list = append(list, Served{r.key, r.first, min(r.end, r.next), r.rejected})
 		}
+		r.rejected = 0
 		r.roundsLeft--
 		return r.roundsLeft == 0
 	})
@@ -76,6 +78,9 @@ func (s *Service) AddServed(list []Served) {
 		exists := s.Meta.Topic(r.Topic) != nil && s.Meta.Group(r.Group) != nil
 		if exists && 0 <= r.First && r.First <= r.End && r.End <= end && !s.ResetPending(r.Key) {
 			s.extend(r)
+			if r.Rejected > 0 {
+				s.Rejected(r.Group, r.Topic, r.Rejected)
+			}
 		}
 	}
 }

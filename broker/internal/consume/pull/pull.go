@@ -82,6 +82,7 @@ type read struct {
 	offset      int64
 	unfinished  int64 // the first offset that the consumer has not consumed, as far as the pull tells
 	committed   int64 // the offset that the pull commits, or -1
+	rejected    int64 // the messages that the filter has excluded since the last recordPull
 	maxMessages int32
 	filter      store.Filter
 	own         *session.Subscription
@@ -120,7 +121,8 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 	buf := getScratch()
 	defer scratchPool.Put(buf)
 	// A follower passes a pull on while a reset is pending, and must not be kept waiting for the answer.
-	mayHold := req.Hold && !s.Offsets.ResetPending(r.key)
+	mayEndReset := s.Offsets.ResetPending(r.key) && s.Journal.Writable() != nil
+	mayHold := req.Hold && !mayEndReset
 	target, moved := s.Offsets.Redirect(r.key, r.offset, r.committed)
 	if !moved {
 		target, moved, err = s.Offsets.Outdated(r.key, r.offset)
@@ -209,7 +211,9 @@ func (s *Service) fillResult(r *read, buf *scratch) {
 	s.Stats.FilterFailed(r.key.Group, r.key.Topic, buf.tally.Failed)
 	plan := &buf.plan
 	if plan.Status == store.Found || plan.Status == store.NoMatchedMessage {
-		s.Stats.Rejected(r.key.Group, r.key.Topic, plan.Next-max(r.offset, plan.Min)-int64(plan.Count))
+		rejected := plan.Next - max(r.offset, plan.Min) - int64(plan.Count)
+		r.rejected += rejected
+		s.Stats.Rejected(r.key.Group, r.key.Topic, rejected)
 	}
 	buf.result = brokerapi.PullResult{
 		Code: responseCode(plan.Status, r.offset), Remark: plan.Status.String(),
@@ -238,9 +242,10 @@ func (s *Service) complete(r *read, buf *scratch, done completion) {
 
 func (s *Service) recordPull(r *read, result *brokerapi.PullResult) {
 	s.Offsets.RecordPull(r.key, offset.Pulled{
-		Offset: r.offset, Next: result.NextOffset, Min: result.MinOffset, Member: r.member,
+		Offset: r.offset, Next: result.NextOffset, Min: result.MinOffset, Member: r.member, Rejected: r.rejected,
 		Moved: result.Code == code.PullOffsetMoved && result.Remark != store.OffsetTooSmall.String(),
 	})
+	r.rejected = 0
 }
 
 func responseCode(status store.Status, requested int64) code.Response {

@@ -184,8 +184,9 @@ func (c *Catalog) conform(f *definition.Family, t *body.TopicConfig) (*body.Topi
 	want, _ := decodeTopic(head)
 	have := topicDefinition{t.Attributes, c.QueueMapping(t.TopicName) != nil}
 	if have.kind() != want.kind() && c.holders(f) != nil {
-		return nil, fmt.Errorf("the topic is %s here, and %s for the cluster; save the output of "+
-			"`castor consume '%s' -json`, run `castor topic delete '%[3]s'`, and create it again",
+		return nil, fmt.Errorf("the topic is %s here, and %s for the cluster; stop its producers, let its "+
+			"consumers finish, save the output of `castor consume '%s' -json`, remove all its messages, timers and "+
+			"offsets from every broker group with `castor topic delete '%[3]s'`, and create it again",
 			have.kind(), want.kind(), t.TopicName)
 	}
 	if !head.Decided() || have.kind() != want.kind() || maps.Equal(have.Attributes, want.Attributes) {

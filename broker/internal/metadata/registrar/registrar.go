@@ -168,7 +168,7 @@ func (r *Registrar) Registered(addr string) bool { return r.server(addr).accepte
 // Refusal returns an error while no name server routes clients to the broker, and one has refused to. Name servers
 // that are merely down or busy cause none, because clients keep their routes then.
 func (r *Registrar) Refusal() (err error) {
-	lasting := []code.Response{code.ControllerFencedMasterEpoch, code.InvalidParameter, code.NoPermission}
+	lasting := []code.Response{code.ControllerFencedMasterEpoch, code.InvalidParameter}
 	for _, addr := range r.NameServers() {
 		if r.Registered(addr) {
 			return nil

@@ -51,6 +51,8 @@ type Service struct {
 	LastResetMs func(group, topic string) int64
 	// ResetPending reports whether no consumer has followed the last reset of a queue.
 	ResetPending func(brokerapi.GroupQueue) bool
+	// ResetIgnored reports whether its consumer has gone on elsewhere instead.
+	ResetIgnored func(brokerapi.GroupQueue) bool
 
 	mu     sync.Mutex
 	epoch  time.Time // Times are measured from here, so that a step of the clock changes no rate.
@@ -184,6 +186,7 @@ func (s *Service) markResets(group string, run session.Run, positions []position
 		p := &positions[i]
 		k := brokerapi.GroupQueue{Group: group, Topic: p.Topic, QueueID: p.ID}
 		p.AwaitsReset = !run.Pops && !p.Unsubscribed && s.ResetPending(k)
+		p.IgnoresReset = s.ResetIgnored(k)
 	}
 }
 
@@ -327,7 +330,9 @@ func (g *group) count(nowMs int64, topics []topicEnds, counters outcomes) {
 	added := counters.since(g.outcomes)
 	g.failed += added.failed
 	g.completed += g.uncompleted.deduct(added.failed, passed, left)
-	g.streak.add(nowMs, added, g.unsuccessful.deduct(added.failed+added.rejected, passed, left), left+delayed > 0)
+	// The counters can be newer than a shared survey, so their messages may show only in the next one.
+	unsuccessful := added.failed + added.rejected
+	g.streak.add(nowMs, added, g.unsuccessful.deduct(unsuccessful, passed, left+unsuccessful), left+delayed > 0)
 	g.topics = topics
 	g.outcomes = counters
 }

@@ -211,6 +211,11 @@ func (s *Recorder) Rejected(group, topic string, messages int64) {
 	}
 }
 
+// RejectedElsewhere counts such messages of another replica, whose deliveries are unknown here.
+func (s *Recorder) RejectedElsewhere(group, topic string, messages int64) {
+	s.consumption(group, topic).rejected.Add(messages)
+}
+
 // Unmatched returns the number of messages that were Rejected since the last delivery.
 func (s *Recorder) Unmatched(group, topic string) int64 {
 	if row := s.groups.get(groupTopic{group, topic}); row != nil {
