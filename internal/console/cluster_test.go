@@ -48,5 +48,6 @@ func TestDrainedHostsAreShown(t *testing.T) {
 	r := requestFor("/")
 	r.addVerdict(&status.Status{Healthy: true, DrainedHosts: []string{"mq3"}})
 	check.Equal(t, "notices", fmt.Sprint(r.Notices[0].Tone, " ", r.Notices[1]),
-		"good {neutral A host is drained. mq3 is drained, and its servers raise no alerts}")
+		"good {neutral A host is drained. mq3 is drained, and its servers raise no alerts; start it if it is stopped, "+
+			"and `castor host resume mq3` ends the drain}")
 }

@@ -66,7 +66,7 @@ func diskState(s *brokerState, used float64) cell {
 	switch {
 	case len(s.FailedFolders) > 0:
 		return badge(bad, "A folder has failed")
-	case percent > s.Config.Float("diskSpaceWarningLevelRatio"):
+	case percent > s.Config.Float("diskSpaceWarningLevelRatio"), s.RefusesForSpace():
 		return badge(bad, "Refuses sends")
 	case percent > s.Config.Float("diskSpaceCleanForciblyRatio") && s.Config["cleanFileForciblyEnable"] != "false":
 		return badge(bad, "Deletes early")

@@ -214,6 +214,9 @@ func TestDiskState(t *testing.T) {
 	} {
 		check.Equal(t, fmt.Sprint("state at ", used), diskState(s, used).Label, want)
 	}
+	refusing := *s
+	refusing.SendRefusal = "store: disk full"
+	check.Equal(t, "state on the way down", diskState(&refusing, 0.87).Label, "Refuses sends")
 	check.Equal(t, "state without limits", diskState(&brokerState{}, 0.1).Label, "Unknown")
 	for key, want := range map[string]label{
 		"retentionHeld": "Retention is held up", "commitLogFailed_/a": "A folder has failed",

@@ -30,3 +30,6 @@ func BlamesDisk(err error) bool { return strings.Contains(err.Error(), "disk") }
 func IsDecided(err error) bool {
 	return strings.Contains(err.Error(), "no open or discarded transaction")
 }
+
+// SaysDiskFull reports whether the refusal in a broker's status is that of a full disk.
+func SaysDiskFull(refusal string) bool { return strings.Contains(refusal, "disk full") }

@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/cluster/discovery"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -213,3 +214,6 @@ func ServerVersion(castor string) string {
 	}
 	return "Castor " + castor
 }
+
+// RefusesForSpace reports whether the broker refuses sends until its disk has room again.
+func (b BrokerState) RefusesForSpace() bool { return rocketmq.SaysDiskFull(b.SendRefusal) }

@@ -96,6 +96,7 @@ var (
 	idle = reason(Idle, "Idle", "")
 
 	// These only qualify the other findings, so they come last.
+	enableHint   = reason(Idle, "Note", "To let it consume again: castor consumer update %s -enabled=true")
 	resetIgnored = reason(Idle, "Note", IgnoredReset)
 	resetKept    = reason(Idle, "Note", "A reset of %s applies when a consumer starts.")
 	skipHint     = reason(Idle, "Note", "To make a dead letter of the message at which a queue is stuck, and go on: %s")
@@ -189,6 +190,7 @@ func (g *Group) Diagnose() []Finding {
 	list.addIf(len(list) == 0 && isConsuming, well)
 	list.addIf(len(list) == 0, idle)
 	list.addIf(awaiting != "" && g.Clients == 0, resetKept, awaiting)
+	list.addIf(g.Disabled && isInUse, enableHint, adminclient.ShellWord(g.Group))
 	list.addIf(ignoring != nil, resetIgnored, NameQueues(ignoring))
 	for _, topic := range slices.Sorted(maps.Keys(g.Unmatched)) {
 		list.addIf(true, unmatched, g.Unmatched[topic], topic)

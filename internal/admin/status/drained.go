@@ -108,7 +108,8 @@ func (s *Status) DrainNotes() (notes []Reason) {
 		if waiting != nil {
 			note = reasonf("%v; %s cannot fail over until it is back", note, strings.Join(waiting, ", "))
 		}
-		notes = append(notes, reasonf("%v; `castor host resume %s` ends the drain", note, adminclient.ShellWord(host)))
+		notes = append(notes, reasonf("%v; start it if it is stopped, and `castor host resume %s` ends the drain",
+			note, adminclient.ShellWord(host)))
 	}
 	return notes
 }

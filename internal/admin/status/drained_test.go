@@ -30,7 +30,7 @@ func (w *watched) statusOfTwo(t *testing.T) *Status {
 
 func TestDrainedHostIsNoAlarm(t *testing.T) {
 	const note = "[b3 is drained, and its servers raise no alerts"
-	const end = "; `castor host resume b3` ends the drain]"
+	const end = "; start it if it is stopped, and `castor host resume b3` ends the drain]"
 	w := drained()
 	w.info["b3"]["notReady"] = "why"
 	w.says("b3", adminext.LogDamaged, "", "", 1)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
@@ -18,10 +19,15 @@ func (s *survey) storageOperands(c adminext.Condition) operands {
 		// A controller has no retention, and a broker above this ratio already deletes all that it can.
 		deletesAll := b.Config["cleanFileForciblyEnable"] == "true" &&
 			c.Value > b.Config.Float("diskSpaceCleanForciblyRatio")/100
+		o := operands{"NAME": {b.Name}, "PERCENT": nil}
 		if deletesAll {
-			return operands{"NAME": nil}
+			o["NAME"] = nil
 		}
-		return operands{"NAME": {b.Name}}
+		if b.RefusesForSpace() {
+			o["PERCENT"] = []string{fmt.Sprint(limits.DiskResume(
+				int(b.Config.Float("diskSpaceWarningLevelRatio")), int(b.Config.Float("diskSpaceCleanForciblyRatio"))))}
+		}
+		return o
 	case adminext.StoreUnusable:
 		return operands{"FILE": {cmp.Or(b.Config["brokerConfigPath"], "FILE")}}
 	case adminext.ReplicasDiffer:

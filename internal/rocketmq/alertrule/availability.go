@@ -208,8 +208,8 @@ var availability = []Rule{
 		Format:   "The clock of %s is %s away from the time of its broker group.",
 		Args:     []Arg{Seconds},
 		Meaning:  "A host's clock is over 10 s away from the [time of its broker group](clocks.md).",
-		Remedy: "Correct that clock. If it is right, the alert ends within an hour. Check the result with " +
-			"`castor status`.",
+		Remedy: "Correct that clock, and check the result with `castor status`. If the clock was already right, " +
+			"the alert ends within an hour.",
 	},
 	{
 		Name:     adminext.FrequentElections,

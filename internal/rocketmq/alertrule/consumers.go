@@ -33,8 +33,9 @@ var consumers = []Rule{
 		Causes:        []string{adminext.QueuesUnread, adminext.ConsumerLagging},
 		Exempts:       true,
 		Meaning:       "A consumer group is [over 10 minutes behind](#which-lag-raises-an-alert).",
-		Remedy:        "`castor consumer show GROUP` says why. Repair the slow consumer, or add consumers.",
-		See:           []string{"console.md#find-the-slow-consumer"},
+		Remedy: "`castor consumer show GROUP` says why, and prints a command where one helps. Otherwise repair " +
+			"the slow consumer, or add consumers.",
+		See: []string{"console.md#find-the-slow-consumer"},
 	},
 	{
 		Name:      adminext.QueuesUnread,
@@ -240,9 +241,10 @@ var consumers = []Rule{
 		Args:     []Arg{Count, Detail},
 		Summed:   true,
 		Meaning:  "A [changed setting](settings.md#changing-the-retention) is about to delete unread messages.",
-		Remedy: "To keep them, find the former value with `castor history`, and set it with `castor config " +
-			"set SETTING=VALUE`, or for attributes.NAME with `castor topic update TOPIC -attribute NAME=VALUE`. " +
-			"To free the disk now, run `castor admin deleteExpiredCommitLog`.",
+		Remedy: "To keep them, find the former value with `castor history`, and set it with `castor config set " +
+			"SETTING=VALUE`, or for attributes.NAME with `castor topic update TOPIC -attribute NAME=VALUE`. To free " +
+			"the disk now, run `castor admin deleteExpiredCommitLog`. Each run deletes 200 segments by default, so " +
+			"repeat it for more.",
 	},
 	{
 		Name:     adminext.CompactedTopicFull,

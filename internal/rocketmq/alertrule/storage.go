@@ -21,8 +21,9 @@ var storage = []Rule{
 		Causes:   []string{adminext.RetentionHeld, adminext.DiskAlmostFull}, // Folders often share a disk.
 		Meaning:  "A disk is over 80% full.",
 		Remedy: "Enlarge the disk, or remove other programs' files from it. Or delete older messages with " +
-			"`castor config set fileReservedTime=HOURS -broker NAME`. Above diskSpaceCleanForciblyRatio, a " +
-			"broker deletes messages before they expire.",
+			"`castor config set fileReservedTime=HOURS -broker NAME`. Above diskSpaceCleanForciblyRatio, a broker " +
+			"deletes messages before they expire. A broker that refuses sends takes them again when its disk is " +
+			"back at PERCENT percent.",
 		See: []string{"disks.md#a-full-disk"},
 	},
 	{

@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/storage/logdir"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/internal/storage/removal"
@@ -100,7 +101,7 @@ func (r *Policy) decide(used int, hour int, anyHour bool) Decision {
 		Remove:  anyHour || slices.Contains(r.Hours, hour) || used > r.MaxUsed,
 		Force:   r.Force && used > r.CleanForced,
 		full:    used > r.WarningLevel,
-		notFull: used <= min(r.WarningLevel, max(r.CleanForced, r.WarningLevel-5)),
+		notFull: used <= limits.DiskResume(r.WarningLevel, r.CleanForced),
 	}
 }
 
@@ -230,7 +231,7 @@ func (c *Cleaner) decideNow(r *Policy, requested int64) Decision {
 	switch {
 	case d.full && c.FullSince.CompareAndSwap(0, c.Clock.NowMs()):
 		c.Logger.Error("disk almost full: sends are refused, unless a replica takes over; "+
-			"free space, or lower fileReservedTime or diskSpaceCleanForciblyRatio",
+			"free space, or lower fileReservedTime",
 			zap.Int("usedPercent", used), zap.Int("limit", r.WarningLevel))
 	case d.notFull && c.FullSince.Swap(0) != 0:
 		c.Logger.Info("disk has room again: sends are accepted", zap.Int("usedPercent", used))

@@ -88,7 +88,8 @@ func TestProbeFindsWhatNoRuleLists(t *testing.T) {
 		} {
 			c.awaitStatus("", 0, well)
 			set(fault.key, fault.value)
-			c.awaitStatus("", 1, "\n  "+fault.want+"\n(?s:.*)not healthy: 1 problem\n$")
+			c.awaitStatus("", 1, "\n  "+fault.want+"; run `castor config set "+fault.key+"=\\w+ -broker broker-a`"+
+				"\n(?s:.*)not healthy: 1 problem\n$")
 			set(fault.key, fault.usual)
 		}
 		c.awaitStatus("", 0, well)

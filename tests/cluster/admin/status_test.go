@@ -140,7 +140,8 @@ needs attention: 7 alerts, 1 check without a result
 	for want, s := range map[string]*status.Status{
 		"all is well": {Healthy: true}, "not healthy: 1 problem": {Problems: []status.Reason{{Text: "p"}}},
 		"needs attention: 2 notes on settings": {Healthy: true, Differences: []string{"a", "b"}},
-		"h is drained, and its servers raise no alerts\nall is well; h is drained": {
+		"h is drained, and its servers raise no alerts; start it if it is stopped, and `castor host resume h` " +
+			"ends the drain\nall is well; h is drained": {
 			Healthy: true, DrainedHosts: []string{"h"},
 		},
 	} {

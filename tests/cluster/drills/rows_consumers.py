@@ -39,7 +39,7 @@ def a_consumer_hangs(site: Site) -> None:
     site.pass_time(11)
     finding = site.finding("CastorConsumerLagging: ")
     check(consumer.name in finding.run("castor consumer show"), "the consumer is not named")
-    finding.says("Repair the slow consumer")
+    finding.says("repair the slow consumer")
     consumer.mode = "works"
     consumer.gets(sent)
 

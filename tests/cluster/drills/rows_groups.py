@@ -109,7 +109,8 @@ def the_target_fails_after_a_move(site: Site) -> None:
     start(broker)
     site.all_is_well()  # Castor closes the queues by itself.
     unclosed.run("castor topic move", "-yes")
-    expect(set(site.castor("consume", "Payments", "-group", "billing").split()), {"left", "meanwhile"}, "the messages")
+    unread = set(site.castor("consume", "Payments", "-group", "billing").split())
+    expect(unread, {"old", "left", "meanwhile"}, "the messages")
 
 
 # Broker groups of Castor share their consumer groups, so only a way back to Apache RocketMQ can miss one.

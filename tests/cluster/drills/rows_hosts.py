@@ -169,7 +169,8 @@ def a_followers_disk_hangs(site: Site) -> None:
 @drill("CastorReplicaSlow", "is drained, and its servers raise no alerts", "cannot fail over until it is back",
        "ends the drain")
 def a_follower_lacks_processor_time(site: Site) -> None:
-    watchdog, mended = part_of(site.follower_hosts()[0], "broker"), threading.Event()
+    host = site.follower_hosts()[0]
+    watchdog, mended = part_of(host, "broker"), threading.Event()
     pid = int(output("pgrep", "--parent", watchdog, "--full", "chaos-broker"))
 
     def starve() -> None:
@@ -186,7 +187,11 @@ def a_follower_lacks_processor_time(site: Site) -> None:
     finding.says("its processors")
     mended.set()
     site.shop.pause = 0.5
-    site.finding("ends the drain").run("castor host resume")
+    host.terminate()
+    finding = site.finding("cannot fail over until it is back")
+    finding.says("start it if it is stopped")
+    host.launch()
+    finding.run("castor host resume")
 
 
 @drill("CastorClockSkew")

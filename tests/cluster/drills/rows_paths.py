@@ -1,6 +1,7 @@
 """Settings and addresses that keep clients from a sound cluster."""
 
 import os
+import re
 import signal
 import time
 
@@ -81,11 +82,11 @@ drill_in_test("CastorFloatingIPMisplaced", file="tests/deploy/test_hosts.py",
               test="test_the_floating_ip_is_on_one_host_and_the_master_follows_it")
 
 
-def edit_and_undo(site: Site, lines: str, advice: str) -> None:
+def edit_and_undo(site: Site, key: str, value: object, advice: str) -> None:
     host = site.follower_hosts()[0]
     file = host.directory / "castor.conf"
     right = file.read_text()
-    file.write_text(right + lines)
+    file.write_text(re.sub(f"(?m)^{key}=.*", "", right) + f"{key}={value}\n")
     host.terminate()
     host.launch()
     site.finding(advice).says(host.name)
@@ -96,12 +97,12 @@ def edit_and_undo(site: Site, lines: str, advice: str) -> None:
 
 @drill("settings that differ")
 def one_hosts_file_is_edited(site: Site) -> None:
-    edit_and_undo(site, "fileReservedTime=1\n", "undo the edit")
+    edit_and_undo(site, "fileReservedTime", 1, "undo the edit")
 
 
 @drill("protection is weaker than its group's")
 def one_hosts_file_admits_everyone(site: Site) -> None:
-    edit_and_undo(site, "authorizationEnabled=false\n", "give authorizationEnabled the group's values in its file")
+    edit_and_undo(site, "authorizationEnabled", "false", "give authorizationEnabled the group's values in its file")
 
 
 @drill("refuses this tool")

@@ -45,7 +45,7 @@ def other_files_fill_all_disks(site: Site) -> None:
     files = [site.fill_disk(host, 99) for host in site.hosts.values()]
     site.finding("cannot take sends: %vdisk")
     wait("a refusal", lambda: site.shop.refusal)
-    finding = site.finding()
+    finding = site.finding("back at 85 percent")
     finding.says("remove other programs' files")
     for file in files:
         file.unlink()
@@ -203,18 +203,22 @@ def each_replica_has_another_offset(site: Site) -> None:
     expect(reply.fields["offset"], "3", "the offset on a former follower")
 
 
-@drill("CastorSlowSends", keys={"flushDiskType": "SYNC_FLUSH"})
-def a_shared_storage_stalls(site: Site) -> None:
-    site.shop.pause = 0.05
-    for _ in range(7):
+@drill("CastorSlowSends")
+def the_replicas_link_is_too_slow(site: Site) -> None:
+    site.shell("castor topic create Scans && ip link set lo mtu 1500 && tc qdisc add dev lo root handle 1: htb && "
+               "tc class add dev lo parent 1: classid 1:1 htb rate 40mbit && "
+               f"tc filter add dev lo parent 1: u32 match ip sport {site.broker.port + 1} 0xffff flowid 1:1")
+
+    def is_reported() -> bool:
         site.pass_time(2)
-        for mode, seconds in ("hung", 1.6), ("", 0):
-            for host in site.hosts.values():
-                site.control(host, "disk", mode)
-            time.sleep(seconds)
-        site.shop.works()
-        site.await_status("")
+        for _ in range(2):
+            shop.send(site.app(), "Scans", bytes(3_500_000))
+        return "CastorSlowSends" in site.await_status("")
+
+    wait("the alert", is_reported, 180)
     finding = site.finding()
     finding.run("castor bundle")
+    finding.says("the network")
+    site.shell("tc qdisc del dev lo root")
     finding.says("five minutes")
     site.pass_time(6)

@@ -1,7 +1,6 @@
 """Messages that consumers cannot reach or cannot process."""
 
 import json
-import re
 
 from tests.cluster.drills import shop
 from tests.cluster.drills.clients import GROUP, TOPIC, Consumer, Link, define, produce, records
@@ -33,6 +32,17 @@ def a_fifo_topic_is_shrunk_too_early(site: Site) -> None:
     site.shell(f"castor topic update {TOPIC} -queues 2 -force -yes")
     site.finding().run("castor topic update", "-yes")
     check("order 3." in site.shell(f"castor consume {TOPIC}"), "the message is missing")
+
+
+@drill("CastorConsumerLagging")
+def the_wrong_group_is_disabled(site: Site) -> None:
+    define(site)
+    consumer = Consumer(site).begin().gets(produce(site))
+    site.shell(f"castor consumer update {GROUP} -enabled=false")
+    sent = produce(site)
+    site.pass_time(11)
+    Finding(site, site.finding().run("castor consumer show")).run("castor consumer update")
+    consumer.gets(sent)
 
 
 class Retrying(Consumer):
@@ -91,7 +101,7 @@ def an_orderly_consumer_is_stuck(site: Site) -> None:
     finding = site.finding()
     until("the command that skips", lambda: "-skip" in finding.run("castor consumer show"), pause=3)
     shown = finding.run("castor consumer show")
-    Finding(site, re.sub(r"(@\d+'?).*", r"\1", shown)).run("castor consumer reset", "-yes")
+    Finding(site, shown).run("castor consumer reset", "-yes")
     consumer.gets(behind)
     site.finding("1 are open").run("castor deadletter resend", "-yes")
     consumer.gets(bad)

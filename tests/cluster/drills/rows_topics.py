@@ -171,6 +171,10 @@ def a_producer_cannot_decide(site: Site) -> None:
     expect(site.app().must(frames.MAX_OFFSET, topic=TOPIC, queueId=0).fields["offset"], "6", "the committed messages")
 
 
+def scrape(site: Site) -> None:
+    site.shell(f"curl -fsS --noproxy '*' -o scraped {site.master().ip}:{site.keys['metricsPromExporterPort']}/metrics")
+
+
 @drill("CastorMetricsIncomplete")
 def tests_have_left_their_topics_and_groups(site: Site) -> None:
     names, broker = [f"test-{n}" for n in range(32)], site.app()  # The drills' brokers report 1,000 pairs.
@@ -180,9 +184,11 @@ def tests_have_left_their_topics_and_groups(site: Site) -> None:
     for group in names:
         commits = [{"consumerGroup": group, "topic": topic, "queueId": 0, "commitOffset": 0} for topic in names]
         broker.exchange(frames.COMMIT_OFFSET, [(fields, b"") for fields in commits], 60)
+    scrape(site)
     finding = site.finding()
     for kind, placeholder in ("topic", "TOPIC"), ("consumer", "GROUP"):
         check(names[0] in finding.run(f"castor {kind} list"), f"the {kind} is not listed")
         finding.run(f"castor {kind} delete", "-yes", code=0, **{placeholder: names[0]})
     finding.says("10 minutes")
     site.pass_time(11)
+    scrape(site)

@@ -121,7 +121,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The clock of {{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} is {{ $value }} s away from the time of its broker group."
-          description: "Correct that clock. If it is right, the alert ends within an hour. Check the result with `castor status`."
+          description: "Correct that clock, and check the result with `castor status`. If the clock was already right, the alert ends within an hour."
 
       - alert: CastorFrequentElections
         expr: max by (cluster, broker_set) (changes(rocketmq_controller_master_epoch[15m])) > 5
@@ -145,7 +145,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.path }} on {{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} is {{ $value | humanizePercentage }} full."
-          description: "Enlarge the disk, or remove other programs' files from it. Or delete older messages with `castor config set fileReservedTime=HOURS -broker NAME`. Above diskSpaceCleanForciblyRatio, a broker deletes messages before they expire."
+          description: "Enlarge the disk, or remove other programs' files from it. Or delete older messages with `castor config set fileReservedTime=HOURS -broker NAME`. Above diskSpaceCleanForciblyRatio, a broker deletes messages before they expire. A broker that refuses sends takes them again when its disk is back at PERCENT percent."
 
       - alert: CastorReplicaLacksSegments
         expr: rocketmq_go_log_lacking_segments > 2
@@ -321,7 +321,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumer_group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}.{{ if printf `rocketmq_go_consumer_overdue_seconds{consumer_group=%q, offline='true'}` $labels.consumer_group | query }} It is offline.{{ end }}"
-          description: "`castor consumer show GROUP` says why. Repair the slow consumer, or add consumers. If this is intended, run `castor consumer update GROUP -attribute alerts.lagging=false`."
+          description: "`castor consumer show GROUP` says why, and prints a command where one helps. Otherwise repair the slow consumer, or add consumers. If this is intended, run `castor consumer update GROUP -attribute alerts.lagging=false`."
 
       - alert: CastorQueuesUnread
         expr: >-
@@ -363,7 +363,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ or $labels.consumer_group `Every consumer` }} has unread messages beyond the read queues of {{ $labels.topic }}."
-          description: "Bring the queues back with `castor topic update TOPIC -queues N` until they are consumed. If this is intended, run `castor consumer update GROUP -attribute alerts.unreadable=false`."
+          description: "Let consumers read those queues with `castor topic update TOPIC -queues N -write-queues WRITE_QUEUES`. If this is intended, run `castor consumer update GROUP -attribute alerts.unreadable=false`."
 
       - alert: CastorSubscriptionsDiffer
         expr: >-
@@ -451,7 +451,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A setting deletes unread messages of {{ $labels.consumer_group }} from {{ $labels.from }} on."
-          description: "To keep them, find the former value with `castor history`, and set it with `castor config set SETTING=VALUE`, or for attributes.NAME with `castor topic update TOPIC -attribute NAME=VALUE`. To free the disk now, run `castor admin deleteExpiredCommitLog`."
+          description: "To keep them, find the former value with `castor history`, and set it with `castor config set SETTING=VALUE`, or for attributes.NAME with `castor topic update TOPIC -attribute NAME=VALUE`. To free the disk now, run `castor admin deleteExpiredCommitLog`. Each run deletes 200 segments by default, so repeat it for more."
 
       - alert: CastorCompactedTopicFull
         expr: max by (topic) (rocketmq_go_compacted_used_ratio) > 0.8
