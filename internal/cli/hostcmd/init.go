@@ -102,7 +102,7 @@ func parseInit(args []string) (o initOptions, err error) {
 		shared, _ := readFiles(o.dir, settingsFile) // Without a readable file there are no hosts.
 		values, _ := valuesOf(shared[settingsFile])
 		if words = host.SplitHosts(values["hosts"]); !o.renew || len(words) == 0 {
-			return o, fmt.Errorf("name each HOST; only -renew takes them from an existing folder, here %s", o.dir)
+			return o, fmt.Errorf("usage: castor init HOST... [FLAGS]; only -renew can take the hosts from %s", o.dir)
 		}
 	}
 	o.hosts = host.SplitHosts(strings.Join(words, " "))

@@ -69,7 +69,7 @@ func TestRevivingTheQuorum(t *testing.T) {
 		for _, m := range lost {
 			f.Shutdown(m)
 		}
-		f.awaitOutput("status", "no controller leads.*mqadmin reviveQuorum")
+		f.awaitOutput("status", "no controller leads(?s:.*)castor admin reviveQuorum -a ")
 		f.put(master, "meanwhile")
 		f.until("the survivor has given up its leader", func() bool {
 			out, ok := f.mqadmin(revive)

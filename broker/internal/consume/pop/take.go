@@ -126,9 +126,11 @@ func (r *request) takesByKeyLocked(k lease.Key) bool {
 func (r *request) collectFrom(src *source) (err error) {
 	m := r.master
 	before := len(r.picks)
-	if r.mode == popping {
-		m.Offsets.EndReset(brokerapi.GroupQueue(src.key))
-	}
+	defer func() { // A pending reset gives the position, so it must outlast the take.
+		if err == nil && r.mode == popping {
+			m.Offsets.EndReset(brokerapi.GroupQueue(src.key))
+		}
+	}()
 	var again []lease.Lease
 	m.mu.Lock()
 	pos := r.positionLocked(src.key)
