@@ -16,7 +16,7 @@ import (
 // Package mqadmin parses the options of these commands, whose work no daily command does.
 var rareRemedies = strings.Fields(`addWritePerm assignBrokerName cleanBrokerMetadata deleteKvConfig dismissConflicts
 	deleteExpiredCommitLog forgetProxy giveUpColdObject joinCluster remappingStaticTopic resumeCheckHalfMessage
-	reviveQuorum`)
+	reviveQuorum reviveSite`)
 
 func TestEveryRemedyOfAnAlertParses(t *testing.T) {
 	for _, line := range manual.Remedies(t) {
@@ -60,7 +60,7 @@ func checkMention(t *testing.T, tool string, words []string) {
 		return
 	}
 	in := program().Resolve(words)
-	if len(in.Sub) > 0 && slices.Index(in.Args, "%v") == 0 {
+	if len(in.Sub) > 0 && len(in.Args) > 0 && in.Args[0][0] == '%' { // The drills run what is put in there.
 		return
 	}
 	flags := flagsOf(t, in)

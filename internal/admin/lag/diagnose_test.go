@@ -86,7 +86,8 @@ func TestDiagnose(t *testing.T) {
 		{nil, func(g *Group) { g.AgeMs = -1 }, "Unknown: The age of the oldest message could not be read."},
 		{[]int64{9}, func(g *Group) { g.Clients = 0 }, "No consumer: No consumer is online."},
 		{[]int64{9}, func(g *Group) { g.Disabled = true },
-			"Disabled: The consumer group's settings forbid consuming."},
+			"Disabled: The consumer group's settings forbid consuming. " +
+				"To let it consume again: castor consumer update G -enabled=true"},
 		{[]int64{9}, func(g *Group) { g.ColdReads = true }, "Throttled: The limit on cold reads delays it."},
 		{[]int64{9}, func(g *Group) { g.Rates = nil }, "Behind: Messages have waited for more than 15 s."},
 		{[]int64{9, 9}, func(*Group) {}, "Too slow: " + tooSlow},

@@ -50,6 +50,9 @@ func (s *Status) Err() error {
 
 // OtherProblems returns the problems that neither a broker group nor an alert carries.
 func (s *Status) OtherProblems() []Reason {
+	if s.Refused { // The error names the cause, of which the others are effects.
+		return nil
+	}
 	var carried []Reason
 	for _, g := range s.Groups {
 		carried = append(carried, g.SendProblem, g.ReadProblem, g.FailoverProblem, g.AddressProblem)

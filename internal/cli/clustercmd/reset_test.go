@@ -83,7 +83,7 @@ func TestResetNamesAConsumerThatHasIgnoredIt(t *testing.T) {
 		})
 		says("consumer reset G -topic T -to latest", "T/a/0 have ignored", true)
 		says("consumer show G", "T/a/0 have ignored", true)
-		says("consumer reset G -topic T -to latest", "still waits", true)
+		says("consumer reset G -topic T -to latest -force", "still waits", true)
 		says("consumer show G", "have ignored", false)
 	})
 }

@@ -25,7 +25,7 @@ func TestShowTellsWhatAMoveHasLeft(t *testing.T) {
 		for _, step := range manual.Steps(manual.Pages(t, "../../..")["docs/migrate/move.md"]) {
 			check.NoError(t, manual.Match(step.Sample, strings.Replace(shown, "Left on a", "Left on broker-a", 1)))
 		}
-		d.expect("status -no-probes", 0, "all is well", "billing has 2 messages waiting", "!(?s)Plain.*Plain")
+		d.expect("status -no-probes", 0, "all is well", "billing has 2 messages waiting", "!(?s)Plain.*\n.*Plain")
 		d.expect("topic update Plain -retention 1d", 0)
 		d.expect("topic show Plain", 0, "!takes sends again")
 

@@ -36,7 +36,7 @@ const hostMark = "{host}"
 // InitCommand returns castor init, which runs in env.
 func InitCommand(env cli.Env) cli.Command {
 	return cli.Command{
-		Name: "init", Operands: "HOST...", Brief: "write the files of a protected cluster, one folder for each host",
+		Name: "init", Operands: "[HOST]...", Brief: "write the files of a protected cluster, one folder for each host",
 		Details: `It can be repeated with other hosts or flags, and then keeps the secret, the users and the authority.
 The first host creates the cluster. To grow a single server, name that one first.`,
 		Example: "castor init mq0 mq1 mq2 -address 10.0.0.10\ncastor init -renew\n" +

@@ -168,7 +168,7 @@ func TestDLedgerSurvivorRevivesTheQuorum(t *testing.T) {
 				kill[i]()
 				check.NoError(f, os.RemoveAll(strings.TrimSuffix(files[i], ".conf")))
 			}
-			f.await("run mqadmin reviveQuorum", func() any { return f.mqadmin("status") })
+			f.await("castor admin reviveQuorum -a", func() any { return f.mqadmin("status") })
 			f.await("exit 0", func() any { // It is refused until the survivor has given up its leader.
 				var out strings.Builder
 				exit := mqadmin.Main(t.Context(), []string{"reviveQuorum", "-a", addrs[survivor]}, &out, &out)

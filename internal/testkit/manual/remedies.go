@@ -14,7 +14,7 @@ import (
 func Remedies(t testing.TB) (commands []Command) {
 	t.Helper()
 	samples := strings.NewReplacer("-retention TIME", "-retention 7d", "-attribute NAME=VALUE", "-attribute keep.for=g",
-		"WRITE_QUEUES", "1")
+		"WRITE_QUEUES", "1", "SOURCE", "old:9876", "TARGET", "new:9876")
 	for _, r := range alertrule.All() {
 		for _, text := range []string{r.Remedy, cmp.Or(r.OfflineRemedy, r.Remedy), r.Advice(), r.ForPods().Remedy} {
 			text = samples.Replace(text)

@@ -68,7 +68,7 @@ func TestStatusSeesTheCertificatesOfClients(t *testing.T) {
 	t.Setenv("CASTOR_CLUSTER_SECRET_FILE", secret)
 	c := toolOf(t, servers)
 	c.awaitStatus("", 0, `(?s)2 checked.*CastorCertificateExpiring: The certificate that `+b.Addr+
-		` shows to clients ends on `+soon.UTC().Format(time.DateOnly)+`.\n +Replace .*\nneeds attention: 1 alert`)
+		` shows to clients ends on `+soon.UTC().Format(time.DateOnly)+`.\n +Run .*\nneeds attention: 1 alert`)
 	check.Equal(t, "warnings", servers.Logged.FilterMessageSnippet("certificate expires soon").Len(), 1)
 	var end float64
 	metric := regexp.MustCompile(`\nrocketmq_go_certificate_expiry_timestamp_seconds\S* (\S+)`)

@@ -20,6 +20,7 @@ class Mirror:
         self.site = site
         self.target = site.enter_context(clusters.single(site.directory / "target", keys={"maxMessageSize": 2048}))
         self.target.start()
+        assert site.super_user
         source = {"ROCKETMQ_ACCESS_KEY": site.super_user[0], "ROCKETMQ_SECRET_KEY": site.super_user[1],
                   "TLS_CONFIG_FILE": str(site.directory / "tls")}
         (site.directory / "tls").write_text(f"tls.enable=true\ntls.client.trustCertPath={site.folder}/ca.pem\n")
