@@ -16,7 +16,7 @@ import (
 var sentenceReaders = []string{
 	// Apache's servers and Castor's releases.
 	"DecodeBrokerStatus", "IsDenial", "RefusesOptionalAttribute", "BlamesDisk", "WithoutCodes", "IsQuotaRefusal",
-	"IsBusyRefusal", "LacksCredentials",
+	"IsBusyRefusal", "LacksCredentials", "IsDecided", "SaysDiskFull",
 	"hasNegativeSerial", // Package x509 has no error type for it.
 	"replacedEmptyBool", // All adjustments of conf have one kind.
 	"ParseOperands",     // Package flag has no error types.
