@@ -28,9 +28,6 @@ def old_messages_fill_the_disks(site: Site) -> None:
     stock.arrives()
     site.pass_time(180)
     stock.send(1)
-    # A follower drops the commits within pulls. Unread messages would have a grace.
-    site.app().must(frames.COMMIT_OFFSET, consumerGroup=shop.GROUP, topic=shop.TOPIC, queueId=0,
-                    commitOffset=len(site.shop.received))
     for host in site.hosts.values():
         site.resize_disk(host, DISK // 4)
         site.fill_disk(host, 81)

@@ -54,6 +54,8 @@ class Shop(threading.Thread):
             pulled = broker.call(frames.PULL, **pull_fields(GROUP, TOPIC, offset))
             self.received |= numbers(pulled)
             offset = int(pulled.fields.get("nextBeginOffset", offset))
+            # A follower drops the commits within pulls. Official clients also commit apart.
+            broker.call(frames.COMMIT_OFFSET, consumerGroup=GROUP, topic=TOPIC, queueId=0, commitOffset=offset)
 
     def works(self) -> None:
         """Waits until a new order and all earlier ones have been consumed."""
