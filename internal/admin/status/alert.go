@@ -124,7 +124,7 @@ func (f *findings) merged() (list []adminext.Condition) {
 		if c.Name == adminext.ConsumerLagging && !c.Offline {
 			online[c.Subject] = true
 		}
-		key := adminext.Condition{Name: c.Name, Subject: c.Subject, Detail: c.Detail}
+		key := caseOf(c)
 		queues[key] = max(queues[key], c.Queues)
 		if alertrule.Named(c.Name).Summed {
 			values[key] += c.Value

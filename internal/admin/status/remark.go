@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
@@ -22,7 +23,7 @@ func (f *findings) addRemarks(addr string, list []adminext.Condition) {
 			f.unchecked = append(f.unchecked,
 				reasonf("%s is still reading the age of the lag in %d queues; ask again soon", addr, int64(c.Value)))
 		}
-		f.remarks[adminext.Condition{Name: c.Name, Subject: c.Subject, Detail: c.Detail}] += c.Value
+		f.remarks[caseOf(c)] += c.Value
 	}
 }
 
@@ -48,7 +49,7 @@ func (f *findings) describeRemarks() (list []Reason) {
 				c.Subject, n, c.Detail, group, group, topic))
 		case c.Name == adminext.QuietLag:
 			r := reasonf("%s has %d messages waiting in %s, and no member asks for them", c.Subject, n, c.Detail)
-			if !isOwnTopic(c) {
+			if !rocketmq.IsGroupTopic(c.Detail) {
 				r = reasonf("%v; if none will, run `castor consumer unsubscribe %s -topic %s`", r, group, topic)
 			}
 			list = append(list, r)

@@ -4,13 +4,12 @@ import (
 	"cmp"
 	"context"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/usage"
-	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -27,7 +26,7 @@ func (s *survey) consumerOperands(c adminext.Condition) operands {
 	if c.Name == adminext.QueuesUnreadable {
 		return s.queueOperands(c)
 	}
-	if isOwnTopic(c) {
+	if rocketmq.IsGroupTopic(c.Detail) { // A consumer group cannot unsubscribe from its retries or dead letters.
 		return operands{"TOPIC": nil}
 	}
 	return nil
@@ -50,11 +49,7 @@ func (s *survey) queueOperands(c adminext.Condition) operands {
 	return operands{"TOPIC": {topic}, "N": {strconv.Itoa(read)}, "WRITE_QUEUES": {strconv.Itoa(write)}}
 }
 
-// isOwnTopic reports whether a case is about retries or dead letters, from which a consumer group cannot unsubscribe.
-func isOwnTopic(c adminext.Condition) bool {
-	return message.IsRetryTopic(c.Detail) || strings.HasPrefix(c.Detail, message.DLQPrefix)
-}
-
+// caseOf returns what tells a case from others, whichever server reports it.
 func caseOf(c adminext.Condition) adminext.Condition {
 	return adminext.Condition{Name: c.Name, Subject: c.Subject, Detail: c.Detail}
 }
@@ -79,6 +74,9 @@ func askOperands(ctx context.Context, client *adminclient.Client, b *brokerRepor
 			}
 		case adminext.QueuesUnreadable:
 			topic := cmp.Or(c.Detail, c.Subject)
+			if _, isKnown := b.queues[topic]; isKnown { // Each of its consumer groups has a case.
+				continue
+			}
 			if route, err := client.Route(ctx, topic); err == nil {
 				b.queues[topic] = route.QueueDatas
 			}
