@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/kinds/lite"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/rpc"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/queue"
 )
@@ -26,8 +27,9 @@ func (b *Broker) createConsumerServices() {
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, CommitLog: b.store.Log,
 		Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta, Removals: b.store.Removals,
 		Keeper: lite.Offsets{Table: b.derived.lmqs, Meta: b.meta}, Leased: b.derived.pop.Leased,
-		Wake: func(q *queue.Queue) { b.polls.WakeQueue(q) },
-		Used: func(k offset.Key) { b.lite.Used(k) }, Level: b.store.Level,
+		Refusals: b.refusals,
+		Wake:     func(q *queue.Queue) { b.polls.WakeQueue(q) },
+		Used:     func(k offset.Key) { b.lite.Used(k) }, Level: b.store.Level,
 		Rejected:    func(group, topic string, n int64) { b.stats.RejectedElsewhere(group, topic, n) },
 		FollowsLoss: func() bool { return b.ha.Status().FollowsLoss() },
 		FirstKept:   func(topic string) map[int32]int64 { return b.unread.FirstKept(topic) },
@@ -79,6 +81,7 @@ func (b *Broker) createConsumerServices() {
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, CommitLog: b.store.Log,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta, Stats: b.stats,
 		Refusals: b.refusals, Removals: b.store.Removals,
+		Waiting: limits.Holdings{Memory: b.memory.pops}, Leases: b.memory.leases,
 	}
 	b.assigner = assignment.New(assignment.Deps{
 		Tables: b.store.State,

@@ -127,7 +127,7 @@ func TestALateUpgradeKeepsWhatWasCreatedAgain(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		b.client.send("Used", 0, "the next team's")
-		check.NoError(t, b.meta.SetReadable("G", "Used", false))
+		check.NoError(t, b.meta.SetReadable("G", "Used", false, nil))
 		check.NoError(t, ha.FinishUpgrade(b.ha, format.Level4, false))
 		time.Sleep(3 * time.Second)
 		check.Equal(t, "peers", fmt.Sprint(b.reconciliation().Peers), "[{a true true }]")

@@ -57,11 +57,13 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	}
 	h.Pop = rpc.PopHandlers{Adapter: adapter, Config: config, Popper: b.popper, Lite: b.lite}
 	h.Lite = rpc.LiteHandlers{Adapter: adapter, Lite: b.lite}
+	b.polls.Flush = h.Pull.Woken.Flush
 	h.Offsets = rpc.OffsetHandlers{
 		Adapter: adapter, Offsets: b.offsets, MinOffset: b.offsets.MinOffset, AddServed: b.offsets.AddServed,
 	}
 	h.Reset = rpc.ResetHandlers{
 		Meta: b.meta, Offsets: b.offsets, Sessions: b.sessions, Config: config, Log: b.log, Static: b.static,
+		LimitedOwner: b.server.Guard.LimitedOwner,
 	}
 	h.Locks = rpc.LockHandlers{Adapter: adapter, Locker: b.locks}
 	h.Assignment = rpc.AssignmentHandlers{Adapter: adapter, Assigner: b.assigner}
@@ -69,7 +71,9 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 
 	h.Clients = rpc.ClientHandlers{Adapter: adapter, Forwarder: &b.server.Forwarder, LeaveBroadcast: b.popper.Leave}
 	h.Relay = rpc.RelayHandlers{Adapter: adapter, Config: config, Journal: b.journal, Meta: b.meta}
-	h.Topics = rpc.TopicHandlers{Meta: b.meta, Static: b.static, Expiry: b.expiry}
+	h.Topics = rpc.TopicHandlers{
+		Meta: b.meta, Static: b.static, Expiry: b.expiry, LimitedOwner: b.server.Guard.LimitedOwner,
+	}
 	h.Users = rpc.UserHandlers{Access: b.access, Authenticate: b.server.Guard.Authenticate}
 	h.Groups = rpc.GroupHandlers{
 		Tables: b.store.State,
@@ -108,7 +112,8 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	h.ColdStore = rpc.ColdStoreHandlers{Archive: b.archive}
 	h.Backup = rpc.BackupHandlers{Backups: b.backups, Cluster: cfg.BrokerClusterName, BrokerName: cfg.BrokerName}
 	h.Progress = rpc.ProgressHandlers{
-		Adapter: adapter, Inspect: b.inspector, Offsets: b.offsets, Duplicates: duplicates, Addr: b.names.Addr,
+		LimitedOwner: b.server.Guard.LimitedOwner,
+		Adapter:      adapter, Inspect: b.inspector, Offsets: b.offsets, Duplicates: duplicates, Addr: b.names.Addr,
 	}
 }
 

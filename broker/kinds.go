@@ -195,7 +195,7 @@ func startTransactions(b *Broker) kind.Service {
 		Queues: b.store.Queues, CommitLog: b.store.Log, Pins: b.store.Pins,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,
 		Sessions: b.sessions, Stats: b.stats, HA: b.ha, Table: b.derived.transactions, Refusals: b.refusals,
-		Removals: b.store.Removals, Orphans: b.orphans,
+		Removals: b.store.Removals, Orphans: b.orphans, Memory: b.memory.transactions,
 	})
 	b.transactions = s
 	return kind.Service{

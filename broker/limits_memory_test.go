@@ -6,53 +6,162 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 	"github.com/castor-mq/castor/store/state"
 )
 
-// assumeRoomFor gives the process the memory with which n things of a cost reach their limit.
-func assumeRoomFor(t *testing.T, n int64, cost limits.Cost) {
-	t.Cleanup(limits.SetMemoryForTest(8 * n * int64(cost)))
+// leaveOnlyReserves gives a broker a ledger that another kind has used up.
+func leaveOnlyReserves(b *Broker, size int64) {
+	b.refusals.Memory.Resize(size)
+	b.refusals.Open(limits.LaneKind).Set(size)
 }
 
 func TestLimitsFollowTheMemory(t *testing.T) {
-	const room = 20
-	for name, cost := range map[limits.Name]limits.Cost{
-		limits.HeldPulls: limits.HeldPullCost, limits.HeldPops: limits.HeldPopCost,
-		limits.Transactions: limits.TransactionCost,
-	} {
-		t.Run(string(name), func(t *testing.T) {
-			assumeRoomFor(t, room, cost)
-			s, _ := startLimited(t, limitCase{lower: func(b *Broker) {
-				*b.server.Connections = limits.Conns{Limit: 100, Spare: 8}
-			}})
-			n := 0
-			for n <= room && limitCases[name].use(s, s.a, "a", n) {
-				n++
-			}
-			s.want("some are granted", n > 0, true)
-			s.want("one is refused", s.refusals.Count(name) > 0, true)
+	for _, k := range []limits.Kind{limits.HeldPullKind, limits.HeldPopKind, limits.TransactionKind} {
+		t.Run(string(k.Name), func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				s, _ := startLimited(t, limitCase{})
+				use := limitCases[k.Name].use
+				s.want("the first is granted", use(s, s.a, "a", 0), true)
+				leaveOnlyReserves(s.Broker, 128*25*k.Cost)
+				for n := 1; use(s, s.a, "a", n); n++ {
+					s.want("a is refused in time", n <= 20, true)
+				}
+				s.want("the refusal is counted", s.refusals.Count(k.Name) > 0, true)
+			})
 		})
 	}
 }
 
-func TestConnectionsAndForwardedPollsFollowTheMemory(t *testing.T) {
-	const room = 3
-	assumeRoomFor(t, room, limits.BufferedConnCost)
-	b := startBroker(t, nil)
-	check.Equal(t, "plain connections", b.server.Connections.Limit, 24)
-	check.Equal(t, "forwarded polls", b.server.Adapter.ForwardedPolls.Limit, 16)
-	request := remoting.AppendCommand(nil, &remoting.Command{Code: int32(code.GetMaxOffset)}, nil, nil)
-	for range room + 1 {
-		nc := check.Must(tls.Dial("tcp", b.Addr(), &tls.Config{InsecureSkipVerify: true}))
-		t.Cleanup(func() { _ = nc.Close() })
-		check.Must(nc.Write(request))
-		_, _ = nc.Read(make([]byte, 1)) // Either an answer or the end shows that the broker has decided.
+func TestASettingHoldsBeyondTheMemory(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s, _ := startLimited(t, limitCase{})
+		use := limitCases[limits.Transactions].use
+		use(s, s.a, "a", 0)
+		leaveOnlyReserves(s.Broker, 128*5*limits.TransactionKind.Cost)
+		s.root.ok(code.UpdateBrokerConfig, nil, "transactionMaxOpen=5000")
+		for n := range 50 {
+			s.want("a transaction begins", use(s, s.a, "a", n), true)
+		}
+		s.want("warnings", s.logs.FilterField(zap.String("setting", "transactionMaxOpen")).Len(), 1)
+	})
+}
+
+func TestConnectionsFollowTheMemoryUnlessTheyAreSet(t *testing.T) {
+	t.Parallel()
+	for setting, refuses := range map[string]bool{"0": true, "20": false} {
+		b := startBroker(t, map[string]string{"maxConnections": setting})
+		leaveOnlyReserves(b.Broker, 16*5*limits.BufferedConnCost)
+		request := remoting.AppendCommand(nil, &remoting.Command{Code: int32(code.GetMaxOffset)}, nil, nil)
+		for range 6 {
+			nc := check.Must(tls.Dial("tcp", b.Addr(), &tls.Config{InsecureSkipVerify: true}))
+			t.Cleanup(func() { _ = nc.Close() })
+			check.Must(nc.Write(request))
+			_, _ = nc.Read(make([]byte, 1)) // Either an answer or the end shows that the broker has decided.
+		}
+		b.want("a connection with TLS is refused", b.refusals.Count(limits.Connections) > 0, refuses)
 	}
-	b.want("a connection with TLS is refused", b.refusals.Count(limits.Connections) > 0, true)
+}
+
+func TestLeasesFollowTheMemory(t *testing.T) {
+	t.Parallel()
+	b := startPopBroker(t, 2)
+	b.pop("")
+	for range 200 {
+		b.fill(0, "m")
+	}
+	leaveOnlyReserves(b.Broker, 128*100*limits.LeaseKind.Cost)
+	pop := func(queue int32) int {
+		h := popHeader()
+		h.QueueID, h.MaxMsgNums = queue, 16
+		return len(b.client.records(b.client.call(code.PopMessage, h, nil).Body))
+	}
+	leased := 0
+	for n := pop(0); n > 0; n = pop(0) {
+		leased += n
+	}
+	b.want("leases of one queue", leased, 80)
+	b.want("the refusal is counted", b.refusals.Count(limits.Leases) > 0, true)
+	b.fill(1, "other")
+	b.want("another queue", pop(1), 1)
+	b.refusals.Memory.Resize(1 << 30)
+	b.want("with more memory", pop(0), 16)
+}
+
+func TestOneUserCannotAddWithoutEndToWhatExists(t *testing.T) {
+	const queues = 3000
+	for name, grow := range map[string]func(p *peer, team string, n int32) *remoting.Reply{
+		"queues": func(p *peer, team string, n int32) *remoting.Reply {
+			h := sendToQueueZero(team + "-wide")
+			h.QueueID = n
+			return p.call(code.SendMessage, h, "x")
+		},
+		"offsets": func(p *peer, team string, n int32) *remoting.Reply {
+			return p.call(code.UpdateConsumerOffset, &header.UpdateConsumerOffsetRequest{
+				ConsumerGroup: team + "-g", Topic: team + "-wide", QueueID: header.Some(n), CommitOffset: header.Some[int64](0),
+			}, nil)
+		},
+		"pops": func(p *peer, team string, n int32) *remoting.Reply {
+			h := popHeader(popAs(team + "-g"))
+			h.Topic, h.QueueID = team+"-wide", n
+			r := p.call(code.PopMessage, h, nil)
+			if code.Response(r.Code) == code.PollingTimeout {
+				r.Code = 0
+			}
+			return r
+		},
+		"read bans": func(p *peer, team string, n int32) *remoting.Reply {
+			return p.call(code.UpdateAndGetGroupForbidden, &header.UpdateGroupForbiddenRequest{
+				Group: team + "-g", Topic: fmt.Sprint(team, "-", n), Readable: header.Some(false),
+			}, nil)
+		},
+		"resets": func(p *peer, team string, n int32) *remoting.Reply {
+			return p.call(code.InvokeBrokerToResetOffset, &header.ResetOffsetRequest{
+				Group: team + "-g", Topic: team + "-wide", QueueID: header.Some(n), Offset: header.Some[int64](0),
+			}, nil)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				s := startWithFewEntries(t, 80)
+				for _, team := range []string{"a", "b"} {
+					s.root.ok(code.UpdateAndCreateTopic, newTopic(team+"-wide", queues), nil)
+					s.root.ok(code.UpdateAndCreateSubscriptionGroup, nil, `{"groupName":"`+team+`-g"}`)
+				}
+				n := int32(0)
+				for ; granted(grow(s.a, "a", n)); n++ {
+					s.want("a is refused in time", n < queues-1, true)
+				}
+				if n < 50 || s.refusals.Count(limits.Metadata) == 0 {
+					t.Fatalf("refused after %d: %v", n, grow(s.a, "a", n).Err())
+				}
+				check.NoError(t, grow(s.a, "a", 1).Err())
+				check.NoError(t, grow(s.b, "b", 3).Err())
+			})
+		})
+	}
+}
+
+func TestASubscriptionBeyondTheShareIsRefused(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := startWithFewEntries(t, 80)
+		beat := func(p *peer, team string, queues int32) *remoting.Reply {
+			s.root.ok(code.UpdateAndCreateTopic, newTopic(team+"-wide", queues), nil)
+			return p.call(code.HeartBeat, nil, &body.HeartbeatData{ClientID: "c", ConsumerDataSet: []body.ConsumerData{{
+				GroupName: team + "-g", ConsumeType: body.ConsumePassively, MessageModel: body.Clustering,
+				SubscriptionDataSet: []body.SubscriptionData{{Topic: team + "-wide", SubString: "*"}},
+			}}})
+		}
+		s.want("thousands of queues", code.Response(beat(s.a, "a", 3000).Code), code.SystemBusy)
+		check.NoError(t, beat(s.b, "b", 8).Err())
+	})
 }
 
 func TestWhatGroupsReadCountsAmongTopicsAndGroups(t *testing.T) {

@@ -13,7 +13,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/vfs"
@@ -97,7 +96,7 @@ var limitCases = map[limits.Name]limitCase{
 		},
 	},
 	limits.Memberships: {
-		lower: func(b *Broker) { b.sessions.MaxBytes = 20 * session.MaxNameLen },
+		lower: func(b *Broker) { b.refusals.Memory.Resize(2 << 20) },
 		use: func(_ *teams, p *peer, _ string, n int) bool {
 			groups := []body.ProducerData{{GroupName: fmt.Sprint(n)}}
 			return granted(p.call(code.HeartBeat, nil, &body.HeartbeatData{ClientID: "c", ProducerDataSet: groups}))
@@ -186,10 +185,12 @@ func TestOneUserCannotUseUpALimit(t *testing.T) {
 	for _, name := range limits.OfBroker {
 		c, found := limitCases[name]
 		if !found {
-			// Two need a replica, and have the tests below. Package remoting tests the third.
+			// Two need a replica, and have the tests below. Package remoting tests the third, and
+			// limits_memory_test.go the fourth.
 			check.Equal(t, string(name),
-				slices.Contains([]limits.Name{limits.SendQueue, limits.ForwardedPolls, limits.RequestBytes}, name),
-				true)
+				slices.Contains([]limits.Name{
+					limits.SendQueue, limits.ForwardedPolls, limits.RequestBytes, limits.Leases,
+				}, name), true)
 			continue
 		}
 		t.Run(string(name), func(t *testing.T) {
@@ -533,9 +534,6 @@ func TestInterruptedRestorationNeedsNoFurtherRoom(t *testing.T) {
 func TestAStoreAboveTheLimitOfTopicsServes(t *testing.T) {
 	t.Parallel()
 	b := startPopBroker(t, 1)
-	const measuredTopicBytes = 10 << 10
-	b.want("the default limit fits half of the memory",
-		int64(limits.Ceiling(int(b.meta.MaxEntries)))*measuredTopicBytes <= limits.MemoryShare(2), true)
 	b.pop("")
 	b.prepare = func(b *Broker) { b.meta.MaxEntries = 1 }
 	b.restart()

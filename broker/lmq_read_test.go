@@ -99,7 +99,7 @@ func TestLiteTopicIsReadBesideItsParent(t *testing.T) {
 	b.want("pull", b.client.read(h), "SUCCESS 2")
 	search := header.SearchOffsetRequest{Topic: "T", LiteTopic: "x", Timestamp: math.MaxInt64}
 	b.want("search", b.client.offsetOf(code.SearchOffsetByTimestamp, &search), "2")
-	check.NoError(t, b.meta.SetReadable("G", "T", false))
+	check.NoError(t, b.meta.SetReadable("G", "T", false, nil))
 	b.client.refused(code.PopMessage, popHeader(popFrom("%LMQ%$T$x")), nil, code.NoPermission, "forbidden")
 	closed := newTopic("T", 1)
 	closed.Perm = rocketmq.PermWrite

@@ -184,6 +184,7 @@ func (b *Broker) reconfigureStore(c *conf.Broker) error {
 func (b *Broker) reconfigureServices(changed []string) {
 	b.grace.NoteSettings()
 	b.server.Configure(b.conf.Load())
+	b.promiseMemory()
 	b.store.Log.SetReadAhead(b.conf.Load().DataReadAheadEnable)
 	if slices.Contains(changed, "autoCreateTopicEnable") && b.journal.Accepting() != nil {
 		if err := b.meta.CreateSystem(); err != nil { // Every new master tries again.

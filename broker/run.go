@@ -28,6 +28,7 @@ const broadcastSweepInterval = 5 * time.Second
 // Run serves until ctx ends, a service fails or the group is retired, and then closes the store.
 func (b *Broker) Run(ctx context.Context) error {
 	defer b.metrics.Close()
+	defer b.refusals.Memory.Join()()
 	auth.OfferUsers(ctx, func(name string) *auth.User {
 		u, _ := b.access.User(name)
 		return u
@@ -148,6 +149,7 @@ func (b *Broker) startServices(g *lifecycle.Group) {
 		}
 		return nil
 	})
+	g.Go("memory", b.measureTables)
 	g.Go("backlogs", b.backlog.Run)
 	g.Go("statistics", b.stats.Run)
 	g.Go("check of cold storage", b.coldCheck.Run)

@@ -76,6 +76,7 @@ type services struct {
 	sessions *session.Registry
 	access   *access.Service
 	refusals *limits.Refusals
+	memory   accounts
 	settings *settings.Service
 
 	definitions *definition.Book
@@ -210,6 +211,7 @@ func (b *Broker) createFoundation() {
 	b.journal.Register("settings", b.settings) // The other services begin a term with its values.
 	b.stats = stats.New(b.clk)
 	b.refusals = b.server.Adapter.Refusals
+	b.openAccounts()
 	b.definitions = &definition.Book{
 		Table: b.derived.definitions, Self: b.conf.Load().BrokerName, Clock: b.clk,
 		Level: b.store.Level, Forked: b.store.Forked,

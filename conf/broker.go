@@ -26,7 +26,8 @@ type Broker struct {
 	Store
 	ColdStore
 	Compaction
-	Server `scope:"process"`
+	Server      `scope:"process"`
+	Connections `scope:"process"`
 	Client
 	TLS `scope:"process"`
 	Auth

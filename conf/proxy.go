@@ -18,6 +18,7 @@ import (
 // Proxy is the configuration of mqproxy. Its file is JSON. Java: ProxyConfig.
 type Proxy struct {
 	ProxyServer
+	Connections
 	ProxyMessaging
 	TLS
 	Auth

@@ -12,6 +12,12 @@ type Server struct {
 	ServerSocketRcvBufSize int32 `conf:"serverSocketRcvBufSize" default:"0" min:"0" unit:"B" apply:"restart"`
 }
 
+// Connections are the keys of the connections that a broker or a proxy accepts from clients.
+type Connections struct {
+	// Most connections of clients, for each protocol. With 0, the memory and the limit of open files decide.
+	MaxConnections int32 `conf:"maxConnections" default:"0" min:"0" apply:"restart"`
+}
+
 // Client are the keys of outgoing connections. Java: NettyClientConfig.
 type Client struct {
 }

@@ -69,6 +69,14 @@ var metricTable = telemetry.Table[scrape]{
 				s.Add(float64(s.refusals.Count(name)), string(name))
 			}
 		}),
+	telemetry.GaugeOf("rocketmq_proxy_memory_used_bytes",
+		"The estimated memory of what the proxy keeps for clients under a limit.", []string{"limit"}, func(s scrape) {
+			for name, bytes := range s.refusals.Memory.Used {
+				s.Add(float64(bytes), string(name))
+			}
+		}),
+	telemetry.GaugeOf("rocketmq_proxy_memory_size_bytes", "The memory that those limits share.", nil,
+		func(s scrape) { s.Add(float64(s.refusals.Memory.Size())) }),
 	telemetry.CounterOf("rocketmq_proxy_limit_waits_total", "Times that a request has had to wait for its turn.",
 		[]string{"protocol"}, func(s scrape) {
 			s.Add(float64(s.messaging.Waits()), "grpc")

@@ -41,6 +41,24 @@ func TestSendsBeyondTheBufferWaitForTheirTurn(t *testing.T) {
 	c.awaitMetric(`buffer_bytes{buffer="requests".* 0`)
 }
 
+func TestAProducerWithManySendsInFlightKeepsItsConnection(t *testing.T) {
+	const sends = 300
+	c := start(t, shared, keys{"proxyBufferBytes": "2000000"})
+	for _, size := range []int{60_000, 200_000} {
+		request := c.sending(strings.Repeat("x", size), &system{})
+		streams := make(chan grpc.ClientStream)
+		for range sends {
+			go func() { streams <- c.call(request) }()
+		}
+		answers := map[mqv2.Code]int{}
+		for range sends {
+			answers[next[mqv2.SendMessageResponse](<-streams).Status.Code]++
+		}
+		check.Equal(t, "answered", answers[ok]+answers[mqv2.Code_TOO_MANY_REQUESTS], sends)
+		check.Equal(t, "some are stored", answers[ok] > 0, true)
+	}
+}
+
 // stallingConn drops what is written after its first bytes.
 type stallingConn struct {
 	net.Conn

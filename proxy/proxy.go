@@ -85,6 +85,7 @@ func New(cfg *conf.Proxy, o Options) (_ *Server, err error) {
 	s := &Server{name: cfg.ProxyName, counters: newCounters()}
 	log := cmp.Or(o.Log, zap.NewNop())
 	s.refusals = limits.NewRefusals(log)
+	s.refusals.Memory = limits.NewLedger(limits.ProxyWeight, log)
 	nameServers, namesErr := conf.Addrs(cfg.NamesrvAddr)
 	controllers, err := conf.Addrs(cfg.ControllerAddr)
 	if err := cmp.Or(namesErr, err); err != nil {
@@ -114,23 +115,27 @@ func New(cfg *conf.Proxy, o Options) (_ *Server, err error) {
 		AddressServer:  addressServer(cfg), Credentials: s.guard.Own,
 		TLS: s.certs, Log: log,
 	})
-	requests := &limits.Budget{Name: limits.RequestBytes, Limit: cfg.BufferBytes, Refusals: s.refusals}
+	requests := new(limits.NewBudget(limits.RequestKind, cfg.BufferBytes, s.refusals))
+	transport := listener.NewTransport(s.certs, cfg.BufferBytes, s.refusals, log)
+	connections := limits.NewConns(listener.MaxConns(), s.refusals)
+	for _, table := range []*limits.Conns{transport.Entries, connections} {
+		table.Allow("maxConnections", cfg.MaxConnections)
+	}
 	s.messaging = messaging.New(messaging.Options{
 		Config: cfg, Cluster: s.cluster, Requests: requests, Observe: s.counters.observeCall, Log: log,
-		Transport: listener.NewTransport(s.certs, cfg.BufferBytes, s.refusals, log), Guard: s.guard,
-		Refusals: s.refusals, Traces: tracing.New(cfg.GrpcTraceTopic, s.cluster, log),
+		Transport: transport, Guard: s.guard, Refusals: s.refusals, Traces: tracing.New(cfg.GrpcTraceTopic, s.cluster, log),
 	})
 	s.relay = &relay.Relay{Cluster: s.cluster, AccessAddr: cfg.RemotingAccessAddr, Requests: requests, Guard: s.guard}
 	router := s.relay.Router(log)
 	router.OnAnswer = s.counters.observeAnswer
 	maxFrame := func() int { return s.messaging.Limits().Config.MaxFrame() }
-	s.room = flow.NewRoom(maxFrame)
+	s.room = flow.NewRoom(maxFrame, s.refusals)
 	window := min(cfg.BufferBytes/4, maxRelayedBytes)
 	s.window = &flow.Budget{Name: limits.RequestBytes, Limit: func() int64 { return window }}
 	s.remoting, err = remoting.NewServer(remoting.ServerConfig{
 		Ports: s.ports.Remoting, Mode: s.certs.Mode(), TLS: s.certs.Server, MaxFrame: maxFrame,
 		Room: s.room, Window: s.window,
-		Connections: limits.NewConns(listener.MaxConns(), s.refusals), HandlerIdentifies: s.guard.Enabled(),
+		Connections: connections, HandlerIdentifies: s.guard.Enabled(),
 		Cluster: s.certs, Public: func(code.Request) bool { return true }, // It relays only clients' requests.
 	}, router, log)
 	if err == nil {
@@ -169,6 +174,7 @@ func (s *Server) MetricsAddr() net.Addr { return s.endpoint.MetricsAddr() }
 // Run serves until ctx ends, and then lets the requests in progress finish.
 func (s *Server) Run(ctx context.Context) error {
 	defer s.endpoint.Close()
+	defer s.refusals.Memory.Join()()
 	s.guard.Password = auth.LocalPasswords(ctx)
 	s.endpoint.Attach(telemetry.Source{Ready: s.cluster.Ready, Collect: s.collect, TLS: s.certs.Server})
 	back := lifecycle.New(context.WithoutCancel(ctx))

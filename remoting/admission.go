@@ -3,6 +3,9 @@ package remoting
 import (
 	"encoding/binary"
 	"errors"
+	"math"
+	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/flow"
@@ -19,8 +22,8 @@ import (
 // A connection waits for one of them at a time, and its later requests wait behind that one.
 
 const (
-	// patience is how long a request waits before it is refused. It is the usual timeout of clients.
-	patience = 3 * time.Second
+	// patience is how long a request waits before it is refused. Java's producer has 3 s for three attempts.
+	patience = 800 * time.Millisecond
 	// minCharge is the least that a send takes of the window, which so bounds their number too.
 	minCharge = 1 << 10
 	// One turn takes the sends that were read together, up to the window divided by turnDivisor.
@@ -42,7 +45,13 @@ type admission struct {
 	credit    int64 // It is taken from the window for the sends of this burst.
 	// overdue is when a request has last waited in vain, or zero. Those behind it have waited as long.
 	overdue time.Time
-	skip    int // So many bytes of a refused frame are still to come.
+	// waitedInVain is set from then until that request is looked at again.
+	waitedInVain bool
+	// lastWait is when a send has last begun to wait. Since the waits began, no send has arrived sooner
+	// after its bornTimestamp than leastLag, which includes the difference of the clocks.
+	lastWait time.Time
+	leastLag time.Duration
+	skip     int // So many bytes of a refused frame are still to come.
 }
 
 // decision says what becomes of a request that needs bytes.
@@ -73,14 +82,14 @@ func (c *Conn) admit(r *Request, size, unserved int) decision {
 		if c.credit < charge {
 			c.window.Release(&c.inWindow, take(&c.credit))
 			turn := max(charge, min(int64(unserved), c.window.Limit()/turnDivisor))
-			if d := c.obtain(need{c.window, &c.inWindow, turn, &c.credit}, r.wantsReply); d != admitted {
+			if d := c.obtain(need{c.window, &c.inWindow, turn, &c.credit}, r, r.wantsReply); d != admitted {
 				return d
 			}
 		}
 		c.credit -= charge
 		r.charge = int32(charge)
 	case c.room != nil && isPoll(rc) && c.replyRoom == 0 && c.room.Short():
-		return c.obtain(need{c.room, &c.inRoom, max(c.lastReply.Load(), smallBytes), &c.replyRoom}, r.wantsReply)
+		return c.obtain(need{c.room, &c.inRoom, max(c.lastReply.Load(), smallBytes), &c.replyRoom}, r, r.wantsReply)
 	}
 	return admitted
 }
@@ -106,21 +115,30 @@ func take(n *int64) int64 {
 func (r *Request) wantsReply() bool { return !r.IsOneway() && !r.IsResponse() }
 
 // obtain takes bytes, or has the connection wait for them. Nobody would repeat a request that is not
-// refusable, so it waits for as long as its connection lasts, and is then admitted.
-func (c *Conn) obtain(n need, refusable func() bool) decision {
+// refusable, so it waits for as long as its connection lasts, and is then admitted. r is parsed if
+// it is refusable.
+func (c *Conn) obtain(n need, r *Request, refusable func() bool) decision {
+	waitedInVain := c.waitedInVain
+	c.waitedInVain = false
 	clients := int64(1)
 	if c.dismissal.classified && c.dismissal.clientSince.Load() == 0 && !c.represents {
 		clients = carriedClients
 	}
 	if claim := n.budget.Take(n.account, n.bytes, clients); claim != nil {
 		mayRefuse := refusable()
-		givesUp := mayRefuse && time.Since(c.overdue) < c.patience/3
+		wait := forever
+		if mayRefuse && waitedInVain {
+			wait = 0
+		} else if mayRefuse {
+			wait = c.patienceFor(r, clients == 1)
+		}
 		switch {
-		case !givesUp && c.startWaiting(n, claim, mayRefuse):
+		case wait > 0 && c.startWaiting(n, claim, wait):
 			return waits
 		case !n.budget.Cancel(claim): // It has just been granted.
 		case mayRefuse:
 			c.refusals.Add(n.budget.Name, c.entry.Owner())
+			c.dropped.add(n.bytes)
 			return refused
 		default:
 			n.budget.Force(n.account, n.bytes)
@@ -130,8 +148,40 @@ func (c *Conn) obtain(n need, refusable func() bool) decision {
 	return admitted
 }
 
+const forever time.Duration = math.MaxInt64
+
+// patienceFor returns how long a request may wait. It may already have waited in the sockets, behind others.
+// The bornTimestamp of a send shows for how long, if the connection has one client and so one clock. Such a
+// send is refused 2.2 s after its client has written it, which leaves time for another broker group. It waits
+// all of that while refused frames flood the server, because their senders would only bring the next ones.
+func (c *Conn) patienceFor(r *Request, hasOneClock bool) time.Duration {
+	now := time.Now()
+	text, ok := r.Ext("bornTimestamp")
+	if !ok {
+		text, _ = r.Ext("g")
+	}
+	bornMs, err := strconv.ParseInt(text, 10, 64)
+	if err != nil || bornMs <= 1 || !hasOneClock || !rocketmq.IsSend(widenedCode(r)) {
+		if now.Sub(c.overdue) < c.patience/3 {
+			return 0
+		}
+		return c.patience
+	}
+	inAll := c.patience / 4 * 11
+	lag := now.Sub(time.UnixMilli(bornMs))
+	if lag < c.leastLag || now.Sub(c.lastWait) > inAll {
+		c.leastLag = lag
+	}
+	c.lastWait = now
+	left := inAll - (lag - c.leastLag)
+	if c.dropped.isHigh() {
+		return left
+	}
+	return min(c.patience, left)
+}
+
 // startWaiting holds the requests until a claim is decided. It reports false if the connection ends.
-func (c *Conn) startWaiting(n need, claim *flow.Claim, mayRefuse bool) bool {
+func (c *Conn) startWaiting(n need, claim *flow.Claim, wait time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ending {
@@ -141,13 +191,9 @@ func (c *Conn) startWaiting(n need, claim *flow.Claim, mayRefuse bool) bool {
 	c.held = true
 	c.queued = ended
 	c.senders.Go(func() {
-		var expired <-chan time.Time
-		if mayRefuse {
-			expired = time.After(c.patience)
-		}
 		select {
 		case <-claim.Granted:
-		case <-expired:
+		case <-time.After(wait):
 		case <-ended:
 		}
 		if c.endWaiting(n, claim) != nil {
@@ -166,13 +212,16 @@ func (c *Conn) endWaiting(n need, claim *flow.Claim) error {
 	defer c.reading.Unlock()
 	if n.budget.Cancel(claim) {
 		c.overdue = time.Now()
+		c.waitedInVain = true
 	} else {
 		*n.into += n.bytes
 	}
 	c.touch()
 	c.mu.Lock()
 	c.queued = nil
-	return c.serveHeldLocked()
+	err := c.serveHeldLocked()
+	c.waitedInVain = false
+	return err
 }
 
 // reserveFrame obtains the room for the incomplete frame in c.in. A frame that is refused is
@@ -183,7 +232,7 @@ func (c *Conn) reserveFrame(r *Request) {
 	}
 	size := 4 + int(binary.BigEndian.Uint32(c.in))
 	refusable := func() bool { return r.parse(c.in[4:], &c.known) == nil && r.wantsReply() }
-	if c.obtain(need{c.room, &c.inRoom, int64(size), &c.frameRoom}, refusable) == refused {
+	if c.obtain(need{c.room, &c.inRoom, int64(size), &c.frameRoom}, r, refusable) == refused {
 		c.refuse(r)
 		c.skip = size - len(c.in)
 		c.in = c.in[:0]
@@ -253,4 +302,23 @@ func (c *Conn) endWaits() {
 	c.ending = true
 	c.stopped.Store(false)
 	c.readable.Broadcast()
+}
+
+// dropMeter counts the bytes of the requests that a server has refused without a pause of dropPauseMs.
+type dropMeter struct{ bytes, lastMs atomic.Int64 }
+
+const (
+	dropPauseMs = 3000
+	highDrop    = 32 << 20
+)
+
+func (m *dropMeter) add(bytes int64) {
+	if now := nowMs(); now-m.lastMs.Swap(now) > dropPauseMs {
+		m.bytes.Store(0)
+	}
+	m.bytes.Add(bytes)
+}
+
+func (m *dropMeter) isHigh() bool {
+	return m.bytes.Load() > highDrop && nowMs()-m.lastMs.Load() <= dropPauseMs
 }

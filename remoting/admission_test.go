@@ -6,6 +6,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
+	"net/netip"
 	"slices"
 	"testing"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/flow"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/race"
@@ -114,8 +116,10 @@ func (s *loaded) expect(nc net.Conn, opaque int32, rc code.Response) {
 	check.Equal(s.t, "opaque and code", [2]int32{cmd.Opaque, cmd.Code}, [2]int32{opaque, int32(rc)})
 }
 
+// occupy takes bytes for another connection of the tests' own address.
 func occupy(b *flow.Budget, n int64) (free func()) {
 	account := new(flow.Account)
+	b.Assign(account, limits.OwnerOf("", netip.MustParseAddr("127.0.0.1")))
 	b.Force(account, n)
 	return func() { b.Release(account, n) }
 }
@@ -175,7 +179,6 @@ func TestAStoppingServerServesAWaitingOnewaySend(t *testing.T) {
 }
 
 func TestALongWaitEndsWithARefusal(t *testing.T) {
-	// The refusal must be reached within a third of the patience, or the request waits again.
 	onEachTransport(t, 60*time.Millisecond, func(t *testing.T, s *loaded) {
 		for i, b := range []*flow.Budget{s.room, s.window} {
 			free := occupy(b, b.Limit())

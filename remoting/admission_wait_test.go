@@ -1,6 +1,8 @@
 package remoting
 
 import (
+	"net"
+	"strconv"
 	"testing"
 	"time"
 
@@ -52,4 +54,41 @@ func TestNoRoomIsWithheldFromTheGoClient(t *testing.T) {
 	if rest := c.out.Buf[before:]; len(rest) > 0 && len(rest) < 5<<10 {
 		t.Errorf("reads as an empty list: %q", rest)
 	}
+}
+
+func TestASendIsRefusedWhileItsClientCanTryAnotherGroup(t *testing.T) {
+	c := budgeted(nil)
+	const clockError = time.Hour
+	waitOf := func(age time.Duration, hasOneClock bool) time.Duration {
+		born := strconv.FormatInt(time.Now().Add(-clockError-age).UnixMilli(), 10)
+		frame := AppendCommand(nil, &Command{Code: int32(code.SendMessageV2)}, rocketmq.WithFields(nil, "g", born), nil)
+		r := new(Request)
+		check.NoError(t, r.parse(frame[4:], &c.known))
+		return c.patienceFor(r, hasOneClock).Round(200 * time.Millisecond)
+	}
+	check.Equal(t, "the first", waitOf(0, true), 800*time.Millisecond)
+	check.Equal(t, "one that has waited behind others", waitOf(1800*time.Millisecond, true), 400*time.Millisecond)
+	check.Equal(t, "a late one", waitOf(2500*time.Millisecond, true) <= 0, true)
+	check.Equal(t, "one of another client", waitOf(time.Minute, false), 800*time.Millisecond)
+	c.overdue = time.Now()
+	check.Equal(t, "a retry", waitOf(0, true), 800*time.Millisecond)
+	c.dropped.add(2 * highDrop)
+	check.Equal(t, "in a flood", waitOf(0, true), 2200*time.Millisecond)
+}
+
+func TestSlowUploadsOfOneOwnerLeaveRoomForAnother(t *testing.T) {
+	onEachTransport(t, time.Hour, func(t *testing.T, s *loaded) {
+		for range 8 {
+			s.post(sized(code.SendMessageV2, 1, 0, mib)[:100<<10])
+		}
+		eventually(t, "uploads wait", func() bool { return s.room.Usage().Waiting >= 4 })
+		dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
+		nc, err := dialer.Dial("tcp", s.at())
+		if err != nil {
+			t.Skip("this system has one loopback address: ", err)
+		}
+		defer func() { _ = nc.Close() }()
+		go func() { _, _ = nc.Write(sized(code.SendMessageV2, 2, 0, 2*mib)) }()
+		s.expect(nc, s.confirm(), code.Success)
+	})
 }

@@ -45,7 +45,7 @@ func (q *bulkQueue) endRound() {
 func (p *polled) bulkTurn(turn int) int {
 	c := p.conn
 	bell := c.bell()
-	if bell == nil || !isBulk(int(c.lastFrame.Load())) || c.incomplete() || c.member.Load() {
+	if bell == nil || !isBulk(int(c.lastSend.Load())) || c.incomplete() || c.member.Load() {
 		p.place = 0
 		return turn
 	}

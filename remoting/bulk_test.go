@@ -40,7 +40,7 @@ func TestLargeFramesAreReadWholeAndInTurn(t *testing.T) {
 		shared.rung.Store(false)
 		for _, p := range sockets {
 			p.conn.active.Store(nowMs() + 3_600_000) // No sender pauses.
-			p.conn.lastFrame.Store(size)             // The small frames follow large ones.
+			p.conn.lastSend.Store(size)              // The small frames follow large ones.
 			p.onReadable()
 			check.Equal(t, "a frame is read in part", p.conn.incomplete(), false)
 		}

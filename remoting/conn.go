@@ -69,6 +69,7 @@ type owner struct {
 	ahead        atomic.Int64 // It counts the bytes that have been read and have no room reserved.
 	pulledUntil  atomic.Int64 // It is sharedMs after the last reply of minTurn bytes or more, in nowMs.
 	patience     time.Duration
+	dropped      dropMeter
 	refusals     *limits.Refusals
 	// dials is set for a Client. It takes replies however many of its requests are unsent.
 	dials bool
@@ -103,7 +104,7 @@ type Conn struct {
 	member  atomic.Bool // see Request.FromPeer
 	adopted bool        // from the port keeper of an earlier run
 
-	lastFrame atomic.Int32 // It is the size of the last request.
+	lastSend atomic.Int32 // It is what the last request has taken of the window.
 
 	entry *limits.Conn // in ServerConfig.Connections, or nil
 
@@ -481,7 +482,7 @@ func (c *Conn) serve(r *Request, frame []byte, unserved int) error {
 		case refused:
 			c.refuse(r)
 		case admitted:
-			c.lastFrame.Store(int32(len(frame)))
+			c.lastSend.Store(r.charge)
 			c.dispatch(r, frame)
 			r.settle()
 		}

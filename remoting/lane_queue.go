@@ -53,7 +53,11 @@ func (l *Lane) push(t laneTask) (dropped []*Request) {
 	key := t.key()
 	size := t.size()
 	full := func() bool {
-		exceedsBytes := l.bytes > 0 && l.bytes+size > laneBytes // An empty lane takes any size.
+		// The lanes of a server divide their memory as owners do.
+		memory := t.rt.Memory
+		fits := limits.Fits(memory.Limit(limits.NoCeiling), memory.Held(), int64(l.bytes), int64(size))
+		fits = fits && l.bytes+size <= laneBytes
+		exceedsBytes := l.bytes > 0 && !fits // An empty lane takes any size.
 		return l.count >= l.capacity || exceedsBytes
 	}
 	for full() {
@@ -85,6 +89,7 @@ func (l *Lane) push(t laneTask) (dropped []*Request) {
 	line.owner.bytes += size
 	l.count++
 	l.bytes += size
+	t.rt.Memory.Add(int64(size))
 	return dropped
 }
 
@@ -137,6 +142,7 @@ func (l *Lane) takeLocked(line *laneLine, i int) laneTask {
 	line.owner.bytes -= size
 	l.count--
 	l.bytes -= size
+	t.rt.Memory.Add(-int64(size))
 	if len(line.tasks) == 0 {
 		delete(l.lines, t.key())
 	}

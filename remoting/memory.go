@@ -170,7 +170,7 @@ func (c *Conn) admitReply(pending, size int) bool {
 	if size >= minTurn {
 		c.pulledUntil.Store(nowMs() + sharedMs)
 	}
-	return over(pending+size) == 0 || !c.room.Overdrawn()
+	return over(pending+size) == 0 || !c.room.Overdrawn(&c.inRoom)
 }
 
 // progress is how far a peer had come when it last moved, and how many checks ago that was.

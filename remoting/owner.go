@@ -15,7 +15,11 @@ func (c *Conn) Identified(user string) bool { return c.entry.Identified(user) }
 // authenticated. A quota of 0 is no limit. After an error, the request must be refused. See
 // ServerConfig.HandlerIdentifies.
 func (c *Conn) Identify(user string, administrator bool, quota int) error {
-	return c.entry.Identify(user, hostOf(c.addr), administrator || c.member.Load(), quota)
+	err := c.entry.Identify(user, hostOf(c.addr), administrator || c.member.Load(), quota)
+	if c.entry != nil {
+		c.room.Assign(&c.inRoom, c.entry.Owner())
+	}
+	return err
 }
 
 // refuseUnidentified identifies a connection by its address, and reports whether it refused r instead.

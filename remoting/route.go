@@ -68,6 +68,8 @@ type Router struct {
 	OnBacklog func()
 	// Refusals records the requests that lanes refuse. A server may replace it by its own.
 	Refusals *limits.Refusals
+	// Memory, which may be nil, bounds the bytes that wait in all lanes.
+	Memory *limits.Account
 }
 
 // lowCodes is above every code but those of POP and of lite topics.

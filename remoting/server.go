@@ -162,7 +162,7 @@ func NewServer(cfg ServerConfig, h Handler, log *zap.Logger) (*Server, error) {
 	s.handlerIdentifies = cfg.HandlerIdentifies
 	s.maxFrame = cfg.MaxFrame
 	s.window = cfg.Window
-	s.room = cmp.Or(cfg.Room, flow.NewRoom(s.maxFrameIn))
+	s.room = cmp.Or(cfg.Room, flow.NewRoom(s.maxFrameIn, nil))
 	s.roomShort = s.room.Watch()
 	s.stallInterval = stallInterval
 	if cfg.Connections != nil {
@@ -349,6 +349,7 @@ func (s *Server) add(c *Conn, nc net.Conn) bool {
 		s.release(c.entry)
 		return false
 	}
+	s.room.Assign(&c.inRoom, c.entry.Owner())
 	s.conns[c] = struct{}{}
 	s.live.Add(1)
 	return true

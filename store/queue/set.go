@@ -48,6 +48,7 @@ type Set struct {
 
 	mender Mender // It may be nil.
 
+	places  atomic.Int64 // See Places.
 	readers atomic.Int64 // queues that keep a file open
 	// These belong to ReadCached and to CachedAt.
 	readerMisses, reportMisses missCount
@@ -124,6 +125,19 @@ func (t *Topic) Get(id int32) *Queue {
 	return t.queues[id]
 }
 
+// Places returns the sum of Topic.Places, which the memory of the set follows.
+func (s *Set) Places() int64 { return s.places.Load() }
+
+// Places returns one more than the highest id that a queue of the topic has had. It is 0 for a nil topic.
+func (t *Topic) Places() int {
+	if t == nil {
+		return 0
+	}
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return len(t.queues)
+}
+
 // Queues returns the queues that exist, by id.
 func (t *Topic) Queues() []*Queue { return t.appendQueues(nil) }
 
@@ -159,9 +173,13 @@ func (s *Set) GetOrCreate(topic string, id int32) *Queue {
 	delete(s.forgotten, topic)
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if t.live.Load() {
+		s.places.Add(-int64(len(t.queues)))
+	}
 	for int(id) >= len(t.queues) {
 		t.queues = append(t.queues, nil)
 	}
+	s.places.Add(int64(len(t.queues)))
 	if t.queues[id] == nil {
 		t.queues[id] = &Queue{Topic: t.Name, ID: id, set: s, topic: t}
 	}
@@ -267,7 +285,9 @@ func (s *Set) Remove(topic string, logEnd int64) {
 	s.deleted[t] = unseen
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.live.Store(false)
+	if t.live.Swap(false) {
+		s.places.Add(-int64(len(t.queues)))
+	}
 	for _, q := range t.queues {
 		if q != nil && !q.gone {
 			q.gone = true

@@ -85,3 +85,13 @@ func (t *mappingTable) keys(first, _ string) (keys []key) {
 	}
 	return keys
 }
+
+// MappingItems returns the number of items in the mappings of all static topics.
+func (t *Tables) MappingItems() (n int64) {
+	for _, detail := range t.mappings.load() {
+		for _, items := range detail.HostedQueues {
+			n += int64(1 + len(items))
+		}
+	}
+	return n
+}

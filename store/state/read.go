@@ -54,6 +54,11 @@ func (t *Tables) OffsetsAndSubscriptions() (offsets, subscriptions int) {
 	return t.offsets.rows.count(), t.subscriptions.rows.count()
 }
 
+// OtherRows returns the number of the request modes, read bans, pending resets and locks.
+func (t *Tables) OtherRows() int {
+	return t.modes.rows.count() + t.forbidden.rows.count() + t.resets.rows.count() + t.locks.rows.count()
+}
+
 // Offset returns the consumer offset of a group in a queue.
 func (t *Tables) Offset(group, topic string, queueID int32) (int64, bool) {
 	cell, ok := getRow(&t.offsets, key{group, topic, queueID})

@@ -34,9 +34,9 @@ type pendingSend struct {
 
 	owner     limits.Owner
 	deadline  time.Time
-	reply     bool           // the message answers a request
-	queued    bool           // the send counts in Service.queued
-	unapplied *limits.Ledger // in which the send counts, or nil
+	reply     bool             // the message answers a request
+	queued    bool             // the send counts in Service.queued
+	unapplied *limits.Holdings // in which the send counts, or nil
 	// deadOf and deadFrom are the group and the original topic of a dead letter.
 	deadOf, deadFrom string
 

@@ -37,7 +37,11 @@ func (s *Service) Send(
 	if req.QueueID < 0 && topic.WriteQueueNums <= 0 {
 		return code.New(code.InvalidParameter, "topic[%s] has no write queue", req.Topic)
 	}
-	p := s.newPending(call.Owner(), chooseQueue(req, topic))
+	queueID := chooseQueue(req, topic)
+	if err := s.deps.Meta.AdmitQueue(call.Owner(), topic.TopicName, queueID); err != nil {
+		return err
+	}
+	p := s.newPending(call.Owner(), queueID)
 	if req.Batch {
 		err = s.draftBatch(p, &call, req, topic)
 	} else {

@@ -93,9 +93,9 @@ type Service struct {
 	pool       sync.Pool // of *pendingSend
 	addedProps atomic.Pointer[cachedProps]
 	keys       keyGenerator
-	queued     limits.Ledger // See queueFull.
+	queued     limits.Holdings // See queueFull.
 	// unapplied counts the timers and the transactions of users with a quota while they are being sent.
-	unapplied [2]limits.Ledger
+	unapplied [2]limits.Holdings
 }
 
 var _ brokerapi.Producer = (*Service)(nil)

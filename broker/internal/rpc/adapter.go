@@ -59,10 +59,8 @@ type Adapter struct {
 func NewAdapter(c *conf.Broker, refusals *limits.Refusals) *Adapter {
 	return &Adapter{
 		Lanes: newLanes(c), Refusals: refusals,
-		ForwardedPolls: limits.Budget{
-			Name: limits.ForwardedPolls, Limit: limits.ForwardedPollCost.Limit(maxForwardedPolls), Refusals: refusals,
-		},
-		Throttled: limits.Budget{Name: limits.Throttled, Limit: limits.Memory(16, 256<<20), Refusals: refusals},
+		ForwardedPolls: limits.NewBudget(limits.ForwardedPollKind, maxForwardedPolls, refusals),
+		Throttled:      limits.NewBudget(limits.ThrottledKind, limits.Memory(16, 256<<20), refusals),
 	}
 }
 

@@ -91,7 +91,7 @@ func (x *GroupHandlers) Forbidden(r *remoting.Request, h *header.UpdateGroupForb
 		return err
 	}
 	if h.Readable.Ok {
-		if err := x.Meta.SetReadable(h.Group, h.Topic, h.Readable.V); err != nil {
+		if err := x.Meta.SetReadable(h.Group, h.Topic, h.Readable.V, x.LimitedOwner(r)); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/offset"
 	"github.com/castor-mq/castor/broker/internal/observe/inspect"
 	"github.com/castor-mq/castor/broker/internal/observe/stats"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/cluster/readers"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -16,6 +17,9 @@ import (
 
 // ProgressHandlers serves the tools' requests about the progress of consumer groups.
 type ProgressHandlers struct {
+	// LimitedOwner is Guard.LimitedOwner.
+	LimitedOwner func(*remoting.Request) *limits.Owner
+
 	*Adapter
 	Inspect    *inspect.Service
 	Offsets    *offset.Service
@@ -97,7 +101,7 @@ func (x *ProgressHandlers) Correction(r *remoting.Request, h *header.QueryCorrec
 
 // Clone serves CLONE_GROUP_OFFSET. Without a topic it copies all topics, where Java copies none.
 func (x *ProgressHandlers) Clone(r *remoting.Request, h *header.CloneGroupOffsetRequest) error {
-	return replyEmpty(r, x.Offsets.Clone(h.SrcGroup, h.DestGroup, func(topic string) bool {
+	return replyEmpty(r, x.Offsets.Clone(h.SrcGroup, h.DestGroup, x.LimitedOwner(r), func(topic string) bool {
 		if h.Topic != "" && h.Topic != topic {
 			return false
 		}

@@ -24,6 +24,9 @@ import (
 // sourceProxyBroadcast is Java's RequestSource.PROXY_FOR_BROADCAST.
 const sourceProxyBroadcast = 1
 
+// maxSharedReply is the size of the largest reply that waits for others, to share their write.
+const maxSharedReply = 16 << 10
+
 // PullHandlers serves pulls.
 type PullHandlers struct {
 	*Adapter
@@ -32,6 +35,9 @@ type PullHandlers struct {
 	// LogEnd and SendTimes describe the producers, to which the pulls of a backlog give way.
 	LogEnd    func() int64
 	SendTimes func() (sends int64, waited time.Duration)
+
+	// Woken collects the replies to the pulls that have been woken together.
+	Woken ReplyBatch
 
 	pacer  pacing.Pacer
 	pauses atomic.Int64
@@ -117,6 +123,7 @@ func (x *PullHandlers) Pull(r *remoting.Request, h *header.PullMessageRequest) (
 	reply.immediate = r.Park()
 	reply.held = r.Hold()
 	reply.meter = meter
+	reply.woken = &x.Woken
 	reply.shift = shift
 	if x.Config().ColdReadPacingEnable {
 		reply.paced = x
@@ -168,6 +175,7 @@ func chargeRecords(meter quota.Meter) func([]byte) {
 type pullReply struct {
 	immediate, held remoting.Ticket
 	header          header.PullMessageResponse
+	woken           *ReplyBatch
 	meter           quota.Meter
 	shift           static.Shift
 	paced           *PullHandlers // set if pulls give way to producers
@@ -192,6 +200,11 @@ func (p *pullReply) Done(result *brokerapi.PullResult, err error) {
 		TopicSysFlag: header.Some(result.TopicSysFlag), GroupSysFlag: header.Some(result.GroupSysFlag),
 	}
 	rc := p.shift.Pulled(result.Code, result.Remark, &p.header)
+	if result.Woken && result.Records != nil && result.Records.Len() <= maxSharedReply {
+		p.held.Put(rc, result.Remark, &p.header, result.Records)
+		p.woken.Add(p.held.Conn)
+		return
+	}
 	if result.Held {
 		p.held.Reply(rc, result.Remark, &p.header, result.Records)
 		return

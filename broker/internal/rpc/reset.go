@@ -8,6 +8,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/kinds/static"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
@@ -24,6 +25,8 @@ type ResetHandlers struct {
 	Config   func() *conf.Broker
 	Log      *zap.Logger
 	Static   *static.Service
+	// LimitedOwner is Guard.LimitedOwner.
+	LimitedOwner func(*remoting.Request) *limits.Owner
 }
 
 // Reset serves INVOKE_BROKER_TO_RESET_OFFSET. It needs a lane.
@@ -45,7 +48,7 @@ func (x *ResetHandlers) Reset(r *remoting.Request, h *header.ResetOffsetRequest)
 	id, _ := r.Ext(adminext.ResetIDField)
 	req := offset.ResetRequest{
 		Group: h.Group, Topic: h.Topic, QueueID: h.QueueID.Or(-1), Offset: h.Offset.Or(-1), TimestampMs: h.Timestamp,
-		ID: meta.Clip(id),
+		ID: meta.Clip(id), Owner: x.LimitedOwner(r),
 	}
 	_, req.DeadLettered = r.Ext(adminext.DeadLetteredField)
 	if !x.Config().UseServerSideResetOffset && lite == "" {

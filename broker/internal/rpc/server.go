@@ -52,14 +52,17 @@ func Listen(
 	c *conf.Broker, tls *remoting.TLS, ports remoting.Ports, window func() int64, log *zap.Logger,
 ) (*Server, error) {
 	refusals := limits.NewRefusals(log)
-	connections := limits.NewConnsInMemory(remoting.DefaultMaxConns(), refusals)
+	refusals.Memory = limits.NewLedger(limits.BrokerWeight, log)
+	connections := limits.NewConns(remoting.DefaultMaxConns(), refusals)
+	connections.Allow("maxConnections", c.MaxConnections)
 	s := &Server{Adapter: NewAdapter(c, refusals), Connections: connections}
 	h := &s.Handlers
 	maxFrame := func() int { return h.Send.Config().MaxFrame() }
-	s.Room = flow.NewRoom(maxFrame)
+	s.Room = flow.NewRoom(maxFrame, refusals)
 	s.Window = &flow.Budget{Name: limits.SendQueue, Limit: window}
 	router := remoting.NewRouter(log, s.routes(c))
 	router.Refusals = refusals
+	router.Memory = refusals.Open(limits.LaneKind)
 	router.OnBurst = func() {
 		h.Pop.Popper.Flush()
 		h.Lite.Lite.Flush()

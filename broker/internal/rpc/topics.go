@@ -7,6 +7,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/retention/expiry"
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/cluster/paging"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -16,6 +17,9 @@ import (
 
 // TopicHandlers serves the administration of topics.
 type TopicHandlers struct {
+	// LimitedOwner is Guard.LimitedOwner.
+	LimitedOwner func(*remoting.Request) *limits.Owner
+
 	Meta   *meta.Catalog
 	Static *static.Service
 	Expiry *expiry.Service
@@ -39,6 +43,11 @@ func (x *TopicHandlers) UpdateStatic(r *remoting.Request, h *header.CreateTopicR
 	var mapping static.Mapping
 	if err := decodeBody(r, &mapping); err != nil {
 		return err
+	}
+	if owner := x.LimitedOwner(r); owner != nil { // A mapping takes about twice its text.
+		if err := x.Meta.AdmitGrowth(*owner, meta.Entry{Name: h.Topic}, 2*int64(len(r.Body))); err != nil {
+			return err
+		}
 	}
 	return replyEmpty(r, x.Static.Update(topic, &mapping, h.Force.Or(false)))
 }

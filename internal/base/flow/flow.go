@@ -5,6 +5,9 @@
 // queue for the main part, the lightest first. Each grant brings all waiting claims closer to their
 // turn, so that connections take turns by bytes.
 //
+// An owner's slow connections can keep both parts for long. So the spare part has twice its size for
+// the connections of an owner that holds little.
+//
 // Invariants:
 //
 //   - The bytes in use are the sum of what the accounts hold.
@@ -42,20 +45,26 @@ type Budget struct {
 	// Limit returns the size of the main part. It is called for each claim and each release, under
 	// the locks of the callers, so it must be cheap and take no lock. Its result may change.
 	Limit func() int64
+	// Memory, which may be nil, is told the bytes in use.
+	Memory *limits.Account
 
 	main    atomic.Int64 // It changes under mu, like waiting.
 	waiting atomic.Int64
 
 	mu       sync.Mutex
 	spare    int64
-	queue    []*Claim // It is sorted by turn.
-	turn     int64    // It grows with the bytes that are granted while claims wait.
+	owned    map[limits.Owner]int64 // It has the bytes of the accounts of each owner, unless they are 0.
+	queue    []*Claim               // It is sorted by turn.
+	turn     int64                  // It grows with the bytes that are granted while claims wait.
 	waits    int64
 	watchers []chan struct{}
 }
 
 // Account is what one connection holds of one budget. The zero value holds nothing.
-type Account struct{ main, spare, claimed int64 }
+type Account struct {
+	main, spare, claimed int64
+	owner                limits.Owner // It is zero until Assign is called.
+}
 
 // Claim is a request for bytes that has to wait.
 type Claim struct {
@@ -67,10 +76,49 @@ type Claim struct {
 }
 
 // NewRoom returns the budget for the frames that a server reads and the replies that it has not
-// written. That is an eighth of the memory limit, but enough for two of the largest frames.
-func NewRoom(maxFrame func() int) *Budget {
+// written. That is an eighth of the memory limit, but enough for two of the largest frames. It shrinks
+// while other kinds fill the server's ledger.
+func NewRoom(maxFrame func() int, refusals *limits.Refusals) *Budget {
 	share := limits.Memory(8, 512<<20)
-	return &Budget{Name: limits.RequestBytes, Limit: func() int64 { return max(share, 2*int64(maxFrame())) }}
+	memory := refusals.Open(limits.RequestKind)
+	limit := func() int64 { return memory.Limit(max(share, 2*int64(maxFrame()))) }
+	return &Budget{Name: limits.RequestBytes, Limit: limit, Memory: memory}
+}
+
+// Assign gives an account, with what it holds, to an owner.
+func (b *Budget) Assign(a *Account, o limits.Owner) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.addOwned(a.owner, -a.main-a.spare)
+	a.owner = o
+	b.addOwned(o, a.main+a.spare)
+}
+
+func (b *Budget) addOwned(o limits.Owner, n int64) {
+	if o == (limits.Owner{}) || n == 0 {
+		return
+	}
+	if b.owned == nil {
+		b.owned = map[limits.Owner]int64{}
+	}
+	b.owned[o] += n
+	if b.owned[o] == 0 {
+		delete(b.owned, o)
+	}
+}
+
+// add changes what an account holds of the two parts.
+func (b *Budget) add(a *Account, main, spare int64) {
+	a.main += main
+	a.spare += spare
+	b.spare += spare
+	b.Memory.Set(b.main.Add(main) + b.spare)
+	b.addOwned(a.owner, main+spare)
+}
+
+// hasLightOwner reports whether an account's owner holds less than a quarter of the spare bytes that are left for it.
+func (b *Budget) hasLightOwner(a *Account, limit int64) bool {
+	return a.owner != limits.Owner{} && 4*b.owned[a.owner] < 2*limit/spareDivisor-b.spare
 }
 
 // Take adds n bytes to an account and returns nil, or else queues a claim for them. The account
@@ -87,9 +135,8 @@ func (b *Budget) Take(a *Account, n, clients int64) *Claim {
 	case isFirst && b.fits(n, limit):
 		b.grant(a, n)
 		return nil
-	case weight <= (limit/spareDivisor-b.spare)/lightDivisor:
-		a.spare += n
-		b.spare += n
+	case weight <= (limit/spareDivisor-b.spare)/lightDivisor, b.hasLightOwner(a, limit):
+		b.add(a, 0, n)
 		return nil
 	}
 	c := &Claim{Granted: make(chan struct{}), account: a, bytes: n, turn: turn}
@@ -137,8 +184,8 @@ func (b *Budget) Force(a *Account, n int64) {
 	limit := b.Limit()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	a.main += n
-	if b.main.Add(n) > limit {
+	b.add(a, n, 0)
+	if b.main.Load() > limit {
 		b.tellWatchers()
 	}
 }
@@ -152,11 +199,8 @@ func (b *Budget) Release(a *Account, n int64) {
 	defer b.mu.Unlock()
 	spare := min(n, a.spare)
 	main := min(n-spare, a.main)
-	a.spare -= spare
-	a.main -= main
-	b.spare -= spare
-	left := b.main.Add(-main)
-	invariant.Check(left >= a.main && b.spare >= a.spare, "an account holds more than its budget has given")
+	b.add(a, -main, -spare)
+	invariant.Check(b.main.Load() >= a.main && b.spare >= a.spare, "an account holds more than its budget has given")
 	if len(b.queue) > 0 {
 		b.grantWaiting(b.Limit())
 	}
@@ -170,8 +214,7 @@ func (b *Budget) fits(n, limit int64) bool {
 // grant advances the turn by half of each waiting claim's share of n. With the whole share, the
 // first of many heavy claims would always be due, and a light one could not pass it.
 func (b *Budget) grant(a *Account, n int64) {
-	a.main += n
-	b.main.Add(n)
+	b.add(a, n, 0)
 	if waiting := int64(len(b.queue)); waiting > 0 {
 		b.turn += 1 + n/(2*waiting)
 	}
@@ -198,8 +241,16 @@ func (b *Budget) Short() bool {
 	return b.waiting.Load() > 0 || used > b.Limit()
 }
 
-// Overdrawn reports whether the limit is exceeded by more than half.
-func (b *Budget) Overdrawn() bool { return b.main.Load() > b.Limit()/2*3 }
+// Overdrawn reports whether the limit is exceeded by more than half, or for a light owner by more than all of it.
+func (b *Budget) Overdrawn(a *Account) bool {
+	limit := b.Limit()
+	if used := b.main.Load(); used <= limit/2*3 || used > 2*limit {
+		return used > 2*limit
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return !b.hasLightOwner(a, limit)
+}
 
 // Watch returns a channel that receives a value when the budget becomes short.
 func (b *Budget) Watch() <-chan struct{} {

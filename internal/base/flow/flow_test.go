@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
@@ -149,4 +150,25 @@ func TestTheLimitMayChange(t *testing.T) {
 	check.Equal(t, "granted under the new limit", isGranted(second), true)
 	b.Release(new(Account), 100)
 	check.Equal(t, "bytes after a release by an empty account", b.Usage().Bytes, 200)
+}
+
+func TestOneOwnerCannotKeepAnotherWaiting(t *testing.T) {
+	b := budgetOf(64 * mib)
+	open := func(user string) *Account {
+		a := new(Account)
+		b.Assign(a, limits.Owner{User: user})
+		return a
+	}
+	for size := int64(3 * mib); size > 0; size /= 2 { // The smaller ones use up the spare part.
+		for isGranted(b.Take(open("slow"), size, 1)) {
+		}
+	}
+	other := open("other")
+	check.Equal(t, "the other owner's large claim waits", b.Take(other, 4*mib, 1), nil)
+	reader := open("slow")
+	b.Force(reader, 40*mib)
+	check.Equal(t, "overdrawn for each", [2]bool{b.Overdrawn(reader), b.Overdrawn(open("third"))}, [2]bool{true, false})
+	check.Equal(t, "a second claim beyond its share", isGranted(b.Take(other, 4*mib, 1)), false)
+	b.Release(other, 4*mib)
+	check.Equal(t, "what the other owner holds", b.owned[limits.Owner{User: "other"}], 0)
 }

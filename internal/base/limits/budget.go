@@ -6,6 +6,8 @@
 // to equal shares, and together they stay below 1.25 times the limit. Switches divide their buffers
 // in this way (Choudhury and Hahne, "Dynamic queue length thresholds", 1998).
 //
+// The limits that bound memory come from one Ledger.
+//
 // docs/operate/limits.md lists the limits.
 package limits
 
@@ -60,25 +62,29 @@ func Fits(limit, total, own, n int64) bool { return Pressure(total, own)+n <= li
 // Ceiling returns the most that all owners together can hold of a limit.
 func Ceiling(limit int) int { return limit + (limit+3)/4 }
 
-// Ledger counts what each owner holds. The zero value is empty. It is safe for concurrent use.
-type Ledger struct {
+// Holdings counts what each owner holds. The zero value is empty. It is safe for concurrent use.
+type Holdings struct {
+	// Memory, which may be nil, is told the total. It must be set before the first use.
+	Memory *Account
+
 	mu    sync.Mutex
 	total int64
 	held  map[Owner]int64 // It has no entry of 0.
 }
 
 // Add changes what an owner holds. n may be negative.
-func (l *Ledger) Add(o Owner, n int64) {
+func (l *Holdings) Add(o Owner, n int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.addLocked(o, n)
 }
 
-func (l *Ledger) addLocked(o Owner, n int64) {
+func (l *Holdings) addLocked(o Owner, n int64) {
 	if l.held == nil {
 		l.held = map[Owner]int64{}
 	}
 	l.total += n
+	l.Memory.Set(l.total)
 	n += l.held[o]
 	if n == 0 {
 		delete(l.held, o)
@@ -88,26 +94,32 @@ func (l *Ledger) addLocked(o Owner, n int64) {
 }
 
 // Held returns what all owners hold, and what one of them holds.
-func (l *Ledger) Held(o Owner) (total, own int64) {
+func (l *Holdings) Held(o Owner) (total, own int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.total, l.held[o]
 }
 
-// Budget is a fixed limit with its ledger. It is safe for concurrent use.
+// Budget is a limit with its holdings. It is safe for concurrent use.
 type Budget struct {
-	Name     Name
+	Name Name
+	// Limit holds unless the memory of the holdings allows less.
 	Limit    int64
 	Refusals *Refusals
 
-	ledger Ledger
+	Holdings
+}
+
+// NewBudget returns a budget that is charged to the ledger of a server.
+func NewBudget(k Kind, limit int64, r *Refusals) Budget {
+	return Budget{Name: k.Name, Limit: limit, Refusals: r, Holdings: Holdings{Memory: r.Open(k)}}
 }
 
 // Take reserves n units, or records a refusal. An unused budget grants a request of any size.
 func (b *Budget) Take(o Owner, n int) bool {
-	l := &b.ledger
+	l := &b.Holdings
 	l.mu.Lock()
-	granted := l.total == 0 || Fits(b.Limit, l.total, l.held[o], int64(n))
+	granted := l.total == 0 || Fits(l.Memory.Limit(b.Limit), l.total, l.held[o], int64(n))
 	if granted {
 		l.addLocked(o, int64(n))
 	}
@@ -119,10 +131,10 @@ func (b *Budget) Take(o Owner, n int) bool {
 }
 
 // Release returns n units.
-func (b *Budget) Release(o Owner, n int) { b.ledger.Add(o, -int64(n)) }
+func (b *Budget) Release(o Owner, n int) { b.Add(o, -int64(n)) }
 
 // Used returns the number of reserved units.
 func (b *Budget) Used() int64 {
-	total, _ := b.ledger.Held(Owner{})
+	total, _ := b.Held(Owner{})
 	return total
 }

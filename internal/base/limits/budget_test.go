@@ -68,7 +68,7 @@ func TestTakeOfSeveralUnits(t *testing.T) {
 		if b.Release(teamA, c.used); c.granted {
 			b.Release(teamA, c.take)
 		}
-		check.Equal(t, "what is left", fmt.Sprint(b.Used(), len(b.ledger.held)), "0 0")
+		check.Equal(t, "what is left", fmt.Sprint(b.Used(), len(b.held)), "0 0")
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 )
 
@@ -24,37 +25,50 @@ func OpenFiles() int {
 // MaxInlineBody is the largest body that a server decodes on a connection's reader.
 const MaxInlineBody = 64 << 10
 
-// Conns divides a limit on connections, which cannot be exceeded because descriptors would run out.
+// These are the bytes of a connection that a poller reads, and of one with its own goroutine and buffers.
+const (
+	PolledConnCost   = 8 << 10
+	BufferedConnCost = 64 << 10
+)
+
+// Conns divides the descriptors and the memory for connections.
 //
 // A connection is pending until a request shows whose it is. It is always accepted, if need be in
 // place of the oldest pending one of the address that has the most. At the limit, a connection can
-// be identified only in place of the oldest one of an owner that has more.
+// be identified only in place of the oldest ones of an owner that has more.
 //
 // Conns is safe for concurrent use.
 type Conns struct {
 	// At most Limit connections are identified, and at most Limit+Spare are open.
 	Limit, Spare int
 	Refusals     *Refusals
-
-	// buffered counts the connections of MarkBuffered a second time, with a lower limit. It may be nil.
-	buffered *Conns
+	// Memory, which may be nil, bounds the bytes of the identified connections. The pending ones get a
+	// quarter as much, and what those leave.
+	Memory *Account
 
 	mu                  sync.Mutex
 	pending, identified connSet
 }
 
-// NewConns returns a table whose spare is a twelfth of its limit.
+// NewConns returns a table whose spare is a twelfth of its limit, and that is charged to the server's ledger.
 func NewConns(limit int, refusals *Refusals) *Conns {
-	return &Conns{Limit: limit, Spare: min(max(limit/12, 8), 1024), Refusals: refusals}
+	return &Conns{
+		Limit: limit, Spare: min(max(limit/12, 8), 1024), Refusals: refusals, Memory: refusals.Open(ConnectionKind),
+	}
 }
 
-// NewConnsInMemory is NewConns with limits that also fit the memory.
-func NewConnsInMemory(ceiling int, refusals *Refusals) *Conns {
-	t := NewConns(int(PolledConnCost.Limit(int64(ceiling))), refusals)
-	if limit := int(BufferedConnCost.Limit(int64(ceiling))); limit < t.Limit {
-		t.buffered = NewConns(limit, refusals)
+// Allow makes n the limit, unless it is 0. So many connections are then admitted whatever their memory, but
+// no more than the descriptors allow. It must be called before the first use.
+func (t *Conns) Allow(setting string, n int32) {
+	if n == 0 {
+		return
 	}
-	return t
+	if int(n) > t.Limit {
+		t.Refusals.log.Warn("a setting allows more connections than the limit of open files does; raise ulimit -n",
+			zap.String("setting", setting), zap.Int("connections", t.Limit))
+	}
+	t.Limit = min(t.Limit, int(n))
+	t.Memory.Promise(setting, int64(t.Limit)*BufferedConnCost)
 }
 
 // Conn is the entry of one connection. Its methods accept a nil receiver, which has no limit.
@@ -62,11 +76,10 @@ type Conn struct {
 	table *Conns
 	// user is nil while the connection is pending. It is written under table.mu.
 	user atomic.Pointer[string]
-	// buffered is the entry in table.buffered, or nil.
-	buffered *Conn
 
 	// These fields are guarded by table.mu.
 	evict   func()
+	cost    int64
 	owner   Owner
 	set     *connSet // It is nil once the connection has been removed.
 	element *list.Element
@@ -80,44 +93,63 @@ var ErrQuota = errors.New("the user's quota of connections is used up")
 
 // Open adds a pending connection. evict closes it, and must not block.
 func (t *Conns) Open(addr netip.Addr, evict func()) *Conn {
-	c := &Conn{table: t, evict: evict}
+	c := &Conn{table: t, evict: evict, cost: PolledConnCost}
 	t.mu.Lock()
-	var victim *Conn
-	if t.pending.count+t.identified.count >= t.Limit+t.Spare {
-		victim = t.pending.oldestOfLargest()
-	}
-	t.pending.add(c, OwnerOf("", addr))
-	t.unlockAndEvict(victim)
+	t.addPendingAndUnlock(c, OwnerOf("", addr))
 	return c
 }
 
-// unlockAndEvict releases mu, and closes victim unless that is nil.
-func (t *Conns) unlockAndEvict(victim *Conn) {
-	if victim == nil {
-		t.mu.Unlock()
-		return
+func (t *Conns) addPendingAndUnlock(c *Conn, o Owner) {
+	limit := t.Memory.Limit(NoCeiling)
+	lacksDescriptor := t.pending.count+t.identified.count >= t.Limit+t.Spare
+	lacksMemory := t.pending.bytes+c.cost > limit/4+max(0, limit-t.identified.bytes)
+	var victims []victim
+	if lacksMemory {
+		victims = t.pending.evict(c.cost)
+	} else if lacksDescriptor {
+		victims = t.pending.evict(1)
 	}
-	victim.removeLocked()
-	owner := victim.owner
-	evict := victim.evict
+	t.pending.add(c, o)
+	t.unlockAndClose(victims)
+}
+
+// victim is a connection that has been removed, and must be closed.
+type victim struct {
+	owner Owner
+	close func()
+}
+
+func (t *Conns) unlockAndClose(victims []victim) {
+	t.Memory.Set(t.pending.bytes + t.identified.bytes)
 	t.mu.Unlock()
-	t.Refusals.Add(Connections, owner)
-	evict()
+	for _, v := range victims {
+		t.Refusals.Add(Connections, v.owner)
+		v.close()
+	}
 }
 
 // Held returns the number of an owner's identified connections.
 func (t *Conns) Held(o Owner) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.identified.held(o)
+	return t.identified.of(o).Len()
 }
 
 // MarkBuffered counts a connection that has its own goroutine and buffers, as one with TLS does. It
 // may be called once, before the other methods of the entry.
 func (c *Conn) MarkBuffered() {
-	if c != nil && c.table.buffered != nil {
-		c.buffered = c.table.buffered.Open(c.owner.Addr, c.evict)
+	if c == nil {
+		return
 	}
+	t := c.table
+	t.mu.Lock()
+	if c.set != &t.pending {
+		t.mu.Unlock()
+		return
+	}
+	c.removeLocked()
+	c.cost = BufferedConnCost
+	t.addPendingAndUnlock(c, c.owner)
 }
 
 // SetEvict replaces the function that closes the connection. It returns false if the connection has
@@ -125,9 +157,6 @@ func (c *Conn) MarkBuffered() {
 func (c *Conn) SetEvict(evict func()) bool {
 	if c == nil {
 		return true
-	}
-	if !c.buffered.SetEvict(evict) {
-		return false
 	}
 	c.table.mu.Lock()
 	defer c.table.mu.Unlock()
@@ -155,15 +184,6 @@ func (c *Conn) Identify(user string, addr netip.Addr, privileged bool, quota int
 		return nil
 	}
 	t := c.table
-	if c.buffered != nil {
-		// A connection that its quota refuses must not take the place of another.
-		if quota > 0 && c.user.Load() == nil && t.Held(OwnerOf(user, addr)) >= quota {
-			return ErrQuota
-		}
-		if err := c.buffered.Identify(user, addr, privileged, 0); err != nil {
-			return err
-		}
-	}
 	known := new(user)
 	t.mu.Lock()
 	before := c.user.Load()
@@ -177,27 +197,32 @@ func (c *Conn) Identify(user string, addr netip.Addr, privileged bool, quota int
 		quota = 0
 	}
 	owner := OwnerOf(*known, addr)
-	held := t.identified.held(owner)
-	if quota > 0 && held >= quota {
+	own := t.identified.of(owner)
+	if quota > 0 && own.Len() >= quota {
 		t.mu.Unlock()
 		return ErrQuota
 	}
-	var victim *Conn
-	if c.set == &t.pending && t.identified.count >= t.Limit {
-		victim = t.identified.oldestOfLargest()
-		victimHoldsMore := victim != nil && t.identified.held(victim.owner) > held+1
-		mayEvict := privileged || victimHoldsMore
-		if victim == nil || !mayEvict {
+	needed := int64(0)
+	if t.identified.bytes+c.cost > t.Memory.Limit(NoCeiling) {
+		needed = c.cost
+	} else if t.identified.count >= t.Limit {
+		needed = 1
+	}
+	var victims []victim
+	if c.set == &t.pending && needed > 0 {
+		if !privileged && t.identified.largest().bytes <= own.bytes+c.cost {
+			count := t.identified.count
 			t.mu.Unlock()
 			t.Refusals.Add(Connections, owner)
 			return fmt.Errorf("%s already has its share of the server's limit of %d connections; "+
-				"raise its ulimit -n or memory", owner, t.Limit)
+				"raise its ulimit -n or memory", owner, count)
 		}
+		victims = t.identified.evict(needed)
 	}
 	c.removeLocked()
 	t.identified.add(c, owner)
 	c.user.Store(known)
-	t.unlockAndEvict(victim)
+	t.unlockAndClose(victims)
 	return nil
 }
 
@@ -216,10 +241,9 @@ func (c *Conn) Close() {
 	if c == nil {
 		return
 	}
-	c.buffered.Close()
 	c.table.mu.Lock()
-	defer c.table.mu.Unlock()
 	c.removeLocked()
+	c.table.unlockAndClose(nil)
 }
 
 func (c *Conn) removeLocked() {
@@ -228,47 +252,68 @@ func (c *Conn) removeLocked() {
 	}
 	own := c.set.byOwner[c.owner]
 	own.Remove(c.element)
+	own.bytes -= c.cost
 	if own.Len() == 0 {
 		delete(c.set.byOwner, c.owner)
 	}
 	c.set.count--
+	c.set.bytes -= c.cost
 	c.set = nil
 }
 
-// connSet holds connections by owner, oldest first.
+// connSet holds connections by owner.
 type connSet struct {
 	count   int
-	byOwner map[Owner]*list.List // It has no empty list.
+	bytes   int64
+	byOwner map[Owner]*connList // It has no empty list.
+}
+
+// connList holds the connections of an owner, oldest first.
+type connList struct {
+	list.List
+	bytes int64
 }
 
 func (s *connSet) add(c *Conn, o Owner) {
 	if s.byOwner == nil {
-		s.byOwner = map[Owner]*list.List{}
+		s.byOwner = map[Owner]*connList{}
 	}
-	if s.byOwner[o] == nil {
-		s.byOwner[o] = list.New()
-	}
+	own := s.of(o)
+	s.byOwner[o] = own
 	c.owner = o
 	c.set = s
-	c.element = s.byOwner[o].PushBack(c)
+	c.element = own.PushBack(c)
+	own.bytes += c.cost
 	s.count++
+	s.bytes += c.cost
 }
 
-func (s *connSet) held(o Owner) int {
+// of returns the list of an owner, or an empty one.
+func (s *connSet) of(o Owner) *connList {
 	if own := s.byOwner[o]; own != nil {
-		return own.Len()
+		return own
 	}
-	return 0
+	return new(connList)
 }
 
-// oldestOfLargest returns the oldest connection of the owner that has the most, or nil.
-func (s *connSet) oldestOfLargest() (oldest *Conn) {
-	most := 0
+// largest returns the list that has the most bytes, or an empty one.
+func (s *connSet) largest() *connList {
+	most := new(connList)
 	for _, own := range s.byOwner {
-		if own.Len() > most {
-			most = own.Len()
-			oldest = own.Front().Value.(*Conn)
+		if own.bytes > most.bytes {
+			most = own
 		}
 	}
-	return oldest
+	return most
+}
+
+// evict removes the oldest connections of the owners that have the most, until so many bytes are free.
+func (s *connSet) evict(bytes int64) (victims []victim) {
+	for bytes > 0 && s.count > 0 {
+		c := s.largest().Front().Value.(*Conn)
+		c.removeLocked()
+		bytes -= c.cost
+		victims = append(victims, victim{c.owner, c.evict})
+	}
+	return victims
 }

@@ -11,31 +11,71 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
+	"time"
 )
 
 const unlimited = math.MaxInt64
 
-var groupLimit = sync.OnceValue(func() int64 { return readGroupLimit(os.DirFS("/")) })
+// These are the limit of the process's cgroup, and the lower of that and ulimit -d. The latter bounds the
+// heap but not the page cache. ownMemory is the part of the heap that is not left to other processes.
+var groupLimit, memoryLimit, ownMemory atomic.Int64
 
-// memoryLimit also heeds ulimit -d, which bounds the heap but not the page cache.
-var memoryLimit = sync.OnceValue(func() int64 {
-	var data syscall.Rlimit
-	if syscall.Getrlimit(syscall.RLIMIT_DATA, &data) != nil {
-		return groupLimit()
+// hostWeight is that of ShareHost, or 0.
+var hostWeight atomic.Int64
+
+// resizeInterval is how soon a server notices that its container has been resized.
+const resizeInterval = 10 * time.Second
+
+func init() { readLimits() }
+
+// readLimits updates the limits, and returns Go's soft memory limit, which leaves a quarter to the page cache.
+func readLimits() (soft int64) {
+	group := readGroupLimit(os.DirFS("/"))
+	data := int64(unlimited)
+	var rlimit syscall.Rlimit
+	if syscall.Getrlimit(syscall.RLIMIT_DATA, &rlimit) == nil {
+		data = int64(min(rlimit.Cur, unlimited))
 	}
-	return min(groupLimit(), int64(min(data.Cur, unlimited)))
-})
+	groupLimit.Store(group)
+	memoryLimit.Store(min(group, data))
+	ownMemory.Store(min(partOf(TotalMemory(), Weight(hostWeight.Load())), data))
+	if min(group, data) == unlimited {
+		return unlimited
+	}
+	return ownMemory.Load() / 4 * 3
+}
+
+// partOf returns what a server gets of a host's memory. A weight of 0 stands for a server that is alone.
+func partOf(memory int64, w Weight) int64 {
+	if w == 0 {
+		return memory
+	}
+	return memory / int64(BrokerWeight+ProxyWeight) * int64(w)
+}
+
+// ShareHost says that this process is one of a broker and a proxy that have their memory in common.
+func ShareHost(w Weight) {
+	hostWeight.Store(int64(w))
+	applyLimits()
+}
+
+func applyLimits() {
+	if soft := readLimits(); os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(soft)
+	}
+}
 
 // Memory returns the memory limit divided by divisor, but no more than ceiling.
-func Memory(divisor, ceiling int64) int64 { return min(memoryLimit()/divisor, ceiling) }
+func Memory(divisor, ceiling int64) int64 { return min(memoryLimit.Load()/divisor, ceiling) }
 
 // MemoryShare returns the memory that the heap can use, divided by divisor. Without a limit, that is the
 // machine's.
 func MemoryShare(divisor int64) int64 { return Memory(divisor, TotalMemory()/divisor) }
 
-// ConfigureRuntime sets Go's soft memory limit to three quarters of the limit, which leaves the
-// rest to the page cache. It sets none if there is no limit or GOMEMLIMIT is set.
+// ConfigureRuntime sets Go's soft memory limit, unless there is no limit or GOMEMLIMIT is set. From
+// then on, that limit and the ledgers follow a change of the memory.
 //
 // It also makes the samples of the heap profile rarer, unless GODEBUG has chosen their rate. Each
 // sampled stack touches a page of the runtime's table, which an idle server would keep.
@@ -44,9 +84,12 @@ func ConfigureRuntime() {
 	if runtime.MemProfileRate == goRate {
 		runtime.MemProfileRate = rate
 	}
-	if n := memoryLimit(); n != unlimited && os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(n / 4 * 3)
+	var follow func()
+	follow = func() {
+		applyLimits()
+		time.AfterFunc(resizeInterval, follow)
 	}
+	follow()
 }
 
 // readGroupLimit returns the lowest limit of the process's group and its ancestors, for cgroup v1 and v2.
@@ -87,14 +130,14 @@ func readHierarchy(root fs.FS, mount, group string, files ...string) int64 {
 // assumedMemory stands in for the memory of a machine without /proc/meminfo.
 const assumedMemory = 16 << 30
 
-var totalMemory = sync.OnceValue(func() int64 {
+var machineMemory = sync.OnceValue(func() int64 {
 	var kib int64
 	text, _ := os.ReadFile("/proc/meminfo")
 	if _, err := fmt.Sscanf(string(text), "MemTotal: %d kB", &kib); err != nil {
-		return min(groupLimit(), assumedMemory)
+		return assumedMemory
 	}
-	return min(groupLimit(), kib<<10)
+	return kib << 10
 })
 
 // TotalMemory returns the bytes of memory that the process and its page cache can use.
-func TotalMemory() int64 { return totalMemory() }
+func TotalMemory() int64 { return min(groupLimit.Load(), machineMemory()) }

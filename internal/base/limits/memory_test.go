@@ -4,8 +4,11 @@ import (
 	"math"
 	"runtime"
 	"runtime/debug"
+	"syscall"
 	"testing"
 	"testing/fstest"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 func TestRead(t *testing.T) {
@@ -32,32 +35,44 @@ func TestRead(t *testing.T) {
 	}
 }
 
-func TestBudgetsFollowTheLimit(t *testing.T) {
-	defer func(old func() int64) { memoryLimit = old }(memoryLimit)
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
-	memoryLimit = func() int64 { return 1 << 30 }
-	if share, capped := Memory(4, 1<<30), Memory(4, 100); share != 256<<20 || capped != 100 {
-		t.Error(share, capped)
-	}
-	for env, want := range map[string]int64{"": 768 << 20, "off": math.MaxInt64} {
-		t.Setenv("GOMEMLIMIT", env)
-		debug.SetMemoryLimit(math.MaxInt64)
-		ConfigureRuntime()
-		if got := debug.SetMemoryLimit(-1); got != want {
-			t.Errorf("GOMEMLIMIT=%q: got %d, want %d", env, got, want)
-		}
-	}
+// limitData sets ulimit -d until the test ends.
+func limitData(t *testing.T, bytes uint64) {
+	var before syscall.Rlimit
+	check.NoError(t, syscall.Getrlimit(syscall.RLIMIT_DATA, &before))
+	check.NoError(t, syscall.Setrlimit(syscall.RLIMIT_DATA, &syscall.Rlimit{Cur: bytes, Max: before.Max}))
+	soft := debug.SetMemoryLimit(-1)
+	t.Cleanup(func() {
+		check.NoError(t, syscall.Setrlimit(syscall.RLIMIT_DATA, &before))
+		ShareHost(0)
+		debug.SetMemoryLimit(soft)
+	})
 }
 
-func TestShareHeedsTheLimitAndTheMachine(t *testing.T) {
-	defer func(l, t func() int64) { memoryLimit, totalMemory = l, t }(memoryLimit, totalMemory)
-	totalMemory = func() int64 { return 8000 }
-	for n, want := range map[int64]int64{400: 100, unlimited: 2000} {
-		memoryLimit = func() int64 { return n }
-		if got := MemoryShare(4); got != want {
-			t.Errorf("a limit of %d: got %d, want %d", n, got, want)
-		}
-	}
+func TestBudgetsFollowTheLimit(t *testing.T) {
+	limitData(t, 1<<40)
+	defer func(old func() int64) { machineMemory = old }(machineMemory)
+	machineMemory = func() int64 { return 64 << 20 }
+	t.Setenv("GOMEMLIMIT", "off")
+	debug.SetMemoryLimit(math.MaxInt64)
+	applyLimits()
+	check.Equal(t, "the soft limit beside GOMEMLIMIT", debug.SetMemoryLimit(-1), math.MaxInt64)
+	check.Equal(t, "shares", [2]int64{Memory(4, 100), MemoryShare(4)}, [2]int64{100, 16 << 20})
+	t.Setenv("GOMEMLIMIT", "")
+	applyLimits()
+	check.Equal(t, "the soft limit", debug.SetMemoryLimit(-1), 48<<20)
+	broker, proxy := NewLedger(BrokerWeight, nil), NewLedger(ProxyWeight, nil)
+	check.Equal(t, "a broker alone", broker.Size(), 36<<20)
+
+	leaveBroker, leaveProxy := broker.Join(), proxy.Join()
+	check.Equal(t, "in one process", [2]int64{broker.Size(), proxy.Size()}, [2]int64{27 << 20, 9 << 20})
+	leaveBroker()
+	leaveProxy()
+
+	ShareHost(BrokerWeight)
+	check.Equal(t, "on one host", [2]int64{broker.Size(), debug.SetMemoryLimit(-1)}, [2]int64{27 << 20, 36 << 20})
+	machineMemory = func() int64 { return 128 << 20 }
+	applyLimits()
+	check.Equal(t, "after a resize", broker.Size(), 54<<20)
 }
 
 func TestHeapIsSampledSparselyUnlessARateWasChosen(t *testing.T) {

@@ -31,13 +31,16 @@ const (
 	UnreadBytes    Name = "unread_bytes"
 	Renewals       Name = "renewals"
 	Clients        Name = "clients"
+	Leases         Name = "leases"
+	LMQs           Name = "light_queues"
+	Readings       Name = "readings"
 )
 
 // The limits of each kind of server.
 var (
 	OfBroker = []Name{
 		Connections, Lanes, SendQueue, HeldPulls, HeldPops, ForwardedPolls, Memberships, Metadata, Transactions,
-		Timers, Delayed, Kept, Throttled, RequestBytes,
+		Timers, Delayed, Kept, Throttled, RequestBytes, Leases,
 	}
 	OfProxy = []Name{Connections, Calls, UnsignedCalls, RequestBytes, UnreadBytes, Renewals, Clients}
 )
@@ -48,6 +51,9 @@ const logInterval = time.Second
 // Refusals counts and logs what a server refuses for a limit. It is safe for concurrent use, and a
 // nil Refusals records nothing.
 type Refusals struct {
+	// Memory is the ledger of the server, or nil. It must be set before the first use.
+	Memory *Ledger
+
 	log *zap.Logger
 
 	mu     sync.Mutex
@@ -58,6 +64,14 @@ type Refusals struct {
 // NewRefusals returns a record without refusals.
 func NewRefusals(log *zap.Logger) *Refusals {
 	return &Refusals{log: log, counts: map[Name]int64{}, logged: map[Name]time.Time{}}
+}
+
+// Open adds an account to the ledger of the server. Without a ledger it returns nil.
+func (r *Refusals) Open(k Kind) *Account {
+	if r == nil {
+		return nil
+	}
+	return r.Memory.Open(k)
 }
 
 // Add records that an owner was refused, or lost something that it held.

@@ -22,6 +22,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/clock/localzone"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/server/host"
 	"github.com/castor-mq/castor/internal/server/pidfile"
@@ -108,6 +109,12 @@ func (d *daemon) run(ctx context.Context, args []string, serve serveFunc) (err e
 		return err
 	}
 	d.log.Logger = d.log.Named(os.Getenv(host.PartVariable)) // The parts of a host share one output.
+	switch os.Getenv(host.PartVariable) {
+	case host.Broker:
+		limits.ShareHost(limits.BrokerWeight)
+	case host.Proxy:
+		limits.ShareHost(limits.ProxyWeight)
+	}
 	stopSignals := []os.Signal{ShutdownSignal}
 	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it.
 		stopSignals = append(stopSignals, syscall.SIGHUP)

@@ -37,10 +37,13 @@ func MaxConns() int {
 type Transport struct {
 	credentials.TransportCredentials
 
-	certs   *remoting.TLS
-	log     *zap.Logger
-	entries *limits.Conns
-	limit   int64
+	Entries *limits.Conns
+	// Reserved returns the bytes of requests that other limits bound. It must be set before the first connection.
+	Reserved func() int64
+
+	certs *remoting.TLS
+	log   *zap.Logger
+	limit int64
 
 	mu      sync.Mutex
 	conns   map[*Conn]struct{}
@@ -52,7 +55,7 @@ func NewTransport(certs *remoting.TLS, bufferBytes int64, refusals *limits.Refus
 	return &Transport{
 		TransportCredentials: insecure.NewCredentials(),
 		certs:                certs, log: log, limit: bufferBytes, conns: map[*Conn]struct{}{},
-		entries: limits.NewConns(MaxConns(), refusals),
+		Entries: limits.NewConns(MaxConns(), refusals), Reserved: func() int64 { return 0 },
 	}
 }
 
@@ -68,8 +71,9 @@ func (t *Transport) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInf
 	c := &Conn{transport: t, raw: raw}
 	c.Unread.Name = limits.UnreadBytes
 	c.Unread.Limit = t.limit / 4
-	c.Unread.Refusals = t.entries.Refusals
-	c.entry = t.entries.Open(hostOf(raw), func() { _ = raw.Close() })
+	c.Unread.Refusals = t.Entries.Refusals
+	c.entry = t.Entries.Open(hostOf(raw), func() { _ = raw.Close() })
+	c.entry.MarkBuffered()
 	t.mu.Lock()
 	t.conns[c] = struct{}{}
 	t.mu.Unlock()
@@ -80,8 +84,8 @@ func (t *Transport) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInf
 	return c, c, nil
 }
 
-// account sets a connection's partly received bytes. Above the limit it closes the largest
-// connection of the owner that has the most.
+// account sets a connection's partly received bytes. If those without a reservation exceed the
+// limit, it closes the largest connection of the owner that has the most.
 func (t *Transport) account(c *Conn, size int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -89,7 +93,7 @@ func (t *Transport) account(c *Conn, size int64) {
 		return
 	}
 	t.partial += size - c.partial.Swap(size)
-	if t.partial <= t.limit {
+	if t.partial <= t.limit || t.partial-t.Reserved() <= t.limit {
 		return
 	}
 	held := map[limits.Owner]int64{}
@@ -110,7 +114,7 @@ func (t *Transport) account(c *Conn, size int64) {
 		}
 	}
 	largest := largestOf[owner]
-	t.entries.Refusals.Add(limits.RequestBytes, owner)
+	t.Entries.Refusals.Add(limits.RequestBytes, owner)
 	t.log.Warn("connection closed: partly received requests exceed proxyBufferBytes",
 		zap.Stringer("peer", largest.Peer))
 	_ = largest.closeLocked()
@@ -127,6 +131,7 @@ type Conn struct {
 	transport *Transport
 	raw       net.Conn
 	entry     *limits.Conn
+	metering  sync.Mutex
 	meter     meter
 	partial   atomic.Int64
 	opened    time.Time
@@ -199,10 +204,22 @@ func (c *Conn) Read(p []byte) (int, error) {
 		c.received.Add(int64(n))
 		c.heard.Store(int64(time.Since(c.opened)))
 	}
-	if size := c.meter.scan(p[:n]); size != c.partial.Load() {
+	c.measure(c.meter.scan, p[:n])
+	return n, err
+}
+
+// Write implements net.Conn.
+func (c *Conn) Write(p []byte) (int, error) {
+	c.measure(c.meter.scanOutput, p)
+	return c.Conn.Write(p)
+}
+
+func (c *Conn) measure(scan func([]byte) int64, p []byte) {
+	c.metering.Lock()
+	defer c.metering.Unlock()
+	if size := scan(p); size != c.partial.Load() {
 		c.transport.account(c, size)
 	}
-	return n, err
 }
 
 // roundTrip bounds the time in which bytes that a client sends can still have been sent before it got ours.

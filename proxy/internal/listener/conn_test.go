@@ -213,8 +213,8 @@ func TestConnectionsAreBounded(t *testing.T) {
 	var files unix.Rlimit
 	check.NoError(t, unix.Getrlimit(unix.RLIMIT_NOFILE, &files))
 	transport := newTransport(conf.TLS{}, 1)
-	check.Equal(t, "limit", transport.entries.Limit, int(min(files.Cur/3, 50_000)))
-	transport.entries.Limit, transport.entries.Spare = 2, 1
+	check.Equal(t, "limit", transport.Entries.Limit, int(min(files.Cur/3, 50_000)))
+	transport.Entries.Limit, transport.Entries.Spare = 2, 1
 	var clients []net.Conn
 	open := func() *Conn {
 		client, server := connect(t, preface)
@@ -269,7 +269,7 @@ func TestTheLargestPartialRequestIsDropped(t *testing.T) {
 
 func TestPartialRequestsAreDroppedByOwner(t *testing.T) {
 	transport := newTransport(conf.TLS{}, 300)
-	transport.entries.Refusals = limits.NewRefusals(zap.NewNop())
+	transport.Entries.Refusals = limits.NewRefusals(zap.NewNop())
 	hold := func(user string, size int64) net.Conn {
 		client, server := connect(t, preface)
 		conn, _, err := transport.ServerHandshake(server)
@@ -284,7 +284,7 @@ func TestPartialRequestsAreDroppedByOwner(t *testing.T) {
 	hold("b", 150)
 	expectUsage(t, transport, 3, 270)
 	expectClosed(t, largest)
-	check.Equal(t, "refusals", transport.entries.Refusals.Count(limits.RequestBytes), 1)
+	check.Equal(t, "refusals", transport.Entries.Refusals.Count(limits.RequestBytes), 1)
 }
 
 func TestMeter(t *testing.T) {
@@ -304,5 +304,18 @@ func TestMeter(t *testing.T) {
 		frameOf(1, frameData, flagEndStream|flagPadded, "\x01"+longMessage+"."):    0,
 	} {
 		check.Equal(t, fmt.Sprintf("%.60q", text), new(meter).scan([]byte(preface+text)), want)
+	}
+}
+
+func TestMeterForgetsTheCallsThatTheServerHasEnded(t *testing.T) {
+	for _, end := range []string{frameOf(1, frameReset, 0, "code"), frameOf(1, frameHeaders, flagEndStream, "status")} {
+		var m meter
+		m.scan([]byte(preface + frameOf(1, frameHeaders, 0, "") + frameOf(1, frameData, 0, longMessage)))
+		check.Equal(t, "after a reply", m.scanOutput([]byte(frameOf(1, frameHeaders, 0, end))), 5+entrySize)
+		for i := range end {
+			m.scanOutput([]byte(end[i : i+1]))
+		}
+		check.Equal(t, "with what was under way", m.scan([]byte(frameOf(1, frameData, 0, longMessage))), 0)
+		check.Equal(t, "streams", len(m.messages), 0)
 	}
 }

@@ -10,6 +10,7 @@ const (
 	prefaceSize       = 24
 	frameHeaderSize   = 9
 	frameData         = 0
+	frameHeaders      = 1
 	frameReset        = 3
 	flagEndStream     = 1
 	flagPadded        = 8
@@ -28,8 +29,14 @@ type meter struct {
 	head    [frameHeaderSize]byte
 	headLen int
 
-	messages map[uint32]partialMessage // By stream.
+	// messages has an entry for each stream on which the client may send more.
+	messages map[uint32]partialMessage
+	opened   uint32 // It is the highest stream so far.
 	total    int64
+
+	output     [frameHeaderSize]byte // It has the header of the server's present frame.
+	outputLen  int
+	outputSkip int
 }
 
 type partialMessage struct {
@@ -67,10 +74,35 @@ func (m *meter) scan(p []byte) int64 {
 			}
 		}
 	}
-	return m.total + entrySize*int64(len(m.messages))
+	return m.total
 }
 
-func (m *meter) stream() uint32 { return binary.BigEndian.Uint32(m.head[5:]) & math.MaxInt32 }
+// scanOutput consumes the next bytes that the server sends, and returns the current count. grpc-go drops
+// what it has of a call that it has ended, and all that follows.
+func (m *meter) scanOutput(p []byte) int64 {
+	for n := 0; len(p) > 0; p = p[n:] {
+		if m.outputSkip > 0 {
+			n = min(m.outputSkip, len(p))
+			m.outputSkip -= n
+			continue
+		}
+		n = copy(m.output[m.outputLen:], p)
+		m.outputLen = (m.outputLen + n) % frameHeaderSize
+		if m.outputLen > 0 {
+			continue
+		}
+		m.outputSkip = int(binary.BigEndian.Uint32(m.output[:]) >> 8)
+		isTrailer := m.output[3] == frameHeaders && m.output[4]&flagEndStream != 0
+		if isTrailer || m.output[3] == frameReset {
+			m.end(streamOf(&m.output))
+		}
+	}
+	return m.total
+}
+
+func streamOf(head *[frameHeaderSize]byte) uint32 {
+	return binary.BigEndian.Uint32(head[5:]) & math.MaxInt32
+}
 
 func (m *meter) beginFrame() {
 	length := int(binary.BigEndian.Uint32(m.head[:]) >> 8)
@@ -81,14 +113,25 @@ func (m *meter) beginFrame() {
 		m.addData(nil)
 	case frameReset:
 		m.skip = length
-		m.store(partialMessage{})
+		m.end(streamOf(&m.head))
+	case frameHeaders:
+		m.skip = length
+		if id := streamOf(&m.head); id > m.opened {
+			m.opened = id
+			m.messages[id] = partialMessage{}
+		}
 	default:
 		m.skip = length
 	}
 }
 
 func (m *meter) addData(p []byte) {
-	msg := m.messages[m.stream()]
+	id := streamOf(&m.head)
+	msg, open := m.messages[id]
+	if !open && id <= m.opened {
+		return
+	}
+	before := msg.size()
 	for n := int64(0); len(p) > 0; p = p[n:] {
 		if msg.received < messageHeaderSize { // The length shifts the leading flag byte out.
 			n = 1
@@ -101,18 +144,21 @@ func (m *meter) addData(p []byte) {
 			msg = partialMessage{}
 		}
 	}
+	m.messages[id] = msg
+	m.total += msg.size() - before
 	if m.data == 0 && m.head[4]&flagEndStream != 0 {
-		msg = partialMessage{}
+		m.end(id)
 	}
-	m.store(msg)
 }
 
-func (m *meter) store(msg partialMessage) {
-	id := m.stream()
-	m.total += msg.received - m.messages[id].received
-	if msg.received == 0 {
-		delete(m.messages, id)
-	} else {
-		m.messages[id] = msg
+func (m *meter) end(stream uint32) {
+	m.total -= m.messages[stream].size()
+	delete(m.messages, stream)
+}
+
+func (p partialMessage) size() int64 {
+	if p.received == 0 {
+		return 0
 	}
+	return p.received + entrySize
 }

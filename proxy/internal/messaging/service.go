@@ -87,13 +87,21 @@ type Service struct {
 func New(o Options) *Service {
 	s := &Service{
 		Options: o, sessions: map[string]*session{}, returns: returns{seed: maphash.MakeSeed()},
-		room:      flow.Budget{Limit: func() int64 { return o.Config.BufferBytes / 2 }},
-		Calls:     limits.Budget{Name: limits.Calls, Limit: int64(o.Config.MaxCalls), Refusals: o.Refusals},
-		Unread:    limits.Budget{Name: limits.UnreadBytes, Limit: o.Config.BufferBytes, Refusals: o.Refusals},
-		Leases:    limits.Budget{Name: limits.Renewals, Limit: maxLeases, Refusals: o.Refusals},
+		room: flow.Budget{
+			Limit: func() int64 { return o.Config.BufferBytes / 2 }, Memory: o.Refusals.Open(limits.RequestKind),
+		},
+		Calls:     limits.NewBudget(limits.CallKind, int64(o.Config.MaxCalls), o.Refusals),
+		Unread:    limits.NewBudget(limits.UnreadKind, o.Config.BufferBytes, o.Refusals),
+		Leases:    limits.NewBudget(limits.RenewalKind, maxLeases, o.Refusals),
 		strangers: limits.Budget{Name: limits.UnsignedCalls, Limit: maxStrangers, Refusals: o.Refusals},
-		Sessions:  limits.Budget{Name: limits.Clients, Limit: maxSessions, Refusals: o.Refusals},
+		Sessions:  limits.NewBudget(limits.ClientKind, maxSessions, o.Refusals),
 	}
+	usual := conf.Default[conf.Proxy]()
+	s.Calls.Memory.Promise("grpcMaxConcurrentCalls", limits.Changed(o.Config.MaxCalls, usual.MaxCalls))
+	for _, b := range []*limits.Budget{o.Requests, &s.Unread} {
+		b.Memory.Promise("proxyBufferBytes", limits.Changed(o.Config.BufferBytes, usual.BufferBytes))
+	}
+	o.Transport.Reserved = func() int64 { return o.Requests.Used() + s.room.Usage().Bytes }
 	s.inForce.Store(new(o.Config.Following(0, 0)))
 	return s
 }

@@ -60,7 +60,13 @@ func (s *Service) receiveSend(c *call, in *incoming) error {
 		return status.Error(codes.Internal, "the request is compressed and names no encoding")
 	case size > limit:
 		return status.Errorf(codes.ResourceExhausted, "grpc: received message larger than max (%d vs. %d)", size, limit)
-	case size > streamWindow:
+	}
+	unasked := int(min(size, streamWindow)) // So much can arrive before it is read.
+	if !s.Requests.Take(c.owner, unasked) {
+		return overLimit(c.owner, limits.RequestBytes)
+	}
+	defer s.Requests.Release(c.owner, unasked)
+	if size > streamWindow {
 		if err := s.awaitRoom(c, size); err != nil {
 			return err
 		}
@@ -87,12 +93,9 @@ func readError(err error) error {
 	return status.Errorf(codes.Internal, "read the request: %v", err)
 }
 
-// awaitRoom reserves room until the call ends. What has arrived counts as a request meanwhile.
+// awaitRoom reserves room until the call ends.
 func (s *Service) awaitRoom(c *call, size int64) error {
-	if !s.Requests.Take(c.owner, streamWindow) {
-		return overLimit(c.owner, limits.RequestBytes)
-	}
-	defer s.Requests.Release(c.owner, streamWindow)
+	s.room.Assign(c.conn.Account(&s.room), c.owner)
 	waiting := *c
 	defer waiting.limit(maxHold)()
 	if err := s.awaitTurn(&waiting, &s.room, size); err != nil {

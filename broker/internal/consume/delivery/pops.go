@@ -53,8 +53,10 @@ type Env struct {
 	Meta      *meta.Catalog
 	Stats     *stats.Recorder
 	Refusals  *limits.Refusals
-
-	waiting limits.Ledger // the parked pops of all services, to which maxPopPollingSize applies
+	// Waiting has the parked pops of all services, to which maxPopPollingSize applies.
+	Waiting limits.Holdings
+	// Leases, which may be nil, counts the messages that consumers have popped and not acknowledged.
+	Leases *limits.Account
 }
 
 // Workers says how many goroutines resume the pops of a service.
@@ -76,10 +78,10 @@ type Pops[K comparable, S Source[S]] struct {
 // NewPops returns an empty table that has the term and the lock of the service's batcher.
 func NewPops[K comparable, S Source[S]](env *Env, b *journal.Batcher, workers Workers) *Pops[K, S] {
 	t := newTable[K, S](b.Mu, b.Term.Clock(), policy{
-		weights: &env.waiting, bytesPerWeight: 1024, refusals: env.Refusals, limit: limits.HeldPops,
+		weights: &env.Waiting, bytesPerWeight: 1024, refusals: env.Refusals, limit: limits.HeldPops,
 		fits: func(total, own, listed int64) bool {
 			c := env.Config()
-			maxWeight := limits.HeldPopCost.Limit(c.MaxPopPollingSize)
+			maxWeight := env.Waiting.Memory.Limit(c.MaxPopPollingSize)
 			return limits.Fits(maxWeight, total, own, 1) && listed < int64(c.PopPollingSize)
 		},
 		tick: TickInterval,
@@ -94,6 +96,7 @@ func (s *Pops[K, S]) Accepting() bool { return s.env.Journal.Accepting() == s.ba
 // batcher. step does the service's work of one tick, and reports whether more can become due without
 // a signal on Active.
 func (s *Pops[K, S]) Run(ctx context.Context, step func() (pending bool), jobs ...journal.Job) {
+	flush := func([]*Poll[K, S]) { s.batcher.Flush() }
 	var running sync.WaitGroup
 	for _, job := range jobs {
 		running.Go(func() { _ = s.batcher.Term.Run(ctx, job) }) // It returns nil.
@@ -105,10 +108,10 @@ func (s *Pops[K, S]) Run(ctx context.Context, step func() (pending bool), jobs .
 		mayBlock = false
 	}
 	for range s.workers.Wakers {
-		running.Go(func() { s.work(ctx, &s.ready, share, mayBlock, s.batcher.Flush) })
+		running.Go(func() { s.work(ctx, &s.ready, share, mayBlock, flush) })
 	}
 	for range s.workers.Readers {
-		running.Go(func() { s.work(ctx, &s.cold, 1, true, s.batcher.Flush) })
+		running.Go(func() { s.work(ctx, &s.cold, 1, true, flush) })
 	}
 	s.runTicker(ctx, func() bool {
 		defer s.batcher.Flush()

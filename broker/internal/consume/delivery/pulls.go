@@ -4,6 +4,7 @@ import (
 	"context"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
@@ -20,8 +21,11 @@ const (
 	// maxPerQueue bounds the pulls on one queue, because each arrival is tested against them all.
 	maxPerQueue = 20_000
 	// inlineResumes is the number of pulls that BatchEnd resumes itself, and pullShare the number that
-	// a goroutine of Run takes at a time.
-	inlineResumes, pullShare = 4, 8
+	// a goroutine of Run takes at a time. Those of one connection among them are answered with one write.
+	inlineResumes, pullShare = 4, 256
+	// A goroutine that has resumed minCrowd pulls or more rests for about as long as they cost.
+	minCrowd             = 16
+	restPerPull, maxRest = 30 * time.Microsecond, 4 * time.Millisecond
 	// passDelay is how long after a message that its filter rejects a pull is resumed. This moves a
 	// consumer's offset past such messages.
 	passDelay = 5 * time.Second
@@ -48,32 +52,63 @@ func hasMessages(p *Pull) bool {
 // while it dispatches, and BatchEnd after it has released its lock.
 type Pulls struct {
 	*Table[*queue.Queue, PullRequest]
+	// Flush is called after some pulls have been resumed. It must not change once pulls are parked.
+	Flush func()
+
+	workers int64
+	resting atomic.Int64 // So many of the workers rest.
 }
 
 // NewPulls returns an empty table. refusals may be nil.
 func NewPulls(clk clock.Clock, refusals *limits.Refusals) *Pulls {
-	maxWeight := limits.HeldPullCost.Limit(maxPullWeight)
+	memory := refusals.Open(limits.HeldPullKind)
 	t := newTable[*queue.Queue, PullRequest](new(sync.Mutex), clk, policy{
-		weights: new(limits.Ledger), bytesPerWeight: 256, refusals: refusals, limit: limits.HeldPulls,
+		weights: &limits.Holdings{Memory: memory}, bytesPerWeight: 256, refusals: refusals, limit: limits.HeldPulls,
 		fits: func(total, own, listed int64) bool {
-			return limits.Fits(maxWeight, total, own, 1) && limits.Fits(maxPerQueue, listed, min(own, listed), 1)
+			return limits.Fits(memory.Limit(maxPullWeight), total, own, 1) &&
+				limits.Fits(maxPerQueue, listed, min(own, listed), 1)
 		},
 		tick: 50 * time.Millisecond,
 	})
 	t.OnKey = func(p *Pull, listed bool) { p.Key.Watched.Store(listed) }
-	return &Pulls{t}
+	return &Pulls{Table: t, Flush: func() {}, workers: int64(max(1, runtime.GOMAXPROCS(0)/2))}
 }
 
 // Run resumes woken and expired pulls until ctx is cancelled.
 func (s *Pulls) Run(ctx context.Context) error {
 	var workers sync.WaitGroup
 	defer workers.Wait()
-	for range max(1, runtime.GOMAXPROCS(0)/2) {
-		workers.Go(func() { s.work(ctx, &s.ready, pullShare, true, func() {}) })
+	for range s.workers {
+		workers.Go(func() { s.work(ctx, &s.ready, pullShare, true, s.flushAndRest) })
 	}
 	s.runTicker(ctx, func() bool { return false })
 	return nil
 }
+
+// flushAndRest follows the resumption of some pulls. A pull costs nearly the same with one message as with
+// many. When many consumers keep up with a topic, their pulls would take all the time that its producers
+// need, and each would get one message. The rest lets the next messages collect. There is none while
+// messages come one by one, because it would only delay them.
+func (s *Pulls) flushAndRest(pulls []*Pull) {
+	n, several := len(pulls), 0
+	for _, p := range pulls {
+		if from, _ := p.Request.Wants(); p.Key.Max() > from+1 {
+			several++
+		}
+	}
+	if n < minCrowd || several < n/2 {
+		s.Flush()
+		return
+	}
+	s.resting.Add(1)
+	defer s.resting.Add(-1)
+	s.Flush()
+	time.Sleep(min(time.Duration(n)*restPerPull, maxRest))
+}
+
+// Resting reports whether a pull that has found the last few messages of its queue should be parked. It is
+// then resumed within maxRest, together with others.
+func (s *Pulls) Resting() bool { return s.resting.Load() == s.workers }
 
 // Park holds p. A message that arrived since the caller's read wakes it at once. Park returns false
 // if a limit is reached or the table is closed; the caller must then complete the request.
@@ -126,13 +161,24 @@ func matches(f *store.Filter, tags int64, v *message.View, work *brokerapi.Filte
 	return f.Props(v.Properties())
 }
 
-// BatchEnd resumes a few ready pulls on the caller's goroutine, which saves the latency of a
-// wake-up, and leaves the rest to Run. It does not block.
+// BatchEnd resumes the ready pulls. If they are few, it does so on the caller's goroutine, which saves
+// the latency of a wake-up. Otherwise it leaves them to Run. It does not block.
 func (s *Pulls) BatchEnd() {
+	s.mu.Lock()
+	ready := s.ready.len
+	s.mu.Unlock()
+	if ready == 0 {
+		return
+	}
+	if ready > inlineResumes || s.Resting() {
+		s.ready.filled.Send()
+		return
+	}
 	for _, p := range s.take(&s.ready, make([]*Pull, 0, inlineResumes)) {
 		if !p.Request.Resume(false) {
 			s.mu.Lock()
 			s.scheduleAndUnlock(&s.ready, p)
 		}
 	}
+	s.Flush()
 }

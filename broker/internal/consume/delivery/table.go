@@ -53,7 +53,7 @@ func (p *Poll[K, R]) Next() *Poll[K, R] { return p.next }
 // policy holds the limits and intervals in which the tables of pulls and of pops differ.
 type policy struct {
 	// A poll weighs one, and one more for each bytesPerWeight of its filter. Tables may share weights.
-	weights        *limits.Ledger
+	weights        *limits.Holdings
 	bytesPerWeight int
 	// fits reports whether another poll may wait, given the weight of all polls, that of its owner's,
 	// and the number under its key. If not, that is recorded in refusals under the name limit.
@@ -256,16 +256,19 @@ func (t *Table[K, R]) take(q *runQueue[K, R], buf []*Poll[K, R]) []*Poll[K, R] {
 	return buf
 }
 
-// work resumes the polls of q until ctx ends. It takes up to share at a time, and then calls flush.
-func (t *Table[K, R]) work(ctx context.Context, q *runQueue[K, R], share int, mayBlock bool, flush func()) {
+// work resumes the polls of q until ctx ends. It takes up to share at a time, and then calls flush
+// with them.
+func (t *Table[K, R]) work(
+	ctx context.Context, q *runQueue[K, R], share int, mayBlock bool, flush func([]*Poll[K, R]),
+) {
 	buf := make([]*Poll[K, R], 0, share)
 	for q.filled.Wait(ctx) {
 		for polls := t.take(q, buf); len(polls) > 0; polls = t.take(q, buf) {
 			for _, p := range polls {
 				p.Request.Resume(mayBlock)
 			}
+			flush(polls)
 			clear(polls)
-			flush()
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/store/state"
 )
 
@@ -26,6 +27,7 @@ type Broadcasts struct {
 	offsets *Service
 	config  func() *conf.Broker
 	online  func(group, clientID string) bool
+	memory  *limits.Account
 
 	mu        sync.Mutex
 	positions map[reader]*position
@@ -45,7 +47,10 @@ type position struct {
 
 // NewBroadcasts returns an empty tracker. online reports whether a consumer is connected.
 func NewBroadcasts(s *Service, config func() *conf.Broker, online func(group, clientID string) bool) *Broadcasts {
-	return &Broadcasts{offsets: s, config: config, online: online, positions: map[reader]*position{}}
+	return &Broadcasts{
+		offsets: s, config: config, online: online, positions: map[reader]*position{},
+		memory: s.Refusals.Open(limits.ReadingKind),
+	}
 }
 
 // Redirect returns the offset at which a client must continue instead of the requested one, if any.
@@ -85,7 +90,8 @@ func (b *Broadcasts) Record(clientID string, req *brokerapi.PullRequest, offset 
 	defer b.mu.Unlock()
 	p := b.positions[reader{clientID, req.GroupQueue}]
 	if p == nil {
-		if len(b.positions) >= maxBroadcastReaders {
+		b.memory.Set(int64(len(b.positions)))
+		if int64(len(b.positions)) >= b.memory.Limit(maxBroadcastReaders) {
 			return
 		}
 		p = new(position)
@@ -115,12 +121,16 @@ func (b *Broadcasts) Len() int {
 // Sweep forgets inactive clients. On the master, it also commits each group's lowest position.
 func (b *Broadcasts) Sweep(nowMs int64) {
 	term := b.offsets.Journal.Accepting()
+	hasRoom := b.offsets.Meta.HasRoom()
 	var changes []state.Change
 	for k, offset := range b.expire(nowMs) {
 		group := k.Group + broadcastSuffix
 		old, ok := b.offsets.Tables.Offset(group, k.Topic, k.QueueID)
-		unchanged := ok && old == offset
-		if offset >= 0 && !unchanged {
+		isDue := hasRoom
+		if ok {
+			isDue = old != offset
+		}
+		if offset >= 0 && isDue {
 			changes = append(changes, state.OffsetPut(group, k.Topic, k.QueueID, offset))
 		}
 	}
@@ -153,6 +163,7 @@ func (b *Broadcasts) expire(nowMs int64) map[Key]int64 {
 			lowest[r.key] = p.offset
 		}
 	}
+	b.memory.Set(int64(len(b.positions)))
 	return lowest
 }
 

@@ -4,13 +4,16 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/base/invariant"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -62,8 +65,27 @@ func (s *Service) CommitOffset(
 			return answer(done, true)
 		}
 	}
+	if err := s.Admit(call.Owner(), k); err != nil {
+		return err
+	}
 	s.noteProgress(call.Consumer(), k, offset)
 	return s.enqueue(k, offset, call.Session, done)
+}
+
+// Admit charges an owner for the first offset of a group in a queue, or refuses it. That in the first
+// queue of a retry topic is part of its group.
+func (s *Service) Admit(o limits.Owner, k Key) error {
+	if _, exists := s.Stored(k); exists || s.Journal.Active() == nil {
+		return nil
+	}
+	source, isRetry := strings.CutPrefix(k.Topic, message.RetryPrefix)
+	switch {
+	case s.hasKeeper(k):
+		return s.Keeper.Admit()
+	case isRetry && k.QueueID == 0 && strings.HasPrefix(source, k.Group):
+		return nil
+	}
+	return s.Meta.AdmitGrowth(o, meta.Entry{Name: k.Group, IsGroup: true}, meta.RowBytes)
 }
 
 // noteProgress tells Members of a commit that moves an offset forward or that is at the end of its queue.

@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/remoting/body"
@@ -52,8 +53,9 @@ type Deps struct {
 	Meta      *meta.Catalog
 	Config    func() *conf.Broker
 	Account   *account.Book
-	// Members may be nil.
-	Members Members
+	// Members and Refusals may be nil.
+	Members  Members
+	Refusals *limits.Refusals
 	// Alone reports whether the broker has no replicas. It may be nil.
 	Alone func() bool
 	// FollowsLoss reports whether the master's log may have lost records when its epoch began. It may be nil, and
@@ -96,6 +98,8 @@ type Keeper interface {
 	Offset(Key) (offset int64, ok bool)
 	// Put returns the change that sets an offset.
 	Put(k Key, offset int64) state.Change
+	// Admit returns the reason why it takes no further offset, or nil.
+	Admit() error
 }
 
 // hasKeeper reports whether the Keeper holds an offset, as it does for a lite topic.
@@ -155,6 +159,7 @@ func New(d Deps) *Service {
 	return &Service{
 		Deps: d, wakeup: lifecycle.NewSignal(), open: newBatch(0),
 		inNewQueue: map[Key]bool{}, unsaved: map[Key]struct{}{}, followings: map[Key]*following{},
+		readings: readingTable{memory: d.Refusals.Open(limits.ReadingKind)},
 	}
 }
 

@@ -15,6 +15,7 @@ const maxReadings = 1 << 20
 type readingTable struct {
 	groups map[string]map[string][]*reading // Each list is sorted by queue. No map or list is empty.
 	size   int
+	memory *limits.Account
 }
 
 // of returns the readings of a group in a topic.
@@ -43,7 +44,7 @@ func (t *readingTable) put(r *reading) {
 		list[i] = r
 		return
 	}
-	if int64(t.size) >= limits.ReadingCost.Limit(maxReadings) {
+	if int64(t.size) >= t.memory.Limit(maxReadings) {
 		return
 	}
 	if t.groups == nil {
@@ -54,6 +55,7 @@ func (t *readingTable) put(r *reading) {
 	}
 	t.groups[k.Group][k.Topic] = slices.Insert(list, i, r)
 	t.size++
+	t.memory.Set(int64(t.size))
 }
 
 // ofTopic returns the readings of all groups in a topic.
@@ -81,6 +83,7 @@ func (t *readingTable) removeTopic(topic string) {
 func (t *readingTable) remove(group, topic string) {
 	topics := t.groups[group]
 	t.size -= len(topics[topic])
+	t.memory.Set(int64(t.size))
 	delete(topics, topic)
 	if len(topics) == 0 {
 		delete(t.groups, group)

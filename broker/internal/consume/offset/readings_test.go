@@ -44,8 +44,9 @@ func TestFullTableOfReadingsOnlyReplaces(t *testing.T) {
 }
 
 func TestReadingsFollowTheMemory(t *testing.T) {
-	t.Cleanup(limits.SetMemoryForTest(8 * 2 * int64(limits.ReadingCost)))
-	var table readingTable
+	ledger := limits.NewLedger(limits.BrokerWeight, nil)
+	ledger.Resize(3 * limits.ReadingKind.Cost)
+	table := readingTable{memory: ledger.Open(limits.ReadingKind)}
 	for id := range int32(3) {
 		table.put(&reading{key: Key{Group: "g", Topic: "t", QueueID: id}})
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/account"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/internal/storage/removal"
@@ -21,6 +22,8 @@ import (
 
 // ResetRequest moves a group's offsets in a topic.
 type ResetRequest struct {
+	// Owner, unless it is nil, is charged for the offsets that the reset creates.
+	Owner        *limits.Owner
 	Group, Topic string
 	// QueueID is negative for all queues.
 	QueueID int32
@@ -58,6 +61,11 @@ func (s *Service) Reset(req ResetRequest) (map[int32]int64, error) {
 	retries, err := s.retryTargets(req)
 	if err != nil {
 		return nil, err
+	}
+	for id := range targets {
+		if err := s.admitOrdered(req.Owner, Key{Group: req.Group, Topic: req.Topic, QueueID: id}); err != nil {
+			return nil, err
+		}
 	}
 	err = s.commitMoves(term, req.Topic, func(e *account.Entry) {
 		s.noteStarts(e, Key{Group: req.Group, Topic: req.Topic})
@@ -227,22 +235,38 @@ func (s *Service) offsetAt(topic string, queueID int32, timestampMs int64) (int6
 }
 
 // Clone copies a group's offsets in the selected topics to another group. It blocks until the
-// copies are applied.
-func (s *Service) Clone(fromGroup, toGroup string, selected func(topic string) bool) error {
+// copies are applied. Unless owner is nil, it is charged for the new ones.
+func (s *Service) Clone(fromGroup, toGroup string, owner *limits.Owner, selected func(topic string) bool) error {
 	term := s.Journal.Active()
 	if err := meta.ValidateGroup(toGroup); err != nil {
 		return err
 	}
+	copies := func() []state.QueueOffset {
+		return slices.DeleteFunc(s.Tables.OffsetsOfGroup(fromGroup), func(o state.QueueOffset) bool {
+			return s.Meta.Topic(o.Topic) == nil || !selected(o.Topic)
+		})
+	}
+	for _, o := range copies() {
+		if err := s.admitOrdered(owner, Key{Group: toGroup, Topic: o.Topic, QueueID: o.QueueID}); err != nil {
+			return err
+		}
+	}
 	return s.Account.Commit(term, func(e *account.Entry) {
 		var keys []Key
-		for _, o := range s.Tables.OffsetsOfGroup(fromGroup) {
-			if s.Meta.Topic(o.Topic) != nil && selected(o.Topic) {
-				k := Key{Group: toGroup, Topic: o.Topic, QueueID: o.QueueID}
-				e.Add(state.OffsetPut(toGroup, o.Topic, o.QueueID, o.Offset))
-				s.passByReset(e, k, o.Offset)
-				keys = append(keys, k)
-			}
+		for _, o := range copies() {
+			k := Key{Group: toGroup, Topic: o.Topic, QueueID: o.QueueID}
+			e.Add(state.OffsetPut(toGroup, o.Topic, o.QueueID, o.Offset))
+			s.passByReset(e, k, o.Offset)
+			keys = append(keys, k)
 		}
 		s.noteStarts(e, keys...)
 	})
+}
+
+// admitOrdered is Admit for the order of a tool. The owner is nil for an administrator.
+func (s *Service) admitOrdered(o *limits.Owner, k Key) error {
+	if o == nil {
+		return nil
+	}
+	return s.Admit(*o, k)
 }

@@ -157,7 +157,7 @@ func TestCloneCopiesOnlyTheSelectedTopics(t *testing.T) {
 	f := start(t)
 	f.Commit(state.OffsetPut("model", "t", 0, 4))
 	for _, selected := range []bool{false, true} {
-		check.NoError(t, f.Offsets.Clone("model", "g", func(string) bool { return selected }))
+		check.NoError(t, f.Offsets.Clone("model", "g", nil, func(string) bool { return selected }))
 		_, copied := f.Offsets.Stored(key)
 		check.Equal(t, "copied", copied, selected)
 	}

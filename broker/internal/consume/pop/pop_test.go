@@ -295,7 +295,7 @@ func TestAccessRefusals(t *testing.T) {
 			code.NoPermission, "subscription group no permission",
 		},
 		"group forbidden the topic": {
-			func(f *fixture) { check.NoError(f.t, f.Meta.SetReadable("G", "T", false)) },
+			func(f *fixture) { check.NoError(f.t, f.Meta.SetReadable("G", "T", false, nil)) },
 			code.NoPermission, "group[G] is forbidden for topic[T]",
 		},
 	} {
@@ -312,7 +312,7 @@ func TestAccessRefusals(t *testing.T) {
 	}
 	scenario(t, "of a request that has waited", func(t *testing.T, f *fixture) {
 		first, second := f.pop(wait(time.Minute)), f.pop(wait(time.Minute))
-		check.NoError(t, f.Meta.SetReadable("G", "T", false))
+		check.NoError(t, f.Meta.SetReadable("G", "T", false, nil))
 		f.send("a")
 		brokertest.Refused(t, first.err, code.NoPermission, "forbidden")
 		brokertest.Refused(t, second.err, code.NoPermission, "forbidden")

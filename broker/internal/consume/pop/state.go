@@ -41,6 +41,13 @@ func NewState() *State { return &State{table: lease.NewTable(), counts: map[grou
 // Projection returns the entry for store.Config.Projections.
 func (s *State) Projection() projection.Projection { return projection.InMemory("pop", s) }
 
+// Size returns lease.Table.Size.
+func (s *State) Size() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.table.Size()
+}
+
 // Encode implements projection.State.
 func (s *State) Encode(dst []byte) []byte {
 	s.mu.Lock()

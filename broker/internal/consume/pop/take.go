@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
 	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/storage/cold"
@@ -29,6 +30,8 @@ const (
 	olderItemWaitMs = 100
 	// yieldWaitMs is how often a pop checks whether a wider member has taken the next message, or has left.
 	yieldWaitMs = 1000
+	// memoryWaitMs is how often a pop checks whether there is memory for further leases.
+	memoryWaitMs = 200
 )
 
 // errContended means that another pop claimed the messages during the read.
@@ -98,12 +101,16 @@ func (r *request) positionLocked(k lease.Key) lease.Position {
 	if planner := r.master.planner; r.takesByKeyLocked(k) {
 		// The heads are retried in their own queue, so too many of them only keep new messages out.
 		hasTooMany := isLimited && planner.Lines(k) > c.PopInflightMessageThreshold
+		hasTooMany = hasTooMany || r.lacksMemoryLocked(r.master.table.Progress(k).InFlight)
 		pos = planner.PositionByKey(k, r.AttemptID, r.byKey && !hasTooMany, r.master.now())
 	} else {
 		pos = planner.Position(k, r.Ordered, r.AttemptID)
 	}
 	if isLimited && pos.InFlight > c.PopInflightMessageThreshold {
 		pos.BlockedUntil = lease.Never
+	}
+	if !r.Ordered && r.lacksMemoryLocked(pos.InFlight) {
+		pos.BlockedUntil = max(pos.BlockedUntil, r.master.now()+memoryWaitMs)
 	}
 	if mayPop := r.master.MayPop; mayPop != nil && !mayPop(k.Group, k.Topic, k.QueueID, r.Ordered) {
 		pos.BlockedUntil = max(pos.BlockedUntil, r.master.now()+olderItemWaitMs)
@@ -112,6 +119,19 @@ func (r *request) positionLocked(k lease.Key) lease.Position {
 		pos.BlockedUntil = lease.Never // A read would move the cursor back to the end of the queue.
 	}
 	return pos
+}
+
+// lacksMemoryLocked reports whether a queue with so many leases has its share of the memory for them. The
+// leases name no user, so queues divide it as owners do. Each can always have one batch.
+func (r *request) lacksMemoryLocked(inFlight int64) bool {
+	m := r.master
+	total := m.table.Size()
+	m.Leases.Set(total)
+	if inFlight < rocketmq.MaxPopMessages || limits.Fits(m.Leases.Limit(limits.NoCeiling), total, inFlight, 1) {
+		return false
+	}
+	m.Refusals.Add(limits.Leases, r.Call.Owner())
+	return true
 }
 
 // takesByKeyLocked stays true after a change to the order by queue, until the lines are empty.
@@ -145,6 +165,11 @@ func (r *request) collectFrom(src *source) (err error) {
 		return nil
 	}
 	op := lease.Op{Kind: lease.Take, Key: src.key, From: pos.Next, Basis: r.basis}
+	if pos.Next == lease.NotStarted && r.mode == popping {
+		if err := m.Offsets.Admit(r.Call.Owner(), brokerapi.GroupQueue(src.key)); err != nil {
+			return unreadableError{err}
+		}
+	}
 	if pos.Next == lease.NotStarted {
 		op.From, err = r.firstOffset(src)
 		if err != nil {
@@ -305,7 +330,7 @@ func (r *request) read(src *source, from int64, count int) (int64, error) {
 	if err != nil && from < low {
 		return 0, err
 	}
-	limits := store.Limits{
+	bounds := store.Limits{
 		Count: count, ScanUnits: scanUnits,
 		Bytes: min(int(c.MaxTransferBytesOnMessageInMemory), c.MaxBatchBytes()-len(r.records)),
 	}
@@ -315,7 +340,7 @@ func (r *request) read(src *source, from int64, count int) (int64, error) {
 	}
 	filter = r.tally.Counting(filter, r.subscription, r.share)
 	filter.MaxWork = max(r.work.left, 1)
-	switch err := r.master.Store.Read(&r.plan, src.queue, max(from, low), limits, filter, !r.Call.MayBlock); {
+	switch err := r.master.Store.Read(&r.plan, src.queue, max(from, low), bounds, filter, !r.Call.MayBlock); {
 	case errors.Is(err, store.ErrArchived):
 		return 0, brokerapi.ErrArchiveRead
 	case errors.Is(err, store.ErrCold):

@@ -137,6 +137,9 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 		}
 	}
 	if req.Commit && !moved { // After a slow read, this could overwrite a newer commit.
+		if err := s.Offsets.Admit(r.owner, r.key); err != nil && req.CommitOffset >= 0 {
+			return nil, err
+		}
 		s.Offsets.CommitAsync(r.key, req.CommitOffset)
 	}
 	if moved {
@@ -154,6 +157,12 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 	}
 
 	// A pull that would block is repeated, so its other effects must follow the last error return.
+	if mayHold && broadcaster == "" && s.Polls.Resting() && s.mayCollect(&r, &buf.plan) {
+		s.recordPull(&r, &brokerapi.PullResult{NextOffset: r.offset, MinOffset: buf.plan.Min})
+		if held := s.hold(call, req, r, done); held != nil {
+			return held, nil
+		}
+	}
 	s.fillResult(&r, buf)
 	if broadcaster != "" {
 		position := r.offset
@@ -173,6 +182,15 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 	}
 	s.complete(&r, buf, done)
 	return nil, nil
+}
+
+// mayCollect reports whether a read has taken every message up to the end of its queue, and has room for as
+// many again. It can then be repeated later with no other effect than more messages.
+func (s *Service) mayCollect(r *read, plan *store.Plan) bool {
+	most := Limits(s.Config(), r.maxMessages)
+	tookAll := plan.Status == store.Found && plan.Next == plan.Max && plan.Next-r.offset == int64(plan.Count)
+	hasRoom := 2*plan.Count <= most.Count && 2*plan.Len() <= most.Bytes
+	return tookAll && hasRoom && r.share == nil && !r.throttled
 }
 
 // Limits returns the limits of one read for up to maxMessages messages.

@@ -195,7 +195,7 @@ func TestRefusals(t *testing.T) {
 		"forbidden for topic[T]": {
 			func(f *fixture) {
 				f.join("TAG", "*")
-				check.NoError(f.t, f.Meta.SetReadable("G", "T", false))
+				check.NoError(f.t, f.Meta.SetReadable("G", "T", false, nil))
 			}, from(0, subscribed), code.NoPermission, brokerapi.SubscriptionForbidden,
 		},
 		"subscription not exist": {

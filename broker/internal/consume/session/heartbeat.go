@@ -157,6 +157,9 @@ func (r *Registry) prepareGroup(call *brokerapi.Call, d *body.ConsumerData, with
 	if call.MayForward && !r.deps.Meta.IsPrepared(group) {
 		return false, brokerapi.ErrNotMaster
 	}
+	if err := r.admitSubscriptions(call, d); err != nil {
+		return false, err
+	}
 	return true, r.deps.Meta.EnsureRetryTopic(group, r.hasOrderedTopic(d, withoutSub), d.UnitMode, call.MayBlock)
 }
 
@@ -219,16 +222,17 @@ func (r *Registry) checkLimits(s brokerapi.Session, owner limits.Owner, d *body.
 	}
 	total, own := r.bytes.Held(owner)
 	added += size - c.bytes
-	if added > 0 && !limits.Fits(r.MaxBytes, total, own, int64(added)) {
+	limit := r.bytes.Memory.Limit(limits.NoCeiling)
+	if added > 0 && !limits.Fits(limit, total, own, int64(added)) {
 		r.deps.Refusals.Add(limits.Memberships, owner)
 		return code.New(code.SystemBusy,
-			"%s has used up its share of the broker's %d bytes for memberships and subscriptions", owner, r.MaxBytes)
+			"%s has used up its share of the broker's %d bytes for memberships and subscriptions", owner, limit)
 	}
 	return nil
 }
 
 // memberBytes estimates the memory of a membership without subscriptions.
-func memberBytes(group, clientID string) int { return 640 + len(group) + len(clientID) }
+func memberBytes(group, clientID string) int { return 768 + 2*len(group) + len(clientID) }
 
 // subscriptionBytes estimates memory use. Tags are kept as text, as names and as hashes.
 func subscriptionBytes(list []body.SubscriptionData) (n int) {

@@ -1,7 +1,9 @@
 package session
 
 import (
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
@@ -32,6 +34,20 @@ func (r *Registry) records(group, topic string, s *Settings) bool {
 	}
 	return s.Model != body.Broadcasting && !rocketmq.IsSystemGroup(group) && !r.deps.Meta.IsImpliedGroup(group) &&
 		!message.IsRetryTopic(topic) && r.deps.Meta.IsStored(topic)
+}
+
+// admitSubscriptions charges the subscriptions of a heartbeat that would be recorded, or refuses them.
+func (r *Registry) admitSubscriptions(call *brokerapi.Call, d *body.ConsumerData) error {
+	var bytes int64
+	for _, s := range d.SubscriptionDataSet {
+		if _, known := r.deps.Tables.Subscription(d.GroupName, s.Topic); known {
+			continue
+		}
+		if r.deps.Journal.Active() != nil && r.records(d.GroupName, s.Topic, &Settings{Model: d.MessageModel}) {
+			bytes += meta.SubscriptionBytes(r.deps.Meta.Topic(s.Topic))
+		}
+	}
+	return r.deps.Meta.AdmitGrowth(call.Owner(), meta.Entry{Name: d.GroupName, IsGroup: true}, bytes)
 }
 
 // subscriptionChanges returns the changes that record the subscriptions of an online group. It runs for

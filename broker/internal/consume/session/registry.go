@@ -48,10 +48,7 @@ type Deps struct {
 
 // Registry implements brokerapi.Sessions. It is safe for concurrent use.
 type Registry struct {
-	// MaxBytes is the limit on the memory of all memberships. It must not change while the broker runs.
-	MaxBytes int64
-
-	bytes   limits.Ledger // the sum of Member.bytes
+	bytes   limits.Holdings // the sum of Member.bytes
 	deps    Deps
 	began   time.Time
 	filters filter.Cache
@@ -182,7 +179,7 @@ func (g *Group) Subscription(topic string) *Subscription {
 // New returns an empty registry.
 func New(deps Deps) *Registry {
 	return &Registry{
-		MaxBytes:      max(limits.MemoryShare(4), 2*MaxSubscriptionBytes),
+		bytes:         limits.Holdings{Memory: deps.Refusals.Open(limits.MembershipKind)},
 		deps:          deps,
 		began:         deps.Clock.Now(),
 		calls:         callLimiter{pending: map[brokerapi.Session]int{}},

@@ -4,8 +4,10 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/offset"
 	"github.com/castor-mq/castor/broker/internal/kinds/lmq"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/state"
 )
 
@@ -36,4 +38,12 @@ func (Offsets) Put(k offset.Key, to int64) state.Change {
 	op := lmq.Op{Kind: lmq.Seek, GroupKey: lmq.GroupKey{Group: k.Group, Parent: parent}}
 	op.Items = []lmq.Item{{Name: name, Offset: to}}
 	return op.Change()
+}
+
+// Admit implements offset.Keeper. The offsets of new queues fit beside a table that is at its limit.
+func (o Offsets) Admit() error {
+	if limit := limits.Ceiling(o.Table.Limit()); o.Table.Size() >= int64(limit) {
+		return code.New(code.SystemBusy, "the broker has no memory for more than %d offsets in lite topics", limit)
+	}
+	return nil
 }

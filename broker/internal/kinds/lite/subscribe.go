@@ -225,7 +225,7 @@ func (c *change) planName(k clientKey, name string, kind lmq.OpKind) (gained boo
 // to a client that resends its set.
 func (c *change) checkLimits(configured bool) error {
 	counts := c.Table.Counts()
-	limit := int64(lmq.MaxQueues)
+	limit := int64(c.Table.Limit())
 	if configured {
 		limit = min(limit, c.Config().MaxLiteSubscriptionCount)
 	}

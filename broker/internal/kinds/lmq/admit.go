@@ -98,7 +98,7 @@ func (a Admission) admitLMQ(topic, queue string) error {
 
 // checkLimits checks that the table has room for a message in a queue whose name is valid.
 func (a Admission) checkLimits(queue string) error {
-	limit := MaxQueues
+	limit := a.Table.Limit()
 	if c := a.Config(); c.EnableLmqQuota {
 		limit = min(limit, int(c.MaxLmqConsumeQueueNum))
 	}

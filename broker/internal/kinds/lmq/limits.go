@@ -1,16 +1,21 @@
 package lmq
 
 import (
-	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// bytesPerQueue is the memory of a queue with a short name and one consumer group.
-const bytesPerQueue = 128
+// maxQueues bounds the queues of a broker, and also its subscriptions.
+const maxQueues = 16 << 20
 
-// MaxQueues bounds the queues of a broker: about 16 million, or what fits into a quarter of its
-// memory limit.
-var MaxQueues = int(limits.Memory(4, 2<<30) / bytesPerQueue)
+// Size returns the memory of the table, in units of a queue with a short name and one consumer group.
+func (t *Table) Size() int64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return int64(max(t.filled, t.links.len()))
+}
+
+// Limit returns how many queues there is memory for, and how many subscriptions.
+func (t *Table) Limit() int { return int(t.Memory.Limit(maxQueues)) }
 
 // maxTail bounds the units that wait for a checkpoint.
 const maxTail = 4 << 20
@@ -24,6 +29,7 @@ func (t *Table) Admit(queue string, limit int) error {
 		return code.New(code.SystemBusy,
 			"%d entries of light message queues wait to be saved; send again later", t.tail.len())
 	}
+	t.Memory.Set(int64(max(t.filled, t.links.len())))
 	if t.filled < limit {
 		return nil
 	}

@@ -27,6 +27,7 @@ import (
 	"unsafe"
 
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -43,6 +44,9 @@ const maxGap = 1 << 20
 
 // Table holds the queues. It implements projection.Projection, and is safe for concurrent use.
 type Table struct {
+	// Memory, which may be nil, counts Size. It is set before requests are served.
+	Memory *limits.Account
+
 	// Ready is told that a client may have something to take, or any client of the group if the id
 	// is empty. It is called under the table's lock and may be nil.
 	Ready func(group GroupKey, clientID string)

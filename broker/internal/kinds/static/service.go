@@ -107,9 +107,7 @@ type Service struct {
 func New(deps Deps) *Service {
 	s := &Service{
 		deps: deps, self: deps.Config().BrokerName, turns: map[turn]chan struct{}{}, moves: map[move]time.Time{},
-		waiting: limits.Budget{
-			Name: limits.ForwardedPolls, Limit: limits.Memory(16, 256<<20), Refusals: deps.Refusals,
-		},
+		waiting: limits.NewBudget(limits.ForwardedTaskKind, limits.Memory(16, 256<<20), deps.Refusals),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	deps.Journal.Redirect(s)

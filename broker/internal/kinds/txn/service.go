@@ -55,7 +55,9 @@ type Deps struct {
 	Stats     *stats.Recorder
 	HA        Replication
 	Refusals  *limits.Refusals
-	Table     *Table // a projection of Store
+	// Memory, which may be nil, counts the transactions.
+	Memory *limits.Account
+	Table  *Table // a projection of Store
 }
 
 // Service implements brokerapi.Transactor and journal.MasterService. It is safe for concurrent use.
@@ -107,7 +109,8 @@ func (s *Service) Admit(owner limits.Owner) error {
 	if cfg.RejectTransactionMessage {
 		return code.New(code.NoPermission, "the broker[%s] sending transaction message is forbidden", cfg.BrokerIP1)
 	}
-	open, _ := s.deps.Table.Len()
+	open, discarded := s.deps.Table.Len()
+	s.deps.Memory.Set(int64(open + discarded))
 	all := holding{int64(open), s.deps.Table.openBytes()}
 	if s.checkShare(all, all) != nil { // No owner holds more than all.
 		own := s.deps.Table.heldBy(owner.Key())
@@ -126,7 +129,7 @@ func (s *Service) checkShare(all, own holding) error {
 		return code.New(code.ServiceNotAvailable, "%s%d transactions are open, and transactionMaxOpen is %d",
 			rocketmq.QuotaMarker, all.count, limit)
 	}
-	if !limits.Fits(limits.TransactionCost.Limit(limit), all.count, own.count, 1) {
+	if !limits.Fits(s.deps.Memory.Limit(limit), all.count, own.count, 1) {
 		return code.New(code.ServiceNotAvailable, "%s%d transactions are open, and the broker has no memory for more",
 			rocketmq.QuotaMarker, all.count)
 	}

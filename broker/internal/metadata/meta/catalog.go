@@ -81,8 +81,10 @@ type Catalog struct {
 	// Configured, which may be nil, learns of the topics that an operator has created or changed.
 	Configured func(topics []string) error
 
-	// MaxEntries is the limit of AdmitCreation. It must not change while the broker runs.
+	// MaxEntries bounds the limit of AdmitCreation, which otherwise follows memory. It must not change
+	// while the broker runs.
 	MaxEntries int64
+	memory     *limits.Account
 	// MaxNames bounds the names that the definitions know. It must not change either.
 	MaxNames int64
 
@@ -113,7 +115,7 @@ type Catalog struct {
 // New returns a catalog over the store's state.
 func New(deps Deps) *Catalog {
 	c := &Catalog{
-		MaxEntries: maxEntries(), MaxNames: maxNames(),
+		MaxEntries: limits.NoCeiling, memory: deps.Refusals.Open(limits.EntryKind), MaxNames: maxNames(),
 		deps: deps, system: map[string]bool{}, conflicts: map[definition.ID]bool{},
 	}
 	for _, t := range c.builtinTopics() {

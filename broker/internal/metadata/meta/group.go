@@ -227,12 +227,18 @@ func (c *Catalog) Readable(group, topic string) bool {
 	return c.deps.Tables.Forbidden(group, rocketmq.GoverningTopic(topic))&ForbiddenRead == 0
 }
 
-// SetReadable allows or forbids a group to read a topic. The names must be valid.
-func (c *Catalog) SetReadable(group, topic string, readable bool) error {
+// SetReadable allows or forbids a group to read a topic. The names must be valid. Unless owner is nil, a
+// new ban must fit into its share.
+func (c *Catalog) SetReadable(group, topic string, readable bool, owner *limits.Owner) error {
 	term := c.deps.Journal.Active()
 	bits := c.deps.Tables.Forbidden(group, topic) &^ ForbiddenRead
 	if !readable {
 		bits |= ForbiddenRead
+	}
+	if owner != nil && bits != 0 && c.deps.Tables.Forbidden(group, topic) == 0 {
+		if err := c.AdmitGrowth(*owner, Entry{Name: group, IsGroup: true}, RowBytes); err != nil {
+			return err
+		}
 	}
 	return term.Commit(state.ForbiddenPut(group, topic, bits))
 }
@@ -262,6 +268,11 @@ func (c *Catalog) SetRequestMode(mode *body.SetMessageRequestModeRequestBody, ow
 	}
 	if _, err := c.EnsureGroup(mode.ConsumerGroup, true); err != nil {
 		return err
+	}
+	if _, exists := c.deps.Tables.RequestMode(mode.Topic, mode.ConsumerGroup); !exists && owner != nil {
+		if err := c.AdmitGrowth(*owner, Entry{Name: mode.ConsumerGroup, IsGroup: true}, RowBytes); err != nil {
+			return err
+		}
 	}
 	return term.Commit(state.RequestModePut(mode))
 }

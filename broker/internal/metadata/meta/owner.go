@@ -16,11 +16,14 @@ import (
 )
 
 const (
-	// entryBytes estimates the memory of a topic or a group in use, with its queues, offsets and counters.
-	// A topic takes about 10 KiB, and a group together with its retry topic about 12 KiB.
-	entryBytes = 8 << 10
-	// offsetBytes estimates the memory of a consumer offset, with its reading and its counters.
-	offsetBytes = 1 << 10
+	// RowBytes estimates the memory of a consumer offset with its counters, or of another row about a
+	// group and a topic.
+	RowBytes = 768
+	// queueBytes estimates the memory of a queue.
+	queueBytes = 512
+	// An owner may always add to its topics and groups while it has added less than the limit divided by
+	// lightDivisor, or less than minLight entries.
+	lightDivisor, minLight = 16, 16
 	// subscriptionBytes estimates the memory of a recorded subscription.
 	subscriptionBytes = 2 << 10
 	// positionBytes estimates what a scrape or a status takes for each queue of a subscription.
@@ -33,8 +36,22 @@ const (
 // any age may have it.
 func maxNames() int64 { return limits.MemoryShare(4) / nameBytes }
 
-// maxEntries bounds the topics, groups and blocks up to which clients may create further ones.
-func maxEntries() int64 { return limits.MemoryShare(4) / entryBytes }
+// entryBytes estimates the memory of a topic or a group, without its queues and offsets. The limit counts such entries.
+var entryBytes = limits.EntryKind.Cost
+
+// limit returns the number of entries up to which clients may create further ones.
+func (c *Catalog) limit() int64 { return c.memory.Limit(c.MaxEntries) }
+
+// HasRoom reports whether the entries are below their limit. It also tells the ledger their number.
+func (c *Catalog) HasRoom() bool { return c.usage() < c.limit() }
+
+// SubscriptionBytes estimates the memory of a subscription to a topic, which may be nil.
+func SubscriptionBytes(t *body.TopicConfig) int64 {
+	if t == nil {
+		return 0
+	}
+	return subscriptionBytes + positionBytes*int64(max(t.ReadQueueNums, t.WriteQueueNums))
+}
 
 // Entry names a topic or a consumer group.
 type Entry struct {
@@ -46,11 +63,14 @@ func withRetryTopic(group string) []Entry {
 	return []Entry{{Name: group, IsGroup: true}, {Name: message.RetryPrefix + group}}
 }
 
-// charge says against whom a topic or a group counts, and how many times.
+// charge says against whom a topic or a group counts, and with how many bytes.
 type charge struct {
 	owner  limits.Owner
-	weight int64
+	weight int64 // See Catalog.weight.
+	grown  int64 // These bytes have passed AdmitGrowth.
 }
+
+func (c charge) bytes() int64 { return c.weight*entryBytes + c.grown }
 
 // creations remembers who has created the topics and groups that this process has admitted.
 type creations struct {
@@ -58,23 +78,26 @@ type creations struct {
 
 	mu      sync.Mutex
 	charges map[Entry]charge
-	counts  limits.Ledger // Invariant: it has the sum of the weights of each owner in charges.
+	counts  limits.Holdings // Invariant: it has the sum of the bytes of each owner in charges.
+	grown   limits.Holdings // It has the part of those that has passed AdmitGrowth.
 }
 
-// setLocked replaces the charge of an entry. A weight of 0 removes it.
+// setLocked replaces the charge of an entry. One without bytes removes it.
 func (c *creations) setLocked(e Entry, next charge) {
 	if old, ok := c.charges[e]; ok {
 		delete(c.charges, e)
-		c.counts.Add(old.owner, -old.weight)
+		c.counts.Add(old.owner, -old.bytes())
+		c.grown.Add(old.owner, -old.grown)
 	}
-	if next.weight == 0 {
+	if next.bytes() == 0 {
 		return
 	}
 	if c.charges == nil {
 		c.charges = map[Entry]charge{}
 	}
 	c.charges[Entry{strings.Clone(e.Name), e.IsGroup}] = next
-	c.counts.Add(next.owner, next.weight)
+	c.counts.Add(next.owner, next.bytes())
+	c.grown.Add(next.owner, next.grown)
 }
 
 // AdmitCreation counts the topics and groups that a client is about to create, or refuses them. They
@@ -103,34 +126,85 @@ func (c *Catalog) admit(o limits.Owner, growth int64, entries []Entry) error {
 	total := c.usage()
 	created.mu.Lock()
 	defer created.mu.Unlock()
-	if _, own := created.counts.Held(o); !limits.Fits(c.MaxEntries, total, min(own, total), growth) {
-		c.deps.Refusals.Add(limits.Metadata, o)
-		return code.New(code.SystemBusy, "%s has its share of the limit of %d topics and groups; "+
-			"settings, offsets and subscriptions count too", o, c.MaxEntries)
+	if err := c.checkShareLocked(o, total, growth); err != nil {
+		return err
 	}
 	o.User = strings.Clone(o.User)
 	for _, e := range entries {
-		created.setLocked(e, charge{owner: o, weight: c.weight(e)})
+		created.setLocked(e, charge{owner: o, weight: c.weight(e), grown: created.charges[e].grown})
 	}
 	return nil
 }
 
-// usage returns the sum of the weights of all topics and groups, and of what the groups keep for the
-// topics that they read. The latter is never refused, because existing groups must be served.
-func (c *Catalog) usage() int64 {
-	offsets, subscriptions := c.deps.Tables.OffsetsAndSubscriptions()
-	keptBytes := int64(offsets)*offsetBytes + int64(subscriptions)*subscriptionBytes +
-		c.subscribedQueues(subscriptions)*positionBytes
-	return int64(c.deps.Tables.TopicsAndGroups()) + c.deps.Book.Table.ConfigBlocks() + keptBytes/entryBytes
+func (c *Catalog) checkShareLocked(o limits.Owner, total, growth int64) error {
+	_, own := c.created.counts.Held(o)
+	if limit := c.limit(); !limits.Fits(limit, total, min(own/entryBytes, total), growth) {
+		c.deps.Refusals.Add(limits.Metadata, o)
+		return code.New(code.SystemBusy, "%s has its share of the limit of %d topics and groups; "+
+			"queues, settings, offsets and subscriptions count too", o, limit)
+	}
+	return nil
 }
 
-// subscribedQueues walks all subscriptions. With many of them it does so only for every few calls, so that
+// AdmitGrowth counts the bytes that a client is about to add to a topic or a group, or refuses them. They
+// count until that is deleted. What exists must be served, also in a store that is above the limit. So
+// only an owner that has itself added much since this process began is refused.
+func (c *Catalog) AdmitGrowth(o limits.Owner, e Entry, bytes int64) error {
+	if bytes == 0 {
+		return nil
+	}
+	if !c.Exists(e) { // There can be millions of implied names, and nobody deletes them.
+		e = Entry{Name: o.String()}
+	}
+	created := &c.created
+	total := c.usage()
+	created.mu.Lock()
+	defer created.mu.Unlock()
+	if _, own := created.grown.Held(o); (own+bytes)/entryBytes >= max(c.limit()/lightDivisor, minLight) {
+		if err := c.checkShareLocked(o, total, 1+bytes/entryBytes); err != nil {
+			return err
+		}
+	}
+	next := created.charges[e]
+	next.owner = limits.Owner{User: strings.Clone(o.User), Addr: o.Addr}
+	next.grown += bytes
+	created.setLocked(e, next)
+	return nil
+}
+
+// AdmitQueue is AdmitGrowth for a queue that a request names. It also creates the queue, so that a message
+// which reaches it only later is the last to be charged. The first queue is part of its topic.
+func (c *Catalog) AdmitQueue(o limits.Owner, topic string, id int32) error {
+	added := int64(id) + 1 - int64(c.deps.Queues.Topic(topic).Places())
+	if id == 0 || added <= 0 {
+		return nil
+	}
+	err := c.AdmitGrowth(o, Entry{Name: topic}, added*queueBytes)
+	if err == nil {
+		c.deps.Queues.GetOrCreate(topic, id)
+	}
+	return err
+}
+
+// usage returns the sum of the weights of all topics and groups, of their queues, and of what the groups
+// keep for the topics that they read.
+func (c *Catalog) usage() int64 {
+	tables := c.deps.Tables
+	offsets, subscriptions := tables.OffsetsAndSubscriptions()
+	keptBytes := int64(offsets+tables.OtherRows())*RowBytes + int64(subscriptions)*subscriptionBytes +
+		c.subscribedQueues(subscriptions)*positionBytes + c.deps.Queues.Places()*queueBytes
+	total := int64(tables.TopicsAndGroups()) + c.deps.Book.Table.ConfigBlocks() + keptBytes/entryBytes
+	c.memory.Set(total)
+	return total
+}
+
+// subscribedQueues walks all subscriptions and static mappings. With many of them it does so only for every few calls, so that
 // a creation costs the same at any size.
 func (c *Catalog) subscribedQueues(subscriptions int) int64 {
 	const walkedPerCall = 64
 	if c.created.credit.Add(walkedPerCall) >= int64(subscriptions) || c.created.queues.Load() == 0 {
 		c.created.credit.Store(0)
-		c.created.queues.Store(c.deps.Tables.SubscribedQueues())
+		c.created.queues.Store(c.deps.Tables.SubscribedQueues() + c.deps.Tables.MappingItems())
 	}
 	return c.created.queues.Load()
 }
@@ -149,8 +223,9 @@ func (c *Catalog) Settle(entries ...Entry) {
 	defer c.created.mu.Unlock()
 	for _, e := range entries {
 		next, isCharged := c.created.charges[e]
-		next.weight = 0
-		if isCharged && c.Exists(e) {
+		if !isCharged || !c.Exists(e) {
+			next = charge{}
+		} else if next.weight > 0 {
 			next.weight = c.weight(e)
 		}
 		c.created.setLocked(e, next)

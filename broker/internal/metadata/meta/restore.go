@@ -108,7 +108,7 @@ func (c *Catalog) AdmitRestoration(o limits.Owner, r *Restoration) error {
 	if r.Group != nil && !c.Exists(Entry{Name: r.Group.GroupName, IsGroup: true}) {
 		growth += 1 + definition.ConfigBlocks(encodeGroup(r.Group))
 	}
-	if growth > 0 && c.usage()+growth > int64(limits.Ceiling(int(c.MaxEntries))) {
+	if growth > 0 && c.usage()+growth > int64(limits.Ceiling(int(c.limit()))) {
 		c.deps.Refusals.Add(limits.Metadata, o)
 		return errNoRoom
 	}

@@ -16,6 +16,19 @@ var quotaSection = section{metrics: []Metric{
 			}
 		},
 	},
+	{
+		Name: "rocketmq_go_memory_used_bytes", Type: gauge, Labels: []string{"limit"},
+		Help: "The estimated memory of what the broker keeps for clients under a limit.",
+		Collect: func(s *scrape) {
+			for name, bytes := range s.Refusals.Memory.Used {
+				s.add(float64(bytes), string(name))
+			}
+		},
+	},
+	{
+		Name: "rocketmq_go_memory_size_bytes", Type: gauge, Help: "The memory that those limits share.",
+		Collect: func(s *scrape) { s.add(float64(s.Refusals.Memory.Size())) },
+	},
 	budgetMetric("rocketmq_go_limit_used_bytes", gauge, "Bytes in use of a limit for which connections wait.",
 		func(b *flow.Budget) int64 { return b.Usage().Bytes }),
 	budgetMetric("rocketmq_go_limit_size_bytes", gauge, "The size of that limit. Light clients get a quarter more.",

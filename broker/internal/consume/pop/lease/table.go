@@ -323,6 +323,9 @@ func (t *Table) ExportedAt() int64 { return t.exported }
 // Len returns the number of leases.
 func (t *Table) Len() int64 { return t.open }
 
+// Size returns the memory of the table, in units of one lease. A queue takes as much as three.
+func (t *Table) Size() int64 { return t.open + 3*int64(len(t.queues)) }
+
 // Queues returns the number of Keys.
 func (t *Table) Queues() int { return len(t.queues) }
 

@@ -1,0 +1,200 @@
+package limits
+
+import (
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"go.uber.org/zap"
+)
+
+// Kind is a sort of thing that clients make a server keep.
+type Kind struct {
+	Name Name
+	// Cost is the memory of one thing, in bytes.
+	Cost int64
+	// reserve is the part of the ledger that no other kind can take, in units of 1/reserveUnits.
+	reserve int64
+}
+
+const reserveUnits = 128
+
+// The costs were measured with names of about 30 bytes, and are rounded up. A kind whose cost is 1 counts bytes.
+var (
+	ConnectionKind    = Kind{Connections, 1, 8}
+	RequestKind       = Kind{RequestBytes, 1, 8}
+	LaneKind          = Kind{Lanes, 1, 2}
+	ThrottledKind     = Kind{Throttled, 1, 1}
+	HeldPullKind      = Kind{HeldPulls, 768, 1}
+	HeldPopKind       = Kind{HeldPops, 1536, 1}
+	ForwardedPollKind = Kind{ForwardedPolls, 12 << 10, 1}
+	ForwardedTaskKind = Kind{ForwardedPolls, 1, 1}
+	MembershipKind    = Kind{Memberships, 1, 1}
+	EntryKind         = Kind{Metadata, 6 << 10, 1}
+	ReadingKind       = Kind{Readings, 256, 2}
+	TransactionKind   = Kind{Transactions, 512, 1}
+	LeaseKind         = Kind{Leases, 200, 1}
+	LMQKind           = Kind{LMQs, 168, 1}
+
+	CallKind    = Kind{Calls, 16 << 10, 8}
+	UnreadKind  = Kind{UnreadBytes, 1, 8}
+	RenewalKind = Kind{Renewals, 512, 2}
+	ClientKind  = Kind{Clients, 1 << 10, 2}
+)
+
+// Weight is the part of a host's memory that a server takes beside others.
+type Weight int64
+
+// The weights of the servers that have a ledger.
+const (
+	BrokerWeight Weight = 3
+	ProxyWeight  Weight = 1
+)
+
+// joined is the sum of the weights of the servers that run in this process.
+var joined atomic.Int64
+
+// Ledger divides the memory of a server among the kinds of things that it keeps for clients.
+//
+// A kind may use what the others leave. Each of those holds back its reserve, or what it uses and a fifth
+// of its reserve if that is more. One owner takes at most four fifths of what a kind may use (see Fits).
+// So the sum fits the ledger, and an owner that has exhausted every kind leaves room in each.
+//
+// It is safe for concurrent use. A nil Ledger limits nothing.
+type Ledger struct {
+	weight Weight
+	log    *zap.Logger
+	size   atomic.Int64 // It is 0 unless Resize has been called.
+
+	mu       sync.Mutex
+	accounts atomic.Pointer[[]*Account] // The list is replaced under mu, and never changed.
+}
+
+// NewLedger returns a ledger without accounts.
+func NewLedger(weight Weight, log *zap.Logger) *Ledger {
+	l := &Ledger{weight: weight, log: log}
+	l.accounts.Store(new([]*Account))
+	return l
+}
+
+// Join makes the ledger share the memory of the process with the others that have joined.
+func (l *Ledger) Join() (leave func()) {
+	joined.Add(int64(l.weight))
+	return func() { joined.Add(-int64(l.weight)) }
+}
+
+// Size returns the bytes that all accounts together may use. That is 9/16 of the server's memory. The
+// rest is for the store's buffers, for garbage and for the page cache.
+func (l *Ledger) Size() int64 {
+	if size := l.size.Load(); size > 0 {
+		return size
+	}
+	return ownMemory.Load() / 16 * 9 * int64(l.weight) / max(joined.Load(), int64(l.weight))
+}
+
+// Resize gives the ledger a size that does not follow the memory.
+func (l *Ledger) Resize(bytes int64) { l.size.Store(bytes) }
+
+// Open adds an account, which lasts as long as the ledger.
+func (l *Ledger) Open(k Kind) *Account {
+	if l == nil {
+		return nil
+	}
+	a := &Account{kind: k, ledger: l}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.accounts.Store(new(append(slices.Clone(*l.accounts.Load()), a)))
+	return a
+}
+
+// Used yields each limit with the bytes of its accounts.
+func (l *Ledger) Used(yield func(Name, int64) bool) {
+	used := map[Name]int64{}
+	var names []Name
+	for _, a := range *l.accounts.Load() {
+		if _, seen := used[a.kind.Name]; !seen {
+			names = append(names, a.kind.Name)
+		}
+		used[a.kind.Name] += a.Held() * a.kind.Cost
+	}
+	for _, name := range names {
+		if !yield(name, used[name]) {
+			return
+		}
+	}
+}
+
+// Account counts the things of one kind. Its methods take no lock, and accept a nil receiver, which has no limit.
+type Account struct {
+	kind           Kind
+	ledger         *Ledger
+	held, promised atomic.Int64
+}
+
+// NoCeiling is the argument of Limit for a kind that only the memory bounds.
+const NoCeiling = math.MaxInt64 / 8
+
+// Set records how many things the server keeps.
+func (a *Account) Set(n int64) {
+	if a != nil && a.held.Load() != n {
+		a.held.Store(n)
+	}
+}
+
+// Add changes that number.
+func (a *Account) Add(n int64) {
+	if a != nil {
+		a.held.Add(n)
+	}
+}
+
+// Held returns that number.
+func (a *Account) Held() int64 {
+	if a == nil {
+		return 0
+	}
+	return a.held.Load()
+}
+
+// Limit returns how many things one owner may hold now, but at most ceiling. It is an argument for Fits.
+func (a *Account) Limit(ceiling int64) int64 {
+	if a == nil {
+		return ceiling
+	}
+	return min(ceiling, max(a.promised.Load(), a.fitting((*Account).Held)))
+}
+
+// fitting returns the limit if each other account held so many things.
+func (a *Account) fitting(held func(*Account) int64) int64 {
+	left := a.ledger.Size()
+	unit := left / reserveUnits
+	for _, other := range *a.ledger.accounts.Load() {
+		if other != a {
+			reserve := unit * other.kind.reserve
+			left -= max(reserve, held(other)*other.kind.Cost+reserve/5)
+		}
+	}
+	return max(left, unit*a.kind.reserve) / 5 * 4 / a.kind.Cost
+}
+
+// Promise keeps the limit at n or above, whatever the other kinds use. It is for a setting that an operator
+// has changed from its default, and warns if the memory could never hold so much. An n of 0 ends the promise.
+func (a *Account) Promise(setting string, n int64) {
+	if a == nil || a.promised.Swap(n) == n {
+		return
+	}
+	if most := a.fitting(func(*Account) int64 { return 0 }); n > most {
+		a.ledger.log.Warn("a setting allows more than fits into the memory, so clients can make this server run out of it",
+			zap.String("setting", setting), zap.Int64("neededBytes", n*a.kind.Cost),
+			zap.Int64("availableBytes", most*a.kind.Cost))
+	}
+}
+
+// Changed returns the value of a setting, or 0 if that is its default. It is an argument for Promise.
+func Changed[T int32 | int64](value, usual T) int64 {
+	if value == usual {
+		return 0
+	}
+	return min(int64(value), math.MaxInt32*1024)
+}
