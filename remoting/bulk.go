@@ -7,7 +7,8 @@ import (
 
 // While producers share a poller's round with consumers (see turnSize), a frame that needs several turns
 // is read in pieces and copied once more. So the connections whose frames one read can take wait
-// in a queue, and each round reads a few of their frames whole.
+// in a queue, and each round reads a few of their frames whole. Producers with many small sends in
+// flight wait there too, because together they would store more in a round than a consumer can take.
 
 const (
 	// A round takes readChunk bytes from the queue, or more if that would last over bulkRounds rounds.
@@ -45,13 +46,19 @@ func (q *bulkQueue) endRound() {
 func (p *polled) bulkTurn(turn int) int {
 	c := p.conn
 	bell := c.bell()
-	if bell == nil || !isBulk(int(c.lastSend.Load())) || c.incomplete() || c.member.Load() {
+	last := int(c.lastSend.Load())
+	isPipelined := last > 0 && 2*last <= min(p.lastRead, minTurn)
+	takesPart := isPipelined || isBulk(last)
+	if bell == nil || !takesPart || c.incomplete() || c.member.Load() {
 		p.place = 0
 		return turn
 	}
 	if p.place == 0 {
-		p.nextFrame = peekFrameSize(p.fd)
-		if !isBulk(p.nextFrame) {
+		p.nextFrame = 2 * p.lastRead // A consumer's next pulls often miss the following round.
+		if !isPipelined {
+			p.nextFrame = peekFrameSize(p.fd)
+		}
+		if !isPipelined && !isBulk(p.nextFrame) {
 			return turn
 		}
 		if nowMs()-c.active.Load() > sharedMs { // A sender that pauses is a light one.
@@ -64,6 +71,9 @@ func (p *polled) bulkTurn(turn int) int {
 		return 0
 	}
 	p.place = 0
+	if isPipelined {
+		return turn
+	}
 	return p.nextFrame
 }
 

@@ -138,6 +138,7 @@ type polled struct {
 	// place is that of the next frame in the poller's bulkQueue, or 0. nextFrame is its size.
 	place     int64
 	nextFrame int
+	lastRead  int // It is the size of the last read that was a turn.
 
 	mu       sync.Mutex
 	operator *netpoll.FDOperator // It is nil while the socket is not with its poller.
@@ -388,7 +389,8 @@ func (p *polled) onReadable() bool {
 		if turn = p.bulkTurn(turn); turn == 0 {
 			return true
 		}
-		_, ok := p.read(min(turn, c.readSize()))
+		n, ok := p.read(min(turn, c.readSize()))
+		p.lastRead = n
 		return ok
 	}
 	for range maxReads {
