@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
-from tests.bench import programs
+from tests.bench import programs, rows_protected
 from tests.bench.broker import Group
 from tests.bench.model import Load, Row, Scenario, figure
 from tests.bench.pagecache import CGROUPS
@@ -37,6 +37,11 @@ def with_default_timeouts(impl: str, directory: str, scenario: Scenario) -> Grou
     for broker in group.brokers:
         del broker.keys["controllerHeartBeatTimeoutMills"]
     return group
+
+
+def protected(impl: str, directory: str, scenario: Scenario) -> Group:
+    """Returns those with a cluster secret, as after `castor init`."""
+    return rows_protected.with_secret(with_default_timeouts(impl, directory, scenario))
 
 
 def define(group: Group, topics: int, consumer_groups: int) -> None:
@@ -144,7 +149,8 @@ RUNS = {
     "held-pulls": held_pulls, "idle-clients": idle_clients, "crowd": crowded_group,
     "crowd-tls": lambda steps: crowded_group(steps, "-tls"),
 }
-SCENARIOS = {name: Scenario(warm=False, once=True, start=with_default_timeouts) for name in RUNS}
+SCENARIOS = {name: Scenario(warm=False, once=True, start=protected if name == "crowd-tls" else with_default_timeouts)
+             for name in RUNS}
 LOADS = {name: Load(name, run=run, quick=False) for name, run in RUNS.items()}
 
 
@@ -161,4 +167,5 @@ ROWS = [
     row("clients-crowd", "crowd", "5,000 clients at once, a quarter of a processor for each broker", "elections",
         "elections", 0),
     row("clients-crowd-tls", "crowd-tls", "the same with TLS", "elections", "elections", 0),
+    row("clients-crowd-tls-set", "crowd-tls", "the same: changes of the SyncStateSet", "changes", "set_changes", 0),
 ]

@@ -4,9 +4,11 @@ import concurrent.futures
 import functools
 import operator
 import statistics
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
+from typing import Any
 
+from tests.bench import rows_protected
 from tests.bench.broker import Group
 from tests.bench.model import ALL_ACK, Load, Row, Scenario, figure
 from tests.bench.pagecache import memory_cgroup
@@ -16,7 +18,7 @@ from tests.lib.checks import wait
 
 CAP_BYTES = 1 << 30
 KEYS = ALL_ACK | {"controllerHeartBeatTimeoutMills": 800}  # That is the default, which other rows raise.
-TURNS = 5
+TURNS = 3
 MODERATE_BYTES = 4 << 20, 16 << 20  # The better of these amounts in flight gives the best rate.
 # Each overload has a title, producers, the sends in flight of each, and the size of a body.
 OVERLOADS = {
@@ -36,13 +38,18 @@ def late_share(light: Mapping[str, float]) -> float:
     return light["refused"] / (light["refused"] + light["accepted"]) if light["sent"] else 1
 
 
-def overload(producers: int, window: int, size: int, steps: Steps, turns: int = TURNS, *flags: str) -> dict[str, float]:
-    """Moderate loads and the overload take turns, because the speed of the page cache drifts by a factor of two."""
-    seconds = steps.timing.seconds / 4
+def overload(producers: int, window: int, size: int, steps: Steps, turns: int = TURNS, flags: Sequence[str] = (),
+             at_follower: bool = False) -> dict[str, float]:
+    """Moderate loads and the overload take turns, because the speed of the page cache drifts by a factor of two.
 
-    def heavy(connections: int, each: int, warmup: float) -> float:
+    The overload's warm-up outlasts the first refusals. Before those, the clients are still filling their sockets.
+    """
+    seconds = steps.timing.seconds * 0.6
+    entry = steps.broker.followers()[0] if at_follower else None
+
+    def heavy(connections: int, each: int, warmup: float, length: float) -> float:
         return float(shapes(steps, *flags, "-busy", "-topic=heavy", f"-warmup={warmup}s", f"-size={size}",
-                            f"-producers={connections}", f"-window={each}", seconds=seconds)["sent"])
+                            f"-producers={connections}", f"-window={each}", seconds=length, entry=entry)["sent"])
 
     def settle() -> None:
         """The master still stores what the last load has left in its sockets."""
@@ -60,13 +67,13 @@ def overload(producers: int, window: int, size: int, steps: Steps, turns: int = 
     for _ in range(turns):
         with concurrent.futures.ThreadPoolExecutor() as pool:
             light = pool.submit(shapes, steps, *flags, "-topic=light", "-producers=1", "-window=64", "-rate=100",
-                                seconds=2 * seconds)
-            loaded.append(heavy(producers, window, seconds))
+                                seconds=2 * seconds, entry=entry)
+            loaded.append(heavy(producers, window, seconds, seconds))
         p99_ms.append(light.result()["p99_ms"] if light.result()["sent"] else 2000 * seconds)
         late.append(late_share(light.result()))
         settle()
         for amount, rates in moderate.items():
-            rates.append(heavy(2, max(1, amount // size // 2), seconds / 5))
+            rates.append(heavy(2, max(1, amount // size // 2), seconds / 10, seconds / 2))
     kept = min(statistics.median(map(operator.truediv, loaded, rates)) for rates in moderate.values())
     return {"changes": _epochs(steps) - before, "kept": kept, "p99_ms": statistics.median(p99_ms),
             "rate": statistics.median(loaded), "late": max(late)}
@@ -90,11 +97,20 @@ def _capped(impl: str, directory: str, scenario: Scenario) -> Group:
         cgroup = memory_cgroup(group, f"{Path(directory).name}-{number}", CAP_BYTES)
         broker = group.add_broker()
         broker.program = ["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', cgroup, *broker.program]
-    return group
+    return rows_protected.protect(group)
 
 
-CASES = {f"overload-{name}{cap}": shape for cap in ("", "-capped") for name, shape in OVERLOADS.items()}
-SCENARIOS = {name: Scenario(KEYS, warm=False, once=True, group=3, start=_capped if "capped" in name else None)
-             for name in CASES}
-LOADS = {name: Load(name, run=functools.partial(overload, *shape[1:]), quick=False) for name, shape in CASES.items()}
-ROWS = [row for name, shape in CASES.items() for row in _rows(name, "under 1 GiB, " * ("capped" in name) + shape[0])]
+# Each setting has the start of a title, how its servers start, and the further arguments of overload.
+SETTINGS: dict[str, tuple[str, Any, dict[str, Any]]] = {
+    "": ("without TLS, ", None, {}),
+    "-tls": ("", rows_protected.start, {"flags": ["-tls"]}),
+    "-follower": ("at a follower, ", rows_protected.start, {"flags": ["-tls"], "at_follower": True}),
+    "-capped": ("under 1 GiB, ", _capped, {"flags": ["-tls"]}),
+}
+CASES = {f"overload-{name}{suffix}": (shape, setting) for suffix, setting in SETTINGS.items()
+         for name, shape in OVERLOADS.items()}
+SCENARIOS = {name: Scenario(KEYS, warm=False, once=True, group=3, start=start)
+             for name, (_, (_, start, _)) in CASES.items()}
+LOADS = {name: Load(name, run=functools.partial(overload, *shape[1:], **more), quick=False)
+         for name, (shape, (_, _, more)) in CASES.items()}
+ROWS = [row for name, (shape, (title, _, _)) in CASES.items() for row in _rows(name, title + shape[0])]

@@ -5,7 +5,6 @@ import re
 import secrets
 import time
 from collections.abc import Callable
-from pathlib import Path
 
 from tests.bench import rows_shapes
 from tests.bench.broker import Group
@@ -25,16 +24,23 @@ LOCKS = {
 }
 
 
-def start(impl: str, directory: str, scenario: Scenario) -> Group:
+def with_secret(group: Group) -> Group:
     """Castor's servers also encrypt what they send to each other, as after `castor init`. Apache's cannot."""
-    group = Group(impl, directory, ALL_ACK, scenario.heap, 3)
-    rows_shapes.offer_tls(group)
-    if impl == CASTOR:
-        secret = Path(directory) / "cluster.secret"
+    if group.impl == CASTOR:
+        secret = group.directory / "cluster.secret"
         secret.write_text(secrets.token_hex(32))
-        for server in group.servers:  # The benchmark's own requests prove nothing.
+        for server in *group.servers, *group.brokers:  # The benchmark's own requests prove nothing.
             server.keys |= {"clusterSecretFile": secret, "clusterAuthMode": "permissive"}
     return group
+
+
+def protect(group: Group) -> Group:
+    rows_shapes.offer_tls(group)
+    return with_secret(group)
+
+
+def start(impl: str, directory: str, scenario: Scenario) -> Group:
+    return protect(Group(impl, directory, ALL_ACK | scenario.conf, scenario.heap, 3))
 
 
 def rate(steps: Steps) -> dict:

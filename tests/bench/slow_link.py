@@ -33,7 +33,7 @@ def measure(producers: int, window: int, size: int) -> dict[str, float]:
             broker.program = [*host.prefix, *broker.program]
         with group:
             steps = Steps(group, dataclasses.replace(FULL, seconds=SECONDS))
-            return overload(producers, window, size, steps, 1, "-late")  # A record of 4 MB can take over 3 s.
+            return overload(producers, window, size, steps, 1, ["-late"])  # A record of 4 MB can take over 3 s.
 
 
 def faults(figures: dict[str, float]) -> list[str]:
