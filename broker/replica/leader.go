@@ -97,6 +97,7 @@ type peer struct {
 	refused time.Time // when the controllers last refused to have it in the set
 	// returned is when it first connected since it was last in the set. Further connections keep it.
 	returned time.Time
+	crowd    crowd
 	slowness
 }
 
@@ -164,7 +165,7 @@ func (l *Leader) Attach(id int64, session uint64, end, life int64, learner bool,
 	}
 	*p = peer{
 		session: session, acked: end, life: life, learner: learner, moved: now, mark: math.MaxInt64,
-		caught: p.caught, refused: p.refused, returned: p.returned, slowness: p.slowness,
+		caught: p.caught, refused: p.refused, returned: p.returned, slowness: p.slowness, crowd: p.crowd,
 	}
 	if p.caught.IsZero() {
 		p.caught = now
@@ -347,7 +348,7 @@ func (l *Leader) left(p *peer, end int64, now time.Time) bool {
 		return now.Sub(p.gone) > rejoin
 	case p.session == 0:
 		return now.Sub(p.gone) > lost
-	case p.acked < end && now.Sub(p.moved) > l.maxStill():
+	case p.acked < end && now.Sub(p.moved) > l.maxStill(p, now):
 		return true
 	}
 	return now.Sub(p.caught) > l.maxLag(p, now)

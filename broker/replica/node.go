@@ -40,6 +40,8 @@ type Config struct {
 	// HasWaitingReaders reports whether a consumer waits for messages at this broker. The master then
 	// tells it of each confirm offset at once. It must not block, and may be nil.
 	HasWaitingReaders func() bool
+	// Crowded, which may be nil, reports whether clients come faster than this broker can serve them.
+	Crowded func() bool
 
 	// RegisteredMinInSync returns the largest minimum that the controllers may believe this broker
 	// to keep; nothing is confirmed with fewer replicas. It applies below format level 3.

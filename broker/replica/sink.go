@@ -149,6 +149,9 @@ func (k *sink) follow(ctx context.Context) error {
 		l.hasReaders = k.n.cfg.HasWaitingReaders
 	}
 	l.mayReport = k.levels.Max >= format.Level6
+	if k.levels.Max >= format.Level7 {
+		l.isCrowded = k.n.cfg.Crowded
+	}
 	k.n.link.Store(l)
 	defer k.n.link.Store(nil)
 	k.n.store.Pins.MasterEnd.Store(k.goal)
@@ -276,6 +279,9 @@ type link struct {
 	// hasReaders is Config.HasWaitingReaders if the master knows eager acknowledgements. It may be nil.
 	hasReaders func() bool
 	mayReport  bool // The master knows kindReceiving.
+	// isCrowded is Config.Crowded if the master knows kindCrowded. It may be nil.
+	isCrowded     func() bool
+	crowdReported time.Time // It is guarded by mu.
 
 	mu      sync.Mutex // also for TryWrite
 	in      frames
@@ -372,6 +378,9 @@ func (l *link) take(b []byte) error {
 	}
 	now := time.Now()
 	l.read.Store(now.UnixMilli())
+	if err := l.reportCrowd(now); err != nil {
+		return err
+	}
 	if err := l.in.add(b, l.frame); err != nil {
 		return err
 	}

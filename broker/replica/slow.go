@@ -69,8 +69,8 @@ func (l *Leader) congested() bool {
 }
 
 // maxStill returns how long a member may hold up the confirm offset without any progress.
-func (l *Leader) maxStill() time.Duration {
-	if l.congested() {
+func (l *Leader) maxStill(p *peer, now time.Time) time.Duration {
+	if l.congested() || p.crowd.excuses(now) {
 		return silence
 	}
 	return blocked
@@ -78,7 +78,7 @@ func (l *Leader) maxStill() time.Duration {
 
 // maxLag returns how long a member may take to reach an earlier end of the log.
 func (l *Leader) maxLag(p *peer, now time.Time) time.Duration {
-	if now.Sub(p.sharedAt) <= l.MaxLag {
+	if now.Sub(p.sharedAt) <= l.MaxLag || p.crowd.excuses(now) {
 		return max(l.MaxLag, sharedLag)
 	}
 	return l.MaxLag
@@ -125,7 +125,7 @@ func (l *Leader) trackSlowness(present []int64, end int64, now time.Time) {
 		}
 		candidate := !p.learner && end-p.acked <= near && !slices.Contains(l.set, id)
 		matters := p.slow || candidate || slices.Contains(present, id)
-		watched := found && l.Copies == 0 && matters && !p.unread
+		watched := found && l.Copies == 0 && matters && !p.unread && !p.crowd.excuses(now)
 		allowed := slowMargin + slowFactor*needed
 		charge := min(elapsed, p.waited(now))
 		if end-p.acked >= minWindow/2 && now.Sub(p.moved) <= 2*receivingInterval {

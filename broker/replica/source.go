@@ -599,6 +599,10 @@ func (s *source) ack(frame []byte) error {
 		s.n.noteReceiving(s)
 		return nil
 	}
+	if len(frame) == 1 && frame[0] == kindCrowded {
+		s.n.noteCrowded(s)
+		return nil
+	}
 	var a ack
 	if err := a.decode(frame); err != nil {
 		return err

@@ -117,6 +117,9 @@ func (n *Node) checkSyncStateSet(ctx context.Context, now time.Time) {
 	n.applyRuleLocked()
 	leader.releaseHeldBack(n.groupStart())
 	leader.excuse(unread, now)
+	if n.cfg.Crowded != nil && n.cfg.Crowded() {
+		leader.noteCrowd(now)
+	}
 	wereSlow := leader.slowReplicas()
 	want := leader.Tick(n.store.Log.End(), now)
 	slow := leader.slowReplicas()

@@ -101,7 +101,12 @@ func (l *link) reportReceiving() error {
 		return nil
 	}
 	l.sent.Store(nowMs)
-	frame := []byte{0, 0, 0, 1, kindReceiving}
+	return l.say(kindReceiving)
+}
+
+// say sends a frame that has only a kind. The caller holds mu.
+func (l *link) say(kind byte) error {
+	frame := []byte{0, 0, 0, 1, kind}
 	n, err := l.feed.TryWrite(frame)
 	if err == nil && n < len(frame) {
 		return errDeaf

@@ -105,13 +105,14 @@ func TestFollowerReportsAFrameThatIsStillArriving(t *testing.T) {
 }
 
 func TestFollowerReportsOnlyToAMasterThatKnowsTheFrame(t *testing.T) {
-	for level, want := range map[format.Level]bool{format.Level5: false, format.Level6: true} {
+	for level, want := range map[format.Level]bool{format.Level5: false, format.Level6: true, format.Level7: true} {
 		r := stillReplica(t, noRule)
 		w := welcome{Verdict: begin, Epoch: 3, Levels: format.Range{Min: format.Level2, Max: level}}
 		r.cfg.HAAddr = func(context.Context, string) (string, error) { return "master", nil }
 		r.cfg.Dial = func(context.Context, string) (net.Conn, error) {
 			return newTape(w.encode(), dataFrame(data{Epoch: 3})), nil
 		}
+		r.cfg.Crowded = func() bool { return true }
 		var l *link
 		r.cfg.HasWaitingReaders = func() bool { // The link asks when it acknowledges the frame.
 			l = r.link.Load()
@@ -121,5 +122,6 @@ func TestFollowerReportsOnlyToAMasterThatKnowsTheFrame(t *testing.T) {
 		check.NoError(t, k.follow(t.Context()))
 		k.stopReports()
 		check.Equal(t, "it may report", l.mayReport, want)
+		check.Equal(t, "it has reported its crowd", !l.crowdReported.IsZero(), level >= format.Level7)
 	}
 }

@@ -66,6 +66,7 @@ const (
 	kindLevel
 	kindEagerAck
 	kindReceiving
+	kindCrowded
 )
 
 // Errors of a connection between brokers.

@@ -99,7 +99,7 @@ type Config struct {
 	HasWaitingReaders func() bool
 	// Met records a broker or a group of another history. It does not block.
 	Met func(identity.Conflict)
-	// Crowded is that of member.Config.
+	// Crowded is that of member.Config and replica.Config.
 	Crowded func() bool
 	// Bootstrap creates the system topics and groups at the start of each term. It may block.
 	Bootstrap func() error
