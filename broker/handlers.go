@@ -57,6 +57,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	}
 	h.Pop = rpc.PopHandlers{Adapter: adapter, Config: config, Popper: b.popper, Lite: b.lite}
 	h.Lite = rpc.LiteHandlers{Adapter: adapter, Lite: b.lite}
+	b.server.IsOnlyGroup = func() bool { return len(b.definitions.Members()) == 0 }
 	b.polls.Flush = h.Pull.Woken.Flush
 	h.Offsets = rpc.OffsetHandlers{
 		Adapter: adapter, Offsets: b.offsets, MinOffset: b.offsets.MinOffset, AddServed: b.offsets.AddServed,

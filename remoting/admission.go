@@ -3,9 +3,6 @@ package remoting
 import (
 	"encoding/binary"
 	"errors"
-	"math"
-	"strconv"
-	"sync/atomic"
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/flow"
@@ -22,8 +19,6 @@ import (
 // A connection waits for one of them at a time, and its later requests wait behind that one.
 
 const (
-	// patience is how long a request waits before it is refused. Java's producer has 3 s for three attempts.
-	patience = 800 * time.Millisecond
 	// minCharge is the least that a send takes of the window, which so bounds their number too.
 	minCharge = 1 << 10
 	// One turn takes the sends that were read together, up to the window divided by turnDivisor.
@@ -138,7 +133,6 @@ func (c *Conn) obtain(n need, r *Request, refusable func() bool) decision {
 		case !n.budget.Cancel(claim): // It has just been granted.
 		case mayRefuse:
 			c.refusals.Add(n.budget.Name, c.entry.Owner())
-			c.dropped.add(n.bytes)
 			return refused
 		default:
 			n.budget.Force(n.account, n.bytes)
@@ -146,38 +140,6 @@ func (c *Conn) obtain(n need, r *Request, refusable func() bool) decision {
 	}
 	*n.into += n.bytes
 	return admitted
-}
-
-const forever time.Duration = math.MaxInt64
-
-// patienceFor returns how long a request may wait. It may already have waited in the sockets, behind others.
-// The bornTimestamp of a send shows for how long, if the connection has one client and so one clock. Such a
-// send is refused 2.2 s after its client has written it, which leaves time for another broker group. It waits
-// all of that while refused frames flood the server, because their senders would only bring the next ones.
-func (c *Conn) patienceFor(r *Request, hasOneClock bool) time.Duration {
-	now := time.Now()
-	text, ok := r.Ext("bornTimestamp")
-	if !ok {
-		text, _ = r.Ext("g")
-	}
-	bornMs, err := strconv.ParseInt(text, 10, 64)
-	if err != nil || bornMs <= 1 || !hasOneClock || !rocketmq.IsSend(widenedCode(r)) {
-		if now.Sub(c.overdue) < c.patience/3 {
-			return 0
-		}
-		return c.patience
-	}
-	inAll := c.patience / 4 * 11
-	lag := now.Sub(time.UnixMilli(bornMs))
-	if lag < c.leastLag || now.Sub(c.lastWait) > inAll {
-		c.leastLag = lag
-	}
-	c.lastWait = now
-	left := inAll - (lag - c.leastLag)
-	if c.dropped.isHigh() {
-		return left
-	}
-	return min(c.patience, left)
 }
 
 // startWaiting holds the requests until a claim is decided. It reports false if the connection ends.
@@ -302,23 +264,4 @@ func (c *Conn) endWaits() {
 	c.ending = true
 	c.stopped.Store(false)
 	c.readable.Broadcast()
-}
-
-// dropMeter counts the bytes of the requests that a server has refused without a pause of dropPauseMs.
-type dropMeter struct{ bytes, lastMs atomic.Int64 }
-
-const (
-	dropPauseMs = 3000
-	highDrop    = 32 << 20
-)
-
-func (m *dropMeter) add(bytes int64) {
-	if now := nowMs(); now-m.lastMs.Swap(now) > dropPauseMs {
-		m.bytes.Store(0)
-	}
-	m.bytes.Add(bytes)
-}
-
-func (m *dropMeter) isHigh() bool {
-	return m.bytes.Load() > highDrop && nowMs()-m.lastMs.Load() <= dropPauseMs
 }

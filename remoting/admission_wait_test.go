@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/flow"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
@@ -72,8 +73,12 @@ func TestASendIsRefusedWhileItsClientCanTryAnotherGroup(t *testing.T) {
 	check.Equal(t, "one of another client", waitOf(time.Minute, false), 800*time.Millisecond)
 	c.overdue = time.Now()
 	check.Equal(t, "a retry", waitOf(0, true), 800*time.Millisecond)
-	c.dropped.add(2 * highDrop)
+	c.window = budgetOf(mib)
+	defer occupy(c.window, mib)()
+	c.window.Take(new(flow.Account), 2*floodBytes, 1)
 	check.Equal(t, "in a flood", waitOf(0, true), 2200*time.Millisecond)
+	c.isOnlyGroup = func() bool { return true }
+	check.Equal(t, "in a flood of the only group", waitOf(0, true), 3*time.Second)
 }
 
 func TestSlowUploadsOfOneOwnerLeaveRoomForAnother(t *testing.T) {

@@ -69,7 +69,7 @@ type owner struct {
 	ahead        atomic.Int64 // It counts the bytes that have been read and have no room reserved.
 	pulledUntil  atomic.Int64 // It is sharedMs after the last reply of minTurn bytes or more, in nowMs.
 	patience     time.Duration
-	dropped      dropMeter
+	isOnlyGroup  func() bool // See ServerConfig.IsOnlyGroup.
 	refusals     *limits.Refusals
 	// dials is set for a Client. It takes replies however many of its requests are unsent.
 	dials bool

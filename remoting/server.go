@@ -68,6 +68,8 @@ type ServerConfig struct {
 	// Window, unless it is nil, bounds the bytes of the sends that the handler has not answered. The
 	// handler must then use the ticket of each send that it parks, also of a one-way send.
 	Window *flow.Budget
+	// IsOnlyGroup, which may be nil, reports whether clients have no other broker group for a refused send.
+	IsOnlyGroup func() bool
 	// SendBuffer and ReceiveBuffer are sizes of the kernel's buffers in bytes; 0 leaves them to the kernel.
 	SendBuffer, ReceiveBuffer int
 	// ShareBursts ends the bursts of many connections that take turns together, once those that are ready have been
@@ -162,6 +164,7 @@ func NewServer(cfg ServerConfig, h Handler, log *zap.Logger) (*Server, error) {
 	s.handlerIdentifies = cfg.HandlerIdentifies
 	s.maxFrame = cfg.MaxFrame
 	s.window = cfg.Window
+	s.isOnlyGroup = cfg.IsOnlyGroup
 	s.room = cmp.Or(cfg.Room, flow.NewRoom(s.maxFrameIn, nil))
 	s.roomShort = s.room.Watch()
 	s.stallInterval = stallInterval

@@ -33,6 +33,8 @@ type Server struct {
 	Ready     func() bool // Answers the health checks that arrive on the client ports.
 	// ReleasePolls answers the held pulls, so that a dismissed connection can close.
 	ReleasePolls func()
+	// IsOnlyGroup is that of remoting.ServerConfig.
+	IsOnlyGroup func() bool
 
 	// Gate holds requests until a returning broker has the definitions of the cluster.
 	Gate reconcile.Gate
@@ -102,6 +104,7 @@ func Listen(
 			MaxFrame:      maxFrame,
 			Room:          s.Room,
 			Window:        s.Window,
+			IsOnlyGroup:   func() bool { return s.IsOnlyGroup() },
 			SendBuffer:    int(c.ServerSocketSndBufSize),
 			ReceiveBuffer: int(c.ServerSocketRcvBufSize),
 			IdleTimeout:   time.Duration(c.ServerChannelMaxIdleTimeSeconds) * time.Second,

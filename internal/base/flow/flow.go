@@ -56,6 +56,7 @@ type Budget struct {
 	owned    map[limits.Owner]int64 // It has the bytes of the accounts of each owner, unless they are 0.
 	queue    []*Claim               // It is sorted by turn.
 	turn     int64                  // It grows with the bytes that are granted while claims wait.
+	claimed  int64                  // It is the sum of the bytes of queue.
 	waits    int64
 	watchers []chan struct{}
 }
@@ -144,6 +145,7 @@ func (b *Budget) Take(a *Account, n, clients int64) *Claim {
 	b.queue = slices.Insert(b.queue, at, c)
 	b.waiting.Add(1)
 	a.claimed += n
+	b.claimed += n
 	b.waits++
 	b.tellWatchers()
 	return c
@@ -174,6 +176,7 @@ func (b *Budget) Cancel(c *Claim) bool {
 	}
 	b.queue = slices.Delete(b.queue, at, at+1)
 	c.account.claimed -= c.bytes
+	b.claimed -= c.bytes
 	b.waiting.Add(-1)
 	b.grantWaiting(limit)
 	return true
@@ -225,11 +228,19 @@ func (b *Budget) grantWaiting(limit int64) {
 		c := b.queue[0]
 		b.grant(c.account, c.bytes)
 		c.account.claimed -= c.bytes
+		b.claimed -= c.bytes
 		b.queue[0] = nil
 		b.queue = b.queue[1:]
 		b.waiting.Add(-1)
 		close(c.Granted)
 	}
+}
+
+// Claimed returns the bytes of the claims that wait.
+func (b *Budget) Claimed() int64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.claimed
 }
 
 // Short reports whether claims wait or the limit is exceeded.

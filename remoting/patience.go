@@ -1,0 +1,63 @@
+package remoting
+
+import (
+	"math"
+	"strconv"
+	"time"
+
+	"github.com/castor-mq/castor/internal/rocketmq"
+)
+
+const (
+	// patience is how long a request waits before it is refused. Java's producer has 3 s for three attempts.
+	patience = 800 * time.Millisecond
+	// forever is the patience of a request that nobody would repeat.
+	forever time.Duration = math.MaxInt64
+	// A server is flooded while more bytes of sends than this wait for its window.
+	floodBytes = 16 << 20
+)
+
+// patienceFor returns how long a request may wait for its turn.
+//
+// A send may already have waited in the sockets, behind others. Its bornTimestamp shows for how long, if the
+// connection has one client and so one clock. It is refused 2.2 s after its client has written it, which
+// leaves time for another broker group.
+//
+// A refused frame must still be read, and its sender brings the next one at once. So in a flood a send waits
+// for all of that time, or for the whole timeout of its client if there is no other group to try.
+func (c *Conn) patienceFor(r *Request, hasOneClock bool) time.Duration {
+	now := time.Now()
+	inAll, timeout := c.patience/4*11, c.patience/4*15
+	isSend := rocketmq.IsSend(widenedCode(r))
+	isFlooded := isSend && c.window != nil && c.window.Claimed() > floodBytes
+	if isFlooded && c.isOnlyGroup != nil && c.isOnlyGroup() {
+		return timeout
+	}
+	born, ok := bornTime(r)
+	if !isSend || !ok || !hasOneClock {
+		if now.Sub(c.overdue) < c.patience/3 {
+			return 0
+		}
+		return c.patience
+	}
+	lag := now.Sub(born)
+	if lag < c.leastLag || now.Sub(c.lastWait) > inAll {
+		c.leastLag = lag
+	}
+	c.lastWait = now
+	left := inAll - (lag - c.leastLag)
+	if isFlooded {
+		return left
+	}
+	return min(c.patience, left)
+}
+
+// bornTime returns the bornTimestamp of a send in either form.
+func bornTime(r *Request) (time.Time, bool) {
+	text, ok := r.Ext("bornTimestamp")
+	if !ok {
+		text, _ = r.Ext("g")
+	}
+	ms, err := strconv.ParseInt(text, 10, 64)
+	return time.UnixMilli(ms), err == nil && ms > 1
+}
