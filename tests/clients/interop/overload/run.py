@@ -21,7 +21,7 @@ TOPIC, UPLOADS, STEP = "Orders", 40, 10_000
 @contextlib.contextmanager
 def slow_uploads(broker: Server) -> Iterator[None]:
     """Fills the broker's room with uploads of 100 KB/s, which come from the producer's own address."""
-    frame = frames.encode(frames.SEND, {"a": "slow", "b": TOPIC}, bytes(4_000_000))
+    frame = frames.encode(frames.SEND, {"a": "slow", "b": TOPIC}, bytes(4_150_000))
     ended = threading.Event()
 
     def upload() -> None:
