@@ -29,7 +29,8 @@ func (b *Broker) openAccounts() {
 
 // promiseMemory lets the limits that an operator has set hold.
 func (b *Broker) promiseMemory() {
-	c, usual := b.conf.Load(), conf.Default[conf.Broker]()
+	c := b.conf.Load()
+	usual := conf.Default[conf.Broker]()
 	b.memory.pops.Promise("maxPopPollingSize", limits.Changed(c.MaxPopPollingSize, usual.MaxPopPollingSize))
 	b.memory.transactions.Promise("transactionMaxOpen", limits.Changed(c.TransactionMaxOpen, usual.TransactionMaxOpen))
 	setting := "maxLiteSubscriptionCount"

@@ -27,7 +27,8 @@ const (
 // for all of that time, or for the whole timeout of its client if there is no other group to try.
 func (c *Conn) patienceFor(r *Request, hasOneClock bool) time.Duration {
 	now := time.Now()
-	inAll, timeout := c.patience/4*11, c.patience/4*15
+	inAll := c.patience / 4 * 11
+	timeout := c.patience / 4 * 15
 	isSend := rocketmq.IsSend(widenedCode(r))
 	isFlooded := isSend && c.window != nil && c.window.Claimed() > floodBytes
 	if isFlooded && c.isOnlyGroup != nil && c.isOnlyGroup() {

@@ -26,7 +26,7 @@ var (
 	RequestKind       = Kind{RequestBytes, 1, 8}
 	LaneKind          = Kind{Lanes, 1, 2}
 	ThrottledKind     = Kind{Throttled, 1, 1}
-	HeldPullKind      = Kind{HeldPulls, 768, 1}
+	HeldPullKind      = Kind{HeldPulls, 1280, 1}
 	HeldPopKind       = Kind{HeldPops, 1536, 1}
 	ForwardedPollKind = Kind{ForwardedPolls, 12 << 10, 1}
 	ForwardedTaskKind = Kind{ForwardedPolls, 1, 1}
@@ -59,7 +59,8 @@ var joined atomic.Int64
 //
 // A kind may use what the others leave. Each of those holds back its reserve, or what it uses and a fifth
 // of its reserve if that is more. One owner takes at most four fifths of what a kind may use (see Fits).
-// So the sum fits the ledger, and an owner that has exhausted every kind leaves room in each.
+// So an owner that has exhausted every kind leaves room in each. Kinds that fill at the same moment can
+// overdraw the ledger a little. Its last sixteenth is therefore kept for the owners that hold little.
 //
 // It is safe for concurrent use. A nil Ledger limits nothing.
 type Ledger struct {
@@ -84,13 +85,13 @@ func (l *Ledger) Join() (leave func()) {
 	return func() { joined.Add(-int64(l.weight)) }
 }
 
-// Size returns the bytes that all accounts together may use. That is 9/16 of the server's memory. The
+// Size returns the bytes that all accounts together may use. That is three fifths of the server's memory. The
 // rest is for the store's buffers, for garbage and for the page cache.
 func (l *Ledger) Size() int64 {
 	if size := l.size.Load(); size > 0 {
 		return size
 	}
-	return ownMemory.Load() / 16 * 9 * int64(l.weight) / max(joined.Load(), int64(l.weight))
+	return ownMemory.Load() / 5 * 3 * int64(l.weight) / max(joined.Load(), int64(l.weight))
 }
 
 // Resize gives the ledger a size that does not follow the memory.
@@ -165,17 +166,20 @@ func (a *Account) Limit(ceiling int64) int64 {
 	return min(ceiling, max(a.promised.Load(), a.fitting((*Account).Held)))
 }
 
-// fitting returns the limit if each other account held so many things.
+// fitting returns the limit if each account held so many things.
 func (a *Account) fitting(held func(*Account) int64) int64 {
-	left := a.ledger.Size()
-	unit := left / reserveUnits
+	size := a.ledger.Size()
+	unit := size / reserveUnits
+	left := size
 	for _, other := range *a.ledger.accounts.Load() {
 		if other != a {
 			reserve := unit * other.kind.reserve
 			left -= max(reserve, held(other)*other.kind.Cost+reserve/5)
 		}
 	}
-	return max(left, unit*a.kind.reserve) / 5 * 4 / a.kind.Cost
+	reserve := unit * a.kind.reserve
+	forLightOwners := min(left, held(a)*a.kind.Cost+reserve/5)
+	return max(reserve, left-size/16, forLightOwners) / 5 * 4 / a.kind.Cost
 }
 
 // Promise keeps the limit at n or above, whatever the other kinds use. It is for a setting that an operator

@@ -44,6 +44,8 @@ func TestAnOwnerThatExhaustsEveryKindLeavesRoomInEach(t *testing.T) {
 		for _, i := range random.Perm(len(budgets)) {
 			takeAll(budgets[i], teamA, step(budgets[i]))
 		}
+		overdrawn := budgets[random.IntN(len(budgets))].Memory
+		overdrawn.Add(testSize / 32 / overdrawn.kind.Cost)
 		for _, b := range budgets {
 			check.Equal(t, fmt.Sprint(seed, " room in ", b.Name), b.Take(teamB, 1), true)
 			b.Release(teamB, 1)
@@ -57,23 +59,23 @@ func TestAnOwnerThatExhaustsEveryKindLeavesRoomInEach(t *testing.T) {
 			sum += bytes
 		}
 		check.Equal(t, fmt.Sprint(seed, " the sum fits and is near the size: ", sum),
-			sum <= testSize && sum > testSize*9/10, true)
+			sum <= testSize && sum > testSize*8/10, true)
 	}
 }
 
 func TestAKindUsesWhatOthersLeave(t *testing.T) {
 	r := withLedger(testSize, zap.NewNop())
 	pulls, pops := NewBudget(HeldPullKind, NoCeiling, r), NewBudget(HeldPopKind, NoCeiling, r)
-	check.Equal(t, "the first kind", takeAll(&pulls, teamA, 1) > testSize*3/4, true)
+	check.Equal(t, "the first kind", takeAll(&pulls, teamA, 1) > testSize*7/10, true)
 	check.Equal(t, "the second beside it", pops.Memory.Limit(NoCeiling)*HeldPopKind.Cost < testSize/5, true)
 	pulls.Release(teamA, int(pulls.Used()))
-	check.Equal(t, "the second alone", takeAll(&pops, teamA, 1) > testSize*3/4, true)
+	check.Equal(t, "the second alone", takeAll(&pops, teamA, 1) > testSize*7/10, true)
 	check.Equal(t, "a ceiling", pulls.Memory.Limit(7), 7)
 	check.Equal(t, "used", maps.Collect(r.Memory.Used)[HeldPops], pops.Used()*HeldPopKind.Cost)
 }
 
 func TestTheLimitsOfTheLastReleaseFitIntoTheSameMemory(t *testing.T) {
-	r := withLedger(512<<20/16*9, zap.NewNop())
+	r := withLedger(512<<20/5*3, zap.NewNop())
 	accounts := map[Kind]*Account{}
 	for _, k := range brokerKinds {
 		accounts[k] = r.Open(k)
@@ -118,7 +120,7 @@ func TestConnectionsShareTheirMemory(t *testing.T) {
 	plain := 0
 	for ; join("a", false) == nil; plain++ {
 	}
-	check.Equal(t, "plain connections", plain, 70)
+	check.Equal(t, "plain connections", plain, 66)
 	check.NoError(t, join("b", true))
 	check.Equal(t, "evicted for one with TLS", fmt.Sprint(f.evicted), "[0 1 2 3 4 5 6 7]")
 	for range 100 {

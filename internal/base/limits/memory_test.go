@@ -51,28 +51,28 @@ func limitData(t *testing.T, bytes uint64) {
 func TestBudgetsFollowTheLimit(t *testing.T) {
 	limitData(t, 1<<40)
 	defer func(old func() int64) { machineMemory = old }(machineMemory)
-	machineMemory = func() int64 { return 64 << 20 }
+	machineMemory = func() int64 { return 80 << 20 }
 	t.Setenv("GOMEMLIMIT", "off")
 	debug.SetMemoryLimit(math.MaxInt64)
 	applyLimits()
 	check.Equal(t, "the soft limit beside GOMEMLIMIT", debug.SetMemoryLimit(-1), math.MaxInt64)
-	check.Equal(t, "shares", [2]int64{Memory(4, 100), MemoryShare(4)}, [2]int64{100, 16 << 20})
+	check.Equal(t, "shares", [2]int64{Memory(4, 100), MemoryShare(4)}, [2]int64{100, 20 << 20})
 	t.Setenv("GOMEMLIMIT", "")
 	applyLimits()
-	check.Equal(t, "the soft limit", debug.SetMemoryLimit(-1), 48<<20)
+	check.Equal(t, "the soft limit", debug.SetMemoryLimit(-1), 60<<20)
 	broker, proxy := NewLedger(BrokerWeight, nil), NewLedger(ProxyWeight, nil)
-	check.Equal(t, "a broker alone", broker.Size(), 36<<20)
+	check.Equal(t, "a broker alone", broker.Size(), 48<<20)
 
 	leaveBroker, leaveProxy := broker.Join(), proxy.Join()
-	check.Equal(t, "in one process", [2]int64{broker.Size(), proxy.Size()}, [2]int64{27 << 20, 9 << 20})
+	check.Equal(t, "in one process", [2]int64{broker.Size(), proxy.Size()}, [2]int64{36 << 20, 12 << 20})
 	leaveBroker()
 	leaveProxy()
 
 	ShareHost(BrokerWeight)
-	check.Equal(t, "on one host", [2]int64{broker.Size(), debug.SetMemoryLimit(-1)}, [2]int64{27 << 20, 36 << 20})
-	machineMemory = func() int64 { return 128 << 20 }
+	check.Equal(t, "on one host", [2]int64{broker.Size(), debug.SetMemoryLimit(-1)}, [2]int64{36 << 20, 45 << 20})
+	machineMemory = func() int64 { return 160 << 20 }
 	applyLimits()
-	check.Equal(t, "after a resize", broker.Size(), 54<<20)
+	check.Equal(t, "after a resize", broker.Size(), 72<<20)
 }
 
 func TestHeapIsSampledSparselyUnlessARateWasChosen(t *testing.T) {

@@ -160,12 +160,12 @@ func startCapped(t *testing.T, files int) (*process, testcluster.Client) {
 
 // checkOthers checks that a new connection of the user b is served, and that the user a can be disabled.
 func (p *process) checkOthers(root testcluster.Client) {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.server.OS.Pid))
+	p.T.Logf("%s", regexp.MustCompile(`(VmData|RssAnon):.*`).FindAll(status, -1))
 	b := p.As("b", "pw")
 	b.OK(p.addr(), code.SendMessage, testcluster.Send("b-t", 0), []byte("served"))
 	got := testcluster.Texts(p.T, b.OK(p.addr(), code.PullMessage, testcluster.Pull("b-g", "b-t", 0, 0), nil))
 	check.Equal(p.T, "the other user's messages", fmt.Sprint(got), "[served]")
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.server.OS.Pid))
-	p.T.Logf("%s", regexp.MustCompile(`(VmData|RssAnon):.*`).FindAll(status, -1))
 	root.OK(p.addr(), code.AuthUpdateUser, fields{"username", "a"}, []byte(`{"userStatus":"disable"}`))
 	p.stop(syscall.SIGTERM)
 }

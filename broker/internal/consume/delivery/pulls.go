@@ -90,7 +90,8 @@ func (s *Pulls) Run(ctx context.Context) error {
 // need, and each would get one message. The rest lets the next messages collect. There is none while
 // messages come one by one, because it would only delay them.
 func (s *Pulls) flushAndRest(pulls []*Pull) {
-	n, several := len(pulls), 0
+	n := len(pulls)
+	several := 0
 	for _, p := range pulls {
 		if from, _ := p.Request.Wants(); p.Key.Max() > from+1 {
 			several++
