@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -22,6 +24,7 @@ type recipe struct {
 	page, marker  string // The first block of page that contains marker is run.
 	before, after string // Setup and checks that the page does not print.
 	want          string
+	ignore        *regexp.Regexp // What it matches in the sample and the output is not compared.
 }
 
 func (r recipe) step(t *testing.T, pages map[string]string) manual.Step {
@@ -102,16 +105,23 @@ var protectedRecipes = []recipe{
 	},
 }
 
+// byChance matches what differs between two runs of the tutorial: the lines of a wait, the version,
+// who has won an election, and which proxies have reported to the brokers so far.
+var byChance = regexp.MustCompile(`(?m)^waiting: .*|\(Castor .*\)|\b(leader|follower)\b|\b(master|replica) +-|` +
+	`^proxies$|^.*:8081 +up .*|, proxy .*|,proxy`)
+
 // tutorialRecipes returns every block of the tutorial. Before the last one stops the cluster, they
-// ask for its status.
+// ask for its status and check the size of its data.
 func tutorialRecipes(pages map[string]string) (all []recipe) {
 	for _, step := range manual.Steps(pages[tutorialPage]) {
-		all = append(all, recipe{page: tutorialPage, marker: step.Commands})
+		all = append(all, recipe{page: tutorialPage, marker: step.Commands, ignore: byChance})
 	}
 	return slices.Insert(all, len(all)-1, recipe{
 		page: "docs/operate/monitoring.md", marker: "castor status", want: "all 3 replicas",
-		before: "until castor status | grep 'all is well'; do sleep 1; done",
-		after:  `castor status | grep "^ *replica .*:$port .*in sync"`, // The killed master now follows.
+		ignore: regexp.MustCompile(`, proxy .*`), // The sample's cluster has none.
+		before: "until castor status | grep 'all is well'; do sleep 1; done\n" +
+			"test $(du -sm data | cut -f 1) -lt 100",
+		after: `castor status | grep "^ *replica .* HOST:10911 .*in sync"`, // The killed master now follows.
 	})
 }
 
@@ -135,8 +145,20 @@ func TestManualRecipesWithUsers(t *testing.T) {
 }
 
 func TestTutorial(t *testing.T) {
-	const setup = taskSetup + `export PATH="$HOME/bin:$PATH"` + "\n"
-	install(t, 200).follow(setup, tutorialRecipes(manual.Pages(t, repositoryRoot)))
+	c := install(t, 200)
+	setup := fmt.Sprintf(`set -e
+ln -s . bin
+sed -i 's/127[.]0[.]0[.]1/HOST/g; s/127[.]0[.]0[.]2/%s/g; s/127[.]0[.]0[.]3/%s/g' conf/tutorial/*
+export PATH="$HOME/bin:$PATH" ROCKETMQ_PORT_KEEPER_MILLIS=0 ROCKETMQ_WATCHDOG_TIMEOUT_MILLIS=0
+`, c.neighbour(1), c.neighbour(2))
+	c.follow(setup, tutorialRecipes(manual.Pages(t, repositoryRoot)))
+}
+
+// neighbour returns the test's loopback address in the nth network after its own.
+func (c *cluster) neighbour(n byte) string {
+	address := netip.MustParseAddr(c.host).As4()
+	address[1] += n
+	return netip.AddrFrom4(address).String()
 }
 
 // comparedElsewhere names the tests that compare all samples of a page without being recipes.
@@ -153,6 +175,9 @@ func TestEverySampleIsCompared(t *testing.T) {
 	pages, compared := manual.Pages(t, repositoryRoot), map[manual.Step]bool{}
 	for _, r := range slices.Concat(recipes, protectedRecipes, tutorialRecipes(pages)) {
 		compared[r.step(t, pages)] = true
+	}
+	for _, step := range manual.Steps(pages["README.md"]) {
+		compared[step] = true // tests/deploy/test_readme.py accounts for each of its blocks.
 	}
 	for page, file := range comparedElsewhere {
 		source := string(check.Must(os.ReadFile(filepath.Join(repositoryRoot, file))))
@@ -178,8 +203,9 @@ func (c *cluster) follow(script string, recipes []recipe) {
 		script += strings.Join([]string{r.before, r.step(t, pages).Commands, r.after}, "\necho "+edge+"\n")
 		script += "\necho " + separator + "\n"
 	}
-	shell := c.shell("exec >recipes.log 2>&1\n" +
-		strings.NewReplacer("127.0.0.1", c.host, "localhost", c.host).Replace(script))
+	hosts := strings.NewReplacer("127.0.0.1", c.host, "localhost", c.host,
+		"127.0.0.2", c.neighbour(1), "127.0.0.3", c.neighbour(2))
+	shell := c.shell("exec >recipes.log 2>&1\n" + hosts.Replace(script))
 	shell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	check.NoError(t, shell.Start())
 	killGroup := func() { _ = syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) }
@@ -194,7 +220,11 @@ func (c *cluster) follow(script string, recipes []recipe) {
 		if !strings.Contains(outputs[i], r.want) {
 			t.Errorf("%s, block with %q: want %q in:\n%s", r.page, r.marker, r.want, outputs[i])
 		}
-		if err := manual.Match(r.step(t, pages).Sample, strings.Split(outputs[i], edge)[1]); err != nil {
+		sample, output := r.step(t, pages).Sample, strings.Split(outputs[i], edge)[1]
+		if r.ignore != nil {
+			sample, output = r.ignore.ReplaceAllString(sample, ""), r.ignore.ReplaceAllString(output, "")
+		}
+		if err := manual.Match(sample, output); err != nil {
 			t.Errorf("%s: %v", r.page, err)
 		}
 	}

@@ -30,6 +30,7 @@ import (
 
 const (
 	tutorialPage = "docs/start/tutorial.md"
+	daemonsPage  = "docs/deploy/daemons.md"
 	replicasPage = "docs/operate/replicas.md"
 	backupPage   = "docs/operate/backup.md"
 	sizingPage   = "docs/operate/sizing.md"
@@ -63,13 +64,14 @@ result() { name=$1; shift; "$@" >$name.log; }
 lose() { for name; do kill -9 $(cat data/$name.pid); wait $(cat data/$name.pid) || rm -r data/$name; done; }
 `
 
-// perform starts the tutorial's cluster, sends its message, and runs the steps in the same shell.
+// perform starts the cluster of conf/ha, sends the tutorial's first message, and runs the steps in
+// the same shell.
 func (c *cluster) perform(steps ...[]string) {
 	c.t.Helper()
 	check.NoError(c.t, os.CopyFS(filepath.Join(c.dir, "conf"), os.DirFS(filepath.Join(repositoryRoot, "conf"))))
 	script := "exec >task.log 2>&1\n" + taskSetup
 	first := [][]string{
-		printed(c.t, tutorialPage, "Start three replicas"), printed(c.t, tutorialPage, "Send a message"),
+		printed(c.t, daemonsPage, "Three replicas on one machine"), printed(c.t, tutorialPage, "Send a message"),
 	}
 	for _, step := range append(first, steps...) {
 		script += strings.ReplaceAll(strings.Join(step, "\n"), "127.0.0.1", c.host) + "\n"

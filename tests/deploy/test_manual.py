@@ -1,12 +1,30 @@
-"""Runs the tutorial, docs/deploy/install.md and docs/operate/backup.md on the unpacked archive."""
+"""Runs the tutorial and the pages on daemons, installing and backups on the unpacked archive."""
 
 import re
 
 from tests.deploy.support import DIST, VERSION, DeploymentTest, recipe
 
 TOP = f"castor_{VERSION}_linux_amd64"
-TUTORIAL, INSTALL = "start/tutorial.md", "deploy/install.md"
+TUTORIAL, INSTALL, DAEMONS = "start/tutorial.md", "deploy/install.md", "deploy/daemons.md"
 BODIES = r"(?m)^(first|second|third)$"
+START_DAEMONS = recipe(DAEMONS, "Three replicas on one machine")
+STOP_DAEMONS = "kill $(cat data/*.pid)\nrm data/*.pid\n"
+
+KILL_MASTER = """
+port=$(bin/castor status | awk '$1 == "master" { sub(/.*:/, "", $3); print $3 }')
+master=$(basename $(grep -l "^listenPort=$port" conf/ha/*.conf) .conf)
+kill -9 $(cat data/$master.pid)
+"""
+
+# The tutorial's failover, on the separate daemons.
+FAIL_OVER = f"""
+{KILL_MASTER}
+echo third | bin/castor produce Orders
+bin/castor consume Orders -group billing
+start $master
+until bin/castor status 2>&1 | grep -q 'all 3 replicas'; do sleep 1; done
+bin/castor consume Orders
+"""
 
 # Pauses a backup part of the way through, kills the master, and lets the backup continue.
 KILL_MASTER_DURING_BACKUP = f"""
@@ -18,7 +36,7 @@ while :; do
   wait $!
   rm broker-a.backup
 done
-{recipe(TUTORIAL, "Kill the master", 1)}
+{KILL_MASTER}
 kill -CONT $!
 wait $!
 start $master
@@ -40,6 +58,13 @@ class ManualTest(DeploymentTest):
         machine.env["NAMESRV_ADDR"] = "127.0.0.1:9876"
         return machine
 
+    def test_the_tutorial_runs_in_the_archive(self):
+        machine = self.installed()
+        output = machine.sh(steps(
+            "Start three replicas", "Send a message", "Consume it", "Kill the master", "Bring the host back", "Stop"))
+        self.assertEqual(re.findall(BODIES, output), ["first", "second", "third"] * 2, output)
+        self.until(machine, "! pgrep -a castor")
+
     def test_from_the_archive_to_a_monitored_cluster(self):
         machine = self.installed()
         monitored = """
@@ -47,21 +72,21 @@ class ManualTest(DeploymentTest):
             curl -fsS 127.0.0.1:9091/api/v1/rules | grep -c alerting
             curl -fsS 127.0.0.1:8082 | grep -c broker-a
         """
-        script = steps("Start three replicas", "Send a message", "Consume it")
+        script = START_DAEMONS + steps("Send a message", "Consume it")
         script += steps("Add the proxy and the console", "Monitor", page=INSTALL)
-        script += steps("Kill the master") + monitored
-        output = machine.sh(script + steps("Stop"))
+        script += FAIL_OVER + monitored
+        output = machine.sh(script + STOP_DAEMONS)
         self.assertEqual(re.findall(BODIES, output), ["first", "second", "third"] * 2, output)
         self.until(machine, "! pgrep -a 'castor|^mq|prometheus'")
 
-        output = machine.sh(steps("Start three replicas") + "bin/mqadmin printMsg -t Orders")
+        output = machine.sh(START_DAEMONS + "bin/mqadmin printMsg -t Orders")
         self.assertCountEqual(re.findall(r"BODY: (\w+)", output), ["first", "second", "third"])
 
     def test_backup_across_a_failover_restores_into_a_new_cluster(self):
         old, new = self.installed(), self.installed()
         restore = recipe("operate/backup.md", "Restore into a new cluster")
         fill = "bin/castor bench send -n $NAMESRV_ADDR -t Bulk -size 16384 -messages 2000 -seconds 60\n"
-        output = old.sh(steps("Start three replicas", "Send a message") + fill + KILL_MASTER_DURING_BACKUP)
+        output = old.sh(START_DAEMONS + steps("Send a message") + fill + KILL_MASTER_DURING_BACKUP)
         self.assertIn("starting over", output)
         new.copy(old.folder / "home" / TOP / "broker-a.backup", f"{new.workdir}/broker-a.backup")
 
@@ -76,7 +101,7 @@ class ManualTest(DeploymentTest):
         queues = old.sh("bin/mqadmin topicStatus -t Bulk")
         old.close()
 
-        controllers = recipe(TUTORIAL, "Start three replicas", 1)
-        output = new.sh(controllers + restore + steps("Consume it", "Kill the master"))
+        controllers = recipe(DAEMONS, "Three replicas on one machine", 1)
+        output = new.sh(controllers + restore + steps("Consume it") + FAIL_OVER)
         self.assertEqual(re.findall(BODIES, output), ["first", "second", "third"] * 2, output)
         self.assertEqual(new.sh("bin/mqadmin topicStatus -t Bulk"), queues)
