@@ -82,7 +82,6 @@ class ImageTest(EngineTest):
 
     def test_one_line_serves_this_machine(self) -> None:
         line, tools, remove = manual.blocks(PAGE, "One container")
-        self.assertEqual(between(README, "```sh\n", "```"), manual.blocks(PAGE, "The image")[0] + line)
         server = self.start_server(line)
         self.assertIn("It is OPEN", server.log())
         self.serve_official_clients(server, "127.0.0.1:9876")

@@ -5,6 +5,7 @@ import re
 import signal
 import subprocess
 import tempfile
+import textwrap
 import unittest
 from pathlib import Path
 
@@ -13,6 +14,11 @@ from tests.lib import REPOSITORY, manual
 from tests.lib.checks import until
 
 COMPLAINT = r"(?i)error|warning|fail(ed|ure)|cannot|unknown|traceback|\*\*\*"
+
+
+def kinds_of_lines(text: str) -> set[str]:
+    """Returns the lines without their numbers and spacing. A slow machine repeats some, or prints them later."""
+    return {" ".join(re.sub(r"\d[\d.]*(m?s)?", "0", line).split()) for line in text.splitlines()}
 
 
 class ReadmeTest(unittest.TestCase):
@@ -34,11 +40,14 @@ class ReadmeTest(unittest.TestCase):
 
     def test_every_block_runs_without_a_complaint(self) -> None:
         text = (self.checkout / "README.md").read_text()
-        # test_containers.py runs the first block.
-        _, dev, test, move, application = re.findall(r"^```\w*\n(.*?)^```", text, re.DOTALL | re.MULTILINE)
+        blocks = re.findall(r"^ *```\w*\n(.*?)^ *```", text, re.DOTALL | re.MULTILINE)
+        dev, demonstration, application, greeting, test, package, join, move, back = map(textwrap.dedent, blocks)
         self.assertEqual((dev, test), ("make dev\n", "make test\n"))
-        for line in move.splitlines():  # tests/clients/migration/move.py runs that page.
-            self.assertIn(f"\n{line}\n", (self.checkout / "docs/migrate/move.md").read_text())
+        # The move needs further hosts. Other tests run the pages from which its commands come.
+        self.assertIn("scripts/release", self.shell(f"{package.splitlines()[0]} --dry-run"))
+        for page, commands in ("deploy/hosts.md", join[join.index("for host"):]), ("migrate/move.md", move + back):
+            for line in commands.splitlines():
+                self.assertIn(f"{line}\n", (self.checkout / "docs" / page).read_text())
         required = re.findall(r"^go (\d+\.\d+)", (self.checkout / "go.mod").read_text(), re.MULTILINE)
         self.assertEqual(re.findall(r"\bGo (\d+\.\d+)", text), required)
 
@@ -50,10 +59,12 @@ class ReadmeTest(unittest.TestCase):
             )
         self.addCleanup(make.kill)
         until("make dev", lambda: self.assertRegex(screen.read_text(), "(?s)(?=.*:8081)(?=.*:8082)"), 600, 0.1)
+        shown = screen.read_text().replace(str(self.home), "/tmp")
+        self.assertEqual(kinds_of_lines(shown[shown.index("name server"):]), kinds_of_lines(demonstration))
         self.assertIn("go test", self.shell(f"{test.strip()} --dry-run"))  # It is a stage of its own.
 
         printed = self.shell(application)
-        self.assertTrue(printed.endswith("\nhello from gRPC\n"), printed)
+        self.assertEqual(printed, greeting)
         self.assertIn("all 3 replicas", self.shell("bin/castor status -n 127.0.0.1:9876"))
         self.assertIn("broker-a", self.shell("curl -fsS 127.0.0.1:8082"))
 
