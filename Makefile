@@ -111,7 +111,7 @@ fuzz: ## every fuzz target for a few seconds
 verify: lint api ## lint, api, the generated files, and the rules of the code and the manual
 	$(TEST) $(RULES)
 
-lint: ## formatting, layers, and the linters of Go, Python, shell, JavaScript and the workflows
+lint: ## formatting, layers, and the linters of Go, Python, shell, JavaScript, Markdown and the workflows
 	scripts/lint
 
 api: ## the exported Go API against the latest release, or with LONG=1 against all
