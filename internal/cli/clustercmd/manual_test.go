@@ -4,20 +4,77 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/castor-mq/castor/internal/cli/mqadmin"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/manual"
+	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
 
+// findPage returns the page on finding messages, and apart from it the section on a stuck consumer.
+func findPage(t *testing.T) (page, stuck string) {
+	before, rest, _ := strings.Cut(manual.Pages(t, "../../..")["docs/operate/find.md"], "\n## A stuck consumer\n")
+	stuck, after, _ := strings.Cut(rest, "\n## ")
+	return before + "\n## " + after, stuck
+}
+
+// TestAStuckConsumerFromTheManual plays an orderly consumer that fails on the third of five payments.
+func TestAStuckConsumerFromTheManual(t *testing.T) {
+	const member = "10.0.0.31@7#1"
+	_, section := findPage(t)
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		s := start(t, testcluster.Options{Brokers: 1})
+		addr := s.Brokers[0].Addr
+		s.ok("topic create Payments -queues 1", "")
+		s.ok("consumer create ledger", "")
+		s.OK(addr, code.HeartBeat, nil, []byte(`{"clientID":"`+member+`","consumerDataSet":[{"groupName":"ledger",`+
+			`"consumeType":"CONSUME_PASSIVELY","messageModel":"CLUSTERING","subscriptionDataSet":[`+
+			`{"topic":"Payments","subString":"*"},{"topic":"%RETRY%ledger","subString":"*"}]}]}`))
+		for i := range 5 {
+			s.ok(fmt.Sprint("produce Payments -key payment-", i+1), `{"amount": "12,50"}`)
+		}
+		pull := func(topic string, offset int64) {
+			h := testcluster.Pull("ledger", topic, 0, offset)
+			h.SysFlag, h.CommitOffset = h.SysFlag|rocketmq.PullCommit, offset
+			_, _ = s.Call(addr, code.PullMessage, h, nil) // An empty queue answers with an error.
+		}
+		pull("%RETRY%ledger", 0)
+		pull("Payments", 0)
+		pull("Payments", 2)
+		time.Sleep(45 * time.Second)
+
+		// The page shows a Java client, which tells its subscriptions and its queues when it is asked.
+		told := strings.NewReplacer(" GO ", " JAVA ", "  ?\n", "  Payments: *\n",
+			"0    -\n", "0 "+member+"\n", "3    -\n", "3 "+member+"\n")
+		for _, step := range manual.Steps(section) {
+			line := strings.TrimPrefix(step.Commands, "castor ")
+			skips := strings.Contains(line, "-skip")
+			if skips {
+				time.AfterFunc(time.Second, func() { pull("Payments", 2); pull("Payments", 3) })
+			}
+			var printed output
+			check.Equal(t, line, s.main(t.Context(), line, nil, &printed, &printed), 0)
+			if err := manual.Match(step.Sample, told.Replace(printed.String())); err != nil {
+				t.Error(err)
+			}
+			if skips {
+				s.OK(addr, code.UpdateConsumerOffset, testcluster.Commit("ledger", "Payments", 0, 5), nil)
+				time.Sleep(10 * time.Second)
+			}
+		}
+	})
+}
+
 // TestFindingAnOrderFromTheManual runs the commands of the page in their order, and compares its
 // samples with the real output.
 func TestFindingAnOrderFromTheManual(t *testing.T) {
-	page := manual.Pages(t, "../../..")["docs/operate/find.md"]
+	page, _ := findPage(t)
 	s := start(t, testcluster.Options{Brokers: 1})
 	t.Setenv("NAMESRV_ADDR", s.Names)
 	s.loseOrders()
