@@ -171,7 +171,7 @@ addresses-test: build ## official clients on both sides of NAT, through failover
 migration-test: build ## the migration page under load, from Apache RocketMQ 5.5.0 and 4.9.7 (WALKS=controller, sync or async)
 	tests/clients/migration/run.py $(WALKS)
 
-move-test: build ## topics under load go from Apache RocketMQ to Castor and back (TRIPS=short, fixed5, fixed4, dledger5 or dledger4)
+move-test: build ## topics under load go from Apache RocketMQ to Castor and back (TRIPS=example, short, fixed5, fixed4, dledger5 or dledger4)
 	tests/clients/migration/move.py $(TRIPS)
 
 move-failures: build ## topics under load leave a side that has failed, beside Apache's name server

@@ -163,9 +163,13 @@ func (c *cluster) neighbour(n byte) string {
 
 // comparedElsewhere names the tests that compare all samples of a page without being recipes.
 var comparedElsewhere = map[string]string{
+	"docs/deploy/hosts.md":         "tests/deploy/test_hosts.py",
+	"docs/deploy/kubernetes.md":    "tests/deploy/test_chart.py",
+	"docs/deploy/sites.md":         "tests/deploy/test_hosts.py",
 	"docs/migrate/mirror.md":       "internal/mirror/manual_test.go",
-	"docs/migrate/move.md":         "internal/cli/clustercmd/topic_moved_test.go",
+	"docs/migrate/move.md":         "tests/clients/migration/move.py",
 	"docs/operate/cold-storage.md": "internal/cli/backupcmd/manual_test.go",
+	"docs/operate/disks.md":        "tests/deploy/test_hosts.py",
 	"docs/operate/find.md":         "internal/cli/clustercmd/manual_test.go",
 	"docs/operate/traces.md":       "proxy/trace_test.go",
 	sizingPage:                     "cmd/castor/tasks_linux_test.go",
@@ -182,7 +186,8 @@ func TestEverySampleIsCompared(t *testing.T) {
 	for page, file := range comparedElsewhere {
 		source := string(check.Must(os.ReadFile(filepath.Join(repositoryRoot, file))))
 		for _, step := range manual.Steps(pages[page]) {
-			compared[step] = strings.Contains(source, page) && strings.Contains(source, "step.Sample")
+			compared[step] = strings.Contains(source, strings.TrimPrefix(page, "docs/")) &&
+				(strings.Contains(source, "step.Sample") || strings.Contains(source, "manual.compare("))
 		}
 	}
 	for page, text := range pages {

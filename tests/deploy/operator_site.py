@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shlex
 import tempfile
 import unittest
@@ -9,12 +10,18 @@ from pathlib import Path
 
 from tests.deploy.machine import run
 from tests.deploy.support import recipe
+from tests.lib import manual
 from tests.lib.checks import Failed, until
 
 HERE = Path(__file__).resolve().parent / "hosts"
 SITE = str(HERE.parent / "site")
 ADDRESS = "10.0.0.10"
 SMALL = ("mappedFileSizeCommitLog=16m", "maxHashSlotNum=1000", "maxIndexNum=40000")
+
+
+def with_small_files(script: str) -> str:
+    """Adds SMALL to the command that creates a cluster."""
+    return re.sub(r"castor init .*(-address|-promise) \S+", r"\g<0> -set " + " -set ".join(SMALL), script)
 
 
 class SiteTest(unittest.TestCase):
@@ -60,8 +67,15 @@ class SiteTest(unittest.TestCase):
 
     def follow(self, heading: str, page: str = "deploy/hosts.md") -> str:
         """Runs the commands of a section of the manual."""
-        settings = " ".join(f"-set {setting}" for setting in SMALL)
-        return self.operate(recipe(page, heading).replace(f"-address {ADDRESS}", f"-address {ADDRESS} {settings}"))
+        return self.operate(with_small_files(recipe(page, heading)))
+
+    def follow_blocks(self, heading: str, page: str = "deploy/hosts.md") -> list[str]:
+        """Runs the blocks of a section of the manual, and returns the output of each."""
+        return [self.operate(with_small_files(block)) for block in manual.blocks(page, heading)]
+
+    def compare(self, heading: str, page: str = "deploy/hosts.md") -> None:
+        """Follows a section of the manual, and compares its samples with the output."""
+        manual.compare(page, heading, self.follow_blocks(heading, page))
 
     def expect(self, script: str, pattern: str) -> None:
         """Repeats a script of the operator until it succeeds and prints a match."""

@@ -9,7 +9,7 @@ from typing import Any
 import yaml
 
 from tests.deploy.machine import run
-from tests.lib import REPOSITORY
+from tests.lib import REPOSITORY, manual
 
 CHART = REPOSITORY / "deploy/helm/castor"
 PROTECTED = f"--values={CHART.parent}/protected.yaml"
@@ -29,6 +29,11 @@ def templates(objects):
 
 
 class ChartTest(unittest.TestCase):
+    def test_the_manual_shows_the_notes(self):
+        page, heading = "deploy/kubernetes.md", "Installing"
+        said = run("sh", "-c", manual.blocks(page, heading)[0].strip() + " --dry-run=client", cwd=REPOSITORY)
+        manual.compare(page, heading, [said[said.rindex("NOTES:"):], ""])
+
     def test_proxies_need_no_storage(self):
         objects = render("--set=proxy.replicas=2,proxy.config.maxMessageSize=8388608")
         pod = objects["Deployment", "mq-proxy"]["spec"]["template"]

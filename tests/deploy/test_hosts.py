@@ -2,9 +2,11 @@
 
 import time
 
-from tests.deploy.operator_site import ADDRESS, SMALL, SiteTest
+from tests.deploy.machine import run
+from tests.deploy.operator_site import ADDRESS, SITE, SMALL, SiteTest
 from tests.deploy.support import recipe
-from tests.lib.checks import wait
+from tests.lib import manual
+from tests.lib.checks import until, wait
 
 THREE = ("mq0", "mq1", "mq2")
 SERIAL = "openssl s_client -connect {}:10911 </dev/null 2>/dev/null | openssl x509 -noout -serial"
@@ -53,6 +55,57 @@ class HostsTest(SiteTest):
         self.lose("mq1")
         self.expect("echo second | castor produce Orders", "^")
         self.assertRegex(self.operate("castor consume Orders"), "(?s)(?=.*first)(?=.*second)")
+
+    def test_the_example_of_three_hosts(self) -> None:
+        self.open_site(*THREE)
+        outputs = self.follow_blocks("Three hosts")
+        wait("the master at the address", lambda: self.holders() == [self.master()], pause=1)
+        outputs[-1] = self.operate("castor status -wait 1m")  # The first may have come before that.
+        manual.compare("deploy/hosts.md", "Three hosts", outputs)
+        self.compare("Connecting an application")
+
+        self.on("mq2", "systemctl stop castor; systemd-run --unit other nc -lk 8081")
+        self.expect("ssh mq2 ss -ltn", ":8081")
+        self.on("mq2", "! systemctl start castor")
+        until("the reason", lambda: self.compare("A host that cannot start"), pause=1)
+
+    def test_the_example_of_a_full_disk(self) -> None:
+        page, heading = "operate/disks.md", "A full disk"
+        self.open_site("mq0")
+        self.on("mq0", f"printf '%s\\n' {' '.join(SMALL)} >>/etc/castor/castor.conf; systemctl enable --now castor")
+        self.on("mq0", """castor status -wait 1m; castor topic create Orders -queues 1
+            head -c 45000000 /dev/urandom | base64 -w 60000 | castor produce Orders
+            castor consume Orders -group billing -count 100 >/dev/null
+            fallocate -l 27G /var/lib/castor/dump.tar""")
+        self.expect("ssh mq0 sudo castor missed list", "retention")
+        self.expect("ssh mq0 sudo castor status || true", "cannot take sends")
+        time.sleep(15)  # The broker deletes all but its last segment.
+        manual.compare(page, heading, [self.on("mq0", "set +e\n" + block + "true")
+                                       for block in manual.blocks(page, heading)])
+
+    def test_the_example_of_two_sites(self) -> None:
+        page = "deploy/sites.md"
+        self.open_site(*THREE)
+        self.compare("Setting the sites up", page)
+        self.operate("castor topic create orders; echo first | castor produce orders")
+        self.compare("Rehearsing a switch", page)
+
+        run(SITE, "lan", "ip", "link", "set", "mq2", "down")
+        time.sleep(3)
+        self.on("mq0", "printf 'second\\nthird\\n' | castor produce orders -n mq0:9876")
+        run(SITE, "cut", "mq0", "mq1")
+        run(SITE, "lan", "ip", "link", "set", "mq2", "up")
+        self.expect("castor status || true", "castor site revive west")
+        self.compare("When the first site is lost", page)
+
+        run(SITE, "up", "mq0", "mq1")
+        rejoin, *others = manual.blocks(page, "The way home")
+        for name in "mq0", "mq1":
+            self.expect(f"ssh {name} {STATE.format('castor')}", "castor site rejoin")
+            said = self.on(name, rejoin)
+        manual.compare(page, "The way home", [said, *map(self.operate, others)])
+        self.expect("castor site list", r"(?m)^east .* master ")
+        self.assertCountEqual(self.operate("castor consume orders").split(), ["first", "second", "third"])
 
     def test_the_floating_ip_is_on_one_host_and_the_master_follows_it(self) -> None:
         self.open_site(*THREE)

@@ -1,12 +1,6 @@
 package clustercmd
 
-import (
-	"strings"
-	"testing"
-
-	"github.com/castor-mq/castor/internal/testkit/check"
-	"github.com/castor-mq/castor/internal/testkit/manual"
-)
+import "testing"
 
 func TestShowTellsWhatAMoveHasLeft(t *testing.T) {
 	withTwoGroups(t, func(d *daily) {
@@ -20,11 +14,8 @@ func TestShowTellsWhatAMoveHasLeft(t *testing.T) {
 		d.mqadmin("sendMessage -t %DLQ%billing -b a -i 0 -p dead")
 		d.expect("topic show Plain", 0, "Dead letters: 1 of billing")
 		d.mqadmin("deleteTopic -c DefaultCluster -t %DLQ%billing")
-		shown := d.expect("topic show Plain", 0,
+		d.expect("topic show Plain", 0,
 			"^a 1 1 yes no$", "Left on a", "Unread: 2 of billing", "Waiting: timers 1")
-		for _, step := range manual.Steps(manual.Pages(t, "../../..")["docs/migrate/move.md"]) {
-			check.NoError(t, manual.Match(step.Sample, strings.Replace(shown, "Left on a", "Left on broker-a", 1)))
-		}
 		d.expect("status -no-probes", 0, "all is well", "billing has 2 messages waiting", "!(?s)Plain.*\n.*Plain")
 		d.expect("topic update Plain -retention 1d", 0)
 		d.expect("topic show Plain", 0, "!takes sends again")

@@ -34,7 +34,7 @@ def longest_gap(since: float, times: Sequence[float]) -> float:
 class Application:
     """Sends to one topic, a message at a time, and repeats each until it is acknowledged.
 
-    A body is KEY-NUMBER, and the numbers rise. The topic's consumer group has the topic's name.
+    A body is KEY-NUMBER, and the numbers rise. The topic's consumer group has the topic's name by default.
     """
 
     def __init__(self, driver: Driver, topic: str, verbs: Sequence[str], consume: str,
@@ -45,8 +45,8 @@ class Application:
         self._stopping = threading.Event()
         self._thread = threading.Thread(target=self._run, daemon=True)
 
-    def start(self) -> None:
-        self.driver(self.consume, self.topic, self.topic)
+    def start(self, group: str = "") -> None:
+        self.driver(self.consume, self.topic, group or self.topic)
         self._thread.start()
 
     def stop(self) -> None:

@@ -32,8 +32,14 @@ class Origin(NamedTuple):
     quick: bool = False  # The clients have short periods, and the trip ends when the topics are back.
 
 
+PAGE = "migrate/move.md"
 PAIR: list[frames.Fields] = [{"brokerRole": "ASYNC_MASTER"}, {"brokerRole": "SLAVE", "brokerId": 1}]
+APACHE_DEFAULTS: frames.Fields = {
+    "messageDelayLevel": "1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h", "traceTopicEnable": "false",
+    "transactionTimeOut": 6000, "transactionCheckInterval": 30_000, "transactionCheckMax": 15,
+}
 TRIPS = {
+    "example": Origin("5.5.0", [APACHE_DEFAULTS]),
     "short": Origin("5.5.0", [{}], quick=True),
     "fixed5": Origin("5.5.0", [*PAIR, {"brokerName": "broker-b"}], proxy=True),
     "fixed4": Origin("4.9.7", [*PAIR, {"brokerName": "broker-b"}]),
@@ -108,13 +114,14 @@ class Trip(Apache):
         wait(f"the route of {topic}", lambda: sorted(self.route(topic)) == self.names)
         self.applications.append(application)
 
-    def join(self) -> None:
+    def install(self) -> str:
+        """Starts the hosts, and returns what castor init has said."""
         _, names, port, _, self.grpc_port, controller, metrics = free_ports(7)
         keys = {"dataDir": "data", "console.listen": "off", "namesrv.listenPort": names, "broker.listenPort": port,
                 "grpcServerPort": self.grpc_port, "controllerPort": controller, "metricsPromExporterPort": metrics,
                 "controllerHeartBeatTimeoutMills": 3000, **ANY_DISK, **SMALL_SEGMENTS}
-        (block,) = manual.blocks("migrate/move.md", "Join the cluster")
-        said = self.sh(block.strip() + "".join(f" -set {key}={value}" for key, value in keys.items()))
+        init = manual.blocks(PAGE, "Join the cluster")[0].strip()
+        said = self.sh(init + "".join(f" -set {key}={value}" for key, value in keys.items()) + " 2>&1")
         check("Clients may use plain text" in said, said)
         del self.variables["NAMESRV_ADDR"]
         self.variables |= {"CASTOR_PROFILE": str(self.directory / "cluster/profile"),
@@ -122,6 +129,10 @@ class Trip(Apache):
         for host in self.hosts.values():
             host.launch()
         self.castor("status", "-wait", "2m")
+        return said
+
+    def join(self) -> None:
+        self.install()
         self.admin("updateTopic", "-c", CLUSTER_NAME, "-t", "ShopScripted")
         for topic in "TBW102", "RMQ_SYS_TRACE_TOPIC", "ShopScripted":
             expect(sorted(self.route(topic)), self.names, f"the route of {topic}")
@@ -140,7 +151,7 @@ class Trip(Apache):
 
     def commands(self, heading: str) -> list[str]:
         """Returns the lines of the page, for all topics."""
-        (block,) = manual.blocks("migrate/move.md", heading)
+        block = "".join(manual.blocks(PAGE, heading))
         topics = " ".join(a.topic for a in self.applications) + " -route-wait 4s" * self.origin.quick
         return block.replace("Orders", topics).replace("broker-a", ",".join(self.names)).splitlines()
 
@@ -170,7 +181,7 @@ class Trip(Apache):
         began = time.monotonic()
         self.sh(command)
         self.settle(began, ["castor-a"], not self.origin.quick)
-        shown = self.sh(manual.blocks("migrate/move.md", "Close the old queues")[0].replace("Orders", "ShopPlain"))
+        shown = self.sh(manual.blocks(PAGE, "Check the move")[0].replace("Orders", "ShopPlain"))
         (self.directory / "shown").write_text(shown)
         check("Left on broker-a" in shown and " of ShopOffline" in shown and "Unknown" in shown, shown)
 
@@ -201,7 +212,7 @@ class Trip(Apache):
         self.sh(self.commands("Move a topic")[1])
         for address in self.masters(CLUSTER_NAME).values():
             self.variables["OLD"] = address
-            self.sh(manual.blocks("migrate/move.md", "Close the old queues")[1].replace("Orders", "ShopPlain"))
+            self.sh(manual.blocks(PAGE, "Close the old queues")[0].replace("Orders", "ShopPlain"))
         expect(self.route("ShopPlain"), dict.fromkeys(self.names, 0) | {"castor-a": 6}, "the route")
         grpc = self.grpc("last-grpc", f"{HOSTS[0]}:{self.grpc_port}")
         grpc("push", "ShopPlain", "ShopMoved")
@@ -209,7 +220,7 @@ class Trip(Apache):
               and "proxy" in grpc.bodies["ShopMoved"], pause=1)
         for server in *self.proxies, *self.brokers:
             server.end()
-        both, own = manual.blocks("migrate/move.md", "Remove Apache's servers")
+        both, own = manual.blocks(PAGE, "Remove Apache's servers")
         self.reinstall(both)
         until("a send", lambda: self.driver("send", "ShopPlain", "without brokers"))
         self.driver.received("ShopPlain", "without brokers", seconds=120)
@@ -236,6 +247,42 @@ class Trip(Apache):
         suite.case("floors", expect, self.missed, [], "the missed floors")
 
 
+class Example(Trip):
+    """The worked example of the page: one plain topic, with one producer and the consumer group billing."""
+
+    def begin(self) -> None:
+        self.namesrv.start()
+        self.add_broker(keys=self.origin.brokers[0]).start()
+        self.names = ["broker-a"]
+        wait("Apache's master", lambda: self.masters(CLUSTER_NAME), 300)
+        self.create_user("Pub,Sub", "Topic:Orders", "Group:billing")
+        until("the topic", lambda: self.admin("updateTopic", "-c", CLUSTER_NAME, "-t", "Orders"))
+        self.admin("updateSubGroup", "-c", CLUSTER_NAME, "-g", "billing")
+        wait("the route", lambda: self.route("Orders"))
+        self.driver = self.shop("shop", self.pending)
+        self.applications = [Application(self.driver, "Orders", ["send"], "push")]
+        self.applications[0].start("billing")
+        self.applications[0].await_progress()
+
+    def follow(self) -> None:
+        manual.compare(PAGE, "Join the cluster", [self.install(), ""])  # Its second block needs hosts with systemd.
+        plan, moved = self.outputs("Move a topic")
+        manual.compare(PAGE, "Move a topic", [plan, moved.removeprefix(plan.removesuffix("This was a dry run.\n"))])
+        until("the last commit", lambda: manual.compare(PAGE, "Check the move", self.outputs("Check the move")), 20, 2)
+
+    def outputs(self, heading: str) -> list[str]:
+        return [self.sh("exec 2>&1\n" + block) for block in manual.blocks(PAGE, heading)]
+
+    def audit(self) -> None:
+        (application,) = self.applications
+        application.stop()
+        expect([send for send in application.sends if send.error], [], "the failed sends")
+        print(f"#   {application.audit('billing')}", flush=True)
+
+    def take(self, suite: Suite) -> None:
+        suite.story([self.begin, self.follow, self.audit])
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("trips", nargs="*", default=list(TRIPS), help=f"of {', '.join(TRIPS)}")
@@ -247,7 +294,7 @@ def main() -> int:
     for name in names:
         print(f"{name}: from Apache RocketMQ {TRIPS[name].release}", flush=True)
         suite = Suite(Path(tempfile.mkdtemp(prefix=f"move-{name}-")), "castor", "")
-        with Trip(suite.directory, TRIPS[name]) as trip:
+        with (Example if name == "example" else Trip)(suite.directory, TRIPS[name]) as trip:
             trip.take(suite)
         if all(suite.results):
             shutil.rmtree(suite.directory)

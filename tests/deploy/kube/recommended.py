@@ -30,6 +30,7 @@ def install(release: Release) -> None:
     release.sh(RESTRICT)
     protection.create_secrets(release)
     text = release.follow("Installing", replace={"--wait": f"{SITE_VALUES} {ANY_USER} --wait"})
+    text += release.follow("Installing", 1)
     check("all is well" in text and "WARNING" not in text, text)
     release.settle("broker-a")
     expect([pod.restarts for pod in release.pods()], [0] * 11, "the restarts of the pods")
