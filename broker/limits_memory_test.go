@@ -1,8 +1,11 @@
 package broker
 
 import (
+	"bytes"
 	"crypto/tls"
 	"fmt"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -10,6 +13,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -17,10 +21,12 @@ import (
 	"github.com/castor-mq/castor/store/state"
 )
 
-// leaveOnlyReserves gives a broker a ledger that another kind has used up.
+// leaveOnlyReserves gives a broker a ledger that other kinds have used up.
 func leaveOnlyReserves(b *Broker, size int64) {
 	b.refusals.Memory.Resize(size)
-	b.refusals.Open(limits.LaneKind).Set(size)
+	for range 2 {
+		b.refusals.Open(limits.LaneKind).Set(size)
+	}
 }
 
 func TestLimitsFollowTheMemory(t *testing.T) {
@@ -96,7 +102,7 @@ func TestLeasesFollowTheMemory(t *testing.T) {
 }
 
 func TestOneUserCannotAddWithoutEndToWhatExists(t *testing.T) {
-	const queues = 3000
+	const queues = 1500
 	for name, grow := range map[string]func(p *peer, team string, n int32) *remoting.Reply{
 		"queues": func(p *peer, team string, n int32) *remoting.Reply {
 			h := sendToQueueZero(team + "-wide")
@@ -117,6 +123,15 @@ func TestOneUserCannotAddWithoutEndToWhatExists(t *testing.T) {
 			}
 			return r
 		},
+		"locks": func(p *peer, team string, n int32) *remoting.Reply {
+			r := p.call(code.LockBatchMQ, nil, &body.LockBatchRequestBody{
+				ConsumerGroup: team + "-g", ClientID: "c", MqSet: []body.MessageQueue{{Topic: team + "-wide", QueueID: n}},
+			})
+			if !strings.Contains(string(r.Body), "-wide") {
+				r.Code = int32(code.SystemBusy)
+			}
+			return r
+		},
 		"read bans": func(p *peer, team string, n int32) *remoting.Reply {
 			return p.call(code.UpdateAndGetGroupForbidden, &header.UpdateGroupForbiddenRequest{
 				Group: team + "-g", Topic: fmt.Sprint(team, "-", n), Readable: header.Some(false),
@@ -130,8 +145,8 @@ func TestOneUserCannotAddWithoutEndToWhatExists(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
-				s := startWithFewEntries(t, 80)
-				for _, team := range []string{"a", "b"} {
+				s := startWithFewEntries(t, 100)
+				for team, queues := range map[string]int32{"a": queues, "b": 8} {
 					s.root.ok(code.UpdateAndCreateTopic, newTopic(team+"-wide", queues), nil)
 					s.root.ok(code.UpdateAndCreateSubscriptionGroup, nil, `{"groupName":"`+team+`-g"}`)
 				}
@@ -139,7 +154,7 @@ func TestOneUserCannotAddWithoutEndToWhatExists(t *testing.T) {
 				for ; granted(grow(s.a, "a", n)); n++ {
 					s.want("a is refused in time", n < queues-1, true)
 				}
-				if n < 50 || s.refusals.Count(limits.Metadata) == 0 {
+				if n < 20 || s.refusals.Count(limits.Metadata) == 0 {
 					t.Fatalf("refused after %d: %v", n, grow(s.a, "a", n).Err())
 				}
 				check.NoError(t, grow(s.a, "a", 1).Err())
@@ -161,7 +176,53 @@ func TestASubscriptionBeyondTheShareIsRefused(t *testing.T) {
 		}
 		s.want("thousands of queues", code.Response(beat(s.a, "a", 3000).Code), code.SystemBusy)
 		check.NoError(t, beat(s.b, "b", 8).Err())
+
+		early := &body.HeartbeatData{ClientID: "d", HeartbeatFingerprint: 1, ConsumerDataSet: []body.ConsumerData{{
+			GroupName: "a-early", SubscriptionDataSet: []body.SubscriptionData{{Topic: "a-late", SubString: "*"}},
+		}}}
+		s.a.ok(code.HeartBeat, nil, early)
+		s.root.ok(code.UpdateAndCreateTopic, newTopic("a-late", 3000), nil)
+		early.WithoutSub, early.ConsumerDataSet[0].SubscriptionDataSet = true, nil
+		s.a.refused(code.HeartBeat, nil, early, code.SystemBusy, "its share")
 	})
+}
+
+func TestLightOwnersTogetherHaveABound(t *testing.T) {
+	t.Parallel()
+	b := startAboveTheLimit(t)
+	owners := 0
+	for b.meta.AdmitGrowth(limits.Owner{User: fmt.Sprint(owners)}, 60<<10) == nil {
+		owners++
+		b.want("they are refused in time", owners < 100, true)
+	}
+	b.want("some are served", owners > 1, true)
+}
+
+func TestManyGroupsThatFollowOneQueueGetEveryMessageOnce(t *testing.T) {
+	t.Parallel()
+	const groups, rounds, burst = 20, 30, 3
+	b := startPopBroker(t, 1)
+	var readers sync.WaitGroup
+	for g := range groups {
+		readers.Go(func() {
+			for next := int64(0); next < rounds*burst; {
+				h := pullRequest(fmt.Sprint("g", g), "T", 0, next)
+				h.SysFlag, h.SuspendTimeoutMillis = h.SysFlag|pullSuspend, 600_000
+				for _, m := range b.client.records(b.client.call(code.PullMessage, h, nil).Body) {
+					check.Equal(t, "offset", m.QueueOffset(), next)
+					next++
+				}
+			}
+		})
+	}
+	b.until("all wait", func() bool { return b.polls.Len() == groups })
+	batch := bytes.Repeat(message.AppendBatchItem(nil, 0, []byte("m"), nil), burst)
+	for range rounds {
+		h := sendToQueueZero("T")
+		h.Batch = header.Some(true)
+		b.client.ok(code.SendBatchMessage, h, batch)
+	}
+	readers.Wait()
 }
 
 func TestWhatGroupsReadCountsAmongTopicsAndGroups(t *testing.T) {

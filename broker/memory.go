@@ -45,12 +45,13 @@ func (b *Broker) promiseMemory() {
 // measureTables tells the ledger the sizes of the replicated tables until ctx ends.
 func (b *Broker) measureTables(ctx context.Context) error {
 	b.promiseMemory()
+	b.meta.Measure()
 	for range lifecycle.Ticks(ctx, b.clk, measureInterval, nil) {
 		open, discarded := b.derived.transactions.Len()
 		b.memory.transactions.Set(int64(open + discarded))
 		b.memory.leases.Set(b.derived.pop.Size())
 		b.memory.lmqs.Set(b.derived.lmqs.Size())
-		b.meta.HasRoom()
+		b.meta.Measure()
 	}
 	return nil
 }

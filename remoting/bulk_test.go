@@ -70,3 +70,23 @@ func TestLargeFramesAreReadWholeAndInTurn(t *testing.T) {
 	check.Equal(t, "it stays while no frame waits", consumer.staysOnPoller(), false)
 	check.Equal(t, "a new frame is due", shared.bulk.isDue(shared.bulk.join(size)), true)
 }
+
+func TestPipeliningProducersShareARoundWithAConsumer(t *testing.T) {
+	const producers, frame = 64, 1500
+	turnsInARound := func(inFlight int) (turns int) {
+		shared := &bell{fd: -1}
+		for range producers {
+			c := budgeted(nil)
+			p := &polled{conn: c, lastRead: inFlight * frame}
+			c.tr, c.bells = p, bells{shared}
+			c.active.Store(nowMs() + 3_600_000)
+			c.lastSend.Store(frame)
+			if p.bulkTurn(minTurn) > 0 {
+				turns++
+			}
+		}
+		return turns
+	}
+	check.Equal(t, "with one send in flight", turnsInARound(1), producers)
+	check.Equal(t, "with eight", turnsInARound(8), 11)
+}

@@ -67,18 +67,33 @@ func (t *Tables) SubscribedTopics(group string) []string {
 	return list(&t.subscriptions, group, "", func(e entry[string]) string { return e.key.second })
 }
 
-// SubscribedQueues returns the sum, over all subscriptions, of the queues of their topics. Its time
-// grows with the number of those topics.
+// SubscribedQueues returns the sum of the queues of each topic, times the groups that subscribe to it or
+// have offsets in it. Its time grows with the number of those topics.
 func (t *Tables) SubscribedQueues() (n int64) {
-	index := t.subscriptions.rows.names
-	index.mu.RLock()
-	defer index.mu.RUnlock()
-	for name, subscribers := range index.lists[1] {
+	readers := map[string]int{}
+	for _, index := range []*nameIndex{t.subscriptions.rows.names, t.offsets.rows.names} {
+		index.mu.RLock()
+		for name, groups := range index.lists[1] {
+			if _, stored := t.Topic(name); stored {
+				readers[name] = max(readers[name], len(groups))
+			}
+		}
+		index.mu.RUnlock()
+	}
+	for name, groups := range readers {
 		if topic, ok := t.Topic(name); ok {
-			n += int64(len(subscribers)) * int64(max(topic.ReadQueueNums, topic.WriteQueueNums))
+			n += int64(groups) * int64(max(topic.ReadQueueNums, topic.WriteQueueNums))
 		}
 	}
 	return n
+}
+
+// HasOffsets reports whether a group has an offset in any queue of a topic.
+func (t *Tables) HasOffsets(group, topic string) bool {
+	index := t.offsets.rows.names
+	index.mu.RLock()
+	defer index.mu.RUnlock()
+	return index.pairs[[2]string{group, topic}] != nil
 }
 
 // subscriptionRows returns the rows of SubscriptionPut and FilteredPut with these names. An empty one stands for all.

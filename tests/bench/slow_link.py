@@ -19,7 +19,7 @@ from tests.bench.steps import Steps
 from tests.clients.failover import hosts
 
 ISOLATED, SKIPPED = "--isolated", 77
-SECONDS = 72  # The overload has half of that, and its first uploads of 4 MB need 20 s.
+SECONDS = 30  # The overload lasts a fifth longer, and its first uploads of 4 MB need 20 s.
 MAX_LATE_SHARE = 0.1  # The sends just behind a record of 4 MB can wait for over 3 s.
 
 

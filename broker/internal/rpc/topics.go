@@ -45,7 +45,7 @@ func (x *TopicHandlers) UpdateStatic(r *remoting.Request, h *header.CreateTopicR
 		return err
 	}
 	if owner := x.LimitedOwner(r); owner != nil { // A mapping takes about twice its text.
-		if err := x.Meta.AdmitGrowth(*owner, meta.Entry{Name: h.Topic}, 2*int64(len(r.Body))); err != nil {
+		if err := x.Meta.AdmitGrowth(*owner, 2*int64(len(r.Body))); err != nil {
 			return err
 		}
 	}

@@ -26,9 +26,10 @@ func OpenFiles() int {
 const MaxInlineBody = 64 << 10
 
 // These are the bytes of a connection that a poller reads, and of one with its own goroutine and buffers.
+// One with TLS takes 22 KiB while it is idle.
 const (
 	PolledConnCost   = 8 << 10
-	BufferedConnCost = 64 << 10
+	BufferedConnCost = 56 << 10
 )
 
 // Conns divides the descriptors and the memory for connections.

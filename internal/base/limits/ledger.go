@@ -62,6 +62,10 @@ var joined atomic.Int64
 // So an owner that has exhausted every kind leaves room in each. Kinds that fill at the same moment can
 // overdraw the ledger a little. Its last sixteenth is therefore kept for the owners that hold little.
 //
+// No kind counts against the others for more than half of the ledger. A store from a larger machine, or
+// what an administrator has created, would otherwise leave a healthy broker only its reserves. With that,
+// the sum stays below five fourths of the ledger, which is Go's soft limit.
+//
 // It is safe for concurrent use. A nil Ledger limits nothing.
 type Ledger struct {
 	weight Weight
@@ -174,11 +178,12 @@ func (a *Account) fitting(held func(*Account) int64) int64 {
 	for _, other := range *a.ledger.accounts.Load() {
 		if other != a {
 			reserve := unit * other.kind.reserve
-			left -= max(reserve, held(other)*other.kind.Cost+reserve/5)
+			left -= max(reserve, min(size/2, held(other)*other.kind.Cost)+reserve/5)
 		}
 	}
 	reserve := unit * a.kind.reserve
-	forLightOwners := min(left, held(a)*a.kind.Cost+reserve/5)
+	used := held(a) * a.kind.Cost
+	forLightOwners := min(left+max(0, used-size/2), used+reserve/5)
 	return max(reserve, left-size/16, forLightOwners) / 5 * 4 / a.kind.Cost
 }
 

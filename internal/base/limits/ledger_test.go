@@ -59,7 +59,7 @@ func TestAnOwnerThatExhaustsEveryKindLeavesRoomInEach(t *testing.T) {
 			sum += bytes
 		}
 		check.Equal(t, fmt.Sprint(seed, " the sum fits and is near the size: ", sum),
-			sum <= testSize && sum > testSize*8/10, true)
+			sum <= testSize/4*5 && sum > testSize*8/10, true)
 	}
 }
 
@@ -67,7 +67,7 @@ func TestAKindUsesWhatOthersLeave(t *testing.T) {
 	r := withLedger(testSize, zap.NewNop())
 	pulls, pops := NewBudget(HeldPullKind, NoCeiling, r), NewBudget(HeldPopKind, NoCeiling, r)
 	check.Equal(t, "the first kind", takeAll(&pulls, teamA, 1) > testSize*7/10, true)
-	check.Equal(t, "the second beside it", pops.Memory.Limit(NoCeiling)*HeldPopKind.Cost < testSize/5, true)
+	check.Equal(t, "the second beside it", pops.Memory.Limit(NoCeiling)*HeldPopKind.Cost < testSize*2/5, true)
 	pulls.Release(teamA, int(pulls.Used()))
 	check.Equal(t, "the second alone", takeAll(&pops, teamA, 1) > testSize*7/10, true)
 	check.Equal(t, "a ceiling", pulls.Memory.Limit(7), 7)
@@ -88,6 +88,9 @@ func TestTheLimitsOfTheLastReleaseFitIntoTheSameMemory(t *testing.T) {
 			t.Errorf("%s: the limit is %d, and was %d", k.Name, limit, released)
 		}
 	}
+	accounts[EntryKind].Set(1_000_000)
+	check.Equal(t, "connections with TLS beside a store that is far above its limit",
+		accounts[ConnectionKind].Limit(NoCeiling)/BufferedConnCost >= 1024, true)
 }
 
 func TestASettingHoldsAndWarnsIfItCannotFit(t *testing.T) {
@@ -95,6 +98,7 @@ func TestASettingHoldsAndWarnsIfItCannotFit(t *testing.T) {
 	r := withLedger(testSize, zap.New(core))
 	pops := r.Open(HeldPopKind)
 	r.Open(LaneKind).Set(testSize)
+	r.Open(RequestKind).Set(testSize)
 	pops.Promise("key", Changed[int32](5000, 100))
 	check.Equal(t, "limit and warnings", [2]int{int(pops.Limit(5000)), logs.Len()}, [2]int{5000, 0})
 	pops.Promise("key", 50_000)
@@ -120,9 +124,9 @@ func TestConnectionsShareTheirMemory(t *testing.T) {
 	plain := 0
 	for ; join("a", false) == nil; plain++ {
 	}
-	check.Equal(t, "plain connections", plain, 66)
+	check.Equal(t, "plain connections", plain, 57)
 	check.NoError(t, join("b", true))
-	check.Equal(t, "evicted for one with TLS", fmt.Sprint(f.evicted), "[0 1 2 3 4 5 6 7]")
+	check.Equal(t, "evicted for one with TLS", fmt.Sprint(f.evicted), "[0 1 2 3 4 5 6]")
 	for range 100 {
 		f.open(far).MarkBuffered()
 	}

@@ -236,13 +236,16 @@ func frameOf(stream uint32, kind, flags byte, data string) string {
 	return string(binary.BigEndian.AppendUint32(head, stream)) + data
 }
 
+// opened opens the streams 1 and 3.
+var opened = frameOf(1, frameHeaders, 0, "") + frameOf(3, frameHeaders, 0, "")
+
 // longMessage begins a gRPC message of 258 bytes.
 const longMessage = "\x00\x00\x00\x01\x02"
 
 func TestTheLargestPartialRequestIsDropped(t *testing.T) {
 	transport := newTransport(conf.TLS{}, 300)
 	open := func() (conn net.Conn, send func(int)) {
-		begin := preface + frameOf(1, frameData, 0, longMessage)
+		begin := preface + opened + frameOf(1, frameData, 0, longMessage)
 		client, server := connect(t, begin)
 		conn, _, err := transport.ServerHandshake(server)
 		check.NoError(t, err)
@@ -303,7 +306,7 @@ func TestMeter(t *testing.T) {
 		frameOf(1, frameData, flagEndStream, longMessage+"xx")[:frameHeaderSize+6]: 6 + entrySize,
 		frameOf(1, frameData, flagEndStream|flagPadded, "\x01"+longMessage+"."):    0,
 	} {
-		check.Equal(t, fmt.Sprintf("%.60q", text), new(meter).scan([]byte(preface+text)), want)
+		check.Equal(t, fmt.Sprintf("%.60q", text), new(meter).scan([]byte(preface+opened+text)), want)
 	}
 }
 
@@ -316,6 +319,7 @@ func TestMeterForgetsTheCallsThatTheServerHasEnded(t *testing.T) {
 			m.scanOutput([]byte(end[i : i+1]))
 		}
 		check.Equal(t, "with what was under way", m.scan([]byte(frameOf(1, frameData, 0, longMessage))), 0)
+		m.scan([]byte(frameOf(5, frameData, 0, "") + frameOf(7, frameData, 0, longMessage))) // They were never opened.
 		check.Equal(t, "streams", len(m.messages), 0)
 	}
 }

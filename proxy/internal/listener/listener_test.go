@@ -27,7 +27,8 @@ func FuzzMeter(f *testing.F) {
 	frame := func(kind, flags byte, data string) string {
 		return string([]byte{0, 0, byte(len(data)), kind, flags, 0, 0, 0, 1}) + data
 	}
-	begun := strings.Repeat("p", prefaceSize) + frame(frameData, flagPadded, "\x02\x00\x00\x00\x00\x03a..")
+	begun := strings.Repeat("p", prefaceSize) + frame(frameHeaders, 0, "") +
+		frame(frameData, flagPadded, "\x02\x00\x00\x00\x00\x03a..")
 	for rest, want := range map[string]int64{
 		"": 6 + entrySize, frame(frameData, 0, "bc"): 0, frame(frameData, 0, "bc\x00"): 1 + entrySize,
 		frame(frameReset, 0, "code"): 0, frame(frameData, flagEndStream, ""): 0,

@@ -128,7 +128,7 @@ func (m *meter) beginFrame() {
 func (m *meter) addData(p []byte) {
 	id := streamOf(&m.head)
 	msg, open := m.messages[id]
-	if !open && id <= m.opened {
+	if !open {
 		return
 	}
 	before := msg.size()

@@ -190,3 +190,28 @@ func TestRunResumesWhatBatchEndLeaves(t *testing.T) {
 		}
 	})
 }
+
+func TestAWorkerRestsOnlyAfterManyPullsThatGotSeveralMessages(t *testing.T) {
+	q := new(queue.Queue) // Its end is 0.
+	for _, tt := range []struct {
+		pulls    int
+		messages int64
+		rest     time.Duration
+	}{{20, 2, 20 * restPerPull}, {200, 2, maxRest}, {20, 1, 0}, {minCrowd - 1, 2, 0}} {
+		synctest.Test(t, func(t *testing.T) {
+			s := NewPulls(clock.Real{}, nil)
+			s.workers = 1
+			var restingAtFlush []bool
+			s.Flush = func() { restingAtFlush = append(restingAtFlush, s.Resting()) }
+			var pulls []*Pull
+			for range tt.pulls {
+				pulls = append(pulls, &newRequest(q, -tt.messages).Pull)
+			}
+			began := time.Now()
+			s.flushAndRest(pulls)
+			check.Equal(t, "the rest", time.Since(began), tt.rest)
+			check.Equal(t, "one flush", len(restingAtFlush) == 1 && restingAtFlush[0] == (tt.rest > 0), true)
+			check.Equal(t, "it rests afterwards", s.Resting(), false)
+		})
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/store/state"
@@ -121,20 +122,20 @@ func (b *Broadcasts) Len() int {
 // Sweep forgets inactive clients. On the master, it also commits each group's lowest position.
 func (b *Broadcasts) Sweep(nowMs int64) {
 	term := b.offsets.Journal.Accepting()
-	hasRoom := b.offsets.Meta.HasRoom()
 	var changes []state.Change
 	for k, offset := range b.expire(nowMs) {
 		group := k.Group + broadcastSuffix
 		old, ok := b.offsets.Tables.Offset(group, k.Topic, k.QueueID)
-		isDue := hasRoom
-		if ok {
-			isDue = old != offset
+		unchanged := ok && old == offset
+		if offset < 0 || unchanged || term == nil {
+			continue
 		}
-		if offset >= 0 && isDue {
+		// The positions name no user, so each group is its own owner. A refusal is logged.
+		if ok || b.offsets.Meta.AdmitGrowth(limits.Owner{User: group}, meta.RowBytes) == nil {
 			changes = append(changes, state.OffsetPut(group, k.Topic, k.QueueID, offset))
 		}
 	}
-	if len(changes) == 0 || term == nil {
+	if len(changes) == 0 {
 		return
 	}
 	if err := term.Propose(nil, changes...); err != nil {

@@ -73,19 +73,24 @@ func (s *Service) CommitOffset(
 }
 
 // Admit charges an owner for the first offset of a group in a queue, or refuses it. That in the first
-// queue of a retry topic is part of its group.
+// queue of the group's retry topic is part of the group.
 func (s *Service) Admit(o limits.Owner, k Key) error {
 	if _, exists := s.Stored(k); exists || s.Journal.Active() == nil {
 		return nil
 	}
-	source, isRetry := strings.CutPrefix(k.Topic, message.RetryPrefix)
+	reader, isRetry := strings.CutPrefix(k.Topic, message.RetryPrefix)
 	switch {
 	case s.hasKeeper(k):
 		return s.Keeper.Admit()
-	case isRetry && k.QueueID == 0 && strings.HasPrefix(source, k.Group):
+	case isRetry && k.QueueID == 0 && reader == k.Group:
 		return nil
 	}
-	return s.Meta.AdmitGrowth(o, meta.Entry{Name: k.Group, IsGroup: true}, meta.RowBytes)
+	bytes := int64(meta.RowBytes)
+	if _, subscribes := s.Tables.Subscription(k.Group, k.Topic); !subscribes && !s.Meta.IsImplied(k.Topic) &&
+		!s.Tables.HasOffsets(k.Group, k.Topic) { // The first offset makes the group a reader of all queues.
+		bytes += meta.SubscriptionBytes(s.Meta.Topic(k.Topic))
+	}
+	return s.Meta.AdmitGrowth(o, bytes)
 }
 
 // noteProgress tells Members of a commit that moves an offset forward or that is at the end of its queue.

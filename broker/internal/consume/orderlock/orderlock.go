@@ -29,6 +29,8 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -51,6 +53,8 @@ type Config struct {
 	// CheckGrant returns the reason why no lock may be granted or renewed now, if there is one.
 	CheckGrant func() error
 	Members    Members
+	// Admit, which may be nil, charges an owner for so many new locks, or refuses them.
+	Admit func(o limits.Owner, locks int) error
 }
 
 // Members is the part of session.Registry that this package uses.
@@ -97,7 +101,7 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 // Lock implements brokerapi.Locker. If the record is not confirmed, the result lists only the
 // queues that the client already held.
 func (s *Service) Lock(
-	_ brokerapi.Call, req *brokerapi.LockRequest, done brokerapi.Completion[brokerapi.LockResult],
+	call brokerapi.Call, req *brokerapi.LockRequest, done brokerapi.Completion[brokerapi.LockResult],
 ) error {
 	t, err := s.admit(req)
 	if err != nil {
@@ -106,7 +110,7 @@ func (s *Service) Lock(
 	if err := s.cfg.CheckGrant(); err != nil {
 		return err
 	}
-	granted, awaited, b := t.acquire(req)
+	granted, awaited, b := t.acquire(s.withinLimit(call.Owner(), t, req))
 	err = t.propose(b, func(err error) {
 		switch {
 		case len(awaited) == 0: // Renewals do not wait for their record.
@@ -127,6 +131,20 @@ func (s *Service) Lock(
 		done.Done(&brokerapi.LockResult{Granted: granted}, nil)
 	}
 	return nil
+}
+
+// withinLimit returns a request without its new locks if there is no memory for them. Renewals must go on.
+func (s *Service) withinLimit(o limits.Owner, t *table, req *brokerapi.LockRequest) *brokerapi.LockRequest {
+	isNew := func(q body.MessageQueue) bool {
+		_, exists := s.cfg.State.Lock(req.Group, q.Topic, q.QueueID)
+		return !exists && q.QueueID >= 0 && q.QueueID < t.queues(q.Topic)
+	}
+	renewals := *req
+	renewals.Queues = slices.DeleteFunc(slices.Clone(req.Queues), isNew)
+	if s.cfg.Admit == nil || s.cfg.Admit(o, len(req.Queues)-len(renewals.Queues)) == nil {
+		return req
+	}
+	return &renewals
 }
 
 // Unlock implements brokerapi.Locker.

@@ -122,12 +122,18 @@ func (r *request) positionLocked(k lease.Key) lease.Position {
 }
 
 // lacksMemoryLocked reports whether a queue with so many leases has its share of the memory for them. The
-// leases name no user, so queues divide it as owners do. Each can always have one batch.
+// leases name no user, so queues divide it as owners do. Each can have one batch beyond that, and one
+// without leases can always pop.
 func (r *request) lacksMemoryLocked(inFlight int64) bool {
 	m := r.master
 	total := m.table.Size()
 	m.Leases.Set(total)
-	if inFlight < rocketmq.MaxPopMessages || limits.Fits(m.Leases.Limit(limits.NoCeiling), total, inFlight, 1) {
+	if inFlight == 0 {
+		return false
+	}
+	limit := m.Leases.Limit(limits.NoCeiling)
+	isLight := inFlight < rocketmq.MaxPopMessages && total < 3*limit/2
+	if isLight || limits.Fits(limit, total, inFlight, 1) {
 		return false
 	}
 	m.Refusals.Add(limits.Leases, r.Call.Owner())

@@ -136,8 +136,8 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 			return nil, err
 		}
 	}
-	if req.Commit && !moved { // After a slow read, this could overwrite a newer commit.
-		if err := s.Offsets.Admit(r.owner, r.key); err != nil && req.CommitOffset >= 0 {
+	if req.Commit && req.CommitOffset >= 0 && !moved { // After a slow read, this could overwrite a newer commit.
+		if err := s.Offsets.Admit(r.owner, r.key); err != nil {
 			return nil, err
 		}
 		s.Offsets.CommitAsync(r.key, req.CommitOffset)

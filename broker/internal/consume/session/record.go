@@ -36,18 +36,32 @@ func (r *Registry) records(group, topic string, s *Settings) bool {
 		!message.IsRetryTopic(topic) && r.deps.Meta.IsStored(topic)
 }
 
-// admitSubscriptions charges the subscriptions of a heartbeat that would be recorded, or refuses them.
+// admitSubscriptions charges the subscriptions that a heartbeat would have recorded, or refuses them. They
+// are its own and those that its group has named before, whose topics may not have existed then.
 func (r *Registry) admitSubscriptions(call *brokerapi.Call, d *body.ConsumerData) error {
+	if r.deps.Journal.Active() == nil {
+		return nil
+	}
 	var bytes int64
-	for _, s := range d.SubscriptionDataSet {
-		if _, known := r.deps.Tables.Subscription(d.GroupName, s.Topic); known {
-			continue
-		}
-		if r.deps.Journal.Active() != nil && r.records(d.GroupName, s.Topic, &Settings{Model: d.MessageModel}) {
-			bytes += meta.SubscriptionBytes(r.deps.Meta.Topic(s.Topic))
+	count := func(topic string) {
+		_, known := r.deps.Tables.Subscription(d.GroupName, topic)
+		if !known && r.records(d.GroupName, topic, &Settings{Model: d.MessageModel}) {
+			bytes += meta.SubscriptionBytes(r.deps.Meta.Topic(topic))
 		}
 	}
-	return r.deps.Meta.AdmitGrowth(call.Owner(), meta.Entry{Name: d.GroupName, IsGroup: true}, bytes)
+	var named map[string]*Subscription
+	if settings := r.Group(d.GroupName).Settings(); settings != nil {
+		named = settings.Subscriptions
+	}
+	for topic := range named {
+		count(topic)
+	}
+	for _, s := range d.SubscriptionDataSet {
+		if named[s.Topic] == nil {
+			count(s.Topic)
+		}
+	}
+	return r.deps.Meta.AdmitGrowth(call.Owner(), bytes)
 }
 
 // subscriptionChanges returns the changes that record the subscriptions of an online group. It runs for

@@ -236,7 +236,7 @@ func (c *Catalog) SetReadable(group, topic string, readable bool, owner *limits.
 		bits |= ForbiddenRead
 	}
 	if owner != nil && bits != 0 && c.deps.Tables.Forbidden(group, topic) == 0 {
-		if err := c.AdmitGrowth(*owner, Entry{Name: group, IsGroup: true}, RowBytes); err != nil {
+		if err := c.AdmitGrowth(*owner, RowBytes); err != nil {
 			return err
 		}
 	}
@@ -270,7 +270,7 @@ func (c *Catalog) SetRequestMode(mode *body.SetMessageRequestModeRequestBody, ow
 		return err
 	}
 	if _, exists := c.deps.Tables.RequestMode(mode.Topic, mode.ConsumerGroup); !exists && owner != nil {
-		if err := c.AdmitGrowth(*owner, Entry{Name: mode.ConsumerGroup, IsGroup: true}, RowBytes); err != nil {
+		if err := c.AdmitGrowth(*owner, RowBytes); err != nil {
 			return err
 		}
 	}

@@ -16,14 +16,6 @@ import (
 )
 
 const (
-	// RowBytes estimates the memory of a consumer offset with its counters, or of another row about a
-	// group and a topic.
-	RowBytes = 768
-	// queueBytes estimates the memory of a queue.
-	queueBytes = 512
-	// An owner may always add to its topics and groups while it has added less than the limit divided by
-	// lightDivisor, or less than minLight entries.
-	lightDivisor, minLight = 16, 16
 	// subscriptionBytes estimates the memory of a recorded subscription.
 	subscriptionBytes = 2 << 10
 	// positionBytes estimates what a scrape or a status takes for each queue of a subscription.
@@ -42,17 +34,6 @@ var entryBytes = limits.EntryKind.Cost
 // limit returns the number of entries up to which clients may create further ones.
 func (c *Catalog) limit() int64 { return c.memory.Limit(c.MaxEntries) }
 
-// HasRoom reports whether the entries are below their limit. It also tells the ledger their number.
-func (c *Catalog) HasRoom() bool { return c.usage() < c.limit() }
-
-// SubscriptionBytes estimates the memory of a subscription to a topic, which may be nil.
-func SubscriptionBytes(t *body.TopicConfig) int64 {
-	if t == nil {
-		return 0
-	}
-	return subscriptionBytes + positionBytes*int64(max(t.ReadQueueNums, t.WriteQueueNums))
-}
-
 // Entry names a topic or a consumer group.
 type Entry struct {
 	Name    string
@@ -63,41 +44,36 @@ func withRetryTopic(group string) []Entry {
 	return []Entry{{Name: group, IsGroup: true}, {Name: message.RetryPrefix + group}}
 }
 
-// charge says against whom a topic or a group counts, and with how many bytes.
+// charge says against whom a topic or a group counts, and how many times.
 type charge struct {
 	owner  limits.Owner
-	weight int64 // See Catalog.weight.
-	grown  int64 // These bytes have passed AdmitGrowth.
+	weight int64
 }
-
-func (c charge) bytes() int64 { return c.weight*entryBytes + c.grown }
 
 // creations remembers who has created the topics and groups that this process has admitted.
 type creations struct {
 	credit, queues atomic.Int64 // See subscribedQueues.
 
 	mu      sync.Mutex
+	added   additions
 	charges map[Entry]charge
-	counts  limits.Holdings // Invariant: it has the sum of the bytes of each owner in charges.
-	grown   limits.Holdings // It has the part of those that has passed AdmitGrowth.
+	counts  limits.Holdings // Invariant: it has the sum of the weights of each owner in charges.
 }
 
-// setLocked replaces the charge of an entry. One without bytes removes it.
+// setLocked replaces the charge of an entry. A weight of 0 removes it.
 func (c *creations) setLocked(e Entry, next charge) {
 	if old, ok := c.charges[e]; ok {
 		delete(c.charges, e)
-		c.counts.Add(old.owner, -old.bytes())
-		c.grown.Add(old.owner, -old.grown)
+		c.counts.Add(old.owner, -old.weight)
 	}
-	if next.bytes() == 0 {
+	if next.weight == 0 {
 		return
 	}
 	if c.charges == nil {
 		c.charges = map[Entry]charge{}
 	}
 	c.charges[Entry{strings.Clone(e.Name), e.IsGroup}] = next
-	c.counts.Add(next.owner, next.bytes())
-	c.grown.Add(next.owner, next.grown)
+	c.counts.Add(next.owner, next.weight)
 }
 
 // AdmitCreation counts the topics and groups that a client is about to create, or refuses them. They
@@ -131,59 +107,21 @@ func (c *Catalog) admit(o limits.Owner, growth int64, entries []Entry) error {
 	}
 	o.User = strings.Clone(o.User)
 	for _, e := range entries {
-		created.setLocked(e, charge{owner: o, weight: c.weight(e), grown: created.charges[e].grown})
+		created.setLocked(e, charge{owner: o, weight: c.weight(e)})
 	}
 	return nil
 }
 
+// checkShareLocked refuses a growth of some entries that exceeds the share of an owner.
 func (c *Catalog) checkShareLocked(o limits.Owner, total, growth int64) error {
 	_, own := c.created.counts.Held(o)
-	if limit := c.limit(); !limits.Fits(limit, total, min(own/entryBytes, total), growth) {
-		c.deps.Refusals.Add(limits.Metadata, o)
-		return code.New(code.SystemBusy, "%s has its share of the limit of %d topics and groups; "+
-			"queues, settings, offsets and subscriptions count too", o, limit)
-	}
-	return nil
-}
-
-// AdmitGrowth counts the bytes that a client is about to add to a topic or a group, or refuses them. They
-// count until that is deleted. What exists must be served, also in a store that is above the limit. So
-// only an owner that has itself added much since this process began is refused.
-func (c *Catalog) AdmitGrowth(o limits.Owner, e Entry, bytes int64) error {
-	if bytes == 0 {
+	own += c.created.added.byOwner[o] / entryBytes
+	if limits.Fits(c.limit(), total, min(own, total), growth) {
 		return nil
 	}
-	if !c.Exists(e) { // There can be millions of implied names, and nobody deletes them.
-		e = Entry{Name: o.String()}
-	}
-	created := &c.created
-	total := c.usage()
-	created.mu.Lock()
-	defer created.mu.Unlock()
-	if _, own := created.grown.Held(o); (own+bytes)/entryBytes >= max(c.limit()/lightDivisor, minLight) {
-		if err := c.checkShareLocked(o, total, 1+bytes/entryBytes); err != nil {
-			return err
-		}
-	}
-	next := created.charges[e]
-	next.owner = limits.Owner{User: strings.Clone(o.User), Addr: o.Addr}
-	next.grown += bytes
-	created.setLocked(e, next)
-	return nil
-}
-
-// AdmitQueue is AdmitGrowth for a queue that a request names. It also creates the queue, so that a message
-// which reaches it only later is the last to be charged. The first queue is part of its topic.
-func (c *Catalog) AdmitQueue(o limits.Owner, topic string, id int32) error {
-	added := int64(id) + 1 - int64(c.deps.Queues.Topic(topic).Places())
-	if id == 0 || added <= 0 {
-		return nil
-	}
-	err := c.AdmitGrowth(o, Entry{Name: topic}, added*queueBytes)
-	if err == nil {
-		c.deps.Queues.GetOrCreate(topic, id)
-	}
-	return err
+	c.deps.Refusals.Add(limits.Metadata, o)
+	return code.New(code.SystemBusy, "%s has its share of the limit of %d topics and groups; "+
+		"queues, settings, offsets and subscriptions count too", o, c.limit())
 }
 
 // usage returns the sum of the weights of all topics and groups, of their queues, and of what the groups
@@ -192,17 +130,17 @@ func (c *Catalog) usage() int64 {
 	tables := c.deps.Tables
 	offsets, subscriptions := tables.OffsetsAndSubscriptions()
 	keptBytes := int64(offsets+tables.OtherRows())*RowBytes + int64(subscriptions)*subscriptionBytes +
-		c.subscribedQueues(subscriptions)*positionBytes + c.deps.Queues.Places()*queueBytes
+		c.subscribedQueues(subscriptions+offsets)*positionBytes + c.deps.Queues.Places()*queueBytes
 	total := int64(tables.TopicsAndGroups()) + c.deps.Book.Table.ConfigBlocks() + keptBytes/entryBytes
 	c.memory.Set(total)
 	return total
 }
 
-// subscribedQueues walks all subscriptions and static mappings. With many of them it does so only for every few calls, so that
-// a creation costs the same at any size.
-func (c *Catalog) subscribedQueues(subscriptions int) int64 {
+// subscribedQueues walks all subscriptions, offsets and static mappings. With many of them it does so only
+// for every few calls, so that a creation costs the same at any size.
+func (c *Catalog) subscribedQueues(rows int) int64 {
 	const walkedPerCall = 64
-	if c.created.credit.Add(walkedPerCall) >= int64(subscriptions) || c.created.queues.Load() == 0 {
+	if c.created.credit.Add(walkedPerCall) >= int64(rows) {
 		c.created.credit.Store(0)
 		c.created.queues.Store(c.deps.Tables.SubscribedQueues() + c.deps.Tables.MappingItems())
 	}
@@ -223,9 +161,8 @@ func (c *Catalog) Settle(entries ...Entry) {
 	defer c.created.mu.Unlock()
 	for _, e := range entries {
 		next, isCharged := c.created.charges[e]
-		if !isCharged || !c.Exists(e) {
-			next = charge{}
-		} else if next.weight > 0 {
+		next.weight = 0
+		if isCharged && c.Exists(e) {
 			next.weight = c.weight(e)
 		}
 		c.created.setLocked(e, next)
