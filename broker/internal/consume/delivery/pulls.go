@@ -20,9 +20,9 @@ const (
 	maxPullWeight = 200_000
 	// maxPerQueue bounds the pulls on one queue, because each arrival is tested against them all.
 	maxPerQueue = 20_000
-	// inlineResumes is the number of pulls that BatchEnd resumes itself, and pullShare the number that
+	// inlineResumes is the most pulls that BatchEnd resumes itself, and pullShare the number that
 	// a goroutine of Run takes at a time. Those of one connection among them are answered with one write.
-	inlineResumes, pullShare = 4, 256
+	inlineResumes, pullShare = minCrowd - 1, 256
 	// A goroutine that has resumed minCrowd pulls or more rests for about as long as they cost.
 	minCrowd             = 16
 	restPerPull, maxRest = 30 * time.Microsecond, 4 * time.Millisecond

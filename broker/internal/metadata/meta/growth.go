@@ -18,6 +18,8 @@ const (
 	RowBytes = 768
 	// queueBytes estimates the memory of a queue.
 	queueBytes = 512
+	// The first usualQueues of a topic need no admission while the broker is below half of its limit.
+	usualQueues = 16
 	// An owner is light while it has added less than the limit divided by lightDivisor, or minLight entries.
 	lightDivisor, minLight = 16, 16
 )
@@ -58,7 +60,8 @@ func (c *Catalog) Measure() {
 	if added.inherited == 0 || total < added.inherited {
 		added.inherited = max(total, 1)
 	}
-	if total < c.limit()/2 {
+	c.created.halfFull.Store(total >= c.limit()/2)
+	if !c.created.halfFull.Load() {
 		added.byOwner = nil
 	}
 }
@@ -98,6 +101,9 @@ func (c *Catalog) AdmitGrowth(o limits.Owner, bytes int64) error {
 // AdmitQueue is AdmitGrowth for a queue that a request names. It also creates the queue, so that a message
 // which reaches it only later is the last to be charged. The first queue is part of its topic.
 func (c *Catalog) AdmitQueue(o limits.Owner, topic string, id int32) error {
+	if id < usualQueues && !c.created.halfFull.Load() {
+		return nil // Most sends pass here, and take no lock.
+	}
 	added := int64(id) + 1 - int64(c.deps.Queues.Topic(topic).Places())
 	if id == 0 || added <= 0 {
 		return nil

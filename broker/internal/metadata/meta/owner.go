@@ -53,6 +53,7 @@ type charge struct {
 // creations remembers who has created the topics and groups that this process has admitted.
 type creations struct {
 	credit, queues atomic.Int64 // See subscribedQueues.
+	halfFull       atomic.Bool  // Measure has found half of the limit in use.
 
 	mu      sync.Mutex
 	added   additions
