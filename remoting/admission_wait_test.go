@@ -79,6 +79,8 @@ func TestASendIsRefusedWhileItsClientCanTryAnotherGroup(t *testing.T) {
 	check.Equal(t, "in a flood", waitOf(0, true), 2200*time.Millisecond)
 	c.isOnlyGroup = func() bool { return true }
 	check.Equal(t, "in a flood of the only group", waitOf(0, true), 3*time.Second)
+	c.window = nil
+	check.Equal(t, "a late one of the only group", waitOf(time.Minute, true), 800*time.Millisecond)
 }
 
 func TestSlowUploadsOfOneOwnerLeaveRoomForAnother(t *testing.T) {

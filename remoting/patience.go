@@ -24,15 +24,19 @@ const (
 // leaves time for another broker group.
 //
 // A refused frame must still be read, and its sender brings the next one at once. So in a flood a send waits
-// for all of that time, or for the whole timeout of its client if there is no other group to try.
+// for all of that time. If there is no other group to try, the age of a send does not matter, and in a flood
+// it waits for the whole timeout of its client.
 func (c *Conn) patienceFor(r *Request, hasOneClock bool) time.Duration {
 	now := time.Now()
 	inAll := c.patience / 4 * 11
 	timeout := c.patience / 4 * 15
 	isSend := rocketmq.IsSend(widenedCode(r))
 	isFlooded := isSend && c.window != nil && c.window.Claimed() > floodBytes
-	if isFlooded && c.isOnlyGroup != nil && c.isOnlyGroup() {
-		return timeout
+	if isSend && c.isOnlyGroup != nil && c.isOnlyGroup() {
+		if isFlooded {
+			return timeout
+		}
+		return c.patience
 	}
 	born, ok := bornTime(r)
 	if !isSend || !ok || !hasOneClock {
