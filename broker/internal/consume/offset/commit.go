@@ -11,7 +11,6 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/message"
@@ -85,12 +84,7 @@ func (s *Service) Admit(o limits.Owner, k Key) error {
 	case isRetry && k.QueueID == 0 && reader == k.Group:
 		return nil
 	}
-	bytes := int64(meta.RowBytes)
-	if _, subscribes := s.Tables.Subscription(k.Group, k.Topic); !subscribes && !s.Meta.IsImplied(k.Topic) &&
-		!s.Tables.HasOffsets(k.Group, k.Topic) { // The first offset makes the group a reader of all queues.
-		bytes += meta.SubscriptionBytes(s.Meta.Topic(k.Topic))
-	}
-	return s.Meta.AdmitGrowth(o, bytes)
+	return s.Meta.AdmitOffset(o, k.Group, k.Topic)
 }
 
 // noteProgress tells Members of a commit that moves an offset forward or that is at the end of its queue.

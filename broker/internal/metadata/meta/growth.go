@@ -31,6 +31,10 @@ type additions struct {
 	byOwner map[limits.Owner]int64
 	// measured is the usage at the last Measure. recent has the bytes since, which the tables may not show yet.
 	measured, recent int64
+	// readers has the groups and topics whose first offset has been admitted since then.
+	readers map[[2]string]bool
+	// mayAddQueues means that more than a row has been admitted since then.
+	mayAddQueues bool
 	// inherited is the lowest usage that this process has seen, or 0 before the first.
 	inherited int64
 }
@@ -47,9 +51,11 @@ func SubscriptionBytes(t *body.TopicConfig) int64 {
 func (c *Catalog) Measure() {
 	c.created.mu.Lock()
 	added := &c.created.added
-	if added.recent > 0 || added.inherited == 0 {
+	if added.mayAddQueues || added.inherited == 0 {
 		c.created.credit.Store(math.MaxInt32) // The queues are counted anew.
 	}
+	added.mayAddQueues = false
+	added.readers = nil
 	counted := added.recent
 	c.created.mu.Unlock()
 	total := c.usage()
@@ -95,6 +101,33 @@ func (c *Catalog) AdmitGrowth(o limits.Owner, bytes int64) error {
 	o.User = strings.Clone(o.User)
 	added.byOwner[o] += bytes
 	added.recent += bytes
+	added.mayAddQueues = added.mayAddQueues || bytes > RowBytes
+	return nil
+}
+
+// AdmitOffset is AdmitGrowth for a new offset. The first one in a topic makes its group a reader of all queues.
+func (c *Catalog) AdmitOffset(o limits.Owner, group, topic string) error {
+	_, subscribes := c.deps.Tables.Subscription(group, topic)
+	if subscribes || c.IsImplied(topic) || c.deps.Tables.HasOffsets(group, topic) {
+		return c.AdmitGrowth(o, RowBytes)
+	}
+	added := &c.created.added
+	reader := [2]string{strings.Clone(group), strings.Clone(topic)}
+	c.created.mu.Lock()
+	isCharged := added.readers[reader]
+	c.created.mu.Unlock()
+	if isCharged {
+		return c.AdmitGrowth(o, RowBytes)
+	}
+	if err := c.AdmitGrowth(o, RowBytes+SubscriptionBytes(c.Topic(topic))); err != nil {
+		return err
+	}
+	c.created.mu.Lock()
+	defer c.created.mu.Unlock()
+	if added.readers == nil {
+		added.readers = map[[2]string]bool{}
+	}
+	added.readers[reader] = true
 	return nil
 }
 
