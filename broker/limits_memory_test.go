@@ -111,7 +111,8 @@ func TestOneUserCannotAddWithoutEndToWhatExists(t *testing.T) {
 		},
 		"offsets": func(p *peer, team string, n int32) *remoting.Reply {
 			return p.call(code.UpdateConsumerOffset, &header.UpdateConsumerOffsetRequest{
-				ConsumerGroup: team + "-g", Topic: team + "-wide", QueueID: header.Some(n), CommitOffset: header.Some[int64](0),
+				ConsumerGroup: team + "-g", Topic: team + "-wide", QueueID: header.Some(n),
+				CommitOffset: header.Some[int64](0),
 			}, nil)
 		},
 		"pops": func(p *peer, team string, n int32) *remoting.Reply {
@@ -125,7 +126,8 @@ func TestOneUserCannotAddWithoutEndToWhatExists(t *testing.T) {
 		},
 		"locks": func(p *peer, team string, n int32) *remoting.Reply {
 			r := p.call(code.LockBatchMQ, nil, &body.LockBatchRequestBody{
-				ConsumerGroup: team + "-g", ClientID: "c", MqSet: []body.MessageQueue{{Topic: team + "-wide", QueueID: n}},
+				ConsumerGroup: team + "-g", ClientID: "c",
+				MqSet: []body.MessageQueue{{Topic: team + "-wide", QueueID: n}},
 			})
 			if !strings.Contains(string(r.Body), "-wide") {
 				r.Code = int32(code.SystemBusy)

@@ -92,7 +92,8 @@ func TestBuffersAreBounded(t *testing.T) {
 	c.expect(mqv2.Code_TOO_MANY_REQUESTS, c.receiving(0))
 	c.dial(insecure.NewCredentials())
 	c.receive()
-	err := c.call(c.sending(strings.Repeat("x", 2_000_000), &system{})).RecvMsg(&mqv2.SendMessageResponse{})
+	unreserved := &mqv2.HeartbeatRequest{Group: &mqv2.Resource{Name: strings.Repeat("x", 2_000_000)}}
+	err := c.call(unreserved).RecvMsg(&mqv2.HeartbeatResponse{})
 	check.Equal(t, "beyond the buffer", status.Code(err), codes.Unavailable)
 	c.take(unread)
 	for _, name := range []string{"partial", "requests", "unread"} {

@@ -123,7 +123,8 @@ func New(cfg *conf.Proxy, o Options) (_ *Server, err error) {
 	}
 	s.messaging = messaging.New(messaging.Options{
 		Config: cfg, Cluster: s.cluster, Requests: requests, Observe: s.counters.observeCall, Log: log,
-		Transport: transport, Guard: s.guard, Refusals: s.refusals, Traces: tracing.New(cfg.GrpcTraceTopic, s.cluster, log),
+		Transport: transport, Guard: s.guard, Refusals: s.refusals,
+		Traces: tracing.New(cfg.GrpcTraceTopic, s.cluster, log),
 	})
 	s.relay = &relay.Relay{Cluster: s.cluster, AccessAddr: cfg.RemotingAccessAddr, Requests: requests, Guard: s.guard}
 	router := s.relay.Router(log)

@@ -194,7 +194,7 @@ func (a *Account) Promise(setting string, n int64) {
 		return
 	}
 	if most := a.fitting(func(*Account) int64 { return 0 }); n > most {
-		a.ledger.log.Warn("a setting allows more than fits into the memory, so clients can make this server run out of it",
+		a.ledger.log.Warn("a setting allows more than fits into the memory, so this server can run out of it",
 			zap.String("setting", setting), zap.Int64("neededBytes", n*a.kind.Cost),
 			zap.Int64("availableBytes", most*a.kind.Cost))
 	}

@@ -84,16 +84,37 @@ func (t *Transport) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInf
 	return c, c, nil
 }
 
-// account sets a connection's partly received bytes. If those without a reservation exceed the
-// limit, it closes the largest connection of the owner that has the most.
-func (t *Transport) account(c *Conn, size int64) {
+// account sets a connection's partly received bytes, and reports whether the transport has too many.
+func (t *Transport) account(c *Conn, size int64) (exceeds bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if _, open := t.conns[c]; !open {
-		return
+		return false
 	}
 	t.partial += size - c.partial.Swap(size)
-	if t.partial <= t.limit || t.partial-t.Reserved() <= t.limit {
+	return t.exceedsLocked()
+}
+
+// exceedsLocked reports whether the partly received bytes without a reservation are above the limit.
+func (t *Transport) exceedsLocked() bool {
+	return t.partial > t.limit && t.partial-t.Reserved() > t.limit
+}
+
+// A reader can be ahead of the handlers that reserve its bytes or refuse their calls. It waits for them in
+// so many steps.
+const reliefSteps, reliefStep = 250, 2 * time.Millisecond
+
+// relieve blocks a reader while the transport has too many bytes. If that lasts, it closes the largest
+// connection of the owner that has the most.
+func (t *Transport) relieve() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for step := 0; step < reliefSteps && t.exceedsLocked(); step++ {
+		t.mu.Unlock()
+		time.Sleep(reliefStep)
+		t.mu.Lock()
+	}
+	if !t.exceedsLocked() {
 		return
 	}
 	held := map[limits.Owner]int64{}
@@ -204,7 +225,9 @@ func (c *Conn) Read(p []byte) (int, error) {
 		c.received.Add(int64(n))
 		c.heard.Store(int64(time.Since(c.opened)))
 	}
-	c.measure(c.meter.scan, p[:n])
+	if c.measure(c.meter.scan, p[:n]) {
+		c.transport.relieve()
+	}
 	return n, err
 }
 
@@ -214,12 +237,11 @@ func (c *Conn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-func (c *Conn) measure(scan func([]byte) int64, p []byte) {
+func (c *Conn) measure(scan func([]byte) int64, p []byte) (exceeds bool) {
 	c.metering.Lock()
 	defer c.metering.Unlock()
-	if size := scan(p); size != c.partial.Load() {
-		c.transport.account(c, size)
-	}
+	size := scan(p)
+	return size != c.partial.Load() && c.transport.account(c, size)
 }
 
 // roundTrip bounds the time in which bytes that a client sends can still have been sent before it got ours.

@@ -278,7 +278,9 @@ func TestPartialRequestsAreDroppedByOwner(t *testing.T) {
 		conn, _, err := transport.ServerHandshake(server)
 		check.NoError(t, err)
 		check.NoError(t, conn.(*Conn).Identify(user, false))
-		transport.account(conn.(*Conn), size)
+		if transport.account(conn.(*Conn), size) {
+			transport.relieve()
+		}
 		return client
 	}
 	hold("a", 60)
