@@ -1,4 +1,4 @@
-"""Writes the figures of a run into tests/bench/README.md, and from there into the manual's table and plots."""
+"""Writes the headlines of a run into the manual, and its other figures and all verdicts into tests/bench/README.md."""
 
 import html
 import re
@@ -12,12 +12,21 @@ from tests.bench.rows import ROWS
 BEGIN, END = "<!-- bench:begin -->", "<!-- bench:end -->"
 RESULTS, MANUAL = "tests/bench/README.md", "docs/reference/performance.md"
 CASTOR_CELL, PRODUCT_CELL, OTHER_CELL, RATIO_CELL = 1, 2, 3, 4
+FIGURES = slice(CASTOR_CELL, RATIO_CELL + 1)
+IN_THE_MANUAL = [f"[manual](../../{MANUAL})", "", "", ""]  # This stands for the figures of a headline.
 
 # The rows of the manual. It also gets every row in which Apache is better.
 HEADLINES = {
     "protected": "Three replicas with TLS: 64 producers and a consumer (msg/s)",
     "application-tls": "One broker with TLS: 64 producers and a consumer (msg/s)",
-    "application": "The same without TLS (msg/s)",
+    "application": "One broker without TLS: 64 producers and a consumer (msg/s)",
+    "kind-large": "One broker without TLS: bodies of 128 KiB (msg/s)",
+    "kind-level": "One broker without TLS: delay levels (msg/s)",
+    "kind-timer": "One broker without TLS: timers (msg/s)",
+    "kind-transaction": "One broker without TLS: transactions (msg/s)",
+    "kind-groups": "One broker without TLS: 20 consumer groups (msg/s)",
+    "kind-topics": "One broker without TLS: 200 topics (msg/s)",
+    "kind-sql": "One broker without TLS: an SQL92 filter that takes 1% (msg/s)",
     "grpc-send": "gRPC sends through the proxy (msg/s)",
     "grpc-receive": "gRPC receives with acknowledgements (msg/s)",
     "send-64": "Sends to one broker without TLS, 64 in flight (msg/s)",
@@ -48,16 +57,19 @@ def write(repository: Path, entries: list[dict[str, Any]], run: dict[str, Any]) 
     """Updates the measured rows. Other rows stay only after a partial run on the same machine."""
     host = run["machine"]
     caption = f"Measured on {host['cpus']} × {host['cpu']}, {host['memory_gib']} GiB, Linux {host['kernel']}."
-    old = (repository / RESULTS).read_text().partition(BEGIN)[2].partition(END)[0]
-    found: Cells = {}
-    if caption in old and not run.get("whole"):
-        found = {m[1]: m[2].split(" | ") for m in re.finditer(r"^\| `(.+?)` \| (.*) \|$", old, re.MULTILINE)}
+    is_merged = caption in (repository / RESULTS).read_text() and not run.get("whole")
+    found = _read(repository) if is_merged else {}
     found |= {e["name"]: [*report.cells(e), str(len(e["castor_samples"]))] for e in entries if e["castor_samples"]}
     cells = {row.name: found[row.name] for row in ROWS if row.name in found}
 
-    lines = [["Row", *report.COLUMNS, "Rounds"], ["---", "---", "--:", "---", *["--:"] * 4, "---", "--:"]]
-    _replace(repository / RESULTS, lines + [[f"`{name}`", *line] for name, line in cells.items()], caption)
-    _replace(repository / MANUAL, _headlines(cells), caption)
+    headlines = _headlines(cells)
+    manual = [report.COLUMNS[:FIGURES.stop], ["---", "--:", "---", "--:", "--:"]]
+    manual += [[title, *cells[name][FIGURES]] for name, title in headlines.items()]
+    results = [["Row", *report.COLUMNS, "Rounds"], ["---", "---", "--:", "---", *["--:"] * 4, "---", "--:"]]
+    results += [[f"`{name}`", line[0], *(IN_THE_MANUAL if name in headlines else line[FIGURES]), *line[FIGURES.stop:]]
+                for name, line in cells.items()]
+    _replace(repository / RESULTS, results, caption)
+    _replace(repository / MANUAL, manual, caption)
     for file, titles in PLOTS.items():
         (repository / MANUAL).with_name(file).write_text(_plot(titles, cells))
 
@@ -70,6 +82,22 @@ def around_markers(page: str) -> tuple[str, str]:
     return before, rest.split(END)[1]
 
 
+def _read(repository: Path) -> Cells:
+    """The rows that both pages hold together."""
+    manual = _table(repository / MANUAL)
+    cells = {name.strip("`"): line for name, line in _table(repository / RESULTS).items()}
+    for name, line in cells.items():
+        if line[FIGURES] == IN_THE_MANUAL:
+            line[FIGURES] = manual[HEADLINES.get(name, line[0])]
+    return cells
+
+
+def _table(page: Path) -> Cells:
+    """The lines between the markers, by their first cells."""
+    text = page.read_text().partition(BEGIN)[2].partition(END)[0]
+    return {m[1]: m[2].split(" | ") for m in re.finditer(r"^\| (.+?) \| (.*) \|$", text, re.MULTILINE)}
+
+
 def _replace(page: Path, lines: list[list[str]], caption: str) -> None:
     before, after = around_markers(page.read_text())
     table = "".join(f"| {' | '.join(line)} |\n" for line in lines)
@@ -80,14 +108,14 @@ def _numbers(cell: str) -> list[float]:
     return [float(text.replace(",", "")) for text in re.findall(r"\d[\d,.]*", cell)]
 
 
-def _headlines(cells: Cells) -> list[list[str]]:
+def _headlines(cells: Cells) -> dict[str, str]:
+    """The rows of the manual with their titles."""
     titles = {name: title for name, title in HEADLINES.items() if name in cells}
     for row in ROWS:
         ratio = _numbers(cells[row.name][RATIO_CELL]) if row.name in cells else []
         if row.against == JAVA and ratio and ratio[0] < 1:
             titles.setdefault(row.name, cells[row.name][0])
-    return [report.COLUMNS[:RATIO_CELL + 1], ["---", "--:", "---", "--:", "--:"],
-            *([title, *cells[name][CASTOR_CELL:RATIO_CELL + 1]] for name, title in titles.items())]
+    return titles
 
 
 def _plot(titles: dict[str, str], cells: Cells) -> str:

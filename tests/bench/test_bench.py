@@ -146,6 +146,13 @@ class Pages(unittest.TestCase):
         plot = self.manual.with_name("performance-sends.svg").read_text()
         self.assertEqual(["340", "170"], re.findall(r'width="(\d+)" height="18"', plot))
 
+    def test_a_headline_stands_once_and_outlasts_a_partial_run(self):
+        self.write("protected", [1000], [2340])
+        self.write("pull")
+        self.assertIn("| 2,340 | Apache 5.5.0 | 1,000 |", self.manual.read_text())
+        self.assertNotIn("2,340", self.results.read_text())
+        self.assertRegex(self.results.read_text(), r"`protected`.*manual.*5× \| aim missed")
+
     def test_a_page_without_markers_is_refused(self):
         for page in "", pages.BEGIN, pages.END + pages.BEGIN, (pages.BEGIN + pages.END) * 2:
             with self.assertRaises(ValueError):
