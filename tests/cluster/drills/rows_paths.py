@@ -72,7 +72,8 @@ def brokers_leave_out_a_name_server(site: Site) -> None:
         os.kill(part_of(site.hosts[namesrv.ip], "namesrv"), signal.SIGKILL)
     for broker in site.brokers:
         os.kill(part_of(site.hosts[broker.ip], "broker"), signal.SIGTERM)
-    site.finding(f"{first.address} does not know the broker group")
+    # A name server that remembers the group first waits a minute for it, and is reported as not ready meanwhile.
+    site.finding(f"{first.address} does not know the broker group", seconds=120)
     site.await_in_sync(site.brokers)
     site.finding(f"{first.address} does not know the broker group").run("castor config set")
 
