@@ -47,6 +47,7 @@ type Forwarder struct {
 	Client     *remoting.Client
 	Lane       *remoting.Lane // See NewForwardLane.
 	BrokerName string
+	Config     func() *conf.Broker
 	// Joining reports whether the local log is still behind the snapshot installed with it.
 	Joining func() bool
 
@@ -136,6 +137,9 @@ func (f *Forwarder) LocalOr(serve, fallback ServeFunc) ServeFunc {
 				f.writes.queuedAt.Store(new(time.Now()))
 			}
 			return f.Lane.Redo()
+		}
+		if err := f.checkForwardable(r); err != nil {
+			return err
 		}
 		return fallback(r)
 	}
