@@ -136,7 +136,7 @@ func (t *tool) saveAndEmpty(ctx context.Context, keys *conf.Broker, out string) 
 	if err != nil {
 		return fmt.Errorf("the store stays as it is, because its messages were not saved: %w", err)
 	}
-	t.printf("%s", tail.summary())
+	t.printf("%s", tail.summary(from))
 	for _, dir := range folders { // The log goes first, so that a repetition saves nothing twice.
 		err = cmp.Or(err, host.Empty(dir))
 	}
@@ -153,6 +153,9 @@ func isInside(path, dir string) bool {
 	rel, err := filepath.Rel(dir, path)
 	return err == nil && dir != "" && filepath.IsLocal(rel)
 }
+
+// unknownFork means that two logs of one history have no epoch in common, so their shared part cannot be found.
+const unknownFork = -1
 
 // findFork returns the offset from which the log differs from the group's. It fails unless the group has a master
 // from a revival that this store has not seen. A missing epoch file is no evidence of that.
@@ -203,6 +206,7 @@ func findFork(ctx context.Context, c *adminclient.Client, keys *conf.Broker) (fr
 		}
 		return 0, fmt.Errorf("this store holds another history than the master at %s", group.MasterAddress)
 	}
+	from = unknownFork
 	for _, r := range group.InSyncReplicas { // One that has copied the log lately lacks the expired epochs.
 		cache, err := c.Epochs(ctx, r.BrokerAddress)
 		if err != nil {

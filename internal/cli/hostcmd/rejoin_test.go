@@ -90,12 +90,12 @@ func TestOnlyAStoreFromBeforeARevivalHasAFork(t *testing.T) {
 		{epochs(1, 0, 2, 100, 3, 700), func(*revivedSite) {}, "500"},
 		{epochs(1, 0, 2, 100, 3, 300), func(*revivedSite) {}, "300"},
 		{epochs(1, 0), func(*revivedSite) {}, "100"},
-		{nil, func(*revivedSite) {}, "0"},
-		{nil, func(s *revivedSite) { s.known = 2 }, "0"},
+		{nil, func(*revivedSite) {}, "-1"},
+		{nil, func(s *revivedSite) { s.known = 2 }, "-1"},
 		{nil, func(s *revivedSite) { s.known = revived }, "no site was revived"},
 		{nil, listed, "is not fenced"},
 		{epochs(1, 0), listed, "100"}, // A new disk has joined at the address of this one.
-		{epochs(1, 0, 2, 100), func(s *revivedSite) { delete(s.epochs, "old") }, "0"},
+		{epochs(1, 0, 2, 100), func(s *revivedSite) { delete(s.epochs, "old") }, "-1"},
 		{epochs(2, 100, revived, 500), func(*revivedSite) {}, "no site was revived"},
 		{epochs(1, 0), func(s *revivedSite) { s.group.MasterEpoch = 9 }, "no site was revived"},
 		{epochs(1, 0), func(s *revivedSite) { s.group.MasterAddress = "" }, "last copy"},
@@ -209,11 +209,14 @@ func TestTheTailHasWhatApplicationsSentAndNoCopies(t *testing.T) {
 	check.Equal(t, "saved", linesOf(saved.sent), "T plain;T deduplicated;T shared half;T committed;"+
 		"T timer 1970-01-01T00:00:05.000Z;T delayed 1970-01-01T00:01:01.000Z;U behind the damage;")
 	check.Equal(t, "undecided", linesOf(saved.undecided), "T open;")
-	folder{T: t}.has(saved.summary(), ": 6 of T, 1 of U.", "open transactions", "unreadable in 1 places")
+	folder{T: t}.has(saved.summary(from), ": 6 of T, 1 of U.", "open transactions", "unreadable in 1 places")
+
+	saved = check.Must(l.save(unknownFork, t.TempDir()))
+	folder{T: t}.has(linesOf(saved.sent)+saved.summary(unknownFork), "T shared;", "shared log is unknown")
 
 	saved, err = l.save(int64(len(l.data)), t.TempDir())
 	check.NoError(t, err)
-	check.Equal(t, "nothing", saved.summary(), "This store has no message to send that the revived site lacks.")
+	check.Equal(t, "nothing", saved.summary(from), "This store has no message to send that the revived site lacks.")
 	_, err = l.save(from, filepath.Join(t.TempDir(), "missing"))
 	check.Equal(t, "a file that cannot be written is an error", errors.Is(err, fs.ErrNotExist), true)
 }

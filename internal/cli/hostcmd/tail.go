@@ -187,9 +187,13 @@ func (f *savedFile) String() string {
 	return fmt.Sprintf("%s: %s", f.path, strings.Join(counts, ", "))
 }
 
-func (t *tail) summary() string {
+func (t *tail) summary(from int64) string {
 	text := "This store has no message to send that the revived site lacks."
-	if t.sent.file != nil {
+	if t.sent.file != nil && from == unknownFork {
+		text = fmt.Sprintf("The end of the shared log is unknown, so all messages of this store are in %v.\n"+
+			"The revived site may have delivered most of them. Prefer the file of another host of this site, "+
+			"or send only the lines that your consumers have not seen.", &t.sent)
+	} else if t.sent.file != nil {
 		text = fmt.Sprintf("The messages that the revived site lacks are in %v.\n"+
 			"Collect such files from all hosts of this site, and send them at once: cat FILE... | castor produce -json",
 			&t.sent)
