@@ -221,7 +221,7 @@ func (t *tool) tracedFailures(ctx context.Context, topic, id string) (events []a
 func (info *letterInfo) text(l *letters) string {
 	cause := info.Cause.Text()
 	if info.Cause == adminclient.GivenUp {
-		cause += ": the consumer has reached its own limit of retries, or has rejected the message"
+		cause += ": the consumer has reached its own limit of retries, or the message was rejected or skipped"
 	} else {
 		cause += ": on every attempt, the consumer has failed or has not answered in time"
 	}
