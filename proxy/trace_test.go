@@ -55,10 +55,13 @@ func TestOnlyReadersOfTheTraceTopicSeeATimeline(t *testing.T) {
 		text := check.Must(search("inner", "order"))
 		return text, timeline.MatchString(text)
 	})
-	names := strings.NewReplacer("Orders", c.name.Name, "billing", c.name.Name)
-	printed := strings.Replace(check.Must(search("inner", "order")), "Trace of ID", "Trace of 0123ABCD", 1)
+	names := strings.NewReplacer("Orders", c.name.Name, "billing", c.name.Name, "order-1001", "order",
+		"01F2A4C1B07E5D00010A3C5E7100000001", "ID", "shop-1", t.Name(), "shop-2", t.Name())
 	for _, step := range manual.Steps(manual.Pages(t, "..")["docs/operate/traces.md"]) {
-		check.NoError(t, manual.Match(names.Replace(step.Sample), printed))
+		check.Until(t, "the sample, in which the offset has passed the message", func() (any, bool) {
+			err := manual.Match(names.Replace(step.Sample), check.Must(search("inner", "order")))
+			return err, err == nil
+		})
 	}
 	c.contains(check.Must(search("inner", "REMOTE")), "No trace of REMOTE")
 

@@ -55,7 +55,7 @@ var recipes = []recipe{
 	},
 	{page: "docs/operate/topics.md", marker: "create Payments", want: "Deleted the topic Payments"},
 	{page: "docs/operate/topics.md", marker: "-queues 16", want: "16           16"},
-	{page: "docs/operate/command-line.md", marker: "consumer show", want: "master"},
+	{page: "docs/operate/command-line.md", marker: "consumer create", want: "master"},
 	{page: "docs/operate/settings.md", marker: "config set", want: "-> 720 h"},
 	{page: "docs/operate/limits.md", marker: "quota set", want: "Deleted the quotas"},
 	{page: "docs/operate/settings.md", marker: "config get", want: "720"},
@@ -107,8 +107,8 @@ var protectedRecipes = []recipe{
 
 // byChance matches what differs between two runs of the tutorial: the lines of a wait, the version,
 // who has won an election, and which proxies have reported to the brokers so far.
-var byChance = regexp.MustCompile(`(?m)^waiting: .*|\(Castor .*\)|\b(leader|follower)\b|\b(master|replica) +-|` +
-	`^proxies$|^.*:8081 +up .*|, proxy .*|,proxy`)
+var byChance = regexp.MustCompile(`(?m)^waiting: .*|\(Castor .*\)|\b(leader|follower)\b|` +
+	`\b(master|replica) +[-\d]|bytes (not confirmed|behind, in sync)|^proxies$|^.*:8081 +up .*|, proxy .*|,proxy`)
 
 // tutorialRecipes returns every block of the tutorial. Before the last one stops the cluster, they
 // ask for its status and check the size of its data.
@@ -118,7 +118,7 @@ func tutorialRecipes(pages map[string]string) (all []recipe) {
 	}
 	return slices.Insert(all, len(all)-1, recipe{
 		page: "docs/operate/monitoring.md", marker: "castor status", want: "all 3 replicas",
-		ignore: regexp.MustCompile(`, proxy .*`), // The sample's cluster has none.
+		ignore: byChance,
 		before: "until castor status | grep 'all is well'; do sleep 1; done\n" +
 			"test $(du -sm data | cut -f 1) -lt 100",
 		after: `castor status | grep "^ *replica .* HOST:10911 .*in sync"`, // The killed master now follows.

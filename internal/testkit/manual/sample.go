@@ -14,7 +14,6 @@ var (
 	// varying matches a time, an id, or a number with its unit of size.
 	varying = regexp.MustCompile(
 		`\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-][\d:]+)|\b[[:xdigit:]]{8,}\b|<?\d+(\.\d+)*( ([KMGT]i)?B\b)?`)
-	omissions = strings.NewReplacer("\n"+`\.\.\.`, `(\n.*)*`, ` \.\.\.`, ` .*`)
 )
 
 // Steps returns the code blocks of a page, except its pictures. A fenced block of plain text is a
@@ -35,11 +34,9 @@ func Steps(text string) (steps []Step) {
 }
 
 // Match returns an error unless a sample is empty or shows the whole output. Numbers, sizes, times,
-// ids, spacing and empty lines may differ. A line "..." stands for any number of lines, and "..."
-// after a word for further words of that line.
+// ids, spacing and empty lines may differ.
 func Match(sample, output string) error {
-	pattern := regexp.MustCompile("^" + omissions.Replace(regexp.QuoteMeta(normalize(sample))) + "$")
-	if sample == "" || pattern.MatchString(normalize(output)) {
+	if sample == "" || normalize(sample) == normalize(output) {
 		return nil
 	}
 	return fmt.Errorf("the page shows\n%s\nbut the commands print\n%s", sample, output)
