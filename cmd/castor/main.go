@@ -55,7 +55,7 @@ func main() {
 	exit := castor.Main(ctx, args, os.Stdout, os.Stderr)
 	stop()
 	if exit != 0 {
-		adviseSudo(castor, args)
+		adviseOnProfile(castor, args)
 		os.Exit(exit)
 	}
 }

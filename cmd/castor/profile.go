@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"slices"
@@ -21,12 +22,12 @@ func usesProfile(castor *cli.Command, args []string) bool {
 	return len(in.Path) > 1 && slices.Contains(profileUsers, in.Path[1])
 }
 
-// adviseSudo follows a command that has failed.
-func adviseSudo(castor *cli.Command, args []string) {
+// adviseOnProfile follows a command that has failed.
+func adviseOnProfile(castor *cli.Command, args []string) {
 	if !usesProfile(castor, args) {
 		return
 	}
-	if advice := cli.SudoAdvice(os.Getenv, os.Open); advice != "" {
+	if advice := cmp.Or(cli.SudoAdvice(os.Getenv, os.Open), cli.OverrideAdvice(os.Getenv, args)); advice != "" {
 		fmt.Fprintln(os.Stderr, advice)
 	}
 }

@@ -162,7 +162,7 @@ func (e Env) Connect(nameServers string) (_ *adminclient.Client, closeAll func()
 		}
 	}
 	if len(addrs) == 0 {
-		return nil, nil, fmt.Errorf("%w: give -n HOST:PORT or set NAMESRV_ADDR", cluster.ErrNoNameServer)
+		return nil, nil, fmt.Errorf("%w: %s", cluster.ErrNoNameServer, NameServerAdvice)
 	}
 	tool, err := cluster.OpenTool(e.Getenv, nil, addrs...)
 	if err != nil {

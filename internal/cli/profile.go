@@ -23,6 +23,9 @@ import (
 // ProfileVariable names the file of a profile. The value off keeps the tools from looking for one.
 const ProfileVariable = "CASTOR_PROFILE"
 
+// NameServerAdvice says how a tool learns of the name servers.
+const NameServerAdvice = "give -n HOST:PORT or set NAMESRV_ADDR, or set CASTOR_PROFILE to the cluster's profile"
+
 // ClusterVariable gives the default of -cluster.
 const ClusterVariable = "CASTOR_CLUSTER"
 
@@ -120,6 +123,22 @@ func SudoAdvice(getenv func(string) string, open func(string) (*os.File, error))
 	}
 	return fmt.Sprintf("You may not read %s, which leads the tools to this host's cluster. Run the command with sudo.",
 		path)
+}
+
+// OverrideAdvice returns what to tell the user of a failed command if NAMESRV_ADDR has led it past all name
+// servers of the profile that the user has chosen. Otherwise it returns "".
+func OverrideAdvice(getenv func(string) string, args []string) string {
+	path, named := getenv(ProfileVariable), cluster.SplitAddrs(getenv("NAMESRV_ADDR"))
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() { // A pipe cannot be read again.
+		return ""
+	}
+	variables, _, err := readProfile(path, getenv("HOME"))
+	isOwn := func(addr string) bool { return slices.Contains(cluster.SplitAddrs(variables["NAMESRV_ADDR"]), addr) }
+	isUsed := len(named) > 0 && slices.Equal(named, namedServers(getenv, args))
+	if err != nil || !isUsed || slices.ContainsFunc(named, isOwn) {
+		return ""
+	}
+	return fmt.Sprintf("NAMESRV_ADDR overrides the name servers of %s. To use those, run: unset NAMESRV_ADDR", path)
 }
 
 // leadsElsewhere reports whether a command may be meant for another cluster than that of a profile's variables.

@@ -104,6 +104,25 @@ func TestProfileSaysThatItOverridesAnAddressServer(t *testing.T) {
 	}
 }
 
+func TestAFailedCommandNamesTheVariableThatOverridesItsProfile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "profile")
+	check.NoError(t, os.WriteFile(path, []byte("namesrvAddr=a:1;b:1"), 0o600))
+	for _, c := range []struct {
+		profile, named, args string
+		want                 bool
+	}{
+		{path, "other:1", "status", true},
+		{path, "other:1", "status -n a:1", false},
+		{path, "b:1", "status", false},
+		{path, "", "status", false},
+		{"", "other:1", "status", false},
+	} {
+		env := map[string]string{ProfileVariable: c.profile, "NAMESRV_ADDR": c.named}
+		advice := OverrideAdvice(func(name string) string { return env[name] }, strings.Fields(c.args))
+		check.Equal(t, fmt.Sprint(c), strings.Contains(advice, "unset NAMESRV_ADDR"), c.want)
+	}
+}
+
 func TestSudoIsAdvisedOnlyIfItWouldBringAProfile(t *testing.T) {
 	if findProfile("") != "" {
 		t.Skip("this machine has the profile of the package")

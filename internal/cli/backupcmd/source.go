@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/storage/backup"
 	"github.com/castor-mq/castor/remoting/code"
@@ -24,7 +25,7 @@ type source struct {
 
 func newSource(cfg *conf.Broker, addr string) (*source, error) {
 	if addr == "" && cfg.NamesrvAddr == "" {
-		return nil, errors.New("no name server: use -n, or set NAMESRV_ADDR")
+		return nil, errors.New("no name server: " + cli.NameServerAdvice)
 	}
 	tool, err := cluster.OpenTool(os.Getenv, cfg, cluster.SplitAddrs(cfg.NamesrvAddr)...)
 	return &source{tool, cfg.BrokerName, addr}, err

@@ -49,7 +49,7 @@ func Run(ctx context.Context, args []string) (err error) {
 	}
 	cfg.Admin.NameServers = remote.SplitAddrs(*names)
 	if len(cfg.Admin.NameServers) == 0 {
-		return errors.New("give -n HOST:PORT or set NAMESRV_ADDR")
+		return errors.New(cli.NameServerAdvice)
 	}
 	if log := serverlog.ForJournal(); log != nil {
 		cfg.Log = log.Named("console")

@@ -77,7 +77,7 @@ func MainIn(ctx context.Context, env cli.Env, args []string) int {
 	err = cmp.Or(t.start(args), t.out.Flush())
 	t.warnOfMissingMasters()
 	if errors.Is(err, cluster.ErrNoNameServer) {
-		err = fmt.Errorf("%w: give -n HOST:PORT or set NAMESRV_ADDR", err)
+		err = fmt.Errorf("%w: %s", err, cli.NameServerAdvice)
 	}
 	if err != nil {
 		t.warnf("%v", err)
