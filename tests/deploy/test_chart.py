@@ -32,7 +32,7 @@ class ChartTest(unittest.TestCase):
     def test_the_manual_shows_the_notes(self):
         page, heading = "deploy/kubernetes.md", "Installing"
         said = run("sh", "-c", manual.blocks(page, heading)[0].strip() + " --dry-run=client", cwd=REPOSITORY)
-        manual.compare(page, heading, [said[said.rindex("NOTES:"):], ""])
+        manual.compare(page, heading, [said[said.rindex("NOTES:"):], None])
 
     def test_proxies_need_no_storage(self):
         objects = render("--set=proxy.replicas=2,proxy.config.maxMessageSize=8388608")

@@ -7,7 +7,7 @@ import urllib.request
 
 from tests.deploy.kube import protection
 from tests.deploy.kube.load import Load
-from tests.deploy.kube.release import PATIENCE, ROUTER, UNSET, UPGRADE, WAIT, Pod, Release
+from tests.deploy.kube.release import PAGE, PATIENCE, ROUTER, UNSET, UPGRADE, WAIT, Pod, Release
 from tests.deploy.kube.story import (
     BOTH_GROUPS,
     GROUPS,
@@ -19,7 +19,7 @@ from tests.deploy.kube.story import (
     leave_unread,
     under_load,
 )
-from tests.lib import REPOSITORY
+from tests.lib import REPOSITORY, manual
 from tests.lib.checks import check, expect, until
 
 ANY_USER = """--set-json 'merge.pod.spec.securityContext={"runAsUser": 54321, "runAsGroup": 0, "fsGroup": 54321}'"""
@@ -33,6 +33,8 @@ def install(release: Release) -> None:
     text += release.follow("Installing", 1)
     check("all is well" in text and "WARNING" not in text, text)
     release.settle("broker-a")
+    until("the manual's report, with both proxies",
+          lambda: manual.compare(PAGE, "Installing", [None, release.follow("Installing", 1)]), 30, 2)
     expect([pod.restarts for pod in release.pods()], [0] * 11, "the restarts of the pods")
     release.says(f"{release.tool()} sh -c 'id -u; ! touch /var/tmp/x' 2>&1 | sort", "(?s)54321.*Read-only")
     zones = {f"{pod.address}:10911": f"zone{int(pod.node[-1]) % 3}" for pod in release.pods("mq-broker")}
@@ -43,7 +45,8 @@ def install(release: Release) -> None:
 
 def application(release: Release) -> None:
     """The manual's Python program, which checks the certificate's name, works from another namespace."""
-    release.follow("Connecting an application")
+    heading = "Connecting an application"
+    manual.compare(PAGE, heading, [release.follow(heading, block) for block in range(2)])
     program = (REPOSITORY / "docs/develop/connecting.md").read_text().split("```python\n")[1].split("```")[0]
     env = {"ENDPOINT": "mq-proxy.default.svc:8081", "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH": "/opt/ca.pem",
            "PYTHONPATH": "/files/python", "HOME": "/tmp"}
@@ -89,7 +92,8 @@ def refusals(release: Release, load: Load) -> None:
         "broker.env[0].name=ROCKETMQ_FILE_RESERVED_TIME,broker.env[0].value=1h": "config set fileReservedTime=1",
         "proxy.config.grpcServerPort=9000": "proxy runs with grpcServerPort",
         "broker.config.controllerAddr=mq-namesrv:9878": "broker-a runs with controllerAddr",
-        "broker.env[0].name=NAMESRV_ADDR,broker.env[0].value=mq-proxy:9876": "runs with namesrvAddr",
+        "broker.env[0].name=NAMESRV_ADDR,broker.env[0].value=mq-proxy:9876": "duplicate entries.*NAMESRV_ADDR",
+        "broker.env[0].name=ROCKETMQ_NAMESRV_ADDR,broker.env[0].value=mq-proxy:9876": "runs with namesrvAddr",
         "merge.pod.spec.securityContext.runAsUser=4000": "fsGroupChangePolicy=Always",
         "proxy.config.maxMessageSize=4": "proxy runs with maxMessageSize",
         "zones.enabled=false": "lose their zones",
