@@ -23,6 +23,14 @@ from tests.lib import REPOSITORY, manual
 from tests.lib.checks import check, expect, until
 
 ANY_USER = """--set-json 'merge.pod.spec.securityContext={"runAsUser": 54321, "runAsGroup": 0, "fsGroup": 54321}'"""
+# Helm runs no hook unless Kubernetes knows every kind of the chart's objects.
+CERTIFICATE_KIND = json.dumps({
+    "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+    "metadata": {"name": "certificates.cert-manager.io"},
+    "spec": {"group": "cert-manager.io", "scope": "Namespaced",
+             "names": {"kind": "Certificate", "plural": "certificates"},
+             "versions": [{"name": "v1", "served": True, "storage": True, "schema": {
+                 "openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}}]}})
 
 
 def install(release: Release) -> None:
@@ -79,6 +87,7 @@ def refusals(release: Release, load: Load) -> None:
     pods = release.pods()
     protection.renew_certificate(release)
     release.sh("kubectl create secret generic other --from-literal={cluster.secret,ca.crt}=x")
+    release.sh(f"echo '{CERTIFICATE_KIND}' | kubectl create -f -")
     for value, reason in {
         "broker.replicas=1": "kubectl exec -n default mq-broker-a-0 -- castor config set minInSyncReplicas=1",
         "controller.replicas=1": "updateControllerConfig",
@@ -101,7 +110,9 @@ def refusals(release: Release, load: Load) -> None:
         "clusterDomain=other.local": "clusterDomain",
         "broker.config.brokerName=other": "brokerName",
         "broker.config.storePathRootDir=/home/rocketmq/store/new": "storePathRootDir",
-        "broker.env[0].name=ROCKETMQ_STORE_PATH_COMMIT_LOG,broker.env[0].value=/tmp": "runs with storePathCommitLog",
+        "broker.env[0].name=ROCKETMQ_STORE_PATH_COMMIT_LOG,broker.env[0].value=/tmp": "on no lasting volume",
+        "broker.env[0].name=ROCKETMQ_STORE_PATH_COMMIT_LOG,broker.env[0].value=/home/rocketmq/store/new":
+            "runs with storePathCommitLog",
         "broker.volumeMounts[0].name=castor-tmp,broker.volumeMounts[0].mountPath=/home/rocketmq/store/commitlog":
             "the volume at /home/rocketmq/store/commitlog",
         "controller.config.controllerStorePath=/home/rocketmq/store/new": "controllerStorePath",
