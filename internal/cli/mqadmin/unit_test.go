@@ -44,7 +44,7 @@ func TestMainReportsFailures(t *testing.T) {
 				"is a command of RocketMQ's tool that this one does not have\n"},
 		{[]string{"topicList", "x"}, 1, "", "mqadmin topicList: \"x\" belongs to no option and has no effect\n" +
 			"mqadmin topicList: no name server is known: give -n HOST:PORT or set NAMESRV_ADDR, " +
-				"or set CASTOR_PROFILE to the cluster's profile\n"},
+			"or set CASTOR_PROFILE to the cluster's profile\n"},
 	} {
 		var stdout, stderr bytes.Buffer
 		exit := Main(context.Background(), c.args, &stdout, &stderr)
