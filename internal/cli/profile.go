@@ -128,7 +128,8 @@ func SudoAdvice(getenv func(string) string, open func(string) (*os.File, error))
 // OverrideAdvice returns what to tell the user of a failed command if NAMESRV_ADDR has led it past all name
 // servers of the profile that the user has chosen. Otherwise it returns "".
 func OverrideAdvice(getenv func(string) string, args []string) string {
-	path, named := getenv(ProfileVariable), cluster.SplitAddrs(getenv("NAMESRV_ADDR"))
+	path := getenv(ProfileVariable)
+	named := cluster.SplitAddrs(getenv("NAMESRV_ADDR"))
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() { // A pipe cannot be read again.
 		return ""
 	}

@@ -17,7 +17,8 @@ const (
 // checkForwardable refuses a request whose copy another replica might be unable to read. That replica would
 // close a connection that all clients share, and their unanswered sends would be repeated.
 func (f *Forwarder) checkForwardable(r *remoting.Request) error {
-	fields, head := 0, hopBytes
+	fields := 0
+	head := hopBytes
 	r.EachExt(func(key, value []byte) bool {
 		fields++
 		head += escapedBytes * (len(key) + len(value) + 1)
