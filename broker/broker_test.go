@@ -212,7 +212,7 @@ func (p *peer) call(rc code.Request, h header.Appender, body any) *remoting.Repl
 	defer cancel()
 	r, err := p.Call(ctx, p.b.Addr(), rc, h, textOf(body))
 	if err != nil {
-		p.b.t.Fatalf("%s: %v", rc, err)
+		p.b.t.Fatalf("%s: %v; the broker has logged %v", rc, err, p.b.logs.All())
 	}
 	return r
 }
