@@ -121,7 +121,8 @@ func tutorialRecipes(pages map[string]string) (all []recipe) {
 		ignore: byChance,
 		before: "until castor status | grep 'all is well'; do sleep 1; done\n" +
 			"test $(du -sm data | cut -f 1) -lt 100",
-		after: `castor status | grep "^ *replica .* HOST:10911 .*in sync"`, // The killed master now follows.
+		after: `castor status | grep "^ *master .* bytes not confirmed"` + "\n" +
+			`castor status | grep "^ *replica .* HOST:10911 .*in sync"`, // The killed master now follows.
 	})
 }
 
