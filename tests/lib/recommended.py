@@ -65,6 +65,7 @@ class Recommended(Cluster):
         self._drained = ""
         self._is_switched = False  # Since the last heal, so the clients' follower may have become master.
         self._has_user = False
+        self._led_to_follower = False  # It lasts, because HAProxy's totals do not say what role a host had then.
         self.push(lambda error, *_: None if error else self._check_run())
 
     def _part(self, kind: str, ip: str, port: int) -> Server:
@@ -164,12 +165,13 @@ class Recommended(Cluster):
         return new
 
     def check_clients(self, at_least: int = 0) -> None:
-        """Fails unless the group's address has been used, and none of its open connections ends at the master."""
+        """Fails unless the group's address has led to a follower, and no open connection ends at the master."""
         (group,) = self.namesrv.must(frames.ROUTE, topic=BROKER_NAME).json()["brokerDatas"]
         expect(group["brokerAddrs"].get("0"), self.entry().address, "the address in the routes")
         if not self.direct:
             master, now, ever = self.master().ip, self.balancer.connections(), self.balancer.connections("stot")
-            check(now[master] == 0 and sum(now.values()) >= at_least and sum(ever.values()) > ever[master],
+            self._led_to_follower |= sum(ever.values()) > ever[master]
+            check(now[master] == 0 and sum(now.values()) >= at_least and self._led_to_follower,
                   f"the clients are not at a follower of {master}: their connections are {now}, of {ever} so far")
 
     def _check_run(self) -> None:
