@@ -163,12 +163,12 @@ func (s *Service) subscription(
 	if sub.Data.SubVersion >= req.SubVersion {
 		return sub, nil
 	}
-	s.Sessions.RefreshSubscriptions(sess, req.Group)
 	// The broker lacks the pull's subscription. It can serve the pull unfiltered only if the client
 	// filters by tag, and if no other member wants a message that this client would drop.
 	wasSQL := sub.Tags == nil && req.ExpressionType == ""
 	mayBeSQL := !session.IsTag(req.ExpressionType) || wasSQL
 	if mayBeSQL || s.Sessions.Share(group, sess, req.Topic, sub) != nil {
+		s.Sessions.RefreshSubscriptions(sess, req.Group) // It can stall a consumer, so only one that waits is asked.
 		return nil, code.New(code.SubscriptionNotLatest, "the consumer's subscription not latest")
 	}
 	return session.MatchAll, nil // Clients also filter by tag themselves.
