@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
@@ -197,6 +199,7 @@ func TestFrequentCommitsAtAFollowerDelayNothing(t *testing.T) {
 				check.Equal(t, "the send is prompt", time.Since(began) < 100*time.Millisecond, true)
 				time.Sleep(time.Second)
 				check.Equal(t, "the offset", g.master.offset("G", "T", 0), commits)
+				check.Equal(t, "errors in the log", g.other.logs.FilterLevelExact(zap.ErrorLevel).Len(), 0)
 			})
 		})
 	}

@@ -123,7 +123,7 @@ func (f *Forwarder) LocalOr(serve, fallback ServeFunc) ServeFunc {
 				leave, void := f.writes.enter(r)
 				defer leave()
 				if void {
-					return nil
+					return r.OK(nil, nil)
 				}
 			} else if !r.OnLane() && f.writes.mayWait() && f.isMaster() && f.Busy() {
 				return f.Lane.Redo() // A new master serves the earlier requests first.
