@@ -2,6 +2,7 @@ package broker
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -26,5 +27,30 @@ func TestAnOversizedRequestLeavesTheForwardingConnectionOpen(t *testing.T) {
 		g.replica.client.refused(code.UpdateConsumerOffset, nil, make([]byte, remoting.MaxFrame-128),
 			code.MessageIllegal, "too large to forward")
 		check.Equal(t, "the follower's end of the connection", link(), before)
+	})
+}
+
+func TestAHeaderThatMayOutgrowItsLengthFieldIsNotForwarded(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g := startGroup(t, map[string]string{"maxMessageSize": strconv.Itoa(4 * remoting.MaxFrame)})
+		long := rocketmq.WithFields(nil, "k", strings.Repeat("v", remoting.MaxFrame/len(`\u0000`)))
+		g.replica.client.refused(code.UpdateConsumerOffset, long, nil, code.MessageIllegal, "too large to forward")
+	})
+}
+
+func TestAnOversizedReplyIsNotOfferedToTheReplicas(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g := startGroup(t, nil)
+		g.master.until("the master knows its replica", func() bool { return g.master.readiness.KnownPeers() > 0 })
+		link := func() string {
+			return check.Must(g.master.Broker.client.Conn(t.Context(), g.replica.Addr())).LocalAddr()
+		}
+		before := link()
+		fields := []string{"a", "repliers", "b", replies, "c", rocketmq.AutoCreateTopic, "d", "4", "e", "0", "f", "0",
+			"g", "77", "h", "0", "i", replyTo("nobody").Properties}
+		fields = append(fields, slices.Repeat([]string{"x", "v"}, 1024-len(fields)/2)...)
+		g.master.client.refused(code.SendReplyMessageV2, rocketmq.WithFields(nil, fields...), "answer",
+			code.SystemError, "channel of <nobody> not found")
+		check.Equal(t, "the master's end of the connection", link(), before)
 	})
 }
