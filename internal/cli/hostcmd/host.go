@@ -44,13 +44,18 @@ type tool struct {
 	cli.Env
 	client  *adminclient.Client
 	timeout time.Duration
+	yes     bool // The command does not ask.
 	// watcher replaces client for looks at the cluster, unless it is nil.
 	watcher *adminclient.Client
 }
 
-// bind gives a subcommand its Run.
+// yesFlag belongs to a subcommand that asks a question.
+func (t *tool) yesFlag(flags *flag.FlagSet) { flags.BoolVar(&t.yes, "yes", false, "do not ask") }
+
+// bind gives a subcommand its Run, with the common flags and its own.
 func bind(
 	env cli.Env, parent string, run func(*tool, context.Context, []string) error, timeout time.Duration, c cli.Command,
+	ownFlags ...func(*tool, *flag.FlagSet),
 ) cli.Command {
 	c.Run = func(ctx context.Context, args []string) error {
 		flags := flag.NewFlagSet("castor "+parent+" "+c.Name, flag.ContinueOnError)
@@ -58,6 +63,9 @@ func bind(
 		t := &tool{Env: env}
 		nameServers := cli.NameServerFlag(flags)
 		flags.DurationVar(&t.timeout, "timeout", timeout, "the longest wait for each step")
+		for _, add := range ownFlags {
+			add(t, flags)
+		}
 		hosts, err := cli.ParseOperands(flags, args, c.Operands)
 		if err != nil {
 			return err

@@ -25,7 +25,7 @@ func SiteCommands(env cli.Env) []cli.Command {
 		Brief: "go on in the site that is left, after the loss of the other",
 		Details: `It says what may be missing, and waits until the site takes sends. If the quorum is lost too, it
 fences the other site, whose hosts then need castor site rejoin. It can be repeated.`,
-	}), rejoinCommand(env)}
+	}, (*tool).yesFlag), rejoinCommand(env)}
 }
 
 // split returns a group's site of a name, if it has one, and its other sites.
@@ -197,8 +197,10 @@ func (t *tool) reviveQuorum(ctx context.Context, v view, name string) error {
 	}
 	t.printf("%s", strings.Join(lines, "\n"))
 	question := func() string { return "This fences the other site, whose hosts must then copy the whole log anew." }
-	if err := t.Confirm(ctx, question); err != nil {
-		return err
+	if !t.yes {
+		if err := t.Confirm(ctx, question); err != nil {
+			return err
+		}
 	}
 	if _, err := t.client.Revive(ctx, survivor, revival); err != nil {
 		return fmt.Errorf("the controller %s has not revived %s: %w", survivor, name, err)

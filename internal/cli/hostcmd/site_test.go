@@ -2,11 +2,14 @@ package hostcmd
 
 import (
 	"fmt"
+	"io"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/status"
+	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/server/host"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
@@ -54,6 +57,13 @@ func TestInitRefusesSitesThatCannotKeepThePromise(t *testing.T) {
 	f.init("a@e b@e c@w")
 	f.refuses("a b@w c", "cannot change")
 	f.refuses("a b c d e", "d has no site")
+}
+
+func TestReviveTakesTheFlagThatSkipsItsQuestion(t *testing.T) {
+	commands := SiteCommands(cli.Env{Stderr: io.Discard})
+	revive := commands[slices.IndexFunc(commands, func(c cli.Command) bool { return c.Name == "revive" })]
+	err := revive.Run(t.Context(), strings.Fields("west -yes -timeout 0")) // It ends before it connects.
+	check.Equal(t, "the error", fmt.Sprint(err), "-timeout must be above 0")
 }
 
 // inSites returns a cluster with a and b in east, and c in west.

@@ -165,7 +165,7 @@ def two_quorums_raise_an_alert(directory: Path) -> None:
         w.shell("castor topic create Orders && echo both | castor produce Orders")
         w.connect(False)
         check("still serves" in w.shell("castor site revive west", code=1), "a site that answers was fenced")
-        w.shell("castor site revive west && echo west | castor produce Orders", w.of(WEST)[0])
+        w.shell("castor site revive west -yes && echo west | castor produce Orders", w.of(WEST)[0])
         w.shell("echo east | castor produce Orders", w.of(EAST)[0])
         w.await_status("CastorSecondHistory")
         w.connect(True)
