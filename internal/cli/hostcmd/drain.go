@@ -17,7 +17,7 @@ const drainedKey = "drainedHost"
 // drain sets the key, and waits until the brokers have acted on it.
 func (t *tool) drain(ctx context.Context, operands []string) error {
 	host := operands[0]
-	v, err := t.look(ctx)
+	v, err := t.lookForHost(ctx, host)
 	if err != nil {
 		return err
 	}
@@ -40,7 +40,7 @@ func (t *tool) drain(ctx context.Context, operands []string) error {
 // resume clears the key only when the host is back, so that its return raises no alert.
 func (t *tool) resume(ctx context.Context, operands []string) error {
 	host := operands[0]
-	v, err := t.look(ctx)
+	v, err := t.lookForHost(ctx, host)
 	if err != nil {
 		return err
 	}

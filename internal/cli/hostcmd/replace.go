@@ -1,6 +1,7 @@
 package hostcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,7 +24,7 @@ func (t *tool) replace(ctx context.Context, operands []string) error {
 		return errors.New(
 			"cannot replace a host by itself: to keep its name, install its folder from castor init again")
 	}
-	v, err := t.look(ctx)
+	v, err := t.lookForHost(ctx, old)
 	if err != nil {
 		return err
 	}
@@ -33,7 +34,7 @@ func (t *tool) replace(ctx context.Context, operands []string) error {
 	if err := v.checkKnown(old); err != nil && !isExcluded { // A revival has removed its replicas already.
 		return err
 	}
-	if v, err = t.awaitCopy(ctx, old, next); err != nil {
+	if v, err = t.awaitCopy(ctx, v, old, next); err != nil {
 		return err
 	}
 	for _, g := range v.groupsOn(old) {
@@ -68,17 +69,15 @@ func (t *tool) replace(ctx context.Context, operands []string) error {
 
 // awaitCopy waits until the new host has a replica in sync in each group of the old one. It fails at once for a host
 // that runs no name server either, because that is most likely a wrong name.
-func (t *tool) awaitCopy(ctx context.Context, old, next string) (view, error) {
-	v, err := t.look(ctx)
-	if err != nil {
-		return v, err
-	}
+func (t *tool) awaitCopy(ctx context.Context, v view, old, next string) (view, error) {
 	listed := slices.ContainsFunc(t.client.NameServers, func(addr string) bool { return isOn(addr, next) })
 	if !listed && len(v.groupsOn(next)) == 0 {
 		return v, fmt.Errorf("no broker runs on %s; "+
 			"run castor init with %[1]s in place of %s, install %[1]s's folder, and retry", next, old)
 	}
-	if v, err = t.await(ctx, func(v view) error { return checkCaughtUp(v.groupsOn(old), next) }); err != nil {
+	// Without a leader the old host seems to have no groups.
+	v, err := t.await(ctx, func(v view) error { return cmp.Or(v.checkLeaders(), checkCaughtUp(v.groupsOn(old), next)) })
+	if err != nil {
 		return v, fmt.Errorf("nothing was changed, because %w", err)
 	}
 	return v, nil
@@ -121,10 +120,10 @@ func (t *tool) replaceController(ctx context.Context, q status.QuorumStatus, old
 
 // checkRemovable fails until the quorums and the broker groups work without the old host.
 func (v view) checkRemovable(old, next string) error {
+	if err := v.checkLeaders(); err != nil {
+		return err
+	}
 	for _, q := range v.Quorums {
-		if q.Leader == "" {
-			return errors.New("the controllers have no leader")
-		}
 		if slices.ContainsFunc(q.Addrs(), func(addr string) bool { return isOn(addr, old) }) {
 			return fmt.Errorf("the controller on %s has not yet taken the place of the one on %s", next, old)
 		}

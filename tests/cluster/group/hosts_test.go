@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/cli/hostcmd"
@@ -32,22 +33,53 @@ func TestReplicasLearnTheNameServerOfANewOne(t *testing.T) {
 	})
 }
 
+// startHosts starts one controller, and three replicas with an address each.
+func startHosts(t *testing.T) *fixture {
+	f := &fixture{testcluster.Start(t, testcluster.Options{Controllers: 1, Keys: withMetrics, FixedPorts: true})}
+	for _, h := range []string{"127.0.0.2", "127.0.0.3", "127.0.0.4"} {
+		f.AddBroker(testcluster.Keys{"bindAddress": h, "brokerIP1": h, "brokerIP2": h})
+	}
+	f.whole()
+	return f
+}
+
+func hostOf(b *dev.Server) string { return b.Conf["brokerIP1"] }
+
+// host runs a subcommand of castor host on the host of a replica. An error holds all the output.
+func (f *fixture) host(verb string, b *dev.Server, more ...string) error {
+	var out strings.Builder
+	program := cli.Command{Name: "host", Sub: hostcmd.Commands(f.env(&out))}
+	if program.Main(f.T.Context(), append([]string{verb, hostOf(b), "-n", f.Names}, more...), &out, &out) != 0 {
+		return fmt.Errorf("%s", &out)
+	}
+	return nil
+}
+
+// Only the controllers' leader lists a replica that is down, and a lost host may have taken that leader along.
+func TestALostHostIsNotCalledUnknownWhileTheControllersHaveNoLeader(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		f := startHosts(t)
+		_, others := f.roles()
+		lost := others[0]
+		f.Crash(lost)
+		f.AwaitInSync(2)
+		f.Crash(f.Quorum...)
+		for _, err := range []error{f.host("drain", lost), f.host("resume", lost), f.host("replace", lost, "new")} {
+			if !strings.HasSuffix(fmt.Sprint(err), "nothing was changed, because the controllers have no leader\n") {
+				t.Errorf("without a leader: %v", err)
+			}
+		}
+		drained := make(chan error)
+		go func() { drained <- f.host("drain", lost) }()
+		time.Sleep(time.Second)
+		f.Restart(f.Quorum...)
+		check.NoError(t, <-drained)
+	})
+}
+
 func TestDrainLastsOverRestartsAndCostsNoFailover(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
-		f := &fixture{testcluster.Start(t, testcluster.Options{Controllers: 1, Keys: withMetrics, FixedPorts: true})}
-		for _, h := range []string{"127.0.0.2", "127.0.0.3", "127.0.0.4"} {
-			f.AddBroker(testcluster.Keys{"bindAddress": h, "brokerIP1": h, "brokerIP2": h})
-		}
-		f.whole()
-		hostOf := func(b *dev.Server) string { return b.Conf["brokerIP1"] }
-		host := func(verb string, b *dev.Server) error {
-			var out strings.Builder
-			program := cli.Command{Name: "host", Sub: hostcmd.Commands(f.env(&out))}
-			if program.Main(t.Context(), []string{verb, hostOf(b), "-n", f.Names}, &out, &out) != 0 {
-				return fmt.Errorf("%s", &out)
-			}
-			return nil
-		}
+		f := startHosts(t)
 		awaitReadiness := func(b *dev.Server, want int) {
 			f.until(fmt.Sprint("/readyz answers ", want), func() bool {
 				status, _ := f.GetWithStatus(b.Metrics(), "/readyz")
@@ -56,10 +88,10 @@ func TestDrainLastsOverRestartsAndCostsNoFailover(t *testing.T) {
 		}
 		drained, others := f.roles()
 		f.healthy(3)
-		check.NoError(t, host("drain", drained))
+		check.NoError(t, f.host("drain", drained))
 		f.AwaitMaster(drained.Addr)
 		awaitReadiness(drained, http.StatusServiceUnavailable)
-		check.Equal(t, "a second drain", strings.Contains(fmt.Sprint(host("drain", others[0])), "drained already"),
+		check.Equal(t, "a second drain", strings.Contains(fmt.Sprint(f.host("drain", others[0])), "drained already"),
 			true)
 		out, _ := f.mqadmin("updateBrokerConfig -k drainedHost -v " + hostOf(others[0]) + " -b " + others[0].Addr)
 		check.Equal(t, "a drain that has looked too early", strings.Contains(out, "drained already"), true)
@@ -74,7 +106,7 @@ func TestDrainLastsOverRestartsAndCostsNoFailover(t *testing.T) {
 		f.put(drained, "forwarded")
 		f.AwaitMaster(drained.Addr)
 
-		check.NoError(t, host("resume", drained))
+		check.NoError(t, f.host("resume", drained))
 		awaitReadiness(drained, http.StatusOK)
 		check.Equal(t, "notes on the file", f.Status(drained.Addr)["settingsOfFile"], "")
 	})
