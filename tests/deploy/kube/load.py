@@ -23,6 +23,7 @@ ENTRANCES = {"direct": ("mq-namesrv", 9876), "proxied": ("mq-proxy", 8080), "out
 GRPC_ENDPOINT, GRPC_TIMEOUT_SECONDS = "mq-proxy.default.svc.cluster.local:8081", 15
 PERIOD_MS = 500
 QUEUES = 4
+HELD = "No route info"  # This is Java's error for a topic without a writable queue.
 
 
 def remoting_command(home: Path) -> list[str]:
@@ -130,9 +131,10 @@ class Load(contextlib.ExitStack):
         wait("messages by gRPC", lambda: set(self._acked[acked:]) & set(self._grpc.bodies[self._topic]), PATIENCE, 1)
 
     def finish(self, sends_may_fail: bool = False, same_groups: bool = True) -> None:
-        """Checks that each consumer gets each acknowledged message.
+        """Checks that each consumer gets each acknowledged message, and that keys keep their order.
 
-        With the same groups, keys must keep their order, and a new consumer must still find every message.
+        With the same groups, a new consumer must still find every message. A change of groups holds the sends of the
+        topics that an orderly consumer reads.
         """
         self.flows()
         self._stopping.set()
@@ -146,11 +148,11 @@ class Load(contextlib.ExitStack):
             until(f"the messages of {session.topic}", lambda: session.holds(lambda h: _delivered(h, readers)),
                   PATIENCE, 1)
             history = session.finish()
-            if same_groups:
-                expect(history.order_violations(), 0, f"the messages out of order in {session.topic}")
+            expect(history.order_violations(), 0, f"the messages out of order in {session.topic}")
             acked += len(history.acked)
+            held = set() if same_groups else {m for m, error in history.errors.items() if HELD in error}
             failures += [(at, f"{session.topic} {m.producer}: {history.errors.get(m, 'no answer')}")
-                         for m, at in history.sent.items() if m not in history.acked]
+                         for m, at in history.sent.items() if m not in history.acked and m not in held]
         self._grpc.received(self._topic, *self._acked, seconds=PATIENCE)
         lines = [f"{time.strftime('%H:%M:%S', time.localtime(at))} {text}\n"
                  for at, text in sorted(failures) if at >= self._since]

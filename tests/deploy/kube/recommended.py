@@ -184,7 +184,7 @@ def lost_volumes(release: Release, load: Load) -> None:
 
 @under_load
 def groups(release: Release, load: Load) -> None:
-    """A group is added. No rollback, override or --no-hooks deletes it. The first is retired, and no send fails."""
+    """A group is added. No rollback, override or --no-hooks deletes it. The first is retired. Keys keep their order."""
     before = release.revision()
     add_group(release)
     release.settle("broker-a", "broker-b")
