@@ -62,7 +62,7 @@ func TestChecksOfAHost(t *testing.T) {
 		{func(v view, _ replicas) { v.Quorums[0].Members[1].Error = "down" }, back, "controller b:2"},
 		{func(_ view, r replicas) { r[1].InSync = new(false) }, back, "no replica in sync on b"},
 		{func(_ view, r replicas) { r[1].InSync = new(false) }, removable, "on c has not yet taken the place"},
-		{func(v view, _ replicas) { v.Quorums[0].Leader = "" }, removable, "the controllers have no leader"},
+		{func(v view, _ replicas) { v.Quorums[0].Error = "refused" }, removable, "listed the replicas: refused"},
 		{func(v view, _ replicas) { withoutController(v) }, removable, "still be in the SyncStateSet"},
 		{func(v view, r replicas) { withoutController(v); r[1].InSync = new(false) }, removable, "<nil>"},
 		{func(v view, r replicas) {

@@ -19,12 +19,8 @@ import (
 	"github.com/castor-mq/castor/internal/cli"
 )
 
-const (
-	// pollInterval is the time between two looks at the cluster while a command waits.
-	pollInterval = 300 * time.Millisecond
-	// leaderWait outlasts several elections of the controllers.
-	leaderWait = 10 * time.Second
-)
+// pollInterval is the time between two looks at the cluster while a command waits.
+const pollInterval = 300 * time.Millisecond
 
 // Commands returns the subcommands of castor host, which run in env.
 func Commands(env cli.Env) []cli.Command {
@@ -104,24 +100,25 @@ func (t *tool) look(ctx context.Context) (view, error) {
 	return view{s}, err
 }
 
-// lookForHost returns a view that has the replicas of a host, if there are any. Only the controllers' leader
-// lists those that are down, and a lost host may have been that leader.
+// lookForHost returns a view that has the replicas of a host, if there are any. Only the
+// controllers' leader lists those that are down, and a lost host may have been that leader.
 func (t *tool) lookForHost(ctx context.Context, host string) (view, error) {
 	v, err := t.look(ctx)
 	if err != nil || len(v.groupsOn(host)) > 0 || v.checkLeaders() == nil {
 		return v, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, leaderWait)
-	defer cancel()
 	if v, err = t.await(ctx, view.checkLeaders); err != nil {
 		return v, fmt.Errorf("nothing was changed, because %w", err)
 	}
 	return v, nil
 }
 
+// checkLeaders fails unless the leader of each quorum has listed its replicas.
 func (v view) checkLeaders() error {
-	if slices.ContainsFunc(v.Quorums, func(q status.QuorumStatus) bool { return q.Leader == "" }) {
-		return errors.New("the controllers have no leader")
+	for _, q := range v.Quorums {
+		if q.Error != "" {
+			return fmt.Errorf("the controllers have not listed the replicas: %s", q.Error)
+		}
 	}
 	return nil
 }

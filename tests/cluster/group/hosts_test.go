@@ -55,7 +55,7 @@ func (f *fixture) host(verb string, b *dev.Server, more ...string) error {
 	return nil
 }
 
-// Only the controllers' leader lists a replica that is down, and a lost host may have taken that leader along.
+// Only the controllers' leader lists a replica that is down.
 func TestALostHostIsNotCalledUnknownWhileTheControllersHaveNoLeader(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		f := startHosts(t)
@@ -64,14 +64,17 @@ func TestALostHostIsNotCalledUnknownWhileTheControllersHaveNoLeader(t *testing.T
 		f.Crash(lost)
 		f.AwaitInSync(2)
 		f.Crash(f.Quorum...)
-		for _, err := range []error{f.host("drain", lost), f.host("resume", lost), f.host("replace", lost, "new")} {
-			if !strings.HasSuffix(fmt.Sprint(err), "nothing was changed, because the controllers have no leader\n") {
+		const brief = "-timeout=5s"
+		for _, err := range []error{
+			f.host("drain", lost, brief), f.host("resume", lost, brief), f.host("replace", lost, "new", brief),
+		} {
+			if !strings.Contains(fmt.Sprint(err), "nothing was changed, because the controllers have not listed") {
 				t.Errorf("without a leader: %v", err)
 			}
 		}
 		drained := make(chan error)
 		go func() { drained <- f.host("drain", lost) }()
-		time.Sleep(time.Second)
+		time.Sleep(20 * time.Second) // Two looks at a silent host take that long.
 		f.Restart(f.Quorum...)
 		check.NoError(t, <-drained)
 	})
