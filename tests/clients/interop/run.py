@@ -40,8 +40,8 @@ SUITE_SECONDS = 600
 # With --jobs these start first, so that none of them is left to run alone at the end.
 SLOWEST = ["wayback", "controller", "java", "mirror", "pop", "catalogue", "console", "masterslave", "cold",
            "transactions"]
-# The clients of these time out if they share the processors. ha starts all its cases at once. In overload, Java 4
-# formats each refused body of 3 MB for its log, within the 0.8 s that remain for the next attempt.
+# The clients of these time out if they share the processors. ha starts all its cases at once.
+# In overload, Java 4 logs each refused body of 3 MB within the 0.8 s that its next attempt has.
 ALONE = {"ha", "overload"}
 SUMMARY = re.compile(r"(\d+) passed, (\d+) failed$")
 

@@ -167,8 +167,9 @@ func (s *Service) subscription(
 	// filters by tag, and if no other member wants a message that this client would drop.
 	wasSQL := sub.Tags == nil && req.ExpressionType == ""
 	mayBeSQL := !session.IsTag(req.ExpressionType) || wasSQL
-	if mayBeSQL || s.Sessions.Share(group, sess, req.Topic, sub) != nil {
-		s.Sessions.RefreshSubscriptions(sess, req.Group) // It can stall a consumer, so only one that waits is asked.
+	mustWait := mayBeSQL || s.Sessions.Share(group, sess, req.Topic, sub) != nil
+	s.Sessions.RefreshSubscriptions(sess, req.Group, mustWait)
+	if mustWait {
 		return nil, code.New(code.SubscriptionNotLatest, "the consumer's subscription not latest")
 	}
 	return session.MatchAll, nil // Clients also filter by tag themselves.

@@ -260,10 +260,16 @@ func TestPullThatIsNewerThanItsSubscription(t *testing.T) {
 	f.expect(from(0, subscribed, func(r *request) { r.SubVersion = 1 }), "SUCCESS [AA] 3")
 	check.Equal(t, "questions", len(f.conn.Events()), 0)
 	f.expect(from(0, subscribed, func(r *request) { r.SubVersion = 2 }), "SUCCESS [ABA] 3")
-	check.Equal(t, "questions for a pull that is served", len(f.conn.Events()), 0)
+	check.Equal(t, "questions for a consumer without offsets that is served", len(f.conn.Events()), 0)
 	err := f.refuse(from(0, subscribed, func(r *request) { r.SubVersion, r.ExpressionType = 2, "SQL92" }))
 	brokertest.Refused(t, err, code.SubscriptionNotLatest, "")
 	check.Equal(t, "questions for a pull that is refused", len(f.conn.Events()), 1)
+
+	f = newFixture(t)
+	f.join("TAG", "A")
+	f.Commit(state.OffsetPut("G", "T", 0, 0), state.OffsetPut("G", "T", 1, 0))
+	f.expect(from(0, subscribed, func(r *request) { r.SubVersion = 2 }), "SUCCESS [ABA] 3")
+	check.Equal(t, "questions for a consumer with offsets", len(f.conn.Events()), 1)
 }
 
 func TestPullCommitsUnlessItIsReset(t *testing.T) {

@@ -128,7 +128,7 @@ func TestRefreshSubscriptions(t *testing.T) {
 			f := newFixture(t)
 			s := f.join(consumer("a", "G", tag("T", "old", 1)))
 			f.join(consumer("b", "G", tag("T", "old", 1)))
-			f.RefreshSubscriptions(s, "G")
+			f.RefreshSubscriptions(s, "G", true)
 			f.Clock.Advance(time.Millisecond)
 			if c.meanwhile != nil {
 				c.meanwhile(f, s)
@@ -143,14 +143,14 @@ func TestRefreshSubscriptions(t *testing.T) {
 func TestOnlyAMemberIsAskedAndOnlyOnceAtATime(t *testing.T) {
 	f := newFixture(t)
 	s, outsider, unknown := f.join(consumer("a", "G")), f.join(consumer("b", "H")), new(conn)
-	f.RefreshSubscriptions(s, "Offline")
+	f.RefreshSubscriptions(s, "Offline", true)
 	for _, c := range []*conn{s, s, outsider, unknown} {
-		f.RefreshSubscriptions(c, "G")
+		f.RefreshSubscriptions(c, "G", true)
 	}
 	prints(t, "1 0 0", len(s.Events()), len(outsider.Events()), len(unknown.Events()))
 	h := s.Events()[0].Header.(*header.GetConsumerRunningInfoRequest)
 	prints(t, "GET_CONSUMER_RUNNING_INFO G a", s.Events()[0].Code, h.ConsumerGroup, h.ClientID)
 	f.Clock.Advance(retryPause)
-	f.RefreshSubscriptions(s, "G")
+	f.RefreshSubscriptions(s, "G", true)
 	check.Equal(t, "questions after the timeout and its pause", len(s.Events()), 2)
 }

@@ -242,7 +242,9 @@ func subscriptionBytes(list []body.SubscriptionData) (n int) {
 // RefreshSubscriptions asks a consumer for its current subscriptions, without waiting for them.
 // The Java client raises the subscription version at every rebalance, but skips the heartbeat that
 // announces it if another is in flight. The next one follows only 30 s later.
-func (r *Registry) RefreshSubscriptions(s brokerapi.Session, group string) {
+//
+// The question can stall a consumer that lacks offsets, so that is asked only if it waits anyway.
+func (r *Registry) RefreshSubscriptions(s brokerapi.Session, group string, isWaiting bool) {
 	r.mu.Lock()
 	c := r.clients[s]
 	g := r.consumers[group]
@@ -254,7 +256,7 @@ func (r *Registry) RefreshSubscriptions(s brokerapi.Session, group string) {
 	m := *g.members[s]
 	r.mu.Unlock()
 
-	r.askRunningInfo(g, &m, func(info *body.ConsumerRunningInfo) {
+	adopt := func(info *body.ConsumerRunningInfo) {
 		r.mu.Lock()
 		c.refreshing = false
 		stillMember := r.consumers[g.name] == g && g.members[s] != nil
@@ -271,5 +273,10 @@ func (r *Registry) RefreshSubscriptions(s brokerapi.Session, group string) {
 			m.LastSeenMs = r.deps.Clock.NowMs()
 			r.joinConsumer(m, &d, false)
 		}
-	})
+	}
+	if !isWaiting && r.lacksOffsets(g, &m) {
+		adopt(nil)
+		return
+	}
+	r.askRunningInfo(g, &m, adopt)
 }

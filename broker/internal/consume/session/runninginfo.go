@@ -19,7 +19,8 @@ import (
 // lead to the next question.
 //
 // A pull consumer lacks the offset of an idle queue for as long as its group does, so it is not asked
-// until then. The broker cannot foresee the other stalls, so it leaves a client alone that does not answer.
+// until then. A push consumer lacks it only until its first pull returns, so it is still asked what
+// cannot wait. The broker leaves a client alone that does not answer.
 
 const (
 	// retryPause follows the first question without an answer. It ends before the next heartbeat.
@@ -79,9 +80,8 @@ func (s *silences) expire(now time.Time) {
 // there is no answer. It does so at once, and returns false, if the question might stall the consumer.
 func (r *Registry) askRunningInfo(g *Group, m *Member, done func(*body.ConsumerRunningInfo)) (asked bool) {
 	id := consumerID{g.name, m.ClientID}
-	pullsWithJava := m.consumeType == body.ConsumeActively && m.Language == code.Java
-	lacksOffsets := pullsWithJava && !g.Broadcasting() && !r.hasAllOffsets(g.name, m.subscriptions)
-	if lacksOffsets || !r.silences.admit(id, r.deps.Clock.Now()) {
+	wouldStall := m.consumeType == body.ConsumeActively && r.lacksOffsets(g, m)
+	if wouldStall || !r.silences.admit(id, r.deps.Clock.Now()) {
 		done(nil)
 		return false
 	}
@@ -101,6 +101,11 @@ func (r *Registry) askRunningInfo(g *Group, m *Member, done func(*body.ConsumerR
 		done(&info)
 	})
 	return true
+}
+
+// lacksOffsets reports whether a consumer may have to fetch offsets in order to answer.
+func (r *Registry) lacksOffsets(g *Group, m *Member) bool {
+	return m.Language == code.Java && !g.Broadcasting() && !r.hasAllOffsets(g.name, m.subscriptions)
 }
 
 // hasAllOffsets looks at the topics of a group's subscriptions, or else at those of its offsets.
