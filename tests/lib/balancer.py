@@ -46,9 +46,9 @@ class Balancer(Process):
         for name in self._hosts:
             expect(self._ask(f"shutdown sessions server castor/{name}").strip(), "", "HAProxy's answer")
 
-    def connections(self, column: str = "scur") -> dict[str, int]:
-        """Counts the open connections to each host's broker, or with `stot` all that there have been."""
-        rows = csv.DictReader(self._ask("show stat castor 4 -1").splitlines())
+    def connections(self, column: str = "scur", port: int = 0) -> dict[str, int]:
+        """Counts the open connections to each host's broker or other port, or with `stot` all that there have been."""
+        rows = csv.DictReader(self._ask(f"show stat {f'port{port}' if port else 'castor'} 4 -1").splitlines())
         return {self._hosts[row["svname"]]: int(row[column]) for row in rows}
 
     def _ask(self, command: str) -> str:

@@ -99,7 +99,7 @@ class Recommended(Cluster):
         if not self.balancer.running:
             self.balancer.start()
         self.balancer.avoid(self.master().ip)
-        if self._is_switched and self.balancer.connections()[self.master().ip]:
+        if self._is_switched and self._clients_at(self.master()):
             self.hand_over()
         self._is_switched = False
         wait("the route of all brokers", lambda: self.routed() == self.wanted_route())
@@ -137,13 +137,16 @@ class Recommended(Cluster):
     def hand_over(self) -> Server:
         """Elects the replica with the fewest clients."""
         def elect(old: Server) -> None:
-            clients = self.balancer.connections()
-            other = min((broker for broker in self.in_sync() if broker is not old), key=lambda b: clients[b.ip])
+            other = min((broker for broker in self.in_sync() if broker is not old), key=self._clients_at)
             self.balancer.avoid(other.ip)
             self.castor("admin", "electMaster", "-a", wait("a leader", self.leader).address, "-c", CLUSTER_NAME,
                         "-bn", BROKER_NAME, "-b", self.id_of(other))
 
         return self._replace_master(elect)
+
+    def _clients_at(self, broker: Server) -> int:
+        """Counts the connections to a broker, and to the proxy of its host."""
+        return self.balancer.connections()[broker.ip] + self.balancer.connections(port=self.proxy.port)[broker.ip]
 
     def leader(self) -> Server | None:
         named = {c.call(frames.CONTROLLER_METADATA).fields.get("controllerLeaderAddress") for c in self.controllers}
