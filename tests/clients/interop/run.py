@@ -40,9 +40,7 @@ SUITE_SECONDS = 600
 # With --jobs these start first, so that none of them is left to run alone at the end.
 SLOWEST = ["wayback", "controller", "java", "mirror", "pop", "catalogue", "console", "masterslave", "cold",
            "transactions"]
-# The clients of these time out if they share the processors. ha starts all its cases at once.
-# In overload, Java 4 logs each refused body of 3 MB within the 0.8 s that its next attempt has.
-ALONE = {"ha", "overload"}
+ALONE = {"ha"}  # It starts all its cases at once, and their clients time out if they share the processors.
 SUMMARY = re.compile(r"(\d+) passed, (\d+) failed$")
 
 running: set[subprocess.Popen[str]] = set()
