@@ -156,7 +156,8 @@ class HostsTest(SiteTest):
         self.on("mq2", "mkdir /disk1; echo /var/lib/castor /disk1 none bind,noauto >>/etc/fstab")
         self.on("mq2", "echo storePathRootDir=/disk1/store >>/etc/castor/castor.conf; ! systemctl restart castor")
         self.assert_failed("mq2", "/disk1/store")
-        self.on("mq2", recipe("operate/disks.md", "A store on another disk") + "systemctl start castor")
+        self.on("mq2", recipe("operate/disks.md", "A store on another disk"))
+        self.on("mq2", "systemctl stop castor; systemctl start castor")
 
         self.on("mq0", "echo objectStoreSecretKey=of-the-bucket >>/etc/castor/castor.conf; systemctl restart castor")
         self.on("mq1", "printf 'vrrp_script other {\n script /bin/true\n}\n' >>/etc/keepalived/keepalived.conf")
