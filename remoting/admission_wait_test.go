@@ -73,10 +73,13 @@ func TestASendIsRefusedWhileItsClientCanTryAnotherGroup(t *testing.T) {
 	check.Equal(t, "one of another client", waitOf(time.Minute, false), 800*time.Millisecond)
 	c.overdue = time.Now()
 	check.Equal(t, "a retry", waitOf(0, true), 800*time.Millisecond)
+	check.Equal(t, "one that has shared part of a wait in vain", waitOf(600*time.Millisecond, true), 200*time.Millisecond)
+	check.Equal(t, "one that has shared all of it", waitOf(800*time.Millisecond, true), 0)
 	c.window = budgetOf(mib)
 	defer occupy(c.window, mib)()
 	c.window.Take(new(flow.Account), 2*floodBytes, 1)
 	check.Equal(t, "in a flood", waitOf(0, true), 2200*time.Millisecond)
+	check.Equal(t, "behind others in a flood", waitOf(800*time.Millisecond, true), 1400*time.Millisecond)
 	c.isOnlyGroup = func() bool { return true }
 	c.overdue = time.Now()
 	check.Equal(t, "behind one that has waited in vain", waitOf(0, true), 0)

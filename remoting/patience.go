@@ -28,17 +28,19 @@ const (
 // the whole timeout of its client whenever the window is full. On a slow link, a few refused frames delay the
 // followers' acknowledgements, which causes further refusals.
 //
-// Where the age is not used, the requests behind one that has waited in vain do not wait again.
+// Outside a flood, the requests behind one that has waited in vain have shared its wait, and do not repeat it.
+// Java 4 needs the rest of its timeout, because it logs the whole body of a refused send before it tries again.
 func (c *Conn) patienceFor(r *Request, hasOneClock bool) time.Duration {
 	now := time.Now()
 	inAll := c.patience / 4 * 11
 	timeout := c.patience / 4 * 15
 	isSend := rocketmq.IsSend(widenedCode(r))
 	hasNoChoice := isSend && c.isOnlyGroup != nil && c.isOnlyGroup()
+	hasSharedWait := now.Sub(c.overdue) < c.patience/3
 	born, ok := bornTime(r)
 	if !isSend || !ok || !hasOneClock || hasNoChoice {
 		switch {
-		case now.Sub(c.overdue) < c.patience/3:
+		case hasSharedWait:
 			return 0
 		case hasNoChoice && c.window != nil && c.window.Claimed() > 0:
 			return timeout
@@ -50,11 +52,14 @@ func (c *Conn) patienceFor(r *Request, hasOneClock bool) time.Duration {
 		c.leastLag = lag
 	}
 	c.lastWait = now
-	left := inAll - (lag - c.leastLag)
-	if c.window != nil && c.window.Claimed() > floodBytes {
-		return left
+	age := lag - c.leastLag
+	switch {
+	case c.window != nil && c.window.Claimed() > floodBytes:
+		return inAll - age
+	case hasSharedWait:
+		return c.patience - age
 	}
-	return min(c.patience, left)
+	return min(c.patience, inAll-age)
 }
 
 // bornTime returns the bornTimestamp of a send in either form.
