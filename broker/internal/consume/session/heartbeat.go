@@ -242,8 +242,7 @@ func subscriptionBytes(list []body.SubscriptionData) (n int) {
 // RefreshSubscriptions asks a consumer for its current subscriptions, without waiting for them.
 // The Java client raises the subscription version at every rebalance, but skips the heartbeat that
 // announces it if another is in flight. The next one follows only 30 s later.
-//
-// The question can stall a consumer that lacks offsets, so that is asked only if it waits anyway.
+// isWaiting says that the consumer gets no messages until then.
 func (r *Registry) RefreshSubscriptions(s brokerapi.Session, group string, isWaiting bool) {
 	r.mu.Lock()
 	c := r.clients[s]
@@ -274,9 +273,5 @@ func (r *Registry) RefreshSubscriptions(s brokerapi.Session, group string, isWai
 			r.joinConsumer(m, &d, false)
 		}
 	}
-	if !isWaiting && r.lacksOffsets(g, &m) {
-		adopt(nil)
-		return
-	}
-	r.askRunningInfo(g, &m, adopt)
+	r.askRunningInfo(g, &m, isWaiting, adopt)
 }

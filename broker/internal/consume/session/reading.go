@@ -250,7 +250,7 @@ func (r *Registry) unknownStrategiesLocked(g *Group) (members []*Member) {
 // askStrategy asks a member how it divides the queues, without waiting for the answer. Only Java's client
 // tells. Any other is taken to use its default, until NoteWait sees it ignore its list.
 func (r *Registry) askStrategy(g *Group, m *Member) {
-	asked := r.askRunningInfo(g, m, func(info *body.ConsumerRunningInfo) {
+	asked := r.askRunningInfo(g, m, true, func(info *body.ConsumerRunningInfo) {
 		if info == nil || followsList(info.Properties[strategyProperty]) {
 			return
 		}

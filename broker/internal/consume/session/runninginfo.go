@@ -20,7 +20,7 @@ import (
 //
 // A pull consumer lacks the offset of an idle queue for as long as its group does, so it is not asked
 // until then. A push consumer lacks it only until its first pull returns, so it is still asked what
-// cannot wait. The broker leaves a client alone that does not answer.
+// is urgent. The broker leaves a client alone that does not answer.
 
 const (
 	// retryPause follows the first question without an answer. It ends before the next heartbeat.
@@ -78,10 +78,12 @@ func (s *silences) expire(now time.Time) {
 
 // askRunningInfo calls done with the description that a consumer gives of itself. It calls it with nil if
 // there is no answer. It does so at once, and returns false, if the question might stall the consumer.
-func (r *Registry) askRunningInfo(g *Group, m *Member, done func(*body.ConsumerRunningInfo)) (asked bool) {
+func (r *Registry) askRunningInfo(
+	g *Group, m *Member, isUrgent bool, done func(*body.ConsumerRunningInfo),
+) (asked bool) {
 	id := consumerID{g.name, m.ClientID}
-	wouldStall := m.consumeType == body.ConsumeActively && r.lacksOffsets(g, m)
-	if wouldStall || !r.silences.admit(id, r.deps.Clock.Now()) {
+	isWorthRisk := isUrgent && m.consumeType != body.ConsumeActively
+	if !isWorthRisk && r.lacksOffsets(g, m) || !r.silences.admit(id, r.deps.Clock.Now()) {
 		done(nil)
 		return false
 	}

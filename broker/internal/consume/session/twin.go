@@ -128,7 +128,7 @@ func (g *Group) unidentifiedLocked(m *Member, isNew bool) (members []*Member) {
 // identify asks a member for its start, without waiting for the answer.
 func (r *Registry) identify(g *Group, asked *Member) {
 	s := asked.Session
-	r.askRunningInfo(g, asked, func(info *body.ConsumerRunningInfo) {
+	r.askRunningInfo(g, asked, true, func(info *body.ConsumerRunningInfo) {
 		var startMs int64
 		var positional bool
 		if info != nil {
