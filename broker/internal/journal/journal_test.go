@@ -15,6 +15,8 @@ import (
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/state"
@@ -102,6 +104,21 @@ func (s *tracingService) RunMaster(ctx context.Context, t *Term) error {
 
 func (s *tracingService) traceWrite(event string, t *Term) {
 	s.events = append(s.events, fmt.Sprintf("%s %d, writable %v", event, t.Epoch(), t.Propose(nil, testChange) == nil))
+}
+
+func TestAChangeThatOutlastsItsMasterHasAnUnknownOutcome(t *testing.T) {
+	j := newMaster(t)
+	j.store.SetGate(func(int64, int64) int64 { return 0 })
+	term := j.NewTerm(1)
+	term.Start()
+	err := term.Await(func(w store.Waiter) error {
+		defer j.store.Demote(store.ErrNotMaster)
+		return term.Propose(w, testChange)
+	})
+	rc, remark := remoting.Verdict(err)
+	check.Equal(t, remark, rc, code.ServiceNotAvailable)
+	check.Equal(t, "nothing was appended", errors.Is(err, brokerapi.ErrNotMaster), false)
+	check.Equal(t, "the cause is kept", errors.Is(err, store.ErrNotMaster), true)
 }
 
 func TestServicesFollowTerms(t *testing.T) {

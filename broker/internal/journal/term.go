@@ -178,6 +178,9 @@ func (t *Term) Await(start func(store.Waiter) error) error {
 	defer timer.Stop()
 	select {
 	case err := <-outcome:
+		if errors.Is(err, store.ErrNotMaster) { // The next master may have the record.
+			return fmt.Errorf("%w: %w", errInterrupted, err)
+		}
 		return err
 	case <-timer.C:
 		return ErrUnconfirmed
@@ -187,6 +190,9 @@ func (t *Term) Await(start func(store.Waiter) error) error {
 // ErrUnconfirmed is the error of a change that is in the log, and was not confirmed in time.
 var ErrUnconfirmed = fmt.Errorf("a change of the broker's state was not confirmed in %v; it may still take effect",
 	CommitTimeout)
+
+var errInterrupted = code.New(code.ServiceNotAvailable,
+	"the master was replaced before the change was confirmed; it may still take effect")
 
 func translateRefusal(err error) error {
 	if err == nil {
