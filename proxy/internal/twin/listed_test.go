@@ -32,6 +32,7 @@ var (
 	heldAfterLeaving  = listed("Returns nothing to a held pull or pop of a member that has left")
 	listedClients     = listed("Brokers list the proxy's clients.")
 	resetLeases       = listed("An offset reset ends invisible times without a retry.")
+	pausedLeases      = listed("Invisible times pause for up to 10 s while a broker group has no master")
 	addedProperties   = listed("Leaves `CASTOR_OWNER` on a user's timer message")
 	refusalStatus     = listed("A broker's refusal has a status that names its cause")
 	retryFilter       = listed("Repeats an ordered batch whatever the filter is now, and applies SQL92")

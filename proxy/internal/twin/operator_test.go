@@ -202,6 +202,16 @@ func (s *side) awaitFilter() {
 	})
 }
 
+// epoch returns the latest master epoch that the clients' broker knows. Apache's side has none.
+func (s *side) epoch() int32 {
+	if s.allows(pausedLeases) {
+		return 0
+	}
+	var cache struct{ EpochList []struct{ Epoch int32 } }
+	check.Must(0, json.Unmarshal(s.must(s.Broker, code.GetBrokerEpochCache, nil).Body, &cache))
+	return cache.EpochList[len(cache.EpochList)-1].Epoch
+}
+
 func (s *side) brokerAddrs() map[int64]string {
 	var route body.TopicRouteData
 	reply := s.must(s.NameServer, code.GetRouteInfoByTopic, nil, "topic", markTopic)

@@ -419,7 +419,7 @@ func (s *side) finish(how string) {
 	stored := func() int64 {
 		return s.maxOffset(s.retryTopic(), 0) + s.maxOffset(message.DLQPrefix+s.group, 0)
 	}
-	before := stored()
+	before, epoch := stored(), s.epoch()
 	status := s.unfinished[0].finish(how)
 	s.note("%s", status)
 	if how != "extend" {
@@ -429,10 +429,18 @@ func (s *side) finish(how string) {
 	case how != "retry" || status != ok:
 	case s.popsInOrder():
 		s.hasRetried = true
-		time.Sleep(shortLease + shortLease/2)
+		s.outlastLease(epoch)
 	default:
 		s.hasRetried = !s.pulls()
 		s.await("a retry", func() bool { return stored() > before })
+	}
+}
+
+// outlastLease returns once one master has served for longer than a short lease, which began in the given epoch.
+func (s *side) outlastLease(epoch int32) {
+	for previous := int32(-1); previous != epoch; previous, epoch = epoch, s.epoch() {
+		time.Sleep(shortLease + shortLease/2)
+		s.settle()
 	}
 }
 
