@@ -108,7 +108,7 @@ var sentenceSources = []string{
 	"store/store.go ErrDiskFull errRoomKept errIncomplete errStalled errDamaged errJoining",
 	"broker/internal/replication/readiness/joined.go", "broker/internal/replication/readiness/judge.go",
 	"broker/internal/retention/archive/settings.go Conflict",
-	"broker/internal/metadata/settings/status.go reportLocked",
+	"broker/internal/metadata/settings/status.go reportLocked", "broker/internal/journal/term.go ErrInterrupted",
 	"controller/*.go Reason Why explain describe describeAddrs",
 	// Why a server is not ready.
 	"controller/*.go trouble troubleLost ready", "namesrv/*.go ready",

@@ -178,8 +178,8 @@ func (t *Term) Await(start func(store.Waiter) error) error {
 	defer timer.Stop()
 	select {
 	case err := <-outcome:
-		if errors.Is(err, store.ErrNotMaster) { // The next master may have the record.
-			return fmt.Errorf("%w: %w", errInterrupted, err)
+		if errors.Is(err, store.ErrNotMaster) {
+			return fmt.Errorf("%w: %w", ErrInterrupted, err)
 		}
 		return err
 	case <-timer.C:
@@ -191,7 +191,8 @@ func (t *Term) Await(start func(store.Waiter) error) error {
 var ErrUnconfirmed = fmt.Errorf("a change of the broker's state was not confirmed in %v; it may still take effect",
 	CommitTimeout)
 
-var errInterrupted = code.New(code.ServiceNotAvailable,
+// ErrInterrupted is the error of a change that was in the log when its term ended. The next master may have it.
+var ErrInterrupted = code.New(code.ServiceNotAvailable,
 	"the master was replaced before the change was confirmed; it may still take effect")
 
 func translateRefusal(err error) error {

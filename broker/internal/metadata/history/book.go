@@ -79,7 +79,7 @@ func (b *Book) Observe(base adminext.Event, subjects []Subject, request func() e
 		} else if err == nil {
 			d = difference{Subject: s, action: adminext.Requested}
 		}
-		if d.action == "" && errors.Is(err, journal.ErrUnconfirmed) {
+		if d.action == "" && (errors.Is(err, journal.ErrUnconfirmed) || errors.Is(err, journal.ErrInterrupted)) {
 			d = difference{Subject: s, action: adminext.Unconfirmed}
 		}
 		if d.action != "" {

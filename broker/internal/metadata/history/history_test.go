@@ -79,6 +79,7 @@ func TestOnlyAnEffectOrADoubtMakesAnEvent(t *testing.T) {
 	subjects := []Subject{{Name: "same", Watch: Comparing(func() Values { return Values{} })}, {Name: "action"}}
 	for err, want := range map[error]string{
 		nil: "requested [action]", errors.New("refused"): "", journal.ErrUnconfirmed: "unconfirmed [same action]",
+		journal.ErrInterrupted: "unconfirmed [same action]",
 	} {
 		entries, _ := b.Observe(adminext.Event{}, subjects, func() error { return err })
 		got := ""
