@@ -66,6 +66,8 @@ func (c *checker) reported(l *Ledger, m *Message, consumer Consumer) bool {
 		case miss.Group != string(consumer) || miss.Count == 0:
 		case miss.Topic == message.RetryPrefix+miss.Group || inPopRetries:
 			explains = received // The offset of its retry is unknown.
+		case l.Kind == Lite: // The account has one number for all lite topics of a parent.
+			explains = miss.Topic == l.Topic
 		case len(places) == 0: // It was held, and no consumer has seen where it went.
 			explains = miss.Topic == l.Topic && miss.QueueID == m.Queue()
 		default:

@@ -195,6 +195,19 @@ func TestGivenUpTimerLeavesTheAccountToAnExpiredOne(t *testing.T) {
 	}
 }
 
+func TestTheAccountExplainsAsManyLiteMessagesAsItCounts(t *testing.T) {
+	for count, want := range []int{2, 1, 0} {
+		h, a, b := sound()
+		h.Ledgers[0].Kind = Lite
+		h.Ledgers[0].Consumers = []Consumer{Prompt}
+		a.Deliveries[0].Consumed, b.Deliveries[0].Consumed = false, false
+		h.Account = []Miss{{Miss: adminext.Miss{Group: string(Prompt), Topic: "t", QueueID: -1, Count: int64(count)}}}
+		if got := h.Check(at(100).Begin, nil).Count(Delivered); got != want {
+			t.Errorf("%d are counted: got %d breaches, want %d", count, got, want)
+		}
+	}
+}
+
 func TestRetentionExcusesNoKeptMessage(t *testing.T) {
 	for exemption, wantIfKept := range map[Exemption]int{Missed: 1, Expired: 1, CopiesLost: 0} {
 		for kept, want := range map[bool]int{false: 0, true: wantIfKept} {

@@ -222,6 +222,9 @@ func (s *sim) pauseFault() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.eventLocked("pause %v for %v", servers, d)
+	if end := time.Now().Add(d); end.After(s.pausedUntil) {
+		s.pausedUntil = end
+	}
 	for _, v := range filter(servers, (*server).running) {
 		p := v.process
 		p.pauses.Add(1)
@@ -318,7 +321,7 @@ func (s *sim) clockFault() {
 }
 
 // stepClock makes the clock of a server wrong for d. That can shorten a delay only if the clocks of most
-// replicas are wrong, or if the group is too small for a majority to outvote one clock.
+// replicas are wrong, if the group is too small for a majority to outvote one clock, or if the step is tiny.
 func (s *sim) stepClock(v *server, stepMs int64, d time.Duration) {
 	move := func(ms int64) {
 		s.event("step the clock of %s by %d ms", v, ms)
@@ -327,7 +330,8 @@ func (s *sim) stepClock(v *server, stepMs int64, d time.Duration) {
 	move(stepMs)
 	s.after(d, func() { move(-stepMs) })
 	wrong := filter(s.brokers, func(b *server) bool { return b.clock.offsetMs.Load() != 0 })
-	if !s.outvotesOneClock() || len(wrong) >= majority(s.replicas) {
+	offsetMs := v.clock.offsetMs.Load()
+	if !s.outvotesOneClock() || len(wrong) >= majority(s.replicas) || max(offsetMs, -offsetMs) <= clockNoiseMs {
 		span := workload.Span{Begin: time.Now(), End: time.Now().Add(d + followTime)}
 		s.locked(func() { s.clockSteps = append(s.clockSteps, span) })
 	}

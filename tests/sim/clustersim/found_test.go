@@ -163,7 +163,9 @@ func TestMemberHasNoTimeToPopWhileRequestsGoUnanswered(t *testing.T) {
 	s.noteUnanswered(workload.MovingMember, workload.Span{Begin: at(11), End: at(14)})
 	s.noteUnanswered(workload.MovingMember, workload.Span{Begin: at(15), End: at(18)})
 	s.noteUnanswered(workload.LateMember, workload.Span{Begin: at(20), End: at(23)})
-	for offered, want := range map[int64]int64{7: 10, 10: 21, 19: 22} {
+	s.pausedUntil = at(35)
+	s.noteUnanswered(workload.MovingMember, workload.Span{Begin: at(30), End: at(33)})
+	for offered, want := range map[int64]int64{7: 10, 10: 21, 19: 22, 29: 38} {
 		check.Equal(t, "the next pop", s.poppedAgainByLocked(workload.MovingMember, at(offered)).Unix(), want)
 	}
 }

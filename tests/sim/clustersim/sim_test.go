@@ -163,6 +163,7 @@ type sim struct {
 	// acks holds the acknowledged sends that have appended a record, in the order of their answers.
 	acks        []*sent
 	unanswered  []vainWait // They are in the order of their ends.
+	pausedUntil time.Time  // The end of the last pause of a server.
 	operations  []operation
 	flips       map[string]*flip // The keys are the names of messages.
 	spoiled     *server          // See victim.

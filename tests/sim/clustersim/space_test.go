@@ -43,7 +43,9 @@ func (s *sim) watchDisksLocked() {
 			b.hadRoom = time.Now()
 		}
 		// A full share is measured by the larger disks, so it can fill a follower that is not needed.
-		isOutgrown := s.retention.crowded && b != s.view.lastMaster && b.disk.size < slices.Max(s.retention.disks) &&
+		// Timers do so when they are delivered, which waits only for the room of the same disks.
+		isShareFull := s.retention.crowded || s.retention.timerPercent == 100 && time.Now().After(s.load.due)
+		isOutgrown := isShareFull && b != s.view.lastMaster && b.disk.size < slices.Max(s.retention.disks) &&
 			b.disk.size == slices.Min(s.retention.disks)
 		if !s.load.filled.Load() || !s.calm(rejoinTime) || s.ended || isOutgrown {
 			continue

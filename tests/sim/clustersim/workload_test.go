@@ -158,8 +158,14 @@ type vainWait struct {
 	consumer workload.Consumer
 }
 
+// noteUnanswered notes the time in which a request may take effect. A paused server serves it when it resumes.
 func (s *sim) noteUnanswered(c workload.Consumer, span workload.Span) {
-	s.locked(func() { s.unanswered = append(s.unanswered, vainWait{span, c}) })
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if span.End.Before(s.pausedUntil) {
+		span.End = s.pausedUntil
+	}
+	s.unanswered = append(s.unanswered, vainWait{span, c})
 }
 
 // noteSend checks the answer to a send against the disks, as they are when it arrives.

@@ -11,6 +11,8 @@ import (
 const (
 	// followTime is how long a group may take to follow a step that most of its replicas have made.
 	followTime = 2 * time.Second
+	// clockNoiseMs is the error up to which a replica uses its own clock.
+	clockNoiseMs = 100
 	// briefStep is a time for which no group follows a step that only one of its replicas has made.
 	briefStep = time.Minute
 	// storeTimeSlack is how far a true store time may be from the send.
