@@ -25,7 +25,7 @@ DRAWS := RAPID_SEED=$(or $(SEED),1)
 # make lint runs go vet.
 TEST  := $(DRAWS) GOGC=off GOMEMLIMIT=1GiB go test -exec 'env -u GOGC -u GOMEMLIMIT' -tags invariants -short -vet=off \
   -timeout 9m
-RACE  := $(DRAWS) CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 $$GORACE" go test -short -race -vet=off -timeout 30m
+RACE  := $(DRAWS) CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 $$GORACE" go test -short -race -vet=off -timeout 60m
 # The gate runs these under the race detector: the paths of a send, of a pull, of replication and of pins.
 RACY  := ./remoting ./store/commitlog ./broker/internal/journal ./broker/internal/produce \
   ./broker/internal/consume/delivery ./broker/internal/consume/pull ./broker/internal/consume/pop ./broker/replica \

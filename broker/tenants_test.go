@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/race"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -116,10 +117,14 @@ func TestADirectDeliveryNeedsTheConsumersRightToTheTopic(t *testing.T) {
 func TestHeartbeatsOfOneTeamBlockNeitherAnotherNorTheOperator(t *testing.T) {
 	t.Parallel()
 	s := startTeams(t, map[string]string{"waitTimeMillsInAdminBrokerQueue": "600000"})
+	groups := 9000
+	if race.Enabled { // It takes 20 s of processor time to encode and decode the full flood.
+		groups = 2000
+	}
 	var flood []chan *remoting.Reply
 	for i := range 12 {
 		beat := &body.HeartbeatData{ClientID: fmt.Sprint(i)}
-		for n := range 9000 {
+		for n := range groups {
 			beat.ConsumerDataSet = append(beat.ConsumerDataSet,
 				body.ConsumerData{GroupName: fmt.Sprint("a-", i, "-", n)})
 		}
