@@ -193,7 +193,8 @@ func (f *fleet) sendHeartbeats(ctx context.Context) error {
 	return nil
 }
 
-// callLeader tries the controllers in turn until the leader answers.
+// callLeader tries the controllers in turn until the leader answers. Every controller serves heartbeats,
+// also one that has not yet applied their sender's registration.
 func (f *fleet) callLeader(
 	ctx context.Context, client *cluster.Tool, rc code.Request, h header.Appender, data []byte,
 ) (*remoting.Reply, error) {
@@ -202,7 +203,7 @@ func (f *fleet) callLeader(
 	for {
 		leader := f.leader.Load()
 		reply, err := client.Call(ctx, f.controllers[leader], cluster.Request{Code: rc, Header: h, Body: data})
-		if cluster.Code(err) != code.ControllerNotLeader {
+		if got := cluster.Code(err); got != code.ControllerNotLeader && got != code.ControllerBrokerNeedToBeRegistered {
 			return reply, err
 		}
 		f.leader.CompareAndSwap(leader, (leader+1)%int32(len(f.controllers)))

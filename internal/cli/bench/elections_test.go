@@ -1,15 +1,20 @@
 package bench
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
+	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 )
 
 // startControlPlane runs a name server and three controllers, and returns the flags that name them.
@@ -37,6 +42,22 @@ func TestElections(t *testing.T) {
 			}
 		})
 	}
+}
+
+// answers is a controller that answers with these codes in turn.
+type answers []code.Response
+
+func (a *answers) Call(context.Context, string, code.Request, header.Appender, []byte) (*remoting.Reply, error) {
+	reply, frame := &remoting.Reply{}, remoting.AppendCommand(nil, &remoting.Command{Code: int32((*a)[0])}, nil, nil)
+	*a = (*a)[1:]
+	return reply, reply.Parse(frame[4:])
+}
+
+func TestASimulatedReplicaWaitsForAControllerThatLacksItsRegistration(t *testing.T) {
+	f := &fleet{controllers: []string{"a", "b"}}
+	lagging := &answers{code.ControllerBrokerNeedToBeRegistered, code.Success}
+	_, err := f.callLeader(t.Context(), &cluster.Tool{Client: cluster.Via(lagging, 0)}, code.BrokerHeartbeat, nil, nil)
+	check.NoError(t, err)
 }
 
 func TestElectionsDoNotCountAStandIn(t *testing.T) {
