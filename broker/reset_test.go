@@ -50,6 +50,17 @@ func TestResetOutlastsTheLastCommitOfAConsumerThatWasTold(t *testing.T) {
 	})
 }
 
+// The consumer's next pull may go to a follower, of which the master does not hear.
+func TestAConsumerThatIsSentBackFromBeyondTheEndCanCommitTheEnd(t *testing.T) {
+	withMemberAt(t, 2, func(b popBroker, p *peer) {
+		b.client.resetQueue(0, 5)
+		b.equal("at the target", p.pullCommitting(5, 5), code.PullOffsetMoved)
+		time.Sleep(time.Second)
+		b.equal("before the end", p.commits(3), int64(5))
+		b.equal("at the end", p.commits(4), int64(4))
+	})
+}
+
 func TestResetReachesAConsumerThatIsStuckBeforeItsTarget(t *testing.T) {
 	withMemberAt(t, 3, func(b popBroker, p *peer) {
 		b.client.resetQueue(0, 4)
