@@ -40,7 +40,9 @@ SUITE_SECONDS = 600
 # With --jobs these start first, so that none of them is left to run alone at the end.
 SLOWEST = ["wayback", "controller", "java", "mirror", "pop", "catalogue", "console", "masterslave", "cold",
            "transactions"]
-ALONE = {"ha"}  # It starts all its cases at once, and their clients time out if they share the processors.
+# The clients of these time out if they share the processors. ha starts all its cases at once.
+# In overload, Java 4 must log four refused bodies of 3 MB in the 2.2 s that are left of its timeout.
+ALONE = {"ha", "overload"}
 SUMMARY = re.compile(r"(\d+) passed, (\d+) failed$")
 
 running: set[subprocess.Popen[str]] = set()
