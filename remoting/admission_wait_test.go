@@ -73,7 +73,7 @@ func TestASendIsRefusedWhileItsClientCanTryAnotherGroup(t *testing.T) {
 	check.Equal(t, "one of another client", waitOf(time.Minute, false), 800*time.Millisecond)
 	c.overdue = time.Now()
 	check.Equal(t, "a retry", waitOf(0, true), 800*time.Millisecond)
-	check.Equal(t, "one that has shared part of a wait in vain", waitOf(600*time.Millisecond, true), 200*time.Millisecond)
+	check.Equal(t, "one that has shared part of a wait", waitOf(600*time.Millisecond, true), 200*time.Millisecond)
 	check.Equal(t, "one that has shared all of it", waitOf(800*time.Millisecond, true), 0)
 	c.window = budgetOf(mib)
 	defer occupy(c.window, mib)()

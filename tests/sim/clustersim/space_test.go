@@ -44,7 +44,8 @@ func (s *sim) watchDisksLocked() {
 		}
 		// A full share is measured by the larger disks, so it can fill a follower that is not needed.
 		// Timers do so when they are delivered, which waits only for the room of the same disks.
-		isShareFull := s.retention.crowded || s.retention.timerPercent == 100 && time.Now().After(s.load.due)
+		deliversFullShare := s.retention.timerPercent == 100 && time.Now().After(s.load.due)
+		isShareFull := s.retention.crowded || deliversFullShare
 		isOutgrown := isShareFull && b != s.view.lastMaster && b.disk.size < slices.Max(s.retention.disks) &&
 			b.disk.size == slices.Min(s.retention.disks)
 		if !s.load.filled.Load() || !s.calm(rejoinTime) || s.ended || isOutgrown {

@@ -83,7 +83,8 @@ func (r *Registry) askRunningInfo(
 ) (asked bool) {
 	id := consumerID{g.name, m.ClientID}
 	isWorthRisk := isUrgent && m.consumeType != body.ConsumeActively
-	if !isWorthRisk && r.lacksOffsets(g, m) || !r.silences.admit(id, r.deps.Clock.Now()) {
+	isSpared := !isWorthRisk && r.lacksOffsets(g, m)
+	if isSpared || !r.silences.admit(id, r.deps.Clock.Now()) {
 		done(nil)
 		return false
 	}

@@ -70,6 +70,7 @@ func (b *Book) Observe(base adminext.Event, subjects []Subject, request func() e
 	if err != nil {
 		base.Error = clip(err.Error())
 	}
+	mayTakeEffect := errors.Is(err, journal.ErrUnconfirmed) || errors.Is(err, journal.ErrInterrupted)
 	var differences []difference
 	for i, s := range subjects {
 		var d difference
@@ -79,7 +80,7 @@ func (b *Book) Observe(base adminext.Event, subjects []Subject, request func() e
 		} else if err == nil {
 			d = difference{Subject: s, action: adminext.Requested}
 		}
-		if d.action == "" && (errors.Is(err, journal.ErrUnconfirmed) || errors.Is(err, journal.ErrInterrupted)) {
+		if d.action == "" && mayTakeEffect {
 			d = difference{Subject: s, action: adminext.Unconfirmed}
 		}
 		if d.action != "" {
