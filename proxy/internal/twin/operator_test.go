@@ -207,8 +207,8 @@ func (s *side) epoch() int32 {
 	if s.allows(pausedLeases) {
 		return 0
 	}
-	var cache struct{ EpochList []struct{ Epoch int32 } }
-	check.Must(0, json.Unmarshal(s.must(s.Broker, code.GetBrokerEpochCache, nil).Body, &cache))
+	var cache body.EpochEntryCache
+	check.Must(0, fastjson.Unmarshal(s.must(s.Broker, code.GetBrokerEpochCache, nil).Body, &cache))
 	return cache.EpochList[len(cache.EpochList)-1].Epoch
 }
 
