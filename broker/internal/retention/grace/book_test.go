@@ -121,6 +121,16 @@ func TestAnEditForARestartIsAChange(t *testing.T) {
 	}
 }
 
+func TestADamagedFileIsNotBelieved(t *testing.T) {
+	f := newFixture(t)
+	text := check.Must(f.FS.ReadFile("/store/" + fileName))
+	damaged := strings.Replace(string(text), `"72"`, `"92"`, 1)
+	check.Equal(t, "the file is changed", damaged != string(text), true)
+	check.NoError(t, f.FS.WriteFileAtomic("/store/"+fileName, []byte(damaged)))
+	f.open()
+	check.Equal(t, "the settings", f.inForce(), "72 85 [04] 0s")
+}
+
 func TestAChangeStaysUntilItsMessagesAreGone(t *testing.T) {
 	f := newFixture(t)
 	f.threatens = true

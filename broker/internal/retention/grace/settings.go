@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/codec"
 )
 
 const fileName, formerFileName = "castor.grace", "castor.retention"
@@ -42,10 +43,13 @@ func (b *Book) Load() {
 
 func (b *Book) readFile(name string, into any) error {
 	data, err := b.FS.ReadFile(filepath.Join(b.Dir, name))
-	if err == nil && json.Unmarshal(data, into) != nil {
-		return fmt.Errorf("%s is malformed", name)
+	if err != nil {
+		return err
 	}
-	return err
+	if codec.CheckJSON(data) != nil || json.Unmarshal(data, into) != nil {
+		return fmt.Errorf("%s is damaged", name)
+	}
+	return nil
 }
 
 // readFormerFile returns the settings that a release of format level 6 has accepted.
@@ -76,7 +80,7 @@ func (b *Book) saveLocked() {
 	b.own.Store(new(slices.Clone(b.local.Changes)))
 	if b.isDirty {
 		data, _ := json.Marshal(b.local) // It holds only texts and numbers.
-		b.isDirty = b.FS.WriteFileAtomic(filepath.Join(b.Dir, fileName), data) != nil
+		b.isDirty = b.FS.WriteFileAtomic(filepath.Join(b.Dir, fileName), codec.SealJSON(data)) != nil
 	}
 }
 
