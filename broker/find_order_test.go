@@ -28,7 +28,10 @@ func TestFindReadsTheNewestKeysOfAllTopicsFirst(t *testing.T) {
 	t.Parallel()
 	const topics, messages = 40, 3000 // They fill 300 index files.
 	disk := new(readClock)
-	b := newTestBroker(t, clock.Real{}, map[string]string{"maxHashSlotNum": "101", "maxIndexNum": "21"})
+	b := newTestBroker(t, clock.Real{}, map[string]string{
+		"maxHashSlotNum": "101", "maxIndexNum": "21",
+		"scrubBytesPerSecond": "0", // The check of the index after a start would add its reads.
+	})
 	b.disk = vfs.Faulty(vfs.Unsynced{}, func(op vfs.Op, path string, _, _ int64) error {
 		if op == vfs.OpReadAt && strings.Contains(path, "/index/") {
 			disk.reads.Add(1)
