@@ -331,7 +331,8 @@ func (s *sim) stepClock(v *server, stepMs int64, d time.Duration) {
 	s.after(d, func() { move(-stepMs) })
 	wrong := filter(s.brokers, func(b *server) bool { return b.clock.offsetMs.Load() != 0 })
 	offsetMs := v.clock.offsetMs.Load()
-	if !s.outvotesOneClock() || len(wrong) >= majority(s.replicas) || max(offsetMs, -offsetMs) <= clockNoiseMs {
+	isNoise := slices.Contains(s.brokers, v) && max(offsetMs, -offsetMs) <= clockNoiseMs
+	if !s.outvotesOneClock() || len(wrong) >= majority(s.replicas) || isNoise {
 		span := workload.Span{Begin: time.Now(), End: time.Now().Add(d + followTime)}
 		s.locked(func() { s.clockSteps = append(s.clockSteps, span) })
 	}

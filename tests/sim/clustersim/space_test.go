@@ -43,16 +43,18 @@ func (s *sim) watchDisksLocked() {
 			b.hadRoom = time.Now()
 		}
 		// A full share is measured by the larger disks, so it can fill a follower that is not needed.
-		// Timers do so when they are delivered, which waits only for the room of the same disks.
-		deliversFullShare := s.retention.timerPercent == 100 && time.Now().After(s.load.due)
-		isShareFull := s.retention.crowded || deliversFullShare
-		isOutgrown := isShareFull && b != s.view.lastMaster && b.disk.size < slices.Max(s.retention.disks) &&
+		isSmallest := b != s.view.lastMaster && b.disk.size < slices.Max(s.retention.disks) &&
 			b.disk.size == slices.Min(s.retention.disks)
+		isOutgrown := isSmallest && s.retention.crowded
 		if !s.load.filled.Load() || !s.calm(rejoinTime) || s.ended || isOutgrown {
 			continue
 		}
 		s.expectLocked(retentionGoesOn, time.Since(b.hadRoom) < overflowTime,
 			"the disk of %s is %d %% full at %s", b, used, stamp(time.Now()))
+		// The delivery of timers waits only for the room of the larger disks, so it can outrun that follower.
+		if isSmallest && s.retention.timerPercent == 100 && time.Now().After(s.load.due) {
+			continue
+		}
 		inSync := slices.Contains(s.view.set, b)
 		if !b.lastCopy && (!inSync || b.disk.size < slices.Max(s.retention.disks)) {
 			s.expectLocked(smallReplicaFollows, inSync,
