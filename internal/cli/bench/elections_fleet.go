@@ -203,7 +203,9 @@ func (f *fleet) callLeader(
 	for {
 		leader := f.leader.Load()
 		reply, err := client.Call(ctx, f.controllers[leader], cluster.Request{Code: rc, Header: h, Body: data})
-		if got := cluster.Code(err); got != code.ControllerNotLeader && got != code.ControllerBrokerNeedToBeRegistered {
+		got := cluster.Code(err)
+		isLagging := rc == code.BrokerHeartbeat && got == code.ControllerBrokerNeedToBeRegistered
+		if got != code.ControllerNotLeader && !isLagging {
 			return reply, err
 		}
 		f.leader.CompareAndSwap(leader, (leader+1)%int32(len(f.controllers)))

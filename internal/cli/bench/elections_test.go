@@ -58,6 +58,10 @@ func TestASimulatedReplicaWaitsForAControllerThatLacksItsRegistration(t *testing
 	lagging := &answers{code.ControllerBrokerNeedToBeRegistered, code.Success}
 	_, err := f.callLeader(t.Context(), &cluster.Tool{Client: cluster.Via(lagging, 0)}, code.BrokerHeartbeat, nil, nil)
 	check.NoError(t, err)
+
+	leader := &cluster.Tool{Client: cluster.Via(&answers{code.ControllerBrokerNeedToBeRegistered, code.Success}, 0)}
+	_, err = f.callLeader(t.Context(), leader, code.ControllerElectMaster, nil, nil)
+	check.Equal(t, "the refusal of the leader", cluster.Code(err), code.ControllerBrokerNeedToBeRegistered)
 }
 
 func TestElectionsDoNotCountAStandIn(t *testing.T) {
