@@ -46,7 +46,7 @@ var (
 	closedQueue       = listed("Commits a transaction to another queue if its own has been closed")
 	closedBatch       = listed("Keeps an ordered batch invisible while its queue is closed")
 	resetOfNoQueue    = listed("Refuses to reset a queue that the topic lacks")
-	resetPastTheEnd   = listed("Brings a pop back to the end of an empty queue after a reset beyond it")
+	resetPastTheEnd   = listed("Takes a reset to the offset after the end of a queue as one to the end")
 	unconfirmedSend   = listed("A send that cannot be confirmed gets `SERVICE_NOT_AVAILABLE`")
 	deadLetterOrigin  = listed("Sets `DLQ_ORIGIN_TOPIC` and `DLQ_ORIGIN_MESSAGE_ID`")
 )

@@ -78,8 +78,7 @@ func (s *side) reset(st step) {
 	case st.how == "offset":
 		s.allows(resetOfNoQueue)
 		queue := st.queue % s.readQueues
-		if st.n == 1 && !s.pulls() && s.maxOffset(s.topic, queue) == 0 {
-			s.allows(resetPastTheEnd)
+		if int64(st.n) == s.maxOffset(s.topic, queue)+1 && s.allows(resetPastTheEnd) {
 			st.n--
 		}
 		target = append(target, "queueId", queue, "offset", st.n)

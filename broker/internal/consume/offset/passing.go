@@ -25,8 +25,7 @@ type reading struct {
 	next int64 // It is where the last pull was told to go on, or starting.
 	// Every message in [first, end) was delivered or filtered, or left out by the consumer while it was stored.
 	first, end int64
-	// lowest is the target of the last move, or the lowest offset that this replica was asked for since. It needs
-	// hasLowest.
+	// lowest is the lowest offset that this replica was asked for since the last move, if hasLowest is set.
 	lowest int64
 	// rejected counts what the filter has excluded since the last report to the master.
 	rejected int64
@@ -63,10 +62,9 @@ func (r *reading) add(p Pulled) (skippedFrom int64, jumped bool) {
 	if !r.hasLowest || p.Offset < r.lowest {
 		r.lowest = p.Offset
 	}
-	r.hasLowest = true
+	r.hasLowest = !p.Moved
 	switch {
 	case p.Moved:
-		r.lowest = p.Next
 		r.first = p.Next
 		r.end = p.Next
 		jumped = false

@@ -200,11 +200,13 @@ func (s *Service) resetTargets(req ResetRequest) (map[int32]int64, error) {
 		if low, err := s.MinOffset(req.Topic, req.QueueID); err != nil && req.Offset < low {
 			return nil, err
 		}
-		if low, high := s.Bounds(req.Topic, req.QueueID); req.Offset < low || req.Offset > high+1 {
+		low, high := s.Bounds(req.Topic, req.QueueID)
+		if req.Offset < low || req.Offset > high+1 {
 			return nil, code.New(code.SystemError, "Target offset %d not in consume queue range [%d-%d]",
 				req.Offset, low, high)
 		}
-		return map[int32]int64{req.QueueID: req.Offset}, nil
+		// Apache RocketMQ accepts the offset after the end. Stored as it is, it would skip the next message.
+		return map[int32]int64{req.QueueID: min(req.Offset, high)}, nil
 	}
 	first := int32(0)
 	last := topic.ReadQueueNums - 1

@@ -137,7 +137,7 @@ func TestTargetsOfAReset(t *testing.T) {
 	brokertest.Prints(t, "map[0:0 1:0]", check.Must(reset(-1, -1, 0)))
 	brokertest.Prints(t, "map[0:5 1:1]", check.Must(reset(-1, -1, -1)))
 	brokertest.Prints(t, "map[0:2]", check.Must(reset(0, -1, brokertest.StartMs+2000)))
-	brokertest.Prints(t, "map[0:0] map[0:6]", check.Must(reset(0, 0, -1)), check.Must(reset(0, 6, 0)))
+	brokertest.Prints(t, "map[0:0] map[0:5]", check.Must(reset(0, 0, -1)), check.Must(reset(0, 6, 0)))
 	_, err := reset(0, 7, 0)
 	brokertest.Refused(t, err, code.SystemError, "not in consume queue range")
 	_, err = reset(2, 0, 0)
