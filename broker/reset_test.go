@@ -50,15 +50,50 @@ func TestResetOutlastsTheLastCommitOfAConsumerThatWasTold(t *testing.T) {
 	})
 }
 
-// The consumer's next pull may go to a follower, of which the master does not hear.
-func TestAConsumerThatIsSentBackFromBeyondTheEndCanCommitTheEnd(t *testing.T) {
+func TestResetBeyondTheEndSkipsNoLaterMessage(t *testing.T) {
 	withMemberAt(t, 2, func(b popBroker, p *peer) {
 		b.client.resetQueue(0, 5)
-		b.equal("at the target", p.pullCommitting(5, 5), code.PullOffsetMoved)
-		time.Sleep(time.Second)
-		b.equal("before the end", p.commits(3), int64(5))
-		b.equal("at the end", p.commits(4), int64(4))
+		b.fill(0, "e f")
+		b.equal("pulled", p.pullAsMember("T", b.offset("G", "T", 0)), "[] 4")
+		b.equal("pulled again", p.pullAsMember("T", 4), "[e f] 6")
 	})
+}
+
+func TestResetIgnoresALateCommitInAPull(t *testing.T) {
+	withMemberAt(t, 1, func(b popBroker, p *peer) {
+		b.client.resetQueue(0, 4)
+		for _, step := range [][3]int64{{4, 4, 4}, {4, 2, 4}, {2, 2, 2}} { // The last is a seek.
+			p.pullCommitting(step[0], step[1])
+			time.Sleep(time.Second)
+			b.equal(fmt.Sprint("after a pull and a commit at ", step[:2]), b.offset("G", "T", 0), step[2])
+		}
+	})
+}
+
+func TestResetIgnoresACommitFromBeforeAnEarlierReset(t *testing.T) {
+	for name, c := range map[string]struct {
+		at, target, late int64
+		resets           [][2]int64
+	}{
+		"two skips":     {1, 4, 2, [][2]int64{{0, 3}, {0, 4}}},
+		"two replays":   {4, 1, 4, [][2]int64{{0, 0}, {0, 1}}},
+		"three resets":  {0, 4, 1, [][2]int64{{0, 2}, {0, 3}, {0, 4}}},
+		"another queue": {1, 4, 2, [][2]int64{{0, 4}, {1, 0}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withMemberAt(t, c.at, func(b popBroker, p *peer) {
+				for _, r := range c.resets {
+					b.client.resetQueue(int32(r[0]), r[1])
+				}
+				p.pullAsMember("T", 3)
+				h := pullRequest("G", "T", 0, c.target)
+				h.MaxMsgNums = 1
+				p.call(code.PullMessage, h, nil)
+				time.Sleep(time.Second)
+				b.equal("after a late commit", p.commits(c.late), c.target)
+			})
+		})
+	}
 }
 
 func TestResetReachesAConsumerThatIsStuckBeforeItsTarget(t *testing.T) {

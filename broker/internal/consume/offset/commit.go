@@ -99,6 +99,18 @@ func (s *Service) noteProgress(from brokerapi.Session, k Key, offset int64) {
 	}
 }
 
+// CommitWithPull commits the offset that a pull carries. A pull from that offset itself may follow a seek.
+func (s *Service) CommitWithPull(o limits.Owner, k Key, offset, pullOffset int64) error {
+	if offset != pullOffset && s.Members != nil && s.isStale(k, offset) {
+		return nil
+	}
+	if err := s.Admit(o, k); err != nil {
+		return err
+	}
+	s.CommitAsync(k, offset)
+	return nil
+}
+
 // CommitAsync commits the offset of a queue that the caller has validated. It does nothing unless
 // the broker is master.
 func (s *Service) CommitAsync(k Key, offset int64) {

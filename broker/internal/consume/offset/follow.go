@@ -186,8 +186,8 @@ func (f *following) awaitsReminder(from brokerapi.Session) bool {
 	return f.committer == from && f.tellings == 0 && !f.sent && !f.arrived
 }
 
-// isStale reports whether a consumer's commit would take back the last reset: the group is still at the target,
-// and the commit lies on the side of the old offset, where no pull has been since. Without consumers, it is a tool's.
+// isStale reports whether a consumer's commit would take back a reset: the group is still at the target,
+// and the commit lies on the side of an old offset, where no pull has been since. Without consumers, it is a tool's.
 func (s *Service) isStale(k Key, offset int64) bool {
 	stored, _ := s.Stored(k)
 	r := s.readingOf(k)
@@ -201,12 +201,9 @@ func (s *Service) isStale(k Key, offset int64) bool {
 	isMaster := s.term != nil
 	s.mu.Unlock()
 	n := s.resetNote(k.Group, k.Topic)
-	m, moved := n.Queues[k.QueueID]
-	if n.Undone {
-		m.Old, m.New = m.New, m.Old
-	}
-	undoesSkip := isBehind && m.Old <= offset
-	undoesReplay := isAhead && m.Old > m.New && s.Clock.NowMs()-n.TimeMs < replayGuard.Milliseconds()
+	t, moved := n.trail(k.QueueID)
+	undoesSkip := isBehind && t.Low <= offset
+	undoesReplay := isAhead && t.High > t.New && s.Clock.NowMs()-n.TimeMs < replayGuard.Milliseconds()
 	undoes := undoesSkip || undoesReplay
-	return isMaster && moved && stored == m.New && undoes && s.Members.MayHaveMembers(k.Group)
+	return isMaster && moved && stored == t.New && undoes && s.Members.MayHaveMembers(k.Group)
 }

@@ -28,6 +28,31 @@ type resetNote struct {
 	Queues map[int32]queueMove `json:"queues"`
 	// Series is the same for a reset and its repetitions. It is the ID in the notes of the retry topics.
 	Series string `json:"series,omitempty"`
+	// Earlier describes the resets before this one, in the queues where the group was still at their target.
+	Earlier map[int32]trail `json:"earlier,omitempty"`
+}
+
+// trail has the lowest and the highest offset from which resets in a row have moved a group, and their last target.
+type trail struct {
+	Low  int64 `json:"low"`
+	High int64 `json:"high"`
+	New  int64 `json:"new"`
+}
+
+// trail returns false if the note knows of no reset of the queue.
+func (n resetNote) trail(queueID int32) (trail, bool) {
+	t, hasEarlier := n.Earlier[queueID]
+	m, isMoved := n.Queues[queueID]
+	if !isMoved {
+		return t, hasEarlier
+	}
+	if n.Undone {
+		m.Old, m.New = m.New, m.Old
+	}
+	if !hasEarlier {
+		return trail{m.Old, m.Old, m.New}, true
+	}
+	return trail{min(t.Low, m.Old), max(t.High, m.Old), m.New}, true
 }
 
 // queueMove is the part of a reset in one queue.
@@ -134,7 +159,14 @@ func (s *Service) noteReset(e *account.Entry, r *ResetRequest, targets map[int32
 		}
 		moves[id] = m
 	}
-	note := s.resetNote(r.Group, r.Topic).after(r, moves, s.Clock.NowMs())
+	last := s.resetNote(r.Group, r.Topic)
+	note := last.after(r, moves, s.Clock.NowMs())
+	note.Earlier = map[int32]trail{}
+	for _, id := range slices.AppendSeq(slices.Collect(maps.Keys(last.Queues)), maps.Keys(last.Earlier)) {
+		if t, _ := last.trail(id); t.New == s.resumeAt(Key{Group: r.Group, Topic: r.Topic, QueueID: id}) {
+			note.Earlier[id] = t
+		}
+	}
 	e.Add(note.put(r.Group, r.Topic))
 	return note.Series
 }

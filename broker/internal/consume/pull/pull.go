@@ -137,10 +137,9 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 		}
 	}
 	if req.Commit && req.CommitOffset >= 0 && !moved { // After a slow read, this could overwrite a newer commit.
-		if err := s.Offsets.Admit(r.owner, r.key); err != nil {
+		if err := s.Offsets.CommitWithPull(r.owner, r.key, req.CommitOffset, r.offset); err != nil {
 			return nil, err
 		}
-		s.Offsets.CommitAsync(r.key, req.CommitOffset)
 	}
 	if moved {
 		buf.plan.Reset(target, r.queue)
