@@ -12,7 +12,7 @@ import (
 // If restarts is set, the master is killed in between, so the deletion is undone by another process.
 func undoneDeletion(restarts bool) mistake {
 	return mistake{single: true, script: func(s *sim) {
-		s.allowExpiry()
+		s.changeHours()
 		for _, command := range []string{"deleteSubGroup -r true -g " + idleGroup, "deleteTopic -t " + backlog} {
 			_, err := s.operator.mqadmin("%s -c %s", command, clusterName)
 			s.event("%s: %v", command, err)

@@ -27,7 +27,7 @@ const (
 func foreignBroker() mistake {
 	// A broker adopts no deletion of a topic while it holds a newer message with a delay level.
 	return mistake{omits: []string{"delay-level", "retried"}, script: func(s *sim) {
-		s.allowExpiry()
+		s.changeHours()
 		other := s.newOtherCluster(topology{replicas: 1, brokerName: "test"})
 		stray := other.brokers[0]
 		stray.host = host(31)
@@ -53,7 +53,7 @@ func foreignBroker() mistake {
 // store again. A consumer keeps asking it meanwhile.
 func foreignStore(r role) mistake {
 	return mistake{script: func(s *sim) {
-		s.allowExpiry()
+		s.changeHours()
 		other := s.newOtherCluster(s.topology)
 		s.runOtherCluster(other, func() {
 			other.route.Store(&other.master().addr)

@@ -100,7 +100,7 @@ func (s *sim) countOutlived() (n int) {
 // A replica restarts before it is taken back.
 func shortRetention(r role) mistake {
 	return mistake{single: r == asMaster, script: func(s *sim) {
-		s.allowExpiry()
+		s.changeHours()
 		s.slip(workload.Slips("short-retention")[0], func() {
 			time.Sleep(spreadTime)
 			s.restartWith(s.replicaIn(r), func() {})

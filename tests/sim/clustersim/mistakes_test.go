@@ -24,7 +24,8 @@ const (
 	idleOffset = 2
 
 	usualHours = "72"
-	everyHour  = "0;1;2;3;4;5;6;7;8;9;10;11;12;13;14;15;16;17;18;19;20;21;22;23"
+	mostHours  = "0;1;2;3;4;5;6;7;8;9;10;11;12;13;14;15;16;17;18;19;20;21;22"
+	everyHour  = mostHours + ";23"
 	// spreadTime is long enough for a change to reach every replica, and for retention to act on it.
 	spreadTime = 4 * time.Second
 	// mistakeShare is the number of seeds of a search for each one that has a mistake.
@@ -234,9 +235,9 @@ func (s *sim) command(b *server, key, value string) {
 	s.require(err == nil, "%s is set: %v", key, err)
 }
 
-// allowExpiry lets retention delete by age at any hour. Every mistake calls it before it goes wrong.
-func (s *sim) allowExpiry() {
-	s.command(s.master(), "deleteWhen", everyHour)
+// changeHours makes a harmless change that no mistake may take back. Every mistake calls it before it goes wrong.
+func (s *sim) changeHours() {
+	s.command(s.master(), "deleteWhen", mostHours)
 	time.Sleep(time.Second)
 }
 
@@ -254,7 +255,7 @@ func (s *sim) checkUnharmed(b *server) {
 		"%s does not serve the first message of the backlog: %v", b, pullErr)
 	s.expectLocked(keepsOffsets, offsetErr == nil && offset == idleOffset,
 		"%s has the offset %d in place of %d: %v", b, offset, idleOffset, offsetErr)
-	s.expectLocked(keepsSettings, keys["fileReservedTime"] == usualHours && keys["deleteWhen"] == everyHour,
+	s.expectLocked(keepsSettings, keys["fileReservedTime"] == usualHours && keys["deleteWhen"] == mostHours,
 		"%s has fileReservedTime %q and deleteWhen %q: %v", b, keys["fileReservedTime"], keys["deleteWhen"], keysErr)
 }
 

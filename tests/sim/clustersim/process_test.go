@@ -100,6 +100,10 @@ func (s *sim) brokerConf(p *process) *conf.Broker {
 		file = confFile(p.root)
 		s.locked(func() {
 			saved, _ := p.disk.mem.ReadFile(file) // It is missing on a new disk.
+			if saved == nil && s.kinds != nil {
+				// A command would add these hours only after a grace, which would hide what a mistake deletes.
+				saved = []byte("deleteWhen=" + everyHour + "\n")
+			}
 			p.disk.put(file, saved)
 			must(os.WriteFile(file, saved, 0o600))
 		})

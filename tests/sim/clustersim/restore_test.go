@@ -62,7 +62,7 @@ func (s *sim) raiseRetentionElsewhere(b *server, r role) {
 	s.makeMaster(other)
 	s.command(other, "fileReservedTime", usualHours)
 	time.Sleep(time.Second)
-	s.allowExpiry()
+	s.changeHours()
 	if r == asMaster {
 		s.makeMaster(b)
 	}

@@ -54,7 +54,7 @@ func (c wrongClock) mistake() mistake {
 func (c wrongClock) misleads() bool { return c.restarts || c.lasts > briefStep }
 
 func (c wrongClock) script(s *sim) {
-	s.allowExpiry()
+	s.changeHours()
 	b := s.replicaIn(c.role)
 	s.stepClock(b, c.step.Milliseconds(), c.lasts)
 	if c.restarts {
