@@ -70,6 +70,7 @@ func goOnAlone(t *testing.T, promise string) {
 		east.awaitGuarantee("survives the loss of a zone", true)
 		east.client.ok(code.UpdateBrokerConfig, nil, "masterZone=west")
 		west.awaitGuarantee("survives the loss of a zone", true)
+		west.wantStatus("settingsOfFile", "")
 
 		for range 2 { // The second loss finds the promise in force again.
 			east.stop()

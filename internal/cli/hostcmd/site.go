@@ -104,16 +104,8 @@ func (t *tool) switchSite(ctx context.Context, operands []string) error {
 	if err := t.set(ctx, v.Groups, "masterZone", name); err != nil {
 		return err
 	}
-	if v, err = t.awaitMasters(ctx, name, true); err != nil {
+	if _, err := t.awaitMasters(ctx, name, true); err != nil {
 		return fmt.Errorf("%s is now preferred, but %w", name, err)
-	}
-	// Only a replica that gets the command writes it into its file, and each switch meets another master.
-	for _, g := range v.zonedGroups() {
-		for _, r := range g.Replicas {
-			if r.OverriddenKeys != "" {
-				_, _ = t.client.UpdateBrokerConfig(ctx, r.Addr, "masterZone", name) // The group's value applies anyway.
-			}
-		}
 	}
 	t.printf("The master is in %s, and stays there until the next switch.", name)
 	return nil

@@ -60,6 +60,7 @@ func (s *Service) reportLocked(refused values) {
 	}
 	file := s.local.File.only(s.explicit.has).with(s.local.Written).without(waiting.has)
 	overridden := file.only(wanted.has).differingFrom(wanted).without(isProtection).without(isTemporary)
+	delete(overridden, "masterZone") // A site switch changes it, also while the hosts of a site are down.
 	for _, key := range overridden.keys() {
 		next.File = append(next.File,
 			fmt.Sprintf("%s is %.80q in the broker group and %.80q in the file", key, wanted[key], file[key]))
