@@ -177,7 +177,10 @@ func TestResetOffset(t *testing.T) {
 		{header.ResetOffsetRequest{Timestamp: b.clk.NowMs() + 1e6}, map[body.MessageQueue]int64{mq(0): 3, mq(1): 0}},
 		{header.ResetOffsetRequest{QueueID: header.Some[int32](0), Offset: header.Some[int64](2)}, map[body.MessageQueue]int64{mq(0): 2}},
 		{header.ResetOffsetRequest{QueueID: header.Some[int32](0), Offset: header.Some[int64](-1), Timestamp: 0}, map[body.MessageQueue]int64{mq(0): 0}},
-		{header.ResetOffsetRequest{QueueID: header.Some[int32](0), Offset: header.Some[int64](4)}, map[body.MessageQueue]int64{mq(0): 3}},
+		{
+			header.ResetOffsetRequest{QueueID: header.Some[int32](0), Offset: header.Some[int64](4)},
+			map[body.MessageQueue]int64{mq(0): 3},
+		},
 	} {
 		if diff := cmp.Diff(c.want, reset(c.h)); diff != "" {
 			t.Errorf("%+v: %s", c.h, diff)
