@@ -22,6 +22,7 @@ from tests.lib.recommended import PASSWORD, USER, client_env
 
 EAST, WEST = "east", "west"
 ROUND_TRIP_MS = 30
+WEST_BRIDGE_MAC = "02:00:00:00:00:03"
 KEYS: Fields = {
     "dataDir": "data", "console.listen": "off", "mappedFileSizeCommitLog": 64 << 20, "maxHashSlotNum": 1000,
     "maxIndexNum": 100_000, **ANY_DISK,
@@ -65,7 +66,7 @@ class Sites(contextlib.ExitStack):
         super().__init__()
         directory.mkdir(parents=True)
         self.directory, self.folder, self._began = directory, directory / "cluster", time.monotonic()
-        _ip("link add name br1 address 02:00:00:00:00:03 type bridge", "addr add 10.77.0.254/32 dev br1",
+        _ip(f"link add name br1 address {WEST_BRIDGE_MAC} type bridge", "addr add 10.77.0.254/32 dev br1",
             "link set br1 up")
         self.callback(_ip, "link del br1")
         self.enter_context(Link(directory, round_trip_ms))
@@ -82,6 +83,8 @@ class Sites(contextlib.ExitStack):
         if site == WEST:
             network.plug("br1")
             _ip(f"route add {network.ip} dev br1 src 10.77.0.254")
+            # A socket that is left from an earlier case can announce that address on br0, beyond the link.
+            output(*network.prefix, "ip", "neigh", "replace", "10.77.0.254", "lladdr", WEST_BRIDGE_MAC, "dev", "eth0")
         return self.enter_context(SiteHost(self.folder, network, site))
 
     def of(self, site: str) -> list[SiteHost]:
