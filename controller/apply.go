@@ -13,6 +13,9 @@ import (
 // ready does what raft asks for, in the order that its documentation demands.
 func (n *node) ready() error {
 	rd := n.rn.Ready()
+	if n.leading && rd.SoftState != nil { // Brokers must turn to the successor, even if the following write hangs.
+		n.status.Store(n.status.Load().withoutLeader())
+	}
 	// A new commit index is saved too: a restarted node derives its membership from it.
 	hardStateChanged := !raft.IsEmptyHardState(rd.HardState)
 	if hardStateChanged || rd.MustSync || !raft.IsEmptySnap(rd.Snapshot) {
@@ -139,12 +142,13 @@ func (n *node) publish() {
 		s.Leader = n.member(basic.Lead)
 	}
 	old := n.status.Swap(s)
-	if old.Leader != s.Leader {
+	if old.Leader != s.Leader || n.leading != s.Leading {
 		n.Log.Info("controller leader changed", zap.String("leader", s.Leader.ID), zap.Uint64("term", s.Term), zap.Bool("self", s.Leading))
 	}
 	if n.leading == s.Leading {
 		return
 	}
+	n.ledAt = n.now
 	if n.leading = s.Leading; !n.leading {
 		n.failAll(errNotLeader)
 	}

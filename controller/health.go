@@ -18,6 +18,10 @@ import (
 const (
 	// stallLimit is how long the node's loop may stand still. The others have begun an election by then.
 	stallLimit = 2 * electionTicks * raftTick
+	// probeTime is how long a trial write may take.
+	probeTime = 100 * time.Millisecond
+	// tenureTicks is how long a new leader stays despite a late write, because all disks may be slow.
+	tenureTicks = 4 * electionTicks
 	// diskInterval is the time between two looks at the disk.
 	diskInterval = 2 * time.Second
 
@@ -41,15 +45,43 @@ func (n *node) current() *Status {
 	if stall <= stallLimit {
 		return status
 	}
-	stalled := *status
-	stalled.Role = raft.StateFollower
-	stalled.Leader = Member{}
-	stalled.Leading = false
+	stalled := status.withoutLeader()
 	stalled.trouble = fmt.Sprintf("it has stood still for %v", stall.Round(time.Second))
 	if n.Store.writing.Load() > 0 {
 		stalled.trouble = fmt.Sprintf("its disk hangs: a write has taken %v", stall.Round(time.Second))
 	}
-	return &stalled
+	return stalled
+}
+
+// withoutLeader returns a copy that describes a follower which knows no leader.
+func (s *Status) withoutLeader() *Status {
+	follower := *s
+	follower.Role = raft.StateFollower
+	follower.Leader = Member{}
+	follower.Leading = false
+	return &follower
+}
+
+// abdicateIfDiskHangs tries a write, and hands the leadership over if that is late. A leader would otherwise meet
+// its hung disk with its next entry, and keep the quorum waiting for an election timeout. It blocks.
+func (s *Server) abdicateIfDiskHangs() {
+	written := make(chan struct{})
+	s.work.Go("disk probe", func(context.Context) error {
+		defer close(written)
+		_ = s.fs.WriteFileAtomic(s.node.Store.path(memberFile), nil) // A failure is no hang.
+		return nil
+	})
+	late := s.clock.NewTimer(probeTime)
+	defer late.Stop()
+	select {
+	case <-written:
+	case <-late.C:
+		s.node.post(func() {
+			if s.node.now-s.node.ledAt >= tenureTicks && s.node.abdicate() {
+				s.log.Warn("the disk of the controllers' leader is slow or hangs; transferring the leadership")
+			}
+		})
+	}
 }
 
 func (s *Server) health(status *Status) adminext.ControllerHealth {

@@ -427,6 +427,7 @@ func (s *Server) relieve(now time.Time) {
 			}
 		}
 	})
+	checkOwnDisk := sync.OnceFunc(s.abdicateIfDiskHangs) // A sick master may share it.
 	for i, e := range due {
 		s.work.Go("relief", func(context.Context) error {
 			s.log.Warn("the master is unhealthy; switching to another replica", zap.String("broker", e.Name),
@@ -434,6 +435,7 @@ func (s *Server) relieve(now time.Time) {
 			if s.canHandOver(groups[i], e.Broker) {
 				_ = s.handOver(groups[i], e.Broker, sickHandOverTime)
 			}
+			checkOwnDisk()
 			s.node.propose(e, func(Result, error) {
 				s.mu.Lock()
 				delete(s.relief, e.Name)

@@ -1,0 +1,56 @@
+package controller
+
+import (
+	"testing"
+	"time"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
+)
+
+// The check comes before an election timeout, so a leader that is gone by then has handed over.
+func TestALeaderWhoseDiskHangsHandsOverBeforeItRelievesAMaster(t *testing.T) {
+	for name, c := range map[string]struct{ isNew, hangs, stays bool }{
+		"a hung disk":    {false, true, false},
+		"a healthy disk": {false, false, true},
+		"a new leader":   {true, true, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				all := quorum(t, 3, withoutNotices)
+				lead := leaderOf(t, all)
+				time.Sleep(10 * time.Second) // The first entries of the quorum are written.
+				if c.isNew {
+					lead.node.post(func() { lead.node.ledAt = lead.node.now })
+				}
+				if c.hangs {
+					end := make(chan struct{})
+					defer close(end)
+					lead.hang.Store(&end)
+				}
+				lead.meetSickMaster()
+				time.Sleep(2 * probeTime)
+				for _, f := range all {
+					id, named := f.node.Self.ID, f.Status().Leader.ID
+					check.Equal(t, id+" names the first leader", named == lead.node.Self.ID, c.stays)
+					check.Equal(t, id+" knows a leader", named != "", c.stays || f != lead)
+				}
+			})
+		})
+	}
+}
+
+// meetSickMaster shows a group with a sick master to this controller alone, and returns when its relief has begun.
+func (f *fixture) meetSickMaster() {
+	state := three(f.t)
+	f.node.mu.Lock()
+	f.node.state.groups = state.groups
+	f.node.mu.Unlock()
+	check.Eventually(f.t, "the relief begins", func() bool {
+		for id := int64(1); id <= 3; id++ {
+			f.observe(&Heartbeat{Broker: Broker{testGroup, id}, Vitals: &Vitals{Epoch: 1, Sick: id == 1}, Link: id})
+		}
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		return len(f.relieved) > 0
+	})
+}
