@@ -275,6 +275,9 @@ def stall(run: Run) -> None:
                 run.disks[host()].limit(stall=2)
                 time.sleep(5)
             run.limit(cloud_disk.UNLIMITED)
+        run.heal()
+        if leader() is not run.master():  # The slower case is that both lose their disk.
+            run.hand_over(leader())
         with run.phase("a dead disk at the master", rate=50, elects=True):
             time.sleep(1)
             old = run.master()

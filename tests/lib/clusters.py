@@ -221,9 +221,9 @@ class Cluster(contextlib.ExitStack):
     def stop_master(self) -> Server:
         return self._replace_master(lambda old: old.send_signal(signal.SIGSTOP))
 
-    def hand_over(self) -> Server:
+    def hand_over(self, to: Server | None = None) -> Server:
         def elect(old: Server) -> None:
-            other = next(broker for broker in self.in_sync() if broker is not old)
+            other = to or next(broker for broker in self.in_sync() if broker is not old)
             wait("a leader", self.leader).must(frames.ELECT_MASTER, clusterName=CLUSTER_NAME, brokerName=BROKER_NAME,
                                                brokerId=self.id_of(other), designateElect="true", invokeTime=0)
 
