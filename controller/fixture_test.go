@@ -37,6 +37,7 @@ type fixture struct {
 	g      *lifecycle.Group
 	client *remoting.Client
 	addr   string
+	mem    *vfs.Mem
 	// hang makes each access to the disk wait until the channel is closed.
 	hang *atomic.Pointer[chan struct{}]
 }
@@ -70,12 +71,13 @@ func start(t *testing.T, cfg *conf.Controller) *fixture {
 		}
 		return nil
 	}
-	disk := vfs.Faulty(vfs.NewMem(clock.Real{}), func(op vfs.Op, _ string, _, _ int64) error { return wait(op) })
+	mem := vfs.NewMem(clock.Real{})
+	disk := vfs.Faulty(mem, func(op vfs.Op, _ string, _, _ int64) error { return wait(op) })
 	s, err := New(cfg, Options{Log: zap.NewNop(), Clock: clock.Real{}, FS: disk, Net: networkOf(t)})
 	check.NoError(t, err)
 	s.store.file.Fault = wait
 	f := &fixture{Server: s, t: t, client: plainText(t).NewClient(nil), addr: s.Addr().String(),
-		g: lifecycle.New(context.Background()), hang: hang}
+		g: lifecycle.New(context.Background()), mem: mem, hang: hang}
 	f.g.Go("controller", s.Run)
 	t.Cleanup(func() {
 		f.client.Close()

@@ -78,6 +78,7 @@ func (s *Server) abdicateIfDiskHangs() {
 	case <-late.C:
 		s.node.post(func() {
 			if s.node.now-s.node.ledAt >= tenureTicks && s.node.abdicate() {
+				s.node.ledAt = s.node.now // If the transfer fails, the next relief must not wait for another.
 				s.log.Warn("the disk of the controllers' leader is slow or hangs; transferring the leadership")
 			}
 		})

@@ -1,6 +1,8 @@
 package controller
 
 import (
+	"cmp"
+	"slices"
 	"testing"
 	"time"
 
@@ -37,6 +39,24 @@ func TestALeaderWhoseDiskHangsHandsOverBeforeItRelievesAMaster(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAReliefGoesOnWhenTheTransferFails(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		all := quorum(t, 3, withoutNotices)
+		lead := leaderOf(t, all)
+		time.Sleep(10 * time.Second)
+		others := slices.DeleteFunc(slices.Clone(all), func(f *fixture) bool { return f == lead })
+		successor := slices.MinFunc(others, func(a, b *fixture) int { return cmp.Compare(a.node.id, b.node.id) })
+		end := make(chan struct{})
+		defer close(end)
+		successor.hang.Store(&end)
+		lead.node.post(func() { lead.store.file.Fault = nil }) // Only its trial write is late.
+		lead.hang.Store(&end)
+		lead.meetSickMaster()
+		time.Sleep(electionTicks*raftTick + 4*probeTime)
+		check.Equal(t, "the epoch after the relief", lead.groupOf(testGroup).MasterEpoch, 2)
+	})
 }
 
 // meetSickMaster shows a group with a sick master to this controller alone, and returns when its relief has begun.

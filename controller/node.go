@@ -127,7 +127,7 @@ type node struct {
 	settled  []read // whose index is known, and not yet applied
 	applied  uint64
 	leading  bool
-	ledAt    int   // It is now at the last change of leading.
+	ledAt    int   // It is now at the last change of leading, or at the last transfer for a hung disk.
 	fresh    int   // entries since the last snapshot
 	joining  bool  // a Join is on its way
 	replayed bool  // what the disk held is applied

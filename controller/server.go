@@ -416,13 +416,16 @@ func (s *Server) elect(now time.Time) {
 func (s *Server) relieve(now time.Time) {
 	var due []*Elect
 	var groups []*Group
+	var takeBack []func()
 	s.node.view(func(st *State) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		for _, e := range relief(st, s.table, now, s.failed) {
 			if rest := s.relieved[e.Name]; !s.electing[e.Name] && !s.relief[e.Name] && rest.over(e.MasterEpoch, now) {
 				s.relief[e.Name], s.relieved[e.Name] = true, rest.next(e.MasterEpoch, now)
-				s.failed[e.Name] = s.failed[e.Name].next(st.Group(e.Name), s.table, now)
+				failed := s.failed[e.Name]
+				s.failed[e.Name] = failed.next(st.Group(e.Name), s.table, now)
+				takeBack = append(takeBack, func() { s.relieved[e.Name], s.failed[e.Name] = rest, failed })
 				due, groups = append(due, e), append(groups, st.Group(e.Name))
 			}
 		}
@@ -432,12 +435,15 @@ func (s *Server) relieve(now time.Time) {
 		s.work.Go("relief", func(context.Context) error {
 			s.log.Warn("the master is unhealthy; switching to another replica", zap.String("broker", e.Name),
 				zap.Int64("master", groups[i].Master), zap.Int64("to", e.Broker))
+			checkOwnDisk()
 			if s.canHandOver(groups[i], e.Broker) {
 				_ = s.handOver(groups[i], e.Broker, sickHandOverTime)
 			}
-			checkOwnDisk()
-			s.node.propose(e, func(Result, error) {
+			s.node.propose(e, func(_ Result, err error) {
 				s.mu.Lock()
+				if errors.Is(err, errNotLeader) { // Raft also says so during a transfer, which may fail.
+					takeBack[i]()
+				}
 				delete(s.relief, e.Name)
 				s.mu.Unlock()
 			})
