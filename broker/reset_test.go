@@ -96,6 +96,18 @@ func TestResetIgnoresACommitFromBeforeAnEarlierReset(t *testing.T) {
 	}
 }
 
+func TestResetOfAnotherQueueDoesNotProlongTheGuardOfAReplay(t *testing.T) {
+	withMemberAt(t, 4, func(b popBroker, p *peer) {
+		b.client.resetQueue(0, 0)
+		h := pullRequest("G", "T", 0, 0)
+		h.MaxMsgNums = 1
+		p.ok(code.PullMessage, h, nil)
+		time.Sleep(11 * time.Minute)
+		b.client.resetQueue(1, 0)
+		b.equal("what it has read from another replica", b.member("c", "T", "*").commits(4), int64(4))
+	})
+}
+
 func TestResetReachesAConsumerThatIsStuckBeforeItsTarget(t *testing.T) {
 	withMemberAt(t, 3, func(b popBroker, p *peer) {
 		b.client.resetQueue(0, 4)

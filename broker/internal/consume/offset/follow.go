@@ -200,10 +200,12 @@ func (s *Service) isStale(k Key, offset int64) bool {
 	s.mu.Lock()
 	isMaster := s.term != nil
 	s.mu.Unlock()
-	n := s.resetNote(k.Group, k.Topic)
-	t, moved := n.trail(k.QueueID)
+	if !isMaster {
+		return false
+	}
+	t, moved := s.resetNote(k.Group, k.Topic).trail(k.QueueID)
 	undoesSkip := isBehind && t.Low <= offset
-	undoesReplay := isAhead && t.High > t.New && s.Clock.NowMs()-n.TimeMs < replayGuard.Milliseconds()
+	undoesReplay := isAhead && t.High > t.New && s.Clock.NowMs()-t.TimeMs < replayGuard.Milliseconds()
 	undoes := undoesSkip || undoesReplay
-	return isMaster && moved && stored == t.New && undoes && s.Members.MayHaveMembers(k.Group)
+	return moved && stored == t.New && undoes && s.Members.MayHaveMembers(k.Group)
 }

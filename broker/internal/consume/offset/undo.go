@@ -37,6 +37,8 @@ type trail struct {
 	Low  int64 `json:"low"`
 	High int64 `json:"high"`
 	New  int64 `json:"new"`
+	// TimeMs is the time of the last of them.
+	TimeMs int64 `json:"timeMs"`
 }
 
 // trail returns false if the note knows of no reset of the queue.
@@ -50,9 +52,9 @@ func (n resetNote) trail(queueID int32) (trail, bool) {
 		m.Old, m.New = m.New, m.Old
 	}
 	if !hasEarlier {
-		return trail{m.Old, m.Old, m.New}, true
+		return trail{m.Old, m.Old, m.New, n.TimeMs}, true
 	}
-	return trail{min(t.Low, m.Old), max(t.High, m.Old), m.New}, true
+	return trail{min(t.Low, m.Old), max(t.High, m.Old), m.New, n.TimeMs}, true
 }
 
 // queueMove is the part of a reset in one queue.
