@@ -134,10 +134,10 @@ class Recommended(Cluster):
     def stop_master(self) -> Server:
         return self._replace_master(lambda old: self.hosts[old.ip].signal_all(signal.SIGSTOP))
 
-    def hand_over(self) -> Server:
-        """Elects the replica with the fewest clients."""
+    def hand_over(self, to: Server | None = None) -> Server:
+        """Elects by default the replica with the fewest clients."""
         def elect(old: Server) -> None:
-            other = min((broker for broker in self.in_sync() if broker is not old), key=self._clients_at)
+            other = to or min((broker for broker in self.in_sync() if broker is not old), key=self._clients_at)
             self.balancer.avoid(other.ip)
             self.castor("admin", "electMaster", "-a", wait("a leader", self.leader).address, "-c", CLUSTER_NAME,
                         "-bn", BROKER_NAME, "-b", self.id_of(other))
