@@ -10,7 +10,6 @@ import (
 	"net"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -37,9 +36,6 @@ type fixture struct {
 	g      *lifecycle.Group
 	client *remoting.Client
 	addr   string
-	mem    *vfs.Mem
-	// hang makes each access to the disk wait until the channel is closed.
-	hang *atomic.Pointer[chan struct{}]
 }
 
 func freeAddrs(t *testing.T, n int) []string {
@@ -64,20 +60,10 @@ func testConf(t *testing.T, addrs []string, i int) *conf.Controller {
 
 func start(t *testing.T, cfg *conf.Controller) *fixture {
 	t.Helper()
-	hang := new(atomic.Pointer[chan struct{}])
-	wait := func(vfs.Op) error {
-		if end := hang.Load(); end != nil {
-			<-*end
-		}
-		return nil
-	}
-	mem := vfs.NewMem(clock.Real{})
-	disk := vfs.Faulty(mem, func(op vfs.Op, _ string, _, _ int64) error { return wait(op) })
-	s, err := New(cfg, Options{Log: zap.NewNop(), Clock: clock.Real{}, FS: disk, Net: networkOf(t)})
+	s, err := New(cfg, Options{Log: zap.NewNop(), Clock: clock.Real{}, FS: vfs.NewMem(clock.Real{}), Net: networkOf(t)})
 	check.NoError(t, err)
-	s.store.file.Fault = wait
 	f := &fixture{Server: s, t: t, client: plainText(t).NewClient(nil), addr: s.Addr().String(),
-		g: lifecycle.New(context.Background()), mem: mem, hang: hang}
+		g: lifecycle.New(context.Background())}
 	f.g.Go("controller", s.Run)
 	t.Cleanup(func() {
 		f.client.Close()

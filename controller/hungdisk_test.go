@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
@@ -25,9 +26,8 @@ func TestALeaderWhoseDiskHangsHandsOverBeforeItRelievesAMaster(t *testing.T) {
 					lead.node.post(func() { lead.node.ledAt = lead.node.now })
 				}
 				if c.hangs {
-					end := make(chan struct{})
-					defer close(end)
-					lead.hang.Store(&end)
+					lead.hangFiles()
+					lead.hangLog()
 				}
 				lead.meetSickMaster()
 				time.Sleep(2 * probeTime)
@@ -48,15 +48,21 @@ func TestAReliefGoesOnWhenTheTransferFails(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		others := slices.DeleteFunc(slices.Clone(all), func(f *fixture) bool { return f == lead })
 		successor := slices.MinFunc(others, func(a, b *fixture) int { return cmp.Compare(a.node.id, b.node.id) })
-		end := make(chan struct{})
-		defer close(end)
-		successor.hang.Store(&end)
-		lead.node.post(func() { lead.store.file.Fault = nil }) // Only its trial write is late.
-		lead.hang.Store(&end)
+		successor.hangLog()
+		lead.hangFiles() // Only its trial write is late.
 		lead.meetSickMaster()
 		time.Sleep(electionTicks*raftTick + 4*probeTime)
 		check.Equal(t, "the epoch after the relief", lead.groupOf(testGroup).MasterEpoch, 2)
 	})
+}
+
+// hangFiles and hangLog make accesses wait until the test ends.
+func (f *fixture) hangFiles() {
+	f.fs.(*vfs.Mem).Inject(func(vfs.Op, string, int64, int64) error { <-f.t.Context().Done(); return nil })
+}
+
+func (f *fixture) hangLog() {
+	f.node.post(func() { f.store.file.Fault = func(vfs.Op) error { <-f.t.Context().Done(); return nil } })
 }
 
 // meetSickMaster shows a group with a sick master to this controller alone, and returns when its relief has begun.

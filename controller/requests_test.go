@@ -273,7 +273,7 @@ func TestSickMasterIsAskedToHandOver(t *testing.T) {
 
 func TestConfigurationThatCannotBeSavedIsNotApplied(t *testing.T) {
 	f := serveGroup(t, three(t), nil)
-	f.mem.Inject(func(vfs.Op, string, int64, int64) error { return context.Canceled })
+	f.fs.(*vfs.Mem).Inject(func(vfs.Op, string, int64, int64) error { return context.Canceled })
 	mentions(t, f.send(code.UpdateControllerConfig, "", "enableElectUncleanMaster=true").Err(), "was not made")
 	check.Equal(t, "applied", f.cfg.Load().EnableElectUncleanMaster, false)
 }

@@ -414,35 +414,41 @@ func (s *Server) elect(now time.Time) {
 
 // relieve has sick masters hand over to healthy replicas. One that cannot is deposed by the election that follows.
 func (s *Server) relieve(now time.Time) {
-	var due []*Elect
-	var groups []*Group
-	var takeBack []func()
+	type attempt struct {
+		*Elect
+		group *Group
+		// These are the group's records before the attempt.
+		rest   recess
+		failed failures
+	}
+	var due []attempt
 	s.node.view(func(st *State) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		for _, e := range relief(st, s.table, now, s.failed) {
 			if rest := s.relieved[e.Name]; !s.electing[e.Name] && !s.relief[e.Name] && rest.over(e.MasterEpoch, now) {
+				due = append(due, attempt{e, st.Group(e.Name), rest, s.failed[e.Name]})
 				s.relief[e.Name], s.relieved[e.Name] = true, rest.next(e.MasterEpoch, now)
-				failed := s.failed[e.Name]
-				s.failed[e.Name] = failed.next(st.Group(e.Name), s.table, now)
-				takeBack = append(takeBack, func() { s.relieved[e.Name], s.failed[e.Name] = rest, failed })
-				due, groups = append(due, e), append(groups, st.Group(e.Name))
+				s.failed[e.Name] = s.failed[e.Name].next(st.Group(e.Name), s.table, now)
 			}
 		}
 	})
+	if len(due) == 0 {
+		return
+	}
 	checkOwnDisk := sync.OnceFunc(s.abdicateIfDiskHangs) // A sick master may share it.
-	for i, e := range due {
+	for _, e := range due {
 		s.work.Go("relief", func(context.Context) error {
 			s.log.Warn("the master is unhealthy; switching to another replica", zap.String("broker", e.Name),
-				zap.Int64("master", groups[i].Master), zap.Int64("to", e.Broker))
+				zap.Int64("master", e.group.Master), zap.Int64("to", e.Broker))
 			checkOwnDisk()
-			if s.canHandOver(groups[i], e.Broker) {
-				_ = s.handOver(groups[i], e.Broker, sickHandOverTime)
+			if s.canHandOver(e.group, e.Broker) {
+				_ = s.handOver(e.group, e.Broker, sickHandOverTime)
 			}
-			s.node.propose(e, func(_ Result, err error) {
+			s.node.propose(e.Elect, func(_ Result, err error) {
 				s.mu.Lock()
 				if errors.Is(err, errNotLeader) { // Raft also says so during a transfer, which may fail.
-					takeBack[i]()
+					s.relieved[e.Name], s.failed[e.Name] = e.rest, e.failed
 				}
 				delete(s.relief, e.Name)
 				s.mu.Unlock()
