@@ -53,6 +53,9 @@ func TestAReliefGoesOnWhenTheTransferFails(t *testing.T) {
 		lead.meetSickMaster()
 		time.Sleep(electionTicks*raftTick + 4*probeTime)
 		check.Equal(t, "the epoch after the relief", lead.groupOf(testGroup).MasterEpoch, 2)
+		lead.mu.Lock()
+		defer lead.mu.Unlock()
+		check.Equal(t, "the recess after refused attempts", lead.relieved[testGroup].Duration, firstRecess)
 	})
 }
 
