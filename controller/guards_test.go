@@ -275,6 +275,11 @@ func TestTimeLimitsOfTheTable(t *testing.T) {
 			b.Step(&Tick{}, now)
 			return b.expiring
 		}},
+		"just sick": {300 * ms, func(b *bench, now time.Time) bool {
+			b.Step(&Heartbeat{Broker: broker(1), Vitals: &Vitals{Sick: true}, Link: "c"}, b.now)
+			b.Step(&Tick{}, now)
+			return !b.expiring
+		}},
 		"a recess": {500 * ms, func(b *bench, now time.Time) bool { return recess{}.next(5, b.now).over(6, now) }},
 		"calm": {3000*ms + 1, func(b *bench, now time.Time) bool {
 			return recess{}.next(5, b.now).next(6, now).Duration == firstRecess

@@ -98,7 +98,7 @@ type Liveness struct {
 
 	links    map[Link][]Broker // The brokers by their link, until it ends.
 	reported uint64            // The number of reports so far.
-	expiring bool              // At the last Tick, a broker had less than tickPeriod to live.
+	expiring bool              // At the last Tick, a broker had less than tickPeriod to live, or had just become sick.
 }
 
 // outlook is the time for which a controller is known to see more than this one.
@@ -280,6 +280,7 @@ func (*Tick) step(l *Liveness, now time.Time) Asked {
 	var out Asked
 	l.expiring = false
 	for b, v := range l.brokers {
+		l.expiring = l.expiring || !v.sick.IsZero() && now.Sub(v.sick) < reliefAfter
 		if lost == 0 && !v.lost && v.here(now.Add(tickPeriod)) {
 			continue
 		}

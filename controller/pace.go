@@ -17,7 +17,7 @@ const (
 	scanPause = 30 * time.Microsecond
 	// readPause is the pause per group between two ReadIndex rounds.
 	readPause = 20 * time.Microsecond
-	// expiryPeriod replaces tickPeriod while the heartbeats of a broker are about to time out.
+	// expiryPeriod replaces tickPeriod while a broker is about to time out, or to be relieved.
 	expiryPeriod = 50 * time.Millisecond
 )
 

@@ -34,7 +34,7 @@ func (s *sim) beforeIO(p *process, op vfs.Op, path string) error {
 			return syscall.EIO
 		}
 		for time.Now().Before(t.until) && !p.dead.Load() {
-			time.Sleep(50 * time.Millisecond)
+			time.Sleep(min(50*time.Millisecond, time.Until(t.until)))
 		}
 	}
 	if p.dead.Load() {

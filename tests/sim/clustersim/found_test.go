@@ -81,6 +81,23 @@ func (s *sim) hangFolderSyncs() {
 	time.Sleep(hang)
 }
 
+// stallMasters lets the syncs of the master hang, for a little less and a little more than the 0.8 s after
+// which it is sick and the 0.3 s after which it is relieved. The stalls begin at any point between two heartbeats.
+func (s *sim) stallMasters() {
+	const ms, wrongRelief = time.Millisecond, "the length of a stall does not decide whether the master stays"
+	for _, stall := range slices.Repeat([]time.Duration{1030 * ms, 1250 * ms}, 5) {
+		s.require(s.await(recoveryTime, s.allInSync), "all replicas are in sync")
+		time.Sleep(between(s.rng, 3*time.Second, 4*time.Second))
+		before := s.currentView()
+		before.master.trouble.Store(&diskTrouble{[]vfs.Op{vfs.OpSyncData}, true, time.Now().Add(stall)})
+		s.helpers.Go(func() { s.send(before.master) })
+		time.Sleep(stall + time.Second)
+		if after := s.currentView(); (after.epoch == before.epoch) != (stall < 1100*ms) {
+			s.fail(wrongRelief, "before a stall of %v the controllers say %v, and after it %v", stall, before, after)
+		}
+	}
+}
+
 // damageUnreadRecord damages the first record of a follower's log, which only the scrub reads again.
 func (s *sim) damageUnreadRecord() {
 	const inFirstBody = 100

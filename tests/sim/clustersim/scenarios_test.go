@@ -82,6 +82,9 @@ func scenarios() map[string]scenario {
 		"OperatorGivesUpADamagedTail":   {smallDisks(false, 80), (*sim).damageTailAndCrash},
 		"HungFolderStopsNoClock":        {lossless, (*sim).hangFolderSyncs},
 		"ScrubFindsUnreadDamage":        {lossless, (*sim).damageUnreadRecord},
+		"OnlyALongStallEndsAMaster": {
+			with(func(t *topology) { t.syncFlush, t.maxDelay = true, time.Millisecond }), (*sim).stallMasters,
+		},
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// The intervals between checks of a healthy and of a stalled disk.
+	// The intervals between checks of a healthy disk, and of one for which the log has waited that long.
 	diskCheckInterval  = 200 * time.Millisecond
 	stallCheckInterval = 50 * time.Millisecond
 	// staleRouteLifetime is how long clients may use an outdated route. They poll every 30 s.
@@ -43,17 +43,16 @@ func (c *Controlled) WatchDisk(ctx context.Context) error {
 		case now = <-tick.C:
 		}
 		if st.Stalled() != stalled {
-			if stalled = !stalled; stalled {
-				tick.Reset(stallCheckInterval)
-				exitAt = now.Add(briefStall)
-			} else {
-				tick.Reset(diskCheckInterval)
-			}
+			stalled, exitAt = !stalled, now.Add(briefStall)
+			c.member.Beat() // A relief depends on when the controllers learn that a stall has begun or ended.
 		}
 		r := c.Assigned()
 		inSync := slices.Contains(r.SyncStateSet, c.member.ID())
-		if write, sync := st.Log.Waits(); max(write, sync) < diskCheckInterval {
+		if max(st.Log.Waits()) < diskCheckInterval {
 			wasMaster = r.Master == c.member.ID()
+			tick.Reset(diskCheckInterval)
+		} else {
+			tick.Reset(stallCheckInterval)
 		}
 		onlyThisDiskHangs := func() bool {
 			return wasMaster && max(st.Log.Waits()) >= briefStall && c.overtakenBy(ctx, r.MasterAddr) && st.Stalled()
