@@ -200,7 +200,8 @@ def crawl(steps: int, step: Callable[[int], int], threads: int) -> float:
 
 
 def exporter(run: Run) -> None:
-    def collect(n: int) -> int:
+    def collect(turn: int, step: int) -> int:
+        n = (turn * run.topics // TURNS + step) % run.topics  # The broker has cached the topics of earlier turns.
         for code in frames.TOPIC_STATS, frames.GROUPS_OF_TOPIC, CONSUME_STATS:
             master.must(code, topic=f"t{n}", consumerGroup=f"g{n}")
         master.must(CONSUME_STATS, consumerGroup=f"g{n}")  # The dashboard names no topic.
@@ -211,9 +212,11 @@ def exporter(run: Run) -> None:
             pull_each_queue(master, n, run.committed(n), 1)  # The exporter learns the age of a lag in this way.
         return 1
 
-    with run.beside("the exporter"):
-        master = run.master()
-        run.figure("a pass over all topics and groups, s", run.topics / crawl(run.topics, collect, 4))
+    for turn in range(TURNS):
+        with run.beside("the exporter", TURNS):
+            master = run.master()
+            rate = crawl(run.topics, functools.partial(collect, turn), 4)
+            run.figure("a pass over all topics and groups, s", run.topics / rate)
 
 
 def replay(run: Run) -> None:
