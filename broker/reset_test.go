@@ -96,16 +96,40 @@ func TestResetIgnoresACommitFromBeforeAnEarlierReset(t *testing.T) {
 	}
 }
 
-func TestResetOfAnotherQueueDoesNotProlongTheGuardOfAReplay(t *testing.T) {
-	withMemberAt(t, 4, func(b popBroker, p *peer) {
-		b.client.resetQueue(0, 0)
+// Afterwards, a commit beyond the pulls is of messages that the consumer has read from another replica.
+func TestTheGuardOfAReplayLastsTenMinutesFromTheMoveOfItsQueue(t *testing.T) {
+	pullOne := func(p *peer) {
 		h := pullRequest("G", "T", 0, 0)
 		h.MaxMsgNums = 1
+		p.call(code.PullMessage, h, nil) // This one may be told of the reset.
 		p.ok(code.PullMessage, h, nil)
-		time.Sleep(11 * time.Minute)
-		b.client.resetQueue(1, 0)
-		b.equal("what it has read from another replica", b.member("c", "T", "*").commits(4), int64(4))
-	})
+	}
+	for name, replay := range map[string]func(b popBroker){
+		"a queue": func(b popBroker) { b.client.resetQueue(0, 0) },
+		"a topic": func(b popBroker) {
+			b.client.ok(code.InvokeBrokerToResetOffset, &header.ResetOffsetRequest{
+				Group: "G", Topic: "T", IsForce: true, QueueID: header.Some(int32(-1)), Timestamp: 1,
+			}, nil)
+		},
+		"an undone skip": func(b popBroker) {
+			b.client.resetQueue(0, 0)
+			b.client.resetQueue(0, 4)
+			time.Sleep(11 * time.Minute)
+			b.client.undo(false)
+		},
+	} {
+		for age, want := range map[time.Duration]int64{time.Minute: 0, 11 * time.Minute: 4} {
+			t.Run(fmt.Sprint(name, " after ", age), func(t *testing.T) {
+				withMemberAt(t, 4, func(b popBroker, _ *peer) {
+					replay(b)
+					pullOne(b.member("c", "T", "*"))
+					time.Sleep(age)
+					b.client.resetQueue(1, 0)
+					b.equal("the offset after a commit of 4", b.member("c", "T", "*").commits(4), want)
+				})
+			})
+		}
+	}
 }
 
 func TestResetReachesAConsumerThatIsStuckBeforeItsTarget(t *testing.T) {

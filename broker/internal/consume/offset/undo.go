@@ -52,9 +52,9 @@ func (n resetNote) trail(queueID int32) (trail, bool) {
 		m.Old, m.New = m.New, m.Old
 	}
 	if !hasEarlier {
-		return trail{m.Old, m.Old, m.New, n.TimeMs}, true
+		t = trail{Low: m.Old, High: m.Old}
 	}
-	return trail{min(t.Low, m.Old), max(t.High, m.Old), m.New, n.TimeMs}, true
+	return trail{min(t.Low, m.Old), max(t.High, m.Old), m.New, cmp.Or(m.TimeMs, n.TimeMs)}, true
 }
 
 // queueMove is the part of a reset in one queue.
@@ -62,6 +62,8 @@ type queueMove struct {
 	// Old is -1 if the group was new to the topic.
 	Old int64 `json:"old"`
 	New int64 `json:"new"`
+	// TimeMs is the time of the move, or of its undoing. It is 0 in the notes of earlier releases.
+	TimeMs int64 `json:"timeMs,omitempty"`
 	// Skips are those that a move backwards has taken out of the account.
 	Skips []account.Skip `json:"skips,omitempty"`
 }
@@ -148,10 +150,10 @@ func (s *Service) noteReset(e *account.Entry, r *ResetRequest, targets map[int32
 	if len(targets) == 0 || s.Meta.Group(r.Group) == nil || s.keepsResets(r.Group, r.Topic) != nil {
 		return ""
 	}
-	moves := map[int32]queueMove{}
+	moves, nowMs := map[int32]queueMove{}, s.Clock.NowMs()
 	for id, target := range targets {
 		k := Key{Group: r.Group, Topic: r.Topic, QueueID: id}
-		m := queueMove{Old: s.resumeAt(k), New: target}
+		m := queueMove{Old: s.resumeAt(k), New: target, TimeMs: nowMs}
 		if m.Old < 0 && s.FirstKept != nil && s.FirstKept(r.Topic) != nil { // It would have started at those.
 			m.Old = min(s.OwedFrom(k), target)
 		}
@@ -162,7 +164,7 @@ func (s *Service) noteReset(e *account.Entry, r *ResetRequest, targets map[int32
 		moves[id] = m
 	}
 	last := s.resetNote(r.Group, r.Topic)
-	note := last.after(r, moves, s.Clock.NowMs())
+	note := last.after(r, moves, nowMs)
 	note.Earlier = map[int32]trail{}
 	for _, id := range slices.AppendSeq(slices.Collect(maps.Keys(last.Queues)), maps.Keys(last.Earlier)) {
 		if t, _ := last.trail(id); t.New == s.resumeAt(Key{Group: r.Group, Topic: r.Topic, QueueID: id}) {
@@ -228,6 +230,10 @@ func (s *Service) UndoReset(u adminext.Undo) (adminext.LastReset, error) {
 		}
 	}
 	n.Undone = true
+	for id, m := range n.Queues {
+		m.TimeMs = s.Clock.NowMs()
+		n.Queues[id] = m
+	}
 	err = s.commitMoves(term, u.Topic, func(e *account.Entry) {
 		for _, q := range last.Queues {
 			k := Key{Group: u.Group, Topic: u.Topic, QueueID: q.QueueID}

@@ -1,0 +1,12 @@
+package offset
+
+import (
+	"testing"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
+)
+
+func TestAMoveOfAnEarlierReleaseHasTheTimeOfItsNote(t *testing.T) {
+	got, _ := resetNotes.Decode(`{"id":"a","timeMs":7,"queues":{"0":{"old":4,"new":1}}}`).trail(0)
+	check.Equal(t, "the trail", got, trail{Low: 4, High: 4, New: 1, TimeMs: 7})
+}
