@@ -2,6 +2,7 @@ package controller
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -29,7 +30,7 @@ func TestALeaderWhoseDiskHangsHandsOverBeforeItRelievesAMaster(t *testing.T) {
 					lead.hangFiles()
 					lead.hangLog()
 				}
-				lead.meetSickMaster()
+				lead.meetSickMaster(three(t))
 				time.Sleep(2 * probeTime)
 				for _, f := range all {
 					id, named := f.node.Self.ID, f.Status().Leader.ID
@@ -50,12 +51,32 @@ func TestAReliefGoesOnWhenTheTransferFails(t *testing.T) {
 		successor := slices.MinFunc(others, func(a, b *fixture) int { return cmp.Compare(a.node.id, b.node.id) })
 		successor.hangLog()
 		lead.hangFiles() // Only its trial write is late.
-		lead.meetSickMaster()
+		lead.mu.Lock()
+		lead.failed[testGroup] = failures{[]int64{3}, 0, time.Now()}
+		lead.mu.Unlock()
+		lead.meetSickMaster(three(t))
 		time.Sleep(electionTicks*raftTick + 4*probeTime)
 		check.Equal(t, "the epoch after the relief", lead.groupOf(testGroup).MasterEpoch, 2)
 		lead.mu.Lock()
 		defer lead.mu.Unlock()
 		check.Equal(t, "the recess after refused attempts", lead.relieved[testGroup].Duration, firstRecess)
+		check.Equal(t, "the masters that have failed in a row", fmt.Sprint(lead.failed[testGroup].masters), "[3 1]")
+	})
+}
+
+// A master refuses sends from the request on, so the trial write would lengthen their pause.
+func TestTheTrialWritePrecedesTheRequestToHandOver(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		master := check.Must(networkOf(t).Listen("127.0.0.1:0"))
+		state := three(t)
+		state.Group(testGroup).Replicas[1] = Replica{Addr: master.Addr().String(), Inherits: true}
+		f := alone(t, state, withoutNotices)
+		f.hangFiles()
+		f.meetSickMaster(state)
+		began := time.Now()
+		check.NoError(t, check.Must(master.Accept()).Close())
+		check.NoError(t, master.Close())
+		check.Equal(t, "the request has waited for the write", time.Since(began) > probeTime/2, true)
 	})
 }
 
@@ -69,8 +90,7 @@ func (f *fixture) hangLog() {
 }
 
 // meetSickMaster shows a group with a sick master to this controller alone, and returns when its relief has begun.
-func (f *fixture) meetSickMaster() {
-	state := three(f.t)
+func (f *fixture) meetSickMaster(state *State) {
 	f.node.mu.Lock()
 	f.node.state.groups = state.groups
 	f.node.mu.Unlock()
