@@ -201,7 +201,7 @@ def crawl(steps: int, step: Callable[[int], int], threads: int) -> float:
 
 def exporter(run: Run) -> None:
     def collect(turn: int, step: int) -> int:
-        n = (turn * run.topics // TURNS + step) % run.topics  # The broker has cached the topics of earlier turns.
+        n = (step * TURNS + turn) % run.topics  # The broker has cached the topics of earlier turns.
         for code in frames.TOPIC_STATS, frames.GROUPS_OF_TOPIC, CONSUME_STATS:
             master.must(code, topic=f"t{n}", consumerGroup=f"g{n}")
         master.must(CONSUME_STATS, consumerGroup=f"g{n}")  # The dashboard names no topic.
@@ -215,7 +215,7 @@ def exporter(run: Run) -> None:
     for turn in range(TURNS):
         with run.beside("the exporter", TURNS):
             master = run.master()
-            rate = crawl(run.topics, functools.partial(collect, turn), 4)
+            rate = crawl(max(run.topics // TURNS, 1), functools.partial(collect, turn), 4)
             run.figure("a pass over all topics and groups, s", run.topics / rate)
 
 
