@@ -150,7 +150,8 @@ func (s *Service) noteReset(e *account.Entry, r *ResetRequest, targets map[int32
 	if len(targets) == 0 || s.Meta.Group(r.Group) == nil || s.keepsResets(r.Group, r.Topic) != nil {
 		return ""
 	}
-	moves, nowMs := map[int32]queueMove{}, s.Clock.NowMs()
+	nowMs := s.Clock.NowMs()
+	moves := map[int32]queueMove{}
 	for id, target := range targets {
 		k := Key{Group: r.Group, Topic: r.Topic, QueueID: id}
 		m := queueMove{Old: s.resumeAt(k), New: target, TimeMs: nowMs}

@@ -43,7 +43,8 @@ func (c *Controlled) WatchDisk(ctx context.Context) error {
 		case now = <-tick.C:
 		}
 		if st.Stalled() != stalled {
-			stalled, exitAt = !stalled, now.Add(briefStall)
+			stalled = !stalled
+			exitAt = now.Add(briefStall)
 			c.member.Beat() // A relief depends on when the controllers learn that a stall has begun or ended.
 		}
 		r := c.Assigned()
