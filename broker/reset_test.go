@@ -98,12 +98,6 @@ func TestResetIgnoresACommitFromBeforeAnEarlierReset(t *testing.T) {
 
 // Afterwards, a commit beyond the pulls is of messages that the consumer has read from another replica.
 func TestTheGuardOfAReplayLastsTenMinutesFromTheMoveOfItsQueue(t *testing.T) {
-	pullOne := func(p *peer) {
-		h := pullRequest("G", "T", 0, 0)
-		h.MaxMsgNums = 1
-		p.call(code.PullMessage, h, nil) // This one may be told of the reset.
-		p.ok(code.PullMessage, h, nil)
-	}
 	for name, replay := range map[string]func(b popBroker){
 		"a queue": func(b popBroker) { b.client.resetQueue(0, 0) },
 		"a topic": func(b popBroker) {
@@ -122,7 +116,9 @@ func TestTheGuardOfAReplayLastsTenMinutesFromTheMoveOfItsQueue(t *testing.T) {
 			t.Run(fmt.Sprint(name, " after ", age), func(t *testing.T) {
 				withMemberAt(t, 4, func(b popBroker, _ *peer) {
 					replay(b)
-					pullOne(b.member("c", "T", "*"))
+					h := pullRequest("G", "T", 0, 0)
+					h.MaxMsgNums = 1
+					b.member("c", "T", "*").ok(code.PullMessage, h, nil)
 					time.Sleep(age)
 					b.client.resetQueue(1, 0)
 					b.equal("the offset after a commit of 4", b.member("c", "T", "*").commits(4), want)
