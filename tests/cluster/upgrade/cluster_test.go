@@ -23,15 +23,16 @@ import (
 )
 
 const (
-	firstRelease  = "95bb8e5"
-	secondRelease = "31f05da"
-	thirdRelease  = "8eafd67"
-	fourthRelease = "38b974a"
-	fifthRelease  = "3dbbdf5"
-	sixthRelease  = "4918938"
-	repository    = "../../.."
-	clusterName   = "DefaultCluster"
-	groupName     = "broker-a"
+	firstRelease   = "95bb8e5"
+	secondRelease  = "31f05da"
+	thirdRelease   = "8eafd67"
+	fourthRelease  = "38b974a"
+	fifthRelease   = "3dbbdf5"
+	sixthRelease   = "4918938"
+	seventhRelease = "528bec6"
+	repository     = "../../.."
+	clusterName    = "DefaultCluster"
+	groupName      = "broker-a"
 )
 
 func TestMain(m *testing.M) {

@@ -69,7 +69,9 @@ func TestRollingUpgradeFromFourthReleaseAndBack(t *testing.T) {
 // fromRecentReleases runs a change under keepsAllState for each release from the fifth on, and then
 // finishes the upgrade if there is a level to turn on.
 func fromRecentReleases(t *testing.T, change func(l *load, old, current string)) {
-	levels := map[string]format.Level{fifthRelease: format.Level5, sixthRelease: format.Level6}
+	levels := map[string]format.Level{
+		fifthRelease: format.Level5, sixthRelease: format.Level6, seventhRelease: format.Level7,
+	}
 	if _, ok := levels[latestRelease()]; !ok {
 		t.Fatalf("the latest release, %s, has no case", latestRelease())
 	}
