@@ -47,8 +47,7 @@ func (b *Broker) measureTables(ctx context.Context) error {
 	b.promiseMemory()
 	b.meta.Measure()
 	for range lifecycle.Ticks(ctx, b.clk, measureInterval, nil) {
-		open, discarded := b.derived.transactions.Len()
-		b.memory.transactions.Set(int64(open + discarded))
+		b.memory.transactions.Set(b.derived.transactions.Size())
 		b.memory.leases.Set(b.derived.pop.Size())
 		b.memory.lmqs.Set(b.derived.lmqs.Size())
 		b.meta.Measure()

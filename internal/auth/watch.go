@@ -1,28 +1,45 @@
 package auth
 
 import (
+	"cmp"
 	"strings"
 	"sync"
 
 	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/internal/base/limits"
 )
 
-// maxGrants bounds the memory of a Watch.
-const maxGrants = 1 << 14
+const (
+	// maxGrants bounds the grants of a Watch.
+	maxGrants = 1 << 14
+	// freeGrants is the number of grants that the cost of a connection includes.
+	freeGrants = 8
+	// grantBytes estimates the memory of a grant without its name.
+	grantBytes = 256
+)
 
 // Watches ends the connections that lose a permission on which a held poll or the membership of a
 // group rests. The zero value is ready for use.
 type Watches struct {
 	open sync.Map // The keys are of type *Watch.
+	// bytes holds the memory of the grants beyond the free ones, by their users.
+	bytes limits.Holdings
+	// maxBytes bounds it. If it is 0, a sixteenth of the server's memory does.
+	maxBytes int64
 }
 
 // Watch holds the lasting permissions of one connection or stream.
 type Watch struct {
+	all *Watches
 	end func()
 
 	mu       sync.Mutex
 	grants   map[grant]Caller
 	overflow bool // Some grants are not recorded, so every change ends the connection.
+	// charges holds this watch's part of Watches.bytes.
+	charges map[limits.Owner]int64
+	closed  bool // Invariant: a closed watch has no charges.
 }
 
 type grant struct {
@@ -34,13 +51,22 @@ type grant struct {
 
 // Open starts a watch. end closes the connection, and may be called more than once.
 func (ws *Watches) Open(end func()) *Watch {
-	w := &Watch{end: end, grants: map[grant]Caller{}}
+	w := &Watch{all: ws, end: end, grants: map[grant]Caller{}}
 	ws.open.Store(w, nil)
 	return w
 }
 
 // Close forgets a watch.
-func (ws *Watches) Close(w *Watch) { ws.open.Delete(w) }
+func (ws *Watches) Close(w *Watch) {
+	ws.open.Delete(w)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for owner, bytes := range w.charges {
+		ws.bytes.Add(owner, -bytes)
+	}
+	w.charges = nil
+	w.closed = true
+}
 
 // Recheck must be called after users or rules have changed.
 func (ws *Watches) Recheck(c *Checker) {
@@ -61,6 +87,8 @@ func (w *Watch) Add(c *Checker, caller *Caller, res Resource, actions Action) {
 	case known:
 	case len(w.grants) == maxGrants || len(res.Name) > maxNameLen:
 		w.overflow = true
+	case actions != 0 && !w.chargeLocked(caller.Owner(), res): // Allows needs those without actions.
+		w.overflow = true
 	default:
 		g.resource.Name = strings.Clone(res.Name)
 		w.grants[g] = *caller
@@ -69,6 +97,24 @@ func (w *Watch) Add(c *Checker, caller *Caller, res Resource, actions Action) {
 	if !known && !g.holds(c, *caller) { // A Recheck may have run since the request was authorized.
 		w.end()
 	}
+}
+
+// chargeLocked takes the memory for a new grant, and reports whether its owner had room for it.
+func (w *Watch) chargeLocked(owner limits.Owner, res Resource) bool {
+	if len(w.grants) < freeGrants {
+		return true
+	}
+	bytes := int64(grantBytes + len(res.Name))
+	total, own := w.all.bytes.Held(owner)
+	if w.closed || !limits.Fits(cmp.Or(w.all.maxBytes, limits.MemoryShare(16)), total, own, bytes) {
+		return false
+	}
+	if w.charges == nil {
+		w.charges = map[limits.Owner]int64{}
+	}
+	w.charges[owner] += bytes
+	w.all.bytes.Add(owner, bytes)
+	return true
 }
 
 // Allows reports whether a caller that was recorded without actions has a permission now.

@@ -82,3 +82,27 @@ func TestWatchThatCannotRecordAGrantEndsAtAnyChange(t *testing.T) {
 		check.Equal(t, "ended", ended, c.ends)
 	}
 }
+
+func TestWatchesOfOneUserShareABoundOnTheirMemory(t *testing.T) {
+	f := newFixture(t, both)
+	ws := &Watches{maxBytes: 100 * grantBytes}
+	overflows := func(user string, grants int) (*Watch, bool) {
+		w := ws.Open(func() {})
+		for i := range grants {
+			w.Add(f.Checker, f.caller(user), Topic(strconv.Itoa(i)), Sub)
+		}
+		return w, w.overflow
+	}
+	first, overflow := overflows("root", 80)
+	check.Equal(t, "the first overflows", overflow, false)
+	second, overflow := overflows("root", 80)
+	check.Equal(t, "the second overflows", overflow, true)
+	_, overflow = overflows("root", freeGrants)
+	check.Equal(t, "an ordinary one overflows", overflow, false)
+	_, overflow = overflows("app", 20)
+	check.Equal(t, "that of another user overflows", overflow, false)
+	ws.Close(first)
+	ws.Close(second)
+	_, overflow = overflows("root", 80)
+	check.Equal(t, "a later one overflows", overflow, false)
+}

@@ -80,6 +80,8 @@ type rowMap struct {
 	names *nameIndex
 	// listing is nil unless the table is listed more often than it changes. It is set before the first use.
 	listing *listing
+	// Invariant: excess is the sum of excessOf over the rows.
+	excess atomic.Int64
 }
 
 // maxListedChanges is the number of changes beyond which a listing is sorted anew.
@@ -164,6 +166,7 @@ func (t *rowMap) set(k key, v any) {
 	if s.rows == nil {
 		s.rows = make(map[key]any)
 	}
+	t.excess.Add(excessOf(k, v) - excessOf(k, s.rows[k]))
 	s.rows[k] = v
 	t.markLocked(i, &k)
 	s.Unlock()
@@ -181,7 +184,8 @@ func (t *rowMap) remove(k key) bool {
 	i := shardIndex(k.first)
 	s := &t.shards[i]
 	s.Lock()
-	_, ok := s.rows[k]
+	old, ok := s.rows[k]
+	t.excess.Add(-excessOf(k, old))
 	delete(s.rows, k)
 	t.markLocked(i, &k)
 	s.Unlock()
@@ -191,6 +195,7 @@ func (t *rowMap) remove(k key) bool {
 // take replaces all rows by those of a table that is not used any more.
 func (t *rowMap) take(o rows) {
 	from := o.(*rowMap)
+	t.excess.Store(from.excess.Load())
 	if t.names != nil {
 		t.names.mu.Lock()
 		defer t.names.mu.Unlock()

@@ -53,7 +53,7 @@ func (s *Service) deadLetterIfExhausted(
 	d.QueueID = 0
 	origin := props.text.Lookup(message.PropRetryTopic)
 	p.deadOf = group.GroupName
-	p.deadFrom = string(origin)
+	p.deadFrom = s.countedOrigin(string(origin))
 
 	text := rocketmq.DeadLetter.Props(nil, props.text)
 	text = message.AppendProp(text, message.PropDelay, "-1")

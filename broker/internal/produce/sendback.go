@@ -79,13 +79,22 @@ func (s *Service) SendBack(
 	if err != nil {
 		return err
 	}
-	origin := originalTopic(&v)
+	origin := s.countedOrigin(originalTopic(&v))
 	return s.appendCopy(term, &d, func(err error) {
 		if err == nil {
 			s.countSentBack(group.GroupName, origin, &d, dead)
 		}
 		done.Done(&struct{}{}, err)
 	})
+}
+
+// countedOrigin returns the topic under which a retry or a dead letter is counted. Its origin can be a
+// client's text, which must not become a label. One that names no topic counts as none.
+func (s *Service) countedOrigin(origin string) string {
+	if s.deps.Meta.Topic(origin) == nil {
+		return ""
+	}
+	return origin
 }
 
 func (s *Service) countSentBack(group, origin string, d *message.Draft, dead bool) {

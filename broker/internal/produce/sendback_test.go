@@ -256,3 +256,12 @@ func TestDirectRetryEndsInTheDeadLetterTopic(t *testing.T) {
 		prints(t, want+brokerapi.ErrWouldBlock.Error(), f.refuse(single("", to(topic, 0), attempt(99))))
 	}
 }
+
+func TestAnOriginThatNamesNoTopicIsNoLabel(t *testing.T) {
+	f := newFixture(t)
+	f.PutTopic("%RETRY%G", 1)
+	f.send(single("RETRY_TOPIC=invented", to("%RETRY%G", 0), attempt(99)))
+	_, retry := f.send(single("RETRY_TOPIC=another", to("%RETRY%G", 0)))
+	f.sendBack(backRequest{Group: "G", Offset: retry.PhyOffset(), DelayLevel: -1})
+	prints(t, "%DLQ%G/normal=1 %RETRY%G/normal=1 @G/dead=2", f.counted())
+}

@@ -21,6 +21,7 @@ type Kind struct {
 const reserveUnits = 128
 
 // The costs were measured with names of about 30 bytes, and are rounded up. A kind whose cost is 1 counts bytes.
+// Longer names are charged by Excess.
 var (
 	ConnectionKind    = Kind{Connections, 1, 8}
 	RequestKind       = Kind{RequestBytes, 1, 8}
@@ -41,6 +42,8 @@ var (
 	UnreadKind  = Kind{UnreadBytes, 1, 8}
 	RenewalKind = Kind{Renewals, 512, 2}
 	ClientKind  = Kind{Clients, 1 << 10, 2}
+	// ClientNameKind counts the names that a proxy keeps for its clients, beyond those of ClientKind.
+	ClientNameKind = Kind{Clients, 1, 1}
 )
 
 // Weight is the part of a host's memory that a server takes beside others.

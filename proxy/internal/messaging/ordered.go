@@ -158,7 +158,7 @@ func (s *session) unmarkAfter(err error, c *call, l lease) {
 	if s.ctx.Err() == nil && s.renewals[l] == nil && s.service.Leases.Take(s.owner, 1) {
 		now := time.Now()
 		s.renewals[l] = &renewal{
-			lease: l, caller: c.caller, since: now, isLast: true,
+			lease: l, caller: s.keptCaller(c), since: now, isLast: true,
 			due: now.Add(s.service.renewInterval()), conn: c.conn, delivered: now,
 		}
 	}

@@ -160,7 +160,7 @@ func (s *Service) planPop(req *mqv2.ReceiveMessageRequest, until time.Time) (*po
 	return &popRequest{until: until, selector: selector, pushes: req.AutoRenew, fields: header.PopMessageRequest{
 		ConsumerGroup: req.Group.Name, Topic: topic.Name, QueueID: allQueues, InitMode: initModeMax,
 		MaxMsgNums: min(cmp.Or(req.BatchSize, 1), rocketmq.MaxPopMessages), InvisibleTime: invisibleMs,
-		ExpType: selector.Type, Exp: selector.Expression, AttemptID: req.GetAttemptId(),
+		ExpType: selector.Type, Exp: selector.Expression, AttemptID: receipt.KeptAttempt(req.GetAttemptId()),
 	}}, nil
 }
 

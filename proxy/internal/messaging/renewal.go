@@ -50,6 +50,7 @@ func (s *session) startRenewal(c *call, p *popRequest, list []convert.Delivery) 
 		return errNoMessage
 	}
 	now := time.Now()
+	caller := s.keptCaller(c)
 	for i := range list {
 		l := p.leaseOf(&list[i])
 		if r := s.renewals[l]; r != nil { // An ordered pop was repeated.
@@ -61,7 +62,7 @@ func (s *session) startRenewal(c *call, p *popRequest, list []convert.Delivery) 
 			return overLimit(s.owner, limits.Renewals)
 		}
 		r := &renewal{
-			lease: l, caller: c.caller, since: now, attempt: p.fields.AttemptID,
+			lease: l, caller: caller, since: now, attempt: p.fields.AttemptID,
 			message: s.service.returns.identify(l.group, &list[i].Record),
 			due:     now.Add(s.service.renewInterval()), conn: c.conn, delivered: now,
 			assignment: p.assignment, ordered: isKept(l.handle),

@@ -167,8 +167,10 @@ func (s *Service) store(c *call, out *convert.Outgoing, entry *mqv2.SendResultEn
 	if out.Type != mqv2.MessageType_TRANSACTION {
 		return nil
 	}
-	if ch := s.findSession(c).currentChannel(); ch != nil {
-		ch.addTopic(out.Header.Topic)
+	client := s.findSession(c)
+	topic := out.Header.Topic
+	if ch := client.currentChannel(); ch != nil && !ch.hasTopic(topic) && client.chargeName(len(topic)) {
+		ch.addTopic(topic)
 	}
 	half := convert.Transaction{Broker: broker, QueueOffset: stored.QueueOffset}
 	_, half.LogOffset, err = message.ParseID(stored.MsgID)

@@ -66,6 +66,8 @@ type Service struct {
 	Calls, Unread, Leases limits.Budget
 	// Sessions counts the client ids.
 	Sessions limits.Budget
+	// Names counts the bytes of the names that the sessions keep. See names.go.
+	Names limits.Budget
 
 	// strangers counts, in place of Calls, the calls whose signature will be refused.
 	strangers  limits.Budget
@@ -95,6 +97,7 @@ func New(o Options) *Service {
 		Leases:    limits.NewBudget(limits.RenewalKind, maxLeases, o.Refusals),
 		strangers: limits.Budget{Name: limits.UnsignedCalls, Limit: maxStrangers, Refusals: o.Refusals},
 		Sessions:  limits.NewBudget(limits.ClientKind, maxSessions, o.Refusals),
+		Names:     limits.NewBudget(limits.ClientNameKind, limits.NoCeiling, o.Refusals),
 	}
 	usual := conf.Default[conf.Proxy]()
 	s.Calls.Memory.Promise("grpcMaxConcurrentCalls", limits.Changed(o.Config.MaxCalls, usual.MaxCalls))

@@ -25,22 +25,24 @@ const (
 type session struct {
 	service *Service
 	owner   limits.Owner
+	id      string
 	ctx     context.Context // Ends the client's long polls.
 	cancel  context.CancelFunc
 	channel atomic.Pointer[channel] // The newest registration, while it lasts.
 	lite    liteMember
 	called  atomic.Bool // The client has asked for messages.
 
-	mu       sync.Mutex
-	calls    int
-	lastSeen time.Time
-	renewals map[lease]*renewal
-	renewAt  time.Time // No renewal is due earlier.
-	renewing bool
-	role     role          // That of the newest registration.
-	patience time.Duration // The time after lastSeen from which the client is absent.
-	askAt    time.Time     // The brokers are not asked about an absent client earlier.
-	asking   bool
+	mu        sync.Mutex
+	calls     int
+	nameBytes int // It is the memory of the client's names. See names.go.
+	lastSeen  time.Time
+	renewals  map[lease]*renewal
+	renewAt   time.Time // No renewal is due earlier.
+	renewing  bool
+	role      role          // That of the newest registration.
+	patience  time.Duration // The time after lastSeen from which the client is absent.
+	askAt     time.Time     // The brokers are not asked about an absent client earlier.
+	asking    bool
 
 	caller        *upstream.Caller // That of the newest call.
 	subscriptions map[subscription]*joinTime
@@ -69,10 +71,15 @@ func (s *Service) openSession(c *call) (*session, error) {
 			return nil, overLimit(c.owner, limits.Clients)
 		}
 		client = &session{
-			service: s, owner: c.owner, renewals: map[lease]*renewal{}, written: map[assignment][]*renewal{},
+			service: s, owner: c.owner, id: c.caller.ClientID,
+			renewals: map[lease]*renewal{}, written: map[assignment][]*renewal{},
 			subscriptions: map[subscription]*joinTime{}, keepAt: time.Now().Add(s.keepInterval()),
 		}
 		client.ctx, client.cancel = context.WithCancel(s.ctx)
+		if !client.chargeName(len(client.id)) {
+			client.end()
+			return nil, overLimit(c.owner, limits.Clients)
+		}
 		s.sessions[c.sessionKey()] = client
 	}
 	client.mu.Lock()
@@ -115,6 +122,7 @@ func (s *session) end() []*renewal {
 	defer s.mu.Unlock()
 	leases := slices.Collect(maps.Values(s.renewals))
 	clear(s.renewals)
+	s.releaseNamesLocked()
 	s.service.Leases.Release(s.owner, len(leases))
 	return leases
 }

@@ -53,11 +53,15 @@ func (s *session) subscribeLocked(sub subscription) *joinTime {
 		return joined
 	}
 	early := subscription{topic: sub.topic}
+	isCharged := s.subscriptions[early] != nil
 	joined := cmp.Or(s.subscriptions[early], &joinTime{ms: time.Now().UnixMilli()})
 	delete(s.subscriptions, early)
 	produces := s.role.kind == mqv2.ClientType_PRODUCER && sub.group == ""
 	pulls := s.role.kind == mqv2.ClientType_PULL_CONSUMER
-	if !produces && !pulls && len(s.subscriptions) < maxTopics {
+	if produces || pulls || len(s.subscriptions) >= maxTopics {
+		return joined
+	}
+	if isCharged || s.chargeNameLocked(len(sub.group)+len(sub.topic)) {
 		s.subscriptions[sub] = joined
 		s.keepLocked(sub, joined)
 	}

@@ -301,6 +301,13 @@ func (ch *channel) settings() *mqv2.Settings {
 	return ch.profile.settings // A channel joins its session with its first profile.
 }
 
+// hasTopic reports whether addTopic would add nothing.
+func (ch *channel) hasTopic(topic string) bool {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	return slices.Contains(ch.sentTo, topic) || len(ch.sentTo) >= maxTopics
+}
+
 // addTopic makes a producer receive the transaction checks of a topic.
 func (ch *channel) addTopic(topic string) {
 	ch.mu.Lock()

@@ -147,7 +147,7 @@ func TestLimits(t *testing.T) {
 		t.Error("one owner has used up the queue's limit")
 	}
 	heavy := newRequest(other, 0)
-	heavy.FilterBytes = maxPullWeight * s.bytesPerWeight
+	heavy.TextBytes = maxPullWeight * s.bytesPerWeight
 	if !s.Park(&heavy.Pull) || s.Park(&newRequest(other, 0).Pull) {
 		t.Error("the weight limit does not apply")
 	}

@@ -31,9 +31,10 @@ type Poll[K comparable, R Request] struct {
 	Owner   limits.Owner
 	// Session may be nil.
 	Session brokerapi.Session
-	// FilterBytes is the length of the filter's text, if the request has its own copy of the filter.
-	FilterBytes int
-	Deadline    time.Time
+	// TextBytes is the length of the client's texts of which the request has its own copy, such as
+	// its filter.
+	TextBytes int
+	Deadline  time.Time
 
 	// The table's lock guards the remaining fields.
 	parked     bool
@@ -44,6 +45,13 @@ type Poll[K comparable, R Request] struct {
 	prev, next *Poll[K, R]
 }
 
+// ExcessOfNames returns what the names of a request add to Poll.TextBytes. Those of LMQs can be long,
+// and each request has its own copy of them.
+func ExcessOfNames(k brokerapi.GroupQueue) int {
+	const usualBytes = 256
+	return int(limits.Excess(len(k.Group)+len(k.Topic), usualBytes))
+}
+
 // Disconnected reports whether the client's connection has closed.
 func (p *Poll[K, R]) Disconnected() bool { return p.Session != nil && !p.Session.Alive() }
 
@@ -52,7 +60,7 @@ func (p *Poll[K, R]) Next() *Poll[K, R] { return p.next }
 
 // policy holds the limits and intervals in which the tables of pulls and of pops differ.
 type policy struct {
-	// A poll weighs one, and one more for each bytesPerWeight of its filter. Tables may share weights.
+	// A poll weighs one, and one more for each bytesPerWeight of its texts. Tables may share weights.
 	weights        *limits.Holdings
 	bytesPerWeight int
 	// fits reports whether another poll may wait, given the weight of all polls, that of its owner's,
@@ -192,7 +200,7 @@ func (t *Table[K, R]) removeFromSession(p *Poll[K, R]) {
 // account counts a poll in or out, for a sign of 1 or -1. alone means that its key has no other.
 func (t *Table[K, R]) account(p *Poll[K, R], sign int64, alone bool) {
 	t.count.Add(sign)
-	t.weights.Add(p.Owner, sign*int64(1+p.FilterBytes/t.bytesPerWeight))
+	t.weights.Add(p.Owner, sign*int64(1+p.TextBytes/t.bytesPerWeight))
 	if alone && t.OnKey != nil {
 		t.OnKey(p, p.parked)
 	}

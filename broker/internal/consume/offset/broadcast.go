@@ -27,10 +27,11 @@ type Broadcasts struct {
 	offsets *Service
 	config  func() *conf.Broker
 	online  func(group, clientID string) bool
-	memory  *limits.Account
 
 	mu        sync.Mutex
 	positions map[reader]*position
+	// Invariant: weights holds the sum of reader.weight over positions, by their owners.
+	weights limits.Holdings
 }
 
 type reader struct {
@@ -38,7 +39,11 @@ type reader struct {
 	key      Key
 }
 
+// weight returns the memory of a position, in units of one with short names.
+func (r reader) weight() int64 { return 1 + limits.ReadingKind.Units(excessOf(r.key, r.clientID)) }
+
 type position struct {
+	owner      limits.Owner // It is that of the first pull.
 	offset     int64
 	viaProxy   bool
 	lastPullMs int64
@@ -49,7 +54,7 @@ type position struct {
 func NewBroadcasts(s *Service, config func() *conf.Broker, online func(group, clientID string) bool) *Broadcasts {
 	return &Broadcasts{
 		offsets: s, config: config, online: online, positions: map[reader]*position{},
-		memory: s.Refusals.Open(limits.ReadingKind),
+		weights: limits.Holdings{Memory: s.Refusals.Open(limits.ReadingKind)},
 	}
 }
 
@@ -84,20 +89,23 @@ func (b *Broadcasts) Redirect(clientID string, req *brokerapi.PullRequest, mayBl
 	return q.Max(), true, nil
 }
 
-// Record notes the offset at which a client reads the queue of req.
-func (b *Broadcasts) Record(clientID string, req *brokerapi.PullRequest, offset int64) {
+// Record notes the offset at which a client reads the queue of req, unless its owner has its share of
+// the positions.
+func (b *Broadcasts) Record(o limits.Owner, clientID string, req *brokerapi.PullRequest, offset int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	p := b.positions[reader{clientID, req.GroupQueue}]
+	r := reader{clientID, req.GroupQueue}
+	p := b.positions[r]
 	if p == nil {
-		b.memory.Set(int64(len(b.positions)))
-		if int64(len(b.positions)) >= b.memory.Limit(maxBroadcastReaders) {
+		total, own := b.weights.Held(o)
+		if !limits.Fits(b.weights.Memory.Limit(maxBroadcastReaders), total, own, r.weight()) {
 			return
 		}
-		p = new(position)
+		b.weights.Add(o, r.weight())
+		p = &position{owner: o}
 		b.positions[reader{strings.Clone(clientID), req.Clone()}] = p
 	}
-	*p = position{offset: offset, viaProxy: req.ProxyBroadcast, lastPullMs: b.offsets.Clock.NowMs()}
+	*p = position{owner: p.owner, offset: offset, viaProxy: req.ProxyBroadcast, lastPullMs: b.offsets.Clock.NowMs()}
 }
 
 // Outdate sends the readers of a deleted topic to the start of the next topic of that name.
@@ -122,15 +130,15 @@ func (b *Broadcasts) Len() int {
 func (b *Broadcasts) Sweep(nowMs int64) {
 	term := b.offsets.Journal.Accepting()
 	var changes []state.Change
-	for k, offset := range b.expire(nowMs) {
+	for k, lowest := range b.expire(nowMs) {
+		offset := lowest.offset
 		group := k.Group + broadcastSuffix
 		old, ok := b.offsets.Tables.Offset(group, k.Topic, k.QueueID)
 		unchanged := ok && old == offset
 		if offset < 0 || unchanged || term == nil {
 			continue
 		}
-		// The positions name no user, so all have one owner. A refusal is logged.
-		if b.offsets.Meta.AdmitOffset(limits.Owner{User: broadcastSuffix}, group, k.Topic, k.QueueID) == nil {
+		if b.offsets.Meta.AdmitOffset(lowest.owner, group, k.Topic, k.QueueID) == nil { // A refusal is logged.
 			changes = append(changes, state.OffsetPut(group, k.Topic, k.QueueID, offset))
 		}
 	}
@@ -144,9 +152,9 @@ func (b *Broadcasts) Sweep(nowMs int64) {
 }
 
 // expire drops inactive clients and returns the lowest remaining position in each queue.
-func (b *Broadcasts) expire(nowMs int64) map[Key]int64 {
+func (b *Broadcasts) expire(nowMs int64) map[Key]position {
 	c := b.config()
-	lowest := map[Key]int64{}
+	lowest := map[Key]position{}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for r, p := range b.positions {
@@ -156,14 +164,14 @@ func (b *Broadcasts) expire(nowMs int64) map[Key]int64 {
 			expired = !b.online(r.key.Group, r.clientID)
 		}
 		low, ok := lowest[r.key]
-		isLowest := !ok || p.offset < low
+		isLowest := !ok || p.offset < low.offset
 		if expired {
 			delete(b.positions, r)
+			b.weights.Add(p.owner, -r.weight())
 		} else if !p.outdated && isLowest {
-			lowest[r.key] = p.offset
+			lowest[r.key] = *p
 		}
 	}
-	b.memory.Set(int64(len(b.positions)))
 	return lowest
 }
 

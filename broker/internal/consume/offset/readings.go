@@ -15,8 +15,19 @@ const maxReadings = 1 << 20
 type readingTable struct {
 	groups map[string]map[string][]*reading // Each list is sorted by queue. No map or list is empty.
 	size   int
+	// Invariant: excess is the sum of excessOf over the keys of the readings.
+	excess int64
 	memory *limits.Account
 }
+
+// excessOf returns what the names of a reading or a position are charged beside limits.ReadingKind.
+func excessOf(k Key, clientID string) int64 {
+	const usualBytes = 160
+	return limits.Excess(len(k.Group)+len(k.Topic)+len(clientID), usualBytes)
+}
+
+// units returns the memory of the table, in units of a reading with short names.
+func (t *readingTable) units() int64 { return int64(t.size) + limits.ReadingKind.Units(t.excess) }
 
 // of returns the readings of a group in a topic.
 func (t *readingTable) of(group, topic string) []*reading { return t.groups[group][topic] }
@@ -44,7 +55,7 @@ func (t *readingTable) put(r *reading) {
 		list[i] = r
 		return
 	}
-	if int64(t.size) >= t.memory.Limit(maxReadings) {
+	if t.units() >= t.memory.Limit(maxReadings) {
 		return
 	}
 	if t.groups == nil {
@@ -55,7 +66,8 @@ func (t *readingTable) put(r *reading) {
 	}
 	t.groups[k.Group][k.Topic] = slices.Insert(list, i, r)
 	t.size++
-	t.memory.Set(int64(t.size))
+	t.excess += excessOf(k, "")
+	t.memory.Set(t.units())
 }
 
 // ofTopic returns the readings of all groups in a topic.
@@ -83,7 +95,8 @@ func (t *readingTable) removeTopic(topic string) {
 func (t *readingTable) remove(group, topic string) {
 	topics := t.groups[group]
 	t.size -= len(topics[topic])
-	t.memory.Set(int64(t.size))
+	t.excess -= int64(len(topics[topic])) * excessOf(Key{Group: group, Topic: topic}, "")
+	t.memory.Set(t.units())
 	delete(topics, topic)
 	if len(topics) == 0 {
 		delete(t.groups, group)

@@ -1,6 +1,7 @@
 package offset
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/castor-mq/castor/internal/base/limits"
@@ -51,4 +52,14 @@ func TestReadingsFollowTheMemory(t *testing.T) {
 		table.put(&reading{key: Key{Group: "g", Topic: "t", QueueID: id}})
 	}
 	check.Equal(t, "size", table.size, 2)
+}
+
+func TestReadingsAreChargedByTheirNames(t *testing.T) {
+	var table readingTable
+	group := strings.Repeat("g", 400)
+	table.put(&reading{key: Key{Group: "g", Topic: "t"}})
+	table.put(&reading{key: Key{Group: group, Topic: "t"}})
+	check.Equal(t, "units", table.units(), 4)
+	table.removeGroup(group)
+	check.Equal(t, "units after a removal", table.units(), 1)
 }

@@ -114,7 +114,7 @@ func (r *request) Admit() error {
 		r.ExpressionType = ""
 		r.listTopics()
 		if r.mode == popping {
-			m.Sessions.NoteFilter(group.GroupName, topic.TopicName, r.subscription)
+			m.Sessions.NoteFilter(r.Call.Owner(), group.GroupName, topic.TopicName, r.subscription)
 		}
 		if r.mode == popping || r.mode == notifying {
 			m.notePop(r.Group, r.Topic)
@@ -160,7 +160,7 @@ func (r *request) admitPosition() error {
 	m := r.master
 	m.mu.Lock()
 	first := m.table.Progress(lease.Key{Group: r.Group, Topic: r.Topic, QueueID: max(r.QueueID, 0)})
-	queues := m.table.Queues()
+	queues := int(m.table.WeightOfQueues())
 	m.mu.Unlock()
 	if first.Cursor != lease.NotStarted {
 		return nil

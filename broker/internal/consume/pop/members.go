@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/internal/base/invariant"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/state"
@@ -51,7 +52,10 @@ type memberKey struct {
 // member is one client of a broadcasting group in one topic. State.mu guards it.
 type member struct {
 	memberKey
-	seat     int
+	seat int
+	// owner is that of the request with which the member has joined. It is zero for one that this
+	// master has found in a note.
+	owner    limits.Owner
 	joinedMs int64 // wall time
 	// logOffset is the dispatched end of the CommitLog when the member was added. All later
 	// messages are owed, whatever their store time.
@@ -88,6 +92,23 @@ var memberNotes = note.Table[*memberNote]{Subject: note.Member}
 type roster struct {
 	members map[memberKey]*member // nil until the notes have been read
 	seats   map[groupTopic][]*member
+	// Invariant: weights holds the sum of memberKey.weight over members, by their owners.
+	weights limits.Holdings
+}
+
+// weight returns the memory of a member with its note, in units of one lease.
+func (k memberKey) weight() int64 {
+	const (
+		memberBytes = 800
+		usualIDLen  = 128
+	)
+	return limits.LeaseKind.Units(memberBytes + limits.Excess(len(k.client), usualIDLen))
+}
+
+// size returns the memory of all members, in units of one lease.
+func (r *roster) size() int64 {
+	total, _ := r.weights.Held(limits.Owner{})
+	return total
 }
 
 func (r *roster) add(mb *member) {
@@ -98,10 +119,12 @@ func (r *roster) add(mb *member) {
 	seats[mb.seat] = mb
 	r.seats[mb.groupTopic] = seats
 	r.members[mb.memberKey] = mb
+	r.weights.Add(mb.owner, mb.weight())
 }
 
 func (r *roster) remove(mb *member) {
 	delete(r.members, mb.memberKey)
+	r.weights.Add(mb.owner, -mb.weight())
 	seats := r.seats[mb.groupTopic]
 	seats[mb.seat] = nil
 	if !slices.ContainsFunc(seats, func(other *member) bool { return other != nil }) {
@@ -115,10 +138,11 @@ func (m *master) forgetMembersLocked(c *state.Change) {
 	if m == nil || c.Kind != state.KindTopicDelete {
 		return
 	}
-	r := &m.roster
-	topic := c.Topic
-	maps.DeleteFunc(r.members, func(k memberKey, _ *member) bool { return k.topic == topic })
-	maps.DeleteFunc(r.seats, func(k groupTopic, _ []*member) bool { return k.topic == topic })
+	for _, mb := range m.roster.members {
+		if mb.topic == c.Topic {
+			m.roster.remove(mb)
+		}
+	}
 }
 
 // membersLocked returns the members. Its first call in a term reads the notes.
@@ -165,15 +189,18 @@ func (mb *member) restore(note *memberNote) {
 
 // joinLocked returns a member, and adds it if it is new. A proxy that has lost a member's session
 // states too late a time until another broker group corrects it. The member then starts again.
-func (m *master) joinLocked(key memberKey, joinedMs, logOffset int64) (*member, error) {
+func (m *master) joinLocked(o limits.Owner, key memberKey, joinedMs, logOffset int64) (*member, error) {
 	mb := m.membersLocked()[key]
 	isNew := mb == nil
 	if isNew {
+		if err := m.admitMemberLocked(o, key); err != nil {
+			return nil, err
+		}
 		seat, err := m.freeSeatLocked(key.groupTopic)
 		if err != nil {
 			return nil, err
 		}
-		mb = &member{memberKey: key, seat: seat, logOffset: logOffset}
+		mb = &member{memberKey: key, seat: seat, owner: o, logOffset: logOffset}
 		m.roster.add(mb)
 		if len(m.roster.members) == 1 {
 			m.joined.Send()
@@ -186,6 +213,22 @@ func (m *master) joinLocked(key memberKey, joinedMs, logOffset int64) (*member, 
 	}
 	return mb, nil
 }
+
+// admitMemberLocked refuses a new member whose owner has its share of the memory. Members take it from
+// the leases, because they stand for those in a broadcast.
+func (m *master) admitMemberLocked(o limits.Owner, key memberKey) error {
+	total := m.sizeLocked()
+	m.Leases.Set(total)
+	_, own := m.roster.weights.Held(o)
+	if limits.Fits(m.Leases.Limit(limits.NoCeiling), total, own, key.weight()) {
+		return nil
+	}
+	m.Refusals.Add(limits.Leases, o)
+	return code.New(code.SystemBusy, "%s has used up its share of the broker's memory for broadcasting consumers", o)
+}
+
+// sizeLocked returns the memory of the leases and the members, in units of one lease.
+func (m *master) sizeLocked() int64 { return m.table.Size() + m.roster.size() }
 
 // freeSeatLocked returns a seat for a new member. At the limit, the member that has been absent
 // longest gives way.

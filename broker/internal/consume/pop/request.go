@@ -137,12 +137,12 @@ func (s *Service) serve(
 	}
 	req.QueueID = max(req.QueueID, -1)
 	req.InvisibleMs = max(req.InvisibleMs, 0)
-	req.AttemptID = strings.Clone(req.AttemptID)
+	req.AttemptID = receipt.KeptAttempt(req.AttemptID)
 	r := &request{PopRequest: req, mode: mode, master: m, began: s.Clock.Now().Add(-req.Waited)}
 	r.Request = r
 	r.Call = call
 	r.ReadOnly = mode == notifying || mode == peeking
-	r.FilterBytes = len(req.Expression)
+	r.TextBytes = len(req.Expression) + len(req.Member) + delivery.ExcessOfNames(req.GroupQueue)
 	r.Result.InvisibleMs = req.InvisibleMs
 	r.membership = m.Sessions.Membership(r.Group, r.Call.Consumer())
 	if err := r.Start(m.polls, req.PollTime, done); err != nil {

@@ -41,10 +41,13 @@ func NewState() *State { return &State{table: lease.NewTable(), counts: map[grou
 // Projection returns the entry for store.Config.Projections.
 func (s *State) Projection() projection.Projection { return projection.InMemory("pop", s) }
 
-// Size returns lease.Table.Size.
+// Size returns the memory of the leases and, on a master, of the members, in units of one lease.
 func (s *State) Size() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if m := s.master.Load(); m != nil {
+		return m.sizeLocked()
+	}
 	return s.table.Size()
 }
 

@@ -126,7 +126,7 @@ func (r *request) positionLocked(k lease.Key) lease.Position {
 // without leases can always pop.
 func (r *request) lacksMemoryLocked(inFlight int64) bool {
 	m := r.master
-	total := m.table.Size()
+	total := m.sizeLocked()
 	m.Leases.Set(total)
 	if inFlight == 0 {
 		return false

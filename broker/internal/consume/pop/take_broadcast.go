@@ -44,7 +44,7 @@ func (r *request) admitMember(topic *body.TopicConfig, group *body.SubscriptionG
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	key := memberKey{groupTopic{group: r.Group, topic: r.Topic}, r.Member}
-	r.member, err = m.joinLocked(key, r.JoinedMs, r.basis)
+	r.member, err = m.joinLocked(r.Call.Owner(), key, r.JoinedMs, r.basis)
 	if err != nil {
 		return err
 	}

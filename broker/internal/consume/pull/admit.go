@@ -88,7 +88,7 @@ func (s *Service) admit(call *brokerapi.Call, req *brokerapi.PullRequest) (read,
 	}
 	c := s.Config()
 	if req.HasExpression || a.sub != session.MatchAll { // Otherwise the client filters by unknown tags.
-		s.Sessions.NoteFilter(a.group.GroupName, a.topic.TopicName, a.sub)
+		s.Sessions.NoteFilter(call.Owner(), a.group.GroupName, a.topic.TopicName, a.sub)
 	}
 	filter := a.sub.Filter(a.topic.TopicName, c)
 	filter.MaxWork = call.FilterWork(a.sub.Cost(message.MaxProperties))

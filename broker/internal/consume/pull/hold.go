@@ -52,8 +52,8 @@ func (s *Service) hold(call brokerapi.Call, req *brokerapi.PullRequest, r read, 
 	}
 	h := new(s.newHeldPull(call, req, r, done))
 	h.poll = delivery.Pull{
-		Request: h, Owner: r.owner, Key: r.queue, Session: call.Session, FilterBytes: len(req.Expression),
-		Deadline: s.Clock.Now().Add(timeout),
+		Request: h, Owner: r.owner, Key: r.queue, Session: call.Session,
+		TextBytes: len(req.Expression) + delivery.ExcessOfNames(r.key), Deadline: s.Clock.Now().Add(timeout),
 	}
 	h.boundary, _ = s.Tables.DeletedBefore(r.key.Topic)
 	h.wasMixed = s.Sessions.Group(r.key.Group).Mixed()

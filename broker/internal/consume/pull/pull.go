@@ -173,7 +173,7 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 		if buf.result.Code == code.PullOffsetMoved {
 			position = buf.result.NextOffset
 		}
-		s.Broadcasts.Record(broadcaster, req, position)
+		s.Broadcasts.Record(r.owner, broadcaster, req, position)
 	}
 	if r.throttled {
 		return s.delay(s.newHeldPull(call, req, r, done), buf)

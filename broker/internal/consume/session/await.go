@@ -24,11 +24,11 @@ func (r *Registry) awaitLocked(g *Group, m *Member) {
 		return
 	}
 	if slices.ContainsFunc(g.classes.compared(), c.widerThan) {
-		r.keepClassLocked(g, &Member{subscriptions: m.subscriptions, classKey: m.classKey})
+		r.keepClassLocked(g, &Member{owner: m.owner, subscriptions: m.subscriptions, classKey: m.classKey})
 	}
 }
 
-// keepClassLocked counts an absent member until awaitTime from now.
+// keepClassLocked counts an absent member until awaitTime from now, and charges its owner.
 func (r *Registry) keepClassLocked(g *Group, absent *Member) {
 	until := r.deps.Clock.Now().Add(awaitTime)
 	if c := g.classes[absent.classKey]; c != nil && !c.awaitedUntil.IsZero() {
@@ -38,6 +38,8 @@ func (r *Registry) keepClassLocked(g *Group, absent *Member) {
 	g.classes.add(absent)
 	c := g.classes[absent.classKey]
 	c.awaitedUntil = until
+	size := int64(keptBytes(absent.subscriptions))
+	r.bytes.Add(absent.owner, size)
 	var release func()
 	release = func() {
 		r.mu.Lock()
@@ -47,6 +49,7 @@ func (r *Registry) keepClassLocked(g *Group, absent *Member) {
 			return
 		}
 		c.awaitedUntil = time.Time{}
+		r.bytes.Add(absent.owner, -size)
 		if g.classes.remove(absent) && r.consumers[g.name] == g {
 			r.arrangeLocked(g)
 			g.publishLocked(*g.Settings())

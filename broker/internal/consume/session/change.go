@@ -72,7 +72,7 @@ func (s *Subscription) SameFilter(o *Subscription) bool {
 	if o == nil || (s.Tags == nil) != (o.Tags == nil) {
 		return false
 	}
-	if s.Tags == nil {
+	if s.Tags == nil || s.Err != nil || o.Err != nil {
 		return s.sameText(o)
 	}
 	return s.Tags.All() == o.Tags.All() && slices.Equal(s.Tags.Names(), o.Tags.Names())

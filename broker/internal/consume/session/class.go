@@ -25,6 +25,10 @@ import (
 // maxClasses bounds the classes that are compared. A group with more is one party.
 const maxClasses = 16
 
+// maxUsualRetryTopics bounds the retry topics in which the members of one class can differ. The class
+// may keep those of a member that has left, for which nobody is charged.
+const maxUsualRetryTopics = 4
+
 // noTopics is the key of the class that subscribes to nothing but a retry topic. Its members choose
 // their queues themselves, so they neither cover nor are covered, and they are in every list.
 const noTopics = 0
@@ -75,7 +79,10 @@ func (all classes) add(m *Member) {
 	}
 	newest := maps.Clone(m.subscriptions)
 	for topic, s := range c.subscriptions {
-		if own := newest[topic]; own == nil || own.Data.SubVersion <= s.Data.SubVersion {
+		own := newest[topic]
+		isOfOthers := own == nil && len(newest) < len(m.subscriptions)+maxUsualRetryTopics
+		isNewer := own != nil && own.Data.SubVersion <= s.Data.SubVersion
+		if isOfOthers || isNewer {
 			newest[topic] = s
 		}
 	}

@@ -7,13 +7,15 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/state"
 )
 
 // saveFilters writes a group's SQL92 expressions to the state, where tools read them (Java:
 // ConsumerFilterManager). Pulls use the compiled Subscription instead. It also writes the given changes.
-func (r *Registry) saveFilters(group string, old, next *Settings, changes []state.Change) {
+func (r *Registry) saveFilters(o limits.Owner, group string, old, next *Settings, changes []state.Change) {
 	term := r.deps.Journal.Accepting()
 	if term == nil {
 		return
@@ -34,7 +36,7 @@ func (r *Registry) saveFilters(group string, old, next *Settings, changes []stat
 		switch {
 		case s.Err != nil && live:
 			changes = append(changes, state.FilterDead(topic, group, now))
-		case s.Err == nil && !upToDate:
+		case s.Err == nil && !upToDate && r.admitsFilter(o, group, s.Data):
 			changes = append(changes, state.FilterPut(&state.Filter{
 				Topic: topic, ConsumerGroup: group, BornTime: now, ClientVersion: s.Data.SubVersion,
 				Expression: s.Data.SubString, ExpressionType: s.Data.ExpressionType,
@@ -49,6 +51,16 @@ func (r *Registry) saveFilters(group string, old, next *Settings, changes []stat
 		}
 	}
 	r.proposeFilters(term, group, changes)
+}
+
+// admitsFilter reports whether an owner has room for the row of an SQL92 expression.
+func (r *Registry) admitsFilter(o limits.Owner, group string, d *body.SubscriptionData) bool {
+	formerBytes := 0
+	if f, known := r.deps.Tables.Filter(d.Topic, group); known {
+		formerBytes = len(f.Expression)
+	}
+	row := meta.Addition{Part: meta.FilterPart, Group: group, Topic: d.Topic}
+	return r.deps.Meta.AdmitText(o, row, formerBytes, len(d.SubString)) == nil
 }
 
 // retireFilters marks the filters of a group that went offline as dead.

@@ -27,10 +27,10 @@ const MaxNameLen = 1024
 var heartbeatSeed = maphash.MakeSeed()
 
 // keptHeartbeat is the last heartbeat of a session. A client repeats it until its subscriptions change.
-// It is kept only if it is no larger than the memory that the session's memberships are charged for.
 type keptHeartbeat struct {
-	hash uint64
-	data *body.HeartbeatData // It is immutable, and nil if none is kept.
+	hash  uint64
+	data  *body.HeartbeatData // It is immutable, and nil if none is kept.
+	bytes int                 // It is heartbeatBytes of data.
 }
 
 // EncodedHeartbeat is Heartbeat for the body of a request. It does not decode a repeated body again.
@@ -43,14 +43,16 @@ func (r *Registry) EncodedHeartbeat(call brokerapi.Call, encoded []byte) (resend
 	if err := fastjson.Unmarshal(encoded, d); err != nil {
 		return false, fmt.Errorf("decode a client's heartbeat: %w", err)
 	}
+	for i := range d.ConsumerDataSet {
+		g := &d.ConsumerDataSet[i]
+		g.SubscriptionDataSet = trimSubscriptions(g.SubscriptionDataSet)
+	}
 	resend, err := r.Heartbeat(call, d)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if c := r.clients[call.Session]; c != nil {
-		c.heartbeat = keptHeartbeat{}
-		if len(encoded) <= c.bytes+c.groupCount()*memberBytes("", "") {
-			c.heartbeat = keptHeartbeat{hash: hash, data: d}
-		}
+		c.heartbeat = keptHeartbeat{hash: hash, data: d, bytes: heartbeatBytes(d)}
+		c.charge(0)
 	}
 	return resend, err
 }
@@ -193,23 +195,29 @@ func (r *Registry) checkLimits(s brokerapi.Session, owner limits.Owner, d *body.
 	replaced := make(map[string]bool, len(d.ConsumerDataSet))
 	for _, g := range d.ConsumerDataSet {
 		oldSize, joined := c.consumers[g.GroupName]
-		if !joined {
+		added += memberBytes(g.GroupName, d.ClientID)
+		var previous *Member
+		if joined {
+			previous = r.consumers[g.GroupName].members[s]
+			added -= memberBytes(g.GroupName, previous.ClientID)
+		} else {
 			groups++
-			added += memberBytes(g.GroupName, d.ClientID)
 		}
 		if d.WithoutSub {
 			continue
 		}
-		size += subscriptionBytes(g.SubscriptionDataSet)
+		size += statedBytes(g.SubscriptionDataSet, previous)
 		if !replaced[g.GroupName] {
 			size -= oldSize
 			replaced[g.GroupName] = true
 		}
 	}
 	for _, p := range d.ProducerDataSet {
-		if _, joined := c.producers[p.GroupName]; !joined {
+		added += memberBytes(p.GroupName, d.ClientID)
+		if _, joined := c.producers[p.GroupName]; joined {
+			added -= memberBytes(p.GroupName, r.producers[p.GroupName][s].ClientID)
+		} else {
 			groups++
-			added += memberBytes(p.GroupName, d.ClientID)
 		}
 	}
 	if groups > MaxGroups || size > MaxSubscriptionBytes {
@@ -228,21 +236,13 @@ func (r *Registry) checkLimits(s brokerapi.Session, owner limits.Owner, d *body.
 	return nil
 }
 
-// memberBytes estimates the memory of a membership without subscriptions.
-func memberBytes(group, clientID string) int { return 768 + 2*len(group) + len(clientID) }
-
-// subscriptionBytes estimates memory use. Tags are kept as text, as names and as hashes.
-func subscriptionBytes(list []body.SubscriptionData) (n int) {
-	for i := range list {
-		n += 256 + len(list[i].Topic) + 8*len(list[i].SubString)
-	}
-	return n
-}
-
 // RefreshSubscriptions asks a consumer for its current subscriptions, without waiting for them.
 // The Java client raises the subscription version at every rebalance, but skips the heartbeat that
 // announces it if another is in flight. The next one follows only 30 s later.
 // isWaiting says that the consumer gets no messages until then.
+//
+// Nobody has checked the rights to the topics in the answer. So it can only renew the subscriptions
+// that the member has, each of which came with a heartbeat.
 func (r *Registry) RefreshSubscriptions(s brokerapi.Session, group string, isWaiting bool) {
 	r.mu.Lock()
 	c := r.clients[s]
@@ -258,20 +258,30 @@ func (r *Registry) RefreshSubscriptions(s brokerapi.Session, group string, isWai
 	adopt := func(info *body.ConsumerRunningInfo) {
 		r.mu.Lock()
 		c.refreshing = false
-		stillMember := r.consumers[g.name] == g && g.members[s] != nil
+		var checked map[string]*Subscription
+		if r.consumers[g.name] == g && g.members[s] != nil {
+			m = *g.members[s]
+			checked = m.subscriptions
+		}
 		r.mu.Unlock()
-		if info == nil || !stillMember || len(info.SubscriptionSet) == 0 {
+		if info == nil {
 			return // The next heartbeat brings the subscriptions.
+		}
+		isUnchecked := func(d body.SubscriptionData) bool { return checked[d.Topic] == nil }
+		renewed := trimSubscriptions(slices.DeleteFunc(info.SubscriptionSet, isUnchecked))
+		if len(renewed) == 0 {
+			return
 		}
 		old := g.Settings()
 		d := body.ConsumerData{
 			GroupName: g.name, ConsumeType: old.ConsumeType, MessageModel: old.Model, ConsumeFromWhere: old.From,
-			SubscriptionDataSet: info.SubscriptionSet,
+			SubscriptionDataSet: renewed,
 		}
-		if r.checkLimits(s, m.owner, &body.HeartbeatData{ConsumerDataSet: []body.ConsumerData{d}}) == nil {
+		heartbeat := &body.HeartbeatData{ClientID: m.ClientID, ConsumerDataSet: []body.ConsumerData{d}}
+		if r.checkLimits(s, m.owner, heartbeat) == nil {
 			m.LastSeenMs = r.deps.Clock.NowMs()
 			r.joinConsumer(m, &d, false)
 		}
 	}
-	r.askRunningInfo(g, &m, isWaiting, adopt)
+	r.askRunningInfo(g, new(m), isWaiting, adopt)
 }

@@ -6,7 +6,9 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -112,7 +114,9 @@ func (r *Registry) hasStarted(group, topic string) bool {
 
 // extendHistory returns the change, if one is needed, that notes the filters that a group uses in a
 // topic. hasOthers reports whether it may still use its earlier ones too.
-func (r *Registry) extendHistory(group, topic string, inUse []period, hasOthers func() bool) []state.Change {
+func (r *Registry) extendHistory(
+	o limits.Owner, group, topic string, inUse []period, hasOthers func() bool,
+) []state.Change {
 	if message.IsRetryTopic(topic) || !r.deps.Meta.IsStored(topic) {
 		return nil
 	}
@@ -133,13 +137,25 @@ func (r *Registry) extendHistory(group, topic string, inUse []period, hasOthers 
 	if slices.Equal(h, next) {
 		return nil
 	}
-	return []state.Change{historyNotes.Put(note.Key{Group: group, Topic: topic}, next)}
+	k := note.Key{Group: group, Topic: topic}
+	put := historyNotes.Put(k, next)
+	row := meta.Addition{Part: meta.HistoryPart, Group: group, Topic: topic}
+	if r.deps.Meta.AdmitText(o, row, len(historyNotes.Text(r.deps.Tables, k)), len(put.Filter.Expression)) == nil {
+		return []state.Change{put}
+	}
+	// The owner has no room for the filters, so the note says that they are unknown.
+	if put, differs := historyNotes.Update(r.deps.Tables, k, history{{Lost: true}}); differs {
+		return []state.Change{put}
+	}
+	return nil
 }
 
 // extendHistories returns the changes that note the filters of a group and of one of its members. A
 // client applies its own tags after the broker has applied the group's. It runs for each heartbeat,
 // because a new master has not written the earlier ones.
-func (r *Registry) extendHistories(group string, s *Settings, own []body.SubscriptionData) (changes []state.Change) {
+func (r *Registry) extendHistories(
+	o limits.Owner, group string, s *Settings, own []body.SubscriptionData,
+) (changes []state.Change) {
 	ownFilters := make(map[string]period, len(own))
 	for i := range own {
 		ownFilters[own[i].Topic] = periodOf(&own[i])
@@ -153,7 +169,7 @@ func (r *Registry) extendHistories(group string, s *Settings, own []body.Subscri
 		if p, ok := ownFilters[topic]; ok {
 			inUse = append(inUse, p)
 		}
-		if change := r.extendHistory(group, topic, inUse, disagree); change != nil {
+		if change := r.extendHistory(o, group, topic, inUse, disagree); change != nil {
 			changes = append(changes, change...)
 			r.recent.forget(reader{group, topic}) // The change may have ended a filter of its pulls.
 		}
@@ -163,7 +179,7 @@ func (r *Registry) extendHistories(group string, s *Settings, own []body.Subscri
 
 // NoteFilter notes the filter of a pull or a pop, which heartbeats may not have named. The names must
 // not be borrowed. It does not block, and does not allocate for a filter that was noted recently.
-func (r *Registry) NoteFilter(group, topic string, sub *Subscription) {
+func (r *Registry) NoteFilter(o limits.Owner, group, topic string, sub *Subscription) {
 	term := r.deps.Journal.Accepting()
 	if term == nil || r.deps.Meta.IsImplied(topic) || r.deps.Meta.IsImpliedGroup(group) {
 		return
@@ -179,7 +195,7 @@ func (r *Registry) NoteFilter(group, topic string, sub *Subscription) {
 		membersDiffer := stated != nil && !isOfAllMembers
 		return others > 0 || membersDiffer || r.widerAtStart(group, topic, sub) != nil
 	}
-	r.proposeFilters(term, group, r.extendHistory(group, topic, []period{periodOf(sub.Data)}, hasOthers))
+	r.proposeFilters(term, group, r.extendHistory(o, group, topic, []period{periodOf(sub.Data)}, hasOthers))
 }
 
 type reader struct{ group, topic string }

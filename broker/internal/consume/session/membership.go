@@ -73,6 +73,7 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 	g.classes.add(&m)
 	g.classes.remove(previous)
 	if awaited != nil && d.MessageModel != body.Broadcasting && r.protects(g.name) {
+		awaited.owner = m.owner
 		r.keepClassLocked(g, awaited)
 	}
 	if previous == nil || previous.classKey != m.classKey {
@@ -83,7 +84,7 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 	if old == nil || !old.split {
 		g.splitMs = m.LastSeenMs
 	}
-	size := subscriptionBytes(d.SubscriptionDataSet)
+	size := statedBytes(d.SubscriptionDataSet, previous)
 	if withoutSub {
 		size = cmp.Or(r.clients[m.Session], &client{}).consumers[g.name]
 	}
@@ -121,9 +122,9 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 	g.noting.Lock()
 	defer g.noting.Unlock()
 	if r.deps.Journal.Accepting() != nil && !m.uncalled {
-		changes = append(changes, r.extendHistories(g.name, g.Settings(), d.SubscriptionDataSet)...)
+		changes = append(changes, r.extendHistories(m.owner, g.name, g.Settings(), d.SubscriptionDataSet)...)
 	}
-	r.saveFilters(g.name, old, next, changes)
+	r.saveFilters(m.owner, g.name, old, next, changes)
 	return mustResend(previous, &m, withoutSub)
 }
 
@@ -184,13 +185,14 @@ func (r *Registry) compileAll(known *Settings, list []body.SubscriptionData) map
 	all := make(map[string]*Subscription, len(list))
 	for i := range list {
 		d := &list[i]
+		// A subscription gets a copy of its element, or it would keep the whole list in memory.
 		switch s := known.Subscriptions[d.Topic]; {
 		case s == nil || s.Data.SubString != d.SubString || s.Data.ExpressionType != d.ExpressionType:
-			all[d.Topic] = r.compile(d)
+			all[d.Topic] = r.compile(new(*d))
 		case s.Data.SubVersion == d.SubVersion:
 			all[d.Topic] = s
 		default:
-			all[d.Topic] = &Subscription{Data: d, Tags: s.Tags, Err: s.Err, expr: s.expr}
+			all[d.Topic] = &Subscription{Data: new(*d), Tags: s.Tags, Err: s.Err, expr: s.expr}
 		}
 	}
 	return all
@@ -198,8 +200,10 @@ func (r *Registry) compileAll(known *Settings, list []body.SubscriptionData) map
 
 // addMemberLocked stores m in set and returns the record of its session.
 func (r *Registry) addMemberLocked(set memberSet, m Member) *client {
+	growth := m.bytes
 	if old := set[m.Session]; old != nil {
 		m.Seq = old.Seq
+		growth -= old.bytes
 		r.bytes.Add(old.owner, -int64(old.bytes))
 	} else {
 		r.lastSeq++
@@ -212,6 +216,7 @@ func (r *Registry) addMemberLocked(set memberSet, m Member) *client {
 		c = &client{consumers: map[string]int{}, producers: map[string]struct{}{}}
 		r.clients[m.Session] = c
 	}
+	c.charge(growth)
 	return c
 }
 
@@ -325,6 +330,7 @@ func (r *Registry) leaveProducerLocked(s brokerapi.Session, group string) {
 	}
 	r.unrefProducerLocked(set[s])
 	r.bytes.Add(set[s].owner, -int64(set[s].bytes))
+	r.clients[s].charge(-set[s].bytes)
 	delete(r.clients[s].producers, group)
 	delete(set, s)
 	if len(set) == 0 {
@@ -340,6 +346,7 @@ func (r *Registry) leaveConsumerLocked(s brokerapi.Session, group string) {
 	c := r.clients[s]
 	c.bytes -= c.consumers[group]
 	r.bytes.Add(g.members[s].owner, -int64(g.members[s].bytes))
+	c.charge(-g.members[s].bytes)
 	delete(c.consumers, group)
 	if c.namedIn == group {
 		c.name = ""
@@ -355,12 +362,13 @@ func (r *Registry) leaveConsumerLocked(s brokerapi.Session, group string) {
 	ended := g.classes.remove(g.members[s])
 	isNewlySplit := g.Settings().split && r.deps.Clock.NowMs()-g.splitMs < adminext.MaxLag.Milliseconds()
 	if ended && g.members[s].unregistered && isNewlySplit {
-		g.visit.replaced = g.members[s].subscriptions
+		g.visit.replaced = r.storedTopics(g.members[s].subscriptions)
 	}
 	delete(g.members, s)
 	if len(g.members) == 0 {
 		delete(r.consumers, group)
-		r.departed[g.name] = sighting{visit: g.visit, settings: g.Settings().topicsOnly(), atMs: r.deps.Clock.NowMs()}
+		last := r.topicsOnly(g.Settings())
+		r.departed[g.name] = sighting{visit: g.visit, settings: last, atMs: r.deps.Clock.NowMs()}
 	} else if ended || g.Mixed() {
 		r.arrangeLocked(g)
 		g.publishLocked(*g.Settings())
@@ -368,11 +376,22 @@ func (r *Registry) leaveConsumerLocked(s brokerapi.Session, group string) {
 	r.markChangedLocked(g)
 }
 
-// topicsOnly returns settings that keep no expression in memory.
-func (s *Settings) topicsOnly() *Settings {
-	topics := make(map[string]*Subscription, len(s.Subscriptions))
-	for topic := range s.Subscriptions {
-		topics[topic] = MatchAll
+// topicsOnly returns the settings of a group that has left, for which nobody is charged any more.
+func (r *Registry) topicsOnly(s *Settings) *Settings {
+	topics := r.storedTopics(s.Subscriptions)
+	if len(topics) == 0 && len(s.Subscriptions) > 0 {
+		topics[""] = MatchAll // Settings without any subscription would mean that the members assign queues.
 	}
 	return &Settings{ConsumeType: s.ConsumeType, Model: s.Model, Subscriptions: topics}
+}
+
+// storedTopics returns subscriptions that keep no expression in memory, and only topics that exist.
+func (r *Registry) storedTopics(subscriptions map[string]*Subscription) map[string]*Subscription {
+	topics := map[string]*Subscription{}
+	for topic := range subscriptions {
+		if config, ok := r.deps.Tables.Topic(topic); ok {
+			topics[config.TopicName] = MatchAll
+		}
+	}
+	return topics
 }

@@ -177,14 +177,14 @@ func TestARepeatedHeartbeatIsAppliedWithoutBeingDecoded(t *testing.T) {
 	}
 	first := fastjson.Marshal(consumer("a", "G", tag("T", "x", 1)))
 	kept := send(first)
-	f.beat(s, producer("a", "P"))
+	f.beat(s, producer("a", "P", "Q"))
 	f.Unregister(s, "", "G")
 	check.Equal(t, "the same data are used", kept != nil && send(first) == kept, true)
 	prints(t, "[T=x]", f.subscriptions("G"))
 
 	send(fastjson.Marshal(consumer("a", "G", tag("T", "y", 2))))
 	prints(t, "[T=y]", f.subscriptions("G"))
-	padded := []byte(string(first) + strings.Repeat(" ", 4<<10))
+	padded := fastjson.Marshal(short(consumer("a", "G", tag("T", strings.Repeat("x", 4<<10), 3))))
 	check.Equal(t, "a heartbeat above the charged memory is kept", send(padded) != nil, false)
 }
 

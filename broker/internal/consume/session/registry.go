@@ -102,12 +102,23 @@ type memberSet map[brokerapi.Session]*Member
 // client lists the groups of one session.
 type client struct {
 	producers  map[string]struct{}
-	consumers  map[string]int // estimated bytes of the subscriptions last sent for each group
+	consumers  map[string]int // estimated bytes of the subscriptions in each group
 	bytes      int            // the sum over consumers
 	refreshing bool           // RefreshSubscriptions is waiting for a reply
 	// name is the result of Registry.Name. It describes the membership in the group namedIn.
 	name, namedIn string
-	heartbeat     keptHeartbeat
+	// charged is the sum of Member.bytes over the memberships.
+	charged int
+	// Invariant: heartbeat.bytes <= charged, so the kept heartbeat at most doubles that memory.
+	heartbeat keptHeartbeat
+}
+
+// charge changes what the memberships are charged, and drops a heartbeat that they no longer cover.
+func (c *client) charge(bytes int) {
+	c.charged += bytes
+	if c.heartbeat.bytes > c.charged {
+		c.heartbeat = keptHeartbeat{}
+	}
 }
 
 func (c *client) groupCount() int { return len(c.consumers) + len(c.producers) }

@@ -80,7 +80,7 @@ func (r *Registry) ParseSubscription(topic, text, expressionType string, version
 	}
 	s := r.compile(&body.SubscriptionData{
 		Topic: strings.Clone(topic), SubString: strings.Clone(text),
-		ExpressionType: strings.Clone(expressionType), SubVersion: version,
+		ExpressionType: keptType(expressionType), SubVersion: version,
 	})
 	return s, s.Err
 }
@@ -155,19 +155,36 @@ func (s *Subscription) mayPass(o *Subscription) bool {
 }
 
 // digest is the same for all sets of subscriptions that select the same messages by the same means.
-// It leaves out retry topics, and is noTopics if nothing else is subscribed to.
+// It leaves out the usual retry topics, and is noTopics if nothing else is subscribed to.
 func digest(subscriptions map[string]*Subscription) (sum uint64) {
+	skipsRetryTopics := hasUsualRetryTopics(subscriptions)
 	for topic, s := range subscriptions {
-		if message.IsRetryTopic(topic) {
+		if skipsRetryTopics && message.IsRetryTopic(topic) {
 			continue
 		}
 		text := TypeSQL + strings.TrimSpace(s.Data.SubString)
-		if s.Tags != nil {
+		if s.Tags != nil && s.Err == nil {
 			text = strconv.FormatBool(s.Tags.All()) + strings.Join(s.Tags.Names(), "\x00")
 		}
 		sum += maphash.String(expressionSeed, topic+"\x00"+text)
 	}
 	return sum
+}
+
+// hasUsualRetryTopics reports whether a member subscribes to few retry topics, and without a filter.
+// Clients add one such subscription by themselves.
+func hasUsualRetryTopics(subscriptions map[string]*Subscription) bool {
+	n := 0
+	for topic, s := range subscriptions {
+		if !message.IsRetryTopic(topic) {
+			continue
+		}
+		n++
+		if n > maxUsualRetryTopics || !s.SameFilter(MatchAll) {
+			return false
+		}
+	}
+	return true
 }
 
 // User returns the name of the member's user, or "".

@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/kinds/lmq"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -49,7 +50,7 @@ func (s *Service) Pop(call brokerapi.Call, req *PopRequest, done brokerapi.Compl
 	call.MayBlock = false // Only the readers wait for the disk.
 	p := &pop{PopRequest: *req, m: m}
 	p.Client = strings.Clone(p.Client)
-	p.AttemptID = strings.Clone(p.AttemptID)
+	p.AttemptID = receipt.KeptAttempt(p.AttemptID)
 	p.Request = p
 	p.Call = call
 	p.ReadOnly = p.Notify

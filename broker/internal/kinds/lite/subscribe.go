@@ -37,6 +37,7 @@ type change struct {
 	ops     []lmq.Op
 	added   int         // subscriptions
 	joined  int         // clients
+	growth  lmq.Growth  // of the names that the table keeps
 	clients []clientKey // those that add subscriptions
 	begun   []clientKey // for endChanges
 	// losers lists who may have to give up which lite topic.
@@ -177,6 +178,10 @@ func (c *change) planAddition(e *body.LiteSubscriptionDTO, k clientKey, register
 	}
 	if err := c.checkLimits(partial); err != nil {
 		return err
+	}
+	if !c.Table.FitsSubscriptions(&c.growth, k.GroupKey, k.id, names) {
+		return code.New(code.LiteSubscriptionQuotaExceeded,
+			"the lite topics of %s have used up their share of the broker's memory", k.Parent)
 	}
 	if len(add.Items) > 0 || !registered || unsettled {
 		c.ops = append(c.ops, add)

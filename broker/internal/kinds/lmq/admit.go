@@ -98,9 +98,9 @@ func (a Admission) admitLMQ(topic, queue string) error {
 
 // checkLimits checks that the table has room for a message in a queue whose name is valid.
 func (a Admission) checkLimits(queue string) error {
-	limit := a.Table.Limit()
+	quota := maxQueues
 	if c := a.Config(); c.EnableLmqQuota {
-		limit = min(limit, int(c.MaxLmqConsumeQueueNum))
+		quota = min(quota, int(c.MaxLmqConsumeQueueNum))
 	}
-	return a.Table.Admit(queue, limit)
+	return a.Table.Admit(queue, quota)
 }

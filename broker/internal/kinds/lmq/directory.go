@@ -33,7 +33,8 @@ type parent struct {
 	name   string
 	prefix string // of the names of its queues
 	index  uint32
-	filled int // lite topics that have had a message
+	filled int   // lite topics that have had a message
+	used   usage // of its lite topics and their clients
 	// wildcards holds the groups that have a pattern.
 	wildcards []*group
 }
@@ -44,6 +45,11 @@ type directory struct {
 	seed    maphash.Seed
 	byHash  map[uint32]slot
 	filled  int // queues that have had a message
+
+	// parentless is the usage of the queues that are no lite topics.
+	parentless usage
+	// Invariant: total is the sum of parentless and of the usage of each parent.
+	total usage
 
 	parents       []*parent // The first is nil.
 	parentsByName map[string]*parent
@@ -135,6 +141,7 @@ func (d *directory) insert(parent uint32, name string, created int64) slot {
 	h := d.hash(parent, name)
 	*d.entries.at(id) = entry{created: created, name: strings.Clone(name), parent: parent, sameHash: d.byHash[h]}
 	d.byHash[h] = id
+	d.charge(parent, 1, usageOfQueue(name))
 	return id
 }
 
@@ -162,6 +169,7 @@ func (d *directory) remove(id slot) {
 		delete(d.byHash, h)
 	}
 	d.tombstones = append(d.tombstones, e.created)
+	d.charge(e.parent, -1, usageOfQueue(e.name))
 	d.entries.release(id)
 }
 

@@ -88,6 +88,7 @@ func (m *memory) addClient(g *group, name string, id ownerID) *client {
 	c := &client{name: strings.Clone(name), id: id, group: g, queues: map[slot]struct{}{}}
 	g.clients[c.name] = c
 	m.clientsByID[id] = c
+	m.charge(g.parent.index, 1, usageOfClient(name))
 	return c
 }
 
@@ -179,6 +180,7 @@ func (t *Table) removeClientLocked(c *client) {
 	}
 	delete(c.group.clients, c.name)
 	delete(t.clientsByID, c.id)
+	t.charge(c.group.parent.index, -1, usageOfClient(c.name))
 	t.ownersChanged++
 }
 

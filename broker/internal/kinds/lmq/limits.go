@@ -1,11 +1,52 @@
 package lmq
 
 import (
+	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// maxQueues bounds the queues of a broker, and also its subscriptions.
-const maxQueues = 16 << 20
+// The table names no user, because it is derived from the log. So parent topics divide its memory as
+// owners do, and the LMQs that have no parent count as one further owner.
+
+const (
+	// maxQueues bounds the queues of a broker, and also its subscriptions.
+	maxQueues = 16 << 20
+	// usualNameLen is the length of a queue's name that limits.LMQKind includes.
+	usualNameLen = 64
+	// usualClientIDLen is the length up to which the id of a client is not charged.
+	usualClientIDLen = 128
+)
+
+// usage describes the memory of a set of queues, with the clients that subscribe to them.
+type usage struct {
+	queues int64
+	excess int64 // It is the sum of limits.Excess over the names of the queues and of the clients.
+}
+
+// units returns the memory in the units of Table.Size.
+func (u usage) units() int64 { return u.queues + limits.LMQKind.Units(u.excess) }
+
+func (u *usage) add(sign int64, other usage) {
+	u.queues += sign * other.queues
+	u.excess += sign * other.excess
+}
+
+func usageOfQueue(name string) usage {
+	return usage{queues: 1, excess: limits.Excess(len(name), usualNameLen)}
+}
+
+func usageOfClient(id string) usage { return usage{excess: limits.Excess(len(id), usualClientIDLen)} }
+
+// charge adds to the usage of the parent with an index, or with a sign of -1 takes from it.
+func (d *directory) charge(parent uint32, sign int64, u usage) {
+	d.total.add(sign, u)
+	if parent == 0 {
+		d.parentless.add(sign, u)
+	} else {
+		d.parents[parent].used.add(sign, u)
+	}
+}
 
 // Size returns the memory of the table, in units of a queue with a short name and one consumer group.
 func (t *Table) Size() int64 {
@@ -14,30 +55,77 @@ func (t *Table) Size() int64 {
 	return t.sizeLocked()
 }
 
-func (t *Table) sizeLocked() int64 { return int64(max(t.filled, t.links.len())) }
+func (t *Table) sizeLocked() int64 {
+	u := t.total
+	u.queues = max(u.queues, int64(t.links.len()))
+	return u.units()
+}
 
-// Limit returns how many queues there is memory for, and how many subscriptions.
+// Limit returns how many queues with short names there is memory for, and how many subscriptions.
 func (t *Table) Limit() int { return int(t.Memory.Limit(maxQueues)) }
+
+// fitsLocked reports whether the queues of a parent topic may grow by so much. An empty name stands
+// for the LMQs.
+func (t *Table) fitsLocked(parent string, growth usage) bool {
+	t.Memory.Set(t.sizeLocked())
+	var own usage
+	if parent == "" {
+		own = t.parentless
+	} else if p := t.parentsByName[parent]; p != nil {
+		own = p.used
+	}
+	return limits.Fits(int64(t.Limit()), t.total.units(), own.units(), growth.units())
+}
 
 // maxTail bounds the units that wait for a checkpoint.
 const maxTail = 4 << 20
 
-// Admit returns the reason why a queue takes no message now, if at most limit queues may exist.
-// Messages that are not confirmed yet do not count.
-func (t *Table) Admit(queue string, limit int) error {
+// Admit returns the reason why a queue takes no message now, if at most quota queues may have had
+// one. Messages that are not confirmed yet do not count.
+func (t *Table) Admit(queue string, quota int) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.tail.len() >= maxTail {
 		return code.New(code.SystemBusy,
 			"%d entries of light message queues wait to be saved; send again later", t.tail.len())
 	}
-	t.Memory.Set(t.sizeLocked())
-	if t.filled < limit {
+	id := t.find(queue)
+	if id != none && t.entries.at(id).next > 0 {
 		return nil
 	}
-	if id := t.find(queue); id != none && t.entries.at(id).next > 0 {
+	if t.filled >= quota {
+		return code.New(code.LMQQuotaExceeded,
+			"%.255q would be one more than the %d LMQs and lite topics that are allowed", queue, quota)
+	}
+	parent, name, isLite := rocketmq.SplitLiteQueue(queue)
+	if !isLite {
+		parent = ""
+		name = queue
+	}
+	if id != none || t.fitsLocked(parent, usageOfQueue(name)) {
 		return nil
 	}
-	return code.New(code.LMQQuotaExceeded, "%.255q would be one more than the %d LMQs and lite topics that are allowed",
-		queue, limit)
+	return code.New(code.LMQQuotaExceeded,
+		"%.255q would exceed the memory for %d LMQs and lite topics with short names", queue, t.Limit())
+}
+
+// Growth sums what the subscriptions of one request would add to a table. The zero value is empty.
+type Growth struct{ added usage }
+
+// FitsSubscriptions adds a client's subscriptions to the growth of its request, and reports whether
+// there is memory for all of it. Those that add nothing always fit.
+func (t *Table) FitsSubscriptions(growth *Growth, k GroupKey, clientID string, names []string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	before := growth.added
+	if g := t.groups[k]; g == nil || g.clients[clientID] == nil {
+		growth.added.add(1, usageOfClient(clientID))
+	}
+	p := t.parentsByName[k.Parent]
+	for _, name := range names {
+		if t.findLite(p, name) == none {
+			growth.added.add(1, usageOfQueue(name))
+		}
+	}
+	return growth.added == before || t.fitsLocked(k.Parent, growth.added)
 }

@@ -2,6 +2,7 @@ package timer
 
 import (
 	"encoding/binary"
+	"strings"
 	"sync"
 
 	"github.com/castor-mq/castor/broker/internal/kinds/timer/index"
@@ -39,10 +40,11 @@ func (t *Traffic) observe(delayMs int64) {
 }
 
 func (s *State) trafficLocked(topic []byte) *Traffic {
-	t := s.traffic[string(topic)]
+	name := countedAs(string(topic))
+	t := s.traffic[name]
 	if t == nil {
 		t = new(Traffic)
-		s.traffic[string(topic)] = t
+		s.traffic[strings.Clone(name)] = t
 	}
 	return t
 }
@@ -133,7 +135,7 @@ func (s *Service) Report() (Report, error) {
 	state := s.deps.State
 	nowMs := s.deps.Clock.NowMs()
 	r := Report{
-		Pending: state.Pending(), Traffic: state.Traffic(),
+		Pending: state.pendingAsCounted(), Traffic: state.Traffic(),
 		Recalled: s.recalled.Load(), Rolled: s.rolled.Load(), Dropped: s.dropped.Load(),
 	}
 	r.ScheduledPerSecond, r.DeliveredPerSecond = s.rates.sample(state)

@@ -99,6 +99,10 @@ func (s *Service) Schedule(topic string, r Request, mayBlock bool) (Plan, error)
 	if err := s.deps.Replication.RequireLevel(format.Level2); err != nil {
 		return Plan{}, code.New(code.ServiceNotAvailable, "timer messages are not available yet: %v", err)
 	}
+	if err := s.deps.State.admitLMQ(topic, limits.MemoryShare(lmqNameShare)); err != nil && !p.deletion {
+		s.deps.Refusals.Add(limits.Timers, r.Owner)
+		return Plan{}, err
+	}
 	slotMs := (p.DueMs-1)/maxJavaSlotMs*maxJavaSlotMs + 1 // the first due time of the second
 	switch {
 	case p.deletion:

@@ -18,7 +18,7 @@ func (t *Table) checkInvariantsLocked() {
 		}
 		if !x.discarded {
 			bytes += x.size
-			byOwner[x.owner] = holding{byOwner[x.owner].count + 1, byOwner[x.owner].bytes + x.size}
+			byOwner[x.owner] = byOwner[x.owner].plus(x, 1)
 		}
 	}
 	invariant.Check(t.orphans == orphans && t.bytes == bytes && maps.Equal(t.byOwner, byOwner),

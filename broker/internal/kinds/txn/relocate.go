@@ -22,7 +22,7 @@ func (s *Service) Pinned() int64 { return s.deps.Table.Pinned() }
 // PinnedBytes implements kind.Mover. It allows for the end of each segment, where a further
 // half message does not fit.
 func (s *Service) PinnedBytes() int64 {
-	bytes := s.deps.Table.openBytes()
+	bytes := s.deps.Table.heldByAll().bytes
 	open, _ := s.deps.Table.Len()
 	segments := min(int64(open), 2*bytes/s.deps.CommitLog.SegmentSize())
 	return bytes + segments*(bytes/int64(max(open, 1)))

@@ -87,7 +87,7 @@ var recordBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // New returns a service. Register it with the journal, and call Run on every replica.
 func New(deps Deps) *Service {
-	s := &Service{deps: deps, counters: counters{topics: map[string]*TopicStats{}}}
+	s := &Service{deps: deps, counters: counters{name: deps.Meta.StatsName, topics: map[string]*TopicStats{}}}
 	s.clock = clock.NewSteady(deps.Clock, 0)
 	s.removals = journal.SampledRemovals{Ledger: deps.Removals, Burst: 10, Period: time.Second}
 	s.repeatLog = deps.Log.WithOptions(zap.WrapCore(func(c zapcore.Core) zapcore.Core {
@@ -109,13 +109,13 @@ func (s *Service) Admit(owner limits.Owner) error {
 	if cfg.RejectTransactionMessage {
 		return code.New(code.NoPermission, "the broker[%s] sending transaction message is forbidden", cfg.BrokerIP1)
 	}
-	open, discarded := s.deps.Table.Len()
-	s.deps.Memory.Set(int64(open + discarded))
-	all := holding{int64(open), s.deps.Table.openBytes()}
+	s.deps.Memory.Set(s.deps.Table.Size())
+	all := s.deps.Table.heldByAll()
 	if s.checkShare(all, all) != nil { // No owner holds more than all.
 		own := s.deps.Table.heldBy(owner.Key())
 		unknown := s.deps.Table.heldBy("")
-		if err := s.checkShare(all, holding{own.count + unknown.count, own.bytes + unknown.bytes}); err != nil {
+		own = holding{own.count + unknown.count, own.bytes + unknown.bytes, own.excess + unknown.excess}
+		if err := s.checkShare(all, own); err != nil {
 			s.deps.Refusals.Add(limits.Transactions, owner)
 			return err
 		}
@@ -129,7 +129,7 @@ func (s *Service) checkShare(all, own holding) error {
 		return code.New(code.ServiceNotAvailable, "%s%d transactions are open, and transactionMaxOpen is %d",
 			rocketmq.QuotaMarker, all.count, limit)
 	}
-	if !limits.Fits(s.deps.Memory.Limit(limit), all.count, own.count, 1) {
+	if !limits.Fits(s.deps.Memory.Limit(limits.NoCeiling), all.units(), own.units(), 1) {
 		return code.New(code.ServiceNotAvailable, "%s%d transactions are open, and the broker has no memory for more",
 			rocketmq.QuotaMarker, all.count)
 	}

@@ -2,6 +2,7 @@ package txn
 
 import (
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/castor-mq/castor/broker/internal/kinds/kind"
@@ -47,11 +48,11 @@ func (s *Service) Stats() map[string]TopicStats {
 		all[topic] = *row
 	}
 	s.counters.mu.Unlock()
-	s.deps.Table.countByTopic(all, s.deps.Config())
+	s.deps.Table.countByTopic(all, s.deps.Config(), s.counters.name)
 	return all
 }
 
-func (t *Table) countByTopic(all map[string]TopicStats, c *conf.Broker) {
+func (t *Table) countByTopic(all map[string]TopicStats, c *conf.Broker, name func(topic string) string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var nowMs int64
@@ -59,7 +60,8 @@ func (t *Table) countByTopic(all map[string]TopicStats, c *conf.Broker) {
 		_, nowMs = t.clocks()
 	}
 	for _, x := range t.byID {
-		row := all[x.topic]
+		topic := name(x.topic)
+		row := all[topic]
 		if x.discarded {
 			row.Discarded++
 		} else {
@@ -70,7 +72,7 @@ func (t *Table) countByTopic(all map[string]TopicStats, c *conf.Broker) {
 				row.StalledMs = max(row.StalledMs, ageMs)
 			}
 		}
-		all[x.topic] = row
+		all[topic] = row
 	}
 }
 
@@ -90,15 +92,18 @@ func (s *Service) ForgetTopic(topic string) {
 }
 
 type counters struct {
+	name func(topic string) string // It returns the name under which a topic is counted.
+
 	mu     sync.Mutex
 	topics map[string]*TopicStats
 }
 
 func (c *counters) rowLocked(topic string) *TopicStats {
+	topic = c.name(topic)
 	row := c.topics[topic]
 	if row == nil {
 		row = &TopicStats{}
-		c.topics[topic] = row
+		c.topics[strings.Clone(topic)] = row
 	}
 	return row
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/base/invariant"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
@@ -69,12 +70,31 @@ type Table struct {
 	asked    map[int64]struct{} // the ids in opAsk records since the last takeAsked
 	orphans  int                // Invariant: orphans == the number of orphaned transactions.
 	bytes    int64              // Invariant: bytes == the sum of the sizes of those not discarded.
+	excess   int64              // Invariant: excess == the sum of transaction.excess over byID.
 	byOwner  map[string]holding // Invariant: it holds their count and size, by owner.
 	clocks   clocks             // It is nil until the service starts.
 }
 
-// holding counts open transactions and their size.
-type holding struct{ count, bytes int64 }
+// holding describes a set of transactions.
+type holding struct {
+	count  int64
+	bytes  int64 // It is their size in the log.
+	excess int64 // It is the sum of transaction.excess.
+}
+
+// plus returns the holding with a transaction, or with a sign of -1 without it.
+func (h holding) plus(x *transaction, sign int64) holding {
+	return holding{h.count + sign, h.bytes + sign*x.size, h.excess + sign*x.excess()}
+}
+
+// units returns the memory in units of a transaction with short names.
+func (h holding) units() int64 { return h.count + limits.TransactionKind.Units(h.excess) }
+
+// excess returns what the names of a transaction are charged beside limits.TransactionKind.
+func (x *transaction) excess() int64 {
+	const usualBytes = 192
+	return limits.Excess(len(x.topic)+len(x.group)+len(x.key), usualBytes)
+}
 
 // clocks returns the wall time by which data may be judged old, and a monotonic time, in milliseconds.
 type clocks func() (wallMs, monotonicMs int64)
@@ -96,6 +116,7 @@ func (t *Table) resetLocked() {
 	t.recent = commits{}
 	t.orphans = 0
 	t.bytes = 0
+	t.excess = 0
 }
 
 // start makes the table measure ages.
@@ -235,6 +256,7 @@ func (t *Table) applyOp(v *message.View) {
 
 func (t *Table) addLocked(x *transaction) {
 	t.byID[x.id] = x
+	t.excess += x.excess()
 	if x.at != x.id {
 		t.byCopy[x.at] = x
 	}
@@ -250,6 +272,7 @@ func (t *Table) addLocked(x *transaction) {
 
 func (t *Table) removeLocked(x *transaction) {
 	delete(t.byID, x.id)
+	t.excess -= x.excess()
 	delete(t.byCopy, x.at)
 	delete(t.asked, x.id)
 	if !x.discarded {
@@ -272,7 +295,7 @@ func (t *Table) removeLocked(x *transaction) {
 func (t *Table) countLocked(x *transaction, sign int64) {
 	t.bytes += sign * x.size
 	h := t.byOwner[x.owner]
-	t.byOwner[x.owner] = holding{h.count + sign, h.bytes + sign*x.size}
+	t.byOwner[x.owner] = h.plus(x, sign)
 	if h.count+sign == 0 {
 		delete(t.byOwner, x.owner)
 	}
@@ -404,11 +427,20 @@ func (t *Table) hasOrphans() bool {
 	return t.orphans > 0
 }
 
-// openBytes returns the size of the open transactions that have been measured.
-func (t *Table) openBytes() int64 {
+// Size returns the memory of the open and the discarded transactions, in units of one with short names.
+func (t *Table) Size() int64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.bytes
+	return holding{count: int64(len(t.byID)), excess: t.excess}.units()
+}
+
+// heldByAll returns the number of the open transactions and the size of those that have been
+// measured. Its excess includes that of the discarded ones.
+func (t *Table) heldByAll() holding {
+	open, _ := t.Len()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return holding{int64(open), t.bytes, t.excess}
 }
 
 // setMeasured completes the open transaction whose copy is at a log offset. Checkpoints hold neither

@@ -4,6 +4,7 @@ import (
 	"math"
 	"strings"
 
+	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/internal/base/limits"
 )
 
@@ -36,6 +37,8 @@ const (
 	LockPart
 	ModePart
 	BanPart
+	FilterPart  // It is the SQL92 expression that tools show.
+	HistoryPart // It is the note of the filters that a group has used.
 	subscriptionPart
 	widthPart // Its QueueID is the last one of the widened topic.
 )
@@ -96,6 +99,10 @@ func (c *Catalog) has(a Addition) (ok bool) {
 		_, ok = tables.RequestMode(a.Topic, a.Group)
 	case BanPart:
 		ok = tables.Forbidden(a.Group, a.Topic) != 0
+	case FilterPart:
+		_, ok = tables.Filter(a.Topic, a.Group)
+	case HistoryPart:
+		ok = note.Filters.Has(tables, note.Key{Group: a.Group, Topic: a.Topic})
 	case subscriptionPart:
 		_, ok = tables.Subscription(a.Group, a.Topic)
 		ok = ok || tables.HasOffsets(a.Group, a.Topic)
@@ -186,7 +193,16 @@ func (c *Catalog) AdmitRow(o limits.Owner, a Addition) error {
 	if c.has(a) {
 		return nil
 	}
-	return c.AdmitGrowth(o, a, rowBytes)
+	return c.AdmitGrowth(o, a, rowBytes+limits.ExcessOfRow(len(a.Group)+len(a.Topic)))
+}
+
+// AdmitText is AdmitGrowth for a row that holds a client's text, whose length changes. A text of
+// ordinary length needs no admission, and neither does one that is no longer than the former.
+func (c *Catalog) AdmitText(o limits.Owner, a Addition, formerBytes, textBytes int) error {
+	if textBytes <= formerBytes {
+		return nil
+	}
+	return c.AdmitGrowth(o, a, limits.ExcessOfRow(len(a.Group)+len(a.Topic)+textBytes))
 }
 
 // AdmitOffset is AdmitRow for an offset. The first one in a topic makes its group a reader of all queues.

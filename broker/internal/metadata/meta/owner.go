@@ -133,7 +133,8 @@ func (c *Catalog) usage() int64 {
 	tables := c.deps.Tables
 	offsets, subscriptions := tables.OffsetsAndSubscriptions()
 	keptBytes := int64(offsets+tables.OtherRows())*rowBytes + int64(subscriptions)*subscriptionBytes +
-		c.subscribedQueues(subscriptions+offsets)*positionBytes + c.deps.Queues.Places()*queueBytes
+		c.subscribedQueues(subscriptions+offsets)*positionBytes + c.deps.Queues.Places()*queueBytes +
+		tables.ExcessBytes()
 	total := int64(tables.TopicsAndGroups()) + c.deps.Book.Table.ConfigBlocks() + keptBytes/entryBytes
 	c.memory.Set(total)
 	return total

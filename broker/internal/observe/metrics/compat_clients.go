@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
+	"github.com/castor-mq/castor/store/state"
 )
 
 const (
@@ -67,7 +68,7 @@ type clientReport struct {
 
 // refresh returns the reports of the given consumers, and forgets all others.
 func (c *clientReports) refresh(
-	sessions *session.Registry, consumers map[string][]session.Member, now time.Time,
+	sessions *session.Registry, tables *state.Tables, consumers map[string][]session.Member, now time.Time,
 ) (all []*clientReport) {
 	due := map[brokerapi.Session][]*clientReport{}
 	c.mu.Lock()
@@ -90,13 +91,13 @@ func (c *clientReports) refresh(
 	}
 	c.mu.Unlock()
 	for _, reports := range due {
-		requestReports(sessions, reports)
+		requestReports(sessions, tables, reports)
 	}
 	return all
 }
 
 // requestReports asks one client about its groups in turn, which leaves room for calls by tools.
-func requestReports(sessions *session.Registry, reports []*clientReport) {
+func requestReports(sessions *session.Registry, tables *state.Tables, reports []*clientReport) {
 	if len(reports) == 0 {
 		return
 	}
@@ -112,14 +113,14 @@ func requestReports(sessions *session.Registry, reports []*clientReport) {
 			}
 			return
 		}
-		topics := decodeReport(reply, sessions.Group(r.group))
+		topics := decodeReport(reply, sessions.Group(r.group), tables)
 		r.topics.Store(&topics)
-		requestReports(sessions, reports[1:])
+		requestReports(sessions, tables, reports[1:])
 	})
 }
 
-// decodeReport keeps only subscribed topics, whose number is limited.
-func decodeReport(reply *brokerapi.EventReply, group *session.Group) map[string]body.ConsumeStatus {
+// decodeReport keeps only the subscribed topics that exist, because they become labels.
+func decodeReport(reply *brokerapi.EventReply, group *session.Group, tables *state.Tables) map[string]body.ConsumeStatus {
 	var info struct {
 		StatusTable map[string]body.ConsumeStatus `json:"statusTable"`
 	}
@@ -127,7 +128,8 @@ func decodeReport(reply *brokerapi.EventReply, group *session.Group) map[string]
 		return nil
 	}
 	maps.DeleteFunc(info.StatusTable, func(topic string, _ body.ConsumeStatus) bool {
-		return group.Subscription(topic) == nil
+		_, exists := tables.Topic(topic)
+		return !exists || group.Subscription(topic) == nil
 	})
 	return info.StatusTable
 }

@@ -47,6 +47,6 @@ func newCompatView(s *Sources, clients *clientReports) *compatView {
 	for _, group := range s.Sessions.ConsumerGroups() {
 		v.consumers[group] = s.Sessions.DistinctConsumers(group)
 	}
-	v.reports = clients.refresh(s.Sessions, v.consumers, s.Clock.Now())
+	v.reports = clients.refresh(s.Sessions, s.Tables, v.consumers, s.Clock.Now())
 	return v
 }

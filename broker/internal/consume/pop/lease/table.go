@@ -32,6 +32,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/base/heap"
+	"github.com/castor-mq/castor/internal/base/limits"
 )
 
 const (
@@ -52,6 +53,12 @@ type Key struct {
 
 // Clone returns a key that shares no memory with k.
 func (k Key) Clone() Key { return Key{strings.Clone(k.Group), strings.Clone(k.Topic), k.QueueID} }
+
+// excess returns what the names of a queue are charged beside the queue.
+func (k Key) excess() int64 {
+	const usualBytes = 160
+	return limits.Excess(len(k.Group)+len(k.Topic), usualBytes)
+}
 
 // Compare orders keys by group, topic and queue.
 func (k Key) Compare(o Key) int {
@@ -76,6 +83,8 @@ type Table struct {
 	expiry heap.Heap[*block]
 	// Invariant: open == the sum of q.leased + len(q.held) + q.lines.len() over queues.
 	open int64
+	// Invariant: excess == the sum of Key.excess over queues.
+	excess int64
 	// linked holds the queues that have links to retry copies, in the order of their keys.
 	// Invariant: len(q.copies) > 0 implies that q is in linked[q.key.family()].
 	linked map[family][]*queue
@@ -265,6 +274,7 @@ func (t *Table) deleteQueues(at int64, match func(Key) bool) {
 		if match(k) {
 			t.releaseFrom(q, 0)
 			delete(t.queues, k)
+			t.excess -= k.excess()
 		}
 	}
 	t.relink()
@@ -275,6 +285,7 @@ func (t *Table) ensure(k Key) *queue {
 	if q == nil {
 		q = &queue{key: k.Clone(), cursor: NotStarted, since: math.MaxInt64, forgottenOffset: -1}
 		t.queues[q.key] = q
+		t.excess += k.excess()
 	}
 	return q
 }
@@ -323,8 +334,16 @@ func (t *Table) ExportedAt() int64 { return t.exported }
 // Len returns the number of leases.
 func (t *Table) Len() int64 { return t.open }
 
-// Size returns the memory of the table, in units of one lease. A queue takes as much as three.
-func (t *Table) Size() int64 { return t.open + 3*int64(len(t.queues)) }
+// leasesPerQueue is the number of leases that take as much memory as a queue with short names.
+const leasesPerQueue = 3
+
+// Size returns the memory of the table, in units of one lease.
+func (t *Table) Size() int64 { return t.open + leasesPerQueue*t.WeightOfQueues() }
+
+// WeightOfQueues returns the memory of the queues, in units of one with short names.
+func (t *Table) WeightOfQueues() int64 {
+	return int64(len(t.queues)) + limits.LeaseKind.Units(t.excess)/leasesPerQueue
+}
 
 // Queues returns the number of Keys.
 func (t *Table) Queues() int { return len(t.queues) }
