@@ -193,12 +193,41 @@ func (c *Conn) reserveFrame(r *Request) {
 		return
 	}
 	size := 4 + int(binary.BigEndian.Uint32(c.in))
-	refusable := func() bool { return r.parse(c.in[4:], &c.known) == nil && r.wantsReply() }
-	if c.obtain(need{c.room, &c.inRoom, int64(size), &c.frameRoom}, r, refusable) == refused {
-		c.refuse(r)
-		c.skip = size - len(c.in)
-		c.in = c.in[:0]
+	headEnd := prefixBytes + int(binary.BigEndian.Uint32(c.in[4:])&maxHeadBytes)
+	if len(c.in) < headEnd && headEnd <= keepInput {
+		return // The header may show that the frame needs no room.
 	}
+	parsed := r.parse(c.in[4:], &c.known) == nil
+	if parsed && !r.IsResponse() {
+		if err := c.checkSize(r, size, size-headEnd); err != nil {
+			rc, remark := Verdict(err)
+			c.skipFrame(r, size, rc, remark)
+			return
+		}
+	}
+	refusable := func() bool { return parsed && r.wantsReply() }
+	if c.obtain(need{c.room, &c.inRoom, int64(size), &c.frameRoom}, r, refusable) == refused {
+		c.skipFrame(r, size, code.SystemBusy, errNoRoom.Error())
+	}
+}
+
+// checkSize returns the refusal of a request that is too large to be served, or nil.
+func (c *Conn) checkSize(r *Request, frameBytes, bodyBytes int) error {
+	if frameBytes > MaxFrame && frameBytes > c.maxFrameIn() {
+		return code.New(code.MessageIllegal, "the request has %d bytes, and the limit is %d (maxMessageSize raises it)",
+			frameBytes, c.maxFrameIn())
+	}
+	if c.checkSend != nil && rocketmq.IsSend(widenedCode(r)) {
+		return c.checkSend(&r.Command, bodyBytes)
+	}
+	return nil
+}
+
+// skipFrame refuses the incomplete frame of size bytes in c.in, whose header is r.
+func (c *Conn) skipFrame(r *Request, size int, rc code.Response, remark string) {
+	c.refuse(r, rc, remark)
+	c.skip = size - len(c.in)
+	c.in = c.in[:0]
 }
 
 // skipRefused returns what p has beyond a refused frame.
@@ -211,13 +240,15 @@ func (c *Conn) skipRefused(p []byte) []byte {
 	return p[n:]
 }
 
-// refuse answers a parsed request that has found no bytes.
-func (c *Conn) refuse(r *Request) {
-	c.requests.Add(1)
+// refuse answers a parsed request that the handler does not get.
+func (c *Conn) refuse(r *Request, rc code.Response, remark string) {
+	if !r.IsOneway() {
+		c.requests.Add(1)
+	}
 	r.Conn = c
 	r.Code = int32(widenedCode(r))
 	r.since = c.active.Load()
-	r.Reply(code.SystemBusy, errNoRoom.Error(), nil, nil)
+	r.Reply(rc, remark, nil, nil)
 }
 
 var errNoRoom = errors.New(overload + ", too many bytes are in progress")

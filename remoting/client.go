@@ -135,7 +135,7 @@ func (cl *Client) Conn(ctx context.Context, addr string) (*Conn, error) {
 // run connects and then reads the connection until it ends.
 func (cl *Client) run(addr string, cc *clientConn) {
 	defer cl.wg.Done()
-	nc, tcp, err := cl.dial(addr)
+	nc, tcp, member, err := cl.dial(addr)
 	if err != nil {
 		cl.forget(addr, cc)
 		cc.err = fmt.Errorf("connect to %s: %w", addr, err)
@@ -144,6 +144,7 @@ func (cl *Client) run(addr string, cc *clientConn) {
 	}
 	c := newConn(&cl.owner, newTransport(nc, tcp), nc.LocalAddr(), nc.RemoteAddr())
 	c.Secure = tcp == nil && cl.cluster.network() == nil
+	c.member.Store(member)
 	c.UseEncoding(cl.enc)
 	stop := context.AfterFunc(cl.ctx, c.Close)
 	defer stop()
@@ -157,17 +158,18 @@ func (cl *Client) run(addr string, cc *clientConn) {
 }
 
 // dial returns an open connection, and the TCP connection under it if it is not encrypted.
-func (cl *Client) dial(addr string) (nc net.Conn, tcp *net.TCPConn, err error) {
+// member is set if both sides have proved membership of the cluster.
+func (cl *Client) dial(addr string) (nc net.Conn, tcp *net.TCPConn, member bool, err error) {
 	ctx, cancel := context.WithTimeout(cl.ctx, connectTimeout)
 	defer cancel()
 	if n := cl.cluster.network(); n != nil {
 		nc, err = n.Dial(ctx, addr)
-		return nc, nil, err
+		return nc, nil, false, err
 	}
 	target := cl.cluster.target(addr)
 	mayBeForeign := cl.cluster.mayBeForeign(addr)
 	if nc, err = cl.cluster.dialMember(ctx, target, cl.origin, mayBeForeign); nc != nil || err != nil {
-		return nc, nil, err
+		return nc, nil, nc != nil, err
 	}
 	if mayBeForeign { // A JVM's first handshake can use up the time.
 		ctx, cancel = context.WithTimeout(cl.ctx, connectTimeout)
@@ -175,16 +177,16 @@ func (cl *Client) dial(addr string) (nc net.Conn, tcp *net.TCPConn, err error) {
 	}
 	d := net.Dialer{KeepAliveConfig: keepAlive}
 	if nc, err = d.DialContext(ctx, "tcp", target); err != nil {
-		return nil, nil, err
+		return nil, nil, false, err
 	}
 	tcp = nc.(*net.TCPConn)
 	limitSilence(tcp)
 	if err := cl.origin.announce(tcp); err != nil {
 		_ = nc.Close()
-		return nil, nil, err
+		return nil, nil, false, err
 	}
 	if cl.tls == nil {
-		return nc, tcp, nil
+		return nc, tcp, false, nil
 	}
 	cfg := cl.tls
 	if cfg.ServerName == "" {
@@ -195,9 +197,9 @@ func (cl *Client) dial(addr string) (nc net.Conn, tcp *net.TCPConn, err error) {
 	tc := tls.Client(nc, cfg)
 	if err := tc.HandshakeContext(ctx); err != nil {
 		_ = nc.Close()
-		return nil, nil, err
+		return nil, nil, false, err
 	}
-	return tc, nil, nil
+	return tc, nil, false, nil
 }
 
 // forget makes the next caller dial.

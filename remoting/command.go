@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"strconv"
 
 	"github.com/castor-mq/castor/remoting/code"
@@ -244,27 +245,6 @@ func (c *Command) release() {
 	*c = Command{ext: ext[:0], scratch: scratch[:0]}
 }
 
-// AppendCommand appends a whole frame: header c (Code, Flag, Opaque, Remark, Enc), the fields of h (which may be nil) and body.
-func AppendCommand(dst []byte, c *Command, h header.Appender, body []byte) []byte {
-	w := header.Writer{Buf: dst}
-	appendHead(&w, c, h, len(body))
-	return append(w.Buf, body...)
-}
-
-// appendHead appends length, header word and header of a frame whose body of bodyLen bytes follows.
-func appendHead(w *header.Writer, c *Command, h header.Appender, bodyLen int) {
-	start := len(w.Buf)
-	w.Reset(append(w.Buf, 0, 0, 0, 0, 0, 0, 0, 0), c.Enc)
-	if c.Enc == header.JSON {
-		appendJSONHead(w, c, h)
-	} else {
-		appendBinaryHead(w, c, h)
-	}
-	n := len(w.Buf) - start - 8
-	binary.BigEndian.PutUint32(w.Buf[start:], uint32(4+n+bodyLen))
-	binary.BigEndian.PutUint32(w.Buf[start+4:], uint32(c.Enc)<<24|uint32(n))
-}
-
 // jsonTail ends the header; its version is code.Current, which a test checks.
 const jsonTail = `,"serializeTypeCurrentRPC":"JSON","version":513}`
 
@@ -294,7 +274,7 @@ func appendBinaryHead(w *header.Writer, c *Command, h header.Appender) {
 	b := binary.BigEndian.AppendUint16(w.Buf, uint16(c.Code))
 	language, version := c.origin.sender()
 	b = append(b, byte(language))
-	b = binary.BigEndian.AppendUint16(b, uint16(version))
+	b = binary.BigEndian.AppendUint16(b, uint16(min(max(version, 0), math.MaxInt16)))
 	b = binary.BigEndian.AppendUint32(b, uint32(c.Opaque))
 	b = binary.BigEndian.AppendUint32(b, uint32(c.Flag))
 	b = binary.BigEndian.AppendUint32(b, uint32(len(c.Remark)))

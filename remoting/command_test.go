@@ -314,7 +314,7 @@ func FuzzParse(f *testing.F) {
 		if size > len(frame) {
 			t.Fatalf("%d bytes out of %d", size, len(frame))
 		}
-		if utf && isPlain(c.Remark) && len(frame) < 1<<15 {
+		if utf && isPlain(c.Remark) && fitsAHeader(&c) {
 			mustComeBack(t, &c)
 		}
 	})

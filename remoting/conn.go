@@ -21,10 +21,11 @@ import (
 var (
 	// ErrClosed is returned by calls on a connection that is closed, or that closes while they wait.
 	ErrClosed = errors.New("the remoting request fails: connection closed by this side or the peer")
-	// ErrTooManyCalls is returned by calls on a connection that already waits for maxCalls replies.
+	// ErrTooManyCalls is returned by calls on a connection that already waits for maxCalls replies, and
+	// by those of a Client whose server has left too many bytes unread.
 	ErrTooManyCalls = errors.New("too many calls wait for a reply")
-	// ErrTooLarge is returned by calls whose frame is larger than LargestFrame, or than MaxFrame on a
-	// server without ServerConfig.MaxFrame.
+	// ErrTooLarge is returned by calls whose frame the peer would refuse or read differently. Nothing
+	// has been sent, the connection stays open, and a repetition would fail too.
 	ErrTooLarge = errors.New("cannot transmit a request or reply that is larger than a frame may be")
 
 	errFlood = errors.New("the peer sends requests and does not read the replies, so its connection is closed")
@@ -36,14 +37,6 @@ func (o *owner) maxFrameIn() int {
 		return MaxFrame
 	}
 	return min(max(o.maxFrame(), MaxFrame), LargestFrame)
-}
-
-// maxFrameOut does not follow the setting, which may have been higher when a message was stored.
-func (o *owner) maxFrameOut() int {
-	if o.maxFrame == nil {
-		return MaxFrame
-	}
-	return LargestFrame
 }
 
 // maxHeld bounds the held requests of a connection whose reader cannot stop.
@@ -81,6 +74,10 @@ type owner struct {
 	screen func(*Request) bool
 	// maxFrame is ServerConfig.MaxFrame.
 	maxFrame func() int
+	// peerMaxFrame is what Client.LimitFrames has set, or nil.
+	peerMaxFrame func(*Conn) int
+	// checkSend is ServerConfig.CheckSend.
+	checkSend func(send *Command, bodyBytes int) error
 	// largest is the size of the largest frame above MaxFrame that was sent. maxPending makes room for it.
 	largest atomic.Int64
 	// handlerIdentifies is ServerConfig.HandlerIdentifies.
@@ -432,13 +429,23 @@ func (c *Conn) frames(r *Request, p []byte, limit int64) (served bool, err error
 }
 
 // frameLength reads and checks the length word: the bytes that follow it.
-func (o *owner) frameLength(p []byte) (int, error) {
+func (c *Conn) frameLength(p []byte) (int, error) {
 	n := int(int32(binary.BigEndian.Uint32(p)))
-	if n < 4 || n > MaxFrame-4 && n > o.maxFrameIn()-4 {
+	if n < 4 || n > MaxFrame-4 && n > c.maxFrameOpen()-4 {
 		return 0, fmt.Errorf("%w: length %d, and the limit is %d (maxMessageSize raises it)",
-			ErrFrame, n, o.maxFrameIn())
+			ErrFrame, n, c.maxFrameIn())
 	}
 	return n, nil
+}
+
+// maxFrameOpen returns the size of the largest frame that leaves the connection open. A member of the
+// cluster can be wrong about this server's limit, and its connection carries many clients. Its frames
+// above maxFrameIn are therefore refused one by one, in reserveFrame.
+func (c *Conn) maxFrameOpen() int {
+	if c.member.Load() {
+		return LargestFrame
+	}
+	return c.maxFrameIn()
 }
 
 // completeFrame adds to the incomplete frame what p has of it, serves it once it is whole, and returns the rest of p.
@@ -480,7 +487,7 @@ func (c *Conn) serve(r *Request, frame []byte, unserved int) error {
 		case waits:
 			return errWaits
 		case refused:
-			c.refuse(r)
+			c.refuse(r, code.SystemBusy, errNoRoom.Error())
 		case admitted:
 			c.lastSend.Store(r.charge)
 			c.dispatch(r, frame)

@@ -68,7 +68,7 @@ func (n *narrow) replies(t *testing.T) (opaques []int32) {
 	defer n.mu.Unlock()
 	end := 0
 	for len(n.got)-end >= 4 {
-		size, err := new(owner).frameLength(n.got[end:])
+		size, err := (&Conn{owner: new(owner)}).frameLength(n.got[end:])
 		check.NoError(t, err)
 		if len(n.got)-end < 4+size {
 			break
@@ -84,7 +84,7 @@ func (n *narrow) replies(t *testing.T) (opaques []int32) {
 func parseAll(t testing.TB, p []byte) (all []Command) {
 	t.Helper()
 	for len(p) > 0 {
-		n, err := new(owner).frameLength(p)
+		n, err := (&Conn{owner: new(owner)}).frameLength(p)
 		if err != nil || len(p) < 4+n {
 			t.Fatalf("%v, %d bytes left: %.100q", err, len(p), p)
 		}

@@ -14,6 +14,7 @@
 //     answers later takes a [Ticket].
 //   - Inline handlers never block. What may block runs in a [Lane]: bounded workers, bounded queue, a bound on waiting.
 //   - A header is read by the form of an earlier one if it has the same; see form. What is not known for certain is parsed.
+//   - No frame leaves that its peer would refuse or read differently; see encode.go.
 //   - A reply is written in the serialization of its request, and never to a oneway request.
 //   - A server does not read a connection whose next request lacks room or a turn; see admission.go.
 //     Each byte that is taken from a budget is returned once.

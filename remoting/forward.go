@@ -3,7 +3,6 @@ package remoting
 import (
 	"context"
 	"errors"
-	"math"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
@@ -78,10 +77,9 @@ func (cl *Client) ForwardAndWait(ctx context.Context, addr string, r *Request, m
 	if err != nil {
 		return err
 	}
-	// A binary header is cheaper on both servers, but it has only 15 bits for a code and for the size of a key.
 	cmd := Command{Code: r.Code}
-	if rocketmq.IsSend(code.Request(r.Code)) && len(r.head) <= math.MaxInt16 {
-		cmd.Enc = header.Binary
+	if rocketmq.IsSend(code.Request(r.Code)) {
+		cmd.Enc = header.Binary // It is cheaper on both servers.
 	}
 	reply, err := c.callBatched(ctx, &cmd, h, r.Body, r.GiveTurn)
 	if err != nil {

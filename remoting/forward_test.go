@@ -21,7 +21,7 @@ func TestAForwardedRequestKeepsItsCodeAndItsFields(t *testing.T) {
 		enc  header.Encoding
 	}{
 		"a send":                     {code.SendMessageV2, markup, header.Binary},
-		"a key too long for binary":  {code.SendMessageV2, strings.Repeat("k", 1<<15), header.JSON},
+		"the longest key":            {code.SendMessageV2, strings.Repeat("k", maxKeyBytes), header.Binary},
 		"a code too high for binary": {code.PopMessage, "k", header.JSON},
 		"a key that looks like JSON": {code.UpdateConsumerOffset, markup, header.JSON},
 		"a key with a backslash":     {code.UpdateConsumerOffset, `k\`, header.JSON},

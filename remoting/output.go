@@ -74,11 +74,16 @@ func (c *Conn) collect(cmd *Command, h header.Appender, b []byte, more Body) (pe
 
 // limit closes the connection when too much is pending.
 func (c *Conn) limit(pending int, err error) error {
-	if pending <= c.maxPending || int64(pending) <= 4*c.largest.Load() {
+	if !c.isOverfull(pending) {
 		return err
 	}
 	c.abort()
 	return fmt.Errorf("%w: the peer left %d bytes unread", ErrClosed, pending)
+}
+
+// isOverfull reports whether the peer may not leave so many bytes unread.
+func (c *Conn) isOverfull(pending int) bool {
+	return pending > c.maxPending && int64(pending) > 4*c.largest.Load()
 }
 
 // errShortBody means that a Body could not be read to its end.
@@ -104,12 +109,16 @@ func (c *Conn) appendLocked(cmd *Command, h header.Appender, b []byte, more Body
 	if cmd.IsResponse() && !c.admitReply(start, size) {
 		return start, errNoRoom
 	}
-	appendHead(w, cmd, h, size)
+	if err := c.appendReadableHead(w, cmd, h, size); err != nil {
+		return start, err
+	}
 	head := len(w.Buf)
-	if n := head - start + size; n > c.maxFrameOut() {
-		return start, fmt.Errorf("%w: %d bytes", ErrTooLarge, n)
-	} else if n > MaxFrame && int64(n) > c.largest.Load() {
+	if n := head - start + size; n > MaxFrame && int64(n) > c.largest.Load() {
 		c.largest.Store(int64(n))
+	}
+	// Many clients may share a Client's connection, so it is not closed for the request that overfills it.
+	if c.dials && !cmd.IsResponse() && c.isOverfull(head+size) {
+		return start, fmt.Errorf("%w: the peer has left %d bytes unread", ErrTooManyCalls, start)
 	}
 	w.Buf = append(w.Buf, b...)
 	if more != nil {

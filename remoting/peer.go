@@ -41,6 +41,10 @@ type cluster struct {
 // relays.
 func (r *Request) FromPeer() bool { return r.Conn.member.Load() }
 
+// IsMember reports whether the peer has proved membership of the cluster on this connection. On a
+// Client's connection this process has then proved its own too.
+func (c *Conn) IsMember() bool { return c.member.Load() }
+
 // IsMember reports whether this process has a cluster secret or a member's certificate.
 func (t *TLS) IsMember() bool { return t.members() != nil }
 

@@ -224,7 +224,8 @@ func (t Ticket) enqueue(rc code.Response, remark string, h header.Appender, b []
 	return rc, Sent
 }
 
-// Verdict turns an error into the wire: the code and remark of a *code.Error inside it, else SYSTEM_ERROR and its text.
+// Verdict turns an error into the wire: the code and remark of a *code.Error inside it, else its text with
+// INVALID_PARAMETER for a header field, MESSAGE_ILLEGAL for ErrTooLarge, or SYSTEM_ERROR.
 // It is the only place that does.
 func Verdict(err error) (code.Response, string) {
 	var e *code.Error
@@ -234,6 +235,9 @@ func Verdict(err error) (code.Response, string) {
 	var f *header.FieldError
 	if errors.As(err, &f) {
 		return code.InvalidParameter, f.Error()
+	}
+	if errors.Is(err, ErrTooLarge) { // Clients repeat a request after SYSTEM_ERROR.
+		return code.MessageIllegal, err.Error()
 	}
 	return code.SystemError, err.Error()
 }

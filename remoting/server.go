@@ -62,6 +62,10 @@ type ServerConfig struct {
 	// MaxFrame returns the size of the largest request, which counts from the constant MaxFrame to LargestFrame.
 	// With it, replies may be as large as LargestFrame. If it is nil, the constant bounds both.
 	MaxFrame func() int
+	// CheckSend, which may be nil, returns the refusal of a send with a body of that size, or nil. It is
+	// asked before a frame gets room, so that a send which would be refused takes none. It is not asked
+	// about a frame that arrives at once, so the handler must make the same check.
+	CheckSend func(send *Command, bodyBytes int) error
 	// Room bounds the frames that are being read and the replies that are not written, and can be
 	// shared by servers. If it is nil, the server has its own.
 	Room *flow.Budget
@@ -163,6 +167,7 @@ func NewServer(cfg ServerConfig, h Handler, log *zap.Logger) (*Server, error) {
 	}
 	s.handlerIdentifies = cfg.HandlerIdentifies
 	s.maxFrame = cfg.MaxFrame
+	s.checkSend = cfg.CheckSend
 	s.window = cfg.Window
 	s.isOnlyGroup = cfg.IsOnlyGroup
 	s.room = cmp.Or(cfg.Room, flow.NewRoom(s.maxFrameIn, nil))

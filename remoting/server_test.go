@@ -544,7 +544,7 @@ func readReply(t *testing.T, nc net.Conn, opaque int32) {
 		t.Error(err)
 		return
 	}
-	n, err := new(owner).frameLength(head)
+	n, err := (&Conn{owner: new(owner)}).frameLength(head)
 	frame := make([]byte, max(n, 0))
 	var c Command
 	if _, rerr := io.ReadFull(nc, frame); err != nil || rerr != nil || c.Parse(frame) != nil || c.Opaque != opaque {

@@ -82,16 +82,29 @@ const (
 // Writer appends ext fields in one of the two encodings. For JSON it writes the members with a leading comma each except the
 // first: `"k":"v","k2":"v2"`, every value a JSON string. For Binary it writes int16 key length, key, int32 value length, value.
 type Writer struct {
-	Buf  []byte
-	Enc  Encoding
-	some bool
+	Buf []byte
+	Enc Encoding
+
+	// count is the number of fields since Reset.
+	count int
+	// longestKey is the size of the longest key since Reset.
+	longestKey int
+	// replaced is set once JSON has had to replace a byte that is not UTF-8.
+	replaced bool
 }
 
 // Reset prepares w to append to buf.
-func (w *Writer) Reset(buf []byte, enc Encoding) { w.Buf, w.Enc, w.some = buf, enc, false }
+func (w *Writer) Reset(buf []byte, enc Encoding) { *w = Writer{Buf: buf, Enc: enc} }
 
 // Any reports whether a field has been written since Reset.
-func (w *Writer) Any() bool { return w.some }
+func (w *Writer) Any() bool { return w.count > 0 }
+
+// Written describes the fields since Reset: their number, the size of the longest key, and whether
+// JSON has replaced a byte that is not UTF-8. A Writer refuses nothing. Whoever sends its bytes
+// decides by these whether the peer can read them.
+func (w *Writer) Written() (count, longestKey int, replaced bool) {
+	return w.count, w.longestKey, w.replaced
+}
 
 // String appends one field. An empty value is written as such.
 func (w *Writer) String(key, val string) {
@@ -101,7 +114,7 @@ func (w *Writer) String(key, val string) {
 		return
 	}
 	w.jsonKey(key)
-	w.Buf = AppendJSONString(w.Buf, val)
+	w.Buf = appendJSONString(w.Buf, val, &w.replaced)
 }
 
 // Bytes appends one field.
@@ -112,7 +125,7 @@ func (w *Writer) Bytes(key string, val []byte) {
 		return
 	}
 	w.jsonKey(key)
-	w.Buf = AppendJSONString(w.Buf, val)
+	w.Buf = appendJSONString(w.Buf, val, &w.replaced)
 }
 
 // Int appends a decimal number.
@@ -137,8 +150,13 @@ func (w *Writer) Bool(key string, v bool) {
 	}
 }
 
+func (w *Writer) countField(key string) {
+	w.count++
+	w.longestKey = max(w.longestKey, len(key))
+}
+
 func (w *Writer) binKey(key string, n int) {
-	w.some = true
+	w.countField(key)
 	w.Buf = append(w.Buf, byte(len(key)>>8), byte(len(key)))
 	w.Buf = append(w.Buf, key...)
 	w.Buf = append(w.Buf, byte(n>>24), byte(n>>16), byte(n>>8), byte(n))
@@ -146,11 +164,11 @@ func (w *Writer) binKey(key string, n int) {
 
 func (w *Writer) jsonKey(key string) {
 	b := w.Buf
-	if w.some {
+	if w.count > 0 {
 		b = append(b, ',')
 	}
-	w.some = true
-	w.Buf = append(AppendJSONString(b, key), ':') // The key of a forwarded field is a client's text.
+	w.countField(key)
+	w.Buf = append(appendJSONString(b, key, &w.replaced), ':') // The key of a forwarded field is a client's text.
 }
 
 const hexDigits = "0123456789abcdef"
@@ -158,6 +176,11 @@ const hexDigits = "0123456789abcdef"
 // AppendJSONString appends s as a JSON string: quotes, backslash and control characters escaped, everything else raw UTF-8,
 // as fastjson2 writes it. Bytes that are not UTF-8 become U+FFFD, as in Java, so that the peer can read the document.
 func AppendJSONString[T string | []byte](dst []byte, s T) []byte {
+	return appendJSONString(dst, s, new(bool))
+}
+
+// appendJSONString is AppendJSONString, and sets *replaced if it replaces a byte.
+func appendJSONString[T string | []byte](dst []byte, s T, replaced *bool) []byte {
 	dst = append(dst, '"')
 	start := 0
 	for i := plain(s); i < len(s); i++ {
@@ -167,6 +190,7 @@ func AppendJSONString[T string | []byte](dst []byte, s T) []byte {
 			if r == utf8.RuneError && n == 1 {
 				dst = append(dst, s[start:i]...)
 				dst = utf8.AppendRune(dst, utf8.RuneError)
+				*replaced = true
 				start = i + 1
 			}
 			i += n - 1
