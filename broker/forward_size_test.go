@@ -6,10 +6,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 )
 
 func TestAnOversizedRequestLeavesTheForwardingConnectionOpen(t *testing.T) {
@@ -20,9 +22,12 @@ func TestAnOversizedRequestLeavesTheForwardingConnectionOpen(t *testing.T) {
 			return check.Must(g.replica.Broker.client.Conn(t.Context(), g.master.Addr())).LocalAddr()
 		}
 		before := link()
-		many := rocketmq.WithFields(nil, append(slices.Repeat([]string{"k", "v"}, 1023), "pollTime", "5000")...)
+		many := rawHeader{"pollTime": "5000"}
+		for i := range 1023 {
+			many[strconv.Itoa(i)] = "v"
+		}
 		for _, rc := range []code.Request{code.SendMessageV2, code.UpdateConsumerOffset, code.PopMessage} {
-			g.replica.client.refused(rc, many, nil, code.MessageIllegal, "1024 header fields")
+			g.replica.client.refused(rc, many, nil, code.MessageIllegal, "header fields, and the limit is 1024")
 		}
 		g.replica.client.refused(code.UpdateConsumerOffset, nil, make([]byte, remoting.MaxFrame-128),
 			code.MessageIllegal, "too large to forward")
@@ -33,7 +38,8 @@ func TestAnOversizedRequestLeavesTheForwardingConnectionOpen(t *testing.T) {
 func TestAHeaderThatMayOutgrowItsLengthFieldIsNotForwarded(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		g := startGroup(t, map[string]string{"maxMessageSize": strconv.Itoa(4 * remoting.MaxFrame)})
-		long := rocketmq.WithFields(nil, "k", strings.Repeat("v", remoting.MaxFrame/len(`\u0000`)))
+		long := rocketmq.WithFields(nil, "k", strings.Repeat("\x00", remoting.MaxFrame/len(`\u0000`)))
+		g.replica.client.UseEncoding(header.Binary)
 		g.replica.client.refused(code.UpdateConsumerOffset, long, nil, code.MessageIllegal, "too large to forward")
 	})
 }
@@ -52,5 +58,20 @@ func TestAnOversizedReplyIsNotOfferedToTheReplicas(t *testing.T) {
 		g.master.client.refused(code.SendReplyMessageV2, rocketmq.WithFields(nil, fields...), "answer",
 			code.SystemError, "channel of <nobody> not found")
 		check.Equal(t, "the master's end of the connection", link(), before)
+	})
+}
+
+func TestASendAboveMaxMessageSizeIsRefusedBeforeItsBodyArrives(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startBroker(t, nil)
+		_, network := newHost(t)
+		conn := check.Must(netw.Dial(t.Context(), network, b.Addr()))
+		defer func() { _ = conn.Close() }()
+		send := remoting.Command{Code: int32(code.SendMessageV2)}
+		frame := remoting.AppendCommand(nil, &send, rawHeader{"b": "T"}, make([]byte, 15<<20))
+		check.Must(conn.Write(frame[:64<<10]))
+		reply := make([]byte, 1<<10)
+		text := string(reply[:check.Must(conn.Read(reply))])
+		check.Equal(t, text, strings.Contains(text, "msg body length limit"), true)
 	})
 }

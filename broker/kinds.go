@@ -130,7 +130,7 @@ func startStaticTopics(b *Broker) kind.Service {
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,
 		Sessions: b.sessions, Polls: b.polls, Locker: b.locks, Refusals: b.refusals, RequireLevel: b.ha.RequireLevel,
-		Client: b.client, Sign: b.access.Sign, NameServers: b.names.NameServers, Addr: b.names.Addr,
+		Client: b.client, NameServers: b.names.NameServers, Addr: b.names.Addr,
 		IsHeld: produce.IsHeld, Kept: b.waiting, Removals: b.store.Removals,
 		InheritKeys: func(keys []adminext.DedupKey) { b.dedup.Inherit(keys) }, // Its row comes later.
 	})

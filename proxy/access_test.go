@@ -15,6 +15,7 @@ import (
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
+	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -123,4 +124,17 @@ func TestAccessRevocationEndsAConsumersStreams(t *testing.T) {
 		t.Log("the stream is still open")
 	}
 	owner.expect(mqv2.Code_UNAUTHORIZED, c.receiving(time.Second))
+}
+
+// signUnlessSigned signs the requests of a test's tool as the inner user, unless the test has signed them.
+func signUnlessSigned(h header.Appender, data []byte) header.Appender {
+	user := ""
+	_ = auth.AsReceived(0, h, nil, func(c *remoting.Command) error {
+		user = auth.StatedUser(c)
+		return nil
+	})
+	if user != "" {
+		return h
+	}
+	return login("inner").Sign(h, data)
 }

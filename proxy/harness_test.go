@@ -101,8 +101,8 @@ func start(t *testing.T, cluster *dev.Cluster, more keys, changes ...func(*proxy
 	g := lifecycle.New(context.Background())
 	g.Go("proxy", c.server.Run)
 	c.stop, c.tool = sync.OnceFunc(func() { check.Equal(t, "stop", g.Stop(), nil) }), remoting.NewClient(nil, nil)
-	if cluster.Brokers[0].Conf["authenticationEnabled"] == "true" {
-		c.tool.SignWith(login("inner").SignOwn)
+	if cluster.Brokers[0].Conf["innerClientAuthenticationCredentials"] != "" || more["aclEnable"] == "true" {
+		c.tool.SignWith(signUnlessSigned)
 	}
 	t.Cleanup(c.stop)
 	t.Cleanup(c.tool.Close)

@@ -112,7 +112,7 @@ func New(cfg *conf.Proxy, o Options) (_ *Server, err error) {
 	s.cluster = upstream.New(upstream.Config{
 		NameServers: nameServers, Controllers: controllers, ClusterName: cfg.RocketMQClusterName,
 		OwnClusterOnly: cfg.ClusterAuthMode == "inbound",
-		AddressServer:  addressServer(cfg), Credentials: s.guard.Own,
+		AddressServer:  addressServer(cfg), Access: s.guard.Access(), MaxFrame: cfg.MaxFrame(),
 		TLS: s.certs, Log: log,
 	})
 	requests := new(limits.NewBudget(limits.RequestKind, cfg.BufferBytes, s.refusals))

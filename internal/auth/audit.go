@@ -99,6 +99,6 @@ func (a *Audit) reserveLine(owner limits.Owner) (omitted int, ok bool) {
 func (c *Caller) logFields(details []zap.Field) []zap.Field {
 	return append([]zap.Field{
 		zap.String("request", c.operation.String()), zap.String("user", c.Name()),
-		zap.Bool("signed", c.Verified), zap.String("source", c.Source.String()),
+		zap.Bool("signed", c.Verified), zap.String("source", c.place()),
 	}, details...)
 }

@@ -28,7 +28,8 @@ func received(t testing.TB, h header.Appender, payload string) *remoting.Command
 }
 
 func plus(h header.Appender, key, value string) fields {
-	return append(flatten(h), field{[]byte(key), []byte(value)})
+	list, _ := flatten(h)
+	return append(list, field{[]byte(key), []byte(value)})
 }
 
 func TestSignatures(t *testing.T) {
@@ -48,9 +49,6 @@ func TestSignatures(t *testing.T) {
 	}
 	if secret.Signed(received(t, signed, payload+" ")) || NewSecret("").Signed(received(t, signed, payload)) {
 		t.Error("another body or an empty secret was accepted")
-	}
-	if secret.Signed(received(t, admin.SignOwn(plus(nil, "castorHop", "10.0.0.1:1"), nil), "")) {
-		t.Error("a server signed a forwarded request")
 	}
 }
 

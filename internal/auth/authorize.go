@@ -44,13 +44,10 @@ func (c *Checker) Authorize(caller *Caller, res Resource, actions Action) error 
 	return c.fail(counter, caller, reason, details...)
 }
 
-// AuthorizeReply checks a reply to a request message. It is allowed for a consumer of the request's
+// authorizeReply checks a reply to a request message. It is allowed for a consumer of the request's
 // topic. Any other sender needs Pub on the cluster's reply topic, and on the topic that it states.
-func (c *Checker) AuthorizeReply(caller *Caller, cmd *remoting.Command, cluster string) error {
-	if err := c.AuthorizeLMQs(caller, cmd); err != nil {
-		return err
-	}
-	stated := Field(cmd, SendNeeds.Topic...)
+func (c *Checker) authorizeReply(caller *Caller, cmd *remoting.Command, cluster string) error {
+	stated := Field(cmd, send.Topic...)
 	replies := cluster + rocketmq.ReplySuffix
 	to, _ := message.Props(Field(cmd, "i", "properties")).Get(message.PropReplyToClient)
 	request := rocketmq.ParseReplyAddress(to).Topic
@@ -92,7 +89,11 @@ func (c *Caller) decide(res Resource, actions Action) *Rule {
 	if c.User == nil || c.User.Disabled {
 		return nil
 	}
-	return c.User.Policy.Decide(res, actions, c.Source)
+	rule := c.User.Policy.Decide(res, actions, c.Source)
+	if rule.Allows() && c.origin.IsValid() {
+		return c.User.Policy.Decide(res, actions, c.origin)
+	}
+	return rule
 }
 
 // denial describes why the rules do not grant a request.
@@ -103,8 +104,16 @@ func (c *Caller) denial(res Resource, actions Action) (reason string, details []
 		cause = "the decision is deny."
 		rule = zap.Stringer("rule", r)
 	}
-	return fmt.Sprintf("%s%s from %s, %s", denialPrefix(c.Name()), res.String(), c.Source, cause),
+	return fmt.Sprintf("%s%s from %s, %s", denialPrefix(c.Name()), res.String(), c.place(), cause),
 		[]zap.Field{zap.String("resource", res.String()), zap.Stringer("action", actions), rule}
+}
+
+// place describes where a request comes from.
+func (c *Caller) place() string {
+	if c.origin.IsValid() {
+		return c.origin.String() + " through " + c.Source.String()
+	}
+	return c.Source.String()
 }
 
 func denialPrefix(user string) string { return SubjectPrefix + user + " has no permission to access " }
@@ -145,7 +154,7 @@ func (c *Checker) Explain(q Question) (e Explanation, err error) {
 	if err != nil && q.SourceIP != "" {
 		return e, fmt.Errorf("the source %.60q is not an IP address", q.SourceIP)
 	}
-	caller, err := c.identify(operation{}, name, source, func(s *Secret) bool { return s != nil })
+	caller, err := c.identify(Caller{Source: source}, name, func(s *Secret) bool { return s != nil })
 	if reason := c.rejection(&caller, name); reason != "" || err != nil {
 		return Explanation{Reason: reason}, err
 	}

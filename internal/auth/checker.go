@@ -17,6 +17,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -174,6 +175,9 @@ type Caller struct {
 	// Whitelisted is set if the source is in globalWhiteRemoteAddresses.
 	Whitelisted bool
 
+	// origin is the address that the request states in rocketmq.OriginField, and otherwise invalid. No
+	// server has seen that address, so the caller has only the rights that it has at Source too.
+	origin    netip.Addr
 	operation operation
 }
 
@@ -198,7 +202,15 @@ func (c *Caller) Identity() string {
 
 // comesFromUsersWhiteList reports whether the source is in the user's whiteRemoteAddress.
 func (c *Caller) comesFromUsersWhiteList() bool {
-	return c.User != nil && c.User.addresses.contains(c.Source)
+	return c.User != nil && c.isWithin(c.User.addresses)
+}
+
+// isWithin reports whether every address of the caller is in a list.
+func (c *Caller) isWithin(list addressList) bool {
+	if c.origin.IsValid() && !list.contains(c.origin) {
+		return false
+	}
+	return list.contains(c.Source)
 }
 
 // Owner returns to whom the request is accounted.
@@ -225,9 +237,15 @@ func (c *Checker) User(name string) (*User, error) {
 
 // Authenticate checks the signature of a remoting request.
 func (c *Checker) Authenticate(cmd *remoting.Command, source netip.Addr) (Caller, error) {
-	op := operation{code: code.Request(cmd.Code)}
+	claim := Caller{Source: source, operation: operation{code: code.Request(cmd.Code)}}
+	if text, stated := cmd.Ext(rocketmq.OriginField); stated {
+		var err error
+		if claim.origin, err = netip.ParseAddr(text); err != nil {
+			claim.Source = netip.Addr{} // The request may come from anywhere.
+		}
+	}
 	signed := func(s *Secret) bool { return s.Signed(cmd) }
-	return c.authenticate(op, Field(cmd, accessKeyField), source, signed)
+	return c.authenticate(claim, Field(cmd, accessKeyField), signed)
 }
 
 // GRPCSignature is the signature in the metadata of one gRPC call. It is safe for concurrent use.
@@ -260,12 +278,12 @@ func (g *GRPCSignature) matches(s *Secret) bool {
 
 // AuthenticateGRPC checks the signature of a gRPC request, whose message has the given full name.
 func (c *Checker) AuthenticateGRPC(message string, g *GRPCSignature, source netip.Addr) (Caller, error) {
-	return c.authenticate(operation{message: message}, g.name, source, g.matches)
+	return c.authenticate(Caller{Source: source, operation: operation{message: message}}, g.name, g.matches)
 }
 
 // PeekGRPC is AuthenticateGRPC without an audit record. It reports whether the caller would pass.
 func (c *Checker) PeekGRPC(message string, g *GRPCSignature, source netip.Addr) (Caller, bool) {
-	caller, err := c.identify(operation{message: message}, g.name, source, g.matches)
+	caller, err := c.identify(Caller{Source: source, operation: operation{message: message}}, g.name, g.matches)
 	return caller, err == nil && c.passes(&caller, g.name)
 }
 
@@ -282,10 +300,8 @@ func (c *Checker) fail(counter *atomic.Int64, caller *Caller, reason string, det
 	return nil
 }
 
-func (c *Checker) authenticate(
-	op operation, name string, source netip.Addr, signed func(*Secret) bool,
-) (Caller, error) {
-	caller, err := c.identify(op, name, source, signed)
+func (c *Checker) authenticate(claim Caller, name string, signed func(*Secret) bool) (Caller, error) {
+	caller, err := c.identify(claim, name, signed)
 	if err != nil {
 		return caller, err
 	}
@@ -295,13 +311,15 @@ func (c *Checker) authenticate(
 	return caller, nil
 }
 
-func (c *Checker) identify(op operation, name string, source netip.Addr, signed func(*Secret) bool) (Caller, error) {
+// identify completes a caller of which only the addresses and the operation count.
+func (c *Checker) identify(caller Caller, name string, signed func(*Secret) bool) (Caller, error) {
 	u, err := c.User(name)
-	source = source.Unmap().WithZone("")
-	return Caller{
-		User: u, Verified: u != nil && !u.Disabled && signed(u.Secret), Source: source, operation: op,
-		Whitelisted: c.Files != nil && c.Files.rules.Load().addresses.contains(source),
-	}, err
+	caller.User = u
+	caller.Verified = u != nil && !u.Disabled && signed(u.Secret)
+	caller.Source = caller.Source.Unmap().WithZone("")
+	caller.origin = caller.origin.Unmap().WithZone("")
+	caller.Whitelisted = c.Files != nil && caller.isWithin(c.Files.rules.Load().addresses)
+	return caller, err
 }
 
 const noUserName = "username cannot be null."
@@ -323,7 +341,7 @@ func (c *Checker) rejection(caller *Caller, name string) string {
 		return SubjectPrefix + clip(name) + " is not found."
 	case u.Disabled:
 		return SubjectPrefix + name + " is disabled."
-	case u.addresses.contains(caller.Source):
+	case caller.comesFromUsersWhiteList():
 		return ""
 	}
 	return "check signature failed."
@@ -332,7 +350,7 @@ func (c *Checker) rejection(caller *Caller, name string) string {
 // Refresh returns the caller of an earlier request as the current users define it, and reports
 // whether that request would still pass authentication.
 func (c *Checker) Refresh(old *Caller) (Caller, bool) {
-	caller, err := c.identify(old.operation, old.Name(), old.Source, func(s *Secret) bool {
+	caller, err := c.identify(*old, old.Name(), func(s *Secret) bool {
 		return old.Verified && s.Reveal() == old.User.Secret.Reveal()
 	})
 	return caller, err == nil && c.passes(&caller, old.Name())

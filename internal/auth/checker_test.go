@@ -2,6 +2,7 @@ package auth
 
 import (
 	"errors"
+	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/probe"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
@@ -275,4 +277,28 @@ func TestAGRPCSignatureIsComputedOnceForEachSecret(t *testing.T) {
 	check.Equal(t, "that password again", g.matches(changed), false)
 	g.dateTime = "later" // A second computation would fail.
 	check.Equal(t, "the first password again", g.matches(secret), true)
+}
+
+func TestAStatedOriginOnlyTakesRightsAway(t *testing.T) {
+	const inside, outside = "10.0.0.1", "192.0.2.1"
+	f := newFixture(t, conf.Auth{AclEnable: true, AuthenticationEnabled: true, AuthorizationEnabled: true})
+	for _, c := range []struct {
+		user, password, topic, source, origin string
+		allowed                               bool
+	}{
+		{"app", "pw", "N", inside, "10.0.0.2", true},
+		{"app", "pw", "N", inside, outside, false},
+		{"app", "pw", "N", outside, inside, false},
+		{"app", "pw", "N", inside, "unknown", false},
+		{"app", "pw", "T", inside, "unknown", true},
+		{"filed", "wrong", "T", whiteForAccount.String(), "10.0.8.2", true},
+		{"filed", "wrong", "T", whiteForAccount.String(), outside, false},
+		{"nobody", "pw", "D", whiteForAll.String(), "10.0.9.2", true},
+		{"nobody", "pw", "D", whiteForAll.String(), outside, false},
+		{"nobody", "pw", "D", outside, whiteForAll.String(), false},
+	} {
+		h := Credentials{c.user, c.password}.Sign(plus(nil, rocketmq.OriginField, c.origin), nil)
+		caller, err := f.Authenticate(received(t, h, ""), netip.MustParseAddr(c.source))
+		check.Equal(t, fmt.Sprint(c), err == nil && f.Allows(&caller, Topic(c.topic), Pub), c.allowed)
+	}
 }

@@ -16,8 +16,8 @@
 //   - Among the rules of one scope, a denial wins. Policy.Decide gives the order of the scopes.
 //   - No wildcard grants Sub on the system topics of timers and transactions, because those hold
 //     the pending messages of all topics, including denied ones.
-//   - Credentials.SignOwn leaves a forwarded request as it is, so a client cannot borrow the
-//     rights of the server that forwards for it.
+//   - The code that makes a request decides whether it is signed, and never the request's fields. A
+//     server forwards a client's request on a remoting.Conn, which signs nothing.
 //   - Broken ACL files never replace the last good rules.
 //   - The audit log gets no password and no signature. It has about refusalsPerSecond refusals a
 //     second, so that clients without rights cannot fill the disk. The counters count all.

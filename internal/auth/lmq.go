@@ -18,12 +18,12 @@ func ListedLMQs(topic string, list []byte) (resources []Resource) {
 	return resources
 }
 
-// AuthorizeLMQs checks the LMQs that the messages of a send name.
-func (c *Checker) AuthorizeLMQs(caller *Caller, cmd *remoting.Command) (err error) {
+// authorizeLMQs checks the LMQs that the messages of a send name.
+func (c *Checker) authorizeLMQs(caller *Caller, cmd *remoting.Command) (err error) {
 	if c.Unrestricted(caller) {
 		return nil
 	}
-	topic := Field(cmd, SendNeeds.Topic...)
+	topic := Field(cmd, send.Topic...)
 	check := func(props message.Props) {
 		props.Each(func(name, value []byte) bool {
 			if string(name) == message.PropMultiDispatch {
@@ -38,7 +38,7 @@ func (c *Checker) AuthorizeLMQs(caller *Caller, cmd *remoting.Command) (err erro
 	}
 	text := Field(cmd, "i", "properties")
 	check(unsafe.Slice(unsafe.StringData(text), len(text)))
-	if !strings.EqualFold(Field(cmd, "m", "batch"), "true") {
+	if !IsBatch(cmd) {
 		return err
 	}
 	for batch := message.Batch(cmd.Body); err == nil; {
@@ -50,3 +50,6 @@ func (c *Checker) AuthorizeLMQs(caller *Caller, cmd *remoting.Command) (err erro
 	}
 	return err
 }
+
+// IsBatch reports whether the body of a send holds several messages.
+func IsBatch(cmd *remoting.Command) bool { return strings.EqualFold(Field(cmd, "m", "batch"), "true") }

@@ -6,7 +6,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/remoting"
-	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -28,6 +27,43 @@ type Needs struct {
 	More func(*remoting.Command) ([]Resource, error)
 	// Session is set if the request registers the caller, who is then reported without actions.
 	Session bool
+	// Lasting is set if the effect outlives the request. A revocation then closes the connection.
+	Lasting bool
+	// LMQs is set for a send, which also needs Pub on the LMQs that its messages name.
+	LMQs bool
+	// Reply is set for the reply to a request message. Checker.authorizeReply replaces the resources above.
+	Reply bool
+	// AnyUser is set if no rule is needed. The handler then omits or refuses what others own.
+	AnyUser bool
+	// Message is set if the request names a stored message, whose owner only the log knows.
+	Message *MessageNeeds
+}
+
+// AuthorizeRequest checks the needs of a request, apart from its Message. granted may be nil. It is
+// called as by Each with what has passed, and may still refuse it.
+func (c *Checker) AuthorizeRequest(
+	caller *Caller, n *Needs, cmd *remoting.Command, cluster string, granted func(Resource, Action) error,
+) (err error) {
+	switch {
+	case n.AnyUser:
+		return nil
+	case n.Reply:
+		err = c.authorizeReply(caller, cmd, cluster)
+	default:
+		err = n.Each(cmd, cluster, func(res Resource, actions Action) (err error) {
+			if actions != 0 {
+				err = c.Authorize(caller, res, actions)
+			}
+			if err == nil && granted != nil {
+				err = granted(res, actions)
+			}
+			return err
+		})
+	}
+	if err == nil && n.LMQs {
+		err = c.authorizeLMQs(caller, cmd)
+	}
+	return err
 }
 
 // Each calls check for every resource of a request, and stops at the first error. The names may
@@ -71,8 +107,8 @@ func (n *Needs) Each(c *remoting.Command, cluster string, check func(Resource, A
 	return err
 }
 
-// InBody returns a Needs.More for a JSON body. T must be the type that the handler decodes.
-func InBody[T any](resources func(*T) []Resource) func(*remoting.Command) ([]Resource, error) {
+// inBody returns a Needs.More for a JSON body. T must be the type that the handler decodes.
+func inBody[T any](resources func(*T) []Resource) func(*remoting.Command) ([]Resource, error) {
 	return func(c *remoting.Command) ([]Resource, error) {
 		var v T
 		if err := fastjson.Unmarshal(c.Body, &v); err != nil && len(c.Body) > 0 {
@@ -82,8 +118,8 @@ func InBody[T any](resources func(*T) []Resource) func(*remoting.Command) ([]Res
 	}
 }
 
-// InList returns a Needs.More for an ext field with any number of names between semicolons.
-func InList(key string, resource func(string) Resource) func(*remoting.Command) ([]Resource, error) {
+// inList returns a Needs.More for an ext field with any number of names between semicolons.
+func inList(key string, resource func(string) Resource) func(*remoting.Command) ([]Resource, error) {
 	return func(c *remoting.Command) (list []Resource, _ error) {
 		for name := range strings.FieldsFuncSeq(Field(c, key), func(r rune) bool { return r == ';' }) {
 			list = append(list, resource(name))
@@ -92,64 +128,28 @@ func InList(key string, resource func(string) Resource) func(*remoting.Command) 
 	}
 }
 
-// OnTopic needs actions on the ext field "topic", and on the groups in the given fields.
-func OnTopic(actions Action, groups ...string) Needs {
-	return Needs{Actions: actions, Topic: []string{"topic"}, Groups: groups}
+// onTopic needs actions on the ext field "topic", and on the groups in the given fields.
+func onTopic(actions Action, groups ...string) *Needs {
+	return &Needs{Actions: actions, Topic: []string{"topic"}, Groups: groups}
 }
 
-// OnGroups needs actions on the groups in the given fields, and on the topic if there is one.
-func OnGroups(actions Action, groups ...string) Needs {
-	return Needs{Actions: actions, Topic: []string{"topic"}, TopicOptional: true, Groups: groups}
+// onGroups needs actions on the groups in the given fields, and on the topic if there is one.
+func onGroups(actions Action, groups ...string) *Needs {
+	return &Needs{Actions: actions, Topic: []string{"topic"}, TopicOptional: true, Groups: groups}
 }
 
-// The needs of the requests of producers and consumers.
-var (
-	SendNeeds       = Needs{Actions: Pub, Topic: []string{"b", "topic"}}
-	ConsumeNeeds    = OnTopic(Sub, "consumerGroup")
-	AckNeeds        = Needs{Actions: Sub, Topic: []string{"topic"}, Groups: []string{"consumerGroup"}, Receipt: true}
-	BatchAckNeeds   = Needs{Actions: Sub, More: InBody(batchAckResources)}
-	HeartbeatNeeds  = Needs{Actions: Sub, More: InBody(heartbeatResources), Session: true}
-	UnregisterNeeds = Needs{Actions: Sub, More: InList("consumerGroup", Group)}
-	LockNeeds       = Needs{Actions: Sub, More: InBody(lockResources)}
-	AssignmentNeeds = Needs{Actions: Sub, More: InBody(func(b *body.QueryAssignmentRequestBody) []Resource {
-		return []Resource{Topic(b.Topic), Group(b.ConsumerGroup)}
-	})}
-	CheckConfigNeeds = Needs{Actions: Sub, More: InBody(func(b *body.CheckClientRequestBody) []Resource {
-		return []Resource{Group(b.Group)}
-	})}
-)
+// onCluster needs actions on the cluster.
+func onCluster(actions Action) *Needs { return &Needs{Actions: actions, Cluster: true} }
 
-func batchAckResources(b *body.BatchAckMessageRequestBody) (list []Resource) {
-	for _, ack := range b.Acks {
-		list = append(list, Topic(ack.Topic), Group(ack.ConsumerGroup))
-	}
-	return list
+// and adds further resources to n, and returns it.
+func (n *Needs) and(more func(*remoting.Command) ([]Resource, error)) *Needs {
+	n.More = more
+	return n
 }
 
-func heartbeatResources(b *body.HeartbeatData) (list []Resource) {
-	for _, consumer := range b.ConsumerDataSet {
-		list = append(list, Group(consumer.GroupName))
-		for _, s := range consumer.SubscriptionDataSet {
-			list = append(list, Topic(s.Topic))
-		}
-	}
-	return list
-}
-
-func lockResources(b *body.LockBatchRequestBody) []Resource {
-	list := []Resource{Group(b.ConsumerGroup)}
-	for _, q := range b.MqSet {
-		list = append(list, Topic(q.Topic))
-	}
-	return list
-}
-
-// LiteSubscriptionNeeds are the needs of LITE_SUBSCRIPTION_CTL. Lite topics follow their parent.
-var LiteSubscriptionNeeds = Needs{Actions: Sub, More: InBody(liteResources)}
-
-func liteResources(b *body.LiteSubscriptionCtlRequestBody) (list []Resource) {
-	for _, s := range b.SubscriptionSet {
-		list = append(list, Topic(s.Topic), Group(s.Group))
-	}
-	return list
+// on adds a stored message to n, on which the same actions are needed, and returns n.
+func (n *Needs) on(m MessageNeeds) *Needs {
+	m.Actions = n.Actions
+	n.Message = &m
+	return n
 }

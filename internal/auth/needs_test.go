@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/code"
 )
 
 func expectPrinted(t *testing.T, got any, want string) {
@@ -31,33 +32,37 @@ func request(t *testing.T, ext, payload string) *remoting.Command {
 
 func TestNeeds(t *testing.T) {
 	for _, c := range []struct {
-		needs                   Needs
+		needs                   *Needs
 		ext, payload, want, err string
 	}{
-		{Needs{Cluster: true}, "", "", "[]", "NO_PERMISSION: no permission is defined for the request code 310"},
-		{Needs{Actions: Get, Cluster: true}, "topic=T", "", "[Get Cluster:C]", ""},
-		{SendNeeds, "topic=A b=B", "", "[Pub Topic:B]", ""},
-		{SendNeeds, "", "", "[Pub Topic:]", ""},
-		{SendNeeds, "b=%RETRY%G+T", "", "[Sub Group:G]", ""},
-		{ConsumeNeeds, "topic=%RETRY%G_T consumerGroup=G", "", "[Sub Group:G_T Sub Group:G]", ""},
-		{AckNeeds, "topic=%RETRY%G_T consumerGroup=G", "", "[Sub Topic:T Sub Group:G]", ""},
-		{OnTopic(Get, "a"), "a=A", "", "[Get Topic: Get Group:A]", ""},
-		{OnGroups(Get, "a", "b"), "a=A b=B", "", "[Get Group:A Get Group:B]", ""},
-		{OnGroups(Get, "a"), "a=A topic=T", "", "[Get Topic:T Get Group:A]", ""},
-		{UnregisterNeeds, "consumerGroup=A;;B", "", "[Sub Group:A Sub Group:B]", ""},
-		{BatchAckNeeds, "", `{"acks":[{"c":"G","t":"T"}]}`, "[Sub Topic:T Sub Group:G]", ""},
-		{LockNeeds, "", `{"consumerGroup":"G","mqSet":[{"topic":"T"}]}`, "[Sub Group:G Sub Topic:T]", ""},
-		{AssignmentNeeds, "", `{"consumerGroup":"G","topic":"T"}`, "[Sub Topic:T Sub Group:G]", ""},
-		{CheckConfigNeeds, "", `{"group":"G"}`, "[Sub Group:G]", ""},
-		{CheckConfigNeeds, "", "", "[Sub Group:]", ""},
-		{CheckConfigNeeds, "", "{", "[]", "INVALID_PARAMETER: the body of the request"},
+		{&Needs{Cluster: true}, "", "", "[]", "NO_PERMISSION: no permission is defined for the request code 310"},
+		{&Needs{Actions: Get, Cluster: true}, "topic=T", "", "[Get Cluster:C]", ""},
+		{NeedsOf(code.SendMessageV2), "topic=A b=B", "", "[Pub Topic:B]", ""},
+		{NeedsOf(code.SendMessageV2), "", "", "[Pub Topic:]", ""},
+		{NeedsOf(code.SendMessageV2), "b=%RETRY%G+T", "", "[Sub Group:G]", ""},
+		{NeedsOf(code.PullMessage), "topic=%RETRY%G_T consumerGroup=G", "", "[Sub Group:G_T Sub Group:G]", ""},
+		{NeedsOf(code.AckMessage), "topic=%RETRY%G_T consumerGroup=G", "", "[Sub Topic:T Sub Group:G]", ""},
+		{onTopic(Get, "a"), "a=A", "", "[Get Topic: Get Group:A]", ""},
+		{onGroups(Get, "a", "b"), "a=A b=B", "", "[Get Group:A Get Group:B]", ""},
+		{onGroups(Get, "a"), "a=A topic=T", "", "[Get Topic:T Get Group:A]", ""},
+		{NeedsOf(code.UnregisterClient), "consumerGroup=A;;B", "", "[Sub Group:A Sub Group:B]", ""},
+		{NeedsOf(code.BatchAckMessage), "", `{"acks":[{"c":"G","t":"T"}]}`, "[Sub Topic:T Sub Group:G]", ""},
 		{
-			HeartbeatNeeds, "", `{"consumerDataSet":[{"groupName":"G","subscriptionDataSet":[{"topic":"T"}]}]}`,
+			NeedsOf(code.LockBatchMQ), "", `{"consumerGroup":"G","mqSet":[{"topic":"T"}]}`,
+			"[Sub Group:G Sub Topic:T]", "",
+		},
+		{NeedsOf(code.QueryAssignment), "", `{"consumerGroup":"G","topic":"T"}`, "[Sub Topic:T Sub Group:G]", ""},
+		{NeedsOf(code.CheckClientConfig), "", `{"group":"G"}`, "[Sub Group:G]", ""},
+		{NeedsOf(code.CheckClientConfig), "", "", "[Sub Group:]", ""},
+		{NeedsOf(code.CheckClientConfig), "", "{", "[]", "INVALID_PARAMETER: the body of the request"},
+		{
+			NeedsOf(code.HeartBeat), "",
+			`{"consumerDataSet":[{"groupName":"G","subscriptionDataSet":[{"topic":"T"}]}]}`,
 			"[Sub Group:G Sub Topic:T  Any:]", "",
 		},
 		// A refusal is final, whatever follows it.
-		{ConsumeNeeds, "topic=no consumerGroup=G", "", "[Sub Topic:no]", "refused"},
-		{Needs{Actions: Get, Groups: []string{"a"}, More: InList("b", Topic)}, "a=no b=T", "", "[Get Group:no]", "ref"},
+		{NeedsOf(code.PullMessage), "topic=no consumerGroup=G", "", "[Sub Topic:no]", "refused"},
+		{onGroups(Get, "a").and(inList("b", Topic)), "a=no b=T", "", "[Get Group:no]", "ref"},
 	} {
 		var got []any
 		err := c.needs.Each(request(t, c.ext, c.payload), "C", func(res Resource, actions Action) error {
@@ -101,12 +106,11 @@ func TestSignatureIsReplaced(t *testing.T) {
 	signer := func(c *remoting.Command) string {
 		return fmt.Sprint(Field(c, accessKeyField), NewSecret("first").Signed(c), NewSecret("second").Signed(c))
 	}
-	signed := first.SignOwn(h, nil)
+	signed := first.Sign(h, nil)
 	check.Equal(t, "own request", signer(received(t, signed, "")), "atrue false")
-	check.Equal(t, "foreign request", signer(received(t, second.SignOwn(signed, nil), "")), "atrue false")
 	check.Equal(t, "signed again", signer(received(t, second.Sign(signed, nil), "")), "bfalse true")
-	check.Equal(t, "fields", len(flatten(second.Sign(signed, nil))), 4)
-	check.Equal(t, "fields without credentials", len(flatten(Credentials{}.Sign(h, nil))), 2)
+	check.Equal(t, "fields", len(plus(second.Sign(signed, nil), "k", "v")), 5)
+	check.Equal(t, "fields without credentials", len(plus(Credentials{}.Sign(h, nil), "k", "v")), 3)
 	cmd := received(t, signed, "")
 	NewSecret("second").SignInPlace(cmd)
 	check.Equal(t, "signed in place", signer(cmd), "afalse true")

@@ -5,12 +5,12 @@ import (
 	"crypto/hmac"
 	"crypto/sha1"
 	"encoding/base64"
-	"encoding/binary"
 	"encoding/hex"
 	"hash"
 	"slices"
 	"strings"
 	"sync"
+	"unicode/utf8"
 	"unsafe"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -47,31 +47,40 @@ func (list fields) AppendFields(w *header.Writer) {
 	}
 }
 
-// flatten returns the fields of h as a server receives them. JSON cannot carry invalid UTF-8.
-func flatten(h header.Appender) (list fields) {
-	w := header.Writer{Enc: header.Binary}
-	if h != nil {
-		h.AppendFields(&w)
-	}
-	for b := w.Buf; len(b) > 0; {
-		keyEnd := 2 + int(binary.BigEndian.Uint16(b))
-		end := keyEnd + 4 + int(binary.BigEndian.Uint32(b[keyEnd:]))
-		list = append(list, field{b[2:keyEnd], bytes.ToValidUTF8(b[keyEnd+4:end], []byte("\uFFFD"))})
-		b = b[end:]
-	}
-	return list
+// flatten returns the fields of h as Apache's servers read them, which is as UTF-8. It reports false
+// if no header can hold them.
+func flatten(h header.Appender) (list fields, ok bool) {
+	const usualFields = 20
+	list = make(fields, 0, usualFields)
+	err := AsReceived(0, h, nil, func(c *remoting.Command) error {
+		c.EachExt(func(key, value []byte) bool {
+			if !utf8.Valid(value) {
+				value = bytes.ToValidUTF8(value, []byte("\uFFFD"))
+			}
+			list = append(list, field{key, value})
+			return true
+		})
+		return nil
+	})
+	return list, err == nil
 }
 
-// Sign returns h with an access key and a signature, which replace any that it has.
+// Sign returns h with an access key and a signature, which replace any that it has. It returns h
+// itself if no header can hold its fields, so that the request fails when it is encoded.
 func (c Credentials) Sign(h header.Appender, body []byte) header.Appender {
 	if c.AccessKey == "" {
 		return h
 	}
-	list := slices.DeleteFunc(flatten(h), func(f field) bool {
+	list, ok := flatten(h)
+	if !ok {
+		return h
+	}
+	list = slices.DeleteFunc(list, func(f field) bool {
 		return string(f.key) == accessKeyField || string(f.key) == signatureField
 	})
 	list = append(list, field{[]byte(accessKeyField), []byte(c.AccessKey)})
 	d := newDigest(c.SecretKey)
+	d.fields = make(fields, 0, len(list))
 	for _, f := range list {
 		d.add(f.key, f.value)
 	}
@@ -80,16 +89,6 @@ func (c Credentials) Sign(h header.Appender, body []byte) header.Appender {
 
 // StatedUser returns the access key of a request, which it aliases. It does not check the signature.
 func StatedUser(c *remoting.Command) string { return Field(c, accessKeyField) }
-
-// SignOwn is Sign, but leaves a forwarded or signed request as it is, so that a server does not
-// lend its rights to a client. Pass it to remoting.Client.SignWith.
-func (c Credentials) SignOwn(h header.Appender, body []byte) header.Appender {
-	foreign := func(f field) bool { return isForwardingField(f.key) || string(f.key) == signatureField }
-	if c.AccessKey == "" || slices.ContainsFunc(flatten(h), foreign) {
-		return h
-	}
-	return c.Sign(h, body)
-}
 
 // SignGRPC returns the authorization metadata of a gRPC request with the given x-mq-date-time.
 func (c Credentials) SignGRPC(dateTime string) string {

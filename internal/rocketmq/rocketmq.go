@@ -44,6 +44,10 @@ const (
 	PullSubscription = 4
 )
 
+// OriginField holds the IP address of the person for whom a console makes a request. The request's
+// signature covers it. Anybody may state it, because it can only take rights away.
+const OriginField = "castorOrigin"
+
 // TurnField marks a forwarded request that has had its turn at a follower.
 const TurnField = HopField + "Turn"
 

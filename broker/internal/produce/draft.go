@@ -1,14 +1,12 @@
 package produce
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/kinds/kind"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/observe/stats"
-	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -27,8 +25,8 @@ func (s *Service) draftSingle(
 	if req.Body == nil && !rocketmq.IsCompacted(topic.Attributes) { // There it deletes the key.
 		return code.New(code.SystemError, "the message has no body")
 	}
-	if len(req.Body) > int(cfg.MaxMessageSize) {
-		return code.New(code.MessageIllegal, "%s", sizeLimits(cfg))
+	if err := brokerapi.CheckBodySize(cfg, len(req.Body), false); err != nil {
+		return err
 	}
 	var props clientProps
 	if err := props.scan(req.Topic, req.Properties); err != nil {
@@ -87,13 +85,14 @@ func (s *Service) draftSingle(
 func (s *Service) draftBatch(
 	p *pendingSend, call *brokerapi.Call, req *brokerapi.SendRequest, topic *body.TopicConfig,
 ) error {
-	switch limit := int(s.deps.Config().MaxMessageSize); {
+	switch {
 	case len(req.Topic) > meta.MaxTopicLen:
 		return code.New(code.MessageIllegal, "message topic length too long %d", len(req.Topic))
 	case message.IsRetryTopic(req.Topic):
 		return code.New(code.MessageIllegal, "batch request does not support retry group %s", req.Topic)
-	case len(req.Body) > limit:
-		return code.New(code.MessageIllegal, "the batch has %d bytes, the limit is %d", len(req.Body), limit)
+	}
+	if err := brokerapi.CheckBodySize(s.deps.Config(), len(req.Body), true); err != nil {
+		return err
 	}
 	var props clientProps
 	if err := props.scan(req.Topic, req.Properties); err != nil {
@@ -190,10 +189,4 @@ func (s *Service) addDrafts(
 		copy(p.drafts[filled:], p.drafts[:filled])
 	}
 	return p.drafts
-}
-
-// sizeLimits returns Java's remark for an oversized message.
-func sizeLimits(cfg *conf.Broker) string {
-	return fmt.Sprintf("the message is illegal, maybe msg body or properties length not matched. "+
-		"msg body length limit %dB, msg properties length limit 32KB.", cfg.MaxMessageSize)
 }

@@ -87,7 +87,7 @@ func (p *pendingSend) prepare() error {
 	p.entries = slices.Grow(p.entries, len(p.drafts))
 	for i := range p.drafts {
 		if err := p.drafts[i].Prepare(); err != nil {
-			return code.New(code.MessageIllegal, "%s", sizeLimits(deps.Config()))
+			return brokerapi.OversizedMessage(deps.Config())
 		}
 		if i > 0 { // A batch has one queue.
 			entry := commitlog.Entry{Draft: &p.drafts[i], Next: p.entries[0].Next, Deadline: p.deadline}

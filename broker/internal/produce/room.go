@@ -1,6 +1,7 @@
 package produce
 
 import (
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/kinds/kind"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
@@ -21,7 +22,7 @@ func (s *Service) maxBytes() int64 {
 // checkRoom refuses a new message that is too large to be stored, or to be copied within a segment.
 func (s *Service) checkRoom(content []byte, props message.Props) error {
 	if len(props) > message.MaxProperties {
-		return code.New(code.MessageIllegal, "%s", sizeLimits(s.deps.Config()))
+		return brokerapi.OversizedMessage(s.deps.Config())
 	}
 	if n, limit := int64(len(content)+len(props)), s.maxBytes(); n > limit {
 		return code.New(code.MessageIllegal,

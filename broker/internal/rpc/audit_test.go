@@ -26,7 +26,7 @@ func TestEveryChangingRouteHasADescription(t *testing.T) {
 		}
 	}
 	for _, r := range h.adminRoutes() {
-		changes := r.permission.Actions&(auth.Create|auth.Update|auth.Delete) != 0 ||
+		changes := auth.NeedsOf(r.code).Actions&(auth.Create|auth.Update|auth.Delete) != 0 ||
 			r.placement == masterOnly && r.permission.peer == nil
 		if changes && !audited[r.code] && !slices.Contains(exempt, r.code) {
 			t.Errorf("%v seems to change something, and is not audited", r.code)

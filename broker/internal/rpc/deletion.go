@@ -9,6 +9,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -26,12 +27,6 @@ type DeletionHandlers struct {
 	serving context.Context // Ends when the server stops.
 }
 
-// groupDeletion is the body of DELETE_SUBSCRIPTION_GROUP_LIST.
-type groupDeletion struct {
-	Names       []string `json:"groupNameList"`
-	CleanOffset bool     `json:"cleanOffset"`
-}
-
 // Topics serves DELETE_TOPIC_IN_BROKER_LIST.
 func (x *DeletionHandlers) Topics(r *remoting.Request) error {
 	var list body.TopicList
@@ -45,7 +40,7 @@ func (x *DeletionHandlers) Topics(r *remoting.Request) error {
 
 // Groups serves DELETE_SUBSCRIPTION_GROUP_LIST.
 func (x *DeletionHandlers) Groups(r *remoting.Request) error {
-	var list groupDeletion
+	var list adminext.GroupDeletion
 	if err := decodeBody(r, &list); err != nil && len(r.Body) > 0 {
 		return err
 	}

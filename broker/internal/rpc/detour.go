@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
@@ -48,8 +49,9 @@ func (f *Forwarder) continueDetour(r *remoting.Request, role *ha.Role, timeout t
 	}
 	ctx, cancel := context.WithTimeout(role.Context(), timeout)
 	defer cancel()
-	if err := f.forwardOnce(ctx, role.MasterAddr, r, hop{epoch: role.Epoch}); err != nil {
-		return code.New(code.ServiceNotAvailable, "%v", err)
+	err := f.forwardOnce(ctx, role.MasterAddr, r, hop{epoch: role.Epoch})
+	if err == nil || errors.Is(err, remoting.ErrTooLarge) {
+		return err
 	}
-	return nil
+	return code.New(code.ServiceNotAvailable, "%v", err)
 }

@@ -60,10 +60,6 @@ func (x *FindHandlers) MarkDeadLetters(r *remoting.Request) error {
 	return replyEmpty(r, x.DeadLetters.Mark(&marks))
 }
 
-func markedGroup(m *adminext.DeadLetterMarks) []auth.Resource {
-	return []auth.Resource{auth.Group(m.Group)}
-}
-
 // Rights returns what the sender of an admitted request may see of messages and groups.
 func (g *Guard) Rights(r *remoting.Request) locate.Rights {
 	caller, err := g.Authenticate(r)

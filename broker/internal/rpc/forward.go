@@ -138,9 +138,6 @@ func (f *Forwarder) LocalOr(serve, fallback ServeFunc) ServeFunc {
 			}
 			return f.Lane.Redo()
 		}
-		if err := f.checkForwardable(r); err != nil {
-			return err
-		}
 		return fallback(r)
 	}
 }
@@ -200,7 +197,7 @@ func (f *Forwarder) forward(r *remoting.Request, serve ServeFunc, timeout time.D
 			}
 			unreachable = unreachable && f.Readiness.Detour() == ""
 		}
-		if unreachable || time.Until(deadline) <= 0 {
+		if unreachable || time.Until(deadline) <= 0 || errors.Is(last, remoting.ErrTooLarge) {
 			return f.refusal(last)
 		}
 		select {
@@ -248,6 +245,9 @@ func probe(
 
 // refusal explains why no master served a request. last is the error of the last attempt, if any.
 func (f *Forwarder) refusal(last error) error {
+	if errors.Is(last, remoting.ErrTooLarge) {
+		return fmt.Errorf("the request is too large to forward: %w", last)
+	}
 	if err := f.HA.CheckSend(); err != nil { // This broker is elected but cannot confirm its log.
 		return err
 	}

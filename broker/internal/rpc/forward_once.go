@@ -124,11 +124,18 @@ func (f *Forwarder) forwardOnce(ctx context.Context, addr string, r *remoting.Re
 		h.holdFor = holdLimit(r)
 	}
 	err = send(ctx, addr, r, rocketmq.HopField, h)
-	if _, refused := errors.AsType[*code.Error](err); err == nil || refused || errors.Is(err, remoting.ErrPassedOn) {
-		return err
+	if !isSettled(err) {
+		f.awaitSettled(h)
 	}
-	f.awaitSettled(h)
 	return err
+}
+
+// isSettled reports whether the outcome of sending a copy shows that no master will begin it later.
+// The copy has then been answered, or has not left.
+func isSettled(err error) bool {
+	_, refused := errors.AsType[*code.Error](err)
+	answered := err == nil || refused || errors.Is(err, remoting.ErrPassedOn)
+	return answered || errors.Is(err, remoting.ErrTooLarge) || errors.Is(err, remoting.ErrTooManyCalls)
 }
 
 // awaitSettled waits until no master can begin a copy that got no answer.

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"errors"
 	"math"
 	"strconv"
 	"time"
@@ -113,7 +114,7 @@ func (p *forwardedPoll) run() {
 			return
 		case reply != nil:
 			answered = time.Now()
-		case time.Since(answered) > masterlessLimit:
+		case time.Since(answered) > masterlessLimit, errors.Is(err, remoting.ErrTooLarge):
 			p.ticket.Fail(f.refusal(err))
 			return
 		}
@@ -153,10 +154,10 @@ func (p *forwardedPoll) ask(role *ha.Role, lifetime time.Duration) (*remoting.Re
 	if err != nil {
 		return nil, err
 	}
-	reply, err := f.Client.Call(ctx, role.MasterAddr, p.code, h, nil)
-	if err != nil {
+	reply, err := conn.Call(ctx, p.code, h, nil) // Client.Call would sign it as this broker's own.
+	if !isSettled(err) {
 		f.awaitSettled(h)
-	} else if code.Response(reply.Code) == code.ServiceNotAvailable {
+	} else if err == nil && code.Response(reply.Code) == code.ServiceNotAvailable {
 		return nil, reply.Err()
 	}
 	return reply, err

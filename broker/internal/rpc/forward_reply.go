@@ -13,7 +13,7 @@ import (
 func (f *Forwarder) offerToReplicas(r *remoting.Request) (taken bool, _ error) {
 	replicas := f.Readiness.Peers()
 	switch {
-	case len(replicas) == 0 || !f.isMaster() || f.checkForwardable(r) != nil:
+	case len(replicas) == 0 || !f.isMaster():
 		return false, nil
 	case !r.In(f.Lane):
 		return true, f.Lane.Redo()

@@ -74,11 +74,15 @@ func (g *Guard) protect(row route, lane *remoting.Lane, f *Forwarder) remoting.R
 func (g *Guard) serve(r *remoting.Request, row *route) error {
 	p := &row.permission
 	caller, err := g.admit(r, p)
-	if err == nil && p.stored != nil && !g.Access.Unrestricted(&caller) {
-		err = p.stored(g, r, caller)
+	restricted := err == nil && !g.Access.Unrestricted(&caller)
+	if restricted && p.Message != nil {
+		err = g.checkMessage(r, &caller, p.Message)
+	}
+	if restricted && err == nil && p.groups != nil {
+		err = g.checkParents(r, &caller, p)
 	}
 	var creations []meta.Entry
-	if err == nil && p.creates && !g.Access.Unrestricted(&caller) {
+	if restricted && err == nil && p.creates {
 		creations, err = g.admitCreation(r, p)
 	}
 	if err != nil {
@@ -106,31 +110,29 @@ func (g *Guard) admit(r *remoting.Request, p *permission) (auth.Caller, error) {
 		return caller, err
 	case p.role != nil:
 		return caller, p.role(g, caller)
-	case p.check != nil:
-		return caller, p.check(g, r, caller)
 	}
 	watch := watchOf(r.Conn)
 	cluster := g.Config().BrokerClusterName
-	lasting := p.lasting && watch != nil
+	lasting := p.Lasting && watch != nil
 	// A replica or proxy shares its connection among clients, and watches each of them itself.
 	shared := lasting && g.isShared(r)
-	err = p.Each(&r.Command, cluster, func(res auth.Resource, actions auth.Action) (err error) {
-		if actions != 0 {
-			err = g.authorize(&caller, res, actions)
+	granted := func(res auth.Resource, actions auth.Action) error {
+		if err := g.checkRetryOwners(&caller, res, actions); err != nil {
+			return err
 		}
 		watchedBySender := shared && actions != 0
-		if err == nil && lasting && !watchedBySender {
+		if lasting && !watchedBySender {
 			watch.Add(g.Access.Checker, &caller, res, actions)
 		}
-		return err
-	})
+		return nil
+	}
+	err = g.Access.AuthorizeRequest(&caller, p.Needs, &r.Command, cluster, granted)
 	return caller, err
 }
 
-// authorize also asks for the groups whose retries a group's name would lead to.
-func (g *Guard) authorize(caller *auth.Caller, res auth.Resource, actions auth.Action) error {
-	err := g.Access.Authorize(caller, res, actions)
-	if err == nil && res.IsGroup() {
+// checkRetryOwners asks for the groups whose retries a group's name would lead to.
+func (g *Guard) checkRetryOwners(caller *auth.Caller, res auth.Resource, actions auth.Action) (err error) {
+	if res.IsGroup() {
 		for _, owner := range g.Meta.RetryOwners(res.Name) {
 			err = cmp.Or(err, g.Access.Authorize(caller, auth.Group(owner), actions))
 		}
@@ -150,14 +152,6 @@ func (g *Guard) admitCreation(r *remoting.Request, p *permission) (missing []met
 		return nil, nil
 	}
 	return missing, g.Meta.AdmitCreation(g.ownerOf(r), missing...)
-}
-
-func (g *Guard) checkReply(r *remoting.Request, caller auth.Caller) error {
-	return g.Access.AuthorizeReply(&caller, &r.Command, g.Config().BrokerClusterName)
-}
-
-func (g *Guard) checkLMQs(r *remoting.Request, caller auth.Caller) error {
-	return g.Access.AuthorizeLMQs(&caller, &r.Command)
 }
 
 // LimitedOwner returns the owner whose share of topics and groups bounds an admitted request. It

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"net/netip"
+	"slices"
 	"testing"
 
 	"go.uber.org/zap"
@@ -53,8 +54,18 @@ func TestBindingAGroupNeedsPermissionForTheParentTopic(t *testing.T) {
 	list := body.SubscriptionGroupList{GroupConfigList: []body.SubscriptionGroupConfig{{}, bound}}
 	g, caller := newGuard(), auth.Caller{User: &auth.User{Name: "u"}, Verified: true}
 	for p, data := range map[*permission][]byte{
-		&createGroup: fastjson.Marshal(&bound), &createGroups: fastjson.Marshal(&list),
+		&groupCreation: fastjson.Marshal(&bound), &groupsCreation: fastjson.Marshal(&list),
 	} {
-		brokertest.Refused(t, p.stored(g, newRequest(t, nil, data), caller), code.NoPermission, "Topic:parent")
+		brokertest.Refused(t, g.checkParents(newRequest(t, nil, data), &caller, p), code.NoPermission, "Topic:parent")
+	}
+}
+
+func TestEveryRouteIsDecidedByTheTableOrByARole(t *testing.T) {
+	var h Handlers
+	for _, r := range slices.Concat(h.clientRoutes(), h.adminRoutes()) {
+		needs := auth.NeedsOf(r.code)
+		inTable := needs.Actions != 0 || needs.AnyUser || needs.Reply
+		hasOwnCheck := r.permission.role != nil || r.code == code.ExchangeDefinitions
+		check.Equal(t, r.code.String()+" is in the table", inTable, !hasOwnCheck)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -69,11 +70,12 @@ func (s *Server) routes(c *conf.Broker) (table []remoting.Route) {
 		inline: nil, query: all.Query, admin: all.Admin, control: all.Control, deletion: all.Deletion,
 	}
 	for _, r := range slices.Concat(s.Handlers.clientRoutes(), s.Handlers.adminRoutes()) {
+		r.permission.Needs = auth.NeedsOf(r.code)
 		if r.placement == preferMasterOnce && !c.StandbyRoute {
 			r.placement = preferMaster
 		}
 		asksAllReplicas := r.placement == wholeGroup || r.placement == wholeGroupOnce
-		if asksAllReplicas && r.permission.stored == nil {
+		if asksAllReplicas && r.permission.Message == nil {
 			r.permission.peer = (*Guard).isAskedByMember // Brokers with a cluster secret may have no user to sign as.
 		}
 		if r.placement == wholeGroupOnce && c.StandbyRoute {

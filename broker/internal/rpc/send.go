@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/kinds/static"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -26,6 +27,11 @@ type SendHandlers struct {
 // Send serves SEND_MESSAGE, SEND_MESSAGE_V2 and SEND_BATCH_MESSAGE.
 func (x *SendHandlers) Send(r *remoting.Request, h *header.SendMessageRequest) error {
 	return x.submit(r, h, false)
+}
+
+// checkSize is the remoting.ServerConfig.CheckSend of a broker.
+func (x *SendHandlers) checkSize(send *remoting.Command, bodyBytes int) error {
+	return brokerapi.CheckBodySize(x.Config(), bodyBytes, auth.IsBatch(send))
 }
 
 // Reply serves SEND_REPLY_MESSAGE and SEND_REPLY_MESSAGE_V2.

@@ -102,6 +102,7 @@ func Listen(
 			Ready:         func() bool { return s.Ready() },
 			ReleasePolls:  func() { s.ReleasePolls() },
 			MaxFrame:      maxFrame,
+			CheckSend:     h.Send.checkSize,
 			Room:          s.Room,
 			Window:        s.Window,
 			IsOnlyGroup:   func() bool { return s.IsOnlyGroup() },

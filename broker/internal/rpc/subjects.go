@@ -235,7 +235,7 @@ func (s *Subjects) deletedGroup(r *remoting.Request) []history.Subject {
 	return []history.Subject{s.group(auth.Field(&r.Command, "groupName"), withOffsets)}
 }
 
-func (s *Subjects) deletedGroups(b *groupDeletion) []history.Subject {
+func (s *Subjects) deletedGroups(b *adminext.GroupDeletion) []history.Subject {
 	return eachOf(b.Names, func(name string) history.Subject { return s.group(name, b.CleanOffset) })
 }
 

@@ -1,8 +1,6 @@
 package rpc
 
 import (
-	"strings"
-
 	"github.com/castor-mq/castor/broker/internal/metadata/history"
 	"github.com/castor-mq/castor/broker/internal/metadata/undelete"
 	"github.com/castor-mq/castor/internal/auth"
@@ -27,7 +25,7 @@ func (x *UndeleteHandlers) List(r *remoting.Request) error {
 		return err
 	}
 	list, err := x.Service.List(q, func(subject string) bool {
-		return x.Guard.Access.Allows(&caller, resourceOf(subject), auth.Get|auth.Delete)
+		return x.Guard.Access.Allows(&caller, auth.OfSubject(subject), auth.Get|auth.Delete)
 	})
 	return replyJSONUnless(r, &list, err)
 }
@@ -42,18 +40,6 @@ func (x *UndeleteHandlers) Undo(r *remoting.Request) error {
 	return replyJSONUnless(r, &d, err)
 }
 
-// resourceOf returns the topic or the consumer group that the subject of a deletion names.
-func resourceOf(subject string) auth.Resource {
-	if group, ok := strings.CutPrefix(subject, adminext.GroupSubject); ok {
-		return auth.Group(group)
-	}
-	return auth.Topic(strings.TrimPrefix(subject, adminext.TopicSubject))
-}
-
-func restoredResources(u *adminext.Restoration) []auth.Resource {
-	return []auth.Resource{resourceOf(u.Subject)}
-}
-
 // restoration states the request, because a large topic comes back after its answer.
 func (*Subjects) restoration(u *adminext.Restoration) []history.Subject {
 	return []history.Subject{{Name: u.Subject, Watch: stating(history.Values{"restored": "true"})}}
@@ -66,10 +52,6 @@ func (x *UndeleteHandlers) Unsubscribe(r *remoting.Request) error {
 		return err
 	}
 	return replyJSONUnless(r, &u, x.Service.Unsubscribe(&u))
-}
-
-func unsubscribedGroup(u *adminext.Unsubscription) []auth.Resource {
-	return []auth.Resource{auth.Group(u.Group)}
 }
 
 func (*Subjects) unsubscription(u *adminext.Unsubscription) []history.Subject {

@@ -1,7 +1,6 @@
 package rpc
 
 import (
-	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
 )
@@ -27,8 +26,4 @@ func (x *ResetHandlers) Undo(r *remoting.Request) error {
 		x.Static.Rewound(u.Group, u.Topic)
 	}
 	return replyJSONUnless(r, &last, err)
-}
-
-func undoResources(u *adminext.Undo) []auth.Resource {
-	return []auth.Resource{auth.Topic(u.Topic), auth.Group(u.Group)}
 }

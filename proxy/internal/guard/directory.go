@@ -97,6 +97,19 @@ func (g *Guard) lookup(name string) (*auth.User, error) {
 	return nil, errNoUsers
 }
 
+// brokersKnow reports whether the brokers accept the signature of a user that lookup has returned.
+func (g *Guard) brokersKnow(u *auth.User) bool {
+	if u.File() == "" {
+		return true
+	}
+	d := g.users.Load()
+	if d == nil {
+		return false
+	}
+	listed := d.byName[u.Name]
+	return listed != nil && listed.Credentials() == u.Credentials()
+}
+
 func (g *Guard) follow(ctx context.Context, cluster *upstream.Cluster) {
 	for confirmed, warned := time.Now(), false; ctx.Err() == nil; {
 		done := *g.nextLoad.Swap(new(make(chan struct{})))

@@ -93,11 +93,16 @@ func (g *Guard) Own() auth.Credentials {
 	return cmp.Or(own, g.lent)
 }
 
+// Access returns what the connections to the brokers need of the guard.
+func (g *Guard) Access() upstream.Access {
+	return upstream.Access{Checker: g.Checker, Own: g.Own, SignerFor: g.SignerFor}
+}
+
 // SignerFor returns the credentials with which an admitted request goes to a broker. They are the
-// caller's, so that the broker applies a revocation at once. They are the proxy's if the broker may
-// be unable to repeat the decision, because it lacks the proxy's files or the client's address.
-// A check that is switched off on the proxy is left to the broker.
-func (g *Guard) SignerFor(caller *auth.Caller) auth.Credentials {
+// caller's, so that the broker judges the request too, and applies a revocation at once. The proxy lends
+// its own only if the broker cannot judge that caller. A check that is switched off on the proxy is
+// left to the broker. toMember is set if the connection has proved membership of the cluster.
+func (g *Guard) SignerFor(caller *auth.Caller, toMember bool) auth.Credentials {
 	switch u := caller.User; {
 	case g.lent.AccessKey != "":
 		return g.lent
@@ -107,21 +112,29 @@ func (g *Guard) SignerFor(caller *auth.Caller) auth.Credentials {
 		return g.Own()
 	case g.LogsOnly() || g.ownIsRestricted():
 		return u.Credentials() // The proxy has enforced nothing, or its own account is restricted.
-	case caller.Whitelisted || u.File() != "" || g.dependsOnAddress(caller):
-		return cmp.Or(g.Own(), u.Credentials())
-	default:
+	case g.brokersCanJudge(caller, toMember):
 		return u.Credentials()
+	default:
+		return cmp.Or(g.Own(), u.Credentials())
 	}
+}
+
+// brokersCanJudge reports whether a broker has all that decides the rights of a verified caller.
+func (g *Guard) brokersCanJudge(caller *auth.Caller, toMember bool) bool {
+	u := caller.User
+	switch {
+	case caller.Whitelisted:
+		return false // The white list may be only in the proxy's files.
+	case toMember:
+		return g.brokersKnow(u) // They believe the address that a member states.
+	}
+	dependsOnAddress := u.Policy.DependsOnSource() && !g.Unrestricted(caller)
+	return u.File() == "" && !dependsOnAddress
 }
 
 // ownIsRestricted reports whether the proxy signs as an account of its files that is no super user.
 func (g *Guard) ownIsRestricted() bool {
 	return g.own.AccessKey == "" && g.Files.Admin() != nil && !g.Files.Admin().Super
-}
-
-// dependsOnAddress reports whether a verified caller's rights depend on where it connects from.
-func (g *Guard) dependsOnAddress(caller *auth.Caller) bool {
-	return caller.User.Policy.DependsOnSource() && !g.Unrestricted(caller)
 }
 
 // Run keeps the users current until ctx ends.

@@ -76,7 +76,7 @@ func TestAProxyWithoutChecksSignsAsItsClients(t *testing.T) {
 		w.A.One(code.AuthListUser, "AccessKey=inner")
 		check.Equal(w, "identifies", w.Guard.Identifies() && !w.Guard.Enabled(), true)
 		caller := auth.Caller{User: check.Must(w.Guard.User("owner")), Verified: true}
-		check.Equal(w, "signer", w.Guard.SignerFor(&caller), caller.User.Credentials())
+		check.Equal(w, "signer", w.Guard.SignerFor(&caller, false), caller.User.Credentials())
 	})
 }
 
@@ -224,7 +224,7 @@ func TestWhoSignsForAClient(t *testing.T) {
 			w.SetUsers("owner Sub Topic:t", "local Sub Topic:t@"+fake.ClientHost, "filed Sub Topic:t")
 			w.Pass(time.Second)
 			caller := check.Must(login(w, c.client))
-			check.Equal(w, name, w.Guard.SignerFor(&caller), c.want)
+			check.Equal(w, name, w.Guard.SignerFor(&caller, false), c.want)
 		})
 	}
 }
@@ -235,9 +235,9 @@ func TestTheToolsFileSignsForAllClients(t *testing.T) {
 	check.NoError(t, os.WriteFile(filepath.Join(home, "conf/tools.yml"), []byte("accessKey: a\nsecretKey: s\n"), 0o600))
 	keys := func() fake.Keys { return fake.Keys{"rocketmqHome": home, "enableAclRpcHookForClusterMode": "true"} }
 	g := check.Must(guard.New(fake.Config(keys()), zap.NewNop()))
-	check.Equal(t, "signer", g.SignerFor(&auth.Caller{}), auth.Credentials{AccessKey: "a", SecretKey: "s"})
+	check.Equal(t, "signer", g.SignerFor(&auth.Caller{}, false), auth.Credentials{AccessKey: "a", SecretKey: "s"})
 	g = check.Must(guard.New(fake.Config(fake.Guarded(keys())), zap.NewNop()))
-	check.Equal(t, "the signer of a proxy that checks", g.SignerFor(&auth.Caller{}).AccessKey, "inner")
+	check.Equal(t, "the signer of a proxy that checks", g.SignerFor(&auth.Caller{}, false).AccessKey, "inner")
 }
 
 func TestTheWaitForTheFirstUsersIsBounded(t *testing.T) {
@@ -260,4 +260,27 @@ func TestTroubleEndsAsSoonAsABrokerListsTheUsers(t *testing.T) {
 		w.A.On(code.AuthListUser, fake.Answer(nil, ""))
 		check.NoError(t, w.Guard.Trouble(w.Context()))
 	})
+}
+
+func TestAMemberSignsAsEveryCallerThatTheBrokersKnow(t *testing.T) {
+	const listed = "globalWhiteRemoteAddresses: [" + fake.ClientHost + "]\n"
+	for name, c := range map[string]struct {
+		keys               fake.Keys
+		known, user, signs string
+	}{
+		"rules by address":          {fake.Guarded(nil), "local Sub Topic:t@" + fake.ClientHost, "local", "local"},
+		"a file that brokers have":  {withFile(t, withAdmin, fake.Guarded(nil)), "filed Sub Topic:t", "filed", "filed"},
+		"a file of the proxy alone": {withFile(t, withAdmin, fake.Guarded(nil)), "owner Sub Topic:t", "filed", "inner"},
+		"no list of users":          {withFile(t, withAdmin, fake.Keys{}), "filed Sub Topic:t", "filed", "admin"},
+		"a listed address": {
+			withFile(t, listed+withAdmin, fake.Guarded(nil)), "owner Sub Topic:t", "owner", "inner",
+		},
+	} {
+		fake.Run(t, c.keys, func(w *fake.World) {
+			w.SetUsers(c.known)
+			w.Pass(time.Second)
+			caller := check.Must(login(w, fake.Login(c.user)))
+			check.Equal(w, name, w.Guard.SignerFor(&caller, true), fake.Login(c.signs))
+		})
+	}
 }

@@ -11,59 +11,80 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// needsOf returns the actions that a request needs on each of its resources. It returns no actions
-// for a request that it does not know, which is then refused.
-func needsOf(request proto.Message) (auth.Action, []auth.Resource) {
+// counterpart returns the remoting request whose row of auth.NeedsOf says which actions a gRPC request
+// needs. It returns remoting.NoRoute for a request that it does not know, which is then refused.
+func counterpart(request proto.Message) code.Request {
 	switch req := request.(type) {
 	case *mqv2.SendMessageRequest:
-		var topics []auth.Resource
-		for _, m := range req.Messages {
-			topics = append(topics, namedIn(m)...)
-			queues := []byte(m.GetUserProperties()[message.PropMultiDispatch])
-			topics = append(topics, auth.ListedLMQs(m.GetTopic().GetName(), queues)...)
-		}
-		return auth.Pub, topics
-	case *mqv2.EndTransactionRequest, *mqv2.RecallMessageRequest:
-		return auth.Pub, namedIn(req)
-	case *mqv2.QueryRouteRequest, *mqv2.QueryOffsetRequest:
-		return auth.Describe, namedIn(req)
-	case *mqv2.QueryAssignmentRequest, *mqv2.ReceiveMessageRequest, *mqv2.AckMessageRequest,
-		*mqv2.ChangeInvisibleDurationRequest, *mqv2.ForwardMessageToDeadLetterQueueRequest,
-		*mqv2.PullMessageRequest, *mqv2.UpdateOffsetRequest, *mqv2.GetOffsetRequest,
-		*mqv2.HeartbeatRequest, *mqv2.NotifyClientTerminationRequest, *mqv2.SyncLiteSubscriptionRequest:
-		return auth.Sub, namedIn(req)
+		return code.SendMessageV2
+	case *mqv2.EndTransactionRequest:
+		return code.EndTransaction
+	case *mqv2.RecallMessageRequest:
+		return code.RecallMessage
+	case *mqv2.QueryRouteRequest:
+		return code.GetRouteInfoByTopic
+	case *mqv2.QueryAssignmentRequest:
+		return code.QueryAssignment
+	case *mqv2.ReceiveMessageRequest:
+		return code.PopMessage
+	case *mqv2.AckMessageRequest:
+		return code.AckMessage
+	case *mqv2.ChangeInvisibleDurationRequest:
+		return code.ChangeMessageInvisibleTime
+	case *mqv2.ForwardMessageToDeadLetterQueueRequest:
+		return code.ConsumerSendMsgBack
+	case *mqv2.PullMessageRequest:
+		return code.PullMessage
+	case *mqv2.QueryOffsetRequest:
+		return code.GetMaxOffset
+	case *mqv2.GetOffsetRequest:
+		return code.QueryConsumerOffset
+	case *mqv2.UpdateOffsetRequest:
+		return code.UpdateConsumerOffset
+	case *mqv2.SyncLiteSubscriptionRequest:
+		return code.LiteSubscriptionCtl
+	case *mqv2.HeartbeatRequest:
+		return code.HeartBeat
+	case *mqv2.NotifyClientTerminationRequest:
+		return code.UnregisterClient
 	case *mqv2.TelemetryCommand:
-		return needsOfSettings(req.GetSettings())
+		if req.GetSettings().GetSubscription() != nil {
+			return code.HeartBeat
+		}
+		return code.SendMessageV2 // A producer's settings name the topics to which it will send.
 	}
-	return 0, nil
+	return remoting.NoRoute
 }
 
-// namedIn returns the topic and the group of a message. A producer's heartbeat has no group, and
-// the methods that need one refuse an empty name.
-func namedIn(request any) (list []auth.Resource) {
-	if m, ok := request.(interface{ GetTopic() *mqv2.Resource }); ok {
+// namedIn returns the topics and groups that a request, or a part of one, names. A producer's
+// heartbeat has no group, and the methods that need one refuse an empty name.
+func namedIn(part any) (list []auth.Resource) {
+	switch p := part.(type) {
+	case *mqv2.SendMessageRequest:
+		for _, m := range p.Messages {
+			queues := []byte(m.GetUserProperties()[message.PropMultiDispatch])
+			list = append(list, auth.Topic(m.GetTopic().GetName()))
+			list = append(list, auth.ListedLMQs(m.GetTopic().GetName(), queues)...)
+		}
+	case *mqv2.TelemetryCommand:
+		for _, topic := range p.GetSettings().GetPublishing().GetTopics() {
+			list = append(list, auth.Topic(topic.GetName()))
+		}
+		for _, entry := range p.GetSettings().GetSubscription().GetSubscriptions() {
+			list = append(list, namedIn(entry)...)
+		}
+		list = append(list, namedIn(p.GetSettings().GetSubscription())...)
+	}
+	if m, ok := part.(interface{ GetTopic() *mqv2.Resource }); ok {
 		list = append(list, auth.Topic(m.GetTopic().GetName()))
 	}
-	if m, ok := request.(interface{ GetMessageQueue() *mqv2.MessageQueue }); ok {
+	if m, ok := part.(interface{ GetMessageQueue() *mqv2.MessageQueue }); ok {
 		list = append(list, auth.Topic(m.GetMessageQueue().GetTopic().GetName()))
 	}
-	if m, ok := request.(interface{ GetGroup() *mqv2.Resource }); ok && m.GetGroup().GetName() != "" {
+	if m, ok := part.(interface{ GetGroup() *mqv2.Resource }); ok && m.GetGroup().GetName() != "" {
 		list = append(list, auth.Group(m.GetGroup().GetName()))
 	}
 	return list
-}
-
-func needsOfSettings(settings *mqv2.Settings) (_ auth.Action, list []auth.Resource) {
-	if sub := settings.GetSubscription(); sub != nil {
-		for _, entry := range sub.Subscriptions {
-			list = append(list, namedIn(entry)...)
-		}
-		return auth.Sub, append(list, namedIn(sub)...)
-	}
-	for _, topic := range settings.GetPublishing().GetTopics() {
-		list = append(list, auth.Topic(topic.GetName()))
-	}
-	return auth.Pub, list
 }
 
 // messagePackage precedes the name of a message in white lists, as in Apache's definition.
@@ -107,6 +128,8 @@ func (s *Service) authorize(c *call) error {
 	return err
 }
 
+// decide checks the names in a request, because the proxy acts on them before any broker hears of it.
+// The link checks each request that results as it leaves.
 func (s *Service) decide(c *call) error {
 	g := s.Guard
 	name := messagePackage + string(proto.MessageName(c.request).Name())
@@ -114,11 +137,11 @@ func (s *Service) decide(c *call) error {
 	if err != nil {
 		return err
 	}
-	actions, resources := needsOf(c.request)
+	actions := auth.NeedsOf(counterpart(c.request)).Actions
 	if actions == 0 {
 		return g.Refuse(&caller, "no permission is defined for "+name)
 	}
-	for _, res := range resources {
+	for _, res := range namedIn(c.request) {
 		if err := g.Authorize(&caller, res, actions); err != nil {
 			return err
 		}
@@ -129,24 +152,34 @@ func (s *Service) decide(c *call) error {
 	if c.identity == nil { // Other goroutines read these fields after the first request of a stream.
 		c.checked = g.Enabled() && !g.LogsOnly()
 		c.identity = &caller
-		c.caller.Signer = g.SignerFor(&caller)
-		c.caller.User = caller.Identity()
+		c.caller.Identity = &caller
 	}
 	return nil
 }
 
-// currentCaller returns the caller of a telemetry stream. A proxy that enforces nothing also serves a
-// stream whose user it does not know yet, and signs for it as soon as it does.
+// currentCaller returns the caller of a lasting call with the rights that its user has now. A proxy that
+// enforces nothing also serves a stream whose user it does not know yet, and signs for it as soon as it
+// does. A user that no longer passes stays as it was, so that its client can still be unregistered.
 func (s *Service) currentCaller(c *call) *upstream.Caller {
-	if c.identity == nil || c.identity.Verified || c.checked {
+	if c.identity == nil {
 		return c.caller
 	}
 	caller := *c.caller
 	if now, _ := s.peek(c); now.Verified {
-		caller.Signer = s.Guard.SignerFor(&now)
-		caller.User = now.Identity()
+		caller.Identity = &now
 	}
 	return &caller
+}
+
+// hasSameUser reports whether two calls have the same user and password.
+func hasSameUser(a, b *call) bool {
+	if a.identity == nil || b.identity == nil {
+		return a.identity == b.identity
+	}
+	if a.identity.Verified && b.identity.Verified {
+		return a.identity.User.Credentials() == b.identity.User.Credentials()
+	}
+	return a.identity.Verified == b.identity.Verified && a.identity.Name() == b.identity.Name()
 }
 
 // mayPublish reports whether the owner of a stream may see the transactions of a topic.

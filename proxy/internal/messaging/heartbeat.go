@@ -38,7 +38,7 @@ func (s *Service) heartbeat(c *call, req *mqv2.HeartbeatRequest) (response, erro
 	case named == role{}:
 		return nil, mqv2.Code_UNRECOGNIZED_CLIENT_TYPE.Errorf("cannot find client settings for this client")
 	case named.kind == mqv2.ClientType_PRODUCER,
-		old != nil && named == known && old.call.caller.Signer == c.caller.Signer:
+		old != nil && named == known && hasSameUser(old.call, c):
 		return answer, nil
 	}
 	return answer, client.registerWithoutStream(c, named, old)

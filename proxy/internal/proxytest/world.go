@@ -99,7 +99,7 @@ func Run(t *testing.T, keys Keys, test func(*World)) {
 		w.Cluster = upstream.New(upstream.Config{
 			NameServers: []string{w.Names.Addr, w.SecondNames.Addr}, ClusterName: w.Config.RocketMQClusterName,
 			Controllers: check.Must(conf.Addrs(w.Config.ControllerAddr)),
-			Credentials: w.Guard.Own, TLS: w.TLS, Log: w.Logger,
+			Access:      w.Guard.Access(), MaxFrame: w.Config.MaxFrame(), TLS: w.TLS, Log: w.Logger,
 		})
 		w.StopCluster = w.Start(w.Cluster.Run)
 		w.Start(func(ctx context.Context) error { return w.Guard.Run(ctx, w.Cluster) })

@@ -69,7 +69,7 @@ func TestWhoMaySendEachRequest(t *testing.T) {
 			}
 		}
 		c.as("replier").expect(code.Success, code.SendReplyMessage, h, text)
-		check.Equal(c, "requests", tested, len(needs)+2) // Replies have no row.
+		check.Equal(c, "requests", tested, len(brokerRequests)+len(clusterRequests)+3) // See Relay.Router.
 	})
 }
 

@@ -200,6 +200,9 @@ func (e *exchange) conclude(data []byte, err error) {
 	switch refusal, refused := errors.AsType[*code.Error](err); {
 	case refused:
 		e.finish(refusal.Code, refusal.Remark, nil, nil)
+	case errors.Is(err, remoting.ErrTooLarge):
+		rc, remark := remoting.Verdict(err)
+		e.finish(rc, remark, nil, nil)
 	case err != nil:
 		e.finish(code.ServiceNotAvailable, err.Error(), nil, nil)
 	default:
@@ -213,9 +216,21 @@ type fields []field
 type field struct{ key, value string }
 
 func fieldsOf(c *remoting.Command) fields {
-	list := make(fields, 0, 16)
+	count, size := 0, 0
 	c.EachExt(func(key, value []byte) bool {
-		list = append(list, field{string(key), string(value)})
+		count++
+		size += len(key) + len(value)
+		return true
+	})
+	var all strings.Builder // All names and values share one allocation.
+	all.Grow(size)
+	keep := func(text []byte) string {
+		all.Write(text)
+		return all.String()[all.Len()-len(text):]
+	}
+	list := make(fields, 0, count)
+	c.EachExt(func(key, value []byte) bool {
+		list = append(list, field{keep(key), keep(value)})
 		return true
 	})
 	return list

@@ -4,7 +4,8 @@
 //	cluster.go   the table of groups, from the name servers
 //	group.go     one group's master, and the watch on its controllers
 //	link.go      connections to masters, and retries
-//	request.go   requests, and the identity that they carry
+//	request.go   requests and their callers
+//	stamp.go     the last check of a request, and the identity with which it leaves
 //	metadata.go  topics and consumer groups
 //	late.go      the limits that keep a repeated write from taking effect late
 //
@@ -36,7 +37,6 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/singleflight"
 
-	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/cluster"
@@ -69,8 +69,9 @@ type Config struct {
 	AddressServer string
 	// Controllers overrides the controllers that brokers are configured with.
 	Controllers []string
-	// Credentials returns the signer of the proxy's own requests.
-	Credentials func() auth.Credentials
+	Access      Access
+	// MaxFrame is the size of the largest frame for a broker whose settings the proxy cannot read.
+	MaxFrame    int
 	ClusterName string
 	// OwnClusterOnly leaves the brokers of other clusters alone, which could not prove membership.
 	OwnClusterOnly bool
@@ -105,7 +106,7 @@ type Cluster struct {
 // New returns a cluster that has not contacted any server yet.
 func New(cfg Config) *Cluster {
 	c := &Cluster{cfg: cfg, client: cfg.TLS.NewClient(nil), groups: map[string]*group{}}
-	c.client.SignWith(func(h header.Appender, data []byte) header.Appender { return cfg.Credentials().Sign(h, data) })
+	c.client.SignWith(func(h header.Appender, data []byte) header.Appender { return cfg.Access.Own().Sign(h, data) })
 	c.names.Store(cluster.Via(c.client, nameServerTimeout, cfg.NameServers...))
 	cfg.TLS.AllowForeign(func(addr string) bool { return slices.Contains(c.names.Load().NameServers, addr) })
 	c.tasks = lifecycle.New(context.Background())

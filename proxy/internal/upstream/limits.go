@@ -8,8 +8,10 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -20,6 +22,10 @@ const limitsTimeout = time.Second
 type brokerLimits struct {
 	size    int32
 	delayMs int64
+	// frame is the size of the largest frame that the broker reads, or 0 if that is unknown.
+	frame int
+	// authorizes is set if the broker refuses every request that the rules of its user do not allow.
+	authorizes bool
 	// A broker that refuses the request is asked ever more rarely, because it logs each refusal.
 	pause time.Duration
 	askAt time.Time
@@ -47,6 +53,14 @@ func (c *Cluster) ReadLimits(ctx context.Context) (size int32, delayMs int64) {
 	return size, delayMs
 }
 
+// maxFrameOf returns the size of the largest frame that the broker on a link's connection reads.
+func (c *Cluster) maxFrameOf(conn *remoting.Conn) int {
+	if known := attachmentOf(conn).group.limits.Load(); known != nil && known.frame > 0 {
+		return known.frame
+	}
+	return c.cfg.MaxFrame
+}
+
 // readLimits bypasses the links, because a failure must not change where clients' requests go.
 func (g *group) readLimits(ctx context.Context) brokerLimits {
 	l := *cmp.Or(g.limits.Load(), &brokerLimits{})
@@ -59,6 +73,13 @@ func (g *group) readLimits(ctx context.Context) brokerLimits {
 	switch {
 	case err == nil:
 		l = brokerLimits{size: int32(number("maxMessageSize")), delayMs: 1000 * number("timerMaxDelaySec")}
+		var sizes conf.Broker
+		sizes.FrameMaxLength = int32(number("frameMaxLength"))
+		sizes.MaxMessageSize = l.size
+		l.frame = sizes.MaxFrame()
+		checks := keys["authenticationEnabled"] == "true" && keys["authorizationEnabled"] == "true"
+		exempts := keys["authLogOnly"] == "true" || keys["authorizationWhitelist"] != ""
+		l.authorizes = checks && !exempts
 	case cluster.Code(err) == code.NoPermission:
 		if l.pause == 0 {
 			g.cluster.cfg.Log.Info("a broker does not show its settings to this proxy, which cannot follow its limits",

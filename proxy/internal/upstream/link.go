@@ -54,6 +54,8 @@ type attachment struct {
 	master *master
 	conn   *remoting.Conn
 	stop   func() bool // Cancels the closing of conn at the master's retirement.
+	// takesMarks is what Cluster.takesMarks has found.
+	takesMarks bool
 	// observesLimits is set once the master is known to reject late writes, and asked once it was asked.
 	observesLimits, asked atomic.Bool
 }
@@ -66,6 +68,7 @@ func (c *Cluster) NewLink(origin remoting.Origin, onEvent EventFunc) *Link {
 	l := &Link{cluster: c, attached: map[string]*attachment{}, rejoining: map[string]bool{}}
 	l.client = c.cfg.TLS.NewClient(linkHandler{l, onEvent})
 	l.client.Represent(origin)
+	l.client.LimitFrames(c.maxFrameOf)
 	return l
 }
 
@@ -142,13 +145,8 @@ func (l *Link) Call(ctx context.Context, broker string, req Request) (*remoting.
 			err = reply.Err()
 		case l.closed.Load() || g.ctx.Err() != nil:
 			return nil, ErrLinkClosed
-		case errors.Is(err, remoting.ErrTooLarge), errors.Is(err, remoting.ErrTooManyCalls),
-			errors.Is(ctx.Err(), context.Canceled):
+		case hasNotLeft(err), errors.Is(ctx.Err(), context.Canceled):
 			return nil, err
-		case errors.Is(err, remoting.ErrClosed) && len(req.Body) > remoting.MaxFrame && m == g.master.Load():
-			// A repetition would close the connection again, for all who share it.
-			return nil, fmt.Errorf("%s has closed the connection, perhaps because %d bytes exceed its "+
-				"maxMessageSize: %w", broker, len(req.Body), remoting.ErrTooLarge)
 		default:
 			g.probe(m)
 		}
@@ -168,6 +166,12 @@ func (l *Link) Call(ctx context.Context, broker string, req Request) (*remoting.
 	}
 }
 
+// hasNotLeft reports whether the proxy itself has stopped a request, whatever the state of the broker.
+func hasNotLeft(err error) bool {
+	_, refused := errors.AsType[refusedError](err)
+	return refused || errors.Is(err, remoting.ErrTooLarge) || errors.Is(err, remoting.ErrTooManyCalls)
+}
+
 // Unavailable reports whether a reply asks for the request to be repeated.
 func Unavailable(reply *remoting.Reply) bool {
 	return code.Response(reply.Code) == code.ServiceNotAvailable && !rocketmq.IsBusyRefusal(reply.Remark)
@@ -177,16 +181,23 @@ func Unavailable(reply *remoting.Reply) bool {
 // it returns true, done is called as by remoting.Conn.Go.
 func (l *Link) TryGo(broker string, req Request, done func(*remoting.Reply, error)) bool {
 	conn := l.current(broker)
-	switch {
-	case conn == nil:
+	if conn == nil {
 		return false
+	}
+	to := attachmentOf(conn)
+	if l.cluster.mustReadMessage(req, to) {
+		return false
+	}
+	switch h, err := l.cluster.stamp(req, to); {
+	case err != nil:
+		done(nil, err)
 	case req.Oneway:
-		err := conn.Oneway(req.Code, l.cluster.stamp(req), req.Body)
+		err := conn.Oneway(req.Code, h, req.Body)
 		conn.WhenSent(func() { done(&remoting.Reply{}, err) })
 	case isOrdered(req):
-		conn.Go(req.Code, attachmentOf(conn).boundAtOnce(l.cluster, l.cluster.stamp(req)), req.Body, done)
+		conn.Go(req.Code, to.boundAtOnce(l.cluster, h), req.Body, done)
 	default:
-		conn.Go(req.Code, l.cluster.stamp(req), req.Body, done)
+		conn.Go(req.Code, h, req.Body, done)
 	}
 	return true
 }
@@ -198,10 +209,17 @@ func (l *Link) attempt(ctx context.Context, g *group, m *master, req Request) (_
 			return nil, err
 		}
 	}
-	h := l.cluster.stamp(req)
+	to := attachmentOf(conn)
+	h, err := l.cluster.stamp(req, to)
+	if err == nil && l.cluster.mustReadMessage(req, to) {
+		err = l.cluster.checkMessage(ctx, req, to)
+	}
+	if err != nil {
+		return nil, err
+	}
 	late := req.Late
 	if isOrdered(req) {
-		if h, err = attachmentOf(conn).bound(ctx, h); err != nil {
+		if h, err = to.bound(ctx, h); err != nil {
 			return nil, err
 		}
 	}
@@ -259,12 +277,16 @@ func (l *Link) attach(ctx context.Context, g *group, m *master) (*remoting.Conn,
 	if err != nil {
 		return nil, err
 	}
+	takesMarks, err := l.cluster.takesMarks(ctx, conn)
+	if err != nil {
+		return nil, err
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if conn.Data.Load() != nil {
 		return conn, nil
 	}
-	a := &attachment{group: g, master: m, conn: conn, stop: context.AfterFunc(m.ctx, conn.Close)}
+	a := &attachment{group: g, master: m, conn: conn, takesMarks: takesMarks, stop: context.AfterFunc(m.ctx, conn.Close)}
 	conn.Data.Store(a)
 	if !conn.Alive() { // Closed may have run before the attachment was stored.
 		a.stop()
@@ -274,9 +296,12 @@ func (l *Link) attach(ctx context.Context, g *group, m *master) (*remoting.Conn,
 		l.attached[g.name] = a
 	}
 	if beat := l.heartbeat; beat != nil {
-		err = conn.Oneway(beat.Code, l.cluster.stamp(*beat), beat.Body)
+		// A heartbeat that cannot leave has been refused to its client, and must not fail another request.
+		if h, err := l.cluster.stamp(*beat, a); err == nil {
+			_ = conn.Oneway(beat.Code, h, beat.Body)
+		}
 	}
-	return conn, err
+	return conn, nil
 }
 
 // rejoin reconnects to a group's master, so that an idle client stays registered.

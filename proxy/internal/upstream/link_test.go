@@ -238,7 +238,7 @@ func TestAClientsRequestDoesNotGetTheProxysRights(t *testing.T) {
 			caller := &upstream.Caller{Addr: netip.MustParseAddrPort(addr)}
 			send(upstream.Request{}, "AccessKey=inner", "castorHop=")
 			send(upstream.Request{Caller: caller}, "AccessKey=", "castorHop="+hop)
-			caller.Signer = fake.Login("owner")
+			caller.Identity = identity(w, "owner")
 			send(upstream.Request{Caller: caller, Header: fake.Fields{"topic": "t"}},
 				"AccessKey=owner", "topic=t", "castorHop="+hop)
 		})

@@ -16,10 +16,11 @@ import (
 type Caller struct {
 	Addr     netip.AddrPort
 	ClientID string // Empty for a remoting client.
-	// Signer signs the requests. If it is empty, they keep any signature of the client.
-	Signer auth.Credentials
-	// User is the client's user, if the proxy has verified it. A broker accounts the requests to it.
-	User string
+	// Identity is the client as the proxy has authenticated it. It is nil if the proxy identifies nobody,
+	// and the requests then keep any signature of the client.
+	Identity *auth.Caller
+	// Signs is set for a remoting client, whose requests have its own signature.
+	Signs bool
 }
 
 // Request is a remoting request. It may be sent more than once.
@@ -32,19 +33,6 @@ type Request struct {
 	Oneway bool
 	// Late, if set, receives a reply that arrives after the caller has stopped waiting.
 	Late func(*remoting.Reply)
-}
-
-// stamp returns the header with which a request leaves the proxy. Every request to a broker
-// passes through it.
-func (c *Cluster) stamp(req Request) header.Appender {
-	return c.markForwarded(req.Caller, c.signer(req).Sign(req.Header, req.Body))
-}
-
-func (c *Cluster) signer(req Request) auth.Credentials {
-	if req.Caller != nil {
-		return req.Caller.Signer
-	}
-	return c.cfg.Credentials()
 }
 
 // HasCode reports whether err is a server's refusal with one of the given codes.

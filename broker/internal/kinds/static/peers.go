@@ -42,15 +42,6 @@ const (
 // errNoRoute means that the name servers do not list a group for the topic.
 var errNoRoute = errors.New("the static topic's route does not list the queue's broker group")
 
-// forOwner returns the header with which a logical request goes to the queue's owner. Client does not
-// sign a request that names a user, so that one is signed here.
-func (s *Service) forOwner(req cluster.Request) header.Appender {
-	if send, ok := req.Header.(sentBy); ok {
-		return sentBy{s.deps.Sign(rocketmq.WithFields(send.Appender, HopField, hopOwner), req.Body), send.user}
-	}
-	return rocketmq.WithFields(req.Header, HopField, hopOwner)
-}
-
 // route caches the route of one topic.
 type route struct {
 	mu     longlock.Mutex // Held during a lookup, so that concurrent callers share it.
@@ -117,6 +108,11 @@ func (a attempt) pause(ctx context.Context) bool {
 	return clock.Sleep(ctx, clock.Real{}, min(minPause<<min(a, 8), maxPause))
 }
 
+// repeats is pause after a try that has failed. A request that is too large would fail again.
+func (a attempt) repeats(ctx context.Context, failure error) bool {
+	return !errors.Is(failure, remoting.ErrTooLarge) && a.pause(ctx)
+}
+
 // try sends a request to a group once. It fails if the group has no master that serves it.
 func (s *Service) try(
 	ctx context.Context, a attempt, topic, group string, req cluster.Request,
@@ -141,7 +137,7 @@ func (s *Service) call(ctx context.Context, topic, group string, req cluster.Req
 		if err == nil {
 			return reply, nil
 		}
-		if !a.pause(ctx) {
+		if !a.repeats(ctx, err) {
 			return nil, &unservedError{topic, group, err}
 		}
 	}
@@ -171,7 +167,12 @@ func (e *unservedError) Error() string {
 
 // Unwrap returns the error that clients see. SERVICE_NOT_AVAILABLE would tell a proxy or a replica
 // that this broker is not the master.
-func (e *unservedError) Unwrap() error { return code.New(code.SystemError, "%s", e.Error()) }
+func (e *unservedError) Unwrap() error {
+	if errors.Is(e.cause, remoting.ErrTooLarge) {
+		return e.cause
+	}
+	return code.New(code.SystemError, "%s", e.Error())
+}
 
 func hasCode(err error, rc code.Response) bool {
 	refusal, ok := errors.AsType[*code.Error](err)
@@ -197,7 +198,7 @@ func (s *Service) tryOwner(ctx context.Context, a attempt, v *view, id int32, re
 	} else if owner = cluster.StaticOwner(data, id); owner == "" {
 		return nil, s.errNotOwner(v.Topic, id)
 	}
-	req.Header = s.forOwner(req)
+	req.Header = rocketmq.WithFields(req.Header, HopField, hopOwner)
 	reply, err := s.try(ctx, a, v.Topic, owner, req)
 	if err != nil {
 		return nil, &unservedError{v.Topic, owner, err}
@@ -217,7 +218,7 @@ func (s *Service) forward(ctx context.Context, o *Origin, v *view, id int32, req
 	}
 	for a := attempt(0); ; a++ {
 		answer, err := s.tryOwner(ctx, a, v, id, req)
-		if err == nil || !a.pause(ctx) {
+		if err == nil || !a.repeats(ctx, err) {
 			return answer, err
 		}
 	}

@@ -149,7 +149,7 @@ func (s *Service) deliver(
 				answer, err = s.tryGroup(ctx, a, v, rival, req)
 			}
 		}
-		if err == nil || !a.pause(ctx) {
+		if err == nil || !a.repeats(ctx, err) {
 			return answer, err
 		}
 	}
@@ -176,7 +176,7 @@ func (s *Service) rival(ctx context.Context, v *view, id int32) (string, error) 
 func (s *Service) tryGroup(
 	ctx context.Context, a attempt, v *view, group string, req cluster.Request,
 ) (*Answer, error) {
-	req.Header = s.forOwner(req)
+	req.Header = rocketmq.WithFields(req.Header, HopField, hopOwner)
 	reply, err := s.try(ctx, a, v.Topic, group, req)
 	switch {
 	case err != nil:

@@ -71,9 +71,8 @@ type Deps struct {
 	Polls    *delivery.Pulls
 	Locker   brokerapi.Locker
 	Refusals *limits.Refusals
-	// Client signs requests with the broker's own credentials, as Sign does.
+	// Client signs requests with the broker's own credentials.
 	Client       cluster.Transport
-	Sign         func(header.Appender, []byte) header.Appender
 	NameServers  func() []string
 	Addr         func() string // Of this broker.
 	RequireLevel func(format.Level) error

@@ -173,7 +173,7 @@ func (s *Service) Sign(h header.Appender, payload []byte) header.Appender {
 			c = u.Credentials()
 		}
 	}
-	return c.SignOwn(h, payload)
+	return c.Sign(h, payload)
 }
 
 // IsInner reports whether a user is that of innerClientAuthenticationCredentials.

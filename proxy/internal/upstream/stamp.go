@@ -1,0 +1,159 @@
+package upstream
+
+import (
+	"context"
+
+	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
+)
+
+// The request that is judged is the one that is carried out.
+//
+// A proxy checks a request when it arrives. But what leaves can be a translation, with fields that
+// come from a handle, and the broker may check nothing or see only the proxy's account. So each
+// request for a client is checked again as it leaves, by the table that brokers apply.
+
+// Access is the access control of a proxy.
+type Access struct {
+	*auth.Checker
+	// Own returns the signer of the proxy's own requests.
+	Own func() auth.Credentials
+	// SignerFor returns the signer of a client's requests. toMember is set if the connection has proved
+	// membership of the cluster, so that the broker believes the client's address.
+	SignerFor func(caller *auth.Caller, toMember bool) auth.Credentials
+}
+
+// refusedError means that the proxy does not send a request. It says nothing about the broker.
+type refusedError struct{ error }
+
+func (e refusedError) Unwrap() error { return e.error }
+
+// stamp returns the header with which a request leaves on a connection, or a refusedError. Every request
+// to a broker passes through it. It does not block, and so leaves a stored message to checkMessage.
+func (c *Cluster) stamp(req Request, to *attachment) (header.Appender, error) {
+	access := &c.cfg.Access
+	if req.Caller == nil {
+		return access.Own().Sign(req.Header, req.Body), nil
+	}
+	marked := forwardedHeader{inner: req.Header}
+	if identity := req.Caller.Identity; identity != nil {
+		signer := access.SignerFor(identity, to.conn.IsMember())
+		if isSigned := req.Caller.Signs && isOwnSigner(identity, signer); !isSigned {
+			marked.inner = signer.Sign(req.Header, req.Body)
+		}
+		if err := c.authorize(identity, req, marked.inner); err != nil {
+			return nil, refusedError{err}
+		}
+		if signer.AccessKey != "" && signer.AccessKey != identity.Identity() {
+			marked.user = identity.Identity()
+		}
+	}
+	if !to.takesMarks {
+		return marked.inner, nil
+	}
+	if c.cfg.TLS.IsMember() {
+		marked.addr = req.Caller.Addr.String()
+	}
+	return marked, nil
+}
+
+// isOwnSigner reports whether a broker that gets the signer's signature sees the caller's own user.
+func isOwnSigner(caller *auth.Caller, signer auth.Credentials) bool {
+	return caller.Verified && signer == caller.User.Credentials()
+}
+
+// authorize applies the needs of a request to the fields h with which it leaves.
+func (c *Cluster) authorize(caller *auth.Caller, req Request, h header.Appender) error {
+	access := &c.cfg.Access
+	if access.LogsOnly() || access.Unrestricted(caller) { // The log has the request from its arrival.
+		return nil
+	}
+	return auth.AsReceived(req.Code, h, req.Body, func(cmd *remoting.Command) error {
+		return access.AuthorizeRequest(caller, auth.NeedsOf(req.Code), cmd, c.cfg.ClusterName, nil)
+	})
+}
+
+// mustReadMessage reports whether the proxy has to check the stored message that a request names.
+// That costs a round trip, and fails for a transaction that has outlived its first record. So it is
+// left to a broker that is known to make the same check of the same user.
+func (c *Cluster) mustReadMessage(req Request, to *attachment) bool {
+	if req.Caller == nil || req.Caller.Identity == nil || auth.NeedsOf(req.Code).Message == nil {
+		return false
+	}
+	if c.cfg.Access.Unrestricted(req.Caller.Identity) {
+		return false
+	}
+	known := to.group.limits.Load()
+	brokerAuthorizes := known != nil && known.authorizes
+	return !brokerAuthorizes || !c.showsUser(req.Caller.Identity, to)
+}
+
+// showsUser reports whether a Castor broker gets a caller's requests with the caller's own signature.
+func (c *Cluster) showsUser(caller *auth.Caller, to *attachment) bool {
+	return to.takesMarks && isOwnSigner(caller, c.cfg.Access.SignerFor(caller, to.conn.IsMember()))
+}
+
+// checkMessage reads the stored message that a request names, and returns a refusedError unless the
+// caller has the rights that the request needs on it.
+func (c *Cluster) checkMessage(ctx context.Context, req Request, to *attachment) error {
+	caller := req.Caller.Identity
+	needs := auth.NeedsOf(req.Code).Message
+	err := auth.AsReceived(req.Code, req.Header, req.Body, func(cmd *remoting.Command) error {
+		offset := needs.Offset(cmd)
+		if offset < 0 {
+			return code.New(code.InvalidParameter, "the request does not name the log offset of a message")
+		}
+		view := Request{Code: code.ViewMessageByID, Header: &header.ViewMessageRequest{Offset: offset}}
+		reply, err := c.Shared.Do(ctx, to.group.name, view)
+		if HasCode(err, code.NoPermission) && c.showsUser(caller, to) {
+			return nil // A broker that checks the proxy's account checks the caller's too.
+		} else if err != nil {
+			return err
+		}
+		var v message.View
+		if err := v.Parse(reply.Body); err != nil {
+			return err
+		}
+		return c.cfg.Access.AuthorizeMessage(caller, needs, cmd, &v)
+	})
+	if err != nil && !c.cfg.Access.LogsOnly() {
+		return refusedError{err}
+	}
+	return nil
+}
+
+// takesMarks reports whether the broker on a new connection leaves the fields of forwardedHeader out of
+// a signature. Apache's brokers do not, and would refuse the request. They observe no deadline either.
+func (c *Cluster) takesMarks(ctx context.Context, conn *remoting.Conn) (bool, error) {
+	mayMark := c.cfg.TLS.IsMember() || c.cfg.Access.Enabled() || c.cfg.Access.Own().AccessKey != ""
+	if conn.IsMember() || !mayMark {
+		return conn.IsMember(), nil
+	}
+	deadline, err := conn.Deadline(ctx, maxWriteLifetime)
+	return !deadline.At.IsZero(), err
+}
+
+// forwardedHeader keeps a client's request from getting the rights of the proxy's membership and
+// address, and from being accounted to the proxy's user.
+type forwardedHeader struct {
+	inner header.Appender // It may be nil.
+	addr  string          // It is the client's address, or empty if the proxy is no member.
+	user  string          // It is the client's user if another one has signed, and otherwise empty.
+}
+
+// AppendFields implements header.Appender.
+func (f forwardedHeader) AppendFields(w *header.Writer) {
+	if f.inner != nil {
+		f.inner.AppendFields(w)
+	}
+	if f.addr != "" {
+		w.String(rocketmq.HopField, f.addr)
+	}
+	if f.user != "" {
+		w.String(rocketmq.UserField, f.user)
+	}
+}
