@@ -19,6 +19,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -45,6 +46,8 @@ type Config struct {
 	Transport   Transport        // The caller closes it.
 	Credentials auth.Credentials // They sign every request, unless they are empty.
 	Timeout     time.Duration    // For one request to one server. Zero means DefaultTimeout.
+	// Origin is the rocketmq.OriginField of every request, unless it is empty.
+	Origin string
 }
 
 // Client sends requests. It is safe for concurrent use and cheap to create.
@@ -77,6 +80,9 @@ func (c *Client) Call(ctx context.Context, addr string, req Request) (*remoting.
 	}
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(req.Timeout, c.Timeout, DefaultTimeout))
 	defer cancel()
+	if c.Origin != "" {
+		req.Header = rocketmq.WithFields(req.Header, rocketmq.OriginField, c.Origin)
+	}
 	r, err := c.Transport.Call(ctx, addr, req.Code, c.Credentials.Sign(req.Header, req.Body), req.Body)
 	if err == nil && code.Response(r.Code) != code.Success {
 		err = &ResponseError{Code: code.Response(r.Code), Remark: string(r.Remark), Addr: addr}

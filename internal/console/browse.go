@@ -140,7 +140,7 @@ func (r *request) tail(t *table, spans []adminclient.Span, row rowFunc) {
 
 // bulkClient returns a client that, unlike r.admin, asks a server again after a failure.
 func (r *request) bulkClient() *adminclient.Client {
-	return r.server.client(r.session.credentials, r.server.cfg.Admin.Transport)
+	return r.client(r.session.credentials, r.server.cfg.Admin.Transport)
 }
 
 func browseMessages(r *request) error {

@@ -112,7 +112,8 @@ func (s *Server) sample(ctx context.Context) {
 		var wg sync.WaitGroup
 		for _, owner := range s.sessions.expire(now) {
 			if now.Sub(time.UnixMilli(owner.usedMs.Load())) < historyLength && owner.history.wanted.Load() {
-				r := &request{server: s, ctx: ctx, admin: s.client(owner.credentials, s.cfg.Admin.Transport)}
+				r := &request{server: s, ctx: ctx, browser: owner.browser}
+				r.admin = r.client(owner.credentials, s.cfg.Admin.Transport)
 				wg.Go(func() { owner.history.record(r.readBrokers(), now) })
 			}
 		}

@@ -26,6 +26,7 @@ type request struct {
 	w         http.ResponseWriter
 	http      *http.Request
 	ctx       context.Context
+	browser   string   // See browserOf.
 	session   *session // Nil only on the login page.
 	admin     *adminclient.Client
 	absent    []adminclient.Broker // The broker groups without a master.

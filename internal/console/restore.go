@@ -53,7 +53,7 @@ func previewRestore(r *request) error {
 
 func restoreDeletion(r *request) error {
 	// The client of a page gives up a server at its first failure, so it cannot follow a failover.
-	client := r.server.client(r.session.credentials, r.server.cfg.Admin.Transport)
+	client := r.client(r.session.credentials, r.server.cfg.Admin.Transport)
 	plan, err := r.planRestore(client)
 	if err != nil {
 		return err

@@ -74,7 +74,7 @@ func TestHealthAndChangesLeaveTheNeighborAlone(t *testing.T) {
 		v.get(path)
 	}
 	v.expect("GET /", "", liveUpdates)
-	r := &request{server: v.server, ctx: t.Context(), admin: v.server.client(auth.Credentials{}, n)}
+	r := &request{server: v.server, ctx: t.Context(), admin: (&request{server: v.server}).client(auth.Credentials{}, n)}
 	check.Equal(t, "sampled brokers", len(r.readBrokers()), 1)
 
 	const refusal, form = "has queues in the cluster Old", "read=1&write=1&confirmed=yes&perm="

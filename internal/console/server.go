@@ -183,6 +183,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 
 func (s *Server) serve(w http.ResponseWriter, req *http.Request, handler func(*request) error) {
 	r := &request{server: s, w: w, http: req, ctx: req.Context(), status: http.StatusOK}
+	r.browser = browserOf(req)
 	if req.Method == http.MethodPost { // One that is carried out redirects, or sets the status itself.
 		r.status = http.StatusUnprocessableEntity
 	}
@@ -191,7 +192,7 @@ func (s *Server) serve(w http.ResponseWriter, req *http.Request, handler func(*r
 	r.session = r.findSession()
 	if r.session != nil {
 		r.User = r.session.credentials.AccessKey
-		r.admin = s.client(r.session.credentials, &failFastTransport{next: s.cfg.Admin.Transport})
+		r.admin = r.client(r.session.credentials, &failFastTransport{next: s.cfg.Admin.Transport})
 	} else if req.URL.Path != "/login" {
 		r.demandLogin()
 		return
@@ -218,8 +219,14 @@ func (s *Server) serve(w http.ResponseWriter, req *http.Request, handler func(*r
 	}
 }
 
-func (s *Server) client(credentials auth.Credentials, transport adminclient.Transport) *adminclient.Client {
+// client returns an admin client that acts for the sender of a request. Behind a login it states the
+// browser's address, so that a user does not get the rights that it has only at the console's.
+func (r *request) client(credentials auth.Credentials, transport adminclient.Transport) *adminclient.Client {
+	s := r.server
 	cfg := s.cfg.Admin
+	if s.sessions.anonymous == nil {
+		cfg.Origin = r.browser
+	}
 	cfg.Credentials = credentials
 	cfg.Transport = transport
 	client := adminclient.New(cfg)

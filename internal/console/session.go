@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"net/http"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -30,6 +31,7 @@ const (
 // session is a login. The password stays in memory, because every admin request is signed with it.
 type session struct {
 	credentials       auth.Credentials
+	browser           string // The address of the login. The work in the background is done for it.
 	token             string
 	expires           time.Time
 	checkedMs, usedMs atomic.Int64
@@ -102,6 +104,16 @@ func (r *request) findSession() *session {
 	return s
 }
 
+// browserOf returns the IP address from which a request comes. Brokers take any other text for an
+// address that could be anywhere.
+func browserOf(req *http.Request) string {
+	peer, err := netip.ParseAddrPort(req.RemoteAddr)
+	if err != nil {
+		return "unknown"
+	}
+	return peer.Addr().String()
+}
+
 // recheck ends a session whose password the brokers refuse. An outage does not end it.
 func (r *request) recheck(s *session, now time.Time) bool {
 	if r.http.Method != http.MethodPost && now.Sub(time.UnixMilli(s.checkedMs.Load())) < recheckInterval {
@@ -117,7 +129,7 @@ func (r *request) recheck(s *session, now time.Time) bool {
 
 // authenticate returns the address and the verdict of the first broker that responds.
 func (r *request) authenticate(c auth.Credentials) (addr string, _ error) {
-	brokers, err := r.server.client(c, r.server.cfg.Admin.Transport).Brokers(r.ctx, r.server.cfg.Cluster)
+	brokers, err := r.client(c, r.server.cfg.Admin.Transport).Brokers(r.ctx, r.server.cfg.Cluster)
 	for _, b := range brokers {
 		if err = r.checkPassword(b.Addr, c); ignoring(err, code.NoPermission) == nil {
 			return b.Addr, err
@@ -128,7 +140,7 @@ func (r *request) authenticate(c auth.Credentials) (addr string, _ error) {
 
 // checkPassword makes a signed request. A refusal by a rule shows that the signature has passed.
 func (r *request) checkPassword(addr string, c auth.Credentials) error {
-	_, err := r.server.client(c, r.server.cfg.Admin.Transport).BrokerStatus(r.ctx, addr)
+	_, err := r.client(c, r.server.cfg.Admin.Transport).BrokerStatus(r.ctx, addr)
 	refusal, ok := errors.AsType[*adminclient.ResponseError](err)
 	if ok && auth.IsDenial(refusal.Remark, c.AccessKey) {
 		return nil
@@ -175,7 +187,8 @@ func logIn(r *request) error {
 	if adminclient.Code(err) != code.NoPermission {
 		return cmp.Or(err, r.errorf("The brokers do not check passwords. A login needs authenticationEnabled=true."))
 	}
-	s := &session{credentials: c, token: rand.Text(), expires: r.server.clock.Now().Add(sessionLifetime)}
+	expires := r.server.clock.Now().Add(sessionLifetime)
+	s := &session{credentials: c, browser: r.browser, token: rand.Text(), expires: expires}
 	r.server.sessions.add(s)
 	http.SetCookie(r.w, &http.Cookie{
 		Name: sessionCookie, Value: s.token, Path: "/", HttpOnly: true, SameSite: http.SameSiteLaxMode,

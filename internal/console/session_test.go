@@ -1,6 +1,8 @@
 package console
 
 import (
+	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -73,5 +75,26 @@ func TestOnlyAnOpenConsoleServesOthersWithoutALogin(t *testing.T) {
 		s := check.Must(New(c.cfg))
 		check.NoError(t, s.listener.Close())
 		check.Equal(t, "login and warning", [2]bool{s.RequiresLogin(), logs.Len() > 0}, [2]bool{c.login, c.warned})
+	}
+}
+
+func TestAUserDoesNotGetTheAddressOfTheConsole(t *testing.T) {
+	_, admin := startCluster(t, map[string]string{
+		"authenticationEnabled": "true", "authorizationEnabled": "true",
+		"innerClientAuthenticationCredentials": `{"accessKey":"root","secretKey":"root-secret"}`,
+	}, auth.Credentials{AccessKey: "root", SecretKey: "root-secret"})
+	root := visit(t, Config{Admin: admin, RequireLogin: true})
+	root.expect("POST /login", "user=root&password=root-secret", "accepts sends")
+	root.createTopic("ledger")
+	root.expect("POST /users", "user=inside&password=inside-secret", "Done")
+
+	// The console connects to the brokers from 127.0.0.1, which this network includes.
+	root.expect("POST /rule?user=inside", "resource=*&actions=All&decision=Allow&sources=127.0.0.0/29&confirmed=yes", "Done")
+	for browser, want := range map[string]string{"127.0.0.2": "Next offset", "127.0.0.9": "from 127.0.0.9 through"} {
+		v := visit(t, Config{Admin: admin, RequireLogin: true})
+		dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(browser)}}
+		v.client.Transport = &http.Transport{DialContext: dialer.DialContext, DisableKeepAlives: true}
+		v.expect("POST /login", "user=inside&password=inside-secret", "Log out")
+		v.expect("GET /topic?topic=ledger", "", want)
 	}
 }
