@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/cookiejar"
+	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
@@ -167,10 +168,25 @@ func TestResendFollowsFailover(t *testing.T) {
 }
 
 func TestLoginLeadsOnlyToLocalPages(t *testing.T) {
-	for _, target := range []string{"", "//a.example", "///a.example", `/\a.example`, "/\t/a.example", "https://a"} {
-		if got := localPath(target); got != "/" {
-			t.Errorf("localPath(%q) = %q", target, got)
-		}
+	location := func(target string) string {
+		w := httptest.NewRecorder()
+		http.Redirect(w, httptest.NewRequest(http.MethodPost, "/login", nil), localPath(target), http.StatusSeeOther)
+		return w.Header().Get("Location")
+	}
+	for _, target := range []string{
+		"", "//a.example", "///a.example", `/\a.example`, "/\t/a.example", "https://a", "a.example",
+		`/#/../\a.example`, "/#/..//a.example", `/x/../\a.example`, "/%5Ca.example", "/#?/../\\a.example",
+	} {
+		check.Equal(t, target, location(target), "/")
+	}
+	for target, want := range map[string]string{
+		"/topic?topic=%25DLQ%25a%7Cb": "/topic?topic=%25DLQ%25a%7Cb",
+		"/%2Fa.example":               "/a.example",
+		"/.//a.example":               "/a.example",
+		"/%09/a.example":              "/%09/a.example",
+		`/find?q=/../\a`:              "/find?q=%2F..%2F%5Ca",
+	} {
+		check.Equal(t, target, location(target), want)
 	}
 }
 

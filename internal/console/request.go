@@ -8,6 +8,7 @@ import (
 	"iter"
 	"net/http"
 	"net/url"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -121,14 +122,16 @@ func (r *request) confirmed(action label, question label, args ...any) bool {
 	return false
 }
 
-// localPath returns target if it is a path on this server, or else "/".
+// localPath returns the page of this server that target names, or else "/". It builds the result from the
+// parts that it has checked, because http.Redirect and browsers each read the raw text in their own way.
 func localPath(target string) string {
 	u, err := url.Parse(target)
-	if err != nil || !strings.HasPrefix(target, "/") || strings.HasPrefix(target, "//") ||
-		strings.Contains(u.Path, `\`) {
+	isPath := err == nil && strings.HasPrefix(target, "/") && !strings.HasPrefix(target, "//")
+	if !isPath || strings.Contains(u.Path, `\`) {
 		return "/"
 	}
-	return target
+	page := url.URL{Path: path.Clean(u.Path), RawQuery: u.Query().Encode()}
+	return page.String()
 }
 
 // beginDownload starts a response that the browser saves and never displays.
