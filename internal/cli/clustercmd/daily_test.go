@@ -269,8 +269,8 @@ func TestConsumerGroups(t *testing.T) {
 		}
 		d.expect("consumer list", 0, "!shpo")
 
-		d.join("shop", "app\tone\nforged\x1b[2J")
-		d.expect("consumer show shop", 0, "^Members: 1$", `^"app\\tone\\nforged\\x1b\[2J" `, "!^forged")
+		d.join("shop", "app\u200bone")
+		d.expect("consumer show shop", 0, "^Members: 1$", `^"app\\u200bone" `)
 		d.expect("consumer delete shop", 1, "members online")
 		d.expect("consumer delete shop -force", 0)
 		d.expect("topic show %RETRY%shop", 1, "there is no topic")

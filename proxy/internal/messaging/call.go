@@ -16,6 +16,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/proxy/internal/listener"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
@@ -78,6 +79,9 @@ func (s *Service) intercept(c *call) error {
 	if id := c.caller.ClientID; strings.TrimSpace(id) == "" || len(id) > maxClientIDLen {
 		return mqv2.Code_CLIENT_ID_REQUIRED.Errorf(
 			"client id cannot be empty: x-mq-client-id must have 1 to %d bytes", maxClientIDLen)
+	}
+	if id := c.caller.ClientID; printable.HasControl(id) {
+		return mqv2.Code_CLIENT_ID_REQUIRED.Errorf("the client id %.99q in x-mq-client-id has a control character", id)
 	}
 	if err := s.authorize(c); err != nil || c.counted != &s.strangers {
 		return err

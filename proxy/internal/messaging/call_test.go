@@ -40,6 +40,14 @@ func TestACallNeedsAClientID(t *testing.T) {
 	})
 }
 
+// HTTP/2 carries such ids, but the gRPC library of Go does not send them.
+func TestAClientIDHasNoControlCharacter(t *testing.T) {
+	for _, id := range []string{"a\tb", "a\u0085", "a\u009b", "\u202ea", "a\u2028b"} {
+		err := new(Service).intercept(&call{caller: &upstream.Caller{ClientID: id}})
+		check.Equal(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), "has a control character"), true)
+	}
+}
+
 func TestEveryMethodChecksItsNames(t *testing.T) {
 	run(t, nil, func(c *client) {
 		for method, topic := range map[string]string{

@@ -73,6 +73,9 @@ func (r *Registry) Heartbeat(call brokerapi.Call, d *body.HeartbeatData) (resend
 		return false, fmt.Errorf("invalid heartbeat of client id %.99q with %d groups: "+
 			"want an id of 1 to %d bytes, at most %d groups", d.ClientID, groups, MaxNameLen, MaxGroups)
 	}
+	if err := brokerapi.CheckClientID(d.ClientID); err != nil {
+		return false, err
+	}
 	if err := r.checkLimits(call.Session, call.Owner(), d); err != nil {
 		return false, err
 	}

@@ -2,6 +2,7 @@ package session
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -242,6 +243,16 @@ func TestNamesAreLimited(t *testing.T) {
 		check.Equal(t, "accepted", f.try(new(conn), producer(id, "", long, long+"n")) == nil, valid)
 	}
 	prints(t, "1 ["+long+"]", f.Len(), f.ProducerGroups())
+}
+
+func TestAClientIDHasNoControlCharacter(t *testing.T) {
+	f := newFixture(t)
+	for _, control := range "\x00\t\n\r\x1b\x7f\u0085\u009b\u061c\u200f\u2028\u202e\u2066" {
+		err := f.try(new(conn), producer("host@"+string(control), "P"))
+		check.Equal(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), "has a control character"), true)
+	}
+	check.NoError(t, f.try(new(conn), producer("主机 1@4711#a|b", "Q")))
+	prints(t, "1 [Q]", f.Len(), f.ProducerGroups())
 }
 
 func TestGroupsOfASessionAreLimited(t *testing.T) {
