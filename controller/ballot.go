@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/election"
 )
@@ -401,8 +402,8 @@ func (t *tally) explain() string {
 	if best == noMaster {
 		return reason + "; no replica that could be master is running"
 	}
-	return fmt.Sprintf("%s; to go on with the log of replica %d, run mqadmin electMaster "+
-		"-c %s -bn %s -b %d --acceptLoss", reason, best, t.g.Cluster, t.g.Name, best)
+	return fmt.Sprintf("%s; to go on with the log of replica %d, run %v", reason, best,
+		cmdline.Build("mqadmin electMaster -c %s -bn %s -b %d --acceptLoss", t.g.Cluster, t.g.Name, best))
 }
 
 // highestReporter returns the replica with the highest log among those that could serve, whether or

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/identity"
 	"github.com/castor-mq/castor/internal/identity/record"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
@@ -55,8 +56,8 @@ func (t *RouteTable) claimName(r *Registration, now time.Time, fx *Effects) erro
 		return nil
 	}
 	return code.New(code.ControllerFencedMasterEpoch, "%s belongs to another broker group, seen at %v; "+
-		"it moves once that has been away for a minute, or with mqadmin assignBrokerName -b %s -a %s",
-		name, n.Owner.Addrs, name, r.Addr)
+		"it moves once that has been away for a minute, or with %v",
+		name, n.Owner.Addrs, cmdline.Build("mqadmin assignBrokerName -b %s -a %s", name, r.Addr))
 }
 
 func (t *RouteTable) presence(name string, against identity.Claim, now time.Time) (p identity.Presence) {

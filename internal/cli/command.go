@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/base/nearest"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/cluster"
 )
 
@@ -132,7 +133,7 @@ func (c *Command) Main(ctx context.Context, args []string, stdout, stderr io.Wri
 	}
 	if exit.Err != nil {
 		name := strings.Join(in.Path[:min(len(in.Path), 2)], " ")
-		_, _ = fmt.Fprintf(stderr, "%s: %s\n", name, EscapeControls(cluster.WithoutCodes(err.Error())))
+		_, _ = fmt.Fprintf(stderr, "%s: %s\n", name, printable.Text(cluster.WithoutCodes(err.Error())))
 	}
 	return exit.Code
 }

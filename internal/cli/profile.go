@@ -179,6 +179,8 @@ func flagValues(args []string, flags ...string) (values []string) {
 	for i, arg := range args {
 		name, value, attached := strings.Cut(strings.TrimLeft(arg, "-"), "=")
 		switch {
+		case arg == "--": // Only operands follow.
+			return values
 		case !strings.HasPrefix(arg, "-"):
 			continue
 		case slices.Contains(flags, name) && attached:

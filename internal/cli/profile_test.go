@@ -21,6 +21,7 @@ func TestProfile(t *testing.T) {
 		{"", "status", all},
 		{"", "status -n b:1", all},
 		{"", "status -n other:1", ""},
+		{"", "find -- -n=other:1", all},
 		{"", "status -n=b:1;other:1", ""},
 		{"", "admin topicList --namesrvAddr other:1", ""},
 		{"", "admin topicList -nother:1", ""},

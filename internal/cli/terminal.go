@@ -7,11 +7,11 @@ import (
 	"io"
 	"os"
 	"strings"
-	"unicode"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/castor-mq/castor/internal/base/netw"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/cluster"
 )
 
@@ -26,9 +26,9 @@ type Env struct {
 // OS returns the environment of this process.
 func OS() Env { return Env{Getenv: os.Getenv, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr} }
 
-// Notef writes a line to standard error, with words in place of response codes.
+// Notef writes a line to standard error, with words in place of response codes. Only the format can end a line.
 func (e Env) Notef(format string, args ...any) {
-	_, _ = fmt.Fprintln(e.Stderr, EscapeControls(cluster.WithoutCodes(fmt.Sprintf(format, args...))))
+	_, _ = fmt.Fprintln(e.Stderr, cluster.WithoutCodes(printable.Sprintf(format, args...)))
 }
 
 // control calls f with the descriptor of a stream, if it is a file. Unlike Fd, it leaves its mode.
@@ -58,27 +58,9 @@ func ReaderLeft(w io.Writer) bool {
 	})
 }
 
-// EscapeControls keeps the text of clients from controlling a terminal. It leaves line ends and
-// tabs. The escapes are also valid in JSON.
-func EscapeControls(text string) string {
-	var b strings.Builder
-	for _, r := range text { // An invalid byte, which may be a control code, becomes U+FFFD.
-		isControl := unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r)
-		if r != '\n' && r != '\t' && isControl {
-			fmt.Fprintf(&b, `\u%04x`, r)
-		} else {
-			b.WriteRune(r)
-		}
-	}
-	return b.String()
-}
-
-// Print writes text to standard output, with EscapeControls if that is a terminal.
+// Print writes finished text to standard output, by the rules of printable.Text.
 func (e Env) Print(text string) error {
-	if IsTerminal(e.Stdout) {
-		text = EscapeControls(text)
-	}
-	_, err := io.WriteString(e.Stdout, text)
+	_, err := io.WriteString(e.Stdout, printable.Text(text))
 	return err
 }
 
@@ -114,7 +96,7 @@ func (e Env) Confirm(ctx context.Context, loss func() string) error {
 
 // Ask asks a question that is answered with yes or no. It reads no more than one line.
 func Ask(ctx context.Context, in io.Reader, out io.Writer, question string) (bool, error) {
-	_, _ = fmt.Fprintf(out, "%s [y/n] ", EscapeControls(question))
+	_, _ = fmt.Fprintf(out, "%s [y/n] ", printable.Text(question))
 	read := make(chan string, 1)
 	go func() { // An interrupt does not end a read from a terminal.
 		const maxAnswerBytes = 256

@@ -19,6 +19,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -110,7 +111,7 @@ type ResponseError struct {
 
 func (e *ResponseError) Error() string {
 	line, _, _ := strings.Cut(strings.TrimSpace(e.Remark), "\n")
-	s := fmt.Sprintf("CODE: %d  DESC: %s", e.Code, line)
+	s := fmt.Sprintf("CODE: %d  DESC: %s", e.Code, printable.Line(strings.TrimSuffix(line, "\r")))
 	if e.Addr != "" {
 		s += " BROKER: " + e.Addr
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/content"
-	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/base/printable"
 )
 
 // previewBytes is the part of a body from which a list judges whether it is text.
@@ -43,7 +43,7 @@ func (r *request) addBody(m *adminclient.Message) {
 		notes = append(notes, r.T("The body cannot be decompressed, and is shown as it is stored."))
 	}
 	view := content.Show(body, wanted)
-	b := block{Heading: r.T("Body"), Text: cli.EscapeControls(strings.ReplaceAll(view.Text, "\r\n", "\n"))}
+	b := block{Heading: r.T("Body"), Text: printable.Text(strings.ReplaceAll(view.Text, "\r\n", "\n"))}
 	note := func(applies bool, text label, args ...any) {
 		if applies {
 			notes = append(notes, r.T(text, args...))

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -58,7 +59,7 @@ func showBrokerGroups(r *request) error {
 			reason = r.explain(g.FailoverProblem)
 		case counted && count == 0 && len(topics) > 0:
 			state = badge(caution, "No topics")
-			reason = r.T("To give it the cluster's topics, run: %s", "castor group add "+g.Name)
+			reason = r.T("To give it the cluster's topics, run: %s", cmdline.Build("castor group add %s", g.Name))
 		}
 		live := 0
 		zones := map[string]bool{}

@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"maps"
 	"os"
 	"path/filepath"
@@ -139,6 +140,9 @@ func TestServersSentencesAreTranslated(t *testing.T) {
 	}
 }
 
+// buildsCommand matches the calls whose strings are command lines, which have no translation.
+var buildsCommand = regexp.MustCompile(`^cmdline\.Build$|\.With$`)
+
 // stringsIn returns the strings of the declarations of some names, and of assignments to them.
 func stringsIn(t *testing.T, glob string, names []string) (literals []string) {
 	named := func(e ast.Expr) bool {
@@ -153,7 +157,9 @@ func stringsIn(t *testing.T, glob string, names []string) (literals []string) {
 			literals = append(literals, check.Must(strconv.Unquote(literal.Value)))
 		}
 		_, imported := n.(*ast.ImportSpec)
-		return !imported
+		call, isCall := n.(*ast.CallExpr)
+		isCommand := isCall && buildsCommand.MatchString(types.ExprString(call.Fun))
+		return !imported && !isCommand
 	}
 	for _, path := range check.Must(filepath.Glob("../../" + glob)) {
 		if strings.HasSuffix(path, "_test.go") {

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
@@ -185,8 +186,8 @@ func (c *copier) copyBatch(ctx context.Context, records []record) error {
 }
 
 func (c *copier) refusal(cause error) error {
-	return fmt.Errorf("the message at offset %d cannot be copied (-skip %s/%s/%d/%d leaves it out): %w",
-		c.Next, c.rules.topic, c.queue.broker, c.queue.id, c.Next, cause)
+	return fmt.Errorf("the message at offset %d cannot be copied (%v leaves it out): %w",
+		c.Next, cmdline.Build("-skip %s/%s/%d/%d", c.rules.topic, c.queue.broker, c.queue.id, c.Next), cause)
 }
 
 // verifyTarget checks the target against the checkpoint, if forced to or after a pause.

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/castor-mq/castor/internal/base/cmdline"
 )
 
 // groupSet holds the source's broker groups that can have messages of a topic. The value is true
@@ -86,6 +88,7 @@ func (g groupSet) absentFrom(topic string, route shape) ([]string, error) {
 	if len(absent) == 0 {
 		return nil, nil
 	}
-	return absent, fmt.Errorf("the source's route of %s lacks %s; bring it back, or give -gone %[2]s "+
-		"to do without its messages", topic, strings.Join(absent, ","))
+	return absent, fmt.Errorf("the source's route of %s lacks %s; bring it back, or give %v "+
+		"to do without its messages", topic, strings.Join(absent, ","),
+		cmdline.Build("-gone %s", strings.Join(absent, ",")))
 }

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/cli"
 	remote "github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting/header"
@@ -83,6 +84,6 @@ func sideEnv(prefix string, lookupEnv func(string) (string, bool)) func(string) 
 func newLogger(w io.Writer) *zap.Logger {
 	const firstPerSecond, thereafter = 50, 100
 	encoder := zapcore.NewConsoleEncoder(zap.NewDevelopmentEncoderConfig())
-	core := zapcore.NewCore(encoder, zapcore.Lock(zapcore.AddSync(w)), zap.InfoLevel)
+	core := zapcore.NewCore(encoder, zapcore.Lock(zapcore.AddSync(printable.Writer{W: w})), zap.InfoLevel)
 	return zap.New(zapcore.NewSamplerWithOptions(core, time.Second, firstPerSecond, thereafter))
 }

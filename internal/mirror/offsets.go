@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -78,7 +79,7 @@ func (m *mirror) moveGroups(ctx context.Context, out io.Writer) (failures error)
 			rows = append(rows, describeMoves(group, moves[group])...)
 		}
 		if err := m.source.requireOffline(ctx, group); err != nil {
-			notes = append(notes, fmt.Sprintf("Run this again once %s has stopped (%v).", group, err))
+			notes = append(notes, printable.Sprintf("Run this again once %s has stopped (%v).", group, err))
 		}
 	}
 	if len(rows) == 0 {
@@ -97,7 +98,7 @@ func describeMoves(group string, moves []move) (rows []string) {
 		if v.from != noOffset {
 			before = fmt.Sprint(v.from)
 		}
-		rows = append(rows, fmt.Sprintf("%s\t%s\t%s/%d\t%s\t%d\t%s",
+		rows = append(rows, printable.Sprintf("%s\t%s\t%s/%d\t%s\t%d\t%s",
 			group, v.queue.topic, v.queue.broker, v.queue.id, before, v.to, v.reason))
 	}
 	return rows

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -116,7 +117,7 @@ func handledLines(rows []queueStatus) []string {
 		if i+1 < len(rows) && rows[i+1].queue.topic == r.queue.topic {
 			continue
 		}
-		line := fmt.Sprintf("%s\t%s%d\t%[2]s%[4]d", r.queue.topic, bound, sum.Copies, sum.Filtered)
+		line := printable.Sprintf("%s\t%s%d\t%[2]s%[4]d", r.queue.topic, bound, sum.Copies, sum.Filtered)
 		if sum.Copies == 0 && sum.Filtered > 0 && bound == "" {
 			line += " (no message has passed the filter)"
 		}
@@ -133,7 +134,7 @@ func summarize(rows []queueStatus) report {
 	total := "Total lag: "
 	for _, r := range rows {
 		if r.unknown {
-			all.lines = append(all.lines, fmt.Sprintf("%s\t%s\t-\t-\t-\t-\t-\tunknown", r.queue.topic, r.queue.broker))
+			all.lines = append(all.lines, printable.Sprintf("%s\t%s\t-\t-\t-\t-\t-\tunknown", r.queue.topic, r.queue.broker))
 			total = "Total lag: unknown, at least "
 			continue
 		}
@@ -146,11 +147,11 @@ func summarize(rows []queueStatus) report {
 			state = "running"
 		}
 		all.lag += r.end - r.next
-		all.lines = append(all.lines, fmt.Sprintf("%s\t%s/%d\t%s\t%d\t%d\t%d\t%s\t%s", r.queue.topic, r.queue.broker,
+		all.lines = append(all.lines, printable.Sprintf("%s\t%s/%d\t%s\t%d\t%d\t%d\t%s\t%s", r.queue.topic, r.queue.broker,
 			r.queue.id, r.destination, r.end, r.next, r.end-r.next, age(r.waitingMs), state))
 		if lost := r.lost.total() + r.removed; lost > 0 {
 			all.lost += lost
-			losses = append(losses, fmt.Sprintf("%s\t%s/%d\t%d\t%d\t%d",
+			losses = append(losses, printable.Sprintf("%s\t%s/%d\t%d\t%d\t%d",
 				r.queue.topic, r.queue.broker, r.queue.id, r.lost.Expired, r.lost.Skipped, r.removed))
 		}
 	}
@@ -313,6 +314,6 @@ func printTable(out io.Writer, lines []string) error {
 		return nil
 	}
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	_, err := io.WriteString(table, strings.Join(lines, "\n")+"\n")
+	_, err := io.WriteString(table, printable.Text(strings.Join(lines, "\n")+"\n"))
 	return cmp.Or(err, table.Flush())
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/base/cmdline"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 )
@@ -17,11 +19,20 @@ func (c *Client) Holds(ctx context.Context) (map[string]string, error) {
 
 // HoldCommand returns the command line of a hold's owner. `castor group` records only its arguments.
 func HoldCommand(owner string) string {
-	if strings.HasPrefix(owner, "castor ") {
-		return owner
+	if !IsGroupHold(owner) {
+		return printable.Line(owner) // MoveCommand has built it.
 	}
-	return "castor group " + owner
+	return GroupCommand(owner).String()
 }
+
+// GroupCommand is HoldCommand for an owner for which IsGroupHold is true, such as "add broker-b".
+func GroupCommand(owner string) cmdline.Line {
+	verb, group, _ := strings.Cut(owner, " ")
+	return cmdline.Build("castor group %s %s", verb, group)
+}
+
+// IsGroupHold reports whether the owner of a hold is `castor group`, and not a move.
+func IsGroupHold(owner string) bool { return owner != "" && !strings.HasPrefix(owner, "castor ") }
 
 // kvTables returns a namespace as each name server has it, or that server's error.
 func (c *Client) kvTables(ctx context.Context, namespace string) ([]map[string]string, []error) {

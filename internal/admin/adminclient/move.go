@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/cluster/closing"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/code"
@@ -64,11 +65,7 @@ func (m Move) Unfinished() bool { return m.Stage != 0 && m.Stage != MoveDone }
 
 // MoveCommand returns the command line that moves topics to some broker groups.
 func MoveCommand(topics, to []string) string {
-	words := []string{"castor topic move"}
-	for _, topic := range topics {
-		words = append(words, ShellWord(topic))
-	}
-	return strings.Join(words, " ") + " -to " + ShellWord(strings.Join(to, ","))
+	return cmdline.Build("castor topic move %s -to %s", topics, strings.Join(to, ",")).String()
 }
 
 // Moves returns the last move of each topic. An interrupted write leaves the name servers with
@@ -83,8 +80,8 @@ func (c *Client) Moves(ctx context.Context, required ...string) (map[string]Move
 			if err := json.Unmarshal([]byte(text), &m); err == nil && m.Version > moves[topic].Version {
 				moves[topic] = m
 			} else if err != nil && slices.Contains(required, topic) {
-				errs[i] = fmt.Errorf("%w: mqadmin deleteKvConfig -s %s -k %s removes it",
-					ErrDamagedMove, MoveNamespace, ShellWord(topic))
+				errs[i] = fmt.Errorf("%w: %v removes it",
+					ErrDamagedMove, cmdline.Build("mqadmin deleteKvConfig -s %s -k %s", MoveNamespace, topic))
 			}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -165,7 +166,7 @@ func (c *Client) lossesAfter(ctx context.Context, p *RestorePlan) (losses []stri
 	list := c.lostOrderList(ctx, d.Name())
 	if list != "" {
 		losses = append(losses, fmt.Sprintf("The name servers have no queue list for this ordered topic. "+
-			"To set it, run mqadmin updateOrderConf -t %s -m put -v %s", ShellWord(d.Name()), ShellWord(list)))
+			"To set it, run %v", cmdline.Build("mqadmin updateOrderConf -t %s -m put -v %s", d.Name(), list)))
 	}
 	return losses
 }

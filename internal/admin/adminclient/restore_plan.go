@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
 )
@@ -217,18 +218,25 @@ func (p *RestorePlan) Refusal() error {
 
 // Command returns the command line that undoes a deletion of the plan's subject.
 func (p *RestorePlan) Command(d *Deletion) string {
-	line := restoreCommand(d) + " -id " + d.ID
+	line := restoreCommand(d).With("-id %s", d.ID)
 	if p.broker != "" {
-		line += " -broker " + ShellWord(p.broker)
+		line = line.With("-broker %s", p.broker)
 	}
-	return line
+	return line.String()
 }
 
-func restoreCommand(d *Deletion) string {
+func restoreCommand(d *Deletion) cmdline.Line {
 	if d.IsGroup() {
-		return "castor consumer restore " + ShellWord(d.Name())
+		return cmdline.Build("castor consumer restore %s", d.Name())
 	}
-	return "castor topic restore " + ShellWord(d.Name())
+	return cmdline.Build("castor topic restore %s", d.Name())
+}
+
+func deleteCommand(d *Deletion, cluster string) cmdline.Line {
+	if d.IsGroup() {
+		return cmdline.Build("mqadmin deleteSubGroup -c %s -g %s -r true", cluster, d.Name())
+	}
+	return cmdline.Build("mqadmin deleteTopic -c %s -t %s", cluster, d.Name())
 }
 
 // WayOn returns the command lines that free a name which is in use again, and then restore the selected
@@ -241,18 +249,14 @@ func (p *RestorePlan) WayOn() (lines []string) {
 	}
 	var again []string
 	for _, d := range steps {
-		format := "mqadmin deleteTopic -c %s -t %s"
-		if d.IsGroup() {
-			format = "mqadmin deleteSubGroup -c %s -g %s -r true"
-		}
 		clusters := d.clustersInUse()
 		for _, cluster := range clusters {
-			lines = append(lines, fmt.Sprintf(format, ShellWord(cluster), ShellWord(d.Name())))
+			lines = append(lines, deleteCommand(&d, cluster).String())
 		}
 		// What has come back already is deleted again, and then belongs to the newest deletion.
 		for _, part := range d.Parts {
 			if part.State == adminext.Restored && slices.Contains(clusters, part.master.Cluster) {
-				again = append(again, restoreCommand(&d)+" -broker "+ShellWord(part.Broker))
+				again = append(again, restoreCommand(&d).With("-broker %s", part.Broker).String())
 			}
 		}
 	}
@@ -271,13 +275,4 @@ func (d *Deletion) clustersInUse() []string {
 		}
 	}
 	return Clusters(masters)
-}
-
-// ShellWord quotes a text unless a shell takes it as it is.
-func ShellWord(text string) string {
-	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789%_-+.:=/"
-	if strings.Trim(text, plain) == "" {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }

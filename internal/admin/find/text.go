@@ -9,6 +9,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
@@ -64,12 +65,12 @@ var causes = map[adminext.Cause]string{
 
 // describe returns a text of a table, or the name that a later release has given.
 func describe[K ~string](texts map[K]string, key K) string {
-	return cmp.Or(texts[key], printable(string(key)))
+	return cmp.Or(texts[key], printable.Name(string(key)))
 }
 
 // DescribeGap says what a broker group has left out of a search.
 func DescribeGap(g adminext.Gap) string {
-	return sentence(printable(g.Broker)+" "+describe(causes, g.Cause), ": ", printable(g.Detail))
+	return sentence(printable.Name(g.Broker)+" "+describe(causes, g.Cause), ": ", printable.Name(g.Detail))
 }
 
 // DescribeReach says how far back a search has come, or returns "" if its gap does not tell.
@@ -86,14 +87,6 @@ func sentence(first, separator, second string) string {
 		return first + second
 	}
 	return first + separator + second
-}
-
-// printable quotes text that a terminal would interpret or hide.
-func printable(text string) string {
-	if strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) {
-		return strconv.Quote(text)
-	}
-	return text
 }
 
 func count(n int64, noun string) string {
@@ -133,17 +126,17 @@ func (r *Report) WriteText(w io.Writer, zone *time.Location) error {
 }
 
 func (p printer) match(out *strings.Builder, m *Match) {
-	fmt.Fprintf(out, "%s in %s", printable(m.ID), printable(m.Topic))
+	fmt.Fprintf(out, "%s in %s", printable.Name(m.ID), printable.Name(m.Topic))
 	if m.Keys != "" {
-		fmt.Fprintf(out, ", keys %s", printable(m.Keys))
+		fmt.Fprintf(out, ", keys %s", printable.Name(m.Keys))
 	}
 	if m.Tag != "" {
-		fmt.Fprintf(out, ", tag %s", printable(m.Tag))
+		fmt.Fprintf(out, ", tag %s", printable.Name(m.Tag))
 	}
 	fmt.Fprintf(out, "\n  %s\n", p.state(m))
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	for _, g := range m.Groups {
-		fmt.Fprintf(table, "    %s\t%s\t%s\n", printable(g.Group), printable(string(g.State)), p.group(g))
+		fmt.Fprintf(table, "    %s\t%s\t%s\n", printable.Name(g.Group), printable.Name(string(g.State)), p.group(g))
 	}
 	_ = table.Flush() // A strings.Builder does not fail.
 	if m.MoreGroups > 0 {
@@ -152,7 +145,7 @@ func (p printer) match(out *strings.Builder, m *Match) {
 }
 
 func (p printer) state(m *Match) string {
-	where := fmt.Sprintf("%s on %s", p.time(m.StoredMs), printable(m.Broker))
+	where := fmt.Sprintf("%s on %s", p.time(m.StoredMs), printable.Name(m.Broker))
 	meaning := meanings[m.State]
 	switch m.State {
 	case adminext.Stored:
@@ -165,10 +158,10 @@ func (p printer) state(m *Match) string {
 		return fmt.Sprintf("waiting until %s (stored at %s)", p.time(m.DueMs), where)
 	case adminext.Undecided, adminext.Discarded:
 		meaning += fmt.Sprintf("; the producer group %s has had %s",
-			printable(m.ProducerGroup), count(m.Checks, "check"))
+			printable.Name(m.ProducerGroup), count(m.Checks, "check"))
 	}
 	return fmt.Sprintf("%s: %s (stored at %s)",
-		printable(string(m.State)), sentence(meaning, "; ", describe(reasons, m.Reason)), where)
+		printable.Name(string(m.State)), sentence(meaning, "; ", describe(reasons, m.Reason)), where)
 }
 
 func (p printer) group(g GroupState) string {
@@ -182,7 +175,7 @@ func (p printer) group(g GroupState) string {
 	case adminext.Filtered:
 		text = "the filter " + strconv.Quote(g.Filter) + " excludes it"
 		if g.FilterError != "" {
-			text += ", because it cannot be evaluated: " + printable(g.FilterError)
+			text += ", because it cannot be evaluated: " + printable.Name(g.FilterError)
 		}
 	case adminext.Retried:
 		if text = "its next attempt is due"; g.UntilMs != 0 {

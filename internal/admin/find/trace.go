@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/code"
@@ -120,25 +121,25 @@ func readTraces(
 
 func (p printer) trace(out *strings.Builder, t Trace) {
 	if len(t.Events) == 0 {
-		fmt.Fprintf(out, "No trace of %s\n", printable(t.ID))
+		fmt.Fprintf(out, "No trace of %s\n", printable.Name(t.ID))
 		if t.Reason != "" {
-			fmt.Fprintf(out, "  %s\n", printable(t.Reason))
+			fmt.Fprintf(out, "  %s\n", printable.Name(t.Reason))
 		}
 		return
 	}
 	const layout = "2006-01-02T15:04:05.000Z07:00"
-	fmt.Fprintf(out, "Trace of %s\n", printable(t.ID))
+	fmt.Fprintf(out, "Trace of %s\n", printable.Name(t.ID))
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	for _, e := range t.Events {
 		detail := ""
 		if e.DurationMs != "" {
-			detail = "after " + printable(e.DurationMs) + " ms"
+			detail = "after " + printable.Name(e.DurationMs) + " ms"
 		}
 		if e.Client != "" {
-			detail = sentence(detail, ", ", "client "+printable(e.Client))
+			detail = sentence(detail, ", ", "client "+printable.Name(e.Client))
 		}
 		fmt.Fprintf(table, "  %s\t%s\t%s\t%s\n", time.UnixMilli(e.TimeMs).In(p.zone).Format(layout), step(e),
-			printable(e.Group), cmp.Or(detail, "-"))
+			printable.Name(e.Group), cmp.Or(detail, "-"))
 	}
 	_ = table.Flush() // A strings.Builder does not fail.
 }

@@ -119,7 +119,8 @@ func (run *Runner) WhileHeld(ctx context.Context, h Hold, o Options, change func
 		if h.resume != nil {
 			return fmt.Errorf("%w; sends stay held", err)
 		}
-		return fmt.Errorf("%w; sends stay held until castor group %s is run again, or with -release", err, h.Command)
+		return fmt.Errorf("%w; sends stay held until %s is run again, or with -release",
+			err, adminclient.HoldCommand(h.Command))
 	}
 	undo := func(err error) error {
 		var failure error
@@ -160,7 +161,8 @@ func (run *Runner) endHold(ctx context.Context, h Hold, o Options) error {
 		return err
 	}
 	if err := run.deleteHolds(context.WithoutCancel(ctx), h.Observed); err != nil {
-		run.Printf("Warning: sends may stay held until castor group %s -release: %v.\n", h.Command, err)
+		run.Printf("Warning: sends may stay held until %v: %v.\n",
+			adminclient.GroupCommand(h.Command).With("-release"), err)
 	}
 	return run.deleteHolds(context.WithoutCancel(ctx), h.Topics)
 }
@@ -172,7 +174,7 @@ func (run *Runner) ReleaseHolds(ctx context.Context, command string, dryRun bool
 		return err
 	}
 	topics := heldFor(holds, command)
-	run.Printf("Topics that castor group %s holds: %q\n", command, topics)
+	run.Printf("Topics that %v holds: %q\n", adminclient.GroupCommand(command), topics)
 	if dryRun {
 		return nil
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/cluster/closing"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
@@ -79,12 +80,9 @@ func (m *move) printWayBack(title string) {
 
 // linesForApache reverses a move without a request to its targets. It is empty if a former group is unknown.
 func (p *movePlan) linesForApache(t *topicMove) (lines []string) {
-	add := func(command string, args ...any) {
-		line := "mqadmin " + command + " -n " + adminclient.ShellWord(strings.Join(p.o.nameServers, ";"))
-		for _, arg := range args {
-			line += " " + adminclient.ShellWord(fmt.Sprint(arg))
-		}
-		lines = append(lines, line)
+	add := func(command, options string, args ...any) {
+		line := cmdline.Build("mqadmin %s -n %s", command, strings.Join(p.o.nameServers, ";"))
+		lines = append(lines, line.With(options, args...).String())
 	}
 	for _, name := range t.record.Back {
 		c, known := t.configs[name]
@@ -92,26 +90,26 @@ func (p *movePlan) linesForApache(t *topicMove) (lines []string) {
 			return nil
 		}
 		update := func(perm int32) { // With -o true, mqadmin also writes a fixed list of queues.
-			add("updateTopic", "-b", p.groups[name].Addr, "-t", t.name, "-r", c.ReadQueueNums, "-w", c.WriteQueueNums,
-				"-p", perm, "-o", c.Order && t.record.List != "")
+			add("updateTopic", "-b %s -t %s -r %d -w %d -p %d -o %v",
+				p.groups[name].Addr, t.name, c.ReadQueueNums, c.WriteQueueNums, perm, c.Order && t.record.List != "")
 		}
 		// A later note may hide these queues. See settleTargetNotes.
-		add("deleteKvConfig", "-s", closing.Namespace, "-k", closing.Note{Topic: t.name, Group: name}.Key())
+		add("deleteKvConfig", "-s %s -k %s", closing.Namespace, closing.Note{Topic: t.name, Group: name}.Key())
 		update(rocketmq.PermRead)
 		update(c.Perm | rocketmq.PermReadWrite)
 	}
 	for _, name := range except(t.record.To, t.record.Back) {
 		n := closing.Note{Topic: t.name, Group: name, To: t.record.Back}
-		add("updateKvConfig", "-s", closing.Namespace, "-k", n.Key(), "-v", n.Value())
+		add("updateKvConfig", "-s %s -k %s -v %s", closing.Namespace, n.Key(), n.Value())
 	}
 	if t.record.List != "" {
-		add("updateKvConfig", "-s", adminclient.OrderNamespace, "-k", t.name, "-v", t.record.List)
+		add("updateKvConfig", "-s %s -k %s -v %s", adminclient.OrderNamespace, t.name, t.record.List)
 	} else if t.needsList && t.record.Unfinished() {
-		add("deleteKvConfig", "-s", adminclient.OrderNamespace, "-k", t.name)
+		add("deleteKvConfig", "-s %s -k %s", adminclient.OrderNamespace, t.name)
 	}
 	if t.isOrdered() && t.record.Unfinished() {
-		add("deleteKvConfig", "-s", routeext.HoldNamespace, "-k", t.name)
+		add("deleteKvConfig", "-s %s -k %s", routeext.HoldNamespace, t.name)
 	}
-	add("deleteKvConfig", "-s", adminclient.MoveNamespace, "-k", t.name)
+	add("deleteKvConfig", "-s %s -k %s", adminclient.MoveNamespace, t.name)
 	return lines
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/probe"
@@ -73,7 +74,7 @@ func (m *move) findFailures(ctx context.Context, s *moveSurvey, names []string) 
 	}
 	for _, b := range roster.Stopped() { // No record says whether it has the topic.
 		if !s.hasFailed(b.Name) {
-			return fmt.Errorf("%s has no master; start it, or give -without %[1]s", b.Name)
+			return fmt.Errorf("%s has no master; start it, or give %v", b.Name, cmdline.Build("-without %s", b.Name))
 		}
 	}
 	return nil

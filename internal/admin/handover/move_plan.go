@@ -9,6 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/planner"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
@@ -87,7 +88,7 @@ func (p *movePlan) whyImmovable(use *topicUse) string {
 	} else if len(use.hosts) == 0 {
 		return "is no topic of an application on any running broker group"
 	}
-	if owner := p.holds[use.name]; owner != "" && adminclient.HoldCommand(owner) != owner {
+	if owner := p.holds[use.name]; adminclient.IsGroupHold(owner) {
 		return "is held by " + adminclient.HoldCommand(owner) + "; finish that first"
 	}
 	for _, name := range use.hosts {
@@ -376,8 +377,8 @@ func (p *movePlan) planOrder(t *topicMove) {
 }
 
 func (p *movePlan) refuseWithoutLists(t *topicMove, nameServer string) {
-	p.refuse("%q is ordered across several broker groups, which Apache's name server switches at once only after: "+
-		"mqadmin updateNamesrvConfig -n %s -k orderMessageEnable -v true", t.name, nameServer)
+	p.refuse("%q is ordered across several broker groups, which Apache's name server switches at once only after: %v",
+		t.name, cmdline.Build("mqadmin updateNamesrvConfig -n %s -k orderMessageEnable -v true", nameServer))
 	if len(p.orderLists) > 0 {
 		p.refuse("that also turns on the fixed lists of queues of %q, which moves their keys if a list is outdated",
 			slices.Sorted(maps.Keys(p.orderLists)))

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/cluster/closing"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
@@ -125,7 +126,7 @@ func (m *move) hideFailed(ctx context.Context) (lines []string) {
 					_ = closing.Note{Topic: t.name, Group: name, To: m.To}.Hide(ctx, at, route) // The route tells.
 				}
 				if route, err := at.Route(ctx, t.name); err != nil || slices.Contains(closing.Writers(route), name) {
-					addLine(&lines, "mqadmin wipeWritePerm -n %s -b %s", addr, adminclient.ShellWord(name))
+					addLine(&lines, "%v", cmdline.Build("mqadmin wipeWritePerm -n %s -b %s", addr, name))
 				}
 			}
 		}

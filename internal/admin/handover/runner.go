@@ -3,7 +3,6 @@ package handover
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 )
@@ -38,6 +37,9 @@ func (run *Runner) MasterOf(ctx context.Context, group string) (string, error) {
 // Section prints a list under its title, unless it is empty.
 func (run *Runner) Section(title string, lines []string) {
 	if len(lines) > 0 {
-		run.Printf("%s:\n  %s\n", title, strings.Join(lines, "\n  "))
+		run.Printf("%s:\n", title)
+	}
+	for _, line := range lines {
+		run.Printf("  %s\n", line)
 	}
 }

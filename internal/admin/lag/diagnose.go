@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
@@ -96,7 +97,7 @@ var (
 	idle = reason(Idle, "Idle", "")
 
 	// These only qualify the other findings, so they come last.
-	enableHint   = reason(Idle, "Note", "To let it consume again: castor consumer update %s -enabled=true")
+	enableHint   = reason(Idle, "Note", "To let it consume again: %s")
 	resetIgnored = reason(Idle, "Note", IgnoredReset)
 	resetKept    = reason(Idle, "Note", "A reset of %s applies when a consumer starts.")
 	skipHint     = reason(Idle, "Note", "To make a dead letter of the message at which a queue is stuck, and go on: %s")
@@ -190,7 +191,7 @@ func (g *Group) Diagnose() []Finding {
 	list.addIf(len(list) == 0 && isConsuming, well)
 	list.addIf(len(list) == 0, idle)
 	list.addIf(awaiting != "" && g.Clients == 0, resetKept, awaiting)
-	list.addIf(g.Disabled && isInUse, enableHint, adminclient.ShellWord(g.Group))
+	list.addIf(g.Disabled && isInUse, enableHint, cmdline.Build("castor consumer update %s -enabled=true", g.Group))
 	list.addIf(ignoring != nil, resetIgnored, NameQueues(ignoring))
 	for _, topic := range slices.Sorted(maps.Keys(g.Unmatched)) {
 		list.addIf(true, unmatched, g.Unmatched[topic], topic)
@@ -237,10 +238,9 @@ func (g *Group) offerSkips(list *findings) {
 	stuck := slices.DeleteFunc(slices.Clone(g.Queues), func(q Queue) bool {
 		return q.StillMs < adminext.StuckMs || q.Retry || q.Logical || q.ID < 0 || rocketmq.IsLMQ(q.Topic)
 	})
-	word := adminclient.ShellWord
 	for _, q := range stuck[:min(len(stuck), maxNamedQueues)] {
-		list.addIf(true, skipHint, fmt.Sprintf("castor consumer reset %s -topic %s -skip %s/%d@%d",
-			word(g.Group), word(q.Topic), word(q.Broker), q.ID, q.Offset))
+		list.addIf(true, skipHint, cmdline.Build("castor consumer reset %s -topic %s -skip %s/%d@%d",
+			g.Group, q.Topic, q.Broker, q.ID, q.Offset))
 	}
 }
 

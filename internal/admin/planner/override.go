@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
@@ -61,8 +62,9 @@ func RetentionHours(attributes map[string]string, broker adminext.StatusTable) (
 func TopicOverrides(t body.TopicConfig, broker adminext.StatusTable) []Sentence {
 	list := attributeOverrides(t, broker)
 	if t.WriteQueueNums > t.ReadQueueNums {
-		list = append(list, say("consumers read only %d of its %d write queues; run castor topic update %s -queues %d",
-			t.ReadQueueNums, t.WriteQueueNums, t.TopicName, t.WriteQueueNums))
+		list = append(list, say("consumers read only %d of its %d write queues; run %v",
+			t.ReadQueueNums, t.WriteQueueNums,
+			cmdline.Build("castor topic update %s -queues %d", t.TopicName, t.WriteQueueNums)))
 	}
 	return list
 }
@@ -108,8 +110,8 @@ func GroupOverrides(g body.SubscriptionGroupConfig, members *body.ConsumerConnec
 	case schema.Broadcasts(g.Attributes):
 		list = append(list, say("%s has no effect together with %s", "order.by=key", "message.model=broadcasting"))
 	case !g.ConsumeMessageOrderly:
-		list = append(list, say("order.by=key gives no order by itself; run castor consumer update %s -ordered",
-			g.GroupName))
+		list = append(list, say("order.by=key gives no order by itself; run %v",
+			cmdline.Build("castor consumer update %s -ordered", g.GroupName)))
 	}
 	if g.Attributes[schema.MessageModel] == "broadcasting" && !schema.Broadcasts(g.Attributes) {
 		list = append(list, say("%s has no effect together with %s", "message.model=broadcasting", schema.LiteParent))

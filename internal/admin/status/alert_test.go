@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/identity"
@@ -477,7 +476,6 @@ func TestEachReplicaIDIsListed(t *testing.T) {
 	w.set.NotInSyncReplicas = []body.ReplicaIdentity{{BrokerID: 4, BrokerAddress: "b1", Alive: true}}
 	lines := replicas(w)
 	check.Equal(t, "the old and the new id", lines[0]+"; "+lines[3], "1 b1 true true; 4 b1 false false")
-	check.Equal(t, "a name in a command", adminclient.ShellWord("it's; ls"), `'it'\''s; ls'`)
 }
 
 func TestSecondQuorumThatIsSilentIsListed(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -75,8 +76,8 @@ func (s *survey) assessPeers(st *Status, b *brokerReport) {
 		case i < 0 && peer.Member:
 			st.departed = append(st.departed, peer.Name)
 			st.Problems = append(st.Problems, reasonf("%s belongs to the cluster, but no name server knows it; "+
-				"if it is gone for good, run `castor admin deleteKvConfig -s %s -k %s`",
-				peer.Name, routeext.DepartedNamespace, peer.Name))
+				"if it is gone for good, run `%v`", peer.Name,
+				cmdline.Build("castor admin deleteKvConfig -s %s -k %s", routeext.DepartedNamespace, peer.Name)))
 		case slices.Contains(b.reconciliation.Foreign, peer.Name): // An alert reports it.
 		case peer.Problem != "":
 			st.Problems = append(st.Problems,

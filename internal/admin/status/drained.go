@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -108,8 +109,8 @@ func (s *Status) DrainNotes() (notes []Reason) {
 		if waiting != nil {
 			note = reasonf("%v; %s cannot fail over until it is back", note, strings.Join(waiting, ", "))
 		}
-		notes = append(notes, reasonf("%v; start it if it is stopped, and `castor host resume %s` ends the drain",
-			note, adminclient.ShellWord(host)))
+		notes = append(notes, reasonf("%v; start it if it is stopped, and `%v` ends the drain",
+			note, cmdline.Build("castor host resume %s", host)))
 	}
 	return notes
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/cluster/closing"
 )
 
@@ -21,9 +22,9 @@ func describeMoves(ctx context.Context, c *adminclient.Client, s *survey) (lines
 	for _, topic := range slices.Sorted(maps.Keys(holds)) {
 		command := adminclient.HoldCommand(holds[topic])
 		failed, undo := s.wayBack(topic, moves[topic])
-		if _, group, _ := strings.Cut(holds[topic], " "); command != holds[topic] && !s.hasGroup(group) {
+		if _, group, _ := strings.Cut(holds[topic], " "); adminclient.IsGroupHold(holds[topic]) && !s.hasGroup(group) {
 			failed = group
-			undo = command + " -release"
+			undo = adminclient.GroupCommand(holds[topic]).With("-release").String()
 		}
 		line := reasonf("the sends of %q are held until `%v` ends or is run again, with its former flags",
 			topic, command)
@@ -77,8 +78,8 @@ func describeFailedMoves(
 		}
 	}
 	for _, groups := range slices.Sorted(maps.Keys(stuck)) {
-		lines = append(lines, reasonf("no queue takes the sends of %s; repair %s, or run `castor topic move -from %s`",
-			strings.Join(stuck[groups], ", "), groups, groups))
+		lines = append(lines, reasonf("no queue takes the sends of %s; repair %s, or run `%v`",
+			strings.Join(stuck[groups], ", "), groups, cmdline.Build("castor topic move -from %s", groups)))
 	}
 	for _, n := range closing.Parse(notes) {
 		if route, err := c.Route(ctx, n.Topic); err == nil && n.InForce(route) && s.retired[n.Group] == "" {

@@ -73,13 +73,13 @@ func visit(ctx context.Context, c *adminclient.Client, a *groupAddress) {
 	a.problem = Reason{}
 	a.unchecked = Reason{}
 	name := a.group.Name
-	correct := setOn(name, "groupAddress=RIGHT_ADDRESS")
+	correct := setOn(name, "groupAddress", "RIGHT_ADDRESS")
 	if a.addr != a.group.Config["groupAddress"] {
-		correct = setOn(name, "namedGroupAddresses=RIGHT_ADDRESSES")
+		correct = setOn(name, "namedGroupAddresses", "RIGHT_ADDRESSES")
 	}
 	switch {
 	case adminclient.Code(err) == code.RequestCodeNotSupported:
-		a.problem = reasonf("the address %s of %s leads to a server that is no broker", a.addr, name).run(correct...)
+		a.problem = reasonf("the address %s of %s leads to a server that is no broker", a.addr, name).run(correct)
 	case adminclient.Code(err) != 0 || cluster.Advice(err) != "":
 		a.unchecked = reasonf("the address %s of %s: %v", a.addr, name, reasonOf(err))
 	case err != nil:
@@ -89,7 +89,7 @@ func visit(ctx context.Context, c *adminclient.Client, a *groupAddress) {
 	case config["brokerName"] != a.group.Config["brokerName"] ||
 		config["brokerClusterName"] != a.group.Config["brokerClusterName"]:
 		a.problem = reasonf("the address %s of %s leads to the broker group %s of %s",
-			a.addr, name, config["brokerName"], config["brokerClusterName"]).run(correct...)
+			a.addr, name, config["brokerName"], config["brokerClusterName"]).run(correct)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/internal/admin/status/internal/grpcprobe"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/probe"
@@ -41,13 +42,14 @@ func (t *trip) toGroup(ctx context.Context, name string) outcome {
 	}
 	isWritable := func(s cluster.Shard) bool { return s.Broker == name && s.Writable > 0 }
 	if !slices.ContainsFunc(cluster.Shards(route), isWritable) {
-		return outcome{notSent: reasonf("its route has no writable queue").run("admin", "addWritePerm", "-b", name)}
+		return outcome{notSent: reasonf("its route has no writable queue").run(
+			cmdline.Build("castor admin addWritePerm -b %s", name))}
 	}
 	master := cluster.RouteMasters(route)[name]
 	_, o := t.sendAndRead(ctx, name, master)
 	if o.notRead.Text != "" && t.isReaderDisabled(ctx, master) {
 		return outcome{notProbed: reasonf("the consumer group %s is disabled", probe.Group).run(
-			"admin", "updateSubGroup", "-b", master, "-g", probe.Group, "-s", "true")}
+			cmdline.Build("castor admin updateSubGroup -b %s -g %s -s true", master, probe.Group))}
 	}
 	return o
 }
@@ -146,9 +148,9 @@ func remedyOf(group string, err error) Reason {
 	case 0:
 		return reasonf("check that address, and read the log of its server")
 	case code.MessageIllegal:
-		return reasonf("raise maxMessageSize").run(setOn(group, "maxMessageSize=4MiB")...)
+		return reasonf("raise maxMessageSize").run(setOn(group, "maxMessageSize", "4MiB"))
 	case code.NoPermission:
-		return reasonf("check brokerPermission").run(setOn(group, "brokerPermission=6")...)
+		return reasonf("check brokerPermission").run(setOn(group, "brokerPermission", 6))
 	}
 	return reasonf("read the log of that server")
 }

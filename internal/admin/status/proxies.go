@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
@@ -42,7 +43,7 @@ type ProxyStatus struct {
 
 // ForgetCommand returns the command that ends the alert about the proxy.
 func (p ProxyStatus) ForgetCommand() string {
-	return "mqadmin forgetProxy -p " + adminclient.ShellWord(p.Name)
+	return cmdline.Build("mqadmin forgetProxy -p %s", p.Name).String()
 }
 
 // heardReport is the newest report of a process, and the broker that has it.

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/cluster"
 )
 
@@ -35,8 +36,9 @@ func (s *survey) quorumProblems(q *quorumReport) (problems []Reason) {
 		return reasonf("the quorum lacks the controllers of %s", strings.Join(hosts, ", "))
 	}
 	if outside != nil {
-		problems = append(problems, lacks(outside).run("admin", "updateControllerConfig", "-a", q.Leader,
-			"-k", "controllerDLegerPeers", "-v", strings.Join(peers, ";")))
+		problems = append(problems, lacks(outside).run(cmdline.Build(
+			"castor admin updateControllerConfig -a %s -k controllerDLegerPeers -v %s",
+			q.Leader, strings.Join(peers, ";"))))
 	}
 	var absent []string
 	for _, addr := range q.Excluded {

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
@@ -37,20 +37,19 @@ func (f *findings) describeRemarks() (list []Reason) {
 	omitted := 0
 	for _, c := range sorted {
 		counts[c.Name]++
-		group := adminclient.ShellWord(c.Subject)
-		topic := adminclient.ShellWord(c.Detail)
 		switch n := int64(f.remarks[c]); {
 		case n == 0:
 		case counts[c.Name] > maxRemarksOfOneName:
 			omitted++
 		case c.Name == adminext.QuietMisses:
-			list = append(list, reasonf("%s has missed %d messages of %s; see `castor missed list %s`, "+
-				"and accept the loss with `castor missed dismiss %s -topic %s`",
-				c.Subject, n, c.Detail, group, group, topic))
+			list = append(list, reasonf("%s has missed %d messages of %s; see `%v`, and accept the loss with `%v`",
+				c.Subject, n, c.Detail, cmdline.Build("castor missed list %s", c.Subject),
+				cmdline.Build("castor missed dismiss %s -topic %s", c.Subject, c.Detail)))
 		case c.Name == adminext.QuietLag:
 			r := reasonf("%s has %d messages waiting in %s, and no member asks for them", c.Subject, n, c.Detail)
 			if !rocketmq.IsGroupTopic(c.Detail) {
-				r = reasonf("%v; if none will, run `castor consumer unsubscribe %s -topic %s`", r, group, topic)
+				r = reasonf("%v; if none will, run `%v`",
+					r, cmdline.Build("castor consumer unsubscribe %s -topic %s", c.Subject, c.Detail))
 			}
 			list = append(list, r)
 		}

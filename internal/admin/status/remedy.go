@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 )
@@ -28,28 +28,64 @@ func (r Reason) Fill(text string) string {
 		return text
 	}
 	return strings.TrimSpace(sentenceSyntax.ReplaceAllStringFunc(text, func(sentence string) string {
-		applies := true
-		sentence = placeholderSyntax.ReplaceAllStringFunc(sentence, func(placeholder string) string {
-			words, isKnown := r.operands[placeholder]
-			if !isKnown {
-				return placeholder
-			}
-			applies = applies && cmp.Or(words...) != ""
-			return shellWords(words)
-		})
-		if !applies {
+		if !r.operands.apply(sentence) {
 			return ""
 		}
-		return sentence
+		parts := strings.Split(sentence, "`")
+		for i, part := range parts {
+			if isCommand := i%2 == 1; isCommand {
+				parts[i] = r.operands.fillCommand(part)
+			} else {
+				parts[i] = r.operands.fillProse(part)
+			}
+		}
+		return strings.Join(parts, "`")
 	}))
+}
+
+// apply reports whether every placeholder of a sentence applies to the case.
+func (o operands) apply(sentence string) bool {
+	return !slices.ContainsFunc(placeholderSyntax.FindAllString(sentence, -1), func(placeholder string) bool {
+		words, isKnown := o[placeholder]
+		return isKnown && cmp.Or(words...) == ""
+	})
+}
+
+// fillCommand turns a command with placeholders into a pattern, and builds the command from that.
+func (o operands) fillCommand(command string) string {
+	var args []any
+	pattern := placeholderSyntax.ReplaceAllStringFunc(command, func(placeholder string) string {
+		switch words := o[placeholder]; len(words) {
+		case 0:
+			return placeholder
+		case 1:
+			args = append(args, words[0])
+		default:
+			args = append(args, words)
+		}
+		return "%s"
+	})
+	if args == nil {
+		return command
+	}
+	return cmdline.Build(pattern, args...).String()
+}
+
+// fillProse quotes the names as a command would, because a person may copy them into one.
+func (o operands) fillProse(text string) string {
+	return placeholderSyntax.ReplaceAllStringFunc(text, func(placeholder string) string {
+		if words, isKnown := o[placeholder]; isKnown {
+			return cmdline.Words(words...)
+		}
+		return placeholder
+	})
 }
 
 // remedy returns what a person must do about a case of a rule.
 func (f *findings) remedy(rule alertrule.Rule, c adminext.Condition) Reason {
 	r := Reason{Text: rule.Remedy, ID: rule.Remedy}
 	if rule.Attribute != "" {
-		r = reasonf("%v If this is intended, run `castor consumer update GROUP -attribute %s=false`.",
-			r, rule.Attribute)
+		r = reasonf("%v If this is intended, run `%v`.", r, rule.DeclineCommand())
 	}
 	if rule.Operands == nil {
 		rule.Operands = []string{"GROUP", "TOPIC"}
@@ -75,19 +111,9 @@ var namers = []func(*survey, adminext.Condition) operands{
 }
 
 // run adds the command of castor that ends a problem.
-func (r Reason) run(args ...string) Reason {
-	return reasonf("%v; run `castor %s`", r, shellWords(args))
-}
+func (r Reason) run(command cmdline.Line) Reason { return reasonf("%v; run `%v`", r, command) }
 
-func shellWords(words []string) string {
-	var quoted []string
-	for _, word := range words {
-		quoted = append(quoted, adminclient.ShellWord(word))
-	}
-	return strings.Join(quoted, " ")
-}
-
-// setOn returns the arguments that change settings of one broker group.
-func setOn(group string, settings ...string) []string {
-	return slices.Concat([]string{"config", "set"}, settings, []string{"-broker", group})
+// setOn returns the command that changes a setting of one broker group.
+func setOn(group, key string, value any) cmdline.Line {
+	return cmdline.Build("castor config set %s=%s -broker %s", key, value, group)
 }

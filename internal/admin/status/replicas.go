@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -165,9 +166,8 @@ func (q QuorumStatus) isOfHosts() bool {
 // the host of a stale id still runs.
 func removeCommand(q QuorumStatus, g *GroupStatus, r ReplicaStatus) string {
 	if host, _, err := net.SplitHostPort(r.Addr); err == nil && !r.Stale && q.isOfHosts() {
-		return fmt.Sprintf("castor host replace %s NEW_HOST", adminclient.ShellWord(host))
+		return cmdline.Build("castor host replace %s NEW_HOST", host).String()
 	}
-	return fmt.Sprintf("mqadmin cleanBrokerMetadata -a %s -c %s -bn %s -b %d",
-		adminclient.ShellWord(q.Leader), adminclient.ShellWord(cmp.Or(g.Cluster, "CLUSTER")),
-		adminclient.ShellWord(g.Name), r.ID)
+	return cmdline.Build("mqadmin cleanBrokerMetadata -a %s -c %s -bn %s -b %d",
+		q.Leader, cmp.Or(g.Cluster, "CLUSTER"), g.Name, r.ID).String()
 }

@@ -179,7 +179,7 @@ func (t *routeTable) problems() (problems []Reason) {
 			problem = reasonf("%v, and the network between them", problem)
 		} else {
 			own := strings.Join(list, ";") // A change is refused while one of the tool's name servers lacks the group.
-			problem = problem.run(append(setOn(b.Name, "namesrvAddr="+own+";"+t.addr), "-n", own)...)
+			problem = problem.run(setOn(b.Name, "namesrvAddr", own+";"+t.addr).With("-n %s", own))
 		}
 		problems = append(problems, problem)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/static"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -117,9 +118,10 @@ func staticProblems(groups []*adminclient.Settings) (problems []Reason) {
 	}
 	for _, t := range topics {
 		if t.Unfinished {
+			finish := cmdline.Build("castor admin remappingStaticTopic -t %s -b %s",
+				t.Name, strings.Join(t.Leaders, ","))
 			problems = append(problems, reasonf("the static topic %q has an unfinished remapping, which "+
-				"`castor admin remappingStaticTopic -t %s -b %s` finishes: %v", t.Name,
-				adminclient.ShellWord(t.Name), strings.Join(t.Leaders, ","), Reason{Text: t.Layout.Unfinished()}))
+				"`%v` finishes: %v", t.Name, finish, Reason{Text: t.Layout.Unfinished()}))
 		}
 	}
 	return problems

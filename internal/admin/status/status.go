@@ -2,12 +2,12 @@ package status
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -355,15 +355,15 @@ func (s *survey) sendProblem(master *brokerReport, set *body.ReplicasInfo) Reaso
 	case master.SendRefusal != "":
 		return Reason{Text: master.SendRefusal}
 	case master.Retirement != "":
+		retire := cmdline.Build("castor group retire %s", master.Name)
 		return reasonf("it is %v until castor group retire ends or is cancelled; if it was interrupted, "+
-			"run `castor group retire %s` or `castor group retire %s -cancel`",
-			Reason{Text: master.Retirement}, master.Name, master.Name)
+			"run `%v` or `%v`", Reason{Text: master.Retirement}, retire, retire.With("-cancel"))
 	case master.Inactive:
 		return reasonf("the master is not active")
 	case !master.registered || master.ID != 0:
 		return reasonf("the master is not registered with the name servers")
 	case master.Config["brokerPermission"] != "" && master.Setting("brokerPermission")&rocketmq.PermWrite == 0:
-		return reasonf("brokerPermission forbids writing").run(setOn(master.Name, "brokerPermission=6")...)
+		return reasonf("brokerPermission forbids writing").run(setOn(master.Name, "brokerPermission", 6))
 	case set != nil && int64(len(set.InSyncReplicas)) < master.Setting("minInSyncReplicas"):
 		return reasonf("the SyncStateSet is smaller than minInSyncReplicas")
 	case master.reports(adminext.GroupRefusesSends):
@@ -372,7 +372,7 @@ func (s *survey) sendProblem(master *brokerReport, set *body.ReplicasInfo) Reaso
 	for _, n := range s.nameServers {
 		if slices.Contains(n.Drained, master.Name) {
 			return reasonf("it is drained on %s until addWritePerm", n.Addr).run(
-				"admin", "addWritePerm", "-b", master.Name)
+				cmdline.Build("castor admin addWritePerm -b %s", master.Name))
 		}
 	}
 	return Reason{}
@@ -407,12 +407,12 @@ func failoverProblem(master *brokerReport, set *body.ReplicasInfo, replicas []Re
 		problem = reasonf("the master's loss would leave %d in sync, and minInSyncReplicas is %d",
 			survivors, master.Setting("minInSyncReplicas"))
 		if isWhole && survivors > 1 {
-			problem = problem.run(setOn(master.Name, fmt.Sprint("minInSyncReplicas=", survivors))...)
+			problem = problem.run(setOn(master.Name, "minInSyncReplicas", survivors))
 		}
 	case master != nil && int64(len(zones)) < master.Setting("minInSyncZones"):
 		problem = reasonf("the master's loss would leave fewer zones in sync than minInSyncZones")
 		if isWhole && spare != nil {
-			problem = problem.run("site", "switch", spare.Zone)
+			problem = problem.run(cmdline.Build("castor site switch %s", spare.Zone))
 		}
 	}
 	return problem

@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/static"
 	"github.com/castor-mq/castor/internal/base/invariant"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/message"
 )
@@ -75,7 +76,7 @@ func (t *tool) verify(ctx context.Context, f *file, o applyOptions) error {
 		return err
 	}
 	if p, _ := newPlan(s, f, o.prune); len(p.changes.lines) > 0 { // The next run tells its refusals.
-		return errors.New(cli.EscapeControls(p.changes.text("these differences remain", len(s.groups))))
+		return errors.New(printable.Text(p.changes.text("these differences remain", len(s.groups))))
 	}
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
-	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -171,7 +171,7 @@ func (f *file) err() error {
 		}
 		lines = append(lines, fmt.Sprintf("%s:%d: %s", f.path, p.line, p.text))
 	}
-	return errors.New(cli.EscapeControls(strings.Join(lines, "\n")))
+	return errors.New(printable.Text(strings.Join(lines, "\n")))
 }
 
 func sortedKeys[V any](table map[string]V) []string { return slices.Sorted(maps.Keys(table)) }

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
-	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -26,7 +26,7 @@ func export(s *survey, like string) (_ *document, notes []string, _ error) {
 	}
 	if len(notes) > 0 && model == nil {
 		return nil, nil, errors.New("the broker groups disagree; make them agree, or name the one to follow with " +
-			"-like:\n  " + cli.EscapeControls(strings.Join(notes, "\n  ")))
+			"-like:\n  " + printable.Text(strings.Join(notes, "\n  ")))
 	}
 	for i := range notes {
 		notes[i] = "The broker groups disagree, and the file follows " + like + " if it can: " + notes[i]

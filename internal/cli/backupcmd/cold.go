@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/storage/cold"
 	"github.com/castor-mq/castor/internal/storage/cold/objstore"
@@ -167,7 +168,7 @@ func (b *browser) list(ctx context.Context, o objstore.Object) (err error) {
 			"lastStoreTimestamp": cli.Known(last, counted),
 		})
 	}
-	_, writeErr := b.out.WriteString(line)
+	_, writeErr := b.out.WriteString(printable.Text(line))
 	return errors.Join(err, writeErr)
 }
 
@@ -189,7 +190,7 @@ type coldMessage struct {
 }
 
 func (b *browser) read(ctx context.Context, o objstore.Object) error {
-	lines := json.NewEncoder(b.out)
+	lines := json.NewEncoder(printable.Writer{W: b.out})
 	return b.eachMessage(ctx, o, func(v *message.View) error {
 		return lines.Encode(coldMessage{
 			Object: o.Key, Topic: string(v.Topic()), QueueID: v.QueueID(), QueueOffset: v.QueueOffset(),

@@ -98,7 +98,10 @@ func (b *bundle) write(ctx context.Context, t *tool, o status.Options, w io.Writ
 		return err
 	}
 	if len(b.missing) > 0 {
-		t.Notef("Not collected:\n  %s", strings.Join(b.missingLines(), "\n  "))
+		t.Notef("Not collected:")
+		for _, line := range b.missingLines() {
+			t.Notef("  %s", line)
+		}
 	}
 	if !answered {
 		return errNoAnswer

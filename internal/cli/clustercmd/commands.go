@@ -8,6 +8,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/base/nearest"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/cli"
 )
 
@@ -86,7 +87,7 @@ func bind(env cli.Env, define definition, c cli.Command) cli.Command {
 		if len(operands) > 0 {
 			t.operand = operands[0]
 		}
-		return run(ctx, t)
+		return printable.Error(run(ctx, t))
 	}
 	return c
 }

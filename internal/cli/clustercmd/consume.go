@@ -15,6 +15,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -156,8 +157,8 @@ func (c *consumer) print(m *adminclient.Message, q adminclient.Queue) (more bool
 		c.warned = true
 		c.Notef("warning: message %s has properties that are not UTF-8; such bytes are printed as U+FFFD", m.ID())
 	}
-	if c.terminal {
-		text = []byte(cli.EscapeControls(string(text)))
+	if c.terminal || c.json { // A body that goes into a pipe stays as it is.
+		text = []byte(printable.Text(string(text)))
 	}
 	_, err = c.out.Write(text)
 	if c.search != nil { // The next match may be far away, and the progress must not split this one.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/lag"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -302,10 +303,10 @@ func (info *groupInfo) text() string {
 		summary.add(" ", finding)
 	}
 	if info.DeadLetters != nil && *info.DeadLetters > 0 {
-		summary.add(" ", "For the dead letters: castor deadletter list "+adminclient.ShellWord(info.Name))
+		summary.add(" ", "For the dead letters: "+cmdline.Build("castor deadletter list %s", info.Name).String())
 	}
 	if info.Missed != nil && *info.Missed > 0 {
-		summary.add(" ", "For the missed messages: castor missed list "+adminclient.ShellWord(info.Name))
+		summary.add(" ", "For the missed messages: "+cmdline.Build("castor missed list %s", info.Name).String())
 	}
 	summary = append(summary, table{
 		{"Topics:", info.topicsText()},

@@ -11,6 +11,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/planner"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -265,8 +266,8 @@ func defineUnsubscribe(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if err = cmp.Or(err, declined); err != nil {
 			return err
 		}
-		text := effect("has given", n) + "\nTo undo that, run castor consumer restore " +
-			adminclient.ShellWord(t.operand) + "\n"
+		text := effect("has given", n) + "\nTo undo that, run " +
+			cmdline.Build("castor consumer restore %s", t.operand).String() + "\n"
 		if *action.dryRun {
 			text = effect("would give", n) + "\n" + dryRunNote
 		}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
@@ -181,7 +182,7 @@ var errNothingNamed = unchanged("no flag says what to change; -h lists the flags
 
 // done reports a change that has succeeded, with the broker groups that are still to take it over.
 func (t *tool) done(r *adminclient.Roster, format string, args ...any) error {
-	text := fmt.Sprintf(format, args...) + "\n"
+	text := printable.Sprintf(format, args...) + "\n"
 	if names := adminclient.Names(r.Missing); len(names) > 0 {
 		text += strings.Join(names, ", ") + " will take the change over before serving again.\n"
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/content"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -272,12 +273,7 @@ func defineDeadLetterExport(flags *flag.FlagSet) func(context.Context, *tool) er
 		if err != nil {
 			return err
 		}
-		err = t.client.ExportDeadLetters(ctx, l.spans, escapedOutput{t.Env}, func() {})
+		err = t.client.ExportDeadLetters(ctx, l.spans, printable.Writer{W: t.Stdout}, func() {})
 		return cmp.Or(err, t.incomplete("the export is incomplete"))
 	}
 }
-
-// escapedOutput writes whole lines as cli.Env.Print does.
-type escapedOutput struct{ env cli.Env }
-
-func (o escapedOutput) Write(p []byte) (int, error) { return len(p), o.env.Print(string(p)) }

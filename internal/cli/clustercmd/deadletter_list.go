@@ -14,6 +14,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/find"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -140,8 +141,9 @@ func defineDeadLetterList(flags *flag.FlagSet) func(context.Context, *tool) erro
 				rows.add(i.ID, i.FailedAt, i.Topic, strings.Join(i.Keys, " "), i.State, asText(i.Attempts),
 					i.Cause.Text())
 			}
-			return rows.withAdvice(fmt.Sprintf("For details: castor deadletter show %s -id ID\n"+
-				"To resend: castor deadletter resend %[1]s -id ID, or -all", adminclient.ShellWord(t.operand)))
+			return rows.withAdvice(fmt.Sprintf("For details: %v\nTo resend: %v, or -all",
+				cmdline.Build("castor deadletter show %s -id ID", t.operand),
+				cmdline.Build("castor deadletter resend %s -id ID", t.operand)))
 		})
 	}
 }
@@ -247,12 +249,11 @@ func (info *letterInfo) text(l *letters) string {
 	if info.BodyCut {
 		rows.add(" ", "The body is cut. castor deadletter export prints all of it.")
 	}
-	resend := "castor deadletter resend " + adminclient.ShellWord(l.group.GroupName) +
-		" -id " + adminclient.ShellWord(info.ID)
+	resend := cmdline.Build("castor deadletter resend %s -id %s", l.group.GroupName, info.ID)
 	if info.State != "open" {
-		resend += " -handled"
+		resend = resend.With("-handled")
 	}
-	rows.add("To resend:", resend)
+	rows.add("To resend:", resend.String())
 	return rows.String()
 }
 
@@ -261,8 +262,8 @@ func (t *tool) pointToDeadLetter(report *find.Report) {
 	for _, m := range report.Matches {
 		for _, g := range m.Groups {
 			if g.State == adminext.Dead {
-				t.Notef("To see why it has failed, and to resend it: castor deadletter show %s -id %s",
-					adminclient.ShellWord(g.Group), adminclient.ShellWord(m.ID))
+				t.Notef("To see why it has failed, and to resend it: %v",
+					cmdline.Build("castor deadletter show %s -id %s", g.Group, m.ID))
 				return
 			}
 		}

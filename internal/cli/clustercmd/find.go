@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/find"
 	"github.com/castor-mq/castor/internal/admin/redeliver"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -113,24 +114,23 @@ func (o *findOutput) print(part find.Report) error {
 
 // findLine returns the command that shows the state of a message.
 func findLine(id, topic string) string {
-	line := "castor find " + adminclient.ShellWord(id)
+	line := cmdline.Build("castor find %s", id)
 	if rocketmq.IsGroupTopic(topic) {
-		return line
+		return line.String()
 	}
-	return line + " -topic " + adminclient.ShellWord(topic)
+	return line.With("-topic %s", topic).String()
 }
 
 // suggestRedelivery prints the command for the first consumer group that has lost a match.
 func (t *tool) suggestRedelivery(report *find.Report) {
 	lost := []adminext.State{adminext.Dead, adminext.Missed, adminext.Skipped}
-	word := adminclient.ShellWord
 	for _, m := range report.Matches {
 		for _, g := range m.Groups {
 			if !slices.Contains(lost, g.State) || redeliver.Obstacle(&m, g) != nil {
 				continue
 			}
-			t.Notef("To send it to %s again:\n  castor consumer redeliver %[1]s -topic %s -id %s",
-				word(g.Group), word(m.Topic), word(m.ID))
+			t.Notef("To send it to %s again:\n  %v",
+				g.Group, cmdline.Build("castor consumer redeliver %s -topic %s -id %s", g.Group, m.Topic, m.ID))
 			return
 		}
 	}
@@ -138,7 +138,7 @@ func (t *tool) suggestRedelivery(report *find.Report) {
 
 func (t *tool) suggestTracing(report *find.Report, topic string, lacksTopic bool) {
 	if lacksTopic {
-		t.Notef("To create the trace topic: castor topic create %s", adminclient.ShellWord(topic))
+		t.Notef("To create the trace topic: %v", cmdline.Build("castor topic create %s", topic))
 	}
 	if lacksTopic || slices.ContainsFunc(report.Traces, func(t find.Trace) bool { return t.Reason != "" }) {
 		t.Notef("To trace, set enableMsgTrace in remoting clients, and grpcTraceTopic=%s in proxies.", topic)

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
@@ -90,10 +91,11 @@ func defineMissedList(flags *flag.FlagSet) func(context.Context, *tool) error {
 		zone := t.Zone()
 		list := []missInfo{}
 		rows := table{{"GROUP", "TOPIC", "BROKER GROUP", "QUEUE", "OFFSETS", "MESSAGES", "REASON", "PASSED AT"}}
-		group := adminclient.ShellWord(cmp.Or(t.operand, "GROUP"))
-		advice := "To accept the loss: castor missed dismiss " + group
+		group := cmp.Or(t.operand, "GROUP")
+		advice := "To accept the loss: " + cmdline.Build("castor missed dismiss %s", group).String()
 		if slices.ContainsFunc(misses, adminclient.BrokerMiss.MayBeStored) {
-			advice = "To deliver those that are still stored: castor missed resend " + group + "\n" + advice
+			advice = fmt.Sprintf("To deliver those that are still stored: %v\n%s",
+				cmdline.Build("castor missed resend %s", group), advice)
 		}
 		for _, m := range misses {
 			at := asTime(m.TimeMs, zone)

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
@@ -153,8 +154,8 @@ func (t *tool) resendMissed(ctx context.Context, p *missedPart, progress func())
 		}
 	}
 	if len(p.wanted) > 0 {
-		t.Notef("warning: the resent messages of %s stay listed until you run castor missed dismiss %s -topic %s",
-			p.master.Name, adminclient.ShellWord(t.operand), adminclient.ShellWord(p.topic))
+		t.Notef("warning: the resent messages of %s stay listed until you run %v",
+			p.master.Name, cmdline.Build("castor missed dismiss %s -topic %s", t.operand, p.topic))
 	}
 	return err
 }

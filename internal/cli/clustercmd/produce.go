@@ -19,6 +19,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/base/textfile"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/cluster"
@@ -193,7 +194,8 @@ func (p *producer) findQueues(ctx context.Context) (err error) {
 func (p *producer) checkWhole(ctx context.Context, route *body.TopicRouteData, masterless []adminclient.Broker) error {
 	for _, m := range masterless {
 		if m.Addr == "" && !slices.Contains(p.without, m.Name) {
-			return fmt.Errorf("%w; if it does not have the topic, give -without %s", m.Masterless(), m.Name)
+			return fmt.Errorf("%w; if it does not have the topic, give %v",
+				m.Masterless(), cmdline.Build("-without %s", m.Name))
 		}
 		// The route shows an acting master as a master, and may lack a group that only has replicas.
 		has := slices.ContainsFunc(cluster.Shards(route), func(s cluster.Shard) bool { return s.Broker == m.Name })

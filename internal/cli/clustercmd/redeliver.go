@@ -8,6 +8,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/redeliver"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -65,7 +66,7 @@ type redelivered struct {
 }
 
 func (r redelivered) text() string {
-	what := fmt.Sprintf("%s of %s to %s again.\n", adminclient.ShellWord(r.ID), r.Topic, r.Group)
+	what := fmt.Sprintf("%s of %s to %s again.\n", cmdline.Words(r.ID), plain(r.Topic), plain(r.Group))
 	if !r.Sent {
 		return "Would send " + what
 	}

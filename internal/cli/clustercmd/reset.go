@@ -15,6 +15,7 @@ import (
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/lag"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -197,18 +198,18 @@ func (t *tool) reset(ctx context.Context, r *adminclient.Roster, brokers []admin
 // afterReset returns the commands that may follow a reset.
 func (t *tool) afterReset(ctx context.Context, brokers []adminclient.Broker, p *adminclient.ResetPlan) (advice string) {
 	skipped, _ := adminclient.SumMoves(p.Moves)
-	group := adminclient.ShellWord(p.Group)
-	target := group + " -topic " + adminclient.ShellWord(p.Topic)
 	brokers, _ = t.client.SplitUndoable(ctx, brokers, p.Group, p.Topic) // The plan has named the others.
 	if _, err := t.client.PlanUndo(ctx, brokers, adminext.Undo{Group: p.Group, Topic: p.Topic}); err == nil {
-		advice = "To undo this: castor consumer reset " + target + " -undo\n"
+		advice = fmt.Sprintf("To undo this: %v\n",
+			cmdline.Build("castor consumer reset %s -topic %s -undo", p.Group, p.Topic))
 		if skipped+p.SkippedRetries > 0 {
-			advice += "The skipped messages count as missed: castor missed list " + group + "\n"
+			advice += fmt.Sprintf("The skipped messages count as missed: %v\n",
+				cmdline.Build("castor missed list %s", p.Group))
 		}
 	}
 	if p.KeptRetries > 0 && p.Timestamp == adminclient.Latest && !message.IsRetryTopic(p.Topic) {
-		advice += fmt.Sprintf("To skip the retries that are due: castor consumer reset %s -topic %s -to latest\n",
-			group, adminclient.ShellWord(message.RetryPrefix+p.Group))
+		advice += fmt.Sprintf("To skip the retries that are due: %v\n",
+			cmdline.Build("castor consumer reset %s -topic %s -to latest", p.Group, message.RetryPrefix+p.Group))
 	}
 	return advice
 }
@@ -258,7 +259,7 @@ func (t *tool) skipMessage(ctx context.Context, brokers []adminclient.Broker, ta
 	report.Notes = append(report.Notes, "The message "+plain(s.Message.ID())+" becomes a dead letter.",
 		"A consumer that does not keep the order of the queue receives the later messages again.")
 	return t.moveOffsets(ctx, brokers[i:i+1], f, report, func() (string, error) {
-		advice := "For the dead letter: castor deadletter list " + adminclient.ShellWord(t.operand) + "\n"
+		advice := fmt.Sprintf("For the dead letter: %v\n", cmdline.Build("castor deadletter list %s", t.operand))
 		return advice, t.client.ApplySkip(ctx, s)
 	})
 }
@@ -286,7 +287,7 @@ func (t *tool) moveOffsets(
 
 // awaitConsumers gives the consumers a moment to follow a reset. It sets report.Waiting, and says what it has seen.
 func (t *tool) awaitConsumers(ctx context.Context, brokers []adminclient.Broker, report *resetReport) string {
-	show := "castor consumer show " + adminclient.ShellWord(report.Group)
+	show := cmdline.Build("castor consumer show %s", report.Group).String()
 	for checks := 1; ; checks++ {
 		var online bool
 		report.Waiting, report.Ignored, online = lag.ReadReset(ctx, t.client, brokers, report.Group, report.Topic)

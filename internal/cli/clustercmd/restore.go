@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
@@ -98,7 +99,7 @@ func deletionsText(kept *adminclient.Deletions, zone *time.Location) string {
 	table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	_, _ = fmt.Fprintln(table, "NAME\tID\tWHAT\tWHEN\tMESSAGES\tOFFSETS\tWHOLE UNTIL\tKEPT UNTIL\tBROKER GROUPS")
 	for _, d := range kept.Deletions {
-		_, _ = fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n", d.Name(), d.ID, verbOf(&d),
+		_, _ = fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n", plain(d.Name()), d.ID, verbOf(&d),
 			formatMs(d.TimeMs, zone), d.Messages, d.Offsets, formatMs(d.WholeUntilMs, zone), formatMs(d.UntilMs, zone),
 			strings.Join(d.Brokers(), ","))
 	}
@@ -171,33 +172,34 @@ func (t *tool) restore(ctx context.Context, q adminclient.RestoreQuery, asJSON b
 // restoredText says what a plan has brought back, and what it has not.
 func restoredText(plan *adminclient.RestorePlan, already bool, zone *time.Location) string {
 	var b strings.Builder
+	add := func(format string, args ...any) { b.WriteString(printable.Sprintf(format, args...)) }
 	outcome := "restored"
 	if already {
 		outcome = "was restored already"
 	}
 	for _, d := range plan.Steps {
-		fmt.Fprintf(&b, "%s, %s at %s (id %s)\n", d.Subject, verbOf(&d), formatMs(d.TimeMs, zone), d.ID)
+		add("%s, %s at %s (id %s)\n", d.Subject, verbOf(&d), formatMs(d.TimeMs, zone), d.ID)
 		for _, name := range d.Brokers() {
 			p := d.Parts[slices.IndexFunc(d.Parts, func(p adminclient.DeletionPart) bool { return p.Broker == name })]
 			switch {
 			case p.State == adminext.Restored && p.Topic != "":
-				fmt.Fprintf(&b, "  %s: %s, with its offsets in %s\n", name, outcome, p.Topic)
+				add("  %s: %s, with its offsets in %s\n", name, outcome, p.Topic)
 			case p.State == adminext.Restored:
-				fmt.Fprintf(&b, "  %s: %s, with %d of %d messages\n", name, outcome, p.RestoredMessages, p.Messages)
+				add("  %s: %s, with %d of %d messages\n", name, outcome, p.RestoredMessages, p.Messages)
 			default:
-				fmt.Fprintf(&b, "  %s: not restored\n", name)
+				add("  %s: not restored\n", name)
 			}
 		}
 	}
 	for _, loss := range plan.Losses {
-		fmt.Fprintln(&b, loss)
+		add("%s\n", loss)
 	}
 	for _, d := range plan.Others[:min(len(plan.Others), maxOthersShown)] {
-		fmt.Fprintf(&b, "It was also %s at %s, with %d messages. To undo that, run %s\n",
+		add("It was also %s at %s, with %d messages. To undo that, run %s\n",
 			verbOf(&d), formatMs(d.TimeMs, zone), d.Messages, plan.Command(&d))
 	}
 	if len(plan.Others) > maxOthersShown {
-		fmt.Fprintf(&b, "Without a name, the command lists %d more.\n", len(plan.Others)-maxOthersShown)
+		add("Without a name, the command lists %d more.\n", len(plan.Others)-maxOthersShown)
 	}
 	return b.String()
 }

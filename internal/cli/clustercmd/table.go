@@ -4,11 +4,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"text/tabwriter"
-	"unicode"
-	"unicode/utf8"
+
+	"github.com/castor-mq/castor/internal/base/printable"
 )
 
 // unknownCell stands for a figure that could not be read, and emptyCell for no value.
@@ -48,10 +47,7 @@ func plain(text string) string {
 	if text == "" {
 		return emptyCell
 	}
-	if !utf8.ValidString(text) || strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }) {
-		return strconv.Quote(text)
-	}
-	return text
+	return printable.Name(text)
 }
 
 // known formats a value that may be unknown.

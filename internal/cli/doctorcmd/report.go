@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/store"
 )
@@ -34,7 +35,9 @@ func newDiagnosis(asJSON bool) *diagnosis {
 	return &diagnosis{text: os.Stdout}
 }
 
-func (d *diagnosis) printf(format string, args ...any) { _, _ = fmt.Fprintf(d.text, format, args...) }
+func (d *diagnosis) printf(format string, args ...any) {
+	_, _ = fmt.Fprint(d.text, printable.Sprintf(format, args...))
+}
 
 func (d *diagnosis) addBroker(addr string, s adminclient.BrokerState) {
 	printFigures(d.text, addr, s)
@@ -82,7 +85,7 @@ func (d *diagnosis) addOpen(open ...string) {
 
 func (d *diagnosis) addWarnings(warnings []string) {
 	for _, text := range warnings {
-		d.printf("warning    %s\n", printable(text))
+		d.printf("warning    %s\n", text)
 	}
 	d.Warnings = append(d.Warnings, warnings...)
 }

@@ -7,18 +7,17 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strings"
-	"unicode"
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/status"
+	"github.com/castor-mq/castor/internal/base/printable"
 	remote "github.com/castor-mq/castor/internal/cluster"
 )
 
 // printFigures prints the head of doctor's report.
 func printFigures(w io.Writer, addr string, s adminclient.BrokerState) {
-	text := func(value string) string { return printable(cmp.Or(value, "unknown")) }
+	text := func(value string) string { return printable.Blank(cmp.Or(value, "unknown")) }
 	figure := func(n float64, format string) string {
 		if n >= 0 {
 			return fmt.Sprintf(format, n)
@@ -40,16 +39,6 @@ func printFigures(w io.Writer, addr string, s adminclient.BrokerState) {
 		figure(100*s.LogDiskRatio, "%.0f%% full"), figure(100*s.QueueDiskRatio, "%.0f%% full"))
 	_, _ = fmt.Fprintf(w, "rates      in %s, out %s\n",
 		figure(t.Float("putTps"), "%.1f messages/s"), figure(t.Float("getTransferredTps"), "%.1f messages/s"))
-}
-
-// printable keeps a server's text from controlling the terminal.
-func printable(s string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) {
-			return ' '
-		}
-		return r
-	}, s)
 }
 
 // examineCluster returns what the status of the broker's cluster shows. addr is as in the routes.
@@ -80,7 +69,7 @@ func divideStatus(s *status.Status, addr string) (problems, warnings []string) {
 	for _, g := range s.Groups {
 		isOwn := slices.ContainsFunc(g.Replicas, func(r status.ReplicaStatus) bool { return r.Addr == addr })
 		if i := slices.Index(others, g.AddressProblem.Text); isOwn && i >= 0 {
-			problems = append(problems, printable(others[i]))
+			problems = append(problems, printable.Blank(others[i]))
 			others = slices.Delete(others, i, i+1)
 		}
 	}
@@ -90,7 +79,7 @@ func divideStatus(s *status.Status, addr string) (problems, warnings []string) {
 			others = slices.Delete(others, i, i+1)
 		}
 		if line := a.Name + ": " + a.Summary.Text; i >= 0 && a.Subject == addr {
-			problems = append(problems, printable(line))
+			problems = append(problems, printable.Blank(line))
 		} else {
 			warnings = append(warnings, line)
 		}

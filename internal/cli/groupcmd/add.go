@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/internal/admin/handover"
 	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -142,8 +143,8 @@ func (t *tool) requireAllGroups(ctx context.Context, cluster string) error {
 		err = errors.Join(err, b.Masterless())
 	}
 	if err != nil {
-		return fmt.Errorf("%w; start it, or if it is gone for good, run mqadmin deleteKvConfig -s %s -k BROKERNAME",
-			err, routeext.DepartedNamespace)
+		return fmt.Errorf("%w; start it, or if it is gone for good, run %v",
+			err, cmdline.Build("mqadmin deleteKvConfig -s %s -k BROKERNAME", routeext.DepartedNamespace))
 	}
 	return nil
 }

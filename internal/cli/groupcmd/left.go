@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/handover"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/cluster/closing"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -120,8 +121,8 @@ func (t *tool) readRemains(ctx context.Context, name string, excused adminext.Re
 		}
 	}
 	clean := func(namespace, key string) {
-		left.Cleanup = append(left.Cleanup, fmt.Sprintf("mqadmin deleteKvConfig -n %s -s %s -k %s",
-			adminclient.ShellWord(strings.Join(t.client.NameServers, ";")), namespace, adminclient.ShellWord(key)))
+		left.Cleanup = append(left.Cleanup, cmdline.Build("mqadmin deleteKvConfig -n %s -s %s -k %s",
+			strings.Join(t.client.NameServers, ";"), namespace, key).String())
 	}
 	for _, topic := range slices.Sorted(maps.Keys(moves)) {
 		m := moves[topic]

@@ -9,6 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/handover"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/cli"
 )
 
@@ -73,7 +74,7 @@ func bindTo(parent string, env cli.Env, define definition, c cli.Command) cli.Co
 }
 
 func (t *tool) printf(format string, args ...any) {
-	_, _ = fmt.Fprint(t.stdout, cli.EscapeControls(fmt.Sprintf(format, args...)))
+	_, _ = fmt.Fprint(t.stdout, printable.Sprintf(format, args...))
 }
 
 func (t *tool) section(title string, lines []string) { t.runner().Section(title, lines) }

@@ -84,9 +84,9 @@ func (r *retirement) run(ctx context.Context) error {
 		return nil
 	}
 	if r.cancel && !handover.IsWritable(r.plan.permission) {
-		return r.moveKeys(ctx, adminext.Serving, r.name+" is no longer being retired, and stays read-only.\n")
+		return r.moveKeys(ctx, adminext.Serving, r.name+" is no longer being retired, and stays read-only.")
 	} else if r.cancel {
-		return r.moveKeys(ctx, adminext.Serving, r.name+" takes sends again.\n")
+		return r.moveKeys(ctx, adminext.Serving, r.name+" takes sends again.")
 	}
 	if err := r.retire(ctx); err != nil {
 		return fmt.Errorf("%w; run the command again to go on, or with -cancel", err)
@@ -138,7 +138,7 @@ func (r *retirement) retire(ctx context.Context) error {
 		return err
 	}
 	stage := max(r.plan.stage, adminext.Draining)
-	if err := r.moveKeys(ctx, stage, r.name+" has left the producers' routes.\n"); err != nil {
+	if err := r.moveKeys(ctx, stage, r.name+" has left the producers' routes."); err != nil {
 		return err
 	}
 	if stage == adminext.Draining {
@@ -191,7 +191,7 @@ func (r *retirement) moveKeys(ctx context.Context, stage adminext.Stage, done st
 		return r.runner().PutOrderLists(ctx, r.plan.orderLists)
 	})
 	if err == nil {
-		r.printf("%s", done)
+		r.printf("%s\n", done)
 	}
 	return err
 }

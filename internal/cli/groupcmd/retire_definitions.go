@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -30,8 +31,8 @@ func (p *retirePlan) findDifferences(s *retireSurvey) {
 	}
 	if len(lines) > 0 {
 		p.refusals = append(p.refusals, fmt.Errorf("these definitions would be lost; set them for the whole cluster "+
-			"with mqadmin, or copy them with castor group add BROKERNAME -like %s:\n  %s", s.group.Name,
-			strings.Join(lines, "\n  ")))
+			"with mqadmin, or copy them with %v:\n  %s",
+			cmdline.Build("castor group add BROKERNAME -like %s", s.group.Name), strings.Join(lines, "\n  ")))
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/internal/admin/handover"
 	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/admin/static"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -162,7 +163,8 @@ func planRetirement(s *retireSurvey, o retireOptions) (*retirePlan, error) {
 	}
 	if o.cancel {
 		if len(s.orderLists) > 0 {
-			p.notes = append(p.notes, "castor group add "+name+" puts the group back into fixed lists of queues")
+			p.notes = append(p.notes,
+				cmdline.Build("castor group add %s", name).String()+" puts the group back into fixed lists of queues")
 		}
 		return p, nil
 	}
@@ -267,7 +269,7 @@ func (p *retirePlan) checkExclusiveTopics() error {
 	if len(p.exclusiveTopics) == 0 {
 		return nil
 	}
-	remedy := "copy them with castor group add " + p.want.Heirs[0] + " -spread"
+	remedy := "copy them with " + cmdline.Build("castor group add %s -spread", p.want.Heirs[0]).String()
 	if p.stage != adminext.Serving { // That command is refused now.
 		remedy = "create them on " + p.want.Heirs[0] + " with mqadmin updateTopic"
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/handover"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/code"
@@ -48,9 +49,10 @@ func (r *retirement) awaitReplicas(ctx context.Context) (group *leavingGroup, _ 
 			report, err := r.client.Retirement(ctx, addr)
 			switch {
 			case err != nil && len(g.Controllers) > 0:
-				return fmt.Errorf("replica %d does not answer (%w); start it, or if it is gone for good, run "+
-					"mqadmin cleanBrokerMetadata -a %s -c %s -bn %s -b %[1]d", replicas[addr], err, g.Controllers[0],
-					g.Cluster, r.name)
+				clean := cmdline.Build("mqadmin cleanBrokerMetadata -a %s -c %s -bn %s -b %d",
+					g.Controllers[0], g.Cluster, r.name, replicas[addr])
+				return fmt.Errorf("replica %d does not answer (%w); start it, or if it is gone for good, run %v",
+					replicas[addr], err, clean)
 			case err != nil:
 				return err
 			case addr == master && report.Retirement.Stage != adminext.Hidden:

@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -244,9 +245,9 @@ func besideInstructions(settings map[string]string, hasOwnAuthority bool) string
 	}
 	return fmt.Sprintf(`
 Applications need no change. To give Castor the sends of an existing topic, run:
-  castor topic move TOPIC -to %s
+  %v
 
 What this leaves open:
   %s
-`, settings["brokerName"], strings.Join(open, "\n  "))
+`, cmdline.Build("castor topic move TOPIC -to %s", settings["brokerName"]), strings.Join(open, "\n  "))
 }

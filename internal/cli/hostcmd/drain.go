@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/internal/admin/status"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/format"
 )
@@ -33,7 +34,8 @@ func (t *tool) drain(ctx context.Context, operands []string) error {
 	if _, err := t.await(ctx, func(v view) error { return v.checkLeft(host) }); err != nil {
 		return fmt.Errorf("%s was marked as drained, but must not be stopped yet: %w", host, err)
 	}
-	t.printf("%s is drained, and can be stopped. castor host resume %[1]s returns it to service.", host)
+	t.printf("%s is drained, and can be stopped. %v returns it to service.",
+		host, cmdline.Build("castor host resume %s", host))
 	return nil
 }
 
@@ -94,7 +96,7 @@ func (v view) drainedGroups(host string) []status.GroupStatus {
 func (v view) checkSpare(host string) error {
 	for _, g := range v.Groups {
 		if other := drainedHost(g); other != "" && !netw.SameHost(other, host) {
-			return fmt.Errorf("%s is drained already; run castor host resume %[1]s first", other)
+			return fmt.Errorf("%s is drained already; run %v first", other, cmdline.Build("castor host resume %s", other))
 		}
 	}
 	for _, g := range v.groupsOn(host) {

@@ -305,7 +305,7 @@ func (c *clusterFiles) planHost(name string, now time.Time) error {
 	case !sameSettings(old[settingsFile], next[settingsFile]) || differ(secretFile, adminFile, innerFile):
 		c.changed = append(c.changed, changedHost{name, ""})
 	case differ(authorityFile, certFile, keyFile):
-		c.changed = append(c.changed, changedHost{name, " certificate"})
+		c.changed = append(c.changed, changedHost{name, "certificate"})
 	}
 	return nil
 }

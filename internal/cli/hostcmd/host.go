@@ -16,6 +16,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/internal/base/netw"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/cli"
 )
 
@@ -87,7 +88,9 @@ func bind(
 	return c
 }
 
-func (t *tool) printf(format string, args ...any) { _ = t.Print(fmt.Sprintf(format, args...) + "\n") }
+func (t *tool) printf(format string, args ...any) {
+	_ = t.Print(printable.Sprintf(format, args...) + "\n")
+}
 
 // view is the status of a cluster that has at least one broker group.
 type view struct{ *status.Status }

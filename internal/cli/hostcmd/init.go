@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/server/host"
@@ -158,8 +159,8 @@ func (c *clusterFiles) instructions() string {
 		b.WriteString("\nWith Castor's package on each host, run:\n")
 	}
 	for _, h := range c.changed {
-		fmt.Fprintf(&b, "  scp -r %s %s: && ssh %s sudo %s/install%s\n",
-			filepath.Join(dir, h.name), bracketed(h.name), h.name, h.name, h.argument)
+		fmt.Fprintf(&b, "  %v && %v\n", cmdline.Build("scp -r %s %s:", filepath.Join(dir, h.name), bracketed(h.name)),
+			cmdline.Build("ssh %s sudo %s/install", h.name, h.name).With(h.argument))
 	}
 	if c.hostsDiffer {
 		b.WriteString("\nA running cluster takes an added host by itself, " +
@@ -168,8 +169,8 @@ func (c *clusterFiles) instructions() string {
 	}
 	b.WriteString(c.describeSites())
 	abs, _ := filepath.Abs(dir) // The files were written, so there is a working directory.
-	fmt.Fprintf(&b, "\nFor castor and mqadmin on this machine:\n  export %s=%s\n  castor status -wait 2m\n",
-		cli.ProfileVariable, filepath.Join(abs, profileFile))
+	fmt.Fprintf(&b, "\nFor castor and mqadmin on this machine:\n  %v\n  castor status -wait 2m\n",
+		cmdline.Build("export %s=%s", cli.ProfileVariable, filepath.Join(abs, profileFile)))
 	if c.isBeside() {
 		b.WriteString(besideInstructions(c.settings, c.shared[authorityKeyFile] != nil && c.options.cert == ""))
 	} else {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/server/host"
 )
 
@@ -87,12 +88,13 @@ func (c *clusterFiles) describeSites() string {
 The first site is %[1]s, which has the master and most controllers. The far site is %[2]s.
 -promise %[3]s%[4]s: both sites have every acknowledged message.
   Each send waits for a round trip between the sites.
-  While no host of %[2]s runs, sends fail until castor site revive %[1]s.
+  While no host of %[2]s runs, sends fail until %[8]v.
 -promise %[5]s%[6]s: sends do not wait for %[2]s, and go on without it.
   If %[1]s is lost, its last messages are missing until it returns.
   Sends do wait for %[2]s while %[1]s has fewer than %[7]d hosts in sync.
-With either promise, castor site revive %[2]s goes on after the loss of %[1]s.
-`, c.first, c.far, bothSites, marks[bothSites], firstSite, marks[firstSite], len(c.options.hosts)/2+1)
+With either promise, %[9]v goes on after the loss of %[1]s.
+`, c.first, c.far, bothSites, marks[bothSites], firstSite, marks[firstSite], len(c.options.hosts)/2+1,
+		cmdline.Build("castor site revive %s", c.first), cmdline.Build("castor site revive %s", c.far))
 	if c.file.FloatingIP.IsValid() {
 		text += "\nWarning: the floating IP needs one network across both sites. While it is in " + c.far +
 			", every request crosses the link.\n"

@@ -136,7 +136,7 @@ func (t *tool) saveAndEmpty(ctx context.Context, keys *conf.Broker, out string) 
 	if err != nil {
 		return fmt.Errorf("the store stays as it is, because its messages were not saved: %w", err)
 	}
-	t.printf("%s", tail.summary(from))
+	_ = t.Print(tail.summary(from) + "\n")
 	for _, dir := range folders { // The log goes first, so that a repetition saves nothing twice.
 		err = cmp.Or(err, host.Empty(dir))
 	}

@@ -187,7 +187,9 @@ func (t *tool) reviveQuorum(ctx context.Context, v view, name string) error {
 	if survivor == "" {
 		return errors.New("nothing was changed, because no controller with a log answers; see castor status")
 	}
-	t.printf("%s", strings.Join(lines, "\n"))
+	for _, line := range lines {
+		t.printf("%s", line)
+	}
 	question := func() string { return "This fences the other site, whose hosts must then copy the whole log anew." }
 	if !t.yes {
 		if err := t.Confirm(ctx, question); err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/status"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 )
 
 const peersKey = "controllerDLegerPeers"
@@ -43,16 +44,13 @@ func (v *verdict) note(format string, args ...any) *finding {
 	return f
 }
 
-// castor returns a command for the operator's shell. It quotes the operands, whose verb is %s.
-func (v *verdict) castor(format string, operands ...any) string {
-	for i, operand := range operands {
-		operands[i] = adminclient.ShellWord(fmt.Sprint(operand))
-	}
-	return strings.TrimSpace(v.exec + " castor " + fmt.Sprintf(format, operands...))
+// castor returns a command for the operator's shell. Its arguments are those of cmdline.Build.
+func (v *verdict) castor(pattern string, args ...any) string {
+	return strings.TrimSpace(v.exec + " " + cmdline.Build("castor").With(pattern, args...).String())
 }
 
 func (v *verdict) setCommand(group, key string, value any) string {
-	return v.castor("config set "+key+"=%s -broker %s -yes", value, group)
+	return v.castor("config set %s=%s -broker %s -yes", key, value, group)
 }
 
 func (v *verdict) waitCommand() string { return v.castor("status -wait 10m") }
@@ -115,12 +113,12 @@ func (v *verdict) judgeRoles(r *running) {
 	// A Deployment adds two words to its name for each pod.
 	words := strings.Split(cmp.Or(p.Pod.Name, adminclient.HostOf(p.Name)), "-")
 	deployment := strings.Join(words[:max(1, len(words)-2)], "-")
-	command := "kubectl scale --replicas=0 deployment " + adminclient.ShellWord(deployment)
+	command := cmdline.Build("kubectl scale --replicas=0 deployment %s", deployment)
 	if p.Pod.Namespace != "" {
-		command += " -n " + adminclient.ShellWord(p.Pod.Namespace)
+		command = command.With("-n %s", p.Pod.Namespace)
 	}
 	v.refuse("without a proxy, gRPC clients are not served. If no client needs the proxies, stop them first:").
-		run(command)
+		run(command.String())
 }
 
 func (v *verdict) judgeGroup(g status.GroupStatus) {

@@ -65,14 +65,16 @@ func TestPasswordsComeFromAFileOrStandardInput(t *testing.T) {
 	}
 }
 
-func TestOnlyATerminalGetsEscapedText(t *testing.T) {
+func TestOnlyABodyInAPipeIsNotEscaped(t *testing.T) {
 	const text = "a\x1b[2J\u202e\r\x9b\t世\n"
+	const name = `a\u001b[2J\u202e\u000d` + "\uFFFD" + `\u0009世\u000a`
 	for terminal, want := range map[bool]string{false: text, true: `a\u001b[2J\u202e\u000d` + "\uFFFD\t世\n"} {
 		out, _, _ := withTool(t, nil, func(tool *tool) error {
 			tool.terminal = terminal
-			tool.printf("%s", text)
+			tool.printf("%s\n", text)
+			tool.printBody(text)
 			return nil
 		})
-		check.Equal(t, "output", out, want)
+		check.Equal(t, "output", out, name+"\n"+want+"\n")
 	}
 }

@@ -71,7 +71,11 @@ func getColdReads(t *tool) error {
 			return nil
 		}
 		text, err := json.MarshalIndent(report, "", "\t") // Package fastjson would sort the fields.
-		return t.confirm(err, " ============%s============\n%s\n", title, strings.ReplaceAll(string(text), `": `, `":`))
+		if err == nil {
+			t.printf(" ============%s============\n", title)
+			t.printText(strings.ReplaceAll(string(text), `": `, `":`) + "\n")
+		}
+		return err
 	})
 }
 

@@ -112,7 +112,7 @@ func consumerStatus(t *tool) error {
 	}
 	info, err := t.client.RunningInfo(t.ctx, brokers, group, t.opts.text("i"), t.opts.has("s"))
 	if err == nil {
-		t.printf("%s", t.runningText(info))
+		t.printText(t.runningText(info))
 		t.printJSON(runningObject(info))
 	}
 	return err

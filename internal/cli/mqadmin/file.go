@@ -8,13 +8,14 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/base/nearest"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/cli"
 )
 
 // safeFileName makes a name chosen by a client safe to use as one element of a path.
 func safeFileName(name string) string {
 	safe := strings.Map(func(r rune) rune {
-		if r <= ' ' || r == '/' || r == '\\' || r == 0x7f {
+		if r == ' ' || r == '/' || r == '\\' || printable.IsControl(r) {
 			return '_'
 		}
 		return r

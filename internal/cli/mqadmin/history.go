@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/code"
@@ -53,7 +54,7 @@ func history(t *tool) (err error) {
 		text, _ := json.MarshalIndent(h, "", "  ") // It holds only texts and numbers.
 		t.write(string(text) + "\n")
 	} else {
-		t.printf("%s", h.Text(t.zone))
+		t.printText(h.Text(t.zone))
 	}
 	return h.Incomplete()
 }
@@ -110,7 +111,8 @@ func (t *tool) undoHint(brokers []adminclient.Broker, r adminclient.Reset) strin
 	for _, b := range brokers {
 		last, err := t.client.LastReset(t.ctx, b.Addr, r.Group, r.Topic)
 		if err == nil && !last.Undone && slices.ContainsFunc(last.Queues, moved) {
-			return fmt.Sprintf("to undo the reset, run mqadmin undoResetOffset -g %s -t %s", r.Group, r.Topic)
+			return fmt.Sprintf("to undo the reset, run %v",
+				cmdline.Build("mqadmin undoResetOffset -g %s -t %s", r.Group, r.Topic))
 		}
 	}
 	return ""

@@ -86,7 +86,8 @@ func (t *tool) printMessageLine(m *adminclient.Message, charset encoding.Encodin
 	if charset != nil {
 		text = decodeText(charset, plain)
 	}
-	t.printf("MSGID: %s %s BODY: %s\n", m.ID(), messageText(m, plain), text)
+	t.printf("MSGID: %s %s BODY: ", m.ID(), messageText(m, plain))
+	t.printBody(text)
 }
 
 // printMessageDetails prints a message's fields and its state in each consumer group, and saves its
@@ -129,7 +130,8 @@ func (t *tool) printMessageDetails(m *adminclient.Message, withOffsetID bool) er
 	field("Properties", javaMap(m.Properties))
 	field("Message Body Path", path)
 	if charset != nil {
-		field("Message Body", decodeText(charset, plain))
+		t.printf("%-20s ", "Message Body:")
+		t.printBody(decodeText(charset, plain))
 	}
 	tracks, err := t.printTracks(m)
 	item["tracks"] = cli.Known(tracks, err == nil)

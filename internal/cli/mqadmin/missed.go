@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -135,8 +136,8 @@ func (t *tool) warnOfSkips(brokers []adminclient.Broker, r adminclient.Reset) {
 		}
 	}
 	if skipped > 0 {
-		t.warnf("resets have skipped %d messages, which count as missed until you run "+
-			"mqadmin dismissMissedMessages -g %s -t %s", skipped, r.Group, r.Topic)
+		t.warnf("resets have skipped %d messages, which count as missed until you run %v",
+			skipped, cmdline.Build("mqadmin dismissMissedMessages -g %s -t %s", r.Group, r.Topic))
 	}
 	if hint := t.undoHint(brokers, r); hint != "" {
 		t.warnf("%s", hint)

@@ -12,23 +12,41 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/fastjson"
-	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/base/printable"
 )
 
-// printf writes to standard output, unless --json is given.
-func (t *tool) printf(format string, args ...any) {
+// printf writes to standard output, unless --json is given. Only the format can end a line.
+func (t *tool) printf(format string, args ...any) { t.printText(printable.Sprintf(format, args...)) }
+
+// printText is printf for finished lines, whose names are escaped already.
+func (t *tool) printText(text string) {
 	if !t.wantsJSON() {
-		t.write(fmt.Sprintf(format, args...))
+		t.write(text)
+	}
+}
+
+// printLines prints each text as one line, or an empty line if there is none.
+func (t *tool) printLines(lines []string) {
+	for _, line := range lines {
+		t.printf("%s\n", line)
+	}
+	if len(lines) == 0 {
+		t.printf("\n")
+	}
+}
+
+// printBody prints the body of a message and a line end. A body that goes into a pipe stays as it is.
+func (t *tool) printBody(text string) {
+	if t.terminal {
+		text = printable.Text(text)
+	}
+	if !t.wantsJSON() {
+		_, _ = t.out.WriteString(text + "\n")
 	}
 }
 
 // write writes to standard output. The writer keeps its first error, which Main reports.
-func (t *tool) write(text string) {
-	if t.terminal {
-		text = cli.EscapeControls(text)
-	}
-	_, _ = t.out.WriteString(text)
-}
+func (t *tool) write(text string) { _, _ = t.out.WriteString(printable.Text(text)) }
 
 // warnf writes one line to standard error.
 func (t *tool) warnf(format string, args ...any) {
@@ -54,12 +72,7 @@ func (t *tool) printRemark(addr, remark string) {
 // oneLine returns the first line of s, with spaces in place of control characters.
 func oneLine(s string) string {
 	s, _, _ = strings.Cut(strings.TrimSpace(s), "\n")
-	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) {
-			return ' '
-		}
-		return r
-	}, s)
+	return printable.Blank(s)
 }
 
 // printDocument prints indented JSON. Without --json, integer keys are unquoted, as in Java.

@@ -211,7 +211,8 @@ func queryCq(t *tool) error {
 	}
 	rule := strings.Repeat("=", 38)
 	if r.SubscriptionData != nil {
-		t.printf("Subscription data: \n%s\n%s\n", fastjson.Encoder{Pretty: true}.Marshal(r.SubscriptionData), rule)
+		subscription := fastjson.Encoder{Pretty: true}.Marshal(r.SubscriptionData)
+		t.printText(fmt.Sprintf("Subscription data: \n%s\n%s\n", subscription, rule))
 	}
 	if r.SubscriptionData != nil || r.FilterData != "" {
 		t.printf("Filter data: \n%s\n%s\n", orNull(r.FilterData), rule)

@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/message"
 )
@@ -116,7 +117,7 @@ func exportDeadLetters(t *tool) error {
 		return err
 	}
 	if !t.opts.has("f") {
-		return t.client.ExportDeadLetters(t.ctx, spans, t.out, func() {})
+		return t.client.ExportDeadLetters(t.ctx, spans, printable.Writer{W: t.out}, func() {})
 	}
 	f, err := os.OpenFile(t.opts.text("f"), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {

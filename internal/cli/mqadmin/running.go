@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -15,48 +16,49 @@ import (
 // runningText formats a consumer's state as ConsumerRunningInfo.formatString does.
 func (t *tool) runningText(info *body.ConsumerRunningInfo) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "#Consumer Properties#\n")
+	add := func(format string, args ...any) { b.WriteString(printable.Sprintf(format, args...)) }
+	add("#Consumer Properties#\n")
 	for _, key := range slices.Sorted(maps.Keys(info.Properties)) {
-		fmt.Fprintf(&b, "%-40s: %s\n", key, info.Properties[key])
+		add("%-40s: %s\n", key, info.Properties[key])
 	}
-	fmt.Fprintf(&b, "\n\n#Consumer Subscription#\n")
+	add("\n\n#Consumer Subscription#\n")
 	subscriptions := slices.SortedFunc(slices.Values(info.SubscriptionSet), func(x, y body.SubscriptionData) int {
 		return strings.Compare(x.Topic, y.Topic)
 	})
 	for i, s := range subscriptions {
-		fmt.Fprintf(&b, "%03d Topic: %-40s ClassFilter: %-8t SubExpression: %s\n", i+1, s.Topic, s.ClassFilterMode,
+		add("%03d Topic: %-40s ClassFilter: %-8t SubExpression: %s\n", i+1, s.Topic, s.ClassFilterMode,
 			s.SubString)
 	}
 	const queues = "%-64s  %-32s  %-4s  %-20s\n"
-	fmt.Fprintf(&b, "\n\n#Consumer Offset#\n"+queues, "#Topic", "#Broker Name", "#QID", "#Consumer Offset")
+	add("\n\n#Consumer Offset#\n"+queues, "#Topic", "#Broker Name", "#QID", "#Consumer Offset")
 	for _, q := range adminclient.SortedQueues(info.MqTable) {
-		fmt.Fprintf(&b, "%-32s  %-32s  %-4d  %-20d\n", q.Topic, q.BrokerName, q.QueueID, info.MqTable[q].CommitOffset)
+		add("%-32s  %-32s  %-4d  %-20d\n", q.Topic, q.BrokerName, q.QueueID, info.MqTable[q].CommitOffset)
 	}
-	fmt.Fprintf(&b, "\n\n#Consumer MQ Detail#\n"+queues, "#Topic", "#Broker Name", "#QID", "#ProcessQueueInfo")
+	add("\n\n#Consumer MQ Detail#\n"+queues, "#Topic", "#Broker Name", "#QID", "#ProcessQueueInfo")
 	for _, q := range adminclient.SortedQueues(info.MqTable) {
-		fmt.Fprintf(&b, "%-64s  %-32s  %-4d  %s\n", q.Topic, q.BrokerName, q.QueueID,
+		add("%-64s  %-32s  %-4d  %s\n", q.Topic, q.BrokerName, q.QueueID,
 			t.processQueueText(info.MqTable[q]))
 	}
-	fmt.Fprintf(&b, "\n\n#Consumer Pop Detail#\n%-32s  %-32s  %-4s  %-20s\n", "#Topic", "#Broker Name", "#QID",
+	add("\n\n#Consumer Pop Detail#\n%-32s  %-32s  %-4s  %-20s\n", "#Topic", "#Broker Name", "#QID",
 		"#ProcessQueueInfo")
 	for _, q := range adminclient.SortedQueues(info.MqPopTable) {
 		p := info.MqPopTable[q]
-		fmt.Fprintf(&b, "%-32s  %-32s  %-4d  PopProcessQueueInfo [waitAckCount:%d, droped:%t, lastPopTimestamp:%d]\n",
+		add("%-32s  %-32s  %-4d  PopProcessQueueInfo [waitAckCount:%d, droped:%t, lastPopTimestamp:%d]\n",
 			q.Topic, q.BrokerName, q.QueueID, p.WaitAckCount, p.Dropped, p.LastPopTimestamp)
 	}
-	fmt.Fprintf(&b, "\n\n#Consumer RT&TPS#\n%-64s  %14s %14s %14s %14s %18s %25s\n", "#Topic", "#Pull RT", "#Pull TPS",
+	add("\n\n#Consumer RT&TPS#\n%-64s  %14s %14s %14s %14s %18s %25s\n", "#Topic", "#Pull RT", "#Pull TPS",
 		"#Consume RT", "#ConsumeOK TPS", "#ConsumeFailed TPS", "#ConsumeFailedMsgsInHour")
 	for _, topic := range slices.Sorted(maps.Keys(info.StatusTable)) {
 		s := info.StatusTable[topic]
-		fmt.Fprintf(&b, "%-32s  %14.2f %14.2f %14.2f %14.2f %18.2f %25d\n", topic, s.PullRT, s.PullTPS, s.ConsumeRT,
+		add("%-32s  %14.2f %14.2f %14.2f %14.2f %18.2f %25d\n", topic, s.PullRT, s.PullTPS, s.ConsumeRT,
 			s.ConsumeOKTPS, s.ConsumeFailedTPS, s.ConsumeFailedMsgs)
 	}
-	fmt.Fprintf(&b, "\n\n#User Consume Info#\n")
+	add("\n\n#User Consume Info#\n")
 	for _, key := range slices.Sorted(maps.Keys(info.UserConsumerInfo)) {
-		fmt.Fprintf(&b, "%-40s: %s\n", key, info.UserConsumerInfo[key])
+		add("%-40s: %s\n", key, info.UserConsumerInfo[key])
 	}
 	if info.Jstack != "" {
-		fmt.Fprintf(&b, "\n\n#Consumer jstack#\n%s", info.Jstack)
+		b.WriteString("\n\n#Consumer jstack#\n" + printable.Text(strings.ReplaceAll(info.Jstack, "\r\n", "\n")))
 	}
 	return b.String()
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/base/pod"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/format"
 )
@@ -95,7 +96,7 @@ func showStatus(t *tool, o status.Options) error {
 		return err
 	}
 	if t.wantsJSON() {
-		encoder := json.NewEncoder(t.out)
+		encoder := json.NewEncoder(printable.Writer{W: t.out})
 		encoder.SetIndent("", "  ")
 		err = encoder.Encode(s)
 	} else {
@@ -106,7 +107,7 @@ func showStatus(t *tool, o status.Options) error {
 
 // WriteStatus prints the text form of a status.
 func WriteStatus(w io.Writer, s *status.Status) {
-	t := &tool{out: bufio.NewWriter(w), terminal: true}
+	t := &tool{out: bufio.NewWriter(w)}
 	t.printStatus(s)
 	_ = t.out.Flush()
 }

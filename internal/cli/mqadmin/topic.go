@@ -50,7 +50,7 @@ func topicList(t *tool) error {
 	case t.wantsJSON():
 		t.printDocument(append([]string{}, topics...))
 	default:
-		t.printf("%s\n", strings.Join(topics, "\n"))
+		t.printLines(topics)
 	}
 	return nil
 }
@@ -153,7 +153,7 @@ func topicClusterList(t *tool) error {
 		return err
 	}
 	clusters := adminclient.Clusters(brokers)
-	t.printf("%s\n", strings.Join(clusters, "\n"))
+	t.printLines(clusters)
 	t.printJSON(clusters)
 	return nil
 }

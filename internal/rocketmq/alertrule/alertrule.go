@@ -20,6 +20,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/castor-mq/castor/internal/base/cmdline"
 )
 
 const (
@@ -149,7 +151,7 @@ func (r Rule) Advice() string {
 	if r.Attribute == "" {
 		return r.Remedy
 	}
-	return r.Remedy + " If this is intended, run `castor consumer update GROUP -attribute " + r.Attribute + "=false`."
+	return r.Remedy + " If this is intended, run `" + r.DeclineCommand() + "`."
 }
 
 // Arg says which part of an adminext.Condition fills a verb of a Format, and in which form.
@@ -213,4 +215,9 @@ func Named(name string) Rule {
 		return r
 	}
 	return Rule{Name: name, Severity: Warning}
+}
+
+// DeclineCommand returns the command by which a consumer group declines the alert of a rule with an Attribute.
+func (r Rule) DeclineCommand() string {
+	return cmdline.Build("castor consumer update GROUP -attribute %s=false", r.Attribute).String()
 }

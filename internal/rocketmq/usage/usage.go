@@ -2,6 +2,10 @@
 // hold.
 package usage
 
+import (
+	"github.com/castor-mq/castor/internal/base/cmdline"
+)
+
 // Field in LIST_OWN_TOPICS has the name of a topic, or All. The answer is then a JSON object with a
 // Topic for each name. A broker that does not know the field answers with the array of names.
 const Field = "castorUsage"
@@ -68,21 +72,21 @@ func (k Kept) plus(other Kept) Kept {
 
 // Cause says why the share is in use.
 func (k Kept) Cause(topic string) string {
-	turnOff := "castor topic update " + topic + " -keep-unread=false"
+	turnOff := cmdline.Build("castor topic update %s -keep-unread=false", topic)
 	switch {
 	case k.Messages == 0:
 		return "they are timers of " + topic + ", or belong to other topics"
 	case k.DeadLetters:
 		return "the consumer group " + k.Behind + " has open dead letters; run castor deadletter resend or dismiss"
 	case k.Behind != "":
-		remedy := "castor consumer unsubscribe " + k.Behind + " -topic " + topic
+		remedy := cmdline.Build("castor consumer unsubscribe %s -topic %s", k.Behind, topic)
 		if k.Alone { // A topic without readers keeps everything.
 			remedy = turnOff
 		} else if k.Others != "" {
-			remedy = "castor topic update " + topic + " -keep-for '" + k.Others + "'"
+			remedy = cmdline.Build("castor topic update %s -keep-for %s", topic, k.Others)
 		}
 		return "the consumer group " + k.Behind + " is behind in " + topic +
-			"; if it no longer reads that, run " + remedy
+			"; if it no longer reads that, run " + remedy.String()
 	}
-	return "no consumer group has read " + topic + "; if none will, run " + turnOff
+	return "no consumer group has read " + topic + "; if none will, run " + turnOff.String()
 }

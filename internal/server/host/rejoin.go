@@ -11,6 +11,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/cluster"
 )
@@ -73,8 +74,8 @@ func (s *Server) leaveOldQuorum(ctx context.Context, c *adminclient.Client, lead
 		}
 	}
 	return fmt.Errorf("another site was revived, and %s may hold acknowledged messages that it lacks; "+
-		"keep its data, and run `castor site rejoin -c %s` as root here",
-		s.file.Host, adminclient.ShellWord(filepath.Join(s.file.dir, filepath.Base(s.file.name))))
+		"keep its data, and run `%v` as root here",
+		s.file.Host, cmdline.Build("castor site rejoin -c %s", filepath.Join(s.file.dir, filepath.Base(s.file.name))))
 }
 
 // join asks for a place in a quorum that has fewer members than the cluster has hosts. A host that is to replace

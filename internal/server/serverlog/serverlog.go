@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 	"gopkg.in/natefinch/lumberjack.v2"
 
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/telemetry/diagnostics"
 )
 
@@ -46,7 +47,8 @@ func New(console io.Writer, level string, json bool) (*Log, error) {
 	if json {
 		encoder = zapcore.NewJSONEncoder(format)
 	}
-	output := zapcore.Lock(zapcore.AddSync(console))
+	// The encoders escape only the control characters of ASCII in the fields, which may hold a client's text.
+	output := zapcore.Lock(zapcore.AddSync(printable.Writer{W: console}))
 	l := &Log{json: json, prefix: InfoPrefix(console), console: output}
 	consoleEncoder := encoder
 	if isJournal(console) {
@@ -56,7 +58,8 @@ func New(console io.Writer, level string, json bool) (*Log, error) {
 		}
 		consoleEncoder = journalEncoder{consoleEncoder}
 	}
-	l.toFile = zapcore.NewCore(encoder, zapcore.AddSync(io.MultiWriter(&diagnostics.Log, &l.files)), minimum)
+	files := printable.Writer{W: io.MultiWriter(&diagnostics.Log, &l.files)}
+	l.toFile = zapcore.NewCore(encoder, zapcore.AddSync(files), minimum)
 	core := zapcore.NewTee(zapcore.NewCore(consoleEncoder, output, minimum), l.toFile)
 	// Sampling by message keeps a misbehaving peer from filling the disk.
 	core = zapcore.NewSamplerWithOptions(core, time.Second, 100, 1000)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/coreos/go-systemd/v22/daemon"
 
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/cli"
 )
@@ -47,7 +48,7 @@ func Started() {
 
 // SetStatus gives the manager the line that systemctl status shows.
 func SetStatus(text string) {
-	text = cli.EscapeControls(strings.ReplaceAll(text, "\n", "; "))
+	text = printable.Text(strings.ReplaceAll(text, "\n", "; "))
 	notify(statusPrefix + strings.ToValidUTF8(text[:min(len(text), maxStatusBytes)], ""))
 }
 

@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/base/vfs"
 )
 
@@ -37,7 +38,8 @@ func CheckStore(fsys vfs.FS, c *conf.Broker) error {
 	}
 	if dirs := memberDirs(fsys, root); len(dirs) > 0 {
 		return fmt.Errorf("%s holds a DLedger log of Apache RocketMQ: move the store aside on every member, "+
-			"and on the last leader only run: castor store import -c %s -from OLD_STORE", dirs[0], c.BrokerConfigPath)
+			"and on the last leader only run: %v",
+			dirs[0], cmdline.Build("castor store import -c %s -from OLD_STORE", c.BrokerConfigPath))
 	}
 	return nil
 }

@@ -28,7 +28,7 @@ def the_group_address_has_a_wrong_port(site: Site) -> None:
     site.finding().run("castor config set", "-yes", RIGHT_ADDRESS=right)
 
 
-@drill("brokerPermission forbids writing", "cannot take sends", "%v; run `castor %s`")
+@drill("brokerPermission forbids writing", "cannot take sends", "%v; run `%v`")
 def writing_is_forbidden(site: Site) -> None:
     site.shell("castor config set brokerPermission=4 -yes")
     site.finding().run("castor config set")

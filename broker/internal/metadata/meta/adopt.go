@@ -8,6 +8,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -170,24 +171,24 @@ func (c *Catalog) mergeTopicNews(
 // The error describes a conflict.
 func (c *Catalog) conform(f *definition.Family, t *body.TopicConfig) (*body.TopicConfig, error) {
 	head := f.Get(definition.Head)
+	remove := cmdline.Build("castor topic delete %s", t.TopicName)
 	if f.Get(c.deps.Book.Self).Value == kept {
-		keep := fmt.Sprintf("run `castor admin updateTopic -t '%s' -c %s --keep` to keep it",
-			t.TopicName, c.deps.Config().BrokerClusterName)
+		keep := fmt.Sprintf("run `%v` to keep it", cmdline.Build("castor admin updateTopic -t %s -c %s --keep",
+			t.TopicName, c.deps.Config().BrokerClusterName))
 		if err := c.CheckUnprotected(t.TopicName); err != nil {
-			return nil, fmt.Errorf("the topic was deleted for the cluster, but is protected here; %s, or "+
-				"`castor topic update '%s' -attribute deletion.protection=false` and `castor topic delete '%[2]s'`",
-				keep, t.TopicName)
+			unprotect := cmdline.Build("castor topic update %s -attribute deletion.protection=false", t.TopicName)
+			return nil, fmt.Errorf("the topic was deleted for the cluster, but is protected here; %s, or `%v` and `%v`",
+				keep, unprotect, remove)
 		}
-		return nil, fmt.Errorf("the topic has messages stored after its deletion; %s, or `castor topic delete '%s'`",
-			keep, t.TopicName)
+		return nil, fmt.Errorf("the topic has messages stored after its deletion; %s, or `%v`", keep, remove)
 	}
 	want, _ := decodeTopic(head)
 	have := topicDefinition{t.Attributes, c.QueueMapping(t.TopicName) != nil}
 	if have.kind() != want.kind() && c.holders(f) != nil {
 		return nil, fmt.Errorf("the topic is %s here, and %s for the cluster; stop its producers, let its "+
-			"consumers finish, save the output of `castor consume '%s' -json`, remove all its messages, timers and "+
-			"offsets from every broker group with `castor topic delete '%[3]s'`, and create it again",
-			have.kind(), want.kind(), t.TopicName)
+			"consumers finish, save the output of `%v`, remove all its messages, timers and "+
+			"offsets from every broker group with `%v`, and create it again",
+			have.kind(), want.kind(), cmdline.Build("castor consume %s -json", t.TopicName), remove)
 	}
 	if !head.Decided() || have.kind() != want.kind() || maps.Equal(have.Attributes, want.Attributes) {
 		return nil, nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -28,14 +29,15 @@ func (c *Catalog) conflict(f *definition.Family) string {
 		if !f.Get(c.deps.Book.Self).Exists() {
 			return ""
 		}
-		remedy := fmt.Sprintf("run `castor consumer create '%s'` to keep it, and after that", f.Name)
+		remedy := fmt.Sprintf("run `%v` to keep it, and after that",
+			cmdline.Build("castor consumer create %s", f.Name))
 		if c.Exists(Entry{f.Name, true}) {
-			remedy = fmt.Sprintf("run `castor admin updateSubGroup -g '%s' -c %s --keep` to keep it, or",
-				f.Name, c.deps.Config().BrokerClusterName)
+			remedy = fmt.Sprintf("run `%v` to keep it, or", cmdline.Build(
+				"castor admin updateSubGroup -g %s -c %s --keep", f.Name, c.deps.Config().BrokerClusterName))
 		}
 		return fmt.Sprintf("consumer group %q: it was deleted with its offsets, but has consumed or retried "+
-			"messages here that were stored after that; %s `castor consumer delete '%[1]s'` if it is to go",
-			f.Name, remedy)
+			"messages here that were stored after that; %s `%v` if it is to go",
+			f.Name, remedy, cmdline.Build("castor consumer delete %s", f.Name))
 	}
 	t, stored := c.deps.Tables.Topic(f.Name)
 	if !stored || !c.sharesTopic(f.Name) {
@@ -51,12 +53,12 @@ func (c *Catalog) conflict(f *definition.Family) string {
 	return ""
 }
 
-// updateCommand returns the command line that changes a topic's attributes. Valid names and values have no quotes.
-func updateCommand(from, to *body.TopicConfig) string {
-	line := fmt.Sprintf("castor topic update '%s'", to.TopicName)
+// updateCommand returns the command line that changes a topic's attributes.
+func updateCommand(from, to *body.TopicConfig) cmdline.Line {
+	line := cmdline.Build("castor topic update %s", to.TopicName)
 	for _, name := range slices.Sorted(maps.Keys(schema.TopicAttributes)) {
 		if from.Attributes[name] != to.Attributes[name] {
-			line += fmt.Sprintf(" -attribute %s='%s'", name, to.Attributes[name])
+			line = line.With("-attribute %s=%s", name, to.Attributes[name])
 		}
 	}
 	return line

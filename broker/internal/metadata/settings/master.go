@@ -13,6 +13,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting/code"
@@ -185,7 +186,8 @@ func checkOneDrain(drained, next string) error {
 	if drained == "" || next == "" || netw.SameHost(drained, next) {
 		return nil
 	}
-	return code.New(code.InvalidParameter, "%s is drained already; run castor host resume %[1]s first", drained)
+	return code.New(code.InvalidParameter, "%s is drained already; run %v first",
+		drained, cmdline.Build("castor host resume %s", drained))
 }
 
 // isSteppingDown reports whether another replica is, or is about to be, the master.

@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
@@ -79,12 +80,11 @@ func (s *Service) checkUnsubscribe(u *adminext.Unsubscription, topic *body.Topic
 	case message.IsRetryTopic(u.Topic):
 		return code.New(code.InvalidParameter, "retries have no subscription; castor consumer reset skips them")
 	case topic != nil && schema.NamesReader(topic.Attributes, u.Group):
-		flag := "-keep-unread=false"
+		remedy := cmdline.Build("castor topic update %s -keep-unread=false", u.Topic)
 		if others := schema.KeptForOthers(topic.Attributes, u.Group); others != "" {
-			flag = "-keep-for '" + others + "'"
+			remedy = cmdline.Build("castor topic update %s -keep-for %s", u.Topic, others)
 		}
-		return code.New(code.InvalidParameter,
-			"%s keeps its messages for %s; first run `castor topic update %[1]s %[3]s`", u.Topic, u.Group, flag)
+		return code.New(code.InvalidParameter, "%s keeps its messages for %s; first run `%v`", u.Topic, u.Group, remedy)
 	case !u.Found:
 		return nil
 	case s.MayRead(u.Group, u.Topic):

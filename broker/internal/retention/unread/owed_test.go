@@ -290,7 +290,7 @@ func TestARefusalNamesItsRemedy(t *testing.T) {
 		"share:1":              "castor consumer unsubscribe G -topic T",
 		"-G share:1":           "castor topic update T -keep-unread=false",
 		"letters:9 share:1":    "castor deadletter resend or dismiss",
-		"keep.for=G;H share:1": "castor topic update T -keep-for 'H'",
+		"keep.for=G;H share:1": "castor topic update T -keep-for H",
 	}, func(f *fixture) string {
 		_, remedy, _ := strings.Cut(f.s.Admit(&kind.Send{Topic: f.Meta.Topic("T")}).Error(), "run ")
 		return remedy
