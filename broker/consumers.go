@@ -72,7 +72,7 @@ func (b *Broker) createConsumerServices() {
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues,
 		Config: b.conf.Load, Clock: b.clk, Journal: b.journal, Meta: b.meta, Stats: b.stats,
 		Sessions: b.sessions, Offsets: b.offsets, Broadcasts: b.broadcasts, Polls: b.polls,
-		HearsMaster: b.ha.HearsMaster, ColdReads: b.coldReads,
+		HearsMaster: b.ha.HearsMaster, ColdReads: b.coldReads, Owners: b.owners,
 		ForwardsStrangers: func() bool {
 			return rpc.ForwardsStrangers(b.store.Level(), b.server.Forwarder.Lane.Busy())
 		},

@@ -195,7 +195,7 @@ func startTransactions(b *Broker) kind.Service {
 		Queues: b.store.Queues, CommitLog: b.store.Log, Pins: b.store.Pins,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,
 		Sessions: b.sessions, Stats: b.stats, HA: b.ha, Table: b.derived.transactions, Refusals: b.refusals,
-		Removals: b.store.Removals, Orphans: b.orphans, Memory: b.memory.transactions,
+		Removals: b.store.Removals, Orphans: b.orphans, Memory: b.memory.transactions, Owners: b.owners,
 	})
 	b.transactions = s
 	return kind.Service{
@@ -214,7 +214,7 @@ func startDeduplication(b *Broker) kind.Service {
 func startPop(b *Broker) kind.Service {
 	b.popper = pop.New(pop.Deps{
 		Env: b.leasing, Sessions: b.sessions, Offsets: b.offsets, State: b.derived.pop, RequireLevel: b.ha.RequireLevel,
-		MayPop: b.static.MayPop, Kept: b.waiting,
+		MayPop: b.static.MayPop, Kept: b.waiting, Owners: b.owners,
 	})
 	return kind.Service{Master: b.popper, Progress: b.popper.Progress, Waiting: b.popper.Waiting}
 }

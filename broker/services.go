@@ -76,6 +76,7 @@ type services struct {
 	sessions *session.Registry
 	access   *access.Service
 	refusals *limits.Refusals
+	owners   *access.Owners
 	memory   accounts
 	settings *settings.Service
 
@@ -142,6 +143,9 @@ func (b *Broker) createServices() error {
 	}
 	b.access.Removals = b.store.Removals
 	b.access.Connect(b.journal, b.definitions, b.ha.RequireLevel)
+	b.owners = &access.Owners{
+		Access: b.access, Config: b.conf.Load, IsGroup: func(name string) bool { return b.meta.Group(name) != nil },
+	}
 	b.createConsumerServices()
 	b.orphans = &orphan.Book{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, Journal: b.journal, Meta: b.meta,
@@ -325,6 +329,7 @@ func (b *Broker) createKinds() {
 		Pipeline: store.NewPipeline(b.store), CheckOpen: b.retirement.CheckSend,
 		OpenTransactions: b.transactions.OpenOf, Quotas: b.access.Quotas(), Refusals: b.refusals,
 		AdmitWaiting: b.waiting.Admit, InTransit: b.static.InTransit, Account: b.offsets.Account,
+		Owners: b.owners,
 	})
 }
 

@@ -222,3 +222,20 @@ func TestAProxyThatOnlyLogsServesEverybodyAndLendsNoRights(t *testing.T) {
 		})
 	}
 }
+
+func TestATransactionThroughAProxyBelongsToItsUser(t *testing.T) {
+	withTenants(t, func(c *client) {
+		c.admin(code.UpdateBrokerConfig, nil, "enforceMessageOwners=true")
+		for i, user := range tenants {
+			owner := c.as(user)
+			checks, _ := owner.join(false)
+			owner.expect(ok, c.sending("half", &system{MessageType: mqv2.MessageType_TRANSACTION}))
+			question := next[mqv2.TelemetryCommand](checks).GetRecoverOrphanedTransactionCommand()
+			commit := &mqv2.EndTransactionRequest{
+				Topic: c.name, TransactionId: question.TransactionId, Resolution: mqv2.TransactionResolution_COMMIT,
+			}
+			c.contains(fmt.Sprint(c.as(tenants[1-i]).try(commit)), "another user")
+			owner.expect(ok, commit)
+		}
+	})
+}

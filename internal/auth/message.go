@@ -42,9 +42,14 @@ func (c *Checker) AuthorizeMessage(caller *Caller, m *MessageNeeds, cmd *remotin
 	if actions&Sub != 0 && rocketmq.TopicIs(string(v.Topic()), rocketmq.Undecided) {
 		actions = Get // The right to consume covers only committed messages.
 	}
+	return c.Authorize(caller, m.Resource(cmd, v), actions)
+}
+
+// Resource returns the resource of v, the message at a request's Offset.
+func (m *MessageNeeds) Resource(cmd *remoting.Command, v *message.View) Resource {
 	group := ""
 	if m.GroupField != "" {
 		group = Field(cmd, m.GroupField)
 	}
-	return c.Authorize(caller, Stored(v, group), actions)
+	return Stored(v, group)
 }

@@ -8,7 +8,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
 )
 
@@ -104,32 +103,24 @@ func Group(name string) Resource { return Resource{groupKind, name} }
 // topic to its parent.
 func Topic(name string) Resource {
 	name = rocketmq.GoverningTopic(name)
-	if rest, ok := strings.CutPrefix(name, message.RetryPrefix); ok {
-		group, _, _ := strings.Cut(rest, "+")
-		if strings.Contains(group, "_"+rocketmq.LMQPrefix) { // The plus sign is in the name of an LMQ.
-			group = rest
-		}
-		return Group(group)
+	if message.IsRetryTopic(name) {
+		return Group(rocketmq.GroupOfRetryTopic(name))
 	}
 	return Resource{topicKind, name}
 }
 
-// Stored returns the resource of a stored message. A pending message belongs to its destination,
-// and a POP retry of the group, if one is given, to its original topic.
+// Stored returns the resource of a stored message, as rocketmq.OwnerOf tells it. A pending message belongs
+// to its destination, and a retry to its group. If that group is the given one, a POP retry belongs to its
+// original topic.
 func Stored(v *message.View, group string) Resource {
-	topic := string(v.Topic())
-	if target, ok := v.Properties().Get(message.PropRealTopic); ok && rocketmq.TopicIs(topic, rocketmq.Staging) {
-		topic = target
+	switch o := rocketmq.OwnerOf(string(v.Topic()), v.Properties(), group); {
+	case o.Popped && o.Group == group:
+		return Topic(o.Origin)
+	case message.IsRetryTopic(o.Topic):
+		return Group(o.Group)
+	default:
+		return Topic(o.Topic)
 	}
-	source, original := receipt.SplitTopic(group, topic)
-	if group == "" {
-		return Topic(topic)
-	}
-	// The name of a retry topic of version 1 is ambiguous, so the message must confirm it.
-	if source != receipt.RetryV1 || rocketmq.IsPopRetryOf(v, group) {
-		topic = original
-	}
-	return Topic(topic)
 }
 
 // IsGroup reports whether the resource is a consumer group.

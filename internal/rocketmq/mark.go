@@ -84,13 +84,3 @@ func (k MarkKind) In(v *message.View) (value int64, ok bool) {
 	m := MarkOf(v)
 	return m.Value, m.Kind == k
 }
-
-// IsPopRetryOf tells a consumer group's POP retries from the other messages of a retry topic. In the
-// first naming scheme, group "a" with topic "b_c" has the same retry topic as group "a_b" with topic
-// "c", and as group "a_b_c". A copy from a Java broker has no mark, and may not name its group.
-func IsPopRetryOf(v *message.View, group string) bool {
-	popped := MarkOf(v).Kind == MarkPopRetry || v.Properties().Lookup(PropFirstPopTime) != nil
-	origin := v.Properties().Lookup(PropOriginGroup)
-	mayBeOfGroup := origin == nil || string(origin) == group
-	return popped && mayBeOfGroup
-}

@@ -34,6 +34,10 @@ const (
 
 	// PropOwner is the limits.Owner key of the user that sent a timer or a half message.
 	PropOwner = "CASTOR_OWNER"
+	// PropGroup is the consumer group in whose name a user has put a message into a retry topic, and
+	// PropClaimed is set if the message's origin is only that user's word. See OwnerOf.
+	PropGroup   = "CASTOR_GROUP"
+	PropClaimed = "CASTOR_CLAIMED"
 
 	// PropHandover names the outbox that a message came from, or describes a step of a retirement.
 	PropHandover      = "CASTOR_HANDOVER"
@@ -96,6 +100,11 @@ var Properties = map[string]Property{
 	PropHandover:            {ByBroker, ^Copy(0)},
 	PropHandoverDueMs:       {ByBroker, ^Replay},
 	PropOwner:               {ByBroker, sentAgain | Retry | PopRetry | Transaction},
+
+	// A broker replaces these two in what a user sends to the topics of a group. Other brokers and tools
+	// pass them on in their sends.
+	PropGroup:   {ByClient, Retry | PopRetry | Resend},
+	PropClaimed: {ByClient, Retry | PopRetry},
 
 	message.PropDelay:             {ByClient, sentAgain | Retry | DeadLetter | DelayDelivery},
 	message.PropRetryTopic:        {ByClient, Retry | Resend},

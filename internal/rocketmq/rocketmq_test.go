@@ -85,18 +85,18 @@ func TestEachCopyOfAMessageWithEveryProperty(t *testing.T) {
 		Half:       "__transactionId__ TRANSACTION_CHECK_TIMES",
 		DeadLetter: "DELAY" + dlq,
 		Retry: "DELAY RETRY_TOPIC ORIGIN_MESSAGE_ID CASTOR_OWNER CASTOR_POP_ORIGIN" +
-			dlq + real + times + packed,
+			dlq + real + times + packed + " CASTOR_GROUP CASTOR_CLAIMED",
 		DelayDelivery: "DELAY" + times,
 		TimerDelivery: "TIMER_CLOCK_ERA" + history,
 		TimerRoll:     "TIMER_ROLL_TIMES",
 		TimerAdoption: "TIMER_CLOCK_ERA TIMER_DUE_MS" + history,
 		Transaction:   "TRANSACTION_CHECK_TIMES CASTOR_OWNER",
-		PopRetry:      "1ST_POP_TIME ORIGIN_GROUP CASTOR_POP_ORIGIN CASTOR_OWNER" + packed,
+		PopRetry:      "1ST_POP_TIME ORIGIN_GROUP CASTOR_POP_ORIGIN CASTOR_OWNER CASTOR_GROUP CASTOR_CLAIMED" + packed,
 		PopDelivery:   "POP_CK CASTOR_POP_ORIGIN",
 		Escape:        held + " __STARTDELIVERTIME",
 		Replay:        "",
 		Resend: tools + dlq + " RETRY_TOPIC RECONSUME_TIME MAX_RECONSUME_TIMES CONSUME_START_TIME 1ST_POP_TIME" +
-			" TIMER_DELAY_LEVEL TIMER_WEIGHT __STARTDELIVERTIME __transactionId__ TRANSACTION_CHECK_TIMES",
+			" TIMER_DELAY_LEVEL TIMER_WEIGHT __STARTDELIVERTIME __transactionId__ TRANSACTION_CHECK_TIMES CASTOR_GROUP",
 		Mirror:   tools + " PGROUP TRANSACTION_CHECK_TIMES MIRROR_ORIGIN __STARTDELIVERTIME",
 		Handover: real + packed + " TIMER_OUT_MS TIMER_DUE_MS TIMER_CLOCK_ERA",
 	}

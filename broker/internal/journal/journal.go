@@ -74,6 +74,7 @@ type Journal struct {
 	current     atomic.Pointer[Term] // the term started last, which may have ended
 	failed      chan error           // holds the first failure of a service
 	damage      damage
+	mistakes    mistakes
 	redirectors []Redirector
 	// mastership numbers the periods in which no other broker can have been master.
 	mastership atomic.Int64

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/message"
@@ -53,10 +54,14 @@ func OwnDraft(topic string, nowMs int64, body []byte) message.Draft {
 	return message.Draft{Topic: topic, BornTimestamp: nowMs, BornHost: noHost, StoreHost: noHost, Body: body}
 }
 
-// ReadMessage reads and verifies the confirmed message at a log offset that a client supplied, and
+// ReadMessage reads and verifies the confirmed message at a log offset that the broker has kept, and
 // reports whether there is one. It fails with store.ErrColdUnavailable, and as ReadOriginal does for
 // a damaged message. Unless mayBlock is set, it returns brokerapi.ErrColdRead instead of waiting.
 func (j *Journal) ReadMessage(offset int64, mayBlock bool, v *message.View) (bool, error) {
+	return j.readMessage(nil, offset, mayBlock, v)
+}
+
+func (j *Journal) readMessage(asker *limits.Owner, offset int64, mayBlock bool, v *message.View) (bool, error) {
 	if !mayBlock && !j.store.Log.Hot(offset) {
 		return false, brokerapi.ErrColdRead
 	}
@@ -70,14 +75,14 @@ func (j *Journal) ReadMessage(offset int64, mayBlock bool, v *message.View) (boo
 	case !mayBlock:
 		return false, brokerapi.ErrColdRead
 	default:
-		return j.readDamaged(offset, v, err)
+		return j.readDamaged(asker, offset, v, err)
 	}
 	return j.isQueued(v, mayBlock)
 }
 
 // readDamaged is ReadMessage for an offset at which this log has no intact record. The client may have
 // made the offset up, so only a queue or another replica can show that there should be one.
-func (j *Journal) readDamaged(offset int64, v *message.View, cause error) (bool, error) {
+func (j *Journal) readDamaged(asker *limits.Owner, offset int64, v *message.View, cause error) (bool, error) {
 	if errors.Is(cause, message.ErrCRC) || errors.Is(cause, message.ErrHoled) { // v shows the record.
 		queued, err := j.isQueued(v, true)
 		if queued {
@@ -87,10 +92,7 @@ func (j *Journal) readDamaged(offset int64, v *message.View, cause error) (bool,
 			return err == nil, err
 		}
 	}
-	if _, err := j.store.Integrity.Supply(offset, v, cause); err != nil {
-		return false, nil
-	}
-	return j.isQueued(v, true)
+	return j.askReplicas(asker, offset, v, cause)
 }
 
 // isQueued reports whether a record is a message that clients may see. The only errors are

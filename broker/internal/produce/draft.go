@@ -149,7 +149,8 @@ func (s *Service) draftBatch(
 	return nil
 }
 
-// askKinds lets each kind of message check one message, and change its properties or hold it back.
+// askKinds lets each kind of message check one message, and change its properties or hold it back. Every
+// message of a send passes it, so it also settles whose the message is.
 func (s *Service) askKinds(
 	p *pendingSend, call *brokerapi.Call, topic *body.TopicConfig, content []byte, props *clientProps,
 ) error {
@@ -167,7 +168,7 @@ func (s *Service) askKinds(
 			props.holdIn = m.HoldIn
 		}
 	}
-	props.text = m.Props
+	props.text = s.settleOwner(call.User, topic.TopicName, m.Props, true)
 	return nil
 }
 

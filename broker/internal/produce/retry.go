@@ -51,13 +51,13 @@ func (s *Service) deadLetterIfExhausted(
 	}
 	d.Topic = dlq.TopicName
 	d.QueueID = 0
-	origin := props.text.Lookup(message.PropRetryTopic)
+	from := props.text.Lookup(message.PropRetryTopic)
 	p.deadOf = group.GroupName
-	p.deadFrom = s.countedOrigin(string(origin))
+	p.deadFrom = s.countedOrigin(string(from))
 
 	text := rocketmq.DeadLetter.Props(nil, props.text)
 	text = message.AppendProp(text, message.PropDelay, "-1")
-	text = message.AppendProp(text, message.PropDLQOriginTopic, origin)
+	text = message.AppendProp(text, message.PropDLQOriginTopic, from)
 	text = message.AppendProp(text, message.PropDLQOriginID, props.uniqueKey)
 	props.text = text
 	props.delayLevel = 0

@@ -41,8 +41,7 @@ func (s *Service) fitRetry(d *message.Draft) error {
 		}
 		rocketmq.Undelay(d)
 	}
-	err := rocketmq.Fit(d, size,
-		message.PropDelay, rocketmq.PropFirstPopTime, rocketmq.PropOriginGroup, message.PropRetryTopic)
+	err := rocketmq.Fit(d, size, dispensable(d.Topic)...)
 	if err != nil {
 		return code.New(code.MessageIllegal, "%v", err)
 	}

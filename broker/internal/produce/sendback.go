@@ -41,7 +41,7 @@ func (s *Service) SendBack(
 		return brokerReadOnly(cfg)
 	}
 	var v message.View
-	switch err := s.readOriginal(req, call.MayBlock, &v); {
+	switch err := s.readOriginal(&call, req, &v); {
 	case group.RetryQueueNums <= 0 && !errors.Is(err, brokerapi.ErrWouldBlock): // The group has disabled retries.
 		if err == nil {
 			k := brokerapi.GroupQueue{Group: req.Group, Topic: string(v.Topic()), QueueID: v.QueueID()}
@@ -64,7 +64,8 @@ func (s *Service) SendBack(
 
 	d := rocketmq.Retry.Draft(&v, s.deps.Journal.StoreHost(), nil)
 	d.Topic = topic.TopicName
-	d.Properties = appendRetryProps(d.Properties, &v, dead)
+	from := originOf(&v, group.GroupName)
+	d.Properties = s.settleOwner(call.User, d.Topic, appendRetryProps(d.Properties, &v, from, dead), from.isUnknown)
 	d.ReconsumeTimes++
 	// The count of attempts was supplied by a client and may be negative.
 	level := cmp.Or(int(req.DelayLevel), max(1, firstRetryLevel+int(v.ReconsumeTimes())))
@@ -79,10 +80,10 @@ func (s *Service) SendBack(
 	if err != nil {
 		return err
 	}
-	origin := s.countedOrigin(originalTopic(&v))
+	counted := s.countedOrigin(from.topic)
 	return s.appendCopy(term, &d, func(err error) {
 		if err == nil {
-			s.countSentBack(group.GroupName, origin, &d, dead)
+			s.countSentBack(group.GroupName, counted, &d, dead)
 		}
 		done.Done(&struct{}{}, err)
 	})
@@ -90,25 +91,25 @@ func (s *Service) SendBack(
 
 // countedOrigin returns the topic under which a retry or a dead letter is counted. Its origin can be a
 // client's text, which must not become a label. One that names no topic counts as none.
-func (s *Service) countedOrigin(origin string) string {
-	if s.deps.Meta.Topic(origin) == nil {
+func (s *Service) countedOrigin(topic string) string {
+	if s.deps.Meta.Topic(topic) == nil {
 		return ""
 	}
-	return origin
+	return topic
 }
 
-func (s *Service) countSentBack(group, origin string, d *message.Draft, dead bool) {
-	s.deps.Stats.SentBack(group, origin, d.Size())
+func (s *Service) countSentBack(group, topic string, d *message.Draft, dead bool) {
+	s.deps.Stats.SentBack(group, topic, d.Size())
 	if d.ReconsumeTimes == 1 {
-		s.deps.Stats.FailedFirst(group, origin)
+		s.deps.Stats.FailedFirst(group, topic)
 	}
 	if dead {
-		s.deps.Stats.DeadLettered(group, origin)
+		s.deps.Stats.DeadLettered(group, topic)
 	}
 }
 
-func (s *Service) readOriginal(req *brokerapi.SendBackRequest, mayBlock bool, v *message.View) error {
-	switch found, err := s.deps.Journal.ReadMessage(req.Offset, mayBlock, v); {
+func (s *Service) readOriginal(call *brokerapi.Call, req *brokerapi.SendBackRequest, v *message.View) error {
+	switch found, err := s.deps.Journal.ReadNamed(call.Owner(), req.Offset, call.MayBlock, v); {
 	case err != nil:
 		return err
 	case !found:
@@ -181,25 +182,18 @@ func offsetID(v *message.View) string {
 	return string(message.AppendID(nil, v.StoreHost(), v.PhyOffset()))
 }
 
-// originalTopic returns the topic to which a message was first sent. Outside the topics of a group,
-// the property is only a producer's claim.
-func originalTopic(v *message.View) string {
-	if topic, ok := v.Properties().Get(message.PropRetryTopic); ok && rocketmq.IsGroupTopic(string(v.Topic())) {
-		return topic
-	}
-	return string(v.Topic())
-}
-
 // appendRetryProps appends the properties that a copy gets in the retry or dead-letter topic.
-func appendRetryProps(text []byte, v *message.View, dead bool) []byte {
+func appendRetryProps(text []byte, v *message.View, from origin, dead bool) []byte {
 	old := v.Properties()
-	origin := originalTopic(v)
 	firstID := cmp.Or(string(old.Lookup(message.PropOriginMessageID)), offsetID(v))
-	text = message.AppendProp(text, message.PropRetryTopic, origin)
+	text = message.AppendProp(text, message.PropRetryTopic, from.topic)
 	text = message.AppendProp(text, message.PropOriginMessageID, firstID)
+	if from.isClaimed {
+		text = rocketmq.AppendClaimed(text)
+	}
 	if dead {
 		key := cmp.Or(string(old.Lookup(message.PropUniqueKey)), firstID)
-		text = message.AppendProp(text, message.PropDLQOriginTopic, origin)
+		text = message.AppendProp(text, message.PropDLQOriginTopic, from.topic)
 		text = message.AppendProp(text, message.PropDLQOriginID, key)
 	}
 	return text

@@ -26,6 +26,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/kinds/kind"
 	"github.com/castor-mq/castor/broker/internal/kinds/timer"
+	"github.com/castor-mq/castor/broker/internal/metadata/access"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/metadata/quota"
 	"github.com/castor-mq/castor/broker/internal/observe/stats"
@@ -82,6 +83,7 @@ type Deps struct {
 	// OpenTransactions counts the open transactions of an owner.
 	OpenTransactions func(limits.Owner) int64
 	Quotas           *quota.Table
+	Owners           *access.Owners
 	Refusals         *limits.Refusals
 	// HoldsLocks reports whether a consumer group holds any order lock.
 	HoldsLocks func(group string) bool

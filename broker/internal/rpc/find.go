@@ -63,11 +63,12 @@ func (x *FindHandlers) MarkDeadLetters(r *remoting.Request) error {
 // Rights returns what the sender of an admitted request may see of messages and groups.
 func (g *Guard) Rights(r *remoting.Request) locate.Rights {
 	caller, err := g.Authenticate(r)
-	return locate.Rights{Group: g.VisibleGroups(r), Topic: func(name string, uncommitted bool) bool {
+	maySeeTopic := func(name string, uncommitted bool) bool {
 		actions := auth.Sub | auth.Get
 		if uncommitted { // The right to consume covers only committed messages.
 			actions = auth.Get
 		}
-		return err == nil && g.Access.Allows(&caller, auth.Topic(name), actions)
-	}}
+		return err == nil && g.allows(&caller, auth.Topic(name), actions)
+	}
+	return locate.Rights{Group: g.VisibleGroups(r), Topic: maySeeTopic, Owner: g.ownerOf(r)}
 }

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/auth"
@@ -20,12 +21,25 @@ func (g *Guard) checkMessage(r *remoting.Request, caller *auth.Caller, needs *au
 		}
 	}
 	var v message.View
-	if found, err := g.Journal.ReadMessage(offset, r.OnLane(), &v); errors.Is(err, brokerapi.ErrColdRead) {
+	switch found, err := g.Journal.ReadNamed(g.ownerOf(r), offset, r.OnLane(), &v); {
+	case errors.Is(err, brokerapi.ErrColdRead):
 		return g.Lanes.Query.Redo()
-	} else if err != nil {
+	case err != nil:
 		return err
-	} else if !found {
+	case !found:
 		return code.New(code.SystemError, "can not find message by the offset, %d", offset)
 	}
-	return g.Access.AuthorizeMessage(caller, needs, &r.Command, &v)
+	if err := g.Access.AuthorizeMessage(caller, needs, &r.Command, &v); err != nil {
+		return err
+	}
+	return g.checkRetryOwners(caller, needs.Resource(&r.Command, &v), needs.Actions)
+}
+
+// allows reports whether a caller has a right, as checkRetryOwners extends it. It writes no audit record.
+func (g *Guard) allows(caller *auth.Caller, res auth.Resource, actions auth.Action) bool {
+	isForbidden := func(group string) bool { return !g.Access.Allows(caller, auth.Group(group), actions) }
+	if res.IsGroup() && slices.ContainsFunc(g.Meta.RetryOwners(res.Name), isForbidden) {
+		return false
+	}
+	return g.Access.Allows(caller, res, actions)
 }

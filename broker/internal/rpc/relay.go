@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -56,7 +57,7 @@ func (x *RelayHandlers) ConsumeDirectly(r *remoting.Request, h *header.ConsumeMe
 		return code.New(code.InvalidParameter, "msgId %s: %v", meta.Clip(h.MsgID), err)
 	}
 	var v message.View
-	if found, err := x.Journal.ReadMessage(offset, true, &v); err != nil {
+	if found, err := x.Journal.ReadNamed(limits.OwnerOf(r.User, peerAddr(r).Addr()), offset, true, &v); err != nil {
 		return err
 	} else if !found {
 		return code.New(code.SystemError, "there is no message at the log offset %d", offset)

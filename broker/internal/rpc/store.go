@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/metadata/access"
 	"github.com/castor-mq/castor/broker/internal/observe/inspect"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/unsupported"
@@ -23,6 +24,8 @@ type StoreHandlers struct {
 	Store      interface{ WantClean(c store.Cleaning) }
 	Inspect    *inspect.Service
 	Duplicates *DuplicateFilter
+	Owners     *access.Owners
+	Call       func(*remoting.Request) brokerapi.Call
 }
 
 // QueryByKey serves QUERY_MESSAGE.
@@ -37,6 +40,7 @@ func (x *StoreHandlers) QueryByKey(r *remoting.Request, h *header.QueryMessageRe
 	if !x.Duplicates.IsDuplicate(r, h.Topic, h.Key, h.MaxNum, h.BeginTimestamp, h.EndTimestamp) {
 		q := inspect.KeyQuery{Topic: h.Topic, Key: h.Key, BeginMs: h.BeginTimestamp, EndMs: h.EndTimestamp}
 		q.ByTag = h.IndexType == "T"
+		q.MayRead = x.Owners.Retries(new(x.Call(r)), h.Topic)
 		if !h.UniqueKeyQuery.Or(false) {
 			q.Limit = h.MaxNum
 		}
@@ -55,7 +59,8 @@ func (x *StoreHandlers) QueryByKey(r *remoting.Request, h *header.QueryMessageRe
 
 // ViewMessage serves VIEW_MESSAGE_BY_ID.
 func (x *StoreHandlers) ViewMessage(r *remoting.Request, h *header.ViewMessageRequest) error {
-	record, err := x.Inspect.MessageAt(h.Offset)
+	call := x.Call(r)
+	record, err := x.Inspect.MessageAt(call.Owner(), h.Offset)
 	if err != nil {
 		return err
 	}

@@ -12,16 +12,15 @@ import (
 	"unicode/utf8"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
 // OriginalTopic returns the topic that the producer of a dead letter sent it to, or "".
-func (m *Message) OriginalTopic() string {
-	name := cmp.Or(m.Properties[message.PropRetryTopic], m.Properties[message.PropDLQOriginTopic])
-	_, name = receipt.SplitTopic(strings.TrimPrefix(m.Topic(), message.DLQPrefix), name)
-	return name
+func (m *Message) OriginalTopic() string { return m.owner().Origin }
+
+func (m *Message) owner() rocketmq.Owner {
+	return rocketmq.OwnerOf(m.Topic(), m.Record.Properties(), "")
 }
 
 // exportedMessage is one line of an export. It has either Body or BodyBase64.
@@ -79,10 +78,14 @@ type Resend struct {
 var errNoOrigin = errors.New(
 	"the dead letter does not name its original topic, so only a running push consumer can get it")
 
-// ResendDeadLetters sends each message at least once, and calls progress after each. A message that
-// has no origin or that the broker calls illegal is left out, and causes an error at the end. Any other that
-// cannot be sent, or that the group would not receive, stops it. The dead letters stay in their queue, and
-// those that were sent are marked as resent.
+// errClaimedOrigin concerns a letter that would publish a consumer's own message with the operator's rights.
+var errClaimedOrigin = errors.New(
+	"a consumer has written the dead letter itself, so it can go only to the consumer group's retry topic")
+
+// ResendDeadLetters sends each message at least once, and calls progress after each. A message that has no
+// origin that can be believed, or that the broker calls illegal, is left out, and causes an error at the end.
+// Any other that cannot be sent, or that the group would not receive, stops it. The dead letters stay in their
+// queue, and those that were sent are marked as resent.
 func (c *Client) ResendDeadLetters(ctx context.Context, r Resend, progress func()) error {
 	routes := map[string][]Queue{}
 	consumed := map[string]bool{}
@@ -90,7 +93,7 @@ func (c *Client) ResendDeadLetters(ctx context.Context, r Resend, progress func(
 	var first error
 	send := func(m *Message) (sent bool, _ error) {
 		switch err := c.resendDeadLetter(ctx, r, m, routes, consumed); {
-		case errors.Is(err, errNoOrigin), Code(err) == code.MessageIllegal:
+		case errors.Is(err, errNoOrigin), errors.Is(err, errClaimedOrigin), Code(err) == code.MessageIllegal:
 			leftOut++
 			first = cmp.Or(first, fmt.Errorf("the first not resent is message %s (%s, offset %d): %w",
 				m.ID(), m.Broker.Name, m.Record.QueueOffset(), err))
@@ -125,8 +128,8 @@ func (c *Client) consumes(ctx context.Context, group, topic, route string) (bool
 	return slices.Contains(groups, group), err
 }
 
-// originQueues returns the queues of a topic that exists, and in which a group has offsets. A dead
-// letter's origin is a property, which a client can set to a topic that it may not send to.
+// originQueues returns the queues of a topic that exists, and in which a group has offsets. Without
+// enforceMessageOwners, a client can set a dead letter's origin to a topic that it may not send to.
 func (c *Client) originQueues(ctx context.Context, group, topic string) ([]Queue, error) {
 	if reads, err := c.consumes(ctx, group, topic, topic); err != nil {
 		return nil, err
@@ -181,6 +184,9 @@ func (c *Client) resendDeadLetter(
 	origin := m.OriginalTopic()
 	if origin == "" && r.ToTopic {
 		return errNoOrigin
+	}
+	if r.ToTopic && m.owner().Claimed {
+		return errClaimedOrigin
 	}
 	key := m.Broker.Name + " " + origin
 	if r.ToTopic {

@@ -47,7 +47,7 @@ func TestExposures(t *testing.T) {
 	for key, value := range map[string]string{
 		"authenticationEnabled": "false", "authorizationEnabled": "false", "clusterSecretFile": "",
 		"clusterAuthMode": "permissive", "tls.server.mode": "permissive", "enableJavaReplication": "true",
-		"authLogOnly": "true",
+		"authLogOnly": "true", "enforceMessageOwners": "false",
 	} {
 		config := map[string]string{
 			"authenticationEnabled": "true", "authorizationEnabled": "true", "clusterSecretFile": "file",

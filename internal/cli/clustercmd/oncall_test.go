@@ -178,6 +178,19 @@ func TestDeadLetters(t *testing.T) {
 	})
 }
 
+func TestALetterThatAConsumerHasWrittenIsNotResentToItsTopic(t *testing.T) {
+	withConsumerGroup(t, func(d *daily) {
+		d.fail("a", "a1", -1)
+		forged := testcluster.Send("%DLQ%G", 0, message.PropRetryTopic, "T", "CASTOR_CLAIMED", "true")
+		d.call("a", code.SendMessage, forged, "planted")
+		d.await("deadletter list", "^G 2 0$")
+		d.expect("deadletter resend G -all -to-topic", 1, "written the dead letter itself")
+		d.expect("consume T", 0, "(?s)body-a1.*body-a1", "!planted")
+		d.expect("deadletter resend G -all", 0, "Resent 1 dead letter to G")
+		d.await("consume %RETRY%G -json", "CASTOR_CLAIMED")
+	})
+}
+
 func TestMissedMessages(t *testing.T) {
 	withConsumerGroup(t, func(d *daily) {
 		skip := func() {

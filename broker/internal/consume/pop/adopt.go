@@ -170,9 +170,9 @@ func (m *master) adopt(k lease.Key, topic string) (moved bool, _ error) {
 func (m *master) draftAdopted(k lease.Key, topic string, v *message.View) (*message.Draft, error) {
 	var d message.Draft
 	var err error
+	owner := rocketmq.OwnerOf(k.Topic, v.Properties(), k.Group)
 	if isRetry(k) {
-		mayBeForeign := m.ownedByAnother(k.Topic) || isRetryCopy(v)
-		foreign := mayBeForeign && !rocketmq.IsPopRetryOf(v, k.Group)
+		foreign := !owner.IsRetryFor(k.Group, m.ownedByAnother(k.Topic))
 		if foreign || m.Delivery(k.Group, k.Topic, k.QueueID, v.QueueOffset()).Acknowledged {
 			return nil, nil
 		}
@@ -182,9 +182,12 @@ func (m *master) draftAdopted(k lease.Key, topic string, v *message.View) (*mess
 		if id := v.Properties().Lookup(message.PropOriginMessageID); id != nil {
 			d.Properties = message.AppendProp(d.Properties, message.PropOriginMessageID, id)
 		}
+		if m.Meta.Authorizes() && rocketmq.IsAmbiguous(k.Group) {
+			d.Properties = message.AppendProp(d.Properties, rocketmq.PropGroup, k.Group)
+		}
 		err = m.Meta.EnsureQueues(d.Topic, 1)
 	} else {
-		if isRetryCopy(v) { // The topic is also the POP retry topic of a group with a shorter name.
+		if owner.Group != k.Group { // The topic is also the POP retry topic of a group with a shorter name.
 			return nil, nil
 		}
 		if named, ok := v.Properties().Get(message.PropRetryTopic); ok && m.Meta.IsStored(named) &&
@@ -192,10 +195,13 @@ func (m *master) draftAdopted(k lease.Key, topic string, v *message.View) (*mess
 			topic = strings.Clone(named)
 		}
 		d = rocketmq.PopRetry.Draft(v, m.Journal.StoreHost(), nil)
-		d.Topic, d.QueueID, err = m.retryQueue(lease.Key{Group: k.Group, Topic: topic})
+		d.Topic, d.QueueID, err = m.retryQueue(lease.Key{Group: k.Group, Topic: topic}, false)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &d, rocketmq.Fit(&d, m.Journal.SegmentSize(), message.PropRetryTopic)
+	if owner.Claimed {
+		d.Properties = rocketmq.AppendClaimed(d.Properties)
+	}
+	return &d, rocketmq.Fit(&d, m.Journal.SegmentSize(), message.PropRetryTopic, rocketmq.PropGroup)
 }

@@ -4,7 +4,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -23,6 +22,8 @@ func (*State) Settlement(v *message.View) *message.Draft {
 // SubscribedTopic returns the topic whose consumers receive v. It differs from v's own topic for a
 // retry copy.
 func SubscribedTopic(v *message.View) string {
-	_, topic := receipt.SplitTopic(string(v.Properties().Lookup(rocketmq.PropOriginGroup)), string(v.Topic()))
-	return topic
+	if owner := rocketmq.OwnerOf(string(v.Topic()), v.Properties(), ""); owner.Popped {
+		return owner.Origin
+	}
+	return string(v.Topic())
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
 	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/access"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/observe/stats"
 	"github.com/castor-mq/castor/broker/internal/retention/waiting"
@@ -32,6 +33,7 @@ type Deps struct {
 	// State must be one of the projections of Store.
 	State    *State
 	Sessions *session.Registry
+	Owners   *access.Owners
 	Offsets  *offset.Service
 	Kept     *waiting.Service
 	// MayPop reports whether a queue of a static topic has had its turn. It may be nil, and must not block.

@@ -89,9 +89,12 @@ func (m *master) revive(l lease.Lease) (size int, err error) {
 		return 0, err
 	}
 	d := rocketmq.PopRetry.Draft(&v, m.Journal.StoreHost(), nil)
-	d.Topic, d.QueueID, err = m.retryQueue(l.Key)
+	d.Topic, d.QueueID, err = m.retryQueue(l.Key, true)
 	if err != nil {
 		return 0, err
+	}
+	if rocketmq.OwnerOf(l.Topic, v.Properties(), l.Group).Claimed {
+		d.Properties = rocketmq.AppendClaimed(d.Properties)
 	}
 	if !l.Suspended {
 		d.ReconsumeTimes++
@@ -103,6 +106,10 @@ func (m *master) revive(l lease.Lease) (size int, err error) {
 	if !marked {
 		// There is no room for more properties. A separate ack then ends the lease.
 		d = plain
+		d.Topic, d.QueueID, err = m.retryQueue(l.Key, false)
+		if err != nil {
+			return 0, err
+		}
 		if err := rocketmq.Fit(&d, m.Journal.SegmentSize()); err != nil {
 			return 0, err
 		}
@@ -121,12 +128,14 @@ func (m *master) revive(l lease.Lease) (size int, err error) {
 	return d.Size(), nil
 }
 
-// retryQueue returns the queue for the retries of a queue, creating it if needed.
-func (m *master) retryQueue(k lease.Key) (topic string, id int32, err error) {
+// retryQueue returns the queue for the retries of a queue, creating it if needed. namesGroup says that the
+// copy will name its group. Where groups are kept apart, any other needs a topic that only its group reads.
+func (m *master) retryQueue(k lease.Key, namesGroup bool) (topic string, id int32, err error) {
 	c := m.Config()
 	source, original := receipt.SplitTopic(k.Group, k.Topic)
+	needsOwnTopic := !namesGroup && m.Meta.Authorizes()
 	switch {
-	case source == receipt.Original && c.EnableRetryTopicV2, !readsRetryV1(c),
+	case source == receipt.Original && c.EnableRetryTopicV2, !readsRetryV1(c), needsOwnTopic,
 		m.ownedByAnother(receipt.RetryV1.Topic(k.Group, original)):
 		source = receipt.RetryV2
 	case source == receipt.Original:

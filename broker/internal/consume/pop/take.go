@@ -8,6 +8,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/consume/account"
+	"github.com/castor-mq/castor/broker/internal/consume/delivery"
 	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
 	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/broker/internal/journal"
@@ -345,6 +346,9 @@ func (r *request) read(src *source, from int64, count int) (int64, error) {
 		filter = r.share.Filter(src.key.Topic, c)
 	}
 	filter = r.tally.Counting(filter, r.subscription, r.share)
+	if src.key.Topic == r.Topic { // The client may have named a retry topic.
+		filter = delivery.Restrict(filter, r.master.Owners.Retries(&r.Call, r.Topic))
+	}
 	filter.MaxWork = max(r.work.left, 1)
 	switch err := r.master.Store.Read(&r.plan, src.queue, max(from, low), bounds, filter, !r.Call.MayBlock); {
 	case errors.Is(err, store.ErrArchived):
@@ -381,10 +385,8 @@ func (r *request) read(src *source, from int64, count int) (int64, error) {
 			offset = rocketmq.OffsetInLMQ(&v, src.key.Topic)
 		}
 		rest = rest[v.Size():]
-		copiedByPop := retry && isRetryCopy(&v)
-		mayBeForeign := shared || copiedByPop
 		switch {
-		case mayBeForeign && !rocketmq.IsPopRetryOf(&v, r.Group):
+		case retry && !rocketmq.OwnerOf(src.key.Topic, v.Properties(), r.Group).IsRetryFor(r.Group, shared):
 		case r.share == nil || r.share.Judge(src.key.Topic, c, v.Properties()) == session.Own:
 			r.addPick(src.key, offset, &v)
 		case r.share.Yields:

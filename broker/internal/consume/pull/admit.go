@@ -98,6 +98,7 @@ func (s *Service) admit(call *brokerapi.Call, req *brokerapi.PullRequest) (read,
 		filter = share.Filter(a.topic.TopicName, c)
 		filter.MaxWork = call.FilterWork(share.Cost(message.MaxProperties))
 	}
+	filter = delivery.Restrict(filter, s.Owners.Retries(call, a.topic.TopicName))
 	var member brokerapi.Session
 	if a.online != nil && !req.HasExpression && !a.online.Broadcasting() && !c.SlaveReadEnable && call.Origin == nil {
 		member = call.Session

@@ -17,6 +17,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/offset"
 	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/access"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/observe/stats"
 	"github.com/castor-mq/castor/conf"
@@ -58,6 +59,7 @@ type Deps struct {
 	Meta       *meta.Catalog
 	Stats      *stats.Recorder
 	ColdReads  *coldread.Service
+	Owners     *access.Owners
 	// HearsMaster reports whether this replica is receiving the log.
 	HearsMaster func() bool
 	// ForwardsStrangers reports whether the pull of an unknown consumer can be passed to the master now.

@@ -218,9 +218,9 @@ func (x *transaction) logFields() []zap.Field {
 }
 
 // countUnknown notes the answer to a check. Only that tells the master that a delegated one was delivered.
-func (s *Service) countUnknown(term *journal.Term, req *brokerapi.EndTransactionRequest) {
+func (s *Service) countUnknown(term *journal.Term, call *brokerapi.Call, req *brokerapi.EndTransactionRequest) {
 	x, ok := s.deps.Table.find(req.Offset)
-	if !ok || !req.FromCheck || s.validate(&x, req) != nil {
+	if !ok || !req.FromCheck || s.validate(&x, req) != nil || s.checkOwner(call, &x) != nil {
 		return
 	}
 	s.deps.Table.noteAnswer(x.id)

@@ -36,15 +36,25 @@ type checkSender struct {
 
 type producerGroup struct {
 	members []session.Member
-	sent    int
+	// sent counts the checks by their owners, and under "" those that any member may get.
+	sent map[string]int
 }
 
 func (c *checkSender) send(ctx context.Context, x *transaction) (sendResult, error) {
 	g := c.group(x.group)
-	if len(g.members) == 0 {
+	members, err := c.service.deciders(x, g.members)
+	if err != nil {
+		return postponed, err
+	}
+	if len(members) == 0 {
 		return noProducer, nil
 	}
-	if g.sent >= maxChecksPerProducer*len(g.members) {
+	// The checks of one user must not use up the backlog of another's producers in the same group.
+	backlog := ""
+	if len(members) < len(g.members) {
+		backlog = x.owner
+	}
+	if g.sent[backlog] >= maxChecksPerProducer*len(members) {
 		return postponed, nil
 	}
 	event, err := c.event(x)
@@ -56,11 +66,11 @@ func (c *checkSender) send(ctx context.Context, x *transaction) (sendResult, err
 		clock.Sleep(ctx, c.service.deps.Clock, burstPause*time.Duration(c.bytes/burstBytes))
 		c.bytes = 0
 	}
-	for i := range g.members {
+	for i := range members {
 		// Successive checks go to different members, since only one of them may know the outcome.
-		m := g.members[uint64(x.queueOffset+x.checks+int64(i))%uint64(len(g.members))]
+		m := members[uint64(x.queueOffset+x.checks+int64(i))%uint64(len(members))]
 		if m.Session.Alive() && m.Session.Notify(event) == nil {
-			g.sent++
+			g.sent[backlog]++
 			c.service.counters.checked(x.topic)
 			return sent, nil
 		}
@@ -73,7 +83,7 @@ func (c *checkSender) group(name string) *producerGroup {
 		c.groups = map[string]*producerGroup{}
 	}
 	if c.groups[name] == nil {
-		c.groups[name] = &producerGroup{members: c.service.deps.Sessions.Producers(name)}
+		c.groups[name] = &producerGroup{members: c.service.deps.Sessions.Producers(name), sent: map[string]int{}}
 	}
 	return c.groups[name]
 }

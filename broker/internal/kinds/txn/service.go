@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/access"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/metadata/orphan"
 	"github.com/castor-mq/castor/broker/internal/observe/stats"
@@ -55,6 +56,7 @@ type Deps struct {
 	Stats     *stats.Recorder
 	HA        Replication
 	Refusals  *limits.Refusals
+	Owners    *access.Owners
 	// Memory, which may be nil, counts the transactions.
 	Memory *limits.Account
 	Table  *Table // a projection of Store
@@ -157,7 +159,7 @@ func (s *Service) EndTransaction(
 		return brokerapi.ErrNotMaster
 	}
 	if req.Unknown {
-		s.countUnknown(term, req)
+		s.countUnknown(term, &call, req)
 		done.Done(&struct{}{}, nil)
 		return nil
 	}
@@ -165,7 +167,7 @@ func (s *Service) EndTransaction(
 	id := x.id
 	if !unfinished {
 		var v message.View
-		if found, err := s.deps.Journal.ReadMessage(req.Offset, call.MayBlock, &v); err != nil {
+		if found, err := s.deps.Journal.ReadNamed(call.Owner(), req.Offset, call.MayBlock, &v); err != nil {
 			return err
 		} else if !found || string(v.Topic()) != rocketmq.HalfTopic {
 			return errNotFound
@@ -179,6 +181,9 @@ func (s *Service) EndTransaction(
 		if original, moved := movedID(&v); moved {
 			id = original
 		}
+	}
+	if err := s.checkOwner(&call, &x); err != nil {
+		return err
 	}
 	if err := s.readQueueOffset(&x, req, call.MayBlock); err != nil {
 		return err
@@ -339,7 +344,8 @@ func (s *Service) ResumeCheck(offset int64) error {
 	x, ok := s.deps.Table.find(offset)
 	var v message.View
 	if !ok {
-		if found, err := s.deps.Journal.ReadMessage(offset, true, &v); err != nil {
+		// The guard has read the message for any caller but an administrator, so all can be one owner.
+		if found, err := s.deps.Journal.ReadNamed(limits.Owner{}, offset, true, &v); err != nil {
 			return err
 		} else if found && string(v.Topic()) == rocketmq.CheckMaxTopic {
 			id, _ := movedID(&v) // It is the copy of an earlier discard.

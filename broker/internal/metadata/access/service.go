@@ -55,6 +55,10 @@ type Service struct {
 	initial, inner auth.Credentials
 	controllers    atomic.Pointer[[]netip.Addr]
 
+	// namesByKey holds the names of the users that hasUserWithKey has found, so that it need not list all
+	// users for each request.
+	namesByKey sync.Map
+
 	foreseeing sync.Mutex                          // Serializes the changes of foreseen.
 	foreseen   atomic.Pointer[map[string]foreseen] // The map is never modified.
 

@@ -226,7 +226,7 @@ func (c *Catalog) RetryOwners(name string) (owners []string) {
 // checkRetryName refuses a new group that would receive the retries of another. Without access
 // control the groups are not kept apart anyway.
 func (c *Catalog) checkRetryName(name string) error {
-	if !c.authorizes() {
+	if !c.Authorizes() {
 		return nil
 	}
 	if owners := c.RetryOwners(name); owners != nil && c.wasWritten(message.RetryPrefix+name) {
@@ -236,8 +236,8 @@ func (c *Catalog) checkRetryName(name string) error {
 	return nil
 }
 
-// authorizes reports whether rules decide who may use a topic or a group.
-func (c *Catalog) authorizes() bool {
+// Authorizes reports whether rules decide who may use a topic or a group.
+func (c *Catalog) Authorizes() bool {
 	cfg := c.deps.Config()
 	return cfg.AuthorizationEnabled || cfg.AclEnable
 }

@@ -54,7 +54,7 @@ func (c *Catalog) CreateOnSend(name, template string, queues, sysFlag int32) (*b
 		}
 		// As on Apache RocketMQ, the topics that are named after the cluster and the broker are
 		// templates whatever the key says. Access control closes that way around it.
-		isGuardedTemplate := c.system[template] && c.authorizes()
+		isGuardedTemplate := c.system[template] && c.Authorizes()
 		builtIn := template == rocketmq.AutoCreateTopic || isGuardedTemplate
 		allowed := !builtIn || c.deps.Config().AutoCreateTopicEnable
 		var t *body.TopicConfig

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/storage/cold"
 	"github.com/castor-mq/castor/message"
@@ -25,6 +26,8 @@ type KeyQuery struct {
 	Limit int32
 	// ByTag makes Key a tag. Cold storage has no index of tags.
 	ByTag bool
+	// MayRead, which may be nil, tells the messages of the topic that the caller may see.
+	MayRead func(message.Props) bool
 }
 
 // FindByKey returns the newest matching records, oldest first. It returns an error if cold storage
@@ -76,6 +79,9 @@ func (q *KeyQuery) matches(v *message.View) bool {
 		return false
 	}
 	props := v.Properties()
+	if q.MayRead != nil && !q.MayRead(props) {
+		return false
+	}
 	if q.ByTag {
 		return string(props.Lookup(message.PropTags)) == q.Key
 	}
@@ -84,10 +90,10 @@ func (q *KeyQuery) matches(v *message.View) bool {
 	return found
 }
 
-// MessageAt returns the record of the message at a CommitLog offset.
-func (s *Service) MessageAt(phy int64) ([]byte, error) {
+// MessageAt returns the record of the message at a CommitLog offset that a client has named.
+func (s *Service) MessageAt(asker limits.Owner, phy int64) ([]byte, error) {
 	var v message.View
-	if found, err := s.Journal.ReadMessage(phy, true, &v); err != nil {
+	if found, err := s.Journal.ReadNamed(asker, phy, true, &v); err != nil {
 		return nil, err
 	} else if !found {
 		return nil, code.New(code.SystemError, "can not find message by the offset, %d", phy)

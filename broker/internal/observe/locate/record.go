@@ -9,7 +9,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
-	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/internal/storage/keywalk"
 	"github.com/castor-mq/castor/message"
 )
@@ -80,23 +79,11 @@ func (r *record) heldBack() bool { return r.outbound || r.destination != r.Store
 // origin returns the topic that the producer sent the message to and, for a retry or a dead letter,
 // the consumer group.
 func (r *record) origin() (topic, group string) {
-	if !rocketmq.IsGroupTopic(r.destination) {
+	owner := rocketmq.OwnerOf(r.destination, r.props, "")
+	if owner.Origin == "" { // A producer has sent it there, even if that is the topic of a group.
 		return r.destination, ""
 	}
-	group, dead := strings.CutPrefix(r.destination, message.DLQPrefix)
-	if !dead {
-		group, _, _ = strings.Cut(strings.TrimPrefix(r.destination, message.RetryPrefix), "+")
-		for _, popper := range []string{r.prop(rocketmq.PropOriginGroup), group} {
-			if source, name := receipt.SplitTopic(popper, r.destination); popper != "" && source != receipt.Original {
-				return name, popper
-			}
-		}
-	}
-	if topic = cmp.Or(r.prop(message.PropRetryTopic), r.prop(message.PropDLQOriginTopic)); topic == "" {
-		return r.destination, "" // A producer has sent it there.
-	}
-	_, topic = receipt.SplitTopic(group, topic)
-	return topic, group
+	return owner.Origin, owner.Group
 }
 
 // hasKey excludes the collisions of the index, which holds only hashes.

@@ -21,6 +21,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/storage/keywalk"
@@ -95,6 +96,8 @@ type Rights struct {
 	// Topic reports whether it may see the messages of a topic, or those that are not committed.
 	Topic func(name string, uncommitted bool) bool
 	Group func(name string) bool
+	// Owner is the one whose mistake an invented offset is.
+	Owner limits.Owner
 }
 
 type search struct {
@@ -299,7 +302,7 @@ func (x *search) atOffsetID() *record {
 		return nil
 	}
 	var v message.View
-	found, err := x.Journal.ReadMessage(position, true, &v)
+	found, err := x.Journal.ReadNamed(x.rights.Owner, position, true, &v)
 	x.report(err)
 	if !found || !strings.EqualFold(offsetID(&v), x.query.Key) {
 		return nil

@@ -1,0 +1,294 @@
+package broker
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
+	"github.com/castor-mq/castor/store/state"
+)
+
+// neighbors is a broker on which the user books pops the topic led_ger as the group tally. Its retries are
+// in sharedRetries, whose name the groups of the user other can have too.
+type neighbors struct {
+	*testBroker
+	root, books, other *peer
+}
+
+const sharedRetries = "%RETRY%tally_led_ger"
+
+func withNeighbors(t *testing.T, name string, keys map[string]string, test func(neighbors)) {
+	t.Run(name, func(t *testing.T) {
+		inVirtualTime(t, func(t *testing.T) {
+			s, _ := startLimited(t, limitCase{keys: keys})
+			n := neighbors{testBroker: s.testBroker, root: s.root}
+			n.books = s.root.addUser("books", "Topic:led_ger", "Group:tally")
+			n.other = s.root.addUser("other", "Topic:ger", "Topic:%DLQ%tally_*", "Group:tally_*")
+			for _, topic := range []string{"led_ger", "ger"} {
+				s.root.ok(code.UpdateAndCreateTopic, newTopic(topic, 1), nil)
+			}
+			n.createGroup("tally")
+			test(n)
+		})
+	})
+}
+
+func (n neighbors) createGroup(name string) {
+	n.root.ok(code.UpdateAndCreateSubscriptionGroup, nil, `{"groupName":"`+name+`"}`)
+}
+
+// popped returns the bodies that one pop brings. Their leases end after a second.
+func (p *peer) popped(group, topic string) string {
+	h := popHeader(popAs(group), popFrom(topic))
+	h.InvisibleTime = 1000
+	return strings.Join(bodies(p.records(p.call(code.PopMessage, h, nil).Body)), " ")
+}
+
+// awaitFirst returns the first message of a topic.
+func (n neighbors) awaitFirst(topic string) *message.View {
+	n.t.Helper()
+	n.until("a message in "+topic, func() bool { return len(n.all(topic, 0)) > 0 })
+	return &n.all(topic, 0)[0]
+}
+
+// retrySalary lets a message of books become a retry.
+func (n neighbors) retrySalary() *message.View {
+	n.books.send("led_ger", 0, "salary", message.PropKeys, "k")
+	n.want("popped", n.books.popped("tally", "led_ger"), "salary")
+	return n.awaitFirst(sharedRetries)
+}
+
+func handBack(group string, v *message.View, delayLevel int) rawHeader {
+	return rawHeader{"group": group, "offset": fmt.Sprint(v.PhyOffset()), "delayLevel": fmt.Sprint(delayLevel)}
+}
+
+func TestAUserCannotFeedTheConsumersOfAnother(t *testing.T) {
+	claims := []string{
+		rocketmq.PropFirstPopTime, "1", rocketmq.PropOriginGroup, "tally", rocketmq.PropGroup, "tally",
+	}
+	plant := func(n neighbors, props ...string) {
+		n.createGroup("tally_led_ger")
+		n.other.send(sharedRetries, 0, "planted", props...)
+	}
+	for name, act := range map[string]func(neighbors){
+		"by the time of a pop": func(n neighbors) { plant(n, claims[:2]...) },
+		"by naming the group":  func(n neighbors) { plant(n, claims...) },
+		"after a delay": func(n neighbors) {
+			plant(n, slices.Concat(claims, []string{message.PropDelay, "1"})...)
+		},
+		"without room for more": func(n neighbors) {
+			filler := strings.Repeat("x", message.MaxProperties-len(propText(claims[:4]...))-120)
+			plant(n, slices.Concat(claims[:4], []string{"filler", filler})...)
+		},
+		"by handing a message back": func(n neighbors) {
+			n.createGroup("tally_led_ger")
+			n.other.send("ger", 0, "planted", claims...)
+			n.other.ok(code.ConsumerSendMsgBack, handBack("tally_led_ger", n.awaitFirst("ger"), 1), nil)
+		},
+		"by deleting its group": func(n neighbors) {
+			plant(n)
+			check.NoError(n.t, n.commit(state.GroupDelete("tally_led_ger", false)))
+		},
+		"by a retry that is moved for its pops": func(n neighbors) {
+			n.other.send("%RETRY%tally_led", 0, "planted")
+			n.other.popped("tally_led", "ger")
+			n.awaitFirst("%RETRY%tally_led+ger")
+		},
+		"by a retry without room for its group": func(n neighbors) {
+			n.other.send("ger", 0, "planted", "filler", strings.Repeat("x", message.MaxProperties-60))
+			n.other.popped("tally_led", "ger")
+			n.awaitFirst("%RETRY%tally_led+ger")
+		},
+	} {
+		withNeighbors(t, name, nil, func(n neighbors) {
+			act(n)
+			time.Sleep(3 * time.Second)
+			n.books.send("led_ger", 0, "salary")
+			n.want("popped", n.books.popped("tally", "led_ger"), "salary")
+		})
+	}
+}
+
+func TestARetryThatAnotherBrokerPassesOnKeepsItsGroup(t *testing.T) {
+	withNeighbors(t, "from an administrator", nil, func(n neighbors) {
+		n.createGroup("tally_led_ger")
+		n.root.send(sharedRetries, 0, "retry", rocketmq.PropFirstPopTime, "1", rocketmq.PropOriginGroup, "tally")
+		n.want("popped", n.books.popped("tally", "led_ger"), "retry")
+	})
+}
+
+func TestAUserCannotReadTheRetriesOfAnother(t *testing.T) {
+	// reads lists the ways in which a user gets the retry.
+	reads := func(p *peer, group string, retry *message.View) (ways []string) {
+		id := string(message.AppendID(nil, retry.StoreHost(), retry.PhyOffset()))
+		pop := popHeader(popAs(group), popFrom(sharedRetries))
+		query := rawHeader{
+			"topic": sharedRetries, "key": "k", "maxNum": "9", "beginTimestamp": "0",
+			"endTimestamp": fmt.Sprint(math.MaxInt64),
+		}
+		for way, reply := range map[string]*remoting.Reply{
+			"view":  p.call(code.ViewMessageByID, rawHeader{"offset": fmt.Sprint(retry.PhyOffset())}, nil),
+			"pull":  p.call(code.PullMessage, pullRequest(group, sharedRetries, 0, 0), nil),
+			"pop":   p.call(code.PopMessage, pop, nil),
+			"query": p.call(code.QueryMessage, query, nil),
+		} {
+			if bytes.Contains(reply.Body, []byte("salary")) {
+				ways = append(ways, way)
+			}
+		}
+		if len(p.search(adminext.FindRequest{Key: id}).Matches) > 0 {
+			ways = append(ways, "find")
+		}
+		if p.call(code.ConsumerSendMsgBack, handBack(group, retry, -1), nil).Err() == nil {
+			ways = append(ways, "back")
+		}
+		slices.Sort(ways)
+		return ways
+	}
+	withNeighbors(t, "by its offset", nil, func(n neighbors) {
+		retry := n.retrySalary()
+		n.want("other reads", fmt.Sprint(reads(n.other, "tally_eu", retry)), "[]")
+		n.want("books reads", fmt.Sprint(reads(n.books, "tally", retry)), "[back find view]")
+	})
+	withNeighbors(t, "as a group that another broker has created", nil, func(n neighbors) {
+		retry := n.retrySalary()
+		n.putGroup("tally_led_ger", func(*body.SubscriptionGroupConfig) {})
+		n.want("other reads", fmt.Sprint(reads(n.other, "tally_eu", retry)), "[]")
+		n.want("root reads", fmt.Sprint(reads(n.root, "G", retry)), "[back find pop pull query view]")
+		n.other.send(sharedRetries, 0, "own")
+		_, own := n.other.pull("tally_led_ger", sharedRetries, 0, 0)
+		n.want("other pulls", fmt.Sprint(bodies(own)), "[own]")
+	})
+	withNeighbors(t, "that names no group", nil, func(n neighbors) {
+		n.retrySalary()
+		n.putGroup("tally_led_ger", func(*body.SubscriptionGroupConfig) {})
+		n.root.send(sharedRetries, 0, "salary from Java", rocketmq.PropFirstPopTime, "1")
+		check.NoError(n.t, n.commit(state.GroupDelete("tally_led_ger", false)))
+		n.want("other reads", fmt.Sprint(reads(n.other, "tally_eu", &n.all(sharedRetries, 0)[1])), "[]")
+	})
+}
+
+func TestADeadLetterSaysWhetherItsOriginIsAClaim(t *testing.T) {
+	const group, own, letters = "tally_eu", "%RETRY%tally_eu", "%DLQ%tally_eu"
+	const claimed, proven = "led_ger true", "ger false"
+	origin := []string{message.PropRetryTopic, "led_ger", rocketmq.PropClaimed, "false"}
+	giveUp := func(n neighbors, topic string) {
+		n.other.ok(code.ConsumerSendMsgBack, handBack(group, n.awaitFirst(topic), -1), nil)
+	}
+	lastAttempt := func(p *peer) {
+		h := sendToQueueZero(own)
+		h.Properties = propText(origin[:2]...)
+		h.ReconsumeTimes = header.Some[int32](99)
+		p.ok(code.SendMessage, h, "x")
+	}
+	enforced := map[string]string{"enforceMessageOwners": "true"}
+	for name, c := range map[string]struct {
+		keys map[string]string
+		act  func(neighbors)
+		want string
+	}{
+		"sent after its last attempt": {enforced, func(n neighbors) { lastAttempt(n.other) }, claimed},
+		"without the setting":         {nil, func(n neighbors) { lastAttempt(n.other) }, "led_ger false"},
+		"of an administrator":         {enforced, func(n neighbors) { lastAttempt(n.root) }, "led_ger false"},
+		"sent straight to the queue": {enforced, func(n neighbors) {
+			n.other.send(letters, 0, "x", origin...)
+		}, claimed},
+		"sent in a batch": {enforced, func(n neighbors) {
+			h := sendToQueueZero(letters)
+			h.Batch = header.Some(true)
+			batch := message.AppendBatchItem(nil, 0, []byte("x"), []byte(propText(origin[:2]...)))
+			n.other.ok(code.SendMessage, h, string(batch))
+		}, claimed},
+		"sent as a retry and handed back": {enforced, func(n neighbors) {
+			n.other.send(own, 0, "x", origin[:2]...)
+			giveUp(n, own)
+		}, claimed},
+		"sent to a topic for POP retries": {enforced, func(n neighbors) {
+			check.NoError(n.t, n.meta.EnsureQueues(own+"+led_ger", 1))
+			n.root.setRule("other", "Allow", "Sub", "Topic:led_ger")
+			n.other.send(own+"+led_ger", 0, "x")
+			giveUp(n, own+"+led_ger")
+		}, claimed},
+		"moved for pops, and retried": {enforced, func(n neighbors) {
+			n.root.setRule("other", "Allow", "Sub", "Topic:led_ger")
+			n.other.send(own, 0, "x", origin[:2]...)
+			n.until("the pop of the copy", func() bool { return n.other.popped(group, "led_ger") == "x" })
+			n.until("its retry", func() bool { return len(n.all(own+"+led_ger", 0)) == 2 })
+			n.other.ok(code.ConsumerSendMsgBack, handBack(group, &n.all(own+"+led_ger", 0)[1], -1), nil)
+		}, claimed},
+		"handed back from its topic": {enforced, func(n neighbors) {
+			n.other.send("ger", 0, "x", origin...)
+			giveUp(n, "ger")
+		}, proven},
+		"handed back twice": {enforced, func(n neighbors) {
+			n.other.send("ger", 0, "x", origin...)
+			n.other.ok(code.ConsumerSendMsgBack, handBack(group, n.awaitFirst("ger"), 1), nil)
+			giveUp(n, own)
+		}, proven},
+		"popped with a producer's claim": {enforced, func(n neighbors) {
+			n.other.send("ger", 0, "x", origin...)
+			n.other.popped(group, "ger")
+			giveUp(n, own+"_ger")
+		}, proven},
+	} {
+		withNeighbors(t, name, c.keys, func(n neighbors) {
+			n.createGroup(group)
+			c.act(n)
+			owner := rocketmq.OwnerOf(letters, n.awaitFirst(letters).Properties(), "")
+			n.want("origin and claim", fmt.Sprint(owner.Origin, " ", owner.Claimed), c.want)
+		})
+	}
+	withNeighbors(t, "or it is not stored", enforced, func(n neighbors) {
+		check.NoError(n.t, n.meta.EnsureQueues(own+"+led_ger", 1))
+		h := sendToQueueZero(own + "+led_ger")
+		h.Properties = propText(rocketmq.PropPopOrigin, strings.Repeat("x", message.MaxProperties-80))
+		n.other.refused(code.SendMessage, h, "x", code.MessageIllegal, "")
+	})
+}
+
+func TestInventedOffsetsCostOtherReplicasOneQuestionASecond(t *testing.T) {
+	withNeighbors(t, "of one user", nil, func(n neighbors) {
+		n.books.send("led_ger", 0, strings.Repeat("x", 200))
+		stored := n.awaitFirst("led_ger")
+		var questions atomic.Int32
+		n.store.Integrity.SetPeers(func(context.Context, int64, int) ([]byte, error) {
+			questions.Add(1)
+			return nil, io.EOF
+		})
+		invent := func(p *peer) int32 {
+			at := stored.PhyOffset() + 1
+			id := string(message.AppendID(nil, stored.StoreHost(), at))
+			h := rawHeader{
+				"offset": fmt.Sprint(at), "commitLogOffset": fmt.Sprint(at), "msgId": id, "delayLevel": "0",
+				"group": "tally_eu", "consumerGroup": "tally_eu", "producerGroup": "P", "tranStateTableOffset": "0",
+				"commitOrRollback": "8",
+			}
+			for _, rc := range []code.Request{
+				code.ViewMessageByID, code.ConsumerSendMsgBack, code.EndTransaction, code.ConsumeMessageDirectly,
+			} {
+				n.want(rc.String()+" fails", p.call(rc, h, nil).Err() != nil, true)
+			}
+			p.search(adminext.FindRequest{Key: id})
+			return questions.Swap(0)
+		}
+		n.want("questions", invent(n.other)+invent(n.other), int32(1))
+		n.want("questions for a user without restrictions", invent(n.root), int32(1))
+		time.Sleep(time.Second)
+		n.want("questions a second later", invent(n.other), int32(1))
+	})
+}

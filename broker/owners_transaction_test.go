@@ -1,0 +1,93 @@
+package broker
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
+)
+
+// rivals is a broker on whose topic T the user books has begun a transaction. The user till may send to T too.
+type rivals struct {
+	*testBroker
+	root, books, till *peer
+	commit            *header.EndTransactionRequest
+}
+
+func withRivals(t *testing.T, name string, enforced bool, test func(rivals)) {
+	t.Run(name, func(t *testing.T) {
+		inVirtualTime(t, func(t *testing.T) {
+			s, _ := startLimited(t, limitCase{keys: map[string]string{
+				"enforceMessageOwners": fmt.Sprint(enforced), "transactionTimeOut": "1000",
+				"transactionCheckInterval": "1000", "transactionCheckMax": "100",
+			}})
+			r := rivals{testBroker: s.testBroker, root: s.root}
+			r.books = s.root.addUser("books", "Topic:T")
+			r.till = s.root.addUser("till", "Topic:T")
+			r.commit = r.books.begin("salary")
+			test(r)
+		})
+	})
+}
+
+func TestOnlyItsOwnerDecidesATransaction(t *testing.T) {
+	const foreign = "another user"
+	withRivals(t, "by its offset", true, func(r rivals) {
+		r.till.refused(code.EndTransaction, rollbackOf(r.commit), nil, code.NoPermission, foreign)
+		r.till.refused(code.EndTransaction, r.commit, nil, code.NoPermission, foreign)
+		r.books.ok(code.EndTransaction, r.commit, nil)
+		r.wantCommitted("salary")
+		r.till.refused(code.EndTransaction, rollbackOf(r.commit), nil, code.NoPermission, foreign)
+	})
+	withRivals(t, "by a check", true, func(r rivals) {
+		r.till.joinProducers("P")
+		time.Sleep(5 * time.Second)
+		r.books.joinProducers("P")
+		r.books.answerCheck(r.books.nextCheck(), 0)
+		r.books.answerCheck(r.books.nextCheck(), message.FlagCommit)
+		r.wantCommitted("salary")
+		r.want("checks that till has received", len(r.till.pushed), 0)
+	})
+	withRivals(t, "so another cannot use up its checks", true, func(r rivals) {
+		time.Sleep(5 * time.Second)
+		unknown := *r.commit
+		unknown.CommitOrRollback = 0
+		unknown.FromTransactionCheck = true
+		r.till.ok(code.EndTransaction, &unknown, nil)
+		time.Sleep(time.Second)
+		r.books.ok(code.EndTransaction, r.commit, nil)
+		r.want("checks", string(r.all("T", 1)[0].Properties().Lookup(rocketmq.PropTransactionChecks)), "")
+	})
+	withRivals(t, "after it was discarded and the broker has restarted", true, func(r rivals) {
+		r.root.ok(code.UpdateBrokerConfig, nil, "transactionCheckMax=1")
+		r.books.joinProducers("P")
+		r.awaitTransactions(0, 1)
+		r.restart()
+		r.until("it is master", func() bool { return r.journal.Accepting() != nil && r.ha.CheckSend() == nil })
+		r.login("till").refused(code.EndTransaction, rollbackOf(r.commit), nil, code.NoPermission, foreign)
+		r.login("books").ok(code.EndTransaction, r.commit, nil)
+	})
+}
+
+func TestAnotherUserDecidesATransaction(t *testing.T) {
+	withRivals(t, "if it has taken over from a deleted one", true, func(r rivals) {
+		r.till.joinProducers("P")
+		time.Sleep(5 * time.Second)
+		r.root.ok(code.AuthDeleteUser, rawHeader{"username": "books"}, nil)
+		r.till.answerCheck(r.till.nextCheck(), message.FlagCommit)
+		r.wantCommitted("salary")
+	})
+	withRivals(t, "if it is a super user", true, func(r rivals) {
+		r.root.ok(code.EndTransaction, r.commit, nil)
+		r.wantCommitted("salary")
+	})
+	withRivals(t, "without the setting", false, func(r rivals) {
+		r.till.joinProducers("P")
+		r.till.answerCheck(r.till.nextCheck(), message.FlagCommit)
+		r.wantCommitted("salary")
+	})
+}
