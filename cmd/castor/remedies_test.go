@@ -16,7 +16,7 @@ import (
 // Package mqadmin parses the options of these commands, whose work no daily command does.
 var rareRemedies = strings.Fields(`addWritePerm assignBrokerName cleanBrokerMetadata deleteKvConfig dismissConflicts
 	deleteExpiredCommitLog forgetProxy giveUpColdObject joinCluster remappingStaticTopic resumeCheckHalfMessage
-	reviveQuorum`)
+	reviveQuorum updateControllerConfig`)
 
 func TestEveryRemedyOfAnAlertParses(t *testing.T) {
 	for _, line := range manual.Remedies(t) {

@@ -134,7 +134,8 @@ func summarize(rows []queueStatus) report {
 	total := "Total lag: "
 	for _, r := range rows {
 		if r.unknown {
-			all.lines = append(all.lines, printable.Sprintf("%s\t%s\t-\t-\t-\t-\t-\tunknown", r.queue.topic, r.queue.broker))
+			all.lines = append(all.lines,
+				printable.Sprintf("%s\t%s\t-\t-\t-\t-\t-\tunknown", r.queue.topic, r.queue.broker))
 			total = "Total lag: unknown, at least "
 			continue
 		}
@@ -147,7 +148,8 @@ func summarize(rows []queueStatus) report {
 			state = "running"
 		}
 		all.lag += r.end - r.next
-		all.lines = append(all.lines, printable.Sprintf("%s\t%s/%d\t%s\t%d\t%d\t%d\t%s\t%s", r.queue.topic, r.queue.broker,
+		all.lines = append(all.lines, printable.Sprintf("%s\t%s/%d\t%s\t%d\t%d\t%d\t%s\t%s",
+			r.queue.topic, r.queue.broker,
 			r.queue.id, r.destination, r.end, r.next, r.end-r.next, age(r.waitingMs), state))
 		if lost := r.lost.total() + r.removed; lost > 0 {
 			all.lost += lost

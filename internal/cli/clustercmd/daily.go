@@ -111,8 +111,11 @@ func (t *tool) askMasters(r *adminclient.Roster, ask func(adminclient.Broker) er
 
 // noteGap notes why a result is incomplete, unless err is nil.
 func (t *tool) noteGap(err error) {
-	if err != nil && !slices.Contains(t.gaps, err.Error()) {
-		t.gaps = append(t.gaps, err.Error())
+	if err == nil {
+		return
+	}
+	if gap := printable.Sprintf("%v", err); !slices.Contains(t.gaps, gap) {
+		t.gaps = append(t.gaps, gap)
 	}
 }
 

@@ -152,7 +152,8 @@ func startWithHostileNames(t *testing.T) *shell {
 	for _, group := range []string{"G", standIn} {
 		s.mqadmin("updateSubGroup -c DefaultCluster -g " + group)
 		for range 2 { // Two members with one id raise an alert.
-			testcluster.NewServingClient(t, answering(state)).OK(addr, code.HeartBeat, nil, check.Must(json.Marshal(cli.Object{
+			member := testcluster.NewServingClient(t, answering(state))
+			member.OK(addr, code.HeartBeat, nil, check.Must(json.Marshal(cli.Object{
 				"clientID": standIn, "producerDataSet": []cli.Object{{"groupName": group}},
 				"consumerDataSet": []cli.Object{{
 					"groupName": group, "consumeType": "CONSUME_PASSIVELY", "messageModel": "CLUSTERING",

@@ -96,7 +96,8 @@ func (v view) drainedGroups(host string) []status.GroupStatus {
 func (v view) checkSpare(host string) error {
 	for _, g := range v.Groups {
 		if other := drainedHost(g); other != "" && !netw.SameHost(other, host) {
-			return fmt.Errorf("%s is drained already; run %v first", other, cmdline.Build("castor host resume %s", other))
+			return fmt.Errorf("%s is drained already; run %v first",
+				other, cmdline.Build("castor host resume %s", other))
 		}
 	}
 	for _, g := range v.groupsOn(host) {
