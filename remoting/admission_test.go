@@ -19,6 +19,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/flow"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/race"
@@ -307,6 +308,7 @@ func budgeted(serve func(*Request) error) *Conn {
 }
 
 func TestEachEndOfASendReturnsItsBytesOnce(t *testing.T) {
+	defer panics.Expect()()
 	g := lifecycle.New(t.Context())
 	defer func() { check.NoError(t, g.Stop()) }()
 	lane := NewLane("test", 1, 10, 0)

@@ -10,9 +10,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/castor-mq/castor/internal/base/flow"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/netw/handoff"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -46,6 +49,7 @@ func (o *owner) maxHeld() int { return o.maxFrameIn() + 1<<20 }
 type owner struct {
 	origin *Origin // See Client.Represent.
 
+	log         *zap.Logger // It is nil for a Client.
 	handler     Handler
 	keeper      handoff.Listener // nil without a port keeper
 	known       forms            // of the headers that peers write
@@ -318,7 +322,12 @@ func (c *Conn) serveBurst(p []byte) error {
 	if onBacklog != nil {
 		limit = 0
 	}
-	served, err := c.frames(r, p, limit)
+	var served bool
+	var err error
+	// A panic that no request has caught is in the framing, so the rest of the stream cannot be read.
+	if broken := panics.Contain(c.log, func() { served, err = c.frames(r, p, limit) }); broken != nil {
+		err = broken
+	}
 	r.release()
 	requests.Put(r)
 	switch {
@@ -481,7 +490,7 @@ func (c *Conn) serve(r *Request, frame []byte, unserved int) error {
 		return err
 	}
 	if r.IsResponse() {
-		c.onReply(r.Opaque, frame)
+		_ = panics.Contain(c.log, func() { c.onReply(r.Opaque, frame) }) // The call ends by its timeout.
 	} else {
 		switch c.admit(r, 4+len(frame), unserved) {
 		case waits:
@@ -490,7 +499,9 @@ func (c *Conn) serve(r *Request, frame []byte, unserved int) error {
 			c.refuse(r, code.SystemBusy, errNoRoom.Error())
 		case admitted:
 			c.lastSend.Store(r.charge)
-			c.dispatch(r, frame)
+			if err := panics.Contain(c.log, func() { c.dispatch(r, frame) }); err != nil {
+				r.failAfterPanic(err)
+			}
 			r.settle()
 		}
 	}

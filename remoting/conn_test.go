@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/race"
 	"github.com/castor-mq/castor/remoting/code"
@@ -307,6 +308,7 @@ func TestRepliesInTheMiddleOfABurst(t *testing.T) {
 
 // TestBadBodies: a handler's mistake costs one reply.
 func TestBadBodies(t *testing.T) {
+	defer panics.Expect()()
 	out := newNarrow(1 << 30)
 	bodies := map[int32]Body{1: bodyOf{5, 4}, 2: bodyOf{4, 5}, 3: bodyOf{5, -1}, 4: bodyOf{MaxFrame, MaxFrame}, 5: bodyOf{5, 5}}
 	c := connTo(NewRouter(zap.NewNop(), []Route{{Code: code.HeartBeat, Serve: func(r *Request) error {
@@ -334,6 +336,7 @@ func (b bodyOf) Len() int                   { return b.says }
 func (b bodyOf) AppendTo(dst []byte) []byte { return append(dst, make([]byte, b.does)...) }
 
 func TestOnewayIsNeverAnswered(t *testing.T) {
+	defer panics.Expect()()
 	out := newNarrow(1 << 30)
 	full := NewLane("full", 0, 0, 0)
 	c := connTo(NewRouter(zap.NewNop(), []Route{

@@ -1,6 +1,10 @@
 package remoting
 
-import "time"
+import (
+	"time"
+
+	"github.com/castor-mq/castor/internal/base/panics"
+)
 
 // redo is what an inline handler returns to be run again in a lane, where it may block.
 type redo struct {
@@ -35,7 +39,11 @@ func (d redo) submit(rt *Router, route *Route, r *Request) {
 
 func (d redo) wait(rt *Router, route *Route, own *Request) {
 	time.AfterFunc(d.delay, func() {
-		if more := d.waited(own); more > 0 {
+		var more time.Duration
+		if err := panics.Contain(rt.log, func() { more = d.waited(own) }); err != nil {
+			own.failAfterPanic(err)
+		}
+		if more > 0 {
 			redo{d.lane, more, d.waited}.wait(rt, route, own)
 		} else if own.state == replied {
 			own.Conn.Flush()

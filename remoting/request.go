@@ -2,6 +2,7 @@ package remoting
 
 import (
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -136,6 +137,15 @@ func (r *Request) fail(rc code.Response, remark string) {
 	t.failed = true
 	t.put(rc, remark, nil, nil, nil)
 	r.state = replied
+}
+
+// failAfterPanic answers for a handler that has panicked. If that has parked the request, another
+// goroutine may hold its ticket, and otherwise the client's timeout ends it.
+func (r *Request) failAfterPanic(err error) {
+	r.uncharge() // Its ticket may be lost.
+	if r.state == fresh {
+		r.fail(code.SystemError, fmt.Sprintf("%s: %v", code.Request(r.Code), err))
+	}
 }
 
 // Reply answers the request. h may be nil.

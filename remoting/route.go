@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -154,7 +155,12 @@ func notSupported(r *Request) {
 
 // run calls the handler and answers for it if it failed, or if it forgot to.
 func (rt *Router) run(route *Route, r *Request) {
-	defer rt.survive(route, r)
+	if err := panics.Contain(rt.log, func() { rt.call(route, r) }); err != nil {
+		r.failAfterPanic(err)
+	}
+}
+
+func (rt *Router) call(route *Route, r *Request) {
 	var err error
 	if rt.Before != nil && !r.checked {
 		err = rt.Before(r)
@@ -181,20 +187,5 @@ func (rt *Router) run(route *Route, r *Request) {
 		rt.log.Error("request handler did not answer; the client gets SYSTEM_ERROR",
 			zap.Stringer("request", route.Code))
 		r.fail(code.SystemError, "not set any response code")
-	}
-}
-
-// survive is deferred: a handler that panics costs its own request, not the process.
-func (rt *Router) survive(route *Route, r *Request) {
-	p := recover()
-	if p == nil {
-		return
-	}
-	rt.log.Error("request handler panicked; only this request fails",
-		zap.Stringer("request", route.Code), zap.String("peer", r.Conn.remote),
-		zap.Any("panic", p), zap.Stack("stack"))
-	r.uncharge() // Its ticket may be lost.
-	if r.state == fresh {
-		r.fail(code.SystemError, fmt.Sprintf("%s: internal error: %v", route.Code, p))
 	}
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/netw/handoff"
 	"github.com/castor-mq/castor/internal/base/netw/healthcheck"
 	"github.com/castor-mq/castor/internal/base/netw/proxyproto"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -107,7 +108,6 @@ type Ports interface {
 type Server struct {
 	owner
 	cfg  ServerConfig
-	log  *zap.Logger
 	ln   net.Listener
 	live sync.WaitGroup // connections
 
@@ -162,9 +162,10 @@ func NewServer(cfg ServerConfig, h Handler, log *zap.Logger) (*Server, error) {
 		return nil, fmt.Errorf("listen on %s: %w", cfg.Addr, err)
 	}
 	s := &Server{
-		owner: newOwner(h), cfg: cfg, log: log, ln: ln,
+		owner: newOwner(h), cfg: cfg, ln: ln,
 		conns: map[*Conn]struct{}{}, opening: map[net.Conn]*limits.Conn{}, shaking: map[net.Conn]struct{}{},
 	}
+	s.log = log
 	s.handlerIdentifies = cfg.HandlerIdentifies
 	s.maxFrame = cfg.MaxFrame
 	s.checkSend = cfg.CheckSend
@@ -291,17 +292,35 @@ func (s *Server) accept(ctx context.Context, g *lifecycle.Group) error {
 			continue
 		}
 		g.Go("connection", func(context.Context) error {
-			switch {
-			case state.Started:
-				s.adopt(nc.(*net.TCPConn), &state)
-			case s.cfg.Cluster.network() != nil:
-				s.openReplaced(nc)
-			default:
-				s.open(nc.(*net.TCPConn))
+			if panics.Contain(s.log, func() { s.begin(nc, &state) }) != nil {
+				s.abandonUnlessServed(nc)
 			}
 			return nil
 		})
 	}
+}
+
+// begin opens a connection that has been accepted, and serves it unless a poller does.
+func (s *Server) begin(nc net.Conn, state *handoff.State) {
+	switch {
+	case state.Started:
+		s.adopt(nc.(*net.TCPConn), state)
+	case s.cfg.Cluster.network() != nil:
+		s.openReplaced(nc)
+	default:
+		s.open(nc.(*net.TCPConn))
+	}
+}
+
+// abandonUnlessServed closes a connection whose goroutine has panicked, at whatever step.
+func (s *Server) abandonUnlessServed(nc net.Conn) {
+	s.mu.Lock()
+	_, opening := s.opening[nc]
+	s.mu.Unlock()
+	if opening {
+		s.abandon(nc)
+	}
+	_ = nc.Close()
 }
 
 // register reports whether there is room for one more connection.
@@ -326,6 +345,13 @@ func (s *Server) markBuffered(nc net.Conn) {
 	entry := s.opening[nc]
 	s.mu.Unlock()
 	entry.MarkBuffered()
+}
+
+// markShaking notes that an opening connection is in its TLS handshake.
+func (s *Server) markShaking(nc net.Conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.shaking[nc] = struct{}{}
 }
 
 // release undoes what register has counted.
@@ -408,9 +434,7 @@ func (s *Server) open(nc *net.TCPConn) {
 	}
 	if secure {
 		past = nil
-		s.mu.Lock()
-		s.shaking[nc] = struct{}{}
-		s.mu.Unlock()
+		s.markShaking(nc)
 		if stream, member, err = s.handshake(stream, nc); err != nil && !errors.Is(err, membership.ErrTLSDisabled) {
 			s.log.Warn("TLS handshake failed; the connection is closed",
 				zap.Stringer("peer", nc.RemoteAddr()), zap.Error(err))

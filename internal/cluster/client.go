@@ -12,13 +12,13 @@ import (
 	"fmt"
 	"math"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
@@ -142,13 +142,13 @@ func First[S, T any](servers []S, f func(S) (T, error)) (result T, err error) {
 
 // Parallel calls f for all items, several at a time, and waits for the calls.
 func Parallel[T any](items []T, f func(int, T)) {
-	var wg sync.WaitGroup
+	var wg panics.Group
 	slots := make(chan struct{}, maxParallel)
 	for i, item := range items {
 		slots <- struct{}{}
 		wg.Go(func() {
+			defer func() { <-slots }()
 			f(i, item)
-			<-slots
 		})
 	}
 	wg.Wait()

@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
@@ -114,7 +115,8 @@ func (s *Server) sample(ctx context.Context) {
 			if now.Sub(time.UnixMilli(owner.usedMs.Load())) < historyLength && owner.history.wanted.Load() {
 				r := &request{server: s, ctx: ctx, browser: owner.browser}
 				r.admin = r.client(owner.credentials, s.cfg.Admin.Transport)
-				wg.Go(func() { owner.history.record(r.readBrokers(), now) })
+				sample := func() { owner.history.record(r.readBrokers(), now) }
+				wg.Go(func() { _ = panics.Contain(s.cfg.Log, sample) }) // The graph gets a gap.
 			}
 		}
 		wg.Wait()

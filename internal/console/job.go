@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/panics"
 )
 
 // maxJobs bounds the running and the remembered jobs together.
@@ -69,7 +70,10 @@ func (t *jobTable) start(user string, client *adminclient.Client, resend admincl
 	go func() {
 		defer close(j.done)
 		defer cancel()
-		j.err = client.ResendDeadLetters(ctx, resend, func() { j.sent.Add(1) })
+		run := func() { j.err = client.ResendDeadLetters(ctx, resend, func() { j.sent.Add(1) }) }
+		if err := panics.Contain(nil, run); err != nil {
+			j.err = err
+		}
 	}()
 	return j
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/cluster"
 )
 
@@ -182,6 +183,12 @@ func (s *Server) guard(next http.Handler) http.Handler {
 }
 
 func (s *Server) serve(w http.ResponseWriter, req *http.Request, handler func(*request) error) {
+	if panics.Contain(s.cfg.Log, func() { s.answer(w, req, handler) }) != nil {
+		panic(http.ErrAbortHandler) // It closes the connection, so that a part of a page is not taken for the whole.
+	}
+}
+
+func (s *Server) answer(w http.ResponseWriter, req *http.Request, handler func(*request) error) {
 	r := &request{server: s, w: w, http: req, ctx: req.Context(), status: http.StatusOK}
 	r.browser = browserOf(req)
 	if req.Method == http.MethodPost { // One that is carried out redirects, or sets the status itself.

@@ -32,6 +32,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/netw"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/telemetry/servercert"
 )
 
@@ -41,6 +42,11 @@ var (
 )
 
 var readyFamily = Family{Name: "rocketmq_go_ready", Type: Gauge, Help: "Whether /readyz answers 200."}
+
+var panicsFamily = Family{
+	Name: "rocketmq_go_panics_total", Type: Counter,
+	Help: "Panics in this process that have failed one request each. The log has their stacks.",
+}
 
 var certificateFamily = Family{
 	Name: "rocketmq_go_certificate_expiry_timestamp_seconds", Type: Gauge,
@@ -53,7 +59,9 @@ var overdueFamily = Family{
 }
 
 // Families lists the metrics of every daemon, without those of the Go runtime and the process.
-func Families() []Family { return []Family{readyFamily, certificateFamily, overdueFamily} }
+func Families() []Family {
+	return []Family{readyFamily, panicsFamily, certificateFamily, overdueFamily}
+}
 
 // Options configures an Endpoint.
 type Options struct {
@@ -226,6 +234,8 @@ func (e *Endpoint) export(x *Export) error {
 	}
 	x.Begin(readyFamily, x.Labels)
 	x.Add(ready)
+	x.Begin(panicsFamily, x.Labels)
+	x.Add(float64(panics.Count()))
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	if e.source != nil && e.source.TLS != nil {

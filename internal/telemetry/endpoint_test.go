@@ -3,6 +3,7 @@ package telemetry
 import (
 	"bufio"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -23,6 +24,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
@@ -214,4 +216,13 @@ func (c encodingCore) Write(entry zapcore.Entry, fields []zap.Field) error {
 	}
 	entry.Message = encoder.Fields["name"].(string)
 	return c.Core.Write(entry, []zap.Field{zap.Reflect("series", encoder.Fields["series"])})
+}
+
+func TestAContainedPanicIsCounted(t *testing.T) {
+	defer panics.Expect()()
+	e := open(t, conf.Metrics{MetricsExporterType: "PROM"}, zap.NewNop())
+	run(t, e)
+	before := panics.Count()
+	_ = panics.Contain(zap.NewNop(), func() { panic("fault") })
+	expect(t, e.MetricsAddr(), "/metrics", http.StatusOK, fmt.Sprintf("\nrocketmq_go_panics_total %d\n", before+1))
 }

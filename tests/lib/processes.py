@@ -12,6 +12,9 @@ from typing import Self
 from tests.lib import CASTOR
 from tests.lib.checks import Failed, check, wait
 
+# A Castor server logs this with each panic that rocketmq_go_panics_total counts.
+SURVIVED_PANIC = "request handler panicked"
+
 
 def execute(*command: object, env: Mapping[str, str] = {}, cwd: Path | None = None,
             seconds: float | None = 120) -> subprocess.CompletedProcess[str]:
@@ -106,4 +109,7 @@ class Process:
         return self
 
     def __exit__(self, *_: object) -> None:
+        """Also fails if the process has survived a panic, which its clients may not have noticed."""
         self.close()
+        _, panicked, rest = self.log().partition(SURVIVED_PANIC) if (self.directory / "out").exists() else ("", "", "")
+        check(not panicked, f"{self.name} has panicked: {rest[:2000]}")

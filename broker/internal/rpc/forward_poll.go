@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
@@ -82,7 +83,9 @@ func (f *Forwarder) MasterPoll(serve ServeFunc) ServeFunc {
 		p.hasLeft = f.Adapter.departure(r, p.fields["consumerGroup"])
 		go func() { // It ends within one slice of the consumer's departure.
 			defer running.Release(owner, 1)
-			p.run()
+			if err := panics.Contain(nil, p.run); err != nil {
+				p.ticket.Fail(err)
+			}
 		}()
 		return nil
 	})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/netw/handoff"
+	"github.com/castor-mq/castor/internal/base/panics"
 )
 
 // acceptRetry is the pause after a failed accept, usually for lack of descriptors.
@@ -101,7 +102,9 @@ func (p *port) serve(c *handoff.Conn) {
 	}
 	p.relays.Go(func() {
 		defer func() { _ = c.Close() }()
-		if !relay(p.ctx, c, p.keeper.replicas, p.keeper.ending.Done()) {
+		intact := false // It stays so after a panic.
+		_ = panics.Contain(nil, func() { intact = relay(p.ctx, c, p.keeper.replicas, p.keeper.ending.Done()) })
+		if !intact {
 			return
 		}
 		if next := p.successor.Load(); next == nil || next.send(&message{Kind: kindConn, State: c.State}, c) != nil {

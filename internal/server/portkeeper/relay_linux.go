@@ -17,6 +17,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/netw/handoff"
 	"github.com/castor-mq/castor/internal/base/netw/healthcheck"
 	"github.com/castor-mq/castor/internal/base/netw/proxyproto"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -131,7 +132,9 @@ func (r *frameRelay) run(ctx context.Context) (intact bool) {
 	replying, repliesEnded := context.WithCancel(context.Background())
 	go func() {
 		defer repliesEnded()
-		_, replyErr = pump(r.replica, nil, r.sendReplies)
+		if err := panics.Contain(nil, func() { _, replyErr = pump(r.replica, nil, r.sendReplies) }); err != nil {
+			replyErr = err
+		}
 		_, _ = r.replica.Close(), c.SetReadDeadline(time.Now())
 	}()
 	unsent, err := pump(c, c.Pending, r.sendRequests)

@@ -22,6 +22,7 @@ import (
 
 	"github.com/castor-mq/castor/broker"
 	"github.com/castor-mq/castor/internal/base/netw"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -128,7 +129,7 @@ func hostsOf(t testing.TB) func(host string) netw.Network {
 func report(t testing.TB, lines []observer.LoggedEntry) {
 	for _, line := range lines {
 		switch line.Message {
-		case "request handler panicked; only this request fails",
+		case panics.Message,
 			"request handler did not answer; the client gets SYSTEM_ERROR",
 			"request handler failed after its answer; the client is not told":
 			t.Errorf("%s: %v", line.Message, line.ContextMap())

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/server/child"
 	"github.com/castor-mq/castor/internal/server/freeport"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -80,6 +81,9 @@ func NewProcess(t testing.TB, subcommand, name string, keys Keys) *Process {
 	t.Cleanup(func() {
 		if err := p.Stop(syscall.SIGKILL, patience); err != nil {
 			t.Error(err)
+		}
+		if strings.Contains(p.Log(), panics.Message) {
+			t.Errorf("%s has panicked", name)
 		}
 		if text := p.Log(); t.Failed() {
 			t.Logf("%s at %s:\n%s", name, p.Addr, text[max(0, len(text)-10_000):])

@@ -22,6 +22,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/flow"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/netw/proxyproto"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 )
@@ -74,14 +75,20 @@ func (t *Transport) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInf
 	c.Unread.Refusals = t.Entries.Refusals
 	c.entry = t.Entries.Open(hostOf(raw), func() { _ = raw.Close() })
 	c.entry.MarkBuffered()
-	t.mu.Lock()
-	t.conns[c] = struct{}{}
-	t.mu.Unlock()
-	if err := c.handshake(); err != nil {
+	t.add(c)
+	var err error
+	broken := panics.Contain(t.log, func() { err = c.handshake() })
+	if err := cmp.Or(broken, err); err != nil {
 		t.log.Warn("gRPC connection refused", zap.Stringer("peer", raw.RemoteAddr()), zap.Error(err))
 		return nil, nil, errors.Join(err, c.Close())
 	}
 	return c, c, nil
+}
+
+func (t *Transport) add(c *Conn) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.conns[c] = struct{}{}
 }
 
 // account sets a connection's partly received bytes, and reports whether its owner has more than its share.
@@ -236,7 +243,11 @@ func (c *Conn) Read(p []byte) (int, error) {
 		c.received.Add(int64(n))
 		c.heard.Store(int64(time.Since(c.opened)))
 	}
-	if c.measure(c.meter.scan, p[:n]) {
+	var exceeds bool
+	if broken := panics.Contain(nil, func() { exceeds = c.measure(c.meter.scan, p[:n]) }); broken != nil {
+		return 0, broken
+	}
+	if exceeds {
 		c.transport.relieve()
 	}
 	return n, err

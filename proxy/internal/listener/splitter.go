@@ -20,6 +20,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/base/netw/proxyproto"
+	"github.com/castor-mq/castor/internal/base/panics"
 )
 
 const (
@@ -99,7 +100,9 @@ func (s *Splitter) accept(ctx context.Context, port net.Listener, wg *sync.WaitG
 			entry := s.opening.Open(hostOf(conn), func() { _ = conn.Close() })
 			wg.Go(func() {
 				defer entry.Close()
-				s.dispatch(ctx, conn.(*net.TCPConn))
+				if panics.Contain(s.log, func() { s.dispatch(ctx, conn.(*net.TCPConn)) }) != nil {
+					_ = conn.Close()
+				}
 			})
 		}
 	}

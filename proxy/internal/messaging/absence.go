@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/proxy/internal/convert"
@@ -72,7 +73,7 @@ func (s *session) returnIfGone(held []*renewal, lastSeen time.Time) {
 		from := source{h.BrokerName, r.group}
 		bySource[from] = append(bySource[from], r)
 	}
-	var sources sync.WaitGroup
+	var sources panics.Group
 	defer sources.Wait()
 	for from, list := range bySource {
 		sources.Go(func() {

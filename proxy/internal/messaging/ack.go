@@ -3,10 +3,10 @@ package messaging
 import (
 	"cmp"
 	"errors"
-	"sync"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
@@ -202,7 +202,7 @@ func inParallel(n int, f func(i int)) {
 		f(0)
 		return
 	}
-	var wg sync.WaitGroup
+	var wg panics.Group
 	for first := range min(n, rocketmq.MaxPopMessages) {
 		wg.Go(func() {
 			for i := first; i < n; i += rocketmq.MaxPopMessages {

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/proxy/internal/listener"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
@@ -120,7 +120,11 @@ func (s *Service) await(c *call, in *incoming) error {
 		return c.stream.RecvMsg(in)
 	}
 	received := make(chan error, 1)
-	s.Cluster.Go("first request", func(context.Context) { received <- c.stream.RecvMsg(in) }) // It ends with the call.
+	s.Cluster.Go("first request", func(context.Context) { // It ends with the call.
+		err := errPanicked
+		defer func() { received <- err }()
+		err = c.stream.RecvMsg(in)
+	})
 	select {
 	case err := <-received:
 		return err
@@ -156,23 +160,28 @@ func (s *Service) handler(method string, serve func(*call) error) grpc.StreamHan
 		c := &call{ctx: ctx, method: method, stream: stream, conn: listener.FromContext(ctx), result: mqv2.Code_OK}
 		c.caller = &upstream.Caller{Addr: c.conn.Peer, ClientID: c.metadata("x-mq-client-id")}
 		defer func() {
-			if p := recover(); p != nil {
-				s.Log.Error("request handler panicked; only this request fails",
-					zap.String("method", method), zap.Any("panic", p), zap.Stack("stack"))
-				c.result = mqv2.Code_INTERNAL_SERVER_ERROR
-				err = status.Error(codes.Internal, "internal error")
-			}
 			s.release(c)
 			s.Observe(method, c.result, time.Since(start))
 		}()
-		if err := s.admit(c); err != nil {
-			return c.fail(err)
+		if panics.Contain(s.Log, func() { err = s.run(c, serve) }) != nil {
+			c.result = mqv2.Code_INTERNAL_SERVER_ERROR
+			return errPanicked
 		}
-		if err := serve(c); err != nil {
-			return c.fail(err)
-		}
-		return nil
+		return err
 	}
+}
+
+var errPanicked = status.Error(codes.Internal, "internal error")
+
+// run admits and serves a call.
+func (s *Service) run(c *call, serve func(*call) error) error {
+	if err := s.admit(c); err != nil {
+		return c.fail(err)
+	}
+	if err := serve(c); err != nil {
+		return c.fail(err)
+	}
+	return nil
 }
 
 // admit finds the owner of a call by its metadata, before its request is read, and counts the call.

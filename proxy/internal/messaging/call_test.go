@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	fake "github.com/castor-mq/castor/proxy/internal/proxytest"
@@ -118,6 +119,7 @@ func TestACallEndsBeforeItsDeadline(t *testing.T) {
 }
 
 func TestAPanicCostsOneCall(t *testing.T) {
+	defer panics.Expect()()
 	run(t, nil, func(c *client) {
 		c.s.Cluster, c.s.Log = nil, zap.NewNop()
 		check.Equal(c, "outcome", status.Code(c.open("QueryRoute", "$T").end()), codes.Internal)

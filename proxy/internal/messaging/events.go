@@ -11,6 +11,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/proxy/internal/convert"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	"github.com/castor-mq/castor/remoting"
@@ -69,7 +70,10 @@ func (ch *channel) onEvent(broker string, r *remoting.Request) {
 	record := bytes.Clone(r.Body)
 	ch.service.Cluster.Go("event", func(context.Context) {
 		defer unread.Release(ch.call.owner, size)
-		if result, err := serve(record); err != nil {
+		var result []byte
+		var err error
+		broken := panics.Contain(ch.service.Log, func() { result, err = serve(record) })
+		if err := cmp.Or(broken, err); err != nil {
 			ticket.Fail(err)
 		} else {
 			ticket.Reply(code.Success, "", nil, remoting.Bytes(result))

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
 )
@@ -163,7 +164,7 @@ func (s *Service) terminate(c *call, _ *mqv2.NotifyClientTerminationRequest) (re
 		// Clients close the connection without waiting for the response.
 		detached, cancel := background(c.caller)
 		defer cancel()
-		var leaving sync.WaitGroup
+		var leaving panics.Group
 		defer leaving.Wait()
 		leaving.Go(func() { s.leaveLite(detached, client) })
 		leaving.Go(func() { s.leaveBroadcasts(detached, client) })

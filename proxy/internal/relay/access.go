@@ -48,7 +48,7 @@ func (e *exchange) admit(
 
 // admitLater makes the checks that are too slow for the reader, and repeats a refusal with newer users.
 func (e *exchange) admitLater(version guard.Version, caller auth.Caller, large bool, err error, serve func(*exchange)) {
-	e.relay.Cluster.Go("admit", func(ctx context.Context) {
+	e.spawn("admit", func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, holdTimeout)
 		defer cancel()
 		usersAreNewer := func() bool {

@@ -29,11 +29,11 @@ func (e *exchange) forward() {
 		case e.isPoll() && time.Since(e.since) > time.Second:
 			e.endPoll()
 		default:
-			e.relay.Cluster.Go("hold", e.hold)
+			e.spawn("hold", e.hold)
 		}
 	})
 	if !sent {
-		e.relay.Cluster.Go("hold", e.hold)
+		e.spawn("hold", e.hold)
 	}
 }
 
@@ -142,7 +142,7 @@ func (e *exchange) staticOwner(ctx context.Context, inBody []body.MessageQueue) 
 // The answer does not offer abbreviated heartbeats, because a new master needs a complete one.
 func (e *exchange) heartbeat() {
 	if len(e.request.Body) > limits.MaxInlineBody {
-		e.relay.Cluster.Go("large heartbeat", func(context.Context) { e.register() })
+		e.spawn("large heartbeat", func(context.Context) { e.register() })
 		return
 	}
 	e.register()
@@ -161,7 +161,7 @@ func (e *exchange) register() {
 		}
 	}
 	e.link.SetHeartbeat(&e.request)
-	e.relay.Cluster.Go("heartbeat", func(ctx context.Context) {
+	e.spawn("heartbeat", func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, holdTimeout/2)
 		defer cancel()
 		brokers := append(e.relay.Cluster.BrokersOf(ctx, topics...), e.relay.Cluster.Brokers()...)
@@ -171,7 +171,7 @@ func (e *exchange) register() {
 
 func (e *exchange) unregister() {
 	e.link.SetHeartbeat(nil) // It would rejoin the group.
-	e.relay.Cluster.Go("unregister", func(context.Context) {
+	e.spawn("unregister", func(context.Context) {
 		e.conclude(nil, e.link.Broadcast(nil, e.request, holdTimeout))
 	})
 }

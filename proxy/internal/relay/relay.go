@@ -18,6 +18,7 @@ import (
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/proxy/internal/guard"
@@ -61,6 +62,8 @@ type Relay struct {
 	Requests *limits.Budget
 	// Active counts the requests in progress, other than long polls.
 	Active atomic.Int64
+
+	log *zap.Logger // It is that of Router.
 }
 
 // client is the state of one connection.
@@ -93,12 +96,15 @@ type exchange struct {
 	size    int
 	charged limits.Owner
 	send    upstream.SendWatch
+	// finished is set by the first finish. A second one can follow only a panic.
+	finished atomic.Bool
 }
 
 // Router returns the handler of the remoting server.
 func (x *Relay) Router(log *zap.Logger) *remoting.Router {
+	x.log = log
 	table := []remoting.Route{
-		x.route(code.GetRouteInfoByTopic, func(e *exchange) { x.Cluster.Go("route", e.topicRoute) }),
+		x.route(code.GetRouteInfoByTopic, func(e *exchange) { e.spawn("route", e.topicRoute) }),
 		x.route(code.HeartBeat, (*exchange).heartbeat),
 		x.route(code.UnregisterClient, (*exchange).unregister),
 	}
@@ -144,7 +150,7 @@ func (x *Relay) route(rc code.Request, serve func(*exchange)) remoting.Route {
 		} else if rocketmq.IsSend(rc) {
 			e.send.Begin(x.Cluster, e.fields.get("bname", "n"), len(r.Body), e.ticket.Settle)
 		}
-		e.admit(&r.Command, version, caller, refusal, serve)
+		e.contain(func() { e.admit(&r.Command, version, caller, refusal, serve) })
 		return nil
 	}}
 }
@@ -183,7 +189,22 @@ func (c *client) onEvent(broker string, r *remoting.Request) {
 	}))
 }
 
+// spawn continues the exchange in the background.
+func (e *exchange) spawn(name string, step func(context.Context)) {
+	e.relay.Cluster.Go(name, func(ctx context.Context) { e.contain(func() { step(ctx) }) })
+}
+
+// contain runs a step of the exchange, and finishes the exchange if that panics.
+func (e *exchange) contain(step func()) {
+	if err := panics.Contain(e.relay.log, step); err != nil {
+		e.finish(code.SystemError, err.Error(), nil, nil)
+	}
+}
+
 func (e *exchange) finish(rc code.Response, remark string, h header.Appender, data []byte) {
+	if e.finished.Swap(true) {
+		return
+	}
 	e.send.End(rc == code.Success)
 	e.ticket.Reply(rc, remark, h, remoting.Bytes(data))
 	e.relay.Requests.Release(e.charged, e.size)

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/netip"
@@ -10,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	fake "github.com/castor-mq/castor/proxy/internal/proxytest"
 	"github.com/castor-mq/castor/remoting"
@@ -299,5 +301,22 @@ func TestEachClientIsASessionOfItsOwnAtTheBroker(t *testing.T) {
 			check.Equal(c, "without a broker name", c.A.One(code.GetConsumerListByGroup).Conn == own, true)
 			previous = own
 		}
+	})
+}
+
+func TestAPanicInTheBackgroundFailsOnlyItsExchange(t *testing.T) {
+	defer panics.Expect()()
+	run(t, nil, func(c *tester) {
+		faulty := c.relay.route(code.GetRouteInfoByTopic, func(e *exchange) {
+			e.spawn("faulty", func(context.Context) { panic("in the background") })
+		})
+		cfg := remoting.ServerConfig{Addr: fake.ProxyHost + ":8081", Cluster: c.TLS}
+		router := remoting.NewRouter(c.Logger, []remoting.Route{faulty})
+		defer c.Start(check.Must(remoting.NewServer(cfg, router, c.Logger)).Run)()
+		client := fake.TLSOn(c.Client, conf.TLS{}).NewClient(nil)
+		defer client.Close()
+		reply := check.Must(client.Call(c.Context(), cfg.Addr, faulty.Code, nil, nil))
+		check.Equal(c, "remark", string(reply.Remark), "internal error: in the background")
+		c.expect(code.Success, ping, onA, "")
 	})
 }

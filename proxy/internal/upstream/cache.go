@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -101,7 +102,11 @@ func (c *cache[K, V]) get(ctx context.Context, key K, fresh bool) (value V, err 
 func (c *cache[K, V]) reload(ctx context.Context, key K, e *entry[V]) {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
-	value, err := c.load(ctx, key)
+	var value V
+	var err error
+	if broken := panics.Contain(nil, func() { value, err = c.load(ctx, key) }); broken != nil {
+		err = broken
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err == nil || e.err != nil || HasCode(err, code.TopicNotExist, code.SubscriptionGroupNotExist) {

@@ -39,6 +39,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/cluster/discovery"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
@@ -168,10 +169,11 @@ func (c *Cluster) followAddressServer(ctx context.Context) {
 	})
 }
 
-// Go runs f in the background. The end of Run ends its context, and after that nothing starts.
+// Go runs f in the background. The end of Run ends its context, and after that nothing starts. A panic
+// ends only f, so an f that must answer a request contains its panics itself.
 func (c *Cluster) Go(name string, f func(context.Context)) {
 	c.tasks.Go(name, func(ctx context.Context) error {
-		f(ctx)
+		_ = panics.Contain(c.cfg.Log, func() { f(ctx) })
 		return nil
 	})
 }

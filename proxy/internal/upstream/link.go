@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -99,8 +101,9 @@ func (l *Link) Broadcast(brokers []string, req Request, timeout time.Duration) (
 		l.cluster.Go("broadcast", func(ctx context.Context) {
 			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
-			_, err := l.Do(ctx, broker, req)
-			results <- err
+			var err error
+			broken := panics.Contain(l.cluster.cfg.Log, func() { _, err = l.Do(ctx, broker, req) })
+			results <- cmp.Or(broken, err)
 		})
 	}
 	for range brokers {

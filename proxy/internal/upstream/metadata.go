@@ -7,9 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
@@ -102,23 +101,27 @@ func (c *Cluster) loadTopic(ctx context.Context, name string) (*Topic, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var config atomic.Pointer[body.TopicConfig]
-	var calls errgroup.Group
+	var calls panics.Group
+	var failure atomic.Pointer[error] // It is the first one.
 	req := Request{Code: code.GetTopicConfig, Header: &header.GetTopicConfigRequest{Topic: name}}
 	for i, shard := range t.Shards {
-		calls.Go(func() error {
+		calls.Go(func() {
 			clock.Pause(ctx, time.Duration(i)*staleWait)
-			if ctx.Err() != nil {
-				return ctx.Err()
-			}
-			answer, err := decode[body.TopicConfig](c.Shared.Do(ctx, shard.Broker, req))
-			if err == nil && config.CompareAndSwap(nil, answer) {
+			if err := ctx.Err(); err != nil {
+				failure.CompareAndSwap(nil, &err)
+			} else if answer, err := decode[body.TopicConfig](c.Shared.Do(ctx, shard.Broker, req)); err != nil {
+				failure.CompareAndSwap(nil, &err)
+			} else if config.CompareAndSwap(nil, answer) {
 				cancel()
 			}
-			return err
 		})
 	}
-	if err := calls.Wait(); config.Load() == nil {
-		return nil, cmp.Or[error](err, code.New(code.TopicNotExist, "topic %s has no queues", name))
+	calls.Wait()
+	switch {
+	case len(t.Shards) == 0:
+		return nil, code.New(code.TopicNotExist, "topic %s has no queues", name)
+	case config.Load() == nil:
+		return nil, *failure.Load()
 	}
 	t.Type = cmp.Or(config.Load().Attributes["message.type"], "NORMAL")
 	t.Deduplicates = cmp.Or(config.Load().Attributes[schema.DedupWindow], "0") != "0"

@@ -176,7 +176,7 @@ func (s *Pulls) BatchEnd() {
 		return
 	}
 	for _, p := range s.take(&s.ready, make([]*Pull, 0, inlineResumes)) {
-		if !p.Request.Resume(false) {
+		if !resume(p.Request, false) {
 			s.mu.Lock()
 			s.scheduleAndUnlock(&s.ready, p)
 		}

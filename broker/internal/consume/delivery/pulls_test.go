@@ -9,6 +9,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/queue"
@@ -84,6 +85,24 @@ func TestPollCompletesOnce(t *testing.T) {
 			t.Errorf("%s: the closed service holds a poll", tt.name)
 		}
 	}
+}
+
+// faulty is a pull that panics when it is resumed.
+type faulty struct{ *request }
+
+func (faulty) Resume(bool) bool { panic("in a held pull") }
+
+func TestAPanicInAHeldPullEndsOnlyThatPull(t *testing.T) {
+	defer panics.Expect()()
+	s, q := NewPulls(clock.NewManual(time.Unix(0, 0)), nil), new(queue.Queue)
+	bad, good := newRequest(q, 5), newRequest(q, 5)
+	bad.Request = faulty{bad}
+	s.Park(&bad.Pull)
+	s.Park(&good.Pull)
+	s.Arrived(q, 5, 7, nil)
+	s.BatchEnd()
+	check.Equal(t, "the faulty pull is aborted", bad.aborted, 1)
+	check.Equal(t, "the other is resumed", good.resumed, 1)
 }
 
 // connection counts how often the table asks for its state.

@@ -11,10 +11,11 @@ import (
 	"github.com/castor-mq/castor/internal/base/heap"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/base/panics"
 )
 
 // Request is a pull or a pop in a Table. Each wait ends in exactly one call of Abort, or one call of Resume
-// that returns true. Neither is called under the table's lock.
+// that returns true. A Resume that panics is followed by Abort. Neither is called under the table's lock.
 type Request interface {
 	// Resume completes the request or passes it on. A pull that may not block can instead return
 	// false, and is then resumed where it may.
@@ -273,12 +274,21 @@ func (t *Table[K, R]) work(
 	for q.filled.Wait(ctx) {
 		for polls := t.take(q, buf); len(polls) > 0; polls = t.take(q, buf) {
 			for _, p := range polls {
-				p.Request.Resume(mayBlock)
+				resume(p.Request, mayBlock)
 			}
 			flush(polls)
 			clear(polls)
 		}
 	}
+}
+
+// resume is Request.Resume. A request that panics is aborted, and the others go on.
+func resume[R Request](r R, mayBlock bool) (done bool) {
+	if panics.Contain(nil, func() { done = r.Resume(mayBlock) }) != nil {
+		r.Abort()
+		return true
+	}
+	return done
 }
 
 // runTicker wakes the polls that are due and calls step, at each tick until ctx ends. It pauses while

@@ -48,13 +48,17 @@ func (r *Registry) EncodedHeartbeat(call brokerapi.Call, encoded []byte) (resend
 		g.SubscriptionDataSet = trimSubscriptions(g.SubscriptionDataSet)
 	}
 	resend, err := r.Heartbeat(call, d)
+	r.keepHeartbeat(call.Session, keptHeartbeat{hash: hash, data: d, bytes: heartbeatBytes(d)})
+	return resend, err
+}
+
+func (r *Registry) keepHeartbeat(s brokerapi.Session, kept keptHeartbeat) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if c := r.clients[call.Session]; c != nil {
-		c.heartbeat = keptHeartbeat{hash: hash, data: d, bytes: heartbeatBytes(d)}
+	if c := r.clients[s]; c != nil {
+		c.heartbeat = kept
 		c.charge(0)
 	}
-	return resend, err
 }
 
 func (r *Registry) keptHeartbeat(s brokerapi.Session, hash uint64) *body.HeartbeatData {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
@@ -103,8 +104,9 @@ func (s *Service) Lock(o Origin, req *brokerapi.LockRequest) *Task {
 	return &Task{turn: t, bytes: size, run: func(ctx context.Context) (*Answer, error) {
 		peers, cancel := context.WithTimeout(ctx, lockTimeout)
 		defer cancel()
-		foreign := make(chan []body.MessageQueue, 1)
-		go func() { foreign <- s.lockForeign(peers, &o, req, p.foreign) }()
+		var foreign []body.MessageQueue
+		var asking panics.Group
+		asking.Go(func() { foreign = s.lockForeign(peers, &o, req, p.foreign) })
 		for _, older := range p.older {
 			granted, _ := s.lockAt(peers, o.Code, older.topic, older.group, req, older.queues)
 			p.own = slices.DeleteFunc(p.own, func(mq body.MessageQueue) bool {
@@ -113,7 +115,8 @@ func (s *Service) Lock(o Origin, req *brokerapi.LockRequest) *Task {
 		}
 		own := brokerapi.LockRequest{Group: req.Group, ClientID: req.ClientID, Queues: p.own, IsMember: req.IsMember}
 		granted, err := s.lockHere(ctx, &o, &own)
-		granted = append(granted, <-foreign...)
+		asking.Wait()
+		granted = append(granted, foreign...)
 		if unlock {
 			return &Answer{}, err
 		}

@@ -22,6 +22,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/longlock"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -253,16 +254,25 @@ func (s *Service) Start(t *Task, owner limits.Owner, done func(*Answer, error)) 
 		if before != nil {
 			<-before // Its deadline is earlier.
 		}
-		answer, err := t.run(ctx)
-		s.mu.Lock()
-		if s.turns[t.turn] == over {
-			delete(s.turns, t.turn)
+		var answer *Answer
+		var err error
+		if broken := panics.Contain(s.deps.Log, func() { answer, err = t.run(ctx) }); broken != nil {
+			err = broken
 		}
-		s.mu.Unlock()
-		close(over)
-		done(answer, err)
+		s.endTurn(t.turn, over)
+		_ = panics.Contain(s.deps.Log, func() { done(answer, err) }) // The client's timeout ends the request.
 	})
 	return nil
+}
+
+// endTurn lets the next task of a turn begin. over is the channel for which that task waits.
+func (s *Service) endTurn(t turn, over chan struct{}) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.turns[t] == over {
+		delete(s.turns, t)
+	}
+	close(over)
 }
 
 // Run does the work of every replica until ctx ends, and then waits for the tasks.
