@@ -261,13 +261,22 @@ func appendJSONHead(w *header.Writer, c *Command, h header.Appender) {
 	}
 	w.Buf = append(w.Buf, `,"flag":`...)
 	w.Buf = strconv.AppendInt(w.Buf, int64(c.Flag), 10)
-	w.Buf = append(w.Buf, `,"language":"GO","opaque":`...)
+	language, version := c.origin.sender()
+	if language == code.Go {
+		w.Buf = append(w.Buf, `,"language":"GO","opaque":`...)
+	} else {
+		w.Buf = fmt.Appendf(w.Buf, `,"language":%q,"opaque":`, language)
+	}
 	w.Buf = strconv.AppendInt(w.Buf, int64(c.Opaque), 10)
 	if len(c.Remark) > 0 {
 		w.Buf = append(w.Buf, `,"remark":`...)
 		w.Buf = header.AppendJSONString(w.Buf, c.Remark)
 	}
-	w.Buf = append(w.Buf, jsonTail...)
+	if version == code.Current {
+		w.Buf = append(w.Buf, jsonTail...)
+	} else {
+		w.Buf = fmt.Appendf(w.Buf, `,"serializeTypeCurrentRPC":"JSON","version":%d}`, version)
+	}
 }
 
 func appendBinaryHead(w *header.Writer, c *Command, h header.Appender) {

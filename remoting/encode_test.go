@@ -163,6 +163,15 @@ func TestAnOverfullLinkFailsOnlyTheLastRequest(t *testing.T) {
 	check.NoError(t, c.Oneway(code.HeartBeat, nil, nil))
 }
 
+func TestBothHeadersStateTheOriginOfARequest(t *testing.T) {
+	for _, enc := range encodings {
+		var read Command
+		sent := Command{Enc: enc, origin: &Origin{Language: code.Java, Version: code.V4_9_4}}
+		check.NoError(t, read.Parse(AppendCommand(nil, &sent, nil, nil)[4:]))
+		check.Equal(t, "sender", fmt.Sprint(read.Language, read.Version), fmt.Sprint(code.Java, code.V4_9_4))
+	}
+}
+
 func TestAVersionBeyondSixteenBitsStaysRecent(t *testing.T) {
 	var read Command
 	sent := Command{Enc: header.Binary, origin: &Origin{Version: 1<<16 + 1}}

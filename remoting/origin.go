@@ -19,7 +19,7 @@ type Origin struct {
 }
 
 // Represent makes servers see o as their peer: connections begin with a PROXY protocol header, and
-// requests use the binary encoding with o's language and version. Call it before the first request.
+// requests have o's language and version, and by default the binary encoding. Call it before the first request.
 func (cl *Client) Represent(o Origin) {
 	cl.origin = &o
 	cl.enc = header.Binary

@@ -16,6 +16,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 )
 
 const (
@@ -56,8 +57,8 @@ type attachment struct {
 	master *master
 	conn   *remoting.Conn
 	stop   func() bool // Cancels the closing of conn at the master's retirement.
-	// takesMarks is what Cluster.takesMarks has found.
-	takesMarks bool
+	// isCastor is set unless the master may be Apache's. See adaptTo.
+	isCastor bool
 	// observesLimits is set once the master is known to reject late writes, and asked once it was asked.
 	observesLimits, asked atomic.Bool
 }
@@ -280,7 +281,7 @@ func (l *Link) attach(ctx context.Context, g *group, m *master) (*remoting.Conn,
 	if err != nil {
 		return nil, err
 	}
-	takesMarks, err := l.cluster.takesMarks(ctx, conn)
+	isCastor, err := adaptTo(ctx, conn)
 	if err != nil {
 		return nil, err
 	}
@@ -289,7 +290,7 @@ func (l *Link) attach(ctx context.Context, g *group, m *master) (*remoting.Conn,
 	if conn.Data.Load() != nil {
 		return conn, nil
 	}
-	a := &attachment{group: g, master: m, conn: conn, takesMarks: takesMarks, stop: context.AfterFunc(m.ctx, conn.Close)}
+	a := &attachment{group: g, master: m, conn: conn, isCastor: isCastor, stop: context.AfterFunc(m.ctx, conn.Close)}
 	conn.Data.Store(a)
 	if !conn.Alive() { // Closed may have run before the attachment was stored.
 		a.stop()
@@ -305,6 +306,26 @@ func (l *Link) attach(ctx context.Context, g *group, m *master) (*remoting.Conn,
 		}
 	}
 	return conn, nil
+}
+
+// adaptTo finds out whether the broker on a new connection is Castor's, by whether it observes deadlines.
+//
+// Apache's brokers get JSON headers, because they read a binary one differently. They take an empty value
+// for null, which breaks the signature, and they do not know the codes of POP by their lower 16 bits. They
+// also get no forwardedHeader, whose fields they would take for a part of the signature.
+func adaptTo(ctx context.Context, conn *remoting.Conn) (isCastor bool, _ error) {
+	if conn.IsMember() {
+		return true, nil
+	}
+	deadline, err := conn.Deadline(ctx, maxWriteLifetime)
+	if err != nil {
+		return false, err
+	}
+	if deadline.At.IsZero() {
+		conn.UseEncoding(header.JSON)
+		return false, nil
+	}
+	return true, nil
 }
 
 // rejoin reconnects to a group's master, so that an idle client stays registered.

@@ -52,7 +52,7 @@ func (c *Cluster) stamp(req Request, to *attachment) (header.Appender, error) {
 			marked.user = identity.Identity()
 		}
 	}
-	if !to.takesMarks {
+	if !to.isCastor {
 		return marked.inner, nil
 	}
 	if c.cfg.TLS.IsMember() {
@@ -94,7 +94,7 @@ func (c *Cluster) mustReadMessage(req Request, to *attachment) bool {
 
 // showsUser reports whether a Castor broker gets a caller's requests with the caller's own signature.
 func (c *Cluster) showsUser(caller *auth.Caller, to *attachment) bool {
-	return to.takesMarks && isOwnSigner(caller, c.cfg.Access.SignerFor(caller, to.conn.IsMember()))
+	return to.isCastor && isOwnSigner(caller, c.cfg.Access.SignerFor(caller, to.conn.IsMember()))
 }
 
 // checkMessage reads the stored message that a request names, and returns a refusedError unless the
@@ -124,17 +124,6 @@ func (c *Cluster) checkMessage(ctx context.Context, req Request, to *attachment)
 		return refusedError{err}
 	}
 	return nil
-}
-
-// takesMarks reports whether the broker on a new connection leaves the fields of forwardedHeader out of
-// a signature. Apache's brokers do not, and would refuse the request. They observe no deadline either.
-func (c *Cluster) takesMarks(ctx context.Context, conn *remoting.Conn) (bool, error) {
-	mayMark := c.cfg.TLS.IsMember() || c.cfg.Access.Enabled() || c.cfg.Access.Own().AccessKey != ""
-	if conn.IsMember() || !mayMark {
-		return conn.IsMember(), nil
-	}
-	deadline, err := conn.Deadline(ctx, maxWriteLifetime)
-	return !deadline.At.IsZero(), err
 }
 
 // forwardedHeader keeps a client's request from getting the rights of the proxy's membership and
