@@ -1,4 +1,5 @@
 """Access control and quotas with the Java, Go, Python and Node clients, across the loss of the master.
+setups.py puts Apache's brokers behind Castor's proxy, and its proxy before Castor's brokers.
 
 With LONG=1 Java 5.1 joins them, the clients also use one broker with plain_acl.yml, users are copied from a Java
 broker, and Java's mqadmin manages users. The contract with the caller is in ../run.
@@ -12,53 +13,25 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from tests.clients.interop.auth.apps import BROKER, GRPC, NAMES, PROXY, ROOT, admin, exchange, launch
 from tests.clients.interop.auth.quotas import Quotas
-from tests.lib import BIN, builds, clusters
+from tests.clients.interop.auth.setups import apache_brokers, apache_proxy
+from tests.lib import builds, clusters
 from tests.lib.checks import check, until
 from tests.lib.clusters import Cluster
 from tests.lib.drivers import Driver
 from tests.lib.processes import output
 from tests.lib.suites import LONG, Suite, main
 
-HERE = Path(__file__).resolve().parent
-JAVA = {"java5": builds.CLIENT, "java4": builds.CLIENT_4} | ({"java51": "tools:5.1.4"} if LONG else {})
-GRPC = ["javagrpc", "python", "node"]
-NAMES = [*JAVA, "go", *GRPC]
-ROOT = {"accessKey": "root", "secretKey": "root-password"}
-CHECKS = {"authenticationEnabled": "true", "authorizationEnabled": "true"}
-BROKER = CHECKS | {"initAuthenticationUser": '{"username":"root","password":"root-password"}'} | {
-    f"{check.lower()}MetadataProvider":
-        f"org.apache.rocketmq.auth.{check.lower()}.provider.Local{check}MetadataProvider"
-    for check in ("Authentication", "Authorization")}
-PROXY = CHECKS | {"innerClientAuthenticationCredentials": json.dumps(ROOT)}
-
 
 def expect(what: str, got: str, part: str) -> None:
     check(part in got, f"{what}: got {got[-1000:]!r}, want {part!r}")
-
-
-def admin(line: str) -> str:
-    keys = {"ROCKETMQ_ACCESS_KEY": ROOT["accessKey"], "ROCKETMQ_SECRET_KEY": ROOT["secretKey"]}
-    return output(BIN / "mqadmin", *line.split(), env=keys)
 
 
 def java_admin(home: Path, line: str) -> str:
     (home / "conf").mkdir(parents=True, exist_ok=True)
     (home / "conf" / "tools.yml").write_text(json.dumps(ROOT))
     return output(*builds.java(home, builds.MQADMIN), *line.split())
-
-
-def launch(cluster: Cluster, client: str, user: str, endpoint: str) -> Driver:
-    home = cluster.directory / "apps" / user
-    if client in JAVA:
-        command = builds.java(home, "App", HERE / "App.java", artifacts=JAVA[client])
-    elif client == "javagrpc":
-        command = builds.java(home, "Driver", HERE.parent / "grpc" / "Driver.java", artifacts="client-java:5.2.0")
-    elif client == "go":
-        command = [str(builds.go(builds.GO_CLIENT / "auth"))]
-    else:
-        command = builds.python() if client == "python" else builds.node()
-    return cluster.enter_context(Driver(home, *command, endpoint, 20, user, f"{user}-password"))
 
 
 def start(cluster: Cluster) -> list[Driver]:
@@ -75,19 +48,6 @@ def start(cluster: Cluster) -> list[Driver]:
 
     with ThreadPoolExecutor(len(NAMES)) as pool:
         return list(pool.map(one, NAMES))
-
-
-def exchange(apps: list[Driver], body: str) -> None:
-    """Each sends and consumes a message, and checks that another tenant's topic is closed."""
-    def one(app: Driver) -> None:
-        app("send", app.name, body)
-        app.wait(body, lambda: body in (report.split("@")[0] for report in app.bodies[app.name]))
-        # The Python client hides why it got no route. The audit log has the cause.
-        refusal = "failed to fetch topic:foreign" if app.name == "python" else "no permission to access Topic:foreign"
-        app.refused(refusal, "send", "foreign", "x")
-
-    with ThreadPoolExecutor(len(apps)) as pool:
-        list(pool.map(one, apps))
 
 
 def request_reply(group: Cluster, requester: Driver, namesake: Driver) -> None:
@@ -167,7 +127,8 @@ def java_tool(directory: Path) -> None:
 
 
 def run(suite: Suite) -> None:
-    cases: dict[str, Callable[[Path], None]] = {"three-replicas": three_replicas}
+    cases: dict[str, Callable[[Path], None]] = {
+        "three-replicas": three_replicas, "apache-brokers": apache_brokers, "apache-proxy": apache_proxy}
     if LONG:
         cases |= {"plain-file": plain_file, "java-import": import_from_java, "java-tool": java_tool}
     for name, case in cases.items():
