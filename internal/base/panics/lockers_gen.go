@@ -199,6 +199,9 @@ var lockers = map[string][]string{
 	"broker/internal/journal/journal.go": {
 		"Close", "start",
 	},
+	"broker/internal/journal/mistakes.go": {
+		"begin", "end",
+	},
 	"broker/internal/journal/original.go": {
 		"giveUp",
 	},
