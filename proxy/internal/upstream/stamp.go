@@ -42,11 +42,15 @@ func (c *Cluster) stamp(req Request, to *attachment) (header.Appender, error) {
 	marked := forwardedHeader{inner: req.Header}
 	if identity := req.Caller.Identity; identity != nil {
 		signer := access.SignerFor(identity, to.conn.IsMember())
-		if isSigned := req.Caller.Signs && isOwnSigner(identity, signer); !isSigned {
+		isUnchanged := req.Caller.Signs && isOwnSigner(identity, signer)
+		if !isUnchanged {
 			marked.inner = signer.Sign(req.Header, req.Body)
 		}
-		if err := c.authorize(identity, req, marked.inner); err != nil {
-			return nil, refusedError{err}
+		// An unchanged request was checked as it arrived. A third check would only slow a relayed send.
+		if !isUnchanged || !to.authorizes() {
+			if err := c.authorize(identity, req, marked.inner); err != nil {
+				return nil, refusedError{err}
+			}
 		}
 		if signer.AccessKey != "" && signer.AccessKey != identity.Identity() {
 			marked.user = identity.Identity()
@@ -87,9 +91,13 @@ func (c *Cluster) mustReadMessage(req Request, to *attachment) bool {
 	if c.cfg.Access.Unrestricted(req.Caller.Identity) {
 		return false
 	}
-	known := to.group.limits.Load()
-	brokerAuthorizes := known != nil && known.authorizes
-	return !brokerAuthorizes || !c.showsUser(req.Caller.Identity, to)
+	return !to.authorizes() || !c.showsUser(req.Caller.Identity, to)
+}
+
+// authorizes reports whether the broker is known to apply auth.NeedsOf to every request.
+func (a *attachment) authorizes() bool {
+	known := a.group.limits.Load()
+	return a.isCastor && known != nil && known.authorizes
 }
 
 // showsUser reports whether a Castor broker gets a caller's requests with the caller's own signature.

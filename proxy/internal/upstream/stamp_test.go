@@ -28,7 +28,9 @@ func identity(w *fake.World, user string) *auth.Caller {
 func TestARequestIsJudgedByTheFieldsThatLeave(t *testing.T) {
 	fake.Run(t, fake.Guarded(nil), func(w *fake.World) {
 		w.SetUsers("inner", "local Sub Topic:t@"+fake.ClientHost+" Group:g") // The proxy signs for it.
-		caller := &upstream.Caller{Identity: identity(w, "local")}
+		w.A.On(code.GetBrokerConfig, fake.Answer(nil, "authenticationEnabled=true\nauthorizationEnabled=true"))
+		w.Cluster.ReadLimits(w.Context())
+		caller := &upstream.Caller{Identity: identity(w, "local"), Signs: true}
 		pull := func(h fake.Fields) upstream.Request {
 			return upstream.Request{Caller: caller, Code: code.PullMessage, Header: h}
 		}
