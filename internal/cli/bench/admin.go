@@ -15,6 +15,7 @@ import (
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -59,9 +60,28 @@ func (t *target) createTopic(ctx context.Context, topic string, queues int32, at
 		Perm:            rocketmq.PermReadWrite,
 		TopicFilterType: "SINGLE_TAG", TopicSysFlag: header.Some[int32](0), Attributes: strings.Join(attributes, ","),
 	}
-	if _, err := t.call(ctx, code.UpdateAndCreateTopic, &h); err != nil {
+	_, err := t.call(ctx, code.UpdateAndCreateTopic, &h)
+	if cluster.Code(err) == code.RequestCodeNotSupported {
+		err = t.findBehindProxy(ctx, topic)
+	}
+	if err != nil {
 		return fmt.Errorf("create topic %s: %w", topic, err)
 	}
+	return nil
+}
+
+// findBehindProxy takes the name of the broker from the route of a topic that exists already. A proxy
+// creates no topic, and passes a request on to the broker that it names.
+func (t *target) findBehindProxy(ctx context.Context, topic string) error {
+	route, err := cluster.Body[body.TopicRouteData](
+		t.call(ctx, code.GetRouteInfoByTopic, &header.GetRouteInfoRequest{Topic: topic}))
+	if err != nil {
+		return fmt.Errorf("a proxy serves only a topic that exists: %w", err)
+	}
+	if len(route.BrokerDatas) != 1 {
+		return fmt.Errorf("the topic has %d broker groups, and the load needs one", len(route.BrokerDatas))
+	}
+	t.name = route.BrokerDatas[0].BrokerName
 	return nil
 }
 
