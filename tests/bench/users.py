@@ -56,7 +56,7 @@ class Guarded(Group):
         for door, load in itertools.product(DOORS, LOADS):
             self.create_topic(f"bench-{door}-{load}", QUEUES)
         for line in (f"createUser -u {USER[0]} -p {USER[1]}",
-                     f"createAcl -s User:{USER[0]} -r Topic:bench*,Group:bench* -a All -d Allow"):
+                     f"createAcl -s User:{USER[0]} -r Topic:bench*,Group:bench*,Group:castor-bench -a All -d Allow"):
             output(BIN / "mqadmin", *line.split(), "-b", self.master().address, env=signing(INNER))
         self.proxy.start()
 
