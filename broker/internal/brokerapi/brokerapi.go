@@ -45,6 +45,8 @@ type Call struct {
 	Listens bool
 	// MayForward lets a heartbeat return ErrNotMaster if the master must create one of its groups.
 	MayForward bool
+	// Oneway is set for a commit whose client waits for no answer, even if a replica between them does.
+	Oneway bool
 }
 
 // Owner returns to whom the call is accounted.

@@ -36,7 +36,9 @@ func (x *OffsetHandlers) Commit(r *remoting.Request, h *header.UpdateConsumerOff
 		done = commitReply{ticket, &x.Replies}
 	}
 	key := brokerapi.GroupQueue{Group: h.ConsumerGroup, Topic: h.Topic, QueueID: h.QueueID.V}
-	return x.Finish(r, x.Offsets.CommitOffset(x.ConsumerCall(r), key, h.CommitOffset.V, done), nil)
+	call := x.ConsumerCall(r)
+	call.Oneway = isOnewayForClient(r)
+	return x.Finish(r, x.Offsets.CommitOffset(call, key, h.CommitOffset.V, done), nil)
 }
 
 // Query serves QUERY_CONSUMER_OFFSET.

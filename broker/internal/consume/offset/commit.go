@@ -68,6 +68,7 @@ func (s *Service) CommitOffset(
 		return err
 	}
 	s.noteProgress(call.Consumer(), k, offset)
+	s.followTool(&call, k, offset)
 	return s.enqueue(k, offset, call.Session, done)
 }
 
@@ -208,6 +209,7 @@ func (s *Service) BeginTerm(t *journal.Term) {
 	s.readingsMu.Lock()
 	clear(s.inNewQueue) // Another master may have deleted their topics.
 	s.readingsMu.Unlock()
+	s.cutReadingsOfLosses()
 	if s.FollowsLoss != nil && !s.Journal.Forked() && s.FollowsLoss() {
 		s.noteLoss(t)
 	}
@@ -217,6 +219,7 @@ func (s *Service) BeginTerm(t *journal.Term) {
 		invariant.Check(len(s.open.offsets) == 0 && !s.open.hasWaiters(), "a commit was accepted between two terms")
 	}
 	s.term = t
+	s.termBegan = s.Clock.Now()
 	s.inFlight = nil
 }
 

@@ -4,8 +4,6 @@ import (
 	"math"
 	"strings"
 
-	"go.uber.org/zap"
-
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
@@ -23,11 +21,7 @@ import (
 // The first pull outside of it shows that the group is in the new queue, and empties the note. A consumer
 // that starts afresh pulls from the start, and so never notices the note.
 //
-// A master that lacks acknowledged messages gives their offsets to new ones, with the same effect. Its
-// first record has a note for each group and queue, whose range is all that lies beyond the queue's end.
-// A pull in that range is sent to the group's offset, or to that end if the offset is beyond it too.
-// While a revived site is alone, members of the group can still arrive from the other site. So the note
-// stays until then, and its range follows the commits of what this site has served.
+// A loss of messages leaves such notes too. See loss.go.
 
 // anyOffset stands for a range that is not known, so that the group repeats messages and skips none.
 var anyOffset = note.Range{High: math.MaxInt64}
@@ -65,31 +59,6 @@ func (s *Service) NoteReaders(_ *journal.Term, list []meta.Deletion) (notes []st
 		}
 	}
 	return notes, nil
-}
-
-func isOfLoss(r note.Range) bool { return r.Low > 0 && r.High == math.MaxInt64 }
-
-// followCommit moves the note of a loss beyond a commit of messages that this master has served.
-func (s *Service) followCommit(records *journal.Records, k Key, offset int64) {
-	if r, _ := formerRanges.Get(s.Tables, k); isOfLoss(r) && r.Low <= offset && offset <= s.readingOf(k).end {
-		records.Add(formerRanges.Put(k, note.Range{Low: offset + 1, High: r.High}))
-	}
-}
-
-// noteLoss leaves the notes of a master that may lack messages which consumers have received.
-func (s *Service) noteLoss(t *journal.Term) {
-	var notes journal.Records
-	for o := range s.Tables.Offsets() {
-		k := Key{Group: o.Group, Topic: o.Topic, QueueID: o.QueueID}
-		if _, cursor := s.Leased(k); cursor >= 0 || strings.HasSuffix(k.Group, broadcastSuffix) || s.MayBeOutdated(k) {
-			continue // The broker has the position of a group that pops.
-		}
-		_, end := s.Bounds(k.Topic, k.QueueID)
-		notes.Add(formerRanges.Put(k, note.Range{Low: end + 1, High: math.MaxInt64}))
-	}
-	if err := notes.Propose(t.ProposeBody, nil); err != nil {
-		s.Log.Warn("running consumers may skip new messages after the loss; restart them", zap.Error(err))
-	}
 }
 
 // eachPullOffset calls f with the offsets at which the groups of users go on to pull a topic.

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -133,6 +134,8 @@ type Service struct {
 	open     *batch        // collects commits
 	inFlight []*batch      // proposed and not yet confirmed, oldest first
 	local    localOffsets
+	// termBegan is when this broker last became master.
+	termBegan time.Time
 	// The record of a batch that has timed out can still be applied, until a later batch is
 	// confirmed. failures counts the failed batches, and resolved those of them after which a batch
 	// was confirmed. Invariant: resolved <= failures.

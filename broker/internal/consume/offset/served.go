@@ -71,12 +71,13 @@ func (s *Service) ReportServed(
 	return nil
 }
 
-// AddServed takes a follower's report. It leaves out what a deletion or a reset has made void.
+// AddServed takes a follower's report. It leaves out what a deletion, a reset or a loss has made void.
 func (s *Service) AddServed(list []Served) {
 	for _, r := range list {
 		_, end := s.Bounds(r.Topic, r.QueueID)
 		exists := s.Meta.Topic(r.Topic) != nil && s.Meta.Group(r.Group) != nil
-		if exists && 0 <= r.First && r.First <= r.End && r.End <= end && !s.ResetPending(r.Key) {
+		isInQueue := 0 <= r.First && r.First <= r.End && r.End <= end
+		if exists && isInQueue && !s.ResetPending(r.Key) && !s.mayBeOfLostLog(r) {
 			s.extend(r)
 			if r.Rejected > 0 {
 				s.Rejected(r.Group, r.Topic, r.Rejected)

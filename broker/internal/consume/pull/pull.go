@@ -164,7 +164,7 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 
 	// A pull that would block is repeated, so its other effects must follow the last error return.
 	if mayHold && broadcaster == "" && s.Polls.Resting() && s.mayCollect(&r, &buf.plan) {
-		s.recordPull(&r, &brokerapi.PullResult{NextOffset: r.offset, MinOffset: buf.plan.Min})
+		s.recordPull(&r, &brokerapi.PullResult{NextOffset: r.offset, MinOffset: buf.plan.Min, MaxOffset: buf.plan.Max})
 		if held := s.hold(call, req, r, done); held != nil {
 			return held, nil
 		}
@@ -265,6 +265,9 @@ func (s *Service) complete(r *read, buf *scratch, done completion) {
 }
 
 func (s *Service) recordPull(r *read, result *brokerapi.PullResult) {
+	if result.NextOffset > result.MaxOffset {
+		return // An offset beyond the queue is only the client's claim. Nothing below it has been served.
+	}
 	s.Offsets.RecordPull(r.key, offset.Pulled{
 		Offset: r.offset, Next: result.NextOffset, Min: result.MinOffset, Member: r.member, Rejected: r.rejected,
 		Moved: result.Code == code.PullOffsetMoved && result.Remark != store.OffsetTooSmall.String(),
