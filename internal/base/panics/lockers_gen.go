@@ -55,6 +55,9 @@ var lockers = map[string][]string{
 	"broker/internal/consume/offset/former.go": {
 		"Outdated", "eachPullOffset", "markInNewQueue", "markInNewQueue.func",
 	},
+	"broker/internal/consume/offset/loss.go": {
+		"cutReading", "followTool",
+	},
 	"broker/internal/consume/offset/offset.go": {
 		"forget",
 	},
