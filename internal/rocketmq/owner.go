@@ -104,5 +104,31 @@ func GroupOfRetryTopic(topic string) string {
 // IsAmbiguous reports whether a consumer group's retry topic can also be a POP retry topic of another.
 func IsAmbiguous(group string) bool { return strings.Contains(group, "_") }
 
+// WithOwner returns the properties with which a user's message is stored in the topic of a group. The result
+// may alias props.
+func WithOwner(topic string, props message.Props, isClaimed bool) message.Props {
+	group := GroupOfRetryTopic(topic)
+	isShared := message.IsRetryTopic(topic) && IsAmbiguous(group)
+	if !isShared && !isClaimed {
+		return props
+	}
+	text := props.Without(nil, func(name []byte) bool {
+		switch string(name) {
+		case PropGroup, PropFirstPopTime, PropOriginGroup:
+			return isShared
+		case PropClaimed:
+			return isClaimed
+		}
+		return false
+	})
+	if isShared {
+		text = message.AppendProp(text, PropGroup, group)
+	}
+	if isClaimed {
+		text = AppendClaimed(text)
+	}
+	return text
+}
+
 // AppendClaimed appends PropClaimed.
 func AppendClaimed(props []byte) []byte { return message.AppendProp(props, PropClaimed, "true") }

@@ -17,28 +17,7 @@ func (s *Service) settleOwner(user, topic string, props message.Props, isUsersWo
 	if !rocketmq.IsGroupTopic(topic) || !s.deps.Owners.Restricts(user) {
 		return props
 	}
-	group := rocketmq.GroupOfRetryTopic(topic)
-	isShared := message.IsRetryTopic(topic) && rocketmq.IsAmbiguous(group)
-	isClaimed := isUsersWord && s.deps.Owners.Enforces(user)
-	if !isShared && !isClaimed {
-		return props
-	}
-	text := props.Without(nil, func(name []byte) bool {
-		switch string(name) {
-		case rocketmq.PropGroup, rocketmq.PropFirstPopTime, rocketmq.PropOriginGroup:
-			return isShared
-		case rocketmq.PropClaimed:
-			return isClaimed
-		}
-		return false
-	})
-	if isShared {
-		text = message.AppendProp(text, rocketmq.PropGroup, group)
-	}
-	if isClaimed {
-		text = rocketmq.AppendClaimed(text)
-	}
-	return text
+	return rocketmq.WithOwner(topic, props, isUsersWord && s.deps.Owners.Enforces(user))
 }
 
 // dispensable returns the properties that a retry or a dead letter gives up if it has no room for them, in
