@@ -3,8 +3,9 @@ package limits
 // The cost of a kind includes names of ordinary length. Clients choose their names, so a thing with
 // longer ones is also charged for the rest of its text.
 
-// textCopies is how often that rest is charged. A checkpoint or a second table holds another copy.
-const textCopies = 2
+// textCopies is how often that rest is charged. A checkpoint or a second table holds another copy, and the
+// heap keeps the garbage of both for a while.
+const textCopies = 4
 
 // Excess returns the bytes that are charged for a thing's text beside the flat cost of the thing,
 // which includes usualBytes of text.

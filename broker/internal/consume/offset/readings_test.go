@@ -59,7 +59,7 @@ func TestReadingsAreChargedByTheirNames(t *testing.T) {
 	group := strings.Repeat("g", 400)
 	table.put(&reading{key: Key{Group: "g", Topic: "t"}})
 	table.put(&reading{key: Key{Group: group, Topic: "t"}})
-	check.Equal(t, "units", table.units(), 4)
+	check.Equal(t, "units", table.units(), 6)
 	table.removeGroup(group)
 	check.Equal(t, "units after a removal", table.units(), 1)
 }

@@ -40,8 +40,7 @@ func (t *Table) captureLocked() *delta {
 	t.unsaved.addAll(t.changed)
 	clear(t.changed)
 	d := &delta{tail: t.tail, tombstones: slices.Clone(t.tombstones), owners: t.ownersChanged}
-	const queueBytes, unitBytes = 64, 24 // Growing the buffer would prolong the pause of dispatch.
-	d.rows = make([]byte, headerSize, headerSize+queueBytes*t.unsaved.len()+unitBytes*int(t.tail.len()))
+	d.rows = make([]byte, headerSize, t.estimateRowsLocked())
 	var value []byte
 	for id := range t.unsaved.all() {
 		e := t.entries.at(id)
@@ -62,6 +61,21 @@ func (t *Table) captureLocked() *delta {
 		return nil
 	}
 	return d
+}
+
+// estimateRowsLocked returns about the size of a delta's rows. Growing their buffer would prolong the pause
+// of dispatch, and its discarded copies would take several times the memory of the new names.
+func (t *Table) estimateRowsLocked() int {
+	const queueBytes, bytesBesideName, unitBytes = 64, 24, 24
+	size := headerSize + unitBytes*int(t.tail.len())
+	for id := range t.unsaved.all() {
+		if e := t.entries.at(id); e.created > t.saved {
+			size += max(queueBytes, bytesBesideName+t.nameLen(e))
+		} else {
+			size += queueBytes
+		}
+	}
+	return size
 }
 
 // complete adds the units and then the tombstones to the rows. It needs no lock.

@@ -193,6 +193,14 @@ func (d *directory) countFilled(e *entry, n int) {
 // fullName returns the name of a queue.
 func (d *directory) fullName(e *entry) string { return string(d.appendName(nil, e)) }
 
+// nameLen returns the length of fullName.
+func (d *directory) nameLen(e *entry) int {
+	if e.parent == 0 {
+		return len(e.name)
+	}
+	return len(d.parents[e.parent].prefix) + len(e.name)
+}
+
 func (d *directory) appendName(dst []byte, e *entry) []byte {
 	if e.parent != 0 {
 		dst = append(dst, d.parents[e.parent].prefix...)

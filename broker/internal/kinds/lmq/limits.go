@@ -13,7 +13,7 @@ const (
 	// maxQueues bounds the queues of a broker, and also its subscriptions.
 	maxQueues = 16 << 20
 	// usualNameLen is the length of a queue's name that limits.LMQKind includes.
-	usualNameLen = 64
+	usualNameLen = 48
 	// usualClientIDLen is the length up to which the id of a client is not charged.
 	usualClientIDLen = 128
 )

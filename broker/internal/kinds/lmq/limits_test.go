@@ -22,7 +22,7 @@ func (r *replica) fill(l *testLog, name func(int) string) (n int) {
 
 func TestQueuesAreChargedByTheirNames(t *testing.T) {
 	for _, prefix := range []string{"%LMQ%", "%LMQ%$P$"} {
-		for nameLen, want := range map[int]int{36: 1000, 480: 166} {
+		for nameLen, want := range map[int]int{36: 1000, 480: 88} {
 			l := newLog()
 			r := newReplica(t, l.clock)
 			r.Memory = brokertest.Account(limits.LMQKind, 1000)
@@ -46,4 +46,13 @@ func TestOneParentLeavesRoomForOthers(t *testing.T) {
 	l.change(state.TopicDelete("P"))
 	r.follow(l)
 	check.Equal(t, "the size after a deletion", r.Size(), int64(others))
+}
+
+func TestACheckpointOfLongNamesNeedsOneBuffer(t *testing.T) {
+	l, r := startTable(t)
+	r.Memory = brokertest.Account(limits.LMQKind, 1000)
+	r.fill(l, func(i int) string { return fmt.Sprintf("%%LMQ%%$P$%0480d", i) })
+	d := r.captureLocked()
+	d.complete()
+	check.Equal(t, "the capacity", cap(d.rows), r.estimateRowsLocked())
 }

@@ -12,7 +12,7 @@ func TestQueuesAreChargedByTheirNames(t *testing.T) {
 	group := strings.Repeat("g", 500)
 	table.ensure(Key{Group: "G", Topic: "T"})
 	table.ensure(Key{Group: group, Topic: "T"})
-	check.Equal(t, "size", table.Size(), 3*leasesPerQueue)
+	check.Equal(t, "size", table.Size(), 4*leasesPerQueue)
 	table.DeleteGroup(1, group)
 	check.Equal(t, "size after a deletion", table.Size(), leasesPerQueue)
 }
