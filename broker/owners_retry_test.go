@@ -109,6 +109,17 @@ func TestAUserCannotFeedTheConsumersOfAnother(t *testing.T) {
 			n.other.popped("tally_led", "ger")
 			n.awaitFirst("%RETRY%tally_led+ger")
 		},
+		"by a retry that is moved for its pulls": func(n neighbors) {
+			n.other.send("ger", 0, "planted")
+			n.other.popped("tally_led_ger", "ger")
+			time.Sleep(15 * time.Second)
+			beat := consumerBeat("c", "tally_led_ger", "ger", sharedRetries)
+			beat.ConsumerDataSet[0].ConsumeType = body.ConsumePassively
+			n.other.beat(beat)
+			n.other.pull("tally_led_ger", sharedRetries, 0, 0)
+			n.awaitFirst(sharedRetries)
+			check.NoError(n.t, n.commit(state.GroupDelete("tally_led_ger", false)))
+		},
 		"by a retry without room for its group": func(n neighbors) {
 			n.other.send("ger", 0, "planted", "filler", strings.Repeat("x", message.MaxProperties-60))
 			n.other.popped("tally_led", "ger")
@@ -231,6 +242,16 @@ func TestADeadLetterSaysWhetherItsOriginIsAClaim(t *testing.T) {
 			n.until("its retry", func() bool { return len(n.all(own+"+led_ger", 0)) == 2 })
 			n.other.ok(code.ConsumerSendMsgBack, handBack(group, &n.all(own+"+led_ger", 0)[1], -1), nil)
 		}, claimed},
+		"without an origin, in a topic whose name suggests one": {enforced, func(n neighbors) {
+			n.createGroup(group + "_led_ger")
+			n.root.send(own+"_led_ger", 0, "x")
+			giveUp(n, own+"_led_ger")
+		}, claimed},
+		"of another group, whose POP retry topic suggests another origin": {enforced, func(n neighbors) {
+			n.other.send("ger", 0, "x")
+			n.other.popped(group+"_led", "ger")
+			giveUp(n, own+"_led_ger")
+		}, proven},
 		"handed back from its topic": {enforced, func(n neighbors) {
 			n.other.send("ger", 0, "x", origin...)
 			giveUp(n, "ger")

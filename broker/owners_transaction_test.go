@@ -2,9 +2,11 @@ package broker
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
@@ -70,6 +72,18 @@ func TestOnlyItsOwnerDecidesATransaction(t *testing.T) {
 		r.until("it is master", func() bool { return r.journal.Accepting() != nil && r.ha.CheckSend() == nil })
 		r.login("till").refused(code.EndTransaction, rollbackOf(r.commit), nil, code.NoPermission, foreign)
 		r.login("books").ok(code.EndTransaction, r.commit, nil)
+	})
+}
+
+func TestLongNamesLeaveRoomForFewerTransactions(t *testing.T) {
+	withRivals(t, "of their user", false, func(r rivals) {
+		leaveOnlyReserves(r.Broker, 128*50*limits.TransactionKind.Cost)
+		h := sendToQueueZero("T")
+		long := strings.Repeat("x", 255)
+		h.Properties = propText("TRAN_MSG", "true", "PGROUP", long, "UNIQ_KEY", long)
+		n, _ := r.till.sendUntilRefused(h, "x")
+		r.want("they are refused in time", n > 0 && n < 20, true)
+		r.books.begin("short")
 	})
 }
 
