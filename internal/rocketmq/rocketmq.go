@@ -2,8 +2,13 @@
 // properties, and the marks in a stored record. Other packages ask it instead of keeping lists.
 package rocketmq
 
+import "math"
+
 // MaxPopMessages is the largest number of messages in one pop.
 const MaxPopMessages = 32
+
+// MaxAttempts returns how often a popped message is delivered before a proxy makes it a dead letter.
+func MaxAttempts(retryMaxTimes int32) int32 { return min(max(retryMaxTimes, 0), math.MaxInt32-1) + 1 }
 
 // Ext fields that members of a cluster add to a client's request. Its signature does not cover them,
 // or any field whose name begins with HopField.

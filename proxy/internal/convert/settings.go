@@ -2,7 +2,6 @@ package convert
 
 import (
 	"cmp"
-	"math"
 	"net"
 	"net/netip"
 	"strconv"
@@ -12,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -38,7 +38,7 @@ func Settings(asked *mqv2.Settings, group *body.SubscriptionGroupConfig, cfg *co
 
 // MaxAttempts returns the number of deliveries after which a message is a dead letter.
 func MaxAttempts(group *body.SubscriptionGroupConfig) int32 {
-	return min(max(group.RetryMaxTimes, 0), math.MaxInt32-1) + 1
+	return rocketmq.MaxAttempts(group.RetryMaxTimes)
 }
 
 func retryPolicy(group *body.SubscriptionGroupConfig) *mqv2.RetryPolicy {

@@ -204,7 +204,7 @@ func (s *Service) ChangeInvisible(
 	}
 	found := m.planner.Extendable(l)
 	if found {
-		m.proposeLocked(l.OpFor(kind, deadline))
+		m.proposeLocked(m.planner.Extend(l, kind, deadline))
 	}
 	if found && req.Renewal {
 		m.noteRenewalLocked(l, deadline)

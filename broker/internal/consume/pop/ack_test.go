@@ -262,7 +262,7 @@ func TestOrderedPop(t *testing.T) {
 		f.call.MayBlock = true
 		third := f.pop(ordered("3")).is("b c")
 		check.Equal(t, "redeliveries", fmt.Sprint(third.Messages[0].Redeliveries, third.Messages[1].Redeliveries),
-			"2 1")
+			"2 0")
 		check.Equal(t, "pop time", third.PopTimeMs, waiting.PopTimeMs+1)
 		check.Equal(t, "retry copies", len(f.Messages(retryV1, 0)), 0)
 	})

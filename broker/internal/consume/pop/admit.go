@@ -135,6 +135,7 @@ func (r *request) Admit() error {
 	}
 	r.Key = pollKey{r.GroupQueue, r.mode, r.Ordered, r.share != nil && r.share.Yields, ""}
 	r.byKey = r.Ordered && m.ordersByKey(group)
+	r.maxAttempts = int64(rocketmq.MaxAttempts(group.RetryMaxTimes))
 	clear(r.yieldsAt)
 	r.listSources(topic, group)
 	return nil

@@ -47,6 +47,8 @@ type request struct {
 	began      time.Time          // when the consumer has asked
 	wasParked  bool
 	noted      bool // the request has recorded that its group is new to the topic
+	// maxAttempts is how often the group lets a message be delivered.
+	maxAttempts int64
 
 	// The remaining fields describe the current attempt.
 	basis     int64   // see lease.Op.Basis

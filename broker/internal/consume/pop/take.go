@@ -162,7 +162,7 @@ func (r *request) collectFrom(src *source) (err error) {
 	m.mu.Lock()
 	pos := r.positionLocked(src.key)
 	if r.Ordered && pos.Held && !pos.ByKey {
-		again = m.planner.Redeliveries(src.key)
+		again = r.redeliveriesLocked(src.key, pos)
 	}
 	m.mu.Unlock()
 	if pos.Next == lease.NotStarted && r.mode == popping {
@@ -274,9 +274,7 @@ func (r *request) claim(op *lease.Op, read lease.Position, picks []pick) error {
 	op.PopTime = r.Result.PopTimeMs
 	op.Deadline = op.Now + r.InvisibleMs
 	if r.Ordered {
-		for _, reopen := range m.planner.Reopen(op.Key) {
-			m.proposeLocked(reopen)
-		}
+		m.prepareRedeliveryLocked(op, read.Repeated)
 	}
 	claim := m.planner.Claim(op)
 	for i := range picks {

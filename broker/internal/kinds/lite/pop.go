@@ -35,6 +35,8 @@ type pop struct {
 	reading
 	m   *master
 	who lmq.Consumer
+	// maxAttempts is how often the group lets a message be delivered.
+	maxAttempts int64
 }
 
 // Pop leases messages to a client. It completes when the leases are confirmed, or without messages
@@ -94,6 +96,7 @@ func (p *pop) Admit() error {
 	// The request's names were borrowed, so the pop keeps those of the configurations.
 	p.Group = group.GroupName
 	p.Parent = topic.TopicName
+	p.maxAttempts = int64(rocketmq.MaxAttempts(group.RetryMaxTimes))
 	p.who = consumerOf(p.Group, lite, p.Client)
 	p.Key = clientKey{p.who.GroupKey, p.Client}
 	if !p.Result.Held {

@@ -135,9 +135,9 @@ func (p *pop) read(c *lmq.Claim) error {
 	return nil
 }
 
-// readMessage adds the message at the End of a claim, unless it is lost, expired or hidden.
+// readMessage adds the message at the End of a claim, unless it is lost, expired, hidden or spent.
 func (p *pop) readMessage(c *lmq.Claim, u queue.Unit) (err error) {
-	if u.Filler() || p.m.Store.Deleted(u.Phy) {
+	if u.Filler() || p.m.Store.Deleted(u.Phy) || c.IsSpent(c.End, p.maxAttempts, p.repeating) {
 		p.skipped++
 		return nil
 	}

@@ -49,6 +49,8 @@ const (
 	acked
 	// suspended means that its next delivery does not count as an attempt.
 	suspended
+	// ackedBefore means that an earlier delivery was acknowledged.
+	ackedBefore
 )
 
 func (l *lease) find(offset int64) *held {
@@ -84,18 +86,20 @@ func (t *Table) takeLocked(g *group, storeMs int64, op *Op, item *Item) {
 	for _, offset := range item.Messages {
 		h := held{offset: offset, sinceMs: storeMs, invisibleMs: op.InvisibleMs, flags: delivered, deadline: deadline}
 		if was := old.find(offset); was != nil {
-			h.redeliveries = was.redeliveries
 			repeatsAttempt := op.Attempt != "" && op.Attempt == old.attempt
-			if was.flags&suspended == 0 && !repeatsAttempt {
-				h.redeliveries++
-			}
+			h.redeliveries = was.nextCount(&old.held[0], repeatsAttempt)
+			h.flags |= was.lastingFlags()
 		}
 		l.held = append(l.held, h)
 	}
 	// Messages that a smaller batch leaves out keep their count.
 	for i := 0; old != nil && i < len(old.held); i++ {
 		if h := old.held[i]; h.offset >= item.End {
-			l.held = append(l.held, held{offset: h.offset, redeliveries: h.redeliveries, flags: h.flags & suspended})
+			left := held{offset: h.offset, redeliveries: h.redeliveries, flags: h.lastingFlags()}
+			if h.isSpared(&old.held[0]) {
+				left.flags |= suspended
+			}
+			l.held = append(l.held, left)
 			l.end = old.end
 		}
 	}

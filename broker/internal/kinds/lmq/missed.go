@@ -1,7 +1,5 @@
 package lmq
 
-import "slices"
-
 // started reports whether a group has taken from a lite topic. Only a rewind leaves the offset 0 without
 // a lease, and it asks for the messages that are left.
 func started(offset, popTime int64) bool { return offset > 0 || popTime != 0 }
@@ -11,8 +9,11 @@ func (c *Claim) Started() bool { return started(c.Offset, c.PopTime) }
 
 // Owes reports whether the group has neither acknowledged a message of the claim nor passed it before.
 func (c *Claim) Owes(offset int64) bool {
-	return offset >= c.leaseEnd ||
-		slices.ContainsFunc(c.held, func(h held) bool { return h.offset == offset && h.flags&acked == 0 })
+	if offset >= c.leaseEnd {
+		return true
+	}
+	h := c.find(offset)
+	return h != nil && !h.wasAcked()
 }
 
 // Finish returns the number of owed messages that the Take of a claim passes. It moves End past those
@@ -23,7 +24,7 @@ func (c *Claim) Finish() (passed int64) {
 	}
 	passed = max(c.End-max(c.Offset, c.leaseEnd), 0)
 	for _, h := range c.held {
-		if h.offset < c.End && h.flags&acked == 0 {
+		if h.offset < c.End && !h.wasAcked() {
 			passed++
 		}
 	}

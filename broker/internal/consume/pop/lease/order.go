@@ -21,9 +21,15 @@ type heldMessage struct {
 	// acked means that an earlier delivery was acknowledged. The message is not delivered again,
 	// but it blocks the queue while the present consumer may still be processing it.
 	acked bool
-	// ackSeen means that the Planner has received the ack of the present delivery. It is the only
-	// field that is not derived from the log, so no operation and no snapshot may depend on it.
+
+	// Replicas can differ in the remaining fields, so no snapshot and no effect of an operation may depend on them.
+
+	// ackSeen means that the Planner has received the ack of the present delivery.
 	ackSeen bool
+	// ackWithdrawn means that an ack out of sequence was withdrawn by a redelivery.
+	ackWithdrawn bool
+	// extendedTo is the last deadline that the Planner has proposed for the present delivery.
+	extendedTo int64
 }
 
 // processed reports whether the message is acknowledged, and was not left out of a redelivery since.
@@ -105,6 +111,7 @@ func (t *Table) hold(q *queue, op *Op) {
 			h.suspended = false
 			h.current = true
 			h.ackSeen = false
+			h.extendedTo = 0
 		case h == nil && offset >= op.From:
 			t.addHeld(q, op, offset)
 		}

@@ -57,6 +57,7 @@ func NewPlanner(t *Table) *Planner {
 	for _, q := range t.queues {
 		for i := range q.held {
 			q.held[i].ackSeen = false
+			q.held[i].extendedTo = 0
 		}
 	}
 	return &Planner{table: t, chains: map[Key]*chain{}, claims: map[int64]*Claim{}}

@@ -137,7 +137,11 @@ func (s *simulation) pop(k Key, attempt string) {
 		}
 		s.wall++
 		op.Now, op.PopTime, op.Deadline = s.now, s.wall, s.now+1+s.rng.Int64N(10)
-		for _, reopen := range s.planner.Reopen(k) {
+		var before []Op
+		if ordered && !pos.Repeated {
+			before = s.planner.Spare(k, s.now)
+		}
+		for _, reopen := range append(before, s.planner.Reopen(k)...) {
 			s.append(reopen, nil) // If this fails, so does the take, which is in the same batch.
 		}
 		claim := s.planner.Claim(&op)
@@ -213,7 +217,11 @@ func (s *simulation) extend() {
 	if d.Ordered && !s.planner.Extendable(d.Lease) {
 		return
 	}
-	s.propose(d.OpFor(Extend, deadline), func(bool) {
+	op := d.OpFor(Extend, deadline)
+	if d.Ordered {
+		op = s.planner.Extend(d.Lease, Extend, deadline)
+	}
+	s.propose(op, func(bool) {
 		if _, ok := s.master.Find(d.Key, d.Offset, d.PopTime); ok {
 			d.message.hiddenUntil = deadline
 		}

@@ -1,0 +1,48 @@
+package lease
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
+)
+
+// takeOfTwo takes the first two messages of a queue for 10 ms. cursor is the queue's.
+func takeOfTwo(cursor, now int64) *Op {
+	return &Op{
+		Kind: TakeOrdered, Key: plainKey, Basis: 1, From: cursor, To: 2, Now: now, PopTime: now + 1, Deadline: now + 10,
+		Offsets: Bitmap{wordOf(0)}.With(1),
+	}
+}
+
+func TestSparingKeepsAnExtensionThatIsNotAppliedYet(t *testing.T) {
+	table := NewTable()
+	table.Apply(takeOfTwo(0, 0))
+	p := NewPlanner(table)
+	leases := p.Redeliveries(plainKey)
+	table.Apply(new(p.Extend(leases[0], Suspend, 5)))
+	extension := p.Extend(leases[1], Extend, 100)
+	for _, op := range slices.Concat([]Op{extension}, p.Spare(plainKey, 20)) {
+		table.Apply(&op)
+	}
+	check.Equal(t, "the take is granted", table.Apply(takeOfTwo(2, 20)), false)
+}
+
+func TestAnEarlyAckIsSparedAfterASnapshot(t *testing.T) {
+	table := NewTable()
+	table.Apply(takeOfTwo(0, 0))
+	p := NewPlanner(table)
+	ack, _ := p.Acknowledge(p.Redeliveries(plainKey)[1])
+	table.Apply(&ack)
+	loaded := NewTable()
+	check.NoError(t, loaded.Decode(table.Encode(nil)))
+	p = NewPlanner(loaded)
+	for now := int64(20); now <= 60; now += 20 {
+		for _, op := range slices.Concat(p.Spare(plainKey, now), p.Reopen(plainKey)) {
+			loaded.Apply(&op)
+		}
+		loaded.Apply(takeOfTwo(2, now))
+	}
+	leases := p.Redeliveries(plainKey)
+	check.Equal(t, "counts", [2]int64{leases[0].Redeliveries, leases[1].Redeliveries}, [2]int64{3, 0})
+}
