@@ -16,7 +16,9 @@ LARGE := ./broker ./broker/internal/kinds/static ./internal/admin/find ./interna
   ./internal/cli/storecmd ./tests/sim/clustersim/... ./tests/cluster/group ./tests/cluster/masterslave
 # These check the source and the manual.
 RULES := ./scripts/gen/... ./scripts/rules
-QUICK := $$(go list -e ./... | grep -vxF "$$(go list $(SLOW) $(LARGE) $(RULES) ./tests/cluster/robust ./tests/cluster/upgrade)")
+# These have targets of their own.
+APART := ./tests/cluster/robust ./tests/cluster/tenants ./tests/cluster/upgrade
+QUICK := $$(go list -e ./... | grep -vxF "$$(go list $(SLOW) $(LARGE) $(RULES) $(APART))")
 # robust and upgrade-test run the two that this leaves out.
 CUT   := $$(grep -rlF --include='*_test.go' 'testing.Short()' . | xargs -n 1 dirname | sort -u | grep -v ^./tests/cluster/)
 # Property tests draw from SEED, so that a run can be repeated.
@@ -90,7 +92,7 @@ slow-test: ## whole brokers and clusters with their tools, and the recipes of th
 	$(TEST) -p 1 $(SLOW)
 
 race: ## test and slow-test under the race detector
-	$(RACE) $$(go list $(PKGS) | grep -v /tests/cluster/upgrade)
+	$(RACE) $$(go list $(PKGS) | grep -vE '/tests/cluster/(tenants|upgrade)')
 
 race-short: ## a fixed part of those
 	$(RACE) $(RACY)
@@ -101,6 +103,12 @@ race-wide: ## that part and the proxy with eight processors, which gives a serve
 robust: ## bad input with invariants and at its full size, and each default limit of a broker with 512 MiB
 	$(TEST) ./tests/cluster/robust
 	go test -count=1 -timeout 30m ./tests/cluster/robust
+
+tenants-short: ## one team sends drawn requests at every door of a cluster, and must not reach or harm another
+	go test -count=1 -vet=off -v -timeout 9m ./tests/cluster/tenants
+
+tenants: ## the same with a million requests from SEED=1 (TENANTS='-all -castor BINARY', or other flags of the package)
+	go test -count=1 -vet=off -v -timeout 2h ./tests/cluster/tenants -seed $(or $(SEED),1) -requests 1000000 -floods 160 $(TENANTS)
 
 sizes-test: ## the sizes of stores that depend on the machine's speed; needs an idle machine
 	go test -count=1 -vet=off -run 'TestSizingPredictsTheDisk|TestDevTakesTheLargestMessageWithLittleDisk' ./cmd/castor

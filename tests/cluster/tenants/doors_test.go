@@ -1,0 +1,112 @@
+package tenants
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// judgeDoors asks the master about the unusual requests that another door has served.
+func (r *run) judgeDoors(round []*request) {
+	suspects := slices.DeleteFunc(slices.Clone(round), func(q *request) bool {
+		isRelayed := slices.Contains([]door{atFollower, atKeeper, atProxy, atGRPC}, q.door)
+		return q.isOrdinary || q.result != served || !isRelayed
+	})
+	refusals := make([]string, len(suspects))
+	inParallel(len(suspects), func(i int) { refusals[i] = r.first.refusalOfMaster(suspects[i]) })
+	// The first team may have changed its own topics since, so both are asked again while it sends nothing else.
+	differs := func(q *request) bool {
+		return r.first.refusalOfMaster(q) != "" && r.first.send(q, time.Second).result == served &&
+			r.first.refusalOfMaster(q) != ""
+	}
+	for i, q := range suspects {
+		if refusals[i] != "" && differs(q) {
+			r.findings.add(&finding{
+				judge: doors, what: fmt.Sprintf("%s serves a %s that the master refuses", q.door, q.kind.name),
+				detail: refusals[i], request: q, recurs: differs,
+			})
+		}
+	}
+}
+
+// refusalOfMaster returns the text with which the master forbids a request, or "".
+func (team *firstTeam) refusalOfMaster(q *request) string {
+	for _, same := range team.atMaster(q) {
+		if got := team.send(same, same.usualWait()); got.result == forbidden && !isAboutTakenName(q, got) {
+			return got.text
+		}
+	}
+	return ""
+}
+
+var (
+	// answeredByProxy matches the requests about its own clients, which a proxy answers without a broker.
+	answeredByProxy = regexp.MustCompile(
+		`(?i)heart_?beat|unregister|termination|assignment|telemetry|consumer_(list|conn)`)
+	refusedGroup = regexp.MustCompile(`access Group:(\S+) `)
+)
+
+// isAboutTakenName recognizes the one refusal that a proxy need not share. A broker cannot create the group a_b while
+// %RETRY%a_b holds the retries of the group a, and then asks for the right on a. But the user does have the right on
+// a_b, and so may join it at a proxy. All that it asks of a broker afterwards is refused.
+func isAboutTakenName(q *request, refusal reply) bool {
+	match := refusedGroup.FindStringSubmatch(refusal.text)
+	if match == nil || q.door != atProxy && q.door != atGRPC || !answeredByProxy.MatchString(q.kind.name) {
+		return false
+	}
+	return !q.names(match[1]) && slices.ContainsFunc(q.parts(), func(v *value) bool {
+		return strings.HasPrefix(strings.TrimPrefix(v.text, message.RetryPrefix), match[1]+"_")
+	})
+}
+
+// atMaster returns the request as it is sent to the master that it names.
+// For a call of gRPC, it returns requests that need the
+// least right on the topic and the consumer group that the call is about.
+func (team *firstTeam) atMaster(q *request) (requests []*request) {
+	master := atMaster
+	if q.names(secondGroup) && (q.door == atProxy || q.door == atGRPC) {
+		master = atSecondGroup
+	}
+	if q.door != atGRPC {
+		same := q.clone()
+		same.door = master
+		return []*request{same}
+	}
+	ask := func(rc code.Request, pairs ...string) {
+		head := &value{shape: &shape{form: asObject}}
+		for pair := range slices.Chunk(pairs, 2) {
+			head.items = append(head.items, &value{shape: &shape{name: pair[0]}, text: pair[1]})
+		}
+		requests = append(requests, &request{kind: team.tables.kindOf(rc), door: master, user: q.user, head: head})
+	}
+	if topic := nameIn(q.body, "topic"); topic != "" {
+		ask(code.GetMaxOffset, "topic", topic, "queueId", "0")
+	}
+	if group := nameIn(q.body, "group"); group != "" {
+		ask(code.GetConsumerListByGroup, "consumerGroup", group)
+	}
+	return requests
+}
+
+// nameIn returns the name of a resource in a call or in its queue. Of repeated fields, protobuf takes the last.
+func nameIn(call *value, resource string) (name string) {
+	for _, item := range call.items {
+		switch item.name {
+		case "message_queue":
+			name = cmp.Or(nameIn(item, resource), name)
+		case resource:
+			for _, part := range item.items {
+				if part.name == "name" {
+					name = part.flat()
+				}
+			}
+		}
+	}
+	return name
+}
