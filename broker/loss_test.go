@@ -9,6 +9,7 @@ import (
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -107,6 +108,12 @@ func TestACommitThatMayBeAConsumersDoesNotCountAfterALoss(t *testing.T) {
 			time.Sleep(5 * time.Minute)
 			b.client.ok(code.HeartBeat, nil, `{"clientID":"c","consumerDataSet":[{"groupName":"G"}]}`)
 			b.commitOffset("G", "T", 0, 6)
+		},
+		"from the Go client, which sets no flag": func(b *testBroker) {
+			time.Sleep(5 * time.Minute)
+			p := b.connect()
+			p.Represent(remoting.Origin{Language: code.Go, Version: code.V4_9_4})
+			p.ok(code.UpdateConsumerOffset, commit, nil)
 		},
 		"without waiting for an answer": func(b *testBroker) {
 			time.Sleep(5 * time.Minute)

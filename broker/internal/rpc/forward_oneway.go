@@ -34,8 +34,11 @@ func (f *Forwarder) leavesToMaster(r *remoting.Request) bool {
 }
 
 // isOnewayForClient reports whether the client that has sent a request waits for no reply.
+// Apache's Go client sets no flag in its commits, and drops their replies. It announces a version of RocketMQ 4,
+// unlike Castor's own servers and tools.
 func isOnewayForClient(r *remoting.Request) bool {
-	return r.IsOneway() || auth.Field(&r.Command, onewayField) != ""
+	isCommitOfGo := code.Request(r.Code) == code.UpdateConsumerOffset && r.Language == code.Go && r.Version < code.V5_0_0
+	return r.IsOneway() || isCommitOfGo || auth.Field(&r.Command, onewayField) != ""
 }
 
 // consumerState names the state that a consumer's request reads or overwrites: the offset of one queue,
