@@ -184,9 +184,11 @@ func TestResetIgnoresACommitAheadOfItsReplay(t *testing.T) {
 		h.MaxMsgNums = 2
 		p.ok(code.PullMessage, h, nil)
 		b.equal("the consumer's", p.commits(4), int64(0))
-		b.equal("on a connection without heartbeats", b.connect().commits(4), int64(0))
-		p.leaveG("c")
 		time.Sleep(3 * time.Minute)
+		p = b.member("c", "T", "*")
+		check.NoError(b.t, b.connect().Oneway(b.t.Context(), b.Addr(), code.UpdateConsumerOffset, commitOf(4), nil))
+		time.Sleep(time.Second)
+		b.equal("its commit on a connection without heartbeats", b.offset("G", "T", 0), int64(0))
 		b.equal("a tool's", b.connect().commits(4), int64(4))
 	})
 }
@@ -194,6 +196,7 @@ func TestResetIgnoresACommitAheadOfItsReplay(t *testing.T) {
 func TestResetIsSentOnceToAConsumerThatOnlyCommits(t *testing.T) {
 	withMemberAt(t, 0, func(b popBroker, p *peer) {
 		b.fill(1, "e")
+		p.ok(code.PullMessage, pullRequest("G", "T", 1, 0), nil)
 		other := b.member("other", "T", "*")
 		toEnd := &header.ResetOffsetRequest{Group: "G", Topic: "T", Timestamp: -1}
 		b.client.ok(code.InvokeBrokerToResetOffset, toEnd, nil)
@@ -214,6 +217,68 @@ func TestResetIsSentOnceToAConsumerThatOnlyCommits(t *testing.T) {
 			}
 			check.Equal(b.t, "sent", fmt.Sprint(offsets), want)
 		}
+	})
+}
+
+func TestResetIsNotSentToASuspendedConsumer(t *testing.T) {
+	for name, target := range map[string]int64{"a replay": 0, "a skip": 6} {
+		t.Run(name, func(t *testing.T) {
+			withMemberAt(t, 4, func(b popBroker, p *peer) {
+				b.fill(0, "e f")
+				b.client.resetQueue(0, target)
+				for range 12 {
+					b.equal("the offset", p.commits(4), target)
+					time.Sleep(5 * time.Second)
+				}
+				for len(p.pushed) > 0 {
+					b.equal("is a reset", (<-p.pushed).code == code.ResetConsumerClientOffset, false)
+				}
+				b.equal("when it resumes", p.pullAsMember("T", 4), fmt.Sprint("[] ", target))
+			})
+		})
+	}
+}
+
+func TestResetDoesNotFenceWhoComesLater(t *testing.T) {
+	// skipped runs a test after a skip from 1 to 4, whose only member has stopped before it.
+	skipped := func(name string, test func(popBroker)) {
+		t.Run(name, func(t *testing.T) {
+			withMemberAt(t, 1, func(b popBroker, p *peer) {
+				time.Sleep(3 * time.Minute)
+				p.leaveG("c")
+				b.client.resetQueue(0, 4)
+				test(b)
+			})
+		})
+	}
+	skipped("a job's seek", func(b popBroker) {
+		job := b.member("job", "T", "*")
+		b.equal("its first pull", job.pullAsMember("T", 1), "[] 4")
+		time.Sleep(time.Second)
+		b.equal("after its seek", job.pullAsMember("T", 1), "[b c d] 4")
+	})
+	skipped("a later member's commit", func(b popBroker) {
+		later := b.member("later", "T", "*")
+		later.pullCommitting(4, 4)
+		time.Sleep(time.Second)
+		b.equal("the offset", later.commits(2), int64(2))
+	})
+	skipped("a tool's commit", func(b popBroker) {
+		b.member("later", "T", "*").pullCommitting(4, 4)
+		time.Sleep(time.Second)
+		b.equal("the offset", b.connect().commits(1), int64(1))
+	})
+}
+
+func TestResetAtANewMasterFencesAMemberThatItDoesNotKnowYet(t *testing.T) {
+	withMemberAt(t, 1, func(b popBroker, _ *peer) {
+		b.restart()
+		b.client.resetQueue(0, 4)
+		p := b.member("c", "T", "*")
+		p.pullAsMember("T", 3)
+		p.pullAsMember("T", 4)
+		time.Sleep(time.Second)
+		b.equal("after a commit from the buffer", p.commits(2), int64(4))
 	})
 }
 

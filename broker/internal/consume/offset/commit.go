@@ -60,7 +60,7 @@ func (s *Service) CommitOffset(
 	}
 	if s.Members != nil && call.Consumer() != nil {
 		s.remind(call.Consumer(), k, offset)
-		if s.isStale(k, offset) {
+		if s.isStale(k, offset, func() sender { return s.committer(k.Group, &call) }) {
 			return answer(done, true)
 		}
 	}
@@ -101,8 +101,9 @@ func (s *Service) noteProgress(from brokerapi.Session, k Key, offset int64) {
 }
 
 // CommitWithPull commits the offset that a pull carries. A pull from that offset itself may follow a seek.
-func (s *Service) CommitWithPull(o limits.Owner, k Key, offset, pullOffset int64) error {
-	if offset != pullOffset && s.Members != nil && s.isStale(k, offset) {
+func (s *Service) CommitWithPull(o limits.Owner, k Key, from brokerapi.Session, offset, pullOffset int64) error {
+	puller := func() sender { return s.puller(k.Group, from) }
+	if offset != pullOffset && s.Members != nil && s.isStale(k, offset, puller) {
 		return nil
 	}
 	if err := s.Admit(o, k); err != nil {

@@ -16,7 +16,8 @@
 //   - A query waits for the unconfirmed commits of its queue, so a client reads back even a one-way
 //     commit (query.go).
 //   - A reset is pending until a consumer has followed it. Commits are ignored meanwhile, because
-//     they would overwrite it (follow.go).
+//     they would overwrite it (follow.go). Afterwards only the members that it has found can still
+//     be doubted (fence.go).
 //   - The record that tells package account of skipped messages precedes the offset in the log. A
 //     master that has the offset therefore has the report too (passing.go).
 //   - A group that has an offset in one queue of a topic is owed the later messages of all its

@@ -14,15 +14,17 @@ import (
 // A reset is pending until a consumer pulls from its target. To have told the consumer is not enough:
 //
 //   - A push consumer of Java 4 or Go commits its old offset for ten more seconds, and also at a shutdown.
-//   - A push consumer whose buffer is full does not pull. It still commits, and is then sent the reset.
+//   - A push consumer whose buffer is full does not pull. It still commits. See remind.
 //   - A lite pull consumer pulls from the target at once, but commits old offsets until its application has
 //     polled a message from there. See isStale.
+//
+// All this concerns only the members that the reset has fenced (fence.go). Any other consumer is told once.
 //
 // Only the pending reset is replicated. A new master tells the consumer again.
 
 const (
-	// maxTellings is how often pulls are sent to a target. A consumer that still pulls elsewhere keeps its own
-	// offsets, and would otherwise never receive a message again.
+	// maxTellings is how often a fenced member's pulls are sent to a target. One that still pulls elsewhere keeps its
+	// own offsets, and would otherwise never receive a message again.
 	maxTellings = 3
 	// ignoredMemory is for how long the tools then say so.
 	ignoredMemory = time.Hour
@@ -65,14 +67,18 @@ func (s *Service) followingLocked(k Key) *following {
 // Redirect returns the target of a pending reset if a pull must be sent there. unfinished is the first offset
 // that the consumer has not consumed, or negative if the pull does not tell. Only the master redirects, because
 // no other replica can end a reset. Without a pending reset, Redirect does not allocate.
-func (s *Service) Redirect(k Key, offset, unfinished int64) (target int64, moved bool) {
+func (s *Service) Redirect(k Key, from brokerapi.Session, offset, unfinished int64) (target int64, moved bool) {
+	if s.Journal.Accepting() == nil || !s.ResetPending(k) {
+		return 0, false
+	}
 	arrives := false
-	isBroadcast := s.ResetPending(k) && s.Members != nil && s.Members.Broadcasts(k.Group)
+	isBroadcast := s.Members != nil && s.Members.Broadcasts(k.Group)
+	isFenced := s.resetNote(k.Group, k.Topic).holds(s.puller(k.Group, from))
 	s.updateFollowing(k, func(f *following) {
 		// A consumer that is at the target by chance may be stuck at an earlier message, which it drops when told.
 		holdsNothing := unfinished == f.target || f.target == 0
 		mayHaveDropped := unfinished < 0 && f.tellings > 0
-		isClean := holdsNothing || mayHaveDropped
+		isClean := holdsNothing || mayHaveDropped || !isFenced
 		follows := offset == f.target && isClean
 		switch {
 		case f.arrived:
@@ -88,7 +94,7 @@ func (s *Service) Redirect(k Key, offset, unfinished int64) (target int64, moved
 			moved = true
 			// The reset of a static topic can lead to another broker group, so no pull may come from the target.
 			// Each member of a broadcast has offsets of its own, so the next pull may be another's.
-			f.arrived = s.Meta.QueueMapping(k.Topic) != nil || isBroadcast
+			f.arrived = s.Meta.QueueMapping(k.Topic) != nil || isBroadcast || !isFenced
 		}
 	})
 	if arrives {
@@ -156,9 +162,20 @@ func (s *Service) ResetIgnored(k Key) bool {
 	return f != nil && s.Clock.Now().Sub(f.ignoredAt) < ignoredMemory
 }
 
-// remind sends pending resets to a push consumer that goes on committing its old offset without a pull. Each
-// such request pauses the client for ten seconds, so one has all its queues of the topic.
+// remind sends pending resets to a push consumer that is stuck at a message which the reset skips. With a full
+// buffer it goes on committing the offset of that message, and would never pull. Each such request pauses the client
+// for ten seconds, so one has all its queues of the topic.
+//
+// Java's client ends that pause with resume(), also if its application has suspended it. A suspended consumer
+// does not pull either, but it finishes what it has been served. So it is not reminded, and follows when it resumes.
 func (s *Service) remind(from brokerapi.Session, k Key, offset int64) {
+	if !s.ResetPending(k) {
+		return
+	}
+	m := s.resetNote(k.Group, k.Topic).Queues[k.QueueID]
+	if isStuck := offset < m.Served && offset < m.New; !isStuck {
+		return
+	}
 	var targets map[int32]int64
 	s.updateFollowing(k, func(f *following) {
 		switch {
@@ -186,9 +203,9 @@ func (f *following) awaitsReminder(from brokerapi.Session) bool {
 	return f.committer == from && f.tellings == 0 && !f.sent && !f.arrived
 }
 
-// isStale reports whether a consumer's commit would take back a reset: the group is still at the target,
-// and the commit lies on the side of an old offset, where no pull has been since. Without consumers, it is a tool's.
-func (s *Service) isStale(k Key, offset int64) bool {
+// isStale reports whether a fenced member's commit would take back a reset: the group is still at the target,
+// and the commit lies on the side of an old offset, where no pull has been since. Few commits need from.
+func (s *Service) isStale(k Key, offset int64, from func() sender) bool {
 	stored, _ := s.Stored(k)
 	r := s.readingOf(k)
 	wasPulled := r.hasLowest && r.lowest <= offset
@@ -203,9 +220,10 @@ func (s *Service) isStale(k Key, offset int64) bool {
 	if !isMaster {
 		return false
 	}
-	t, moved := s.resetNote(k.Group, k.Topic).trail(k.QueueID)
+	last := s.resetNote(k.Group, k.Topic)
+	t, moved := last.trail(k.QueueID)
 	undoesSkip := isBehind && t.Low <= offset
 	undoesReplay := isAhead && t.High > t.New && s.Clock.NowMs()-t.TimeMs < replayGuard.Milliseconds()
 	undoes := undoesSkip || undoesReplay
-	return moved && stored == t.New && undoes && s.Members.MayHaveMembers(k.Group)
+	return moved && stored == t.New && undoes && s.Members.MayHaveMembers(k.Group) && last.holds(from())
 }

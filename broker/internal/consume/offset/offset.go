@@ -86,6 +86,9 @@ type Members interface {
 	HasLeft(group, topic string) bool
 	LastSubscription(group, topic string) state.Subscription
 	MayHaveMembers(group string) bool
+	RunsSinceMs(group string) int64
+	ClientIDs(group string) []string
+	MemberID(group string, s brokerapi.Session) string
 	SendReset(only brokerapi.Session, h *header.ResetOffsetRequest, targets map[int32]int64)
 	Split(group string) bool
 	Contested(group string) bool

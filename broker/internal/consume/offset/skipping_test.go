@@ -145,9 +145,9 @@ func TestTargetsOfAReset(t *testing.T) {
 
 	check.Must(reset(0, 1, -1))
 	f.commit(5)
-	to, pending := f.Offsets.Redirect(key, 5, 5)
+	to, pending := f.Offsets.Redirect(key, nil, 5, 5)
 	brokertest.Prints(t, "1 true", to, pending)
-	_, pending = f.Offsets.Redirect(offset.Key{Group: "other", Topic: "t"}, 5, 5)
+	_, pending = f.Offsets.Redirect(offset.Key{Group: "other", Topic: "t"}, nil, 5, 5)
 	check.Equal(t, "another group is reset", pending, false)
 	brokertest.Prints(t, "map[0:1 1:1] map[0:5 1:1]", check.Must(f.Offsets.PlanClientReset("g", "t", -1, false)),
 		check.Must(f.Offsets.PlanClientReset("g", "t", -1, true)))

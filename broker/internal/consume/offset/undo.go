@@ -30,6 +30,8 @@ type resetNote struct {
 	Series string `json:"series,omitempty"`
 	// Earlier describes the resets before this one, in the queues where the group was still at their target.
 	Earlier map[int32]trail `json:"earlier,omitempty"`
+	// fence is that of the reset, or of its undoing.
+	fence
 }
 
 // trail has the lowest and the highest offset from which resets in a row have moved a group, and their last target.
@@ -64,6 +66,8 @@ type queueMove struct {
 	New int64 `json:"new"`
 	// TimeMs is the time of the move, or of its undoing. It is 0 in the notes of earlier releases.
 	TimeMs int64 `json:"timeMs,omitempty"`
+	// Served is the offset up to which the group had been served messages, as far as the master knew.
+	Served int64 `json:"served,omitempty"`
 	// Skips are those that a move backwards has taken out of the account.
 	Skips []account.Skip `json:"skips,omitempty"`
 }
@@ -154,7 +158,10 @@ func (s *Service) noteReset(e *account.Entry, r *ResetRequest, targets map[int32
 	moves := map[int32]queueMove{}
 	for id, target := range targets {
 		k := Key{Group: r.Group, Topic: r.Topic, QueueID: id}
-		m := queueMove{Old: s.resumeAt(k), New: target, TimeMs: nowMs}
+		m := queueMove{Old: s.resumeAt(k), New: target, TimeMs: nowMs, Served: s.readingOf(k).end}
+		if r.DeadLettered { // The operator has named the message at which the group is stuck.
+			m.Served = max(m.Served, target)
+		}
 		if m.Old < 0 && s.FirstKept != nil && s.FirstKept(r.Topic) != nil { // It would have started at those.
 			m.Old = min(s.OwedFrom(k), target)
 		}
@@ -166,6 +173,7 @@ func (s *Service) noteReset(e *account.Entry, r *ResetRequest, targets map[int32
 	}
 	last := s.resetNote(r.Group, r.Topic)
 	note := last.after(r, moves, nowMs)
+	note.fence = s.fenceNow(r.Group)
 	note.Earlier = map[int32]trail{}
 	for _, id := range slices.AppendSeq(slices.Collect(maps.Keys(last.Queues)), maps.Keys(last.Earlier)) {
 		if t, _ := last.trail(id); t.New == s.resumeAt(Key{Group: r.Group, Topic: r.Topic, QueueID: id}) {
@@ -231,6 +239,7 @@ func (s *Service) UndoReset(u adminext.Undo) (adminext.LastReset, error) {
 		}
 	}
 	n.Undone = true
+	n.fence = s.fenceNow(u.Group)
 	for id, m := range n.Queues {
 		m.TimeMs = s.Clock.NowMs()
 		n.Queues[id] = m

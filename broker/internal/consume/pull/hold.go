@@ -84,7 +84,7 @@ func (h *heldPull) Resume(mayBlock bool) bool {
 	}
 	buf := getScratch()
 	defer scratchPool.Put(buf)
-	if target, ok := s.Offsets.Redirect(h.key, h.offset, h.committed); ok {
+	if target, ok := s.Offsets.Redirect(h.key, h.read.consumer, h.offset, h.committed); ok {
 		buf.plan.Reset(target, h.queue)
 	} else if err := s.read(&h.read, buf, mayBlock); !mayBlock && errors.Is(err, brokerapi.ErrColdRead) {
 		return false

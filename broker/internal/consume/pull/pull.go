@@ -90,6 +90,7 @@ type read struct {
 	own         *session.Subscription
 	share       *session.Share    // nil unless the group's members differ
 	member      brokerapi.Session // see offset.Pulled
+	consumer    brokerapi.Session // the session that has sent the consumer's heartbeats, if any has
 	owner       limits.Owner
 	topicFlag   int32
 	groupFlag   int32
@@ -125,7 +126,7 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 	// A follower passes a pull on while a reset is pending, and must not be kept waiting for the answer.
 	mayEndReset := s.Offsets.ResetPending(r.key) && s.Journal.Writable() != nil
 	mayHold := req.Hold && !mayEndReset
-	target, moved := s.Offsets.Redirect(r.key, r.offset, r.committed)
+	target, moved := s.Offsets.Redirect(r.key, r.consumer, r.offset, r.committed)
 	if !moved {
 		target, moved, err = s.Offsets.Outdated(r.key, r.offset)
 		if err != nil && s.HearsMaster() {
@@ -139,7 +140,7 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 		}
 	}
 	if req.Commit && req.CommitOffset >= 0 && !moved { // After a slow read, this could overwrite a newer commit.
-		if err := s.Offsets.CommitWithPull(r.owner, r.key, req.CommitOffset, r.offset); err != nil {
+		if err := s.Offsets.CommitWithPull(r.owner, r.key, r.consumer, req.CommitOffset, r.offset); err != nil {
 			return nil, err
 		}
 	}

@@ -17,6 +17,17 @@ func (r *Registry) MayHaveMembers(group string) bool {
 	return run.SinceMs > 0 && r.deps.Clock.NowMs()-run.UntilMs < returnTime.Milliseconds()
 }
 
+// RunsSinceMs returns the start of a group's present or last run, or 0 if that is unknown.
+func (r *Registry) RunsSinceMs(group string) int64 { return r.LastRun(group).SinceMs }
+
+// ClientIDs returns the ids of a group's present members.
+func (r *Registry) ClientIDs(group string) (ids []string) {
+	for _, m := range r.Consumers(group) {
+		ids = append(ids, m.ClientID)
+	}
+	return ids
+}
+
 // SendReset asks the members of a group to move to offsets, which are given by queue id. If only is not nil, it
 // selects one member.
 func (r *Registry) SendReset(only brokerapi.Session, h *header.ResetOffsetRequest, targets map[int32]int64) {
