@@ -220,6 +220,27 @@ func TestResetIsSentOnceToAConsumerThatOnlyCommits(t *testing.T) {
 	})
 }
 
+func TestResetIsSentToAConsumerThatGotStuckUnderAnEarlierMaster(t *testing.T) {
+	withMemberAt(t, 0, func(b popBroker, p *peer) {
+		p.commits(0)
+		time.Sleep(time.Minute)
+		b.restart()
+		p = b.member("c", "T", "*")
+		b.client.resetQueue(0, 4)
+		for range 10 {
+			p.commits(0)
+			time.Sleep(5 * time.Second)
+		}
+		sent := 0
+		for len(p.pushed) > 0 {
+			if (<-p.pushed).code == code.ResetConsumerClientOffset {
+				sent++
+			}
+		}
+		b.equal("resets sent", sent, 1)
+	})
+}
+
 func TestResetIsNotSentToASuspendedConsumer(t *testing.T) {
 	for name, target := range map[string]int64{"a replay": 0, "a skip": 6} {
 		t.Run(name, func(t *testing.T) {
