@@ -124,6 +124,7 @@ func TestACommitThatMayBeAConsumersDoesNotCountAfterALoss(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			afterALoss(t, idle, func(b *testBroker) {
 				commits(b)
+				time.Sleep(time.Second)
 				b.expectRead(6, "PULL_OFFSET_MOVED 3")
 			})
 		})

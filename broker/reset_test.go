@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/broker/internal/consume/offset"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -12,13 +13,13 @@ import (
 )
 
 // withMemberAt runs a test in which a member of G has pulled all four messages of a queue, and is at an offset.
-func withMemberAt(t *testing.T, offset int64, test func(popBroker, *peer)) {
+func withMemberAt(t *testing.T, at int64, test func(popBroker, *peer)) {
 	inVirtualTime(t, func(t *testing.T) {
 		b := startPopBroker(t, 2)
 		p := b.member("c", "T", "*")
 		b.fill(0, "a b c d")
 		p.pullAsMember("T", 0)
-		p.commits(offset)
+		p.commits(at)
 		time.Sleep(noted)
 		test(b, p)
 	})
@@ -96,42 +97,36 @@ func TestResetIgnoresACommitFromBeforeAnEarlierReset(t *testing.T) {
 	}
 }
 
-// Afterwards, a commit beyond the pulls is of messages that the consumer has read from another replica.
-func TestTheGuardOfAReplayLastsTenMinutesFromTheMoveOfItsQueue(t *testing.T) {
+func TestAFencedCommitCountsOnceAFollowerHasServedItsMessages(t *testing.T) {
 	for name, replay := range map[string]func(b popBroker){
-		"a queue": func(b popBroker) { b.client.resetQueue(0, 0) },
-		"a topic": func(b popBroker) {
-			b.client.ok(code.InvokeBrokerToResetOffset, &header.ResetOffsetRequest{
-				Group: "G", Topic: "T", IsForce: true, QueueID: header.Some(int32(-1)), Timestamp: 1,
-			}, nil)
-		},
+		"a replay": func(b popBroker) { b.client.resetQueue(0, 0) },
 		"an undone skip": func(b popBroker) {
 			b.client.resetQueue(0, 0)
 			b.client.resetQueue(0, 4)
-			time.Sleep(11 * time.Minute)
 			b.client.undo(false)
 		},
 	} {
-		for age, want := range map[time.Duration]int64{time.Minute: 0, 11 * time.Minute: 4} {
-			t.Run(fmt.Sprint(name, " after ", age), func(t *testing.T) {
-				withMemberAt(t, 4, func(b popBroker, _ *peer) {
-					replay(b)
-					h := pullRequest("G", "T", 0, 0)
-					h.MaxMsgNums = 1
-					b.member("c", "T", "*").ok(code.PullMessage, h, nil)
-					time.Sleep(age)
-					b.client.resetQueue(1, 0)
-					b.equal("the offset after a commit of 4", b.member("c", "T", "*").commits(4), want)
-				})
+		t.Run(name, func(t *testing.T) {
+			withMemberAt(t, 4, func(b popBroker, p *peer) {
+				replay(b)
+				h := pullRequest("G", "T", 0, 0)
+				h.MaxMsgNums = 1
+				p.ok(code.PullMessage, h, nil)
+				time.Sleep(time.Hour)
+				p = b.member("c", "T", "*")
+				b.equal("however late", p.commits(4), int64(0))
+				b.offsets.AddServed([]offset.Served{{Key: offset.Key{Group: "G", Topic: "T"}, End: 4}})
+				b.equal("after the follower's report", p.commits(4), int64(4))
 			})
-		}
+		})
 	}
 }
 
 func TestResetReachesAConsumerThatIsStuckBeforeItsTarget(t *testing.T) {
 	withMemberAt(t, 3, func(b popBroker, p *peer) {
 		b.client.resetQueue(0, 4)
-		for range 2 { // The first answer is lost.
+		for range 2 { // The first answer is lost with its connection.
+			p = b.member("c", "T", "*")
 			b.equal("with the skipped message", p.pullCommitting(4, 3), code.PullOffsetMoved)
 			time.Sleep(time.Second)
 		}
@@ -142,11 +137,21 @@ func TestResetReachesAConsumerThatIsStuckBeforeItsTarget(t *testing.T) {
 func TestResetGivesWayToAConsumerWithItsOwnOffsets(t *testing.T) {
 	withMemberAt(t, 0, func(b popBroker, p *peer) {
 		b.client.resetQueue(0, 1)
-		for _, want := range []string{"[] 1", "[] 1", "[] 1", "[d] 4"} {
+		for _, want := range []string{"[] 1", "[d] 4"} {
 			b.equal("pulled", p.pullAsMember("T", 3), want)
 			time.Sleep(time.Second)
 		}
 		b.equal("committed", p.commits(4), int64(4))
+	})
+}
+
+func TestResetNeverGivesWayToAPushConsumer(t *testing.T) {
+	withMemberAt(t, 3, func(b popBroker, p *peer) {
+		b.client.resetQueue(0, 1)
+		for range 5 {
+			b.equal("the answer", p.pullCommitting(4, 3), code.PullOffsetMoved)
+			time.Sleep(time.Second)
+		}
 	})
 }
 

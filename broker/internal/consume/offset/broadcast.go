@@ -29,7 +29,7 @@ type Broadcasts struct {
 	online  func(group, clientID string) bool
 
 	mu        sync.Mutex
-	positions map[reader]*position
+	positions map[reader]*memberPosition
 	// Invariant: weights holds the sum of reader.weight over positions, by their owners.
 	weights limits.Holdings
 }
@@ -42,7 +42,7 @@ type reader struct {
 // weight returns the memory of a position, in units of one with short names.
 func (r reader) weight() int64 { return 1 + limits.ReadingKind.Units(excessOf(r.key, r.clientID)) }
 
-type position struct {
+type memberPosition struct {
 	owner      limits.Owner // It is that of the first pull.
 	offset     int64
 	viaProxy   bool
@@ -53,14 +53,14 @@ type position struct {
 // NewBroadcasts returns an empty tracker. online reports whether a consumer is connected.
 func NewBroadcasts(s *Service, config func() *conf.Broker, online func(group, clientID string) bool) *Broadcasts {
 	return &Broadcasts{
-		offsets: s, config: config, online: online, positions: map[reader]*position{},
+		offsets: s, config: config, online: online, positions: map[reader]*memberPosition{},
 		weights: limits.Holdings{Memory: s.Refusals.Open(limits.ReadingKind)},
 	}
 }
 
 // Redirect returns the offset at which a client must continue instead of the requested one, if any.
 func (b *Broadcasts) Redirect(clientID string, req *brokerapi.PullRequest, mayBlock bool) (int64, bool, error) {
-	var last position
+	var last memberPosition
 	b.mu.Lock()
 	p, known := b.positions[reader{clientID, req.GroupQueue}]
 	if known {
@@ -102,10 +102,10 @@ func (b *Broadcasts) Record(o limits.Owner, clientID string, req *brokerapi.Pull
 			return
 		}
 		b.weights.Add(o, r.weight())
-		p = &position{owner: o}
+		p = &memberPosition{owner: o}
 		b.positions[reader{strings.Clone(clientID), req.Clone()}] = p
 	}
-	*p = position{owner: p.owner, offset: offset, viaProxy: req.ProxyBroadcast, lastPullMs: b.offsets.Clock.NowMs()}
+	*p = memberPosition{owner: p.owner, offset: offset, viaProxy: req.ProxyBroadcast, lastPullMs: b.offsets.Clock.NowMs()}
 }
 
 // Outdate sends the readers of a deleted topic to the start of the next topic of that name.
@@ -152,9 +152,9 @@ func (b *Broadcasts) Sweep(nowMs int64) {
 }
 
 // expire drops inactive clients and returns the lowest remaining position in each queue.
-func (b *Broadcasts) expire(nowMs int64) map[Key]position {
+func (b *Broadcasts) expire(nowMs int64) map[Key]memberPosition {
 	c := b.config()
-	lowest := map[Key]position{}
+	lowest := map[Key]memberPosition{}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for r, p := range b.positions {

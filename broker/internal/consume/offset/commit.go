@@ -10,6 +10,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/consume/account"
+	"github.com/castor-mq/castor/broker/internal/consume/offset/position"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/base/limits"
@@ -58,17 +60,14 @@ func (s *Service) CommitOffset(
 	if !configured && s.Queues.Get(k.Topic, k.QueueID) == nil {
 		return errIllegalQueue(topic, k.QueueID)
 	}
-	if s.Members != nil && call.Consumer() != nil {
-		s.remind(call.Consumer(), k, offset)
-		if s.isStale(k, offset, func() sender { return s.committer(k.Group, &call) }) {
-			return answer(done, true)
-		}
+	needsStep := s.ResetPending(k) || s.MayBeOutdated(k) || s.mayBeOld(k, offset)
+	if needsStep && s.Members != nil && s.ignoresCommit(k, s.commitOf(&call, k.Group, offset)) {
+		return answer(done, true)
 	}
 	if err := s.Admit(call.Owner(), k); err != nil {
 		return err
 	}
 	s.noteProgress(call.Consumer(), k, offset)
-	s.followTool(&call, k, offset)
 	return s.enqueue(k, offset, call.Session, done)
 }
 
@@ -100,11 +99,13 @@ func (s *Service) noteProgress(from brokerapi.Session, k Key, offset int64) {
 	}
 }
 
-// CommitWithPull commits the offset that a pull carries. A pull from that offset itself may follow a seek.
+// CommitWithPull commits the offset that a pull carries.
 func (s *Service) CommitWithPull(o limits.Owner, k Key, from brokerapi.Session, offset, pullOffset int64) error {
-	puller := func() sender { return s.puller(k.Group, from) }
-	if offset != pullOffset && s.Members != nil && s.isStale(k, offset, puller) {
-		return nil
+	if s.Members != nil && s.mayBeOld(k, offset) {
+		commit := position.Commit{From: s.puller(k.Group, from), Offset: offset, PullsThere: offset == pullOffset}
+		if s.ignoresCommit(k, commit) {
+			return nil
+		}
 	}
 	if err := s.Admit(o, k); err != nil {
 		return err
@@ -204,16 +205,7 @@ func (s *Service) enqueue(
 
 // BeginTerm implements journal.Beginner.
 func (s *Service) BeginTerm(t *journal.Term) {
-	s.resetMu.Lock()
-	clear(s.followings)
-	s.resetMu.Unlock()
-	s.readingsMu.Lock()
-	clear(s.inNewQueue) // Another master may have deleted their topics.
-	s.readingsMu.Unlock()
-	s.cutReadingsOfLosses()
-	if s.FollowsLoss != nil && !s.Journal.Forked() && s.FollowsLoss() {
-		s.noteLoss(t)
-	}
+	s.lead(t)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if invariant.Enabled && s.term == nil {
@@ -298,16 +290,43 @@ func (s *Service) seal(t *journal.Term, last bool) *batch {
 	return b
 }
 
-// propose appends a batch.
+// propose appends a batch, after what the account must know of it.
 func (s *Service) propose(t *journal.Term, b *batch) error {
-	if err := s.accountFor(t, b); err != nil {
-		return err
+	stored := make(map[Key]position.Effects, len(b.offsets))
+	var skipping, unstarted []Key
+	for k, offset := range b.offsets {
+		r := s.readingOf(k)
+		seesAllPulls := s.seesAllPulls(&r, b.committers[k])
+		effects := s.step(k, func(m *position.Machine) position.Effects { return m.Store(*offset, seesAllPulls) })
+		stored[k] = effects
+		if effects.Ignore || s.hasKeeper(k) {
+			continue
+		}
+		if len(effects.Skips) > 0 {
+			skipping = append(skipping, k)
+		}
+		if _, hasOffset := s.Stored(k); !hasOffset {
+			unstarted = append(unstarted, k)
+		}
+	}
+	if len(skipping)+len(unstarted) > 0 {
+		err := s.Account.Write(t, func(e *account.Entry) {
+			for _, k := range skipping {
+				addSkips(e, k, stored[k].Skips)
+			}
+			s.noteStarts(e, unstarted...)
+		})
+		if err != nil {
+			return err
+		}
 	}
 	var records journal.Records
-	for k, offset := range b.offsets {
-		if !s.ResetPending(k) {
-			records.Add(s.put(k, *offset))
-			s.followCommit(&records, k, *offset)
+	for k, effects := range stored {
+		if s.ResetPending(k) { // The account may have waited for a reset.
+			continue
+		}
+		for _, row := range s.rowsOf(k, &effects) {
+			records.Add(row)
 		}
 	}
 	return records.Propose(t.ProposeBody, journal.WaiterFunc(func(err error) { s.complete(b, err) }))

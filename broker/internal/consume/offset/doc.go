@@ -4,6 +4,9 @@
 // So an offset must survive a failover, and whatever moves it past a message that no consumer has
 // received must leave a report.
 //
+// Package position decides what a pull, a commit, a reset or an accident does to a group's position in one
+// queue. This package drives it (step.go).
+//
 // # Commits
 //
 // Committed offsets and pending resets are rows of the replicated state. Clients commit every queue
@@ -16,8 +19,7 @@
 //   - A query waits for the unconfirmed commits of its queue, so a client reads back even a one-way
 //     commit (query.go).
 //   - A reset is pending until a consumer has followed it. Commits are ignored meanwhile, because
-//     they would overwrite it (follow.go). Afterwards only the members that it has found can still
-//     be doubted (fence.go).
+//     they would overwrite it (follow.go).
 //   - The record that tells package account of skipped messages precedes the offset in the log. A
 //     master that has the offset therefore has the report too (passing.go).
 //   - A group that has an offset in one queue of a topic is owed the later messages of all its
@@ -25,12 +27,12 @@
 //   - The account counts all queues of a topic from a group's first subscription on (start.go).
 //   - A group that a topic's keep.for names is owed all of it before it has ever run (start.go).
 //   - An offset of a deleted topic does not apply to a new topic of that name, nor does that of a
-//     lost message apply to a new one (former.go, loss.go).
+//     lost message apply to a new one (former.go).
 //
 // # Readings
 //
 // A commit alone does not show whether the messages below it were received. So each replica keeps a
-// reading in memory for each group and queue: the range that it has served. A message outside
+// reading in memory for each group and queue: the range that it has served (pulls.go). A message outside
 // that range counts as missed if it expires, and as skipped if a commit passes it. The master saves
 // the readings of groups that commit late, so that its successor reports no false loss (saved.go).
 // Followers report theirs to the master (served.go).

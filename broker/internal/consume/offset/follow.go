@@ -1,144 +1,90 @@
 package offset
 
 import (
-	"time"
-
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/consume/offset/position"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/remoting/header"
 	"github.com/castor-mq/castor/store/state"
 )
 
-// A reset is pending until a consumer pulls from its target. To have told the consumer is not enough:
+// This file gives pulls and commits to the position of a queue that a reset, a deletion or a loss has moved.
+// All others take a short way, without a step.
+
+// Redirect returns where a pull must go on if that is not its own offset. commit is the offset that the pull
+// commits, or position.None.
 //
-//   - A push consumer of Java 4 or Go commits its old offset for ten more seconds, and also at a shutdown.
-//   - A push consumer whose buffer is full does not pull. It still commits. See remind.
-//   - A lite pull consumer pulls from the target at once, but commits old offsets until its application has
-//     polled a message from there. See isStale.
-//
-// All this concerns only the members that the reset has fenced (fence.go). Any other consumer is told once.
-//
-// Only the pending reset is replicated. A new master tells the consumer again.
-
-const (
-	// maxTellings is how often a fenced member's pulls are sent to a target. One that still pulls elsewhere keeps its
-	// own offsets, and would otherwise never receive a message again.
-	maxTellings = 3
-	// ignoredMemory is for how long the tools then say so.
-	ignoredMemory = time.Hour
-	// pullPatience covers the longest poll of a client.
-	pullPatience = 20 * time.Second
-	// replayGuard is for how long after a replay a commit must not be ahead of the pulls. It is bounded
-	// because the master may never hear of the pulls from another replica.
-	replayGuard = 10 * time.Minute
-)
-
-// following is what the master has seen of the consumer of a queue since a reset.
-type following struct {
-	target   int64
-	tellings int
-	// committer has committed another offset than the target from the time since on. sent is set once it was
-	// sent the reset.
-	committer brokerapi.Session
-	since     time.Time
-	sent      bool
-	// arrived means that pulls are served again, and ended that the end of the reset is in the log.
-	arrived, ended bool
-	// ignoredAt is when the master has given the reset up. Only such an entry outlasts its reset.
-	ignoredAt time.Time
-}
-
-// followingLocked returns nil unless the applied state has a pending reset.
-func (s *Service) followingLocked(k Key) *following {
-	target, pending := s.Tables.Reset(k.Group, k.Topic, k.QueueID)
-	if !pending {
-		return nil
+// Only the master redirects, because no other replica can end a reset. If the offset may be outdated, the others
+// return brokerapi.ErrNotMaster. Without a reset or a doubt, Redirect does not allocate.
+func (s *Service) Redirect(k Key, from brokerapi.Session, offset, commit int64) (target int64, moved bool, _ error) {
+	isInDoubt := s.MayBeOutdated(k)
+	if !isInDoubt && !s.ResetPending(k) {
+		return 0, false, nil
 	}
-	f := s.followings[k]
-	if f == nil || f.target != target {
-		f = &following{target: target}
-		s.followings[k.Clone()] = f
+	term := s.Journal.Active()
+	if term == nil && isInDoubt {
+		return 0, false, brokerapi.ErrNotMaster
+	} else if term == nil {
+		return 0, false, nil
 	}
-	return f
-}
-
-// Redirect returns the target of a pending reset if a pull must be sent there. unfinished is the first offset
-// that the consumer has not consumed, or negative if the pull does not tell. Only the master redirects, because
-// no other replica can end a reset. Without a pending reset, Redirect does not allocate.
-func (s *Service) Redirect(k Key, from brokerapi.Session, offset, unfinished int64) (target int64, moved bool) {
-	if s.Journal.Accepting() == nil || !s.ResetPending(k) {
-		return 0, false
-	}
-	arrives := false
 	isBroadcast := s.Members != nil && s.Members.Broadcasts(k.Group)
-	isFenced := s.resetNote(k.Group, k.Topic).holds(s.puller(k.Group, from))
-	s.updateFollowing(k, func(f *following) {
-		// A consumer that is at the target by chance may be stuck at an earlier message, which it drops when told.
-		holdsNothing := unfinished == f.target || f.target == 0
-		mayHaveDropped := unfinished < 0 && f.tellings > 0
-		isClean := holdsNothing || mayHaveDropped || !isFenced
-		follows := offset == f.target && isClean
-		switch {
-		case f.arrived:
-		case follows || f.tellings == maxTellings:
-			f.arrived = true
-			arrives = true
-			if !follows {
-				f.ignoredAt = s.Clock.Now()
-			}
-		default:
-			f.tellings++
-			target = f.target
-			moved = true
-			// The reset of a static topic can lead to another broker group, so no pull may come from the target.
-			// Each member of a broadcast has offsets of its own, so the next pull may be another's.
-			f.arrived = s.Meta.QueueMapping(k.Topic) != nil || isBroadcast || !isFenced
-		}
-	})
-	if arrives {
-		s.RecordPull(k, Pulled{Offset: offset, Next: offset, Moved: true})
+	pull := position.Pull{
+		From: s.puller(k.Group, from), Offset: offset, Commit: commit, Now: s.Clock.Now(),
+		MayNotReturn:    isBroadcast || s.Meta.QueueMapping(k.Topic) != nil,
+		AwaitsOtherSite: s.Config().SoleZoneReplicas > 0,
 	}
-	return target, moved
+	last := s.lastReset(k)
+	effects := s.stepAndEndReset(k, func(m *position.Machine) position.Effects { return m.Pull(pull, last) })
+	s.carryOut(term, k, &effects)
+	return effects.Redirect.Offset, effects.Redirect.IsSet, nil
 }
 
-// EndReset ends a pending reset for a group that pops, whose position the broker keeps.
-func (s *Service) EndReset(k Key) { s.updateFollowing(k, func(f *following) { f.arrived = true }) }
+// carryOut writes the effects of a pull or a commit. Nobody waits for them: if one is lost, the group repeats messages.
+func (s *Service) carryOut(term *journal.Term, k Key, effects *position.Effects) {
+	if effects.EndDoubt {
+		s.endDoubt(term, k)
+	} else if !effects.Doubt.IsZero() {
+		_ = term.Propose(nil, formerRanges.Put(k, note.Range(effects.Doubt)))
+	}
+	if effects.Offset.IsSet {
+		s.CommitAsync(k, effects.Offset.Offset)
+	}
+}
 
-// updateFollowing calls update under resetMu if the master has a pending reset, and ends that reset if its
-// consumer has arrived.
-func (s *Service) updateFollowing(k Key, update func(*following)) {
+// EndReset ends a pending reset for a group that pops.
+func (s *Service) EndReset(k Key) {
+	if s.ResetPending(k) {
+		s.stepAndEndReset(k, (*position.Machine).Pop)
+	}
+}
+
+// stepAndEndReset is step for an input that may have the effect EndReset. That record is appended under the lock of
+// the step, and not while a reset is being written, because it would otherwise end a newer reset.
+func (s *Service) stepAndEndReset(k Key, input func(*position.Machine) position.Effects) position.Effects {
+	m := s.loadOffsets(k)
 	term := s.Journal.Accepting()
-	if term == nil || !s.ResetPending(k) {
-		return
-	}
 	defer s.Journal.Flush()
-	s.resetMu.Lock()
-	defer s.resetMu.Unlock()
-	f := s.followingLocked(k)
-	if f == nil || f.ended {
-		return
-	}
-	update(f)
-	if !f.arrived || s.moving.Load() > 0 {
-		return
+	s.memoriesMu.Lock()
+	defer s.memoriesMu.Unlock()
+	effects := s.stepLocked(k, &m, input)
+	if !effects.EndReset || term == nil || s.moving.Load() > 0 {
+		return effects // The consumer's next read repeats the effect.
 	}
 	own := k.Clone()
-	forget := journal.WaiterFunc(func(err error) {
-		s.resetMu.Lock()
-		defer s.resetMu.Unlock()
-		f.ended = false
-		if err == nil && s.followings[own] == f && f.ignoredAt.IsZero() {
-			delete(s.followings, own)
-		}
+	ended := journal.WaiterFunc(func(err error) {
+		s.updateMemory(own, func(m *position.Memory) { m.ResetHasEnded(err == nil) })
 	})
-	err := term.AppendBody(state.Append(nil, state.ResetTake(own.Group, own.Topic, own.QueueID)), forget)
-	f.ended = err == nil
-	if err != nil {
+	if err := term.AppendBody(state.Append(nil, state.ResetTake(own.Group, own.Topic, own.QueueID)), ended); err != nil {
 		s.Log.Warn("cannot record that a consumer has followed an offset reset; retrying at its next read",
 			zap.Error(err))
+		return effects
 	}
+	m.Memory.ResetIsEnding()
+	s.rememberLocked(k, m.Memory)
+	return effects
 }
 
 // ResetPending reports whether a queue has a reset that no consumer has followed yet.
@@ -146,84 +92,66 @@ func (s *Service) ResetPending(k Key) bool {
 	if _, pending := s.Tables.Reset(k.Group, k.Topic, k.QueueID); !pending {
 		return false
 	}
-	s.resetMu.Lock()
-	defer s.resetMu.Unlock()
-	target, pending := s.Tables.Reset(k.Group, k.Topic, k.QueueID) // Its end may just have been applied.
-	f := s.followings[k]
-	hasEnded := f != nil && f.ended && f.target == target
-	return pending && !hasEnded
+	var m position.Machine
+	s.memoriesMu.Lock()
+	defer s.memoriesMu.Unlock()
+	s.loadMovesLocked(k, &m)
+	return m.IsResetPending()
 }
 
 // ResetIgnored reports whether the consumer of a queue has lately gone on elsewhere, although it was told of a reset.
 func (s *Service) ResetIgnored(k Key) bool {
-	s.resetMu.Lock()
-	defer s.resetMu.Unlock()
-	f := s.followings[k]
-	return f != nil && s.Clock.Now().Sub(f.ignoredAt) < ignoredMemory
+	m := s.memoryOf(k)
+	return m.WasResetIgnored(s.Clock.Now())
 }
 
-// remind sends pending resets to a push consumer that is stuck at a message which the reset skips. With a full
-// buffer it goes on committing the offset of that message, and would never pull. Each such request pauses the client
-// for ten seconds, so one has all its queues of the topic.
-//
-// Java's client ends that pause with resume(), also if its application has suspended it. A suspended consumer
-// does not pull either, but it finishes what it has been served. So it is not reminded, and follows when it resumes.
-func (s *Service) remind(from brokerapi.Session, k Key, offset int64) {
-	if !s.ResetPending(k) {
-		return
-	}
-	m := s.resetNote(k.Group, k.Topic).Queues[k.QueueID]
-	if isStuck := offset < m.Served && offset < m.New; !isStuck {
-		return
-	}
-	var targets map[int32]int64
-	s.updateFollowing(k, func(f *following) {
-		switch {
-		case offset == f.target || f.arrived:
-		case f.committer != from:
-			f.committer = from
-			f.since = s.Clock.Now()
-			f.sent = false
-		case f.awaitsReminder(from) && s.Clock.Now().Sub(f.since) >= pullPatience:
-			targets = map[int32]int64{}
-			for other, f := range s.followings {
-				if other.Group == k.Group && other.Topic == k.Topic && f.awaitsReminder(from) {
-					targets[other.QueueID] = f.target
-					f.sent = true
-				}
-			}
-		}
-	})
-	if len(targets) > 0 && s.Members.Pushes(k.Group) && s.Meta.QueueMapping(k.Topic) == nil {
-		s.Members.SendReset(from, &header.ResetOffsetRequest{Group: k.Group, Topic: k.Topic, IsForce: true}, targets)
-	}
-}
-
-func (f *following) awaitsReminder(from brokerapi.Session) bool {
-	return f.committer == from && f.tellings == 0 && !f.sent && !f.arrived
-}
-
-// isStale reports whether a fenced member's commit would take back a reset: the group is still at the target,
-// and the commit lies on the side of an old offset, where no pull has been since. Few commits need from.
-func (s *Service) isStale(k Key, offset int64, from func() sender) bool {
+// mayBeOld reports whether a commit needs a step although no reset is pending. It does not allocate.
+func (s *Service) mayBeOld(k Key, offset int64) bool {
 	stored, _ := s.Stored(k)
-	r := s.readingOf(k)
-	wasPulled := r.hasLowest && r.lowest <= offset
-	isBehind := offset < stored && !wasPulled
-	isAhead := offset > max(stored, r.next)
-	if !isBehind && !isAhead {
+	if r := s.readingOf(k); r.Explains(stored, offset) {
 		return false
 	}
-	s.mu.Lock()
-	isMaster := s.term != nil
-	s.mu.Unlock()
-	if !isMaster {
+	m := s.memoryOf(k)
+	return m.HasSentBack() || resetNotes.Has(s.Tables, Key{Group: k.Group, Topic: k.Topic})
+}
+
+// ignoresCommit gives a commit to the master's position of its queue, and reports whether it must not be stored.
+func (s *Service) ignoresCommit(k Key, c position.Commit) bool {
+	term := s.Journal.Active()
+	if term == nil {
 		return false
 	}
-	last := s.resetNote(k.Group, k.Topic)
-	t, moved := last.trail(k.QueueID)
-	undoesSkip := isBehind && t.Low <= offset
-	undoesReplay := isAhead && t.High > t.New && s.Clock.NowMs()-t.TimeMs < replayGuard.Milliseconds()
-	undoes := undoesSkip || undoesReplay
-	return moved && stored == t.New && undoes && s.Members.MayHaveMembers(k.Group) && last.holds(from())
+	c.Now = s.Clock.Now()
+	last := s.lastReset(k)
+	effects := s.step(k, func(m *position.Machine) position.Effects { return m.Commit(c, last) })
+	if effects.Remind {
+		s.remind(k, c.From)
+	}
+	s.carryOut(term, k, &effects)
+	return effects.Ignore
+}
+
+// remind sends a push consumer the pending resets of all queues of a topic in which it is stuck.
+func (s *Service) remind(k Key, to position.Sender) {
+	session, _ := to.Conn.(brokerapi.Session)
+	targets := s.takeReminders(k, to)
+	if session != nil && len(targets) > 0 && s.Members.Pushes(k.Group) && s.Meta.QueueMapping(k.Topic) == nil {
+		s.Members.SendReset(session, &header.ResetOffsetRequest{Group: k.Group, Topic: k.Topic, IsForce: true}, targets)
+	}
+}
+
+func (s *Service) takeReminders(k Key, to position.Sender) map[int32]int64 {
+	targets := map[int32]int64{}
+	s.memoriesMu.Lock()
+	defer s.memoriesMu.Unlock()
+	for other, m := range s.memories {
+		if other.Group != k.Group || other.Topic != k.Topic {
+			continue
+		}
+		if target := m.TakeReminder(to); target.IsSet {
+			targets[other.QueueID] = target.Offset
+			s.memories[other] = m
+		}
+	}
+	return targets
 }

@@ -46,9 +46,8 @@ func (s *Service) MoveBack(term *journal.Term, rows []state.Change) error {
 			if row.Kind != state.KindOffsetPut || s.Meta.Group(k.Group) == nil {
 				continue
 			}
-			if max(s.resumeAt(k), s.readingOf(k).next) > row.Offset {
-				s.passByReset(e, k, row.Offset)
-				s.move(e, k, row.Offset)
+			if max(s.resumeAt(k), s.readingOf(k).Next) > row.Offset {
+				s.move(e, k, row.Offset, row.Offset)
 			}
 		}
 	})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/consume/account"
+	"github.com/castor-mq/castor/broker/internal/consume/offset/position"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/conf"
@@ -148,23 +149,20 @@ type Service struct {
 	// could follow that of a newer one.
 	moving atomic.Int32
 
-	resetMu    sync.Mutex // No other lock of the service is taken under it.
-	followings map[Key]*following
+	memoriesMu sync.Mutex // Only readingsMu is taken under it.
+	memories   map[Key]position.Memory
 
 	readingsMu sync.RWMutex
 	readings   readingTable
 	unsaved    map[Key]struct{} // The keys of the readings that saveReadings has to look at.
 	recent     []*reading       // See served.go.
-	// inNewQueue has the keys whose group is known to read the present topic, while the applied
-	// state still has their note of a deleted one. See former.go.
-	inNewQueue map[Key]bool
 }
 
 // New returns a service that the caller must register with the journal.
 func New(d Deps) *Service {
 	return &Service{
 		Deps: d, wakeup: lifecycle.NewSignal(), open: newBatch(0),
-		inNewQueue: map[Key]bool{}, unsaved: map[Key]struct{}{}, followings: map[Key]*following{},
+		unsaved: map[Key]struct{}{}, memories: map[Key]position.Memory{},
 		readings: readingTable{memory: d.Refusals.Open(limits.ReadingKind)},
 	}
 }
@@ -189,13 +187,12 @@ func (s *Service) forget(match func(Key) bool, removeReadings func()) {
 	s.mu.Lock()
 	maps.DeleteFunc(s.open.offsets, func(k Key, _ *int64) bool { return match(k) })
 	s.mu.Unlock()
-	s.resetMu.Lock()
-	maps.DeleteFunc(s.followings, func(k Key, _ *following) bool { return match(k) })
-	s.resetMu.Unlock()
+	s.memoriesMu.Lock()
+	maps.DeleteFunc(s.memories, func(k Key, _ position.Memory) bool { return match(k) })
+	s.memoriesMu.Unlock()
 	s.readingsMu.Lock()
 	removeReadings()
 	maps.DeleteFunc(s.unsaved, func(k Key, _ struct{}) bool { return match(k) })
-	maps.DeleteFunc(s.inNewQueue, func(k Key, _ bool) bool { return match(k) })
 	s.readingsMu.Unlock()
 }
 

@@ -173,3 +173,10 @@ func TestCommitBackBehindACommitThatTimedOut(t *testing.T) {
 	commit(5)
 	check.Equal(t, "end of the log after a repeated commit", s.CommitLog.Appended(), end)
 }
+
+func TestAResetFencesNobodyInAQueueWhosePullsCannotBeRemembered(t *testing.T) {
+	s, _ := newService(t)
+	check.Equal(t, "nobody is fenced with room", s.lastReset(testKey).Fence.Only, false)
+	s.readings.size = maxReadings
+	check.Equal(t, "nobody is fenced without", s.lastReset(testKey).Fence.Only, true)
+}

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/castor-mq/castor/broker/internal/consume/offset/position"
 	"github.com/castor-mq/castor/broker/internal/kinds/kind"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
@@ -103,7 +104,7 @@ func (s *Service) addOffsets(group, topic string, rows []kind.Position) {
 // addReadings adds what this replica has seen or been told of the group's pulls.
 func (s *Service) addReadings(group, topic string, rows []kind.Position) {
 	for i := range rows {
-		rows[i].Pulled = starting
+		rows[i].Pulled = position.None
 	}
 	// An offset that follows the application says more than the pulls, which its client library makes alone.
 	sub, _ := s.Tables.Subscription(group, topic)
@@ -114,9 +115,9 @@ func (s *Service) addReadings(group, topic string, rows []kind.Position) {
 		if p == nil {
 			continue
 		}
-		p.Pulled = r.next
-		if r.first <= p.Owed && !sub.Pushed {
-			p.Owed = max(p.Owed, r.end)
+		p.Pulled = r.Next
+		if r.First <= p.Owed && !sub.Pushed {
+			p.Owed = max(p.Owed, r.End)
 		}
 	}
 }

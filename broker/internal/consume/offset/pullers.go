@@ -6,7 +6,7 @@ import (
 
 // Pullers returns the sorted consumer groups of users that have pulled a topic from this broker.
 func (s *Service) Pullers(topic string) (groups []string) {
-	s.eachPullOffset(topic, func(k Key, _ int64) { groups = append(groups, k.Group) })
+	s.eachPuller(topic, func(k Key) { groups = append(groups, k.Group) })
 	slices.Sort(groups)
 	return slices.Compact(groups)
 }

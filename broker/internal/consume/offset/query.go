@@ -42,7 +42,7 @@ func (s *Service) QueryOffset(call brokerapi.Call, q brokerapi.OffsetQuery, done
 	}
 	if !found {
 		s.expectStart(q.GroupQueue)
-		s.markInNewQueue(q.GroupQueue) // The consumer chooses an offset in the present queue.
+		s.enterPresentQueue(q.GroupQueue)
 		return errNotFound
 	}
 	done.Done(&offset, nil)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/castor-mq/castor/broker/internal/consume/offset/position"
 	"github.com/castor-mq/castor/internal/base/limits"
 )
 
@@ -29,6 +30,8 @@ func excessOf(k Key, clientID string) int64 {
 // units returns the memory of the table, in units of a reading with short names.
 func (t *readingTable) units() int64 { return int64(t.size) + limits.ReadingKind.Units(t.excess) }
 
+func (t *readingTable) isFull() bool { return t.units() >= t.memory.Limit(maxReadings) }
+
 // of returns the readings of a group in a topic.
 func (t *readingTable) of(group, topic string) []*reading { return t.groups[group][topic] }
 
@@ -46,6 +49,14 @@ func (t *readingTable) get(k Key) *reading {
 	return nil
 }
 
+// served returns what was served of a queue, which may be unknown to the table.
+func (t *readingTable) served(k Key) position.Reading {
+	if r := t.get(k); r != nil {
+		return r.Reading
+	}
+	return position.Unread
+}
+
 // put replaces the reading of a key, or adds it unless the table is full.
 func (t *readingTable) put(r *reading) {
 	k := r.key
@@ -55,7 +66,7 @@ func (t *readingTable) put(r *reading) {
 		list[i] = r
 		return
 	}
-	if t.units() >= t.memory.Limit(maxReadings) {
+	if t.isFull() {
 		return
 	}
 	if t.groups == nil {

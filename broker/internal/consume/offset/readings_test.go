@@ -16,12 +16,12 @@ func TestReadingsAreRemovedByEitherName(t *testing.T) {
 	}
 	for round := range int64(2) {
 		for _, k := range keys {
-			table.put(&reading{key: k, next: round})
+			table.put(&reading{key: k, rejected: round})
 		}
 	}
 	check.Equal(t, "size", table.size, len(keys))
 	for _, k := range keys {
-		check.Equal(t, "reading", *table.get(k), reading{key: k, next: 1})
+		check.Equal(t, "reading", *table.get(k), reading{key: k, rejected: 1})
 	}
 	check.Equal(t, "readings of a topic", len(table.ofTopic("t")), 3)
 	table.removeTopic("t")
@@ -38,9 +38,9 @@ func TestFullTableOfReadingsOnlyReplaces(t *testing.T) {
 	known, other := Key{Group: "g", Topic: "t"}, Key{Group: "h", Topic: "t"}
 	table.put(&reading{key: known})
 	table.size = maxReadings
-	table.put(&reading{key: known, next: 7})
+	table.put(&reading{key: known, rejected: 7})
 	table.put(&reading{key: other})
-	check.Equal(t, "replaced reading", table.get(known).next, 7)
+	check.Equal(t, "replaced reading", table.get(known).rejected, 7)
 	check.Equal(t, "groups", len(table.groups), 1)
 }
 

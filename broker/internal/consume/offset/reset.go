@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/consume/account"
+	"github.com/castor-mq/castor/broker/internal/consume/offset/position"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/base/limits"
@@ -85,13 +86,11 @@ func (s *Service) addReset(e *account.Entry, req ResetRequest, topic string, tar
 	req.Topic = topic
 	series := s.noteReset(e, &req, targets)
 	for id, offset := range targets {
-		k := Key{Group: req.Group, Topic: topic, QueueID: id}
+		reportedEnd := offset
 		if req.DeadLettered { // A dead letter is not missed as well.
-			s.passByReset(e, k, offset-1)
-		} else {
-			s.passByReset(e, k, offset)
+			reportedEnd--
 		}
-		s.move(e, k, offset)
+		s.move(e, Key{Group: req.Group, Topic: topic, QueueID: id}, offset, reportedEnd)
 	}
 	return series
 }
@@ -131,7 +130,7 @@ func (s *Service) recordReset(text, group, topic string) {
 	s.Removals.Record("offsets", removal.Order, text, zap.String("group", group), zap.String("topic", topic))
 }
 
-// commitMoves commits an entry that calls move, and then wakes the pulls that wait in a topic.
+// commitMoves commits an entry that moves positions, and then wakes the pulls that wait in a topic.
 func (s *Service) commitMoves(term *journal.Term, topic string, fill func(*account.Entry)) error {
 	s.moving.Add(1)
 	err := s.Account.Commit(term, fill)
@@ -144,18 +143,12 @@ func (s *Service) commitMoves(term *journal.Term, topic string, fill func(*accou
 	return err
 }
 
-// move adds the changes that set an offset, and that send a running consumer there.
-func (s *Service) move(e *account.Entry, k Key, offset int64) {
-	s.resetMu.Lock()
-	delete(s.followings, k)
-	s.resetMu.Unlock()
-	if !s.hasKeeper(k) {
-		e.Add(state.ResetPut(k.Group, k.Topic, k.QueueID, offset))
-	}
-	if s.MayBeOutdated(k) {
-		e.Add(formerRanges.Clear(k))
-	}
-	e.Add(s.put(k, offset))
+// move adds the changes of position.Machine.Reset.
+func (s *Service) move(e *account.Entry, k Key, target, reportedEnd int64) {
+	progress := s.progressOf(k)
+	effects := s.step(k, func(m *position.Machine) position.Effects { return m.Reset(target, reportedEnd, progress) })
+	s.accountForMove(e, k, &effects)
+	e.Add(s.rowsOf(k, &effects)...)
 }
 
 // NoteClientReset makes a reset to the targets of PlanClientReset one that can be undone.
@@ -258,7 +251,7 @@ func (s *Service) Clone(fromGroup, toGroup string, owner *limits.Owner, selected
 		for _, o := range copies() {
 			k := Key{Group: toGroup, Topic: o.Topic, QueueID: o.QueueID}
 			e.Add(state.OffsetPut(toGroup, o.Topic, o.QueueID, o.Offset))
-			s.passByReset(e, k, o.Offset)
+			s.leave(e, k, o.Offset)
 			keys = append(keys, k)
 		}
 		s.noteStarts(e, keys...)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/consume/account"
+	"github.com/castor-mq/castor/broker/internal/consume/offset/position"
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/internal/rocketmq"
 )
@@ -38,12 +39,12 @@ func (s *Service) saveReadings() {
 			if !ok {
 				committed = s.owedFrom(k.Group, k.Topic)(k.QueueID)
 			}
-			commitsLate := committed < min(r.end, r.endAtLastSave)
+			commitsLate := committed < min(r.End, r.endAtLastSave)
 			if !commitsLate || !s.canMiss(k) || s.ResetPending(k) {
 				s.clearSaved(e, k)
 				continue
 			}
-			if put, differs := savedReadings.Update(s.Tables, k, note.Range{Low: r.first, High: r.end}); differs {
+			if put, differs := savedReadings.Update(s.Tables, k, note.Range{Low: r.First, High: r.End}); differs {
 				e.Add(put)
 			}
 		}
@@ -64,11 +65,11 @@ func (s *Service) takeUnsaved(k Key) reading {
 		return reading{}
 	}
 	taken := *r
-	if r.endAtLastSave == r.end {
+	if r.endAtLastSave == r.End {
 		r.unsaved = false
 		delete(s.unsaved, k)
 	}
-	r.endAtLastSave = r.end
+	r.endAtLastSave = r.End
 	return taken
 }
 
@@ -85,13 +86,14 @@ func (s *Service) restore(k Key, first, end int64) {
 	s.readingsMu.Lock()
 	defer s.readingsMu.Unlock()
 	r := s.readings.get(k)
-	// The saved range replaces a reading that ends before it. A reading whose next lies beyond its
-	// end stays: its consumer was moved past expired messages, which must count as missed.
-	isOlder := r != nil && r.next <= r.end && r.end < end
+	// The saved range replaces a reading that ends before it. A reading whose Next lies beyond its
+	// End stays: its consumer was moved past expired messages, which must count as missed.
+	isOlder := r != nil && r.Next <= r.End && r.End < end
 	switch {
 	case r == nil || isOlder:
-		s.readings.put(&reading{key: k, next: end, first: first, end: end, endAtLastSave: end, restored: true})
-	case r.first <= end:
-		r.first = min(r.first, first)
+		saved := position.Reading{First: first, End: end, Next: end}
+		s.readings.put(&reading{Reading: saved, key: k, endAtLastSave: end, restored: true})
+	case r.First <= end:
+		r.First = min(r.First, first)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/castor-mq/castor/broker/internal/consume/offset/position"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 )
@@ -42,7 +43,7 @@ func (s *Service) takeServed(wanted, all bool) (list []Served) {
 	s.recent = slices.DeleteFunc(s.recent, func(r *reading) bool {
 		isDue := all || r.roundsLeft == recentRounds
 		if wanted && isDue && s.readings.get(r.key) == r {
-			list = append(list, Served{r.key, r.first, min(r.end, r.next), r.rejected})
+			list = append(list, Served{r.key, r.First, min(r.End, r.Next), r.rejected})
 		}
 		r.rejected = 0
 		r.roundsLeft--
@@ -71,47 +72,17 @@ func (s *Service) ReportServed(
 	return nil
 }
 
-// AddServed takes a follower's report. It leaves out what a deletion, a reset or a loss has made void.
+// AddServed takes a follower's report. The master's readings are then saved like any other.
 func (s *Service) AddServed(list []Served) {
 	for _, r := range list {
-		_, end := s.Bounds(r.Topic, r.QueueID)
-		exists := s.Meta.Topic(r.Topic) != nil && s.Meta.Group(r.Group) != nil
-		isInQueue := 0 <= r.First && r.First <= r.End && r.End <= end
-		if exists && isInQueue && !s.ResetPending(r.Key) && !s.mayBeOfLostLog(r) {
-			s.extend(r)
-			if r.Rejected > 0 {
-				s.Rejected(r.Group, r.Topic, r.Rejected)
-			}
+		if s.Meta.Topic(r.Topic) == nil || s.Meta.Group(r.Group) == nil {
+			continue
+		}
+		effects := s.step(r.Key, func(m *position.Machine) position.Effects { return m.Report(r.First, r.End) })
+		if !effects.Ignore && r.Rejected > 0 {
+			s.Rejected(r.Group, r.Topic, r.Rejected)
 		}
 	}
-}
-
-// extend adds a follower's reading to the master's, which is then saved like any other.
-func (s *Service) extend(by Served) {
-	stored, _ := s.Stored(by.Key)
-	s.readingsMu.Lock()
-	defer s.readingsMu.Unlock()
-	r := s.readings.get(by.Key)
-	if r == nil {
-		r = &reading{key: by.Key, next: starting}
-		s.readings.put(r)
-	}
-	// Its consumer was moved past expired messages, which count as missed when a commit passes them.
-	hasGap := r.next > max(r.end, stored)
-	isAhead := r.next != starting && r.end >= by.End
-	if hasGap || isAhead || s.readings.get(by.Key) != r {
-		return
-	}
-	if r.next == starting || by.First > r.end {
-		r.first = by.First
-	}
-	r.first = min(r.first, by.First)
-	r.end = by.End
-	r.next = by.End
-	r.member = nil
-	r.restored = true
-	r.unsaved = true
-	s.unsaved[r.key] = struct{}{}
 }
 
 // DropReading forgets what a follower has served from a queue, because a reset has made that void.
@@ -119,9 +90,6 @@ func (s *Service) DropReading(k Key) {
 	s.readingsMu.Lock()
 	defer s.readingsMu.Unlock()
 	if r := s.readings.get(k); r != nil {
-		r.first = 0
-		r.end = 0
-		r.next = 0
-		r.hasLowest = false
+		r.Reading = position.Reading{}
 	}
 }

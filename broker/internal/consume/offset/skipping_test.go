@@ -55,7 +55,7 @@ func (f fixture) recreate() {
 }
 
 func (f fixture) isSentBack(from int64) bool {
-	to, outdated, err := f.Offsets.Outdated(key, from)
+	to, outdated, err := f.Offsets.Redirect(key, nil, from, -1)
 	check.NoError(f.t, err)
 	check.Equal(f.t, "the start of the queue", to, 0)
 	return outdated
@@ -92,7 +92,7 @@ func TestUncommittedOffsetIsRememberedThroughTwoDeletions(t *testing.T) {
 	f.recreate()
 	check.Equal(t, "sent back", f.isSentBack(3), true)
 	f.Demote()
-	_, _, err := f.Offsets.Outdated(key, 3)
+	_, _, err := f.Offsets.Redirect(key, nil, 3, -1)
 	check.Equal(t, "on a follower", err, error(brokerapi.ErrNotMaster))
 }
 
@@ -145,9 +145,9 @@ func TestTargetsOfAReset(t *testing.T) {
 
 	check.Must(reset(0, 1, -1))
 	f.commit(5)
-	to, pending := f.Offsets.Redirect(key, nil, 5, 5)
+	to, pending, _ := f.Offsets.Redirect(key, nil, 5, 5)
 	brokertest.Prints(t, "1 true", to, pending)
-	_, pending = f.Offsets.Redirect(offset.Key{Group: "other", Topic: "t"}, nil, 5, 5)
+	_, pending, _ = f.Offsets.Redirect(offset.Key{Group: "other", Topic: "t"}, nil, 5, 5)
 	check.Equal(t, "another group is reset", pending, false)
 	brokertest.Prints(t, "map[0:1 1:1] map[0:5 1:1]", check.Must(f.Offsets.PlanClientReset("g", "t", -1, false)),
 		check.Must(f.Offsets.PlanClientReset("g", "t", -1, true)))
@@ -215,7 +215,7 @@ func TestEachDeletionIsNoticedUntilAReset(t *testing.T) {
 	f.commit(2)
 	f.recreate()
 	check.Must(f.Offsets.Reset(offset.ResetRequest{Group: "g", Topic: "t", Offset: 3}))
-	check.Equal(t, "after a reset", f.isSentBack(3), false)
+	check.Equal(t, "a doubt after a reset", f.Offsets.MayBeOutdated(key), false)
 }
 
 func TestDeletedTopicLeavesNoStartForItsSuccessor(t *testing.T) {

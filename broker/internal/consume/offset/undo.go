@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/consume/account"
+	"github.com/castor-mq/castor/broker/internal/consume/offset/position"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/internal/format"
@@ -29,22 +30,13 @@ type resetNote struct {
 	// Series is the same for a reset and its repetitions. It is the ID in the notes of the retry topics.
 	Series string `json:"series,omitempty"`
 	// Earlier describes the resets before this one, in the queues where the group was still at their target.
-	Earlier map[int32]trail `json:"earlier,omitempty"`
-	// fence is that of the reset, or of its undoing.
-	fence
-}
-
-// trail has the lowest and the highest offset from which resets in a row have moved a group, and their last target.
-type trail struct {
-	Low  int64 `json:"low"`
-	High int64 `json:"high"`
-	New  int64 `json:"new"`
-	// TimeMs is the time of the last of them.
-	TimeMs int64 `json:"timeMs"`
+	Earlier map[int32]position.Trail `json:"earlier,omitempty"`
+	// Fence is that of the reset, or of its undoing.
+	position.Fence
 }
 
 // trail returns false if the note knows of no reset of the queue.
-func (n resetNote) trail(queueID int32) (trail, bool) {
+func (n resetNote) trail(queueID int32) (position.Trail, bool) {
 	t, hasEarlier := n.Earlier[queueID]
 	m, isMoved := n.Queues[queueID]
 	if !isMoved {
@@ -53,10 +45,11 @@ func (n resetNote) trail(queueID int32) (trail, bool) {
 	if n.Undone {
 		m.Old, m.New = m.New, m.Old
 	}
-	if !hasEarlier {
-		t = trail{Low: m.Old, High: m.Old}
+	last := position.NewTrail(m.Old, m.New, cmp.Or(m.TimeMs, n.TimeMs))
+	if hasEarlier {
+		return t.Then(last), true
 	}
-	return trail{min(t.Low, m.Old), max(t.High, m.Old), m.New, cmp.Or(m.TimeMs, n.TimeMs)}, true
+	return last, true
 }
 
 // queueMove is the part of a reset in one queue.
@@ -148,7 +141,7 @@ func (s *Service) resumeAt(k Key) int64 {
 	return offset
 }
 
-// noteReset adds the note of a reset, and returns its series. It must precede passByReset, which changes
+// noteReset adds the note of a reset, and returns its series. It must precede move, which changes
 // the account.
 func (s *Service) noteReset(e *account.Entry, r *ResetRequest, targets map[int32]int64) (series string) {
 	if len(targets) == 0 || s.Meta.Group(r.Group) == nil || s.keepsResets(r.Group, r.Topic) != nil {
@@ -158,7 +151,8 @@ func (s *Service) noteReset(e *account.Entry, r *ResetRequest, targets map[int32
 	moves := map[int32]queueMove{}
 	for id, target := range targets {
 		k := Key{Group: r.Group, Topic: r.Topic, QueueID: id}
-		m := queueMove{Old: s.resumeAt(k), New: target, TimeMs: nowMs, Served: s.readingOf(k).end}
+		served := s.readingOf(k)
+		m := queueMove{Old: s.resumeAt(k), New: target, TimeMs: nowMs, Served: served.Delivered()}
 		if r.DeadLettered { // The operator has named the message at which the group is stuck.
 			m.Served = max(m.Served, target)
 		}
@@ -173,8 +167,8 @@ func (s *Service) noteReset(e *account.Entry, r *ResetRequest, targets map[int32
 	}
 	last := s.resetNote(r.Group, r.Topic)
 	note := last.after(r, moves, nowMs)
-	note.fence = s.fenceNow(r.Group)
-	note.Earlier = map[int32]trail{}
+	note.Fence = s.fenceNow(r.Group)
+	note.Earlier = map[int32]position.Trail{}
 	for _, id := range slices.AppendSeq(slices.Collect(maps.Keys(last.Queues)), maps.Keys(last.Earlier)) {
 		if t, _ := last.trail(id); t.New == s.resumeAt(Key{Group: r.Group, Topic: r.Topic, QueueID: id}) {
 			note.Earlier[id] = t
@@ -239,7 +233,7 @@ func (s *Service) UndoReset(u adminext.Undo) (adminext.LastReset, error) {
 		}
 	}
 	n.Undone = true
-	n.fence = s.fenceNow(u.Group)
+	n.Fence = s.fenceNow(u.Group)
 	for id, m := range n.Queues {
 		m.TimeMs = s.Clock.NowMs()
 		n.Queues[id] = m
@@ -247,14 +241,13 @@ func (s *Service) UndoReset(u adminext.Undo) (adminext.LastReset, error) {
 	err = s.commitMoves(term, u.Topic, func(e *account.Entry) {
 		for _, q := range last.Queues {
 			k := Key{Group: u.Group, Topic: u.Topic, QueueID: q.QueueID}
-			target := max(q.Old, q.Min)
-			if q.Current < q.Old {
-				// The group had finished with these messages before the reset, apart from its skips of that time.
-				e.Restore(k, q.Current, n.Queues[q.QueueID].Skips)
-			} else {
-				s.passByReset(e, k, target)
+			progress := s.progressOf(k)
+			effects := s.step(k, func(m *position.Machine) position.Effects { return m.Undo(q.Old, q.Current, progress) })
+			if effects.Restore.IsSet {
+				e.Restore(k, effects.Restore.Offset, n.Queues[q.QueueID].Skips)
 			}
-			s.move(e, k, target)
+			s.accountForMove(e, k, &effects)
+			e.Add(s.rowsOf(k, &effects)...)
 		}
 		e.Add(n.put(u.Group, u.Topic))
 	})

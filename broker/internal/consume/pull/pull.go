@@ -126,12 +126,9 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 	// A follower passes a pull on while a reset is pending, and must not be kept waiting for the answer.
 	mayEndReset := s.Offsets.ResetPending(r.key) && s.Journal.Writable() != nil
 	mayHold := req.Hold && !mayEndReset
-	target, moved := s.Offsets.Redirect(r.key, r.consumer, r.offset, r.committed)
-	if !moved {
-		target, moved, err = s.Offsets.Outdated(r.key, r.offset)
-		if err != nil && s.HearsMaster() {
-			return nil, err
-		}
+	target, moved, err := s.Offsets.Redirect(r.key, r.consumer, r.offset, r.committed)
+	if err != nil && s.HearsMaster() {
+		return nil, err
 	}
 	broadcaster := s.broadcaster(call.Session, req)
 	if broadcaster != "" && !moved {

@@ -340,7 +340,7 @@ func TestHeldPullDoesNotOutliveItsTopic(t *testing.T) {
 		for range end + 1 {
 			f.Put(topic, 0, "new")
 		}
-		check.Equal(t, topic, f.wake(a), fmt.Sprint("PULL_RETRY_IMMEDIATELY [] ", end))
+		check.Equal(t, topic, f.wake(a), "PULL_OFFSET_MOVED [] 0")
 		f.expect(req, "PULL_OFFSET_MOVED [] 0")
 	}
 }

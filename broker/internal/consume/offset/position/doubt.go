@@ -1,0 +1,147 @@
+package position
+
+import "math"
+
+// An offset belongs to one incarnation of a queue. A consumer keeps its offsets in memory, and nothing tells it that
+// its topic was deleted and created again, or that the master lacks messages which it has received. Its next pull
+// would skip as many of the new messages.
+//
+// So both events store the range of offsets that may be outdated, and a pull in that range is sent back. The first
+// pull outside of it shows that the group is in the present queue. A consumer that starts afresh never notices it.
+
+// Doubt holds the offsets from Low to High, both included. The zero value holds none.
+type Doubt struct{ Low, High int64 }
+
+// AnyOffset stands for a range that is not known, so that the group repeats messages and skips none.
+var AnyOffset = Doubt{High: math.MaxInt64}
+
+// doubtAfter returns the doubt of a loss, by which the offsets after one may stem from lost messages.
+func doubtAfter(offset int64) Doubt { return Doubt{Low: offset + 1, High: math.MaxInt64} }
+
+// IsZero reports whether there is no doubt.
+func (d Doubt) IsZero() bool { return d == Doubt{} }
+
+// IsOfLoss reports whether the messages below Low are still those that the group has read.
+func (d Doubt) IsOfLoss() bool { return d.Low > 0 && d.High == math.MaxInt64 }
+
+// Delete notes that the topic is about to be deleted. Its consumers can be anywhere between the group's offset and
+// the end of the queue.
+func (m *Machine) Delete() Effects {
+	lowest := m.Queue.End
+	for _, offset := range []int64{m.Offset, m.Reading.Next} {
+		if offset != None {
+			lowest = min(lowest, offset)
+		}
+	}
+	isRead := m.Offset != None || m.Reading.Next != None
+	switch {
+	case m.IsResetPending() || m.Doubt.IsOfLoss(): // The consumers may be anywhere.
+		return Effects{Doubt: AnyOffset}
+	case !isRead || m.Queue.End == 0:
+		return Effects{Doubt: m.Doubt}
+	case m.Doubt.IsZero():
+		return Effects{Doubt: Doubt{Low: lowest, High: m.Queue.End}}
+	case m.Doubt == AnyOffset:
+		return Effects{Doubt: AnyOffset}
+	}
+	// A consumer may not have pulled since an earlier deletion.
+	return Effects{Doubt: Doubt{Low: min(lowest, m.Doubt.Low), High: max(m.Queue.End, m.Doubt.High)}}
+}
+
+// Lead makes this replica the master. followsLoss is set if its log may lack messages that consumers have received.
+func (m *Machine) Lead(followsLoss bool) (e Effects) {
+	m.Memory = Memory{}
+	switch {
+	case m.Doubt.IsOfLoss(): // This replica may have served the lost messages before its log was truncated.
+		m.Reading.cut(m.Doubt.Low - 1)
+	case !followsLoss:
+	case m.Doubt.IsZero():
+		m.Reading.cut(m.Queue.End)
+		e.Doubt = doubtAfter(m.Queue.End)
+	default: // A consumer may still be in the deleted topic, or have gone on in the lost part of its successor.
+		m.Reading.cut(m.Queue.End)
+		e.Doubt = AnyOffset
+	}
+	return e
+}
+
+// Report adds the range that a follower has served to the master's reading. It ignores what a reset or a loss has
+// made void. Followers pass on the pulls of a queue that is in doubt, so whatever they have served of that range is
+// from the lost log.
+func (m *Machine) Report(first, end int64) Effects {
+	isInQueue := 0 <= first && first <= end && end <= m.Queue.End
+	mayBeOfLostLog := m.Doubt.IsOfLoss() && end >= m.Doubt.Low
+	if !isInQueue || mayBeOfLostLog || m.IsResetPending() {
+		return Effects{Ignore: true}
+	}
+	m.Reading.extend(first, end, m.Offset)
+	return Effects{}
+}
+
+// mayBeOutdated reports whether an offset can stem from the deleted topic or from the lost messages.
+func (m *Machine) mayBeOutdated(offset int64) bool {
+	wasServedSinceLoss := m.Doubt.IsOfLoss() && offset <= m.Reading.End
+	isPresent := m.Memory.isInPresentQueue || wasServedSinceLoss || offset <= m.Queue.Min
+	return !isPresent && m.Doubt.Low <= offset && offset <= m.Doubt.High
+}
+
+// pullInDoubt sends a pull back if its offset may be outdated: after a deletion to the start of the queue, and after
+// a loss to the group's offset, or to the end of the surviving messages if that offset is beyond them.
+func (m *Machine) pullInDoubt(p Pull, e *Effects) {
+	if !m.mayBeOutdated(p.Offset) {
+		if !m.Doubt.IsOfLoss() || !p.AwaitsOtherSite {
+			e.EndDoubt = m.Enter().EndDoubt
+		}
+		return
+	}
+	start := m.Queue.Min
+	if m.Doubt.IsOfLoss() {
+		start = max(start, min(m.Offset, m.Doubt.Low-1))
+	}
+	e.Redirect = some(start)
+	e.Offset = some(start) // The group's offset may be outdated too.
+	m.Memory.sentBack = p.From.Conn
+	m.Memory.sentFrom = p.Offset
+}
+
+// commitInDoubt keeps an outdated offset from becoming the group's, where it would release messages and hide
+// their loss. It becomes the end of the messages that the consumer can have had of the present queue.
+func (m *Machine) commitInDoubt(c Commit) (e Effects) {
+	isInRange := m.Doubt.Low <= c.Offset && c.Offset <= m.Doubt.High
+	isOfConsumer := c.From.ClientID != "" || c.From.MayBeMember
+	switch {
+	case !isInRange:
+	case c.IsOfTool && c.Offset <= m.Queue.End && m.Doubt.IsOfLoss():
+		e.Doubt = doubtAfter(c.Offset) // The tool has chosen that offset among the present messages.
+	case c.IsOfTool && c.Offset <= m.Queue.End:
+		e = m.Enter()
+	case !isOfConsumer || m.Memory.isInPresentQueue || c.PullsThere:
+	case !m.Doubt.IsOfLoss():
+		e.Ignore = true
+		e.Offset = some(max(m.Offset, 0)) // With an offset, the group is owed the queue.
+	case c.Offset > m.Reading.End:
+		e.Ignore = true
+		e.Offset = some(m.Doubt.Low - 1)
+	}
+	return e
+}
+
+// isFromBeforeSendingBack reports whether a consumer that was sent back commits an offset from before that. It does
+// so for as long as it would after a reset.
+func (m *Machine) isFromBeforeSendingBack(c Commit) bool {
+	isSentBack := m.Memory.HasSentBack() && c.From.Conn == m.Memory.sentBack
+	return isSentBack && c.Offset <= m.Memory.sentFrom && !m.followsPulls(c)
+}
+
+// Enter notes that the group reads the present queue.
+func (m *Machine) Enter() Effects {
+	if m.Doubt.IsZero() || m.Memory.isInPresentQueue {
+		return Effects{}
+	}
+	m.Memory.isInPresentQueue = true
+	return Effects{EndDoubt: true}
+}
+
+// DoubtHasEnded notes that the log has confirmed the effect EndDoubt. If the log fails instead, the next master finds
+// the doubt, and may send the group back once.
+func (m *Memory) DoubtHasEnded() { m.isInPresentQueue = false }
