@@ -49,38 +49,38 @@ var lockers = map[string][]string{
 	"broker/internal/consume/offset/commit.go": {
 		"BeginTerm", "RunMaster", "complete", "enqueue", "flush", "isUnchanged", "seal",
 	},
+	"broker/internal/consume/offset/fence.go": {
+		"masterSince",
+	},
 	"broker/internal/consume/offset/follow.go": {
-		"ResetIgnored", "ResetPending", "isStale", "updateFollowing", "updateFollowing.func",
+		"ResetPending", "stepAndEndReset", "takeReminders",
 	},
 	"broker/internal/consume/offset/former.go": {
-		"Outdated", "eachPullOffset", "markInNewQueue", "markInNewQueue.func",
-	},
-	"broker/internal/consume/offset/loss.go": {
-		"cutReading", "followTool",
+		"eachPuller", "lead",
 	},
 	"broker/internal/consume/offset/offset.go": {
 		"forget",
 	},
-	"broker/internal/consume/offset/passing.go": {
-		"RecordPull", "expectStart", "readingOf",
-	},
 	"broker/internal/consume/offset/progress.go": {
 		"addReadings",
 	},
+	"broker/internal/consume/offset/pulls.go": {
+		"addPull", "expectStart", "lacksRoomForReading", "readingOf",
+	},
 	"broker/internal/consume/offset/query.go": {
 		"awaitCommit",
-	},
-	"broker/internal/consume/offset/reset.go": {
-		"move",
 	},
 	"broker/internal/consume/offset/saved.go": {
 		"restore", "saveReadings", "takeUnsaved",
 	},
 	"broker/internal/consume/offset/served.go": {
-		"DropReading", "extend", "takeServed",
+		"DropReading", "takeServed",
 	},
 	"broker/internal/consume/offset/slave.go": {
 		"SetMasterAway", "commitLocally", "localOffset",
+	},
+	"broker/internal/consume/offset/step.go": {
+		"memoryOf", "snapshot", "step", "stepLocked", "updateMemory",
 	},
 	"broker/internal/consume/orderlock/orderlock.go": {
 		"Held",
