@@ -2,12 +2,15 @@ package broker
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 )
 
 func (p *peer) unsubscribe(group, topic string) int64 {
@@ -33,6 +36,34 @@ func TestADroppedKeptTopicIsLagUntilItsSubscriptionEnds(t *testing.T) {
 		check.Equal(t, "unsubscribed", lag(), "0 0")
 		a.client.ok(code.UndoDeletion, nil, restorationOf(a.client.deletions(groupG)[0]))
 		check.Equal(t, "restored", a.backlog().Lag, 1)
+	})
+}
+
+func TestAGroupThatNowBroadcastsCanGiveUpWhatItWasOwed(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		a := startApplication(t)
+		topic := newTopic("T", 2)
+		topic.Attributes = "+keep.unread=true"
+		a.client.ok(code.UpdateAndCreateTopic, topic, nil)
+		former := a.push("old")
+		p := a.connect()
+		broadcast := func() {
+			beat := consumerBeat("new", "G", "T")
+			beat.ConsumerDataSet[0].MessageModel = body.Broadcasting
+			p.beat(beat)
+			p.call(code.PullMessage, pullRequest("G", "T", 0, 0), nil)
+			time.Sleep(noted)
+		}
+		broadcast()
+		a.client.refused(code.EndSubscription, nil, &adminext.Unsubscription{Group: "G", Topic: "T"},
+			code.InvalidParameter, "still ask for T")
+		former.ok(code.UnregisterClient, &header.UnregisterClientRequest{ClientID: "old", ConsumerGroup: "G"}, nil)
+		check.Equal(t, "given up", a.client.unsubscribe("G", "T"), 1)
+		for range 3 {
+			broadcast()
+		}
+		check.Equal(t, "readers", slices.Contains(a.store.State.Readers("T"), "G"), false)
+		check.Equal(t, "held", a.backlog().Holds, 0)
 	})
 }
 

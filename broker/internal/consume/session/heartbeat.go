@@ -104,7 +104,9 @@ func (r *Registry) Heartbeat(call brokerapi.Call, d *body.HeartbeatData) (resend
 	resend = d.HeartbeatFingerprint == 0
 	for i := range d.ConsumerDataSet {
 		if accepted[i] {
-			resend = r.joinConsumer(m, r.withModel(&d.ConsumerDataSet[i]), d.WithoutSub) || resend
+			data := r.withModel(&d.ConsumerDataSet[i])
+			m.broadcasts = data.MessageModel == body.Broadcasting
+			resend = r.joinConsumer(m, data, d.WithoutSub) || resend
 		} else {
 			resend = resend || d.WithoutSub
 		}

@@ -106,8 +106,10 @@ func (r *Registry) HasLeft(group, topic string) bool {
 }
 
 // MayRead reports whether online members of a group subscribe to a topic, or do not name their topics.
+// It is false if all of them broadcast, because they then do not use the group's offsets.
 func (r *Registry) MayRead(group, topic string) bool {
-	return r.Group(group) != nil && !r.Unsubscribed(group, topic)
+	sharesOffsets := func(m Member) bool { return !m.broadcasts }
+	return slices.ContainsFunc(r.Consumers(group), sharesOffsets) && !r.Unsubscribed(group, topic)
 }
 
 // Broadcasts reports whether the members of a group broadcast, or its last ones did.

@@ -93,6 +93,7 @@ type Member struct {
 	fingerprint   int32 // of the last heartbeat; 0 for version 1 heartbeats
 	unregistered  bool  // It is about to unregister at its own request.
 	uncalled      bool  // It is known never to have asked for messages.
+	broadcasts    bool  // Its last heartbeat has said so.
 	listens       bool  // It is a push consumer behind a proxy.
 	identity
 }
