@@ -452,7 +452,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumer_group }} has {{ $value }} open dead letters."
-          description: "`castor deadletter list GROUP` says why they have failed. Repair the consumer. Then run `castor deadletter resend GROUP -all` or `castor deadletter dismiss GROUP -all`, or use the console. If this is intended, run `castor consumer update GROUP -attribute alerts.dead.letters=false`."
+          description: "`castor deadletter list GROUP` says why they have failed. Repair the consumer. Then run `castor deadletter resend GROUP -all` or `castor deadletter dismiss GROUP -all`, or use the console. To resend to lite, pull or broadcasting consumers, add `-to-topic`. If this is intended, run `castor consumer update GROUP -attribute alerts.dead.letters=false`."
 
       - alert: CastorKeptShareFilling
         expr: max by (cluster, topic, consumer_group) (rocketmq_go_kept_used_ratio) > 0.5

@@ -2,6 +2,7 @@ package adminclient
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -69,25 +70,27 @@ func (r *retryReaders) pulls() bool {
 	return r.members != nil && r.members.SubscriptionTable[message.RetryPrefix+r.group].Topic != ""
 }
 
+// ErrNeedsOriginalTopic means that a consumer group receives resent letters only with Resend.ToTopic.
+var ErrNeedsOriginalTopic = errors.New("resend to the original topic instead")
+
 // check fails if no consumer would receive the letters.
 func (r *retryReaders) check() error {
-	const remedy = "; resend to the original topic instead"
 	online := r.members != nil
 	mayPop := online || r.retry == nil // An offline group with a retry topic counts as one that pulls.
 	switch {
 	case r.config == nil:
 		return fmt.Errorf("the consumer group %s does not exist", r.group)
 	case r.config.Attributes["lite.bind.topic"] != "":
-		return fmt.Errorf(
-			"the consumer group %s reads only lite topics, and would not get the dead letters"+remedy, r.group)
+		return fmt.Errorf("the consumer group %s reads only lite topics, and would not get the dead letters; %w",
+			r.group, ErrNeedsOriginalTopic)
 	case online && r.members.MessageModel == body.Broadcasting:
-		return fmt.Errorf("the consumer group %s broadcasts, and so reads no retries"+remedy, r.group)
+		return fmt.Errorf("the consumer group %s broadcasts, and so reads no retries; %w", r.group, ErrNeedsOriginalTopic)
 	case r.pulls():
 		return nil
 	case r.topic == "":
 		return errNoOrigin
 	case online && r.members.ConsumeType == body.ConsumeActively, !r.popsRead && mayPop:
-		return fmt.Errorf("the consumer group does not read %s"+remedy, message.RetryPrefix+r.group)
+		return fmt.Errorf("the consumer group does not read %s; %w", message.RetryPrefix+r.group, ErrNeedsOriginalTopic)
 	case r.popsRead && len(readableBrokers(r.origin)) == 0:
 		return fmt.Errorf(
 			"the original topic %s is missing or not readable, and no push consumer of the group is online", r.topic)

@@ -12,8 +12,10 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/content"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -128,6 +130,15 @@ type letters struct {
 	zone     *time.Location
 }
 
+// resendCommand returns the command that resends one of the letters.
+func (l *letters) resendCommand(id string) cmdline.Line {
+	line := cmdline.Build("castor deadletter resend %s -id %s", l.group.GroupName, id)
+	if l.group.Attributes[schema.LiteParent] != "" {
+		return line.With("-to-topic")
+	}
+	return line
+}
+
 // dropUnmarked keeps only the letters that are known to be open.
 func (t *tool) dropUnmarked(l *letters) {
 	for _, u := range l.unmarked {
@@ -235,7 +246,7 @@ func letterAction(
 
 func defineDeadLetterResend(flags *flag.FlagSet) func(context.Context, *tool) error {
 	toTopic := flags.Bool("to-topic", false,
-		"resend to the original topic, for all its consumer groups; pull and broadcasting consumers need this")
+		"resend to the original topic, for all its consumer groups; lite, pull and broadcasting consumers need this")
 	f := letterFlags(flags).withHandled(flags)
 	f.forResend = true
 	return letterAction(flags, f, func(ctx context.Context, t *tool, spans []adminclient.Span) bulkAction {
@@ -245,7 +256,11 @@ func defineDeadLetterResend(flags *flag.FlagSet) func(context.Context, *tool) er
 		}
 		return bulkAction{verb: "resend", past: "Resent", rest: rest, run: func(progress func(int64)) error {
 			resend := adminclient.Resend{Group: t.operand, Spans: spans, ToTopic: *toTopic}
-			return t.client.ResendDeadLetters(ctx, resend, func() { progress(1) })
+			err := t.client.ResendDeadLetters(ctx, resend, func() { progress(1) })
+			if errors.Is(err, adminclient.ErrNeedsOriginalTopic) {
+				return fmt.Errorf("%w: add -to-topic, and all consumer groups of that topic receive them", err)
+			}
+			return err
 		}}
 	})
 }

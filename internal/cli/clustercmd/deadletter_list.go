@@ -143,7 +143,7 @@ func defineDeadLetterList(flags *flag.FlagSet) func(context.Context, *tool) erro
 			}
 			return rows.withAdvice(fmt.Sprintf("For details: %v\nTo resend: %v, or -all",
 				cmdline.Build("castor deadletter show %s -id ID", t.operand),
-				cmdline.Build("castor deadletter resend %s -id ID", t.operand)))
+				l.resendCommand("ID")))
 		})
 	}
 }
@@ -249,7 +249,7 @@ func (info *letterInfo) text(l *letters) string {
 	if info.BodyCut {
 		rows.add(" ", "The body is cut. castor deadletter export prints all of it.")
 	}
-	resend := cmdline.Build("castor deadletter resend %s -id %s", l.group.GroupName, info.ID)
+	resend := l.resendCommand(info.ID)
 	if info.State != "open" {
 		resend = resend.With("-handled")
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -80,7 +81,7 @@ func defineReset(flags *flag.FlagSet) func(context.Context, *tool) error {
 		case *f.to == "" && *f.noSkip:
 			return errors.New("-no-skip needs -to")
 		case rocketmq.IsLMQ(*f.topic):
-			return errors.New("reset a light message queue with castor admin resetOffsetByTime")
+			return errLightQueue(t.operand, *f.topic)
 		}
 		r, tables, err := t.existingGroup(ctx, *f.topic)
 		if err != nil {
@@ -88,6 +89,9 @@ func defineReset(flags *flag.FlagSet) func(context.Context, *tool) error {
 		}
 		if *f.topic == "" {
 			return fmt.Errorf("give the topic with -topic%s", t.topicsHint(ctx, r))
+		}
+		if config, _ := tables.first(t.operand); config.Attributes[schema.LiteParent] == *f.topic {
+			return errLiteGroup(t.operand, *f.topic)
 		}
 		// A broker group that is missing may have had a later reset, so nothing is undone without it.
 		mayBePartial := *f.force && !*f.undo

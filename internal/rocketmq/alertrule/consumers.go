@@ -208,7 +208,7 @@ var consumers = []Rule{
 		Meaning: "A consumer group has dead letters that were neither resent nor dismissed.",
 		Remedy: "`castor deadletter list GROUP` says why they have failed. Repair the consumer. Then run " +
 			"`castor deadletter resend GROUP -all` or `castor deadletter dismiss GROUP -all`, or use the " +
-			"console.",
+			"console. To resend to lite, pull or broadcasting consumers, add `-to-topic`.",
 		See: []string{"find.md#dead-letters"},
 	},
 	{
