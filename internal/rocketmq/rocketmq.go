@@ -56,5 +56,9 @@ const OriginField = "castorOrigin"
 // TurnField marks a forwarded request that has had its turn at a follower.
 const TurnField = HopField + "Turn"
 
+// RetriedField marks a message that a proxy sends back because the broker has delivered it too often. Its
+// failure has been counted at its first redelivery.
+const RetriedField = "castorRetried"
+
 // WaitedField holds the milliseconds for which a proxy has been repeating the pop of one receive.
 const WaitedField = "castorWaited"

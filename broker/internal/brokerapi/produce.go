@@ -85,6 +85,8 @@ type SendBackRequest struct {
 	// DelayLevel is 0 to let the broker choose, and negative for the dead-letter topic.
 	DelayLevel        int32
 	MaxReconsumeTimes header.Opt[int32] // overrides the group's retry limit
+	// Retried means that the message has been counted as failed at an earlier redelivery.
+	Retried bool
 }
 
 // Recaller takes back timer messages.

@@ -81,9 +81,10 @@ func (s *Service) SendBack(
 		return err
 	}
 	counted := s.countedOrigin(from.topic)
+	isFirst := d.ReconsumeTimes == 1 && !req.Retried
 	return s.appendCopy(term, &d, func(err error) {
 		if err == nil {
-			s.countSentBack(group.GroupName, counted, &d, dead)
+			s.countSentBack(group.GroupName, counted, &d, isFirst, dead)
 		}
 		done.Done(&struct{}{}, err)
 	})
@@ -98,9 +99,9 @@ func (s *Service) countedOrigin(topic string) string {
 	return topic
 }
 
-func (s *Service) countSentBack(group, topic string, d *message.Draft, dead bool) {
+func (s *Service) countSentBack(group, topic string, d *message.Draft, isFirst, dead bool) {
 	s.deps.Stats.SentBack(group, topic, d.Size())
-	if d.ReconsumeTimes == 1 {
+	if isFirst {
 		s.deps.Stats.FailedFirst(group, topic)
 	}
 	if dead {

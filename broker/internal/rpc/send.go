@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/kinds/static"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -128,6 +129,7 @@ func (x *SendHandlers) SendBack(r *remoting.Request, h *header.ConsumerSendMsgBa
 		Group: h.Group, Offset: h.Offset, MsgID: h.OriginMsgID,
 		DelayLevel: h.DelayLevel, MaxReconsumeTimes: h.MaxReconsumeTimes,
 	}
+	_, req.Retried = r.Ext(rocketmq.RetriedField)
 	ticket := r.Park()
 	err := x.Producer.SendBack(x.Call(r), req, brokerapi.CompletionFunc[struct{}](func(_ *struct{}, err error) {
 		rc, remark := responseCode(err)

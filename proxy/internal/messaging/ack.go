@@ -139,8 +139,9 @@ func (s *Service) changeLease(c *call, l lease, invisibleMs int64, suspend bool,
 }
 
 // deadLetter copies a message to its group's dead-letter topic, and then acknowledges it. A broker that
-// refuses late requests does so at the extension of the lease, before anything is stored.
-func (s *Service) deadLetter(c *call, l lease) error {
+// refuses late requests does so at the extension of the lease, before anything is stored. more holds further
+// fields of the request for the copy.
+func (s *Service) deadLetter(c *call, l lease, more ...string) error {
 	h, err := convert.ParseHandle(l.handle)
 	if err != nil {
 		return err
@@ -153,9 +154,9 @@ func (s *Service) deadLetter(c *call, l lease) error {
 	if err != nil && !errors.Is(err, errStale) {
 		return err
 	}
-	_, err = s.do(c, h.BrokerName, code.ConsumerSendMsgBack, &header.ConsumerSendMsgBackRequest{
+	_, err = s.do(c, h.BrokerName, code.ConsumerSendMsgBack, rocketmq.WithFields(&header.ConsumerSendMsgBackRequest{
 		Group: l.group, Offset: h.LogOffset, DelayLevel: -1, OriginTopic: l.topic,
-	}, nil)
+	}, more...), nil)
 	if err != nil {
 		return leaseError(err)
 	}

@@ -81,7 +81,8 @@ func TestOnlyTheLeasedMessageBecomesADeadLetter(t *testing.T) {
 		c.A.On(change, changed)
 		c.expect(mqv2.Code_TOO_MANY_REQUESTS, forward, leased(handle(3)))
 		c.expect(mqv2.Code_OK, forward, leased(handle(3)))
-		c.A.One(code.ConsumerSendMsgBack, "offset=300", "group=g", "originTopic=t", "delayLevel=-1", "AccessKey=owner")
+		c.A.One(code.ConsumerSendMsgBack, "offset=300", "group=g", "originTopic=t", "delayLevel=-1", "AccessKey=owner",
+			"castorRetried=")
 		c.A.One(code.AckMessage, "offset=3")
 	})
 }

@@ -250,7 +250,7 @@ func (s *Service) sift(c *call, p *popRequest, list []convert.Delivery) (kept []
 		case !p.selector.Accepts(&d.Record):
 			err = cmp.Or(s.ackLease(c, p.leaseOf(d)), err)
 		case d.Retries >= p.maxAttempts && !strings.HasPrefix(p.fields.Topic, message.DLQPrefix):
-			err = cmp.Or(s.deadLetter(c, p.leaseOf(d)), err)
+			err = cmp.Or(s.deadLetter(c, p.leaseOf(d), rocketmq.RetriedField, "true"), err)
 		default:
 			kept = append(kept, *d)
 		}

@@ -143,7 +143,7 @@ func TestAMessageGetsExactlyItsAttempts(t *testing.T) {
 		c.A.On(code.PopMessage, popped(retried("t", 3), retried("t", 2)))
 		c.A.On(code.ViewMessageByID, fake.Answer(nil, retried("t", 3)))
 		c.open(receive, "$G $Q").delivers(2)
-		c.A.One(code.ConsumerSendMsgBack, "offset=300", "delayLevel=-1", "group=g")
+		c.A.One(code.ConsumerSendMsgBack, "offset=300", "delayLevel=-1", "group=g", "castorRetried=true")
 		c.A.One(code.AckMessage, "offset=3")
 
 		c.A.On(code.ConsumerSendMsgBack, fake.Refuse(code.SystemBusy))

@@ -87,6 +87,8 @@ type pick struct {
 	record     []byte
 	properties message.Props // of record
 	claim      *lease.Claim
+	// mayBeFirstFailure means that the message comes again, has not failed so far, and was not hidden for long.
+	mayBeFirstFailure bool
 }
 
 // passed is a range of messages that a take passes without a lease.
@@ -210,11 +212,16 @@ func (r *request) Settle(abandoned bool) {
 		return
 	}
 	for _, p := range r.picks {
-		switch l, ok := m.table.Find(p.key, p.offset, r.Result.PopTimeMs); {
-		case !ok || !p.claim.Granted:
-		case abandoned: // The next tick appends this.
+		l, ok := m.table.Find(p.key, p.offset, r.Result.PopTimeMs)
+		if !ok || !p.claim.Granted {
+			continue
+		}
+		if p.mayBeFirstFailure && l.Redeliveries > 0 {
+			m.Stats.FailedFirst(r.Group, r.Topic)
+		}
+		if abandoned { // The next tick appends this.
 			m.proposeLocked(l.OpFor(lease.Suspend, m.now()))
-		default:
+		} else {
 			r.addMessage(p, l.Redeliveries)
 		}
 	}

@@ -319,6 +319,8 @@ func (r *request) reread(src *source, leases []lease.Lease) error {
 		default:
 			r.records = append(r.records, v.Bytes()...)
 			r.addPick(src.key, l.Offset, &v)
+			isRecent := r.master.Clock.NowMs()-l.PopTime < adminext.MaxLag.Milliseconds()
+			r.picks[len(r.picks)-1].mayBeFirstFailure = l.Redeliveries == 0 && isRecent
 		}
 	}
 	return nil

@@ -54,6 +54,9 @@ func (s *Service) Ack(ack *brokerapi.Ack, name string, done brokerapi.Completion
 	}
 	op, err := m.resolve(lmq.Ack, ack, name)
 	if err == nil {
+		if len(op.Items) > 0 {
+			m.Stats.AckedLite(ack.Group, ack.Topic)
+		}
 		m.settle(op, func(err error) {
 			m.polls.Active.Send() // After a late ack, the rest of the lease blocks until the next tick.
 			done.Done(&acknowledged, err)

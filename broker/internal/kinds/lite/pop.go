@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/kinds/lmq"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -159,11 +160,16 @@ func (p *pop) Settle(abandoned bool) {
 		if i < 0 { // An earlier take of this pop time was confirmed late.
 			return
 		}
+		c := &p.claims[claim]
+		isRecent := p.Result.PopTimeMs-c.PopTime < adminext.MaxLag.Milliseconds()
+		if isRecent && c.IsFirstFailure(offset, redeliveries) {
+			m.Stats.FailedFirst(p.Group, p.Parent)
+		}
 		pick := p.picks[i]
 		message := brokerapi.PoppedMessage{Record: p.records[pick.start:pick.end], Redeliveries: int32(redeliveries)}
 		message.Handle.Offset = offset
 		if abandoned {
-			item := lmq.Item{Name: p.claims[claim].Name, Offset: offset, PopTime: p.Result.PopTimeMs}
+			item := lmq.Item{Name: c.Name, Offset: offset, PopTime: p.Result.PopTimeMs}
 			undo.Items = append(undo.Items, item)
 		} else {
 			p.Result.Messages = append(p.Result.Messages, message)

@@ -49,3 +49,9 @@ func (c *Claim) IsSpent(offset, maxAttempts int64, repeatsAttempt bool) bool {
 	h := c.find(offset)
 	return h != nil && h.wasAcked() && h.nextCount(&c.held[0], repeatsAttempt) >= maxAttempts
 }
+
+// IsFirstFailure reports whether the Take of a claim, which has given a message a count, is the first to charge it.
+func (c *Claim) IsFirstFailure(offset, redeliveries int64) bool {
+	h := c.find(offset)
+	return h != nil && h.redeliveries == 0 && redeliveries > 0
+}

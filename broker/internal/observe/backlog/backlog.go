@@ -70,6 +70,7 @@ type group struct {
 	// Passing a failed message completes nothing. Passing a rejected one is no success either.
 	uncompleted, unsuccessful unpassed
 	streak                    streak
+	isLite                    bool // It is bound to a parent of lite topics.
 	topics                    []topicEnds
 	waiting                   []head // The queues that have lag, by topic and id.
 }
@@ -174,6 +175,7 @@ func (s *Service) measure(only []string, allowed func(group string) bool, visit 
 			positions = appendPositions(positions, name, consumed)
 		}
 		g.run = s.Inspect.Sessions.LastRun(name)
+		g.isLite = meta.LiteGroupOf(config).Parent != ""
 		s.markResets(name, g.run, positions)
 		g.update(p.nowMs, positions, p.outcomes[name])
 		visit(p, config, g, positions)
@@ -204,6 +206,7 @@ func (s *Service) newPass(only []string) *pass {
 		o.failed += max(c.SentBack, c.DeadLetters) // Most dead letters are sent back.
 		o.first += c.FirstFailures
 		o.rejected += c.Rejected
+		o.liteAcks += c.LiteAcks
 		p.outcomes[c.Group] = o
 	})
 	for _, c := range s.Pop.Counts() {
@@ -330,6 +333,9 @@ func (g *group) count(nowMs int64, topics []topicEnds, counters outcomes) {
 	added := counters.since(g.outcomes)
 	g.failed += added.failed
 	g.completed += g.uncompleted.deduct(added.failed, passed, left)
+	if g.isLite { // Its position also passes the lite topics to which it does not subscribe.
+		passed = added.liteAcks
+	}
 	// The counters can be newer than a shared survey, so their messages may show only in the next one.
 	unsuccessful := added.failed + added.rejected
 	g.streak.add(nowMs, added, g.unsuccessful.deduct(unsuccessful, passed, left+unsuccessful), left+delayed > 0)

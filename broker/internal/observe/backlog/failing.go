@@ -14,13 +14,24 @@ const (
 	forgetMs = 600_000
 )
 
-// outcomes counts messages that a group's offsets pass, although they have not succeeded. first is the part of
-// failed that had not failed before, and rejected counts those that a filter has excluded.
-type outcomes struct{ failed, first, rejected int64 }
+// outcomes counts what has become of a group's messages.
+type outcomes struct {
+	// failed and rejected count messages that the group's offsets pass, although they have not succeeded. The
+	// latter are those that a filter has excluded.
+	failed, rejected int64
+	// first counts the messages that had not failed before. Those of an ordered pop stay in their queue, and so
+	// are not among failed.
+	first int64
+	// liteAcks counts the acknowledged messages of lite topics, also those that have become dead letters.
+	liteAcks int64
+}
 
 // since returns the growth of the counters, which the deletion of a topic can lower.
 func (o outcomes) since(old outcomes) outcomes {
-	return outcomes{max(o.failed-old.failed, 0), max(o.first-old.first, 0), max(o.rejected-old.rejected, 0)}
+	return outcomes{
+		failed: max(o.failed-old.failed, 0), rejected: max(o.rejected-old.rejected, 0),
+		first: max(o.first-old.first, 0), liteAcks: max(o.liteAcks-old.liteAcks, 0),
+	}
 }
 
 // unpassed counts messages whose outcome is known, while they are still lag.

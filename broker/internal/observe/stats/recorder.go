@@ -119,6 +119,7 @@ type groupStats struct {
 	deadLetters     atomic.Int64
 	filterFailures  atomic.Int64
 	firstFailures   atomic.Int64
+	liteAcks        atomic.Int64
 	rejected        atomic.Int64
 	unmatched       atomic.Int64 // It is the part of rejected since the last delivery.
 }
@@ -226,6 +227,9 @@ func (s *Recorder) Unmatched(group, topic string) int64 {
 
 // FailedFirst counts a message of whose failure the broker hears for the first time.
 func (s *Recorder) FailedFirst(group, topic string) { s.consumption(group, topic).firstFailures.Add(1) }
+
+// AckedLite counts an acknowledged message of a lite topic, under its parent.
+func (s *Recorder) AckedLite(group, parent string) { s.consumption(group, parent).liteAcks.Add(1) }
 
 // SentBack counts a message that a consumer returned for a retry, under its original topic.
 func (s *Recorder) SentBack(group, topic string, size int) {

@@ -46,6 +46,7 @@ type Consumption struct {
 	Messages, Bytes, DeadLetters int64
 	SentBack, FilterFailures     int64
 	FirstFailures, Rejected      int64
+	LiteAcks                     int64
 }
 
 // EachGroup calls f for each pair of group and topic that has been counted.
@@ -55,7 +56,7 @@ func (s *Recorder) EachGroup(f func(Consumption)) {
 		f(Consumption{
 			Group: k.group, Topic: k.topic, Messages: c.messages, Bytes: c.bytes, DeadLetters: row.deadLetters.Load(),
 			SentBack: row.sentBack.messages.Load(), FilterFailures: row.filterFailures.Load(),
-			FirstFailures: row.firstFailures.Load(), Rejected: row.rejected.Load(),
+			FirstFailures: row.firstFailures.Load(), Rejected: row.rejected.Load(), LiteAcks: row.liteAcks.Load(),
 		})
 	}
 }
