@@ -94,7 +94,7 @@ func aclFile(t *testing.T) keys {
 	return keys{"aclEnable": "true", "rocketmqHome": home, "aclFilePath": "/acl.yml"}
 }
 
-// In all but the first of these set-ups, the broker cannot judge the user, or does not.
+// In all but the first and the last of these set-ups, the broker cannot judge the user, or does not.
 func TestEachSetUpServesAUserItsOwnTopicAndNoOther(t *testing.T) {
 	t.Parallel()
 	secret := keys{"clusterSecretFile": testcluster.SecretFile(t)}
@@ -107,6 +107,9 @@ func TestEachSetUpServesAUserItsOwnTopicAndNoOther(t *testing.T) {
 		"files at the proxy":       {nil, aclFile(t)},
 		"files on both":            {aclFile(t), aclFile(t)},
 		"files on both members":    {testcluster.Merge(aclFile(t), secret), testcluster.Merge(aclFile(t), secret)},
+		"the same with an inner user": {
+			testcluster.Merge(aclFile(t), secret), testcluster.Merge(testcluster.Merge(aclFile(t), secret), inner),
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

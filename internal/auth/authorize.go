@@ -49,7 +49,7 @@ func (c *Checker) Authorize(caller *Caller, res Resource, actions Action) error 
 func (c *Checker) authorizeReply(caller *Caller, cmd *remoting.Command, cluster string) error {
 	stated := Field(cmd, send.Topic...)
 	replies := cluster + rocketmq.ReplySuffix
-	to, _ := message.Props(Field(cmd, "i", "properties")).Get(message.PropReplyToClient)
+	to, _ := message.Props(Field(cmd, propertiesField...)).Get(message.PropReplyToClient)
 	request := rocketmq.ParseReplyAddress(to).Topic
 	if stated == replies && request != "" && c.grants(caller, Topic(request), Sub) {
 		return nil

@@ -50,12 +50,12 @@ func assignmentResources(b *body.QueryAssignmentRequestBody) []Resource {
 
 func checkedGroup(b *body.CheckClientRequestBody) []Resource { return []Resource{Group(b.Group)} }
 
-func mirrorGroup(*remoting.Command) ([]Resource, error) {
+func mirrorGroup(*remoting.Command, skippedFunc) ([]Resource, error) {
 	return []Resource{Group(adminext.MirrorGroup)}, nil
 }
 
 // topicInBody reads a body that is the name of a topic.
-func topicInBody(c *remoting.Command) ([]Resource, error) {
+func topicInBody(c *remoting.Command, _ skippedFunc) ([]Resource, error) {
 	if len(c.Body) == 0 {
 		return nil, code.New(code.InvalidParameter, "the request names no topic")
 	}

@@ -36,7 +36,7 @@ func (c *Checker) authorizeLMQs(caller *Caller, cmd *remoting.Command) (err erro
 			return err == nil
 		})
 	}
-	text := Field(cmd, "i", "properties")
+	text := Field(cmd, propertiesField...)
 	check(unsafe.Slice(unsafe.StringData(text), len(text)))
 	if !IsBatch(cmd) {
 		return err
@@ -51,5 +51,11 @@ func (c *Checker) authorizeLMQs(caller *Caller, cmd *remoting.Command) (err erro
 	return err
 }
 
+// These are the two names of a send's fields.
+var (
+	propertiesField = []string{"i", "properties"}
+	batchField      = []string{"m", "batch"}
+)
+
 // IsBatch reports whether the body of a send holds several messages.
-func IsBatch(cmd *remoting.Command) bool { return strings.EqualFold(Field(cmd, "m", "batch"), "true") }
+func IsBatch(cmd *remoting.Command) bool { return strings.EqualFold(Field(cmd, batchField...), "true") }

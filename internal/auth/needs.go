@@ -24,7 +24,7 @@ type Needs struct {
 	// Groups lists the ext fields that name a consumer group each.
 	Groups []string
 	// More finds the resources that the fields above cannot describe.
-	More func(*remoting.Command) ([]Resource, error)
+	More finder
 	// Session is set if the request registers the caller, who is then reported without actions.
 	Session bool
 	// Lasting is set if the effect outlives the request. A revocation then closes the connection.
@@ -38,6 +38,12 @@ type Needs struct {
 	// Message is set if the request names a stored message, whose owner only the log knows.
 	Message *MessageNeeds
 }
+
+// finder returns resources of a request. skipped may be nil.
+type finder func(c *remoting.Command, skipped skippedFunc) ([]Resource, error)
+
+// skippedFunc is told of each unknown member of a JSON body, and of the names that its object may have.
+type skippedFunc func(name string, known []string)
 
 // AuthorizeRequest checks the needs of a request, apart from its Message. granted may be nil. It is
 // called as by Each with what has passed, and may still refuse it.
@@ -96,7 +102,7 @@ func (n *Needs) Each(c *remoting.Command, cluster string, check func(Resource, A
 	}
 	if n.More != nil && err == nil {
 		var resources []Resource
-		resources, err = n.More(c)
+		resources, err = n.More(c, nil)
 		for _, res := range resources {
 			need(res, n.Actions)
 		}
@@ -108,10 +114,10 @@ func (n *Needs) Each(c *remoting.Command, cluster string, check func(Resource, A
 }
 
 // inBody returns a Needs.More for a JSON body. T must be the type that the handler decodes.
-func inBody[T any](resources func(*T) []Resource) func(*remoting.Command) ([]Resource, error) {
-	return func(c *remoting.Command) ([]Resource, error) {
+func inBody[T any](resources func(*T) []Resource) finder {
+	return func(c *remoting.Command, skipped skippedFunc) ([]Resource, error) {
 		var v T
-		if err := fastjson.Unmarshal(c.Body, &v); err != nil && len(c.Body) > 0 {
+		if err := fastjson.UnmarshalNoting(c.Body, &v, skipped); err != nil && len(c.Body) > 0 {
 			return nil, code.New(code.InvalidParameter, "the body of the request: %v", err)
 		}
 		return resources(&v), nil
@@ -119,8 +125,8 @@ func inBody[T any](resources func(*T) []Resource) func(*remoting.Command) ([]Res
 }
 
 // inList returns a Needs.More for an ext field with any number of names between semicolons.
-func inList(key string, resource func(string) Resource) func(*remoting.Command) ([]Resource, error) {
-	return func(c *remoting.Command) (list []Resource, _ error) {
+func inList(key string, resource func(string) Resource) finder {
+	return func(c *remoting.Command, _ skippedFunc) (list []Resource, _ error) {
 		for name := range strings.FieldsFuncSeq(Field(c, key), func(r rune) bool { return r == ';' }) {
 			list = append(list, resource(name))
 		}
@@ -142,7 +148,7 @@ func onGroups(actions Action, groups ...string) *Needs {
 func onCluster(actions Action) *Needs { return &Needs{Actions: actions, Cluster: true} }
 
 // and adds further resources to n, and returns it.
-func (n *Needs) and(more func(*remoting.Command) ([]Resource, error)) *Needs {
+func (n *Needs) and(more finder) *Needs {
 	n.More = more
 	return n
 }

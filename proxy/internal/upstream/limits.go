@@ -26,6 +26,8 @@ type brokerLimits struct {
 	frame int
 	// authorizes is set if the broker refuses every request that the rules of its user do not allow.
 	authorizes bool
+	// hasACLFiles is set if the broker also reads the ACL files of RocketMQ 4.
+	hasACLFiles bool
 	// A broker that refuses the request is asked ever more rarely, because it logs each refusal.
 	pause time.Duration
 	askAt time.Time
@@ -80,6 +82,7 @@ func (g *group) readLimits(ctx context.Context) brokerLimits {
 		checks := keys["authenticationEnabled"] == "true" && keys["authorizationEnabled"] == "true"
 		exempts := keys["authLogOnly"] == "true" || keys["authorizationWhitelist"] != ""
 		l.authorizes = checks && !exempts
+		l.hasACLFiles = keys["aclEnable"] == "true"
 	case cluster.Code(err) == code.NoPermission:
 		if l.pause == 0 {
 			g.cluster.cfg.Log.Info("a broker does not show its settings to this proxy, which cannot follow its limits",

@@ -14,8 +14,9 @@ import (
 // The request that is judged is the one that is carried out.
 //
 // A proxy checks a request when it arrives. But what leaves can be a translation, with fields that
-// come from a handle, and the broker may check nothing or see only the proxy's account. So each
-// request for a client is checked again as it leaves, by the table that brokers apply.
+// come from a handle, and the broker may check nothing or see only the proxy's account. So a request
+// is checked again as it leaves, by the table that brokers apply. The one exception is a relayed request
+// that keeps its client's signature, on its way to a broker that checks it.
 
 // Access is the access control of a proxy.
 type Access struct {
@@ -42,13 +43,12 @@ func (c *Cluster) stamp(req Request, to *attachment) (header.Appender, error) {
 	marked := forwardedHeader{inner: req.Header}
 	if identity := req.Caller.Identity; identity != nil {
 		signer := access.SignerFor(identity, to.conn.IsMember())
-		isUnchanged := req.Caller.Signs && isOwnSigner(identity, signer)
+		isUnchanged := req.Caller.Signs && signsAsCaller(identity, signer)
 		if !isUnchanged {
 			marked.inner = signer.Sign(req.Header, req.Body)
 		}
-		// An unchanged request was checked as it arrived. A third check would only slow a relayed send.
 		if !isUnchanged || !to.authorizes() {
-			if err := c.authorize(identity, req, marked.inner); err != nil {
+			if err := c.authorize(identity, req, marked.inner, to); err != nil {
 				return nil, refusedError{err}
 			}
 		}
@@ -65,25 +65,30 @@ func (c *Cluster) stamp(req Request, to *attachment) (header.Appender, error) {
 	return marked, nil
 }
 
-// isOwnSigner reports whether a broker that gets the signer's signature sees the caller's own user.
-func isOwnSigner(caller *auth.Caller, signer auth.Credentials) bool {
+// signsAsCaller reports whether a broker that gets the signer's signature sees the caller's own user.
+func signsAsCaller(caller *auth.Caller, signer auth.Credentials) bool {
 	return caller.Verified && signer == caller.User.Credentials()
 }
 
 // authorize applies the needs of a request to the fields h with which it leaves.
-func (c *Cluster) authorize(caller *auth.Caller, req Request, h header.Appender) error {
+func (c *Cluster) authorize(caller *auth.Caller, req Request, h header.Appender, to *attachment) error {
 	access := &c.cfg.Access
 	if access.LogsOnly() || access.Unrestricted(caller) { // The log has the request from its arrival.
 		return nil
 	}
 	return auth.AsReceived(req.Code, h, req.Body, func(cmd *remoting.Command) error {
-		return access.AuthorizeRequest(caller, auth.NeedsOf(req.Code), cmd, c.cfg.ClusterName, nil)
+		needs := auth.NeedsOf(req.Code)
+		if !to.isCastor {
+			if err := needs.CheckUnambiguous(cmd); err != nil {
+				return err
+			}
+		}
+		return access.AuthorizeRequest(caller, needs, cmd, c.cfg.ClusterName, nil)
 	})
 }
 
 // mustReadMessage reports whether the proxy has to check the stored message that a request names.
-// That costs a round trip, and fails for a transaction that has outlived its first record. So it is
-// left to a broker that is known to make the same check of the same user.
+// That costs a round trip, so it is left to a broker that is known to make the same check of the same user.
 func (c *Cluster) mustReadMessage(req Request, to *attachment) bool {
 	if req.Caller == nil || req.Caller.Identity == nil || auth.NeedsOf(req.Code).Message == nil {
 		return false
@@ -97,12 +102,16 @@ func (c *Cluster) mustReadMessage(req Request, to *attachment) bool {
 // authorizes reports whether the broker is known to apply auth.NeedsOf to every request.
 func (a *attachment) authorizes() bool {
 	known := a.group.limits.Load()
-	return a.isCastor && known != nil && known.authorizes
+	if !a.isCastor || known == nil {
+		return false
+	}
+	mayTrustProxy := known.hasACLFiles && !a.conn.IsMember() // Their white list may have the address that it sees.
+	return known.authorizes && !mayTrustProxy
 }
 
 // showsUser reports whether a Castor broker gets a caller's requests with the caller's own signature.
 func (c *Cluster) showsUser(caller *auth.Caller, to *attachment) bool {
-	return to.isCastor && isOwnSigner(caller, c.cfg.Access.SignerFor(caller, to.conn.IsMember()))
+	return to.isCastor && signsAsCaller(caller, c.cfg.Access.SignerFor(caller, to.conn.IsMember()))
 }
 
 // checkMessage reads the stored message that a request names, and returns a refusedError unless the

@@ -68,6 +68,7 @@ func TestAStoredMessageIsReadUnlessTheBrokerChecksIt(t *testing.T) {
 		"a broker that checks nothing":  {"", "plain", nil, false},
 		"a broker that only logs":       {checks + "authLogOnly=true", "plain", nil, false},
 		"a broker with a white list":    {checks + "authorizationWhitelist=37", "plain", nil, false},
+		"a broker with ACL files":       {checks + "aclEnable=true", "plain", nil, false},
 		"the proxy's signature":         {checks, "local", nil, false},
 		"a proxy without the right":     {"", "plain", fake.Refuse(code.NoPermission), true},
 		"that proxy with its signature": {"", "local", fake.Refuse(code.NoPermission), false},
