@@ -105,6 +105,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	h.Store = rpc.StoreHandlers{
 		Store: b.store, Tables: b.store.State, Index: b.store.Index,
 		Inspect: b.inspector, Duplicates: duplicates, Owners: b.owners, Call: adapter.Call,
+		NewestCopy: b.transactions.NewestCopy,
 	}
 	h.Find = rpc.FindHandlers{Locator: b.locator, DeadLetters: b.deadLetters, Rights: b.server.Guard.Rights}
 	h.Missed = rpc.MissedHandlers{Account: b.account, Guard: &b.server.Guard}

@@ -26,6 +26,8 @@ type StoreHandlers struct {
 	Duplicates *DuplicateFilter
 	Owners     *access.Owners
 	Call       func(*remoting.Request) brokerapi.Call
+	// NewestCopy is txn.Service.NewestCopy.
+	NewestCopy func(offset int64) (int64, bool)
 }
 
 // QueryByKey serves QUERY_MESSAGE.
@@ -61,6 +63,10 @@ func (x *StoreHandlers) QueryByKey(r *remoting.Request, h *header.QueryMessageRe
 func (x *StoreHandlers) ViewMessage(r *remoting.Request, h *header.ViewMessageRequest) error {
 	call := x.Call(r)
 	record, err := x.Inspect.MessageAt(call.Owner(), h.Offset)
+	// A transaction can outlive its first record. A proxy reads it to learn whose it is.
+	if moved, isOpen := x.NewestCopy(h.Offset); err != nil && isOpen && moved != h.Offset {
+		record, err = x.Inspect.MessageAt(call.Owner(), moved)
+	}
 	if err != nil {
 		return err
 	}

@@ -467,6 +467,12 @@ func (t *Table) Pinned() int64 {
 	return lowest
 }
 
+// NewestCopy returns where the half message of the unfinished transaction that a log offset identifies is now.
+func (s *Service) NewestCopy(offset int64) (int64, bool) {
+	x, ok := s.deps.Table.find(offset)
+	return x.at, ok
+}
+
 // TopicAt returns the topic of the unfinished transaction that a log offset identifies.
 func (s *Service) TopicAt(offset int64) (string, bool) {
 	x, ok := s.deps.Table.find(offset)
