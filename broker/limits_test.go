@@ -16,6 +16,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
@@ -261,6 +262,31 @@ func TestOneUserCannotUseUpTheForwardedPolls(t *testing.T) {
 		}
 		s.want("polls of a, and refusals", fmt.Sprint(n, replica.refusals.Count(limits.ForwardedPolls)), "10 1")
 		s.want("b's poll waits", s.parks(replica.login("b"), code.PopMessage, waitingPop("b"), polls), true)
+	})
+}
+
+func TestAForwardedPollIsChargedByItsHeader(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s, keys := startLimited(t, limitCase{})
+		replica := startBroker(t, keys)
+		replica.until("the users arrive", func() bool { return replica.meta.Topic("b-t") != nil })
+		polls := func() int { return int(replica.server.Adapter.ForwardedPolls.Used()) }
+		padded := rocketmq.WithFields(waitingPop("a"), "padding", strings.Repeat("x", 100<<10))
+		s.want("it waits", s.parks(replica.login("a"), code.PopMessage, padded, polls), true)
+		s.want("it counts as", polls(), 101)
+	})
+}
+
+// If the follower signed such polls as its own, all users would have one share at the master.
+func TestAForwardedPollReachesTheMasterAsItsUsers(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s, keys := startLimited(t, limitCases[limits.HeldPops])
+		replica := startBroker(t, keys)
+		replica.until("the users arrive", func() bool { return replica.meta.Topic("b-t") != nil })
+		held := func() int { return int(s.popper.Gauges().Waiting) }
+		for a := replica.login("a"); s.parks(a, code.PopMessage, waitingPop("a"), held); {
+		}
+		s.want("b's poll waits", s.parks(replica.login("b"), code.PopMessage, waitingPop("b"), held), true)
 	})
 }
 

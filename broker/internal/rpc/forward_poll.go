@@ -28,6 +28,9 @@ const (
 	holdField = rocketmq.HopField + "Hold"
 	// maxForwardedPolls bounds the long polls that a replica is forwarding.
 	maxForwardedPolls = 40_000
+	// pollHeaderBytes is the size of a header that counts as one poll. A larger one counts as several, because it is
+	// sent again in each slice, on the connection that all clients share.
+	pollHeaderBytes = 1024
 )
 
 // holdLimit returns pullSlice for a pull, and otherwise 0.
@@ -71,18 +74,19 @@ func (f *Forwarder) MasterPoll(serve ServeFunc) ServeFunc {
 		if _, forwarded := r.Ext(rocketmq.HopField); forwarded || remaining <= 0 {
 			return f.forward(r, serve, forwardTimeout)
 		}
-		owner := f.Adapter.ownerOf(r)
+		fields := fieldsOf(&r.Command)
+		owner, units := f.Adapter.ownerOf(r), 1+fields.size()/pollHeaderBytes
 		running := &f.Adapter.ForwardedPolls
-		if !running.Take(owner, 1) {
+		if !running.Take(owner, units) {
 			return code.New(code.PollingFull, "this replica already forwards %d long polls", running.Limit)
 		}
 		p := &forwardedPoll{
-			forwarder: f, ticket: r.Hold(), code: code.Request(r.Code), fields: fieldsOf(&r.Command),
+			forwarder: f, ticket: r.Hold(), code: code.Request(r.Code), fields: fields,
 			began: time.Now(), deadline: time.Now().Add(remaining),
 		}
 		p.hasLeft = f.Adapter.departure(r, p.fields["consumerGroup"])
 		go func() { // It ends within one slice of the consumer's departure.
-			defer running.Release(owner, 1)
+			defer running.Release(owner, units)
 			if err := panics.Contain(nil, p.run); err != nil {
 				p.ticket.Fail(err)
 			}
@@ -183,6 +187,14 @@ func fieldsOf(c *remoting.Command) extFields {
 		return true
 	})
 	return fields
+}
+
+// size returns the bytes of all names and values.
+func (f extFields) size() (bytes int) {
+	for key, value := range f {
+		bytes += len(key) + len(value)
+	}
+	return bytes
 }
 
 // AppendFields implements header.Appender.
