@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 )
 
@@ -86,7 +87,7 @@ func (s *Service) leaveWithoutStreams() {
 	defer s.mu.RUnlock()
 	for _, client := range s.sessions {
 		if ch := client.channel.Swap(nil); ch != nil {
-			leaving.Go(ch.leave)
+			leaving.Go(func() { _ = panics.Contain(s.Log, ch.leave) }) // Its registration then expires.
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/proxy/internal/convert"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 )
@@ -129,7 +130,8 @@ func (s *Service) markAll() {
 		client.mu.Lock()
 		for _, r := range client.renewals {
 			if r.needsMarkLocked() {
-				marking.Go(func() { client.renew(ctx, r) })
+				mark := func() { client.renew(ctx, r) }
+				marking.Go(func() { _ = panics.Contain(s.Log, mark) }) // Its lease then expires.
 			}
 		}
 		client.mu.Unlock()

@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
 	"github.com/castor-mq/castor/remoting"
@@ -143,7 +144,10 @@ func (t *Recorder) Run(ctx context.Context) error {
 }
 
 func (t *Recorder) write(ctx context.Context, b batch) {
-	err := t.store(ctx, b)
+	var err error
+	if broken := panics.Contain(t.log, func() { err = t.store(ctx, b) }); broken != nil {
+		err = broken
+	}
 	if err == nil {
 		t.written.Add(int64(len(b.ids)))
 		return

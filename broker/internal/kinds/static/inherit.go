@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -151,7 +152,8 @@ func (s *Service) MayPop(group, topic string, queueID int32, ordered bool) bool 
 		defer s.mu.Unlock()
 		if s.ctx.Err() == nil {
 			s.tasks.Go(func() {
-				g.open.Store(s.opens(s.ctx, v, key, items[:i+1]))
+				check := func() { g.open.Store(s.opens(s.ctx, v, key, items[:i+1])) }
+				_ = panics.Contain(s.deps.Log, check) // The gate then stays closed until the next check.
 				clock.Sleep(s.ctx, clock.Real{}, maxPause)
 				g.checking.Store(false)
 			})
