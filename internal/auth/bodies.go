@@ -50,16 +50,16 @@ func assignmentResources(b *body.QueryAssignmentRequestBody) []Resource {
 
 func checkedGroup(b *body.CheckClientRequestBody) []Resource { return []Resource{Group(b.Group)} }
 
-func mirrorGroup(*remoting.Command, skippedFunc) ([]Resource, error) {
-	return []Resource{Group(adminext.MirrorGroup)}, nil
+func mirrorGroup(*remoting.Command) ([]Resource, any, error) {
+	return []Resource{Group(adminext.MirrorGroup)}, nil, nil
 }
 
 // topicInBody reads a body that is the name of a topic.
-func topicInBody(c *remoting.Command, _ skippedFunc) ([]Resource, error) {
+func topicInBody(c *remoting.Command) ([]Resource, any, error) {
 	if len(c.Body) == 0 {
-		return nil, code.New(code.InvalidParameter, "the request names no topic")
+		return nil, nil, code.New(code.InvalidParameter, "the request names no topic")
 	}
-	return []Resource{Topic(string(c.Body))}, nil
+	return []Resource{Topic(string(c.Body))}, nil, nil
 }
 
 func listedTopics(b *body.CreateTopicListRequestBody) (list []Resource) {

@@ -239,8 +239,9 @@ func (c *Checker) User(name string) (*User, error) {
 func (c *Checker) Authenticate(cmd *remoting.Command, source netip.Addr) (Caller, error) {
 	claim := Caller{Source: source, operation: operation{code: code.Request(cmd.Code)}}
 	if text, stated := cmd.Ext(rocketmq.OriginField); stated {
-		var err error
-		if claim.origin, err = netip.ParseAddr(text); err != nil {
+		origin, err := netip.ParseAddr(text)
+		claim.origin = origin
+		if err != nil {
 			claim.Source = netip.Addr{} // The request may come from anywhere.
 		}
 	}

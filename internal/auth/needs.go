@@ -39,11 +39,8 @@ type Needs struct {
 	Message *MessageNeeds
 }
 
-// finder returns resources of a request. skipped may be nil.
-type finder func(c *remoting.Command, skipped skippedFunc) ([]Resource, error)
-
-// skippedFunc is told of each unknown member of a JSON body, and of the names that its object may have.
-type skippedFunc func(name string, known []string)
+// finder returns resources of a request. If they are in a JSON body, it also returns the decoded body.
+type finder func(*remoting.Command) (_ []Resource, decoded any, _ error)
 
 // AuthorizeRequest checks the needs of a request, apart from its Message. granted may be nil. It is
 // called as by Each with what has passed, and may still refuse it.
@@ -102,7 +99,7 @@ func (n *Needs) Each(c *remoting.Command, cluster string, check func(Resource, A
 	}
 	if n.More != nil && err == nil {
 		var resources []Resource
-		resources, err = n.More(c, nil)
+		resources, _, err = n.More(c)
 		for _, res := range resources {
 			need(res, n.Actions)
 		}
@@ -115,22 +112,22 @@ func (n *Needs) Each(c *remoting.Command, cluster string, check func(Resource, A
 
 // inBody returns a Needs.More for a JSON body. T must be the type that the handler decodes.
 func inBody[T any](resources func(*T) []Resource) finder {
-	return func(c *remoting.Command, skipped skippedFunc) ([]Resource, error) {
+	return func(c *remoting.Command) ([]Resource, any, error) {
 		var v T
-		if err := fastjson.UnmarshalNoting(c.Body, &v, skipped); err != nil && len(c.Body) > 0 {
-			return nil, code.New(code.InvalidParameter, "the body of the request: %v", err)
+		if err := fastjson.Unmarshal(c.Body, &v); err != nil && len(c.Body) > 0 {
+			return nil, nil, code.New(code.InvalidParameter, "the body of the request: %v", err)
 		}
-		return resources(&v), nil
+		return resources(&v), &v, nil
 	}
 }
 
 // inList returns a Needs.More for an ext field with any number of names between semicolons.
 func inList(key string, resource func(string) Resource) finder {
-	return func(c *remoting.Command, _ skippedFunc) (list []Resource, _ error) {
+	return func(c *remoting.Command) (list []Resource, _ any, _ error) {
 		for name := range strings.FieldsFuncSeq(Field(c, key), func(r rune) bool { return r == ';' }) {
 			list = append(list, resource(name))
 		}
-		return list, nil
+		return list, nil, nil
 	}
 }
 

@@ -8,7 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/message"
 	fake "github.com/castor-mq/castor/proxy/internal/proxytest"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
 	"github.com/castor-mq/castor/remoting"
@@ -17,21 +19,24 @@ import (
 )
 
 // addApacheBroker adds the broker group "java", which tells no clock. It answers each request with an empty
-// success, whose remark is the encoding of that request.
-func addApacheBroker(w *fake.World) {
+// success, whose remark is the encoding of that request and whose body is its body. Its log
+// holds one record.
+func addApacheBroker(w *fake.World, record string) {
 	const addr = fake.ClientHost + ":10911"
 	port := check.Must(w.Client.Listen(addr))
 	w.Cleanup(func() { _ = port.Close() })
 	go func() {
 		for conn, err := port.Accept(); err == nil; conn, err = port.Accept() {
-			go answerAll(conn)
+			go answerAll(conn, record)
 		}
 	}()
+	w.SetUsers("inner", "local All Topic:t@"+fake.ClientHost+" Group:g")
+	w.Pass(time.Second)
 	w.SetBroker("java", addr)
 	w.Pass(time.Minute)
 }
 
-func answerAll(conn net.Conn) {
+func answerAll(conn net.Conn, record string) {
 	const responseFlag = 1
 	defer func() { _ = conn.Close() }()
 	var size uint32
@@ -41,44 +46,68 @@ func answerAll(conn net.Conn) {
 		if _, err := io.ReadFull(conn, frame); err != nil || request.Parse(frame) != nil {
 			return
 		}
+		if code.Request(request.Code) == code.ViewMessageByID {
+			request.Body = []byte(record)
+		}
 		reply := remoting.Command{Flag: responseFlag, Opaque: request.Opaque, Remark: fmt.Append(nil, request.Enc)}
-		if _, err := conn.Write(remoting.AppendCommand(nil, &reply, nil, nil)); err != nil {
+		if _, err := conn.Write(remoting.AppendCommand(nil, &reply, nil, request.Body)); err != nil {
 			return
 		}
 	}
 }
 
-func TestApachesBrokersGetOnlyWhatTheyReadAsTheProxyDoes(t *testing.T) {
-	const beat = `{"clientID":"c",%q:[{"groupName":"g",%q:"other"}]}`
+// askApache sends a request of a user for which the proxy signs, and which has the topic t and the group g.
+func askApache(w *fake.World, rc code.Request, fields fake.Fields, body string) (*remoting.Reply, error) {
+	caller := &upstream.Caller{Identity: identity(w, "local"), Signs: true}
+	request := upstream.Request{Caller: caller, Code: rc, Header: fields, Body: []byte(body)}
+	return w.Cluster.Shared.Do(w.Context(), "java", request)
+}
+
+func TestApachesBrokersGetNoSendWithTwoValuesForAField(t *testing.T) {
 	for name, c := range map[string]struct {
-		code    code.Request
 		fields  fake.Fields
-		body    string
 		reaches bool
 	}{
-		"a plain send":          {code.SendMessageV2, fake.Fields{"b": "t"}, "", true},
-		"both names, one topic": {code.SendMessageV2, fake.Fields{"b": "t", "topic": "t"}, "", true},
-		"two topics":            {code.SendMessageV2, fake.Fields{"b": "other", "topic": "t"}, "", false},
-		"two sets of properties": {
-			code.SendMessage, fake.Fields{"topic": "t", "i": "", "properties": "a\x01b\x02"}, "", false,
-		},
-		"a batch and none":  {code.SendMessage, fake.Fields{"topic": "t", "m": "false", "batch": "true"}, "", false},
-		"an unknown member": {code.HeartBeat, nil, fmt.Sprintf(beat, "consumerDataSet", "color"), true},
-		"a second group":    {code.HeartBeat, nil, fmt.Sprintf(beat, "consumerDataSet", "Group-Name"), false},
-		"a hidden consumer": {code.HeartBeat, nil, fmt.Sprintf(beat, "is_consumer_data_set", "color"), false},
+		"a plain send":           {fake.Fields{"b": "t"}, true},
+		"both names, one topic":  {fake.Fields{"b": "t", "topic": "t"}, true},
+		"two topics":             {fake.Fields{"b": "other", "topic": "t"}, false},
+		"two sets of properties": {fake.Fields{"b": "t", "i": "", "properties": "a\x01b\x02"}, false},
+		"a batch and none":       {fake.Fields{"b": "t", "m": "false", "batch": "true"}, false},
 	} {
 		fake.Run(t, fake.Guarded(nil), func(w *fake.World) {
-			w.SetUsers("inner", "local All Topic:t@"+fake.ClientHost+" Group:g") // The proxy signs for it.
-			caller := &upstream.Caller{Identity: identity(w, "local"), Signs: true}
-			addApacheBroker(w)
-			request := upstream.Request{Caller: caller, Code: c.code, Header: c.fields, Body: []byte(c.body)}
-			reply, err := w.Cluster.Shared.Do(w.Context(), "java", request)
-			if !c.reaches {
-				check.Equal(w, fmt.Sprint(name, ": ", err), upstream.HasCode(err, code.InvalidParameter), true)
-				return
+			addApacheBroker(w, "")
+			reply, err := askApache(w, code.SendMessageV2, c.fields, "text")
+			check.Equal(w, fmt.Sprint(name, ": ", err), upstream.HasCode(err, code.InvalidParameter), !c.reaches)
+			if c.reaches {
+				check.Equal(w, name, fmt.Sprintf("%s %s", reply.Remark, reply.Body), fmt.Sprint(header.JSON, " text"))
 			}
-			check.NoError(w, err)
-			check.Equal(w, name+": the encoding", string(reply.Remark), fmt.Sprint(header.JSON))
+		})
+	}
+}
+
+func TestApachesBrokersGetOnlyTheBodyThatWasJudged(t *testing.T) {
+	const plain = `{"clientID":"c","consumerDataSet":[{"groupName":"g","subscriptionDataSet":[],"unitMode":false}],` +
+		`"heartbeatFingerprint":0,"producerDataSet":[],"withoutSub":false}`
+	for _, body := range []string{
+		`{"clientID":"c","consumerDataSet":[{"groupName":"g","Group-Name":"other"}]}`,
+		`{"clientID":"c","consumerDataSet":[{"groupName":"g"}],"consumer_data_set":[{"groupName":"other"}]}`,
+		`{"clientID":"c","x":[{"topic":"other"}],` +
+			`"consumerDataSet":[{"groupName":"g","subscriptionDataSet":{"$ref":"$['x']"}}]}`,
+	} {
+		fake.Run(t, fake.Guarded(nil), func(w *fake.World) {
+			addApacheBroker(w, "")
+			check.Equal(w, body, string(check.Must(askApache(w, code.HeartBeat, nil, body)).Body), plain)
+		})
+	}
+}
+
+func TestOnlyAHalfMessageEndsATransactionAtApachesBrokers(t *testing.T) {
+	for topic, reaches := range map[string]bool{rocketmq.HalfTopic: true, "t": false} {
+		fake.Run(t, fake.Guarded(nil), func(w *fake.World) {
+			props := message.AppendProp(nil, message.PropRealTopic, "t")
+			addApacheBroker(w, fake.Record(message.Draft{Topic: topic, Properties: props}, 1))
+			_, err := askApache(w, code.EndTransaction, fake.Fields{"topic": "t", "commitLogOffset": "100"}, "")
+			check.Equal(w, fmt.Sprint(topic, ": ", err), err == nil, reaches)
 		})
 	}
 }

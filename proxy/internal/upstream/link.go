@@ -192,16 +192,16 @@ func (l *Link) TryGo(broker string, req Request, done func(*remoting.Reply, erro
 	if l.cluster.mustReadMessage(req, to) {
 		return false
 	}
-	switch h, err := l.cluster.stamp(req, to); {
+	switch h, body, err := l.cluster.stamp(req, to); {
 	case err != nil:
 		done(nil, err)
 	case req.Oneway:
-		err := conn.Oneway(req.Code, h, req.Body)
+		err := conn.Oneway(req.Code, h, body)
 		conn.WhenSent(func() { done(&remoting.Reply{}, err) })
 	case isOrdered(req):
-		conn.Go(req.Code, to.boundAtOnce(l.cluster, h), req.Body, done)
+		conn.Go(req.Code, to.boundAtOnce(l.cluster, h), body, done)
 	default:
-		conn.Go(req.Code, h, req.Body, done)
+		conn.Go(req.Code, h, body, done)
 	}
 	return true
 }
@@ -214,7 +214,7 @@ func (l *Link) attempt(ctx context.Context, g *group, m *master, req Request) (_
 		}
 	}
 	to := attachmentOf(conn)
-	h, err := l.cluster.stamp(req, to)
+	h, body, err := l.cluster.stamp(req, to)
 	if err == nil && l.cluster.mustReadMessage(req, to) {
 		err = l.cluster.checkMessage(ctx, req, to)
 	}
@@ -229,7 +229,7 @@ func (l *Link) attempt(ctx context.Context, g *group, m *master, req Request) (_
 	}
 	switch {
 	case req.Oneway:
-		err := conn.Oneway(req.Code, h, req.Body)
+		err := conn.Oneway(req.Code, h, body)
 		sent := make(chan struct{})
 		conn.WhenSent(func() { close(sent) })
 		select {
@@ -238,7 +238,7 @@ func (l *Link) attempt(ctx context.Context, g *group, m *master, req Request) (_
 		}
 		return &remoting.Reply{}, err
 	case late == nil:
-		return conn.CallBatched(ctx, req.Code, h, req.Body)
+		return conn.CallBatched(ctx, req.Code, h, body)
 	}
 	type result struct {
 		reply *remoting.Reply
@@ -246,7 +246,7 @@ func (l *Link) attempt(ctx context.Context, g *group, m *master, req Request) (_
 	}
 	var settled atomic.Bool
 	done := make(chan result, 1)
-	conn.Go(req.Code, h, req.Body, func(reply *remoting.Reply, err error) {
+	conn.Go(req.Code, h, body, func(reply *remoting.Reply, err error) {
 		if !settled.Swap(true) {
 			done <- result{reply, err}
 		} else if err == nil {
@@ -301,8 +301,8 @@ func (l *Link) attach(ctx context.Context, g *group, m *master) (*remoting.Conn,
 	}
 	if beat := l.heartbeat; beat != nil {
 		// A heartbeat that cannot leave has been refused to its client, and must not fail another request.
-		if h, err := l.cluster.stamp(*beat, a); err == nil {
-			_ = conn.Oneway(beat.Code, h, beat.Body)
+		if h, body, err := l.cluster.stamp(*beat, a); err == nil {
+			_ = conn.Oneway(beat.Code, h, body)
 		}
 	}
 	return conn, nil

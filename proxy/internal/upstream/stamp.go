@@ -33,23 +33,27 @@ type refusedError struct{ error }
 
 func (e refusedError) Unwrap() error { return e.error }
 
-// stamp returns the header with which a request leaves on a connection, or a refusedError. Every request
-// to a broker passes through it. It does not block, and so leaves a stored message to checkMessage.
-func (c *Cluster) stamp(req Request, to *attachment) (header.Appender, error) {
+// stamp returns the header and the body with which a request leaves on a connection, or a refusedError. Every
+// request to a broker passes through it. It does not block, and so leaves a stored message to checkMessage.
+func (c *Cluster) stamp(req Request, to *attachment) (header.Appender, []byte, error) {
 	access := &c.cfg.Access
 	if req.Caller == nil {
-		return access.Own().Sign(req.Header, req.Body), nil
+		return access.Own().Sign(req.Header, req.Body), req.Body, nil
 	}
 	marked := forwardedHeader{inner: req.Header}
 	if identity := req.Caller.Identity; identity != nil {
 		signer := access.SignerFor(identity, to.conn.IsMember())
 		isUnchanged := req.Caller.Signs && signsAsCaller(identity, signer)
+		if needs := auth.NeedsOf(req.Code); needs.More != nil && !to.isCastor && c.judges(identity) {
+			req.Body = needs.PlainBody(req.Body)
+			isUnchanged = false
+		}
 		if !isUnchanged {
 			marked.inner = signer.Sign(req.Header, req.Body)
 		}
 		if !isUnchanged || !to.authorizes() {
 			if err := c.authorize(identity, req, marked.inner, to); err != nil {
-				return nil, refusedError{err}
+				return nil, nil, refusedError{err}
 			}
 		}
 		if signer.AccessKey != "" && signer.AccessKey != identity.Identity() {
@@ -57,12 +61,12 @@ func (c *Cluster) stamp(req Request, to *attachment) (header.Appender, error) {
 		}
 	}
 	if !to.isCastor {
-		return marked.inner, nil
+		return marked.inner, req.Body, nil
 	}
 	if c.cfg.TLS.IsMember() {
 		marked.addr = req.Caller.Addr.String()
 	}
-	return marked, nil
+	return marked, req.Body, nil
 }
 
 // signsAsCaller reports whether a broker that gets the signer's signature sees the caller's own user.
@@ -70,20 +74,25 @@ func signsAsCaller(caller *auth.Caller, signer auth.Credentials) bool {
 	return caller.Verified && signer == caller.User.Credentials()
 }
 
+// judges reports whether the proxy refuses what a caller's rules do not allow. One that only logs has logged the
+// request at its arrival.
+func (c *Cluster) judges(caller *auth.Caller) bool {
+	return !c.cfg.Access.LogsOnly() && !c.cfg.Access.Unrestricted(caller)
+}
+
 // authorize applies the needs of a request to the fields h with which it leaves.
 func (c *Cluster) authorize(caller *auth.Caller, req Request, h header.Appender, to *attachment) error {
-	access := &c.cfg.Access
-	if access.LogsOnly() || access.Unrestricted(caller) { // The log has the request from its arrival.
+	if !c.judges(caller) {
 		return nil
 	}
 	return auth.AsReceived(req.Code, h, req.Body, func(cmd *remoting.Command) error {
 		needs := auth.NeedsOf(req.Code)
 		if !to.isCastor {
-			if err := needs.CheckUnambiguous(cmd); err != nil {
+			if err := needs.CheckAliases(cmd); err != nil {
 				return err
 			}
 		}
-		return access.AuthorizeRequest(caller, needs, cmd, c.cfg.ClusterName, nil)
+		return c.cfg.Access.AuthorizeRequest(caller, needs, cmd, c.cfg.ClusterName, nil)
 	})
 }
 
@@ -134,6 +143,10 @@ func (c *Cluster) checkMessage(ctx context.Context, req Request, to *attachment)
 		var v message.View
 		if err := v.Parse(reply.Body); err != nil {
 			return err
+		}
+		// Apache's brokers would commit any other record too, to the topic that its properties name.
+		if needs.Transaction && !to.isCastor && !rocketmq.TopicIs(string(v.Topic()), rocketmq.Undecided) {
+			return code.New(code.NoPermission, "the message at that offset is no half message")
 		}
 		return c.cfg.Access.AuthorizeMessage(caller, needs, cmd, &v)
 	})
