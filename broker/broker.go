@@ -149,7 +149,7 @@ func (b *Broker) open(cfg *conf.Broker, ports remoting.Ports, objects objstore.S
 	}
 	b.client = b.tls.NewClient(nil)
 	b.client.SignWith(b.access.Sign)
-	b.client.LimitFrames(func(*remoting.Conn) int { return b.conf.Load().MaxFrame() }) // Replicas share it.
+	rpc.LimitFrames(b.client, b.conf.Load)
 	if b.store, err = store.Open(storeConfig, b.fs, b.clk, b.log.Named("store")); err != nil {
 		b.client.Close()
 		return err

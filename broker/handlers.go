@@ -37,8 +37,8 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	b.server.ReleasePolls = b.polls.AbortAll
 	b.server.Guard = rpc.Guard{
 		Tables: b.store.State, Adapter: adapter, Access: b.access, Config: config, Journal: b.journal, Meta: b.meta,
-		TransactionTopic: b.transactions.TopicAt,
-		History:          b.history, Subjects: b.subjects(cfg), Addr: b.names.Addr,
+		TransactionTopic: b.transactions.TopicAt, NewestCopy: b.transactions.NewestCopy,
+		History: b.history, Subjects: b.subjects(cfg), Addr: b.names.Addr,
 		Refresh: b.reconciler.Refresh,
 	}
 	var duplicates *rpc.DuplicateFilter

@@ -273,7 +273,7 @@ func TestAForwardedPollIsChargedByItsHeader(t *testing.T) {
 		polls := func() int { return int(replica.server.Adapter.ForwardedPolls.Used()) }
 		padded := rocketmq.WithFields(waitingPop("a"), "padding", strings.Repeat("x", 100<<10))
 		s.want("it waits", s.parks(replica.login("a"), code.PopMessage, padded, polls), true)
-		s.want("it counts as", polls(), 101)
+		s.want("it counts as", polls(), 51)
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -104,4 +105,24 @@ func TestAnotherUserDecidesATransaction(t *testing.T) {
 		r.till.answerCheck(r.till.nextCheck(), message.FlagCommit)
 		r.wantCommitted("salary")
 	})
+}
+
+// A proxy reads the half message with its own account, which need not be a super user's.
+func TestATransactionCanBeViewedAfterItsFirstRecordIsGone(t *testing.T) {
+	t.Parallel()
+	b := startBroker(t, secured(map[string]string{"fileReservedTime": "0", "cleanResourceInterval": "3600000"}))
+	root := b.login("root")
+	commit := root.begin("a")
+	for range 5 {
+		root.send("T", 0, strings.Repeat("x", 1<<20))
+	}
+	root.ok(code.DeleteExpiredCommitLog, nil, nil)
+	b.until("the first segment is deleted", func() bool { return b.store.Log.Min() > 0 })
+	view := &header.ViewMessageRequest{Offset: commit.CommitLogOffset}
+	for _, viewer := range []*peer{root, root.addUser("proxy", "Topic:T")} {
+		var half message.View
+		check.NoError(t, half.Parse(viewer.ok(code.ViewMessageByID, view, nil).Body))
+		check.Equal(t, "its topic", string(half.Properties().Lookup(message.PropRealTopic)), "T")
+	}
+	root.addUser("stranger", "Topic:other").refused(code.ViewMessageByID, view, nil, code.NoPermission, "Topic:T")
 }

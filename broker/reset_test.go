@@ -125,11 +125,10 @@ func TestAFencedCommitCountsOnceAFollowerHasServedItsMessages(t *testing.T) {
 func TestResetReachesAConsumerThatIsStuckBeforeItsTarget(t *testing.T) {
 	withMemberAt(t, 3, func(b popBroker, p *peer) {
 		b.client.resetQueue(0, 4)
-		for range 2 { // The first answer is lost with its connection.
-			p = b.member("c", "T", "*")
-			b.equal("with the skipped message", p.pullCommitting(4, 3), code.PullOffsetMoved)
-			time.Sleep(time.Second)
-		}
+		b.equal("with the skipped message", p.pullCommitting(4, 3), code.PullOffsetMoved)
+		time.Sleep(time.Second)
+		p = b.member("c", "T", "*") // That answer was lost with its connection.
+		b.equal("on the next connection", p.pullCommitting(4, 3), code.PullOffsetMoved)
 		b.equal("without it", p.pullCommitting(4, 4), code.PullNotFound)
 	})
 }

@@ -271,10 +271,6 @@ func TestTransactionOutlivesItsSegment(t *testing.T) {
 	b.client.ok(code.DeleteExpiredCommitLog, nil, nil)
 	b.until("the first segment is deleted", func() bool { return b.store.Log.Min() > 0 })
 	b.restart()
-	var half message.View
-	view := &header.ViewMessageRequest{Offset: commit.CommitLogOffset}
-	check.NoError(t, half.Parse(b.client.ok(code.ViewMessageByID, view, nil).Body))
-	check.Equal(t, "the topic that a proxy sees", string(half.Properties().Lookup(message.PropRealTopic)), "T")
 	b.client.ok(code.EndTransaction, commit, nil)
 	b.wantCommitted("a")
 }

@@ -62,6 +62,11 @@ func NewForwardLane(c *conf.Broker) *remoting.Lane {
 	return l
 }
 
+// LimitFrames keeps a client from sending a frame that other brokers would refuse. They have the same limit.
+func LimitFrames(client *remoting.Client, config func() *conf.Broker) {
+	client.LimitFrames(func(*remoting.Conn) int { return config().MaxFrame() })
+}
+
 // Busy reports whether any request is waiting for a master or for its answer.
 func (f *Forwarder) Busy() bool { return f.Lane.Busy() > 0 }
 

@@ -37,7 +37,8 @@ func (f *Forwarder) leavesToMaster(r *remoting.Request) bool {
 // Apache's Go client sets no flag in its commits, and drops their replies. It announces a version of RocketMQ 4,
 // unlike Castor's own servers and tools.
 func isOnewayForClient(r *remoting.Request) bool {
-	isCommitOfGo := code.Request(r.Code) == code.UpdateConsumerOffset && r.Language == code.Go && r.Version < code.V5_0_0
+	isGoClient := r.Language == code.Go && r.Version < code.V5_0_0
+	isCommitOfGo := isGoClient && code.Request(r.Code) == code.UpdateConsumerOffset
 	return r.IsOneway() || isCommitOfGo || auth.Field(&r.Command, onewayField) != ""
 }
 

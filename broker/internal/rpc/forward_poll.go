@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -30,7 +31,7 @@ const (
 	maxForwardedPolls = 40_000
 	// pollHeaderBytes is the size of a header that counts as one poll. A larger one counts as several, because it is
 	// sent again in each slice, on the connection that all clients share.
-	pollHeaderBytes = 1024
+	pollHeaderBytes = 2048
 )
 
 // holdLimit returns pullSlice for a pull, and otherwise 0.
@@ -75,10 +76,11 @@ func (f *Forwarder) MasterPoll(serve ServeFunc) ServeFunc {
 			return f.forward(r, serve, forwardTimeout)
 		}
 		fields := fieldsOf(&r.Command)
-		owner, units := f.Adapter.ownerOf(r), 1+fields.size()/pollHeaderBytes
+		owner := f.Adapter.ownerOf(r)
+		units := 1 + fields.size()/pollHeaderBytes
 		running := &f.Adapter.ForwardedPolls
 		if !running.Take(owner, units) {
-			return code.New(code.PollingFull, "this replica already forwards %d long polls", running.Limit)
+			return code.New(code.PollingFull, "%s has its share of the limit %s", owner, limits.ForwardedPolls)
 		}
 		p := &forwardedPoll{
 			forwarder: f, ticket: r.Hold(), code: code.Request(r.Code), fields: fields,
@@ -189,10 +191,11 @@ func fieldsOf(c *remoting.Command) extFields {
 	return fields
 }
 
-// size returns the bytes of all names and values.
+// size returns the memory of the fields.
 func (f extFields) size() (bytes int) {
+	const entryBytes = 32
 	for key, value := range f {
-		bytes += len(key) + len(value)
+		bytes += entryBytes + len(key) + len(value)
 	}
 	return bytes
 }

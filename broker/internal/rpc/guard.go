@@ -30,6 +30,8 @@ type Guard struct {
 	Journal *journal.Journal
 	Meta    *meta.Catalog
 	Tables  *state.Tables
+	// NewestCopy is txn.Service.NewestCopy.
+	NewestCopy func(offset int64) (int64, bool)
 	// TransactionTopic returns the topic of an unfinished transaction.
 	TransactionTopic func(offset int64) (string, bool)
 

@@ -20,6 +20,9 @@ func (g *Guard) checkMessage(r *remoting.Request, caller *auth.Caller, needs *au
 			return g.Access.Authorize(caller, auth.Topic(topic), needs.Actions)
 		}
 	}
+	if moved, isOpen := g.NewestCopy(offset); isOpen {
+		offset = moved
+	}
 	var v message.View
 	switch found, err := g.Journal.ReadNamed(g.ownerOf(r), offset, r.OnLane(), &v); {
 	case errors.Is(err, brokerapi.ErrColdRead):
