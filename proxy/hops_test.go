@@ -144,14 +144,17 @@ func TestEachSetUpServesAUserItsOwnTopicAndNoOther(t *testing.T) {
 				{code.SendMessageV2, sendingTo("clicks").with(hiding("b", ledger), ""), code.MessageIllegal},
 			} {
 				reply := c.raw(c.addr(), "branch", attempt.code, attempt.fields, "planted")
-				check.Equal(t, fmt.Sprintf("%v: %s", attempt.code, reply.Remark), code.Response(reply.Code), attempt.want)
+				what := fmt.Sprintf("%v: %s", attempt.code, reply.Remark)
+				check.Equal(t, what, code.Response(reply.Code), attempt.want)
 			}
 			_, offset, _ := message.ParseID(sent.MsgID)
+			foreign := convert.Transaction{Broker: dev.Group, LogOffset: offset, QueueOffset: sent.QueueOffset}
 			branch.expect(mqv2.Code_FORBIDDEN, &mqv2.EndTransactionRequest{
 				Topic: c.name, Resolution: mqv2.TransactionResolution_COMMIT, MessageId: "id",
-				TransactionId: convert.Transaction{Broker: dev.Group, LogOffset: offset, QueueOffset: sent.QueueOffset}.String(),
+				TransactionId: foreign.String(),
 			})
-			stored := testcluster.Texts(t, broker.OK(master, code.PullMessage, testcluster.Pull("g", ledger, 0, 0), nil))
+			pull := testcluster.Pull("g", ledger, 0, 0)
+			stored := testcluster.Texts(t, broker.OK(master, code.PullMessage, pull, nil))
 			check.Equal(t, "the other topic", fmt.Sprint(stored), "[salary]")
 		})
 	}
@@ -161,7 +164,8 @@ func TestARequestThatCannotBePassedOnFailsAlone(t *testing.T) {
 	t.Parallel()
 	common := fake.Guarded(keys{"clusterSecretFile": testcluster.SecretFile(t)})
 	cluster := testcluster.Start(t, testcluster.Options{
-		Controllers: 1, Brokers: 2, Keys: testcluster.Merge(brokerKeys, common), SecretFile: common["clusterSecretFile"],
+		Controllers: 1, Brokers: 2, Keys: testcluster.Merge(brokerKeys, common),
+		SecretFile: common["clusterSecretFile"],
 	})
 	c := start(t, cluster.Cluster, common)
 	name := c.name.Name
@@ -189,7 +193,8 @@ func TestARequestThatCannotBePassedOnFailsAlone(t *testing.T) {
 		check.NoError(t, c.sendTo(addr, login("ads")))
 	}
 	c.as("ads").expect(mqv2.Code_PAYLOAD_TOO_LARGE, &mqv2.EndTransactionRequest{
-		Topic: c.name, MessageId: strings.Repeat("A", 9<<20), TransactionId: convert.Transaction{Broker: dev.Group}.String(),
+		Topic: c.name, MessageId: strings.Repeat("A", 9<<20),
+		TransactionId: convert.Transaction{Broker: dev.Group}.String(),
 	})
 	c.as("ads").expect(ok, c.sending("text", &system{}))
 	check.Equal(t, "closed connections", cluster.Logged.FilterMessageSnippet("does not speak").Len(), 0)

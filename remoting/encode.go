@@ -78,7 +78,8 @@ func (c *Conn) appendReadableHead(w *header.Writer, cmd *Command, h header.Appen
 	err := appendHead(w, cmd, h, bodyLen)
 	if _, _, replaced := w.Written(); replaced && c.dials && !cmd.IsResponse() {
 		if !fitsBinary(cmd) {
-			return fmt.Errorf("%w: no header holds both the code %d and bytes that are not UTF-8", ErrTooLarge, cmd.Code)
+			return fmt.Errorf("%w: no header holds both the code %d and bytes that are not UTF-8",
+				ErrTooLarge, cmd.Code)
 		}
 		w.Buf = w.Buf[:start]
 		cmd.Enc = header.Binary

@@ -89,7 +89,8 @@ func TestAUserDoesNotGetTheAddressOfTheConsole(t *testing.T) {
 	root.expect("POST /users", "user=inside&password=inside-secret", "Done")
 
 	// The console connects to the brokers from 127.0.0.1, which this network includes.
-	root.expect("POST /rule?user=inside", "resource=*&actions=All&decision=Allow&sources=127.0.0.0/29&confirmed=yes", "Done")
+	root.expect("POST /rule?user=inside",
+		"resource=*&actions=All&decision=Allow&sources=127.0.0.0/29&confirmed=yes", "Done")
 	for browser, want := range map[string]string{"127.0.0.2": "Next offset", "127.0.0.9": "from 127.0.0.9 through"} {
 		v := visit(t, Config{Admin: admin, RequireLogin: true})
 		dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(browser)}}

@@ -111,5 +111,5 @@ class Process:
     def __exit__(self, *_: object) -> None:
         """Also fails if the process has survived a panic, which its clients may not have noticed."""
         self.close()
-        _, panicked, rest = self.log().partition(SURVIVED_PANIC) if (self.directory / "out").exists() else ("", "", "")
-        check(not panicked, f"{self.name} has panicked: {rest[:2000]}")
+        log = self.log() if (self.directory / "out").exists() else ""
+        check(SURVIVED_PANIC not in log, f"{self.name} has panicked: {log.partition(SURVIVED_PANIC)[2][:2000]}")

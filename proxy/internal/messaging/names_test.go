@@ -21,7 +21,8 @@ func TestASessionIsChargedForItsNames(t *testing.T) {
 			session.subscribe("G", fmt.Sprintf("%0127d", i))
 		}
 		check.Equal(c, "the topics are bounded", len(session.subscriptions) < 20, true)
-		c.with("x-mq-client-id", strings.Repeat("c", maxClientIDLen)).expect(mqv2.Code_TOO_MANY_REQUESTS, "Heartbeat", "")
+		longest := c.with("x-mq-client-id", strings.Repeat("c", maxClientIDLen))
+		longest.expect(mqv2.Code_TOO_MANY_REQUESTS, "Heartbeat", "")
 		check.Equal(c, "sessions", c.s.Sessions.Used(), 1)
 		c.with("x-mq-client-id", "ordinary").join(producer)
 

@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/proxy/internal/convert"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
 )
@@ -130,8 +129,7 @@ func (s *Service) markAll() {
 		client.mu.Lock()
 		for _, r := range client.renewals {
 			if r.needsMarkLocked() {
-				mark := func() { client.renew(ctx, r) }
-				marking.Go(func() { _ = panics.Contain(s.Log, mark) }) // Its lease then expires.
+				marking.Go(func() { client.renew(ctx, r) })
 			}
 		}
 		client.mu.Unlock()

@@ -237,7 +237,7 @@ type fields []field
 type field struct{ key, value string }
 
 func fieldsOf(c *remoting.Command) fields {
-	count, size := 0, 0
+	var count, size int
 	c.EachExt(func(key, value []byte) bool {
 		count++
 		size += len(key) + len(value)

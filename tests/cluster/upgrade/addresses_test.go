@@ -32,9 +32,11 @@ func TestUpgradeWithRulesThatNameAddresses(t *testing.T) {
 	broker.Launch(old).AwaitLog("boot success", 1)
 	admin.Served(broker.Addr, code.UpdateAndCreateTopic, testcluster.NewTopic("orders", 1), nil)
 	for _, source := range []string{near, far} { // Each user is named after the address that its rule allows.
-		admin.OK(broker.Addr, code.AuthCreateUser, rocketmq.WithFields(nil, "username", source), []byte(`{"password":"pw"}`))
+		user := rocketmq.WithFields(nil, "username", source)
+		admin.OK(broker.Addr, code.AuthCreateUser, user, []byte(`{"password":"pw"}`))
 		admin.OK(broker.Addr, code.AuthCreateACL, rocketmq.WithFields(nil, "subject", "User:"+source), fmt.Appendf(nil,
-			`{"policies":[{"entries":[{"resource":"*","actions":["All"],"decision":"Allow","sourceIps":[%q]}]}]}`, source))
+			`{"policies":[{"entries":[{"resource":"*","actions":["All"],"decision":"Allow","sourceIps":[%q]}]}]}`,
+			source))
 	}
 	proxy := testcluster.NewProcess(t, "proxy", "proxy", nil)
 	file := filepath.Join(proxy.Dir, "proxy.json")

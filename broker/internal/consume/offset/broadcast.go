@@ -105,7 +105,9 @@ func (b *Broadcasts) Record(o limits.Owner, clientID string, req *brokerapi.Pull
 		p = &memberPosition{owner: o}
 		b.positions[reader{strings.Clone(clientID), req.Clone()}] = p
 	}
-	*p = memberPosition{owner: p.owner, offset: offset, viaProxy: req.ProxyBroadcast, lastPullMs: b.offsets.Clock.NowMs()}
+	*p = memberPosition{
+		owner: p.owner, offset: offset, viaProxy: req.ProxyBroadcast, lastPullMs: b.offsets.Clock.NowMs(),
+	}
 }
 
 // Outdate sends the readers of a deleted topic to the start of the next topic of that name.

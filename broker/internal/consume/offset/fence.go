@@ -64,7 +64,8 @@ func (s *Service) puller(group string, from brokerapi.Session) position.Sender {
 // for its commits, and a commit reaches a new master before the first heartbeat does.
 func (s *Service) commitOf(call *brokerapi.Call, group string, offset int64) position.Commit {
 	from := s.puller(group, call.Consumer())
-	from.MayBeMember = call.Consumer() != nil && (call.Oneway || s.mayLackMembers(group))
+	mayBeOfConsumer := call.Oneway || s.mayLackMembers(group)
+	from.MayBeMember = call.Consumer() != nil && mayBeOfConsumer
 	_, isNewMaster := s.masterSince()
 	isOfTool := !call.Oneway && !isNewMaster && !s.Members.MayHaveMembers(group)
 	return position.Commit{From: from, Offset: offset, IsOfTool: isOfTool}

@@ -77,7 +77,8 @@ func (s *Service) stepAndEndReset(k Key, input func(*position.Machine) position.
 	ended := journal.WaiterFunc(func(err error) {
 		s.updateMemory(own, func(m *position.Memory) { m.ResetHasEnded(err == nil) })
 	})
-	if err := term.AppendBody(state.Append(nil, state.ResetTake(own.Group, own.Topic, own.QueueID)), ended); err != nil {
+	record := state.Append(nil, state.ResetTake(own.Group, own.Topic, own.QueueID))
+	if err := term.AppendBody(record, ended); err != nil {
 		s.Log.Warn("cannot record that a consumer has followed an offset reset; retrying at its next read",
 			zap.Error(err))
 		return effects

@@ -242,7 +242,8 @@ func (s *Service) UndoReset(u adminext.Undo) (adminext.LastReset, error) {
 		for _, q := range last.Queues {
 			k := Key{Group: u.Group, Topic: u.Topic, QueueID: q.QueueID}
 			progress := s.progressOf(k)
-			effects := s.step(k, func(m *position.Machine) position.Effects { return m.Undo(q.Old, q.Current, progress) })
+			undo := func(m *position.Machine) position.Effects { return m.Undo(q.Old, q.Current, progress) }
+			effects := s.step(k, undo)
 			if effects.Restore.IsSet {
 				e.Restore(k, effects.Restore.Offset, n.Queues[q.QueueID].Skips)
 			}

@@ -13,5 +13,5 @@ func TestAMoveOfAnEarlierReleaseHasTheTimeOfItsNote(t *testing.T) {
 }
 
 func TestAResetOfAnEarlierReleaseFencesEveryClient(t *testing.T) {
-	check.Equal(t, "it names its members", resetNotes.Decode(`{"id":"1"}`).Fence.Only, false)
+	check.Equal(t, "it names its members", resetNotes.Decode(`{"id":"1"}`).Only, false)
 }

@@ -85,7 +85,7 @@ func (h *heldPull) Resume(mayBlock bool) bool {
 	buf := getScratch()
 	defer scratchPool.Put(buf)
 	// On a follower, mustRepeat finds the doubt that an error stands for.
-	if target, moved, _ := s.Offsets.Redirect(h.key, h.read.consumer, h.offset, h.committed); moved {
+	if target, moved, _ := s.Offsets.Redirect(h.key, h.consumer, h.offset, h.committed); moved {
 		buf.plan.Reset(target, h.queue)
 	} else if err := s.read(&h.read, buf, mayBlock); !mayBlock && errors.Is(err, brokerapi.ErrColdRead) {
 		return false

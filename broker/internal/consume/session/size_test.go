@@ -73,7 +73,9 @@ func TestHeartbeatsAreChargedForWhatTheyLeaveInMemory(t *testing.T) {
 		}
 	}
 	for name, act := range map[string]func(*fixture, *conn){
-		"a list of tags":   only(func(d *body.SubscriptionData) { d.TagsSet = []string{strings.Repeat("t", megabyte)} }),
+		"a list of tags": only(func(d *body.SubscriptionData) {
+			d.TagsSet = []string{strings.Repeat("t", megabyte)}
+		}),
 		"a list of hashes": only(func(d *body.SubscriptionData) { d.CodeSet = make([]int32, megabyte/4) }),
 		"a type":           only(func(d *body.SubscriptionData) { d.ExpressionType = strings.Repeat("t", megabyte) }),
 		"an earlier version": func(f *fixture, s *conn) {

@@ -23,7 +23,8 @@ func TestSubscriptionsAreChargedByTheirNames(t *testing.T) {
 			subscribe := func(clientID, liteTopic string) error {
 				defer f.service.Flush()
 				return f.service.Subscribe(brokerapi.Call{MayBlock: true}, []body.LiteSubscriptionDTO{{
-					Action: "PARTIAL_ADD", ClientID: clientID, Group: "G", Topic: "P", LiteTopicSet: []string{liteTopic},
+					Action: "PARTIAL_ADD", ClientID: clientID, Group: "G", Topic: "P",
+					LiteTopicSet: []string{liteTopic},
 				}}, func(error) {})
 			}
 			n := 0

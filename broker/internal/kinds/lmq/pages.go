@@ -62,13 +62,6 @@ func (b slotSet) remove(s slot) {
 	}
 }
 
-func (b slotSet) len() (n int) {
-	for _, word := range b {
-		n += bits.OnesCount64(word)
-	}
-	return n
-}
-
 func (b *slotSet) addAll(other slotSet) {
 	for len(*b) < len(other) {
 		*b = append(*b, 0)

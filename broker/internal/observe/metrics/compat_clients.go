@@ -120,7 +120,9 @@ func requestReports(sessions *session.Registry, tables *state.Tables, reports []
 }
 
 // decodeReport keeps only the subscribed topics that exist, because they become labels.
-func decodeReport(reply *brokerapi.EventReply, group *session.Group, tables *state.Tables) map[string]body.ConsumeStatus {
+func decodeReport(
+	reply *brokerapi.EventReply, group *session.Group, tables *state.Tables,
+) map[string]body.ConsumeStatus {
 	var info struct {
 		StatusTable map[string]body.ConsumeStatus `json:"statusTable"`
 	}

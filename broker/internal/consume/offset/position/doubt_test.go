@@ -82,12 +82,13 @@ func TestCommitsInDoubt(t *testing.T) {
 	lost := func(c Commit) Effects { return at(2).doubting(doubtAfter(4)).served(2, 6).Commit(c, LastReset{}) }
 	by := func(from Sender, offset int64) Commit { return Commit{From: from, Offset: offset} }
 	byTool := func(offset int64) Commit { return Commit{From: tool, Offset: offset, IsOfTool: true} }
+	started := at(1).doubting(deletedAt3To5)
 	entered := at(1).doubting(deletedAt3To5)
 	entered.Enter()
 	table{
 		"of the deleted topic":    {deleted(by(found, 3)), "ignore, offset 0"},
 		"without a heartbeat":     {deleted(by(Sender{MayBeMember: true}, 5)), "ignore, offset 0"},
-		"with a present offset":   {at(1).doubting(deletedAt3To5).Commit(by(found, 4), LastReset{}), "ignore, offset 1"},
+		"a present offset":        {started.Commit(by(found, 4), LastReset{}), "ignore, offset 1"},
 		"outside the range":       {deleted(by(found, 6)), ""},
 		"in the present queue":    {entered.Commit(by(found, 4), LastReset{}), ""},
 		"with a pull from there":  {deleted(Commit{From: found, Offset: 4, PullsThere: true}), ""},

@@ -42,7 +42,8 @@ type following struct {
 // IsResetPending reports whether there is a reset that no consumer has followed yet.
 func (m *Machine) IsResetPending() bool {
 	f := &m.Memory.following
-	return m.Target != None && !(f.isEnding && f.target == some(m.Target))
+	isEnding := f.isEnding && f.target == some(m.Target)
+	return m.Target != None && !isEnding
 }
 
 // WasResetIgnored reports whether the consumer has lately gone on elsewhere, although it was told of a reset.
