@@ -18,12 +18,13 @@ func NotePut(topic, group, subject, text string) Change {
 	})
 }
 
-// Note returns the text of a note, or "".
+// Note returns the text of a note, or "". It does not allocate for the name of a valid group and a short subject.
 func (t *Tables) Note(topic, group, subject string) string {
-	if f, ok := getRow(&t.filters, key{first: topic, second: group + "@" + subject}); ok {
-		return f.Expression
+	if t.filters.rows.occupiedShard(topic) == nil {
+		return ""
 	}
-	return ""
+	var buf [maxNoteName]byte
+	return t.noteNamed(topic, appendNoteName(buf[:0], group, subject))
 }
 
 // QueueNote returns the text of the note whose subject is a prefix and the id of a queue, or "". It
@@ -32,11 +33,20 @@ func (t *Tables) QueueNote(topic, group, prefix string, queueID int32) string {
 	if t.filters.rows.occupiedShard(topic) == nil {
 		return ""
 	}
-	var buf [320]byte
-	name := append(buf[:0], group...)
-	name = append(name, '@')
-	name = append(name, prefix...)
-	name = strconv.AppendInt(name, int64(queueID), 10)
+	var buf [maxNoteName]byte
+	return t.noteNamed(topic, strconv.AppendInt(appendNoteName(buf[:0], group, prefix), int64(queueID), 10))
+}
+
+// maxNoteName is the length up to which the name of a note is built without an allocation.
+const maxNoteName = 320
+
+func appendNoteName(dst []byte, group, subject string) []byte {
+	dst = append(dst, group...)
+	dst = append(dst, '@')
+	return append(dst, subject...)
+}
+
+func (t *Tables) noteNamed(topic string, name []byte) string {
 	if f, ok := getRow(&t.filters, key{first: topic, second: unsafe.String(&name[0], len(name))}); ok {
 		return f.Expression
 	}

@@ -1,6 +1,8 @@
 package rpc
 
 import (
+	"strconv"
+
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/consume/offset"
@@ -51,6 +53,9 @@ func (x *ResetHandlers) Reset(r *remoting.Request, h *header.ResetOffsetRequest)
 		ID: meta.Clip(id), Owner: x.LimitedOwner(r),
 	}
 	_, req.DeadLettered = r.Ext(adminext.DeadLetteredField)
+	if text, leavesOut := r.Ext(adminext.LeaveOutField); leavesOut {
+		return x.leaveOut(r, req, text)
+	}
 	if !x.Config().UseServerSideResetOffset && lite == "" {
 		return x.resetByClients(r, h, req)
 	}
@@ -67,6 +72,22 @@ func (x *ResetHandlers) Reset(r *remoting.Request, h *header.ResetOffsetRequest)
 		}
 	}
 	return replyJSON(r, x.Sessions.ResetBody(h.Topic, targets))
+}
+
+// leaveOut serves a reset with adminext.LeaveOutField, whose value is text.
+func (x *ResetHandlers) leaveOut(r *remoting.Request, req offset.ResetRequest, text string) error {
+	at, err := strconv.ParseInt(text, 10, 64)
+	if err != nil {
+		return code.New(code.InvalidParameter, "%s is not an offset", adminext.LeaveOutField)
+	}
+	if !x.Config().UseServerSideResetOffset {
+		return code.New(code.InvalidParameter, "skipping one message needs useServerSideResetOffset")
+	}
+	targets, err := x.Offsets.LeaveOut(req, at)
+	if err != nil {
+		return err
+	}
+	return replyJSON(r, x.Sessions.ResetBody(req.Topic, targets))
 }
 
 // resetByClients sends the new offsets to the group's members, which commit them.

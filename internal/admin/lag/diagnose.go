@@ -101,6 +101,7 @@ var (
 	resetIgnored = reason(Idle, "Note", IgnoredReset)
 	resetKept    = reason(Idle, "Note", "A reset of %s applies when a consumer starts.")
 	skipHint     = reason(Idle, "Note", "To make a dead letter of the message at which a queue is stuck, and go on: %s")
+	batchHint    = reason(Idle, "Note", BatchWarning)
 	unmatched    = reason(Idle, "Note", "On a broker group, the filter has matched none of the last %s messages of %s.")
 	absent       = reason(Idle, "Note", "The figures leave out %s, which is down or has been removed.")
 	beside       = reason(Idle, "Note", "Rates, scheduled retries and missed messages are not counted on %s.")
@@ -229,6 +230,10 @@ func NameQueues(names []string) string {
 	return strings.Join(names, ", ")
 }
 
+// BatchWarning accompanies the skip of the first unconsumed message of a queue.
+const BatchWarning = "If the consumer takes batches, the bad message may come after that offset. " +
+	"Give -skip the offset of the bad one."
+
 // offerSkips adds a command for each stuck queue, if the findings blame those queues.
 func (g *Group) offerSkips(list *findings) {
 	blamesQueues := func(f Finding) bool { return f.State == stuckQueue.State || f.Reason == stalled }
@@ -242,6 +247,7 @@ func (g *Group) offerSkips(list *findings) {
 		list.addIf(true, skipHint, cmdline.Build("castor consumer reset %s -topic %s -skip %s/%d@%d",
 			g.Group, q.Topic, q.Broker, q.ID, q.Offset))
 	}
+	list.addIf(slices.ContainsFunc(stuck, func(q Queue) bool { return q.Lag > 1 }), batchHint)
 }
 
 // nameKeys quotes the keys, which are users' text.

@@ -31,8 +31,9 @@ followed. A reset waits for them, also through their restart.
 A consumer group that has not yet reached the time moves forward, unless you give -no-skip.
 -to latest also skips the waiting retries of gRPC and POP consumers. Those of push consumers stay.
 
--skip passes only the message at which a queue is stuck, and keeps it as a dead letter.
-castor consumer show prints the command for such a queue.`
+-skip passes only one message, and keeps it as a dead letter. castor consumer show prints the command
+for the offset at which a queue is stuck. If the consumer takes batches, the bad message may come later.
+Give its offset then. The consumer receives the other messages of its batch again, in their order.`
 
 // The command asks followChecks times whether the consumers have followed, with followPause in between.
 const (
@@ -260,12 +261,25 @@ func (t *tool) skipMessage(ctx context.Context, brokers []adminclient.Broker, ta
 	}
 	t.gaps = nil // No other broker group is needed.
 	report := newResetReport(t.operand, f, []adminclient.OffsetMove{s.OffsetMove})
-	report.Notes = append(report.Notes, "The message "+plain(s.Message.ID())+" becomes a dead letter.",
-		"A consumer that does not keep the order of the queue receives the later messages again.")
+	report.Skipped = 1 // Also if the offset stays.
+	report.Queues[0].Skipped = 1
+	report.Notes = append(report.Notes, skipNotes(s)...)
 	return t.moveOffsets(ctx, brokers[i:i+1], f, report, func() (string, error) {
 		advice := fmt.Sprintf("For the dead letter: %v\n", cmdline.Build("castor deadletter list %s", t.operand))
 		return advice, t.client.ApplySkip(ctx, s)
 	})
+}
+
+// skipNotes says what a skip does to the message and to its neighbors.
+func skipNotes(s *adminclient.Skip) []string {
+	notes := []string{"The message " + plain(s.Message.ID()) + " becomes a dead letter."}
+	if s.IsAhead() {
+		notes = append(notes, fmt.Sprintf(
+			"The consumer group stays at offset %d, and receives the other messages from there on.", s.From))
+	} else if s.HasLater {
+		notes = append(notes, lag.BatchWarning)
+	}
+	return append(notes, "A consumer that does not keep the order of the queue receives the later messages again.")
 }
 
 // moveOffsets prints a report. Unless this is a dry run, it first asks, and calls move.

@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -27,20 +28,47 @@ func TestSkipOfOneMessage(t *testing.T) {
 		d.pullFrom(0)
 		time.Sleep(40 * time.Second)
 		const skip = "consumer reset G -topic T -skip "
-		d.expect("consumer show G", 0, "Stuck", "castor "+skip+"a/0@0$")
+		d.expect("consumer show G", 0, "Stuck", "castor "+skip+"a/0@0$", "takes batches")
 		for operand, want := range map[string]string{
-			"a": "such as", "c/0@0": "no master", "a/1@0": "does not read", "a/0@1": "is at offset 0",
+			"a": "such as", "c/0@0": "no master", "a/1@0": "does not read", "a/0@2": "no message",
 			"b/0@0": "no message", "a/0@0 -undo": "without -to", "a/0@0 -no-skip": "needs -to",
 		} {
 			d.expect(skip+operand, 1, want)
 		}
-		d.expect(skip+"a/0@0 -dry-run", 0, "would skip 1 message", "id-bad")
+		d.expect(skip+"a/0@0 -dry-run", 0, "would skip 1 message", "id-bad", "takes batches")
 		d.expect(skip+"a/0@0", 0, "still waits for the consumers of T/a/0")
 		d.expect(skip+"a/0@0", 1, "is at offset 1")
 		d.expect("consumer show G -json", 0, "consumers of T/a/0", `"deadLetters": 1`, `"missedMessages": 0`)
 		d.expect("deadletter list G", 0, "id-bad")
 		time.AfterFunc(time.Second, func() { d.pullFrom(0) })
 		d.expect("consumer reset G -topic T -undo", 0, "The consumers have followed")
+	})
+}
+
+func TestSkipOfAMessageWithinABatch(t *testing.T) {
+	withConsumerGroup(t, func(d *daily) {
+		for _, name := range []string{"first", "second", "bad", "last"} {
+			d.order("a", name, "x")
+		}
+		d.subscribe("c", "CLUSTERING", "TAG", "x")
+		d.pullFrom(0)
+		const skip = "consumer reset G -topic T -skip a/0@2"
+		d.expect(skip+" -dry-run", 0, "would skip 1 message and repeat 0", "id-bad", "^a 0 0 0 1 0$",
+			"stays at offset 0", "!takes batches")
+		time.AfterFunc(time.Second, func() { d.pullFrom(0) })
+		d.expect(skip, 0, "The consumers have followed")
+		d.expect(skip, 1, "skipped already")
+		d.expect("consumer show G -json", 0, `"deadLetters": 1`, `"missedMessages": 0`, `"lag": 4`)
+		d.expect("deadletter list G", 0, "id-bad", "!id-first")
+		h := &header.PullMessageRequest{ConsumerGroup: "G", Topic: "T", MaxMsgNums: 32}
+		pulled := func() string {
+			return strings.Join(regexp.MustCompile(`body-[a-z]+`).FindAllString(
+				string(d.call("a", code.PullMessage, h, "").Body), -1), " ")
+		}
+		check.Equal(t, "pulled", pulled(), "body-first body-second body-last")
+		time.AfterFunc(time.Second, func() { d.pullFrom(0) })
+		d.expect("consumer reset G -topic T -undo", 0, "The consumers have followed")
+		check.Equal(t, "after the undoing", pulled(), "body-first body-second body-bad body-last")
 	})
 }
 

@@ -6,6 +6,13 @@ const ResetIDField = "castorReset"
 // DeadLetteredField marks the reset of one queue past one message, which the tool has made a dead letter.
 const DeadLetteredField = "castorDeadLettered"
 
+// LeaveOutField holds the offset of a message that the tool has made a dead letter. It turns the reset of one
+// queue into one to the group's present offset, after which the group does not get that message.
+const LeaveOutField = "castorLeaveOut"
+
+// MaxLeftOut bounds the messages of a topic that a broker leaves out ahead of a group's offsets.
+const MaxLeftOut = 64
+
 // NoUndoRemark is the reason with which brokers and tools refuse to undo a reset in a light message queue.
 const NoUndoRemark = "a reset in a light message queue or a lite topic cannot be undone"
 
@@ -30,6 +37,10 @@ type LastReset struct {
 	Queues []QueueReset `json:"queues"`
 	// Recreated is set if there is no reset, and an earlier topic of that name was deleted.
 	Recreated bool `json:"recreated"`
+	// CanLeaveOut is set by brokers that know LeaveOutField. LeftOut holds by queue id the offsets that it has
+	// named, and that the group has yet to pass.
+	CanLeaveOut bool              `json:"canLeaveOut,omitempty"`
+	LeftOut     map[int32][]int64 `json:"leftOut,omitempty"`
 }
 
 // QueueReset is the part of a reset in one queue.

@@ -20,6 +20,7 @@
 //     commit (query.go).
 //   - A reset is pending until a consumer has followed it. Commits are ignored meanwhile, because
 //     they would overwrite it (follow.go).
+//   - A message that a reset leaves out is a dead letter, and so needs no report (leftout.go).
 //   - The record that tells package account of skipped messages precedes the offset in the log. A
 //     master that has the offset therefore has the report too (passing.go).
 //   - A group that has an offset in one queue of a topic is owed the later messages of all its

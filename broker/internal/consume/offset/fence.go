@@ -25,6 +25,7 @@ func (s *Service) lastReset(k Key) (last position.LastReset) {
 	n := s.resetNote(k.Group, k.Topic)
 	last.Trail, last.Exists = n.trail(k.QueueID)
 	last.Served = n.Queues[k.QueueID].Served
+	last.LeftOutEnd = n.LeftOut.end(k.QueueID)
 	last.Fence = n.Fence
 	hasStopped := s.Members != nil && !s.Members.MayHaveMembers(k.Group)
 	// Without a reading, no commit could ever show that it follows the member's pulls.

@@ -36,7 +36,11 @@ type ResetRequest struct {
 	ID string
 	// DeadLettered means that the group must be at the message before Offset, which has become a dead letter.
 	DeadLettered bool
+
+	leftOut *int64 // See Service.LeaveOut.
 }
+
+var errPassed = code.New(code.InvalidParameter, "the consumer group has passed that message by itself")
 
 // Reset sets offsets and returns them by queue id. It blocks until they are confirmed. A queue's
 // reset stays pending until a consumer has followed it, and commits are ignored in the meantime. A reset
@@ -57,7 +61,7 @@ func (s *Service) Reset(req ResetRequest) (map[int32]int64, error) {
 	}
 	k := Key{Group: req.Group, Topic: req.Topic, QueueID: req.QueueID}
 	if req.DeadLettered && s.resumeAt(k) >= req.Offset {
-		return nil, code.New(code.InvalidParameter, "the consumer group has passed that message by itself")
+		return nil, errPassed
 	}
 	retries, err := s.retryTargets(req)
 	if err != nil {

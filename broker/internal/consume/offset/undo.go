@@ -23,6 +23,9 @@ var resetNotes = note.Table[resetNote]{Subject: note.Reset}
 
 // resetNote describes the last reset of a group in a topic.
 type resetNote struct {
+	// LeftOut must be the first field, because Service.LeftOut looks for it there.
+	LeftOut LeftOut `json:"leftOut,omitempty"`
+
 	ID     string              `json:"id"`
 	TimeMs int64               `json:"timeMs"`
 	Undone bool                `json:"undone,omitempty"`
@@ -77,7 +80,7 @@ func (r *ResetRequest) id() string {
 // only repeats n keeps its old offsets, because tools and operators repeat a request that has failed elsewhere.
 func (n resetNote) after(r *ResetRequest, moves map[int32]queueMove, nowMs int64) resetNote {
 	next := resetNote{ID: r.id(), TimeMs: nowMs, Queues: moves, Series: fmt.Sprint(r.id(), "@", nowMs)}
-	repeats := true
+	repeats := r.leftOut == nil // That keeps the offset, and yet is a reset of its own.
 	for id, m := range moves {
 		earlier, ok := n.Queues[id]
 		// A repeated reset to the end of a queue finds a later end, so only its id is the same.
@@ -167,6 +170,7 @@ func (s *Service) noteReset(e *account.Entry, r *ResetRequest, targets map[int32
 	}
 	last := s.resetNote(r.Group, r.Topic)
 	note := last.after(r, moves, nowMs)
+	note.LeftOut = s.leftOutAhead(r.Group, r.Topic).after(r, moves)
 	note.Fence = s.fenceNow(r.Group)
 	note.Earlier = map[int32]position.Trail{}
 	for _, id := range slices.AppendSeq(slices.Collect(maps.Keys(last.Queues)), maps.Keys(last.Earlier)) {
@@ -186,6 +190,8 @@ func (s *Service) LastReset(group, topic string) (last adminext.LastReset, _ err
 	n := s.resetNote(group, topic)
 	_, deleted := s.Tables.DeletedBefore(topic)
 	last = adminext.LastReset{ID: n.ID, TimeMs: n.TimeMs, Undone: n.Undone, Recreated: n.ID == "" && deleted}
+	last.CanLeaveOut = true
+	last.LeftOut = s.leftOutAhead(group, topic).byQueue()
 	for _, id := range slices.Sorted(maps.Keys(n.Queues)) {
 		m := n.Queues[id]
 		if m.Old < 0 {
@@ -233,6 +239,7 @@ func (s *Service) UndoReset(u adminext.Undo) (adminext.LastReset, error) {
 		}
 	}
 	n.Undone = true
+	n.LeftOut = n.LeftOut.outside(n.Queues)
 	n.Fence = s.fenceNow(u.Group)
 	for id, m := range n.Queues {
 		m.TimeMs = s.Clock.NowMs()

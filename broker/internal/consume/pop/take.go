@@ -373,6 +373,7 @@ func (r *request) read(src *source, from int64, count int) (int64, error) {
 	start := len(r.records)
 	retry := isRetry(src.key)
 	shared := retry && r.master.ownedByAnother(src.key.Topic)
+	leftOut := r.master.Offsets.LeftOut(brokerapi.GroupQueue(src.key))
 	r.records = r.plan.AppendTo(r.records)
 	rest := r.records[start:]
 	for range r.plan.Count {
@@ -386,6 +387,7 @@ func (r *request) read(src *source, from int64, count int) (int64, error) {
 		}
 		rest = rest[v.Size():]
 		switch {
+		case leftOut.Has(src.key.QueueID, offset):
 		case retry && !rocketmq.OwnerOf(src.key.Topic, v.Properties(), r.Group).IsRetryFor(r.Group, shared):
 		case r.share == nil || r.share.Judge(src.key.Topic, c, v.Properties()) == session.Own:
 			r.addPick(src.key, offset, &v)

@@ -24,6 +24,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/queue"
@@ -220,8 +221,21 @@ func (s *Service) read(r *read, buf *scratch, mayBlock bool) error {
 	}
 	if err == nil {
 		s.ColdReads.Record(r.key.Group, plan)
+		s.leaveOut(r, plan)
 	}
 	return err
+}
+
+// leaveOut removes the messages from a plan that an operator has skipped ahead of the group's offset.
+func (s *Service) leaveOut(r *read, plan *store.Plan) {
+	if plan.Count == 0 {
+		return
+	}
+	if left := s.Offsets.LeftOut(r.key); left.HasAny(r.key.QueueID, r.offset, plan.Next) {
+		plan.Sift(func(v *message.View) (keep bool, stopAt int64) {
+			return !left.Has(r.key.QueueID, v.QueueOffset()), -1
+		})
+	}
 }
 
 func (s *Service) isOld(plan *store.Plan) bool {

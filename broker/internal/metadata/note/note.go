@@ -54,8 +54,7 @@ func (s Subject) owners(k Key) (topic, group string) {
 	return k.Topic, k.Group
 }
 
-// Text returns the stored form of a note, or "" if there is none. It does not allocate for a
-// numbered subject.
+// Text returns the stored form of a note, or "" if there is none. It does not allocate.
 func (s Subject) Text(t *state.Tables, k Key) string {
 	topic, group := s.owners(k)
 	if subjects[s].numbered {

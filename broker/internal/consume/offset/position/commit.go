@@ -57,7 +57,8 @@ func (m *Machine) isFromBeforeReset(c Commit, last LastReset) bool {
 // consumer does not pull either, but it finishes what it has been served. It follows the reset when it resumes.
 func (m *Machine) isStuck(c Commit, last LastReset) bool {
 	f := m.following()
-	if holdsSkippedMessage := c.Offset < min(last.Served, m.Target); !holdsSkippedMessage {
+	holdsSkippedMessage := c.Offset < min(last.Served, m.Target) || c.Offset < last.LeftOutEnd
+	if !holdsSkippedMessage {
 		return false
 	}
 	if f.stuckSince.IsZero() || f.stuck != c.From.Conn {

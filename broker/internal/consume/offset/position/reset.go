@@ -36,7 +36,10 @@ type LastReset struct {
 	Trail
 	// Served is the offset up to which the group had been served messages, as far as the master knew.
 	Served int64
-	Fence  Fence
+	// LeftOutEnd is the offset after the last message that the group no longer gets, although it lies at or behind
+	// the target. It is 0 if there is none.
+	LeftOutEnd int64
+	Fence      Fence
 }
 
 // Progress says how far a group has come in a queue that a tool is about to move. It includes what the group has
