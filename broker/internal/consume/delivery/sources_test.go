@@ -269,10 +269,10 @@ var orderedCases = map[string]func(f *fixture, first *reply){
 		f.pass(time.Second)
 		f.pop(9).is("b*")
 	},
-	"an ack out of sequence is not": func(f *fixture, first *reply) {
+	"an ack out of sequence is repeated without a count": func(f *fixture, first *reply) {
 		first.ack(1)
 		f.pass(time.Second)
-		f.pop(9).is("a* b*")
+		f.pop(9).is("a* b")
 	},
 	"a smaller batch leaves the count of the rest": func(f *fixture, _ *reply) {
 		f.pass(time.Second)
@@ -297,7 +297,12 @@ var orderedCases = map[string]func(f *fixture, first *reply){
 	"a suspended delivery does not count": func(f *fixture, first *reply) {
 		first.change(0, 1000, true)
 		f.pass(time.Second)
-		f.pop(9).is("a b*")
+		f.pop(9).is("a b")
+	},
+	"a suspended delivery does not spare an earlier message": func(f *fixture, first *reply) {
+		first.change(1, 1000, true)
+		f.pass(time.Second)
+		f.pop(9).is("a* b")
 	},
 	"a repeated attempt gets the same messages": func(f *fixture, _ *reply) {
 		f.attempt = "other"
