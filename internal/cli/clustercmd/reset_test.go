@@ -105,8 +105,10 @@ func TestResetNamesAConsumerThatHasIgnoredIt(t *testing.T) {
 		d.subscribe("c", "CLUSTERING", "TAG", "x")
 		d.pullFrom(0)
 		time.AfterFunc(time.Second, func() {
-			for range 4 {
-				d.pullFrom(0)
+			consumer := d.As("root", "root-secret")
+			for range 4 { // A consumer with offsets of its own commits none in its pulls.
+				h := &header.PullMessageRequest{ConsumerGroup: "G", Topic: "T", MaxMsgNums: 32}
+				_, _ = consumer.Call(d.groups["a"].Addr, code.PullMessage, h, nil)
 			}
 		})
 		says("consumer reset G -topic T -to latest", "T/a/0 have ignored", true)
