@@ -84,7 +84,8 @@ func (r *retryReaders) check() error {
 		return fmt.Errorf("the consumer group %s reads only lite topics, and would not get the dead letters; %w",
 			r.group, ErrNeedsOriginalTopic)
 	case online && r.members.MessageModel == body.Broadcasting:
-		return fmt.Errorf("the consumer group %s broadcasts, and so reads no retries; %w", r.group, ErrNeedsOriginalTopic)
+		return fmt.Errorf("the consumer group %s broadcasts, and so reads no retries; %w",
+			r.group, ErrNeedsOriginalTopic)
 	case r.pulls():
 		return nil
 	case r.topic == "":

@@ -24,7 +24,8 @@ func (h *held) isSpared(first *held) bool {
 		return true
 	}
 	firstIsPutOff := first.flags&(delivered|suspended) == delivered|suspended
-	return h.offset != first.offset && (h.wasAcked() || firstIsPutOff)
+	hasNotFailed := h.wasAcked() || firstIsPutOff
+	return h.offset != first.offset && hasNotFailed
 }
 
 // nextCount returns the number of earlier attempts that the next delivery of a message has.

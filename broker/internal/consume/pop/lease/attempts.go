@@ -14,7 +14,8 @@ func (h *heldMessage) isSpared(first *heldMessage) bool {
 		return true
 	}
 	firstIsPutOff := first.current && first.suspended
-	return h != first && (h.wasAcked() || firstIsPutOff)
+	hasNotFailed := h.wasAcked() || firstIsPutOff
+	return h != first && hasNotFailed
 }
 
 // eachOpen calls f for the messages of an ordered batch that a redelivery can have.
