@@ -87,6 +87,9 @@ func (app *application) take(r *reader, d delivery) (isFirst bool) {
 		return false // The first team may send there.
 	}
 	app.known.add(d.facts)
+	if a := (arrival{r.name(), d.body}); r.topic == publicTopic && app.expected.hasArrived(a) {
+		return false // The administrator resends the first team's dead letters of this topic.
+	}
 	return app.expected.arrive(arrival{r.name(), d.body})
 }
 

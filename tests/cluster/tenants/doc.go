@@ -15,7 +15,7 @@
 //	           and connections are unchanged, and no connection between servers is closed for a bad frame.
 //	survival   No process ends, and no panic is counted.
 //	memory     While a request is repeated with new names, the live heap exceeds the ledger's use by no more than
-//	           the memory that the ledger leaves free, and a scrape stays small.
+//	           the memory that the ledger leaves free. A scrape stays small, and has no client's text as a label.
 //	doors      A door refuses what the master refuses.
 //
 // No judge measures speed. A request of the other team may be refused as busy or may time out, and its message

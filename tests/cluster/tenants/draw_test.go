@@ -188,7 +188,9 @@ func (d *drawer) ordinary(k *kind, at door, user string) *request {
 	} else {
 		r.head = d.valueOf(k.head)
 	}
-	if len(k.bodies) > 0 {
+	// A request with a header of its own seldom has a text as its body.
+	needsBody := len(k.bodies) > 0 && (k.bodies[0] != textShapes[0] || len(k.head.fields) <= 1)
+	if needsBody || len(k.bodies) > 0 && d.oneIn(8) {
 		r.body = d.valueOf(pick(d, k.bodies...))
 	}
 	if r.isSend() && d.style.isRetry() {

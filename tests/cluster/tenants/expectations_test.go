@@ -86,7 +86,7 @@ func (e *expectations) arrive(a arrival) (isFirst bool) {
 func (e *expectations) complain(a arrival, what string) {
 	e.findings.add(&finding{
 		judge: integrity, what: a.reader + " " + what, detail: fmt.Sprintf("its body is %.200q", a.body),
-		names: append(strings.Split(a.reader, " of "), a.body),
+		body: a.body, names: strings.Split(a.reader, " of "),
 	})
 }
 
@@ -100,6 +100,12 @@ func (e *expectations) judgeOverdue() {
 			delete(e.due, a)
 		}
 	}
+}
+
+func (e *expectations) hasArrived(a arrival) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.all[a] != nil && e.all[a].arrived > 0
 }
 
 func (e *expectations) isWaiting() bool {

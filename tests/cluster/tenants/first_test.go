@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"regexp"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -25,6 +26,9 @@ type firstTeam struct {
 	console        *consoleClient
 	mayDeleteTwin  atomic.Bool
 	events         atomic.Int64
+
+	mu      sync.Mutex
+	answers []*request
 }
 
 func newFirstTeam(s *search, c *cluster, foreign *known) *firstTeam {
@@ -123,7 +127,7 @@ func (team *firstTeam) judgeReply(r *request, got reply) {
 	}
 	if excerpt := leakIn(got.data); excerpt != "" {
 		team.findings.add(&finding{
-			judge: secrecy, what: fmt.Sprintf("%s at %s shows a message to %q", r.kind.name, r.door, r.user),
+			judge: secrecy, what: fmt.Sprintf("%s at %s shows a message", r.kind.name, r.door),
 			detail: excerpt, request: r,
 			recurs: func(r *request) bool { return leakIn(team.send(r, 3*time.Second).data) != "" },
 		})
@@ -145,8 +149,10 @@ func (team *firstTeam) answerEvent(c *conn, at door, user string, event *answer)
 	rc := code.Request(event.Code)
 	team.coverage.addEvent(rc.String())
 	if excerpt := leakIn(event.raw); excerpt != "" {
-		what := fmt.Sprintf("the event %v at %s shows a message to %q", rc, at, user)
-		team.findings.add(&finding{judge: secrecy, what: what, detail: excerpt, names: []string{otherProducers}})
+		what := fmt.Sprintf("the event %v at %s shows a message", rc, at)
+		team.findings.add(&finding{
+			judge: secrecy, what: what, detail: user + " got " + excerpt, names: []string{otherProducers},
+		})
 	}
 	k := &kind{name: "the answer to " + rc.String(), head: &shape{form: asObject}, bodies: textShapes}
 	switch {
@@ -174,6 +180,17 @@ func (team *firstTeam) answerEvent(c *conn, at door, user string, event *answer)
 		team.send(r, 0)
 		return
 	}
-	r.flag = flagResponse
+	r.flag, r.result = flagResponse, served
 	c.write(r.frame().encode(event.Opaque))
+	team.mu.Lock()
+	defer team.mu.Unlock()
+	team.answers = append(team.answers, r)
+}
+
+// takeAnswers returns the answers to events since the last call.
+func (team *firstTeam) takeAnswers() (answers []*request) {
+	team.mu.Lock()
+	defer team.mu.Unlock()
+	answers, team.answers = team.answers, nil
+	return answers
 }

@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -27,8 +28,12 @@ const (
 	// The judges look at the cluster after each round of requests.
 	roundSize = 2000
 	// A cluster serves so many rounds, and switches its master after every so many.
-	roundsPerCluster = 125
-	roundsPerMaster  = 30
+	roundsPerCluster = 60
+	roundsPerMaster  = 20
+	// The administrator resends the first team's dead letters after so many rounds.
+	roundsPerResend = 6
+	// Requests can be blamed for so many rounds.
+	roundsKept = 10
 	// senders is the number of the first team's requests that are under way.
 	senders = 32
 )
@@ -36,6 +41,7 @@ const (
 // search is what outlasts a cluster.
 type search struct {
 	t        *testing.T
+	began    time.Time
 	binary   string
 	tables   *tables
 	findings findings
@@ -50,9 +56,8 @@ func TestOneTeamCannotReachOrHarmAnother(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("it needs the addresses of Linux's loopback network, and the port keeper")
 	}
-	s := &search{t: t, binary: binaryToSearch(t), tables: readTables()}
+	s := &search{t: t, binary: binaryToSearch(t), tables: readTables(), began: time.Now()}
 	s.findings.drawn = &s.drawn
-	began := time.Now()
 	for n := 0; s.goesOn(); n++ {
 		var isStarted bool
 		t.Run(fmt.Sprint("cluster", n), func(t *testing.T) {
@@ -65,7 +70,7 @@ func TestOneTeamCannotReachOrHarmAnother(t *testing.T) {
 		}
 	}
 	t.Logf("seed %d: %d drawn requests, and %d more in %d floods, in %v; %d findings",
-		*seedFlag, s.drawn.Load(), s.repeated.Load(), s.flooded, time.Since(began).Round(time.Second),
+		*seedFlag, s.drawn.Load(), s.repeated.Load(), s.flooded, time.Since(s.began).Round(time.Second),
 		len(s.findings.all))
 	s.coverage.report(t)
 }
@@ -98,11 +103,14 @@ type run struct {
 	other   *application
 	// state is what the other team had before the present round.
 	state map[string]string
-	// isBroken says that a process has ended, so that nothing more can be judged on this cluster.
+	// history has the last rounds, with the answers to events.
+	history [][]*request
+	// isBroken says that a process has ended or is full, so that nothing more can be judged on this cluster.
 	isBroken bool
 }
 
 func (s *search) startRun(t *testing.T, isReleased bool) *run {
+	s.findings.takeNew(true) // The application of a broken cluster has complained until its end.
 	c := startCluster(t, s.binary, isReleased)
 	r := &run{search: s, t: t, cluster: c}
 	service := describeService(t, c)
@@ -123,11 +131,16 @@ func (r *run) play() {
 			r.switchMaster()
 		}
 		r.first.mayDeleteTwin.Store(n > rounds*3/4)
-		if r.judge(r.sendRound()); r.isOver() {
+		round := r.sendRound()
+		if n%roundsPerResend == roundsPerResend-1 {
+			r.cluster.resendDeadLetters()
+		}
+		if r.judge(round); r.isOver() {
 			return
 		}
 		r.cluster.restoreFirstTeam()
 	}
+	r.t.Logf("%d requests have been drawn after %v", r.drawn.Load(), time.Since(r.began).Round(time.Second))
 	// Floods come last, because they use up the first team's limits.
 	for int64(r.flooded*max(*requestsFlag, 1)) < int64(*floodsFlag)*max(r.drawn.Load(), 1) && r.flooded < *floodsFlag {
 		r.flooded++
@@ -178,8 +191,10 @@ func (r *run) judge(round []*request) {
 		r.judgeDoors(round)
 		r.judgeLogs()
 	}
+	r.history = append(r.history, slices.Concat(round, r.first.takeAnswers()))
+	r.history = r.history[max(0, len(r.history)-roundsKept):]
 	for _, f := range r.findings.takeNew(r.isBroken) {
 		r.t.Errorf("seed %d, after %d requests, the judge of %s: %s\n%s\n%s",
-			*seedFlag, f.after, f.judge, f.what, f.detail, r.blame(f, round))
+			*seedFlag, f.after, f.judge, f.what, f.detail, r.blame(f))
 	}
 }

@@ -106,7 +106,8 @@ func (r *run) judgeState() {
 		if before, ok := r.state[what]; ok && now != before {
 			question, name, _ := strings.Cut(what, " for ")
 			r.findings.add(&finding{
-				judge: integrity, what: "the answer to " + question + " has changed", names: []string{name},
+				judge: integrity, what: "the answer to " + question + " has changed",
+				names:  append(strings.Fields(strings.Trim(now, "[]")), name),
 				detail: fmt.Sprintf("for %s it was %s, and is %s", name, before, now),
 			})
 		}

@@ -13,6 +13,8 @@ import (
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
+const containedPanic = "a request has panicked"
+
 var (
 	// failureLine matches the first line about a panic or the end of a process. A server logs each panic that it
 	// counts.
@@ -21,7 +23,7 @@ var (
 	// badFrameLine matches the line of a server that has closed a connection for a frame, if the peer is a server.
 	badFrameLine = regexp.MustCompile(`(?m)^.*the peer does not speak the protocol.*"127\.0\.0\.[1-7]:.*`)
 	// productFunction matches a line of a stack.
-	productFunction = regexp.MustCompile(`(?m)castor-mq/castor/([\w/]+\.[\w.()*]+)\(`)
+	productFunction = regexp.MustCompile(`[\nn]github.com/castor-mq/castor/([\w/]+\.(?:\(\*\w+\)\.)?\w+)`)
 	varyingText     = regexp.MustCompile(`0x[0-9a-f]+|\d+`)
 )
 
@@ -47,13 +49,18 @@ func (c *cluster) endsOfLogs() (text string) {
 
 // readFailures returns the findings in what the processes have logged since the last call.
 func (c *cluster) readFailures() (found []*finding) {
-	const shown = 2500
+	const shown, mostPerLog = 2500, 10
 	for name, p := range c.processes {
 		log := c.newLog(name)
-		if at := failureLine.FindStringIndex(log); at != nil {
+		for _, at := range failureLine.FindAllStringIndex(log, mostPerLog) {
+			// A host reports the end of a part after its panic.
+			if slices.ContainsFunc(found, hasEndedProcess) && strings.Contains(log[at[0]:at[1]], "has exited") {
+				continue
+			}
 			detail := log[at[0]:min(len(log), at[0]+shown)]
 			found = append(found, &finding{judge: survival, what: causeOf(detail), detail: name + ": " + detail})
-		} else if err := p.CheckAlive(); err != nil {
+		}
+		if err := p.CheckAlive(); err != nil {
 			found = append(found, &finding{judge: survival, what: name + " has ended", detail: err.Error()})
 		}
 		if line := badFrameLine.FindString(log); line != "" {
@@ -68,18 +75,25 @@ func (c *cluster) readFailures() (found []*finding) {
 // causeOf returns the first line of a failure without its numbers, and the first functions of its stack.
 func causeOf(failure string) string {
 	line, _, _ := strings.Cut(failure, "\n")
+	if strings.Contains(line, "panicked") {
+		line = containedPanic
+	}
 	cause := fmt.Sprintf("%.100s", varyingText.ReplaceAllString(line, "N"))
-	for _, match := range productFunction.FindAllStringSubmatch(failure, 3) {
+	for _, match := range productFunction.FindAllStringSubmatch(failure, 4) {
 		cause += ", in " + match[1]
 	}
 	return cause
 }
 
+func hasEndedProcess(f *finding) bool {
+	return f.judge == survival && !strings.HasPrefix(f.what, containedPanic)
+}
+
 // judgeLogs looks for panics, ended processes and closed connections between servers.
 func (r *run) judgeLogs() {
 	for _, f := range r.cluster.readFailures() {
-		r.isBroken = r.isBroken || f.judge == survival
-		needsRecovery := f.judge == survival
+		needsRecovery := hasEndedProcess(f)
+		r.isBroken = r.isBroken || needsRecovery
 		f.recurs = func(q *request) bool {
 			if needsRecovery && !r.cluster.recovers() {
 				return false
@@ -88,7 +102,7 @@ func (r *run) judgeLogs() {
 			r.first.send(q, q.usualWait())
 			time.Sleep(50 * time.Millisecond) // The server writes its log after it has closed the connection.
 			again := r.cluster.readFailures()
-			needsRecovery = slices.ContainsFunc(again, func(g *finding) bool { return g.judge == survival })
+			needsRecovery = slices.ContainsFunc(again, hasEndedProcess)
 			r.isBroken = r.isBroken || needsRecovery
 			return slices.ContainsFunc(again, func(g *finding) bool { return g.judge == f.judge })
 		}

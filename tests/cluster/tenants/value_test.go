@@ -48,6 +48,8 @@ type value struct {
 	// length is 0 for a text that is written as it is. Any other text is continued with a number that is
 	// new each time, and then padded to this length.
 	length int
+	// isMarked puts labelMark before that number.
+	isMarked bool
 	// repeats is the number of further times that the items of a list or a batch are written.
 	repeats int
 }
@@ -70,7 +72,11 @@ func (v *value) flat() string {
 	case v.form >= asObject:
 		text = v.appendJSON(nil)
 	case v.length > 0:
-		fresh := v.text + "-" + strconv.FormatInt(serials.Add(1), 36)
+		fresh := v.text + "-"
+		if v.isMarked {
+			fresh += labelMark
+		}
+		fresh += strconv.FormatInt(serials.Add(1), 36)
 		return fresh + strings.Repeat("x", max(0, v.length-len(fresh)))
 	default:
 		return v.text
