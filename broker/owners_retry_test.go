@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/broker/internal/observe/stats"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -274,11 +275,49 @@ func TestADeadLetterSaysWhetherItsOriginIsAClaim(t *testing.T) {
 			n.want("origin and claim", fmt.Sprint(owner.Origin, " ", owner.Claimed), c.want)
 		})
 	}
-	withNeighbors(t, "or it is not stored", enforced, func(n neighbors) {
-		check.NoError(n.t, n.meta.EnsureQueues(own+"+led_ger", 1))
-		h := sendToQueueZero(own + "+led_ger")
-		h.Properties = propText(rocketmq.PropPopOrigin, strings.Repeat("x", message.MaxProperties-80))
-		n.other.refused(code.SendMessage, h, "x", code.MessageIllegal, "")
+	filler := []string{rocketmq.PropPopOrigin, strings.Repeat("x", message.MaxProperties-80)}
+	for name, send := range map[string]struct {
+		topic string
+		props []string
+	}{
+		"for POP retries": {own + "+led_ger", slices.Clone(filler)},
+		"for retries":     {own, slices.Clone(filler)},
+		"with a timer":    {own + "+led_ger", slices.Concat(filler, []string{message.PropTimerDelayMs, "2000"})},
+	} {
+		withNeighbors(t, "or it is not stored: "+name, enforced, func(n neighbors) {
+			check.NoError(n.t, n.meta.EnsureQueues(send.topic, 1))
+			h := sendToQueueZero(send.topic)
+			// The longest properties that are accepted must have left room for the marks.
+			for padding := len(filler[1]); ; padding-- {
+				send.props[1] = filler[1][:padding]
+				if h.Properties = propText(send.props...); n.other.call(code.SendMessage, h, "x").Err() == nil {
+					break
+				}
+			}
+			owner := rocketmq.OwnerOf(send.topic, n.awaitFirst(send.topic).Properties(), "")
+			n.want("group and claim", fmt.Sprint(owner.Group, " ", owner.Guessed, owner.Claimed), group+" false true")
+		})
+	}
+}
+
+func TestAClaimedOriginCostsNothingInAnotherTeamsTopic(t *testing.T) {
+	const group, own = "tally_eu", "%RETRY%tally_eu"
+	withNeighbors(t, "no topic for its retries", nil, func(n neighbors) {
+		n.other.send(own, 0, "x", message.PropRetryTopic, "led_ger")
+		n.until("the pop of the copy", func() bool { return n.other.popped(group, "ger") == "x" })
+		n.want("a retry topic of the claimed one", n.meta.Topic(own+"+led_ger") != nil, false)
+	})
+	withNeighbors(t, "no label", nil, func(n neighbors) {
+		for _, origin := range []string{"led_ger", "ger"} {
+			h := sendToQueueZero(own)
+			h.Properties = propText(message.PropRetryTopic, origin)
+			h.ReconsumeTimes = header.Some[int32](99)
+			n.other.ok(code.SendMessage, h, "x")
+		}
+		var topics []string
+		n.stats.EachGroup(func(c stats.Consumption) { topics = append(topics, c.Topic) })
+		slices.Sort(topics)
+		n.want("the topics of dead letters", fmt.Sprintf("%q", topics), `["" "ger"]`)
 	})
 }
 

@@ -59,6 +59,19 @@ func TestDeadLettersOfAPlainTopicDoNotStopAKeptOne(t *testing.T) {
 	})
 }
 
+func TestRetriesOfAGroupNamedAfterAKeptTopicDoNotStopIt(t *testing.T) {
+	whileKeeping(t, func(b *smallBroker, _ popBroker) {
+		const retries = "%RETRY%G_T"
+		b.setOffset("G", "T", 0)
+		b.client.ok(code.UpdateAndCreateSubscriptionGroup, nil, `{"groupName":"G_T"}`)
+		for range 120 {
+			b.client.send(retries, 0, bulk, message.PropRetryTopic, "T")
+			time.Sleep(time.Second)
+		}
+		b.client.send("T", 0, "the first invoice")
+	})
+}
+
 func TestALargeBacklogIsCutAlsoAfterARestart(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		b := startSmallBroker(t, clock.Real{}, 30, nil)

@@ -21,14 +21,14 @@ func (s *Service) settleOwner(user, topic string, props message.Props, isUsersWo
 }
 
 // dispensable returns the properties that a retry or a dead letter gives up if it has no room for them, in
-// that order. What settleOwner has written goes last, when no property is left that it contradicts. It
-// stays if the name of the topic states an origin.
+// that order. What settleOwner has written goes only from a dead letter, which then states no origin. In any other
+// topic, the name or a later copy would give the message a group or an origin that the broker has not checked.
 func dispensable(topic string) []string {
 	names := []string{message.PropDelay, rocketmq.PropFirstPopTime, rocketmq.PropOriginGroup, message.PropRetryTopic}
-	if strings.Contains(topic, "+") {
-		return names
+	if strings.HasPrefix(topic, message.DLQPrefix) {
+		return append(names, rocketmq.PropGroup, rocketmq.PropClaimed)
 	}
-	return append(names, rocketmq.PropGroup, rocketmq.PropClaimed)
+	return names
 }
 
 // origin is the topic from which a group has received a message that it hands back.

@@ -53,7 +53,7 @@ func (s *Service) deadLetterIfExhausted(
 	d.QueueID = 0
 	from := props.text.Lookup(message.PropRetryTopic)
 	p.deadOf = group.GroupName
-	p.deadFrom = s.countedOrigin(string(from))
+	p.deadFrom = s.countedOrigin(call, string(from))
 
 	text := rocketmq.DeadLetter.Props(nil, props.text)
 	text = message.AppendProp(text, message.PropDelay, "-1")

@@ -80,7 +80,7 @@ func (s *Service) SendBack(
 	if err != nil {
 		return err
 	}
-	counted := s.countedOrigin(from.topic)
+	counted := s.countedOrigin(&call, from.topic)
 	isFirst := d.ReconsumeTimes == 1 && !req.Retried
 	return s.appendCopy(term, &d, func(err error) {
 		if err == nil {
@@ -91,9 +91,9 @@ func (s *Service) SendBack(
 }
 
 // countedOrigin returns the topic under which a retry or a dead letter is counted. Its origin can be a
-// client's text, which must not become a label. One that names no topic counts as none.
-func (s *Service) countedOrigin(topic string) string {
-	if s.deps.Meta.Topic(topic) == nil {
+// client's text, which must not become a label. One that names no topic of its user counts as none.
+func (s *Service) countedOrigin(call *brokerapi.Call, topic string) string {
+	if s.deps.Meta.Topic(topic) == nil || s.deps.Owners.IsForeign(call, topic) {
 		return ""
 	}
 	return topic

@@ -190,8 +190,7 @@ func (m *master) draftAdopted(k lease.Key, topic string, v *message.View) (*mess
 		if owner.Group != k.Group { // The topic is also the POP retry topic of a group with a shorter name.
 			return nil, nil
 		}
-		if named, ok := v.Properties().Get(message.PropRetryTopic); ok && m.Meta.IsStored(named) &&
-			!message.IsRetryTopic(named) {
+		if named, ok := v.Properties().Get(message.PropRetryTopic); ok && m.mayHaveFailedIn(k.Group, named) {
 			topic = strings.Clone(named)
 		}
 		d = rocketmq.PopRetry.Draft(v, m.Journal.StoreHost(), nil)
@@ -204,4 +203,14 @@ func (m *master) draftAdopted(k lease.Key, topic string, v *message.View) (*mess
 		d.Properties = rocketmq.AppendClaimed(d.Properties)
 	}
 	return &d, rocketmq.Fit(&d, m.Journal.SegmentSize(), message.PropRetryTopic, rocketmq.PropGroup)
+}
+
+// mayHaveFailedIn reports whether a retry of a group can stem from the topic that it names. A consumer can write any
+// name there, and each would cost a retry topic.
+func (m *master) mayHaveFailedIn(group, topic string) bool {
+	if !m.Meta.IsStored(topic) || message.IsRetryTopic(topic) {
+		return false
+	}
+	_, _, reads := m.Offsets.StartOf(brokerapi.GroupQueue{Group: group, Topic: topic})
+	return reads || !m.Meta.Authorizes()
 }

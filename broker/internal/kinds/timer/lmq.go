@@ -29,17 +29,20 @@ func (s *State) pendingAsCounted() map[string]int64 {
 	return counted
 }
 
-// admitLMQ refuses the first timer of an LMQ if the memory for the names with pending timers would not
-// suffice, were all as long as this one. So long names are refused first, and leave room for short ones.
-func (s *State) admitLMQ(topic string, memoryBytes int64) error {
-	const entryBytes = 128
+// admitLMQ refuses the first timer of an LMQ if its owner's share of the memory for the names with pending timers would
+// not suffice, were all as long as this one. So long names are refused first, and leave room for short ones. An owner
+// has at most as many names as timers.
+func (s *State) admitLMQ(o limits.Owner, topic string, memoryBytes int64) error {
+	const entryBytes, usualNameLen = 128, 48
 	if !rocketmq.IsLMQ(topic) {
 		return nil
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	names := int64(len(s.summary.Topics))
-	if s.summary.Topics[topic] != nil || names*(entryBytes+limits.Excess(len(topic), 0)) < memoryBytes {
+	own := min(s.summary.owned(o.Key()).Pending, names)
+	limit := memoryBytes / (entryBytes + limits.Excess(len(topic), usualNameLen))
+	if s.summary.Topics[topic] != nil || limits.Fits(limit, names, own, 1) {
 		return nil
 	}
 	return code.New(code.ServiceNotAvailable,

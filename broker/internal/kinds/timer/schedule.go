@@ -99,7 +99,8 @@ func (s *Service) Schedule(topic string, r Request, mayBlock bool) (Plan, error)
 	if err := s.deps.Replication.RequireLevel(format.Level2); err != nil {
 		return Plan{}, code.New(code.ServiceNotAvailable, "timer messages are not available yet: %v", err)
 	}
-	if err := s.deps.State.admitLMQ(topic, limits.MemoryShare(lmqNameShare)); err != nil && !p.deletion {
+	memory := limits.MemoryShare(lmqNameShare)
+	if err := s.deps.State.admitLMQ(r.Owner, topic, memory); err != nil && !p.deletion {
 		s.deps.Refusals.Add(limits.Timers, r.Owner)
 		return Plan{}, err
 	}

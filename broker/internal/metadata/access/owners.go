@@ -57,6 +57,16 @@ func (o *Owners) MayDecide(user, owner string) bool {
 
 func keyOf(user string) string { return limits.Owner{User: user}.Key() }
 
+// IsForeign reports whether the rules of a caller's user deny it the messages of a topic.
+func (o *Owners) IsForeign(call *brokerapi.Call, topic string) bool {
+	if !o.Restricts(call.User) {
+		return false
+	}
+	caller := o.caller(call.User)
+	caller.Source = call.Peer.Addr().Unmap()
+	return caller.User != nil && !o.Access.Allows(&caller, auth.Topic(topic), auth.Sub)
+}
+
 // Retries returns a test for the messages of a topic that the caller may read, or nil if it may read all.
 // A group's retry topic can also hold the POP retries of a group with a shorter name, for example if it
 // was created on another broker group. Retries allocates only if such a group exists.

@@ -2,12 +2,17 @@ package unread
 
 import (
 	"cmp"
+	"slices"
 
+	"github.com/castor-mq/castor/broker/internal/retention/grace"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
 )
 
 // A consumer group has one queue for the retries of all its topics, and one for their dead letters. A topic must
-// not be refused for those of another. Only its record tells where a message is from, so a sample is read.
+// not be refused for those of another, nor for those of a group whose retry topic has the name of its POP retry
+// topic. Only its record tells where a message is from, so a sample is read.
 
 const sampleSize = 32
 
@@ -20,7 +25,7 @@ type sample struct {
 // origins returns how many of sampleSize parts of a backlog belong to each topic.
 func (s *Service) origins(m *measured, isCrowded bool) map[string]int64 {
 	from := m.owedFrom()
-	isShared := m.Topic == message.RetryPrefix+m.group || m.Topic == message.DLQPrefix+m.group
+	isShared := rocketmq.IsGroupTopic(m.Topic) && m.Topic != receipt.RetryV2.Topic(m.group, m.owner)
 	if !isCrowded || !isShared || from == m.end {
 		return map[string]int64{m.owner: sampleSize}
 	}
@@ -35,9 +40,22 @@ func (s *Service) origins(m *measured, isCrowded bool) map[string]int64 {
 		var err error
 		topic := m.owner
 		if buf, err = s.Copies.ReadUnread(m.Queue, from+(m.end-from)*i/sampleSize, buf[:0], &v); err == nil {
-			topic = cmp.Or(string(v.Properties().Lookup(message.PropRetryTopic)), topic)
+			topic = s.originOf(m, &v)
 		}
 		last.counts[topic]++
 	}
 	return last.counts
+}
+
+// originOf returns the topic to which a retry or a dead letter of a backlog is charged. That is none if the topic
+// keeps nothing for the message's group.
+func (s *Service) originOf(m *measured, v *message.View) string {
+	owner := rocketmq.OwnerOf(m.Topic, v.Properties(), m.group)
+	topic := cmp.Or(owner.Origin, m.owner)
+	keepers := keepersIn(s.Tables, topic, grace.Keeping(s.Meta.Topic(topic)))
+	isOfKeeper := func(group string) bool { return owner.IsRetryFor(group, s.Meta.Group(owner.Group) != nil) }
+	if !slices.ContainsFunc(keepers, isOfKeeper) {
+		return ""
+	}
+	return topic
 }
