@@ -189,7 +189,7 @@ func TestResetIgnoresACommitAheadOfItsReplay(t *testing.T) {
 		p.ok(code.PullMessage, h, nil)
 		b.equal("the consumer's", p.commits(4), int64(0))
 		time.Sleep(3 * time.Minute)
-		p = b.member("c", "T", "*")
+		b.member("c", "T", "*")
 		check.NoError(b.t, b.connect().Oneway(b.t.Context(), b.Addr(), code.UpdateConsumerOffset, commitOf(4), nil))
 		time.Sleep(time.Second)
 		b.equal("its commit on a connection without heartbeats", b.offset("G", "T", 0), int64(0))

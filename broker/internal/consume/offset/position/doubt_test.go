@@ -100,10 +100,10 @@ func TestCommitsInDoubt(t *testing.T) {
 		"a tool after a loss":     {lost(byTool(10)), "doubt from 11"},
 		"a tool beyond the queue": {lost(byTool(11)), ""},
 
-		"stored below the range":  {at(2).doubting(doubtAfter(4)).served(2, 6).Store(4, false), "offset 4"},
-		"stored and served":       {at(2).doubting(doubtAfter(4)).served(2, 5).Store(5, false), "offset 5, doubt from 6"},
-		"stored and not served":   {at(2).doubting(doubtAfter(4)).served(2, 6).Store(7, false), "offset 7"},
-		"stored after a deletion": {at(2).doubting(deletedAt3To5).served(2, 6).Store(4, false), "offset 4"},
+		"stored below it":  {at(2).doubting(doubtAfter(4)).served(2, 6).Store(4, false), "offset 4"},
+		"stored, served":   {at(2).doubting(doubtAfter(4)).served(2, 5).Store(5, false), "offset 5, doubt from 6"},
+		"stored, unserved": {at(2).doubting(doubtAfter(4)).served(2, 6).Store(7, false), "offset 7"},
+		"stored, deleted":  {at(2).doubting(deletedAt3To5).served(2, 6).Store(4, false), "offset 4"},
 	}.check(t)
 }
 
