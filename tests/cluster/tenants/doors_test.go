@@ -46,16 +46,17 @@ func (team *firstTeam) refusalOfMaster(q *request) string {
 }
 
 var (
-	// answeredByProxy matches the requests about clients and routes, which a proxy answers without a broker.
+	// answeredByProxy matches the requests about clients and routes, which a proxy answers itself or passes to any
+	// broker group.
 	answeredByProxy = regexp.MustCompile(
-		`(?i)heart_?beat|unregister|termination|assignment|telemetry|consumer_(list|conn)|route`)
+		`(?i)heart_?beat|unregister|termination|assignment|telemetry|consumer_(list|conn)|client_config|route`)
 	refusedGroup = regexp.MustCompile(`access Group:(\S+) `)
 )
 
 // isAboutTakenName recognizes the one refusal that a proxy need not share. A broker cannot create the group a_b while
 // %RETRY%a_b holds the retries of the group a, and then asks for the right on a. But the user does have the right on
-// a_b, and so may join it at a proxy. A name server shows any route to anyone. All that the user asks of a broker
-// afterwards is refused.
+// a_b, and so may join it at a proxy. A name server shows any route to anyone. All that the user asks of that
+// broker afterwards is refused.
 func isAboutTakenName(q *request, refusal reply) bool {
 	match := refusedGroup.FindStringSubmatch(refusal.text)
 	if match == nil || q.door != atProxy && q.door != atGRPC || !answeredByProxy.MatchString(q.kind.name) {
