@@ -124,13 +124,15 @@ func (d *drawer) repeatField(r *request) {
 }
 
 func (d *drawer) deviateFrame(r *request) {
-	switch d.below(6) {
+	switch d.below(7) {
 	case 0, 1:
 		r.flag = pick[int32](d, flagOneway, flagOneway, flagOneway, flagResponse)
 	case 2:
 		r.width = mostFields - pick(d, 0, 0, 0, 1, 2, 3, 5)
 	case 3:
-		r.oddName = pick(d, strings.Repeat("n", pick(d, largeLengths...)), pick(d, specialTexts...))
+		r.oddName = pick(d, specialTexts...)
+	case 4: // A binary header has 16 bits for the length of a name.
+		r.oddName = strings.Repeat("n", pick(d, math.MaxInt16, math.MaxInt16+1, math.MaxUint16, 1<<16, 1<<16+1<<12))
 	default:
 		r.oddName = d.nameWithFields(r)
 	}

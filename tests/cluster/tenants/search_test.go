@@ -19,7 +19,7 @@ var (
 	castorFlag   = flag.String("castor", "", "the binary to search; by default this source is built with invariants")
 	seedFlag     = flag.Int("seed", 1, "the seed of the requests")
 	requestsFlag = flag.Int("requests", 16_000, "the number of requests to draw")
-	floodsFlag   = flag.Int("floods", 4, "the number of requests that are repeated with new names")
+	floodsFlag   = flag.Int("floods", 2, "the number of requests that are repeated with new names")
 	allFlag      = flag.Bool("all", false, "go on after a finding, and list the distinct ones")
 	releasedFlag = flag.Bool("released", false, "give every cluster the settings of 0.7.0, not only each third one")
 )
