@@ -27,9 +27,7 @@ func (s *Service) lastReset(k Key) (last position.LastReset) {
 	last.Served = n.Queues[k.QueueID].Served
 	last.LeftOutEnd = n.LeftOut.end(k.QueueID)
 	last.Fence = n.Fence
-	hasStopped := s.Members != nil && !s.Members.MayHaveMembers(k.Group)
-	// Without a reading, no commit could ever show that it follows the member's pulls.
-	if hasStopped || s.lacksRoomForReading(k) {
+	if s.Members != nil && !s.Members.MayHaveMembers(k.Group) {
 		last.Fence = position.Nobody
 	}
 	return last

@@ -113,7 +113,9 @@ func (s *Service) mayBeOld(k Key, offset int64) bool {
 		return false
 	}
 	m := s.memoryOf(k)
-	return m.HasSentBack() || resetNotes.Has(s.Tables, Key{Group: k.Group, Topic: k.Topic})
+	wasMoved := m.HasSentBack() || resetNotes.Has(s.Tables, Key{Group: k.Group, Topic: k.Topic})
+	// Without a reading, no commit could ever show that it follows its consumer's pulls.
+	return wasMoved && !s.lacksRoomForReading(k)
 }
 
 // ignoresCommit gives a commit to the master's position of its queue, and reports whether it must not be stored.

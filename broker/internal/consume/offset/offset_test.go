@@ -174,9 +174,11 @@ func TestCommitBackBehindACommitThatTimedOut(t *testing.T) {
 	check.Equal(t, "end of the log after a repeated commit", s.CommitLog.Appended(), end)
 }
 
-func TestAResetFencesNobodyInAQueueWhosePullsCannotBeRemembered(t *testing.T) {
-	s, _ := newService(t)
-	check.Equal(t, "nobody is fenced with room", s.lastReset(testKey).Fence.Only, false)
+func TestNoCommitIsDoubtedInAQueueWhosePullsCannotBeRemembered(t *testing.T) {
+	s, confirm := newService(t)
+	check.NoError(t, s.Journal.Active().Propose(nil, resetNote{ID: "1"}.put(testKey.Group, testKey.Topic)))
+	confirm()
+	check.Equal(t, "with room", s.mayBeOld(testKey, 7), true)
 	s.readings.size = maxReadings
-	check.Equal(t, "nobody is fenced without", s.lastReset(testKey).Fence.Only, true)
+	check.Equal(t, "without", s.mayBeOld(testKey, 7), false)
 }

@@ -28,10 +28,23 @@ func (m *Machine) Commit(c Commit, last LastReset) (e Effects) {
 		e.Remind = m.isStuck(c, last)
 	case m.isFromBeforeReset(c, last) || m.isFromBeforeSendingBack(c):
 		e.Ignore = true
+		e.Offset = m.replaceDeferred(c.Offset)
 	case !m.Doubt.IsZero():
 		e = m.commitInDoubt(c)
 	}
 	return e
+}
+
+// replaceDeferred remembers an ignored commit, and returns the one before it if its messages have been served since.
+func (m *Machine) replaceDeferred(offset int64) (served Optional) {
+	if earlier := m.Memory.deferred; earlier.Offset > m.Offset && m.Reading.Explains(m.Offset, earlier.Offset) {
+		served = earlier
+	}
+	m.Memory.deferred = Optional{}
+	if offset > m.Offset {
+		m.Memory.deferred = some(offset)
+	}
+	return served
 }
 
 // followsPulls reports whether a commit agrees with what its consumer has pulled since it was moved.
@@ -95,6 +108,7 @@ func (m *Machine) Store(offset int64, seesAllPulls bool) (e Effects) {
 		e.skip(max(r.End, r.Next, m.Offset), min(offset, m.Queue.End), adminext.Seek)
 	}
 	e.Offset = some(offset)
+	m.Memory.deferred = Optional{}
 	if offset > m.Memory.sentFrom {
 		m.Memory.sentBack = nil
 		m.Memory.sentFrom = 0

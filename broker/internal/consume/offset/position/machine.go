@@ -55,6 +55,9 @@ type Memory struct {
 	// committing offsets up to that one, so both are kept until the group has passed it.
 	sentBack any
 	sentFrom int64
+	// deferred is the last commit that was ignored because it was ahead of the pulls. The pulls from a follower are
+	// reported with a delay, so each commit of a busy consumer can be ahead of them.
+	deferred Optional
 }
 
 // HasSentBack reports whether a consumer may still commit an outdated offset, although Stored.Doubt has ended.

@@ -9,6 +9,8 @@ type Reading struct {
 	Next int64
 	// lowest is the lowest offset that this replica was asked for since it last moved a consumer.
 	lowest Optional
+	// reported is the highest end that a follower has reported since then.
+	reported int64
 }
 
 // Unread is the reading of a queue that the group has not pulled.
@@ -57,6 +59,7 @@ func (r *Reading) Serve(a Answer) (leftOut Optional) {
 
 // extend adds the range that a follower has served. committed is the group's offset.
 func (r *Reading) extend(first, end, committed int64) {
+	r.reported = max(r.reported, end)
 	// Its consumer was moved past expired messages, which count as missed when a commit passes them.
 	hasGap := r.Next > max(r.End, committed)
 	isAhead := r.Next != None && r.End >= end
@@ -76,6 +79,7 @@ func (r *Reading) cut(end int64) {
 	r.First = min(r.First, end)
 	r.End = min(r.End, end)
 	r.Next = min(r.Next, end)
+	r.reported = min(r.reported, end)
 }
 
 // Delivered returns the offset up to which the present consumer has been served.
@@ -87,5 +91,5 @@ func (r *Reading) Explains(from, to int64) bool {
 	if to < from {
 		return r.lowest.IsSet && r.lowest.Offset <= to
 	}
-	return to <= max(from, r.Next)
+	return to <= max(from, r.Next, r.reported)
 }

@@ -2,7 +2,6 @@ package position
 
 import (
 	"slices"
-	"time"
 
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
@@ -106,8 +105,7 @@ func (m *Machine) Undo(old, current int64, p Progress) (e Effects) {
 }
 
 func (m *Machine) move(target int64, e *Effects) {
-	m.Memory.following = following{}
-	m.Memory.ignoredAt = time.Time{}
+	m.Memory = Memory{isInPresentQueue: m.Memory.isInPresentQueue}
 	e.Offset = some(target)
 	e.Target = some(target)
 	e.EndDoubt = !m.Doubt.IsZero() // The target is an offset of the present queue.

@@ -112,6 +112,22 @@ func TestCommitsAfterAReset(t *testing.T) {
 	}.check(t)
 }
 
+func TestABusyConsumerAtAFollowerGetsPastAReset(t *testing.T) {
+	for name, queueMin := range map[string]int64{"at a stored target": 0, "at an expired one": 2} {
+		m, last := reset(0, 1)
+		m.Target = None
+		m.expiredBelow(queueMin).served(1, 2)
+		commit := func(offset int64) string { return describe(m.Commit(Commit{From: found, Offset: offset}, last)) }
+		m.Report(2, 4)
+		check.Equal(t, name+", ahead of the report", commit(5), "ignore")
+		check.Equal(t, name+", and again", commit(6), "ignore")
+		m.Report(2, 8)
+		check.Equal(t, name+", after the next report", commit(9), "ignore, offset 6")
+		m.Store(6, false)
+		check.Equal(t, name+", no memory", m.Memory.IsZero(), true)
+	}
+}
+
 func TestOnlyAStuckConsumerIsReminded(t *testing.T) {
 	for name, c := range map[string]struct {
 		target, commit int64
