@@ -243,6 +243,12 @@ func TestADeadLetterSaysWhetherItsOriginIsAClaim(t *testing.T) {
 			n.until("its retry", func() bool { return len(n.all(own+"+led_ger", 0)) == 2 })
 			n.other.ok(code.ConsumerSendMsgBack, handBack(group, &n.all(own+"+led_ger", 0)[1], -1), nil)
 		}, claimed},
+		"resent without an origin, and moved for pops": {enforced, func(n neighbors) {
+			n.root.setRule("other", "Allow", "Sub", "Topic:led_ger")
+			n.root.send(own, 0, "x")
+			n.until("the pop of the copy", func() bool { return n.other.popped(group, "led_ger") == "x" })
+			giveUp(n, own+"+led_ger")
+		}, claimed},
 		"without an origin, in a topic whose name suggests one": {enforced, func(n neighbors) {
 			n.createGroup(group + "_led_ger")
 			n.root.send(own+"_led_ger", 0, "x")
@@ -298,6 +304,37 @@ func TestADeadLetterSaysWhetherItsOriginIsAClaim(t *testing.T) {
 			n.want("group and claim", fmt.Sprint(owner.Group, " ", owner.Guessed, owner.Claimed), group+" false true")
 		})
 	}
+}
+
+func TestAMessageWithoutRoomForItsGroupIsStillRetried(t *testing.T) {
+	withNeighbors(t, "of a group that shares no name", nil, func(n neighbors) {
+		n.root.setRule("books", "Allow", "All", "Group:order_service")
+		h := sendToQueueZero("led_ger")
+		h.Properties = propText(message.PropUniqueKey, "A1", "f", strings.Repeat("x", message.MaxProperties-25))
+		n.books.ok(code.SendMessage, h, "x")
+		n.books.ok(code.ConsumerSendMsgBack, handBack("order_service", n.awaitFirst("led_ger"), 0), nil)
+		n.awaitFirst("%RETRY%order_service")
+	})
+}
+
+func TestTheRetryTopicsOfPopsAreChargedToTheirUser(t *testing.T) {
+	withNeighbors(t, "of many groups and topics", nil, func(n neighbors) {
+		const names = 12
+		n.meta.MaxEntries = 200
+		n.root.setRule("other", "Allow", "All", "Topic:o*")
+		n.root.setRule("books", "Allow", "All", "Topic:new")
+		for i := range names {
+			n.other.ok(code.UpdateAndCreateTopic, newTopic(fmt.Sprint("o", i), 1), nil)
+			n.other.ok(code.UpdateAndCreateSubscriptionGroup, nil, fmt.Sprintf(`{"groupName":"tally_%d"}`, i))
+			n.other.send(fmt.Sprint("o", i), 0, "x")
+		}
+		for i := range names * names {
+			n.other.popped(fmt.Sprint("tally_", i/names), fmt.Sprint("o", i%names))
+		}
+		time.Sleep(30 * time.Second)
+		n.books.ok(code.UpdateAndCreateTopic, newTopic("new", 1), nil)
+		n.retrySalary()
+	})
 }
 
 func TestAClaimedOriginCostsNothingInAnotherTeamsTopic(t *testing.T) {

@@ -21,12 +21,15 @@ func (s *Service) settleOwner(user, topic string, props message.Props, isUsersWo
 }
 
 // dispensable returns the properties that a retry or a dead letter gives up if it has no room for them, in
-// that order. What settleOwner has written goes only from a dead letter, which then states no origin. In any other
-// topic, the name or a later copy would give the message a group or an origin that the broker has not checked.
-func dispensable(topic string) []string {
+// that order. What settleOwner has written goes last, and only if nothing can take its place. A dead letter then
+// states no origin. A retry would get one from a later copy, and a shared topic's name would give it another group.
+func (s *Service) dispensable(topic string) []string {
 	names := []string{message.PropDelay, rocketmq.PropFirstPopTime, rocketmq.PropOriginGroup, message.PropRetryTopic}
-	if strings.HasPrefix(topic, message.DLQPrefix) {
+	switch {
+	case strings.HasPrefix(topic, message.DLQPrefix):
 		return append(names, rocketmq.PropGroup, rocketmq.PropClaimed)
+	case message.IsRetryTopic(topic) && !s.deps.Owners.MayBeShared(topic):
+		return append(names, rocketmq.PropGroup)
 	}
 	return names
 }

@@ -41,7 +41,7 @@ func (s *Service) fitRetry(d *message.Draft) error {
 		}
 		rocketmq.Undelay(d)
 	}
-	err := rocketmq.Fit(d, size, dispensable(d.Topic)...)
+	err := rocketmq.Fit(d, size, s.dispensable(d.Topic)...)
 	if err != nil {
 		return code.New(code.MessageIllegal, "%v", err)
 	}

@@ -117,7 +117,7 @@ func (r *request) Admit() error {
 			m.Sessions.NoteFilter(r.Call.Owner(), group.GroupName, topic.TopicName, r.subscription)
 		}
 		if r.mode == popping || r.mode == notifying {
-			m.notePop(r.Group, r.Topic)
+			m.notePop(r.Call.User, r.Group, r.Topic)
 		}
 	}
 	if !r.ReadOnly && r.hasFormerFilter() {

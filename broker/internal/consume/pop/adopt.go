@@ -33,14 +33,17 @@ const (
 	adoptMessages, adoptBytes = 32, 1 << 20
 )
 
-// notePop remembers that a group pops a topic.
-func (m *master) notePop(group, topic string) {
+// notePop remembers that a user pops a topic with a group.
+func (m *master) notePop(user, group, topic string) {
 	if message.IsRetryTopic(topic) || m.Meta.IsImplied(topic) || m.Meta.IsImpliedGroup(group) {
 		return
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.popped[groupTopic{group, topic}] = m.now()
+	if m.users[group] != user {
+		m.users[strings.Clone(group)] = strings.Clone(user)
+	}
 }
 
 // popping returns the topics that groups pop, with a recent pop or with one that waits.
@@ -51,6 +54,7 @@ func (m *master) popping() map[groupTopic]int64 {
 	maps.DeleteFunc(m.popped, func(k groupTopic, last int64) bool {
 		return now-last > poppingMs && len(m.watchers[receipt.RetryV2.Topic(k.group, k.topic)]) == 0
 	})
+	maps.DeleteFunc(m.users, func(group, _ string) bool { return m.Meta.Group(group) == nil })
 	return maps.Clone(m.popped)
 }
 
@@ -199,7 +203,8 @@ func (m *master) draftAdopted(k lease.Key, topic string, v *message.View) (*mess
 	if err != nil {
 		return nil, err
 	}
-	if owner.Claimed {
+	isOriginAssumed := owner.Origin == "" && m.Config().EnforceMessageOwners
+	if owner.Claimed || isOriginAssumed {
 		d.Properties = rocketmq.AppendClaimed(d.Properties)
 	}
 	return &d, rocketmq.Fit(&d, m.Journal.SegmentSize(), message.PropRetryTopic, rocketmq.PropGroup)

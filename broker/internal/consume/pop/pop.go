@@ -84,6 +84,7 @@ type master struct {
 	watchers map[string]map[pollKey]string
 	moved    map[lease.Key]struct{} // queues whose consumer offset may be out of date
 	popped   map[groupTopic]int64   // the lease time of the last pop, for adopt.go
+	users    map[string]string      // the user of the last pop, by group
 	began    int64                  // the lease time at the start of the term
 	// leasesRun is false only if all leases end before the logged lease time, which then need not
 	// advance. clockChecked is the lease time at which that was last checked or the time logged.
@@ -103,6 +104,7 @@ func (s *Service) BeginTerm(t *journal.Term) {
 	}
 	m.joined = lifecycle.NewSignal()
 	m.popped = map[groupTopic]int64{}
+	m.users = map[string]string{}
 	m.began = m.now()
 	m.batcher = journal.Batcher{Term: t, Subject: "POP state", Buffer: m, Mu: m.mu}
 	m.polls = delivery.NewPops[pollKey, *request](s.Env, &m.batcher, delivery.Workers{Wakers: pollWorkers})

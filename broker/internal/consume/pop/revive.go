@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/observe/stats"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
@@ -147,7 +148,26 @@ func (m *master) retryQueue(k lease.Key, namesGroup bool) (topic string, id int3
 		queues = max(config.WriteQueueNums, k.QueueID+1)
 	}
 	topic = source.Topic(k.Group, original)
+	if err := m.admitRetryTopic(k.Group, topic); err != nil {
+		return "", 0, err
+	}
 	return topic, id, m.Meta.EnsureQueues(topic, queues)
+}
+
+// admitRetryTopic charges a new retry topic to the user that has last popped with its group, or refuses it. Each
+// group and topic can have one, so a user could otherwise take the room for everybody's topics. A refused retry
+// keeps its lease, and is tried again.
+func (m *master) admitRetryTopic(group, topic string) error {
+	if m.Meta.Topic(topic) != nil {
+		return nil
+	}
+	m.mu.Lock()
+	user := m.users[group]
+	m.mu.Unlock()
+	if !m.Owners.Restricts(user) {
+		return nil
+	}
+	return m.Meta.AdmitRetryTopic(limits.Owner{User: user}, topic)
 }
 
 // settle ends a lease without an ack from its consumer.

@@ -71,7 +71,7 @@ func (o *Owners) IsForeign(call *brokerapi.Call, topic string) bool {
 // A group's retry topic can also hold the POP retries of a group with a shorter name, for example if it
 // was created on another broker group. Retries allocates only if such a group exists.
 func (o *Owners) Retries(call *brokerapi.Call, topic string) func(message.Props) bool {
-	if o == nil || !message.IsRetryTopic(topic) || !o.hasShorterGroup(topic) || !o.Restricts(call.User) {
+	if !message.IsRetryTopic(topic) || !o.MayBeShared(topic) || !o.Restricts(call.User) {
 		return nil
 	}
 	caller := o.caller(call.User)
@@ -84,9 +84,12 @@ func (o *Owners) Retries(call *brokerapi.Call, topic string) func(message.Props)
 	}
 }
 
-// hasShorterGroup reports whether a group exists that can have a topic as a POP retry topic of the first
+// MayBeShared reports whether a group exists that can have a topic as a POP retry topic of the first
 // naming scheme.
-func (o *Owners) hasShorterGroup(retryTopic string) bool {
+func (o *Owners) MayBeShared(retryTopic string) bool {
+	if o == nil {
+		return false
+	}
 	name := rocketmq.GroupOfRetryTopic(retryTopic)
 	for i := range len(name) {
 		if name[i] == '_' && o.IsGroup(name[:i]) {

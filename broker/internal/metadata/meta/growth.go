@@ -224,6 +224,11 @@ func (c *Catalog) AdmitSubscription(o limits.Owner, group, topic string) error {
 	return c.AdmitGrowth(o, Addition{Part: subscriptionPart, Group: group, Topic: topic}, bytes)
 }
 
+// AdmitRetryTopic is AdmitGrowth for a topic that the broker is about to create for the retries of pops.
+func (c *Catalog) AdmitRetryTopic(o limits.Owner, topic string) error {
+	return c.AdmitGrowth(o, Addition{Part: QueuePart, Topic: topic}, entryBytes)
+}
+
 // AdmitWidth is AdmitGrowth for a topic that is to have so many queues, each of which its readers will read.
 func (c *Catalog) AdmitWidth(o limits.Owner, topic string, queues int32) error {
 	added := int64(queues) - c.Width(topic)
