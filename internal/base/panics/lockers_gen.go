@@ -122,7 +122,7 @@ var lockers = map[string][]string{
 		"Propose", "Settle",
 	},
 	"broker/internal/consume/pop/revive.go": {
-		"drop", "reviveExpired", "reviveRound", "settle",
+		"admitRetryTopic", "drop", "reviveExpired", "reviveRound", "settle",
 	},
 	"broker/internal/consume/pop/saved.go": {
 		"SaveLeases",
