@@ -62,7 +62,11 @@ func isAboutTakenName(q *request, refusal reply) bool {
 	if match == nil || q.door != atProxy && q.door != atGRPC || !answeredByProxy.MatchString(q.kind.name) {
 		return false
 	}
-	return !q.names(match[1]) && slices.ContainsFunc(q.parts(), func(v *value) bool {
+	namesOwner := q.names(match[1])
+	if q.door == atGRPC {
+		namesOwner = nameIn(q.body, "group") == match[1]
+	}
+	return !namesOwner && slices.ContainsFunc(q.parts(), func(v *value) bool {
 		return strings.HasPrefix(strings.TrimPrefix(v.text, message.RetryPrefix), match[1]+"_")
 	})
 }
