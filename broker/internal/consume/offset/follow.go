@@ -112,10 +112,11 @@ func (s *Service) mayBeOld(k Key, offset int64) bool {
 	if r := s.readingOf(k); r.Explains(stored, offset) {
 		return false
 	}
-	m := s.memoryOf(k)
-	wasMoved := m.HasSentBack() || resetNotes.Has(s.Tables, Key{Group: k.Group, Topic: k.Topic})
-	// Without a reading, no commit could ever show that it follows its consumer's pulls.
-	return wasMoved && !s.lacksRoomForReading(k)
+	if m := s.memoryOf(k); m.HasSentBack() {
+		return true
+	}
+	// Without a reading, no commit could ever show that it follows a reset, and the fence would never end.
+	return resetNotes.Has(s.Tables, Key{Group: k.Group, Topic: k.Topic}) && !s.lacksRoomForReading(k)
 }
 
 // ignoresCommit gives a commit to the master's position of its queue, and reports whether it must not be stored.

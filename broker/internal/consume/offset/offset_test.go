@@ -174,7 +174,7 @@ func TestCommitBackBehindACommitThatTimedOut(t *testing.T) {
 	check.Equal(t, "end of the log after a repeated commit", s.CommitLog.Appended(), end)
 }
 
-func TestNoCommitIsDoubtedInAQueueWhosePullsCannotBeRemembered(t *testing.T) {
+func TestAResetFencesNobodyInAQueueWhosePullsCannotBeRemembered(t *testing.T) {
 	s, confirm := newService(t)
 	check.NoError(t, s.Journal.Active().Propose(nil, resetNote{ID: "1"}.put(testKey.Group, testKey.Topic)))
 	confirm()

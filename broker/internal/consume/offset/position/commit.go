@@ -28,17 +28,21 @@ func (m *Machine) Commit(c Commit, last LastReset) (e Effects) {
 		e.Remind = m.isStuck(c, last)
 	case m.isFromBeforeReset(c, last) || m.isFromBeforeSendingBack(c):
 		e.Ignore = true
-		e.Offset = m.replaceDeferred(c.Offset)
+		e.Offset = m.deferCommit(c.Offset)
 	case !m.Doubt.IsZero():
 		e = m.commitInDoubt(c)
 	}
 	return e
 }
 
-// replaceDeferred remembers an ignored commit, and returns the one before it if its messages have been served since.
-func (m *Machine) replaceDeferred(offset int64) (served Optional) {
-	if earlier := m.Memory.deferred; earlier.Offset > m.Offset && m.Reading.Explains(m.Offset, earlier.Offset) {
+// deferCommit remembers an ignored commit. It returns an earlier one if its messages have been served since.
+func (m *Machine) deferCommit(offset int64) (served Optional) {
+	switch earlier := m.Memory.deferred; {
+	case !earlier.IsSet || earlier.Offset <= m.Offset:
+	case m.Reading.Explains(m.Offset, earlier.Offset):
 		served = earlier
+	default: // Frequent commits would otherwise always replace it before its report arrives.
+		offset = min(offset, earlier.Offset)
 	}
 	m.Memory.deferred = Optional{}
 	if offset > m.Offset {

@@ -55,7 +55,7 @@ type Memory struct {
 	// committing offsets up to that one, so both are kept until the group has passed it.
 	sentBack any
 	sentFrom int64
-	// deferred is the last commit that was ignored because it was ahead of the pulls. The pulls from a follower are
+	// deferred is the lowest commit that was ignored because it was ahead of the pulls. The pulls from a follower are
 	// reported with a delay, so each commit of a busy consumer can be ahead of them.
 	deferred Optional
 }

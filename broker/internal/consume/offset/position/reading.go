@@ -9,7 +9,7 @@ type Reading struct {
 	Next int64
 	// lowest is the lowest offset that this replica was asked for since it last moved a consumer.
 	lowest Optional
-	// reported is the highest end that a follower has reported since then.
+	// reported is the highest end that a follower has reported since this replica's last pull.
 	reported int64
 }
 
@@ -54,6 +54,7 @@ func (r *Reading) Serve(a Answer) (leftOut Optional) {
 		r.End = a.Next
 	}
 	r.Next = a.Next
+	r.reported = 0
 	return leftOut
 }
 

@@ -122,10 +122,18 @@ func TestABusyConsumerAtAFollowerGetsPastAReset(t *testing.T) {
 		check.Equal(t, name+", ahead of the report", commit(5), "ignore")
 		check.Equal(t, name+", and again", commit(6), "ignore")
 		m.Report(2, 8)
-		check.Equal(t, name+", after the next report", commit(9), "ignore, offset 6")
-		m.Store(6, false)
+		check.Equal(t, name+", after the next report", commit(9), "ignore, offset 5")
+		m.Store(5, false)
 		check.Equal(t, name+", no memory", m.Memory.IsZero(), true)
 	}
+}
+
+func TestALateReportDoesNotOutlastTheNextPull(t *testing.T) {
+	m, last := reset(9, 0)
+	m.Target = None
+	m.served(0, 2).Report(0, 9)
+	m.served(2, 4)
+	check.Equal(t, "an old commit", describe(m.Commit(Commit{From: found, Offset: 9}, last)), "ignore")
 }
 
 func TestOnlyAStuckConsumerIsReminded(t *testing.T) {
