@@ -307,13 +307,18 @@ func TestADeadLetterSaysWhetherItsOriginIsAClaim(t *testing.T) {
 }
 
 func TestAMessageWithoutRoomForItsGroupIsStillRetried(t *testing.T) {
-	withNeighbors(t, "of a group that shares no name", nil, func(n neighbors) {
+	enforced := map[string]string{"enforceMessageOwners": "true"}
+	withNeighbors(t, "of a group that shares no name", enforced, func(n neighbors) {
 		n.root.setRule("books", "Allow", "All", "Group:order_service")
 		h := sendToQueueZero("led_ger")
 		h.Properties = propText(message.PropUniqueKey, "A1", "f", strings.Repeat("x", message.MaxProperties-25))
 		n.books.ok(code.SendMessage, h, "x")
 		n.books.ok(code.ConsumerSendMsgBack, handBack("order_service", n.awaitFirst("led_ger"), 0), nil)
 		n.awaitFirst("%RETRY%order_service")
+		n.until("it is moved for pops", func() bool {
+			n.books.popped("order_service", "led_ger")
+			return n.offset("order_service", "%RETRY%order_service", 0) == 1
+		})
 	})
 }
 

@@ -35,14 +35,17 @@ const (
 
 // notePop remembers that a user pops a topic with a group.
 func (m *master) notePop(user, group, topic string) {
-	if message.IsRetryTopic(topic) || m.Meta.IsImplied(topic) || m.Meta.IsImpliedGroup(group) {
+	if m.Meta.IsImpliedGroup(group) {
 		return
 	}
+	canAdopt := !message.IsRetryTopic(topic) && !m.Meta.IsImplied(topic)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.popped[groupTopic{group, topic}] = m.now()
 	if m.users[group] != user {
 		m.users[strings.Clone(group)] = strings.Clone(user)
+	}
+	if canAdopt {
+		m.popped[groupTopic{group, topic}] = m.now()
 	}
 }
 
@@ -203,11 +206,16 @@ func (m *master) draftAdopted(k lease.Key, topic string, v *message.View) (*mess
 	if err != nil {
 		return nil, err
 	}
-	isOriginAssumed := owner.Origin == "" && m.Config().EnforceMessageOwners
-	if owner.Claimed || isOriginAssumed {
+	dispensable := []string{message.PropRetryTopic, rocketmq.PropGroup}
+	switch {
+	case owner.Claimed:
 		d.Properties = rocketmq.AppendClaimed(d.Properties)
+	case owner.Origin == "" && m.Config().EnforceMessageOwners: // The copy's origin is only assumed.
+		d.Properties = rocketmq.AppendClaimed(d.Properties)
+		// Without room for the mark, its dead letter has none for an origin either.
+		dispensable = append(dispensable, rocketmq.PropClaimed)
 	}
-	return &d, rocketmq.Fit(&d, m.Journal.SegmentSize(), message.PropRetryTopic, rocketmq.PropGroup)
+	return &d, rocketmq.Fit(&d, m.Journal.SegmentSize(), dispensable...)
 }
 
 // mayHaveFailedIn reports whether a retry of a group can stem from the topic that it names. A consumer can write any
