@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// largestScrape bounds the metrics of a host, and longestSeries one of their lines.
+	// largestScrape bounds the metrics of a host beside those of its topics, and longestSeries one of their lines.
 	largestScrape = 8 << 20
 	longestSeries = 2 << 10
 	// labelMark is in the new texts of a flood that name no topic and no consumer group, and so must be no labels.
@@ -103,6 +103,19 @@ func (c *cluster) measureAtRest(host, part string) (heap, error) {
 	return h, err
 }
 
+// chargeOfTopics returns the bytes that a host's broker has charged for topics and consumer groups. Each that exists
+// has its series, so a scrape may grow by as much.
+func chargeOfTopics(page string) int {
+	for line := range strings.Lines(page) {
+		if strings.Contains(line, `limit="topics_and_groups"`) {
+			if bytes := sumOf(line, "rocketmq_go_memory_used_bytes", ""); bytes > 0 {
+				return int(bytes)
+			}
+		}
+	}
+	return 0
+}
+
 func (r *run) judgeMemory(q *request, part string, h heap) (isSound bool) {
 	page := h.scrape
 	longest := slices.MaxFunc(strings.Split(page, "\n"), func(a, b string) int { return len(a) - len(b) })
@@ -111,7 +124,7 @@ func (r *run) judgeMemory(q *request, part string, h heap) (isSound bool) {
 	case h.excess() > h.margin():
 		f.what = fmt.Sprintf("a %s keeps more of %s than it charges", part, q.kind.name)
 		f.detail = "it has " + h.String()
-	case len(page) > largestScrape || len(longest) > longestSeries:
+	case len(page) > largestScrape+chargeOfTopics(page) || len(longest) > longestSeries:
 		f.what = "a scrape is too large"
 		f.detail = fmt.Sprintf("it has %d bytes, and the line %s", len(page), abbreviate(longest))
 	case strings.Contains(page, labelMark):
