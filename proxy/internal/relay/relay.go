@@ -191,7 +191,19 @@ func (c *client) onEvent(broker string, r *remoting.Request) {
 
 // spawn continues the exchange in the background.
 func (e *exchange) spawn(name string, step func(context.Context)) {
-	e.relay.Cluster.Go(name, func(ctx context.Context) { e.contain(func() { step(ctx) }) })
+	e.relay.Cluster.Go(name, func(ctx context.Context) {
+		growStack(0)
+		e.contain(func() { step(ctx) })
+	})
+}
+
+// growStack gives a new goroutine the stack that a call to a broker needs. The runtime would otherwise double it
+// twice, and deep within that call, where each frame has to be adjusted.
+//
+//go:noinline
+func growStack(index int) byte {
+	var frame [6 << 10]byte
+	return frame[index]
 }
 
 // contain runs a step of the exchange, and finishes the exchange if that panics.
