@@ -20,7 +20,7 @@ func (s *Service) fenceNow(group string) position.Fence {
 	return position.NewFence(s.Members.ClientIDs(group), !s.mayLackMembers(group))
 }
 
-// lastReset returns the last reset of a queue. It fences nobody in a group that has stopped.
+// lastReset returns the last reset of a queue. It fences no client of a group that has stopped.
 func (s *Service) lastReset(k Key) (last position.LastReset) {
 	n := s.resetNote(k.Group, k.Topic)
 	last.Trail, last.Exists = n.trail(k.QueueID)
@@ -28,7 +28,7 @@ func (s *Service) lastReset(k Key) (last position.LastReset) {
 	last.LeftOutEnd = n.LeftOut.end(k.QueueID)
 	last.Fence = n.Fence
 	if s.Members != nil && !s.Members.MayHaveMembers(k.Group) {
-		last.Fence = position.Nobody
+		last.Fence = position.NoMember
 	}
 	return last
 }

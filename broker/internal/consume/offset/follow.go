@@ -42,7 +42,8 @@ func (s *Service) Redirect(k Key, from brokerapi.Session, offset, commit int64) 
 	return effects.Redirect.Offset, effects.Redirect.IsSet, nil
 }
 
-// carryOut writes the effects of a pull or a commit. Nobody waits for them: if one is lost, the group repeats messages.
+// carryOut writes the effects of a pull or a commit. No request waits for them. If one is lost, the group repeats
+// messages.
 func (s *Service) carryOut(term *journal.Term, k Key, effects *position.Effects) {
 	if effects.EndDoubt {
 		s.endDoubt(term, k)

@@ -43,7 +43,7 @@ func (s *Service) takeServed(wanted, all bool) (list []Served) {
 	s.recent = slices.DeleteFunc(s.recent, func(r *reading) bool {
 		isDue := all || r.roundsLeft == recentRounds
 		if wanted && isDue && s.readings.get(r.key) == r {
-			list = append(list, Served{r.key, r.First, min(r.End, r.Next), r.rejected})
+			list = append(list, Served{r.key, r.First, r.Delivered(), r.rejected})
 		}
 		r.rejected = 0
 		r.roundsLeft--

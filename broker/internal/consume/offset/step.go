@@ -73,10 +73,8 @@ func (s *Service) loadMovesLocked(k Key, m *position.Machine) {
 	if target, pending := s.Tables.Reset(k.Group, k.Topic, k.QueueID); pending {
 		m.Target = target
 	}
-	if s.MayBeOutdated(k) {
-		doubt, _ := formerRanges.Get(s.Tables, k)
-		m.Doubt = position.Doubt(doubt)
-	}
+	doubt, _ := formerRanges.Get(s.Tables, k)
+	m.Doubt = position.Doubt(doubt)
 	m.Memory = s.memories[k]
 }
 

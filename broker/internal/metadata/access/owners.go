@@ -40,6 +40,13 @@ func (o *Owners) caller(user string) auth.Caller {
 	return auth.Caller{User: u, Verified: u != nil}
 }
 
+// callerOf is caller with the address from which a call comes.
+func (o *Owners) callerOf(call *brokerapi.Call) auth.Caller {
+	caller := o.caller(call.User)
+	caller.Source = call.Peer.Addr().Unmap()
+	return caller
+}
+
 // Enforces reports whether enforceMessageOwners applies to a user.
 func (o *Owners) Enforces(user string) bool {
 	return o != nil && o.Config().EnforceMessageOwners && o.Restricts(user)
@@ -62,8 +69,7 @@ func (o *Owners) IsForeign(call *brokerapi.Call, topic string) bool {
 	if !o.Restricts(call.User) {
 		return false
 	}
-	caller := o.caller(call.User)
-	caller.Source = call.Peer.Addr().Unmap()
+	caller := o.callerOf(call)
 	return caller.User != nil && !o.Access.Allows(&caller, auth.Topic(topic), auth.Sub)
 }
 
@@ -74,8 +80,7 @@ func (o *Owners) Retries(call *brokerapi.Call, topic string) func(message.Props)
 	if !message.IsRetryTopic(topic) || !o.MayBeShared(topic) || !o.Restricts(call.User) {
 		return nil
 	}
-	caller := o.caller(call.User)
-	caller.Source = call.Peer.Addr().Unmap()
+	caller := o.callerOf(call)
 	topic = strings.Clone(topic)
 	named := rocketmq.GroupOfRetryTopic(topic)
 	return func(props message.Props) bool {

@@ -87,7 +87,9 @@ func (m *Machine) isStuck(c Commit, last LastReset) bool {
 }
 
 func (f *following) awaitsReminder(to Sender) bool {
-	return !f.stuckSince.IsZero() && f.stuck == to.Conn && !f.wasTold && !f.wasReminded && !f.hasArrived
+	isStuck := !f.stuckSince.IsZero() && f.stuck == to.Conn
+	knowsTarget := f.wasTold || f.wasReminded || f.hasArrived
+	return isStuck && !knowsTarget
 }
 
 // TakeReminder returns the target if a consumer that is about to be reminded is stuck in this queue. A reminder
@@ -117,7 +119,7 @@ func (m *Machine) Store(offset int64, seesAllPulls bool) (e Effects) {
 		m.Memory.sentBack = nil
 		m.Memory.sentFrom = 0
 	}
-	if m.Doubt.IsOfLoss() && m.Doubt.Low <= offset && offset <= m.Reading.End {
+	if m.Doubt.IsOfLoss() && m.Doubt.holds(offset) && offset <= m.Reading.End {
 		e.Doubt = doubtAfter(offset) // The next master will not know that this one has served those messages.
 	}
 	return e

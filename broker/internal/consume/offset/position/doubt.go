@@ -21,6 +21,8 @@ func doubtAfter(offset int64) Doubt { return Doubt{Low: offset + 1, High: math.M
 // IsZero reports whether there is no doubt.
 func (d Doubt) IsZero() bool { return d == Doubt{} }
 
+func (d Doubt) holds(offset int64) bool { return d.Low <= offset && offset <= d.High }
+
 // IsOfLoss reports whether the messages below Low are still those that the group has read.
 func (d Doubt) IsOfLoss() bool { return d.Low > 0 && d.High == math.MaxInt64 }
 
@@ -41,8 +43,6 @@ func (m *Machine) Delete() Effects {
 		return Effects{Doubt: m.Doubt}
 	case m.Doubt.IsZero():
 		return Effects{Doubt: Doubt{Low: lowest, High: m.Queue.End}}
-	case m.Doubt == AnyOffset:
-		return Effects{Doubt: AnyOffset}
 	}
 	// A consumer may not have pulled since an earlier deletion.
 	return Effects{Doubt: Doubt{Low: min(lowest, m.Doubt.Low), High: max(m.Queue.End, m.Doubt.High)}}
@@ -82,7 +82,7 @@ func (m *Machine) Report(first, end int64) Effects {
 func (m *Machine) mayBeOutdated(offset int64) bool {
 	wasServedSinceLoss := m.Doubt.IsOfLoss() && offset <= m.Reading.End
 	isPresent := m.Memory.isInPresentQueue || wasServedSinceLoss || offset <= m.Queue.Min
-	return !isPresent && m.Doubt.Low <= offset && offset <= m.Doubt.High
+	return !isPresent && m.Doubt.holds(offset)
 }
 
 // pullInDoubt sends a pull back if its offset may be outdated: after a deletion to the start of the queue, and after
@@ -107,10 +107,9 @@ func (m *Machine) pullInDoubt(p Pull, e *Effects) {
 // commitInDoubt keeps an outdated offset from becoming the group's, where it would release messages and hide
 // their loss. It becomes the end of the messages that the consumer can have had of the present queue.
 func (m *Machine) commitInDoubt(c Commit) (e Effects) {
-	isInRange := m.Doubt.Low <= c.Offset && c.Offset <= m.Doubt.High
 	isOfConsumer := c.From.ClientID != "" || c.From.MayBeMember
 	switch {
-	case !isInRange:
+	case !m.Doubt.holds(c.Offset):
 	case c.IsOfTool && c.Offset <= m.Queue.End && m.Doubt.IsOfLoss():
 		e.Doubt = doubtAfter(c.Offset) // The tool has chosen that offset among the present messages.
 	case c.IsOfTool && c.Offset <= m.Queue.End:

@@ -17,8 +17,8 @@ type Fence struct {
 	Members []uint32 `json:"fenced,omitempty"`
 }
 
-// Nobody is the fence of a reset that has found no member.
-var Nobody = Fence{Only: true}
+// NoMember is the fence of a reset that has found no member.
+var NoMember = Fence{Only: true}
 
 func checksumOf(clientID string) uint32 { return crc32.ChecksumIEEE([]byte(clientID)) }
 
@@ -27,7 +27,7 @@ func NewFence(clientIDs []string, isComplete bool) Fence {
 	if !isComplete || len(clientIDs) > maxFenced {
 		return Fence{}
 	}
-	f := Nobody
+	f := NoMember
 	for _, id := range clientIDs {
 		f.Members = append(f.Members, checksumOf(id))
 	}
@@ -49,6 +49,6 @@ func (f Fence) holds(from Sender) bool {
 	if from.ClientID != "" {
 		return !f.Only || slices.Contains(f.Members, checksumOf(from.ClientID))
 	}
-	hasFoundNobody := f.Only && len(f.Members) == 0
-	return from.MayBeMember && !hasFoundNobody
+	hasFoundNoMember := f.Only && len(f.Members) == 0
+	return from.MayBeMember && !hasFoundNoMember
 }
