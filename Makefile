@@ -176,7 +176,7 @@ groups-test: build ## grow a cluster to three groups and retire the first, under
 addresses-test: build ## official clients on both sides of NAT, through failovers; needs user namespaces and nftables
 	tests/clients/addresses/run.py
 
-migration-test: build ## the migration page under load, from Apache RocketMQ 5.5.0 and 4.9.7 (WALKS=controller, sync or async)
+migration-test: build ## the migration page under load, from Apache RocketMQ 5.5.1 and 4.9.7 (WALKS=controller, sync or async)
 	tests/clients/migration/run.py $(WALKS)
 
 move-test: build ## topics under load go from Apache RocketMQ to Castor and back (TRIPS=example, short, fixed5, fixed4, dledger5 or dledger4)

@@ -5,8 +5,10 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from typing import Any
 
+from tests.lib import builds
+
 CASTOR, JAVA, RELEASE, LOOP = "castor", "java", "release", "loop"
-VERSIONS = {JAVA: "5.5.0", RELEASE: "95bb8e5", LOOP: ""}
+VERSIONS = {JAVA: builds.RELEASE, RELEASE: "95bb8e5", LOOP: ""}
 PRODUCTS = {JAVA: "Apache", RELEASE: "Castor", LOOP: "bare loop"}
 SLOW_TO_START = {JAVA}  # These are warmed up until they are steady.
 

@@ -102,7 +102,7 @@ class Table(unittest.TestCase):
         self.assertEqual(4, len(lines))
         self.assertEqual(1, len({len(line) for line in lines}))
         cells = [[cell.strip() for cell in line.strip("|").split("|")] for line in lines]
-        self.assertEqual(["title of x (u)", "8.00", "Apache 5.5.0", "2.00", "4.00×", "–", "5×", "aim missed"], cells[2])
+        self.assertEqual(["title of x (u)", "8.00", "Apache 5.5.1", "2.00", "4.00×", "–", "5×", "aim missed"], cells[2])
         self.assertEqual(["10.0×", "1×", "2×", "aim met"], cells[3][4:])
 
 
@@ -127,7 +127,7 @@ class Pages(unittest.TestCase):
         self.assertTrue(first.startswith(f"before\n{pages.BEGIN}\n|"))
         self.assertTrue(first.endswith(f"{report.machine()['kernel']}.\n{pages.END}\nafter\n"))
         self.assertNotIn("old", first)
-        self.assertIn("| 7.00 (6.00–9.00) | Apache 5.5.0 | 1.00 | 7.00× | – | 5× | aim met | 3 |\n", first)
+        self.assertIn("| 7.00 (6.00–9.00) | Apache 5.5.1 | 1.00 | 7.00× | – | 5× | aim met | 3 |\n", first)
 
     def test_partial_runs_merge_only_on_the_same_machine(self):
         for name, cpus, want in ("pull", 3, ["pull"]), ("send-1", 3, ["send-1", "pull"]), ("pop", 1, ["pop"]):
@@ -149,7 +149,7 @@ class Pages(unittest.TestCase):
     def test_a_headline_stands_once_and_outlasts_a_partial_run(self):
         self.write("protected", [1000], [2340])
         self.write("pull")
-        self.assertIn("| 2,340 | Apache 5.5.0 | 1,000 |", self.manual.read_text())
+        self.assertIn("| 2,340 | Apache 5.5.1 | 1,000 |", self.manual.read_text())
         self.assertNotIn("2,340", self.results.read_text())
         self.assertRegex(self.results.read_text(), r"`protected`.*manual.*5× \| aim missed")
 

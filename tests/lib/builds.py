@@ -25,9 +25,10 @@ GO_CLIENT = REPOSITORY / "tests/clients/interop/goclient"
 QUICK_JVM = ("-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
              "-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote")
 
+RELEASE = "5.5.1"  # The release of Apache RocketMQ that the suites run against.
 # Each names Maven artifacts of the group org.apache.rocketmq, without the prefix `rocketmq-`, and their version.
-CLIENT, CLIENT_4, SPRING = "client,tools:5.5.0", "tools:4.9.8", "spring-boot-starter:2.3.4"
-SERVER, PROXY = "namesrv,broker:5.5.0", "proxy:5.5.0"
+CLIENT, CLIENT_4, SPRING = f"client,tools:{RELEASE}", "tools:4.9.8", "spring-boot-starter:2.3.4"
+SERVER, PROXY = f"namesrv,broker:{RELEASE}", f"proxy:{RELEASE}"
 MQADMIN = "org.apache.rocketmq.tools.command.MQAdminStartup"
 PYTHON_CLIENT, NODE_CLIENT = "rocketmq-python-client==5.1.2", "rocketmq-client-nodejs@1.0.8"
 

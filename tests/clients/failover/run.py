@@ -2,7 +2,7 @@
 """Measures what the official Java and Go clients see of a failover, with default settings.
 
 With three replicas, the faults of processes run on the cluster of tests/lib/recommended.py, under the Java clients
-5.5.0 and 4.9.8. The other rows, and all with --plain, run on separate daemons, under Java 5.5.0 and the Go client.
+5.5.1 and 4.9.8. The other rows, and all with --plain, run on separate daemons, under Java 5.5.1 and the Go client.
 
 A lost message, an order violation, a moved key or a wait for the route poll fails the run. Other
 misses of a floor depend on the machine's load: they are marked, and fail only with --strict.

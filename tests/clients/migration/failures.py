@@ -223,7 +223,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("failures", nargs="*", default=FAILURES, help=f"of {', '.join(FAILURES)}")
     parser.add_argument("--quick", action="store_true", help="give the clients short periods")
-    parser.add_argument("--release", default="5.5.0", help="of Apache RocketMQ")
+    parser.add_argument("--release", default="5.5.1", help="of Apache RocketMQ")
     parser.add_argument("--groups", type=int, choices=(1, 2), default=2, help="Apache's broker groups")
     options = parser.parse_args()
     if unknown := set(options.failures) - set(FAILURES):

@@ -39,11 +39,11 @@ APACHE_DEFAULTS: frames.Fields = {
     "transactionTimeOut": 6000, "transactionCheckInterval": 30_000, "transactionCheckMax": 15,
 }
 TRIPS = {
-    "example": Origin("5.5.0", [APACHE_DEFAULTS]),
-    "short": Origin("5.5.0", [{}], quick=True),
-    "fixed5": Origin("5.5.0", [*PAIR, {"brokerName": "broker-b"}], proxy=True),
+    "example": Origin("5.5.1", [APACHE_DEFAULTS]),
+    "short": Origin("5.5.1", [{}], quick=True),
+    "fixed5": Origin("5.5.1", [*PAIR, {"brokerName": "broker-b"}], proxy=True),
     "fixed4": Origin("4.9.7", [*PAIR, {"brokerName": "broker-b"}]),
-    "dledger5": Origin("5.5.0", [{}] * 3, dledger=True),
+    "dledger5": Origin("5.5.1", [{}] * 3, dledger=True),
     "dledger4": Origin("4.9.7", [{}] * 3, dledger=True),
 }
 MOVE_FLOOR, MOVE_AIM, PAUSE_FLOOR, PAUSE_AIM = 150, 65, 75, 5  # Seconds, with default clients.

@@ -32,9 +32,9 @@ class Origin(NamedTuple):
 
 
 WALKS = {
-    "controller": Origin("5.5.0", ""),
+    "controller": Origin("5.5.1", ""),
     "sync": Origin("4.9.7", "SYNC_MASTER"),
-    "async": Origin("5.5.0", "ASYNC_MASTER"),
+    "async": Origin("5.5.1", "ASYNC_MASTER"),
 }
 # A busy machine must not cause an election.
 PATIENT = {"controllerHeartBeatTimeoutMills": 20_000}

@@ -86,7 +86,7 @@ def exportMetrics(w: World) -> None:
     data = frames.relaxed_json((w.admin.directory / "metrics.json").read_text())
     expect(sorted(data["evaluateReport"]), list(w.NAMES), "groups")
     for name, report in data["evaluateReport"].items():
-        check("JAVA%V5_5_0" in report["runtimeVersion"]["clientInfo"], f"the clients of {name} in {report}")
+        check("JAVA%V5_5_1" in report["runtimeVersion"]["clientInfo"], f"the clients of {name} in {report}")
 
 
 def getBrokerLiteInfo(w: World) -> None:

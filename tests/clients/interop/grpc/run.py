@@ -28,9 +28,9 @@ from tests.lib.servers import Server
 from tests.lib.suites import LONG, Suite, main
 
 HERE = Path(__file__).resolve().parent
-CLIENTS = ["java5.0.8", "java5.2.0", "python", "node", "remoting"]
+CLIENTS = ["java5.0.8", "java5.2.0", "java5.2.2", "python", "node", "remoting"]
 GO_DRIVER = HERE.parent / "ecosystem/gosdk/driver"  # Only the cases of order by key and broadcasts use it.
-REQUEST_SECONDS = 15  # Five clients start at once, perhaps on two cores.
+REQUEST_SECONDS = 15  # Six clients start at once, perhaps on two cores.
 HOST_KEYS = {**SUITE_KEYS, **MESSAGE_KEYS, "defaultInvisibleTimeMills": 10_000}
 POOL = ThreadPoolExecutor(64)
 

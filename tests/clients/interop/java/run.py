@@ -1,4 +1,4 @@
-"""The Java suite: src/ against the official client 5.5.0. The contract with its caller is in ../run."""
+"""The Java suite: src/ against the official client 5.5.1. The contract with its caller is in ../run."""
 import os
 import re
 from collections.abc import Callable, Iterator, Mapping

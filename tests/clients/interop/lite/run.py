@@ -1,6 +1,6 @@
 """Lite topics with the official gRPC clients, on three replicas through a failover.
 
-Without LONG=1, only the Java client runs, and only its shortest cases. --only selects clients. With --peer, the cases
+Without LONG=1, only the Java clients run, and only their short cases. --only selects clients. With --peer, the cases
 that Apache RocketMQ can pass run on one of its brokers. Each client has a driver that reads these commands:
 
     send PARENT NAME BODY
@@ -8,6 +8,8 @@ that Apache RocketMQ can pass run on one of its brokers. Each client has a drive
     subscribe CONSUMER NAME [policy|offset|tail|time VALUE]
     unsubscribe CONSUMER NAME
     names|close CONSUMER                  only in Java
+
+PutOff.java has the commands for what Java's client 5.2.2 has added.
 """
 import itertools
 import re
@@ -27,6 +29,8 @@ from tests.lib.suites import LONG, Suite, main
 
 HERE = Path(__file__).resolve().parent
 REQUEST_SECONDS = 15
+PUT_OFF_TIMES = 20
+JAVA = {"java": ("LiteDriver", "5.2.0"), "java522": ("LiteDriver", "5.2.2"), "putoff": ("PutOff", "5.2.2")}
 APACHE_KEYS = {"enableLmq": "true", "enableMultiDispatch": "true"}
 # A Java consumer that shuts down waits for its long poll.
 PROXY_KEYS = {"defaultInvisibleTimeMills": 10_000, "grpcClientConsumerMaxLongPollingTimeoutMillis": 2000}
@@ -35,28 +39,29 @@ POOL = ThreadPoolExecutor(32)
 
 def start(site: Cluster, client: str, entry: Server) -> Driver:
     home = site.directory / client
-    if client == "java":
-        command = builds.java(home, "LiteDriver", HERE / "LiteDriver.java", artifacts="client-java:5.2.0")
+    if client in JAVA:
+        program, version = JAVA[client]
+        command = builds.java(home, program, HERE / f"{program}.java", artifacts=f"client-java:{version}")
     else:
         command = builds.python(HERE / "driver.py") if client == "python" else builds.node(HERE / "driver.js")
     return site.enter_context(Driver(home, *command, entry.address, REQUEST_SECONDS, env=site.client_env, seconds=60))
 
 
-def create_group(broker: Server, name: str, *attributes: str) -> None:
-    """Creates a group for the parent of the same name, which retries once."""
+def create_group(broker: Server, name: str, *attributes: str, **settings: object) -> None:
+    """Creates a group for the parent of the same name, which by default is ordered and retries once."""
     changes = dict(f"+lite.{text}".split("=") for text in (f"bind.topic={name}", *attributes))
     policy = {"type": "CUSTOMIZED", "customizedRetryPolicy": {"next": [1000]}}
     if name.startswith("node"):  # Node ignores that kind of policy, and Python this one.
         policy = {"type": "EXPONENTIAL", "exponentialRetryPolicy": {"initial": 1000}}
     group = {"groupName": name, "retryMaxTimes": 1, "consumeMessageOrderly": True, "attributes": changes,
-             "groupRetryPolicy": policy}
+             "groupRetryPolicy": policy, **settings}
     until(name, lambda: broker.must(frames.CREATE_GROUP, group))
 
 
-def create(site: Cluster, name: str, *attributes: str) -> str:
+def create(site: Cluster, name: str, *attributes: str, **settings: object) -> str:
     """Creates a parent and its group."""
     site.create_topic(name, 4, "+message.type=LITE")
-    create_group(site.master(), name, *attributes)
+    create_group(site.master(), name, *attributes, **settings)
     return name
 
 
@@ -114,6 +119,30 @@ def push(site: Cluster, d: Driver) -> None:
 
 def simple(site: Cluster, d: Driver) -> None:
     consume(site, d, "simple")
+
+
+def put_off(site: Cluster, d: Driver, verb: str, **settings: object) -> None:
+    """The first message of a batch is put off again and again. No message fails, so none becomes a dead letter."""
+    p = create(site, f"{d.name}-{verb}-{len(settings)}", **settings)
+    send(d, p, "a:wait", "a:second", "a:third")
+    d(verb, p, "a", PUT_OFF_TIMES)
+    wait("the last delivery", lambda: d.bodies[p].count("a:wait") > PUT_OFF_TIMES)
+    send(d, p, "a:last")
+    d.received(p, "a:second", "a:third", "a:last")
+    await_no_lag(site, p, "a")
+    expect(site.master().must(frames.MAX_OFFSET, topic=f"%DLQ%{p}", queueId=0).fields["offset"], "0", "dead letters")
+
+
+def suspended_in_order(site: Cluster, d: Driver) -> None:
+    put_off(site, d, "push")
+
+
+def suspended_beside_acks(site: Cluster, d: Driver) -> None:
+    put_off(site, d, "push", consumeMessageOrderly=False)
+
+
+def invisible_beside_acks(site: Cluster, d: Driver) -> None:
+    put_off(site, d, "simple")
 
 
 def offsets(site: Cluster, d: Driver) -> None:
@@ -263,15 +292,19 @@ def run(suite: Suite) -> None:
     site = recommended.or_peer(suite.directory / "cluster", suite.impl, PROXY_KEYS if suite.castor else APACHE_KEYS)
     suite.enter_context(site.start())
     entry = site.proxy if isinstance(site, recommended.Recommended) else site.add_proxy(PROXY_KEYS).start()
-    cases = {"java": [push, exclusive]}
+    cases = {"java": [push, exclusive], "java522": [push],
+             "putoff": [suspended_in_order, suspended_beside_acks, invisible_beside_acks]}
     if LONG:
-        cases = {"java": [push, exclusive, offsets, wildcard, refusals], "node": [push, offsets],
-                 "python": [push, simple] if suite.castor else [push]}
+        cases |= {"java": [push, exclusive, offsets, wildcard, refusals], "java522": [push, offsets],
+                  "node": [push, offsets], "python": [push, simple] if suite.castor else [push]}
     drivers = list(POOL.map(lambda name: start(site, name, entry), [name for name in cases if suite.only in name]))
     jobs = [POOL.submit(suite.case, f"{d.name}/{case.__name__}", case, site, d)
             for d in drivers for case in cases[d.name]]
     for job in jobs:
         job.result()
+    drivers = [d for d in drivers if d.name != "putoff"]  # It lacks the commands of the further cases.
+    if not drivers:
+        return
     if LONG:
         suite.case("commands", commands, site, drivers[0])
     if suite.castor:

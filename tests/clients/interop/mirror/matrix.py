@@ -25,7 +25,7 @@ from tests.lib.frames import ACK, COMMIT_OFFSET, END_TRANSACTION, MIN_OFFSET, PO
 from tests.lib.processes import castor, castor_fails
 from tests.lib.suites import Suite, exit_on_sigterm
 
-RELEASES = ["4.9.7", "5.0.0", "5.1.4", "5.3.3", "5.5.0"]
+RELEASES = ["4.9.7", "5.0.0", "5.1.4", "5.3.3", "5.5.1"]
 HALF, COMMIT = 4, 8
 # Level 1 is for messages that must arrive. The others wait long enough to be counted first.
 BROKER_CONF = {

@@ -248,4 +248,4 @@ def exportMetrics(w):
     w.admin("exportMetrics", "-c", w.cluster, "-f", folder).has(f"export {folder}/metrics.json success")
     report = relaxed_json((folder / "metrics.json").read_text())["evaluateReport"][w.broker_name]
     check(report["runtimeQuota"]["topicSize"] > 0 and report["runtimeQuota"]["groupSize"] > 0, f"sizes in {report}")
-    check("JAVA%V5_5_0" in report["runtimeVersion"]["clientInfo"], f"clients {report['runtimeVersion']}")
+    check("JAVA%V5_5_1" in report["runtimeVersion"]["clientInfo"], f"clients {report['runtimeVersion']}")

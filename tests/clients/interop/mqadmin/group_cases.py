@@ -94,7 +94,7 @@ def consumerProgress_of_all_groups(w):
     rows = {row["Group"]: row for row in w.admin("consumerProgress").table("#Group")}
     online = rows[w.online]
     expect((online["Count"], online["Version"], online["Type"], online["Model"]),
-           ("1", "V5_5_0", "PUSH", "CLUSTERING"), "online group")
+           ("1", "V5_5_1", "PUSH", "CLUSTERING"), "online group")
     offline = rows[w.offline]
     expect((offline["Count"], offline["Version"]), ("0", "OFFLINE"), "offline group")
 
@@ -106,7 +106,7 @@ def consumerProgress_of_unknown_group(w):
 def consumerConnection(w):
     result = w.admin("consumerConnection", "-g", w.online)
     row, = result.table("#ClientId", r"\s+")
-    expect((row["ClientId"].split("@")[1], row["Language"], row["Version"]), (w.online, "JAVA", "V5_5_0"),
+    expect((row["ClientId"].split("@")[1], row["Language"], row["Version"]), (w.online, "JAVA", "V5_5_1"),
            "client")
     check(re.fullmatch(r"127\.0\.0\.1:\d+", row["ClientAddr"]), f"address {row['ClientAddr']}")
     result.match(rf"^{w.topic} +TagA \|\| TagB$")
@@ -142,7 +142,7 @@ def consumerStatus_of_client(w):
 
 def producerConnection(w):
     result = w.admin("producerConnection", "-g", w.producer, "-t", w.topic)
-    result.match(rf"^0001 +\S+@{w.producer} +127\.0\.0\.1:\d+ +JAVA +V5_5_0 *$")
+    result.match(rf"^0001 +\S+@{w.producer} +127\.0\.0\.1:\d+ +JAVA +V5_5_1 *$")
     w.admin("producerConnection", "-g", w.name("None"), "-t", w.topic).refused(1)
 
 

@@ -1,4 +1,4 @@
-"""The mqadmin suite: the official command line tool 5.5.0. The contract with its caller is in ../run.
+"""The mqadmin suite: the official command line tool 5.5.1. The contract with its caller is in ../run.
 
 Cases run in the order of their modules, because later ones change what earlier ones look at.
 """

@@ -1,4 +1,4 @@
-"""POP with the Java client 5.5.0, the Spring Boot starter, and the gRPC client, on one broker through Apache's proxy.
+"""POP with the Java client 5.5.1, the Spring Boot starter, and the gRPC client, on one broker through Apache's proxy.
 
 The clients leave messages unacknowledged, a broker is killed, and they go on with their old handles. LONG=1 adds
 the slow clients on one broker, and passes a store between the Java broker and Castor. The Java client 4.9 and the

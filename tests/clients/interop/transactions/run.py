@@ -1,4 +1,4 @@
-"""Transactions, retried sends and timers with Java 5.5.0, Java 4.9, the Spring Boot starter and the Go client.
+"""Transactions, retried sends and timers with Java 5.5.1, Java 4.9, the Spring Boot starter and the Go client.
 
 Each client leaves work unfinished, a broker is killed, and the client finishes the work. With LONG=1 the store
 also passes between Castor and the Java broker. The contract with the caller is in ../run.
