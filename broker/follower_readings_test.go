@@ -114,3 +114,26 @@ func TestConsumerMissesTheSameAtAFollower(t *testing.T) {
 		}
 	}
 }
+
+func TestAReportOfPullsFromBeforeAResetDoesNotTakeItBack(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g := startTrio(t, nil)
+		g.master.putGroupAt("G", "T", 0)
+		for len(g.master.all("T", 0)) < 4 {
+			g.master.client.send("T", 0, "m")
+		}
+		time.Sleep(time.Second)
+		member := g.master.member("c", "T", "*")
+		g.other.member("c", "T", "*").pull("G", "T", 0, 0)
+		member.ok(code.UpdateConsumerOffset, commitOf(4), nil)
+		time.Sleep(2 * time.Second)
+		g.master.client.resetQueue(0, 0)
+		first := pullRequest("G", "T", 0, 0)
+		first.MaxMsgNums = 1
+		member.ok(code.PullMessage, first, nil)
+		time.Sleep(2 * time.Second)
+		g.beginSwitch() // The other replica tells the new master of its recent pulls.
+		time.Sleep(3 * time.Second)
+		check.Equal(t, "after the old commit", g.follower.member("c", "T", "*").commits(4), int64(0))
+	})
+}

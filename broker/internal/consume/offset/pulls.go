@@ -25,6 +25,8 @@ type reading struct {
 	roundsLeft uint8
 	// member is the session of the last pull, if that is a member's.
 	member brokerapi.Session
+	// resetNote is the text of the group's reset note at the last pull. It is kept only while the reading is recent.
+	resetNote string
 }
 
 func newReading(k Key) *reading { return &reading{Reading: position.Unread, key: k.Clone()} }
@@ -64,6 +66,7 @@ func (s *Service) RecordPull(k Key, p Pulled) {
 // addPull adds a pull to its reading. starts is set for the first pull after expectStart, and leftOut if the
 // consumer has surely jumped ahead.
 func (s *Service) addPull(k Key, p Pulled) (starts bool, leftOut position.Optional) {
+	resetNote := resetNotes.Text(s.Tables, k)
 	s.readingsMu.Lock()
 	defer s.readingsMu.Unlock()
 	r := s.readings.get(k)
@@ -76,6 +79,7 @@ func (s *Service) addPull(k Key, p Pulled) (starts bool, leftOut position.Option
 	leftOut = r.Serve(position.Answer{Offset: p.Offset, Next: p.Next, Min: p.Min, Moved: p.Moved})
 	leftOut.IsSet = leftOut.IsSet && s.seesAllPulls(r, p.Member)
 	r.member = p.Member
+	r.resetNote = resetNote
 	r.rejected += p.Rejected
 	r.restored = false
 	s.noteRecentLocked(r)

@@ -2,6 +2,7 @@ package offset
 
 import (
 	"context"
+	"hash/crc32"
 	"slices"
 	"time"
 
@@ -26,7 +27,11 @@ type Served struct {
 	Key
 	First, End int64
 	Rejected   int64 `json:",omitempty"` // Since the last report. The master would take them for successes.
+	// LastReset is the checksum of the reset note under which the last pull was served. Earlier releases send none.
+	LastReset *uint32 `json:",omitempty"`
 }
+
+func checksumOfNote(text string) uint32 { return crc32.ChecksumIEEE([]byte(text)) }
 
 // noteRecentLocked marks a reading that has just been pulled.
 func (s *Service) noteRecentLocked(r *reading) {
@@ -43,10 +48,13 @@ func (s *Service) takeServed(wanted, all bool) (list []Served) {
 	s.recent = slices.DeleteFunc(s.recent, func(r *reading) bool {
 		isDue := all || r.roundsLeft == recentRounds
 		if wanted && isDue && s.readings.get(r.key) == r {
-			list = append(list, Served{r.key, r.First, r.Delivered(), r.rejected})
+			list = append(list, Served{r.key, r.First, r.Delivered(), r.rejected, new(checksumOfNote(r.resetNote))})
 		}
 		r.rejected = 0
 		r.roundsLeft--
+		if r.roundsLeft == 0 {
+			r.resetNote = ""
+		}
 		return r.roundsLeft == 0
 	})
 	return list
@@ -76,6 +84,10 @@ func (s *Service) ReportServed(
 func (s *Service) AddServed(list []Served) {
 	for _, r := range list {
 		if s.Meta.Topic(r.Topic) == nil || s.Meta.Group(r.Group) == nil {
+			continue
+		}
+		// Pulls from before a reset would explain the very commits that it fences.
+		if r.LastReset != nil && *r.LastReset != checksumOfNote(resetNotes.Text(s.Tables, r.Key)) {
 			continue
 		}
 		effects := s.step(r.Key, func(m *position.Machine) position.Effects { return m.Report(r.First, r.End) })
