@@ -164,6 +164,19 @@ func TestLiteTopicsOfOthersAreNoSuccessOfAFailingGroup(t *testing.T) {
 	})
 }
 
+func TestRepeatedAcksOfANeighborAreOneSuccess(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		a := startBatchApplication(t, newLiteConsumer)
+		a.fill("a b c d e f g h i j k l m n o p q r s t u v w x y good")
+		alerts := a.run(5*time.Minute, func(words string) {
+			if words != "" {
+				a.acknowledge("good")
+			}
+		})
+		check.Equal(t, "alerts", alerts, "CastorConsumerFailing G")
+	})
+}
+
 func TestMessageThatIsHiddenForLongIsNoFailure(t *testing.T) {
 	for kind, start := range batchConsumers {
 		t.Run(kind, func(t *testing.T) {

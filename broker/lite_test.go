@@ -160,6 +160,8 @@ func startLite(t *testing.T, keys map[string]string, attributes ...string) (*tes
 
 func TestLiteTopicsAreDeliveredInOrderToTheirSubscribers(t *testing.T) {
 	b, c := startLite(t, nil)
+	b.client.ok(code.UpdateAndCreateSubscriptionGroup, nil,
+		&body.SubscriptionGroupConfig{GroupName: "G", ConsumeEnable: true, RetryMaxTimes: 16})
 	c.sendLite("a:0", "b:0", "other:0", "a:1", "a:2")
 	c.expect(32, "")
 	c.control("COMPLETE_ADD", "a", "b")

@@ -20,6 +20,8 @@ type batchConsumer interface {
 	// receive returns up to n messages, each with its number of earlier attempts if there were any.
 	receive(n int32) string
 	acknowledge(words string)
+	// deferAck returns the ack of a message's present delivery.
+	deferAck(word string) func()
 	// giveBack makes messages visible at once. Unless they are put off, that is a failure.
 	giveBack(words string, putOff bool)
 	moveTo(*testBroker)
@@ -69,6 +71,11 @@ func (c *fifoConsumer) acknowledge(words string) {
 	}
 }
 
+func (c *fifoConsumer) deferAck(word string) func() {
+	d := c.got[word]
+	return func() { c.ack(d) }
+}
+
 func (c *fifoConsumer) giveBack(words string, putOff bool) {
 	for _, word := range strings.Fields(words) {
 		h := changeHeader(c.got[word].handle, 0)
@@ -101,6 +108,11 @@ func (c liteConsumer) moveTo(b *testBroker)               { c.peer = b.client }
 func (c liteConsumer) fill(words string)                  { c.sendLite(liteBodies(words)...) }
 func (c liteConsumer) acknowledge(words string)           { c.ack(liteBodies(words)...) }
 func (c liteConsumer) giveBack(words string, putOff bool) { c.change(0, putOff, liteBodies(words)...) }
+
+func (c liteConsumer) deferAck(word string) func() {
+	h := c.got["s:"+word]
+	return func() { c.ok(code.AckMessage, h, nil) }
+}
 
 func (c liteConsumer) receive(n int32) string {
 	reply := c.call(code.PopLiteMessage, c.popRequest(n, time.Minute.Milliseconds(), 500), nil)
@@ -261,5 +273,23 @@ func TestAcknowledgedMessageIsNotChargedAfterAFailover(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+func TestMessageWhoseAckIsAlwaysLateIsNotCharged(t *testing.T) {
+	for kind, start := range batchConsumers {
+		t.Run(kind, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				c := start(startBroker(t, nil))
+				c.fill("a b")
+				c.receive(32)
+				for _, want := range []string{"a*1 b*1", "a*2 b*1", "a*3 b*1"} {
+					ackLate := c.deferAck("b")
+					c.giveBack("a b", false)
+					check.Equal(t, "received", c.receive(32), want)
+					ackLate()
+				}
+			})
+		})
 	}
 }

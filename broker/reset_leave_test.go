@@ -83,6 +83,17 @@ func TestUndoBringsBackALeftOutMessageAndNoEarlierReset(t *testing.T) {
 	})
 }
 
+func TestUndoKeepsAnEarlierMessageLeftOut(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startWithBatch(t)
+		b.client.ok(code.InvokeBrokerToResetOffset, leaving(0, 2), nil)
+		time.Sleep(time.Second)
+		b.client.ok(code.InvokeBrokerToResetOffset, leaving(0, 3), nil)
+		b.client.undo(false)
+		b.equal("pulled", b.client.pullAll(0, 5), "b d e")
+	})
+}
+
 func TestLeftOutMessageIsNotPopped(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		b := startWithBatch(t)
@@ -125,6 +136,32 @@ func TestResetThatLeavesOutAMessageIsSentToAConsumerThatHoldsIt(t *testing.T) {
 					}
 				}
 				b.equal("resets sent", sent, want)
+			})
+		})
+	}
+}
+
+func TestSkipOfAMessageThatWasNeverServedLeavesAConsumerSuspended(t *testing.T) {
+	for name, skip := range map[string]header.Appender{
+		"the next message": rocketmq.WithFields(queueReset(0, 3), adminext.DeadLetteredField, "true"),
+		"a later one":      leaving(0, 3),
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				b := startWithBatch(t)
+				p := b.member("c", "T", "*")
+				h := pullRequest("G", "T", 0, 1)
+				h.MaxMsgNums = 1
+				p.ok(code.PullMessage, h, nil)
+				p.commits(2)
+				b.client.ok(code.InvokeBrokerToResetOffset, skip, nil)
+				for range 10 {
+					p.commits(2)
+					time.Sleep(5 * time.Second)
+				}
+				for len(p.pushed) > 0 {
+					b.equal("it is told to resume", (<-p.pushed).code == code.ResetConsumerClientOffset, false)
+				}
 			})
 		})
 	}

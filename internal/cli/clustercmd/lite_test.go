@@ -48,7 +48,9 @@ func (d *daily) followAdvice(text, begin string) string {
 func TestResetOfALiteGroupAdvisesCommandsThatWork(t *testing.T) {
 	withLiteGroup(t, func(d *daily, _ int64) {
 		var refusal string
-		for _, flags := range []string{"%LMQ%$P$s -to latest", "P -undo", "P -skip a/0@0", "P -to latest"} {
+		d.expect("consumer reset G -topic P -undo", 1, "cannot be undone; reset it to an earlier time")
+		d.expect("consumer reset G -topic P -skip a/0@0", 1, "becomes a dead letter after its retries")
+		for _, flags := range []string{"%LMQ%$P$s -to latest", "P -to latest"} {
 			refusal = d.expect("consumer reset G -topic "+flags, 1, "castor admin resetOffsetByTime -g G -c P")
 		}
 		lagging := d.followAdvice(refusal, "castor admin getLiteGroupInfo")

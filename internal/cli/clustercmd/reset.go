@@ -82,7 +82,7 @@ func defineReset(flags *flag.FlagSet) func(context.Context, *tool) error {
 		case *f.to == "" && *f.noSkip:
 			return errors.New("-no-skip needs -to")
 		case rocketmq.IsLMQ(*f.topic):
-			return errLightQueue(t.operand, *f.topic)
+			return errLightQueue(t.operand, *f.topic, f)
 		}
 		r, tables, err := t.existingGroup(ctx, *f.topic)
 		if err != nil {
@@ -92,7 +92,7 @@ func defineReset(flags *flag.FlagSet) func(context.Context, *tool) error {
 			return fmt.Errorf("give the topic with -topic%s", t.topicsHint(ctx, r))
 		}
 		if config, _ := tables.first(t.operand); config.Attributes[schema.LiteParent] == *f.topic {
-			return errLiteGroup(t.operand, *f.topic)
+			return cmp.Or(errLiteReset(f), errLiteGroup(t.operand, *f.topic))
 		}
 		// A broker group that is missing may have had a later reset, so nothing is undone without it.
 		mayBePartial := *f.force && !*f.undo

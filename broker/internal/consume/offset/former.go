@@ -60,6 +60,9 @@ func (s *Service) lead(t *journal.Term) {
 	s.memoriesMu.Lock()
 	clear(s.memories)
 	s.memoriesMu.Unlock()
+	s.readingsMu.Lock()
+	s.terms++
+	s.readingsMu.Unlock()
 	followsLoss := s.FollowsLoss != nil && !s.Journal.Forked() && s.FollowsLoss()
 	affected := map[Key]bool{}
 	for k := range formerRanges.Keys(s.Tables) {

@@ -156,6 +156,7 @@ type Service struct {
 	readings   readingTable
 	unsaved    map[Key]struct{} // The keys of the readings that saveReadings has to look at.
 	recent     []*reading       // See served.go.
+	terms      int              // Counts the terms in which this broker has been master.
 }
 
 // New returns a service that the caller must register with the journal.

@@ -25,6 +25,8 @@ type reading struct {
 	roundsLeft uint8
 	// member is the session of the last pull, if that is a member's.
 	member brokerapi.Session
+	// term is Service.terms at the last pull or report.
+	term int
 	// resetNote is the text of the group's reset note at the last pull. It is kept only while the reading is recent.
 	resetNote string
 }
@@ -53,19 +55,19 @@ func (s *Service) RecordPull(k Key, p Pulled) {
 			return
 		}
 	}
-	if starts, leftOut := s.addPull(k, p); starts {
+	if starts, jumpedFrom := s.addPull(k, p); starts {
 		s.RecordStart(k, p.Offset)
-	} else if leftOut.IsSet {
+	} else if jumpedFrom.IsSet {
 		m := s.snapshot(k)
-		if skips := m.Jump(leftOut.Offset, p.Offset).Skips; len(skips) > 0 {
+		if skips := m.Jump(jumpedFrom.Offset, p.Offset).Skips; len(skips) > 0 {
 			s.writeAccount(func(e *account.Entry) { addSkips(e, k, skips) })
 		}
 	}
 }
 
-// addPull adds a pull to its reading. starts is set for the first pull after expectStart, and leftOut if the
+// addPull adds a pull to its reading. starts is set for the first pull after expectStart, and jumpedFrom if the
 // consumer has surely jumped ahead.
-func (s *Service) addPull(k Key, p Pulled) (starts bool, leftOut position.Optional) {
+func (s *Service) addPull(k Key, p Pulled) (starts bool, jumpedFrom position.Optional) {
 	resetNote := resetNotes.Text(s.Tables, k)
 	s.readingsMu.Lock()
 	defer s.readingsMu.Unlock()
@@ -76,10 +78,11 @@ func (s *Service) addPull(k Key, p Pulled) (starts bool, leftOut position.Option
 		s.readings.put(r)
 	}
 	oldEnd := r.End
-	leftOut = r.Serve(position.Answer{Offset: p.Offset, Next: p.Next, Min: p.Min, Moved: p.Moved})
-	leftOut.IsSet = leftOut.IsSet && s.seesAllPulls(r, p.Member)
+	jumpedFrom = r.Serve(position.Answer{Offset: p.Offset, Next: p.Next, Min: p.Min, Moved: p.Moved})
+	jumpedFrom.IsSet = jumpedFrom.IsSet && s.seesAllPulls(r, p.Member)
 	r.member = p.Member
 	r.resetNote = resetNote
+	r.term = s.terms
 	r.rejected += p.Rejected
 	r.restored = false
 	s.noteRecentLocked(r)
@@ -90,7 +93,7 @@ func (s *Service) addPull(k Key, p Pulled) (starts bool, leftOut position.Option
 		_, listed := s.unsaved[r.key]
 		invariant.Check(listed, "a reading is marked as unsaved, but the next save would not visit it")
 	}
-	return starts, leftOut
+	return starts, jumpedFrom
 }
 
 // replaceReadingLocked stores a reading that a step has changed.
@@ -122,6 +125,14 @@ func (s *Service) seesAllPulls(r *reading, member brokerapi.Session) bool {
 		return true
 	}
 	return !r.restored && s.Alone != nil && s.Alone()
+}
+
+// hasSeenPulls reports whether the group has pulled a queue from any replica since this one became master.
+func (s *Service) hasSeenPulls(k Key) bool {
+	s.readingsMu.RLock()
+	defer s.readingsMu.RUnlock()
+	r := s.readings.get(k)
+	return r != nil && r.term == s.terms
 }
 
 // PullOffset returns the Next last given to RecordPull, or -1.

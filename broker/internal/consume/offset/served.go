@@ -91,9 +91,21 @@ func (s *Service) AddServed(list []Served) {
 			continue
 		}
 		effects := s.step(r.Key, func(m *position.Machine) position.Effects { return m.Report(r.First, r.End) })
-		if !effects.Ignore && r.Rejected > 0 {
+		if effects.Ignore {
+			continue
+		}
+		s.noteReported(r.Key)
+		if r.Rejected > 0 {
 			s.Rejected(r.Group, r.Topic, r.Rejected)
 		}
+	}
+}
+
+func (s *Service) noteReported(k Key) {
+	s.readingsMu.Lock()
+	defer s.readingsMu.Unlock()
+	if r := s.readings.get(k); r != nil {
+		r.term = s.terms
 	}
 }
 

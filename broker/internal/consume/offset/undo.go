@@ -25,6 +25,8 @@ var resetNotes = note.Table[resetNote]{Subject: note.Reset}
 type resetNote struct {
 	// LeftOut must be the first field, because Service.LeftOut looks for it there.
 	LeftOut LeftOut `json:"leftOut,omitempty"`
+	// LeftOutBefore is what the undoing of the reset returns to.
+	LeftOutBefore LeftOut `json:"leftOutBefore,omitempty"`
 
 	ID     string              `json:"id"`
 	TimeMs int64               `json:"timeMs"`
@@ -74,6 +76,14 @@ func (r *ResetRequest) id() string {
 		return r.ID
 	}
 	return fmt.Sprintf("%d/%d/%d", r.TimestampMs, r.QueueID, r.Offset)
+}
+
+// namedEnd returns the offset after the message at which the operator says that the group is stuck.
+func (r *ResetRequest) namedEnd(target int64) (end int64, isNamed bool) {
+	if r.leftOut != nil {
+		return *r.leftOut + 1, true
+	}
+	return target, r.DeadLettered
 }
 
 // after returns the note that replaces n. A further request of the same reset adds to it. A reset that
@@ -156,8 +166,8 @@ func (s *Service) noteReset(e *account.Entry, r *ResetRequest, targets map[int32
 		k := Key{Group: r.Group, Topic: r.Topic, QueueID: id}
 		served := s.readingOf(k)
 		m := queueMove{Old: s.resumeAt(k), New: target, TimeMs: nowMs, Served: served.Delivered()}
-		if r.DeadLettered { // The operator has named the message at which the group is stuck.
-			m.Served = max(m.Served, target)
+		if end, isNamed := r.namedEnd(target); isNamed && !s.hasSeenPulls(k) {
+			m.Served = max(m.Served, end) // A stuck consumer never pulls, so only the operator's word is left.
 		}
 		if m.Old < 0 && s.FirstKept != nil && s.FirstKept(r.Topic) != nil { // It would have started at those.
 			m.Old = min(s.OwedFrom(k), target)
@@ -170,7 +180,12 @@ func (s *Service) noteReset(e *account.Entry, r *ResetRequest, targets map[int32
 	}
 	last := s.resetNote(r.Group, r.Topic)
 	note := last.after(r, moves, nowMs)
-	note.LeftOut = s.leftOutAhead(r.Group, r.Topic).after(r, moves)
+	leftOut := s.leftOutAhead(r.Group, r.Topic)
+	note.LeftOut = leftOut.after(r, moves)
+	note.LeftOutBefore = leftOut
+	if note.Series == last.Series { // They are undone together.
+		note.LeftOutBefore = last.LeftOutBefore
+	}
 	note.Fence = s.fenceNow(r.Group)
 	note.Earlier = map[int32]position.Trail{}
 	for _, id := range slices.AppendSeq(slices.Collect(maps.Keys(last.Queues)), maps.Keys(last.Earlier)) {
@@ -239,7 +254,7 @@ func (s *Service) UndoReset(u adminext.Undo) (adminext.LastReset, error) {
 		}
 	}
 	n.Undone = true
-	n.LeftOut = n.LeftOut.outside(n.Queues)
+	n.LeftOut = n.LeftOutBefore
 	n.Fence = s.fenceNow(u.Group)
 	for id, m := range n.Queues {
 		m.TimeMs = s.Clock.NowMs()

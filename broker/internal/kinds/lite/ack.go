@@ -54,7 +54,7 @@ func (s *Service) Ack(ack *brokerapi.Ack, name string, done brokerapi.Completion
 	}
 	op, err := m.resolve(lmq.Ack, ack, name)
 	if err == nil {
-		if len(op.Items) > 0 {
+		if m.Table.NoteAck(op.GroupKey, &lmq.Item{Name: name, Offset: ack.Offset, PopTime: ack.PopTimeMs}) {
 			m.Stats.AckedLite(ack.Group, ack.Topic)
 		}
 		m.settle(op, func(err error) {

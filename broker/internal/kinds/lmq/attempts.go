@@ -56,3 +56,21 @@ func (c *Claim) IsFirstFailure(offset, redeliveries int64) bool {
 	h := c.find(offset)
 	return h != nil && h.redeliveries == 0 && redeliveries > 0
 }
+
+// NoteAck takes note of an ack on the master, and reports whether it is the first for its message. An ack that a
+// redelivery has overtaken ends no lease and is not logged, but it must keep its message from becoming a dead letter.
+func (t *Table) NoteAck(k GroupKey, item *Item) (isFirst bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	g := t.groups[k]
+	if g == nil {
+		return false
+	}
+	l := t.leases[readerKey{t.findLite(g.parent, item.Name), g.id}]
+	h := l.find(item.Offset)
+	if h == nil || h.wasAcked() || item.PopTime > l.popTime {
+		return false
+	}
+	h.flags |= ackedBefore
+	return true
+}

@@ -74,7 +74,7 @@ func (m *Machine) isFromBeforeReset(c Commit, last LastReset) bool {
 // consumer does not pull either, but it finishes what it has been served. It follows the reset when it resumes.
 func (m *Machine) isStuck(c Commit, last LastReset) bool {
 	f := m.following()
-	holdsSkippedMessage := c.Offset < min(last.Served, m.Target) || c.Offset < last.LeftOutEnd
+	holdsSkippedMessage := c.Offset < min(last.Served, max(m.Target, last.LeftOutEnd))
 	if !holdsSkippedMessage {
 		return false
 	}

@@ -122,11 +122,11 @@ func (m *Memory) ResetHasEnded(isConfirmed bool) {
 	}
 }
 
-// Jump reports the messages that a consumer has left out by a pull from an offset. leftOut is the result of
+// Jump reports the messages that a consumer has left out by a pull from an offset. jumpedFrom is the result of
 // Reading.Serve.
-func (m *Machine) Jump(leftOut, offset int64) (e Effects) {
+func (m *Machine) Jump(jumpedFrom, offset int64) (e Effects) {
 	if m.Offset != None {
-		e.skip(max(leftOut, m.Offset, m.Queue.Min), offset, adminext.Seek)
+		e.skip(max(jumpedFrom, m.Offset, m.Queue.Min), offset, adminext.Seek)
 	}
 	return e
 }

@@ -27,9 +27,9 @@ type Answer struct {
 }
 
 // Serve notes an answer. If the consumer has jumped ahead, it returns the first offset that it has left out.
-func (r *Reading) Serve(a Answer) (leftOut Optional) {
+func (r *Reading) Serve(a Answer) (jumpedFrom Optional) {
 	if reached := max(r.End, r.Next); r.Next != None && a.Offset > reached && !a.Moved {
-		leftOut = some(reached)
+		jumpedFrom = some(reached)
 	}
 	if !r.lowest.IsSet || a.Offset < r.lowest.Offset {
 		r.lowest = some(a.Offset)
@@ -55,7 +55,7 @@ func (r *Reading) Serve(a Answer) (leftOut Optional) {
 	}
 	r.Next = a.Next
 	r.reported = 0
-	return leftOut
+	return jumpedFrom
 }
 
 // extend adds the range that a follower has served. committed is the group's offset.

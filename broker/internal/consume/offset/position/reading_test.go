@@ -12,10 +12,10 @@ func rangeOf(r Reading) string { return fmt.Sprint(r.First, r.End, r.Next) }
 func TestServe(t *testing.T) {
 	from4To6 := Reading{First: 4, End: 6, Next: 6}
 	for name, c := range map[string]struct {
-		before  Reading
-		answer  Answer
-		want    string
-		leftOut Optional
+		before     Reading
+		answer     Answer
+		want       string
+		jumpedFrom Optional
 	}{
 		"the first pull":        {Unread, Answer{Offset: 3, Next: 5, Min: 1}, "1 5 5", Optional{}},
 		"the next":              {from4To6, Answer{Offset: 6, Next: 8}, "4 8 8", Optional{}},
@@ -29,7 +29,7 @@ func TestServe(t *testing.T) {
 		"a move":                {from4To6, Answer{Offset: 9, Next: 1, Moved: true}, "1 1 1", Optional{}},
 	} {
 		r := c.before
-		check.Equal(t, name+": left out", r.Serve(c.answer), c.leftOut)
+		check.Equal(t, name+": left out", r.Serve(c.answer), c.jumpedFrom)
 		check.Equal(t, name, rangeOf(r), c.want)
 	}
 }

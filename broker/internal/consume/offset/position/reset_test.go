@@ -136,6 +136,25 @@ func TestALateReportDoesNotOutlastTheNextPull(t *testing.T) {
 	check.Equal(t, "an old commit", describe(m.Commit(Commit{From: found, Offset: 9}, last)), "ignore")
 }
 
+func TestAConsumerIsStuckOnlyAtALeftOutMessageThatItWasServed(t *testing.T) {
+	for name, c := range map[string]struct {
+		served, commit int64
+		want           string
+	}{
+		"it holds the message": {served: 9, commit: 2, want: "ignore, remind"},
+		"it is past it":        {served: 9, commit: 6, want: "ignore"},
+		"it has finished all":  {served: 2, commit: 2, want: "ignore"},
+	} {
+		m, last := reset(2, 2)
+		last.Served = c.served
+		last.LeftOutEnd = 6
+		commit := Commit{From: found, Offset: c.commit, Now: time.Unix(1, 0)}
+		m.Commit(commit, last)
+		commit.Now = commit.Now.Add(longestPoll)
+		check.Equal(t, name, describe(m.Commit(commit, last)), c.want)
+	}
+}
+
 func TestOnlyAStuckConsumerIsReminded(t *testing.T) {
 	for name, c := range map[string]struct {
 		target, commit int64

@@ -117,8 +117,8 @@ func (w *world) pull(from Sender, offset, commit int64) (next int64, moved bool)
 	default:
 		w.serve(offset, a.Next)
 	}
-	if leftOut := w.Reading.Serve(a); leftOut.IsSet && w.lastPuller == from.Conn {
-		w.apply(w.Jump(leftOut.Offset, offset))
+	if jumpedFrom := w.Reading.Serve(a); jumpedFrom.IsSet && w.lastPuller == from.Conn {
+		w.apply(w.Jump(jumpedFrom.Offset, offset))
 	}
 	w.lastPuller = from.Conn
 	return a.Next, a.Moved || offset < w.Queue.Min

@@ -5,7 +5,7 @@ package lease
 // suspended, so the master suspends those leases first. Replicas of all releases then derive the same counts.
 
 // wasAcked reports whether the consumer has acknowledged a delivery of the message.
-func (h *heldMessage) wasAcked() bool { return h.ackWithdrawn || h.processed() }
+func (h *heldMessage) wasAcked() bool { return h.ackedBefore || h.processed() }
 
 // isSpared reports whether the next delivery of a message is due to first, the first open one of its batch,
 // and not to a failure of its own.

@@ -26,8 +26,8 @@ type heldMessage struct {
 
 	// ackSeen means that the Planner has received the ack of the present delivery.
 	ackSeen bool
-	// ackWithdrawn means that an ack out of sequence was withdrawn by a redelivery.
-	ackWithdrawn bool
+	// ackedBefore means that a redelivery has withdrawn or overtaken an ack. Only the master knows of the latter.
+	ackedBefore bool
 	// extendedTo is the last deadline that the Planner has proposed for the present delivery.
 	extendedTo int64
 }

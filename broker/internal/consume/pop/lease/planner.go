@@ -122,6 +122,7 @@ func (p *Planner) Acknowledge(l Lease) (_ Op, ok bool) {
 	case h == nil:
 		return op, true
 	case h.popTime != l.PopTime || !h.current || p.chains[l.Key] != nil:
+		h.ackedBefore = h.ackedBefore || h.matches(l.PopTime)
 		return op, l.Offset <= q.committed()
 	}
 	h.ackSeen = true

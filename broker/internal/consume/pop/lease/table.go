@@ -213,7 +213,7 @@ func (t *Table) extend(op *Op, offset int64) {
 	q := t.queues[op.Key]
 	w := wordOf(offset)
 	if h := q.findHeld(offset); h != nil {
-		h.ackWithdrawn = h.ackWithdrawn || h.deadline == AckedEarly
+		h.ackedBefore = h.ackedBefore || h.deadline == AckedEarly
 		h.deadline = deadline
 		h.suspended = suspended
 		return
