@@ -65,7 +65,7 @@ var lockers = map[string][]string{
 		"addReadings",
 	},
 	"broker/internal/consume/offset/pulls.go": {
-		"addPull", "expectStart", "lacksRoomForReading", "readingOf",
+		"addPull", "expectStart", "hasSeenPulls", "lacksRoomForReading", "readingOf",
 	},
 	"broker/internal/consume/offset/query.go": {
 		"awaitCommit",
@@ -74,7 +74,7 @@ var lockers = map[string][]string{
 		"restore", "saveReadings", "takeUnsaved",
 	},
 	"broker/internal/consume/offset/served.go": {
-		"DropReading", "takeServed",
+		"DropReading", "noteReported", "takeServed",
 	},
 	"broker/internal/consume/offset/slave.go": {
 		"SetMasterAway", "commitLocally", "localOffset",
@@ -264,6 +264,9 @@ var lockers = map[string][]string{
 	},
 	"broker/internal/kinds/lmq/appender.go": {
 		"Append", "WhileUnchanged",
+	},
+	"broker/internal/kinds/lmq/attempts.go": {
+		"NoteAck",
 	},
 	"broker/internal/kinds/lmq/checkpoint.go": {
 		"Checkpoint", "Checkpoint.func", "Close", "Install", "Open", "Snapshot", "Snapshot.func", "forget", "load",
