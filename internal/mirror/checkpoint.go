@@ -61,6 +61,8 @@ type pair struct {
 	queue          queueID
 	source, target reader
 	handled        handled // Since the pair was made.
+	// filters, which may be nil, reports whether a source message is left out without being a loss.
+	filters func(*record) bool
 }
 
 // truncation tells which queues no longer matched a checkpoint.
@@ -123,6 +125,10 @@ func (p *pair) followCopies(ctx context.Context, sourceStart int64) error {
 			p.loss = loss{max(p.Expired+missing, h.lost.Expired), max(p.Skipped, h.lost.Skipped)}
 			p.handled.add(handled{1, max(0, h.offset-p.Next-(p.total()-lost))})
 			p.setCopied(h.offset, h.storedMs)
+		} else if r.isBareCopyFrom(p.queue.cluster) {
+			if err := p.followBareCopy(ctx, r); err != nil {
+				return false, err
+			}
 		}
 		p.setTarget(r)
 		return true, nil

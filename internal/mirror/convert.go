@@ -14,9 +14,7 @@ const (
 	// propBornTime holds the original born time of a copy that has the born time of its batch.
 	propBornTime = rocketmq.PropMirrorBornTime
 
-	compressionTypeMask = 0x700
-	keptSysFlags        = message.FlagCompressed | message.FlagMultiTags | compressionTypeMask
-	maxBatchBytes       = 256 << 10
+	maxBatchBytes = 256 << 10
 )
 
 // rules selects the messages of one source queue and turns them into copies.
@@ -32,7 +30,9 @@ type rules struct {
 
 func (u *rules) selects(r *record) bool {
 	_, loops := r.origin.in(u.targetCluster)
-	unwantedCopy := u.nativeOnly && len(r.origin) > 0
+	loops = loops || r.isBareCopyFrom(u.targetCluster)
+	isCopy := len(r.origin) > 0 || r.isBareCopy()
+	unwantedCopy := u.nativeOnly && isCopy
 	if loops || unwantedCopy || slices.Contains(u.skip, r.offset) {
 		return false
 	}
@@ -47,11 +47,11 @@ type batch struct {
 }
 
 // nextBatch converts a prefix of records, whose first must be selected, into at most limit copies.
-// It also returns the last converted record, which is nil if the first is damaged or has too many
-// properties. at is the progress before the first. A batch ends before a loss.
+// It also returns the last converted record, which is nil if the first is damaged or is a bare
+// copy. at is the progress before the first. A batch ends before a loss.
 func (u *rules) nextBatch(records []record, at checkpoint, limit int) (b batch, last *record) {
 	first := &records[0]
-	b = batch{bornMs: first.bornMs, sysFlag: first.sysFlag & keptSysFlags, reconsumeTimes: first.reconsumeTimes}
+	b = batch{bornMs: first.bornMs, sysFlag: first.sysFlag & rocketmq.SenderFlags, reconsumeTimes: first.reconsumeTimes}
 	size := 0
 	after := at.CopiedEnd
 	for i := 0; i < len(records) && len(b.items) < limit; i++ {
@@ -63,11 +63,17 @@ func (u *rules) nextBatch(records []record, at checkpoint, limit int) (b batch, 
 			continue
 		}
 		bornTimeFits := r.bornMs == b.bornMs || u.shareBornTime
-		headerFits := r.sysFlag&keptSysFlags == b.sysFlag && r.reconsumeTimes == b.reconsumeTimes && bornTimeFits
-		if r.damaged || !headerFits {
+		headerFits := r.sysFlag&rocketmq.SenderFlags == b.sysFlag && r.reconsumeTimes == b.reconsumeTimes && bornTimeFits
+		if r.damaged || r.isBareCopy() || !headerFits {
 			break
 		}
-		props := u.properties(r, b.bornMs, hop{u.queue, r.offset, r.storedMs, after, at.loss})
+		copied := r.copy()
+		props := u.properties(r, copied.Properties, b.bornMs, hop{u.queue, r.offset, r.storedMs, after, at.loss})
+		if len(props) > message.MaxProperties && i == 0 {
+			b.sysFlag |= bareFlag(u.queue.cluster)
+			b.items = []message.BatchItem{{Flag: copied.Flag, Body: copied.Body, Properties: copied.Properties}}
+			return b, r
+		}
 		size += len(r.body) + len(props)
 		alone := props.Lookup(message.PropMultiDispatch) != nil // Java gives a batch's messages to no LMQ.
 		mayJoinOthers := size <= maxBatchBytes && !alone
@@ -75,7 +81,7 @@ func (u *rules) nextBatch(records []record, at checkpoint, limit int) (b batch, 
 		if len(props) > message.MaxProperties || needsNextBatch {
 			break
 		}
-		b.items = append(b.items, message.BatchItem{Flag: r.flag, Body: r.body, Properties: props})
+		b.items = append(b.items, message.BatchItem{Flag: copied.Flag, Body: copied.Body, Properties: props})
 		last = r
 		after = r.offset + 1
 		if alone {
@@ -85,11 +91,25 @@ func (u *rules) nextBatch(records []record, at checkpoint, limit int) (b batch, 
 	return b, last
 }
 
-func (u *rules) properties(r *record, bornMs int64, from hop) message.Props {
-	path := append(slices.Clip(r.origin), from).encode(u.topic, bornMs)
-	props := rocketmq.Mirror.Props(make([]byte, 0, len(r.props)+len(propOrigin)+len(path)+3), r.props)
+// copy returns what the target gets of a message, but for the properties that the mirror adds.
+func (r *record) copy() rocketmq.Content {
+	copied := rocketmq.Mirror.Of(r.content())
 	if r.props.Lookup(message.PropMultiDispatch) != nil {
-		props = withDispatchedLMQs(props, r.props.Lookup(rocketmq.PropMultiOffsets) != nil)
+		dispatched := r.props.Lookup(rocketmq.PropMultiOffsets) != nil
+		copied.Properties = rocketmq.TrimProperties(withDispatchedLMQs(copied.Properties, dispatched))
+	}
+	return copied
+}
+
+// properties adds to those of a copy its origin, and what it would otherwise lose.
+func (u *rules) properties(r *record, copied message.Props, bornMs int64, from hop) message.Props {
+	path := append(slices.Clip(r.origin), from).encode(u.topic, bornMs)
+	props := append(make([]byte, 0, len(r.props)+len(propOrigin)+len(path)+3), copied...)
+	if n := len(props); n > 0 && props[n-1] != message.PropSeparator {
+		props = append(props, message.PropSeparator)
+	}
+	if r.lacksID {
+		props = message.AppendProp(props, message.PropUniqueKey, r.props.Lookup(message.PropUniqueKey))
 	}
 	if bornMs != r.bornMs && r.props.Lookup(propBornTime) == nil {
 		props = message.AppendProp(props, propBornTime, strconv.FormatInt(r.bornMs, 10))

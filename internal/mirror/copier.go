@@ -71,6 +71,7 @@ func (c *copier) step(ctx context.Context) (more bool, err error) {
 
 func (c *copier) realign(ctx context.Context) error {
 	before := c.Next
+	c.filters = func(r *record) bool { return !c.rules.selects(r) && !slices.Contains(c.rules.skip, r.offset) }
 	cut, err := c.align(ctx)
 	if cut.source || cut.target {
 		c.counts.truncations.Add(1)
@@ -147,7 +148,7 @@ func (c *copier) copyBatch(ctx context.Context, records []record) error {
 		return c.refusal(errors.New("the message body does not match its checksum"))
 	}
 	if last == nil {
-		return c.refusal(fmt.Errorf("the message properties and %s exceed %d bytes", propOrigin, message.MaxProperties))
+		return c.refusal(fmt.Errorf("it is a copy whose properties had no room for %s", propOrigin))
 	}
 	if err := c.verifyTarget(ctx, false); err != nil {
 		return err
@@ -172,6 +173,9 @@ func (c *copier) copyBatch(ctx context.Context, records []record) error {
 	if offset >= c.TargetEnd { // Otherwise the target has deduplicated the send.
 		c.TargetEnd = offset + count
 		c.TargetSum = fingerprint(b.items[count-1].Properties)
+		if b.items[count-1].Properties.Lookup(message.PropUniqueKey) == nil { // A read would make an id up.
+			c.TargetSum = 0
+		}
 	}
 	filtered := last.offset + 1 - c.Next - count
 	c.handled.add(handled{count, filtered})

@@ -68,7 +68,7 @@ func (q *memoryQueue) store(b batch) int64 {
 		q.nowMs++
 		q.records = append(q.records, record{
 			offset: int64(len(q.records)), storedMs: q.nowMs, bornMs: b.bornMs, body: item.Body, props: item.Properties,
-			origin: parseOrigin(string(item.Properties.Lookup(propOrigin)), "T", b.bornMs),
+			sysFlag: b.sysFlag, origin: parseOrigin(string(item.Properties.Lookup(propOrigin)), "T", b.bornMs),
 		})
 	}
 	return int64(len(q.records) - len(b.items))
@@ -91,7 +91,7 @@ func (q *memoryQueue) truncate() {
 
 func (q *memoryQueue) copierTo(to *memoryQueue, from checkpoint, tags ...string) *copier {
 	return &copier{
-		pair: pair{from, q.id, q, to, handled{}}, log: zap.NewNop(), counts: &counters{},
+		pair: pair{from, q.id, q, to, handled{}, nil}, log: zap.NewNop(), counts: &counters{},
 		rules: rules{topic: "T", queue: q.id, targetCluster: to.id.cluster, tags: tags, shareBornTime: q.IntN(2) == 0},
 		now:   func() time.Time { return time.UnixMilli(q.nowMs) },
 		send: func(_ context.Context, b batch) (int64, error) {
@@ -245,8 +245,9 @@ func TestMessageThatCannotBeConvertedStopsTheQueue(t *testing.T) {
 		from.produce(9)
 		from.records[3].damaged = true
 		from.records[6].props = message.AppendProp(nil, "p", strings.Repeat("x", message.MaxProperties-10))
+		from.records[6].sysFlag = bareFlag("C")
 		c := from.copierTo(to, checkpoint{})
-		for i, cause := range []string{"checksum", "exceed 32767 bytes"} {
+		for i, cause := range []string{"checksum", "had no room"} {
 			var err error
 			for range 10 {
 				_, err = c.step(t.Context())

@@ -34,5 +34,6 @@
 // work. A semaphore limits the queues that hold messages in memory. mirror.run waits for them all.
 //
 // The algorithms are in plan.go, convert.go, checkpoint.go, copier.go and translate.go, which use
-// no network. Read copier.go first. docs/internals/format/mirror.md describes the stored data.
+// no network. bare.go has the rules for a copy without room for its origin.
+// Read copier.go first. docs/internals/format/mirror.md describes the stored data.
 package mirror

@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"slices"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 )
 
@@ -21,6 +22,17 @@ type record struct {
 	props                         message.Props
 	origin                        origin
 	damaged                       bool // The body does not match its checksum.
+	lacksID                       bool // The id in props was made up from the record's position.
+	bodySum                       uint32
+}
+
+// content returns the message as it is stored.
+func (r *record) content() rocketmq.Content {
+	props := r.props
+	if r.lacksID {
+		props = props.Without(nil, func(name []byte) bool { return string(name) == message.PropUniqueKey })
+	}
+	return rocketmq.Content{Body: r.body, Flag: r.flag, SysFlag: r.sysFlag, Properties: props}
 }
 
 // fingerprint identifies a message by properties that brokers store unchanged. It is never zero.
@@ -40,8 +52,9 @@ func parseRecords(data []byte) (list []record, _ error) {
 		r := record{
 			offset: v.QueueOffset(), storedMs: v.StoreTimestamp(), bornMs: v.BornTimestamp(),
 			sysFlag: v.SysFlag(), reconsumeTimes: v.ReconsumeTimes(),
-			damaged: binary.BigEndian.Uint32(data[bodyCRCPosition:]) != message.BodyCRC(v.Body()),
+			bodySum: message.BodyCRC(v.Body()),
 		}
+		r.damaged = binary.BigEndian.Uint32(data[bodyCRCPosition:]) != r.bodySum
 		items, err := unwrap(&v)
 		if err != nil {
 			return nil, fmt.Errorf("unpack the message at offset %d: %w", r.offset, err)
@@ -51,7 +64,8 @@ func parseRecords(data []byte) (list []record, _ error) {
 			r.body = item.Body
 			r.props = item.Properties
 			r.origin = parseOrigin(string(r.props.Lookup(propOrigin)), string(v.Topic()), r.bornMs)
-			if r.props.Lookup(message.PropUniqueKey) == nil { // Consumers then see the offset id.
+			r.lacksID = r.props.Lookup(message.PropUniqueKey) == nil
+			if r.lacksID { // Consumers then see the offset id.
 				id := message.AppendID(nil, v.StoreHost(), v.PhyOffset()+int64(i))
 				r.props = append(message.AppendProp(nil, message.PropUniqueKey, id), r.props...)
 			}
@@ -134,7 +148,10 @@ func findLast(ctx context.Context, q reader, below int64, match func(*record) (b
 	for below = min(below, first.end); below > oldest; below -= pageSize {
 		var window []*record
 		_, err := scan(ctx, q, max(oldest, below-pageSize), below, func(r *record) (bool, error) {
-			window = append(window, &record{offset: r.offset, props: slices.Clone(r.props), origin: r.origin})
+			light := *r
+			light.body = nil
+			light.props = slices.Clone(r.props)
+			window = append(window, &light)
 			return true, nil
 		})
 		if err != nil {

@@ -68,8 +68,8 @@ func (q remoteQueue) send(ctx context.Context, b batch) (int64, error) {
 		BornTimestamp: b.bornMs, SysFlag: b.sysFlag, ReconsumeTimes: header.Some(b.reconsumeTimes),
 		Flag: first.Flag, Properties: string(first.Properties), UnitMode: header.Some(false), Batch: header.Some(false),
 	}
-	// Only in a batch do brokers accept an empty body, and leave a priority message in its queue.
-	if len(b.items) > 1 || len(data) == 0 || first.Properties.Lookup(rocketmq.PropPriority) != nil {
+	content := rocketmq.Content{Body: first.Body, Properties: first.Properties}
+	if len(b.items) > 1 || content.NeedsBatch(q.topic, true, 0) { // A copy has no time of delivery.
 		rc = code.SendBatchMessage
 		data = nil
 		h.Batch = header.Some(true)

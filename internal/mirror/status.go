@@ -224,7 +224,7 @@ func (m *mirror) shardStatus(ctx context.Context, topic, broker string, count in
 			return r.measure(ctx, extent)
 		}
 		q := state.Queues[id]
-		p := pair{q.checkpoint, r.queue.queueID, r.queue, m.target.queue(topic, q.Broker, q.Queue), handled{}}
+		p := pair{q.checkpoint, r.queue.queueID, r.queue, m.target.queue(topic, q.Broker, q.Queue), handled{}, nil}
 		r.destination = fmt.Sprintf("%s/%d", q.Broker, q.Queue)
 		if !exists {
 			return r.measureRemoved(ctx, p)

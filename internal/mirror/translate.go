@@ -42,6 +42,8 @@ func (t *translator) translate(ctx context.Context, start int64) (offset int64, 
 	offset, err = scan(ctx, t.target, start, math.MaxInt64, func(r *record) (_ bool, err error) {
 		if h, ok := r.origin.in(t.sourceCluster); ok {
 			reason, err = t.checkCopy(ctx, h)
+		} else if r.isBareCopyFrom(t.sourceCluster) {
+			reason, err = t.checkBareCopy(ctx, r)
 		} else {
 			reason, err = t.checkOriginal(ctx, r)
 		}

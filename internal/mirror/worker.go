@@ -52,7 +52,7 @@ func newWorker(s *session, id int32, state queueState) *worker {
 		from: s.source.queue(s.topic, s.broker, id), to: s.target.queue(s.topic, state.Broker, state.Queue),
 	}
 	w.copier = copier{
-		pair: pair{state.checkpoint, w.from.queueID, w.from, w.to, handled{}},
+		pair: pair{state.checkpoint, w.from.queueID, w.from, w.to, handled{}, nil},
 		rules: rules{
 			topic: s.topic, queue: w.from.queueID, targetCluster: s.target.id, tags: s.topics[s.topic],
 			skip:       s.skip[body.MessageQueue{Topic: s.topic, BrokerName: s.broker, QueueID: id}],

@@ -22,7 +22,8 @@ func (s *Service) draftSingle(
 	p *pendingSend, call *brokerapi.Call, req *brokerapi.SendRequest, topic *body.TopicConfig,
 ) error {
 	cfg := s.deps.Config()
-	if req.Body == nil && !rocketmq.IsCompacted(topic.Attributes) { // There it deletes the key.
+	// An empty body deletes a key of a compacted topic. Such a message can also be retried.
+	if req.Body == nil && !rocketmq.IsCompacted(topic.Attributes) && !rocketmq.IsGroupTopic(req.Topic) {
 		return code.New(code.SystemError, "the message has no body")
 	}
 	if err := brokerapi.CheckBodySize(cfg, len(req.Body), false); err != nil {

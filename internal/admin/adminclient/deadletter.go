@@ -1,6 +1,7 @@
 package adminclient
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -9,11 +10,13 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
+	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 )
 
 // OriginalTopic returns the topic that the producer of a dead letter sent it to, or "".
@@ -23,7 +26,7 @@ func (m *Message) owner() rocketmq.Owner {
 	return rocketmq.OwnerOf(m.Topic(), m.Record.Properties(), "")
 }
 
-// exportedMessage is one line of an export. It has either Body or BodyBase64.
+// exportedMessage is one line of an export.
 type exportedMessage struct {
 	ID         string            `json:"id"`
 	Topic      string            `json:"topic"`
@@ -33,27 +36,19 @@ type exportedMessage struct {
 	Attempts   int32             `json:"attempts"`
 	Flag       int32             `json:"flag"`
 	Properties map[string]string `json:"properties"`
-	Body       *string           `json:"body,omitempty"`
-	BodyBase64 []byte            `json:"bodyBase64,omitempty"`
+	LineContent
 }
 
 // ExportDeadLetters writes one line of JSON for each message, and calls progress after each.
 func (c *Client) ExportDeadLetters(ctx context.Context, spans []Span, w io.Writer, progress func()) error {
 	encoder := json.NewEncoder(w)
 	return c.ScanSpans(ctx, spans, func(m *Message) error {
-		plain, err := m.Body()
-		if err != nil {
-			return err
-		}
+		out := m.Copy(m.Topic())
+		content, _ := out.LineContent() // A body that cannot be unpacked is exported as it is stored.
 		line := exportedMessage{
 			ID: m.ID(), Topic: m.OriginalTopic(), Broker: m.Broker.Name, Offset: m.Record.QueueOffset(),
 			StoredMs: m.Record.StoreTimestamp(), Attempts: m.Record.ReconsumeTimes(), Flag: m.Record.Flag(),
-			Properties: m.Record.Properties().Map(), BodyBase64: plain,
-		}
-		if utf8.Valid(plain) {
-			text := string(plain)
-			line.Body = &text
-			line.BodyBase64 = nil
+			Properties: m.Record.Properties().Map(), LineContent: content,
 		}
 		if err := encoder.Encode(line); err != nil {
 			return err
@@ -183,7 +178,10 @@ func (c *Client) resendDeadLetter(
 ) (err error) {
 	origin := m.OriginalTopic()
 	if origin == "" && r.ToTopic {
-		return errNoOrigin
+		if m = c.findOriginal(ctx, r.Group, m); m == nil {
+			return errNoOrigin
+		}
+		origin = m.Topic()
 	}
 	if r.ToTopic && m.owner().Claimed {
 		return errClaimedOrigin
@@ -206,12 +204,55 @@ func (c *Client) resendDeadLetter(
 		}
 	}
 	q := &routes[key][m.Record.QueueOffset()%int64(len(routes[key]))]
-	out, err := c.Copy(m, q.Topic)
-	if err == nil && r.ToTopic {
-		err = c.keepConsumedLMQs(ctx, r.Group, origin, out, consumed)
-	}
-	if err != nil {
-		return err
+	out := m.Copy(q.Topic)
+	if r.ToTopic {
+		if i := c.originalQueue(ctx, m, routes[key]); i >= 0 {
+			q = &routes[key][i]
+			out.KeepsQueue = true
+		}
+		if err := c.keepConsumedLMQs(ctx, r.Group, origin, out, consumed); err != nil {
+			return err
+		}
 	}
 	return c.Deliver(ctx, q, out)
+}
+
+// findOriginal returns the message of a dead letter that had no room for the name of its topic, or nil. It looks
+// in the topics that the group reads.
+func (c *Client) findOriginal(ctx context.Context, group string, letter *Message) *Message {
+	req := request{Code: code.QueryTopicsByConsumer, Header: &header.QueryTopicsByConsumerRequest{Group: group}}
+	topics, err := cluster.Body[body.TopicList](c.Call(ctx, letter.Broker.Addr, req))
+	if err != nil {
+		return nil
+	}
+	var found []*Message
+	for _, topic := range slices.DeleteFunc(topics.TopicList, rocketmq.IsGroupTopic) {
+		m, err := c.MessageByID(ctx, []Broker{letter.Broker}, topic, letter.ID())
+		if err == nil && m.Record.BornTimestamp() == letter.Record.BornTimestamp() &&
+			bytes.Equal(m.Record.Body(), letter.Record.Body()) {
+			found = append(found, m)
+		}
+	}
+	if len(found) != 1 {
+		return nil
+	}
+	return found[0]
+}
+
+// originalQueue returns the index of the queue in which a dead letter's message was stored, or -1. A letter does not
+// name that queue, so it is known only while the broker has the message. After that, a sharding key chooses one.
+func (c *Client) originalQueue(ctx context.Context, letter *Message, queues []Queue) int {
+	if len(queues) == 1 {
+		return 0
+	}
+	id := cmp.Or(letter.Properties[message.PropUniqueKey], letter.Properties[message.PropOriginMessageID])
+	if m, err := c.MessageByID(ctx, []Broker{letter.Broker}, queues[0].Topic, id); err == nil {
+		if i := IndexOfQueue(queues, letter.Broker.Name, m.Record.QueueID()); i >= 0 {
+			return i
+		}
+	}
+	if key := letter.Properties[message.PropShardingKey]; key != "" {
+		return int(rocketmq.QueueOfGroup(key, int32(len(queues))))
+	}
+	return -1
 }

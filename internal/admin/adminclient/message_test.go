@@ -17,6 +17,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
 
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -61,15 +62,15 @@ func TestBodiesAreDecompressed(t *testing.T) {
 		data []byte
 	}{"zlib, old": {0x1, z.Bytes()}, "zlib": {0x301, z.Bytes()}, "lz4": {0x101, l.Bytes()}, "zstd": {0x201,
 		s.Bytes()}, "none": {0x300, plain}} {
-		got, err := decompress(t, c.flag, c.data, maxBodySize)
+		got, err := decompress(t, c.flag, c.data, MaxUnpackedBody)
 		if err != nil || !bytes.Equal(got, plain) {
 			t.Errorf("%s: %.20q, %v", name, got, err)
 		}
 		if c.flag&1 != 0 {
-			if got, err := decompress(t, c.flag, c.data[:len(c.data)/2], maxBodySize); err == nil {
+			if got, err := decompress(t, c.flag, c.data[:len(c.data)/2], MaxUnpackedBody); err == nil {
 				t.Errorf("%s: half of it is read as %d bytes", name, len(got))
 			}
-			if _, err := decompress(t, c.flag, plain, maxBodySize); err == nil {
+			if _, err := decompress(t, c.flag, plain, MaxUnpackedBody); err == nil {
 				t.Errorf("%s: text is taken for compressed", name)
 			}
 		}
@@ -83,7 +84,7 @@ func TestBodiesAreDecompressed(t *testing.T) {
 func TestHugeBodiesAreNotInflatedForAList(t *testing.T) {
 	var z, s bytes.Buffer
 	for _, w := range []io.WriteCloser{zlib.NewWriter(&z), check.Must(zstd.NewWriter(&s))} {
-		check.Must(w.Write(make([]byte, maxBodySize+1)))
+		check.Must(w.Write(make([]byte, MaxUnpackedBody+1)))
 		check.NoError(t, w.Close())
 	}
 	for flag, compressed := range map[int32][]byte{0x1: z.Bytes(), 0x201: s.Bytes()} {
@@ -94,7 +95,7 @@ func TestHugeBodiesAreNotInflatedForAList(t *testing.T) {
 			plain, whole, err := m.Preview(100)
 			check.Equal(t, "preview", fmt.Sprint(len(plain), whole, err), "100 false <nil>")
 		}
-		if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > maxBodySize {
+		if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > MaxUnpackedBody {
 			t.Errorf("flag %#x: three previews took %d bytes", flag, after.TotalAlloc-before.TotalAlloc)
 		}
 		_, whole := list[0].Body()
@@ -183,11 +184,11 @@ func TestMessageIDHoldsTheTime(t *testing.T) {
 
 // decompress returns up to limit bytes of the body of a message that is stored as data.
 func decompress(t *testing.T, sysFlag int32, data []byte, limit int64) ([]byte, error) {
-	list, err := parseMessages(record(t, sysFlag&(compressionMask|message.FlagCompressed), data), Broker{})
+	list, err := parseMessages(record(t, sysFlag&(rocketmq.CompressionType|message.FlagCompressed), data), Broker{})
 	if err != nil {
 		return nil, err
 	}
 	var plain bytes.Buffer
-	_, err = list[0].copyBody(&plain, limit, make(chan struct{}, 1))
+	_, err = list[0].storedBody().copyTo(&plain, limit, make(chan struct{}, 1))
 	return plain.Bytes(), err
 }

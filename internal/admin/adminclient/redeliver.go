@@ -99,10 +99,7 @@ func (r *retryReaders) warnings() (list []string) {
 
 // Redeliver sends the copy at least once, and then marks the dead letter as resent.
 func (c *Client) Redeliver(ctx context.Context, r *Redelivery) error {
-	out, err := c.Copy(r.Message, r.queue.Topic)
-	if err != nil {
-		return err
-	}
+	out := r.Message.Copy(r.queue.Topic)
 	out.Properties[message.PropRetryTopic] = r.Topic
 	out.Properties[message.PropUniqueKey] = r.Message.ID()
 	// These would lead the copy to the queues of other groups, or make it count as their retry.

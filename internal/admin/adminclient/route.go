@@ -226,3 +226,8 @@ func SortedQueues[V any](table map[body.MessageQueue]V) []body.MessageQueue {
 			cmp.Compare(a.QueueID, b.QueueID))
 	})
 }
+
+// IndexOfQueue returns the index of a broker group's queue, or -1.
+func IndexOfQueue(queues []Queue, broker string, id int32) int {
+	return slices.IndexFunc(queues, func(q Queue) bool { return q.BrokerName == broker && q.QueueID == id })
+}

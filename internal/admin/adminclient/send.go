@@ -26,22 +26,52 @@ var sendStatuses = map[code.Response]string{
 
 // Outgoing is a message to send.
 type Outgoing struct {
-	Body       []byte
-	Properties map[string]string // Send adds a unique id if there is none.
-	Flag       int32
+	Body          []byte            // It is compressed if SysFlag says so.
+	Properties    map[string]string // Send adds a unique id if there is none.
+	Flag, SysFlag int32
+	// IsCopy means that a broker has accepted the message before. It then goes in a form that is accepted again.
+	IsCopy bool
+	// KeepsQueue is set for a copy whose priority must not choose its queue anew.
+	KeepsQueue bool
 }
 
-// Copy returns a message for sending it again, to a topic. Outside a group's own topics it gets a new
-// id, because a deduplicating topic would drop the old one.
-func (c *Client) Copy(m *Message, topic string) (Outgoing, error) {
-	props := message.Props(rocketmq.Resend.Props(nil, m.Record.Properties())).Map()
-	if !rocketmq.IsGroupTopic(topic) {
-		props[message.PropUniqueKey] = newMessageID(c.Clock.Now())
-	} else if origin := m.OriginalTopic(); origin != "" {
-		props[message.PropRetryTopic] = origin
+// Content encodes the message. Properties that are too long lose their notes.
+func (m *Outgoing) Content() (rocketmq.Content, error) {
+	var encoded []byte
+	for _, name := range slices.Sorted(maps.Keys(m.Properties)) {
+		value := m.Properties[name]
+		isStoredForm := m.IsCopy && !strings.Contains(name, "\x01") && !strings.Contains(name+value, "\x02")
+		if strings.ContainsAny(name+value, "\x01\x02") && !isStoredForm {
+			return rocketmq.Content{}, fmt.Errorf("the property %q contains the separator U+0001 or U+0002", name)
+		}
+		encoded = message.AppendProp(encoded, name, value)
 	}
-	plain, err := m.Body()
-	return Outgoing{Body: plain, Properties: props, Flag: m.Record.Flag()}, err
+	if len(m.Body) > MaxSentBody {
+		remark := fmt.Sprintf("no broker takes a body of %d bytes", len(m.Body))
+		return rocketmq.Content{}, &ResponseError{Code: code.MessageIllegal, Remark: remark}
+	}
+	fitted := rocketmq.TrimProperties(rocketmq.Shorten(encoded, message.MaxProperties+1))
+	return rocketmq.Content{Body: m.Body, Flag: m.Flag, SysFlag: m.SysFlag, Properties: fitted}, nil
+}
+
+// withID returns the message with a unique id. A copy that has no room for one gets a shorter id, or none.
+func (m Outgoing) withID(now time.Time) Outgoing {
+	const leastDigits = 16 // A deduplicating topic might take a shorter id for a repetition.
+	if _, has := m.Properties[message.PropUniqueKey]; has {
+		return m
+	}
+	id := newMessageID(now)
+	content, _ := m.Content() // The send reports that.
+	room := message.MaxProperties - len(content.Properties) - len(message.PropUniqueKey) - 1
+	if m.IsCopy && room < leastDigits {
+		id = ""
+	} else if m.IsCopy && room < len(id) {
+		id = rand.Text()[:leastDigits]
+	}
+	props := map[string]string{message.PropUniqueKey: id}
+	maps.Copy(props, m.Properties)
+	m.Properties = props
+	return m
 }
 
 // SendResult is the result of Send.
@@ -55,27 +85,31 @@ type SendResult struct {
 // Send sends a message to a queue, without retries.
 func (c *Client) Send(ctx context.Context, q Queue, m Outgoing) (*SendResult, error) {
 	now := c.Clock.Now()
-	props := map[string]string{message.PropUniqueKey: newMessageID(now), message.PropWait: "true"}
+	m = m.withID(now)
+	props := map[string]string{message.PropWait: "true"}
 	maps.Copy(props, m.Properties)
-	var encoded []byte
-	for _, name := range slices.Sorted(maps.Keys(props)) {
-		if strings.ContainsAny(name+props[name], "\x01\x02") {
-			return nil, fmt.Errorf("the property %q contains the separator U+0001 or U+0002", name)
-		}
-		encoded = message.AppendProp(encoded, name, props[name])
+	m.Properties = props
+	content, err := m.Content()
+	if err != nil {
+		return nil, err
 	}
-	fitted := message.Draft{Topic: q.Topic, Properties: encoded}
-	rocketmq.MakeRoom(&fitted) // The broker refuses what still has none.
 	h := &header.SendMessageRequestV2{
 		ProducerGroup: rocketmq.ToolsProducer, Topic: q.Topic, QueueID: q.QueueID, BName: q.BrokerName,
 		DefaultTopic: rocketmq.AutoCreateTopic, DefaultTopicQueueNums: autoCreateQueues,
-		BornTimestamp: now.UnixMilli(), Flag: m.Flag, Properties: string(fitted.Properties),
+		BornTimestamp: now.UnixMilli(), Flag: m.Flag, SysFlag: m.SysFlag, Properties: string(content.Properties),
 		ReconsumeTimes: header.Some[int32](0), UnitMode: header.Some(false), Batch: header.Some(false),
 	}
 	if message.IsRetryTopic(q.Topic) {
 		h.DefaultTopicQueueNums = 1 // The group's consumers add those of its configuration.
 	}
-	r, err := c.Call(ctx, q.Addr, request{Code: code.SendMessageV2, Header: h, Body: m.Body})
+	req := request{Code: code.SendMessageV2, Header: h, Body: m.Body}
+	if m.IsCopy && content.NeedsBatch(q.Topic, m.KeepsQueue, now.UnixMilli()) {
+		req.Code = code.SendBatchMessage
+		req.Body = message.AppendBatchItem(nil, content.Flag, content.Body, content.Properties)
+		h.Batch = header.Some(true)
+		h.Properties = string(message.AppendProp(nil, message.PropWait, "true"))
+	}
+	r, err := c.Call(ctx, q.Addr, req)
 	if r == nil {
 		return nil, err
 	}

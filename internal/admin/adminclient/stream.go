@@ -3,11 +3,9 @@ package adminclient
 import (
 	"context"
 	"fmt"
-	"maps"
 	"time"
 
 	"github.com/castor-mq/castor/internal/telemetry/diagnostics"
-	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -15,9 +13,10 @@ import (
 // Deliver is Send that follows a failover, and succeeds only if the message is acknowledged. All
 // attempts carry the same id, so a deduplicating topic stores the message once.
 func (c *Client) Deliver(ctx context.Context, q *Queue, m Outgoing) error {
-	props := map[string]string{message.PropUniqueKey: newMessageID(c.Clock.Now())}
-	maps.Copy(props, m.Properties)
-	m.Properties = props
+	m = m.withID(c.Clock.Now())
+	if _, err := m.Content(); err != nil { // No repetition would help.
+		return err
+	}
 	return c.followFailover(ctx, q, func() error {
 		result, err := c.Send(ctx, *q, m)
 		if err == nil && result.Status != sendStatuses[code.Success] {

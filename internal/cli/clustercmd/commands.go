@@ -47,9 +47,9 @@ func Commands(env cli.Env) []cli.Command {
 		Name: "produce", Operands: "[TOPIC]", Brief: "send each line of standard input as a message",
 		Details: `Lines without a sharding key go to one queue, so they keep their order. With -json, a line is an
 object with body or bodyBase64, and optionally keys, tag, properties, orderingKey, deliverAt and
-flag. These take precedence over the flags. The command stops at the first line that fails.
-With -json and no TOPIC, each line goes to the topic that it names, and a repeated line is sent once.
-That sends the files of castor site rejoin.`,
+flag. These take precedence over the flags. The command stops at the first line that fails, and
+-from-line goes on from there. With -json and no TOPIC, each line goes to the topic and the queue
+that it names, and a repeated line with an id is sent once.`,
 		Example: "echo hello | castor produce Orders -key order-42\n" +
 			"castor consume Orders -json -from 1h | castor produce OrdersCopy -json",
 	}), bind(env, defineConsume, cli.Command{

@@ -144,18 +144,10 @@ func (c *consumer) print(m *adminclient.Message, q adminclient.Queue) (more bool
 	if c.search != nil && !c.search.matches(m) {
 		return true, nil
 	}
-	text, err := m.Body()
+	text, err := c.format(m, q)
 	if err != nil {
 		return false, fmt.Errorf("consuming stopped at an unreadable message body on %s, queue %d, offset %d: %w",
 			q.BrokerName, q.QueueID, m.OffsetIn(q), err)
-	}
-	if !c.json {
-		text = append(text[:len(text):len(text)], '\n')
-	} else if text, err = FormatLine(m, q, text, c.zone); err != nil {
-		return false, err
-	} else if !c.warned && !utf8.Valid(m.Record.Properties()) {
-		c.warned = true
-		c.Notef("warning: message %s has properties that are not UTF-8; such bytes are printed as U+FFFD", m.ID())
 	}
 	if c.terminal || c.json { // A body that goes into a pipe stays as it is.
 		text = []byte(printable.Text(string(text)))
@@ -166,4 +158,21 @@ func (c *consumer) print(m *adminclient.Message, q adminclient.Queue) (more bool
 	}
 	c.remaining--
 	return c.remaining != 0, err
+}
+
+func (c *consumer) format(m *adminclient.Message, q adminclient.Queue) ([]byte, error) {
+	if !c.json {
+		text, err := m.Body()
+		return append(text[:len(text):len(text)], '\n'), err
+	}
+	text, unpackErr := FormatLine(m, q, c.zone)
+	if unpackErr != nil {
+		c.Notef("warning: the line of message %s has its body only as it is stored: %v", m.ID(), unpackErr)
+	}
+	if !c.warned && !utf8.Valid(m.Record.Properties()) {
+		c.warned = true
+		c.Notef("warning: message %s has properties that are not UTF-8; such bytes are printed as U+FFFD, "+
+			"and kept in propertiesBase64", m.ID())
+	}
+	return text, nil
 }

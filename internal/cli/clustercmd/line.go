@@ -23,7 +23,7 @@ import (
 
 const timeLayout = "2006-01-02T15:04:05.000Z07:00"
 
-// line is a message as consume -json prints it. It has either Body or BodyBase64.
+// line is a message as consume -json prints it.
 type line struct {
 	Topic    string `json:"topic"`
 	Broker   string `json:"broker"`
@@ -39,13 +39,14 @@ type line struct {
 	DeliverAt   string            `json:"deliverAt,omitempty"`
 	Flag        int32             `json:"flag,omitempty"`
 	Properties  map[string]string `json:"properties,omitempty"`
-	Body        *string           `json:"body,omitempty"`
-	BodyBase64  []byte            `json:"bodyBase64,omitempty"`
+	adminclient.LineContent
 }
 
 var (
 	// sentMembers are those of a line that produce sends.
 	sentMembers = []string{"body", "bodyBase64", "keys", "tag", "orderingKey", "deliverAt", "flag", "properties"}
+	// exactMembers have the stored form of what the others show. They count only while they agree with those.
+	exactMembers = []string{"compressed", "propertiesBase64"}
 	// originMembers say where consume or mqadmin exportDeadLetters found a message.
 	originMembers = []string{"topic", "broker", "queue", "offset", "id", "storedAt", "storedMs", "attempts"}
 )
@@ -56,32 +57,37 @@ func isHistory(name string) bool {
 		name == message.PropUniqueKey || name == rocketmq.PropMinOffset || name == rocketmq.PropMaxOffset
 }
 
-// FormatLine returns a message of a queue as a line of JSON.
-func FormatLine(m *adminclient.Message, q adminclient.Queue, body []byte, zone *time.Location) ([]byte, error) {
+// FormatLine returns a message of a queue as a line of JSON, which castor produce turns into its copy. unpackErr
+// says why the line has only the compressed body.
+func FormatLine(m *adminclient.Message, q adminclient.Queue, zone *time.Location) (text []byte, unpackErr error) {
 	format := func(ms int64) string { return time.UnixMilli(ms).In(zone).Format(timeLayout) }
-	props := maps.Clone(m.Properties)
+	copied := m.Copy("")
+	props := copied.Properties
+	maps.DeleteFunc(props, func(name, _ string) bool { return isHistory(name) })
 	l := line{
 		Topic: q.Topic, Broker: q.BrokerName, Queue: q.QueueID, Offset: m.OffsetIn(q), ID: m.ID(),
-		StoredAt: format(m.Record.StoreTimestamp()), Attempts: m.Record.ReconsumeTimes(), Flag: m.Record.Flag(),
-		Keys: strings.FieldsFunc(props[message.PropKeys], func(r rune) bool { return r == ' ' }),
-		Tag:  props[message.PropTags], OrderingKey: props[message.PropShardingKey], Properties: props, BodyBase64: body,
+		StoredAt: format(m.Record.StoreTimestamp()), Attempts: m.Record.ReconsumeTimes(), Flag: copied.Flag,
+		Keys: splitKeys(props[message.PropKeys]),
+		Tag:  props[message.PropTags], OrderingKey: props[message.PropShardingKey], Properties: props,
 	}
-	if ms, err := strconv.ParseInt(props[message.PropTimerDeliverMs], 10, 64); err == nil {
+	l.LineContent, unpackErr = copied.LineContent()
+	if ms, err := strconv.ParseInt(m.Properties[message.PropTimerDeliverMs], 10, 64); err == nil {
 		l.DeliverAt = format(ms)
 	}
-	maps.DeleteFunc(props, func(name, _ string) bool {
-		return isHistory(name) || name == message.PropKeys || name == message.PropTags ||
-			name == message.PropShardingKey
-	})
-	if utf8.Valid(body) {
-		l.Body = new(string(body))
-		l.BodyBase64 = nil
+	delete(props, message.PropTags)
+	delete(props, message.PropShardingKey)
+	if props[message.PropKeys] == strings.Join(l.Keys, " ") { // Further blanks belong to the key of a compacted topic.
+		delete(props, message.PropKeys)
 	}
 	var out bytes.Buffer
 	encoder := json.NewEncoder(&out)
 	encoder.SetEscapeHTML(false)
-	err := encoder.Encode(l)
-	return out.Bytes(), err
+	_ = encoder.Encode(l) // It has only strings and numbers.
+	return out.Bytes(), unpackErr
+}
+
+func splitKeys(text string) []string {
+	return strings.FieldsFunc(text, func(r rune) bool { return r == ' ' })
 }
 
 // draft is a message that the flags and a line build up.
@@ -91,6 +97,36 @@ type draft struct {
 	zone *time.Location
 	// dropped lists the properties that were given, but that only clients and brokers set.
 	dropped []string
+	origin  origin
+	// exact has the name and the value of each property in propertiesBase64, by the form in which JSON shows them.
+	exact map[[2]string][2]string
+}
+
+// origin is what a line says of the stored message that it describes.
+type origin struct {
+	topic, broker, id string
+	queue             int32 // It is -1 if the line names none.
+	offset            int64
+	storedMs          int64
+}
+
+// parseOrigin takes the members that have the form in which consume prints them. Only the topic is needed, and
+// only by some callers, so another form is no error here.
+func parseOrigin(members map[string]json.RawMessage) origin {
+	o := origin{queue: -1}
+	var storedAt time.Time
+	for name, value := range map[string]any{
+		"topic": &o.topic, "broker": &o.broker, "queue": &o.queue, "offset": &o.offset, "storedAt": &storedAt,
+	} {
+		_ = json.Unmarshal(members[name], value)
+	}
+	if value := members["id"]; value != nil {
+		o.id, _ = scalarText(value)
+	}
+	if !storedAt.IsZero() {
+		o.storedMs = storedAt.UnixMilli()
+	}
+	return o
 }
 
 // parseLine sets the members of a line of JSON.
@@ -103,14 +139,22 @@ func (d *draft) parseLine(text []byte) error {
 		return fmt.Errorf("the line is not one JSON object: %w", err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(members)) {
-		if !slices.Contains(sentMembers, name) && !slices.Contains(originMembers, name) {
+		if !slices.Contains(slices.Concat(sentMembers, exactMembers, originMembers), name) {
 			return fmt.Errorf("the JSON message to send has the unknown member %.80q%s; the members are %s",
 				name, nearest.Hint(name, sentMembers), strings.Join(sentMembers, ", "))
 		}
 	}
 	maps.DeleteFunc(members, func(_ string, value json.RawMessage) bool { return string(value) == "null" })
-	if (members["body"] == nil) == (members["bodyBase64"] == nil) {
+	hasBody := members["body"] != nil || members["bodyBase64"] != nil
+	hasBoth := members["body"] != nil && members["bodyBase64"] != nil
+	hasNone := !hasBody && members["compressed"] == nil
+	if hasBoth || hasNone {
 		return errors.New("a message needs either body or bodyBase64")
+	}
+	d.origin = parseOrigin(members)
+	d.IsCopy = d.origin.id != ""
+	if err := d.setExactProperties(members["propertiesBase64"]); err != nil {
+		return fmt.Errorf("propertiesBase64: %w", err)
 	}
 	for _, name := range slices.Backward(sentMembers) { // The properties come first, and may be replaced.
 		if value := members[name]; value != nil {
@@ -118,6 +162,39 @@ func (d *draft) parseLine(text []byte) error {
 				return fmt.Errorf("%s: %w", name, err)
 			}
 		}
+	}
+	return d.setCompressed(members["compressed"], hasBody)
+}
+
+func (d *draft) setExactProperties(value json.RawMessage) error {
+	var stored []byte
+	if value != nil && json.Unmarshal(value, &stored) != nil {
+		return errors.New("want a string in base64")
+	}
+	d.exact = map[[2]string][2]string{}
+	for name, value := range message.Props(stored).Map() {
+		d.exact[[2]string{string([]rune(name)), string([]rune(value))}] = [2]string{name, value}
+	}
+	return nil
+}
+
+// setCompressed replaces the body by its stored form, unless the body has been edited.
+func (d *draft) setCompressed(value json.RawMessage, hasBody bool) error {
+	if value == nil {
+		return nil
+	}
+	var stored adminclient.Compressed
+	if json.Unmarshal(value, &stored) != nil || stored.Base64 == nil {
+		return errors.New("compressed: want an object with sysFlag and base64, as castor consume prints it")
+	}
+	isEdited := false
+	if hasBody {
+		plain, err := stored.Unpack()
+		isEdited = err != nil || !bytes.Equal(plain, d.Body)
+	}
+	if !isEdited {
+		d.Body = stored.Base64
+		d.SysFlag = stored.SysFlag&rocketmq.SenderFlags | message.FlagCompressed
 	}
 	return nil
 }
@@ -193,6 +270,9 @@ func (d *draft) setMember(name string, value json.RawMessage) error {
 			}
 			texts = append(texts, text)
 		}
+		if exact := d.Properties[message.PropKeys]; len(texts) > 0 && slices.Equal(splitKeys(exact), texts) {
+			return nil
+		}
 		return d.set(name, strings.Join(texts, " "))
 	default:
 		text, err := scalarText(value)
@@ -232,10 +312,14 @@ func (d *draft) set(name, text string) (err error) {
 }
 
 func (d *draft) setProperty(name, value string) error {
+	exact, isExact := d.exact[[2]string{name, value}]
+	if isExact {
+		name, value = exact[0], exact[1]
+	}
 	switch {
 	case name == "":
 		return errors.New("a property needs a name")
-	case strings.ContainsAny(name+value, "\x01\x02") || !utf8.ValidString(name+value):
+	case !isExact && !adminclient.IsPlainProperty(name, value):
 		return errors.New("a property must be UTF-8 without U+0001 and U+0002")
 	case isHistory(name):
 		d.dropped = append(d.dropped, name)

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -30,8 +29,8 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// maxLineBytes leaves room for the escapes of the largest body.
-const maxLineBytes = 4 * remoting.MaxFrame
+// maxLineBytes leaves room for the escapes of the largest unpacked body, and for its stored form.
+const maxLineBytes = 6*adminclient.MaxUnpackedBody + 2*remoting.MaxFrame
 
 // producer sends one line at a time, and each only after the one before is acknowledged.
 type producer struct {
@@ -43,6 +42,8 @@ type producer struct {
 	// Without an operand, topics has a producer for each topic, and seen the hash of each line with an id.
 	topics map[string]*producer
 	seen   map[[sha256.Size]byte]bool
+	// fromLine is the number of the first line to send.
+	fromLine uint
 
 	queues    []adminclient.Queue
 	unordered int         // The index of the queue for lines without an ordering key.
@@ -56,6 +57,7 @@ type producer struct {
 func defineProduce(flags *flag.FlagSet) func(context.Context, *tool) error {
 	p := &producer{warned: map[string]bool{}, topics: map[string]*producer{}, seen: map[[sha256.Size]byte]bool{}}
 	flags.BoolVar(&p.json, "json", false, "each line is a JSON object, as consume -json prints it")
+	flags.UintVar(&p.fromLine, "from-line", 1, "go on at the line of this `number`, with the input of an earlier run")
 	cli.ListFlag(flags, "without", "broker `groups` that are down and do not have the topic, separated by commas",
 		func(list string) error {
 			p.without = append(p.without, cli.SplitList(list, ",")...)
@@ -101,9 +103,7 @@ func (p *producer) run(ctx context.Context) error {
 	if _, err := p.newDraft(); err != nil {
 		return err
 	}
-	send := p.sendToOwnTopic
 	if len(p.operands) > 0 {
-		send = p.send
 		if err := p.findQueues(ctx); err != nil {
 			return err
 		}
@@ -118,7 +118,7 @@ func (p *producer) run(ctx context.Context) error {
 	lines := readLines(ctx, p.Stdin)
 	sent := 0
 	blank := 0
-	for number := 1; ; number++ {
+	for number := uint(1); ; number++ {
 		var in inputLine
 		select {
 		case in = <-lines:
@@ -126,25 +126,37 @@ func (p *producer) run(ctx context.Context) error {
 			in.err = errors.New("interrupted")
 		}
 		switch {
+		case errors.Is(in.err, io.EOF) && number < p.fromLine:
+			return fmt.Errorf("nothing was sent: -from-line is %d, but the input has %s",
+				p.fromLine, count(int(number)-1, "line"))
 		case errors.Is(in.err, io.EOF):
 			p.summarize(sent, blank)
 			return nil
 		case in.err != nil:
+		case number < p.fromLine:
+			p.noteLine(in.text)
+			continue
 		case len(in.text) == 0, p.json && len(bytes.TrimSpace(in.text)) == 0:
 			blank++
 			continue
 		default:
-			in.err = send(ctx, in.text)
+			in.err = p.sendLine(ctx, in.text)
 		}
 		if errors.Is(in.err, errRepeated) {
 			continue
 		}
 		if in.err != nil {
-			return fmt.Errorf("line %d: %w (sent %s before it, and none after it)",
-				number, in.err, count(sent, "message"))
+			return p.stopped(max(number, p.fromLine), sent, in.err)
 		}
 		sent++
 	}
+}
+
+// stopped returns the error of a run that ends at a line, and says how to send the rest.
+func (p *producer) stopped(number uint, sent int, cause error) error {
+	return fmt.Errorf("line %d: %w (sent %s before it, and none after it); with the same input, "+
+		"-from-line %[1]d tries this line again, and -from-line %[4]d leaves it out",
+		number, cause, count(sent, "message"), number+1)
 }
 
 func (p *producer) summarize(sent, blank int) {
@@ -235,29 +247,14 @@ func (p *producer) newDraft() (*draft, error) {
 
 var errRepeated = errors.New("the line repeats an earlier one")
 
-// sendToOwnTopic sends a line to the topic that it names. Replicas save the same stored message as the same line.
-func (p *producer) sendToOwnTopic(ctx context.Context, text []byte) error {
-	var l struct{ Topic, ID string }
-	if err := json.Unmarshal(text, &l); err != nil || l.Topic == "" {
-		return errors.New("without the operand TOPIC, a line must be one JSON object with the member topic")
+// noteLine remembers a line that an earlier run has dealt with, so that its repetitions are not sent either.
+func (p *producer) noteLine(text []byte) {
+	if p.operand == "" {
+		p.seen[sha256.Sum256(text)] = true
 	}
-	if sum := sha256.Sum256(text); p.seen[sum] {
-		return errRepeated
-	} else if l.ID != "" {
-		p.seen[sum] = true
-	}
-	if p.topics[l.Topic] == nil {
-		own := *p
-		own.tool = &tool{Env: p.Env, client: p.client, operand: l.Topic}
-		if err := own.findQueues(ctx); err != nil {
-			return err
-		}
-		p.topics[l.Topic] = &own
-	}
-	return p.topics[l.Topic].send(ctx, text)
 }
 
-func (p *producer) send(ctx context.Context, text []byte) error {
+func (p *producer) sendLine(ctx context.Context, text []byte) error {
 	d, err := p.newDraft()
 	if err != nil {
 		return err
@@ -268,33 +265,58 @@ func (p *producer) send(ctx context.Context, text []byte) error {
 			return err
 		}
 	}
-	const headroom = 64 << 10 // A server closes the connection of a frame that is too large.
-	if len(d.Body) == 0 || len(d.Body) > remoting.MaxFrame-headroom {
-		return fmt.Errorf("no broker takes a body of %d bytes", len(d.Body))
+	if p.operand != "" {
+		return p.send(ctx, d)
+	}
+	topic := d.origin.topic
+	if topic == "" {
+		return errors.New("without the operand TOPIC, a line must be one JSON object with the member topic, a string")
+	}
+	if d.IsCopy && p.seen[sha256.Sum256(text)] { // Replicas save the same stored message as the same line.
+		return errRepeated
+	}
+	p.noteLine(text)
+	if p.topics[topic] == nil {
+		own := *p
+		own.tool = &tool{Env: p.Env, client: p.client, operand: topic}
+		if err := own.findQueues(ctx); err != nil {
+			return err
+		}
+		p.topics[topic] = &own
+	}
+	return p.topics[topic].send(ctx, d)
+}
+
+// warnOnce prints the first warning about a subject.
+func (p *producer) warnOnce(subject, format string, args ...any) {
+	if !p.warned[subject] {
+		p.warned[subject] = true
+		p.Notef("warning: "+format, args...)
+	}
+}
+
+func (p *producer) send(ctx context.Context, d *draft) error {
+	if len(d.Body) == 0 && !d.IsCopy && !p.compacted() {
+		return errors.New("the body is empty, which only deletes a key of a compacted topic")
 	}
 	for _, name := range d.dropped {
-		if !p.warned[name] {
-			p.warned[name] = true
-			p.Notef("warning: the property %s is left out, since it belongs to one stored message", name)
-		}
+		p.warnOnce(name, "the property %s is left out, since it belongs to one stored message", name)
 	}
-	tag := d.Properties[message.PropTags]
-	isUnselectable := tag != strings.TrimSpace(tag) || strings.Contains(tag, "||")
-	if isUnselectable && !p.warned[message.PropTags] {
-		p.warned[message.PropTags] = true
-		p.Notef("warning: no filter can select the tag %.80q, since filters are split at || and lose their blanks", tag)
+	if tag := d.Properties[message.PropTags]; tag != strings.TrimSpace(tag) || strings.Contains(tag, "||") {
+		p.warnOnce(message.PropTags,
+			"no filter can select the tag %.80q, since filters are split at || and lose their blanks", tag)
 	}
-	i := p.unordered
-	key := d.Properties[message.PropShardingKey]
-	if keys := d.Properties[message.PropKeys]; key == "" && keys != "" && p.compacted() {
-		key = keys
+	if d.IsCopy && d.origin.topic == p.operand && p.compacted() {
+		p.warnOnce("compacted "+p.operand, "%s is compacted, so these copies replace newer values of their keys",
+			p.operand)
 	}
-	if key != "" {
-		if i, err = p.queueOfKey(key); err != nil {
-			return fmt.Errorf("the queue of a sharding key cannot be chosen: %w", err)
-		}
+	i, err := p.chooseQueue(d)
+	if err != nil {
+		return err
 	}
-	err = p.client.Deliver(ctx, &p.queues[i], d.Outgoing)
+	err = adminclient.SendCompressing(d.Outgoing, func(m adminclient.Outgoing) error {
+		return p.client.Deliver(ctx, &p.queues[i], m)
+	})
 	if err != nil && isTransient(err) {
 		err = fmt.Errorf("%w; this message may or may not have been stored", err)
 	}
@@ -302,6 +324,30 @@ func (p *producer) send(ctx context.Context, text []byte) error {
 		p.awaitRoute(ctx)
 	}
 	return err
+}
+
+// chooseQueue returns the index of a message's queue. A line that returns to its own topic keeps its queue.
+func (p *producer) chooseQueue(d *draft) (int, error) {
+	if o := d.origin; o.topic == p.operand && o.broker != "" && o.queue >= 0 {
+		if i := adminclient.IndexOfQueue(p.queues, o.broker, o.queue); i >= 0 {
+			d.KeepsQueue = true
+			return i, nil
+		}
+		p.warnOnce(fmt.Sprint("queue ", o.topic, " ", o.broker, " ", o.queue),
+			"%s has no writable queue %d on %.80q, so the lines of that queue go to others", o.topic, o.queue, o.broker)
+	}
+	key := d.Properties[message.PropShardingKey]
+	if keys := d.Properties[message.PropKeys]; key == "" && keys != "" && p.compacted() {
+		key = keys
+	}
+	if key == "" {
+		return p.unordered, nil
+	}
+	i, err := p.queueOfKey(key)
+	if err != nil {
+		return 0, fmt.Errorf("the queue of a sharding key cannot be chosen: %w", err)
+	}
+	return i, nil
 }
 
 // awaitRoute lets the name servers learn of a new topic, so that the next command finds it.

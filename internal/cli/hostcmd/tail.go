@@ -141,15 +141,7 @@ func (t *tail) write(v *message.View) error {
 	if !isApplications || isDerived(v) || t.decided[v.PhyOffset()] {
 		return nil
 	}
-	body, err := m.Body()
-	if err != nil {
-		t.damaged++
-		return nil //nolint:nilerr // No consumer could have read it either.
-	}
-	line, err := clustercmd.FormatLine(m, q, body, time.UTC)
-	if err != nil {
-		return err
-	}
+	line, _ := clustercmd.FormatLine(m, q, time.UTC) // A body that cannot be unpacked is saved as it is stored.
 	return file.add(q.Topic, line)
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
@@ -76,12 +77,14 @@ func (t *tool) resend(m *adminclient.Message) error {
 	if err != nil {
 		return err
 	}
-	if t.client.IsCompacted(t.ctx, queues[0]) { // Its key stays in its queue.
-		queues = []adminclient.Queue{m.Broker.Queue(m.Topic(), m.Record.QueueID())}
-	}
-	out, err := t.client.Copy(m, m.Topic())
-	if err != nil {
-		return err
+	out := m.Copy(m.Topic())
+	own := m.Broker.Queue(m.Topic(), m.Record.QueueID())
+	isOwn := func(q adminclient.Queue) bool { return q.Addr == own.Addr && q.QueueID == own.QueueID }
+	if i := slices.IndexFunc(queues, isOwn); i >= 0 {
+		queues = queues[i : i+1]
+		out.KeepsQueue = true
+	} else if t.client.IsCompacted(t.ctx, queues[0]) { // Its key stays in its queue.
+		queues = []adminclient.Queue{own}
 	}
 	r, err := t.client.Send(t.ctx, queues[rand.IntN(len(queues))], out)
 	if err != nil {
