@@ -17,8 +17,9 @@
 //	program_test.go    the steps, and how they are drawn
 //	side_test.go       runs a program on one side
 //	hold_test.go       the step in which a request is held
+//	moves_test.go      the steps that compete with a reset: late commits, suspensions, seeks and clones
 //	operator_test.go   the operator's steps
-//	remoting_test.go, pull_test.go, grpc_test.go   the clients, which behave as Java's do
+//	remoting_test.go, pull_test.go, grpc_test.go, lite_test.go   the clients, which behave as Java's do
 //	listed_test.go     the differences that the manual lists
 //	search_test.go     runs many programs at once
 //	shrink_test.go     shrinks one that differs

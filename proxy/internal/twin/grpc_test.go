@@ -47,6 +47,10 @@ func (c *grpcClient) codeOf(status *mqv2.Status) string {
 	if isFromBroker && status.GetCode() == mqv2.Code_FORBIDDEN && !c.allows(refusalStatus) {
 		return mqv2.Code_INTERNAL_SERVER_ERROR.String()
 	}
+	isIllegal := strings.HasSuffix(status.GetMessage(), "(ILLEGAL_OPERATION)")
+	if isIllegal && status.GetCode() == mqv2.Code_BAD_REQUEST && !c.allows(refusalStatus) {
+		return mqv2.Code_INTERNAL_SERVER_ERROR.String()
+	}
 	return status.GetCode().String()
 }
 
@@ -117,7 +121,7 @@ func (c *grpcClient) sendSettings(settings *mqv2.Settings) error {
 	return c.telemetry.RecvMsg(new(mqv2.TelemetryCommand))
 }
 
-func (c *grpcClient) send(how string, _ int, list []outgoing) (string, func(string) string) {
+func (c *grpcClient) send(how string, queue int, list []outgoing) (string, func(string) string) {
 	req := new(mqv2.SendMessageRequest)
 	for _, m := range list[:1] { // The official clients send no batches.
 		system := &mqv2.SystemProperties{
@@ -133,6 +137,8 @@ func (c *grpcClient) send(how string, _ int, list []outgoing) (string, func(stri
 			system.MessageType = mqv2.MessageType_TRANSACTION
 		case !m.due.IsZero():
 			system.MessageType, system.DeliveryTimestamp = mqv2.MessageType_DELAY, timestamppb.New(m.due)
+		case c.kind == liteTopics:
+			system.MessageType, system.LiteTopic = mqv2.MessageType_LITE, new(liteName(queue))
 		case c.kind == fifo:
 			system.MessageType, system.MessageGroup = mqv2.MessageType_FIFO, new("key")
 		}
@@ -162,7 +168,11 @@ func (c *grpcClient) expression() *mqv2.FilterExpression {
 }
 
 func (c *grpcClient) announce() {
-	c.configure(&mqv2.Settings{ClientType: mqv2.ClientType_SIMPLE_CONSUMER.Enum(), PubSub: &mqv2.Settings_Subscription{
+	kind := mqv2.ClientType_SIMPLE_CONSUMER
+	if c.kind == liteTopics {
+		kind = mqv2.ClientType_LITE_SIMPLE_CONSUMER
+	}
+	c.configure(&mqv2.Settings{ClientType: &kind, PubSub: &mqv2.Settings_Subscription{
 		Subscription: &mqv2.Subscription{Group: resource(c.group), Subscriptions: []*mqv2.SubscriptionEntry{
 			{Topic: resource(c.topic), Expression: c.expression()},
 		}},
@@ -203,7 +213,9 @@ func (c *grpcClient) poll(_, limit int, wait time.Duration) func() ([]delivery, 
 func (c *grpcClient) delivery(m *mqv2.Message, f filter) (d delivery) {
 	d.filter = f
 	system := m.SystemProperties
-	if system.GetDeliveryAttempt() > 1 && c.kind != fifo {
+	if c.kind == liteTopics {
+		d.queue = liteNumber(system.GetLiteTopic())
+	} else if system.GetDeliveryAttempt() > 1 && c.kind != fifo {
 		d.queue = retryQueue
 	}
 	d.text = fmt.Sprintf("%s at=%d/%d topic=%s type=%s id=%t tag=%s keys=%q group=%s host=%s due=%t attempt=%d%s",
@@ -211,21 +223,28 @@ func (c *grpcClient) delivery(m *mqv2.Message, f filter) (d delivery) {
 		system.MessageId == c.idOf(string(m.Body)), system.GetTag(), system.Keys, system.GetMessageGroup(),
 		system.BornHost, system.DeliveryTimestamp != nil, system.GetDeliveryAttempt(),
 		c.describeProperties(string(m.Body), m.UserProperties))
+	if system.LiteTopic != nil {
+		d.text += " lite=" + system.GetLiteTopic()
+	}
 	group, topic, id, handle := resource(c.group), resource(c.topic), system.MessageId, system.GetReceiptHandle()
 	d.finish = func(how string) string {
 		switch how {
 		case "ack":
-			entries := []*mqv2.AckMessageEntry{{MessageId: id, ReceiptHandle: handle}}
+			entries := []*mqv2.AckMessageEntry{{MessageId: id, ReceiptHandle: handle, LiteTopic: system.LiteTopic}}
 			return c.status(&mqv2.AckMessageRequest{Group: group, Topic: topic, Entries: entries})
 		case "bury":
 			return c.status(&mqv2.ForwardMessageToDeadLetterQueueRequest{
-				Group: group, Topic: topic, MessageId: id, ReceiptHandle: handle,
+				Group: group, Topic: topic, MessageId: id, ReceiptHandle: handle, LiteTopic: system.LiteTopic,
 				DeliveryAttempt: system.GetDeliveryAttempt(), MaxDeliveryAttempts: 2,
 			})
 		}
+		invisible := shortLease
+		if how == "extend" {
+			invisible = leaseTime
+		}
 		changed := invoke[mqv2.ChangeInvisibleDurationResponse](c.ctx, c, &mqv2.ChangeInvisibleDurationRequest{
-			Group: group, Topic: topic, MessageId: id, ReceiptHandle: handle,
-			InvisibleDuration: durationpb.New(map[string]time.Duration{"retry": shortLease, "extend": leaseTime}[how]),
+			Group: group, Topic: topic, MessageId: id, ReceiptHandle: handle, LiteTopic: system.LiteTopic,
+			InvisibleDuration: durationpb.New(invisible), Suspend: new(how == "postpone"),
 		})[0]
 		if changed.ReceiptHandle != "" {
 			handle = changed.ReceiptHandle

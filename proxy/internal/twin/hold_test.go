@@ -65,7 +65,7 @@ func (s *side) mayHoldDuring(change step) bool {
 	switch {
 	case s.popsInOrder() && s.batch > 1: // The size of its batch would depend on when it wakes.
 		return false
-	case s.popsInOrder() && len(s.unfinished) > 0 && strings.Contains("reset recreate leave queues", change.verb):
+	case s.popsInOrder() && len(s.unfinished) > 0 && strings.Contains("reset skip recreate leave queues", change.verb):
 		return false // The acknowledgements before the change would wake it.
 	case change.verb == "subscribe":
 		return !s.allows(heldFilters)

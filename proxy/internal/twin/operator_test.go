@@ -40,6 +40,8 @@ func (s *side) operate(st step) {
 		s.putGroup(st.how == "true")
 	case "reset":
 		s.reset(st)
+	case "skip": // mqadmin skipAccumulatedMessage, whose option -f is how.
+		s.reset(step{how: "last"}, "isForce", st.how, "queueId", -1, "offset", -1)
 	case "recreate":
 		s.recreateTopic()
 	case "regroup":
@@ -53,9 +55,14 @@ func (s *side) putTopic() {
 	if s.usesGRPC() { // A proxy picks a queue by chance.
 		s.writeQueues = 1
 	}
+	s.topicChanges++
+	attributes := "+message.type=MIXED"
+	if s.kind == liteTopics {
+		attributes = "+message.type=LITE"
+	}
 	s.must(s.Broker, code.UpdateAndCreateTopic, nil, "topic", s.topic, "defaultTopic", "TBW102", "order", false,
 		"readQueueNums", s.readQueues, "writeQueueNums", s.writeQueues, "perm", s.permission,
-		"topicFilterType", "SINGLE_TAG", "attributes", "+message.type=MIXED")
+		"topicFilterType", "SINGLE_TAG", "attributes", attributes)
 	if s.usesGRPC() {
 		s.await("the route", (&grpcClient{side: s, id: s.group + "@producer"}).hasPresentRoute)
 	}
@@ -63,22 +70,34 @@ func (s *side) putTopic() {
 
 func (s *side) putGroup(isEnabled bool) {
 	s.isEnabled = isEnabled
-	s.must(s.Broker, code.UpdateAndCreateSubscriptionGroup, object{
-		"groupName": s.group, "consumeEnable": isEnabled, "retryMaxTimes": 1, "consumeMessageOrderly": s.kind == fifo,
-	})
+	group := object{
+		"groupName": s.group, "consumeEnable": isEnabled, "retryMaxTimes": 1,
+		"consumeMessageOrderly": s.usesGRPC() && s.popsInOrder(),
+	}
+	if s.kind == liteTopics {
+		group["attributes"] = object{"+lite.bind.topic": s.topic}
+	}
+	s.must(s.Broker, code.UpdateAndCreateSubscriptionGroup, group)
 }
 
-func (s *side) reset(st step) {
+// reset moves the group. Without fields, its request has those of mqadmin resetOffsetByTime.
+func (s *side) reset(st step, fields ...any) {
 	if !s.pulls() {
 		s.allows(resetLeases)
 		s.acknowledgeAll()
 	}
-	target := []any{"timestamp", -1}
+	if len(fields) == 0 {
+		fields = []any{"isForce", true}
+	}
+	target := append([]any{"timestamp", -1}, fields...)
+	topic, queue := s.topic, st.queue%s.readQueues
+	if s.kind == liteTopics {
+		topic, queue = s.liteQueue(st.queue), 0
+	}
 	switch {
 	case st.how == "offset":
 		s.allows(resetOfNoQueue)
-		queue := st.queue % s.readQueues
-		if int64(st.n) == s.maxOffset(s.topic, queue)+1 && s.allows(resetPastTheEnd) {
+		if int64(st.n) == s.maxOffset(topic, queue)+1 && s.allows(resetPastTheEnd) {
 			st.n--
 		}
 		target = append(target, "queueId", queue, "offset", st.n)
@@ -89,9 +108,9 @@ func (s *side) reset(st step) {
 	}
 	reset := func(topic string) string {
 		return statusOf(s.call(s.operator, s.Broker, code.InvokeBrokerToResetOffset, nil,
-			append(target, "topic", topic, "group", s.group, "isForce", true)...))
+			append(target, "topic", topic, "group", s.group)...))
 	}
-	s.note("%s", reset(s.topic))
+	s.note("%s", reset(topic))
 	if s.hasRetried && st.how == "last" && s.allows(skippedRetries) {
 		reset(s.retryTopic())
 	}
@@ -151,6 +170,7 @@ func (s *side) cleanUp() {
 		m.disconnect(true)
 	}
 	s.deleteGroup()
+	s.deleteBackup()
 	s.deleteTopic(s.topic)
 }
 

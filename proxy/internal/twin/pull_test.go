@@ -10,31 +10,34 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
 // retryQueue stands for the only queue of the group's retry topic.
 const retryQueue = -1
 
-// puller is a push consumer, an orderly one or a lite pull consumer. It commits after each answer.
+// puller is a push consumer, an orderly one, a broadcasting one or a lite pull consumer. It commits after each
+// answer, unless it broadcasts.
 type puller struct {
 	remotingMember
 	mu   sync.Mutex
 	next map[int]int64 // By the queues that it reads.
 }
 
-func (p *puller) place(queue int, more ...any) []any {
+func (s *side) place(queue int, more ...any) []any {
 	if queue == retryQueue {
-		return append(more, "consumerGroup", p.group, "topic", p.retryTopic(), "queueId", 0)
+		return append(more, "consumerGroup", s.group, "topic", s.retryTopic(), "queueId", 0)
 	}
-	return append(more, "consumerGroup", p.group, "topic", p.topic, "queueId", queue)
+	return append(more, "consumerGroup", s.group, "topic", s.topic, "queueId", queue)
 }
 
 func (p *puller) rebalance() (queues []int) {
 	p.beatIfDue()
 	ids := p.memberIDs(p.client)
 	for queue := range p.readQueues {
-		if len(ids) > 0 && ids[queue%len(ids)] == p.id {
+		isOwn := len(ids) > 0 && ids[queue%len(ids)] == p.id
+		if isOwn || p.kind == broadcast {
 			queues = append(queues, queue)
 		}
 	}
@@ -54,14 +57,46 @@ func (p *puller) rebalance() (queues []int) {
 	}
 	for _, queue := range queues {
 		if _, isRead := p.next[queue]; !isRead {
-			p.next[queue] = 0
-			reply := p.call(p.client, p.Broker, code.QueryConsumerOffset, nil, p.place(queue)...)
-			if reply.Err() == nil {
-				p.next[queue] = number(reply, "offset")
-			}
+			p.next[queue] = p.start(queue)
 		}
 	}
 	return queues
+}
+
+// start returns where the member begins to read a queue.
+func (p *puller) start(queue int) int64 {
+	if p.kind == broadcast {
+		return 0
+	}
+	return p.committed(p.client, queue)
+}
+
+// committed returns the group's offset in a queue. A member begins at 0 if there is none.
+func (s *side) committed(c *remoting.Client, queue int) int64 {
+	if reply := s.call(c, s.Broker, code.QueryConsumerOffset, nil, s.place(queue)...); reply.Err() == nil {
+		return number(reply, "offset")
+	}
+	return 0
+}
+
+// commit waits for the answer, so that the next step finds the offset.
+func (p *puller) commit(c *remoting.Client, queue int, offset int64) {
+	if p.kind != broadcast {
+		p.call(c, p.Broker, code.UpdateConsumerOffset, nil, p.place(queue, "commitOffset", offset)...)
+	}
+}
+
+// commitOneway is the periodic commit of a client.
+func (p *puller) commitOneway(offsets map[int]int64) {
+	if p.kind == broadcast {
+		return
+	}
+	for queue, offset := range offsets {
+		fields := headerOf(p.place(queue, "commitOffset", offset))
+		check.Must(0, p.client.Oneway(p.ctx, p.Broker, code.UpdateConsumerOffset, fields, nil))
+	}
+	p.memberIDs(p.client) // The broker has read the commits when it answers.
+	p.settle()
 }
 
 func (p *puller) forgetOffsets() {
@@ -111,29 +146,54 @@ func (p *puller) tryAllLocks() {
 }
 
 func (p *puller) poll(queue, limit int, wait time.Duration) func() ([]delivery, string, bool) {
+	client, request := p.client, p.pull(queue, limit, wait)
+	return func() ([]delivery, string, bool) {
+		a := request()
+		if a.isAnswered && wait == 0 { // A read follows a held pull, unless its consumer has stopped.
+			p.commit(client, queue, a.next)
+		}
+		return a.got, a.status, a.isAnswered && a.code != code.PullNotFound
+	}
+}
+
+// pulled is the outcome of a pull. next is valid if isAnswered is set.
+type pulled struct {
+	got        []delivery
+	status     string
+	code       code.Response
+	next       int64
+	isAnswered bool
+}
+
+// pull prepares one request, which its result makes. That of a push consumer commits the offset at which it reads.
+func (p *puller) pull(queue, limit int, wait time.Duration) func() pulled {
 	client, f, offset := p.client, p.filter, p.next[queue]
 	if queue == retryQueue {
 		f = "*"
 	}
 	rc, flags := code.PullMessage, 0
-	fields := p.place(queue, "queueOffset", offset, "maxMsgNums", limit, "commitOffset", 0,
+	fields := p.place(queue, "queueOffset", offset, "maxMsgNums", limit, "commitOffset", offset,
 		"suspendTimeoutMillis", wait.Milliseconds(), "subVersion", p.version, "expressionType", f.kind())
 	if p.kind == litePull {
 		rc, flags, fields = code.LitePullMessage, rocketmq.PullSubscription, append(fields, "subscription", f)
 	}
+	if p.pushes() && p.kind != broadcast && offset > 0 {
+		flags |= rocketmq.PullCommit
+	}
 	if wait > 0 {
 		flags |= rocketmq.PullSuspend
 	}
-	return func() (got []delivery, _ string, _ bool) {
+	return func() pulled {
+		var got []delivery
 		reply := p.call(client, p.Broker, rc, nil, append(fields, "sysFlag", flags)...)
 		answer := code.Response(reply.Code)
 		if queue == retryQueue && answer == code.TopicNotExist { // A client waits for its route in silence.
-			return nil, ok, false
+			return pulled{status: ok}
 		}
 		switch answer {
 		case code.Success, code.PullNotFound, code.PullRetryImmediately, code.PullOffsetMoved:
 		default:
-			return nil, statusOf(reply), false
+			return pulled{status: statusOf(reply)}
 		}
 		for _, v := range records(reply.Body) {
 			if f.passes(string(v.Properties().Lookup(message.PropTags))) {
@@ -143,10 +203,7 @@ func (p *puller) poll(queue, limit int, wait time.Duration) func() ([]delivery, 
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.next[queue] = number(reply, "nextBeginOffset")
-		if wait == 0 { // A read follows a held pull, unless its consumer has stopped.
-			p.call(client, p.Broker, code.UpdateConsumerOffset, nil, p.place(queue, "commitOffset", p.next[queue])...)
-		}
-		return got, ok, answer != code.PullNotFound
+		return pulled{got: got, status: ok, code: answer, next: p.next[queue], isAnswered: true}
 	}
 }
 

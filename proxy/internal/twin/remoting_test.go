@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -32,14 +33,10 @@ func (s *side) call(c *remoting.Client, addr string, rc code.Request, content an
 	if content != nil && !isEncoded {
 		data = check.Must(json.Marshal(content))
 	}
-	var pairs []string
-	for _, field := range fields {
-		pairs = append(pairs, fmt.Sprint(field))
-	}
 	ctx, cancel := context.WithTimeout(s.ctx, patience)
 	defer cancel()
 	for {
-		reply := check.Must(c.Call(ctx, addr, rc, rocketmq.WithFields(nil, pairs...), data))
+		reply := check.Must(c.Call(ctx, addr, rc, headerOf(fields), data))
 		isBusy := code.Response(reply.Code) == code.ServiceNotAvailable || code.Response(reply.Code) == code.SystemBusy
 		if !isBusy {
 			return reply
@@ -49,6 +46,14 @@ func (s *side) call(c *remoting.Client, addr string, rc code.Request, content an
 		}
 		time.Sleep(time.Second)
 	}
+}
+
+func headerOf(fields []any) header.Appender {
+	var pairs []string
+	for _, field := range fields {
+		pairs = append(pairs, fmt.Sprint(field))
+	}
+	return rocketmq.WithFields(nil, pairs...)
 }
 
 // must makes a request of the operator that has to succeed.
@@ -159,6 +164,21 @@ func (p remotingProducer) send(how string, queue int, list []outgoing) (string, 
 	}
 }
 
+// orders counts the resets that brokers send to a client. Java's client resumes a suspended consumer after each.
+type orders struct{ resets atomic.Int32 }
+
+func (*orders) Opened(*remoting.Conn)    {}
+func (*orders) BurstEnd()                {}
+func (*orders) Closed(*remoting.Conn)    {}
+func (*orders) Answered(remoting.Answer) {}
+
+func (o *orders) Serve(r *remoting.Request) {
+	if code.Request(r.Code) == code.ResetConsumerClientOffset {
+		o.resets.Add(1)
+	}
+	r.Reply(code.RequestCodeNotSupported, "", nil, nil)
+}
+
 // remotingMember is the part of a remoting consumer that belongs to its group.
 type remotingMember struct {
 	*side
@@ -166,11 +186,12 @@ type remotingMember struct {
 	client  *remoting.Client // Nil while it is disconnected.
 	brokers map[string]bool  // Those that have had its heartbeat.
 	beatAt  time.Time
+	orders  orders
 }
 
 func (m *remotingMember) announce() {
 	if m.client == nil {
-		m.client, m.brokers = m.dial(m.User), map[string]bool{}
+		m.client, m.brokers = m.dial(m.User, &m.orders), map[string]bool{}
 		context.AfterFunc(m.ctx, m.client.Close)
 	}
 	codes := []int{}
@@ -190,8 +211,12 @@ func (m *remotingMember) announce() {
 			"topic": message.RetryPrefix + m.group, "subString": "*", "expressionType": "TAG", "subVersion": m.version,
 		})
 	}
+	model := "CLUSTERING"
+	if m.kind == broadcast {
+		model = "BROADCASTING"
+	}
 	beat := object{"clientID": m.id, "consumerDataSet": []object{{
-		"groupName": m.group, "consumeType": consumeType, "messageModel": "CLUSTERING",
+		"groupName": m.group, "consumeType": consumeType, "messageModel": model,
 		"consumeFromWhere": "CONSUME_FROM_FIRST_OFFSET", "subscriptionDataSet": subscriptions,
 	}}}
 	for _, addr := range m.brokerAddrs() {

@@ -53,7 +53,7 @@ func (at *site) connect(t *testing.T) {
 		at.tls.RootCAs.AppendCertsFromPEM(check.Must(os.ReadFile(at.Authority)))
 		transport = credentials.NewTLS(at.tls)
 	}
-	at.operator, at.application = at.dial(at.Admin), at.dial(at.User)
+	at.operator, at.application = at.dial(at.Admin, nil), at.dial(at.User, nil)
 	at.proxy = check.Must(grpc.NewClient(at.Proxy, grpc.WithTransportCredentials(transport), grpc.WithNoProxy()))
 	t.Cleanup(func() {
 		at.operator.Close()
@@ -62,8 +62,8 @@ func (at *site) connect(t *testing.T) {
 	})
 }
 
-func (at *site) dial(user auth.Credentials) *remoting.Client {
-	c := remoting.NewClient(nil, at.tls)
+func (at *site) dial(user auth.Credentials, h remoting.Handler) *remoting.Client {
+	c := remoting.NewClient(h, at.tls)
 	c.SignWith(user.Sign)
 	return c
 }
@@ -133,6 +133,7 @@ func TestApplicationsSeeTheSameOnBothSides(t *testing.T) {
 	var workers sync.WaitGroup
 	var mu sync.Mutex
 	var started, steps int
+	tally := map[string]int{}
 	found := map[int]string{} // By seed.
 	for range *together {
 		workers.Go(func() {
@@ -142,6 +143,7 @@ func TestApplicationsSeeTheSameOnBothSides(t *testing.T) {
 				seed := *firstSeed + started
 				p := drawn.Example(seed)
 				started, steps = started+1, steps+len(p.steps)
+				p.count(tally)
 				mu.Unlock()
 				text := c.difference(p)
 				mu.Lock()
@@ -155,6 +157,7 @@ func TestApplicationsSeeTheSameOnBothSides(t *testing.T) {
 	workers.Wait()
 	t.Logf("%d of %d programs differ; they have %d steps; Apache's side was repeated %d times, and Castor's %d",
 		len(found), started, steps, c.repeats.Load(), c.castorRepeats.Load())
+	t.Logf("The kinds of the programs and the verbs of their steps: %v", tally)
 	shortest := 0
 	for seed, text := range found {
 		if shortest == 0 || len(text) < len(found[shortest]) {

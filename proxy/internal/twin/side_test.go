@@ -85,6 +85,7 @@ type side struct {
 
 	readQueues, writeQueues, permission int
 	isEnabled                           bool
+	topicChanges                        int
 
 	halves     []half
 	unfinished []delivery
@@ -151,6 +152,16 @@ func (s *side) do(st step) {
 		s.finish(st.how)
 	case "fail":
 		s.fail(st.tags)
+	case "postpone":
+		s.postpone(st.n)
+	case "suspend":
+		s.suspend(st)
+	case "late":
+		s.commitLate(st)
+	case "seek":
+		s.seek(st)
+	case "clone":
+		s.clone(st)
 	case "subscribe":
 		s.subscribe(filter(st.how), st.n == 1)
 	case "join":
@@ -178,6 +189,7 @@ func (s *side) do(st step) {
 func (s *side) begin() {
 	s.version, s.readQueues, s.writeQueues = time.Now().UnixMilli(), 2, 2
 	s.operate(step{verb: "open"})
+	s.beginBackup()
 	s.producer = remotingProducer{s}
 	if s.usesGRPC() {
 		s.producer = newGRPCProducer(s)
@@ -215,7 +227,9 @@ func (s *side) send(how string, queue int, tags []string) {
 		s.sent++
 		list = append(list, outgoing{body: fmt.Sprint("m", s.sent), tag: tag})
 	}
-	if s.usesGRPC() {
+	if s.kind == liteTopics { // They take no other type of message.
+		how = "plain"
+	} else if s.usesGRPC() {
 		queue = 0
 	}
 	send := func(list ...outgoing) (bool, func(string) string) {
@@ -289,6 +303,8 @@ func (s *side) join(member int) {
 	s.joins++
 	id := fmt.Sprintf("%s@%d-%d", s.group, member, s.joins)
 	switch {
+	case s.kind == liteTopics:
+		s.members[member] = &liteConsumer{grpcClient: grpcClient{side: s, id: id}, isSecond: member == 1}
 	case s.usesGRPC():
 		s.members[member] = &grpcClient{side: s, id: id}
 	case s.pulls():
@@ -320,6 +336,9 @@ func (s *side) leave(member int, goodbye bool) {
 // subscribe changes the filter of each member in turn. A simple consumer may just use it in its next receive.
 func (s *side) subscribe(f filter, byReceive bool) {
 	s.allows(ownSubscriptions)
+	if s.kind == liteTopics {
+		return
+	}
 	if s.hasRetried && s.judgesRetriesAnew(f) {
 		return
 	}
@@ -357,7 +376,7 @@ func (s *side) rebalance() (queues [2][]int) {
 // queues. With a limit of 0 it reads all that there is. got is what it has received just before.
 func (s *side) read(member, limit int, got []delivery) {
 	s.join(member)
-	if s.hasRetried { // Pops take retries and new messages in a random order.
+	if s.hasRetried || s.kind == liteTopics { // Pops take retries, new messages and lite topics in a random order.
 		limit = 0
 	}
 	for _, queue := range s.rebalance()[member] {
@@ -368,6 +387,11 @@ func (s *side) read(member, limit int, got []delivery) {
 		got = append(got, s.readQueue(s.members[member], 0, 0)...)
 	}
 	s.hasRetried = s.hasRetried && !s.isReadable()
+	s.receive(got)
+}
+
+// receive hands messages to the application.
+func (s *side) receive(got []delivery) {
 	slices.SortStableFunc(got, func(a, b delivery) int { return cmp.Compare(a.queue, b.queue) })
 	for _, d := range got {
 		s.note("%s", d.text)
@@ -398,6 +422,9 @@ func (s *side) readQueue(m consumer, queue, limit int) (got []delivery) {
 }
 
 func (s *side) batchSize(limit int) int {
+	if s.kind == liteTopics && s.batch > 1 { // A smaller one would be divided among the lite topics by chance.
+		return 32
+	}
 	if s.popsInOrder() {
 		return s.batch
 	}
@@ -414,6 +441,9 @@ func (s *side) finish(how string) {
 		how = "ack"
 	}
 	if how == "retry" && s.unfinished[0].filter != s.filter && s.judgesRetriesAnew(s.filter) {
+		how = "ack"
+	}
+	if s.wouldRepeatAsDeadLetter(s.unfinished[0], how) {
 		how = "ack"
 	}
 	stored := func() int64 {

@@ -28,6 +28,8 @@ PROXY_KEYS: Fields = {"grpcClientConsumerMinLongPollingTimeoutMillis": 0}
 APACHE_BROKER_KEYS: Fields = {
     **clusters.SHORT_SPIN, **clusters.UNSAVED_TIMERS, "brokerFastFailureEnable": "false",
     "mappedFileSizeConsumeQueue": 20_000, "enableSingleTopicRegister": "true", "timerPrecisionMs": 200,
+    "enableLmq": "true", "enableMultiDispatch": "true",
+    "transactionOpBatchInterval": 3600_000,  # A thread spins whenever no transaction has ended for this long.
 }
 APACHE_PROXY_KEYS: Fields = {
     "proxyMode": "CLUSTER", "rocketMQClusterName": clusters.CLUSTER_NAME, "localServeAddr": LOOPBACK,
