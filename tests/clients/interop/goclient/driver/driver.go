@@ -19,9 +19,9 @@ func Serve(run func(ctx context.Context, words []string) (any, error)) {
 	rlog.SetLogLevel("fatal")
 	for in := bufio.NewScanner(os.Stdin); in.Scan(); {
 		if result, err := run(context.Background(), strings.Split(in.Text(), "\t")); err != nil {
-			report("failed", err)
+			Report("failed", err)
 		} else {
-			report("done", result)
+			Report("done", result)
 		}
 	}
 }
@@ -41,7 +41,7 @@ func Push(namesrv []string, group, topic, tags string, options ...consumer.Optio
 	}
 	receive := func(_ context.Context, messages ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		for _, m := range messages {
-			report(group, fmt.Sprintf("%s@%d@%d", m.Body, m.CommitLogOffset, m.StoreTimestamp))
+			Report(group, fmt.Sprintf("%s@%d@%d", m.Body, m.CommitLogOffset, m.StoreTimestamp))
 		}
 		return consumer.ConsumeSuccess, nil
 	}
@@ -51,6 +51,7 @@ func Push(namesrv []string, group, topic, tags string, options ...consumer.Optio
 	return c.Start()
 }
 
-func report(group string, body any) {
+// Report prints a line of the protocol, such as the body that a consumer of a group has received.
+func Report(group string, body any) {
 	fmt.Println("@", group, strings.ReplaceAll(fmt.Sprint(body), "\n", " "))
 }
