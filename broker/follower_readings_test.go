@@ -137,3 +137,78 @@ func TestAReportOfPullsFromBeforeAResetDoesNotTakeItBack(t *testing.T) {
 		check.Equal(t, "after the old commit", g.follower.member("c", "T", "*").commits(4), int64(0))
 	})
 }
+
+// withMemberAtAFollower runs a test in which a member has followed a reset to offset 2 of six, and pulls at g.other.
+func withMemberAtAFollower(t *testing.T, test func(g *trio, member *peer)) {
+	inVirtualTime(t, func(t *testing.T) {
+		g := startTrio(t, nil)
+		g.master.putGroupAt("G", "T", 0)
+		for len(g.master.all("T", 0)) < 6 {
+			g.master.client.send("T", 0, "m")
+		}
+		g.master.member("c", "T", "*")
+		member := g.other.member("c", "T", "*")
+		g.master.client.resetQueue(0, 2)
+		time.Sleep(time.Second)
+		member.pullOne(0)
+		member.pullOne(2)
+		time.Sleep(3 * time.Second)
+		test(g, member)
+	})
+}
+
+func (p *peer) pullOne(offset int64) {
+	h := pullRequest("G", "T", 0, offset)
+	h.MaxMsgNums = 1
+	p.call(code.PullMessage, h, nil)
+}
+
+func TestAFencedMemberAtAFollowerCommitsWhatItHasJustPulled(t *testing.T) {
+	for name, from := range map[string]int64{"it goes on": 3, "it seeks back": 0} {
+		t.Run(name, func(t *testing.T) {
+			withMemberAtAFollower(t, func(g *trio, member *peer) {
+				member.pullOne(from)
+				member.ok(code.UpdateConsumerOffset, commitOf(from+1), nil)
+				check.Equal(t, "at once", g.master.offset("G", "T", 0), from+1)
+			})
+		})
+	}
+}
+
+func TestACommitThatHasOvertakenItsReportCountsWithIt(t *testing.T) {
+	withMemberAtAFollower(t, func(g *trio, member *peer) {
+		member.pullOne(3)
+		check.Equal(t, "at first", g.master.member("c", "T", "*").commits(4), int64(2))
+		time.Sleep(3 * time.Second)
+		check.Equal(t, "later", g.master.offset("G", "T", 0), int64(4))
+	})
+}
+
+func TestAResetJustAfterAFailoverFencesOnlyTheMembersThatRan(t *testing.T) {
+	for sender, want := range map[string]int64{"absent": 4, "later": 1, "a tool": 1} {
+		t.Run(sender, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				g := startTrio(t, nil)
+				g.master.putGroupAt("G", "T", 0)
+				for len(g.master.all("T", 0)) < 4 {
+					g.master.client.send("T", 0, "m")
+				}
+				g.master.member("back", "T", "*")
+				g.master.member("absent", "T", "*")
+				time.Sleep(time.Second)
+				g.beginSwitch()
+				time.Sleep(40 * time.Second)
+				back := g.follower.member("back", "T", "*")
+				g.follower.client.resetQueue(0, 4)
+				back.pullOne(0)
+				back.pullOne(4)
+				time.Sleep(time.Second)
+				p := g.follower.client
+				if sender != "a tool" {
+					p = g.follower.member(sender, "T", "*")
+				}
+				check.Equal(t, "the offset", p.commits(1), want)
+			})
+		})
+	}
+}

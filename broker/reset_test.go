@@ -163,7 +163,9 @@ func TestResetOutlastsTheBufferOfALitePullConsumer(t *testing.T) {
 		b.equal("pending", len(b.store.State.Resets()), 0)
 		b.equal("after a commit from the buffer", p.commits(2), int64(4))
 		b.restart()
-		b.equal("before a heartbeat to the next master", b.connect().commits(3), int64(4))
+		b.connect().oneway(code.UpdateConsumerOffset, commitOf(3), nil) // As every official consumer commits.
+		time.Sleep(time.Second)
+		b.equal("before a heartbeat to the next master", b.offset("G", "T", 0), int64(4))
 		p = b.member("c", "T", "*")
 		p.pullAsMember("T", 0)
 		b.equal("after a seek", p.commits(1), int64(1))

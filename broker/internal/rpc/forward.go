@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/consume/offset"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/broker/internal/replication/readiness"
@@ -50,6 +51,8 @@ type Forwarder struct {
 	Config     func() *conf.Broker
 	// Joining reports whether the local log is still behind the snapshot installed with it.
 	Joining func() bool
+	// ServedBeforeCommit is that of offset.Service.
+	ServedBeforeCommit func(offset.Key) []offset.Served
 
 	writes onewayWrites
 }
@@ -78,6 +81,7 @@ func (f *Forwarder) MasterOnly(serve ServeFunc) ServeFunc {
 // MasterUnlessAway wraps a consumer's request, which a slave serves while its master is away.
 func (f *Forwarder) MasterUnlessAway(serve ServeFunc) ServeFunc {
 	return f.LocalOr(serve, func(r *remoting.Request) error {
+		f.reportBeforeCommit(r)
 		err := f.forward(r, serve, forwardTimeout)
 		if err == nil {
 			return nil

@@ -17,7 +17,11 @@ func (s *Service) fenceNow(group string) position.Fence {
 	if s.Members == nil {
 		return position.Fence{}
 	}
-	return position.NewFence(s.Members.ClientIDs(group), !s.mayLackMembers(group))
+	present := position.NewFence(s.Members.ClientIDs(group))
+	if s.mayLackMembers(group) {
+		return present.With(s.Members.NotedClients(group))
+	}
+	return present
 }
 
 // lastReset returns the last reset of a queue. It fences no client of a group that has stopped.
@@ -58,13 +62,12 @@ func (s *Service) puller(group string, from brokerapi.Session) position.Sender {
 
 // commitOf describes a commit that has come without a pull.
 //
-// Consumers do not wait for the answers to their commits as tools do, and make themselves known with heartbeats.
-// Either alone is too little to tell a tool: a consumer can have a connection without heartbeats, a job may wait
-// for its commits, and a commit reaches a new master before the first heartbeat does.
+// A connection without a heartbeat may still be a member's: a consumer can have a second one, and its commit reaches
+// a new master before its heartbeat does. But the official consumers do not wait for the answers to their commits,
+// as tools do. A job may wait for them, so a commit is surely a tool's only while the group has no members.
 func (s *Service) commitOf(call *brokerapi.Call, group string, offset int64) position.Commit {
 	from := s.puller(group, call.Consumer())
-	mayBeOfConsumer := call.Oneway || s.mayLackMembers(group)
-	from.MayBeMember = call.Consumer() != nil && mayBeOfConsumer
+	from.MayBeMember = call.Consumer() != nil && call.Oneway
 	_, isNewMaster := s.masterSince()
 	isOfTool := !call.Oneway && !isNewMaster && !s.Members.MayHaveMembers(group)
 	return position.Commit{From: from, Offset: offset, IsOfTool: isOfTool}

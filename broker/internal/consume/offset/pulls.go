@@ -77,6 +77,9 @@ func (s *Service) addPull(k Key, p Pulled) (starts bool, jumpedFrom position.Opt
 		r = newReading(k)
 		s.readings.put(r)
 	}
+	if r.resetNote != resetNote && s.Journal.Active() == nil {
+		r.NoteMove()
+	}
 	oldEnd := r.End
 	jumpedFrom = r.Serve(position.Answer{Offset: p.Offset, Next: p.Next, Min: p.Min, Moved: p.Moved})
 	jumpedFrom.IsSet = jumpedFrom.IsSet && s.seesAllPulls(r, p.Member)

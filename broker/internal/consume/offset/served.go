@@ -29,6 +29,16 @@ type Served struct {
 	Rejected   int64 `json:",omitempty"` // Since the last report. The master would take them for successes.
 	// LastReset is the checksum of the reset note under which the last pull was served. Earlier releases send none.
 	LastReset *uint32 `json:",omitempty"`
+	// Lowest is the lowest offset that was asked for under that note.
+	Lowest *int64 `json:",omitempty"`
+}
+
+func (r *reading) report() Served {
+	served := Served{Key: r.key, First: r.First, End: r.Delivered(), LastReset: new(checksumOfNote(r.resetNote))}
+	if lowest := r.Lowest(); lowest.IsSet {
+		served.Lowest = &lowest.Offset
+	}
+	return served
 }
 
 func checksumOfNote(text string) uint32 { return crc32.ChecksumIEEE([]byte(text)) }
@@ -48,7 +58,9 @@ func (s *Service) takeServed(wanted, all bool) (list []Served) {
 	s.recent = slices.DeleteFunc(s.recent, func(r *reading) bool {
 		isDue := all || r.roundsLeft == recentRounds
 		if wanted && isDue && s.readings.get(r.key) == r {
-			list = append(list, Served{r.key, r.First, r.Delivered(), r.rejected, new(checksumOfNote(r.resetNote))})
+			served := r.report()
+			served.Rejected = r.rejected
+			list = append(list, served)
 		}
 		r.rejected = 0
 		r.roundsLeft--
@@ -58,6 +70,20 @@ func (s *Service) takeServed(wanted, all bool) (list []Served) {
 		return r.roundsLeft == 0
 	})
 	return list
+}
+
+// ServedBeforeCommit returns what a follower must report before it passes on a commit. While a group is at the target
+// of its last reset, the master takes a commit only for messages that it knows to have been served.
+func (s *Service) ServedBeforeCommit(k Key) []Served {
+	r := s.readingOf(k)
+	if r.roundsLeft < recentRounds-1 || r.resetNote == "" { // The last round may still be sending its report.
+		return nil
+	}
+	trail, _ := resetNotes.Decode(r.resetNote).trail(k.QueueID)
+	if stored, _ := s.Stored(k); stored != trail.New {
+		return nil
+	}
+	return []Served{r.report()}
 }
 
 // ReportServed runs on every replica until ctx ends. master returns the address of the master that this one
@@ -90,11 +116,18 @@ func (s *Service) AddServed(list []Served) {
 		if r.LastReset != nil && *r.LastReset != checksumOfNote(resetNotes.Text(s.Tables, r.Key)) {
 			continue
 		}
-		effects := s.step(r.Key, func(m *position.Machine) position.Effects { return m.Report(r.First, r.End) })
+		var lowest position.Optional
+		if r.Lowest != nil {
+			lowest = position.Optional{Offset: *r.Lowest, IsSet: true}
+		}
+		effects := s.step(r.Key, func(m *position.Machine) position.Effects { return m.Report(r.First, r.End, lowest) })
 		if effects.Ignore {
 			continue
 		}
 		s.noteReported(r.Key)
+		if term := s.Journal.Active(); term != nil {
+			s.carryOut(term, r.Key, &effects)
+		}
 		if r.Rejected > 0 {
 			s.Rejected(r.Group, r.Topic, r.Rejected)
 		}

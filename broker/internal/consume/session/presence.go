@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/castor-mq/castor/broker/internal/consume/offset/position"
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
@@ -37,6 +38,9 @@ type presence struct {
 	Only    string `json:"only,omitempty"`
 	SinceMs int64  `json:"sinceMs,omitempty"`
 	UntilMs int64  `json:"untilMs,omitempty"`
+	// Clients names the members, and perhaps some that have left lately. A new master has no other way to know those
+	// that have yet to send it a heartbeat. The zero value means that they are unknown, or too many.
+	Clients position.Fence `json:"clients,omitzero"`
 }
 
 var presenceNotes = note.Table[presence]{Subject: note.Presence}

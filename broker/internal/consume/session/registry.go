@@ -48,13 +48,16 @@ type Deps struct {
 
 // Registry implements brokerapi.Sessions. It is safe for concurrent use.
 type Registry struct {
-	bytes   limits.Holdings // the sum of Member.bytes
-	deps    Deps
-	began   time.Time
-	filters filter.Cache
-	recent  recentFilters
-	calls   callLimiter
-	wake    lifecycle.Signal // signals that changed is not empty
+	bytes limits.Holdings // the sum of Member.bytes
+	deps  Deps
+	began time.Time
+	// lastTerm is the term of the last round of notes, and lastTermSeen the time of its first. The rounds own both.
+	lastTerm     *journal.Term
+	lastTermSeen time.Time
+	filters      filter.Cache
+	recent       recentFilters
+	calls        callLimiter
+	wake         lifecycle.Signal // signals that changed is not empty
 
 	presences decodedNotes
 	silences  silences

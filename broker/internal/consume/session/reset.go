@@ -4,6 +4,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/consume/offset/position"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -26,6 +27,12 @@ func (r *Registry) ClientIDs(group string) (ids []string) {
 		ids = append(ids, m.ClientID)
 	}
 	return ids
+}
+
+// NotedClients returns the members of a group as this master and those before it have noted them.
+func (r *Registry) NotedClients(group string) position.Fence {
+	p, _ := r.presence(group)
+	return p.Clients
 }
 
 // SendReset asks the members of a group to move to offsets, which are given by queue id. If only is not nil, it

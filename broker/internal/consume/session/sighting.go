@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/consume/offset/position"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/internal/base/invariant"
@@ -42,6 +43,8 @@ type sighting struct {
 	settings *Settings
 	online   bool
 	atMs     int64
+	// knowsAllMembers is set once the members have had the time to find this master.
+	knowsAllMembers bool
 }
 
 // NoteDeparture implements brokerapi.Sessions.
@@ -65,6 +68,7 @@ func (r *Registry) takesNotes(group string) bool {
 func (r *Registry) arrivalChanges(group string, v visit) []state.Change {
 	p, noted := r.presence(group)
 	p = p.after(sighting{visit: v, online: true, atMs: r.deps.Clock.NowMs()}, !noted)
+	p.Clients = p.Clients.With(position.NewFence(r.ClientIDs(group)))
 	if put, differs := presenceNotes.Update(r.deps.Tables, note.Key{Group: group}, p); differs && r.takesNotes(group) {
 		return []state.Change{put}
 	}
@@ -113,6 +117,10 @@ func (r *Registry) notePresence() {
 	if term == nil {
 		return
 	}
+	if term != r.lastTerm {
+		r.lastTerm = term
+		r.lastTermSeen = r.deps.Clock.Now()
+	}
 	var topics map[string][]string
 	if len(seen) > 0 {
 		topics = r.deps.Tables.OffsetTopics(slices.Collect(maps.Keys(seen)))
@@ -124,6 +132,7 @@ func (r *Registry) notePresence() {
 			continue
 		}
 		if s, wasSeen := seen[group]; wasSeen {
+			s.knowsAllMembers = r.deps.Clock.Now().Sub(r.lastTermSeen) > returnTime
 			r.noteSighting(term, group, s, topics[group])
 		} else if p, _ := r.presence(group); settled && p.isRunning() {
 			p.UntilMs = r.deps.Clock.NowMs()
@@ -140,6 +149,11 @@ func (r *Registry) noteSighting(term *journal.Term, group string, s sighting, wi
 		r.deps.BeginsToBroadcast(group)
 	}
 	p.Broadcast = broadcasts
+	if present := position.NewFence(r.ClientIDs(group)); s.knowsAllMembers {
+		p.Clients = present
+	} else {
+		p.Clients = p.Clients.With(present)
+	}
 	p.Left = r.leftTopics(group, s.settings, withOffsets)
 	r.noteReplacement(term, group, s.replaced)
 	r.noteAssignments(term, group, s.settings, withOffsets)
@@ -156,7 +170,10 @@ func (p presence) isRunning() bool { return p.SinceMs != 0 && p.UntilMs == 0 }
 
 // after returns the note with the run of a sighting. isFirst means that the group had no note.
 func (p presence) after(s sighting, isFirst bool) presence {
-	next := presence{Left: p.Left, Broadcast: p.Broadcast, SinceMs: p.runSince(s.atMs)}
+	next := presence{Left: p.Left, Broadcast: p.Broadcast, SinceMs: p.runSince(s.atMs), Clients: p.Clients}
+	if next.SinceMs != p.SinceMs { // A new run has no earlier members.
+		next.Clients = position.NoMember
+	}
 	isNew := isFirst && s.fresh
 	continues := p.Only == s.only && next.SinceMs == p.SinceMs
 	if isNew || continues {

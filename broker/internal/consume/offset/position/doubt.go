@@ -68,14 +68,21 @@ func (m *Machine) Lead(followsLoss bool) (e Effects) {
 // Report adds the range that a follower has served to the master's reading. It ignores what a reset or a loss has
 // made void. Followers pass on the pulls of a queue that is in doubt, so whatever they have served of that range is
 // from the lost log.
-func (m *Machine) Report(first, end int64) Effects {
+//
+// lowest is the lowest offset that the follower was asked for since the last reset. A commit that was ignored only
+// because it was ahead of the report counts now.
+func (m *Machine) Report(first, end int64, lowest Optional) (e Effects) {
 	isInQueue := 0 <= first && first <= end && end <= m.Queue.End
 	mayBeOfLostLog := m.Doubt.IsOfLoss() && end >= m.Doubt.Low
 	if !isInQueue || mayBeOfLostLog || m.IsResetPending() {
 		return Effects{Ignore: true}
 	}
 	m.Reading.extend(first, end, m.Offset)
-	return Effects{}
+	if lowest.IsSet {
+		m.Reading.noteAsked(lowest.Offset)
+	}
+	e.Offset = m.takeDeferred()
+	return e
 }
 
 // mayBeOutdated reports whether an offset can stem from the deleted topic or from the lost messages.

@@ -22,16 +22,26 @@ var NoMember = Fence{Only: true}
 
 func checksumOf(clientID string) uint32 { return crc32.ChecksumIEEE([]byte(clientID)) }
 
-// NewFence returns the fence of a reset that has found these members. isComplete is false if there may be others.
-func NewFence(clientIDs []string, isComplete bool) Fence {
-	if !isComplete || len(clientIDs) > maxFenced {
+// NewFence returns the fence of a reset that has found these members.
+func NewFence(clientIDs []string) Fence {
+	if len(clientIDs) > maxFenced {
 		return Fence{}
 	}
 	f := NoMember
 	for _, id := range clientIDs {
 		f.Members = append(f.Members, checksumOf(id))
 	}
+	slices.Sort(f.Members)
 	return f
+}
+
+// With returns the fence that also holds the clients of another.
+func (f Fence) With(other Fence) Fence {
+	members := slices.Compact(slices.Sorted(slices.Values(slices.Concat(f.Members, other.Members))))
+	if !f.Only || !other.Only || len(members) > maxFenced {
+		return Fence{}
+	}
+	return Fence{Only: true, Members: members}
 }
 
 // Sender is what the master knows of the client behind a commit or a pull.

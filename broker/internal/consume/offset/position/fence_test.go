@@ -14,11 +14,12 @@ func TestWhomAFenceHolds(t *testing.T) {
 		fence Fence
 		holds []Sender
 	}{
-		"one member":         {NewFence([]string{"found"}, true), []Sender{found, unknown}},
-		"no member":          {NewFence(nil, true), nil},
-		"a new master":       {NewFence(nil, false), everyConsumer},
-		"the largest group":  {NewFence(slices.Repeat([]string{"x"}, maxFenced), true), []Sender{unknown}},
-		"a still larger one": {NewFence(slices.Repeat([]string{"x"}, maxFenced+1), true), everyConsumer},
+		"one member":         {NewFence([]string{"found"}), []Sender{found, unknown}},
+		"no member":          {NewFence(nil), nil},
+		"a noted member":     {NoMember.With(NewFence([]string{"found"})), []Sender{found, unknown}},
+		"unknown others":     {NewFence([]string{"found"}).With(Fence{}), everyConsumer},
+		"the largest group":  {NewFence(slices.Repeat([]string{"x"}, maxFenced)), []Sender{unknown}},
+		"a still larger one": {NewFence(slices.Repeat([]string{"x"}, maxFenced+1)), everyConsumer},
 		"an earlier release": {Fence{}, everyConsumer},
 	} {
 		for _, from := range []Sender{found, later, unknown, tool} {

@@ -31,9 +31,7 @@ func (r *Reading) Serve(a Answer) (jumpedFrom Optional) {
 	if reached := max(r.End, r.Next); r.Next != None && a.Offset > reached && !a.Moved {
 		jumpedFrom = some(reached)
 	}
-	if !r.lowest.IsSet || a.Offset < r.lowest.Offset {
-		r.lowest = some(a.Offset)
-	}
+	r.noteAsked(a.Offset)
 	// Retention has deleted the messages between the range and the start of the queue.
 	resumesAfterExpiry := a.Offset > r.End && r.End < a.Min
 	switch {
@@ -57,6 +55,18 @@ func (r *Reading) Serve(a Answer) (jumpedFrom Optional) {
 	r.reported = 0
 	return jumpedFrom
 }
+
+func (r *Reading) noteAsked(offset int64) {
+	if !r.lowest.IsSet || offset < r.lowest.Offset {
+		r.lowest = some(offset)
+	}
+}
+
+// Lowest returns the lowest offset that was asked for since the last move.
+func (r *Reading) Lowest() Optional { return r.lowest }
+
+// NoteMove tells a follower's reading that the master may have moved the consumer.
+func (r *Reading) NoteMove() { r.lowest = Optional{} }
 
 // extend adds the range that a follower has served. committed is the group's offset.
 func (r *Reading) extend(first, end, committed int64) {

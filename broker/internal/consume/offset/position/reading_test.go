@@ -67,7 +67,7 @@ func TestReportOfAFollower(t *testing.T) {
 		"of the lost log":       {at(0).doubting(doubtAfter(4)), 0, 5, "ignore"},
 		"from before a reset":   {resetting, 2, 5, "ignore"},
 	} {
-		got := describe(c.m.Report(c.first, c.end))
+		got := describe(c.m.Report(c.first, c.end, Optional{}))
 		if got == "" {
 			got = rangeOf(c.m.Reading)
 		}

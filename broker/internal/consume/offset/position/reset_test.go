@@ -11,7 +11,7 @@ import (
 func reset(from, to int64) (*Machine, LastReset) {
 	m := at(to)
 	m.Target = to
-	fence := NewFence([]string{found.ClientID}, true)
+	fence := NewFence([]string{found.ClientID})
 	return m, LastReset{Exists: true, Trail: NewTrail(from, to, 0), Served: from + 3, Fence: fence}
 }
 
@@ -118,11 +118,11 @@ func TestABusyConsumerAtAFollowerGetsPastAReset(t *testing.T) {
 		m.Target = None
 		m.expiredBelow(queueMin).served(1, 2)
 		commit := func(offset int64) string { return describe(m.Commit(Commit{From: found, Offset: offset}, last)) }
-		m.Report(2, 4)
+		m.Report(2, 4, Optional{})
 		check.Equal(t, name+", ahead of the report", commit(5), "ignore")
 		check.Equal(t, name+", and again", commit(6), "ignore")
-		m.Report(2, 8)
-		check.Equal(t, name+", after the next report", commit(9), "ignore, offset 5")
+		check.Equal(t, name+", the next report", describe(m.Report(2, 8, Optional{})), "offset 5")
+		check.Equal(t, name+", a commit before that is stored", commit(9), "ignore")
 		m.Store(5, false)
 		check.Equal(t, name+", no memory", m.Memory.IsZero(), true)
 	}
@@ -131,7 +131,7 @@ func TestABusyConsumerAtAFollowerGetsPastAReset(t *testing.T) {
 func TestALateReportDoesNotOutlastTheNextPull(t *testing.T) {
 	m, last := reset(9, 0)
 	m.Target = None
-	m.served(0, 2).Report(0, 9)
+	m.served(0, 2).Report(0, 9, Optional{})
 	m.served(2, 4)
 	check.Equal(t, "an old commit", describe(m.Commit(Commit{From: found, Offset: 9}, last)), "ignore")
 }

@@ -172,7 +172,7 @@ func (w *world) noteMove(from, to int64, members []string) {
 	if w.last.Exists && w.last.New == w.Offset {
 		trail = w.last.Then(trail)
 	}
-	w.last = LastReset{Exists: true, Trail: trail, Served: w.Reading.Delivered(), Fence: NewFence(members, true)}
+	w.last = LastReset{Exists: true, Trail: trail, Served: w.Reading.Delivered(), Fence: NewFence(members)}
 }
 
 func (w *world) reset(target int64, members []string) {
