@@ -149,7 +149,7 @@ def producerConnection(w):
 def producer(w):
     w.admin("producer", "-b", w.broker).match(
         rf"^producer group \({w.producer}\) instance : clientId=\S+@{w.producer},remoteIP=/127\.0\.0\.1:\d+, "
-        r"language=JAVA, version=513, lastUpdateTimestamp=\d{13}$")
+        r"language=JAVA, version=515, lastUpdateTimestamp=\d{13}$")
 
 
 def resetOffsetByTimeOld(w):

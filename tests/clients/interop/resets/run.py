@@ -149,9 +149,12 @@ Case = Callable[[Group], Iterator[None]]
 
 def replace_after_late_commits(g: Group, target: int) -> None:
     """The old consumer commits on its timer and at its shutdown. Java 5's push consumer alone follows at once."""
-    time.sleep(COMMIT_SECONDS)
+    def has_moved() -> bool:
+        return g.offset() != target and not eventually(g.received, 2)
+
+    check(not eventually(has_moved, COMMIT_SECONDS, 0.5), f"a commit has taken back the reset to {target}")
     g.tell("close")
-    check(g.offset() == target or g.received(), f"the offset is {g.offset()}, and not {target}")
+    check(not has_moved(), f"the shutdown has taken back the reset to {target}")
     g.tell(g.kind)
 
 
