@@ -54,6 +54,7 @@ var (
 	sparedPostponement = listed("Counts no retry for a message that is put off")
 	endedSubscription  = listed("Delivers nothing of a lite topic once its consumer has unsubscribed")
 	singleDeadLetter   = listed("Keeps the dead letter of a lite topic's first message out of that lite topic")
+	waitingLiteTopic   = listed("Delivers a lite topic at once after a reset, or after its subscriber has crashed")
 	deadLetterOrigin   = listed("Sets `DLQ_ORIGIN_TOPIC` and `DLQ_ORIGIN_MESSAGE_ID`")
 )
 

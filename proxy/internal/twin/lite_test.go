@@ -5,10 +5,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"
+	"github.com/castor-mq/castor/remoting/code"
 )
 
 // In a program of lite topics, the queue of a step stands for the lite topic with that number.
@@ -87,6 +89,28 @@ func (c *liteConsumer) rebalance() []int {
 		}
 	}
 	return []int{0}
+}
+
+// poll asks Apache's broker to look at the subscriptions if it has answered with nothing.
+func (c *liteConsumer) poll(queue, limit int, wait time.Duration) func() ([]delivery, string, bool) {
+	request, again := c.grpcClient.poll(queue, limit, wait), c.grpcClient.poll(queue, limit, wait)
+	return func() ([]delivery, string, bool) {
+		got, status, more := request()
+		if len(got) > 0 || status != ok || wait > 0 || !c.allows(waitingLiteTopic) {
+			return got, status, more
+		}
+		c.must(c.Broker, code.TriggerLiteDispatch, nil, "group", c.group, "clientId", c.id)
+		return again()
+	}
+}
+
+func (c *liteConsumer) disconnect(goodbye bool) {
+	if c.allows(waitingLiteTopic) { // Its broker would go on choosing this subscriber.
+		c.status(&mqv2.SyncLiteSubscriptionRequest{
+			Action: mqv2.LiteSubscriptionAction_COMPLETE_REMOVE, Topic: resource(c.topic), Group: resource(c.group),
+		})
+	}
+	c.grpcClient.disconnect(goodbye)
 }
 
 // seek subscribes to a lite topic anew, from an offset on.

@@ -125,7 +125,7 @@ func (s *side) recreateTopic() {
 			h.end("commit")
 		}
 	}
-	s.halves = nil
+	s.halves, s.wasRecreated = nil, true
 	for queue := 0; queue < maxQueues && s.popsInOrder() && s.allows(forgottenBatch); queue++ {
 		s.must(s.Broker, code.InvokeBrokerToResetOffset, nil,
 			"topic", s.topic, "group", s.group, "isForce", true, "timestamp", 0, "queueId", queue, "offset", 0)

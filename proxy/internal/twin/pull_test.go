@@ -17,6 +17,9 @@ import (
 // retryQueue stands for the only queue of the group's retry topic.
 const retryQueue = -1
 
+// reportTime outlasts the second after which a follower of Castor reports its pulls.
+const reportTime = 3 * time.Second
+
 // puller is a push consumer, an orderly one, a broadcasting one or a lite pull consumer. It commits after each
 // answer, unless it broadcasts.
 type puller struct {
@@ -83,6 +86,17 @@ func (s *side) committed(c *remoting.Client, queue int) int64 {
 func (p *puller) commit(c *remoting.Client, queue int, offset int64) {
 	if p.kind != broadcast {
 		p.call(c, p.Broker, code.UpdateConsumerOffset, nil, p.place(queue, "commitOffset", offset)...)
+	}
+}
+
+// awaitCommits gives a follower the time to report its pulls. The commits of a member that was sent to the start of
+// a recreated topic count only then. A pending reset or a closed queue can keep the offsets apart for good.
+func (p *puller) awaitCommits() {
+	deadline := time.Now().Add(reportTime)
+	for queue, next := range p.next {
+		for p.kind != broadcast && p.committed(p.client, queue) != next && time.Now().Before(deadline) {
+			time.Sleep(reportTime / 10)
+		}
 	}
 }
 

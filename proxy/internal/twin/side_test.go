@@ -85,6 +85,7 @@ type side struct {
 
 	readQueues, writeQueues, permission int
 	isEnabled                           bool
+	wasRecreated                        bool
 	topicChanges                        int
 
 	halves     []half
@@ -385,6 +386,9 @@ func (s *side) read(member, limit int, got []delivery) {
 	if s.hasRetried && s.usesGRPC() { // Apache's proxy makes a dead letter after it has answered.
 		time.Sleep(time.Second)
 		got = append(got, s.readQueue(s.members[member], 0, 0)...)
+	}
+	if p, _ := s.members[member].(*puller); p != nil && s.wasRecreated && !s.allows(recreatedTopic) {
+		p.awaitCommits()
 	}
 	s.hasRetried = s.hasRetried && !s.isReadable()
 	s.receive(got)
