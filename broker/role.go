@@ -31,6 +31,8 @@ func (b *Broker) registeredRole() registrar.Role {
 	role.GroupID = b.ha.GroupID()
 	if c, ok := b.ha.(*ha.Controlled); ok {
 		role.YieldsTo = c.OtherGroup()
+		role.WithoutTopics = !role.Known && c.AwaitsRole()
+		role.Known = role.Known || role.WithoutTopics
 	}
 	if assigned := b.ha.Assigned(); b.conf.Load().StandbyRoute {
 		role.StandbyID = registrar.StandbyID(assigned.Master, assigned.SyncStateSet)

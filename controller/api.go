@@ -647,6 +647,7 @@ func (s *Server) heartbeat(r *remoting.Request, h *header.BrokerHeartbeatRequest
 	}
 	if life, said := r.Ext(fieldIncarnation); said &&
 		(life != strconv.FormatInt(g.Replicas[h.BrokerID.V].Incarnation, 10) || g.Replicas[h.BrokerID.V].Replaced) {
+		s.noteRestarted(r, h, g, *v)
 		return code.New(code.ControllerBrokerNeedToBeRegistered, "BrokerId: %d has been registered in broker-set: %s for another process", h.BrokerID.V, g.Name)
 	}
 	r.Conn.Data.Store(heard{}) // before the table knows the connection, so that its end is not missed

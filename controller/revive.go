@@ -25,6 +25,9 @@ type reviveRequest struct {
 	Zone       string // Empty if AllZones is set.
 	AllZones   bool
 	AcceptLoss bool
+	// Assess names a zone in place of Zone. Nothing is revived then, and the answer has a line for each reason why
+	// that zone may lack acknowledged messages. Earlier releases refuse the request, because it has no Zone.
+	Assess string
 }
 
 var errQuorumAlive = errors.New("a majority of the controllers works: the quorum is not lost; see castor status")
@@ -34,6 +37,9 @@ func (s *Server) reviveSite(r *remoting.Request) error {
 	var req reviveRequest
 	if err := json.Unmarshal(r.Body, &req); err != nil {
 		return code.New(code.InvalidParameter, "body: %v", err)
+	}
+	if req.Assess != "" {
+		req = reviveRequest{Zone: req.Assess, Assess: req.Assess}
 	}
 	namesZone := !req.AllZones || req.Zone != ""
 	if err := checkName(fieldZone, req.Zone); err != nil && namesZone {
@@ -58,6 +64,9 @@ func (s *Server) reviveSite(r *remoting.Request) error {
 	}
 	if err != nil {
 		return code.New(code.ControllerInvalidRequest, "%v", err)
+	}
+	if req.Assess != "" {
+		return r.OK(nil, []byte(strings.Join(plan.risks, "\n")))
 	}
 	s.log.Warn("the lost quorum was revived: this controller is now a quorum of one; add other controllers to it",
 		zap.String("zone", plan.zone),
@@ -88,9 +97,9 @@ func (s *Server) revive(req reviveRequest) (*revival, error) {
 	if n.rn.BasicStatus().Lead != raft.None {
 		return nil, errQuorumAlive
 	}
-	plan, err := planRevival(n.state, s.store.cluster.Load(), n.Self, strings.ToLower(req.Zone), s.liveVitals)
-	if err != nil {
-		return nil, err
+	plan, err := s.planRevival(strings.ToLower(req.Zone))
+	if err != nil || req.Assess != "" {
+		return plan, err
 	}
 	if len(plan.risks) > 0 && !req.AcceptLoss {
 		const shown = 20

@@ -85,13 +85,15 @@ type Server struct {
 
 	mu       sync.Mutex // guards what follows; taken after the node's, never held over I/O
 	table    *Liveness
-	electing map[string]bool           // groups with an election on its way
-	relieved map[string]recess         // by group: when a sick master was last to be replaced
-	relief   map[string]bool           // groups whose master is asked to hand over
-	failed   map[string]failures       // By group.
-	notices  map[string]notice         // By group, the elections at level 3 that are open.
-	expected map[string]expectedMaster // By group.
-	tried    map[Broker]time.Time      // When a switch that spreads masters last chose each replica.
+	electing map[string]bool   // groups with an election on its way
+	relieved map[string]recess // by group: when a sick master was last to be replaced
+	// restarted is for revivals alone. See restarted.go.
+	restarted map[Broker]restartedReplica
+	relief    map[string]bool           // groups whose master is asked to hand over
+	failed    map[string]failures       // By group.
+	notices   map[string]notice         // By group, the elections at level 3 that are open.
+	expected  map[string]expectedMaster // By group.
+	tried     map[Broker]time.Time      // When a switch that spreads masters last chose each replica.
 
 	refusals  map[claimant]time.Time // See refusedFor.
 	following map[string]*following  // By group, once a replica has had its groupAddress.
@@ -125,7 +127,8 @@ func New(cfg *conf.Controller, opts Options) (*Server, error) {
 		admin:  remoting.NewLane("admin", 1, maxAdmin, 0),
 		wake:   lifecycle.NewSignal(), probes: make(chan struct{}, maxProbes),
 		table: NewLiveness(opts.Clock.Now()), electing: map[string]bool{}, relieved: map[string]recess{}, relief: map[string]bool{},
-		failed: map[string]failures{}, expected: map[string]expectedMaster{}, tried: map[Broker]time.Time{},
+		restarted: map[Broker]restartedReplica{},
+		failed:    map[string]failures{}, expected: map[string]expectedMaster{}, tried: map[Broker]time.Time{},
 		following: map[string]*following{}, refusals: map[claimant]time.Time{},
 	}
 	s.cfg.Store(cfg)

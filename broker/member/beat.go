@@ -22,6 +22,7 @@ const (
 type heartbeat struct {
 	header.BrokerHeartbeatRequest
 	healthy bool
+	torn    bool
 	life    int64
 	address addressReport
 }
@@ -31,6 +32,9 @@ func (h *heartbeat) AppendFields(w *header.Writer) {
 	h.BrokerHeartbeatRequest.AppendFields(w)
 	w.Int("incarnation", h.life) // so that a controller that knows another one, from a registration that came late, says so
 	h.address.appendFields(w)
+	if h.torn {
+		w.Bool("torn", true)
+	}
 	if !h.healthy {
 		w.Bool("healthy", false) // an ext field of ours; who does not know it takes a broker that sends for a healthy one
 	}
@@ -43,7 +47,7 @@ func (m *Member) heartbeat() *heartbeat {
 		Epoch: header.Some(v.Epoch), MaxOffset: header.Some(v.MaxOffset), ConfirmOffset: header.Some(v.ConfirmOffset),
 		HeartbeatTimeoutMillis: header.Some(m.heartbeatTimeout().Milliseconds()),
 		ElectionPriority:       header.Some(m.cfg.Priority()),
-	}, v.Healthy && !m.promotionBlocked.Load(), m.Life(), m.reportAddress()}
+	}, v.Healthy && !m.promotionBlocked.Load(), m.isTorn(), m.Life(), m.reportAddress()}
 }
 
 func (m *Member) heartbeatTimeout() time.Duration {
@@ -53,10 +57,10 @@ func (m *Member) heartbeatTimeout() time.Duration {
 	return m.cfg.HeartbeatTimeout
 }
 
-// beat sends heartbeats to every controller, from the registration on.
+// beat sends heartbeats to every controller, from the registration on, and while no leader can take that.
 func (m *Member) beat(ctx context.Context) error {
 	for range lifecycle.Ticks(ctx, m.clk, m.cfg.HeartbeatPeriod, m.urgent) {
-		if !m.registered.Load() {
+		if !m.registered.Load() && !m.AwaitsRole() {
 			continue
 		}
 		for _, addr := range m.quorum.addrs() {

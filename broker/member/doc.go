@@ -40,6 +40,7 @@
 // answered BROKER_HEARTBEAT. From then on the member sends CONTROLLER_GET_REPLICA_INFO every
 // second, and at once when the answer may have changed, so a lost notification does no harm. While
 // the group has no master it sends CONTROLLER_ELECT_MASTER, at level 3 with a report (report.go).
+// roleless.go describes a start at which no controller gives a role.
 //
 // # Goroutines
 //

@@ -132,6 +132,8 @@ type Member struct {
 	// confirmedAt is when the last question was asked whose answer agreed with the role.
 	confirmedAt atomic.Pointer[time.Time]
 	foreign     atomic.Pointer[error] // See CheckGroup.
+	// isKnownReplica is set once the controllers have had their chance to refuse the stored id. See AwaitsRole.
+	isKnownReplica atomic.Bool
 	// latest is the membership that came with the last role which named a master.
 	latest atomic.Pointer[election.Membership]
 

@@ -73,8 +73,7 @@ func (m *Member) loadRole() Role {
 	}
 	r := saved.Role
 	role, err := newRole(r.Epoch, r.SetEpoch, r.Master, r.MasterAddr, r.SyncStateSet)
-	lostTail := m.cfg.Torn != nil && m.cfg.Torn()
-	if err != nil || lostTail || m.cfg.Learner || r.Rule.Copies > 0 ||
+	if err != nil || m.isTorn() || m.cfg.Learner || r.Rule.Copies > 0 ||
 		r.Master == m.ID() || !slices.Contains(r.SyncStateSet, m.ID()) {
 		return Role{}
 	}

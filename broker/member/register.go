@@ -72,7 +72,7 @@ func (m *Member) register(ctx context.Context) answer {
 	// its minimums, so stricter ones apply from now on.
 	m.promised.Store(max(h.minInSync, m.promised.Load()))
 	m.promisedZones.Store(max(h.placement.MinZones, m.promisedZones.Load()))
-	torn := m.cfg.Torn != nil && m.cfg.Torn()
+	torn := m.isTorn()
 	// Below level 3 the controllers take note of a torn log only from a new incarnation.
 	tornWhileRunning := torn && m.registered.Load() && !m.seals
 	if m.life.Load() == 0 || m.outdated != 0 || tornWhileRunning {

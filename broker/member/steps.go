@@ -25,6 +25,7 @@ func (m *Member) run(ctx context.Context) error {
 		a := m.take(ctx, was)
 		p := m.machine.next(a, m.clk.Now())
 		m.report(ctx, was, a, p)
+		m.noteRoleless(was, a)
 		if errors.Is(a.err, errNoLeader) {
 			m.reattach(ctx)
 		}

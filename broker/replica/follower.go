@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/base/invariant"
+	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/format"
 )
 
@@ -77,13 +78,18 @@ func (n *Node) suspectBytes() int64 {
 	return max(0, log.End()-max(sound, log.Min()))
 }
 
+// FollowsLoss reports whether a loss was accepted, or a site revived, since an epoch.
+func (r Role) FollowsLoss(epoch int32) bool {
+	return epoch < r.LossEpoch || election.Generation(epoch) < election.Generation(r.Epoch)
+}
+
 // compare summarizes the local log and the master's for the alignment decision.
 func (n *Node) compare(h *hello, w *welcome, r *Role) logs {
 	n.mu.Lock()
 	epochs := n.epochs
 	n.mu.Unlock()
 	l := logs{Min: h.Min, End: h.End, Confirmed: n.acknowledged(*r), MasterMin: w.Min, MasterEnd: w.End,
-		Void: h.Fetch, Common: h.End, LossAccepted: h.LastEpoch < r.LossEpoch}
+		Void: h.Fetch, Common: h.End, LossAccepted: r.FollowsLoss(h.LastEpoch)}
 	if w.Verdict == diverged {
 		l.Common = epochs.Common(w.LastEpoch, w.Offset, h.End)
 	} else if l.Void {

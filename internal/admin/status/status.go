@@ -33,6 +33,8 @@ type Status struct {
 	// Findings and MoreFindings have the same alerts, but those with one cause as one, with its effects.
 	Findings     []Alert        `json:"findings"`
 	MoreFindings map[string]int `json:"moreFindings,omitempty"`
+	// Next is the first thing to do about a cluster that has lost a quorum, a master or a site.
+	Next Reason `json:"next,omitzero"`
 	// Remarks names the consumer groups that have missed messages, or whose messages wait without a reader,
 	// and that raise no alert for it.
 	Remarks []Reason `json:"remarks,omitempty"`
@@ -269,6 +271,7 @@ func (s *survey) assess() *Status {
 	st.Hosts = s.assessHosts(st)
 	f.report(st)
 	st.Healthy = len(st.Problems) == 0
+	st.Next = s.nextStep(st)
 	return st
 }
 

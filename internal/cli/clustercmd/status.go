@@ -11,6 +11,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/cluster"
 )
@@ -42,6 +43,10 @@ func defineStatus(flags *flag.FlagSet) func(context.Context, *tool) error {
 		text := statusText(s)
 		if *asJSON {
 			text, err = indentedJSON(s)
+		}
+		if s.Next.Text != "" && !*asJSON && missing != nil { // A terminal must show the next step last.
+			t.Notef("castor status: %v", missing)
+			missing = &cli.Exit{Code: 1}
 		}
 		return cmp.Or(err, t.Print(text), missing)
 	}

@@ -127,6 +127,7 @@ func (t *tool) saveAndEmpty(ctx context.Context, keys *conf.Broker, out string) 
 		return err
 	}
 	defer connection.Close()
+	connection.UseNetwork(t.Net)
 	from, err := findFork(ctx, adminclient.New(connection.Config), keys)
 	if err != nil {
 		return fmt.Errorf("nothing was changed, because %w", err)

@@ -166,28 +166,20 @@ func (v view) checkAlone(name string) error {
 
 // reviveQuorum says what may be missing, and makes a controller of the site a quorum of one.
 func (t *tool) reviveQuorum(ctx context.Context, v view, name string) error {
-	revival := adminclient.Revival{Zone: name}
-	var hosts, lines []string
-	for _, g := range v.Groups {
-		site, _ := split(g, name)
-		line, isComplete := describeLoss(site, t.Zone())
-		revival.AcceptLoss = revival.AcceptLoss || !isComplete
-		hosts = append(hosts, site.Hosts...)
-		lines = append(lines, line)
-	}
-	survivor := ""
-	for _, q := range v.Quorums {
-		for _, m := range q.Members {
-			isBetter := survivor == "" || slices.Contains(hosts, adminclient.HostOf(m.Addr))
-			if m.Error+m.Trouble == "" && isBetter {
-				survivor = m.Addr
-			}
-		}
-	}
+	survivor := v.survivingController(name)
 	if survivor == "" {
 		return errors.New("nothing was changed, because no controller with a log answers; see castor status")
 	}
-	for _, line := range lines {
+	// Only the controller still knows of the site's replicas that are down.
+	risks, err := t.client.RevivalRisks(ctx, survivor, name)
+	if err != nil {
+		return fmt.Errorf("the controller %s has not revived %s: %w", survivor, name, err)
+	}
+	revival := adminclient.Revival{Zone: name}
+	for _, g := range v.Groups {
+		site, _ := split(g, name)
+		line, isComplete := describeLoss(site, len(risks) > 0, t.Zone())
+		revival.AcceptLoss = revival.AcceptLoss || !isComplete
 		t.printf("%s", line)
 	}
 	question := func() string { return "This fences the other site, whose hosts must then copy the whole log anew." }
@@ -203,9 +195,27 @@ func (t *tool) reviveQuorum(ctx context.Context, v view, name string) error {
 	return nil
 }
 
-// describeLoss says which acknowledged messages a site may lack. A site that was cut off cannot know whether the
-// other was revived first.
-func describeLoss(site status.Site, zone *time.Location) (text string, isComplete bool) {
+// survivingController returns a controller that answers and has its log, if possible on a host of a site.
+func (v view) survivingController(name string) (addr string) {
+	var hosts []string
+	for _, g := range v.Groups {
+		site, _ := split(g, name)
+		hosts = append(hosts, site.Hosts...)
+	}
+	for _, q := range v.Quorums {
+		for _, m := range q.Members {
+			isBetter := addr == "" || slices.Contains(hosts, adminclient.HostOf(m.Addr))
+			if m.Error+m.Trouble == "" && isBetter {
+				addr = m.Addr
+			}
+		}
+	}
+	return addr
+}
+
+// describeLoss says which acknowledged messages a site may lack. isDoubted is set if its controller sees a risk. A site
+// that was cut off cannot know whether the other was revived first.
+func describeLoss(site status.Site, isDoubted bool, zone *time.Location) (text string, isComplete bool) {
 	var newestMs int64
 	for _, r := range site.Replicas {
 		newestMs = max(newestMs, r.State.NewestRecordMs)
@@ -213,7 +223,7 @@ func describeLoss(site status.Site, zone *time.Location) (text string, isComplet
 		isComplete = isComplete || hadAll
 	}
 	end := time.UnixMilli(newestMs).In(zone).Format(time.RFC3339)
-	if isComplete = isComplete && site.Running == len(site.Replicas); isComplete {
+	if isComplete && !isDoubted && site.Running == len(site.Replicas) {
 		return fmt.Sprintf("%s has every acknowledged message of %s, unless the other site was revived after %s.",
 			site.Name, site.Group, end), true
 	}

@@ -109,13 +109,14 @@ func TestASiteIsCompleteOnlyUnderThePromise(t *testing.T) {
 		"the first":     func(r []status.ReplicaStatus) { r[0].State.Config["minInSyncZones"] = "1" },
 		"suspended":     func(r []status.ReplicaStatus) { r[0].State.Table["minInSyncZones"] = "1" },
 		"still copying": func(r []status.ReplicaStatus) { r[0].State.WasInSync = false },
+		"a risk":        func([]status.ReplicaStatus) {},
 		"one is down":   func(r []status.ReplicaStatus) { r[1].Error = "down" },
 	} {
 		v, r := inSites()
 		r[0].State.NewestRecordMs, r[1].State.WasInSync = 5000, false
 		change(r)
 		site, _ := split(v.Groups[0], "east")
-		text, isComplete := describeLoss(site, time.UTC)
+		text, isComplete := describeLoss(site, name == "a risk", time.UTC)
 		check.Equal(t, name, isComplete, name == "")
 		check.Equal(t, text, strings.Contains(text, "may lack"), name != "")
 		check.Equal(t, text, strings.Contains(text, "1970-01-01T00:00:05Z"), true)

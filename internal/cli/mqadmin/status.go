@@ -258,6 +258,9 @@ func statusVerdict(s *status.Status) string {
 	for _, host := range s.DrainedHosts {
 		verdict += "; " + oneLine(host) + " is drained"
 	}
+	if s.Next.Text != "" { // Scripts read the verdict from the last line, so the step shares it.
+		verdict += "; next: " + oneLine(s.Next.Text)
+	}
 	return verdict
 }
 

@@ -42,6 +42,9 @@ type Topics interface {
 type Role struct {
 	// Known is false until the broker has a role. Nothing is registered before.
 	Known bool
+	// WithoutTopics is set for a replica that waits for its first role. Tools must find it, but its topics
+	// may be outdated, so it must not give clients a route.
+	WithoutTopics bool
 	// ID is the registered broker id, 0 for a master.
 	ID int64
 	// ReplicaID is the id that the controllers assigned, 0 outside controller mode.

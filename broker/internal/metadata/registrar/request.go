@@ -47,6 +47,10 @@ func (r *Registrar) newRequest(role Role, read func() []*body.TopicConfig) *requ
 		topics:  map[string]body.TopicConfig{}, version: r.opts.TopicsVersion(),
 		mappings: map[string]body.TopicQueueMappingInfo{},
 	}
+	if role.WithoutTopics {
+		req.version = body.DataVersion{} // A name server takes no replica's topics of this version.
+		return req
+	}
 	// With either value of this field, a name server that knows no master takes a slave's topics.
 	hasActingMasters := c.FixedRoles() && c.EnableSlaveActingMaster
 	if c.IsSlave() || hasActingMasters {

@@ -221,9 +221,9 @@ func zoneStatus(s *Sources, status *ha.Status, t statusTable) {
 	for zone, behind := range status.ZonesBehind {
 		t.setInt(adminext.ZoneBehindPrefix+zone, behind.Milliseconds())
 	}
-	if len(status.Zones) > 0 {
+	if s.Config().BrokerZone != "" {
 		t.setInt(adminext.NewestRecordKey, s.CommitLog.LastStoreTime())
-		t[adminext.WasInSyncKey] = strconv.FormatBool(slices.Contains(s.HA.Assigned().SyncStateSet, s.HA.ReplicaID()))
+		t[adminext.WasInSyncKey] = strconv.FormatBool(status.WasInSync)
 	}
 	if status.Guarantee.Zones.Suspended || s.Config().SoleZoneReplicas > 0 {
 		t.setInt("minInSyncZones", 1)

@@ -188,6 +188,9 @@ func (c *Controlled) mayRegister(r *Role) bool {
 	return hasMasterOrLog && c.member.CheckGroup() == nil
 }
 
+// AwaitsRole reports whether this store is of a replica of the group, to which no controller has given a role yet.
+func (c *Controlled) AwaitsRole() bool { return c.member.AwaitsRole() && c.member.CheckGroup() == nil }
+
 // ReplicaID implements Mode.
 func (c *Controlled) ReplicaID() int64 { return c.member.ID() }
 
@@ -238,6 +241,7 @@ func (c *Controlled) Status() Status {
 	return Status{
 		Status: s, Guarantee: g, SentBytes: c.node.Sent(), ReceivedBytes: c.node.Received(),
 		JavaCopyMs: c.java.CurrentAsOf(), Address: *c.address.Load(), Zones: c.member.Layout().Zones,
+		WasInSync: c.member.WasInSync(),
 	}
 }
 

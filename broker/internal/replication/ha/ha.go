@@ -17,7 +17,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/identity"
 	"github.com/castor-mq/castor/remoting"
@@ -143,13 +142,15 @@ type Status struct {
 	// Address is known only in controller mode.
 	Address Address
 	Zones   map[int64]string // By replica id. It must not be modified.
+	// WasInSync is that of member.Member.
+	WasInSync bool
 }
 
 // FollowsLoss reports whether a loss was accepted, or a site revived, between a master's epoch and the one
 // before it in its log.
 func (s Status) FollowsLoss() bool {
 	last, _ := s.Epochs.Floor(s.Role.Epoch-1, 0)
-	return last < s.Role.LossEpoch || election.Generation(last) < election.Generation(s.Role.Epoch)
+	return s.Role.FollowsLoss(last)
 }
 
 // Successor returns the connected in-sync replica with the longest log, or 0 if there is none.
