@@ -9,8 +9,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/castor-mq/castor/internal/admin/status"
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -139,6 +141,9 @@ func (v view) checkRemovable(old, next string) error {
 	return checkCaughtUp(v.groupsOn(old), next)
 }
 
+// silencePatience covers the ten seconds for which a new leader of the controllers takes every replica for alive.
+const silencePatience = 15 * time.Second
+
 func (t *tool) removeReplicas(ctx context.Context, v view, old string) error {
 	for _, g := range v.groupsOn(old) {
 		var ids []string
@@ -146,9 +151,13 @@ func (t *tool) removeReplicas(ctx context.Context, v view, old string) error {
 			ids = append(ids, strconv.FormatInt(r.ID, 10))
 		}
 		controllers := strings.Split(masterOf(g).State.ControllerList(), ";")
-		err := t.client.CleanBrokerData(ctx, controllers, header.CleanControllerBrokerDataRequest{
-			ClusterName: g.Cluster, BrokerName: g.Name, BrokerControllerIdsToClean: strings.Join(ids, ";"),
+		limited, cancel := context.WithTimeout(ctx, silencePatience)
+		err := clock.Retry(limited, time.Second, func() error {
+			return t.client.CleanBrokerData(ctx, controllers, header.CleanControllerBrokerDataRequest{
+				ClusterName: g.Cluster, BrokerName: g.Name, BrokerControllerIdsToClean: strings.Join(ids, ";"),
+			})
 		})
+		cancel()
 		if err != nil {
 			return fmt.Errorf("the controllers have not removed the replica of %s on %s: %w; run this command again",
 				g.Name, old, err)
