@@ -63,6 +63,7 @@ class Site(Recommended):
     def __init__(self, directory: Path, findings: Sequence[str], keys: Fields) -> None:
         super().__init__(directory, {**KEYS, **keys})
         self.findings, self.seen, self.minutes, self._began = findings, "", 0, time.monotonic()
+        self.awaits_cold_start = False
         self.shop = shop.Shop(lambda: self.route(shop.TOPIC))
         self.callback(self.shop.ended.set)
         for host in self.hosts.values():
@@ -171,6 +172,24 @@ class Site(Recommended):
         for host in self.hosts.values():
             self.control(host, "clock", f"{self.minutes}m")
         time.sleep(2)
+
+    def before_the_remedy(self) -> None:
+        """In the second form of a rescue, restarts every host that runs, and lets ten minutes pass."""
+        if not self.awaits_cold_start:
+            return
+        self.awaits_cold_start = False
+        left = [host for host in self.hosts.values() if host.running]
+        self.note(f"# {', '.join(host.name for host in left)} restart")
+        for host in left:
+            host.close()
+        for host in left:
+            host.launch()
+        self.pass_time(10)
+
+    def next_step(self, words: str) -> Finding:
+        """Waits until the last line of the status names a step with these words."""
+        found = self.finding(f"; next:%s{words}")
+        return Finding(self, found.text.rpartition("; next: ")[2].splitlines()[0])
 
     def resize_disk(self, host: Host, size: int) -> None:
         output("mount", "-o", f"remount,size={size}", host.directory / "data")

@@ -34,18 +34,20 @@ def replace(site: Site, new: str) -> None:
     finding.run("castor host replace", NEW_HOST=new)
 
 
-@drill("CastorProcessDown", "the master's loss would leave %d in sync")
+@drill("CastorProcessDown", "the master's loss would leave %d in sync", rescue=True)
 def the_masters_host_crashes(site: Site) -> None:
     host = site.master_host()
     host.close()
+    site.before_the_remedy()
     site.finding("cannot fail over: the master's loss")
     site.finding().says("Start the host")
     host.launch()
 
 
-@drill("CastorProcessDown")
+@drill("CastorProcessDown", rescue=True)
 def a_host_is_lost(site: Site) -> None:
     site.master_host().close()
+    site.before_the_remedy()
     site.finding("castor host replace")
     replace(site, NEW_HOST)
     has_three_controllers(site)
@@ -78,35 +80,38 @@ def all_hosts_lose_power(site: Site) -> None:
     site.pass_time(61)
 
 
-@drill("CastorControllersHaveNoLeader", "no controller leader reports the broker group")
+@drill("CastorControllersHaveNoLeader", "no controller leader reports the broker group", rescue=True)
 def two_hosts_are_stopped(site: Site) -> None:
     stopped = site.follower_hosts()
     for host in stopped:
         host.close()
-    site.finding("have no leader").says("Start the controllers")
+    site.before_the_remedy()
+    site.next_step("Start the controllers")
     for host in stopped:
         host.launch()
 
 
-@drill("CastorControllersHaveNoLeader", "there is no master")
+@drill("CastorControllersHaveNoLeader", "there is no master", rescue=True)
 def two_hosts_lose_their_disks(site: Site) -> None:
     lost = site.master_host(), site.follower_hosts()[0]
     for host in lost:
         site.lose_disk(host)
     for host in lost:
         host.launch()
-    site.finding("CastorControllersHaveNoLeader").run("castor admin reviveQuorum")
-    site.finding("--acceptLoss").run("mqadmin electMaster")
+    site.before_the_remedy()
+    site.next_step("reviveQuorum").run("castor admin reviveQuorum")
+    site.next_step("--acceptLoss").run("mqadmin electMaster")
     has_three_controllers(site)
 
 
-@drill("CastorControllersHaveNoLeader", "CastorSingleCopy", "no healthy in-sync replica can take over")
+@drill("CastorControllersHaveNoLeader", "CastorSingleCopy", "no healthy in-sync replica can take over", rescue=True)
 def two_hosts_are_lost(site: Site) -> None:
     for host in site.master_host(), site.follower_hosts()[0]:
         host.close()
-    site.finding("have no leader").run("castor admin reviveQuorum")
-    site.finding("--acceptLoss").run("mqadmin electMaster")
-    site.finding("minInSyncReplicas=1").run("castor config set", "-yes")
+    site.before_the_remedy()
+    site.next_step("reviveQuorum").run("castor admin reviveQuorum")
+    site.next_step("--acceptLoss").run("mqadmin electMaster")
+    site.next_step("minInSyncReplicas=1").run("castor config set", "-yes")
     site.shop.works()
     single = site.finding("only its master has")
     single.says("Start another replica")
@@ -122,14 +127,15 @@ def in_two_sites(site: Site) -> None:
             print(f"brokerZone={zone}\nminInSyncZones=2", file=file)
 
 
-@drill("CastorControllersHaveNoLeader", "fewer zones in sync", prepare=in_two_sites)
+@drill("CastorControllersHaveNoLeader", "fewer zones in sync", prepare=in_two_sites, rescue=True)
 def a_site_is_lost(site: Site) -> None:
     east = [site.hosts[ip] for ip in HOSTS[:2]]
     for host in east:
         site.lose_disk(host)
-    finding = site.finding("have no leader")
+    site.before_the_remedy()
     expect("reviveQuorum" in site.await_status("site revive"), False, "a second command")
-    finding.run("castor site revive")
+    revival = site.next_step("site revive").run("castor site revive")
+    check("has every acknowledged message" in revival, revival)
     site.shop.works()
     finding = site.finding("CastorProcessDown")
     check("host replace" not in finding.text, finding.text)
@@ -144,16 +150,18 @@ def init_in_two_sites(site: Site) -> None:
     site.shell("castor init {}@east {}@east {}@west".format(*HOSTS))
 
 
-@drill("CastorControllersHaveNoLeader", "the quorum lacks", "on each that was fenced", prepare=init_in_two_sites)
+@drill("CastorControllersHaveNoLeader", "the quorum lacks", "on each that was fenced", prepare=init_in_two_sites,
+       rescue=True)
 def the_first_site_returns_with_its_disks(site: Site) -> None:
     east = [site.hosts[ip] for ip in HOSTS[:2]]
     site.shell("castor site switch west && castor site switch east")
     for host in east:
         host.close()
+    site.before_the_remedy()
     site.await_status(r"\nnot healthy: \d+ problems, 1 alert\b")
-    site.finding("have no leader").run("castor site revive")
+    site.next_step("site revive").run("castor site revive")
     site.shop.works()
-    finding = site.finding("on each that was fenced")
+    finding = site.next_step("on each that was fenced")
     finding.says("start those hosts")
     for host in east:
         check(host.launch().process.wait(60) and "castor site rejoin" in host.log(), f"{host.name} was not fenced")
@@ -164,11 +172,12 @@ def the_first_site_returns_with_its_disks(site: Site) -> None:
     expect("masterZone" in site.await_status("all is well"), False, "a note on masterZone")
 
 
-@drill("CastorSiteBehind", "CastorGroupRefusesSends", "goes on in the site", prepare=init_in_two_sites)
+@drill("CastorSiteBehind", "CastorGroupRefusesSends", "goes on in the site", prepare=init_in_two_sites, rescue=True)
 def the_far_site_is_lost(site: Site) -> None:
     west = site.hosts[HOSTS[2]]
     west.close()
-    site.finding("castor site revive").run("castor site revive")
+    site.before_the_remedy()
+    site.next_step("castor site revive").run("castor site revive")
     site.shop.works()
     site.finding("goes on in the site")
     site.finding("the site west is at least").says("Start the host")

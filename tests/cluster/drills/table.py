@@ -47,11 +47,23 @@ DRILLS: dict[str, Drill] = {}
 ELSEWHERE: list[str] = []
 
 
-def drill(*findings: str, keys: Fields = {}, prepare: Step = lambda _: None) -> Callable[[Step], Step]:
-    """Adds a row. keys go to castor init, and prepare runs before the hosts start."""
+def drill(*findings: str, keys: Fields = {}, prepare: Step = lambda _: None,
+          rescue: bool = False) -> Callable[[Step], Step]:
+    """Adds a row. keys go to castor init, and prepare runs before the hosts start.
+
+    A rescue is a drill that loses a majority or a master. It gets a second form, in which Site.before_the_remedy
+    restarts all that is left.
+    """
     def add(body: Step) -> Step:
+        def from_a_cold_start(site: Site) -> None:
+            site.awaits_cold_start = True
+            body(site)
+            check(not site.awaits_cold_start, "the drill has not called before_the_remedy")
+
         name = f"{body.__module__.rpartition('rows_')[2]}.{body.__name__}"
         DRILLS[name] = Drill(name, findings, keys, prepare, body)
+        if rescue:
+            DRILLS[f"{name}.cold"] = Drill(f"{name}.cold", findings, keys, prepare, from_a_cold_start)
         return body
 
     return add
