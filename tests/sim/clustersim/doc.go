@@ -39,6 +39,9 @@
 // Only the first profile has faults that may lose what was answered. TestMistakes and TestMistakeSeeds make
 // one mistake of an operator in each run, and no other fault.
 //
+// TestDisasterSeeds is the profile for disasters. It loses a site under either promise, or most hosts, and then runs
+// the real commands that the status names. Servers restart at any step, and a second loss may interrupt the way home.
+//
 // # Files
 //
 //	topology, process, disk   the cluster; groups and upgrade add to it
@@ -51,6 +54,7 @@
 //	found                     cases that seeds have found; seeds.md lists them all
 //	mistakes, wrongclock, restore, foreign   an operator's mistakes
 //	histories                 empty folders, returning disks, clones and strangers
+//	disaster, rescuer, shop   disasters, their operator and their application
 //	retention, load, damage, bucket, space   small disks
 //	kept                      the slips that a kept topic must survive
 //

@@ -3,9 +3,11 @@ package clustersim
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/netip"
 	"os"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing/synctest"
 	"time"
@@ -44,8 +46,10 @@ type server struct {
 	diskFull int
 	snapshot *disk
 	harm     harm
-	halted   time.Time // It is when the server last ended.
-	hadRoom  time.Time // It is when the disk was last seen with room for sends.
+	// fenced is set when a revival has stopped it, which counts as an outage. joinsOnly is for a controller.
+	fenced, joinsOnly bool
+	halted            time.Time // It is when the server last ended.
+	hadRoom           time.Time // It is when the disk was last seen with room for sends.
 	// unidentified is set while a file of its identity is harmed, until it follows a master again.
 	unidentified bool
 	copying      bool            // It is replacing its store by a copy of its master's.
@@ -139,7 +143,9 @@ func (s *sim) serveBroker(ctx context.Context, p *process) error {
 }
 
 func (s *sim) serveController(ctx context.Context, p *process) error {
-	cfg, _, err := conf.Load[conf.Controller]("", s.controllerKeys(p.index, p.root), nil)
+	keys := s.controllerKeys(p.index, p.root)
+	s.locked(func() { keys["controllerJoinOnly"] = fmt.Sprint(p.joinsOnly) })
+	cfg, _, err := conf.Load[conf.Controller]("", keys, nil)
 	must(err)
 	c, err := controller.New(cfg, controller.Options{Log: p.log, Clock: &p.clock, FS: p.fs, Net: p.endpoint})
 	if err != nil {
@@ -200,6 +206,9 @@ func (s *sim) supervise(ctx context.Context, p *process) {
 		s.eventLocked("%s exits: %v", p.server, err)
 		switch {
 		case p.troubled.Load():
+		case s.mayFence && strings.Contains(fmt.Sprint(err), "is fenced"):
+			p.fenced = true
+			p.outages++
 		case p.diskFull == 0 && (err != nil || !p.stopping.Load()):
 			s.failLocked(unexpectedExit, "%s: %v", p.server, err)
 		}

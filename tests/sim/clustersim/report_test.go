@@ -230,11 +230,6 @@ func TestTooManyVoidRunsFail(t *testing.T) {
 }
 
 func (y *tally) report(t *testing.T) {
-	t.Logf("%d seeds ran for %v of virtual time and %v of processor time; the faults left no promise in %v",
-		y.runs, y.virtual.Round(time.Second), y.processor.Round(time.Second), y.void)
-	if y.tooManyVoid() {
-		t.Errorf("%d of %d runs are void, which is more than %d %%", len(y.void), y.runs, y.voidPercent)
-	}
 	var all []guarantee
 	for _, row := range tableRows {
 		all = append(all, cell(row, false), cell(row, true))
@@ -244,11 +239,21 @@ func (y *tally) report(t *testing.T) {
 	for _, promise := range workload.Promises {
 		all = append(all, guarantee(promise))
 	}
+	y.reportOn(t, slices.Concat(all, retentionGuarantees), longRun)
+}
+
+// reportOn requires that each of some guarantees was exercised, if there were enough runs.
+func (y *tally) reportOn(t *testing.T, all []guarantee, enoughRuns int) {
+	t.Logf("%d seeds ran for %v of virtual time and %v of processor time; the faults left no promise in %v",
+		y.runs, y.virtual.Round(time.Second), y.processor.Round(time.Second), y.void)
+	if y.tooManyVoid() {
+		t.Errorf("%d of %d runs are void, which is more than %d %%", len(y.void), y.runs, y.voidPercent)
+	}
 	for e, n := range y.exempted {
 		t.Logf("%5d seeds were exempted: %s", n, e)
 	}
-	for _, g := range slices.Concat(all, retentionGuarantees) {
-		if t.Logf("%5d seeds exercised: %s", y.exercised[g], g); y.exercised[g] == 0 && y.runs >= longRun {
+	for _, g := range all {
+		if t.Logf("%5d seeds exercised: %s", y.exercised[g], g); y.exercised[g] == 0 && y.runs >= enoughRuns {
 			t.Errorf("no seed has exercised: %s", g)
 		}
 	}

@@ -168,6 +168,7 @@ type sim struct {
 	flips       map[string]*flip // The keys are the names of messages.
 	spoiled     *server          // See victim.
 	queueRotted bool             // A file of a queue was damaged under the running victim.
+	mayFence    bool             // An operator has tried a revival.
 	recreated   bool             // The deleted topic was created again before its timers were due.
 	agedBelow   int64            // A slip has made the segments below this offset old enough to be deleted.
 	oracle

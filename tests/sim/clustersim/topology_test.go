@@ -36,10 +36,11 @@ func host(n int) netip.Addr { return netip.AddrFrom4([4]byte{192, 0, 2, byte(n)}
 // topology is the layout and the initial configuration of a cluster.
 type topology struct {
 	replicas          int
-	controllers       int  // It is 0 with DLedger files, and for a broker without replicas.
-	dledger           bool // Each broker has a controller in its process.
-	sharedHosts       bool // Controller i runs on the host of replica i.
-	zones             bool // There are up to three zones, and minInSyncZones is 2.
+	controllers       int    // It is 0 with DLedger files, and for a broker without replicas.
+	dledger           bool   // Each broker has a controller in its process.
+	sharedHosts       bool   // Controller i runs on the host of replica i.
+	zones             bool   // There are up to three zones, and minInSyncZones is 2.
+	promise           string // If it is not empty, most hosts are in the site east, and the others in west.
 	syncFlush         bool
 	separateID        bool // The id file is on another disk than the store.
 	copies            int  // If it is not 0, it is inSyncReplicas, and allAckInSyncStateSet is false.
@@ -141,6 +142,19 @@ func (t topology) peers() string {
 	return strings.Join(peers, ";")
 }
 
+// The promises and the sites of a cluster with two sites.
+const (
+	bothSites, firstSite = "both-sites", "first-site"
+	east, west           = "east", "west"
+)
+
+func (t topology) siteOf(i int) string {
+	if i < majority(t.replicas) {
+		return east
+	}
+	return west
+}
+
 // site returns the site of replica or controller i. With zones it is also the replica's zone.
 func site(i int) int { return i % 3 }
 
@@ -154,6 +168,12 @@ func (t topology) replicationKeys() map[string]string {
 	keys["allAckInSyncStateSet"], keys["inSyncReplicas"] = fmt.Sprint(t.copies == 0), fmt.Sprint(max(1, t.copies))
 	if t.zones {
 		keys["minInSyncZones"] = "2"
+	}
+	switch t.promise { // These are the keys that castor init writes.
+	case bothSites:
+		keys["minInSyncZones"] = "2"
+	case firstSite:
+		keys["allAckInSyncStateSet"], keys["inSyncReplicas"] = "false", fmt.Sprint(majority(t.replicas))
 	}
 	return keys
 }
@@ -188,6 +208,9 @@ func (t topology) brokerKeys(p *process) map[string]string {
 	}
 	if t.zones {
 		keys["brokerZone"] = fmt.Sprint("zone", site(i))
+	}
+	if t.promise != "" {
+		keys["brokerZone"], keys["masterZone"] = t.siteOf(i), east
 	}
 	if t.syncFlush {
 		keys["flushDiskType"] = "SYNC_FLUSH"
