@@ -757,6 +757,9 @@ var lockers = map[string][]string{
 	"controller/rejoin.go": {
 		"forget",
 	},
+	"controller/restarted.go": {
+		"noteRestarted", "restartedReplicas",
+	},
 	"controller/server.go": {
 		"elect.func", "leads", "observe", "oversee", "relieve.func", "stepAside", "tell",
 	},
