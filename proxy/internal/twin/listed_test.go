@@ -55,6 +55,7 @@ var (
 	endedSubscription  = listed("Delivers nothing of a lite topic once its consumer has unsubscribed")
 	singleDeadLetter   = listed("Keeps the dead letter of a lite topic's first message out of that lite topic")
 	waitingLiteTopic   = listed("Delivers a lite topic at once after a reset, or after its subscriber has crashed")
+	keptByClone        = listed("Keeps a consumer group's offset in a queue in which the source of a clone has none")
 	deadLetterOrigin   = listed("Sets `DLQ_ORIGIN_TOPIC` and `DLQ_ORIGIN_MESSAGE_ID`")
 )
 

@@ -84,7 +84,7 @@ func (c *liteConsumer) rebalance() []int {
 			c.add(liteName(number), nil)
 		} else if slices.Contains(c.names, liteName(number)) {
 			c.allows(endedSubscription)
-			c.receive(c.readQueue(c, 0, 0))
+			c.receive(append(c.readQueue(c, 0, 0), c.readPastDeadLetters(c)...))
 			c.remove(liteName(number))
 		}
 	}

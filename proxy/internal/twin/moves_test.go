@@ -8,6 +8,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -171,9 +172,8 @@ func (s *side) clone(st step) {
 	if st.how == "save" {
 		from, to = to, from
 	}
-	if st.n == 1 { // Java: DefaultMQAdminExt.cloneGroupOffset.
-		s.must(s.Broker, code.CloneGroupOffset, nil,
-			"srcGroup", from, "destGroup", to, "topic", s.topic, "offline", true)
+	if st.n == 1 {
+		s.cloneAtBroker(from, to)
 	} else {
 		s.copyOffsets(from, to)
 	}
@@ -192,6 +192,20 @@ func (s *side) readCloned() {
 			"timestamp", 0, "queueId", queue, "offset", s.committed(s.operator, queue))
 	}
 	s.read(0, 0, nil)
+}
+
+// cloneAtBroker lets the broker copy the offsets. Java: DefaultMQAdminExt.cloneGroupOffset.
+func (s *side) cloneAtBroker(from, to string) {
+	query := func(group string, queue int) *remoting.Reply {
+		return s.call(s.operator, s.Broker, code.QueryConsumerOffset, nil,
+			"consumerGroup", group, "topic", s.topic, "queueId", queue, "setZeroIfNotFound", false)
+	}
+	for queue := 0; queue < maxQueues && s.allows(keptByClone); queue++ {
+		if own := query(to, queue); own.Err() == nil && query(from, queue).Err() != nil {
+			defer s.setOffset(to, queue, number(own, "offset"))
+		}
+	}
+	s.must(s.Broker, code.CloneGroupOffset, nil, "srcGroup", from, "destGroup", to, "topic", s.topic, "offline", true)
 }
 
 // copyOffsets does what mqadmin cloneGroupOffset does. Java: CloneGroupOffsetCommand.

@@ -383,15 +383,23 @@ func (s *side) read(member, limit int, got []delivery) {
 	for _, queue := range s.rebalance()[member] {
 		got = append(got, s.readQueue(s.members[member], queue, limit)...)
 	}
-	if s.hasRetried && s.usesGRPC() { // Apache's proxy makes a dead letter after it has answered.
-		time.Sleep(time.Second)
-		got = append(got, s.readQueue(s.members[member], 0, 0)...)
-	}
+	got = append(got, s.readPastDeadLetters(s.members[member])...)
 	if p, _ := s.members[member].(*puller); p != nil && s.wasRecreated && !s.allows(recreatedTopic) {
 		p.awaitCommits()
 	}
-	s.hasRetried = s.hasRetried && !s.isReadable()
+	if s.isReadable() && s.kind != liteTopics { // The retry of a lite topic may wait for the other member.
+		s.hasRetried = false
+	}
 	s.receive(got)
+}
+
+// readPastDeadLetters reads once more, because a proxy can make a dead letter after it has answered.
+func (s *side) readPastDeadLetters(m consumer) []delivery {
+	if !s.hasRetried || !s.usesGRPC() {
+		return nil
+	}
+	time.Sleep(time.Second)
+	return s.readQueue(m, 0, 0)
 }
 
 // receive hands messages to the application.
