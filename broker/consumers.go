@@ -52,7 +52,6 @@ func (b *Broker) createConsumerServices() {
 		_, online := b.sessions.Consumer(group, clientID)
 		return online
 	})
-	b.meta.Subscribe(meta.Listener{TopicDeleted: b.broadcasts.Outdate})
 
 	b.locks = orderlock.New(orderlock.Config{
 		Journal: b.journal, State: b.store.State, Log: b.log, Members: b.sessions, CheckGrant: b.checkLockGrant,

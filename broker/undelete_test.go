@@ -361,16 +361,20 @@ func TestConsumerThatOutlivesItsTopicSkipsNothing(t *testing.T) {
 	})
 }
 
+func (p *peer) broadcaster(id string) *peer {
+	p.ok(code.HeartBeat, nil, body.HeartbeatData{ClientID: id, ConsumerDataSet: []body.ConsumerData{{
+		GroupName: "G", ConsumeType: body.ConsumePassively, MessageModel: body.Broadcasting,
+		SubscriptionDataSet: []body.SubscriptionData{{Topic: "T", SubString: "*"}},
+	}}})
+	return p
+}
+
 func TestBroadcastConsumersThatOutliveTheirTopicSkipNothing(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		b := startPopBroker(t, 1)
 		b.fill(0, "a b")
-		readers := []*peer{b.connect(), b.connect()}
-		for i, p := range readers {
-			p.ok(code.HeartBeat, nil, body.HeartbeatData{ClientID: fmt.Sprint(i), ConsumerDataSet: []body.ConsumerData{{
-				GroupName: "G", ConsumeType: body.ConsumePassively, MessageModel: body.Broadcasting,
-				SubscriptionDataSet: []body.SubscriptionData{{Topic: "T", SubString: "*"}},
-			}}})
+		readers := []*peer{b.connect().broadcaster("0"), b.connect().broadcaster("1")}
+		for _, p := range readers {
 			b.equal("the first topic", p.bodiesFrom("G", 0), "a b")
 		}
 		b.client.dropTopic("T")
@@ -380,5 +384,30 @@ func TestBroadcastConsumersThatOutliveTheirTopicSkipNothing(t *testing.T) {
 			b.equal("a pull at the old offset", p.bodiesFrom("G", 2), "PULL_OFFSET_MOVED 0")
 			b.equal("the second topic", p.bodiesFrom("G", 0), "x y z")
 		}
+	})
+}
+
+func TestBroadcastConsumerAtAFollowerSkipsNothingOfARecreatedTopic(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g := startTrio(t, nil)
+		recreate := func(bodies ...string) {
+			g.master.client.dropTopic("T")
+			g.master.putTopic("T", "")
+			for _, text := range bodies {
+				g.master.client.send("T", 0, text)
+			}
+			time.Sleep(time.Second)
+		}
+		g.master.putGroupAt("G", "T", 0)
+		recreate("a", "b")
+		early, late := g.other.connect().broadcaster("early"), g.other.connect().broadcaster("late")
+		early.bodiesFrom("G", 0) // The master serves the first pull after a deletion.
+		time.Sleep(time.Second)
+		check.Equal(t, "the first topic", late.bodiesFrom("G", 0), "a b")
+		recreate("x", "y", "z")
+		check.Equal(t, "another member", early.bodiesFrom("G", 0), "x y z")
+		time.Sleep(time.Second)
+		check.Equal(t, "a pull at the old offset", late.bodiesFrom("G", 2), "PULL_OFFSET_MOVED 0")
+		check.Equal(t, "the second topic", late.bodiesFrom("G", 0), "x y z")
 	})
 }

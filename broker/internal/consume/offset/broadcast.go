@@ -47,7 +47,8 @@ type memberPosition struct {
 	offset     int64
 	viaProxy   bool
 	lastPullMs int64
-	outdated   bool // The topic has been deleted since the last pull.
+	// deletedBefore is the log offset of the topic's last deletion, as the last pull has found it.
+	deletedBefore int64
 }
 
 // NewBroadcasts returns an empty tracker. online reports whether a consumer is connected.
@@ -68,7 +69,7 @@ func (b *Broadcasts) Redirect(clientID string, req *brokerapi.PullRequest, mayBl
 	}
 	b.mu.Unlock()
 	lacksOffset := req.ProxyBroadcast && req.Offset < 0
-	if known && last.outdated {
+	if known && b.isOutdated(req.Topic, &last) {
 		if _, restored := b.offsets.Tables.Restored(req.Topic); !restored {
 			return 0, req.Offset != 0, nil
 		}
@@ -105,20 +106,18 @@ func (b *Broadcasts) Record(o limits.Owner, clientID string, req *brokerapi.Pull
 		p = &memberPosition{owner: o}
 		b.positions[reader{strings.Clone(clientID), req.Clone()}] = p
 	}
+	deletedBefore, _ := b.offsets.Tables.DeletedBefore(req.Topic)
 	*p = memberPosition{
 		owner: p.owner, offset: offset, viaProxy: req.ProxyBroadcast, lastPullMs: b.offsets.Clock.NowMs(),
+		deletedBefore: deletedBefore,
 	}
 }
 
-// Outdate sends the readers of a deleted topic to the start of the next topic of that name.
-func (b *Broadcasts) Outdate(topic string) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for r, p := range b.positions {
-		if r.key.Topic == topic {
-			p.outdated = true
-		}
-	}
+// isOutdated reports whether a topic has been deleted since the last pull of a position. Its reader is then sent to
+// the start of the next topic of that name. The tables say so on every replica.
+func (b *Broadcasts) isOutdated(topic string, p *memberPosition) bool {
+	deletedBefore, _ := b.offsets.Tables.DeletedBefore(topic)
+	return deletedBefore > p.deletedBefore
 }
 
 // Len returns the number of tracked positions.
@@ -170,7 +169,7 @@ func (b *Broadcasts) expire(nowMs int64) map[Key]memberPosition {
 		if expired {
 			delete(b.positions, r)
 			b.weights.Add(p.owner, -r.weight())
-		} else if !p.outdated && isLowest {
+		} else if !b.isOutdated(r.key.Topic, p) && isLowest {
 			lowest[r.key] = *p
 		}
 	}
