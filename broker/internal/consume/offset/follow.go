@@ -63,7 +63,7 @@ func (s *Service) EndReset(k Key) {
 }
 
 // stepAndEndReset is step for an input that may have the effect EndReset. That record is appended under the lock of
-// the step, and not while a reset is being written, because it would otherwise end a newer reset.
+// the step, and not while a reset of its group is being written, because it would otherwise end a newer reset.
 func (s *Service) stepAndEndReset(k Key, input func(*position.Machine) position.Effects) position.Effects {
 	m := s.loadOffsets(k)
 	term := s.Journal.Accepting()
@@ -71,7 +71,7 @@ func (s *Service) stepAndEndReset(k Key, input func(*position.Machine) position.
 	s.memoriesMu.Lock()
 	defer s.memoriesMu.Unlock()
 	effects := s.stepLocked(k, &m, input)
-	if !effects.EndReset || term == nil || s.moving.Load() > 0 {
+	if !effects.EndReset || term == nil || s.moving[k.Group] > 0 {
 		return effects // The consumer's next read repeats the effect.
 	}
 	own := k.Clone()

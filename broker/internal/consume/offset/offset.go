@@ -3,7 +3,6 @@ package offset
 import (
 	"maps"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -146,12 +145,11 @@ type Service struct {
 	// was confirmed. Invariant: resolved <= failures.
 	failures, resolved int64
 
-	// moving counts the resets that are being written. No reset ends meanwhile, because the record of its end
-	// could follow that of a newer one.
-	moving atomic.Int32
-
 	memoriesMu sync.Mutex // Only readingsMu is taken under it.
 	memories   map[Key]position.Memory
+	// moving counts the resets that are being written, by group. No reset of such a group ends meanwhile, because
+	// the record of its end could follow that of a newer one.
+	moving map[string]int
 
 	readingsMu sync.RWMutex
 	readings   readingTable
@@ -164,7 +162,7 @@ type Service struct {
 func New(d Deps) *Service {
 	return &Service{
 		Deps: d, wakeup: lifecycle.NewSignal(), open: newBatch(0),
-		unsaved: map[Key]struct{}{}, memories: map[Key]position.Memory{},
+		unsaved: map[Key]struct{}{}, memories: map[Key]position.Memory{}, moving: map[string]int{},
 		readings: readingTable{memory: d.Refusals.Open(limits.ReadingKind)},
 	}
 }

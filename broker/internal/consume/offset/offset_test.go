@@ -182,3 +182,18 @@ func TestAResetFencesNobodyInAQueueWhosePullsCannotBeRemembered(t *testing.T) {
 	s.readings.size = maxReadings
 	check.Equal(t, "without", s.mayBeOld(testKey, 7), false)
 }
+
+func TestOnlyAResetOfItsOwnGroupKeepsAFollowedOnePending(t *testing.T) {
+	for mover, staysPending := range map[string]bool{testKey.Group: true, "other": false} {
+		s, confirm := newService(t)
+		reset := state.ResetPut(testKey.Group, testKey.Topic, testKey.QueueID, 0)
+		check.NoError(t, s.Journal.Active().Propose(nil, reset))
+		confirm()
+		s.countMove(mover, 1)
+		s.EndReset(testKey)
+		check.Equal(t, "pending while "+mover+" is reset", s.ResetPending(testKey), staysPending)
+		s.countMove(mover, -1)
+		s.EndReset(testKey)
+		check.Equal(t, "pending afterwards", s.ResetPending(testKey), false)
+	}
+}

@@ -72,7 +72,7 @@ func (s *Service) Reset(req ResetRequest) (map[int32]int64, error) {
 			return nil, err
 		}
 	}
-	err = s.commitMoves(term, req.Topic, func(e *account.Entry) {
+	err = s.commitMoves(term, req.Group, req.Topic, func(e *account.Entry) {
 		s.noteStarts(e, Key{Group: req.Group, Topic: req.Topic})
 		req.ID = s.addReset(e, req, req.Topic, targets)
 		for topic, targets := range retries {
@@ -135,16 +135,25 @@ func (s *Service) recordReset(text, group, topic string) {
 }
 
 // commitMoves commits an entry that moves positions, and then wakes the pulls that wait in a topic.
-func (s *Service) commitMoves(term *journal.Term, topic string, fill func(*account.Entry)) error {
-	s.moving.Add(1)
+func (s *Service) commitMoves(term *journal.Term, group, topic string, fill func(*account.Entry)) error {
+	s.countMove(group, 1)
 	err := s.Account.Commit(term, fill)
-	s.moving.Add(-1)
+	s.countMove(group, -1)
 	if t := s.Queues.Topic(topic); t != nil && s.Wake != nil {
 		for _, q := range t.Queues() {
 			s.Wake(q)
 		}
 	}
 	return err
+}
+
+func (s *Service) countMove(group string, n int) {
+	s.memoriesMu.Lock()
+	defer s.memoriesMu.Unlock()
+	s.moving[group] += n
+	if s.moving[group] == 0 {
+		delete(s.moving, group)
+	}
 }
 
 // move adds the changes of position.Machine.Reset.

@@ -260,7 +260,7 @@ func (s *Service) UndoReset(u adminext.Undo) (adminext.LastReset, error) {
 		m.TimeMs = s.Clock.NowMs()
 		n.Queues[id] = m
 	}
-	err = s.commitMoves(term, u.Topic, func(e *account.Entry) {
+	err = s.commitMoves(term, u.Group, u.Topic, func(e *account.Entry) {
 		for _, q := range last.Queues {
 			k := Key{Group: u.Group, Topic: u.Topic, QueueID: q.QueueID}
 			progress := s.progressOf(k)
