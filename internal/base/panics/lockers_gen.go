@@ -44,7 +44,7 @@ var lockers = map[string][]string{
 		"AbortAll", "Close", "Wake", "expire", "take",
 	},
 	"broker/internal/consume/offset/broadcast.go": {
-		"Len", "Outdate", "Record", "Redirect", "expire",
+		"Len", "Record", "Redirect", "expire",
 	},
 	"broker/internal/consume/offset/commit.go": {
 		"BeginTerm", "RunMaster", "complete", "enqueue", "flush", "isUnchanged", "seal",
@@ -69,6 +69,9 @@ var lockers = map[string][]string{
 	},
 	"broker/internal/consume/offset/query.go": {
 		"awaitCommit",
+	},
+	"broker/internal/consume/offset/reset.go": {
+		"countMove",
 	},
 	"broker/internal/consume/offset/saved.go": {
 		"restore", "saveReadings", "takeUnsaved",
