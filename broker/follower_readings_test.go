@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
 )
 
 func TestMasterLearnsWhatAFollowerHasServed(t *testing.T) {
@@ -175,13 +176,56 @@ func TestAFencedMemberAtAFollowerCommitsWhatItHasJustPulled(t *testing.T) {
 	}
 }
 
-func TestACommitThatHasOvertakenItsReportCountsWithIt(t *testing.T) {
-	withMemberAtAFollower(t, func(g *trio, member *peer) {
-		member.pullOne(3)
-		check.Equal(t, "at first", g.master.member("c", "T", "*").commits(4), int64(2))
+func TestAMemberAtAFollowerCommitsWhatItHasJustPulledOfARecreatedTopic(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g := startTrio(t, nil)
+		fill := func(n int) {
+			for len(g.master.all("T", 0)) < n {
+				g.master.client.send("T", 0, "m")
+			}
+			time.Sleep(3 * time.Second)
+		}
+		g.master.putGroupAt("G", "T", 0)
+		fill(6)
+		g.master.member("c", "T", "*")
+		member := g.other.member("c", "T", "*")
+		member.pull("G", "T", 0, 0)
+		member.ok(code.UpdateConsumerOffset, commitOf(6), nil)
+		g.master.client.ok(code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: "T"}, nil)
+		g.master.client.ok(code.UpdateAndCreateTopic, newTopic("T", 1), nil)
+		fill(3)
+		member.pullOne(6)
+		member.pullOne(0)
 		time.Sleep(3 * time.Second)
-		check.Equal(t, "later", g.master.offset("G", "T", 0), int64(4))
+		member.pullOne(1)
+		member.ok(code.UpdateConsumerOffset, commitOf(2), nil)
+		check.Equal(t, "at once", g.master.offset("G", "T", 0), int64(2))
 	})
+}
+
+func TestANewMastersReadingFromBeforeAResetExplainsNoCommit(t *testing.T) {
+	for name, c := range map[string]struct{ at, target int64 }{"a skip": {1, 4}, "a replay": {4, 1}} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				g := startTrio(t, nil)
+				g.master.putGroupAt("G", "T", 0)
+				for len(g.master.all("T", 0)) < 4 {
+					g.master.client.send("T", 0, "m")
+				}
+				time.Sleep(time.Second)
+				member := g.master.member("c", "T", "*")
+				g.follower.member("c", "T", "*").pull("G", "T", 0, 0)
+				member.commits(c.at)
+				g.master.client.resetQueue(0, c.target)
+				member.pullOne(3)
+				member.pullOne(c.target)
+				time.Sleep(2 * time.Second)
+				g.beginSwitch()
+				time.Sleep(3 * time.Second)
+				check.Equal(t, "after the old commit", g.follower.member("c", "T", "*").commits(c.at), c.target)
+			})
+		})
+	}
 }
 
 func TestAResetJustAfterAFailoverFencesOnlyTheMembersThatRan(t *testing.T) {

@@ -154,6 +154,21 @@ func TestResetNeverGivesWayToAPushConsumer(t *testing.T) {
 	})
 }
 
+func TestResetFencesAMemberThatIsReconnecting(t *testing.T) {
+	withMemberAt(t, 1, func(b popBroker, p *peer) {
+		time.Sleep(3 * time.Minute)
+		b.member("other", "T", "*")
+		b.member("c", "T", "*").Drop(b.Addr())
+		time.Sleep(25 * time.Second)
+		b.client.resetQueue(0, 4)
+		p = b.member("c", "T", "*")
+		p.pullAsMember("T", 3)
+		p.pullAsMember("T", 4)
+		time.Sleep(time.Second)
+		b.equal("after its late commit", p.commits(2), int64(4))
+	})
+}
+
 func TestResetOutlastsTheBufferOfALitePullConsumer(t *testing.T) {
 	withMemberAt(t, 1, func(b popBroker, p *peer) {
 		b.client.resetQueue(0, 4)

@@ -23,6 +23,8 @@ const (
 	EpochField = HopField + "Epoch"
 	// ConsumerField names the consumer whose request a replica passes on.
 	ConsumerField = HopField + "Consumer"
+	// OnewayField marks a forwarded request whose client waits for no reply.
+	OnewayField = HopField + "Oneway"
 	// HopWaitedField holds the milliseconds for which a replica has been repeating a poll.
 	HopWaitedField = HopField + "Waited"
 	// PollSliceField limits how long the master holds one part of a forwarded poll.

@@ -65,7 +65,7 @@ func (h hop) AppendFields(w *header.Writer) {
 	consumer := h.consumer
 	h.request.EachExt(func(key, value []byte) bool {
 		switch string(key) {
-		case rocketmq.HopField, detourField, onewayField, holdField,
+		case rocketmq.HopField, detourField, rocketmq.OnewayField, holdField,
 			rocketmq.EpochField, rocketmq.DeadlineField, rocketmq.TurnField:
 			// Each hop states its own.
 		case rocketmq.ConsumerField:
@@ -86,7 +86,7 @@ func (h hop) AppendFields(w *header.Writer) {
 		w.Bool(detourField, true)
 	}
 	if h.oneway {
-		w.Bool(onewayField, true)
+		w.Bool(rocketmq.OnewayField, true)
 	}
 	if h.holdFor > 0 {
 		w.Int(holdField, h.holdFor.Milliseconds())

@@ -16,9 +16,6 @@ import (
 // The sender of a one-way request never repeats it, so the replica that reads it does. That replica
 // asks the master for a reply, and never passes the request back to another server that has sent it.
 
-// onewayField marks a forwarded request whose client waits for no reply.
-const onewayField = rocketmq.HopField + "Oneway"
-
 // maxAwaitedBacklog is the number of waiting requests above which the lane must catch up.
 const maxAwaitedBacklog = 8 * forwardWorkers
 
@@ -39,7 +36,7 @@ func (f *Forwarder) leavesToMaster(r *remoting.Request) bool {
 func isOnewayForClient(r *remoting.Request) bool {
 	isGoClient := r.Language == code.Go && r.Version < code.V5_0_0
 	isCommitOfGo := isGoClient && code.Request(r.Code) == code.UpdateConsumerOffset
-	return r.IsOneway() || isCommitOfGo || auth.Field(&r.Command, onewayField) != ""
+	return r.IsOneway() || isCommitOfGo || auth.Field(&r.Command, rocketmq.OnewayField) != ""
 }
 
 // consumerState names the state that a consumer's request reads or overwrites: the offset of one queue,

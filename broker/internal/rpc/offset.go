@@ -27,7 +27,9 @@ func (x *OffsetHandlers) Commit(r *remoting.Request, h *header.UpdateConsumerOff
 		return code.New(code.InvalidParameter, "queueId and commitOffset are required")
 	}
 	if x.Static.Translates(h.Topic, h.Lo) {
-		if task := x.Static.Commit(x.origin(r), h); task != nil {
+		origin := x.origin(r)
+		origin.Oneway = isOnewayForClient(r)
+		if task := x.Static.Commit(origin, h); task != nil {
 			return x.startTask(r, task, nil)
 		}
 	}

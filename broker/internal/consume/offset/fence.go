@@ -18,7 +18,7 @@ func (s *Service) fenceNow(group string) position.Fence {
 		return position.Fence{}
 	}
 	present := position.NewFence(s.Members.ClientIDs(group))
-	if s.mayLackMembers(group) {
+	if s.mayLackMembers(group) || s.Members.MayReconnect(group) {
 		return present.With(s.Members.NotedClients(group))
 	}
 	return present
@@ -64,7 +64,8 @@ func (s *Service) puller(group string, from brokerapi.Session) position.Sender {
 //
 // A connection without a heartbeat may still be a member's: a consumer can have a second one, and its commit reaches
 // a new master before its heartbeat does. But the official consumers do not wait for the answers to their commits,
-// as tools do. A job may wait for them, so a commit is surely a tool's only while the group has no members.
+// as tools do, so the fence lets an awaited one pass. After a loss or a deletion a wrong guess skips messages. There a
+// commit is a tool's only if the group has no members either.
 func (s *Service) commitOf(call *brokerapi.Call, group string, offset int64) position.Commit {
 	from := s.puller(group, call.Consumer())
 	from.MayBeMember = call.Consumer() != nil && call.Oneway

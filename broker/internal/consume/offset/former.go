@@ -63,6 +63,7 @@ func (s *Service) lead(t *journal.Term) {
 	s.readingsMu.Lock()
 	s.terms++
 	s.readingsMu.Unlock()
+	s.adoptResets()
 	followsLoss := s.FollowsLoss != nil && !s.Journal.Forked() && s.FollowsLoss()
 	affected := map[Key]bool{}
 	for k := range formerRanges.Keys(s.Tables) {

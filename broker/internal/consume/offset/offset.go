@@ -89,6 +89,7 @@ type Members interface {
 	RunsSinceMs(group string) int64
 	ClientIDs(group string) []string
 	NotedClients(group string) position.Fence
+	MayReconnect(group string) bool
 	MemberID(group string, s brokerapi.Session) string
 	SendReset(only brokerapi.Session, h *header.ResetOffsetRequest, targets map[int32]int64)
 	Split(group string) bool

@@ -27,7 +27,10 @@ type reading struct {
 	member brokerapi.Session
 	// term is Service.terms at the last pull or report.
 	term int
-	// resetNote is the text of the group's reset note at the last pull. It is kept only while the reading is recent.
+	// reset is the group's last reset in the queue, as of the last pull or report.
+	reset resetStamp
+	// resetNote is the text from which reset was made. It spares each pull the decoding, and is kept only while the
+	// reading is recent.
 	resetNote string
 }
 
@@ -77,14 +80,15 @@ func (s *Service) addPull(k Key, p Pulled) (starts bool, jumpedFrom position.Opt
 		r = newReading(k)
 		s.readings.put(r)
 	}
-	if r.resetNote != resetNote && s.Journal.Active() == nil {
-		r.NoteMove()
+	if r.resetNote != resetNote {
+		r.resetNote = resetNote
+		// The master's own machine has seen the reset.
+		r.adopt(stampOf(resetNote, k.QueueID), s.Journal.Active() != nil)
 	}
 	oldEnd := r.End
 	jumpedFrom = r.Serve(position.Answer{Offset: p.Offset, Next: p.Next, Min: p.Min, Moved: p.Moved})
 	jumpedFrom.IsSet = jumpedFrom.IsSet && s.seesAllPulls(r, p.Member)
 	r.member = p.Member
-	r.resetNote = resetNote
 	r.term = s.terms
 	r.rejected += p.Rejected
 	r.restored = false

@@ -2,7 +2,6 @@ package offset
 
 import (
 	"context"
-	"hash/crc32"
 	"slices"
 	"time"
 
@@ -27,21 +26,19 @@ type Served struct {
 	Key
 	First, End int64
 	Rejected   int64 `json:",omitempty"` // Since the last report. The master would take them for successes.
-	// LastReset is the checksum of the reset note under which the last pull was served. Earlier releases send none.
-	LastReset *uint32 `json:",omitempty"`
-	// Lowest is the lowest offset that was asked for under that note.
+	// ResetMs is the time of the last reset before the last pull, or 0. Earlier releases send none.
+	ResetMs *int64 `json:",omitempty"`
+	// Lowest is the lowest offset that was asked for since that reset.
 	Lowest *int64 `json:",omitempty"`
 }
 
 func (r *reading) report() Served {
-	served := Served{Key: r.key, First: r.First, End: r.Delivered(), LastReset: new(checksumOfNote(r.resetNote))}
+	served := Served{Key: r.key, First: r.First, End: r.Delivered(), ResetMs: new(r.reset.timeMs)}
 	if lowest := r.Lowest(); lowest.IsSet {
 		served.Lowest = &lowest.Offset
 	}
 	return served
 }
-
-func checksumOfNote(text string) uint32 { return crc32.ChecksumIEEE([]byte(text)) }
 
 // noteRecentLocked marks a reading that has just been pulled.
 func (s *Service) noteRecentLocked(r *reading) {
@@ -72,15 +69,16 @@ func (s *Service) takeServed(wanted, all bool) (list []Served) {
 	return list
 }
 
-// ServedBeforeCommit returns what a follower must report before it passes on a commit. While a group is at the target
-// of its last reset, the master takes a commit only for messages that it knows to have been served.
+// ServedBeforeCommit returns what a follower must report before it passes on a commit. The master takes a commit only
+// for messages that it knows to have been served while a group is at the target of its last reset, and for some time
+// after its topic was recreated.
 func (s *Service) ServedBeforeCommit(k Key) []Served {
 	r := s.readingOf(k)
-	if r.roundsLeft < recentRounds-1 || r.resetNote == "" { // The last round may still be sending its report.
-		return nil
-	}
-	trail, _ := resetNotes.Decode(r.resetNote).trail(k.QueueID)
-	if stored, _ := s.Stored(k); stored != trail.New {
+	mayBeUnreported := r.roundsLeft >= recentRounds-1 // The last round may still be sending its report.
+	stored, _ := s.Stored(k)
+	isAtTarget := r.reset.timeMs != 0 && stored == r.reset.target
+	_, isRecreated := s.Tables.DeletedBefore(k.Topic)
+	if isGuarded := isAtTarget || isRecreated; !isGuarded || !mayBeUnreported {
 		return nil
 	}
 	return []Served{r.report()}
@@ -108,13 +106,14 @@ func (s *Service) ReportServed(
 
 // AddServed takes a follower's report. The master's readings are then saved like any other.
 func (s *Service) AddServed(list []Served) {
+	notes := resetNoteCache{}
 	for _, r := range list {
 		if s.Meta.Topic(r.Topic) == nil || s.Meta.Group(r.Group) == nil {
 			continue
 		}
-		// Pulls from before a reset would explain the very commits that it fences.
-		if r.LastReset != nil && *r.LastReset != checksumOfNote(resetNotes.Text(s.Tables, r.Key)) {
-			continue
+		reset := notes.stamp(resetNotes.Text(s.Tables, r.Key), r.QueueID)
+		if r.ResetMs != nil && *r.ResetMs != reset.timeMs {
+			continue // Pulls from before a reset would explain the very commits that it fences.
 		}
 		var lowest position.Optional
 		if r.Lowest != nil {
@@ -124,21 +123,19 @@ func (s *Service) AddServed(list []Served) {
 		if effects.Ignore {
 			continue
 		}
-		s.noteReported(r.Key)
-		if term := s.Journal.Active(); term != nil {
-			s.carryOut(term, r.Key, &effects)
-		}
+		s.noteReported(r.Key, reset)
 		if r.Rejected > 0 {
 			s.Rejected(r.Group, r.Topic, r.Rejected)
 		}
 	}
 }
 
-func (s *Service) noteReported(k Key) {
+func (s *Service) noteReported(k Key, reset resetStamp) {
 	s.readingsMu.Lock()
 	defer s.readingsMu.Unlock()
 	if r := s.readings.get(k); r != nil {
 		r.term = s.terms
+		r.reset = reset
 	}
 }
 

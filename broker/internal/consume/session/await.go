@@ -17,8 +17,12 @@ import (
 // awaitTime is a little longer than the interval of a client's heartbeats.
 const awaitTime = 35 * time.Second
 
-// awaitLocked keeps the class of a member for awaitTime, if it reads with a wider filter than another.
+// awaitLocked notes that a member has left without a goodbye. It keeps its class for awaitTime, if it reads with a
+// wider filter than another.
 func (r *Registry) awaitLocked(g *Group, m *Member) {
+	if r.takesNotes(g.name) {
+		r.brokenAt[g.name] = r.deps.Clock.Now()
+	}
 	c := g.classes.of(m)
 	if c == nil || c.idle() || g.Broadcasting() || !r.protects(g.name) {
 		return

@@ -64,7 +64,8 @@ type Registry struct {
 
 	mu            sync.RWMutex
 	consumers     map[string]*Group
-	departed      map[string]sighting // the consumer groups that have gone offline since the last notePresence
+	departed      map[string]sighting  // the consumer groups that have gone offline since the last notePresence
+	brokenAt      map[string]time.Time // By group. See MayReconnect.
 	producers     map[string]memberSet
 	clients       map[brokerapi.Session]*client
 	producersByID map[string][]producerRef // the newest session of a client id is last
@@ -197,6 +198,7 @@ func New(deps Deps) *Registry {
 		bytes:         limits.Holdings{Memory: deps.Refusals.Open(limits.MembershipKind)},
 		deps:          deps,
 		began:         deps.Clock.Now(),
+		brokenAt:      map[string]time.Time{},
 		calls:         callLimiter{pending: map[brokerapi.Session]int{}},
 		silences:      silences{byID: map[consumerID]silence{}},
 		wake:          lifecycle.NewSignal(),

@@ -35,6 +35,14 @@ func (r *Registry) NotedClients(group string) position.Fence {
 	return p.Clients
 }
 
+// MayReconnect reports whether a member of a group has lately left without a goodbye. It may still run, and be unknown
+// until its next heartbeat.
+func (r *Registry) MayReconnect(group string) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.deps.Clock.Now().Sub(r.brokenAt[group]) < awaitTime
+}
+
 // SendReset asks the members of a group to move to offsets, which are given by queue id. If only is not nil, it
 // selects one member.
 func (r *Registry) SendReset(only brokerapi.Session, h *header.ResetOffsetRequest, targets map[int32]int64) {

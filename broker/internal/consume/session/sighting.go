@@ -98,6 +98,7 @@ func (r *Registry) noteDeparted(group string) {
 func (r *Registry) takeSightings() map[string]sighting {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	maps.DeleteFunc(r.brokenAt, func(_ string, at time.Time) bool { return r.deps.Clock.Now().Sub(at) >= awaitTime })
 	seen := r.departed
 	r.departed = map[string]sighting{}
 	for name, g := range r.consumers {
@@ -132,7 +133,7 @@ func (r *Registry) notePresence() {
 			continue
 		}
 		if s, wasSeen := seen[group]; wasSeen {
-			s.knowsAllMembers = r.deps.Clock.Now().Sub(r.lastTermSeen) > returnTime
+			s.knowsAllMembers = r.deps.Clock.Now().Sub(r.lastTermSeen) > returnTime && !r.MayReconnect(group)
 			r.noteSighting(term, group, s, topics[group])
 		} else if p, _ := r.presence(group); settled && p.isRunning() {
 			p.UntilMs = r.deps.Clock.NowMs()

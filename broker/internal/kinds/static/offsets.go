@@ -77,8 +77,13 @@ func (s *Service) Commit(o Origin, h *header.UpdateConsumerOffsetRequest) *Task 
 	own := &header.UpdateConsumerOffsetRequest{
 		ConsumerGroup: strings.Clone(h.ConsumerGroup), Topic: v.Topic, QueueID: h.QueueID, CommitOffset: h.CommitOffset,
 	}
-	task := s.ownerTask(o, v, id, own, func(ctx context.Context, items Items) (*Answer, error) {
-		return s.commitItems(ctx, v, consumed{own.ConsumerGroup, id}, items, offset)
+	var marks []string
+	if o.Oneway { // The fence of a reset takes an awaited commit for a tool's.
+		marks = []string{rocketmq.OnewayField, "true"}
+	}
+	marked := rocketmq.WithFields(own, marks...)
+	task := s.ownerTask(o, v, id, marked, func(ctx context.Context, items Items) (*Answer, error) {
+		return s.commitItems(ctx, v, consumed{own.ConsumerGroup, id}, items, offset, marks)
 	})
 	task.turn = t
 	return task
@@ -86,10 +91,12 @@ func (s *Service) Commit(o Origin, h *header.UpdateConsumerOffsetRequest) *Task 
 
 // commitItems stores a logical offset in the item that holds it. Newer items are set to their start
 // and older ones to their end, so that the lags of the physical queues add up to the logical one.
-func (s *Service) commitItems(ctx context.Context, v *view, c consumed, items Items, offset int64) (*Answer, error) {
+func (s *Service) commitItems(
+	ctx context.Context, v *view, c consumed, items Items, offset int64, marks []string,
+) (*Answer, error) {
 	v.settled.Delete(c)
 	i := items.find(offset)
-	reply, err := s.commitAt(ctx, v, c.group, items[i], physical(items[i], offset))
+	reply, err := s.commitAt(ctx, v, c.group, items[i], physical(items[i], offset), marks...)
 	if err != nil {
 		return nil, err
 	}

@@ -301,15 +301,15 @@ func (s *Service) committed(ctx context.Context, v *view, group string, item Ite
 	return h.Offset, err == nil, err
 }
 
-// commitAt sets a consumer group's physical offset in an item.
+// commitAt sets a consumer group's physical offset in an item. marks are further fields of the request.
 func (s *Service) commitAt(
-	ctx context.Context, v *view, group string, item Item, offset int64,
+	ctx context.Context, v *view, group string, item Item, offset int64, marks ...string,
 ) (*remoting.Reply, error) {
 	return s.ask(ctx, v.Topic, item.BrokerName, cluster.Request{
 		Code: code.UpdateConsumerOffset,
-		Header: &header.UpdateConsumerOffsetRequest{
+		Header: rocketmq.WithFields(&header.UpdateConsumerOffsetRequest{
 			ConsumerGroup: group, Topic: v.Topic, QueueID: header.Some(item.QueueID),
 			CommitOffset: header.Some(offset), TopicRequest: physicalMark,
-		},
+		}, marks...),
 	})
 }

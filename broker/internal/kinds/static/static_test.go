@@ -293,6 +293,26 @@ func TestProgressHasNoGap(t *testing.T) {
 	})
 }
 
+func TestAResetOutlastsALateCommitInAMovedQueue(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		w := start(t, testcluster.Options{})
+		w.join("g")
+		w.send("a", "0")
+		w.move("b")
+		w.send("b", "1")
+		w.send("b", "2")
+		w.OK(w.addrs["b"], code.HeartBeat, nil,
+			[]byte(`{"clientID":"c","consumerDataSet":[{"groupName":"g","messageModel":"CLUSTERING"}]}`))
+		skip := &header.ResetOffsetRequest{Group: "g", Topic: topic, Timestamp: -1}
+		w.OK(w.addrs["b"], code.InvokeBrokerToResetOffset, skip, nil)
+		w.Reply(w.addrs["b"], code.PullMessage, testcluster.Pull("g", topic, queue, second+1), nil)
+		time.Sleep(time.Second)
+		late := rocketmq.WithFields(testcluster.Commit("g", topic, queue, second+1), rocketmq.OnewayField, "true")
+		w.OK(w.addrs["b"], code.UpdateConsumerOffset, late, nil)
+		check.Equal(t, "position", w.position("b", "g"), second+2)
+	})
+}
+
 func TestConsumersGoOnAfterADroppedItem(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		w := start(t, testcluster.Options{})

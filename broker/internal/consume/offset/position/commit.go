@@ -37,27 +37,17 @@ func (m *Machine) Commit(c Commit, last LastReset) (e Effects) {
 
 // deferCommit remembers an ignored commit. It returns an earlier one if its messages have been served since.
 func (m *Machine) deferCommit(offset int64) (served Optional) {
-	served = m.takeDeferred()
-	if earlier := m.Memory.deferred; earlier.IsSet { // Frequent commits would otherwise always outrun their reports.
+	switch earlier := m.Memory.deferred; {
+	case !earlier.IsSet || earlier.Offset <= m.Offset:
+	case m.Reading.Explains(m.Offset, earlier.Offset):
+		served = earlier
+	default: // Frequent commits would otherwise always replace it before its report arrives.
 		offset = min(offset, earlier.Offset)
 	}
 	m.Memory.deferred = Optional{}
 	if offset > m.Offset {
 		m.Memory.deferred = some(offset)
 	}
-	return served
-}
-
-// takeDeferred returns the deferred commit once its messages have been served.
-func (m *Machine) takeDeferred() (served Optional) {
-	switch deferred := m.Memory.deferred; {
-	case !deferred.IsSet, deferred.Offset <= m.Offset:
-	case m.Reading.Explains(m.Offset, deferred.Offset):
-		served = deferred
-	default:
-		return Optional{}
-	}
-	m.Memory.deferred = Optional{}
 	return served
 }
 

@@ -69,9 +69,8 @@ func (m *Machine) Lead(followsLoss bool) (e Effects) {
 // made void. Followers pass on the pulls of a queue that is in doubt, so whatever they have served of that range is
 // from the lost log.
 //
-// lowest is the lowest offset that the follower was asked for since the last reset. A commit that was ignored only
-// because it was ahead of the report counts now.
-func (m *Machine) Report(first, end int64, lowest Optional) (e Effects) {
+// lowest is the lowest offset that the follower was asked for since the last reset.
+func (m *Machine) Report(first, end int64, lowest Optional) Effects {
 	isInQueue := 0 <= first && first <= end && end <= m.Queue.End
 	mayBeOfLostLog := m.Doubt.IsOfLoss() && end >= m.Doubt.Low
 	if !isInQueue || mayBeOfLostLog || m.IsResetPending() {
@@ -81,8 +80,7 @@ func (m *Machine) Report(first, end int64, lowest Optional) (e Effects) {
 	if lowest.IsSet {
 		m.Reading.noteAsked(lowest.Offset)
 	}
-	e.Offset = m.takeDeferred()
-	return e
+	return Effects{}
 }
 
 // mayBeOutdated reports whether an offset can stem from the deleted topic or from the lost messages.
@@ -121,7 +119,9 @@ func (m *Machine) commitInDoubt(c Commit) (e Effects) {
 		e.Doubt = doubtAfter(c.Offset) // The tool has chosen that offset among the present messages.
 	case c.IsOfTool && c.Offset <= m.Queue.End:
 		e = m.Enter()
-	case !isOfConsumer || m.Memory.isInPresentQueue || c.PullsThere:
+	case !isOfConsumer: // The doubt stays, so a consumer that goes on from this offset is sent back.
+	case m.Memory.isInPresentQueue:
+	case c.PullsThere: // Machine.Pull has let this offset pass.
 	case !m.Doubt.IsOfLoss():
 		e.Ignore = true
 		e.Offset = some(max(m.Offset, 0)) // With an offset, the group is owed the queue.

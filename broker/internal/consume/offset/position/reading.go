@@ -65,8 +65,11 @@ func (r *Reading) noteAsked(offset int64) {
 // Lowest returns the lowest offset that was asked for since the last move.
 func (r *Reading) Lowest() Optional { return r.lowest }
 
-// NoteMove tells a follower's reading that the master may have moved the consumer.
-func (r *Reading) NoteMove() { r.lowest = Optional{} }
+// NoteMove tells a reading that another replica, as master, has moved the group to a target since its last pull.
+func (r *Reading) NoteMove(target int64) {
+	r.lowest = Optional{}
+	r.cut(target)
+}
 
 // extend adds the range that a follower has served. committed is the group's offset.
 func (r *Reading) extend(first, end, committed int64) {

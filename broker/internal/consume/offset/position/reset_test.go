@@ -121,8 +121,8 @@ func TestABusyConsumerAtAFollowerGetsPastAReset(t *testing.T) {
 		m.Report(2, 4, Optional{})
 		check.Equal(t, name+", ahead of the report", commit(5), "ignore")
 		check.Equal(t, name+", and again", commit(6), "ignore")
-		check.Equal(t, name+", the next report", describe(m.Report(2, 8, Optional{})), "offset 5")
-		check.Equal(t, name+", a commit before that is stored", commit(9), "ignore")
+		m.Report(2, 8, Optional{})
+		check.Equal(t, name+", after the next report", commit(9), "ignore, offset 5")
 		m.Store(5, false)
 		check.Equal(t, name+", no memory", m.Memory.IsZero(), true)
 	}
@@ -152,6 +152,26 @@ func TestAConsumerIsStuckOnlyAtALeftOutMessageThatItWasServed(t *testing.T) {
 		m.Commit(commit, last)
 		commit.Now = commit.Now.Add(longestPoll)
 		check.Equal(t, name, describe(m.Commit(commit, last)), c.want)
+	}
+}
+
+func TestOnlyWhatAFollowerWasAskedForExplainsACommitBeforeASkip(t *testing.T) {
+	for lowest, want := range map[int64]string{6: "ignore", 2: ""} {
+		m, last := reset(2, 6)
+		m.Target = None
+		m.Report(0, 7, some(lowest))
+		check.Equal(t, "a commit of 3", describe(m.Commit(Commit{From: found, Offset: 3}, last)), want)
+	}
+}
+
+func TestAReminderThatIsLostWithItsConnectionIsRepeated(t *testing.T) {
+	m, last := reset(2, 6)
+	for _, from := range []Sender{found, foundAgain} {
+		commit := Commit{From: from, Offset: 2, Now: time.Unix(1, 0)}
+		m.Commit(commit, last)
+		commit.Now = commit.Now.Add(longestPoll)
+		check.Equal(t, "the effects", describe(m.Commit(commit, last)), "ignore, remind")
+		check.Equal(t, "the reminder", m.Memory.TakeReminder(from), some(6))
 	}
 }
 
