@@ -82,6 +82,9 @@ var lockers = map[string][]string{
 	"broker/internal/consume/offset/slave.go": {
 		"SetMasterAway", "commitLocally", "localOffset",
 	},
+	"broker/internal/consume/offset/stamp.go": {
+		"adoptReset",
+	},
 	"broker/internal/consume/offset/step.go": {
 		"memoryOf", "snapshot", "step", "stepLocked", "updateMemory",
 	},
@@ -186,6 +189,9 @@ var lockers = map[string][]string{
 	},
 	"broker/internal/consume/session/registry.go": {
 		"AllSubscribers", "ConsumerGroups", "Consumers", "Group", "Len", "MemberID", "Membership", "Producer", "ProducerGroups", "Producers", "Subscribers",
+	},
+	"broker/internal/consume/session/reset.go": {
+		"MayReconnect",
 	},
 	"broker/internal/consume/session/runninginfo.go": {
 		"admit", "end", "expire",
