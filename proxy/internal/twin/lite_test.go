@@ -43,7 +43,8 @@ func (c *liteConsumer) announce() {
 // syncAll is what a client does every 30 s. A change of the parent topic can need that to take effect.
 func (c *liteConsumer) syncAll() {
 	c.synced = 0
-	if c.sync(mqv2.LiteSubscriptionAction_COMPLETE_ADD, nil, c.names...) {
+	hasRoute := c.permission&4 != 0 // Apache's proxy would tell no broker, and report success.
+	if hasRoute && c.sync(mqv2.LiteSubscriptionAction_COMPLETE_ADD, nil, c.names...) {
 		c.synced = c.topicChanges
 	}
 }

@@ -33,7 +33,10 @@ var (
 	shrinks    = flag.Bool("shrink", true, "shrink the program with the earliest difference")
 )
 
-const apacheName = "Apache"
+const (
+	apacheName       = "Apache"
+	progressInterval = 250
+)
 
 // site is the cluster of one product.
 type site struct {
@@ -132,7 +135,7 @@ func TestApplicationsSeeTheSameOnBothSides(t *testing.T) {
 
 	var workers sync.WaitGroup
 	var mu sync.Mutex
-	var started, steps int
+	var started, ended, steps int
 	tally := map[string]int{}
 	found := map[int]string{} // By seed.
 	for range *together {
@@ -143,10 +146,14 @@ func TestApplicationsSeeTheSameOnBothSides(t *testing.T) {
 				seed := *firstSeed + started
 				p := drawn.Example(seed)
 				started, steps = started+1, steps+len(p.steps)
-				p.count(tally)
 				mu.Unlock()
 				text := c.difference(p)
 				mu.Lock()
+				p.count(tally)
+				ended++
+				if ended%progressInterval == 0 {
+					t.Logf("%d programs have ended; their kinds and the verbs of their steps: %v", ended, tally)
+				}
 				if text != "" {
 					found[seed] = text
 					t.Errorf("\nFAIL -seed %d -runs 1 -kinds %s: %s", seed, *onlyKinds, text)
