@@ -128,14 +128,16 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 	mayEndReset := s.Offsets.ResetPending(r.key) && s.Journal.Writable() != nil
 	mayHold := req.Hold && !mayEndReset
 	target, moved, err := s.Offsets.Redirect(r.key, r.consumer, r.offset, r.committed)
-	if err != nil && s.HearsMaster() {
-		return nil, err
-	}
+	passesOn := err != nil && s.HearsMaster()
 	broadcaster := s.broadcaster(call.Session, req)
 	if broadcaster != "" && !moved {
-		if target, moved, err = s.Broadcasts.Redirect(broadcaster, req, call.MayBlock); err != nil {
-			return nil, err
+		var failure error
+		if target, moved, failure = s.placeBroadcaster(broadcaster, &r, req, call.MayBlock); failure != nil {
+			return nil, failure
 		}
+	}
+	if passesOn && !moved {
+		return nil, err
 	}
 	if req.Commit && req.CommitOffset >= 0 && !moved { // After a slow read, this could overwrite a newer commit.
 		if err := s.Offsets.CommitWithPull(r.owner, r.key, r.consumer, req.CommitOffset, r.offset); err != nil {
@@ -169,12 +171,8 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 		}
 	}
 	s.fillResult(&r, buf)
-	if broadcaster != "" {
-		position := r.offset
-		if buf.result.Code == code.PullOffsetMoved {
-			position = buf.result.NextOffset
-		}
-		s.Broadcasts.Record(r.owner, broadcaster, req, position)
+	if broadcaster != "" && buf.result.Code == code.PullOffsetMoved {
+		s.Broadcasts.Record(r.owner, broadcaster, req, buf.result.NextOffset)
 	}
 	if r.throttled {
 		return s.delay(s.newHeldPull(call, req, r, done), buf)
@@ -187,6 +185,16 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 	}
 	s.complete(&r, buf, done)
 	return nil, nil
+}
+
+// placeBroadcaster returns where a broadcasting consumer must go on, or else notes its offset. A follower does so
+// before it passes a pull on, because the master does not know that consumer's position.
+func (s *Service) placeBroadcaster(id string, r *read, req *brokerapi.PullRequest, mayBlock bool) (int64, bool, error) {
+	target, moved, err := s.Broadcasts.Redirect(id, req, mayBlock)
+	if err == nil && !moved {
+		s.Broadcasts.Record(r.owner, id, req, r.offset)
+	}
+	return target, moved, err
 }
 
 // mayCollect reports whether a read has taken every message up to the end of its queue, and has room for as
