@@ -195,4 +195,6 @@ var routeCases = []routeCase{
 	{code: code.JoinCluster, want: code.InvalidParameter},
 	{code: code.LeaveCluster, want: code.IllegalOperation},
 	{code: code.ReadBackup, want: code.SystemError},
+	{code: code.ReadSavedFile, want: code.InvalidParameter},
+	{code: code.StoreSavedMessage, want: code.InvalidParameter},
 }

@@ -114,6 +114,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	h.History = rpc.HistoryHandlers{Guard: &b.server.Guard}
 	h.ColdStore = rpc.ColdStoreHandlers{Archive: b.archive}
 	h.Backup = rpc.BackupHandlers{Backups: b.backups, Cluster: cfg.BrokerClusterName, BrokerName: cfg.BrokerName}
+	h.Saved = rpc.SavedHandlers{Adapter: adapter, Files: b.savedFiles, Messages: b.savedMessages}
 	h.Progress = rpc.ProgressHandlers{
 		LimitedOwner: b.server.Guard.LimitedOwner,
 		Adapter:      adapter, Inspect: b.inspector, Offsets: b.offsets, Duplicates: duplicates, Addr: b.names.Addr,

@@ -86,6 +86,7 @@ func (b *Broker) connectMetrics() {
 		Backlog:        b.backlog,
 		Surveys:        b.inspector.Surveys,
 		Conflicts:      b.conflicts,
+		SavedFiles:     b.savedFiles,
 		Reconciler:     b.reconciler,
 		Compaction:     b.derived.compaction,
 		Kept:           b.unread.Reports,

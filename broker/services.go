@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/consume/account"
 	"github.com/castor-mq/castor/broker/internal/consume/assignment"
 	"github.com/castor-mq/castor/broker/internal/consume/coldread"
@@ -56,6 +57,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/retention/unread"
 	"github.com/castor-mq/castor/broker/internal/retention/waiting"
 	"github.com/castor-mq/castor/broker/internal/transfer/retire"
+	"github.com/castor-mq/castor/broker/internal/transfer/saved"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/format"
@@ -63,6 +65,7 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/storage/backup"
+	"github.com/castor-mq/castor/internal/storage/savedfile"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/state"
@@ -122,17 +125,19 @@ type services struct {
 	kinds    kind.Table // One for each row of derivedState.kinds.
 	progress kind.ProgressFunc
 
-	account     *account.Reporter
-	history     *history.Book
-	deadLetters *deadletter.Service
-	locator     *locate.Service
-	inspector   *inspect.Service
-	backlog     *backlog.Service
-	archive     *archive.Service
-	coldCheck   *archive.Checker
-	backups     *backup.Service
-	gauges      metrics.Sources
-	alerts      *alerts.Watch
+	account       *account.Reporter
+	history       *history.Book
+	deadLetters   *deadletter.Service
+	locator       *locate.Service
+	inspector     *inspect.Service
+	backlog       *backlog.Service
+	archive       *archive.Service
+	coldCheck     *archive.Checker
+	backups       *backup.Service
+	savedFiles    *savedfile.Book
+	savedMessages *saved.Service
+	gauges        metrics.Sources
+	alerts        *alerts.Watch
 }
 
 // createServices creates the services in dependency order.
@@ -155,6 +160,7 @@ func (b *Broker) createServices() error {
 	}
 	b.createKinds()
 	b.createUndelete()
+	b.createSaved()
 	b.expiry = &expiry.Service{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,
@@ -351,6 +357,24 @@ func (b *Broker) createUndelete() {
 	b.meta.Configured = b.undelete.NoteConfigured
 	b.meta.Subscribe(meta.Listener{Deleting: b.undelete.Keep})
 	b.journal.Register("deletions", b.undelete)
+}
+
+// createSaved creates what serves the messages that castor site rejoin has saved.
+func (b *Broker) createSaved() {
+	b.savedFiles = savedfile.Open(b.fs, b.conf.Load().StorePathRootDir)
+	b.savedMessages = &saved.Service{
+		BrokerName: b.conf.Load().BrokerName, Clock: b.clk, Store: b.store, Meta: b.meta, Producer: b.producer,
+		LogStart: b.store.Log.Min,
+		Indexed: func() bool {
+			return b.store.Index != nil && b.conf.Load().MessageIndexEnable && b.store.Index.Dropped() == 0
+		},
+		Confirm: func() error {
+			if term := b.journal.Writable(); term != nil {
+				return term.Confirm()
+			}
+			return brokerapi.ErrNotMaster
+		},
+	}
 }
 
 // replicasAway counts the replicas of the group that do not report to this master.

@@ -91,7 +91,8 @@ func operatorCommands() []cli.Command {
 		Sub: slices.Insert(hostcmd.Commands(cli.OS()), 0, clustercmd.HostListCommand(cli.OS())),
 	}, {
 		Name: "site", Brief: "list the two sites, move the master between them, or go on after the loss of one",
-		Sub: slices.Insert(hostcmd.SiteCommands(cli.OS()), 0, clustercmd.SiteListCommand(cli.OS())),
+		Sub: slices.Concat([]cli.Command{clustercmd.SiteListCommand(cli.OS())}, hostcmd.SiteCommands(cli.OS()),
+			[]cli.Command{clustercmd.SiteResendCommand(cli.OS())}),
 	}, {
 		Name: "group", Brief: "add, retire or rebalance broker groups; for consumer groups, see consumer",
 		Sub: groupcmd.Commands(cli.OS()),

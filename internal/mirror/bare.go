@@ -36,7 +36,7 @@ func (r *record) isBareCopyFrom(cluster string) bool {
 // isOriginalOf compares a message with a bare copy. It needs no bodies.
 func (r *record) isOriginalOf(bare *record) bool {
 	sameID := bytes.Equal(r.props.Lookup(message.PropUniqueKey), bare.props.Lookup(message.PropUniqueKey))
-	bothLackID := r.lacksID && bare.lacksID
+	bothLackID := r.addedBytes > 0 && bare.addedBytes > 0
 	sameBody := r.bodySum == bare.bodySum || r.sysFlag&message.FlagNeedUnwrap != 0 // That sum is of a whole batch.
 	isNamedAlike := sameID || bothLackID
 	return isNamedAlike && sameBody && r.bornMs == bare.bornMs

@@ -108,9 +108,7 @@ func (u *rules) properties(r *record, copied message.Props, bornMs int64, from h
 	if n := len(props); n > 0 && props[n-1] != message.PropSeparator {
 		props = append(props, message.PropSeparator)
 	}
-	if r.lacksID {
-		props = message.AppendProp(props, message.PropUniqueKey, r.props.Lookup(message.PropUniqueKey))
-	}
+	props = append(props, r.props[:r.addedBytes]...)
 	if bornMs != r.bornMs && r.props.Lookup(propBornTime) == nil {
 		props = message.AppendProp(props, propBornTime, strconv.FormatInt(r.bornMs, 10))
 	}

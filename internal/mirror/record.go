@@ -22,17 +22,13 @@ type record struct {
 	props                         message.Props
 	origin                        origin
 	damaged                       bool // The body does not match its checksum.
-	lacksID                       bool // The id in props was made up from the record's position.
+	addedBytes                    int  // If the message has no id, props begins with so many bytes of one that is made up.
 	bodySum                       uint32
 }
 
 // content returns the message as it is stored.
 func (r *record) content() rocketmq.Content {
-	props := r.props
-	if r.lacksID {
-		props = props.Without(nil, func(name []byte) bool { return string(name) == message.PropUniqueKey })
-	}
-	return rocketmq.Content{Body: r.body, Flag: r.flag, SysFlag: r.sysFlag, Properties: props}
+	return rocketmq.Content{Body: r.body, Flag: r.flag, SysFlag: r.sysFlag, Properties: r.props[r.addedBytes:]}
 }
 
 // fingerprint identifies a message by properties that brokers store unchanged. It is never zero.
@@ -64,11 +60,11 @@ func parseRecords(data []byte) (list []record, _ error) {
 			r.body = item.Body
 			r.props = item.Properties
 			r.origin = parseOrigin(string(r.props.Lookup(propOrigin)), string(v.Topic()), r.bornMs)
-			r.lacksID = r.props.Lookup(message.PropUniqueKey) == nil
-			if r.lacksID { // Consumers then see the offset id.
+			if r.props.Lookup(message.PropUniqueKey) == nil { // Consumers then see the offset id.
 				id := message.AppendID(nil, v.StoreHost(), v.PhyOffset()+int64(i))
 				r.props = append(message.AppendProp(nil, message.PropUniqueKey, id), r.props...)
 			}
+			r.addedBytes = len(r.props) - len(item.Properties)
 			list = append(list, r)
 			r.offset++
 		}

@@ -47,11 +47,16 @@ func TrimProperties(props message.Props) message.Props {
 // every topic, add no id, get properties that are not UTF-8, and leave a message with a priority in its queue. But a
 // batch can neither go to a retry topic nor wait for its time.
 func (c *Content) NeedsBatch(topic string, keepsQueue bool, nowMs int64) bool {
-	dueMs, _ := strconv.ParseInt(string(c.Properties.Lookup(message.PropTimerDeliverMs)), 10, 64)
-	if dueMs > nowMs || message.IsRetryTopic(topic) {
+	if c.IsDueAfter(nowMs) || message.IsRetryTopic(topic) {
 		return false
 	}
 	wouldMove := keepsQueue && c.Properties.Lookup(PropPriority) != nil
 	return len(c.Body) == 0 || c.Properties.Lookup(message.PropUniqueKey) == nil || !utf8.Valid(c.Properties) ||
 		wouldMove
+}
+
+// IsDueAfter reports whether a copy has a time of delivery that is still to come.
+func (c *Content) IsDueAfter(nowMs int64) bool {
+	dueMs, _ := strconv.ParseInt(string(c.Properties.Lookup(message.PropTimerDeliverMs)), 10, 64)
+	return dueMs > nowMs
 }

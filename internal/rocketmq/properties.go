@@ -46,6 +46,9 @@ const (
 	// PropCompactionDelete, if true, makes a message in a compacted topic delete its key.
 	PropCompactionDelete = "COMPACTION_DELETE"
 
+	// PropSavedOffset is the queue offset of the original, in the copy of a saved message. See FlagSaved.
+	PropSavedOffset = "CASTOR_SAVED_OFFSET"
+
 	PropMirrorOrigin   = "MIRROR_ORIGIN"
 	PropMirrorBornTime = "MIRROR_BORN_TIME"
 )
@@ -146,6 +149,7 @@ var Properties = map[string]Property{
 	message.PropMultiDispatch: {ByUser, 0},
 	PropLiteTopic:             {ByClient, 0},
 	PropMultiOffsets:          {ByClient, byTools},
+	PropSavedOffset:           {ByClient, byTools},
 	PropMirrorOrigin:          {ByUser, Mirror},
 	PropMirrorBornTime:        {ByUser, 0},
 

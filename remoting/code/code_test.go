@@ -56,7 +56,7 @@ func TestCodesAreUpstreams(t *testing.T) {
 		GetMissed, DismissMissed, GetHistory, GetLastReset, UndoReset,
 		ReportReadings, KeepConsumer, EndSubscription,
 		ListDeletions, UndoDeletion, JoinCluster, GetReplicaTime, PrepareGroups, CheckSuperUser,
-		DismissConflicts, AssignBrokerName,
+		DismissConflicts, AssignBrokerName, ListSavedFiles, ReadSavedFile, SettleSavedFiles, StoreSavedMessage,
 		ListLightQueues, FetchDedupWindow,
 		SyncGroupSettings, GetReplicaSettings,
 		SetRetirement, GetRetirement, TakeHandover, LeaveCluster, RebalanceMasters, EmptyTopic, GetDiagnostics,

@@ -315,6 +315,14 @@ const (
 // CountUnackedPops is Castor's own request for `castor mirror`.
 const CountUnackedPops Request = 1969
 
+// Castor's own requests for `castor site resend`.
+const (
+	ListSavedFiles    Request = 1981
+	ReadSavedFile     Request = 1982
+	SettleSavedFiles  Request = 1983
+	StoreSavedMessage Request = 1984
+)
+
 // Castor's own requests for the alerts of `castor status`.
 const (
 	GetAlertConditions Request = 1991
@@ -503,6 +511,10 @@ var requestNames = map[Request]string{
 	GetAlertConditions:                   "GET_ALERT_CONDITIONS",
 	ReportMirror:                         "REPORT_MIRROR",
 	ListQuotas:                           "LIST_QUOTAS",
+	ListSavedFiles:                       "LIST_SAVED_FILES",
+	ReadSavedFile:                        "READ_SAVED_FILE",
+	SettleSavedFiles:                     "SETTLE_SAVED_FILES",
+	StoreSavedMessage:                    "STORE_SAVED_MESSAGE",
 	ReadBackup:                           "READ_BACKUP",
 	GiveUpColdObject:                     "GIVE_UP_COLD_OBJECT",
 	TakeOverColdObjects:                  "TAKE_OVER_COLD_OBJECTS",

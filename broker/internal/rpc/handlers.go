@@ -44,5 +44,6 @@ type Handlers struct {
 	Progress    ProgressHandlers
 	Store       StoreHandlers
 	Backup      BackupHandlers
+	Saved       SavedHandlers
 	JavaStore   JavaStoreHandlers
 }

@@ -216,6 +216,12 @@ func (h *Handlers) adminRoutes() []route {
 		{code.ReadBackup, admin, local, superOnly, h.Backup.Read},
 		{code.EndBackup, admin, local, superOnly, h.Backup.End},
 
+		// The messages that castor site rejoin has saved.
+		{code.ListSavedFiles, admin, local, superOnly, h.Saved.List},
+		{code.ReadSavedFile, admin, local, superOnly, h.Saved.Read},
+		{code.SettleSavedFiles, admin, local, superAudited, h.Saved.Settle},
+		{code.StoreSavedMessage, admin, masterOnly, superOnly, h.Saved.Store},
+
 		// Replication.
 		{code.ExchangeBrokerHAInfo, inline, local, replicaOnly, remoting.On(h.Replication.ExchangeHAInfo)},
 		{code.NotifyBrokerRoleChanged, inline, local, controllerOnly, remoting.On(h.Replication.RoleChanged)},

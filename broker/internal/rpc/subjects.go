@@ -77,6 +77,7 @@ var descriptions = map[code.Request]description{
 	code.SetRetirement:          (*Subjects).retirement,
 	code.ForgetBrokerGroup:      (*Subjects).forgottenGroup,
 	code.DismissConflicts:       (*Subjects).dismissedConflicts,
+	code.SettleSavedFiles:       inBody((*Subjects).settledFiles),
 	code.JoinCluster:            (*Subjects).joinedCluster,
 	code.FinishUpgrade:          (*Subjects).formatLevel,
 	code.GiveUpColdObject:       (*Subjects).coldObject,
@@ -390,6 +391,14 @@ func (s *Subjects) joinedCluster(r *remoting.Request) []history.Subject {
 
 func (s *Subjects) dismissedConflicts(*remoting.Request) []history.Subject {
 	return s.ofBrokerGroup(stating(history.Values{"conflicts": "dismissed"}))
+}
+
+func (s *Subjects) settledFiles(request *adminext.SavedSettlement) []history.Subject {
+	name := "saved file sent"
+	if request.Dismissed {
+		name = "saved file dismissed"
+	}
+	return s.ofBrokerGroup(stating(history.Values{name: strings.Join(request.Paths, ", ")}))
 }
 
 func (s *Subjects) retirement(*remoting.Request) []history.Subject {

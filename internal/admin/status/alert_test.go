@@ -226,6 +226,7 @@ var scenarios = []scenario{
 		func(w *watched) { w.second.Conflicts = identity.Conflicts{identity.MetTwin("g", 2, "b9")} },
 		"TwinReplica c2|g/2 [b9] 1970-01-01T00:00:00Z", false,
 	},
+	fromMaster(adminext.SavedMessages, "", "", 274, "b1|274", false),
 	fromMaster(adminext.SingleCopy, "", "", 1, "g", false),
 	fromMaster(adminext.ReplicaSlow, "", "2", 1, "g|2", false),
 	fromMaster(adminext.SiteBehind, "", "west", 45, "g|west|45s", false),

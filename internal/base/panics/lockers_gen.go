@@ -652,6 +652,9 @@ var lockers = map[string][]string{
 	"broker/internal/transfer/retire/state.go": {
 		"Apply", "Current", "Decode", "Encode", "Totals", "copiedBelow", "lastDue", "takenBelow", "view",
 	},
+	"broker/internal/transfer/saved/service.go": {
+		"Put",
+	},
 	"broker/member/beat.go": {
 		"endTurn", "takeTurn",
 	},
@@ -918,6 +921,9 @@ var lockers = map[string][]string{
 	},
 	"internal/storage/removal/removal.go": {
 		"Counts", "Record",
+	},
+	"internal/storage/savedfile/book.go": {
+		"Look", "Refresh", "Settle",
 	},
 	"internal/storage/tablefile/file.go": {
 		"Close", "Discard", "Ignore", "IsOpen", "Replace", "View", "swap", "write",

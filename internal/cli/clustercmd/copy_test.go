@@ -29,7 +29,7 @@ func forDrawn(t *testing.T, test func(c *copies)) {
 	for seed, policy := range []string{"DELETE", "COMPACTION"} {
 		t.Run(policy, func(t *testing.T) {
 			simnet.InVirtualTime(t, func(t *testing.T) {
-				c := &copies{daily: &daily{shell: start(t, testcluster.Options{Brokers: 1})}}
+				c := &copies{daily: &daily{shell: start(t, testcluster.Options{Brokers: 1, FixedPorts: true})}}
 				c.addr = c.Brokers[0].Addr
 				c.mqadmin("updateTopic -c DefaultCluster -r 4 -w 4 -t T -a +cleanup.policy=" + policy)
 				c.AwaitRoute("T")

@@ -65,7 +65,8 @@ func (d *daily) try(line, input string) (exit int, printed string) {
 	var out output
 	env := d.toolEnv(strings.NewReader(input), &out, &out)
 	host := cli.Command{Name: "host", Sub: []cli.Command{HostListCommand(env)}}
-	program := &cli.Command{Name: "castor", Sub: append(Commands(env), host)}
+	site := cli.Command{Name: "site", Sub: []cli.Command{SiteResendCommand(env)}}
+	program := &cli.Command{Name: "castor", Sub: append(Commands(env), host, site)}
 	return program.Main(d.t.Context(), strings.Fields(line), &out, &out), out.String()
 }
 

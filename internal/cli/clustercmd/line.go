@@ -60,13 +60,26 @@ func isHistory(name string) bool {
 // FormatLine returns a message of a queue as a line of JSON, which castor produce turns into its copy. unpackErr
 // says why the line has only the compressed body.
 func FormatLine(m *adminclient.Message, q adminclient.Queue, zone *time.Location) (text []byte, unpackErr error) {
+	return formatLine(m, q, rocketmq.Place{StoredMs: m.Record.StoreTimestamp(), Offset: m.OffsetIn(q)}, zone)
+}
+
+// FormatSavedLine is FormatLine for castor site rejoin. A message that is saved for the second time gets the place
+// that it had the first time, so that it is still recognized.
+func FormatSavedLine(m *adminclient.Message, q adminclient.Queue) []byte {
+	text, _ := formatLine(m, q, rocketmq.PlaceOf(&m.Record), time.UTC) // The line has the body as it is stored.
+	return text
+}
+
+func formatLine(
+	m *adminclient.Message, q adminclient.Queue, at rocketmq.Place, zone *time.Location,
+) (text []byte, unpackErr error) {
 	format := func(ms int64) string { return time.UnixMilli(ms).In(zone).Format(timeLayout) }
 	copied := m.Copy("")
 	props := copied.Properties
 	maps.DeleteFunc(props, func(name, _ string) bool { return isHistory(name) })
 	l := line{
-		Topic: q.Topic, Broker: q.BrokerName, Queue: q.QueueID, Offset: m.OffsetIn(q), ID: m.ID(),
-		StoredAt: format(m.Record.StoreTimestamp()), Attempts: m.Record.ReconsumeTimes(), Flag: copied.Flag,
+		Topic: q.Topic, Broker: q.BrokerName, Queue: q.QueueID, Offset: at.Offset, ID: m.ID(),
+		StoredAt: format(at.StoredMs), Attempts: m.Record.ReconsumeTimes(), Flag: copied.Flag,
 		Keys: splitKeys(props[message.PropKeys]),
 		Tag:  props[message.PropTags], OrderingKey: props[message.PropShardingKey], Properties: props,
 	}

@@ -40,8 +40,9 @@ func rejoinCommand(env cli.Env) cli.Command {
 	return cli.Command{
 		Name: "rejoin", Example: "castor site rejoin",
 		Brief: "on a host of the lost site: save what the revived site lacks, and start anew",
-		Details: `It writes the messages that only this host has to a file for castor produce, and then empties
-the store. The host joins the quorum and copies the log when its service starts. It can be repeated.`,
+		Details: `It writes the messages that only this host has to a file for castor site resend, and then
+empties the store. The host joins the quorum and copies the log when its service starts. It can be
+repeated, and then lists the files that still wait.`,
 		Run: func(ctx context.Context, args []string) error {
 			flags := flag.NewFlagSet("castor site rejoin", flag.ContinueOnError)
 			flags.SetOutput(env.Stderr)
@@ -58,6 +59,7 @@ the store. The host joins the quorum and copies the log when its service starts.
 			}
 			keys, _, err := storecmd.LoadConfig(*path, "")
 			if err == nil {
+				defer t.listWaiting(keys)
 				err = t.saveAndEmpty(ctx, keys, *out)
 			}
 			if err == nil {
@@ -83,6 +85,7 @@ func (t *tool) rejoinHost(ctx context.Context, path, out string) (err error) {
 	if err != nil {
 		return err
 	}
+	defer t.listWaiting(keys)
 	limited, cancel := context.WithTimeout(ctx, lockPatience)
 	defer cancel()
 	var lock io.Closer
@@ -138,6 +141,9 @@ func (t *tool) saveAndEmpty(ctx context.Context, keys *conf.Broker, out string) 
 		return fmt.Errorf("the store stays as it is, because its messages were not saved: %w", err)
 	}
 	_ = t.Print(tail.summary(from) + "\n")
+	if err := recordSaved(cfg.Root, tail.paths()); err != nil {
+		return fmt.Errorf("the store stays as it is, because its broker would not know of the saved messages: %w", err)
+	}
 	for _, dir := range folders { // The log goes first, so that a repetition saves nothing twice.
 		err = cmp.Or(err, host.Empty(dir))
 	}

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -19,11 +20,14 @@ import (
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/identity/record"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
+	"github.com/castor-mq/castor/internal/server/host"
+	"github.com/castor-mq/castor/internal/storage/savedfile"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
@@ -228,5 +232,29 @@ func TestRejoinSavesNothingIntoTheStore(t *testing.T) {
 	for _, out := range []string{keys.StorePathRootDir, keys.StorePathCommitLog} {
 		err := new(tool).saveAndEmpty(t.Context(), keys, out)
 		check.Equal(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), "a part of the store"), true)
+	}
+}
+
+func TestSavedFilesOutlastTheStoreAndAreListedAgain(t *testing.T) {
+	keys := &conf.Broker{}
+	keys.StorePathRootDir = filepath.Join(t.TempDir(), "store")
+	check.NoError(t, os.Mkdir(keys.StorePathRootDir, 0o700))
+	const user = 4321
+	isRoot := os.Chown(keys.StorePathRootDir, user, user) == nil
+	l := &rawLog{T: t}
+	l.add("T", "text", 0, rocketmq.Mark{})
+	saved := check.Must(l.save(0, t.TempDir()))
+	check.NoError(t, recordSaved(keys.StorePathRootDir, saved.paths()))
+	check.NoError(t, host.Empty(keys.StorePathRootDir))
+	old := filepath.Join(filepath.Dir(keys.StorePathRootDir), "saved-20270102T205051Z.jsonl")
+	check.NoError(t, os.WriteFile(old, []byte("1\n2\n"), 0o600))
+
+	var out strings.Builder
+	(&tool{Env: cli.Env{Stdout: &out}}).listWaiting(keys)
+	folder{T: t}.has(out.String(), saved.sent.path+" waits, with 1 ", old+" waits, with 2 ", "castor site resend")
+	for _, path := range []string{saved.sent.path, old, filepath.Join(keys.StorePathRootDir, savedfile.BookFile)} {
+		if uid := check.Must(os.Stat(path)).Sys().(*syscall.Stat_t).Uid; isRoot && uid != user {
+			t.Errorf("%s belongs to %d", path, uid)
+		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/cli/clustercmd"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/storage/savedfile"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/state"
@@ -45,11 +46,11 @@ type savedFile struct {
 }
 
 func newTail(group string, levels []time.Duration, dir string) *tail {
-	suffix := time.Now().UTC().Format("-20060102T150405Z.jsonl")
+	now := time.Now()
 	return &tail{
 		group: group, levels: levels, decided: map[int64]bool{},
-		sent:      savedFile{path: filepath.Join(dir, "saved"+suffix), topics: map[string]int{}},
-		undecided: savedFile{path: filepath.Join(dir, "undecided"+suffix), topics: map[string]int{}},
+		sent:      savedFile{path: filepath.Join(dir, savedfile.Name(savedfile.Saved, now)), topics: map[string]int{}},
+		undecided: savedFile{path: filepath.Join(dir, savedfile.Name(savedfile.Undecided, now)), topics: map[string]int{}},
 	}
 }
 
@@ -141,8 +142,7 @@ func (t *tail) write(v *message.View) error {
 	if !isApplications || isDerived(v) || t.decided[v.PhyOffset()] {
 		return nil
 	}
-	line, _ := clustercmd.FormatLine(m, q, time.UTC) // A body that cannot be unpacked is saved as it is stored.
-	return file.add(q.Topic, line)
+	return file.add(q.Topic, clustercmd.FormatSavedLine(m, q))
 }
 
 func (f *savedFile) add(topic string, line []byte) (err error) {
@@ -179,20 +179,27 @@ func (f *savedFile) String() string {
 	return fmt.Sprintf("%s: %s", f.path, strings.Join(counts, ", "))
 }
 
+// paths returns the files that were written.
+func (t *tail) paths() (list []string) {
+	for _, f := range []*savedFile{&t.sent, &t.undecided} {
+		if f.file != nil {
+			list = append(list, f.path)
+		}
+	}
+	return list
+}
+
 func (t *tail) summary(from int64) string {
 	text := "This store has no message to send that the revived site lacks."
 	if t.sent.file != nil && from == unknownFork {
 		text = fmt.Sprintf("The end of the shared log is unknown, so all messages of this store are in %v.\n"+
-			"The revived site may have delivered most of them. Prefer the file of another host of this site, "+
-			"or send only the lines that your consumers have not seen.", &t.sent)
+			"castor site resend leaves out those that the cluster still has, but sends those that have expired there. "+
+			"Prefer the file of another host of this site.", &t.sent)
 	} else if t.sent.file != nil {
-		text = fmt.Sprintf("The messages that the revived site lacks are in %v.\n"+
-			"Collect such files from all hosts of this site, and send them at once: cat FILE... | castor produce -json",
-			&t.sent)
+		text = fmt.Sprintf("The messages that the revived site lacks are in %v.", &t.sent)
 	}
 	if t.undecided.file != nil {
-		text += fmt.Sprintf("\nThe half messages of open transactions are in %v.\n"+
-			"Send only those whose transactions your application has committed.", &t.undecided)
+		text += fmt.Sprintf("\nThe half messages of open transactions are in %v.", &t.undecided)
 	}
 	if t.damaged > 0 {
 		text += fmt.Sprintf("\nWarning: the log was unreadable in %d places. The file of another host may have those "+

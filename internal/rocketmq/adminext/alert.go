@@ -27,6 +27,7 @@ const (
 	ForeignBrokerGroup      = "CastorForeignBrokerGroup"
 	SecondHistory           = "CastorSecondHistory"
 	TwinReplica             = "CastorTwinReplica"
+	SavedMessages           = "CastorSavedMessages"
 	RetentionHeld           = "CastorRetentionHeld"
 	MessageGivenUp          = "CastorMessageGivenUp"
 	LogDamaged              = "CastorLogDamaged"

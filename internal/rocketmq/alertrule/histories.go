@@ -85,4 +85,18 @@ var histories = []Rule{
 		Remedy:   "Stop the copy. Then run `castor admin dismissConflicts`.",
 		See:      []string{"recovery.md#a-twin"},
 	},
+	{
+		// It does not fail castor status -wait, which scripts run before they send the messages.
+		Name:     adminext.SavedMessages,
+		Severity: Warning,
+		Expr:     `$gauge > $limit`,
+		Gauge:    "rocketmq_go_saved_messages",
+		Summary:  "{{ $labels.instance }} has {{ $value }} saved messages in files that wait to be sent.",
+		Format:   "%s has %s saved messages in files that wait to be sent.",
+		Args:     []Arg{Count},
+		Shared:   true,
+		Meaning:  "A host has returned after a revival, with acknowledged messages that the cluster lacks.",
+		Remedy:   "Run `castor site resend`.",
+		See:      []string{"../deploy/sites.md#the-way-home"},
+	},
 }

@@ -166,7 +166,7 @@ func (s *Server) applyHosts(ctx context.Context, c *adminclient.Client, hosts []
 func (s *Server) awaitGroup(ctx context.Context) {
 	f := s.file
 	entries, err := os.ReadDir(s.broker.StorePathRootDir)
-	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return e.Name() == "lost+found" })
+	entries = slices.DeleteFunc(entries, outlastsStore)
 	unreadable := err != nil && !errors.Is(err, fs.ErrNotExist)
 	if f.Host == f.Hosts[0] || len(entries) > 0 || unreadable {
 		return

@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/storage/savedfile"
 )
 
 // A revival leaves a quorum of one, and excludes the other controllers. Their logs are then worthless, so each
@@ -40,14 +41,19 @@ func (f *File) ForgetQuorum() error {
 	return os.RemoveAll(f.memberPath())
 }
 
-// Empty removes the content of a folder, which may be a mount point.
+// outlastsStore reports whether an entry of a folder is no part of the data in it.
+func outlastsStore(e fs.DirEntry) bool {
+	return e.Name() == "lost+found" || e.Name() == savedfile.BookFile
+}
+
+// Empty removes the content of a folder, which may be a mount point. The list of saved files stays.
 func Empty(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	for _, entry := range entries {
-		if entry.Name() != "lost+found" && err == nil {
+		if !outlastsStore(entry) && err == nil {
 			err = os.RemoveAll(filepath.Join(dir, entry.Name()))
 		}
 	}

@@ -31,6 +31,21 @@ func Keep(dirs ...string) (giveBack func() error) {
 	}
 }
 
+// Share gives files that root has written outside a store to the user of that store. It does nothing unless root
+// calls it.
+func Share(store string, files ...string) (err error) {
+	c := claimOf(store)
+	if os.Geteuid() != 0 || c.uid == 0 {
+		return nil
+	}
+	for _, c.top = range files {
+		if info, absent := os.Lstat(c.top); absent == nil && info.Mode().IsRegular() {
+			err = errors.Join(err, c.apply())
+		}
+	}
+	return err
+}
+
 // claim is a folder and the user who is to own it.
 type claim struct {
 	top      string

@@ -8,7 +8,7 @@ import uuid
 from pathlib import Path
 
 from tests.cluster.drills.cluster import Site
-from tests.cluster.drills.table import drill
+from tests.cluster.drills.table import drill, drill_in_test
 from tests.lib.checks import check, expect, wait
 from tests.lib.hosts import Host
 from tests.lib.processes import output
@@ -253,3 +253,6 @@ def masters_keep_crashing(site: Site) -> None:
         site.await_in_sync(site.brokers)
     site.finding().run("castor bundle")
     site.pass_time(16)
+
+
+drill_in_test("CastorSavedMessages", file="tests/cluster/sites/run.py", test="two_quorums_raise_an_alert")

@@ -79,6 +79,7 @@ var bareRequests = []code.Request{code.CheckClientConfig, code.GetAllProducerInf
 	code.LiteSubscriptionCtl, code.GetBrokerLiteInfo,
 	code.PopRollback, code.BatchAckMessage, code.GetBrokerClusterInfo, code.UpdateNamesrvConfig, code.GetNamesrvConfig, code.GetAllTopicListFromNameserver,
 	code.ListPendingTimers, code.ListOpenTransactions, code.DeleteTopicInBrokerList, code.DeleteSubscriptionGroupList,
+	code.ListSavedFiles, code.ReadSavedFile, code.SettleSavedFiles, code.StoreSavedMessage,
 	code.ExplainACL, code.BeginBackup, code.ReadBackup, code.EndBackup, code.FetchActingProgress,
 	code.FinishUpgrade, readClock,
 	code.FetchLogTail, code.GiveUpColdObject, code.TakeOverColdObjects, code.UpdateQuotas, code.ListQuotas,

@@ -82,18 +82,36 @@ def run_remedy(w: Sites, site: str) -> str:
     return w.shell(f"castor site revive {site}")
 
 
+def resend(w: Sites) -> None:
+    """Sends the saved messages, and gives up the open transactions."""
+    lines = {line for file in w.folder.glob("*/data/saved-*.jsonl") for line in file.read_text().splitlines()}
+    report = json.loads(w.shell("castor site resend -json 2>/dev/null || true"))
+    expect((report["refused"], report["unreadable"]), ([], []), "what was not sent")
+    check(report["sent"] <= len(lines) <= report["sent"] + report["alreadyStored"], f"{len(lines)} lines: {report}")
+    again = w.shell(f"castor site resend {w.folder}/*/data/[su]*.jsonl || true")
+    check("Sent 0 saved messages" in again, again)
+    if report["undecided"]:
+        w.shell("castor site resend -dismiss")
+
+
 def come_home(w: Sites) -> None:
     """Starts each host of the first site, which must stop and name its one step."""
     w.await_status("the quorum lacks", "castor site rejoin", "goes on in the site west alone", on=w.of(WEST)[-1])
     w.plug(EAST)
+    has_saved = False
     for host in w.of(EAST):
         if not host.running:
             host.launch()
         check(host.process.wait(60), f"{host.name} has stopped without an error")
         step = re.findall(r"`(castor site rejoin [^`]*)`", host.log())
         check(step, f"{host.name} does not name its step: {host.log()[-500:]}")
-        w.shell(step[-1], host)
+        said = w.shell(step[-1], host)
+        has_saved |= "castor site resend" in said
         host.launch()
+    if has_saved:
+        w.shell("castor status -wait 3m")
+        w.await_status("CastorSavedMessages", "`castor site resend`", "\nneeds attention")
+        resend(w)
     w.settle()
 
 
@@ -153,8 +171,6 @@ def the_first_site_goes_on_and_saves_its_last_messages(directory: Path) -> None:
         saved = sorted(w.folder.glob("*/data/saved-*.jsonl"))
         lines = {line for file in saved for line in file.read_text().splitlines()}
         expect({json.loads(line)["topic"] for line in lines}, {stream.topic for stream in streams}, "the saved topics")
-        sent = w.shell(f"cat {' '.join(map(str, saved))} | castor produce -json")
-        check(f"Sent {len(lines)} messages" in sent, sent)
         verify(streams, {json.loads(line)["body"] for file in w.folder.glob("*/data/undecided-*.jsonl")
                          for line in file.read_text().splitlines()}, in_order=False)
 
@@ -170,7 +186,6 @@ def two_quorums_raise_an_alert(directory: Path) -> None:
         w.await_status("CastorSecondHistory")
         w.connect(True)
         come_home(w)
-        w.shell("cat cluster/*/data/saved-*.jsonl | castor produce -json")
         expect(sorted(w.shell("castor consume Orders").split()), ["both", "east", "west"], "the messages")
 
 

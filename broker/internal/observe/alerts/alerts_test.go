@@ -156,6 +156,7 @@ var cases = []struct {
 	{firing: values{"definitions_unchecked": 1}, want: "DefinitionsUnchecked 1"},
 	{firing: values{"definition_conflicts": 2}, want: "DefinitionConflict 2"},
 	{firing: values{"second_histories there": 1}, want: "SecondHistory there 1"},
+	{firing: values{"saved_messages": 274}, want: "SavedMessages 274"},
 	{firing: values{"foreign_broker_groups test": 1}, want: "ForeignBrokerGroup test 1"},
 	{firing: values{"given_up_messages": 2}, want: "MessageGivenUp 2"},
 	{firing: values{"cold_store_failing": 1}, want: "ColdStorageFailing 0"},

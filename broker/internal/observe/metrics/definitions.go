@@ -28,6 +28,12 @@ var definitionSection = section{metrics: []Metric{
 		Collect: func(s *scrape) { s.Conflicts.Export(identity.SecondHistory, s.add) },
 	},
 	{
+		Name: "rocketmq_go_saved_messages", Type: gauge,
+		Help: "Messages and open transactions that `castor site rejoin` has saved here, in files that are neither sent " +
+			"nor dismissed.",
+		Collect: func(s *scrape) { s.add(float64(s.SavedFiles.Messages())) },
+	},
+	{
 		Name: "rocketmq_go_definitions_adopted_total", Type: counter,
 		Help:    "Changed definitions that this broker has taken over from other broker groups.",
 		Collect: func(s *scrape) { s.add(float64(s.Reconciler.Adopted())) },

@@ -50,6 +50,7 @@ import (
 	"github.com/castor-mq/castor/internal/storage/projection/digest"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/internal/storage/removal"
+	"github.com/castor-mq/castor/internal/storage/savedfile"
 	"github.com/castor-mq/castor/internal/telemetry"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/commitlog"
@@ -112,6 +113,7 @@ type Sources struct {
 	Backlog      *backlog.Service
 	Surveys      *inspect.Surveyor
 	Conflicts    *record.Book
+	SavedFiles   *savedfile.Book
 	Reconciler   *reconcile.Service
 	// Kept describes the topics with keep.unread, and Threat what a changed setting will delete, and when.
 	Kept   func() map[string]usage.Kept

@@ -323,6 +323,13 @@ groups:
           summary: "{{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} has met two brokers that claim to be one replica: {{ $labels.other }}."
           description: "Stop the copy. Then run `castor admin dismissConflicts`."
 
+      - alert: CastorSavedMessages
+        expr: rocketmq_go_saved_messages > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} has {{ $value }} saved messages in files that wait to be sent."
+          description: "Run `castor site resend`."
+
   - name: castor-consumers
     rules:
       - alert: CastorConsumerLagging

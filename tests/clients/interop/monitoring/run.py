@@ -200,6 +200,7 @@ def other_alerts_fire_on_recorded_series(g: Monitored) -> None:
         "CastorDefinitionConflict": {"rocketmq_go_definition_conflicts": "1+0x20"},
         "CastorSecondHistory": {'rocketmq_namesrv_second_histories{other="a/7"}': "_ 1+0x19"},
         "CastorTwinReplica": {'rocketmq_controller_twin_replicas{other="a/2"}': "_ 1+0x19"},
+        "CastorSavedMessages": {"rocketmq_go_saved_messages": "_ 2+0x19"},
         "CastorForeignBrokerGroup": {'rocketmq_go_foreign_broker_groups{other_group="test"}': "_ 1+0x19"},
         "CastorColdRetentionDiffers": {"rocketmq_go_cold_store_settings_conflict": "1+0x20"},
         "CastorColdStorageBehind": {"rocketmq_go_cold_store_backlog_bytes": "1+0x20"},

@@ -1,0 +1,272 @@
+// Package savedfile keeps the list of the files in which castor site rejoin has saved messages.
+//
+// The list lies in the store's folder, and outlasts the emptying of the store. The command adds its files wherever it
+// has written them. A broker also adds those that it finds in the folder above the store, where 0.7.0 has left them.
+//
+// # Invariants
+//
+//   - A file waits until an operator settles it, also if it is deleted, moved or shortened.
+//   - Only a regular file that waits, and has the name of a saved file, can be read through a Book.
+//   - A settled file stays on the disk, and in the list for as long as it does.
+package savedfile
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/base/longlock"
+	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/identity/record"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+)
+
+const (
+	// BookFile is the name of the list.
+	BookFile = "castor.saved"
+	// Saved and Undecided begin the names of the two kinds of file.
+	Saved, Undecided = "saved", "undecided"
+
+	refreshInterval = 30 * time.Second
+	pageBytes       = 1 << 20
+)
+
+var fileName = regexp.MustCompile(`^(saved|undecided)-\d{8}T\d{6}Z\.jsonl$`)
+
+// Name returns the name of a file of a kind.
+func Name(kind string, now time.Time) string {
+	return kind + now.UTC().Format("-20060102T150405Z.jsonl")
+}
+
+type entry struct {
+	Path     string `json:"path"`
+	Messages int64  `json:"messages"` // It is 0 until the file has been read.
+	Bytes    int64  `json:"bytes"`
+	Settled  bool   `json:"settled,omitempty"`
+}
+
+type content struct {
+	Files []entry `json:"files"`
+}
+
+// Book is the list of one store. It is safe for concurrent use. Only Waiting does not block.
+type Book struct {
+	fs           vfs.FS
+	path, folder string // The latter is the one above the store.
+	waiting      atomic.Pointer[[]adminext.SavedFile]
+
+	mu      longlock.Mutex
+	entries []entry
+	stored  []entry // What the disk has.
+}
+
+// Open reads the list of the store in a folder. An unreadable list may have named files, so it waits in their place.
+func Open(fsys vfs.FS, root string) *Book {
+	root, _ = filepath.Abs(root) // Without a working directory, the store cannot be opened either.
+	b := &Book{fs: fsys, path: filepath.Join(root, BookFile), folder: filepath.Dir(root)}
+	loaded, err := record.Load[content](fsys, b.path)
+	b.stored = loaded.Files
+	b.entries = slices.Clone(loaded.Files)
+	if _, absent := fsys.Stat(b.path); err != nil && absent == nil {
+		b.entries = []entry{{Path: b.path}}
+		b.stored = []entry{{}} // It differs from every list.
+	}
+	b.publish(nil)
+	return b
+}
+
+// Waiting returns the files that are not settled, as of the last Refresh.
+func (b *Book) Waiting() []adminext.SavedFile { return *b.waiting.Load() }
+
+// Messages counts the messages that wait. A file that could never be read counts as one.
+func (b *Book) Messages() (n int64) {
+	for _, f := range b.Waiting() {
+		n += max(f.Messages, 1)
+	}
+	return n
+}
+
+// Run refreshes the list until ctx ends.
+func (b *Book) Run(ctx context.Context, clk clock.Clock, log *zap.Logger) error {
+	refresh := func() {
+		if err := b.Refresh(); err != nil {
+			log.Warn("the list of saved files cannot be stored, and is kept in memory", zap.Error(err))
+		}
+	}
+	refresh()
+	for range lifecycle.Ticks(ctx, clk, refreshInterval, nil) {
+		refresh()
+	}
+	return nil
+}
+
+// Refresh adds the given files and those above the store, checks all, and stores the list.
+func (b *Book) Refresh(paths ...string) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.lookLocked(paths)
+	return b.saveLocked(b.entries)
+}
+
+// Look returns the files that wait now. It stores nothing, so a tool can call it while the broker runs.
+func (b *Book) Look() []adminext.SavedFile {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.lookLocked(nil)
+	return b.Waiting()
+}
+
+func (b *Book) lookLocked(paths []string) {
+	found, _ := b.fs.ReadDir(b.folder) // A broker need not be allowed to list that folder.
+	for _, f := range found {
+		if fileName.MatchString(f.Name()) && f.Type().IsRegular() {
+			paths = append(paths, filepath.Join(b.folder, f.Name()))
+		}
+	}
+	for _, path := range paths {
+		if !slices.ContainsFunc(b.entries, func(e entry) bool { return e.Path == path }) {
+			b.entries = append(b.entries, entry{Path: path})
+		}
+	}
+	b.entries = slices.DeleteFunc(b.entries, func(e entry) bool {
+		_, err := b.fs.Stat(e.Path)
+		return e.Settled && errors.Is(err, fs.ErrNotExist)
+	})
+	troubles := map[string]error{}
+	for i := range b.entries {
+		if e := &b.entries[i]; !e.Settled {
+			troubles[e.Path] = b.examine(e)
+		}
+	}
+	b.publish(troubles)
+}
+
+func (b *Book) publish(troubles map[string]error) {
+	list := []adminext.SavedFile{}
+	for _, e := range b.entries {
+		f := adminext.SavedFile{
+			Path: e.Path, Messages: e.Messages, Undecided: strings.HasPrefix(filepath.Base(e.Path), Undecided),
+		}
+		if err := troubles[e.Path]; err != nil {
+			f.Trouble = err.Error()
+		}
+		if !e.Settled {
+			list = append(list, f)
+		}
+	}
+	b.waiting.Store(&list)
+}
+
+func (b *Book) saveLocked(entries []entry) error {
+	if slices.Equal(entries, b.stored) {
+		return nil
+	}
+	if err := record.Save(b.fs, b.path, content{entries}); err != nil {
+		return err
+	}
+	b.stored = slices.Clone(entries)
+	return nil
+}
+
+// examine counts the lines of a new file, and says why a file does not have all its messages.
+func (b *Book) examine(e *entry) error {
+	f, err := b.open(e.Path)
+	if err != nil {
+		return err
+	}
+	defer f.Close() //nolint:errcheck // It was only read.
+	size, err := f.Size()
+	switch {
+	case err != nil:
+		return err
+	case size < e.Bytes:
+		return fmt.Errorf("it has been shortened from %d to %d bytes", e.Bytes, size)
+	case size == e.Bytes:
+		return nil
+	}
+	var lines int64
+	page := make([]byte, min(size, pageBytes))
+	for at := int64(0); at < size; at += pageBytes {
+		n, err := f.ReadAt(page, at)
+		if err != nil && !errors.Is(err, io.EOF) {
+			return err
+		}
+		lines += int64(bytes.Count(page[:n], []byte("\n")))
+	}
+	e.Messages = lines
+	e.Bytes = size
+	return nil
+}
+
+// open follows no link, so that nobody can have a broker serve another file.
+func (b *Book) open(path string) (vfs.File, error) {
+	if !fileName.MatchString(filepath.Base(path)) {
+		return nil, errors.New("the list of saved files was damaged, and may have named files in other folders")
+	}
+	siblings, err := b.fs.ReadDir(filepath.Dir(path))
+	isIt := func(f fs.DirEntry) bool { return f.Name() == filepath.Base(path) && f.Type().IsRegular() }
+	if err == nil && !slices.ContainsFunc(siblings, isIt) {
+		err = fs.ErrNotExist
+	}
+	var f vfs.File
+	if err == nil {
+		f, err = b.fs.Open(path)
+	}
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, errors.New("it has been deleted or moved, or its folder is hidden from the broker")
+	case errors.Is(err, fs.ErrPermission):
+		return nil, errors.New("the broker's user may not open it; castor site rejoin as root gives it to that user")
+	}
+	return f, err
+}
+
+// Read returns the next bytes of a file that waits, and none at its end.
+func (b *Book) Read(path string, position int64) ([]byte, error) {
+	if !slices.ContainsFunc(b.Waiting(), func(f adminext.SavedFile) bool { return f.Path == path }) || position < 0 {
+		return nil, errors.New("no saved file waits at this path and position")
+	}
+	f, err := b.open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close() //nolint:errcheck // It was only read.
+	page := make([]byte, pageBytes)
+	n, err := f.ReadAt(page, position)
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return page[:n], err
+}
+
+// Settle ends the wait of some files, durably. It ignores other paths, so it can be repeated.
+func (b *Book) Settle(paths []string) error {
+	b.mu.Lock()
+	next := slices.Clone(b.entries)
+	for i, e := range next {
+		next[i].Settled = e.Settled || slices.Contains(paths, e.Path)
+	}
+	next = slices.DeleteFunc(next, func(e entry) bool { return e.Settled && e.Path == b.path })
+	err := b.saveLocked(next)
+	if err == nil {
+		b.entries = next
+	}
+	b.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	return b.Refresh()
+}
