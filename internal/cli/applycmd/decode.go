@@ -173,17 +173,16 @@ func (d *decoder) value(n *yaml.Node, v reflect.Value, at place, what string) {
 			d.value(n.Content[i], item, at.in(i), "an item of "+what)
 			v.Set(reflect.Append(v, item))
 		}
+	case kind == reflect.String && n.Kind == yaml.SequenceNode && at.isList():
+		var items []string
+		d.value(n, reflect.ValueOf(&items).Elem(), at, what)
+		v.SetString(strings.Join(items, schema.GroupSeparator))
 	case kind != reflect.Map && kind != reflect.Struct:
 		wanted = scalar(n, v, unitOf(what))
 	case n.Kind != yaml.MappingNode && !isNull(n):
 		wanted = "a mapping, with lines such as name: value" + oddCharacter(n.Value, n.Line)
 	case kind == reflect.Map:
-		v.Set(reflect.MakeMap(v.Type()))
-		for _, e := range d.entries(n, at, 0) {
-			item := reflect.New(v.Type().Elem()).Elem()
-			d.value(e.value, item, at.in(e.key), strconv.Quote(clip(e.key)))
-			v.SetMapIndex(reflect.ValueOf(e.key), item)
-		}
+		d.mapping(n, v, at)
 	default:
 		d.structure(n, v, at, what)
 	}
@@ -237,6 +236,23 @@ func scalar(n *yaml.Node, v reflect.Value, unit string) (wanted string) {
 	return ""
 }
 
+func (d *decoder) mapping(n *yaml.Node, v reflect.Value, at place) {
+	v.Set(reflect.MakeMap(v.Type()))
+	for _, e := range d.entries(n, at, 0) {
+		item := reflect.New(v.Type().Elem()).Elem()
+		isText := item.Kind() == reflect.String
+		if isText && e.cutFrom != "" {
+			d.refuseLine(e.line, commaProblem, e.cutFrom)
+			continue
+		}
+		d.value(e.value, item, at.in(e.key), strconv.Quote(clip(e.key)))
+		isEmptyList := isText && e.value.Kind == yaml.SequenceNode && item.IsZero()
+		if !isEmptyList { // An attribute cannot be empty.
+			v.SetMapIndex(reflect.ValueOf(e.key), item)
+		}
+	}
+}
+
 func (d *decoder) structure(n *yaml.Node, v reflect.Value, at place, what string) {
 	names, indexes := fieldsOf(v.Type())
 	for _, e := range d.entries(n, at, 0) {
@@ -244,6 +260,8 @@ func (d *decoder) structure(n *yaml.Node, v reflect.Value, at place, what string
 		case i >= 0:
 			d.value(e.value, v.FieldByIndex(indexes[i]), at.in(e.key), e.key)
 		case at == top && strings.HasPrefix(e.key, "x-"): // It holds anchors, as in Docker Compose.
+		case e.cutFrom != "" && !strings.ContainsAny(e.key, ":："):
+			d.refuseLine(e.line, commaProblem, e.cutFrom)
 		case strings.EqualFold(e.key, "password"):
 			d.refuseLine(e.line, "the file holds no passwords; use passwordEnv or passwordFile")
 		default:
@@ -259,7 +277,11 @@ type entry struct {
 	key   string
 	line  int
 	value *yaml.Node
+	// cutFrom is set if the key may be the rest of that other key's value, as b is in {other: a,b}.
+	cutFrom string
 }
+
+const commaProblem = "a comma ends the value of %q within { }; write a list as [a, b], or quote the value"
 
 // entries returns those of a mapping, followed by those that its merge key adds.
 func (d *decoder) entries(n *yaml.Node, at place, depth int) (list []entry) {
@@ -278,7 +300,7 @@ func (d *decoder) entries(n *yaml.Node, at place, depth int) (list []entry) {
 			merged = d.merge(n.Content[i+1], at, depth)
 		default:
 			seen[key.Value] = line
-			list = append(list, entry{key.Value, line, n.Content[i+1]})
+			list = append(list, entry{key.Value, line, n.Content[i+1], cutFrom(n, i)})
 		}
 	}
 	for _, e := range merged {
@@ -291,6 +313,17 @@ func (d *decoder) entries(n *yaml.Node, at place, depth int) (list []entry) {
 		d.lines[at.in(e.key)] = e.line
 	}
 	return list
+}
+
+// cutFrom returns entry.cutFrom for the key at an index.
+func cutFrom(mapping *yaml.Node, i int) string {
+	isBare := func(value *yaml.Node) bool { return isNull(value) && value.Value == "" }
+	for ; mapping.Style&yaml.FlowStyle != 0 && i >= 2 && isBare(mapping.Content[i+1]); i -= 2 {
+		if before := mapping.Content[i-1]; before.Kind == yaml.ScalarNode && !isNull(before) {
+			return clip(mapping.Content[i-2].Value)
+		}
+	}
+	return ""
 }
 
 // merge returns the entries of a mapping, or of a list of mappings.

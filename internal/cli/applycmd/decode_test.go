@@ -32,6 +32,10 @@ var badFiles = []struct{ text, want string }{
 	{"topics:\n  T:\n    orderList:\n", ":3: orderList must be a text"},
 	{"topics:\n  [T]: {}\n", ":2: a key must be a name"},
 	{"consumerGroups:\n  g:\n    readBans: T\n", ":3: readBans must be a list"},
+	{"topics:\n  T:\n    attributes: {keep.for: a,b,c}\n", `:3: a comma ends the value of "keep.for"`},
+	{"users:\n  u: {rules: [{actions: Pub,Sub}]}\n", `:2: a comma ends the value of "actions"`},
+	{"topics:\n  T:\n    attributes: {message.type: [FIFO]}\n", `:3: "message.type" must be a text`},
+	{"topics:\n  T:\n    attributes: {keep.for: [[a]]}\n", `:3: an item of "keep.for" must be a text`},
 	{"topics: {}\n---\nusers: {}\n", ":2: a second document"},
 	{"topics:\n  T:\n  U:\n\tqueues: 1\n", ":4: this is not valid YAML"},
 	{"topics:\n  T:\n    queues: 1\n    perm: 6\n   order: true\n  U:\n", ":5: this is not valid YAML"},
@@ -65,6 +69,16 @@ func TestNamesAreTakenAsWrittenAndAliasesWork(t *testing.T) {
 	check.NoError(t, f.err())
 	check.Equal(t, "names", fmt.Sprint(sortedKeys(f.Topics)), "[0x10 null true]")
 	check.Equal(t, "merged", fmt.Sprint(*f.Topics["0x10"].Queues, *f.Topics["0x10"].Perm), "1 2")
+}
+
+func TestAListIsTakenWhereAValueIsOne(t *testing.T) {
+	f := decode("c.yaml", []byte(`x-readers: &readers [billing, audit]
+topics: {T: {attributes: {keep.for: *readers}, orderList: [a:4, b:2]}, U: {attributes: {keep.for: []}}, V,
+  W: {queues: 1, attributes: }}`))
+	check.NoError(t, f.err())
+	check.Equal(t, "the values", fmt.Sprint(f.Topics["T"].Attributes, f.Topics["T"].OrderList, f.Topics["U"].Attributes),
+		"map[keep.for:billing;audit]a:4;b:2map[]")
+	check.Equal(t, "the topics", len(f.Topics), 4)
 }
 
 func TestUnitsAndAnchors(t *testing.T) {

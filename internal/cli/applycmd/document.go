@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/base/printable"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -126,6 +127,23 @@ type place string
 func (p place) in(key any) place { return place(fmt.Sprint(p, "\x00", key)) }
 
 const top place = ""
+
+// isList reports whether the text at a place has items with semicolons between them. A file may give them as a list.
+func (p place) isList() bool {
+	keys := strings.Split(string(p), "\x00")[1:] // The section and the name come first.
+	switch {
+	case len(keys) == 3:
+		return keys[0] == topicsSection && keys[2] == "orderList"
+	case len(keys) != 4 || keys[2] != "attributes":
+		return false
+	}
+	known := schema.GroupAttributes
+	if keys[0] == topicsSection {
+		known = schema.TopicAttributes
+	}
+	attribute := known[keys[3]]
+	return attribute.IsList()
+}
 
 // maxProblems bounds the problems that one error lists.
 const maxProblems = 20

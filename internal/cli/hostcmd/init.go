@@ -30,6 +30,7 @@ type initOptions struct {
 	beside   string           // The name servers of a running cluster, or empty.
 	admin    auth.Credentials // The super user of a new cluster. If it is empty, one is made up.
 	warnings []string
+	hint     string // It ends an error about the hosts or their sites.
 	// These name the operator's own files, or are empty. In cert and key, hostMark stands for each host.
 	cert, key, authority string
 }
@@ -112,9 +113,14 @@ func parseInit(args []string) (o initOptions, err error) {
 			return o, fmt.Errorf("usage: castor init HOST... [FLAGS]; only -renew can take the hosts from %s", o.dir)
 		}
 	}
-	o.hosts, o.sites, err = host.ParseSites(host.SplitHosts(strings.Join(words, " ")))
+	words = host.SplitHosts(strings.Join(words, " "))
+	o.hosts, o.sites, err = host.ParseSites(words)
+	if err == nil {
+		err = host.CheckHosts(o.hosts)
+	}
+	o.hint = userHint(words)
 	if err != nil {
-		return o, err
+		return o, fmt.Errorf("%w%s", err, o.hint)
 	}
 	for _, h := range o.hosts {
 		if fs.Lookup(h) != nil {
@@ -124,10 +130,22 @@ func parseInit(args []string) (o initOptions, err error) {
 	return o, o.check()
 }
 
-func (o *initOptions) check() error {
-	if err := host.CheckHosts(o.hosts); err != nil {
-		return err
+// userHint explains the form HOST@SITE if the words may have the form USER@HOST of ssh: no site has two hosts.
+func userHint(words []string) (hint string) {
+	seen := map[string]bool{}
+	for _, word := range words {
+		name, site, hasSite := strings.Cut(word, host.SiteMark)
+		if hasSite && seen[site] {
+			return ""
+		} else if hasSite && hint == "" {
+			hint = fmt.Sprintf("; %.80q means the host %.80q in the site %.80q, so leave out a user of ssh", word, name, site)
+		}
+		seen[site] = true
 	}
+	return hint
+}
+
+func (o *initOptions) check() error {
 	switch {
 	case o.dir == "":
 		return errors.New("-dir is empty")

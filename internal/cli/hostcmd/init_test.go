@@ -120,7 +120,9 @@ func TestOwnCertificates(t *testing.T) {
 func TestBadArgumentsWriteNothing(t *testing.T) {
 	f := newFolder(t)
 	for line, want := range map[string]string{
-		"": "usage", "a b": "two hosts", "a b a": "differ only", "a b ../c": "not the name",
+		"": "usage", "a b": "two hosts", "a b A": "differ only", "a b ../c": "not the name",
+		"a b a": "a is named twice", "root@a root@b root@c": `"root@a" means the host "root" in the site "a"`,
+		"root@a": "user of ssh", "x@a y@b z@c": "user of ssh", "root@a b c": "user of ssh", "root@::1": "user of ssh",
 		"a b ..":      "cannot be the name",
 		"a b profile": "cannot be the name", "a b c -address 10.0.0.9/24": "without a port or a mask",
 		"a -address 10.0.0.9": "three hosts", "a b 10.0.0.9 -address 10.0.0.9": "must not be one of them",

@@ -59,7 +59,7 @@ func (c *clusterFiles) planSites(before map[string]string) (map[string]string, e
 	}
 	c.first, c.far, err = sites.Order(o.hosts)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w%s", err, o.hint)
 	}
 	changes := map[string]string{"sites": strings.Join(words, ";")}
 	if first, _, _ := known.Order(c.before); first != c.first {

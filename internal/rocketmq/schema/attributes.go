@@ -173,6 +173,9 @@ var GroupAttributes = map[string]Attribute{
 	LiteWildcard:      {text: CheckWildcard},
 }
 
+// IsList reports whether a value has several items, with GroupSeparator between them.
+func (a *Attribute) IsList() bool { return a.isList }
+
 // Stored returns a value as it is stored, which for a time such as 7d is the bare number.
 func (a *Attribute) Stored(value string) string {
 	if a.isList {

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strconv"
@@ -25,7 +26,7 @@ func (f *File) doubt(s cli.Setting) error {
 	if strings.Contains(s.Key, "Path") {
 		s.Value = pathVariable.ReplaceAllString(s.Value, "/")
 	}
-	if err := s.Doubt(); err != nil {
+	if err := cmp.Or(s.Doubt(), f.doubtAboutHosts(s)); err != nil {
 		return err
 	}
 	switch s.Key {

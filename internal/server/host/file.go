@@ -66,10 +66,11 @@ type File struct {
 	// earlier release has run with them.
 	Doubts []error
 
-	name string // For errors.
-	dir  string // Relative paths refer to it.
-	site string // It is empty without the key sites.
-	own  map[string]cli.Setting
+	name  string // For errors.
+	dir   string // Relative paths refer to it.
+	site  string // It is empty without the key sites.
+	sites Sites
+	own   map[string]cli.Setting
 	// given has the keys of each part. One with the part's prefix has replaced the same key without it.
 	given map[string]map[string]cli.Setting
 	// clientHost is where clients reach the published ports of a container. It is empty outside one.
@@ -293,8 +294,10 @@ func CheckHosts(hosts []string) error {
 		if !namesOneHost(h) {
 			return fmt.Errorf("%.80q is not the name or the IP address of one host, without a port", h)
 		}
-		if other, taken := byID[cluster.ControllerID(h)]; taken {
-			return fmt.Errorf("the hosts %s and %s differ only in case or punctuation, if at all", other, h)
+		if other, taken := byID[cluster.ControllerID(h)]; other == h {
+			return fmt.Errorf("the host %s is named twice", h)
+		} else if taken {
+			return fmt.Errorf("the hosts %s and %s differ only in case or punctuation", other, h)
 		}
 		if isLoopback(h) != isLoopback(hosts[0]) {
 			return fmt.Errorf("%s and %s cannot reach each other, because one is a loopback address", hosts[0], h)

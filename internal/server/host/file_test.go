@@ -249,3 +249,19 @@ func TestALoadBalancerIsNoFloatingIP(t *testing.T) {
 		check.Equal(t, text, f.keys(Broker, f.Hosts)["groupAddressFloats"], "")
 	}
 }
+
+func TestSettingsAreComparedWithTheSites(t *testing.T) {
+	const sites = "sites=mq-a@east;mq-b@east;mq-c@west"
+	for line, want := range map[string]string{
+		"\nmasterZone=eats": "the sites are east and west", "\nbroker.masterZone=eats": "the sites are",
+		"\nminInSyncZones=3": "only the sites", "\nbrokerZone=west": "puts this host in east",
+		"\ninSyncReplicas=4": "only 3 hosts", "\nminInSyncReplicas=4": "only 3 hosts",
+		";mq-d@west":        `"mq-d" is not one of hosts`,
+		"\nmasterZone=West": "", "\nminInSyncZones=2": "", "\nbrokerZone=East": "", "\ninSyncReplicas=3": "",
+	} {
+		doubts := parse(t, three+sites+line).Doubts
+		if (len(doubts) == 0) != (want == "") || !strings.Contains(fmt.Sprint(doubts), want) {
+			t.Errorf("%q: got %v, want %q", line, doubts, want)
+		}
+	}
+}

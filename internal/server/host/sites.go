@@ -5,9 +5,11 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/cli"
 )
 
 // SiteMark stands between a host and its site, in the key sites and on the command line.
@@ -72,6 +74,39 @@ func (f *File) readSites() error {
 	if err != nil {
 		return p.Errorf("%w", err)
 	}
+	f.sites = sites
 	f.site = sites.Of(f.Host)
+	return nil
+}
+
+// doubtAboutHosts returns an error for a setting that does not fit the hosts or their sites.
+func (f *File) doubtAboutHosts(s cli.Setting) error {
+	first, far, _ := f.sites.Order(f.Hosts) // They are empty without the key sites.
+	number, _ := strconv.Atoi(s.Value)      // The broker refuses another value.
+	switch key := strings.TrimPrefix(s.Key, Broker+"."); key {
+	case "sites":
+		for _, name := range slices.Sorted(maps.Keys(f.sites)) {
+			if !slices.ContainsFunc(f.Hosts, func(h string) bool { return adminclient.HostOf(h) == name }) {
+				return s.Errorf("%.80q is not one of hosts; add it to that setting, or remove it here", name)
+			}
+		}
+	case "masterZone":
+		if first != "" && !slices.Contains([]string{"", first, far}, strings.ToLower(s.Value)) {
+			return s.Errorf("no host is in the site %.80q; the sites are %s and %s", s.Value, first, far)
+		}
+	case "brokerZone":
+		if first != "" && !strings.EqualFold(s.Value, f.site) {
+			return s.Errorf("the setting sites puts this host in %s; remove this line", f.site)
+		}
+	case "minInSyncZones":
+		if first != "" && number > 2 {
+			return s.Errorf("there are only the sites %s and %s, so no send would be acknowledged", first, far)
+		}
+		fallthrough
+	case "inSyncReplicas", "minInSyncReplicas":
+		if f.Replicated() && number > len(f.Hosts) {
+			return s.Errorf("there are only %d hosts, each with one replica", len(f.Hosts))
+		}
+	}
 	return nil
 }
