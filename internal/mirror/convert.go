@@ -63,7 +63,8 @@ func (u *rules) nextBatch(records []record, at checkpoint, limit int) (b batch, 
 			continue
 		}
 		bornTimeFits := r.bornMs == b.bornMs || u.shareBornTime
-		headerFits := r.sysFlag&rocketmq.SenderFlags == b.sysFlag && r.reconsumeTimes == b.reconsumeTimes && bornTimeFits
+		headerFits := r.sysFlag&rocketmq.SenderFlags == b.sysFlag && r.reconsumeTimes == b.reconsumeTimes &&
+			bornTimeFits
 		if r.damaged || r.isBareCopy() || !headerFits {
 			break
 		}

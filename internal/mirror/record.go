@@ -22,7 +22,7 @@ type record struct {
 	props                         message.Props
 	origin                        origin
 	damaged                       bool // The body does not match its checksum.
-	addedBytes                    int  // If the message has no id, props begins with so many bytes of one that is made up.
+	addedBytes                    int  // So many bytes of props are an id that was made up.
 	bodySum                       uint32
 }
 

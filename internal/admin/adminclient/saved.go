@@ -1,6 +1,7 @@
 package adminclient
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"io"
@@ -40,11 +41,10 @@ type pagedReader struct {
 
 func (r *pagedReader) Read(p []byte) (_ int, err error) {
 	if len(r.page) == 0 {
-		if r.page, err = r.next(r.position); err != nil {
-			return 0, err
-		} else if len(r.page) == 0 {
-			return 0, io.EOF
-		}
+		r.page, err = r.next(r.position)
+	}
+	if len(r.page) == 0 {
+		return 0, cmp.Or(err, io.EOF)
 	}
 	n := copy(p, r.page)
 	r.page = r.page[n:]
@@ -68,8 +68,11 @@ func (c *Client) StoreSaved(
 		if err != nil {
 			return err
 		}
-		head.Topic, head.Queue = q.Topic, q.QueueID
-		head.Flag, head.SysFlag, head.Properties = m.Flag, m.SysFlag, content.Properties
+		head.Topic = q.Topic
+		head.Queue = q.QueueID
+		head.Flag = m.Flag
+		head.SysFlag = m.SysFlag
+		head.Properties = content.Properties
 		line, _ := json.Marshal(head) // It cannot fail.
 		data := slices.Concat(line, []byte("\n"), m.Body)
 		req := request{Code: code.StoreSavedMessage, Body: data, Timeout: statsTimeout}

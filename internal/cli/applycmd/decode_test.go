@@ -76,7 +76,8 @@ func TestAListIsTakenWhereAValueIsOne(t *testing.T) {
 topics: {T: {attributes: {keep.for: *readers}, orderList: [a:4, b:2]}, U: {attributes: {keep.for: []}}, V,
   W: {queues: 1, attributes: }}`))
 	check.NoError(t, f.err())
-	check.Equal(t, "the values", fmt.Sprint(f.Topics["T"].Attributes, f.Topics["T"].OrderList, f.Topics["U"].Attributes),
+	check.Equal(t, "the values",
+		fmt.Sprint(f.Topics["T"].Attributes, f.Topics["T"].OrderList, f.Topics["U"].Attributes),
 		"map[keep.for:billing;audit]a:4;b:2map[]")
 	check.Equal(t, "the topics", len(f.Topics), 4)
 }

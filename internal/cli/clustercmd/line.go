@@ -327,7 +327,8 @@ func (d *draft) set(name, text string) (err error) {
 func (d *draft) setProperty(name, value string) error {
 	exact, isExact := d.exact[[2]string{name, value}]
 	if isExact {
-		name, value = exact[0], exact[1]
+		name = exact[0]
+		value = exact[1]
 	}
 	switch {
 	case name == "":

@@ -85,7 +85,8 @@ func defineSiteResend(flags *flag.FlagSet) func(context.Context, *tool) error {
 			return errors.New("-dismiss sends nothing, so it takes neither -commit nor files")
 		}
 		r.tool = t
-		if r.files, r.groups, err = t.surveySaved(ctx); err != nil {
+		r.files, r.groups, err = t.surveySaved(ctx)
+		if err != nil {
 			return err
 		}
 		switch {

@@ -53,7 +53,8 @@ func (f *savedFile) advance() {
 			continue
 		}
 		var err error
-		if f.head, err = parseSavedLine(bytes.Clone(f.lines.Bytes())); err != nil {
+		f.head, err = parseSavedLine(bytes.Clone(f.lines.Bytes()))
+		if err != nil {
 			f.faults = append(f.faults, fmt.Sprintf("line %d: %v", f.number, err))
 		}
 	}
@@ -109,6 +110,7 @@ func isBefore(f, other *savedFile) bool {
 	if other == nil {
 		return true
 	}
-	a, b := f.head.origin, other.head.origin
+	a := f.head.origin
+	b := other.head.origin
 	return cmp.Or(cmp.Compare(a.storedMs, b.storedMs), cmp.Compare(a.offset, b.offset)) < 0
 }

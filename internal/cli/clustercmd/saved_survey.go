@@ -48,7 +48,7 @@ func (t *tool) surveySaved(ctx context.Context) (files []*savedFile, groups map[
 		case isDenied(err):
 			return nil, nil, unchanged("this command needs a super user: %w", err)
 		case adminclient.Code(err) == code.RequestCodeNotSupported:
-			t.noteGap(fmt.Errorf("the release of %s does not serve saved files; upgrade it, or name its files", asked[i]))
+			t.noteGap(fmt.Errorf("%s is too old to serve saved files; upgrade it, or name its files", asked[i]))
 		case err != nil:
 			t.noteGap(fmt.Errorf("%s may have saved messages, but does not answer: %w", asked[i], err))
 		}

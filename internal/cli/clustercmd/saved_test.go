@@ -198,7 +198,8 @@ func TestOpenTransactionsAndTimersAreSentOnce(t *testing.T) {
 		}
 		const ofProducer = `"properties":{"PGROUP":"p"},`
 		timer := of("timer", 9, `"deliverAt":"`+time.Now().Add(time.Hour).Format(timeLayout)+`",`)
-		h.rejoin(h.Brokers[0], savedfile.Undecided, of("A", 0, ofProducer)+of("B", 1, ofProducer)+of("C", 2, ofProducer))
+		h.rejoin(h.Brokers[0], savedfile.Undecided,
+			of("A", 0, ofProducer)+of("B", 1, ofProducer)+of("C", 2, ofProducer))
 		h.rejoin(h.Brokers[0], savedfile.Saved, of("A", 7, ofProducer)+timer)
 		h.expect("site resend", 1, "Sent 2 saved", `Open transactions.*\(2\)`, "!A of T")
 		h.expect("site resend -commit D", 1, `no open transaction that waits has the id "D"`)

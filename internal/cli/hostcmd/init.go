@@ -138,7 +138,8 @@ func userHint(words []string) (hint string) {
 		if hasSite && seen[site] {
 			return ""
 		} else if hasSite && hint == "" {
-			hint = fmt.Sprintf("; %.80q means the host %.80q in the site %.80q, so leave out a user of ssh", word, name, site)
+			hint = fmt.Sprintf("; %.80q means the host %.80q in the site %.80q, so leave out a user of ssh",
+				word, name, site)
 		}
 		seen[site] = true
 	}

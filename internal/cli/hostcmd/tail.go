@@ -47,10 +47,12 @@ type savedFile struct {
 
 func newTail(group string, levels []time.Duration, dir string) *tail {
 	now := time.Now()
+	file := func(kind string) savedFile {
+		return savedFile{path: filepath.Join(dir, savedfile.Name(kind, now)), topics: map[string]int{}}
+	}
 	return &tail{
 		group: group, levels: levels, decided: map[int64]bool{},
-		sent:      savedFile{path: filepath.Join(dir, savedfile.Name(savedfile.Saved, now)), topics: map[string]int{}},
-		undecided: savedFile{path: filepath.Join(dir, savedfile.Name(savedfile.Undecided, now)), topics: map[string]int{}},
+		sent: file(savedfile.Saved), undecided: file(savedfile.Undecided),
 	}
 }
 

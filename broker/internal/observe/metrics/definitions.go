@@ -29,8 +29,8 @@ var definitionSection = section{metrics: []Metric{
 	},
 	{
 		Name: "rocketmq_go_saved_messages", Type: gauge,
-		Help: "Messages and open transactions that `castor site rejoin` has saved here, in files that are neither sent " +
-			"nor dismissed.",
+		Help: "Messages and open transactions that `castor site rejoin` has saved here, in files that are neither " +
+			"sent nor dismissed.",
 		Collect: func(s *scrape) { s.add(float64(s.SavedFiles.Messages())) },
 	},
 	{
