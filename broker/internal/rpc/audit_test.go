@@ -10,7 +10,10 @@ import (
 
 func TestEveryChangingRouteHasADescription(t *testing.T) {
 	// These need a master or a right to change, and are not an administrator's changes.
-	exempt := []code.Request{code.CountUnackedPops, code.GetLastReset, code.ListDeletions, code.ReportMirror}
+	exempt := []code.Request{
+		code.CountUnackedPops, code.GetLastReset, code.ListDeletions, code.ReportMirror,
+		code.StoreSavedMessage, // It is a send. SETTLE_SAVED_FILES records its file.
+	}
 	var h Handlers
 	audited := map[code.Request]bool{}
 	for _, r := range slices.Concat(h.clientRoutes(), h.adminRoutes()) {

@@ -20,6 +20,12 @@
 // castor consume merges the queues by store time (reader.go), and reads no retries. With -group it
 // commits only what it has written, so a failure can repeat messages but cannot skip any.
 //
+// # Saved messages
+//
+// castor site resend merges the files of all hosts (saved_merge.go), and offers each message to the
+// master. That decides whether it has the message already, so the command keeps no state. It settles
+// a file only after every line of it has been dealt with.
+//
 // # Bundle
 //
 // A bundle is meant to be given to other people. Every file but the Go profiles passes redact.go,

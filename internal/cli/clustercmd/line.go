@@ -2,6 +2,7 @@ package clustercmd
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -119,25 +120,39 @@ type draft struct {
 type origin struct {
 	topic, broker, id string
 	queue             int32 // It is -1 if the line names none.
-	offset            int64
+	offset            int64 // It is rocketmq.UnknownOffset then.
 	storedMs          int64
+	// fault names a member that cannot be read. castor produce can do without them.
+	fault string
 }
 
-// parseOrigin takes the members that have the form in which consume prints them. Only the topic is needed, and
-// only by some callers, so another form is no error here.
-func parseOrigin(members map[string]json.RawMessage) origin {
-	o := origin{queue: -1}
-	var storedAt time.Time
-	for name, value := range map[string]any{
-		"topic": &o.topic, "broker": &o.broker, "queue": &o.queue, "offset": &o.offset, "storedAt": &storedAt,
-	} {
-		_ = json.Unmarshal(members[name], value)
+// parseOrigin reads the members that say where a message was found.
+func parseOrigin(members map[string]json.RawMessage) (o origin) {
+	text := func(name string) (text string) {
+		if value := members[name]; value != nil {
+			text, _ = scalarText(value) // A list or an object names nothing.
+		}
+		return text
 	}
-	if value := members["id"]; value != nil {
-		o.id, _ = scalarText(value)
+	number := func(name string, bits int) int64 {
+		n, err := strconv.ParseInt(strings.TrimSuffix(text(name), ".0"), 10, bits)
+		if err == nil {
+			return n
+		}
+		if members[name] != nil {
+			o.fault = fmt.Sprintf("%s: %.80s is not a whole number", name, members[name])
+		}
+		return -1
 	}
-	if !storedAt.IsZero() {
-		o.storedMs = storedAt.UnixMilli()
+	o.topic = text("topic")
+	o.broker = text("broker")
+	o.id = text("id")
+	o.offset = number("offset", 64)
+	o.queue = int32(number("queue", 32))
+	if at, err := time.Parse(time.RFC3339, text("storedAt")); err == nil {
+		o.storedMs = at.UnixMilli()
+	} else if members["storedAt"] != nil {
+		o.fault = cmp.Or(o.fault, fmt.Sprintf("storedAt: %.80s is not a time of RFC 3339", members["storedAt"]))
 	}
 	return o
 }

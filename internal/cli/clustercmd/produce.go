@@ -328,7 +328,11 @@ func (p *producer) send(ctx context.Context, d *draft) error {
 
 // chooseQueue returns the index of a message's queue. A line that returns to its own topic keeps its queue.
 func (p *producer) chooseQueue(d *draft) (int, error) {
-	if o := d.origin; o.topic == p.operand && o.broker != "" && o.queue >= 0 {
+	o := d.origin
+	if o.topic == p.operand && o.queue < 0 && o.fault != "" {
+		p.warnOnce("member queue", "%s, so the command chooses a queue", o.fault)
+	}
+	if o.topic == p.operand && o.broker != "" && o.queue >= 0 {
 		if i := adminclient.IndexOfQueue(p.queues, o.broker, o.queue); i >= 0 {
 			d.KeepsQueue = true
 			return i, nil

@@ -84,6 +84,9 @@ func defineSiteResend(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if *dismiss && len(r.commits)+len(t.operands) > 0 {
 			return errors.New("-dismiss sends nothing, so it takes neither -commit nor files")
 		}
+		if *action.dryRun && len(t.operands) > 0 {
+			return errors.New("-dry-run lists the files that the brokers have, and takes no others")
+		}
 		r.tool = t
 		r.files, r.groups, err = t.surveySaved(ctx)
 		if err != nil {

@@ -68,6 +68,9 @@ func parseSavedLine(text []byte) (*draft, error) {
 	if err := d.parseLine(text); err != nil {
 		return nil, err
 	}
+	if d.origin.fault != "" {
+		return nil, errors.New(d.origin.fault)
+	}
 	if o := d.origin; o.topic == "" || o.broker == "" || o.queue < 0 || o.id == "" || o.storedMs <= 0 {
 		return nil, errors.New("a saved message has the members topic, broker, queue, id and storedAt")
 	}

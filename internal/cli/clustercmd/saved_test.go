@@ -97,7 +97,8 @@ func TestDrawnMessagesAreSavedAndSentOnce(t *testing.T) {
 
 		// A host may save the same messages, those that the cluster never lacked, or the copies after a second loss.
 		c.rejoin(c.Brokers[0], savedfile.Saved,
-			save(c.originals, "Lost")+save(c.originals, "T")+save(c.all("Lost"), "Lost"))
+			save(c.originals, "Lost")+save(c.originals, "T")+save(c.all("Lost"), "Lost")+
+				c.ok("consume Lost -json", ""))
 		c.expect("site resend", 0, `^Sent 0 saved messages`, "!Left out")
 	})
 }
@@ -183,6 +184,7 @@ func TestWhatCannotBeSentKeepsTheAlert(t *testing.T) {
 		check.NoError(h.t, os.Remove(path))
 		h.expect("site resend", 1, "deleted or moved")
 		h.expect("status", 0, "has 6 saved messages", "!all is well")
+		h.expect("site resend -dry-run "+elsewhere, 1, "takes no others")
 		h.expect("site resend -dismiss -commit A", 1, "neither -commit nor files")
 		h.expect("site resend -dismiss", 0, "Dismissed 1 file")
 		h.expect("status", 0, "all is well")
@@ -249,5 +251,20 @@ func TestAHostThatHasNotReturnedIsNamed(t *testing.T) {
 	}}
 	if got := hostsWithoutBroker(s, []string{"mq1:10911"}); !slices.Equal(got, []string{"mq0", "mq2"}) {
 		t.Error(got)
+	}
+}
+
+func TestTheOriginOfASavedLineIsNeverGuessed(t *testing.T) {
+	const rest = `{"topic":"T","broker":"b","id":1,"body":"a","storedAt":"2027-01-02T20:49:54Z",`
+	for members, want := range map[string]string{
+		`"queue":"3","offset":5.0}`: "3 5", `"queue":3,"offset":null}`: "3 -1",
+		`"queue":3,"offset":"n/a"}`: `offset: "n/a" is not a whole number`, `"offset":5}`: "has the members",
+	} {
+		d, err := parseSavedLine([]byte(rest + members))
+		got := fmt.Sprint(err)
+		if err == nil {
+			got = fmt.Sprint(d.origin.queue, d.origin.offset)
+		}
+		check.Equal(t, members+" gives "+got, strings.Contains(got, want), true)
 	}
 }

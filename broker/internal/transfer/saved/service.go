@@ -159,7 +159,9 @@ func (s *Service) has(m *adminext.SavedMessage, c rocketmq.Content) (bool, error
 		if isAlike && bytes.Equal(v.Body(), c.Body) {
 			return true
 		}
-		return place == m.Place && !lacksOffset
+		isStoredThere := m.Place == rocketmq.Place{StoredMs: v.StoreTimestamp(), Offset: v.QueueOffset()}
+		isCopyFromThere := place == m.Place && !lacksOffset
+		return isStoredThere || isCopyFromThere
 	})
 	return found != nil, err
 }
