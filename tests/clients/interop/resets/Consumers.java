@@ -18,6 +18,8 @@ import org.apache.rocketmq.common.message.MessageQueue;
 /** Consumers of the remoting client, versions 4.9 and 5. run.py describes the commands. */
 public final class Consumers {
     private static final int BUFFER = 10;
+    /** The first TLS handshake of a JVM can outlast the usual 3 s while all programs start on two cores. */
+    private static final int REQUEST_MILLIS = 15_000;
     private static final Map<String, DefaultMQPushConsumer> PUSH = new HashMap<>();
     private static final Map<String, DefaultLitePullConsumer> LITE = new HashMap<>();
     /** The lite pull consumers whose applications call poll. */
@@ -45,6 +47,7 @@ public final class Consumers {
     private static DefaultMQPushConsumer push(String group, boolean isOrderly) throws Exception {
         var consumer = User.pushConsumer(group);
         consumer.setNamesrvAddr(namesrv);
+        consumer.setMqClientApiTimeout(REQUEST_MILLIS);
         consumer.setInstanceName(group + "-" + ProcessHandle.current().pid() + "-" + ++instances);
         consumer.setConsumeThreadMin(1);
         consumer.setPullThresholdForQueue(BUFFER);
@@ -76,6 +79,7 @@ public final class Consumers {
     private static DefaultLitePullConsumer lite(String group, boolean commits) {
         var consumer = new DefaultLitePullConsumer(group, User.SIGNER);
         consumer.setNamesrvAddr(namesrv);
+        consumer.setMqClientApiTimeout(REQUEST_MILLIS);
         consumer.setInstanceName(group + "-" + ProcessHandle.current().pid() + "-" + ++instances);
         consumer.setPullThreadNums(2);
         consumer.setPullThresholdForQueue(BUFFER);
