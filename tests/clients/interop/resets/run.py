@@ -292,7 +292,7 @@ class Run:
     """One case with one client. A failure of an early part is kept for the end."""
 
     def __init__(self, world: World, case: Case, client: str, variant: str) -> None:
-        self.name, self.early_parts = f"{variant}/{client}/{case.__name__}", CRASHES.get(variant, 2)
+        self.name, self.early_parts = name_of(case, client, variant), CRASHES.get(variant, 2)
         self._group = Group(world, self.name.replace("/", "-"), client)
         self._parts, self._error = case(self._group), list[Exception]()
 
@@ -309,13 +309,18 @@ class Run:
             raise self._error[0]
 
 
-def run_together(suite: Suite, world: World, variants: list[str], midway: Callable[[], object]) -> None:
+def name_of(case: Case, client: str, variant: str) -> str:
+    return f"{variant}/{client}/{case.__name__}"
+
+
+def select(suite: Suite, variants: list[str]) -> list[tuple[Case, str, str]]:
     cases = CASES if suite.castor else AS_ON_APACHE
-    runs = [Run(world, case, client, variant) for variant, case, client in itertools.product(variants, cases, CLIENTS)
-            if case is not stuck_with_a_full_buffer or CLIENTS[client][1] == "push"]
-    runs = [run for run in runs if suite.only in run.name]
-    if not runs:
-        return
+    possible = [(case, client, variant) for variant, case, client in itertools.product(variants, cases, CLIENTS)
+                if case is not stuck_with_a_full_buffer or CLIENTS[client][1] == "push"]
+    return [choice for choice in possible if suite.only in name_of(*choice)]
+
+
+def run_together(suite: Suite, runs: list[Run], midway: Callable[[], object]) -> None:
     with ThreadPoolExecutor(len(runs)) as pool:
         list(pool.map(Run.advance, runs))
         # Those that wait for their consumers go first, so that the crash closely follows the other resets.
@@ -327,9 +332,13 @@ def run_together(suite: Suite, world: World, variants: list[str], midway: Callab
 
 def run(suite: Suite) -> None:
     for variants in [["steady"], list(CRASHES)] if suite.castor else [["steady"]]:
+        if not (selected := select(suite, variants)):
+            continue
         keys = ALSO_PLAIN_TEXT if suite.castor else {}
         with recommended.or_peer(suite.directory / variants[0], suite.impl, keys).start() as cluster:
-            run_together(suite, World(cluster), variants, cluster.kill_master if len(variants) > 1 else lambda: None)
+            world = World(cluster)
+            runs = [Run(world, *choice) for choice in selected]
+            run_together(suite, runs, cluster.kill_master if len(variants) > 1 else lambda: None)
 
 
 if __name__ == "__main__":
