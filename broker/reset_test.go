@@ -155,13 +155,13 @@ func TestResetNeverGivesWayToAPushConsumer(t *testing.T) {
 }
 
 func TestResetFencesAMemberThatIsReconnecting(t *testing.T) {
-	withMemberAt(t, 1, func(b popBroker, p *peer) {
+	withMemberAt(t, 1, func(b popBroker, _ *peer) {
 		time.Sleep(3 * time.Minute)
 		b.member("other", "T", "*")
 		b.member("c", "T", "*").Drop(b.Addr())
 		time.Sleep(25 * time.Second)
 		b.client.resetQueue(0, 4)
-		p = b.member("c", "T", "*")
+		p := b.member("c", "T", "*")
 		p.pullAsMember("T", 3)
 		p.pullAsMember("T", 4)
 		time.Sleep(time.Second)

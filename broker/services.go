@@ -260,8 +260,14 @@ func (b *Broker) createClusterServices() (err error) {
 		}
 	}
 	b.conflicts = record.OpenBook(b.fs, filepath.Join(b.conf.Load().StorePathRootDir, record.BookFile), b.clk, b.log)
+	b.savedFiles = savedfile.Open(b.fs, b.conf.Load().StorePathRootDir)
+	lost := &saved.Lost{
+		FS: b.fs, Dir: b.store.Dir(), CommitLog: b.store.Log, Files: b.savedFiles, Log: b.log,
+		BrokerName: b.conf.Load().BrokerName, DelayOf: b.store.DelayOf,
+	}
 	b.ha, err = ha.New(ha.Config{
-		TLS: b.tls, Net: b.net, SendTimes: b.stats.SendTimes, Crowded: b.server.Crowded, Met: b.conflicts.Add,
+		SaveLost: lost.Save,
+		TLS:      b.tls, Net: b.net, SendTimes: b.stats.SendTimes, Crowded: b.server.Crowded, Met: b.conflicts.Add,
 		HasWaitingReaders: func() bool { return b.polls.Len() > 0 },
 		Conf:              b.discovery.Config, Addr: b.addr, Store: b.store, Journal: b.journal, Client: b.client,
 		FS: b.fs, Clock: b.clk, Log: b.log, Bootstrap: b.meta.CreateSystem, Protection: b.settings,
@@ -361,7 +367,6 @@ func (b *Broker) createUndelete() {
 
 // createSaved creates what serves the messages that castor site rejoin has saved.
 func (b *Broker) createSaved() {
-	b.savedFiles = savedfile.Open(b.fs, b.conf.Load().StorePathRootDir)
 	b.savedMessages = &saved.Service{
 		BrokerName: b.conf.Load().BrokerName, Clock: b.clk, Store: b.store, Meta: b.meta, Producer: b.producer,
 		LogStart: b.store.Log.Min,

@@ -35,7 +35,7 @@ func (s *Server) noteRestarted(r *remoting.Request, h *header.BrokerHeartbeatReq
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.clock.Now()
-	maps.DeleteFunc(s.restarted, func(_ Broker, earlier restartedReplica) bool { return now.Sub(earlier.seen) >= lively })
+	maps.DeleteFunc(s.restarted, func(_ Broker, r restartedReplica) bool { return now.Sub(r.seen) >= lively })
 	s.restarted[Broker{g.Name, h.BrokerID.V}] = restartedReplica{v, now, isTorn || isOldCopy}
 }
 

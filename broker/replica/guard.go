@@ -165,6 +165,7 @@ func (k *sink) startOver(ctx context.Context, nc net.Conn, r *bufio.Reader, l *l
 		}
 	}
 	if from := max(k.n.surplus(l, w), shared); from != k.kept {
+		k.saveLost(ctx, l, from)
 		k.n.keepAside(from)
 		k.kept = from
 	}

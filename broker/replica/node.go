@@ -61,6 +61,8 @@ type Config struct {
 	OfGroup func() bool
 	// OtherOrigin reports whether the master is known to have the log of another group. It may be nil.
 	OtherOrigin func() bool
+	// SaveLost saves the messages from an offset on, which the replica is about to drop after a loss. It may be nil.
+	SaveLost func(ctx context.Context, from int64)
 	// AlterSyncStateSet proposes a set to the controllers. An error that wraps ErrRefused means
 	// that the set will never be committed; after any other error the outcome is unknown. For
 	// lives, see Leader.Lives.

@@ -256,6 +256,7 @@ func (k *sink) bring(ctx context.Context, nc net.Conn, r *bufio.Reader, h *hello
 	case err != nil:
 		return err
 	case what == stepCut:
+		k.saveLost(ctx, &l, l.Common)
 		return k.n.truncate(l.Common, h.End, w.LastEpoch,
 			"the master does not have these records, and they were never acknowledged")
 	}

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -32,6 +33,15 @@ const (
 	// expiryInterval is the time between two searches for old files.
 	expiryInterval = time.Hour
 )
+
+// saveLost has the messages saved that a loss takes from the log. Records beyond the confirm offset count too, because
+// a replica learns only with a delay that its master has acknowledged them. A group that acknowledges with one copy
+// has chosen to lose the last messages at every failover.
+func (k *sink) saveLost(ctx context.Context, l *logs, from int64) {
+	if l.LossAccepted && k.role.Rule.Copies != 1 && k.n.cfg.SaveLost != nil {
+		k.n.cfg.SaveLost(ctx, from)
+	}
+}
 
 // keepAside copies the log from an offset to its end. A failure is logged and does not stop the
 // truncation, because a replica with a full disk must still be able to follow its master.

@@ -24,7 +24,9 @@ const (
 	RevivePrefix   = "rmq_sys_REVIVE_LOG_"
 	MemberPrefix   = "rmq_sys_SYNC_BROKER_MEMBER_"
 	InternalPrefix = "rmq_sys_castor_" // These topics hold Castor's own records, which clients never see.
-	ReplySuffix    = "_REPLY_TOPIC"    // It follows the name of a cluster.
+	// StateTopic is the topic whose records carry changes of the state.
+	StateTopic  = InternalPrefix + "state"
+	ReplySuffix = "_REPLY_TOPIC" // It follows the name of a cluster.
 )
 
 // OpEnd is the tag of a record in OpTopic that ends transactions without a delivery.

@@ -12,7 +12,7 @@ import (
 const InternalPrefix = rocketmq.InternalPrefix
 
 // Topic is the topic whose records carry state changes.
-const Topic = InternalPrefix + "state"
+const Topic = rocketmq.StateTopic
 
 // Change is one change of the state. Which members mean something depends on Kind; make changes with the functions below.
 //

@@ -13,6 +13,8 @@ import (
 
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/jsonline"
+	"github.com/castor-mq/castor/internal/rocketmq/packed"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -36,7 +38,7 @@ type exportedMessage struct {
 	Attempts   int32             `json:"attempts"`
 	Flag       int32             `json:"flag"`
 	Properties map[string]string `json:"properties"`
-	LineContent
+	jsonline.Content
 }
 
 // ExportDeadLetters writes one line of JSON for each message, and calls progress after each.
@@ -44,11 +46,12 @@ func (c *Client) ExportDeadLetters(ctx context.Context, spans []Span, w io.Write
 	encoder := json.NewEncoder(w)
 	return c.ScanSpans(ctx, spans, func(m *Message) error {
 		out := m.Copy(m.Topic())
-		content, _ := out.LineContent() // A body that cannot be unpacked is exported as it is stored.
+		// A body that cannot be unpacked is exported as it is stored.
+		content, _ := jsonline.ContentOf(packed.Body{Data: out.Body, SysFlag: out.SysFlag}, out.Properties)
 		line := exportedMessage{
 			ID: m.ID(), Topic: m.OriginalTopic(), Broker: m.Broker.Name, Offset: m.Record.QueueOffset(),
 			StoredMs: m.Record.StoreTimestamp(), Attempts: m.Record.ReconsumeTimes(), Flag: m.Record.Flag(),
-			Properties: m.Record.Properties().Map(), LineContent: content,
+			Properties: m.Record.Properties().Map(), Content: content,
 		}
 		if err := encoder.Encode(line); err != nil {
 			return err

@@ -18,6 +18,7 @@ import (
 	"github.com/pierrec/lz4/v4"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/packed"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -62,15 +63,15 @@ func TestBodiesAreDecompressed(t *testing.T) {
 		data []byte
 	}{"zlib, old": {0x1, z.Bytes()}, "zlib": {0x301, z.Bytes()}, "lz4": {0x101, l.Bytes()}, "zstd": {0x201,
 		s.Bytes()}, "none": {0x300, plain}} {
-		got, err := decompress(t, c.flag, c.data, MaxUnpackedBody)
+		got, err := decompress(t, c.flag, c.data, packed.MaxUnpacked)
 		if err != nil || !bytes.Equal(got, plain) {
 			t.Errorf("%s: %.20q, %v", name, got, err)
 		}
 		if c.flag&1 != 0 {
-			if got, err := decompress(t, c.flag, c.data[:len(c.data)/2], MaxUnpackedBody); err == nil {
+			if got, err := decompress(t, c.flag, c.data[:len(c.data)/2], packed.MaxUnpacked); err == nil {
 				t.Errorf("%s: half of it is read as %d bytes", name, len(got))
 			}
-			if _, err := decompress(t, c.flag, plain, MaxUnpackedBody); err == nil {
+			if _, err := decompress(t, c.flag, plain, packed.MaxUnpacked); err == nil {
 				t.Errorf("%s: text is taken for compressed", name)
 			}
 		}
@@ -84,7 +85,7 @@ func TestBodiesAreDecompressed(t *testing.T) {
 func TestHugeBodiesAreNotInflatedForAList(t *testing.T) {
 	var z, s bytes.Buffer
 	for _, w := range []io.WriteCloser{zlib.NewWriter(&z), check.Must(zstd.NewWriter(&s))} {
-		check.Must(w.Write(make([]byte, MaxUnpackedBody+1)))
+		check.Must(w.Write(make([]byte, packed.MaxUnpacked+1)))
 		check.NoError(t, w.Close())
 	}
 	for flag, compressed := range map[int32][]byte{0x1: z.Bytes(), 0x201: s.Bytes()} {
@@ -95,7 +96,7 @@ func TestHugeBodiesAreNotInflatedForAList(t *testing.T) {
 			plain, whole, err := m.Preview(100)
 			check.Equal(t, "preview", fmt.Sprint(len(plain), whole, err), "100 false <nil>")
 		}
-		if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > MaxUnpackedBody {
+		if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > packed.MaxUnpacked {
 			t.Errorf("flag %#x: three previews took %d bytes", flag, after.TotalAlloc-before.TotalAlloc)
 		}
 		_, whole := list[0].Body()
@@ -143,8 +144,8 @@ func TestTracks(t *testing.T) {
 // FuzzMessages uses its input as a response, as a compressed body and as a plain body.
 func FuzzMessages(f *testing.F) {
 	f.Add([]byte{}, int32(0))
-	f.Add(record(f, 0, []byte("x"))[:40], int32(compressionLZ4))
-	f.Add(bytes.Repeat(record(f, 0, []byte("x")), 2), int32(compressionZstd))
+	f.Add(record(f, 0, []byte("x"))[:40], int32(packed.LZ4))
+	f.Add(bytes.Repeat(record(f, 0, []byte("x")), 2), int32(packed.Zstd))
 	f.Fuzz(func(t *testing.T, data []byte, flag int32) {
 		if list, err := parseMessages(data, Broker{}); err == nil {
 			size := 0
@@ -188,7 +189,6 @@ func decompress(t *testing.T, sysFlag int32, data []byte, limit int64) ([]byte, 
 	if err != nil {
 		return nil, err
 	}
-	var plain bytes.Buffer
-	_, err = list[0].storedBody().copyTo(&plain, limit, make(chan struct{}, 1))
-	return plain.Bytes(), err
+	plain, _, err := list[0].Preview(int(limit))
+	return plain, err
 }

@@ -10,9 +10,10 @@ import (
 // the one that comes first.
 
 // nextStep returns the first step that brings a cluster back, or the zero Reason if it needs no rescue. Each step
-// needs those before it: a leading controller, a master, enough replicas for a send, and a whole quorum.
+// needs those before it: a leading controller, a master, enough replicas for a send, a whole quorum, and the messages
+// that its returning hosts have saved.
 func (s *survey) nextStep(st *Status) Reason {
-	if st.Healthy || st.Refused {
+	if st.Refused {
 		return Reason{}
 	}
 	steps := remediesOf(st.Alerts, adminext.ControllersHaveNoLeader)
@@ -23,6 +24,7 @@ func (s *survey) nextStep(st *Status) Reason {
 	for _, q := range s.quorums {
 		steps = append(steps, s.quorumProblems(q)...)
 	}
+	steps = append(steps, remediesOf(st.Alerts, adminext.SavedMessages)...)
 	for _, step := range steps {
 		if step.Text != "" {
 			return step
@@ -40,7 +42,7 @@ func remediesOf(alerts []Alert, name string) (remedies []Reason) {
 	return remedies
 }
 
-// needsNoRescue reports whether the remedy for a group that refuses sends has no command that goes on with fewer copies.
+// needsNoRescue reports whether the remedy for refused sends has no command that goes on with fewer copies.
 func needsNoRescue(remedy Reason) bool {
 	return remedy.operands["SITE"] == nil && remedy.operands["COPIES"] == nil
 }

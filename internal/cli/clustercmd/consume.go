@@ -165,7 +165,7 @@ func (c *consumer) format(m *adminclient.Message, q adminclient.Queue) ([]byte, 
 		text, err := m.Body()
 		return append(text[:len(text):len(text)], '\n'), err
 	}
-	text, unpackErr := FormatLine(m, q, c.zone)
+	text, unpackErr := formatLine(m, q, c.zone)
 	if unpackErr != nil {
 		c.Notef("warning: the line of message %s has its body only as it is stored: %v", m.ID(), unpackErr)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/jsonline"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -104,7 +105,7 @@ func (t *tool) readLetters(ctx context.Context, l *letters, count int, withConte
 
 func (info *letterInfo) addContent(m *adminclient.Message) error {
 	info.Properties = maps.Clone(m.Properties)
-	maps.DeleteFunc(info.Properties, func(name, _ string) bool { return isHistory(name) })
+	maps.DeleteFunc(info.Properties, func(name, _ string) bool { return jsonline.IsHistory(name) })
 	data, whole, err := m.Preview(shownBodyBytes)
 	info.BodyCut = !whole
 	text := strings.ToValidUTF8(string(data), "")

@@ -19,29 +19,9 @@ import (
 	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/jsonline"
 	"github.com/castor-mq/castor/message"
 )
-
-const timeLayout = "2006-01-02T15:04:05.000Z07:00"
-
-// line is a message as consume -json prints it.
-type line struct {
-	Topic    string `json:"topic"`
-	Broker   string `json:"broker"`
-	Queue    int32  `json:"queue"`
-	Offset   int64  `json:"offset"`
-	ID       string `json:"id"`
-	StoredAt string `json:"storedAt"`
-	Attempts int32  `json:"attempts,omitempty"`
-
-	Keys        []string          `json:"keys,omitempty"`
-	Tag         string            `json:"tag,omitempty"`
-	OrderingKey string            `json:"orderingKey,omitempty"`
-	DeliverAt   string            `json:"deliverAt,omitempty"`
-	Flag        int32             `json:"flag,omitempty"`
-	Properties  map[string]string `json:"properties,omitempty"`
-	adminclient.LineContent
-}
 
 var (
 	// sentMembers are those of a line that produce sends.
@@ -52,56 +32,11 @@ var (
 	originMembers = []string{"topic", "broker", "queue", "offset", "id", "storedAt", "storedMs", "attempts"}
 )
 
-// isHistory reports whether a property describes one stored message, so that a copy lacks it.
-func isHistory(name string) bool {
-	return rocketmq.Resend.Drops([]byte(name)) ||
-		name == message.PropUniqueKey || name == rocketmq.PropMinOffset || name == rocketmq.PropMaxOffset
-}
-
-// FormatLine returns a message of a queue as a line of JSON, which castor produce turns into its copy. unpackErr
-// says why the line has only the compressed body.
-func FormatLine(m *adminclient.Message, q adminclient.Queue, zone *time.Location) (text []byte, unpackErr error) {
-	return formatLine(m, q, rocketmq.Place{StoredMs: m.Record.StoreTimestamp(), Offset: m.OffsetIn(q)}, zone)
-}
-
-// FormatSavedLine is FormatLine for castor site rejoin. A message that is saved for the second time gets the place
-// that it had the first time, so that it is still recognized.
-func FormatSavedLine(m *adminclient.Message, q adminclient.Queue) []byte {
-	text, _ := formatLine(m, q, rocketmq.PlaceOf(&m.Record), time.UTC) // The line has the body as it is stored.
-	return text
-}
-
-func formatLine(
-	m *adminclient.Message, q adminclient.Queue, at rocketmq.Place, zone *time.Location,
-) (text []byte, unpackErr error) {
-	format := func(ms int64) string { return time.UnixMilli(ms).In(zone).Format(timeLayout) }
-	copied := m.Copy("")
-	props := copied.Properties
-	maps.DeleteFunc(props, func(name, _ string) bool { return isHistory(name) })
-	l := line{
-		Topic: q.Topic, Broker: q.BrokerName, Queue: q.QueueID, Offset: at.Offset, ID: m.ID(),
-		StoredAt: format(at.StoredMs), Attempts: m.Record.ReconsumeTimes(), Flag: copied.Flag,
-		Keys: splitKeys(props[message.PropKeys]),
-		Tag:  props[message.PropTags], OrderingKey: props[message.PropShardingKey], Properties: props,
-	}
-	l.LineContent, unpackErr = copied.LineContent()
-	if ms, err := strconv.ParseInt(m.Properties[message.PropTimerDeliverMs], 10, 64); err == nil {
-		l.DeliverAt = format(ms)
-	}
-	delete(props, message.PropTags)
-	delete(props, message.PropShardingKey)
-	if props[message.PropKeys] == strings.Join(l.Keys, " ") { // Further blanks belong to the key of a compacted topic.
-		delete(props, message.PropKeys)
-	}
-	var out bytes.Buffer
-	encoder := json.NewEncoder(&out)
-	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(l) // It has only strings and numbers.
-	return out.Bytes(), unpackErr
-}
-
-func splitKeys(text string) []string {
-	return strings.FieldsFunc(text, func(r rune) bool { return r == ' ' })
+// formatLine returns a message of a queue as a line of JSON. unpackErr says why that has only the compressed body.
+func formatLine(m *adminclient.Message, q adminclient.Queue, zone *time.Location) (text []byte, unpackErr error) {
+	at := rocketmq.Place{StoredMs: m.Record.StoreTimestamp(), Offset: m.OffsetIn(q)}
+	origin := jsonline.Origin{Topic: q.Topic, Broker: q.BrokerName, Queue: q.QueueID, Place: at}
+	return jsonline.Format(&m.Record, origin, zone)
 }
 
 // draft is a message that the flags and a line build up.
@@ -211,7 +146,7 @@ func (d *draft) setCompressed(value json.RawMessage, hasBody bool) error {
 	if value == nil {
 		return nil
 	}
-	var stored adminclient.Compressed
+	var stored jsonline.Compressed
 	if json.Unmarshal(value, &stored) != nil || stored.Base64 == nil {
 		return errors.New("compressed: want an object with sysFlag and base64, as castor consume prints it")
 	}
@@ -298,7 +233,7 @@ func (d *draft) setMember(name string, value json.RawMessage) error {
 			}
 			texts = append(texts, text)
 		}
-		if exact := d.Properties[message.PropKeys]; len(texts) > 0 && slices.Equal(splitKeys(exact), texts) {
+		if exact := d.Properties[message.PropKeys]; len(texts) > 0 && slices.Equal(jsonline.SplitKeys(exact), texts) {
 			return nil
 		}
 		return d.set(name, strings.Join(texts, " "))
@@ -348,9 +283,9 @@ func (d *draft) setProperty(name, value string) error {
 	switch {
 	case name == "":
 		return errors.New("a property needs a name")
-	case !isExact && !adminclient.IsPlainProperty(name, value):
+	case !isExact && !jsonline.IsPlainProperty(name, value):
 		return errors.New("a property must be UTF-8 without U+0001 and U+0002")
-	case isHistory(name):
+	case jsonline.IsHistory(name):
 		d.dropped = append(d.dropped, name)
 	case value == "": // The format of properties has no empty values.
 		delete(d.Properties, name)

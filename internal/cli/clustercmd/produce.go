@@ -23,6 +23,7 @@ import (
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/packed"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -30,7 +31,7 @@ import (
 )
 
 // maxLineBytes leaves room for the escapes of the largest unpacked body, and for its stored form.
-const maxLineBytes = 6*adminclient.MaxUnpackedBody + 2*remoting.MaxFrame
+const maxLineBytes = 6*packed.MaxUnpacked + 2*remoting.MaxFrame
 
 // producer sends one line at a time, and each only after the one before is acknowledged.
 type producer struct {

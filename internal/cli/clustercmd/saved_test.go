@@ -14,12 +14,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/jsonline"
 	"github.com/castor-mq/castor/internal/storage/savedfile"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
@@ -53,7 +53,7 @@ func comeHome(t *testing.T, o testcluster.Options, test func(h *homecoming)) {
 // message.
 func (h *homecoming) line(topic string, queue, offset int, key, body string) string {
 	return fmt.Sprintf(`{"topic":%q,"broker":"broker-a","queue":%d,"offset":%d,"id":"ID","storedAt":%q,"keys":[%q],`+
-		`"body":%q}`+"\n", topic, queue, offset, h.lostAt.Format(timeLayout), key, body)
+		`"body":%q}`+"\n", topic, queue, offset, h.lostAt.Format(jsonline.TimeLayout), key, body)
 }
 
 // numbered returns the first lines of the queue 2 of T.
@@ -85,8 +85,10 @@ func TestDrawnMessagesAreSavedAndSentOnce(t *testing.T) {
 		c.topics("Lost")
 		save := func(records []*message.View, topic string) (lines string) {
 			for _, v := range records {
-				m := &adminclient.Message{Record: *v, Properties: v.Properties().Map()}
-				lines += string(FormatSavedLine(m, adminclient.Broker{Name: "broker-a"}.Queue(topic, v.QueueID())))
+				origin := jsonline.Origin{Topic: topic, Broker: "broker-a", Queue: v.QueueID()}
+				origin.Place = rocketmq.PlaceOf(v)
+				line, _ := jsonline.Format(v, origin, time.UTC) // Some bodies cannot be unpacked.
+				lines += string(line)
 			}
 			return lines
 		}
@@ -199,7 +201,7 @@ func TestOpenTransactionsAndTimersAreSentOnce(t *testing.T) {
 			return strings.Replace(h.line("T", 0, offset, "k", id), `"id":"ID"`, members+`"id":"`+id+`"`, 1)
 		}
 		const ofProducer = `"properties":{"PGROUP":"p"},`
-		timer := of("timer", 9, `"deliverAt":"`+time.Now().Add(time.Hour).Format(timeLayout)+`",`)
+		timer := of("timer", 9, `"deliverAt":"`+time.Now().Add(time.Hour).Format(jsonline.TimeLayout)+`",`)
 		h.rejoin(h.Brokers[0], savedfile.Undecided,
 			of("A", 0, ofProducer)+of("B", 1, ofProducer)+of("C", 2, ofProducer))
 		h.rejoin(h.Brokers[0], savedfile.Saved, of("A", 7, ofProducer)+timer)

@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/content"
 	"github.com/castor-mq/castor/internal/cli"
+	"github.com/castor-mq/castor/internal/rocketmq/jsonline"
 )
 
 const (
@@ -131,7 +132,7 @@ func (s *search) summarize(ctx context.Context) {
 		s.notef("warning: %s", hint)
 	}
 	if ctx.Err() != nil && s.reachedMs != 0 && !s.reader.hasFailed {
-		s.notef("To go on from here, use -from %s", time.UnixMilli(s.reachedMs).In(s.zone).Format(timeLayout))
+		s.notef("To go on from here, use -from %s", time.UnixMilli(s.reachedMs).In(s.zone).Format(jsonline.TimeLayout))
 	}
 	if m := s.lastMatch; m != nil {
 		s.notef("To see what the consumer groups have done with the last match (-json prints every id):\n  %s",

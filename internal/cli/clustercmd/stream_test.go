@@ -21,6 +21,7 @@ import (
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/jsonline"
 	"github.com/castor-mq/castor/internal/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
@@ -113,9 +114,9 @@ func (s *shell) topics(names ...string) {
 	}
 }
 
-func (s *shell) lines(args string) (list []line) {
+func (s *shell) lines(args string) (list []jsonline.Line) {
 	for text := range strings.Lines(s.ok("consume -json "+args, "")) {
-		var l line
+		var l jsonline.Line
 		check.NoError(s.t, json.Unmarshal([]byte(text), &l))
 		list = append(list, l)
 	}
@@ -230,7 +231,7 @@ func testMerge(t *testing.T, s *shell) {
 	}
 	check.Equal(t, "several queues", len(queues) > 1, true)
 	at := all[100].StoredAt
-	first := slices.IndexFunc(all, func(l line) bool { return l.StoredAt == at })
+	first := slices.IndexFunc(all, func(l jsonline.Line) bool { return l.StoredAt == at })
 	check.Equal(t, "from", s.ok("consume Keyed -from "+at, ""), numbers(first, 200))
 	check.Equal(t, "until", s.ok("consume Keyed -follow -until "+at, ""), numbers(0, first))
 	check.Equal(t, "until the future", s.ok("consume Keyed -follow -until +200ms", ""), numbers(0, 200))

@@ -136,12 +136,12 @@ func (t *tool) saveAndEmpty(ctx context.Context, keys *conf.Broker, out string) 
 		return fmt.Errorf("nothing was changed, because %w", err)
 	}
 	tail := newTail(keys.BrokerName, cfg.DelayLevels, out)
-	err = store.ReadLog(cfg, vfs.OS{}, func(log *commitlog.Log) error { return tail.save(ctx, log, from) })
+	err = store.ReadLog(cfg, vfs.OS{}, func(log *commitlog.Log) error { return tail.Save(ctx, log, from) })
 	if err != nil {
 		return fmt.Errorf("the store stays as it is, because its messages were not saved: %w", err)
 	}
-	_ = t.Print(tail.summary(from) + "\n")
-	if err := recordSaved(cfg.Root, tail.paths()); err != nil {
+	_ = t.Print(describeTail(tail, from) + "\n")
+	if err := recordSaved(cfg.Root, tail.Paths()); err != nil {
 		return fmt.Errorf("the store stays as it is, because its broker would not know of the saved messages: %w", err)
 	}
 	for _, dir := range folders { // The log goes first, so that a repetition saves nothing twice.

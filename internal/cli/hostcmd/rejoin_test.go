@@ -152,7 +152,7 @@ func (l *rawLog) add(topic, text string, flag int32, mark rocketmq.Mark, propert
 	return offset
 }
 
-func (l *rawLog) save(from int64, out string) (*tail, error) {
+func (l *rawLog) save(from int64, out string) (*savedfile.Tail, error) {
 	const size = 1 << 16
 	root := l.TempDir()
 	cfg := store.Config{Root: root, CommitLogDir: filepath.Join(root, "commitlog"), SegmentSize: size}
@@ -161,12 +161,12 @@ func (l *rawLog) save(from int64, out string) (*tail, error) {
 	check.NoError(l, os.WriteFile(filepath.Join(cfg.CommitLogDir, strings.Repeat("0", 20)), segment, 0o600))
 	saved := newTail("g", []time.Duration{time.Second, time.Minute}, out)
 	return saved, store.ReadLog(cfg, vfs.OS{}, func(log *commitlog.Log) error {
-		return saved.save(l.Context(), log, from)
+		return saved.Save(l.Context(), log, from)
 	})
 }
 
-func linesOf(f savedFile) (text string) {
-	data, _ := os.ReadFile(f.path) // There may be none.
+func linesOf(f savedfile.File) (text string) {
+	data, _ := os.ReadFile(f.Path) // There may be none.
 	for line := range strings.Lines(string(data)) {
 		var l struct{ Topic, Body, DeliverAt string }
 		_ = json.Unmarshal([]byte(line), &l) // A bad line shows as an empty one.
@@ -210,17 +210,17 @@ func TestTheTailHasWhatApplicationsSentAndNoCopies(t *testing.T) {
 
 	saved, err := l.save(from, t.TempDir())
 	check.NoError(t, err)
-	check.Equal(t, "saved", linesOf(saved.sent), "T plain;T deduplicated;T shared half;T committed;"+
+	check.Equal(t, "saved", linesOf(saved.Sent), "T plain;T deduplicated;T shared half;T committed;"+
 		"T timer 1970-01-01T00:00:05.000Z;T delayed 1970-01-01T00:01:01.000Z;U behind the damage;")
-	check.Equal(t, "undecided", linesOf(saved.undecided), "T open;")
-	folder{T: t}.has(saved.summary(from), ": 6 of T, 1 of U.", "open transactions", "unreadable in 1 places")
+	check.Equal(t, "undecided", linesOf(saved.Undecided), "T open;")
+	folder{T: t}.has(describeTail(saved, from), ": 6 of T, 1 of U.", "open transactions", "unreadable in 1 places")
 
 	saved = check.Must(l.save(unknownFork, t.TempDir()))
-	folder{T: t}.has(linesOf(saved.sent)+saved.summary(unknownFork), "T shared;", "shared log is unknown")
+	folder{T: t}.has(linesOf(saved.Sent)+describeTail(saved, unknownFork), "T shared;", "shared log is unknown")
 
 	saved, err = l.save(int64(len(l.data)), t.TempDir())
 	check.NoError(t, err)
-	check.Equal(t, "nothing", saved.summary(from), "This store has no message to send that the revived site lacks.")
+	check.Equal(t, "nothing", describeTail(saved, from), "This store has no message to send that the revived site lacks.")
 	_, err = l.save(from, filepath.Join(t.TempDir(), "missing"))
 	check.Equal(t, "a file that cannot be written is an error", errors.Is(err, fs.ErrNotExist), true)
 }
@@ -244,15 +244,15 @@ func TestSavedFilesOutlastTheStoreAndAreListedAgain(t *testing.T) {
 	l := &rawLog{T: t}
 	l.add("T", "text", 0, rocketmq.Mark{})
 	saved := check.Must(l.save(0, t.TempDir()))
-	check.NoError(t, recordSaved(keys.StorePathRootDir, saved.paths()))
+	check.NoError(t, recordSaved(keys.StorePathRootDir, saved.Paths()))
 	check.NoError(t, host.Empty(keys.StorePathRootDir))
 	old := filepath.Join(filepath.Dir(keys.StorePathRootDir), "saved-20270102T205051Z.jsonl")
 	check.NoError(t, os.WriteFile(old, []byte("1\n2\n"), 0o600))
 
 	var out strings.Builder
 	(&tool{Env: cli.Env{Stdout: &out}}).listWaiting(keys)
-	folder{T: t}.has(out.String(), saved.sent.path+" waits, with 1 ", old+" waits, with 2 ", "castor site resend")
-	for _, path := range []string{saved.sent.path, old, filepath.Join(keys.StorePathRootDir, savedfile.BookFile)} {
+	folder{T: t}.has(out.String(), saved.Sent.Path+" waits, with 1 ", old+" waits, with 2 ", "castor site resend")
+	for _, path := range []string{saved.Sent.Path, old, filepath.Join(keys.StorePathRootDir, savedfile.BookFile)} {
 		if uid := check.Must(os.Stat(path)).Sys().(*syscall.Stat_t).Uid; isRoot && uid != user {
 			t.Errorf("%s belongs to %d", path, uid)
 		}

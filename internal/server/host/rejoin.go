@@ -43,10 +43,10 @@ func (f *File) ForgetQuorum() error {
 
 // outlastsStore reports whether an entry of a folder is no part of the data in it.
 func outlastsStore(e fs.DirEntry) bool {
-	return e.Name() == "lost+found" || e.Name() == savedfile.BookFile
+	return e.Name() == "lost+found" || e.Name() == savedfile.BookFile || savedfile.IsName(e.Name())
 }
 
-// Empty removes the content of a folder, which may be a mount point. The list of saved files stays.
+// Empty removes the content of a folder, which may be a mount point. Saved files and their list stay.
 func Empty(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {

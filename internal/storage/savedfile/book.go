@@ -1,7 +1,8 @@
-// Package savedfile keeps the list of the files in which castor site rejoin has saved messages.
+// Package savedfile saves the messages at the end of a log that its broker group has left behind, and keeps the list
+// of those files. castor site rejoin saves them for a fenced host, and a replica does so itself after an accepted loss.
 //
-// The list lies in the store's folder, and outlasts the emptying of the store. The command adds its files wherever it
-// has written them. A broker also adds those that it finds in the folder above the store, where 0.7.0 has left them.
+// The list lies in the store's folder, and outlasts the emptying of the store. A writer adds its files wherever they
+// are. A broker also adds those that it finds in the store's folder, and in the one above, where 0.7.0 has left them.
 //
 // # Invariants
 //
@@ -50,6 +51,9 @@ var fileName = regexp.MustCompile(`^(saved|undecided)-\d{8}T\d{6}Z\.jsonl$`)
 func Name(kind string, now time.Time) string {
 	return kind + now.UTC().Format("-20060102T150405Z.jsonl")
 }
+
+// IsName reports whether a name is that of a saved file.
+func IsName(name string) bool { return fileName.MatchString(name) }
 
 type entry struct {
 	Path     string `json:"path"`
@@ -113,7 +117,7 @@ func (b *Book) Run(ctx context.Context, clk clock.Clock, log *zap.Logger) error 
 	return nil
 }
 
-// Refresh adds the given files and those above the store, checks all, and stores the list.
+// Refresh adds the given files and those in and above the store, checks all, and stores the list.
 func (b *Book) Refresh(paths ...string) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -130,10 +134,12 @@ func (b *Book) Look() []adminext.SavedFile {
 }
 
 func (b *Book) lookLocked(paths []string) {
-	found, _ := b.fs.ReadDir(b.folder) // A broker need not be allowed to list that folder.
-	for _, f := range found {
-		if fileName.MatchString(f.Name()) && f.Type().IsRegular() {
-			paths = append(paths, filepath.Join(b.folder, f.Name()))
+	for _, folder := range []string{b.folder, filepath.Dir(b.path)} {
+		found, _ := b.fs.ReadDir(folder) // A broker need not be allowed to list the first.
+		for _, f := range found {
+			if IsName(f.Name()) && f.Type().IsRegular() {
+				paths = append(paths, filepath.Join(folder, f.Name()))
+			}
 		}
 	}
 	for _, path := range paths {

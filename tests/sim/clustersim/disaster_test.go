@@ -1,6 +1,7 @@
 package clustersim
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"maps"
@@ -19,11 +20,12 @@ import (
 const (
 	statusLeadsOut    guarantee = "the commands that the status names bring the sends back"
 	statusLeadsHome   guarantee = "the cluster is healthy again when its hosts have returned"
-	keepsOrSaves      guarantee = "an acknowledged message is in the log or saved, unless its disks are lost"
+	keepsOrders       guarantee = "an acknowledged message is in the log at the end, unless its disks are lost"
 	deliversTheLog    guarantee = "a running consumer skips no message of the log"
 	revivalIsTruthful guarantee = "a revived site that is said to have every acknowledged message has them"
 	fencedHostRejoins guarantee = "a fenced host rejoins"
-	savesMessages     guarantee = "a fenced host saves acknowledged messages"
+	savesMessages     guarantee = "a returning host saves messages, and the status leads to their sending"
+	sendsOnce         guarantee = "a saved message is stored once"
 	survivorsRestart  guarantee = "the survivors restart before the rescue"
 	survivesAnother   guarantee = "a second loss happens on the way home"
 	lossIsAccepted    guarantee = "the status leads to an accepted loss"
@@ -37,8 +39,8 @@ const (
 )
 
 var disasterGuarantees = []guarantee{
-	statusLeadsOut, statusLeadsHome, keepsOrSaves, deliversTheLog, revivalIsTruthful, fencedHostRejoins, savesMessages,
-	survivorsRestart, survivesAnother, lossIsAccepted,
+	statusLeadsOut, statusLeadsHome, keepsOrders, deliversTheLog, revivalIsTruthful, fencedHostRejoins, savesMessages,
+	sendsOnce, survivorsRestart, survivesAnother, lossIsAccepted,
 }
 
 // disaster is a run of this file. Host i has the broker and the controller of that index.
@@ -50,9 +52,10 @@ type disaster struct {
 	lost map[int]func()
 	// restarts is how many more times a server may restart at a bad moment.
 	restarts int
-	// saved has the orders in the files of castor site rejoin, and destroyed those whose last copy was lost with a
-	// disk, or with its power.
-	saved, destroyed orders
+	// destroyed has the orders whose last copy was lost with a disk, or with its power.
+	destroyed orders
+	// resent has those that were in a saved file, and not in the log, when the operator sent the files.
+	resent orders
 	// revived has the sites that the operator has let go on alone.
 	revived map[string]bool
 }
@@ -106,6 +109,10 @@ func TestDisasters(t *testing.T) {
 			d.perform(nextCommand(d.readStatus()))
 			d.restartAll()
 		}, lossIsAccepted},
+		"ReturnAfterAnAcceptedLoss": {"", func(d *disaster) {
+			d.cutLink([]int{2}, 12*time.Second)
+			d.crash(0, 1)
+		}, savesMessages},
 		"ColdStartWithoutSites": {"", func(d *disaster) {
 			d.crash(0, 1)
 			d.restartAll()
@@ -138,7 +145,7 @@ func simulateDisaster(t *testing.T, seed uint64, top topology, script func(*disa
 		defer cancel()
 		d := &disaster{
 			sim: s, rescuer: newClient(s.net.Endpoint(rescuerHost), s.work.AnswerCheck),
-			lost: map[int]func(){}, saved: orders{}, destroyed: orders{}, revived: map[string]bool{},
+			lost: map[int]func(){}, resent: orders{}, destroyed: orders{}, revived: map[string]bool{},
 		}
 		defer d.rescuer.Close()
 		var stopSending func()
@@ -292,6 +299,7 @@ func (d *disaster) destroying(fault func()) {
 		d.locked(func() {
 			for _, b := range d.brokers {
 				maps.Copy(all, ordersIn(b.disk.log()))
+				maps.Copy(all, b.disk.savedOrders())
 			}
 		})
 		return all
@@ -422,6 +430,9 @@ func (d *disaster) perform(line string) {
 	d.locked(func() { d.mayFence = true })
 	d.event("$ %s", line)
 	acknowledged := d.shop.acknowledgedSoFar()
+	if line == resendCommand {
+		d.noteSaved()
+	}
 	result := make(chan string)
 	go func() {
 		output, _ := d.shell(ctx, line)
@@ -439,6 +450,20 @@ func (d *disaster) perform(line string) {
 	if site, isRevival := strings.CutPrefix(line, "castor site revive "); isRevival {
 		d.checkRevival(site, output, acknowledged)
 	}
+}
+
+// noteSaved notes the orders that only the saved files have.
+func (d *disaster) noteSaved() {
+	master := d.master()
+	d.locked(func() {
+		d.exerciseLocked(savesMessages)
+		logged := ordersIn(master.disk.log())
+		for _, b := range d.brokers {
+			for _, order := range b.disk.savedOrders().without(logged) {
+				d.resent[order] = true
+			}
+		}
+	})
 }
 
 // checkRevival compares what castor site revive has said of a loss with the disks of the site.
@@ -480,35 +505,28 @@ func (d *disaster) comeHome() bool {
 	}
 	return d.follow(statusLeadsHome, func() bool {
 		leader, _ := d.leader()
-		return d.readStatus().Healthy && d.allInSync() && len(leader.Members()) == d.replicas
+		st := d.readStatus()
+		return st.Healthy && nextCommand(st) == "" && d.allInSync() && len(leader.Members()) == d.replicas
 	})
 }
 
-// account requires each acknowledged order to be delivered, saved or destroyed.
+// account requires each acknowledged order to be delivered, unless it was destroyed.
 func (d *disaster) account() {
 	time.Sleep(time.Second)
 	acknowledged := d.shop.acknowledgedSoFar()
 	master := d.master()
-	var logged orders
-	d.locked(func() {
-		logged = ordersIn(master.disk.log())
-		for _, b := range d.brokers {
-			for name, data := range b.disk.files() {
-				if strings.HasPrefix(name, "truncated/") {
-					maps.Copy(d.saved, ordersIn(data))
-				}
-			}
-		}
-	})
+	var log []byte
+	d.locked(func() { log = master.disk.log() })
+	logged := ordersIn(log)
+	twice := filter(logged.without(), func(order string) bool { return bytes.Count(log, []byte(order)) > 1 })
+	twice = filter(twice, func(order string) bool { return d.resent[order] })
 	maps.DeleteFunc(logged, func(order string, _ bool) bool { return !acknowledged[order] })
 	d.await(time.Minute, func() bool { return len(d.shop.undelivered(logged)) == 0 })
 	skipped := d.shop.undelivered(logged)
-	lost := acknowledged.without(logged, d.saved, d.destroyed)
+	lost := acknowledged.without(logged, d.destroyed)
 	d.locked(func() {
 		d.expectLocked(deliversTheLog, len(skipped) == 0, "%d are skipped: %v", len(skipped), skipped)
-		d.expectLocked(keepsOrSaves, len(lost) == 0, "%d of %d are lost: %v", len(lost), len(acknowledged), lost)
-		if len(acknowledged.without(logged, d.destroyed)) > len(lost) {
-			d.exerciseLocked(savesMessages)
-		}
+		d.expectLocked(keepsOrders, len(lost) == 0, "%d of %d are lost: %v", len(lost), len(acknowledged), lost)
+		d.expectLocked(sendsOnce, len(twice) == 0, "%v are stored twice", twice)
 	})
 }

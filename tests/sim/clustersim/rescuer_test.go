@@ -2,6 +2,7 @@ package clustersim
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -16,6 +17,8 @@ import (
 	"github.com/castor-mq/castor/internal/cli/clustercmd"
 	"github.com/castor-mq/castor/internal/cli/hostcmd"
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/storage/savedfile"
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 // This file has the operator of a disaster, who runs the real commands, and only those that the status or a fenced
@@ -23,6 +26,8 @@ import (
 
 // rescuerHost can be cut off from a site, unlike operatorHost.
 var rescuerHost = host(103)
+
+const resendCommand = "castor site resend"
 
 // commandSyntax finds the command in the next step of a status.
 var commandSyntax = regexp.MustCompile("`(castor [^`]+)`|run (mqadmin .+)$")
@@ -54,7 +59,7 @@ func (d *disaster) shell(ctx context.Context, line string) (output string, ok bo
 		Stdin:  strings.NewReader(""), Stdout: &out, Stderr: &out, Net: d.net.Endpoint(rescuerHost),
 	}
 	castor := cli.Command{Name: "castor", Sub: append(clustercmd.Commands(env),
-		cli.Command{Name: "site", Sub: hostcmd.SiteCommands(env)})}
+		cli.Command{Name: "site", Sub: append(hostcmd.SiteCommands(env), clustercmd.SiteResendCommand(env))})}
 	if words[1] == "config" {
 		words = append(words, "-yes")
 	}
@@ -66,9 +71,13 @@ func (d *disaster) shell(ctx context.Context, line string) (output string, ok bo
 // copied out of the simulated disk.
 func (d *disaster) rejoin(b *server) {
 	root := b.disk.root
-	out := root + "-saved"
-	must(os.RemoveAll(root))
-	must(os.MkdirAll(out, 0o700))
+	out := b.disk.savedDir()
+	must(errors.Join(os.RemoveAll(root), os.RemoveAll(out), os.MkdirAll(out, 0o700)))
+	earlier, _ := b.disk.mem.ReadDir(out) // It is missing before the first time.
+	for _, entry := range earlier {
+		path := filepath.Join(out, entry.Name())
+		must(os.WriteFile(path, check.Must(b.disk.mem.ReadFile(path)), 0o600))
+	}
 	for name, data := range b.disk.files() {
 		must(os.MkdirAll(filepath.Dir(filepath.Join(root, name)), 0o700))
 		must(os.WriteFile(filepath.Join(root, name), data, 0o600))
@@ -84,20 +93,43 @@ func (d *disaster) rejoin(b *server) {
 	if !ok {
 		return
 	}
-	files, err := filepath.Glob(out + "/saved-*.jsonl")
+	emptied := newDisk(root, ampleSpace)
+	left, err := os.ReadDir(root)
 	must(err)
-	for _, file := range files {
-		data, err := os.ReadFile(file)
-		must(err)
-		maps.Copy(d.saved, ordersIn(data))
+	for _, entry := range left {
+		if path := filepath.Join(root, entry.Name()); entry.Type().IsRegular() {
+			emptied.put(path, check.Must(os.ReadFile(path)))
+		}
 	}
+	made, err := filepath.Glob(out + "/*.jsonl")
+	must(err)
 	d.locked(func() {
+		for _, path := range made {
+			emptied.put(path, check.Must(os.ReadFile(path)))
+		}
 		d.exerciseLocked(fencedHostRejoins)
-		b.disk = newDisk(root, ampleSpace)
+		b.disk = emptied
 		b.fenced = false
 	})
 	d.release(b)
 }
+
+// savedOrders returns the orders in the saved files of a disk.
+func (d *disk) savedOrders() orders {
+	all := orders{}
+	for _, dir := range []string{d.root, d.savedDir()} {
+		entries, _ := d.mem.ReadDir(dir) // Either may be missing.
+		for _, entry := range entries {
+			if savedfile.IsName(entry.Name()) {
+				maps.Copy(all, ordersIn(check.Must(d.mem.ReadFile(filepath.Join(dir, entry.Name())))))
+			}
+		}
+	}
+	return all
+}
+
+// savedDir is where castor site rejoin writes. The folder above the store is that of all servers of a run.
+func (d *disk) savedDir() string { return d.root + "-saved" }
 
 // forgetQuorum empties the folder of a controller that is down. It then waits to be added to the quorum.
 func (d *disaster) forgetQuorum(c *server) {

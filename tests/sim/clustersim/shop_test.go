@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -91,10 +92,12 @@ func (p *shop) send(c *client, addr string) bool {
 	p.sends++
 	order := fmt.Sprintf("order %d.", p.sends)
 	queue := int32(p.sends % shopQueues)
+	id := fmt.Sprintf("%032X", p.sends)
 	p.mu.Unlock()
 	h := &header.SendMessageRequestV2{
 		ProducerGroup: "P", Topic: shopTopic, QueueID: queue, BornTimestamp: time.Now().UnixMilli(),
 	}
+	h.Properties = string(message.AppendProp(nil, message.PropUniqueKey, id))
 	if c.do(addr, code.SendMessageV2, h, []byte(order)) != nil {
 		return false
 	}

@@ -116,6 +116,7 @@ func (c *Controlled) nodeConfig(l net.Listener) replica.Config {
 	cfg.Copies = c.copies
 	cfg.Zones = c.zoneRule
 	cfg.Electable = true
+	cfg.SaveLost = c.cfg.SaveLost
 	cfg.Crowded = c.cfg.Crowded
 	cfg.MaxLag = func() time.Duration { return millis(c.cfg.Conf().HaMaxTimeSlaveNotCatchup) }
 	cfg.Reconfigure = c.reconfigure

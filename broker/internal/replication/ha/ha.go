@@ -98,6 +98,8 @@ type Config struct {
 	HasWaitingReaders func() bool
 	// Met records a broker or a group of another history. It does not block.
 	Met func(identity.Conflict)
+	// SaveLost is that of replica.Config.
+	SaveLost func(ctx context.Context, from int64)
 	// Crowded is that of member.Config and replica.Config.
 	Crowded func() bool
 	// Bootstrap creates the system topics and groups at the start of each term. It may block.

@@ -1,0 +1,34 @@
+package saved
+
+import (
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/broker/internal/brokertest"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/storage/savedfile"
+	"github.com/castor-mq/castor/internal/testkit/check"
+)
+
+func TestLostMessagesAreSavedOnlyIfTheyLeaveRoom(t *testing.T) {
+	b := brokertest.New(t, nil)
+	b.Start()
+	b.PutTopic("T", 1)
+	from := b.Put("T", 0, "a")
+	b.Put("T", 0, "b")
+	size := b.Store.Log.End() - from
+	for free, want := range map[int64]int64{freeShare * size: 2, freeShare*size - 1: 0} {
+		fsys := vfs.NewMem(clock.Real{})
+		check.NoError(t, fsys.MkdirAll("/store"))
+		fsys.SetFree(free)
+		lost := &Lost{
+			FS: fsys, Dir: "/store", BrokerName: "a", DelayOf: func(int) time.Duration { return 0 },
+			CommitLog: b.Store.Log, Files: savedfile.Open(fsys, "/store"), Log: zap.NewNop(),
+		}
+		lost.Save(t.Context(), from)
+		check.Equal(t, "the messages that wait", lost.Files.Messages(), want)
+	}
+}
