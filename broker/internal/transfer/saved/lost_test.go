@@ -13,6 +13,14 @@ import (
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
+// diskWith reports some free space, and has room for anything.
+type diskWith struct {
+	*vfs.Mem
+	free int64
+}
+
+func (d diskWith) Usage(string) (total, free int64, _ error) { return d.free, d.free, nil }
+
 func TestLostMessagesAreSavedOnlyIfTheyLeaveRoom(t *testing.T) {
 	b := brokertest.New(t, nil)
 	b.Start()
@@ -21,9 +29,8 @@ func TestLostMessagesAreSavedOnlyIfTheyLeaveRoom(t *testing.T) {
 	b.Put("T", 0, "b")
 	size := b.Store.Log.End() - from
 	for free, want := range map[int64]int64{freeShare * size: 2, freeShare*size - 1: 0} {
-		fsys := vfs.NewMem(clock.Real{})
+		fsys := diskWith{vfs.NewMem(clock.Real{}), free}
 		check.NoError(t, fsys.MkdirAll("/store"))
-		fsys.SetFree(free)
 		lost := &Lost{
 			FS: fsys, Dir: "/store", BrokerName: "a", DelayOf: func(int) time.Duration { return 0 },
 			CommitLog: b.Store.Log, Files: savedfile.Open(fsys, "/store"), Log: zap.NewNop(),
