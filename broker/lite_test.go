@@ -341,6 +341,11 @@ func TestOffsetOptionsAndResetsOfLiteTopics(t *testing.T) {
 	}
 	c.sendLite("a:4", "unused:0")
 	c.expect(32, "a:4 unused:0")
+	c.change(0, false, "a:4")
+	again := c.request("PARTIAL_ADD", "a")
+	again.SubscriptionSet[0].OffsetOption = &body.OffsetOption{Type: "OFFSET", Value: 4}
+	c.ok(code.LiteSubscriptionCtl, nil, again)
+	c.expect(1, "a:4*1")
 	c.refused(code.LiteSubscriptionCtl, nil, subscribe("OFFSET", -1), code.IllegalOperation, "negative")
 	c.refused(code.LiteSubscriptionCtl, nil, subscribe("POLICY", 3), code.IllegalOperation, "unknown")
 

@@ -325,6 +325,18 @@ func TestPopFollowsResetsAndCommits(t *testing.T) {
 	b.pop("c")
 }
 
+func TestPopFollowsACommitOfTheOffsetThatIsStillStored(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startPopBroker(t, 1)
+		b.fill(0, "a b")
+		b.putGroup("G", func(*body.SubscriptionGroupConfig) {})
+		b.commitOffset("G", "T", 0, 0)
+		b.ack(b.pop("a b", popOrdered("1"))...)
+		b.commitOffset("G", "T", 0, 0)
+		b.pop("a b", popOrdered("2"))
+	})
+}
+
 // 7724: the next message was revived in place of a deleted one. 10658: it blocked all others.
 func TestPopDropsOnlyDeletedMessages(t *testing.T) {
 	t.Parallel()

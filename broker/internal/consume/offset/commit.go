@@ -147,6 +147,16 @@ func (s *Service) isUnchanged(k Key, offset int64) bool {
 	return ok && stored == offset
 }
 
+// takesPopsBack reports whether a tool's commit lies before what the group has popped. The stored offset of such a
+// group follows its pops with a delay, so it may still be the same.
+func (s *Service) takesPopsBack(k Key, offset int64, isAwaited bool) bool {
+	if !isAwaited || s.Leased == nil {
+		return false
+	}
+	_, cursor := s.Leased(k)
+	return cursor > offset
+}
+
 // newestBatchLocked returns the batch with the last unconfirmed commit of an offset, or nil.
 func (s *Service) newestBatchLocked(k Key) *batch {
 	if s.open.offsets[k] != nil {
@@ -181,7 +191,7 @@ func (s *Service) enqueue(
 		return answer(done, true)
 	case s.commitLocally(k, offset, done):
 		return nil
-	case s.isUnchanged(k, offset):
+	case s.isUnchanged(k, offset) && !s.takesPopsBack(k, offset, done != nil):
 		return answer(done, false)
 	}
 	s.mu.Lock()

@@ -281,7 +281,8 @@ func (c *change) planSeek(k lmq.GroupKey, names []string, option *body.OffsetOpt
 			}
 			item.Offset = max(item.Offset, c.progressIn(k, name).Min)
 		}
-		if p.End > 0 {
+		// A seek to the group's own offset would only give a failing message its attempts anew.
+		if p.End > 0 && item.Offset != p.Offset {
 			seek.Items = append(seek.Items, item)
 		}
 	}
