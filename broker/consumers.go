@@ -31,7 +31,7 @@ func (b *Broker) createConsumerServices() {
 		Wake:     func(q *queue.Queue) { b.polls.WakeQueue(q) },
 		Used:     func(k offset.Key) { b.lite.Used(k) }, Level: b.store.Level,
 		Rejected:    func(group, topic string, n int64) { b.stats.RejectedElsewhere(group, topic, n) },
-		FollowsLoss: func() bool { return b.ha.Status().FollowsLoss() },
+		FollowsLoss: func() bool { return b.ha.Status().FollowsLoss(b.store.Log) },
 		FirstKept:   func(topic string) map[int32]int64 { return b.unread.FirstKept(topic) },
 	})
 	b.journal.Register("offsets", b.offsets)

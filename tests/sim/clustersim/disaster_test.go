@@ -113,6 +113,16 @@ func TestDisasters(t *testing.T) {
 			d.cutLink([]int{2}, 12*time.Second)
 			d.crash(0, 1)
 		}, savesMessages},
+		// The consumers stay with the hosts that are cut off. The new master restarts before it can take a send.
+		"RestartAfterAnAcceptedLoss": {"", func(d *disaster) {
+			d.cutOff(0, 1)
+			for range 2 {
+				time.Sleep(20 * time.Second)
+				d.perform(nextCommand(d.readStatus()))
+			}
+			time.Sleep(5 * time.Second)
+			d.restartAll()
+		}, deliversTheLog},
 		"ColdStartWithoutSites": {"", func(d *disaster) {
 			d.crash(0, 1)
 			d.restartAll()

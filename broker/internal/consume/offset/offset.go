@@ -59,7 +59,7 @@ type Deps struct {
 	Refusals *limits.Refusals
 	// Alone reports whether the broker has no replicas. It may be nil.
 	Alone func() bool
-	// FollowsLoss reports whether the master's log may have lost records when its epoch began. It may be nil, and
+	// FollowsLoss reports whether the master's log may have lost records since its last message. It may be nil, and
 	// otherwise needs Leased.
 	FollowsLoss func() bool
 	// Keeper may be nil.

@@ -148,13 +148,6 @@ type Status struct {
 	WasInSync bool
 }
 
-// FollowsLoss reports whether a loss was accepted, or a site revived, between a master's epoch and the one
-// before it in its log.
-func (s Status) FollowsLoss() bool {
-	last, _ := s.Epochs.Floor(s.Role.Epoch-1, 0)
-	return s.Role.FollowsLoss(last)
-}
-
 // Successor returns the connected in-sync replica with the longest log, or 0 if there is none.
 func (s Status) Successor() (best int64) {
 	for id, acked := range s.Acked {

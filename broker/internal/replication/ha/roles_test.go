@@ -40,12 +40,13 @@ func TestMasterServesOnlyOnceItsInheritedLogIsConfirmed(t *testing.T) {
 	})
 }
 
-func TestOnlyTheFirstEpochOfARevivedSiteFollowsALoss(t *testing.T) {
+func TestTheLossOffsetIsWhereTheFirstEpochOfARevivedSiteBegins(t *testing.T) {
 	const revived = election.EpochsPerGeneration + 1
 	var s Status
 	for _, epoch := range []int32{1, 2, revived, revived + 1} {
 		s.Role.Epoch = epoch
 		s.Epochs = s.Epochs.Begin(epoch, int64(epoch))
-		check.Equal(t, "FollowsLoss", s.FollowsLoss(), epoch == revived)
+		offset, found := s.LossOffset()
+		check.Equal(t, "the loss", found && offset == revived, epoch >= revived)
 	}
 }
