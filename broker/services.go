@@ -369,7 +369,11 @@ func (b *Broker) createUndelete() {
 func (b *Broker) createSaved() {
 	b.savedMessages = &saved.Service{
 		BrokerName: b.conf.Load().BrokerName, Clock: b.clk, Store: b.store, Meta: b.meta, Producer: b.producer,
-		LogStart: b.store.Log.Min,
+		LogStart: b.store.Log.Min, LossOffset: func() (int64, bool) { return b.ha.Status().LossOffset() },
+		IsOpen: func(offset int64) bool {
+			_, isOpen := b.transactions.Lookup(offset)
+			return isOpen
+		},
 		Indexed: func() bool {
 			return b.store.Index != nil && b.conf.Load().MessageIndexEnable && b.store.Index.Dropped() == 0
 		},

@@ -57,6 +57,9 @@ type SendRequest struct {
 	Batch bool
 	Body  []byte
 
+	// IsSaved is set for the copy of a saved message, which alone may have rocketmq.FlagSaved.
+	IsSaved bool
+
 	// Deadline, if set, is when the sender may give the send up. A later append returns ErrNotMaster.
 	Deadline time.Time
 }

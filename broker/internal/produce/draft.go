@@ -178,6 +178,9 @@ func (s *Service) addDrafts(
 	p *pendingSend, call *brokerapi.Call, req *brokerapi.SendRequest, topic *body.TopicConfig, n int,
 ) []message.Draft {
 	sysFlag := req.SysFlag &^ brokerFlags
+	if !req.IsSaved { // The born time of such a copy decides which of two values is the newer.
+		sysFlag &^= rocketmq.FlagSaved
+	}
 	if topic.TopicFilterType == "MULTI_TAG" {
 		sysFlag |= message.FlagMultiTags
 	}

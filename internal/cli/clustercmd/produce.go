@@ -327,23 +327,28 @@ func (p *producer) send(ctx context.Context, d *draft) error {
 	return err
 }
 
-// chooseQueue returns the index of a message's queue. A line that returns to its own topic keeps its queue.
+// chooseQueue returns the index of a message's queue. A line that returns to its own topic keeps its queue. With the
+// operand, that topic may be another cluster's, with other queues. A key then chooses, as it does for later sends.
 func (p *producer) chooseQueue(d *draft) (int, error) {
 	o := d.origin
 	if o.topic == p.operand && o.queue < 0 && o.fault != "" {
 		p.warnOnce("member queue", "%s, so the command chooses a queue", o.fault)
 	}
-	if o.topic == p.operand && o.broker != "" && o.queue >= 0 {
+	if o.topic == p.operand && o.queue >= 0 && o.broker == "" {
+		p.warnOnce("member broker", "a line names a queue but no broker, so the command chooses a queue")
+	}
+	key := d.Properties[message.PropShardingKey]
+	if keys := d.Properties[message.PropKeys]; key == "" && keys != "" && p.compacted() {
+		key = keys
+	}
+	followsKey := key != "" && len(p.operands) > 0
+	if o.topic == p.operand && o.broker != "" && o.queue >= 0 && !followsKey {
 		if i := adminclient.IndexOfQueue(p.queues, o.broker, o.queue); i >= 0 {
 			d.KeepsQueue = true
 			return i, nil
 		}
 		p.warnOnce(fmt.Sprint("queue ", o.topic, " ", o.broker, " ", o.queue),
 			"%s has no writable queue %d on %.80q, so the lines of that queue go to others", o.topic, o.queue, o.broker)
-	}
-	key := d.Properties[message.PropShardingKey]
-	if keys := d.Properties[message.PropKeys]; key == "" && keys != "" && p.compacted() {
-		key = keys
 	}
 	if key == "" {
 		return p.unordered, nil

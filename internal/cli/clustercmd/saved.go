@@ -271,9 +271,17 @@ func (r *resender) finish(ctx context.Context) error {
 		return err
 	}
 	for _, id := range sortedKeys(r.commits) {
-		if !r.commits[id] {
+		if r.commits[id] {
+			continue
+		}
+		if len(r.report.Undecided) == 0 { // An earlier run may have sent it.
+			r.Notef("-commit %.80q: no open transaction waits", id)
+		} else {
 			return fmt.Errorf("-commit: no open transaction that waits has the id %.80q", id)
 		}
+	}
+	if !slices.ContainsFunc(r.files, (*savedFile).waitsAtBroker) && waiting > 0 {
+		return errors.New("not all messages of the named files were sent; mend the causes and repeat the command")
 	}
 	if waiting > 0 {
 		return fmt.Errorf("messages of %s still wait; mend the causes and repeat the command, "+

@@ -38,6 +38,11 @@ func (f *savedFile) String() string {
 	return f.Path + " on " + f.addr
 }
 
+func (f *savedFile) waitsAtBroker() bool {
+	isUnfinished := f.waits || len(f.faults) > 0
+	return isUnfinished && f.addr != ""
+}
+
 func (f *savedFile) open(in io.Reader) {
 	f.lines = bufio.NewScanner(textfile.NewReader(in))
 	f.lines.Buffer(nil, maxLineBytes)

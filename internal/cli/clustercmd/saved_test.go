@@ -146,17 +146,9 @@ func TestSavedMessagesAreSentOnceThroughInterruptionsAndAFailover(t *testing.T) 
 
 func TestASavedValueNeverReplacesANewerOne(t *testing.T) {
 	comeHome(t, oneBroker, func(h *homecoming) {
-		h.ok("produce State -json", `{"keys":"apple","body":"12"}`+"\n"+`{"keys":"fig","body":""}`+"\n"+
-			`{"keys":"raced","body":"new"}`)
-		// The copy of an interrupted request has landed behind a producer's value.
-		late := testcluster.Send("State", 0, message.PropKeys, "raced", message.PropUniqueKey, "ID",
-			rocketmq.PropSavedOffset, "6")
-		late.SysFlag, late.BornTimestamp = rocketmq.FlagSaved, h.lostAt.UnixMilli()
-		h.OK(h.Brokers[0].Addr, code.SendMessage, late, []byte("old"))
-
+		h.ok("produce State -json", `{"keys":"apple","body":"12"}`+"\n"+`{"keys":"fig","body":""}`)
 		h.rejoin(h.Brokers[0], savedfile.Saved, h.line("State", 0, 0, "apple", "11")+h.line("State", 0, 1, "fig", "1")+
-			h.line("State", 0, 3, "pear", "2")+h.line("State", 0, 4, "pear", "3")+h.line("State", 0, 5, "plum", "")+
-			h.line("State", 0, 6, "raced", "old"))
+			h.line("State", 0, 3, "pear", "2")+h.line("State", 0, 4, "pear", "3")+h.line("State", 0, 5, "plum", ""))
 		h.expect("site resend", 0, "Sent 3 saved", `newer values \(2\)`, `key "apple"`, `key "fig"`)
 		h.rejoin(h.Brokers[0], savedfile.Saved, h.line("State", 0, 2, "pear", "1"))
 		h.expect("site resend", 0, "Sent 0 saved", `key "pear"`)
@@ -164,7 +156,7 @@ func TestASavedValueNeverReplacesANewerOne(t *testing.T) {
 		for _, l := range h.lines("State") {
 			values[l.Keys[0]] = *l.Body
 		}
-		check.Equal(h.t, "the values", fmt.Sprint(values), "map[apple:12 fig: pear:3 plum: raced:new]")
+		check.Equal(h.t, "the values", fmt.Sprint(values), "map[apple:12 fig: pear:3 plum:]")
 	})
 }
 
@@ -192,6 +184,40 @@ func TestWhatCannotBeSentKeepsTheAlert(t *testing.T) {
 		h.expect("status", 0, "all is well")
 		h.expect("history", 0, "saved file dismissed")
 		h.expect("site resend -dismiss", 1, "no saved message waits")
+	})
+}
+
+func TestACommitIsNotSentWhileItsHalfMessageIsOpen(t *testing.T) {
+	comeHome(t, oneBroker, func(h *homecoming) {
+		half := testcluster.Send("T", 0, message.PropUniqueKey, "A", message.PropProducerGroup, "p", "TRAN_MSG", "true")
+		half.SysFlag = message.FlagPrepared
+		h.OK(h.Brokers[0].Addr, code.SendMessage, half, []byte("A"))
+		h.rejoin(h.Brokers[0], savedfile.Saved, strings.Replace(h.line("T", 0, 0, "k", "A"), `"ID"`, `"A"`, 1))
+		h.expect("site resend", 1, "Sent 0 saved", "its transaction is still open")
+		h.expect("site resend -commit B", 1, "no open transaction waits")
+	})
+}
+
+func TestAProducerCannotPassItsMessageOffAsASavedOne(t *testing.T) {
+	comeHome(t, oneBroker, func(h *homecoming) {
+		forged := testcluster.Send("T", 0)
+		forged.SysFlag = rocketmq.FlagSaved
+		h.OK(h.Brokers[0].Addr, code.SendMessage, forged, []byte("m"))
+		check.Equal(h.t, "the flag", h.Stored(h.Brokers[0].Addr, "T", 0)[0].SysFlag()&rocketmq.FlagSaved, 0)
+	})
+}
+
+func TestAKeyChoosesTheQueueOfALineIfTheCommandNamesTheTopic(t *testing.T) {
+	comeHome(t, oneBroker, func(h *homecoming) {
+		var lines string
+		for queue := range 2 {
+			lines += fmt.Sprintf(`{"topic":"T","broker":"broker-a","queue":%d,"orderingKey":"k","body":"m"}`+"\n", queue)
+		}
+		first := func() int { return len(h.Stored(h.Brokers[0].Addr, "T", 0)) }
+		h.ok("produce -json", lines)
+		check.Equal(h.t, "in the first queue without the operand", first(), 1)
+		h.ok("produce T -json", lines)
+		check.Equal(h.t, "both or none with it", first()%2, 1)
 	})
 }
 

@@ -60,6 +60,8 @@ type entry struct {
 	Messages int64  `json:"messages"` // It is 0 until the file has been read.
 	Bytes    int64  `json:"bytes"`
 	Settled  bool   `json:"settled,omitempty"`
+	// Failure says why the file was never written.
+	Failure string `json:"failure,omitempty"`
 }
 
 type content struct {
@@ -123,6 +125,15 @@ func (b *Book) Refresh(paths ...string) error {
 	defer b.mu.Unlock()
 	b.lookLocked(paths)
 	return b.saveLocked(b.entries)
+}
+
+// NoteFailure makes a file wait that could not be written, so that the loss of its messages is not silent.
+func (b *Book) NoteFailure(path string, cause error) error {
+	b.mu.Lock()
+	// The name stays free for a later attempt.
+	b.entries = append(b.entries, entry{Path: path + ".failed", Failure: cause.Error()})
+	b.mu.Unlock()
+	return b.Refresh()
 }
 
 // Look returns the files that wait now. It stores nothing, so a tool can call it while the broker runs.
@@ -189,6 +200,9 @@ func (b *Book) saveLocked(entries []entry) error {
 
 // examine counts the lines of a new file, and says why a file does not have all its messages.
 func (b *Book) examine(e *entry) error {
+	if e.Failure != "" {
+		return fmt.Errorf("its messages were dropped without being saved: %s", e.Failure)
+	}
 	f, err := b.open(e.Path)
 	if err != nil {
 		return err

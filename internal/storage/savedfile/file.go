@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -29,10 +28,7 @@ func (f *File) Exists() bool { return f.file != nil }
 
 func (f *File) add(topic string, line []byte) (err error) {
 	if f.file == nil {
-		if _, err := f.fs.Stat(f.Path); err == nil {
-			return fmt.Errorf("%s: %w", f.Path, fs.ErrExist)
-		}
-		if f.file, err = f.fs.Create(f.Path); err != nil {
+		if f.file, err = f.fs.Create(f.Path + vfs.TempSuffix); err != nil {
 			return err
 		}
 		f.out = bufio.NewWriter(io.NewOffsetWriter(f.file, 0))
@@ -47,12 +43,20 @@ func (f *File) close() error {
 	if f.file == nil {
 		return nil
 	}
-	return errors.Join(f.out.Flush(), f.file.SyncData(), f.file.Close(), f.fs.SyncDir(filepath.Dir(f.Path)))
+	return errors.Join(f.out.Flush(), f.file.SyncData(), f.file.Close())
+}
+
+// publish gives a complete file its name. A crash before that leaves none that could only be sent in part.
+func (f *File) publish() error {
+	if f.file == nil {
+		return nil
+	}
+	return errors.Join(f.fs.Rename(f.Path+vfs.TempSuffix, f.Path), f.fs.SyncDir(filepath.Dir(f.Path)))
 }
 
 func (f *File) remove() {
 	if f.file != nil {
-		_ = f.fs.Remove(f.Path) // The store still has the messages.
+		_ = errors.Join(f.fs.Remove(f.Path+vfs.TempSuffix), f.fs.Remove(f.Path)) // One of them is missing.
 	}
 }
 

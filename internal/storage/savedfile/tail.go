@@ -43,6 +43,13 @@ type Tail struct {
 // NewTail returns the tail of a broker group's log, whose files will be in a folder.
 func NewTail(fsys vfs.FS, dir, group string, delayOf func(level int) time.Duration) *Tail {
 	now := time.Now()
+	isTaken := func(kind string) bool {
+		_, err := fsys.Stat(filepath.Join(dir, Name(kind, now)))
+		return err == nil
+	}
+	for isTaken(Saved) || isTaken(Undecided) { // A replica can cut its log several times within a second.
+		now = now.Add(time.Second)
+	}
 	return &Tail{
 		group: group, delayOf: delayOf, decided: map[int64]bool{},
 		Sent:      File{fs: fsys, Path: filepath.Join(dir, Name(Saved, now))},
@@ -56,7 +63,11 @@ func (t *Tail) Save(ctx context.Context, log Log, from int64) error {
 	if err == nil {
 		err = t.scan(ctx, log, from, t.write)
 	}
-	if err = errors.Join(err, t.Sent.close(), t.Undecided.close()); err != nil {
+	err = errors.Join(err, t.Sent.close(), t.Undecided.close())
+	if err == nil {
+		err = errors.Join(t.Sent.publish(), t.Undecided.publish())
+	}
+	if err != nil {
 		t.Sent.remove()
 		t.Undecided.remove()
 	}

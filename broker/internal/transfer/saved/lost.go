@@ -28,8 +28,8 @@ type Lost struct {
 	Log        *zap.Logger
 }
 
-// Save writes the messages from an offset on to files. It only logs a failure: the operator has accepted the loss,
-// and a replica with a full disk must still be able to follow its master.
+// Save writes the messages from an offset on to files. A failure raises the same alert, and does not stop the
+// replica: the operator has accepted the loss, and a replica with a full disk must still be able to follow its master.
 func (l *Lost) Save(ctx context.Context, from int64) {
 	tail := savedfile.NewTail(l.FS, l.Dir, l.BrokerName, l.DelayOf)
 	_, free, err := l.FS.Usage(l.Dir)
@@ -44,6 +44,7 @@ func (l *Lost) Save(ctx context.Context, from int64) {
 	case err != nil:
 		l.Log.Error("the messages that this replica drops after a loss could not be saved for castor site resend",
 			zap.Int64("from", from), zap.Error(err))
+		_ = l.Files.NoteFailure(tail.Sent.Path, err) // Book.Run reports the disk.
 	case paths != nil:
 		l.Log.Warn("this replica has saved messages that the master lacks; castor site resend sends them",
 			zap.Strings("files", paths), zap.Int("unreadable", tail.Damaged))

@@ -1,6 +1,7 @@
 package saved
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -28,7 +29,8 @@ func TestLostMessagesAreSavedOnlyIfTheyLeaveRoom(t *testing.T) {
 	from := b.Put("T", 0, "a")
 	b.Put("T", 0, "b")
 	size := b.Store.Log.End() - from
-	for free, want := range map[int64]int64{freeShare * size: 2, freeShare*size - 1: 0} {
+	failed := "0 its messages were dropped without being saved: " + errNoRoom.Error() + "; "
+	for free, want := range map[int64]string{freeShare * size: "2 ; 2 ; ", freeShare*size - 1: failed + failed} {
 		fsys := diskWith{vfs.NewMem(clock.Real{}), free}
 		check.NoError(t, fsys.MkdirAll("/store"))
 		lost := &Lost{
@@ -36,6 +38,11 @@ func TestLostMessagesAreSavedOnlyIfTheyLeaveRoom(t *testing.T) {
 			CommitLog: b.Store.Log, Files: savedfile.Open(fsys, "/store"), Log: zap.NewNop(),
 		}
 		lost.Save(t.Context(), from)
-		check.Equal(t, "the messages that wait", lost.Files.Messages(), want)
+		lost.Save(t.Context(), from) // A replica may cut its log twice in a row.
+		var got string
+		for _, f := range savedfile.Open(fsys, "/store").Look() {
+			got += fmt.Sprint(f.Messages, " ", f.Trouble, "; ")
+		}
+		check.Equal(t, "the files that wait", got, want)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"cmp"
 	"errors"
 	"math"
+	"time"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/base/clock"
@@ -28,6 +29,9 @@ import (
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
+
+// maxSkew is how far the clock of a lost master may have been ahead.
+const maxSkew = 24 * time.Hour
 
 // Store is the part of store.Store that this package uses.
 type Store interface {
@@ -61,6 +65,10 @@ type Service struct {
 	Indexed func() bool
 	// LogStart returns the offset of the log's first record.
 	LogStart func() int64
+	// LossOffset returns where the log goes on after the last accepted loss or revival.
+	LossOffset func() (offset int64, found bool)
+	// IsOpen reports whether the half message at an offset still waits for the end of its transaction.
+	IsOpen func(offset int64) bool
 
 	mu longlock.Mutex
 }
@@ -101,6 +109,9 @@ func (s *Service) judge(m *adminext.SavedMessage, c rocketmq.Content, key []byte
 	}
 	if m.Half && !m.Commit {
 		return adminext.SavedUndecided, nil
+	}
+	if err := s.checkNotOpen(m, c); err != nil {
+		return "", err
 	}
 	if key != nil {
 		if superseded, err := s.isSuperseded(m, key); superseded || err != nil {
@@ -166,6 +177,21 @@ func (s *Service) has(m *adminext.SavedMessage, c rocketmq.Content) (bool, error
 	return found != nil, err
 }
 
+// checkNotOpen refuses a transaction that was committed only in the lost log. Its producer may commit it here too.
+func (s *Service) checkNotOpen(m *adminext.SavedMessage, c rocketmq.Content) error {
+	id := c.Properties.Lookup(message.PropUniqueKey)
+	query := keywalk.Query{Topics: []string{rocketmq.HalfTopic}, Keys: []string{string(id)}}
+	open, err := s.find(query, func(v *message.View) bool {
+		topic, _ := destinationOf(v)
+		hasID := bytes.Equal(v.Properties().Lookup(message.PropUniqueKey), id)
+		return topic == m.Topic && hasID && s.IsOpen(v.PhyOffset())
+	})
+	if open != nil {
+		return code.New(code.InvalidParameter, "its transaction is still open; start its producer, which ends it")
+	}
+	return err
+}
+
 func destinationOf(v *message.View) (topic string, queue int32) {
 	if topic = string(v.Topic()); rocketmq.TopicIs(topic, rocketmq.Staging) {
 		return string(v.Properties().Lookup(message.PropRealTopic)), rocketmq.DestinationQueue(v.Properties())
@@ -174,7 +200,7 @@ func destinationOf(v *message.View) (topic string, queue int32) {
 }
 
 func (s *Service) isSuperseded(m *adminext.SavedMessage, key []byte) (bool, error) {
-	isNewer := func(v *message.View) bool { return rocketmq.PlaceOf(v).After(m.Place) }
+	isNewer := func(v *message.View) bool { return s.isNewer(v, m.Place) }
 	if newer, err := s.lastValue(m, key, isNewer); newer != nil || err != nil {
 		return true, err
 	}
@@ -193,11 +219,19 @@ func (s *Service) isSuperseded(m *adminext.SavedMessage, key []byte) (bool, erro
 	return false, nil
 }
 
-// lastValue returns the last record of a key that is wanted, among those since the message was first stored.
+// isNewer reports whether a value must not be replaced by the one of a place. The clocks of two sites may differ, so
+// whatever a producer has sent since the loss counts as newer.
+func (s *Service) isNewer(v *message.View, than rocketmq.Place) bool {
+	lossOffset, hasLoss := s.LossOffset()
+	isSentSinceLoss := hasLoss && v.PhyOffset() >= lossOffset && v.SysFlag()&rocketmq.FlagSaved == 0
+	return isSentSinceLoss || rocketmq.PlaceOf(v).After(than)
+}
+
+// lastValue returns the last record of a key that is wanted, among those since shortly before the message was stored.
 func (s *Service) lastValue(
 	m *adminext.SavedMessage, key []byte, wanted func(*message.View) bool,
 ) (*message.View, error) {
-	query := keywalk.Query{Topics: []string{m.Topic}, BeginMs: m.Place.StoredMs}
+	query := keywalk.Query{Topics: []string{m.Topic}, BeginMs: m.Place.StoredMs - maxSkew.Milliseconds()}
 	message.EachKey(key, func(word []byte) { query.Keys = []string{string(word)} })
 	return s.find(query, func(v *message.View) bool {
 		return string(v.Topic()) == m.Topic && bytes.Equal(rocketmq.CompactionKey(v.Properties()), key) && wanted(v)
@@ -250,7 +284,7 @@ func (s *Service) append(call brokerapi.Call, topic string, queue int32, at rock
 	c = at.Mark(c)
 	req := &brokerapi.SendRequest{
 		ProducerGroup: rocketmq.ToolsProducer, Topic: topic, QueueID: queue, SysFlag: c.SysFlag, Flag: c.Flag,
-		BornTimestamp: at.StoredMs, Properties: c.Properties, Body: c.Body,
+		BornTimestamp: at.StoredMs, Properties: c.Properties, Body: c.Body, IsSaved: true,
 	}
 	if c.NeedsBatch(topic, true, s.Clock.NowMs()) {
 		req.Batch = true
