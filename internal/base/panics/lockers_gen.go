@@ -923,7 +923,7 @@ var lockers = map[string][]string{
 		"Counts", "Record",
 	},
 	"internal/storage/savedfile/book.go": {
-		"Look", "Refresh", "Settle",
+		"Look", "NoteFailure", "Refresh", "Settle",
 	},
 	"internal/storage/tablefile/file.go": {
 		"Close", "Discard", "Ignore", "IsOpen", "Replace", "View", "swap", "write",
