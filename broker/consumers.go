@@ -30,7 +30,11 @@ func (b *Broker) createConsumerServices() {
 		Refusals: b.refusals,
 		Wake:     func(q *queue.Queue) { b.polls.WakeQueue(q) },
 		Used:     func(k offset.Key) { b.lite.Used(k) }, Level: b.store.Level,
-		Rejected:    func(group, topic string, n int64) { b.stats.RejectedElsewhere(group, topic, n) },
+		Rejected: func(group, topic string, n int64) { b.stats.RejectedElsewhere(group, topic, n) },
+		LacksReplica: func() bool {
+			role := b.ha.Assigned()
+			return role.Rule.Copies != 1 && len(role.SyncStateSet) < role.Replicas
+		},
 		FollowsLoss: func() bool { return b.ha.Status().FollowsLoss(b.store.Log) },
 		FirstKept:   func(topic string) map[int32]int64 { return b.unread.FirstKept(topic) },
 	})

@@ -44,6 +44,7 @@ func afterALoss(t *testing.T, whileWaiting, test func(survivor *testBroker)) {
 		})
 		for range 5 {
 			survivor.client.send("T", 0, "new")
+			survivor.client.send("T", 1, "new")
 		}
 		test(survivor)
 	})
@@ -63,6 +64,12 @@ func TestAConsumerThatPolledTheSurvivorSkipsNothingAfterALoss(t *testing.T) {
 	}
 	afterALoss(t, polls, func(b *testBroker) {
 		b.expectRead(6, "PULL_OFFSET_MOVED 1")
+	})
+}
+
+func TestAConsumerSkipsNothingOfAQueueWhoseFirstMessagesAreLost(t *testing.T) {
+	afterALoss(t, idle, func(b *testBroker) {
+		check.Equal(t, "the answer to a pull", b.client.read(pullRequest("G", "T", 1, 3)), "PULL_OFFSET_MOVED 0")
 	})
 }
 

@@ -321,8 +321,8 @@ func (t *tally) promote(v election.Verdict, basis Basis) *promotion {
 	}
 	p := &promotion{
 		Name: g.Name, Epoch: g.MasterEpoch, SetEpoch: g.SyncStateSetEpoch, Seal: g.Seal, Master: master,
-		Lives: map[int64]int64{}, Basis: basis, Lossy: v.Lossy, Group: t.reports[master].Known.Group,
-		Level: t.firstLevel(master),
+		Lives: map[int64]int64{}, Basis: basis, Lossy: v.Lossy || t.inheritsLoss(master),
+		Group: t.reports[master].Known.Group, Level: t.firstLevel(master),
 	}
 	foundsNewGroup := !g.hasHistory() && p.Group == 0
 	for _, id := range v.Complete {
@@ -332,6 +332,14 @@ func (t *tally) promote(v election.Verdict, basis Basis) *promotion {
 		}
 	}
 	return p
+}
+
+// inheritsLoss reports whether controllers that learn a group from its master's store must learn of an accepted loss
+// too. A replica that is not in sync may still hold the lost records, and could otherwise never follow.
+func (t *tally) inheritsLoss(master int64) bool {
+	known := t.reports[master].Known
+	isOutside := func(id int64) bool { return known.Members[id] == "" }
+	return !t.g.hasHistory() && known.LossEpoch > 0 && slices.ContainsFunc(t.g.electable(), isOutside)
 }
 
 func (t *tally) isSick(id int64) bool { return t.reports[id].Sick || t.isUnfitFormerMaster(id) }

@@ -54,7 +54,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node_id }} has no master, or fewer than minInSyncReplicas in sync. Run castor status."
-          description: "Start the broker group's replicas, and remove the cause that the status names for the group. If they cannot return soon, `castor config set minInSyncReplicas=COPIES -broker NAME` lets it take sends with fewer copies, at the risk of losing them. If the other site is lost, run `castor site revive SITE`. If you have removed the group, run `castor admin deleteKvConfig -s CASTOR_DEPARTED_BROKERS -k REMOVED_NAME`."
+          description: "Start the broker group's replicas, and remove the cause that the status names for the group. If they cannot return soon, `castor config set minInSyncReplicas=COPIES -broker NAME` lets it take sends with fewer copies, at the risk of losing them. If the other site is lost, or most hosts are, run `castor site revive SITE`. If you have removed the group, run `castor admin deleteKvConfig -s CASTOR_DEPARTED_BROKERS -k REMOVED_NAME`."
 
       - alert: CastorControllersHaveNoLeader
         expr: >-

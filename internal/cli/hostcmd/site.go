@@ -121,6 +121,10 @@ func (t *tool) revive(ctx context.Context, operands []string) error {
 	if err := v.checkAlone(name); err != nil {
 		return fmt.Errorf("nothing was changed, because %w", err)
 	}
+	copies := map[string]int{}
+	for _, g := range v.Groups {
+		copies[g.Name] = copiesLeft(g, name)
+	}
 	t.watcher = status.Answering(t.client, v.NameServers)
 	t.watcher.Cluster = t.client.Cluster
 	t.watcher.Timeout = time.Second // Each further look would wait for the lost servers again.
@@ -133,8 +137,7 @@ func (t *tool) revive(ctx context.Context, operands []string) error {
 		return fmt.Errorf("%w; see castor status, and run this command again", err)
 	}
 	for _, g := range v.zonedGroups() {
-		site, _ := split(g, name)
-		if err := t.set(ctx, []status.GroupStatus{g}, "soleZoneReplicas", strconv.Itoa(site.Running)); err != nil {
+		if err := t.set(ctx, []status.GroupStatus{g}, "soleZoneReplicas", strconv.Itoa(copies[g.Name])); err != nil {
 			return err
 		}
 	}
@@ -145,13 +148,24 @@ func (t *tool) revive(ctx context.Context, operands []string) error {
 	return nil
 }
 
-// checkAlone fails if another site runs a replica that is in sync, or may be.
+// copiesLeft returns how many replicas a send needs after a revival: those of the site, and any others in sync.
+func copiesLeft(g status.GroupStatus, name string) int {
+	site, others := split(g, name)
+	copies := site.Running
+	for _, other := range others {
+		copies += max(other.InSync, 0)
+	}
+	return copies
+}
+
+// checkAlone fails if another site runs a replica that is in sync, or may be, unless sends fail even with it.
 func (v view) checkAlone(name string) error {
 	for _, g := range v.Groups {
 		site, others := split(g, name)
 		for _, other := range others {
 			switch {
 			case other.Running == 0 || other.InSync == 0:
+			case site.Master && other.InSync > 0 && !g.AcceptsSends: // Each site has lost hosts, and too few are left.
 			case site.Master && other.InSync > 0:
 				return fmt.Errorf("%s has the master of %s, and %s is in sync, so no site is lost",
 					name, g.Name, other.Name)

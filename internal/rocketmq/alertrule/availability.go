@@ -102,9 +102,9 @@ var availability = []Rule{
 		Meaning: "A broker group has no master, or too few replicas in sync.",
 		Remedy: "Start the broker group's replicas, and remove the cause that the status names for the group. " +
 			"If they cannot return soon, `castor config set minInSyncReplicas=COPIES -broker NAME` lets it take " +
-			"sends with fewer copies, at the risk of losing them. If the other site is lost, run `castor site revive " +
-			"SITE`. If you have removed the group, run `castor admin deleteKvConfig -s CASTOR_DEPARTED_BROKERS -k " +
-			"REMOVED_NAME`.",
+			"sends with fewer copies, at the risk of losing them. If the other site is lost, or most hosts are, " +
+			"run `castor site revive SITE`. If you have removed the group, run `castor admin deleteKvConfig -s " +
+			"CASTOR_DEPARTED_BROKERS -k REMOVED_NAME`.",
 		See: []string{"recovery.md#a-group-without-a-master", "../reference/mqadmin.md#broker-groups-that-are-down"},
 	},
 	{

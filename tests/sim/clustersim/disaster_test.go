@@ -123,6 +123,15 @@ func TestDisasters(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			d.restartAll()
 		}, deliversTheLog},
+		// While the new master is down, the consumers return to the former one.
+		"FormerMasterServesAgain": {"", func(d *disaster) {
+			d.cutOff(0, 1)
+			d.rescue()
+			d.kill(d.hostServers(2)...)
+			d.bringBack(0)
+			time.Sleep(5 * time.Second)
+			d.release(d.hostServers(2)...)
+		}, deliversTheLog},
 		"ColdStartWithoutSites": {"", func(d *disaster) {
 			d.crash(0, 1)
 			d.restartAll()
@@ -140,6 +149,14 @@ func TestDisasters(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestDisasterThatLeavesOneHostInEachSite(t *testing.T) {
+	t.Parallel()
+	simulateDisaster(t, envInt(t, "SEED", 1), disasterTopology(5, firstSite), func(d *disaster) {
+		d.crash(0, 1, 4)
+		d.rescue()
+	})
 }
 
 func disasterTopology(hosts int, promise string) topology {

@@ -34,7 +34,7 @@ func (s *Service) Redirect(k Key, from brokerapi.Session, offset, commit int64) 
 	pull := position.Pull{
 		From: s.puller(k.Group, from), Offset: offset, Commit: commit, Now: s.Clock.Now(),
 		MayNotReturn:    isBroadcast || s.Meta.QueueMapping(k.Topic) != nil,
-		AwaitsOtherSite: s.Config().SoleZoneReplicas > 0,
+		AwaitsLostHosts: s.awaitsLostHosts(),
 	}
 	last := s.lastReset(k)
 	effects := s.stepAndEndReset(k, func(m *position.Machine) position.Effects { return m.Pull(pull, last) })

@@ -70,9 +70,7 @@ func (s *Service) lead(t *journal.Term) {
 		affected[k] = true
 	}
 	if followsLoss {
-		for o := range s.Tables.Offsets() {
-			affected[Key{Group: o.Group, Topic: o.Topic, QueueID: o.QueueID}] = true
-		}
+		s.eachReadQueue(func(k Key) { affected[k] = true })
 	}
 	var records journal.Records
 	for k := range affected {
@@ -88,6 +86,37 @@ func (s *Service) lead(t *journal.Term) {
 	if err := records.Propose(t.ProposeBody, nil); err != nil {
 		s.Log.Warn("running consumers may skip new messages after the loss; restart them", zap.Error(err))
 	}
+}
+
+// eachReadQueue calls f, perhaps several times, for each queue that a group may read. That includes those in which it
+// has no offset yet, because it may have read the first messages of a queue in the lost log.
+func (s *Service) eachReadQueue(f func(Key)) {
+	topics := map[Key]bool{} // The keys have no queue.
+	for o := range s.Tables.Offsets() {
+		f(Key{Group: o.Group, Topic: o.Topic, QueueID: o.QueueID})
+		topics[Key{Group: o.Group, Topic: o.Topic}] = true
+	}
+	for _, group := range s.Tables.Groups() {
+		if s.Members != nil && s.Members.Broadcasts(group.GroupName) { // Its members share no position.
+			continue
+		}
+		for _, topic := range s.Tables.SubscribedTopics(group.GroupName) {
+			topics[Key{Group: group.GroupName, Topic: topic}] = true
+		}
+	}
+	for k := range topics {
+		if topic := s.Meta.Topic(k.Topic); topic != nil && s.Meta.IsStored(k.Topic) {
+			for k.QueueID = range topic.ReadQueueNums {
+				f(k)
+			}
+		}
+	}
+}
+
+// awaitsLostHosts reports whether the hosts that a loss has left behind are still away. They may only be cut off.
+func (s *Service) awaitsLostHosts() bool {
+	lacksReplica := s.LacksReplica != nil && s.LacksReplica()
+	return lacksReplica || s.Config().SoleZoneReplicas > 0
 }
 
 // isKeptByConsumers reports whether the members of a group share a position that they hold in memory. The broker has

@@ -62,6 +62,9 @@ type Deps struct {
 	// FollowsLoss reports whether the master's log may have lost records since its last message. It may be nil, and
 	// otherwise needs Leased.
 	FollowsLoss func() bool
+	// LacksReplica reports whether a replica is out of sync, in a group that loses messages only if an operator accepts
+	// that. It may be nil.
+	LacksReplica func() bool
 	// Keeper may be nil.
 	Keeper Keeper
 	// Leased is pop.State.Leased, or nil.

@@ -94,14 +94,14 @@ func (m *Machine) mayBeOutdated(offset int64) bool {
 // a loss to the group's offset, or to the end of the surviving messages if that offset is beyond them.
 func (m *Machine) pullInDoubt(p Pull, e *Effects) {
 	if !m.mayBeOutdated(p.Offset) {
-		if !m.Doubt.IsOfLoss() || !p.AwaitsOtherSite {
+		if !m.Doubt.IsOfLoss() || !p.AwaitsLostHosts {
 			e.EndDoubt = m.Enter().EndDoubt
 		}
 		return
 	}
 	start := m.Queue.Min
 	if m.Doubt.IsOfLoss() {
-		start = max(start, min(m.Offset, m.Doubt.Low-1))
+		start = max(start, min(m.Owed, m.Doubt.Low-1))
 	}
 	e.Redirect = some(start)
 	e.Offset = some(start) // The group's offset may be outdated too.

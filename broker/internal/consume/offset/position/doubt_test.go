@@ -69,8 +69,8 @@ func TestPullsInDoubt(t *testing.T) {
 		"with a lost offset":     {pull(lost(7), 7), "redirect 4, offset 4"},
 		"with an expired offset": {pull(lost(2).expiredBelow(3), 7), "redirect 3, offset 3"},
 		"a new one":              {pull(lost(2).served(2, 7), 7), "end doubt"},
-		"while a site is away":   {lost(2).Pull(Pull{Offset: 4, AwaitsOtherSite: true}, LastReset{}), ""},
-		"that is not for topics": {deleted().Pull(Pull{AwaitsOtherSite: true}, LastReset{}), "end doubt"},
+		"while a site is away":   {lost(2).Pull(Pull{Offset: 4, AwaitsLostHosts: true}, LastReset{}), ""},
+		"that is not for topics": {deleted().Pull(Pull{AwaitsLostHosts: true}, LastReset{}), "end doubt"},
 		"a start without doubt":  {at(None).Enter(), ""},
 	}.check(t)
 	entered.Memory.DoubtHasEnded()

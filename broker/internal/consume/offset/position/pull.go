@@ -17,8 +17,8 @@ type Pull struct {
 	// MayNotReturn is set if the next pull of the queue may be another consumer's, or go to another broker group.
 	// That is so for a broadcast, and for a static topic.
 	MayNotReturn bool
-	// AwaitsOtherSite is set while members of the group can still arrive from a lost site.
-	AwaitsOtherSite bool
+	// AwaitsLostHosts is set while a host that has the lost log may still run, and serve members of the group.
+	AwaitsLostHosts bool
 	Now             time.Time
 }
 
