@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/broker/internal/consume/offset"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/election"
@@ -128,7 +129,13 @@ func TestARunningConsumerSkipsNothingAfterALoss(t *testing.T) {
 		check.Equal(t, "one that is behind", read("Behind", 3), "SUCCESS 8")
 		survivor.restart()
 		survivor.awaitGuarantee("the master alone", true)
-		check.Equal(t, "later", read("Behind", 6), "SUCCESS 8")
+		check.Equal(t, "while the former master may still serve it", read("Behind", 6), "PULL_OFFSET_MOVED 1")
+		lost.start()
+		survivor.until("both are in sync", func() bool { return len(survivor.ha.Assigned().SyncStateSet) == 2 })
+		check.Equal(t, "after its return", read("Behind", 3), "SUCCESS 8")
+		time.Sleep(time.Second)
+		behind := offset.Key{Group: "Behind", Topic: "T"}
+		check.Equal(t, "a doubt is left", survivor.offsets.MayBeOutdated(behind), false)
 
 		// While a site is alone, a member of the group can still arrive from the other one.
 		survivor.client.ok(code.UpdateBrokerConfig, nil, "soleZoneReplicas=1")

@@ -211,7 +211,8 @@ func TestAKeyChoosesTheQueueOfALineIfTheCommandNamesTheTopic(t *testing.T) {
 	comeHome(t, oneBroker, func(h *homecoming) {
 		var lines string
 		for queue := range 2 {
-			lines += fmt.Sprintf(`{"topic":"T","broker":"broker-a","queue":%d,"orderingKey":"k","body":"m"}`+"\n", queue)
+			lines += fmt.Sprintf(`{"topic":"T","broker":"broker-a","queue":%d,"orderingKey":"k","body":"m"}`, queue)
+			lines += "\n"
 		}
 		first := func() int { return len(h.Stored(h.Brokers[0].Addr, "T", 0)) }
 		h.ok("produce -json", lines)

@@ -220,7 +220,8 @@ func TestTheTailHasWhatApplicationsSentAndNoCopies(t *testing.T) {
 
 	saved, err = l.save(int64(len(l.data)), t.TempDir())
 	check.NoError(t, err)
-	check.Equal(t, "nothing", describeTail(saved, from), "This store has no message to send that the revived site lacks.")
+	check.Equal(t, "nothing", describeTail(saved, from),
+		"This store has no message to send that the revived site lacks.")
 	_, err = l.save(from, filepath.Join(t.TempDir(), "missing"))
 	check.Equal(t, "a file that cannot be written is an error", errors.Is(err, fs.ErrNotExist), true)
 }

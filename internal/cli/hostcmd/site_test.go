@@ -69,6 +69,7 @@ func TestReviveTakesTheFlagThatSkipsItsQuestion(t *testing.T) {
 // inSites returns a cluster with a and b in east, and c in west.
 func inSites() (view, []status.ReplicaStatus) {
 	v := healthy()
+	v.Groups[0].AcceptsSends = true
 	replicas := v.Groups[0].Replicas
 	for i, zone := range []string{"east", "east", "west"} {
 		replicas[i].Zone, replicas[i].State.Config["minInSyncZones"], replicas[i].State.WasInSync = zone, "2", true

@@ -95,7 +95,7 @@ var histories = []Rule{
 		Format:   "%s has %s saved messages in files that wait to be sent.",
 		Args:     []Arg{Count},
 		Shared:   true,
-		Meaning:  "A host has returned after a revival or an accepted loss, with acknowledged messages that the cluster lacks.",
+		Meaning:  "A host has returned after a revival or a loss, with acknowledged messages that the cluster lacks.",
 		Remedy:   "Run `castor site resend`.",
 		See:      []string{"../deploy/sites.md#the-way-home"},
 	},

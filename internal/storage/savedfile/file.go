@@ -28,7 +28,8 @@ func (f *File) Exists() bool { return f.file != nil }
 
 func (f *File) add(topic string, line []byte) (err error) {
 	if f.file == nil {
-		if f.file, err = f.fs.Create(f.Path + vfs.TempSuffix); err != nil {
+		f.file, err = f.fs.Create(f.Path + vfs.TempSuffix)
+		if err != nil {
 			return err
 		}
 		f.out = bufio.NewWriter(io.NewOffsetWriter(f.file, 0))
