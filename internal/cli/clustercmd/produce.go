@@ -308,8 +308,8 @@ func (p *producer) send(ctx context.Context, d *draft) error {
 			"no filter can select the tag %.80q, since filters are split at || and lose their blanks", tag)
 	}
 	if d.IsCopy && d.origin.topic == p.operand && p.compacted() {
-		p.warnOnce("compacted "+p.operand, "%s is compacted, so these copies replace newer values of their keys",
-			p.operand)
+		p.warnOnce("compacted "+p.operand, "%s is compacted, so these copies replace newer values of their keys; "+
+			"castor site resend sends saved messages without that", p.operand)
 	}
 	i, err := p.chooseQueue(d)
 	if err != nil {

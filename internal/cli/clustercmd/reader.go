@@ -224,6 +224,9 @@ func (r *reader) locate(ctx context.Context, c *cursor) (err error) {
 		c.first = start
 		c.next = start
 		c.committed = start
+		if r.follow { // After a loss, a master takes back only the groups that it knows to read a topic.
+			c.committed = -1
+		}
 	}
 	return err
 }

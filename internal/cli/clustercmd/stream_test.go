@@ -249,6 +249,16 @@ func testOffsets(t *testing.T, s *shell) {
 	s.fails("consume Keyed -group G", "", "running consumers")
 }
 
+func TestAGroupThatFollowsAnEmptyTopicHasAnOffsetInIt(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		s := start(t, testcluster.Options{Brokers: 1})
+		s.topics("Plain")
+		s.ok("consume Plain -group g -follow -until "+time.Now().Add(5*time.Second).Format(time.RFC3339), "")
+		offsets := string(s.OK(s.Brokers[0].Addr, code.GetAllConsumerOffset, nil, nil).Body)
+		check.Equal(t, offsets, strings.Contains(offsets, `"Plain@g"`), true)
+	})
+}
+
 func TestGroupThatConsumeCreatesRaisesNoAlert(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		s := start(t, testcluster.Options{Brokers: 1})
