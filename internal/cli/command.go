@@ -148,8 +148,11 @@ func (in Invocation) start(ctx context.Context) error {
 	switch {
 	case in.OwnHelp || len(in.Sub) == 0:
 	case first != "" && first[0] != '-':
-		return &Exit{usageCode, fmt.Errorf("there is no command %q%s; %s -h lists them",
-			first, in.commandHint(first), name)}
+		hint := in.commandHint(first)
+		if line := in.habit(first); line != "" {
+			hint = fmt.Sprintf(" (did you mean %q?)", line)
+		}
+		return &Exit{usageCode, fmt.Errorf("there is no command %q%s; %s -h lists them", first, hint, name)}
 	case in.Optional:
 	case slices.ContainsFunc(in.Args, isHelp) || isBareProgram:
 		return &Help{}

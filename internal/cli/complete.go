@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"flag"
+	"io"
 	"maps"
 	"regexp"
 	"slices"
@@ -218,6 +219,7 @@ func offerNames(names []string, typed string) (list []Candidate) {
 
 // LookUp is the Lookup that asks the cluster. It returns what it has learned after lookupTimeout.
 func (e Env) LookUp(ctx context.Context, nameServers string, kind Kind) (names []string) {
+	e.Stderr = io.Discard // A note would land in the line that is being typed.
 	client, closeAll, err := e.Connect(nameServers)
 	if err != nil {
 		return nil

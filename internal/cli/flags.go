@@ -9,11 +9,13 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/nearest"
+	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/cluster/discovery"
 )
@@ -162,6 +164,9 @@ func (e Env) Connect(nameServers string) (_ *adminclient.Client, closeAll func()
 		}
 	}
 	if len(addrs) == 0 {
+		addrs = e.TryLocalNameServer()
+	}
+	if len(addrs) == 0 {
 		return nil, nil, fmt.Errorf("%w: %s", cluster.ErrNoNameServer, NameServerAdvice)
 	}
 	tool, err := cluster.OpenTool(e.Getenv, nil, addrs...)
@@ -175,6 +180,22 @@ func (e Env) Connect(nameServers string) (_ *adminclient.Client, closeAll func()
 	client := adminclient.New(tool.Config)
 	client.Cluster = e.Getenv(ClusterVariable)
 	return client, tool.Close, nil
+}
+
+// TryLocalNameServer returns LocalNameServer if something listens there, and then says that it is used.
+func (e Env) TryLocalNameServer() []string {
+	if e.LocalNameServer == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	conn, err := netw.Dial(ctx, e.Net, e.LocalNameServer)
+	if err != nil {
+		return nil
+	}
+	_ = conn.Close() // Nothing was sent.
+	e.Notef("no name server is given, so this command uses %s", e.LocalNameServer)
+	return []string{e.LocalNameServer}
 }
 
 // The -D settings that name an address server, as for Java's tools (MixAll.getWSAddr).

@@ -21,10 +21,15 @@ type Env struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 	Net            netw.Network // Nil is the machine's.
+	// LocalNameServer is tried if no name server is given. It may be empty.
+	LocalNameServer string
 }
 
 // OS returns the environment of this process.
-func OS() Env { return Env{Getenv: os.Getenv, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr} }
+func OS() Env {
+	const ofCastorDev = "127.0.0.1:9876"
+	return Env{Getenv: os.Getenv, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, LocalNameServer: ofCastorDev}
+}
 
 // Notef writes a line to standard error, with words in place of response codes. Only the format can end a line.
 func (e Env) Notef(format string, args ...any) {
