@@ -346,6 +346,8 @@ func TestOffsetOptionsAndResetsOfLiteTopics(t *testing.T) {
 	again.SubscriptionSet[0].OffsetOption = &body.OffsetOption{Type: "OFFSET", Value: 4}
 	c.ok(code.LiteSubscriptionCtl, nil, again)
 	c.expect(1, "a:4*1")
+	c.ok(code.LiteSubscriptionCtl, nil, again)
+	c.expect(1, "a:4")
 	c.refused(code.LiteSubscriptionCtl, nil, subscribe("OFFSET", -1), code.IllegalOperation, "negative")
 	c.refused(code.LiteSubscriptionCtl, nil, subscribe("POLICY", 3), code.IllegalOperation, "unknown")
 
