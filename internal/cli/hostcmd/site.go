@@ -158,14 +158,24 @@ func copiesLeft(g status.GroupStatus, name string) int {
 	return copies
 }
 
-// checkAlone fails if another site runs a replica that is in sync, or may be, unless sends fail even with it.
+// lacksCopies reports whether both sites together have too few replicas for the group's own rule.
+func lacksCopies(g status.GroupStatus, name string) bool {
+	master := masterOf(g)
+	if master == nil {
+		return false
+	}
+	isRelieved := master.State.Config.Int("soleZoneReplicas").V > 0
+	return isRelieved || int64(copiesLeft(g, name)) < master.State.Setting("minInSyncReplicas")
+}
+
+// checkAlone fails if another site runs a replica that is in sync, or may be, unless too few are left even with it.
 func (v view) checkAlone(name string) error {
 	for _, g := range v.Groups {
 		site, others := split(g, name)
 		for _, other := range others {
 			switch {
 			case other.Running == 0 || other.InSync == 0:
-			case site.Master && other.InSync > 0 && !g.AcceptsSends: // Each site has lost hosts, and too few are left.
+			case site.Master && other.InSync > 0 && lacksCopies(g, name):
 			case site.Master && other.InSync > 0:
 				return fmt.Errorf("%s has the master of %s, and %s is in sync, so no site is lost",
 					name, g.Name, other.Name)

@@ -69,7 +69,6 @@ func TestReviveTakesTheFlagThatSkipsItsQuestion(t *testing.T) {
 // inSites returns a cluster with a and b in east, and c in west.
 func inSites() (view, []status.ReplicaStatus) {
 	v := healthy()
-	v.Groups[0].AcceptsSends = true
 	replicas := v.Groups[0].Replicas
 	for i, zone := range []string{"east", "east", "west"} {
 		replicas[i].Zone, replicas[i].State.Config["minInSyncZones"], replicas[i].State.WasInSync = zone, "2", true
@@ -85,6 +84,7 @@ func TestOnlyASiteThatIsAloneIsRevived(t *testing.T) {
 	}{
 		{func(replicas) {}, "west", "east still serves"},
 		{func(replicas) {}, "east", "no site is lost"},
+		{func(r replicas) { r[0].State.Table["minInSyncReplicas"] = "4" }, "east", "<nil>"},
 		{func(replicas) {}, "north", "2 in east and 1 in west"},
 		{func(r replicas) { r[2].Error = "down" }, "west", "no running replica"},
 		{func(r replicas) { r[2].Error = "down" }, "east", "<nil>"},
