@@ -307,15 +307,19 @@ func isTransient(err error) bool {
 }
 
 // commit moves the group's offsets past what has been yielded, also after an interrupt.
-func (r *reader) commit(ctx context.Context) error {
+func (r *reader) commit(ctx context.Context) (failure error) {
 	for _, c := range r.cursors {
-		if position := c.position(); r.group != "" && position > c.committed {
-			if err := r.client.CommitOffset(context.WithoutCancel(ctx), c.queue, r.group, position); err != nil {
-				return fmt.Errorf("the consumer group %s will receive messages again: commit its offset: %w",
-					r.group, err)
-			}
+		position := c.position()
+		if r.group == "" || position <= c.committed {
+			continue
+		}
+		switch err := r.client.CommitOffset(context.WithoutCancel(ctx), c.queue, r.group, position); {
+		case err == nil, position == c.first: // At its start, a queue has nothing that could come again.
 			c.committed = position
+		case failure == nil:
+			failure = fmt.Errorf("the consumer group %s will receive messages again: commit its offset: %w",
+				r.group, err)
 		}
 	}
-	return nil
+	return failure
 }
