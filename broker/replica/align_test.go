@@ -3,6 +3,8 @@ package replica
 import (
 	"errors"
 	"testing"
+
+	"github.com/castor-mq/castor/internal/election"
 )
 
 // TestAlign has the six cases of where two logs can lie, and the degenerate ones. The master's log is [1000, 2000) unless it says so.
@@ -112,6 +114,24 @@ func TestAlignAfterAnAcceptedLoss(t *testing.T) {
 		c.own.LossAccepted = true
 		if got, err := c.own.align(); got != c.want || err != nil {
 			t.Errorf("%s: step %d, want %d; %v", name, got, c.want, err)
+		}
+	}
+}
+
+func TestOnlyAnElectionOrARevivalAcceptsALoss(t *testing.T) {
+	const revived = election.EpochsPerGeneration + 1
+	for _, c := range []struct {
+		role Role
+		want bool
+	}{
+		{Role{Epoch: 5}, false},
+		{Role{Epoch: 5, LossEpoch: 3}, false},
+		{Role{Epoch: 5, LossEpoch: 4}, true},
+		{Role{Epoch: revived}, true},
+		{Role{Epoch: fixedEpoch}, false},
+	} {
+		if got := c.role.FollowsLoss(3); got != c.want {
+			t.Errorf("epoch %d with a loss in %d: got %t", c.role.Epoch, c.role.LossEpoch, got)
 		}
 	}
 }

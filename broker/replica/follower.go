@@ -80,6 +80,9 @@ func (n *Node) suspectBytes() int64 {
 
 // FollowsLoss reports whether a loss was accepted, or a site revived, since an epoch.
 func (r Role) FollowsLoss(epoch int32) bool {
+	if r.Epoch == fixedEpoch { // It has no generation, and only an election accepts a loss.
+		return false
+	}
 	return epoch < r.LossEpoch || election.Generation(epoch) < election.Generation(r.Epoch)
 }
 
