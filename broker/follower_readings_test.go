@@ -116,14 +116,20 @@ func TestConsumerMissesTheSameAtAFollower(t *testing.T) {
 	}
 }
 
+// startTrioWithFourMessages returns a broker group in which G has four messages of queue 0 of T before it.
+func startTrioWithFourMessages(t *testing.T) *trio {
+	g := startTrio(t, nil)
+	g.master.putGroupAt("G", "T", 0)
+	for len(g.master.all("T", 0)) < 4 {
+		g.master.client.send("T", 0, "m")
+	}
+	time.Sleep(time.Second)
+	return g
+}
+
 func TestAReportOfPullsFromBeforeAResetDoesNotTakeItBack(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		g := startTrio(t, nil)
-		g.master.putGroupAt("G", "T", 0)
-		for len(g.master.all("T", 0)) < 4 {
-			g.master.client.send("T", 0, "m")
-		}
-		time.Sleep(time.Second)
+		g := startTrioWithFourMessages(t)
 		member := g.master.member("c", "T", "*")
 		g.other.member("c", "T", "*").pull("G", "T", 0, 0)
 		member.ok(code.UpdateConsumerOffset, commitOf(4), nil)
@@ -207,12 +213,7 @@ func TestANewMastersReadingFromBeforeAResetExplainsNoCommit(t *testing.T) {
 	for name, c := range map[string]struct{ at, target int64 }{"a skip": {1, 4}, "a replay": {4, 1}} {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
-				g := startTrio(t, nil)
-				g.master.putGroupAt("G", "T", 0)
-				for len(g.master.all("T", 0)) < 4 {
-					g.master.client.send("T", 0, "m")
-				}
-				time.Sleep(time.Second)
+				g := startTrioWithFourMessages(t)
 				member := g.master.member("c", "T", "*")
 				g.follower.member("c", "T", "*").pull("G", "T", 0, 0)
 				member.commits(c.at)
