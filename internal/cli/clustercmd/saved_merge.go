@@ -76,11 +76,17 @@ func parseSavedLine(text []byte) (*draft, error) {
 	if d.origin.fault != "" {
 		return nil, errors.New(d.origin.fault)
 	}
-	if o := d.origin; o.topic == "" || o.broker == "" || o.queue < 0 || o.id == "" || o.storedMs <= 0 {
+	if !d.origin.namesStoredMessage() {
 		return nil, errors.New("a saved message has the members topic, broker, queue, id and storedAt")
 	}
 	d.Properties[message.PropUniqueKey] = d.origin.id
 	return d, nil
+}
+
+// namesStoredMessage reports whether a line says which message it describes, and where and when that was stored.
+func (o origin) namesStoredMessage() bool {
+	namesQueue := o.topic != "" && o.broker != "" && o.queue >= 0
+	return namesQueue && o.id != "" && o.storedMs > 0
 }
 
 func (o origin) place() rocketmq.Place { return rocketmq.Place{StoredMs: o.storedMs, Offset: o.offset} }
