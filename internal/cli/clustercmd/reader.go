@@ -314,8 +314,9 @@ func (r *reader) commit(ctx context.Context) (failure error) {
 			continue
 		}
 		switch err := r.client.CommitOffset(context.WithoutCancel(ctx), c.queue, r.group, position); {
-		case err == nil, position == c.first: // At its start, a queue has nothing that could come again.
+		case err == nil:
 			c.committed = position
+		case position == c.first: // Nothing could come again, and the next commit tries once more.
 		case failure == nil:
 			failure = fmt.Errorf("the consumer group %s will receive messages again: commit its offset: %w",
 				r.group, err)
