@@ -29,7 +29,6 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
-	"github.com/castor-mq/castor/remoting/code"
 )
 
 // Adapter holds the state that all handlers share.
@@ -135,14 +134,6 @@ func peerAddr(r *remoting.Request) netip.AddrPort {
 		return message.Unmapped(a.AddrPort())
 	}
 	return netip.AddrPortFrom(netip.IPv4Unspecified(), 0)
-}
-
-// decodeBody reads the JSON body of a request into v.
-func decodeBody(r *remoting.Request, v any) error {
-	if err := fastjson.Unmarshal(r.Body, v); err != nil {
-		return code.New(code.InvalidParameter, "cannot decode the body of the request: %v", err)
-	}
-	return nil
 }
 
 // replyJSON answers SUCCESS with v as the body.

@@ -13,13 +13,9 @@ type AssignmentHandlers struct {
 }
 
 // Query serves QUERY_ASSIGNMENT. It needs a lane.
-func (x *AssignmentHandlers) Query(r *remoting.Request) error {
-	var req body.QueryAssignmentRequestBody
-	if err := decodeBody(r, &req); err != nil {
-		return err
-	}
+func (x *AssignmentHandlers) Query(r *remoting.Request, req *body.QueryAssignmentRequestBody) error {
 	call := x.ConsumerCall(r)
-	assignments, err := x.Assigner.Assign(call.Consumer(), &req)
+	assignments, err := x.Assigner.Assign(call.Consumer(), req)
 	if err != nil {
 		return err
 	}

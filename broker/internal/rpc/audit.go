@@ -27,10 +27,10 @@ const (
 // audit serves an administrative request, and records what it has changed in the server's log and in
 // the history. A lane sends the reply afterwards, so a master's caller can read its event at once.
 func (g *Guard) audit(r *remoting.Request, row *route, caller auth.Caller) error {
-	if defines(row.code) { // What other groups have changed is not this caller's change.
+	if row.changesDefinition { // What other groups have changed is not this caller's change.
 		g.Refresh()
 	}
-	describe := descriptions[row.code]
+	describe := row.subjects
 	client := g.clientAddr(r)
 	user := g.userOf(r, &caller)
 	base := adminext.Event{User: user, Address: client.String(), Replica: g.Addr(), Request: row.code.String()}
@@ -99,11 +99,7 @@ type HistoryHandlers struct {
 }
 
 // Get serves GET_HISTORY. It leaves out the events whose subjects the caller may not get.
-func (x *HistoryHandlers) Get(r *remoting.Request) error {
-	var q adminext.HistoryQuery
-	if err := decodeBody(r, &q); err != nil {
-		return err
-	}
+func (x *HistoryHandlers) Get(r *remoting.Request, q *adminext.HistoryQuery) error {
 	if q.Limit < 0 || q.Limit > adminext.MaxHistoryEvents {
 		return code.New(code.InvalidParameter, "the limit is at most %d events, not %d",
 			adminext.MaxHistoryEvents, q.Limit)
@@ -117,7 +113,7 @@ func (x *HistoryHandlers) Get(r *remoting.Request) error {
 	cluster := auth.Cluster(g.Config().BrokerClusterName)
 	all := gets(cluster)
 	users := g.Access.IsLocalOperator(&caller) || caller.AllowsSigned(cluster, auth.Get)
-	h := g.History.Read(q, func(e *adminext.Event, restricted bool) bool {
+	h := g.History.Read(*q, func(e *adminext.Event, restricted bool) bool {
 		switch kind, name, _ := strings.Cut(e.Subject, ":"); {
 		case kind+":" == adminext.UserSubject && !restricted:
 			return users

@@ -17,20 +17,14 @@ type BacklogHandlers struct {
 }
 
 // Get serves GET_BACKLOGS. A groupView decides what the caller sees.
-func (x *BacklogHandlers) Get(r *remoting.Request) error {
-	var query adminext.BacklogQuery
-	if len(r.Body) > 0 {
-		if err := decodeBody(r, &query); err != nil {
-			return err
-		}
-	}
+func (x *BacklogHandlers) Get(r *remoting.Request, query *adminext.BacklogQuery) error {
 	view, err := x.Guard.viewOf(r)
 	if err != nil {
 		return err
 	}
 	visible := x.Guard.VisibleGroups(r)
 	var denied []adminext.Backlog
-	list := x.Backlog.Report(query, func(group string) bool {
+	list := x.Backlog.Report(*query, func(group string) bool {
 		allowed := view.seesFigures(group)
 		if !allowed && visible(group) {
 			denied = append(denied, adminext.Backlog{Group: group, Denied: true})

@@ -21,11 +21,7 @@ func (x *BackupHandlers) Begin(r *remoting.Request) error {
 }
 
 // Read serves READ_BACKUP.
-func (x *BackupHandlers) Read(r *remoting.Request) error {
-	var request backup.Request
-	if err := decodeBody(r, &request); err != nil {
-		return err
-	}
+func (x *BackupHandlers) Read(r *remoting.Request, request *backup.Request) error {
 	data, err := x.Backups.Read(request.ID, request.Position)
 	if err != nil {
 		return err
@@ -34,11 +30,7 @@ func (x *BackupHandlers) Read(r *remoting.Request) error {
 }
 
 // End serves END_BACKUP.
-func (x *BackupHandlers) End(r *remoting.Request) error {
-	var request backup.Request
-	if err := decodeBody(r, &request); err != nil {
-		return err
-	}
+func (x *BackupHandlers) End(r *remoting.Request, request *backup.Request) error {
 	x.Backups.End(request.ID, request.Saved)
 	return r.OK(nil, nil)
 }

@@ -59,12 +59,8 @@ func (x *ClientHandlers) askForGroups(r *remoting.Request) {
 }
 
 // PrepareGroups serves PREPARE_GROUPS. It needs a lane.
-func (x *ClientHandlers) PrepareGroups(r *remoting.Request) error {
-	var d body.HeartbeatData
-	if err := decodeBody(r, &d); err != nil {
-		return err
-	}
-	return replyEmpty(r, x.Sessions.PrepareGroups(x.Call(r), &d))
+func (x *ClientHandlers) PrepareGroups(r *remoting.Request, d *body.HeartbeatData) error {
+	return replyEmpty(r, x.Sessions.PrepareGroups(x.Call(r), d))
 }
 
 // Unregister serves UNREGISTER_CLIENT.

@@ -3,7 +3,6 @@ package rpc
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
@@ -52,18 +51,6 @@ func (x *DefinitionHandlers) Join(r *remoting.Request) error {
 	return replyEmpty(r, x.Reconciler.Join(context.Background(), string(r.Body)))
 }
 
-// defines reports whether a request changes what broker groups share.
-func defines(c code.Request) bool {
-	return slices.Contains([]code.Request{
-		code.UpdateAndCreateTopic, code.UpdateAndCreateTopicList, code.UpdateAndCreateStaticTopic,
-		code.DeleteTopicInBroker, code.DeleteTopicInBrokerList, code.UndoDeletion,
-		code.UpdateAndCreateSubscriptionGroup, code.UpdateAndCreateSubscriptionGroupList,
-		code.DeleteSubscriptionGroup, code.DeleteSubscriptionGroupList,
-		code.AuthCreateUser, code.AuthUpdateUser, code.AuthDeleteUser,
-		code.AuthCreateACL, code.AuthUpdateACL, code.AuthDeleteACL, code.UpdateQuotas, code.ForgetBrokerGroup,
-	}, c)
-}
-
 func reachOf(r *remoting.Request) meta.Reach {
 	return auth.Field(&r.Command, adminext.ScopeField) == adminext.ClusterScope
 }
@@ -71,11 +58,7 @@ func reachOf(r *remoting.Request) meta.Reach {
 // behindGate makes a request wait while the gate is closed, as it would for a master. The requests of
 // servers pass, and so do those that tell an operator why the broker waits.
 func (s *Server) behindGate(row route, next remoting.Route) remoting.Route {
-	betweenServers := row.permission.peer != nil && row.permission.role != nil
-	if betweenServers || slices.Contains([]code.Request{
-		code.ExchangeDefinitions, code.GetBrokerHAStatus, code.GetBrokerEpochCache,
-		code.GetBrokerRuntimeInfo, code.GetBrokerConfig, code.GetAlertConditions, code.GetReconciliation,
-	}, row.code) {
+	if row.permission.isBetweenServers() || row.servedWhileReturning {
 		return next
 	}
 	serve := next.Serve

@@ -28,22 +28,14 @@ type DeletionHandlers struct {
 }
 
 // Topics serves DELETE_TOPIC_IN_BROKER_LIST.
-func (x *DeletionHandlers) Topics(r *remoting.Request) error {
-	var list body.TopicList
-	if err := decodeBody(r, &list); err != nil && len(r.Body) > 0 {
-		return err
-	}
+func (x *DeletionHandlers) Topics(r *remoting.Request, list *body.TopicList) error {
 	pause, _ := x.Config().DeletionPauses()
 	remove := func(name string) error { return x.Meta.DeleteTopic(name, reachOf(r)) }
 	return replyEmpty(r, x.deleteAll("topic", list.TopicList, pause, x.Meta.CheckDeletion, remove))
 }
 
 // Groups serves DELETE_SUBSCRIPTION_GROUP_LIST.
-func (x *DeletionHandlers) Groups(r *remoting.Request) error {
-	var list adminext.GroupDeletion
-	if err := decodeBody(r, &list); err != nil && len(r.Body) > 0 {
-		return err
-	}
+func (x *DeletionHandlers) Groups(r *remoting.Request, list *adminext.GroupDeletion) error {
 	check := func(name string) error {
 		if strings.TrimSpace(name) == "" {
 			return code.New(code.InvalidParameter, "The specified group name is blank.")

@@ -21,12 +21,8 @@ type FindHandlers struct {
 }
 
 // Find serves FIND_MESSAGES.
-func (x *FindHandlers) Find(r *remoting.Request) error {
-	var q adminext.FindRequest
-	if err := decodeBody(r, &q); err != nil {
-		return err
-	}
-	result, err := x.Locator.Find(&q, x.Rights(r), r.Conn.Alive)
+func (x *FindHandlers) Find(r *remoting.Request, q *adminext.FindRequest) error {
+	result, err := x.Locator.Find(q, x.Rights(r), r.Conn.Alive)
 	if err != nil {
 		return err
 	}
@@ -52,12 +48,8 @@ func (x *FindHandlers) CountDeadLetters(r *remoting.Request) error {
 }
 
 // MarkDeadLetters serves MARK_DEAD_LETTERS.
-func (x *FindHandlers) MarkDeadLetters(r *remoting.Request) error {
-	var marks adminext.DeadLetterMarks
-	if err := decodeBody(r, &marks); err != nil {
-		return err
-	}
-	return replyEmpty(r, x.DeadLetters.Mark(&marks))
+func (x *FindHandlers) MarkDeadLetters(r *remoting.Request, marks *adminext.DeadLetterMarks) error {
+	return replyEmpty(r, x.DeadLetters.Mark(marks))
 }
 
 // Rights returns what the sender of an admitted request may see of messages and groups.

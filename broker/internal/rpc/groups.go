@@ -23,20 +23,12 @@ type GroupHandlers struct {
 }
 
 // Update serves UPDATE_AND_CREATE_SUBSCRIPTIONGROUP.
-func (x *GroupHandlers) Update(r *remoting.Request) error {
-	var g body.SubscriptionGroupConfig
-	if err := decodeBody(r, &g); err != nil {
-		return err
-	}
-	return replyEmpty(r, x.Meta.UpdateGroups([]body.SubscriptionGroupConfig{g}, x.LimitedOwner(r)))
+func (x *GroupHandlers) Update(r *remoting.Request, g *body.SubscriptionGroupConfig) error {
+	return replyEmpty(r, x.Meta.UpdateGroups([]body.SubscriptionGroupConfig{*g}, x.LimitedOwner(r)))
 }
 
 // UpdateList serves UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST.
-func (x *GroupHandlers) UpdateList(r *remoting.Request) error {
-	var list body.SubscriptionGroupList
-	if err := decodeBody(r, &list); err != nil {
-		return err
-	}
+func (x *GroupHandlers) UpdateList(r *remoting.Request, list *body.SubscriptionGroupList) error {
 	return replyEmpty(r, x.Meta.UpdateGroups(list.GroupConfigList, x.LimitedOwner(r)))
 }
 
@@ -100,12 +92,8 @@ func (x *GroupHandlers) Forbidden(r *remoting.Request, h *header.UpdateGroupForb
 }
 
 // SetRequestMode serves SET_MESSAGE_REQUEST_MODE.
-func (x *GroupHandlers) SetRequestMode(r *remoting.Request) error {
-	var mode body.SetMessageRequestModeRequestBody
-	if err := decodeBody(r, &mode); err != nil {
-		return err
-	}
-	return replyEmpty(r, x.Meta.SetRequestMode(&mode, x.LimitedOwner(r)))
+func (x *GroupHandlers) SetRequestMode(r *remoting.Request, mode *body.SetMessageRequestModeRequestBody) error {
+	return replyEmpty(r, x.Meta.SetRequestMode(mode, x.LimitedOwner(r)))
 }
 
 // RequestModes serves GET_ALL_MESSAGE_REQUEST_MODE.

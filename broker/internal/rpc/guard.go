@@ -90,7 +90,7 @@ func (g *Guard) serve(r *remoting.Request, row *route) error {
 	if err != nil {
 		return err
 	}
-	if p.audited {
+	if row.audited {
 		err = g.audit(r, row, caller)
 	} else {
 		err = row.serve(r)

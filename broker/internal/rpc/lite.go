@@ -92,13 +92,9 @@ func liteCountInfo(messages []brokerapi.PoppedMessage) string {
 }
 
 // Subscribe serves LITE_SUBSCRIPTION_CTL.
-func (x *LiteHandlers) Subscribe(r *remoting.Request) error {
+func (x *LiteHandlers) Subscribe(r *remoting.Request, req *body.LiteSubscriptionCtlRequestBody) error {
 	if len(r.Body) == 0 {
 		return code.New(code.IllegalOperation, "Request body is null.")
-	}
-	var req body.LiteSubscriptionCtlRequestBody
-	if err := decodeBody(r, &req); err != nil {
-		return err
 	}
 	if len(req.SubscriptionSet) == 0 {
 		return code.New(code.IllegalOperation, "LiteSubscriptionCtlRequestBody is empty.")

@@ -16,8 +16,8 @@ type MissedHandlers struct {
 }
 
 // Get serves GET_MISSED. A groupView decides what the caller sees.
-func (x *MissedHandlers) Get(r *remoting.Request) error {
-	query, view, err := x.decode(r)
+func (x *MissedHandlers) Get(r *remoting.Request, query *adminext.MissQuery) error {
+	view, err := x.Guard.viewOf(r)
 	if err != nil {
 		return err
 	}
@@ -25,7 +25,7 @@ func (x *MissedHandlers) Get(r *remoting.Request) error {
 		return errForeignGroup(query.Group)
 	}
 	var list []adminext.Miss
-	for _, m := range x.Account.Missed(query) {
+	for _, m := range x.Account.Missed(*query) {
 		m.Topic = view.topicName(m.Group, m.Topic)
 		confirmsName := query.Topic != "" && m.Topic == hiddenName
 		if view.seesFigures(m.Group) && !confirmsName {
@@ -36,8 +36,8 @@ func (x *MissedHandlers) Get(r *remoting.Request) error {
 }
 
 // Dismiss serves DISMISS_MISSED. Without a group it needs the right on the cluster.
-func (x *MissedHandlers) Dismiss(r *remoting.Request) error {
-	query, view, err := x.decode(r)
+func (x *MissedHandlers) Dismiss(r *remoting.Request, query *adminext.MissQuery) error {
+	view, err := x.Guard.viewOf(r)
 	switch {
 	case err != nil:
 		return err
@@ -47,17 +47,9 @@ func (x *MissedHandlers) Dismiss(r *remoting.Request) error {
 	case query.Group == adminext.EveryGroup || !view.allows(auth.Group(query.Group), auth.Update):
 		return errForeignGroup(query.Group)
 	}
-	list, err := x.Account.Dismiss(query)
+	list, err := x.Account.Dismiss(*query)
 	return replyJSONUnless(r, &adminext.Misses{Misses: list}, err)
 }
-
-func (x *MissedHandlers) decode(r *remoting.Request) (query adminext.MissQuery, view groupView, err error) {
-	if err = decodeBody(r, &query); err == nil {
-		view, err = x.Guard.viewOf(r)
-	}
-	return query, view, err
-}
-
 func errForeignGroup(group string) error {
 	return code.New(code.NoPermission, "no permission on the consumer group %s", meta.Clip(group))
 }

@@ -5,7 +5,6 @@ import (
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
-	"github.com/castor-mq/castor/remoting/code"
 )
 
 // permission says how the sender of a request is checked.
@@ -19,8 +18,6 @@ type permission struct {
 	peer func(*Guard, *remoting.Request) bool
 	// groups returns the consumer groups that the request creates or changes. See Guard.checkParents.
 	groups func(*remoting.Request) ([]body.SubscriptionGroupConfig, error)
-	// audited is set for administrative changes. Their routes need an entry in descriptions.
-	audited bool
 	// creates is set if the request creates those of its topics and groups that are missing.
 	creates bool
 }
@@ -29,20 +26,17 @@ type permission struct {
 var (
 	byRules         = permission{}
 	byRulesOrMember = permission{peer: (*Guard).isMember}
-	creatingRead    = permission{creates: true}
-	change          = permission{audited: true}
-	creation        = permission{audited: true, creates: true}
-	groupCreation   = permission{audited: true, creates: true, groups: groupInBody}
-	groupsCreation  = permission{audited: true, creates: true, groups: groupsInBody}
+	creation        = permission{creates: true}
+	groupCreation   = permission{creates: true, groups: groupInBody}
+	groupsCreation  = permission{creates: true, groups: groupsInBody}
 )
 
 // Permissions that depend on a role. See roles.go.
 var (
 	getUsers      = permission{role: managesUsers(auth.Get)}
-	updateUsers   = permission{role: managesUsers(auth.Update), audited: true}
+	updateUsers   = permission{role: managesUsers(auth.Update)}
 	superOnly     = permission{role: (*Guard).requireSuper}
 	signedBySuper = permission{role: (*Guard).requireSuperSignature}
-	superAudited  = permission{role: (*Guard).requireSuper, audited: true}
 	memberOrSuper = permission{role: (*Guard).requireMaster, peer: (*Guard).isMember}
 	peerOnly      = permission{role: (*Guard).requireServer, peer: (*Guard).isMember}
 	replicaOnly   = permission{role: (*Guard).requireReplica, peer: (*Guard).mayFindReplicationPort}
@@ -51,6 +45,9 @@ var (
 	settingsPeer   = permission{role: (*Guard).requireReplica, peer: (*Guard).isMember}
 	controllerOnly = permission{role: (*Guard).requireServer, peer: (*Guard).isController}
 )
+
+// isBetweenServers reports whether the request is one that servers send to each other.
+func (p *permission) isBetweenServers() bool { return p.peer != nil && p.role != nil }
 
 func groupInBody(r *remoting.Request) ([]body.SubscriptionGroupConfig, error) {
 	var g body.SubscriptionGroupConfig
@@ -79,17 +76,4 @@ func (g *Guard) checkParents(r *remoting.Request, caller *auth.Caller, p *permis
 		}
 	}
 	return nil
-}
-
-// isForUsers reports whether a caller outside the cluster may send a request at all. The route's
-// permission then decides which users may.
-func isForUsers(c code.Request) bool {
-	switch c {
-	case code.ExchangeBrokerHAInfo, code.NotifyBrokerRoleChanged, code.NotifyMinBrokerIDChange,
-		code.HandOver, code.FetchActingProgress, code.FetchLogTail, code.TakeHandover, code.ExchangeDefinitions,
-		code.FetchDedupWindow, code.SyncGroupSettings, code.GetReplicaSettings, code.GetReplicaTime,
-		code.ReportReadings:
-		return false
-	}
-	return true
 }

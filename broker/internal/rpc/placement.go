@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
@@ -69,7 +68,7 @@ func (s *Server) routes(c *conf.Broker) (table []remoting.Route) {
 	lanes := [...]*remoting.Lane{
 		inline: nil, query: all.Query, admin: all.Admin, control: all.Control, deletion: all.Deletion,
 	}
-	for _, r := range slices.Concat(s.Handlers.clientRoutes(), s.Handlers.adminRoutes()) {
+	for _, r := range s.Handlers.routes() {
 		r.permission.Needs = auth.NeedsOf(r.code)
 		if r.placement == preferMasterOnce && !c.StandbyRoute {
 			r.placement = preferMaster
@@ -88,7 +87,7 @@ func (s *Server) routes(c *conf.Broker) (table []remoting.Route) {
 			table = append(table, s.closeIfUnfit(r, s.behindGate(r, s.Guard.protect(r, lanes[r.lane], &s.Forwarder))))
 			continue
 		}
-		if r.permission.audited {
+		if r.audited {
 			r.serve = s.Guard.auditUnguarded(r)
 		}
 		serve := s.Forwarder.place(r.placement, r.serve)
@@ -109,7 +108,7 @@ func (s *Server) routes(c *conf.Broker) (table []remoting.Route) {
 // Codes lists the request codes that a broker serves.
 func Codes() (codes []code.Request) {
 	var h Handlers
-	for _, r := range slices.Concat(h.clientRoutes(), h.adminRoutes()) {
+	for _, r := range h.routes() {
 		codes = append(codes, r.code)
 	}
 	return codes

@@ -42,13 +42,7 @@ func memberOf(r *remoting.Request, handle receipt.Handle) (member string) {
 }
 
 // BatchAck serves BATCH_ACK_MESSAGE.
-func (x *PopHandlers) BatchAck(r *remoting.Request) error {
-	var req body.BatchAckMessageRequestBody
-	if len(r.Body) > 0 {
-		if err := decodeBody(r, &req); err != nil {
-			return err
-		}
-	}
+func (x *PopHandlers) BatchAck(r *remoting.Request, req *body.BatchAckMessageRequestBody) error {
 	if len(req.Acks) == 0 {
 		return code.New(code.NoMessage, "the batch has no acks")
 	}

@@ -136,12 +136,8 @@ type QuotaHandlers struct {
 }
 
 // Update serves UPDATE_QUOTAS.
-func (x *QuotaHandlers) Update(r *remoting.Request) error {
-	var list []adminext.Quota
-	if err := decodeBody(r, &list); err != nil {
-		return err
-	}
-	return replyEmpty(r, x.Access.UpdateQuotas(list))
+func (x *QuotaHandlers) Update(r *remoting.Request, list *[]adminext.Quota) error {
+	return replyEmpty(r, x.Access.UpdateQuotas(*list))
 }
 
 // List serves LIST_QUOTAS.

@@ -101,16 +101,12 @@ func (x *ReplicationHandlers) HandOver(r *remoting.Request, h *header.HandOverRe
 }
 
 // ActingProgress serves FETCH_ACTING_PROGRESS. It blocks.
-func (x *ReplicationHandlers) ActingProgress(r *remoting.Request) error {
+func (x *ReplicationHandlers) ActingProgress(r *remoting.Request, q *ha.ProgressRequest) error {
 	slave, ok := x.HA.(*ha.Slave)
 	if !ok {
 		return errNotSlave
 	}
-	var q ha.ProgressRequest
-	if err := decodeBody(r, &q); err != nil {
-		return err
-	}
-	chunk, err := slave.HandBack(q)
+	chunk, err := slave.HandBack(*q)
 	if err != nil {
 		return err
 	}
@@ -118,16 +114,12 @@ func (x *ReplicationHandlers) ActingProgress(r *remoting.Request) error {
 }
 
 // LogTail serves FETCH_LOG_TAIL. It blocks.
-func (x *ReplicationHandlers) LogTail(r *remoting.Request) error {
+func (x *ReplicationHandlers) LogTail(r *remoting.Request, q *ha.TailRequest) error {
 	slave, ok := x.HA.(*ha.Slave)
 	if !ok {
 		return errNotSlave
 	}
-	var q ha.TailRequest
-	if err := decodeBody(r, &q); err != nil {
-		return err
-	}
-	records, err := slave.ReadTail(q)
+	records, err := slave.ReadTail(*q)
 	if err != nil {
 		return err
 	}
@@ -135,11 +127,7 @@ func (x *ReplicationHandlers) LogTail(r *remoting.Request) error {
 }
 
 // FinishUpgrade serves FINISH_UPGRADE. It blocks.
-func (x *ReplicationHandlers) FinishUpgrade(r *remoting.Request) error {
-	var u adminext.Upgrade
-	if err := decodeBody(r, &u); err != nil {
-		return err
-	}
+func (x *ReplicationHandlers) FinishUpgrade(r *remoting.Request, u *adminext.Upgrade) error {
 	level, err := u.Target()
 	if err != nil {
 		return code.New(code.InvalidParameter, "upgrade: %v", err)

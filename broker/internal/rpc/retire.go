@@ -24,12 +24,8 @@ type RetirementHandlers struct {
 }
 
 // Set serves SET_RETIREMENT.
-func (x *RetirementHandlers) Set(r *remoting.Request) error {
-	var want adminext.Retirement
-	if err := decodeBody(r, &want); err != nil {
-		return err
-	}
-	return replyEmpty(r, x.Retirement.Set(want))
+func (x *RetirementHandlers) Set(r *remoting.Request, want *adminext.Retirement) error {
+	return replyEmpty(r, x.Retirement.Set(*want))
 }
 
 // Get serves GET_RETIREMENT.
@@ -58,12 +54,8 @@ func (x *RetirementHandlers) ListLightQueues(r *remoting.Request) error {
 }
 
 // FetchWindow serves FETCH_DEDUP_WINDOW.
-func (x *RetirementHandlers) FetchWindow(r *remoting.Request) error {
-	var q adminext.DedupQuery
-	if err := decodeBody(r, &q); err != nil {
-		return err
-	}
-	return replyJSON(r, x.Dedup.Export(q))
+func (x *RetirementHandlers) FetchWindow(r *remoting.Request, q *adminext.DedupQuery) error {
+	return replyJSON(r, x.Dedup.Export(*q))
 }
 
 // Take serves TAKE_HANDOVER.

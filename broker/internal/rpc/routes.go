@@ -1,75 +1,71 @@
 package rpc
 
 import (
+	"slices"
+
 	"github.com/castor-mq/castor/internal/telemetry/diagnostics"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// route says where a request code is served, who may send it, and which handler serves it. What rules
-// must allow the sender is in the table of auth.NeedsOf, which proxies apply too.
-type route struct {
-	code       code.Request
-	lane       laneID
-	placement  placement
-	permission permission
-	serve      ServeFunc
-}
+// routes lists every request that a broker serves. route.go explains the columns.
+func (h *Handlers) routes() []route { return slices.Concat(h.clientRoutes(), h.adminRoutes()) }
 
 // clientRoutes lists the requests of producers and consumers.
 func (h *Handlers) clientRoutes() []route {
 	return []route{
 		// Messages.
-		{code.SendMessage, inline, masterOnly, byRules, remoting.On(h.Send.Send)},
-		{code.SendMessageV2, inline, masterOnly, byRules, remoting.On(h.Send.Send)},
-		{code.SendBatchMessage, inline, masterOnly, byRules, remoting.On(h.Send.Send)},
-		{code.PullMessage, inline, localFirst, byRules, remoting.On(h.Pull.Pull)},
-		{code.LitePullMessage, inline, localFirst, byRules, remoting.On(h.Pull.Pull)},
-		{code.ConsumerSendMsgBack, inline, masterOnly, byRules, remoting.On(h.Send.SendBack)},
-		{code.SendReplyMessage, inline, localFirst, byRules, remoting.On(h.Send.Reply)},
-		{code.SendReplyMessageV2, inline, localFirst, byRules, remoting.On(h.Send.Reply)},
-		{code.RecallMessage, inline, masterOnly, byRules, remoting.On(h.Timers.Recall)},
-		{code.QueryMessage, query, preferMasterOnce, byRules, remoting.On(h.Store.QueryByKey)},
-		{code.ViewMessageByID, query, preferMaster, byRules, remoting.On(h.Store.ViewMessage)},
+		row(code.SendMessage, inline, masterOnly, byRules, remoting.On(h.Send.Send)),
+		row(code.SendMessageV2, inline, masterOnly, byRules, remoting.On(h.Send.Send)),
+		row(code.SendBatchMessage, inline, masterOnly, byRules, remoting.On(h.Send.Send)),
+		row(code.PullMessage, inline, localFirst, byRules, remoting.On(h.Pull.Pull)),
+		row(code.LitePullMessage, inline, localFirst, byRules, remoting.On(h.Pull.Pull)),
+		row(code.ConsumerSendMsgBack, inline, masterOnly, byRules, remoting.On(h.Send.SendBack)),
+		row(code.SendReplyMessage, inline, localFirst, byRules, remoting.On(h.Send.Reply)),
+		row(code.SendReplyMessageV2, inline, localFirst, byRules, remoting.On(h.Send.Reply)),
+		row(code.RecallMessage, inline, masterOnly, byRules, remoting.On(h.Timers.Recall)),
+		row(code.QueryMessage, query, preferMasterOnce, byRules, remoting.On(h.Store.QueryByKey)),
+		row(code.ViewMessageByID, query, preferMaster, byRules, remoting.On(h.Store.ViewMessage)),
 
 		// Transactions.
-		{code.EndTransaction, inline, masterOnly, byRules, remoting.On(h.Transactions.End)},
-		{code.ResumeCheckHalfMessage, admin, masterOnly, change, remoting.On(h.Transactions.Resume)},
+		row(code.EndTransaction, inline, masterOnly, byRules, remoting.On(h.Transactions.End)),
+		row(code.ResumeCheckHalfMessage, admin, masterOnly, byRules, remoting.On(h.Transactions.Resume)).
+			changing((*Subjects).brokerGroup),
 
 		// POP.
-		{code.PopMessage, inline, masterPoll, byRules, remoting.On(h.Pop.Pop)},
-		{code.AckMessage, inline, masterOnly, byRules, remoting.On(h.Pop.Ack)},
-		{code.BatchAckMessage, parsed, masterOnly, byRules, h.Pop.BatchAck},
-		{code.ChangeMessageInvisibleTime, inline, masterOnly, byRules, remoting.On(h.Pop.ChangeInvisible)},
-		{code.KeepConsumer, inline, masterOnly, byRules, remoting.On(h.Pop.Keep)},
-		{code.PeekMessage, inline, masterOnly, byRules, remoting.On(h.Pop.Peek)},
-		{code.Notification, inline, masterPoll, byRules, remoting.On(h.Pop.Notify)},
-		{code.PollingInfo, inline, masterOnly, byRules, remoting.On(h.Pop.PollingInfo)},
+		row(code.PopMessage, inline, masterPoll, byRules, remoting.On(h.Pop.Pop)),
+		row(code.AckMessage, inline, masterOnly, byRules, remoting.On(h.Pop.Ack)),
+		row(code.BatchAckMessage, parsed, masterOnly, byRules, withOptionalBody(h.Pop.BatchAck)),
+		row(code.ChangeMessageInvisibleTime, inline, masterOnly, byRules, remoting.On(h.Pop.ChangeInvisible)),
+		row(code.KeepConsumer, inline, masterOnly, byRules, remoting.On(h.Pop.Keep)),
+		row(code.PeekMessage, inline, masterOnly, byRules, remoting.On(h.Pop.Peek)),
+		row(code.Notification, inline, masterPoll, byRules, remoting.On(h.Pop.Notify)),
+		row(code.PollingInfo, inline, masterOnly, byRules, remoting.On(h.Pop.PollingInfo)),
 
 		// Lite topics.
-		{code.PopLiteMessage, inline, masterPoll, byRules, remoting.On(h.Lite.Pop)},
-		{code.LiteSubscriptionCtl, parsed, masterOnly, byRules, h.Lite.Subscribe},
+		row(code.PopLiteMessage, inline, masterPoll, byRules, remoting.On(h.Lite.Pop)),
+		row(code.LiteSubscriptionCtl, parsed, masterOnly, byRules, withOptionalBody(h.Lite.Subscribe)),
 
 		// Offsets.
-		{code.UpdateConsumerOffset, inline, masterUnlessAway, byRules, remoting.On(h.Offsets.Commit)},
-		{code.QueryConsumerOffset, inline, masterUnlessAway, byRules, remoting.On(h.Offsets.Query)},
-		{code.GetMaxOffset, inline, masterUnlessAway, byRules, remoting.On(h.Offsets.Max)},
-		{code.GetMinOffset, inline, localUnlessJoining, byRules, remoting.On(h.Offsets.Min)},
-		{code.SearchOffsetByTimestamp, query, localUnlessJoining, byRules, remoting.On(h.Offsets.Search)},
-		{code.GetEarliestMsgStoreTime, query, localUnlessJoining, byRules, remoting.On(h.Offsets.EarliestTime)},
+		row(code.UpdateConsumerOffset, inline, masterUnlessAway, byRules, remoting.On(h.Offsets.Commit)),
+		row(code.QueryConsumerOffset, inline, masterUnlessAway, byRules, remoting.On(h.Offsets.Query)),
+		row(code.GetMaxOffset, inline, masterUnlessAway, byRules, remoting.On(h.Offsets.Max)),
+		row(code.GetMinOffset, inline, localUnlessJoining, byRules, remoting.On(h.Offsets.Min)),
+		row(code.SearchOffsetByTimestamp, query, localUnlessJoining, byRules, remoting.On(h.Offsets.Search)),
+		row(code.GetEarliestMsgStoreTime, query, localUnlessJoining, byRules, remoting.On(h.Offsets.EarliestTime)),
 
 		// Clients.
-		{code.HeartBeat, parsed, local, byRules, remoting.On(h.Clients.Heartbeat)},
-		{code.PrepareGroups, admin, masterOnly, byRules, h.Clients.PrepareGroups},
-		{code.UnregisterClient, inline, local, byRules, remoting.On(h.Clients.Unregister)},
+		row(code.HeartBeat, parsed, local, byRules, remoting.On(h.Clients.Heartbeat)),
+		row(code.PrepareGroups, admin, masterOnly, byRules, withBody(h.Clients.PrepareGroups)),
+		row(code.UnregisterClient, inline, local, byRules, remoting.On(h.Clients.Unregister)),
 		// Consumers that saw different member lists would claim the same queues.
-		{code.GetConsumerListByGroup, inline, masterUnlessAway, byRules, remoting.On(h.Clients.ConsumerIDs)},
-		{code.CheckClientConfig, parsed, local, byRules, h.Clients.CheckConfig},
-		{code.GetConsumerConnectionList, admin, wholeGroup, byRules, remoting.On(h.Clients.Consumers)},
-		{code.GetProducerConnectionList, admin, wholeGroup, byRules, remoting.On(h.Clients.Producers)},
-		{code.GetAllProducerInfo, admin, wholeGroup, byRules, h.Clients.AllProducers},
-		{code.LockBatchMQ, parsed, masterOnly, byRules, remoting.On(h.Locks.Lock)},
-		{code.UnlockBatchMQ, parsed, masterOnly, byRules, remoting.On(h.Locks.Unlock)},
+		row(code.GetConsumerListByGroup, inline, masterUnlessAway, byRules, remoting.On(h.Clients.ConsumerIDs)),
+		row(code.CheckClientConfig, parsed, local, byRules, h.Clients.CheckConfig),
+		row(code.GetConsumerConnectionList, admin, wholeGroup, byRules, remoting.On(h.Clients.Consumers)),
+		row(code.GetProducerConnectionList, admin, wholeGroup, byRules, remoting.On(h.Clients.Producers)),
+		row(code.GetAllProducerInfo, admin, wholeGroup, byRules, h.Clients.AllProducers),
+		row(code.LockBatchMQ, parsed, masterOnly, byRules, remoting.On(h.Locks.Lock)),
+		row(code.UnlockBatchMQ, parsed, masterOnly, byRules, remoting.On(h.Locks.Unlock)),
 	}
 }
 
@@ -77,164 +73,231 @@ func (h *Handlers) clientRoutes() []route {
 func (h *Handlers) adminRoutes() []route {
 	return []route{
 		// Topics.
-		{code.UpdateAndCreateTopic, admin, masterOnly, creation, remoting.On(h.Topics.Update)},
-		{code.UpdateAndCreateTopicList, admin, masterOnly, creation, remoting.On(h.Topics.UpdateList)},
-		{code.UpdateAndCreateStaticTopic, admin, masterOnly, creation, remoting.On(h.Topics.UpdateStatic)},
-		{code.GetAllTopicConfig, admin, preferMaster, byRules, remoting.On(h.Topics.List)},
-		{code.GetTopicStatsInfo, admin, preferMaster, byRules, remoting.On(h.Store.TopicStats)},
-		{code.DeleteTopicInBroker, admin, masterOnly, change, remoting.On(h.Topics.Delete)},
-		{code.DeleteTopicInBrokerList, deletion, masterOnly, change, h.Deletions.Topics},
-		{code.EmptyTopic, admin, masterOnly, change, remoting.On(h.Topics.Empty)},
-		{code.GetSystemTopicListFromBroker, admin, local, byRules, h.Topics.ListSystem},
-		{code.GetTopicConfig, admin, preferMaster, byRules, remoting.On(h.Topics.Get)},
+		row(code.UpdateAndCreateTopic, admin, masterOnly, creation, remoting.On(h.Topics.Update)).
+			defining(inField("topic", (*Subjects).topic)),
+		row(code.UpdateAndCreateTopicList, admin, masterOnly, creation, remoting.On(andBody(h.Topics.UpdateList))).
+			defining(inBody((*Subjects).listedTopics)),
+		row(code.UpdateAndCreateStaticTopic, admin, masterOnly, creation, remoting.On(andBody(h.Topics.UpdateStatic))).
+			defining(inField("topic", (*Subjects).topic)),
+		row(code.GetAllTopicConfig, admin, preferMaster, byRules, remoting.On(h.Topics.List)),
+		row(code.GetTopicStatsInfo, admin, preferMaster, byRules, remoting.On(h.Store.TopicStats)),
+		row(code.DeleteTopicInBroker, admin, masterOnly, byRules, remoting.On(h.Topics.Delete)).
+			defining(inField("topic", (*Subjects).deletedTopic)),
+		row(code.DeleteTopicInBrokerList, deletion, masterOnly, byRules, withOptionalBody(h.Deletions.Topics)).
+			defining(inBody((*Subjects).deletedTopics)),
+		row(code.EmptyTopic, admin, masterOnly, byRules, remoting.On(h.Topics.Empty)).
+			changing(inField("topic", (*Subjects).emptiedTopic)),
+		row(code.GetSystemTopicListFromBroker, admin, local, byRules, h.Topics.ListSystem),
+		row(code.GetTopicConfig, admin, preferMaster, byRules, remoting.On(h.Topics.Get)),
 
 		// Groups.
-		{code.UpdateAndCreateSubscriptionGroup, admin, masterOnly, groupCreation, h.Groups.Update},
-		{code.GetAllSubscriptionGroupConfig, admin, preferMaster, byRules, remoting.On(h.Groups.List)},
-		{code.DeleteSubscriptionGroup, admin, masterOnly, change, remoting.On(h.Groups.Delete)},
-		{code.DeleteSubscriptionGroupList, deletion, masterOnly, change, h.Deletions.Groups},
-		{code.UpdateAndCreateSubscriptionGroupList, admin, masterOnly, groupsCreation, h.Groups.UpdateList},
-		{code.GetSubscriptionGroupConfig, admin, preferMaster, creatingRead, remoting.On(h.Groups.Get)},
-		{code.UpdateAndGetGroupForbidden, admin, masterOnly, change, remoting.On(h.Groups.Forbidden)},
+		row(code.UpdateAndCreateSubscriptionGroup, admin, masterOnly, groupCreation, withBody(h.Groups.Update)).
+			defining(inBody((*Subjects).configuredGroup)),
+		row(code.GetAllSubscriptionGroupConfig, admin, preferMaster, byRules, remoting.On(h.Groups.List)),
+		row(code.DeleteSubscriptionGroup, admin, masterOnly, byRules, remoting.On(h.Groups.Delete)).
+			defining((*Subjects).deletedGroup),
+		row(code.DeleteSubscriptionGroupList, deletion, masterOnly, byRules, withOptionalBody(h.Deletions.Groups)).
+			defining(inBody((*Subjects).deletedGroups)),
+		row(code.UpdateAndCreateSubscriptionGroupList, admin, masterOnly, groupsCreation,
+			withBody(h.Groups.UpdateList)).
+			defining(inBody((*Subjects).listedGroups)),
+		row(code.GetSubscriptionGroupConfig, admin, preferMaster, creation, remoting.On(h.Groups.Get)),
+		row(code.UpdateAndGetGroupForbidden, admin, masterOnly, byRules, remoting.On(h.Groups.Forbidden)).
+			changing((*Subjects).ban),
 
 		// Undoing deletions.
-		{code.ListDeletions, admin, masterOnly, byRules, h.Undelete.List},
-		{code.UndoDeletion, admin, masterOnly, change, h.Undelete.Undo},
-		{code.EndSubscription, admin, masterOnly, change, h.Undelete.Unsubscribe},
+		row(code.ListDeletions, admin, masterOnly, byRules, withBody(h.Undelete.List)),
+		row(code.UndoDeletion, admin, masterOnly, byRules, withBody(h.Undelete.Undo)).
+			defining(inBody((*Subjects).restoration)),
+		row(code.EndSubscription, admin, masterOnly, byRules, withBody(h.Undelete.Unsubscribe)).
+			changing(inBody((*Subjects).unsubscription)),
 
 		// The progress of groups.
-		{code.GetAllConsumerOffset, admin, preferMaster, byRules, h.Store.ConsumerOffsets},
-		{code.GetAllDelayOffset, admin, local, byRules, h.Store.DelayOffsets},
-		{code.GetConsumeStats, admin, wholeGroupOnMaster, byRules, remoting.On(h.Progress.Group)},
-		{code.InvokeBrokerToResetOffset, admin, masterOnly, change, remoting.On(h.Reset.Reset)},
-		{code.GetLastReset, admin, masterOnly, byRules, h.Reset.Last},
-		{code.UndoReset, admin, masterOnly, change, h.Reset.Undo},
-		{code.InvokeBrokerToGetConsumerStatus, admin, wholeGroup, byRules, remoting.On(h.Relay.ConsumerStatus)},
-		{code.QueryTopicConsumeByWho, admin, preferMaster, byRules, remoting.On(h.Progress.GroupsOfTopic)},
-		{code.QueryConsumeTimeSpan, admin, preferMaster, byRules, remoting.On(h.Progress.TimeSpans)},
-		{code.GetConsumerRunningInfo, admin, wholeGroup, byRules, remoting.On(h.Relay.RunningInfo)},
-		{code.QueryCorrectionOffset, admin, local, byRules, remoting.On(h.Progress.Correction)},
-		{code.ConsumeMessageDirectly, admin, wholeGroup, byRules, remoting.On(h.Relay.ConsumeDirectly)},
-		{code.CloneGroupOffset, admin, masterOnly, change, remoting.On(h.Progress.Clone)},
-		{code.GetBrokerConsumeStats, admin, wholeGroup, byRules, remoting.On(h.Progress.AllGroups)},
-		{code.GetBacklogs, admin, preferMaster, byRules, h.Backlogs.Get},
-		{code.ListOwnTopics, admin, local, byRules, h.Backlogs.OwnTopics},
-		{code.QueryTopicsByConsumer, admin, preferMaster, byRules, remoting.On(h.Progress.TopicsOfGroup)},
-		{code.QuerySubscriptionByConsumer, admin, wholeGroup, byRules, remoting.On(h.Clients.Subscription)},
-		{code.QueryAssignment, admin, masterUnlessAway, byRules, h.Assignment.Query},
-		{code.SetMessageRequestMode, admin, masterOnly, change, h.Groups.SetRequestMode},
-		{code.GetAllMessageRequestMode, admin, local, byRules, h.Groups.RequestModes},
-		{code.PopRollback, admin, local, change, h.Pop.Rollback},
-		{code.CountUnackedPops, admin, masterOnly, byRules, remoting.On(h.Pending.CountPops)},
+		row(code.GetAllConsumerOffset, admin, preferMaster, byRules, h.Store.ConsumerOffsets),
+		row(code.GetAllDelayOffset, admin, local, byRules, h.Store.DelayOffsets),
+		row(code.GetConsumeStats, admin, wholeGroupOnMaster, byRules, remoting.On(h.Progress.Group)),
+		row(code.InvokeBrokerToResetOffset, admin, masterOnly, byRules, remoting.On(h.Reset.Reset)).
+			changing((*Subjects).reset),
+		row(code.GetLastReset, admin, masterOnly, byRules, withBody(h.Reset.Last)),
+		row(code.UndoReset, admin, masterOnly, byRules, withBody(h.Reset.Undo)).
+			changing(inBody((*Subjects).undo)),
+		row(code.InvokeBrokerToGetConsumerStatus, admin, wholeGroup, byRules, remoting.On(h.Relay.ConsumerStatus)),
+		row(code.QueryTopicConsumeByWho, admin, preferMaster, byRules, remoting.On(h.Progress.GroupsOfTopic)),
+		row(code.QueryConsumeTimeSpan, admin, preferMaster, byRules, remoting.On(h.Progress.TimeSpans)),
+		row(code.GetConsumerRunningInfo, admin, wholeGroup, byRules, remoting.On(h.Relay.RunningInfo)),
+		row(code.QueryCorrectionOffset, admin, local, byRules, remoting.On(h.Progress.Correction)),
+		row(code.ConsumeMessageDirectly, admin, wholeGroup, byRules, remoting.On(h.Relay.ConsumeDirectly)),
+		row(code.CloneGroupOffset, admin, masterOnly, byRules, remoting.On(h.Progress.Clone)).
+			changing(inField("destGroup", (*Subjects).offsets)),
+		row(code.GetBrokerConsumeStats, admin, wholeGroup, byRules, remoting.On(h.Progress.AllGroups)),
+		row(code.GetBacklogs, admin, preferMaster, byRules, withOptionalBody(h.Backlogs.Get)),
+		row(code.ListOwnTopics, admin, local, byRules, h.Backlogs.OwnTopics),
+		row(code.QueryTopicsByConsumer, admin, preferMaster, byRules, remoting.On(h.Progress.TopicsOfGroup)),
+		row(code.QuerySubscriptionByConsumer, admin, wholeGroup, byRules, remoting.On(h.Clients.Subscription)),
+		row(code.QueryAssignment, admin, masterUnlessAway, byRules, withBody(h.Assignment.Query)),
+		row(code.SetMessageRequestMode, admin, masterOnly, byRules, withBody(h.Groups.SetRequestMode)).
+			changing(inBody((*Subjects).requestMode)),
+		row(code.GetAllMessageRequestMode, admin, local, byRules, h.Groups.RequestModes),
+		row(code.PopRollback, admin, local, byRules, h.Pop.Rollback).
+			logged(),
+		row(code.CountUnackedPops, admin, masterOnly, byRules, remoting.On(h.Pending.CountPops)),
 
 		// What has become of messages.
-		{code.FindMessages, query, preferMaster, byRules, h.Find.Find},
-		{code.GetDeadLetters, admin, preferMaster, byRules, h.Find.CountDeadLetters},
-		{code.MarkDeadLetters, admin, masterOnly, change, h.Find.MarkDeadLetters},
-		{code.GetMissed, admin, preferMaster, byRules, h.Missed.Get},
-		{code.DismissMissed, admin, masterOnly, change, h.Missed.Dismiss},
+		row(code.FindMessages, query, preferMaster, byRules, withBody(h.Find.Find)),
+		row(code.GetDeadLetters, admin, preferMaster, byRules, h.Find.CountDeadLetters),
+		row(code.MarkDeadLetters, admin, masterOnly, byRules, withBody(h.Find.MarkDeadLetters)).
+			changing(inBody((*Subjects).markedLetters)),
+		row(code.GetMissed, admin, preferMaster, byRules, withBody(h.Missed.Get)),
+		row(code.DismissMissed, admin, masterOnly, byRules, withBody(h.Missed.Dismiss)).
+			changing(inBody((*Subjects).dismissal)),
 
 		// Lite topics.
-		{code.GetBrokerLiteInfo, admin, preferMaster, byRules, h.Lite.BrokerInfo},
-		{code.GetParentTopicInfo, admin, preferMaster, byRules, remoting.On(h.Lite.ParentInfo)},
-		{code.GetLiteTopicInfo, admin, preferMaster, byRules, remoting.On(h.Lite.TopicInfo)},
-		{code.GetLiteClientInfo, admin, preferMaster, byRules, remoting.On(h.Lite.ClientInfo)},
-		{code.GetLiteGroupInfo, admin, preferMaster, byRules, remoting.On(h.Lite.GroupInfo)},
-		{code.TriggerLiteDispatch, admin, masterOnly, change, remoting.On(h.Lite.Dispatch)},
+		row(code.GetBrokerLiteInfo, admin, preferMaster, byRules, h.Lite.BrokerInfo),
+		row(code.GetParentTopicInfo, admin, preferMaster, byRules, remoting.On(h.Lite.ParentInfo)),
+		row(code.GetLiteTopicInfo, admin, preferMaster, byRules, remoting.On(h.Lite.TopicInfo)),
+		row(code.GetLiteClientInfo, admin, preferMaster, byRules, remoting.On(h.Lite.ClientInfo)),
+		row(code.GetLiteGroupInfo, admin, preferMaster, byRules, remoting.On(h.Lite.GroupInfo)),
+		row(code.TriggerLiteDispatch, admin, masterOnly, byRules, remoting.On(h.Lite.Dispatch)).
+			logged(),
 
 		// Timers.
-		{code.GetTimerCheckPoint, admin, local, byRules, h.Timers.Checkpoint},
-		{code.GetTimerMetrics, admin, local, byRules, h.Timers.Metrics},
-		{code.ListPendingTimers, admin, local, byRules, h.Pending.ListTimers},
-		{code.ListOpenTransactions, admin, local, byRules, h.Pending.ListTransactions},
-		{code.SwitchTimerEngine, admin, local, change, remoting.On(h.Timers.SwitchEngine)},
+		row(code.GetTimerCheckPoint, admin, local, byRules, h.Timers.Checkpoint),
+		row(code.GetTimerMetrics, admin, local, byRules, h.Timers.Metrics),
+		row(code.ListPendingTimers, admin, local, byRules, h.Pending.ListTimers),
+		row(code.ListOpenTransactions, admin, local, byRules, h.Pending.ListTransactions),
+		row(code.SwitchTimerEngine, admin, local, byRules, remoting.On(h.Timers.SwitchEngine)).
+			logged(),
 
 		// The broker itself.
-		{code.UpdateBrokerConfig, admin, local, change, h.Config.Update},
-		{code.GetBrokerConfig, admin, local, byRules, h.Config.Get},
-		{code.GetDiagnostics, admin, local, superAudited, diagnostics.Serve},
-		{code.GetBrokerRuntimeInfo, admin, local, byRules, h.Status.Runtime},
-		{code.GetHistory, admin, preferMaster, byRules, h.History.Get},
-		{code.GetAlertConditions, admin, local, byRules, h.Status.AlertConditions},
-		{code.ReportMirror, admin, local, byRules, h.Status.ReportMirror},
-		{code.CleanExpiredConsumeQueue, admin, local, change, h.Store.CleanQueues},
-		{code.ViewBrokerStatsData, admin, wholeGroupOnce, byRules, remoting.On(h.Status.StatsItem)},
-		{code.CleanUnusedTopic, admin, masterOnly, change, h.Topics.CleanUnused},
-		{code.QueryConsumeQueue, admin, local, byRules, remoting.On(h.Store.QueueUnits)},
-		{code.DeleteExpiredCommitLog, admin, local, change, h.Store.CleanLog},
-		{code.CheckRocksDBCQWriteProgress, admin, local, byRules, remoting.On(h.JavaStore.CheckRocksDB)},
-		{code.ExportRocksDBConfigToJSON, admin, local, byRules, remoting.On(h.JavaStore.ExportRocksDB)},
+		row(code.UpdateBrokerConfig, admin, local, byRules, h.Config.Update).
+			changing((*Subjects).settings),
+		row(code.GetBrokerConfig, admin, local, byRules, h.Config.Get).
+			whileReturning().whileUnfit(),
+		row(code.GetDiagnostics, admin, local, superOnly, diagnostics.Serve).
+			logged(),
+		row(code.GetBrokerRuntimeInfo, admin, local, byRules, h.Status.Runtime).
+			whileReturning().whileUnfit(),
+		row(code.GetHistory, admin, preferMaster, byRules, withBody(h.History.Get)),
+		row(code.GetAlertConditions, admin, local, byRules, h.Status.AlertConditions).
+			whileReturning().whileUnfit(),
+		row(code.ReportMirror, admin, local, byRules, h.Status.ReportMirror),
+		row(code.CleanExpiredConsumeQueue, admin, local, byRules, h.Store.CleanQueues).
+			logged(),
+		row(code.ViewBrokerStatsData, admin, wholeGroupOnce, byRules, remoting.On(h.Status.StatsItem)),
+		row(code.CleanUnusedTopic, admin, masterOnly, byRules, h.Topics.CleanUnused).
+			changing((*Subjects).brokerGroup),
+		row(code.QueryConsumeQueue, admin, local, byRules, remoting.On(h.Store.QueueUnits)),
+		row(code.DeleteExpiredCommitLog, admin, local, byRules, h.Store.CleanLog).
+			changing((*Subjects).brokerGroup),
+		row(code.CheckRocksDBCQWriteProgress, admin, local, byRules, remoting.On(h.JavaStore.CheckRocksDB)),
+		row(code.ExportRocksDBConfigToJSON, admin, local, byRules, remoting.On(h.JavaStore.ExportRocksDB)),
 
 		// Proxies.
-		{code.AnnounceProxy, control, local, peerOnly, h.Proxies.Announce},
-		{code.ListProxies, control, local, byRules, h.Proxies.List},
+		row(code.AnnounceProxy, control, local, peerOnly, h.Proxies.Announce),
+		row(code.ListProxies, control, local, byRules, h.Proxies.List),
 
 		// Cold storage.
-		{code.GiveUpColdObject, admin, masterOnly, change, h.ColdStore.GiveUp},
-		{code.TakeOverColdObjects, admin, masterOnly, change, h.ColdStore.TakeOver},
+		row(code.GiveUpColdObject, admin, masterOnly, byRules, h.ColdStore.GiveUp).
+			changing((*Subjects).coldObject),
+		row(code.TakeOverColdObjects, admin, masterOnly, byRules, h.ColdStore.TakeOver).
+			changing((*Subjects).brokerGroup),
 
 		// Cold reads.
-		{code.UpdateColdDataFlowCtrConfig, admin, masterOnly, change, h.ColdReads.SetLimits},
-		{code.RemoveColdDataFlowCtrConfig, admin, masterOnly, change, h.ColdReads.RemoveLimit},
-		{code.GetColdDataFlowCtrInfo, admin, local, byRules, h.ColdReads.Info},
-		{code.SetCommitLogReadMode, admin, local, change, remoting.On(h.ColdReads.SetReadMode)},
+		row(code.UpdateColdDataFlowCtrConfig, admin, masterOnly, byRules, h.ColdReads.SetLimits).
+			changing((*Subjects).coldReadLimits),
+		row(code.RemoveColdDataFlowCtrConfig, admin, masterOnly, byRules, h.ColdReads.RemoveLimit).
+			changing((*Subjects).removedColdReadLimit),
+		row(code.GetColdDataFlowCtrInfo, admin, local, byRules, h.ColdReads.Info),
+		row(code.SetCommitLogReadMode, admin, local, byRules, remoting.On(h.ColdReads.SetReadMode)).
+			changing((*Subjects).settings),
 
 		// Users and their rules.
-		{code.AuthCreateUser, control, masterOnly, updateUsers, remoting.On(h.Users.Put)},
-		{code.AuthUpdateUser, control, masterOnly, updateUsers, remoting.On(h.Users.Put)},
-		{code.AuthDeleteUser, control, masterOnly, updateUsers, remoting.On(h.Users.Delete)},
-		{code.AuthGetUser, control, preferMaster, getUsers, remoting.On(h.Users.Get)},
-		{code.AuthListUser, control, preferMaster, getUsers, remoting.On(h.Users.List)},
-		{code.AuthCreateACL, control, masterOnly, updateUsers, remoting.On(h.Users.PutACL)},
-		{code.AuthUpdateACL, control, masterOnly, updateUsers, remoting.On(h.Users.PutACL)},
-		{code.AuthDeleteACL, control, masterOnly, updateUsers, remoting.On(h.Users.DeleteACL)},
-		{code.AuthGetACL, control, preferMaster, getUsers, remoting.On(h.Users.GetACL)},
-		{code.AuthListACL, control, preferMaster, getUsers, remoting.On(h.Users.ListACLs)},
-		{code.CheckSuperUser, inline, local, signedBySuper, h.Users.Confirm},
-		{code.ExplainACL, admin, local, getUsers, h.Users.Explain},
+		row(code.AuthCreateUser, control, masterOnly, updateUsers, remoting.On(h.Users.Put)).
+			defining(inField("username", (*Subjects).user)),
+		row(code.AuthUpdateUser, control, masterOnly, updateUsers, remoting.On(h.Users.Put)).
+			defining(inField("username", (*Subjects).user)),
+		row(code.AuthDeleteUser, control, masterOnly, updateUsers, remoting.On(h.Users.Delete)).
+			defining(inField("username", (*Subjects).user)),
+		row(code.AuthGetUser, control, preferMaster, getUsers, remoting.On(h.Users.Get)),
+		row(code.AuthListUser, control, preferMaster, getUsers, remoting.On(h.Users.List)),
+		row(code.AuthCreateACL, control, masterOnly, updateUsers, remoting.On(andBody(h.Users.PutACL))).
+			defining((*Subjects).rules),
+		row(code.AuthUpdateACL, control, masterOnly, updateUsers, remoting.On(andBody(h.Users.PutACL))).
+			defining((*Subjects).rules),
+		row(code.AuthDeleteACL, control, masterOnly, updateUsers, remoting.On(h.Users.DeleteACL)).
+			defining((*Subjects).rules),
+		row(code.AuthGetACL, control, preferMaster, getUsers, remoting.On(h.Users.GetACL)),
+		row(code.AuthListACL, control, preferMaster, getUsers, remoting.On(h.Users.ListACLs)),
+		row(code.CheckSuperUser, inline, local, signedBySuper, h.Users.Confirm),
+		row(code.ExplainACL, admin, local, getUsers, withBody(h.Users.Explain)),
 
 		// Quotas.
-		{code.UpdateQuotas, control, masterOnly, change, h.Quotas.Update},
-		{code.ListQuotas, control, local, byRules, h.Quotas.List},
+		row(code.UpdateQuotas, control, masterOnly, byRules, withBody(h.Quotas.Update)).
+			defining(inBody((*Subjects).quotas)),
+		row(code.ListQuotas, control, local, byRules, h.Quotas.List),
 
 		// The definitions that broker groups share.
-		{code.ExchangeDefinitions, inline, local, ownProof, h.Definitions.Exchange},
-		{code.GetReconciliation, admin, preferMaster, byRules, h.Definitions.Report},
-		{code.ForgetBrokerGroup, admin, masterOnly, change, h.Definitions.Forget},
-		{code.JoinCluster, admin, masterOnly, superAudited, h.Definitions.Join},
+		row(code.ExchangeDefinitions, inline, local, ownProof, h.Definitions.Exchange).
+			membersOnly().whileReturning(),
+		row(code.GetReconciliation, admin, preferMaster, byRules, h.Definitions.Report).
+			whileReturning(),
+		row(code.ForgetBrokerGroup, admin, masterOnly, byRules, h.Definitions.Forget).
+			defining((*Subjects).forgottenGroup),
+		row(code.JoinCluster, admin, masterOnly, superOnly, h.Definitions.Join).
+			changing((*Subjects).joinedCluster),
 
 		// The retirement of a group.
-		{code.SetRetirement, admin, masterOnly, change, h.Retirement.Set},
-		{code.GetRetirement, admin, local, byRules, h.Retirement.Get},
-		{code.ListLightQueues, admin, local, byRules, h.Retirement.ListLightQueues},
-		{code.FetchDedupWindow, admin, masterOnly, memberOrSuper, h.Retirement.FetchWindow},
-		{code.TakeHandover, admin, local, memberOrSuper, h.Retirement.Take},
-		{code.LeaveCluster, admin, local, change, h.Retirement.Leave},
+		row(code.SetRetirement, admin, masterOnly, byRules, withBody(h.Retirement.Set)).
+			changing((*Subjects).retirement),
+		row(code.GetRetirement, admin, local, byRules, h.Retirement.Get),
+		row(code.ListLightQueues, admin, local, byRules, h.Retirement.ListLightQueues),
+		row(code.FetchDedupWindow, admin, masterOnly, memberOrSuper, withBody(h.Retirement.FetchWindow)).
+			membersOnly(),
+		row(code.TakeHandover, admin, local, memberOrSuper, h.Retirement.Take).
+			membersOnly(),
+		// An event would change the log, which a group that leaves must keep as it is.
+		row(code.LeaveCluster, admin, local, byRules, h.Retirement.Leave).
+			logged(),
 
 		// Backups.
-		{code.BeginBackup, admin, local, superAudited, h.Backup.Begin},
-		{code.ReadBackup, admin, local, superOnly, h.Backup.Read},
-		{code.EndBackup, admin, local, superOnly, h.Backup.End},
+		row(code.BeginBackup, admin, local, superOnly, h.Backup.Begin).
+			logged(),
+		row(code.ReadBackup, admin, local, superOnly, withBody(h.Backup.Read)),
+		row(code.EndBackup, admin, local, superOnly, withBody(h.Backup.End)),
 
 		// The messages that castor site rejoin has saved.
-		{code.ListSavedFiles, admin, local, superOnly, h.Saved.List},
-		{code.ReadSavedFile, admin, local, superOnly, h.Saved.Read},
-		{code.SettleSavedFiles, admin, local, superAudited, h.Saved.Settle},
-		{code.StoreSavedMessage, admin, masterOnly, superOnly, h.Saved.Store},
+		row(code.ListSavedFiles, admin, local, superOnly, h.Saved.List),
+		row(code.ReadSavedFile, admin, local, superOnly, withBody(h.Saved.Read)),
+		row(code.SettleSavedFiles, admin, local, superOnly, withBody(h.Saved.Settle)).
+			changing(inBody((*Subjects).settledFiles)),
+		row(code.StoreSavedMessage, admin, masterOnly, superOnly, h.Saved.Store),
 
 		// Replication.
-		{code.ExchangeBrokerHAInfo, inline, local, replicaOnly, remoting.On(h.Replication.ExchangeHAInfo)},
-		{code.NotifyBrokerRoleChanged, inline, local, controllerOnly, remoting.On(h.Replication.RoleChanged)},
-		{code.HandOver, control, local, controllerOnly, remoting.On(h.Replication.HandOver)},
-		{code.FetchActingProgress, control, local, peerOnly, h.Replication.ActingProgress},
-		{code.FetchLogTail, control, local, memberOrSuper, h.Replication.LogTail},
-		{code.SyncGroupSettings, control, local, settingsPeer, h.Settings.Sync},
-		{code.GetReplicaSettings, control, local, settingsPeer, h.Settings.Values},
-		{code.ReportReadings, admin, local, settingsPeer, h.Offsets.TakeReadings},
-		{code.GetReplicaTime, inline, local, settingsPeer, h.Replication.ReplicaTime},
-		{code.DismissConflicts, admin, local, change, h.Replication.DismissConflicts},
-		{code.FinishUpgrade, admin, local, change, h.Replication.FinishUpgrade},
-		{code.GetBrokerHAStatus, admin, local, byRulesOrMember, h.Replication.Status},
-		{code.GetBrokerEpochCache, admin, local, byRulesOrMember, h.Replication.EpochCache},
+		row(code.ExchangeBrokerHAInfo, inline, local, replicaOnly, remoting.On(h.Replication.ExchangeHAInfo)).
+			membersOnly().whileUnfit(),
+		row(code.NotifyBrokerRoleChanged, inline, local, controllerOnly, remoting.On(h.Replication.RoleChanged)).
+			membersOnly().whileUnfit(),
+		row(code.HandOver, control, local, controllerOnly, remoting.On(h.Replication.HandOver)).
+			membersOnly().whileUnfit(),
+		row(code.FetchActingProgress, control, local, peerOnly, withBody(h.Replication.ActingProgress)).
+			membersOnly(),
+		row(code.FetchLogTail, control, local, memberOrSuper, withBody(h.Replication.LogTail)).
+			membersOnly(),
+		row(code.SyncGroupSettings, control, local, settingsPeer, h.Settings.Sync).
+			membersOnly(),
+		row(code.GetReplicaSettings, control, local, settingsPeer, h.Settings.Values).
+			membersOnly().whileUnfit(),
+		row(code.ReportReadings, admin, local, settingsPeer, h.Offsets.TakeReadings).
+			membersOnly(),
+		row(code.GetReplicaTime, inline, local, settingsPeer, h.Replication.ReplicaTime).
+			membersOnly(),
+		row(code.DismissConflicts, admin, local, byRules, h.Replication.DismissConflicts).
+			changing((*Subjects).dismissedConflicts).whileUnfit(),
+		row(code.FinishUpgrade, admin, local, byRules, withBody(h.Replication.FinishUpgrade)).
+			changing((*Subjects).formatLevel),
+		row(code.GetBrokerHAStatus, admin, local, byRulesOrMember, h.Replication.Status).
+			whileReturning().whileUnfit(),
+		row(code.GetBrokerEpochCache, admin, local, byRulesOrMember, h.Replication.EpochCache).
+			whileReturning().whileUnfit(),
 	}
 }

@@ -25,11 +25,7 @@ func (x *SavedHandlers) List(r *remoting.Request) error {
 }
 
 // Read serves READ_SAVED_FILE.
-func (x *SavedHandlers) Read(r *remoting.Request) error {
-	var request adminext.SavedRead
-	if err := decodeBody(r, &request); err != nil {
-		return err
-	}
+func (x *SavedHandlers) Read(r *remoting.Request, request *adminext.SavedRead) error {
 	data, err := x.Files.Read(request.Path, request.Position)
 	if err != nil {
 		return code.New(code.InvalidParameter, "%v", err)
@@ -38,11 +34,7 @@ func (x *SavedHandlers) Read(r *remoting.Request) error {
 }
 
 // Settle serves SETTLE_SAVED_FILES.
-func (x *SavedHandlers) Settle(r *remoting.Request) error {
-	var request adminext.SavedSettlement
-	if err := decodeBody(r, &request); err != nil {
-		return err
-	}
+func (x *SavedHandlers) Settle(r *remoting.Request, request *adminext.SavedSettlement) error {
 	if err := x.Files.Settle(request.Paths); err != nil {
 		return err
 	}

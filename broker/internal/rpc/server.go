@@ -82,6 +82,7 @@ func Listen(
 		h.Clients.Sessions.Disconnect(SessionOf(conn))
 	}
 
+	isForUsers := h.publicRequests()
 	numbers := []int32{c.ListenPort}
 	if c.FastListenPort > 0 {
 		numbers = append(numbers, c.FastListenPort)

@@ -76,15 +76,12 @@ func (x *SettingsHandlers) Values(r *remoting.Request) error {
 // group, or the store of another group. The replica still talks to other servers, and tells tools
 // what is wrong. Requests wait while it does not know whose store it has.
 func (s *Server) closeIfUnfit(row route, open remoting.Route) remoting.Route {
-	switch row.code {
-	case code.GetBrokerRuntimeInfo, code.GetBrokerConfig, code.GetAlertConditions, code.GetBrokerHAStatus,
-		code.GetBrokerEpochCache, code.ExchangeBrokerHAInfo, code.NotifyBrokerRoleChanged, code.HandOver,
-		code.GetReplicaSettings, code.DismissConflicts:
+	if row.servedWhileUnfit {
 		return open
 	}
 	serve := open.Serve
 	p := row.permission
-	betweenServers := p.role != nil && p.peer != nil
+	betweenServers := p.isBetweenServers()
 	open.Serve = func(r *remoting.Request) error {
 		err := s.checkFit()
 		if err == nil {

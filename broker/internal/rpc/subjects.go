@@ -37,64 +37,6 @@ type Subjects struct {
 // description names the subjects of a request. It ignores a malformed request, which the handler refuses.
 type description func(*Subjects, *remoting.Request) []history.Subject
 
-// descriptions has an entry for every audited route. It is nil for a request that changes nothing
-// that lasts, and that therefore goes only to the server's log.
-var descriptions = map[code.Request]description{
-	code.UpdateAndCreateTopic:       inField("topic", (*Subjects).topic),
-	code.UpdateAndCreateStaticTopic: inField("topic", (*Subjects).topic),
-	code.UpdateAndCreateTopicList:   inBody((*Subjects).listedTopics),
-	code.DeleteTopicInBroker:        inField("topic", (*Subjects).deletedTopic),
-	code.DeleteTopicInBrokerList:    inBody((*Subjects).deletedTopics),
-	code.EmptyTopic:                 inField("topic", (*Subjects).emptiedTopic),
-	code.UndoDeletion:               inBody((*Subjects).restoration),
-
-	code.UpdateAndCreateSubscriptionGroup:     inBody((*Subjects).configuredGroup),
-	code.UpdateAndCreateSubscriptionGroupList: inBody((*Subjects).listedGroups),
-	code.DeleteSubscriptionGroup:              (*Subjects).deletedGroup,
-	code.DeleteSubscriptionGroupList:          inBody((*Subjects).deletedGroups),
-	code.UpdateAndGetGroupForbidden:           (*Subjects).ban,
-	code.SetMessageRequestMode:                inBody((*Subjects).requestMode),
-	code.InvokeBrokerToResetOffset:            (*Subjects).reset,
-	code.EndSubscription:                      inBody((*Subjects).unsubscription),
-	code.UndoReset:                            inBody((*Subjects).undo),
-	code.CloneGroupOffset:                     inField("destGroup", (*Subjects).offsets),
-	code.MarkDeadLetters:                      inBody((*Subjects).markedLetters),
-	code.DismissMissed:                        inBody((*Subjects).dismissal),
-
-	code.AuthCreateUser: inField("username", (*Subjects).user),
-	code.AuthUpdateUser: inField("username", (*Subjects).user),
-	code.AuthDeleteUser: inField("username", (*Subjects).user),
-	code.AuthCreateACL:  (*Subjects).rules,
-	code.AuthUpdateACL:  (*Subjects).rules,
-	code.AuthDeleteACL:  (*Subjects).rules,
-
-	code.UpdateQuotas:                inBody((*Subjects).quotas),
-	code.UpdateColdDataFlowCtrConfig: (*Subjects).coldReadLimits,
-	code.RemoveColdDataFlowCtrConfig: (*Subjects).removedColdReadLimit,
-
-	code.UpdateBrokerConfig:     (*Subjects).settings,
-	code.SetCommitLogReadMode:   (*Subjects).settings,
-	code.SetRetirement:          (*Subjects).retirement,
-	code.ForgetBrokerGroup:      (*Subjects).forgottenGroup,
-	code.DismissConflicts:       (*Subjects).dismissedConflicts,
-	code.SettleSavedFiles:       inBody((*Subjects).settledFiles),
-	code.JoinCluster:            (*Subjects).joinedCluster,
-	code.FinishUpgrade:          (*Subjects).formatLevel,
-	code.GiveUpColdObject:       (*Subjects).coldObject,
-	code.TakeOverColdObjects:    (*Subjects).brokerGroup,
-	code.CleanUnusedTopic:       (*Subjects).brokerGroup,
-	code.DeleteExpiredCommitLog: (*Subjects).brokerGroup,
-	code.ResumeCheckHalfMessage: (*Subjects).brokerGroup,
-
-	code.CleanExpiredConsumeQueue: nil,
-	code.PopRollback:              nil,
-	code.SwitchTimerEngine:        nil,
-	code.TriggerLiteDispatch:      nil,
-	code.GetDiagnostics:           nil,
-	code.BeginBackup:              nil,
-	code.LeaveCluster:             nil, // The log of a group that leaves must stay as it is.
-}
-
 // inField describes a request whose subject is named by a field of its header.
 func inField(key string, subject func(*Subjects, string) history.Subject) description {
 	return func(s *Subjects, r *remoting.Request) []history.Subject {

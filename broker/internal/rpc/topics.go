@@ -54,13 +54,9 @@ func (x *TopicHandlers) admit(r *remoting.Request, topics ...body.TopicConfig) e
 }
 
 // UpdateStatic serves UPDATE_AND_CREATE_STATIC_TOPIC.
-func (x *TopicHandlers) UpdateStatic(r *remoting.Request, h *header.CreateTopicRequest) error {
+func (x *TopicHandlers) UpdateStatic(r *remoting.Request, h *header.CreateTopicRequest, mapping *static.Mapping) error {
 	topic, err := requestedTopic(h)
 	if err != nil {
-		return err
-	}
-	var mapping static.Mapping
-	if err := decodeBody(r, &mapping); err != nil {
 		return err
 	}
 	if err := x.admit(r, topic); err != nil {
@@ -72,7 +68,7 @@ func (x *TopicHandlers) UpdateStatic(r *remoting.Request, h *header.CreateTopicR
 			return err
 		}
 	}
-	return replyEmpty(r, x.Static.Update(topic, &mapping, h.Force.Or(false)))
+	return replyEmpty(r, x.Static.Update(topic, mapping, h.Force.Or(false)))
 }
 
 func requestedTopic(h *header.CreateTopicRequest) (body.TopicConfig, error) {
@@ -84,11 +80,9 @@ func requestedTopic(h *header.CreateTopicRequest) (body.TopicConfig, error) {
 }
 
 // UpdateList serves UPDATE_AND_CREATE_TOPIC_LIST.
-func (x *TopicHandlers) UpdateList(r *remoting.Request, _ *header.CreateTopicListRequest) error {
-	var list body.CreateTopicListRequestBody
-	if err := decodeBody(r, &list); err != nil {
-		return err
-	}
+func (x *TopicHandlers) UpdateList(
+	r *remoting.Request, _ *header.CreateTopicListRequest, list *body.CreateTopicListRequestBody,
+) error {
 	return x.update(r, list.TopicConfigList...)
 }
 

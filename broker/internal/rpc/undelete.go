@@ -15,28 +15,20 @@ type UndeleteHandlers struct {
 }
 
 // List serves LIST_DELETIONS. It leaves out what the caller may neither get nor delete.
-func (x *UndeleteHandlers) List(r *remoting.Request) error {
-	var q adminext.DeletionQuery
-	if err := decodeBody(r, &q); err != nil {
-		return err
-	}
+func (x *UndeleteHandlers) List(r *remoting.Request, q *adminext.DeletionQuery) error {
 	caller, err := x.Guard.Authenticate(r)
 	if err != nil {
 		return err
 	}
-	list, err := x.Service.List(q, func(subject string) bool {
+	list, err := x.Service.List(*q, func(subject string) bool {
 		return x.Guard.Access.Allows(&caller, auth.OfSubject(subject), auth.Get|auth.Delete)
 	})
 	return replyJSONUnless(r, &list, err)
 }
 
 // Undo serves UNDO_DELETION.
-func (x *UndeleteHandlers) Undo(r *remoting.Request) error {
-	var u adminext.Restoration
-	if err := decodeBody(r, &u); err != nil {
-		return err
-	}
-	d, err := x.Service.Undo(u, x.Guard.LimitedOwner(r))
+func (x *UndeleteHandlers) Undo(r *remoting.Request, u *adminext.Restoration) error {
+	d, err := x.Service.Undo(*u, x.Guard.LimitedOwner(r))
 	return replyJSONUnless(r, &d, err)
 }
 
@@ -46,12 +38,8 @@ func (*Subjects) restoration(u *adminext.Restoration) []history.Subject {
 }
 
 // Unsubscribe serves END_SUBSCRIPTION.
-func (x *UndeleteHandlers) Unsubscribe(r *remoting.Request) error {
-	var u adminext.Unsubscription
-	if err := decodeBody(r, &u); err != nil {
-		return err
-	}
-	return replyJSONUnless(r, &u, x.Service.Unsubscribe(&u))
+func (x *UndeleteHandlers) Unsubscribe(r *remoting.Request, u *adminext.Unsubscription) error {
+	return replyJSONUnless(r, u, x.Service.Unsubscribe(u))
 }
 
 func (*Subjects) unsubscription(u *adminext.Unsubscription) []history.Subject {

@@ -6,22 +6,14 @@ import (
 )
 
 // Last serves GET_LAST_RESET.
-func (x *ResetHandlers) Last(r *remoting.Request) error {
-	var u adminext.Undo
-	if err := decodeBody(r, &u); err != nil {
-		return err
-	}
+func (x *ResetHandlers) Last(r *remoting.Request, u *adminext.Undo) error {
 	last, err := x.Offsets.LastReset(u.Group, u.Topic)
 	return replyJSONUnless(r, &last, err)
 }
 
 // Undo serves UNDO_RESET.
-func (x *ResetHandlers) Undo(r *remoting.Request) error {
-	var u adminext.Undo
-	if err := decodeBody(r, &u); err != nil {
-		return err
-	}
-	last, err := x.Offsets.UndoReset(u)
+func (x *ResetHandlers) Undo(r *remoting.Request, u *adminext.Undo) error {
+	last, err := x.Offsets.UndoReset(*u)
 	if err == nil {
 		x.Static.Rewound(u.Group, u.Topic)
 	}

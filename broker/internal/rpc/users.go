@@ -127,11 +127,7 @@ func describeUser(caller *auth.Caller, u *auth.User) *body.UserInfo {
 }
 
 // PutACL serves AUTH_CREATE_ACL and AUTH_UPDATE_ACL.
-func (x *UserHandlers) PutACL(r *remoting.Request, h *header.CreateAclRequest) error {
-	var acl body.AclInfo
-	if err := decodeBody(r, &acl); err != nil {
-		return err
-	}
+func (x *UserHandlers) PutACL(r *remoting.Request, h *header.CreateAclRequest, acl *body.AclInfo) error {
 	caller, name, err := x.subject(r, cmp.Or(acl.Subject, h.Subject))
 	if err != nil {
 		return err
@@ -194,12 +190,8 @@ func describeRules(u *auth.User, resourceFilter string) *body.AclInfo {
 }
 
 // Explain serves EXPLAIN_ACL.
-func (x *UserHandlers) Explain(r *remoting.Request) error {
-	var q auth.Question
-	if err := decodeBody(r, &q); err != nil {
-		return err
-	}
-	explanation, err := x.Access.Explain(q)
+func (x *UserHandlers) Explain(r *remoting.Request, q *auth.Question) error {
+	explanation, err := x.Access.Explain(*q)
 	if err != nil {
 		return code.New(code.InvalidParameter, "%v", err)
 	}
