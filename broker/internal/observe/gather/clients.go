@@ -19,12 +19,22 @@ func (g *Group) Consumers(group string, own *body.ConsumerConnection) (*body.Con
 			continue
 		}
 		own.ConnectionSet = union(own.ConnectionSet, p.value.ConnectionSet, connectionID)
-		table := map[string]body.SubscriptionData{}
-		maps.Copy(table, p.value.SubscriptionTable)
-		maps.Copy(table, own.SubscriptionTable)
-		own.SubscriptionTable = table
+		own.SubscriptionTable = newest(own.SubscriptionTable, p.value.SubscriptionTable)
 	}
 	return own, missing
+}
+
+// newest returns the later subscription of each topic, as a single broker would keep it. A replica that a consumer
+// has left at a change of master may still have an earlier one.
+func newest(own, other map[string]body.SubscriptionData) map[string]body.SubscriptionData {
+	table := map[string]body.SubscriptionData{}
+	maps.Copy(table, own)
+	for topic, s := range other {
+		if kept, ok := table[topic]; !ok || s.SubVersion > kept.SubVersion {
+			table[topic] = s
+		}
+	}
+	return table
 }
 
 // Host returns the address of the replica with most connections of a consumer, or of all members of its group if id is

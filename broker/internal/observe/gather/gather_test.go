@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -33,6 +34,10 @@ func (s *servers) Call(ctx context.Context, addr string, rc code.Request, _ head
 		return nil, errors.New("connection refused")
 	case rc == code.GetBrokerMemberGroup: // The replica b is listed twice.
 		text = `{"brokerMemberGroup":{"brokerAddrs":{0:"b:1",1:"a:1",2:"b:1",3:"c:1"}}}`
+	case rc == code.GetConsumerConnectionList:
+		text = `{"subscriptionTable":{"Older":{"subString":"other","subVersion":1},
+			"Newer":{"subString":"other","subVersion":3},"Equal":{"subString":"other","subVersion":2},
+			"Absent":{"subString":"other"}}}`
 	}
 	return &remoting.Reply{Command: remoting.Command{Body: []byte(text)}}, nil
 }
@@ -67,6 +72,17 @@ func TestServersThatDoNotAnswer(t *testing.T) {
 		s.down.Store("b:1")
 		want("a dead replica", "{2 10 0.5} [b:1]", 0)
 	})
+}
+
+func TestTheNewestSubscriptionOfAllReplicasIsListed(t *testing.T) {
+	mine := body.SubscriptionData{SubString: "own", SubVersion: 2}
+	own := &body.ConsumerConnection{
+		SubscriptionTable: map[string]body.SubscriptionData{"Older": mine, "Newer": mine, "Equal": mine},
+	}
+	all, _ := newGroup(&servers{}).Consumers("G", own)
+	for topic, want := range map[string]string{"Older": "own", "Newer": "other", "Equal": "own", "Absent": "other"} {
+		check.Equal(t, topic, all.SubscriptionTable[topic].SubString, want)
+	}
 }
 
 func TestOnlyTheAddresseeAnswers(t *testing.T) {
