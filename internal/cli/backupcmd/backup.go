@@ -9,6 +9,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/conf"
@@ -54,6 +55,12 @@ func BackupIn(ctx context.Context, n netw.Network, args []string, stdout, stderr
 	cfg, err := loadConfig(*file, map[string]string{"namesrvAddr": *nameServers, "brokerName": *group})
 	if err != nil {
 		return err
+	}
+	if *addr+*file+cfg.NamesrvAddr == "" { // A broker's file that names no name server means none.
+		env := cli.OS()
+		env.Net = n
+		env.Stderr = stderr
+		cfg.NamesrvAddr = strings.Join(env.TryLocalNameServer(), ";")
 	}
 	src, err := newSource(cfg, *addr)
 	if err != nil {

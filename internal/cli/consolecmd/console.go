@@ -49,6 +49,9 @@ func Run(ctx context.Context, args []string) (err error) {
 	}
 	cfg.Admin.NameServers = remote.SplitAddrs(*names)
 	if len(cfg.Admin.NameServers) == 0 {
+		cfg.Admin.NameServers = cli.OS().TryLocalNameServer()
+	}
+	if len(cfg.Admin.NameServers) == 0 {
 		return errors.New(cli.NameServerAdvice)
 	}
 	if log := serverlog.ForJournal(); log != nil {
