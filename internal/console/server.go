@@ -135,14 +135,19 @@ func (s *Server) URL() string {
 // RequiresLogin reports whether every page needs a login.
 func (s *Server) RequiresLogin() bool { return s.cfg.RequireLogin }
 
-// Run serves until ctx ends.
-func (s *Server) Run(ctx context.Context) error {
+// Handler returns the handler of all pages.
+func (s *Server) Handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /assets/", http.FileServerFS(assets))
 	for pattern, handler := range routes() {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { s.serve(w, r, handler) })
 	}
-	server := &http.Server{Handler: s.guard(mux), ReadTimeout: readTimeout, IdleTimeout: idleTimeout}
+	return s.guard(mux)
+}
+
+// Run serves until ctx ends.
+func (s *Server) Run(ctx context.Context) error {
+	server := &http.Server{Handler: s.Handler(), ReadTimeout: readTimeout, IdleTimeout: idleTimeout}
 	defer s.jobs.close()
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error {
