@@ -137,6 +137,7 @@ func (s *side) wouldRepeatAsDeadLetter(d delivery, how string) bool {
 // postpone puts a new message off several times, as a listener does that returns ConsumeResultSuspend.
 func (s *side) postpone(times int) {
 	s.do(step{verb: "send", how: "plain", tags: []string{"a"}})
+	s.rebalance() // A batch of a lite topic that is being given up would return in a later step, without the discount.
 	s.acknowledgeAll()
 	s.read(0, 0, nil)
 	for ; times > 0 && len(s.unfinished) > 0; times-- {
