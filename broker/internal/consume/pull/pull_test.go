@@ -370,9 +370,13 @@ func TestReplicaLeavesToTheMasterWhatItCannotAnswer(t *testing.T) {
 	f.Configure(func(c *conf.Broker) { c.EnableControllerMode, c.BrokerZone = true, "east" })
 	f.expect(from(-1), "PULL_OFFSET_MOVED [] 0")
 	f.Commit(state.ResetPut("G", "T", 1, 0))
+	f.Term.SetDraining(true)
+	check.Equal(t, "reset during a handover", f.refuse(from(0, emptyQueue)), brokerapi.ErrNotMaster)
+	f.expect(from(0), "SUCCESS [ABA] 3")
 	f.Demote()
 	check.Equal(t, "deleted messages", f.refuse(from(-1)), brokerapi.ErrNotMaster)
-	f.expect(from(0, emptyQueue), "PULL_NOT_FOUND [] 0")
+	check.Equal(t, "reset during an election", f.refuse(from(0, emptyQueue)), brokerapi.ErrNotMaster)
+	f.expect(from(0), "SUCCESS [ABA] 3")
 	f.hearsMaster = true
 	check.Equal(t, "reset", f.refuse(from(0, emptyQueue)), brokerapi.ErrNotMaster)
 	f.expect(from(0), "SUCCESS [ABA] 3")
@@ -384,6 +388,7 @@ func TestReplicaLeavesToTheMasterWhatItCannotAnswer(t *testing.T) {
 	f.expect(from(0), "SUCCESS [ABA] 3")
 	f.hearsMaster = false
 	f.expect(from(-1), "PULL_OFFSET_MOVED [] 0")
+	f.expect(from(0, emptyQueue), "PULL_NOT_FOUND [] 0") // No election will bring a master for the reset.
 }
 
 func TestFollowerPassesOnThePullOfAConsumerThatItDoesNotKnow(t *testing.T) {

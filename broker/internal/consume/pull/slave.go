@@ -36,18 +36,25 @@ func (s *Service) suggestBroker(r *read, buf *scratch) {
 // needsMaster reports whether a replica must pass a pull on. Only the master delivers a reset offset
 // and corrects one that is too high, and it may still have messages that the replica lacks.
 func (s *Service) needsMaster(r *read, plan *store.Plan) bool {
-	if s.Journal.Active() != nil {
+	if s.Journal.Accepting() != nil {
 		return false
+	}
+	_, reset := s.Tables.Reset(r.key.Group, r.key.Topic, r.key.QueueID)
+	// Such a pull waits for the next master. Served here, it would leave the reset pending, and its consumer would
+	// either read on at the old offset or be sent to the target twice.
+	awaitsElection := reset && s.Config().EnableControllerMode
+	if s.Journal.Active() != nil { // This master is handing over.
+		return awaitsElection
 	}
 	if plan.Status == store.OffsetTooSmall && s.Config().ForwardsPulls() {
 		return true
 	}
-	_, reset := s.Tables.Reset(r.key.Group, r.key.Topic, r.key.QueueID)
 	if reset {
 		s.Offsets.DropReading(r.key)
 	}
 	moves := reset || responseCode(plan.Status, r.offset) == code.PullOffsetMoved
-	return moves && s.standsInForMaster()
+	isPassedOn := moves && s.standsInForMaster()
+	return isPassedOn || awaitsElection
 }
 
 // mayAskMaster reports whether a replica passes on the pull of a group from which it has had no heartbeat,
