@@ -12,8 +12,9 @@ SLOW  := ./castortest ./cmd/castor ./internal/admin/lag ./internal/cli/bench ./i
   ./internal/cli/doctorcmd ./internal/console ./internal/mirror ./internal/server/container ./internal/server/daemon \
   ./internal/server/dev/sandbox ./internal/server/watchdog ./proxy ./tests/cluster/admin
 # These each link whole servers, and run them mostly in virtual time or on a stopped store.
-LARGE := ./broker ./broker/internal/kinds/static ./internal/admin/find ./internal/cli/applycmd ./internal/cli/groupcmd \
-  ./internal/cli/storecmd ./tests/sim/clustersim/... ./tests/cluster/group ./tests/cluster/masterslave
+LARGE := ./broker ./broker/internal/kinds/static ./internal/admin/change ./internal/admin/find ./internal/cli/applycmd \
+  ./internal/cli/groupcmd ./internal/cli/storecmd ./tests/sim/clustersim/... ./tests/cluster/group \
+  ./tests/cluster/masterslave
 # These check the source and the manual.
 RULES := ./scripts/gen/... ./scripts/rules
 # These have targets of their own.

@@ -1,17 +1,54 @@
 package console
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/change"
 	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
+
+// editor returns what changes the broker group of the parameter "broker", or else all of them.
+func (r *request) editor() (*change.Editor, error) {
+	roster, err := r.admin.Roster(r.ctx, r.admin.Cluster)
+	if err != nil {
+		return nil, err
+	}
+	e := &change.Editor{Client: r.admin, Policy: change.Console, Roster: roster}
+	name := r.text("broker")
+	if name == "" {
+		r.pending = len(roster.Missing) > 0
+		return e, nil
+	}
+	groups := roster.Groups()
+	i := adminclient.IndexOf(groups, name)
+	if i < 0 {
+		return nil, r.errorf("There is no broker %s.", name)
+	}
+	e.Only = &groups[i]
+	return e, e.Only.Masterless()
+}
+
+// edit makes a change with editor. A broker's warning about a user appears as an error does.
+func (r *request) edit(apply func(*change.Editor) error) error {
+	e, err := r.editor()
+	if err != nil {
+		return err
+	}
+	var warned error
+	e.Warn = func(_ adminclient.Broker, _ adminclient.Key, warning string) {
+		warned = errors.New("the user is updated or deleted as asked, but " + warning)
+	}
+	err = apply(e)
+	return cmp.Or(err, warned)
+}
 
 // say returns a sentence of the planner in the viewer's language.
 func (p *page) say(s planner.Sentence) string {
@@ -29,8 +66,9 @@ func (p *page) say(s planner.Sentence) string {
 // without it comes from a script, which cannot answer a question about harm.
 const acceptedField = "accepted"
 
-// approved reports whether a plan may be written. If not, it fails, or shows the findings with a
-// question. A form's harmful change needs the answer to a page that has shown just those refusals.
+// approved reports whether a reviewed plan may be written. If not, it fails, or shows the findings
+// with a question. A form's harmful change needs the answer to a page that has shown just those
+// refusals.
 func (r *request) approved(plan *planner.Plan, exists bool, question label, name string) (bool, error) {
 	isConfirmed := !exists || r.http.PostForm.Has("confirmed")
 	// Each broker guards only its own keys, so this change would reach some broker groups and not others.
@@ -38,8 +76,6 @@ func (r *request) approved(plan *planner.Plan, exists bool, question label, name
 	if isConfirmed && !splitsKeys && !plan.Refuses(planner.OtherCluster) && !r.http.PostForm.Has(acceptedField) {
 		return true, nil
 	}
-	plan.Ignore(planner.Unsupported) // The brokers decide.
-	plan.Accept(planner.Unchecked, planner.StaticQueues)
 	var rules []string
 	for _, f := range plan.Refusals {
 		if f.Rule == planner.Invalid || f.Rule == planner.MovesValues || f.Rule == planner.OtherCluster {

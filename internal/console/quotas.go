@@ -4,7 +4,7 @@ import (
 	"math"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/change"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
@@ -61,8 +61,6 @@ func saveQuota(r *request) error {
 	if !r.confirmed("Set a quota", "Set the quota %s of %s to %d? 0 removes it.", kind, subject, limit) {
 		return nil
 	}
-	return r.redirect(r.changeMasters(adminclient.Shared, func(b adminclient.Broker) error {
-		return r.admin.UpdateQuotas(r.ctx, b.Addr,
-			adminext.Quota{Subject: subject, Limits: map[string]int64{kind: limit}})
-	}), "/quotas?done=1")
+	quota := adminext.Quota{Subject: subject, Limits: map[string]int64{kind: limit}}
+	return r.redirect(r.edit(func(e *change.Editor) error { return e.SetQuotas(r.ctx, quota) }), "/quotas?done=1")
 }

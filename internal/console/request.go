@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/change"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -151,44 +152,21 @@ func (r *request) audit(err error) {
 	r.server.cfg.Log.Info(r.http.Pattern, fields...)
 }
 
-// changeMasters applies a change to the broker name in the parameter "broker", or else to all.
-func (r *request) changeMasters(scope adminclient.Scope, change func(adminclient.Broker) error) error {
-	return r.changeGroups(func(roster *adminclient.Roster) error { return roster.Change(scope, change) }, change)
-}
-
-// changeGroups calls one for the master of the parameter "broker". Without it, it calls all, which
-// succeeds only if the change is sure to reach every group.
-func (r *request) changeGroups(all func(*adminclient.Roster) error, one func(adminclient.Broker) error) error {
-	roster, err := r.admin.Roster(r.ctx, r.admin.Cluster)
-	if err != nil {
-		return err
-	}
-	name := r.text("broker")
-	groups := roster.Groups()
-	if name == "" {
-		r.pending = len(roster.Missing) > 0
-		return all(roster)
-	}
-	i := adminclient.IndexOf(groups, name)
-	if i < 0 {
-		return r.errorf("There is no broker %s.", name)
-	}
-	if err := groups[i].Masterless(); err != nil {
-		return err
-	}
-	return one(groups[i])
+// changeMasters applies a change that only the console makes to the brokers of editor.
+func (r *request) changeMasters(scope adminclient.Scope, apply func(adminclient.Broker) error) error {
+	return r.edit(func(e *change.Editor) error { return e.Each(scope, apply) })
 }
 
 // changeTopicData runs a change that takes its brokers from a topic's route, which lacks the groups that are down.
-func (r *request) changeTopicData(topic string, change func() error) error {
+func (r *request) changeTopicData(topic string, apply func() error) error {
 	if r.text("broker") != "" {
-		return change()
+		return apply()
 	}
 	roster, err := r.admin.TopicRoster(r.ctx, topic)
 	if err != nil {
 		return err
 	}
-	return roster.Conclude(change())
+	return roster.Conclude(apply())
 }
 
 // gather asks all targets concurrently and yields the successes in order. Failures become warnings.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/change"
 	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
@@ -18,7 +19,7 @@ const (
 	messageTypeAttribute = "message.type"
 )
 
-// brokerChoice returns the field that changeMasters reads.
+// brokerChoice returns the field that editor reads.
 func brokerChoice(brokers []adminclient.Broker) field {
 	return choice("Broker", "broker", "", option{"", "All"}).withValues(adminclient.Names(brokers)...)
 }
@@ -70,34 +71,23 @@ func saveTopic(r *request) error {
 		TopicName: topic, ReadQueueNums: int32(r.number("read", 1, maxQueues)),
 		WriteQueueNums: int32(r.number("write", 1, maxQueues)), Perm: int32(r.number("perm", 0, 7)),
 	}
-	roster, err := r.admin.Roster(r.ctx, r.admin.Cluster)
+	editor, err := r.editor()
 	if err = cmp.Or(r.invalid, err); err != nil {
 		return err
 	}
-	present := planner.ReadTopic(r.ctx, r.admin, adminclient.OnePerName(roster.Brokers), roster.Missing, topic)
-	var wanted planner.Change
-	requests := map[string]*body.TopicConfig{}
-	failures := map[string]error{}
-	for _, g := range present.Groups {
-		requests[g.Name], failures[g.Name] = r.topicRequest(present, g, given)
-		if c := requests[g.Name]; c != nil {
-			wanted.PutTopic(g, *c)
+	w := editor.ReadTopics(r.ctx, topic)
+	for _, g := range w.Groups {
+		if r.isChosen(g.Broker) && g.Masterless() == nil {
+			r.requestTopic(w, g, given)
 		}
 	}
-	plan := present.ReadAndPlan(r.ctx, r.admin, wanted)
+	plan := w.ReadAndPlan(r.ctx, r.admin, w.Wanted)
+	change.Console.Review(plan)
 	const question = "Change the topic %s? Fewer read queues hide messages, and other write queues move sharding keys."
-	if ok, err := r.approved(plan, present.HasTopic(topic), question, topic); !ok {
+	if ok, err := r.approved(plan, w.HasTopic(topic), question, topic); !ok {
 		return err
 	}
-	return r.redirect(r.changeMasters(adminclient.PerGroup, func(b adminclient.Broker) error {
-		if present.Group(b.Name) == nil {
-			return r.errorf("%s has only just appeared. Save again.", b.Name)
-		}
-		if requests[b.Name] == nil {
-			return failures[b.Name]
-		}
-		return r.admin.PutTopic(r.ctx, b.Addr, requests[b.Name])
-	}), href("/topics", "q", topic, "done", 1))
+	return r.redirect(editor.PutTopics(r.ctx, w, plan), href("/topics", "q", topic, "done", 1))
 }
 
 // isChosen reports whether a form concerns a broker group.
@@ -105,17 +95,13 @@ func (r *request) isChosen(b adminclient.Broker) bool {
 	return cmp.Or(r.text("broker"), b.Name) == b.Name
 }
 
-// topicRequest returns the request that gives a broker group the values of the form, or nil.
-func (r *request) topicRequest(
-	present *planner.Cluster, g *planner.Group, given body.TopicConfig,
-) (*body.TopicConfig, error) {
-	if !r.isChosen(g.Broker) || g.Masterless() != nil {
-		return nil, g.Masterless()
-	}
+// requestTopic adds the request that gives a broker group the values of the form.
+func (r *request) requestTopic(w *change.TopicRequests, g *planner.Group, given body.TopicConfig) {
 	if unread := g.Unread[adminclient.KindTopic]; unread != nil { // A user may be allowed only to create topics.
 		routed, err := r.admin.TopicBrokers(r.ctx, given.TopicName)
 		if ignoring(err, code.TopicNotExist) != nil || adminclient.IndexOf(routed, g.Name) >= 0 {
-			return nil, unread
+			w.Fail(g, unread)
+			return
 		}
 	}
 	c, exists := g.Topic(given.TopicName)
@@ -134,12 +120,7 @@ func (r *request) topicRequest(
 	} else if names != named && r.http.Form.Has("keepFor") && r.text("broker") != "" {
 		c.Attributes["-"+schema.KeepFor] = ""
 	}
-	if r.text("broker") == "" {
-		if staysOff, err := present.Spread(g, &c); staysOff != "" || err != nil {
-			return nil, err
-		}
-	}
-	return &c, nil
+	w.Add(g, c)
 }
 
 func deleteTopic(r *request) error {
@@ -161,7 +142,8 @@ func deleteTopic(r *request) error {
 		return err
 	}
 	r.pending = len(roster.Missing) > 0
-	return r.redirect(r.admin.DeleteTopicOn(r.ctx, roster, topic), "/topics?done=1")
+	editor := &change.Editor{Client: r.admin, Policy: change.Console, Roster: roster}
+	return r.redirect(editor.DeleteTopic(r.ctx, topic), "/topics?done=1")
 }
 
 func groupForm(c body.SubscriptionGroupConfig, name, broker field) *form {
@@ -233,26 +215,22 @@ func saveGroup(r *request) error {
 	}
 	present.ReadMembers(r.ctx, r.admin, group)
 	plan := present.Plan(wanted)
-	plan.Ignore(planner.Invalid) // Only the name can be, and some of Apache's brokers take longer ones.
+	change.Console.Review(plan, change.OfGroup)
 	if ok, err := r.approved(plan, exists, "Change the existing consumer group %s?", group); !ok {
 		return err
 	}
-	scope := adminclient.Shared
-	save := func(b adminclient.Broker) error {
-		old, err := r.groupConfig(b)
-		if err != nil {
-			return err
-		}
-		c := edit(old)
-		if !c.ConsumeEnable || adminclient.GroupScope(old, c) == adminclient.PerGroup {
-			scope = adminclient.PerGroup
-		}
-		return r.admin.PutGroup(r.ctx, b.Addr, &c)
+	request := change.GroupRequest{Name: group, Scope: adminclient.Shared}
+	if r.text("enabled") == "false" {
+		request.Scope = adminclient.PerGroup
 	}
-	return r.redirect(r.changeGroups(func(roster *adminclient.Roster) error {
-		outcome := roster.Send(save)
-		return roster.Judge(scope, outcome)
-	}, save), href("/groups", "q", group, "done", 1))
+	request.For = func(old body.SubscriptionGroupConfig, unread error) (*body.SubscriptionGroupConfig, error) {
+		if old.GroupName == "" {
+			old.SetDefaults()
+		}
+		return new(edit(old)), unread
+	}
+	err = r.edit(func(e *change.Editor) error { return e.PutGroup(r.ctx, request) })
+	return r.redirect(err, href("/groups", "q", group, "done", 1))
 }
 
 func deleteGroup(r *request) error {
@@ -271,7 +249,8 @@ func deleteGroup(r *request) error {
 	if !r.confirmed("Delete", question, group) {
 		return nil
 	}
-	all := func(roster *adminclient.Roster) error { return r.admin.DeleteGroupOn(r.ctx, roster, group) }
-	one := func(b adminclient.Broker) error { return r.admin.DeleteGroup(r.ctx, b.Addr, group, true) }
-	return r.redirect(r.changeGroups(all, one), "/groups?done=1")
+	return r.redirect(r.edit(func(e *change.Editor) error {
+		_, err := e.DeleteGroup(r.ctx, change.GroupDeletion{Name: group})
+		return err
+	}), "/groups?done=1")
 }

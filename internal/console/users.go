@@ -2,12 +2,12 @@ package console
 
 import (
 	"cmp"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/change"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/cluster"
@@ -105,9 +105,9 @@ func showUser(r *request) error {
 	return err
 }
 
-// changeUser applies a change to the brokers and returns to the user's page.
-func (r *request) changeUser(change func(adminclient.Broker) error) error {
-	return r.redirect(r.changeMasters(adminclient.Shared, change), href("/user", "user", r.text("user"), "done", 1))
+// changeUser makes a change and returns to the user's page.
+func (r *request) changeUser(apply func(*change.Editor) error) error {
+	return r.redirect(r.edit(apply), href("/user", "user", r.text("user"), "done", 1))
 }
 
 func (r *request) userInfo() body.UserInfo {
@@ -117,30 +117,19 @@ func (r *request) userInfo() body.UserInfo {
 }
 
 func createUser(r *request) error {
-	return r.changeUser(func(b adminclient.Broker) error { return r.admin.CreateUser(r.ctx, b.Addr, r.userInfo()) })
+	return r.changeUser(func(e *change.Editor) error { return e.CreateUser(r.ctx, r.userInfo()) })
 }
 
 func updateUser(r *request) error {
-	return r.changeUser(func(b adminclient.Broker) error {
-		return warningOrError(r.admin.UpdateUser(r.ctx, b.Addr, r.userInfo()))
-	})
-}
-
-// warningOrError makes a broker's warning about a change appear as an error does.
-func warningOrError(warning string, err error) error {
-	if warning != "" {
-		return errors.New("the user is updated or deleted as asked, but " + warning)
-	}
-	return err
+	return r.changeUser(func(e *change.Editor) error { return e.UpdateUser(r.ctx, r.userInfo()) })
 }
 
 func deleteUser(r *request) error {
 	if !r.confirmed("Delete", "Delete the user %s and its ACLs?", r.text("user")) {
 		return nil
 	}
-	return r.redirect(r.changeMasters(adminclient.Shared, func(b adminclient.Broker) error {
-		return warningOrError(r.admin.DeleteUser(r.ctx, b.Addr, r.text("user")))
-	}), "/users?done=1")
+	err := r.edit(func(e *change.Editor) error { return e.DeleteUser(r.ctx, r.text("user")) })
+	return r.redirect(err, "/users?done=1")
 }
 
 func saveRule(r *request) error {
@@ -157,7 +146,7 @@ func saveRule(r *request) error {
 		Decision: r.text("decision"),
 	}}
 	acl := body.AclInfo{Subject: auth.SubjectPrefix + r.text("user"), Policies: []body.PolicyInfo{{Entries: entries}}}
-	return r.changeUser(func(b adminclient.Broker) error { return r.admin.CreateACL(r.ctx, b.Addr, acl) })
+	return r.changeUser(func(e *change.Editor) error { return e.AddRules(r.ctx, acl) })
 }
 
 func deleteRule(r *request) error {
@@ -170,5 +159,5 @@ func deleteRule(r *request) error {
 	if !r.confirmed("Delete", "Delete the ACL of %s for %s?", r.text("user"), h.Resource) {
 		return nil
 	}
-	return r.changeUser(func(b adminclient.Broker) error { return r.admin.DeleteACL(r.ctx, b.Addr, h) })
+	return r.changeUser(func(e *change.Editor) error { return e.DeleteRules(r.ctx, h) })
 }

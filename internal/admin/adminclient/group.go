@@ -85,17 +85,13 @@ func (c *Client) DeleteGroupInCluster(ctx context.Context, addr, group string, r
 	return c.Do(ctx, addr, request{Code: code.DeleteSubscriptionGroup, Header: inCluster(h)})
 }
 
-// DeleteGroupOn deletes a consumer group and its offsets from the broker groups of a roster. It changes
-// nothing if one of them would keep it.
-func (c *Client) DeleteGroupOn(ctx context.Context, r *Roster, group string) error {
+// CheckGroupDeletion fails if a consumer group may not be deleted from a roster, or if one of its broker
+// groups would keep it.
+func (c *Client) CheckGroupDeletion(r *Roster, group string, scope Scope) error {
 	if rocketmq.IsSystemGroup(group) {
 		return fmt.Errorf("the consumer group %q belongs to a server or a tool", group)
 	}
-	scope := GroupScope(body.SubscriptionGroupConfig{GroupName: group}, body.SubscriptionGroupConfig{})
-	if err := cmp.Or(c.checkOwnRoster(r), r.RequireAll(scope)); err != nil {
-		return err
-	}
-	return r.Change(scope, func(b Broker) error { return c.DeleteGroupInCluster(ctx, b.Addr, group, true) })
+	return cmp.Or(c.checkOwnRoster(r), r.RequireAll(scope))
 }
 
 // Consumers returns the online members of a group by client id. It fails if there is none.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -45,4 +46,18 @@ func (c *Client) Unsubscribe(
 	messages = 0
 	err = r.Change(PerGroup, ask)
 	return messages, err
+}
+
+// CheckRightToDeleteGroup fails if a master says that the user may not delete a consumer group. It changes
+// nothing: it asks with the dry run of an unsubscription, which needs the same right. A broker that does not know
+// that request leaves the question open.
+func (c *Client) CheckRightToDeleteGroup(ctx context.Context, r *Roster, group string) error {
+	u := adminext.Unsubscription{Group: group, Topic: rocketmq.AutoCreateTopic, DryRun: true}
+	for _, b := range r.Masters() {
+		err := c.Do(ctx, b.Addr, request{Code: code.EndSubscription, Body: fastjson.Marshal(&u)})
+		if Code(err) == code.NoPermission {
+			return err
+		}
+	}
+	return nil
 }

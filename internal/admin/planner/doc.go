@@ -12,8 +12,7 @@
 //	override.go  settings that are stored, but not in force; override_proxy.go has those of brokers
 //	read.go      the requests that fill a Cluster; only this file and read_order.go have I/O
 //
-// Tools differ only in the refusals that they accept. A command that has made a change in some
-// release accepts its refusal, and prints it as a warning.
+// Package change has the refusals that each tool waives, and writes a plan.
 //
 // A plan judges only what changes, because a store that came from Apache RocketMQ may hold
 // definitions that it would refuse.

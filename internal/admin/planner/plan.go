@@ -21,21 +21,6 @@ type Plan struct {
 	Refusals, Warnings []Finding
 }
 
-// Accept turns the refusals of some rules into warnings.
-func (p *Plan) Accept(rules ...Rule) {
-	for _, f := range p.Refusals {
-		if slices.Contains(rules, f.Rule) {
-			p.Warnings = append(p.Warnings, f)
-		}
-	}
-	p.Ignore(rules...)
-}
-
-// Ignore drops the refusals of rules that the tool leaves to the brokers, or satisfies in another way.
-func (p *Plan) Ignore(rules ...Rule) {
-	p.Refusals = slices.DeleteFunc(p.Refusals, func(f Finding) bool { return slices.Contains(rules, f.Rule) })
-}
-
 // Findings returns the refusals and then the warnings.
 func (p *Plan) Findings() []Finding { return slices.Concat(p.Refusals, p.Warnings) }
 

@@ -4,15 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
-	"github.com/castor-mq/castor/internal/admin/static"
+	"github.com/castor-mq/castor/internal/admin/change"
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/cli"
-	"github.com/castor-mq/castor/message"
 )
 
 func (t *tool) apply(ctx context.Context, f *file, o applyOptions) error {
@@ -86,43 +84,24 @@ func (t *tool) write(ctx context.Context, p *plan) error {
 	if invariant.Enabled {
 		invariant.Check(len(p.problems) == 0, "a plan with %d refusals is written", len(p.problems))
 	}
-	var serving []string
-	for _, g := range p.groups {
-		if err := t.client.PutTopics(ctx, g.Addr, p.writes.Placeholders[g.Name]); err != nil {
-			return fmt.Errorf("%s: write the topics: %w", g.Name, err)
-		}
-		if !g.Retiring {
-			serving = append(serving, g.Name)
-		}
-	}
-	for _, topic := range sortedKeys(p.newLists) {
-		if err := t.client.PutOrderList(ctx, topic, p.newLists[topic]); err != nil {
-			return fmt.Errorf("cannot write the orderTopicConf of the ordered topic %q to the name servers: %w",
-				topic, err)
-		}
-	}
-	for _, config := range p.newStatic {
-		if _, err := static.Create(ctx, t.client, config, serving); err != nil {
-			return fmt.Errorf("write the static topic %q: %w", config.TopicName, err)
-		}
-	}
 	var printing sync.Mutex
+	editor := &change.Editor{Client: t.client, Policy: change.Apply, Roster: p.roster}
+	editor.Warn = func(b adminclient.Broker, key adminclient.Key, warning string) {
+		printing.Lock()
+		defer printing.Unlock()
+		t.Notef("%s: %s: %s", b.Name, key, warning)
+	}
+	writes := change.Writes{Plan: p.writes, Scope: adminclient.PerGroup, OrderLists: p.newLists, Static: p.newStatic}
 	for _, g := range p.groups {
-		u := p.writes.Updates[g.Name]
-		if u == nil {
-			continue
+		if !g.Retiring {
+			writes.StaticOn = append(writes.StaticOn, g.Name)
 		}
-		u.Warn = func(key adminclient.Key, warning string) {
-			printing.Lock()
-			defer printing.Unlock()
-			t.Notef("%s: %s: %s", g.Name, key, warning)
-		}
-		if err := t.client.WriteSettings(ctx, *u); err != nil {
-			return fmt.Errorf("%s: %w", g.Name, err)
-		}
+	}
+	if err := editor.Write(ctx, writes); err != nil {
+		return err
 	}
 	return adminclient.UntilFailure(ctx, p.deletions, func(ctx context.Context, key adminclient.Key) error {
-		if err := t.delete(ctx, p, key); err != nil {
+		if err := p.delete(ctx, editor, key); err != nil {
 			return fmt.Errorf("delete the %s: %w", key, err)
 		}
 		return nil
@@ -130,24 +109,14 @@ func (t *tool) write(ctx context.Context, p *plan) error {
 }
 
 // delete removes a topic, a consumer group or a user from the cluster.
-func (t *tool) delete(ctx context.Context, p *plan, key adminclient.Key) error {
+func (p *plan) delete(ctx context.Context, editor *change.Editor, key adminclient.Key) error {
 	switch key.Kind {
 	case adminclient.KindTopic:
-		return t.client.DeleteTopicOn(ctx, p.roster, key.Name)
-	case adminclient.KindGroup: // Its topics go first, because no plan would find them afterwards.
-		prefixes := []string{message.DLQPrefix}
-		if !slices.ContainsFunc(p.groups, func(g *brokerGroup) bool { return g.retryOwner(key.Name) != "" }) {
-			prefixes = append(prefixes, message.RetryPrefix)
-		}
-		for _, prefix := range prefixes {
-			if err := t.client.DeleteTopicOn(ctx, p.roster, prefix+key.Name); err != nil {
-				return err
-			}
-		}
-		return t.client.DeleteGroupOn(ctx, p.roster, key.Name)
-	}
-	return adminclient.ForEach(p.groups, func(g *brokerGroup) error {
-		_, err := t.client.DeleteUser(ctx, g.Addr, key.Name)
+		return editor.DeleteTopic(ctx, key.Name)
+	case adminclient.KindGroup:
+		exists := func(group string) bool { return p.first(groupKey(group)) != nil }
+		_, err := editor.DeleteGroup(ctx, change.GroupDeletion{Name: key.Name, Exists: exists})
 		return err
-	})
+	}
+	return editor.DeleteUser(ctx, key.Name)
 }

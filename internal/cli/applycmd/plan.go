@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/change"
 	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/body"
@@ -88,7 +89,7 @@ func (p *plan) planWrites() {
 	}
 	p.change.OrderLists = p.newLists
 	p.writes = present.Plan(p.change)
-	p.writes.Accept(planner.OutdatesList)
+	change.Apply.Review(p.writes)
 	for _, f := range p.writes.Refusals {
 		at := top.in(topicsSection).in(f.Key.Name)
 		if f.Key.Kind == adminclient.KindGroup {

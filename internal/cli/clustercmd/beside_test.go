@@ -76,11 +76,11 @@ func TestDeletionsSpareTheNeighbor(t *testing.T) {
 		admin.Cluster = "Castor"
 		for _, err := range []error{
 			admin.DeleteTopic(ctx, "Castor", "T"), admin.DeleteTopic(ctx, "Old", "%DLQ%g"),
-			admin.DeleteGroupOn(ctx, check.Must(admin.Roster(ctx)), "g"),
+			admin.CheckGroupDeletion(check.Must(admin.Roster(ctx)), "g", adminclient.Shared),
 		} {
 			check.Equal(d.t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), "the cluster Old"), true)
 		}
-		err := admin.DeleteGroupOn(ctx, check.Must(admin.Roster(ctx, "Castor")), "TOOLS_CONSUMER")
+		err := admin.CheckGroupDeletion(check.Must(admin.Roster(ctx, "Castor")), "TOOLS_CONSUMER", adminclient.Shared)
 		check.Equal(d.t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), "a server or a tool"), true)
 		d.expect("consumer delete g", 0, "covers only the cluster Castor")
 		d.expect("consumer show g", 0, "Lag: 2", "Dead letters: 2")

@@ -6,17 +6,18 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/change"
 	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
-	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -87,7 +88,7 @@ func (t *tool) presentGroup(ctx context.Context, r *adminclient.Roster, tables g
 // from model, because it would otherwise create it with the defaults.
 func (t *tool) planGroup(
 	ctx context.Context, r *adminclient.Roster, tables groupTables, model body.SubscriptionGroupConfig,
-	change *groupChange,
+	given *groupChange,
 ) *planner.Plan {
 	var wanted planner.Change
 	for name, table := range tables {
@@ -95,37 +96,39 @@ func (t *tool) planGroup(
 		if !exists {
 			have = model
 		}
-		wanted.Set(name, groupKey(t.operand), change.applyTo(have))
+		wanted.Set(name, groupKey(t.operand), given.applyTo(have))
 	}
-	plan := t.presentGroup(ctx, r, tables).Plan(wanted)
-	plan.Ignore(planner.Invalid) // The flags are valid, and some of Apache's brokers take longer names.
-	return plan
+	return t.presentGroup(ctx, r, tables).Plan(wanted)
 }
 
 func defineConsumerCreate(flags *flag.FlagSet) func(context.Context, *tool) error {
-	change := groupFlags(flags)
+	given := groupFlags(flags)
 	return func(ctx context.Context, t *tool) error {
 		if err := cli.CheckName(t.operand); err != nil {
 			return err
 		}
-		r, tables, scope, err := t.prepareGroupChange(ctx, change.enabled.given)
+		r, tables, scope, err := t.prepareGroupChange(ctx, given.enabled.given)
 		if err != nil {
 			return err
 		}
 		group, exists := tables.first(t.operand)
 		if exists && !t.isAutomatic(ctx, r) {
-			return unchanged("the consumer group %q exists already; castor consumer update changes it", t.operand)
+			return t.finishGroup(ctx, r, tables, scope, given)
 		}
 		if !exists {
-			group.SetDefaults()
-			group.GroupName = t.operand
+			group = newGroup(t.operand)
 		}
-		if err := t.approve(t.planGroup(ctx, r, tables, group, change)); err != nil {
+		if err := t.approve(t.planGroup(ctx, r, tables, group, given), change.OfGroup); err != nil {
 			return err
 		}
+		request := given.applyTo(group)
+		request.Attributes = adminclient.AttributeChanges(nil, request.Attributes)
 		// A broker group that has these settings is written too, so that the group counts as adopted.
-		err = r.Change(scope, func(b adminclient.Broker) error {
-			return t.client.PutConsumerSetting(ctx, b.Addr, change.applyTo(group))
+		err = t.editor(r).PutGroup(ctx, change.GroupRequest{
+			Name: t.operand, Scope: scope,
+			For: func(body.SubscriptionGroupConfig, error) (*body.SubscriptionGroupConfig, error) {
+				return &request, nil
+			},
 		})
 		if err != nil {
 			return err
@@ -136,6 +139,35 @@ func defineConsumerCreate(flags *flag.FlagSet) func(context.Context, *tool) erro
 		}
 		return t.done(r, "Created the consumer group %s.", t.operand)
 	}
+}
+
+func newGroup(name string) (group body.SubscriptionGroupConfig) {
+	group.SetDefaults()
+	group.GroupName = name
+	return group
+}
+
+// finishGroup fails, unless an interrupted creation has given just these settings to only some broker
+// groups. It then gives them to the others.
+func (t *tool) finishGroup(
+	ctx context.Context, r *adminclient.Roster, tables groupTables, scope adminclient.Scope, given *groupChange,
+) error {
+	wanted := given.applyTo(newGroup(t.operand))
+	hasBegun := false
+	for _, table := range tables {
+		hasBegun = hasBegun || maps.Equal(adminclient.Fields(table[t.operand]), adminclient.Fields(wanted))
+	}
+	plan := t.planGroup(ctx, r, tables, wanted, given)
+	if !hasBegun || len(plan.Updates) == 0 {
+		return unchanged("the consumer group %q exists already; castor consumer update changes it", t.operand)
+	}
+	if err := t.approve(plan, change.OfGroup); err != nil {
+		return err
+	}
+	if err := t.write(ctx, r, scope, plan.Updates); err != nil {
+		return err
+	}
+	return t.done(r, "Created the consumer group %s.", t.operand)
 }
 
 // isAutomatic reports whether all masters confirm that no operator has created or changed the command
@@ -152,13 +184,13 @@ func (t *tool) isAutomatic(ctx context.Context, r *adminclient.Roster) bool {
 }
 
 func defineConsumerUpdate(flags *flag.FlagSet) func(context.Context, *tool) error {
-	change := groupFlags(flags)
+	given := groupFlags(flags)
 	return func(ctx context.Context, t *tool) error {
-		namesSetting := change.enabled.given || change.ordered.given || change.retries.given
-		if !namesSetting && len(change.attributes.given) == 0 {
+		namesSetting := given.enabled.given || given.ordered.given || given.retries.given
+		if !namesSetting && len(given.attributes.given) == 0 {
 			return errNothingNamed
 		}
-		r, tables, scope, err := t.prepareGroupChange(ctx, change.enabled.given)
+		r, tables, scope, err := t.prepareGroupChange(ctx, given.enabled.given)
 		if err != nil {
 			return err
 		}
@@ -166,11 +198,11 @@ func defineConsumerUpdate(flags *flag.FlagSet) func(context.Context, *tool) erro
 		if !found {
 			return t.groupNotFound(ctx, tables)
 		}
-		plan := t.planGroup(ctx, r, tables, model, change)
+		plan := t.planGroup(ctx, r, tables, model, given)
 		if len(plan.Updates) == 0 {
 			return unchanged("the consumer group %q has these settings already", t.operand)
 		}
-		if err := t.approve(plan); err != nil {
+		if err := t.approve(plan, change.OfGroup); err != nil {
 			return err
 		}
 		if err := t.write(ctx, r, scope, plan.Updates); err != nil {
@@ -201,44 +233,16 @@ func defineConsumerDelete(flags *flag.FlagSet) func(context.Context, *tool) erro
 		if err != nil {
 			return err
 		}
-		// Its topics go last, so that a consumer group whose deletion is refused keeps them.
-		if err := t.client.DeleteGroupOn(ctx, r, t.operand); err != nil {
+		_, err = t.editor(r).DeleteGroup(ctx, change.GroupDeletion{Name: t.operand, Exists: func(group string) bool {
+			_, found := tables.first(group)
+			return found
+		}})
+		if err != nil {
 			return err
-		}
-		if err := t.deleteGroupTopics(ctx, r, tables); err != nil {
-			return fmt.Errorf("the consumer group is deleted, but %w", err)
 		}
 		return t.done(r, "Deleted the consumer group %s. castor consumer restore lists what can be brought back.",
 			plain(t.operand))
 	}
-}
-
-// deleteGroupTopics deletes a consumer group's dead letters, and its retry topic unless another one
-// uses that too.
-func (t *tool) deleteGroupTopics(ctx context.Context, r *adminclient.Roster, tables groupTables) error {
-	topics := []string{message.DLQPrefix + t.operand}
-	owner := schema.RetryOwner(t.operand, func(group, topic string) bool {
-		if _, found := tables.first(group); !found {
-			return false
-		}
-		exists, err := t.topicExists(ctx, r, topic)
-		return exists || err != nil
-	})
-	if owner == "" {
-		topics = append(topics, message.RetryPrefix+t.operand)
-	}
-	var failures []error
-	for _, topic := range topics {
-		exists, err := t.topicExists(ctx, r, topic)
-		mayExist := exists || len(r.Missing) > 0
-		if err == nil && mayExist {
-			err = t.deleteTopic(ctx, r, topic)
-		}
-		if err != nil {
-			failures = append(failures, fmt.Errorf("castor topic delete must still remove %s: %w", topic, err))
-		}
-	}
-	return errors.Join(failures...)
 }
 
 func defineUnsubscribe(flags *flag.FlagSet) func(context.Context, *tool) error {

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/change"
+	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -224,14 +226,13 @@ func (all updates) put(b adminclient.Broker, key adminclient.Key, have, want any
 	all[b.Name].Want[key] = want
 }
 
+// editor returns what changes the broker groups of a roster. The commands rule out beforehand what
+// brokers warn of.
+func (t *tool) editor(r *adminclient.Roster) *change.Editor {
+	return &change.Editor{Client: t.client, Policy: change.Castor, Roster: r}
+}
+
 // write makes the updates, and judges whether every broker group has them or will get them.
 func (t *tool) write(ctx context.Context, r *adminclient.Roster, scope adminclient.Scope, all updates) error {
-	return r.Change(scope, func(b adminclient.Broker) error {
-		u := all[b.Name]
-		if u == nil {
-			return nil
-		}
-		u.Warn = func(key adminclient.Key, warning string) { t.Notef("warning: %s: %s: %s", b.Name, key, warning) }
-		return t.client.WriteSettings(ctx, *u)
-	})
+	return t.editor(r).Write(ctx, change.Writes{Plan: &planner.Plan{Updates: all}, Scope: scope})
 }

@@ -141,15 +141,6 @@ func changesQuotas(r *adminclient.Roster, have []quotaInfo, limits map[string]in
 	return false
 }
 
-func (t *tool) writeQuotas(ctx context.Context, r *adminclient.Roster, limits map[string]int64) error {
-	if err := r.RequireAll(adminclient.Shared); err != nil {
-		return err
-	}
-	return r.Change(adminclient.Shared, func(b adminclient.Broker) error {
-		return t.client.UpdateQuotas(ctx, b.Addr, adminext.Quota{Subject: t.operand, Limits: limits})
-	})
-}
-
 func defineQuotaSet(*flag.FlagSet) func(context.Context, *tool) error {
 	return func(ctx context.Context, t *tool) error {
 		limits, err := parseQuota(t.operand, t.operands[1:])
@@ -163,7 +154,7 @@ func defineQuotaSet(*flag.FlagSet) func(context.Context, *tool) error {
 		if !changesQuotas(r, have, limits) {
 			return t.nothingToDo(plain(t.operand) + " has these quotas already")
 		}
-		if err := t.writeQuotas(ctx, r, limits); err != nil {
+		if err := t.editor(r).SetQuotas(ctx, adminext.Quota{Subject: t.operand, Limits: limits}); err != nil {
 			return err
 		}
 		t.warnOfMissing(ctx, r, t.operand)
@@ -184,7 +175,8 @@ func defineQuotaDelete(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if err := confirm(ctx, t, func() string { return t.operand + " loses all its quotas." }); err != nil {
 			return err
 		}
-		if err := t.writeQuotas(ctx, r, adminclient.NoLimits()); err != nil {
+		none := adminext.Quota{Subject: t.operand, Limits: adminclient.NoLimits()}
+		if err := t.editor(r).SetQuotas(ctx, none); err != nil {
 			return err
 		}
 		return t.done(r, "Deleted the quotas of %s.", plain(t.operand))

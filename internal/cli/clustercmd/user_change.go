@@ -6,8 +6,10 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
+	"sync"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/auth"
@@ -102,25 +104,15 @@ func defineUserCreate(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if err != nil {
 			return err
 		}
-		if len(present) > 0 {
+		acl := change.applyTo(body.AclInfo{Subject: auth.SubjectPrefix + t.operand})
+		if len(present) > 0 && !isUnfinished(u, acl, present, len(r.Masters())) {
 			return unchanged("the user %q exists already; castor user update changes it", t.operand)
 		}
-		isMadeUp := u.Password == ""
-		if isMadeUp {
-			u.Password = rand.Text()
-		}
-		outcome := r.Send(func(b adminclient.Broker) error { return t.client.CreateUser(ctx, b.Addr, u) })
-		if isMadeUp && len(outcome.Reached) > 0 {
-			err = t.Print("Password: " + u.Password + "\n")
-		}
-		if err := errors.Join(err, r.Judge(adminclient.Shared, outcome)); err != nil {
+		if err := t.createUser(ctx, r, u, present); err != nil {
 			return err
 		}
-		acl := change.applyTo(body.AclInfo{Subject: auth.SubjectPrefix + t.operand})
 		if len(acl.Policies) > 0 {
-			err = r.Change(adminclient.Shared, func(b adminclient.Broker) error {
-				return t.client.CreateACL(ctx, b.Addr, acl)
-			})
+			err = t.editor(r).AddRules(ctx, acl)
 		}
 		if err != nil {
 			return fmt.Errorf("the user exists, but castor user update must still give it its rights: %w", err)
@@ -129,6 +121,40 @@ func defineUserCreate(flags *flag.FlagSet) func(context.Context, *tool) error {
 		t.warnOfNewUser(ctx, r, u, acl)
 		return t.done(r, "Created the user %s.", plain(t.operand))
 	}
+}
+
+// isUnfinished reports whether an interrupted creation has left a user on only some of the masters, or
+// without its rules. Only a password that is given and that the brokers show can prove that.
+func isUnfinished(u body.UserInfo, acl body.AclInfo, present []storedUser, masters int) bool {
+	lacksPart := len(present) < masters
+	for _, have := range present {
+		isSameKind := isSuper(u) == isSuper(have.UserInfo) && isEnabled(u) == isEnabled(have.UserInfo)
+		isSameUser := isSameKind && u.Password != "" && u.Password == have.Password
+		hasTheRules := maps.Equal(adminclient.Fields(have.acl), adminclient.Fields(acl))
+		hasOtherRules := !hasTheRules && len(have.acl.Policies) > 0
+		if !isSameUser || hasOtherRules {
+			return false
+		}
+		lacksPart = lacksPart || !hasTheRules
+	}
+	return lacksPart
+}
+
+// createUser creates a user on the masters that lack it. It prints a password that it has made up as
+// soon as one has taken it.
+func (t *tool) createUser(ctx context.Context, r *adminclient.Roster, u body.UserInfo, present []storedUser) error {
+	editor := t.editor(r)
+	for _, have := range present {
+		editor = editor.Except(have.Name)
+	}
+	var printErr error
+	if u.Password == "" {
+		u.Password = rand.Text()
+		printOnce := sync.OnceFunc(func() { printErr = t.Print("Password: " + u.Password + "\n") })
+		editor.Done = func(adminclient.Broker) { printOnce() }
+	}
+	err := editor.CreateUser(ctx, u)
+	return errors.Join(printErr, err)
 }
 
 // warnOfNewUser says what keeps a user from working as its creator probably expects.
@@ -250,20 +276,14 @@ func (t *tool) planRights(change *rightsChange, present []storedUser) (updates, 
 
 // updateUser writes the fields that u has to some broker groups.
 func (t *tool) updateUser(ctx context.Context, r *adminclient.Roster, outdated []storedUser, u body.UserInfo) error {
-	renewed := t.client.Config
-	renewed.Credentials.SecretKey = u.Password
-	isOwnPassword := u.Password != "" && u.Username == renewed.Credentials.AccessKey
-	err := r.Change(adminclient.Shared, func(b adminclient.Broker) error {
+	editor := t.editor(r)
+	for _, b := range r.Masters() {
 		if !slices.ContainsFunc(outdated, func(have storedUser) bool { return have.Name == b.Name }) {
-			return nil
+			editor = editor.Except(b.Name)
 		}
-		_, err := t.client.UpdateUser(ctx, b.Addr, u) // checkDispensable has ruled out what brokers warn of.
-		if isOwnPassword && isDenied(err) {           // The broker group has taken the password over from another.
-			_, err = adminclient.New(renewed).UpdateUser(ctx, b.Addr, u)
-		}
-		return err
-	})
-	if err == nil && isOwnPassword && len(outdated) > 0 {
+	}
+	err := editor.UpdateUser(ctx, u)
+	if err == nil && editor.IsOwnPassword(u) && len(outdated) > 0 {
 		t.Notef("warning: this command signs as that user; put the new password into your profile")
 	}
 	return err
@@ -307,11 +327,7 @@ func defineUserDelete(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if err != nil {
 			return err
 		}
-		err = r.Change(adminclient.Shared, func(b adminclient.Broker) error {
-			_, err := t.client.DeleteUser(ctx, b.Addr, t.operand)
-			return err
-		})
-		if err != nil {
+		if err := t.editor(r).DeleteUser(ctx, t.operand); err != nil {
 			return err
 		}
 		return t.done(r, "Deleted the user %s.", plain(t.operand))

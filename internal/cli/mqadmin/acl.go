@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/change"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/remoting/body"
@@ -29,11 +30,11 @@ func aclCommands() []command {
 	return []command{{
 		name: "createAcl", brief: "Sets a user's ACLs for some resources.", oneOf: brokerOrCluster, options: rule,
 		example: "-c DefaultCluster -s User:alice -r Topic:Orders -a Pub,Sub -d Allow",
-		run:     func(t *tool) error { return t.putRules("create", t.client.CreateACL) },
+		run:     func(t *tool) error { return t.putRules("create", (*change.Editor).AddRules) },
 	}, {
 		name: "updateAcl", brief: "Does the same as createAcl.", oneOf: brokerOrCluster, options: rule,
 		example: "-c DefaultCluster -s User:alice -r Topic:Orders -a Sub -d Allow",
-		run:     func(t *tool) error { return t.putRules("update", t.client.UpdateACL) },
+		run:     func(t *tool) error { return t.putRules("update", (*change.Editor).UpdateRules) },
 	}, {
 		name: "deleteAcl", brief: "Deletes a user's ACLs.", run: deleteACL, oneOf: brokerOrCluster,
 		example: "-c DefaultCluster -s User:alice -r Topic:Orders",
@@ -86,7 +87,7 @@ func (t *tool) resourcesOption(key, noun string) ([]string, error) {
 	return items, nil
 }
 
-func (t *tool) putRules(verb string, put func(context.Context, string, body.AclInfo) error) error {
+func (t *tool) putRules(verb string, put func(*change.Editor, context.Context, body.AclInfo) error) error {
 	resources, err := t.resourcesOption("r", "resource")
 	if err != nil {
 		return err
@@ -104,9 +105,7 @@ func (t *tool) putRules(verb string, put func(context.Context, string, body.AclI
 		})
 	}
 	acl := body.AclInfo{Subject: t.opts.text("s"), Policies: []body.PolicyInfo{policy}}
-	err = t.changeMasters(func(b adminclient.Broker) error {
-		return t.confirm(put(t.ctx, b.Addr, acl), "%s acl to %s success.\n", verb, b.Addr)
-	})
+	err = put(t.confirmingEditor(verb+" acl"), t.ctx, acl)
 	// A mistyped denial has no other symptom. Scripts allow names before they exist, and those for Apache's tool
 	// take any text on standard error for a failure.
 	if err == nil && strings.EqualFold(t.opts.text("d"), "Deny") {
@@ -126,14 +125,11 @@ func deleteACL(t *tool) error {
 		}
 	}
 	h := header.DeleteAclRequest{Subject: t.opts.text("s"), PolicyType: t.opts.text("policyType")}
-	return t.changeMasters(func(b adminclient.Broker) error {
-		for _, h.Resource = range resources {
-			if err := t.client.DeleteACL(t.ctx, b.Addr, h); err != nil {
-				return err
-			}
-		}
-		return t.confirm(nil, "delete acl to %s success.\n", b.Addr)
-	})
+	var requests []header.DeleteAclRequest
+	for _, h.Resource = range resources {
+		requests = append(requests, h)
+	}
+	return t.confirmingEditor("delete acl").DeleteRules(t.ctx, requests...)
 }
 
 func getACL(t *tool) error {

@@ -8,12 +8,11 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/change"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/cli"
-	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
-	"github.com/castor-mq/castor/remoting/code"
 )
 
 func groupCommands() []command {
@@ -96,20 +95,15 @@ func updateSubGroup(t *tool) error {
 	if err != nil {
 		return err
 	}
+	request := change.GroupRequest{Name: fresh.GroupName, Scope: adminclient.Shared}
 	if t.opts.has("s") || t.opts.has("i") || t.opts.has("w") { // A missing broker group may have other values.
-		t.limitScope(adminclient.PerGroup)
+		request.Scope = adminclient.PerGroup
 	}
 	c := fresh
 	keep := t.opts.has(keepOption.key())
-	err = t.updateMasters(fmt.Sprintf("consumer group %q", c.GroupName), func(b adminclient.Broker) (bool, error) {
-		var have map[string]body.SubscriptionGroupConfig
-		all, err := t.client.Groups(t.ctx, b.Addr) // The request for one group would create it.
-		if err == nil {
-			have = all.SubscriptionGroupTable
-		}
-		old := have[c.GroupName]
+	request.For = func(old body.SubscriptionGroupConfig, unread error) (*body.SubscriptionGroupConfig, error) {
 		if keep && old.GroupName == "" {
-			return false, err
+			return nil, unread
 		}
 		if keep {
 			c = old
@@ -119,17 +113,20 @@ func updateSubGroup(t *tool) error {
 			c.GroupRetryPolicy = fresh.GroupRetryPolicy
 		}
 		applyGroupOptions(t.opts, &c)
-		t.limitScope(adminclient.GroupScope(old, c))
-		if err := t.client.PutGroup(t.ctx, b.Addr, &c); err != nil {
-			return true, err
+		return &c, nil
+	}
+	anywhere := false
+	request.Sent = func(b adminclient.Broker, had change.GroupTable, sent *body.SubscriptionGroupConfig) {
+		anywhere = true
+		if old, existed := had[sent.GroupName]; existed {
+			t.warnOfUnasked(b.Addr, groupSettings(&old), groupSettings(sent))
 		}
-		if old.GroupName != "" {
-			t.warnOfUnasked(b.Addr, groupSettings(&old), groupSettings(&c))
-		}
-		t.warnOfGroups(b, have, c)
+		t.warnOfGroups(b, had, *sent)
 		t.printf("create subscription group to %s success.\n", b.Addr)
-		return true, nil
-	})
+	}
+	if err = t.editor().PutGroup(t.ctx, request); err == nil && !anywhere {
+		err = nothingToKeep(fmt.Sprintf("consumer group %q", c.GroupName))
+	}
 	return t.confirm(err, "%s\n", groupText(&c))
 }
 
@@ -218,47 +215,33 @@ func getConsumerConfig(t *tool) error {
 
 func deleteSubGroup(t *tool) error {
 	group := t.opts.text("g")
-	remove := t.client.DeleteGroup
-	if t.change != nil {
-		remove = t.client.DeleteGroupInCluster
-	}
-	t.limitScope(adminclient.GroupScope(body.SubscriptionGroupConfig{GroupName: group}, body.SubscriptionGroupConfig{}))
-	var retryOwner string
-	var without []string // A broker may be here because it has adopted the deletion from an earlier one.
-	existed := false
-	err := t.changeMasters(func(b adminclient.Broker) error {
+	editor := t.editor()
+	known := map[string]bool{}
+	var told []string
+	for _, b := range editor.Masters() {
 		if all, err := t.client.Groups(t.ctx, b.Addr); err == nil {
-			if all.SubscriptionGroupTable[group].GroupName == "" {
-				without = append(without, b.Addr)
-			} else {
-				existed = true
+			told = append(told, b.Addr)
+			for name := range all.SubscriptionGroupTable {
+				known[name] = true
 			}
-			retryOwner = cmp.Or(retryOwner, schema.RetryOwner(group, func(other, topic string) bool {
-				if all.SubscriptionGroupTable[other].GroupName == "" {
-					return false
-				}
-				_, err := t.client.TopicConfig(t.ctx, b.Addr, topic)
-				return adminclient.Code(err) != code.TopicNotExist
-			}))
 		}
+	}
+	editor.Done = func(b adminclient.Broker) {
 		inCluster := ""
 		if b.Cluster != "" {
 			inCluster = " in cluster [" + b.Cluster + "]"
 		}
-		err := remove(t.ctx, b.Addr, group, t.opts.bool("r", false))
-		return t.confirm(err, "delete subscription group [%s] from broker [%s]%s success.\n", group, b.Addr, inCluster)
-	})
-	if !existed && len(without) > 0 {
-		t.warnf("there is no consumer group %q on %s", group, strings.Join(without, ", "))
+		t.printf("delete subscription group [%s] from broker [%s]%s success.\n", group, b.Addr, inCluster)
 	}
-	if err != nil || t.change == nil {
-		return err
+	retryOwner, err := editor.DeleteGroup(t.ctx, change.GroupDeletion{
+		Name: group, KeepsOffsets: !t.opts.bool("r", false), Exists: func(other string) bool { return known[other] },
+	})
+	if !known[group] && len(told) > 0 {
+		t.warnf("there is no consumer group %q on %s", group, strings.Join(told, ", "))
 	}
 	if retryOwner != "" {
 		t.warnf("%s%s stays, because it also holds retries of the consumer group %s",
 			message.RetryPrefix, group, retryOwner)
-	} else {
-		err = t.client.DeleteTopicOn(t.ctx, t.change.Roster, message.RetryPrefix+group)
 	}
-	return cmp.Or(err, t.client.DeleteTopicOn(t.ctx, t.change.Roster, message.DLQPrefix+group))
+	return err
 }

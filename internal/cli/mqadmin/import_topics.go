@@ -7,13 +7,14 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/change"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
 // topicImport is the part of an export that the selected masters lack.
 type topicImport struct {
-	*topicWrites
+	*change.TopicRequests
 	masters []adminclient.Broker
 	queues  map[string]map[string]int32 // The write queues of ordered topics without a list, by broker name.
 	lists   map[string]string           // The fixed queue lists of the export.
@@ -39,11 +40,11 @@ func (t *tool) importTopics(e *exported) error {
 		t.warnf("%d topics exist and stay as they are, the first being %q; castor apply changes topics",
 			len(p.present), p.present[0])
 	}
-	t.warnOfPlan(p.ReadAndPlan(t.ctx, t.client, p.change))
+	t.warnOfPlan(p.ReadAndPlan(t.ctx, t.client, p.Wanted))
 	refused := refusals{}
 	put := func(b adminclient.Broker, form func(body.TopicConfig) body.TopicConfig) error {
 		var list []body.TopicConfig
-		for _, c := range p.requests[cmp.Or(b.Name, b.Addr)] {
+		for _, c := range p.Requests[cmp.Or(b.Name, b.Addr)] {
 			if _, bad := refused[c.TopicName]; !bad {
 				list = append(list, form(c))
 			}
@@ -88,8 +89,8 @@ func (t *tool) planImport(e *exported) (*topicImport, error) {
 			return nil, err
 		}
 	}
-	w := t.readTopics("")
-	p := &topicImport{topicWrites: w, queues: map[string]map[string]int32{}, lists: map[string]string{}}
+	w := t.editor().ReadTopics(t.ctx, "")
+	p := &topicImport{TopicRequests: w, queues: map[string]map[string]int32{}, lists: map[string]string{}}
 	for _, g := range w.Groups {
 		if err := g.Unread[adminclient.KindTopic]; err != nil {
 			return nil, err
@@ -141,8 +142,8 @@ func (p *topicImport) add(e *exported, key string) {
 		if placed {
 			c.TopicName = name
 			queues[g.Name] = c.WriteQueueNums
-			p.requests[g.Name] = append(p.requests[g.Name], c)
-			p.change.PutTopic(g, c)
+			p.Requests[g.Name] = append(p.Requests[g.Name], c)
+			p.Wanted.PutTopic(g, c)
 			p.divided = p.divided || !fits
 		}
 	}

@@ -3,8 +3,6 @@ package mqadmin
 import (
 	"fmt"
 	"strings"
-
-	"github.com/castor-mq/castor/internal/admin/adminclient"
 )
 
 // As with Apache's tool, updateTopic and updateSubGroup replace a whole record, so an option that is
@@ -34,21 +32,6 @@ func (t *tool) warnOfUnasked(addr string, before, after []setting) {
 		hint = ", so that every queue that is written is also read"
 	}
 	t.warnf("%s has also changed %s%s", addr, strings.Join(changes, ", "), hint)
-}
-
-// updateMasters is changeMasters for an update, which reports whether it has found or created its
-// record. It fails if --keep has found that nowhere.
-func (t *tool) updateMasters(what string, update func(adminclient.Broker) (bool, error)) error {
-	anywhere := false
-	err := t.changeMasters(func(b adminclient.Broker) error {
-		updated, err := update(b)
-		anywhere = anywhere || updated
-		return err
-	})
-	if err == nil && !anywhere {
-		return nothingToKeep(what)
-	}
-	return err
 }
 
 func nothingToKeep(what string) error {

@@ -83,9 +83,7 @@ func (t *tool) changeQuotas(verb string, limits map[string]int64) error {
 	for _, subject := range cli.SplitList(t.opts.text("s"), ",") {
 		list = append(list, adminext.Quota{Subject: subject, Limits: limits})
 	}
-	return t.changeMasters(func(b adminclient.Broker) error {
-		return t.confirm(t.client.UpdateQuotas(t.ctx, b.Addr, list...), "%s quota to %s success.\n", verb, b.Addr)
-	})
+	return t.confirmingEditor(verb+" quota").SetQuotas(t.ctx, list...)
 }
 
 func listQuota(t *tool) error {

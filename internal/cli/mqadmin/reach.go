@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/change"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
@@ -154,7 +155,29 @@ func (t *tool) runCommand(c *command) error {
 	return nil
 }
 
-// changeMasters applies a change to the broker of -b, or to the masters of the cluster.
+// editor returns what changes the broker of -b, or the masters of the cluster.
+func (t *tool) editor() *change.Editor {
+	e := &change.Editor{Client: t.client, Policy: change.Mqadmin}
+	e.Warn = func(b adminclient.Broker, _ adminclient.Key, warning string) { t.warnf("%s: %s", b.Addr, warning) }
+	if t.change == nil {
+		e.Only = &adminclient.Broker{Addr: t.opts.text("b")}
+		return e
+	}
+	t.opts.read["c"] = true
+	t.change.judged = true
+	e.Roster = t.change.Roster
+	return e
+}
+
+// confirmingEditor is editor with the line that Apache's tool prints for each master. what is
+// "create user", for example.
+func (t *tool) confirmingEditor(what string) *change.Editor {
+	e := t.editor()
+	e.Done = func(b adminclient.Broker) { t.printf("%s to %s success.\n", what, b.Addr) }
+	return e
+}
+
+// changeMasters applies a change that only mqadmin makes to the brokers of editor.
 func (t *tool) changeMasters(change func(adminclient.Broker) error) error {
 	if t.change == nil {
 		return t.forEachMaster(change)

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/change"
 	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -168,28 +169,25 @@ func updateTopic(t *tool) error {
 	if err != nil {
 		return err
 	}
-	w := t.readTopics(t.opts.text("t"))
+	w := t.editor().ReadTopics(t.ctx, t.opts.text("t"))
 	present, ordered := t.requestTopic(w, attributes)
-	plan := w.ReadAndPlan(t.ctx, t.client, w.change)
-	if len(ordered) > 0 { // The list follows the queues.
-		plan.Ignore(planner.ExceedsList, planner.OutdatesList)
+	plan := w.ReadAndPlan(t.ctx, t.client, w.Wanted)
+	var cases []change.Case
+	if len(ordered) > 0 {
+		cases = append(cases, change.WithOrderList)
 	}
 	var c body.TopicConfig
-	err = t.writeTopics(w, plan, func(g *planner.Group, requests []body.TopicConfig) error {
+	err = t.writeTopics(w, plan, func(g *planner.Group, requests []body.TopicConfig) {
 		if len(requests) == 0 {
-			return nil
+			return
 		}
 		c = requests[0]
-		if err := t.client.PutTopic(t.ctx, g.Addr, &c); err != nil {
-			return err
-		}
 		t.printf("create topic to %s success.\n", g.Addr)
 		if old := present[g.Name]; old != nil && !strings.HasPrefix(c.TopicName, rocketmq.LMQPrefix) {
 			t.warnOfUnasked(g.Addr, topicSettings(&old.TopicConfig), topicSettings(&c))
 		}
-		return nil
-	})
-	if err == nil && len(w.requests) == 0 {
+	}, cases...)
+	if err == nil && len(w.Requests) == 0 {
 		err = nothingToKeep(fmt.Sprintf("topic %q", t.opts.text("t")))
 	}
 	if err == nil && len(ordered) > 0 {
@@ -201,7 +199,7 @@ func updateTopic(t *tool) error {
 // requestTopic adds the requests of updateTopic. It returns, by broker group, the topic as it is and
 // the write queues that its fixed list is to get.
 func (t *tool) requestTopic(
-	w *topicWrites, attributes map[string]string,
+	w *change.TopicRequests, attributes map[string]string,
 ) (map[string]*body.TopicConfigAndQueueMapping, map[string]int32) {
 	present := map[string]*body.TopicConfigAndQueueMapping{}
 	ordered := map[string]int32{}
@@ -209,7 +207,7 @@ func (t *tool) requestTopic(
 	for _, g := range w.Groups {
 		old, err := t.presentTopic(g)
 		present[g.Name] = old
-		w.failures[g.Name] = err
+		w.Fail(g, err)
 		hasNothingToKeep := old == nil && keep
 		if err != nil || hasNothingToKeep {
 			continue
@@ -218,7 +216,7 @@ func (t *tool) requestTopic(
 		c.Attributes = attributes // The broker keeps those that a request omits.
 		t.request(w, g, c)
 		changesList := !keep || t.opts.has("o") || c.WriteQueueNums != old.WriteQueueNums
-		if c.Order && changesList && len(w.requests[g.Name]) > 0 {
+		if c.Order && changesList && len(w.Requests[g.Name]) > 0 {
 			ordered[g.Name] = c.WriteQueueNums
 		}
 	}
@@ -337,10 +335,10 @@ func updateTopicList(t *tool) error {
 
 // putListedTopics writes topics whose entries in a file have the given numbers of queues.
 func (t *tool) putListedTopics(topics []body.TopicConfig, given []queueNumbers) error {
-	w := t.readTopics("")
+	w := t.editor().ReadTopics(t.ctx, "")
 	for _, g := range w.Groups {
 		if slices.ContainsFunc(given, func(n queueNumbers) bool { return n.Read == nil || n.Write == nil }) {
-			w.failures[g.Name] = g.Unread[adminclient.KindTopic]
+			w.Fail(g, g.Unread[adminclient.KindTopic])
 		}
 		for i, c := range topics {
 			old, _ := g.Topic(c.TopicName)
@@ -349,42 +347,44 @@ func (t *tool) putListedTopics(topics []body.TopicConfig, given []queueNumbers) 
 			t.request(w, g, c)
 		}
 	}
-	plan := w.ReadAndPlan(t.ctx, t.client, w.change)
-	if !w.brokerRefusesValues(plan) {
-		plan.Accept(planner.MovesValues)
+	plan := w.ReadAndPlan(t.ctx, t.client, w.Wanted)
+	var cases []change.Case
+	if !w.BrokerRefusesValues(plan) {
+		cases = append(cases, change.TakenByBrokers)
 	}
-	return t.writeTopics(w, plan, func(g *planner.Group, requests []body.TopicConfig) error {
-		return t.confirm(t.client.PutTopicList(t.ctx, g.Addr, requests),
-			"submit batch of topic config to %s success, please check the result later.\n", g.Addr)
-	})
+	w.AsList = true
+	return t.writeTopics(w, plan, func(g *planner.Group, _ []body.TopicConfig) {
+		t.printf("submit batch of topic config to %s success, please check the result later.\n", g.Addr)
+	}, cases...)
 }
 
 func updateTopicPerm(t *tool) error {
 	name := t.opts.text("t")
 	perm := t.opts.int32("p", 0)
-	w := t.readTopics(name)
+	w := t.editor().ReadTopics(t.ctx, name)
+	before := map[string]int32{}
 	for _, g := range w.Groups {
-		w.failures[g.Name] = g.Unread[adminclient.KindTopic]
-		if c, exists := g.Topic(name); exists && g.Masterless() == nil {
+		if err := cmp.Or(g.Masterless(), g.Unread[adminclient.KindTopic]); err != nil {
+			w.Fail(g, err)
+			continue
+		}
+		c, err := t.client.TopicConfig(t.ctx, g.Addr, name) // It fails in the broker's words for an unknown topic.
+		w.Fail(g, err)
+		if err == nil && c.Perm != perm {
+			before[g.Name] = c.Perm
 			c.Perm = perm
-			w.change.PutTopic(g, c)
+			c.Attributes = nil // The broker keeps attributes that a request omits.
+			t.request(w, g, c.TopicConfig)
 		}
 	}
-	plan := w.ReadAndPlan(t.ctx, t.client, w.change)
-	return t.writeTopics(w, plan, func(g *planner.Group, _ []body.TopicConfig) error {
-		c, err := t.client.TopicConfig(t.ctx, g.Addr, name) // It fails in the broker's words for an unknown topic.
-		if err != nil {
-			return err
-		}
-		old := c.Perm
-		if old == perm {
+	plan := w.ReadAndPlan(t.ctx, t.client, w.Wanted)
+	return t.writeTopics(w, plan, func(g *planner.Group, requests []body.TopicConfig) {
+		if len(requests) == 0 {
 			t.printf("the topic has the perm %d in %s already\n", perm, g.Addr)
-			return nil
+			return
 		}
-		c.Perm = perm
-		c.Attributes = nil // The broker keeps attributes that a request omits.
-		return t.confirm(t.client.PutTopic(t.ctx, g.Addr, &c.TopicConfig),
-			"update topic perm from %d to %d in %s success.\n%s.\n", old, perm, g.Addr, topicText(&c.TopicConfig))
+		t.printf("update topic perm from %d to %d in %s success.\n%s.\n",
+			before[g.Name], perm, g.Addr, topicText(&requests[0]))
 	})
 }
 
@@ -402,8 +402,7 @@ func deleteTopic(t *tool) error {
 	cluster := t.opts.text("c")
 	brokers, routeErr := t.topicBrokers()
 	clusters := adminclient.Clusters(brokers)
-	t.change.judged = true
-	if err := t.client.DeleteTopicOn(t.ctx, t.change.Roster, topic); err != nil {
+	if err := t.editor().DeleteTopic(t.ctx, topic); err != nil {
 		return err
 	}
 	isOnlyElsewhere := routeErr == nil && !slices.Contains(clusters, cluster)

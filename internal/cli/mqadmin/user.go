@@ -95,9 +95,7 @@ func createUser(t *tool) error {
 	if err != nil || u.Password == "" {
 		return cmp.Or(err, errors.New("one of -p and --passwordFile must be given"))
 	}
-	return t.changeMasters(func(b adminclient.Broker) error {
-		return t.confirm(t.client.CreateUser(t.ctx, b.Addr, u), "create user to %s success.\n", b.Addr)
-	})
+	return t.confirmingEditor("create user").CreateUser(t.ctx, u)
 }
 
 func updateUser(t *tool) error {
@@ -105,23 +103,11 @@ func updateUser(t *tool) error {
 	if err != nil || u == (body.UserInfo{Username: u.Username}) {
 		return cmp.Or(err, errors.New("one of -p, -t and -s must be given"))
 	}
-	return t.changeUser("update", func(addr string) (string, error) { return t.client.UpdateUser(t.ctx, addr, u) })
+	return t.confirmingEditor("update user").UpdateUser(t.ctx, u)
 }
 
 func deleteUser(t *tool) error {
-	return t.changeUser("delete", func(addr string) (string, error) {
-		return t.client.DeleteUser(t.ctx, addr, t.opts.text("u"))
-	})
-}
-
-func (t *tool) changeUser(verb string, change func(addr string) (warning string, _ error)) error {
-	return t.changeMasters(func(b adminclient.Broker) error {
-		warning, err := change(b.Addr)
-		if warning != "" {
-			t.warnf("%s: %s", b.Addr, warning)
-		}
-		return t.confirm(err, "%s user to %s success.\n", verb, b.Addr)
-	})
+	return t.confirmingEditor("delete user").DeleteUser(t.ctx, t.opts.text("u"))
 }
 
 func getUser(t *tool) error {

@@ -1,0 +1,18 @@
+// Package change carries out the changes of a cluster for castor, mqadmin, castor apply and the
+// console. A tool parses, asks and prints. It gives an Editor the broker groups to change and its
+// Policy, and calls one function.
+//
+//	policy.go  the table of all ways in which the tools differ
+//	editor.go  how a change reaches the broker groups
+//	plan.go    writing a plan of package planner
+//	topic.go   topics
+//	group.go   consumer groups
+//	access.go  users, rules and quotas
+//
+// A change can be interrupted at any request. Its requests are in an order from which the same
+// command, run again, finds the rest and finishes it.
+//
+// The changes in which no tool has a policy have their one function in package adminclient. Those
+// are Restore, ResetOffsets, Unsubscribe, Redeliver, ResendDeadLetters, DismissDeadLetters and
+// UpdateBrokerSettings.
+package change
