@@ -4,91 +4,31 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/serverconf"
 	"github.com/castor-mq/castor/internal/admin/status"
 )
 
-// ownKey matches the keys that name a server's own place, and so are expected to differ.
-var ownKey = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`Port$|SelfId$|^storePath|` +
-		`(controllerStore|LogStore|configStore|Config|ConfigDir|File|[cC]ert|[kK]ey)Paths?$|` +
-		`^broker(IP\d|Id|Name|Role|Zone|ElectionPriority)$|^(haMaster|bind)Address$|` +
-		`^(rocketmqHome|namedListeners|metricsPromExporterHost)$`)
-})
-
-// serverConfig is the configuration of one server.
-type serverConfig struct {
-	name   string
-	values map[string]string
+var variationBadges = map[serverconf.Variation]cell{
+	serverconf.Differing: badge(caution, "Differs"), serverconf.Changed: badge(neutral, "Changed"),
+	serverconf.PerServer: badge(neutral, "Per server"), serverconf.AsDefault: {Label: "Default"},
 }
 
-// variation says how the values of a key relate, from the most remarkable to the least.
-type variation int
-
-const (
-	differing variation = iota
-	changed
-	perServer
-	asDefault
-)
-
-var variationBadges = map[variation]cell{
-	differing: badge(caution, "Differs"), changed: badge(neutral, "Changed"), perServer: badge(neutral, "Per server"),
-	asDefault: {Label: "Default"},
-}
-
-// setting is one key on all servers of a kind.
-type setting struct {
-	key, fallback string
-	variation     variation
-	servers       map[string][]string // By value.
-}
-
-// compareConfigs returns the keys that Castor declares, and others whose values differ, with the
-// most remarkable first. No secret is in the result.
-func compareConfigs(defaults conf.Component, servers []serverConfig) (list []setting) {
-	var keys []string
-	for _, k := range conf.Keys(defaults) {
-		keys = append(keys, k.Name)
-	}
-	fallbacks := conf.Values(defaults, keys)
+// compareConfigs is serverconf.Compare with no secret in the result.
+func compareConfigs(defaults conf.Component, servers []serverconf.Server) []serverconf.Setting {
+	var safe []serverconf.Server
 	for _, server := range servers {
-		keys = slices.AppendSeq(keys, maps.Keys(server.values))
-		slices.Sort(keys)
-		keys = slices.Compact(keys)
-	}
-	for _, key := range keys {
-		fallback, declared := fallbacks[key]
-		s := setting{key: key, fallback: fallback, variation: asDefault, servers: map[string][]string{}}
-		for _, server := range servers {
-			// A server leaves out some empty values, and the keys that its release does not have.
-			isEmptyByDefault := declared && fallback == ""
-			if value, has := server.values[key]; has || isEmptyByDefault {
-				value = masked(key, value)
-				s.servers[value] = append(s.servers[value], server.name)
-			}
+		values := map[string]string{}
+		for key, value := range server.Values {
+			values[key] = masked(key, value)
 		}
-		isUniformAndUnknown := len(s.servers) == 1 && !declared
-		switch isDefault := len(s.servers) == 1 && s.servers[fallback] != nil; {
-		case len(s.servers) == 0 || isUniformAndUnknown:
-			continue
-		case !isDefault && ownKey().MatchString(key):
-			s.variation = perServer
-		case len(s.servers) > 1:
-			s.variation = differing
-		case !isDefault:
-			s.variation = changed
-		}
-		list = append(list, s)
+		safe = append(safe, serverconf.Server{Name: server.Name, Values: values})
 	}
-	slices.SortStableFunc(list, func(a, b setting) int { return cmp.Compare(a.variation, b.variation) })
-	return list
+	return serverconf.Compare(defaults, safe)
 }
 
 func showConfiguration(r *request) error {
@@ -99,7 +39,7 @@ func showConfiguration(r *request) error {
 	}
 	r.addVersions(report, states)
 	var defaults conf.Component
-	var servers []serverConfig
+	var servers []serverconf.Server
 	var addrs []string
 	read := r.admin.NameServerConfig
 	switch r.text("of") {
@@ -107,7 +47,7 @@ func showConfiguration(r *request) error {
 		defaults = conf.Default[conf.Broker]()
 		for _, s := range states {
 			if s.Config != nil {
-				servers = append(servers, serverConfig{s.title(), s.Config})
+				servers = append(servers, serverconf.Server{Name: s.title(), Values: s.Config})
 			}
 		}
 	case "namesrv":
@@ -124,7 +64,7 @@ func showConfiguration(r *request) error {
 	}
 	ask := func(addr string) (map[string]string, error) { return read(r.ctx, addr) }
 	for addr, values := range gather(r, addrs, ask) {
-		servers = append(servers, serverConfig{addr, values})
+		servers = append(servers, serverconf.Server{Name: addr, Values: values})
 	}
 	total := len(addrs)
 	if r.text("of") == "" {
@@ -135,22 +75,23 @@ func showConfiguration(r *request) error {
 	return nil
 }
 
-func (r *request) addSettings(settings []setting, servers int) {
+func (r *request) addSettings(settings []serverconf.Setting, servers int) {
 	t := newTable("Setting", "State", "Value", "Servers", "Castor's default")
 	shown := func(value string) cell { return toCell(cmp.Or(value, "–")) }
 	// A search covers every key.
-	limit := cmp.Or(map[string]variation{"own": perServer, "all": asDefault}[r.text("show")], changed)
+	limits := map[string]serverconf.Variation{"own": serverconf.PerServer, "all": serverconf.AsDefault}
+	limit := cmp.Or(limits[r.text("show")], serverconf.Changed)
 	for _, s := range settings {
-		isHidden := r.text("q") == "" && s.variation > limit
-		if !r.matches(s.key) || isHidden {
+		isHidden := r.text("q") == "" && s.Variation > limit
+		if !r.matches(s.Key) || isHidden {
 			continue
 		}
-		for _, value := range slices.Sorted(maps.Keys(s.servers)) {
-			where := prose(strings.Join(s.servers[value], ", "))
-			if len(s.servers[value]) == servers {
+		for _, value := range slices.Sorted(maps.Keys(s.Servers)) {
+			where := prose(strings.Join(s.Servers[value], ", "))
+			if len(s.Servers[value]) == servers {
 				where = cell{Label: "All"}
 			}
-			t.add(s.key, variationBadges[s.variation], shown(value), where, shown(s.fallback))
+			t.add(s.Key, variationBadges[s.Variation], shown(value), where, shown(s.Default))
 		}
 	}
 	t.Rows = paged(r, t, "page", t.Rows)

@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/deadletter"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -23,15 +23,11 @@ func (r *request) deadLetterCounts() (_ map[string]adminext.DeadLetterCount, com
 	if err != nil {
 		return nil, false, err
 	}
-	sums := map[string]adminext.DeadLetterCount{}
-	answers := 0
-	for _, part := range gather(r, brokers, func(b adminclient.Broker) (map[string]adminext.DeadLetterCount, error) {
-		return r.admin.CountDeadLetters(r.ctx, b)
-	}) {
-		answers++
-		adminext.AddDeadLetters(sums, part)
+	sums, failures := deadletter.Count(r.ctx, r.admin, brokers)
+	for _, b := range brokers {
+		r.warn(failures[b.Name])
 	}
-	if answers == len(brokers) {
+	if len(failures) == 0 {
 		return sums, true, nil
 	}
 	topics, err := r.visibleTopics()
@@ -154,18 +150,17 @@ func (r *request) confirmedFor(spans []adminclient.Span, action, question label,
 	return false
 }
 
-func (r *request) deadLetterMarks(spans []adminclient.Span) adminclient.DeadLetterMarks {
-	marks := adminclient.DeadLetterMarks{}
+// deadLetterQueue reads what is known about some dead letters, and notes the brokers without marks.
+func (r *request) deadLetterQueue(spans []adminclient.Span) *deadletter.Queue {
+	queue := deadletter.Read(r.ctx, r.admin, r.text("group"), spans)
 	for _, s := range spans {
-		counts, err := r.admin.DeadLetterCounts(r.ctx, s.Queue.Addr, r.text("group"))
-		r.warn(ignoring(err, code.RequestCodeNotSupported))
-		if err == nil {
-			marks[s.Queue.BrokerName] = counts[r.text("group")].Handled
-		} else if adminclient.Code(err) == code.RequestCodeNotSupported {
+		if err := queue.Unmarked[s.Queue.BrokerName]; adminclient.Code(err) == code.RequestCodeNotSupported {
 			r.noteUnmarked([]adminclient.Span{s})
+		} else {
+			r.warn(err)
 		}
 	}
-	return marks
+	return queue
 }
 
 // deadLetterURL returns the URL of a path with the request's selection.
@@ -191,8 +186,8 @@ func showDeadLetters(r *request) error {
 		return err
 	}
 	r.warn(err)
-	marks := r.deadLetterMarks(spans)
-	counts := marks.Count(spans)
+	queue := r.deadLetterQueue(spans)
+	counts := queue.Marks.Count(spans)
 	all := r.text("show") == "all" || counts[adminext.Unknown] > 0
 	count := func(state adminext.State) cell {
 		return leastCell(!r.incomplete && counts[adminext.Unknown] == 0, counts[state])
@@ -205,13 +200,12 @@ func showDeadLetters(r *request) error {
 	if !all {
 		t.Empty = "Nothing is left to do."
 		for i, s := range spans {
-			spans[i] = marks.Trim(s)
+			spans[i] = queue.Marks.Trim(s)
 		}
 	}
-	config := r.groupConfigAt(spans)
 	r.browse(t, spans, func(q adminclient.Queue, m *adminclient.Message) []any {
-		if state := marks.State(q, m.QueueOffset()); all || state == adminext.Dead {
-			return r.deadLetterRow(q, m, state, config)
+		if letter := queue.Describe(m); all || letter.State == adminext.Dead {
+			return r.deadLetterRow(q, m, letter)
 		}
 		return nil
 	})
@@ -246,35 +240,20 @@ func (r *request) addDeadLetterActions(open, total int64, all bool) {
 	}
 }
 
-// groupConfigAt returns the request's consumer group as the broker of some dead letters has it, or nil.
-func (r *request) groupConfigAt(spans []adminclient.Span) *body.SubscriptionGroupConfig {
-	for _, s := range spans {
-		if all, err := r.admin.Groups(r.ctx, s.Queue.Addr); err == nil {
-			if config, ok := all.SubscriptionGroupTable[r.text("group")]; ok {
-				return &config
-			}
-		}
-	}
-	return nil
-}
-
-func (r *request) deadLetterRow(
-	q adminclient.Queue, m *adminclient.Message, state adminext.State, config *body.SubscriptionGroupConfig,
-) []any {
+func (r *request) deadLetterRow(q adminclient.Queue, m *adminclient.Message, letter deadletter.Letter) []any {
 	place := []any{"group", r.text("group"), "broker", q.BrokerName, "queue", q.QueueID, "offset", m.QueueOffset()}
-	mark := stateBadge(state)
+	mark := stateBadge(letter.State)
 	resend := href("/dead/resend", append(place, "show", "all")...)
 	dismiss := cell{}
-	if state == adminext.Dead {
+	if letter.State == adminext.Dead {
 		mark = badge(bad, "To do")
 		resend = href("/dead/resend", place...)
 		dismiss = button("Dismiss", href("/dead/dismiss", place...))
 	}
 	return []any{
-		timeCell(m.Record.StoreTimestamp()), mark, clipped(toCell(m.OriginalTopic())),
-		keysCell(m.OriginalTopic(), m.Properties[message.PropKeys]), m.Record.ReconsumeTimes(),
-		r.sentence(adminclient.CauseOf(m.Record.ReconsumeTimes(), config).Text()), r.bodyPreview(m),
-		messageLink(q, m), button("Resend", resend), dismiss,
+		timeCell(letter.FailedAtMs), mark, clipped(toCell(letter.Topic)),
+		keysCell(letter.Topic, m.Properties[message.PropKeys]), letter.Attempts, r.sentence(letter.Cause.Text()),
+		r.bodyPreview(m), messageLink(q, m), button("Resend", resend), dismiss,
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/lag"
+	"github.com/castor-mq/castor/internal/admin/topicinfo"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -21,7 +22,7 @@ func showLiteTopics(r *request) error {
 		return err
 	}
 	totals := newTable("Broker", "Light message queues and lite topics", "Subscriptions", "Consumer offsets")
-	parents := map[string][]topicPart{}
+	parents := map[string][]topicinfo.Part{}
 	groups := map[string][]string{}
 	minutes := map[string]int32{}
 	answered := 0
@@ -29,7 +30,7 @@ func showLiteTopics(r *request) error {
 		answered++
 		totals.add(b.Name, info.CurrentLmqNum, info.LiteSubscriptionCount, info.OffsetTableSize)
 		for name, ttl := range info.TopicMeta {
-			parents[name] = append(parents[name], topicPart{Broker: b})
+			parents[name] = append(parents[name], topicinfo.Part{Broker: b})
 			minutes[name] = ttl
 			groups[name] = append(groups[name], info.GroupMeta[name]...)
 		}
@@ -54,7 +55,7 @@ func showLiteTopics(r *request) error {
 	return nil
 }
 
-func (r *request) countLiteTopics(parent string, parts []topicPart, complete bool) cell {
+func (r *request) countLiteTopics(parent string, parts []topicinfo.Part, complete bool) cell {
 	var count int64
 	for _, p := range parts {
 		if info, err := r.admin.ParentInfo(r.ctx, p.Addr, parent); err == nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/lag"
+	"github.com/castor-mq/castor/internal/admin/serverconf"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -232,9 +233,13 @@ func TestDiskState(t *testing.T) {
 
 // Apache's servers do not mask their secrets.
 func TestComparedConfigsHoldNoSecret(t *testing.T) {
-	settings := compareConfigs(conf.Default[conf.Broker](), []serverConfig{
-		{"a", map[string]string{"initAuthenticationUser": "hush1", "somePassword": "hush1", "url": "s3://u:hush@h/a"}},
-		{"b", map[string]string{"initAuthenticationUser": "hush2", "somePassword": "", "url": "s3://h/b"}},
+	settings := compareConfigs(conf.Default[conf.Broker](), []serverconf.Server{
+		{Name: "a", Values: map[string]string{
+			"initAuthenticationUser": "hush1", "somePassword": "hush1", "url": "s3://u:hush@h/a",
+		}},
+		{Name: "b", Values: map[string]string{
+			"initAuthenticationUser": "hush2", "somePassword": "", "url": "s3://h/b",
+		}},
 	})
 	if text := fmt.Sprint(settings); strings.Contains(text, "hush") || !strings.Contains(text, "@h/a") {
 		t.Errorf("the settings are %s", text)

@@ -10,7 +10,7 @@ import (
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/change"
 	"github.com/castor-mq/castor/internal/admin/planner"
-	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/admin/serverconf"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -140,7 +140,7 @@ func (r *request) noteSavedGroup() {
 }
 
 // noteProxyOverrides names the proxies that do not follow the brokers' limits.
-func (r *request) noteProxyOverrides(brokers []serverConfig) {
+func (r *request) noteProxyOverrides(brokers []serverconf.Server) {
 	masters, err := r.masters()
 	r.warn(err)
 	var addrs []string
@@ -150,11 +150,7 @@ func (r *request) noteProxyOverrides(brokers []serverConfig) {
 	proxies, err := r.admin.RunningProxies(r.ctx, addrs)
 	r.warn(ignoring(err, code.RequestCodeNotSupported))
 	for _, setting := range planner.FollowedSettings {
-		var largest int64
-		for _, b := range brokers {
-			largest = max(largest, adminext.StatusTable(b.values).Int(setting).V)
-		}
-		overrides, _ := planner.ProxyOverrides(proxies, setting, largest)
+		overrides, _ := planner.ProxyOverrides(proxies, setting, serverconf.Largest(brokers, setting))
 		r.noteOverrides(overrides)
 	}
 }

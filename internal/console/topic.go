@@ -11,21 +11,26 @@ import (
 	"github.com/castor-mq/castor/internal/admin/lag"
 	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/admin/static"
+	"github.com/castor-mq/castor/internal/admin/topicinfo"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/remoting/body"
 )
 
 var permissions = map[int32]label{
 	rocketmq.PermReadWrite: "Read and write", rocketmq.PermRead: "Read", rocketmq.PermWrite: "Write", 0: "Closed",
 }
 
-// topicPart is a topic on one broker.
-type topicPart struct {
-	adminclient.Broker
-	config *body.TopicConfigAndQueueMapping
-	stats  *body.TopicStatsTable
+// readTopicParts returns a topic on those of some brokers that have it and answer.
+func (r *request) readTopicParts(brokers []adminclient.Broker, topic string) (parts []topicinfo.Part) {
+	for _, part := range gather(r, brokers, func(b adminclient.Broker) (*topicinfo.Part, error) {
+		return topicinfo.ReadPart(r.ctx, r.admin, b, topicinfo.Query{Topic: topic})
+	}) {
+		if part != nil {
+			parts = append(parts, *part)
+		}
+	}
+	return parts
 }
 
 func showTopic(r *request) error {
@@ -39,18 +44,10 @@ func showTopic(r *request) error {
 		action("Messages", href("/messages", "topic", topic)), action("Edit", href("/topic/edit", "topic", topic)),
 		button("Delete", href("/topic/delete", "topic", topic)),
 	}
-	var parts []topicPart
+	parts := r.readTopicParts(brokers, topic)
 	var live []adminclient.Broker
-	for b, part := range gather(r, brokers, func(b adminclient.Broker) (p topicPart, err error) {
-		p.config, err = r.admin.TopicConfig(r.ctx, b.Addr, topic)
-		if err == nil {
-			p.stats, err = r.admin.TopicStats(r.ctx, []adminclient.Broker{b}, topic)
-		}
-		return p, err
-	}) {
-		part.Broker = b
-		parts = append(parts, part)
-		live = append(live, b)
+	for _, p := range parts {
+		live = append(live, p.Broker)
 	}
 	if len(parts) > 0 {
 		complete := !r.incomplete
@@ -68,8 +65,8 @@ func showTopic(r *request) error {
 }
 
 // addTopicFacts says what the topic is. A setting that differs between brokers shows each value.
-func (r *request) addTopicFacts(parts []topicPart, complete bool) {
-	setting := func(of func(p *topicPart) string) string {
+func (r *request) addTopicFacts(parts []topicinfo.Part, complete bool) {
+	setting := func(of func(p *topicinfo.Part) string) string {
 		var values, each []string
 		for i := range parts {
 			values = append(values, of(&parts[i]))
@@ -80,31 +77,18 @@ func (r *request) addTopicFacts(parts []topicPart, complete bool) {
 		}
 		return strings.Join(each, "; ")
 	}
-	var queues, messages int64
-	var rate float64
-	var brokers []adminclient.Broker
-	for _, p := range parts {
-		brokers = append(brokers, p.Broker)
-		n, _ := topicTotals(p.stats.OffsetTable)
-		queues = queues + int64(p.config.ReadQueueNums)
-		messages = messages + n
-		rate = rate + p.stats.TopicPutTps
-	}
-	first := parts[0].config
-	if first.MappingDetail != nil {
-		queues = int64(first.MappingDetail.TotalQueues)
-	}
+	sum := topicinfo.Total(parts)
+	first := parts[0].Config
 	b := block{Facts: []fact{
-		{"Type", setting(func(p *topicPart) string { return r.topicType(&p.config.TopicConfig, p.Static) })},
-		{"Queues", leastCell(complete, queues)}, {"Messages", leastCell(complete, messages)},
+		{"Type", setting(func(p *topicinfo.Part) string { return r.topicType(&p.Config.TopicConfig, p.Static) })},
+		{"Queues", leastCell(complete, int64(*sum.Queues))}, {"Messages", leastCell(complete, *sum.Messages)},
 		{"Retention", setting(r.topicRetention)},
-		{"Permission", setting(func(p *topicPart) string {
-			return r.T(permissions[p.config.Perm&rocketmq.PermReadWrite])
+		{"Permission", setting(func(p *topicinfo.Part) string {
+			return r.T(permissions[p.Config.Perm&rocketmq.PermReadWrite])
 		})},
 	}}
 	if complete {
-		b.Facts = slices.Insert(b.Facts, 3, fact{"Size", r.topicSize(brokers, first.TopicName)},
-			fact{"Produced/s", rate})
+		b.Facts = slices.Insert(b.Facts, 3, fact{"Size", sizeCell(sum)}, fact{"Produced/s", *sum.PerSecond})
 	}
 	if first.Order {
 		b.Facts = append(b.Facts, fact{"Order flag", cell{Label: "Yes"}})
@@ -115,8 +99,8 @@ func (r *request) addTopicFacts(parts []topicPart, complete bool) {
 	if isCompacted(&first.TopicConfig) {
 		b.Note = "A compacted topic has gaps in its offsets, so it holds fewer messages than they count."
 	}
-	b.Facts = append(b.Facts, fact{"Attributes", setting(func(p *topicPart) string {
-		return describeAttributes(p.config.Attributes)
+	b.Facts = append(b.Facts, fact{"Attributes", setting(func(p *topicinfo.Part) string {
+		return describeAttributes(p.Config.Attributes)
 	})})
 	r.add(b)
 }
@@ -133,10 +117,10 @@ func describeAttributes(attributes map[string]string) string {
 }
 
 // topicRetention returns the retention in force, and notes the settings that are not.
-func (r *request) topicRetention(p *topicPart) string {
+func (r *request) topicRetention(p *topicinfo.Part) string {
 	s, err := r.admin.SkimBroker(r.ctx, p.Addr)
-	r.noteOverrides(planner.TopicOverrides(p.config.TopicConfig, s.Config))
-	if own := r.ownRetention(&p.config.TopicConfig, s.Config); own != "" {
+	r.noteOverrides(planner.TopicOverrides(p.Config.TopicConfig, s.Config))
+	if own := r.ownRetention(&p.Config.TopicConfig, s.Config); own != "" {
 		return own
 	}
 	if err != nil { // The user may know the topic, but not the broker.
@@ -176,11 +160,11 @@ func (r *request) addTopicGroups(brokers, live []adminclient.Broker) {
 	r.add(b)
 }
 
-func (r *request) addTopicQueues(parts []topicPart) {
+func (r *request) addTopicQueues(parts []topicinfo.Part) {
 	t := newTable("Broker", "Queue", "First offset", "Next offset", "Last message")
 	for _, p := range parts {
-		for _, q := range adminclient.SortedQueues(p.stats.OffsetTable) {
-			o := p.stats.OffsetTable[q]
+		for _, q := range adminclient.SortedQueues(p.Stats.OffsetTable) {
+			o := p.Stats.OffsetTable[q]
 			t.add(q.BrokerName, q.QueueID, o.MinOffset, o.MaxOffset, timeCell(o.LastUpdateTimestamp))
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/topicinfo"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -32,7 +33,7 @@ var plotRanges = []struct {
 }
 
 // addTopicPlot shows at which rate the topic's stored messages have arrived.
-func (r *request) addTopicPlot(parts []topicPart, complete bool) {
+func (r *request) addTopicPlot(parts []topicinfo.Part, complete bool) {
 	b := block{Heading: r.T("Traffic"), Note: "Messages that have expired are not counted."}
 	if !complete {
 		b.Note = "The broker groups that do not answer are not counted."
@@ -56,11 +57,11 @@ func (r *request) addTopicPlot(parts []topicPart, complete bool) {
 }
 
 // topicRates returns the end of each step, and the messages per minute during it.
-func (r *request) topicRates(parts []topicPart, length time.Duration) (ends []time.Time, rates []float64) {
+func (r *request) topicRates(parts []topicinfo.Part, length time.Duration) (ends []time.Time, rates []float64) {
 	var queues []adminclient.Queue
 	var bounds []body.TopicOffset
 	for _, p := range parts {
-		for mq, o := range p.stats.OffsetTable {
+		for mq, o := range p.Stats.OffsetTable {
 			if o.MinOffset < o.MaxOffset {
 				queues = append(queues, adminclient.Queue{MessageQueue: mq, Addr: p.Addr})
 				bounds = append(bounds, o)

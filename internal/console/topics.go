@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/topicinfo"
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -37,7 +37,7 @@ func reserveHours(c *body.TopicConfig) int64 {
 
 // topicType names the type of a topic's messages, and what else sets the topic apart.
 func (r *request) topicType(c *body.TopicConfig, static bool) string {
-	words := []string{cmp.Or(c.Attributes[messageTypeAttribute], "NORMAL")}
+	words := []string{topicinfo.Type(c)}
 	if isCompacted(c) {
 		words = append(words, r.T("Compacted"))
 	}
@@ -55,52 +55,45 @@ func (r *request) topicRow(topic string) (*topicRow, error) {
 	if err != nil {
 		return nil, ignoring(err, code.TopicNotExist) // It has just been deleted.
 	}
-	stats, err := r.admin.ListedTopicStats(r.ctx, brokers, topic)
-	if err != nil {
-		return nil, ignoring(err, code.NoPermission)
+	var parts []topicinfo.Part
+	for _, b := range brokers {
+		part, err := topicinfo.ReadPart(r.ctx, r.admin, b, topicinfo.Query{Topic: topic, Listed: true})
+		if err != nil {
+			return nil, ignoring(err, code.NoPermission)
+		}
+		if part != nil {
+			parts = append(parts, *part)
+		}
 	}
-	messages, lastMs := topicTotals(stats.OffsetTable)
-	// An absent group may have a part of any topic.
+	if len(parts) == 0 {
+		return nil, nil
+	}
+	sum := topicinfo.Total(parts)
+	first := parts[0]
+	// An absent group may have a part of any topic, but not further queues of a static one.
 	whole := len(r.absent) == 0
+	hasAllQueues := whole || first.Config.MappingDetail != nil
 	unknown := unknownCell()
 	row := &topicRow{
-		queues: leastCell(whole, int64(len(stats.OffsetTable))), messages: leastCell(whole, messages),
-		size: unknown, rate: unknown, last: timeCell(lastMs), kind: unknown,
+		queues: leastCell(hasAllQueues, int64(*sum.Queues)), messages: leastCell(whole, *sum.Messages),
+		size: unknown, rate: unknown, last: unknown, kind: toCell(r.topicType(&first.Config.TopicConfig, first.Static)),
 	}
-	for _, o := range stats.OffsetTable {
-		if o.LastUpdateTimestamp == adminext.UnknownAge {
-			row.last = unknown
-		}
+	if sum.LastMessageMs != nil {
+		row.last = timeCell(*sum.LastMessageMs)
 	}
 	if whole {
-		row.size = r.topicSize(brokers, topic)
-		row.rate = toCell(stats.TopicPutTps)
-	}
-	if c, err := r.admin.TopicConfig(r.ctx, brokers[0].Addr, topic); err == nil {
-		row.kind = toCell(r.topicType(&c.TopicConfig, brokers[0].Static))
-		if c.MappingDetail != nil {
-			row.queues = toCell(c.MappingDetail.TotalQueues)
-		}
+		row.size = sizeCell(sum)
+		row.rate = toCell(*sum.PerSecond)
 	}
 	return row, nil
 }
 
-// topicSize estimates the space of a topic's messages in one replica of each broker group. Apache's
-// brokers and earlier releases do not tell it.
-func (r *request) topicSize(brokers []adminclient.Broker, topic string) cell {
-	sizes, err := r.admin.TopicUsage(r.ctx, brokers, topic)
-	if size, told := sizes[topic]; err == nil && told {
-		return bytesCell(size.Bytes)
+// sizeCell has the estimated space of a topic's messages in one replica of each broker group.
+func sizeCell(sum topicinfo.Sum) cell {
+	if sum.Bytes == nil {
+		return unknownCell()
 	}
-	return unknownCell()
-}
-
-func topicTotals(queues map[body.MessageQueue]body.TopicOffset) (messages, lastMs int64) {
-	for _, o := range queues {
-		messages = messages + o.MaxOffset - o.MinOffset
-		lastMs = max(lastMs, o.LastUpdateTimestamp)
-	}
-	return messages, lastMs
+	return bytesCell(*sum.Bytes)
 }
 
 // eachTopicConfig calls f for the application topics of each broker. It returns the names of the

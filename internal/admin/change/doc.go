@@ -14,5 +14,5 @@
 //
 // The changes in which no tool has a policy have their one function in package adminclient. Those
 // are Restore, ResetOffsets, Unsubscribe, Redeliver, ResendDeadLetters, DismissDeadLetters and
-// UpdateBrokerSettings.
+// UpdateBrokerSettings, which package serverconf calls for the replicas too.
 package change

@@ -11,10 +11,10 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/serverconf"
 	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/internal/cli"
-	"github.com/castor-mq/castor/internal/format"
 )
 
 func configCommand(env cli.Env) cli.Command {
@@ -34,26 +34,11 @@ func configCommand(env cli.Env) cli.Command {
 	}}
 }
 
-// replica is a broker whose settings a command concerns.
-type replica struct {
-	status.ReplicaStatus
-	group string
-	// shares means that the master passes the settings of the broker group on to this replica.
-	shares bool
-}
-
-// replicaSet has the selected brokers. Those that answer begin with the masters.
-type replicaSet struct {
-	running, absent []replica
-	masterless      []error // One for each selected broker group whose master does not answer.
-	oneAddress      bool
-}
-
 // replicaFlags adds the flags that select brokers, and returns the function that finds those.
-func replicaFlags(flags *flag.FlagSet) func(context.Context, *tool) (*replicaSet, error) {
+func replicaFlags(flags *flag.FlagSet) func(context.Context, *tool) (*serverconf.Brokers, error) {
 	group := flags.String("broker", "", "only the broker group with this `brokername`")
 	addr := flags.String("address", "", "only the broker at this `address`")
-	return func(ctx context.Context, t *tool) (*replicaSet, error) {
+	return func(ctx context.Context, t *tool) (*serverconf.Brokers, error) {
 		r, err := t.roster(ctx)
 		if err != nil {
 			return nil, err
@@ -68,91 +53,30 @@ func replicaFlags(flags *flag.FlagSet) func(context.Context, *tool) (*replicaSet
 		} else if *group != "" {
 			names = []string{*group}
 		}
-		set := selectReplicas(s, names, *addr)
+		set := serverconf.SelectBrokers(s, names, *addr)
 		switch {
-		case len(set.running) > 0:
+		case len(set.Running) > 0:
 			return set, nil
 		case s.Refused:
 			return nil, errors.New(s.Problems[0].Text)
-		case len(set.absent) > 0:
-			return nil, set.absent[0].failure()
+		case len(set.Absent) > 0:
+			return nil, set.Absent[0].Failure()
 		case *addr != "":
 			return nil, fmt.Errorf("no broker has the address %q; castor status lists them", *addr)
 		}
-		return nil, errors.Join(set.masterless...)
+		return nil, errors.Join(set.Masterless...)
 	}
-}
-
-// selectReplicas finds the brokers of some groups, or only the one at addr unless that is empty.
-func selectReplicas(s *status.Status, names []string, addr string) *replicaSet {
-	set := &replicaSet{oneAddress: addr != ""}
-	for _, name := range names {
-		hasMaster := false
-		for _, r := range replicasOf(s, name) {
-			if r.Master && r.Error == "" {
-				hasMaster = true
-			}
-			switch {
-			case addr != "" && r.Addr != addr:
-			case r.Error != "":
-				set.absent = append(set.absent, r)
-			case r.Master:
-				set.running = slices.Insert(set.running, 0, r)
-			default:
-				set.running = append(set.running, r)
-			}
-		}
-		if !hasMaster && addr == "" {
-			set.masterless = append(set.masterless, fmt.Errorf("%s has no master that answers", name))
-		}
-	}
-	return set
-}
-
-// replicasOf includes the brokers of a group that only the name servers remember.
-func replicasOf(s *status.Status, name string) (list []replica) {
-	shares := false
-	for _, g := range s.Groups {
-		if g.Name != name {
-			continue
-		}
-		shares = g.FormatLevel >= int64(format.Level4)
-		for _, r := range g.Replicas {
-			if !r.Stale {
-				list = append(list, replica{r, name, shares})
-			}
-		}
-	}
-	for _, h := range s.Hosts {
-		for _, p := range h.Parts {
-			if p.Group == name && !slices.ContainsFunc(list, func(r replica) bool { return r.Addr == p.Addr }) {
-				list = append(list, replica{status.ReplicaStatus{Addr: p.Addr, Error: p.Detail}, name, shares})
-			}
-		}
-	}
-	return list
-}
-
-func (r *replica) failure() error { return fmt.Errorf("%s of %s: %s", r.Addr, r.group, r.Error) }
-
-// brokerKeys returns the settings that Castor's brokers use, by name.
-func brokerKeys() map[string]conf.Key {
-	keys := map[string]conf.Key{}
-	for _, k := range conf.Keys(&conf.Broker{}) {
-		keys[k.Name] = k
-	}
-	return keys
 }
 
 // checkSetting fails for a name that has no effect on the brokers. They may be newer than this
 // tool, or Apache's.
-func (set *replicaSet) checkSetting(name string, keys map[string]conf.Key) error {
+func checkSetting(set *serverconf.Brokers, name string, keys map[string]conf.Key) error {
 	if _, declared := keys[name]; declared {
 		return nil
 	}
 	ignored := conf.Unsupported(&conf.Broker{})
 	isIgnored := slices.ContainsFunc(ignored, func(k conf.JavaKey) bool { return k.Name == name })
-	for _, r := range set.running {
+	for _, r := range set.Running {
 		_, listed := r.State.Config[name]
 		hasEffect := !r.State.IsCastor || !isIgnored
 		if listed && hasEffect {
@@ -189,10 +113,10 @@ func defineConfigGet(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if err != nil {
 			return err
 		}
-		keys := brokerKeys()
+		keys := serverconf.BrokerKeys()
 		names := t.operands
 		for _, name := range names {
-			if err := set.checkSetting(name, keys); err != nil && announcedSettings[name] == nil {
+			if err := checkSetting(set, name, keys); err != nil && announcedSettings[name] == nil {
 				return err
 			}
 		}
@@ -207,15 +131,15 @@ func defineConfigGet(flags *flag.FlagSet) func(context.Context, *tool) error {
 			}
 			list = append(list, values...)
 		}
-		for _, r := range set.absent {
-			t.noteGap(r.failure())
+		for _, r := range set.Absent {
+			t.noteGap(r.Failure())
 		}
-		t.noteGap(errors.Join(set.masterless...))
+		t.noteGap(errors.Join(set.Masterless...))
 		return t.printResult(*asJSON, list, func() string {
 			rows := table{{"SETTING", "VALUE", "UNIT", "BROKERS"}}
 			for _, v := range list {
 				brokers := strings.Join(v.Brokers, ",")
-				if len(v.Brokers) == len(set.running) && len(v.Brokers) > 1 && len(t.gaps) == 0 {
+				if len(v.Brokers) == len(set.Running) && len(v.Brokers) > 1 && len(t.gaps) == 0 {
 					brokers = "all"
 				} else if v.Proxy != "" {
 					brokers = "proxy " + v.Proxy
@@ -228,26 +152,18 @@ func defineConfigGet(flags *flag.FlagSet) func(context.Context, *tool) error {
 }
 
 // readSetting returns the values of a setting, and warns of the proxies that override it.
-func (t *tool) readSetting(ctx context.Context, set *replicaSet, name, unit string) ([]settingValue, error) {
+func (t *tool) readSetting(
+	ctx context.Context, set *serverconf.Brokers, name, unit string,
+) ([]settingValue, error) {
 	if announcedSettings[name] != nil {
 		return t.proxyValues(ctx, set, name)
 	}
-	var largest int64
-	for _, r := range set.running {
-		largest = max(largest, r.State.Config.Int(name).V)
-	}
-	t.warnOfProxies(ctx, set, name, largest, time.Time{})
-	return set.valuesOf(name, unit), nil
-}
-
-func (set *replicaSet) valuesOf(name, unit string) (values []settingValue) {
-	brokers := map[string][]string{}
-	for _, r := range set.running {
-		value := r.State.Config[name]
-		brokers[value] = append(brokers[value], r.Addr)
-	}
+	servers := set.Servers()
+	t.warnOfProxies(ctx, set, name, serverconf.Largest(servers, name), time.Time{})
+	var values []settingValue
+	brokers := serverconf.ByValue(servers, name)
 	for _, value := range sortedKeys(brokers) {
 		values = append(values, settingValue{name, value, unit, slices.Sorted(slices.Values(brokers[value])), ""})
 	}
-	return values
+	return values, nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/admin/planner"
+	"github.com/castor-mq/castor/internal/admin/serverconf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
@@ -32,16 +33,18 @@ func isProxySetting(name string) bool {
 	return slices.ContainsFunc(conf.Keys(&conf.Proxy{}), func(k conf.Key) bool { return k.Name == name })
 }
 
-func (t *tool) proxies(ctx context.Context, set *replicaSet) ([]adminext.Proxy, error) {
+func (t *tool) proxies(ctx context.Context, set *serverconf.Brokers) ([]adminext.Proxy, error) {
 	var addrs []string
-	for _, r := range set.running {
+	for _, r := range set.Running {
 		addrs = append(addrs, r.Addr)
 	}
 	return t.client.RunningProxies(ctx, addrs)
 }
 
 // proxyValues returns the values of one of the announcedSettings.
-func (t *tool) proxyValues(ctx context.Context, set *replicaSet, name string) (values []settingValue, _ error) {
+func (t *tool) proxyValues(
+	ctx context.Context, set *serverconf.Brokers, name string,
+) (values []settingValue, _ error) {
 	proxies, err := t.proxies(ctx, set)
 	if len(proxies) == 0 {
 		return nil, errors.Join(fmt.Errorf("%s is a setting of proxies, and the brokers list none", name), err)
@@ -59,7 +62,9 @@ func (t *tool) proxyValues(ctx context.Context, set *replicaSet, name string) (v
 
 // warnOfProxies says where a value of the brokers does not reach the clients of proxies. It waits
 // until a deadline for those that are about to follow.
-func (t *tool) warnOfProxies(ctx context.Context, set *replicaSet, name string, value int64, deadline time.Time) {
+func (t *tool) warnOfProxies(
+	ctx context.Context, set *serverconf.Brokers, name string, value int64, deadline time.Time,
+) {
 	if !slices.Contains(planner.FollowedSettings, name) {
 		return
 	}
@@ -85,7 +90,7 @@ func (c *configChange) warnOfEffects(ctx context.Context, t *tool) {
 	for _, name := range sortedKeys(c.values) {
 		switch {
 		case slices.Contains(planner.FollowedSettings, name):
-			t.warnOfProxies(ctx, c.replicaSet, name, adminext.StatusTable(c.values).Int(name).V, deadline)
+			t.warnOfProxies(ctx, c.Brokers, name, adminext.StatusTable(c.values).Int(name).V, deadline)
 		case name == "traceOn" || name == "traceTopicEnable":
 			t.Notef("warning: %s does not trace gRPC clients; grpcTraceTopic in each proxy's file does", name)
 		case isProxySetting(name):
@@ -96,7 +101,7 @@ func (c *configChange) warnOfEffects(ctx context.Context, t *tool) {
 		return
 	}
 	lines := map[string]bool{}
-	for _, r := range c.running {
+	for _, r := range c.Running {
 		if r.Master && slices.Contains(c.reached, r.Addr) {
 			c.findOverriddenTopics(ctx, t, r, lines)
 		}
@@ -110,10 +115,12 @@ func (c *configChange) warnOfEffects(ctx context.Context, t *tool) {
 	}
 }
 
-func (c *configChange) findOverriddenTopics(ctx context.Context, t *tool, r replica, lines map[string]bool) {
+func (c *configChange) findOverriddenTopics(
+	ctx context.Context, t *tool, r serverconf.Broker, lines map[string]bool,
+) {
 	all, err := t.client.UserTopics(ctx, r.Addr, true)
 	if err != nil {
-		t.Notef("warning: the topics of %s cannot be checked: %v", r.group, err)
+		t.Notef("warning: the topics of %s cannot be checked: %v", r.Group, err)
 		return
 	}
 	now := maps.Clone(r.State.Config)

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/admin/serverconf"
 	"github.com/castor-mq/castor/internal/base/typed"
 )
 
@@ -24,12 +24,11 @@ var (
 
 // configChange is one run of castor config set.
 type configChange struct {
-	*replicaSet
+	*serverconf.Brokers
 	keys   map[string]conf.Key
 	values map[string]string
 
-	reached  []string // Addresses.
-	failures []error
+	reached  []string            // Addresses.
 	report   []string            // The distinct lines, in their order.
 	reporter map[string][]string // The addresses, by line.
 	changed  bool
@@ -39,8 +38,10 @@ func defineConfigSet(flags *flag.FlagSet) func(context.Context, *tool) error {
 	find := replicaFlags(flags)
 	confirm := confirmFlag(flags)
 	return func(ctx context.Context, t *tool) (err error) {
-		c := &configChange{keys: brokerKeys(), values: map[string]string{}, reporter: map[string][]string{}}
-		c.replicaSet, err = find(ctx, t)
+		c := &configChange{
+			keys: serverconf.BrokerKeys(), values: map[string]string{}, reporter: map[string][]string{},
+		}
+		c.Brokers, err = find(ctx, t)
 		if err != nil {
 			return err
 		}
@@ -52,18 +53,18 @@ func defineConfigSet(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if err := confirm(ctx, t, c.loss); err != nil {
 			return err
 		}
-		for _, r := range c.running {
-			if err := c.send(ctx, t, r); err != nil && len(c.reached) == 0 {
-				return fmt.Errorf("%w; no other broker was asked", err)
-			} else if err != nil {
-				c.failures = append(c.failures, err)
-			}
+		outcome, err := c.Update(ctx, t.client, c.values)
+		if err != nil {
+			return err
+		}
+		for _, taken := range outcome.Taken {
+			c.noteTaken(taken)
 		}
 		err = t.Print(c.text())
 		if len(c.reached) > 0 {
 			c.warnOfEffects(ctx, t)
 		}
-		return errors.Join(err, c.verdict())
+		return errors.Join(err, c.verdict(outcome.Failures))
 	}
 }
 
@@ -73,11 +74,11 @@ func (c *configChange) add(text string) error {
 	if !ok {
 		return fmt.Errorf("%q must have the form SETTING=VALUE", text)
 	}
-	if err := c.checkSetting(name, c.keys); err != nil {
+	if err := checkSetting(c.Brokers, name, c.keys); err != nil {
 		return err
 	}
-	isOtherGroup := func(r replica) bool { return r.group != c.running[0].group }
-	all := slices.Concat(c.running, c.absent)
+	isOtherGroup := func(r serverconf.Broker) bool { return r.Group != c.Running[0].Group }
+	all := slices.Concat(c.Running, c.Absent)
 	_, twice := c.values[name]
 	switch {
 	case twice:
@@ -107,8 +108,8 @@ func (c *configChange) loss() string {
 	for _, name := range []string{"fileReservedTime", "coldStoreReservedTime"} {
 		hours, err := strconv.ParseInt(c.values[name], 10, 64)
 		// As an unsigned number, -1 is the longest.
-		isShorter := func(r replica) bool { return uint64(hours) < uint64(r.State.Config.Int(name).V) }
-		if err == nil && slices.ContainsFunc(c.running, isShorter) {
+		isShorter := func(r serverconf.Broker) bool { return uint64(hours) < uint64(r.State.Config.Int(name).V) }
+		if err == nil && slices.ContainsFunc(c.Running, isShorter) {
 			return fmt.Sprintf("%s becomes shorter. Messages older than %d hours are deleted, consumed or not.",
 				name, hours)
 		}
@@ -116,46 +117,26 @@ func (c *configChange) loss() string {
 	return ""
 }
 
-// valuesFor returns the values that a broker must be sent, because it does not get them from its
-// master.
-func (c *configChange) valuesFor(r replica) map[string]string {
-	values := maps.Clone(c.values)
-	if !r.Master && r.shares && !c.oneAddress {
-		maps.DeleteFunc(values, func(name, _ string) bool { return c.keys[name].Scope == conf.GroupScope })
-	}
-	return values
-}
-
-// send changes one broker, and reads back what that has done.
-func (c *configChange) send(ctx context.Context, t *tool, r replica) error {
-	values := c.valuesFor(r)
-	if len(values) == 0 {
-		return nil
-	}
-	remark, err := t.client.UpdateBrokerSettings(ctx, r.Addr, values)
-	if err != nil {
-		return err
-	}
+// noteTaken adds the lines about one broker.
+func (c *configChange) noteTaken(r serverconf.Taken) {
 	c.reached = append(c.reached, r.Addr)
-	now, err := t.client.BrokerConfig(ctx, r.Addr)
-	if err != nil {
-		return fmt.Errorf("%s has taken the change, but does not show its settings: %w", r.Addr, err)
+	if r.Now == nil {
+		return
 	}
-	for _, name := range sortedKeys(values) {
+	for _, name := range r.Keys {
 		where := r.Addr
-		if r.shares && c.keys[name].Scope == conf.GroupScope {
-			where = r.group
+		if r.Shares && c.keys[name].Scope == conf.GroupScope {
+			where = r.Group
 		}
-		if before := r.State.Config[name]; before != now[name] || conf.IsSecret(name) {
+		if before := r.State.Config[name]; before != r.Now[name] || conf.IsSecret(name) {
 			c.changed = true
-			line := fmt.Sprintf("%s: %s -> %s %s", name, plain(before), plain(now[name]), c.keys[name].Unit)
+			line := fmt.Sprintf("%s: %s -> %s %s", name, plain(before), plain(r.Now[name]), c.keys[name].Unit)
 			c.note(strings.TrimSpace(line), where)
 		}
 	}
-	if remark != "" {
-		c.note(plain(remark), r.Addr)
+	if r.Remark != "" {
+		c.note(plain(r.Remark), r.Addr)
 	}
-	return nil
 }
 
 func (c *configChange) note(line, where string) {
@@ -175,13 +156,7 @@ func (c *configChange) text() (text string) {
 
 // verdict returns nil if something has changed, and every selected broker has the values or is sure
 // to get them.
-func (c *configChange) verdict() error {
-	failures := slices.Concat(c.failures, c.masterless)
-	for _, r := range c.absent {
-		if len(c.valuesFor(r)) > 0 {
-			failures = append(failures, r.failure())
-		}
-	}
+func (c *configChange) verdict(failures []error) error {
 	var causes []string
 	for _, err := range failures {
 		causes = append(causes, err.Error())

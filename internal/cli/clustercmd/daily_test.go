@@ -12,6 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/serverconf"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/cluster"
@@ -497,13 +498,13 @@ func TestMqadminWarnsOfASettingThatNobodyKnows(t *testing.T) {
 }
 
 func TestALowerRetentionIsALoss(t *testing.T) {
-	r := replica{}
+	r := serverconf.Broker{}
 	r.State.Config = map[string]string{"fileReservedTime": "72", "coldStoreReservedTime": "-1"}
 	for setting, want := range map[[2]string]bool{
 		{"fileReservedTime", "71"}: true, {"fileReservedTime", "73"}: false, {"coldStoreReservedTime", "9999"}: true,
 		{"maxMessageSize", "1"}: false,
 	} {
-		c := configChange{replicaSet: &replicaSet{running: []replica{r}}}
+		c := configChange{Brokers: &serverconf.Brokers{Running: []serverconf.Broker{r}}}
 		c.values = map[string]string{setting[0]: setting[1]}
 		check.Equal(t, fmt.Sprint(setting), c.loss() != "", want)
 	}

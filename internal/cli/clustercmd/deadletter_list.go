@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/deadletter"
 	"github.com/castor-mq/castor/internal/admin/find"
 	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/cli"
@@ -70,25 +71,19 @@ func (t *tool) readLetters(ctx context.Context, l *letters, count int, withConte
 	if count < 1 {
 		return nil, errors.New("-count must be at least 1")
 	}
-	marks := adminclient.DeadLetterMarks{}
-	for _, s := range l.spans {
-		if _, asked := marks[s.Queue.BrokerName]; asked {
-			continue
-		}
-		if counts, err := t.client.DeadLetterCounts(ctx, s.Queue.Addr, t.operand); err == nil {
-			marks[s.Queue.BrokerName] = counts[t.operand].Handled
-		}
-	}
+	queue := deadletter.Read(ctx, t.client, t.operand, l.spans)
+	queue.Group = cmp.Or(queue.Group, &l.group)
 	list := []letterInfo{}
 	err := t.client.ScanSpans(ctx, lastOfEachQueue(l.spans, int64(count)), func(m *adminclient.Message) error {
+		letter := queue.Describe(m)
 		info := letterInfo{
-			ID: m.ID(), Topic: m.OriginalTopic(), Keys: strings.Fields(m.Properties[message.PropKeys]),
+			ID: m.ID(), Topic: letter.Topic, Keys: strings.Fields(m.Properties[message.PropKeys]),
 			Tag: m.Properties[message.PropTags], Broker: m.Broker.Name, Offset: m.QueueOffset(), State: "open",
-			Attempts: m.Record.ReconsumeTimes(), Cause: adminclient.CauseOf(m.Record.ReconsumeTimes(), &l.group),
-			storedMs: m.Record.StoreTimestamp(), FailedAt: asTime(m.Record.StoreTimestamp(), l.zone),
+			Attempts: letter.Attempts, Cause: letter.Cause,
+			storedMs: letter.FailedAtMs, FailedAt: asTime(letter.FailedAtMs, l.zone),
 		}
-		if state := marks.State(m.Broker.Queue(m.Topic(), m.Record.QueueID()), info.Offset); state != adminext.Dead {
-			info.State = string(state)
+		if letter.State != adminext.Dead {
+			info.State = string(letter.State)
 		}
 		if withContent {
 			t.noteGap(info.addContent(m))
@@ -155,14 +150,12 @@ func (t *tool) countDeadLetters(ctx context.Context, asJSON bool) error {
 	if err != nil {
 		return err
 	}
-	sums := map[string]adminext.DeadLetterCount{}
+	sums, failures := deadletter.Count(ctx, t.client, r.Masters())
 	err = t.askMasters(r, func(b adminclient.Broker) error {
-		counts, err := t.client.CountDeadLetters(ctx, b)
-		if adminclient.Code(err) == code.RequestCodeNotSupported {
+		if adminclient.Code(failures[b.Name]) == code.RequestCodeNotSupported {
 			return fmt.Errorf("%s does not count dead letters; name a consumer group, and give -handled", b.Name)
 		}
-		adminext.AddDeadLetters(sums, counts)
-		return err
+		return failures[b.Name]
 	})
 	if err != nil {
 		return err

@@ -182,6 +182,21 @@ func TestAllToolsJudgeAChangeAlike(t *testing.T) {
 	broadcasts(b.script("updateSubGroup -g g3 --attributes +message.model=BROADCASTING"))
 }
 
+func TestTheConsoleAndCastorCountATopicAlike(t *testing.T) {
+	b := startTools(t)
+	b.mqadmin("updateTopic -c DefaultCluster -t Uneven -r 3 -w 5")
+	b.await("topic list", "^Uneven NORMAL 6 ")
+	for _, server := range b.groups {
+		b.OK(server.Addr, code.SendMessage, testcluster.Send("Uneven", 0), []byte("x"))
+	}
+	b.expect("topic list", 0, "^Uneven NORMAL 6 2 ")
+	tags := regexp.MustCompile(`(\s|<[^>]*>)+`)
+	for path, want := range map[string]string{"/topics": " Uneven 6 2 ", "/topic?topic=Uneven": " Queues 6 Messages 2 "} {
+		ok, page := b.browse("GET", path, "")
+		b.says(true, want)(ok, tags.ReplaceAllString(page, " "))
+	}
+}
+
 func TestShowSaysWhatIsInForce(t *testing.T) {
 	withTwoGroups(t, func(d *daily) {
 		d.expect("topic create T -retention 3d", 0, "!warning")

@@ -12,15 +12,13 @@ import (
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/lag"
 	"github.com/castor-mq/castor/internal/admin/planner"
+	"github.com/castor-mq/castor/internal/admin/topicinfo"
 	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/internal/cli/groupcmd"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
-	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/internal/rocketmq/usage"
-	"github.com/castor-mq/castor/remoting/body"
-	"github.com/castor-mq/castor/remoting/code"
 )
 
 const sizeDetails = `The size is estimated from a sample of the messages, and counts one replica. The rate is
@@ -87,10 +85,7 @@ type topicPart struct {
 	Readable    *bool  `json:"readable"`
 	Writable    *bool  `json:"writable"`
 
-	config   *body.TopicConfigAndQueueMapping
-	usage    *usage.Topic
-	usageErr error
-	settings adminext.StatusTable // Those of the broker, or nil.
+	read topicinfo.Part
 }
 
 // topicReader is a consumer group's position in one topic.
@@ -100,141 +95,62 @@ type topicReader struct {
 	Lag     *int64 `json:"lag"`
 }
 
-// readTopicParts asks a master for one topic, or for usage.All.
-func (t *tool) readTopicParts(ctx context.Context, b adminclient.Broker, name string) (map[string]topicPart, error) {
-	used, usageErr := t.client.TopicUsage(ctx, []adminclient.Broker{b}, name)
-	if usageErr != nil && !errors.Is(usageErr, adminclient.ErrNoUsage) {
-		return nil, usageErr
-	}
-	configs, err := t.readTopicConfigs(ctx, b, name, sortedKeys(used))
-	if err != nil && usageErr != nil {
-		return nil, err // Not even the names are known.
-	}
-	t.noteUnknown("the settings", err)
-	var settings adminext.StatusTable
-	if len(configs) > 0 {
-		settings, err = t.client.BrokerConfig(ctx, b.Addr)
-		t.noteUnknown("the brokers' retention", err)
-	}
-	parts := map[string]topicPart{}
-	for name, config := range configs {
-		parts[name] = topicPart{
-			Broker: b.Name, ReadQueues: &config.ReadQueueNums, WriteQueues: &config.WriteQueueNums,
-			Readable: new(config.Perm&rocketmq.PermRead != 0), Writable: new(config.Perm&rocketmq.PermWrite != 0),
-			config: config, settings: settings, usageErr: usageErr,
-		}
-	}
-	for name, u := range used {
-		part := parts[name]
-		part.Broker = b.Name
-		part.usage = &u
-		parts[name] = part
-	}
-	return parts, nil
-}
-
-// readTopicConfigs returns what it could read, and the last error. A user who may not list the
-// topics may still read some of those that are visible.
-func (t *tool) readTopicConfigs(
-	ctx context.Context, b adminclient.Broker, name string, visible []string,
-) (_ map[string]*body.TopicConfigAndQueueMapping, failure error) {
-	configs := map[string]*body.TopicConfigAndQueueMapping{}
-	if name == usage.All {
-		all, err := t.client.UserTopics(ctx, b.Addr, false)
-		if err == nil {
-			for name, config := range all.TopicConfigTable {
-				configs[name] = &body.TopicConfigAndQueueMapping{TopicConfig: config}
-				if mapping, static := all.TopicQueueMappingDetailMap[name]; static {
-					configs[name].MappingDetail = &mapping
-				}
-			}
-		}
-		if !isDenied(err) || len(visible) == 0 {
-			return configs, err
-		}
-	} else {
-		visible = []string{name}
-	}
-	for _, name := range visible {
-		config, err := t.client.TopicMapping(ctx, b.Addr, name)
-		if err == nil {
-			configs[name] = config
-		} else if adminclient.Code(err) != code.TopicNotExist {
-			failure = err
-		}
-	}
-	return configs, failure
-}
-
 // readTopics returns one topic or usage.All, by name.
 func (t *tool) readTopics(ctx context.Context, r *adminclient.Roster, name string) (map[string]topicInfo, error) {
-	byName := map[string][]topicPart{}
+	byName := map[string][]topicinfo.Part{}
 	answers := 0
+	var noUsage error
 	err := t.askMasters(r, func(b adminclient.Broker) error {
-		parts, err := t.readTopicParts(ctx, b, name)
-		for name, part := range parts {
+		a, err := topicinfo.Read(ctx, t.client, b, topicinfo.Query{Topic: name, Settings: true})
+		if err != nil {
+			return err
+		}
+		if a.UsageErr != nil && !errors.Is(a.UsageErr, adminclient.ErrNoUsage) {
+			return a.UsageErr
+		}
+		t.noteUnknown("the settings", a.ConfigErr)
+		t.noteUnknown("the brokers' retention", a.SettingsErr)
+		noUsage = cmp.Or(noUsage, a.UsageErr)
+		for name, part := range a.Parts {
 			byName[name] = append(byName[name], part)
 		}
-		if err == nil {
-			answers++
-		}
-		return err
+		answers++
+		return nil
 	})
 	topics := map[string]topicInfo{}
 	for name, parts := range byName {
-		info := topicInfo{Name: name, Parts: parts, Incomplete: answers < len(r.Groups())}
-		info.sumUsage()
+		info := describeTopic(name, parts)
+		info.Incomplete = answers < len(r.Groups())
 		if info.told == nil {
-			t.noteUnknown("the sizes", parts[0].usageErr)
+			t.noteUnknown("the sizes", noUsage)
 		}
-		info.sumSettings()
 		topics[name] = info
 	}
 	return topics, err
 }
 
-func (info *topicInfo) sumUsage() {
-	var sum usage.Topic
-	for _, p := range info.Parts {
-		if p.usage != nil {
-			sum.Add(*p.usage)
-			info.told = &sum
+func describeTopic(name string, parts []topicinfo.Part) topicInfo {
+	sum := topicinfo.Total(parts)
+	info := topicInfo{
+		Name: name, Queues: sum.Queues, Messages: sum.Messages, Bytes: sum.Bytes, PerSecond: sum.PerSecond,
+		Kept: sum.Kept, RetentionHours: sum.RetentionHours, told: sum.Told,
+	}
+	for _, p := range parts {
+		part := topicPart{Broker: p.Name, read: p}
+		if c := p.Config; c != nil {
+			part.ReadQueues = &c.ReadQueueNums
+			part.WriteQueues = &c.WriteQueueNums
+			part.Readable = new(c.Perm&rocketmq.PermRead != 0)
+			part.Writable = new(c.Perm&rocketmq.PermWrite != 0)
+			info.Notes.add(planner.TopicOverrides(c.TopicConfig, p.Settings))
 		}
+		info.Parts = append(info.Parts, part)
 	}
-	if slices.ContainsFunc(info.Parts, func(p topicPart) bool { return p.usage == nil }) {
-		return
+	if sum.Queues != nil { // Every part has its configuration.
+		info.Attributes = parts[0].Config.Attributes
+		info.Type = new(topicinfo.Type(&parts[0].Config.TopicConfig))
 	}
-	info.Messages = &sum.Messages
-	info.Bytes = &sum.Bytes
-	info.Kept = sum.Kept
-	info.PerSecond = &sum.PerSecond
-}
-
-func (info *topicInfo) sumSettings() {
-	var queues int32
-	var retentions []int64
-	for _, p := range info.Parts {
-		if p.config == nil {
-			return
-		}
-		queues += p.config.ReadQueueNums
-		info.Notes.add(planner.TopicOverrides(p.config.TopicConfig, p.settings))
-		if hours, ok := planner.RetentionHours(p.config.Attributes, p.settings); ok {
-			retentions = append(retentions, hours)
-		}
-	}
-	first := info.Parts[0].config
-	if first.MappingDetail != nil {
-		queues = int32(first.MappingDetail.TotalQueues)
-	}
-	info.Queues = &queues
-	info.Attributes = first.Attributes
-	info.Type = new(cmp.Or(first.Attributes[schema.MessageType], "NORMAL"))
-	if len(retentions) == len(info.Parts) {
-		// As an unsigned number, -1 is the longest.
-		shortest := slices.MinFunc(retentions, func(a, b int64) int { return cmp.Compare(uint64(a), uint64(b)) })
-		info.RetentionHours = &shortest
-	}
+	return info
 }
 
 // atLeast marks a sum that may lack a broker group.

@@ -30,10 +30,10 @@ func (info *topicInfo) keptText() (text string) {
 		}
 	}
 	for _, p := range info.Parts {
-		if p.usage != nil && p.usage.Warning != "" {
-			text += fmt.Sprintf("Warning: on %s, %s.\n", plain(p.Broker), plain(p.usage.Warning))
+		if p.read.Usage != nil && p.read.Usage.Warning != "" {
+			text += fmt.Sprintf("Warning: on %s, %s.\n", plain(p.Broker), plain(p.read.Usage.Warning))
 		}
-		if schema.KeepsUnread(info.Attributes) && p.usage != nil && p.usage.Kept == nil {
+		if schema.KeepsUnread(info.Attributes) && p.read.Usage != nil && p.read.Usage.Kept == nil {
 			text += fmt.Sprintf("Warning: %s is not in force on %s.\n", schema.KeepUnread, plain(p.Broker))
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/admin/lag"
+	"github.com/castor-mq/castor/internal/admin/topicinfo"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/usage"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -26,7 +27,7 @@ func TestKeepUnread(t *testing.T) {
 func TestShowNamesWhatIsNotKept(t *testing.T) {
 	info := topicInfo{
 		Attributes: map[string]string{"keep.unread": "true"}, Kept: &usage.Kept{Messages: 2, Unprotected: 5},
-		Parts: []topicPart{{Broker: "old", usage: new(usage.Topic)}},
+		Parts: []topicPart{{Broker: "old", read: topicinfo.Part{Usage: new(usage.Topic)}}},
 	}
 	for _, want := range []string{"the 5 older ones expire", "not in force on old"} {
 		check.Equal(t, want, strings.Contains(info.keptText(), want), true)

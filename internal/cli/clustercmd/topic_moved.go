@@ -58,7 +58,7 @@ func (t *tool) readMove(ctx context.Context, r *adminclient.Roster, info *topicI
 	move := &topicMove{To: last.To, Finished: !last.Unfinished(), At: time.UnixMilli(last.AtMs), Left: []leftovers{}}
 	masters := r.Masters()
 	for _, part := range info.Parts {
-		if move.Finished && part.config != nil && !slices.Contains(last.To, part.Broker) {
+		if move.Finished && part.read.Config != nil && !slices.Contains(last.To, part.Broker) {
 			left := leftovers{Broker: part.Broker, part: part, Unread: map[string]int64{}, Retries: map[string]int64{}}
 			err := t.readLeftovers(ctx, masters[adminclient.IndexOf(masters, part.Broker)], &left, move.At)
 			if err != nil {
@@ -121,7 +121,7 @@ func (t *tool) readLeftovers(ctx context.Context, b adminclient.Broker, left *le
 	}
 	left.Waiting = t.client.TopicWaiting(ctx, one, t.operand)
 	if left.Waiting == nil {
-		left.Unknown = append(left.Unknown, uncounted(left.part.settings, moved)...)
+		left.Unknown = append(left.Unknown, uncounted(left.part.read.Settings, moved)...)
 		return nil
 	}
 	report, err := t.client.Retirement(ctx, b.Addr)
@@ -167,7 +167,7 @@ func (m *topicMove) text(topic string) string {
 	text := fmt.Sprintf("Its sends moved to %s at %s.\n", strings.Join(m.To, ", "), m.At.Format(time.DateTime))
 	for _, left := range m.Left {
 		var rows table
-		if left.part.config != nil && *left.part.Writable {
+		if left.part.read.Config != nil && *left.part.Writable {
 			rows.add("  Warning:", "it takes sends again; repeat "+adminclient.MoveCommand([]string{topic}, m.To))
 		}
 		if left.Unread != nil {

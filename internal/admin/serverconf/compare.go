@@ -1,0 +1,102 @@
+// Package serverconf compares the settings of running servers and changes those of brokers, for the
+// command line and the console.
+package serverconf
+
+import (
+	"cmp"
+	"maps"
+	"regexp"
+	"slices"
+	"sync"
+
+	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+)
+
+// ownKey matches the keys that name a server's own place, and so are expected to differ.
+var ownKey = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`Port$|SelfId$|^storePath|` +
+		`(controllerStore|LogStore|configStore|Config|ConfigDir|File|[cC]ert|[kK]ey)Paths?$|` +
+		`^broker(IP\d|Id|Name|Role|Zone|ElectionPriority)$|^(haMaster|bind)Address$|` +
+		`^(rocketmqHome|namedListeners|metricsPromExporterHost)$`)
+})
+
+// Server is the configuration of one server.
+type Server struct {
+	Name   string
+	Values map[string]string
+}
+
+// ByValue returns the names of the servers by their value of a key. It is "" where the key is absent.
+func ByValue(servers []Server, key string) map[string][]string {
+	names := map[string][]string{}
+	for _, s := range servers {
+		names[s.Values[key]] = append(names[s.Values[key]], s.Name)
+	}
+	return names
+}
+
+// Largest returns the largest value of a numeric key, or 0 if no server has a positive one.
+func Largest(servers []Server, key string) (largest int64) {
+	for _, s := range servers {
+		largest = max(largest, adminext.StatusTable(s.Values).Int(key).V)
+	}
+	return largest
+}
+
+// Variation says how the values of a key relate.
+type Variation int
+
+// The variations, from the most remarkable to the least.
+const (
+	Differing Variation = iota
+	Changed
+	PerServer
+	AsDefault
+)
+
+// Setting is one key on all servers of a kind.
+type Setting struct {
+	Key, Default string
+	Variation    Variation
+	Servers      map[string][]string // By value.
+}
+
+// Compare returns the keys that Castor declares, and others whose values differ, with the most
+// remarkable first.
+func Compare(defaults conf.Component, servers []Server) (list []Setting) {
+	var keys []string
+	for _, k := range conf.Keys(defaults) {
+		keys = append(keys, k.Name)
+	}
+	fallbacks := conf.Values(defaults, keys)
+	for _, server := range servers {
+		keys = slices.AppendSeq(keys, maps.Keys(server.Values))
+		slices.Sort(keys)
+		keys = slices.Compact(keys)
+	}
+	for _, key := range keys {
+		fallback, declared := fallbacks[key]
+		// A server leaves out some empty values, and the keys that its release does not have.
+		isEmptyByDefault := declared && fallback == ""
+		having := slices.DeleteFunc(slices.Clone(servers), func(s Server) bool {
+			_, has := s.Values[key]
+			return !has && !isEmptyByDefault
+		})
+		s := Setting{Key: key, Default: fallback, Variation: AsDefault, Servers: ByValue(having, key)}
+		isUniformAndUnknown := len(s.Servers) == 1 && !declared
+		switch isDefault := len(s.Servers) == 1 && s.Servers[fallback] != nil; {
+		case len(s.Servers) == 0 || isUniformAndUnknown:
+			continue
+		case !isDefault && ownKey().MatchString(key):
+			s.Variation = PerServer
+		case len(s.Servers) > 1:
+			s.Variation = Differing
+		case !isDefault:
+			s.Variation = Changed
+		}
+		list = append(list, s)
+	}
+	slices.SortStableFunc(list, func(a, b Setting) int { return cmp.Compare(a.Variation, b.Variation) })
+	return list
+}
