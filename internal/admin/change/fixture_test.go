@@ -46,7 +46,8 @@ var root = auth.Credentials{AccessKey: "root", SecretKey: "root-secret"}
 type fixture struct {
 	*testcluster.Cluster
 	t       *testing.T
-	user    testcluster.Client // It signs as root, as all tools do.
+	user    testcluster.Client // It signs as root.
+	signer  auth.Credentials   // Those of the tools.
 	admin   *adminclient.Client
 	masters []adminclient.Broker
 	dir     string
@@ -61,7 +62,7 @@ func start(t *testing.T) *fixture {
 		"initAuthenticationUser":               `{"username":"root","password":"root-secret"}`,
 		"innerClientAuthenticationCredentials": `{"accessKey":"inner","secretKey":"inner-secret"}`,
 	}})
-	f := &fixture{Cluster: c, t: t, user: c.As(root.AccessKey, root.SecretKey), dir: t.TempDir()}
+	f := &fixture{Cluster: c, t: t, signer: root, user: c.As(root.AccessKey, root.SecretKey), dir: t.TempDir()}
 	for _, name := range []string{"a", "b"} {
 		server := f.AddBroker(testcluster.Keys{"brokerName": name})
 		f.AwaitRoute(name)
@@ -133,7 +134,7 @@ func (f *fixture) run(command string, requests int64) result {
 	network.left.Store(requests)
 	variables := map[string]string{
 		"NAMESRV_ADDR": f.Names, "ROCKETMQ_HOME": f.dir, "TZ": "UTC",
-		"ROCKETMQ_ACCESS_KEY": root.AccessKey, "ROCKETMQ_SECRET_KEY": root.SecretKey,
+		"ROCKETMQ_ACCESS_KEY": f.signer.AccessKey, "ROCKETMQ_SECRET_KEY": f.signer.SecretKey,
 	}
 	var out strings.Builder
 	getenv := func(name string) string { return variables[name] }
@@ -163,12 +164,15 @@ func (f *fixture) run(command string, requests int64) result {
 }
 
 // signing spares the console a login.
-type signing struct{ adminclient.Transport }
+type signing struct {
+	adminclient.Transport
+	user auth.Credentials
+}
 
 func (s signing) Call(
 	ctx context.Context, addr string, rc code.Request, h header.Appender, data []byte,
 ) (*remoting.Reply, error) {
-	return s.Transport.Call(ctx, addr, rc, root.Sign(h, data), data)
+	return s.Transport.Call(ctx, addr, rc, s.user.Sign(h, data), data)
 }
 
 // post sends a confirmed form to a new console.
@@ -176,7 +180,7 @@ func (f *fixture) post(ctx context.Context, env cli.Env, pathAndForm string) boo
 	client, closeAll, err := env.Connect("")
 	check.NoError(f.t, err)
 	defer closeAll()
-	client.Transport = signing{client.Transport}
+	client.Transport = signing{client.Transport, f.signer}
 	web := check.Must(console.New(console.Config{Admin: client.Config, Listen: "127.0.0.1:0", Log: zap.NewNop()}))
 	path, form, _ := strings.Cut(pathAndForm, " ")
 	req := httptest.NewRequestWithContext(ctx, "POST", web.URL()+path, strings.NewReader(form+"&confirmed=yes"))

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
 )
 
@@ -300,6 +301,24 @@ func TestCreationFinishesOnlyItself(t *testing.T) {
 				t.Errorf("%q: %s", commands, r.output)
 			}
 			f.expectDifference(commands[0], begin, f.state(), "")
+		}
+	})
+}
+
+func TestARefusedDeletionOfAConsumerGroupChangesNothing(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		f := start(t)
+		f.prepare(change{inUse: true})
+		f.must("castor user create topics -password-file DIR/password -allow Topic:*=All -allow Group:*=Get,List " +
+			"-allow Cluster:*=Get,List")
+		begin := f.state()
+		f.signer = auth.Credentials{AccessKey: "topics", SecretKey: "secret-1"}
+		for _, command := range deleteGroup {
+			r := f.run(command, never)
+			if r.ok || !strings.Contains(r.output, "permission") {
+				t.Errorf("%s: %s", command, r.output)
+			}
+			f.expectDifference(command, begin, f.state(), "")
 		}
 	})
 }

@@ -29,7 +29,9 @@ type Taken struct {
 
 // Update gives values to the brokers. If the first fails, no other is asked, because the values
 // may be wrong.
-func (set *Brokers) Update(ctx context.Context, client *adminclient.Client, values map[string]string) (*Outcome, error) {
+func (set *Brokers) Update(
+	ctx context.Context, client *adminclient.Client, values map[string]string,
+) (*Outcome, error) {
 	keys := BrokerKeys()
 	// ownValues leaves out what a broker gets from its master.
 	ownValues := func(b Broker) map[string]string {

@@ -191,7 +191,8 @@ func TestTheConsoleAndCastorCountATopicAlike(t *testing.T) {
 	}
 	b.expect("topic list", 0, "^Uneven NORMAL 6 2 ")
 	tags := regexp.MustCompile(`(\s|<[^>]*>)+`)
-	for path, want := range map[string]string{"/topics": " Uneven 6 2 ", "/topic?topic=Uneven": " Queues 6 Messages 2 "} {
+	pages := map[string]string{"/topics": " Uneven 6 2 ", "/topic?topic=Uneven": " Queues 6 Messages 2 "}
+	for path, want := range pages {
 		ok, page := b.browse("GET", path, "")
 		b.says(true, want)(ok, tags.ReplaceAllString(page, " "))
 	}
