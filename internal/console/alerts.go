@@ -6,74 +6,35 @@ import (
 	"strings"
 	"time"
 
-	"github.com/castor-mq/castor/internal/admin/adminclient"
-	"github.com/castor-mq/castor/internal/admin/lag"
 	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 )
 
-// comparison has the costly findings: how the broker groups' settings differ, and which consumer groups
-// need a person.
+// maxKeptFor bounds the time for which a session keeps a costly part of the status.
+const maxKeptFor = 30 * time.Second
+
+// comparison says how the broker groups' settings differ.
 type comparison struct {
-	differences  []string
-	problems     []status.Reason
-	consumers    []troubledGroup // The worst comes first.
-	consumersErr error
-	at           time.Time
+	differences []string
+	problems    []status.Reason
+	at          time.Time
 }
 
-// troubledGroup is a consumer group that the page Consumers shows in red.
-type troubledGroup struct {
-	name string
-	lag.Finding
+// judgedConsumers holds the verdicts on the consumer groups until they must be read again.
+type judgedConsumers struct {
+	status.Consumers
+	until time.Time
 }
 
-func (r *request) troubledGroups(report *status.Status) (list []troubledGroup, _ error) {
-	var masters []adminclient.Broker
-	for _, g := range report.Groups {
-		for _, replica := range g.Replicas {
-			if replica.Master && replica.Error == "" { // The status reports the others.
-				masters = append(masters, adminclient.Broker{Cluster: g.Cluster, Name: g.Name, Addr: replica.Addr})
-			}
-		}
-	}
-	groups, err := lag.Read(r.ctx, r.admin, masters, adminext.BacklogQuery{})
-	lag.SortWorstFirst(groups)
-	for _, g := range groups {
-		if worst := g.Diagnose()[0]; worst.Severity == lag.Critical && !g.Excused {
-			list = append(list, troubledGroup{g.Group, worst})
-		}
-	}
-	return list, err
-}
-
-// addTroubledGroups lists the first of those that no alert names.
-func (r *request) addTroubledGroups(t *table, report *status.Status, groups []troubledGroup) {
-	const maxListed = 5
-	groups = slices.DeleteFunc(slices.Clone(groups), func(g troubledGroup) bool {
-		return slices.ContainsFunc(report.Alerts, func(a status.Alert) bool { return a.Subject == g.name })
-	})
-	for _, g := range groups[:min(len(groups), maxListed)] {
-		text := r.T("Consumer group %s: %s", g.name, r.reason(g.Finding))
-		t.add(findingBadge(g.Finding), prose(text), "", action("Details", href("/group", "group", g.name)))
-	}
-	if more := len(groups) - maxListed; more > 0 {
-		text := r.T("Further consumer groups that need attention: %d", more)
-		t.add(badge(caution, "Warning"), prose(text), "", action("Details", "/groups"))
-	}
-}
-
-// compareSettings completes a status, and returns the troubled consumer groups. Reading all topics and lags
-// costs too much for every refresh of the page, so a session keeps the result for a while.
-func (r *request) compareSettings(report *status.Status) []troubledGroup {
-	const keptFor = 30 * time.Second
+// compareSettings completes a status. Reading all topics costs too much for every refresh of the page, so a session
+// keeps the result for a while.
+func (r *request) compareSettings(report *status.Status) {
 	c := r.session.compared.Load()
 	now := r.server.clock.Now()
-	if c == nil || now.Sub(c.at) > keptFor {
+	if c == nil || now.Sub(c.at) > maxKeptFor {
 		groups := status.Status{Groups: report.Groups}
 		c = &comparison{differences: status.DifferingSettings(r.ctx, r.admin, &groups), at: now}
-		c.consumers, c.consumersErr = r.troubledGroups(report)
 		c.problems = groups.Problems
 		if r.ctx.Err() == nil {
 			r.session.compared.Store(c)
@@ -82,8 +43,36 @@ func (r *request) compareSettings(report *status.Status) []troubledGroup {
 	report.Differences = c.differences
 	report.Problems = append(report.Problems, c.problems...)
 	report.Healthy = report.Healthy && len(c.problems) == 0
-	r.warn(c.consumersErr)
-	return c.consumers
+}
+
+// judgeConsumers completes a status. A session keeps the verdicts for a multiple of the time that they took, so the
+// page of a small cluster is as new as castor status, and that of a large one does not load its brokers.
+func (r *request) judgeConsumers(report *status.Status) {
+	const idleFactor, cheap = 100, 50 * time.Millisecond
+	c := r.session.judged.Load()
+	began := r.server.clock.Now()
+	if c == nil || began.After(c.until) {
+		c = &judgedConsumers{Consumers: report.JudgeConsumers(r.ctx, r.admin)}
+		if took := r.server.clock.Now().Sub(began); took > cheap && r.ctx.Err() == nil {
+			c.until = began.Add(min(idleFactor*took, maxKeptFor))
+			r.session.judged.Store(c)
+		}
+	}
+	report.AddConsumers(c.Consumers)
+}
+
+// addTroubledConsumers shows the verdicts that the status has on consumer groups.
+func (r *request) addTroubledConsumers(c status.Consumers) {
+	t := newTable("Consumer group", "State", "Reason")
+	for _, v := range c.Troubled {
+		t.add(groupLink(v.Name), findingBadge(v.Finding), cell{Text: r.reason(v.Finding), Style: "prose wide"})
+	}
+	if c.More > 0 {
+		t.Links = []cell{link(r.T("Further consumer groups that need attention: %d", c.More), "/groups")}
+	}
+	if len(t.Rows) > 0 {
+		r.add(block{Heading: r.T("Consumer groups that are not keeping up"), Table: t})
+	}
 }
 
 // findings lists all that is wrong or unknown, the worst first.
@@ -106,11 +95,14 @@ func (p *page) findings(report *status.Status) *table {
 		text := p.T("Further alerts of this kind: %d", report.MoreFindings[name])
 		t.add(badge(caution, "Warning"), prose(text), name, "")
 	}
+	for _, fault := range report.Faults {
+		t.add(badge(caution, "Warning"), prose(p.explain(fault.Reason)), "", "")
+	}
 	for _, line := range report.Unchecked {
 		t.add(unknownCell(), prose(p.explain(line)), "", "")
 	}
 	for _, name := range report.UnfinishedUpgrades {
-		t.add(badge(caution, "Warning"), prose(p.T("The upgrade of %s waits for castor upgrade finish.", name)), "", "")
+		t.add(badge(caution, "Warning"), prose(p.T("The upgrade of %s waits for `castor upgrade finish`.", name)), "", "")
 	}
 	for _, line := range report.UnknownSettings {
 		t.add(badge(caution, "Warning"), prose(p.explain(line)), "", "")
@@ -124,9 +116,6 @@ func (p *page) findings(report *status.Status) *table {
 // describeAlert returns an alert with its effects and its remedy.
 func (p *page) describeAlert(a status.Alert) string {
 	parts := []string{p.explain(a.Summary)}
-	if a.Name == adminext.DeadLetters {
-		return p.join(parts[0], p.T("Repair the consumer. Then follow Details to resend or dismiss them."))
-	}
 	for _, e := range a.Effects {
 		parts = append(parts, strings.TrimSpace(p.explain(e.Summary)+" "+p.explain(e.Remedy)))
 	}
@@ -157,10 +146,9 @@ func alertAction(a status.Alert) cell {
 }
 
 // addVerdict opens the page. It is green only if nothing is wrong, unknown or missing.
-func (r *request) addVerdict(report *status.Status, consumers ...troubledGroup) {
+func (r *request) addVerdict(report *status.Status) {
 	t := r.findings(report)
 	critical := len(t.Rows) > 0 && t.Rows[0][0].Tone == bad
-	r.addTroubledGroups(t, report, consumers)
 	switch {
 	case critical:
 		r.notify(bad, "The cluster needs attention.", "")
@@ -172,6 +160,9 @@ func (r *request) addVerdict(report *status.Status, consumers ...troubledGroup) 
 		r.notify(neutral, "No fault was found, but not every path of clients was probed.", "")
 	default:
 		r.notify(good, "Every broker group accepts sends, and no alert fires.", "")
+	}
+	if len(t.Rows) > 1 && report.Next.Text != "" {
+		r.notify(neutral, "Next step:", r.explain(report.Next))
 	}
 	for _, line := range report.NotProbed {
 		r.notify(neutral, "A path of clients was not probed.", r.explain(line))
@@ -189,4 +180,5 @@ func (r *request) addVerdict(report *status.Status, consumers ...troubledGroup) 
 	if len(t.Rows) > 0 {
 		r.addTable("", "findings", t)
 	}
+	r.addTroubledConsumers(report.Consumers)
 }

@@ -28,11 +28,13 @@ func showCluster(r *request) error {
 	if r.Paused {
 		r.session.history.recordStatus(report, r.server.clock.Now())
 	}
-	consumers := r.compareSettings(report)
+	r.compareSettings(report)
+	r.judgeConsumers(report)
+	report.ChooseNext()
 	controllers := answeringControllers(report)
 	elections, err := r.admin.RecentElections(r.ctx, controllers)
 	r.warn(ignoring(err, code.RequestCodeNotSupported))
-	r.addVerdict(report, consumers...)
+	r.addVerdict(report)
 	r.addTable("Hosts", "hosts", r.hostTable(report.Hosts))
 	r.add(block{Plots: r.session.history.plots(&r.page, r.electionMarks(elections))})
 	for _, g := range report.Groups {
@@ -142,6 +144,9 @@ func (p *page) replicaNode(group string, r status.ReplicaStatus, confirmOffset i
 		if confirmOffset == status.Unknown || r.LogEnd == status.Unknown {
 			n.Facts[0].Value = unknownCell()
 		}
+	}
+	if verdict := r.Verdict(); verdict.Disk.Level >= status.LevelWarning {
+		n.Facts = append(n.Facts, fact{"Disk", verdictBadge(verdict.Disk)})
 	}
 	for _, f := range []fact{{"Pod", r.Pod.Name}, {"Node", r.Pod.Node}, {"Zone", r.Zone}} {
 		if f.Value != "" {

@@ -3,12 +3,12 @@ package console
 import (
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/planner"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -19,8 +19,8 @@ var pinLabels = map[string]label{"timers": "Timer messages", "transactions": "Tr
 func showDisks(r *request) error {
 	r.Title = r.T("Disks and retention")
 	r.RefreshSeconds = 30
-	status, states, err := r.readCluster()
-	if status == nil {
+	report, states, err := r.readCluster()
+	if report == nil {
 		return err
 	}
 	t := newTable("Broker", "State", "Disk use", "Free", "Log size", "Oldest message", "Retention", "Limits of use")
@@ -30,13 +30,13 @@ func showDisks(r *request) error {
 			t.add(s.title(), badge(bad, "No answer"), u, u, u, u, u, u)
 			continue
 		}
-		used := max(s.LogDiskRatio, s.QueueDiskRatio)
+		verdict := status.JudgeBroker(s.BrokerState)
 		free := unknownCell()
 		size := bytesCell(s.LogEnd.Or(-1) - max(s.LogStart.V, 0))
 		if s.FreeSpace != "" {
 			free = cell{Text: s.FreeSpace, Numeric: true}
 		}
-		t.add(s.title(), diskState(s, used), percentCell(used), free, size,
+		t.add(s.title(), verdictBadge(verdict.Disk), percentCell(verdict.DiskRatio), free, size,
 			timeCell(s.OldestMessageMs), r.retention(s.BrokerState),
 			fmt.Sprintf("%s / %s / %s%%", s.Config["diskMaxUsedSpaceRatio"],
 				s.Config["diskSpaceCleanForciblyRatio"], s.Config["diskSpaceWarningLevelRatio"]))
@@ -60,25 +60,11 @@ func percentCell(ratio float64) cell {
 	return cell{Text: fmt.Sprintf("%.0f%%", 100*ratio), Meter: fmt.Sprintf("%.3f", ratio), Numeric: true}
 }
 
-// diskState says what a broker does at a ratio of use.
-func diskState(s *brokerState, used float64) cell {
-	percent := math.Round(100 * used)
-	switch {
-	case len(s.FailedFolders) > 0:
-		return badge(bad, "A folder has failed")
-	case percent > s.Config.Float("diskSpaceWarningLevelRatio"), s.RefusesForSpace():
-		return badge(bad, "Refuses sends")
-	case percent > s.Config.Float("diskSpaceCleanForciblyRatio") && s.Config["cleanFileForciblyEnable"] != "false":
-		return badge(bad, "Deletes early")
-	case s.RetentionHeld != "":
-		return badge(caution, "Retention is held up")
-	case percent > s.Config.Float("diskMaxUsedSpaceRatio"):
-		return badge(caution, "Filling up")
-	case percent >= 0 && percent <= s.Config.Float("diskMaxUsedSpaceRatio"):
-		return badge(good, "Has room")
-	}
-	return unknownCell()
+var levelTones = map[status.Level]tone{
+	status.LevelWell: good, status.LevelUnknown: neutral, status.LevelWarning: caution, status.LevelCritical: bad,
 }
+
+func verdictBadge(s status.State) cell { return badge(levelTones[s.Level], label(s.Name)) }
 
 func (r *request) addFolders(states []*brokerState) {
 	t := newTable("Broker", "Folder", "Disk use", "Segments")
@@ -132,29 +118,12 @@ func (r *request) addColdStorage(states []*brokerState) {
 			if hours := s.Cold.ReservedHours; hours != 0 {
 				kept = toCell(r.hours(hours))
 			}
-			t.add(s.title(), coldState(s), masked("", s.Cold.Path), countCell(s.Cold.Segments.Ok, s.Cold.Segments.V),
+			state := verdictBadge(status.JudgeBroker(s.BrokerState).Cold)
+			t.add(s.title(), state, masked("", s.Cold.Path), countCell(s.Cold.Segments.Ok, s.Cold.Segments.V),
 				bytesCell(s.Cold.Bytes.Or(-1)), bytesCell(s.Cold.BacklogBytes.Or(-1)), kept)
 		}
 	}
 	r.addTable("Cold storage", "cold", t)
-}
-
-func coldState(s *brokerState) cell {
-	switch {
-	case s.Cold.Failing:
-		return badge(bad, "Failing")
-	case s.Cold.BadObjects > 0:
-		return badge(bad, "Unreadable objects")
-	case s.Cold.Conflict != "":
-		return badge(caution, "Settings conflict")
-	case s.Cold.Restoring:
-		return badge(caution, "Restoring")
-	case s.Cold.Check == adminext.ColdPending || s.Cold.UncheckedObjects > 0:
-		return badge(neutral, "Not checked yet")
-	case s.Cold.InheritedSegments > 0:
-		return badge(neutral, "Has inherited segments")
-	}
-	return badge(good, "Working")
 }
 
 // addTopicRetention lists the topics that do not follow the log's retention.

@@ -11,19 +11,16 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/lag"
-	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
 const (
 	// clientTimeout bounds the wait for the reports of a group's consumers.
-	clientTimeout = 3 * time.Second
-	// A list asks the clients of only a few groups, and does not wait long for them.
-	maxAskedGroups    = 3
-	listClientTimeout = 500 * time.Millisecond
-	maxListedReasons  = 2
-	minTrendTop       = 10
+	clientTimeout    = 3 * time.Second
+	maxListedReasons = 2
+	minTrendTop      = 10
 )
 
 // noFigure stands where a number does not apply.
@@ -42,7 +39,7 @@ func showGroups(r *request) error {
 	if err != nil {
 		return err
 	}
-	groups, err := lag.Read(r.ctx, r.admin, brokers, adminext.BacklogQuery{})
+	groups, err := status.ReadConsumers(r.ctx, r.admin, brokers, adminext.BacklogQuery{})
 	if err != nil && len(groups) == 0 {
 		return err
 	}
@@ -72,7 +69,7 @@ func (r *request) groupTable(parameter string, groups []*lag.Group) *table {
 	groups = paged(r, t, parameter, groups)
 	for range gather(r, groups, func(g *lag.Group) (bool, error) { return true, g.Refine(r.ctx, r.admin) }) {
 	}
-	r.askUnevenGroups(groups)
+	lag.AskUneven(r.ctx, r.admin, groups)
 	if r.text("sort") == "" {
 		lag.SortWorstFirst(groups) // More is known about them now.
 	}
@@ -90,31 +87,16 @@ func (r *request) groupTable(parameter string, groups []*lag.Group) *table {
 	return t
 }
 
-// askUnevenGroups replaces the first groups whose clients can explain their lag by fuller accounts.
-func (r *request) askUnevenGroups(groups []*lag.Group) {
-	var chosen []int
-	for i, g := range groups {
-		if g.Uneven() && g.IsDetailed() && len(g.Silent) == 0 && len(chosen) < maxAskedGroups {
-			chosen = append(chosen, i)
-		}
-	}
-	ctx, cancel := context.WithTimeout(r.ctx, listClientTimeout)
-	defer cancel()
-	cluster.Parallel(chosen, func(_, i int) {
-		full, err := lag.Read(ctx, r.admin, groups[i].Brokers, lag.One(groups[i].Group))
-		if err == nil && len(full) == 1 && full[0].ReadClients(ctx, r.admin) == nil {
-			groups[i] = full[0]
-		}
-	})
-}
-
 func findingBadge(f lag.Finding) cell { return badge(severityTones[f.Severity], label(f.State)) }
 
 func (r *request) reason(f lag.Finding) string {
 	args := slices.Clone(f.Args)
 	for i, arg := range args {
-		if d, ok := arg.(lag.Duration); ok {
-			args[i] = r.durationCell(time.Duration(d).Milliseconds()).Text
+		switch v := arg.(type) {
+		case lag.Duration:
+			args[i] = r.durationCell(time.Duration(v).Milliseconds()).Text
+		case status.Reason:
+			args[i] = r.explain(v)
 		}
 	}
 	return r.T(label(f.Format), args...)
@@ -193,7 +175,7 @@ func (r *request) readGroup() (*lag.Group, error) {
 	}
 	var groups []*lag.Group
 	if name != "" {
-		groups, err = lag.Read(r.ctx, r.admin, brokers, lag.One(name))
+		groups, err = status.ReadConsumers(r.ctx, r.admin, brokers, lag.One(name))
 	}
 	if len(groups) == 0 {
 		r.warn(err)

@@ -205,32 +205,6 @@ func TestLagIsUnknownWhileABrokerGroupIsDown(t *testing.T) {
 	v.shows("/disks", `b #\d No answer Unknown`)
 }
 
-func TestDiskState(t *testing.T) {
-	s := &brokerState{}
-	s.Config = map[string]string{
-		"diskMaxUsedSpaceRatio": "75", "diskSpaceCleanForciblyRatio": "85", "diskSpaceWarningLevelRatio": "90",
-	}
-	for used, want := range map[float64]label{
-		-1: "Unknown", 0.75: "Has room", 0.76: "Filling up", 0.86: "Deletes early", 0.91: "Refuses sends",
-	} {
-		check.Equal(t, fmt.Sprint("state at ", used), diskState(s, used).Label, want)
-	}
-	refusing := *s
-	refusing.SendRefusal = "store: disk full"
-	check.Equal(t, "state on the way down", diskState(&refusing, 0.87).Label, "Refuses sends")
-	check.Equal(t, "state without limits", diskState(&brokerState{}, 0.1).Label, "Unknown")
-	for key, want := range map[string]label{
-		"retentionHeld": "Retention is held up", "commitLogFailed_/a": "A folder has failed",
-	} {
-		s.BrokerStatus = adminext.DecodeBrokerStatus(map[string]string{key: "true"})
-		check.Equal(t, "state with "+key, diskState(s, 0.1).Label, want)
-	}
-	for key, want := range map[string]tone{"coldStoreFailing": bad, "coldStoreConflict": caution, "other": good} {
-		s.BrokerStatus = adminext.DecodeBrokerStatus(map[string]string{key: "true"})
-		check.Equal(t, "cold storage with "+key, coldState(s).Tone, want)
-	}
-}
-
 // Apache's servers do not mask their secrets.
 func TestComparedConfigsHoldNoSecret(t *testing.T) {
 	settings := compareConfigs(conf.Default[conf.Broker](), []serverconf.Server{

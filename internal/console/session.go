@@ -36,6 +36,7 @@ type session struct {
 	expires           time.Time
 	checkedMs, usedMs atomic.Int64
 	history           history
+	judged            atomic.Pointer[judgedConsumers]
 	topics, groups    nameCache
 	brokerGroups      nameCache
 	compared          atomic.Pointer[comparison]

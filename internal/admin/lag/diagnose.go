@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 )
 
 // Severity orders findings from the best to the worst.
@@ -65,20 +66,22 @@ var (
 	disagree    = reason(Critical, "Mismatch", "The clients have different filters for a topic. "+
 		"One gets no queues while another takes all its messages. Otherwise messages can be missed.")
 
+	criticalAlert = reason(Critical, "Alert", "An alert fires: %s %s")
+
 	resetting = reason(Warning, "Resetting", "A reset waits for the consumers of %s. "+
 		"If they have not followed within two minutes, restart them; the reset stays.")
 	throttled  = reason(Warning, "Throttled", "The quota of %s limits its reads.")
 	coldReads  = reason(Warning, "Throttled", "The limit on cold reads delays it.")
 	fullQueues = reason(Warning, "Behind", "Queues that deliver no further keys, because too many messages "+
 		"wait for an earlier one of their key: %s. Keys with the most messages: %s.")
-	holds = reason(Warning, "Behind", "Kept messages that no member asks for: %s. "+
-		"If the consumer group no longer reads their topic, run castor consumer unsubscribe.")
+	holds      = reason(Warning, "Behind", "Kept messages that no member asks for: %s.")
 	catchingUp = reason(Warning, "Catching up", "At this rate it catches up in %s.")
 	behind     = reason(Warning, "Behind", "Messages have waited for more than %s.")
 	uneven     = reason(Warning, "Behind", "Only %s of %s queues are behind.")
 	someFail   = reason(Warning, "Retrying", "Messages fail at a rate of %s a second.")
 	retries    = reason(Warning, "Retrying", "Failed messages that wait for a retry: %s.")
 	postponed  = reason(Warning, "Retrying", "Unacknowledged messages, of which clients have put some off: %s.")
+	alert      = reason(Warning, "Alert", "An alert fires: %s %s")
 
 	denied = reason(Uncertain, "Unknown",
 		"You may not read this consumer group's figures, or it has been deleted.")
@@ -90,13 +93,12 @@ var (
 	noMissCount = reason(Uncertain, "Unknown", "The missed messages could not be counted.")
 	noAge       = reason(Uncertain, "Unknown", "The age of the oldest message could not be read.")
 
-	uncommitted = reason(Well, "Keeping up", "Messages that are read but not committed: %s.")
-	untaken     = reason(Well, "Keeping up", "Messages in queues that the consumer group has never read: %s.")
-
 	well = reason(Well, "Keeping up", "")
 	idle = reason(Idle, "Idle", "")
 
 	// These only qualify the other findings, so they come last.
+	uncommitted  = reason(Idle, "Note", "Messages that are read but not committed: %s.")
+	untaken      = reason(Idle, "Note", "Messages in queues that no member asks for: %s.")
 	enableHint   = reason(Idle, "Note", "To let it consume again: %s")
 	resetIgnored = reason(Idle, "Note", IgnoredReset)
 	resetKept    = reason(Idle, "Note", "A reset of %s applies when a consumer starts.")
@@ -105,12 +107,19 @@ var (
 	unmatched    = reason(Idle, "Note", "On a broker group, the filter has matched none of the last %s messages of %s.")
 	absent       = reason(Idle, "Note", "The figures leave out %s, which is down or has been removed.")
 	beside       = reason(Idle, "Note", "Rates, scheduled retries and missed messages are not counted on %s.")
+	giveUpHint   = reason(Idle, "Note", "If the consumer group no longer reads their topic, give the kept messages up: %s")
 )
+
+// sameAsAlert has the reasons that say what an alert says, by its name.
+var sameAsAlert = map[string]*Reason{
+	adminext.DeadLetters: deadLetters, adminext.MessagesMissed: missed, adminext.ConsumerFailing: allFail,
+	adminext.SubscriptionsDiffer: disagree,
+}
 
 // Finding is a reason with the figures and names of one group.
 type Finding struct {
 	*Reason
-	Args []any // Each is a string or a Duration.
+	Args []any // Each is a string, a Duration, a cmdline.Line, or a part of an Alert.
 }
 
 // String returns the English sentence.
@@ -133,12 +142,17 @@ func (list *findings) addIf(holds bool, r *Reason, args ...any) {
 			f.Args = append(f.Args, fmt.Sprintf(format, v))
 		case time.Duration:
 			f.Args = append(f.Args, Duration(v))
+		case fmt.Stringer:
+			f.Args = append(f.Args, v)
 		default:
 			f.Args = append(f.Args, fmt.Sprint(v))
 		}
 	}
 	*list = append(*list, f)
 }
+
+// Verdict returns the finding that gives the group its state. Every tool prints this one first.
+func (g *Group) Verdict() Finding { return g.Diagnose()[0] }
 
 // Diagnose returns at least one finding. The worst comes first, and among equals a cause precedes
 // its effects.
@@ -175,6 +189,8 @@ func (g *Group) Diagnose() []Finding {
 	list.addIf(slices.ContainsFunc(g.Misses, isWanted), missed, adminclient.CountMissed(g.Misses))
 	list.addIf(g.Retries > 0, retries, g.Retries)
 	list.addIf(g.Postponed > 0, postponed, g.Postponed)
+	list.addIf(g.Holds > 0, holds, g.Holds)
+	g.addAlerts(&list)
 
 	list.addIf(len(g.Silent) > 0, silent, strings.Join(g.Silent, ", "))
 	list.addIf(g.Broadcast, broadcast)
@@ -185,12 +201,11 @@ func (g *Group) Diagnose() []Finding {
 	list.addIf(g.MoreMisses && !g.Coarse && len(g.Silent) == 0, noMissCount)
 	list.addIf(g.AgeMs == adminext.UnknownAge && !g.Coarse, noAge)
 
-	list.addIf(g.Uncommitted > 0, uncommitted, g.Uncommitted)
-	list.addIf(g.Holds > 0, holds, g.Holds)
-	list.addIf(g.Untaken > g.Holds, untaken, g.Untaken-g.Holds)
 	isConsuming := g.Clients > 0 || moving
 	list.addIf(len(list) == 0 && isConsuming, well)
 	list.addIf(len(list) == 0, idle)
+	list.addIf(g.Uncommitted > 0, uncommitted, g.Uncommitted)
+	list.addIf(g.Untaken > g.Holds, untaken, g.Untaken-g.Holds)
 	list.addIf(awaiting != "" && g.Clients == 0, resetKept, awaiting)
 	list.addIf(g.Disabled && isInUse, enableHint, cmdline.Build("castor consumer update %s -enabled=true", g.Group))
 	list.addIf(ignoring != nil, resetIgnored, NameQueues(ignoring))
@@ -199,8 +214,37 @@ func (g *Group) Diagnose() []Finding {
 	}
 	list.addIf(len(g.Absent) > 0, absent, strings.Join(g.Absent, ", "))
 	list.addIf(len(g.Beside) > 0 && !isOnlyBeside, beside, strings.Join(g.Beside, ", "))
+	mayGiveUp := alertrule.MayGiveUp(time.Duration(g.AgeMs)*time.Millisecond, g.DiskFilling)
+	list.addIf(g.Holds > 0 && mayGiveUp, giveUpHint, cmdline.Build("castor consumer unsubscribe %s -topic TOPIC", g.Group))
 	slices.SortStableFunc(list, func(a, b Finding) int { return cmp.Compare(b.Severity, a.Severity) })
 	return list
+}
+
+// addAlerts adds those that no finding states yet.
+func (g *Group) addAlerts(list *findings) {
+	for _, a := range g.Alerts {
+		isStated := slices.ContainsFunc(*list, func(f Finding) bool { return f.Reason == sameAsAlert[a.Name] })
+		list.addIf(!isStated && a.Critical, criticalAlert, a.Summary, a.Remedy)
+		list.addIf(!isStated && !a.Critical, alert, a.Summary, a.Remedy)
+	}
+}
+
+// CatchUpTime returns how long the group needs for its lag at the rates of the last minute. It returns false if
+// they are unknown, or if the lag does not shrink.
+func (g *Group) CatchUpTime() (time.Duration, bool) {
+	const maxSeconds = 1e9
+	r := g.Rates
+	if r == nil || r.Completed <= r.Produced || g.isGrowing() {
+		return 0, false
+	}
+	seconds := min(float64(g.Lag)/(r.Completed-r.Produced), maxSeconds)
+	return time.Duration(seconds+1) * time.Second, true
+}
+
+// isGrowing reports whether the lag has grown in the last two steps of the trend, which are newer than the rates.
+func (g *Group) isGrowing() bool {
+	n := len(g.Trend)
+	return n > 2 && g.Trend[n-1] > g.Trend[n-2] && g.Trend[n-2] > g.Trend[n-3]
 }
 
 // IgnoredReset takes the names of some queues.
@@ -287,11 +331,11 @@ func (g *Group) explainLateness(list *findings) {
 		list.addIf(true, behind, adminext.LateMs*time.Millisecond)
 	case r.Completed <= r.Produced:
 		list.addIf(true, slower, r.Completed, r.Produced)
-	case n > 2 && g.Trend[n-1] > g.Trend[n-2] && g.Trend[n-2] > g.Trend[n-3]: // The rates are older.
+	case g.isGrowing():
 		list.addIf(true, growing, g.Trend[n-1]-g.Trend[n-3], 2*adminext.TrendStepMs*time.Millisecond)
 	default:
-		seconds := min(float64(g.Lag)/(r.Completed-r.Produced), 1e9)
-		list.addIf(true, catchingUp, time.Duration(seconds+1)*time.Second)
+		needed, _ := g.CatchUpTime()
+		list.addIf(true, catchingUp, needed)
 	}
 	list.addIf(!named && g.Uneven(), uneven, g.LateQueues, g.QueueCount)
 }
@@ -371,7 +415,7 @@ func (d Duration) String() string {
 func SortWorstFirst(groups []*Group) {
 	severity := make(map[*Group]Severity, len(groups))
 	for _, g := range groups {
-		severity[g] = g.Diagnose()[0].Severity
+		severity[g] = g.Verdict().Severity
 	}
 	work := func(g *Group) int64 { return g.Lag + g.Retries + max(g.DeadLetters, 0) }
 	slices.SortFunc(groups, func(a, b *Group) int {

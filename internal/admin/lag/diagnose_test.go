@@ -17,7 +17,7 @@ func describe(g *Group) string {
 	findings := g.Diagnose()
 	text := findings[0].State + ":"
 	for _, f := range findings {
-		text += " " + f.String()
+		text = strings.TrimSpace(text + " " + f.String())
 	}
 	return strings.TrimSpace(text)
 }
@@ -179,7 +179,29 @@ func TestReadButNotCommittedIsKeepingUp(t *testing.T) {
 	g := late()
 	g.Lag, g.Uncommitted, g.Untaken = 9, 4, 5
 	check.Equal(t, "findings", describe(g), "Keeping up: Messages that are read but not committed: 4. "+
-		"Messages in queues that the consumer group has never read: 5.")
+		"Messages in queues that no member asks for: 5.")
+}
+
+func TestOnlyTheVerdictCanBeWell(t *testing.T) {
+	g := &Group{Backlog: adminext.Backlog{Lag: 9, Uncommitted: 4, Untaken: 5}}
+	var states []string
+	for _, f := range g.Diagnose() {
+		states = append(states, f.State)
+	}
+	check.Equal(t, "states", strings.Join(states, ", "), "No consumer, Note, Note")
+}
+
+func TestKeptMessagesAreGivenUpLastAndLate(t *testing.T) {
+	f := func(age time.Duration, diskFilling, want bool) {
+		g := &Group{DiskFilling: diskFilling, Absent: []string{"b"}}
+		g.Backlog = adminext.Backlog{Group: "G", Clients: 1, Lag: 3, Untaken: 3, Holds: 3, AgeMs: age.Milliseconds()}
+		text := describe(g)
+		check.Equal(t, text, strings.HasSuffix(text, "castor consumer unsubscribe G -topic TOPIC"), want)
+		check.Equal(t, text, strings.Contains(text, "unsubscribe"), want)
+	}
+	f(23*time.Hour, false, false)
+	f(24*time.Hour, false, true)
+	f(time.Minute, true, true)
 }
 
 // The console joins the reasons, and many end with a number.

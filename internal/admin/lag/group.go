@@ -7,6 +7,7 @@ package lag
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
@@ -37,12 +38,23 @@ type Group struct {
 	Misses     []adminclient.BrokerMiss
 	MoreMisses bool
 
+	// Package status sets these. DiskFilling means that the disk of one of Brokers is almost full.
+	Alerts      []Alert
+	DiskFilling bool
+
 	// ReadClients sets these. Assigned means that a queue without an owner has no consumer.
 	Members  []Member
 	Assigned bool
 
 	knownAgeMs int64 // The greatest age that a broker has told.
 	unsampled  bool  // A broker has no rates.
+}
+
+// Alert is an alert that fires for a consumer group.
+type Alert struct {
+	Name            string
+	Critical        bool
+	Summary, Remedy fmt.Stringer
 }
 
 // Queue is a group's position in a queue of one broker.

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/cluster"
@@ -291,6 +292,28 @@ func (g *Group) ReadClients(ctx context.Context, c *adminclient.Client) error {
 	})
 	g.assign(members, infos)
 	return nil
+}
+
+// AskUneven replaces the first groups whose clients can explain their lag by fuller accounts, so that a list has
+// the verdict of a group's own page. It asks only a few groups, and does not wait long for them.
+func AskUneven(ctx context.Context, c *adminclient.Client, groups []*Group) {
+	const maxAsked, timeout = 3, 500 * time.Millisecond
+	var chosen []int
+	for i, g := range groups {
+		if g.Uneven() && g.IsDetailed() && len(g.Silent) == 0 && len(chosen) < maxAsked {
+			chosen = append(chosen, i)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	cluster.Parallel(chosen, func(_, i int) {
+		full, err := Read(ctx, c, groups[i].Brokers, One(groups[i].Group))
+		if err == nil && len(full) == 1 && full[0].ReadClients(ctx, c) == nil {
+			full[0].Alerts = groups[i].Alerts
+			full[0].DiskFilling = groups[i].DiskFilling
+			groups[i] = full[0]
+		}
+	})
 }
 
 // assign takes the clients' reports, which may be nil, in the order of their connections.

@@ -50,17 +50,23 @@ func askConditions(ctx context.Context, c *adminclient.Client, b *brokerReport) 
 			b.Version())
 		return
 	}
-	req := cluster.Request{Code: code.GetAlertConditions}
-	answer, err := cluster.Body[adminext.Conditions](c.Call(ctx, b.Addr, req))
-	b.unchecked = err
-	if err == nil {
-		b.alerts = *answer
-		askOperands(ctx, c, b)
-	}
-	if err == nil && b.Active {
+	b.unchecked = askAlerts(ctx, c, b)
+	if b.unchecked == nil && b.Active {
 		b.deadLetters, b.unchecked = c.DeadLetterCounts(ctx, b.Addr, "")
 		b.knowsDeadLetters = b.unchecked == nil
 	}
+}
+
+// askAlerts reads the conditions of a broker, and what their remedies need.
+func askAlerts(ctx context.Context, c *adminclient.Client, b *brokerReport) error {
+	req := cluster.Request{Code: code.GetAlertConditions}
+	answer, err := cluster.Body[adminext.Conditions](c.Call(ctx, b.Addr, req))
+	if err != nil {
+		return err
+	}
+	b.alerts = *answer
+	askOperands(ctx, c, b)
+	return nil
 }
 
 // askElections reads the histories of the controllers that have answered. A follower on a drained

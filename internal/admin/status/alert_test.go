@@ -504,13 +504,17 @@ func TestStatusListsTheLargestTopicsOfAFullDisk(t *testing.T) {
 
 func TestRemediesNameTheirOwnOperands(t *testing.T) {
 	f := func(name, subject, detail string, want ...string) {
-		text := new(findings).newAlert(adminext.Condition{Name: name, Subject: subject, Detail: detail}).Remedy.Text
+		old := &brokerReport{waited: map[groupTopic]time.Duration{
+			{"g", "t"}: 48 * time.Hour, {"g", "%DLQ%g"}: 48 * time.Hour,
+		}}
+		found := &findings{survey: survey{brokers: []*brokerReport{old}}}
+		text := found.newAlert(adminext.Condition{Name: name, Subject: subject, Detail: detail}).Remedy.Text
 		for _, part := range want {
 			check.Equal(t, part+" in "+text, strings.Contains(text, part), true)
 		}
 	}
 	f(adminext.MessagesMissed, "g", "t"+adminext.DetailSeparator+"retention", "unsubscribe g -topic t`")
 	f(adminext.KeptShareFilling, "t", "g", "repair g,", "update t -keep-for OTHER_GROUPS`")
-	f(adminext.MessagesExpiring, "g", "%DLQ%g", "delete g`. If this is intended")
+	f(adminext.MessagesExpiring, "g", "%DLQ%g", "=false`. As a last resort", "delete g`.")
 	f(adminext.DeletionPending, "g", "2027-01-02T11:59:29Z", "update TOPIC -attribute")
 }

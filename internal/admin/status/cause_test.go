@@ -134,7 +134,7 @@ func TestLagSaysThatAGroupIsOffline(t *testing.T) {
 	}}
 	a := w.status(t).Alerts[0]
 	check.Equal(t, "summary", a.Summary.Text, "G is offline, and is 11m0s behind in T.")
-	check.Equal(t, "the remedy names the deletion", strings.Contains(a.Remedy.Text, "consumer delete"), true)
+	check.Equal(t, a.Remedy.Text, strings.HasPrefix(a.Remedy.Text, "Start the consumers."), true)
 	w.says("b2", adminext.ConsumerLagging, "G", "T", 660_000)
 	check.Equal(t, "with a member elsewhere", w.status(t).Alerts[0].Summary.Text, "G is 11m0s behind in T.")
 }

@@ -12,6 +12,11 @@
 // problems. Alerts with one cause form one finding (cause.go), so that a lost host is reported
 // once.
 //
+// # Verdicts
+//
+// Tools print verdicts, and do not judge. [JudgeBroker] gives that on a broker. That on a consumer
+// group is lag.Group.Verdict, for a group from [ReadConsumers] or [Status.JudgeConsumers].
+//
 // # The path of clients
 //
 // Every server can be well while clients fail, so the status also goes where they go (path.go). A

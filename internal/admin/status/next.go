@@ -4,15 +4,76 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 )
 
 // An incident raises many findings at once, and most of their remedies need a master or a quorum. This file picks
 // the one that comes first.
 
-// nextStep returns the first step that brings a cluster back, or the zero Reason if it needs no rescue. Each step
+// longStatusLines is the length above which the first lines of a status may have left a small terminal.
+const longStatusLines = 20
+
+// EndsWithNext reports whether a text of so many lines must end with the next step.
+func (s *Status) EndsWithNext(lines int) bool {
+	isNeeded := s.NeedsRescue || lines > longStatusLines
+	return isNeeded && s.Next.Text != ""
+}
+
+// ChooseNext sets Next, unless the cluster needs a rescue. A caller that adds to a status calls it again.
+func (s *Status) ChooseNext() {
+	if !s.NeedsRescue {
+		s.Next = s.firstRepair()
+	}
+}
+
+// firstRepair picks a critical finding before a problem, which is often its effect, and those before the rest.
+func (s *Status) firstRepair() Reason {
+	hasFinding := len(s.Findings) > 0 && !s.Refused
+	explainsProblems := hasFinding && len(s.OtherProblems()) == 0 && s.hasSubjectInTrouble(s.Findings[0])
+	switch {
+	case hasFinding && s.Findings[0].Severity == alertrule.Critical, explainsProblems:
+		return s.Findings[0].step()
+	case len(s.Problems) > 0:
+		return mend(s.Problems[0])
+	case hasFinding:
+		return s.Findings[0].step()
+	case len(s.Faults) > 0:
+		return mend(s.Faults[0].Reason)
+	case len(s.Unchecked) > 0:
+		return reasonf("find out why this could not be checked: %v", s.Unchecked[0])
+	case len(s.UnfinishedUpgrades) > 0:
+		return reasonf("when you no longer need the way back, run `castor upgrade finish`")
+	case len(s.UnknownSettings) > 0:
+		return mend(s.UnknownSettings[0])
+	case len(s.Differences) > 0:
+		return mend(Reason{Text: s.Differences[0]})
+	}
+	return Reason{}
+}
+
+// hasSubjectInTrouble reports whether an alert concerns a broker group that takes no sends or cannot fail over, or
+// one of its replicas.
+func (s *Status) hasSubjectInTrouble(a Alert) bool {
+	return slices.ContainsFunc(s.Groups, func(g GroupStatus) bool {
+		isReplica := slices.ContainsFunc(g.Replicas, func(r ReplicaStatus) bool { return r.Addr == a.Subject })
+		isSubject := isReplica || g.Name == a.Subject
+		return isSubject && g.SendProblem.Text+g.FailoverProblem.Text != ""
+	})
+}
+
+func (a Alert) step() Reason {
+	if a.Remedy.Text == "" { // Only a newer castor knows it.
+		return mend(a.Summary)
+	}
+	return reasonf("%v What to do: %v", a.Summary, a.Remedy)
+}
+
+func mend(trouble Reason) Reason { return reasonf("mend this: %v", trouble) }
+
+// rescueStep returns the first step that brings a cluster back, or the zero Reason if it needs no rescue. Each step
 // needs those before it: a leading controller, a master, enough replicas for a send, a whole quorum, and the messages
 // that its returning hosts have saved.
-func (s *survey) nextStep(st *Status) Reason {
+func (s *survey) rescueStep(st *Status) Reason {
 	if st.Refused {
 		return Reason{}
 	}

@@ -25,7 +25,7 @@ func TestTheNextStepIsTheFirstOfARescue(t *testing.T) {
 		"":                   {[]Alert{removed}, ""},
 	} {
 		s := &survey{quorums: []*quorumReport{{waiting: map[string]string{"g": c.waiting}}}}
-		check.Equal(t, "the step", s.nextStep(&Status{Alerts: c.alerts, Groups: []GroupStatus{{Name: "g"}}}).Text, want)
+		check.Equal(t, "the step", s.rescueStep(&Status{Alerts: c.alerts, Groups: []GroupStatus{{Name: "g"}}}).Text, want)
 	}
 }
 
@@ -35,4 +35,24 @@ func TestOnlyAClusterInTroubleHasANextStep(t *testing.T) {
 	w.down = []string{"c1", "c3"}
 	next := w.status(t).Next.Text
 	check.Equal(t, next, strings.HasSuffix(next, "run `castor admin reviveQuorum -a c2`."), true)
+}
+
+func TestALongStatusEndsWithAStepForAnyTrouble(t *testing.T) {
+	for _, c := range scenarios {
+		w := newWatched()
+		c.change(w)
+		s := w.status(t)
+		check.Equal(t, c.want+": a long one", s.EndsWithNext(longStatusLines+1), s.NeedsAttention())
+		check.Equal(t, c.want+": a short one", s.EndsWithNext(longStatusLines), s.NeedsRescue)
+	}
+	trouble := []Reason{{Text: "it"}}
+	for want, s := range map[string]*Status{
+		"mend this: it":         {Problems: trouble, Findings: []Alert{{Severity: "warning"}}},
+		"checked: it":           {Unchecked: trouble},
+		"mend this: it differs": {Differences: []string{"it differs"}},
+		"upgrade finish`":       {UnfinishedUpgrades: []string{"g"}},
+	} {
+		s.ChooseNext()
+		check.Equal(t, s.Next.Text, strings.HasSuffix(s.Next.Text, want), true)
+	}
 }

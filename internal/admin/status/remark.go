@@ -47,7 +47,7 @@ func (f *findings) describeRemarks() (list []Reason) {
 				cmdline.Build("castor missed dismiss %s -topic %s", c.Subject, c.Detail)))
 		case c.Name == adminext.QuietLag:
 			r := reasonf("%s has %d messages waiting in %s, and no member asks for them", c.Subject, n, c.Detail)
-			if !rocketmq.IsGroupTopic(c.Detail) {
+			if !rocketmq.IsGroupTopic(c.Detail) && f.survey.mayGiveUp(c.Subject, c.Detail) {
 				r = reasonf("%v; if none will, run `%v`",
 					r, cmdline.Build("castor consumer unsubscribe %s -topic %s", c.Subject, c.Detail))
 			}

@@ -87,6 +87,10 @@ func (f *findings) remedy(rule alertrule.Rule, c adminext.Condition) Reason {
 	if rule.Attribute != "" {
 		r = reasonf("%v If this is intended, run `%v`.", r, rule.DeclineCommand())
 	}
+	fitsTheCase := rule.OfflineRemedy == "" || c.Offline
+	if rule.LastResort != "" && fitsTheCase && f.survey.mayGiveUp(c.Subject, f.argText(alertrule.DetailHead, c)) {
+		r = reasonf("%v As a last resort: %v", r, Reason{Text: rule.LastResort, ID: rule.LastResort})
+	}
 	if rule.Operands == nil {
 		rule.Operands = []string{"GROUP", "TOPIC"}
 	}

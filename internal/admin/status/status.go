@@ -33,8 +33,14 @@ type Status struct {
 	// Findings and MoreFindings have the same alerts, but those with one cause as one, with its effects.
 	Findings     []Alert        `json:"findings"`
 	MoreFindings map[string]int `json:"moreFindings,omitempty"`
-	// Next is the first thing to do about a cluster that has lost a quorum, a master or a site.
+	// Next is the first thing to do. It is set whenever the status needs attention.
 	Next Reason `json:"next,omitzero"`
+	// NeedsRescue means that Next brings back a quorum, a master, a site or their saved messages.
+	NeedsRescue bool `json:"-"`
+	// Faults has those of the brokers' verdicts that no alert states.
+	Faults []ReplicaFault `json:"faults,omitempty"`
+	// Consumers is set only with Options.JudgeConsumers, or by AddConsumers.
+	Consumers Consumers `json:"consumers,omitzero"`
 	// Remarks names the consumer groups that have missed messages, or whose messages wait without a reader,
 	// and that raise no alert for it.
 	Remarks []Reason `json:"remarks,omitempty"`
@@ -63,15 +69,16 @@ type Status struct {
 	// proxies.
 	Hosts []Host `json:"-"`
 
-	spared   []Alert  // Those for CatchingUp, which only the JSON has.
-	departed []string // The groups of the brokers that name servers have lost, and the members that none knows.
+	found    *findings // The alerts were made from these.
+	spared   []Alert   // Those for CatchingUp, which only the JSON has.
+	departed []string  // The groups of the brokers that name servers have lost, and the members that none knows.
 }
 
-// NeedsAttention reports whether there is a problem, alert, difference, unknown setting or unfinished
+// NeedsAttention reports whether there is a problem, alert, fault, difference, unknown setting or unfinished
 // upgrade, or something unchecked.
 func (s *Status) NeedsAttention() bool {
 	notesOnSettings := len(s.Differences) + len(s.UnknownSettings)
-	return !s.Healthy || len(s.Alerts)+len(s.Unchecked)+notesOnSettings+len(s.UnfinishedUpgrades) > 0
+	return !s.Healthy || len(s.Alerts)+len(s.Faults)+len(s.Unchecked)+notesOnSettings+len(s.UnfinishedUpgrades) > 0
 }
 
 // AllWell reports whether nothing needs attention, no replica is catching up, and no probe was left out against the
@@ -271,7 +278,10 @@ func (s *survey) assess() *Status {
 	st.Hosts = s.assessHosts(st)
 	f.report(st)
 	st.Healthy = len(st.Problems) == 0
-	st.Next = s.nextStep(st)
+	st.found = f
+	st.Faults = f.otherFaults(st)
+	st.Next = s.rescueStep(st)
+	st.NeedsRescue = st.Next.Text != ""
 	return st
 }
 

@@ -33,6 +33,8 @@ type Options struct {
 	WithoutAlerts bool
 	// CompareSettings adds the result of DifferingSettings, which costs more than the rest.
 	CompareSettings bool
+	// JudgeConsumers adds the verdicts on the consumer groups, for which the masters measure all of them.
+	JudgeConsumers bool
 	// Prober sends a message along the clients' paths, unless it is nil or WithoutAlerts is set.
 	Prober *Prober
 }
@@ -78,6 +80,8 @@ type brokerReport struct {
 	recordedPod pod.Pod // What the controllers know.
 
 	asked map[adminext.Condition]operands // The keys are those of caseOf.
+	// waited has the age of the oldest unconsumed message, for the cases whose advice could give it up.
+	waited map[groupTopic]time.Duration
 
 	alerts           adminext.Conditions
 	deadLetters      map[string]adminext.DeadLetterCount
@@ -162,6 +166,10 @@ func Read(ctx context.Context, c *adminclient.Client, o Options) (*Status, error
 	if o.CompareSettings {
 		status.Differences = DifferingSettings(ctx, c, status)
 	}
+	if o.JudgeConsumers {
+		status.AddConsumers(status.JudgeConsumers(ctx, c))
+	}
+	status.ChooseNext()
 	return status, nil
 }
 

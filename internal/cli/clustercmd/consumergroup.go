@@ -10,6 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/lag"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/internal/cli"
@@ -158,7 +159,7 @@ func defineConsumerList(flags *flag.FlagSet) func(context.Context, *tool) error 
 		if err != nil {
 			return err
 		}
-		groups, err := lag.Read(ctx, t.client, r.Groups(), adminext.BacklogQuery{})
+		groups, err := status.ReadConsumers(ctx, t.client, r.Groups(), adminext.BacklogQuery{})
 		if err != nil && len(groups) == 0 {
 			return err
 		}
@@ -166,6 +167,8 @@ func defineConsumerList(flags *flag.FlagSet) func(context.Context, *tool) error 
 		if slices.ContainsFunc(r.Brokers, t.client.IsNeighbor) {
 			t.Notef("warning: the list covers only the cluster %s, but each group's figures cover all", t.cluster)
 		}
+		lag.SortWorstFirst(groups)
+		lag.AskUneven(ctx, t.client, groups)
 		list := []groupInfo{}
 		for _, g := range groups {
 			if len(g.Beside) > 0 {
@@ -263,7 +266,7 @@ func defineConsumerShow(flags *flag.FlagSet) func(context.Context, *tool) error 
 
 // readGroup returns the figures, the members and the queues of the command line's consumer group.
 func (t *tool) readGroup(ctx context.Context, r *adminclient.Roster) groupInfo {
-	groups, err := lag.Read(ctx, t.client, r.Groups(), lag.One(t.operand))
+	groups, err := status.ReadConsumers(ctx, t.client, r.Groups(), lag.One(t.operand))
 	t.noteUnknown("the lag", err)
 	if len(groups) == 0 {
 		return describeGroup(lag.Hidden(t.operand))

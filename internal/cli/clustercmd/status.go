@@ -18,7 +18,7 @@ import (
 
 // statusFlags adds the flags that select servers. The result is valid once they are parsed.
 func statusFlags(flags *flag.FlagSet) *status.Options {
-	o := &status.Options{CompareSettings: true}
+	o := &status.Options{CompareSettings: true, JudgeConsumers: true}
 	flags.StringVar(&o.Cluster, "cluster", "", "only the brokers of this `cluster`")
 	flags.Func("controllers", "`addresses` of controllers that no running broker names", func(list string) error {
 		o.Controllers = cluster.SplitAddrs(list)
@@ -44,7 +44,8 @@ func defineStatus(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if *asJSON {
 			text, err = indentedJSON(s)
 		}
-		if s.Next.Text != "" && !*asJSON && missing != nil { // A terminal must show the next step last.
+		endsWithNext := !*asJSON && s.EndsWithNext(strings.Count(text, "\n"))
+		if endsWithNext && missing != nil { // A terminal must show the next step last.
 			t.Notef("castor status: %v", missing)
 			missing = &cli.Exit{Code: 1}
 		}

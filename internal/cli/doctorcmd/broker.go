@@ -13,8 +13,8 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/status"
 	remote "github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
 // examineBroker asks a running broker, and the name servers that it names, for what an operator would look at first.
@@ -37,7 +37,7 @@ func examineBroker(ctx context.Context, addr string, d *diagnosis) error {
 	config := s.Config
 	config["namesrvAddr"] = s.NameServerList() // All checks concern the name servers that are in use.
 	d.addBroker(addr, s)
-	problems := append(ailments(s), examineQuorum(ctx, tool.Config, s)...)
+	problems := append(d.addVerdict(status.JudgeBroker(s)), examineQuorum(ctx, tool.Config, s)...)
 	nameServers, _ := conf.Addrs(config["namesrvAddr"])
 	if len(nameServers) == 0 && config["fetchNamesrvAddrByAddressServer"] == "true" {
 		problems = append(problems, "the address server has named no name server: clients cannot find this broker")
@@ -54,49 +54,9 @@ func examineBroker(ctx context.Context, addr string, d *diagnosis) error {
 		problems = append(problems, examineListeners(ctx, tool, ns, config["brokerName"])...)
 	}
 	d.addOpen(clusterExposures(ctx, admin, config)...)
-	own, warnings := examineCluster(statusCtx, tool.Config, advertisedAddr(addr, config), config)
-	problems = append(problems, own...)
+	problems = append(problems, examineCluster(statusCtx, tool.Config, advertisedAddr(addr, config), config, d)...)
 	sort.Strings(problems)
-	d.addWarnings(warnings)
 	return d.verdict(problems)
-}
-
-// ailments are the signs of trouble in what the broker says of itself.
-func ailments(s adminclient.BrokerState) (problems []string) {
-	config := s.Config
-	for _, disk := range []string{"commitLogDiskRatio", "consumeQueueDiskRatio"} {
-		used := 100 * s.Table.Float(disk)
-		limit := config.Float("diskSpaceWarningLevelRatio")
-		if limit > 0 && used > limit {
-			problems = append(problems, fmt.Sprintf("%s is %.0f %%, above diskSpaceWarningLevelRatio %.0f: "+
-				"sends are refused; free space or lower fileReservedTime", disk, used, limit))
-		}
-	}
-	if behind := float64(s.UnconfirmedBytes.V); behind > 64<<20 {
-		problems = append(problems, fmt.Sprintf("queues are %.0f MiB behind the log: the disk is too slow", behind/(1<<20)))
-	}
-	problems = append(problems, coldCheckProblems(s.Cold.Check, s.Cold.CheckCause)...)
-	if s.Cold.Failing && s.Cold.Check != adminext.ColdFailed {
-		problems = append(problems, "cold storage is failing, so the disk may fill up; "+
-			cmp.Or(s.Cold.Failure, "the log names the cause"))
-	}
-	add := func(prefix, reason string) {
-		if reason != "" {
-			problems = append(problems, prefix+reason)
-		}
-	}
-	add("objects in cold storage cannot be read: ", s.Cold.BadObjectKeys)
-	add("", s.Cold.Conflict)
-	add("the broker is not serving: ", s.NotReady)
-	add("", s.LostTail)
-	add("the broker is unhealthy: ", s.Sick)
-	if s.Inactive && config["enableControllerMode"] != "true" && config["brokerRole"] != "SLAVE" {
-		problems = append(problems, "the broker is not active: it delivers no delayed messages")
-	}
-	if config["brokerPermission"] != "6" && config["brokerPermission"] != "7" {
-		problems = append(problems, "brokerPermission is "+config["brokerPermission"]+": not all clients may read and write")
-	}
-	return problems
 }
 
 // examineRoute looks whether a name server sends clients to the broker.

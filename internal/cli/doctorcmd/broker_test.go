@@ -21,7 +21,7 @@ import (
 )
 
 func TestDoctorReportsColdStorage(t *testing.T) {
-	got := ailments(stateOf(map[string]string{"coldStoreFailing": "true"}))
+	got := newDiagnosis(true).addVerdict(status.JudgeBroker(stateOf(map[string]string{"coldStoreFailing": "true"})))
 	if len(got) != 1 || !strings.Contains(got[0], "cold storage") {
 		t.Errorf("problems: %q", got)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/storage/cold"
 )
@@ -31,24 +32,11 @@ func examineColdStore(ctx context.Context, c *conf.Broker, cfg *cold.Config, d *
 	archiver := cold.Archiver{Objects: objects, Cluster: c.BrokerClusterName, Group: c.BrokerName}
 	switch warning, err := archiver.CheckAccess(ctx, rand.Text()); {
 	case err != nil:
-		return coldCheckProblems(adminext.ColdFailed, err.Error())
+		return []string{status.ColdCheckFault(adminext.ColdFailed, err.Error()).Text}
 	case warning != nil:
-		return coldCheckProblems(adminext.ColdWarning, warning.Error())
+		return []string{status.ColdCheckFault(adminext.ColdWarning, warning.Error()).Text}
 	}
 	d.ColdStore = fmt.Sprint(objects)
 	d.printf("cold       %s can be written, read and deleted\n", d.ColdStore)
-	return nil
-}
-
-// coldCheckProblems explains the outcome of a trial of cold storage.
-func coldCheckProblems(outcome adminext.ColdCheck, cause string) []string {
-	switch outcome {
-	case adminext.ColdFailed:
-		return []string{"cold storage cannot be used, so the disk may fill up: " + cause}
-	case adminext.ColdWarning:
-		return []string{"cold storage needs attention: " + cause}
-	case adminext.ColdPending:
-		return []string{"cold storage has not answered since the broker's start"}
-	}
 	return nil
 }

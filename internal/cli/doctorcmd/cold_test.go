@@ -8,20 +8,21 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/cli/storecmd"
 	"github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 func TestDoctorReportsTheBrokersCheck(t *testing.T) {
-	for status, want := range map[string]string{
+	for outcome, want := range map[string]string{
 		"ok": "[]", "pending": "has not answered", "warning: a: b": "needs attention: a: b",
 		"failed: a: b": "up: a: b]",
 	} {
-		table := map[string]string{"coldStoreCheck": status, "coldStoreFailing": fmt.Sprint(status[0] == 'f')}
-		got := fmt.Sprint(ailments(stateOf(table)))
+		table := map[string]string{"coldStoreCheck": outcome, "coldStoreFailing": fmt.Sprint(outcome[0] == 'f')}
+		got := fmt.Sprint(newDiagnosis(true).addVerdict(status.JudgeBroker(stateOf(table))))
 		if !strings.Contains(got, want) {
-			t.Errorf("%s: got %s, want %q", status, got, want)
+			t.Errorf("%s: got %s, want %q", outcome, got, want)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/cli"
 	"github.com/castor-mq/castor/store"
@@ -26,6 +27,7 @@ type diagnosis struct {
 	ColdStore string   `json:"coldStore,omitempty"` // The folder or bucket, if it has passed the trial.
 	Open      []string `json:"open"`
 	Warnings  []string `json:"warnings"`
+	Notes     []string `json:"notes,omitempty"` // They concern consumer groups, and raise no alert.
 }
 
 func newDiagnosis(asJSON bool) *diagnosis {
@@ -52,6 +54,38 @@ func (d *diagnosis) addBroker(addr string, s adminclient.BrokerState) {
 		"minOffset": offset("commitLogMinOffset"), "maxOffset": offset("commitLogMaxOffset"),
 		"logDiskRatio": figure(s.LogDiskRatio), "queueDiskRatio": figure(s.QueueDiskRatio),
 		"inPerSecond": figure(s.Table.Float("putTps")), "outPerSecond": figure(s.Table.Float("getTransferredTps")),
+	}
+}
+
+// addVerdict prints the verdict on a broker, and returns those of its faults that are problems.
+func (d *diagnosis) addVerdict(v status.BrokerVerdict) (problems []string) {
+	d.printf("state      disk: %s\n", strings.ToLower(v.Disk.Name))
+	if v.Cold.Level >= status.LevelWarning {
+		d.printf("state      cold storage: %s\n", strings.ToLower(v.Cold.Name))
+	}
+	for _, fault := range v.Faults {
+		if fault.Tolerable {
+			d.addWarnings([]string{fault.Text})
+		} else {
+			problems = append(problems, fault.Text)
+		}
+	}
+	return problems
+}
+
+// addNotes lists what a status says of consumer groups beside its alerts.
+func (d *diagnosis) addNotes(s *status.Status) {
+	for _, verdict := range s.Consumers.Troubled {
+		d.Notes = append(d.Notes, "consumer group "+verdict.String())
+	}
+	if s.Consumers.More > 0 {
+		d.Notes = append(d.Notes, fmt.Sprintf("%d more consumer groups are not keeping up", s.Consumers.More))
+	}
+	for _, remark := range s.Remarks {
+		d.Notes = append(d.Notes, remark.Text)
+	}
+	for _, text := range d.Notes {
+		d.printf("note       %s\n", text)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/admin/adminclient"
@@ -41,23 +42,28 @@ func printFigures(w io.Writer, addr string, s adminclient.BrokerState) {
 		figure(t.Float("putTps"), "%.1f messages/s"), figure(t.Float("getTransferredTps"), "%.1f messages/s"))
 }
 
-// examineCluster returns what the status of the broker's cluster shows. addr is as in the routes.
-func examineCluster(ctx context.Context, cfg remote.Config, addr string, config map[string]string) (
-	problems, warnings []string,
-) {
+// examineCluster adds what the status of the broker's cluster shows, and returns the broker's own problems. addr is
+// as in the routes.
+func examineCluster(
+	ctx context.Context, cfg remote.Config, addr string, config map[string]string, d *diagnosis,
+) []string {
 	cfg.NameServers, _ = conf.Addrs(config["namesrvAddr"])
 	if len(cfg.NameServers) == 0 {
-		return nil, nil // That is a problem already.
+		return nil // That is a problem already.
 	}
 	cfg.Timeout = controllerTimeout
 	admin := adminclient.New(cfg)
 	s, err := status.Read(ctx, admin, status.Options{
-		Cluster: config["brokerClusterName"], CompareSettings: true, Prober: new(status.Prober),
+		Cluster: config["brokerClusterName"], CompareSettings: true, JudgeConsumers: true, Prober: new(status.Prober),
 	})
 	if err != nil {
-		return nil, []string{"the status of the cluster is unknown: " + err.Error()}
+		d.addWarnings([]string{"the status of the cluster is unknown: " + err.Error()})
+		return nil
 	}
-	return divideStatus(s, addr)
+	problems, warnings := divideStatus(s, addr)
+	d.addNotes(s)
+	d.addWarnings(warnings)
+	return problems
 }
 
 // divideStatus returns as problems only those of the status that lie with the broker at addr.
@@ -78,7 +84,8 @@ func divideStatus(s *status.Status, addr string) (problems, warnings []string) {
 		if i >= 0 {
 			others = slices.Delete(others, i, i+1)
 		}
-		if line := a.Name + ": " + a.Summary.Text; i >= 0 && a.Subject == addr {
+		line := strings.TrimSpace(a.Name + ": " + a.Summary.Text + " " + a.Remedy.Text)
+		if i >= 0 && a.Subject == addr {
 			problems = append(problems, printable.Blank(line))
 		} else {
 			warnings = append(warnings, line)
@@ -86,6 +93,14 @@ func divideStatus(s *status.Status, addr string) (problems, warnings []string) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.MoreAlerts)) {
 		warnings = append(warnings, fmt.Sprintf("%s: and %d more", name, s.MoreAlerts[name]))
+	}
+	for _, fault := range s.Faults {
+		if fault.Addr != addr { // The broker's own have been printed with its verdict.
+			warnings = append(warnings, fault.Text)
+		}
+	}
+	for _, line := range s.UnknownSettings {
+		warnings = append(warnings, line.Text)
 	}
 	for _, line := range s.Unchecked {
 		warnings = append(warnings, "alerts are unknown: "+line.Text)

@@ -83,7 +83,7 @@ func finishUpgrade(t *tool) error {
 
 func watchStatus(t *tool) error {
 	name := cmp.Or(t.opts.text("c"), t.getenv(cli.ClusterVariable))
-	o := status.Options{Cluster: name, Controllers: t.controllers(), CompareSettings: true}
+	o := status.Options{Cluster: name, Controllers: t.controllers(), CompareSettings: true, JudgeConsumers: true}
 	if !t.opts.has("noProbes") {
 		o.Prober = new(status.Prober)
 	}
@@ -112,7 +112,17 @@ func WriteStatus(w io.Writer, s *status.Status) {
 	_ = t.out.Flush()
 }
 
+// printStatus ends with the verdict, which depends on the length of what comes before it.
 func (t *tool) printStatus(s *status.Status) {
+	var text strings.Builder
+	body := &tool{out: bufio.NewWriter(&text)}
+	body.printFindings(s)
+	_ = body.out.Flush() // A builder does not fail.
+	t.printText(text.String())
+	t.printf("%s\n", statusVerdict(s, strings.Count(text.String(), "\n")+1))
+}
+
+func (t *tool) printFindings(s *status.Status) {
 	t.printf("name servers\n")
 	for _, n := range s.NameServers {
 		state := "up"
@@ -176,15 +186,30 @@ func (t *tool) printStatus(s *status.Status) {
 	for _, line := range s.UnknownSettings {
 		t.printf("%s\n", oneLine(line.Text))
 	}
+	t.printConsumers(s.Consumers)
 	for _, remark := range s.Remarks {
 		t.printf("without an alert: %s\n", oneLine(remark.Text))
 	}
 	for _, problem := range s.OtherProblems() {
 		t.printf("problem: %s\n", oneLine(problem.Text))
 	}
+	for _, fault := range s.Faults {
+		t.printf("fault: %s\n", oneLine(fault.Text))
+	}
 	t.printAlerts(s)
 	t.printProbes(s)
-	t.printf("%s\n", statusVerdict(s))
+}
+
+func (t *tool) printConsumers(c status.Consumers) {
+	if len(c.Troubled) > 0 {
+		t.printf("consumer groups that are not keeping up\n")
+	}
+	for _, verdict := range c.Troubled {
+		t.printf("  %s\n", oneLine(verdict.String()))
+	}
+	if c.More > 0 {
+		t.printf("  and %d more, which castor consumer list shows\n", c.More)
+	}
 }
 
 func (t *tool) printProxies(proxies []status.ProxyStatus) {
@@ -221,8 +246,8 @@ func (t *tool) printCertificates(all []status.CertificateStatus) {
 	}
 }
 
-// statusVerdict sums a status up in one line.
-func statusVerdict(s *status.Status) string {
+// statusVerdict sums a status up in the last of so many lines.
+func statusVerdict(s *status.Status, lines int) string {
 	alerts := len(s.Findings)
 	for _, n := range s.MoreFindings {
 		alerts += n
@@ -237,6 +262,7 @@ func statusVerdict(s *status.Status) string {
 	}
 	count(len(s.Problems), "problem", "problems")
 	count(alerts, "alert", "alerts")
+	count(len(s.Faults), "fault", "faults")
 	count(len(s.Unchecked), "check without a result", "checks without a result")
 	count(len(s.Differences)+len(s.UnknownSettings), "note on settings", "notes on settings")
 	count(len(s.UnfinishedUpgrades), "unfinished upgrade", "unfinished upgrades")
@@ -258,7 +284,7 @@ func statusVerdict(s *status.Status) string {
 	for _, host := range s.DrainedHosts {
 		verdict += "; " + oneLine(host) + " is drained"
 	}
-	if s.Next.Text != "" { // Scripts read the verdict from the last line, so the step shares it.
+	if s.EndsWithNext(lines) { // Scripts read the verdict from the last line, so the step shares it.
 		verdict += "; next: " + oneLine(s.Next.Text)
 	}
 	return verdict
@@ -362,6 +388,13 @@ func (t *tool) printReplicaStatus(r status.ReplicaStatus, controlled bool) {
 	}
 	if r.Unhealthy != "" {
 		state += ", unhealthy: " + r.Unhealthy
+	}
+	verdict := r.Verdict()
+	if verdict.Disk.Level >= status.LevelWarning {
+		state += ", disk: " + strings.ToLower(verdict.Disk.Name)
+	}
+	if verdict.Cold.Level >= status.LevelWarning {
+		state += ", cold storage: " + strings.ToLower(verdict.Cold.Name)
 	}
 	failure := r.Error
 	advice := "if it is gone for good, remove it with"

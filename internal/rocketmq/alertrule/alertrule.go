@@ -7,7 +7,7 @@
 //  1. Name it in package adminext, and add a Rule to one of the Groups.
 //  2. Unless it has a Gauge, detect it without Prometheus: in broker/internal/observe/alerts if it reads a
 //     broker's metrics, and otherwise in the survey of the status.
-//  3. Translate its Format and its Remedy in internal/console/assets/zh.
+//  3. Translate its Format, its Remedy and its LastResort in internal/console/assets/zh.
 //  4. Rehearse its remedy in tests/cluster/drills.
 //  5. Run make generate.
 //
@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/cmdline"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
 const (
@@ -110,6 +111,9 @@ type Rule struct {
 	Operands []string
 	// These replace Format and Remedy for a consumer group that is offline, if they are set.
 	OfflineFormat, OfflineRemedy string
+	// LastResort is the advice that gives up the messages of a consumer group in a topic. It comes after all other
+	// advice, and the status shows it only if MayGiveUp allows that. With an OfflineRemedy, it follows only that one.
+	LastResort string
 	// PodRemedy replaces Remedy in Kubernetes, if it is set.
 	PodRemedy string
 }
@@ -146,12 +150,21 @@ func (r Rule) PromQL() string {
 	return expr
 }
 
-// Advice returns the remedy, and how to decline the alert.
+// Advice returns the remedy, how to decline the alert, and the last resort.
 func (r Rule) Advice() string {
-	if r.Attribute == "" {
-		return r.Remedy
+	advice := r.Remedy
+	if r.Attribute != "" {
+		advice += " If this is intended, run `" + r.DeclineCommand() + "`."
 	}
-	return r.Remedy + " If this is intended, run `" + r.DeclineCommand() + "`."
+	return advice + r.ConditionalLastResort()
+}
+
+// ConcernsConsumerGroup reports whether the subject of a condition is a consumer group.
+func ConcernsConsumerGroup(c adminext.Condition) bool {
+	if c.Name == adminext.QueuesUnreadable {
+		return c.Detail != "" // Otherwise the subject is a topic.
+	}
+	return Named(c.Name).Attribute != "" || c.Name == adminext.DeletionPending
 }
 
 // Arg says which part of an adminext.Condition fills a verb of a Format, and in which form.

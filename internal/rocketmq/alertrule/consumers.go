@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	unsubscribe = " If it no longer reads the topic, run `castor consumer unsubscribe GROUP -topic TOPIC`."
-	giveUp      = " If the consumer group is no longer used, run `castor consumer delete GROUP`." + unsubscribe
+	unsubscribe = "If it no longer reads the topic, run `castor consumer unsubscribe GROUP -topic TOPIC`."
+	giveUp      = "If the consumer group is no longer used, run `castor consumer delete GROUP`. " + unsubscribe
 )
 
 var consumers = []Rule{
@@ -27,7 +27,8 @@ var consumers = []Rule{
 			"{{ if printf `rocketmq_go_consumer_overdue_seconds{consumer_group=%q, offline='true'}` " +
 			"$labels.consumer_group | query }} It is offline.{{ end }}",
 		OfflineFormat: "%s is offline, and is %s behind in %s.",
-		OfflineRemedy: "Start the consumers." + giveUp,
+		OfflineRemedy: "Start the consumers.",
+		LastResort:    giveUp,
 		Format:        "%s is %s behind in %s.",
 		Args:          []Arg{Milliseconds, Detail},
 		Causes:        []string{adminext.QueuesUnread, adminext.ConsumerLagging},
@@ -53,7 +54,8 @@ var consumers = []Rule{
 		Causes:    []string{adminext.QueuesUnread},
 		Meaning:   "A consumer group is online, but messages have waited 10 minutes in queues that no member reads.",
 		Remedy: "Give all members the same topics, start the missing ones, and restart those that do not " +
-			"pull. Run `castor consumer show GROUP` for the members and their queues." + unsubscribe,
+			"pull. Run `castor consumer show GROUP` for the members and their queues.",
+		LastResort: unsubscribe,
 	},
 	{
 		Name:      adminext.MessagesMissed,
@@ -74,8 +76,9 @@ var consumers = []Rule{
 		Meaning:      "A consumer group has missed messages.",
 		Remedy: "List the messages with `castor missed list GROUP`. If a member's filter has skipped them, deliver " +
 			"them with `castor missed resend GROUP`. Otherwise accept the loss with `castor missed dismiss " +
-			"GROUP`." + giveUp,
-		See: []string{"find.md#missed-messages"},
+			"GROUP`.",
+		LastResort: giveUp,
+		See:        []string{"find.md#missed-messages"},
 	},
 	{
 		Name:      adminext.MessagesExpiring,
@@ -93,7 +96,8 @@ var consumers = []Rule{
 		Meaning:   "Unconsumed messages or open dead letters have used over 75% of their retention.",
 		Remedy: "Start or add consumers, or resend or dismiss dead letters. To gain time, run `castor config set " +
 			"fileReservedTime=HOURS`. With cold storage, or if `castor topic show TOPIC` lists reserve.time, " +
-			"run `castor topic update TOPIC -retention TIME` instead." + giveUp,
+			"run `castor topic update TOPIC -retention TIME` instead.",
+		LastResort: giveUp,
 	},
 	{
 		Name:      adminext.QueuesUnreadable,

@@ -16,7 +16,8 @@ func Remedies(t testing.TB) (commands []Command) {
 	samples := strings.NewReplacer("-retention TIME", "-retention 7d", "-attribute NAME=VALUE", "-attribute keep.for=g",
 		"WRITE_QUEUES", "1", "SOURCE", "old:9876", "TARGET", "new:9876")
 	for _, r := range alertrule.All() {
-		for _, text := range []string{r.Remedy, cmp.Or(r.OfflineRemedy, r.Remedy), r.Advice(), r.ForPods().Remedy} {
+		offline := cmp.Or(r.OfflineRemedy, r.Remedy) + r.ConditionalLastResort()
+		for _, text := range []string{r.Remedy, offline, r.Advice(), r.ForPods().Remedy} {
 			text = samples.Replace(text)
 			found := Commands(map[string]string{r.Name: regexp.MustCompile(`\bN\b`).ReplaceAllString(text, "1")})
 			if len(found) == 0 || len(found) != strings.Count(text, "castor ") || strings.Contains(text, "mqadmin") {

@@ -102,6 +102,7 @@ func withTable(page string) (string, error) {
 		if r.Attribute != "" {
 			remedy += fmt.Sprintf(" [Decline](#declining-an-alert) with `%s`.", r.Attribute)
 		}
+		remedy += r.ConditionalLastResort()
 		for _, link := range r.See {
 			remedy += fmt.Sprintf(" See [%s](%s).", linkText(link), link)
 		}

@@ -38,9 +38,9 @@ func (d *disaster) readStatus() *status.Status {
 	return st
 }
 
-// nextCommand returns the command with which a status ends, or "".
+// nextCommand returns the command of a rescue with which a status ends, or "".
 func nextCommand(st *status.Status) string {
-	if found := commandSyntax.FindStringSubmatch(st.Next.Text); found != nil {
+	if found := commandSyntax.FindStringSubmatch(st.Next.Text); found != nil && st.NeedsRescue {
 		return found[1] + found[2]
 	}
 	return ""
