@@ -85,6 +85,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	h.Undelete = rpc.UndeleteHandlers{Service: b.undelete, Guard: &b.server.Guard}
 	h.Definitions = rpc.DefinitionHandlers{Reconciler: b.reconciler, Guard: &b.server.Guard}
 	h.Retirement = rpc.RetirementHandlers{Retirement: b.retirement, LMQs: b.derived.lmqs, Dedup: b.dedup}
+	h.Samples = rpc.SampleHandlers{Samples: b.samples, Guard: &b.server.Guard}
 	h.Backlogs = rpc.BacklogHandlers{Backlog: b.backlog, Guard: &b.server.Guard}
 	processes := alerts.NewProcesses(b.clk)
 	h.Clients.Proxies = &h.Proxies

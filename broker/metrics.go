@@ -84,6 +84,7 @@ func (b *Broker) connectMetrics() {
 		Group:          b.group,
 		Account:        b.account,
 		Backlog:        b.backlog,
+		Samples:        b.samples,
 		Surveys:        b.inspector.Surveys,
 		Conflicts:      b.conflicts,
 		SavedFiles:     b.savedFiles,

@@ -42,6 +42,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/observe/inspect"
 	"github.com/castor-mq/castor/broker/internal/observe/locate"
 	"github.com/castor-mq/castor/broker/internal/observe/metrics"
+	"github.com/castor-mq/castor/broker/internal/observe/samples"
 	"github.com/castor-mq/castor/broker/internal/observe/stats"
 	"github.com/castor-mq/castor/broker/internal/produce"
 	"github.com/castor-mq/castor/broker/internal/produce/dedup"
@@ -131,6 +132,7 @@ type services struct {
 	locator       *locate.Service
 	inspector     *inspect.Service
 	backlog       *backlog.Service
+	samples       *samples.Service
 	archive       *archive.Service
 	coldCheck     *archive.Checker
 	backups       *backup.Service
@@ -208,10 +210,11 @@ func (b *Broker) createServices() error {
 		Lite: b.lite, Compaction: b.derived.compaction, DeadLetters: b.deadLetters,
 		GroupsOf: b.inspector.GroupsOfTopic,
 	}
+	b.samples = b.newSamples()
 	b.backlog = &backlog.Service{
 		Inspect: b.inspector, Pop: b.popper, Delays: b.delays, ColdReads: b.coldReads,
 		Quotas: b.access.Quotas(), LastResetMs: b.offsets.LastResetMs, ResetPending: b.offsets.ResetPending,
-		ResetIgnored: b.offsets.ResetIgnored,
+		ResetIgnored: b.offsets.ResetIgnored, Samples: b.samples,
 	}
 	return b.createReconciler()
 }

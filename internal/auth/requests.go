@@ -130,6 +130,7 @@ var needsByCode = map[code.Request]*Needs{
 	code.CloneGroupOffset:                onGroups(Update, "srcGroup", "destGroup"),
 	code.GetBrokerConsumeStats:           onCluster(Get),
 	code.GetBacklogs:                     anyUser,
+	code.GetSamples:                      anyUser,
 	code.ListOwnTopics:                   anyUser,
 	code.QueryTopicsByConsumer:           onGroups(Get, "group"),
 	code.QuerySubscriptionByConsumer:     onGroups(Get, "group"),

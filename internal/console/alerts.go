@@ -65,7 +65,7 @@ func (r *request) judgeConsumers(report *status.Status) {
 func (r *request) addTroubledConsumers(c status.Consumers) {
 	t := newTable("Consumer group", "State", "Reason")
 	for _, v := range c.Troubled {
-		t.add(groupLink(v.Name), findingBadge(v.Finding), cell{Text: r.reason(v.Finding), Style: "prose wide"})
+		t.add(groupLink(v.Name), findingBadge(v.Finding), wideProse(r.reason(v.Finding)))
 	}
 	if c.More > 0 {
 		t.Links = []cell{link(r.T("Further consumer groups that need attention: %d", c.More), "/groups")}

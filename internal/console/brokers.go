@@ -59,7 +59,8 @@ func showBrokerGroups(r *request) error {
 			reason = r.explain(g.FailoverProblem)
 		case counted && count == 0 && len(topics) > 0:
 			state = badge(caution, "No topics")
-			reason = r.T("To give it the cluster's topics, run: %s", cmdline.Build("castor group add %s", g.Name))
+			reason = r.T("To give it the cluster's topics, run: %s",
+				asCode(cmdline.Build("castor group add %s", g.Name).String()))
 		}
 		live := 0
 		zones := map[string]bool{}
@@ -120,7 +121,7 @@ func (r *request) addHolds() {
 	}
 	t := newTable("Topic", "Held until this command ends")
 	for _, topic := range slices.Sorted(maps.Keys(holds)) {
-		t.add(topicLink(topic), adminclient.HoldCommand(holds[topic]))
+		t.add(topicLink(topic), prose(asCode(fmt.Sprint(adminclient.HoldCommand(holds[topic])))))
 	}
 	r.addTable("Held sends", "holds", t)
 }

@@ -20,13 +20,8 @@ func showCluster(r *request) error {
 	if err != nil {
 		return err
 	}
-	refused := r.noteRefusal(report)
-	r.session.history.wanted.Store(!refused && !r.Paused)
-	if refused {
+	if r.noteRefusal(report) {
 		return nil
-	}
-	if r.Paused {
-		r.session.history.recordStatus(report, r.server.clock.Now())
 	}
 	r.compareSettings(report)
 	r.judgeConsumers(report)
@@ -35,8 +30,8 @@ func showCluster(r *request) error {
 	elections, err := r.admin.RecentElections(r.ctx, controllers)
 	r.warn(ignoring(err, code.RequestCodeNotSupported))
 	r.addVerdict(report)
+	r.addClusterHour(report, r.electionMarks(elections))
 	r.addTable("Hosts", "hosts", r.hostTable(report.Hosts))
-	r.add(block{Plots: r.session.history.plots(&r.page, r.electionMarks(elections))})
 	for _, g := range report.Groups {
 		r.add(r.groupBlock(g))
 	}
@@ -145,8 +140,12 @@ func (p *page) replicaNode(group string, r status.ReplicaStatus, confirmOffset i
 			n.Facts[0].Value = unknownCell()
 		}
 	}
-	if verdict := r.Verdict(); verdict.Disk.Level >= status.LevelWarning {
+	verdict := r.Verdict()
+	if verdict.Disk.Level >= status.LevelWarning {
 		n.Facts = append(n.Facts, fact{"Disk", verdictBadge(verdict.Disk)})
+	}
+	if verdict.Cold.Level >= status.LevelWarning {
+		n.Facts = append(n.Facts, fact{"Cold storage", verdictBadge(verdict.Cold)})
 	}
 	for _, f := range []fact{{"Pod", r.Pod.Name}, {"Node", r.Pod.Node}, {"Zone", r.Zone}} {
 		if f.Value != "" {

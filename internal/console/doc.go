@@ -3,7 +3,8 @@
 // Pages are rendered on the server. A handler calls the admin client with the credentials of the
 // session and appends blocks (view.go) to a page, which a single html/template renders. A GET
 // request changes nothing in the cluster. The only script reports the browser's zone, fetches
-// suggestions, shows the values of plots, continues searches and refreshes live pages.
+// suggestions, shows the values of plots, copies commands, continues searches and refreshes live
+// pages.
 //
 // # Rights
 //
@@ -31,7 +32,7 @@
 // servers are recognized by their formats there (language.go). Users' data is never translated or
 // treated as markup.
 //
-// Server.Run owns all goroutines: the HTTP server, the sampler of the plots, and resend jobs. A
-// resend therefore continues when its page is closed, and ends with the console. Start with the
-// route table in server.go.
+// Server.Run owns all goroutines: the HTTP server, the expiry of sessions, and resend jobs. A
+// resend therefore continues when its page is closed, and ends with the console. Nothing else asks
+// the cluster while no page is open. Start with the route table in server.go.
 package console

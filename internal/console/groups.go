@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/lag"
 	"github.com/castor-mq/castor/internal/admin/status"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -69,7 +70,7 @@ func (r *request) groupTable(parameter string, groups []*lag.Group) *table {
 	groups = paged(r, t, parameter, groups)
 	for range gather(r, groups, func(g *lag.Group) (bool, error) { return true, g.Refine(r.ctx, r.admin) }) {
 	}
-	lag.AskUneven(r.ctx, r.admin, groups)
+	lag.AskLate(r.ctx, r.admin, groups)
 	if r.text("sort") == "" {
 		lag.SortWorstFirst(groups) // More is known about them now.
 	}
@@ -77,10 +78,12 @@ func (r *request) groupTable(parameter string, groups []*lag.Group) *table {
 		findings := g.Diagnose()
 		var reasons []string
 		for _, f := range findings[:min(len(findings), maxListedReasons)] {
-			reasons = append(reasons, r.reason(f))
+			if f.Format != "" {
+				reasons = append(reasons, r.reason(f))
+			}
 		}
 		produced, completed, _ := rates(g)
-		explanation := cell{Text: r.join(reasons...), Style: "prose wide"}
+		explanation := wideProse(r.join(reasons...))
 		t.add(groupLink(g.Group), findingBadge(findings[0]), explanation, lagCell(g), trendCell(g), r.ageCell(g),
 			produced, completed, leastCell(!g.Denied && len(g.Silent) == 0, int64(g.Clients)))
 	}
@@ -95,6 +98,8 @@ func (r *request) reason(f lag.Finding) string {
 		switch v := arg.(type) {
 		case lag.Duration:
 			args[i] = r.durationCell(time.Duration(v).Milliseconds()).Text
+		case cmdline.Line:
+			args[i] = asCode(v.String())
 		case status.Reason:
 			args[i] = r.explain(v)
 		}
@@ -220,13 +225,14 @@ func showGroup(r *request) error {
 	}
 	produced, completed, failed := rates(g)
 	summary := block{Facts: []fact{
-		{"Lag", lagCell(g)}, {"Trend", trendCell(g)}, {"Oldest", r.ageCell(g)},
+		{"Lag", lagCell(g)}, {"Oldest", r.ageCell(g)}, {"Caught up", r.caughtUpCell(g)},
 		{"Produced/s", produced}, {"Completed/s", completed}, {"Failed/s", failed},
 		{"Waiting retries", leastCell(g.LagKnown() && g.IsDetailed() && !g.MoreRetries, g.Retries)},
 		{"Missed messages", leastCell(!g.MoreMisses, adminclient.CountMissed(g.Misses))},
 		{"Open dead letters", leastCell(len(g.Silent) == 0, g.DeadLetters)},
 	}}
 	r.Blocks = slices.Insert(r.Blocks, 0, summary)
+	r.addGroupHour(g)
 	r.noteGroupOverrides(r.admin.WithoutNeighbors(g.Brokers), g.Group)
 	r.addMisses(g)
 	r.addClients(g)

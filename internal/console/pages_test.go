@@ -90,7 +90,7 @@ func TestPagesOfGroupsAndTopics(t *testing.T) {
 	c.OK(a, code.UpdateConsumerOffset, testcluster.Commit("shipping", "orders", 0, 1), nil)
 	v.hides(v.shows("/groups", "billing No consumer No consumer is online. 1 .* shipping .*to resend or dismiss: 1. 0"),
 		"badge good")
-	v.shows("/", "there are warnings.*No consumer Consumer group billing: No consumer is online.")
+	v.shows("/", "there are warnings.*billing No consumer No consumer is online.")
 	v.shows("/users", "Access control is off")
 
 	v.shows("/topic?topic=orders", `Type FIFO Queues 2 Messages 1 Size [1-9]\d+ B .*Retention 2 d, that of the log`+

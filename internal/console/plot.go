@@ -37,6 +37,15 @@ type mark struct {
 
 // newPlot draws values at ascending times. NaN is unknown, and leaves a gap.
 func (p *page) newPlot(title label, times []time.Time, values []float64, marks []mark) plot {
+	return p.drawPlot(title, times, values, marks, func(v float64) cell { return toCell(v) })
+}
+
+// newCountPlot is newPlot for whole numbers.
+func (p *page) newCountPlot(title label, times []time.Time, values []float64, marks []mark) plot {
+	return p.drawPlot(title, times, values, marks, func(v float64) cell { return toCell(int64(v)) })
+}
+
+func (p *page) drawPlot(title label, times []time.Time, values []float64, marks []mark, show func(float64) cell) plot {
 	if len(times) < 2 || !times[0].Before(times[len(times)-1]) {
 		return plot{Title: title, Latest: "–"}
 	}
@@ -51,7 +60,7 @@ func (p *page) newPlot(title label, times []time.Time, values []float64, marks [
 	}
 	points := make([]plotPoint, len(times))
 	for i, v := range values {
-		points[i] = point(times[i], toCell(v).Text)
+		points[i] = point(times[i], show(v).Text)
 		if math.IsNaN(v) {
 			points[i].Text = p.T("Unknown")
 		}

@@ -18,7 +18,7 @@ var assets embed.FS
 
 // The template is parsed on first use, because the same binary also runs as a broker.
 var pageTemplate = sync.OnceValue(func() *template.Template {
-	functions := template.FuncMap{"cell": (*page).finishCell}
+	functions := template.FuncMap{"cell": (*page).finishCell, "spans": spans}
 	return template.Must(template.New("page.html").Funcs(functions).ParseFS(assets, "assets/page.html"))
 })
 

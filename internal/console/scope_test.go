@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
-	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting"
@@ -29,7 +28,8 @@ func (n *neighbor) Call(
 	if addr == n.addr {
 		n.requests.Add(1)
 		switch rc {
-		case code.GetBacklogs, code.GetDeadLetters, code.GetReconciliation, code.ListDeletions, code.ListProxies:
+		case code.GetBacklogs, code.GetDeadLetters, code.GetReconciliation, code.ListDeletions, code.ListProxies,
+			code.GetSamples:
 			rc = math.MaxInt16
 		case code.GetBrokerRuntimeInfo:
 			n.statuses.Add(1)
@@ -74,8 +74,6 @@ func TestHealthAndChangesLeaveTheNeighborAlone(t *testing.T) {
 		v.get(path)
 	}
 	v.expect("GET /", "", liveUpdates)
-	r := &request{server: v.server, ctx: t.Context(), admin: (&request{server: v.server}).client(auth.Credentials{}, n)}
-	check.Equal(t, "sampled brokers", len(r.readBrokers()), 1)
 
 	const refusal, form = "has queues in the cluster Old", "read=1&write=1&confirmed=yes&perm="
 	v.expect("POST /topic/delete?topic=moved", "", refusal)
@@ -127,6 +125,8 @@ func TestAConsoleOfAllClustersSparesApache(t *testing.T) {
 	for _, path := range []string{"/", "/brokers", "/disks", "/groups", "/group?group=moved", "/producers"} {
 		v.expect("GET "+path, "", `id="live">`)
 	}
-	check.Equal(t, "the sampler runs", v.server.sessions.anonymous.history.wanted.Load(), false)
+	for _, path := range []string{"/", "/group?group=moved"} {
+		v.shows(path, "No samples from b: Apache RocketMQ and Castor up to 0.7.0 keep none")
+	}
 	v.expect("POST /topic/delete?topic=moved", "", "lost for good")
 }

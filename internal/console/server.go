@@ -151,7 +151,7 @@ func (s *Server) Run(ctx context.Context) error {
 	defer s.jobs.close()
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error {
-		s.sample(ctx)
+		s.sessions.expire(ctx, s.clock)
 		return server.Close()
 	})
 	group.Go(func() error { return server.Serve(s.listener) })

@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"errors"
 	"maps"
@@ -16,6 +17,8 @@ import (
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -30,17 +33,16 @@ const (
 
 // session is a login. The password stays in memory, because every admin request is signed with it.
 type session struct {
-	credentials       auth.Credentials
-	browser           string // The address of the login. The work in the background is done for it.
-	token             string
-	expires           time.Time
-	checkedMs, usedMs atomic.Int64
-	history           history
-	judged            atomic.Pointer[judgedConsumers]
-	topics, groups    nameCache
-	brokerGroups      nameCache
-	compared          atomic.Pointer[comparison]
-	prober            status.Prober
+	credentials    auth.Credentials
+	browser        string // The address of the login. The work in the background is done for it.
+	token          string
+	expires        time.Time
+	checkedMs      atomic.Int64
+	judged         atomic.Pointer[judgedConsumers]
+	topics, groups nameCache
+	brokerGroups   nameCache
+	compared       atomic.Pointer[comparison]
+	prober         status.Prober
 }
 
 type sessionTable struct {
@@ -77,16 +79,14 @@ func (t *sessionTable) remove(s *session) {
 	delete(t.byToken, s.token)
 }
 
-// expire removes the sessions that have expired and returns the others.
-func (t *sessionTable) expire(now time.Time) []*session {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	maps.DeleteFunc(t.byToken, func(_ string, s *session) bool { return now.After(s.expires) })
-	live := slices.Collect(maps.Values(t.byToken))
-	if t.anonymous != nil {
-		live = append(live, t.anonymous)
+// expire removes the sessions that have expired, with their passwords, until ctx ends.
+func (t *sessionTable) expire(ctx context.Context, clk clock.Clock) {
+	for range lifecycle.Ticks(ctx, clk, time.Minute, nil) {
+		now := clk.Now()
+		t.mu.Lock()
+		maps.DeleteFunc(t.byToken, func(_ string, s *session) bool { return now.After(s.expires) })
+		t.mu.Unlock()
 	}
-	return live
 }
 
 // findSession returns the session of the request, or nil if a login is needed.
@@ -98,9 +98,6 @@ func (r *request) findSession() *session {
 		if own := sessions.get(cookie.Value); own != nil && now.Before(own.expires) && r.recheck(own, now) {
 			s = own
 		}
-	}
-	if s != nil {
-		s.usedMs.Store(now.UnixMilli())
 	}
 	return s
 }

@@ -102,6 +102,7 @@ type cell struct {
 	Hint    string // The tooltip of a link.
 	Style   string // The CSS class that lays it out in a table.
 	Meter   string // A share from 0 to 1, which is drawn as a bar before the text.
+	HasCode bool   // Text is a sentence, whose backquotes mark code. Users' data never has it.
 	Trend   string // The SVG path of a sparkline.
 }
 
@@ -113,7 +114,10 @@ func topicLink(name string) cell            { return link(name, href("/topic", "
 func groupLink(name string) cell            { return link(name, href("/group", "group", name)) }
 
 // prose is a sentence, which may wrap. Other short cells stay on one line.
-func prose(text string) cell { return cell{Text: text, Style: "prose"} }
+func prose(text string) cell { return cell{Text: text, Style: "prose", HasCode: true} }
+
+// wideProse is prose that takes most of its table's width.
+func wideProse(text string) cell { return cell{Text: text, Style: "prose wide", HasCode: true} }
 
 // clipped keeps a cell of users' data narrow and on one line.
 func clipped(c cell) cell {

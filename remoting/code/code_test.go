@@ -60,7 +60,7 @@ func TestCodesAreUpstreams(t *testing.T) {
 		ListLightQueues, FetchDedupWindow,
 		SyncGroupSettings, GetReplicaSettings,
 		SetRetirement, GetRetirement, TakeHandover, LeaveCluster, RebalanceMasters, EmptyTopic, GetDiagnostics,
-		GetBacklogs, AnnounceProxy, ListProxies, ListOwnTopics,
+		GetBacklogs, AnnounceProxy, ListProxies, ListOwnTopics, GetSamples,
 		GetAlertConditions, ReportMirror, FinishUpgrade,
 		HandOver, FetchActingProgress, FetchLogTail, BeginBackup, ReadBackup, EndBackup} {
 		u.RequestCode[own.String()] = int32(own)

@@ -312,6 +312,9 @@ const (
 	ListOwnTopics Request = 1974
 )
 
+// GetSamples is Castor's own request for the graphs of `castor console`.
+const GetSamples Request = 1975
+
 // CountUnackedPops is Castor's own request for `castor mirror`.
 const CountUnackedPops Request = 1969
 
@@ -494,6 +497,7 @@ var requestNames = map[Request]string{
 	KeepConsumer:                         "KEEP_CONSUMER",
 	CountUnackedPops:                     "COUNT_UNACKED_POPS",
 	GetBacklogs:                          "GET_BACKLOGS",
+	GetSamples:                           "GET_SAMPLES",
 	AnnounceProxy:                        "ANNOUNCE_PROXY",
 	ListProxies:                          "LIST_PROXIES",
 	ListOwnTopics:                        "LIST_OWN_TOPICS",

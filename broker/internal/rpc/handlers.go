@@ -32,6 +32,7 @@ type Handlers struct {
 	Retirement  RetirementHandlers
 	Quotas      QuotaHandlers
 	Backlogs    BacklogHandlers
+	Samples     SampleHandlers
 	Proxies     ProxyHandlers
 	Definitions DefinitionHandlers
 

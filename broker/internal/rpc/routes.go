@@ -131,6 +131,7 @@ func (h *Handlers) adminRoutes() []route {
 			changing(inField("destGroup", (*Subjects).offsets)),
 		row(code.GetBrokerConsumeStats, admin, wholeGroup, byRules, remoting.On(h.Progress.AllGroups)),
 		row(code.GetBacklogs, admin, preferMaster, byRules, withOptionalBody(h.Backlogs.Get)),
+		row(code.GetSamples, admin, local, byRules, withOptionalBody(h.Samples.Get)),
 		row(code.ListOwnTopics, admin, local, byRules, h.Backlogs.OwnTopics),
 		row(code.QueryTopicsByConsumer, admin, preferMaster, byRules, remoting.On(h.Progress.TopicsOfGroup)),
 		row(code.QuerySubscriptionByConsumer, admin, wholeGroup, byRules, remoting.On(h.Clients.Subscription)),

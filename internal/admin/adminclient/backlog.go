@@ -23,6 +23,12 @@ func (c *Client) Backlogs(ctx context.Context, addr string, q adminext.BacklogQu
 	return all.Groups, nil
 }
 
+// Samples returns what a Castor replica remembers of a consumer group, or of all if group is empty.
+func (c *Client) Samples(ctx context.Context, addr, group string) (adminext.Samples, error) {
+	query := fastjson.Marshal(&adminext.SampleQuery{Group: group})
+	return decodeValue[adminext.Samples](c.Call(ctx, addr, request{Code: code.GetSamples, Body: query}))
+}
+
 // Proxies returns the proxies that have recently announced themselves to a Castor broker.
 func (c *Client) Proxies(ctx context.Context, addr string) ([]adminext.Proxy, error) {
 	return decodeValue[[]adminext.Proxy](c.Call(ctx, addr, request{Code: code.ListProxies}))

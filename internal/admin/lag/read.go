@@ -294,13 +294,14 @@ func (g *Group) ReadClients(ctx context.Context, c *adminclient.Client) error {
 	return nil
 }
 
-// AskUneven replaces the first groups whose clients can explain their lag by fuller accounts, so that a list has
+// AskLate replaces the first groups whose clients can explain their lag by fuller accounts, so that a list has
 // the verdict of a group's own page. It asks only a few groups, and does not wait long for them.
-func AskUneven(ctx context.Context, c *adminclient.Client, groups []*Group) {
-	const maxAsked, timeout = 3, 500 * time.Millisecond
+func AskLate(ctx context.Context, c *adminclient.Client, groups []*Group) {
+	const maxAsked, timeout = 10, 500 * time.Millisecond
 	var chosen []int
 	for i, g := range groups {
-		if g.Uneven() && g.IsDetailed() && len(g.Silent) == 0 && len(chosen) < maxAsked {
+		isLate := g.Clients > 0 && g.LateQueues > 0
+		if isLate && g.IsDetailed() && len(g.Silent) == 0 && len(chosen) < maxAsked {
 			chosen = append(chosen, i)
 		}
 	}

@@ -114,7 +114,7 @@ func (s *Status) JudgeConsumers(ctx context.Context, c *adminclient.Client) Cons
 	})
 	lag.SortWorstFirst(groups)
 	listed := groups[:min(len(groups), maxListedConsumers)]
-	lag.AskUneven(ctx, c, listed)
+	lag.AskLate(ctx, c, listed)
 	result := Consumers{More: len(groups) - len(listed), err: err}
 	for _, g := range listed {
 		v := g.Verdict()

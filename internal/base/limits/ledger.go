@@ -37,6 +37,8 @@ var (
 	TransactionKind   = Kind{Transactions, 512, 1}
 	LeaseKind         = Kind{Leases, 200, 1}
 	LMQKind           = Kind{LMQs, 168, 1}
+	// SampleKind counts the consumer groups whose last hour is kept. It has no reserve, because no client needs it.
+	SampleKind = Kind{Samples, 704, 0}
 
 	CallKind    = Kind{Calls, 16 << 10, 8}
 	UnreadKind  = Kind{UnreadBytes, 1, 8}

@@ -34,6 +34,7 @@ const (
 	Leases         Name = "leases"
 	LMQs           Name = "light_queues"
 	Readings       Name = "readings"
+	Samples        Name = "samples"
 )
 
 // The limits of each kind of server.

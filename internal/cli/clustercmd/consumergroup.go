@@ -168,7 +168,7 @@ func defineConsumerList(flags *flag.FlagSet) func(context.Context, *tool) error 
 			t.Notef("warning: the list covers only the cluster %s, but each group's figures cover all", t.cluster)
 		}
 		lag.SortWorstFirst(groups)
-		lag.AskUneven(ctx, t.client, groups)
+		lag.AskLate(ctx, t.client, groups)
 		list := []groupInfo{}
 		for _, g := range groups {
 			if len(g.Beside) > 0 {

@@ -258,7 +258,9 @@ var consumerSituations = []func(*backlog, answers){
 	func(_ *backlog, a answers) {
 		a[code.GetDeadLetters], a[code.GetMissed] = code.SystemError, code.SystemError
 	},
-	func(_ *backlog, a answers) { a[code.GetMissed] = []adminext.Miss{{Group: "G", Topic: "T", Count: 3}} },
+	func(_ *backlog, a answers) {
+		a[code.GetMissed] = adminext.Misses{Misses: []adminext.Miss{{Group: "G", Topic: "T", Count: 3}}}
+	},
 }
 
 // needsSecondGroup has the beginnings of the reasons about other broker groups. The console's tests have those.
@@ -279,9 +281,8 @@ func (s *stage) checkConsumerReasons() {
 		for _, finding := range group.Findings {
 			s.says(situation, finding, texts)
 		}
-		texts["list"] = s.castor("consumer list")
-		texts["the page of consumers"] = s.page("/groups")
-		s.says(situation, "G "+group.State, map[string]string{"list": texts["list"], "/groups": texts["the page of consumers"]})
+		lists := map[string]string{"list": s.castor("consumer list"), "the page of consumers": s.page("/groups")}
+		s.says(situation, "G "+group.State, lists)
 		s.says(situation, group.State, texts)
 		isWell := group.State == "Keeping up"
 		check.Equal(s.t, situation+" keeps up", strings.Contains(texts["the group's page"], "Keeping up"), isWell)

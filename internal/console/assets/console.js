@@ -1,4 +1,4 @@
-// Adds the browser's time zone, suggestions, values of plots, long searches and live updates to the pages.
+// Adds the browser's time zone, suggestions, values of plots, copying, long searches and live updates to the pages.
 const main = document.querySelector("main");
 const MAX_TAIL_ROWS = 500;
 const PAGE_ROWS = 50;
@@ -52,6 +52,19 @@ function showValues() {
 function point(event) {
   pointer = { x: event.clientX, y: event.clientY };
   showValues();
+}
+
+// A click or Enter copies a command. Only a page with TLS or on loopback has a clipboard, so others use the selection.
+async function copy(event) {
+  const command = event.target.closest?.("code.command");
+  if (!command || (event.type === "keydown" && event.key !== "Enter")) return;
+  getSelection().selectAllChildren(command);
+  const viaSelection = () => document.execCommand("copy");
+  const done = await (navigator.clipboard?.writeText(command.textContent).then(() => true, viaSelection) ?? viaSelection());
+  const message = document.querySelector("#copied");
+  message.textContent = done ? message.dataset.text : message.dataset.failed;
+  if (done) getSelection().removeAllRanges(); // A selection would hold the live updates.
+  setTimeout(() => (message.textContent = ""), 2000);
 }
 
 const controls = () => [...main.querySelectorAll("a, button")];
@@ -151,6 +164,7 @@ for (const bar of main.querySelectorAll("#search")) search(bar, PAGE_ROWS);
 setInterval(checkAge, 500);
 main.addEventListener("input", () => (edited = true));
 for (const type of ["input", "focusin"]) main.addEventListener(type, suggest);
+for (const type of ["click", "keydown"]) main.addEventListener(type, copy);
 for (const type of ["pointermove", "pointerdown"]) document.addEventListener(type, point);
 
 while (main.dataset.refresh > 0) {

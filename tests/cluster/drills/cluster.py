@@ -202,6 +202,18 @@ class Site(Recommended):
         output("fallocate", "-l", usage.total * percent // 100 - usage.used, other)
         return other
 
+    def last_resort(self, words: str = "") -> Finding:
+        """Returns a finding as it is while the disks are filling. Before that, it must not give messages up."""
+        words = words or self.findings[0]
+        before = self.finding(words).text
+        check("castor consumer unsubscribe" not in before, before)
+        others = [self.fill_disk(host, 82) for host in self.hosts.values()]
+        self.finding("CastorDiskAlmostFull")
+        finding = self.finding(words)
+        for other in others:
+            other.unlink()
+        return finding
+
     def lose_disk(self, host: Host) -> None:
         """Crashes a host, which keeps only the files of castor init."""
         host.close()

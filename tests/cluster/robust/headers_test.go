@@ -85,7 +85,7 @@ var bareRequests = []code.Request{code.CheckClientConfig, code.GetAllProducerInf
 	code.FetchLogTail, code.GiveUpColdObject, code.TakeOverColdObjects, code.UpdateQuotas, code.ListQuotas,
 	code.ListLightQueues, code.FetchDedupWindow,
 	code.SetRetirement, code.GetRetirement, code.TakeHandover, code.LeaveCluster, code.GetDiagnostics,
-	code.GetBacklogs, code.AnnounceProxy, code.ListProxies, code.ListOwnTopics,
+	code.GetBacklogs, code.AnnounceProxy, code.ListProxies, code.ListOwnTopics, code.GetSamples,
 	code.GetAlertConditions, code.ReportMirror, code.FindMessages, code.GetDeadLetters, code.MarkDeadLetters,
 	code.ExchangeDefinitions, code.GetReconciliation, code.ForgetBrokerGroup,
 	code.SyncGroupSettings, code.GetReplicaSettings,

@@ -13,6 +13,7 @@ package backlog
 import (
 	"cmp"
 	"context"
+	"iter"
 	"maps"
 	"slices"
 	"sync"
@@ -27,6 +28,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/metadata/quota"
 	"github.com/castor-mq/castor/broker/internal/observe/inspect"
+	"github.com/castor-mq/castor/broker/internal/observe/samples"
 	"github.com/castor-mq/castor/broker/internal/observe/stats"
 	"github.com/castor-mq/castor/broker/internal/observe/verdict"
 	"github.com/castor-mq/castor/internal/base/clock"
@@ -39,6 +41,12 @@ import (
 
 // idleFactor is how many times the duration of a sample must pass before the next.
 const idleFactor = 100
+
+// Sampler keeps the figures of the groups for longer than their rates and trends need them.
+type Sampler interface {
+	Record(at time.Time, completed int64, groups iter.Seq2[string, samples.Figures])
+	Forget(group string)
+}
 
 // Service is safe for concurrent use. Its methods may block on the disk.
 type Service struct {
@@ -53,12 +61,15 @@ type Service struct {
 	ResetPending func(brokerapi.GroupQueue) bool
 	// ResetIgnored reports whether its consumer has gone on elsewhere instead.
 	ResetIgnored func(brokerapi.GroupQueue) bool
+	Samples      Sampler
 
 	mu     sync.Mutex
 	epoch  time.Time // Times are measured from here, so that a step of the clock changes no rate.
 	groups map[string]*group
 	// surveyed is when the last measurement has begun. An older one would move groups backwards.
 	surveyed time.Time
+	// completed counts the messages that all groups have completed, including the deleted groups.
+	completed int64
 }
 
 // group is what the service remembers of a consumer group.
@@ -70,6 +81,7 @@ type group struct {
 	// Passing a failed message completes nothing. Passing a rejected one is no success either.
 	uncompleted, unsuccessful unpassed
 	streak                    streak
+	isSystem                  bool
 	isLite                    bool // It is bound to a parent of lite topics.
 	topics                    []topicEnds
 	waiting                   []head // The queues that have lag, by topic and id.
@@ -111,9 +123,24 @@ func (s *Service) Run(ctx context.Context) error {
 	for pause := sampleMs * time.Millisecond; clock.Sleep(ctx, clk, pause); {
 		start := clk.Now()
 		s.measure(nil, func(string) bool { return true }, askForTimes)
+		s.recordSamples()
 		pause = max(sampleMs*time.Millisecond, idleFactor*clk.Now().Sub(start))
 	}
 	return nil
+}
+
+// recordSamples hands over the figures of the last measurement.
+func (s *Service) recordSamples() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.Samples.Record(s.surveyed, s.completed, func(yield func(string, samples.Figures) bool) {
+		for name, g := range s.groups {
+			// Only a query that names a group of the system measures it.
+			if !g.isSystem && !yield(name, samples.Figures{Lag: g.lag, In: g.produced, Out: g.completed}) {
+				return
+			}
+		}
+	})
 }
 
 // askForTimes has the store keep the times of the oldest messages, so that a report finds them in memory.
@@ -140,6 +167,9 @@ func (s *Service) measure(only []string, allowed func(group string) bool, visit 
 	state := s.Inspect.Tables
 	maps.DeleteFunc(s.groups, func(name string, _ *group) bool {
 		_, exists := state.Group(name)
+		if !exists {
+			s.Samples.Forget(name)
+		}
 		return !exists
 	})
 	p := s.newPass(only)
@@ -163,6 +193,7 @@ func (s *Service) measure(only []string, allowed func(group string) bool, visit 
 		if g == nil {
 			failed := unpassed(p.outcomes[name].failed)
 			g = &group{outcomes: p.outcomes[name], uncompleted: failed, unsuccessful: failed}
+			g.isSystem = rocketmq.IsSystemGroup(name)
 			s.groups[name] = g
 		}
 		topics := s.topicsOf(config, p.survey.Of(name))
@@ -177,7 +208,9 @@ func (s *Service) measure(only []string, allowed func(group string) bool, visit 
 		g.run = s.Inspect.Sessions.LastRun(name)
 		g.isLite = meta.LiteGroupOf(config).Parent != ""
 		s.markResets(name, g.run, positions)
+		completedBefore := g.completed
 		g.update(p.nowMs, positions, p.outcomes[name])
+		s.completed += g.completed - completedBefore
 		visit(p, config, g, positions)
 	}
 }

@@ -31,6 +31,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/observe/backlog"
 	"github.com/castor-mq/castor/broker/internal/observe/gather"
 	"github.com/castor-mq/castor/broker/internal/observe/inspect"
+	"github.com/castor-mq/castor/broker/internal/observe/samples"
 	"github.com/castor-mq/castor/broker/internal/observe/stats"
 	"github.com/castor-mq/castor/broker/internal/produce/dedup"
 	"github.com/castor-mq/castor/broker/internal/replication/grouptime"
@@ -111,6 +112,7 @@ type Sources struct {
 	DeadLetters  *deadletter.Service
 	Account      *account.Reporter
 	Backlog      *backlog.Service
+	Samples      *samples.Service
 	Surveys      *inspect.Surveyor
 	Conflicts    *record.Book
 	SavedFiles   *savedfile.Book
@@ -192,6 +194,7 @@ var sections = []section{
 	definitionSection,
 	quotaSection,
 	lagSection,
+	sampleSection,
 	coldReadSection,
 	popSection,
 	storeSection,
