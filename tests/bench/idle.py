@@ -20,6 +20,8 @@ from tests.bench.model import CASTOR
 from tests.bench.rows_release import RELEASE
 from tests.lib import BIN, REPOSITORY, frames
 from tests.lib.checks import check, expect
+from tests.lib.frames import Fields
+from tests.lib.ports import free_ports
 from tests.lib.processes import output, processor_seconds
 from tests.lib.suites import exit_on_sigterm
 
@@ -55,7 +57,8 @@ def define(servers: Broker, groups: int) -> None:
 
 
 def read_metric(servers: Broker, series: str) -> float:
-    with urllib.request.urlopen(f"http://127.0.0.1:{servers.broker.metrics_port}/metrics", timeout=60) as response:
+    port = servers.broker.keys["metricsPromExporterPort"]
+    with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=60) as response:
         found = re.search(rf"^{series}.*}} (\S+)$", response.read().decode(), re.MULTILINE)
     check(found, f"no series matches {series}")
     assert found
@@ -78,7 +81,9 @@ def main() -> int:
     with tempfile.TemporaryDirectory(dir=REPOSITORY / "out") as folder, contextlib.ExitStack() as stack:
         brokers = []
         for n, build in enumerate([other, BIN] * options.pairs):
-            servers = Broker(CASTOR, f"{folder}/{n}", {}, "")
+            keys: Fields = {"metricsExporterType": "PROM", "metricsPromExporterHost": "127.0.0.1",
+                            "metricsPromExporterPort": free_ports(1)[0]}
+            servers = Broker(CASTOR, f"{folder}/{n}", keys, "")
             servers.use_build(build)
             brokers.append(stack.enter_context(servers))
             define(servers, options.groups)

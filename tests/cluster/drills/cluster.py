@@ -204,11 +204,10 @@ class Site(Recommended):
 
     def last_resort(self, words: str = "") -> Finding:
         """Returns a finding as it is while the disks are filling. Before that, it must not give messages up."""
-        words = words or self.findings[0]
         before = self.finding(words).text
         check("castor consumer unsubscribe" not in before, before)
         others = [self.fill_disk(host, 82) for host in self.hosts.values()]
-        self.finding("CastorDiskAlmostFull")
+        self.await_status("castor consumer unsubscribe")
         finding = self.finding(words)
         for other in others:
             other.unlink()

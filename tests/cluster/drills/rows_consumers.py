@@ -9,6 +9,7 @@ from tests.lib.checks import check, expect
 
 OTHER = "Refunds"
 WAITING, MISSED = "and no member asks for them", "has missed %d messages of %s; see"
+DAY_MINUTES = 24 * 60 + 1  # Only then does the status advise to give messages up.
 JOB = "-attribute alerts.lagging=false"
 
 
@@ -52,7 +53,7 @@ def a_group_is_offline(site: Site) -> None:
     Consumer(site).begin().gets(sent).stop()
     for command in "castor consumer unsubscribe", "castor consumer delete":
         has_no_remark(site)
-        falls_behind(site)
+        falls_behind(site, DAY_MINUTES)
         site.finding("is offline").run(command, "-yes")
     has_no_remark(site)
 
@@ -76,7 +77,7 @@ def a_consumer_does_not_pull(site: Site) -> None:
 def a_wanted_topic_is_dropped(site: Site) -> None:
     define(site, group_flags="-attribute alerts.unread=true")
     consumer = drops_the_topic(site)
-    site.pass_time(11)
+    site.pass_time(DAY_MINUTES)
     site.finding().run("castor consumer unsubscribe", "-yes")
     produce(site)
     site.pass_time(11)
@@ -94,7 +95,7 @@ def a_release_drops_a_topic(site: Site) -> None:
     produce(site)
     check(TOPIC in finding.run("castor missed list"), "the topic is not listed")
     finding.run("castor missed dismiss", "-yes")
-    site.finding(WAITING).run("castor consumer unsubscribe", "-yes")
+    site.last_resort(WAITING).run("castor consumer unsubscribe", "-yes")
     produce(site)
     has_no_remark(site)
     consumer.gets(produce(site, topic=OTHER))
@@ -108,6 +109,7 @@ def many_trials_have_left_their_groups(site: Site) -> None:
         has_run(site, group)
     produce(site)
     site.finding()
+    site.pass_time(DAY_MINUTES)
     for group in groups:
         site.finding(f"{group} has").run("castor consumer unsubscribe", "-yes")
     has_no_remark(site)
@@ -137,10 +139,10 @@ def a_job_runs_late(site: Site) -> None:
 def a_job_is_given_up(site: Site) -> None:
     define(site, "-retention 1h", JOB)
     falls_behind(site, 50)
-    site.finding().run("castor consumer unsubscribe", "-yes")
+    site.last_resort().run("castor consumer unsubscribe", "-yes")
     has_no_remark(site)
     falls_behind(site, 50)
-    finding = site.finding()
+    finding = site.last_resort()
     finding.run("castor consumer update")
     site.all_is_well()
     finding.run("castor consumer delete", "-yes")
@@ -151,13 +153,13 @@ def a_job_is_given_up(site: Site) -> None:
 def messages_expire_unread(site: Site) -> None:
     define(site, "-retention 1h", JOB)
     falls_behind(site, 70)
-    finding = site.finding()
+    finding = site.last_resort()
     check("retention" in finding.run("castor missed list"), "the reason is not listed")
     finding.run("castor missed dismiss", "-yes")
     finding.run("castor consumer unsubscribe", "-yes")
     has_no_remark(site)
     falls_behind(site, 70)
-    finding = site.finding()
+    finding = site.last_resort()
     finding.run("castor consumer update")
     site.all_is_well()
     finding.run("castor consumer delete", "-yes")

@@ -86,7 +86,7 @@ def the_only_named_reader_is_offline(site: Site) -> None:
     has_run(site)
     produce(site)
     site.pass_time(11)
-    finding = site.finding("is offline")
+    finding = site.last_resort("is offline")
     Finding(site, finding.run("castor consumer unsubscribe", "-yes", code=1)).run("castor topic update", "-yes")
     finding.run("castor consumer unsubscribe", "-yes")
 

@@ -344,7 +344,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumer_group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}.{{ if printf `rocketmq_go_consumer_overdue_seconds{consumer_group=%q, offline='true'}` $labels.consumer_group | query }} It is offline.{{ end }}"
-          description: "`castor consumer show GROUP` says why, and prints a command where one helps. Otherwise repair the slow consumer, or add consumers. If this is intended, run `castor consumer update GROUP -attribute alerts.lagging=false`."
+          description: "`castor consumer show GROUP` says why, and prints a command where one helps. Otherwise repair the slow consumer, or add consumers. If this is intended, run `castor consumer update GROUP -attribute alerts.lagging=false`. Give messages up only after a day, or if the disk is filling. If the consumer group is no longer used, run `castor consumer delete GROUP`. If it no longer reads the topic, run `castor consumer unsubscribe GROUP -topic TOPIC`."
 
       - alert: CastorQueuesUnread
         expr: >-
@@ -355,7 +355,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "No member of {{ $labels.consumer_group }} reads some queues of {{ $labels.topic }}."
-          description: "Give all members the same topics, start the missing ones, and restart those that do not pull. Run `castor consumer show GROUP` for the members and their queues. If it no longer reads the topic, run `castor consumer unsubscribe GROUP -topic TOPIC`. If this is intended, run `castor consumer update GROUP -attribute alerts.unread=false`."
+          description: "Give all members the same topics, start the missing ones, and restart those that do not pull. Run `castor consumer show GROUP` for the members and their queues. If this is intended, run `castor consumer update GROUP -attribute alerts.unread=false`. Give messages up only after a day, or if the disk is filling. If it no longer reads the topic, run `castor consumer unsubscribe GROUP -topic TOPIC`."
 
       # A reset is left out, because a person has ordered it.
       - alert: CastorMessagesMissed
@@ -366,7 +366,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumer_group }} has missed messages of {{ $labels.topic }}. Run castor missed list."
-          description: "List the messages with `castor missed list GROUP`. If a member's filter has skipped them, deliver them with `castor missed resend GROUP`. Otherwise accept the loss with `castor missed dismiss GROUP`. If the consumer group is no longer used, run `castor consumer delete GROUP`. If it no longer reads the topic, run `castor consumer unsubscribe GROUP -topic TOPIC`. If this is intended, run `castor consumer update GROUP -attribute alerts.missed=false`."
+          description: "List the messages with `castor missed list GROUP`. If a member's filter has skipped them, deliver them with `castor missed resend GROUP`. Otherwise accept the loss with `castor missed dismiss GROUP`. If this is intended, run `castor consumer update GROUP -attribute alerts.missed=false`. Give messages up only after a day, or if the disk is filling. If the consumer group is no longer used, run `castor consumer delete GROUP`. If it no longer reads the topic, run `castor consumer unsubscribe GROUP -topic TOPIC`."
 
       - alert: CastorMessagesExpiring
         expr: >-
@@ -376,7 +376,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Messages of {{ $labels.topic }} that {{ $labels.consumer_group }} has not read will expire soon."
-          description: "Start or add consumers, or resend or dismiss dead letters. To gain time, run `castor config set fileReservedTime=HOURS`. With cold storage, or if `castor topic show TOPIC` lists reserve.time, run `castor topic update TOPIC -retention TIME` instead. If the consumer group is no longer used, run `castor consumer delete GROUP`. If it no longer reads the topic, run `castor consumer unsubscribe GROUP -topic TOPIC`. If this is intended, run `castor consumer update GROUP -attribute alerts.expiring=false`."
+          description: "Start or add consumers, or resend or dismiss dead letters. To gain time, run `castor config set fileReservedTime=HOURS`. With cold storage, or if `castor topic show TOPIC` lists reserve.time, run `castor topic update TOPIC -retention TIME` instead. If this is intended, run `castor consumer update GROUP -attribute alerts.expiring=false`. Give messages up only after a day, or if the disk is filling. If the consumer group is no longer used, run `castor consumer delete GROUP`. If it no longer reads the topic, run `castor consumer unsubscribe GROUP -topic TOPIC`."
 
       - alert: CastorQueuesUnreadable
         expr: >-

@@ -319,7 +319,7 @@ def failover(shop: Shop, b: Browser) -> None:
     b.expect(r"\d\d:\d\d:\d\d \S+ \d\d:\d\d:\d\d Election in broker-a: broker . was named")
     b.screenshot("hover")
     line = b.script("return document.querySelector('.plot .line').getAttribute('d')")
-    assert line.count("M") > 1, line  # The switch has left a gap.
+    assert line.count("M") == 1, line  # The new master has the samples from before the switch.
     second = shop.group.master()
     second.end()
     b.expect(rf"(?=.*{second.address} Down)(?=.*\d Master In replication).*Automatic \w.*Planned")
