@@ -32,7 +32,7 @@ func TestNoPageForgetsAStoppedBrokerGroup(t *testing.T) {
 	const nothing = "Nothing was found, but some data is missing"
 	for path, want := range map[string]string{
 		"/groups":                    `shipping Unknown No figures from b. Unknown( \S+){4} Unknown`,
-		"/group?group=billing":       "Open dead letters ≥ 1 Clients " + nothing,
+		"/group?group=billing":       "Open dead letters ≥ 1 Last hour No samples from b, .* Clients " + nothing,
 		"/dead":                      "billing To do ≥ 1 Unknown ≥ 1 shipping Unknown Unknown",
 		"/dead/group?group=billing":  "To do ≥ 1 Resent Unknown",
 		"/dead/group?group=shipping": "To do Unknown .*" + nothing,

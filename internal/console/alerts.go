@@ -71,7 +71,10 @@ func (r *request) addTroubledConsumers(c status.Consumers) {
 		t.Links = []cell{link(r.T("Further consumer groups that need attention: %d", c.More), "/groups")}
 	}
 	if len(t.Rows) > 0 {
-		r.add(block{Heading: r.T("Consumer groups that are not keeping up"), Table: t})
+		r.add(block{
+			Heading: r.T("Consumer groups that are not keeping up"), Table: t,
+			Note: "A consumer group changes the state of the cluster only when it raises an alert.",
+		})
 	}
 }
 

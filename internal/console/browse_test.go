@@ -201,9 +201,13 @@ func (v *visitor) expectChinese(path string, names ...string) {
 	v.t.Helper()
 	typed := append(strings.Fields("English true false position Pub Sub Get List Create Update Delete All"),
 		slices.Concat(adminext.QuotaKinds[:], names)...)
-	text := regexp.MustCompile(`(?s)<head>.*</head>|<[^>]*>`).ReplaceAllString(v.get(path), " ")
+	text := regexp.MustCompile(`(?s)<head>.*</head>|<[^>]*>`).ReplaceAllString(withoutCode(v.get(path)), " ")
 	words := englishWords(html.UnescapeString(text))
 	if words = slices.DeleteFunc(words, func(w string) bool { return slices.Contains(typed, w) }); len(words) > 0 {
 		v.t.Errorf("%s has %q", path, words)
 	}
+}
+
+func withoutCode(page string) string {
+	return regexp.MustCompile(`<code class="command".*?</code>`).ReplaceAllString(page, "")
 }

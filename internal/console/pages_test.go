@@ -106,7 +106,7 @@ func TestPagesOfGroupsAndTopics(t *testing.T) {
 	v.shows("/groups?sort=x", "x is not a choice for sort")
 	v.shows("/config?show=x", "x is not a choice for show")
 	v.expect("GET /group?group=billing", "", "Replay the last hour")
-	v.shows("/", "follow Details to resend")
+	v.shows("/", "castor deadletter resend shipping -all")
 	v.shows("/dead/group?group=shipping", "Client gave up")
 	v.shows("/reset?group=billing&topic=orders&to=end", "Skipped 1 ")
 	v.shows("/reset?group=billing&topic=orders&to=1h&since=2200-01-01", "Skipped 0 .*From 2200")

@@ -123,7 +123,8 @@ func (h *Hour) admit(name string, replicas []answer) bool {
 	return false
 }
 
-// figureAt returns a figure from the first replica and the finest series that know it, or NaN.
+// figureAt returns a figure of the last sample that was taken by a time, or NaN. It comes from the first replica and
+// the finest series that know it.
 func figureAt(replicas []answer, agoMs int64, figure func(adminext.Sample) float64) float64 {
 	for _, a := range replicas {
 		for _, s := range a.Series {
@@ -132,7 +133,8 @@ func figureAt(replicas []answer, agoMs int64, figure func(adminext.Sample) float
 			if s.StepMs <= 0 || isOverdue {
 				continue
 			}
-			if i := max(agoMs-s.AgeMs, 0) / s.StepMs; i < int64(len(s.Samples)) && figure(s.Samples[i]) >= 0 {
+			i := (max(agoMs-s.AgeMs, 0) + s.StepMs - 1) / s.StepMs
+			if i < int64(len(s.Samples)) && figure(s.Samples[i]) >= 0 {
 				return figure(s.Samples[i])
 			}
 		}

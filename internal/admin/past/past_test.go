@@ -32,6 +32,11 @@ func TestReplicasFillGapsAndBrokerGroupsAddUp(t *testing.T) {
 	f("[30 2 1]", replica("a", 2, 10, 20, 30), replica("a", 0, 1, 2))
 	f("[33 NaN 11]", replica("a", 0, 1, -1, 3, 4), replica("b", 0, 10, 20, 30))
 	f("[1]", replica("a", 0, 1), answer{Broker: adminclient.Broker{Name: "without the group"}})
+	young := replica("a", 0, 3, 2, 1)
+	young.Series = append(young.Series, adminext.SampleSeries{
+		StepMs: adminext.CoarseStepMs, Samples: []adminext.Sample{{Lag: 3}},
+	})
+	f("[1 2 3]", young)
 	overdue := replica("a", 0, 1)
 	overdue.Series[0].AgeMs = adminext.MaxSampleGapMs + adminext.FineStepMs
 	lags := merge([]answer{overdue}, time.Now()).Lag
