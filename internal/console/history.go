@@ -41,8 +41,7 @@ func (r *request) addClusterHour(report *status.Status, marks []mark) {
 		r.newCountPlot("Store latency, 99th percentile (ms)", h.Times, h.LatencyMs, marks))
 }
 
-// addGroupHour also asks the followers, because a master that has restarted lacks the time before. The figures
-// above the plots are the present ones, as in the rest of the page.
+// addGroupHour also asks the followers, because a master that has restarted lacks the time before.
 func (r *request) addGroupHour(g *lag.Group) {
 	replicas := slices.Clone(r.admin.WithoutNeighbors(g.Brokers))
 	all, _ := r.admin.Brokers(r.ctx, r.admin.Cluster) // The masters suffice.
@@ -59,9 +58,8 @@ func (r *request) addGroupHour(g *lag.Group) {
 		r.newPlot("Produced/s", h.Times, h.In, nil),
 		r.newPlot("Completed/s", h.Times, h.Out, nil),
 	}
-	produced, completed, _ := rates(g)
-	for i, present := range []any{lagCell(g), produced, completed} {
-		plots[i].Latest = r.finishCell(present).Text
+	for i := range plots {
+		plots[i].Latest = "" // The page has the present figures already, and its rates cover a longer time.
 	}
 	r.addHour(h, plots...)
 }

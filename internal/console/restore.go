@@ -125,7 +125,7 @@ func (r *request) showRestoration(plan *adminclient.RestorePlan) {
 	if wayOn != nil {
 		commands := newTable("Command")
 		for _, line := range wayOn {
-			commands.add(prose(line))
+			commands.add(prose(asCode(line)))
 		}
 		r.add(block{Heading: r.T("The name is in use again"), Table: commands,
 			Note: "Stop the clients that create it, and then run these commands. What they delete is kept too."})

@@ -11,6 +11,7 @@ import (
 	"github.com/castor-mq/castor/internal/admin/lag"
 	"github.com/castor-mq/castor/internal/admin/planner"
 	"github.com/castor-mq/castor/internal/admin/static"
+	"github.com/castor-mq/castor/internal/admin/status"
 	"github.com/castor-mq/castor/internal/admin/topicinfo"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -139,7 +140,7 @@ func (r *request) addTopicGroups(brokers, live []adminclient.Broker) {
 	names = slices.DeleteFunc(names, rocketmq.IsSystemGroup)
 	var groups []*lag.Group
 	if len(names) > 0 {
-		groups, err = lag.Read(r.ctx, r.admin, all, adminext.BacklogQuery{Groups: names})
+		groups, err = status.ReadConsumers(r.ctx, r.admin, all, adminext.BacklogQuery{Groups: names})
 	}
 	r.warn(err)
 	lag.SortWorstFirst(groups)

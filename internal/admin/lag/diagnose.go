@@ -66,7 +66,7 @@ var (
 	disagree    = reason(Critical, "Mismatch", "The clients have different filters for a topic. "+
 		"One gets no queues while another takes all its messages. Otherwise messages can be missed.")
 
-	criticalAlert = reason(Critical, "Alert", "An alert fires: %s %s")
+	criticalAlert = reason(Critical, "Alert", "An alert fires: %s")
 
 	resetting = reason(Warning, "Resetting", "A reset waits for the consumers of %s. "+
 		"If they have not followed within two minutes, restart them; the reset stays.")
@@ -81,7 +81,7 @@ var (
 	someFail   = reason(Warning, "Retrying", "Messages fail at a rate of %s a second.")
 	retries    = reason(Warning, "Retrying", "Failed messages that wait for a retry: %s.")
 	postponed  = reason(Warning, "Retrying", "Unacknowledged messages, of which clients have put some off: %s.")
-	alert      = reason(Warning, "Alert", "An alert fires: %s %s")
+	alert      = reason(Warning, "Alert", "An alert fires: %s")
 
 	denied = reason(Uncertain, "Unknown",
 		"You may not read this consumer group's figures, or it has been deleted.")
@@ -107,6 +107,7 @@ var (
 	unmatched    = reason(Idle, "Note", "On a broker group, the filter has matched none of the last %s messages of %s.")
 	absent       = reason(Idle, "Note", "The figures leave out %s, which is down or has been removed.")
 	beside       = reason(Idle, "Note", "Rates, scheduled retries and missed messages are not counted on %s.")
+	remedy       = reason(Idle, "Note", "To end the alert: %s")
 	giveUpHint   = reason(Idle, "Note", "If the consumer group no longer reads their topic, give the kept messages up: %s")
 )
 
@@ -190,7 +191,7 @@ func (g *Group) Diagnose() []Finding {
 	list.addIf(g.Retries > 0, retries, g.Retries)
 	list.addIf(g.Postponed > 0, postponed, g.Postponed)
 	list.addIf(g.Holds > 0, holds, g.Holds)
-	g.addAlerts(&list)
+	remedies := g.addAlerts(&list)
 
 	list.addIf(len(g.Silent) > 0, silent, strings.Join(g.Silent, ", "))
 	list.addIf(g.Broadcast, broadcast)
@@ -214,19 +215,23 @@ func (g *Group) Diagnose() []Finding {
 	}
 	list.addIf(len(g.Absent) > 0, absent, strings.Join(g.Absent, ", "))
 	list.addIf(len(g.Beside) > 0 && !isOnlyBeside, beside, strings.Join(g.Beside, ", "))
+	list = append(list, remedies...)
 	mayGiveUp := alertrule.MayGiveUp(time.Duration(g.AgeMs)*time.Millisecond, g.DiskFilling)
-	list.addIf(g.Holds > 0 && mayGiveUp, giveUpHint, cmdline.Build("castor consumer unsubscribe %s -topic TOPIC", g.Group))
+	list.addIf(g.Holds > 0 && mayGiveUp, giveUpHint,
+		cmdline.Build("castor consumer unsubscribe %s -topic TOPIC", g.Group))
 	slices.SortStableFunc(list, func(a, b Finding) int { return cmp.Compare(b.Severity, a.Severity) })
 	return list
 }
 
-// addAlerts adds those that no finding states yet.
-func (g *Group) addAlerts(list *findings) {
+// addAlerts adds those that no finding states yet, and returns their remedies.
+func (g *Group) addAlerts(list *findings) (remedies findings) {
 	for _, a := range g.Alerts {
 		isStated := slices.ContainsFunc(*list, func(f Finding) bool { return f.Reason == sameAsAlert[a.Name] })
-		list.addIf(!isStated && a.Critical, criticalAlert, a.Summary, a.Remedy)
-		list.addIf(!isStated && !a.Critical, alert, a.Summary, a.Remedy)
+		list.addIf(!isStated && a.Critical, criticalAlert, a.Summary)
+		list.addIf(!isStated && !a.Critical, alert, a.Summary)
+		remedies.addIf(!isStated, remedy, a.Remedy)
 	}
+	return remedies
 }
 
 // CatchUpTime returns how long the group needs for its lag at the rates of the last minute. It returns false if

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/castor-mq/castor/internal/admin/adminclient"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -202,10 +203,12 @@ func (r *ReplicaStatus) Verdict() BrokerVerdict {
 	return JudgeBroker(r.State)
 }
 
-// ReplicaFault is a fault in a sentence that names its replica. In JSON it is that sentence.
+// ReplicaFault is a fault in a sentence that names the replicas which have it. In JSON it is that sentence.
 type ReplicaFault struct {
 	Reason
-	Addr string
+	Addrs []string
+
+	fault Reason // It lacks the names.
 }
 
 // otherFaults returns the faults of the brokers that no alert states. Like an alert, it spares a replica that is
@@ -221,10 +224,22 @@ func (f *findings) otherFaults(st *Status) (list []ReplicaFault) {
 					return c.Subject == r.Addr && slices.Contains(fault.alerts, c.Name)
 				}
 				if !slices.ContainsFunc(f.conditions, statesIt) {
-					list = append(list, ReplicaFault{reasonf("on %s, %v", r.Addr, fault.Reason), r.Addr})
+					list = addFault(list, r.Addr, fault.Reason)
 				}
 			}
 		}
 	}
+	return list
+}
+
+// addFault lists a fault once, however many replicas have it.
+func addFault(list []ReplicaFault, addr string, fault Reason) []ReplicaFault {
+	i := slices.IndexFunc(list, func(other ReplicaFault) bool { return other.fault.Text == fault.Text })
+	if i < 0 {
+		i = len(list)
+		list = append(list, ReplicaFault{fault: fault})
+	}
+	list[i].Addrs = append(list[i].Addrs, addr)
+	list[i].Reason = reasonf("on %s, %v", strings.Join(list[i].Addrs, ", "), fault)
 	return list
 }

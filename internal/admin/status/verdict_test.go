@@ -35,6 +35,8 @@ func TestAFaultIsListedUnlessAnAlertStatesIt(t *testing.T) {
 	s := w.status(t)
 	check.Equal(t, "faults", fmt.Sprint(s.Faults), "[on b2, cold storage needs attention: why]")
 	check.Equal(t, "attention", s.NeedsAttention(), true)
+	w.info["b3"]["coldStoreCheck"] = "warning: why"
+	check.Equal(t, "on two replicas", fmt.Sprint(w.status(t).Faults), "[on b2, b3, cold storage needs attention: why]")
 	w.says("b2", adminext.ColdStorageFailing, "", "", 0)
-	check.Equal(t, "faults beside the alert", len(w.status(t).Faults), 0)
+	check.Equal(t, "beside the alert", fmt.Sprint(w.status(t).Faults[0].Addrs), "[b3]")
 }

@@ -100,9 +100,11 @@ func (s *stage) checkAlert(rule alertrule.Rule) {
 	}
 	if c.Subject == "G" {
 		check.Equal(s.t, rule.Name+" troubles its group", len(report.Consumers.Troubled), 1)
+		texts = s.ofGroup()
+		texts["the page of consumers"] = s.page("/groups")
 		for _, verdict := range report.Consumers.Troubled {
-			s.says(rule.Name, verdict.State, s.ofGroup())
-			s.says(rule.Name, verdict.Reason, s.ofGroup())
+			s.says(rule.Name, verdict.State, texts)
+			s.says(rule.Name, verdict.Reason, texts)
 		}
 	}
 }

@@ -95,7 +95,7 @@ func divideStatus(s *status.Status, addr string) (problems, warnings []string) {
 		warnings = append(warnings, fmt.Sprintf("%s: and %d more", name, s.MoreAlerts[name]))
 	}
 	for _, fault := range s.Faults {
-		if fault.Addr != addr { // The broker's own have been printed with its verdict.
+		if !slices.Equal(fault.Addrs, []string{addr}) { // The broker's own have been printed with its verdict.
 			warnings = append(warnings, fault.Text)
 		}
 	}
