@@ -521,7 +521,7 @@ var lockers = map[string][]string{
 		"change", "hasLasted",
 	},
 	"broker/internal/observe/backlog/backlog.go": {
-		"measure",
+		"measure", "recordSamples",
 	},
 	"broker/internal/observe/backlog/facts.go": {
 		"earlier",
@@ -537,6 +537,9 @@ var lockers = map[string][]string{
 	},
 	"broker/internal/observe/metrics/compat_clients.go": {
 		"refresh",
+	},
+	"broker/internal/observe/samples/samples.go": {
+		"Forget", "Groups", "OfBroker", "OfGroup", "Record",
 	},
 	"broker/internal/observe/stats/durations.go": {
 		"Observe", "Snapshot",
@@ -822,9 +825,6 @@ var lockers = map[string][]string{
 	},
 	"internal/base/vfs/mem_file.go": {
 		"Allocate", "Close", "Map", "ReadAt", "Size", "SyncData", "Truncate", "WriteAt",
-	},
-	"internal/console/history.go": {
-		"plots", "record",
 	},
 	"internal/console/job.go": {
 		"close", "ofUser", "start",
