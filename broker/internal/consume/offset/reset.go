@@ -244,6 +244,9 @@ func (s *Service) offsetAt(topic string, queueID int32, timestampMs int64) (int6
 
 // Clone copies a group's offsets in the selected topics to another group. It blocks until the
 // copies are applied. Unless owner is nil, it is charged for the new ones.
+//
+// As on Apache RocketMQ, a pending reset prevails. A copy in its queue would move a consumer that pops, and be
+// reported as a skip, although the reset still decides where any other consumer goes on.
 func (s *Service) Clone(fromGroup, toGroup string, owner *limits.Owner, selected func(topic string) bool) error {
 	term := s.Journal.Active()
 	if err := meta.ValidateGroup(toGroup); err != nil {
@@ -263,6 +266,11 @@ func (s *Service) Clone(fromGroup, toGroup string, owner *limits.Owner, selected
 		var keys []Key
 		for _, o := range copies() {
 			k := Key{Group: toGroup, Topic: o.Topic, QueueID: o.QueueID}
+			if s.ResetPending(k) {
+				s.Log.Warn("an offset is not cloned, because its queue has a pending reset",
+					zap.String("group", toGroup), zap.String("topic", o.Topic), zap.Int32("queueId", o.QueueID))
+				continue
+			}
 			e.Add(state.OffsetPut(toGroup, o.Topic, o.QueueID, o.Offset))
 			s.leave(e, k, o.Offset)
 			keys = append(keys, k)

@@ -163,6 +163,17 @@ func TestCloneCopiesOnlyTheSelectedTopics(t *testing.T) {
 	}
 }
 
+func TestCloneLeavesAQueueWithAPendingReset(t *testing.T) {
+	f := start(t)
+	f.Commit(state.OffsetPut("model", "t", 0, 4), state.OffsetPut("model", "t", 1, 0),
+		state.OffsetPut("g", "t", 0, 1), state.ResetPut("g", "t", 0, 1))
+	check.NoError(t, f.Offsets.Clone("model", "g", nil, func(string) bool { return true }))
+	stored, _ := f.Offsets.Stored(key)
+	_, isOtherCopied := f.Offsets.Stored(offset.Key{Group: "g", Topic: "t", QueueID: 1})
+	brokertest.Prints(t, "1 true", stored, isOtherCopied)
+	f.expectSkips("[]")
+}
+
 func TestSkippedMessagesAreAccountedFor(t *testing.T) {
 	f := start(t)
 	f.Offsets.Alone = func() bool { return true }
