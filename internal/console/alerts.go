@@ -105,7 +105,8 @@ func (p *page) findings(report *status.Status) *table {
 		t.add(unknownCell(), prose(p.explain(line)), "", "")
 	}
 	for _, name := range report.UnfinishedUpgrades {
-		t.add(badge(caution, "Warning"), prose(p.T("The upgrade of %s waits for `castor upgrade finish`.", name)), "", "")
+		text := p.T("The upgrade of %s waits for `castor upgrade finish`.", name)
+		t.add(badge(caution, "Warning"), prose(text), "", "")
 	}
 	for _, line := range report.UnknownSettings {
 		t.add(badge(caution, "Warning"), prose(p.explain(line)), "", "")

@@ -18,7 +18,8 @@ func TestCommandsBecomeCode(t *testing.T) {
 	} {
 		check.Equal(t, sentence, fmt.Sprint(spans(sentence)), want)
 	}
-	p := &page{Notices: []notice{{Detail: "Run `castor <b>`."}}, Blocks: []block{{Facts: []fact{{Value: "`castor data`"}}}}}
+	p := &page{Notices: []notice{{Detail: "Run `castor <b>`."}}}
+	p.add(block{Facts: []fact{{Value: "`castor data`"}}})
 	var out strings.Builder
 	check.NoError(t, pageTemplate().Execute(&out, p))
 	for _, want := range []string{`role="button">castor &lt;b&gt;</code>.`, "`castor data`"} {

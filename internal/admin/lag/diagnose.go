@@ -108,7 +108,8 @@ var (
 	absent       = reason(Idle, "Note", "The figures leave out %s, which is down or has been removed.")
 	beside       = reason(Idle, "Note", "Rates, scheduled retries and missed messages are not counted on %s.")
 	remedy       = reason(Idle, "Note", "To end the alert: %s")
-	giveUpHint   = reason(Idle, "Note", "If the consumer group no longer reads their topic, give the kept messages up: %s")
+	giveUpHint   = reason(Idle, "Note",
+		"If the consumer group no longer reads their topic, give the kept messages up: %s")
 )
 
 // sameAsAlert has the reasons that say what an alert says, by its name.

@@ -21,7 +21,8 @@ func replica(name string, id int64, lags ...float64) answer {
 	for _, lag := range lags {
 		series.Samples = append(series.Samples, adminext.Sample{Lag: lag})
 	}
-	return answer{adminclient.Broker{Name: name, ID: id}, adminext.Samples{Series: []adminext.SampleSeries{series}}, nil}
+	samples := adminext.Samples{Series: []adminext.SampleSeries{series}}
+	return answer{Broker: adminclient.Broker{Name: name, ID: id}, Samples: samples}
 }
 
 func TestReplicasFillGapsAndBrokerGroupsAddUp(t *testing.T) {

@@ -25,7 +25,8 @@ func TestTheNextStepIsTheFirstOfARescue(t *testing.T) {
 		"":                   {[]Alert{removed}, ""},
 	} {
 		s := &survey{quorums: []*quorumReport{{waiting: map[string]string{"g": c.waiting}}}}
-		check.Equal(t, "the step", s.rescueStep(&Status{Alerts: c.alerts, Groups: []GroupStatus{{Name: "g"}}}).Text, want)
+		step := s.rescueStep(&Status{Alerts: c.alerts, Groups: []GroupStatus{{Name: "g"}}})
+		check.Equal(t, "the step", step.Text, want)
 	}
 }
 

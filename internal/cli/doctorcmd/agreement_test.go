@@ -175,7 +175,8 @@ func stuck(b *backlog, lags ...int64) {
 // members lets the clients c0 and c1 hold a queue each, and take so long for a message.
 func members(a answers, queues [2]int32, ms [2]float64) {
 	a[code.GetConsumerConnectionList] = &body.ConsumerConnection{
-		ConsumeType: body.ConsumePassively, ConnectionSet: []body.Connection{{ClientID: "client0"}, {ClientID: "client1"}},
+		ConsumeType:   body.ConsumePassively,
+		ConnectionSet: []body.Connection{{ClientID: "client0"}, {ClientID: "client1"}},
 	}
 	a[code.GetConsumerRunningInfo] = func(request []byte) any {
 		i := bytes.Count(request, []byte("client1"))
@@ -314,7 +315,10 @@ func (s *stage) checkGivingUp() {
 	for _, c := range []struct {
 		waited            time.Duration
 		diskFilling, want bool
-	}{{30 * time.Second, false, false}, {23 * time.Hour, false, false}, {25 * time.Hour, false, true}, {0, true, true}} {
+	}{
+		{30 * time.Second, false, false}, {23 * time.Hour, false, false},
+		{25 * time.Hour, false, true}, {0, true, true},
+	} {
 		s.script.Store(keepingUp(func(b *backlog, a answers) {
 			b.Lag, b.Untaken, b.Holds = 3, 3, 3
 			b.AgeMs = c.waited.Milliseconds()
@@ -330,7 +334,8 @@ func (s *stage) checkGivingUp() {
 				}
 			}
 			if c.diskFilling {
-				found.Conditions = append(found.Conditions, adminext.Condition{Name: adminext.DiskAlmostFull, Value: .82})
+				full := adminext.Condition{Name: adminext.DiskAlmostFull, Value: .82}
+				found.Conditions = append(found.Conditions, full)
 			}
 			a[code.GetAlertConditions] = found
 		}))
