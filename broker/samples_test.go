@@ -13,7 +13,7 @@ func TestATenantGetsOnlyTheSamplesOfItsGroups(t *testing.T) {
 	tenant := root.addUser("tenant", "Topic:T", "Group:G")
 	for _, group := range []string{"", "Other", adminext.EveryGroup} {
 		root.ok(code.GetSamples, nil, &adminext.SampleQuery{Group: group})
-		tenant.refused(code.GetSamples, nil, &adminext.SampleQuery{Group: group}, code.NoPermission, "need the right")
+		tenant.refused(code.GetSamples, nil, &adminext.SampleQuery{Group: group}, code.NoPermission, "no permission")
 	}
 	tenant.ok(code.GetSamples, nil, &adminext.SampleQuery{Group: "G"})
 }

@@ -2,9 +2,9 @@ package rpc
 
 import (
 	"github.com/castor-mq/castor/broker/internal/observe/samples"
+	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
-	"github.com/castor-mq/castor/remoting/code"
 )
 
 // SampleHandlers serves the last hour of this replica.
@@ -20,13 +20,18 @@ func (x *SampleHandlers) Get(r *remoting.Request, query *adminext.SampleQuery) e
 	if err != nil {
 		return err
 	}
-	switch {
-	case query.Group == "" && view.seesAll:
+	access := x.Guard.Access
+	if query.Group == "" {
+		cluster := auth.Cluster(x.Guard.Config().BrokerClusterName)
+		if err := access.Authorize(&view.caller, cluster, auth.Get); err != nil {
+			return err
+		}
 		return replyJSON(r, new(x.Samples.OfBroker()))
-	case query.Group == "":
-		return code.New(code.NoPermission, "the samples of a broker need the right Get on the cluster")
-	case view.seesFigures(query.Group):
-		return replyJSON(r, new(x.Samples.OfGroup(query.Group)))
 	}
-	return code.New(code.NoPermission, "the samples of a consumer group need the right Get or Sub on it")
+	if !view.inspects(query.Group) {
+		if err := access.Authorize(&view.caller, auth.Group(query.Group), auth.Sub|auth.Get); err != nil {
+			return err
+		}
+	}
+	return replyJSON(r, new(x.Samples.OfGroup(query.Group)))
 }
