@@ -60,7 +60,6 @@ func askOperands(ctx context.Context, client *adminclient.Client, b *brokerRepor
 	defer cancel()
 	b.asked = map[adminext.Condition]operands{}
 	b.queues = map[string][]body.QueueData{}
-	askAges(ctx, client, b)
 	broker := []adminclient.Broker{b.Broker}
 	for _, c := range b.alerts.Conditions {
 		switch c.Name {
@@ -87,6 +86,7 @@ func askOperands(ctx context.Context, client *adminclient.Client, b *brokerRepor
 			}
 		}
 	}
+	askAges(ctx, client, b)
 }
 
 // keptOperands leaves the one command that releases the kept messages.
