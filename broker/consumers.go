@@ -19,7 +19,9 @@ import (
 )
 
 func (b *Broker) createConsumerServices() {
-	book := &account.Book{Tables: b.store.State, Journal: b.journal, Meta: b.meta, Clock: b.clk, Log: b.log}
+	book := &account.Book{
+		Tables: b.store.State, Journal: b.journal, Meta: b.meta, Clock: b.clk, Log: b.log, Keeper: lateUnread{b},
+	}
 	b.journal.OnGiveUp(book.GiveUp)
 	b.journal.Register("account", book)
 	b.offsets = offset.New(offset.Deps{
@@ -29,16 +31,17 @@ func (b *Broker) createConsumerServices() {
 		Keeper: lite.Offsets{Table: b.derived.lmqs, Meta: b.meta}, Leased: b.derived.pop.Leased,
 		Refusals: b.refusals,
 		Wake:     func(q *queue.Queue) { b.polls.WakeQueue(q) },
-		Used:     func(k offset.Key) { b.lite.Used(k) }, Level: b.store.Level,
+		Used:     lateKinds{b}.Used, Level: b.store.Level,
 		Rejected: func(group, topic string, n int64) { b.stats.RejectedElsewhere(group, topic, n) },
 		LacksReplica: func() bool {
 			role := b.ha.Assigned()
 			return role.Rule.Copies != 1 && len(role.SyncStateSet) < role.Replicas
 		},
 		FollowsLoss: func() bool { return b.ha.Status().FollowsLoss(b.store.Log) },
-		FirstKept:   func(topic string) map[int32]int64 { return b.unread.FirstKept(topic) },
+		FirstKept:   lateUnread{b}.FirstKept,
 	})
 	b.journal.Register("offsets", b.offsets)
+	b.sessions.OnBroadcast(b.offsets.RecordExpired)
 	b.ha.OnChange(func() {
 		role := b.ha.Role()
 		b.offsets.SetMasterAway(role.MasterAway && !role.Acting)
@@ -70,7 +73,6 @@ func (b *Broker) createConsumerServices() {
 		Tables: b.store.State, CommitLog: b.store.Log,
 		Config: b.conf.Load, Clock: b.clk, Journal: b.journal, RequireLevel: b.ha.RequireLevel,
 	})
-	b.polls = delivery.NewPulls(b.clk, b.refusals)
 	b.puller = pull.New(pull.Deps{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues,
 		Config: b.conf.Load, Clock: b.clk, Journal: b.journal, Meta: b.meta, Stats: b.stats,

@@ -59,7 +59,6 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	h.Pop = rpc.PopHandlers{Adapter: adapter, Config: config, Popper: b.popper, Lite: b.lite}
 	h.Lite = rpc.LiteHandlers{Adapter: adapter, Lite: b.lite}
 	b.server.IsOnlyGroup = func() bool { return len(b.definitions.Members()) == 0 }
-	b.polls.Flush = h.Pull.Woken.Flush
 	h.Offsets = rpc.OffsetHandlers{
 		Adapter: adapter, Offsets: b.offsets, MinOffset: b.offsets.MinOffset, AddServed: b.offsets.AddServed,
 	}
@@ -111,7 +110,6 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 	}
 	h.Find = rpc.FindHandlers{Locator: b.locator, DeadLetters: b.deadLetters, Rights: b.server.Guard.Rights}
 	h.Missed = rpc.MissedHandlers{Account: b.account, Guard: &b.server.Guard}
-	b.history.ToMaster = rpc.HistoryToMaster(cfg.BrokerName, b.ha, b.client)
 	h.History = rpc.HistoryHandlers{Guard: &b.server.Guard}
 	h.ColdStore = rpc.ColdStoreHandlers{Archive: b.archive}
 	h.Backup = rpc.BackupHandlers{Backups: b.backups, Cluster: cfg.BrokerClusterName, BrokerName: cfg.BrokerName}

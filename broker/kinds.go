@@ -27,7 +27,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/transfer/retire"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/store"
 )
@@ -119,9 +118,8 @@ func startWaiting(b *Broker) kind.Service {
 	b.waiting = waiting.New(waiting.Deps{
 		Table: &b.derived.waiting, Store: b.store, Queues: b.store.Queues, CommitLog: b.store.Log, Pins: b.store.Pins,
 		Journal: b.journal, Refusals: b.refusals, Clock: b.clk, Log: b.log, Removals: b.store.Removals,
+		Unread: lateUnread{b}, Exclusively: b.meta.WhileTopicsStay,
 	})
-	b.store.Copies = b.waiting
-	b.relocation.Unread = b.waiting
 	return kind.Service{Master: b.waiting, Mover: b.waiting}
 }
 
@@ -132,7 +130,7 @@ func startStaticTopics(b *Broker) kind.Service {
 		Sessions: b.sessions, Polls: b.polls, Locker: b.locks, Refusals: b.refusals, RequireLevel: b.ha.RequireLevel,
 		Client: b.client, NameServers: b.names.NameServers, Addr: b.names.Addr,
 		IsHeld: produce.IsHeld, Kept: b.waiting, Removals: b.store.Removals,
-		InheritKeys: func(keys []adminext.DedupKey) { b.dedup.Inherit(keys) }, // Its row comes later.
+		InheritKeys: b.dedup.Inherit,
 	})
 	return kind.Service{
 		Master: b.static, Run: b.static.Run, Progress: b.static.Progress, Owes: b.static.Owes,
@@ -142,7 +140,6 @@ func startStaticTopics(b *Broker) kind.Service {
 
 func startLMQs(b *Broker) kind.Service {
 	table := b.derived.lmqs
-	table.Attach(b.store, b.clk, b.polls.Arrived)
 	b.derived.lmqAppender = lmq.NewAppender(table, b.store)
 	b.journal.Redirect(b.derived.lmqAppender)
 	return kind.Service{
@@ -205,9 +202,6 @@ func startTransactions(b *Broker) kind.Service {
 }
 
 func startDeduplication(b *Broker) kind.Service {
-	b.dedup = dedup.New(dedup.Deps{
-		Clock: b.clk, Log: b.store.Log, Journal: b.journal, Window: b.derived.dedup, RequireLevel: b.ha.RequireLevel,
-	})
 	return kind.Service{Master: b.dedup, Deleted: meta.Listener{TopicDeleted: b.dedup.ForgetTopic}}
 }
 
@@ -224,7 +218,7 @@ func startRetirement(b *Broker) kind.Service {
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, CommitLog: b.store.Log,
 		Config: b.discovery.Config, Clock: b.clk, Log: b.log, FS: b.fs, Journal: b.journal, Meta: b.meta,
 		Replication: b.ha, State: b.derived.retirement, Transport: b.client, StageChanged: b.names.RegisterAll,
-		Kinds: &b.kinds, Progress: b.progress, Subscribers: b.sessions.AllSubscribers,
+		Kinds: lateKinds{b}.Table(), Progress: b.progress, Subscribers: b.sessions.AllSubscribers,
 		AdmitsTimers: b.timers.HasRoom, Static: b.static, Removals: b.store.Removals,
 		Handled: func(group string) []deadletter.Range { return b.deadLetters.Marked(group).Handled },
 	})
@@ -232,7 +226,6 @@ func startRetirement(b *Broker) kind.Service {
 }
 
 func startCompaction(b *Broker) kind.Service {
-	b.derived.compaction.GivesUp = b.journal.GivesUpAlone
 	s := &compact.Service{
 		Config: b.retentionInForce, Clock: b.clk, Log: b.log, Store: b.store, Meta: b.meta, State: b.derived.compaction,
 		Tables: b.store.State, Queues: b.store.Queues, CommitLog: b.store.Log, Removals: b.store.Removals,
@@ -246,10 +239,6 @@ func startCompaction(b *Broker) kind.Service {
 }
 
 func startDeadLetters(b *Broker) kind.Service {
-	b.deadLetters = &deadletter.Service{
-		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, Journal: b.journal, Meta: b.meta,
-		Account: b.offsets.Account, Clock: b.clk, FirstKept: b.retirement.FirstUncopied, KeptFrom: b.offsets.FirstKept,
-	}
 	return kind.Service{Master: b.deadLetters, Leaves: b.deadLetters.Leaves}
 }
 

@@ -24,7 +24,6 @@ func (b *Broker) openAccounts() {
 		pops: open(limits.HeldPopKind), leases: open(limits.LeaseKind),
 		transactions: open(limits.TransactionKind), lmqs: open(limits.LMQKind),
 	}
-	b.derived.lmqs.Memory = b.memory.lmqs
 }
 
 // promiseMemory lets the limits that an operator has set hold.

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"errors"
 	"net/netip"
 	"path/filepath"
 	"slices"
@@ -57,11 +56,11 @@ import (
 	"github.com/castor-mq/castor/broker/internal/retention/relocate"
 	"github.com/castor-mq/castor/broker/internal/retention/unread"
 	"github.com/castor-mq/castor/broker/internal/retention/waiting"
+	"github.com/castor-mq/castor/broker/internal/rpc"
 	"github.com/castor-mq/castor/broker/internal/transfer/retire"
 	"github.com/castor-mq/castor/broker/internal/transfer/saved"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/limits"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/identity/record"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -69,7 +68,7 @@ import (
 	"github.com/castor-mq/castor/internal/storage/savedfile"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store"
-	"github.com/castor-mq/castor/store/state"
+	"github.com/castor-mq/castor/store/queue"
 )
 
 // services holds the parts of a broker that are independent of the clients' transport.
@@ -148,18 +147,20 @@ func (b *Broker) createServices() error {
 	if err := b.createClusterServices(); err != nil {
 		return err
 	}
-	b.access.Removals = b.store.Removals
-	b.access.Connect(b.journal, b.definitions, b.ha.RequireLevel)
+	b.connectUsers()
 	b.owners = &access.Owners{
 		Access: b.access, Config: b.conf.Load, IsGroup: func(name string) bool { return b.meta.Group(name) != nil },
 	}
 	b.createConsumerServices()
 	b.orphans = &orphan.Book{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, Journal: b.journal, Meta: b.meta,
+		Merged: undelete.Merged,
 		Copiers: map[orphan.Kind]orphan.Copier{
 			orphan.Timer: timer.CopyOrphan, orphan.Delayed: delay.CopyOrphan, orphan.Transaction: txn.CopyOrphan,
 		},
 	}
+	b.connectProjections()
+	b.openGrace()
 	b.createKinds()
 	b.createUndelete()
 	b.createSaved()
@@ -167,7 +168,7 @@ func (b *Broker) createServices() error {
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,
 		Replication: b.ha, Removals: b.store.Removals, KeepEmptied: b.undelete.KeepEmptied,
-		FirstKept: b.unread.FirstKeptOfAll, Retentions: b.unread.Retentions,
+		Unread: b.unread,
 	}
 	b.journal.Register("members", b.sessions)
 	b.journal.Register("retention by topic", b.expiry)
@@ -191,15 +192,11 @@ func (b *Broker) createServices() error {
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Objects: b.store.Archiver("", "", nil).Objects,
 	}
 	b.backups = backup.NewService(b.store, b.fs, b.clk, b.log)
-	b.inspector = &inspect.Service{
+	b.inspector = inspect.New(&inspect.Service{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, Index: b.store.Index,
-		Config: b.conf.Load, Clock: b.clk, Journal: b.journal, Positions: b.progress,
-		Meta: b.meta, Sessions: b.sessions, Stats: b.stats, Kept: b.unread.FreshReports, Warning: b.unread.TopicWarning,
-	}
-	b.inspector.Surveys = &inspect.Surveyor{
-		Clock: b.clk, Topics: b.inspector.ConsumedTopics, Positions: b.progress, Basis: b.surveyBasis,
-	}
-	b.inspector.Kinds = b.kinds
+		Config: b.conf.Load, Clock: b.clk, Journal: b.journal, Positions: b.progress, Kinds: b.kinds,
+		Meta: b.meta, Sessions: b.sessions, Stats: b.stats, Unread: b.unread,
+	}, b.surveyBasis)
 	b.account = &account.Reporter{
 		Book: b.offsets.Account, Progress: b.progress, Topics: b.inspector.ConsumedTopics,
 	}
@@ -213,8 +210,7 @@ func (b *Broker) createServices() error {
 	b.samples = b.newSamples()
 	b.backlog = &backlog.Service{
 		Inspect: b.inspector, Pop: b.popper, Delays: b.delays, ColdReads: b.coldReads,
-		Quotas: b.access.Quotas(), LastResetMs: b.offsets.LastResetMs, ResetPending: b.offsets.ResetPending,
-		ResetIgnored: b.offsets.ResetIgnored, Samples: b.samples,
+		Quotas: b.access.Quotas(), Resets: b.offsets, Samples: b.samples,
 	}
 	return b.createReconciler()
 }
@@ -222,36 +218,31 @@ func (b *Broker) createServices() error {
 func (b *Broker) createFoundation() {
 	b.journal = journal.New(b.store, b.clk, func() netip.AddrPort { return b.storeHost })
 	b.journal.Register("settings", b.settings) // The other services begin a term with its values.
-	b.stats = stats.New(b.clk)
+	b.stats = stats.New(b.clk, func(name string) string { return meta.StatsName(b.conf.Load(), b.store.State, name) })
 	b.refusals = b.server.Adapter.Refusals
 	b.openAccounts()
+	b.polls = delivery.NewPulls(b.clk, b.refusals, b.server.Adapter.Woken.Flush)
 	b.definitions = &definition.Book{
 		Table: b.derived.definitions, Self: b.conf.Load().BrokerName, Clock: b.clk,
 		Level: b.store.Level, Forked: b.store.Forked,
 	}
+	replication := lateReplication{b}
 	b.meta = meta.New(meta.Deps{
-		Book: b.definitions, Waiting: b.waitingTopics, Removals: b.store.Removals,
+		Book: b.definitions, Waiting: lateKinds{b}.WaitingTopics, Removals: b.store.Removals,
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues,
 		Config: b.conf.Load, Clock: b.clk, Journal: b.journal, Stats: b.stats, Refusals: b.refusals,
-		AdmitReserve:    func(hours int64) error { return b.expiry.Admit(hours) },
-		RequireLevel:    func(level format.Level) error { return b.ha.RequireLevel(level) },
-		BeforeUpdate:    func(old, next *body.TopicConfig) []state.Change { return b.unread.BeforeUpdate(old, next) },
-		BeforeBroadcast: func(topics map[string]bool) []state.Change { return b.unread.BeforeRemoval(topics) },
-		AdmitCompaction: b.admitCompaction,
+		Unread: lateUnread{b}, RequireLevel: replication.RequireLevel, AdmitReserve: replication.AdmitReserve,
+		AdmitCompaction: replication.AdmitCompaction,
 	})
-	b.stats.Name = b.meta.StatsName
-	b.history = &history.Book{
-		Tables: b.store.State, Journal: b.journal, Clock: b.clk, Level: b.store.Level, Wake: lifecycle.NewSignal(),
-		Removals: journal.SampledRemovals{Ledger: b.store.Removals, Burst: 1, Period: time.Hour},
+	starter := offset.Starter{
+		Store: b.store, Queues: b.store.Queues, CommitLog: b.store.Log, Config: b.conf.Load,
+		FirstKept: lateUnread{b}.FirstKept,
 	}
 	b.sessions = session.New(session.Deps{
 		Tables: b.store.State, CommitLog: b.store.Log,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,
 		Refusals: b.refusals, Level: b.store.Level,
-		BeginsToBroadcast: func(group string) { b.offsets.RecordExpired(group) },
-		FirstOffsets: func(topic string, from body.ConsumeFromWhere) state.Starts {
-			return b.offsets.FirstOffsets(topic, from)
-		},
+		FirstOffsets: starter.FirstOffsets,
 	})
 }
 
@@ -286,12 +277,6 @@ func (b *Broker) createClusterServices() (err error) {
 		return err
 	}
 	b.journal.ReportDamage(b.log, b.ha.Replicated)
-	b.readiness = readiness.New(readiness.Deps{
-		Config: b.conf.Load, HA: b.ha, Log: b.log, Active: func() bool { return b.journal.Active() != nil },
-		Peers: b.Peers, Ask: readiness.AskWith(b.client), Abort: b.client.Abort, Dismiss: b.dismissClients,
-		WriteDisk: readiness.WriteIn(b.fs, b.conf.Load().StorePathRootDir), Exposed: b.settings.Exposed,
-		Holds: func() error { return b.server.Gate.Check() }, Refused: func() error { return b.names.Refusal() },
-	})
 	b.names = registrar.New(registrar.Options{
 		Config: b.discovery.Config, Client: b.client, Clock: b.clk, Log: b.log,
 		Topics: b.store.State, TopicsVersion: b.meta.TopicsVersion, IsSystemTopic: b.meta.IsSystemTopic,
@@ -304,6 +289,17 @@ func (b *Broker) createClusterServices() (err error) {
 			return b.meta.UpdateTopics(list)
 		},
 	})
+	b.readiness = readiness.New(readiness.Deps{
+		Config: b.conf.Load, HA: b.ha, Log: b.log, Active: func() bool { return b.journal.Active() != nil },
+		Peers: b.Peers, Ask: readiness.AskWith(b.client), Abort: b.client.Abort, Dismiss: b.dismissClients,
+		WriteDisk: readiness.WriteIn(b.fs, b.conf.Load().StorePathRootDir), Exposed: b.settings.Exposed,
+		Holds: b.server.Gate.Check, Refused: b.names.Refusal,
+	})
+	b.history = &history.Book{
+		Tables: b.store.State, Journal: b.journal, Clock: b.clk, Level: b.store.Level, Wake: lifecycle.NewSignal(),
+		Removals: journal.SampledRemovals{Ledger: b.store.Removals, Burst: 1, Period: time.Hour},
+		ToMaster: rpc.HistoryToMaster(b.conf.Load().BrokerName, b.ha, b.client),
+	}
 	b.group = &gather.Group{
 		Config: b.discovery.Config, Transport: b.client, Log: b.log, Addr: b.names.Addr, Replicated: b.ha.Replicated,
 	}
@@ -315,10 +311,14 @@ func (b *Broker) createClusterServices() (err error) {
 
 // createKinds starts each row of the table of kinds, and then the services that ask all of them.
 func (b *Broker) createKinds() {
-	b.progress = b.offsets.Progress(&b.kinds)
-	b.relocation = &relocate.Service{
-		Board: b.store.Pins, Journal: b.journal, Log: b.log, LogEnd: b.store.Log.Appended,
-		DeletesForSpace: func() bool { return b.conf.Load().CleanFileForciblyEnable },
+	b.progress = b.offsets.Progress(lateKinds{b}.Table())
+	b.dedup = dedup.New(dedup.Deps{
+		Clock: b.clk, Log: b.store.Log, Journal: b.journal, Window: b.derived.dedup, RequireLevel: b.ha.RequireLevel,
+	})
+	b.deadLetters = &deadletter.Service{
+		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, Journal: b.journal, Meta: b.meta,
+		Account: b.offsets.Account, Clock: b.clk, KeptFrom: lateUnread{b}.FirstKept,
+		FirstKept: func(q *queue.Queue) (int64, error) { return b.derived.retirement.FirstUncopied(b.store, q) },
 	}
 	var admits []func(*kind.Send) error
 	for _, row := range b.derived.kinds {
@@ -328,14 +328,16 @@ func (b *Broker) createKinds() {
 		if k.Master != nil {
 			b.journal.Register(row.name, k.Master)
 		}
-		if k.Mover != nil {
-			b.relocation.Movers = append(b.relocation.Movers, k.Mover)
-		}
 		if k.Admit != nil {
 			admits = append(admits, k.Admit)
 		}
 	}
-	b.waiting.Attach(b.kinds.Waiting)
+	b.connectRetention()
+	b.relocation = &relocate.Service{
+		Board: b.store.Pins, Journal: b.journal, Log: b.log, LogEnd: b.store.Log.Appended,
+		Movers: b.kinds.Movers(), Unread: b.waiting,
+		DeletesForSpace: func() bool { return b.conf.Load().CleanFileForciblyEnable },
+	}
 	b.journal.Register("relocation", b.relocation)
 	b.producer = produce.New(produce.Deps{
 		Store: b.store, Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,
@@ -362,9 +364,7 @@ func (b *Broker) createUndelete() {
 		BeforeRemoval: b.unread.BeforeRemoval,
 		Retiring:      func() bool { return b.derived.retirement.Stage() != adminext.Serving },
 	})
-	b.orphans.Merged = b.undelete.Merged
-	b.meta.Configured = b.undelete.NoteConfigured
-	b.meta.Subscribe(meta.Listener{Deleting: b.undelete.Keep})
+	b.meta.Subscribe(meta.Listener{Deleting: b.undelete.Keep, TopicsConfigured: b.undelete.NoteConfigured})
 	b.journal.Register("deletions", b.undelete)
 }
 
@@ -398,14 +398,6 @@ func (b *Broker) replicasAway() int {
 	return b.store.Pins.Away(replicas)
 }
 
-// admitCompaction returns the reason why the group cannot have a compacted topic now, if there is one.
-func (b *Broker) admitCompaction() error {
-	if b.derived.retirement.Stage() != adminext.Serving {
-		return errors.New("the broker group is being retired, and could not move a compacted topic to another group")
-	}
-	return b.ha.RequireLevel(format.Level3)
-}
-
 // reportQuotas describes the quotas whose subjects contain filter.
 func (b *Broker) reportQuotas(filter string) []adminext.QuotaUse {
 	return b.access.Quotas().Report(filter, func(user string, kind quota.Kind) int64 {
@@ -434,19 +426,4 @@ func (b *Broker) createReconciler() (err error) {
 		b.journal.Register("definitions", b.reconciler)
 	}
 	return err
-}
-
-// waitingTopics implements meta.Deps.Waiting. A kind that cannot tell counts for every topic.
-func (b *Broker) waitingTopics() map[string]bool {
-	topics := map[string]bool{}
-	census := kind.Census{Counts: map[adminext.Debt]int64{}}
-	for _, k := range b.kinds {
-		if k.Owes != nil && k.Owes(census) != nil {
-			topics[""] = true
-		}
-	}
-	for debt := range census.Counts {
-		topics[debt.Topic] = true
-	}
-	return topics
 }

@@ -1,15 +1,11 @@
 package broker
 
 import (
-	"context"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/replication/grouptime"
 	"github.com/castor-mq/castor/internal/base/clock"
 )
-
-// peersTimeout bounds the question to the controllers for the replicas whose clocks are compared.
-const peersTimeout = 500 * time.Millisecond
 
 // guardClock gives the services the time of the broker group in place of the machine's. A clock that is
 // guarded already stands for that time, as in the tests of how services bear its steps.
@@ -26,20 +22,6 @@ func (b *Broker) watchTime() {
 	b.time = grouptime.NewWatch(grouptime.Deps{
 		Clock: b.groupClock, Log: b.log, FS: b.fs, Path: b.store.Dir(grouptime.FileName),
 		Keep:  func() time.Duration { return time.Duration(b.conf.Load().FileReservedTime) * time.Hour },
-		Peers: b.otherClocks, Ask: grouptime.AskWith(b.client),
+		Peers: lateReplication{b}.OtherClocks, Ask: grouptime.AskWith(b.client),
 	}, b.store.Log.LastStoreTime())
-}
-
-// otherClocks returns the addresses of the other replicas, as far as they are known.
-func (b *Broker) otherClocks(ctx context.Context) []string {
-	if !b.conf.Load().EnableControllerMode {
-		return b.group.Others()
-	}
-	if peers := b.readiness.Peers(); len(peers) > 0 {
-		return peers
-	}
-	ctx, cancel := context.WithTimeout(ctx, peersTimeout)
-	defer cancel()
-	peers, _ := b.Peers(ctx) // Without them, the time goes on as on a single broker.
-	return peers
 }

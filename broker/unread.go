@@ -3,49 +3,44 @@ package broker
 import (
 	"strconv"
 
+	"github.com/castor-mq/castor/broker/internal/retention/archive"
+
 	"github.com/castor-mq/castor/broker/internal/kinds/kind"
 	"github.com/castor-mq/castor/broker/internal/retention/grace"
 	"github.com/castor-mq/castor/broker/internal/retention/unread"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/body"
-	"github.com/castor-mq/castor/store"
 )
 
-// This file connects the keeping of unread messages, and the grace of the orders that release them.
+// This file connects the keeping of unread messages, and the grace of the changes that release them.
 
-func startUnread(b *Broker) kind.Service {
+// openGrace reads the changes whose grace was running when this replica stopped.
+func (b *Broker) openGrace() {
 	b.grace = &grace.Book{
 		Settings: b.retentionSettings, Level: b.store.Level, Tables: b.store.State, Journal: b.journal,
 		Clock: b.clk, Log: b.log, FS: b.fs, Dir: b.store.Dir(),
 	}
 	b.grace.Load()
+}
+
+func startUnread(b *Broker) kind.Service {
 	b.unread = unread.New(unread.Deps{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, Pins: b.store.Pins, Journal: b.journal,
-		Meta: b.meta, Copies: b.waiting, Refusals: b.refusals, Log: b.log, OtherPins: b.relocation.PinnedBytes,
+		Meta: b.meta, Copies: b.waiting, Grace: b.grace, Refusals: b.refusals, Log: b.log,
 		FirstUncommitted: b.offsets.FirstUncommitted, OldestLease: b.derived.pop.OldestLease,
-		FirstOpenLetter: b.deadLetters.FirstOpen, TimerBytes: b.derived.timers.PendingBytes, Grace: b.grace,
-		KnownOffsetByTime: b.store.KnownOffsetByTime, KnownOffsetByPhy: b.store.KnownOffsetByPhy,
-		UsesColdStorage: func() bool { return b.store.ColdStatus().Catalog.Active },
-		DeletesBelow:    func(c *conf.Broker, atMs int64) int64 { return b.store.DeletesBelow(retentionOf(c), atMs) },
+		FirstOpenLetter: b.deadLetters.FirstOpen, TimerBytes: b.derived.timers.PendingBytes,
+		OtherPins:    lateKinds{b}.PinnedBytes,
+		DeletesBelow: func(c *conf.Broker, atMs int64) int64 { return b.store.DeletesBelow(retentionOf(c), atMs) },
 	})
-	b.grace.Threatens = b.unread.Threatens
-	b.offsets.Account.Keeper = b.unread
-	b.waiting.Deleted = b.unread.Deleted
-	b.waiting.FirstOwed = b.unread.FirstOwed
-	b.waiting.Exclusively = b.meta.WhileTopicsStay
-	b.store.Pins.HasUnread.Store(new(b.unread.HasUnreadBelow))
-	b.store.SetGrace(func() (store.Retention, int64) {
-		c, untilMs := b.grace.InForce()
-		return retentionOf(c), untilMs
-	})
-	return kind.Service{Master: b.unread, Run: b.grace.Run, Admit: b.unread.Admit, Waiting: b.unread.Waiting}
+	return kind.Service{Master: b.unread, Run: b.unread.Run, Admit: b.unread.Admit, Waiting: b.unread.Waiting}
 }
 
 // retentionSettings returns the settings with the retention of cold storage that the catalog has.
 func (b *Broker) retentionSettings() *conf.Broker {
 	c := *b.conf.Load()
-	c.ColdStoreReservedTime = int32(b.archive.ReservedHours())
+	catalog := b.store.Archiver("", "", nil).Log.Catalog() // ColdStatus would also survey the objects.
+	c.ColdStoreReservedTime = int32(archive.ReservedHours(catalog, &c))
 	return &c
 }
 

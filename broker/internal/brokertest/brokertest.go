@@ -108,7 +108,7 @@ func New(t testing.TB, keys map[string]string, projections ...projection.Project
 
 	b.Jumping = &JumpingClock{Manual: b.Clock}
 	b.Journal = journal.New(b.Store, b.Jumping, func() netip.AddrPort { return Host })
-	b.Stats = stats.New(b.Clock)
+	b.Stats = stats.New(b.Clock, nil)
 	b.Waiting = waiting.New(waiting.Deps{
 		Table: copies, Store: b.Store, Queues: b.Store.Queues, CommitLog: b.Store.Log, Pins: b.Store.Pins,
 		Journal: b.Journal, Clock: b.Clock, Log: b.Log,

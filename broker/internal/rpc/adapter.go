@@ -35,6 +35,7 @@ import (
 type Adapter struct {
 	Lanes    Lanes
 	Replies  ReplyBatch
+	Woken    ReplyBatch // It collects the replies to the pulls that have been woken together.
 	Quotas   *quota.Table
 	Refusals *limits.Refusals
 	Static   *static.Service // It may be nil.

@@ -36,9 +36,6 @@ type PullHandlers struct {
 	LogEnd    func() int64
 	SendTimes func() (sends int64, waited time.Duration)
 
-	// Woken collects the replies to the pulls that have been woken together.
-	Woken ReplyBatch
-
 	pacer  pacing.Pacer
 	pauses atomic.Int64
 }

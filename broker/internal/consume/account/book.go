@@ -43,7 +43,7 @@ type Book struct {
 	Meta    *meta.Catalog
 	Clock   clock.Clock
 	Log     *zap.Logger
-	// Keeper returns what is logged before an order moves offsets in a topic. It may be nil.
+	// Keeper returns what is logged before an operator moves offsets in a topic. It is package unread, or nil.
 	Keeper interface {
 		BeforeSkip(topic string) []state.Change
 		BeforeRewind(topic string) []state.Change

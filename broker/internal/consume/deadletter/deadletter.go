@@ -61,7 +61,7 @@ type Service struct {
 	Clock   clock.Clock
 	// FirstKept returns the offset of the first letter in a queue that no retirement has handed over.
 	FirstKept func(*queue.Queue) (int64, error)
-	// KeptFrom is offset.Deps.FirstKept.
+	// KeptFrom is unread.Service.FirstKept.
 	KeptFrom func(topic string) map[int32]int64
 
 	marking longlock.Mutex // A change reads the note and writes all of it.

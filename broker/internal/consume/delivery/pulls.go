@@ -52,15 +52,19 @@ func hasMessages(p *Pull) bool {
 // while it dispatches, and BatchEnd after it has released its lock.
 type Pulls struct {
 	*Table[*queue.Queue, PullRequest]
-	// Flush is called after some pulls have been resumed. It must not change once pulls are parked.
-	Flush func()
+	// flush is called after some pulls have been resumed.
+	flush func()
 
 	workers int64
 	resting atomic.Int64 // So many of the workers rest.
 }
 
-// NewPulls returns an empty table. refusals may be nil.
-func NewPulls(clk clock.Clock, refusals *limits.Refusals) *Pulls {
+// NewPulls returns an empty table. flush writes the replies to the pulls that were resumed together. It and
+// refusals may be nil.
+func NewPulls(clk clock.Clock, refusals *limits.Refusals, flush func()) *Pulls {
+	if flush == nil {
+		flush = func() {}
+	}
 	memory := refusals.Open(limits.HeldPullKind)
 	t := newTable[*queue.Queue, PullRequest](new(sync.Mutex), clk, policy{
 		weights: &limits.Holdings{Memory: memory}, bytesPerWeight: 256, refusals: refusals, limit: limits.HeldPulls,
@@ -71,7 +75,7 @@ func NewPulls(clk clock.Clock, refusals *limits.Refusals) *Pulls {
 		tick: 50 * time.Millisecond,
 	})
 	t.OnKey = func(p *Pull, listed bool) { p.Key.Watched.Store(listed) }
-	return &Pulls{Table: t, Flush: func() {}, workers: int64(max(1, runtime.GOMAXPROCS(0)/2))}
+	return &Pulls{Table: t, flush: flush, workers: int64(max(1, runtime.GOMAXPROCS(0)/2))}
 }
 
 // Run resumes woken and expired pulls until ctx is cancelled.
@@ -98,12 +102,12 @@ func (s *Pulls) flushAndRest(pulls []*Pull) {
 		}
 	}
 	if n < minCrowd || several < n/2 {
-		s.Flush()
+		s.flush()
 		return
 	}
 	s.resting.Add(1)
 	defer s.resting.Add(-1)
-	s.Flush()
+	s.flush()
 	time.Sleep(min(time.Duration(n)*restPerPull, maxRest))
 }
 
@@ -181,5 +185,5 @@ func (s *Pulls) BatchEnd() {
 			s.scheduleAndUnlock(&s.ready, p)
 		}
 	}
-	s.Flush()
+	s.flush()
 }

@@ -70,7 +70,7 @@ func TestPollCompletesOnce(t *testing.T) {
 		{"two wakeups", func() { s.Wake(&r.Pull); s.Wake(&r.Pull) }, 1, 0},
 		{"a cold read stays ready", func() { r.cold = true; s.Wake(&r.Pull) }, 0, 1},
 	} {
-		s, r = NewPulls(clock.NewManual(time.Unix(0, 0)), nil), newRequest(q, 5)
+		s, r = NewPulls(clock.NewManual(time.Unix(0, 0)), nil, nil), newRequest(q, 5)
 		if !s.Park(&r.Pull) || !q.Watched.Load() {
 			t.Fatalf("%s: not parked", tt.name)
 		}
@@ -94,7 +94,7 @@ func (faulty) Resume(bool) bool { panic("in a held pull") }
 
 func TestAPanicInAHeldPullEndsOnlyThatPull(t *testing.T) {
 	defer panics.Expect()()
-	s, q := NewPulls(clock.NewManual(time.Unix(0, 0)), nil), new(queue.Queue)
+	s, q := NewPulls(clock.NewManual(time.Unix(0, 0)), nil, nil), new(queue.Queue)
 	bad, good := newRequest(q, 5), newRequest(q, 5)
 	bad.Request = faulty{bad}
 	s.Park(&bad.Pull)
@@ -118,7 +118,7 @@ func (c *connection) Alive() bool {
 }
 
 func TestTickVisitsConnectionsAndNoPolls(t *testing.T) {
-	s, open, closing := NewPulls(clock.NewManual(time.Unix(0, 0)), nil), new(connection), new(connection)
+	s, open, closing := NewPulls(clock.NewManual(time.Unix(0, 0)), nil, nil), new(connection), new(connection)
 	var requests []*request
 	for i := range 200 {
 		r := newRequest(new(queue.Queue), 0)
@@ -144,7 +144,7 @@ func TestTickVisitsConnectionsAndNoPolls(t *testing.T) {
 }
 
 func TestMessageBeforeParkIsNotMissed(t *testing.T) {
-	s, r := NewPulls(clock.Real{}, nil), newRequest(new(queue.Queue), -1)
+	s, r := NewPulls(clock.Real{}, nil, nil), newRequest(new(queue.Queue), -1)
 	s.Park(&r.Pull)
 	s.BatchEnd()
 	if r.resumed != 1 {
@@ -153,7 +153,7 @@ func TestMessageBeforeParkIsNotMissed(t *testing.T) {
 }
 
 func TestLimits(t *testing.T) {
-	s, busy, other := NewPulls(clock.Real{}, nil), new(queue.Queue), new(queue.Queue)
+	s, busy, other := NewPulls(clock.Real{}, nil, nil), new(queue.Queue), new(queue.Queue)
 	for range maxPerQueue + 1 {
 		s.Park(&newRequest(busy, 0).Pull)
 	}
@@ -173,7 +173,7 @@ func TestLimits(t *testing.T) {
 }
 
 func TestWaitDoesNotAllocate(t *testing.T) {
-	s, r := NewPulls(clock.Real{}, nil), newRequest(new(queue.Queue), 0)
+	s, r := NewPulls(clock.Real{}, nil, nil), newRequest(new(queue.Queue), 0)
 	check.Equal(t, "allocations", testing.AllocsPerRun(99, func() {
 		s.Park(&r.Pull)
 		s.Arrived(r.Key, 0, 7, nil)
@@ -184,7 +184,7 @@ func TestWaitDoesNotAllocate(t *testing.T) {
 
 func TestRunResumesWhatBatchEndLeaves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, q := NewPulls(clock.Real{}, nil), new(queue.Queue)
+		s, q := NewPulls(clock.Real{}, nil, nil), new(queue.Queue)
 		go func() { check.NoError(t, s.Run(t.Context())) }()
 		synctest.Wait()
 		var requests []*request
@@ -218,10 +218,10 @@ func TestAWorkerRestsOnlyAfterManyPullsThatGotSeveralMessages(t *testing.T) {
 		rest     time.Duration
 	}{{20, 2, 20 * restPerPull}, {200, 2, maxRest}, {20, 1, 0}, {minCrowd - 1, 2, 0}} {
 		synctest.Test(t, func(t *testing.T) {
-			s := NewPulls(clock.Real{}, nil)
+			s := NewPulls(clock.Real{}, nil, nil)
 			s.workers = 1
 			var restingAtFlush []bool
-			s.Flush = func() { restingAtFlush = append(restingAtFlush, s.Resting()) }
+			s.flush = func() { restingAtFlush = append(restingAtFlush, s.Resting()) }
 			var pulls []*Pull
 			for range tt.pulls {
 				pulls = append(pulls, &newRequest(q, -tt.messages).Pull)

@@ -4,8 +4,6 @@ import (
 	"errors"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
-	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/storage/cold"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
@@ -110,29 +108,7 @@ func (s *Service) Committed(k Key) (offset int64, ok bool) {
 // nil. That is the case if the queue's first message is recent, or if it never held one: a client
 // that had to ask for the end of the queue would skip a message sent in the meantime.
 func (s *Service) StartsAtZero(q *queue.Queue, mayBlock bool) (bool, error) {
-	if q == nil || q.Max() == 0 {
-		return true, nil
-	}
-	low, err := s.Store.MinOffset(q)
-	if cold.IgnoreBadObject(err) != nil && s.Store.Dispatched()-s.CommitLog.Min() <= recentBytes {
-		return false, err
-	} else if low > 0 {
-		return false, nil
-	}
-	read := q.ReadCached
-	if mayBlock {
-		read = q.Read
-	}
-	var first [1]queue.Unit
-	switch _, err := read(0, first[:]); {
-	case errors.Is(err, vfs.ErrWouldBlock):
-		return false, brokerapi.ErrColdRead
-	case errors.Is(err, queue.ErrRange): // The message has just expired.
-		return false, nil
-	case err != nil:
-		return false, err
-	}
-	return s.Store.Dispatched()-first[0].Phy <= recentBytes, nil
+	return Starter{Store: s.Store, CommitLog: s.CommitLog}.startsAtZero(q, mayBlock)
 }
 
 // awaitCommit attaches a query to the newest unconfirmed commit of its queue, if there is one.

@@ -7,8 +7,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/remoting/body"
-	"github.com/castor-mq/castor/store/state"
 )
 
 // A group that has an offset in one queue of a topic is owed the later messages of all of them, also of
@@ -74,7 +72,7 @@ func (s *Service) noteStarts(e *account.Entry, keys ...Key) {
 				}
 			}
 		}
-		s.lowerToKept(k.Topic, ends)
+		lowerToKept(s.FirstKept, k.Topic, ends)
 		e.Add(startNotes.Put(k, ends))
 	}
 }
@@ -82,40 +80,6 @@ func (s *Service) noteStarts(e *account.Entry, keys ...Key) {
 // RecordFirstPop is for a group that is new to a topic. Its offsets follow its pops with a delay.
 func (s *Service) RecordFirstPop(group, topic string) {
 	s.writeAccount(func(e *account.Entry) { s.noteStarts(e, Key{Group: group, Topic: topic}) })
-}
-
-// FirstOffsets returns where a group would start the queues of a topic if it began to read now.
-func (s *Service) FirstOffsets(topic string, from body.ConsumeFromWhere) state.Starts {
-	queues := s.Queues.Topic(topic)
-	if queues == nil {
-		return ""
-	}
-	skipsRecent := from == body.ConsumeFromTimestamp || s.Config().StartNewGroupsAtEnd
-	offsets := map[int32]int64{}
-	for _, q := range queues.Queues() {
-		low, end := s.Bounds(topic, q.ID)
-		isRecent, _ := s.StartsAtZero(q, false) // A message that is not in memory counts as old.
-		if from == body.ConsumeFromFirstOffset {
-			offsets[q.ID] = low
-		} else if skipsRecent || !isRecent {
-			offsets[q.ID] = end
-		}
-	}
-	if from != body.ConsumeFromTimestamp {
-		s.lowerToKept(topic, offsets)
-	}
-	return state.EncodeStarts(offsets)
-}
-
-// lowerToKept lets a new group start at the messages that keep.unread holds. The first group would
-// otherwise release all that was kept for it.
-func (s *Service) lowerToKept(topic string, offsets map[int32]int64) {
-	if s.FirstKept == nil {
-		return
-	}
-	for id, first := range s.FirstKept(topic) {
-		offsets[id] = min(offsets[id], first)
-	}
 }
 
 // isNamed reports whether a topic's keep.for names a group.
@@ -171,7 +135,7 @@ func (s *Service) OwedFrom(k Key) int64 {
 	low, _ := s.Bounds(k.Topic, k.QueueID)
 	starts := map[int32]int64{k.QueueID: s.FirstUncommitted(k.Group, k.Topic)(k.QueueID)}
 	if starts[k.QueueID] == math.MaxInt64 { // Its start is not confirmed yet.
-		s.lowerToKept(k.Topic, starts)
+		lowerToKept(s.FirstKept, k.Topic, starts)
 	}
 	return max(starts[k.QueueID], low)
 }

@@ -42,12 +42,12 @@ type Deps struct {
 	Level func() format.Level
 	// FirstOffsets returns where a group would start the queues of a topic now.
 	FirstOffsets func(topic string, from body.ConsumeFromWhere) state.Starts
-	// BeginsToBroadcast is told of a group whose offsets are about to count no longer. It may be nil.
-	BeginsToBroadcast func(group string)
 }
 
 // Registry implements brokerapi.Sessions. It is safe for concurrent use.
 type Registry struct {
+	broadcastListeners []func(group string) // See OnBroadcast.
+
 	bytes limits.Holdings // the sum of Member.bytes
 	deps  Deps
 	began time.Time

@@ -142,12 +142,20 @@ func (r *Registry) notePresence() {
 	}
 }
 
+// OnBroadcast adds a listener for the groups that begin to broadcast, just before their offsets cease to count.
+// It must be called before the broker runs.
+func (r *Registry) OnBroadcast(listener func(group string)) {
+	r.broadcastListeners = append(r.broadcastListeners, listener)
+}
+
 func (r *Registry) noteSighting(term *journal.Term, group string, s sighting, withOffsets []string) {
 	p, noted := r.presence(group)
 	p = p.after(s, !noted)
 	broadcasts := s.settings.Model == body.Broadcasting
-	if broadcasts && !p.Broadcast && r.deps.BeginsToBroadcast != nil {
-		r.deps.BeginsToBroadcast(group)
+	if broadcasts && !p.Broadcast {
+		for _, notify := range r.broadcastListeners {
+			notify(group)
+		}
 	}
 	p.Broadcast = broadcasts
 	if present := position.NewFence(r.ClientIDs(group)); s.knowsAllMembers {

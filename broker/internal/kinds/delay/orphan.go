@@ -19,7 +19,7 @@ func (b *batch) belongs(topic string, phy int64) bool {
 	if b.tables.Belongs(rocketmq.GoverningTopic(topic), phy) {
 		return true
 	}
-	return b.notes != nil && b.notes.Merged(topic).Contains(phy)
+	return b.notes != nil && b.notes.Merged(b.notes.Tables, topic).Contains(phy)
 }
 
 // addNote adds the note about a message whose topic is gone. It counts as the message's delivery, and

@@ -38,6 +38,16 @@ func (t Table) Waiting() (list []waiting.Queue) {
 	return list
 }
 
+// Movers returns the Mover of each kind that has one.
+func (t Table) Movers() (list []Mover) {
+	for _, k := range t {
+		if k.Mover != nil {
+			list = append(list, k.Mover)
+		}
+	}
+	return list
+}
+
 // AwaitDeliveries returns once each delivery that has looked at its topic is appended.
 func (t Table) AwaitDeliveries() {
 	for _, k := range t {

@@ -24,7 +24,7 @@ func startService(t *testing.T) (*brokertest.Broker, *Service) {
 	s := New(Deps{
 		Tables: b.Store.State, Queues: b.Store.Queues,
 		Config: b.Config, Clock: b.Clock, Store: b.Store, Journal: b.Journal, Meta: b.Meta, IsHeld: produce.IsHeld,
-		Polls: delivery.NewPulls(b.Clock, nil), RequireLevel: b.RequireLevel, Kept: b.Waiting,
+		Polls: delivery.NewPulls(b.Clock, nil, nil), RequireLevel: b.RequireLevel, Kept: b.Waiting,
 	})
 	b.Start()
 	return b, s

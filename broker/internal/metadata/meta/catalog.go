@@ -38,6 +38,14 @@ type Store interface {
 	OffsetByTime(q *queue.Queue, ms int64, b store.Boundary) (int64, error)
 }
 
+// Unread is what the catalog asks package unread, so that a change which releases kept messages has a grace.
+type Unread interface {
+	// BeforeUpdate returns what is logged before the next configuration of a topic.
+	BeforeUpdate(old, next *body.TopicConfig) []state.Change
+	// BeforeRemoval returns what is logged before a consumer group ceases to be owed some topics.
+	BeforeRemoval(topics map[string]bool) []state.Change
+}
+
 // Deps lists the dependencies of a Catalog.
 type Deps struct {
 	Config   func() *conf.Broker
@@ -52,10 +60,8 @@ type Deps struct {
 	Removals *removal.Ledger
 	// RequireLevel returns nil if records of a format level may be written. It may block.
 	RequireLevel func(format.Level) error
-	// BeforeUpdate and BeforeBroadcast return what is logged before the next configuration of a topic, and before
-	// a consumer group is set to broadcast. They may be nil.
-	BeforeUpdate    func(old, next *body.TopicConfig) []state.Change
-	BeforeBroadcast func(topics map[string]bool) []state.Change
+	// Unread may be nil.
+	Unread Unread
 	// AdmitReserve refuses a retention that a topic cannot have.
 	AdmitReserve func(hours int64) error
 	// AdmitCompaction returns the reason why no topic can be a compacted one now, if there is one.
@@ -69,6 +75,8 @@ type Deps struct {
 type Listener struct {
 	// TopicsChanged follows the creation, update or deletion of topics, or an unconfirmed attempt.
 	TopicsChanged func(names ...string)
+	// TopicsConfigured follows an operator's creation or update of topics. An error fails the request.
+	TopicsConfigured func(names []string) error
 	// Deleting precedes deletions, while no topic or group can change. An error prevents them. The
 	// changes that it returns are logged after them, before a name can be used again.
 	Deleting     func(*journal.Term, []Deletion) (after []state.Change, _ error)
@@ -78,9 +86,6 @@ type Listener struct {
 
 // Catalog holds a broker's topics and groups. It is safe for concurrent use.
 type Catalog struct {
-	// Configured, which may be nil, learns of the topics that an operator has created or changed.
-	Configured func(topics []string) error
-
 	// MaxEntries bounds the limit of AdmitCreation, which otherwise follows memory. It must not change
 	// while the broker runs.
 	MaxEntries int64

@@ -52,8 +52,16 @@ func (c *Catalog) Displace(r *Restoration) error {
 
 // configureTopics is putTopics for an operator.
 func (c *Catalog) configureTopics(intents map[string]intent, merge func() ([]*body.TopicConfig, error)) error {
-	if err := c.putTopics(intents, merge); err != nil || c.Configured == nil {
+	if err := c.putTopics(intents, merge); err != nil {
 		return err
 	}
-	return c.Configured(slices.Sorted(maps.Keys(intents)))
+	for _, l := range c.listeners {
+		if l.TopicsConfigured == nil {
+			continue
+		}
+		if err := l.TopicsConfigured(slices.Sorted(maps.Keys(intents))); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"strings"
 
+	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/store/state"
 )
 
 // LMQs and their groups have configurations that their names imply. These are never stored, so they
@@ -84,18 +86,25 @@ func (c *Catalog) AdmitPopped(group, topic string, queues int) error {
 
 // StatsName returns the name under which a topic or a group is counted. Unless enableLmqStats is
 // set, all LMQs share one, and so do their groups and the retry topics of each group.
-func (c *Catalog) StatsName(name string) string {
+func StatsName(c *conf.Broker, tables *state.Tables, name string) string {
 	if !strings.HasPrefix(name, "%") {
 		return name
 	}
 	at := strings.Index(name, rocketmq.LMQPrefix)
-	if at < 0 || c.deps.Config().EnableLmqStats || c.IsStored(name[at:]) {
+	if at < 0 || c.EnableLmqStats {
 		return name
 	}
-	if _, stored := c.deps.Tables.Group(name[at:]); stored {
+	_, isTopic := tables.Topic(name[at:])
+	_, isGroup := tables.Group(name[at:])
+	if isTopic || isGroup {
 		return name
 	}
 	return name[:at+len(rocketmq.LMQPrefix)]
+}
+
+// StatsName calls the function of that name with the catalog's configuration and tables.
+func (c *Catalog) StatsName(name string) string {
+	return StatsName(c.deps.Config(), c.deps.Tables, name)
 }
 
 // ListedAs returns the names under which a report lists a consumer group and its topic. All LMQs share

@@ -38,7 +38,7 @@ func newFirstMaster(t *testing.T) *Catalog {
 	cfg.BrokerName, cfg.TraceTopicEnable = "b", true
 	return New(Deps{
 		Store: s, Tables: s.State, Queues: s.Queues,
-		Config: func() *conf.Broker { return cfg }, Clock: clk, Journal: j, Stats: stats.New(clk),
+		Config: func() *conf.Broker { return cfg }, Clock: clk, Journal: j, Stats: stats.New(clk, nil),
 		Book: &definition.Book{Table: definition.NewTable(), Self: "b", Clock: clk, Level: s.Level, Forked: s.Forked},
 	})
 }

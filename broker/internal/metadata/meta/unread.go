@@ -47,8 +47,8 @@ func (c *Catalog) checkKeepUnread(t *body.TopicConfig) error {
 
 // topicPut returns the changes that store a topic whose attributes may be new.
 func (c *Catalog) topicPut(t *body.TopicConfig) (changes []state.Change) {
-	if old := c.Topic(t.TopicName); old != nil && c.deps.BeforeUpdate != nil {
-		changes = c.deps.BeforeUpdate(old, t)
+	if old := c.Topic(t.TopicName); old != nil && c.deps.Unread != nil {
+		changes = c.deps.Unread.BeforeUpdate(old, t)
 	}
 	return append(changes, state.TopicPut(t))
 }
@@ -57,8 +57,8 @@ func (c *Catalog) topicPut(t *body.TopicConfig) (changes []state.Change) {
 func (c *Catalog) groupPut(g *body.SubscriptionGroupConfig) (changes []state.Change) {
 	old := c.Group(g.GroupName)
 	begins := old != nil && !schema.Broadcasts(old.Attributes) && schema.Broadcasts(g.Attributes)
-	if begins && c.deps.BeforeBroadcast != nil {
-		changes = c.deps.BeforeBroadcast(TopicsOf(c.deps.Tables.RowsOfGroup(g.GroupName)))
+	if begins && c.deps.Unread != nil {
+		changes = c.deps.Unread.BeforeRemoval(TopicsOf(c.deps.Tables.RowsOfGroup(g.GroupName)))
 	}
 	return append(changes, state.GroupPut(g))
 }

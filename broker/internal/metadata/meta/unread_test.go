@@ -21,14 +21,23 @@ func TestNamedReadersNeedTheirFormatLevel(t *testing.T) {
 	}
 }
 
+// graces gives a grace to each change of the topic T.
+type graces struct{}
+
+func (g graces) BeforeUpdate(old, _ *body.TopicConfig) []state.Change {
+	return g.BeforeRemoval(map[string]bool{old.TopicName: true})
+}
+
+func (graces) BeforeRemoval(topics map[string]bool) []state.Change {
+	if !topics["T"] {
+		return nil
+	}
+	return []state.Change{state.GracePut("name", "T", "{}")}
+}
+
 func TestAGracePrecedesAnUpdate(t *testing.T) {
 	c := newFirstMaster(t)
-	row := []state.Change{state.GracePut("name", "T", "{}")}
-	c.deps.BeforeUpdate = func(_, _ *body.TopicConfig) []state.Change { return row }
-	c.deps.BeforeBroadcast = func(topics map[string]bool) []state.Change {
-		check.Equal(t, "the group's topic is named", topics["T"], true)
-		return row
-	}
+	c.deps.Unread = graces{}
 	topic, group := newTopic("T", 1, 6), DefaultGroup("G")
 	check.Equal(t, "a new topic", c.topicPut(topic)[0].Kind, state.KindTopicPut)
 	c.deps.Tables.ApplyUnlogged(0, state.TopicPut(topic), state.GroupPut(new(group)), state.OffsetPut("G", "T", 0, 0))

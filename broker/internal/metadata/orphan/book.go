@@ -31,7 +31,7 @@ type Book struct {
 	Meta    *meta.Catalog
 	Copiers map[Kind]Copier
 	// Merged returns the parts of the log of the other topics whose messages a restored one has taken.
-	Merged func(topic string) state.LogRanges
+	Merged func(tables *state.Tables, topic string) state.LogRanges
 
 	returning longlock.Mutex // It orders the notes of recalls and the return of messages.
 }

@@ -39,7 +39,7 @@ func (p *plan) merges() bool {
 		config.Attributes[meta.MessageTypeAttribute] != "LITE" && !slices.ContainsFunc(p.content.rows, isMapping)
 }
 
-// NoteConfigured implements meta.Catalog.Configured. A restoration replaces no topic that it has noted.
+// NoteConfigured implements meta.Listener.TopicsConfigured. A restoration replaces no topic that it has noted.
 func (s *Service) NoteConfigured(topics []string) error {
 	var changes []state.Change
 	for _, name := range topics {
@@ -111,9 +111,9 @@ func (s *Service) namesakes(p *plan) (list []plan) {
 }
 
 // Merged returns the parts of the log of the namesakes whose messages the present topic of a name has taken.
-func (s *Service) Merged(topic string) (ranges state.LogRanges) {
-	if own, restored := s.Tables.Restored(topic); restored {
-		for _, e := range entriesOf(s.Tables.Kept(adminext.TopicSubject + topic)) {
+func Merged(tables *state.Tables, topic string) (ranges state.LogRanges) {
+	if own, restored := tables.Restored(topic); restored {
+		for _, e := range entriesOf(tables.Kept(adminext.TopicSubject + topic)) {
 			if own.Contains(e.At-1) || ranges.Contains(e.At-1) { // A namesake may have been restored itself.
 				ranges = append(ranges, e.Merged...)
 			}

@@ -48,7 +48,7 @@ func (s *Service) returnOrphans(ctx context.Context, term *journal.Term, e *entr
 		if err != nil {
 			return err
 		}
-		own := append(s.Tables.Incarnation(name), s.Merged(name)...)
+		own := append(s.Tables.Incarnation(name), Merged(s.Tables, name)...)
 		lost, err := s.Orphans.Return(ctx, term, topic, e.At, own.Contains)
 		if err != nil {
 			return err

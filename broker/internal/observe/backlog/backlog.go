@@ -48,6 +48,16 @@ type Sampler interface {
 	Forget(group string)
 }
 
+// Resets is the part of offset.Service that this package uses.
+type Resets interface {
+	// LastResetMs returns the time of a group's last reset in a topic, or 0.
+	LastResetMs(group, topic string) int64
+	// ResetPending reports whether no consumer has followed the last reset of a queue.
+	ResetPending(brokerapi.GroupQueue) bool
+	// ResetIgnored reports whether its consumer has gone on elsewhere instead.
+	ResetIgnored(brokerapi.GroupQueue) bool
+}
+
 // Service is safe for concurrent use. Its methods may block on the disk.
 type Service struct {
 	Inspect   *inspect.Service
@@ -55,13 +65,8 @@ type Service struct {
 	Delays    *delay.Service
 	ColdReads *coldread.Service
 	Quotas    *quota.Table
-	// LastResetMs returns the time of a group's last reset in a topic, or 0.
-	LastResetMs func(group, topic string) int64
-	// ResetPending reports whether no consumer has followed the last reset of a queue.
-	ResetPending func(brokerapi.GroupQueue) bool
-	// ResetIgnored reports whether its consumer has gone on elsewhere instead.
-	ResetIgnored func(brokerapi.GroupQueue) bool
-	Samples      Sampler
+	Resets    Resets
+	Samples   Sampler
 
 	mu     sync.Mutex
 	epoch  time.Time // Times are measured from here, so that a step of the clock changes no rate.
@@ -220,8 +225,8 @@ func (s *Service) markResets(group string, run session.Run, positions []position
 	for i := range positions {
 		p := &positions[i]
 		k := brokerapi.GroupQueue{Group: group, Topic: p.Topic, QueueID: p.ID}
-		p.AwaitsReset = !run.Pops && !p.Unsubscribed && s.ResetPending(k)
-		p.IgnoresReset = s.ResetIgnored(k)
+		p.AwaitsReset = !run.Pops && !p.Unsubscribed && s.Resets.ResetPending(k)
+		p.IgnoresReset = s.Resets.ResetIgnored(k)
 	}
 }
 

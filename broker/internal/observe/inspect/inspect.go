@@ -31,11 +31,14 @@ type Store interface {
 	PacedTimeAt(q *queue.Queue, offset int64) int64
 }
 
+// Unread is the part of unread.Service that this package uses.
+type Unread interface {
+	TopicWarning(topic string) string
+	FreshReports() map[string]usage.Kept
+}
+
 // Service answers queries. It has no state of its own and is safe for concurrent use.
 type Service struct {
-	// These are TopicWarning and FreshReports of unread.Service, or nil.
-	Warning   func(topic string) string
-	Kept      func() map[string]usage.Kept
 	Config    func() *conf.Broker
 	Clock     clock.Clock
 	Tables    *state.Tables
@@ -48,7 +51,16 @@ type Service struct {
 	Stats     *stats.Recorder
 	Positions kind.ProgressFunc
 	Kinds     kind.Table
-	Surveys   *Surveyor
+	// Unread may be nil.
+	Unread Unread
+	// Surveys is created by New.
+	Surveys *Surveyor
+}
+
+// New completes a service. basis is that of its Surveyor.
+func New(s *Service, basis func() any) *Service {
+	s.Surveys = &Surveyor{Clock: s.Clock, Topics: s.ConsumedTopics, Positions: s.Positions, Basis: basis}
+	return s
 }
 
 func (s *Service) messageQueue(topic string, id int32) body.MessageQueue {

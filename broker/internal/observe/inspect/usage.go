@@ -9,13 +9,13 @@ import (
 func (s *Service) Usage(names []string) map[string]usage.Topic {
 	all := make(map[string]usage.Topic, len(names))
 	var kept map[string]usage.Kept
-	if s.Kept != nil {
-		kept = s.Kept()
+	if s.Unread != nil {
+		kept = s.Unread.FreshReports()
 	}
 	for _, name := range names {
 		u := usage.Topic{PerSecond: s.Stats.PutTPS(name)}
-		if s.Warning != nil && len(names) == 1 {
-			u.Warning = s.Warning(name)
+		if s.Unread != nil && len(names) == 1 {
+			u.Warning = s.Unread.TopicWarning(name)
 		}
 		if k, ok := kept[name]; ok {
 			u.Kept = &k

@@ -23,8 +23,8 @@ type Recorder struct {
 	// TopicUpdates and GroupUpdates time the creation and update of topics and groups.
 	TopicUpdates, GroupUpdates Durations
 
-	// Name returns the name under which a topic or a group is counted. Set it before any use.
-	Name func(string) string
+	// name returns the name under which a topic or a group is counted.
+	name func(string) string
 
 	clock  clock.Clock
 	topics table[string, topicStats]
@@ -124,9 +124,13 @@ type groupStats struct {
 	unmatched       atomic.Int64 // It is the part of rejected since the last delivery.
 }
 
-// New returns a recorder with all counters at zero.
-func New(clk clock.Clock) *Recorder {
-	s := &Recorder{clock: clk, Name: func(name string) string { return name }}
+// New returns a recorder with all counters at zero. name returns the name under which a topic or a
+// group is counted. If it is nil, each has its own.
+func New(clk clock.Clock, name func(string) string) *Recorder {
+	if name == nil {
+		name = func(own string) string { return own }
+	}
+	s := &Recorder{clock: clk, name: name}
 	s.topics.limit, s.groups.limit, s.calls.limit = maxRows, maxRows, maxRows
 	s.calls.clone = func(k CallClass) CallClass { return k }
 	s.topics.clone = strings.Clone
@@ -144,7 +148,7 @@ func (s *Recorder) Stored(drafts []message.Draft, kind Kind, storedMs int64) {
 	if drafts[0].Topic == probe.Topic {
 		return
 	}
-	row := s.topics.row(s.Name(drafts[0].Topic))
+	row := s.topics.row(s.name(drafts[0].Topic))
 	row.calls.Add(1)
 	k := &row.kinds[kind]
 	var bytes int64
@@ -174,7 +178,7 @@ func sizeBucket(size int) int {
 
 // Delivered counts a message that the broker itself moved to its destination topic.
 func (s *Recorder) Delivered(topic string, kind Kind, size int) {
-	row := s.topics.row(s.Name(topic))
+	row := s.topics.row(s.name(topic))
 	row.calls.Add(1)
 	row.kinds[kind].bytes.Add(int64(size))
 	row.kinds[kind].sizes[sizeBucket(size)].Add(1)
@@ -182,7 +186,7 @@ func (s *Recorder) Delivered(topic string, kind Kind, size int) {
 }
 
 func (s *Recorder) consumption(group, topic string) *groupStats {
-	return s.groups.row(groupTopic{s.Name(group), s.Name(topic)})
+	return s.groups.row(groupTopic{s.name(group), s.name(topic)})
 }
 
 // Pulled counts the result of a pull.

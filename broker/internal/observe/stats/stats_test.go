@@ -126,7 +126,7 @@ func TestLatencies(t *testing.T) {
 }
 
 func TestRowsAreBounded(t *testing.T) {
-	s := New(clock.Real{})
+	s := New(clock.Real{}, nil)
 	const limit = 50
 	s.groups.limit = limit
 	for i := range limit + 100 {
@@ -149,7 +149,7 @@ func TestRowsAreBounded(t *testing.T) {
 }
 
 func TestCountingDoesNotAllocate(t *testing.T) {
-	s := New(clock.Real{})
+	s := New(clock.Real{}, nil)
 	d := []message.Draft{{Topic: "T", Body: make([]byte, 100)}}
 	if err := d[0].Prepare(); err != nil {
 		t.Fatal(err)
@@ -167,7 +167,7 @@ func TestCountingDoesNotAllocate(t *testing.T) {
 
 // BenchmarkCounting measures the cost of counting a send and a pull.
 func BenchmarkCounting(b *testing.B) {
-	s := New(clock.Real{})
+	s := New(clock.Real{}, nil)
 	d := []message.Draft{{Topic: "T", Body: make([]byte, 1024)}}
 	if err := d[0].Prepare(); err != nil {
 		b.Fatal(err)
@@ -185,8 +185,7 @@ func BenchmarkCounting(b *testing.B) {
 }
 
 func TestATopicIsIdleAfterAnHour(t *testing.T) {
-	s, at := New(clock.Real{}), int64(1_000_000_000)
-	s.Name = func(name string) string { return name }
+	s, at := New(clock.Real{}, nil), int64(1_000_000_000)
 	idleAfter := func(minutes int) [2]bool {
 		for range 6 * minutes {
 			at += 10_000

@@ -31,8 +31,11 @@ func longer(a, b int64) int64 {
 }
 
 // ReservedHours returns the retention that applies while this broker is master.
-func (s *Service) ReservedHours() int64 {
-	return longer(s.catalog().Retention.Hours, int64(s.Config().ColdStoreReservedTime))
+func (s *Service) ReservedHours() int64 { return ReservedHours(s.catalog(), s.Config()) }
+
+// ReservedHours returns the longer of the retentions that the catalog and the settings give cold storage.
+func ReservedHours(catalog *cold.Catalog, c *conf.Broker) int64 {
+	return longer(catalog.Retention.Hours, int64(c.ColdStoreReservedTime))
 }
 
 // mayDeleteAll reports whether this broker's own coldStoreDeleteAll takes effect without a command.

@@ -43,6 +43,14 @@ type Store interface {
 	OffsetByTime(q *queue.Queue, ms int64, b store.Boundary) (int64, error)
 }
 
+// Unread is the part of unread.Service that this package uses.
+type Unread interface {
+	// Retentions gives the hours after which the messages of a topic are hidden, with the grace of any change.
+	Retentions() func(*body.TopicConfig) int64
+	// FirstKeptOfAll returns the offsets from which keep.unread keeps queues.
+	FirstKeptOfAll() map[*queue.Queue]int64
+}
+
 // Service hides the messages of single topics before their segments are deleted. It implements
 // journal.MasterService, and is safe for concurrent use.
 type Service struct {
@@ -58,17 +66,15 @@ type Service struct {
 	Removals    *removal.Ledger
 	// KeepEmptied keeps aside what brings back topics that are about to be emptied. It may be nil.
 	KeepEmptied func(term *journal.Term, name string, topics []string) error
-	// Retentions is that of unread.Service. It may be nil.
-	Retentions func() func(*body.TopicConfig) int64
-	// FirstKept returns the offsets from which keep.unread holds queues. It may be nil.
-	FirstKept func() map[*queue.Queue]int64
+	// Unread may be nil.
+	Unread Unread
 
 	emptying longlock.Mutex // Keeps an earlier call of Empty from lowering the offsets of a later one.
 }
 
 // Admit returns the reason why a topic cannot have a retention of this many hours, if there is one.
-func (s *Service) Admit(hours int64) error {
-	switch c := s.Config(); {
+func Admit(c *conf.Broker, r Replication, hours int64) error {
+	switch {
 	case c.ColdStorePath == "" && hours > int64(c.FileReservedTime):
 		return fmt.Errorf("without cold storage a topic's retention cannot exceed fileReservedTime, which is %d hours",
 			c.FileReservedTime)
@@ -76,7 +82,7 @@ func (s *Service) Admit(hours int64) error {
 		return fmt.Errorf("a topic's retention cannot exceed coldStoreMaxReserveTime, which is %d hours",
 			c.ColdStoreMaxReserveTime)
 	}
-	return s.Replication.RequireLevel(format.Level3)
+	return r.RequireLevel(format.Level3)
 }
 
 // RunMaster implements journal.MasterService.
@@ -98,14 +104,14 @@ func (s *Service) pass(ctx context.Context, term *journal.Term) (failure error) 
 	}
 	changes := map[*body.TopicConfig][]state.Change{}
 	var firstKept map[*queue.Queue]int64
-	if s.FirstKept != nil {
-		firstKept = s.FirstKept()
+	if s.Unread != nil {
+		firstKept = s.Unread.FirstKeptOfAll()
 	}
 	var count int64 // The visible messages that the changes hide.
 	topics := s.Meta.Topics()
 	hoursOf := meta.ReserveHours
-	if s.Retentions != nil {
-		hoursOf = s.Retentions()
+	if s.Unread != nil {
+		hoursOf = s.Unread.Retentions()
 	}
 	for _, t := range topics {
 		hours := hoursOf(t)

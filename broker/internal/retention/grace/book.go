@@ -54,8 +54,6 @@ type Book struct {
 	Log      *zap.Logger
 	FS       vfs.FS
 	Dir      string
-	// Threatens reports whether a change has yet to delete unread messages. It may block.
-	Threatens func(Change) bool
 
 	mu    longlock.Mutex
 	local file
@@ -104,16 +102,17 @@ func (b *Book) newChange(name, topic, former string) Change {
 func (b *Book) usesLog() bool { return b.Level() >= format.Level7 && !b.Journal.Forked() }
 
 // Run calls Sweep on every replica until ctx ends.
-func (b *Book) Run(ctx context.Context) error {
+func (b *Book) Run(ctx context.Context, threatens func(Change) bool) error {
 	for range lifecycle.Ticks(ctx, b.Clock, sweepInterval, nil) {
-		b.Sweep()
+		b.Sweep(threatens)
 	}
 	return nil
 }
 
-// Sweep removes the changes that have ended, and repeats the writes that have failed.
-func (b *Book) Sweep() {
-	lasting := slices.DeleteFunc(b.Changes(), func(c Change) bool { return b.Waits(c) || !b.Threatens(c) })
+// Sweep removes the changes that have ended, and repeats the writes that have failed. threatens reports
+// whether a change has yet to delete unread messages, and may block.
+func (b *Book) Sweep(threatens func(Change) bool) {
+	lasting := slices.DeleteFunc(b.Changes(), func(c Change) bool { return b.Waits(c) || !threatens(c) })
 	hasEnded := func(c Change) bool { // The margin spares a change whose deadline has passed just now.
 		return c.UntilMs+sweepInterval.Milliseconds() < clock.ExpiryMs(b.Clock) && !slices.Contains(lasting, c)
 	}

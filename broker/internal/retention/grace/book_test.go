@@ -33,7 +33,7 @@ func newFixture(t *testing.T) *fixture {
 func (f *fixture) open() {
 	f.book = &Book{
 		Settings: f.Config, Level: func() format.Level { return f.level }, Tables: f.Store.State, Journal: f.Journal,
-		Clock: f.Clock, Log: f.Log, FS: f.FS, Dir: "/store", Threatens: func(Change) bool { return f.threatens },
+		Clock: f.Clock, Log: f.Log, FS: f.FS, Dir: "/store",
 	}
 	f.book.Load()
 	f.book.NoteSettings()
@@ -56,7 +56,7 @@ func (f *fixture) play(script string) {
 		default:
 			f.set(key, value)
 		}
-		f.book.Sweep()
+		f.book.Sweep(func(Change) bool { return f.threatens })
 		f.PutGroup("Other") // All that was proposed is applied.
 	}
 }

@@ -25,31 +25,40 @@ import (
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/queue"
 	"github.com/castor-mq/castor/store/state"
 )
 
+// Store is the part of store.Store that this package uses.
+type Store interface {
+	waiting.Store
+	ColdStatus() store.ColdStatus
+	KnownOffsetByPhy(q *queue.Queue, from, phy int64) (offset int64, isKnown bool)
+	KnownOffsetByTime(q *queue.Queue, from, ms int64) (offset int64, isKnown bool)
+}
+
 // Deps holds the dependencies of a Service.
 type Deps struct {
-	Store    waiting.Store
+	Store    Store
 	Tables   *state.Tables
 	Queues   *queue.Set
 	Pins     *pins.Board
 	Journal  *journal.Journal
 	Meta     *meta.Catalog
 	Copies   *waiting.Service
+	Grace    *grace.Book
 	Refusals *limits.Refusals
 	Log      *zap.Logger
-	// FirstUncommitted is that of offset.Service, and OldestLease that of pop.State.
+
+	// FirstUncommitted returns the offsets from which a group is owed the queues of a topic. See offset.Service.
 	FirstUncommitted func(group, topic string) func(queueID int32) int64
-	OldestLease      func(group, topic string, queueID int32) int64
-	// FirstOpenLetter is deadletter.Service.FirstOpen.
+	// OldestLease returns the oldest message that a group has popped and not acknowledged. See pop.State.
+	OldestLease func(group, topic string, queueID int32) int64
+	// FirstOpenLetter returns the first dead letter with which nobody has dealt. See deadletter.Service.FirstOpen.
 	FirstOpenLetter func(group string, q *queue.Queue, workedBelow int64) int64
-	Grace           *grace.Book
-	// These are the methods of store.Store. UsesColdStorage reports whether its catalog is active.
-	KnownOffsetByTime, KnownOffsetByPhy func(q *queue.Queue, from, limit int64) (int64, bool)
-	DeletesBelow                        func(milder *conf.Broker, atMs int64) int64
-	UsesColdStorage                     func() bool
+	// DeletesBelow returns the log offset below which the present settings delete at a time, and milder ones do not.
+	DeletesBelow func(milder *conf.Broker, atMs int64) int64
 	// TimerBytes estimates the size of the pending timer messages, by topic.
 	TimerBytes func() map[string]int64
 	// OtherPins returns the size of all other pinned messages. Only a master asks.

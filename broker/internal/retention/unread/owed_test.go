@@ -58,7 +58,6 @@ func (f *fixture) open() {
 	f.s = New(Deps{
 		Store: f.Store, Tables: f.Store.State, Queues: f.Store.Queues, Meta: f.Meta, Journal: f.Journal, Log: f.Log,
 		Pins: pins.NewBoard(f.Clock), Copies: f.Waiting, Grace: book,
-		KnownOffsetByTime: f.Store.KnownOffsetByTime, KnownOffsetByPhy: f.Store.KnownOffsetByPhy,
 		FirstUncommitted: f.Offsets.FirstUncommitted,
 		FirstOpenLetter:  func(_ string, _ *queue.Queue, workedBelow int64) int64 { return workedBelow },
 		OldestLease: func(group, topic string, _ int32) int64 {
@@ -67,8 +66,7 @@ func (f *fixture) open() {
 		DeletesBelow: func(milder *conf.Broker, _ int64) int64 {
 			return map[bool]int64{true: f.expired}[milder.FileReservedTime > f.Config().FileReservedTime]
 		},
-		UsesColdStorage: func() bool { return false },
-		TimerBytes:      func() map[string]int64 { return nil }, OtherPins: func() int64 { return 0 },
+		TimerBytes: func() map[string]int64 { return nil }, OtherPins: func() int64 { return 0 },
 	})
 	f.s.BeginTerm(f.Term)
 }

@@ -2,6 +2,7 @@ package unread
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -32,14 +33,16 @@ type Threat struct {
 type cutoff func(q *queue.Queue, from int64) (to int64, isKnown bool)
 
 func (s *Service) logBelow(phy int64) cutoff {
-	return func(q *queue.Queue, from int64) (int64, bool) { return s.KnownOffsetByPhy(q, from, phy) }
+	return func(q *queue.Queue, from int64) (int64, bool) { return s.Store.KnownOffsetByPhy(q, from, phy) }
 }
 
 func (s *Service) olderThan(hours, atMs int64) cutoff {
 	return func(q *queue.Queue, from int64) (int64, bool) {
-		return s.KnownOffsetByTime(q, from, atMs-hours*time.Hour.Milliseconds())
+		return s.Store.KnownOffsetByTime(q, from, atMs-hours*time.Hour.Milliseconds())
 	}
 }
+
+func (s *Service) usesColdStorage() bool { return s.Store.ColdStatus().Catalog.Active }
 
 // HasUnreadBelow reports whether unread messages go if the log is deleted below an offset.
 func (s *Service) HasUnreadBelow(phy int64) bool {
@@ -104,7 +107,7 @@ func (s *Service) threatOf(c grace.Change) Threat {
 	milder, _ := grace.Milder(present, c)
 	t := s.Meta.Topic(c.Topic)
 	switch {
-	case milder.ColdStoreReservedTime != present.ColdStoreReservedTime && s.UsesColdStorage():
+	case milder.ColdStoreReservedTime != present.ColdStoreReservedTime && s.usesColdStorage():
 		hours := max(int64(present.ColdStoreReservedTime), s.Meta.LongestReserveHours())
 		if former := int64(milder.ColdStoreReservedTime); former < 0 || hours < former {
 			return s.count(s.owedIn(s.Meta.Topics()), s.olderThan(hours, c.UntilMs))
@@ -119,7 +122,7 @@ func (s *Service) threatOf(c grace.Change) Threat {
 	case c.Name == schema.KeepUnread:
 		milder.FileReservedTime++ // Any longer retention makes the store tell what has expired.
 		expired := s.logBelow(0)
-		if !s.UsesColdStorage() {
+		if !s.usesColdStorage() {
 			expired = s.logBelow(max(s.DeletesBelow(milder, c.UntilMs), s.Copies.CommitLog.Min()))
 		}
 		isOwn := func(b backlog) bool { return b.Topic == c.Topic }
@@ -136,14 +139,17 @@ func (s *Service) threatOf(c grace.Change) Threat {
 	return Threat{}
 }
 
-// Threatens implements grace.Book.Threatens.
-func (s *Service) Threatens(c grace.Change) bool { return len(s.threatOf(c).Counts) > 0 }
+// Run removes the changes whose grace has ended, on every replica, until ctx ends.
+func (s *Service) Run(ctx context.Context) error { return s.Grace.Run(ctx, s.threatens) }
+
+// threatens reports whether a change has yet to delete unread messages. It may block.
+func (s *Service) threatens(c grace.Change) bool { return len(s.threatOf(c).Counts) > 0 }
 
 // Retentions returns a function that gives the hours after which the messages of a topic are hidden, or 0. A
 // shorter time that hides no unread message does not wait. It must be called after the topics were read.
 func (s *Service) Retentions() func(*body.TopicConfig) int64 {
 	changes := slices.DeleteFunc(s.Grace.Waiting(), func(c grace.Change) bool {
-		return c.Name != schema.Reserve || !s.Threatens(c)
+		return c.Name != schema.Reserve || !s.threatens(c)
 	})
 	return func(t *body.TopicConfig) int64 { return grace.Lifetime(t, schema.Reserve, changes) }
 }

@@ -57,7 +57,7 @@ func (s *Service) eachCopy(d Deleted, f func(queueID int32, c run, r Range)) {
 // the queues, the state and the table one after the other, so the pin depends on none of them.
 func (s *Service) deletedPin(floor int64) int64 {
 	pin := int64(math.MaxInt64)
-	for _, d := range s.Deleted() {
+	for _, d := range s.Unread.Deleted() {
 		if parts := d.within(floor, pin); len(parts) > 0 {
 			pin = parts[0].From
 		}

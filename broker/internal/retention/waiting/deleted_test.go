@@ -20,13 +20,17 @@ type keeper struct {
 	t       *testing.T
 	kept    waiting.Range
 	deleted []waiting.Deleted
+	owed    map[int32]int64
 }
+
+func (k *keeper) Deleted() []waiting.Deleted       { return k.deleted }
+func (k *keeper) FirstOwed(string) map[int32]int64 { return k.owed }
 
 func startKeeper(t *testing.T) *keeper {
 	k := &keeper{Broker: brokertest.New(t, nil), t: t}
 	check.NoError(t, k.RequireLevel(format.Level7))
 	k.Store.Copies = k.Waiting
-	k.Waiting.Deleted = func() []waiting.Deleted { return k.deleted }
+	k.Waiting.Unread = k
 	k.Waiting.Attach(func() []waiting.Queue {
 		if q := k.Store.Queues.Get("T", 0); q != nil && k.kept.To > 0 {
 			return []waiting.Queue{{Queue: q, Ranges: []waiting.Range{k.kept}, Unread: true}}
@@ -108,7 +112,7 @@ func TestCopiesBeforeAGapCountWhileTheyAreOwed(t *testing.T) {
 		{0, 3, 0, 1}, {2, 3, 0, 1}, {3, 3, 0, none}, {3, 2, 0, 1}, {0, 3, 2, 2}, {0, 3, 3, none},
 	} {
 		k.kept = waiting.Range{From: c.kept, To: 4}
-		k.Waiting.FirstOwed = func(string) map[int32]int64 { return map[int32]int64{0: c.owed} }
+		k.owed = map[int32]int64{0: c.owed}
 		k.Waiting.Pinned()
 		check.Equal(t, fmt.Sprintf("%+v", c), k.Waiting.Next("T", 0, c.offset), c.want)
 	}

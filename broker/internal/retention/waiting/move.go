@@ -51,9 +51,9 @@ func (s *Service) Vacate(ctx context.Context, t *journal.Term, below int64) (err
 	m := mover{Service: s, term: t, below: min(below, s.Store.Dispatched())}
 	s.Table.setToggled(map[string]bool{})
 	defer s.Table.setToggled(nil)
-	deleted := s.Deleted() // It is read first, so that a topic which is restored meanwhile is in either list.
+	deleted := s.Unread.Deleted() // It is read first, so that a topic which is restored meanwhile is in either list.
 	list := s.waiting()
-	for _, d := range s.Deleted() {
+	for _, d := range s.Unread.Deleted() {
 		m.topics = append(m.topics, d.Topic)
 	}
 	for _, w := range list {

@@ -68,6 +68,20 @@ type Store interface {
 	SearchLog(ctx context.Context, topic string, in state.LogRanges, found func(phy int64) error) error
 }
 
+// Unread is what this package asks package unread, which decides what topics with keep.unread keep.
+type Unread interface {
+	// Deleted lists the deleted topics whose messages are still kept.
+	Deleted() []Deleted
+	// FirstOwed returns, by queue id, the lowest offset that a reader of a topic is owed.
+	FirstOwed(topic string) map[int32]int64
+}
+
+// nothingUnread stands in for a missing Deps.Unread.
+type nothingUnread struct{}
+
+func (nothingUnread) Deleted() []Deleted               { return nil }
+func (nothingUnread) FirstOwed(string) map[int32]int64 { return nil }
+
 // Deps holds the dependencies of a Service.
 type Deps struct {
 	// Table must be a projection of Store.
@@ -81,16 +95,15 @@ type Deps struct {
 	Clock     clock.Clock
 	Log       *zap.Logger
 	Removals  *removal.Ledger
+	// Unread may be nil.
+	Unread Unread
+	// Exclusively calls a function while no topic can change. It may be nil.
+	Exclusively func(func() error) error
 }
 
 // Service implements journal.MasterService and kind.Mover. It is safe for concurrent use.
 type Service struct {
 	Deps
-	// These may be replaced before Attach. Deleted lists the deleted topics that are kept. FirstOwed returns the
-	// lowest offset that is owed in each queue. Exclusively calls a function while no topic can change.
-	Deleted     func() []Deleted
-	FirstOwed   func(topic string) map[int32]int64
-	Exclusively func(func() error) error
 
 	// owed has the results of FirstOwed for the queues with copies, as of the last list.
 	owed     atomic.Pointer[map[queueKey]int64]
@@ -102,10 +115,15 @@ type Service struct {
 
 // New returns a service that the caller must register with the journal.
 func New(d Deps) *Service {
+	if d.Unread == nil {
+		d.Unread = nothingUnread{}
+	}
+	if d.Exclusively == nil {
+		d.Exclusively = func(f func() error) error { return f() }
+	}
 	return &Service{
 		Deps: d, list: func() []Queue { return nil }, use: usage{stale: lifecycle.NewSignal()}, created: d.Clock.Now(),
-		logStart: d.Store.MinPhyOffset, Deleted: func() []Deleted { return nil },
-		FirstOwed: func(string) map[int32]int64 { return nil }, Exclusively: func(f func() error) error { return f() },
+		logStart: d.Store.MinPhyOffset,
 	}
 }
 

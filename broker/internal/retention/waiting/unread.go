@@ -44,7 +44,7 @@ func (s *Service) Next(topic string, queueID int32, offset int64) int64 {
 func (s *Service) noteOwed(list []Queue) {
 	owed := map[queueKey]int64{}
 	for topic := range s.Table.unreadTopics() {
-		for id, from := range s.FirstOwed(topic) {
+		for id, from := range s.Unread.FirstOwed(topic) {
 			owed[queueKey{topic, id | copies.UnreadBit}] = from
 		}
 	}

@@ -214,7 +214,7 @@ type span struct{ begin, end int64 }
 // openLetters returns the dead letters in q that are still to be handed over. One that was resent or
 // dismissed stays, because it would be open again on the heir.
 func (s *Service) openLetters(q *queue.Queue) (spans []span, _ error) {
-	next, err := s.FirstUncopied(q)
+	next, err := s.State.FirstUncopied(s.Store, q)
 	for _, r := range s.Handled(strings.TrimPrefix(q.Topic, message.DLQPrefix)) {
 		if r.QueueID == q.ID {
 			spans = append(spans, span{next, r.Begin})
@@ -226,14 +226,14 @@ func (s *Service) openLetters(q *queue.Queue) (spans []span, _ error) {
 }
 
 // FirstUncopied returns the offset of the first dead letter in q that is in no outbox yet.
-func (s *Service) FirstUncopied(q *queue.Queue) (int64, error) {
-	first, err := s.Store.MinOffset(q)
-	below := s.State.copiedBelow(q.Topic, q.ID)
+func (s *State) FirstUncopied(store Store, q *queue.Queue) (int64, error) {
+	first, err := store.MinOffset(q)
+	below := s.copiedBelow(q.Topic, q.ID)
 	for end := q.Max(); err == nil && below > 0 && first < end; {
 		middle := first + (end-first)/2
 		unit := queue.Gap
 		for next := middle; err == nil && unit.Filler() && next < end; next++ { // A lost letter has no log offset.
-			unit, err = s.Store.Unit(q, next)
+			unit, err = store.Unit(q, next)
 		}
 		if unit.Phy < below && !unit.Filler() {
 			first = middle + 1
