@@ -111,14 +111,14 @@ linters:
             - "!${config-path}/broker/internal/{kinds,observe,produce,rpc}/**"
             - "!$test"
           list-mode: lax
-          allow: [github.com/castor-mq/castor/broker/internal/kinds/kind]
+          allow: [github.com/castor-mq/castor/broker/internal/kind]
           deny: &kinds
             - {pkg: github.com/castor-mq/castor/broker/internal/kinds/, desc: ask package kind}
         produce:
           files: ["${config-path}/broker/internal/produce/**", "!$test"]
           list-mode: lax
           allow:
-            - github.com/castor-mq/castor/broker/internal/kinds/kind
+            - github.com/castor-mq/castor/broker/internal/kind
             - github.com/castor-mq/castor/broker/internal/kinds/timer$
           deny: *kinds
         lmq:

@@ -29,8 +29,8 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/metadata/access"
 	"github.com/castor-mq/castor/broker/internal/metadata/registrar"
-	"github.com/castor-mq/castor/broker/internal/metadata/settings"
 	"github.com/castor-mq/castor/broker/internal/observe/metrics"
+	"github.com/castor-mq/castor/broker/internal/replication/settings"
 	"github.com/castor-mq/castor/broker/internal/rpc"
 	"github.com/castor-mq/castor/broker/internal/transfer/retire"
 	"github.com/castor-mq/castor/conf"

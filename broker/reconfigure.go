@@ -13,8 +13,8 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/metadata/history"
 	"github.com/castor-mq/castor/broker/internal/metadata/registrar"
-	"github.com/castor-mq/castor/broker/internal/metadata/settings"
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
+	"github.com/castor-mq/castor/broker/internal/replication/settings"
 	"github.com/castor-mq/castor/broker/internal/rpc"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/longlock"

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/broker/internal/metadata/undelete"
+	"github.com/castor-mq/castor/broker/internal/undelete"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 	"github.com/castor-mq/castor/store/state"

@@ -91,7 +91,7 @@ var sentenceSources = []string{
 	"internal/admin/adminclient/preview.go Notes",
 	"internal/admin/adminclient/deadletter*.go", "internal/admin/adminclient/span.go",
 	"internal/admin/adminclient/restore*.go lossesAfter awaitRoute notKept Refusal",
-	"broker/internal/metadata/undelete/*.go losses obstacle errExpired errRetiring errIncomplete",
+	"broker/internal/undelete/*.go losses obstacle errExpired errRetiring errIncomplete",
 	"broker/internal/metadata/meta/*.go CheckUnused",
 	"internal/admin/adminclient/redeliver.go", "internal/admin/redeliver/*.go", "message/filter/search_parse.go",
 	"internal/admin/content/*.go NewFilter parsePath Gaps Hints", "internal/admin/find/*.go WhyNoTrace ErrNoTraceTopic",
@@ -109,12 +109,12 @@ var sentenceSources = []string{
 	"store/store.go ErrDiskFull errRoomKept errIncomplete errStalled errDamaged errJoining",
 	"broker/internal/replication/readiness/joined.go", "broker/internal/replication/readiness/judge.go",
 	"broker/internal/retention/archive/settings.go Conflict",
-	"broker/internal/metadata/settings/status.go reportLocked", "broker/internal/journal/term.go ErrInterrupted",
+	"broker/internal/replication/settings/status.go reportLocked", "broker/internal/journal/term.go ErrInterrupted",
 	"controller/*.go Reason Why explain describe describeAddrs",
 	// Why a server is not ready.
 	"controller/*.go trouble troubleLost ready", "namesrv/*.go ready",
 	"broker/internal/replication/readiness/*.go errDiskHangs errDrained",
-	"broker/internal/metadata/reconcile/gate.go errHeld", "broker/internal/metadata/settings/status.go Exposed",
+	"broker/internal/metadata/reconcile/gate.go errHeld", "broker/internal/replication/settings/status.go Exposed",
 }
 
 // TestServersSentencesAreTranslated fails when a server gains or rewords a sentence. Each run of

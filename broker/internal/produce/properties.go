@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/castor-mq/castor/broker/internal/kinds/timer"
-	"github.com/castor-mq/castor/broker/internal/observe/stats"
+	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/rocketmq"

@@ -6,7 +6,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/consume/offset"
 	"github.com/castor-mq/castor/broker/internal/observe/inspect"
-	"github.com/castor-mq/castor/broker/internal/observe/stats"
+	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/cluster/readers"
 	"github.com/castor-mq/castor/remoting"

@@ -5,8 +5,8 @@ import (
 	"strconv"
 
 	"github.com/castor-mq/castor/broker/internal/produce/dedup"
+	"github.com/castor-mq/castor/broker/internal/shipment"
 	"github.com/castor-mq/castor/broker/internal/transfer/retire"
-	"github.com/castor-mq/castor/broker/internal/transfer/shipment"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"

@@ -2,7 +2,7 @@ package rpc
 
 import (
 	"github.com/castor-mq/castor/broker/internal/metadata/history"
-	"github.com/castor-mq/castor/broker/internal/metadata/undelete"
+	"github.com/castor-mq/castor/broker/internal/undelete"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"

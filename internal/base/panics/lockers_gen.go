@@ -223,6 +223,18 @@ var lockers = map[string][]string{
 	"broker/internal/journal/term.go": {
 		"Stop",
 	},
+	"broker/internal/kind/kind.go": {
+		"AwaitDeliveries",
+	},
+	"broker/internal/kind/waiting/owners.go": {
+		"add", "expire", "pressure",
+	},
+	"broker/internal/kind/waiting/table.go": {
+		"Apply", "Decode", "Encode", "eachOf", "next", "releasedBelow",
+	},
+	"broker/internal/kind/waiting/table_unread.go": {
+		"candidates", "setToggled", "spansOf", "toggleDeleted", "unreadTopics", "wasToggled",
+	},
 	"broker/internal/kinds/compact/checkpoint.go": {
 		"publish",
 	},
@@ -252,9 +264,6 @@ var lockers = map[string][]string{
 	},
 	"broker/internal/kinds/delay/retries.go": {
 		"countRetries",
-	},
-	"broker/internal/kinds/kind/kind.go": {
-		"AwaitDeliveries",
 	},
 	"broker/internal/kinds/lite/lite.go": {
 		"commit", "propose",
@@ -493,27 +502,6 @@ var lockers = map[string][]string{
 	"broker/internal/metadata/registrar/standby.go": {
 		"syncStandby",
 	},
-	"broker/internal/metadata/settings/exchange.go": {
-		"needsRefresh", "ownEdits", "propose", "syncWithMaster",
-	},
-	"broker/internal/metadata/settings/file.go": {
-		"copyToFile",
-	},
-	"broker/internal/metadata/settings/master.go": {
-		"BeginTerm", "RunMaster.func", "commitEditsLocked", "commitLocked", "endSoleZone", "logAgreedValues", "logMajorityEdits", "logProposal",
-	},
-	"broker/internal/metadata/settings/settings.go": {
-		"Connect", "refresh", "votes",
-	},
-	"broker/internal/metadata/settings/update.go": {
-		"updateAlone",
-	},
-	"broker/internal/metadata/undelete/restore.go": {
-		"forget", "running", "submit",
-	},
-	"broker/internal/metadata/undelete/service.go": {
-		"BeginTerm", "RunMaster",
-	},
 	"broker/internal/observe/alerts/processes.go": {
 		"List", "put",
 	},
@@ -540,24 +528,6 @@ var lockers = map[string][]string{
 	},
 	"broker/internal/observe/samples/samples.go": {
 		"Forget", "Groups", "OfBroker", "OfGroup", "Record",
-	},
-	"broker/internal/observe/stats/durations.go": {
-		"Observe", "Snapshot",
-	},
-	"broker/internal/observe/stats/history.go": {
-		"add", "growth", "isIdle",
-	},
-	"broker/internal/observe/stats/latency.go": {
-		"mark", "recent",
-	},
-	"broker/internal/observe/stats/recorder.go": {
-		"sampleHistory", "sampleRates",
-	},
-	"broker/internal/observe/stats/report.go": {
-		"Summary",
-	},
-	"broker/internal/observe/stats/table.go": {
-		"forget", "get", "row", "snapshot",
 	},
 	"broker/internal/produce/dedup/inherit.go": {
 		"Export", "ForgetTopic", "Inherit",
@@ -598,6 +568,21 @@ var lockers = map[string][]string{
 	"broker/internal/replication/readiness/survey.go": {
 		"Report", "askControllers", "askPeer",
 	},
+	"broker/internal/replication/settings/exchange.go": {
+		"needsRefresh", "ownEdits", "propose", "syncWithMaster",
+	},
+	"broker/internal/replication/settings/file.go": {
+		"copyToFile",
+	},
+	"broker/internal/replication/settings/master.go": {
+		"BeginTerm", "RunMaster.func", "commitEditsLocked", "commitLocked", "endSoleZone", "logAgreedValues", "logMajorityEdits", "logProposal",
+	},
+	"broker/internal/replication/settings/settings.go": {
+		"Connect", "refresh", "votes",
+	},
+	"broker/internal/replication/settings/update.go": {
+		"updateAlone",
+	},
 	"broker/internal/retention/archive/check.go": {
 		"Failure", "Status", "record",
 	},
@@ -625,15 +610,6 @@ var lockers = map[string][]string{
 	"broker/internal/retention/unread/orders.go": {
 		"BeforeRemoval",
 	},
-	"broker/internal/retention/waiting/owners.go": {
-		"add", "expire", "pressure",
-	},
-	"broker/internal/retention/waiting/table.go": {
-		"Apply", "Decode", "Encode", "eachOf", "next", "releasedBelow",
-	},
-	"broker/internal/retention/waiting/table_unread.go": {
-		"candidates", "setToggled", "spansOf", "toggleDeleted", "unreadTopics", "wasToggled",
-	},
 	"broker/internal/rpc/delayed.go": {
 		"add", "send",
 	},
@@ -649,6 +625,24 @@ var lockers = map[string][]string{
 	"broker/internal/rpc/replybatch.go": {
 		"Add", "take",
 	},
+	"broker/internal/stats/durations.go": {
+		"Observe", "Snapshot",
+	},
+	"broker/internal/stats/history.go": {
+		"add", "growth", "isIdle",
+	},
+	"broker/internal/stats/latency.go": {
+		"mark", "recent",
+	},
+	"broker/internal/stats/recorder.go": {
+		"sampleHistory", "sampleRates",
+	},
+	"broker/internal/stats/report.go": {
+		"Summary",
+	},
+	"broker/internal/stats/table.go": {
+		"forget", "get", "row", "snapshot",
+	},
 	"broker/internal/transfer/retire/service.go": {
 		"BeginTerm", "decide",
 	},
@@ -657,6 +651,12 @@ var lockers = map[string][]string{
 	},
 	"broker/internal/transfer/saved/service.go": {
 		"Put",
+	},
+	"broker/internal/undelete/restore.go": {
+		"forget", "running", "submit",
+	},
+	"broker/internal/undelete/service.go": {
+		"BeginTerm", "RunMaster",
 	},
 	"broker/member/beat.go": {
 		"endTurn", "takeTurn",

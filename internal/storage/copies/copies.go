@@ -1,5 +1,5 @@
 // Package copies is what the store knows of the copies that keep unread messages beyond their segment.
-// broker/internal/retention/waiting makes and finds them.
+// broker/internal/kind/waiting makes and finds them.
 package copies
 
 import (

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/consume/offset/position"
-	"github.com/castor-mq/castor/broker/internal/kinds/kind"
+	"github.com/castor-mq/castor/broker/internal/kind"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 )

@@ -6,8 +6,8 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
-	"github.com/castor-mq/castor/broker/internal/kinds/kind"
-	"github.com/castor-mq/castor/broker/internal/observe/stats"
+	"github.com/castor-mq/castor/broker/internal/kind"
+	"github.com/castor-mq/castor/broker/internal/stats"
 )
 
 type groupTopic struct{ group, topic string }

@@ -1,6 +1,6 @@
 package pop_test
 
-import "github.com/castor-mq/castor/broker/internal/kinds/kind"
+import "github.com/castor-mq/castor/broker/internal/kind"
 
 func (f *fixture) progress() kind.ProgressFunc {
 	return f.Offsets.Progress(&kind.Table{{Progress: f.service.Progress}})

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
-	"github.com/castor-mq/castor/broker/internal/retention/waiting"
+	"github.com/castor-mq/castor/broker/internal/kind/waiting"
 )
 
 // Waiting implements kind.Service.Waiting. A message is retried when its lease ends, and a consumer

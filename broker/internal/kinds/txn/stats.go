@@ -5,8 +5,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/castor-mq/castor/broker/internal/kinds/kind"
-	"github.com/castor-mq/castor/broker/internal/observe/stats"
+	"github.com/castor-mq/castor/broker/internal/kind"
+	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )

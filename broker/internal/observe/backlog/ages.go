@@ -3,7 +3,7 @@ package backlog
 import (
 	"time"
 
-	"github.com/castor-mq/castor/broker/internal/kinds/kind"
+	"github.com/castor-mq/castor/broker/internal/kind"
 	"github.com/castor-mq/castor/broker/internal/observe/verdict"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/store/queue"

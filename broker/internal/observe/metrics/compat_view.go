@@ -2,7 +2,7 @@ package metrics
 
 import (
 	"github.com/castor-mq/castor/broker/internal/consume/session"
-	"github.com/castor-mq/castor/broker/internal/observe/stats"
+	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/remoting/body"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
-	"github.com/castor-mq/castor/broker/internal/observe/stats"
+	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/internal/rocketmq"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/castor-mq/castor/broker/internal/observe/stats"
+	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/remoting"
 )
 

@@ -3,7 +3,7 @@ package metrics
 import (
 	"fmt"
 
-	"github.com/castor-mq/castor/broker/internal/observe/stats"
+	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/store"
 )
 

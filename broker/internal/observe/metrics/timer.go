@@ -4,7 +4,7 @@ import (
 	"strconv"
 
 	"github.com/castor-mq/castor/broker/internal/kinds/timer"
-	"github.com/castor-mq/castor/broker/internal/observe/stats"
+	"github.com/castor-mq/castor/broker/internal/stats"
 )
 
 var timerSection = section{status: timerStatus, metrics: []Metric{

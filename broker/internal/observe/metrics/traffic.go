@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/castor-mq/castor/broker/internal/observe/stats"
+	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store"
 )

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/broker/internal/consume/session"
-	"github.com/castor-mq/castor/broker/internal/kinds/kind"
+	"github.com/castor-mq/castor/broker/internal/kind"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"

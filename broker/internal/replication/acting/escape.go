@@ -12,7 +12,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/consume/pop"
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/broker/internal/transfer/shipment"
+	"github.com/castor-mq/castor/broker/internal/shipment"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/cluster"

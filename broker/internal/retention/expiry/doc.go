@@ -50,7 +50,7 @@
 //     applies it on every replica. Nothing is erased.
 //   - An operator has deleted its topic, here or on another broker group of the cluster (package
 //     metadata/meta). A protected topic can be neither deleted nor emptied. Package
-//     metadata/undelete can undo both until the segments are deleted.
+//     package undelete can undo both until the segments are deleted.
 //   - A later message with its key has replaced it in a compacted topic.
 //   - Its record is damaged, and no replica supplies it in time (journal.ReadOriginal).
 //
@@ -66,7 +66,7 @@
 //     other replica confirms. Two cases do not wait for it: an operator's request, and the oldest
 //     segment of a replica that is short of space, even if its disk is not full yet.
 //   - fileReservedTime is the group's value. It counts as unlimited on a replica that has not
-//     learned that value since its start (package metadata/settings).
+//     learned that value since its start (package replication/settings).
 //   - The offset that follows from reserve.time is computed anew in each pass, so a wrong clock or
 //     a mistyped value hides messages only until it is corrected. That of an emptied topic falls
 //     only when an operator undoes the emptying.

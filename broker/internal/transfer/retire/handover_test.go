@@ -10,7 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/brokertest"
-	"github.com/castor-mq/castor/broker/internal/transfer/shipment"
+	"github.com/castor-mq/castor/broker/internal/shipment"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
