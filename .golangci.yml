@@ -101,25 +101,103 @@ linters:
             - {pkg: github.com/castor-mq/castor/internal/console, desc: programs lie above the servers}
             - {pkg: github.com/castor-mq/castor/internal/mirror, desc: programs lie above the servers}
             - {pkg: github.com/castor-mq/castor/internal/server/, desc: programs lie above the servers}
-        services:
-          files: ["${config-path}/broker/internal/**", "!$test"]
-          deny:
-            - {pkg: github.com/castor-mq/castor/broker/internal/rpc, desc: services do not know the transport}
+        # The floors of broker/internal, from the top. A floor is closed to all folders that its rule does not name, so a
+        # new folder is at the bottom until it is added here. The fixture brokertest may use every floor.
+        below-rpc:
+          files:
+            - "${config-path}/broker/internal/**"
+            - "!${config-path}/broker/internal/{brokertest,rpc}/**"
+            - "!$test"
+          deny: [{pkg: github.com/castor-mq/castor/broker/internal/rpc, desc: it is on a higher floor}]
+        below-observe:
+          files:
+            - "${config-path}/broker/internal/**"
+            - "!${config-path}/broker/internal/{brokertest,rpc,observe}/**"
+            - "!$test"
+          deny: [{pkg: github.com/castor-mq/castor/broker/internal/observe, desc: it is on a higher floor}]
+        below-produce:
+          files:
+            - "${config-path}/broker/internal/**"
+            - "!${config-path}/broker/internal/{brokertest,rpc,observe,produce}/**"
+            - "!$test"
+          deny: [{pkg: github.com/castor-mq/castor/broker/internal/produce, desc: it is on a higher floor}]
+        below-undelete:
+          files:
+            - "${config-path}/broker/internal/**"
+            - "!${config-path}/broker/internal/{brokertest,rpc,observe,produce,undelete}/**"
+            - "!$test"
+          deny: [{pkg: github.com/castor-mq/castor/broker/internal/undelete, desc: it is on a higher floor}]
+        below-transfer:
+          files:
+            - "${config-path}/broker/internal/**"
+            - "!${config-path}/broker/internal/{brokertest,rpc,observe,produce,undelete,transfer}/**"
+            - "!$test"
+          deny: [{pkg: github.com/castor-mq/castor/broker/internal/transfer, desc: it is on a higher floor}]
+        below-replication:
+          files:
+            - "${config-path}/broker/internal/**"
+            - "!${config-path}/broker/internal/{brokertest,rpc,observe,produce,undelete,transfer,replication}/**"
+            - "!$test"
+          deny: [{pkg: github.com/castor-mq/castor/broker/internal/replication, desc: it is on a higher floor}]
+        below-kinds:
+          files:
+            - "${config-path}/broker/internal/**"
+            - "!${config-path}/broker/internal/{brokertest,rpc,observe,produce,undelete,transfer,replication,kinds}/**"
+            - "!$test"
+          deny: [{pkg: github.com/castor-mq/castor/broker/internal/kinds, desc: it is on a higher floor}]
+        below-consume:
+          files:
+            - "${config-path}/broker/internal/**"
+            - "!${config-path}/broker/internal/{brokertest,rpc,observe,produce,undelete,transfer,replication,kinds,consume}/**"
+            - "!$test"
+          deny: [{pkg: github.com/castor-mq/castor/broker/internal/consume, desc: it is on a higher floor}]
+        below-retention:
+          files:
+            - "${config-path}/broker/internal/**"
+            - "!${config-path}/broker/internal/{brokertest,rpc,observe,produce,undelete,transfer,replication,kinds,consume,retention}/**"
+            - "!$test"
+          deny: [{pkg: github.com/castor-mq/castor/broker/internal/retention, desc: it is on a higher floor}]
+        below-kind:
+          files:
+            - "${config-path}/broker/internal/**"
+            - "!${config-path}/broker/internal/{brokertest,rpc,observe,produce,undelete,transfer,replication,kinds,consume,retention,kind}/**"
+            - "!$test"
+          deny: [{pkg: github.com/castor-mq/castor/broker/internal/kind, desc: it is on a higher floor}]
+        below-metadata:
+          files:
+            - "${config-path}/broker/internal/**"
+            - "!${config-path}/broker/internal/{brokertest,rpc,observe,produce,undelete,transfer,replication,kinds,consume,retention,kind,metadata}/**"
+            - "!$test"
+          deny: [{pkg: github.com/castor-mq/castor/broker/internal/metadata, desc: it is on a higher floor}]
+        below-shipment:
+          files:
+            - "${config-path}/broker/internal/**"
+            - "!${config-path}/broker/internal/{brokertest,rpc,observe,produce,undelete,transfer,replication,kinds,consume,retention,kind,metadata,shipment}/**"
+            - "!$test"
+          deny: [{pkg: github.com/castor-mq/castor/broker/internal/shipment, desc: it is on a higher floor}]
+        below-stats:
+          files:
+            - "${config-path}/broker/internal/**"
+            - "!${config-path}/broker/internal/{brokertest,rpc,observe,produce,undelete,transfer,replication,kinds,consume,retention,kind,metadata,shipment,stats}/**"
+            - "!$test"
+          deny: [{pkg: github.com/castor-mq/castor/broker/internal/stats, desc: it is on a higher floor}]
+        below-journal:
+          files:
+            - "${config-path}/broker/internal/**"
+            - "!${config-path}/broker/internal/{brokertest,rpc,observe,produce,undelete,transfer,replication,kinds,consume,retention,kind,metadata,shipment,stats,journal}/**"
+            - "!$test"
+          deny: [{pkg: github.com/castor-mq/castor/broker/internal/journal, desc: it is on a higher floor}]
         kinds:
           files:
             - "${config-path}/broker/internal/**"
             - "!${config-path}/broker/internal/{kinds,observe,produce,rpc}/**"
             - "!$test"
-          list-mode: lax
-          allow: [github.com/castor-mq/castor/broker/internal/kind]
           deny: &kinds
             - {pkg: github.com/castor-mq/castor/broker/internal/kinds/, desc: ask package kind}
         produce:
           files: ["${config-path}/broker/internal/produce/**", "!$test"]
           list-mode: lax
-          allow:
-            - github.com/castor-mq/castor/broker/internal/kind
-            - github.com/castor-mq/castor/broker/internal/kinds/timer$
+          allow: [github.com/castor-mq/castor/broker/internal/kinds/timer$]
           deny: *kinds
         lmq:
           files: ["${config-path}/broker/internal/**", "!${config-path}/broker/internal/kinds/lite/**", "!$test"]

@@ -50,7 +50,7 @@
 //     applies it on every replica. Nothing is erased.
 //   - An operator has deleted its topic, here or on another broker group of the cluster (package
 //     metadata/meta). A protected topic can be neither deleted nor emptied. Package
-//     package undelete can undo both until the segments are deleted.
+//     undelete can undo both until the segments are deleted.
 //   - A later message with its key has replaced it in a compacted topic.
 //   - Its record is damaged, and no replica supplies it in time (journal.ReadOriginal).
 //
