@@ -19,13 +19,13 @@ import (
 )
 
 func (b *Broker) createConsumerServices() {
-	book := &account.Book{
+	skips := &account.Service{
 		Tables: b.store.State, Journal: b.journal, Meta: b.meta, Clock: b.clk, Log: b.log, Keeper: lateUnread{b},
 	}
-	b.journal.OnGiveUp(book.GiveUp)
-	b.journal.Register("account", book)
+	b.journal.OnGiveUp(skips.GiveUp)
+	b.journal.Register("account", skips)
 	b.offsets = offset.New(offset.Deps{
-		Account: book, Members: b.sessions, Config: b.conf.Load, Alone: func() bool { return !b.ha.Replicated() },
+		Account: skips, Members: b.sessions, Config: b.conf.Load, Alone: func() bool { return !b.ha.Replicated() },
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, CommitLog: b.store.Log,
 		Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta, Removals: b.store.Removals,
 		Keeper: lite.Offsets{Table: b.derived.lmqs, Meta: b.meta}, Leased: b.derived.pop.Leased,

@@ -129,7 +129,7 @@ func startStaticTopics(b *Broker) kind.Service {
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,
 		Sessions: b.sessions, Polls: b.polls, Locker: b.locks, Refusals: b.refusals, RequireLevel: b.ha.RequireLevel,
 		Client: b.client, NameServers: b.names.NameServers, Addr: b.names.Addr,
-		IsHeld: produce.IsHeld, Kept: b.waiting, Removals: b.store.Removals,
+		IsDiverted: produce.IsDiverted, Kept: b.waiting, Removals: b.store.Removals,
 		InheritKeys: b.dedup.Inherit,
 	})
 	return kind.Service{

@@ -140,10 +140,10 @@ func (l lateUnread) BeforeRemoval(topics map[string]bool) []state.Change {
 	return l.b.unread.BeforeRemoval(topics)
 }
 
-// BeforeSkip implements account.Book.Keeper.
+// BeforeSkip implements account.Service.Keeper.
 func (l lateUnread) BeforeSkip(topic string) []state.Change { return l.b.unread.BeforeSkip(topic) }
 
-// BeforeRewind implements account.Book.Keeper.
+// BeforeRewind implements account.Service.Keeper.
 func (l lateUnread) BeforeRewind(topic string) []state.Change { return l.b.unread.BeforeRewind(topic) }
 
 // FirstKept implements offset.Deps.FirstKept.

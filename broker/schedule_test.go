@@ -101,7 +101,7 @@ func TestDelayedMessagesWithoutATarget(t *testing.T) {
 		clk.Advance(time.Millisecond)
 		return len(b.all("t", 3)) == 1 && len(b.all("shrunk", 1)) == 1
 	})
-	dropped := removal.Count{What: "delayed messages", Reason: removal.Order, N: 1}
+	dropped := removal.Count{What: "delayed messages", Reason: removal.Command, N: 1}
 	if b.store.Queues.Get("gone", 3) != nil || !slices.Contains(b.store.Removals.Counts(), dropped) {
 		t.Error("the message of a deleted topic")
 	}

@@ -83,8 +83,8 @@ type services struct {
 	memory   accounts
 	settings *settings.Service
 
-	definitions *definition.Book
-	conflicts   *record.Book
+	definitions *definition.Writer
+	conflicts   *record.Conflicts
 	reconciler  *reconcile.Service
 
 	groupClock *grouptime.Clock
@@ -107,12 +107,12 @@ type services struct {
 	static     *static.Service
 	expiry     *expiry.Service
 	undelete   *undelete.Service
-	orphans    *orphan.Book
+	orphans    *orphan.Service
 
 	producer     *produce.Service
 	waiting      *waiting.Service
 	unread       *unread.Service
-	grace        *grace.Book
+	grace        *grace.Service
 	relocation   *relocate.Service
 	delays       *delay.Service
 	timers       *timer.Service
@@ -126,7 +126,7 @@ type services struct {
 	progress kind.ProgressFunc
 
 	account       *account.Reporter
-	history       *history.Book
+	history       *history.Service
 	deadLetters   *deadletter.Service
 	locator       *locate.Service
 	inspector     *inspect.Service
@@ -135,7 +135,7 @@ type services struct {
 	archive       *archive.Service
 	coldCheck     *archive.Checker
 	backups       *backup.Service
-	savedFiles    *savedfile.Book
+	savedFiles    *savedfile.List
 	savedMessages *saved.Service
 	gauges        metrics.Sources
 	alerts        *alerts.Watch
@@ -152,7 +152,7 @@ func (b *Broker) createServices() error {
 		Access: b.access, Config: b.conf.Load, IsGroup: func(name string) bool { return b.meta.Group(name) != nil },
 	}
 	b.createConsumerServices()
-	b.orphans = &orphan.Book{
+	b.orphans = &orphan.Service{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, Journal: b.journal, Meta: b.meta,
 		Merged: undelete.Merged,
 		Copiers: map[orphan.Kind]orphan.Copier{
@@ -198,7 +198,7 @@ func (b *Broker) createServices() error {
 		Meta: b.meta, Sessions: b.sessions, Stats: b.stats, Unread: b.unread,
 	}, b.surveyBasis)
 	b.account = &account.Reporter{
-		Book: b.offsets.Account, Progress: b.progress, Topics: b.inspector.ConsumedTopics,
+		Service: b.offsets.Account, Progress: b.progress, Topics: b.inspector.ConsumedTopics,
 	}
 	b.locator = &locate.Service{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, Index: b.store.Index,
@@ -222,13 +222,13 @@ func (b *Broker) createFoundation() {
 	b.refusals = b.server.Adapter.Refusals
 	b.openAccounts()
 	b.polls = delivery.NewPulls(b.clk, b.refusals, b.server.Adapter.Woken.Flush)
-	b.definitions = &definition.Book{
+	b.definitions = &definition.Writer{
 		Table: b.derived.definitions, Self: b.conf.Load().BrokerName, Clock: b.clk,
 		Level: b.store.Level, Forked: b.store.Forked,
 	}
 	replication := lateReplication{b}
 	b.meta = meta.New(meta.Deps{
-		Book: b.definitions, Waiting: lateKinds{b}.WaitingTopics, Removals: b.store.Removals,
+		Definitions: b.definitions, Waiting: lateKinds{b}.WaitingTopics, Removals: b.store.Removals,
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues,
 		Config: b.conf.Load, Clock: b.clk, Journal: b.journal, Stats: b.stats, Refusals: b.refusals,
 		Unread: lateUnread{b}, RequireLevel: replication.RequireLevel, AdmitReserve: replication.AdmitReserve,
@@ -253,7 +253,7 @@ func (b *Broker) createClusterServices() (err error) {
 			settlers[k.mark] = k.settler
 		}
 	}
-	b.conflicts = record.OpenBook(b.fs, filepath.Join(b.conf.Load().StorePathRootDir, record.BookFile), b.clk, b.log)
+	b.conflicts = record.OpenConflicts(b.fs, filepath.Join(b.conf.Load().StorePathRootDir, record.ConflictsFile), b.clk, b.log)
 	b.savedFiles = savedfile.Open(b.fs, b.conf.Load().StorePathRootDir)
 	lost := &saved.Lost{
 		FS: b.fs, Dir: b.store.Dir(), CommitLog: b.store.Log, Files: b.savedFiles, Log: b.log,
@@ -295,9 +295,9 @@ func (b *Broker) createClusterServices() (err error) {
 		WriteDisk: readiness.WriteIn(b.fs, b.conf.Load().StorePathRootDir), Exposed: b.settings.Exposed,
 		Holds: b.server.Gate.Check, Refused: b.names.Refusal,
 	})
-	b.history = &history.Book{
+	b.history = &history.Service{
 		Tables: b.store.State, Journal: b.journal, Clock: b.clk, Level: b.store.Level, Wake: lifecycle.NewSignal(),
-		Removals: journal.SampledRemovals{Ledger: b.store.Removals, Burst: 1, Period: time.Hour},
+		Removals: journal.SampledRemovals{Recorder: b.store.Removals, Burst: 1, Period: time.Hour},
 		ToMaster: rpc.HistoryToMaster(b.conf.Load().BrokerName, b.ha, b.client),
 	}
 	b.group = &gather.Group{
@@ -415,7 +415,7 @@ func (b *Broker) reportQuotas(filter string) []adminext.QuotaUse {
 // createReconciler creates the service that shares definitions with the other broker groups.
 func (b *Broker) createReconciler() (err error) {
 	b.reconciler, err = reconcile.New(reconcile.Deps{
-		Config: b.conf.Load, Log: b.log, Journal: b.journal, Book: b.definitions, Gate: &b.server.Gate,
+		Config: b.conf.Load, Log: b.log, Journal: b.journal, Definitions: b.definitions, Gate: &b.server.Gate,
 		Access: b.access, Meta: b.meta, Transport: b.client, NameServers: b.names.NameServers, Addr: b.addr,
 		Inner: b.access.Inner(), Enforced: b.tls.MembershipEnforced, Password: b.access.Password,
 		Guarded: func() bool { return b.access.Enabled() || b.access.HasUsers() },

@@ -78,7 +78,7 @@ type Server struct {
 	warnedOutdated atomic.Bool    // See greetPeer.
 	waitingProbes  sync.Map       // Its keys are Brokers.
 	history        electionHistory
-	conflicts      *record.Book
+	conflicts      *record.Conflicts
 	candidates     atomic.Int64            // See AwaitCandidates.
 	switching      sync.Mutex              // Held during switchMaster.
 	diskRatio      atomic.Pointer[float64] // See adminext.ControllerHealth.
@@ -139,7 +139,7 @@ func New(cfg *conf.Controller, opts Options) (*Server, error) {
 		return nil, err
 	}
 	s.store.reserveFS = opts.FS
-	s.conflicts = record.OpenBook(s.fs, s.store.path(record.BookFile), s.clock, s.log)
+	s.conflicts = record.OpenConflicts(s.fs, s.store.path(record.ConflictsFile), s.clock, s.log)
 	if err = s.assemble(self, peers, port, opts); err != nil {
 		s.Close()
 		return nil, err

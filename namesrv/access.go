@@ -59,14 +59,14 @@ func (s *Server) brokerAddrs() (addrs []string) {
 // deletesNothing reports whether r deletes a topic that no broker of its cluster registers. A tool
 // deletes the topic at the brokers just before, so this waits briefly for their registrations.
 func (s *Server) deletesNothing(r *remoting.Request) bool {
-	const patience, pause = time.Second, 20 * time.Millisecond
+	const timeout, pause = time.Second, 20 * time.Millisecond
 	topic, _ := r.Ext("topic")
 	cluster, _ := r.Ext("clusterName")
 	if code.Request(r.Code) != code.DeleteTopicInNamesrv || topic == "" {
 		return false
 	}
 	for s.isRouted(topic, cluster) {
-		if r.Age() > patience {
+		if r.Age() > timeout {
 			return false
 		}
 		time.Sleep(pause)

@@ -123,7 +123,7 @@ type ownersFile struct {
 
 // restoreOwners loads the files. It is called before any broker can register.
 func (s *Server) restoreOwners(kvPath string) {
-	s.conflicts = record.OpenBook(s.fs, kvPath+conflictsSuffix, s.clock, s.log)
+	s.conflicts = record.OpenConflicts(s.fs, kvPath+conflictsSuffix, s.clock, s.log)
 	stored, err := record.Load[ownersFile](s.fs, kvPath+ownersSuffix)
 	if err != nil {
 		s.log.Error("cannot read the owners of broker names; each name goes to its first broker", zap.Error(err))

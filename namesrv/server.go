@@ -70,7 +70,7 @@ type Server struct {
 	mu    sync.Mutex // guards table and writing to view; never held over I/O
 	table *RouteTable
 
-	conflicts *record.Book
+	conflicts *record.Conflicts
 	owners    *record.Writer
 
 	brokersChanged lifecycle.Signal

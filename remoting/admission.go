@@ -125,7 +125,7 @@ func (c *Conn) obtain(n need, r *Request, refusable func() bool) decision {
 		if mayRefuse && waitedInVain {
 			wait = 0
 		} else if mayRefuse {
-			wait = c.patienceFor(r, clients == 1)
+			wait = c.timeoutFor(r, clients == 1)
 		}
 		switch {
 		case wait > 0 && c.startWaiting(n, claim, wait):

@@ -53,7 +53,7 @@ func TestAConnectionInsideARefusedFrameIsNotHandedOff(t *testing.T) {
 	for arrived, want := range map[int]error{len(frame): nil, len(frame) - 1: errNotMovable} {
 		_, nc := ends(t)
 		c := budgeted(nil)
-		c.room, c.patience, c.overdue = budgetOf(mib), time.Hour, time.Now()
+		c.room, c.waitLimit, c.overdue = budgetOf(mib), time.Hour, time.Now()
 		occupy(c.room, mib)
 		check.NoError(t, c.onData(frame[:mib/2]))
 		check.NoError(t, c.onData(frame[mib/2:arrived]))

@@ -44,7 +44,7 @@ type loaded struct {
 	stop    func()
 }
 
-func onEachTransport(t *testing.T, patience time.Duration, f func(t *testing.T, s *loaded)) {
+func onEachTransport(t *testing.T, waitLimit time.Duration, f func(t *testing.T, s *loaded)) {
 	certs := check.Must(NewTLS(conf.Default[conf.Proxy]().TLS, vfs.OS{}, clock.Real{}, zap.NewNop()))
 	for _, loop := range []string{"netpoll", "std", "tls"} {
 		t.Run(loop, func(t *testing.T) {
@@ -58,7 +58,7 @@ func onEachTransport(t *testing.T, patience time.Duration, f func(t *testing.T, 
 				Mode: TLSPermissive, TLS: certs.Server, SendBuffer: 128 << 10,
 			}, table(echoTable[0], Route{Code: code.SendMessageV2, Serve: park},
 				Route{Code: code.PullMessage, Serve: park}), zap.NewNop()))
-			s.patience = patience
+			s.waitLimit = waitLimit
 			s.stallInterval = time.Hour
 			s.stop = run(t, s.Server)
 			f(t, s)
@@ -246,7 +246,7 @@ func TestAnUploadIsNotBlamedForItsServer(t *testing.T) {
 
 func TestAStalledUploadMakesRoomForOneThatWaits(t *testing.T) {
 	srv := check.Must(NewServer(ServerConfig{Addr: "127.0.0.1:0", Room: budgetOf(mib)}, table(), zap.NewNop()))
-	srv.patience = time.Hour
+	srv.waitLimit = time.Hour
 	srv.stallInterval = time.Millisecond
 	run(t, srv)
 	stalled := dialRaw(t, srv.at())

@@ -22,7 +22,7 @@ func TestALargeSendNeedsNoEmptyWindow(t *testing.T) {
 
 func TestRequestsBehindAnOverdueOneDoNotWaitAgain(t *testing.T) {
 	c := budgeted(nil)
-	c.window, c.patience, c.overdue = budgetOf(mib), time.Hour, time.Now()
+	c.window, c.waitLimit, c.overdue = budgetOf(mib), time.Hour, time.Now()
 	defer occupy(c.window, mib)()
 	for i := range int32(3) {
 		check.NoError(t, c.onData(sized(code.SendMessageV2, i, 0, 300<<10)))
@@ -65,7 +65,7 @@ func TestASendIsRefusedWhileItsClientCanTryAnotherGroup(t *testing.T) {
 		frame := AppendCommand(nil, &Command{Code: int32(code.SendMessageV2)}, rocketmq.WithFields(nil, "g", born), nil)
 		r := new(Request)
 		check.NoError(t, r.parse(frame[4:], &c.known))
-		return c.patienceFor(r, hasOneClock).Round(200 * time.Millisecond)
+		return c.timeoutFor(r, hasOneClock).Round(200 * time.Millisecond)
 	}
 	check.Equal(t, "the first", waitOf(0, true), 800*time.Millisecond)
 	check.Equal(t, "one that has waited behind others", waitOf(1800*time.Millisecond, true), 400*time.Millisecond)

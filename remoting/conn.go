@@ -65,7 +65,7 @@ type owner struct {
 	room, window *flow.Budget
 	ahead        atomic.Int64 // It counts the bytes that have been read and have no room reserved.
 	pulledUntil  atomic.Int64 // It is sharedMs after the last reply of minTurn bytes or more, in nowMs.
-	patience     time.Duration
+	waitLimit    time.Duration
 	isOnlyGroup  func() bool // See ServerConfig.IsOnlyGroup.
 	refusals     *limits.Refusals
 	// dials is set for a Client. It takes replies however many of its requests are unsent.
@@ -89,7 +89,7 @@ type owner struct {
 }
 
 func newOwner(h Handler) owner {
-	return owner{handler: h, sendTimeout: sendTimeout, maxPending: maxPending, patience: patience}
+	return owner{handler: h, sendTimeout: sendTimeout, maxPending: maxPending, waitLimit: waitLimit}
 }
 
 // Conn is one connection. All methods are safe for concurrent use.
@@ -146,21 +146,21 @@ type Conn struct {
 	kind      peerKind
 	heartbeat []byte       // the last heartbeat frame
 	frozen    *frozenInput // set during a handoff
-	guarded   bool         // a ledger was requested
+	guarded   bool         // a connection state was requested
 
-	mu      sync.Mutex
-	replies int64           // collected so far
-	ledger  *handoff.Ledger // may be nil
-	out     *header.Writer  // frames to send; nil if there are none
-	burst   bool            // the reader is serving requests and will flush
-	sending bool            // somebody is in flush
-	slow    bool            // the peer did not take everything at once: drain is running
-	held    bool            // c.in holds requests that wait until drain has ended, for serveAside, or for a budget
-	aside   bool            // the connection is in owner.asides, or with one of its workers
-	closed  bool
-	onRead  []func() // who waits until the peer has read
-	opaque  int32
-	calls   map[int32]func(*Reply, error)
+	mu        sync.Mutex
+	replies   int64              // collected so far
+	connState *handoff.ConnState // may be nil
+	out       *header.Writer     // frames to send; nil if there are none
+	burst     bool               // the reader is serving requests and will flush
+	sending   bool               // somebody is in flush
+	slow      bool               // the peer did not take everything at once: drain is running
+	held      bool               // c.in holds requests that wait until drain has ended, for serveAside, or for a budget
+	aside     bool               // the connection is in owner.asides, or with one of its workers
+	closed    bool
+	onRead    []func() // who waits until the peer has read
+	opaque    int32
+	calls     map[int32]func(*Reply, error)
 
 	// These fields are guarded by mu too.
 	queued   chan struct{} // It is set while the held requests wait for a budget. endWaits closes it.
@@ -557,8 +557,8 @@ func (c *Conn) onClosed() {
 		return
 	}
 	c.closed = true
-	c.ledger.Close()
-	c.ledger = nil
+	c.connState.Close()
+	c.connState = nil
 	calls, out := c.calls, c.out
 	c.calls, c.out = nil, nil
 	c.mu.Unlock()

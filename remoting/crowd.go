@@ -79,14 +79,14 @@ func (s *Server) limitCrowds() {
 }
 
 // enterWithin reports whether it has taken a place, which the caller must then give up with leave.
-func (g *gate) enterWithin(patience time.Duration) bool {
+func (g *gate) enterWithin(waitLimit time.Duration) bool {
 	select {
 	case g.places <- struct{}{}:
 		return true
 	default:
 	}
 	began := time.Now()
-	timer := time.NewTimer(patience)
+	timer := time.NewTimer(waitLimit)
 	defer timer.Stop()
 	select {
 	case g.places <- struct{}{}:

@@ -133,7 +133,7 @@ func (c *Conn) appendLocked(cmd *Command, h header.Appender, b []byte, more Body
 	whole = true
 	if cmd.IsResponse() {
 		c.replies++
-		c.ledger.Remove(cmd.Opaque)
+		c.connState.Remove(cmd.Opaque)
 	}
 	c.keepOut(over(len(w.Buf)) - over(start))
 	if len(w.Buf) >= highWater && !c.full.Load() {
@@ -199,7 +199,7 @@ func (c *Conn) closeAfterFlush(ctx context.Context) {
 func (c *Conn) takeLocked() *header.Writer {
 	w := c.out
 	c.out = nil
-	c.ledger.BeginWrite(len(w.Buf), c.outputOffset)
+	c.connState.BeginWrite(len(w.Buf), c.outputOffset)
 	c.full.Store(false)
 	return w
 }

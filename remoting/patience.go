@@ -9,15 +9,15 @@ import (
 )
 
 const (
-	// patience is how long a request waits before it is refused. Java's producer has 3 s for three attempts.
-	patience = 800 * time.Millisecond
-	// forever is the patience of a request that nobody would repeat.
+	// waitLimit is how long a request waits before it is refused. Java's producer has 3 s for three attempts.
+	waitLimit = 800 * time.Millisecond
+	// forever is the timeout of a request that nobody would repeat.
 	forever time.Duration = math.MaxInt64
 	// A server is flooded while more bytes of sends than this wait for its window.
 	floodBytes = 16 << 20
 )
 
-// patienceFor returns how long a request may wait for its turn.
+// timeoutFor returns how long a request may wait for its turn.
 //
 // A send may already have waited in the sockets, behind others. Its bornTimestamp shows for how long, if the
 // connection has one client and so one clock. It is refused 2.2 s after its client has written it, which
@@ -30,13 +30,13 @@ const (
 //
 // Outside a flood, the requests behind one that has waited in vain have shared its wait, and do not repeat it.
 // Java 4 needs the rest of its timeout, because it logs the whole body of a refused send before it tries again.
-func (c *Conn) patienceFor(r *Request, hasOneClock bool) time.Duration {
+func (c *Conn) timeoutFor(r *Request, hasOneClock bool) time.Duration {
 	now := time.Now()
-	inAll := c.patience / 4 * 11
-	timeout := c.patience / 4 * 15
+	inAll := c.waitLimit / 4 * 11
+	timeout := c.waitLimit / 4 * 15
 	isSend := rocketmq.IsSend(widenedCode(r))
 	hasNoChoice := isSend && c.isOnlyGroup != nil && c.isOnlyGroup()
-	hasSharedWait := now.Sub(c.overdue) < c.patience/3
+	hasSharedWait := now.Sub(c.overdue) < c.waitLimit/3
 	born, ok := bornTime(r)
 	if !isSend || !ok || !hasOneClock || hasNoChoice {
 		switch {
@@ -45,7 +45,7 @@ func (c *Conn) patienceFor(r *Request, hasOneClock bool) time.Duration {
 		case hasNoChoice && c.window != nil && c.window.Claimed() > 0:
 			return timeout
 		}
-		return c.patience
+		return c.waitLimit
 	}
 	lag := now.Sub(born)
 	if lag < c.leastLag || now.Sub(c.lastWait) > inAll {
@@ -57,9 +57,9 @@ func (c *Conn) patienceFor(r *Request, hasOneClock bool) time.Duration {
 	case c.window != nil && c.window.Claimed() > floodBytes:
 		return inAll - age
 	case hasSharedWait:
-		return c.patience - age
+		return c.waitLimit - age
 	}
-	return min(c.patience, inAll-age)
+	return min(c.waitLimit, inAll-age)
 }
 
 // bornTime returns the bornTimestamp of a send in either form.

@@ -83,7 +83,7 @@ func (c *Conn) track(r *Request) {
 }
 
 // guard shares the socket with the port keeper, which ends the connection in an orderly way after a
-// crash; see handoff.Ledger. The caller holds c.reading.
+// crash; see handoff.ConnState. The caller holds c.reading.
 func (c *Conn) guard(duplicate func() (*os.File, error)) {
 	if c.guarded {
 		return
@@ -99,23 +99,23 @@ func (c *Conn) guard(duplicate func() (*os.File, error)) {
 		_ = socket.Close()
 		return
 	}
-	c.ledger = c.keeper.Guard(socket)
+	c.connState = c.keeper.Guard(socket)
 	c.setSendingLocked(c.sending)
 }
 
-// guardPull records a pull in the connection's ledger. The caller holds c.reading.
+// guardPull records a pull in the connection's connection state. The caller holds c.reading.
 func (c *Conn) guardPull(opaque int32) {
 	c.guard(c.duplicate)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.ledger.Add(opaque)
+	c.connState.Add(opaque)
 }
 
-// setSendingLocked sets c.sending and mirrors it in the ledger. Under TLS the keeper writes only an invalid
+// setSendingLocked sets c.sending and mirrors it in the connection state. Under TLS the keeper writes only an invalid
 // record, which needs no boundary.
 func (c *Conn) setSendingLocked(sending bool) {
 	c.sending = sending
-	c.ledger.SetWriting(sending && !c.Secure)
+	c.connState.SetWriting(sending && !c.Secure)
 }
 
 // outputOffset returns the handoff.OutputOffset of the connection's socket.

@@ -40,14 +40,14 @@ func TestPipelineWaitsOnlyForAStoreThatIsBehind(t *testing.T) {
 				NewPipeline(s.Store).Advance(test.maxWaiting)
 				close(returned)
 			}()
-			patience := check.Timeout
+			timeout := check.Timeout
 			if test.waits {
-				patience = 50 * time.Millisecond
+				timeout = 50 * time.Millisecond
 			}
 			select {
 			case <-returned:
 				check.Equal(t, "waits", false, test.waits)
-			case <-time.After(patience):
+			case <-time.After(timeout):
 				check.Equal(t, "waits", true, test.waits)
 			}
 			s.advancing.Unlock()

@@ -47,7 +47,7 @@ func main() {
 		os.Exit(castor.PrintCompletion(context.Background(), cli.OS(), args))
 	}
 	if err := applyProfile(castor, args); err != nil {
-		cli.OS().Notef("%s: %v", name, err)
+		cli.OS().Remarkf("%s: %v", name, err)
 		os.Exit(1)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

@@ -11,13 +11,13 @@ import (
 	"github.com/castor-mq/castor/internal/chaos/workload"
 )
 
-// keptTopicKeys make a broker complete segments often, and delete them soon after an order.
+// keptTopicKeys make a broker complete segments often, and delete them soon after a command.
 var keptTopicKeys = map[string]string{"mappedFileSizeCommitLog": "65536", "cleanResourceInterval": "200"}
 
 // slip makes a slip of an operator, and returns the repair that takes it back.
 func (l *load) slip(ctx context.Context, c *clients, slip workload.Slip) (repairFunc, error) {
-	give := func(what string, order workload.Order) error {
-		if err := l.atMaster(ctx, func(addr string) error { return order(c.Workload, addr) }); err != nil {
+	give := func(what string, command workload.Command) error {
+		if err := l.atMaster(ctx, func(addr string) error { return command(c.Workload, addr) }); err != nil {
 			return fmt.Errorf("%s the slip %s: %w", what, slip.Name, err)
 		}
 		return nil

@@ -74,7 +74,7 @@ func (v verdicts) of(line string) *verdict {
 func (v verdicts) add(c *clients, report *workload.Report) (err error) {
 	c.Inspect(func(h *workload.History) {
 		err = h.Unserved()
-		for _, l := range h.Ledgers {
+		for _, l := range h.FlowLogs {
 			line := v.of(lineOf(&l.Flow))
 			line.acked += l.Totals.Acknowledged
 			line.repeated += l.Totals.Repeated

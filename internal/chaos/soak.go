@@ -152,7 +152,7 @@ func runSoak(ctx context.Context, duration time.Duration, o clusterOptions, out 
 	if err == nil {
 		s.clients.Stop()
 		s.cluster.timeline.end(time.Now())
-		err = s.clients.Finish(patience).Err()
+		err = s.clients.Finish(maxWait).Err()
 	}
 	s.clients.Close()
 	return errors.Join(err, s.report())
@@ -232,7 +232,7 @@ func (s *soak) run(ctx context.Context) error {
 // missing lists what a run must have seen before it may pass.
 func (s *soak) missing() (list []string) {
 	s.clients.Inspect(func(h *workload.History) {
-		for _, l := range h.Ledgers {
+		for _, l := range h.FlowLogs {
 			if l.Totals.Received == 0 && l.Kind != workload.Invalid {
 				list = append(list, "a message of the kind "+l.Name)
 			}
@@ -263,7 +263,7 @@ func (s *soak) report() error {
 	const format = "%-18s %8v %9v %10v %9v %14v\n"
 	printf(s.out, "\n"+format, "kind", "sent", "consumed", "withdrawn", "repeated", "early by step")
 	s.clients.Inspect(func(h *workload.History) {
-		for _, l := range h.Ledgers {
+		for _, l := range h.FlowLogs {
 			n := l.Totals
 			printf(s.out, format, l.Name, n.Sent, n.Received, n.Withdrawn, n.Repeated, len(s.early[l.Name]))
 		}

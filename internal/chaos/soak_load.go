@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// patience is how long a message may be overdue before it counts as lost. It is longer than any
+	// maxWait is how long a message may be overdue before it counts as lost. It is longer than any
 	// fault and the lag of any consumer, so that a busy machine causes no failure.
-	patience      = 2 * time.Minute
+	maxWait       = 2 * time.Minute
 	sweepInterval = 5 * time.Second
 	// longDelay is longer than a turn of the disks, which bulkBytes and bulkPause make about 25 s.
 	longDelay = 45 * time.Second
@@ -80,7 +80,7 @@ func (s *soak) countFailure(_ context.Context, r workload.Request) {
 
 // behind holds a lagging consumer back until its next few messages have left the master's disk.
 func (s *soak) behind(position int64, age time.Duration) bool {
-	return age < patience/3 && position+2*soakSegmentBytes >= s.coldEnd()
+	return age < maxWait/3 && position+2*soakSegmentBytes >= s.coldEnd()
 }
 
 // consumedUpTo reports whether all consumers have the messages that were due before a time.
@@ -91,19 +91,19 @@ func (s *soak) consumedUpTo(t time.Time) (consumed bool) {
 
 // sweep returns an error if a promise is broken, or if a producer has long had no acknowledgement.
 func (s *soak) sweep() error {
-	err := s.clients.Sweep(patience).Err()
-	if err != nil || s.elapsed() < patience {
+	err := s.clients.Sweep(maxWait).Err()
+	if err != nil || s.elapsed() < maxWait {
 		return err
 	}
 	recent := func(m *workload.Message) bool {
 		ack, ok := m.Acknowledgement()
-		return ok && time.Since(ack.End) < patience
+		return ok && time.Since(ack.End) < maxWait
 	}
 	s.clients.Inspect(func(h *workload.History) {
-		for _, l := range h.Ledgers {
+		for _, l := range h.FlowLogs {
 			if l.Kind != workload.Invalid && l.For == 0 && !slices.ContainsFunc(l.Messages, recent) {
 				err = fmt.Errorf("%s: no send has succeeded for %v: %v",
-					l.Name, patience, l.Messages[:min(1, len(l.Messages))])
+					l.Name, maxWait, l.Messages[:min(1, len(l.Messages))])
 			}
 		}
 	})

@@ -109,7 +109,7 @@ func watchRepeats(fs *flag.FlagSet) *flag.FlagSet {
 				return nil
 			}
 			if earlier, ok := given[name]; ok && earlier != value {
-				out.Notef("warning: -%s is repeated; only its last value is used", name)
+				out.Remarkf("warning: -%s is repeated; only its last value is used", name)
 			}
 			given[name] = value
 			return nil
@@ -175,7 +175,7 @@ func (e Env) Connect(nameServers string) (_ *adminclient.Client, closeAll func()
 	}
 	tool.UseNetwork(e.Net)
 	for _, warning := range auth.ToolWarnings(e.Getenv) {
-		e.Notef("warning: %s", warning)
+		e.Remarkf("warning: %s", warning)
 	}
 	client := adminclient.New(tool.Config)
 	client.Cluster = e.Getenv(ClusterVariable)
@@ -194,7 +194,7 @@ func (e Env) TryLocalNameServer() []string {
 		return nil
 	}
 	_ = conn.Close() // Nothing was sent.
-	e.Notef("no name server is given, so this command uses %s", e.LocalNameServer)
+	e.Remarkf("no name server is given, so this command uses %s", e.LocalNameServer)
 	return []string{e.LocalNameServer}
 }
 

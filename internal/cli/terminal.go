@@ -31,8 +31,8 @@ func OS() Env {
 	return Env{Getenv: os.Getenv, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, LocalNameServer: ofCastorDev}
 }
 
-// Notef writes a line to standard error, with words in place of response codes. Only the format can end a line.
-func (e Env) Notef(format string, args ...any) {
+// Remarkf writes a line to standard error, with words in place of response codes. Only the format can end a line.
+func (e Env) Remarkf(format string, args ...any) {
 	_, _ = fmt.Fprintln(e.Stderr, cluster.WithoutCodes(printable.Sprintf(format, args...)))
 }
 

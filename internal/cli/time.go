@@ -162,7 +162,7 @@ func wallToUnix(wall int64, zone *time.Location) int64 {
 func (e Env) Zone() *time.Location {
 	zone, err := localzone.Load(cmp.Or(e.javaProperty("user.timezone"), e.Getenv("TZ")))
 	if err != nil {
-		e.Notef("warning: %v; times are shown in UTC", err)
+		e.Remarkf("warning: %v; times are shown in UTC", err)
 		return nil
 	}
 	return zone

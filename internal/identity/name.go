@@ -164,7 +164,7 @@ func (n *Name) locate(c Claim) {
 	}
 }
 
-// Assign is an operator's order that gives the name to the history at an address, and makes all others
+// Assign is an operator's command that gives the name to the history at an address, and makes all others
 // strangers. It reports whether there is such a history.
 func (n *Name) Assign(addr string) bool {
 	all := n.histories()

@@ -21,7 +21,7 @@ import (
 func Main(ctx context.Context, args []string, lookupEnv func(string) (string, bool), stdout, stderr io.Writer) error {
 	o, err := parseOptions(args)
 	for _, warning := range o.warnings {
-		cli.Env{Stderr: stderr}.Notef("warning: %s", warning)
+		cli.Env{Stderr: stderr}.Remarkf("warning: %s", warning)
 	}
 	if err == nil && o.rewind && !o.dryRun && !o.yes {
 		err = cli.Env{Stdin: os.Stdin, Stdout: stdout, Stderr: stderr}.Confirm(ctx, func() string {

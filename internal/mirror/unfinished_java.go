@@ -119,7 +119,7 @@ func (c *census) countJavaPops(ctx context.Context) error {
 		return fmt.Errorf("the name servers do not list %s", c.broker)
 	}
 	topic := rocketmq.RevivePrefix + group.clusterName
-	pops := popLedger{}
+	pops := popAcks{}
 	if err := c.readPopTimers(ctx, topic, pops); err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (c *census) countJavaPops(ctx context.Context) error {
 	return nil
 }
 
-func (c *census) readPopTimers(ctx context.Context, reviveTopic string, pops popLedger) error {
+func (c *census) readPopTimers(ctx context.Context, reviveTopic string, pops popAcks) error {
 	timers, err := c.javaTimers(ctx, reviveTopic)
 	if err != nil || timers[reviveTopic] <= 0 {
 		return err
@@ -178,11 +178,11 @@ type poppedMessage struct {
 	Offset  int64  `json:"ao,alias=ackOffset"`
 }
 
-// popLedger tells whether deliveries are acknowledged. Records may come in any order, and twice.
-type popLedger map[poppedMessage]bool
+// popAcks tells whether deliveries are acknowledged. Records may come in any order, and twice.
+type popAcks map[poppedMessage]bool
 
 // add reads a PopCheckPoint, an AckMsg or a BatchAckMsg.
-func (l popLedger) add(r *record) error {
+func (l popAcks) add(r *record) error {
 	var p poppedMessage
 	var rest struct {
 		Start     int64   `json:"so,alias=startOffset"`

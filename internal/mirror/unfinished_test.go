@@ -273,7 +273,7 @@ func TestPopsOfAGroupThatHasLeftTheRoutesAreUnknown(t *testing.T) {
 func FuzzPopRecord(f *testing.F) {
 	f.Add(`{"c":"G","t":"T","q":0,"pt":2,"so":10,"n":5,"bm":1,"d":[0,2]}`)
 	f.Fuzz(func(t *testing.T, text string) {
-		d, l := draft(text, "TAGS", "ck"), popLedger{}
+		d, l := draft(text, "TAGS", "ck"), popAcks{}
 		if err := l.add(&record{body: d.Body, props: d.Properties}); len(l) > 32 || err != nil && len(l) > 0 {
 			t.Fatalf("%d messages, %v", len(l), err)
 		}

@@ -165,12 +165,12 @@ func (db *DB) writePending() error {
 }
 
 func (d *dirty) commit(file *tablefile.File) error {
-	return file.UpdateLedger(d.meta.append(nil), d.write)
+	return file.UpdateTally(d.meta.append(nil), d.write)
 }
 
 // write puts the set into state.db, in the order of the keys: bbolt splits a page only when the transaction ends, and until then
 // each row that is not put behind the last one moves those behind it.
-func (d *dirty) write(rows *tablefile.Ledger) error {
+func (d *dirty) write(rows *tablefile.Tally) error {
 	for _, k := range slices.Sorted(maps.Keys(d.rows)) {
 		if err := rows.Put([]byte(k), d.rows[k]); err != nil {
 			return err

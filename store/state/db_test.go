@@ -207,7 +207,7 @@ func TestDamagedRows(t *testing.T) {
 	del := TopicDelete("T")
 	newer := new(meta).append(nil)
 	newer[0]++
-	keyMeta, keyLedger, seal := []byte("meta"), []byte("ledger"), tablefile.Seal
+	keyMeta, keyTally, seal := []byte("meta"), []byte("ledger"), tablefile.Seal
 	tests := []struct {
 		name string
 		edit func(rows, metas *tablefile.Bucket) error
@@ -230,7 +230,7 @@ func TestDamagedRows(t *testing.T) {
 			old := OffsetPut("G", "topic1", 1, 0)
 			return rows.Put(key, seal(appendChange(nil, &old)))
 		}, "or outdated"},
-		{"no ledger", func(_, metas *tablefile.Bucket) error { return metas.Delete(keyLedger) }, "count and checksum"},
+		{"no ledger", func(_, metas *tablefile.Bucket) error { return metas.Delete(keyTally) }, "count and checksum"},
 		{"no meta", func(_, metas *tablefile.Bucket) error { return metas.Delete(keyMeta) }, "meta"},
 		{"a short meta", func(_, metas *tablefile.Bucket) error {
 			return metas.Put(keyMeta, seal(newer[:0]))

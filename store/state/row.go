@@ -28,9 +28,9 @@ func decodeRow(data []byte, c *Change) error {
 }
 
 // openRows returns the rows of a state file, and reads its meta unless the file is new.
-func openRows(tx *tablefile.Tx, m *meta) (tablefile.Ledger, error) {
-	rows, err := tablefile.OpenLedger(tx)
-	if rows.Head != nil { // A newer format is named even if its ledger cannot be read.
+func openRows(tx *tablefile.Tx, m *meta) (tablefile.Tally, error) {
+	rows, err := tablefile.OpenTally(tx)
+	if rows.Head != nil { // A newer format is named even if its tally cannot be read.
 		if err := m.decode(rows.Head); err != nil {
 			return rows, undecodable("meta", rows.Head, err)
 		}
@@ -39,7 +39,7 @@ func openRows(tx *tablefile.Tx, m *meta) (tablefile.Ledger, error) {
 }
 
 // eachRow calls f for every row with its encoded form. Both are valid only during the call.
-func eachRow(rows tablefile.Ledger, f func(c *Change, encoded []byte) error) error {
+func eachRow(rows tablefile.Tally, f func(c *Change, encoded []byte) error) error {
 	var c Change
 	var want []byte
 	return rows.Each(func(key, encoded []byte) error {

@@ -177,7 +177,7 @@ func (s *snapshotReader) check(err error) {
 // fill writes the meta and the rows to a new file.
 func (s *snapshotReader) fill(file *tablefile.File) error {
 	for {
-		err := file.UpdateLedger(s.meta.append(nil), func(rows *tablefile.Ledger) (err error) {
+		err := file.UpdateTally(s.meta.append(nil), func(rows *tablefile.Tally) (err error) {
 			for n := 0; n < rowsPerTx && s.valid() && err == nil; n++ {
 				err = rows.Put(appendStateKey(nil, s.row.Kind, s.row.rowKey()), s.frame)
 				s.next()

@@ -51,16 +51,16 @@ var Host = netip.MustParseAddrPort("127.0.0.1:10911")
 
 // Broker holds what the services of a broker share. It is also their view of replication.
 type Broker struct {
-	Clock   *clock.Manual
-	FS      *vfs.Mem
-	Log     *zap.Logger
-	Store   *store.Store
-	Journal *journal.Journal
-	Stats   *stats.Recorder
-	Meta    *meta.Catalog
-	Book    *definition.Book
-	Offsets *offset.Service
-	Env     *delivery.Env
+	Clock       *clock.Manual
+	FS          *vfs.Mem
+	Log         *zap.Logger
+	Store       *store.Store
+	Journal     *journal.Journal
+	Stats       *stats.Recorder
+	Meta        *meta.Catalog
+	Definitions *definition.Writer
+	Offsets     *offset.Service
+	Env         *delivery.Env
 	// Waiting pins nothing unless a test attaches it.
 	Waiting *waiting.Service
 	// Jumping is the view of Clock that the terms have.
@@ -113,18 +113,18 @@ func New(t testing.TB, keys map[string]string, projections ...projection.Project
 		Table: copies, Store: b.Store, Queues: b.Store.Queues, CommitLog: b.Store.Log, Pins: b.Store.Pins,
 		Journal: b.Journal, Clock: b.Clock, Log: b.Log,
 	})
-	b.Book = &definition.Book{
+	b.Definitions = &definition.Writer{
 		Table: definitions, Self: cfg.BrokerName, Clock: b.Jumping, Level: b.Store.Level, Forked: b.Store.Forked,
 	}
 	b.Meta = meta.New(meta.Deps{
-		Book: b.Book, Waiting: func() map[string]bool { return map[string]bool{} },
+		Definitions: b.Definitions, Waiting: func() map[string]bool { return map[string]bool{} },
 		Store: b.Store, Tables: b.Store.State, Queues: b.Store.Queues,
 		Config: b.Config, Clock: b.Clock, Journal: b.Journal, Stats: b.Stats,
 		RequireLevel: b.RequireLevel,
 	})
-	book := &account.Book{Tables: b.Store.State, Journal: b.Journal, Meta: b.Meta, Clock: b.Clock, Log: b.Log}
+	skips := &account.Service{Tables: b.Store.State, Journal: b.Journal, Meta: b.Meta, Clock: b.Clock, Log: b.Log}
 	b.Offsets = offset.New(offset.Deps{
-		Account: book, Config: b.Config,
+		Account: skips, Config: b.Config,
 		Store: b.Store, Tables: b.Store.State, Queues: b.Store.Queues, CommitLog: b.Store.Log,
 		Clock: b.Clock, Log: b.Log, Journal: b.Journal, Meta: b.Meta,
 	})

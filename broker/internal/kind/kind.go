@@ -114,10 +114,10 @@ type Send struct {
 	// MayBlock is false on a connection's reader. Admit returns brokerapi.ErrWouldBlock to be called
 	// again where it may wait.
 	MayBlock bool
-	// HoldIn, if Admit sets it, is the topic in whose queue 0 the message is stored instead. Its name
+	// DivertTo, if Admit sets it, is the topic in whose queue 0 the message is stored instead. Its name
 	// begins with rocketmq.InternalPrefix. The record gets the properties of rocketmq.AppendDestination.
 	// A consumer's retry is never held, and a batch or a message that is held twice is refused.
-	HoldIn string
+	DivertTo string
 }
 
 // AddedBytes exceeds the properties that the broker adds to a message that it holds back.

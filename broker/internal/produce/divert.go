@@ -26,8 +26,8 @@ func (s *Service) divert(p *pendingSend, call *brokerapi.Call, d *message.Draft,
 		p.props = s.divertToDelayLevel(p.props, d, props.delayLevel)
 	case props.timer.Timed():
 		return s.divertToTimer(p, call, d, props)
-	case props.holdIn != "":
-		p.props = redirect(p.props, d, props.holdIn, 0)
+	case props.divertTo != "":
+		p.props = redirect(p.props, d, props.divertTo, 0)
 	}
 	return nil
 }

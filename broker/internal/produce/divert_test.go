@@ -178,7 +178,7 @@ func TestAKindHoldsMessagesBack(t *testing.T) {
 	f := newFixture(t)
 	f.deps.Admits = []func(*kind.Send) error{func(m *kind.Send) error {
 		if m.Lookup("HOLD") != nil {
-			m.HoldIn = staging
+			m.DivertTo = staging
 		}
 		return nil
 	}}

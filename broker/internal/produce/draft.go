@@ -131,7 +131,7 @@ func (s *Service) draftBatch(
 		if err := s.askKinds(p, call, topic, item.Body, &props); err != nil {
 			return err
 		}
-		if props.holdIn != "" {
+		if props.divertTo != "" {
 			return code.New(code.MessageIllegal, "a message of a batch cannot be held back")
 		}
 		if props.ordered {
@@ -158,15 +158,15 @@ func (s *Service) askKinds(
 	m := &p.asked
 	*m = kind.Send{Topic: topic, QueueID: p.result.QueueID, Body: content, Props: props.text, MayBlock: call.MayBlock}
 	for _, admit := range s.deps.Admits {
-		m.HoldIn = ""
+		m.DivertTo = ""
 		if err := admit(m); err != nil {
 			return err
 		}
-		if m.HoldIn != "" && !rocketmq.IsGroupTopic(topic.TopicName) {
+		if m.DivertTo != "" && !rocketmq.IsGroupTopic(topic.TopicName) {
 			if props.held() {
 				return code.New(code.MessageIllegal, "the properties ask for two ways of holding the message back")
 			}
-			props.holdIn = m.HoldIn
+			props.divertTo = m.DivertTo
 		}
 	}
 	props.text = s.settleOwner(call.User, topic.TopicName, m.Props, true)

@@ -21,7 +21,7 @@ type clientProps struct {
 	priority    []byte
 	uniqueKey   []byte
 	replyTo     []byte
-	holdIn      string // as in kind.Send
+	divertTo    string // as in kind.Send
 	delayLevel  int
 	timer       timer.Request
 	transaction bool
@@ -95,11 +95,11 @@ func (p *clientProps) scan(topic string, text message.Props) error {
 }
 
 func (p *clientProps) held() bool {
-	return p.transaction || p.delayLevel > 0 || p.timer.Timed() || p.holdIn != ""
+	return p.transaction || p.delayLevel > 0 || p.timer.Timed() || p.divertTo != ""
 }
 
-// IsHeld reports whether a single message asks for a transaction, a delay level or a timer.
-func IsHeld(text message.Props) bool {
+// IsDiverted reports whether a single message asks for a transaction, a delay level or a timer.
+func IsDiverted(text message.Props) bool {
 	var p clientProps
 	return p.scan("", text) == nil && p.held()
 }

@@ -57,7 +57,7 @@ type Store interface {
 
 // Deps lists the dependencies of a Service.
 type Deps struct {
-	Account    *account.Book
+	Account    *account.Service
 	Config     func() *conf.Broker
 	Clock      clock.Clock
 	Log        *zap.Logger

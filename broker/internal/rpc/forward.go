@@ -221,25 +221,25 @@ func (f *Forwarder) attempt(r *remoting.Request, role *ha.Role, timeout time.Dur
 	ctx, cancel := context.WithTimeout(role.Context(), timeout)
 	defer cancel()
 	// A master that has just been elected is alive, although this replica may still be connecting to it.
-	patience := max(masterProbeTimeout, connectGrace-time.Since(role.Since))
-	return probe(ctx, patience, f.HA.HearsMaster, func(ctx context.Context) error {
+	maxWait := max(masterProbeTimeout, connectGrace-time.Since(role.Since))
+	return probe(ctx, maxWait, f.HA.HearsMaster, func(ctx context.Context) error {
 		return f.forwardOnce(ctx, role.MasterAddr, r, hop{epoch: role.Epoch})
 	})
 }
 
 var errSilentMaster = fmt.Errorf("this replica gets no response from the master: %w", context.DeadlineExceeded)
 
-// probe runs call. It gives up after patience if the master is heard neither before nor
+// probe runs call. It gives up after maxWait if the master is heard neither before nor
 // then. A master that is heard by then may be storing the request, which a second attempt would repeat.
 func probe(
-	ctx context.Context, patience time.Duration, hears func() bool, call func(context.Context) error,
+	ctx context.Context, maxWait time.Duration, hears func() bool, call func(context.Context) error,
 ) (unreachable bool, _ error) {
 	if hears() {
 		return false, call(ctx)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	timer := time.AfterFunc(patience, func() {
+	timer := time.AfterFunc(maxWait, func() {
 		if !hears() {
 			cancel(errSilentMaster)
 		}

@@ -36,7 +36,7 @@ type Guard struct {
 	TransactionTopic func(offset int64) (string, bool)
 
 	// These serve the audit. Addr returns the address of this replica.
-	History  *history.Book
+	History  *history.Service
 	Subjects Subjects
 	Addr     func() string
 	// Refresh takes over the definitions of other broker groups, before a request changes one.

@@ -113,8 +113,8 @@ func (x *PopHandlers) Keep(r *remoting.Request, h *header.PopMessageRequest) err
 func (a *Adapter) postponePop(
 	r *remoting.Request, group string, debt quota.Debt, pollMs int64, empty header.Appender,
 ) error {
-	if patience := max(pollTime(r, pollMs), refusalDelay-r.Age()); patience > 0 {
-		return a.postponeRead(r, group, debt, patience)
+	if maxWait := max(pollTime(r, pollMs), refusalDelay-r.Age()); maxWait > 0 {
+		return a.postponeRead(r, group, debt, maxWait)
 	}
 	_, remark := remoting.Verdict(debt.Refuse(r.Version))
 	r.Reply(code.PollingTimeout, remark, empty, nil)

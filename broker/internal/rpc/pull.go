@@ -65,8 +65,8 @@ func (x *PullHandlers) Pull(r *remoting.Request, h *header.PullMessageRequest) (
 	meter := x.Quotas.Out(r.User, h.Topic, h.ConsumerGroup)
 	repeated := x.Lanes.repeatsRead(r)
 	if debt := meter.Debt(); debt.Wait > 0 && !repeated {
-		if patience := maxPullDelay - r.Age(); patience > 0 {
-			return x.postponeRead(r, h.ConsumerGroup, debt, patience)
+		if maxWait := maxPullDelay - r.Age(); maxWait > 0 {
+			return x.postponeRead(r, h.ConsumerGroup, debt, maxWait)
 		}
 		_, remark := remoting.Verdict(debt.Refuse(r.Version))
 		return code.New(code.FlowControl, "%s", remark)

@@ -118,13 +118,13 @@ func (a *Adapter) postpone(
 	})
 }
 
-// postponeRead has a pull or a pop repeated when a debt is paid, or when its patience ends. Like a
+// postponeRead has a pull or a pop repeated when a debt is paid, or when its timeout ends. Like a
 // held poll, it must take neither messages nor a pending reset for a consumer that has left meanwhile.
-func (a *Adapter) postponeRead(r *remoting.Request, group string, debt quota.Debt, patience time.Duration) error {
+func (a *Adapter) postponeRead(r *remoting.Request, group string, debt quota.Debt, maxWait time.Duration) error {
 	if !r.In(a.Lanes.Deferred) {
 		debt.CountDelay()
 	}
-	_, redo := a.postpone(r, debt, min(debt.Wait+rand.N(readJitter), patience, maxPullDelay), a.departure(r, group))
+	_, redo := a.postpone(r, debt, min(debt.Wait+rand.N(readJitter), maxWait, maxPullDelay), a.departure(r, group))
 	return redo
 }
 

@@ -34,7 +34,7 @@ type ReplicationHandlers struct {
 	Conf      func() *conf.Broker
 	Addr      string // The broker's own remoting address.
 	Time      *grouptime.Watch
-	Conflicts *record.Book
+	Conflicts *record.Conflicts
 }
 
 // ReplicaTime serves GET_REPLICA_TIME.

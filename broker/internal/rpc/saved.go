@@ -14,13 +14,13 @@ import (
 // SavedHandlers serves `castor site resend`. Its requests read and write the messages of any topic.
 type SavedHandlers struct {
 	*Adapter
-	Files    *savedfile.Book
+	Files    *savedfile.List
 	Messages *saved.Service
 }
 
 // List serves LIST_SAVED_FILES.
 func (x *SavedHandlers) List(r *remoting.Request) error {
-	_ = x.Files.Refresh() // The list in memory is right, and Book.Run reports the disk.
+	_ = x.Files.Refresh() // The list in memory is right, and List.Run reports the disk.
 	return replyJSON(r, x.Files.Waiting())
 }
 

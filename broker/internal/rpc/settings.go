@@ -28,7 +28,7 @@ type proposal struct {
 	History *history.Record `json:"history,omitempty"`
 }
 
-// HistoryToMaster returns a replica's history.Book.ToMaster.
+// HistoryToMaster returns a replica's history.Service.ToMaster.
 func HistoryToMaster(group string, mode ha.Mode, t cluster.Transport) func(context.Context, history.Record) error {
 	return func(ctx context.Context, r history.Record) error {
 		role := mode.Role()

@@ -105,7 +105,7 @@ func isProgress(row state.Change) bool {
 		row.Kind == state.KindPopOp || row.Kind == state.KindFilteredPut
 }
 
-// KeepEmptied writes the entry for topics that are about to be emptied by an order that names one of them.
+// KeepEmptied writes the entry for topics that are about to be emptied by a command that names one of them.
 func (s *Service) KeepEmptied(term *journal.Term, name string, topics []string) error {
 	if !s.keeps() {
 		return nil

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// dropPoll is the pause of awaitDrops, which gives up after dropPatience without progress.
-	dropPoll, dropPatience = 50 * time.Millisecond, 30 * time.Second
-	resumeInterval         = 5 * time.Second
+	// dropPoll is the pause of awaitDrops, which gives up after dropTimeout without progress.
+	dropPoll, dropTimeout = 50 * time.Millisecond, 30 * time.Second
+	resumeInterval        = 5 * time.Second
 )
 
 var errStillPending = errors.New("the topic's timers or transactions are not set aside yet; the disk may be full")
@@ -25,7 +25,7 @@ var errStillPending = errors.New("the topic's timers or transactions are not set
 // awaitDrops waits until the timers and transactions of a reserved topic are dropped, and so are noted.
 func (s *Service) awaitDrops(ctx context.Context, topic string) error {
 	least := int64(math.MaxInt64)
-	for waited := time.Duration(0); waited < dropPatience; waited += dropPoll {
+	for waited := time.Duration(0); waited < dropTimeout; waited += dropPoll {
 		if n := s.Pending(topic); n == 0 {
 			return nil
 		} else if n < least {

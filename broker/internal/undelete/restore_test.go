@@ -34,7 +34,7 @@ func start(t *testing.T) fixture {
 	b := brokertest.New(t, nil)
 	f := fixture{b, t, New(Deps{
 		AwaitDeliveries: func() {}, Pending: func(string) int64 { return 0 },
-		Orphans: &orphan.Book{Queues: b.Store.Queues},
+		Orphans: &orphan.Service{Queues: b.Store.Queues},
 		Store:   b.Store, Tables: b.Store.State, Queues: b.Store.Queues, CommitLog: b.Store.Log, Config: b.Config,
 		Clock: b.Clock, Log: b.Log, Journal: b.Journal, Meta: b.Meta, Offsets: b.Offsets,
 		RequireLevel: b.RequireLevel, Retiring: func() bool { return false },

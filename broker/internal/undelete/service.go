@@ -48,12 +48,12 @@ type Deps struct {
 	Journal   *journal.Journal
 	Meta      *meta.Catalog
 	Offsets   *offset.Service
-	Removals  *removal.Ledger
+	Removals  *removal.Recorder
 	// RequireLevel returns nil if records of a format level may be written.
 	RequireLevel func(format.Level) error
 	// CompactAnew returns the change that has a compacted topic take its survivors from its queues again.
 	CompactAnew func(topic string) state.Change
-	Orphans     *orphan.Book
+	Orphans     *orphan.Service
 	// AwaitDeliveries is kind.Table.AwaitDeliveries.
 	AwaitDeliveries func()
 	// Pending counts the timers and open transactions of a topic.

@@ -70,7 +70,7 @@ func (s *Service) Unsubscribe(u *adminext.Unsubscription) error {
 	if err := s.commitFor(term, topic, changes); err != nil {
 		return err
 	}
-	s.Removals.Record("offsets", removal.Order, "subscription ended",
+	s.Removals.Record("offsets", removal.Command, "subscription ended",
 		zap.String("group", u.Group), zap.String("topic", u.Topic), zap.Int64("messages", u.Messages))
 	return nil
 }

@@ -101,7 +101,7 @@ func (c *Client) PutMove(ctx context.Context, topic string, m Move) error {
 // delete topics leaves the record, which then costs a needless line in `castor topic show`.
 func (c *Client) forgetMove(ctx context.Context, topic string, hasMoved bool) {
 	table, _ := c.KVTable(ctx, closing.Namespace)
-	notes := slices.DeleteFunc(closing.Parse(table), func(n closing.Note) bool { return n.Topic != topic })
+	notes := slices.DeleteFunc(closing.Parse(table), func(n closing.Marker) bool { return n.Topic != topic })
 	if !hasMoved && len(notes) == 0 {
 		return
 	}

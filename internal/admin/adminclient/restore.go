@@ -19,8 +19,8 @@ import (
 const (
 	// restorePoll is the time between two questions about a restoration or its route.
 	restorePoll = 250 * time.Millisecond
-	// restorePatience bounds the wait for the next master of a broker group, and that for a route.
-	restorePatience = time.Minute
+	// restoreTimeout bounds the wait for the next master of a broker group, and that for a route.
+	restoreTimeout = time.Minute
 )
 
 // Restore carries out a plan, and records the outcome in it. It changes nothing if the plan has a Refusal.
@@ -77,7 +77,7 @@ func (c *Client) restorePart(ctx context.Context, part *DeletionPart, progress f
 		case err == nil:
 			answered = c.Clock.Now()
 			progress(*part)
-		case isFinal(err) || c.Clock.Now().Sub(answered) > restorePatience:
+		case isFinal(err) || c.Clock.Now().Sub(answered) > restoreTimeout:
 			return err
 		default:
 			masters, _ := c.Masters(ctx) // Without an answer, the last master is asked again.
@@ -139,7 +139,7 @@ func (c *Client) awaitRoute(ctx context.Context, part *DeletionPart) error {
 	began := c.Clock.Now()
 	for _, nameServer := range c.NameServers {
 		for lacks(nameServer) {
-			if c.Clock.Now().Sub(began) > restorePatience {
+			if c.Clock.Now().Sub(began) > restoreTimeout {
 				return fmt.Errorf("%s is restored, but the name server %s has no route to it yet", topic, nameServer)
 			}
 			err := pause(ctx, restorePoll)

@@ -25,8 +25,8 @@ const (
 	proxyRouteLife = 20 * time.Second
 	// slowPlans is how often the first plan is repeated after a timeout.
 	slowPlans = 3
-	// namesPatience is the time in which a name server must answer to take part in a rescue.
-	namesPatience = 2 * time.Second
+	// namesTimeout is the time in which a name server must answer to take part in a rescue.
+	namesTimeout = 2 * time.Second
 )
 
 // MoveOptions say which topics move, and where.
@@ -52,7 +52,7 @@ func (run *Runner) Move(ctx context.Context, o MoveOptions) error {
 	o.nameServers = run.Client.NameServers
 	o.needed = except(o.nameServers, o.Failed)
 	o.Failed = except(o.Failed, o.nameServers)
-	limited, cancel := context.WithTimeout(ctx, namesPatience)
+	limited, cancel := context.WithTimeout(ctx, namesTimeout)
 	defer cancel()
 	if running := except(o.nameServers, sortedSet(o.needed, run.DropSilentNameServers(limited))); len(running) > 0 {
 		return fmt.Errorf("-without: the name server %s is running", running[0])

@@ -44,7 +44,7 @@ func (run *Runner) batches(ctx context.Context, o MoveOptions) (map[string][]str
 	batches := map[string][]string{}
 	for _, topic := range topics {
 		last := moves[topic]
-		hasNote := func(name string) bool { return notes[closing.Note{Topic: topic, Group: name}.Key()] != "" }
+		hasNote := func(name string) bool { return notes[closing.Marker{Topic: topic, Group: name}.Key()] != "" }
 		to := strings.Join(except(last.To, o.From), ",")
 		switch _, unrouted := run.Client.Route(ctx, topic); {
 		case adminclient.Code(unrouted) == code.TopicNotExist && absent == nil:
@@ -94,12 +94,12 @@ func (p *movePlan) linesForApache(t *topicMove) (lines []string) {
 				p.groups[name].Addr, t.name, c.ReadQueueNums, c.WriteQueueNums, perm, c.Order && t.record.List != "")
 		}
 		// A later note may hide these queues. See settleTargetNotes.
-		add("deleteKvConfig", "-s %s -k %s", closing.Namespace, closing.Note{Topic: t.name, Group: name}.Key())
+		add("deleteKvConfig", "-s %s -k %s", closing.Namespace, closing.Marker{Topic: t.name, Group: name}.Key())
 		update(rocketmq.PermRead)
 		update(c.Perm | rocketmq.PermReadWrite)
 	}
 	for _, name := range except(t.record.To, t.record.Back) {
-		n := closing.Note{Topic: t.name, Group: name, To: t.record.Back}
+		n := closing.Marker{Topic: t.name, Group: name, To: t.record.Back}
 		add("updateKvConfig", "-s %s -k %s -v %s", closing.Namespace, n.Key(), n.Value())
 	}
 	if t.record.List != "" {

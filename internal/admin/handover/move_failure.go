@@ -16,8 +16,8 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// patience is the time in which a broker group must show that it takes sends. It covers a failover.
-const patience = cluster.DefaultTimeout
+// timeout is the time in which a broker group must show that it takes sends. It covers a failover.
+const timeout = cluster.DefaultTimeout
 
 // failure says why a broker group takes no sends.
 type failure struct {
@@ -83,9 +83,9 @@ func (m *move) findFailures(ctx context.Context, s *moveSurvey, names []string) 
 // examine returns nil as soon as a broker group takes sends. One that has been the target of a move was
 // registered with all name servers, so it is cut off if one lacks it now.
 func (m *move) examine(ctx context.Context, name string, wasTarget bool) (last *failure) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	for ; ctx.Err() == nil; clock.Sleep(ctx, m.Client.Clock, patience/10) {
+	for ; ctx.Err() == nil; clock.Sleep(ctx, m.Client.Clock, timeout/10) {
 		f := m.look(ctx, name)
 		if f == nil && wasTarget && m.checkRegistered(ctx, name) != nil {
 			f = &failure{reason: "a name server has lost it"}

@@ -72,11 +72,11 @@ func (m *move) switchNow(ctx context.Context) error {
 	return m.finish(ctx)
 }
 
-// leaveNotes leaves a closing.Note for each failed broker group, and deletes those of the others.
+// leaveNotes leaves a closing.Marker for each failed broker group, and deletes those of the others.
 func (m *move) leaveNotes(ctx context.Context, moves []*topicMove) (err error) {
 	for _, t := range moves {
 		for _, name := range t.failed {
-			n := closing.Note{Topic: t.name, Group: name, To: m.To}
+			n := closing.Marker{Topic: t.name, Group: name, To: m.To}
 			err = cmp.Or(err, m.Client.PutKV(ctx, closing.Namespace, n.Key(), n.Value()))
 		}
 		err = cmp.Or(err, m.deleteNotes(ctx, t, except(t.senders, t.failed)))
@@ -110,7 +110,7 @@ func (m *move) settleTargetNotes(ctx context.Context, t *topicMove) error {
 func (m *move) deleteNotes(ctx context.Context, t *topicMove, groups []string) (err error) {
 	for _, name := range groups {
 		if _, has := t.notes[name]; has {
-			err = cmp.Or(err, m.Client.DeleteKV(ctx, closing.Namespace, closing.Note{Topic: t.name, Group: name}.Key()))
+			err = cmp.Or(err, m.Client.DeleteKV(ctx, closing.Namespace, closing.Marker{Topic: t.name, Group: name}.Key()))
 		}
 	}
 	return err
@@ -123,7 +123,7 @@ func (m *move) hideFailed(ctx context.Context) (lines []string) {
 			for _, addr := range m.Client.NameServers {
 				at := m.Client.At(addr)
 				if route, err := at.Route(ctx, t.name); err == nil {
-					_ = closing.Note{Topic: t.name, Group: name, To: m.To}.Hide(ctx, at, route) // The route tells.
+					_ = closing.Marker{Topic: t.name, Group: name, To: m.To}.Hide(ctx, at, route) // The route tells.
 				}
 				if route, err := at.Route(ctx, t.name); err != nil || slices.Contains(closing.Writers(route), name) {
 					addLine(&lines, "%v", cmdline.Build("mqadmin wipeWritePerm -n %s -b %s", addr, name))

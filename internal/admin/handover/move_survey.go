@@ -68,7 +68,7 @@ type topicUse struct {
 	uncommitted []string
 	// senders has the broker groups that may take its sends, by its routes, its records and -without.
 	senders []string
-	// notes has the broker groups with a closing.Note, each with whether that is in force.
+	// notes has the broker groups with a closing.Marker, each with whether that is in force.
 	notes map[string]bool
 
 	// These are of the sample.
@@ -92,7 +92,7 @@ func (m *move) survey(ctx context.Context) (*moveSurvey, error) {
 	answering := filter(names, func(name string) bool { return !s.hasFailed(name) || s.failures[name].answers })
 	healthy := slices.DeleteFunc(slices.Clone(answering), s.hasFailed)
 	if len(healthy) < len(answering) { // A group that only refuses sends can tell what the clients need.
-		limited, cancel := context.WithTimeout(ctx, patience)
+		limited, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		if full, err := m.surveyGroups(limited, *s, answering); err == nil {
 			return full, nil
@@ -139,7 +139,7 @@ func (m *move) surveyGroups(ctx context.Context, s moveSurvey, names []string) (
 		s.topics[i] = &use
 	}
 	if m.isHurried() {
-		query.Patience = time.Second
+		query.Timeout = time.Second
 	}
 	s.orders = query.Read(ctx, m.Client)
 	return &s, nil

@@ -17,10 +17,10 @@ import (
 
 // OrderQuery asks whether some topics are ordered.
 type OrderQuery struct {
-	Groups   []*adminclient.Settings // They must have told their topics and consumer groups.
-	Topics   []string
-	Named    []string      // The operator says that these are ordered.
-	Patience time.Duration // For the answer of a consumer. Zero means cluster.DefaultTimeout.
+	Groups  []*adminclient.Settings // They must have told their topics and consumer groups.
+	Topics  []string
+	Named   []string      // The operator says that these are ordered.
+	Timeout time.Duration // For the answer of a consumer. Zero means cluster.DefaultTimeout.
 	// Keyed says whether a topic's last messages have sharding keys, if the caller has read them already.
 	Keyed map[string]bool
 }
@@ -101,7 +101,7 @@ func (q OrderQuery) findOrderly(
 		asked[group] = true
 		var isOrderly, isSilent atomic.Bool
 		cluster.Parallel(online.ConnectionSet, func(_ int, c body.Connection) {
-			limited, cancel := context.WithTimeout(ctx, cmp.Or(q.Patience, cluster.DefaultTimeout))
+			limited, cancel := context.WithTimeout(ctx, cmp.Or(q.Timeout, cluster.DefaultTimeout))
 			defer cancel()
 			if info, err := client.RunningInfo(limited, via, group, c.ClientID, false); err != nil {
 				isSilent.Store(true)

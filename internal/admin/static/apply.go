@@ -20,7 +20,7 @@ import (
 
 // A name server that lacks a group's new epoch is asked again for this long.
 const (
-	routePatience   = 3 * time.Second
+	routeTimeout    = 3 * time.Second
 	routeRetryDelay = 10 * time.Millisecond
 )
 
@@ -139,7 +139,7 @@ func (r *staticRun) awaitRoutes(ctx context.Context, writes []staticWrite) {
 	if len(writes) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, routePatience)
+	ctx, cancel := context.WithTimeout(ctx, routeTimeout)
 	defer cancel()
 	cluster.Parallel(r.NameServers, func(_ int, addr string) {
 		for again := true; again; again = clock.Sleep(ctx, r.Clock, routeRetryDelay) {

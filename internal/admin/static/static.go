@@ -17,7 +17,7 @@ import (
 // A change of a static topic starts again from the brokers' state for long enough to outlast a
 // failover. Consumers may be waiting for it, so the pauses are short.
 const (
-	staticPatience   = 30 * time.Second
+	staticTimeout    = 30 * time.Second
 	staticRetryDelay = 100 * time.Millisecond
 )
 
@@ -50,7 +50,7 @@ func outlastFailover(ctx context.Context, c *adminclient.Client, attempt func() 
 		if began.IsZero() {
 			began = c.Clock.Now()
 		}
-		if c.Clock.Now().Sub(began) >= staticPatience || !clock.Sleep(ctx, c.Clock, staticRetryDelay) {
+		if c.Clock.Now().Sub(began) >= staticTimeout || !clock.Sleep(ctx, c.Clock, staticRetryDelay) {
 			return errors.Join(err, ctx.Err())
 		}
 	}

@@ -73,10 +73,10 @@ func isLoopback(addr string) bool { return netw.IsLoopback(adminclient.HostOf(ad
 // readRoutes asks a name server again, or for the first time. One that the caller has not given gets little
 // time, and its silence alone raises nothing, because it may be out of reach only from here.
 func readRoutes(ctx context.Context, c *adminclient.Client, t *routeTable) {
-	const patience = 500 * time.Millisecond
+	const timeout = 500 * time.Millisecond
 	if t.groups != nil {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, patience)
+		ctx, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
 	var listeners routeext.Listeners

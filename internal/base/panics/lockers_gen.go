@@ -13,11 +13,11 @@ var lockers = map[string][]string{
 	"broker/internal/brokertest/session.go": {
 		"Events", "Push",
 	},
-	"broker/internal/consume/account/book.go": {
-		"append", "append.func", "edit",
-	},
 	"broker/internal/consume/account/lost.go": {
 		"GiveUp", "RunMaster", "RunMaster.func", "unwritten",
+	},
+	"broker/internal/consume/account/service.go": {
+		"append", "append.func", "edit",
 	},
 	"broker/internal/consume/assignment/routes.go": {
 		"route",
@@ -412,7 +412,7 @@ var lockers = map[string][]string{
 	"broker/internal/metadata/definition/table.go": {
 		"All", "Apply", "ConfigBlocks", "Decode", "Digests", "EachDiffering", "Encode", "Family", "Has", "HasUsers", "MembersBeside", "Names", "Root", "Sum",
 	},
-	"broker/internal/metadata/history/book.go": {
+	"broker/internal/metadata/history/service.go": {
 		"claim", "takeTurn.func",
 	},
 	"broker/internal/metadata/history/write.go": {
@@ -457,11 +457,11 @@ var lockers = map[string][]string{
 	"broker/internal/metadata/meta/unread.go": {
 		"WhileTopicsStay",
 	},
-	"broker/internal/metadata/orphan/book.go": {
-		"Withdraw",
-	},
 	"broker/internal/metadata/orphan/return.go": {
 		"returnBatch",
+	},
+	"broker/internal/metadata/orphan/service.go": {
+		"Withdraw",
 	},
 	"broker/internal/metadata/quota/meter.go": {
 		"Charge", "CountDelay", "Lifted", "MaxMessages", "meter",
@@ -595,20 +595,20 @@ var lockers = map[string][]string{
 	"broker/internal/retention/grace/attributes.go": {
 		"NoteTopic",
 	},
-	"broker/internal/retention/grace/book.go": {
+	"broker/internal/retention/grace/service.go": {
 		"Sweep",
 	},
 	"broker/internal/retention/grace/settings.go": {
 		"NoteSettings",
+	},
+	"broker/internal/retention/unread/commands.go": {
+		"BeforeRemoval",
 	},
 	"broker/internal/retention/unread/master.go": {
 		"Reports", "accountOf", "publish", "reset",
 	},
 	"broker/internal/retention/unread/measure.go": {
 		"measure",
-	},
-	"broker/internal/retention/unread/orders.go": {
-		"BeforeRemoval",
 	},
 	"broker/internal/rpc/delayed.go": {
 		"add", "send",
@@ -838,7 +838,7 @@ var lockers = map[string][]string{
 	"internal/console/session.go": {
 		"add", "expire", "get", "remove",
 	},
-	"internal/identity/record/book.go": {
+	"internal/identity/record/conflicts.go": {
 		"Add", "Dismiss", "List",
 	},
 	"internal/identity/record/file.go": {
@@ -922,7 +922,7 @@ var lockers = map[string][]string{
 	"internal/storage/removal/removal.go": {
 		"Counts", "Record",
 	},
-	"internal/storage/savedfile/book.go": {
+	"internal/storage/savedfile/list.go": {
 		"Look", "NoteFailure", "Refresh", "Settle",
 	},
 	"internal/storage/tablefile/file.go": {

@@ -38,7 +38,7 @@ func (m *Miss) holds(c Consumer, p Place) bool {
 }
 
 // places returns where the copies of a message are known to lie in its topic.
-func (m *Message) places(l *Ledger) (list []Place) {
+func (m *Message) places(l *FlowLog) (list []Place) {
 	for _, s := range m.Sends {
 		if s.Succeeded() && !l.Kind.Held() && l.Kind != Lite {
 			list = append(list, Place{l.Topic, m.Queue(), s.Offset})
@@ -54,7 +54,7 @@ func (m *Message) places(l *Ledger) (list []Place) {
 
 // reported reports whether the account explains why a consumer is not done with a message. Each entry
 // explains only as many messages as it counts.
-func (c *checker) reported(l *Ledger, m *Message, consumer Consumer) bool {
+func (c *checker) reported(l *FlowLog, m *Message, consumer Consumer) bool {
 	places := m.places(l)
 	received := len(m.deliveriesTo(consumer)) > 0
 	for i := range c.account {

@@ -58,7 +58,7 @@ func (p *popper) settleFromCache(leases []lease) {
 // keepCache renews the leases without naming them. Those that were still running must stay hidden.
 func (p *popper) keepCache() {
 	h := rocketmq.WithFields(&header.PopMessageRequest{
-		ConsumerGroup: p.consumer.group(), Topic: p.ledger.Topic, InvisibleTime: InvisibleTime.Milliseconds(),
+		ConsumerGroup: p.consumer.group(), Topic: p.flowLog.Topic, InvisibleTime: InvisibleTime.Milliseconds(),
 	}, receipt.MemberField, pushClient, receipt.JoinedField, "1",
 		receipt.KeepForField, strconv.FormatInt(keepFor.Milliseconds(), 10))
 	_, request := p.w.call(p.w.cfg.Target(), cluster.Request{Code: code.KeepConsumer, Header: h})

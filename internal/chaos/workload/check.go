@@ -26,8 +26,8 @@ type checker struct {
 // the others may still be on their way. excuse may be nil.
 func (h *History) Check(cutoff time.Time, excuse Excuse) *Report {
 	c := &checker{Report{Held: map[Promise]int{}, Excused: map[Exemption]int{}}, excuse, slices.Clone(h.Account)}
-	for _, l := range h.Ledgers {
-		c.checkLedger(l, h.Created, h.cutoffOf(l, cutoff))
+	for _, l := range h.FlowLogs {
+		c.checkFlowLog(l, h.Created, h.cutoffOf(l, cutoff))
 		for _, m := range l.Messages {
 			c.checkAccount(m, h.Account)
 		}
@@ -46,7 +46,7 @@ func (h *History) Check(cutoff time.Time, excuse Excuse) *Report {
 // finds no breach in those, because nothing was promised.
 func (h *History) Unserved() (err error) {
 	const several = 3
-	for _, l := range h.Ledgers {
+	for _, l := range h.FlowLogs {
 		firstWasRepeated := len(l.Messages) > 0 && len(l.Messages[0].Sends) >= several
 		tried := len(l.Messages) >= several || firstWasRepeated
 		if tried && l.Totals.Acknowledged == 0 && l.Kind != Invalid {
@@ -101,7 +101,7 @@ func shownBy(p Promise, m *Message, d *Delivery, grants ...Request) Breach {
 	}
 }
 
-func (c *checker) checkLedger(l *Ledger, created Span, cutoff time.Time) {
+func (c *checker) checkFlowLog(l *FlowLog, created Span, cutoff time.Time) {
 	for _, d := range l.strays {
 		c.add(Breach{Promise: Intact, Consumer: d.Consumer, Witness: d.Request},
 			"%s got a record that does not belong at %v, from position %d, %v",
@@ -171,7 +171,7 @@ func (c *checker) checkDeliveries(m *Message) {
 
 // checkArrival requires each consumer to be done with a message that was acknowledged. A message that
 // one consumer has seen is owed to the others too, whatever its producer was told.
-func (c *checker) checkArrival(l *Ledger, m *Message, consumers []Consumer) {
+func (c *checker) checkArrival(l *FlowLog, m *Message, consumers []Consumer) {
 	var promised Span
 	if len(m.Deliveries) > 0 {
 		promised = Span{m.Created, m.Deliveries[0].End}
@@ -202,7 +202,7 @@ func (c *checker) checkArrival(l *Ledger, m *Message, consumers []Consumer) {
 }
 
 // checkPlaces requires all answers to agree on the message at each offset.
-func (c *checker) checkPlaces(l *Ledger) {
+func (c *checker) checkPlaces(l *FlowLog) {
 	type claim struct {
 		message *Message
 		at      time.Time
@@ -240,7 +240,7 @@ func (c *checker) checkPlaces(l *Ledger) {
 // checkOrder compares each message with the one before it in its queue, if the producer had its answer
 // by then. The first copy of an acknowledged message must come first. So must every other copy, unless
 // an attempt got no answer: such an attempt can reach the broker at any later time.
-func (c *checker) checkOrder(l *Ledger, consumer Consumer) {
+func (c *checker) checkOrder(l *FlowLog, consumer Consumer) {
 	type arrival struct {
 		message     *Message
 		first, last *Delivery
@@ -303,7 +303,7 @@ func (c *checker) checkNotLate(m *Message, last *Delivery, next *Message, first 
 
 // checkLeases judges the repeated deliveries to a consumer that pops. It passes over messages that
 // may have several copies, because a retry does not say which copy it repeats.
-func (c *checker) checkLeases(l *Ledger, consumer Consumer) {
+func (c *checker) checkLeases(l *FlowLog, consumer Consumer) {
 	retaken := retakenReplies{}
 	for n, m := range l.Messages {
 		if !m.storedOnce() {

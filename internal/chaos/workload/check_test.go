@@ -34,7 +34,7 @@ func delivery(c Consumer, second int, offset int64) Delivery {
 
 // sound returns a history in which two messages have reached Prompt and then Orderly.
 func sound() (h *History, first, second *Message) {
-	l := &Ledger{Flow: Flow{Name: "t", Consumers: []Consumer{Prompt, Orderly}}.withDefaults()}
+	l := &FlowLog{Flow: Flow{Name: "t", Consumers: []Consumer{Prompt, Orderly}}.withDefaults()}
 	for n := range 2 {
 		l.Messages = append(l.Messages, &Message{
 			Flow: &l.Flow, Number: n, Created: at(2 * n).Begin,
@@ -42,7 +42,7 @@ func sound() (h *History, first, second *Message) {
 			Deliveries: []Delivery{delivery(Prompt, 10+n, int64(n)), delivery(Orderly, 20+n, int64(n))},
 		})
 	}
-	return &History{Ledgers: []*Ledger{l}, Accesses: map[Slot][]Access{}}, l.Messages[0], l.Messages[1]
+	return &History{FlowLogs: []*FlowLog{l}, Accesses: map[Slot][]Access{}}, l.Messages[0], l.Messages[1]
 }
 
 func TestCheck(t *testing.T) {
@@ -73,7 +73,7 @@ func TestCheck(t *testing.T) {
 		func() { a.Sends[0].Request, a.Deliveries = failed(1, 0), a.Deliveries[1:] }, Delivered)
 	f("a false status", func() { a.Deliveries, h.AllWell = nil, true }, Delivered, StatusIsTrue)
 	f("altered", func() { a.Deliveries[0].Altered = true }, Intact)
-	f("a stray", func() { h.Ledgers[0].strays = a.Deliveries }, Intact)
+	f("a stray", func() { h.FlowLogs[0].strays = a.Deliveries }, Intact)
 	f("an offset is given twice", func() { b.Sends[0].Offset = 0 }, KeepsOffset)
 	f("overtaken", func() { a.Deliveries[1].rank = 2 }, InOrder)
 	f("concurrent sends", func() { a.Deliveries[1].rank, b.Created = 2, a.Created })
@@ -108,7 +108,7 @@ func TestCheck(t *testing.T) {
 	f("a batch by queue has a key twice", byKey(Switching, together))
 	f("a pop overlaps a late ack", byKey(Keyed, func(former, _ *Delivery) { former.Ack = at(30); again(Keyed, 0) }))
 	lateMember := func(joined int) func() {
-		return func() { a.Flow.Consumers, h.Ledgers[0].lateJoined = []Consumer{LateMember}, at(joined).Begin }
+		return func() { a.Flow.Consumers, h.FlowLogs[0].lateJoined = []Consumer{LateMember}, at(joined).Begin }
 	}
 	f("sent before the join", lateMember(3))
 	f("sent after the join", lateMember(1), Delivered)
@@ -184,8 +184,8 @@ func TestUnserved(t *testing.T) {
 
 func TestGivenUpTimerLeavesTheAccountToAnExpiredOne(t *testing.T) {
 	h, givenUp, expired := sound()
-	h.Ledgers[0].Kind = Timer
-	h.Ledgers[0].Consumers = []Consumer{Prompt}
+	h.FlowLogs[0].Kind = Timer
+	h.FlowLogs[0].Consumers = []Consumer{Prompt}
 	givenUp.Deliveries = nil
 	expired.Deliveries = nil
 	h.Account = []Miss{{Miss: adminext.Miss{Group: string(Prompt), Topic: "t", Count: 1}}}
@@ -198,8 +198,8 @@ func TestGivenUpTimerLeavesTheAccountToAnExpiredOne(t *testing.T) {
 func TestTheAccountExplainsAsManyLiteMessagesAsItCounts(t *testing.T) {
 	for count, want := range []int{2, 1, 0} {
 		h, a, b := sound()
-		h.Ledgers[0].Kind = Lite
-		h.Ledgers[0].Consumers = []Consumer{Prompt}
+		h.FlowLogs[0].Kind = Lite
+		h.FlowLogs[0].Consumers = []Consumer{Prompt}
 		a.Deliveries[0].Consumed, b.Deliveries[0].Consumed = false, false
 		h.Account = []Miss{{Miss: adminext.Miss{Group: string(Prompt), Topic: "t", QueueID: -1, Count: int64(count)}}}
 		if got := h.Check(at(100).Begin, nil).Count(Delivered); got != want {

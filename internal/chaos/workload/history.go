@@ -196,8 +196,8 @@ func (m *Message) String() string {
 	return b.String()
 }
 
-// Ledger is the history of one flow.
-type Ledger struct {
+// FlowLog is the history of one flow.
+type FlowLog struct {
 	Flow
 	// Invariant: Messages[i].Number == forgotten+i.
 	Messages  []*Message
@@ -221,7 +221,7 @@ type skip struct {
 }
 
 // skipOver returns the request in which a consumer has first passed over a message, or the zero value.
-func (l *Ledger) skipOver(m *Message, c Consumer) Request {
+func (l *FlowLog) skipOver(m *Message, c Consumer) Request {
 	for _, s := range l.skips {
 		if s.consumer != c {
 			continue
@@ -248,7 +248,7 @@ type Totals struct {
 }
 
 // find returns the message with a name, or nil.
-func (l *Ledger) find(name string) *Message {
+func (l *FlowLog) find(name string) *Message {
 	digits, ok := strings.CutPrefix(name, l.Name+"-")
 	n, err := strconv.Atoi(digits)
 	if !ok || err != nil || n < l.forgotten || n >= l.forgotten+len(l.Messages) {
@@ -272,7 +272,7 @@ type Slot struct {
 
 // History is what the clients have asked and been told.
 type History struct {
-	Ledgers []*Ledger
+	FlowLogs []*FlowLog
 	// Accesses holds the writes and the successful reads of each slot.
 	// Invariant: those of a slot do not overlap, and its writes have increasing versions.
 	Accesses map[Slot][]Access
@@ -287,16 +287,16 @@ type History struct {
 }
 
 // cutoffOf moves a cutoff back by the time for which a consumer of a flow stays behind on purpose.
-func (h *History) cutoffOf(l *Ledger, cutoff time.Time) time.Time {
+func (h *History) cutoffOf(l *FlowLog, cutoff time.Time) time.Time {
 	if h.stopped {
 		return cutoff
 	}
 	return cutoff.Add(-l.Lag)
 }
 
-// Ledger returns the history of the flow with a name, or nil.
-func (h *History) Ledger(flow string) *Ledger {
-	for _, l := range h.Ledgers {
+// FlowLog returns the history of the flow with a name, or nil.
+func (h *History) FlowLog(flow string) *FlowLog {
+	for _, l := range h.FlowLogs {
 		if l.Name == flow {
 			return l
 		}
@@ -307,7 +307,7 @@ func (h *History) Ledger(flow string) *Ledger {
 // forget drops the messages that were settled before t, and the accesses that a successful write
 // before t has superseded. The size of a history then follows the rate of a run and not its length.
 func (h *History) forget(t time.Time) {
-	for _, l := range h.Ledgers {
+	for _, l := range h.FlowLogs {
 		for len(l.Messages) > 0 && l.Messages[0].settledBefore(h.cutoffOf(l, t)) {
 			l.Messages = l.Messages[1:]
 			l.forgotten++
@@ -324,7 +324,7 @@ func (h *History) forget(t time.Time) {
 
 // Print writes the whole history as text.
 func (h *History) Print(w io.Writer) {
-	for _, l := range h.Ledgers {
+	for _, l := range h.FlowLogs {
 		for _, m := range l.Messages {
 			_, _ = fmt.Fprintln(w, m)
 		}

@@ -49,20 +49,20 @@ func (b Breach) mayExpire() bool {
 	return b.Message == nil || !b.Message.Flow.Kept || b.Consumer.Audits() != ""
 }
 
-// Slip is a wrong order that an operator soon takes back. It must cost KeptFlow no message.
+// Slip is a wrong command that an operator soon takes back. It must cost KeptFlow no message.
 type Slip struct {
 	Name           string
-	Make, TakeBack Order
+	Make, TakeBack Command
 	AgesLog        bool // While it is in force, every segment is old enough to be deleted.
 }
 
-// Order is something that an operator asks of the master at addr. It can be repeated.
-type Order func(w *Workload, addr string) error
+// Command is something that an operator asks of the master at addr. It can be repeated.
+type Command func(w *Workload, addr string) error
 
 // Slips returns all slips, or only the named ones. They leave fileReservedTime at its default.
 func Slips(names ...string) []Slip {
 	usual := putKept(keptQueues, schema.KeepUnread, "true")
-	reserve := func(hours string) Order { return putKept(keptQueues, schema.Reserve, hours) }
+	reserve := func(hours string) Command { return putKept(keptQueues, schema.Reserve, hours) }
 	return named([]Slip{
 		{Name: "short-topic-retention", Make: reserve("1"), TakeBack: reserve("-1")},
 		{Name: "fewer-queues", Make: putKept(1, schema.KeepUnread, "true"), TakeBack: usual},
@@ -78,14 +78,14 @@ func Slips(names ...string) []Slip {
 	}, names, func(s Slip) string { return s.Name })
 }
 
-func putKept(queues int32, attribute, value string) Order {
+func putKept(queues int32, attribute, value string) Command {
 	return func(w *Workload, addr string) error {
 		topic := newTopic(KeptTopic, queues, map[string]string{"+" + attribute: value})
 		return w.cfg.Client.PutTopic(w.running, addr, topic)
 	}
 }
 
-func reserveFiles(hours string) Order {
+func reserveFiles(hours string) Command {
 	return func(w *Workload, addr string) error {
 		_, err := w.cfg.Client.UpdateBrokerConfig(w.running, addr, "fileReservedTime", hours)
 		return err
@@ -100,7 +100,7 @@ func purge(w *Workload, addr string) error {
 	return w.cfg.Client.Do(w.running, addr, cluster.Request{Code: code.DeleteExpiredCommitLog})
 }
 
-func resetOwed(timeMs int64) Order {
+func resetOwed(timeMs int64) Command {
 	return func(w *Workload, addr string) error {
 		reset := adminclient.Reset{Group: Owed.group(), Topic: KeptTopic, Timestamp: timeMs, Force: true}
 		_, err := w.cfg.Client.ResetOffsets(w.running, []adminclient.Broker{{Addr: addr}}, reset)
@@ -128,20 +128,20 @@ func keepForAny(w *Workload, addr string) error {
 	return w.cfg.Client.PutTopic(w.running, addr, topic)
 }
 
-// pause stops the clients of KeptFlow before an order, because they would create anew what it removes.
-func pause(order Order) Order {
+// pause stops the clients of KeptFlow before a command, because they would create anew what it removes.
+func pause(command Command) Command {
 	return func(w *Workload, addr string) error {
 		w.isKeptPaused.Store(true)
 		for isBusy := true; isBusy && clock.Pause(w.running, pollPause); {
 			isBusy = w.keptClients.Load() > 0
 		}
-		return order(w, addr)
+		return command(w, addr)
 	}
 }
 
-func resume(order Order) Order {
+func resume(command Command) Command {
 	return func(w *Workload, addr string) error {
-		err := order(w, addr)
+		err := command(w, addr)
 		w.isKeptPaused.Store(err != nil)
 		return err
 	}
@@ -149,7 +149,7 @@ func resume(order Order) Order {
 
 // join counts a client of a flow until it calls leave. It calls yield between its requests, which waits
 // while the flow is paused.
-func (w *Workload) join(l *Ledger) (yield, leave func()) {
+func (w *Workload) join(l *FlowLog) (yield, leave func()) {
 	if l.Name != KeptTopic {
 		return func() {}, func() {}
 	}
@@ -181,7 +181,7 @@ func deleteKept(w *Workload, addr string) error {
 }
 
 // restore undoes the last deletion of a subject that has removed offsets.
-func restore(subject string) Order {
+func restore(subject string) Command {
 	return func(w *Workload, addr string) error {
 		var list adminext.Deletions
 		query := fastjson.Marshal(&adminext.DeletionQuery{Subject: subject})

@@ -61,7 +61,7 @@ func (p *popper) failsOn(l lease) (fails bool) {
 	}
 	p.w.Inspect(func(*History) {
 		queues := int(m.Flow.Queues)
-		later := p.ledger.Messages[max(0, m.Number+1-p.ledger.forgotten):]
+		later := p.flowLog.Messages[max(0, m.Number+1-p.flowLog.forgotten):]
 		passed := slices.ContainsFunc(later, func(other *Message) bool {
 			return other.Queue() == m.Queue() && len(other.deliveriesTo(Keyed)) > 0
 		})
@@ -73,7 +73,7 @@ func (p *popper) failsOn(l lease) (fails bool) {
 }
 
 // checkKeys compares each delivery with the copy that precedes it among those with its key.
-func (c *checker) checkKeys(l *Ledger, consumer Consumer) {
+func (c *checker) checkKeys(l *FlowLog, consumer Consumer) {
 	type stored struct {
 		message *Message
 		Place

@@ -38,7 +38,7 @@ func (w *Workload) LookUp(master string, period Span) (int, error) {
 }
 
 func (h *History) keyedIn(period Span) (records []keyed) {
-	for _, l := range h.Ledgers {
+	for _, l := range h.FlowLogs {
 		for _, m := range l.Messages {
 			ack, stored := m.Acknowledgement()
 			if l.Kind.Held() {

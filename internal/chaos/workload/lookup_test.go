@@ -36,7 +36,7 @@ func TestLookUpMissesOnlyTheKeysThatAreOwed(t *testing.T) {
 			Client: adminclient.New(adminclient.Config{Transport: keylessBroker{}}),
 			Flows:  []Flow{{Name: "t", Kind: c.kind}},
 		})
-		m := w.draft(w.history.Ledgers[0], 1, time.Second)[0]
+		m := w.draft(w.history.FlowLogs[0], 1, time.Second)[0]
 		m.Sends, m.Deliveries = []Send{{Request: c.send}}, c.deliveries
 		_, err := w.LookUp("master", Span{End: at(5).End})
 		check.Equal(t, name+" is missed", err != nil, c.owed)

@@ -38,7 +38,7 @@ func (c Consumer) group() string {
 func (c Consumer) Broadcasts() bool { return strings.HasSuffix(string(c), memberOf+broadcastGroup) }
 
 // owes reports whether a consumer must receive the message.
-func (l *Ledger) owes(c Consumer, m *Message) bool {
+func (l *FlowLog) owes(c Consumer, m *Message) bool {
 	joinedBefore := !l.lateJoined.IsZero() && l.lateJoined.Before(m.Created)
 	return c != LateMember || joinedBefore
 }
@@ -75,8 +75,8 @@ func (p *popper) noteJoin(reply *remoting.Reply) {
 	p.statedMs = min(p.statedMs, joinedMs)
 	p.confirmed = p.confirmed || len(reply.Body) > 0
 	p.w.Inspect(func(*History) {
-		if p.consumer == LateMember && p.ledger.lateJoined.IsZero() {
-			p.ledger.lateJoined = time.Now()
+		if p.consumer == LateMember && p.flowLog.lateJoined.IsZero() {
+			p.flowLog.lateJoined = time.Now()
 		}
 	})
 }

@@ -30,7 +30,7 @@ const (
 type popper struct {
 	membership
 	w        *Workload
-	ledger   *Ledger
+	flowLog  *FlowLog
 	consumer Consumer
 	prefix   string // It keeps the attempt ids of a consumer's poppers apart.
 	pushes   bool   // See cache.go.
@@ -52,7 +52,7 @@ type lease struct {
 	expires  time.Time
 }
 
-func (w *Workload) subscribe(addr string, l *Ledger) error {
+func (w *Workload) subscribe(addr string, l *FlowLog) error {
 	subscription := body.LiteSubscriptionDTO{
 		Action: "COMPLETE_ADD", ClientID: clientID, Group: string(Subscribing), Topic: l.Topic,
 	}
@@ -64,10 +64,10 @@ func (w *Workload) subscribe(addr string, l *Ledger) error {
 		cluster.Request{Code: code.LiteSubscriptionCtl, Body: fastjson.Marshal(data)})
 }
 
-func (w *Workload) startPoppers(l *Ledger, c Consumer) {
-	w.consumers.Go((&popper{w: w, ledger: l, consumer: c, membership: newMembership()}).run)
+func (w *Workload) startPoppers(l *FlowLog, c Consumer) {
+	w.consumers.Go((&popper{w: w, flowLog: l, consumer: c, membership: newMembership()}).run)
 	if c.ordersByKey() {
-		second := &popper{w: w, ledger: l, consumer: c, prefix: receipt.Holder(pushClient), pushes: c == Keyed}
+		second := &popper{w: w, flowLog: l, consumer: c, prefix: receipt.Holder(pushClient), pushes: c == Keyed}
 		w.consumers.Go(second.run)
 	}
 	if c == Switching {
@@ -106,7 +106,7 @@ func (p *popper) take() (leases []lease) {
 		if request.unanswered() {
 			p.unansweredPops++
 		}
-		for queue := range p.ledger.Queues {
+		for queue := range p.flowLog.Queues {
 			p.unseenEnds[queue] = max(p.unseenEnds[queue], p.ends[queue]+limit)
 		}
 		return nil
@@ -122,7 +122,7 @@ func (p *popper) take() (leases []lease) {
 		p.received++
 		at := Place{p.topicOf(l.handle), l.handle.QueueID, l.handle.Offset}
 		p.ends[at.Queue] = max(p.ends[at.Queue], at.Offset+1)
-		l.message, l.delivery = w.receive(p.ledger, &r, Delivery{
+		l.message, l.delivery = w.receive(p.flowLog, &r, Delivery{
 			Request: request, Place: at, Consumer: p.consumer, Retry: l.handle.Source != receipt.Original,
 			rank: p.received, hiddenUntil: l.expires, maybeKnown: at.Offset < p.unseenEnds[at.Queue],
 		}, i < len(handles))
@@ -135,7 +135,7 @@ func (p *popper) take() (leases []lease) {
 }
 
 func (p *popper) topicOf(h receipt.Handle) string {
-	return h.Source.Topic(p.consumer.group(), p.ledger.Topic)
+	return h.Source.Topic(p.consumer.group(), p.flowLog.Topic)
 }
 
 func (p *popper) popRequest(limit int32) cluster.Request {
@@ -145,12 +145,12 @@ func (p *popper) popRequest(limit int32) cluster.Request {
 	invisibleMs := InvisibleTime.Milliseconds()
 	if p.consumer == Subscribing {
 		return cluster.Request{Code: code.PopLiteMessage, Header: &header.PopLiteMessageRequest{
-			ClientID: clientID, ConsumerGroup: group, Topic: p.ledger.Topic, MaxMsgNum: limit,
+			ClientID: clientID, ConsumerGroup: group, Topic: p.flowLog.Topic, MaxMsgNum: limit,
 			InvisibleTime: invisibleMs, PollTime: p.w.draw(500), AttemptID: attempt,
 		}}
 	}
 	return cluster.Request{Code: code.PopMessage, Header: p.asMember(&header.PopMessageRequest{
-		ConsumerGroup: group, Topic: p.ledger.Topic, QueueID: -1, MaxMsgNums: limit, InvisibleTime: invisibleMs,
+		ConsumerGroup: group, Topic: p.flowLog.Topic, QueueID: -1, MaxMsgNums: limit, InvisibleTime: invisibleMs,
 		BornTime: time.Now().UnixMilli(), Order: p.consumer.popsInOrder(), AttemptID: attempt,
 	})}
 }

@@ -51,13 +51,13 @@ func TestLateAckBindsUnlessAnotherPopMayHaveItsBatch(t *testing.T) {
 			Target: func() string { return "master" },
 			Flows:  []Flow{{Name: "t", Consumers: []Consumer{c.consumer}}},
 		})
-		p := &popper{w: w, ledger: w.history.Ledgers[0], consumer: c.consumer, unseenEnds: map[int32]int64{}}
+		p := &popper{w: w, flowLog: w.history.FlowLogs[0], consumer: c.consumer, unseenEnds: map[int32]int64{}}
 		for range c.pops {
 			p.take()
 		}
 		later := int(time.Now().Add(time.Hour).Unix())
 		for n := range 6 {
-			m := w.draft(p.ledger, 1, 0)[0]
+			m := w.draft(p.flowLog, 1, 0)[0]
 			m.Sends = []Send{{Request: at(0), StoreHost: "master", Offset: int64(n)}}
 			m.Deliveries = []Delivery{delivery(c.consumer, 1+n/2, int64(n)), delivery(c.consumer, later, int64(n))}
 			p.ack(lease{message: m, expires: time.Now().Add(c.left)}, true)

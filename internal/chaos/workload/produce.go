@@ -30,7 +30,7 @@ const (
 // delayLevels holds the first of the default delay levels.
 var delayLevels = []time.Duration{1: time.Second, 5 * time.Second, 10 * time.Second, 30 * time.Second, time.Minute}
 
-func (w *Workload) keepProducing(l *Ledger) {
+func (w *Workload) keepProducing(l *FlowLog) {
 	yield, leave := w.join(l)
 	defer leave()
 	for begin := time.Now(); l.For == 0 || time.Since(begin) < l.For; yield() {
@@ -44,7 +44,7 @@ func (w *Workload) keepProducing(l *Ledger) {
 // Produce sends a new message of a flow as its producer does, and returns the last attempt. It must
 // not be called once Stop has been.
 func (w *Workload) Produce(flow string, size int, delay time.Duration) Send {
-	l := w.history.Ledger(flow)
+	l := w.history.FlowLog(flow)
 	batch := w.draft(l, size, delay)
 	m := batch[0]
 	sent := w.send(l, batch)
@@ -63,13 +63,13 @@ func (w *Workload) Produce(flow string, size int, delay time.Duration) Send {
 
 // SendTo makes one attempt to send a new message of a flow to a replica, through any client.
 func (w *Workload) SendTo(via *cluster.Client, addr, flow string) (*Message, Send) {
-	l := w.history.Ledger(flow)
+	l := w.history.FlowLog(flow)
 	batch := w.draft(l, l.Size, l.Delay)
 	return batch[0], w.attempt(via, addr, l, batch)
 }
 
 // draft adds the messages of one request to the history.
-func (w *Workload) draft(l *Ledger, size int, delay time.Duration) (batch []*Message) {
+func (w *Workload) draft(l *FlowLog, size int, delay time.Duration) (batch []*Message) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	count := 1
@@ -88,7 +88,7 @@ func (w *Workload) draft(l *Ledger, size int, delay time.Duration) (batch []*Mes
 	return batch
 }
 
-func (w *Workload) send(l *Ledger, batch []*Message) Send {
+func (w *Workload) send(l *FlowLog, batch []*Message) Send {
 	for {
 		sent := w.attempt(w.cfg.Client.Client, w.cfg.Target(), l, batch)
 		if sent.Succeeded() || !l.Repeat || !clock.Pause(w.producing, w.cfg.RetryPause) {
@@ -97,7 +97,7 @@ func (w *Workload) send(l *Ledger, batch []*Message) Send {
 	}
 }
 
-func (w *Workload) attempt(via *cluster.Client, addr string, l *Ledger, batch []*Message) Send {
+func (w *Workload) attempt(via *cluster.Client, addr string, l *FlowLog, batch []*Message) Send {
 	w.Inspect(func(*History) {
 		for _, m := range batch {
 			m.sending = true
@@ -200,7 +200,7 @@ func (w *Workload) properties(m *Message) (props []byte) {
 	return props
 }
 
-func (w *Workload) setFate(l *Ledger, m *Message, f fate, recall Request) {
+func (w *Workload) setFate(l *FlowLog, m *Message, f fate, recall Request) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	m.fate = f
@@ -212,7 +212,7 @@ func (w *Workload) setFate(l *Ledger, m *Message, f fate, recall Request) {
 
 // recall recalls every other timer after two thirds of its delay. A handle covers only one copy, so it
 // leaves the timers alone that may have several.
-func (w *Workload) recall(l *Ledger, m *Message, sent Send) {
+func (w *Workload) recall(l *FlowLog, m *Message, sent Send) {
 	var once bool
 	w.Inspect(func(*History) { once = m.storedOnce() })
 	if m.Number%2 == 1 || !once || !clock.Pause(w.running, m.Delay*2/3) {
@@ -230,7 +230,7 @@ func (w *Workload) recall(l *Ledger, m *Message, sent Send) {
 
 // decide ends a transaction when it is due. It sends the decision up to twice, or leaves it to a check,
 // which also follows a decision that is lost.
-func (w *Workload) decide(l *Ledger, m *Message, sent Send) {
+func (w *Workload) decide(l *FlowLog, m *Message, sent Send) {
 	if !sent.Succeeded() {
 		w.setFate(l, m, withdrawn, Request{})
 		return
@@ -266,7 +266,7 @@ func (w *Workload) AnswerCheck(r *remoting.Request) error {
 	}
 	var answer *header.EndTransactionRequest
 	w.Inspect(func(h *History) {
-		for _, l := range h.Ledgers {
+		for _, l := range h.FlowLogs {
 			if m := l.find(check.MsgID); m != nil && m.fate != undecided {
 				answer = decision(m, m.fate, check.TranStateTableOffset, check.CommitLogOffset)
 			}

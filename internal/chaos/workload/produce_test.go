@@ -31,7 +31,7 @@ func TestRefusedRecallIsLateOnlyADelayAfterTheAcknowledgement(t *testing.T) {
 				Target: func() string { return "master" },
 				Flows:  []Flow{{Name: "t", Kind: Timer}},
 			})
-			l := w.history.Ledgers[0]
+			l := w.history.FlowLogs[0]
 			m := &Message{Flow: &l.Flow, Delay: delay, Created: time.Now()}
 			time.Sleep(2 * time.Second)
 			m.Sends = []Send{{Request: Request{Span: Span{m.Created, time.Now()}}}}

@@ -26,7 +26,7 @@ const (
 // RebalancePushImpl, DefaultMQPushConsumerImpl and MessageDecoder.
 type puller struct {
 	w        *Workload
-	ledger   *Ledger
+	flowLog  *FlowLog
 	consumer Consumer
 	group    string
 	next     Place
@@ -36,11 +36,11 @@ type puller struct {
 }
 
 // pullers returns a puller for each queue that a consumer reads.
-func (w *Workload) pullers(l *Ledger, c Consumer) (list []*puller) {
+func (w *Workload) pullers(l *FlowLog, c Consumer) (list []*puller) {
 	add := func(topic string, queues int32) {
 		for queue := range queues {
 			list = append(list, &puller{
-				w: w, ledger: l, consumer: c, group: string(c), next: Place{topic, queue, 0}, created: time.Now(),
+				w: w, flowLog: l, consumer: c, group: string(c), next: Place{topic, queue, 0}, created: time.Now(),
 			})
 		}
 	}
@@ -57,7 +57,7 @@ func (w *Workload) pullers(l *Ledger, c Consumer) (list []*puller) {
 
 func (p *puller) run() {
 	w := p.w
-	yield, leave := w.join(p.ledger)
+	yield, leave := w.join(p.flowLog)
 	defer leave()
 	for !p.seek() || !p.commit() {
 		if !clock.Pause(w.running, pollPause) {
@@ -103,7 +103,7 @@ func (p *puller) run() {
 func (p *puller) staysBehind() bool {
 	age := time.Since(p.created)
 	if p.consumer == Owed {
-		return age < p.ledger.Lag
+		return age < p.flowLog.Lag
 	}
 	return p.w.cfg.Behind == nil || p.w.cfg.Behind(p.position, age)
 }
@@ -116,7 +116,7 @@ func (p *puller) seek() (ok bool) {
 		if cluster.Code(err) == code.QueryNotFound {
 			offset = 0
 			err = nil
-			if p.next.Topic == p.ledger.Topic {
+			if p.next.Topic == p.flowLog.Topic {
 				offset, err = w.cfg.Client.MaxOffset(w.running, w.queue(addr, p.next.Topic, p.next.Queue))
 			}
 		}
@@ -147,7 +147,7 @@ func (p *puller) pull(addr string, limit int32, wait time.Duration) (moved, ok b
 		}
 		d.Consumed = !p.sendBack(&r, d)
 		d.rank = d.Offset
-		if m, _ := p.w.receive(p.ledger, &r, d, d.Offset >= least); m != nil {
+		if m, _ := p.w.receive(p.flowLog, &r, d, d.Offset >= least); m != nil {
 			p.position = r.PhyOffset()
 			p.created = m.Due()
 		}
@@ -164,7 +164,7 @@ func (p *puller) pull(addr string, limit int32, wait time.Duration) (moved, ok b
 func (p *puller) pass(first, end int64, r Request) {
 	if first < end {
 		s := skip{r, p.consumer, Place{p.next.Topic, p.next.Queue, first}, end}
-		p.w.Inspect(func(*History) { p.ledger.skips = append(p.ledger.skips, s) })
+		p.w.Inspect(func(*History) { p.flowLog.skips = append(p.flowLog.skips, s) })
 	}
 }
 
@@ -218,7 +218,7 @@ func parseRecords(data []byte) (records []message.View) {
 
 // receive adds a delivery to the history. It returns the message, which is nil if the record is none of
 // the flow's or is out of its place, and the index of the delivery.
-func (w *Workload) receive(l *Ledger, r *message.View, d Delivery, inPlace bool) (_ *Message, index int) {
+func (w *Workload) receive(l *FlowLog, r *message.View, d Delivery, inPlace bool) (_ *Message, index int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	d.Position = r.PhyOffset()
@@ -250,7 +250,7 @@ func (w *Workload) receive(l *Ledger, r *message.View, d Delivery, inPlace bool)
 
 // audit reads the topics and LMQs of all flows from one replica, as consumers of their own.
 func (w *Workload) audit(addr string) {
-	for _, l := range w.history.Ledgers {
+	for _, l := range w.history.FlowLogs {
 		if len(l.Consumers) > 0 && l.Kind != Lite {
 			w.auditAs(addr, l, Prompt)
 		}
@@ -260,7 +260,7 @@ func (w *Workload) audit(addr string) {
 	}
 }
 
-func (w *Workload) auditAs(addr string, l *Ledger, c Consumer) {
+func (w *Workload) auditAs(addr string, l *FlowLog, c Consumer) {
 	auditor := c.Auditing(addr)
 	w.Inspect(func(*History) {
 		if !slices.Contains(l.auditors, auditor) {

@@ -64,12 +64,12 @@ func (w *Workload) read(s *Setting, addr string, index int) Request {
 
 // readSettings reads each slot that was written from each replica, or from the target if there are
 // none. A setting that cannot be read is not known to hold, so it returns a breach for that.
-func (w *Workload) readSettings(patience time.Duration, replicas []string) []Breach {
+func (w *Workload) readSettings(timeout time.Duration, replicas []string) []Breach {
 	for _, s := range w.cfg.Settings {
 		for index := range s.Slots {
 			var written bool
 			w.Inspect(func(h *History) { written = len(h.Accesses[Slot{s.Name, index}]) > 0 })
-			for i, deadline := 0, time.Now().Add(patience); written && i < max(1, len(replicas)); {
+			for i, deadline := 0, time.Now().Add(timeout); written && i < max(1, len(replicas)); {
 				addr := w.cfg.Target()
 				if len(replicas) > 0 {
 					addr = replicas[i]

@@ -84,7 +84,7 @@ func New(ctx context.Context, cfg Config) *Workload {
 	w.producing, w.stop = context.WithCancel(w.running)
 	w.history.Accesses = map[Slot][]Access{}
 	for _, f := range cfg.Flows {
-		w.history.Ledgers = append(w.history.Ledgers, &Ledger{Flow: f.withDefaults()})
+		w.history.FlowLogs = append(w.history.FlowLogs, &FlowLog{Flow: f.withDefaults()})
 	}
 	return w
 }
@@ -95,7 +95,7 @@ func (w *Workload) Create(addr string) error {
 	begin := time.Now()
 	var topics []*body.TopicConfig
 	groups := map[string]map[string]string{Prompt.group(): nil}
-	for _, l := range w.history.Ledgers {
+	for _, l := range w.history.FlowLogs {
 		topics = append(topics, newTopic(l.Topic, l.Queues, l.attributes()))
 		for _, c := range l.Consumers {
 			groups[c.group()] = c.attributes(l.Topic)
@@ -118,7 +118,7 @@ func (w *Workload) Create(addr string) error {
 		if err := w.cfg.Client.PutTopic(w.running, addr, t); err != nil {
 			return fmt.Errorf("create the topic %s: %w", t.TopicName, err)
 		}
-		if l := w.history.Ledger(t.TopicName); l != nil && l.Kind == Lite {
+		if l := w.history.FlowLog(t.TopicName); l != nil && l.Kind == Lite {
 			if err := w.subscribe(addr, l); err != nil {
 				return fmt.Errorf("subscribe to the lite topics of %s: %w", l.Topic, err)
 			}
@@ -164,7 +164,7 @@ func newGroup(name string, attributes map[string]string) *body.SubscriptionGroup
 
 // Start starts the clients, after Create has succeeded.
 func (w *Workload) Start() {
-	for _, l := range w.history.Ledgers {
+	for _, l := range w.history.FlowLogs {
 		for _, c := range l.Consumers {
 			if c.pops() {
 				w.startPoppers(l, c)
@@ -198,12 +198,12 @@ func (w *Workload) Inspect(f func(*History)) {
 	f(&w.history)
 }
 
-// Sweep judges the history of a run that goes on. A message that is overdue by more than the patience
+// Sweep judges the history of a run that goes on. A message that is overdue by more than the timeout
 // counts as missed. Such old messages are then forgotten, so only Owed may lag that far.
-func (w *Workload) Sweep(patience time.Duration) *Report {
+func (w *Workload) Sweep(timeout time.Duration) *Report {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	cutoff := time.Now().Add(-patience)
+	cutoff := time.Now().Add(-timeout)
 	defer w.history.forget(cutoff)
 	return w.history.Check(cutoff, w.cfg.Excuse)
 }
@@ -219,20 +219,20 @@ func (w *Workload) Stop() {
 	w.producers.Wait()
 }
 
-// Finish calls Stop, gives the consumers the patience to receive all messages, and returns the verdict.
+// Finish calls Stop, gives the consumers the timeout to receive all messages, and returns the verdict.
 // Each of the audited replicas must also serve all messages and settings by itself.
-func (w *Workload) Finish(patience time.Duration, audited ...string) *Report {
+func (w *Workload) Finish(timeout time.Duration, audited ...string) *Report {
 	w.Stop()
 	clock.Pause(w.running, time.Until(w.lastDue().Add(pollPause))) // A withdrawn message would arrive by then.
-	w.awaitDeliveries(patience, nil)
-	w.awaitDeliveries(patience, audited)
-	unread := w.readSettings(patience, audited)
+	w.awaitDeliveries(timeout, nil)
+	w.awaitDeliveries(timeout, audited)
+	unread := w.readSettings(timeout, audited)
 	allWell := w.allWell()
 	w.Inspect(func(h *History) { h.AllWell = allWell })
 	// A timer whose send got no answer can still have arrived meanwhile, for only some consumers.
 	report := w.check()
 	if report.Count(Delivered) > 0 {
-		w.awaitDeliveries(min(patience, RequestTimeout), audited)
+		w.awaitDeliveries(min(timeout, RequestTimeout), audited)
 		report = w.check()
 	}
 	report.Breaches = append(report.Breaches, unread...)
@@ -242,7 +242,7 @@ func (w *Workload) Finish(patience time.Duration, audited ...string) *Report {
 func (w *Workload) lastDue() (last time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, l := range w.history.Ledgers {
+	for _, l := range w.history.FlowLogs {
 		for _, m := range l.Messages {
 			if m.Due().After(last) {
 				last = m.Due()
@@ -258,9 +258,9 @@ func (w *Workload) check() *Report {
 	return w.history.Check(time.Now(), w.cfg.Excuse)
 }
 
-// awaitDeliveries returns when no message is missing, or when the patience has run out.
-func (w *Workload) awaitDeliveries(patience time.Duration, audited []string) {
-	deadline := time.Now().Add(patience)
+// awaitDeliveries returns when no message is missing, or when the timeout has run out.
+func (w *Workload) awaitDeliveries(timeout time.Duration, audited []string) {
+	deadline := time.Now().Add(timeout)
 	for pause := pollPause; ; pause += pause / 4 {
 		cluster.Parallel(audited, func(_ int, addr string) { w.audit(addr) })
 		w.readAccount()

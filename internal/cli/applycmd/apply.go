@@ -89,7 +89,7 @@ func (t *tool) write(ctx context.Context, p *plan) error {
 	editor.Warn = func(b adminclient.Broker, key adminclient.Key, warning string) {
 		printing.Lock()
 		defer printing.Unlock()
-		t.Notef("%s: %s: %s", b.Name, key, warning)
+		t.Remarkf("%s: %s: %s", b.Name, key, warning)
 	}
 	writes := change.Writes{Plan: p.writes, Scope: adminclient.PerGroup, OrderLists: p.newLists, Static: p.newStatic}
 	for _, g := range p.groups {

@@ -86,7 +86,7 @@ func defineExport(flags *flag.FlagSet) func(context.Context, *tool) error {
 			return err
 		}
 		for _, note := range append(s.notes, notes...) {
-			t.Notef("%s", note)
+			t.Remarkf("%s", note)
 		}
 		if *path != "" {
 			return cli.WriteFile(*path, text)

@@ -46,7 +46,7 @@ func (u user) password(env cli.Env, dir string) (password, field string, err err
 		}
 		var source *os.File
 		if source, err = os.Open(path); err == nil {
-			password, err = cli.ReadPassword(source, path, env.Notef)
+			password, err = cli.ReadPassword(source, path, env.Remarkf)
 			_ = source.Close()
 		}
 		return password, "passwordFile", err
@@ -54,7 +54,7 @@ func (u user) password(env cli.Env, dir string) (password, field string, err err
 	case !variableName.MatchString(u.PasswordEnv):
 		err = errors.New("passwordEnv takes the name of a variable, with only ASCII letters, digits and _")
 	case env.Getenv(u.PasswordEnv) != "":
-		password, err = cli.ReadPassword(strings.NewReader(env.Getenv(u.PasswordEnv)), "$"+u.PasswordEnv, env.Notef)
+		password, err = cli.ReadPassword(strings.NewReader(env.Getenv(u.PasswordEnv)), "$"+u.PasswordEnv, env.Remarkf)
 	}
 	return password, "passwordEnv", err
 }

@@ -56,7 +56,7 @@ func (t *tool) act(ctx context.Context, f actionFlags, a bulkAction) error {
 	err := a.run(func(n int64) {
 		done += n
 		if n == 1 && done%resendsPerNote == 0 {
-			t.Notef("%d of %d", done, a.total)
+			t.Remarkf("%d of %d", done, a.total)
 		}
 	})
 	if err != nil && done == 0 {

@@ -98,9 +98,9 @@ func (b *bundle) write(ctx context.Context, t *tool, o status.Options, w io.Writ
 		return err
 	}
 	if len(b.missing) > 0 {
-		t.Notef("Not collected:")
+		t.Remarkf("Not collected:")
 		for _, line := range b.missingLines() {
-			t.Notef("  %s", line)
+			t.Remarkf("  %s", line)
 		}
 	}
 	if !answered {

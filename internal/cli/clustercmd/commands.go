@@ -126,7 +126,7 @@ func (t *tool) noSuchTopic(ctx context.Context, name string) string {
 func (t *tool) warnOfMissingMasters(ctx context.Context, effect string) []adminclient.Broker {
 	missing, _ := t.client.MissingMasters(ctx, nil) // The command reports a lost name server.
 	for _, b := range missing {
-		t.Notef("warning: %v; %s", b.Masterless(), effect)
+		t.Remarkf("warning: %v; %s", b.Masterless(), effect)
 	}
 	return missing
 }

@@ -17,8 +17,8 @@ import (
 
 // This file has what castor config says of proxies and topics.
 
-// followPatience bounds the wait for the proxies to take a limit over.
-const followPatience, followPollInterval = 2 * adminext.ProxyInterval, 200 * time.Millisecond
+// followTimeout bounds the wait for the proxies to take a limit over.
+const followTimeout, followPollInterval = 2 * adminext.ProxyInterval, 200 * time.Millisecond
 
 // maxTopicWarnings bounds the warnings about topics after a change of the brokers.
 const maxTopicWarnings = 20
@@ -71,14 +71,14 @@ func (t *tool) warnOfProxies(
 	for {
 		proxies, err := t.proxies(ctx, set)
 		if err != nil {
-			t.Notef("warning: proxies may have a lower limit than %s, and cannot be listed: %v", name, err)
+			t.Remarkf("warning: proxies may have a lower limit than %s, and cannot be listed: %v", name, err)
 		}
 		overrides, pending := planner.ProxyOverrides(proxies, name, value)
 		if pending && time.Now().Before(deadline) && clock.Pause(ctx, followPollInterval) {
 			continue
 		}
 		for _, s := range overrides {
-			t.Notef("warning: %v", s)
+			t.Remarkf("warning: %v", s)
 		}
 		return
 	}
@@ -86,15 +86,15 @@ func (t *tool) warnOfProxies(
 
 // warnOfEffects says what a change does not reach, and which settings of topics it overrides.
 func (c *configChange) warnOfEffects(ctx context.Context, t *tool) {
-	deadline := time.Now().Add(followPatience)
+	deadline := time.Now().Add(followTimeout)
 	for _, name := range sortedKeys(c.values) {
 		switch {
 		case slices.Contains(planner.FollowedSettings, name):
 			t.warnOfProxies(ctx, c.Brokers, name, adminext.StatusTable(c.values).Int(name).V, deadline)
 		case name == "traceOn" || name == "traceTopicEnable":
-			t.Notef("warning: %s does not trace gRPC clients; grpcTraceTopic in each proxy's file does", name)
+			t.Remarkf("warning: %s does not trace gRPC clients; grpcTraceTopic in each proxy's file does", name)
 		case isProxySetting(name):
-			t.Notef("warning: proxies have their own %s, which changes only in their files", name)
+			t.Remarkf("warning: proxies have their own %s, which changes only in their files", name)
 		}
 	}
 	if c.values["fileReservedTime"] == "" && c.values["minLiteTTl"] == "" {
@@ -108,10 +108,10 @@ func (c *configChange) warnOfEffects(ctx context.Context, t *tool) {
 	}
 	for i, line := range sortedKeys(lines) {
 		if i == maxTopicWarnings {
-			t.Notef("warning: and %d more, which castor topic list -json has", len(lines)-i)
+			t.Remarkf("warning: and %d more, which castor topic list -json has", len(lines)-i)
 			break
 		}
-		t.Notef("warning: %s", line)
+		t.Remarkf("warning: %s", line)
 	}
 }
 
@@ -120,7 +120,7 @@ func (c *configChange) findOverriddenTopics(
 ) {
 	all, err := t.client.UserTopics(ctx, r.Addr, true)
 	if err != nil {
-		t.Notef("warning: the topics of %s cannot be checked: %v", r.Group, err)
+		t.Remarkf("warning: the topics of %s cannot be checked: %v", r.Group, err)
 		return
 	}
 	now := maps.Clone(r.State.Config)

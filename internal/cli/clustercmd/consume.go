@@ -34,7 +34,7 @@ type consumer struct {
 
 func defineConsume(flags *flag.FlagSet) func(context.Context, *tool) error {
 	c := &consumer{}
-	r := &reader{patience: patience}
+	r := &reader{timeout: timeout}
 	times := cli.TimeRangeFlags(flags)
 	flags.BoolVar(&c.json, "json", false, "print each message as a JSON object, instead of its body")
 	limit := flags.Uint("count", 0, "stop after this `number` of messages")
@@ -51,7 +51,7 @@ func defineConsume(flags *flag.FlagSet) func(context.Context, *tool) error {
 			return err
 		}
 		if _, err := cli.ParseTags(r.tags); errors.Is(err, cli.ErrDoubtfulTag) {
-			t.Notef("warning: -tag: %v", err)
+			t.Remarkf("warning: -tag: %v", err)
 		} else if err != nil {
 			return fmt.Errorf("-tag: %w", err)
 		}
@@ -71,13 +71,13 @@ func defineConsume(flags *flag.FlagSet) func(context.Context, *tool) error {
 		c.terminal = cli.IsTerminal(t.Stdout)
 		r.client = t.client
 		r.topic = t.operand
-		r.notef = t.Notef
+		r.remarkf = t.Remarkf
 		if *where != "" {
 			c.search, err = newSearch(t.Env, *where, r, c.zone)
 			if err != nil {
 				return err
 			}
-			r.notef = c.search.notef
+			r.remarkf = c.search.remarkf
 		}
 		// With a handler, a write to a closed pipe returns an error instead of ending the process.
 		signal.Notify(brokenPipes, syscall.SIGPIPE)
@@ -132,7 +132,7 @@ func (c *consumer) read(ctx context.Context, r *reader) error {
 	}
 	// The last commit must outlast a failover too.
 	err := r.commit(ctx)
-	for start := time.Now(); err != nil && time.Since(start) < r.patience && clock.Pause(ctx, pollInterval); {
+	for start := time.Now(); err != nil && time.Since(start) < r.timeout && clock.Pause(ctx, pollInterval); {
 		_ = r.readRoute(ctx) // The commit tells what is wrong.
 		err = r.commit(ctx)
 	}
@@ -167,11 +167,11 @@ func (c *consumer) format(m *adminclient.Message, q adminclient.Queue) ([]byte, 
 	}
 	text, unpackErr := formatLine(m, q, c.zone)
 	if unpackErr != nil {
-		c.Notef("warning: the line of message %s has its body only as it is stored: %v", m.ID(), unpackErr)
+		c.Remarkf("warning: the line of message %s has its body only as it is stored: %v", m.ID(), unpackErr)
 	}
 	if !c.warned && !utf8.Valid(m.Record.Properties()) {
 		c.warned = true
-		c.Notef("warning: message %s has properties that are not UTF-8; such bytes are printed as U+FFFD, "+
+		c.Remarkf("warning: message %s has properties that are not UTF-8; such bytes are printed as U+FFFD, "+
 			"and kept in propertiesBase64", m.ID())
 	}
 	return text, nil

@@ -18,8 +18,8 @@ import (
 	"github.com/castor-mq/castor/remoting/body"
 )
 
-// memberPatience bounds the wait for the consumers' own reports.
-const memberPatience = 3 * time.Second
+// memberTimeout bounds the wait for the consumers' own reports.
+const memberTimeout = 3 * time.Second
 
 func consumerCommand(env cli.Env) cli.Command {
 	const brief = "list, show, create, update, delete and restore consumer groups; replay, skip or resend messages"
@@ -165,7 +165,7 @@ func defineConsumerList(flags *flag.FlagSet) func(context.Context, *tool) error 
 		}
 		t.noteGap(err)
 		if slices.ContainsFunc(r.Brokers, t.client.IsNeighbor) {
-			t.Notef("warning: the list covers only the cluster %s, but each group's figures cover all", t.cluster)
+			t.Remarkf("warning: the list covers only the cluster %s, but each group's figures cover all", t.cluster)
 		}
 		lag.SortWorstFirst(groups)
 		lag.AskLate(ctx, t.client, groups)
@@ -275,7 +275,7 @@ func (t *tool) readGroup(ctx context.Context, r *adminclient.Roster) groupInfo {
 	if g.Denied {
 		return describeGroup(g)
 	}
-	limited, cancel := context.WithTimeout(ctx, memberPatience)
+	limited, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
 	t.noteUnknown("the age of the lag", g.Refine(ctx, t.client))
 	t.noteUnknown("the members", g.ReadClients(limited, t.client))

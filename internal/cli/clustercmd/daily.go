@@ -74,7 +74,7 @@ func (t *tool) routeRoster(ctx context.Context, topic string) (*adminclient.Rost
 	for _, name := range t.client.AbsentSides(ctx)(concerns) {
 		if !slices.Contains(t.unknown, name) {
 			t.unknown = append(t.unknown, name)
-			t.Notef("warning: this leaves out %s, which is down or has been removed", plain(name))
+			t.Remarkf("warning: this leaves out %s, which is down or has been removed", plain(name))
 		}
 	}
 	if topic == "" {
@@ -129,7 +129,7 @@ func (t *tool) noteUnknown(detail string, err error) {
 	}
 	if !slices.Contains(t.unknown, detail) {
 		t.unknown = append(t.unknown, detail)
-		t.Notef("warning: %s cannot be shown: %v", detail, err)
+		t.Remarkf("warning: %s cannot be shown: %v", detail, err)
 	}
 }
 
@@ -173,7 +173,7 @@ func (t *tool) notFound(ctx context.Context, kind adminclient.Kind, hint string)
 // warnOfMissing remarks on the names, such as Topic:Orders, that a command accepts although they do not exist.
 func (t *tool) warnOfMissing(ctx context.Context, r *adminclient.Roster, subjects ...string) {
 	for _, remark := range t.client.MissingSubjects(ctx, r.Masters(), subjects) {
-		t.Notef("warning: %s", remark)
+		t.Remarkf("warning: %s", remark)
 	}
 }
 

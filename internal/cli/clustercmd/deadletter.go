@@ -145,7 +145,7 @@ func (t *tool) dropUnmarked(l *letters) {
 		before := adminclient.CountMessages(l.spans)
 		l.spans = slices.DeleteFunc(l.spans, func(s adminclient.Span) bool { return s.Queue == u.Queue })
 		if n := before - adminclient.CountMessages(l.spans); n > 0 {
-			t.Notef("warning: this leaves out %s on %s, which cannot mark them; resend them with -cluster and -handled",
+			t.Remarkf("warning: this leaves out %s on %s, which cannot mark them; resend them with -cluster and -handled",
 				counted(n, "dead letter"), u.Queue.BrokerName)
 		}
 	}
@@ -194,10 +194,10 @@ func (t *tool) selectLetters(ctx context.Context, f *letterFilter) (*letters, er
 	})
 	if f.where != nil {
 		for _, gap := range f.where.Gaps(f.tally) {
-			t.Notef("warning: not searched: %s", gap)
+			t.Remarkf("warning: not searched: %s", gap)
 		}
 		for _, hint := range f.where.Hints(f.tally) {
-			t.Notef("warning: %s", hint)
+			t.Remarkf("warning: %s", hint)
 		}
 	}
 	if err == nil && len(unseen) > 0 {

@@ -93,7 +93,7 @@ func (t *tool) readLetters(ctx context.Context, l *letters, count int, withConte
 	})
 	slices.SortStableFunc(list, func(a, b letterInfo) int { return cmp.Compare(a.storedMs, b.storedMs) })
 	if total := adminclient.CountMessages(l.spans); total > int64(count) && err == nil {
-		t.Notef("warning: these are the newest %d of %d dead letters; -count shows more", count, total)
+		t.Remarkf("warning: these are the newest %d of %d dead letters; -count shows more", count, total)
 	}
 	return list[max(len(list)-count, 0):], err
 }
@@ -256,7 +256,7 @@ func (t *tool) pointToDeadLetter(report *find.Report) {
 	for _, m := range report.Matches {
 		for _, g := range m.Groups {
 			if g.State == adminext.Dead {
-				t.Notef("To see why it has failed, and to resend it: %v",
+				t.Remarkf("To see why it has failed, and to resend it: %v",
 					cmdline.Build("castor deadletter show %s -id %s", g.Group, m.ID))
 				return
 			}

@@ -158,14 +158,14 @@ func (t *tool) warnOfDenials(ctx context.Context, u storedUser, denials []body.P
 					e.Resource != denial.Resource && strings.HasPrefix(e.Resource, prefix)
 			}
 			if p.PolicyType == customPolicy && e.Decision == allowDecision && slices.ContainsFunc(denials, overrides) {
-				t.Notef("warning: the more specific rule for %q still allows this; deny or revoke it too", e.Resource)
+				t.Remarkf("warning: the more specific rule for %q still allows this; deny or revoke it too", e.Resource)
 			}
 		}
 	}
 	config, _ := t.client.BrokerConfig(ctx, u.Addr) // Without it there is no warning.
 	isOff := config["authorizationEnabled"] == "false" && config["aclEnable"] != "true"
 	if isOff || config["authLogOnly"] == "true" {
-		t.Notef("warning: the brokers refuse nothing until authorizationEnabled is true and authLogOnly is false")
+		t.Remarkf("warning: the brokers refuse nothing until authorizationEnabled is true and authLogOnly is false")
 	}
 }
 

@@ -71,14 +71,14 @@ func defineFind(flags *flag.FlagSet) func(context.Context, *tool) error {
 		} else {
 			err = out.print(find.Report{Traces: report.Traces, Gaps: report.Gaps})
 			if slices.ContainsFunc(report.Gaps, func(g adminext.Gap) bool { return g.Resume != 0 }) {
-				t.Notef("To search the older messages too, add -all.")
+				t.Remarkf("To search the older messages too, add -all.")
 			}
 			t.pointToDeadLetter(report)
 			t.suggestRedelivery(report)
 			t.suggestTracing(report, *traceTopic, lacksTraceTopic)
 		}
 		if !*asJSON && len(report.Matches) == 0 {
-			t.Notef(`To search by content: castor consume TOPIC -where "body.FIELD = 'VALUE'"`)
+			t.Remarkf(`To search by content: castor consume TOPIC -where "body.FIELD = 'VALUE'"`)
 		}
 		return cmp.Or(err, traceErr, verdict(q, report))
 	}
@@ -96,7 +96,7 @@ func (o *findOutput) round(matches []find.Match, rest []adminext.Gap) error {
 	err := o.print(find.Report{Matches: matches})
 	if o.showsProgress {
 		for _, g := range rest {
-			o.Notef("%s on %s.", cmp.Or(find.DescribeReach(g, o.zone), "Searching the kept messages"), g.Broker)
+			o.Remarkf("%s on %s.", cmp.Or(find.DescribeReach(g, o.zone), "Searching the kept messages"), g.Broker)
 		}
 	}
 	return err
@@ -129,7 +129,7 @@ func (t *tool) suggestRedelivery(report *find.Report) {
 			if !slices.Contains(lost, g.State) || redeliver.Obstacle(&m, g) != nil {
 				continue
 			}
-			t.Notef("To send it to %s again:\n  %v",
+			t.Remarkf("To send it to %s again:\n  %v",
 				g.Group, cmdline.Build("castor consumer redeliver %s -topic %s -id %s", g.Group, m.Topic, m.ID))
 			return
 		}
@@ -138,11 +138,11 @@ func (t *tool) suggestRedelivery(report *find.Report) {
 
 func (t *tool) suggestTracing(report *find.Report, topic string, lacksTopic bool) {
 	if lacksTopic {
-		t.Notef("To create the trace topic: %v", cmdline.Build("castor topic create %s", topic))
+		t.Remarkf("To create the trace topic: %v", cmdline.Build("castor topic create %s", topic))
 	}
 	if lacksTopic || slices.ContainsFunc(report.Traces, func(t find.Trace) bool { return t.Reason != "" }) {
-		t.Notef("To trace, set enableMsgTrace in remoting clients, and grpcTraceTopic=%s in proxies.", topic)
-		t.Notef("To see which proxies trace: castor config get grpcTraceTopic")
+		t.Remarkf("To trace, set enableMsgTrace in remoting clients, and grpcTraceTopic=%s in proxies.", topic)
+		t.Remarkf("To see which proxies trace: castor config get grpcTraceTopic")
 	}
 }
 
@@ -152,7 +152,7 @@ func (t *tool) warnOfUnknownGroup(ctx context.Context, group string) {
 		return
 	}
 	if names, err := t.client.GroupNames(ctx); err == nil && !slices.Contains(names, group) {
-		t.Notef("warning: there is no consumer group %q%s", group, nearest.Hint(group, names))
+		t.Remarkf("warning: there is no consumer group %q%s", group, nearest.Hint(group, names))
 	}
 }
 

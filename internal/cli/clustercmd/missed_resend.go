@@ -63,10 +63,10 @@ func defineMissedResend(flags *flag.FlagSet) func(context.Context, *tool) error 
 			leftOut += p.leftOut
 		}
 		if leftOut > 0 {
-			t.Notef("warning: -tags leaves out %s, which will stay listed", counted(leftOut, "missed message"))
+			t.Remarkf("warning: -tags leaves out %s, which will stay listed", counted(leftOut, "missed message"))
 		}
 		if gone > 0 {
-			t.Notef("warning: %s cannot be read any more; only the producer can send those again",
+			t.Remarkf("warning: %s cannot be read any more; only the producer can send those again",
 				counted(gone, "missed message"))
 		}
 		if total == 0 && !*action.dryRun {
@@ -93,7 +93,7 @@ func (t *tool) locateMissed(ctx context.Context, p *missedPart, tags string) (er
 		return err
 	}
 	if slices.ContainsFunc(p.misses, func(m adminext.Miss) bool { return m.MayBeStored() && m.Count < m.End-m.Begin }) {
-		t.Notef("warning: %s knows only the ranges in %s, so consumed messages in them come again",
+		t.Remarkf("warning: %s knows only the ranges in %s, so consumed messages in them come again",
 			p.master.Name, p.topic)
 	}
 	subscription := body.SubscriptionData{SubString: tags}
@@ -154,7 +154,7 @@ func (t *tool) resendMissed(ctx context.Context, p *missedPart, progress func())
 		}
 	}
 	if len(p.wanted) > 0 {
-		t.Notef("warning: the resent messages of %s stay listed until you run %v",
+		t.Remarkf("warning: the resent messages of %s stay listed until you run %v",
 			p.master.Name, cmdline.Build("castor missed dismiss %s -topic %s", t.operand, p.topic))
 	}
 	return err

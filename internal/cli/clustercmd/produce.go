@@ -112,7 +112,7 @@ func (p *producer) run(ctx context.Context) error {
 		return errors.New("usage: castor produce TOPIC [FLAGS]; only with -json can the lines name their topics")
 	}
 	if cli.IsTerminal(p.Stdin) {
-		p.Notef("Each line is a message to %s. Ctrl-D ends the input.", cmp.Or(p.operand, "its topic"))
+		p.Remarkf("Each line is a message to %s. Ctrl-D ends the input.", cmp.Or(p.operand, "its topic"))
 	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -166,7 +166,7 @@ func (p *producer) summarize(sent, blank int) {
 		skipped = ", and skipped " + count(blank, "empty line")
 	}
 	if blank > 0 || cli.IsTerminal(p.Stderr) || p.operand == "" {
-		p.Notef("Sent %s to %s%s.", count(sent, "message"), cmp.Or(p.operand, count(len(p.topics), "topic")), skipped)
+		p.Remarkf("Sent %s to %s%s.", count(sent, "message"), cmp.Or(p.operand, count(len(p.topics), "topic")), skipped)
 	}
 }
 
@@ -195,7 +195,7 @@ func (p *producer) findQueues(ctx context.Context) (err error) {
 		return err
 	case missing:
 		p.creating = true
-		p.Notef("Note: %v. The first message creates it.", p.noSuchTopic(ctx, p.operand))
+		p.Remarkf("Note: %v. The first message creates it.", p.noSuchTopic(ctx, p.operand))
 	}
 	p.unordered = rand.IntN(len(p.queues))
 	p.compacted = sync.OnceValue(func() bool { return p.client.IsCompacted(ctx, p.queues[0]) })
@@ -292,7 +292,7 @@ func (p *producer) sendLine(ctx context.Context, text []byte) error {
 func (p *producer) warnOnce(subject, format string, args ...any) {
 	if !p.warned[subject] {
 		p.warned[subject] = true
-		p.Notef("warning: "+format, args...)
+		p.Remarkf("warning: "+format, args...)
 	}
 }
 

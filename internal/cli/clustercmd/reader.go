@@ -19,8 +19,8 @@ import (
 const (
 	pollInterval  = 100 * time.Millisecond
 	routeInterval = 2 * time.Second
-	// patience is how long a queue may fail before a read without -follow gives up.
-	patience = 20 * time.Second
+	// timeout is how long a queue may fail before a read without -follow gives up.
+	timeout = 20 * time.Second
 
 	pullBatch = 32
 	// maxRound bounds the messages between two commits.
@@ -36,8 +36,8 @@ type reader struct {
 	topic, tags, group string
 	fromMs, untilMs    int64 // Zero is no bound.
 	follow             bool
-	patience           time.Duration
-	notef              func(format string, args ...any)
+	timeout            time.Duration
+	remarkf            func(format string, args ...any)
 
 	cursors   []*cursor
 	routed    time.Time
@@ -79,7 +79,7 @@ func (r *reader) open(ctx context.Context) error {
 	}
 	switch members, err := r.client.Consumers(ctx, brokers, r.group); {
 	case adminclient.Code(err) == code.NoPermission:
-		r.notef("warning: it is unknown whether the consumer group %s has running consumers: %v", r.group, err)
+		r.remarkf("warning: it is unknown whether the consumer group %s has running consumers: %v", r.group, err)
 	case err == nil && len(members.ConnectionSet) > 0:
 		return fmt.Errorf("the consumer group %s has running consumers, which own its offsets; leave out -group",
 			r.group)
@@ -104,7 +104,7 @@ func (r *reader) visitIfNew(ctx context.Context, brokers []adminclient.Broker) {
 		creates = creates && err == nil && len(known) == 0
 	}
 	if creates {
-		r.notef("there is no consumer group %s, so this creates it; castor consumer delete removes it", r.group)
+		r.remarkf("there is no consumer group %s, so this creates it; castor consumer delete removes it", r.group)
 	}
 }
 
@@ -244,7 +244,7 @@ func (r *reader) pull(ctx context.Context, c *cursor) error {
 	// During a failover, a replica that is behind may answer. Only a lasting answer is believed.
 	endsEarly := result.NextOffset == c.next && !r.follow
 	behind := result.NextOffset < c.next || endsEarly
-	mayBeFailover := !r.follow || c.failedSince.IsZero() || time.Since(c.failedSince) < r.patience
+	mayBeFailover := !r.follow || c.failedSince.IsZero() || time.Since(c.failedSince) < r.timeout
 	if behind && mayBeFailover {
 		return fmt.Errorf("the queue has no message at offset %d", c.next)
 	}
@@ -275,22 +275,22 @@ func (r *reader) report() error {
 	for _, c := range r.cursors {
 		name := fmt.Sprintf("queue %d of %s", c.queue.QueueID, c.queue.BrokerName)
 		if c.moved != "" {
-			r.notef("warning: %s: %s", name, c.moved)
+			r.remarkf("warning: %s: %s", name, c.moved)
 			c.moved = ""
 		}
 		if c.err == nil {
 			continue
 		}
 		failure = fmt.Errorf("%s: %w", name, c.err)
-		hasTimedOut := !r.follow && time.Since(c.failedSince) >= r.patience
+		hasTimedOut := !r.follow && time.Since(c.failedSince) >= r.timeout
 		if !isTransient(c.err) || hasTimedOut {
 			return fmt.Errorf("the output is incomplete: %w", failure)
 		}
 	}
 	if failure != nil && !r.failing {
-		r.notef("warning: %v; trying again", failure)
+		r.remarkf("warning: %v; trying again", failure)
 	} else if failure == nil && r.failing {
-		r.notef("All queues answer again.")
+		r.remarkf("All queues answer again.")
 	}
 	r.failing = failure != nil
 	r.hasFailed = r.hasFailed || r.failing

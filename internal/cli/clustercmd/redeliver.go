@@ -45,7 +45,7 @@ func defineRedeliver(flags *flag.FlagSet) func(context.Context, *tool) error {
 			return fmt.Errorf("nothing was sent: %w", err)
 		}
 		for _, warning := range plan.Warnings {
-			t.Notef("warning: %s", warning)
+			t.Remarkf("warning: %s", warning)
 		}
 		if !*dryRun {
 			if err := t.client.Redeliver(ctx, plan); err != nil {

@@ -223,7 +223,7 @@ func (t *tool) undoReset(ctx context.Context, brokers []adminclient.Broker, f re
 	u := adminext.Undo{Group: t.operand, Topic: *f.topic, AllowExpired: *f.force}
 	brokers, final := t.client.SplitUndoable(ctx, brokers, u.Group, u.Topic)
 	if len(final) > 0 {
-		t.Notef("warning: a reset cannot be undone on %s; use -to with -cluster there", strings.Join(final, ", "))
+		t.Remarkf("warning: a reset cannot be undone on %s; use -to with -cluster there", strings.Join(final, ", "))
 	}
 	parts, err := t.client.PlanUndo(ctx, brokers, u)
 	if errors.Is(err, adminclient.ErrOffsetsExpired) {

@@ -139,15 +139,15 @@ func (t *tool) restore(ctx context.Context, q adminclient.RestoreQuery, asJSON b
 		key := p.Broker + " " + p.Subject
 		if p.Percent/10 >= shown[key] {
 			shown[key] = p.Percent/10 + 1
-			t.Notef("%s: restoring %s, %d%% of the log searched", p.Broker, p.Subject, p.Percent)
+			t.Remarkf("%s: restoring %s, %d%% of the log searched", p.Broker, p.Subject, p.Percent)
 		}
 	})
 	wayOn := plan.WayOn()
 	if wayOn != nil {
-		t.Notef("The name is in use again. Stop the clients that create it, and then run these commands.")
-		t.Notef("What they delete is kept too.")
+		t.Remarkf("The name is in use again. Stop the clients that create it, and then run these commands.")
+		t.Remarkf("What they delete is kept too.")
 		for _, line := range wayOn {
-			t.Notef("  %s", line)
+			t.Remarkf("  %s", line)
 		}
 	}
 	if err != nil && ctx.Err() != nil {

@@ -204,7 +204,7 @@ func (r *resender) sendAll(ctx context.Context, undecided bool) error {
 			}
 			r.fates[id] = fate
 			if len(r.fates)%resendsPerNote == 0 {
-				r.Notef("%d messages are done", len(r.fates))
+				r.Remarkf("%d messages are done", len(r.fates))
 			}
 		}
 		f.waits = f.waits || r.fates[id] == savedRefused || r.fates[id] == adminext.SavedUndecided
@@ -275,7 +275,7 @@ func (r *resender) finish(ctx context.Context) error {
 			continue
 		}
 		if len(r.report.Undecided) == 0 { // An earlier run may have sent it.
-			r.Notef("-commit %.80q: no open transaction waits", id)
+			r.Remarkf("-commit %.80q: no open transaction waits", id)
 		} else {
 			return fmt.Errorf("-commit: no open transaction that waits has the id %.80q", id)
 		}

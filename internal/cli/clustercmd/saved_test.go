@@ -262,7 +262,7 @@ func TestSavedFilesNeedASuperUser(t *testing.T) {
 		}
 		root := h.As("root", "root-secret")
 		check.Equal(h.t, "the file", string(root.OK(b.Addr, code.ReadSavedFile, nil, read).Body), h.numbered(2))
-		other := bytes.Replace(read, []byte(path), []byte(b.StorePath(savedfile.BookFile)), 1)
+		other := bytes.Replace(read, []byte(path), []byte(b.StorePath(savedfile.ListFile)), 1)
 		check.Equal(h.t, "another file", code.Response(root.Reply(b.Addr, code.ReadSavedFile, nil, other).Code),
 			code.InvalidParameter)
 		h.signAs("app", "app-password")

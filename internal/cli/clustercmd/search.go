@@ -69,7 +69,7 @@ func (s *search) matches(m *adminclient.Message) bool {
 		s.warnOfFirstGap(one)
 	}
 	if one.Incomparable > 0 && s.tally.Incomparable <= maxNamedMessages {
-		s.notef("warning: the condition cannot be evaluated for the message %q", m.ID())
+		s.remarkf("warning: the condition cannot be evaluated for the message %q", m.ID())
 	}
 	s.showProgress()
 	if one.Matched > 0 {
@@ -82,7 +82,7 @@ func (s *search) matches(m *adminclient.Message) bool {
 func (s *search) warnOfFirstGap(one content.Tally) {
 	for _, gap := range s.filter.Gaps(one) {
 		if slices.Contains(s.filter.Gaps(s.tally), gap) {
-			s.notef("warning: not searched so far: %s", gap)
+			s.remarkf("warning: not searched so far: %s", gap)
 		}
 	}
 }
@@ -102,7 +102,7 @@ func (s *search) showProgress() {
 		text = fmt.Sprintf("%d%% searched. %s", percent, text)
 	}
 	if !s.terminal {
-		s.notef("%s", text)
+		s.remarkf("%s", text)
 		return
 	}
 	s.clearLine()
@@ -117,25 +117,25 @@ func (s *search) clearLine() {
 	}
 }
 
-func (s *search) notef(format string, args ...any) {
+func (s *search) remarkf(format string, args ...any) {
 	s.clearLine()
-	s.env.Notef(format, args...)
+	s.env.Remarkf(format, args...)
 }
 
 // summarize says what was searched, and what to do next.
 func (s *search) summarize(ctx context.Context) {
-	s.notef("Messages examined: %d. Matches: %d.", s.tally.Examined, s.tally.Matched)
+	s.remarkf("Messages examined: %d. Matches: %d.", s.tally.Examined, s.tally.Matched)
 	for _, gap := range s.filter.Gaps(s.tally) {
-		s.notef("warning: not searched: %s", gap)
+		s.remarkf("warning: not searched: %s", gap)
 	}
 	for _, hint := range s.filter.Hints(s.tally) {
-		s.notef("warning: %s", hint)
+		s.remarkf("warning: %s", hint)
 	}
 	if ctx.Err() != nil && s.reachedMs != 0 && !s.reader.hasFailed {
-		s.notef("To go on from here, use -from %s", time.UnixMilli(s.reachedMs).In(s.zone).Format(jsonline.TimeLayout))
+		s.remarkf("To go on from here, use -from %s", time.UnixMilli(s.reachedMs).In(s.zone).Format(jsonline.TimeLayout))
 	}
 	if m := s.lastMatch; m != nil {
-		s.notef("To see what the consumer groups have done with the last match (-json prints every id):\n  %s",
+		s.remarkf("To see what the consumer groups have done with the last match (-json prints every id):\n  %s",
 			findLine(m.ID(), m.Topic()))
 	}
 }

@@ -46,7 +46,7 @@ func defineStatus(flags *flag.FlagSet) func(context.Context, *tool) error {
 		}
 		endsWithNext := !*asJSON && s.EndsWithNext(strings.Count(text, "\n"))
 		if endsWithNext && missing != nil { // A terminal must show the next step last.
-			t.Notef("castor status: %v", missing)
+			t.Remarkf("castor status: %v", missing)
 			missing = &cli.Exit{Code: 1}
 		}
 		return cmp.Or(err, t.Print(text), missing)
@@ -75,7 +75,7 @@ func awaitStatus(
 		}
 		if missing.Error() != shown {
 			shown = missing.Error()
-			t.Notef("waiting: %s", shown)
+			t.Remarkf("waiting: %s", shown)
 		}
 		if !clock.Pause(ctx, pause) {
 			return nil, nil, ctx.Err()

@@ -392,7 +392,7 @@ func TestFailover(t *testing.T) {
 		check.Equal(t, "the replica is gone", strings.Contains(s.mqadmin("getSyncStateSet"), master), false)
 		check.Eventually(t, "a healthy cluster", func() bool { exit, _, _ := s.run("status", ""); return exit == 0 })
 
-		r := &reader{topic: "T", patience: time.Millisecond, notef: func(string, ...any) {}}
+		r := &reader{topic: "T", timeout: time.Millisecond, remarkf: func(string, ...any) {}}
 		client, closeAll, err := s.toolEnv(nil, nil, nil).Connect("")
 		check.NoError(t, err)
 		defer closeAll()

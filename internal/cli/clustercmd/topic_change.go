@@ -91,7 +91,7 @@ func (t *tool) presentTopic(ctx context.Context, r *adminclient.Roster) (*change
 func (t *tool) approve(plan *planner.Plan, cases ...change.Case) error {
 	change.Castor.Review(plan, cases...)
 	for _, f := range plan.Warnings {
-		t.Notef("warning: %v", f)
+		t.Remarkf("warning: %v", f)
 	}
 	if err := plan.Err(); err != nil {
 		return unchanged("%w", err)
@@ -140,7 +140,7 @@ func defineTopicCreate(flags *flag.FlagSet) func(context.Context, *tool) error {
 			return !slices.ContainsFunc(open, func(name string) bool { return !slices.Contains(routed, name) })
 		}
 		if !t.editor(r).AwaitRoute(ctx, t.operand, isComplete) {
-			t.Notef("warning: the name servers do not know all queues of the topic yet")
+			t.Remarkf("warning: the name servers do not know all queues of the topic yet")
 		}
 		return t.done(r, "Created the topic %s on %s.", t.operand, strings.Join(open, ", "))
 	}

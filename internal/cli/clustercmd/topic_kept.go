@@ -52,10 +52,10 @@ func unprotectedText(k *usage.Kept) string {
 func (t *tool) warnOfUnprotected(ctx context.Context, brokers []adminclient.Broker, topic string) {
 	used, _ := t.client.TopicUsage(ctx, brokers, topic)
 	if warning := unprotectedText(used[topic].Kept); warning != "" {
-		t.Notef("warning: %s", warning)
+		t.Remarkf("warning: %s", warning)
 	}
 	if warning := used[topic].Warning; warning != "" {
-		t.Notef("warning: %s", plain(warning))
+		t.Remarkf("warning: %s", plain(warning))
 	}
 }
 

@@ -210,7 +210,7 @@ func (t *tool) noteOtherClusters(ctx context.Context) {
 	brokers, _ := t.client.Brokers(ctx, "") // The roster has just been read.
 	others := slices.DeleteFunc(adminclient.Clusters(brokers), func(name string) bool { return name == t.cluster })
 	if len(others) > 0 {
-		t.Notef("warning: this covers only the cluster %s; repeat it with -cluster for the queues in %q",
+		t.Remarkf("warning: this covers only the cluster %s; repeat it with -cluster for the queues in %q",
 			t.cluster, others)
 	}
 }

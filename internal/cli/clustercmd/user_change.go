@@ -55,7 +55,7 @@ func (c *userChange) record(t *tool) (u body.UserInfo, err error) {
 		defer file.Close()
 		source = file
 	}
-	u.Password, err = cli.ReadPassword(source, *c.passwordFile, t.Notef)
+	u.Password, err = cli.ReadPassword(source, *c.passwordFile, t.Remarkf)
 	return u, err
 }
 
@@ -160,7 +160,7 @@ func (t *tool) createUser(ctx context.Context, r *adminclient.Roster, u body.Use
 // warnOfNewUser says what keeps a user from working as its creator probably expects.
 func (t *tool) warnOfNewUser(ctx context.Context, r *adminclient.Roster, u body.UserInfo, acl body.AclInfo) {
 	if !isSuper(u) && len(acl.Policies) == 0 {
-		t.Notef("warning: the user has no rights yet; castor user update -h shows how to give it some")
+		t.Remarkf("warning: the user has no rights yet; castor user update -h shows how to give it some")
 	}
 	t.warnOfRights(ctx, r, ruleNotes(isSuper(u), rulesOf(acl)))
 }
@@ -168,7 +168,7 @@ func (t *tool) warnOfNewUser(ctx context.Context, r *adminclient.Roster, u body.
 // warnOfRights prints some notes, and whether the brokers ignore users or their rules.
 func (t *tool) warnOfRights(ctx context.Context, r *adminclient.Roster, lines notes) {
 	for _, line := range append(lines, t.accessNotes(ctx, r)...) {
-		t.Notef("warning: %s", line)
+		t.Remarkf("warning: %s", line)
 	}
 }
 
@@ -284,7 +284,7 @@ func (t *tool) updateUser(ctx context.Context, r *adminclient.Roster, outdated [
 	}
 	err := editor.UpdateUser(ctx, u)
 	if err == nil && editor.IsOwnPassword(u) && len(outdated) > 0 {
-		t.Notef("warning: this command signs as that user; put the new password into your profile")
+		t.Remarkf("warning: this command signs as that user; put the new password into your profile")
 	}
 	return err
 }

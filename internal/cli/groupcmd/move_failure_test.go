@@ -191,7 +191,7 @@ func TestTheWayBackOpensEveryTopicWhateverCameBefore(t *testing.T) {
 		"the former queues are only hidden": func(g *moving) {
 			g.move("T U -to c", succeeds)
 			g.setUp("updateTopic -b @a -t T -p 6 --keep")
-			ctx, n := g.t.Context(), closing.Note{Topic: "T", Group: "a", To: []string{"c"}}
+			ctx, n := g.t.Context(), closing.Marker{Topic: "T", Group: "a", To: []string{"c"}}
 			route := check.Must(g.client.Route(ctx, "T"))
 			g.stop("c")
 			g.afterEach = func() { // Castor's broker would undo the hiding at any registration.

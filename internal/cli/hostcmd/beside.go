@@ -86,7 +86,7 @@ func checkSuperUser(
 	if hasAccounts {
 		accounts, err := client.Accounts(ctx, b.Addr)
 		if adminclient.Code(err) == code.RequestCodeNotSupported {
-			env.Notef("warning: %s lists no accounts, so make sure that %q is no application's", b.Name, name)
+			env.Remarkf("warning: %s lists no accounts, so make sure that %q is no application's", b.Name, name)
 			return nil
 		} else if err != nil {
 			return err

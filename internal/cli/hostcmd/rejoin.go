@@ -33,8 +33,8 @@ import (
 	"github.com/castor-mq/castor/store/commitlog"
 )
 
-// lockPatience covers a start that fails, which the service of a fenced host repeats every six seconds.
-const lockPatience = 10 * time.Second
+// lockTimeout covers a start that fails, which the service of a fenced host repeats every six seconds.
+const lockTimeout = 10 * time.Second
 
 func rejoinCommand(env cli.Env) cli.Command {
 	return cli.Command{
@@ -86,7 +86,7 @@ func (t *tool) rejoinHost(ctx context.Context, path, out string) (err error) {
 		return err
 	}
 	defer t.listWaiting(keys)
-	limited, cancel := context.WithTimeout(ctx, lockPatience)
+	limited, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()
 	var lock io.Closer
 	_ = clock.Retry(limited, pollInterval, func() error {

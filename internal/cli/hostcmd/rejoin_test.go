@@ -253,7 +253,7 @@ func TestSavedFilesOutlastTheStoreAndAreListedAgain(t *testing.T) {
 	var out strings.Builder
 	(&tool{Env: cli.Env{Stdout: &out}}).listWaiting(keys)
 	folder{T: t}.has(out.String(), saved.Sent.Path+" waits, with 1 ", old+" waits, with 2 ", "castor site resend")
-	for _, path := range []string{saved.Sent.Path, old, filepath.Join(keys.StorePathRootDir, savedfile.BookFile)} {
+	for _, path := range []string{saved.Sent.Path, old, filepath.Join(keys.StorePathRootDir, savedfile.ListFile)} {
 		if uid := check.Must(os.Stat(path)).Sys().(*syscall.Stat_t).Uid; isRoot && uid != user {
 			t.Errorf("%s belongs to %d", path, uid)
 		}

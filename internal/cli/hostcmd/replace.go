@@ -141,8 +141,8 @@ func (v view) checkRemovable(old, next string) error {
 	return checkCaughtUp(v.groupsOn(old), next)
 }
 
-// silencePatience covers the ten seconds for which a new leader of the controllers takes every replica for alive.
-const silencePatience = 15 * time.Second
+// silenceTimeout covers the ten seconds for which a new leader of the controllers takes every replica for alive.
+const silenceTimeout = 15 * time.Second
 
 func (t *tool) removeReplicas(ctx context.Context, v view, old string) error {
 	for _, g := range v.groupsOn(old) {
@@ -151,7 +151,7 @@ func (t *tool) removeReplicas(ctx context.Context, v view, old string) error {
 			ids = append(ids, strconv.FormatInt(r.ID, 10))
 		}
 		controllers := strings.Split(masterOf(g).State.ControllerList(), ";")
-		limited, cancel := context.WithTimeout(ctx, silencePatience)
+		limited, cancel := context.WithTimeout(ctx, silenceTimeout)
 		err := clock.Retry(limited, time.Second, func() error {
 			return t.client.CleanBrokerData(ctx, controllers, header.CleanControllerBrokerDataRequest{
 				ClusterName: g.Cluster, BrokerName: g.Name, BrokerControllerIdsToClean: strings.Join(ids, ";"),

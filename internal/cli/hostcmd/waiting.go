@@ -16,7 +16,7 @@ import (
 // recordSaved tells the broker of a store, which must not run, of new files.
 func recordSaved(root string, paths []string) error {
 	err := savedfile.Open(vfs.OS{}, root).Refresh(paths...)
-	return errors.Join(err, owner.Share(root, append(paths, filepath.Join(root, savedfile.BookFile))...))
+	return errors.Join(err, owner.Share(root, append(paths, filepath.Join(root, savedfile.ListFile))...))
 }
 
 // listWaiting names the saved files that wait, and lets the broker read those that root has written.

@@ -59,9 +59,9 @@ func runCheck(ctx context.Context, env cli.Env, args []string) error {
 }
 
 func (f *finding) print(env cli.Env, kind string) {
-	env.Notef("%s: %s", kind, f.Text)
+	env.Remarkf("%s: %s", kind, f.Text)
 	for _, command := range f.Commands {
-		env.Notef("    %s", command)
+		env.Remarkf("    %s", command)
 	}
 }
 

@@ -52,7 +52,7 @@ func runZone(ctx context.Context, env cli.Env, args []string) error {
 	case *asJSON:
 		return cli.PrintJSON(env.Stdout, cli.Object{"node": node, "zone": cli.OrNull(zone)})
 	case zone == "":
-		env.Notef("the node %q has no label %q", node, *label)
+		env.Remarkf("the node %q has no label %q", node, *label)
 		return nil
 	case !labelValue.MatchString(zone):
 		return fmt.Errorf("%.63q is not the value of a label", zone)

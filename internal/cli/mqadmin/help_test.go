@@ -123,7 +123,7 @@ func TestRequestsOutlastAnElectionOfControllers(t *testing.T) {
 	if err != nil || strings.Count(s.stderr.String(), "waiting") != 1 {
 		t.Errorf("error %v, stderr %q", err, &s.stderr)
 	}
-	_, err = run(responses{code.ControllerGetMetadataInfo: &leaderless}, electionPatience, 1)
+	_, err = run(responses{code.ControllerGetMetadataInfo: &leaderless}, electionTimeout, 1)
 	if !strings.Contains(fmt.Sprint(err), "no controller leads") {
 		t.Errorf("without a leader: %v", err)
 	}

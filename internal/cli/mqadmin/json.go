@@ -40,8 +40,8 @@ func listing(run func(*tool) error) func(*tool) error {
 	}
 }
 
-// notef prints a line that Apache's tool puts between its results. With --json it is a warning.
-func (t *tool) notef(format string, args ...any) {
+// remarkf prints a line that Apache's tool puts between its results. With --json it is a warning.
+func (t *tool) remarkf(format string, args ...any) {
 	if t.wantsJSON() {
 		t.warnf(format, args...)
 	}

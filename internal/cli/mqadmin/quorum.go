@@ -15,7 +15,7 @@ import (
 
 // A request to the controllers is repeated for long enough to outlast their election.
 const (
-	electionPatience   = 15 * time.Second
+	electionTimeout    = 15 * time.Second
 	electionRetryDelay = 250 * time.Millisecond
 )
 
@@ -84,11 +84,11 @@ func (t *tool) askLeader(name string, request func(controllers []string) error) 
 	}
 	for attempt, start := 1, t.clock.Now(); ; attempt++ {
 		err := request(controllers)
-		if err == nil || !t.electing(controllers, err) || t.clock.Now().Sub(start) >= electionPatience {
+		if err == nil || !t.electing(controllers, err) || t.clock.Now().Sub(start) >= electionTimeout {
 			return err
 		}
 		if attempt == 1 {
-			t.warnf("waiting up to %v for the controllers to elect a leader", electionPatience)
+			t.warnf("waiting up to %v for the controllers to elect a leader", electionTimeout)
 		}
 		if !clock.Sleep(t.ctx, t.clock, electionRetryDelay) {
 			return err

@@ -103,7 +103,7 @@ func (t *tool) scan(q adminclient.Queue, offset, end int64, f func(*adminclient.
 
 func (t *tool) printEndOfQueue(q adminclient.Queue, status adminclient.PullStatus, offset int64) {
 	if status != adminclient.NoNewMessage || !t.wantsJSON() { // The usual end deserves no warning.
-		t.notef("%s print msg finished. status=%s, offset=%d", queueText(q.MessageQueue), status, offset)
+		t.remarkf("%s print msg finished. status=%s, offset=%d", queueText(q.MessageQueue), status, offset)
 	}
 }
 
@@ -222,14 +222,14 @@ func (t *tool) consumeQueue(q adminclient.Queue, group string, limit int64) erro
 		return err
 	}
 	if offset = max(offset, t.opts.int64("o", 0)); offset > last {
-		t.notef("%s no matched msg, offset=%d", queueText(q.MessageQueue), offset)
+		t.remarkf("%s no matched msg, offset=%d", queueText(q.MessageQueue), offset)
 		return nil
 	}
 	left := last - offset + 1
 	if q.IsLogical() { // Its offsets have gaps, so the messages are counted.
 		left = limit
 	} else if last-offset > limit {
-		t.notef("only the older %d messages will be shown", limit)
+		t.remarkf("only the older %d messages will be shown", limit)
 		last = offset + limit - 1
 	}
 	for offset <= last && left > 0 {

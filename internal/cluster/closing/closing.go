@@ -1,10 +1,10 @@
 // Package closing keeps a broker group that has failed from taking a topic's sends again when it returns.
 //
-// A move cannot close the queues of such a group, so it leaves a Note with the name servers. A broker of
-// Castor reads the notes before it registers, closes its queues, and deletes its note. Apache's broker reads
+// A move cannot close the queues of such a group, so it leaves a Marker with the name servers. A broker of
+// Castor reads the markers before it registers, closes its queues, and deletes its marker. Apache's broker reads
 // none, so the group that has taken the sends hides its queues in the route until the move is repeated.
 //
-// A note counts only while the route shows writable queues on one of its targets. So a note that is lost,
+// A marker counts only while the route shows writable queues on one of its targets. So a marker that is lost,
 // outdated or wrong never takes the last writable queues from a topic.
 package closing
 
@@ -20,36 +20,36 @@ import (
 )
 
 const (
-	// Namespace is the key-value namespace of the notes. A key is TOPIC@GROUP, and its value lists the targets
-	// with commas. Operators also write notes with mqadmin.
+	// Namespace is the key-value namespace of the markers. A key is TOPIC@GROUP, and its value lists the targets
+	// with commas. Operators also write markers with mqadmin.
 	Namespace = "CASTOR_CLOSING"
-	// PresentField, in the answer of Castor's name server to a heartbeat, says that it has notes.
+	// PresentField, in the answer of Castor's name server to a heartbeat, says that it has markers.
 	PresentField = "hasClosings"
 )
 
-// Note says that the sends of a topic have left a broker group whose queues may still be writable.
-type Note struct {
+// Marker says that the sends of a topic have left a broker group whose queues may still be writable.
+type Marker struct {
 	Topic, Group string
 	To           []string // The broker groups that have taken the sends.
 }
 
-// Parse returns the notes in a table of Namespace, sorted by their keys.
-func Parse(table map[string]string) (notes []Note) {
+// Parse returns the markers in a table of Namespace, sorted by their keys.
+func Parse(table map[string]string) (markers []Marker) {
 	for _, key := range slices.Sorted(maps.Keys(table)) {
 		topic, group, _ := strings.Cut(key, "@")
-		notes = append(notes, Note{Topic: topic, Group: group, To: strings.Split(table[key], ",")})
+		markers = append(markers, Marker{Topic: topic, Group: group, To: strings.Split(table[key], ",")})
 	}
-	return notes
+	return markers
 }
 
-// Key returns the note's key in Namespace.
-func (n Note) Key() string { return n.Topic + "@" + n.Group }
+// Key returns the marker's key in Namespace.
+func (n Marker) Key() string { return n.Topic + "@" + n.Group }
 
-// Value returns the note's value in Namespace.
-func (n Note) Value() string { return strings.Join(n.To, ",") }
+// Value returns the marker's value in Namespace.
+func (n Marker) Value() string { return strings.Join(n.To, ",") }
 
 // InForce reports whether the topic's route confirms that its sends have moved away.
-func (n Note) InForce(route *body.TopicRouteData) bool {
+func (n Marker) InForce(route *body.TopicRouteData) bool {
 	return !slices.Contains(n.To, n.Group) && slices.ContainsFunc(Writers(route), func(name string) bool {
 		return slices.Contains(n.To, name)
 	})
@@ -65,8 +65,8 @@ func Writers(route *body.TopicRouteData) (names []string) {
 	return names
 }
 
-// Hide makes the group's queues read-only in a route of c's name server, if the note is in force.
-func (n Note) Hide(ctx context.Context, c *cluster.Client, route *body.TopicRouteData) error {
+// Hide makes the group's queues read-only in a route of c's name server, if the marker is in force.
+func (n Marker) Hide(ctx context.Context, c *cluster.Client, route *body.TopicRouteData) error {
 	for _, q := range route.QueueDatas {
 		if q.BrokerName == n.Group && q.Perm&rocketmq.PermWrite != 0 && n.InForce(route) {
 			q.Perm &^= rocketmq.PermWrite

@@ -13,15 +13,15 @@ import (
 	"github.com/castor-mq/castor/internal/identity"
 )
 
-// BookFile is the name of a Book in the folder of a broker or a controller.
-const BookFile = "castor.conflicts"
+// ConflictsFile is the name of a Conflicts in the folder of a broker or a controller.
+const ConflictsFile = "castor.conflicts"
 
-type bookContent struct {
+type conflictsContent struct {
 	Conflicts identity.Conflicts `json:"conflicts"`
 }
 
-// Book holds the conflicts of one server until an operator dismisses them. It is safe for concurrent use.
-type Book struct {
+// Conflicts holds the conflicts of one server until an operator dismisses them. It is safe for concurrent use.
+type Conflicts struct {
 	clock  clock.Clock
 	log    *zap.Logger
 	writer *Writer
@@ -30,11 +30,11 @@ type Book struct {
 	list identity.Conflicts
 }
 
-// OpenBook reads a book. An unreadable file may have held a conflict, so it counts as one.
-func OpenBook(fsys vfs.FS, path string, clk clock.Clock, log *zap.Logger) *Book {
-	b := &Book{clock: clk, log: log}
-	b.writer = NewWriter(fsys, path, clk, log, func() any { return bookContent{b.List()} })
-	content, err := Load[bookContent](fsys, path)
+// OpenConflicts reads a list. An unreadable file may have held a conflict, so it counts as one.
+func OpenConflicts(fsys vfs.FS, path string, clk clock.Clock, log *zap.Logger) *Conflicts {
+	b := &Conflicts{clock: clk, log: log}
+	b.writer = NewWriter(fsys, path, clk, log, func() any { return conflictsContent{b.List()} })
+	content, err := Load[conflictsContent](fsys, path)
 	if _, absent := fsys.Stat(path); err != nil && absent == nil {
 		log.Error("the record of second histories is unreadable; its alert stays until it is dismissed", zap.Error(err))
 		content.Conflicts = identity.Conflicts{{Kind: identity.SecondHistory, Name: "unknown", SinceMs: clk.NowMs()}}
@@ -46,10 +46,10 @@ func OpenBook(fsys vfs.FS, path string, clk clock.Clock, log *zap.Logger) *Book 
 }
 
 // Run stores new conflicts until ctx ends.
-func (b *Book) Run(ctx context.Context) error { return b.writer.Run(ctx) }
+func (b *Conflicts) Run(ctx context.Context) error { return b.writer.Run(ctx) }
 
 // Add records a conflict. It does not wait for the disk.
-func (b *Book) Add(c identity.Conflict) {
+func (b *Conflicts) Add(c identity.Conflict) {
 	c.SinceMs = b.clock.NowMs()
 	b.mu.Lock()
 	next, changed := b.list.With(c)
@@ -63,21 +63,21 @@ func (b *Book) Add(c identity.Conflict) {
 }
 
 // List returns the conflicts.
-func (b *Book) List() identity.Conflicts {
+func (b *Conflicts) List() identity.Conflicts {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.list
 }
 
 // Export passes one series of a gauge to add for each conflict of a kind.
-func (b *Book) Export(kind identity.Kind, add func(value float64, labels ...string)) {
+func (b *Conflicts) Export(kind identity.Kind, add func(value float64, labels ...string)) {
 	for _, c := range b.List().Of(kind) {
 		add(1, c.String())
 	}
 }
 
 // Dismiss forgets the conflicts, and returns them as the answer to DISMISS_CONFLICTS. It blocks.
-func (b *Book) Dismiss() ([]byte, error) {
+func (b *Conflicts) Dismiss() ([]byte, error) {
 	b.mu.Lock()
 	dismissed := b.list
 	b.list = nil

@@ -15,7 +15,7 @@ import (
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
-func open(fsys vfs.FS) *Book { return OpenBook(fsys, "/d/book", clock.Real{}, zap.NewNop()) }
+func open(fsys vfs.FS) *Conflicts { return OpenConflicts(fsys, "/d/book", clock.Real{}, zap.NewNop()) }
 
 func TestConflictOutlastsAFullDiskAndARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -42,7 +42,7 @@ func TestConflictOutlastsAFullDiskAndARestart(t *testing.T) {
 	})
 }
 
-func TestDamagedBookCountsAsAConflict(t *testing.T) {
+func TestDamagedConflictsCountsAsAConflict(t *testing.T) {
 	mem := vfs.NewMem(clock.Real{})
 	check.NoError(t, mem.MkdirAll("/d"))
 	for _, text := range []string{"", "{", `{"conflicts":1}`, "\x00\x00"} {

@@ -10,7 +10,7 @@
 // started, and why it has failed, in the protocol of package service.
 //
 // The server's own unit becomes active when all parts have started and the host is ready, or after
-// readyPatience without readiness. If a part's first start fails for a cause that needs the
+// readyTimeout without readiness. If a part's first start fails for a cause that needs the
 // operator, the server ends. After later failures it keeps trying (keepRunning).
 //
 // # Hosts

@@ -43,7 +43,7 @@ func (f *File) ForgetQuorum() error {
 
 // outlastsStore reports whether an entry of a folder is no part of the data in it.
 func outlastsStore(e fs.DirEntry) bool {
-	return e.Name() == "lost+found" || e.Name() == savedfile.BookFile || savedfile.IsName(e.Name())
+	return e.Name() == "lost+found" || e.Name() == savedfile.ListFile || savedfile.IsName(e.Name())
 }
 
 // Empty removes the content of a folder, which may be a mount point. Saved files and their list stay.

@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	// readyPatience is how long a host whose parts have all started may take to get ready. Its
+	// readyTimeout is how long a host whose parts have all started may take to get ready. Its
 	// service then becomes active without that, because readiness can depend on hosts that the
 	// operator starts only after this one, or on the end of a drain.
-	readyPatience = 5 * time.Second
+	readyTimeout = 5 * time.Second
 	// statusPoll is the time between two updates of an active service's status.
 	statusPoll = 2 * time.Second
 )
@@ -35,7 +35,7 @@ func (s *Server) report(ctx context.Context) {
 		}
 		return err == nil
 	}
-	for lastStarting := time.Now(); !update() && time.Since(lastStarting) < readyPatience; {
+	for lastStarting := time.Now(); !update() && time.Since(lastStarting) < readyTimeout; {
 		if !clock.Pause(ctx, 2*readyPoll) {
 			return
 		}

@@ -24,7 +24,7 @@ const (
 	kindListener = "listener" // a listening socket
 	kindRelease  = "release"  // the broker no longer accepts on Addr
 	kindConn     = "conn"     // a socket that was accepted on Addr, and its State
-	kindGuard    = "guard"    // a socket that the broker still serves, and its ledger
+	kindGuard    = "guard"    // a socket that the broker still serves, and its connection state
 )
 
 const (

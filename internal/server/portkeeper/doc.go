@@ -13,7 +13,7 @@
 //
 //   - At an orderly stop, each connection moves to the keeper between two requests, so none fails.
 //   - At a crash, the requests in flight fail. Clients do not reliably notice that when a
-//     connection just closes, so the keeper holds a duplicate of its socket (handoff.Ledger). It
+//     connection just closes, so the keeper holds a duplicate of its socket (handoff.ConnState). It
 //     provokes a harmless "decode exception" in the Java client, which then retries at once, and it
 //     answers the Go client's pulls with an error.
 //   - A broker that starts again as the same user takes over the ports and the connections.

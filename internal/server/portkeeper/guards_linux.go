@@ -21,10 +21,10 @@ const (
 	maxUnread  = 1 << 20
 )
 
-// guards holds the connections that the keeper must end if the broker dies; see handoff.Ledger.
+// guards holds the connections that the keeper must end if the broker dies; see handoff.ConnState.
 type guards struct {
 	mu  sync.Mutex
-	all []*message // each holds a socket and a ledger
+	all []*message // each holds a socket and a connection state
 }
 
 // add takes the files of m.
@@ -39,11 +39,11 @@ func (g *guards) add(m *message) {
 
 // sweep releases the connections that the broker has closed, until ctx ends.
 func (g *guards) sweep(ctx context.Context) {
-	head := make([]byte, handoff.LedgerHeaderSize)
+	head := make([]byte, handoff.ConnStateHeaderSize)
 	for clock.Pause(ctx, sweepInterval) {
 		g.mu.Lock()
 		g.all = slices.DeleteFunc(g.all, func(m *message) bool {
-			if _, err := m.files[1].ReadAt(head, 0); err == nil && !handoff.LedgerClosed(head) {
+			if _, err := m.files[1].ReadAt(head, 0); err == nil && !handoff.ConnStateClosed(head) {
 				return false
 			}
 			m.close()
@@ -67,7 +67,7 @@ func (g *guards) failRequests() {
 
 func failGuarded(m *message) {
 	defer m.close()
-	memory := make([]byte, handoff.LedgerSize)
+	memory := make([]byte, handoff.ConnStateSize)
 	_, err := m.files[1].ReadAt(memory, 0)
 	opaques, ok := handoff.ReadLedger(memory, handoff.OutputOffset(m.files[0]))
 	if err != nil || !ok {
@@ -79,7 +79,7 @@ func failGuarded(m *message) {
 	}
 	defer func() { _ = c.Close() }()
 	_ = c.SetLinger(-1)    // The broker has asked for a reset, which would drop the following replies.
-	if len(opaques) == 0 { // Only the ledgers of Java clients list no pulls.
+	if len(opaques) == 0 { // Only the connection states of Java clients list no pulls.
 		makeClientClose(c.TCPConn)
 		return
 	}

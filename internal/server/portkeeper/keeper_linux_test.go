@@ -175,7 +175,7 @@ func TestCrashFailsOutstandingRequests(t *testing.T) {
 	java, _ := exchange(t, first.Addr, javaSend)
 	other := first.client(t, nil)
 	check.Eventually(t, "the pull is held", func() bool { return send(t, other).Pulls == 1 })
-	check.Eventually(t, "the keeper has both ledgers", func() bool { return keeperLedgers(first) == 2 })
+	check.Eventually(t, "the keeper has both ledgers", func() bool { return keeperConnStates(first) == 2 })
 	check.Must(0, first.cmd.Process.Signal(unix.SIGSTOP))
 	check.Must(unix.Wait4(first.cmd.Process.Pid, nil, unix.WUNTRACED, nil))
 	wantUnreadRefused := pull(t, c)
@@ -193,8 +193,8 @@ func TestCrashFailsOutstandingRequests(t *testing.T) {
 	wantRelayedRefused()
 }
 
-// keeperLedgers counts the open ledgers of the keeper of a running stub.
-func keeperLedgers(s *stub) (n int) {
+// keeperConnStates counts the open connection states of the keeper of a running stub.
+func keeperConnStates(s *stub) (n int) {
 	for name := range s.takeoverSockets() {
 		conn := check.Must(net.DialUnix("unix", nil, &net.UnixAddr{Name: name}))
 		var dir string

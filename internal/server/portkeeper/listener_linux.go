@@ -112,26 +112,26 @@ func (l *listener) Pass(c *handoff.Conn) error {
 	return l.ports.send(&message{Kind: kindConn, Addr: l.Addr().String(), State: c.State}, c)
 }
 
-func (l *listener) Guard(socket *os.File) *handoff.Ledger {
+func (l *listener) Guard(socket *os.File) *handoff.ConnState {
 	m := &message{Kind: kindGuard, files: []*os.File{socket}}
-	file, ledger, err := l.ports.newLedger()
+	file, connState, err := l.ports.newConnState()
 	if err == nil {
 		m.files = append(m.files, file)
 		select {
 		case l.ports.guards <- m:
-			return ledger
+			return connState
 		default:
-			ledger.Close()
+			connState.Close()
 		}
 	}
 	m.close()
 	return nil
 }
 
-// newLedger returns a ledger and the anonymous file that holds its memory.
-func (p *Ports) newLedger() (*os.File, *handoff.Ledger, error) {
+// newConnState returns a connection state and the anonymous file that holds its memory.
+func (p *Ports) newConnState() (*os.File, *handoff.ConnState, error) {
 	var files unix.Rlimit
-	if unix.Getrlimit(unix.RLIMIT_NOFILE, &files) != nil || uint64(p.ledgers.Load()) >= min(maxLedgers, files.Cur/8) {
+	if unix.Getrlimit(unix.RLIMIT_NOFILE, &files) != nil || uint64(p.connStates.Load()) >= min(maxConnStates, files.Cur/8) {
 		return nil, nil, unix.EMFILE
 	}
 	fd, err := unix.MemfdCreate("ledger", unix.MFD_CLOEXEC)
@@ -140,15 +140,15 @@ func (p *Ports) newLedger() (*os.File, *handoff.Ledger, error) {
 	}
 	file := os.NewFile(uintptr(fd), "ledger")
 	var memory []byte
-	if err = file.Truncate(handoff.LedgerSize); err == nil {
-		memory, err = unix.Mmap(fd, 0, handoff.LedgerSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	if err = file.Truncate(handoff.ConnStateSize); err == nil {
+		memory, err = unix.Mmap(fd, 0, handoff.ConnStateSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	}
 	if err != nil {
 		return nil, nil, errors.Join(err, file.Close())
 	}
-	p.ledgers.Add(1)
-	return file, handoff.NewLedger(memory, func() {
+	p.connStates.Add(1)
+	return file, handoff.NewConnState(memory, func() {
 		_ = unix.Munmap(memory)
-		p.ledgers.Add(-1)
+		p.connStates.Add(-1)
 	}), nil
 }

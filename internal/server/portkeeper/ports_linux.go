@@ -31,21 +31,21 @@ const (
 	peersTimeout = 2 * time.Second
 	// maxQueuedGuards limits the guarded connections that wait to be sent to the keeper.
 	maxQueuedGuards = 1024
-	// maxLedgers limits the guarded connections. Each takes a mapping, and two descriptors in the
+	// maxConnStates limits the guarded connections. Each takes a mapping, and two descriptors in the
 	// keeper.
-	maxLedgers = 8192
+	maxConnStates = 8192
 )
 
 var errNoKeeper = errors.New("the port keeper is not running")
 
 // Ports opens a broker's listeners and shares them with a keeper process.
 type Ports struct {
-	cfg     Config
-	log     *zap.Logger
-	clients atomic.Int64
-	ledgers atomic.Int64     // that are open
-	changed lifecycle.Signal // the status may have changed
-	guards  chan *message
+	cfg        Config
+	log        *zap.Logger
+	clients    atomic.Int64
+	connStates atomic.Int64     // that are open
+	changed    lifecycle.Signal // the status may have changed
+	guards     chan *message
 	// These are closed after the first attempts to start a keeper and to fetch the peers.
 	started, asked chan struct{}
 

@@ -1,8 +1,8 @@
 // Package removal records every deletion and hiding of confirmed data, with its reason.
 //
 // A broker group copies a removal as faithfully as a message, so an operator must be able to tell
-// afterwards what has gone and why. Each path that removes data therefore tells the Ledger, and
-// names one of four reasons. The Ledger logs the event data.removed, and its counts are the metric
+// afterwards what has gone and why. Each path that removes data therefore tells the Recorder, and
+// names one of four reasons. The Recorder logs the event data.removed, and its counts are the metric
 // rocketmq_go_removals_total. Paths that drop single messages or history entries record only a
 // sample.
 //
@@ -27,8 +27,8 @@ import (
 type Reason string
 
 const (
-	// Order is a command that an operator has given to this cluster, on this or another broker group.
-	Order Reason = "order"
+	// Command is a command that an operator has given to this cluster, on this or another broker group.
+	Command Reason = "order"
 	// Expiry is age by the time of the broker group.
 	Expiry Reason = "expiry"
 	// Space is the lack of disk space, or a stated limit.
@@ -44,21 +44,21 @@ type Count struct {
 	N      int64
 }
 
-// Ledger logs and counts removals. It is safe for concurrent use. A nil Ledger records nothing.
-type Ledger struct {
+// Recorder logs and counts removals. It is safe for concurrent use. A nil Recorder records nothing.
+type Recorder struct {
 	log *zap.Logger
 
 	mu     sync.Mutex
 	counts map[Count]int64 // The keys have no N.
 }
 
-// NewLedger returns a ledger that writes to a log.
-func NewLedger(log *zap.Logger) *Ledger { return &Ledger{log: log, counts: map[Count]int64{}} }
+// NewRecorder returns a recorder that writes to a log.
+func NewRecorder(log *zap.Logger) *Recorder { return &Recorder{log: log, counts: map[Count]int64{}} }
 
 // Record notes a removal that has taken effect. what names the kind of data, and is one of a fixed
 // set of texts, because it becomes the label of a metric. text is the sentence for the log. The entry
 // has the event data.removed, unless one of the fields names another.
-func (l *Ledger) Record(what string, why Reason, text string, fields ...zap.Field) {
+func (l *Recorder) Record(what string, why Reason, text string, fields ...zap.Field) {
 	if l == nil {
 		return
 	}
@@ -85,7 +85,7 @@ func (r Reason) level() zapcore.Level {
 }
 
 // Counts returns the removals so far, sorted by kind and reason.
-func (l *Ledger) Counts() []Count {
+func (l *Recorder) Counts() []Count {
 	if l == nil {
 		return nil
 	}

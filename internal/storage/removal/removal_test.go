@@ -13,10 +13,10 @@ import (
 
 func TestRemovalsAreLoggedAndCountedByReason(t *testing.T) {
 	core, logs := observer.New(zap.InfoLevel)
-	l := NewLedger(zap.New(core))
-	l.Record("topic", Order, "topic deleted", zap.String("topic", "T"))
+	l := NewRecorder(zap.New(core))
+	l.Record("topic", Command, "topic deleted", zap.String("topic", "T"))
 	l.Record("segments", Space, "deleted early")
-	l.Record("topic", Order, "topic deleted")
+	l.Record("topic", Command, "topic deleted")
 	check.Equal(t, "the counts", fmt.Sprint(l.Counts()), "[{segments space 1} {topic order 2}]")
 	check.Equal(t, "the fields", fmt.Sprint(logs.All()[0].ContextMap()),
 		"map[event:data.removed reason:order topic:T what:topic]")

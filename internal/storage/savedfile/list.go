@@ -7,7 +7,7 @@
 // # Invariants
 //
 //   - A file waits until an operator settles it, also if it is deleted, moved or shortened.
-//   - Only a regular file that waits, and has the name of a saved file, can be read through a Book.
+//   - Only a regular file that waits, and has the name of a saved file, can be read through a List.
 //   - A settled file stays on the disk, and in the list for as long as it does.
 package savedfile
 
@@ -36,8 +36,8 @@ import (
 )
 
 const (
-	// BookFile is the name of the list.
-	BookFile = "castor.saved"
+	// ListFile is the name of the list.
+	ListFile = "castor.saved"
 	// Saved and Undecided begin the names of the two kinds of file.
 	Saved, Undecided = "saved", "undecided"
 
@@ -68,8 +68,8 @@ type content struct {
 	Files []entry `json:"files"`
 }
 
-// Book is the list of one store. It is safe for concurrent use. Only Waiting does not block.
-type Book struct {
+// List is the list of one store. It is safe for concurrent use. Only Waiting does not block.
+type List struct {
 	fs           vfs.FS
 	path, folder string // The latter is the one above the store.
 	waiting      atomic.Pointer[[]adminext.SavedFile]
@@ -80,9 +80,9 @@ type Book struct {
 }
 
 // Open reads the list of the store in a folder. An unreadable list may have named files, so it waits in their place.
-func Open(fsys vfs.FS, root string) *Book {
+func Open(fsys vfs.FS, root string) *List {
 	root, _ = filepath.Abs(root) // Without a working directory, the store cannot be opened either.
-	b := &Book{fs: fsys, path: filepath.Join(root, BookFile), folder: filepath.Dir(root)}
+	b := &List{fs: fsys, path: filepath.Join(root, ListFile), folder: filepath.Dir(root)}
 	loaded, err := record.Load[content](fsys, b.path)
 	b.stored = loaded.Files
 	b.entries = slices.Clone(loaded.Files)
@@ -95,10 +95,10 @@ func Open(fsys vfs.FS, root string) *Book {
 }
 
 // Waiting returns the files that are not settled, as of the last Refresh.
-func (b *Book) Waiting() []adminext.SavedFile { return *b.waiting.Load() }
+func (b *List) Waiting() []adminext.SavedFile { return *b.waiting.Load() }
 
 // Messages counts the messages that wait. A file that could never be read counts as one.
-func (b *Book) Messages() (n int64) {
+func (b *List) Messages() (n int64) {
 	for _, f := range b.Waiting() {
 		n += max(f.Messages, 1)
 	}
@@ -106,7 +106,7 @@ func (b *Book) Messages() (n int64) {
 }
 
 // Run refreshes the list until ctx ends.
-func (b *Book) Run(ctx context.Context, clk clock.Clock, log *zap.Logger) error {
+func (b *List) Run(ctx context.Context, clk clock.Clock, log *zap.Logger) error {
 	refresh := func() {
 		if err := b.Refresh(); err != nil {
 			log.Warn("the list of saved files cannot be stored, and is kept in memory", zap.Error(err))
@@ -120,7 +120,7 @@ func (b *Book) Run(ctx context.Context, clk clock.Clock, log *zap.Logger) error 
 }
 
 // Refresh adds the given files and those in and above the store, checks all, and stores the list.
-func (b *Book) Refresh(paths ...string) error {
+func (b *List) Refresh(paths ...string) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.lookLocked(paths)
@@ -128,7 +128,7 @@ func (b *Book) Refresh(paths ...string) error {
 }
 
 // NoteFailure makes a file wait that could not be written, so that the loss of its messages is not silent.
-func (b *Book) NoteFailure(path string, cause error) error {
+func (b *List) NoteFailure(path string, cause error) error {
 	b.mu.Lock()
 	// The name stays free for a later attempt.
 	b.entries = append(b.entries, entry{Path: path + ".failed", Failure: cause.Error()})
@@ -137,14 +137,14 @@ func (b *Book) NoteFailure(path string, cause error) error {
 }
 
 // Look returns the files that wait now. It stores nothing, so a tool can call it while the broker runs.
-func (b *Book) Look() []adminext.SavedFile {
+func (b *List) Look() []adminext.SavedFile {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.lookLocked(nil)
 	return b.Waiting()
 }
 
-func (b *Book) lookLocked(paths []string) {
+func (b *List) lookLocked(paths []string) {
 	for _, folder := range []string{b.folder, filepath.Dir(b.path)} {
 		found, _ := b.fs.ReadDir(folder) // A broker need not be allowed to list the first.
 		for _, f := range found {
@@ -171,7 +171,7 @@ func (b *Book) lookLocked(paths []string) {
 	b.publish(troubles)
 }
 
-func (b *Book) publish(troubles map[string]error) {
+func (b *List) publish(troubles map[string]error) {
 	list := []adminext.SavedFile{}
 	for _, e := range b.entries {
 		f := adminext.SavedFile{
@@ -187,7 +187,7 @@ func (b *Book) publish(troubles map[string]error) {
 	b.waiting.Store(&list)
 }
 
-func (b *Book) saveLocked(entries []entry) error {
+func (b *List) saveLocked(entries []entry) error {
 	if slices.Equal(entries, b.stored) {
 		return nil
 	}
@@ -199,7 +199,7 @@ func (b *Book) saveLocked(entries []entry) error {
 }
 
 // examine counts the lines of a new file, and says why a file does not have all its messages.
-func (b *Book) examine(e *entry) error {
+func (b *List) examine(e *entry) error {
 	if e.Failure != "" {
 		return fmt.Errorf("its messages were dropped without being saved: %s", e.Failure)
 	}
@@ -232,7 +232,7 @@ func (b *Book) examine(e *entry) error {
 }
 
 // open follows no link, so that nobody can have a broker serve another file.
-func (b *Book) open(path string) (vfs.File, error) {
+func (b *List) open(path string) (vfs.File, error) {
 	if !fileName.MatchString(filepath.Base(path)) {
 		return nil, errors.New("the list of saved files was damaged, and may have named files in other folders")
 	}
@@ -255,7 +255,7 @@ func (b *Book) open(path string) (vfs.File, error) {
 }
 
 // Read returns the next bytes of a file that waits, and none at its end.
-func (b *Book) Read(path string, position int64) ([]byte, error) {
+func (b *List) Read(path string, position int64) ([]byte, error) {
 	if !slices.ContainsFunc(b.Waiting(), func(f adminext.SavedFile) bool { return f.Path == path }) || position < 0 {
 		return nil, errors.New("no saved file waits at this path and position")
 	}
@@ -273,7 +273,7 @@ func (b *Book) Read(path string, position int64) ([]byte, error) {
 }
 
 // Settle ends the wait of some files, durably. It ignores other paths, so it can be repeated.
-func (b *Book) Settle(paths []string) error {
+func (b *List) Settle(paths []string) error {
 	b.mu.Lock()
 	next := slices.Clone(b.entries)
 	for i, e := range next {

@@ -19,7 +19,7 @@ func write(t *testing.T, dir, name, text string) string {
 
 func TestAFileWaitsUntilItIsSettled(t *testing.T) {
 	dir := t.TempDir()
-	restart := func() *Book {
+	restart := func() *List {
 		b := Open(vfs.Unsynced{}, filepath.Join(dir, "store"))
 		check.NoError(t, b.Refresh())
 		return b
@@ -35,7 +35,7 @@ func TestAFileWaitsUntilItIsSettled(t *testing.T) {
 	_, err := restart().Read(kept, 0)
 	check.Equal(t, "a settled file is not served", err != nil, true)
 
-	list := write(t, dir, filepath.Join("store", BookFile), "damaged")
+	list := write(t, dir, filepath.Join("store", ListFile), "damaged")
 	restart()
 	b := restart()
 	check.Equal(t, "a damaged list", strings.Contains(b.Waiting()[0].Trouble, "was damaged"), true)

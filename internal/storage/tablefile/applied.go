@@ -10,7 +10,7 @@ import (
 
 // The applied offset of derived state is the log offset from which a replay completes it. It must
 // change atomically with that state. The stored formats keep it in one of three places: in a row of
-// its own, in the head of a Ledger, or in a checkpoint file.
+// its own, in the head of a Tally, or in a checkpoint file.
 
 var keyApplied = []byte("applied")
 

@@ -6,7 +6,7 @@
 //
 // It trusts its pages. A damaged page makes it panic, and a file that was cut short causes a fault
 // in its mapping. Every access therefore runs under Guard, which turns both into a Damage. Below its
-// two meta pages it has no checksums, so an owner seals its values, and may keep a Ledger of them.
+// two meta pages it has no checksums, so an owner seals its values, and may keep a Tally of them.
 // File.Open checks the pages that lead to those values, and the list of free pages.
 //
 // It goes on after a failed sync. The kernel may then have dropped pages that bbolt takes for

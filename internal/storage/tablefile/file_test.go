@@ -37,7 +37,7 @@ func oldFile(t *testing.T) *File {
 func nothing(*Tx) error { return nil }
 
 func put(f *File, text string) error {
-	return f.UpdateLedger(nil, func(l *Ledger) error { return l.Put([]byte("key"), []byte(text)) })
+	return f.UpdateTally(nil, func(l *Tally) error { return l.Put([]byte("key"), []byte(text)) })
 }
 
 func putNew(f *File) error { return put(f, "new") }
@@ -45,7 +45,7 @@ func putNew(f *File) error { return put(f, "new") }
 // content returns the values that View or Open shows.
 func content(view func(func(*Tx) error) error) (text string, err error) {
 	err = view(func(tx *Tx) error {
-		l, err := OpenLedger(tx)
+		l, err := OpenTally(tx)
 		if err != nil {
 			return err
 		}

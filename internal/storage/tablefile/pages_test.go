@@ -15,7 +15,7 @@ import (
 // fill writes one text to rows of several sizes, in a transaction for each few, so that pages are reused.
 func fill(f *File, text string) (want string, _ error) {
 	for first := 0; first < 24; first += 8 {
-		err := f.UpdateLedger(nil, func(l *Ledger) (err error) {
+		err := f.UpdateTally(nil, func(l *Tally) (err error) {
 			for i := first; i < first+8; i++ {
 				value := strings.Repeat(text, 1+i%7*i%5*20)
 				want, err = want+value, errors.Join(err, l.Put(fmt.Appendf(nil, "key%02d", i), []byte(value)))
@@ -78,7 +78,7 @@ func TestCheckOfPagesAcceptsWhatBboltWrites(t *testing.T) {
 	f.PageSize, f.NoSync = 512, true
 	check.NoError(t, f.Open(nothing))
 	for range 300 {
-		check.NoError(t, f.UpdateLedger(nil, func(l *Ledger) (err error) {
+		check.NoError(t, f.UpdateTally(nil, func(l *Tally) (err error) {
 			var value []byte // A third of the transactions delete a range.
 			for i, end, deletes := r.IntN(1000), r.IntN(1200), r.IntN(3) == 0; i < end; i += 1 + r.IntN(2) {
 				if !deletes {

@@ -13,13 +13,13 @@ import (
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
-func TestLedgerNoticesLostAndOutdatedRows(t *testing.T) {
-	for _, harm := range []func(*Ledger) error{
-		func(l *Ledger) error { return l.rows.Delete([]byte("key")) },
-		func(l *Ledger) error { return l.rows.Put([]byte("key"), Seal([]byte("older"))) },
+func TestTallyNoticesLostAndOutdatedRows(t *testing.T) {
+	for _, harm := range []func(*Tally) error{
+		func(l *Tally) error { return l.rows.Delete([]byte("key")) },
+		func(l *Tally) error { return l.rows.Put([]byte("key"), Seal([]byte("older"))) },
 	} {
 		f := oldFile(t)
-		check.NoError(t, f.UpdateLedger(nil, harm))
+		check.NoError(t, f.UpdateTally(nil, harm))
 		_, err := content(f.View)
 		fails(t, f, err, ErrDamaged)
 	}

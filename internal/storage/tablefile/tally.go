@@ -26,12 +26,12 @@ func Unseal(sealed []byte) ([]byte, error) {
 
 var keyHead, keyTotals = []byte("meta"), []byte("ledger")
 
-// Ledger is a table of sealed rows that notices lost ones. It is valid within one transaction.
+// Tally is a table of sealed rows that notices lost ones. It is valid within one transaction.
 //
 // A checksum proves only that a row was once written. A damaged branch page can hide rows, or lead to
 // a freed page with outdated ones, and each of those is intact. So every transaction also stores the
 // number of all rows and the sum of their checksums, and Each compares them with what it finds.
-type Ledger struct {
+type Tally struct {
 	// Head is the owner's description of the rows, with their applied offset. It is nil in a new file.
 	Head []byte
 
@@ -49,8 +49,8 @@ func (t *totals) add(n int64, sealed []byte) {
 	}
 }
 
-// OpenLedger returns the ledger of a file that holds nothing else.
-func OpenLedger(tx *Tx) (l Ledger, _ error) {
+// OpenTally returns the tally of a file that holds nothing else.
+func OpenTally(tx *Tx) (l Tally, _ error) {
 	isNew := IsNew(tx)
 	if isNew && !tx.Writable() {
 		return l, nil
@@ -73,10 +73,10 @@ func OpenLedger(tx *Tx) (l Ledger, _ error) {
 	return l, nil
 }
 
-// UpdateLedger runs a write transaction that stores the changes of write together with a new head.
-func (f *File) UpdateLedger(head []byte, write func(*Ledger) error) error {
+// UpdateTally runs a write transaction that stores the changes of write together with a new head.
+func (f *File) UpdateTally(head []byte, write func(*Tally) error) error {
 	return f.Update(func(tx *Tx) error {
-		l, err := OpenLedger(tx)
+		l, err := OpenTally(tx)
 		if err == nil {
 			err = write(&l)
 		}
@@ -89,7 +89,7 @@ func (f *File) UpdateLedger(head []byte, write func(*Ledger) error) error {
 }
 
 // Put stores a copy of a row, or deletes the row if value is nil.
-func (l *Ledger) Put(key, value []byte) error {
+func (l *Tally) Put(key, value []byte) error {
 	l.totals.add(-1, l.rows.Get(key))
 	if value == nil {
 		return l.rows.Delete(key)
@@ -100,7 +100,7 @@ func (l *Ledger) Put(key, value []byte) error {
 }
 
 // Each calls f for every row in order. At the end it fails if those were not the rows last written.
-func (l *Ledger) Each(f func(key, value []byte) error) error {
+func (l *Tally) Each(f func(key, value []byte) error) error {
 	var found totals
 	for key, sealed := range Scan(l.rows, nil, nil) {
 		value, err := Unseal(sealed)

@@ -66,7 +66,7 @@ func (c Client) As(name, password string) Client {
 
 // Call returns a refusal both as the reply and as an error. The reply is nil if none came.
 func (c Client) Call(addr string, rc code.Request, h header.Appender, data []byte) (*remoting.Reply, error) {
-	return c.CallWithin(patience, addr, rc, h, data)
+	return c.CallWithin(timeout, addr, rc, h, data)
 }
 
 // CallWithin is Call for a server that may hang.

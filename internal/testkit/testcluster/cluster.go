@@ -37,8 +37,8 @@ type Server = dev.Server
 
 const (
 	loopback = "127.0.0.1"
-	// patience bounds a request or a wait. Only a server that has stopped answering uses it up.
-	patience = time.Minute
+	// timeout bounds a request or a wait. Only a server that has stopped answering uses it up.
+	timeout = time.Minute
 )
 
 // brokerKeys give a broker small files. Retention is the same at every hour.
@@ -191,7 +191,7 @@ func (c *Cluster) Wipe(brokers ...*Server) {
 // below its minimum is asked to hand over, which may happen just after the others have joined.
 func (c *Cluster) AwaitInSync(n int) {
 	c.T.Helper()
-	ctx, cancel := context.WithTimeout(c.Context(), patience)
+	ctx, cancel := context.WithTimeout(c.Context(), timeout)
 	defer cancel()
 	for master, steady := "", 0; steady < 10; steady++ {
 		check.NoError(c.T, c.AwaitSet(ctx, c.Transport, n))
@@ -206,7 +206,7 @@ func (c *Cluster) AwaitInSync(n int) {
 // AwaitMaster waits for a master other than previous, which may be empty, and returns its address.
 func (c *Cluster) AwaitMaster(previous string) string {
 	c.T.Helper()
-	ctx, cancel := context.WithTimeout(c.Context(), patience)
+	ctx, cancel := context.WithTimeout(c.Context(), timeout)
 	defer cancel()
 	addr, err := c.Master(ctx, c.Transport, previous)
 	check.NoError(c.T, err)

@@ -79,7 +79,7 @@ func NewProcess(t testing.TB, subcommand, name string, keys Keys) *Process {
 		}),
 	}[subcommand], keys)
 	t.Cleanup(func() {
-		if err := p.Stop(syscall.SIGKILL, patience); err != nil {
+		if err := p.Stop(syscall.SIGKILL, timeout); err != nil {
 			t.Error(err)
 		}
 		if strings.Contains(p.Log(), panics.Message) {
@@ -114,7 +114,7 @@ func (p *Process) Launch(command ...string) *Process {
 // End sends a signal and waits for the exit, which must be clean unless the signal is SIGKILL.
 func (p *Process) End(signal syscall.Signal) {
 	p.T.Helper()
-	check.NoError(p.T, p.Stop(signal, patience))
+	check.NoError(p.T, p.Stop(signal, timeout))
 }
 
 // Log returns the output of all starts.
@@ -129,7 +129,7 @@ func (p *Process) LatestLog() string { return p.Log()[p.logStart:] }
 // AwaitLog waits until the running process has printed a text so many times since its start.
 func (p *Process) AwaitLog(text string, times int) {
 	p.T.Helper()
-	check.Within(p.T, patience, p.Name+" logs "+text, func() bool {
+	check.Within(p.T, timeout, p.Name+" logs "+text, func() bool {
 		exit := p.CheckAlive()
 		if strings.Count(p.LatestLog(), text) >= times {
 			return true

@@ -26,10 +26,10 @@ import (
 // does not list it.
 
 const (
-	// heartbeatPatience exceeds the 10 s between two heartbeats.
-	heartbeatPatience = 12 * time.Second
-	// streamPatience applies after the telemetry stream of a Java client, which tries to open another every second.
-	streamPatience = 2500 * time.Millisecond
+	// heartbeatTimeout exceeds the 10 s between two heartbeats.
+	heartbeatTimeout = 12 * time.Second
+	// streamTimeout applies after the telemetry stream of a Java client, which tries to open another every second.
+	streamTimeout = 2500 * time.Millisecond
 	// absenceInterval is the time between two questions about an absent client.
 	absenceInterval = time.Second
 	// maxReturns is the least number of returned messages that a proxy remembers.
@@ -37,7 +37,7 @@ const (
 )
 
 func (s *session) isAbsentLocked(now time.Time) bool {
-	return s.calls == 0 && now.Sub(s.lastSeen) >= s.patience
+	return s.calls == 0 && now.Sub(s.lastSeen) >= s.maxWait
 }
 
 // checkAbsenceLocked ends the registration of an absent client, and starts to give its messages back.

@@ -32,12 +32,12 @@ func (c *client) leaseAndBreak(language string) *client {
 }
 
 func TestTheMessagesOfAKilledConsumerAreGivenBack(t *testing.T) {
-	for language, patience := range map[string]time.Duration{"JAVA": 2500 * ms, "GO": 12 * time.Second} {
+	for language, maxWait := range map[string]time.Duration{"JAVA": 2500 * ms, "GO": 12 * time.Second} {
 		run(t, nil, func(c *client) {
 			c.A.On(members, fake.Refuse(code.ConsumerNotOnline), listing("another"))
 			for _, first := range []string{"true", "false"} {
 				c = c.leaseAndBreak(language)
-				c.Pass(patience - 1)
+				c.Pass(maxWait - 1)
 				c.A.Count(change, 0)
 				c.Pass(1)
 				got := c.A.One(change, "offset=1", "invisibleTime=0")
@@ -58,7 +58,7 @@ func TestAConsumerThatReconnectsKeepsItsMessages(t *testing.T) {
 		c.A.Count(members, 0)
 
 		check.NoError(c, stream.CloseSend())
-		c.Pass(streamPatience)
+		c.Pass(streamTimeout)
 		question := c.A.One(members, "consumerGroup=g")
 		c.join(consumer) // The broker's answer is outdated.
 		listing("another")(question)
@@ -116,7 +116,7 @@ func TestAConsumerIsRegisteredFromItsHeartbeats(t *testing.T) {
 		check.Equal(c, "registered", conn.Alive(), true)
 		c.A.Count(change, 0)
 
-		c.Pass(heartbeatPatience)
+		c.Pass(heartbeatTimeout)
 		check.Equal(c, "registered", conn.Alive(), false)
 		c.A.Count(change, 2)[1].Expect(c, "invisibleTime=0") // The first is a renewal.
 

@@ -41,7 +41,7 @@ type session struct {
 	renewAt   time.Time // No renewal is due earlier.
 	renewing  bool
 	role      role          // That of the newest registration.
-	patience  time.Duration // The time after lastSeen from which the client is absent.
+	maxWait   time.Duration // The time after lastSeen from which the client is absent.
 	askAt     time.Time     // The brokers are not asked about an absent client earlier.
 	asking    bool
 
@@ -87,7 +87,7 @@ func (s *Service) openSession(c *call) (*session, error) {
 	defer client.mu.Unlock()
 	client.calls++
 	client.caller = c.caller
-	client.patience = heartbeatPatience
+	client.maxWait = heartbeatTimeout
 	return client, nil
 }
 

@@ -175,7 +175,7 @@ func (s *session) detach(ch *channel) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.channel.CompareAndSwap(ch, nil) && ch.call.language() == code.Java {
-		s.patience = streamPatience
+		s.maxWait = streamTimeout
 	}
 }
 

@@ -67,7 +67,7 @@ func (c *grpcClient) open(ctx context.Context, method string) grpc.ClientStream 
 
 // invoke makes the call that a request is named after, and returns its responses.
 func invoke[T any](ctx context.Context, c *grpcClient, req proto.Message) (responses []*T) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	stream := c.open(ctx, strings.TrimSuffix(string(proto.MessageName(req).Name()), "Request"))
 	_ = stream.SendMsg(req) // RecvMsg reports the cause.
@@ -115,7 +115,7 @@ func (c *grpcClient) sendSettings(settings *mqv2.Settings) error {
 		c.calls, c.hangUp = context.WithCancel(c.ctx)
 		c.telemetry = c.open(c.calls, "Telemetry")
 	}
-	defer time.AfterFunc(patience, c.hangUp).Stop()
+	defer time.AfterFunc(timeout, c.hangUp).Stop()
 	settings.RequestTimeout = durationpb.New(3 * time.Second)
 	_ = c.telemetry.SendMsg(&mqv2.TelemetryCommand{Command: &mqv2.TelemetryCommand_Settings{Settings: settings}})
 	return c.telemetry.RecvMsg(new(mqv2.TelemetryCommand))

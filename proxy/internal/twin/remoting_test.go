@@ -33,7 +33,7 @@ func (s *side) call(c *remoting.Client, addr string, rc code.Request, content an
 	if content != nil && !isEncoded {
 		data = check.Must(json.Marshal(content))
 	}
-	ctx, cancel := context.WithTimeout(s.ctx, patience)
+	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
 	for {
 		reply := check.Must(c.Call(ctx, addr, rc, headerOf(fields), data))
@@ -301,7 +301,7 @@ func bornAhead(wait time.Duration) int64 {
 	if wait > 0 {
 		return 0
 	}
-	return patience.Milliseconds()
+	return timeout.Milliseconds()
 }
 
 func (p *popper) finisher(h receipt.Handle) func(string) string {

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// patience bounds the wait for an effect that must come. It is no claim about speed.
-	patience = 45 * time.Second
+	// timeout bounds the wait for an effect that must come. It is no claim about speed.
+	timeout = 45 * time.Second
 	// timeMargin separates the time of a reset from the times of messages.
 	timeMargin = 50 * time.Millisecond
 	// leaseTime outlasts every program, and shortLease is the invisible time before a retry.
@@ -126,7 +126,7 @@ func (s *side) note(format string, args ...any) {
 }
 
 func (s *side) await(what string, isDone func() bool) {
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(timeout)
 	for pause := 10 * time.Millisecond; !isDone(); pause = min(2*pause, 500*time.Millisecond) {
 		if time.Now().After(deadline) {
 			panic("waited in vain for " + what)

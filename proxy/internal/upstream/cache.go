@@ -76,15 +76,15 @@ func (c *cache[K, V]) get(ctx context.Context, key K, fresh bool) (value V, err 
 			return nil
 		})
 	}
-	patience := staleWait
+	timeout := staleWait
 	if age > outdatedAfter && time.Since(e.loadingAt) < outdatedWait {
 		wait = true
-		patience = outdatedWait - time.Since(e.loadingAt)
+		timeout = outdatedWait - time.Since(e.loadingAt)
 	}
 	if wait {
 		var limit <-chan time.Time
 		if e.err == nil {
-			limit = time.After(patience)
+			limit = time.After(timeout)
 		}
 		loading := e.loading
 		c.mu.Unlock()

@@ -45,7 +45,7 @@ type objectCheck struct {
 func (t *Tier) checkObjects(c *cold.Catalog, to int64, force bool) int64 {
 	t.checking.Lock()
 	defer t.checking.Unlock()
-	patience, cancel := context.WithTimeout(context.Background(), t.cfg.ReadTimeout)
+	timeout, cancel := context.WithTimeout(context.Background(), t.cfg.ReadTimeout)
 	defer cancel()
 	for segments := c.From(t.Log.Min()); len(segments) > 0 && segments[0].Base < to; {
 		segment := &segments[0]
@@ -54,7 +54,7 @@ func (t *Tier) checkObjects(c *cold.Catalog, to int64, force bool) int64 {
 			t.check = t.startCheck(segment, force)
 		}
 		check := t.check
-		if !check.wait(patience) {
+		if !check.wait(timeout) {
 			return segment.Base
 		}
 		t.dropCheckLocked()

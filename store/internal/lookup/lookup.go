@@ -20,8 +20,8 @@ const (
 	// most mostCost, so that one pause of the process does not use it up.
 	allowance, leastCost, mostCost = 48 * time.Millisecond, allowance / 256, allowance / 4
 	period                         = time.Second
-	// A figure is no longer read after patience without a request for it, and is forgotten after lifetime.
-	patience, lifetime = time.Minute, 10 * time.Minute
+	// A figure is no longer read after timeout without a request for it, and is forgotten after lifetime.
+	timeout, lifetime = time.Minute, 10 * time.Minute
 	// entryBytes estimates the memory of a figure.
 	entryBytes = 192
 )
@@ -123,7 +123,7 @@ func (c *Cache[K]) Run(ctx context.Context) error {
 	swept := clk.Now()
 	for range lifecycle.Ticks(ctx, clk, period, nil) {
 		for more := true; more && ctx.Err() == nil; {
-			if now := clk.Now(); now.Sub(swept) >= patience {
+			if now := clk.Now(); now.Sub(swept) >= timeout {
 				swept = now
 				c.sweep(now)
 			}
@@ -162,7 +162,7 @@ func (c *Cache[K]) sweep(now time.Time) {
 	maps.DeleteFunc(c.entries, func(_ K, e *entry) bool {
 		limit := lifetime
 		if isFull || !e.isKnown {
-			limit = patience
+			limit = timeout
 		}
 		return e.value < 0 || now.Sub(e.asked) > limit
 	})

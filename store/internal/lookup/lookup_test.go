@@ -44,7 +44,7 @@ func TestReportsWaitForFewReads(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		check.Equal(t, "known at last", report(t, c, 0, 1110), 1110)
 		check.Equal(t, "reads", reads.Load(), 1110)
-		time.Sleep(lifetime + 2*patience)
+		time.Sleep(lifetime + 2*timeout)
 		check.Equal(t, "known after their lifetime", report(t, c, 0, 1000), 12)
 	})
 }
@@ -64,7 +64,7 @@ func TestFailuresAreTriedAgain(t *testing.T) {
 		report(t, c, -20, 0)
 		time.Sleep(3 * time.Second)
 		check.Equal(t, "known to have failed", report(t, c, -8, 0), 8)
-		time.Sleep(patience)
+		time.Sleep(timeout)
 		report(t, c, -8, 0)
 		check.Equal(t, "reads", reads.Load(), 28)
 	})

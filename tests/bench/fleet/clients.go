@@ -25,8 +25,8 @@ const (
 	heartbeatInterval, pullBackoff = 30 * time.Second, 3 * time.Second
 	// holdTime is the mean wait of a pull. With Java's 15 s, idle pulls alone would occupy a small machine.
 	holdTime = time.Minute
-	// patience is the timeout of requests that are not measured.
-	patience = 3 * time.Minute
+	// maxWait is the timeout of requests that are not measured.
+	maxWait = 3 * time.Minute
 )
 
 // call repeats a request until it succeeds, or until its attempts or its time are used up.
@@ -73,7 +73,7 @@ func (f *fleet) fill(perQueue int) {
 				}
 				h := f.sendHeader(n, "WAIT\x01true\x02")
 				h.Batch = header.Some(true)
-				must(f.call(c, patience, code.SendBatchMessage, h, batch))
+				must(f.call(c, maxWait, code.SendBatchMessage, h, batch))
 			}
 		})
 	}
@@ -119,7 +119,7 @@ func (f *fleet) heartbeat(c *remoting.Client, first, end, step int) error {
 		}
 		beat.ConsumerDataSet = append(beat.ConsumerDataSet, consumer)
 	}
-	return f.call(c, patience, code.HeartBeat, nil, fastjson.Marshal(&beat))
+	return f.call(c, maxWait, code.HeartBeat, nil, fastjson.Marshal(&beat))
 }
 
 func (f *fleet) register(first, end int) {

@@ -74,7 +74,7 @@ func (c *cluster) order(d door, f frame) {
 
 // await ends the test if attempt does not succeed in time.
 func (c *cluster) await(what string, attempt func() error) {
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(timeout)
 	for err := attempt(); err != nil; err = attempt() {
 		if time.Now().After(deadline) {
 			c.t.Fatalf("waiting for %s: %v\n%s", what, err, c.endsOfLogs())

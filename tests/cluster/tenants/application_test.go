@@ -290,7 +290,7 @@ func (app *application) openSession() error {
 
 // callGRPC sends a request that is given as JSON. As with send, a failure is a finding unless it is a slow one.
 func (app *application) callGRPC(name protoreflect.Name, format string, args ...any) (all []response, ok bool) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	next, err := app.startGRPC(ctx, name, format, args...)
 	for err == nil {

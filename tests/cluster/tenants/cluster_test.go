@@ -252,7 +252,7 @@ func (c *cluster) stop() {
 			continue
 		}
 		descendants := descendantsOf(p.OS.Pid)
-		_ = p.Stop(syscall.SIGKILL, patience) // The judge of survival has reported one that had ended.
+		_ = p.Stop(syscall.SIGKILL, timeout) // The judge of survival has reported one that had ended.
 		for _, pid := range descendants {
 			_ = syscall.Kill(pid, syscall.SIGKILL) // Most have ended with their parent.
 		}

@@ -17,8 +17,8 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// patience bounds each wait for something that must happen. It is long because the machine may be busy.
-const patience = time.Minute
+// timeout bounds each wait for something that must happen. It is long because the machine may be busy.
+const timeout = time.Minute
 
 var (
 	errClosed   = errors.New("the connection was closed")
@@ -58,7 +58,7 @@ type conn struct {
 
 // dialFrom connects from one of the addresses of the loopback network.
 func dialFrom(ctx context.Context, source, addr string) (net.Conn, error) {
-	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(source)}, Timeout: patience}
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(source)}, Timeout: timeout}
 	return dialer.DialContext(ctx, "tcp", addr)
 }
 
@@ -118,7 +118,7 @@ func (c *conn) prepare(f frame, then func(*answer)) []byte {
 func (c *conn) write(data []byte) {
 	c.writing.Lock()
 	defer c.writing.Unlock()
-	_ = c.stream.SetWriteDeadline(time.Now().Add(patience)) // The write fails too.
+	_ = c.stream.SetWriteDeadline(time.Now().Add(timeout)) // The write fails too.
 	if _, err := c.stream.Write(data); err != nil {
 		c.close()
 	}
@@ -133,7 +133,7 @@ func (c *conn) call(f frame) (*answer, error) {
 			return nil, errClosed
 		}
 		return a, nil
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		return nil, errNoAnswer
 	}
 }

@@ -49,7 +49,7 @@ func newConsoleClient(c *cluster) *consoleClient {
 func (c *consoleClient) do(
 	browser *http.Transport, route string, form url.Values, cookie string,
 ) (*http.Response, []byte, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	method, path, _ := strings.Cut(route, " ")
 	content := form.Encode()

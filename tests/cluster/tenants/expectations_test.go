@@ -11,7 +11,7 @@ import (
 
 // A message is lost if it has not arrived after this time, and after so many steps of the application.
 const (
-	overdueTime  = patience
+	overdueTime  = timeout
 	overdueSteps = 50
 )
 

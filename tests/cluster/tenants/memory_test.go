@@ -22,7 +22,7 @@ const (
 var scraper = &http.Client{Transport: browserAt(otherTeamsAddress)}
 
 func fetch(addr, path string) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+path, http.NoBody)
 	if err != nil {
@@ -73,7 +73,7 @@ func (h heap) margin() float64 { return h.ledger * 2 / 3 }
 func (c *cluster) measure(host, part string) (h heap, err error) {
 	const collections = "go_gc_duration_seconds_count"
 	prefix := map[string]string{"broker": "rocketmq_go_", "proxy": "rocketmq_proxy_"}[part]
-	for first, deadline := -1.0, time.Now().Add(patience); time.Now().Before(deadline); {
+	for first, deadline := -1.0, time.Now().Add(timeout); time.Now().Before(deadline); {
 		page, err := fetch(c.addr(host, metricsPort), "/metrics")
 		if err != nil {
 			return h, err

@@ -117,7 +117,7 @@ func (c *cluster) recovers() bool {
 			return false
 		}
 	}
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
+	for deadline := time.Now().Add(timeout); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
 		if c.checkReplicas() == nil {
 			return true
 		}

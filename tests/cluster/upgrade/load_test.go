@@ -165,7 +165,7 @@ func (l *load) excuse(b workload.Breach) workload.Exemption {
 func (l *load) awaitProgress() {
 	l.T.Helper()
 	acknowledged := func() (n int) {
-		l.clients.Inspect(func(h *workload.History) { n = h.Ledger(topic).Totals.Acknowledged })
+		l.clients.Inspect(func(h *workload.History) { n = h.FlowLog(topic).Totals.Acknowledged })
 		return n
 	}
 	goal := acknowledged() + 10
@@ -192,6 +192,6 @@ func (l *load) verify() {
 	l.clients.Inspect(func(h *workload.History) {
 		check.NoError(l.T, h.Unserved())
 		l.T.Logf("%d flows, %d deliveries, excused: %v",
-			len(h.Ledgers), report.Held[workload.Delivered], report.Excused)
+			len(h.FlowLogs), report.Held[workload.Delivered], report.Excused)
 	})
 }

@@ -152,7 +152,7 @@ func (s *sim) setKeys(keys map[string]string, replicas ...*server) {
 }
 
 // insistOnKeys is setKeys for an operator who repeats the change for some time while the group has no master.
-func (s *sim) insistOnKeys(patience time.Duration, keys map[string]string, replicas ...*server) {
+func (s *sim) insistOnKeys(timeout time.Duration, keys map[string]string, replicas ...*server) {
 	s.event("set %v on %v", keys, replicas)
 	s.changed = true
 	var properties []byte
@@ -161,7 +161,7 @@ func (s *sim) insistOnKeys(patience time.Duration, keys map[string]string, repli
 	}
 	for _, b := range replicas {
 		s.helpers.Go(func() {
-			for end := time.Now().Add(patience); ; time.Sleep(time.Second) {
+			for end := time.Now().Add(timeout); ; time.Sleep(time.Second) {
 				err := s.operator.do(b.addr, code.UpdateBrokerConfig, nil, properties)
 				s.event("%s answers: %v", b, err)
 				if cluster.Code(err) != code.ServiceNotAvailable || !time.Now().Before(end) {

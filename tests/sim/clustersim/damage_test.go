@@ -32,7 +32,7 @@ func (s *sim) flipFault() {
 func (s *sim) flipOne(b *server, flow string) {
 	var all, ofFlow []*workload.Message
 	s.work.Inspect(func(h *workload.History) {
-		for _, l := range h.Ledgers {
+		for _, l := range h.FlowLogs {
 			waiting := filter(l.Messages,
 				func(m *workload.Message) bool { return s.flips[m.Name()] == nil && waits(m) })
 			all = append(all, waiting...)

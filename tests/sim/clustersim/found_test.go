@@ -64,8 +64,8 @@ func (s *sim) damageTailAndCrash() {
 	s.kill(b)
 	s.disturb(0)
 	s.work.Inspect(func(h *workload.History) {
-		i := slices.IndexFunc(h.Ledgers, func(l *workload.Ledger) bool { return l.Name == longTimers })
-		timers = h.Ledgers[i].Messages[len(h.Ledgers[i].Messages)-3:]
+		i := slices.IndexFunc(h.FlowLogs, func(l *workload.FlowLog) bool { return l.Name == longTimers })
+		timers = h.FlowLogs[i].Messages[len(h.FlowLogs[i].Messages)-3:]
 	})
 	for _, m := range timers {
 		s.flipMessage(b, m)

@@ -26,7 +26,7 @@ func (s *sim) slip(slip workload.Slip, meanwhile func()) {
 	s.order("take back the slip "+slip.Name, slip.TakeBack)
 }
 
-func (s *sim) order(what string, order workload.Order) {
+func (s *sim) order(what string, order workload.Command) {
 	var err error
 	s.await(3*recoveryTime, func() bool {
 		err = order(s.work, s.master().addr)
@@ -83,7 +83,7 @@ func (s *sim) countOutlived() (n int) {
 	s.work.Inspect(func(h *workload.History) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		for _, m := range h.Ledger(workload.KeptTopic).Messages {
+		for _, m := range h.FlowLog(workload.KeptTopic).Messages {
 			ack, ok := m.Acknowledgement()
 			before := func(d workload.Delivery) bool {
 				return d.Consumer == workload.Owed && !s.deletedBy(ack.Position, d.Begin)

@@ -12,9 +12,9 @@ import (
 )
 
 // A damaged record may be a timer or a transaction, whose topic can no longer be read. Its loss concerns
-// no single group, so it has a ledger of its own, in which the offsets are those of the log.
+// no single group, so it has a skip set of its own, in which the offsets are those of the log.
 
-// everyGroup is the key of that ledger.
+// everyGroup is the key of that skip set.
 var everyGroup = Key{Group: adminext.EveryGroup, Topic: state.Topic}
 
 const (
@@ -24,7 +24,7 @@ const (
 	unwrittenLifetime = time.Hour
 )
 
-// lostRecords holds the records that are given up and not in the ledger yet.
+// lostRecords holds the records that are given up and not in the skip set yet.
 type lostRecords struct {
 	offsets []int64
 	last    time.Time
@@ -32,7 +32,7 @@ type lostRecords struct {
 }
 
 // GiveUp notes the loss of the record at a log offset. It can be called anywhere.
-func (b *Book) GiveUp(phy int64) {
+func (b *Service) GiveUp(phy int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(b.lost.offsets) < maxUnwritten {
@@ -45,7 +45,7 @@ func (b *Book) GiveUp(phy int64) {
 }
 
 // unwritten returns the offsets that GiveUp has noted.
-func (b *Book) unwritten() []int64 {
+func (b *Service) unwritten() []int64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.Clock.Now().Sub(b.lost.last) > unwrittenLifetime {
@@ -54,9 +54,9 @@ func (b *Book) unwritten() []int64 {
 	return slices.Clone(b.lost.offsets)
 }
 
-// GivenUp counts the damaged records whose loss nobody has dismissed. Only a master counts the ledger,
+// GivenUp counts the damaged records whose loss nobody has dismissed. Only a master counts the skip set,
 // so that a sum over the replicas is right.
-func (b *Book) GivenUp() (n int64) {
+func (b *Service) GivenUp() (n int64) {
 	l := b.applied(everyGroup)
 	unwritten := b.unwritten()
 	if b.Journal.Active() == nil {
@@ -79,7 +79,7 @@ func (b *Book) GivenUp() (n int64) {
 }
 
 // RunMaster implements journal.MasterService. It writes what GiveUp has noted.
-func (b *Book) RunMaster(ctx context.Context, t *journal.Term) error {
+func (b *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	wake := lifecycle.NewSignal()
 	b.mu.Lock()
 	b.lost.wake = wake

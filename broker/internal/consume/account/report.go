@@ -15,7 +15,7 @@ import (
 
 // Reporter lists what groups have missed. Its methods may block on the disk.
 type Reporter struct {
-	Book     *Book
+	Service  *Service
 	Progress kind.ProgressFunc
 	// Topics returns, by group, the topics that groups consume. only is empty for all groups.
 	Topics func(only []string) map[string][]string
@@ -71,12 +71,12 @@ func (r *Reporter) expired(each Positions) map[Key]Skip {
 	return skips
 }
 
-// ledgers returns the selected ledgers that are stored.
-func (r *Reporter) ledgers(s Selection) map[Key]ledger {
-	all := map[Key]ledger{}
-	for k := range ledgerNotes.Keys(r.Book.Tables) {
+// skipSets returns the selected skip sets that are stored.
+func (r *Reporter) skipSets(s Selection) map[Key]skipSet {
+	all := map[Key]skipSet{}
+	for k := range skipNotes.Keys(r.Service.Tables) {
 		if selects(s, k) {
-			all[k] = r.Book.applied(k)
+			all[k] = r.Service.applied(k)
 		}
 	}
 	return all
@@ -89,12 +89,12 @@ func (r *Reporter) Missed(s Selection) []adminext.Miss { return r.missed(s, r.cu
 func (r *Reporter) MissedAmong(all Positions) []adminext.Miss { return r.missed(Selection{}, all) }
 
 func (r *Reporter) missed(s Selection, each Positions) (list []adminext.Miss) {
-	all := r.ledgers(s)
+	all := r.skipSets(s)
 	for k, skip := range r.expired(each) {
 		all[k] = r.withExpired(k, all[k], skip)
 	}
 	for _, k := range slices.SortedFunc(maps.Keys(all), compareKeys) {
-		if k != everyGroup && r.Book.Meta.Group(k.Group) == nil {
+		if k != everyGroup && r.Service.Meta.Group(k.Group) == nil {
 			continue
 		}
 		for _, skip := range all[k] {
@@ -106,11 +106,11 @@ func (r *Reporter) missed(s Selection, each Positions) (list []adminext.Miss) {
 	return list
 }
 
-// withExpired adds the expired messages from a group's offset on to its ledger. An operator who has dismissed
+// withExpired adds the expired messages from a group's offset on to its skip set. An operator who has dismissed
 // the loss of a dropped queue has dismissed its later messages too, until a member asks for them.
-func (r *Reporter) withExpired(k Key, l ledger, added Skip) ledger {
+func (r *Reporter) withExpired(k Key, l skipSet, added Skip) skipSet {
 	isGivenUp := func(s Skip) bool { return s.Reason == adminext.Unsubscribed && !s.Open && s.End > added.Begin }
-	sub, _ := r.Book.Tables.Subscription(k.Group, k.Topic)
+	sub, _ := r.Service.Tables.Subscription(k.Group, k.Topic)
 	if added.Reason == adminext.Unsubscribed && !sub.Separate && slices.ContainsFunc(l, isGivenUp) {
 		added.Open = false
 	}
@@ -128,12 +128,12 @@ func missOf(k Key, s Skip) adminext.Miss {
 	}
 }
 
-// Dismiss ends the report of the selected misses, and returns them once that is confirmed. The ledgers
+// Dismiss ends the report of the selected misses, and returns them once that is confirmed. The skip sets
 // keep their ranges. A topic that is named, and whose application has left the group, then counts as dropped.
 func (r *Reporter) Dismiss(s Selection) (list []adminext.Miss, _ error) {
-	b := r.Book
+	b := r.Service
 	term := b.Journal.Active()
-	keys := r.ledgers(s)
+	keys := r.skipSets(s)
 	expired := r.expired(r.current(s))
 	for k := range expired {
 		keys[k] = nil
@@ -144,7 +144,7 @@ func (r *Reporter) Dismiss(s Selection) (list []adminext.Miss, _ error) {
 			e.Add(state.SubscriptionPut(s.Group, s.Topic, sub))
 		}
 		for _, k := range slices.SortedFunc(maps.Keys(keys), compareKeys) {
-			e.edit(k, func(l ledger) ledger {
+			e.edit(k, func(l skipSet) skipSet {
 				l = r.withExpired(k, l, expired[k])
 				for _, skip := range l {
 					if skip.Open {

@@ -1,14 +1,14 @@
 // Package account records the messages that consumer groups have passed without consuming them.
 //
-// Whatever moves a group past such a message first writes its offset and the reason to the Book. That
+// Whatever moves a group past such a message first writes its offset and the reason to the Service. That
 // record precedes the move in the log, so a master that knows the new offset also knows the loss. A crash
 // between the two leaves a report of a message that is delivered after all, and never the reverse.
 //
 // Messages that have expired before the group returns need no record. They follow from its offset and
 // the start of the queue, which are both replicated. Report adds them.
 //
-//	ledger.go  the skips of one group in one queue
-//	book.go    reading and writing ledgers
+//	skipset.go  the skips of one group in one queue
+//	service.go    reading and writing skip sets
 //	report.go  what groups have missed, and its dismissal
 //	lost.go    messages that were given up before they reached a queue
 package account
@@ -31,13 +31,13 @@ import (
 	"github.com/castor-mq/castor/store/state"
 )
 
-// Key identifies a ledger. Methods borrow its strings.
+// Key identifies a skip set. Methods borrow its strings.
 type Key = brokerapi.GroupQueue
 
-var ledgerNotes = note.Table[ledger]{Subject: note.Skips}
+var skipNotes = note.Table[skipSet]{Subject: note.Skips}
 
-// Book holds the ledgers, as notes of the replicated state. It is safe for concurrent use.
-type Book struct {
+// Service holds the skip sets, as notes of the replicated state. It is safe for concurrent use.
+type Service struct {
 	Tables  *state.Tables
 	Journal *journal.Journal
 	Meta    *meta.Catalog
@@ -49,18 +49,18 @@ type Book struct {
 		BeforeRewind(topic string) []state.Change
 	}
 
-	writing sync.Mutex // It keeps the versions of a ledger in order in the log, and is taken before mu.
+	writing sync.Mutex // It keeps the versions of a skip set in order in the log, and is taken before mu.
 
 	mu sync.Mutex
-	// written holds the ledgers that term has appended and that may not be applied yet.
-	written map[Key]*ledger
+	// written holds the skip sets that term has appended and that may not be applied yet.
+	written map[Key]*skipSet
 	term    *journal.Term
 	lost    lostRecords
 }
 
-// applied returns a ledger as the replicated state has it.
-func (b *Book) applied(k Key) (l ledger) {
-	l, _ = ledgerNotes.Get(b.Tables, k)
+// applied returns a skip set as the replicated state has it.
+func (b *Service) applied(k Key) (l skipSet) {
+	l, _ = skipNotes.Get(b.Tables, k)
 	for i, s := range l {
 		l[i].Reason = cmp.Or(s.Reason, adminext.StartedLater)
 		if s.Reset {
@@ -71,38 +71,38 @@ func (b *Book) applied(k Key) (l ledger) {
 }
 
 // Skipped returns the skip that has passed an offset, or else one that is not Exact and may have.
-func (b *Book) Skipped(k Key, offset int64) (Skip, bool) { return b.applied(k).at(offset) }
+func (b *Service) Skipped(k Key, offset int64) (Skip, bool) { return b.applied(k).at(offset) }
 
 // Skips returns all skips of a group in a queue.
-func (b *Book) Skips(k Key) []Skip { return b.applied(k) }
+func (b *Service) Skips(k Key) []Skip { return b.applied(k) }
 
 // Entry collects the changes of one Write.
 type Entry struct {
-	book    *Book
-	ledgers map[Key]*ledger
-	changes []state.Change
-	// These have the topics in which an order passes messages, or may return to earlier ones.
+	service  *Service
+	skipSets map[Key]*skipSet
+	changes  []state.Change
+	// These have the topics in which a command passes messages, or may return to earlier ones.
 	skipped, rewound []string
 }
 
 // Pass notes that a group passes the messages from begin to before end, if there are any.
 func (e *Entry) Pass(k Key, begin, end int64, reason adminext.Reason) {
 	if reason == adminext.Retention || reason == adminext.Reset { // What its filter has rejected was not owed.
-		begin = e.book.Tables.PastFiltered(k.Group, k.Topic, k.QueueID, begin)
+		begin = e.service.Tables.PastFiltered(k.Group, k.Topic, k.QueueID, begin)
 	}
 	if begin >= end {
 		return
 	}
-	s := Skip{Begin: begin, End: end, Reason: reason, Reset: reason == adminext.Reset, TimeMs: e.book.Clock.NowMs()}
+	s := Skip{Begin: begin, End: end, Reason: reason, Reset: reason == adminext.Reset, TimeMs: e.service.Clock.NowMs()}
 	s.Open = reason.Missed() && !rocketmq.IsSystemGroup(k.Group)
-	e.edit(k, func(l ledger) ledger { return l.with(s) })
+	e.edit(k, func(l skipSet) skipSet { return l.with(s) })
 }
 
 // Count notes that a group passes n messages that are in no queue of a topic, such as those of its lite
-// topics. Their ledger has the queue id -1, and its offsets only number the messages.
+// topics. Their skip set has the queue id -1, and its offsets only number the messages.
 func (e *Entry) Count(group, parent string, n int64, reason adminext.Reason) {
-	e.edit(Key{Group: group, Topic: parent, QueueID: -1}, func(l ledger) ledger {
-		s := Skip{Reason: reason, Open: true, TimeMs: e.book.Clock.NowMs()}
+	e.edit(Key{Group: group, Topic: parent, QueueID: -1}, func(l skipSet) skipSet {
+		s := Skip{Reason: reason, Open: true, TimeMs: e.service.Clock.NowMs()}
 		for _, old := range l {
 			s.Begin = max(s.Begin, old.End)
 		}
@@ -115,14 +115,14 @@ func (e *Entry) Count(group, parent string, n int64, reason adminext.Reason) {
 func (e *Entry) Rewind(k Key, offset int64) {
 	e.skipped = append(e.skipped, k.Topic) // Every reset begins here, in either direction.
 	e.rewound = append(e.rewound, k.Topic)
-	e.edit(k, func(l ledger) ledger { return l.before(offset) })
+	e.edit(k, func(l skipSet) skipSet { return l.before(offset) })
 }
 
-// Add appends further changes together with the ledgers.
+// Add appends further changes together with the skip sets.
 func (e *Entry) Add(changes ...state.Change) { e.changes = append(e.changes, changes...) }
 
 func (e *Entry) keeperChanges() (changes []state.Change) {
-	if keeper := e.book.Keeper; keeper != nil {
+	if keeper := e.service.Keeper; keeper != nil {
 		for _, topic := range slices.Compact(e.skipped) {
 			changes = append(changes, keeper.BeforeSkip(topic)...)
 		}
@@ -133,15 +133,15 @@ func (e *Entry) keeperChanges() (changes []state.Change) {
 	return changes
 }
 
-func (e *Entry) edit(k Key, change func(ledger) ledger) {
-	b := e.book
-	// LMQs and their groups get no ledger. There may be millions of them, and no deletion would
+func (e *Entry) edit(k Key, change func(skipSet) skipSet) {
+	b := e.service
+	// LMQs and their groups get no skip set. There may be millions of them, and no deletion would
 	// remove their notes.
-	getsNoLedger := func() bool { return !b.Meta.IsStored(k.Topic) || b.Meta.IsImpliedGroup(k.Group) }
-	if k != everyGroup && getsNoLedger() {
+	getsNoSkipSet := func() bool { return !b.Meta.IsStored(k.Topic) || b.Meta.IsImpliedGroup(k.Group) }
+	if k != everyGroup && getsNoSkipSet() {
 		return
 	}
-	old := e.ledgers[k]
+	old := e.skipSets[k]
 	if old == nil {
 		b.mu.Lock()
 		old = b.written[k]
@@ -151,16 +151,16 @@ func (e *Entry) edit(k Key, change func(ledger) ledger) {
 		old = new(b.applied(k))
 	}
 	if next := change(*old); !slices.Equal(*old, next) {
-		e.ledgers[k.Clone()] = &next
+		e.skipSets[k.Clone()] = &next
 	}
 }
 
 // Write appends what fill puts into an entry. It does not block, so it can return before that is
 // confirmed. fill must not write. The caller must hold no lock that the store's dispatcher takes.
-func (b *Book) Write(t *journal.Term, fill func(*Entry)) error { return b.write(t, fill, nil) }
+func (b *Service) Write(t *journal.Term, fill func(*Entry)) error { return b.write(t, fill, nil) }
 
-// Commit is like Write, but blocks until the ledgers are confirmed and applied.
-func (b *Book) Commit(t *journal.Term, fill func(*Entry)) error {
+// Commit is like Write, but blocks until the skip sets are confirmed and applied.
+func (b *Service) Commit(t *journal.Term, fill func(*Entry)) error {
 	if t == nil {
 		return brokerapi.ErrNotMaster
 	}
@@ -168,7 +168,7 @@ func (b *Book) Commit(t *journal.Term, fill func(*Entry)) error {
 }
 
 // write appends nothing if there is neither a change nor a waiter.
-func (b *Book) write(t *journal.Term, fill func(*Entry), w store.Waiter) error {
+func (b *Service) write(t *journal.Term, fill func(*Entry), w store.Waiter) error {
 	if t == nil {
 		return brokerapi.ErrNotMaster
 	}
@@ -179,23 +179,23 @@ func (b *Book) write(t *journal.Term, fill func(*Entry), w store.Waiter) error {
 	return err
 }
 
-func (b *Book) append(t *journal.Term, fill func(*Entry), w store.Waiter) (appended bool, _ error) {
+func (b *Service) append(t *journal.Term, fill func(*Entry), w store.Waiter) (appended bool, _ error) {
 	b.writing.Lock()
 	defer b.writing.Unlock()
 	b.mu.Lock()
 	if b.term != t {
 		b.term = t
-		b.written = map[Key]*ledger{}
+		b.written = map[Key]*skipSet{}
 	}
 	b.mu.Unlock()
-	e := &Entry{book: b, ledgers: map[Key]*ledger{}}
+	e := &Entry{service: b, skipSets: map[Key]*skipSet{}}
 	fill(e)
-	if len(e.ledgers)+len(e.changes) == 0 && w == nil {
+	if len(e.skipSets)+len(e.changes) == 0 && w == nil {
 		return false, nil
 	}
 	var records journal.Records
-	for k, l := range e.ledgers {
-		records.Add(ledgerNotes.Put(k, *l))
+	for k, l := range e.skipSets {
+		records.Add(skipNotes.Put(k, *l))
 	}
 	for _, c := range append(e.keeperChanges(), e.changes...) {
 		records.Add(c)
@@ -208,7 +208,7 @@ func (b *Book) append(t *journal.Term, fill func(*Entry), w store.Waiter) (appen
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		applied = err == nil // After a timeout, the record is still in the log.
-		for k, l := range e.ledgers {
+		for k, l := range e.skipSets {
 			if applied && b.written[k] == l {
 				delete(b.written, k)
 			}
@@ -216,7 +216,7 @@ func (b *Book) append(t *journal.Term, fill func(*Entry), w store.Waiter) (appen
 	}))
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for k, l := range e.ledgers {
+	for k, l := range e.skipSets {
 		if err == nil && applied {
 			delete(b.written, k)
 		} else if err == nil {
@@ -227,6 +227,6 @@ func (b *Book) append(t *journal.Term, fill func(*Entry), w store.Waiter) (appen
 }
 
 // Pass is Write for one range.
-func (b *Book) Pass(t *journal.Term, k Key, begin, end int64, reason adminext.Reason) error {
+func (b *Service) Pass(t *journal.Term, k Key, begin, end int64, reason adminext.Reason) error {
 	return b.Write(t, func(e *Entry) { e.Pass(k, begin, end, reason) })
 }

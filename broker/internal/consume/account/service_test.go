@@ -47,12 +47,12 @@ func TestTheKeeperPrecedesEachOrder(t *testing.T) {
 func TestFollowerReportsOnlyWhatItHasGivenUpAlone(t *testing.T) {
 	b := brokertest.New(t, nil)
 	b.Start()
-	book := b.Offsets.Account
-	check.NoError(t, book.Commit(b.Term, func(e *account.Entry) {
+	service := b.Offsets.Account
+	check.NoError(t, service.Commit(b.Term, func(e *account.Entry) {
 		e.Pass(account.Key{Group: adminext.EveryGroup, Topic: state.Topic}, 7, 8, adminext.Damaged)
 	}))
 	b.Demote()
-	book.GiveUp(7)
-	book.GiveUp(90)
-	check.Equal(t, "the records", book.GivenUp(), 1)
+	service.GiveUp(7)
+	service.GiveUp(90)
+	check.Equal(t, "the records", service.GivenUp(), 1)
 }

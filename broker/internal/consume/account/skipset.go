@@ -33,14 +33,14 @@ func (s Skip) Count() int64 { return s.End - s.Begin - s.Others }
 // Exact reports whether the group has passed every message of the range for this reason.
 func (s Skip) Exact() bool { return s.Others == 0 }
 
-// ledger holds the skips of a group in a queue, ordered by Begin. Its methods return new lists.
+// skipSet holds the skips of a group in a queue, ordered by Begin. Its methods return new lists.
 //
 // Invariant: every offset that the group has passed without consuming its message lies in a skip, and
-// is counted by exactly one. A ledger forgets the places of old messages, but not their number.
-type ledger []Skip
+// is counted by exactly one. A skip set forgets the places of old messages, but not their number.
+type skipSet []Skip
 
 // with adds an exact skip, apart from the offsets that are counted already.
-func (l ledger) with(added Skip) ledger {
+func (l skipSet) with(added Skip) skipSet {
 	parts := []Skip{added}
 	for _, old := range l {
 		// A member that reads a range again passes the same messages of other members again.
@@ -69,7 +69,7 @@ func without(parts []Skip, cut Skip) (rest []Skip) {
 
 // compacted joins the skips that touch, and then merges the lowest ones until the list is short enough.
 // It reuses l.
-func (l ledger) compacted() ledger {
+func (l skipSet) compacted() skipSet {
 	slices.SortStableFunc(l, func(a, b Skip) int { return cmp.Compare(a.Begin, b.Begin) })
 	for i := len(l) - 1; i > 0; i-- {
 		if l[i-1].End == l[i].Begin && l[i-1].Exact() && l[i].Exact() && alike(l[i-1], l[i]) {
@@ -88,7 +88,7 @@ func (l ledger) compacted() ledger {
 
 func alike(a, b Skip) bool { return a.Reason == b.Reason && a.Open == b.Open }
 
-func (l ledger) merged(i, j int) ledger {
+func (l skipSet) merged(i, j int) skipSet {
 	a := &l[i]
 	b := l[j]
 	count := a.Count() + b.Count()
@@ -99,7 +99,7 @@ func (l ledger) merged(i, j int) ledger {
 }
 
 // before returns the skips of a group that reads everything from an offset on again.
-func (l ledger) before(offset int64) (kept ledger) {
+func (l skipSet) before(offset int64) (kept skipSet) {
 	for _, s := range l {
 		if s.End > offset {
 			count := s.Count()
@@ -118,7 +118,7 @@ func (l ledger) before(offset int64) (kept ledger) {
 }
 
 // dismissed returns the skips without any that is open.
-func (l ledger) dismissed() ledger {
+func (l skipSet) dismissed() skipSet {
 	next := slices.Clone(l)
 	for i := range next {
 		next[i].Open = false
@@ -127,7 +127,7 @@ func (l ledger) dismissed() ledger {
 }
 
 // at returns the skip that has passed an offset, or else one that may have.
-func (l ledger) at(offset int64) (found Skip, ok bool) {
+func (l skipSet) at(offset int64) (found Skip, ok bool) {
 	for _, s := range l {
 		isBetter := !ok || s.Exact()
 		if s.Begin <= offset && offset < s.End && isBetter {

@@ -9,11 +9,11 @@ import (
 )
 
 // The model has the reason for each offset. The group moves forward, and sometimes reports a range twice.
-func TestLedgerForgetsNoOffsetAndCountsEachOnce(t *testing.T) {
+func TestSkipSetForgetsNoOffsetAndCountsEachOnce(t *testing.T) {
 	reasons := []adminext.Reason{adminext.Retention, adminext.Damaged, adminext.MemberFilter, adminext.Seek}
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		var l ledger
+		var l skipSet
 		var next, open int64
 		want := map[int64]adminext.Reason{}
 		for range 100 {
@@ -43,7 +43,7 @@ func TestLedgerForgetsNoOffsetAndCountsEachOnce(t *testing.T) {
 		}
 		rewound := random.Int64N(next)
 		for _, c := range []struct {
-			ledger
+			skipSet
 			end int64
 		}{{l, next}, {l.before(rewound), rewound}} {
 			for offset := range next {
@@ -58,13 +58,13 @@ func TestLedgerForgetsNoOffsetAndCountsEachOnce(t *testing.T) {
 }
 
 func TestMergedSkipKeepsItsCount(t *testing.T) {
-	count := func(l ledger) (n int64) {
+	count := func(l skipSet) (n int64) {
 		for _, s := range l {
 			n += s.Count()
 		}
 		return n
 	}
-	merged := func(reason adminext.Reason) ledger { return ledger{{Begin: 10, End: 20, Others: 7, Reason: reason}} }
+	merged := func(reason adminext.Reason) skipSet { return skipSet{{Begin: 10, End: 20, Others: 7, Reason: reason}} }
 	for reason, want := range map[adminext.Reason]int64{adminext.MemberFilter: 3, adminext.Retention: 4} {
 		check.Equal(t, string(reason), count(merged(reason).with(Skip{Begin: 12, End: 13, Reason: reason})), want)
 	}

@@ -57,7 +57,7 @@ type Service struct {
 	Store   Store
 	Journal *journal.Journal
 	Meta    *meta.Catalog
-	Account *account.Book
+	Account *account.Service
 	Clock   clock.Clock
 	// FirstKept returns the offset of the first letter in a queue that no retirement has handed over.
 	FirstKept func(*queue.Queue) (int64, error)

@@ -31,7 +31,7 @@ func start(t *testing.T, level format.Level) fixture {
 	for range 6 {
 		b.Put(letters, 0, "text")
 	}
-	b.Clock.Advance(workerPatience)
+	b.Clock.Advance(workerTimeout)
 	return fixture{b, t, &Service{
 		Tables: b.Store.State, Queues: b.Store.Queues, Store: b.Store, Journal: b.Journal, Meta: b.Meta,
 		Account: b.Offsets.Account, Clock: b.Clock, FirstKept: b.Store.MinOffset,
@@ -53,7 +53,7 @@ func dismiss(begin, end int64) func(fixture) {
 func TestOnlyOpenLettersAreAnnouncedAndMissed(t *testing.T) {
 	type steps = []func(fixture)
 	looks := func(f fixture) { f.Commit(state.OffsetPut("w", letters, 0, 2)) }
-	defined := func(f fixture) { f.Book.Level = func() format.Level { return format.Level3 } }
+	defined := func(f fixture) { f.Definitions.Level = func() format.Level { return format.Level3 } }
 	handedOver := func(f fixture) { f.service.FirstKept = func(*queue.Queue) (int64, error) { return 5, nil } }
 	kept := func(f fixture) { f.service.KeptFrom = func(string) map[int32]int64 { return map[int32]int64{} } }
 	displaced := func(f fixture) { f.service.KeptFrom = func(string) map[int32]int64 { return map[int32]int64{0: 1} } }
@@ -99,7 +99,7 @@ func TestNothingIsRecordedBelowFormatLevel7(t *testing.T) {
 
 func TestALetterThatAWorkerHasSkippedStaysOwed(t *testing.T) {
 	f := start(t, format.Level7)
-	f.Book.Level = func() format.Level { return format.Level3 } // Every group counts as defined.
+	f.Definitions.Level = func() format.Level { return format.Level3 } // Every group counts as defined.
 	f.Commit(state.OffsetPut("w", letters, 0, 3))
 	dismiss(3, 4)(f)
 	q := f.Store.Queues.Get(letters, 0)

@@ -11,9 +11,9 @@ import (
 // A worker is a consumer group that consumes a topic of dead letters. One that was created automatically is none,
 // because it may only have looked at them.
 
-// workerPatience is the time that a worker has for a letter and its commit. Without it, a steady stream of
+// workerTimeout is the time that a worker has for a letter and its commit. Without it, a steady stream of
 // letters would always have open ones.
-const workerPatience = time.Minute
+const workerTimeout = time.Minute
 
 // unattended returns the letters in [begin, end) of a queue that are neither in some ranges nor a worker's.
 func (s *Service) unattended(q *queue.Queue, begin, end int64, handled ranges) ranges {
@@ -35,7 +35,7 @@ func (s *Service) unattended(q *queue.Queue, begin, end int64, handled ranges) r
 func (s *Service) taken(k account.Key, q *queue.Queue, offset int64) ranges {
 	low, end := s.bounds(q)
 	reached := min(max(offset, low), end)
-	if reached < end && s.Clock.NowMs()-s.Store.KnownTimeAt(q, reached) < workerPatience.Milliseconds() {
+	if reached < end && s.Clock.NowMs()-s.Store.KnownTimeAt(q, reached) < workerTimeout.Milliseconds() {
 		reached = end
 	}
 	list := ranges{{QueueID: q.ID, End: min(offset, low)}, {QueueID: q.ID, Begin: low, End: reached}}

@@ -50,10 +50,10 @@ type Deps struct {
 	Journal   *journal.Journal
 	Clock     clock.Clock
 	Log       *zap.Logger
-	Removals  *removal.Ledger
+	Removals  *removal.Recorder
 	Meta      *meta.Catalog
 	Config    func() *conf.Broker
-	Account   *account.Book
+	Account   *account.Service
 	// Members and Refusals may be nil.
 	Members  Members
 	Refusals *limits.Refusals

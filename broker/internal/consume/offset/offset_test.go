@@ -42,7 +42,7 @@ func newService(t *testing.T) (s *Service, confirm func()) {
 			Config: func() *conf.Broker { return new(conf.Broker) },
 		}),
 	})
-	s.Account = &account.Book{Tables: st.State, Journal: j, Meta: s.Meta, Clock: clk}
+	s.Account = &account.Service{Tables: st.State, Journal: j, Meta: s.Meta, Clock: clk}
 	j.Register("offsets", s)
 	j.NewTerm(1).Start()
 	t.Cleanup(func() {

@@ -68,7 +68,7 @@ func (s *Service) Reset(req ResetRequest) (map[int32]int64, error) {
 		return nil, err
 	}
 	for id := range targets {
-		if err := s.admitOrdered(req.Owner, Key{Group: req.Group, Topic: req.Topic, QueueID: id}); err != nil {
+		if err := s.admitCommand(req.Owner, Key{Group: req.Group, Topic: req.Topic, QueueID: id}); err != nil {
 			return nil, err
 		}
 	}
@@ -129,9 +129,9 @@ func (s *Service) retryTargets(req ResetRequest) (map[string]map[int32]int64, er
 	return all, nil
 }
 
-// recordReset records that an order has replaced the offsets of a group in a topic.
+// recordReset records that a command has replaced the offsets of a group in a topic.
 func (s *Service) recordReset(text, group, topic string) {
-	s.Removals.Record("offsets", removal.Order, text, zap.String("group", group), zap.String("topic", topic))
+	s.Removals.Record("offsets", removal.Command, text, zap.String("group", group), zap.String("topic", topic))
 }
 
 // commitMoves commits an entry that moves positions, and then wakes the pulls that wait in a topic.
@@ -258,7 +258,7 @@ func (s *Service) Clone(fromGroup, toGroup string, owner *limits.Owner, selected
 		})
 	}
 	for _, o := range copies() {
-		if err := s.admitOrdered(owner, Key{Group: toGroup, Topic: o.Topic, QueueID: o.QueueID}); err != nil {
+		if err := s.admitCommand(owner, Key{Group: toGroup, Topic: o.Topic, QueueID: o.QueueID}); err != nil {
 			return err
 		}
 	}
@@ -279,8 +279,8 @@ func (s *Service) Clone(fromGroup, toGroup string, owner *limits.Owner, selected
 	})
 }
 
-// admitOrdered is Admit for the order of a tool. The owner is nil for an administrator.
-func (s *Service) admitOrdered(o *limits.Owner, k Key) error {
+// admitCommand is Admit for the command of a tool. The owner is nil for an administrator.
+func (s *Service) admitCommand(o *limits.Owner, k Key) error {
 	if o == nil {
 		return nil
 	}

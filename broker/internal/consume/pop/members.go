@@ -28,7 +28,7 @@ import (
 //
 // A note cannot be removed. A member therefore takes the first free seat of its group and topic,
 // and the note of that seat is emptied when it has left: at once if it has shut down, and otherwise
-// after memberPatienceMs, or after crowdedPatienceMs if a new member finds no free seat.
+// after memberTimeoutMs, or after crowdedTimeoutMs if a new member finds no free seat.
 
 const (
 	// maxSeats bounds the members of one group in one topic.
@@ -36,12 +36,12 @@ const (
 	// memberSaveInterval is how often positions are logged. A new master repeats what was
 	// acknowledged since.
 	memberSaveInterval = 5 * time.Second
-	// memberPatienceMs is how long a member may be without a connection and a pop, as it is while
+	// memberTimeoutMs is how long a member may be without a connection and a pop, as it is while
 	// no proxy runs. Each new master begins to count anew.
-	memberPatienceMs = 600_000
-	// crowdedPatienceMs takes its place if all seats are taken. It outlasts a long poll, the
+	memberTimeoutMs = 600_000
+	// crowdedTimeoutMs takes its place if all seats are taken. It outlasts a long poll, the
 	// reconnection after a failover and a proxy's restart.
-	crowdedPatienceMs = 120_000
+	crowdedTimeoutMs = 120_000
 )
 
 type memberKey struct {
@@ -241,7 +241,7 @@ func (m *master) freeSeatLocked(k groupTopic) (int, error) {
 		return len(seats), nil
 	}
 	absent := slices.MinFunc(seats, func(a, b *member) int { return cmp.Compare(a.seenAt, b.seenAt) })
-	if m.now()-absent.seenAt <= crowdedPatienceMs {
+	if m.now()-absent.seenAt <= crowdedTimeoutMs {
 		return 0, code.New(code.SystemBusy,
 			"the consumer group %s broadcasts %s to %d members, which is the limit", k.group, k.topic, maxSeats)
 	}
@@ -337,7 +337,7 @@ func (m *master) saveMember(mb *member, connected bool) {
 	}
 	switch {
 	case m.roster.members[mb.memberKey] != mb: // It has been forgotten meanwhile.
-	case wanted && m.now()-mb.seenAt <= memberPatienceMs:
+	case wanted && m.now()-mb.seenAt <= memberTimeoutMs:
 		m.noteLocked(mb)
 	default:
 		m.forgetLocked(mb)

@@ -201,7 +201,7 @@ func (f *file) update(write func(tables) (applied int64, _ error)) error {
 		if err != nil {
 			return err
 		}
-		t.ledger.scrubbed = f.scrubbed
+		t.tally.scrubbed = f.scrubbed
 		applied, err := write(t)
 		if err != nil {
 			return err
@@ -211,7 +211,7 @@ func (f *file) update(write func(tables) (applied int64, _ error)) error {
 	if err != nil {
 		return f.report(err)
 	}
-	f.scrubbed = t.ledger.scrubbed
+	f.scrubbed = t.tally.scrubbed
 	if t.sealed {
 		f.generation.Store(generation + 1)
 	}

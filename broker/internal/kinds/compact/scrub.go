@@ -54,9 +54,9 @@ func (t tables) walk(p *progress, limit int, visit rowFunc) (read int, more bool
 			return read, more, err
 		}
 	}
-	if t.sealed && p.sum != t.ledger.sum {
+	if t.sealed && p.sum != t.tally.sum {
 		return read, false, tablefile.Damagedf("the checksums of the compaction file's rows add up to %x instead of %x",
-			p.sum, t.ledger.sum)
+			p.sum, t.tally.sum)
 	}
 	return read, false, nil
 }

@@ -28,9 +28,9 @@ func openTables(tx *tablefile.Tx) (t tables, _ error) {
 	if err != nil {
 		return t, err
 	}
-	t = tables{meta: b[len(tableNames)], ledger: &ledger{}, sealed: isNew}
+	t = tables{meta: b[len(tableNames)], tally: &tally{}, sealed: isNew}
 	for place, p := range []**table{&t.topics, &t.queues, &t.records, &t.offsets, &t.keys, &t.markers} {
-		*p = &table{place: byte(place), rows: b[place], ledger: t.ledger}
+		*p = &table{place: byte(place), rows: b[place], tally: t.tally}
 	}
 	if isNew {
 		err = t.openSums(tx)
@@ -92,7 +92,7 @@ func (t *tables) readSeal(tx *tablefile.Tx) error {
 	if bytes.Equal(seal[24:], number(applied)) {
 		t.sealed = true
 		t.generation = uint64(tablefile.Number(seal[8:]))
-		t.ledger.sum = uint64(tablefile.Number(seal[16:]))
+		t.tally.sum = uint64(tablefile.Number(seal[16:]))
 		return nil
 	}
 	// A rewrite numbers the transactions anew, so one of an earlier release can have the seal's
@@ -116,6 +116,6 @@ func (t tables) finish(tx *tablefile.Tx, generation uint64, applied int64) error
 	if !t.sealed {
 		return t.meta.Delete(keySeal)
 	}
-	seal := tablefile.Numbers(uint64(tx.ID()), generation, t.ledger.sum, uint64(applied))
+	seal := tablefile.Numbers(uint64(tx.ID()), generation, t.tally.sum, uint64(applied))
 	return t.meta.Put(keySeal, tablefile.Seal(seal))
 }

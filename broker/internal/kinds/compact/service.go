@@ -46,7 +46,7 @@ type Service struct {
 	Config    func() *conf.Broker
 	Clock     clock.Clock
 	Log       *zap.Logger
-	Removals  *removal.Ledger
+	Removals  *removal.Recorder
 	Store     Store
 	Tables    *state.Tables
 	Queues    *queue.Set

@@ -46,7 +46,7 @@ func (s *State) Digest() func() (uint64, error) {
 			return 0, err
 		}
 		err := s.file.view(func(tx tables) (err error) {
-			sum = tx.ledger.sum
+			sum = tx.tally.sum
 			if !tx.sealed {
 				sum, err = tx.walkAll(ignoreRow)
 			}

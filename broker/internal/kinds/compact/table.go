@@ -19,12 +19,12 @@ type table struct {
 	place byte
 	rows  *tablefile.Bucket
 	// sums is nil in a file without a seal, and for the table of keys.
-	sums   *tablefile.Bucket
-	ledger *ledger
+	sums  *tablefile.Bucket
+	tally *tally
 }
 
-// ledger follows the changes of one transaction.
-type ledger struct {
+// tally follows the changes of one transaction.
+type tally struct {
 	// sum adds up the checksums of all rows. It means nothing in a file without a seal.
 	sum uint64
 	// scrubbed is the progress of the scrubber, whose pass spans many transactions.
@@ -113,7 +113,7 @@ func (t *table) delete(key []byte) error {
 	return errors.Join(t.rows.Delete(key), t.sums.Delete(key))
 }
 
-// account replaces the checksum of a row in the ledger. It subtracts the stored checksum if there
+// account replaces the checksum of a row in the tally. It subtracts the stored checksum if there
 // is one, so that the replacement of a damaged value leaves an intact file.
 func (t *table) account(key []byte, sum uint32) {
 	change := uint64(sum)
@@ -124,8 +124,8 @@ func (t *table) account(key []byte, sum uint32) {
 	} else if old := t.rows.Get(key); old != nil {
 		change -= uint64(t.checksum(key, old))
 	}
-	t.ledger.sum += change
-	p := &t.ledger.scrubbed
+	t.tally.sum += change
+	p := &t.tally.scrubbed
 	scrubbedInThisTable := t.place == p.place && bytes.Compare(key, p.key) < 0
 	if t.place < p.place || scrubbedInThisTable {
 		p.sum += change

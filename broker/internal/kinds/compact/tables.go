@@ -23,8 +23,8 @@ type tables struct {
 	keys    *table // queue, keyHash → queue offset
 	markers *table // queue, queue offset → store time of a survivor that is a deletion marker
 
-	meta   *tablefile.Bucket // the applied offset and the seal
-	ledger *ledger
+	meta  *tablefile.Bucket // the applied offset and the seal
+	tally *tally
 	// sealed means that the rows have checksums. generation is 0 otherwise.
 	sealed     bool
 	generation uint64

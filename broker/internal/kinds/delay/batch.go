@@ -30,10 +30,10 @@ const (
 type batch struct {
 	journal  *journal.Journal
 	kept     *waiting.Service
-	removals *removal.Ledger
+	removals *removal.Recorder
 	topic    func(name string) *body.TopicConfig
 	tables   *state.Tables
-	notes    *orphan.Book
+	notes    *orphan.Service
 
 	entries     []commitlog.Entry
 	bytes       int
@@ -124,7 +124,7 @@ func (b *batch) addDraft(d *message.Draft) error {
 // The caller must call Journal.Flush afterwards.
 func (b *batch) Append(write func([]commitlog.Entry) error, progress ...state.Change) error {
 	if b.orphans > 0 {
-		b.removals.Record("delayed messages", removal.Order,
+		b.removals.Record("delayed messages", removal.Command,
 			"delayed messages are dropped because their topic was deleted or takes no messages",
 			zap.Int("messages", b.orphans), zap.String("topic", b.orphanTopic))
 	}

@@ -62,8 +62,8 @@ type Deps struct {
 	Kept      *waiting.Service
 	Clock     clock.Clock
 	Log       *zap.Logger
-	Removals  *removal.Ledger
-	Orphans   *orphan.Book
+	Removals  *removal.Recorder
+	Orphans   *orphan.Service
 	Config    func() *conf.Broker
 	// Progress must be a projection of Store.
 	Progress *Progress

@@ -28,7 +28,7 @@ func (b *batch) addNote(topic string, v *message.View, phy int64) error {
 	if !b.notes.Keeps() {
 		return nil
 	}
-	n := orphan.Note{Kind: orphan.Delayed, Topic: topic, ID: phy, At: phy}
+	n := orphan.Reference{Kind: orphan.Delayed, Topic: topic, ID: phy, At: phy}
 	if int64(v.Size()) < b.journal.SegmentSize()/2 {
 		n.Record = v.Bytes()
 	}
@@ -48,6 +48,6 @@ func appendLevel(props []byte, v *message.View) []byte {
 
 // CopyOrphan is an orphan.Copier. A message is dropped when it is due, so the copy is its delivery. It
 // has no mark, which would move the Progress of its level back.
-func CopyOrphan(_ orphan.Note, v *message.View, topic *body.TopicConfig) message.Draft {
+func CopyOrphan(_ orphan.Reference, v *message.View, topic *body.TopicConfig) message.Draft {
 	return deliveryOf(v, v.StoreHost(), topic, nil)
 }

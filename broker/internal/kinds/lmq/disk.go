@@ -35,7 +35,7 @@ func merge(file *tablefile.File, encoded []byte, applied int64) error {
 		}
 		// bbolt splits a page only at the commit, and until then moves the rows behind a new one.
 		slices.SortStableFunc(rows, compareRows)
-		if err := update(file, func(l *ledger) error {
+		if err := update(file, func(l *tally) error {
 			if in.Len() == 0 {
 				l.merged = applied
 			}
@@ -47,7 +47,7 @@ func merge(file *tablefile.File, encoded []byte, applied int64) error {
 	return nil
 }
 
-func putRows(l *ledger, rows []row) (err error) {
+func putRows(l *tally, rows []row) (err error) {
 	var bucket *tablefile.Bucket
 	var buf []byte // bbolt keeps the values until the commit.
 	for i := 0; err == nil && i < len(rows); i++ {
@@ -75,7 +75,7 @@ func putRows(l *ledger, rows []row) (err error) {
 }
 
 // deleteQueue deletes all rows of a queue.
-func deleteQueue(l *ledger, created int64) error {
+func deleteQueue(l *tally, created int64) error {
 	prefix := tablefile.Numbers(created)
 	for _, kind := range []rowKind{nameRow, queueRow, unitsRow} {
 		var keys [][]byte // A cursor that deletes would skip rows.
@@ -170,7 +170,7 @@ type trimmed struct {
 
 // trimUnits deletes the rows whose units all lie below a log offset, and fills in queues.
 func trimUnits(file *tablefile.File, queues []trimmed, floor int64) error {
-	return update(file, func(l *ledger) error {
+	return update(file, func(l *tally) error {
 		var expired [][]byte
 		for i := range queues {
 			q := &queues[i]

@@ -382,7 +382,7 @@ func TestFilesThatDoNotBelongTogetherAreDamaged(t *testing.T) {
 		"a lost row of units": func(r *replica, _, _ []byte) error {
 			check.Must(r.Open(r.fs, dir))
 			defer r.Close()
-			return update(&r.file, func(l *ledger) error {
+			return update(&r.file, func(l *tally) error {
 				key, _ := bucketOf(l.tx, unitsRow).Cursor().Last()
 				return bucketOf(l.tx, unitsRow).Delete(key)
 			})
@@ -409,7 +409,7 @@ func TestFilesThatAnEarlierReleaseHasChangedAreAccepted(t *testing.T) {
 	for range 2 {
 		check.NoError(t, r.Close())
 		check.Equal(t, "applied", check.Must(r.Open(r.fs, dir)), applied+1)
-		check.NoError(t, update(&r.file, func(*ledger) error { return nil }))
+		check.NoError(t, update(&r.file, func(*tally) error { return nil }))
 	}
 }
 

@@ -81,16 +81,16 @@ func verify(tx *tablefile.Tx) (merged int64, _ error) {
 	return a.merged, err
 }
 
-// ledger is a write transaction that keeps the account.
-type ledger struct {
+// tally is a write transaction that keeps the account.
+type tally struct {
 	tx *tablefile.Tx
 	account
 }
 
 // update runs a write transaction, which stores the account together with the changes of write.
-func update(file *tablefile.File, write func(*ledger) error) error {
+func update(file *tablefile.File, write func(*tally) error) error {
 	return file.Update(func(tx *tablefile.Tx) (err error) {
-		l := ledger{tx: tx}
+		l := tally{tx: tx}
 		id := int64(tx.ID())
 		l.account, err = readAccount(tx)
 		if err == nil && l.transaction != id-1 {
@@ -110,14 +110,14 @@ func update(file *tablefile.File, write func(*ledger) error) error {
 	})
 }
 
-func (l *ledger) put(bucket *tablefile.Bucket, key, sealed []byte) error {
+func (l *tally) put(bucket *tablefile.Bucket, key, sealed []byte) error {
 	l.add(-1, bucket.Get(key))
 	l.add(1, sealed)
 	return bucket.Put(key, sealed)
 }
 
 // delete deletes rows that exist.
-func (l *ledger) delete(kind rowKind, keys [][]byte) error {
+func (l *tally) delete(kind rowKind, keys [][]byte) error {
 	bucket := bucketOf(l.tx, kind)
 	for _, key := range keys {
 		l.add(-1, bucket.Get(key))

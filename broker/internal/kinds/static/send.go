@@ -58,7 +58,7 @@ func (s *Service) Send(o Origin, h *header.SendMessageRequest, data []byte) (Shi
 	}
 	// A message that is held back stays where it arrives, because its producer will send the decision or
 	// the recall there. If its queue has moved when it is due, it is carried.
-	if items := v.HostedQueues[id]; !h.Batch.Or(false) && s.deps.IsHeld(message.Props(h.Properties)) {
+	if items := v.HostedQueues[id]; !h.Batch.Or(false) && s.deps.IsDiverted(message.Props(h.Properties)) {
 		for _, item := range slices.Backward(items) {
 			if item.BrokerName == s.self {
 				h.QueueID = item.QueueID

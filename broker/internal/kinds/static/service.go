@@ -53,15 +53,15 @@ type Store interface {
 
 // Deps lists the dependencies of a Service.
 type Deps struct {
-	// IsHeld reports whether a send with these properties waits in a system topic.
-	IsHeld func(message.Props) bool
+	// IsDiverted reports whether a send with these properties waits in a system topic.
+	IsDiverted func(message.Props) bool
 	// InheritKeys adds the keys of another group to the deduplication window.
 	InheritKeys func([]adminext.DedupKey)
 
 	Config   func() *conf.Broker
 	Clock    clock.Clock
 	Log      *zap.Logger
-	Removals *removal.Ledger
+	Removals *removal.Recorder
 	Tables   *state.Tables
 	Queues   *queue.Set
 	Store    Store

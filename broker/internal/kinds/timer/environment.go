@@ -92,7 +92,7 @@ func (e *termEnvironment) topic(name []byte) *body.TopicConfig {
 }
 
 func (e *termEnvironment) dropped(topic string, phy int64, reason error) {
-	why := removal.Order // Its topic is deleted, or takes no messages.
+	why := removal.Command // Its topic is deleted, or takes no messages.
 	if errors.Is(reason, journal.ErrLost) || unstorable(reason) {
 		why = journal.LossReason(reason)
 	}

@@ -10,7 +10,7 @@ import (
 
 // dropOrphan drops a timer whose topic is gone, and notes it for a restoration.
 func (s *scheduler) dropOrphan(e index.Entry, v *message.View, f *fields, reason error) error {
-	n := orphan.Note{
+	n := orphan.Reference{
 		Kind: orphan.Timer, Topic: string(f.topic), ID: e.Phy, At: e.Phy, Key: string(f.uniqueKey), DueMs: e.DueMs,
 	}
 	if origin, _ := originOf(v); origin != rocketmq.NoOrigin { // It may have been rolled after the deletion.
@@ -23,7 +23,7 @@ func (s *scheduler) dropOrphan(e index.Entry, v *message.View, f *fields, reason
 }
 
 // CopyOrphan is an orphan.Copier. The copy is a new timer with the same due time.
-func CopyOrphan(_ orphan.Note, v *message.View, _ *body.TopicConfig) (d message.Draft) {
+func CopyOrphan(_ orphan.Reference, v *message.View, _ *body.TopicConfig) (d message.Draft) {
 	copyTimer(&d, v, rocketmq.TimerRoll, rocketmq.NoOrigin)
 	return d
 }

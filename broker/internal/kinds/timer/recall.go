@@ -85,7 +85,7 @@ func (s *Service) cancel(t target, absentOK bool) (verdict, error) {
 		return undecided, err
 	}
 	if absentOK { // The timer may be absent only until its topic is restored.
-		n := orphan.Note{Kind: orphan.Recalled, Topic: t.topic, Key: t.uniqueKey, DueMs: t.fromMs, UntilMs: t.toMs}
+		n := orphan.Reference{Kind: orphan.Recalled, Topic: t.topic, Key: t.uniqueKey, DueMs: t.fromMs, UntilMs: t.toMs}
 		if err := s.deps.Orphans.Withdraw(term, n); err != nil {
 			return undecided, recallError(err)
 		}

@@ -55,7 +55,7 @@ type scheduler struct {
 	state *State
 	env   environment
 	// noteOrphan appends the note about a timer whose topic is gone.
-	noteOrphan func(orphan.Note) error
+	noteOrphan func(orphan.Reference) error
 
 	// A timer is claimed from the append that settles it until State has applied that record.
 	// Invariant: no timer is in claims twice, and len(claimed) <= len(claims).
@@ -82,7 +82,7 @@ type claim struct {
 func newScheduler(state *State, env environment) *scheduler {
 	return &scheduler{
 		state: state, env: env, claimed: map[int64]bool{}, retryFrom: index.End,
-		noteOrphan: func(orphan.Note) error { return nil },
+		noteOrphan: func(orphan.Reference) error { return nil },
 	}
 }
 

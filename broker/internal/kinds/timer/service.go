@@ -58,8 +58,8 @@ type Deps struct {
 	Replication Replication
 	Clock       clock.Clock
 	Log         *zap.Logger
-	Removals    *removal.Ledger
-	Orphans     *orphan.Book
+	Removals    *removal.Recorder
+	Orphans     *orphan.Service
 	Config      func() *conf.Broker
 	// Topic returns a topic's configuration, or nil.
 	Topic func(name string) *body.TopicConfig
@@ -95,7 +95,7 @@ func New(d Deps) *Service {
 		return zapcore.NewSamplerWithOptions(c, logInterval, 1, 0)
 	}))
 	s := &Service{deps: d, rates: rates{clock: clock.NewSteady(d.Clock, 0)}}
-	s.removals = journal.SampledRemovals{Ledger: d.Removals, Burst: 1, Period: logInterval}
+	s.removals = journal.SampledRemovals{Recorder: d.Removals, Burst: 1, Period: logInterval}
 	s.useClock(s.rates.clock)
 	return s
 }
@@ -111,7 +111,7 @@ func (s *Service) BeginTerm(t *journal.Term) {
 	env := &termEnvironment{storeAccess{log: s.deps.CommitLog, queues: s.deps.Queues}, s, t}
 	s.term = t
 	s.scheduler = newScheduler(s.deps.State, env)
-	s.scheduler.noteOrphan = func(n orphan.Note) error { return s.deps.Orphans.Add(t, n) }
+	s.scheduler.noteOrphan = func(n orphan.Reference) error { return s.deps.Orphans.Add(t, n) }
 }
 
 // Delivering returns the lock for kind.Service.Delivering.

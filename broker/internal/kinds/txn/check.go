@@ -189,7 +189,7 @@ func (s *Service) reportDropped(x *transaction, cause error) {
 	s.dropped.Add(1)
 	switch {
 	case x.orphaned:
-		s.removals.Record("transactions", removal.Order,
+		s.removals.Record("transactions", removal.Command,
 			"an open transaction is dropped because its topic was deleted", fields...)
 	case x.alreadyCommitted:
 		s.repeatLog.Warn("a transaction is dropped because the same message is already committed; "+
@@ -206,7 +206,7 @@ func (s *Service) reportDropped(x *transaction, cause error) {
 func (s *Service) reportForgotten(x *transaction, cause error) {
 	why := journal.LossReason(cause)
 	if x.orphaned {
-		why = removal.Order
+		why = removal.Command
 	} else if errors.Is(cause, journal.ErrExpired) { // A discarded transaction pins nothing.
 		why = removal.Expiry
 	}

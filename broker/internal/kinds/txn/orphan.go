@@ -22,11 +22,11 @@ func (s *Service) noteOrphan(term *journal.Term, x *transaction) error {
 	if !x.orphaned || x.discarded || x.alreadyCommitted {
 		return nil
 	}
-	return s.deps.Orphans.Add(term, orphan.Note{Kind: orphan.Transaction, Topic: x.topic, ID: x.id, At: x.at})
+	return s.deps.Orphans.Add(term, orphan.Reference{Kind: orphan.Transaction, Topic: x.topic, ID: x.id, At: x.at})
 }
 
 // CopyOrphan is an orphan.Copier. The transaction keeps its id, so its producer can still end it.
-func CopyOrphan(n orphan.Note, v *message.View, _ *body.TopicConfig) message.Draft {
+func CopyOrphan(n orphan.Reference, v *message.View, _ *body.TopicConfig) message.Draft {
 	return moveDraft(&transaction{id: n.ID}, v, v.StoreHost(), rocketmq.HalfTopic)
 }
 

@@ -45,8 +45,8 @@ type Deps struct {
 	Config    func() *conf.Broker
 	Clock     clock.Clock
 	Log       *zap.Logger
-	Removals  *removal.Ledger
-	Orphans   *orphan.Book
+	Removals  *removal.Recorder
+	Orphans   *orphan.Service
 	Queues    *queue.Set
 	CommitLog *commitlog.Log
 	Pins      *pins.Board
@@ -91,7 +91,7 @@ var recordBuffers = sync.Pool{New: func() any { return new([]byte) }}
 func New(deps Deps) *Service {
 	s := &Service{deps: deps, counters: counters{name: deps.Meta.StatsName, topics: map[string]*TopicStats{}}}
 	s.clock = clock.NewSteady(deps.Clock, 0)
-	s.removals = journal.SampledRemovals{Ledger: deps.Removals, Burst: 10, Period: time.Second}
+	s.removals = journal.SampledRemovals{Recorder: deps.Removals, Burst: 10, Period: time.Second}
 	s.repeatLog = deps.Log.WithOptions(zap.WrapCore(func(c zapcore.Core) zapcore.Core {
 		return zapcore.NewSamplerWithOptions(c, time.Second, 10, 0)
 	}))
@@ -192,7 +192,7 @@ func (s *Service) EndTransaction(
 		return err
 	}
 	if mayComeBack := !unfinished || x.orphaned; mayComeBack && !req.Commit {
-		n := orphan.Note{Kind: orphan.RolledBack, Topic: x.topic, ID: id}
+		n := orphan.Reference{Kind: orphan.RolledBack, Topic: x.topic, ID: id}
 		if err := s.deps.Orphans.Withdraw(term, n); err != nil {
 			return s.deps.Journal.ClientError(err)
 		}

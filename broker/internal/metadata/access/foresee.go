@@ -26,9 +26,9 @@ func (s *Service) Foresee(news []definition.News) {
 		if n.Kind != definition.User {
 			continue
 		}
-		sum := s.book.Table.Sum(n.ID)
+		sum := s.definitions.Table.Sum(n.ID)
 		e := entry{user: s.lookup(n.Name)}
-		changes, err := userChanges(s.book.Family(n.Kind, n.Name), n, e.user)
+		changes, err := userChanges(s.definitions.Family(n.Kind, n.Name), n, e.user)
 		if err == nil {
 			e, err = e.applyAll(changes)
 		}
@@ -49,7 +49,7 @@ func (s *Service) Foresee(news []definition.News) {
 // current returns a user as clients meet it, or nil.
 func (s *Service) current(name string) *auth.User {
 	if users := s.foreseen.Load(); users != nil {
-		if f, ok := (*users)[name]; ok && f.sum == s.book.Table.Sum(definition.ID{Kind: definition.User, Name: name}) {
+		if f, ok := (*users)[name]; ok && f.sum == s.definitions.Table.Sum(definition.ID{Kind: definition.User, Name: name}) {
 			return f.user
 		}
 	}

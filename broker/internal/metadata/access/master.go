@@ -65,7 +65,7 @@ func (s *Service) write(t *journal.Term, plan func(*definition.Batch) error) err
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	defer func() { s.planned = nil }()
-	b, err := s.book.Begin(t)
+	b, err := s.definitions.Begin(t)
 	if err == nil {
 		err = plan(b)
 	}
@@ -88,12 +88,12 @@ func (s *Service) write(t *journal.Term, plan func(*definition.Batch) error) err
 func (s *Service) recordRemoval(c *change) {
 	switch {
 	case c.Op == opDelete:
-		s.Removals.Record("user", removal.Order, "user deleted", zap.String("user", c.Username))
+		s.Removals.Record("user", removal.Command, "user deleted", zap.String("user", c.Username))
 	case c.Op == opRevoke:
-		s.Removals.Record("rules", removal.Order, "ACLs of a user deleted",
+		s.Removals.Record("rules", removal.Command, "ACLs of a user deleted",
 			zap.String("user", c.Username), zap.String("resource", c.Resource))
 	case c.Op == opQuota && slices.Contains(slices.Collect(maps.Values(c.Quota.Limits)), 0):
-		s.Removals.Record("quota", removal.Order, "quota deleted", zap.String("subject", c.Quota.Subject))
+		s.Removals.Record("quota", removal.Command, "quota deleted", zap.String("subject", c.Quota.Subject))
 	}
 }
 

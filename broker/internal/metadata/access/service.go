@@ -45,11 +45,11 @@ type Service struct {
 	*auth.Checker
 	Watches auth.Watches
 	// Removals is told of deleted users, rules and quotas. Set it before the first term starts.
-	Removals *removal.Ledger
+	Removals *removal.Recorder
 
 	deps           Deps
 	journal        *journal.Journal
-	book           *definition.Book
+	definitions    *definition.Writer
 	requireLevel   func(format.Level) error
 	configured     map[string]*auth.User // Constant after New.
 	initial, inner auth.Credentials
@@ -134,9 +134,9 @@ func (s *Service) configureSuperUser(text string) (auth.Credentials, error) {
 }
 
 // Connect lets the service write to the log. It must be called before the first term.
-func (s *Service) Connect(j *journal.Journal, book *definition.Book, requireLevel func(format.Level) error) {
+func (s *Service) Connect(j *journal.Journal, definitions *definition.Writer, requireLevel func(format.Level) error) {
 	s.journal = j
-	s.book = book
+	s.definitions = definitions
 	s.requireLevel = requireLevel
 	j.Register("users", s)
 }

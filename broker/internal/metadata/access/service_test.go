@@ -112,7 +112,7 @@ func TestStoredUserHidesAnAccountOfTheFiles(t *testing.T) {
 func TestMasterRetriesUntilUsersCanBeStored(t *testing.T) {
 	f := check.Must(open(t, conf.Auth{InitAuthenticationUser: rootJSON}, nil))
 	var attempts atomic.Int32
-	f.Connect(f.Journal, f.Book, func(level format.Level) error {
+	f.Connect(f.Journal, f.Definitions, func(level format.Level) error {
 		if attempts.Add(1) <= 3 {
 			return format.ErrTooLow
 		}

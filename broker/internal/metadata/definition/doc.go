@@ -27,7 +27,7 @@
 // group would create the name. Users and quotas from before level 4 have no entries, because their
 // union would revive revoked users.
 //
-// A head also has the last generation that began with an order to delete the name's data
+// A head also has the last generation that began with a command to delete the name's data
 // (Entry.Purged). meta.Catalog.Adopt says when a group obeys it.
 //
 // # Identity (identity.go)

@@ -55,10 +55,10 @@ type Entry struct {
 	Stamp
 	Value string
 
-	// Purged is the last generation of a head that began with an order to delete the name's data on
+	// Purged is the last generation of a head that began with a command to delete the name's data on
 	// every group. It outlives later generations, because a group may have missed all of them.
 	Purged int64
-	// PurgedMs is the time of that order by this group's clock, so it differs between groups.
+	// PurgedMs is the time of that command by this group's clock, so it differs between groups.
 	PurgedMs int64
 }
 
@@ -230,7 +230,7 @@ func (f *Family) Delete(part string, s Stamp) {
 	}
 }
 
-// Purge deletes the head, and orders every group to delete the name's data.
+// Purge deletes the head, and tells every group to delete the name's data.
 func (f *Family) Purge(s Stamp) {
 	f.Delete(Head, s)
 	e := f.Get(Head)
@@ -243,7 +243,7 @@ func (f *Family) Purge(s Stamp) {
 // group has stored without any entry counts as generation 1.
 func (e Entry) Ends(earlier Entry) bool { return e.Generation > max(earlier.Generation, 1) }
 
-// Purges reports whether the head orders the deletion of data that belongs to an earlier head.
+// Purges reports whether the head demands the deletion of data that belongs to an earlier head.
 func (e Entry) Purges(earlier Entry) bool {
 	return e.Purged > earlier.Purged && e.Purged >= earlier.Generation
 }

@@ -42,7 +42,7 @@ func (t *Table) HasIdentity(name string) bool {
 
 // Identify adds a new id, unless the group has one or is below format level 5.
 func (b *Batch) Identify() {
-	if b.hasID || b.book.Level() < format.Level5 || b.book.Table.Identity() != "" {
+	if b.hasID || b.writer.Level() < format.Level5 || b.writer.Table.Identity() != "" {
 		return
 	}
 	f := b.Family(Member, fmt.Sprintf("%s%011x%s", idPrefix, b.Ms, rand.Text()[:idLetters]))
@@ -53,7 +53,7 @@ func (b *Batch) Identify() {
 
 // ForgetAll removes all entries, and with them the group's identity, members and deletions. Its topics,
 // consumer groups, users and quotas stay, as if they were from before format level 4.
-func (b *Book) ForgetAll(t *journal.Term) error {
+func (b *Writer) ForgetAll(t *journal.Term) error {
 	if b.Level() < format.Level5 {
 		return fmt.Errorf("%w: level 5 is needed: %w", format.ErrTooLow, format.ErrUnfinished)
 	}

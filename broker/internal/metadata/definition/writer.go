@@ -16,8 +16,8 @@ import (
 // recordBytes is the size beyond which a batch begins another record.
 const recordBytes = 128 << 10
 
-// Book writes the entries of a broker group.
-type Book struct {
+// Writer writes the entries of a broker group.
+type Writer struct {
 	Table  *Table
 	Self   string // The name of this broker group.
 	Clock  clock.Clock
@@ -30,13 +30,13 @@ type Book struct {
 }
 
 // Keeps reports whether changes of definitions are now recorded as entries.
-func (b *Book) Keeps() bool { return b.Level() >= format.Level4 && !b.Forked() }
+func (b *Writer) Keeps() bool { return b.Level() >= format.Level4 && !b.Forked() }
 
 // Family returns a copy of the entries of a name.
-func (b *Book) Family(kind Kind, name string) *Family { return b.Table.Family(ID{kind, name}) }
+func (b *Writer) Family(kind Kind, name string) *Family { return b.Table.Family(ID{kind, name}) }
 
 // Members returns the sorted names of the other broker groups of the cluster.
-func (b *Book) Members() []string { return b.Table.MembersBeside(b.Self) }
+func (b *Writer) Members() []string { return b.Table.MembersBeside(b.Self) }
 
 // News holds entries that another group has of one name.
 type News struct {
@@ -53,7 +53,7 @@ type News struct {
 type Batch struct {
 	Stamp // Of the entries that are written in this batch.
 
-	book     *Book
+	writer   *Writer
 	term     *journal.Term
 	keeps    bool
 	hasID    bool // Identify has added an id.
@@ -63,7 +63,7 @@ type Batch struct {
 }
 
 // Begin returns an empty batch, once the applied state reflects all earlier batches.
-func (b *Book) Begin(t *journal.Term) (*Batch, error) {
+func (b *Writer) Begin(t *journal.Term) (*Batch, error) {
 	if n := b.failures.Load(); n > b.settled.Load() && t != nil {
 		if err := t.Confirm(); err != nil {
 			return nil, err
@@ -71,14 +71,14 @@ func (b *Book) Begin(t *journal.Term) (*Batch, error) {
 		b.settled.Store(n)
 	}
 	stamp := Stamp{b.Clock.NowMs(), b.Self}
-	return &Batch{Stamp: stamp, book: b, term: t, keeps: b.Keeps(), families: map[ID]*Family{}}, nil
+	return &Batch{Stamp: stamp, writer: b, term: t, keeps: b.Keeps(), families: map[ID]*Family{}}, nil
 }
 
 // Family returns the entries of a name, with the changes of this batch.
 func (b *Batch) Family(kind Kind, name string) *Family {
 	id := ID{kind, name}
 	if b.families[id] == nil {
-		b.families[id] = b.book.Family(kind, name)
+		b.families[id] = b.writer.Family(kind, name)
 	}
 	return b.families[id]
 }
@@ -108,7 +108,7 @@ func (b *Batch) Commit() error {
 	if b.entries == 0 {
 		return b.noteFailure(b.term.Commit(slices.Concat(b.units...)...))
 	}
-	if len(b.book.Members()) == 0 {
+	if len(b.writer.Members()) == 0 {
 		b.Identify()
 	}
 	return b.noteFailure(b.commitRecords())
@@ -118,7 +118,7 @@ func (b *Batch) Commit() error {
 // failed but may still be applied.
 func (b *Batch) noteFailure(err error) error {
 	if err != nil && !errors.Is(err, brokerapi.ErrNotMaster) {
-		b.book.failures.Add(1)
+		b.writer.failures.Add(1)
 	}
 	return err
 }

@@ -75,7 +75,7 @@ func TestValuesAreBoundedAndSecretsMasked(t *testing.T) {
 }
 
 func TestOnlyAnEffectOrADoubtMakesAnEvent(t *testing.T) {
-	b := &Book{Clock: clock.Real{}}
+	b := &Service{Clock: clock.Real{}}
 	subjects := []Subject{{Name: "same", Watch: Comparing(func() Values { return Values{} })}, {Name: "action"}}
 	for err, want := range map[error]string{
 		nil: "requested [action]", errors.New("refused"): "", journal.ErrUnconfirmed: "unconfirmed [same action]",
@@ -92,7 +92,7 @@ func TestOnlyAnEffectOrADoubtMakesAnEvent(t *testing.T) {
 
 func TestConcurrentRequestsKeepTheirOwnChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, value, results := &Book{Clock: clock.Real{}}, "0", make(chan string)
+		b, value, results := &Service{Clock: clock.Real{}}, "0", make(chan string)
 		subjects := []Subject{{Name: "s", Watch: Comparing(func() Values { return Values{"v": value} })}}
 		for _, next := range []string{"1", "2"} {
 			go func() {

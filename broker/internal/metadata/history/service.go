@@ -25,8 +25,8 @@ const (
 	maxReplyBytes = 4 << 20
 )
 
-// Book keeps the history of a broker group. It is safe for concurrent use.
-type Book struct {
+// Service keeps the history of a broker group. It is safe for concurrent use.
+type Service struct {
 	Tables  *state.Tables
 	Journal *journal.Journal
 	Clock   clock.Clock
@@ -56,7 +56,7 @@ type Book struct {
 
 // Observe runs a request, and returns its error and the entries for what it has changed. base has
 // the fields that describe the request.
-func (b *Book) Observe(base adminext.Event, subjects []Subject, request func() error) ([]*Entry, error) {
+func (b *Service) Observe(base adminext.Event, subjects []Subject, request func() error) ([]*Entry, error) {
 	subjects = distinct(subjects)
 	defer b.takeTurn(subjects)()
 	outcomes := make([]Outcome, len(subjects))
@@ -104,10 +104,10 @@ func distinct(subjects []Subject) (list []Subject) {
 
 // takeTurn waits for the other requests with one of the subjects, whose changes would otherwise be
 // taken for those of this request. It returns the function that ends the turn.
-func (b *Book) takeTurn(subjects []Subject) (end func()) {
+func (b *Service) takeTurn(subjects []Subject) (end func()) {
 	done := make(chan struct{})
-	patience := time.NewTimer(maxTurnWait)
-	defer patience.Stop()
+	timeout := time.NewTimer(maxTurnWait)
+	defer timeout.Stop()
 	for waits := true; ; {
 		other := b.claim(subjects, done, waits)
 		if other == nil {
@@ -115,7 +115,7 @@ func (b *Book) takeTurn(subjects []Subject) (end func()) {
 		}
 		select {
 		case <-other:
-		case <-patience.C:
+		case <-timeout.C:
 			waits = false
 		}
 	}
@@ -132,7 +132,7 @@ func (b *Book) takeTurn(subjects []Subject) (end func()) {
 }
 
 // claim gives all subjects to a request and returns nil, unless it waits and another request has one.
-func (b *Book) claim(subjects []Subject, done chan struct{}, waits bool) (other chan struct{}) {
+func (b *Service) claim(subjects []Subject, done chan struct{}, waits bool) (other chan struct{}) {
 	b.turnsMu.Lock()
 	defer b.turnsMu.Unlock()
 	for _, s := range subjects {
@@ -150,7 +150,7 @@ func (b *Book) claim(subjects []Subject, done chan struct{}, waits bool) (other 
 }
 
 // Read returns the events that a query selects, among those for which visible is true.
-func (b *Book) Read(q adminext.HistoryQuery, visible func(e *adminext.Event, restricted bool) bool) adminext.History {
+func (b *Service) Read(q adminext.HistoryQuery, visible func(e *adminext.Event, restricted bool) bool) adminext.History {
 	h := adminext.History{Off: b.Level() < format.Level4}
 	size := 0
 	if q.Limit <= 0 || q.Limit > adminext.MaxHistoryEvents {

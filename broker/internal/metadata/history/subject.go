@@ -1,13 +1,13 @@
 // Package history records who has changed what on a broker group, and from which value.
 //
-// The guard of package rpc names the subjects of a request, and the Book compares their values before
+// The guard of package rpc names the subjects of a request, and the Service compares their values before
 // and after it. The resulting entries are rows of the replicated state, so they outlive retention and
 // reach a new replica with its snapshot. They follow the change in the log, in a record of their own.
 //
 //	subject.go  subjects, their values, and the differences between those
 //	entry.go    the entries that the differences of one request make
 //	index.go    which entries give way to new ones
-//	book.go     observing a request, and reading
+//	service.go     observing a request, and reading
 //	write.go    storing entries, at once or when a master can
 package history
 

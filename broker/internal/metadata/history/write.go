@@ -24,9 +24,9 @@ type Record struct {
 	Entry  *Entry `json:"entry"`
 }
 
-// Write stores the entries of one request, and waits at most for patience until they are applied. What
+// Write stores the entries of one request, and waits at most for timeout until they are applied. What
 // this replica cannot append to the log now is left to Run. It does nothing below format level 4.
-func (b *Book) Write(caller string, entries []*Entry, patience time.Duration) {
+func (b *Service) Write(caller string, entries []*Entry, timeout time.Duration) {
 	if len(entries) == 0 || b.Level() < format.Level4 {
 		return
 	}
@@ -38,8 +38,8 @@ func (b *Book) Write(caller string, entries []*Entry, patience time.Duration) {
 		}
 	}
 	b.Journal.Flush()
-	if applied != nil && patience > 0 {
-		timer := b.Clock.NewTimer(patience)
+	if applied != nil && timeout > 0 {
+		timer := b.Clock.NewTimer(timeout)
 		defer timer.Stop()
 		select {
 		case <-applied:
@@ -50,7 +50,7 @@ func (b *Book) Write(caller string, entries []*Entry, patience time.Duration) {
 
 // append adds a record to the log, and returns a channel that is closed once its outcome is known. The
 // caller must flush the journal.
-func (b *Book) append(r Record) (<-chan struct{}, error) {
+func (b *Service) append(r Record) (<-chan struct{}, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	term := b.Journal.Active()
@@ -79,7 +79,7 @@ func (b *Book) append(r Record) (<-chan struct{}, error) {
 	return done, nil
 }
 
-func (b *Book) postpone(r Record) {
+func (b *Service) postpone(r Record) {
 	b.postponedMu.Lock()
 	defer b.postponedMu.Unlock()
 	if len(b.postponed) == maxPostponed {
@@ -93,7 +93,7 @@ func (b *Book) postpone(r Record) {
 
 // Run stores the postponed records until ctx ends: in this replica's log once that takes them, or else
 // through the master.
-func (b *Book) Run(ctx context.Context) error {
+func (b *Service) Run(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
@@ -106,7 +106,7 @@ func (b *Book) Run(ctx context.Context) error {
 }
 
 // storePostponed reports whether no record is left.
-func (b *Book) storePostponed(ctx context.Context) bool {
+func (b *Service) storePostponed(ctx context.Context) bool {
 	b.postponedMu.Lock()
 	waiting := b.postponed
 	b.postponedMu.Unlock()

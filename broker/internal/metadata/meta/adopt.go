@@ -19,14 +19,14 @@ import (
 // from the wall time idleSinceMs on. An error that wraps definition.ErrMalformed concerns only the names
 // that it mentions.
 //
-// News can order the deletion of a name's data, at a time that has been converted to this group's
+// News can demand the deletion of a name's data, at a time that has been converted to this group's
 // clock. This group may have been away, and clients may have used the name since. So it keeps:
 //
-//   - a topic that it has created after the order, or in which clients have stored a message since;
+//   - a topic that it has created after the command, or in which clients have stored a message since;
 //   - the offsets of a consumer group that has consumed or retried such a message;
 //   - protected topics.
 //
-// Data that was kept against an order is reported as a conflict. An order that is repeated then
+// Data that was kept against a command is reported as a conflict. A command that is repeated then
 // begins another generation, and so applies anew.
 //
 // Deletions are carried out together, with a few records and one registration. They come first, and
@@ -44,7 +44,7 @@ func (c *Catalog) Adopt(term *journal.Term, news []definition.News, idleSinceMs 
 		c.deletionMu.Lock()
 		defer c.deletionMu.Unlock()
 	}
-	recent := &recency{Catalog: c, untilMs: idleSinceMs, joins: len(c.deps.Book.Members()) == 0}
+	recent := &recency{Catalog: c, untilMs: idleSinceMs, joins: len(c.deps.Definitions.Members()) == 0}
 	var err error
 	if len(news) > 0 && news[0].Kind == definition.Group {
 		err = c.adoptGroups(term, news, recent)
@@ -78,19 +78,19 @@ func (c *Catalog) checkNews(n definition.News) (err error) {
 
 // heads returns the head of a name before and after its news.
 func (c *Catalog) heads(n definition.News) (before, after definition.Entry) {
-	f := c.deps.Book.Family(n.Kind, n.Name)
+	f := c.deps.Definitions.Family(n.Kind, n.Name)
 	before = f.Get(definition.Head)
 	f.Merge(n.Entries...)
 	return before, f.Get(definition.Head)
 }
 
-// obeysDeletion reports whether news orders the deletion of a topic, and nothing here speaks
+// obeysDeletion reports whether news demands the deletion of a topic, and nothing here speaks
 // against it.
 func (c *Catalog) obeysDeletion(topic string, before, after definition.Entry, recent *recency) bool {
 	if !after.Purges(before) || !c.sharesTopic(topic) || !c.IsStored(topic) {
 		return false
 	}
-	own := c.deps.Book.Family(definition.Topic, topic).Get(c.deps.Book.Self)
+	own := c.deps.Definitions.Family(definition.Topic, topic).Get(c.deps.Definitions.Self)
 	usedSince := recent.createdSince(topic, own, after) ||
 		recent.hasMessageSince(after.PurgedMs, c.WithPopRetries(topic)...)
 	return !usedSince && c.CheckUnprotected(c.goingWith(topic)...) == nil
@@ -110,7 +110,7 @@ func (c *Catalog) adoptTopics(term *journal.Term, news []definition.News, recent
 		return err
 	}
 	c.topicMu.Lock()
-	b, err := c.deps.Book.Begin(term)
+	b, err := c.deps.Definitions.Begin(term)
 	var changed []string
 	for i := 0; err == nil && i < len(news); i++ {
 		f := b.Family(definition.Topic, news[i].Name)
@@ -172,7 +172,7 @@ func (c *Catalog) mergeTopicNews(
 func (c *Catalog) conform(f *definition.Family, t *body.TopicConfig) (*body.TopicConfig, error) {
 	head := f.Get(definition.Head)
 	remove := cmdline.Build("castor topic delete %s", t.TopicName)
-	if f.Get(c.deps.Book.Self).Value == kept {
+	if f.Get(c.deps.Definitions.Self).Value == kept {
 		keep := fmt.Sprintf("run `%v` to keep it", cmdline.Build("castor admin updateTopic -t %s -c %s --keep",
 			t.TopicName, c.deps.Config().BrokerClusterName))
 		if err := c.CheckUnprotected(t.TopicName); err != nil {
@@ -251,7 +251,7 @@ func (c *Catalog) adoptGroups(term *journal.Term, news []definition.News, recent
 		return err
 	}
 	c.groupMu.Lock()
-	b, err := c.deps.Book.Begin(term)
+	b, err := c.deps.Definitions.Begin(term)
 	var changed []body.SubscriptionGroupConfig
 	for i := 0; err == nil && i < len(news); i++ {
 		f := b.Family(definition.Group, news[i].Name)

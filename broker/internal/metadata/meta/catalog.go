@@ -48,16 +48,16 @@ type Unread interface {
 
 // Deps lists the dependencies of a Catalog.
 type Deps struct {
-	Config   func() *conf.Broker
-	Clock    clock.Clock
-	Tables   *state.Tables
-	Queues   *queue.Set
-	Store    Store
-	Journal  *journal.Journal
-	Book     *definition.Book
-	Stats    *stats.Recorder
-	Refusals *limits.Refusals
-	Removals *removal.Ledger
+	Config      func() *conf.Broker
+	Clock       clock.Clock
+	Tables      *state.Tables
+	Queues      *queue.Set
+	Store       Store
+	Journal     *journal.Journal
+	Definitions *definition.Writer
+	Stats       *stats.Recorder
+	Refusals    *limits.Refusals
+	Removals    *removal.Recorder
 	// RequireLevel returns nil if records of a format level may be written. It may block.
 	RequireLevel func(format.Level) error
 	// Unread may be nil.

@@ -26,7 +26,7 @@ func (c *Catalog) suspectConflict(id definition.ID) {
 // conflict describes why a definition is not applied here, or returns "".
 func (c *Catalog) conflict(f *definition.Family) string {
 	if f.Kind == definition.Group {
-		if !f.Get(c.deps.Book.Self).Exists() {
+		if !f.Get(c.deps.Definitions.Self).Exists() {
 			return ""
 		}
 		remedy := fmt.Sprintf("run `%v` to keep it, and after that",
@@ -70,7 +70,7 @@ func (c *Catalog) Conflicts() (lines []string) {
 	suspects := maps.Clone(c.conflicts)
 	c.conflictsMu.Unlock()
 	for id := range suspects {
-		if line := c.conflict(c.deps.Book.Family(id.Kind, id.Name)); line != "" {
+		if line := c.conflict(c.deps.Definitions.Family(id.Kind, id.Name)); line != "" {
 			lines = append(lines, line)
 		}
 	}

@@ -31,19 +31,19 @@ type Reach bool
 const (
 	// ThisGroup removes only the messages and offsets of this broker group.
 	ThisGroup Reach = false
-	// Cluster orders every broker group to remove its own.
+	// Cluster tells every broker group to remove its own.
 	Cluster Reach = true
 )
 
-// Deletion describes what one order removes from this broker group.
+// Deletion describes what one command removes from this broker group.
 type Deletion struct {
-	// Entry is the topic or the consumer group that the order names.
+	// Entry is the topic or the consumer group that the command names.
 	Entry
 	// Topics are the topics that go, with the named one. They need not exist.
 	Topics []string
 	// WithOffsets says that a consumer group loses its offsets.
 	WithOffsets bool
-	// AdoptedMs is the time of an order that was given to another broker group, and otherwise 0.
+	// AdoptedMs is the time of a command that was given to another broker group, and otherwise 0.
 	AdoptedMs int64
 }
 
@@ -163,7 +163,7 @@ func (c *Catalog) isShared(retryTopic, group string) bool {
 }
 
 // delete carries out deletions. It is the only place that removes a topic, a consumer group or their
-// offsets on an order. further, which may be nil, adds other changes to the same batch.
+// offsets on a command. further, which may be nil, adds other changes to the same batch.
 func (c *Catalog) delete(term *journal.Term, list []Deletion, further func(*definition.Batch) error) error {
 	configured, err := c.commitDeletions(term, list, further)
 	if err != nil {
@@ -201,7 +201,7 @@ func (c *Catalog) commitDeletions(
 	if err := c.CheckUnprotected(names...); err != nil {
 		return nil, err
 	}
-	b, err := c.deps.Book.Begin(term)
+	b, err := c.deps.Definitions.Begin(term)
 	if err != nil {
 		return nil, err
 	}
@@ -314,9 +314,9 @@ func (c *Catalog) logDeletions(list []Deletion) {
 		fields := []zap.Field{zap.String("name", d.Name), zap.Bool("orderedOnAnotherBrokerGroup", d.AdoptedMs != 0)}
 		if d.IsGroup {
 			fields = append(fields, zap.Bool("withOffsets", d.WithOffsets), zap.Strings("retryTopics", d.Topics))
-			c.deps.Removals.Record("consumer group", removal.Order, "consumer group deleted", fields...)
+			c.deps.Removals.Record("consumer group", removal.Command, "consumer group deleted", fields...)
 		} else {
-			c.deps.Removals.Record("topic", removal.Order, "topic deleted", fields...)
+			c.deps.Removals.Record("topic", removal.Command, "topic deleted", fields...)
 		}
 	}
 }

@@ -42,7 +42,7 @@ func (c *Catalog) describeAll(term *journal.Term, describe func(*definition.Batc
 	defer c.topicMu.Unlock()
 	c.groupMu.Lock()
 	defer c.groupMu.Unlock()
-	b, err := c.deps.Book.Begin(term)
+	b, err := c.deps.Definitions.Begin(term)
 	if err != nil {
 		return err
 	}

@@ -27,9 +27,9 @@ func (c *Catalog) MayDisplace(r *Restoration) bool {
 			return false
 		}
 	}
-	head := c.deps.Book.Family(definition.Topic, kept.TopicName).Get(definition.Head)
+	head := c.deps.Definitions.Family(definition.Topic, kept.TopicName).Get(definition.Head)
 	// The definition has outlasted the deletion, or comes from the restoration on another group.
-	isInherited := head.Ms < r.DeletedMs || head.Writer != c.deps.Book.Self
+	isInherited := head.Ms < r.DeletedMs || head.Writer != c.deps.Definitions.Self
 	if head.Decided() {
 		return isInherited && maps.Equal(present.Attributes, kept.Attributes)
 	}

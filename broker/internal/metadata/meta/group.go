@@ -64,7 +64,7 @@ func (c *Catalog) EnsureGroup(name string, mayBlock bool) (*body.SubscriptionGro
 	}
 	c.groupMu.Lock()
 	defer c.groupMu.Unlock()
-	b, err := c.deps.Book.Begin(term)
+	b, err := c.deps.Definitions.Begin(term)
 	if err == nil && c.Group(name) == nil {
 		defaults = c.newGroup(defaults.GroupName)
 		b.Put(c.describeGroup(b, defaults, implicit), state.GroupPut(defaults))
@@ -134,7 +134,7 @@ func checkGroup(g *body.SubscriptionGroupConfig) error {
 func (c *Catalog) commitGroups(list []body.SubscriptionGroupConfig, owner *limits.Owner) error {
 	c.groupMu.Lock()
 	defer c.groupMu.Unlock()
-	b, err := c.deps.Book.Begin(c.deps.Journal.Active())
+	b, err := c.deps.Definitions.Begin(c.deps.Journal.Active())
 	if err != nil {
 		return err
 	}

@@ -135,7 +135,7 @@ func (c *Catalog) usage() int64 {
 	keptBytes := int64(offsets+tables.OtherRows())*rowBytes + int64(subscriptions)*subscriptionBytes +
 		c.subscribedQueues(subscriptions+offsets)*positionBytes + c.deps.Queues.Places()*queueBytes +
 		tables.ExcessBytes()
-	total := int64(tables.TopicsAndGroups()) + c.deps.Book.Table.ConfigBlocks() + keptBytes/entryBytes
+	total := int64(tables.TopicsAndGroups()) + c.deps.Definitions.Table.ConfigBlocks() + keptBytes/entryBytes
 	c.memory.Set(total)
 	return total
 }
@@ -156,7 +156,7 @@ func (c *Catalog) weight(e Entry) int64 {
 	if !e.IsGroup {
 		return 1
 	}
-	return 1 + c.deps.Book.Family(definition.Group, e.Name).ConfigBlocks()
+	return 1 + c.deps.Definitions.Family(definition.Group, e.Name).ConfigBlocks()
 }
 
 // Settle counts the entries with their present weights, and stops counting those that do not exist.

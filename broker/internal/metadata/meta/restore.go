@@ -74,7 +74,7 @@ func (c *Catalog) CheckUnused(r *Restoration) error {
 		if c.IsStored(name) {
 			return InUse("the topic %s exists again", name)
 		}
-		if r.Merges && !c.deps.Book.Family(definition.Topic, name).Get(definition.Head).Decided() {
+		if r.Merges && !c.deps.Definitions.Family(definition.Topic, name).Get(definition.Head).Decided() {
 			continue // Nobody has given it attributes on other groups.
 		}
 		// All broker groups share the attributes. The topic may rightly be on others, if it was deleted only here
@@ -89,8 +89,8 @@ func (c *Catalog) CheckUnused(r *Restoration) error {
 // groupInUse reports whether a consumer group exists for another reason than its restoration on another
 // broker group, whose definition spreads at once.
 func (c *Catalog) groupInUse(kept *body.SubscriptionGroupConfig) bool {
-	head := c.deps.Book.Family(definition.Group, kept.GroupName).Get(definition.Head)
-	adopted := head.Exists() && head.Decided() && head.Writer != c.deps.Book.Self && head.Value == encodeGroup(kept)
+	head := c.deps.Definitions.Family(definition.Group, kept.GroupName).Get(definition.Head)
+	adopted := head.Exists() && head.Decided() && head.Writer != c.deps.Definitions.Self && head.Value == encodeGroup(kept)
 	return c.Exists(Entry{kept.GroupName, true}) && !adopted
 }
 
@@ -121,7 +121,7 @@ func (c *Catalog) exclusively(term *journal.Term, f func(*definition.Batch) erro
 	defer c.topicMu.Unlock()
 	c.groupMu.Lock()
 	defer c.groupMu.Unlock()
-	b, err := c.deps.Book.Begin(term)
+	b, err := c.deps.Definitions.Begin(term)
 	if err != nil {
 		return err
 	}

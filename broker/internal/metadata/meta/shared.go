@@ -24,7 +24,7 @@ import (
 // that group writes the part. The head of a consumer group holds its configuration.
 
 // kept marks data that a broker group still has although its deletion was ordered, because some of it
-// was stored after that order.
+// was stored after that command.
 const kept = "kept"
 
 // topicDefinition is what all broker groups that have a topic agree on.
@@ -71,8 +71,8 @@ func sharesGroup(name string) bool { return adminext.SharesGroup(name) && len(na
 // holders returns the other broker groups of the cluster that have a topic.
 func (c *Catalog) holders(f *definition.Family) (names []string) {
 	for _, p := range f.Parts() {
-		if p.Exists() && p.Value != kept && p.Part != c.deps.Book.Self &&
-			!c.deps.Book.Family(definition.Member, p.Part).Get(definition.Head).Deleted() {
+		if p.Exists() && p.Value != kept && p.Part != c.deps.Definitions.Self &&
+			!c.deps.Definitions.Family(definition.Member, p.Part).Get(definition.Head).Deleted() {
 			names = append(names, p.Part)
 		}
 	}
@@ -82,7 +82,7 @@ func (c *Catalog) holders(f *definition.Family) (names []string) {
 // inherited returns the definition that a topic gets if this group creates it, and the groups that have
 // it. Without any such group, the creation defines the topic anew.
 func (c *Catalog) inherited(name string) (d topicDefinition, holders []string) {
-	f := c.deps.Book.Family(definition.Topic, name)
+	f := c.deps.Definitions.Family(definition.Topic, name)
 	if head := f.Get(definition.Head); head.Exists() {
 		if holders = c.holders(f); holders != nil {
 			d, _ = decodeTopic(head) // It was checked when it was adopted.
@@ -102,7 +102,7 @@ func (c *Catalog) checkWidening(name string) error {
 
 // checkNames refuses a further name once the definitions know too many.
 func (c *Catalog) checkNames() error {
-	if limit := c.MaxNames; int64(c.deps.Book.Table.Names()) >= limit {
+	if limit := c.MaxNames; int64(c.deps.Definitions.Table.Names()) >= limit {
 		return code.New(code.SystemBusy,
 			"the cluster has had %d names of topics, groups and users, this broker's limit; long ones count more",
 			limit)
@@ -122,7 +122,7 @@ const (
 // describeTopic returns the entries of a topic that this group now has, or nil if it gets none. since is
 // the wall time at which the group has created it in this batch, or 0.
 func (c *Catalog) describeTopic(b *definition.Batch, t *body.TopicConfig, why intent, since int64) *definition.Family {
-	if !c.deps.Book.Keeps() || !c.sharesTopic(t.TopicName) {
+	if !c.deps.Definitions.Keeps() || !c.sharesTopic(t.TopicName) {
 		return nil
 	}
 	f := b.Family(definition.Topic, t.TopicName)
@@ -153,7 +153,7 @@ func (c *Catalog) describeTopic(b *definition.Batch, t *body.TopicConfig, why in
 
 // describeStatic stores the entries of a static topic. Its mapping has a record of its own, which precedes them.
 func (c *Catalog) describeStatic(term *journal.Term, t *body.TopicConfig, created bool) error {
-	b, err := c.deps.Book.Begin(term)
+	b, err := c.deps.Definitions.Begin(term)
 	if err != nil {
 		return err
 	}
@@ -195,7 +195,7 @@ func (c *Catalog) end(b *definition.Batch, kind definition.Kind, name string, pu
 		}
 	}
 	if purge && slices.ContainsFunc(f.Parts(), definition.Entry.Exists) {
-		f.Suggest(definition.Head, "") // A group that has kept its data against one order needs a new one.
+		f.Suggest(definition.Head, "") // A group that has kept its data against one command needs a new one.
 	}
 	f.Delete(definition.Head, b.Stamp)
 	if purge {
@@ -209,7 +209,7 @@ func (c *Catalog) end(b *definition.Batch, kind definition.Kind, name string, pu
 func (c *Catalog) withoutRepeated(
 	kind definition.Kind, name string, current, changes map[string]string,
 ) map[string]string {
-	if head := c.deps.Book.Family(kind, name).Get(definition.Head); head.Decided() && head.Writer != c.deps.Book.Self {
+	if head := c.deps.Definitions.Family(kind, name).Get(definition.Head); head.Decided() && head.Writer != c.deps.Definitions.Self {
 		changes = maps.Clone(changes)
 		maps.DeleteFunc(changes, func(signed, _ string) bool {
 			key, removes := strings.CutPrefix(signed, "-")
@@ -250,13 +250,13 @@ func decodeGroup(name string, head definition.Entry) (*body.SubscriptionGroupCon
 
 // newGroup returns the configuration with which this broker group would create a consumer group.
 func (c *Catalog) newGroup(name string) *body.SubscriptionGroupConfig {
-	g, _ := decodeGroup(name, c.deps.Book.Family(definition.Group, name).Get(definition.Head))
+	g, _ := decodeGroup(name, c.deps.Definitions.Family(definition.Group, name).Get(definition.Head))
 	return g
 }
 
 // describeGroup returns the entries of a consumer group that this broker group now has, or nil if it gets none.
 func (c *Catalog) describeGroup(b *definition.Batch, g *body.SubscriptionGroupConfig, why intent) *definition.Family {
-	if !c.deps.Book.Keeps() || !sharesGroup(g.GroupName) {
+	if !c.deps.Definitions.Keeps() || !sharesGroup(g.GroupName) {
 		return nil
 	}
 	f := b.Family(definition.Group, g.GroupName)
@@ -279,9 +279,9 @@ func (c *Catalog) describeGroup(b *definition.Batch, g *body.SubscriptionGroupCo
 // IsDefinedGroup reports whether an operator has created or changed a consumer group. It is also true if
 // the broker keeps no definitions, and so cannot tell.
 func (c *Catalog) IsDefinedGroup(name string) bool {
-	if !c.deps.Book.Keeps() {
+	if !c.deps.Definitions.Keeps() {
 		return true
 	}
-	head := c.deps.Book.Family(definition.Group, name).Get(definition.Head)
+	head := c.deps.Definitions.Family(definition.Group, name).Get(definition.Head)
 	return head.Exists() && head.Decided()
 }

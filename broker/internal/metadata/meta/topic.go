@@ -175,7 +175,7 @@ func (c *Catalog) commitTopics(
 ) (names []string, _ error) {
 	c.topicMu.Lock()
 	defer c.topicMu.Unlock()
-	b, err := c.deps.Book.Begin(c.deps.Journal.Active())
+	b, err := c.deps.Definitions.Begin(c.deps.Journal.Active())
 	if err != nil {
 		return nil, err
 	}
@@ -209,7 +209,7 @@ func (c *Catalog) commitTopics(
 		return names, err
 	}
 	for _, t := range shrunk {
-		c.deps.Removals.Record("queues", removal.Order,
+		c.deps.Removals.Record("queues", removal.Command,
 			"a topic's readQueueNums was lowered, so consumers no longer get the messages of its last queues",
 			zap.String("topic", t.TopicName), zap.Int32("readQueueNums", t.ReadQueueNums))
 	}

@@ -1,12 +1,12 @@
 // Package orphan notes the timers, delayed messages and transactions that are dropped because their
 // topic was deleted, so that a restoration of the topic can bring them back.
 //
-// The notes are records in one internal queue. They need format level 6 and pin nothing. They follow
+// The references are records in one internal queue. They need format level 6 and pin nothing. They follow
 // the deletion in the log, so they last as long as it can be undone, even if their messages do not.
 //
 // # Invariants
 //
-//   - A note precedes the record that drops its message, or is that record. So a crash can repeat a
+//   - A reference precedes the record that drops its message, or is that record. So a crash can repeat a
 //     note, but cannot lose one.
 //   - A message comes back in one append, directly behind a Returned note. A crash can keep that note
 //     alone, so it counts only if the next record is the message.
@@ -23,10 +23,10 @@ import (
 	"github.com/castor-mq/castor/message"
 )
 
-// Topic holds the notes, in its queue 0.
+// Topic holds the references, in its queue 0.
 const Topic = rocketmq.InternalPrefix + "orphans"
 
-// Kind says what a note tells. The values are stored.
+// Kind says what a reference tells. The values are stored.
 type Kind int64
 
 // The first three kinds tell of a dropped message. The others say that it must not come back.
@@ -41,8 +41,8 @@ const (
 
 var errMalformed = errors.New("malformed note about a pending message of a deleted topic")
 
-// Note is the body of a record in Topic.
-type Note struct {
+// Reference is the body of a record in Topic.
+type Reference struct {
 	Kind  Kind
 	Topic string
 	// ID names the message by the log offset of one of its records. At is that of the newest.
@@ -55,17 +55,17 @@ type Note struct {
 	Record []byte
 }
 
-// Draft returns the record of the note.
-func (n Note) Draft() message.Draft {
+// Draft returns the record of the reference.
+func (n Reference) Draft() message.Draft {
 	body := codec.AppendInts(nil, int64(n.Kind), n.ID, n.At, n.DueMs, n.UntilMs)
 	body = codec.AppendString(codec.AppendString(body, n.Topic), n.Key)
 	return journal.OwnDraft(Topic, 0, append(body, n.Record...))
 }
 
-// parse returns a note whose Record aliases body.
-func parse(body []byte) (Note, error) {
+// parse returns a reference whose Record aliases body.
+func parse(body []byte) (Reference, error) {
 	r := codec.NewReader(body, errMalformed)
-	n := Note{
+	n := Reference{
 		Kind: Kind(r.UpTo(int64(Returned))), ID: r.Int(), At: r.Int(), DueMs: r.Int(), UntilMs: r.Int(),
 		Topic: r.Text(), Key: r.Text(),
 	}

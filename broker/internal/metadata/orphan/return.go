@@ -21,28 +21,28 @@ import (
 // maxBatch and maxBatchBytes bound the messages that come back between two confirmations.
 const maxBatch, maxBatchBytes = 256, 1 << 20
 
-// search follows the notes of one topic.
+// search follows the references of one topic.
 type search struct {
-	*Book
+	*Service
 	term  *journal.Term
 	topic *body.TopicConfig
 	since int64
 	own   func(phy int64) bool
 
-	next    int64             // The queue offset of the first note that is not read.
-	open    map[int64]int64   // The log offsets of the notes whose messages are to come back, by ID.
-	recalls map[string][]Note // by Key
+	next    int64                  // The queue offset of the first note that is not read.
+	open    map[int64]int64        // The log offsets of the references whose messages are to come back, by ID.
+	recalls map[string][]Reference // by Key
 	lost    int64
 }
 
 // Return brings back the messages of a topic that were dropped since a log offset, if they were stored
 // in its own parts of the log. It counts those that are lost. It can be repeated after any failure.
-func (b *Book) Return(
+func (b *Service) Return(
 	ctx context.Context, t *journal.Term, topic *body.TopicConfig, since int64, own func(phy int64) bool,
 ) (lost int64, _ error) {
 	s := search{
-		Book: b, term: t, topic: topic, since: since, own: own,
-		open: map[int64]int64{}, recalls: map[string][]Note{},
+		Service: b, term: t, topic: topic, since: since, own: own,
+		open: map[int64]int64{}, recalls: map[string][]Reference{},
 	}
 	err := s.catchUp(ctx)
 	byNote := func(a, b int64) int { return cmp.Compare(s.open[a], s.open[b]) }
@@ -52,7 +52,7 @@ func (b *Book) Return(
 	return s.lost, err
 }
 
-// catchUp reads the notes that have been appended.
+// catchUp reads the references that have been appended.
 func (s *search) catchUp(ctx context.Context) error {
 	err := s.term.Confirm()
 	q := s.Queues.Get(Topic, 0)
@@ -104,10 +104,10 @@ func fingerprint(bornMs int64, body []byte) string {
 	return fmt.Sprint(bornMs, crc32.ChecksumIEEE(body))
 }
 
-func (s *search) read(phy int64) (Note, error) {
+func (s *search) read(phy int64) (Reference, error) {
 	var v message.View
 	if _, err := s.Journal.ReadOriginal(phy, nil, &v); err != nil {
-		return Note{}, err
+		return Reference{}, err
 	}
 	return parse(v.Body())
 }
@@ -151,7 +151,7 @@ func (s *search) prepare(id int64) ([]commitlog.Entry, error) {
 		return nil, nil
 	}
 	n, err := s.read(phy)
-	covers := func(r Note) bool { return n.Kind == Timer && r.DueMs <= n.DueMs && n.DueMs <= r.UntilMs }
+	covers := func(r Reference) bool { return n.Kind == Timer && r.DueMs <= n.DueMs && n.DueMs <= r.UntilMs }
 	if err != nil || slices.ContainsFunc(s.recalls[n.Key], covers) {
 		return nil, err
 	}
@@ -169,7 +169,7 @@ func (s *search) prepare(id int64) ([]commitlog.Entry, error) {
 	if err := rocketmq.Fit(&d, s.Journal.SegmentSize()); err != nil {
 		return nil, errors.Join(journal.ErrLost, err)
 	}
-	returned := Note{Kind: Returned, Topic: n.Topic, ID: id, Key: fingerprint(d.BornTimestamp, d.Body)}
+	returned := Reference{Kind: Returned, Topic: n.Topic, ID: id, Key: fingerprint(d.BornTimestamp, d.Body)}
 	pair, noteErr := journal.Prepare(s.Queues, new(returned.Draft()))
 	entry, err := s.Journal.Entry(&d)
 	return append(pair, entry), cmp.Or(noteErr, err)

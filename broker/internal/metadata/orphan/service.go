@@ -20,10 +20,10 @@ type Store interface {
 }
 
 // Copier returns the record by which a dropped message comes back to its topic. It may alias v.
-type Copier func(n Note, v *message.View, topic *body.TopicConfig) message.Draft
+type Copier func(n Reference, v *message.View, topic *body.TopicConfig) message.Draft
 
-// Book writes and reads the notes. It is safe for concurrent use. A nil Book notes nothing.
-type Book struct {
+// Service writes and reads the references. It is safe for concurrent use. A nil Service writes nothing.
+type Service struct {
 	Store   Store
 	Tables  *state.Tables
 	Queues  *queue.Set
@@ -33,20 +33,20 @@ type Book struct {
 	// Merged returns the parts of the log of the other topics whose messages a restored one has taken.
 	Merged func(tables *state.Tables, topic string) state.LogRanges
 
-	returning longlock.Mutex // It orders the notes of recalls and the return of messages.
+	returning longlock.Mutex // It orders the references of recalls and the return of messages.
 }
 
-// Keeps reports whether notes are written now.
-func (b *Book) Keeps() bool {
+// Keeps reports whether references are written now.
+func (b *Service) Keeps() bool {
 	return b != nil && b.Store.Level() >= format.Level6 && !b.Journal.Forked()
 }
 
 // Closed reports whether a topic is missing or being deleted. A message that was delivered to it
 // now would be neither among its kept messages nor noted.
-func (b *Book) Closed(topic string) bool { return b != nil && b.Meta.TopicForSend(topic) == nil }
+func (b *Service) Closed(topic string) bool { return b != nil && b.Meta.TopicForSend(topic) == nil }
 
-// Add appends a note if notes are kept. The caller must call Journal.Flush afterwards.
-func (b *Book) Add(t *journal.Term, n Note) error {
+// Add appends a reference if references are kept. The caller must call Journal.Flush afterwards.
+func (b *Service) Add(t *journal.Term, n Reference) error {
 	if !b.Keeps() {
 		return nil
 	}
@@ -59,7 +59,7 @@ func (b *Book) Add(t *journal.Term, n Note) error {
 
 // Withdraw is Add for a recall or a rollback. It does nothing unless a deletion of the topic is kept.
 // It may block for a recall. A rollback that comes too late is repeated as the answer to a check.
-func (b *Book) Withdraw(t *journal.Term, n Note) error {
+func (b *Service) Withdraw(t *journal.Term, n Reference) error {
 	if t == nil || !b.Keeps() || len(b.Tables.Kept(adminext.TopicSubject+n.Topic)) == 0 {
 		return nil
 	}

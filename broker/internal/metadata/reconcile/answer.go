@@ -23,12 +23,12 @@ func differingProtection(a, b auth.Protection) string {
 
 // needsProof reports whether callers must prove that they belong to the cluster. They must if this
 // broker has users or access control.
-func (s *Service) needsProof() bool { return s.deps.Book.Table.HasUsers() || s.deps.Guarded() }
+func (s *Service) needsProof() bool { return s.deps.Definitions.Table.HasUsers() || s.deps.Guarded() }
 
 // disabledReason returns the reason why this group does not reconcile, or "".
 func (s *Service) disabledReason() string {
 	switch {
-	case s.deps.Book.Level() < format.Level4:
+	case s.deps.Definitions.Level() < format.Level4:
 		return "it is below format level 4; see castor upgrade finish"
 	case s.needsProof() && !s.deps.Enforced() && s.inner.key == nil:
 		return "it has users or access control, but neither a clusterSecretFile in enforcing mode " +
@@ -81,9 +81,9 @@ func (s *Service) Answer(request []byte, fromMember, mayBlock bool) ([]byte, err
 	}
 	// The root is read last, so it covers every entry that this broker had when it began to serve.
 	a := answer{
-		Serving: s.deps.Gate.IsOpen() && s.deps.Journal.Active() != nil && !s.deps.Book.Forked(),
+		Serving: s.deps.Gate.IsOpen() && s.deps.Journal.Active() != nil && !s.deps.Definitions.Forked(),
 		Holds:   !s.deps.Gate.IsOpen(), Checked: s.checked.Load(),
-		Group: s.self, Root: s.deps.Book.Table.Root(), NowMs: s.deps.Book.Clock.NowMs(), Leaving: s.deps.Leaving(),
+		Group: s.self, Root: s.deps.Definitions.Table.Root(), NowMs: s.deps.Definitions.Clock.NowMs(), Leaving: s.deps.Leaving(),
 	}
 	if q.Digests == nil {
 		s.noteAnnouncement(q, a.Root)
@@ -93,7 +93,7 @@ func (s *Service) Answer(request []byte, fromMember, mayBlock bool) ([]byte, err
 		a.Entries, a.Next = s.page(q.Digests, q.From, e.key != nil || fromMember)
 	}
 	// The identity is read after the page, so the asker notices if this group has joined another cluster.
-	a.Identity = s.deps.Book.Table.Identity()
+	a.Identity = s.deps.Definitions.Table.Identity()
 	a.Unlisted = !s.isMember(q.Group)
 	return e.wrap(a, request), nil
 }
@@ -109,7 +109,7 @@ func (s *Service) page(digests []byte, from cursor, proven bool) (page []byte, n
 	limit := cmp.Or(s.deps.PageBytes, pageBytes)
 	for next = from; next.Bucket < definition.Buckets && len(page) < limit; next = (cursor{Bucket: next.Bucket + 1}) {
 		var items []item
-		s.deps.Book.Table.EachDiffering(next.Bucket, digests, func(id definition.ID, e definition.Entry) {
+		s.deps.Definitions.Table.EachDiffering(next.Bucket, digests, func(id definition.ID, e definition.Entry) {
 			items = append(items, item{id, e})
 		})
 		for ; next.Skip < len(items); next.Skip++ {

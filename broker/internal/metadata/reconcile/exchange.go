@@ -35,9 +35,9 @@ var errRefusal = errors.New("the other broker group's answer fails this broker's
 // seen is an earlier root of that group, all of whose entries this broker has. caughtUp reports
 // that it now has all entries of the root in the answer.
 func (s *Service) exchange(ctx context.Context, name, addr string, seen uint64) (_ answer, caughtUp bool, _ error) {
-	hadID := s.deps.Book.Table.Identity() != ""
+	hadID := s.deps.Definitions.Table.Identity() != ""
 	a, caughtUp, err := s.exchangeOnce(ctx, name, addr, seen)
-	if caughtUp && !hadID && a.Identity == "" && s.deps.Book.Table.Identity() != "" {
+	if caughtUp && !hadID && a.Identity == "" && s.deps.Definitions.Table.Identity() != "" {
 		// Both groups may just have created an id, each without knowing the other's. Each asks
 		// again after it has stored its own, so at least one of them gets both ids. Otherwise an
 		// operator's next change could make them foreign to each other.
@@ -67,7 +67,7 @@ func (s *Service) exchangeOnce(
 	}
 	c.sameCluster = s.isSameCluster(c.first)
 	switch {
-	case c.first.Root == s.deps.Book.Table.Root(), c.sameCluster && c.first.Root == seen: // Nothing is new.
+	case c.first.Root == s.deps.Definitions.Table.Root(), c.sameCluster && c.first.Root == seen: // Nothing is new.
 	case c.sameCluster && c.first.Holds && c.term != nil && s.deps.Gate.IsOpen():
 		return answer{}, false, errCatchingUp
 	case !c.sameCluster && s.isStillForeign(c.first):
@@ -89,7 +89,7 @@ func (s *Service) question(term *journal.Term) question {
 	c := s.deps.Config()
 	q := question{
 		Cluster: c.BrokerClusterName, Group: s.self, Protection: auth.ProtectionOf(&c.Auth),
-		Root: s.deps.Book.Table.Root(), Compares: true,
+		Root: s.deps.Definitions.Table.Root(), Compares: true,
 	}
 	if term != nil {
 		q.Master = s.deps.Addr
@@ -116,7 +116,7 @@ func (s *Service) catchUp(ctx context.Context, c contact) (caughtUp bool, _ erro
 	r := related
 	if !c.sameCluster {
 		r = s.compare(c.first, news)
-		news = slices.DeleteFunc(news, s.deps.Book.Table.Has)
+		news = slices.DeleteFunc(news, s.deps.Definitions.Table.Has)
 	}
 	switch {
 	case r == foreign:
@@ -162,7 +162,7 @@ func (s *Service) addMember(c contact) error {
 func (s *Service) ask(ctx context.Context, name, addr string, q question) (a answer, offsetMs int64, _ error) {
 	e := s.envelope()
 	request := e.wrap(q, nil)
-	sentMs := s.deps.Book.Clock.NowMs()
+	sentMs := s.deps.Definitions.Clock.NowMs()
 	reply, err := cluster.Via(s.deps.Transport, requestTimeout).Call(ctx, addr, cluster.Request{
 		Code: code.ExchangeDefinitions, Body: request,
 	})
@@ -191,7 +191,7 @@ func (s *Service) envelope() envelope {
 func (s *Service) fetch(
 	ctx context.Context, addr string, q question, first answer, all bool,
 ) (news []definition.News, _ error) {
-	table := s.deps.Book.Table
+	table := s.deps.Definitions.Table
 	proven := s.deps.Enforced() || s.inner.key != nil
 	lacking := table
 	if all {
@@ -277,7 +277,7 @@ func (s *Service) adoptMembers(term *journal.Term, news []definition.News) error
 func (s *Service) changeMembers(term *journal.Term, change func(*definition.Batch)) error {
 	s.changingMembers.Lock()
 	defer s.changingMembers.Unlock()
-	b, err := s.deps.Book.Begin(term)
+	b, err := s.deps.Definitions.Begin(term)
 	if err != nil {
 		return err
 	}

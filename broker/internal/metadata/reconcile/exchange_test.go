@@ -46,12 +46,12 @@ func startGroup(t *testing.T, name string, proven bool) *group {
 	users := access.NewState()
 	g := &group{Broker: brokertest.New(t, map[string]string{"brokerName": name}, projection.InMemory("users", users))}
 	g.users = check.Must(access.New(access.Deps{Config: g.Config, Clock: g.Clock, FS: g.FS, Log: g.Log, State: users}))
-	g.users.Connect(g.Journal, g.Book, g.RequireLevel)
+	g.users.Connect(g.Journal, g.Definitions, g.RequireLevel)
 	check.NoError(t, g.RequireLevel(format.Level4))
 	g.Start()
 	no := func() bool { return false }
 	g.Service = check.Must(New(Deps{
-		Config: g.Config, Log: g.Log, Journal: g.Journal, Book: g.Book, Gate: new(Gate), Access: g.users, Meta: g.Meta,
+		Config: g.Config, Log: g.Log, Journal: g.Journal, Definitions: g.Definitions, Gate: new(Gate), Access: g.users, Meta: g.Meta,
 		NameServers: func() []string { return nil },
 		Transport:   &g.link, Enforced: func() bool { return proven }, Guarded: no, Leaving: no, Follows: no,
 		Password: g.users.Password, PageBytes: 4096,
@@ -75,7 +75,7 @@ func TestIdleTrafficDoesNotGrowWithTheTopics(t *testing.T) {
 		}
 		check.NoError(t, a.Meta.UpdateTopics(topics))
 		check.NoError(t, errors.Join(b.pull("a"), a.pull("b"), b.pull("a")))
-		check.Equal(t, "names", b.Book.Table.Names(), n+2)
+		check.Equal(t, "names", b.Definitions.Table.Names(), n+2)
 		b.link.bytes = 0
 		if check.NoError(t, b.pull("a")); b.link.bytes > 500 {
 			t.Errorf("with %d topics, an idle exchange has %d bytes", n, b.link.bytes)
@@ -103,7 +103,7 @@ func TestActingMasterSaysThatItIsUnchecked(t *testing.T) {
 	b.link.answer = func(request []byte) ([]byte, error) { return a.Answer(request, false, true) }
 	check.NoError(t, b.pull("a"))
 	b.checked.Store(false)
-	b.Book.Forked = func() bool { return true }
+	b.Definitions.Forked = func() bool { return true }
 	check.Equal(t, "alert", b.Unchecked(), true)
 }
 

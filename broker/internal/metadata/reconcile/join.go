@@ -33,13 +33,15 @@ type foreignVerdict struct {
 // from this cluster. Groups without ids, which are below format level 5, go by their lists of
 // members.
 func (s *Service) isSameCluster(a answer) bool {
-	if table := s.deps.Book.Table; a.Identity != "" || table.Identity() != "" {
+	if table := s.deps.Definitions.Table; a.Identity != "" || table.Identity() != "" {
 		return table.HasIdentity(a.Identity)
 	}
 	return !a.Unlisted && s.isMember(a.Group)
 }
 
-func (s *Service) isMember(name string) bool { return slices.Contains(s.deps.Book.Members(), name) }
+func (s *Service) isMember(name string) bool {
+	return slices.Contains(s.deps.Definitions.Members(), name)
+}
 
 // isStillForeign reports whether a comparison with a foreign group is too recent to be repeated.
 func (s *Service) isStillForeign(a answer) bool {
@@ -53,20 +55,20 @@ func (s *Service) isStillForeign(a answer) bool {
 	if age < interval {
 		return true
 	}
-	return age < maxPause && p.lastForeign.theirs == a.Root && p.lastForeign.own == s.deps.Book.Table.Root()
+	return age < maxPause && p.lastForeign.theirs == a.Root && p.lastForeign.own == s.deps.Definitions.Table.Root()
 }
 
 // compare compares this group's history with that of the group that gave the answer a. all holds
 // all entries of that group. The caller holds s.adoption.
 func (s *Service) compare(a answer, all []definition.News) relation {
-	root := s.deps.Book.Table.Root()
-	own := s.deps.Book.Table.All()
+	root := s.deps.Definitions.Table.Root()
+	own := s.deps.Definitions.Table.All()
 	for i, n := range own {
 		if n.Kind == definition.User {
 			own[i].Password = s.deps.Password(n.Name)
 		}
 	}
-	r := relate(newHistory(s.self, s.deps.Book.Clock.NowMs(), own), newHistory(a.Group, a.NowMs, all))
+	r := relate(newHistory(s.self, s.deps.Definitions.Clock.NowMs(), own), newHistory(a.Group, a.NowMs, all))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p := s.peers[a.Group]; p != nil && r == foreign {
@@ -82,7 +84,7 @@ func (s *Service) compare(a answer, all []definition.News) relation {
 // The recorded deletions have no stamps. After a crash the two groups therefore still have no write
 // in common, and all this is repeated.
 func (s *Service) exemptFromDeletions(term *journal.Term, news []definition.News) error {
-	b, err := s.deps.Book.Begin(term)
+	b, err := s.deps.Definitions.Begin(term)
 	if err != nil {
 		return err
 	}
@@ -115,7 +117,7 @@ func (s *Service) Join(ctx context.Context, name string) error {
 	switch {
 	case term == nil:
 		return brokerapi.ErrNotMaster
-	case s.deps.Book.Level() < format.Level5:
+	case s.deps.Definitions.Level() < format.Level5:
 		return code.New(code.RequestCodeNotSupported, "%s is below format level 5; see castor upgrade finish", s.self)
 	case addr == "":
 		return code.New(code.InvalidParameter, "%s knows no other broker group %.255q", s.self, name)
@@ -137,9 +139,9 @@ func (s *Service) Join(ctx context.Context, name string) error {
 	}
 	s.deps.Log.Warn("joinCluster: this broker group leaves its former cluster and joins that of another broker "+
 		"group; its topics, messages and offsets stay",
-		zap.String("group", name), zap.String("formerIdentity", s.deps.Book.Table.Identity()))
+		zap.String("group", name), zap.String("formerIdentity", s.deps.Definitions.Table.Identity()))
 	s.rejoined.Add(1)
-	if err := s.deps.Book.ForgetAll(term); err != nil {
+	if err := s.deps.Definitions.ForgetAll(term); err != nil {
 		return err
 	}
 	if err := s.exemptFromDeletions(term, all); err != nil {
@@ -161,13 +163,13 @@ func (s *Service) addressOf(name string) string {
 // ensureID gives an id to a group that has entries from before format level 5. It first waits to
 // hear from the members, which may already have an id. It reports whether nothing is left to do.
 func (s *Service) ensureID(term *journal.Term) (done bool, _ error) {
-	book := s.deps.Book
+	definitions := s.deps.Definitions
 	switch {
-	case book.Table.Identity() != "":
+	case definitions.Table.Identity() != "":
 		return true, nil
-	case book.Level() < format.Level5, len(book.Members()) > 0 && !s.checked.Load():
+	case definitions.Level() < format.Level5, len(definitions.Members()) > 0 && !s.checked.Load():
 		return false, nil
-	case book.Table.Names() == 0: // An id will be stored with the first entries.
+	case definitions.Table.Names() == 0: // An id will be stored with the first entries.
 		return true, nil
 	}
 	err := s.changeMembers(term, (*definition.Batch).Identify)

@@ -79,7 +79,7 @@ func TestPagesCarryEveryEntryOnce(t *testing.T) {
 	table := definition.NewTable()
 	check.NoError(t, table.Decode(data))
 	s := &Service{deps: Deps{
-		Book: &definition.Book{Table: table}, Log: zap.NewNop(), PageBytes: 200,
+		Definitions: &definition.Writer{Table: table}, Log: zap.NewNop(), PageBytes: 200,
 		Password: func(name string) string { return map[string]string{"big": "pw"}[name] },
 	}}
 	for proven, want := range map[bool]string{true: "1001 pw 107", false: "500  107"} {

@@ -11,11 +11,11 @@ import (
 // Report describes this group's agreement with the others. Only a master's report is complete.
 func (s *Service) Report() *adminext.Reconciliation {
 	r := &adminext.Reconciliation{Off: s.disabledReason(), Peers: []adminext.Peer{}, Conflicts: s.deps.Meta.Conflicts()}
-	if r.Off == "" && s.deps.Book.Forked() {
+	if r.Off == "" && s.deps.Definitions.Forked() {
 		r.Off = "its master is away"
 	}
 	r.Foreign = s.Foreign()
-	members := s.deps.Book.Members()
+	members := s.deps.Definitions.Members()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	names := slices.AppendSeq(slices.Clone(members), maps.Keys(s.peers))
@@ -44,7 +44,7 @@ func (s *Service) Report() *adminext.Reconciliation {
 // Unchecked reports whether this broker serves clients although it may lack changes that other groups
 // have made while it was away.
 func (s *Service) Unchecked() bool {
-	return s.isActive() && !s.checked.Load() && s.deps.Gate.IsOpen() && len(s.deps.Book.Members()) > 0
+	return s.isActive() && !s.checked.Load() && s.deps.Gate.IsOpen() && len(s.deps.Definitions.Members()) > 0
 }
 
 // Adopted counts the names whose entries this broker has adopted from other groups since its start.

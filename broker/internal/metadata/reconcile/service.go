@@ -67,7 +67,7 @@ type Deps struct {
 	Config      func() *conf.Broker
 	Log         *zap.Logger
 	Journal     *journal.Journal
-	Book        *definition.Book
+	Definitions *definition.Writer
 	Gate        *Gate
 	Access      Access
 	Meta        Meta
@@ -123,16 +123,16 @@ type Service struct {
 // or an old backup.
 func New(d Deps) (_ *Service, err error) {
 	s := &Service{
-		deps: d, self: d.Book.Self, peers: map[string]*peer{}, refusing: map[string]bool{},
+		deps: d, self: d.Definitions.Self, peers: map[string]*peer{}, refusing: map[string]bool{},
 		lookUp: lifecycle.NewSignal(), viewChanged: lifecycle.NewSignal(), nextLookUp: make(chan struct{}),
 	}
 	s.inner, err = newEnvelope(d.Inner)
 	if err != nil {
 		return nil, fmt.Errorf("derive a key from innerClientAuthenticationCredentials: %w", err)
 	}
-	s.idleSinceMs.Store(d.Book.Clock.NowMs())
+	s.idleSinceMs.Store(d.Definitions.Clock.NowMs())
 	mayLackUsers := d.Guarded() && len(d.NameServers()) > 0
-	if len(d.Book.Members()) > 0 || mayLackUsers {
+	if len(d.Definitions.Members()) > 0 || mayLackUsers {
 		s.holdClients()
 	} else {
 		s.admitClients()
@@ -157,7 +157,7 @@ func (s *Service) admitClients() {
 func (s *Service) BeginTerm(*journal.Term) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.hasServed && len(s.deps.Book.Members()) > 0 && s.disabledReason() == "" {
+	if !s.hasServed && len(s.deps.Definitions.Members()) > 0 && s.disabledReason() == "" {
 		for _, p := range s.peers {
 			p.last = groupView{pending: true}
 		}
@@ -176,7 +176,7 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 		Failure: "this broker group's topics and consumer groups cannot be prepared for sharing with other " +
 			"broker groups; retrying",
 		Step: func(context.Context) (time.Duration, error) {
-			if !s.deps.Book.Keeps() {
+			if !s.deps.Definitions.Keeps() {
 				return interval, nil
 			}
 			if !described {
@@ -219,7 +219,7 @@ func (s *Service) needsNews() bool {
 		return true
 	}
 	getsNewsFromMaster := s.checked.Load() && s.deps.Follows()
-	return !getsNewsFromMaster && len(s.deps.Book.Members()) > 0
+	return !getsNewsFromMaster && len(s.deps.Definitions.Members()) > 0
 }
 
 // Run works until ctx ends.
@@ -235,7 +235,7 @@ func (s *Service) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-s.deps.Book.Table.Changed:
+		case <-s.deps.Definitions.Table.Changed:
 			s.wakeAll()
 		case <-s.viewChanged:
 		case <-poll:
@@ -248,7 +248,7 @@ func (s *Service) decide() (closed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	groups := []groupView{{pending: !s.lookedUp}} // It represents groups not found yet.
-	members := s.deps.Book.Members()
+	members := s.deps.Definitions.Members()
 	for _, name := range members {
 		if s.peers[name] == nil {
 			groups = append(groups, groupView{member: true})
@@ -289,7 +289,7 @@ func (s *Service) decide() (closed bool) {
 // history of its own.
 func (s *Service) Refresh() {
 	wait := refreshWait
-	if !s.refreshed.Swap(true) && len(s.deps.Book.Members()) == 0 && len(s.deps.NameServers()) > 0 && s.isActive() {
+	if !s.refreshed.Swap(true) && len(s.deps.Definitions.Members()) == 0 && len(s.deps.NameServers()) > 0 && s.isActive() {
 		s.mu.Lock()
 		ended := s.nextLookUp
 		s.mu.Unlock()

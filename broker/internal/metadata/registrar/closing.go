@@ -75,7 +75,7 @@ func (s *nameServer) readNotes(role Role, timeoutMs int32) (map[string]bool, err
 	}
 	isMaster := role.ID == 0 && role.Active
 	own := map[string]bool{}
-	var due []closing.Note
+	var due []closing.Marker
 	for _, n := range closing.Parse(list.Table) {
 		isOwn := n.Group == cfg.BrokerName
 		isTarget := isMaster && slices.Contains(n.To, cfg.BrokerName)
@@ -104,7 +104,7 @@ func (s *nameServer) readNotes(role Role, timeoutMs int32) (map[string]bool, err
 
 // closeQueues makes the queues read-only in the log, and then deletes their notes. After a failure the notes
 // stay, so castor status shows them and the next heartbeat tries again.
-func (s *nameServer) closeQueues(c *cluster.Client, notes []closing.Note) {
+func (s *nameServer) closeQueues(c *cluster.Client, notes []closing.Marker) {
 	defer s.closings.running.Store(false)
 	for _, n := range notes {
 		if stored, has := s.r.opts.Topics.Topic(n.Topic); has {

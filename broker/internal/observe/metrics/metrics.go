@@ -94,7 +94,7 @@ type Sources struct {
 
 	Config   func() *conf.Broker
 	Access   *access.Service
-	History  *history.Book
+	History  *history.Service
 	Clock    clock.Clock
 	Journal  *journal.Journal
 	HA       ha.Mode
@@ -114,8 +114,8 @@ type Sources struct {
 	Backlog      *backlog.Service
 	Samples      *samples.Service
 	Surveys      *inspect.Surveyor
-	Conflicts    *record.Book
-	SavedFiles   *savedfile.Book
+	Conflicts    *record.Conflicts
+	SavedFiles   *savedfile.List
 	Reconciler   *reconcile.Service
 	// Kept describes the topics with keep.unread, and Threat what a changed setting will delete, and when.
 	Kept   func() map[string]usage.Kept
@@ -125,7 +125,7 @@ type Sources struct {
 	// HiddenMessages counts the stored messages of a topic that consumers do not get.
 	HiddenMessages func(topic string) int64
 	Time           *grouptime.Clock
-	Removals       *removal.Ledger
+	Removals       *removal.Recorder
 	KeptDeletions  func() int64
 	Retirement     *retire.State
 	ColdReads      *coldread.Service

@@ -22,7 +22,7 @@ var missedSection = section{metrics: []Metric{
 	{
 		Name: "rocketmq_go_given_up_messages", Type: gauge,
 		Help:    "Damaged records that were given up, until an operator dismisses them.",
-		Collect: func(s *scrape) { s.add(float64(s.Account.Book.GivenUp())) },
+		Collect: func(s *scrape) { s.add(float64(s.Account.Service.GivenUp())) },
 	},
 	{
 		Name: "rocketmq_go_consumer_unreadable_messages", Type: gauge, Labels: []string{"consumer_group", "topic"},

@@ -26,8 +26,8 @@ const UnknownAge = math.MaxInt64
 // ThrownAway is Verdict.Exempt for a group that one client has created and used briefly.
 const ThrownAway = "thrown-away"
 
-// patienceMs is the age from which a message is late. A shorter run of consumers counts as brief.
-var patienceMs = adminext.MaxLag.Milliseconds()
+// timeoutMs is the age from which a message is late. A shorter run of consumers counts as brief.
+var timeoutMs = adminext.MaxLag.Milliseconds()
 
 // firstCommitMs is the time in which new members usually commit.
 const firstCommitMs = 90_000
@@ -132,7 +132,7 @@ func (g *Group) Excuses() bool { return !g.raises(&lagging) }
 
 // isThrownAway reports whether a client has created the group, and has used it alone and briefly.
 func (g *Group) isThrownAway() bool {
-	return g.Automatic && g.Single && !g.Online && g.UntilMs-g.SinceMs < patienceMs
+	return g.Automatic && g.Single && !g.Online && g.UntilMs-g.SinceMs < timeoutMs
 }
 
 func (g *Group) demands(attribute string) bool {
@@ -180,7 +180,7 @@ func (g *Group) judgeTopic(v *Verdict, t *Topic) (f Figures) {
 			}
 		}
 	}
-	if g.Online && f.OverdueMs > patienceMs && f.OverdueMs != UnknownAge {
+	if g.Online && f.OverdueMs > timeoutMs && f.OverdueMs != UnknownAge {
 		f.allowForProgress(late, g.NowMs-max(g.SinceMs, g.ResetMs(t.Name)), g.ReadsAhead)
 	}
 	if g.Excuses() {
@@ -213,10 +213,10 @@ type trend struct {
 func (f *Figures) allowForProgress(late trend, workedMs int64, takesTurns bool) {
 	catchesUp := late.gained > 0 && !late.stuck
 	willGetToAll := catchesUp && takesTurns
-	if workedMs < patienceMs || catchesUp {
+	if workedMs < timeoutMs || catchesUp {
 		f.OverdueMs = 0
 	}
-	if workedMs < patienceMs || willGetToAll {
+	if workedMs < timeoutMs || willGetToAll {
 		f.Unread = 0
 	}
 	if workedMs < firstCommitMs {
@@ -234,7 +234,7 @@ func (g *Group) judgeQueue(f *Figures, late *trend, topic string, p *kind.Positi
 	if p.Leased > 0 && p.Min <= p.OldestLease {
 		expiringMs = g.AgeMs(p, p.OldestLease)
 	}
-	if g.Online && ageMs > patienceMs && ageMs != UnknownAge {
+	if g.Online && ageMs > timeoutMs && ageMs != UnknownAge {
 		behind := p.End - due
 		then, known := g.Earlier(topic, p.QueueID)
 		if !known {

@@ -50,16 +50,16 @@ type judge struct {
 	reasonSince   time.Time // It has a reason to be unready.
 }
 
-// step returns the reason why the replica is not ready, or nil. patience is the duration of an
+// step returns the reason why the replica is not ready, or nil. timeout is the duration of an
 // ordinary failover.
-func (j *judge) step(v view, patience time.Duration, now time.Time) error {
+func (j *judge) step(v view, timeout time.Duration, now time.Time) error {
 	troubled := duration(&j.troubledSince, !v.working, now)
 	behind := duration(&j.behindSince, !v.inSync, now)
 	var reason error
 	switch {
 	case !v.working && v.peerHasMaster:
 		reason = errElsewhere
-	case troubled < patience:
+	case troubled < timeout:
 		if behind >= lagLimit {
 			reason = errBehind
 		}

@@ -11,7 +11,7 @@ import (
 )
 
 func TestJudge(t *testing.T) {
-	const patience = 2 * time.Second
+	const timeout = 2 * time.Second
 	healthy := view{working: true, inSync: true}
 	for name, c := range map[string]struct {
 		view  view
@@ -23,8 +23,8 @@ func TestJudge(t *testing.T) {
 		"a peer has a master": {
 			view{inSync: true, peerHasMaster: true, allPeersKnown: true}, errElsewhere, holdTime,
 		},
-		"the controllers name a master":  {view{informed: true, otherMaster: true}, errNoLink, patience + holdTime},
-		"isolated":                       {view{inSync: true}, errCutOff, patience + holdTime},
+		"the controllers name a master":  {view{informed: true, otherMaster: true}, errNoLink, timeout + holdTime},
+		"isolated":                       {view{inSync: true}, errCutOff, timeout + holdTime},
 		"master below the minimum":       {view: view{inSync: true, informed: true}},
 		"behind, in a masterless group":  {view: view{informed: true}},
 		"no controllers and no survivor": {view: view{otherMaster: true, allPeersKnown: true}},
@@ -36,11 +36,11 @@ func TestJudge(t *testing.T) {
 			if elapsed < c.after {
 				want = nil
 			}
-			if got := j.step(c.view, patience, start.Add(elapsed)); !errors.Is(got, want) {
+			if got := j.step(c.view, timeout, start.Add(elapsed)); !errors.Is(got, want) {
 				t.Fatalf("%s: after %v got %v, want %v", name, elapsed, got, want)
 			}
 		}
-		if err := j.step(healthy, patience, start.Add(time.Minute)); err != nil {
+		if err := j.step(healthy, timeout, start.Add(time.Minute)); err != nil {
 			t.Errorf("%s: a replica that has recovered reports %v", name, err)
 		}
 	}

@@ -116,8 +116,8 @@ func (m *Monitor) step(g *lifecycle.Group) error {
 		m.askLocked(g, role, v.working, now)
 		m.chooseDetourLocked(role, now)
 	}
-	patience := time.Duration(keys.ControllerHeartBeatTimeoutMills)*time.Millisecond + electionTime
-	verdict := m.blameDiskLocked(m.judge.step(v, patience, now))
+	timeout := time.Duration(keys.ControllerHeartBeatTimeoutMills)*time.Millisecond + electionTime
+	verdict := m.blameDiskLocked(m.judge.step(v, timeout, now))
 	m.probeDiskLocked(now)
 	switch {
 	case errors.Is(verdict, errDiskHangs):
@@ -199,7 +199,7 @@ func (m *Monitor) Ready() error {
 	return cmp.Or(m.Trouble(), m.drained(), m.Holds(), m.Refused())
 }
 
-// Trouble is Ready without patience: it also returns an error during a failover. A drain, Holds and
+// Trouble is Ready without timeout: it also returns an error during a failover. A drain, Holds and
 // Refused are no trouble.
 func (m *Monitor) Trouble() error {
 	joinErr := m.checkJoined()

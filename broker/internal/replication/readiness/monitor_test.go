@@ -167,7 +167,7 @@ func TestNoDetourWhileConnectingToANewMaster(t *testing.T) {
 	})
 }
 
-func TestLongHeartbeatTimeoutLengthensThePatience(t *testing.T) {
+func TestLongHeartbeatTimeoutLengthensTheTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		keys := map[string]string{"controllerHeartBeatTimeoutMills": "10000"}
 		m, _ := watch(t, keys, 0, surroundings{false, true, answer{}, lost})

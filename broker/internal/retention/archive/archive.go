@@ -61,7 +61,7 @@ type Service struct {
 	Config       func() *conf.Broker
 	Clock        clock.Clock
 	Log          *zap.Logger
-	Removals     *removal.Ledger
+	Removals     *removal.Recorder
 	Store        Store
 	Journal      *journal.Journal
 	RequireLevel func(format.Level) error
@@ -207,7 +207,7 @@ func (s *Service) commit(t *journal.Term, op cold.Op) error {
 	case cold.OpExpire:
 		s.Removals.Record("cold segments", removal.Expiry, "cold segments expired", zap.Int64("below", op.End))
 	case cold.OpRetire:
-		s.Removals.Record("cold segments", removal.Order,
+		s.Removals.Record("cold segments", removal.Command,
 			"cold storage is turned off and its segments are deleted, because coldStoreDeleteAll is set")
 	}
 	for _, hole := range op.Holes[:min(len(op.Holes), maxLoggedHoles)] {

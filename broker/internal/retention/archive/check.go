@@ -20,8 +20,8 @@ import (
 const (
 	// checkInterval is the time between two checks that succeed.
 	checkInterval = 10 * time.Minute
-	// checkPatience is the time after which a check that has not ended counts as failed.
-	checkPatience = time.Minute
+	// checkTimeout is the time after which a check that has not ended counts as failed.
+	checkTimeout = time.Minute
 )
 
 var errNoAnswer = errors.New("coldStorePath has not answered for a minute")
@@ -68,7 +68,7 @@ func (c *Checker) Run(ctx context.Context) error {
 	host, _ := os.Hostname()
 	name := fmt.Sprintln(host, cfg.StorePathRootDir, cfg.ListenPort)
 	for ended := 0; ; ended++ {
-		overdue := c.Clock.AfterFunc(checkPatience, func() { c.record(ended, nil, errNoAnswer) })
+		overdue := c.Clock.AfterFunc(checkTimeout, func() { c.record(ended, nil, errNoAnswer) })
 		warning, err := archiver.CheckAccess(ctx, name)
 		overdue.Stop()
 		if ctx.Err() != nil {

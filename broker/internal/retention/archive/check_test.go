@@ -37,7 +37,7 @@ func TestChecker(t *testing.T) {
 		objects.Hang(objstoretest.All)
 		go func() { _ = c.Run(t.Context()) }()
 		expect(0, "pending", 0)
-		expect(checkPatience, "failed: coldStorePath has not answered", 1)
+		expect(checkTimeout, "failed: coldStorePath has not answered", 1)
 		objects.Heal()
 		expect(0, "ok", 2)
 

@@ -33,7 +33,7 @@
 //     any that are too large. Those are deleted with their segment. It makes no copies for a
 //     replica whose log is more than three quarters pinned, which then keeps the segment.
 //   - Unread messages of a topic with keep.unread, which pin their segment too (package unread).
-//     Those that an order has released do so for ten more minutes (package grace).
+//     Those that a command has released do so for ten more minutes (package grace).
 //   - Cold storage. While it is on, a segment stays until its object is uploaded. Its messages then
 //     live until the object expires, after coldStoreReservedTime or the longest reserve.time of any
 //     topic, whichever is longer, or until coldStoreDeleteAll deletes them all (package archive).

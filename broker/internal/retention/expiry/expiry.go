@@ -63,7 +63,7 @@ type Service struct {
 	Journal     *journal.Journal
 	Meta        *meta.Catalog
 	Replication Replication
-	Removals    *removal.Ledger
+	Removals    *removal.Recorder
 	// KeepEmptied keeps aside what brings back topics that are about to be emptied. It may be nil.
 	KeepEmptied func(term *journal.Term, name string, topics []string) error
 	// Unread may be nil.
@@ -218,7 +218,7 @@ func (s *Service) Empty(topic string) (count int64, _ error) {
 	} else if skipped > 0 {
 		return 0, code.New(code.SystemBusy, "the topic %s has changed meanwhile; try again", topic)
 	}
-	s.Removals.Record("messages", removal.Order, "topic emptied",
+	s.Removals.Record("messages", removal.Command, "topic emptied",
 		zap.String("topic", topic), zap.Int64("messages", count))
 	return count, s.Replication.CheckAck()
 }

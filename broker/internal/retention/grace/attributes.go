@@ -50,7 +50,7 @@ func (c Change) longer(lifetime int64) int64 {
 }
 
 // NoteTopic records the harmful changes of a topic. The caller logs the result before the next configuration.
-func (b *Book) NoteTopic(old, next *body.TopicConfig) (rows []state.Change) {
+func (b *Service) NoteTopic(old, next *body.TopicConfig) (rows []state.Change) {
 	changes := []Change{b.newChange(schema.KeepUnread, old.TopicName, Keeping(old))}
 	for _, name := range slices.Sorted(maps.Keys(lifetimes)) {
 		changes = append(changes, b.newChange(name, old.TopicName, strconv.FormatInt(lifetimes[name](old), 10)))

@@ -1,18 +1,18 @@
-// Package grace delays the deletions that follow from an operator's order, so that a slip can be taken back.
+// Package grace delays the deletions that follow from an operator's command, so that a slip can be taken back.
 //
-// An order that releases messages is recorded as a Change, with the former value and a deadline. Until then,
+// A command that releases messages is recorded as a Change, with the former value and a deadline. Until then,
 // the mildest of the former values and the present one decides what is removed. For all else, such as the
-// room for sends, the order counts at once. A Change is never edited, and an order that is taken back needs
+// room for sends, the command counts at once. A Change is never edited, and a command that is taken back needs
 // no record. There are three kinds of value:
 //
 //   - A setting, whose harmful direction package conf knows. Each replica notices its changes, also those of
 //     a file that was edited for a restart (settings.go).
 //   - An attribute of a topic (attributes.go).
-//   - The offsets from which a topic was kept before a reset or a deletion (hold.go).
+//   - The offsets from which a topic was kept before a reset or a deletion (offsets.go).
 //
 // # Invariants
 //
-//   - The Change of an attribute or of offsets precedes its order in the log. So whoever reads the present
+//   - The Change of an attribute or of offsets precedes its command in the log. So whoever reads the present
 //     value first, and the changes afterwards, misses neither.
 //   - A Change stays beyond its deadline until its unread messages are gone, so that its alert lasts.
 //

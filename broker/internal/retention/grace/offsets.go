@@ -10,52 +10,52 @@ import (
 	"github.com/castor-mq/castor/store/state"
 )
 
-const holdName = "hold"
+const keptOffsetsName = "hold"
 
-// holdMargin lengthens a hold, so that the orders within that time can share it.
-const holdMargin = 10 * time.Second
+// keptOffsetsMargin lengthens a hold, so that the commands within that time can share it.
+const keptOffsetsMargin = 10 * time.Second
 
-// Hold is the former value for an order that moves or removes the offsets in a kept topic.
-type Hold struct {
+// KeptOffsets is the former value for a command that moves or removes the offsets in a kept topic.
+type KeptOffsets struct {
 	Topic string `json:"-"`
 	// Owner is the kept topic, whose retries or dead letters Topic may have.
 	Owner string `json:"owner"`
 	// From has the first kept offset of each queue.
 	From map[int32]int64 `json:"from"`
-	// At is the end of the log before the order. It tells the topic from later ones of its name.
+	// At is the end of the log before the command. It tells the topic from later ones of its name.
 	At int64 `json:"at"`
-	// The rest is set if the order may delete the topic. Ranges has its parts of the log, in which the kept
+	// The rest is set if the command may delete the topic. Ranges has its parts of the log, in which the kept
 	// messages begin at Start. Bytes is their size at the last measurement.
 	Ranges state.LogRanges `json:"ranges,omitempty"`
 	Start  int64           `json:"start,omitempty"`
 	Bytes  int64           `json:"bytes,omitempty"`
 }
 
-// HoldsIn returns the holds among some changes, the oldest first.
-func HoldsIn(changes []Change) (list []Hold) {
+// KeptOffsetsIn returns the holds among some changes, the oldest first.
+func KeptOffsetsIn(changes []Change) (list []KeptOffsets) {
 	for _, c := range changes {
-		h := Hold{Topic: c.Topic}
-		if c.Name == holdName && json.Unmarshal([]byte(c.Former), &h) == nil && h.From != nil {
+		h := KeptOffsets{Topic: c.Topic}
+		if c.Name == keptOffsetsName && json.Unmarshal([]byte(c.Former), &h) == nil && h.From != nil {
 			list = append(list, h)
 		}
 	}
-	slices.SortStableFunc(list, func(a, b Hold) int { return cmp.Compare(a.At, b.At) })
+	slices.SortStableFunc(list, func(a, b KeptOffsets) int { return cmp.Compare(a.At, b.At) })
 	return list
 }
 
-// NoteHold returns what the caller logs before the order. That is nothing below format level 7.
-func (b *Book) NoteHold(h Hold) []state.Change {
+// NoteKeptOffsets returns what the caller logs before the command. That is nothing below format level 7.
+func (b *Service) NoteKeptOffsets(h KeptOffsets) []state.Change {
 	former, _ := json.Marshal(h) // It holds only texts and numbers.
-	c := b.newChange(holdName, h.Topic, string(former))
-	covers := func(earlier Hold) bool {
+	c := b.newChange(keptOffsetsName, h.Topic, string(former))
+	covers := func(earlier KeptOffsets) bool {
 		isNoLater := func(x, y int64) bool { return x <= y }
 		return b.Tables.Belongs(h.Topic, earlier.At-1) && maps.EqualFunc(earlier.From, h.From, isNoLater)
 	}
 	isOther := func(o Change) bool { return o.Topic != c.Topic || o.UntilMs < c.UntilMs }
-	isShared := h.Ranges == nil && slices.ContainsFunc(HoldsIn(slices.DeleteFunc(b.Changes(), isOther)), covers)
+	isShared := h.Ranges == nil && slices.ContainsFunc(KeptOffsetsIn(slices.DeleteFunc(b.Changes(), isOther)), covers)
 	if isShared || !b.usesLog() {
 		return nil
 	}
-	c.UntilMs += holdMargin.Milliseconds()
+	c.UntilMs += keptOffsetsMargin.Milliseconds()
 	return []state.Change{c.row()}
 }

@@ -27,9 +27,9 @@ const Time = 10 * time.Minute
 
 const sweepInterval = 10 * time.Second
 
-// Change records the value that an order has replaced.
+// Change records the value that a command has replaced.
 type Change struct {
-	// Name is that of a setting if Topic is empty, and otherwise that of an attribute or holdName.
+	// Name is that of a setting if Topic is empty, and otherwise that of an attribute or keptOffsetsName.
 	Name   string `json:"name"`
 	Topic  string `json:"topic,omitempty"`
 	Former string `json:"former"`
@@ -43,8 +43,8 @@ func (c Change) row() state.Change {
 	return state.GracePut(fmt.Sprintf("%d-%08x", c.UntilMs, crc32.ChecksumIEEE(data)), c.Topic, string(data))
 }
 
-// Book holds the changes. It is safe for concurrent use.
-type Book struct {
+// Service holds the changes. It is safe for concurrent use.
+type Service struct {
 	// Settings returns the present settings.
 	Settings func() *conf.Broker
 	Level    func() format.Level
@@ -64,16 +64,16 @@ type Book struct {
 }
 
 // Waits reports whether the deadline of a change is still to come.
-func (b *Book) Waits(c Change) bool { return clock.ExpiryMs(b.Clock) < c.UntilMs }
+func (b *Service) Waits(c Change) bool { return clock.ExpiryMs(b.Clock) < c.UntilMs }
 
 // Deadline returns the time at which a change comes into force.
-func (b *Book) Deadline(c Change) time.Time {
+func (b *Service) Deadline(c Change) time.Time {
 	lag := time.Duration(b.Clock.NowMs()-clock.ExpiryMs(b.Clock)) * time.Millisecond
 	return time.UnixMilli(c.UntilMs).Add(lag.Round(time.Second))
 }
 
 // Changes returns all changes. Of those with the same former value, it returns only the latest.
-func (b *Book) Changes() []Change {
+func (b *Service) Changes() []Change {
 	list := slices.Clone(*b.own.Load())
 	for _, row := range b.Tables.Graces() {
 		list = append(list, decode(row))
@@ -86,7 +86,7 @@ func (b *Book) Changes() []Change {
 }
 
 // Waiting returns the Changes whose deadline is still to come.
-func (b *Book) Waiting() []Change {
+func (b *Service) Waiting() []Change {
 	return slices.DeleteFunc(b.Changes(), func(c Change) bool { return !b.Waits(c) })
 }
 
@@ -95,14 +95,14 @@ func decode(row state.Change) (c Change) {
 	return c
 }
 
-func (b *Book) newChange(name, topic, former string) Change {
+func (b *Service) newChange(name, topic, former string) Change {
 	return Change{name, topic, former, clock.ExpiryMs(b.Clock) + Time.Milliseconds()}
 }
 
-func (b *Book) usesLog() bool { return b.Level() >= format.Level7 && !b.Journal.Forked() }
+func (b *Service) usesLog() bool { return b.Level() >= format.Level7 && !b.Journal.Forked() }
 
 // Run calls Sweep on every replica until ctx ends.
-func (b *Book) Run(ctx context.Context, threatens func(Change) bool) error {
+func (b *Service) Run(ctx context.Context, threatens func(Change) bool) error {
 	for range lifecycle.Ticks(ctx, b.Clock, sweepInterval, nil) {
 		b.Sweep(threatens)
 	}
@@ -111,7 +111,7 @@ func (b *Book) Run(ctx context.Context, threatens func(Change) bool) error {
 
 // Sweep removes the changes that have ended, and repeats the writes that have failed. threatens reports
 // whether a change has yet to delete unread messages, and may block.
-func (b *Book) Sweep(threatens func(Change) bool) {
+func (b *Service) Sweep(threatens func(Change) bool) {
 	lasting := slices.DeleteFunc(b.Changes(), func(c Change) bool { return b.Waits(c) || !threatens(c) })
 	hasEnded := func(c Change) bool { // The margin spares a change whose deadline has passed just now.
 		return c.UntilMs+sweepInterval.Milliseconds() < clock.ExpiryMs(b.Clock) && !slices.Contains(lasting, c)
@@ -128,7 +128,7 @@ func (b *Book) Sweep(threatens func(Change) bool) {
 	}
 }
 
-func (b *Book) propose(row state.Change) {
+func (b *Service) propose(row state.Change) {
 	if b.usesLog() {
 		_ = b.Journal.Accepting().Propose(nil, row) // The master's next sweep repeats it.
 	}

@@ -18,7 +18,7 @@ import (
 type fixture struct {
 	*brokertest.Broker
 	t         *testing.T
-	book      *Book
+	service   *Service
 	level     format.Level
 	threatens bool
 }
@@ -31,12 +31,12 @@ func newFixture(t *testing.T) *fixture {
 }
 
 func (f *fixture) open() {
-	f.book = &Book{
+	f.service = &Service{
 		Settings: f.Config, Level: func() format.Level { return f.level }, Tables: f.Store.State, Journal: f.Journal,
 		Clock: f.Clock, Log: f.Log, FS: f.FS, Dir: "/store",
 	}
-	f.book.Load()
-	f.book.NoteSettings()
+	f.service.Load()
+	f.service.NoteSettings()
 }
 
 // play takes durations that pass, settings, and events of the replica.
@@ -56,7 +56,7 @@ func (f *fixture) play(script string) {
 		default:
 			f.set(key, value)
 		}
-		f.book.Sweep(func(Change) bool { return f.threatens })
+		f.service.Sweep(func(Change) bool { return f.threatens })
 		f.PutGroup("Other") // All that was proposed is applied.
 	}
 }
@@ -71,7 +71,7 @@ func (f *fixture) set(key, value string) {
 }
 
 func (f *fixture) inForce() string {
-	c, untilMs := f.book.InForce()
+	c, untilMs := f.service.InForce()
 	left := time.Duration(max(untilMs-f.Clock.NowMs(), 0)) * time.Millisecond
 	return fmt.Sprintf("%d %d [%s] %v", c.FileReservedTime, c.DiskSpaceCleanForciblyRatio, c.DeleteWhen, left)
 }
@@ -135,12 +135,12 @@ func TestAChangeStaysUntilItsMessagesAreGone(t *testing.T) {
 	f := newFixture(t)
 	f.threatens = true
 	f.play("age=7 ratio=9 5h restart")
-	check.Equal(t, "changes", fmt.Sprint(len(f.book.Changes()), len(f.book.Waiting())), "2 0")
-	check.Equal(t, "the deadline", f.book.Deadline(f.book.Changes()[0]).UnixMilli(), brokertest.StartMs+600_000)
+	check.Equal(t, "changes", fmt.Sprint(len(f.service.Changes()), len(f.service.Waiting())), "2 0")
+	check.Equal(t, "the deadline", f.service.Deadline(f.service.Changes()[0]).UnixMilli(), brokertest.StartMs+600_000)
 	f.threatens = false
 	f.play("1s")
 	f.open()
-	check.Equal(t, "changes", len(f.book.Changes()), 0)
+	check.Equal(t, "changes", len(f.service.Changes()), 0)
 }
 
 func topicWith(attributes string) *body.TopicConfig {
@@ -174,16 +174,16 @@ func TestWhichChangesOfATopicWait(t *testing.T) {
 		for _, level := range []format.Level{format.Level6, format.Level7} {
 			f := newFixture(t)
 			f.level = level
-			rows := f.book.NoteTopic(topicWith(c.old), topicWith(c.next))
+			rows := f.service.NoteTopic(topicWith(c.old), topicWith(c.next))
 			check.Equal(t, fmt.Sprint(c, " is logged"), len(rows) > 0, level == format.Level7 && c.formers != "")
 			f.Commit(rows...)
 			f.open()
 			formers := ""
-			for _, change := range f.book.Waiting() {
+			for _, change := range f.service.Waiting() {
 				formers += change.Former
 			}
 			check.Equal(t, fmt.Sprint(c), formers, c.formers)
-			check.Equal(t, fmt.Sprint(c), Lifetime(topicWith(c.next), schema.Reserve, f.book.Waiting()), c.hours)
+			check.Equal(t, fmt.Sprint(c), Lifetime(topicWith(c.next), schema.Reserve, f.service.Waiting()), c.hours)
 		}
 	}
 	check.Equal(t, "beside another topic's change",
@@ -194,20 +194,20 @@ func TestOrdersShareAHoldOnlyIfItCoversThem(t *testing.T) {
 	from := func(offset int64) map[int32]int64 { return map[int32]int64{0: offset} }
 	for _, c := range []struct {
 		script string
-		second Hold
+		second KeptOffsets
 		want   int
 	}{
-		{"10s", Hold{Topic: "T", From: from(6)}, 1},
-		{"11s", Hold{Topic: "T", From: from(6)}, 2},
-		{"", Hold{Topic: "T", From: from(4)}, 2},
-		{"", Hold{Topic: "U", From: from(6)}, 2},
-		{"", Hold{Topic: "T", From: from(6), Ranges: state.LogRanges{{From: 1, To: 2}}}, 2},
-		{"level6", Hold{Topic: "T", From: from(4)}, 1},
+		{"10s", KeptOffsets{Topic: "T", From: from(6)}, 1},
+		{"11s", KeptOffsets{Topic: "T", From: from(6)}, 2},
+		{"", KeptOffsets{Topic: "T", From: from(4)}, 2},
+		{"", KeptOffsets{Topic: "U", From: from(6)}, 2},
+		{"", KeptOffsets{Topic: "T", From: from(6), Ranges: state.LogRanges{{From: 1, To: 2}}}, 2},
+		{"level6", KeptOffsets{Topic: "T", From: from(4)}, 1},
 	} {
 		f := newFixture(t)
-		f.Commit(f.book.NoteHold(Hold{Topic: "T", From: from(5), At: 1})...)
+		f.Commit(f.service.NoteKeptOffsets(KeptOffsets{Topic: "T", From: from(5), At: 1})...)
 		f.play(c.script)
-		f.Commit(f.book.NoteHold(c.second)...)
-		check.Equal(t, fmt.Sprint(c), len(HoldsIn(f.book.Waiting())), c.want)
+		f.Commit(f.service.NoteKeptOffsets(c.second)...)
+		check.Equal(t, fmt.Sprint(c), len(KeptOffsetsIn(f.service.Waiting())), c.want)
 	}
 }

@@ -27,7 +27,7 @@ type file struct {
 }
 
 // Load reads the file. It must precede the other methods.
-func (b *Book) Load() {
+func (b *Service) Load() {
 	err := b.readFile(fileName, &b.local)
 	if errors.Is(err, fs.ErrNotExist) {
 		b.local.Settings, err = b.readFormerFile()
@@ -41,7 +41,7 @@ func (b *Book) Load() {
 	b.own.Store(new(slices.Clone(b.local.Changes)))
 }
 
-func (b *Book) readFile(name string, into any) error {
+func (b *Service) readFile(name string, into any) error {
 	data, err := b.FS.ReadFile(filepath.Join(b.Dir, name))
 	if err != nil {
 		return err
@@ -53,7 +53,7 @@ func (b *Book) readFile(name string, into any) error {
 }
 
 // readFormerFile returns the settings that a release of format level 6 has accepted.
-func (b *Book) readFormerFile() (map[string]string, error) {
+func (b *Service) readFormerFile() (map[string]string, error) {
 	var f struct {
 		KeepNs                      time.Duration
 		Hours, MaxUsed, CleanForced int
@@ -76,7 +76,7 @@ func (b *Book) readFormerFile() (map[string]string, error) {
 }
 
 // saveLocked leaves a failure to the next sweep. An outdated file changes only the grace after a restart.
-func (b *Book) saveLocked() {
+func (b *Service) saveLocked() {
 	b.own.Store(new(slices.Clone(b.local.Changes)))
 	if b.isDirty {
 		data, _ := json.Marshal(b.local) // It holds only texts and numbers.
@@ -85,7 +85,7 @@ func (b *Book) saveLocked() {
 }
 
 // NoteSettings records the harmful changes of the settings, and returns the settings that it has seen.
-func (b *Book) NoteSettings() *conf.Broker {
+func (b *Service) NoteSettings() *conf.Broker {
 	b.mu.Lock()
 	settings := b.Settings().WithRetention(func(k conf.Key, present string) string {
 		last, isKnown := b.local.Settings[k.Name]
@@ -108,7 +108,7 @@ func (b *Book) NoteSettings() *conf.Broker {
 }
 
 // InForce returns the settings that decide what is removed, and the last deadline of their changes or 0.
-func (b *Book) InForce() (_ *conf.Broker, untilMs int64) {
+func (b *Service) InForce() (_ *conf.Broker, untilMs int64) {
 	present := b.NoteSettings()
 	return Milder(present, b.Waiting()...)
 }

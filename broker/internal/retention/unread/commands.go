@@ -12,7 +12,7 @@ import (
 	"github.com/castor-mq/castor/store/state"
 )
 
-// This file has what is logged before an operator's order. One that makes older messages owed is preceded by the
+// This file has what is logged before an operator's command. One that makes older messages owed is preceded by the
 // offsets from which the topic is kept so far, and the next measurement lowers them as far as the share allows.
 // One that releases messages is preceded by its grace.
 
@@ -45,18 +45,18 @@ func (s *Service) bounds(topic string) (changes []state.Change) {
 	return changes
 }
 
-// BeforeSkip returns what precedes an order by which a consumer group passes messages of a topic.
+// BeforeSkip returns what precedes a command by which a consumer group passes messages of a topic.
 func (s *Service) BeforeSkip(topic string) (changes []state.Change) {
 	if s.recentKeepings(topic) == nil && !rocketmq.IsGroupTopic(topic) {
 		return nil
 	}
 	for _, h := range s.holds(func(b *backlog) bool { return b.Topic == topic }) {
-		changes = append(changes, s.Grace.NoteHold(h)...)
+		changes = append(changes, s.Grace.NoteKeptOffsets(h)...)
 	}
 	return changes
 }
 
-// BeforeRemoval returns what precedes an order that deletes or empties topics, or ends subscriptions to them.
+// BeforeRemoval returns what precedes a command that deletes or empties topics, or ends subscriptions to them.
 // It covers their retries and dead letters too. It may block.
 func (s *Service) BeforeRemoval(topics map[string]bool) (changes []state.Change) {
 	firstKept := sync.OnceValue(s.FirstKeptOfAll)
@@ -78,13 +78,13 @@ func (s *Service) BeforeRemoval(topics map[string]bool) (changes []state.Change)
 		for _, r := range s.Tables.Incarnation(h.Topic) {
 			h.Ranges = append(h.Ranges, state.LogRange{From: r.From, To: min(r.To, h.At)})
 		}
-		changes = append(changes, s.Grace.NoteHold(h)...)
+		changes = append(changes, s.Grace.NoteKeptOffsets(h)...)
 	}
 	return changes
 }
 
 // holds returns a hold for each topic of the chosen backlogs. It does not renew earlier holds.
-func (s *Service) holds(isChosen func(*backlog) bool) (list []grace.Hold) {
+func (s *Service) holds(isChosen func(*backlog) bool) (list []grace.KeptOffsets) {
 	index := map[string]int{}
 	for _, b := range s.backlogs() {
 		if !isChosen(b) {
@@ -92,7 +92,7 @@ func (s *Service) holds(isChosen func(*backlog) bool) (list []grace.Hold) {
 		}
 		if _, ok := index[b.Topic]; !ok {
 			index[b.Topic] = len(list)
-			list = append(list, grace.Hold{
+			list = append(list, grace.KeptOffsets{
 				Topic: b.Topic, Owner: b.owner, From: map[int32]int64{}, At: s.Store.Dispatched(),
 			})
 		}
@@ -105,8 +105,8 @@ func (s *Service) holds(isChosen func(*backlog) bool) (list []grace.Hold) {
 // their copies, so it takes the largest.
 func (s *Service) Deleted() (list []waiting.Deleted) {
 	seen := map[string]bool{}
-	holds := lastOfEach(grace.HoldsIn(s.Grace.Waiting()))
-	slices.SortStableFunc(holds, func(a, b grace.Hold) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	holds := lastOfEach(grace.KeptOffsetsIn(s.Grace.Waiting()))
+	slices.SortStableFunc(holds, func(a, b grace.KeptOffsets) int { return cmp.Compare(b.Bytes, a.Bytes) })
 	for _, h := range holds {
 		exists := s.isCurrent(h)
 		if seen[h.Topic] && !exists {
@@ -123,9 +123,9 @@ func (s *Service) Deleted() (list []waiting.Deleted) {
 }
 
 // lastOfEach returns the last hold with ranges of each topic, lowered to the earlier ones.
-func lastOfEach(holds []grace.Hold) (list []grace.Hold) {
+func lastOfEach(holds []grace.KeptOffsets) (list []grace.KeptOffsets) {
 	for _, h := range slices.Backward(holds) {
-		isSame := func(later grace.Hold) bool { return later.Topic == h.Topic && later.Ranges.Contains(h.At-1) }
+		isSame := func(later grace.KeptOffsets) bool { return later.Topic == h.Topic && later.Ranges.Contains(h.At-1) }
 		if i := slices.IndexFunc(list, isSame); i >= 0 {
 			for id, from := range h.From {
 				list[i].From[id] = min(list[i].From[id], from)
@@ -137,6 +137,6 @@ func lastOfEach(holds []grace.Hold) (list []grace.Hold) {
 	return list
 }
 
-func (s *Service) isCurrent(h grace.Hold) bool {
+func (s *Service) isCurrent(h grace.KeptOffsets) bool {
 	return s.Meta.IsStored(h.Topic) && s.Tables.Belongs(h.Topic, h.At-1)
 }

@@ -13,7 +13,7 @@
 //
 //	owed.go    which messages are owed
 //	kept.go    which are kept, also for a grace
-//	orders.go  what is logged before an operator's order
+//	commands.go  what is logged before an operator's command
 //	share.go   the rules of the share (pure)
 //	master.go  the accounts, and the admission of sends
 //	measure.go what is charged

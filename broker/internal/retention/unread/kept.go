@@ -43,7 +43,7 @@ func (s *Service) backlogs() (list []*backlog) {
 	for _, b := range list {
 		b.formerly = b.held
 	}
-	for _, h := range grace.HoldsIn(changes) {
+	for _, h := range grace.KeptOffsetsIn(changes) {
 		if s.isCurrent(h) {
 			for _, q := range queuesOf(s.Queues, h.Topic) {
 				hold(h.Owner, q, h.From[q.ID]).hasHold = true

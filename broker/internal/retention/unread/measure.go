@@ -126,7 +126,7 @@ func (s *Service) measureQueue(ctx context.Context, b backlog, c *charge) (*meas
 	low, _ := s.Store.MinOffset(b.Queue) // What is not restored yet cannot be kept.
 	m := &measured{backlog: b, charge: c, end: b.Max()}
 	m.from = min(max(b.from, low), m.end)
-	if b.hasHold { // It also keeps what an order has hidden.
+	if b.hasHold { // It also keeps what a command has hidden.
 		low = min(low, b.Min(), s.Copies.Next(b.Topic, b.ID, 0))
 	}
 	m.held = min(max(b.held, low), m.from)

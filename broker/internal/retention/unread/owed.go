@@ -47,7 +47,7 @@ type Deps struct {
 	Journal  *journal.Journal
 	Meta     *meta.Catalog
 	Copies   *waiting.Service
-	Grace    *grace.Book
+	Grace    *grace.Service
 	Refusals *limits.Refusals
 	Log      *zap.Logger
 
@@ -125,7 +125,7 @@ type backlog struct {
 	// from can lie below the first message. group is owed it, or is empty if the topic has no readers.
 	from  int64
 	group string
-	// The rest is set by backlogs. The grace of an order keeps the messages from held on, which is at most from.
+	// The rest is set by backlogs. The grace of a command keeps the messages from held on, which is at most from.
 	// formerly is held without the holds. owner is the kept topic, whose retries or dead letters the queue may have.
 	held, formerly int64
 	hasHold        bool

@@ -49,15 +49,15 @@ func newFixture(t *testing.T) *fixture {
 
 // open replaces the service with that of a new master.
 func (f *fixture) open() {
-	book := &grace.Book{
+	graces := &grace.Service{
 		Settings: f.Config, Level: f.Store.Level, Tables: f.Store.State, Journal: f.Journal, Clock: f.Clock,
 		Log: f.Log, FS: f.FS, Dir: "/store",
 	}
-	book.Load()
-	book.NoteSettings()
+	graces.Load()
+	graces.NoteSettings()
 	f.s = New(Deps{
 		Store: f.Store, Tables: f.Store.State, Queues: f.Store.Queues, Meta: f.Meta, Journal: f.Journal, Log: f.Log,
-		Pins: pins.NewBoard(f.Clock), Copies: f.Waiting, Grace: book,
+		Pins: pins.NewBoard(f.Clock), Copies: f.Waiting, Grace: graces,
 		FirstUncommitted: f.Offsets.FirstUncommitted,
 		FirstOpenLetter:  func(_ string, _ *queue.Queue, workedBelow int64) int64 { return workedBelow },
 		OldestLease: func(group, topic string, _ int32) int64 {
@@ -124,7 +124,7 @@ func (f *fixture) act(name string, n int64) {
 	case "measure":
 		check.NoError(f.t, f.s.measure(f.t.Context(), f.Term))
 	case "works":
-		f.Book.Level = func() format.Level { return format.Level3 } // Every group counts as defined.
+		f.Definitions.Level = func() format.Level { return format.Level3 } // Every group counts as defined.
 		fallthrough
 	case "looks":
 		f.PutGroup("W")

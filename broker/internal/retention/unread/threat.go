@@ -101,7 +101,7 @@ func (s *Service) countUnkept(list []backlog, below cutoff, firstKept map[*queue
 }
 
 // threatOf counts the unread messages that a change deletes at its deadline, or has yet to delete since. A hold
-// has none, because its order has given them up by name.
+// has none, because its command has given them up by name.
 func (s *Service) threatOf(c grace.Change) Threat {
 	present := s.Grace.Settings()
 	milder, _ := grace.Milder(present, c)

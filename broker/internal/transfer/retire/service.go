@@ -62,7 +62,7 @@ type Deps struct {
 	Config      func() *conf.Broker
 	Clock       clock.Clock
 	Log         *zap.Logger
-	Removals    *removal.Ledger
+	Removals    *removal.Recorder
 	FS          vfs.FS
 	Tables      *state.Tables
 	Queues      *queue.Set
@@ -104,7 +104,7 @@ type Service struct {
 // New returns a service that the caller must register with the journal.
 func New(d Deps) *Service {
 	s := &Service{Deps: d, left: make(chan struct{})}
-	s.removals = journal.SampledRemovals{Ledger: d.Removals, Burst: 10, Period: time.Second}
+	s.removals = journal.SampledRemovals{Recorder: d.Removals, Burst: 10, Period: time.Second}
 	return s
 }
 
@@ -192,7 +192,7 @@ func (s *Service) Set(want adminext.Retirement) error {
 	const text = "the retirement of this broker group has changed its stage or its receiving broker groups"
 	fields := []zap.Field{zap.Stringer("stage", want.Stage), zap.Strings("heirs", want.Heirs)}
 	if want.Stage == adminext.Hidden { // Consumers no longer find the messages that are left.
-		s.Removals.Record("broker group", removal.Order, text, fields...)
+		s.Removals.Record("broker group", removal.Command, text, fields...)
 	} else {
 		s.Log.Info(text, fields...)
 	}

@@ -107,7 +107,7 @@ func (c *sender) readWaiting(m *shipment.Message, offset int64, heir string) err
 	}
 	topic, queueID := destination(&m.Record)
 	if c.Meta.Topic(topic) == nil {
-		c.removals.Record("waiting messages", removal.Order,
+		c.removals.Record("waiting messages", removal.Command,
 			"a message is not handed to another broker group, because its topic was deleted",
 			zap.String("topic", topic))
 		return journal.ErrLost

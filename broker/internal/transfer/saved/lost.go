@@ -24,7 +24,7 @@ type Lost struct {
 	BrokerName string
 	DelayOf    func(level int) time.Duration
 	CommitLog  savedfile.Log
-	Files      *savedfile.Book
+	Files      *savedfile.List
 	Log        *zap.Logger
 }
 
@@ -44,10 +44,10 @@ func (l *Lost) Save(ctx context.Context, from int64) {
 	case err != nil:
 		l.Log.Error("the messages that this replica drops after a loss could not be saved for castor site resend",
 			zap.Int64("from", from), zap.Error(err))
-		_ = l.Files.NoteFailure(tail.Sent.Path, err) // Book.Run reports the disk.
+		_ = l.Files.NoteFailure(tail.Sent.Path, err) // List.Run reports the disk.
 	case paths != nil:
 		l.Log.Warn("this replica has saved messages that the master lacks; castor site resend sends them",
 			zap.Strings("files", paths), zap.Int("unreadable", tail.Damaged))
-		_ = l.Files.Refresh() // The list in memory is right, and Book.Run reports the disk.
+		_ = l.Files.Refresh() // The list in memory is right, and List.Run reports the disk.
 	}
 }

@@ -5,19 +5,19 @@ import (
 	"slices"
 )
 
-// The layout of a ledger: two flag bytes, padding, the socket's output offsets before and after the
+// The layout of a connection state: two flag bytes, padding, the socket's output offsets before and after the
 // latest write, then one opaque per slot.
 const (
-	// LedgerSize is the size of a ledger's memory.
-	LedgerSize = 16 << 10
-	// LedgerHeaderSize is the length of the prefix that LedgerClosed needs.
-	LedgerHeaderSize = 24
+	// ConnStateSize is the size of a connection state's memory.
+	ConnStateSize = 16 << 10
+	// ConnStateHeaderSize is the length of the prefix that ConnStateClosed needs.
+	ConnStateHeaderSize = 24
 
-	closedFlag  = 0
-	writingFlag = 1
-	writeStart  = 8
-	writeEnd    = 16
-	ledgerSlots = (LedgerSize - LedgerHeaderSize) / 4
+	closedFlag     = 0
+	writingFlag    = 1
+	writeStart     = 8
+	writeEnd       = 16
+	connStateSlots = (ConnStateSize - ConnStateHeaderSize) / 4
 	// reuseDelay is the number of freed slots that keep their opaque, since their replies may be
 	// unsent.
 	reuseDelay = 64
@@ -26,13 +26,13 @@ const (
 // UnknownOffset is the result of OutputOffset if the system does not tell the offset.
 const UnknownOffset = -1
 
-// Ledger describes one connection in memory that the port keeper reads after a crash, because
+// ConnState describes one connection in memory that the port keeper reads after a crash, because
 // clients do not reliably fail their requests when a connection just closes. It records whether the
 // keeper may write to the socket and, for the Go client, which pulls to answer. That client ignores
-// a second reply, so the ledger may also list pulls that were answered.
+// a second reply, so the connection state may also list pulls that were answered.
 //
-// A nil Ledger records nothing. A Ledger is not safe for concurrent use.
-type Ledger struct {
+// A nil ConnState records nothing. A ConnState is not safe for concurrent use.
+type ConnState struct {
 	memory  []byte
 	release func()
 	slots   map[int32]int
@@ -42,14 +42,14 @@ type Ledger struct {
 	offset   int64 // at the end of the latest write, or UnknownOffset
 }
 
-// NewLedger returns a ledger over LedgerSize zeroed bytes, marked as writing. Close calls release.
-func NewLedger(memory []byte, release func()) *Ledger {
+// NewConnState returns a connection state over ConnStateSize zeroed bytes, marked as writing. Close calls release.
+func NewConnState(memory []byte, release func()) *ConnState {
 	memory[writingFlag] = 1
-	return &Ledger{memory: memory, release: release, slots: map[int32]int{}}
+	return &ConnState{memory: memory, release: release, slots: map[int32]int{}}
 }
 
-// Add records a pull, unless the ledger is full.
-func (l *Ledger) Add(opaque int32) {
+// Add records a pull, unless the connection state is full.
+func (l *ConnState) Add(opaque int32) {
 	if l == nil {
 		return
 	}
@@ -59,14 +59,14 @@ func (l *Ledger) Add(opaque int32) {
 		slot = l.free[0]
 		l.free = slices.Delete(l.free, 0, 1)
 	}
-	if slot < ledgerSlots {
+	if slot < connStateSlots {
 		l.slots[opaque] = slot
-		binary.NativeEndian.PutUint32(l.memory[LedgerHeaderSize+4*slot:], uint32(opaque))
+		binary.NativeEndian.PutUint32(l.memory[ConnStateHeaderSize+4*slot:], uint32(opaque))
 	}
 }
 
 // Remove records that a request was answered.
-func (l *Ledger) Remove(opaque int32) {
+func (l *ConnState) Remove(opaque int32) {
 	if l == nil {
 		return
 	}
@@ -77,7 +77,7 @@ func (l *Ledger) Remove(opaque int32) {
 }
 
 // SetWriting records whether the socket's output may end in the middle of a frame.
-func (l *Ledger) SetWriting(writing bool) {
+func (l *ConnState) SetWriting(writing bool) {
 	switch {
 	case l == nil:
 	case writing:
@@ -89,7 +89,7 @@ func (l *Ledger) SetWriting(writing bool) {
 
 // BeginWrite records that size bytes of whole frames follow the earlier writes, which must be
 // complete. The first call uses measure to learn the socket's OutputOffset.
-func (l *Ledger) BeginWrite(size int, measure func() int64) {
+func (l *ConnState) BeginWrite(size int, measure func() int64) {
 	if l == nil {
 		return
 	}
@@ -104,16 +104,16 @@ func (l *Ledger) BeginWrite(size int, measure func() int64) {
 	}
 }
 
-// Close records the end of the connection. The ledger must not be used afterwards.
-func (l *Ledger) Close() {
+// Close records the end of the connection. The connection state must not be used afterwards.
+func (l *ConnState) Close() {
 	if l != nil {
 		l.memory[closedFlag] = 1
 		l.release()
 	}
 }
 
-// LedgerClosed reports whether the ledger in memory was closed.
-func LedgerClosed(memory []byte) bool { return memory[closedFlag] != 0 }
+// ConnStateClosed reports whether the connection state in memory was closed.
+func ConnStateClosed(memory []byte) bool { return memory[closedFlag] != 0 }
 
 // ReadLedger returns the recorded pulls. ok is false if it is unsafe to write to the connection.
 // offset is the socket's OutputOffset, which tells whether an interrupted write has split a frame.
@@ -123,10 +123,10 @@ func ReadLedger(memory []byte, offset int64) (opaques []int32, ok bool) {
 	matchesWrite := uint64(offset) == start || uint64(offset) == end
 	atBoundary := offset > 0 && matchesWrite
 	frameMayBeSplit := memory[writingFlag] != 0 && !atBoundary
-	if LedgerClosed(memory) || frameMayBeSplit {
+	if ConnStateClosed(memory) || frameMayBeSplit {
 		return nil, false
 	}
-	for slot := range slices.Chunk(memory[LedgerHeaderSize:], 4) {
+	for slot := range slices.Chunk(memory[ConnStateHeaderSize:], 4) {
 		if opaque := int32(binary.NativeEndian.Uint32(slot)); opaque != 0 {
 			opaques = append(opaques, opaque)
 		}

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestLedgerOfAnInterruptedWrite(t *testing.T) {
+func TestConnStateOfAnInterruptedWrite(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -17,9 +17,9 @@ func TestLedgerOfAnInterruptedWrite(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = socket.Close() }()
-	memory := make([]byte, LedgerSize)
-	ledger := NewLedger(memory, func() {})
-	ledger.Add(7)
+	memory := make([]byte, ConnStateSize)
+	connState := NewConnState(memory, func() {})
+	connState.Add(7)
 	write := func(size int, wantSafe bool) {
 		t.Helper()
 		if _, err := socket.Write(make([]byte, size)); err != nil {
@@ -30,9 +30,9 @@ func TestLedgerOfAnInterruptedWrite(t *testing.T) {
 			t.Errorf("at offset %d: pulls %v, safe %v", OutputOffset(socket), pulls, safe)
 		}
 	}
-	write(5, false) // This write began before the ledger existed.
+	write(5, false) // This write began before the connection state existed.
 	for range 3 {
-		ledger.BeginWrite(100, func() int64 { return OutputOffset(socket) })
+		connState.BeginWrite(100, func() int64 { return OutputOffset(socket) })
 		write(0, true)
 		write(60, false)
 		write(40, true)

@@ -52,9 +52,9 @@ type Listener interface {
 	Kept() bool
 	// Pass gives a connection to the keeper, after Close. The caller closes its own descriptor.
 	Pass(c *Conn) error
-	// Guard gives the keeper a duplicate of a socket, and returns the connection's ledger or nil.
+	// Guard gives the keeper a duplicate of a socket, and returns the connection's connection state or nil.
 	// It closes the file and does not block.
-	Guard(socket *os.File) *Ledger
+	Guard(socket *os.File) *ConnState
 }
 
 // A broker or a port keeper dismisses a client to make it connect again, through its load balancer.

@@ -35,8 +35,8 @@ import (
 // LogFile is the name of the servers' log in Options.Dir.
 const LogFile = "castor.log"
 
-// patience bounds a start and a failover.
-const patience = time.Minute
+// timeout bounds a start and a failover.
+const timeout = time.Minute
 
 // Sandbox is a set of running servers. Its methods must not be called concurrently.
 type Sandbox struct {
@@ -186,9 +186,9 @@ func (s *Sandbox) prepare(ctx context.Context, o Options, p plan, cfg *conf.Prox
 	return s.awaitRoutes(ctx, join(p.inner, server.Addr().Port), p.topics)
 }
 
-// bound returns a context that also ends when a server fails, or after patience.
+// bound returns a context that also ends when a server fails, or after timeout.
 func (s *Sandbox) bound(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	release := context.AfterFunc(s.front.Context(), cancel)
 	return ctx, func() {
 		release()

@@ -39,8 +39,8 @@ type Pin struct {
 	Offset  int64
 }
 
-// Hold is a pin that retention waits for.
-type Hold struct {
+// AwaitedPin is a pin that retention waits for.
+type AwaitedPin struct {
 	Pin
 	For time.Duration
 }
@@ -87,7 +87,7 @@ type Board struct {
 	// Aged is the offset below which the policy of this master makes the log due by age, or 0.
 	Aged atomic.Int64
 	// Unread is the size of the messages that this master keeps for topics with keep.unread. Released is
-	// that of the messages which it keeps only for the grace of an order.
+	// that of the messages which it keeps only for the grace of a command.
 	Unread, Released atomic.Int64
 	// HasUnread reports whether a deletion of the log below an offset would take unread messages. While it
 	// is nil, a changed setting has no Grace.
@@ -135,7 +135,7 @@ func NewBoard(clk clock.Clock) *Board {
 
 // Post records the outcome of a pass of retention. pins is sorted by offset, and is not empty if
 // room.Below is set. Post reports whether retention has begun to wait for another pin.
-func (b *Board) Post(room Room, pins []Pin) (newHold bool) {
+func (b *Board) Post(room Room, pins []Pin) (newAwaitedPin bool) {
 	b.mu.Lock()
 	defer b.checkAndUnlock()
 	var held Pin
@@ -145,7 +145,7 @@ func (b *Board) Post(room Room, pins []Pin) (newHold bool) {
 	if room.Below > 0 || b.Kept() > 0 {
 		b.Relocation.Send()
 	}
-	if newHold = room.Below > 0 && room.Below != b.local.Below; newHold {
+	if newAwaitedPin = room.Below > 0 && room.Below != b.local.Below; newAwaitedPin {
 		b.heldSince = b.clock.Now()
 	}
 	if room != b.local {
@@ -155,7 +155,7 @@ func (b *Board) Post(room Room, pins []Pin) (newHold bool) {
 	b.pins = pins
 	b.held = held
 	b.lowerLocked(room)
-	return newHold
+	return newAwaitedPin
 }
 
 // PostFollower records the report of a follower. member says that it is in the SyncStateSet, which
@@ -209,11 +209,11 @@ func (b *Board) Starts() map[int64]int64 {
 }
 
 // Pins returns the pins as of the latest pass, and the one that retention waits for, if any.
-func (b *Board) Pins() (pins []Pin, hold Hold) {
+func (b *Board) Pins() (pins []Pin, hold AwaitedPin) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.held.Service != "" {
-		hold = Hold{b.held, b.clock.Now().Sub(b.heldSince)}
+		hold = AwaitedPin{b.held, b.clock.Now().Sub(b.heldSince)}
 	}
 	return b.pins, hold
 }

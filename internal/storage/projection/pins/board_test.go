@@ -77,7 +77,7 @@ func TestWanted(t *testing.T) {
 	if got := b.Wanted(1000, 0); got != 10 {
 		t.Errorf("%d is wanted for a follower that is gone", got)
 	}
-	if _, hold := b.Pins(); hold != (Hold{timers[0], reportLifetime + 1}) {
+	if _, hold := b.Pins(); hold != (AwaitedPin{timers[0], reportLifetime + 1}) {
 		t.Errorf("the hold is %+v", hold)
 	}
 	if b.Floor.Store(10); b.Awaited() {

@@ -18,7 +18,7 @@ import (
 
 const (
 	brokerName = "crash"
-	patience   = time.Minute
+	timeout    = time.Minute
 )
 
 // pipelines holds the size of the bodies of each flow that has a pipeline.
@@ -57,7 +57,7 @@ func newLoad(ctx context.Context, addr string, seed uint64) *load {
 	router := remoting.NewRouter(zap.NewNop(), []remoting.Route{{
 		Code: code.CheckTransactionState, Serve: func(r *remoting.Request) error { return l.AnswerCheck(r) },
 	}})
-	client := adminclient.New(adminclient.Config{Transport: remoting.NewClient(router, nil), Timeout: patience})
+	client := adminclient.New(adminclient.Config{Transport: remoting.NewClient(router, nil), Timeout: timeout})
 	settings := workload.Settings()
 	for i := range settings {
 		settings[i].Pause /= 40
@@ -103,12 +103,12 @@ func (l *load) verify(context.Context) error {
 }
 
 func (l *load) finish(context.Context) error {
-	report := l.Finish(patience, l.addr)
+	report := l.Finish(timeout, l.addr)
 	_, err := l.LookUp(l.addr, workload.Span{End: time.Now()})
 	l.Inspect(func(h *workload.History) {
 		err = errors.Join(report.Err(), err, h.Unserved())
 		for flow := range pipelines {
-			err = errors.Join(err, checkPipeline(h.Ledger(flow).Messages))
+			err = errors.Join(err, checkPipeline(h.FlowLog(flow).Messages))
 		}
 	})
 	return err
@@ -117,9 +117,9 @@ func (l *load) finish(context.Context) error {
 func (l *load) totals() string {
 	var sent, acked int
 	l.Inspect(func(h *workload.History) {
-		for _, ledger := range h.Ledgers {
-			sent += ledger.Totals.Sent
-			acked += ledger.Totals.Acknowledged
+		for _, flowLog := range h.FlowLogs {
+			sent += flowLog.Totals.Sent
+			acked += flowLog.Totals.Acknowledged
 		}
 	})
 	return fmt.Sprintf("%d messages sent to this store, %d acknowledged", sent, acked)
