@@ -21,8 +21,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/app/server/dev/sandbox"
 	"github.com/castor-mq/castor/internal/base/netw"
-	"github.com/castor-mq/castor/internal/server/dev/sandbox"
 )
 
 // shownLines is how much of the servers' log a failed test prints.

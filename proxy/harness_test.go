@@ -27,9 +27,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/app/server/dev"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/proxy"

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/app/server/dev"
 	"github.com/castor-mq/castor/internal/auth"
-	"github.com/castor-mq/castor/internal/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"

@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/app/server/dev"
+	"github.com/castor-mq/castor/internal/app/server/freeport"
 	"github.com/castor-mq/castor/internal/auth"
-	"github.com/castor-mq/castor/internal/server/dev"
-	"github.com/castor-mq/castor/internal/server/freeport"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting/code"

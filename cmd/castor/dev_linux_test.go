@@ -13,9 +13,9 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/cli/devcmd"
+	"github.com/castor-mq/castor/internal/app/cli/devcmd"
+	"github.com/castor-mq/castor/internal/app/server/dev"
 	remote "github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting/code"

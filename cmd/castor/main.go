@@ -13,10 +13,10 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/castor-mq/castor/internal/app/cli"
+	"github.com/castor-mq/castor/internal/app/cli/clustercmd"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/nearest"
-	"github.com/castor-mq/castor/internal/cli"
-	"github.com/castor-mq/castor/internal/cli/clustercmd"
 )
 
 // program returns the table of what castor can do.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"os"
 
-	"github.com/castor-mq/castor/internal/cli/backupcmd"
-	"github.com/castor-mq/castor/internal/mirror"
+	"github.com/castor-mq/castor/internal/app/cli/backupcmd"
+	"github.com/castor-mq/castor/internal/app/mirror"
 )
 
 func runBackup(ctx context.Context, args []string) error {

@@ -17,13 +17,13 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/app/cli/consolecmd"
+	"github.com/castor-mq/castor/internal/app/cli/mqadmin"
+	"github.com/castor-mq/castor/internal/app/server/dev"
+	"github.com/castor-mq/castor/internal/app/server/freeport"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/cli/consolecmd"
-	"github.com/castor-mq/castor/internal/cli/mqadmin"
-	"github.com/castor-mq/castor/internal/server/dev"
-	"github.com/castor-mq/castor/internal/server/freeport"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/namesrv"
 )

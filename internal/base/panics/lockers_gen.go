@@ -787,6 +787,42 @@ var lockers = map[string][]string{
 	"controller/zones.go": {
 		"liveVitals",
 	},
+	"internal/app/console/job.go": {
+		"close", "ofUser", "start",
+	},
+	"internal/app/console/loginlimit.go": {
+		"take", "take.func",
+	},
+	"internal/app/console/names.go": {
+		"forget", "get",
+	},
+	"internal/app/console/session.go": {
+		"add", "expire", "get", "remove",
+	},
+	"internal/app/server/portkeeper/channel_linux.go": {
+		"send",
+	},
+	"internal/app/server/portkeeper/dismiss_linux.go": {
+		"awaitDismissal", "beginDismissal", "endIfDue", "noteRequests",
+	},
+	"internal/app/server/portkeeper/guards_linux.go": {
+		"add", "failRequests", "sweep",
+	},
+	"internal/app/server/portkeeper/listener_linux.go": {
+		"Close", "Kept", "adopt", "nextAdopted",
+	},
+	"internal/app/server/portkeeper/port_linux.go": {
+		"run", "serve",
+	},
+	"internal/app/server/portkeeper/ports_linux.go": {
+		"attach", "detach", "followPeers", "runKeeper", "send", "updateProxies",
+	},
+	"internal/app/server/portkeeper/relay_linux.go": {
+		"drained", "put", "take", "takePolls",
+	},
+	"internal/app/server/portkeeper/replicas_linux.go": {
+		"survey",
+	},
 	"internal/auth/audit.go": {
 		"reserveLine",
 	},
@@ -826,47 +862,11 @@ var lockers = map[string][]string{
 	"internal/base/vfs/mem_file.go": {
 		"Allocate", "Close", "Map", "ReadAt", "Size", "SyncData", "Truncate", "WriteAt",
 	},
-	"internal/console/job.go": {
-		"close", "ofUser", "start",
-	},
-	"internal/console/loginlimit.go": {
-		"take", "take.func",
-	},
-	"internal/console/names.go": {
-		"forget", "get",
-	},
-	"internal/console/session.go": {
-		"add", "expire", "get", "remove",
-	},
 	"internal/identity/record/conflicts.go": {
 		"Add", "Dismiss", "List",
 	},
 	"internal/identity/record/file.go": {
 		"Flush",
-	},
-	"internal/server/portkeeper/channel_linux.go": {
-		"send",
-	},
-	"internal/server/portkeeper/dismiss_linux.go": {
-		"awaitDismissal", "beginDismissal", "endIfDue", "noteRequests",
-	},
-	"internal/server/portkeeper/guards_linux.go": {
-		"add", "failRequests", "sweep",
-	},
-	"internal/server/portkeeper/listener_linux.go": {
-		"Close", "Kept", "adopt", "nextAdopted",
-	},
-	"internal/server/portkeeper/port_linux.go": {
-		"run", "serve",
-	},
-	"internal/server/portkeeper/ports_linux.go": {
-		"attach", "detach", "followPeers", "runKeeper", "send", "updateProxies",
-	},
-	"internal/server/portkeeper/relay_linux.go": {
-		"drained", "put", "take", "takePolls",
-	},
-	"internal/server/portkeeper/replicas_linux.go": {
-		"survey",
 	},
 	"internal/storage/backup/service.go": {
 		"Begin", "End", "Read", "add", "dropIdle", "held", "remove", "storeLastSaved", "touch",

@@ -7,7 +7,7 @@
 //  1. Name it in package adminext, and add a Rule to one of the Groups.
 //  2. Unless it has a Gauge, detect it without Prometheus: in broker/internal/observe/alerts if it reads a
 //     broker's metrics, and otherwise in the survey of the status.
-//  3. Translate its Format, its Remedy and its LastResort in internal/console/assets/zh.
+//  3. Translate its Format, its Remedy and its LastResort in internal/app/console/assets/zh.
 //  4. Rehearse its remedy in tests/cluster/drills.
 //  5. Run make generate.
 //

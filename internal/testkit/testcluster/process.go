@@ -12,9 +12,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/app/server/child"
+	"github.com/castor-mq/castor/internal/app/server/freeport"
 	"github.com/castor-mq/castor/internal/base/panics"
-	"github.com/castor-mq/castor/internal/server/child"
-	"github.com/castor-mq/castor/internal/server/freeport"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 

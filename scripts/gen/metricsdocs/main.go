@@ -14,9 +14,9 @@ import (
 
 	"github.com/castor-mq/castor/broker"
 	"github.com/castor-mq/castor/controller"
-	"github.com/castor-mq/castor/internal/mirror"
-	"github.com/castor-mq/castor/internal/server/container"
-	"github.com/castor-mq/castor/internal/server/host"
+	"github.com/castor-mq/castor/internal/app/mirror"
+	"github.com/castor-mq/castor/internal/app/server/container"
+	"github.com/castor-mq/castor/internal/app/server/host"
 	"github.com/castor-mq/castor/internal/telemetry"
 	"github.com/castor-mq/castor/namesrv"
 	"github.com/castor-mq/castor/proxy"

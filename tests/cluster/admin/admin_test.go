@@ -15,9 +15,9 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/castor-mq/castor/internal/app/cli"
+	"github.com/castor-mq/castor/internal/app/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/base/fastjson"
-	"github.com/castor-mq/castor/internal/cli"
-	"github.com/castor-mq/castor/internal/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
@@ -244,7 +244,7 @@ func TestEveryCommand(t *testing.T) {
 var ofGroups = []string{"getControllerMetaData", "getControllerConfig", "updateControllerConfig", "getSyncStateSet", "getBrokerEpoch", "electMaster", "cleanBrokerMetadata",
 	"reviveSite", "reviveQuorum"}
 
-// ofContainers are the commands that the tests of internal/server/container run.
+// ofContainers are the commands that the tests of internal/app/server/container run.
 var ofContainers = []string{"addBroker", "removeBroker"}
 
 // covered checks that every command of the table has run.

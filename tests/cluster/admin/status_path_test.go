@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/server/freeport"
+	"github.com/castor-mq/castor/internal/app/server/freeport"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcert"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"

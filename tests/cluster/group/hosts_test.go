@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/cli"
-	"github.com/castor-mq/castor/internal/cli/hostcmd"
+	"github.com/castor-mq/castor/internal/app/cli"
+	"github.com/castor-mq/castor/internal/app/cli/hostcmd"
+	"github.com/castor-mq/castor/internal/app/server/dev"
 	"github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"

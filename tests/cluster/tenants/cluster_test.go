@@ -19,8 +19,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/app/server/child"
 	"github.com/castor-mq/castor/internal/auth"
-	"github.com/castor-mq/castor/internal/server/child"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 )

@@ -10,9 +10,9 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/castor-mq/castor/internal/app/chaos/workload"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/chaos/workload"
 	"github.com/castor-mq/castor/message"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"go.uber.org/zap/zapcore"
 
+	"github.com/castor-mq/castor/internal/app/chaos/workload"
 	"github.com/castor-mq/castor/internal/base/event"
-	"github.com/castor-mq/castor/internal/chaos/workload"
 )
 
 // eventCore passes the log entries of one process that have an event id to the oracle. It passes

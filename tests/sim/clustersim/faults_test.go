@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/castor-mq/castor/internal/app/chaos/workload"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/chaos/workload"
 )
 
 // faults returns the kinds of fault that suit the run. One that appears twice is drawn twice as often.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/castor-mq/castor/broker"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/admin/status"
+	"github.com/castor-mq/castor/internal/app/admin/status"
 	"github.com/castor-mq/castor/internal/identity"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/code"

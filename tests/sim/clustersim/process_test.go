@@ -17,11 +17,11 @@ import (
 	"github.com/castor-mq/castor/broker"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/controller"
+	"github.com/castor-mq/castor/internal/app/chaos/workload"
+	"github.com/castor-mq/castor/internal/app/server/voter"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/chaos/workload"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/server/voter"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/namesrv"
 )

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/app/chaos/workload"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/chaos/workload"
 )
 
 type scenario struct {

@@ -1,0 +1,86 @@
+package status
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/castor-mq/castor/internal/app/admin/adminclient"
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
+	"github.com/castor-mq/castor/internal/rocketmq/receipt"
+)
+
+// This file decides when the status advises to give messages up.
+
+// maxAskedAges bounds the cases about whose messages a broker is asked. A status shows fewer of each name.
+const maxAskedAges = 50
+
+// groupTopic names the messages of a consumer group in a topic, with their retries.
+type groupTopic struct{ group, topic string }
+
+// askAges asks a broker for how long the messages have waited that an advice could give up. Without an answer,
+// only a filling disk allows that advice.
+func askAges(ctx context.Context, client *adminclient.Client, b *brokerReport) {
+	cases := slices.DeleteFunc(slices.Concat(b.alerts.Conditions, b.alerts.Remarks), func(c adminext.Condition) bool {
+		return c.Name != adminext.QuietLag && alertrule.Named(c.Name).LastResort == ""
+	})
+	if len(cases) == 0 {
+		return
+	}
+	slices.SortFunc(cases, func(a, b adminext.Condition) int { return cmp.Compare(b.Value, a.Value) })
+	b.waited = map[groupTopic]time.Duration{}
+	query := adminext.BacklogQuery{Queues: true}
+	var asked []groupTopic
+	for _, c := range cases {
+		topic, _, _ := strings.Cut(c.Detail, adminext.DetailSeparator)
+		key := groupTopic{c.Subject, topic}
+		if _, isKnown := b.waited[key]; !isKnown && len(asked) < maxAskedAges {
+			asked = append(asked, key)
+			query.Groups = append(query.Groups, key.group)
+		}
+		b.waited[key] = 0
+	}
+	backlogs, _ := client.Backlogs(ctx, b.Addr, query)
+	ages := agesIn(backlogs)
+	dropped := slices.DeleteFunc(asked, func(key groupTopic) bool {
+		_, isListed := ages[key]
+		return isListed
+	})
+	// A backlog leaves out the topics that the members have dropped. Their ages are read from the disk.
+	oldest := make([]time.Duration, len(dropped))
+	cluster.Parallel(dropped, func(i int, key groupTopic) {
+		byQueue, _ := client.LagAges(ctx, b.Addr, key.group, key.topic)
+		for _, age := range byQueue {
+			oldest[i] = max(oldest[i], age)
+		}
+	})
+	for i, key := range dropped {
+		ages[key] = oldest[i]
+	}
+	maps.Copy(b.waited, ages)
+}
+
+func agesIn(backlogs []adminext.Backlog) map[groupTopic]time.Duration {
+	ages := map[groupTopic]time.Duration{}
+	for _, backlog := range backlogs {
+		for _, q := range backlog.Queues {
+			_, topic := receipt.SplitTopic(backlog.Group, q.Topic)
+			key := groupTopic{backlog.Group, topic}
+			ages[key] = max(ages[key], time.Duration(q.AgeMs)*time.Millisecond)
+		}
+	}
+	return ages
+}
+
+// mayGiveUp reports whether the status may advise to give up the messages of a consumer group in a topic.
+func (s *survey) mayGiveUp(group, topic string) bool {
+	return slices.ContainsFunc(s.brokers, func(b *brokerReport) bool {
+		waited, hasThem := b.waited[groupTopic{group, topic}]
+		return hasThem && alertrule.MayGiveUp(waited, b.reports(adminext.DiskAlmostFull))
+	})
+}

@@ -1,0 +1,197 @@
+package kubecmd
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/castor-mq/castor/internal/app/admin/status"
+)
+
+// storeFolder is where the chart mounts a server's claim.
+const storeFolder = "/home/rocketmq/store"
+
+var (
+	dataPathKey = regexp.MustCompile(`^storePath|^(controllerStore|kvConfig|coldStore|authKey)Path$`)
+	// harmfulVariable matches the variables that can set retention or permissions.
+	harmfulVariable = regexp.MustCompile(`JAVA_|^ROCKETMQ_.*(RESERVED_TIME|RATIO|FORCIBLY|PERMISSION|IN_SYNC)`)
+)
+
+// podSpec is a server's pod in the form of Kubernetes, with the issuer of its certificate.
+type podSpec struct {
+	Issuer                     string
+	Containers, InitContainers []struct {
+		Name    string
+		Command []string
+		Env     []struct {
+			Name, Value string
+			ValueFrom   any
+		}
+		VolumeMounts    []struct{ Name, MountPath, SubPath string }
+		SecurityContext struct{ RunAsUser int64 }
+	}
+	Volumes         []map[string]any
+	SecurityContext struct {
+		RunAsUser, FSGroup  int64
+		FSGroupChangePolicy string
+	}
+}
+
+// readPod returns nil if there is no such file.
+func readPod(file string) (*podSpec, error) {
+	text, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	var p podSpec
+	if err = cmp.Or(err, json.Unmarshal(text, &p)); err != nil || len(p.Containers) == 0 {
+		return nil, cmp.Or(err, errors.New("it has no container"))
+	}
+	return &p, nil
+}
+
+// variables returns the server's variables that have a known value, and the sources of the harmful others.
+func (p *podSpec) variables() (known, unknown settings) {
+	known = settings{}
+	unknown = settings{}
+	for _, e := range p.Containers[0].Env {
+		if e.ValueFrom == nil && !strings.Contains(e.Value, "$(") {
+			known[e.Name] = e.Value
+		} else if harmfulVariable.MatchString(e.Name) {
+			unknown[e.Name] = fmt.Sprint(e.Value, e.ValueFrom)
+		}
+	}
+	return known, unknown
+}
+
+// source names what is behind a volume. It is empty if the pod's list has no such volume.
+func (p *podSpec) source(name string) string {
+	for _, volume := range p.Volumes {
+		for kind, value := range volume {
+			if fields, ok := value.(map[string]any); ok && volume["name"] == name {
+				return fmt.Sprint(cmp.Or[any](fields["claimName"], fields["path"], fields["secretName"], kind))
+			}
+		}
+	}
+	return ""
+}
+
+// mounts returns the sources of the server's volumes by their folders, which end in a slash.
+func (p *podSpec) mounts() settings {
+	sources := settings{}
+	for _, m := range p.Containers[0].VolumeMounts {
+		sources[path.Clean(m.MountPath)+"/"] = path.Join(cmp.Or(p.source(m.Name), m.Name), m.SubPath)
+	}
+	return sources
+}
+
+// mode returns the value that the pod's command gives to the key of a protection, or "off".
+func (p *podSpec) mode(key string) string {
+	_, rest, _ := strings.Cut(strings.Join(p.Containers[0].Command, " "), "\n"+key+"=")
+	mode, _, _ := strings.Cut(rest, "\n")
+	return plainMode(mode)
+}
+
+func plainMode(mode string) string {
+	return cmp.Or(strings.Replace(mode, "inbound", "enforcing", 1), "off")
+}
+
+func (p *podSpec) user() int64 {
+	return cmp.Or(p.Containers[0].SecurityContext.RunAsUser, p.SecurityContext.RunAsUser)
+}
+
+func (p *podSpec) learnsZone() bool {
+	return len(p.InitContainers) > 0 && p.InitContainers[0].Name == "zone"
+}
+
+// judgeVolumes refuses another volume at, above or below a folder with data. A cluster that is
+// down may need another volume, but not one that hides a part of its store.
+func (v *verdict) judgeVolumes(set string, old, next settings) {
+	var folders []string
+	for key, paths := range v.lastSettings[set] {
+		if dataPathKey.MatchString(key) && paths != "" {
+			folders = append(folders, strings.Split(paths, ",")...)
+		}
+	}
+	for _, mount := range slices.Concat(slices.Sorted(maps.Keys(old)), slices.Sorted(maps.Keys(next))) {
+		hasData := slices.ContainsFunc(folders, func(folder string) bool {
+			return strings.HasPrefix(mount, folder+"/") || strings.HasPrefix(folder+"/", mount)
+		})
+		hidesStore := old[mount] == "" && strings.HasPrefix(mount, storeFolder)
+		if binds := v.serves || hidesStore; binds && hasData && old[mount] != next[mount] {
+			v.refuse("%s depends on the volume at %s, which would change from %q to %q. Keep it.",
+				set, mount, old[mount], next[mount])
+		}
+	}
+}
+
+// judgeModes refuses a protection that skips the mode in which old and new pods work together. The mode of any
+// running server counts, and the record's if none answers.
+func (v *verdict) judgeModes(old, next *podSpec, servers []settings) {
+	for _, p := range []struct{ volume, secret, mode, key, fileKey string }{
+		{"certificate", "tlsSecret", "tlsMode", "tls.server.mode", "tls.server.certPath"},
+		{"membership", "clusterSecret", "clusterAuthMode", "clusterAuthMode", "clusterSecretFile"},
+	} {
+		var from []string
+		for _, s := range servers {
+			mode := ""
+			if strings.HasPrefix(s[p.fileKey], "/home/rocketmq/"+p.volume+"/") {
+				mode = s[p.key]
+			}
+			from = append(from, plainMode(mode))
+		}
+		if len(from) == 0 && old != nil {
+			from = []string{old.mode(p.key)}
+		}
+		to := next.mode(p.key)
+		fits := func(mode string) bool { return mode == to || mode == "permissive" || to == "permissive" }
+		if len(from) > 0 && !slices.ContainsFunc(from, fits) {
+			v.refuse("%s cannot go from %s to %s in one step. First upgrade with %s and %s=permissive",
+				p.secret, from[0], to, p.secret, p.mode)
+		}
+	}
+}
+
+// judgePod refuses a pod that could not work with the files or the other pods of a cluster that serves.
+// The connections of this command show whether enforcing servers accept the content of the wanted Secrets.
+func (v *verdict) judgePod(set string, old, next *podSpec) {
+	isRenamed := func(volume string) bool {
+		return next.source(volume) != "" && next.source(volume) != old.source(volume)
+	}
+	isUnverified := isRenamed("certificate") && !v.verifies && next.Issuer == ""
+	hasNewIssuer := next.Issuer != "" && next.Issuer != old.Issuer
+	if old.mode("tls.server.mode") == "enforcing" && cmp.Or(isUnverified, hasNewIssuer) {
+		v.refuse("the running pods may not trust another tlsSecret or issuer. First upgrade with tlsMode=permissive")
+	}
+	if old.mode("clusterAuthMode") == "permissive" && isRenamed("membership") {
+		v.refuse("the running pods may have another secret. Keep clusterSecret=%s.", old.source("membership"))
+	}
+	before := v.lastSettings[set]
+	isClosed := before["authenticationEnabled"] == "true" || before["aclEnable"] == "true"
+	if isClosed && old.source("users") != "" && next.source("users") == "" {
+		v.refuse("closed servers need usersSecret. First upgrade with clusterAuthMode=permissive")
+	}
+	keepsOwners := next.SecurityContext.FSGroup == old.SecurityContext.FSGroup &&
+		next.SecurityContext.FSGroupChangePolicy == "OnRootMismatch"
+	if keepsOwners && set != status.PartProxy && next.user() != 0 && next.user() != old.user() {
+		v.refuse("another user cannot write the stores. Set merge.pod.spec.securityContext.fsGroupChangePolicy=Always")
+	}
+	namesZone := func(values settings) bool {
+		return values["brokerZone"] != "" && values["brokerZone"] != placeholderZone
+	}
+	if hadZone := old.learnsZone() || namesZone(before); hadZone && !next.learnsZone() && !namesZone(v.settings[set]) {
+		v.refuse("the replicas of %s would lose their zones. Keep zones.enabled or brokerZone.", set)
+	}
+	_, from := old.variables()
+	if _, to := next.variables(); v.groups[set] > 0 && !slices.Contains(v.sameVariables, set) && !maps.Equal(from, to) {
+		v.refuse("the changed variables of %s cannot be checked. Put their settings into its config.", set)
+	}
+}
