@@ -253,7 +253,8 @@ func (b *Broker) createClusterServices() (err error) {
 			settlers[k.mark] = k.settler
 		}
 	}
-	b.conflicts = record.OpenConflicts(b.fs, filepath.Join(b.conf.Load().StorePathRootDir, record.ConflictsFile), b.clk, b.log)
+	conflictsPath := filepath.Join(b.conf.Load().StorePathRootDir, record.ConflictsFile)
+	b.conflicts = record.OpenConflicts(b.fs, conflictsPath, b.clk, b.log)
 	b.savedFiles = savedfile.Open(b.fs, b.conf.Load().StorePathRootDir)
 	lost := &saved.Lost{
 		FS: b.fs, Dir: b.store.Dir(), CommitLog: b.store.Log, Files: b.savedFiles, Log: b.log,

@@ -123,7 +123,9 @@ func TestNextMasterReturnsTheOtherPendingMessages(t *testing.T) {
 		torn := orphan.Reference{Kind: orphan.Returned, Topic: "T", ID: id, Key: "1 1"}
 		check.NoError(t, b.orphans.Add(b.journal.Active(), torn))
 		// The copy of c ends the term. One batch of timers is back by then.
-		b.orphans.Copiers[orphan.Delayed] = func(n orphan.Reference, v *message.View, c *body.TopicConfig) message.Draft {
+		b.orphans.Copiers[orphan.Delayed] = func(
+			n orphan.Reference, v *message.View, c *body.TopicConfig,
+		) message.Draft {
 			b.journal.Active().End()
 			return delay.CopyOrphan(n, v, c)
 		}

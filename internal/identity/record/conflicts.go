@@ -46,47 +46,47 @@ func OpenConflicts(fsys vfs.FS, path string, clk clock.Clock, log *zap.Logger) *
 }
 
 // Run stores new conflicts until ctx ends.
-func (b *Conflicts) Run(ctx context.Context) error { return b.writer.Run(ctx) }
+func (cs *Conflicts) Run(ctx context.Context) error { return cs.writer.Run(ctx) }
 
 // Add records a conflict. It does not wait for the disk.
-func (b *Conflicts) Add(c identity.Conflict) {
-	c.SinceMs = b.clock.NowMs()
-	b.mu.Lock()
-	next, changed := b.list.With(c)
-	b.list = next
-	b.mu.Unlock()
+func (cs *Conflicts) Add(c identity.Conflict) {
+	c.SinceMs = cs.clock.NowMs()
+	cs.mu.Lock()
+	next, changed := cs.list.With(c)
+	cs.list = next
+	cs.mu.Unlock()
 	if changed {
-		b.writer.Changed()
-		b.log.Error("this server has met a second history or a twin replica; see docs/operate/recovery.md",
+		cs.writer.Changed()
+		cs.log.Error("this server has met a second history or a twin replica; see docs/operate/recovery.md",
 			zap.String("kind", string(c.Kind)), zap.Stringer("other", c))
 	}
 }
 
 // List returns the conflicts.
-func (b *Conflicts) List() identity.Conflicts {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.list
+func (cs *Conflicts) List() identity.Conflicts {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	return cs.list
 }
 
 // Export passes one series of a gauge to add for each conflict of a kind.
-func (b *Conflicts) Export(kind identity.Kind, add func(value float64, labels ...string)) {
-	for _, c := range b.List().Of(kind) {
+func (cs *Conflicts) Export(kind identity.Kind, add func(value float64, labels ...string)) {
+	for _, c := range cs.List().Of(kind) {
 		add(1, c.String())
 	}
 }
 
 // Dismiss forgets the conflicts, and returns them as the answer to DISMISS_CONFLICTS. It blocks.
-func (b *Conflicts) Dismiss() ([]byte, error) {
-	b.mu.Lock()
-	dismissed := b.list
-	b.list = nil
-	b.mu.Unlock()
+func (cs *Conflicts) Dismiss() ([]byte, error) {
+	cs.mu.Lock()
+	dismissed := cs.list
+	cs.list = nil
+	cs.mu.Unlock()
 	for _, c := range dismissed {
-		b.writer.Changed()
-		b.log.Warn("an operator has dismissed a conflict", zap.String("kind", string(c.Kind)), zap.Stringer("other", c))
+		cs.writer.Changed()
+		cs.log.Warn("an operator has dismissed a conflict", zap.String("kind", string(c.Kind)), zap.Stringer("other", c))
 	}
-	if err := b.writer.Flush(); err != nil {
+	if err := cs.writer.Flush(); err != nil {
 		return nil, fmt.Errorf("the conflicts are dismissed, but may return at the next start: %w", err)
 	}
 	return json.Marshal(dismissed)

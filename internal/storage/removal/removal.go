@@ -58,19 +58,19 @@ func NewRecorder(log *zap.Logger) *Recorder { return &Recorder{log: log, counts:
 // Record notes a removal that has taken effect. what names the kind of data, and is one of a fixed
 // set of texts, because it becomes the label of a metric. text is the sentence for the log. The entry
 // has the event data.removed, unless one of the fields names another.
-func (l *Recorder) Record(what string, why Reason, text string, fields ...zap.Field) {
-	if l == nil {
+func (r *Recorder) Record(what string, why Reason, text string, fields ...zap.Field) {
+	if r == nil {
 		return
 	}
-	l.mu.Lock()
-	l.counts[Count{What: what, Reason: why}]++
-	l.mu.Unlock()
+	r.mu.Lock()
+	r.counts[Count{What: what, Reason: why}]++
+	r.mu.Unlock()
 	var cause []zap.Field
 	if !slices.ContainsFunc(fields, func(f zap.Field) bool { return f.Key == event.Key }) {
 		cause = append(cause, event.DataRemoved.Field())
 	}
 	cause = append(cause, zap.String("what", what), zap.String("reason", string(why)))
-	l.log.Log(why.level(), text, append(cause, fields...)...)
+	r.log.Log(why.level(), text, append(cause, fields...)...)
 }
 
 // level returns the level of the log entry. Nobody has asked for a removal for space or for damage.
@@ -85,15 +85,15 @@ func (r Reason) level() zapcore.Level {
 }
 
 // Counts returns the removals so far, sorted by kind and reason.
-func (l *Recorder) Counts() []Count {
-	if l == nil {
+func (r *Recorder) Counts() []Count {
+	if r == nil {
 		return nil
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	counts := slices.Collect(maps.Keys(l.counts))
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	counts := slices.Collect(maps.Keys(r.counts))
 	for i, key := range counts {
-		counts[i].N = l.counts[key]
+		counts[i].N = r.counts[key]
 	}
 	slices.SortFunc(counts, func(a, b Count) int {
 		return cmp.Or(cmp.Compare(a.What, b.What), cmp.Compare(a.Reason, b.Reason))

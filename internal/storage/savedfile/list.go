@@ -95,20 +95,20 @@ func Open(fsys vfs.FS, root string) *List {
 }
 
 // Waiting returns the files that are not settled, as of the last Refresh.
-func (b *List) Waiting() []adminext.SavedFile { return *b.waiting.Load() }
+func (l *List) Waiting() []adminext.SavedFile { return *l.waiting.Load() }
 
 // Messages counts the messages that wait. A file that could never be read counts as one.
-func (b *List) Messages() (n int64) {
-	for _, f := range b.Waiting() {
+func (l *List) Messages() (n int64) {
+	for _, f := range l.Waiting() {
 		n += max(f.Messages, 1)
 	}
 	return n
 }
 
 // Run refreshes the list until ctx ends.
-func (b *List) Run(ctx context.Context, clk clock.Clock, log *zap.Logger) error {
+func (l *List) Run(ctx context.Context, clk clock.Clock, log *zap.Logger) error {
 	refresh := func() {
-		if err := b.Refresh(); err != nil {
+		if err := l.Refresh(); err != nil {
 			log.Warn("the list of saved files cannot be stored, and is kept in memory", zap.Error(err))
 		}
 	}
@@ -120,33 +120,33 @@ func (b *List) Run(ctx context.Context, clk clock.Clock, log *zap.Logger) error 
 }
 
 // Refresh adds the given files and those in and above the store, checks all, and stores the list.
-func (b *List) Refresh(paths ...string) error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.lookLocked(paths)
-	return b.saveLocked(b.entries)
+func (l *List) Refresh(paths ...string) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.lookLocked(paths)
+	return l.saveLocked(l.entries)
 }
 
 // NoteFailure makes a file wait that could not be written, so that the loss of its messages is not silent.
-func (b *List) NoteFailure(path string, cause error) error {
-	b.mu.Lock()
+func (l *List) NoteFailure(path string, cause error) error {
+	l.mu.Lock()
 	// The name stays free for a later attempt.
-	b.entries = append(b.entries, entry{Path: path + ".failed", Failure: cause.Error()})
-	b.mu.Unlock()
-	return b.Refresh()
+	l.entries = append(l.entries, entry{Path: path + ".failed", Failure: cause.Error()})
+	l.mu.Unlock()
+	return l.Refresh()
 }
 
 // Look returns the files that wait now. It stores nothing, so a tool can call it while the broker runs.
-func (b *List) Look() []adminext.SavedFile {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.lookLocked(nil)
-	return b.Waiting()
+func (l *List) Look() []adminext.SavedFile {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.lookLocked(nil)
+	return l.Waiting()
 }
 
-func (b *List) lookLocked(paths []string) {
-	for _, folder := range []string{b.folder, filepath.Dir(b.path)} {
-		found, _ := b.fs.ReadDir(folder) // A broker need not be allowed to list the first.
+func (l *List) lookLocked(paths []string) {
+	for _, folder := range []string{l.folder, filepath.Dir(l.path)} {
+		found, _ := l.fs.ReadDir(folder) // A broker need not be allowed to list the first.
 		for _, f := range found {
 			if IsName(f.Name()) && f.Type().IsRegular() {
 				paths = append(paths, filepath.Join(folder, f.Name()))
@@ -154,26 +154,26 @@ func (b *List) lookLocked(paths []string) {
 		}
 	}
 	for _, path := range paths {
-		if !slices.ContainsFunc(b.entries, func(e entry) bool { return e.Path == path }) {
-			b.entries = append(b.entries, entry{Path: path})
+		if !slices.ContainsFunc(l.entries, func(e entry) bool { return e.Path == path }) {
+			l.entries = append(l.entries, entry{Path: path})
 		}
 	}
-	b.entries = slices.DeleteFunc(b.entries, func(e entry) bool {
-		_, err := b.fs.Stat(e.Path)
+	l.entries = slices.DeleteFunc(l.entries, func(e entry) bool {
+		_, err := l.fs.Stat(e.Path)
 		return e.Settled && errors.Is(err, fs.ErrNotExist)
 	})
 	troubles := map[string]error{}
-	for i := range b.entries {
-		if e := &b.entries[i]; !e.Settled {
-			troubles[e.Path] = b.examine(e)
+	for i := range l.entries {
+		if e := &l.entries[i]; !e.Settled {
+			troubles[e.Path] = l.examine(e)
 		}
 	}
-	b.publish(troubles)
+	l.publish(troubles)
 }
 
-func (b *List) publish(troubles map[string]error) {
+func (l *List) publish(troubles map[string]error) {
 	list := []adminext.SavedFile{}
-	for _, e := range b.entries {
+	for _, e := range l.entries {
 		f := adminext.SavedFile{
 			Path: e.Path, Messages: e.Messages, Undecided: strings.HasPrefix(filepath.Base(e.Path), Undecided),
 		}
@@ -184,26 +184,26 @@ func (b *List) publish(troubles map[string]error) {
 			list = append(list, f)
 		}
 	}
-	b.waiting.Store(&list)
+	l.waiting.Store(&list)
 }
 
-func (b *List) saveLocked(entries []entry) error {
-	if slices.Equal(entries, b.stored) {
+func (l *List) saveLocked(entries []entry) error {
+	if slices.Equal(entries, l.stored) {
 		return nil
 	}
-	if err := record.Save(b.fs, b.path, content{entries}); err != nil {
+	if err := record.Save(l.fs, l.path, content{entries}); err != nil {
 		return err
 	}
-	b.stored = slices.Clone(entries)
+	l.stored = slices.Clone(entries)
 	return nil
 }
 
 // examine counts the lines of a new file, and says why a file does not have all its messages.
-func (b *List) examine(e *entry) error {
+func (l *List) examine(e *entry) error {
 	if e.Failure != "" {
 		return fmt.Errorf("its messages were dropped without being saved: %s", e.Failure)
 	}
-	f, err := b.open(e.Path)
+	f, err := l.open(e.Path)
 	if err != nil {
 		return err
 	}
@@ -232,18 +232,18 @@ func (b *List) examine(e *entry) error {
 }
 
 // open follows no link, so that nobody can have a broker serve another file.
-func (b *List) open(path string) (vfs.File, error) {
+func (l *List) open(path string) (vfs.File, error) {
 	if !fileName.MatchString(filepath.Base(path)) {
 		return nil, errors.New("the list of saved files was damaged, and may have named files in other folders")
 	}
-	siblings, err := b.fs.ReadDir(filepath.Dir(path))
+	siblings, err := l.fs.ReadDir(filepath.Dir(path))
 	isIt := func(f fs.DirEntry) bool { return f.Name() == filepath.Base(path) && f.Type().IsRegular() }
 	if err == nil && !slices.ContainsFunc(siblings, isIt) {
 		err = fs.ErrNotExist
 	}
 	var f vfs.File
 	if err == nil {
-		f, err = b.fs.Open(path)
+		f, err = l.fs.Open(path)
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -255,11 +255,11 @@ func (b *List) open(path string) (vfs.File, error) {
 }
 
 // Read returns the next bytes of a file that waits, and none at its end.
-func (b *List) Read(path string, position int64) ([]byte, error) {
-	if !slices.ContainsFunc(b.Waiting(), func(f adminext.SavedFile) bool { return f.Path == path }) || position < 0 {
+func (l *List) Read(path string, position int64) ([]byte, error) {
+	if !slices.ContainsFunc(l.Waiting(), func(f adminext.SavedFile) bool { return f.Path == path }) || position < 0 {
 		return nil, errors.New("no saved file waits at this path and position")
 	}
-	f, err := b.open(path)
+	f, err := l.open(path)
 	if err != nil {
 		return nil, err
 	}
@@ -273,20 +273,20 @@ func (b *List) Read(path string, position int64) ([]byte, error) {
 }
 
 // Settle ends the wait of some files, durably. It ignores other paths, so it can be repeated.
-func (b *List) Settle(paths []string) error {
-	b.mu.Lock()
-	next := slices.Clone(b.entries)
+func (l *List) Settle(paths []string) error {
+	l.mu.Lock()
+	next := slices.Clone(l.entries)
 	for i, e := range next {
 		next[i].Settled = e.Settled || slices.Contains(paths, e.Path)
 	}
-	next = slices.DeleteFunc(next, func(e entry) bool { return e.Settled && e.Path == b.path })
-	err := b.saveLocked(next)
+	next = slices.DeleteFunc(next, func(e entry) bool { return e.Settled && e.Path == l.path })
+	err := l.saveLocked(next)
 	if err == nil {
-		b.entries = next
+		l.entries = next
 	}
-	b.mu.Unlock()
+	l.mu.Unlock()
 	if err != nil {
 		return err
 	}
-	return b.Refresh()
+	return l.Refresh()
 }

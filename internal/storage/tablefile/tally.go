@@ -89,20 +89,20 @@ func (f *File) UpdateTally(head []byte, write func(*Tally) error) error {
 }
 
 // Put stores a copy of a row, or deletes the row if value is nil.
-func (l *Tally) Put(key, value []byte) error {
-	l.totals.add(-1, l.rows.Get(key))
+func (t *Tally) Put(key, value []byte) error {
+	t.totals.add(-1, t.rows.Get(key))
 	if value == nil {
-		return l.rows.Delete(key)
+		return t.rows.Delete(key)
 	}
 	sealed := Seal(value)
-	l.totals.add(1, sealed)
-	return l.rows.Put(key, sealed)
+	t.totals.add(1, sealed)
+	return t.rows.Put(key, sealed)
 }
 
 // Each calls f for every row in order. At the end it fails if those were not the rows last written.
-func (l *Tally) Each(f func(key, value []byte) error) error {
+func (t *Tally) Each(f func(key, value []byte) error) error {
 	var found totals
-	for key, sealed := range Scan(l.rows, nil, nil) {
+	for key, sealed := range Scan(t.rows, nil, nil) {
 		value, err := Unseal(sealed)
 		if err != nil {
 			return Damagedf("row %.256q: %w", key, err)
@@ -112,8 +112,8 @@ func (l *Tally) Each(f func(key, value []byte) error) error {
 		}
 		found.add(1, sealed)
 	}
-	if found != l.totals {
-		return Damagedf("rows are missing or outdated: found %d, expected %d", found.rows, l.totals.rows)
+	if found != t.totals {
+		return Damagedf("rows are missing or outdated: found %d, expected %d", found.rows, t.totals.rows)
 	}
 	return nil
 }

@@ -32,34 +32,34 @@ type lostRecords struct {
 }
 
 // GiveUp notes the loss of the record at a log offset. It can be called anywhere.
-func (b *Service) GiveUp(phy int64) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if len(b.lost.offsets) < maxUnwritten {
-		b.lost.offsets = append(b.lost.offsets, phy)
+func (sv *Service) GiveUp(phy int64) {
+	sv.mu.Lock()
+	defer sv.mu.Unlock()
+	if len(sv.lost.offsets) < maxUnwritten {
+		sv.lost.offsets = append(sv.lost.offsets, phy)
 	}
-	b.lost.last = b.Clock.Now()
-	if b.lost.wake != nil {
-		b.lost.wake.Send()
+	sv.lost.last = sv.Clock.Now()
+	if sv.lost.wake != nil {
+		sv.lost.wake.Send()
 	}
 }
 
 // unwritten returns the offsets that GiveUp has noted.
-func (b *Service) unwritten() []int64 {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.Clock.Now().Sub(b.lost.last) > unwrittenLifetime {
-		b.lost.offsets = nil
+func (sv *Service) unwritten() []int64 {
+	sv.mu.Lock()
+	defer sv.mu.Unlock()
+	if sv.Clock.Now().Sub(sv.lost.last) > unwrittenLifetime {
+		sv.lost.offsets = nil
 	}
-	return slices.Clone(b.lost.offsets)
+	return slices.Clone(sv.lost.offsets)
 }
 
 // GivenUp counts the damaged records whose loss nobody has dismissed. Only a master counts the skip set,
 // so that a sum over the replicas is right.
-func (b *Service) GivenUp() (n int64) {
-	l := b.applied(everyGroup)
-	unwritten := b.unwritten()
-	if b.Journal.Active() == nil {
+func (sv *Service) GivenUp() (n int64) {
+	l := sv.applied(everyGroup)
+	unwritten := sv.unwritten()
+	if sv.Journal.Active() == nil {
 		// A record that the master has given up too is the master's to report, until it is dismissed there.
 		unwritten = slices.DeleteFunc(unwritten, func(phy int64) bool {
 			_, isListed := l.at(phy)
@@ -79,17 +79,17 @@ func (b *Service) GivenUp() (n int64) {
 }
 
 // RunMaster implements journal.MasterService. It writes what GiveUp has noted.
-func (b *Service) RunMaster(ctx context.Context, t *journal.Term) error {
+func (sv *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	wake := lifecycle.NewSignal()
-	b.mu.Lock()
-	b.lost.wake = wake
-	b.mu.Unlock()
+	sv.mu.Lock()
+	sv.lost.wake = wake
+	sv.mu.Unlock()
 	step := func(context.Context) (time.Duration, error) {
-		offsets := b.unwritten()
+		offsets := sv.unwritten()
 		if len(offsets) == 0 {
 			return journal.Idle, nil
 		}
-		err := b.Commit(t, func(e *Entry) {
+		err := sv.Commit(t, func(e *Entry) {
 			for _, phy := range offsets {
 				e.Pass(everyGroup, phy, phy+1, adminext.Damaged)
 			}
@@ -97,14 +97,14 @@ func (b *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 		if err != nil {
 			return time.Second, err
 		}
-		b.mu.Lock()
-		defer b.mu.Unlock()
+		sv.mu.Lock()
+		defer sv.mu.Unlock()
 		written := func(phy int64) bool { return slices.Contains(offsets, phy) }
-		b.lost.offsets = slices.DeleteFunc(b.lost.offsets, written)
+		sv.lost.offsets = slices.DeleteFunc(sv.lost.offsets, written)
 		return 0, nil
 	}
 	return t.Run(ctx, journal.Job{
-		Step: step, Wake: wake, Log: b.Log.Warn,
+		Step: step, Wake: wake, Log: sv.Log.Warn,
 		Failure: "cannot store the report that a damaged message is lost; will retry, but a restart would forget it",
 	})
 }

@@ -59,8 +59,8 @@ type Service struct {
 }
 
 // applied returns a skip set as the replicated state has it.
-func (b *Service) applied(k Key) (l skipSet) {
-	l, _ = skipNotes.Get(b.Tables, k)
+func (sv *Service) applied(k Key) (l skipSet) {
+	l, _ = skipNotes.Get(sv.Tables, k)
 	for i, s := range l {
 		l[i].Reason = cmp.Or(s.Reason, adminext.StartedLater)
 		if s.Reset {
@@ -71,10 +71,10 @@ func (b *Service) applied(k Key) (l skipSet) {
 }
 
 // Skipped returns the skip that has passed an offset, or else one that is not Exact and may have.
-func (b *Service) Skipped(k Key, offset int64) (Skip, bool) { return b.applied(k).at(offset) }
+func (sv *Service) Skipped(k Key, offset int64) (Skip, bool) { return sv.applied(k).at(offset) }
 
 // Skips returns all skips of a group in a queue.
-func (b *Service) Skips(k Key) []Skip { return b.applied(k) }
+func (sv *Service) Skips(k Key) []Skip { return sv.applied(k) }
 
 // Entry collects the changes of one Write.
 type Entry struct {
@@ -157,38 +157,38 @@ func (e *Entry) edit(k Key, change func(skipSet) skipSet) {
 
 // Write appends what fill puts into an entry. It does not block, so it can return before that is
 // confirmed. fill must not write. The caller must hold no lock that the store's dispatcher takes.
-func (b *Service) Write(t *journal.Term, fill func(*Entry)) error { return b.write(t, fill, nil) }
+func (sv *Service) Write(t *journal.Term, fill func(*Entry)) error { return sv.write(t, fill, nil) }
 
 // Commit is like Write, but blocks until the skip sets are confirmed and applied.
-func (b *Service) Commit(t *journal.Term, fill func(*Entry)) error {
+func (sv *Service) Commit(t *journal.Term, fill func(*Entry)) error {
 	if t == nil {
 		return brokerapi.ErrNotMaster
 	}
-	return t.Await(func(w store.Waiter) error { return b.write(t, fill, w) })
+	return t.Await(func(w store.Waiter) error { return sv.write(t, fill, w) })
 }
 
 // write appends nothing if there is neither a change nor a waiter.
-func (b *Service) write(t *journal.Term, fill func(*Entry), w store.Waiter) error {
+func (sv *Service) write(t *journal.Term, fill func(*Entry), w store.Waiter) error {
 	if t == nil {
 		return brokerapi.ErrNotMaster
 	}
-	appended, err := b.append(t, fill, w)
+	appended, err := sv.append(t, fill, w)
 	if appended {
-		b.Journal.Flush()
+		sv.Journal.Flush()
 	}
 	return err
 }
 
-func (b *Service) append(t *journal.Term, fill func(*Entry), w store.Waiter) (appended bool, _ error) {
-	b.writing.Lock()
-	defer b.writing.Unlock()
-	b.mu.Lock()
-	if b.term != t {
-		b.term = t
-		b.written = map[Key]*skipSet{}
+func (sv *Service) append(t *journal.Term, fill func(*Entry), w store.Waiter) (appended bool, _ error) {
+	sv.writing.Lock()
+	defer sv.writing.Unlock()
+	sv.mu.Lock()
+	if sv.term != t {
+		sv.term = t
+		sv.written = map[Key]*skipSet{}
 	}
-	b.mu.Unlock()
-	e := &Entry{service: b, skipSets: map[Key]*skipSet{}}
+	sv.mu.Unlock()
+	e := &Entry{service: sv, skipSets: map[Key]*skipSet{}}
 	fill(e)
 	if len(e.skipSets)+len(e.changes) == 0 && w == nil {
 		return false, nil
@@ -205,28 +205,28 @@ func (b *Service) append(t *journal.Term, fill func(*Entry), w store.Waiter) (ap
 		if w != nil {
 			defer w.Done(err)
 		}
-		b.mu.Lock()
-		defer b.mu.Unlock()
+		sv.mu.Lock()
+		defer sv.mu.Unlock()
 		applied = err == nil // After a timeout, the record is still in the log.
 		for k, l := range e.skipSets {
-			if applied && b.written[k] == l {
-				delete(b.written, k)
+			if applied && sv.written[k] == l {
+				delete(sv.written, k)
 			}
 		}
 	}))
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	sv.mu.Lock()
+	defer sv.mu.Unlock()
 	for k, l := range e.skipSets {
 		if err == nil && applied {
-			delete(b.written, k)
+			delete(sv.written, k)
 		} else if err == nil {
-			b.written[k] = l
+			sv.written[k] = l
 		}
 	}
 	return true, err
 }
 
 // Pass is Write for one range.
-func (b *Service) Pass(t *journal.Term, k Key, begin, end int64, reason adminext.Reason) error {
-	return b.Write(t, func(e *Entry) { e.Pass(k, begin, end, reason) })
+func (sv *Service) Pass(t *journal.Term, k Key, begin, end int64, reason adminext.Reason) error {
+	return sv.Write(t, func(e *Entry) { e.Pass(k, begin, end, reason) })
 }

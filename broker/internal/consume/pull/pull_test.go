@@ -48,8 +48,9 @@ func newFixture(t *testing.T) *fixture {
 	f.service = New(Deps{
 		Store: b.Store, Tables: b.Store.State, Queues: b.Store.Queues,
 		Config: b.Config, Clock: b.Clock, Journal: b.Journal, Meta: b.Meta, Stats: b.Stats,
-		Offsets: b.Offsets, Polls: delivery.NewPulls(b.Clock, nil, nil), HearsMaster: func() bool { return f.hearsMaster },
-		Broadcasts: offset.NewBroadcasts(b.Offsets, b.Config, func(string, string) bool { return true }),
+		Offsets: b.Offsets, Polls: delivery.NewPulls(b.Clock, nil, nil),
+		HearsMaster: func() bool { return f.hearsMaster },
+		Broadcasts:  offset.NewBroadcasts(b.Offsets, b.Config, func(string, string) bool { return true }),
 		ColdReads: coldread.New(coldread.Deps{
 			Tables: b.Store.State, CommitLog: b.Store.Log,
 			Config: b.Config, Clock: b.Clock, Journal: b.Journal,

@@ -23,8 +23,9 @@ func startService(t *testing.T) (*brokertest.Broker, *Service) {
 	b := brokertest.New(t, map[string]string{"brokerName": "a"})
 	s := New(Deps{
 		Tables: b.Store.State, Queues: b.Store.Queues,
-		Config: b.Config, Clock: b.Clock, Store: b.Store, Journal: b.Journal, Meta: b.Meta, IsDiverted: produce.IsDiverted,
-		Polls: delivery.NewPulls(b.Clock, nil, nil), RequireLevel: b.RequireLevel, Kept: b.Waiting,
+		Config: b.Config, Clock: b.Clock, Store: b.Store, Journal: b.Journal, Meta: b.Meta,
+		IsDiverted: produce.IsDiverted,
+		Polls:      delivery.NewPulls(b.Clock, nil, nil), RequireLevel: b.RequireLevel, Kept: b.Waiting,
 	})
 	b.Start()
 	return b, s

@@ -73,7 +73,8 @@ func scenario(t *testing.T, name string, test func(*testing.T, *fixture)) {
 			f.logs, f.service = logs, txn.New(txn.Deps{
 				Queues: f.Store.Queues, CommitLog: f.Store.Log, Pins: f.Store.Pins,
 				Config: f.Config, Clock: f.Clock, Log: zap.New(core), Journal: f.Journal, Meta: f.Meta,
-				Sessions: f.sessions, Stats: f.Stats, HA: f, Table: f.table, Removals: removal.NewRecorder(zap.New(core)),
+				Sessions: f.sessions, Stats: f.Stats, HA: f, Table: f.table,
+				Removals: removal.NewRecorder(zap.New(core)),
 			})
 			f.Journal.Register("transactions", f.service)
 			f.Start()

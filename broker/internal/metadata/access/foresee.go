@@ -49,7 +49,8 @@ func (s *Service) Foresee(news []definition.News) {
 // current returns a user as clients meet it, or nil.
 func (s *Service) current(name string) *auth.User {
 	if users := s.foreseen.Load(); users != nil {
-		if f, ok := (*users)[name]; ok && f.sum == s.definitions.Table.Sum(definition.ID{Kind: definition.User, Name: name}) {
+		id := definition.ID{Kind: definition.User, Name: name}
+		if f, ok := (*users)[name]; ok && f.sum == s.definitions.Table.Sum(id) {
 			return f.user
 		}
 	}

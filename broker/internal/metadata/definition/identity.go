@@ -53,11 +53,11 @@ func (b *Batch) Identify() {
 
 // ForgetAll removes all entries, and with them the group's identity, members and deletions. Its topics,
 // consumer groups, users and quotas stay, as if they were from before format level 4.
-func (b *Writer) ForgetAll(t *journal.Term) error {
-	if b.Level() < format.Level5 {
+func (w *Writer) ForgetAll(t *journal.Term) error {
+	if w.Level() < format.Level5 {
 		return fmt.Errorf("%w: level 5 is needed: %w", format.ErrTooLow, format.ErrUnfinished)
 	}
-	batch, err := b.Begin(t)
+	batch, err := w.Begin(t)
 	if err != nil {
 		return err
 	}

@@ -30,13 +30,13 @@ type Writer struct {
 }
 
 // Keeps reports whether changes of definitions are now recorded as entries.
-func (b *Writer) Keeps() bool { return b.Level() >= format.Level4 && !b.Forked() }
+func (w *Writer) Keeps() bool { return w.Level() >= format.Level4 && !w.Forked() }
 
 // Family returns a copy of the entries of a name.
-func (b *Writer) Family(kind Kind, name string) *Family { return b.Table.Family(ID{kind, name}) }
+func (w *Writer) Family(kind Kind, name string) *Family { return w.Table.Family(ID{kind, name}) }
 
 // Members returns the sorted names of the other broker groups of the cluster.
-func (b *Writer) Members() []string { return b.Table.MembersBeside(b.Self) }
+func (w *Writer) Members() []string { return w.Table.MembersBeside(w.Self) }
 
 // News holds entries that another group has of one name.
 type News struct {
@@ -63,15 +63,15 @@ type Batch struct {
 }
 
 // Begin returns an empty batch, once the applied state reflects all earlier batches.
-func (b *Writer) Begin(t *journal.Term) (*Batch, error) {
-	if n := b.failures.Load(); n > b.settled.Load() && t != nil {
+func (w *Writer) Begin(t *journal.Term) (*Batch, error) {
+	if n := w.failures.Load(); n > w.settled.Load() && t != nil {
 		if err := t.Confirm(); err != nil {
 			return nil, err
 		}
-		b.settled.Store(n)
+		w.settled.Store(n)
 	}
-	stamp := Stamp{b.Clock.NowMs(), b.Self}
-	return &Batch{Stamp: stamp, writer: b, term: t, keeps: b.Keeps(), families: map[ID]*Family{}}, nil
+	stamp := Stamp{w.Clock.NowMs(), w.Self}
+	return &Batch{Stamp: stamp, writer: w, term: t, keeps: w.Keeps(), families: map[ID]*Family{}}, nil
 }
 
 // Family returns the entries of a name, with the changes of this batch.

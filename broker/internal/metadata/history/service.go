@@ -56,9 +56,9 @@ type Service struct {
 
 // Observe runs a request, and returns its error and the entries for what it has changed. base has
 // the fields that describe the request.
-func (b *Service) Observe(base adminext.Event, subjects []Subject, request func() error) ([]*Entry, error) {
+func (sv *Service) Observe(base adminext.Event, subjects []Subject, request func() error) ([]*Entry, error) {
 	subjects = distinct(subjects)
-	defer b.takeTurn(subjects)()
+	defer sv.takeTurn(subjects)()
 	outcomes := make([]Outcome, len(subjects))
 	for i, s := range subjects {
 		if s.Watch != nil {
@@ -66,7 +66,7 @@ func (b *Service) Observe(base adminext.Event, subjects []Subject, request func(
 		}
 	}
 	err := request()
-	base.TimeMs = b.Clock.NowMs()
+	base.TimeMs = sv.Clock.NowMs()
 	if err != nil {
 		base.Error = clip(err.Error())
 	}
@@ -104,12 +104,12 @@ func distinct(subjects []Subject) (list []Subject) {
 
 // takeTurn waits for the other requests with one of the subjects, whose changes would otherwise be
 // taken for those of this request. It returns the function that ends the turn.
-func (b *Service) takeTurn(subjects []Subject) (end func()) {
+func (sv *Service) takeTurn(subjects []Subject) (end func()) {
 	done := make(chan struct{})
 	timeout := time.NewTimer(maxTurnWait)
 	defer timeout.Stop()
 	for waits := true; ; {
-		other := b.claim(subjects, done, waits)
+		other := sv.claim(subjects, done, waits)
 		if other == nil {
 			break
 		}
@@ -120,11 +120,11 @@ func (b *Service) takeTurn(subjects []Subject) (end func()) {
 		}
 	}
 	return func() {
-		b.turnsMu.Lock()
-		defer b.turnsMu.Unlock()
+		sv.turnsMu.Lock()
+		defer sv.turnsMu.Unlock()
 		for _, s := range subjects {
-			if b.turns[s.Name] == done {
-				delete(b.turns, s.Name)
+			if sv.turns[s.Name] == done {
+				delete(sv.turns, s.Name)
 			}
 		}
 		close(done)
@@ -132,31 +132,33 @@ func (b *Service) takeTurn(subjects []Subject) (end func()) {
 }
 
 // claim gives all subjects to a request and returns nil, unless it waits and another request has one.
-func (b *Service) claim(subjects []Subject, done chan struct{}, waits bool) (other chan struct{}) {
-	b.turnsMu.Lock()
-	defer b.turnsMu.Unlock()
+func (sv *Service) claim(subjects []Subject, done chan struct{}, waits bool) (other chan struct{}) {
+	sv.turnsMu.Lock()
+	defer sv.turnsMu.Unlock()
 	for _, s := range subjects {
-		if other = b.turns[s.Name]; other != nil && waits {
+		if other = sv.turns[s.Name]; other != nil && waits {
 			return other
 		}
 	}
-	if b.turns == nil {
-		b.turns = map[string]chan struct{}{}
+	if sv.turns == nil {
+		sv.turns = map[string]chan struct{}{}
 	}
 	for _, s := range subjects {
-		b.turns[s.Name] = done
+		sv.turns[s.Name] = done
 	}
 	return nil
 }
 
 // Read returns the events that a query selects, among those for which visible is true.
-func (b *Service) Read(q adminext.HistoryQuery, visible func(e *adminext.Event, restricted bool) bool) adminext.History {
-	h := adminext.History{Off: b.Level() < format.Level4}
+func (sv *Service) Read(
+	q adminext.HistoryQuery, visible func(e *adminext.Event, restricted bool) bool,
+) adminext.History {
+	h := adminext.History{Off: sv.Level() < format.Level4}
 	size := 0
 	if q.Limit <= 0 || q.Limit > adminext.MaxHistoryEvents {
 		q.Limit = adminext.MaxHistoryEvents
 	}
-	for _, row := range slices.Backward(b.Tables.History()) {
+	for _, row := range slices.Backward(sv.Tables.History()) {
 		var entry Entry
 		if json.Unmarshal([]byte(row.Data), &entry) != nil { // Only Write makes rows, and they have checksums.
 			continue

@@ -90,7 +90,8 @@ func (c *Catalog) CheckUnused(r *Restoration) error {
 // broker group, whose definition spreads at once.
 func (c *Catalog) groupInUse(kept *body.SubscriptionGroupConfig) bool {
 	head := c.deps.Definitions.Family(definition.Group, kept.GroupName).Get(definition.Head)
-	adopted := head.Exists() && head.Decided() && head.Writer != c.deps.Definitions.Self && head.Value == encodeGroup(kept)
+	adopted := head.Exists() && head.Decided() && head.Writer != c.deps.Definitions.Self &&
+		head.Value == encodeGroup(kept)
 	return c.Exists(Entry{kept.GroupName, true}) && !adopted
 }
 

@@ -209,7 +209,8 @@ func (c *Catalog) end(b *definition.Batch, kind definition.Kind, name string, pu
 func (c *Catalog) withoutRepeated(
 	kind definition.Kind, name string, current, changes map[string]string,
 ) map[string]string {
-	if head := c.deps.Definitions.Family(kind, name).Get(definition.Head); head.Decided() && head.Writer != c.deps.Definitions.Self {
+	head := c.deps.Definitions.Family(kind, name).Get(definition.Head)
+	if head.Decided() && head.Writer != c.deps.Definitions.Self {
 		changes = maps.Clone(changes)
 		maps.DeleteFunc(changes, func(signed, _ string) bool {
 			key, removes := strings.CutPrefix(signed, "-")

@@ -39,7 +39,9 @@ func newFirstMaster(t *testing.T) *Catalog {
 	return New(Deps{
 		Store: s, Tables: s.State, Queues: s.Queues,
 		Config: func() *conf.Broker { return cfg }, Clock: clk, Journal: j, Stats: stats.New(clk, nil),
-		Definitions: &definition.Writer{Table: definition.NewTable(), Self: "b", Clock: clk, Level: s.Level, Forked: s.Forked},
+		Definitions: &definition.Writer{
+			Table: definition.NewTable(), Self: "b", Clock: clk, Level: s.Level, Forked: s.Forked,
+		},
 	})
 }
 

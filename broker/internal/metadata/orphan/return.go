@@ -37,15 +37,15 @@ type search struct {
 
 // Return brings back the messages of a topic that were dropped since a log offset, if they were stored
 // in its own parts of the log. It counts those that are lost. It can be repeated after any failure.
-func (b *Service) Return(
+func (sv *Service) Return(
 	ctx context.Context, t *journal.Term, topic *body.TopicConfig, since int64, own func(phy int64) bool,
 ) (lost int64, _ error) {
 	s := search{
-		Service: b, term: t, topic: topic, since: since, own: own,
+		Service: sv, term: t, topic: topic, since: since, own: own,
 		open: map[int64]int64{}, recalls: map[string][]Reference{},
 	}
 	err := s.catchUp(ctx)
-	byNote := func(a, b int64) int { return cmp.Compare(s.open[a], s.open[b]) }
+	byNote := func(a, sv int64) int { return cmp.Compare(s.open[a], s.open[sv]) }
 	for ids := slices.SortedFunc(maps.Keys(s.open), byNote); len(ids) > 0 && err == nil; {
 		ids, err = s.returnBatch(ctx, ids)
 	}

@@ -37,20 +37,20 @@ type Service struct {
 }
 
 // Keeps reports whether references are written now.
-func (b *Service) Keeps() bool {
-	return b != nil && b.Store.Level() >= format.Level6 && !b.Journal.Forked()
+func (sv *Service) Keeps() bool {
+	return sv != nil && sv.Store.Level() >= format.Level6 && !sv.Journal.Forked()
 }
 
 // Closed reports whether a topic is missing or being deleted. A message that was delivered to it
 // now would be neither among its kept messages nor noted.
-func (b *Service) Closed(topic string) bool { return b != nil && b.Meta.TopicForSend(topic) == nil }
+func (sv *Service) Closed(topic string) bool { return sv != nil && sv.Meta.TopicForSend(topic) == nil }
 
 // Add appends a reference if references are kept. The caller must call Journal.Flush afterwards.
-func (b *Service) Add(t *journal.Term, n Reference) error {
-	if !b.Keeps() {
+func (sv *Service) Add(t *journal.Term, n Reference) error {
+	if !sv.Keeps() {
 		return nil
 	}
-	entries, err := journal.Prepare(b.Queues, new(n.Draft()))
+	entries, err := journal.Prepare(sv.Queues, new(n.Draft()))
 	if err != nil {
 		return err
 	}
@@ -59,13 +59,13 @@ func (b *Service) Add(t *journal.Term, n Reference) error {
 
 // Withdraw is Add for a recall or a rollback. It does nothing unless a deletion of the topic is kept.
 // It may block for a recall. A rollback that comes too late is repeated as the answer to a check.
-func (b *Service) Withdraw(t *journal.Term, n Reference) error {
-	if t == nil || !b.Keeps() || len(b.Tables.Kept(adminext.TopicSubject+n.Topic)) == 0 {
+func (sv *Service) Withdraw(t *journal.Term, n Reference) error {
+	if t == nil || !sv.Keeps() || len(sv.Tables.Kept(adminext.TopicSubject+n.Topic)) == 0 {
 		return nil
 	}
 	if n.Kind == Recalled {
-		b.returning.Lock()
-		defer b.returning.Unlock()
+		sv.returning.Lock()
+		defer sv.returning.Unlock()
 	}
-	return b.Add(t, n)
+	return sv.Add(t, n)
 }

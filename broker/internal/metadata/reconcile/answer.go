@@ -83,7 +83,8 @@ func (s *Service) Answer(request []byte, fromMember, mayBlock bool) ([]byte, err
 	a := answer{
 		Serving: s.deps.Gate.IsOpen() && s.deps.Journal.Active() != nil && !s.deps.Definitions.Forked(),
 		Holds:   !s.deps.Gate.IsOpen(), Checked: s.checked.Load(),
-		Group: s.self, Root: s.deps.Definitions.Table.Root(), NowMs: s.deps.Definitions.Clock.NowMs(), Leaving: s.deps.Leaving(),
+		Group: s.self, Root: s.deps.Definitions.Table.Root(), NowMs: s.deps.Definitions.Clock.NowMs(),
+		Leaving: s.deps.Leaving(),
 	}
 	if q.Digests == nil {
 		s.noteAnnouncement(q, a.Root)

@@ -289,7 +289,8 @@ func (s *Service) decide() (closed bool) {
 // history of its own.
 func (s *Service) Refresh() {
 	wait := refreshWait
-	if !s.refreshed.Swap(true) && len(s.deps.Definitions.Members()) == 0 && len(s.deps.NameServers()) > 0 && s.isActive() {
+	if !s.refreshed.Swap(true) && len(s.deps.Definitions.Members()) == 0 &&
+		len(s.deps.NameServers()) > 0 && s.isActive() {
 		s.mu.Lock()
 		ended := s.nextLookUp
 		s.mu.Unlock()

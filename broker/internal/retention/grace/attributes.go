@@ -50,22 +50,22 @@ func (c Change) longer(lifetime int64) int64 {
 }
 
 // NoteTopic records the harmful changes of a topic. The caller logs the result before the next configuration.
-func (b *Service) NoteTopic(old, next *body.TopicConfig) (rows []state.Change) {
-	changes := []Change{b.newChange(schema.KeepUnread, old.TopicName, Keeping(old))}
+func (s *Service) NoteTopic(old, next *body.TopicConfig) (rows []state.Change) {
+	changes := []Change{s.newChange(schema.KeepUnread, old.TopicName, Keeping(old))}
 	for _, name := range slices.Sorted(maps.Keys(lifetimes)) {
-		changes = append(changes, b.newChange(name, old.TopicName, strconv.FormatInt(lifetimes[name](old), 10)))
+		changes = append(changes, s.newChange(name, old.TopicName, strconv.FormatInt(lifetimes[name](old), 10)))
 	}
 	changes = slices.DeleteFunc(changes, func(c Change) bool {
 		// A topic without a retention of its own has that of cold storage, which can be shorter.
 		isLifted := c.Name == schema.Reserve && meta.ReserveHours(next) < meta.ReserveHours(old)
 		return !c.Harms(next) && !isLifted
 	})
-	if len(changes) > 0 && !b.usesLog() {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		b.local.Changes = append(b.local.Changes, changes...)
-		b.isDirty = true
-		b.saveLocked()
+	if len(changes) > 0 && !s.usesLog() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.local.Changes = append(s.local.Changes, changes...)
+		s.isDirty = true
+		s.saveLocked()
 		return nil
 	}
 	for _, c := range changes {

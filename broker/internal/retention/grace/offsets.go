@@ -12,7 +12,7 @@ import (
 
 const keptOffsetsName = "hold"
 
-// keptOffsetsMargin lengthens a hold, so that the commands within that time can share it.
+// keptOffsetsMargin lengthens the grace of kept offsets, so that the commands within that time can share it.
 const keptOffsetsMargin = 10 * time.Second
 
 // KeptOffsets is the former value for a command that moves or removes the offsets in a kept topic.
@@ -31,7 +31,7 @@ type KeptOffsets struct {
 	Bytes  int64           `json:"bytes,omitempty"`
 }
 
-// KeptOffsetsIn returns the holds among some changes, the oldest first.
+// KeptOffsetsIn returns the kept offsets among some changes, the oldest first.
 func KeptOffsetsIn(changes []Change) (list []KeptOffsets) {
 	for _, c := range changes {
 		h := KeptOffsets{Topic: c.Topic}
@@ -44,16 +44,16 @@ func KeptOffsetsIn(changes []Change) (list []KeptOffsets) {
 }
 
 // NoteKeptOffsets returns what the caller logs before the command. That is nothing below format level 7.
-func (b *Service) NoteKeptOffsets(h KeptOffsets) []state.Change {
+func (s *Service) NoteKeptOffsets(h KeptOffsets) []state.Change {
 	former, _ := json.Marshal(h) // It holds only texts and numbers.
-	c := b.newChange(keptOffsetsName, h.Topic, string(former))
+	c := s.newChange(keptOffsetsName, h.Topic, string(former))
 	covers := func(earlier KeptOffsets) bool {
 		isNoLater := func(x, y int64) bool { return x <= y }
-		return b.Tables.Belongs(h.Topic, earlier.At-1) && maps.EqualFunc(earlier.From, h.From, isNoLater)
+		return s.Tables.Belongs(h.Topic, earlier.At-1) && maps.EqualFunc(earlier.From, h.From, isNoLater)
 	}
 	isOther := func(o Change) bool { return o.Topic != c.Topic || o.UntilMs < c.UntilMs }
-	isShared := h.Ranges == nil && slices.ContainsFunc(KeptOffsetsIn(slices.DeleteFunc(b.Changes(), isOther)), covers)
-	if isShared || !b.usesLog() {
+	isShared := h.Ranges == nil && slices.ContainsFunc(KeptOffsetsIn(slices.DeleteFunc(s.Changes(), isOther)), covers)
+	if isShared || !s.usesLog() {
 		return nil
 	}
 	c.UntilMs += keptOffsetsMargin.Milliseconds()

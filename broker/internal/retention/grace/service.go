@@ -64,18 +64,18 @@ type Service struct {
 }
 
 // Waits reports whether the deadline of a change is still to come.
-func (b *Service) Waits(c Change) bool { return clock.ExpiryMs(b.Clock) < c.UntilMs }
+func (s *Service) Waits(c Change) bool { return clock.ExpiryMs(s.Clock) < c.UntilMs }
 
 // Deadline returns the time at which a change comes into force.
-func (b *Service) Deadline(c Change) time.Time {
-	lag := time.Duration(b.Clock.NowMs()-clock.ExpiryMs(b.Clock)) * time.Millisecond
+func (s *Service) Deadline(c Change) time.Time {
+	lag := time.Duration(s.Clock.NowMs()-clock.ExpiryMs(s.Clock)) * time.Millisecond
 	return time.UnixMilli(c.UntilMs).Add(lag.Round(time.Second))
 }
 
 // Changes returns all changes. Of those with the same former value, it returns only the latest.
-func (b *Service) Changes() []Change {
-	list := slices.Clone(*b.own.Load())
-	for _, row := range b.Tables.Graces() {
+func (s *Service) Changes() []Change {
+	list := slices.Clone(*s.own.Load())
+	for _, row := range s.Tables.Graces() {
 		list = append(list, decode(row))
 	}
 	bySubject := func(x, y Change) int {
@@ -86,8 +86,8 @@ func (b *Service) Changes() []Change {
 }
 
 // Waiting returns the Changes whose deadline is still to come.
-func (b *Service) Waiting() []Change {
-	return slices.DeleteFunc(b.Changes(), func(c Change) bool { return !b.Waits(c) })
+func (s *Service) Waiting() []Change {
+	return slices.DeleteFunc(s.Changes(), func(c Change) bool { return !s.Waits(c) })
 }
 
 func decode(row state.Change) (c Change) {
@@ -95,41 +95,41 @@ func decode(row state.Change) (c Change) {
 	return c
 }
 
-func (b *Service) newChange(name, topic, former string) Change {
-	return Change{name, topic, former, clock.ExpiryMs(b.Clock) + Time.Milliseconds()}
+func (s *Service) newChange(name, topic, former string) Change {
+	return Change{name, topic, former, clock.ExpiryMs(s.Clock) + Time.Milliseconds()}
 }
 
-func (b *Service) usesLog() bool { return b.Level() >= format.Level7 && !b.Journal.Forked() }
+func (s *Service) usesLog() bool { return s.Level() >= format.Level7 && !s.Journal.Forked() }
 
 // Run calls Sweep on every replica until ctx ends.
-func (b *Service) Run(ctx context.Context, threatens func(Change) bool) error {
-	for range lifecycle.Ticks(ctx, b.Clock, sweepInterval, nil) {
-		b.Sweep(threatens)
+func (s *Service) Run(ctx context.Context, threatens func(Change) bool) error {
+	for range lifecycle.Ticks(ctx, s.Clock, sweepInterval, nil) {
+		s.Sweep(threatens)
 	}
 	return nil
 }
 
 // Sweep removes the changes that have ended, and repeats the writes that have failed. threatens reports
 // whether a change has yet to delete unread messages, and may block.
-func (b *Service) Sweep(threatens func(Change) bool) {
-	lasting := slices.DeleteFunc(b.Changes(), func(c Change) bool { return b.Waits(c) || !threatens(c) })
+func (s *Service) Sweep(threatens func(Change) bool) {
+	lasting := slices.DeleteFunc(s.Changes(), func(c Change) bool { return s.Waits(c) || !threatens(c) })
 	hasEnded := func(c Change) bool { // The margin spares a change whose deadline has passed just now.
-		return c.UntilMs+sweepInterval.Milliseconds() < clock.ExpiryMs(b.Clock) && !slices.Contains(lasting, c)
+		return c.UntilMs+sweepInterval.Milliseconds() < clock.ExpiryMs(s.Clock) && !slices.Contains(lasting, c)
 	}
-	b.mu.Lock()
-	b.isDirty = b.isDirty || slices.ContainsFunc(b.local.Changes, hasEnded)
-	b.local.Changes = slices.DeleteFunc(b.local.Changes, hasEnded)
-	b.mu.Unlock()
-	b.NoteSettings()
-	for _, row := range b.Tables.Graces() {
+	s.mu.Lock()
+	s.isDirty = s.isDirty || slices.ContainsFunc(s.local.Changes, hasEnded)
+	s.local.Changes = slices.DeleteFunc(s.local.Changes, hasEnded)
+	s.mu.Unlock()
+	s.NoteSettings()
+	for _, row := range s.Tables.Graces() {
 		if hasEnded(decode(row)) {
-			b.propose(state.GracePut(row.Group, row.Topic, ""))
+			s.propose(state.GracePut(row.Group, row.Topic, ""))
 		}
 	}
 }
 
-func (b *Service) propose(row state.Change) {
-	if b.usesLog() {
-		_ = b.Journal.Accepting().Propose(nil, row) // The master's next sweep repeats it.
+func (s *Service) propose(row state.Change) {
+	if s.usesLog() {
+		_ = s.Journal.Accepting().Propose(nil, row) // The master's next sweep repeats it.
 	}
 }

@@ -27,22 +27,22 @@ type file struct {
 }
 
 // Load reads the file. It must precede the other methods.
-func (b *Service) Load() {
-	err := b.readFile(fileName, &b.local)
+func (s *Service) Load() {
+	err := s.readFile(fileName, &s.local)
 	if errors.Is(err, fs.ErrNotExist) {
-		b.local.Settings, err = b.readFormerFile()
+		s.local.Settings, err = s.readFormerFile()
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		b.Log.Warn("cannot read the former retention, so the present one applies at once", zap.Error(err))
+		s.Log.Warn("cannot read the former retention, so the present one applies at once", zap.Error(err))
 	}
-	if b.local.Settings == nil {
-		b.local.Settings = map[string]string{}
+	if s.local.Settings == nil {
+		s.local.Settings = map[string]string{}
 	}
-	b.own.Store(new(slices.Clone(b.local.Changes)))
+	s.own.Store(new(slices.Clone(s.local.Changes)))
 }
 
-func (b *Service) readFile(name string, into any) error {
-	data, err := b.FS.ReadFile(filepath.Join(b.Dir, name))
+func (s *Service) readFile(name string, into any) error {
+	data, err := s.FS.ReadFile(filepath.Join(s.Dir, name))
 	if err != nil {
 		return err
 	}
@@ -53,13 +53,13 @@ func (b *Service) readFile(name string, into any) error {
 }
 
 // readFormerFile returns the settings that a release of format level 6 has accepted.
-func (b *Service) readFormerFile() (map[string]string, error) {
+func (s *Service) readFormerFile() (map[string]string, error) {
 	var f struct {
 		KeepNs                      time.Duration
 		Hours, MaxUsed, CleanForced int
 		Force                       bool
 	}
-	if err := b.readFile(formerFileName, &f); err != nil {
+	if err := s.readFile(formerFileName, &f); err != nil {
 		return nil, err
 	}
 	var hours []string
@@ -76,41 +76,41 @@ func (b *Service) readFormerFile() (map[string]string, error) {
 }
 
 // saveLocked leaves a failure to the next sweep. An outdated file changes only the grace after a restart.
-func (b *Service) saveLocked() {
-	b.own.Store(new(slices.Clone(b.local.Changes)))
-	if b.isDirty {
-		data, _ := json.Marshal(b.local) // It holds only texts and numbers.
-		b.isDirty = b.FS.WriteFileAtomic(filepath.Join(b.Dir, fileName), codec.SealJSON(data)) != nil
+func (s *Service) saveLocked() {
+	s.own.Store(new(slices.Clone(s.local.Changes)))
+	if s.isDirty {
+		data, _ := json.Marshal(s.local) // It holds only texts and numbers.
+		s.isDirty = s.FS.WriteFileAtomic(filepath.Join(s.Dir, fileName), codec.SealJSON(data)) != nil
 	}
 }
 
 // NoteSettings records the harmful changes of the settings, and returns the settings that it has seen.
-func (b *Service) NoteSettings() *conf.Broker {
-	b.mu.Lock()
-	settings := b.Settings().WithRetention(func(k conf.Key, present string) string {
-		last, isKnown := b.local.Settings[k.Name]
-		isTakenBack := func(c Change) bool { return c.Name == k.Name && c.Former == present && b.Waits(c) }
-		if isKnown && k.Harm.IsDone(last, present) && !slices.ContainsFunc(b.local.Changes, isTakenBack) {
-			b.local.Changes = append(b.local.Changes, b.newChange(k.Name, "", last))
+func (s *Service) NoteSettings() *conf.Broker {
+	s.mu.Lock()
+	settings := s.Settings().WithRetention(func(k conf.Key, present string) string {
+		last, isKnown := s.local.Settings[k.Name]
+		isTakenBack := func(c Change) bool { return c.Name == k.Name && c.Former == present && s.Waits(c) }
+		if isKnown && k.Harm.IsDone(last, present) && !slices.ContainsFunc(s.local.Changes, isTakenBack) {
+			s.local.Changes = append(s.local.Changes, s.newChange(k.Name, "", last))
 		}
-		b.local.Settings[k.Name] = present
-		b.isDirty = b.isDirty || last != present
+		s.local.Settings[k.Name] = present
+		s.isDirty = s.isDirty || last != present
 		return present
 	})
-	b.saveLocked()
-	b.mu.Unlock()
-	for _, c := range *b.own.Load() {
-		if _, isShared := conf.GroupKey(c.Name); isShared && b.Waits(c) && b.Tables.Grace(c.row().Group, "") == "" {
-			b.propose(c.row())
+	s.saveLocked()
+	s.mu.Unlock()
+	for _, c := range *s.own.Load() {
+		if _, isShared := conf.GroupKey(c.Name); isShared && s.Waits(c) && s.Tables.Grace(c.row().Group, "") == "" {
+			s.propose(c.row())
 		}
 	}
 	return settings
 }
 
 // InForce returns the settings that decide what is removed, and the last deadline of their changes or 0.
-func (b *Service) InForce() (_ *conf.Broker, untilMs int64) {
-	present := b.NoteSettings()
-	return Milder(present, b.Waiting()...)
+func (s *Service) InForce() (_ *conf.Broker, untilMs int64) {
+	present := s.NoteSettings()
+	return Milder(present, s.Waiting()...)
 }
 
 // Milder returns settings without the harm of some changes, and the last deadline of those that do any, or 0.

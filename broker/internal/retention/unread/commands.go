@@ -50,7 +50,7 @@ func (s *Service) BeforeSkip(topic string) (changes []state.Change) {
 	if s.recentKeepings(topic) == nil && !rocketmq.IsGroupTopic(topic) {
 		return nil
 	}
-	for _, h := range s.holds(func(b *backlog) bool { return b.Topic == topic }) {
+	for _, h := range s.keptOffsets(func(b *backlog) bool { return b.Topic == topic }) {
 		changes = append(changes, s.Grace.NoteKeptOffsets(h)...)
 	}
 	return changes
@@ -64,7 +64,7 @@ func (s *Service) BeforeRemoval(topics map[string]bool) (changes []state.Change)
 		losesOwner := topics[b.owner] && b.formerly < b.Max()
 		return topics[b.Topic] || losesOwner
 	}
-	for _, h := range s.holds(isConcerned) {
+	for _, h := range s.keptOffsets(isConcerned) {
 		s.mu.RLock()
 		h.Bytes = s.sizes[h.Topic]
 		s.mu.RUnlock()
@@ -83,8 +83,9 @@ func (s *Service) BeforeRemoval(topics map[string]bool) (changes []state.Change)
 	return changes
 }
 
-// holds returns a hold for each topic of the chosen backlogs. It does not renew earlier holds.
-func (s *Service) holds(isChosen func(*backlog) bool) (list []grace.KeptOffsets) {
+// keptOffsets returns the offsets that each topic of the chosen backlogs keeps. It does not renew those of
+// earlier commands.
+func (s *Service) keptOffsets(isChosen func(*backlog) bool) (list []grace.KeptOffsets) {
 	index := map[string]int{}
 	for _, b := range s.backlogs() {
 		if !isChosen(b) {
@@ -105,9 +106,9 @@ func (s *Service) holds(isChosen func(*backlog) bool) (list []grace.KeptOffsets)
 // their copies, so it takes the largest.
 func (s *Service) Deleted() (list []waiting.Deleted) {
 	seen := map[string]bool{}
-	holds := lastOfEach(grace.KeptOffsetsIn(s.Grace.Waiting()))
-	slices.SortStableFunc(holds, func(a, b grace.KeptOffsets) int { return cmp.Compare(b.Bytes, a.Bytes) })
-	for _, h := range holds {
+	kept := lastOfEach(grace.KeptOffsetsIn(s.Grace.Waiting()))
+	slices.SortStableFunc(kept, func(a, b grace.KeptOffsets) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	for _, h := range kept {
 		exists := s.isCurrent(h)
 		if seen[h.Topic] && !exists {
 			continue
@@ -122,9 +123,9 @@ func (s *Service) Deleted() (list []waiting.Deleted) {
 	return list
 }
 
-// lastOfEach returns the last hold with ranges of each topic, lowered to the earlier ones.
-func lastOfEach(holds []grace.KeptOffsets) (list []grace.KeptOffsets) {
-	for _, h := range slices.Backward(holds) {
+// lastOfEach returns the last kept offsets with ranges of each topic, lowered to the earlier ones.
+func lastOfEach(kept []grace.KeptOffsets) (list []grace.KeptOffsets) {
+	for _, h := range slices.Backward(kept) {
 		isSame := func(later grace.KeptOffsets) bool { return later.Topic == h.Topic && later.Ranges.Contains(h.At-1) }
 		if i := slices.IndexFunc(list, isSame); i >= 0 {
 			for id, from := range h.From {

@@ -100,8 +100,8 @@ func (s *Service) countUnkept(list []backlog, below cutoff, firstKept map[*queue
 	return t
 }
 
-// threatOf counts the unread messages that a change deletes at its deadline, or has yet to delete since. A hold
-// has none, because its command has given them up by name.
+// threatOf counts the unread messages that a change deletes at its deadline, or has yet to delete since. Kept
+// offsets have none, because their command has given those messages up by name.
 func (s *Service) threatOf(c grace.Change) Threat {
 	present := s.Grace.Settings()
 	milder, _ := grace.Milder(present, c)

@@ -110,7 +110,8 @@ func (m *move) settleTargetNotes(ctx context.Context, t *topicMove) error {
 func (m *move) deleteNotes(ctx context.Context, t *topicMove, groups []string) (err error) {
 	for _, name := range groups {
 		if _, has := t.notes[name]; has {
-			err = cmp.Or(err, m.Client.DeleteKV(ctx, closing.Namespace, closing.Marker{Topic: t.name, Group: name}.Key()))
+			marker := closing.Marker{Topic: t.name, Group: name}
+			err = cmp.Or(err, m.Client.DeleteKV(ctx, closing.Namespace, marker.Key()))
 		}
 	}
 	return err

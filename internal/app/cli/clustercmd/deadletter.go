@@ -145,7 +145,8 @@ func (t *tool) dropUnmarked(l *letters) {
 		before := adminclient.CountMessages(l.spans)
 		l.spans = slices.DeleteFunc(l.spans, func(s adminclient.Span) bool { return s.Queue == u.Queue })
 		if n := before - adminclient.CountMessages(l.spans); n > 0 {
-			t.Remarkf("warning: this leaves out %s on %s, which cannot mark them; resend them with -cluster and -handled",
+			t.Remarkf("warning: this leaves out %s on %s, which cannot mark them; "+
+				"resend them with -cluster and -handled",
 				counted(n, "dead letter"), u.Queue.BrokerName)
 		}
 	}

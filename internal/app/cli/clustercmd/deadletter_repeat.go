@@ -44,7 +44,8 @@ func (t *tool) withoutRepeats(ctx context.Context, spans []adminclient.Span, han
 		return nil
 	})
 	if len(repeated) > 0 {
-		t.Remarkf("warning: messages that arrive more than once, as they have several open dead letters: %d, such as %s",
+		t.Remarkf("warning: messages that arrive more than once, "+
+			"as they have several open dead letters: %d, such as %s",
 			len(repeated), plain(sortedKeys(repeated)[0]))
 	}
 	if err != nil || !handled {

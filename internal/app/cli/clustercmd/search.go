@@ -132,7 +132,8 @@ func (s *search) summarize(ctx context.Context) {
 		s.remarkf("warning: %s", hint)
 	}
 	if ctx.Err() != nil && s.reachedMs != 0 && !s.reader.hasFailed {
-		s.remarkf("To go on from here, use -from %s", time.UnixMilli(s.reachedMs).In(s.zone).Format(jsonline.TimeLayout))
+		s.remarkf("To go on from here, use -from %s",
+			time.UnixMilli(s.reachedMs).In(s.zone).Format(jsonline.TimeLayout))
 	}
 	if m := s.lastMatch; m != nil {
 		s.remarkf("To see what the consumer groups have done with the last match (-json prints every id):\n  %s",

@@ -14,7 +14,8 @@ const docsPath = "../../../../docs/reference/mqadmin.md"
 
 // The list of commands in docs/reference/mqadmin.md stands between these lines.
 const (
-	listBegin = "<!-- Generated from the table of internal/app/cli/mqadmin: go test ./internal/app/cli/mqadmin -run Docs " +
+	listBegin = "<!-- Generated from the table of internal/app/cli/mqadmin: " +
+		"go test ./internal/app/cli/mqadmin -run Docs " +
 		"-update -->\n"
 	listEnd = "<!-- End of what is generated. -->\n"
 )

@@ -131,7 +131,8 @@ func (l *listener) Guard(socket *os.File) *handoff.ConnState {
 // newConnState returns a connection state and the anonymous file that holds its memory.
 func (p *Ports) newConnState() (*os.File, *handoff.ConnState, error) {
 	var files unix.Rlimit
-	if unix.Getrlimit(unix.RLIMIT_NOFILE, &files) != nil || uint64(p.connStates.Load()) >= min(maxConnStates, files.Cur/8) {
+	if unix.Getrlimit(unix.RLIMIT_NOFILE, &files) != nil ||
+		uint64(p.connStates.Load()) >= min(maxConnStates, files.Cur/8) {
 		return nil, nil, unix.EMFILE
 	}
 	fd, err := unix.MemfdCreate("ledger", unix.MFD_CLOEXEC)

@@ -67,7 +67,8 @@ func TestOlderJavaClientGetsAnEmptyFrameAtAStop(t *testing.T) {
 func TestJavaClientGetsAnInvalidRecordAfterACrash(t *testing.T) {
 	crashing, _ := startProtected(t, 2*testTimeout)
 	_, err := crashing.readToEnd(t, "JAVA", code.V5_5_0, func() {
-		// The files of a message arrive before its text, so only a second connection state shows that the first is whole.
+		// The files of a message arrive before its text, so only a second connection state shows that the first
+		// is whole.
 		_, _ = crashing.readToEnd(t, "JAVA", code.V4_9_4, func() {
 			check.Eventually(t, "the keeper has the ledgers", func() bool { return keeperConnStates(crashing) == 2 })
 			crashing.end(unix.SIGKILL)

@@ -49,66 +49,66 @@ func NewConnState(memory []byte, release func()) *ConnState {
 }
 
 // Add records a pull, unless the connection state is full.
-func (l *ConnState) Add(opaque int32) {
-	if l == nil {
+func (s *ConnState) Add(opaque int32) {
+	if s == nil {
 		return
 	}
-	l.Remove(opaque)
-	slot := len(l.slots) + len(l.free)
-	if len(l.free) > reuseDelay {
-		slot = l.free[0]
-		l.free = slices.Delete(l.free, 0, 1)
+	s.Remove(opaque)
+	slot := len(s.slots) + len(s.free)
+	if len(s.free) > reuseDelay {
+		slot = s.free[0]
+		s.free = slices.Delete(s.free, 0, 1)
 	}
 	if slot < connStateSlots {
-		l.slots[opaque] = slot
-		binary.NativeEndian.PutUint32(l.memory[ConnStateHeaderSize+4*slot:], uint32(opaque))
+		s.slots[opaque] = slot
+		binary.NativeEndian.PutUint32(s.memory[ConnStateHeaderSize+4*slot:], uint32(opaque))
 	}
 }
 
 // Remove records that a request was answered.
-func (l *ConnState) Remove(opaque int32) {
-	if l == nil {
+func (s *ConnState) Remove(opaque int32) {
+	if s == nil {
 		return
 	}
-	if slot, ok := l.slots[opaque]; ok {
-		delete(l.slots, opaque)
-		l.free = append(l.free, slot)
+	if slot, ok := s.slots[opaque]; ok {
+		delete(s.slots, opaque)
+		s.free = append(s.free, slot)
 	}
 }
 
 // SetWriting records whether the socket's output may end in the middle of a frame.
-func (l *ConnState) SetWriting(writing bool) {
+func (s *ConnState) SetWriting(writing bool) {
 	switch {
-	case l == nil:
+	case s == nil:
 	case writing:
-		l.memory[writingFlag] = 1
+		s.memory[writingFlag] = 1
 	default:
-		l.memory[writingFlag] = 0
+		s.memory[writingFlag] = 0
 	}
 }
 
 // BeginWrite records that size bytes of whole frames follow the earlier writes, which must be
 // complete. The first call uses measure to learn the socket's OutputOffset.
-func (l *ConnState) BeginWrite(size int, measure func() int64) {
-	if l == nil {
+func (s *ConnState) BeginWrite(size int, measure func() int64) {
+	if s == nil {
 		return
 	}
-	if !l.measured {
-		l.measured = true
-		l.offset = measure()
+	if !s.measured {
+		s.measured = true
+		s.offset = measure()
 	}
-	if l.offset != UnknownOffset {
-		binary.NativeEndian.PutUint64(l.memory[writeStart:], uint64(l.offset))
-		l.offset += int64(size)
-		binary.NativeEndian.PutUint64(l.memory[writeEnd:], uint64(l.offset))
+	if s.offset != UnknownOffset {
+		binary.NativeEndian.PutUint64(s.memory[writeStart:], uint64(s.offset))
+		s.offset += int64(size)
+		binary.NativeEndian.PutUint64(s.memory[writeEnd:], uint64(s.offset))
 	}
 }
 
 // Close records the end of the connection. The connection state must not be used afterwards.
-func (l *ConnState) Close() {
-	if l != nil {
-		l.memory[closedFlag] = 1
-		l.release()
+func (s *ConnState) Close() {
+	if s != nil {
+		s.memory[closedFlag] = 1
+		s.release()
 	}
 }
 
