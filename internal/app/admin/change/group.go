@@ -73,6 +73,9 @@ type GroupDeletion struct {
 // consumer group of that name would get the old dead letters. A refused deletion must not cost the
 // topics, so all that can refuse it is checked before. A topic that the user may not delete does not
 // hold the consumer group back, because no repetition would get further.
+//
+// The exception is the retry topic of a consumer group that loses its offsets. Castor's brokers delete
+// it in the same record, so that one restoration brings both back. Only Apache's leave it for afterwards.
 func (e *Editor) DeleteGroup(ctx context.Context, d GroupDeletion) (retryOwner string, _ error) {
 	if e.Only != nil {
 		return "", e.Each(adminclient.PerGroup, func(b adminclient.Broker) error {
@@ -84,21 +87,26 @@ func (e *Editor) DeleteGroup(ctx context.Context, d GroupDeletion) (retryOwner s
 	if obstacle != nil && !e.Policy.deletesGroupInPart {
 		return "", obstacle
 	}
-	var topics []string
+	var before, after []string
 	if e.Policy.deletesGroupTopics {
-		topics = []string{message.DLQPrefix + d.Name}
-		if retryOwner = e.retryOwner(ctx, d); retryOwner == "" {
-			topics = append(topics, message.RetryPrefix+d.Name)
+		before = []string{message.DLQPrefix + d.Name}
+		switch retryOwner = e.retryOwner(ctx, d); {
+		case retryOwner != "":
+		case d.KeepsOffsets:
+			before = append(before, message.RetryPrefix+d.Name)
+		default:
+			after = []string{message.RetryPrefix + d.Name}
 		}
-		topics = slices.DeleteFunc(topics, func(topic string) bool { return !e.mayHave(ctx, topic) })
 	}
-	if len(topics) > 0 && obstacle == nil {
+	isGone := func(topic string) bool { return !e.mayHave(ctx, topic) }
+	before = slices.DeleteFunc(before, isGone)
+	if len(before) > 0 && obstacle == nil {
 		if err := e.Client.CheckRightToDeleteGroup(ctx, e.Roster, d.Name); err != nil {
 			return "", err
 		}
 	}
 	refused := map[string]error{}
-	for _, topic := range topics {
+	for _, topic := range before {
 		if obstacle != nil {
 			refused[topic] = obstacle
 		} else if err := e.DeleteTopic(ctx, topic); isDenied(err) {
@@ -112,6 +120,13 @@ func (e *Editor) DeleteGroup(ctx context.Context, d GroupDeletion) (retryOwner s
 	})
 	if err != nil {
 		return "", err
+	}
+	for _, topic := range slices.DeleteFunc(after, isGone) {
+		if obstacle != nil {
+			refused[topic] = obstacle
+		} else if err := e.DeleteTopic(ctx, topic); err != nil {
+			refused[topic] = err
+		}
 	}
 	return retryOwner, e.reportLeft(ctx, refused)
 }
