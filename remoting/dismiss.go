@@ -15,6 +15,9 @@ import (
 const (
 	// retireInterval is the time between two checks of a connection that must end.
 	retireInterval = 50 * time.Millisecond
+	// releaseInterval is the least time between two releases of the server's held polls. It is longer
+	// than retireInterval, so that connections which retire together share one release.
+	releaseInterval = 2 * retireInterval
 	// movedQuiet is the silence after which such a connection is closed if its client got GO_AWAY. A
 	// busy Java client goes on writing to it until it has handled that reply, and does not repeat a
 	// request whose connection closes after that.
@@ -36,8 +39,8 @@ type dismissal struct {
 	sealed      atomic.Bool  // It is being closed, so a request could not be answered.
 
 	// These fields are guarded by Conn.mu.
-	since time.Time
-	due   bool // The connection is closed after the next reply that leaves no request outstanding.
+	since time.Time // When the dismissal began.
+	due   bool      // The connection is closed after the next reply that leaves no request outstanding.
 }
 
 // Dismiss makes the producers and consumers that arrived before a time connect again, so that a
@@ -89,7 +92,7 @@ func (s *Server) retireRelayed(client string) {
 func (s *Server) releasePolls() {
 	last := s.pollsReleased.Load()
 	now := nowMs()
-	if s.cfg.ReleasePolls != nil && now-last >= 2*retireInterval.Milliseconds() &&
+	if s.cfg.ReleasePolls != nil && now-last >= releaseInterval.Milliseconds() &&
 		s.pollsReleased.CompareAndSwap(last, now) {
 		s.cfg.ReleasePolls()
 	}
@@ -102,6 +105,10 @@ func (c *Conn) awaitsReply() bool {
 }
 
 // setDismissed begins, continues or ends a dismissal, and reports whether it began one.
+//
+// Closing at once would fail the requests that are under way. So the client first gets
+// handoff.DismissWait to move by itself. After that, a quiet connection is closed here. A busy one
+// is closed right after a reply, when its client is least likely to be writing.
 func (c *Conn) setDismissed(on bool) (began bool) {
 	d := &c.dismissal
 	c.mu.Lock()
@@ -135,16 +142,23 @@ func (c *Conn) closeDismissed() {
 }
 
 // sealDismissedLocked reports whether the caller must close the connection, because its dismissal is
-// due and every request is answered.
+// due and every request is answered. It reports that only once.
 func (c *Conn) sealDismissedLocked() bool {
-	if !c.dismissal.due || c.burst || c.held || c.sending || c.out != nil || c.incomplete() ||
-		c.replies < c.requests.Load() {
+	d := &c.dismissal
+	if !d.due {
 		return false
 	}
-	if c.dismissal.final.Load() && c.dismissal.told.Load() && nowMs()-c.active.Load() < movedQuiet.Milliseconds() {
+	hasUnservedInput := c.burst || c.held || c.incomplete()
+	hasUnsentOutput := c.sending || c.out != nil
+	owesReply := c.replies < c.requests.Load()
+	if hasUnservedInput || hasUnsentOutput || owesReply {
 		return false
 	}
-	return !c.dismissal.sealed.Swap(true)
+	mayStillWrite := d.told.Load() && nowMs()-c.active.Load() < movedQuiet.Milliseconds()
+	if d.final.Load() && mayStillWrite {
+		return false
+	}
+	return !d.sealed.Swap(true)
 }
 
 // classify notes the first message request of a connection. The caller holds c.reading.
@@ -160,20 +174,23 @@ func (d *dismissal) classify(r *Request) {
 }
 
 // turnAway handles a request of a dismissed connection, and reports whether it must not be served.
+// Only a request that its client repeats without harm is refused.
 func (d *dismissal) turnAway(r *Request) bool {
+	followsGoAway := r.Language == code.Java && r.Version > code.V5_3_1 && !d.byServer
 	switch {
-	case r.IsOneway():
+	case r.IsOneway(): // Nobody would repeat it.
 		return false
-	case d.sealed.Load(): // The client will repeat it.
-	case r.Language == code.Java && r.Version > code.V5_3_1 && !d.byServer:
+	case d.sealed.Load(): // No reply can be sent. The client repeats it after the close.
+		return true
+	case followsGoAway: // The client connects again, and repeats it there.
 		d.told.Store(true)
 		r.Reply(code.GoAway, handoff.DismissRemark, nil, nil)
-	case isPoll(widenedCode(r)):
+		return true
+	case isPoll(widenedCode(r)): // A held poll would keep the connection open. Its client pauses instead.
 		r.Reply(code.ServiceNotAvailable, handoff.DismissRemark, nil, nil)
-	default:
-		return false
+		return true
 	}
-	return true
+	return false
 }
 
 func widenedCode(r *Request) code.Request {

@@ -28,16 +28,24 @@ type savedRole struct {
 	Role Role
 }
 
-// saveRole brings brokerIdentity-role up to date with the newest role.
+// saveRole brings brokerIdentity-role up to date with the newest role. A follower writes the file.
+// A master removes it, and so does a replica whose group awaits an election.
 func (m *Member) saveRole() error {
 	role := m.known()
-	switch {
-	case role.Epoch == 0:
+	if role.Epoch == 0 { // No role is known yet.
 		return nil
-	case role.Master != m.ID() && role.Master != 0:
+	}
+	if follows := role.Master != m.ID() && role.Master != 0; follows {
 		m.promotionBlocked.Store(false)
-		return m.saveCache(&m.roleFile, savedRole{m.ID(), m.cfg.Addr, role})
-	case m.clearedEpoch.Load() == role.Epoch:
+		return m.saveCache(&m.roleFile, savedRole{ID: m.ID(), Addr: m.cfg.Addr, Role: role})
+	}
+	return m.removeRoleFile(role)
+}
+
+// removeRoleFile durably removes brokerIdentity-role, once for each epoch. The promotion of this
+// broker and its report for an election both wait for that.
+func (m *Member) removeRoleFile(role Role) error {
+	if m.clearedEpoch.Load() == role.Epoch {
 		return nil
 	}
 	m.roleFile.content = ""
@@ -45,15 +53,16 @@ func (m *Member) saveRole() error {
 	if err == nil || errors.Is(err, fs.ErrNotExist) {
 		err = m.files.fs.SyncDir(filepath.Dir(m.roleFile.path))
 	}
-	m.promotionBlocked.Store(err != nil)
-	if err == nil {
-		m.clearedEpoch.Store(role.Epoch)
-		m.news.Send()
-		if role.Master == 0 && m.cfg.Election != nil {
-			m.Look() // A report waits for this.
-		}
+	m.promotionBlocked.Store(err != nil) // The heartbeats then call this broker unhealthy.
+	if err != nil {
+		return err
 	}
-	return err
+	m.clearedEpoch.Store(role.Epoch)
+	m.news.Send() // mayAssume now lets the role of master pass.
+	if awaitsElection := role.Master == 0 && m.cfg.Election != nil; awaitsElection {
+		m.Look() // The report can now be sent.
+	}
+	return nil
 }
 
 // mayAssume reports whether the replica may be told the role. The role of master waits until
@@ -73,14 +82,17 @@ func (m *Member) loadRole() Role {
 	}
 	r := saved.Role
 	role, err := newRole(r.Epoch, r.SetEpoch, r.Master, r.MasterAddr, r.SyncStateSet)
-	if err != nil || m.isTorn() || m.cfg.Learner || r.Rule.Copies > 0 ||
-		r.Master == m.ID() || !slices.Contains(r.SyncStateSet, m.ID()) {
+	isFollowerInSet := r.Master != m.ID() && !m.cfg.Learner && slices.Contains(r.SyncStateSet, m.ID())
+	masterAwaitsWholeSet := r.Rule.Copies <= 0
+	if err != nil || m.isTorn() || !isFollowerInSet || !masterAwaitsWholeSet {
 		return Role{}
 	}
 	role.Rule = r.Rule
 	role.LossEpoch = r.LossEpoch
 	if !r.Rule.IsZero() {
-		role.SetEpoch = 0 // The master must know that the controllers have not confirmed this role.
+		// This tells the master that the role comes from a disk, which may be an old copy. The master
+		// then has all other members prove again that its epoch goes on.
+		role.SetEpoch = 0
 	}
 	return role
 }
@@ -88,7 +100,11 @@ func (m *Member) loadRole() Role {
 // reattach resumes the saved role while no controller leads, if its master is still in that epoch.
 func (m *Member) reattach(ctx context.Context) {
 	role := m.resumable
-	if role.Master == 0 || m.known().Epoch != 0 || role.Epoch < m.replica.Vitals().Epoch {
+	hasSavedRole := role.Master != 0
+	if !hasSavedRole || m.known().Epoch != 0 { // A role that is known already is never replaced.
+		return
+	}
+	if isOutdated := role.Epoch < m.replica.Vitals().Epoch; isOutdated {
 		return
 	}
 	r, err := m.quorum.ask(ctx, role.MasterAddr, code.GetBrokerEpochCache, nil, nil)

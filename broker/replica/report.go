@@ -12,7 +12,7 @@ import (
 
 // This file holds a replica's part in the election rule of package election.
 
-// Report describes the log for an election.
+// Report describes the log for an election. election.Report defines the fields.
 func (n *Node) Report() election.Report {
 	n.mu.Lock()
 	role := n.role
@@ -24,35 +24,47 @@ func (n *Node) Report() election.Report {
 	damaged := n.store.Damaged()
 	suspended := n.suspended()
 	end := n.store.Log.End()
+	// A power loss may have left holes from sound on, but not in what was confirmed since.
 	sound, _ := n.store.Sound()
 	skipped, err := n.skipped()
+	mayLackBeginning := skipped > 0 || err != nil
 	r := election.Report{
-		Floor: max(epochs.Last(), n.startupEpoch) + 1,
-		Log:   position(end), Synced: position(min(end, max(sound, n.store.Confirmed()))),
-		Continuous: n.continuous(), Partial: n.cfg.Learner || skipped > 0 || err != nil,
-		Sick: n.store.Ill() != nil, Lacking: n.store.Pins.Lacking.Load(), Suspended: suspended,
+		Floor:      max(epochs.Last(), n.startupEpoch) + 1,
+		Log:        position(end),
+		Synced:     position(min(end, max(sound, n.store.Confirmed()))),
+		Continuous: n.continuous(),
+		Sick:       n.store.Ill() != nil,
+		Lacking:    n.store.Pins.Lacking.Load(),
+		Suspended:  suspended,
 	}
-	r.Partial = r.Partial || n.store.Integrity.Log.Joining() || n.store.Pins.Incomplete.Load()
+	isBehindItsState := n.store.Integrity.Log.Joining()
+	lacksPinnedRecords := n.store.Pins.Incomplete.Load()
+	r.Partial = n.cfg.Learner || mayLackBeginning || isBehindItsState || lacksPinnedRecords
+	// A suspended replica cannot be elected, but its log can show that another one is complete. It
+	// is evidence only if it is intact and whole. Report.Suspended needs format level 4.
 	mayReportSuspended := !damaged && !r.Partial && n.store.Level() >= format.Level4
 	r.Withheld = suspended && !mayReportSuspended
 	lostEpochs := end > 0 && len(epochs) == 0 && n.cfg.ofGroup() // Log then understates what it holds.
 	mayLackRecords := n.store.Torn() || lostEpochs
 	r.Torn = mayLackRecords && !r.Continuous
+	// Once it neither follows nor leads, no master of an earlier epoch can change the log.
 	if role.Master == 0 && !master {
 		r.Sealed = role.Epoch
 	}
 	return r
 }
 
-// continuous reports whether the log holds everything that this replica has ever acknowledged. A
-// master that was deposed before this process started does not prove that.
+// continuous reports whether the log holds everything that this replica has ever acknowledged.
+// That is so once this process has held the whole log of a master, in the first epoch that the
+// controllers have told it or in a later one. An earlier master proves nothing, because it was
+// deposed before this process started.
 func (n *Node) continuous() bool {
 	first := n.firstEpoch.Load()
 	return first > 0 && n.caughtUp.Load() >= first
 }
 
-// mend clears the store's mark "torn" once the replica has caught up with a master. Below level 3
-// package member clears it, after it has told the controllers.
+// mend clears the store's mark "torn" once the replica has caught up with a master. A group below
+// format level 3 has no Rule. There package member clears it, after it has told the controllers.
 func (n *Node) mend() {
 	if r := n.assigned.Load(); r.Rule.IsZero() || !n.continuous() {
 		return
@@ -73,8 +85,9 @@ func (n *Node) distrust() error {
 	return n.store.Disown()
 }
 
-// appendEpochRecord gives a master's epoch its first record, which the gate waits for. The record
-// changes nothing. After a failure, the next check of the SyncStateSet calls it again.
+// appendEpochRecord gives a master's epoch its first record. The record changes nothing, but a
+// master confirms the log that it has inherited only together with a record of its own epoch (I12),
+// and no client may send one. After a failure, the next check of the SyncStateSet calls it again.
 func (n *Node) appendEpochRecord() {
 	if start := n.epochStart.Load(); start == Unknown || n.store.Log.Appended() > start {
 		return

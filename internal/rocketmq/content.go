@@ -17,9 +17,10 @@ const (
 
 // Content is what a sender decides of a message, in the form in which a broker takes and stores it.
 type Content struct {
-	Body          []byte // It is compressed if SysFlag says so.
-	Flag, SysFlag int32
-	Properties    message.Props
+	Body       []byte // It is compressed if SysFlag says so.
+	Flag       int32  // The application's own, which no server reads.
+	SysFlag    int32  // Only its SenderFlags belong to the content.
+	Properties message.Props
 }
 
 // ContentOf returns the content of a record, which it aliases.
@@ -43,16 +44,27 @@ func TrimProperties(props message.Props) message.Props {
 	return props
 }
 
-// NeedsBatch reports whether a copy must be sent as a batch of one. Only there does a broker take an empty body for
-// every topic, add no id, get properties that are not UTF-8, and leave a message with a priority in its queue. But a
-// batch can neither go to a retry topic nor wait for its time.
+// NeedsBatch reports whether a copy must be sent as a batch of one. A broker stores the messages of
+// a batch as they are, while it checks and completes a single message. keepsQueue says that the
+// copy must land in the queue to which it is sent.
+//
+// Sending every copy as a batch would be simpler, but a batch can neither wait for its time nor go
+// to a retry topic.
 func (c *Content) NeedsBatch(topic string, keepsQueue bool, nowMs int64) bool {
 	if c.IsDueAfter(nowMs) || message.IsRetryTopic(topic) {
 		return false
 	}
-	wouldMove := keepsQueue && c.Properties.Lookup(PropPriority) != nil
-	return len(c.Body) == 0 || c.Properties.Lookup(message.PropUniqueKey) == nil || !utf8.Valid(c.Properties) ||
-		wouldMove
+	switch {
+	case len(c.Body) == 0:
+		return true // Most topics refuse a single message without a body.
+	case c.Properties.Lookup(message.PropUniqueKey) == nil:
+		return true // A single message would get an id that its original does not have.
+	case !utf8.Valid(c.Properties):
+		return true // A single message has its properties in the header, which carries only text.
+	case c.Properties.Lookup(PropPriority) != nil:
+		return keepsQueue // A single message would be moved to the queue of its priority.
+	}
+	return false
 }
 
 // IsDueAfter reports whether a copy has a time of delivery that is still to come.

@@ -28,7 +28,7 @@ func SplitLiteQueue(queue string) (parent, name string, ok bool) {
 }
 
 // FeedsLMQs reports whether the records of a topic enter the LMQs that they name. Retries, dead
-// letters and messages that are held back do not.
+// letters and messages that wait for their time or their commit do not.
 func FeedsLMQs(topic string) bool { return !IsGroupTopic(topic) && !TopicIs(topic, NoSends) }
 
 // EachListed calls f for the items of a value of message.PropMultiDispatch. As in Java, commas at
@@ -45,6 +45,10 @@ func EachListed(list []byte, f func(item []byte)) {
 // looks for a letter of both names that the usual properties lack, at a fraction of the cost of a search.
 func MayNameLMQs(props message.Props) bool { return bytes.IndexByte(props, 'P') >= 0 }
 
+// maxOffsetBits is the width of the offsets that a queue of the store can have. The offsets in a
+// record are text, which may name any number.
+const maxOffsetBits = 58
+
 // EachLMQ calls f for the LMQs that a stored record names, with its offset in each. A record of a
 // topic that is itself an LMQ is in that one too. The name is borrowed, and may be repeated.
 func EachLMQ(v *message.View, f func(name []byte, offset int64)) {
@@ -52,6 +56,7 @@ func EachLMQ(v *message.View, f func(name []byte, offset int64)) {
 		f(topic, v.QueueOffset())
 	}
 	props := v.Properties()
+	// This runs for every stored record, so the cheapest test comes first.
 	if !MayNameLMQs(props) || !bytes.Contains(props, []byte(PropMultiOffsets)) || !FeedsLMQs(string(v.Topic())) {
 		return
 	}
@@ -59,7 +64,7 @@ func EachLMQ(v *message.View, f func(name []byte, offset int64)) {
 	EachListed(props.Lookup(message.PropMultiDispatch), func(name []byte) {
 		var text []byte
 		text, offsets, _ = bytes.Cut(offsets, []byte{','})
-		offset, err := strconv.ParseUint(string(text), 10, 58)
+		offset, err := strconv.ParseUint(string(text), 10, maxOffsetBits)
 		if err == nil && bytes.HasPrefix(name, []byte(LMQPrefix)) {
 			f(name, int64(offset))
 		}

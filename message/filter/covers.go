@@ -33,9 +33,10 @@ func (p *proof) covers(wide, narrow node) bool {
 	}
 	switch w := wide.(type) {
 	case *logic:
-		if !w.decisive {
+		if isAnd := !w.decisive; isAnd {
 			return all(w.terms, coversNarrow)
-		} else if slices.ContainsFunc(w.terms, coversNarrow) {
+		}
+		if slices.ContainsFunc(w.terms, coversNarrow) { // One term of an OR is enough.
 			return true
 		}
 	case *member:
@@ -55,6 +56,7 @@ func (p *proof) covers(wide, narrow node) bool {
 				reflect.ValueOf(w.test).Pointer() == reflect.ValueOf(n.test).Pointer()
 		}
 	}
+	// An OR was taken apart above, so this is an AND. It is covered if any of its terms is.
 	if n, ok := narrow.(*logic); ok {
 		return slices.ContainsFunc(n.terms, coveredByWide)
 	}
@@ -74,19 +76,29 @@ func alternatives(n node) (terms []node) {
 	return terms
 }
 
+// These are indexes of compare.accepts. The third is for a greater operand.
+const (
+	whenLess  = 0
+	whenEqual = 1
+)
+
 // coversRange reports whether both bound one operand on the same side, and n lets more numbers through than o.
 func (n *compare) coversRange(o *compare) bool {
 	wide, isConstant := n.right.(*constant)
 	narrow, alsoConstant := o.right.(*constant)
-	if !isConstant || !alsoConstant || n.accepts[0] != o.accepts[0] || !reflect.DeepEqual(n.left, o.left) {
+	boundSameSide := n.accepts[whenLess] == o.accepts[whenLess]
+	if !isConstant || !alsoConstant || !boundSameSide || !reflect.DeepEqual(n.left, o.left) {
 		return false
 	}
 	if wide.value != narrow.value && !ordersAlike(wide.value, narrow.value) {
 		return false
 	}
-	order := compareNumbers(narrow.value, wide.value)
-	excludesSameBound := order == 0 && !o.accepts[1]
-	return n.accepts[1+order] || excludesSameBound
+	// If n accepts the bound of o, it accepts all that lies within that. Otherwise it covers only a
+	// comparison that excludes the same bound, as x < 5 covers x < 5.
+	sign := compareNumbers(narrow.value, wide.value)
+	acceptsNarrowBound := n.accepts[whenEqual+sign]
+	excludesSameBound := sign == 0 && !o.accepts[whenEqual]
+	return acceptsNarrowBound || excludesSameBound
 }
 
 // ordersAlike reports whether the order of two different bounds carries over to the properties that are compared with

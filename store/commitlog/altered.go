@@ -34,11 +34,16 @@ func (l *Log) altered(t torn) bool {
 
 // toEdge returns the distance from a log offset to the first edge of a sector at or behind it.
 func (l *Log) toEdge(offset int64) int {
-	return int(-(offset % l.cfg.SegmentSize) & (sectorSize - 1))
+	inFile := offset % l.cfg.SegmentSize
+	return int(-inFile & (sectorSize - 1)) // That is -inFile modulo sectorSize, which is a power of two.
 }
 
 // failsWithoutHole reports whether a part of the record at an offset fails its checksum although no
 // sector begins or ends with a zero there.
+//
+// A record has up to two checksums. One covers the body, and the seal, if there is one, covers the
+// rest. Each is judged by its own bytes alone, because many bodies have zeros of their own, which
+// would otherwise excuse any damage to the header.
 func (l *Log) failsWithoutHole(offset int64) bool {
 	var v message.View
 	_, err := l.Record(offset, nil, &v)
@@ -46,6 +51,7 @@ func (l *Log) failsWithoutHole(offset int64) bool {
 		return false
 	}
 	b := v.Bytes()
+	// written reports whether b[from:to] has no zero on either side of any edge of a sector.
 	written := func(from, to int) bool {
 		for i := from + l.toEdge(offset+int64(from)); i < to; i += sectorSize {
 			if b[i-1] == 0 || b[i] == 0 {
@@ -56,9 +62,10 @@ func (l *Log) failsWithoutHole(offset int64) bool {
 	}
 	const sumAt = 8 // The size and the magic precede it, and are known to be right.
 	sum := b[sumAt:][:crc32.Size]
-	bodyAt := cap(b) - cap(v.Body())
+	bodyAt := cap(b) - cap(v.Body()) // The body is a slice of b, so their capacities end together.
 	headerWritten := v.Sealed() && written(sumAt, bodyAt)
 	if message.BodyCRC(v.Body()) != v.StoredBodyCRC() {
+		// The hole may be in the stored checksum. One without a zero byte has none.
 		sumWritten := headerWritten || !slices.Contains(sum, 0)
 		return sumWritten && written(bodyAt, len(b))
 	}
@@ -73,6 +80,8 @@ func (l *Log) flippedAt(offset, end int64) bool {
 	if err != nil || len(b) < message.FixedSize {
 		return false
 	}
+	// A record begins with its size. If that is too large for a search, or is itself wrong, only the
+	// bits of the header are tried.
 	searched := binary.BigEndian.Uint32(b)
 	if searched < maxHeader || searched > maxSearched {
 		searched = maxHeader

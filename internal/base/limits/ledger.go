@@ -11,6 +11,7 @@ import (
 
 // Kind is a sort of thing that clients make a server keep.
 type Kind struct {
+	// Name is the limit under which refusals and usage are reported. Several kinds can share one.
 	Name Name
 	// Cost is the memory of one thing, in bytes.
 	Cost int64
@@ -18,7 +19,17 @@ type Kind struct {
 	reserve int64
 }
 
-const reserveUnits = 128
+// These divisors give the policies of a Ledger, whose comment has their reasons.
+const (
+	// reserveUnits is the number of units into which the ledger is divided for Kind.reserve.
+	reserveUnits = 128
+	// headroomDivisor gives the part of its reserve that stays free for a kind above what it uses.
+	headroomDivisor = 5
+	// maxCountedDivisor gives the largest part of the ledger for which a kind counts against others.
+	maxCountedDivisor = 2
+	// lastPartDivisor gives the part of the ledger that only light owners can take.
+	lastPartDivisor = 16
+)
 
 // The costs were measured with names of about 30 bytes, and are rounded up. A kind whose cost is 1 counts bytes.
 // Longer names are charged by Excess.
@@ -62,10 +73,13 @@ var joined atomic.Int64
 
 // Ledger divides the memory of a server among the kinds of things that it keeps for clients.
 //
-// A kind may use what the others leave. Each of those holds back its reserve, or what it uses and a fifth
-// of its reserve if that is more. One owner takes at most four fifths of what a kind may use (see Fits).
-// So an owner that has exhausted every kind leaves room in each. Kinds that fill at the same moment can
-// overdraw the ledger a little. Its last sixteenth is therefore kept for the owners that hold little.
+// Fixed parts would be simpler, but most servers need much of one kind and little of the others. So a
+// kind may use what the others leave. Each of those withholds its reserve, or what it uses and some
+// headroom if that is more. One owner takes at most four fifths of what a kind may use (see Fits), so
+// an owner that has exhausted every kind leaves room in each.
+//
+// Kinds that fill at the same moment can overdraw the ledger a little, and would then shut out all
+// owners. Its last sixteenth is therefore kept for light owners, which have few things of a kind.
 //
 // No kind counts against the others for more than half of the ledger. A store from a larger machine, or
 // what an administrator has created, would otherwise leave a healthy broker only its reserves. With that,
@@ -73,7 +87,7 @@ var joined atomic.Int64
 //
 // It is safe for concurrent use. A nil Ledger limits nothing.
 type Ledger struct {
-	weight Weight
+	weight Weight // It gives the server's part of the memory of the process.
 	log    *zap.Logger
 	size   atomic.Int64 // It is 0 unless Resize has been called.
 
@@ -137,25 +151,29 @@ func (l *Ledger) Used(yield func(Name, int64) bool) {
 
 // Account counts the things of one kind. Its methods take no lock, and accept a nil receiver, which has no limit.
 type Account struct {
-	kind           Kind
-	ledger         *Ledger
-	held, promised atomic.Int64
+	kind   Kind
+	ledger *Ledger
+	// count is the number of things that the server keeps.
+	count atomic.Int64
+	// promised is the lowest result of Limit, or 0. See Promise.
+	promised atomic.Int64
 }
 
-// NoCeiling is the argument of Limit for a kind that only the memory bounds.
+// NoCeiling is the argument of Limit for a kind that only the memory bounds. It is far above any
+// real count, and far enough below math.MaxInt64 that sums with it do not overflow.
 const NoCeiling = math.MaxInt64 / 8
 
 // Set records how many things the server keeps.
 func (a *Account) Set(n int64) {
-	if a != nil && a.held.Load() != n {
-		a.held.Store(n)
+	if a != nil && a.count.Load() != n {
+		a.count.Store(n)
 	}
 }
 
 // Add changes that number.
 func (a *Account) Add(n int64) {
 	if a != nil {
-		a.held.Add(n)
+		a.count.Add(n)
 	}
 }
 
@@ -164,10 +182,10 @@ func (a *Account) Held() int64 {
 	if a == nil {
 		return 0
 	}
-	return a.held.Load()
+	return a.count.Load()
 }
 
-// Limit returns how many things one owner may hold now, but at most ceiling. It is an argument for Fits.
+// Limit returns how many things one owner may have now, but at most ceiling. It is an argument for Fits.
 func (a *Account) Limit(ceiling int64) int64 {
 	if a == nil {
 		return ceiling
@@ -175,25 +193,47 @@ func (a *Account) Limit(ceiling int64) int64 {
 	return min(ceiling, max(a.promised.Load(), a.fitting((*Account).Held)))
 }
 
-// fitting returns the limit if each account held so many things.
-func (a *Account) fitting(held func(*Account) int64) int64 {
+// fitting returns the limit of one owner if each account had so many things as count says.
+func (a *Account) fitting(count func(*Account) int64) int64 {
 	size := a.ledger.Size()
-	unit := size / reserveUnits
 	left := size
 	for _, other := range *a.ledger.accounts.Load() {
 		if other != a {
-			reserve := unit * other.kind.reserve
-			left -= max(reserve, min(size/2, held(other)*other.kind.Cost)+reserve/5)
+			left -= other.kind.withheld(size, count(other))
 		}
 	}
-	reserve := unit * a.kind.reserve
-	used := held(a) * a.kind.Cost
-	forLightOwners := min(left+max(0, used-size/2), used+reserve/5)
-	return max(reserve, left-size/16, forLightOwners) / 5 * 4 / a.kind.Cost
+	available := a.kind.available(size, count(a), left)
+	forOneOwner := available / 5 * 4 // By Pressure, many light owners together still get all of it.
+	return forOneOwner / a.kind.Cost
+}
+
+// reserveBytes returns the kind's reserve in a ledger of some size.
+func (k *Kind) reserveBytes(size int64) int64 { return size / reserveUnits * k.reserve }
+
+// withheld returns the bytes of a ledger that a kind with n things keeps from the other kinds.
+func (k *Kind) withheld(size, n int64) int64 {
+	reserve := k.reserveBytes(size)
+	counted := min(n*k.Cost, size/maxCountedDivisor)
+	return max(reserve, counted+reserve/headroomDivisor)
+}
+
+// available returns the bytes of a ledger that a kind with n things may use, if the others leave so
+// many bytes. It is never less than the kind's reserve.
+func (k *Kind) available(size, n, left int64) int64 {
+	reserve := k.reserveBytes(size)
+	forAnyOwner := left - size/lastPartDivisor
+
+	// In the last part, the limit stays just above what the kind uses. By Pressure, only light owners
+	// pass such a limit. The bytes that do not count against the others do not count here either.
+	used := n * k.Cost
+	uncounted := max(0, used-size/maxCountedDivisor)
+	forLightOwners := min(used+reserve/headroomDivisor, left+uncounted)
+
+	return max(reserve, forAnyOwner, forLightOwners)
 }
 
 // Promise keeps the limit at n or above, whatever the other kinds use. It is for a setting that an operator
-// has changed from its default, and warns if the memory could never hold so much. An n of 0 ends the promise.
+// has changed from its default, and warns if the memory could never take so much. An n of 0 ends the promise.
 func (a *Account) Promise(setting string, n int64) {
 	if a == nil || a.promised.Swap(n) == n {
 		return
@@ -205,10 +245,13 @@ func (a *Account) Promise(setting string, n int64) {
 	}
 }
 
+// maxPromise bounds a promise, so that its product with the cost of any kind fits into an int64.
+const maxPromise = math.MaxInt32 * 1024
+
 // Changed returns the value of a setting, or 0 if that is its default. It is an argument for Promise.
 func Changed[T int32 | int64](value, usual T) int64 {
 	if value == usual {
 		return 0
 	}
-	return min(int64(value), math.MaxInt32*1024)
+	return min(int64(value), maxPromise)
 }

@@ -43,6 +43,11 @@ func Check(m *body.TopicQueueMappingDetail) error {
 	return nil
 }
 
+// unknownOffset stands for the LogicOffset or the EndOffset of an item that has none yet.
+const unknownOffset = -1
+
+// checkItems checks the history of one logical queue. Each item is a physical queue that it has
+// used, the oldest first. The newest has no logical offset while a remapping is under way.
 func checkItems(items []body.LogicQueueMappingItem) error {
 	if len(items) == 0 {
 		return errors.New("the list of items is empty")
@@ -50,22 +55,27 @@ func checkItems(items []body.LogicQueueMappingItem) error {
 	for i, item := range items {
 		isLastOfSeveral := i > 0 && i == len(items)-1
 		switch {
-		case item.StartOffset < 0 || item.Gen < 0 || item.LogicOffset < -1 ||
+		case item.StartOffset < 0 || item.Gen < 0 || item.LogicOffset < unknownOffset ||
 			item.QueueID < 0 || item.QueueID >= rocketmq.MaxStaticQueues:
 			return fmt.Errorf("mapping item %d has a number out of range (offset, gen or queue id)", i)
 		case item.BrokerName == "":
 			return fmt.Errorf("mapping item %d names no broker", i)
 		case item.LogicOffset < 0 && !isLastOfSeveral:
 			return errors.New("only the last of several mapping items may have a negative logic offset")
-		case item.EndOffset != -1 && item.EndOffset < item.StartOffset:
+		case item.EndOffset != unknownOffset && item.EndOffset < item.StartOffset:
 			return fmt.Errorf("mapping item %d ends before it starts", i)
 		case i == 0:
 		case item.Gen <= items[i-1].Gen:
 			return errors.New("the gen does not increase monotonically")
-		case item.LogicOffset >= 0 &&
-			item.LogicOffset-items[i-1].LogicOffset < max(1, items[i-1].EndOffset-items[i-1].StartOffset):
+		case item.LogicOffset >= 0 && item.LogicOffset-items[i-1].LogicOffset < leastSpan(items[i-1]):
 			return errors.New("the logic offset does not increase monotonically from one mapping item to the next")
 		}
 	}
 	return nil
+}
+
+// leastSpan returns how many logical offsets an item takes at least: one for each of its messages,
+// and one if it is empty or its end is unknown. Otherwise two items could claim the same offset.
+func leastSpan(item body.LogicQueueMappingItem) int64 {
+	return max(1, item.EndOffset-item.StartOffset)
 }

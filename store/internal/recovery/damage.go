@@ -42,11 +42,15 @@ func (r *Recovery) markTorn() error {
 func (r *Recovery) checkStart() error {
 	c := r.Checkpoint.Last
 	start := r.Log.Min()
-	_, grouped := r.Cold.Expired()
-	if r.peersMayRepair() && c.Joining && c.Hard < start { // Its state is ahead of its queues, and so hides their gap.
+	_, logsExpiry := r.Cold.Expired()
+	// The records from Hard to the start of the log are neither in the queues nor in the log. Other
+	// replicas show that by their state, but that of a joining one is ahead of its queues anyway.
+	if r.peersMayRepair() && c.Joining && c.Hard < start {
 		return r.Distrust(r.Path(layout.QueuesDir), layout.Outdated(c.Hard, start))
 	}
-	if r.Replicated || c.Grouped || grouped || r.Cold.Catalog().Active || c.SegmentSize == 0 || start <= c.Start {
+	isOrWasInGroup := r.Replicated || c.Grouped || logsExpiry
+	isFromEarlierRelease := c.SegmentSize == 0 // Its checkpoint has no Start to compare with.
+	if isOrWasInGroup || r.Cold.Catalog().Active || isFromEarlierRelease || start <= c.Start {
 		return nil
 	}
 	return r.Distrust(filepath.Dir(r.Log.Segments()[0].Path), fmt.Errorf(
@@ -58,33 +62,41 @@ func (r *Recovery) checkStart() error {
 // The state's applied offset adds at most one segment, because a joining replica's is far ahead of its log.
 func (r *Recovery) recreateSegments(folders *logdir.Set, applied int64) error {
 	size := r.Checkpoint.SegmentSize
-	known := max(r.Checkpoint.Last.Soft, r.Checkpoint.Last.Durable)
 	list, err := folders.Load()
-	if n := len(list.Segments); n > 0 && applied <= list.Segments[n-1].Base+2*size {
-		known = max(known, applied)
-	}
 	if err != nil {
 		return err
+	}
+	known := max(r.Checkpoint.Last.Soft, r.Checkpoint.Last.Durable) // The log has reached this offset.
+	if n := len(list.Segments); n > 0 {
+		endOfFiles := list.Segments[n-1].Base + size
+		if applied <= endOfFiles+size {
+			known = max(known, applied)
+		}
 	}
 	mayBeNew := r.Fresh || len(list.Segments) == 0
 	if known <= 0 && mayBeNew {
 		return nil
 	}
+	// An empty folder may be the mount point of a missing disk, whose segments are not lost and must
+	// not be replaced by zeros. That is possible among several folders, and outside the root.
 	if len(folders.Unverified()) > 0 {
 		return nil
 	}
-	// An empty folder outside the root may be the mount point of a missing disk.
 	dir := filepath.Clean(folders.Writable()[0])
 	if len(list.Segments) == 0 && filepath.Dir(dir) != r.Path() {
 		return nil
 	}
-	first := (known - 1) / size * size
+	// The segments from first to last, both given by their bases, must exist.
 	last := (known - 1) / size * size
+	first := last
 	if len(list.Segments) > 0 { // Retention may have passed an outdated checkpoint.
 		first = list.Segments[0].Base
 		last = max(last, list.Segments[len(list.Segments)-1].Base)
-		if first == last && first-size < known && known < first && r.isUnused(list.Segments[0].Path) {
-			first -= size // Only the segment that was made ahead of need is left.
+		endsInSegmentBefore := first-size < known && known < first
+		if first == last && endsInSegmentBefore && r.isUnused(list.Segments[0].Path) {
+			// Only the empty segment that was made ahead of need is left. Retention never deletes
+			// the segment in use, so that one was lost.
+			first -= size
 		}
 	} else if err := r.Distrust(dir, errors.New("all segments are missing from the commit log")); err != nil {
 		return err
@@ -106,7 +118,7 @@ func (r *Recovery) recreateSegments(folders *logdir.Set, applied int64) error {
 		}
 		r.damage[base] = fmt.Errorf("commit log segment %s was missing, truncated or empty, "+
 			"so its messages are unreadable until repaired", path)
-		// The mark may already stand for damage in a later segment.
+		// The mark is one above the highest damaged offset, which may be in a later segment.
 		r.Checkpoint.Damaged.Store(max(r.Checkpoint.Damaged.Load(), base+1))
 		if !r.Fresh { // RecoverLog marks a store without a checkpoint as torn.
 			if err := r.Amend(func(c *checkpoint.Record) { c.Torn = c.Torn || base+size >= known }); err != nil {
@@ -146,6 +158,7 @@ func (r *Recovery) fillUp(path string, size int64) error {
 // checkEnd notices the loss of a segment that began after the checkpoint cp. A master creates the next
 // segment before it fills one, so its log never ends where its files do. A replica's log rarely does.
 func (r *Recovery) checkEnd(cp checkpoint.Record, end int64) error {
+	mayBeWrittenByOther := cp.Grouped || r.HandedOver || r.java // Not by a single Castor broker.
 	switch {
 	case cp.Clean || end < r.Log.Allocated():
 		return nil
@@ -153,7 +166,9 @@ func (r *Recovery) checkEnd(cp checkpoint.Record, end int64) error {
 		r.Logger.Warn("the last commit log segment is full, so a later one may be lost; "+
 			"this replica counts as possibly lacking acknowledged records", zap.String("file", r.segmentPath(end-1)))
 		return r.markTorn()
-	case cp.Grouped || r.HandedOver || r.java || end <= cp.Soft:
+	case mayBeWrittenByOther: // Such a log can end where its files do.
+		return nil
+	case end <= cp.Soft: // The log has not grown since the checkpoint.
 		return nil
 	}
 	return r.Distrust(filepath.Join(filepath.Dir(r.segmentPath(end-1)), fmt.Sprintf("%020d", end)),

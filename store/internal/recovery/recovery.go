@@ -22,8 +22,13 @@ type Recovery struct {
 	*derived.Files
 	Cold    *coldtier.Tier
 	Repairs *repair.Repairer
-	// Indexing says that the index takes keys. The others are the settings in store.Config.
-	Indexing, Replicated, SyncFlush bool
+	// Indexing says that the index takes keys.
+	Indexing bool
+	// Replicated says that the store is opened as a replica of a group. The checkpoint's Grouped says
+	// whether it was one when it last ran.
+	Replicated bool
+	// SyncFlush says that a record must be synced before it is confirmed.
+	SyncFlush bool
 
 	// Fresh says that Begin has found no checkpoint, as in a new store or one of Java's.
 	Fresh bool
@@ -62,7 +67,7 @@ func (r *Recovery) Begin(folders *logdir.Set, stateFile string) error {
 		return r.recreateSegments(folders, state.AppliedIn(stateFile)) // The checkpoint is lost.
 	}
 	if err == nil && !r.Checkpoint.Last.Clean {
-		err = r.RestoreAbort()
+		err = r.RestoreAbort() // A damaged abort file must not pass for that of a Java broker.
 	}
 	if err == nil && r.Checkpoint.Last.Wiping {
 		return r.finishWipe(folders, stateFile)
@@ -72,7 +77,9 @@ func (r *Recovery) Begin(folders *logdir.Set, stateFile string) error {
 	}
 	last := r.Checkpoint.Last
 	toleratesLoss := r.peersMayRepair() || r.AcceptLoss
-	if !toleratesLoss || last.SegmentSize != r.Checkpoint.SegmentSize {
+	// The names and sizes of missing segments follow only from the size with which they were written.
+	knowsSegmentSize := last.SegmentSize == r.Checkpoint.SegmentSize
+	if !toleratesLoss || !knowsSegmentSize {
 		return nil
 	}
 	var applied int64
@@ -118,12 +125,17 @@ func (r *Recovery) RecoverLog(java bool) error {
 	cp := r.Checkpoint.Last
 	plan := r.makePlan(cp)
 	r.plan = plan
+	// An import gives a store that was handed over the metadata that its log does not have: that of
+	// Java's files, or that of a state which is older than the log. The checkpoint says so until
+	// Finish, so that an interrupted import is repeated.
 	lacksMetadata := foreign && r.State.Applied() < r.Log.Min()
 	needsImport := java || lacksMetadata
 	importing := r.HandedOver && needsImport
 	if err := r.markOpen(plan, importing); err != nil {
 		return err
 	}
+	// The log must reach the offset of the state, or it has lost records. That does not hold for a
+	// joining replica, whose state is a snapshot. It only cannot be master before its log gets there.
 	need := r.State.Applied()
 	if cp.Joining {
 		r.Log.JoinsAt.Store(max(need, r.Projections.Newest()))
@@ -223,6 +235,8 @@ func (r *Recovery) markOpen(plan recoveryPlan, importing bool) error {
 	if plan.powerLoss && c.Lazy { // Records were acknowledged before they were synced.
 		c.Torn = true
 	}
+	// What was not synced before a power loss may have holes. If the mark of an earlier one begins
+	// lower, it stays, because those records have still not been compared with the master's.
 	alreadyDubious := c.Dubious && c.Sound <= plan.synced
 	if plan.powerLoss && plan.synced >= 0 && !alreadyDubious {
 		c.Dubious = true
@@ -235,16 +249,19 @@ func (r *Recovery) markOpen(plan recoveryPlan, importing bool) error {
 	if !plan.powerLoss { // Otherwise Finish sets it.
 		c.Boot = r.Checkpoint.CacheID()
 	}
+	// The replay rewrites the derived files from here on. If it is interrupted, the next start must
+	// not trust them any further.
 	c.Soft = plan.log
 	c.Hard = min(c.Hard, plan.log)
 	if plan.reset {
 		c.Soft = plan.queues
 		c.Hard = plan.queues
 	}
+	// The former Soft also proved what is confirmed, and that must not be forgotten with it.
 	c.Confirmed = max(c.Confirmed, r.Checkpoint.Last.Soft)
 	c.Start = r.Log.Min()
-	if c.Seq == 0 && len(r.Log.Segments()) > 0 {
-		c.Durable = -1 // Another program has written the log.
+	if isFirstCheckpoint := c.Seq == 0; isFirstCheckpoint && len(r.Log.Segments()) > 0 {
+		c.Durable = -1 // Another program has written the log, so nothing says how far it is synced.
 	}
 	return r.Checkpoint.Write(c, true)
 }

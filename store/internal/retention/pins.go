@@ -60,17 +60,18 @@ func (c *Cleaner) setIncomplete(on bool) (err error) {
 	return err
 }
 
-// refreshPins moves the floor if a replica waits for that, and ends Pins.Incomplete if it can.
+// refreshPins saves a new floor if something needs one, and ends Pins.Incomplete if it can.
 func (c *Cleaner) refreshPins() error {
 	pinned := c.Derived.Projections.PinnedSegment()
-	complete := c.Pins.Incomplete.Load() && pinned >= c.Log.Min()
+	// No pin is left in the deleted part of the log, so the copies of its messages have arrived.
+	hasReceivedCopies := c.Pins.Incomplete.Load() && pinned >= c.Log.Min()
 	// A consumer that pops an old message adds a pin below the floor, which must then go down.
-	overtaken := pinned < c.Log.SegmentBase(c.Pins.Floor.Load())
-	if !complete && !overtaken && !c.Pins.Awaited() {
+	hasPinBelowFloor := pinned < c.Log.SegmentBase(c.Pins.Floor.Load())
+	if !hasReceivedCopies && !hasPinBelowFloor && !c.Pins.Awaited() {
 		return nil
 	}
 	err := c.Derived.RaiseFloor()
-	if complete && c.Pins.Floor.Load() >= c.Log.Min() {
+	if hasReceivedCopies && c.Pins.Floor.Load() >= c.Log.Min() {
 		err = errors.Join(err, c.setIncomplete(false))
 	}
 	return layout.IgnoreNoSpace(err)
@@ -85,8 +86,11 @@ func (c *Cleaner) postRoom(d Decision, r *Policy, deleted bool) {
 	oldestIsPinned := len(list) > 0 && list[0].Offset < next
 	wantsCopies := func() bool { return c.dueBelow(d, r) > start || c.Pins.Incomplete.Load() }
 	if oldestIsPinned && wantsCopies() {
-		room.Below = next
-		c.Log.CloseDeleted() // The copies need the space now, and may leave none for a checkpoint.
+		room.Below = next // This asks the master to copy the pinned messages to the end of the log.
+		// The copies need the space of the deleted segments now.
+		c.Log.CloseDeleted()
+		// The segment can go only after a synced checkpoint has passed it. That is written now,
+		// because the copies may leave no space for it.
 		if c.Derived.Saved().Hard < min(next, c.Log.Dispatched.Load()) {
 			_ = c.Derived.Save(true) // The deletion tries again, and reports a failure.
 		}
@@ -101,7 +105,9 @@ func (c *Cleaner) postRoom(d Decision, r *Policy, deleted bool) {
 	end := c.Log.End()
 	if disk, err := c.measureRoom(r, len(list) > 0); err == nil {
 		room.Capacity = disk.Capacity()
-		room.Limit, room.Stop = disk.Limits(end, d.Force && !stuck, r.Force && !d.Force)
+		isFreeing := d.Force && !stuck
+		willFreeWhenFuller := r.Force && !d.Force
+		room.Limit, room.Stop = disk.Limits(end, isFreeing, willFreeWhenFuller)
 	}
 	if c.Pins.Post(room, list) {
 		c.Logger.Info("the oldest segment has messages that are not due yet, "+

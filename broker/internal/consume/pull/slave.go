@@ -33,39 +33,48 @@ func (s *Service) suggestBroker(r *read, buf *scratch) {
 	}
 }
 
-// needsMaster reports whether a replica must pass a pull on. Only the master delivers a reset offset
-// and corrects one that is too high, and it may still have messages that the replica lacks.
+// needsMaster reports whether a pull must be left to a master that accepts requests. Only such a
+// master delivers a reset and corrects an offset that is out of range, and it may still have
+// messages that this replica lacks.
+//
+// On a follower that finds a pending reset, it also forgets what was served of the queue so far.
 func (s *Service) needsMaster(r *read, plan *store.Plan) bool {
 	if s.Journal.Accepting() != nil {
 		return false
 	}
-	_, reset := s.Tables.Reset(r.key.Group, r.key.Topic, r.key.QueueID)
-	// Such a pull waits for the next master. Served here, it would leave the reset pending, and its consumer would
-	// either read on at the old offset or be sent to the target twice.
-	awaitsElection := reset && s.Config().EnableControllerMode
-	if s.Journal.Active() != nil { // This master is handing over.
+	_, isResetPending := s.Tables.Reset(r.key.Group, r.key.Topic, r.key.QueueID)
+	// Served here, such a pull would leave the reset pending, and its consumer would either read on
+	// at the old offset or be sent to the target twice. So it waits for the next master. Without
+	// controllers no election brings one, and a slave that is alone must go on serving.
+	awaitsElection := isResetPending && s.Config().EnableControllerMode
+	if isHandingOver := s.Journal.Active() != nil; isHandingOver {
 		return awaitsElection
 	}
 	if plan.Status == store.OffsetTooSmall && s.Config().ForwardsPulls() {
 		return true
 	}
-	if reset {
-		s.Offsets.DropReading(r.key)
+	if isResetPending {
+		s.Offsets.DropReading(r.key) // What was served before the reset no longer counts as read.
 	}
-	moves := reset || responseCode(plan.Status, r.offset) == code.PullOffsetMoved
-	isPassedOn := moves && s.standsInForMaster()
+	movesConsumer := isResetPending || responseCode(plan.Status, r.offset) == code.PullOffsetMoved
+	isPassedOn := movesConsumer && s.standsInForMaster()
 	return isPassedOn || awaitsElection
 }
 
-// mayAskMaster reports whether a replica passes on the pull of a group from which it has had no heartbeat,
-// as after its restart. Older clients send none when they reconnect, but the master may have had one.
-// A pull that would wait is refused as usual, because it would occupy a worker. The client repeats it.
+// mayAskMaster reports whether a replica passes on the pull of a group from which it has had no
+// heartbeat, as after its restart. Older clients send none when they reconnect, but the master may
+// have had one.
+//
+// A forwarded pull occupies a worker that sends need too. So it is passed on only if it finds a
+// message at once, and while ForwardsStrangers sees enough idle workers. Any other is refused as
+// usual, and the client repeats it.
 func (s *Service) mayAskMaster(req *brokerapi.PullRequest, err error) bool {
 	if refusal, ok := errors.AsType[*code.Error](err); !ok || refusal.Code != code.SubscriptionNotExist {
 		return false
 	}
 	q := s.Queues.Get(req.Topic, req.QueueID)
-	return q != nil && req.Offset < q.Max() && s.standsInForMaster() && s.ForwardsStrangers()
+	findsMessage := q != nil && req.Offset < q.Max()
+	return findsMessage && s.standsInForMaster() && s.ForwardsStrangers()
 }
 
 // standsInForMaster reports whether consumers may take this replica for the master, which it can

@@ -19,7 +19,8 @@ func (s *Settings) assigns() bool {
 	return s != nil && s.ConsumeType == body.ConsumeActively && len(s.Subscriptions) == 0
 }
 
-// LastSubscription returns how a group has last asked for a topic. Without a record, its online members tell.
+// LastSubscription returns how a group has last asked for a topic. Without a record, its online
+// members tell. They say nothing about a retry topic, which never has a record.
 func (r *Registry) LastSubscription(group, topic string) state.Subscription {
 	if s, ok := r.deps.Tables.Subscription(group, topic); ok || message.IsRetryTopic(topic) {
 		return s
@@ -27,12 +28,20 @@ func (r *Registry) LastSubscription(group, topic string) state.Subscription {
 	return state.Subscription{Assigned: r.Group(group).Settings().assigns()}
 }
 
+// records reports whether a group's subscription to a topic belongs in the replicated state.
 func (r *Registry) records(group, topic string, s *Settings) bool {
-	if r.deps.Level == nil || r.deps.Level() < format.Level6 || r.deps.Journal.Forked() {
+	// The row needs format level 6, and the real log in place of an acting master's side log.
+	canStore := r.deps.Level != nil && r.deps.Level() >= format.Level6 && !r.deps.Journal.Forked()
+	if !canStore {
 		return false
 	}
-	return s.Model != body.Broadcasting && !rocketmq.IsSystemGroup(group) && !r.deps.Meta.IsImpliedGroup(group) &&
-		!message.IsRetryTopic(topic) && r.deps.Meta.IsStored(topic)
+	// The members of a broadcast keep their own offsets, so the broker owes their group nothing.
+	isOwedMessages := s.Model != body.Broadcasting && !rocketmq.IsSystemGroup(group)
+	if !isOwedMessages || message.IsRetryTopic(topic) {
+		return false
+	}
+	// Light message queues and their groups exist by their names alone, and get no rows.
+	return !r.deps.Meta.IsImpliedGroup(group) && r.deps.Meta.IsStored(topic)
 }
 
 // subscriptionChanges returns the changes that record the subscriptions of an online group. It runs for
@@ -49,6 +58,8 @@ func (r *Registry) subscriptionChanges(g *Group, s *Settings, o limits.Owner) (c
 		if !known && r.deps.Meta.AdmitSubscription(o, g.name, topic) != nil {
 			continue
 		}
+		// Only the first subscription sets the start. If a later one moved it, the messages in
+		// between would no longer be owed. An assignment is no subscription, and has set none.
 		if !known || old.Assigned {
 			from := s.From
 			if config := r.deps.Meta.Topic(topic); config != nil && schema.NamesReader(config.Attributes, g.name) {
@@ -76,7 +87,9 @@ func (r *Registry) noteAssignments(term *journal.Term, group string, s *Settings
 	}
 }
 
-// noteReplacement records that the parties of a group were two releases of one application.
+// noteReplacement clears the mark Separate from the topics of former members. Members that share
+// no topic look like two applications in one consumer group. If one side shuts down soon after the
+// other has joined, they were the old and the new release of one application instead.
 func (r *Registry) noteReplacement(term *journal.Term, group string, former map[string]*Subscription) {
 	for topic := range former {
 		if s, _ := r.deps.Tables.Subscription(group, topic); s.Separate && !r.deps.Journal.Forked() {

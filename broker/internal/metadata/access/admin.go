@@ -81,8 +81,10 @@ func (s *Service) plan(b *definition.Batch, caller *auth.Caller, c change) error
 	if err := checkExistence(&c, before); err != nil {
 		return err
 	}
-	if before == nil && c.Op == opDelete { // A group that is down may have the user.
-		if _, err := (auth.User{Name: c.Username}).Updated(body.UserInfo{}); err == nil && s.isTrusted(caller) {
+	if before == nil && c.Op == opDelete {
+		// A broker group that is down may have the user, so the deletion is shared all the same. That
+		// may be a super user, whom only a trusted caller may delete.
+		if isValidUsername(c.Username) && s.isTrusted(caller) {
 			b.Put(describeChange(b, c, nil, ""))
 		}
 		return nil
@@ -103,15 +105,32 @@ func (s *Service) plan(b *definition.Batch, caller *auth.Caller, c change) error
 	}
 	f := describeChange(b, c, after.user, caller.Name())
 	changes := append(s.planSeed(c.Username), c)
-	if c.Op == opCreate { // Groups that had the user before it had a head may have shared rules.
-		if rules, err := ruleChanges(f, true); err == nil {
-			if _, err := after.applyAll(rules); err == nil {
-				changes = append(changes, rules...)
-			}
-		}
+	if c.Op == opCreate {
+		changes = append(changes, earlierSharedRules(f, after)...)
 	}
 	s.put(b, f, changes...)
 	return nil
+}
+
+// isValidUsername reports whether a user can have a name. An empty update checks only the name.
+func isValidUsername(name string) bool {
+	_, err := auth.User{Name: name}.Updated(body.UserInfo{})
+	return err == nil
+}
+
+// earlierSharedRules returns the changes that give a new user the rules which other broker groups
+// have shared for its name. A group can share the rules of a user without the user itself, if that
+// is older than the sharing. Rules that cannot be applied are left out, so that they neither fail
+// the creation nor reach the log.
+func earlierSharedRules(f *definition.Family, created entry) []change {
+	rules, err := ruleChanges(f, true)
+	if err != nil {
+		return nil
+	}
+	if _, err := created.applyAll(rules); err != nil {
+		return nil
+	}
+	return rules
 }
 
 // isTrusted reports whether a caller may read passwords and manage super users.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/internal/storage/keywalk"
@@ -15,74 +16,113 @@ import (
 	"github.com/castor-mq/castor/store/queue"
 )
 
-// collect reads the copies of a message. Its states depend on those that follow what its producer has sent, so
-// the walk ends soon after that record.
+// collect reads the copies of a message into f.records, and says in f.incomplete whether one that
+// matters may be missing.
 func (x *search) collect(f *family) {
-	found := map[int64]*record{}
+	w := &copyWalk{
+		catalog: x.Meta, family: f, first: slices.MinFunc(f.seeds, byPosition),
+		found: map[int64]*record{}, sentAt: math.MinInt64,
+	}
 	for _, r := range f.seeds {
-		found[r.Position] = r
+		w.found[r.Position] = r
 	}
 	key := f.id
 	if seed := f.seeds[0]; !seed.hasKey(key) { // Its producer gave it no id.
 		key, _, _ = strings.Cut(seed.prop(message.PropKeys), " ")
 	}
-	first := slices.MinFunc(f.seeds, byPosition)
 	f.incomplete = !x.indexed() || x.Index.Dropped() > 0
 	searched := map[string]bool{}
-	firstIsIndexed := false
-	sent := int64(math.MinInt64) // The place of the oldest such record that is known.
-	for range 2 {                // The first pass can find the light message queues, whose groups have retries too.
+	for range 2 { // The first pass can find the light message queues, whose groups have retries too.
 		q := keywalk.Query{Keys: []string{key}}
-		for _, topic := range x.topicsOf(f, slices.Collect(maps.Values(found))) {
+		for _, topic := range x.topicsOf(f, slices.Collect(maps.Values(w.found))) {
 			if !searched[topic] {
 				searched[topic] = true
 				q.Topics = append(q.Topics, topic)
 			}
 		}
-		originals := 0
-		beyond := 0
-		visit := func(s keywalk.Step, r *record) bool {
-			if r != nil && r.isCopyOf(first, x.Meta) {
-				firstIsIndexed = firstIsIndexed || r.Position == first.Position
-				if r.group == "" {
-					sent = s.At
-					beyond = 0
-				}
-				isOriginal := r.group == "" && r.StoredIn == f.topic
-				if isOriginal {
-					originals++
-				}
-				if !isOriginal || originals <= maxOriginals {
-					found[r.Position] = r
-				}
-			}
-			if firstIsIndexed && 0 <= s.At && s.At < min(sent, f.oldest.At) {
-				beyond++
-			}
-			hasRoom := originals < maxOriginals || s.At > first.Position
-			return beyond < minSteps && hasRoom
-		}
-		// The loss of older keys cannot hide what has become of the message.
-		if err := x.each(q, visit); err != nil {
+		w.restart()
+		if err := x.each(q, w.visit); err != nil {
+			// The fault may lie in an older part of the index. That cannot hide what has become of
+			// the message, so the result is complete if the part from its first record on is intact.
 			x.report(err)
-			q.BeginMs = first.StoredMs
-			originals = 0
-			beyond = 0
-			f.incomplete = f.incomplete || x.each(q, visit) != nil
+			q.BeginMs = w.first.StoredMs
+			w.restart()
+			f.incomplete = f.incomplete || x.each(q, w.visit) != nil
 		}
-		if originals >= maxOriginals {
+		if w.originals >= maxOriginals {
 			x.gap(adminext.TooMany, nil)
 		}
 	}
-	f.records = slices.SortedFunc(maps.Values(found), byPosition)
+	f.records = slices.SortedFunc(maps.Values(w.found), byPosition)
 	if slices.ContainsFunc(f.records, func(r *record) bool { return r.damaged }) {
 		x.report(errDamaged)
 		f.incomplete = true
 	}
-	f.incomplete = f.incomplete || !firstIsIndexed
+	f.incomplete = f.incomplete || !w.firstIsIndexed
 }
 
-// topicsOf returns the topics that can hold a copy of a message, given some of its records.
+// copyWalk gathers the copies of a message while a walk goes from the newest keys to the oldest.
+//
+// What has become of a message follows from the records after the one that its producer has sent.
+// So the walk ends minSteps behind that record. Going on to the start of the index would make each
+// search as slow as the store is large.
+type copyWalk struct {
+	catalog *meta.Catalog
+	family  *family
+	// first is the oldest record that the first query has found.
+	first *record
+	// found has the copies by their log offsets.
+	found map[int64]*record
+	// firstIsIndexed is set once a walk has met first. Until then, the index may lack later copies.
+	firstIsIndexed bool
+	// sentAt is the step at which a walk has last met a copy that is neither a retry nor a dead
+	// letter. It is math.MinInt64 before that.
+	sentAt int64
+	// originals counts such copies in the message's own topic. A producer can send one id many times.
+	originals int
+	// stepsBehind counts the steps since the walk has passed both sentAt and the family's oldest step.
+	stepsBehind int
+}
+
+// restart prepares a walk that begins at the newest keys again.
+func (w *copyWalk) restart() {
+	w.originals = 0
+	w.stepsBehind = 0
+}
+
+// visit takes one step, at which r is nil unless it has a record. It reports whether the walk goes on.
+func (w *copyWalk) visit(s keywalk.Step, r *record) bool {
+	if r != nil && r.isCopyOf(w.first, w.catalog) {
+		w.add(s, r)
+	}
+	if w.firstIsIndexed && 0 <= s.At && s.At < min(w.sentAt, w.family.oldest.At) {
+		w.stepsBehind++
+	}
+	// Too many originals end the walk too, but not before it has reached first.
+	hasEnoughOriginals := w.originals >= maxOriginals && s.At <= w.first.Position
+	return w.stepsBehind < minSteps && !hasEnoughOriginals
+}
+
+// add keeps a copy, unless it is an original beyond the newest maxOriginals.
+func (w *copyWalk) add(s keywalk.Step, r *record) {
+	w.firstIsIndexed = w.firstIsIndexed || r.Position == w.first.Position
+	isFromProducer := r.group == ""
+	if isFromProducer {
+		w.sentAt = s.At
+		w.stepsBehind = 0
+	}
+	isOriginal := isFromProducer && r.StoredIn == w.family.topic
+	if isOriginal {
+		w.originals++
+	}
+	if !isOriginal || w.originals <= maxOriginals {
+		w.found[r.Position] = r
+	}
+}
+
+// topicsOf returns the topics that can have a copy of a message, given some of its records. These
+// are its own topic, the broker's topics in which any message can wait, and the topics with the
+// retries and dead letters of its consumer groups.
 func (x *search) topicsOf(f *family, records []*record) []string {
 	topics := append([]string{f.topic}, heldTopics...)
 	consumed := map[string]bool{f.topic: true}
@@ -99,7 +139,8 @@ func (x *search) topicsOf(f *family, records []*record) []string {
 				message.RetryPrefix + group, message.DLQPrefix + group,
 				receipt.RetryV1.Topic(group, topic), receipt.RetryV2.Topic(group, topic),
 			} {
-				// The index still has the copies in a deleted topic.
+				// The index still has the copies in a deleted topic, so every name is tried. With very
+				// many groups that would take too long, and only the topics that exist are.
 				if len(groups) <= adminext.MaxGroups || x.Queues.Topic(name) != nil {
 					topics = append(topics, name)
 				}
@@ -176,7 +217,8 @@ func (x *search) examine(v *message.View) (*record, error) {
 	return r, x.checkQueue(r)
 }
 
-// checkQueue sets the fields of a record that say whether its queue has it.
+// checkQueue sets the fields gone and foreign of a record. A record counts as foreign until its
+// queue is seen to point at it, because a topic of the same name may belong to another user now.
 func (x *search) checkQueue(r *record) error {
 	r.gone = true
 	r.foreign = true
@@ -185,6 +227,7 @@ func (x *search) checkQueue(r *record) error {
 		return nil
 	}
 	if horizon, _, ok := x.Compaction.Compacted(q.Topic, q.ID); ok && r.Offset < horizon {
+		// Compaction has passed the record, which is readable only if it has survived.
 		_, survives, err := x.Compaction.Survivor(nil, r.Position)
 		r.gone = !survives
 		if survives || err != nil {
@@ -194,6 +237,7 @@ func (x *search) checkQueue(r *record) error {
 	} else if low, _ := x.Store.MinOffset(q); r.Offset >= low {
 		r.gone = false
 	}
+	// The queue's unit tells whose the record is, also if consumers can no longer read it.
 	unit, err := q.At(r.Offset)
 	if errors.Is(err, queue.ErrRange) && !r.gone { // Only a copy has it.
 		unit, err = x.Store.Unit(q, r.Offset)
@@ -206,8 +250,8 @@ func (x *search) checkQueue(r *record) error {
 	return err
 }
 
-// precedesItsTopic reports whether a record was held back for a deleted topic whose name is in use
-// again.
+// precedesItsTopic reports whether a record, such as a timer, has waited for a deleted topic whose
+// name is in use again. A record that goes to another broker group is not for this group's topic.
 func (x *search) precedesItsTopic(r *record) bool {
 	return !x.Tables.Belongs(r.destination, r.Position) && !r.outbound && x.Meta.Topic(r.destination) != nil
 }

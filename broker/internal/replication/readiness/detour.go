@@ -74,7 +74,10 @@ func (s *survey) bestDetour(role *ha.Role, current string) string {
 		if p == nil || !p.report.hasBetterMaster(role) {
 			return false
 		}
-		return p.addr != role.MasterAddr || p.report.Epoch > role.Epoch
+		// The way to the master is the one that fails, so it is no detour. A former master that
+		// knows of a later epoch is a replica like the others.
+		isOwnMaster := p.addr == role.MasterAddr && p.report.Epoch <= role.Epoch
+		return !isOwnMaster
 	}
 	if usable(s.find(current)) {
 		return current

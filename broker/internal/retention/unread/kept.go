@@ -12,11 +12,12 @@ import (
 	"github.com/castor-mq/castor/store/queue"
 )
 
-// backlogs returns all queues that are kept, by the present values or for a grace. A queue that several topics
-// share belongs to the first.
+// backlogs returns all queues that are kept, by the present values or for a grace. A queue that
+// several topics share belongs to the first.
 func (s *Service) backlogs() (list []*backlog) {
 	index := map[*queue.Queue]*backlog{}
-	hold := func(owner string, q *queue.Queue, from int64) *backlog {
+	// keep makes sure that a queue is in the list, and is kept from an offset on at the latest.
+	keep := func(owner string, q *queue.Queue, from int64) *backlog {
 		if index[q] == nil {
 			index[q] = &backlog{Queue: q, from: math.MaxInt64, held: from, formerly: math.MaxInt64, owner: owner}
 			list = append(list, index[q])
@@ -24,36 +25,44 @@ func (s *Service) backlogs() (list []*backlog) {
 		index[q].held = min(index[q].held, from)
 		return index[q]
 	}
+
+	// First comes what the present attributes keep. Only that is owed.
 	seen := map[string]bool{}
 	for _, topic := range s.keptTopics() {
 		for _, owed := range s.family(topic, grace.Keeping(s.Meta.Topic(topic)), seen) {
-			b := hold(topic, owed.Queue, owed.from)
+			b := keep(topic, owed.Queue, owed.from)
 			b.from = owed.from
 			b.group = owed.group
 		}
 	}
+
+	// Former attributes go on keeping messages during their grace.
 	changes := s.Grace.Waiting()
 	for _, c := range changes {
 		if c.Name == schema.KeepUnread {
 			for _, owed := range s.family(c.Topic, c.Former, seen) {
-				hold(c.Topic, owed.Queue, owed.from)
+				keep(c.Topic, owed.Queue, owed.from)
 			}
 		}
 	}
 	for _, b := range list {
 		b.formerly = b.held
 	}
+
+	// So do the offsets that a command has moved or removed.
 	for _, h := range grace.KeptOffsetsIn(changes) {
 		if s.isCurrent(h) {
 			for _, q := range queuesOf(s.Queues, h.Topic) {
-				hold(h.Owner, q, h.From[q.ID]).hasHold = true
+				keep(h.Owner, q, h.From[q.ID]).hasHold = true
 			}
 		}
 	}
 	return list
 }
 
-// keptFrom returns where keeping begins for a queue that is owed or held from an offset on.
+// keptFrom returns where keeping really begins for a queue that should be kept from an offset on.
+// The master gives up the oldest messages of a backlog that exceeds its share of the disk, and
+// stores the new beginning as Tables.KeepFrom.
 func (s *Service) keptFrom(q *queue.Queue, from int64) int64 {
 	return min(max(from, s.Tables.KeepFrom(q.Topic, q.ID)), q.Max())
 }
@@ -94,15 +103,16 @@ func (s *Service) recentKeepings(topic string) (list []string) {
 // FirstKept returns, by queue id, the first offset that a topic keeps, or nil if it keeps nothing.
 func (s *Service) FirstKept(topic string) map[int32]int64 {
 	var list []backlog
-	group, holdsLetters := strings.CutPrefix(topic, message.DLQPrefix)
-	isRead := func(kept string) bool {
+	group, isDeadLetterTopic := strings.CutPrefix(topic, message.DLQPrefix)
+	keepsForGroup := func(kept string) bool {
 		return slices.Contains(keepersIn(s.Tables, kept, grace.Keeping(s.Meta.Topic(kept))), group)
 	}
 	if keepings := s.recentKeepings(topic); keepings != nil {
 		for _, keeping := range keepings {
 			list = append(list, s.owed(topic, keepersIn(s.Tables, topic, keeping), keeping != grace.AnyReader)...)
 		}
-	} else if holdsLetters && slices.ContainsFunc(s.keptTopics(), isRead) {
+	} else if isDeadLetterTopic && slices.ContainsFunc(s.keptTopics(), keepsForGroup) {
+		// Dead letters need no attribute. They are kept if any topic keeps messages for their group.
 		list = s.owedOfGroup(topic, group)
 	} else {
 		return nil

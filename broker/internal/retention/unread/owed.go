@@ -68,21 +68,33 @@ type Deps struct {
 // Service implements journal.MasterService. It is safe for concurrent use.
 type Service struct {
 	Deps
+	// topics caches the result of keptTopics.
 	topics atomic.Pointer[keptTopics]
-	stale  lifecycle.Signal // It asks for a measurement.
+	// stale asks for a measurement.
+	stale lifecycle.Signal
 
-	measuring longlock.Mutex // It is taken before mu.
-	charges   map[*queue.Queue]*charge
-	// measuredAt is the end of the log at this master's last measurement, or 0. Older retries and dead letters
-	// that come to be kept are not charged.
+	// measuring guards the next two fields for a whole measurement. It is taken before mu.
+	measuring longlock.Mutex
+	// charges says which messages of each kept queue count against the share.
+	charges map[*queue.Queue]*charge
+	// measuredAt is the end of the log at this master's last measurement, or 0. Older retries and
+	// dead letters that come to be kept are not charged.
 	measuredAt int64
 
+	// mu guards the next two fields.
 	mu sync.RWMutex
-	// accounts is empty on a follower. total is the size of all that is owed, apart from sends under way.
-	accounts     map[string]*account
-	total, share atomic.Int64
-	sizes        map[string]int64 // The charged bytes in the queues of each topic, at the last measurement.
-	equalPart    atomic.Int64     // The share, divided among the kept topics.
+	// accounts has what is charged to each kept topic. It is empty on a follower.
+	accounts map[string]*account
+	// sizes has the charged bytes in the queues of each topic, at the last measurement.
+	sizes map[string]int64
+
+	// total is the size in bytes of all that is owed, apart from sends under way.
+	total atomic.Int64
+	// share is the part of the disk, in bytes, beyond which sends to kept topics are refused.
+	share atomic.Int64
+	// equalPart is the share, divided among the kept topics. A topic within it is never refused, so
+	// one topic that fills the share does not stop the others.
+	equalPart atomic.Int64
 }
 
 // New returns a service that the caller must register with the journal.
@@ -119,17 +131,29 @@ func keptIn(tables *state.Tables) (names []string) {
 	return names
 }
 
-// backlog says from where a queue is owed.
+// backlog says from which offset a queue is owed to its consumer groups, and from which it is kept.
+//
+// The two differ after a change that releases messages, because the former state applies until the
+// change's grace ends. Invariant, once backlogs has set all fields: held <= formerly <= from.
 type backlog struct {
 	*queue.Queue
-	// from can lie below the first message. group is owed it, or is empty if the topic has no readers.
-	from  int64
+	// from is the first offset that is owed now. It can lie below the first message.
+	from int64
+	// group is the consumer group that is owed from. It is empty if the topic has no readers.
 	group string
-	// The rest is set by backlogs. The grace of a command keeps the messages from held on, which is at most from.
-	// formerly is held without the holds. owner is the kept topic, whose retries or dead letters the queue may have.
-	held, formerly int64
-	hasHold        bool
-	owner          string
+
+	// Only backlogs sets the remaining fields.
+
+	// formerly is the first offset that is owed by the topic's present attributes, or by former ones
+	// that still have their grace. It is computed from the groups' present offsets.
+	formerly int64
+	// held is the first offset that is kept for any reason. It lies below formerly if a command, such
+	// as a reset, has moved or removed offsets, and its grace keeps what they had kept before.
+	held int64
+	// hasHold is set while the grace of such a command covers the queue.
+	hasHold bool
+	// owner is the kept topic. It differs from Topic for a queue of retries or dead letters.
+	owner string
 }
 
 func (s *Service) readers(topic string) []string { return readersIn(s.Tables, topic) }
@@ -192,7 +216,11 @@ func groupTopics(group, topic string) []string {
 	}
 }
 
-// owedOfGroup is owed for one of groupTopics. A dead letter is done once an operator or a worker has dealt with it.
+// owedOfGroup is owed for one of groupTopics. Retries are owed to their group like other messages.
+//
+// A group never reads its own dead letters, so its offsets cannot release them. A dead letter is
+// done once an operator has dealt with it, or the workers have consumed it. Those are the defined
+// consumer groups that read the topic of dead letters.
 func (s *Service) owedOfGroup(topic, group string) []backlog {
 	if !strings.HasPrefix(topic, message.DLQPrefix) {
 		return s.owed(topic, append(s.readers(topic), group), false)

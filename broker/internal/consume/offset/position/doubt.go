@@ -9,8 +9,13 @@ import "math"
 // So both events store the range of offsets that may be outdated, and a pull in that range is sent back. The first
 // pull outside of it shows that the group is in the present queue. A consumer that starts afresh never notices it.
 
-// Doubt holds the offsets from Low to High, both included. The zero value holds none.
-type Doubt struct{ Low, High int64 }
+// Doubt is the range of offsets that may be outdated. The zero value is the empty range.
+type Doubt struct {
+	// Low is the first such offset. After a loss, the messages that have survived end at Low-1.
+	Low int64
+	// High is the last one. It is math.MaxInt64 if nobody knows how far consumers have come.
+	High int64
+}
 
 // AnyOffset stands for a range that is not known, so that the group repeats messages and skips none.
 var AnyOffset = Doubt{High: math.MaxInt64}
@@ -86,7 +91,8 @@ func (m *Machine) Report(first, end int64, lowest Optional) Effects {
 // mayBeOutdated reports whether an offset can stem from the deleted topic or from the lost messages.
 func (m *Machine) mayBeOutdated(offset int64) bool {
 	wasServedSinceLoss := m.Doubt.IsOfLoss() && offset <= m.Reading.End
-	isPresent := m.Memory.isInPresentQueue || wasServedSinceLoss || offset <= m.Queue.Min
+	skipsNothing := offset <= m.Queue.Min // Wherever it stems from, it passes no stored message.
+	isPresent := m.Memory.isInPresentQueue || wasServedSinceLoss || skipsNothing
 	return !isPresent && m.Doubt.holds(offset)
 }
 
@@ -94,7 +100,10 @@ func (m *Machine) mayBeOutdated(offset int64) bool {
 // a loss to the group's offset, or to the end of the surviving messages if that offset is beyond them.
 func (m *Machine) pullInDoubt(p Pull, e *Effects) {
 	if !m.mayBeOutdated(p.Offset) {
-		if !m.Doubt.IsOfLoss() || !p.AwaitsLostHosts {
+		// Such a pull usually ends the doubt. But while a host with the lost log may still run,
+		// other members can be reading there, and would come back with outdated offsets.
+		othersMayReadLostLog := m.Doubt.IsOfLoss() && p.AwaitsLostHosts
+		if !othersMayReadLostLog {
 			e.EndDoubt = m.Enter().EndDoubt
 		}
 		return
@@ -109,31 +118,41 @@ func (m *Machine) pullInDoubt(p Pull, e *Effects) {
 	m.Memory.sentFrom = p.Offset
 }
 
-// commitInDoubt keeps an outdated offset from becoming the group's, where it would release messages and hide
-// their loss. It becomes the end of the messages that the consumer can have had of the present queue.
-func (m *Machine) commitInDoubt(c Commit) (e Effects) {
-	isOfConsumer := c.From.ClientID != "" || c.From.MayBeMember
-	switch {
-	case !m.Doubt.holds(c.Offset):
-	case c.IsOfTool && c.Offset <= m.Queue.End && m.Doubt.IsOfLoss():
-		e.Doubt = doubtAfter(c.Offset) // The tool has chosen that offset among the present messages.
-	case c.IsOfTool && c.Offset <= m.Queue.End:
-		e = m.Enter()
-	case !isOfConsumer: // The doubt stays, so a consumer that goes on from this offset is sent back.
-	case m.Memory.isInPresentQueue:
-	case c.PullsThere: // Machine.Pull has let this offset pass.
-	case !m.Doubt.IsOfLoss():
-		e.Ignore = true
-		e.Offset = some(max(m.Offset, 0)) // With an offset, the group is owed the queue.
-	case c.Offset > m.Reading.End:
-		e.Ignore = true
-		e.Offset = some(m.Doubt.Low - 1)
+// commitInDoubt keeps an outdated offset from becoming the group's, where it would release messages
+// and hide their loss. Ignoring every commit in the range would be simpler, but would also ignore
+// the tools, and the consumers that have come that far in the present queue.
+func (m *Machine) commitInDoubt(c Commit) Effects {
+	if !m.Doubt.holds(c.Offset) {
+		return Effects{}
 	}
-	return e
+	if c.IsOfTool && c.Offset <= m.Queue.End { // The tool has chosen among the present messages.
+		if m.Doubt.IsOfLoss() {
+			return Effects{Doubt: doubtAfter(c.Offset)} // Consumers may still have higher offsets.
+		}
+		return m.Enter()
+	}
+	if isOfConsumer := c.From.ClientID != "" || c.From.MayBeMember; !isOfConsumer {
+		return Effects{} // The doubt stays, so a consumer that goes on from this offset is sent back.
+	}
+	// A commit inside a pull from the same offset has passed Machine.Pull.
+	if m.Memory.isInPresentQueue || c.PullsThere {
+		return Effects{}
+	}
+	if !m.Doubt.IsOfLoss() {
+		// The consumer has read nothing of the new topic. Its group still gets an offset, so that it
+		// is owed the queue.
+		return Effects{Ignore: true, Offset: some(max(m.Offset, 0))}
+	}
+	if c.Offset > m.Reading.End {
+		// The consumer has read lost messages, and so all of those that have survived.
+		return Effects{Ignore: true, Offset: some(m.Doubt.Low - 1)}
+	}
+	return Effects{}
 }
 
-// isFromBeforeSendingBack reports whether a consumer that was sent back commits an offset from before that. It does
-// so for as long as it would after a reset.
+// isFromBeforeSendingBack reports whether a consumer that was sent back commits an offset from
+// before that. As after a reset, clients go on committing their old offsets for some seconds. A
+// commit is new if the pulls that were served since then explain it.
 func (m *Machine) isFromBeforeSendingBack(c Commit) bool {
 	isSentBack := m.Memory.HasSentBack() && c.From.Conn == m.Memory.sentBack
 	return isSentBack && c.Offset <= m.Memory.sentFrom && !m.followsPulls(c)
