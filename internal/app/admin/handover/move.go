@@ -25,23 +25,22 @@ const (
 	proxyRouteLife = 20 * time.Second
 	// slowPlans is how often the first plan is repeated after a timeout.
 	slowPlans = 3
-	// namesTimeout is the time in which a name server must answer to take part in a rescue.
-	namesTimeout = 2 * time.Second
+	// nameServerTimeout is the time in which a name server must answer to take part in a rescue.
+	nameServerTimeout = 2 * time.Second
 )
 
 // MoveOptions say which topics move, and where.
 type MoveOptions struct {
 	Options
-	Topics []string
+	Topics []string // The topics to move.
 	To     []string // The broker groups that are to take all sends.
 	// From takes the place of Topics. All topics that have moved to these broker groups go back, or to To.
 	From      []string
 	SkipUsers []string // These users are neither copied nor compared. "*" means all.
-	DryRun    bool
+	DryRun    bool     // The plan is shown, and nothing is changed.
 
 	self        string   // The command's own user, which every broker group has.
-	nameServers []string // All of them.
-	needed      []string // The name servers that Failed does not name.
+	nameServers []string // All that the command was given, whether or not they answer.
 }
 
 // Move shows a plan, asks the operator, and moves the sends of some topics.
@@ -50,30 +49,56 @@ func (run *Runner) Move(ctx context.Context, o MoveOptions) error {
 	o.To = sortedSet(o.To)
 	o.self = run.Client.Credentials.AccessKey
 	o.nameServers = run.Client.NameServers
-	o.needed = except(o.nameServers, o.Failed)
-	o.Failed = except(o.Failed, o.nameServers)
-	limited, cancel := context.WithTimeout(ctx, namesTimeout)
+	limited, cancel := context.WithTimeout(ctx, nameServerTimeout)
 	defer cancel()
-	if running := except(o.nameServers, sortedSet(o.needed, run.DropSilentNameServers(limited))); len(running) > 0 {
-		return fmt.Errorf("-without: the name server %s is running", running[0])
+	reader, silent := run.WithoutSilentNameServers(limited)
+	names, err := chooseNameServers(o.nameServers, o.Failed, silent)
+	if err != nil {
+		return err
 	}
-	answering := filter(o.needed, func(addr string) bool { return slices.Contains(run.Client.NameServers, addr) })
-	if err := cmp.Or(run.Client.RequireInside(ctx), o.checkMove()); err != nil {
+	o.Failed = except(o.Failed, o.nameServers) // From here on it names only broker groups.
+	if err := cmp.Or(reader.Client.RequireInside(ctx), o.checkMove()); err != nil {
 		return err
 	}
 	failures := map[string]*failure{}
 	for _, name := range o.Failed {
 		failures[name] = &failure{reason: "-without names it"}
 	}
-	batches, err := run.batches(ctx, o)
+	batches, err := reader.batches(ctx, o)
 	for _, to := range slices.Sorted(maps.Keys(batches)) {
 		o.To = strings.Split(to, ",")
 		o.Topics = batches[to]
-		run.Client.NameServers = answering
-		m := &move{Runner: run, MoveOptions: o, id: rand.Text(), failures: failures, interrupted: ctx.Err}
+		m := &move{
+			Runner: run.withNameServers(names.answering), MoveOptions: o, required: names.required,
+			id: rand.Text(), failures: failures, interrupted: ctx.Err,
+		}
 		err = errors.Join(err, m.run(ctx))
 	}
 	return err
+}
+
+// nameServerChoice says which name servers a move asks.
+//
+// A name server that misses a move keeps an outdated record, and may keep sends paused. So an
+// ordinary move needs them all, unless the operator gives one up. A rescue cannot wait for that,
+// because the same failure may have taken a broker group and a name server.
+type nameServerChoice struct {
+	// required has all name servers that -without does not name.
+	required []string
+	// answering has those of required that have answered at once. It has all of them if none has.
+	answering []string
+}
+
+// chooseNameServers fails if the operator wants to go without a name server that answers.
+func chooseNameServers(all, without, silent []string) (nameServerChoice, error) {
+	required := except(all, without)
+	if running := except(except(all, required), silent); len(running) > 0 {
+		return nameServerChoice{}, fmt.Errorf("-without: the name server %s is running", running[0])
+	}
+	if len(silent) == len(all) {
+		return nameServerChoice{required: required, answering: required}, nil
+	}
+	return nameServerChoice{required: required, answering: except(required, silent)}, nil
 }
 
 func (o *MoveOptions) checkMove() error {
@@ -94,18 +119,27 @@ func (o *MoveOptions) checkMove() error {
 	return o.Check()
 }
 
-// move is one run of the command.
+// move carries out one batch of the command, which has the topics with the same targets.
 type move struct {
+	// Runner is the move's own. Its client begins with the name servers that answer, and is replaced
+	// when the move needs others. No other batch or command sees that.
 	*Runner
 	MoveOptions
-	id       string
-	plan     *movePlan
+	// required is nameServerChoice.required.
+	required []string
+	// id marks the records that this move writes, so that it notices when another has taken over.
+	id string
+	// plan is the latest plan. It is nil before the first survey.
+	plan *movePlan
+	// failures has the broker groups that take no sends. All batches share it.
 	failures map[string]*failure
-	owned    []string // The topics whose records have had the id.
-
-	interrupted func() error // It fails once the operator has interrupted the command.
+	// owned has the topics whose records have had the id.
+	owned []string
+	// interrupted fails once the operator has interrupted the command.
+	interrupted func() error
 }
 
+// run first rescues the topics whose sends fail, and then moves the others.
 func (m *move) run(ctx context.Context) error {
 	if err := m.makeFirstPlan(ctx); err != nil {
 		return err
@@ -117,7 +151,10 @@ func (m *move) run(ctx context.Context) error {
 		}
 	}
 	var err error
-	if !slices.ContainsFunc(m.plan.moves, func(t *topicMove) bool { return len(t.stuck) > 0 }) { // No send waits.
+	// Closing the gaps of earlier rescues can take long and ask questions. While sends go to a failed
+	// broker group, it is left to a later run.
+	hasFailingSends := slices.ContainsFunc(m.plan.moves, func(t *topicMove) bool { return len(t.stuck) > 0 })
+	if !hasFailingSends {
 		err = adminclient.ForEach(m.plan.topics, func(use *topicUse) error { return m.closeGaps(ctx, use) })
 	}
 	err = errors.Join(err, m.rescue(ctx))
@@ -128,10 +165,10 @@ func (m *move) run(ctx context.Context) error {
 		m.Printf("This leaves %q.\n", m.Topics)
 	}
 	m.plan = m.planFor(m.Topics)
-	return errors.Join(err, m.moveInOrder(ctx))
+	return errors.Join(err, m.moveGradually(ctx))
 }
 
-// makeFirstPlan outlasts a slow server, which must not end a command that is to lift a hold.
+// makeFirstPlan outlasts a slow server, which must not end a command that is to resume sends.
 func (m *move) makeFirstPlan(ctx context.Context) error {
 	err := m.makePlan(ctx)
 	for i := 0; i < slowPlans && errors.Is(err, context.DeadlineExceeded); i++ {
@@ -141,12 +178,18 @@ func (m *move) makeFirstPlan(ctx context.Context) error {
 	return err
 }
 
-// moveInOrder is the move of topics that take sends, and so can wait for their clients.
-func (m *move) moveInOrder(ctx context.Context) error {
-	// An undoing lifts a hold, and a rescue that is refused must not delay the next batch.
-	isRescue := len(m.failures) > 0 && !slices.ContainsFunc(m.plan.moves, func(t *topicMove) bool { return !t.undoes })
-	if len(m.Client.NameServers) < len(m.needed) && !isRescue {
-		m.Client.NameServers = m.needed // Only a rescue goes on without one that may just be slow.
+// needsAllNameServers reports whether the plan must wait for the required name servers that were
+// silent, and may just be slow. Beside a failed broker group, two plans need not: one that only
+// undoes moves, because that resumes sends, and one without moves, which would delay the next batch.
+func (p *movePlan) needsAllNameServers() bool {
+	movesSends := slices.ContainsFunc(p.moves, func(t *topicMove) bool { return !t.undoes })
+	return len(p.failures) == 0 || movesSends
+}
+
+// moveGradually is the move of topics that take sends, and so can wait for their clients.
+func (m *move) moveGradually(ctx context.Context) error {
+	if len(m.Client.NameServers) < len(m.required) && m.plan.needsAllNameServers() {
+		m.Runner = m.withNameServers(m.required)
 		if err := m.makeFirstPlan(ctx); err != nil {
 			return err
 		}
@@ -222,7 +265,7 @@ func (m *move) carryOut(ctx context.Context) error {
 	if err := m.shiftOrdered(ctx, ordered, m.NoHold); err != nil {
 		return err
 	}
-	if len(ordered) == 0 || m.NoHold { // Otherwise the hold has taken that long.
+	if len(ordered) == 0 || m.NoHold { // Otherwise the pause has taken that long.
 		m.Printf("Waiting %v for the producers to learn the new route.\n", m.RouteWait)
 		clock.Sleep(ctx, m.Client.Clock, m.RouteWait)
 	}
@@ -280,44 +323,57 @@ func (m *move) checkOwned(ctx context.Context) (map[string]adminclient.Move, err
 	return stored, err
 }
 
-// shift lets the targets take the sends, and then no other broker group.
-func (m *move) shift(ctx context.Context, moves []*topicMove, held bool) error {
-	opened := Placement{}
-	closed := Placement{}
-	lists := map[string]string{}
+// shift lets the targets take the sends, and then no other broker group. paused says that the name
+// servers hide the writable queues of these topics meanwhile.
+func (m *move) shift(ctx context.Context, moves []*topicMove, paused bool) error {
 	for _, t := range moves {
 		if err := m.Retry(ctx, m.Options, func() error { return m.settleTargetNotes(ctx, t) }); err != nil {
 			return err
 		}
-		queues := map[string]int32{}
-		for name, config := range t.configs {
-			if slices.Contains(m.To, name) {
-				opened.Add(name, config, config.Perm|rocketmq.PermReadWrite)
-				queues[name] = config.WriteQueueNums
-			} else if IsWritable(config.Perm) || slices.Contains(t.record.From, name) || t.notes[name] {
-				closed.Add(name, config, config.Perm&^rocketmq.PermWrite)
-			}
-		}
-		if t.record.List != "" {
-			lists[t.name] = adminclient.OrderList(queues)
-		} else if t.needsList {
-			lists[t.name] = ""
-		}
 	}
-	if err := m.change(ctx, moves, adminclient.MoveSwitching, held, lists, opened, closed); err != nil {
+	opened, closed, lists := planShift(moves, m.To)
+	if err := m.change(ctx, moves, adminclient.MoveSwitching, paused, lists, opened, closed); err != nil {
 		return err
 	}
 	return m.Retry(ctx, m.Options, func() error { return m.leaveNotes(ctx, moves) })
 }
 
+// planShift returns the queues that open and those that close when the sends pass to some targets.
+// lists has the new fixed list of queues of each topic whose list changes. An empty one is deleted.
+func planShift(moves []*topicMove, targets []string) (opened, closed Placement, lists map[string]string) {
+	opened = Placement{}
+	closed = Placement{}
+	lists = map[string]string{}
+	for _, t := range moves {
+		queues := map[string]int32{}
+		for name, config := range t.configs {
+			// Queues that the plan shows as closed may not be. A source may have a new master that
+			// lacks an earlier run's change, and a closing.Marker changes only the route.
+			mayTakeSends := IsWritable(config.Perm) || slices.Contains(t.record.From, name) || t.notes[name]
+			if slices.Contains(targets, name) {
+				opened.Add(name, config, config.Perm|rocketmq.PermReadWrite)
+				queues[name] = config.WriteQueueNums
+			} else if mayTakeSends {
+				closed.Add(name, config, config.Perm&^rocketmq.PermWrite)
+			}
+		}
+		if hadList := t.record.List != ""; hadList {
+			lists[t.name] = adminclient.OrderList(queues)
+		} else if t.needsList { // Its list has only served to pause the sends. See noQueues.
+			lists[t.name] = ""
+		}
+	}
+	return opened, closed, lists
+}
+
 // change records a stage, makes the placements in turn, and then replaces the fixed lists of queues.
 func (m *move) change(
-	ctx context.Context, moves []*topicMove, stage adminclient.MoveStage, held bool,
+	ctx context.Context, moves []*topicMove, stage adminclient.MoveStage, paused bool,
 	lists map[string]string, placements ...Placement,
 ) error {
 	o := m.Options
 	o.guard = func() error {
-		if stage == adminclient.MoveHolding && m.interrupted() != nil { // An interrupt ends a hold between requests.
+		if stage == adminclient.MoveHolding && m.interrupted() != nil { // An interrupt ends a pause between requests.
 			return m.interrupted()
 		}
 		_, err := m.checkOwned(ctx)
@@ -328,7 +384,7 @@ func (m *move) change(
 		for name := range m.failures {
 			delete(placements[i], name)
 		}
-		err = m.Place(ctx, o, placements[i], held)
+		err = m.Place(ctx, o, placements[i], paused)
 	}
 	if err != nil {
 		return err

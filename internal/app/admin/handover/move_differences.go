@@ -110,8 +110,10 @@ func (p *movePlan) compareProtection(source, target *brokerGroup) {
 	}}
 	for _, tls := range tlsProtections {
 		key := tls[0]
-		strict := tls[1]
-		if source.Config[key] == strict && !target.IsCastor { // Apache's broker does not tell its TLS settings.
+		strict := tls[1] // The value with which the setting keeps clients out.
+		if source.Config[key] == strict && !target.IsCastor {
+			// Apache's broker does not tell its TLS settings. Check would take that for a weaker
+			// protection and refuse every such move, so it does not see this key.
 			delete(f.Configs[source.Name], key)
 			p.differ("%s has %s=%s, which is unknown of %s", source.Name, key, strict, target.Name)
 		} else if target.Config[key] == strict && source.Config[key] != strict {
@@ -125,7 +127,9 @@ func (p *movePlan) compareProtection(source, target *brokerGroup) {
 
 // compareClients says what the further queues mean for a topic's consumers.
 func (p *movePlan) compareClients(t *topicMove) {
-	for _, name := range except(t.stuck, t.hosts) {
+	// These broker groups have failed and do not even tell their settings, so the survey lacks them.
+	silentSources := except(t.stuck, t.hosts)
+	for _, name := range silentSources {
 		p.differ("users and settings that were changed only on %s are not copied", name)
 	}
 	for _, r := range t.readers {
@@ -138,7 +142,9 @@ func (p *movePlan) compareClients(t *topicMove) {
 				idle, len(r.members), r.group, t.name)
 		}
 	}
-	if len(t.record.Opened) == 0 || t.record.Stage != adminclient.MoveOpening {
+	// The rest concerns queues that are new to the consumers, and only until those take sends.
+	opensNewQueues := len(t.record.Opened) > 0 && t.record.Stage == adminclient.MoveOpening
+	if !opensNewQueues {
 		return
 	}
 	for _, r := range t.readers {
@@ -146,7 +152,7 @@ func (p *movePlan) compareClients(t *topicMove) {
 			p.refuse("%q broadcasts and is offline, so it would skip messages; start it, or give -ignore", r.group)
 		}
 	}
-	for _, name := range except(t.stuck, t.hosts) {
+	for _, name := range silentSources {
 		p.differ("a consumer group that only %s knows may skip messages; repeat this command when it is back", name)
 	}
 	p.differ("consumers rebalance once, which can repeat some messages")

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/app/admin/adminclient"
-	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 )
@@ -60,7 +59,9 @@ func (m *move) shiftOrdered(ctx context.Context, moves []*topicMove, noHold bool
 	}
 	intact := filter(moves, func(t *topicMove) bool { return t.record.Stage != adminclient.MoveSwitching })
 	h.resume = func(ctx context.Context) ([]string, error) {
-		for _, addr := range m.DropSilentNameServers(ctx) {
+		answering, silent := m.WithoutSilentNameServers(ctx)
+		m.Client = answering.Client // The rest of the undoing, also in the caller, must not wait for them.
+		for _, addr := range silent {
 			m.Printf("The name server %s does not answer, and may keep the hold until the command is repeated.\n", addr)
 		}
 		return topicNames(intact), m.resume(ctx, intact)
@@ -78,18 +79,6 @@ func (m *move) shiftOrdered(ctx context.Context, moves []*topicMove, noHold bool
 		}
 		return m.shift(ctx, moves, true)
 	})
-}
-
-// DropSilentNameServers lets a command go on with the name servers that answer, if any does.
-func (run *Runner) DropSilentNameServers(ctx context.Context) (silent []string) {
-	all := run.Client.NameServers
-	errs := make([]error, len(all))
-	cluster.Parallel(all, func(i int, addr string) { errs[i] = run.Client.Answers(ctx, addr) })
-	silent = filter(all, func(addr string) bool { return errs[slices.Index(all, addr)] != nil })
-	if len(silent) < len(all) {
-		run.Client.NameServers = except(all, silent)
-	}
-	return silent
 }
 
 // stop takes all writable queues out of the routes.

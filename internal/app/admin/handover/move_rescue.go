@@ -13,13 +13,10 @@ import (
 	"github.com/castor-mq/castor/remoting/body"
 )
 
-// rescue moves at once the topics that a failed broker group keeps from taking sends. It takes them out of
-// m.Topics. A topic that cannot move stays there, and does not hold up the others.
+// rescue moves at once the topics that a failed broker group keeps from taking sends. It takes them
+// out of m.Topics. A topic that cannot move stays there, and does not delay the others.
 func (m *move) rescue(ctx context.Context) error {
-	urgent := filter(m.Topics, func(topic string) bool {
-		p := m.planFor([]string{topic})
-		return len(p.refusals) == 0 && len(p.moves) > 0 && p.moves[0].urgent
-	})
+	urgent := m.urgentTopics()
 	if len(urgent) == 0 {
 		return nil
 	}
@@ -34,13 +31,10 @@ func (m *move) rescue(ctx context.Context) error {
 		return err
 	}
 	var declined error
-	if ordered := topicNames(filter(m.plan.moves, (*topicMove).needsHold)); len(ordered) > 0 && !m.NoHold {
-		question := fmt.Sprintf("Resume %q too, although new messages can overtake those that are left?", ordered)
-		if m.Yes || m.Confirm(question) != nil { // -yes promises to keep the order.
-			m.plan = m.planFor(except(urgent, ordered))
-			declined = fmt.Errorf("%q did not move, to keep the order; %s -no-hold gives it up",
-				ordered, adminclient.MoveCommand(ordered, m.To))
-		}
+	if staying := m.topicsThatKeepTheirOrder(); len(staying) > 0 {
+		m.plan = m.planFor(except(urgent, staying))
+		declined = fmt.Errorf("%q did not move, to keep the order; %s -no-hold gives it up",
+			staying, adminclient.MoveCommand(staying, m.To))
 	}
 	if len(m.plan.moves) == 0 {
 		return declined
@@ -49,6 +43,31 @@ func (m *move) rescue(ctx context.Context) error {
 		return fmt.Errorf("%w; repeat the command to go on", err)
 	}
 	return declined
+}
+
+// urgentTopics returns the topics that need a rescue and can have one. Each is planned alone, because
+// in a common plan the refusal of one would stop them all.
+func (m *move) urgentTopics() []string {
+	return filter(m.Topics, func(topic string) bool {
+		p := m.planFor([]string{topic})
+		return len(p.refusals) == 0 && len(p.moves) > 0 && p.moves[0].urgent
+	})
+}
+
+// topicsThatKeepTheirOrder returns the ordered topics of the plan that must not be rescued. Their
+// new messages could overtake those that are left on the failed broker group. The operator accepts
+// that with -no-hold, or by the answer to a question of its own. -yes does not answer that question,
+// because scripts rely on it to keep the order.
+func (m *move) topicsThatKeepTheirOrder() []string {
+	ordered := topicNames(filter(m.plan.moves, (*topicMove).needsHold))
+	if len(ordered) == 0 || m.NoHold {
+		return nil
+	}
+	question := fmt.Sprintf("Resume %q too, although new messages can overtake those that are left?", ordered)
+	if m.Yes || m.Confirm(question) != nil {
+		return ordered
+	}
+	return nil
 }
 
 // switchNow waits for no client, because their sends fail meanwhile.
@@ -61,11 +80,12 @@ func (m *move) switchNow(ctx context.Context) error {
 		t.record.Drained = true
 		t.record.Arrived = m.To
 	}
-	isHeld := func(t *topicMove) bool { return m.plan.holds[t.name] != "" }
-	if err := m.shift(ctx, slices.DeleteFunc(slices.Clone(moves), isHeld), false); err != nil {
+	// An earlier run may have paused a topic. That pause must be ended after the shift.
+	isPaused := func(t *topicMove) bool { return m.plan.holds[t.name] != "" }
+	if err := m.shift(ctx, slices.DeleteFunc(slices.Clone(moves), isPaused), false); err != nil {
 		return err
 	}
-	if err := m.shiftOrdered(ctx, filter(m.plan.moves, isHeld), true); err != nil {
+	if err := m.shiftOrdered(ctx, filter(m.plan.moves, isPaused), true); err != nil {
 		return err
 	}
 	m.Printf("The new queues are writable. Producers learn that within %v.\n", m.RouteWait)

@@ -3,8 +3,10 @@ package handover
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/castor-mq/castor/internal/app/admin/adminclient"
+	"github.com/castor-mq/castor/internal/cluster"
 )
 
 // Runner carries out the steps of one command.
@@ -14,6 +16,31 @@ type Runner struct {
 	Printf func(format string, args ...any)
 	// Confirm fails unless the operator answers a question with yes.
 	Confirm func(question string) error
+}
+
+// withNameServers returns a runner with a client of its own, which asks only some name servers. The
+// client of run stays as it is, because the command's other steps share it.
+func (run *Runner) withNameServers(addrs []string) *Runner {
+	cfg := run.Client.Config
+	cfg.NameServers = addrs
+	client := *run.Client
+	client.Client = cluster.New(cfg)
+	own := *run
+	own.Client = &client
+	return &own
+}
+
+// WithoutSilentNameServers returns a runner that goes on with the name servers that answer, and the
+// addresses of the others. If none answers, it keeps them all, so that its requests say why.
+func (run *Runner) WithoutSilentNameServers(ctx context.Context) (_ *Runner, silent []string) {
+	all := run.Client.NameServers
+	errs := make([]error, len(all))
+	cluster.Parallel(all, func(i int, addr string) { errs[i] = run.Client.Answers(ctx, addr) })
+	silent = filter(all, func(addr string) bool { return errs[slices.Index(all, addr)] != nil })
+	if len(silent) == len(all) {
+		return run, silent
+	}
+	return run.withNameServers(except(all, silent)), silent
 }
 
 // mastersOf returns the masters of some groups, and fails if one has none.

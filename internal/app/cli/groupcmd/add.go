@@ -98,12 +98,11 @@ func (t *tool) add(ctx context.Context, name string, o addOptions) error {
 		return fmt.Errorf("%w; run the command again to finish", err)
 	}
 	open := func() error {
+		run := t.runner()
 		if len(h.Topics) == 0 && len(h.Observed) > 0 { // These topics need not open on every name server at once.
-			all := t.client.NameServers
-			defer func() { t.client.NameServers = all }()
-			t.runner().DropSilentNameServers(ctx)
+			run, _ = run.WithoutSilentNameServers(ctx)
 		}
-		return t.openOrdered(ctx, p, o.Options)
+		return openOrdered(ctx, run, p, o.Options)
 	}
 	if err := t.runner().WhileHeld(ctx, h, o.Options, open); err != nil {
 		return err

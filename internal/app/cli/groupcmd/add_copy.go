@@ -17,7 +17,7 @@ func (t *tool) copySettings(ctx context.Context, p *addPlan) error {
 }
 
 // openOrdered lets the target take the sends of the ordered topics.
-func (t *tool) openOrdered(ctx context.Context, p *addPlan, o handover.Options) error {
+func openOrdered(ctx context.Context, run *handover.Runner, p *addPlan, o handover.Options) error {
 	opened := handover.Placement{}
 	lists := map[string]string{}
 	for name := range p.ordered {
@@ -29,8 +29,8 @@ func (t *tool) openOrdered(ctx context.Context, p *addPlan, o handover.Options) 
 			lists[name] = list
 		}
 	}
-	if err := t.runner().Place(ctx, o, opened, true); err != nil {
+	if err := run.Place(ctx, o, opened, true); err != nil {
 		return err
 	}
-	return t.runner().Retry(ctx, o, func() error { return t.runner().PutOrderLists(ctx, lists) })
+	return run.Retry(ctx, o, func() error { return run.PutOrderLists(ctx, lists) })
 }
