@@ -33,9 +33,11 @@ func (r *record) isBareCopyFrom(cluster string) bool {
 	return r.isBareCopy() && r.sysFlag&bareMask == bareFlag(cluster)
 }
 
-// isOriginalOf compares a message with a bare copy. It needs no bodies.
+// isOriginalOf compares a message with a bare copy, by their ids, their born times and the checksums
+// of their bodies. It needs no bodies.
 func (r *record) isOriginalOf(bare *record) bool {
 	sameID := bytes.Equal(r.props.Lookup(message.PropUniqueKey), bare.props.Lookup(message.PropUniqueKey))
+	// A message without an id gets a made-up one when it is read, and those need not agree.
 	bothLackID := r.addedBytes > 0 && bare.addedBytes > 0
 	sameBody := r.bodySum == bare.bodySum || r.sysFlag&message.FlagNeedUnwrap != 0 // That sum is of a whole batch.
 	isNamedAlike := sameID || bothLackID
@@ -43,11 +45,15 @@ func (r *record) isOriginalOf(bare *record) bool {
 }
 
 // followBareCopy advances over a bare copy, if it is that of the next message to be copied.
+//
+// The search passes only messages that the filter leaves out, and accepts none behind a gap. A
+// wider search could find a later message with the same content, and skip all those before it.
 func (p *pair) followBareCopy(ctx context.Context, bare *record) error {
 	var filtered int64
 	_, err := scan(ctx, p.source, p.Next, math.MaxInt64, func(r *record) (bool, error) {
-		if r.isOriginalOf(bare) && r.offset == p.Next+filtered {
-			p.handled.add(handled{1, filtered})
+		followsNoGap := r.offset == p.Next+filtered
+		if r.isOriginalOf(bare) && followsNoGap {
+			p.handled.add(handled{Copies: 1, Filtered: filtered})
 			p.setCopied(r.offset, r.storedMs)
 			return false, nil
 		}

@@ -19,13 +19,13 @@ const (
 
 // rules selects the messages of one source queue and turns them into copies.
 type rules struct {
-	topic         string
-	queue         queueID
-	targetCluster string
+	topic         string   // The topic at the source.
+	queue         queueID  // The queue at the source.
+	targetCluster string   // A message that has passed this cluster does not return to it.
 	tags          []string // Empty means all messages.
 	skip          []int64  // Offsets that the operator has excluded.
-	nativeOnly    bool
-	shareBornTime bool
+	nativeOnly    bool     // Messages that are copies themselves are left out.
+	shareBornTime bool     // Messages with different born times may share a batch. See propBornTime.
 }
 
 func (u *rules) selects(r *record) bool {
@@ -53,10 +53,13 @@ func (u *rules) nextBatch(records []record, at checkpoint, limit int) (b batch, 
 	first := &records[0]
 	b = batch{bornMs: first.bornMs, sysFlag: first.sysFlag & rocketmq.SenderFlags, reconsumeTimes: first.reconsumeTimes}
 	size := 0
-	after := at.CopiedEnd
+	copiedEnd := at.CopiedEnd // The source offset after the last message that has a copy.
 	for i := 0; i < len(records) && len(b.items) < limit; i++ {
 		r := &records[i]
-		if r.offset != first.offset+int64(i) || slices.Contains(u.skip, r.offset) {
+		// A missing or excluded message is a loss. It must be added to at.loss before the next copy is
+		// made, because each copy carries that total.
+		followsGap := r.offset != first.offset+int64(i)
+		if followsGap || slices.Contains(u.skip, r.offset) {
 			break
 		}
 		if !u.selects(r) {
@@ -69,7 +72,8 @@ func (u *rules) nextBatch(records []record, at checkpoint, limit int) (b batch, 
 			break
 		}
 		copied := r.copy()
-		props := u.properties(r, copied.Properties, b.bornMs, hop{u.queue, r.offset, r.storedMs, after, at.loss})
+		from := hop{queue: u.queue, offset: r.offset, storedMs: r.storedMs, after: copiedEnd, lost: at.loss}
+		props := u.properties(r, copied.Properties, b.bornMs, from)
 		if len(props) > message.MaxProperties && i == 0 {
 			b.sysFlag |= bareFlag(u.queue.cluster)
 			b.items = []message.BatchItem{{Flag: copied.Flag, Body: copied.Body, Properties: copied.Properties}}
@@ -84,7 +88,7 @@ func (u *rules) nextBatch(records []record, at checkpoint, limit int) (b batch, 
 		}
 		b.items = append(b.items, message.BatchItem{Flag: copied.Flag, Body: copied.Body, Properties: props})
 		last = r
-		after = r.offset + 1
+		copiedEnd = r.offset + 1
 		if alone {
 			break
 		}
@@ -105,11 +109,13 @@ func (r *record) copy() rocketmq.Content {
 // properties adds to those of a copy its origin, and what it would otherwise lose.
 func (u *rules) properties(r *record, copied message.Props, bornMs int64, from hop) message.Props {
 	path := append(slices.Clip(r.origin), from).encode(u.topic, bornMs)
-	props := append(make([]byte, 0, len(r.props)+len(propOrigin)+len(path)+3), copied...)
+	const separators = 3 // One may be missing before the origin, which has two of its own.
+	props := append(make([]byte, 0, len(r.props)+len(propOrigin)+len(path)+separators), copied...)
 	if n := len(props); n > 0 && props[n-1] != message.PropSeparator {
 		props = append(props, message.PropSeparator)
 	}
-	props = append(props, r.props[:r.addedBytes]...)
+	madeUpID := r.props[:r.addedBytes] // It is empty unless the message was stored without an id.
+	props = append(props, madeUpID...)
 	if bornMs != r.bornMs && r.props.Lookup(propBornTime) == nil {
 		props = message.AppendProp(props, propBornTime, strconv.FormatInt(r.bornMs, 10))
 	}

@@ -53,7 +53,7 @@ func (p *planning) checkQueues(g *Group, want body.TopicConfig) {
 }
 
 // hasMessages is Cluster.HasMessages for the current topic. Queues that cannot be read count as
-// having messages, and are noted.
+// having messages, and get a warning.
 func (p *planning) hasMessages(g *Group, first int32) bool {
 	if g.Values[p.key] == nil {
 		return false
@@ -66,8 +66,11 @@ func (p *planning) hasMessages(g *Group, first int32) bool {
 	return found || err != nil
 }
 
-// writeQueues returns the current topic's write queues on the broker groups where it has some, and a
-// permission.
+// anyPerm makes writeQueues count queues whether or not they take sends.
+const anyPerm = 0
+
+// writeQueues returns the current topic's numbers of write queues, before or after the change as view
+// says. It has only the broker groups on which the topic has such queues, and all bits of perm.
 func (p *planning) writeQueues(view func(*Group, adminclient.Key) any, perm int32) map[string]int32 {
 	queues := map[string]int32{}
 	for _, g := range p.Groups {
@@ -90,8 +93,8 @@ func (p *planning) orderList() (list string, changes bool) {
 func (p *planning) checkOrderList() {
 	const field = "orderList"
 	list, changes := p.orderList()
-	old := p.writeQueues(before, 0)
-	queues := p.writeQueues(p.after, 0)
+	old := p.writeQueues(before, anyPerm)
+	queues := p.writeQueues(p.after, anyPerm)
 	isUnchanged := !changes && maps.Equal(old, queues)
 	if list == "" || isUnchanged {
 		return
@@ -118,20 +121,23 @@ func (p *planning) checkOrderList() {
 }
 
 // checkKeysStay refuses a change of the queues that producers choose from, while an ordered topic
-// has messages. Stopping or resuming all sends moves no key.
+// has messages. A producer maps each sharding key to a position in its list of writable queues. So
+// another number of queues moves keys, and so do another set of writable broker groups and another
+// fixed list. Stopping or resuming all sends moves no key.
 func (p *planning) checkKeysStay() {
 	reason := p.ordered[p.key.Name]
 	if p.OrderLists[p.key.Name] != "" {
 		reason = cmp.Or(reason, HasFixedList)
 	}
-	open := p.writeQueues(before, rocketmq.PermWrite)
-	opened := p.writeQueues(p.after, rocketmq.PermWrite)
+	writableBefore := p.writeQueues(before, rocketmq.PermWrite)
+	writableAfter := p.writeQueues(p.after, rocketmq.PermWrite)
 	_, changesList := p.orderList()
-	sameNumbers := maps.Equal(p.writeQueues(before, 0), p.writeQueues(p.after, 0))
-	sameWritable := len(open) == 0 || len(opened) == 0 || maps.Equal(open, opened)
+	sameNumbers := maps.Equal(p.writeQueues(before, anyPerm), p.writeQueues(p.after, anyPerm))
+	stopsOrResumesAll := len(writableBefore) == 0 || len(writableAfter) == 0
+	sameWritable := stopsOrResumesAll || maps.Equal(writableBefore, writableAfter)
 	keysStay := sameNumbers && sameWritable && !changesList
 	if !keysStay && reason == "" && p.HasTopic(p.key.Name) {
-		p.moving = append(p.moving, p.key.Name)
+		p.moving = append(p.moving, p.key.Name) // warnOfUse asks whether its clients rely on the order.
 	}
 	if keysStay || reason == "" || !slices.ContainsFunc(p.Groups, func(g *Group) bool { return p.hasMessages(g, 0) }) {
 		return
@@ -140,12 +146,14 @@ func (p *planning) checkKeysStay() {
 		t, _ := g.Topic(p.key.Name)
 		return rocketmq.IsCompacted(t.Attributes)
 	}
-	sameGroups := maps.EqualFunc(open, opened, func(int32, int32) bool { return true })
+	sameGroups := maps.EqualFunc(writableBefore, writableAfter, func(int32, int32) bool { return true })
+	changesOnlyNumbers := sameGroups && p.OrderLists[p.key.Name] == "" && !changesList
+	// All three refuse. They differ in the command that can make such a change safely.
 	switch {
 	case !sameNumbers && slices.ContainsFunc(p.Groups, isCompacted):
 		p.refuse(MovesValues, say("it is compacted and holds keys, which must stay in their queues; "+
 			"keep its write queues, or empty the topic first"))
-	case sameGroups && p.OrderLists[p.key.Name] == "" && !changesList:
+	case changesOnlyNumbers:
 		p.refuse(MovesKeys, say("sharding keys of the topic would move to other queues, and %v; stop the producers, "+
 			"wait until there is no lag, and use castor topic update with -force", Clause(reason)))
 	default:
@@ -155,7 +163,8 @@ func (p *planning) checkKeysStay() {
 	}
 }
 
-// warnOfUse only warns of an order that no definition shows, because releases have accepted such a change.
+// warnOfUse warns if keys move in a topic that is not defined as ordered, but that its clients use
+// in order. It does not refuse, because releases have accepted such a change.
 func (p *planning) warnOfUse(all []*adminclient.Settings) {
 	if p.orders == nil || len(p.moving) == 0 {
 		return
@@ -177,14 +186,17 @@ func (p *planning) warnOfUse(all []*adminclient.Settings) {
 	}
 }
 
-// drawsSends reports whether the current topic opens for sends, or its fixed list changes for another cluster.
+// drawsSends reports whether the change can take sends away from another cluster that has the current
+// topic too. It does if the topic opens for sends here, or if its fixed list of queues changes in the
+// entries of broker groups that are not ours.
 func (p *planning) drawsSends() bool {
 	list, _ := p.orderList()
 	isOwn := func(name string) bool { return p.Group(name) != nil }
 	opens := slices.ContainsFunc(p.Groups, func(g *Group) bool {
 		have, _ := g.Topic(p.key.Name)
 		want, _ := p.after(g, p.key).(body.TopicConfig)
-		return want.Perm&^have.Perm&rocketmq.PermWrite != 0
+		gained := want.Perm &^ have.Perm
+		return gained&rocketmq.PermWrite != 0
 	})
 	return opens || adminclient.Unlist(list, isOwn) != adminclient.Unlist(p.OrderLists[p.key.Name], isOwn)
 }

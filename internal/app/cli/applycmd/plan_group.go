@@ -59,30 +59,42 @@ func (p *plan) planGroup(at place, g *brokerGroup, name string, needed bool) {
 	want.SubscriptionDataSet = slices.Clone(want.SubscriptionDataSet)
 	adminclient.SortSubscriptions(want.SubscriptionDataSet)
 	c.BrokerGroups[g.Name].applyTo(&want)
-	if !exists && !needed && p.first(key) != nil && g.CreatesGroups() &&
-		maps.Equal(adminclient.Fields(want), adminclient.Fields(defaultGroup(name))) {
+	// A consumer group that brokers have created for a client exists only where that client has been.
+	// Writing it to the other broker groups would show a change although the file matches the cluster.
+	existsOnlyElsewhere := !exists && p.first(key) != nil
+	if existsOnlyElsewhere && !needed && g.CreatesGroups() && hasDefaults(want) {
 		return
 	}
 	if !p.want(g, key, want, defaultGroup(name)) {
 		return
 	}
+	// The group a_b has the retry topic in which the group a gets its POP retries of the topic b. Where
+	// rights are checked, the new group could so read messages that it has no right to.
 	checksRights := g.Config["authorizationEnabled"] == "true" || g.Config["aclEnable"] == "true"
 	if owner := g.retryOwner(name); owner != "" && !exists && g.Castor && checksRights && p.hadRetries(g, name) {
 		p.refuse(at, "%s would get the retries of %q, which has the same retry topic; choose another name", key, owner)
 	}
 }
 
-// readingOf checks bans and modes, and returns those that concern a broker group. With local, the file
-// has them for that group alone.
+// hasDefaults reports whether a consumer group is as a broker would create it.
+func hasDefaults(c body.SubscriptionGroupConfig) bool {
+	return maps.Equal(adminclient.Fields(c), adminclient.Fields(defaultGroup(c.GroupName)))
+}
+
+// readingOf checks how a consumer group reads single topics, which is its bans and its request modes.
+// It returns those that concern a broker group. With local, the file has them for that group alone.
 func (p *plan) readingOf(at place, g *brokerGroup, name string, r reading, local bool) map[adminclient.Key]any {
 	values := map[adminclient.Key]any{}
 	for i, topic := range r.Bans {
 		key := adminclient.Key{Kind: adminclient.KindBan, Name: name, Topic: topic}
+		at := at.in("readBans").in(i)
 		if values[key] != nil {
-			p.refuse(at.in("readBans").in(i), "%s is listed twice", key)
-		} else if p.first(key) == nil && p.check(at.in("readBans").in(i), key, schema.ValidateTopic(topic)) &&
-			!p.willHave(topic) {
-			p.remarks.add(nil, "%s: there is no such topic", key)
+			p.refuse(at, "%s is listed twice", key)
+		} else if isNew := p.first(key) == nil; isNew {
+			// A ban may precede its topic, so a missing topic is only worth a remark.
+			if isValid := p.check(at, key, schema.ValidateTopic(topic)); isValid && !p.willHave(topic) {
+				p.remarks.add(nil, "%s: there is no such topic", key)
+			}
 		}
 		values[key] = body.GroupForbidden{Group: name, Topic: topic}
 	}
@@ -116,14 +128,16 @@ func (p *plan) willHave(name string) bool {
 // planReading plans bans and modes, and reports whether one of them is written.
 func (p *plan) planReading(g *brokerGroup, values map[adminclient.Key]any) (changed bool) {
 	for _, key := range adminclient.SortedKeys(values) {
-		usual := values[key]
-		if m, ok := usual.(body.SetMessageRequestModeRequestBody); ok {
-			if m.Mode == body.ModePull && g.defaultMode() == body.ModePull && g.Values[key] == nil {
+		// The plan shows a new setting by the fields in which it differs from baseline.
+		baseline := values[key]
+		if m, ok := baseline.(body.SetMessageRequestModeRequestBody); ok {
+			pullsAlready := g.defaultMode() == body.ModePull && g.Values[key] == nil
+			if m.Mode == body.ModePull && pullsAlready { // Once stored, a mode could not be deleted.
 				continue
 			}
-			usual = body.SetMessageRequestModeRequestBody{ConsumerGroup: m.ConsumerGroup, Topic: m.Topic}
+			baseline = body.SetMessageRequestModeRequestBody{ConsumerGroup: m.ConsumerGroup, Topic: m.Topic}
 		}
-		changed = p.want(g, key, values[key], usual) || changed
+		changed = p.want(g, key, values[key], baseline) || changed
 	}
 	return changed
 }

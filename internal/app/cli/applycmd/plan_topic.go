@@ -83,6 +83,10 @@ func (p *plan) isNew(name string) bool {
 	return !slices.ContainsFunc(p.groups, func(g *brokerGroup) bool { return g.Places(name) })
 }
 
+// planTopic plans an ordinary topic on each broker group that is to have it.
+//
+// A placement in the file names those groups. Without one, a new topic goes to all groups, and one
+// that exists stays where it is. Spreading that too would move its sharding keys.
 func (p *plan) planTopic(at place, name string, t topic) {
 	key := adminclient.TopicKey(name)
 	if t.Placement != nil && len(t.Placement) == 0 {
@@ -104,9 +108,10 @@ func (p *plan) planTopic(at place, name string, t topic) {
 			continue
 		}
 		want, _ := g.Topic(name)
-		if !g.Places(name) {
+		if !g.Places(name) { // It has at most a placeholder, whose values are not worth keeping.
 			want = adminclient.NewTopic(name)
 		}
+		// A group that the placement omits keeps its queues and permission, and gets only the attributes.
 		if listed || t.Placement == nil {
 			t.applyTo(&want)
 			t.Placement[g.Name].applyTo(&want)
@@ -183,13 +188,17 @@ func (p *plan) planOrderList(at place, name string, t topic) {
 	have := p.orderLists[name]
 	want := t.OrderList
 	kept := false // The file has no list, and that of the cluster stays.
-	switch {
-	case want != "":
-	case t.Placement == nil && t.StaticQueues == nil && t.Order != nil && *t.Order && p.isNew(name):
-		want = adminclient.OrderList(p.writeQueues(name))
-	case have == "" || t.Placement == nil || !p.removes(nil, fmt.Sprintf("%s: orderList", key)):
-		want = have
-		kept = true
+	if want == "" {
+		hasOrderFlag := t.Order != nil && *t.Order
+		hasDefaultPlacement := t.Placement == nil && t.StaticQueues == nil
+		// Only a file with a placement describes the queues in full, so that it can omit a list.
+		omitsList := have != "" && t.Placement != nil
+		if hasOrderFlag && hasDefaultPlacement && p.isNew(name) {
+			want = adminclient.OrderList(p.writeQueues(name))
+		} else if !omitsList || !p.removes(nil, fmt.Sprintf("%s: orderList", key)) {
+			want = have
+			kept = true
+		}
 	}
 	repairsNameServers := !kept && p.unevenLists[name]
 	if want != have || repairsNameServers {

@@ -34,25 +34,39 @@ import (
 const maxLineBytes = 6*packed.MaxUnpacked + 2*remoting.MaxFrame
 
 // producer sends one line at a time, and each only after the one before is acknowledged.
+//
+// If the command line names a topic, one producer sends all lines there. Otherwise each line names
+// its topic, and the first producer hands it to a copy of itself whose operand is that topic.
 type producer struct {
 	*tool
-	json     bool
-	defaults []func(*draft) error // From the flags.
-	zone     *time.Location
-	without  []string // Broker groups that the user knows not to have the topic.
-	// Without an operand, topics has a producer for each topic, and seen the hash of each line with an id.
-	topics map[string]*producer
-	seen   map[[sha256.Size]byte]bool
+	// json says that each line is a JSON object, and not a body.
+	json bool
+	// defaults applies the flags to a new message.
+	defaults []func(*draft) error
+	// zone is that of the times which name none.
+	zone *time.Location
+	// without has the broker groups that the user knows not to have the topic.
+	without []string
 	// fromLine is the number of the first line to send.
 	fromLine uint
+	// warned has the subjects of the warnings that were printed. All copies share it.
+	warned map[string]bool
 
-	queues    []adminclient.Queue
-	unordered int         // The index of the queue for lines without an ordering key.
-	creating  bool        // The topic has no route yet.
-	keyErr    error       // Why queues may lack a part of the topic.
-	logical   int32       // The number of queues of a static topic, some of which queues may lack.
-	compacted func() bool // Each key must keep to one queue.
-	warned    map[string]bool
+	// These two are used only if the lines name their topics.
+
+	// topics has the copy for each topic.
+	topics map[string]*producer
+	// seen has the hash of each line so far, so that a stored message is not sent twice.
+	seen map[[sha256.Size]byte]bool
+
+	// findQueues sets the rest, which describes the topic of the operand.
+
+	queues    []adminclient.Queue // The writable queues.
+	unordered int                 // The index of the queue for lines without an ordering key.
+	creating  bool                // The topic has no route yet.
+	keyErr    error               // Why queues may lack a part of the topic.
+	logical   int32               // The number of queues of a static topic, some of which queues may lack.
+	compacted func() bool         // Each key must keep to one queue.
 }
 
 func defineProduce(flags *flag.FlagSet) func(context.Context, *tool) error {
@@ -135,7 +149,7 @@ func (p *producer) run(ctx context.Context) error {
 			return nil
 		case in.err != nil:
 		case number < p.fromLine:
-			p.noteLine(in.text)
+			p.rememberLine(in.text)
 			continue
 		case len(in.text) == 0, p.json && len(bytes.TrimSpace(in.text)) == 0:
 			blank++
@@ -185,8 +199,11 @@ func (p *producer) findQueues(ctx context.Context) (err error) {
 		p.logical, _ = cluster.StaticQueues(route)
 	}
 	p.queues, err = p.client.WriteQueues(ctx, p.operand)
-	since, lookupErr := p.client.MissingMasters(ctx, nil) // A group may have left before the route was read.
-	p.keyErr = cmp.Or(lookupErr, p.checkWhole(ctx, route, append(since, masterless...)))
+	// The masters are looked up before and after the route, because one that has left in between is
+	// missing from the route too. That fails only the lines with a key, which have no other queue.
+	masterlessNow, lookupErr := p.client.MissingMasters(ctx, nil)
+	p.keyErr = cmp.Or(lookupErr, p.checkWhole(ctx, route, append(masterlessNow, masterless...)))
+	// A topic without a route is not created while a broker group that may have it is away.
 	cannotCreate := err != nil || len(masterless) > 0
 	switch missing := adminclient.Code(routeErr) == code.TopicNotExist; {
 	case missing && cannotCreate:
@@ -206,13 +223,15 @@ func (p *producer) findQueues(ctx context.Context) (err error) {
 // from the writable ones, over which keys are spread. route may be nil.
 func (p *producer) checkWhole(ctx context.Context, route *body.TopicRouteData, masterless []adminclient.Broker) error {
 	for _, m := range masterless {
-		if m.Addr == "" && !slices.Contains(p.without, m.Name) {
+		isRuledOut := slices.Contains(p.without, m.Name)
+		if isDown := m.Addr == ""; isDown && !isRuledOut { // Only the user can know what it has.
 			return fmt.Errorf("%w; if it does not have the topic, give %v",
 				m.Masterless(), cmdline.Build("-without %s", m.Name))
 		}
-		// The route shows an acting master as a master, and may lack a group that only has replicas.
+		// The route has a group with an acting master, and then counts for more than -without. It may
+		// lack a group that only has replicas, so one of those is asked.
 		has := slices.ContainsFunc(cluster.Shards(route), func(s cluster.Shard) bool { return s.Broker == m.Name })
-		if !has && !slices.Contains(p.without, m.Name) {
+		if !has && !isRuledOut {
 			_, err := p.client.TopicMapping(ctx, m.Addr, p.operand)
 			has = !slices.Contains([]code.Response{code.TopicNotExist, code.NoPermission}, adminclient.Code(err))
 		}
@@ -248,8 +267,8 @@ func (p *producer) newDraft() (*draft, error) {
 
 var errRepeated = errors.New("the line repeats an earlier one")
 
-// noteLine remembers a line that an earlier run has dealt with, so that its repetitions are not sent either.
-func (p *producer) noteLine(text []byte) {
+// rememberLine marks a line that an earlier run has dealt with, so that its repetitions are not sent either.
+func (p *producer) rememberLine(text []byte) {
 	if p.operand == "" {
 		p.seen[sha256.Sum256(text)] = true
 	}
@@ -276,7 +295,7 @@ func (p *producer) sendLine(ctx context.Context, text []byte) error {
 	if d.IsCopy && p.seen[sha256.Sum256(text)] { // Replicas save the same stored message as the same line.
 		return errRepeated
 	}
-	p.noteLine(text)
+	p.rememberLine(text)
 	if p.topics[topic] == nil {
 		own := *p
 		own.tool = &tool{Env: p.Env, client: p.client, operand: topic}
@@ -327,22 +346,31 @@ func (p *producer) send(ctx context.Context, d *draft) error {
 	return err
 }
 
-// chooseQueue returns the index of a message's queue. A line that returns to its own topic keeps its queue. With the
-// operand, that topic may be another cluster's, with other queues. A key then chooses, as it does for later sends.
+// chooseQueue returns the index of a message's queue. The first rule that applies decides:
+//
+//  1. A line that returns to the topic from which it was read keeps its queue, if that is writable.
+//  2. A sharding key chooses the queue, as it does for any producer.
+//  3. All other lines go to one queue, so that they stay in order.
+//
+// If the command line names the topic, a key comes before the first rule. The line may then be from
+// another cluster, whose topic has other queues, and must go where later sends of its key will.
 func (p *producer) chooseQueue(d *draft) (int, error) {
 	o := d.origin
-	if o.topic == p.operand && o.queue < 0 && o.fault != "" {
+	returns := o.topic == p.operand
+	if returns && o.queue < 0 && o.fault != "" {
 		p.warnOnce("member queue", "%s, so the command chooses a queue", o.fault)
 	}
-	if o.topic == p.operand && o.queue >= 0 && o.broker == "" {
+	if returns && o.queue >= 0 && o.broker == "" {
 		p.warnOnce("member broker", "a line names a queue but no broker, so the command chooses a queue")
 	}
 	key := d.Properties[message.PropShardingKey]
 	if keys := d.Properties[message.PropKeys]; key == "" && keys != "" && p.compacted() {
 		key = keys
 	}
-	followsKey := key != "" && len(p.operands) > 0
-	if o.topic == p.operand && o.broker != "" && o.queue >= 0 && !followsKey {
+	commandNamesTopic := len(p.operands) > 0 // The copy for a line's topic has only an operand.
+	followsKey := key != "" && commandNamesTopic
+	namesQueue := o.broker != "" && o.queue >= 0
+	if returns && namesQueue && !followsKey {
 		if i := adminclient.IndexOfQueue(p.queues, o.broker, o.queue); i >= 0 {
 			d.KeepsQueue = true
 			return i, nil

@@ -27,7 +27,9 @@ var (
 
 // podSpec is a server's pod in the form of Kubernetes, with the issuer of its certificate.
 type podSpec struct {
-	Issuer                     string
+	// Issuer names the issuer of cert-manager, and is empty if the operator provides the certificate.
+	Issuer string
+	// The first of Containers is the server.
 	Containers, InitContainers []struct {
 		Name    string
 		Command []string
@@ -93,13 +95,16 @@ func (p *podSpec) mounts() settings {
 	return sources
 }
 
-// mode returns the value that the pod's command gives to the key of a protection, or "off".
+// mode returns the value that the pod gives to the key of a protection, or "off". The pod's command
+// is a shell script, in which the chart puts each such setting on a line of its own, as key=value.
 func (p *podSpec) mode(key string) string {
 	_, rest, _ := strings.Cut(strings.Join(p.Containers[0].Command, " "), "\n"+key+"=")
 	mode, _, _ := strings.Cut(rest, "\n")
 	return plainMode(mode)
 }
 
+// plainMode reduces a mode to "off", "permissive" or "enforcing". The mode "inbound" differs from
+// the last only in the servers that a pod may call, and refuses the same callers.
 func plainMode(mode string) string {
 	return cmp.Or(strings.Replace(mode, "inbound", "enforcing", 1), "off")
 }
@@ -160,38 +165,81 @@ func (v *verdict) judgeModes(old, next *podSpec, servers []settings) {
 	}
 }
 
-// judgePod refuses a pod that could not work with the files or the other pods of a cluster that serves.
-// The connections of this command show whether enforcing servers accept the content of the wanted Secrets.
+// judgePod refuses a pod that could not work with the files or the other pods of a cluster that
+// serves. Pods are replaced one at a time, so the new ones must get along with the old.
 func (v *verdict) judgePod(set string, old, next *podSpec) {
-	isRenamed := func(volume string) bool {
-		return next.source(volume) != "" && next.source(volume) != old.source(volume)
-	}
-	isUnverified := isRenamed("certificate") && !v.verifies && next.Issuer == ""
+	v.judgeCertificate(old, next)
+	v.judgeClusterSecret(old, next)
+	v.judgeUsersSecret(set, old, next)
+	v.judgeFileOwner(set, old, next)
+	v.judgeZoneSource(set, old, next)
+	v.judgeVariables(set, old, next)
+}
+
+// getsOtherSource reports whether the next pod has a volume, and takes it from elsewhere than the old.
+func getsOtherSource(old, next *podSpec, volume string) bool {
+	return next.source(volume) != "" && next.source(volume) != old.source(volume)
+}
+
+// judgeCertificate refuses a certificate that pods which enforce TLS may not trust. Another Secret
+// is safe if this command, which has reached those pods, trusts only that Secret's authority. A
+// certificate from an issuer may not exist yet, so it is safe only from the same issuer.
+func (v *verdict) judgeCertificate(old, next *podSpec) {
+	isUnverified := getsOtherSource(old, next, "certificate") && !v.verifies && next.Issuer == ""
 	hasNewIssuer := next.Issuer != "" && next.Issuer != old.Issuer
-	if old.mode("tls.server.mode") == "enforcing" && cmp.Or(isUnverified, hasNewIssuer) {
+	mayBeUntrusted := isUnverified || hasNewIssuer
+	if old.mode("tls.server.mode") == "enforcing" && mayBeUntrusted {
 		v.refuse("the running pods may not trust another tlsSecret or issuer. First upgrade with tlsMode=permissive")
 	}
-	if old.mode("clusterAuthMode") == "permissive" && isRenamed("membership") {
+}
+
+// judgeClusterSecret refuses another Secret whose content cannot be compared. This command connects
+// with the wanted one, so enforcing servers refuse it if it differs. Permissive ones accept any.
+func (v *verdict) judgeClusterSecret(old, next *podSpec) {
+	if old.mode("clusterAuthMode") == "permissive" && getsOtherSource(old, next, "membership") {
 		v.refuse("the running pods may have another secret. Keep clusterSecret=%s.", old.source("membership"))
 	}
+}
+
+// judgeUsersSecret refuses to take the users from servers that demand a signature.
+func (v *verdict) judgeUsersSecret(set string, old, next *podSpec) {
 	before := v.lastSettings[set]
 	isClosed := before["authenticationEnabled"] == "true" || before["aclEnable"] == "true"
 	if isClosed && old.source("users") != "" && next.source("users") == "" {
 		v.refuse("closed servers need usersSecret. First upgrade with clusterAuthMode=permissive")
 	}
+}
+
+// judgeFileOwner refuses another user while Kubernetes would leave the files of a store as they
+// are. A proxy has no store, and root can write any.
+func (v *verdict) judgeFileOwner(set string, old, next *podSpec) {
 	keepsOwners := next.SecurityContext.FSGroup == old.SecurityContext.FSGroup &&
 		next.SecurityContext.FSGroupChangePolicy == "OnRootMismatch"
 	if keepsOwners && set != status.PartProxy && next.user() != 0 && next.user() != old.user() {
 		v.refuse("another user cannot write the stores. Set merge.pod.spec.securityContext.fsGroupChangePolicy=Always")
 	}
-	namesZone := func(values settings) bool {
-		return values["brokerZone"] != "" && values["brokerZone"] != placeholderZone
+}
+
+// judgeZoneSource refuses to leave replicas without a zone. A replica learns its zone from its
+// node, or has it in its settings.
+func (v *verdict) judgeZoneSource(set string, old, next *podSpec) {
+	hasZone := func(pod *podSpec, values settings) bool {
+		namesZone := values["brokerZone"] != "" && values["brokerZone"] != placeholderZone
+		return pod.learnsZone() || namesZone
 	}
-	if hadZone := old.learnsZone() || namesZone(before); hadZone && !next.learnsZone() && !namesZone(v.settings[set]) {
+	if hasZone(old, v.lastSettings[set]) && !hasZone(next, v.settings[set]) {
 		v.refuse("the replicas of %s would lose their zones. Keep zones.enabled or brokerZone.", set)
 	}
+}
+
+// judgeVariables refuses a change of a broker's harmful variables whose values the pod takes from
+// elsewhere. This command can see such a value only if its own process has the same variables.
+func (v *verdict) judgeVariables(set string, old, next *podSpec) {
+	isBrokerGroup := v.groups[set] > 0
+	seesValues := slices.Contains(v.sameVariables, set)
 	_, from := old.variables()
-	if _, to := next.variables(); v.groups[set] > 0 && !slices.Contains(v.sameVariables, set) && !maps.Equal(from, to) {
+	_, to := next.variables()
+	if isBrokerGroup && !seesValues && !maps.Equal(from, to) {
 		v.refuse("the changed variables of %s cannot be checked. Put their settings into its config.", set)
 	}
 }

@@ -20,17 +20,26 @@ const (
 	layoutMillis  = "2006-01-02 15:04:05,000"
 )
 
-// parseTime returns a time in Unix milliseconds. Scripts for Apache's tool also give 0 or 1 for the start,
-// and -1, Java's greatest number or a long row of nines for the end.
+// parseTime returns a time in Unix milliseconds.
 func parseTime(s string, now time.Time, zone *time.Location) (int64, error) {
-	ms, err := strconv.ParseInt(s, 10, 64)
-	nines := len(s) > len("9999999999999") && strings.Trim(s, "9") == ""
-	isStartOrEnd := ms == 0 || ms == 1 || isDoubtfulTime(s) || ms == adminclient.Latest || ms == math.MaxInt64 || nines
-	if err == nil && isStartOrEnd {
+	if ms, err := strconv.ParseInt(s, 10, 64); err == nil && meansStartOrEnd(s, ms) {
 		return ms, nil
 	}
 	t, err := cli.ParseTime(s, now, zone, cli.Past)
 	return max(0, t.UnixMilli()), err // Brokers take a negative time for the end of a queue.
+}
+
+// millisDigits is the length of a present time in Unix milliseconds.
+const millisDigits = 13
+
+// meansStartOrEnd reports whether the number ms, written as s, is one with which scripts for Apache's
+// tool name the start or the end of a queue. Such a number is passed on as it is, because
+// cli.ParseTime judges numbers as real times.
+func meansStartOrEnd(s string, ms int64) bool {
+	isStart := ms == 0 || ms == 1 || isDoubtfulTime(s)
+	isRowOfNines := len(s) > millisDigits && strings.Trim(s, "9") == ""
+	isEnd := ms == adminclient.Latest || ms == math.MaxInt64 || isRowOfNines
+	return isStart || isEnd
 }
 
 // isDoubtfulTime reports whether a number lies before all messages as Unix milliseconds, and was
