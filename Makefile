@@ -15,6 +15,9 @@ SLOW  := ./castortest ./cmd/castor ./internal/app/admin/lag ./internal/app/cli/b
 LARGE := ./broker ./broker/internal/kinds/static ./internal/app/admin/change ./internal/app/admin/find ./internal/app/cli/applycmd \
   ./internal/app/cli/groupcmd ./internal/app/cli/storecmd ./tests/sim/clustersim/... ./tests/cluster/group \
   ./tests/cluster/masterslave
+# A test of a quick package that takes a second of processor time has this suffix, and runs in slow-test only.
+SUFFIX := _Slow
+MIXED := $$(grep -rlE --include='*_test.go' '^func Test\w+$(SUFFIX)\(' . | xargs -n 1 dirname | sort -u)
 # These check the source and the manual.
 RULES := ./scripts/gen/... ./scripts/rules
 # These have targets of their own.
@@ -80,7 +83,7 @@ search: ## look for faults with fresh seeds and long runs (MINUTES=budget; PARTS
 	.ci/search $(PARTS)
 
 test: ## single packages and one failover, with invariants; needs Go alone (PKGS selects packages)
-	$(TEST) -p $$(($$(getconf _NPROCESSORS_ONLN) + 2)) $(if $(filter ./...,$(PKGS)),$(QUICK),$(PKGS))
+	$(TEST) -p $$(($$(getconf _NPROCESSORS_ONLN) + 2)) $(if $(filter ./...,$(PKGS)),-skip '$(SUFFIX)$$' $(QUICK),$(PKGS))
 
 broker-test: ## the part of slow-test that runs whole brokers
 	$(TEST) ./broker
@@ -88,8 +91,9 @@ broker-test: ## the part of slow-test that runs whole brokers
 full-test: ## the packages whose tests -short cuts down, with all their seeds and sizes
 	$(TEST) -short=false -timeout 60m -p 1 $(CUT)
 
-slow-test: ## whole brokers and clusters with their tools, and the recipes of the manual; needs Go alone
+slow-test: ## whole brokers and clusters with their tools, the slow tests of other packages, and the recipes of the manual; needs Go alone
 	$(TEST) $(LARGE)
+	$(TEST) -run '$(SUFFIX)$$' $(MIXED)
 	$(TEST) -p 1 $(SLOW)
 
 race: ## test and slow-test under the race detector

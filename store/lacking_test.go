@@ -162,7 +162,7 @@ func TestMissingUnitsHoldReadersUntilTheyAreRestored(t *testing.T) {
 	}
 }
 
-func TestFetchOfASegmentSurvivesACrash(t *testing.T) {
+func TestFetchOfASegmentSurvivesACrash_Slow(t *testing.T) {
 	for at, done := 0, false; !done; at++ {
 		g, _ := newExpiringGroup(t)
 		g.loseSegments(1, removeUnitsFile)

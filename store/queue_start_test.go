@@ -96,7 +96,7 @@ func TestStartAfterAKillOpensOnlyTheQueuesInUse(t *testing.T) {
 }
 
 // The saves write units, delete a topic that is then made again, and write the second part of the summary.
-func TestCrashWhileALargeSummaryIsRenewed(t *testing.T) {
+func TestCrashWhileALargeSummaryIsRenewed_Slow(t *testing.T) {
 	disk, cfg, rng := diskWithBootID(t), testConfig("/store", false), rand.New(rand.NewPCG(5, 8))
 	cfg.StateFile = filepath.Join(t.TempDir(), "state")
 	s := &testStore{Store: check.Must(Open(cfg, disk, clock.Real{}, zap.NewNop())), t: t}

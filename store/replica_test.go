@@ -691,7 +691,7 @@ func TestGateIsBelowWhatIsWritten(t *testing.T) {
 }
 
 // TestReset drops everything, also if the machine dies on the way, and starts over where a master's log begins.
-func TestReset(t *testing.T) {
+func TestReset_Slow(t *testing.T) {
 	for _, mode := range crashModes {
 		step := 1
 		if testing.Short() {

@@ -66,7 +66,7 @@ func TestRestoredTopicOutlastsARebuild(t *testing.T) {
 	n.verify(n.acked)
 }
 
-func TestRestoredTopicOutlastsACrash(t *testing.T) {
+func TestRestoredTopicOutlastsACrash_Slow(t *testing.T) {
 	for _, mode := range crashModes {
 		for at, done := 0, false; !done; at += 17 {
 			n := newColdNode(t, nil, false)

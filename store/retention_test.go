@@ -179,7 +179,7 @@ func TestAlmostFullMasterYields(t *testing.T) {
 }
 
 // TestReadsRaceDeletion pulls from queues whose messages are being deleted: a read gets whole messages or is told that they are gone.
-func TestReadsRaceDeletion(t *testing.T) {
+func TestReadsRaceDeletion_Slow(t *testing.T) {
 	cfg := testConfig(t.TempDir(), false)
 	cfg.Retention.Keep, cfg.Retention.Batch = -time.Hour, 1
 	cfg.HotBytes = 100 << 10

@@ -345,7 +345,7 @@ func (n *node) abandonAndOpen(t *testing.T, c *confirm) {
 
 // TestCrashInInstall lets the machine die at every operation of an installation. What opens then is the old store, or an empty one, and
 // the installation can be done again.
-func TestCrashInInstall(t *testing.T) {
+func TestCrashInInstall_Slow(t *testing.T) {
 	for at, done := 0, false; !done; at++ {
 		j := newJoint(t, 7)
 		for i := range int32(5) {

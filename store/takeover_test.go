@@ -30,7 +30,7 @@ func openGolden(t *testing.T, cfg Config, want golden) string {
 	return text.String()
 }
 
-func TestTakeOverKeepsMessagesWhateverTheTopicTableSays(t *testing.T) {
+func TestTakeOverKeepsMessagesWhateverTheTopicTableSays_Slow(t *testing.T) {
 	const without = `{"topicConfigTable":{}}`
 	const with = `{"topicConfigTable":{"TopicCrash":{"readQueueNums":4}}}`
 	utf16 := "\xff\xfe" + strings.Join(strings.Split(with, ""), "\x00") + "\x00"

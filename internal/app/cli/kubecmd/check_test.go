@@ -18,7 +18,7 @@ const (
 	passed  = "allow the change"
 )
 
-func TestReplicasShrinkOneByOne(t *testing.T) {
+func TestReplicasShrinkOneByOne_Slow(t *testing.T) {
 	simnet.AloneInVirtualTime(t, func(t *testing.T) {
 		r := install(t, 3, nil)
 		for i, pod := range r.Brokers[:2] {
@@ -40,7 +40,7 @@ func TestReplicasShrinkOneByOne(t *testing.T) {
 	})
 }
 
-func TestReplicasShrinkAtOnceAfterTheAdvice(t *testing.T) {
+func TestReplicasShrinkAtOnceAfterTheAdvice_Slow(t *testing.T) {
 	for _, keys := range []string{"traceOn=false", "allAckInSyncStateSet=false inSyncReplicas=2", "minInSyncZones=2"} {
 		simnet.AloneInVirtualTime(t, func(t *testing.T) {
 			r := install(t, 3, nil)
@@ -70,7 +70,7 @@ func TestTheOnlyPodInSyncStays(t *testing.T) {
 	})
 }
 
-func TestControllersShrinkAndGrowAfterTheAdvice(t *testing.T) {
+func TestControllersShrinkAndGrowAfterTheAdvice_Slow(t *testing.T) {
 	simnet.AloneInVirtualTime(t, func(t *testing.T) {
 		r := install(t, 3, nil)
 		r.obey(r.expect(upgrade+"broker-a=3 -controllers 1", 1, "lose its members n1, n2"))
@@ -93,7 +93,7 @@ func TestControllersShrinkAndGrowAfterTheAdvice(t *testing.T) {
 	})
 }
 
-func TestAGroupGoesOnlyWhenItIsRetired(t *testing.T) {
+func TestAGroupGoesOnlyWhenItIsRetired_Slow(t *testing.T) {
 	simnet.AloneInVirtualTime(t, func(t *testing.T) {
 		r := install(t, 1, nil)
 		second := r.addPod("broker-b", 0)

@@ -8,7 +8,7 @@ import (
 	"github.com/castor-mq/castor/internal/testkit/simnet"
 )
 
-func TestAPodWithANewVolumeNeedsNoPerson(t *testing.T) {
+func TestAPodWithANewVolumeNeedsNoPerson_Slow(t *testing.T) {
 	for _, restartsControllers := range []bool{false, true} {
 		simnet.AloneInVirtualTime(t, func(t *testing.T) {
 			r := install(t, 3, nil)
