@@ -2,16 +2,8 @@
 // console describe their alerts by it. conf/prometheus/alerts.yml and the table in
 // docs/operate/monitoring.md are generated from it.
 //
-// An alert means that a person must act, and it ends when its cause does. To add one:
-//
-//  1. Name it in package adminext, and add a Rule to one of the Groups.
-//  2. Unless it has a Gauge, detect it without Prometheus: in broker/internal/observe/alerts if it reads a
-//     broker's metrics, and otherwise in the survey of the status.
-//  3. Translate its Format, its Remedy and its LastResort in internal/app/console/assets/zh.
-//  4. Rehearse its remedy in tests/cluster/drills.
-//  5. Run make generate.
-//
-// A test fails for each step that is left out.
+// An alert means that a person must act, and it ends when its cause does. docs/internals/architecture.md
+// has the steps to add one.
 package alertrule
 
 import (
