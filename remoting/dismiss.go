@@ -161,7 +161,7 @@ func (c *Conn) sealDismissedLocked() bool {
 	return !d.sealed.Swap(true)
 }
 
-// classify notes the first message request of a connection. The caller holds c.reading.
+// classify records the first message request of a connection. The caller holds c.reading.
 func (d *dismissal) classify(r *Request) {
 	switch rc := widenedCode(r); {
 	case isPoll(rc), rocketmq.IsSend(rc):

@@ -31,7 +31,7 @@ func (r *Recovery) peersMayRepair() bool {
 	return r.Replicated && r.Checkpoint.Last.Grouped && !r.java && !r.AcceptLoss && !r.HasJavaAbort()
 }
 
-// markTorn durably notes that the log may lack records which this replica has acknowledged.
+// markTorn durably records that the log may lack records which this replica has acknowledged.
 func (r *Recovery) markTorn() error {
 	return r.Amend(func(c *checkpoint.Record) { c.Torn = true })
 }

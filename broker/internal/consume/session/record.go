@@ -72,8 +72,8 @@ func (r *Registry) subscriptionChanges(g *Group, s *Settings, o limits.Owner) (c
 	return changes
 }
 
-// noteAssignments records the topics that a group reads, and to which it has never subscribed.
-func (r *Registry) noteAssignments(term *journal.Term, group string, s *Settings, withOffsets []string) {
+// recordAssignments records the topics that a group reads, and to which it has never subscribed.
+func (r *Registry) recordAssignments(term *journal.Term, group string, s *Settings, withOffsets []string) {
 	if !s.assigns() {
 		return
 	}
@@ -87,10 +87,10 @@ func (r *Registry) noteAssignments(term *journal.Term, group string, s *Settings
 	}
 }
 
-// noteReplacement clears the mark Separate from the topics of former members. Members that share
+// recordReplacement clears the mark Separate from the topics of former members. Members that share
 // no topic look like two applications in one consumer group. If one side shuts down soon after the
 // other has joined, they were the old and the new release of one application instead.
-func (r *Registry) noteReplacement(term *journal.Term, group string, former map[string]*Subscription) {
+func (r *Registry) recordReplacement(term *journal.Term, group string, former map[string]*Subscription) {
 	for topic := range former {
 		if s, _ := r.deps.Tables.Subscription(group, topic); s.Separate && !r.deps.Journal.Forked() {
 			s.Separate = false

@@ -90,7 +90,7 @@ func (r *Registry) noteDeparted(group string) {
 	if hasDeparted {
 		r.noteSighting(term, group, s, r.deps.Tables.OffsetTopics([]string{group})[group])
 	} else {
-		r.noteReplacement(term, group, s.replaced)
+		r.recordReplacement(term, group, s.replaced)
 	}
 }
 
@@ -164,8 +164,8 @@ func (r *Registry) noteSighting(term *journal.Term, group string, s sighting, wi
 		p.Clients = p.Clients.With(present)
 	}
 	p.Left = r.leftTopics(group, s.settings, withOffsets)
-	r.noteReplacement(term, group, s.replaced)
-	r.noteAssignments(term, group, s.settings, withOffsets)
+	r.recordReplacement(term, group, s.replaced)
+	r.recordAssignments(term, group, s.settings, withOffsets)
 	r.putPresence(term, group, p)
 }
 

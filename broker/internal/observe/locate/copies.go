@@ -124,7 +124,7 @@ func (w *copyWalk) add(s keywalk.Step, r *record) {
 // are its own topic, the broker's topics in which any message can wait, and the topics with the
 // retries and dead letters of its consumer groups.
 func (x *search) topicsOf(f *family, records []*record) []string {
-	topics := append([]string{f.topic}, heldTopics...)
+	topics := append([]string{f.topic}, waitingTopics...)
 	consumed := map[string]bool{f.topic: true}
 	for _, r := range records {
 		topics = append(topics, r.StoredIn, r.destination)

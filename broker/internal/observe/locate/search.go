@@ -46,8 +46,8 @@ const (
 	turnTime = 20 * time.Millisecond
 )
 
-// heldTopics lists the topics in which messages of any topic can wait.
-var heldTopics = []string{
+// waitingTopics lists the topics in which messages of any topic can wait.
+var waitingTopics = []string{
 	rocketmq.ScheduleTopic, rocketmq.TimerTopic, rocketmq.HalfTopic, rocketmq.CheckMaxTopic, rocketmq.OutboxTopic,
 }
 
@@ -314,7 +314,7 @@ func (x *search) atOffsetID() *record {
 
 // topicsToSearch returns the topics that can hold a wanted record.
 func (x *search) topicsToSearch() []string {
-	topics := append([]string{x.query.Topic}, heldTopics...)
+	topics := append([]string{x.query.Topic}, waitingTopics...)
 	queues := slices.DeleteFunc(x.Queues.All(), func(q *queue.Queue) bool { return q.Max() == 0 })
 	for _, q := range slices.CompactFunc(queues, func(a, b *queue.Queue) bool { return a.Topic == b.Topic }) {
 		switch name := q.Topic; {

@@ -61,7 +61,7 @@ func (s *Service) BeforeSkip(topic string) (changes []state.Change) {
 func (s *Service) BeforeRemoval(topics map[string]bool) (changes []state.Change) {
 	firstKept := sync.OnceValue(s.FirstKeptOfAll)
 	isConcerned := func(b *backlog) bool {
-		losesOwner := topics[b.owner] && b.formerly < b.Max()
+		losesOwner := topics[b.owner] && b.byAttributes < b.Max()
 		return topics[b.Topic] || losesOwner
 	}
 	for _, h := range s.keptOffsets(isConcerned) {
@@ -97,7 +97,7 @@ func (s *Service) keptOffsets(isChosen func(*backlog) bool) (list []grace.KeptOf
 				Topic: b.Topic, Owner: b.owner, From: map[int32]int64{}, At: s.Store.Dispatched(),
 			})
 		}
-		list[index[b.Topic]].From[b.ID] = s.keptFrom(b.Queue, b.formerly)
+		list[index[b.Topic]].From[b.ID] = s.keptFrom(b.Queue, b.byAttributes)
 	}
 	return list
 }

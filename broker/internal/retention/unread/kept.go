@@ -19,10 +19,10 @@ func (s *Service) backlogs() (list []*backlog) {
 	// keep makes sure that a queue is in the list, and is kept from an offset on at the latest.
 	keep := func(owner string, q *queue.Queue, from int64) *backlog {
 		if index[q] == nil {
-			index[q] = &backlog{Queue: q, from: math.MaxInt64, held: from, formerly: math.MaxInt64, owner: owner}
+			index[q] = &backlog{Queue: q, from: math.MaxInt64, kept: from, byAttributes: math.MaxInt64, owner: owner}
 			list = append(list, index[q])
 		}
-		index[q].held = min(index[q].held, from)
+		index[q].kept = min(index[q].kept, from)
 		return index[q]
 	}
 
@@ -46,14 +46,14 @@ func (s *Service) backlogs() (list []*backlog) {
 		}
 	}
 	for _, b := range list {
-		b.formerly = b.held
+		b.byAttributes = b.kept
 	}
 
 	// So do the offsets that a command has moved or removed.
 	for _, h := range grace.KeptOffsetsIn(changes) {
 		if s.isCurrent(h) {
 			for _, q := range queuesOf(s.Queues, h.Topic) {
-				keep(h.Owner, q, h.From[q.ID]).hasHold = true
+				keep(h.Owner, q, h.From[q.ID]).hasKeptOffsets = true
 			}
 		}
 	}
@@ -70,7 +70,7 @@ func (s *Service) keptFrom(q *queue.Queue, from int64) int64 {
 // Waiting implements kind.Service.Waiting.
 func (s *Service) Waiting() (list []waiting.Queue) {
 	for _, b := range s.backlogs() {
-		list = waiting.From(list, b.Queue, s.keptFrom(b.Queue, b.held))
+		list = waiting.From(list, b.Queue, s.keptFrom(b.Queue, b.kept))
 	}
 	for i := range list {
 		list[i].Unread = true
@@ -82,7 +82,7 @@ func (s *Service) Waiting() (list []waiting.Queue) {
 func (s *Service) FirstKeptOfAll() map[*queue.Queue]int64 {
 	offsets := map[*queue.Queue]int64{}
 	for _, b := range s.backlogs() {
-		offsets[b.Queue] = s.keptFrom(b.Queue, b.held)
+		offsets[b.Queue] = s.keptFrom(b.Queue, b.kept)
 	}
 	return offsets
 }

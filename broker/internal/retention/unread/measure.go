@@ -67,7 +67,7 @@ func (s *Service) chargeOf(b *backlog) *charge {
 	}
 	c := &charge{from: s.Tables.KeepFrom(b.Topic, b.ID), end: b.Max()}
 	_, copied := s.Copies.Span(b.Topic, b.ID, b.Min()-1)
-	if rocketmq.IsGroupTopic(b.Topic) && s.measuredAt > 0 && copied == 0 && !b.hasHold {
+	if rocketmq.IsGroupTopic(b.Topic) && s.measuredAt > 0 && copied == 0 && !b.hasKeptOffsets {
 		c.from, _ = b.Search(func(u queue.Unit) (bool, error) { return u.Phy >= s.measuredAt, nil }) // 0 keeps all.
 	}
 	return c
@@ -126,11 +126,11 @@ func (s *Service) measureQueue(ctx context.Context, b backlog, c *charge) (*meas
 	low, _ := s.Store.MinOffset(b.Queue) // What is not restored yet cannot be kept.
 	m := &measured{backlog: b, charge: c, end: b.Max()}
 	m.from = min(max(b.from, low), m.end)
-	if b.hasHold { // It also keeps what a command has hidden.
+	if b.hasKeptOffsets { // It also keeps what a command has hidden.
 		low = min(low, b.Min(), s.Copies.Next(b.Topic, b.ID, 0))
 	}
-	m.held = min(max(b.held, low), m.from)
-	c.from = min(max(c.from, m.held), m.end)
+	m.kept = min(max(b.kept, low), m.from)
+	c.from = min(max(c.from, m.kept), m.end)
 	first := min(m.from, c.from)
 	var err error
 	if first < c.from {
@@ -163,13 +163,13 @@ func (s *Service) chargeBacklogs(t *journal.Term, all []*measured) error {
 		old := s.Tables.KeepFrom(m.Topic, m.ID)
 		next := offsets[i]
 		switch {
-		case next == m.held:
+		case next == m.kept:
 			next = 0
 		case m.charge.isCut && old == m.uncharged.to && next > m.from: // It moves again only when all fits.
 			next = old
 			offsets[i] = old
 		default:
-			left += next - m.held
+			left += next - m.kept
 		}
 		m.charge.isCut = next > 0
 		if config := s.Meta.Topic(m.Topic); next != old && config != nil {

@@ -134,7 +134,7 @@ func keptIn(tables *state.Tables) (names []string) {
 // backlog says from which offset a queue is owed to its consumer groups, and from which it is kept.
 //
 // The two differ after a change that releases messages, because the former state applies until the
-// change's grace ends. Invariant, once backlogs has set all fields: held <= formerly <= from.
+// change's grace ends. Invariant, once backlogs has set all fields: kept <= byAttributes <= from.
 type backlog struct {
 	*queue.Queue
 	// from is the first offset that is owed now. It can lie below the first message.
@@ -144,14 +144,14 @@ type backlog struct {
 
 	// Only backlogs sets the remaining fields.
 
-	// formerly is the first offset that is owed by the topic's present attributes, or by former ones
+	// byAttributes is the first offset that is owed by the topic's present attributes, or by former ones
 	// that still have their grace. It is computed from the groups' present offsets.
-	formerly int64
-	// held is the first offset that is kept for any reason. It lies below formerly if a command, such
+	byAttributes int64
+	// kept is the first offset that is kept for any reason. It lies below byAttributes if a command, such
 	// as a reset, has moved or removed offsets, and its grace keeps what they had kept before.
-	held int64
-	// hasHold is set while the grace of such a command covers the queue.
-	hasHold bool
+	kept int64
+	// hasKeptOffsets is set while the grace of such a command covers the queue.
+	hasKeptOffsets bool
 	// owner is the kept topic. It differs from Topic for a queue of retries or dead letters.
 	owner string
 }

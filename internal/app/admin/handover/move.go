@@ -327,7 +327,7 @@ func (m *move) checkOwned(ctx context.Context) (map[string]adminclient.Move, err
 // servers hide the writable queues of these topics meanwhile.
 func (m *move) shift(ctx context.Context, moves []*topicMove, paused bool) error {
 	for _, t := range moves {
-		if err := m.Retry(ctx, m.Options, func() error { return m.settleTargetNotes(ctx, t) }); err != nil {
+		if err := m.Retry(ctx, m.Options, func() error { return m.settleTargetMarkers(ctx, t) }); err != nil {
 			return err
 		}
 	}
@@ -335,7 +335,7 @@ func (m *move) shift(ctx context.Context, moves []*topicMove, paused bool) error
 	if err := m.change(ctx, moves, adminclient.MoveSwitching, paused, lists, opened, closed); err != nil {
 		return err
 	}
-	return m.Retry(ctx, m.Options, func() error { return m.leaveNotes(ctx, moves) })
+	return m.Retry(ctx, m.Options, func() error { return m.leaveMarkers(ctx, moves) })
 }
 
 // planShift returns the queues that open and those that close when the sends pass to some targets.
@@ -349,7 +349,7 @@ func planShift(moves []*topicMove, targets []string) (opened, closed Placement, 
 		for name, config := range t.configs {
 			// Queues that the plan shows as closed may not be. A source may have a new master that
 			// lacks an earlier run's change, and a closing.Marker changes only the route.
-			mayTakeSends := IsWritable(config.Perm) || slices.Contains(t.record.From, name) || t.notes[name]
+			mayTakeSends := IsWritable(config.Perm) || slices.Contains(t.record.From, name) || t.markers[name]
 			if slices.Contains(targets, name) {
 				opened.Add(name, config, config.Perm|rocketmq.PermReadWrite)
 				queues[name] = config.WriteQueueNums

@@ -23,7 +23,7 @@ func (run *Runner) batches(ctx context.Context, o MoveOptions) (map[string][]str
 		return map[string][]string{strings.Join(o.To, ","): o.Topics}, nil
 	}
 	moves, err := run.Client.Moves(ctx)
-	notes, unread := run.Client.KVTable(ctx, closing.Namespace)
+	markers, unread := run.Client.KVTable(ctx, closing.Namespace)
 	holds, unknown := run.Client.Holds(ctx)
 	if err = cmp.Or(err, unread, unknown); err != nil {
 		return nil, err
@@ -44,7 +44,7 @@ func (run *Runner) batches(ctx context.Context, o MoveOptions) (map[string][]str
 	batches := map[string][]string{}
 	for _, topic := range topics {
 		last := moves[topic]
-		hasNote := func(name string) bool { return notes[closing.Marker{Topic: topic, Group: name}.Key()] != "" }
+		hasMarker := func(name string) bool { return markers[closing.Marker{Topic: topic, Group: name}.Key()] != "" }
 		to := strings.Join(except(last.To, o.From), ",")
 		switch _, unrouted := run.Client.Route(ctx, topic); {
 		case adminclient.Code(unrouted) == code.TopicNotExist && absent == nil:
@@ -52,7 +52,7 @@ func (run *Runner) batches(ctx context.Context, o MoveOptions) (map[string][]str
 			continue
 		case overlap(last.To, o.From):
 			to = cmp.Or(strings.Join(o.To, ","), strings.Join(except(last.Back, o.From), ","), to)
-		case !last.Unfinished() && len(last.Gaps) == 0 && holds[topic] == "" && !slices.ContainsFunc(o.From, hasNote):
+		case !last.Unfinished() && len(last.Gaps) == 0 && holds[topic] == "" && !slices.ContainsFunc(o.From, hasMarker):
 			run.Printf("%q has moved to %s already.\n", topic, to)
 			continue
 		}
@@ -93,7 +93,7 @@ func (p *movePlan) linesForApache(t *topicMove) (lines []string) {
 			add("updateTopic", "-b %s -t %s -r %d -w %d -p %d -o %v",
 				p.groups[name].Addr, t.name, c.ReadQueueNums, c.WriteQueueNums, perm, c.Order && t.record.List != "")
 		}
-		// A later note may hide these queues. See settleTargetNotes.
+		// A later marker may hide these queues. See settleTargetMarkers.
 		add("deleteKvConfig", "-s %s -k %s", closing.Namespace, closing.Marker{Topic: t.name, Group: name}.Key())
 		update(rocketmq.PermRead)
 		update(c.Perm | rocketmq.PermReadWrite)

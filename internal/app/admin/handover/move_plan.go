@@ -111,7 +111,7 @@ func (p *movePlan) planTopic(use *topicUse) {
 	var writers []string
 	for _, name := range use.hosts {
 		t.configs[name], _ = p.groups[name].Topic(use.name)
-		if config := t.configs[name]; use.notes[name] { // The route shows them as read-only.
+		if config := t.configs[name]; use.markers[name] { // The route shows them as read-only.
 			config.Perm &^= rocketmq.PermWrite
 			t.configs[name] = config
 		}
@@ -120,7 +120,7 @@ func (p *movePlan) planTopic(use *topicUse) {
 		}
 	}
 	t.failed = filter(use.senders, p.hasFailed)
-	t.stuck = filter(t.failed, func(name string) bool { return !use.notes[name] })
+	t.stuck = filter(t.failed, func(name string) bool { return !use.markers[name] })
 	if !p.planStage(t, writers) {
 		return
 	}
@@ -171,7 +171,7 @@ func (p *movePlan) planStage(t *topicMove, writers []string) bool {
 		t.record.Stage = adminclient.MoveSwitching
 		t.record.From = last.To
 		t.record.Drained = true
-	case slices.Equal(from, p.o.To) && len(t.notes) > 0: // Their group may be back, or a name server may lack them.
+	case slices.Equal(from, p.o.To) && len(t.markers) > 0: // Their group may be back, or a name server may lack them.
 		t.record.Stage = adminclient.MoveSwitching
 		t.record.From = from
 		t.record.List = p.orderLists[t.name]

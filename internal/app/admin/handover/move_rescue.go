@@ -92,24 +92,24 @@ func (m *move) switchNow(ctx context.Context) error {
 	return m.finish(ctx)
 }
 
-// leaveNotes leaves a closing.Marker for each failed broker group, and deletes those of the others.
-func (m *move) leaveNotes(ctx context.Context, moves []*topicMove) (err error) {
+// leaveMarkers leaves a closing.Marker for each failed broker group, and deletes those of the others.
+func (m *move) leaveMarkers(ctx context.Context, moves []*topicMove) (err error) {
 	for _, t := range moves {
 		for _, name := range t.failed {
 			n := closing.Marker{Topic: t.name, Group: name, To: m.To}
 			err = cmp.Or(err, m.Client.PutKV(ctx, closing.Namespace, n.Key(), n.Value()))
 		}
-		err = cmp.Or(err, m.deleteNotes(ctx, t, except(t.senders, t.failed)))
+		err = cmp.Or(err, m.deleteMarkers(ctx, t, except(t.senders, t.failed)))
 	}
 	return err
 }
 
-// settleTargetNotes deletes the notes that name a target. Queues that such a note has only hidden are closed
+// settleTargetMarkers deletes the markers that name a target. Queues that such a marker has only hidden are closed
 // first, because Apache's broker would not register their opening otherwise.
-func (m *move) settleTargetNotes(ctx context.Context, t *topicMove) error {
+func (m *move) settleTargetMarkers(ctx context.Context, t *topicMove) error {
 	hidden := Placement{}
 	for _, name := range m.To {
-		if _, has := t.notes[name]; !has {
+		if _, has := t.markers[name]; !has {
 			continue
 		}
 		routes, err := m.Routes(ctx, t.name)
@@ -124,12 +124,12 @@ func (m *move) settleTargetNotes(ctx context.Context, t *topicMove) error {
 	if err := m.Place(ctx, m.Options, hidden, false); err != nil {
 		return err
 	}
-	return m.deleteNotes(ctx, t, m.To)
+	return m.deleteMarkers(ctx, t, m.To)
 }
 
-func (m *move) deleteNotes(ctx context.Context, t *topicMove, groups []string) (err error) {
+func (m *move) deleteMarkers(ctx context.Context, t *topicMove, groups []string) (err error) {
 	for _, name := range groups {
-		if _, has := t.notes[name]; has {
+		if _, has := t.markers[name]; has {
 			marker := closing.Marker{Topic: t.name, Group: name}
 			err = cmp.Or(err, m.Client.DeleteKV(ctx, closing.Namespace, marker.Key()))
 		}

@@ -68,8 +68,8 @@ type topicUse struct {
 	uncommitted []string
 	// senders has the broker groups that may take its sends, by its routes, its records and -without.
 	senders []string
-	// notes has the broker groups with a closing.Marker, each with whether that is in force.
-	notes map[string]bool
+	// markers has the broker groups with a closing.Marker, each with whether that is in force.
+	markers map[string]bool
 
 	// These are of the sample.
 	properties map[string]bool
@@ -199,20 +199,20 @@ func (m *move) surveyNameServers(ctx context.Context, s *moveSurvey) error {
 // involved returns the targets and the broker groups that have one of the topics. Apache's name server forgets
 // a group that is down, so the records count as well as the routes.
 func (m *move) involved(ctx context.Context, s *moveSurvey) ([]string, error) {
-	notes := closing.Parse(s.closings)
+	markers := closing.Parse(s.closings)
 	names := m.To
 	for _, use := range s.topics {
 		routes, err := m.Routes(ctx, use.name)
 		if err != nil {
 			return nil, err
 		}
-		use.notes = map[string]bool{}
-		for _, n := range notes {
+		use.markers = map[string]bool{}
+		for _, n := range markers {
 			if n.Topic == use.name {
-				use.notes[n.Group] = slices.ContainsFunc(routes, n.InForce)
+				use.markers[n.Group] = slices.ContainsFunc(routes, n.InForce)
 			}
 		}
-		use.senders = sortedSet(sendersOf(routes, use.last), slices.Collect(maps.Keys(use.notes)))
+		use.senders = sortedSet(sendersOf(routes, use.last), slices.Collect(maps.Keys(use.markers)))
 		use.senders = slices.DeleteFunc(use.senders, func(name string) bool {
 			return s.retired[name] != "" && !slices.Contains(hostsIn(routes, Options{}), name)
 		})

@@ -71,12 +71,12 @@ func TestWhatAShiftOpensAndCloses(t *testing.T) {
 			func(t *topicMove) { t.configs["a"] = body.TopicConfig{Perm: 6} }, "[b=6] [a=4] map[]",
 		},
 		"a source is closed again": {func(t *topicMove) { t.record.From = []string{"a"} }, "[b=6] [a=4] map[]"},
-		"hidden queues are closed": {func(t *topicMove) { t.notes["a"] = true }, "[b=6] [a=4] map[]"},
+		"hidden queues are closed": {func(t *topicMove) { t.markers["a"] = true }, "[b=6] [a=4] map[]"},
 		"a fixed list follows":     {func(t *topicMove) { t.record.List = "a:2" }, "[b=6] [] map[T:b:3]"},
 		"the list of a pause goes": {func(t *topicMove) { t.needsList = true }, "[b=6] [] map[T:]"},
 	} {
 		move := &topicMove{
-			topicUse: &topicUse{name: "T", notes: map[string]bool{}},
+			topicUse: &topicUse{name: "T", markers: map[string]bool{}},
 			configs:  map[string]body.TopicConfig{"a": {Perm: 4, WriteQueueNums: 2}, "b": {WriteQueueNums: 3}},
 		}
 		c.change(move)

@@ -31,7 +31,7 @@ func (d Doubt) holds(offset int64) bool { return d.Low <= offset && offset <= d.
 // IsOfLoss reports whether the messages below Low are still those that the group has read.
 func (d Doubt) IsOfLoss() bool { return d.Low > 0 && d.High == math.MaxInt64 }
 
-// Delete notes that the topic is about to be deleted. Its consumers can be anywhere between the group's offset and
+// Delete records that the topic is about to be deleted. Its consumers can be anywhere between the group's offset and
 // the end of the queue.
 func (m *Machine) Delete() Effects {
 	lowest := m.Queue.End
@@ -158,7 +158,7 @@ func (m *Machine) isFromBeforeSendingBack(c Commit) bool {
 	return isSentBack && c.Offset <= m.Memory.sentFrom && !m.followsPulls(c)
 }
 
-// Enter notes that the group reads the present queue.
+// Enter records that the group reads the present queue.
 func (m *Machine) Enter() Effects {
 	if m.Doubt.IsZero() || m.Memory.isInPresentQueue {
 		return Effects{}
@@ -167,6 +167,6 @@ func (m *Machine) Enter() Effects {
 	return Effects{EndDoubt: true}
 }
 
-// DoubtHasEnded notes that the log has confirmed the effect EndDoubt. If the log fails instead, the next master finds
+// DoubtHasEnded records that the log has confirmed the effect EndDoubt. If the log fails instead, the next master finds
 // the doubt, and may send the group back once.
 func (m *Memory) DoubtHasEnded() { m.isInPresentQueue = false }
