@@ -104,7 +104,7 @@ func TestARescueWritesNothingWithoutConsent(t *testing.T) {
 	}{
 		"a dry run":            {MoveOptions{DryRun: true}, nil, "[]", "<nil>"},
 		"no to the move":       {MoveOptions{}, []bool{false}, "[Move]", "declined"},
-		"no to the overtaking": {MoveOptions{}, []bool{true, false}, "[Move Resume]", "did not move, to keep the order"},
+		"no to the overtaking": {MoveOptions{}, []bool{true, false}, "[Move Resume]", "to keep the order"},
 	} {
 		s := wayBack()
 		s.last.Ordered = true

@@ -35,7 +35,9 @@ func (s *Status) Incomplete() error {
 	if absent != nil {
 		return errors.New("some servers of the cluster are not in service: " + strings.Join(absent, ", "))
 	}
-	if s.Healthy && len(s.Alerts) > 0 && s.Alerts[0].Severity == alertrule.Critical {
+	// Critical alerts are sorted first. One is named only if there is no problem, which says more.
+	hasCriticalAlert := len(s.Alerts) > 0 && s.Alerts[0].Severity == alertrule.Critical
+	if s.Healthy && hasCriticalAlert {
 		return errors.New(s.Alerts[0].Summary.Text)
 	}
 	return s.Err()

@@ -12,7 +12,8 @@ import (
 	"github.com/castor-mq/castor/internal/cluster/closing"
 )
 
-// describeMoves names the held topics, and the moves that have not ended well. The brokers must have been surveyed.
+// describeMoves names the topics whose sends are paused, and the moves that have not ended well. The
+// brokers must have been surveyed.
 func describeMoves(ctx context.Context, c *adminclient.Client, s *survey) (lines []Reason) {
 	holds, err := c.Holds(ctx)
 	if err != nil && len(c.NameServers) > 0 {
@@ -22,7 +23,10 @@ func describeMoves(ctx context.Context, c *adminclient.Client, s *survey) (lines
 	for _, topic := range slices.Sorted(maps.Keys(holds)) {
 		command := adminclient.HoldCommand(holds[topic])
 		failed, undo := s.wayBack(topic, moves[topic])
-		if _, group, _ := strings.Cut(holds[topic], " "); adminclient.IsGroupHold(holds[topic]) && !s.hasGroup(group) {
+		// castor group records its pause as "add NAME" or "retire NAME". Without that broker group the
+		// command cannot finish, and only -release resumes the sends.
+		_, group, _ := strings.Cut(holds[topic], " ")
+		if adminclient.IsGroupHold(holds[topic]) && !s.hasGroup(group) {
 			failed = group
 			undo = adminclient.GroupCommand(holds[topic]).With("-release").String()
 		}
@@ -58,11 +62,14 @@ func (s *survey) wayBack(topic string, m adminclient.Move) (failed, command stri
 func describeFailedMoves(
 	ctx context.Context, c *adminclient.Client, s *survey, moves map[string]adminclient.Move,
 ) (lines []Reason) {
-	notes, _ := c.KVTable(ctx, closing.Namespace)
+	markers, _ := c.KVTable(ctx, closing.Namespace)
 	stuck := map[string][]string{} // The topics, by their broker groups.
 	for _, topic := range slices.Sorted(maps.Keys(moves)) {
 		for _, target := range slices.Sorted(maps.Keys(moves[topic].Gaps)) {
-			if slices.ContainsFunc(moves[topic].Gaps[target].Sources, s.takesSends) && s.takesSends(target) {
+			// The command learns the missing consumer groups from a source, and gives them offsets on
+			// the target. So it is advised only once both work.
+			sourceHasReturned := slices.ContainsFunc(moves[topic].Gaps[target].Sources, s.takesSends)
+			if sourceHasReturned && s.takesSends(target) {
 				lines = append(lines, reasonf("consumer groups may skip messages of %q on %s until you run `%v`",
 					topic, target, adminclient.MoveCommand([]string{topic}, moves[topic].To)))
 			}
@@ -81,7 +88,9 @@ func describeFailedMoves(
 		lines = append(lines, reasonf("no queue takes the sends of %s; repair %s, or run `%v`",
 			strings.Join(stuck[groups], ", "), groups, cmdline.Build("castor topic move -from %s", groups)))
 	}
-	for _, n := range closing.Parse(notes) {
+	// A marker stands for queues that a rescue could not close, because their broker group had failed.
+	// A retired group will not return to close them.
+	for _, n := range closing.Parse(markers) {
 		if route, err := c.Route(ctx, n.Topic); err == nil && n.InForce(route) && s.retired[n.Group] == "" {
 			lines = append(lines, reasonf("%s has not closed its queues of %q; once it has recovered, run `%v`",
 				n.Group, n.Topic, adminclient.MoveCommand([]string{n.Topic}, n.To)))

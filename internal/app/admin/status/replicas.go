@@ -47,6 +47,8 @@ func (s *survey) matchReplicas() (alive []*brokerReport) {
 				case !r.Alive:
 					b.err = errors.New("no heartbeat at the controllers from this replica")
 				case s.listener() != "":
+					// Only the controllers know its address, and that belongs to another network than
+					// the listener's. So it cannot be asked.
 					b.err = errors.New("the replica is not registered with the name servers")
 				default:
 					alive = append(alive, b)
