@@ -105,7 +105,7 @@ func (p *page) findings(report *status.Status) *table {
 		t.add(unknownCell(), prose(p.explain(line)), "", "")
 	}
 	for _, name := range report.UnfinishedUpgrades {
-		text := p.T("The upgrade of %s waits for `castor upgrade finish`.", name)
+		text := p.withCode("The upgrade of %s waits for `castor upgrade finish`.", name)
 		t.add(badge(caution, "Warning"), prose(text), "", "")
 	}
 	for _, line := range report.UnknownSettings {
@@ -171,13 +171,6 @@ func (r *request) addVerdict(report *status.Status) {
 	for _, line := range report.NotProbed {
 		r.notify(neutral, "A path of clients was not probed.", r.explain(line))
 	}
-	var remarks []string
-	for _, remark := range report.Remarks {
-		remarks = append(remarks, r.explain(remark))
-	}
-	if len(remarks) > 0 {
-		r.notify(neutral, "Some unread messages raise no alert.", strings.Join(remarks, ". "))
-	}
 	for _, note := range report.DrainNotes() {
 		r.notify(neutral, "A host is drained.", r.explain(note))
 	}
@@ -185,4 +178,16 @@ func (r *request) addVerdict(report *status.Status) {
 		r.addTable("", "findings", t)
 	}
 	r.addTroubledConsumers(report.Consumers)
+	r.addRemarks(report.Remarks)
+}
+
+// addRemarks must follow all other advice, because a remark may advise to give messages up.
+func (r *request) addRemarks(remarks []status.Reason) {
+	t := newTable("Finding")
+	for _, remark := range remarks {
+		t.add(prose(r.explain(remark)))
+	}
+	if len(remarks) > 0 {
+		r.add(block{Note: "Some unread messages raise no alert.", Table: t})
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/app/admin/adminclient"
+	"github.com/castor-mq/castor/internal/app/admin/status"
 	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
@@ -30,8 +31,8 @@ var (
 func showBrokerGroups(r *request) error {
 	r.Title = r.T("Broker groups")
 	r.RefreshSeconds = 10
-	status, states, err := r.readCluster()
-	if status == nil {
+	report, states, err := r.readClusterWith(status.Options{Prober: &r.session.prober})
+	if report == nil {
 		return err
 	}
 	brokers := leaders(states)
@@ -42,37 +43,26 @@ func showBrokerGroups(r *request) error {
 		retiring[s.Name] = cmp.Or(retiring[s.Name], s.Retirement)
 	}
 	t := newTable("Broker group", "State", "Reason", "Topics", "Replicas", "Sites", "Cluster")
-	for _, g := range paged(r, t, "page", status.Groups) {
+	for _, g := range paged(r, t, "page", report.Groups) {
 		count := topics[g.Name]
 		counted := slices.Contains(answered, g.Name)
-		state := badge(good, "Serving")
-		reason := ""
+		verdict, cause := report.JudgeGroup(&g)
+		state := verdictBadge(verdict)
+		reason := r.explain(cause)
 		switch {
 		case retiring[g.Name] != "":
 			state = badge(caution, cmp.Or(stageLabels[retiring[g.Name]], "Retirement"))
-			reason = r.explain(g.SendProblem)
-		case !g.AcceptsSends:
-			state = badge(bad, "Refuses sends")
-			reason = r.explain(g.SendProblem)
-		case g.FailoverProblem.Text != "":
-			state = badge(caution, "Cannot fail over")
-			reason = r.explain(g.FailoverProblem)
-		case counted && count == 0 && len(topics) > 0:
+		case verdict == status.GroupServing && counted && count == 0 && len(topics) > 0:
 			state = badge(caution, "No topics")
 			reason = r.T("To give it the cluster's topics, run: %s",
 				asCode(cmdline.Build("castor group add %s", g.Name).String()))
 		}
-		live := 0
 		zones := map[string]bool{}
 		for _, replica := range g.Replicas {
 			zones[replica.Zone] = true
-			if replica.Error == "" {
-				live++
-			}
 		}
 		delete(zones, "")
-		t.add(g.Name, state, prose(reason), countCell(counted, count),
-			cell{Text: fmt.Sprint(live, " / ", len(g.Replicas)), Numeric: true},
+		t.add(g.Name, state, prose(reason), countCell(counted, count), r.replicasCell(g),
 			cmp.Or(strings.Join(slices.Sorted(maps.Keys(zones)), ", "), "–"), g.Cluster)
 	}
 	r.add(block{Table: t})
@@ -80,6 +70,22 @@ func showBrokerGroups(r *request) error {
 	r.addHolds()
 	r.addSites(states)
 	return nil
+}
+
+// replicasCell counts the replicas that answer, and all. Only the controllers know all those of a group in their mode.
+func (p *page) replicasCell(g status.GroupStatus) cell {
+	live := 0
+	isComplete := !g.ControllerMode
+	for _, replica := range g.Replicas {
+		isComplete = isComplete || replica.InSync != nil
+		if replica.Error == "" {
+			live++
+		}
+	}
+	if !isComplete {
+		return cell{Text: fmt.Sprint(live, " / ", p.T("Unknown")), Numeric: true}
+	}
+	return cell{Text: fmt.Sprint(live, " / ", len(g.Replicas)), Numeric: true}
 }
 
 // addDebts lists what retiring groups still owe.

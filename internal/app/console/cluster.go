@@ -123,6 +123,8 @@ func (p *page) replicaNode(group string, r status.ReplicaStatus, confirmOffset i
 		n.Role = badge(good, "Master")
 	case r.Drained:
 		n.Role = badge(neutral, "Host drained")
+	case r.Unhealthy != "":
+		n.Role = badge(bad, "Unhealthy")
 	case r.InSync != nil && *r.InSync:
 		n.Role = badge(neutral, "In sync")
 		n.Action = button("Make master", href("/switch", "broker", group, "id", r.ID))

@@ -47,7 +47,20 @@ func TestStaleIdsAndUnknownDistancesAreShownAsSuch(t *testing.T) {
 func TestDrainedHostsAreShown(t *testing.T) {
 	r := requestFor("/")
 	r.addVerdict(&status.Status{Healthy: true, DrainedHosts: []string{"mq3"}})
-	check.Equal(t, "notices", fmt.Sprint(r.Notices[0].Tone, " ", r.Notices[1]),
+	check.Equal(t, "notices", unmarked(fmt.Sprint(r.Notices[0].Tone, " ", r.Notices[1])),
 		"good {neutral A host is drained. mq3 is drained, and its servers raise no alerts; start it if it is stopped, "+
 			"and `castor host resume mq3` ends the drain}")
+}
+
+func TestAnUnhealthyReplicaIsNotOfferedAsMaster(t *testing.T) {
+	n := (&page{}).replicaNode("g", status.ReplicaStatus{InSync: new(true), Unhealthy: "store: disk full"}, 0)
+	check.Equal(t, "role", n.Role, badge(bad, "Unhealthy"))
+	check.Equal(t, "action", n.Action, cell{})
+}
+
+func TestOnlyControllersKnowTheNumberOfReplicas(t *testing.T) {
+	g := status.GroupStatus{ControllerMode: true, Replicas: []status.ReplicaStatus{{}}}
+	check.Equal(t, "without them", (&page{}).replicasCell(g).Text, "1 / Unknown")
+	g.Replicas = []status.ReplicaStatus{{InSync: new(true)}, {InSync: new(false), Error: "down"}}
+	check.Equal(t, "with them", (&page{}).replicasCell(g).Text, "1 / 2")
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/castor-mq/castor/internal/app/admin/adminclient"
 	"github.com/castor-mq/castor/internal/app/admin/lag"
 	"github.com/castor-mq/castor/internal/app/admin/status"
-	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -98,13 +97,11 @@ func (r *request) reason(f lag.Finding) string {
 		switch v := arg.(type) {
 		case lag.Duration:
 			args[i] = r.durationCell(time.Duration(v).Milliseconds()).Text
-		case cmdline.Line:
-			args[i] = asCode(v.String())
 		case status.Reason:
 			args[i] = r.explain(v)
 		}
 	}
-	return r.T(label(f.Format), args...)
+	return r.withCode(label(f.Format), args...)
 }
 
 // durationCell shows a negative duration as unknown.

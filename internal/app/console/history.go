@@ -52,7 +52,11 @@ func (r *request) addGroupHour(g *lag.Group) {
 	}
 	h := past.Read(r.ctx, r.bulkClient(), replicas, g.Group)
 	h.Unsupported = append(h.Unsupported, g.Beside...)
-	h.Silent = append(h.Silent, g.Silent...)
+	for _, name := range g.Silent {
+		if adminclient.IndexOf(replicas, name) < 0 { // A group without a master still has the samples of a replica.
+			h.Silent = append(h.Silent, name)
+		}
+	}
 	plots := []plot{
 		r.newCountPlot("Lag", h.Times, h.Lag, nil),
 		r.newPlot("Produced/s", h.Times, h.In, nil),

@@ -72,12 +72,14 @@ func preference(w http.ResponseWriter, r *http.Request, name string, values ...s
 }
 
 // T translates a label and fills in its arguments.
-func (p *page) T(text label, args ...any) string {
-	format := string(text)
+func (p *page) T(text label, args ...any) string { return fmt.Sprintf(p.format(text), args...) }
+
+// format returns a label in the viewer's language.
+func (p *page) format(text label) string {
 	if p.Lang == "zh" {
-		format = cmp.Or(chinese()[text], format)
+		return cmp.Or(chinese()[text], string(text))
 	}
-	return fmt.Sprintf(format, args...)
+	return string(text)
 }
 
 // explain returns a reason in the viewer's language. It finds the translation by the reason's id.
@@ -91,7 +93,11 @@ func (p *page) explain(reason status.Reason) string {
 			args[i] = p.explain(inner)
 		}
 	}
-	return reason.Fill(p.T(label(reason.ID), args...))
+	text := p.withCode(label(reason.ID), args...)
+	if reason.IsRemedy() {
+		return markCode(reason.Fill(unmarked(text)))
+	}
+	return text
 }
 
 // sentence returns the English of a server or a library in plain words and in the viewer's

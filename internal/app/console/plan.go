@@ -59,7 +59,7 @@ func (p *page) say(s planner.Sentence) string {
 			args[i] = p.sentence(fmt.Sprint(arg))
 		}
 	}
-	return p.T(label(s.Format), args...)
+	return p.withCode(label(s.Format), args...)
 }
 
 // acceptedField lists the harm that a person has seen. The form of a topic sends it empty. A request
@@ -79,7 +79,7 @@ func (r *request) approved(plan *planner.Plan, exists bool, question label, name
 	var rules []string
 	for _, f := range plan.Refusals {
 		if f.Rule == planner.Invalid || f.Rule == planner.MovesValues || f.Rule == planner.OtherCluster {
-			return false, errors.New(r.say(f.Text))
+			return false, sentenceError(r.say(f.Text))
 		}
 		rules = append(rules, string(f.Rule))
 	}

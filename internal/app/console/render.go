@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"embed"
+	"errors"
 	"html/template"
 	"net/http"
 	"sync"
@@ -43,7 +44,11 @@ func (r *request) render(err error) {
 		if adminclient.Code(err) == code.NoPermission {
 			status = http.StatusForbidden
 		}
-		r.Notices = append(r.Notices, notice{bad, "The request failed.", r.sentence(err.Error())})
+		detail := r.sentence(err.Error())
+		if own, ok := errors.AsType[sentenceError](err); ok {
+			detail = string(own)
+		}
+		r.Notices = append(r.Notices, notice{bad, "The request failed.", detail})
 		r.Title = cmp.Or(r.Title, r.T("Error"))
 	}
 	for _, b := range r.Blocks {

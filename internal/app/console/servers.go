@@ -25,7 +25,12 @@ func (s *brokerState) title() string { return s.Name + " #" + strconv.FormatInt(
 // readCluster returns the status and every replica, also those that are down. The status is nil if
 // the page cannot be shown.
 func (r *request) readCluster() (*status.Status, []*brokerState, error) {
-	report, err := r.readStatus(status.Options{WithoutAlerts: true})
+	return r.readClusterWith(status.Options{WithoutAlerts: true})
+}
+
+// readClusterWith is readCluster for a page that needs more of the status.
+func (r *request) readClusterWith(o status.Options) (*status.Status, []*brokerState, error) {
+	report, err := r.readStatus(o)
 	if err != nil {
 		return nil, nil, err
 	}

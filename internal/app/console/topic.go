@@ -25,7 +25,7 @@ var permissions = map[int32]label{
 // readTopicParts returns a topic on those of some brokers that have it and answer.
 func (r *request) readTopicParts(brokers []adminclient.Broker, topic string) (parts []topicinfo.Part) {
 	for _, part := range gather(r, brokers, func(b adminclient.Broker) (*topicinfo.Part, error) {
-		return topicinfo.ReadPart(r.ctx, r.admin, b, topicinfo.Query{Topic: topic})
+		return topicinfo.ReadPart(r.ctx, r.admin, b, topicinfo.Query{Topic: topic, Settings: true})
 	}) {
 		if part != nil {
 			parts = append(parts, *part)
@@ -85,7 +85,8 @@ func (r *request) addTopicFacts(parts []topicinfo.Part, complete bool) {
 		{"Queues", leastCell(complete, int64(*sum.Queues))}, {"Messages", leastCell(complete, *sum.Messages)},
 		{"Retention", setting(r.topicRetention)},
 		{"Permission", setting(func(p *topicinfo.Part) string {
-			return r.T(permissions[p.Config.Perm&rocketmq.PermReadWrite])
+			r.noteOverrides(p.Limits())
+			return r.T(permissions[p.Permission()])
 		})},
 	}}
 	if complete {

@@ -102,7 +102,7 @@ type cell struct {
 	Hint    string // The tooltip of a link.
 	Style   string // The CSS class that lays it out in a table.
 	Meter   string // A share from 0 to 1, which is drawn as a bar before the text.
-	HasCode bool   // Text is a sentence, whose backquotes mark code. Users' data never has it.
+	HasCode bool   // Text is a sentence, in which codeMark encloses code.
 	Trend   string // The SVG path of a sparkline.
 }
 

@@ -38,7 +38,7 @@ type Backlog struct {
 	Broadcast bool `json:"broadcast,omitempty"`
 	Disagree  bool `json:"disagree,omitempty"` // The clients have different subscriptions.
 	Disabled  bool `json:"disabled,omitempty"`
-	// Unreadable is a topic with lag that its permission or a read ban closes to the group.
+	// Unreadable is a topic with lag that its permission, brokerPermission or a read ban closes to the group.
 	Unreadable string `json:"unreadable,omitempty"`
 	// Quota is the subject of a quota on reads that is used up.
 	Quota     string `json:"quota,omitempty"`

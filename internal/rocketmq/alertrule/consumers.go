@@ -246,9 +246,9 @@ var consumers = []Rule{
 		Summed:   true,
 		Meaning:  "A [changed setting](settings.md#changing-the-retention) is about to delete unread messages.",
 		Remedy: "To keep them, find the former value with `castor history`, and set it with `castor config set " +
-			"SETTING=VALUE`, or for attributes.NAME with `castor topic update TOPIC -attribute NAME=VALUE`. To free " +
-			"the disk now, run `castor admin deleteExpiredCommitLog`. Each run deletes 200 segments by default, so " +
-			"repeat it for more.",
+			"SETTING=VALUE`, or for attributes.NAME with `castor topic update TOPIC -attribute NAME=VALUE`. Only " +
+			"if the disk is filling and cannot be enlarged, give them up now with `castor admin " +
+			"deleteExpiredCommitLog`. Each run deletes 200 segments by default, so repeat it for more.",
 	},
 	{
 		Name:     adminext.CompactedTopicFull,

@@ -161,7 +161,8 @@ func (r *report) addQueue(b *adminext.Backlog, p *position, pass *pass) {
 	r.addLateness(b, p)
 	topic := r.Inspect.Meta.Topic(p.Topic)
 	topicForbidsReads := topic != nil && topic.Perm&rocketmq.PermRead == 0
-	if topicForbidsReads || !r.Inspect.Meta.Readable(b.Group, p.Topic) {
+	brokerForbidsReads := r.Inspect.Config().BrokerPermission&rocketmq.PermRead == 0
+	if topicForbidsReads || brokerForbidsReads || !r.Inspect.Meta.Readable(b.Group, p.Topic) {
 		b.Unreadable = p.Topic
 	}
 	if b.Clients > 0 && !b.ColdReads {

@@ -474,7 +474,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A setting deletes unread messages of {{ $labels.consumer_group }} from {{ $labels.from }} on."
-          description: "To keep them, find the former value with `castor history`, and set it with `castor config set SETTING=VALUE`, or for attributes.NAME with `castor topic update TOPIC -attribute NAME=VALUE`. To free the disk now, run `castor admin deleteExpiredCommitLog`. Each run deletes 200 segments by default, so repeat it for more."
+          description: "To keep them, find the former value with `castor history`, and set it with `castor config set SETTING=VALUE`, or for attributes.NAME with `castor topic update TOPIC -attribute NAME=VALUE`. Only if the disk is filling and cannot be enlarged, give them up now with `castor admin deleteExpiredCommitLog`. Each run deletes 200 segments by default, so repeat it for more."
 
       - alert: CastorCompactedTopicFull
         expr: max by (topic) (rocketmq_go_compacted_used_ratio) > 0.8

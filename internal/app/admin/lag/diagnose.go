@@ -12,7 +12,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
-	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 )
 
 // Severity orders findings from the best to the worst.
@@ -48,7 +47,7 @@ func reason(severity Severity, state, format string) *Reason {
 var (
 	disabled   = reason(Critical, "Disabled", "The consumer group's settings forbid consuming.")
 	unreadable = reason(Critical, "Blocked",
-		"The permission of %s, or a read ban, keeps the consumer group from reading it.")
+		"The permission of %s, brokerPermission, or a read ban keeps the consumer group from reading it.")
 	noConsumer  = reason(Critical, "No consumer", "No consumer is online.")
 	unowned     = reason(Critical, "No consumer", "Queues with lag and without a consumer: %s, such as %s.")
 	failing     = reason(Critical, "Failing", "Most messages fail: %s a second, while %s succeed.")
@@ -107,9 +106,10 @@ var (
 	unmatched    = reason(Idle, "Note", "On a broker group, the filter has matched none of the last %s messages of %s.")
 	absent       = reason(Idle, "Note", "The figures leave out %s, which is down or has been removed.")
 	beside       = reason(Idle, "Note", "Rates, scheduled retries and missed messages are not counted on %s.")
+	noAlerts     = reason(Idle, "Note", "This state leaves out the alerts, which you may not read.")
 	remedy       = reason(Idle, "Note", "To end the alert: %s")
 	giveUpHint   = reason(Idle, "Note",
-		"If the consumer group no longer reads their topic, give the kept messages up: %s")
+		"If the consumer group will not read the topic again, give its messages up: %s")
 )
 
 // sameAsAlert has the reasons that say what an alert says, by its name.
@@ -169,8 +169,9 @@ func (g *Group) Diagnose() []Finding {
 	list.addIf(g.Unreadable != "", unreadable, g.Unreadable)
 	// Some consumers commit offsets without sending heartbeats.
 	moving := g.Rates != nil && g.Rates.Completed > 0 && g.LateQueues == 0
-	list.addIf(g.Clients == 0 && g.Lag+g.Retries > 0 && !moving, noConsumer)
-	explained := len(list) > 0
+	seesNoConsumer := g.Clients == 0 && g.Lag+g.Retries > 0 && !moving
+	list.addIf(seesNoConsumer && len(g.Silent) == 0, noConsumer) // A silent broker may have them.
+	explained := len(list) > 0 || seesNoConsumer
 	list.addIf(g.Disagree, disagree)
 	list.addIf(g.Failing > 0, allFail, g.Failing)
 	pending, ignoring := g.unfollowedResets()
@@ -216,10 +217,11 @@ func (g *Group) Diagnose() []Finding {
 	}
 	list.addIf(len(g.Absent) > 0, absent, strings.Join(g.Absent, ", "))
 	list.addIf(len(g.Beside) > 0 && !isOnlyBeside, beside, strings.Join(g.Beside, ", "))
+	list.addIf(g.AlertsWithheld, noAlerts)
 	list = append(list, remedies...)
-	mayGiveUp := alertrule.MayGiveUp(time.Duration(g.AgeMs)*time.Millisecond, g.DiskFilling)
-	list.addIf(g.Holds > 0 && mayGiveUp, giveUpHint,
-		cmdline.Build("castor consumer unsubscribe %s -topic TOPIC", g.Group))
+	for _, command := range g.GiveUps {
+		list.addIf(true, giveUpHint, command)
+	}
 	slices.SortStableFunc(list, func(a, b Finding) int { return cmp.Compare(b.Severity, a.Severity) })
 	return list
 }

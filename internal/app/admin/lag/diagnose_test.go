@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/app/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -191,17 +192,15 @@ func TestOnlyTheVerdictCanBeWell(t *testing.T) {
 	check.Equal(t, "states", strings.Join(states, ", "), "No consumer, Note, Note")
 }
 
-func TestKeptMessagesAreGivenUpLastAndLate(t *testing.T) {
-	f := func(age time.Duration, diskFilling, want bool) {
-		g := &Group{DiskFilling: diskFilling, Absent: []string{"b"}}
-		g.Backlog = adminext.Backlog{Group: "G", Clients: 1, Lag: 3, Untaken: 3, Holds: 3, AgeMs: age.Milliseconds()}
-		text := describe(g)
-		check.Equal(t, text, strings.HasSuffix(text, "castor consumer unsubscribe G -topic TOPIC"), want)
-		check.Equal(t, text, strings.Contains(text, "unsubscribe"), want)
-	}
-	f(23*time.Hour, false, false)
-	f(24*time.Hour, false, true)
-	f(time.Minute, true, true)
+func TestMessagesAreGivenUpLast(t *testing.T) {
+	g := &Group{GiveUps: []cmdline.Line{cmdline.Build("castor consumer unsubscribe G")}, Absent: []string{"b"}}
+	text := describe(g)
+	check.Equal(t, text, strings.HasSuffix(text, "castor consumer unsubscribe G"), true)
+}
+
+func TestASilentBrokerMayHaveTheConsumers(t *testing.T) {
+	g := &Group{Silent: []string{"b"}, Backlog: adminext.Backlog{Lag: 3, LateQueues: 1, StuckQueues: 1}}
+	check.Equal(t, describe(g), g.Verdict().Reason, silent)
 }
 
 // The console joins the reasons, and many end with a number.

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/internal/app/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
@@ -38,9 +39,11 @@ type Group struct {
 	Misses     []adminclient.BrokerMiss
 	MoreMisses bool
 
-	// Package status sets these. DiskFilling means that the disk of one of Brokers is almost full.
-	Alerts      []Alert
-	DiskFilling bool
+	// Package status sets these. AlertsWithheld means that a broker does not show its alerts to this user. GiveUps has
+	// the commands with which the status advises to give up messages that raise no alert.
+	Alerts         []Alert
+	AlertsWithheld bool
+	GiveUps        []cmdline.Line
 
 	// ReadClients sets these. Assigned means that a queue without an owner has no consumer.
 	Members  []Member

@@ -311,7 +311,8 @@ func AskLate(ctx context.Context, c *adminclient.Client, groups []*Group) {
 		full, err := Read(ctx, c, groups[i].Brokers, One(groups[i].Group))
 		if err == nil && len(full) == 1 && full[0].ReadClients(ctx, c) == nil {
 			full[0].Alerts = groups[i].Alerts
-			full[0].DiskFilling = groups[i].DiskFilling
+			full[0].AlertsWithheld = groups[i].AlertsWithheld
+			full[0].GiveUps = groups[i].GiveUps
 			groups[i] = full[0]
 		}
 	})
@@ -353,8 +354,8 @@ func (g *Group) assign(members *body.ConsumerConnection, infos []*body.ConsumerR
 		g.Disagree = true
 	}
 	listsAllQueues := len(infos) == 0 || len(holders) > 0 || members.ConsumeType == body.ConsumePassively
-	g.Assigned = !slices.Contains(infos, nil) &&
-		listsAllQueues
+	mayHaveOthers := len(infos) == 0 && len(g.Silent) > 0
+	g.Assigned = !slices.Contains(infos, nil) && listsAllQueues && !mayHaveOthers
 	for i := range g.Queues {
 		q := &g.Queues[i]
 		q.Logical = static[q.Topic]

@@ -79,7 +79,8 @@ func attributeOverrides(t body.TopicConfig, broker adminext.StatusTable) (list [
 			kept))
 	default:
 		list = append(list, say("the brokers delete its messages after %d hours, "+
-			"before its retention of %d hours ends; run castor config set fileReservedTime=%d", kept, own, own))
+			"before its retention of %d hours ends; run %v",
+			kept, own, cmdline.Build("castor config set fileReservedTime=%d", own)))
 	}
 	kind := attributes[schema.MessageType]
 	expirationMs := attributes.Int(schema.LiteExpiration).V * time.Minute.Milliseconds()
@@ -89,7 +90,7 @@ func attributeOverrides(t body.TopicConfig, broker adminext.StatusTable) (list [
 		list = append(list, say("%s has no effect without the type %s", schema.LiteExpiration, "LITE"))
 	case expirationMs < shortestMs:
 		list = append(list, say("the brokers keep a lite topic for %d ms, longer than lite.topic.expiration; "+
-			"run castor config set minLiteTTl=%d", shortestMs, expirationMs))
+			"run %v", shortestMs, cmdline.Build("castor config set minLiteTTl=%d", expirationMs)))
 	}
 	if kind == "TRANSACTION" && attributes.Int(schema.DedupWindow).V > 0 {
 		list = append(list, say("%s has no effect on transactional messages", schema.DedupWindow))

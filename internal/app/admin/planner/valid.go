@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/internal/app/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/base/nearest"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -34,7 +35,8 @@ func (p *planning) checkTopic(g *Group, want body.TopicConfig, becomesStatic boo
 	p.checkNamedGroups(model, want)
 	kind := want.Attributes[schema.MessageType]
 	if kind == "MIXED" && have.Attributes[schema.MessageType] != kind && g.Config["enableMixedMessageType"] == "false" {
-		p.refuse(Invalid, say("the type MIXED is off on %s; run castor config set enableMixedMessageType=true", g.Name),
+		p.refuse(Invalid, say("the type MIXED is off on %s; run %v",
+			g.Name, cmdline.Build("castor config set enableMixedMessageType=true")),
 			attributesField, schema.MessageType)
 	}
 	hours := reserveHours(want.Attributes)

@@ -34,6 +34,18 @@ type Alert struct {
 	Pod         pod.Pod `json:"pod,omitzero"` // That of the subject.
 
 	listedArgs []string // They replace Args in Status.Alerts.
+	givesUp    bool     // Remedy ends with the advice to give messages up.
+}
+
+// compareUrgency puts the critical alerts first. Among equals, those that advise to give messages up come last.
+func compareUrgency(a, b Alert) int {
+	switch {
+	case a.Severity != b.Severity || a.givesUp == b.givesUp:
+		return cmp.Compare(a.Severity, b.Severity)
+	case a.givesUp:
+		return 1
+	}
+	return -1
 }
 
 // report adds the alerts to a status, each by itself and by their causes.
@@ -90,7 +102,7 @@ func (f *findings) describe(causes []cause) (alerts []Alert, more map[string]int
 		}
 		alerts = append(alerts, f.withEffects(c))
 	}
-	slices.SortStableFunc(alerts, func(a, b Alert) int { return cmp.Compare(a.Severity, b.Severity) })
+	slices.SortStableFunc(alerts, compareUrgency)
 	return alerts, more
 }
 
@@ -161,6 +173,9 @@ func (f *findings) newAlert(c adminext.Condition) Alert {
 	a := Alert{Name: c.Name, Severity: rule.Severity, Subject: c.Subject, Args: []string{c.Subject}}
 	a.Pod = f.pods[c.Subject]
 	values := []any{a.Pod.After(c.Subject)}
+	if isLostHost(c) {
+		values[0] = reasonf("host %s", strings.TrimPrefix(c.Subject, hostPrefix))
+	}
 	for _, arg := range rule.Args {
 		text := f.argText(arg, c)
 		a.Args = append(a.Args, text)
@@ -190,6 +205,7 @@ func (f *findings) newAlert(c adminext.Condition) Alert {
 	}
 	a.Summary = reasonf(cmp.Or(rule.Format, "%s has an alert that only a newer castor can describe."), values...)
 	a.Remedy = f.remedy(rule, c)
+	a.givesUp = f.offersLastResort(rule, c)
 	return a
 }
 

@@ -61,6 +61,10 @@ func ReadConsumers(
 	f := &findings{survey: s}
 	for _, b := range s.brokers {
 		f.conditions = append(f.conditions, b.alerts.Conditions...)
+		f.addRemarks(b.Addr, b.alerts.Remarks)
+		for _, g := range groups {
+			g.AlertsWithheld = g.AlertsWithheld || isRefusal(b.unchecked)
+		}
 		isWithheld := isRefusal(b.unchecked) || adminclient.Code(b.unchecked) == code.RequestCodeNotSupported
 		if b.unchecked != nil && !isWithheld {
 			err = errors.Join(err, b.unchecked)
@@ -76,21 +80,22 @@ func (f *findings) addAlerts(groups []*lag.Group) {
 	for _, g := range groups {
 		byName[g.Group] = g
 	}
+	var alerts []Alert
 	for _, c := range f.merged() {
-		if g := byName[c.Subject]; g != nil && alertrule.ConcernsConsumerGroup(c) {
-			a := f.newAlert(c)
-			g.Alerts = append(g.Alerts, lag.Alert{
-				Name: a.Name, Critical: a.Severity == alertrule.Critical, Summary: a.Summary, Remedy: a.Remedy,
-			})
+		if byName[c.Subject] != nil && alertrule.ConcernsConsumerGroup(c) {
+			alerts = append(alerts, f.newAlert(c))
 		}
 	}
-	for _, b := range f.survey.brokers {
-		if !b.reports(adminext.DiskAlmostFull) {
-			continue
-		}
-		for _, g := range groups {
-			holdsIt := slices.ContainsFunc(g.Brokers, func(own adminclient.Broker) bool { return own.Addr == b.Addr })
-			g.DiskFilling = g.DiskFilling || holdsIt
+	slices.SortStableFunc(alerts, compareUrgency)
+	for _, a := range alerts {
+		g := byName[a.Subject]
+		g.Alerts = append(g.Alerts, lag.Alert{
+			Name: a.Name, Critical: a.Severity == alertrule.Critical, Summary: a.Summary, Remedy: a.Remedy,
+		})
+	}
+	for _, c := range f.sortedRemarks() {
+		if g := byName[c.Subject]; g != nil && f.offersUnsubscribe(c) {
+			g.GiveUps = append(g.GiveUps, unsubscribeCommand(c))
 		}
 	}
 }

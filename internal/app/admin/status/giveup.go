@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/app/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
@@ -24,7 +26,7 @@ const maxAskedAges = 50
 type groupTopic struct{ group, topic string }
 
 // askAges asks a broker for how long the messages have waited that an advice could give up. Without an answer,
-// only a filling disk allows that advice.
+// only a filling disk allows that advice. A consumer group that a person has paused never gets it.
 func askAges(ctx context.Context, client *adminclient.Client, b *brokerReport) {
 	cases := slices.DeleteFunc(slices.Concat(b.alerts.Conditions, b.alerts.Remarks), func(c adminext.Condition) bool {
 		return c.Name != adminext.QuietLag && alertrule.Named(c.Name).LastResort == ""
@@ -63,6 +65,9 @@ func askAges(ctx context.Context, client *adminclient.Client, b *brokerReport) {
 		ages[key] = oldest[i]
 	}
 	maps.Copy(b.waited, ages)
+	maps.DeleteFunc(b.waited, func(key groupTopic, _ time.Duration) bool {
+		return slices.ContainsFunc(backlogs, func(g adminext.Backlog) bool { return g.Disabled && g.Group == key.group })
+	})
 }
 
 func agesIn(backlogs []adminext.Backlog) map[groupTopic]time.Duration {
@@ -83,4 +88,20 @@ func (s *survey) mayGiveUp(group, topic string) bool {
 		waited, hasThem := b.waited[groupTopic{group, topic}]
 		return hasThem && alertrule.MayGiveUp(waited, b.reports(adminext.DiskAlmostFull))
 	})
+}
+
+// offersLastResort reports whether the remedy for a case of a rule ends with the rule's last resort.
+func (f *findings) offersLastResort(rule alertrule.Rule, c adminext.Condition) bool {
+	fitsTheCase := rule.OfflineRemedy == "" || c.Offline
+	return rule.LastResort != "" && fitsTheCase && f.survey.mayGiveUp(c.Subject, f.argText(alertrule.DetailHead, c))
+}
+
+// offersUnsubscribe reports whether the tools add unsubscribeCommand to a remark.
+func (f *findings) offersUnsubscribe(c adminext.Condition) bool {
+	isWaiting := c.Name == adminext.QuietLag && f.remarks[c] > 0
+	return isWaiting && !rocketmq.IsGroupTopic(c.Detail) && f.survey.mayGiveUp(c.Subject, c.Detail)
+}
+
+func unsubscribeCommand(c adminext.Condition) cmdline.Line {
+	return cmdline.Build("castor consumer unsubscribe %s -topic %s", c.Subject, c.Detail)
 }

@@ -2,7 +2,10 @@ package status
 
 import (
 	"slices"
+	"strconv"
+	"strings"
 
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 )
@@ -29,10 +32,12 @@ func (s *Status) ChooseNext() {
 // firstRepair picks a critical finding before a problem, which is often its effect, and those before the rest.
 func (s *Status) firstRepair() Reason {
 	hasFinding := len(s.Findings) > 0 && !s.Refused
-	explainsProblems := hasFinding && len(s.OtherProblems()) == 0 && s.hasSubjectInTrouble(s.Findings[0])
+	cause := s.causeOfProblems()
 	switch {
-	case hasFinding && s.Findings[0].Severity == alertrule.Critical, explainsProblems:
+	case hasFinding && s.Findings[0].Severity == alertrule.Critical:
 		return s.Findings[0].step()
+	case hasFinding && cause != nil:
+		return cause.step()
 	case len(s.Problems) > 0:
 		return mend(s.Problems[0])
 	case hasFinding:
@@ -51,14 +56,30 @@ func (s *Status) firstRepair() Reason {
 	return Reason{}
 }
 
-// hasSubjectInTrouble reports whether an alert concerns a broker group that takes no sends or cannot fail over, or
-// one of its replicas.
-func (s *Status) hasSubjectInTrouble(a Alert) bool {
-	return slices.ContainsFunc(s.Groups, func(g GroupStatus) bool {
-		isReplica := slices.ContainsFunc(g.Replicas, func(r ReplicaStatus) bool { return r.Addr == a.Subject })
-		isSubject := isReplica || g.Name == a.Subject
-		return isSubject && g.SendProblem.Text+g.FailoverProblem.Text != ""
-	})
+// causeOfProblems returns a finding about a broker group that takes no sends or cannot fail over, and prefers one
+// about a server that is down. It returns nil if there is none, or if some problem lies elsewhere.
+func (s *Status) causeOfProblems() (cause *Alert) {
+	if len(s.OtherProblems()) > 0 {
+		return nil
+	}
+	for _, a := range s.Findings {
+		hitsGroup := slices.ContainsFunc(s.Groups, func(g GroupStatus) bool {
+			return a.concerns(&g) && g.SendProblem.Text+g.FailoverProblem.Text != ""
+		})
+		if hitsGroup && a.Name == adminext.ProcessDown {
+			return &a
+		} else if hitsGroup && cause == nil {
+			cause = &a
+		}
+	}
+	return cause
+}
+
+// concerns reports whether an alert, or one of its effects, is about a broker group or one of its replicas.
+func (a Alert) concerns(g *GroupStatus) bool {
+	isReplica := slices.ContainsFunc(g.Replicas, func(r ReplicaStatus) bool { return r.Addr == a.Subject })
+	return isReplica || g.Name == a.Subject ||
+		slices.ContainsFunc(a.Effects, func(effect Alert) bool { return effect.concerns(g) })
 }
 
 func (a Alert) step() Reason {
@@ -113,8 +134,24 @@ func needsNoRescue(remedy Reason) bool {
 func (s *survey) stepToMaster(group string) Reason {
 	for _, q := range s.quorums {
 		if waiting := q.waiting[group]; waiting != "" {
-			return reasonf("%v: %v", group, Reason{Text: waiting})
+			return reasonf("%v: %v", group, waitingReason(group, waiting))
 		}
 	}
 	return Reason{}
+}
+
+// waitingReason returns the controllers' words on a group without a master. The words of a server are never offered
+// as a command, so it builds theirs anew.
+func waitingReason(group, words string) Reason {
+	cause, offer, _ := strings.Cut(words, "; to go on with the log of replica ")
+	replica, flags, _ := strings.Cut(offer, ", run mqadmin electMaster -c ")
+	cluster, _, _ := strings.Cut(flags, " ")
+	if id, err := strconv.Atoi(replica); err == nil {
+		r := reasonf("%v; to go on with the log of replica %d, run %v", Reason{Text: cause}, id,
+			cmdline.Build("mqadmin electMaster -c %s -bn %s -b %d --acceptLoss", cluster, group, id))
+		if r.Text == words {
+			return r
+		}
+	}
+	return Reason{Text: words}
 }

@@ -57,3 +57,29 @@ func TestALongStatusEndsWithAStepForAnyTrouble(t *testing.T) {
 		check.Equal(t, s.Next.Text, strings.HasSuffix(s.Next.Text, want), true)
 	}
 }
+
+func TestALostHostComesBeforeTheProblemsThatItCauses(t *testing.T) {
+	problem := Reason{Text: "no healthy in-sync replica can take over"}
+	f := &findings{}
+	host := f.newAlert(adminext.Condition{Name: adminext.ProcessDown, Subject: hostPrefix + "h1"})
+	host.Effects = []Alert{{Name: adminext.ProcessDown, Subject: "h1:1"}}
+	s := &Status{
+		Problems: []Reason{problem},
+		Groups:   []GroupStatus{{FailoverProblem: problem, Replicas: []ReplicaStatus{{Addr: "h1:1"}, {Addr: "h2:1"}}}},
+		Findings: []Alert{{Name: adminext.DiskAlmostFull, Subject: "h2:1"}, host},
+	}
+	s.ChooseNext()
+	check.Equal(t, "the step", s.Next.Text, host.step().Text)
+	check.Equal(t, "the subject can be translated", host.Summary.Args[0].(Reason).ID, "host %s")
+}
+
+func TestTheCommandOfARescueIsBuiltAnew(t *testing.T) {
+	const words = "it waits; to go on with the log of replica 3, run mqadmin electMaster -c C -bn g -b 3 --acceptLoss"
+	for text, isOurs := range map[string]bool{
+		words: true, words + "; reboot": false, strings.Replace(words, "-c C", "-c $(C)", 1): false, "it waits": false,
+	} {
+		r := waitingReason("g", text)
+		check.Equal(t, "the text", r.Text, text)
+		check.Equal(t, text, r.ID != "", isOurs)
+	}
+}

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/internal/base/cmdline"
-	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
@@ -27,15 +26,19 @@ func (f *findings) addRemarks(addr string, list []adminext.Condition) {
 	}
 }
 
-// describeRemarks returns the largest misses, and then the largest lags.
-func (f *findings) describeRemarks() (list []Reason) {
-	sorted := slices.SortedFunc(maps.Keys(f.remarks), func(a, b adminext.Condition) int {
+// sortedRemarks returns the largest misses, and then the largest lags.
+func (f *findings) sortedRemarks() []adminext.Condition {
+	return slices.SortedFunc(maps.Keys(f.remarks), func(a, b adminext.Condition) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(f.remarks[b], f.remarks[a]),
 			cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Detail, b.Detail))
 	})
+}
+
+// describeRemarks returns the first sentences of each name.
+func (f *findings) describeRemarks() (list []Reason) {
 	counts := map[string]int{}
 	omitted := 0
-	for _, c := range sorted {
+	for _, c := range f.sortedRemarks() {
 		counts[c.Name]++
 		switch n := int64(f.remarks[c]); {
 		case n == 0:
@@ -47,9 +50,8 @@ func (f *findings) describeRemarks() (list []Reason) {
 				cmdline.Build("castor missed dismiss %s -topic %s", c.Subject, c.Detail)))
 		case c.Name == adminext.QuietLag:
 			r := reasonf("%s has %d messages waiting in %s, and no member asks for them", c.Subject, n, c.Detail)
-			if !rocketmq.IsGroupTopic(c.Detail) && f.survey.mayGiveUp(c.Subject, c.Detail) {
-				r = reasonf("%v; if none will, run `%v`",
-					r, cmdline.Build("castor consumer unsubscribe %s -topic %s", c.Subject, c.Detail))
+			if f.offersUnsubscribe(c) {
+				r = reasonf("%v; if none will, run `%v`", r, unsubscribeCommand(c))
 			}
 			list = append(list, r)
 		}

@@ -21,6 +21,10 @@ var (
 	placeholderSyntax = regexp.MustCompile(`\b[A-Z][A-Z_]*\b`)
 )
 
+// IsRemedy reports whether a reason needs Fill. Such a reason consists only of Castor's own text, and Fill puts no
+// backquote into it.
+func (r Reason) IsRemedy() bool { return r.operands != nil }
+
 // Fill puts the real names into the text of a remedy, or into its translation. It leaves out each sentence that
 // does not apply.
 func (r Reason) Fill(text string) string {
@@ -87,8 +91,7 @@ func (f *findings) remedy(rule alertrule.Rule, c adminext.Condition) Reason {
 	if rule.Attribute != "" {
 		r = reasonf("%v If this is intended, run `%v`.", r, rule.DeclineCommand())
 	}
-	fitsTheCase := rule.OfflineRemedy == "" || c.Offline
-	if rule.LastResort != "" && fitsTheCase && f.survey.mayGiveUp(c.Subject, f.argText(alertrule.DetailHead, c)) {
+	if f.offersLastResort(rule, c) {
 		r = reasonf("%v As a last resort: %v", r, Reason{Text: rule.LastResort, ID: rule.LastResort})
 	}
 	if rule.Operands == nil {

@@ -332,7 +332,7 @@ func (s *survey) assessGroup(name string, brokers []*brokerReport, f *findings) 
 	g.Guarantee = g.guaranteeOfAll()
 	g.SendProblem = s.sendProblem(master, set)
 	if waiting != "" {
-		g.SendProblem = reasonf("%v: %v", g.SendProblem, Reason{Text: waiting})
+		g.SendProblem = reasonf("%v: %v", g.SendProblem, waitingReason(name, waiting))
 	}
 	g.AcceptsSends = g.SendProblem.Text == ""
 	if g.ControllerMode && master != nil && master.refuses() {
@@ -376,7 +376,8 @@ func (s *survey) sendProblem(master *brokerReport, set *body.ReplicasInfo) Reaso
 	case !master.registered || master.ID != 0:
 		return reasonf("the master is not registered with the name servers")
 	case master.Config["brokerPermission"] != "" && master.Setting("brokerPermission")&rocketmq.PermWrite == 0:
-		return reasonf("brokerPermission forbids writing").run(setOn(master.Name, "brokerPermission", 6))
+		return reasonf("brokerPermission forbids writing, which stops a producer only once it has refreshed its route").
+			run(setOn(master.Name, "brokerPermission", 6))
 	case set != nil && int64(len(set.InSyncReplicas)) < master.Setting("minInSyncReplicas"):
 		return reasonf("the SyncStateSet is smaller than minInSyncReplicas")
 	case master.reports(adminext.GroupRefusesSends):

@@ -7,7 +7,9 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/app/admin/adminclient"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 )
 
 // This file judges one broker by what it says of itself. No tool interprets those figures by code of its own.
@@ -189,10 +191,16 @@ func serviceFaults(s adminclient.BrokerState) (list faults) {
 	isElected := s.Config["enableControllerMode"] == "true" || s.Config["enableDLegerCommitLog"] == "true"
 	list.addIf(s.Inactive && !isElected && s.Config["brokerRole"] != "SLAVE",
 		reasonf("the broker is not active: it delivers no delayed messages"))
-	permission := s.Config["brokerPermission"]
-	list.addIf(!slices.Contains([]string{"", "6", "7"}, permission),
-		reasonf("brokerPermission is %s: not all clients may read and write", permission))
+	list.addIf(!slices.Contains([]string{"", "6", "7"}, s.Config["brokerPermission"]), permissionFault(s))
 	return list
+}
+
+func permissionFault(s adminclient.BrokerState) Reason {
+	return reasonf("brokerPermission is %s: not all clients may read and write", s.Config["brokerPermission"])
+}
+
+func forbidsReading(s adminclient.BrokerState) bool {
+	return s.Config["brokerPermission"] != "" && s.Setting("brokerPermission")&rocketmq.PermRead == 0
 }
 
 // Verdict judges a replica. It is the zero value for one that has not answered.
@@ -242,4 +250,41 @@ func addFault(list []ReplicaFault, addr string, fault Reason) []ReplicaFault {
 	list[i].Addrs = append(list[i].Addrs, addr)
 	list[i].Reason = reasonf("on %s, %v", strings.Join(list[i].Addrs, ", "), fault)
 	return list
+}
+
+// The states of a broker group.
+var (
+	GroupServing        = State{LevelWell, "Serving"}
+	GroupNeedsAttention = State{LevelWarning, "Needs attention"}
+	GroupCannotFailOver = State{LevelWarning, "Cannot fail over"}
+	GroupUnreachable    = State{LevelCritical, "Wrong address"}
+	GroupCannotDeliver  = State{LevelCritical, "Cannot deliver"}
+	GroupRefusesSends   = State{LevelCritical, "Refuses sends"}
+)
+
+// JudgeGroup sums up what a status says of one of its broker groups, by the worst of it.
+func (s *Status) JudgeGroup(g *GroupStatus) (State, Reason) {
+	switch master := g.master(); {
+	case !g.AcceptsSends:
+		return GroupRefusesSends, g.SendProblem
+	case g.ReadProblem.Text != "":
+		return GroupCannotDeliver, g.ReadProblem
+	case master != nil && forbidsReading(master.State): // Not every user may probe.
+		return GroupCannotDeliver, permissionFault(master.State)
+	case g.AddressProblem.Text != "":
+		return GroupUnreachable, g.AddressProblem
+	case g.FailoverProblem.Text != "":
+		return GroupCannotFailOver, g.FailoverProblem
+	}
+	for _, a := range s.Findings {
+		if !alertrule.ConcernsConsumerGroup(adminext.Condition{Name: a.Name}) && a.concerns(g) {
+			return GroupNeedsAttention, a.Summary
+		}
+	}
+	for _, fault := range s.Faults {
+		if slices.ContainsFunc(g.Replicas, func(r ReplicaStatus) bool { return slices.Contains(fault.Addrs, r.Addr) }) {
+			return GroupNeedsAttention, fault.Reason
+		}
+	}
+	return GroupServing, Reason{}
 }

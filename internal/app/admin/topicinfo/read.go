@@ -8,8 +8,11 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/castor-mq/castor/internal/app/admin/adminclient"
+	"github.com/castor-mq/castor/internal/app/admin/planner"
+	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/usage"
 	"github.com/castor-mq/castor/remoting/body"
@@ -28,11 +31,32 @@ type Part struct {
 	Stats *body.TopicStatsTable
 }
 
+// Permission returns what clients may do with the part, which must have its Config. brokerPermission limits that, so
+// without Settings it is only the topic's own permission.
+func (p *Part) Permission() int32 {
+	permission := p.Config.Perm & rocketmq.PermReadWrite
+	if limit, err := strconv.ParseInt(p.Settings["brokerPermission"], 10, 32); err == nil {
+		permission &= int32(limit)
+	}
+	return permission
+}
+
+// Limits explains a Permission that is less than the topic's own.
+func (p *Part) Limits() []planner.Sentence {
+	if p.Permission() == p.Config.Perm&rocketmq.PermReadWrite {
+		return nil
+	}
+	return []planner.Sentence{{
+		Format: "brokerPermission is %s on %s, which limits the topic's own permission",
+		Args:   []any{p.Settings["brokerPermission"], p.Name},
+	}}
+}
+
 // Query says what Read asks for.
 type Query struct {
 	// Topic is a name, or usage.All for the topics of users.
 	Topic string
-	// Settings asks for the broker's settings, on which the retention depends.
+	// Settings asks for the broker's settings, on which the retention and the permission depend.
 	Settings bool
 	// Offsets asks for the queues of a named topic.
 	Offsets bool

@@ -167,6 +167,9 @@ func defineConsumerList(flags *flag.FlagSet) func(context.Context, *tool) error 
 		if slices.ContainsFunc(r.Brokers, t.client.IsNeighbor) {
 			t.Remarkf("warning: the list covers only the cluster %s, but each group's figures cover all", t.cluster)
 		}
+		if slices.ContainsFunc(groups, func(g *lag.Group) bool { return g.AlertsWithheld }) {
+			t.Remarkf("warning: the states leave out the alerts, which this user may not read")
+		}
 		lag.SortWorstFirst(groups)
 		lag.AskLate(ctx, t.client, groups)
 		list := []groupInfo{}
@@ -222,7 +225,7 @@ func (t *tool) groupNotFound(ctx context.Context, all groupTables) error {
 func (t *tool) existingGroup(ctx context.Context, topic string) (*adminclient.Roster, groupTables, error) {
 	r, err := t.routeRoster(ctx, topic)
 	if err != nil {
-		return nil, nil, err
+		return r, nil, err
 	}
 	tables, err := t.groupsOn(ctx, r)
 	return r, tables, err
@@ -251,17 +254,31 @@ func defineConsumerShow(flags *flag.FlagSet) func(context.Context, *tool) error 
 	asJSON := cli.JSONFlag(flags)
 	return func(ctx context.Context, t *tool) error {
 		r, tables, err := t.existingGroup(ctx, "")
-		if err != nil {
+		if r != nil && len(r.Masters()) == 0 {
+			tables = t.groupsOfReplicas(ctx, r)
+		}
+		config, found := tables.first(t.operand)
+		if !found {
 			return err
 		}
 		info := t.readGroup(ctx, r)
-		config, _ := tables.first(t.operand)
 		info.Settings = &groupSettings{
 			config.ConsumeEnable, config.ConsumeMessageOrderly, config.RetryMaxTimes, config.Attributes,
 		}
 		info.Notes.add(t.presentGroup(ctx, r, tables).OverridesOfGroup(t.operand))
-		return t.printResult(*asJSON, info, info.text)
+		return cmp.Or(err, t.printResult(*asJSON, info, info.text))
 	}
+}
+
+// groupsOfReplicas returns the consumer groups of the replicas that stand for broker groups without a master.
+func (t *tool) groupsOfReplicas(ctx context.Context, r *adminclient.Roster) groupTables {
+	tables := groupTables{}
+	for _, b := range r.Missing {
+		if b.Addr != "" {
+			t.noteGap(tables.read(ctx, t.client, b))
+		}
+	}
+	return tables
 }
 
 // readGroup returns the figures, the members and the queues of the command line's consumer group.

@@ -55,7 +55,7 @@ func (t *tool) roster(ctx context.Context) (*adminclient.Roster, error) {
 		return r, nil
 	}
 	if len(r.Missing) > 0 {
-		return nil, adminclient.ForEach(r.Missing, adminclient.Broker.Masterless)
+		return r, adminclient.ForEach(r.Missing, adminclient.Broker.Masterless) // A reader may ask the replicas.
 	}
 	return nil, r.RequireAll(adminclient.PerGroup) // It names the clusters that exist.
 }

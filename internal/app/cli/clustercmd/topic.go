@@ -140,8 +140,9 @@ func describeTopic(name string, parts []topicinfo.Part) topicInfo {
 		if c := p.Config; c != nil {
 			part.ReadQueues = &c.ReadQueueNums
 			part.WriteQueues = &c.WriteQueueNums
-			part.Readable = new(c.Perm&rocketmq.PermRead != 0)
-			part.Writable = new(c.Perm&rocketmq.PermWrite != 0)
+			part.Readable = new(p.Permission()&rocketmq.PermRead != 0)
+			part.Writable = new(p.Permission()&rocketmq.PermWrite != 0)
+			info.Notes.add(p.Limits())
 			info.Notes.add(planner.TopicOverrides(c.TopicConfig, p.Settings))
 		}
 		info.Parts = append(info.Parts, part)

@@ -29,6 +29,9 @@ func TestAllToolsAgree(t *testing.T) {
 	s.checkBrokerStates()
 	s.checkConsumerReasons()
 	s.checkGivingUp()
+	s.checkQuietLag()
+	s.checkWithoutMaster()
+	s.checkBrokerPermission()
 }
 
 // says checks that the text of each tool has some words, in any case.
@@ -196,6 +199,8 @@ func alerting(a answers, names ...string) {
 	a[code.GetAlertConditions] = list
 }
 
+var quietLag = []adminext.Condition{{Name: adminext.QuietLag, Subject: "G", Detail: "T", Value: 3}}
+
 var consumerSituations = []func(*backlog, answers){
 	func(*backlog, answers) {},
 	func(b *backlog, _ answers) { b.Clients = 0 },
@@ -213,7 +218,11 @@ var consumerSituations = []func(*backlog, answers){
 	func(b *backlog, _ answers) { b.Clients = lag.Unknown },
 	func(b *backlog, _ answers) { b.AgeMs = adminext.UnknownAge },
 	func(b *backlog, _ answers) { b.Unmatched = map[string]int64{"T": 30} },
-	func(b *backlog, _ answers) { b.Holds, b.Untaken, b.AgeMs = 3, 3, 1e9 },
+	func(b *backlog, a answers) {
+		b.Holds, b.Untaken, b.Queues[0].AgeMs = 3, 3, 1e9
+		a[code.GetAlertConditions] = adminext.Conditions{Remarks: quietLag}
+	},
+	func(_ *backlog, a answers) { a[code.GetAlertConditions] = code.NoPermission },
 	func(b *backlog, _ answers) { b.Queues[0].AwaitsReset, b.Queues[1].IgnoresReset = true, true },
 	func(b *backlog, _ answers) { b.Queues[0].AwaitsReset, b.Clients = true, 0 },
 	func(b *backlog, _ answers) { behind(b, 9) },
@@ -323,9 +332,7 @@ func (s *stage) checkGivingUp() {
 			b.Lag, b.Untaken, b.Holds = 3, 3, 3
 			b.AgeMs = c.waited.Milliseconds()
 			b.Queues[0].AgeMs = b.AgeMs
-			found := adminext.Conditions{Remarks: []adminext.Condition{
-				{Name: adminext.QuietLag, Subject: "G", Detail: "T", Value: 3},
-			}}
+			found := adminext.Conditions{Remarks: quietLag}
 			for _, rule := range alertrule.All() {
 				if rule.LastResort != "" {
 					found.Conditions = append(found.Conditions, adminext.Condition{
@@ -344,7 +351,65 @@ func (s *stage) checkGivingUp() {
 				for _, command := range []string{"castor consumer unsubscribe G", "castor consumer delete G"} {
 					check.Equal(s.t, fmt.Sprint(c, " ", tool, ": ", text), strings.Contains(text, command), c.want)
 				}
+				before, _, hasBoth := strings.Cut(text, "Enlarge the disk")
+				check.Equal(s.t, tool+": "+text, hasBoth && strings.Contains(before, "unsubscribe G"), false)
 			}
+		}
+	}
+}
+
+// checkQuietLag fills the disk while a group without members has a lag that raises no alert.
+func (s *stage) checkQuietLag() {
+	const command = "castor consumer unsubscribe G -topic T"
+	for _, isPaused := range []bool{false, true} {
+		s.script.Store(keepingUp(func(b *backlog, a answers) {
+			b.Lag, b.Clients, b.Excused, b.Disabled = 3, 0, true, isPaused
+			a[code.GetAlertConditions] = adminext.Conditions{
+				Remarks: quietLag, Conditions: []adminext.Condition{{Name: adminext.DiskAlmostFull, Value: .87}},
+			}
+		}))
+		for _, texts := range []map[string]string{s.ofCluster("quiet lag"), s.ofGroup()} {
+			for tool, text := range texts {
+				at := strings.Index(text, command)
+				check.Equal(s.t, tool+": "+text, at > strings.Index(text, "Enlarge the disk"), !isPaused)
+			}
+		}
+	}
+}
+
+// checkWithoutMaster lets the name server list the broker as a replica.
+func (s *stage) checkWithoutMaster() {
+	s.script.Store(keepingUp(func(b *backlog, a answers) {
+		b.Lag, b.Clients = 3, 0
+		a[code.GetConsumerConnectionList] = code.ConsumerNotOnline
+		b.Queues[0].Lag = 3
+		a[code.GetBrokerClusterInfo] = json.RawMessage(fmt.Sprintf(`{"clusterAddrTable":{"C":["broker-a"]},
+			"brokerAddrTable":{"broker-a":{"cluster":"C","brokerName":"broker-a","brokerAddrs":{"2":%q}}}}`, s.broker))
+	}))
+	texts := s.ofGroup()
+	texts["the page of consumers"] = s.page("/groups")
+	s.says("no master", "No figures from broker-a", texts)
+	for tool, text := range texts {
+		check.Equal(s.t, tool+": "+text, strings.Contains(text, "No consumer"), false)
+		check.Equal(s.t, tool+": "+text, strings.Contains(text, "No samples from"), false)
+	}
+}
+
+func (s *stage) checkBrokerPermission() {
+	s.script.Store(&script{})
+	s.castor("topic create P -queues 1")
+	s.castor("produce P")
+	s.castor("consume P -group G")
+	s.castor("produce P")
+	for _, c := range []struct{ permission, group, part, page string }{
+		{"2", "Cannot deliver", "no yes", "Permission Write"}, {"4", "Refuses sends", "yes no", "Permission Read Attr"},
+	} {
+		s.castor("config set brokerPermission=" + c.permission + " -yes")
+		s.says(c.permission, "broker-a "+c.group, map[string]string{"the page of brokers": s.page("/brokers")})
+		s.says(c.permission, c.part, map[string]string{"topic show": s.castor("topic show P")})
+		s.says(c.permission, c.page, map[string]string{"the topic's page": s.page("/topic?topic=P")})
+		for tool, text := range s.ofGroup() {
+			check.Equal(s.t, tool+": "+text, strings.Contains(text, "Blocked"), c.permission == "2")
 		}
 	}
 }

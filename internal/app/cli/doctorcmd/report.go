@@ -84,9 +84,6 @@ func (d *diagnosis) addNotes(s *status.Status) {
 	for _, remark := range s.Remarks {
 		d.Notes = append(d.Notes, remark.Text)
 	}
-	for _, text := range d.Notes {
-		d.printf("note       %s\n", text)
-	}
 }
 
 // parseSize returns the bytes of a broker's rounded figure, such as "1.5 KiB", or nil.
@@ -128,6 +125,9 @@ func (d *diagnosis) addWarnings(warnings []string) {
 func (d *diagnosis) verdict(problems []string) (err error) {
 	for _, text := range problems {
 		d.printf("problem    %s\n", text)
+	}
+	for _, text := range d.Notes { // They may advise to give messages up, so they follow all other advice.
+		d.printf("note       %s\n", text)
 	}
 	switch {
 	case len(problems) > 0:

@@ -169,7 +169,7 @@ func (s *stage) castor(line string) string {
 	var out strings.Builder
 	env := cli.Env{
 		Getenv: func(name string) string { return map[string]string{"NAMESRV_ADDR": s.names}[name] },
-		Stdin:  strings.NewReader(""), Stdout: &out, Stderr: io.Discard,
+		Stdin:  strings.NewReader("a message\n"), Stdout: &out, Stderr: io.Discard,
 	}
 	castor := cli.Command{Name: "castor", Sub: clustercmd.Commands(env)}
 	castor.Main(s.t.Context(), strings.Fields(line), &out, io.Discard)

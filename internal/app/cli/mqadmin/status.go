@@ -187,9 +187,6 @@ func (t *tool) printFindings(s *status.Status) {
 		t.printf("%s\n", oneLine(line.Text))
 	}
 	t.printConsumers(s.Consumers)
-	for _, remark := range s.Remarks {
-		t.printf("without an alert: %s\n", oneLine(remark.Text))
-	}
 	for _, problem := range s.OtherProblems() {
 		t.printf("problem: %s\n", oneLine(problem.Text))
 	}
@@ -197,6 +194,9 @@ func (t *tool) printFindings(s *status.Status) {
 		t.printf("fault: %s\n", oneLine(fault.Text))
 	}
 	t.printAlerts(s)
+	for _, remark := range s.Remarks { // They may advise to give messages up, so they follow all other advice.
+		t.printf("without an alert: %s\n", oneLine(remark.Text))
+	}
 	t.printProbes(s)
 }
 
