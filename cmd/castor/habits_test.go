@@ -15,6 +15,7 @@ func TestTheWordsOfOtherToolsLeadToOurs(t *testing.T) {
 		"group list": "consumer list", "group describe": "consumer show", "topic consume": "consume",
 		"group offset-delete": "consumer unsubscribe", "topic add-partitions": "topic update -queues",
 		"consumer pause": "consumer update -enabled=false", "consumer next": "consume -group",
+		"group info": "consumer show", "group rm": "consumer delete", "config ls": "config get",
 		"quota describe": "", // There is no castor quota show.
 	} {
 		var out strings.Builder

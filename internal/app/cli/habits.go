@@ -26,7 +26,10 @@ var habits = map[string]string{
 	"topic produce": "produce", "topic consume": "consume", "topic add-partitions": "topic update -queues",
 
 	"group list": "consumer list", "group ls": "consumer list", "group describe": "consumer show",
+	"group info": "consumer show", "group rm": "consumer delete",
 	"group delete": "consumer delete", "group seek": "consumer reset", "group offset-delete": "consumer unsubscribe",
+
+	"config ls": "config get", "config list": "config get", "config describe": "config get",
 
 	"consumer pause": "consumer update -enabled=false", "consumer resume": "consumer update -enabled=true",
 	"consumer next": "consume -group",

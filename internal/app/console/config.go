@@ -18,19 +18,6 @@ var variationBadges = map[serverconf.Variation]cell{
 	serverconf.PerServer: badge(neutral, "Per server"), serverconf.AsDefault: {Label: "Default"},
 }
 
-// compareConfigs is serverconf.Compare with no secret in the result.
-func compareConfigs(defaults conf.Component, servers []serverconf.Server) []serverconf.Setting {
-	var safe []serverconf.Server
-	for _, server := range servers {
-		values := map[string]string{}
-		for key, value := range server.Values {
-			values[key] = masked(key, value)
-		}
-		safe = append(safe, serverconf.Server{Name: server.Name, Values: values})
-	}
-	return serverconf.Compare(defaults, safe)
-}
-
 func showConfiguration(r *request) error {
 	r.Title = r.T("Versions and configuration")
 	report, states, err := r.readCluster()
@@ -71,7 +58,7 @@ func showConfiguration(r *request) error {
 		total = len(states)
 		r.noteProxyOverrides(servers)
 	}
-	r.addSettings(compareConfigs(defaults, servers), total)
+	r.addSettings(serverconf.Compare(defaults, servers), total)
 	return nil
 }
 

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/castor-mq/castor/internal/app/admin/serverconf"
+
 	"github.com/castor-mq/castor/internal/app/admin/adminclient"
 	"github.com/castor-mq/castor/internal/app/admin/planner"
 	"github.com/castor-mq/castor/internal/app/admin/status"
@@ -119,7 +121,7 @@ func (r *request) addColdStorage(states []*brokerState) {
 				kept = toCell(r.hours(hours))
 			}
 			state := verdictBadge(status.JudgeBroker(s.BrokerState).Cold)
-			t.add(s.title(), state, masked("", s.Cold.Path), countCell(s.Cold.Segments.Ok, s.Cold.Segments.V),
+			t.add(s.title(), state, serverconf.Masked("", s.Cold.Path), countCell(s.Cold.Segments.Ok, s.Cold.Segments.V),
 				bytesCell(s.Cold.Bytes.Or(-1)), bytesCell(s.Cold.BacklogBytes.Or(-1)), kept)
 		}
 	}

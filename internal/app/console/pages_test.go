@@ -207,7 +207,7 @@ func TestLagIsUnknownWhileABrokerGroupIsDown(t *testing.T) {
 
 // Apache's servers do not mask their secrets.
 func TestComparedConfigsHoldNoSecret(t *testing.T) {
-	settings := compareConfigs(conf.Default[conf.Broker](), []serverconf.Server{
+	settings := serverconf.Compare(conf.Default[conf.Broker](), []serverconf.Server{
 		{Name: "a", Values: map[string]string{
 			"initAuthenticationUser": "hush1", "somePassword": "hush1", "url": "s3://u:hush@h/a",
 		}},

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 
 	"github.com/castor-mq/castor/internal/app/admin/adminclient"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -45,11 +46,23 @@ func (r *request) pendingBlock(
 	r.warn(err)
 	var total int64
 	var rows []pendingRow
-	for b, part := range askEachAbout(r, brokers, list, r.text("topic")) {
+	var needsTopic atomic.Bool
+	ask := func(ctx context.Context, addr, topic string) (*adminext.PendingList, error) {
+		part, err := list(ctx, addr, topic)
+		if topic == "" && adminclient.Code(err) == code.InvalidParameter { // Rights are given by topic.
+			needsTopic.Store(true)
+			return &adminext.PendingList{}, nil
+		}
+		return part, err
+	}
+	for b, part := range askEachAbout(r, brokers, ask, r.text("topic")) {
 		total += part.Total
 		for _, p := range part.Messages {
 			rows = append(rows, pendingRow{p, b})
 		}
+	}
+	if needsTopic.Load() {
+		return block{Form: r.pendingForm(), Note: "With access control, brokers list one topic at a time. Choose a topic."}
 	}
 	slices.SortStableFunc(rows, func(a, b pendingRow) int { return cmp.Compare(a.TimeMs, b.TimeMs) })
 	if topic := r.text("topic"); topic != "" && total == 0 && !r.incomplete {

@@ -2,12 +2,9 @@ package console
 
 import (
 	"math"
-	"regexp"
 	"strconv"
-	"sync"
 	"time"
 
-	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/app/admin/adminclient"
 	"github.com/castor-mq/castor/internal/app/admin/status"
 )
@@ -89,14 +86,4 @@ func (r *request) retention(s adminclient.BrokerState) string {
 		return r.hours(cold)
 	}
 	return r.hours(local)
-}
-
-var passwordInURL = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`://[^/\s]*@`) })
-
-// masked hides a secret value, which Apache's servers send in clear.
-func masked(key, value string) string {
-	if value != "" && conf.IsSecret(key) {
-		return conf.Mask
-	}
-	return passwordInURL().ReplaceAllString(value, "://"+conf.Mask+"@")
 }

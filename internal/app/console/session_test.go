@@ -45,7 +45,7 @@ func TestSessionHasItsUsersRights(t *testing.T) {
 	for _, path := range []string{"/timers", "/transactions", "/users", "/messages"} {
 		reader.expect("GET "+path+"?topic=orders", "", "has no permission")
 	}
-	reader.expect("GET /timers", "", "names no topic")
+	reader.expect("GET /timers", "", "Choose a topic")
 	reader.expect("POST /topic/delete?topic=orders", "confirmed=yes", "no permission")
 	root.expect("POST /rule?user=reader", "resource=*&actions=Get,List&decision=Allow&confirmed=yes", "Done")
 	reader.expect("GET /", "", "Recent elections")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -37,4 +38,20 @@ func (c *Client) Proxies(ctx context.Context, addr string) ([]adminext.Proxy, er
 // OwnTopics names the topics of a Castor broker that the user may see.
 func (c *Client) OwnTopics(ctx context.Context, addr string) ([]string, error) {
 	return decodeValue[[]string](c.Call(ctx, addr, request{Code: code.ListOwnTopics}))
+}
+
+// AwaitsReset reports whether a broker says that a consumer group has yet to follow a reset in a topic. Commits
+// do not move it there. A broker that fails or cannot tell, as Apache's, counts as saying no.
+func (c *Client) AwaitsReset(ctx context.Context, group, topic string) bool {
+	isPending := func(q adminext.QueueBacklog) bool { return q.Topic == topic && q.AwaitsReset }
+	brokers, _ := c.TopicBrokers(ctx, topic)
+	for _, b := range brokers {
+		backlogs, _ := c.Backlogs(ctx, b.Addr, adminext.BacklogQuery{Groups: []string{group}, Queues: true})
+		for _, backlog := range backlogs {
+			if slices.ContainsFunc(backlog.Queues, isPending) {
+				return true
+			}
+		}
+	}
+	return false
 }

@@ -322,3 +322,14 @@ func TestARefusedDeletionOfAConsumerGroupChangesNothing(t *testing.T) {
 		}
 	})
 }
+
+func TestARepeatedDeletionRemovesTheListOfAnOrderedTopic(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		f := start(t)
+		f.must("mqadmin updateOrderConf -t Left -m put -v b:2") // The brokers have deleted the topic.
+		f.must("castor topic delete Left -yes")
+		if r := f.run("castor topic delete Left -yes", never); !strings.Contains(r.output, "there is no topic") {
+			t.Errorf("the list stays: %s", r.output)
+		}
+	})
+}

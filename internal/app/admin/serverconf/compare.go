@@ -28,10 +28,12 @@ type Server struct {
 }
 
 // ByValue returns the names of the servers by their value of a key. It is "" where the key is absent.
+// No secret is in the result.
 func ByValue(servers []Server, key string) map[string][]string {
 	names := map[string][]string{}
 	for _, s := range servers {
-		names[s.Values[key]] = append(names[s.Values[key]], s.Name)
+		value := Masked(key, s.Values[key])
+		names[value] = append(names[value], s.Name)
 	}
 	return names
 }

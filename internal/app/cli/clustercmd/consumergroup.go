@@ -234,6 +234,15 @@ func (t *tool) existingGroup(ctx context.Context, topic string) (*adminclient.Ro
 // groupsOn returns the consumer groups of a roster, which include the command line's. They are the neighbors'
 // if only those have it. It notes the broker groups that are left out.
 func (t *tool) groupsOn(ctx context.Context, r *adminclient.Roster) (groupTables, error) {
+	tables, err := t.searchGroups(ctx, r)
+	if _, found := tables.first(t.operand); !found && err == nil {
+		return nil, t.groupNotFound(ctx, tables)
+	}
+	return tables, err
+}
+
+// searchGroups is groupsOn for a consumer group that need not exist.
+func (t *tool) searchGroups(ctx context.Context, r *adminclient.Roster) (groupTables, error) {
 	own := groupTables{}
 	others := groupTables{}
 	err := t.askMasters(r, func(b adminclient.Broker) error {
@@ -247,7 +256,7 @@ func (t *tool) groupsOn(ctx context.Context, r *adminclient.Roster) (groupTables
 			return tables, err
 		}
 	}
-	return nil, t.groupNotFound(ctx, own)
+	return own, nil
 }
 
 func defineConsumerShow(flags *flag.FlagSet) func(context.Context, *tool) error {

@@ -152,6 +152,23 @@ func (t *tool) dropUnmarked(l *letters) {
 	}
 }
 
+// groupOfLetters returns the command line's consumer group. The console leaves the dead letters of one that it
+// deletes. Those can still be read and dismissed, but no consumer would get them again.
+func (t *tool) groupOfLetters(
+	ctx context.Context, r *adminclient.Roster, forResend bool,
+) (body.SubscriptionGroupConfig, error) {
+	tables, err := t.searchGroups(ctx, r)
+	group, found := tables.first(t.operand)
+	if found || err != nil {
+		return group, err
+	}
+	if routed, _ := t.client.TopicBrokers(ctx, message.DLQPrefix+t.operand); forResend || len(routed) == 0 {
+		return group, t.groupNotFound(ctx, tables)
+	}
+	t.Remarkf("warning: there is no consumer group %q, but its dead letters remain", t.operand)
+	return body.SubscriptionGroupConfig{GroupName: t.operand}, nil
+}
+
 // selectLetters locates dead letters, and notes the broker groups that are left out. It fails for
 // an id that it does not find.
 func (t *tool) selectLetters(ctx context.Context, f *letterFilter) (*letters, error) {
@@ -160,12 +177,14 @@ func (t *tool) selectLetters(ctx context.Context, f *letterFilter) (*letters, er
 	if err != nil {
 		return nil, err
 	}
-	r, tables, err := t.existingGroup(ctx, message.DLQPrefix+t.operand)
+	r, err := t.routeRoster(ctx, message.DLQPrefix+t.operand)
 	if err != nil {
 		return nil, err
 	}
+	if l.group, err = t.groupOfLetters(ctx, r, f.forResend); err != nil {
+		return nil, err
+	}
 	t.warnOfMissing(ctx, r, "Topic:"+f.topic)
-	l.group, _ = tables.first(t.operand)
 	l.spans, err = t.client.Spans(ctx, message.DLQPrefix+t.operand, fromMs, cmp.Or(untilMs, adminclient.Latest))
 	if isDenied(err) {
 		return nil, err

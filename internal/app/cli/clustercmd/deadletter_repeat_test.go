@@ -25,3 +25,17 @@ func TestResendOfAMessageWithSeveralDeadLetters(t *testing.T) {
 		d.expect("deadletter list", 0, "^G 0 4$")
 	})
 }
+
+func TestDeadLettersOfADeletedConsumerGroup(t *testing.T) {
+	withConsumerGroup(t, func(d *daily) {
+		d.fail("a", "1", -1)
+		d.await("deadletter list G", "id-1")
+		for _, broker := range []string{"a", "b"} { // As the console does.
+			d.call(broker, code.DeleteSubscriptionGroup, &header.DeleteSubscriptionGroupRequest{GroupName: "G"}, "")
+		}
+		d.expect("deadletter list G", 0, "id-1", "its dead letters remain")
+		d.expect("deadletter resend G -all", 1, `there is no consumer group "G"`)
+		d.expect("deadletter dismiss G -all", 0, "Dismissed 1 ")
+		d.expect("deadletter list Other", 1, `there is no consumer group "Other"`)
+	})
+}

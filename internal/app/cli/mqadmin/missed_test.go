@@ -26,6 +26,23 @@ func TestABrokerWithoutAnAccountIsNamed(t *testing.T) {
 		"consumer groups have missed")
 }
 
+func TestACloneSaysThatAPendingResetPrevails(t *testing.T) {
+	for queue, warns := range map[string]bool{
+		`{"topic":"TopicTest","awaitsReset":true}`: true,
+		`{"topic":"TopicTest"}`:                    false,
+		`{"topic":"Other","awaitsReset":true}`:     false,
+	} {
+		_, s, err := runLine(t, "cloneGroupOffset -s A -d B -t TopicTest", responses{
+			code.GetRouteInfoByTopic:    route,
+			code.QueryTopicConsumeByWho: []byte(`{"groupList":["A"]}`),
+			code.GetConsumeStats:        body.ConsumeStats{},
+			code.GetBacklogs:            []byte(`{"groups":[{"queues":[` + queue + `]}]}`),
+		})
+		check.NoError(t, err)
+		check.Equal(t, queue, strings.Contains(s.stderr.String(), "B keeps its offsets"), warns)
+	}
+}
+
 // Of three messages of an ordered pop, only the first is not acknowledged.
 func TestACloneCopiesTheOffsetAndNotTheLag(t *testing.T) {
 	var copied string

@@ -116,5 +116,9 @@ func cloneGroupOffset(t *tool) error {
 	to := t.opts.text("d")
 	topic := t.opts.text("t")
 	err := t.conclude(t.client.CloneOffsets(t.ctx, topic, from, to))
+	if err == nil && t.client.AwaitsReset(t.ctx, to, topic) {
+		t.warnf("%s keeps its offsets in the queues whose last reset no consumer has followed yet; "+
+			"castor consumer show names them", to)
+	}
 	return t.confirm(err, "clone group offset success. srcGroup[%s], destGroup=[%s], topic[%s]\n", from, to, topic)
 }
