@@ -298,7 +298,7 @@ func (b *Broker) createClusterServices() (err error) {
 	})
 	b.history = &history.Service{
 		Tables: b.store.State, Journal: b.journal, Clock: b.clk, Level: b.store.Level, Wake: lifecycle.NewSignal(),
-		Removals: journal.SampledRemovals{Recorder: b.store.Removals, Burst: 1, Period: time.Hour},
+		Removals: journal.SampledRemovals{Ledger: b.store.Removals, Burst: 1, Period: time.Hour},
 		ToMaster: rpc.HistoryToMaster(b.conf.Load().BrokerName, b.ha, b.client),
 	}
 	b.group = &gather.Group{

@@ -77,7 +77,7 @@ func open(cfg Config, fsys vfs.FS, clk clock.Clock, log *zap.Logger, skipIndex b
 func newStore(cfg Config, fsys vfs.FS, clk clock.Clock, log *zap.Logger) (*Store, error) {
 	dir := &layout.Dir{
 		Root: cfg.Root, FS: fsys, Clock: clk, Logger: log, ReserveBytes: cfg.ReserveBytes,
-		Replicated: cfg.Replicated, AcceptLoss: cfg.AcceptLoss, Removals: removal.NewRecorder(log),
+		Replicated: cfg.Replicated, AcceptLoss: cfg.AcceptLoss, Removals: removal.NewLedger(log),
 	}
 	s := &Store{cfg: cfg, dir: dir, clk: clk, log: log, bootTime: clk.Now(), Pins: pins.NewBoard(clk)}
 	s.Removals = dir.Removals

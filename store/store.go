@@ -192,7 +192,7 @@ type Store struct {
 	// Digests holds the comparison with the other replicas.
 	Digests *digest.Board
 	// Removals is told of all confirmed data that is deleted or hidden.
-	Removals *removal.Recorder
+	Removals *removal.Ledger
 	// Copies may be nil, and does not change after the first read.
 	Copies copies.Reader
 

@@ -98,7 +98,7 @@ func (f *fleet) start(id int64) *member {
 	check.NoError(f.t, err)
 	core, logs := observer.New(zap.ErrorLevel)
 	m.logs = logs
-	st.Removals = removal.NewRecorder(zap.New(core))
+	st.Removals = removal.NewLedger(zap.New(core))
 	peers := m.peers
 	node, err := New(Config{
 		Cluster: "c", Group: "g", ID: func() int64 { return id }, EpochFile: "/store/epochs", Listener: l,

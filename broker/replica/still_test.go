@@ -50,7 +50,7 @@ func newStill(t *testing.T, id int64, options ...func(*store.Config)) *still {
 		option(&cfg)
 	}
 	st := check.Must(store.Open(cfg, s.disk, clock.Real{}, zap.NewNop()))
-	st.Removals = removal.NewRecorder(zap.New(core))
+	st.Removals = removal.NewLedger(zap.New(core))
 	s.Node = check.Must(New(Config{
 		Cluster: "c", Group: "g", ID: func() int64 { return id }, EpochFile: "/store/epochs",
 		MinInSync: func(*Role) int { return 1 }, Copies: func() int { return 0 }, MaxRate: func() int64 { return 0 },

@@ -29,7 +29,7 @@ func TestEveryRemovalIsListed(t *testing.T) {
 	eachSource(t, nil, func(path, text string) {
 		use := destructive.FindString(text)
 		if use != "" && !strings.Contains(list, "`"+path+"`") {
-			t.Errorf("%s uses %s; record the removal in a removal.Recorder, and list the file in %s", path, use, page)
+			t.Errorf("%s uses %s; record the removal in a removal.Ledger, and list the file in %s", path, use, page)
 		}
 	})
 }

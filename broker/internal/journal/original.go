@@ -44,7 +44,7 @@ var (
 // damage tracks the records that services could not read.
 type damage struct {
 	log        *zap.Logger
-	removals   *removal.Recorder
+	removals   *removal.Ledger
 	replicated func() bool
 	lost       atomic.Int64
 	onGiveUp   func(phy int64)

@@ -22,7 +22,7 @@ func LossReason(cause error) removal.Reason {
 // SampledRemovals records removals that happen one message at a time, and would otherwise fill the log.
 // It is safe for concurrent use.
 type SampledRemovals struct {
-	Recorder *removal.Recorder
+	Ledger *removal.Ledger
 	// Burst is the number of removals that are recorded for each reason in a Period.
 	Burst  int
 	Period time.Duration
@@ -32,10 +32,10 @@ type SampledRemovals struct {
 	counts map[removal.Reason]int
 }
 
-// Record is Recorder.Record, unless this period has had its share.
+// Record is Ledger.Record, unless this period has had its share.
 func (s *SampledRemovals) Record(what string, why removal.Reason, text string, fields ...zap.Field) {
 	if s.admit(why) {
-		s.Recorder.Record(what, why, text, fields...)
+		s.Ledger.Record(what, why, text, fields...)
 	}
 }
 

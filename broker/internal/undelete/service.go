@@ -48,7 +48,7 @@ type Deps struct {
 	Journal   *journal.Journal
 	Meta      *meta.Catalog
 	Offsets   *offset.Service
-	Removals  *removal.Recorder
+	Removals  *removal.Ledger
 	// RequireLevel returns nil if records of a format level may be written.
 	RequireLevel func(format.Level) error
 	// CompactAnew returns the change that has a compacted topic take its survivors from its queues again.

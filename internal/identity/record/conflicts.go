@@ -84,7 +84,8 @@ func (cs *Conflicts) Dismiss() ([]byte, error) {
 	cs.mu.Unlock()
 	for _, c := range dismissed {
 		cs.writer.Changed()
-		cs.log.Warn("an operator has dismissed a conflict", zap.String("kind", string(c.Kind)), zap.Stringer("other", c))
+		cs.log.Warn("an operator has dismissed a conflict",
+			zap.String("kind", string(c.Kind)), zap.Stringer("other", c))
 	}
 	if err := cs.writer.Flush(); err != nil {
 		return nil, fmt.Errorf("the conflicts are dismissed, but may return at the next start: %w", err)

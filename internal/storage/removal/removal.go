@@ -1,8 +1,8 @@
 // Package removal records every deletion and hiding of confirmed data, with its reason.
 //
 // A broker group copies a removal as faithfully as a message, so an operator must be able to tell
-// afterwards what has gone and why. Each path that removes data therefore tells the Recorder, and
-// names one of four reasons. The Recorder logs the event data.removed, and its counts are the metric
+// afterwards what has gone and why. Each path that removes data therefore tells the Ledger, and
+// names one of four reasons. The Ledger logs the event data.removed, and its counts are the metric
 // rocketmq_go_removals_total. Paths that drop single messages or history entries record only a
 // sample.
 //
@@ -44,33 +44,33 @@ type Count struct {
 	N      int64
 }
 
-// Recorder logs and counts removals. It is safe for concurrent use. A nil Recorder records nothing.
-type Recorder struct {
+// Ledger logs and counts removals. It is safe for concurrent use. A nil Ledger records nothing.
+type Ledger struct {
 	log *zap.Logger
 
 	mu     sync.Mutex
 	counts map[Count]int64 // The keys have no N.
 }
 
-// NewRecorder returns a recorder that writes to a log.
-func NewRecorder(log *zap.Logger) *Recorder { return &Recorder{log: log, counts: map[Count]int64{}} }
+// NewLedger returns a ledger that writes to a log.
+func NewLedger(log *zap.Logger) *Ledger { return &Ledger{log: log, counts: map[Count]int64{}} }
 
 // Record notes a removal that has taken effect. what names the kind of data, and is one of a fixed
 // set of texts, because it becomes the label of a metric. text is the sentence for the log. The entry
 // has the event data.removed, unless one of the fields names another.
-func (r *Recorder) Record(what string, why Reason, text string, fields ...zap.Field) {
-	if r == nil {
+func (l *Ledger) Record(what string, why Reason, text string, fields ...zap.Field) {
+	if l == nil {
 		return
 	}
-	r.mu.Lock()
-	r.counts[Count{What: what, Reason: why}]++
-	r.mu.Unlock()
+	l.mu.Lock()
+	l.counts[Count{What: what, Reason: why}]++
+	l.mu.Unlock()
 	var cause []zap.Field
 	if !slices.ContainsFunc(fields, func(f zap.Field) bool { return f.Key == event.Key }) {
 		cause = append(cause, event.DataRemoved.Field())
 	}
 	cause = append(cause, zap.String("what", what), zap.String("reason", string(why)))
-	r.log.Log(why.level(), text, append(cause, fields...)...)
+	l.log.Log(why.level(), text, append(cause, fields...)...)
 }
 
 // level returns the level of the log entry. Nobody has asked for a removal for space or for damage.
@@ -85,15 +85,15 @@ func (r Reason) level() zapcore.Level {
 }
 
 // Counts returns the removals so far, sorted by kind and reason.
-func (r *Recorder) Counts() []Count {
-	if r == nil {
+func (l *Ledger) Counts() []Count {
+	if l == nil {
 		return nil
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	counts := slices.Collect(maps.Keys(r.counts))
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	counts := slices.Collect(maps.Keys(l.counts))
 	for i, key := range counts {
-		counts[i].N = r.counts[key]
+		counts[i].N = l.counts[key]
 	}
 	slices.SortFunc(counts, func(a, b Count) int {
 		return cmp.Or(cmp.Compare(a.What, b.What), cmp.Compare(a.Reason, b.Reason))

@@ -13,7 +13,7 @@ import (
 
 func TestRemovalsAreLoggedAndCountedByReason(t *testing.T) {
 	core, logs := observer.New(zap.InfoLevel)
-	l := NewRecorder(zap.New(core))
+	l := NewLedger(zap.New(core))
 	l.Record("topic", Command, "topic deleted", zap.String("topic", "T"))
 	l.Record("segments", Space, "deleted early")
 	l.Record("topic", Command, "topic deleted")

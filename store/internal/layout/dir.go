@@ -46,7 +46,7 @@ type Dir struct {
 	Clock  clock.Clock
 	Logger *zap.Logger
 	// Removals is told of confirmed data that is deleted.
-	Removals *removal.Recorder
+	Removals *removal.Ledger
 	// ReserveBytes is the disk space that is kept for ReserveFS.
 	ReserveBytes int64
 	// Replicated and AcceptLoss are the settings of store.Config. They decide what Distrust does.

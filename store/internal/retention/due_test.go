@@ -160,7 +160,7 @@ func TestDecisionFollowsTheDisk(t *testing.T) {
 func TestPassRecordsWhatItDeletesAndWhy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newAgedCleaner(t)
-		c.Removals = removal.NewRecorder(c.Logger)
+		c.Removals = removal.NewLedger(c.Logger)
 		r := c.Policy.Load()
 		r.Hours = []int{c.hour()}
 		r.Batch = 2

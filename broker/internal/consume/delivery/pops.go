@@ -48,7 +48,7 @@ type Env struct {
 	Journal   *journal.Journal
 	Clock     clock.Clock
 	Log       *zap.Logger
-	Removals  *removal.Recorder
+	Removals  *removal.Ledger
 	Config    func() *conf.Broker
 	Meta      *meta.Catalog
 	Stats     *stats.Recorder

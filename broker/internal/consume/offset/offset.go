@@ -50,7 +50,7 @@ type Deps struct {
 	Journal   *journal.Journal
 	Clock     clock.Clock
 	Log       *zap.Logger
-	Removals  *removal.Recorder
+	Removals  *removal.Ledger
 	Meta      *meta.Catalog
 	Config    func() *conf.Broker
 	Account   *account.Service

@@ -65,7 +65,7 @@ func scenario(t *testing.T, name string, test func(*testing.T, *fixture)) {
 			})
 			core, logs := observer.New(zap.WarnLevel)
 			f.Env.Log = zap.New(core)
-			f.Env.Removals = removal.NewRecorder(f.Env.Log)
+			f.Env.Removals = removal.NewLedger(f.Env.Log)
 			f.logs, f.service = logs, pop.New(pop.Deps{
 				Env: f.Env, State: f.state, Sessions: f.sessions, Offsets: f.Offsets, RequireLevel: f.RequireLevel,
 				Kept: f.Waiting,

@@ -94,7 +94,7 @@ type Deps struct {
 	Refusals  *limits.Refusals
 	Clock     clock.Clock
 	Log       *zap.Logger
-	Removals  *removal.Recorder
+	Removals  *removal.Ledger
 	// Unread may be nil.
 	Unread Unread
 	// Exclusively calls a function while no topic can change. It may be nil.

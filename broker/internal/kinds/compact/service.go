@@ -46,7 +46,7 @@ type Service struct {
 	Config    func() *conf.Broker
 	Clock     clock.Clock
 	Log       *zap.Logger
-	Removals  *removal.Recorder
+	Removals  *removal.Ledger
 	Store     Store
 	Tables    *state.Tables
 	Queues    *queue.Set

@@ -30,7 +30,7 @@ const (
 type batch struct {
 	journal  *journal.Journal
 	kept     *waiting.Service
-	removals *removal.Recorder
+	removals *removal.Ledger
 	topic    func(name string) *body.TopicConfig
 	tables   *state.Tables
 	notes    *orphan.Service

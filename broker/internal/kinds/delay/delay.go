@@ -62,7 +62,7 @@ type Deps struct {
 	Kept      *waiting.Service
 	Clock     clock.Clock
 	Log       *zap.Logger
-	Removals  *removal.Recorder
+	Removals  *removal.Ledger
 	Orphans   *orphan.Service
 	Config    func() *conf.Broker
 	// Progress must be a projection of Store.

@@ -61,7 +61,7 @@ type Deps struct {
 	Config   func() *conf.Broker
 	Clock    clock.Clock
 	Log      *zap.Logger
-	Removals *removal.Recorder
+	Removals *removal.Ledger
 	Tables   *state.Tables
 	Queues   *queue.Set
 	Store    Store

@@ -60,7 +60,7 @@ func scenario(t *testing.T, name string, test func(*testing.T, *master)) {
 				Store: m.Store, Queues: m.Store.Queues, CommitLog: m.Store.Log, Pins: m.Store.Pins,
 				State: m.state, Journal: m.Journal, Replication: m, Clock: m.JumpingClock,
 				Log: zap.New(core), Config: m.Config, Topic: m.Meta.Topic, Delivered: func(string, int) { m.counted++ },
-				Removals: removal.NewRecorder(zap.New(core)),
+				Removals: removal.NewLedger(zap.New(core)),
 			})
 			m.Journal.Register("timers", m.service)
 			m.Start()

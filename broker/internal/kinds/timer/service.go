@@ -58,7 +58,7 @@ type Deps struct {
 	Replication Replication
 	Clock       clock.Clock
 	Log         *zap.Logger
-	Removals    *removal.Recorder
+	Removals    *removal.Ledger
 	Orphans     *orphan.Service
 	Config      func() *conf.Broker
 	// Topic returns a topic's configuration, or nil.
@@ -95,7 +95,7 @@ func New(d Deps) *Service {
 		return zapcore.NewSamplerWithOptions(c, logInterval, 1, 0)
 	}))
 	s := &Service{deps: d, rates: rates{clock: clock.NewSteady(d.Clock, 0)}}
-	s.removals = journal.SampledRemovals{Recorder: d.Removals, Burst: 1, Period: logInterval}
+	s.removals = journal.SampledRemovals{Ledger: d.Removals, Burst: 1, Period: logInterval}
 	s.useClock(s.rates.clock)
 	return s
 }

@@ -45,7 +45,7 @@ type Deps struct {
 	Config    func() *conf.Broker
 	Clock     clock.Clock
 	Log       *zap.Logger
-	Removals  *removal.Recorder
+	Removals  *removal.Ledger
 	Orphans   *orphan.Service
 	Queues    *queue.Set
 	CommitLog *commitlog.Log
@@ -91,7 +91,7 @@ var recordBuffers = sync.Pool{New: func() any { return new([]byte) }}
 func New(deps Deps) *Service {
 	s := &Service{deps: deps, counters: counters{name: deps.Meta.StatsName, topics: map[string]*TopicStats{}}}
 	s.clock = clock.NewSteady(deps.Clock, 0)
-	s.removals = journal.SampledRemovals{Recorder: deps.Removals, Burst: 10, Period: time.Second}
+	s.removals = journal.SampledRemovals{Ledger: deps.Removals, Burst: 10, Period: time.Second}
 	s.repeatLog = deps.Log.WithOptions(zap.WrapCore(func(c zapcore.Core) zapcore.Core {
 		return zapcore.NewSamplerWithOptions(c, time.Second, 10, 0)
 	}))

@@ -74,7 +74,7 @@ func scenario(t *testing.T, name string, test func(*testing.T, *fixture)) {
 				Queues: f.Store.Queues, CommitLog: f.Store.Log, Pins: f.Store.Pins,
 				Config: f.Config, Clock: f.Clock, Log: zap.New(core), Journal: f.Journal, Meta: f.Meta,
 				Sessions: f.sessions, Stats: f.Stats, HA: f, Table: f.table,
-				Removals: removal.NewRecorder(zap.New(core)),
+				Removals: removal.NewLedger(zap.New(core)),
 			})
 			f.Journal.Register("transactions", f.service)
 			f.Start()

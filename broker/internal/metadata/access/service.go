@@ -45,7 +45,7 @@ type Service struct {
 	*auth.Checker
 	Watches auth.Watches
 	// Removals is told of deleted users, rules and quotas. Set it before the first term starts.
-	Removals *removal.Recorder
+	Removals *removal.Ledger
 
 	deps           Deps
 	journal        *journal.Journal

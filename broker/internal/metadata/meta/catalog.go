@@ -57,7 +57,7 @@ type Deps struct {
 	Definitions *definition.Writer
 	Stats       *stats.Recorder
 	Refusals    *limits.Refusals
-	Removals    *removal.Recorder
+	Removals    *removal.Ledger
 	// RequireLevel returns nil if records of a format level may be written. It may block.
 	RequireLevel func(format.Level) error
 	// Unread may be nil.

@@ -125,7 +125,7 @@ type Sources struct {
 	// HiddenMessages counts the stored messages of a topic that consumers do not get.
 	HiddenMessages func(topic string) int64
 	Time           *grouptime.Clock
-	Removals       *removal.Recorder
+	Removals       *removal.Ledger
 	KeptDeletions  func() int64
 	Retirement     *retire.State
 	ColdReads      *coldread.Service

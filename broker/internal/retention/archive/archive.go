@@ -61,7 +61,7 @@ type Service struct {
 	Config       func() *conf.Broker
 	Clock        clock.Clock
 	Log          *zap.Logger
-	Removals     *removal.Recorder
+	Removals     *removal.Ledger
 	Store        Store
 	Journal      *journal.Journal
 	RequireLevel func(format.Level) error

@@ -63,7 +63,7 @@ type Service struct {
 	Journal     *journal.Journal
 	Meta        *meta.Catalog
 	Replication Replication
-	Removals    *removal.Recorder
+	Removals    *removal.Ledger
 	// KeepEmptied keeps aside what brings back topics that are about to be emptied. It may be nil.
 	KeepEmptied func(term *journal.Term, name string, topics []string) error
 	// Unread may be nil.

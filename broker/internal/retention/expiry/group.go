@@ -38,7 +38,7 @@ const unset = -1
 type Group struct {
 	Clock     clock.Clock
 	Log       *zap.Logger
-	Removals  *removal.Recorder
+	Removals  *removal.Ledger
 	Tables    *state.Tables
 	CommitLog *commitlog.Log
 	Pins      *pins.Board
@@ -82,7 +82,7 @@ func (g *Group) RunMaster(ctx context.Context, t *journal.Term) error {
 	})
 }
 
-// record tells the recorder that the offset has risen. The first offset removes nothing, because it
+// record tells the ledger that the offset has risen. The first offset removes nothing, because it
 // only states where the logs begin.
 func (g *Group) record(old, next int64) {
 	if old == unset || next == unset || g.Cold() {

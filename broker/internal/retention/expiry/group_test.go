@@ -56,7 +56,7 @@ func TestMasterLogsAndRecordsTheExpiry(t *testing.T) {
 	b.Start()
 	b.Cool()
 	g := &Group{
-		Clock: b.Clock, Log: b.Log, Removals: removal.NewRecorder(b.Log), Tables: b.Store.State, CommitLog: b.Store.Log,
+		Clock: b.Clock, Log: b.Log, Removals: removal.NewLedger(b.Log), Tables: b.Store.State, CommitLog: b.Store.Log,
 		Pins: b.Store.Pins, Level: b.Store.Level, Replicated: func() bool { return true },
 		Replicas: func() int { return 3 }, Cold: func() bool { return false },
 	}

@@ -62,7 +62,7 @@ type Deps struct {
 	Config      func() *conf.Broker
 	Clock       clock.Clock
 	Log         *zap.Logger
-	Removals    *removal.Recorder
+	Removals    *removal.Ledger
 	FS          vfs.FS
 	Tables      *state.Tables
 	Queues      *queue.Set
@@ -104,7 +104,7 @@ type Service struct {
 // New returns a service that the caller must register with the journal.
 func New(d Deps) *Service {
 	s := &Service{Deps: d, left: make(chan struct{})}
-	s.removals = journal.SampledRemovals{Recorder: d.Removals, Burst: 10, Period: time.Second}
+	s.removals = journal.SampledRemovals{Ledger: d.Removals, Burst: 10, Period: time.Second}
 	return s
 }
 
