@@ -35,6 +35,7 @@ type Term struct {
 
 	mastership int64
 	continues  bool
+	sinceMs    int64 // When the mastership began.
 	clock      clock.Steady
 }
 
@@ -44,8 +45,10 @@ func (j *Journal) NewTerm(epoch int32) *Term {
 	previous := j.current.Load()
 	t.continues = previous != nil && previous.mastership == t.mastership
 	t.clock = clock.NewSteady(j.clock, j.clock.NowMs())
+	t.sinceMs = j.clock.NowMs()
 	if t.continues {
 		t.clock = previous.clock
+		t.sinceMs = previous.sinceMs
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t
@@ -87,6 +90,9 @@ func (t *Term) Stop() {
 
 // Epoch returns the master epoch, which is 0 outside controller mode.
 func (t *Term) Epoch() int32 { return t.epoch }
+
+// MasterSinceMs returns the time at which the broker became the master.
+func (t *Term) MasterSinceMs() int64 { return t.sinceMs }
 
 // Continues reports whether this broker has been master ever since the previous term, so that what
 // its services have learned about the clock still holds.

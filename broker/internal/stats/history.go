@@ -70,6 +70,22 @@ func (h *history) growth(nowMs int64, c count, value func(count) int64) (out [3]
 	return out
 }
 
+// rateSince returns the messages per second up to c, in the part of the last minute that follows sinceMs. Nothing may
+// have been counted between sinceMs and the sample before it.
+func (h *history) rateSince(sinceMs, nowMs int64, c count) float64 {
+	const minElapsedMs = 1000
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	first := sample{at: nowMs - spans[0].step}
+	for i, s := range h.spans[0] {
+		if i == 0 || s.at <= sinceMs {
+			first = s
+		}
+	}
+	elapsedMs := max(nowMs-max(first.at, sinceMs), minElapsedMs)
+	return float64(c.messages-first.messages) * 1000 / float64(elapsedMs)
+}
+
 // isIdle reports whether a count has not grown for about an hour.
 func (h *history) isIdle(c count) bool {
 	h.mu.Lock()

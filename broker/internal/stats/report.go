@@ -170,6 +170,16 @@ func (s *Recorder) PutTPS(topic string) float64 {
 	return item.StatsMinute.Tps
 }
 
+// PutTPSSince is PutTPS for a broker that has taken over at sinceMs. It leaves out the time before, in which another
+// broker has counted the messages.
+func (s *Recorder) PutTPSSince(topic string, sinceMs int64) float64 {
+	t := s.topics.get(topic)
+	if t == nil {
+		return 0
+	}
+	return t.history.rateSince(sinceMs, s.clock.NowMs(), t.count())
+}
+
 // GetTPS returns the messages per second that a group pulled from a topic during the last minute.
 func (s *Recorder) GetTPS(group, topic string) float64 {
 	item, _ := s.Item("GROUP_GET_NUMS", topic+"@"+group, "")

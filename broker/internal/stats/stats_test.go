@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 )
@@ -201,4 +202,15 @@ func TestATopicIsIdleAfterAnHour(t *testing.T) {
 			t.Fatalf("idle at once, after 49 minutes and after 71: %v", got)
 		}
 	}
+}
+
+func TestARateCoversOnlyTheTimeSinceATakeover(t *testing.T) {
+	var fresh, former history
+	check.Equal(t, "before the first sample", fresh.rateSince(100_000, 104_000, count{messages: 20}), 5.0)
+	fresh.add(104_000, count{messages: 20})
+	check.Equal(t, "after it", fresh.rateSince(100_000, 112_000, count{messages: 60}), 5.0)
+	for ms := int64(0); ms <= 100_000; ms += 10_000 {
+		former.add(ms, count{messages: min(ms, 70_000)})
+	}
+	check.Equal(t, "a former master", former.rateSince(105_000, 109_000, count{messages: 70_020}), 5.0)
 }

@@ -13,7 +13,7 @@ func (s *Service) Usage(names []string) map[string]usage.Topic {
 		kept = s.Unread.FreshReports()
 	}
 	for _, name := range names {
-		u := usage.Topic{PerSecond: s.Stats.PutTPS(name)}
+		u := usage.Topic{PerSecond: s.putRate(name)}
 		if s.Unread != nil && len(names) == 1 {
 			u.Warning = s.Unread.TopicWarning(name)
 		}
@@ -35,4 +35,12 @@ func (s *Service) Usage(names []string) map[string]usage.Topic {
 		all[name] = u
 	}
 	return all
+}
+
+// putRate returns a topic's messages per second. A master that has followed another knows only its own time.
+func (s *Service) putRate(topic string) float64 {
+	if term := s.Journal.Active(); term != nil && term.Epoch() > 1 {
+		return s.Stats.PutTPSSince(topic, term.MasterSinceMs())
+	}
+	return s.Stats.PutTPS(topic)
 }
