@@ -17,6 +17,7 @@ var sentenceReaders = []string{
 	// Apache's servers and Castor's releases.
 	"DecodeBrokerStatus", "IsDenial", "RefusesOptionalAttribute", "BlamesDisk", "WithoutCodes", "IsQuotaRefusal",
 	"IsBusyRefusal", "LacksCredentials", "IsDecided", "SaysDiskFull",
+	"waitingReason",     // Released controllers offer the command of a rescue only in a sentence.
 	"hasNegativeSerial", // Package x509 has no error type for it.
 	"replacedEmptyBool", // All adjustments of conf have one kind.
 	"ParseOperands",     // Package flag has no error types.

@@ -31,7 +31,8 @@ func TestOnlyOurOwnCommandsBecomeCode(t *testing.T) {
 		}
 		f(p.sentence("the client " + foreign + " is not online"))
 		f(p.T("There is no broker %s.", foreign))
-		f(p.explain(status.Reason{ID: "%v; run `%v`", Args: []any{status.Reason{Text: foreign + "`"}, line}}), "castor a b")
+		ofServer := status.Reason{Text: foreign + "`"}
+		f(p.explain(status.Reason{ID: "%v; run `%v`", Args: []any{ofServer, line}}), "castor a b")
 		f(p.say(planner.Sentence{Format: "%s; run %v", Args: []any{foreign, line}}), "castor a b")
 		f(p.withCode("The upgrade of %s waits for `castor upgrade finish`.", foreign), "castor upgrade finish")
 	}

@@ -66,7 +66,8 @@ func askAges(ctx context.Context, client *adminclient.Client, b *brokerReport) {
 	}
 	maps.Copy(b.waited, ages)
 	maps.DeleteFunc(b.waited, func(key groupTopic, _ time.Duration) bool {
-		return slices.ContainsFunc(backlogs, func(g adminext.Backlog) bool { return g.Disabled && g.Group == key.group })
+		isPaused := func(g adminext.Backlog) bool { return g.Disabled && g.Group == key.group }
+		return slices.ContainsFunc(backlogs, isPaused)
 	})
 }
 
