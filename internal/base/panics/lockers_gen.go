@@ -629,7 +629,7 @@ var lockers = map[string][]string{
 		"Observe", "Snapshot",
 	},
 	"broker/internal/stats/history.go": {
-		"add", "growth", "isIdle",
+		"add", "growth", "isIdle", "rateSince",
 	},
 	"broker/internal/stats/latency.go": {
 		"mark", "recent",
