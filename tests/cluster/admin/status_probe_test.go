@@ -84,12 +84,12 @@ func TestProbeFindsWhatNoRuleLists(t *testing.T) {
 		for _, fault := range []struct{ key, value, usual, want string }{
 			{"maxMessageSize", "4", "4194304", "cannot take sends: a probe to .* limit 4B.*; raise maxMessageSize"},
 			{"brokerPermission", "2", "6", "cannot deliver messages: .*is forbidden; check brokerPermission"},
-			{"brokerPermission", "4", "6", "cannot take sends: brokerPermission forbids writing"},
+			{"brokerPermission", "4", "6", "cannot take sends: brokerPermission forbids writing, .* its route"},
 		} {
 			c.awaitStatus("", 0, well)
 			set(fault.key, fault.value)
 			c.awaitStatus("", 1, "\n  "+fault.want+"; run `castor config set "+fault.key+"=\\w+ -broker broker-a`"+
-				"\n(?s:.*)not healthy: 1 problem\n$")
+				"\n(?s:.*)not healthy: 1 problem(, 1 fault)?\n$")
 			set(fault.key, fault.usual)
 		}
 		c.awaitStatus("", 0, well)
