@@ -12,7 +12,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/pull"
 	"github.com/castor-mq/castor/broker/internal/kinds/lite"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
-	"github.com/castor-mq/castor/broker/internal/rpc"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/queue"
@@ -78,9 +77,7 @@ func (b *Broker) createConsumerServices() {
 		Config: b.conf.Load, Clock: b.clk, Journal: b.journal, Meta: b.meta, Stats: b.stats,
 		Sessions: b.sessions, Offsets: b.offsets, Broadcasts: b.broadcasts, Polls: b.polls,
 		HearsMaster: b.ha.HearsMaster, ColdReads: b.coldReads, Owners: b.owners,
-		ForwardsStrangers: func() bool {
-			return rpc.ForwardsStrangers(b.store.Level(), b.server.Forwarder.Lane.Busy())
-		},
+		ForwardsStrangers: b.forwardsStrangers,
 	})
 	b.journal.Register("filtered messages", b.puller)
 	b.leasing = &delivery.Env{

@@ -141,7 +141,7 @@ func startStaticTopics(b *Broker) kind.Service {
 func startLMQs(b *Broker) kind.Service {
 	table := b.derived.lmqs
 	b.derived.lmqAppender = lmq.NewAppender(table, b.store)
-	b.journal.Redirect(b.derived.lmqAppender)
+	lateKinds{b}.connectLMQs()
 	return kind.Service{
 		Run:   func(ctx context.Context) error { return table.RunTrim(ctx, b.clk, b.log, b.store) },
 		Admit: lmq.Admission{Config: b.conf.Load, Meta: b.meta, Table: table}.Admit,

@@ -3,12 +3,14 @@ package broker
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/consume/offset"
 	"github.com/castor-mq/castor/broker/internal/kind"
 	"github.com/castor-mq/castor/broker/internal/kind/waiting"
 	"github.com/castor-mq/castor/broker/internal/retention/expiry"
+	"github.com/castor-mq/castor/broker/internal/rpc"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
@@ -21,16 +23,21 @@ import (
 //
 //  1. The store, with what is opened before it, learns of the services.
 //  2. The ports get their handlers.
-//  3. The catalog and the clock ask replication.
-//  4. The services below the kinds ask the table of kinds.
+//  3. The journal, the catalog and the clock ask replication.
+//  4. The services below the kinds ask the kinds.
 //  5. The services that release messages ask package unread.
 //
 // A subscription to events, such as meta.Catalog.Subscribe, is not among them. Its publisher asks
 // nothing, and works without a listener.
 
-// Link 1. Recovery applies the log to the projections, so those exist before the store. The users and the
-// settings decide how the store and the ports are opened, so they do too. All services need the store,
+// Link 1. Recovery applies the log to the projections, so those exist before the store. The users, the
+// settings and TLS decide how the store and the ports are opened, so they do too. All services need the store,
 // so none of these parts can get one at its construction. connectSettings in reconfigure.go belongs here.
+
+// connectTLS lets name servers answer without being members. Their addresses change while the broker runs.
+func (b *Broker) connectTLS() {
+	b.tls.AllowForeign(func(addr string) bool { return slices.Contains(b.names.NameServers(), addr) })
+}
 
 // connectUsers lets access control write to the log.
 func (b *Broker) connectUsers() {
@@ -60,9 +67,20 @@ func (b *Broker) connectRetention() {
 // metrics answers health checks during recovery. So both listen before they have anything to serve, which
 // connectHandlers in handlers.go and connectMetrics in metrics.go then give them.
 
-// lateReplication is link 3. Replication creates the system topics when a term begins, and waits for the
-// group's time before that. So it is constructed after the catalog and the clock, which ask it in turn.
+// sendWindow returns how many bytes of sends a master leaves unconfirmed, and a follower forwards at once.
+func (b *Broker) sendWindow() int64 { return b.ha.Window() }
+
+// forwardsStrangers implements pull.Deps.ForwardsStrangers. The forwarder comes with the handlers.
+func (b *Broker) forwardsStrangers() bool {
+	return rpc.ForwardsStrangers(b.store.Level(), b.server.Forwarder.Lane.Busy())
+}
+
+// lateReplication is link 3. Replication waits for the group's time, begins a term of the journal, and creates
+// the system topics. So it is constructed after the clock, the journal and the catalog, which ask it in turn.
 type lateReplication struct{ b *Broker }
+
+// Replicated tells the journal whether a replica may have a sound copy of a damaged record.
+func (l lateReplication) Replicated() bool { return l.b.ha.Replicated() }
 
 // RequireLevel implements meta.Deps.RequireLevel.
 func (l lateReplication) RequireLevel(level format.Level) error { return l.b.ha.RequireLevel(level) }
@@ -98,9 +116,12 @@ func (l lateReplication) OtherClocks(ctx context.Context) []string {
 	return peers
 }
 
-// lateKinds is link 4. Each kind of message is built on the catalog and the offsets. Those, and a retirement,
-// must in turn ask all kinds, so that they overlook no message.
+// lateKinds is link 4. Each kind of message is built on the journal, the catalog and the offsets. The last two,
+// and a retirement, must in turn ask all kinds, so that they overlook no message.
 type lateKinds struct{ b *Broker }
+
+// connectLMQs makes the journal pass its appends through the LMQs, which number the messages that they list.
+func (l lateKinds) connectLMQs() { l.b.journal.Redirect(l.b.derived.lmqAppender) }
 
 // Table returns the table, which is complete once createKinds has returned.
 func (l lateKinds) Table() *kind.Table { return &l.b.kinds }

@@ -66,6 +66,3 @@ func (b *Broker) SyncStateSetEpoch() int32 {
 
 // ProxyPolicy returns the rules for PROXY headers, which the port keeper applies as well.
 func (b *Broker) ProxyPolicy() membership.ProxyPolicy { return b.tls.ProxyPolicy() }
-
-// sendWindow returns how many bytes of sends a master leaves unconfirmed, and a follower forwards at once.
-func (b *Broker) sendWindow() int64 { return b.ha.Window() }

@@ -3,7 +3,6 @@ package broker
 import (
 	"net/netip"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
@@ -217,6 +216,7 @@ func (b *Broker) createServices() error {
 
 func (b *Broker) createFoundation() {
 	b.journal = journal.New(b.store, b.clk, func() netip.AddrPort { return b.storeHost })
+	b.journal.ReportDamage(b.log, lateReplication{b}.Replicated)
 	b.journal.Register("settings", b.settings) // The other services begin a term with its values.
 	b.stats = stats.New(b.clk, func(name string) string { return meta.StatsName(b.conf.Load(), b.store.State, name) })
 	b.refusals = b.server.Adapter.Refusals
@@ -277,7 +277,6 @@ func (b *Broker) createClusterServices() (err error) {
 	if err != nil {
 		return err
 	}
-	b.journal.ReportDamage(b.log, b.ha.Replicated)
 	b.names = registrar.New(registrar.Options{
 		Config: b.discovery.Config, Client: b.client, Clock: b.clk, Log: b.log,
 		Topics: b.store.State, TopicsVersion: b.meta.TopicsVersion, IsSystemTopic: b.meta.IsSystemTopic,
@@ -305,7 +304,7 @@ func (b *Broker) createClusterServices() (err error) {
 		Config: b.discovery.Config, Transport: b.client, Log: b.log, Addr: b.names.Addr, Replicated: b.ha.Replicated,
 	}
 	b.ha.OnChange(b.names.RoleChanged)
-	b.tls.AllowForeign(func(addr string) bool { return slices.Contains(b.names.NameServers(), addr) })
+	b.connectTLS()
 	b.meta.Subscribe(meta.Listener{TopicsChanged: b.names.TopicsChanged})
 	return nil
 }

@@ -55,7 +55,7 @@ func TestHeartbeatsDoNotWaitForLateAnswers(t *testing.T) {
 	})
 }
 
-func TestACrowdedBrokerAsksForTimeout(t *testing.T) {
+func TestACrowdedBrokerAsksForALongerTimeout(t *testing.T) {
 	s, crowded := newScripted(t), false
 	s.cfg.Crowded = func() bool { return crowded }
 	for _, c := range []struct {

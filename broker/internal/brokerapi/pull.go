@@ -101,7 +101,7 @@ type PullRequest struct {
 
 // PullResult is the outcome of a pull.
 type PullResult struct {
-	// Woken means that delivery.Pulls.Flush follows, so the reply need not be written at once.
+	// Woken means that the flush of delivery.Pulls follows, so the reply need not be written at once.
 	Woken bool
 	// Code is SUCCESS, PULL_NOT_FOUND, PULL_RETRY_IMMEDIATELY or PULL_OFFSET_MOVED.
 	Code   code.Response

@@ -121,7 +121,8 @@ func (r *request) addColdStorage(states []*brokerState) {
 				kept = toCell(r.hours(hours))
 			}
 			state := verdictBadge(status.JudgeBroker(s.BrokerState).Cold)
-			t.add(s.title(), state, serverconf.Masked("", s.Cold.Path), countCell(s.Cold.Segments.Ok, s.Cold.Segments.V),
+			t.add(s.title(), state, serverconf.Masked("", s.Cold.Path),
+				countCell(s.Cold.Segments.Ok, s.Cold.Segments.V),
 				bytesCell(s.Cold.Bytes.Or(-1)), bytesCell(s.Cold.BacklogBytes.Or(-1)), kept)
 		}
 	}

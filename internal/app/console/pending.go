@@ -62,7 +62,9 @@ func (r *request) pendingBlock(
 		}
 	}
 	if needsTopic.Load() {
-		return block{Form: r.pendingForm(), Note: "With access control, brokers list one topic at a time. Choose a topic."}
+		return block{
+			Form: r.pendingForm(), Note: "With access control, brokers list one topic at a time. Choose a topic.",
+		}
 	}
 	slices.SortStableFunc(rows, func(a, b pendingRow) int { return cmp.Compare(a.TimeMs, b.TimeMs) })
 	if topic := r.text("topic"); topic != "" && total == 0 && !r.incomplete {

@@ -181,7 +181,8 @@ func (t *tool) selectLetters(ctx context.Context, f *letterFilter) (*letters, er
 	if err != nil {
 		return nil, err
 	}
-	if l.group, err = t.groupOfLetters(ctx, r, f.forResend); err != nil {
+	l.group, err = t.groupOfLetters(ctx, r, f.forResend)
+	if err != nil {
 		return nil, err
 	}
 	t.warnOfMissing(ctx, r, "Topic:"+f.topic)
