@@ -120,6 +120,7 @@ func TestDeadLettersShowWhatIsStillToDo(t *testing.T) {
 	s.expect("POST /dead/resend"+one+"1", "confirmed=yes", "No dead letter of this selection")
 	s.expect("POST /dead/dismiss"+one+"3", "confirmed=yes", "no dead letter at this position")
 	s.expect("GET /dead/group?group=g2", "", "There is no consumer group g2")
+	s.expect("POST /dead/resend?group=g2", "confirmed=yes", "There is no consumer group g2")
 
 	s.expect("POST /dead/resend?group=g1", "", `name="asked" value="broker-a/0.3"`)
 	s.kill("late3")

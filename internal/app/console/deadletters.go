@@ -282,6 +282,9 @@ func resendDeadLetters(r *request) error {
 	if all {
 		question = "Resend %d dead letters of %s, even if they were resent or dismissed before?"
 	}
+	if err := r.checkGroup(r.text("group")); err != nil {
+		return err
+	}
 	spans, err := r.selectedDeadLetters(all)
 	if err != nil || !r.confirmedFor(spans, "Resend", question, choice("Deliver to", "to", "",
 		option{"", "This consumer group only"}, option{"topic", "The original topic and all its consumer groups"})) {

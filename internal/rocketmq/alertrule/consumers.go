@@ -3,6 +3,8 @@ package alertrule
 import (
 	"time"
 
+	"github.com/castor-mq/castor/internal/rocketmq/usage"
+
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 )
@@ -221,7 +223,7 @@ var consumers = []Rule{
 		Severity: Warning,
 		Expr:     `max by (cluster, topic, consumer_group) ($gauge) > $limit`,
 		Gauge:    "rocketmq_go_kept_used_ratio",
-		Limit:    0.5,
+		Limit:    usage.FillingShare,
 		Named:    true,
 		For:      time.Minute,
 		Summary:  "Unread messages of {{ $labels.consumer_group }} in {{ $labels.topic }} are filling their share.",

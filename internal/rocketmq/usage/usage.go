@@ -70,14 +70,29 @@ func (k Kept) plus(other Kept) Kept {
 	return k
 }
 
-// Cause says why the share is in use.
-func (k Kept) Cause(topic string) string {
-	turnOff := cmdline.Build("castor topic update %s -keep-unread=false", topic)
+// Reason says why the share is in use.
+func (k Kept) Reason(topic string) string {
 	switch {
 	case k.Messages == 0:
 		return "they are timers of " + topic + ", or belong to other topics"
 	case k.DeadLetters:
-		return "the consumer group " + k.Behind + " has open dead letters; run castor deadletter resend or dismiss"
+		return "the consumer group " + k.Behind + " has open dead letters"
+	case k.Behind != "":
+		return "the consumer group " + k.Behind + " is behind in " + topic
+	}
+	return "no consumer group has read " + topic
+}
+
+// Cause is Reason with the advice that frees the share. That gives messages up, so it suits only a share that
+// is filling.
+func (k Kept) Cause(topic string) string {
+	reason := k.Reason(topic)
+	turnOff := cmdline.Build("castor topic update %s -keep-unread=false", topic)
+	switch {
+	case k.Messages == 0:
+		return reason
+	case k.DeadLetters:
+		return reason + "; run castor deadletter resend or dismiss"
 	case k.Behind != "":
 		remedy := cmdline.Build("castor consumer unsubscribe %s -topic %s", k.Behind, topic)
 		if k.Alone { // A topic without readers keeps everything.
@@ -85,8 +100,10 @@ func (k Kept) Cause(topic string) string {
 		} else if k.Others != "" {
 			remedy = cmdline.Build("castor topic update %s -keep-for %s", topic, k.Others)
 		}
-		return "the consumer group " + k.Behind + " is behind in " + topic +
-			"; if it no longer reads that, run " + remedy.String()
+		return reason + "; if it no longer reads that, run " + remedy.String()
 	}
-	return "no consumer group has read " + topic + "; if none will, run " + turnOff.String()
+	return reason + "; if none will, run " + turnOff.String()
 }
+
+// FillingShare is the Fullness beyond which a share raises its alert.
+const FillingShare = 0.5

@@ -125,15 +125,16 @@ func (f *letterFilter) none(group string) string {
 // letters are some dead letters of the command line's consumer group.
 type letters struct {
 	spans    []adminclient.Span
-	unmarked []adminclient.Span // The queues whose letters are included because they may be open.
-	group    body.SubscriptionGroupConfig
+	unmarked []adminclient.Span            // The queues whose letters are included because they may be open.
+	name     string                        // That of the consumer group.
+	group    *body.SubscriptionGroupConfig // It is nil if the consumer group is deleted.
 	zone     *time.Location
 }
 
 // resendCommand returns the command that resends one of the letters.
 func (l *letters) resendCommand(id string) cmdline.Line {
-	line := cmdline.Build("castor deadletter resend %s -id %s", l.group.GroupName, id)
-	if l.group.Attributes[schema.LiteParent] != "" {
+	line := cmdline.Build("castor deadletter resend %s -id %s", l.name, id)
+	if l.group != nil && l.group.Attributes[schema.LiteParent] != "" {
 		return line.With("-to-topic")
 	}
 	return line
@@ -152,27 +153,31 @@ func (t *tool) dropUnmarked(l *letters) {
 	}
 }
 
-// groupOfLetters returns the command line's consumer group. The console leaves the dead letters of one that it
-// deletes. Those can still be read and dismissed, but no consumer would get them again.
+// groupOfLetters returns the command line's consumer group, or nil if only its dead letters are left, as the
+// console leaves them. Those can still be read and dismissed, but no consumer would get them again.
 func (t *tool) groupOfLetters(
 	ctx context.Context, r *adminclient.Roster, forResend bool,
-) (body.SubscriptionGroupConfig, error) {
+) (*body.SubscriptionGroupConfig, error) {
 	tables, err := t.searchGroups(ctx, r)
-	group, found := tables.first(t.operand)
-	if found || err != nil {
-		return group, err
+	if group, found := tables.first(t.operand); found || err != nil {
+		return &group, err
 	}
-	if routed, _ := t.client.TopicBrokers(ctx, message.DLQPrefix+t.operand); forResend || len(routed) == 0 {
-		return group, t.groupNotFound(ctx, tables)
+	if routed, _ := t.client.TopicBrokers(ctx, message.DLQPrefix+t.operand); len(routed) == 0 {
+		return nil, t.groupNotFound(ctx, tables)
 	}
-	t.Remarkf("warning: there is no consumer group %q, but its dead letters remain", t.operand)
-	return body.SubscriptionGroupConfig{GroupName: t.operand}, nil
+	missing := fmt.Sprintf("there is no consumer group %q, but its dead letters remain; dismiss them, or first run %v",
+		t.operand, cmdline.Build("castor consumer create %s", t.operand))
+	if forResend {
+		return nil, errors.New(missing)
+	}
+	t.Remarkf("warning: %s", missing)
+	return nil, nil
 }
 
 // selectLetters locates dead letters, and notes the broker groups that are left out. It fails for
 // an id that it does not find.
 func (t *tool) selectLetters(ctx context.Context, f *letterFilter) (*letters, error) {
-	l := &letters{zone: t.Zone()}
+	l := &letters{name: t.operand, zone: t.Zone()}
 	fromMs, untilMs, err := f.times.Millis(time.Now(), l.zone)
 	if err != nil {
 		return nil, err

@@ -72,7 +72,7 @@ func (t *tool) readLetters(ctx context.Context, l *letters, count int, withConte
 		return nil, errors.New("-count must be at least 1")
 	}
 	queue := deadletter.Read(ctx, t.client, t.operand, l.spans)
-	queue.Group = cmp.Or(queue.Group, &l.group)
+	queue.Group = cmp.Or(queue.Group, l.group)
 	list := []letterInfo{}
 	err := t.client.ScanSpans(ctx, lastOfEachQueue(l.spans, int64(count)), func(m *adminclient.Message) error {
 		letter := queue.Describe(m)

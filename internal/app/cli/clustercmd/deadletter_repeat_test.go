@@ -33,8 +33,8 @@ func TestDeadLettersOfADeletedConsumerGroup(t *testing.T) {
 		for _, broker := range []string{"a", "b"} { // As the console does.
 			d.call(broker, code.DeleteSubscriptionGroup, &header.DeleteSubscriptionGroupRequest{GroupName: "G"}, "")
 		}
-		d.expect("deadletter list G", 0, "id-1", "its dead letters remain")
-		d.expect("deadletter resend G -all", 1, `there is no consumer group "G"`)
+		d.expect("deadletter list G", 0, "id-1", "its dead letters remain", "!No retry left")
+		d.expect("deadletter resend G -all", 1, `there is no consumer group "G"`, "castor consumer create G")
 		d.expect("deadletter dismiss G -all", 0, "Dismissed 1 ")
 		d.expect("deadletter list Other", 1, `there is no consumer group "Other"`)
 	})

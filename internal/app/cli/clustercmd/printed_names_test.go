@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/rocketmq/usage"
+
 	"github.com/castor-mq/castor/internal/app/cli"
 	"github.com/castor-mq/castor/internal/app/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/base/netw"
@@ -62,14 +64,7 @@ func TestPastedAdviceActsOnItsNames(t *testing.T) {
 		unsubscribed := run("castor", "consumer", "unsubscribe", "-topic="+name, "--", name)
 		follow(unsubscribed, "castor consumer restore")
 		run("castor", "topic", "update", "-keep-unread", "--", name)
-		cause := regexp.MustCompile(`no longer reads that, run (.*)\. Their`)
-		var advice []string
-		check.Until(t, "the reader is blamed", func() (any, bool) {
-			shown := run("castor", "topic", "show", "--", name)
-			advice = cause.FindStringSubmatch(shown)
-			return shown, advice != nil
-		})
-		follow(advice[1], "castor ")
+		follow(usage.Kept{Messages: 1, Behind: name, Alone: true}.Cause(name), "castor topic update")
 	}
 }
 

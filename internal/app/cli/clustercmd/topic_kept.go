@@ -17,8 +17,12 @@ import (
 // keptText says what keep.unread holds of a topic, and where it is not in force.
 func (info *topicInfo) keptText() (text string) {
 	if k := info.Kept; k != nil && k.Messages > 0 {
+		why := k.Reason(info.Name)
+		if k.Fullness > usage.FillingShare {
+			why = k.Cause(info.Name)
+		}
 		text = fmt.Sprintf("It keeps %d unread messages (%s), because %s. Their share of the disk is %.0f%% full.\n",
-			k.Messages, asSize(k.Bytes), plain(k.Cause(info.Name)), 100*k.Fullness)
+			k.Messages, asSize(k.Bytes), plain(why), 100*k.Fullness)
 	}
 	if warning := unprotectedText(info.Kept); warning != "" {
 		text += "Warning: " + warning + ".\n"

@@ -34,6 +34,14 @@ func TestShowNamesWhatIsNotKept(t *testing.T) {
 	}
 }
 
+func TestShowAdvisesToGiveMessagesUpOnlyForAFillingShare(t *testing.T) {
+	for fullness, advises := range map[float64]bool{0.02: false, 0.5: false, 0.6: true} {
+		info := topicInfo{Name: "T", Kept: &usage.Kept{Messages: 2, Behind: "g", Fullness: fullness}}
+		text := info.keptText()
+		check.Equal(t, text, strings.Contains(text, "castor consumer unsubscribe g -topic T"), advises)
+	}
+}
+
 func TestKeepFor(t *testing.T) {
 	withTwoGroups(t, func(d *daily) {
 		d.expect("consumer create ledger", 0)
@@ -54,7 +62,7 @@ func TestUnsubscribe(t *testing.T) {
 		d.expect("produce Invoices < one\ntwo\nthree", 0)
 		d.expect("consume Invoices -group look", 0, "no consumer group look, so this creates it")
 		d.expect("consumer reset look -topic Invoices -to earliest -yes", 0)
-		d.expect("topic show Invoices", 0, "look is behind .* castor topic update Invoices -keep-unread=false")
+		d.expect("topic show Invoices", 0, "look is behind in Invoices", "!-keep-unread=false")
 		d.expect("consumer unsubscribe look", 1, "-topic")
 		d.expect("consumer unsubscribe look -topic Invoices -dry-run", 0, "would give up Invoices, with 3 unread")
 		d.expect("history", 0, "!subscribed")
