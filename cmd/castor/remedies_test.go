@@ -15,8 +15,8 @@ import (
 
 // Package mqadmin parses the options of these commands, whose work no daily command does.
 var rareRemedies = strings.Fields(`addWritePerm assignBrokerName cleanBrokerMetadata deleteKvConfig dismissConflicts
-	deleteExpiredCommitLog forgetProxy giveUpColdObject joinCluster remappingStaticTopic resumeCheckHalfMessage
-	reviveQuorum updateControllerConfig`)
+	deleteExpiredCommitLog electMaster forgetProxy giveUpColdObject joinCluster remappingStaticTopic
+	resumeCheckHalfMessage reviveQuorum updateControllerConfig`)
 
 func TestEveryRemedyOfAnAlertParses(t *testing.T) {
 	for _, line := range manual.Remedies(t) {

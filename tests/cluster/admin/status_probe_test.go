@@ -276,7 +276,8 @@ func TestProbePassesEachProxyThroughAFailover(t *testing.T) {
 	c.awaitStatus("", 0, want+"needs attention: 1 alert\n$")
 	master := servers.AwaitMaster("")
 	servers.Crash(servers.Broker(master))
-	c.awaitStatus("", 1, "(?s)"+master+" +absent.*"+want+"not healthy: 1 problem, 2 alerts\n$")
+	c.awaitStatus("", 1, "(?s)"+master+" +absent.*"+want+
+		"not healthy: 1 problem, 2 alerts; next: "+master+" is down [^\n]*Start the host[^\n]*\n$")
 }
 
 func TestProbeNamesTheRightThatAUserLacks(t *testing.T) {
