@@ -100,7 +100,7 @@ func (s *survey) rescueStep(st *Status) Reason {
 	}
 	steps := remediesOf(st.Alerts, adminext.ControllersHaveNoLeader)
 	for _, g := range st.Groups {
-		steps = append(steps, s.stepToMaster(g.Name))
+		steps = append(steps, s.stepToMaster(&g))
 	}
 	steps = append(steps, slices.DeleteFunc(remediesOf(st.Alerts, adminext.GroupRefusesSends), needsNoRescue)...)
 	for _, q := range s.quorums {
@@ -131,10 +131,10 @@ func needsNoRescue(remedy Reason) bool {
 
 // stepToMaster returns the controllers' words on a group that has no master. They end with the command that accepts
 // a loss, if only that can end the wait.
-func (s *survey) stepToMaster(group string) Reason {
+func (s *survey) stepToMaster(g *GroupStatus) Reason {
 	for _, q := range s.quorums {
-		if waiting := q.waiting[group]; waiting != "" {
-			return reasonf("%v: %v", group, waitingReason(group, waiting))
+		if waiting := q.waiting[g.Name]; waiting != "" {
+			return reasonf("%v: %v", g.Name, waitingReason(g.Name, waiting, g.Replicas))
 		}
 	}
 	return Reason{}
@@ -142,11 +142,19 @@ func (s *survey) stepToMaster(group string) Reason {
 
 // waitingReason returns the controllers' words on a group without a master. The words of a server are never offered
 // as a command, so it builds theirs anew.
-func waitingReason(group, words string) Reason {
+//
+// It withholds that command while an awaited replica runs with a longer log than the offered one. Controllers that
+// have just begun to lead may not have heard that replica yet, and the command would give up its messages for nothing.
+func waitingReason(group, words string, replicas []ReplicaStatus) Reason {
 	cause, offer, _ := strings.Cut(words, "; to go on with the log of replica ")
 	replica, flags, _ := strings.Cut(offer, ", run mqadmin electMaster -c ")
 	cluster, _, _ := strings.Cut(flags, " ")
 	if id, err := strconv.Atoi(replica); err == nil {
+		named := strings.Fields(strings.ReplaceAll(cause, ",", " "))
+		if better := longerLog(replicas, int64(id), named); better != nil {
+			return reasonf("%v; replica %d runs, so wait until it reaches the controllers, or stop it if it cannot",
+				Reason{Text: cause}, better.ID)
+		}
 		r := reasonf("%v; to go on with the log of replica %d, run %v", Reason{Text: cause}, id,
 			cmdline.Build("mqadmin electMaster -c %s -bn %s -b %d --acceptLoss", cluster, group, id))
 		if r.Text == words {
@@ -154,4 +162,18 @@ func waitingReason(group, words string) Reason {
 		}
 	}
 	return Reason{Text: words}
+}
+
+// longerLog returns a running replica at one of some addresses whose log is longer than that of another, or nil.
+func longerLog(replicas []ReplicaStatus, otherID int64, addrs []string) *ReplicaStatus {
+	other := slices.IndexFunc(replicas, func(r ReplicaStatus) bool { return r.ID == otherID && r.Error == "" })
+	if other < 0 {
+		return nil
+	}
+	for i, r := range replicas {
+		if r.Error == "" && r.LogEnd > replicas[other].LogEnd && slices.Contains(addrs, r.Addr) {
+			return &replicas[i]
+		}
+	}
+	return nil
 }

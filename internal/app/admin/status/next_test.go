@@ -78,8 +78,26 @@ func TestTheCommandOfARescueIsBuiltAnew(t *testing.T) {
 	for text, isOurs := range map[string]bool{
 		words: true, words + "; reboot": false, strings.Replace(words, "-c C", "-c $(C)", 1): false, "it waits": false,
 	} {
-		r := waitingReason("g", text)
+		r := waitingReason("g", text, nil)
 		check.Equal(t, "the text", r.Text, text)
 		check.Equal(t, text, r.ID != "", isOurs)
+	}
+}
+
+func TestNoLossIsOfferedWhileTheAwaitedReplicaRunsWithALongerLog(t *testing.T) {
+	const words = "the election waits for replica 2 at b:1, which may hold acknowledged messages that the others " +
+		"lack; to go on with the log of replica 4, run mqadmin electMaster -c C -bn g -b 4 --acceptLoss"
+	offered := ReplicaStatus{ID: 4, Addr: "d:1", LogEnd: 10}
+	for name, c := range map[string]struct {
+		other      ReplicaStatus
+		offersLoss bool
+	}{
+		"it runs":              {ReplicaStatus{ID: 2, Addr: "b:1", LogEnd: 20}, false},
+		"it is down":           {ReplicaStatus{ID: 2, Addr: "b:1", LogEnd: 20, Error: "absent"}, true},
+		"its log is no longer": {ReplicaStatus{ID: 2, Addr: "b:1", LogEnd: 10}, true},
+		"it is not awaited":    {ReplicaStatus{ID: 3, Addr: "c:1", LogEnd: 20}, true},
+	} {
+		text := waitingReason("g", words, []ReplicaStatus{c.other, offered}).Text
+		check.Equal(t, name+": "+text, strings.Contains(text, "--acceptLoss"), c.offersLoss)
 	}
 }

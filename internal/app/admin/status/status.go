@@ -332,7 +332,7 @@ func (s *survey) assessGroup(name string, brokers []*brokerReport, f *findings) 
 	g.Guarantee = g.guaranteeOfAll()
 	g.SendProblem = s.sendProblem(master, set)
 	if waiting != "" {
-		g.SendProblem = reasonf("%v: %v", g.SendProblem, waitingReason(name, waiting))
+		g.SendProblem = reasonf("%v: %v", g.SendProblem, waitingReason(name, waiting, g.Replicas))
 	}
 	g.AcceptsSends = g.SendProblem.Text == ""
 	if g.ControllerMode && master != nil && master.refuses() {
