@@ -282,8 +282,11 @@ func resendDeadLetters(r *request) error {
 	if all {
 		question = "Resend %d dead letters of %s, even if they were resent or dismissed before?"
 	}
-	if err := r.checkGroup(r.text("group")); err != nil {
-		return err
+	// The letters of a deleted consumer group can still go to their topic.
+	if isForGroup := r.http.PostForm.Has("confirmed") && r.text("to") != "topic"; isForGroup {
+		if err := r.checkGroup(r.text("group")); err != nil {
+			return err
+		}
 	}
 	spans, err := r.selectedDeadLetters(all)
 	if err != nil || !r.confirmedFor(spans, "Resend", question, choice("Deliver to", "to", "",

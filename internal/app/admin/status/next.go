@@ -1,6 +1,7 @@
 package status
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -143,17 +144,17 @@ func (s *survey) stepToMaster(g *GroupStatus) Reason {
 // waitingReason returns the controllers' words on a group without a master. The words of a server are never offered
 // as a command, so it builds theirs anew.
 //
-// It withholds that command while an awaited replica runs with a longer log than the offered one. Controllers that
-// have just begun to lead may not have heard that replica yet, and the command would give up its messages for nothing.
+// It withholds that command while an awaited replica runs and has a log. Controllers that have just begun to lead
+// may not have heard that replica yet, and the command would give up its messages for nothing. Only the controllers
+// can tell which log is the better one, because that depends on the epochs.
 func waitingReason(group, words string, replicas []ReplicaStatus) Reason {
 	cause, offer, _ := strings.Cut(words, "; to go on with the log of replica ")
 	replica, flags, _ := strings.Cut(offer, ", run mqadmin electMaster -c ")
 	cluster, _, _ := strings.Cut(flags, " ")
 	if id, err := strconv.Atoi(replica); err == nil {
-		named := strings.Fields(strings.ReplaceAll(cause, ",", " "))
-		if better := longerLog(replicas, int64(id), named); better != nil {
-			return reasonf("%v; replica %d runs, so wait until it reaches the controllers, or stop it if it cannot",
-				Reason{Text: cause}, better.ID)
+		if awaited := runningAmong(replicas, cause); awaited != nil {
+			return reasonf("%v; replica %d runs, so wait or mend its connection to the controllers; "+
+				"to give its messages up instead, stop it first", Reason{Text: cause}, awaited.ID)
 		}
 		r := reasonf("%v; to go on with the log of replica %d, run %v", Reason{Text: cause}, id,
 			cmdline.Build("mqadmin electMaster -c %s -bn %s -b %d --acceptLoss", cluster, group, id))
@@ -164,14 +165,12 @@ func waitingReason(group, words string, replicas []ReplicaStatus) Reason {
 	return Reason{Text: words}
 }
 
-// longerLog returns a running replica at one of some addresses whose log is longer than that of another, or nil.
-func longerLog(replicas []ReplicaStatus, otherID int64, addrs []string) *ReplicaStatus {
-	other := slices.IndexFunc(replicas, func(r ReplicaStatus) bool { return r.ID == otherID && r.Error == "" })
-	if other < 0 {
-		return nil
-	}
+// runningAmong returns a replica that the controllers' words name, and that answers with a log, or nil.
+func runningAmong(replicas []ReplicaStatus, words string) *ReplicaStatus {
+	words = strings.ReplaceAll(words, ",", " ") + " "
 	for i, r := range replicas {
-		if r.Error == "" && r.LogEnd > replicas[other].LogEnd && slices.Contains(addrs, r.Addr) {
+		isNamed := strings.Contains(words, fmt.Sprintf("replica %d at %s ", r.ID, r.Addr))
+		if isNamed && r.Error == "" && r.LogEnd > 0 {
 			return &replicas[i]
 		}
 	}

@@ -84,7 +84,7 @@ func TestTheCommandOfARescueIsBuiltAnew(t *testing.T) {
 	}
 }
 
-func TestNoLossIsOfferedWhileTheAwaitedReplicaRunsWithALongerLog(t *testing.T) {
+func TestNoLossIsOfferedWhileTheAwaitedReplicaRuns(t *testing.T) {
 	const words = "the election waits for replica 2 at b:1, which may hold acknowledged messages that the others " +
 		"lack; to go on with the log of replica 4, run mqadmin electMaster -c C -bn g -b 4 --acceptLoss"
 	offered := ReplicaStatus{ID: 4, Addr: "d:1", LogEnd: 10}
@@ -92,10 +92,12 @@ func TestNoLossIsOfferedWhileTheAwaitedReplicaRunsWithALongerLog(t *testing.T) {
 		other      ReplicaStatus
 		offersLoss bool
 	}{
-		"it runs":              {ReplicaStatus{ID: 2, Addr: "b:1", LogEnd: 20}, false},
-		"it is down":           {ReplicaStatus{ID: 2, Addr: "b:1", LogEnd: 20, Error: "absent"}, true},
-		"its log is no longer": {ReplicaStatus{ID: 2, Addr: "b:1", LogEnd: 10}, true},
-		"it is not awaited":    {ReplicaStatus{ID: 3, Addr: "c:1", LogEnd: 20}, true},
+		"it runs":                 {ReplicaStatus{ID: 2, Addr: "b:1", LogEnd: 20}, false},
+		"it is down":              {ReplicaStatus{ID: 2, Addr: "b:1", LogEnd: 20, Error: "absent"}, true},
+		"its log is shorter":      {ReplicaStatus{ID: 2, Addr: "b:1", LogEnd: 5}, false},
+		"its log is empty":        {ReplicaStatus{ID: 2, Addr: "b:1"}, true},
+		"another has its address": {ReplicaStatus{ID: 5, Addr: "b:1", LogEnd: 20}, true},
+		"it is not awaited":       {ReplicaStatus{ID: 3, Addr: "c:1", LogEnd: 20}, true},
 	} {
 		text := waitingReason("g", words, []ReplicaStatus{c.other, offered}).Text
 		check.Equal(t, name+": "+text, strings.Contains(text, "--acceptLoss"), c.offersLoss)
