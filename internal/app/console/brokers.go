@@ -46,13 +46,14 @@ func showBrokerGroups(r *request) error {
 	for _, g := range paged(r, t, "page", report.Groups) {
 		count := topics[g.Name]
 		counted := slices.Contains(answered, g.Name)
+		lacksClustersTopics := counted && count == 0 && len(topics) > 0
 		verdict, cause := report.JudgeGroup(&g)
 		state := verdictBadge(verdict)
 		reason := r.explain(cause)
 		switch {
 		case retiring[g.Name] != "":
 			state = badge(caution, cmp.Or(stageLabels[retiring[g.Name]], "Retirement"))
-		case verdict == status.GroupServing && counted && count == 0 && len(topics) > 0:
+		case verdict == status.GroupServing && lacksClustersTopics:
 			state = badge(caution, "No topics")
 			reason = r.T("To give it the cluster's topics, run: %s",
 				asCode(cmdline.Build("castor group add %s", g.Name).String()))

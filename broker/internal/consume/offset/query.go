@@ -108,7 +108,7 @@ func (s *Service) Committed(k Key) (offset int64, ok bool) {
 // nil. That is the case if the queue's first message is recent, or if it never held one: a client
 // that had to ask for the end of the queue would skip a message sent in the meantime.
 func (s *Service) StartsAtZero(q *queue.Queue, mayBlock bool) (bool, error) {
-	return Starter{Store: s.Store, CommitLog: s.CommitLog}.startsAtZero(q, mayBlock)
+	return startsAtZero(s.Store, s.CommitLog, q, mayBlock)
 }
 
 // awaitCommit attaches a query to the newest unconfirmed commit of its queue, if there is one.

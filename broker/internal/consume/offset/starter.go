@@ -35,7 +35,7 @@ func (s Starter) FirstOffsets(topic string, from body.ConsumeFromWhere) state.St
 	for _, q := range queues.Queues() {
 		low, _ := s.Store.MinOffset(q)
 		end := q.Max()
-		isRecent, _ := s.startsAtZero(q, false) // A message that is not in memory counts as old.
+		isRecent, _ := startsAtZero(s.Store, s.CommitLog, q, false) // A message that is not in memory counts as old.
 		if from == body.ConsumeFromFirstOffset {
 			offsets[q.ID] = low
 		} else if skipsRecent || !isRecent {
@@ -49,12 +49,12 @@ func (s Starter) FirstOffsets(topic string, from body.ConsumeFromWhere) state.St
 }
 
 // startsAtZero implements Service.StartsAtZero.
-func (s Starter) startsAtZero(q *queue.Queue, mayBlock bool) (bool, error) {
+func startsAtZero(store Store, log *commitlog.Log, q *queue.Queue, mayBlock bool) (bool, error) {
 	if q == nil || q.Max() == 0 {
 		return true, nil
 	}
-	low, err := s.Store.MinOffset(q)
-	if cold.IgnoreBadObject(err) != nil && s.Store.Dispatched()-s.CommitLog.Min() <= recentBytes {
+	low, err := store.MinOffset(q)
+	if cold.IgnoreBadObject(err) != nil && store.Dispatched()-log.Min() <= recentBytes {
 		return false, err
 	} else if low > 0 {
 		return false, nil
@@ -72,7 +72,7 @@ func (s Starter) startsAtZero(q *queue.Queue, mayBlock bool) (bool, error) {
 	case err != nil:
 		return false, err
 	}
-	return s.Store.Dispatched()-first[0].Phy <= recentBytes, nil
+	return store.Dispatched()-first[0].Phy <= recentBytes, nil
 }
 
 // lowerToKept lets a new group start at the messages that keep.unread keeps. The first group would

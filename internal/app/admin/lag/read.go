@@ -301,7 +301,8 @@ func AskLate(ctx context.Context, c *adminclient.Client, groups []*Group) {
 	var chosen []int
 	for i, g := range groups {
 		isLate := g.Clients > 0 && g.LateQueues > 0
-		if isLate && g.IsDetailed() && len(g.Silent) == 0 && len(chosen) < maxAsked {
+		isFullyKnown := g.IsDetailed() && len(g.Silent) == 0
+		if isLate && isFullyKnown && len(chosen) < maxAsked {
 			chosen = append(chosen, i)
 		}
 	}
