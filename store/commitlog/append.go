@@ -95,6 +95,8 @@ func (l *Log) appendEntriesLocked(entries []Entry, total int) (end int64, err er
 		if e.Next != nil {
 			e.QueueOffset = *e.Next
 			*e.Next++
+		} else {
+			l.ahead.unqueued.Add(int64(e.Draft.Size()))
 		}
 		for _, next := range e.Restart {
 			*next = 0

@@ -24,6 +24,9 @@ func (l *Log) appendMapped(dst []byte, s *segment, ranges []Range, accept func(i
 	out []byte, n int, err error,
 ) {
 	defer l.endMappedRead(s, debug.SetPanicOnFault(true), &err)
+	for _, r := range ranges { // Each may lie in another page, and the processor looks those up side by side.
+		prefetch(s.b[r.Offset-s.base:][:min(r.Size, 1)])
+	}
 	for i, r := range ranges {
 		var next []byte
 		if i+1 < len(ranges) {

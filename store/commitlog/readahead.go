@@ -19,7 +19,7 @@ import (
 // demand again, the next windows are loaded in the background. Readers who want less get only their own pages.
 //
 // A write of the log can wait behind all requests that the disk has queued. While the log grows, each reader
-// therefore has only one request there at a time.
+// therefore has only one small request there at a time, or all of them together one for a huge page.
 
 const (
 	windowSize = 8 << 20
@@ -79,6 +79,10 @@ type readAhead struct {
 	bytes  atomic.Int64
 	// isGrowing describes the log in the last period.
 	isGrowing atomic.Bool
+	// unqueued counts the bytes of the entries that were appended without a queue.
+	unqueued atomic.Int64
+	// fetchingHuge is held while a huge page is read for a growing log.
+	fetchingHuge sync.Mutex
 
 	mu sync.Mutex
 	// Invariant: windows holds the loaded windows, oldest first, and Config.ReadAheadBytes bounds their number.
@@ -208,15 +212,20 @@ func (l *Log) RunReadAhead(ctx context.Context) error {
 			}
 		})
 	}
-	end := l.End()
+	before := l.messageBytes()
 	for range lifecycle.Ticks(ctx, l.clk, demandPeriod, nil) {
-		l.ahead.isGrowing.Store(l.End()-end >= leastGrowth)
-		end = l.End()
+		now := l.messageBytes()
+		l.ahead.isGrowing.Store(now-before >= leastGrowth)
+		before = now
 		l.ahead.period.Add(1)
 		l.releaseWindows(nil)
 	}
 	return g.Stop()
 }
+
+// messageBytes grows with the log, but not by this broker's own records outside the queues. The readers of a backlog
+// commit their offsets in those, and would otherwise give way to themselves.
+func (l *Log) messageBytes() int64 { return l.End() - l.ahead.unqueued.Load() }
 
 // loadWindow loads the window of an offset, and reports whether it is in memory. A reader reports its own errors.
 func (l *Log) loadWindow(offset int64) bool {
@@ -234,7 +243,7 @@ func (l *Log) loadWindow(offset int64) bool {
 	at := (offset - s.base) / windowSize * windowSize
 	end := min(s.windowEnd(offset), l.End())
 	if l.ahead.isGrowing.Load() {
-		vfs.Fetch(s.file, at, end-s.base-at)
+		l.fetchBesideWrites(s, at, end-s.base-at)
 	}
 	if m, err := vfs.Load(s.file, at, end-s.base-at); err == nil {
 		part = &segment{base: s.base + at, end: end, path: s.path, m: m, b: m.Bytes()}
@@ -248,6 +257,16 @@ func (l *Log) loadWindow(offset int64) bool {
 		l.releaseWindows(&loadedWindow{s, part, l.ahead.period.Load()})
 	}
 	return part != nil
+}
+
+// fetchBesideWrites brings a part of a segment into the page cache, and keeps the disk's queue short.
+func (l *Log) fetchBesideWrites(s *segment, at, n int64) {
+	l.ahead.fetchingHuge.Lock()
+	fetched := vfs.FetchHuge(s.file, at, n)
+	l.ahead.fetchingHuge.Unlock()
+	if !fetched {
+		vfs.Fetch(s.file, at, n)
+	}
 }
 
 // releaseWindows adds a window to the list unless it is nil, and releases those that are too old or too many.

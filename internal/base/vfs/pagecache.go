@@ -54,6 +54,18 @@ func Fetch(f File, offset, n int64) {
 	}
 }
 
+// FetchHuge is Fetch with one huge page in each request, for a range that begins at a page. It reports false if the
+// kernel cannot do that, or if the range begins in the page cache.
+func FetchHuge(f File, offset, n int64) (fetched bool) {
+	if o, ok := f.(*osFile); ok {
+		_ = withFd(o.f, func(fd int) (err error) {
+			fetched, err = fetchHuge(fd, offset, int(n))
+			return err
+		})
+	}
+	return fetched
+}
+
 // Preload fetches those of the first size bytes of a file that are not in the page cache. It ignores failures.
 func Preload(path string, size int64) {
 	f, err := OS{}.Open(path)

@@ -10,4 +10,6 @@ func startWriteback(int) error { return errors.ErrUnsupported }
 
 func mapLoaded(int, int64, int) ([]byte, error) { return nil, errors.ErrUnsupported }
 
+func fetchHuge(int, int64, int) (bool, error) { return false, errors.ErrUnsupported }
+
 func mincore(_, _ []byte) error { return errors.ErrUnsupported }

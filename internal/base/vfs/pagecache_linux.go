@@ -23,12 +23,8 @@ func mapLoaded(fd int, offset int64, n int) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	const step = 1 << 20 // The kernel reads no more than one request's worth for each advice.
-	for at, page := 0, make([]byte, 1); at < n; at += step {
-		// Advice for a cached range would look up each of its pages in vain, so the first page decides.
-		if mincore(b[at:at+1], page) != nil || page[0]&1 == 0 {
-			_ = willNeed(fd, offset+int64(at), int64(min(step, n-at)))
-		}
+	if !readsHugePages(b) {
+		adviseMissing(fd, offset, b)
 	}
 	if err = unix.Madvise(b, unix.MADV_POPULATE_READ); err == nil {
 		return b, nil
@@ -37,6 +33,53 @@ func mapLoaded(fd int, offset int64, n int) ([]byte, error) {
 		return nil, errors.Join(err, unmapped)
 	}
 	return unix.Mmap(fd, offset, n, unix.PROT_READ, unix.MAP_SHARED|unix.MAP_POPULATE) // Before Linux 5.14.
+}
+
+// hugePage is the size of a huge page where pages have 4 KiB.
+const hugePage = 2 << 20
+
+// readsHugePages asks the kernel to read a mapping in huge pages, and reports whether it has read the first one so.
+//
+// That takes a tenth of the processor time of the small pages that advice brings. Only some kernels and file
+// systems can do it. The others would read one small page at a time.
+func readsHugePages(b []byte) bool {
+	if len(b) < hugePage || isResident(b, 0) || isResident(b, hugePage-1) {
+		return false
+	}
+	// Without MADV_RANDOM, the kernel would also read the next huge page, which may lie beyond the mapping.
+	if errors.Join(unix.Madvise(b, unix.MADV_HUGEPAGE), unix.Madvise(b, unix.MADV_RANDOM)) == nil &&
+		unix.Madvise(b[:1], unix.MADV_POPULATE_READ) == nil && isResident(b, hugePage-1) {
+		return true
+	}
+	_ = unix.Madvise(b, unix.MADV_NORMAL) // It is only advice.
+	return false
+}
+
+func fetchHuge(fd int, offset int64, n int) (fetched bool, _ error) {
+	b, err := unix.Mmap(fd, offset, n, unix.PROT_READ, unix.MAP_SHARED)
+	if err != nil {
+		return false, err
+	}
+	fetched = readsHugePages(b) && unix.Madvise(b, unix.MADV_POPULATE_READ) == nil
+	return fetched, unix.Munmap(b)
+}
+
+// adviseMissing starts to read the parts of a mapping that are not in the page cache.
+func adviseMissing(fd int, offset int64, b []byte) {
+	const step = 1 << 20 // The kernel reads no more than one request's worth for each advice.
+	for at := 0; at < len(b); at += step {
+		// Advice for a cached range would look up each of its pages in vain, so the last page decides.
+		if end := min(at+step, len(b)); !isResident(b, end-1) {
+			_ = willNeed(fd, offset+int64(at), int64(end-at))
+		}
+	}
+}
+
+// isResident reports whether a byte of a mapping is in the page cache.
+func isResident(b []byte, at int) bool {
+	at -= at % unix.Getpagesize()
+	var page [1]byte
+	return mincore(b[at:at+1], page[:]) == nil && page[0]&1 != 0
 }
 
 func mincore(mapped, pages []byte) error {

@@ -1,6 +1,8 @@
 package vfs
 
 import (
+	"bytes"
+	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -27,5 +29,45 @@ func TestPreloadFetchesWhatWasEvicted(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatal("pages are missing")
 		}
+	}
+}
+
+func TestLoadsBringWholeRangesFromAnyStateOfThePageCache(t *testing.T) {
+	const size, offset = 4*hugePage + 100, hugePage
+	data := bytes.Repeat([]byte("a period of 23 letters."), size/23+1)[:size]
+	path := filepath.Join(t.TempDir(), "a")
+	must(t, OS{}.WriteFileAtomic(path, data))
+	f, err := OS{}.Open(path)
+	must(t, err)
+	defer func() { must(t, f.Close()) }()
+	SetReadAhead(f, false)
+	isWhole := func() bool {
+		resident, err := SampleResident(f, size, 1)
+		must(t, err)
+		return !slices.Contains(resident[offset/os.Getpagesize():], false)
+	}
+	for _, cached := range [][]int64{{}, {0}, {hugePage - 1}, {hugePage / 2}, {hugePage + 1, size - offset - 1}} {
+		evict := func() {
+			f.DontNeed(0, 0)
+			for _, at := range cached {
+				_, err := f.ReadAt(make([]byte, 1), offset+at)
+				must(t, err)
+			}
+		}
+		evict()
+		m, err := Load(f, offset, size-offset)
+		must(t, err)
+		if !isWhole() || !bytes.Equal(m.Bytes(), data[offset:]) {
+			t.Errorf("with the bytes %v cached, Load has not brought the range", cached)
+		}
+		must(t, m.Close())
+
+		evict()
+		if FetchHuge(f, offset, size-offset) && !isWhole() {
+			t.Errorf("with the bytes %v cached, FetchHuge has reported a range that it has not brought", cached)
+		}
+	}
+	if FetchHuge(f, offset, size-offset) && FetchHuge(f, offset, size-offset) {
+		t.Error("FetchHuge has mapped a range that was in the page cache")
 	}
 }
