@@ -82,7 +82,7 @@ func TestOnlyAFeedExceedsTheLimitOnDuplicates(t *testing.T) {
 func TestALateEventDoesNotEndTheNextStayWithThePoller(t *testing.T) {
 	check.NoError(t, startPollers())
 	_, nc := ends(t)
-	p := &polled{fd: check.Must(takeFD(nc.(*net.TCPConn)))}
+	p := &polled{conn: connTo(table(), newNarrow(0)), fd: check.Must(takeFD(nc.(*net.TCPConn)))}
 	defer unix.Close(p.fd)
 	left := make(chan int, 1)
 	for stay := 1; stay <= 2; stay++ {

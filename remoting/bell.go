@@ -29,8 +29,9 @@ func newBells(f func()) (bells, error) {
 		return nil, err
 	}
 	all := make(bells, len(pollers.all))
-	for poller := range all {
-		if err := all.add(poller, f); err != nil {
+	for i := range all {
+		var err error
+		if all[i], err = newBell(&pollers.all[i], f); err != nil {
 			all.close()
 			return nil, err
 		}
@@ -38,29 +39,27 @@ func newBells(f func()) (bells, error) {
 	return all, nil
 }
 
-// add makes the bell of a poller.
-func (all bells) add(poller int, f func()) error {
+// newBell returns a bell that has a poller call f.
+func newBell(p *poller, f func()) (*bell, error) {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM, 0)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, fd := range pair {
 		unix.CloseOnExec(fd)
 		_ = unix.SetNonblock(fd, true)
 	}
 	b := &bell{fd: pair[0]}
-	all[poller] = b
-	operator := pollers.all[poller].Alloc()
+	operator := p.Alloc()
 	operator.FD = pair[1]
 	var rings [8]byte
 	operator.OnRead = func(netpoll.Poll) error {
 		if readNow(pair[1], rings[:]) > 0 {
 			b.rung.Store(false)
 			b.bulk.endRound()
-			backup := &pollers.all[poller].backup
-			backup.enter()
+			p.backup.enter()
 			f()
-			backup.leave()
+			p.backup.leave()
 		}
 		return nil
 	}
@@ -70,9 +69,9 @@ func (all bells) add(poller int, f func()) error {
 	}
 	operator.OnHup = free
 	if err := operator.Control(netpoll.PollReadable); err != nil {
-		return errors.Join(err, free(nil))
+		return nil, errors.Join(err, free(nil), unix.Close(b.fd))
 	}
-	return nil
+	return b, nil
 }
 
 // ring has f called once, from now on.
@@ -96,9 +95,9 @@ func (all bells) close() {
 	}
 }
 
-// bell returns the bell of the poller that reads the connection, or nil.
+// bell returns the bell of the poller that reads the connection, or nil. The idle poller has none.
 func (c *Conn) bell() *bell {
-	if p, onPoller := c.tr.(*polled); onPoller && c.bells != nil {
+	if p, onPoller := c.tr.(*polled); onPoller && c.bells != nil && !p.withIdle.Load() {
 		return c.bells[p.poller]
 	}
 	return nil

@@ -132,6 +132,7 @@ type Conn struct {
 	stopped    atomic.Bool  // The reader must not read. It changes under mu.
 	represents bool         // A proxy has opened the connection for one client.
 
+	activity  activity
 	dismissal dismissal
 	peerClock atomic.Pointer[clockReading] // See Deadline.
 
@@ -172,6 +173,7 @@ func newConn(o *owner, tr transport, local, remote net.Addr) *Conn {
 	c := &Conn{owner: o, tr: tr, addr: remote, local: local.String(), remote: remote.String()}
 	c.readable.L = &c.mu
 	c.touch()
+	c.activity.busyMs.Store(c.active.Load())
 	return c
 }
 
@@ -364,7 +366,7 @@ func (c *Conn) endBurst() {
 	c.round.Store(c.turn - last)
 	// Sharing costs more than it saves if clients are many and each is idle. A sample of their bursts
 	// still rings the bell, so that inLongRound notices when they all come at once.
-	idle := c.turnMs-lastMs > sharedMs && c.turn%idleSample != 0
+	idle := c.turnMs-lastMs > sharedMs && (bell == nil || c.turn%idleSample != 0)
 	switch {
 	case c.bells == nil || c.turn-last <= crowd || idle:
 		c.handler.BurstEnd()
@@ -528,6 +530,7 @@ func (c *Conn) dispatch(r *Request, frame []byte) {
 		r.Reply(code.Success, "", clockReading{peerMs: processClock()}, nil)
 		return
 	}
+	c.activity.noteRequest(widenedCode(r), r.since)
 	if c.keeper != nil {
 		c.track(r)
 	}

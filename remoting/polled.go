@@ -33,6 +33,7 @@ var pollers struct {
 	sync.Mutex
 	all  []poller      // It is nil until they run, and does not change afterwards.
 	next atomic.Uint32 // The pollers get the connections in turn.
+	idle *idlePoller   // It is not among all, and may be nil.
 }
 
 type poller struct {
@@ -40,11 +41,18 @@ type poller struct {
 	backup backupReader
 }
 
+// serve calls read for an event of a client's socket.
+func (p *poller) serve(read func() bool) bool {
+	p.backup.enter()
+	defer p.backup.leave()
+	return read()
+}
+
 // pickPoller returns an index of pollers.all for a new connection.
 func pickPoller() int { return int(pollers.next.Add(1) % uint32(len(pollers.all))) }
 
-// pollerDescriptors is how many descriptors netpoll takes for one poller.
-const pollerDescriptors = 2
+// These are the numbers of descriptors that netpoll takes for one poller, and that a bell has.
+const pollerDescriptors, bellDescriptors = 2, 2
 
 // startPollers has netpoll start its pollers, if it has not yet. It would do so by itself with the first connection, but panic then, and be of no
 // use any more, when the process has no descriptors left for them; so whether there are enough is tried before.
@@ -61,7 +69,7 @@ func startPollers() error {
 	}
 	defer unix.Close(pair[0])
 	defer unix.Close(pair[1])
-	spare := make([]int, 0, n*pollerDescriptors+1)
+	spare := make([]int, 0, (n+1)*pollerDescriptors+bellDescriptors)
 	for err == nil && len(spare) < cap(spare) {
 		var fd int
 		if fd, err = unix.Dup(pair[0]); err == nil {
@@ -75,7 +83,7 @@ func startPollers() error {
 		return err
 	}
 	_ = netpoll.Configure(netpoll.Config{
-		PollerNum:    n,
+		PollerNum:    n + 1,
 		LoadBalance:  netpoll.RoundRobin,
 		LoggerOutput: io.Discard, // what peers do wrong
 	})
@@ -84,6 +92,13 @@ func startPollers() error {
 		if all[i].Poll, err = nextPoller(pair[1]); err != nil {
 			return err
 		}
+	}
+	idle, err := nextPoller(pair[1])
+	if err != nil {
+		return err
+	}
+	if pollers.idle, err = newIdlePoller(idle, all); err != nil {
+		return err
 	}
 	pollers.all = all
 	return nil
@@ -150,7 +165,8 @@ type polled struct {
 	// duplicate is the last descriptor of sendOnDuplicate, whose write must end with the connection.
 	duplicate *os.File
 
-	aborted atomic.Bool // The close of the descriptor is to be a reset.
+	aborted  atomic.Bool // The close of the descriptor is to be a reset.
+	withIdle atomic.Bool // The present or last stay is with the idle poller.
 }
 
 func (p *polled) trySend(b []byte) (n int, err error) {
@@ -257,15 +273,19 @@ func (p *polled) tryJoin() bool {
 	}
 	p.joins++
 	stay := p.joins
-	poller := &pollers.all[p.poller]
-	operator := poller.Alloc()
+	isIdle := p.isIdle()
+	p.withIdle.Store(isIdle)
+	poll, serve := pollers.all[p.poller].Poll, pollers.all[p.poller].serve
+	if isIdle {
+		poll, serve = pollers.idle.Poll, pollers.idle.serve
+	}
+	read := p.onReadable
+	operator := poll.Alloc()
 	operator.FD = p.fd
 	operator.OnRead = func(netpoll.Poll) error {
-		poller.backup.enter()
-		defer poller.backup.leave()
-		if !p.onReadable() {
+		if !serve(read) {
 			p.leave(stay, p.finish)
-		} else if p.conn.stopped.Load() {
+		} else if p.conn.stopped.Load() || p.isIdle() != isIdle {
 			p.leave(stay, p.rejoin)
 		}
 		return nil
@@ -322,9 +342,14 @@ func (p *polled) readRest() {
 func (p *polled) detach() {
 	p.mu.Lock()
 	p.detached = true
-	stay := p.joins
 	p.mu.Unlock()
-	p.leave(stay, p.finish)
+	p.leave(p.presentStay(), p.finish)
+}
+
+func (p *polled) presentStay() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.joins
 }
 
 // finish ends the connection.

@@ -204,8 +204,10 @@ func (t Ticket) put(rc code.Response, remark string, h header.Appender, b []byte
 	if t.failed && outcome == Sent {
 		outcome = Failed
 	}
+	now := nowMs()
+	t.Conn.noteReply(t.code, rc, now)
 	t.Conn.handler.Answered(Answer{
-		Code: t.code, Result: rc, TookMs: nowMs() - t.since, Held: t.held, Outcome: outcome,
+		Code: t.code, Result: rc, TookMs: now - t.since, Held: t.held, Outcome: outcome,
 	})
 }
 
