@@ -13,14 +13,20 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/account"
 	"github.com/castor-mq/castor/broker/internal/consume/offset/position"
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// batchDelay is how long commits are collected when no client waits for them.
-const batchDelay = 5 * time.Millisecond
+// Commits for which no client waits are collected for batchDelay. A large batch is collected for delayPerOffset
+// times its size, up to maxBatchDelay, so that writing the same offsets again and again takes little of a processor.
+const (
+	batchDelay     = 5 * time.Millisecond
+	delayPerOffset = 500 * time.Microsecond
+	maxBatchDelay  = 50 * time.Millisecond
+)
 
 // batch is a set of commits that are written together, with the requests that wait for it.
 type batch struct {
@@ -41,6 +47,12 @@ type waitingQuery struct {
 }
 
 func (b *batch) hasWaiters() bool { return len(b.commits)+len(b.queries) > 0 }
+
+// isDue reports whether a batch is written after it has been collected for some time.
+func (b *batch) isDue(collected time.Duration) bool {
+	delay := time.Duration(len(b.offsets)) * delayPerOffset
+	return b.hasWaiters() || collected >= min(max(delay, batchDelay), maxBatchDelay)
+}
 
 // CommitOffset implements brokerapi.Offsets.
 func (s *Service) CommitOffset(
@@ -242,18 +254,20 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 			continue
 		case <-s.wakeup:
 		}
-		s.mu.Lock()
-		urgent := s.open.hasWaiters()
-		s.mu.Unlock()
-		if !urgent {
-			timer := s.Clock.NewTimer(batchDelay)
-			select {
-			case <-timer.C:
-			case <-ctx.Done():
-				timer.Stop()
-			}
-		}
+		s.collect(ctx)
 		s.flush(t, false)
+	}
+}
+
+// collect waits until the open batch is due. A request that joins it meanwhile waits for batchDelay at most.
+func (s *Service) collect(ctx context.Context) {
+	for collected := time.Duration(0); ; collected += batchDelay {
+		s.mu.Lock()
+		isDue := s.open.isDue(collected)
+		s.mu.Unlock()
+		if isDue || !clock.Sleep(ctx, s.Clock, batchDelay) {
+			return
+		}
 	}
 }
 

@@ -10,7 +10,7 @@
 // # Commits
 //
 // Committed offsets and pending resets are rows of the replicated state. Clients commit every queue
-// every few seconds, so the master collects commits for batchDelay, and writes them as one record.
+// every few seconds, so the master collects commits for some milliseconds, and writes them as one record.
 // A commit that changes nothing needs no record (commit.go). While its master is away, a slave
 // keeps commits in memory only, because clients commit again when the master returns (slave.go).
 //

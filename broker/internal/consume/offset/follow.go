@@ -110,6 +110,9 @@ func (s *Service) ResetIgnored(k Key) bool {
 // mayBeOld reports whether a commit needs a step although no reset is pending. It does not allocate.
 func (s *Service) mayBeOld(k Key, offset int64) bool {
 	stored, _ := s.Stored(k)
+	if offset == stored { // Idle consumers repeat their commits, and every reading explains those.
+		return false
+	}
 	if r := s.readingOf(k); r.Explains(stored, offset) {
 		return false
 	}
