@@ -109,7 +109,7 @@ func (b *Broker) connectHandlers(cfg *conf.Broker) {
 		NewestCopy: b.transactions.NewestCopy,
 	}
 	h.Find = rpc.FindHandlers{Locator: b.locator, DeadLetters: b.deadLetters, Rights: b.server.Guard.Rights}
-	h.Missed = rpc.MissedHandlers{Account: b.account, Guard: &b.server.Guard}
+	h.Missed = rpc.MissedHandlers{Account: b.account, Surveys: b.inspector.Surveys, Guard: &b.server.Guard}
 	h.History = rpc.HistoryHandlers{Guard: &b.server.Guard}
 	h.ColdStore = rpc.ColdStoreHandlers{Archive: b.archive}
 	h.Backup = rpc.BackupHandlers{Backups: b.backups, Cluster: cfg.BrokerClusterName, BrokerName: cfg.BrokerName}

@@ -105,6 +105,7 @@ func (x *nameIndex) entries(first, second string) (out []entry[any]) {
 	if first == "" {
 		list = x.lists[1][owner(second)]
 	}
+	out = slices.Grow(out, len(list))
 	for _, p := range list {
 		for _, r := range p.rows {
 			out = append(out, entry[any]{key{p.names[0], p.names[1], r.queueID}, r.value})

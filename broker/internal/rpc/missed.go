@@ -1,8 +1,11 @@
 package rpc
 
 import (
+	"time"
+
 	"github.com/castor-mq/castor/broker/internal/consume/account"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
+	"github.com/castor-mq/castor/broker/internal/observe/inspect"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
@@ -12,6 +15,7 @@ import (
 // MissedHandlers serves the account of the messages that consumer groups have missed.
 type MissedHandlers struct {
 	Account *account.Reporter
+	Surveys *inspect.Surveyor
 	Guard   *Guard
 }
 
@@ -25,7 +29,7 @@ func (x *MissedHandlers) Get(r *remoting.Request, query *adminext.MissQuery) err
 		return errForeignGroup(query.Group)
 	}
 	var list []adminext.Miss
-	for _, m := range x.Account.Missed(*query) {
+	for _, m := range x.missed(*query) {
 		m.Topic = view.topicName(m.Group, m.Topic)
 		confirmsName := query.Topic != "" && m.Topic == hiddenName
 		if view.seesFigures(m.Group) && !confirmsName {
@@ -33,6 +37,14 @@ func (x *MissedHandlers) Get(r *remoting.Request, query *adminext.MissQuery) err
 		}
 	}
 	return replyJSON(r, &adminext.Misses{Misses: list})
+}
+
+// missed answers a query for all groups from the survey that the alerts and the backlog report share.
+func (x *MissedHandlers) missed(query adminext.MissQuery) []adminext.Miss {
+	if query == (adminext.MissQuery{}) {
+		return x.Account.MissedAmong(x.Surveys.Recent(time.Time{}).Each)
+	}
+	return x.Account.Missed(query)
 }
 
 // Dismiss serves DISMISS_MISSED. Without a group it needs the right on the cluster.

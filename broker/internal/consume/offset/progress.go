@@ -81,12 +81,25 @@ func positionOf(rows []kind.Position, queueID int32) *kind.Position {
 
 // addOffsets sets what the state knows of the positions.
 func (s *Service) addOffsets(group, topic string, rows []kind.Position) {
-	s.Tables.EachOffset(group, topic, func(queueID int32, _ int64) {
+	wasReset := slices.ContainsFunc(rows, func(p kind.Position) bool {
+		_, pending := s.Tables.Reset(group, topic, p.QueueID)
+		return pending
+	})
+	s.Tables.EachOffset(group, topic, func(queueID int32, offset int64) {
 		if p := positionOf(rows, queueID); p != nil {
 			p.Started = true
+			p.Owed = offset
 		}
 	})
-	uncommitted := s.FirstUncommitted(group, topic)
+	// In a large table, looking each offset up again would miss the processor's caches.
+	stored := func(queueID int32) (int64, bool) {
+		p := positionOf(rows, queueID)
+		return p.Owed, p.Started
+	}
+	if wasReset { // The reset may end now, and those offsets would then be from before it.
+		stored = s.offsetsIn(group, topic)
+	}
+	uncommitted := s.firstUncommitted(group, topic, stored)
 	for i := range rows {
 		p := &rows[i]
 		p.Owed = uncommitted(p.QueueID)

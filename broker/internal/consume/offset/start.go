@@ -92,12 +92,23 @@ func (s *Service) isNamed(group, topic string) bool {
 // Retention and Progress both start from it, and it follows from the replicated state alone. It passes what the
 // group's filter has rejected, but nothing that was only pulled.
 func (s *Service) FirstUncommitted(group, topic string) func(queueID int32) int64 {
+	return s.firstUncommitted(group, topic, s.offsetsIn(group, topic))
+}
+
+// offsetFunc returns a group's stored offset in a queue, if it has one.
+type offsetFunc func(queueID int32) (offset int64, started bool)
+
+func (s *Service) offsetsIn(group, topic string) offsetFunc {
+	return func(queueID int32) (int64, bool) { return s.Tables.Offset(group, topic, queueID) }
+}
+
+func (s *Service) firstUncommitted(group, topic string, stored offsetFunc) func(queueID int32) int64 {
 	var owedFrom func(queueID int32) int64
 	return func(queueID int32) int64 {
 		if offset, pending := s.Tables.Reset(group, topic, queueID); pending {
 			return offset
 		}
-		offset, started := s.Tables.Offset(group, topic, queueID)
+		offset, started := stored(queueID)
 		if !started {
 			if owedFrom == nil {
 				owedFrom = s.owedFrom(group, topic)

@@ -295,7 +295,7 @@ func appendPositions(list []position, group string, consumed inspect.Consumed) [
 // update adds the movement since the last measurement, and sets the heads of the positions, which
 // are sorted by topic and queue. A topic that is new to the group, and a move backwards, add nothing.
 func (g *group) update(nowMs int64, positions []position, counters outcomes) {
-	var topics []topicEnds
+	topics := make([]topicEnds, 0, len(g.topics))
 	g.lag = 0
 	g.moveHeads(nowMs, positions)
 	for i := range positions {
@@ -315,6 +315,9 @@ func (g *group) update(nowMs int64, positions []position, counters outcomes) {
 	g.history.add(nowMs, g.totals)
 }
 
+// usualHeads is the number of heads that moveHeads copies without an allocation.
+const usualHeads = 64
+
 // moveHeads gives a head to each position that has lag. A head that has not moved keeps its times.
 func (g *group) moveHeads(nowMs int64, positions []position) {
 	count := 0
@@ -323,8 +326,11 @@ func (g *group) moveHeads(nowMs int64, positions []position) {
 			count++
 		}
 	}
-	earlier := g.waiting
-	g.waiting = make([]head, 0, count) // The positions point into it, so it must not grow.
+	earlier := append(make([]head, 0, usualHeads), g.waiting...)
+	g.waiting = g.waiting[:0]
+	if room := cap(g.waiting); room < count || room > 2*count { // The positions point into it, so it must not grow.
+		g.waiting = make([]head, 0, count)
+	}
 	for i := range positions {
 		p := &positions[i]
 		if p.Lag == 0 {

@@ -54,6 +54,7 @@ func (s *Service) Facts(
 	g.Automatic = g.Single && !s.Inspect.Meta.IsDefinedGroup(name) // It is costly, and matters only then.
 	g.Earlier = func(topic string, queueID int32) (verdict.Mark, bool) { return s.earlier(name, topic, queueID) }
 	g.ResetMs = func(topic string) int64 { return s.Resets.LastResetMs(name, topic) }
+	g.Topics = slices.Grow(g.Topics, len(consumed))
 	for _, c := range consumed {
 		if t := s.Inspect.Meta.Topic(c.Topic); g.Automatic && t != nil && schema.NamesReader(t.Attributes, name) {
 			g.Automatic = false

@@ -29,6 +29,7 @@ type report struct {
 	retries     map[string]int64 // By retry topic.
 	moreRetries bool
 	usedUp      map[string]bool // By subject.
+	checked     [2]string       // The group and the topic whose permissions were checked last.
 }
 
 // Report describes the groups that a query selects, if they are allowed.
@@ -44,6 +45,7 @@ func (s *Service) Report(query adminext.BacklogQuery, allowed func(group string)
 	}
 	s.measure(query.Groups, allowed, func(p *pass, c *body.SubscriptionGroupConfig, g *group, positions []position) {
 		if r.ages == nil {
+			list = slices.Grow(list, len(p.survey.Groups))
 			r.ages = NewAges(clk, readBudget)
 			if len(query.Groups) > 0 {
 				r.ages.read = s.readTime
@@ -159,15 +161,23 @@ func (r *report) addQueue(b *adminext.Backlog, p *position, pass *pass) {
 		b.Postponed += p.Leased
 	}
 	r.addLateness(b, p)
-	topic := r.Inspect.Meta.Topic(p.Topic)
-	topicForbidsReads := topic != nil && topic.Perm&rocketmq.PermRead == 0
-	brokerForbidsReads := r.Inspect.Config().BrokerPermission&rocketmq.PermRead == 0
-	if topicForbidsReads || brokerForbidsReads || !r.Inspect.Meta.Readable(b.Group, p.Topic) {
-		b.Unreadable = p.Topic
+	if pair := [2]string{b.Group, p.Topic}; pair != r.checked {
+		r.checked = pair
+		if !r.isReadable(b.Group, p.Topic) {
+			b.Unreadable = p.Topic
+		}
 	}
 	if b.Clients > 0 && !b.ColdReads {
 		b.ColdReads, _ = r.ColdReads.Throttled(b.Group, p.Queue, p.Offset+p.InFlight, true)
 	}
+}
+
+// isReadable reports whether the permissions of the broker, the topic and the group allow a read.
+func (r *report) isReadable(group, topic string) bool {
+	config := r.Inspect.Meta.Topic(topic)
+	topicForbidsReads := config != nil && config.Perm&rocketmq.PermRead == 0
+	brokerForbidsReads := r.Inspect.Config().BrokerPermission&rocketmq.PermRead == 0
+	return !topicForbidsReads && !brokerForbidsReads && r.Inspect.Meta.Readable(group, topic)
 }
 
 // addLateness judges a queue that has lag. If the group is not behind with its oldest message, the first

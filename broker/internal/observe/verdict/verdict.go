@@ -108,6 +108,7 @@ func Judge(g *Group) (v Verdict) {
 	for i := 0; i < len(g.Letters) && v.Raises(adminext.DeadLetters); i++ {
 		v.LettersMs = max(v.LettersMs, g.AgeMs(&g.Letters[i], g.Letters[i].Owed))
 	}
+	v.Topics = slices.Grow(v.Topics, len(g.Topics))
 	for i := range g.Topics {
 		v.Topics = append(v.Topics, g.judgeTopic(&v, &g.Topics[i]))
 	}
