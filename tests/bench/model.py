@@ -11,6 +11,7 @@ CASTOR, JAVA, RELEASE, LOOP = "castor", "java", "release", "loop"
 VERSIONS = {JAVA: builds.RELEASE, RELEASE: "95bb8e5", LOOP: ""}
 PRODUCTS = {JAVA: "Apache", RELEASE: "Castor", LOOP: "bare loop"}
 SLOW_TO_START = {JAVA}  # These are warmed up until they are steady.
+APACHE_FLOOR = 1
 
 ALL_ACK = {"allAckInSyncStateSet": "true", "minInSyncReplicas": 2, "inSyncReplicas": 2}
 ACCESS_CONTROL = {
@@ -63,6 +64,9 @@ class Row:
 
     The floor and the aim are ratios that say how many times better Castor is. If the row is absolute or is compared
     with nothing, they are limits on Castor's own figure. Only a missed floor fails a run.
+
+    A row that is compared with Apache states no floor, because its ratio always has APACHE_FLOOR. A time, a rate or a
+    share of a profile depends on the machine, so it has no floor of its own.
     """
 
     name: str
@@ -76,6 +80,12 @@ class Row:
     floor: float | None = None
     aim: float | None = None
     absolute: bool = False
+    # Computes the highest figure that the noise of its pairs allows. The floor is missed only if that is below it.
+    bound: Callable[[dict], float] | None = None
+
+    @property
+    def has_floor(self) -> bool:
+        return self.against == JAVA or self.floor is not None
 
 
 def figure(load: str, *path: str) -> Callable[[dict], float]:

@@ -2,8 +2,10 @@
 
 import contextlib
 import ctypes
+import mmap
 import os
 import subprocess
+from collections.abc import Iterator
 from pathlib import Path
 
 from tests.lib.checks import wait
@@ -37,6 +39,21 @@ def evict_mapped(pid: int, folder: Path) -> None:
     finally:
         os.close(process)
     evict(folder)
+
+
+@contextlib.contextmanager
+def kept_from_host(size: int) -> Iterator[None]:
+    """Uses some memory, and frees it on leaving.
+
+    A virtual machine may return its free memory to its host within seconds. A read from the disk into that memory
+    would measure the host's page faults.
+    """
+    with mmap.mmap(-1, size, flags=mmap.MAP_PRIVATE) as memory:
+        with contextlib.suppress(OSError):  # The kernel may lack huge pages.
+            memory.madvise(mmap.MADV_HUGEPAGE)
+        for at in range(0, size, mmap.PAGESIZE):
+            memory[at] = 1
+        yield
 
 
 def memory_cgroup(owner: contextlib.ExitStack, name: str, cap_bytes: int) -> Path:

@@ -1,4 +1,4 @@
-"""Writes the headlines of a run into the manual, and its other figures and all verdicts into tests/bench/README.md."""
+"""Writes the headlines of a run into the manual, and its other rows into tests/bench/README.md."""
 
 import html
 import re
@@ -11,12 +11,14 @@ from tests.bench.rows import ROWS
 
 BEGIN, END = "<!-- bench:begin -->", "<!-- bench:end -->"
 RESULTS, MANUAL = "tests/bench/README.md", "docs/reference/performance.md"
-CASTOR_CELL, PRODUCT_CELL, OTHER_CELL, RATIO_CELL = 1, 2, 3, 4
-FIGURES = slice(CASTOR_CELL, RATIO_CELL + 1)
-IN_THE_MANUAL = [f"[manual](../../{MANUAL})", "", "", ""]  # This stands for the figures of a headline.
+CASTOR_CELL, PRODUCT_CELL, OTHER_CELL, RATIO_CELL, RESULT_CELL = 1, 2, 3, 4, 7
 
 # The rows of the manual. It also gets every row in which Apache is better.
 HEADLINES = {
+    "tools": "Apache's own tools, one broker (msg/s)",
+    "tools-cpu": "Apache's own tools, one broker: the servers' processor time (µs/msg)",
+    "tools-protected": "Apache's own tools, three replicas with TLS (msg/s)",
+    "tools-protected-cpu": "Apache's own tools, three replicas with TLS: the servers' processor time (µs/msg)",
     "protected": "Three replicas with TLS: 64 producers and a consumer (msg/s)",
     "application-tls": "One broker with TLS: 64 producers and a consumer (msg/s)",
     "application": "One broker without TLS: 64 producers and a consumer (msg/s)",
@@ -50,7 +52,7 @@ PLOTS = {
         "backlog-sparse": "One of ten topics, from disk", "backlog-beside": "From disk, beside a producer"},
 }
 
-Cells = dict[str, list[str]]  # By row, as in report.COLUMNS, followed by the number of rounds.
+Cells = dict[str, list[str]]  # By row, as in report.COLUMNS. Outside the manual, the number of rounds follows.
 
 
 def write(repository: Path, entries: list[dict[str, Any]], run: dict[str, Any]) -> None:
@@ -63,13 +65,13 @@ def write(repository: Path, entries: list[dict[str, Any]], run: dict[str, Any]) 
     cells = {row.name: found[row.name] for row in ROWS if row.name in found}
 
     headlines = _headlines(cells)
-    manual = [report.COLUMNS[:FIGURES.stop], ["---", "--:", "---", "--:", "--:"]]
-    manual += [[title, *cells[name][FIGURES]] for name, title in headlines.items()]
-    results = [["Row", *report.COLUMNS, "Rounds"], ["---", "---", "--:", "---", *["--:"] * 4, "---", "--:"]]
-    results += [[f"`{name}`", line[0], *(IN_THE_MANUAL if name in headlines else line[FIGURES]), *line[FIGURES.stop:]]
-                for name, line in cells.items()]
+    alignment = ["---", "--:", "---", *["--:"] * 4, "---"]
+    manual = [report.COLUMNS, alignment]
+    manual += [[title, *cells[name][CASTOR_CELL:len(report.COLUMNS)]] for name, title in headlines.items()]
+    results = [["Row", *report.COLUMNS, "Rounds"], ["---", *alignment, "--:"]]
+    results += [[f"`{name}`", *line] for name, line in cells.items() if name not in headlines]
     _replace(repository / RESULTS, results, caption)
-    _replace(repository / MANUAL, manual, caption)
+    _replace(repository / MANUAL, manual, f"{caption} {_missed_floors(cells)}")
     for file, titles in PLOTS.items():
         (repository / MANUAL).with_name(file).write_text(_plot(titles, cells))
 
@@ -84,12 +86,18 @@ def around_markers(page: str) -> tuple[str, str]:
 
 def _read(repository: Path) -> Cells:
     """The rows that both pages hold together."""
-    manual = _table(repository / MANUAL)
-    cells = {name.strip("`"): line for name, line in _table(repository / RESULTS).items()}
-    for name, line in cells.items():
-        if line[FIGURES] == IN_THE_MANUAL:
-            line[FIGURES] = manual[HEADLINES.get(name, line[0])]
-    return cells
+    names = {f"{row.title} ({row.unit})": row.name for row in ROWS} | {title: name for name, title in HEADLINES.items()}
+    cells = {names[title]: [title, *line] for title, line in _table(repository / MANUAL).items() if title in names}
+    return cells | {name.strip("`"): line for name, line in _table(repository / RESULTS).items()}
+
+
+def _missed_floors(cells: Cells) -> str:
+    """A sentence about the floors of both pages."""
+    missed = [HEADLINES.get(name, line[0]) for name, line in cells.items() if line[RESULT_CELL] == report.FLOOR_MISSED]
+    page = f"[further rows](../../{RESULTS})"
+    if not missed:
+        return f"No floor is missed, here or in the {page}."
+    return f"These floors are missed, here or in the {page}: {'; '.join(missed)}."
 
 
 def _table(page: Path) -> Cells:

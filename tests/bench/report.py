@@ -6,9 +6,10 @@ import platform
 import re
 import statistics
 
-from tests.bench.model import CASTOR, PRODUCTS, VERSIONS
+from tests.bench.model import APACHE_FLOOR, CASTOR, JAVA, PRODUCTS, VERSIONS, Row
 
 COLUMNS = ["Measurement", "Castor", "Compared with", "Its figure", "Ratio", "Floor", "Aim", "Result"]
+FLOOR_MISSED = "FLOOR MISSED"
 
 
 def evaluate(rows, samples):
@@ -19,7 +20,7 @@ def evaluate(rows, samples):
 def _evaluate_row(row, samples):
     entry = {"name": row.name, "title": row.title, "unit": row.unit, "against": row.against}
     for side, impl in ("other", row.against), (CASTOR, CASTOR):
-        values = [row.value(results) for results in samples.get(impl, []) if all(load in results for load in row.loads)]
+        values = [row.value(results) for results in _rounds(row, samples, impl)]
         entry[side] = statistics.median(values) if values else None
         entry[f"{side}_samples"] = values
     other, castor = entry["other"], entry[CASTOR]
@@ -28,16 +29,28 @@ def _evaluate_row(row, samples):
                           for load in row.loads if load in results)
     if other and castor and entry["steady"]:
         entry["ratio"] = castor / other if row.more_is_better else other / castor
-    for key, limit in ("floor", row.floor), ("aim", row.aim):
-        entry[key], entry[f"{key}_met"] = _judge(row, entry, limit)
+    is_ratio = bool(row.against) and not row.absolute
+    floor = (APACHE_FLOOR, True) if row.against == JAVA else (row.floor, is_ratio)
+    entry["floor"], entry["floor_met"] = _judge(row, entry, *floor)
+    entry["aim"], entry["aim_met"] = _judge(row, entry, row.aim, is_ratio)
+    entry["undecided"] = False
+    if row.bound and entry["floor_met"] is False:
+        bound = statistics.median(map(row.bound, _rounds(row, samples, CASTOR)))
+        if bound >= row.floor:
+            entry["floor_met"], entry["undecided"] = None, True
     return entry
 
 
-def _judge(row, entry, limit):
+def _rounds(row: Row, samples: dict[str, list[dict]], impl: str) -> list[dict]:
+    """The rounds of one side that have all loads of a row."""
+    return [results for results in samples.get(impl, []) if all(load in results for load in row.loads)]
+
+
+def _judge(row: Row, entry: dict, limit: float | None, is_ratio: bool) -> tuple[str, bool | None]:
     """Returns a limit as text and whether it is met, which is None without a limit or a figure."""
     if limit is None:
         return "–", None
-    if row.against and not row.absolute:
+    if is_ratio:
         return f"{limit:g}×", None if entry["ratio"] is None else entry["ratio"] >= limit
     found = entry[CASTOR]
     if row.more_is_better:
@@ -74,7 +87,9 @@ def ratio(value):
 
 def verdict(entry):
     if entry["floor_met"] is False:
-        return "FLOOR MISSED"
+        return FLOOR_MISSED
+    if entry["undecided"]:
+        return "below the floor, within the noise"
     if not entry["steady"]:
         return "the other is not steady"
     if entry["aim_met"] is not None:

@@ -49,8 +49,8 @@ LOADS = {
 }
 
 
-def _rate(load, title, aim, floor=None, name=None, against=JAVA):
-    return Row(name or load, title, "msg/s", figure(load, "rate"), (load,), True, against=against, floor=floor, aim=aim)
+def _rate(load, title, aim, against=JAVA):
+    return Row(load, title, "msg/s", figure(load, "rate"), (load,), True, against=against, aim=aim)
 
 
 def _cpu(load, title, aim):
@@ -64,31 +64,30 @@ def _at_most(load, title, unit, key, aim, floor=None, name=None, against=None):
 
 
 ROWS = [
-    _rate("send-64", "async flush, 64 in flight", 6, floor=3),
+    _rate("send-64", "async flush, 64 in flight", 6),
     _cpu("send-64", "async flush, 64 in flight", 10),
     _rate("send-1", "1 in flight", 2),
     _rate("sync-64", "SYNC_FLUSH, 64 in flight", 5),
-    _rate("pull", "pull, 32 per request", 5, floor=2),
+    _rate("pull", "pull, 32 per request", 5),
     _cpu("pull", "pull, 32 per request", 1),
-    _rate("txn", "transactions, 64 in flight", 5, floor=1.5),
-    _rate("timer-send", "timer messages, 64 in flight", 5, floor=1.5),
-    _at_most("timer-1m", "timer lateness p99, 1 million pending", "ms", "p99_ms", 10, floor=200, name="timer-lateness"),
+    _rate("txn", "transactions, 64 in flight", 5),
+    _rate("timer-send", "timer messages, 64 in flight", 5),
+    _at_most("timer-1m", "timer lateness p99, 1 million pending", "ms", "p99_ms", 10, name="timer-lateness"),
     _at_most("timer-1m", "memory with 1 million timers, anonymous", "MiB", "anonymous_mib", 64, floor=256),
     _at_most("timer-10m", "memory with 10 million timers, anonymous", "MiB", "anonymous_mib", 64, floor=256),
-    _rate("pop", "pop 32, ack each", 5, floor=1.5),
+    _rate("pop", "pop 32, ack each", 5),
     _at_most("leases", "1 million popped: master's anonymous memory", "MiB", "mib", 64, floor=256,
              name="leases-memory"),
-    _at_most("leases", "1 million popped: kill -9 to the next pop", "s", "seconds", 0.3, floor=3,
-             name="leases-failover"),
-    _rate("signed", "signed sends, 64 in flight", 5, floor=2),
+    _at_most("leases", "1 million popped: kill -9 to the next pop", "s", "seconds", 0.3, name="leases-failover"),
+    _rate("signed", "signed sends, 64 in flight", 5),
     Row("signed-kept", "rate kept with 10,000 rules", "of 10 rules",
         lambda r: r["signed-rules"]["rate"] / r["signed"]["rate"], ("signed", "signed-rules"), True, absolute=True,
         aim=0.9),
     _at_most("delivery", "delivery by long poll, p99", "ms", "p99_ms", 1, against=JAVA),
-    _rate("group-64", "three replicas, 64 in flight", 10, floor=4),
+    _rate("group-64", "three replicas, 64 in flight", 10),
     _cpu("group-64", "three replicas, 64 in flight", 12),
     _rate("group-sync-64", "three replicas, SYNC_FLUSH on each, 64 in flight", None, against=None),
-    _rate("slave-64", "SYNC_MASTER and a slave, the same files, 64 in flight", 8, floor=2.5),
+    _rate("slave-64", "SYNC_MASTER and a slave, the same files, 64 in flight", 8),
     # Apache's rate on these files is so low, for no known reason, that a ratio would mislead.
     _rate("dledger-64", "three brokers, DLedger files, 64 in flight", None, against=None),
     _at_most("memory", "idle memory, anonymous", "MiB", "anonymous_mib", 25, against=JAVA),

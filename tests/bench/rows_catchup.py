@@ -103,14 +103,13 @@ def _evict(steps: Steps, source: Path) -> None:
         raise RuntimeError(f"{cached >> 20} MiB of {source} could not be evicted from the page cache")
 
 
-def _rows(load: str, activity: str, unit: str, floor: float | None = None) -> list[Row]:
+def _rows(load: str, activity: str, unit: str) -> list[Row]:
     return [
         Row(f"{load}-slowdown", f"producer p99 beside {activity}, against alone", "times", figure(load, "slowdown"),
             (load,), False, against=None),
         Row(f"{load}-p99", f"producer p99 beside {activity}", "ms", figure(load, "p99_ms"), (load,), False,
             against=None),
-        Row(f"{load}-rate", f"rate of {activity}", unit, figure(load, "rate"), (load,), True, against=None,
-            floor=floor),
+        Row(f"{load}-rate", f"rate of {activity}", unit, figure(load, "rate"), (load,), True, against=None),
     ]
 
 
@@ -128,7 +127,7 @@ LOADS = {
     "coldstore": Load("coldstore", run=cold_store_reader, quick=False),
 }
 ROWS = [
-    *_rows("replica", "a replica's catch-up", "MB/s", floor=150),
+    *_rows("replica", "a replica's catch-up", "MB/s"),
     Row("replica-disk", "replica catch-up", f"of {CATCH_UP_AIM} MB/s or the disk's speed",
         lambda r: r["replica"]["rate"] / min(CATCH_UP_AIM, r["replica"]["disk_rate"]), ("replica",), True,
         against=None, aim=1),

@@ -2,16 +2,17 @@
 
 import contextlib
 import statistics
+import tempfile
 import time
 from collections.abc import Iterator
 from typing import Any
 
 from tests.bench import programs, rows_protected
 from tests.bench.broker import Group
-from tests.bench.model import Load, Row, Scenario, figure
+from tests.bench.model import CASTOR, Load, Row, Scenario, figure, only_directory
 from tests.bench.pagecache import CGROUPS
 from tests.bench.rows_definitions import is_idle
-from tests.lib import frames
+from tests.lib import BIN, frames
 from tests.lib.checks import check, wait
 from tests.lib.processes import Process, output, processor_seconds
 from tests.lib.servers import Server
@@ -24,6 +25,7 @@ SETTLE_SECONDS = 15
 # Within this time, the replicas have also saved those writes and compared their stores at a last mark.
 LAST_MARK_SECONDS = SETTLE_SECONDS + 30
 PERIOD_US = 100_000
+IDLE_RELEASE = "528bec6"  # It wakes a processor for each request of an idle client.
 
 
 def with_default_timeouts(impl: str, directory: str, scenario: Scenario) -> Group:
@@ -96,8 +98,19 @@ def held_pulls(steps: Any) -> dict[str, float]:
 
 
 def idle_clients(steps: Any) -> dict[str, float]:
+    """The builds run one after the other, because each would keep the processors awake for the other."""
+    figures = []
+    for build in programs.release(IDLE_RELEASE), BIN:
+        group = with_default_timeouts(CASTOR, tempfile.mkdtemp(dir=steps.broker), Scenario())
+        group.use_build(build)
+        with group:
+            figures.append(cost_of_idle_clients(group))
+    before, now = figures
+    return now | {"of_release": now["percent"] / before["percent"]}
+
+
+def cost_of_idle_clients(group: Group) -> dict[str, float]:
     """Measures the master's processor time, and what the clients add to the growth of its log."""
-    group = steps.broker
     define(group, CLIENTS // QUEUES_PER_TOPIC, CLIENTS // QUEUES_PER_TOPIC)
     master = group.master()
     with crowd(group, "-clients", CLIENTS):
@@ -149,8 +162,8 @@ RUNS = {
     "held-pulls": held_pulls, "idle-clients": idle_clients, "crowd": crowded_group,
     "crowd-tls": lambda steps: crowded_group(steps, "-tls"),
 }
-SCENARIOS = {name: Scenario(warm=False, once=True, start=protected if name == "crowd-tls" else with_default_timeouts)
-             for name in RUNS}
+STARTS: dict[str, Any] = {"crowd-tls": protected, "idle-clients": only_directory}
+SCENARIOS = {name: Scenario(warm=False, once=True, start=STARTS.get(name, with_default_timeouts)) for name in RUNS}
 LOADS = {name: Load(name, run=run, quick=False) for name, run in RUNS.items()}
 
 
@@ -160,9 +173,11 @@ def row(name: str, load: str, title: str, unit: str, key: str, floor: float | No
 
 
 ROWS = [
-    row("held-pulls-idle", "held-pulls", "40,000 held pulls: the idle master", "% of a processor", "percent", 3, 1),
+    row("held-pulls-idle", "held-pulls", "40,000 held pulls: the idle master", "% of a processor", "percent", None,
+        1),
     row("held-pulls-p99", "held-pulls", "40,000 held pulls: a send's p99, against 400", "times", "slowdown", 2, 1.2),
     row("clients-idle", "idle-clients", "5,000 idle clients: the master", "% of a processor", "percent", None, 10),
+    row("clients-idle-release", "idle-clients", f"the same, against {IDLE_RELEASE}", "times", "of_release", 0.7, 0.3),
     row("clients-log", "idle-clients", "5,000 idle clients: growth of the log", "B/s", "log", 0),
     row("clients-crowd", "crowd", "5,000 clients at once, a quarter of a processor for each broker", "elections",
         "elections", 0),

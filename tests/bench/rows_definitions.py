@@ -178,10 +178,13 @@ def at_both_sizes(run: Callable[..., dict[str, float]], *sizes: int) -> Callable
     return load
 
 
-def _row(name: str, title: str, load: str, key: str, floor: float, aim: float | None) -> Row:
-    unit = "times" if key == "growth" else "s"
-    return Row(f"definitions-{name}", title, unit, figure(load, key), (load,), False, against=None, floor=floor,
-               aim=aim)
+def _time(name: str, title: str, load: str, aim: float) -> Row:
+    return Row(f"definitions-{name}", title, "s", figure(load, f"{name}_s"), (load,), False, against=None, aim=aim)
+
+
+def _growth(name: str, title: str, load: str) -> Row:
+    return Row(f"definitions-{name}-growth", title, "times", figure(load, "growth"), (load,), False, against=None,
+               floor=12, aim=GROWTH)
 
 
 SCENARIOS = {name: Scenario(warm=False, once=True, start=only_directory) for name in ("many-groups", "returning-group")}
@@ -190,10 +193,10 @@ LOADS = {
     "returning-group": Load("returning-group", run=at_both_sizes(returning_group, TOPICS, DELETIONS), quick=False),
 }
 ROWS = [
-    _row("status", "5,000 consumer groups: castor status", "many-groups", "status_s", 0.7, 0.2),
-    _row("scrape", "5,000 consumer groups: a scrape", "many-groups", "scrape_s", 0.7, 0.2),
-    _row("delete", "5,000 consumer groups: the deletion of a topic", "many-groups", "delete_s", 0.2, 0.02),
-    _row("groups-growth", "500 to 5,000 consumer groups: largest growth of these", "many-groups", "growth", 12, None),
-    _row("return", "1,000 missed deletions among 5,000 topics: start to a send", "returning-group", "return_s", 5, 1),
-    _row("return-growth", "the same: growth from a tenth of both", "returning-group", "growth", 12, None),
+    _time("status", "5,000 consumer groups: castor status", "many-groups", 0.2),
+    _time("scrape", "5,000 consumer groups: a scrape", "many-groups", 0.2),
+    _time("delete", "5,000 consumer groups: the deletion of a topic", "many-groups", 0.02),
+    _growth("groups", "500 to 5,000 consumer groups: largest growth of these", "many-groups"),
+    _time("return", "1,000 missed deletions among 5,000 topics: start to a send", "returning-group", 1),
+    _growth("return", "the same: growth from a tenth of both", "returning-group"),
 ]

@@ -122,7 +122,7 @@ LOADS = {"grpc": Load("grpc", run=rates, quick=False), "grpc-traces": Load("grpc
          "grpc-slow": Load("grpc-keys", run=slow_consumers, quick=False)}
 TITLES = {"send": "gRPC sends", "receive": "gRPC receives with acks"}
 ROWS = [
-    Row(f"grpc-{step}", title, "msg/s", figure("grpc", step), ("grpc",), True, floor=2.5, aim=4)
+    Row(f"grpc-{step}", title, "msg/s", figure("grpc", step), ("grpc",), True, aim=4)
     for step, title in TITLES.items()
 ] + [
     Row(f"grpc-traces-{step}", f"{title} with traces, against without", "times", figure("grpc-traces", step),

@@ -45,5 +45,5 @@ SCENARIOS = {f"kind-{name}": Scenario({"timerWheelEnable": "true"}, reuse=True) 
 LOADS = {f"kind-{name}": Load(f"kind-{name if name in APART else 'shared'}", run=functools.partial(measure, name),
                               quick=False) for name in KINDS}
 ROWS = [row for name, (title, aim, _, _) in KINDS.items() for load in [f"kind-{name}"] for row in (
-    Row(load, title, "msg/s", figure(load, "rate"), (load,), True, floor=2, aim=aim),
+    Row(load, title, "msg/s", figure(load, "rate"), (load,), True, aim=aim),
     Row(f"{load}-cpu", f"{title}: broker CPU", "µs/msg", figure(load, "cpu_us"), (load,), False))]

@@ -86,7 +86,7 @@ def _rows(load: str, title: str) -> list[Row]:
         Row(f"{load}-kept", "rate kept under that load", "of the best rate", figure(load, "kept"), (load,), True,
             against=None, floor=0.8, aim=0.95),
         Row(f"{load}-p99", "p99 of a light producer beside it", "ms", figure(load, "p99_ms"), (load,), False,
-            against=None, floor=500, aim=50),
+            against=None, aim=50),
     ]
 
 

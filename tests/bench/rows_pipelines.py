@@ -6,8 +6,8 @@ DEEP = "send --inflight 4096 --coalesce"
 BATCHES = "send --batch 32 --inflight 128 --coalesce"  # As many messages in flight as in DEEP.
 
 
-def _rate(name: str, load: str, title: str, floor: float | None, aim: float) -> Row:
-    return Row(name, title, "msg/s", figure(load, "rate"), (load,), True, against=LOOP, floor=floor, aim=aim)
+def _rate(name: str, load: str, title: str, aim: float) -> Row:
+    return Row(name, title, "msg/s", figure(load, "rate"), (load,), True, against=LOOP, aim=aim)
 
 
 # Each load writes gigabytes. It has servers of its own, so that it does not wait for the disk behind another.
@@ -21,9 +21,9 @@ LOADS = {
     "group-batch": Load("group-batch", BATCHES, quick=False),
 }
 ROWS = [
-    _rate("loop-1", "send-1", "one broker, 1 in flight", 0.5, 0.85),
-    _rate("loop-4096", "deep", "one broker, 4,096 in flight", None, 0.5),
-    _rate("loop-batch", "batch", "one broker, batches of 32", 0.6, 0.9),
-    _rate("loop-group-4096", "group-deep", "three replicas, 4,096 in flight", 0.5, 0.8),
-    _rate("loop-group-batch", "group-batch", "three replicas, batches of 32", 0.6, 0.9),
+    _rate("loop-1", "send-1", "one broker, 1 in flight", 0.85),
+    _rate("loop-4096", "deep", "one broker, 4,096 in flight", 0.6),
+    _rate("loop-batch", "batch", "one broker, batches of 32", 0.9),
+    _rate("loop-group-4096", "group-deep", "three replicas, 4,096 in flight", 0.8),
+    _rate("loop-group-batch", "group-batch", "three replicas, batches of 32", 0.9),
 ]

@@ -110,12 +110,13 @@ LOADS = {name: Load("protected", run=run, quick=False) for name, run in (
     ("protected", rate), ("follower", at_follower), ("send-locks", send_locks), ("pop-locks", pop_locks))}
 ROWS = [
     Row("protected", "three replicas with TLS, 64 producers and a consumer", "msg/s", figure("protected", "rate"),
-        ("protected",), True, floor=2.5, aim=4),
+        ("protected",), True, aim=4),
     _own("follower-kept", "the same at a follower's address", "of the master's rate", "follower", "kept", True,
          0.66, 0.9),
     _own("follower-time", "median time to the consumer, at a follower", "ms", "follower", "follower_ms", False, aim=1),
     _own("follower-time-master", "the same at the master", "ms", "follower", "master_ms", False, aim=1),
-    _own("locks-send", "the master's time under the append and advance locks", "%", "send-locks", "both", False, 15, 8),
+    _own("locks-send", "the master's time under the append and advance locks", "%", "send-locks", "both", False,
+         aim=8),
     _own("locks-append", "of that, under the append lock", "%", "send-locks", "append", False),
     _own("locks-send-ceiling", "estimated ceiling of sends", "msg/s", "send-locks", "ceiling", True),
     _own("locks-pop", "pops with acks: the master's time under POP's mutex", "%", "pop-locks", "pop", False),

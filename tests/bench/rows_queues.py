@@ -141,9 +141,9 @@ ROWS = [
     Row("many-queues-crash", "80,000 used queues: start after kill -9", "s",
         figure("many-queues", "crash_start_s"), ("many-queues",), False, against=None),
     Row("many-queues-few-in-use", "80,000 queues, 100 in use: processor time of a start after kill -9", "s",
-        figure("few-in-use", "processor_s"), ("few-in-use",), False, against=None, floor=2, aim=0.7),
+        figure("few-in-use", "processor_s"), ("few-in-use",), False, against=None, aim=0.7),
     Row("many-queues-replicas", "the same on three replicas: the highest of them", "s",
-        figure("few-in-use-replicas", "processor_s"), ("few-in-use-replicas",), False, against=None, floor=2, aim=0.7),
+        figure("few-in-use-replicas", "processor_s"), ("few-in-use-replicas",), False, against=None, aim=0.7),
     Row("many-queues-memory", "80,000 used queues: resident memory after three scrapes", "MiB",
         figure("many-queues", "mib"), ("many-queues",), False, against=RELEASE, floor=250, aim=100, absolute=True),
 ]

@@ -1,5 +1,6 @@
-"""The rates of send, pull and pop, and the time of a start, against the latest release."""
+"""The rates of sends, pulls, pops, transactions and drains, and the time of a start, against the latest release."""
 
+import functools
 import json
 import math
 import statistics
@@ -11,7 +12,7 @@ from pathlib import Path
 from subprocess import CompletedProcess
 from typing import Any, TypeVar
 
-from tests.bench import programs
+from tests.bench import programs, rows_shapes
 from tests.bench.broker import Broker, Group
 from tests.bench.model import CASTOR, Load, Row, Scenario, figure, only_directory
 from tests.bench.rows_pipelines import BATCHES, DEEP
@@ -30,13 +31,21 @@ SINGLE = {
     "send-batch": ("batches of 32", BATCHES),
     "pull": ("pulls", "pull --fill 5000"),
     "pop": ("pops", "pop --fill 5000"),
+    "txn": ("transactions", "txn"),
 }
-GROUP = {f"group-{name}": (f"three replicas: {title}", load) for name, (title, load) in SINGLE.items() if name != "pop"}
+GROUP = {f"group-{name}": (f"three replicas: {title}", load) for name, (title, load) in SINGLE.items()
+         if name not in ("pop", "txn")}
 COMMANDS = SINGLE | GROUP
 # The builds take short turns, because the machine's speed drifts by more than they differ. Processes of one build
 # differ by some percent, so each serves only a few turns of a load.
 TURN_SECONDS, TURNS = 0.25, 4
 SECONDS_PER_LOAD = 24
+# The title and the function of each drain. The one from the disk empties the page cache, so it comes last.
+DRAINS = {
+    "restarted": ("a backlog in the page cache, after a restart", rows_shapes.drain_restarted),
+    "sparse": ("one of its ten topics from disk", rows_shapes.drain_sparse),
+}
+DRAIN_TURNS, DRAIN_AIM = 10, 1.8
 
 Servers = TypeVar("Servers")
 Figure = TypeVar("Figure")
@@ -114,6 +123,20 @@ def _rates(steps: Steps) -> dict[str, dict[str, float]]:
     return compare(Path(steps.broker), programs.release(RELEASE), list(COMMANDS), SECONDS_PER_LOAD)
 
 
+def _drain_turn(drain: Callable[[Steps], dict], side: Steps) -> dict[str, Any]:
+    result = drain(side)
+    return {"rate": result["got"], "messages": result["got"] * result["seconds"], "broker_cpu_us": result["cpu_us"]}
+
+
+def _drains(steps: Steps) -> dict[str, dict[str, float]]:
+    with _both(Path(steps.broker), programs.release(RELEASE), False) as brokers:
+        sides = [Steps(broker, steps.timing) for broker in brokers]
+        for side in sides:
+            rows_shapes.fill_backlog(side)
+        return {name: summarize(take_turns(sides, DRAIN_TURNS, functools.partial(_drain_turn, drain)))
+                for name, (_, drain) in DRAINS.items()}
+
+
 def _restart(servers: Broker | Group) -> float:
     assert isinstance(servers, Broker)
     servers.broker.terminate(SLACK_SECONDS)
@@ -129,12 +152,24 @@ def _starts(steps: Steps) -> dict[str, float]:
         return {"ratio": statistics.median(now / before for before, now in take_turns(sides, 15, _restart))}
 
 
-LOADS = {name: Load(name, run=run, quick=False) for name, run in (("release", _rates), ("release-start", _starts))}
+def _paired(load: str, name: str, title: str, aim: float) -> Row:
+    return Row(f"{load}-{name}", f"{title}, against {RELEASE}", "times", figure(load, name, "ratio"), (load,), True,
+               against=None, floor=FLOOR, aim=aim, bound=figure(load, name, "bound"))
+
+
+def _sparse_cost(results: dict) -> float:
+    figures = results["release-backlog"]["sparse"]
+    return float(figures["now_cpu_us"] / figures["before_cpu_us"])
+
+
+LOADS = {name: Load(name, run=run, quick=False) for name, run in (
+    ("release", _rates), ("release-backlog", _drains), ("release-start", _starts))}
 SCENARIOS = {name: Scenario(warm=False, once=True, start=only_directory) for name in LOADS}
 ROWS = [
-    *(Row(f"release-{name}", f"{title}, against {RELEASE}", "times", figure("release", name, "ratio"), ("release",),
-          True, against=None, floor=FLOOR, aim=AIM)
-      for name, (title, _) in COMMANDS.items()),
+    *(_paired("release", name, title, AIM) for name, (title, _) in COMMANDS.items()),
+    *(_paired("release-backlog", name, title, DRAIN_AIM) for name, (title, _) in DRAINS.items()),
+    Row("release-backlog-sparse-cpu", "the broker's processor time for that topic, likewise", "times", _sparse_cost,
+        ("release-backlog",), False, against=None),
     Row("release-start", f"start after a clean stop, against {RELEASE}", "times", figure("release-start", "ratio"),
         ("release-start",), False, against=None, floor=1.5, aim=1),
 ]

@@ -7,7 +7,7 @@ import time
 from tests.bench import pagecache, programs, steady
 from tests.bench.broker import Broker, Measured
 from tests.bench.model import CASTOR, JAVA, Load, Row, Scenario, figure
-from tests.bench.steps import FILL_SECONDS, SLACK_SECONDS, Steps
+from tests.bench.steps import FILL_SECONDS, RECORD_BYTES, SLACK_SECONDS, Steps
 from tests.lib import frames
 from tests.lib.processes import output
 from tests.lib.servers import Server
@@ -27,7 +27,7 @@ def shapes(steps: Steps, *arguments: str, seconds: float = FILL_SECONDS, entry: 
 
 
 def _drain(steps: Steps, *more: str, topics: int = BACKLOG_TOPICS) -> dict:
-    result = shapes(steps, "-drain", f"-topics={topics}", *more, seconds=SLACK_SECONDS)
+    result = shapes(steps, "-drain", f"-topics={topics}", f"-pid={steps.broker.pid()}", *more, seconds=SLACK_SECONDS)
     if not result["finished"]:
         raise RuntimeError(f"the backlog was not drained in {SLACK_SECONDS} s")
     return result
@@ -35,11 +35,12 @@ def _drain(steps: Steps, *more: str, topics: int = BACKLOG_TOPICS) -> dict:
 
 def _evict(steps: Steps) -> None:
     log = steps.broker.broker.store / "commitlog"
-    pagecache.evict_mapped(steps.broker.pid(), log)
-    cached = pagecache.cached_bytes(list(log.iterdir()))
-    if cached > MAX_CACHED * steps.timing.backlog * 1024:
-        raise RuntimeError(f"{cached >> 20} MiB of {log} could not be evicted from the page cache")
-    time.sleep(SETTLE_SECONDS)
+    with pagecache.kept_from_host(2 * steps.timing.backlog * RECORD_BYTES):
+        pagecache.evict_mapped(steps.broker.pid(), log)
+        cached = pagecache.cached_bytes(list(log.iterdir()))
+        if cached > MAX_CACHED * steps.timing.backlog * 1024:
+            raise RuntimeError(f"{cached >> 20} MiB of {log} could not be evicted from the page cache")
+        time.sleep(SETTLE_SECONDS)
 
 
 def _read_log(steps: Steps) -> float:
@@ -53,11 +54,30 @@ def _read_log(steps: Steps) -> float:
     return time.monotonic() - began
 
 
-def backlog(steps: Steps) -> dict:
-    """Drains a backlog of ten interleaved topics from the page cache, and then from the disk."""
+def fill_backlog(steps: Steps) -> None:
+    """Sends a backlog of ten interleaved topics, unless the broker has it."""
     if not int(steps.broker.broker.call(frames.MAX_OFFSET, topic="t0", queueId=0).fields.get("offset", "0")):
         shapes(steps, "-producers=1", "-window=256", f"-topics={BACKLOG_TOPICS}", f"-n={steps.timing.backlog}")
         time.sleep(SETTLE_SECONDS)
+
+
+def drain_restarted(steps: Steps) -> dict:
+    """Drains the backlog from the page cache, after a restart of Castor."""
+    if steps.broker.impl == CASTOR:  # Apache keeps running, because it would have to warm up again.
+        steps.broker.broker.terminate()
+        steps.broker.heal()
+    return _drain(steps)
+
+
+def drain_sparse(steps: Steps) -> dict:
+    """Drains one topic of the backlog from the disk."""
+    _evict(steps)
+    return _drain(steps, topics=1)
+
+
+def backlog(steps: Steps) -> dict:
+    """Drains a backlog from the page cache, and then from the disk."""
+    fill_backlog(steps)
 
     def window(_number: int) -> float:
         rates, end = [], time.monotonic() + steady.WINDOW_SECONDS
@@ -68,12 +88,8 @@ def backlog(steps: Steps) -> dict:
     warm_up = steps.warm_peer("backlog", window)
     _drain(steps)  # An earlier round has evicted the backlog.
     cached = _drain(steps)["got"]
-    if steps.broker.impl == CASTOR:  # Apache keeps running, because it would have to warm up again.
-        steps.broker.broker.terminate()
-        steps.broker.heal()
-    restarted = _drain(steps)["got"]
-    _evict(steps)
-    sparse = _drain(steps, topics=1)
+    restarted = drain_restarted(steps)["got"]
+    sparse = drain_sparse(steps)
     disk = {"of_disk": _read_log(steps) / sparse["seconds"]} if steps.broker.impl == CASTOR else {}
     _evict(steps)
     beside = _drain(steps, "-producers=1", "-rate=1000")
@@ -111,7 +127,7 @@ def _start_with_tls(impl: str, directory: str, scenario: Scenario) -> Broker:
 
 
 def _drained(key: str, title: str, aim: float | None) -> Row:
-    return Row(f"backlog-{key}", title, "msg/s", figure("backlog", key), ("backlog",), True, floor=1, aim=aim)
+    return Row(f"backlog-{key}", title, "msg/s", figure("backlog", key), ("backlog",), True, aim=aim)
 
 
 SCENARIOS = {
@@ -130,13 +146,12 @@ ROWS = [
     Row("backlog-disk", "one of its ten topics from disk", "of the disk's rate through the log",
         figure("backlog", "of_disk"), ("backlog",), True, against=None, aim=1),
     _drained("beside", "all of it from disk, beside 1,000 sends a second", 2),
-    Row("backlog-p99", "p99 of those sends", "ms", figure("backlog", "p99_ms"), ("backlog",), False, floor=1),
-    Row("backlog-p99-aim", "p99 of those sends", "ms", figure("backlog", "p99_ms"), ("backlog",), False, against=None,
-        aim=2),
+    Row("backlog-p99", "p99 of those sends", "ms", figure("backlog", "p99_ms"), ("backlog",), False, aim=2,
+        absolute=True),
     Row("application", "64 producers and a consumer, JSON headers", "msg/s", figure("application", "rate"),
-        ("application",), True, floor=2, aim=5),
+        ("application",), True, aim=5),
     Row("application-tls", "the same with TLS", "msg/s", figure("application-tls", "rate"), ("application-tls",), True,
-        floor=2.5, aim=4),
+        aim=4),
     Row("application-tls-kept", "rate kept with TLS", "of the plain rate",
         lambda r: r["application-tls"]["rate"] / r["application"]["rate"], ("application", "application-tls"), True,
         against=None, aim=0.85),

@@ -95,7 +95,7 @@ def choose(options):
     """The rows that the options select."""
     rows = ROWS
     if options.floors:
-        measured = {(load, impl) for row in ROWS if row.floor is not None
+        measured = {(load, impl) for row in ROWS if row.has_floor
                     for load in row.loads for impl in (row.against, None)}
         rows = [row for row in ROWS if all((load, row.against) in measured for load in row.loads)]
     if options.rows:

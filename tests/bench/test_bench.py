@@ -66,12 +66,24 @@ class Evaluate(unittest.TestCase):
         self.assertFalse(report.evaluate([row("x", False, 0.6, absolute=True)], samples([1], []))[0]["aim_met"])
 
     def test_only_a_missed_floor_fails(self):
-        relative, alone = row("x", True, 8, floor=4), row("x", False, 1.5, floor=3, against=None)
-        for tested, figures in (relative, (39, 40, 80)), (alone, (3.1, 3, 0)):
+        relative, alone = row("x", True, 8), row("x", False, 1.5, floor=3, against=None)
+        for tested, figures in (relative, (9, 10, 80)), (alone, (3.1, 3, 0)):
             entries = [report.evaluate([tested], samples([10], [castor]))[0] for castor in figures]
             self.assertEqual(["FLOOR MISSED", "aim missed", "aim met"], [report.verdict(e) for e in entries])
             self.assertEqual([["x"], [], []], [report.missed_floors([e]) for e in entries])
         self.assertEqual([], report.missed_floors(report.evaluate([relative], samples([], [1]))))
+
+    def test_apache_sets_the_floor_of_a_row_with_an_absolute_aim(self):
+        tested = row("x", False, 2, absolute=True)
+        for java, castor, want in (10, 5, "aim missed"), (10, 1, "aim met"), (0.5, 1, "FLOOR MISSED"):
+            (entry,) = report.evaluate([tested], samples([java], [castor]))
+            self.assertEqual(("1×", "≤ 2", want), (entry["floor"], entry["aim"], report.verdict(entry)))
+
+    def test_pairs_miss_a_floor_only_beyond_their_noise(self):
+        tested = row("x", True, 1.1, floor=0.97, against=None, bound=model.figure("l", "bound"))
+        for bound, want, missed in (0.96, "FLOOR MISSED", ["x"]), (0.98, "below the floor, within the noise", []):
+            entries = report.evaluate([tested], {model.CASTOR: [{"l": {"x": 0.9, "bound": bound}}]})
+            self.assertEqual((want, missed), (report.verdict(entries[0]), report.missed_floors(entries)))
 
     def test_a_row_names_the_other_side(self):
         given = samples([1], [12]) | {model.LOOP: [{"l": {"x": 3}}]}
@@ -96,13 +108,13 @@ class Table(unittest.TestCase):
             self.assertEqual(text, report.number(value))
 
     def test_rows(self):
-        entries = report.evaluate([row("x", True, 5), row("y", True, 2, floor=1)],
+        entries = report.evaluate([row("x", True, 5), row("y", True, 2)],
                                   {model.JAVA: [{"l": {"x": 2, "y": 3}}], model.CASTOR: [{"l": {"x": 8, "y": 30}}]})
         lines = report.table(entries).splitlines()
         self.assertEqual(4, len(lines))
         self.assertEqual(1, len({len(line) for line in lines}))
         cells = [[cell.strip() for cell in line.strip("|").split("|")] for line in lines]
-        self.assertEqual(["title of x (u)", "8.00", "Apache 5.5.1", "2.00", "4.00×", "–", "5×", "aim missed"], cells[2])
+        self.assertEqual(["title of x (u)", "8.00", "Apache 5.5.1", "2.00", "4.00×", "1×", "5×", "aim missed"], cells[2])
         self.assertEqual(["10.0×", "1×", "2×", "aim met"], cells[3][4:])
 
 
@@ -127,7 +139,7 @@ class Pages(unittest.TestCase):
         self.assertTrue(first.startswith(f"before\n{pages.BEGIN}\n|"))
         self.assertTrue(first.endswith(f"{report.machine()['kernel']}.\n{pages.END}\nafter\n"))
         self.assertNotIn("old", first)
-        self.assertIn("| 7.00 (6.00–9.00) | Apache 5.5.1 | 1.00 | 7.00× | – | 5× | aim met | 3 |\n", first)
+        self.assertIn("| 7.00 (6.00–9.00) | Apache 5.5.1 | 1.00 | 7.00× | 1× | 5× | aim met | 3 |\n", first)
 
     def test_partial_runs_merge_only_on_the_same_machine(self):
         for name, cpus, want in ("pull", 3, ["pull"]), ("send-1", 3, ["send-1", "pull"]), ("pop", 1, ["pop"]):
@@ -149,9 +161,16 @@ class Pages(unittest.TestCase):
     def test_a_headline_stands_once_and_outlasts_a_partial_run(self):
         self.write("protected", [1000], [2340])
         self.write("pull")
-        self.assertIn("| 2,340 | Apache 5.5.1 | 1,000 |", self.manual.read_text())
-        self.assertNotIn("2,340", self.results.read_text())
-        self.assertRegex(self.results.read_text(), r"`protected`.*manual.*5× \| aim missed")
+        self.assertIn("| 2,340 | Apache 5.5.1 | 1,000 | 2.34× | 1× | 5× | aim missed |", self.manual.read_text())
+        self.assertNotIn("protected", self.results.read_text())
+
+    def test_the_manual_names_the_missed_floors_of_both_pages(self):
+        self.write("protected")
+        self.assertIn("No floor is missed", self.manual.read_text())
+        entries = report.evaluate([row("clients-log", False, None, floor=0, against=None)], samples([], [1], "clients-log"))
+        pages.write(self.root, entries, {"machine": report.machine()})
+        self.write("protected", [2], [1])
+        self.assertIn(f": title of clients-log (u); {pages.HEADLINES['protected']}.", self.manual.read_text())
 
     def test_a_page_without_markers_is_refused(self):
         for page in "", pages.BEGIN, pages.END + pages.BEGIN, (pages.BEGIN + pages.END) * 2:
@@ -175,6 +194,11 @@ class Rows(unittest.TestCase):
         self.assertEqual(set(rows.LOADS), {load for r in rows.ROWS for load in r.loads})
         for r in rows.ROWS:
             self.assertEqual(1, len({rows.LOADS[load].scenario for load in r.loads}))
+
+    def test_no_floor_depends_on_the_machine(self):
+        for r in rows.ROWS:
+            if r.against == model.JAVA or r.against is None and r.unit in ("s", "ms", "%", "% of a processor", "MB/s"):
+                self.assertIsNone(r.floor, r.name)
 
     def test_list(self):
         listed = subprocess.run([HERE / "run", "--list"], text=True, capture_output=True, check=True).stdout
@@ -304,7 +328,7 @@ class WarmUp(unittest.TestCase):
             warm_up = steps.Steps(mock.Mock(impl=model.JAVA, warmed={}), rows.FULL).warm_peer("l", rate)
             found = samples([1], [2])
             found[model.JAVA][0]["l"] |= warm_up
-            (entry,) = report.evaluate([row("x", True, 5, floor=1)], found)
+            (entry,) = report.evaluate([row("x", True, 5)], found)
             self.assertEqual((want, want and True), (entry["ratio"], entry["floor_met"]))
 
 

@@ -4,6 +4,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -51,7 +52,7 @@ type result struct {
 	DeliveryMs float64 `json:"delivery_ms"` // The median.
 	Refused    int64   `json:"refused"`     // A count, which includes the warm-up.
 	Accepted   int64   `json:"accepted"`    // A count, which includes the warm-up.
-	CPUMicros  float64 `json:"cpu_us"`      // The servers' processor time for each send.
+	CPUMicros  float64 `json:"cpu_us"`      // The servers' processor time for each send, or else for each delivery.
 	Seconds    float64 `json:"seconds"`
 	Finished   bool    `json:"finished"` // The count of sends or the end of the backlog was reached.
 }
@@ -125,7 +126,7 @@ func (l *load) run(warmup, limit time.Duration) (r result, err error) {
 	r.Sent, r.Got = float64(l.sent.Load()-sent)/r.Seconds, float64(l.got.Load()-got)/r.Seconds
 	after, afterErr := l.serverMicros()
 	err = errors.Join(err, beforeErr, afterErr)
-	r.CPUMicros = (after - before) / max(r.Sent*r.Seconds, 1)
+	r.CPUMicros = (after - before) / max(cmp.Or(r.Sent, r.Got)*r.Seconds, 1)
 	r.Refused = l.refused.Load()
 	r.Accepted = l.sent.Load()
 	sends, deliveries := l.takeTimes()
