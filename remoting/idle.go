@@ -14,9 +14,9 @@ import (
 // several times as much as serving it. So a broker with many connections gives the idle ones to a poller of their
 // own, which serves them together, in rounds.
 //
-// A connection returns to its usual poller as soon as it gets a message or makes another kind of request. So only
-// routine requests and that one other can wait. Replies never do. A connection that has ever sent a message is never
-// idle, however seldom it sends.
+// A connection is idle while it makes only routine requests, and its polls wait in vain. It returns to its usual poller
+// as soon as that ends, or when it makes one request after the other. So it waits for a few rounds at most. Replies
+// never wait. A connection that has sent a message to this process is never idle, however seldom it sends.
 
 const (
 	// idleAfterMs is how long a connection must not have been busy to count as idle.
@@ -25,6 +25,8 @@ const (
 	idleFromConns = 500
 	// idleRest is the pause between two rounds of the idle poller.
 	idleRest = 50 * time.Millisecond
+	// maxIdleRun is the number of successive rounds after which a connection counts as busy.
+	maxIdleRun = 3
 )
 
 // activity tells the connections of idle consumers from others.
@@ -32,6 +34,10 @@ type activity struct {
 	hasSent atomic.Bool
 	// busyMs is nowMs of the opening, or of the last request or reply that an idle consumer does not have.
 	busyMs atomic.Int64
+	// run counts the successive rounds of the idle poller that have read the connection, the last of them at roundMs.
+	// Only that poller uses them.
+	run     int
+	roundMs int64
 }
 
 // noteRequest records a request that has arrived at a time in nowMs.
@@ -41,6 +47,18 @@ func (a *activity) noteRequest(rc code.Request, ms int64) {
 	case rocketmq.IsSend(rc):
 		a.hasSent.Store(true)
 	default:
+		a.busyMs.Store(ms)
+	}
+}
+
+// noteRound records that the idle poller reads the connection.
+func (a *activity) noteRound(ms int64) {
+	if ms-a.roundMs > 2*idleRest.Milliseconds() {
+		a.run = 0
+	}
+	a.run++
+	a.roundMs = ms
+	if a.run >= maxIdleRun {
 		a.busyMs.Store(ms)
 	}
 }
@@ -55,9 +73,11 @@ func isRoutine(rc code.Request) bool {
 		rc == code.GetConsumerListByGroup || rc == code.QueryAssignment || rc == code.LockBatchMQ
 }
 
-// noteReply records the reply to a request.
-func (c *Conn) noteReply(rc code.Request, result code.Response, ms int64) {
-	if hasMessages := result == code.Success && isPoll(rc); !hasMessages {
+// noteReply records the reply to a request. A poll that was not held may be followed by the next one at once, as when
+// a filter rejects a backlog.
+func (t *Ticket) noteReply(result code.Response, ms int64) {
+	c := t.Conn
+	if hasWaitedInVain := t.held && result != code.Success; hasWaitedInVain || !isPoll(t.code) {
 		return
 	}
 	c.activity.busyMs.Store(ms)
@@ -66,8 +86,8 @@ func (c *Conn) noteReply(rc code.Request, result code.Response, ms int64) {
 	}
 }
 
-// isIdle reports whether the connection belongs with the idle poller. That of a server, which carries the requests
-// of many clients, never does.
+// isIdle reports whether the connection belongs with the idle poller. One on which a replica forwards the
+// requests of its clients never does.
 func (p *polled) isIdle() bool {
 	c := p.conn
 	isClient := c.dismissal.clientSince.Load() != 0
@@ -75,26 +95,36 @@ func (p *polled) isIdle() bool {
 	return isCrowd && isClient && c.activity.isIdle(c.active.Load()) && pollers.idle != nil
 }
 
-// idlePoller reads the idle connections. Its bell rings behind the events of a round, and has it rest.
+// idlePoller reads the idle connections. Each event rings its bell, which has it rest.
 type idlePoller struct {
 	poller
 	bell *bell
+	// hasRested is set from a rest until the next ring. Only the poller's goroutine uses it.
+	hasRested bool
 }
 
 // newIdlePoller returns nil if poll is one of the others, because the program has started netpoll itself.
-func newIdlePoller(poll netpoll.Poll, others []poller) (_ *idlePoller, err error) {
+func newIdlePoller(poll netpoll.Poll, others []poller, rest func()) (_ *idlePoller, err error) {
 	for i := range others {
 		if others[i].Poll == poll {
 			return nil, nil
 		}
 	}
 	p := &idlePoller{poller: poller{Poll: poll}}
-	p.bell, err = newBell(&p.poller, func() { time.Sleep(idleRest) })
+	p.bell, err = newBell(&p.poller, func() {
+		// The kernel may report the next ring before the events that came during a rest. So that ring is made
+		// here, and has no rest.
+		if p.hasRested = !p.hasRested; p.hasRested {
+			rest()
+			p.bell.ring(0, 0)
+		}
+	})
 	return p, err
 }
 
-// serve calls read for an event of a client's socket.
-func (p *idlePoller) serve(read func() bool) bool {
-	p.bell.ring(0, 0)
-	return read()
+// serveIdle serves an event on the idle poller. It reports false if the stream makes no sense.
+func (p *polled) serveIdle() bool {
+	pollers.idle.bell.ring(0, 0)
+	p.conn.activity.noteRound(nowMs())
+	return p.onReadable()
 }

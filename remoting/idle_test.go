@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -55,12 +56,12 @@ func (s *idleSite) call(rc code.Request, h header.Appender, body []byte) {
 // age makes the connection's last busy moment old.
 func (s *idleSite) age() { s.srv.Conns()[0].activity.busyMs.Add(-idleAfterMs) }
 
-// expectIdle makes two routine requests. The first may move the connection, and the second shows where to.
+// expectIdle makes a routine request, after which the connection may move.
 func (s *idleSite) expectIdle(what string, want bool) {
 	s.Helper()
 	s.call(code.HeartBeat, nil, nil)
-	s.call(code.HeartBeat, nil, nil)
-	check.Equal(s, "with the idle poller "+what, s.withIdle(), want)
+	eventually(s.T, "the right poller "+what, func() bool { return s.withIdle() == want })
+	check.Equal(s, "idle "+what, s.srv.Conns()[0].tr.(*polled).isIdle(), want)
 }
 
 func (s *idleSite) withIdle() bool { return s.srv.Conns()[0].tr.(*polled).withIdle.Load() }
@@ -71,24 +72,79 @@ func (s *idleSite) makeIdle() {
 	s.expectIdle("after a long time without messages", true)
 }
 
-func TestAConsumerIsIdleUntilItGetsAMessageOrMakesAnotherRequest(t *testing.T) {
-	s := startIdleSite(t)
-	s.call(code.PullMessage, nil, nil)
-	s.expectIdle("when it is new", false)
-
-	s.makeIdle()
-	s.call(code.QueryConsumerOffset, nil, nil)
-	s.expectIdle("after another request", false)
-
-	s.makeIdle()
+// answerHeld makes a pull that is held, and then answers it.
+func (s *idleSite) answerHeld(result code.Response) {
 	answered := make(chan struct{})
 	go func() {
 		s.call(code.PullMessage, nil, []byte("hold"))
 		close(answered)
 	}()
-	(<-s.held).Reply(code.Success, "", nil, Bytes("message"))
+	(<-s.held).Reply(result, "", nil, nil)
 	<-answered
-	eventually(t, "its return before any further request", func() bool { return !s.withIdle() })
+}
+
+func TestWhatEndsTheIdleTimeOfAConsumer(t *testing.T) {
+	for name, c := range map[string]struct {
+		act    func(*idleSite)
+		isIdle bool
+	}{
+		"a poll that waits in vain": {func(s *idleSite) { s.answerHeld(code.PullNotFound) }, true},
+		"a message":                 {act: func(s *idleSite) { s.answerHeld(code.Success) }},
+		"a poll that does not wait": {act: func(s *idleSite) { s.call(code.PullMessage, nil, nil) }},
+		"another request":           {act: func(s *idleSite) { s.call(code.QueryConsumerOffset, nil, nil) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := startIdleSite(t)
+			s.call(code.PullMessage, nil, nil)
+			s.expectIdle("when it is new", false)
+			s.makeIdle()
+			c.act(s)
+			eventually(t, "its poller without a further request", func() bool { return s.withIdle() == c.isIdle })
+		})
+	}
+}
+
+func TestRequestsInSuccessiveRoundsMakeAConnectionBusy(t *testing.T) {
+	for gap, want := range map[time.Duration]bool{idleRest: false, time.Second: true} {
+		var a activity
+		ms := int64(idleAfterMs)
+		for range maxIdleRun {
+			check.Equal(t, "idle at first", a.isIdle(ms), true)
+			ms += gap.Milliseconds()
+			a.noteRound(ms)
+		}
+		check.Equal(t, "idle with gaps of "+gap.String(), a.isIdle(ms), want)
+	}
+}
+
+func TestAnEventWaitsForOneRestAtMost(t *testing.T) {
+	startIdleSite(t)
+	check.NoError(t, startPollers())
+	resting, resume, served := make(chan struct{}, 1), make(chan struct{}), make(chan struct{}, 1)
+	p := check.Must(newIdlePoller(pollers.idle.Poll, nil, func() {
+		select {
+		case resting <- struct{}{}:
+		default:
+		}
+		<-resume
+	}))
+	// Further bells stand for the sockets of clients.
+	socket := func(then func()) *bell {
+		return check.Must(newBell(&p.poller, func() {
+			p.bell.ring(0, 0)
+			then()
+		}))
+	}
+	behindTheBell := socket(func() {})
+	first := socket(func() { behindTheBell.ring(0, 0) })
+	duringTheRest := socket(func() { served <- struct{}{} })
+	defer close(resume)
+
+	first.ring(0, 0)
+	<-resting
+	duringTheRest.ring(0, 0)
+	resume <- struct{}{}
+	eventually(t, "the event of the rest", func() bool { return len(served) > 0 })
 }
 
 type hopHeader struct{}

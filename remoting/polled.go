@@ -41,13 +41,6 @@ type poller struct {
 	backup backupReader
 }
 
-// serve calls read for an event of a client's socket.
-func (p *poller) serve(read func() bool) bool {
-	p.backup.enter()
-	defer p.backup.leave()
-	return read()
-}
-
 // pickPoller returns an index of pollers.all for a new connection.
 func pickPoller() int { return int(pollers.next.Add(1) % uint32(len(pollers.all))) }
 
@@ -97,7 +90,7 @@ func startPollers() error {
 	if err != nil {
 		return err
 	}
-	if pollers.idle, err = newIdlePoller(idle, all); err != nil {
+	if pollers.idle, err = newIdlePoller(idle, all, func() { time.Sleep(idleRest) }); err != nil {
 		return err
 	}
 	pollers.all = all
@@ -275,15 +268,14 @@ func (p *polled) tryJoin() bool {
 	stay := p.joins
 	isIdle := p.isIdle()
 	p.withIdle.Store(isIdle)
-	poll, serve := pollers.all[p.poller].Poll, pollers.all[p.poller].serve
+	poll, serve := pollers.all[p.poller].Poll, p.serveUsual
 	if isIdle {
-		poll, serve = pollers.idle.Poll, pollers.idle.serve
+		poll, serve = pollers.idle.Poll, p.serveIdle
 	}
-	read := p.onReadable
 	operator := poll.Alloc()
 	operator.FD = p.fd
 	operator.OnRead = func(netpoll.Poll) error {
-		if !serve(read) {
+		if !serve() {
 			p.leave(stay, p.finish)
 		} else if p.conn.stopped.Load() || p.isIdle() != isIdle {
 			p.leave(stay, p.rejoin)
@@ -300,6 +292,14 @@ func (p *polled) tryJoin() bool {
 	}
 	p.operator = operator
 	return true
+}
+
+// serveUsual serves an event on the connection's usual poller. It reports false if the stream makes no sense.
+func (p *polled) serveUsual() bool {
+	backup := &pollers.all[p.poller].backup
+	backup.enter()
+	defer backup.leave()
+	return p.onReadable()
 }
 
 // leave ends a stay with the poller, unless it is over, and then runs next on a new goroutine. The

@@ -205,7 +205,7 @@ func (t Ticket) put(rc code.Response, remark string, h header.Appender, b []byte
 		outcome = Failed
 	}
 	now := nowMs()
-	t.Conn.noteReply(t.code, rc, now)
+	t.noteReply(rc, now)
 	t.Conn.handler.Answered(Answer{
 		Code: t.code, Result: rc, TookMs: now - t.since, Held: t.held, Outcome: outcome,
 	})
