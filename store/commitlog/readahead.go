@@ -242,8 +242,8 @@ func (l *Log) loadWindow(offset int64) bool {
 	}
 	at := (offset - s.base) / windowSize * windowSize
 	end := min(s.windowEnd(offset), l.End())
-	if l.ahead.isGrowing.Load() {
-		l.fetchBesideWrites(s, at, end-s.base-at)
+	if l.ahead.isGrowing.Load() && !vfs.FetchHuge(s.file, at, end-s.base-at, &l.ahead.fetchingHuge) {
+		vfs.Fetch(s.file, at, end-s.base-at)
 	}
 	if m, err := vfs.Load(s.file, at, end-s.base-at); err == nil {
 		part = &segment{base: s.base + at, end: end, path: s.path, m: m, b: m.Bytes()}
@@ -257,16 +257,6 @@ func (l *Log) loadWindow(offset int64) bool {
 		l.releaseWindows(&loadedWindow{s, part, l.ahead.period.Load()})
 	}
 	return part != nil
-}
-
-// fetchBesideWrites brings a part of a segment into the page cache, and keeps the disk's queue short.
-func (l *Log) fetchBesideWrites(s *segment, at, n int64) {
-	l.ahead.fetchingHuge.Lock()
-	fetched := vfs.FetchHuge(s.file, at, n)
-	l.ahead.fetchingHuge.Unlock()
-	if !fetched {
-		vfs.Fetch(s.file, at, n)
-	}
 }
 
 // releaseWindows adds a window to the list unless it is nil, and releases those that are too old or too many.

@@ -3,6 +3,7 @@ package vfs
 import (
 	"errors"
 	"os"
+	"sync"
 )
 
 // SetReadAhead turns the kernel's read-ahead for f on or off. This is only advice, and has no
@@ -54,12 +55,12 @@ func Fetch(f File, offset, n int64) {
 	}
 }
 
-// FetchHuge is Fetch with one huge page in each request, for a range that begins at a page. It reports false if the
-// kernel cannot do that, or if the range begins in the page cache.
-func FetchHuge(f File, offset, n int64) (fetched bool) {
+// FetchHuge is Fetch with the size of a huge page for each request, during which it holds turn. The range begins at a
+// page. It reports false if the kernel cannot do that, or if the range begins in the page cache.
+func FetchHuge(f File, offset, n int64, turn sync.Locker) (fetched bool) {
 	if o, ok := f.(*osFile); ok {
 		_ = withFd(o.f, func(fd int) (err error) {
-			fetched, err = fetchHuge(fd, offset, int(n))
+			fetched, err = fetchHuge(fd, offset, int(n), turn)
 			return err
 		})
 	}

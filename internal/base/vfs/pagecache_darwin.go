@@ -1,6 +1,9 @@
 package vfs
 
-import "errors"
+import (
+	"errors"
+	"sync"
+)
 
 func setReadAhead(int, bool) error { return errors.ErrUnsupported }
 
@@ -10,6 +13,6 @@ func startWriteback(int) error { return errors.ErrUnsupported }
 
 func mapLoaded(int, int64, int) ([]byte, error) { return nil, errors.ErrUnsupported }
 
-func fetchHuge(int, int64, int) (bool, error) { return false, errors.ErrUnsupported }
+func fetchHuge(int, int64, int, sync.Locker) (bool, error) { return false, errors.ErrUnsupported }
 
 func mincore(_, _ []byte) error { return errors.ErrUnsupported }

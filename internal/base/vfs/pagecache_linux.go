@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"errors"
+	"sync"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -23,7 +24,7 @@ func mapLoaded(fd int, offset int64, n int) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !readsHugePages(b) {
+	if !beginsOnDisk(b) || !readsHugePages(b) {
 		adviseMissing(fd, offset, b)
 	}
 	if err = unix.Madvise(b, unix.MADV_POPULATE_READ); err == nil {
@@ -38,14 +39,17 @@ func mapLoaded(fd int, offset int64, n int) ([]byte, error) {
 // hugePage is the size of a huge page where pages have 4 KiB.
 const hugePage = 2 << 20
 
-// readsHugePages asks the kernel to read a mapping in huge pages, and reports whether it has read the first one so.
+// beginsOnDisk reports whether a mapping begins with a huge page's worth that seems not to be in the page cache.
+func beginsOnDisk(b []byte) bool {
+	return len(b) >= hugePage && !isResident(b, 0) && !isResident(b, hugePage-1)
+}
+
+// readsHugePages asks the kernel to read a mapping in huge pages, and reports whether the first fault has brought
+// that much. An old kernel would read one small page at a time.
 //
-// That takes a tenth of the processor time of the small pages that advice brings. Only some kernels and file
-// systems can do it. The others would read one small page at a time.
+// Huge pages take a tenth of the processor time of the small ones that advice brings. A file system that has none
+// may get the same requests, and fill small pages.
 func readsHugePages(b []byte) bool {
-	if len(b) < hugePage || isResident(b, 0) || isResident(b, hugePage-1) {
-		return false
-	}
 	// Without MADV_RANDOM, the kernel would also read the next huge page, which may lie beyond the mapping.
 	if errors.Join(unix.Madvise(b, unix.MADV_HUGEPAGE), unix.Madvise(b, unix.MADV_RANDOM)) == nil &&
 		unix.Madvise(b[:1], unix.MADV_POPULATE_READ) == nil && isResident(b, hugePage-1) {
@@ -55,12 +59,21 @@ func readsHugePages(b []byte) bool {
 	return false
 }
 
-func fetchHuge(fd int, offset int64, n int) (fetched bool, _ error) {
+func fetchHuge(fd int, offset int64, n int, turn sync.Locker) (fetched bool, _ error) {
 	b, err := unix.Mmap(fd, offset, n, unix.PROT_READ, unix.MAP_SHARED)
 	if err != nil {
 		return false, err
 	}
-	fetched = readsHugePages(b) && unix.Madvise(b, unix.MADV_POPULATE_READ) == nil
+	if beginsOnDisk(b) {
+		turn.Lock()
+		fetched = readsHugePages(b)
+		turn.Unlock()
+	}
+	for at := hugePage; fetched && at < n; at += hugePage {
+		turn.Lock()
+		fetched = unix.Madvise(b[at:min(at+hugePage, n)], unix.MADV_POPULATE_READ) == nil
+		turn.Unlock()
+	}
 	return fetched, unix.Munmap(b)
 }
 

@@ -63,11 +63,18 @@ func TestLoadsBringWholeRangesFromAnyStateOfThePageCache(t *testing.T) {
 		must(t, m.Close())
 
 		evict()
-		if FetchHuge(f, offset, size-offset) && !isWhole() {
-			t.Errorf("with the bytes %v cached, FetchHuge has reported a range that it has not brought", cached)
+		var turn countedLock
+		if FetchHuge(f, offset, size-offset, &turn) && (!isWhole() || turn != 4) {
+			t.Errorf("with the bytes %v cached, FetchHuge has not brought the range in 4 turns, but had %d", cached, turn)
 		}
 	}
-	if FetchHuge(f, offset, size-offset) && FetchHuge(f, offset, size-offset) {
-		t.Error("FetchHuge has mapped a range that was in the page cache")
+	Fetch(f, offset, size-offset)
+	if turn := countedLock(0); FetchHuge(f, offset, size-offset, &turn) || turn > 0 {
+		t.Error("FetchHuge has waited for a turn for a range that was in the page cache")
 	}
 }
+
+type countedLock int
+
+func (c *countedLock) Lock() { *c++ }
+func (*countedLock) Unlock() {}
