@@ -71,7 +71,7 @@ def write(repository: Path, entries: list[dict[str, Any]], run: dict[str, Any]) 
     results = [["Row", *report.COLUMNS, "Rounds"], ["---", *alignment, "--:"]]
     results += [[f"`{name}`", *line] for name, line in cells.items() if name not in headlines]
     _replace(repository / RESULTS, results, caption)
-    _replace(repository / MANUAL, manual, f"{caption} {_missed_floors(cells)}")
+    _replace(repository / MANUAL, manual, f"{caption}\n\n{_missed_floors(cells)}")
     for file, titles in PLOTS.items():
         (repository / MANUAL).with_name(file).write_text(_plot(titles, cells))
 
@@ -92,12 +92,15 @@ def _read(repository: Path) -> Cells:
 
 
 def _missed_floors(cells: Cells) -> str:
-    """A sentence about the floors of both pages."""
-    missed = [HEADLINES.get(name, line[0]) for name, line in cells.items() if line[RESULT_CELL] == report.FLOOR_MISSED]
-    page = f"[further rows](../../{RESULTS})"
-    if not missed:
-        return f"No floor is missed, here or in the {page}."
-    return f"These floors are missed, here or in the {page}: {'; '.join(missed)}."
+    """Names the rows of both pages whose floors do not hold, or may not."""
+
+    def named(*results: str) -> str:
+        return "; ".join(f'"{HEADLINES[name]}"' if name in HEADLINES else f"`{name}`"
+                         for name, line in cells.items() if line[RESULT_CELL] in results)
+
+    missed, unknown = named(report.FLOOR_MISSED), named(report.UNDECIDED, report.UNSTEADY)
+    sentence = f"Missed floors, here and in the [further rows](../../{RESULTS}): {missed or 'none'}."
+    return f"{sentence} Undecided: {unknown}." if unknown else sentence
 
 
 def _table(page: Path) -> Cells:

@@ -10,6 +10,7 @@ from tests.bench.model import APACHE_FLOOR, CASTOR, JAVA, PRODUCTS, VERSIONS, Ro
 
 COLUMNS = ["Measurement", "Castor", "Compared with", "Its figure", "Ratio", "Floor", "Aim", "Result"]
 FLOOR_MISSED = "FLOOR MISSED"
+UNDECIDED, UNSTEADY = "below the floor, within the noise", "the other is not steady"
 
 
 def evaluate(rows, samples):
@@ -89,9 +90,9 @@ def verdict(entry):
     if entry["floor_met"] is False:
         return FLOOR_MISSED
     if entry["undecided"]:
-        return "below the floor, within the noise"
+        return UNDECIDED
     if not entry["steady"]:
-        return "the other is not steady"
+        return UNSTEADY
     if entry["aim_met"] is not None:
         return "aim met" if entry["aim_met"] else "aim missed"
     return "floor met" if entry["floor_met"] else "–"

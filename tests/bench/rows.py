@@ -81,7 +81,7 @@ ROWS = [
     _at_most("leases", "1 million popped: kill -9 to the next pop", "s", "seconds", 0.3, name="leases-failover"),
     _rate("signed", "signed sends, 64 in flight", 5),
     Row("signed-kept", "rate kept with 10,000 rules", "of 10 rules",
-        lambda r: r["signed-rules"]["rate"] / r["signed"]["rate"], ("signed", "signed-rules"), True, absolute=True,
+        lambda r: r["signed-rules"]["rate"] / r["signed"]["rate"], ("signed", "signed-rules"), True, against=None,
         aim=0.9),
     _at_most("delivery", "delivery by long poll, p99", "ms", "p99_ms", 1, against=JAVA),
     _rate("group-64", "three replicas, 64 in flight", 10),

@@ -12,6 +12,7 @@ from tests.bench.broker import Group
 from tests.bench.model import CASTOR, Load, Row, Scenario, figure, only_directory
 from tests.bench.pagecache import CGROUPS
 from tests.bench.rows_definitions import is_idle
+from tests.bench.rows_release import UNTUNED
 from tests.lib import BIN, frames
 from tests.lib.checks import check, wait
 from tests.lib.processes import Process, output, processor_seconds
@@ -25,7 +26,6 @@ SETTLE_SECONDS = 15
 # Within this time, the replicas have also saved those writes and compared their stores at a last mark.
 LAST_MARK_SECONDS = SETTLE_SECONDS + 30
 PERIOD_US = 100_000
-IDLE_RELEASE = "528bec6"  # It wakes a processor for each request of an idle client.
 
 
 def with_default_timeouts(impl: str, directory: str, scenario: Scenario) -> Group:
@@ -100,7 +100,7 @@ def held_pulls(steps: Any) -> dict[str, float]:
 def idle_clients(steps: Any) -> dict[str, float]:
     """The builds run one after the other, because each would keep the processors awake for the other."""
     figures = []
-    for build in programs.release(IDLE_RELEASE), BIN:
+    for build in programs.release(UNTUNED), BIN:
         group = with_default_timeouts(CASTOR, tempfile.mkdtemp(dir=steps.broker), Scenario())
         group.use_build(build)
         with group:
@@ -177,7 +177,8 @@ ROWS = [
         1),
     row("held-pulls-p99", "held-pulls", "40,000 held pulls: a send's p99, against 400", "times", "slowdown", 2, 1.2),
     row("clients-idle", "idle-clients", "5,000 idle clients: the master", "% of a processor", "percent", None, 10),
-    row("clients-idle-release", "idle-clients", f"the same, against {IDLE_RELEASE}", "times", "of_release", 0.7, 0.3),
+    row("clients-idle-release", "idle-clients", f"5,000 idle clients: the master, against {UNTUNED}", "times",
+        "of_release", 0.7, 0.3),
     row("clients-log", "idle-clients", "5,000 idle clients: growth of the log", "B/s", "log", 0),
     row("clients-crowd", "crowd", "5,000 clients at once, a quarter of a processor for each broker", "elections",
         "elections", 0),

@@ -111,8 +111,8 @@ LOADS = {name: Load("protected", run=run, quick=False) for name, run in (
 ROWS = [
     Row("protected", "three replicas with TLS, 64 producers and a consumer", "msg/s", figure("protected", "rate"),
         ("protected",), True, aim=4),
-    _own("follower-kept", "the same at a follower's address", "of the master's rate", "follower", "kept", True,
-         0.66, 0.9),
+    _own("follower-kept", "three replicas with TLS, at a follower's address", "of the master's rate", "follower",
+         "kept", True, 0.66, 0.9),
     _own("follower-time", "median time to the consumer, at a follower", "ms", "follower", "follower_ms", False, aim=1),
     _own("follower-time-master", "the same at the master", "ms", "follower", "master_ms", False, aim=1),
     _own("locks-send", "the master's time under the append and advance locks", "%", "send-locks", "both", False,

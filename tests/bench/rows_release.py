@@ -45,7 +45,9 @@ DRAINS = {
     "restarted": ("a backlog in the page cache, after a restart", rows_shapes.drain_restarted),
     "sparse": ("one of its ten topics from disk", rows_shapes.drain_sparse),
 }
-DRAIN_TURNS, DRAIN_AIM = 10, 1.8
+DRAIN_TURNS, DRAIN_FLOOR, DRAIN_AIM = 16, 1.2, 1.8
+# Backlogs and idle clients are to cost less than in this release, and not only no more than in the latest.
+UNTUNED = "528bec6"
 
 Servers = TypeVar("Servers")
 Figure = TypeVar("Figure")
@@ -129,7 +131,7 @@ def _drain_turn(drain: Callable[[Steps], dict], side: Steps) -> dict[str, Any]:
 
 
 def _drains(steps: Steps) -> dict[str, dict[str, float]]:
-    with _both(Path(steps.broker), programs.release(RELEASE), False) as brokers:
+    with _both(Path(steps.broker), programs.release(UNTUNED), False) as brokers:
         sides = [Steps(broker, steps.timing) for broker in brokers]
         for side in sides:
             rows_shapes.fill_backlog(side)
@@ -152,9 +154,9 @@ def _starts(steps: Steps) -> dict[str, float]:
         return {"ratio": statistics.median(now / before for before, now in take_turns(sides, 15, _restart))}
 
 
-def _paired(load: str, name: str, title: str, aim: float) -> Row:
-    return Row(f"{load}-{name}", f"{title}, against {RELEASE}", "times", figure(load, name, "ratio"), (load,), True,
-               against=None, floor=FLOOR, aim=aim, bound=figure(load, name, "bound"))
+def _paired(load: str, name: str, title: str, floor: float, aim: float) -> Row:
+    return Row(f"{load}-{name}", title, "times", figure(load, name, "ratio"), (load,), True,
+               against=None, floor=floor, aim=aim, bound=figure(load, name, "bound"))
 
 
 def _sparse_cost(results: dict) -> float:
@@ -166,10 +168,11 @@ LOADS = {name: Load(name, run=run, quick=False) for name, run in (
     ("release", _rates), ("release-backlog", _drains), ("release-start", _starts))}
 SCENARIOS = {name: Scenario(warm=False, once=True, start=only_directory) for name in LOADS}
 ROWS = [
-    *(_paired("release", name, title, AIM) for name, (title, _) in COMMANDS.items()),
-    *(_paired("release-backlog", name, title, DRAIN_AIM) for name, (title, _) in DRAINS.items()),
-    Row("release-backlog-sparse-cpu", "the broker's processor time for that topic, likewise", "times", _sparse_cost,
-        ("release-backlog",), False, against=None),
+    *(_paired("release", name, f"{title}, against {RELEASE}", FLOOR, AIM) for name, (title, _) in COMMANDS.items()),
+    *(_paired("release-backlog", name, f"{title}, against {UNTUNED}", DRAIN_FLOOR, DRAIN_AIM)
+      for name, (title, _) in DRAINS.items()),
+    Row("release-backlog-sparse-cpu", f"the broker's processor time for that topic, against {UNTUNED}", "times",
+        _sparse_cost, ("release-backlog",), False, against=None),
     Row("release-start", f"start after a clean stop, against {RELEASE}", "times", figure("release-start", "ratio"),
         ("release-start",), False, against=None, floor=1.5, aim=1),
 ]

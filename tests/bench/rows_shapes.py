@@ -152,7 +152,7 @@ ROWS = [
         ("application",), True, aim=5),
     Row("application-tls", "the same with TLS", "msg/s", figure("application-tls", "rate"), ("application-tls",), True,
         aim=4),
-    Row("application-tls-kept", "rate kept with TLS", "of the plain rate",
+    Row("application-tls-kept", "one broker with TLS", "of the plain rate",
         lambda r: r["application-tls"]["rate"] / r["application"]["rate"], ("application", "application-tls"), True,
         against=None, aim=0.85),
 ]
