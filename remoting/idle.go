@@ -15,8 +15,8 @@ import (
 // own, which serves them together, in rounds.
 //
 // A connection is idle while it makes only routine requests, and its polls wait in vain. It returns to its usual poller
-// as soon as that ends, or when it makes one request after the other. So it waits for a few rounds at most. Replies
-// never wait. A connection that has sent a message to this process is never idle, however seldom it sends.
+// as soon as that ends, or when it has requests in successive rounds. Replies never wait. A connection that has sent a
+// message to this process is never idle, however seldom it sends.
 
 const (
 	// idleAfterMs is how long a connection must not have been busy to count as idle.

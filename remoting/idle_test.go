@@ -100,6 +100,7 @@ func TestWhatEndsTheIdleTimeOfAConsumer(t *testing.T) {
 			s.makeIdle()
 			c.act(s)
 			eventually(t, "its poller without a further request", func() bool { return s.withIdle() == c.isIdle })
+			check.Equal(t, "idle", s.srv.Conns()[0].tr.(*polled).isIdle(), c.isIdle)
 		})
 	}
 }
@@ -130,10 +131,12 @@ func TestAnEventWaitsForOneRestAtMost(t *testing.T) {
 	}))
 	// Further bells stand for the sockets of clients.
 	socket := func(then func()) *bell {
-		return check.Must(newBell(&p.poller, func() {
+		b := check.Must(newBell(&p.poller, func() {
 			p.bell.ring(0, 0)
 			then()
 		}))
+		t.Cleanup(bells{b}.close)
+		return b
 	}
 	behindTheBell := socket(func() {})
 	first := socket(func() { behindTheBell.ring(0, 0) })

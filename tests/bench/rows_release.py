@@ -43,7 +43,7 @@ SECONDS_PER_LOAD = 24
 # The title and the function of each drain. The one from the disk empties the page cache, so it comes last.
 DRAINS = {
     "restarted": ("a backlog in the page cache, after a restart", rows_shapes.drain_restarted),
-    "sparse": ("one of its ten topics from disk", rows_shapes.drain_sparse),
+    "sparse": ("one of ten topics from disk", rows_shapes.drain_sparse),
 }
 DRAIN_TURNS, DRAIN_FLOOR, DRAIN_AIM = 16, 1.2, 1.8
 # Backlogs and idle clients are to cost less than in this release, and not only no more than in the latest.

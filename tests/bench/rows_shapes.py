@@ -143,7 +143,7 @@ ROWS = [
     _drained("cached", "a backlog in the page cache", 2),
     _drained("restarted", "the same after a restart of Castor", 2),
     _drained("sparse", "one of its ten topics from disk", 2),
-    Row("backlog-disk", "one of its ten topics from disk", "of the disk's rate through the log",
+    Row("backlog-disk", "one of ten topics from disk", "of the disk's rate through the log",
         figure("backlog", "of_disk"), ("backlog",), True, against=None, aim=1),
     _drained("beside", "all of it from disk, beside 1,000 sends a second", 2),
     Row("backlog-p99", "p99 of those sends", "ms", figure("backlog", "p99_ms"), ("backlog",), False, aim=2,
