@@ -501,9 +501,11 @@ func (c *Conn) serve(r *Request, frame []byte, unserved int) error {
 			c.refuse(r, code.SystemBusy, errNoRoom.Error())
 		case admitted:
 			c.lastSend.Store(r.charge)
+			r.contained = c.log != nil
 			if err := panics.Contain(c.log, func() { c.dispatch(r, frame) }); err != nil {
 				r.failAfterPanic(err)
 			}
+			r.contained = false
 			r.settle()
 		}
 	}

@@ -51,6 +51,8 @@ type Request struct {
 	lane    *Lane // that it runs in; nil: on the reader
 	checked bool  // Router.Before has let it pass
 	turn    *turn // in that lane, if it has them
+	// contained is set while a server's reader, which fails a request that panics, serves this one.
+	contained bool
 }
 
 // Age is how long ago the request came, to the millisecond.

@@ -144,6 +144,8 @@ func (rt *Router) Serve(r *Request) {
 		notSupported(r)
 	case route.Lane != nil:
 		route.Lane.submit(rt, route, r)
+	case r.contained: // A second guard would cost a fiftieth of a send.
+		rt.call(route, r)
 	default:
 		rt.run(route, r)
 	}
