@@ -20,7 +20,9 @@ from tests.lib.servers import Server
 
 QUEUES_PER_TOPIC = 10  # The program crowd assumes this number.
 FEW_PULLS, MANY_PULLS, CLIENTS = 400, 40_000, 5_000
-PAIRS, IDLE_SECONDS, JOIN_SECONDS = 3, 15, 180
+# Periodic work, which both sides have, decides the p99 of some turns. So it takes many pairs.
+PAIRS = 7
+IDLE_SECONDS, JOIN_SECONDS = 15, 180
 # A new group writes its offsets and the note about its members within this time.
 SETTLE_SECONDS = 15
 # Within this time, the replicas have also saved those writes and compared their stores at a last mark.
