@@ -114,7 +114,8 @@ func newIdlePoller(poll netpoll.Poll, others []poller, rest func()) (_ *idlePoll
 	p.bell, err = newBell(&p.poller, func() {
 		// The kernel may report the next ring before the events that came during a rest. So that ring is made
 		// here, and has no rest.
-		if p.hasRested = !p.hasRested; p.hasRested {
+		p.hasRested = !p.hasRested
+		if p.hasRested {
 			rest()
 			p.bell.ring(0, 0)
 		}

@@ -65,7 +65,7 @@ func TestLoadsBringWholeRangesFromAnyStateOfThePageCache(t *testing.T) {
 		evict()
 		var turn countedLock
 		if FetchHuge(f, offset, size-offset, &turn) && (!isWhole() || turn != 4) {
-			t.Errorf("with the bytes %v cached, FetchHuge has not brought the range in 4 turns, but had %d", cached, turn)
+			t.Errorf("with the bytes %v cached, FetchHuge has had %d turns of 4, or left pages out", cached, turn)
 		}
 	}
 	Fetch(f, offset, size-offset)
