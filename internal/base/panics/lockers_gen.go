@@ -47,7 +47,7 @@ var lockers = map[string][]string{
 		"Len", "Record", "Redirect", "expire",
 	},
 	"broker/internal/consume/offset/commit.go": {
-		"BeginTerm", "RunMaster", "complete", "enqueue", "flush", "isUnchanged", "seal",
+		"BeginTerm", "collect", "complete", "enqueue", "flush", "isUnchanged", "seal",
 	},
 	"broker/internal/consume/offset/fence.go": {
 		"masterSince",
@@ -861,6 +861,9 @@ var lockers = map[string][]string{
 	},
 	"internal/base/vfs/mem_file.go": {
 		"Allocate", "Close", "Map", "ReadAt", "Size", "SyncData", "Truncate", "WriteAt",
+	},
+	"internal/base/vfs/pagecache_linux.go": {
+		"fetchHuge",
 	},
 	"internal/identity/record/conflicts.go": {
 		"Add", "Dismiss", "List",
