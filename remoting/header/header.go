@@ -182,11 +182,8 @@ func AppendJSONString[T string | []byte](dst []byte, s T) []byte {
 // appendJSONString is AppendJSONString, and sets *replaced if it replaces a byte.
 func appendJSONString[T string | []byte](dst []byte, s T, replaced *bool) []byte {
 	dst = append(dst, '"')
-	start, i := 0, plain(s)
-	for i < len(s) && isPlain[s[i]] {
-		i++
-	}
-	for ; i < len(s); i++ {
+	start := 0
+	for i := plain(s); i < len(s); i++ {
 		c := s[i]
 		if c >= utf8.RuneSelf {
 			r, n := utf8.DecodeRuneInString(string(s[i:min(i+utf8.UTFMax, len(s))]))
@@ -224,14 +221,6 @@ func appendJSONString[T string | []byte](dst []byte, s T, replaced *bool) []byte
 	dst = append(dst, s[start:]...)
 	return append(dst, '"')
 }
-
-// isPlain holds the printable ASCII that needs no escape.
-var isPlain = func() (table [256]bool) {
-	for c := ' '; c < utf8.RuneSelf; c++ {
-		table[c] = c != '"' && c != '\\'
-	}
-	return table
-}()
 
 // plain returns how many bytes of s, in eights, are printable ASCII that needs no escape. In a byte of w that is below ' ' the first
 // difference borrows, in one that is a quote or backslash the others do; what is after such a byte does not matter.

@@ -126,7 +126,7 @@ type judgedTopic struct {
 
 // judge counts the retries of a topic with that topic, except for their misses.
 func (s *scrape) judge() (list []*judgedTopic) {
-	index := make(map[[2]string]*judgedTopic, s.survey().Pairs)
+	index := map[[2]string]*judgedTopic{}
 	row := func(group, topic string) *judgedTopic {
 		k := [2]string{s.Meta.StatsName(group), s.Meta.StatsName(topic)}
 		if index[k] == nil {
