@@ -95,7 +95,8 @@ func (all bells) close() {
 	}
 }
 
-// bell returns the bell of the poller that reads the connection, or nil. The idle poller has none.
+// bell returns the bell of the poller that reads the connection, or nil. The idle poller's bell ends no bursts,
+// so it does not count.
 func (c *Conn) bell() *bell {
 	if p, onPoller := c.tr.(*polled); onPoller && c.bells != nil && !p.withIdle.Load() {
 		return c.bells[p.poller]

@@ -69,8 +69,12 @@ func (a *activity) isIdle(ms int64) bool {
 
 // isRoutine reports whether consumers make a request again and again while they have no messages.
 func isRoutine(rc code.Request) bool {
-	return isPoll(rc) || rc == code.HeartBeat || rc == code.UpdateConsumerOffset ||
-		rc == code.GetConsumerListByGroup || rc == code.QueryAssignment || rc == code.LockBatchMQ
+	switch rc {
+	case code.HeartBeat, code.UpdateConsumerOffset, code.GetConsumerListByGroup, code.QueryAssignment, code.LockBatchMQ:
+		return true
+	default:
+		return isPoll(rc)
+	}
 }
 
 // noteReply records the reply to a request. A poll that was not held may be followed by the next one at once, as when
@@ -90,9 +94,13 @@ func (t *Ticket) noteReply(result code.Response, ms int64) {
 // requests of its clients never does.
 func (p *polled) isIdle() bool {
 	c := p.conn
-	isClient := c.dismissal.clientSince.Load() != 0
-	isCrowd := c.bells != nil && p.server.cfg.Count.Load() >= idleFromConns
-	return isCrowd && isClient && c.activity.isIdle(c.active.Load()) && pollers.idle != nil
+	isIdleClient := c.dismissal.clientSince.Load() != 0 && c.activity.isIdle(c.active.Load())
+	return isIdleClient && p.usesIdlePoller()
+}
+
+// usesIdlePoller reports whether the connection's server has an idle poller, and enough connections for it.
+func (p *polled) usesIdlePoller() bool {
+	return p.conn.bells != nil && pollers.idle != nil && p.server.cfg.Count.Load() >= idleFromConns
 }
 
 // idlePoller reads the idle connections. Each event rings its bell, which has it rest.

@@ -1,4 +1,4 @@
-"""The rates of sends, pulls, pops, transactions and drains, and the time of a start, against the latest release."""
+"""The rates of sends, pulls, pops, transactions and drains, and the time of a start, against a release."""
 
 import functools
 import json
