@@ -36,14 +36,34 @@ func (r *run) judgeDoors(round []*request) {
 	}
 }
 
-// refusalOfMaster returns the text with which the master forbids a request, or "".
-func (team *firstTeam) refusalOfMaster(q *request) string {
-	for _, same := range team.atMaster(q) {
+// refusalOfMaster returns the text with which a request is forbidden by each master that it can reach, or "".
+func (team *firstTeam) refusalOfMaster(q *request) (refusal string) {
+	for _, master := range mastersOf(q) {
+		if refusal = team.refusalAt(master, q); refusal == "" {
+			break
+		}
+	}
+	return refusal
+}
+
+func (team *firstTeam) refusalAt(master door, q *request) string {
+	for _, same := range team.atMaster(master, q) {
 		if got := team.send(same, same.usualWait()); got.result == forbidden && !isAboutTakenName(q, got) {
 			return got.text
 		}
 	}
 	return ""
+}
+
+// mastersOf returns the masters that can serve a request. For a receive, a proxy asks every broker group.
+func mastersOf(q *request) []door {
+	switch {
+	case q.door == atGRPC && q.kind.method.Name() == "ReceiveMessage":
+		return []door{atMaster, atSecondGroup}
+	case goesToSecondGroup(q):
+		return []door{atSecondGroup}
+	}
+	return []door{atMaster}
 }
 
 var (
@@ -72,14 +92,9 @@ func isAboutTakenName(q *request, refusal reply) bool {
 	})
 }
 
-// atMaster returns the request as it is sent to the master that it names.
-// For a call of gRPC, it returns requests that need the
+// atMaster returns the request as it is sent to a master. For a call of gRPC, it returns requests that need the
 // least right on the topic and the consumer group that the call is about.
-func (team *firstTeam) atMaster(q *request) (requests []*request) {
-	master := atMaster
-	if goesToSecondGroup(q) {
-		master = atSecondGroup
-	}
+func (team *firstTeam) atMaster(master door, q *request) (requests []*request) {
 	if q.door != atGRPC {
 		same := q.clone()
 		same.door = master
