@@ -12,6 +12,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/pop"
 	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
@@ -275,6 +276,22 @@ func TestOrderedPop(t *testing.T) {
 		first.is("a")
 		check.Equal(t, "redeliveries", repeated.is("a").Messages[0].Redeliveries, 0)
 		f.pop(ordered("1"), inQueue(-1)).is("a")
+	})
+	scenario(t, "repeats no attempt that another has overtaken during its read", func(t *testing.T, f *fixture) {
+		f.send("a b")
+		f.pop(ordered("1"))
+		f.Pass(time.Second)
+		f.Cool()
+		var began bool
+		f.FS.Inject(func(op vfs.Op, path string, _, _ int64) error {
+			if op == vfs.OpReadAt && strings.Contains(path, "commitlog") && !began {
+				began = true
+				f.ack(f.pop(ordered("2"), invisible(0)).is("a b").ack(1))
+			}
+			return nil
+		})
+		r := f.pop(ordered("1")).is("a b")
+		check.Equal(t, "redeliveries", fmt.Sprint(r.Messages[0].Redeliveries, r.Messages[1].Redeliveries), "2 1")
 	})
 	scenario(t, "waits a second for the first try of its attempt", func(_ *testing.T, f *fixture) {
 		f.send("a")

@@ -265,7 +265,8 @@ func (r *request) claim(op *lease.Op, read lease.Position, picks []pick) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	op.Now = m.now()
-	if pos := r.positionLocked(op.Key); pos.ByKey || pos.Next != read.Next || pos.BlockedUntil > op.Now {
+	pos := r.positionLocked(op.Key)
+	if pos.ByKey || pos.Next != read.Next || pos.Repeated != read.Repeated || pos.BlockedUntil > op.Now {
 		return errContended
 	}
 	if len(picks) > 0 && r.Result.PopTimeMs == 0 {
