@@ -15,7 +15,10 @@ func (c *Conn) Identified(user string) bool { return c.entry.Identified(user) }
 // authenticated. A quota of 0 is no limit. After an error, the request must be refused. See
 // ServerConfig.HandlerIdentifies.
 func (c *Conn) Identify(user string, administrator bool, quota int) error {
-	err := c.entry.Identify(user, hostOf(c.addr), administrator || c.member.Load(), quota)
+	// A connection that a proxy has opened for one client has that client's share. It could otherwise evict
+	// connections faster than they end, and those keep their memory until then.
+	isServersOwn := c.member.Load() && !c.represents
+	err := c.entry.Identify(user, hostOf(c.addr), administrator || isServersOwn, quota)
 	if c.entry != nil {
 		c.room.Assign(&c.inRoom, c.entry.Owner())
 	}

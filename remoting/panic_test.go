@@ -3,6 +3,7 @@ package remoting
 import (
 	"fmt"
 	"math"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -50,4 +51,17 @@ func TestAPanicInTheFramingEndsOnlyItsConnection(t *testing.T) {
 	c.log = zap.NewNop()
 	c.maxFrame = func() int { panic("in the framing") }
 	check.Equal(t, "error", fmt.Sprint(c.onData([]byte{2, 0, 0, 0})), "internal error: in the framing")
+}
+
+func TestAPanicAfterABurstEndsItsConnectionInOrder(t *testing.T) {
+	defer panics.Expect()()
+	before := panics.Count()
+	var closed atomic.Bool
+	router := table(echoTable...)
+	router.OnBurst = func() { panic("after a burst") }
+	router.OnClose = func(*Conn) { closed.Store(true) }
+	srv, _ := startServer(t, ServerConfig{Loop: "std"}, router)
+	check.Must(dialRaw(t, srv.at()).Write(request(1, 0)))
+	check.Eventually(t, "the panic is contained", func() bool { return panics.Count() > before })
+	check.Equal(t, "the handler is told of the end", closed.Load(), true)
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/netw/handoff"
 	"github.com/castor-mq/castor/internal/base/netw/proxyproto"
 	"github.com/castor-mq/castor/internal/base/vfs"
@@ -300,4 +301,33 @@ func TestProxyNamesItsClientOnlyAsAMember(t *testing.T) {
 		}
 		cl.Close()
 	}
+}
+
+func TestAProxysClientHasOnlyItsShareOfConnections(t *testing.T) {
+	const limit = 3
+	p := newPKI(t)
+	s := p.load(p.secretKeys("a", "a"))
+	srv, _ := startServer(t, ServerConfig{
+		Mode: s.Mode(), TLS: s.Server, Cluster: s, HandlerIdentifies: true,
+		Connections: limits.NewConns(limit, limits.NewRefusals(zap.NewNop())),
+	}, table(Route{Code: code.HeartBeat, Serve: func(r *Request) error {
+		if err := r.Conn.Identify(string(r.Body), false, 0); err != nil {
+			return code.New(code.SystemBusy, "%v", err)
+		}
+		return r.OK(nil, nil)
+	}}))
+	connect := func(user string, origin Origin) code.Response {
+		cl := s.NewClient(nil)
+		t.Cleanup(cl.Close)
+		cl.Represent(origin)
+		return code.Response(check.Must(cl.Call(t.Context(), srv.at(), code.HeartBeat, nil, []byte(user))).Code)
+	}
+	client := Origin{Addr: netip.MustParseAddrPort("192.0.2.7:1")}
+
+	for range limit {
+		check.Equal(t, "within the limit", connect("greedy", client), code.Success)
+	}
+	check.Equal(t, "beyond it", connect("greedy", client), code.SystemBusy)
+	check.Equal(t, "the proxy's own connection", connect("greedy", Origin{}), code.Success)
+	check.Equal(t, "another user", connect("modest", client), code.Success)
 }

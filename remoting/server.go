@@ -287,7 +287,6 @@ func (s *Server) accept(ctx context.Context, g *lifecycle.Group) error {
 		if moved, ok := nc.(*handoff.Conn); ok {
 			nc, state = moved.TCPConn, moved.State
 		}
-		s.awaitEvicted(ctx)
 		if !s.register(nc) {
 			_ = nc.Close()
 			continue
@@ -298,15 +297,6 @@ func (s *Server) accept(ctx context.Context, g *lifecycle.Group) error {
 			}
 			return nil
 		})
-	}
-}
-
-// awaitEvicted waits while evicted connections hold too much memory. One ends only when its handler has returned,
-// so new connections could otherwise evict others faster than those end.
-func (s *Server) awaitEvicted(ctx context.Context) {
-	const pollInterval = 5 * time.Millisecond
-	for s.cfg.Connections.IsCongested() && ctx.Err() == nil {
-		clock.Pause(ctx, pollInterval)
 	}
 }
 
@@ -404,9 +394,9 @@ func (s *Server) remove(c *Conn) {
 	s.mu.Lock()
 	delete(s.conns, c)
 	s.mu.Unlock()
-	defer s.live.Done()
-	defer s.release(c.entry) // The connection has its memory for as long as the handler takes.
+	s.release(c.entry)
 	c.onClosed()
+	s.live.Done()
 }
 
 // open looks at the first byte of a connection and gives it to the loop that fits: TLS and proxied ones to a goroutine (this
@@ -506,13 +496,13 @@ func (s *Server) serveStream(c *Conn, stream, nc net.Conn) {
 		_ = nc.Close()
 		return
 	}
+	defer s.remove(c) // It must also follow a panic, because a shutdown waits for it.
+	defer c.tr.close()
 	s.handler.Opened(c)
 	if err := readStream(c, stream); err != nil {
 		s.badStream(c, err)
 		reset(stream)
 	}
-	c.tr.close()
-	s.remove(c)
 }
 
 // closeIdle ends connections on which nothing has moved for the idle timeout.

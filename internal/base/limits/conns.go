@@ -34,10 +34,9 @@ const (
 
 // Conns divides the descriptors and the memory for connections.
 //
-// A connection is pending until a request shows whose it is. Open always admits it, if need be in
+// A connection is pending until a request shows whose it is. It is always accepted, if need be in
 // place of the oldest pending one of the address that has the most. At the limit, a connection can
-// be identified only in place of the oldest ones of an owner that has more. Those keep their memory
-// until their handlers return, so a server should accept none while IsCongested.
+// be identified only in place of the oldest ones of an owner that has more.
 //
 // Conns is safe for concurrent use.
 type Conns struct {
@@ -50,9 +49,6 @@ type Conns struct {
 
 	mu                  sync.Mutex
 	pending, identified connSet
-	// lingeringBytes is the cost of the identified connections that have been evicted, and not yet closed.
-	// Pending ones do not count, so that a flood of handshakes holds up no other connection.
-	lingeringBytes int64
 }
 
 // NewConns returns a table whose spare is a twelfth of its limit, and that is charged to the server's ledger.
@@ -88,7 +84,6 @@ type Conn struct {
 	owner   Owner
 	set     *connSet // It is nil once the connection has been removed.
 	element *list.Element
-	lingers bool // The connection counts in table.lingeringBytes.
 }
 
 // severalUsers is the Conn.user of a connection that a proxy or a replica shares among clients.
@@ -132,17 +127,6 @@ func (t *Conns) unlockAndClose(victims []victim) {
 		t.Refusals.Add(Connections, v.owner)
 		v.close()
 	}
-}
-
-// IsCongested reports whether evicted connections still hold a quarter as much memory as the identified ones may.
-// A nil table has no limit.
-func (t *Conns) IsCongested() bool {
-	if t == nil {
-		return false
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.lingeringBytes > t.Memory.Limit(NoCeiling)/4
 }
 
 // Held returns the number of an owner's identified connections.
@@ -260,10 +244,6 @@ func (c *Conn) Close() {
 	}
 	c.table.mu.Lock()
 	c.removeLocked()
-	if c.lingers {
-		c.lingers = false
-		c.table.lingeringBytes -= c.cost
-	}
 	c.table.unlockAndClose(nil)
 }
 
@@ -333,10 +313,6 @@ func (s *connSet) evict(bytes int64) (victims []victim) {
 	for bytes > 0 && s.count > 0 {
 		c := s.largest().Front().Value.(*Conn)
 		c.removeLocked()
-		if s == &c.table.identified {
-			c.lingers = true
-			c.table.lingeringBytes += c.cost
-		}
 		bytes -= c.cost
 		victims = append(victims, victim{c.owner, c.evict})
 	}

@@ -108,17 +108,6 @@ func TestASettingHoldsAndWarnsIfItCannotFit(t *testing.T) {
 	check.Equal(t, "the default follows the memory", pops.Limit(100) < 100, true)
 }
 
-// Otherwise a flood of handshakes would keep the replicas from connecting.
-func TestEvictedPendingConnectionsCauseNoCongestion(t *testing.T) {
-	table := NewConns(1000, withLedger(11*BufferedConnCost, zap.NewNop()))
-	evicted := 0
-	for range 100 {
-		table.Open(near, func() { evicted++ }).MarkBuffered()
-	}
-	check.Equal(t, "most are evicted", evicted > 50, true)
-	check.Equal(t, "congested", table.IsCongested(), false)
-}
-
 func TestConnectionsShareTheirMemory(t *testing.T) {
 	f := &connFixture{Conns: NewConns(1000, withLedger(11*BufferedConnCost, zap.NewNop()))}
 	join := func(user string, buffered bool) error {
