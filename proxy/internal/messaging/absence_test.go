@@ -138,6 +138,20 @@ func TestHeartbeatsThatRegisterNothing(t *testing.T) {
 	})
 }
 
+func TestAHeartbeatNeedsRoomForItsConnectionsToBrokers(t *testing.T) {
+	run(t, nil, func(c *client) {
+		budget := &c.Cluster.ClientLinks
+		budget.Limit = 3
+		c.expect(mqv2.Code_OK, "Heartbeat", pushHeartbeat)
+		second := c.with("x-mq-client-id", "second")
+		second.expect(mqv2.Code_TOO_MANY_REQUESTS, "Heartbeat", pushHeartbeat)
+		check.Equal(c, "the first client's two broker groups", budget.Used(), 2)
+
+		c.expect(mqv2.Code_OK, "NotifyClientTermination", "")
+		second.expect(mqv2.Code_OK, "Heartbeat", pushHeartbeat)
+	})
+}
+
 func TestReturnsAreForgottenOldestFirst(t *testing.T) {
 	var r returns
 	for id := range uint64(2*maxReturns + 1) {

@@ -63,6 +63,10 @@ func (s *session) registerWithoutStream(c *call, r role, old *channel) error {
 	ch.ended.Store(true)
 	ch.connect()
 	ch.timer = time.AfterFunc(registerInterval, ch.registerSoon)
+	if err := ch.link.Reserve(c.caller, s.service.Cluster.Brokers()...); err != nil {
+		ch.leave()
+		return err
+	}
 
 	s.mu.Lock() // The session cannot end meanwhile.
 	replaced := s.ctx.Err() == nil && s.channel.CompareAndSwap(old, ch)

@@ -40,6 +40,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/cluster/discovery"
@@ -78,7 +79,9 @@ type Config struct {
 	// OwnClusterOnly leaves the brokers of other clusters alone, which could not prove membership.
 	OwnClusterOnly bool
 	TLS            *remoting.TLS
-	Log            *zap.Logger
+	// Refusals, which may be nil, has the ledger to which the links of clients are charged.
+	Refusals *limits.Refusals
+	Log      *zap.Logger
 }
 
 // Cluster is a proxy's view of the brokers. It is safe for concurrent use.
@@ -87,6 +90,8 @@ type Cluster struct {
 	Shared *Link
 	// MasterChanges counts new masters, and Held the requests that are waiting for one.
 	MasterChanges, Held atomic.Int64
+	// ClientLinks counts the connections to brokers that single clients need. See Link.Reserve.
+	ClientLinks limits.Budget
 
 	// pool holds Shared and further links like it. See LinkOf.
 	pool []*Link
@@ -107,7 +112,10 @@ type Cluster struct {
 
 // New returns a cluster that has not contacted any server yet.
 func New(cfg Config) *Cluster {
-	c := &Cluster{cfg: cfg, client: cfg.TLS.NewClient(nil), groups: map[string]*group{}}
+	c := &Cluster{
+		ClientLinks: limits.NewBudget(limits.ClientLinkKind, limits.NoCeiling, cfg.Refusals),
+		cfg:         cfg, client: cfg.TLS.NewClient(nil), groups: map[string]*group{},
+	}
 	c.client.SignWith(func(h header.Appender, data []byte) header.Appender { return cfg.Access.Own().Sign(h, data) })
 	c.names.Store(cluster.Via(c.client, nameServerTimeout, cfg.NameServers...))
 	cfg.TLS.AllowForeign(func(addr string) bool { return slices.Contains(c.names.Load().NameServers, addr) })

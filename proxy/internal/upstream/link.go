@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
@@ -44,9 +45,12 @@ type Link struct {
 	cluster *Cluster
 	client  *remoting.Client
 	closed  atomic.Bool
+	// isOfOneClient is set if the connections are charged to a client. See Reserve.
+	isOfOneClient bool
 
 	mu        sync.Mutex
-	attached  map[string]*attachment // By broker name.
+	attached  map[string]*attachment  // By broker name.
+	charged   map[string]limits.Owner // By broker name. It is empty once Close has returned.
 	rejoining map[string]bool
 	heartbeat *Request
 }
@@ -68,7 +72,10 @@ func attachmentOf(conn *remoting.Conn) *attachment { return conn.Data.Load().(*a
 
 // NewLink returns a link whose connections appear to come from origin. onEvent may be nil.
 func (c *Cluster) NewLink(origin remoting.Origin, onEvent EventFunc) *Link {
-	l := &Link{cluster: c, attached: map[string]*attachment{}, rejoining: map[string]bool{}}
+	l := &Link{
+		cluster: c, isOfOneClient: origin.Addr.IsValid(),
+		attached: map[string]*attachment{}, charged: map[string]limits.Owner{}, rejoining: map[string]bool{},
+	}
 	l.client = c.cfg.TLS.NewClient(linkHandler{l, onEvent})
 	l.client.Represent(origin)
 	l.client.LimitFrames(c.maxFrameOf)
@@ -79,6 +86,7 @@ func (c *Cluster) NewLink(origin remoting.Origin, onEvent EventFunc) *Link {
 func (l *Link) Close() {
 	l.closed.Store(true)
 	l.client.Close()
+	l.releaseCharges()
 }
 
 // SetHeartbeat sets the request with which every new connection begins. While there is one, the
@@ -228,6 +236,9 @@ func (l *Link) TryGo(broker string, req Request, done func(*remoting.Reply, erro
 func (l *Link) attempt(ctx context.Context, g *group, m *master, req *Request) (_ *remoting.Reply, err error) {
 	conn := l.current(g.name)
 	if conn == nil {
+		if err := l.Reserve(req.Caller, g.name); err != nil {
+			return nil, err
+		}
 		if conn, err = l.attach(ctx, g, m); err != nil {
 			return nil, err
 		}

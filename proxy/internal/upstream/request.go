@@ -7,6 +7,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -21,6 +22,14 @@ type Caller struct {
 	Identity *auth.Caller
 	// Signs is set for a remoting client, whose requests have its own signature.
 	Signs bool
+}
+
+func (c *Caller) owner() limits.Owner {
+	var user string
+	if c.Identity != nil {
+		user = c.Identity.Identity()
+	}
+	return limits.OwnerOf(user, c.Addr.Addr())
 }
 
 // Request is a remoting request. It may be sent more than once.
