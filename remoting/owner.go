@@ -17,8 +17,8 @@ func (c *Conn) Identified(user string) bool { return c.entry.Identified(user) }
 func (c *Conn) Identify(user string, administrator bool, quota int) error {
 	// A connection that a proxy has opened for one client has that client's share. It could otherwise evict
 	// connections faster than they end, and those keep their memory until then.
-	isServersOwn := c.member.Load() && !c.represents
-	err := c.entry.Identify(user, hostOf(c.addr), administrator || isServersOwn, quota)
+	isTrusted := administrator || c.member.Load()
+	err := c.entry.Identify(user, hostOf(c.addr), isTrusted && !c.represents, quota)
 	if c.entry != nil {
 		c.room.Assign(&c.inRoom, c.entry.Owner())
 	}

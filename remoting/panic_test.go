@@ -59,7 +59,10 @@ func TestAPanicAfterABurstEndsItsConnectionInOrder(t *testing.T) {
 	var closed atomic.Bool
 	router := table(echoTable...)
 	router.OnBurst = func() { panic("after a burst") }
-	router.OnClose = func(*Conn) { closed.Store(true) }
+	router.OnClose = func(*Conn) {
+		closed.Store(true)
+		panic("at the end") // The server must still stop.
+	}
 	srv, _ := startServer(t, ServerConfig{Loop: "std"}, router)
 	check.Must(dialRaw(t, srv.at()).Write(request(1, 0)))
 	check.Eventually(t, "the panic is contained", func() bool { return panics.Count() > before })

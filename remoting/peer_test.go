@@ -311,7 +311,7 @@ func TestAProxysClientHasOnlyItsShareOfConnections(t *testing.T) {
 		Mode: s.Mode(), TLS: s.Server, Cluster: s, HandlerIdentifies: true,
 		Connections: limits.NewConns(limit, limits.NewRefusals(zap.NewNop())),
 	}, table(Route{Code: code.HeartBeat, Serve: func(r *Request) error {
-		if err := r.Conn.Identify(string(r.Body), false, 0); err != nil {
+		if err := r.Conn.Identify(string(r.Body), string(r.Body) == "administrator", 0); err != nil {
 			return code.New(code.SystemBusy, "%v", err)
 		}
 		return r.OK(nil, nil)
@@ -330,4 +330,8 @@ func TestAProxysClientHasOnlyItsShareOfConnections(t *testing.T) {
 	check.Equal(t, "beyond it", connect("greedy", client), code.SystemBusy)
 	check.Equal(t, "the proxy's own connection", connect("greedy", Origin{}), code.Success)
 	check.Equal(t, "another user", connect("modest", client), code.Success)
+
+	// A proxy can sign as an administrator for all its clients.
+	check.Equal(t, "a light administrator", connect("administrator", client), code.Success)
+	check.Equal(t, "a heavy one", connect("administrator", client), code.SystemBusy)
 }
