@@ -55,10 +55,10 @@ func (team *firstTeam) refusalAt(master door, q *request) string {
 	return ""
 }
 
-// mastersOf returns the masters that can serve a request. For a receive, a proxy asks every broker group.
+// mastersOf returns the masters that can serve a request.
 func mastersOf(q *request) []door {
 	switch {
-	case q.door == atGRPC && q.kind.method.Name() == "ReceiveMessage":
+	case goesToAnyGroup(q):
 		return []door{atMaster, atSecondGroup}
 	case goesToSecondGroup(q):
 		return []door{atSecondGroup}
@@ -114,6 +114,17 @@ func (team *firstTeam) atMaster(master door, q *request) (requests []*request) {
 		ask(code.GetConsumerListByGroup, "consumerGroup", group)
 	}
 	return requests
+}
+
+// goesToAnyGroup reports whether a proxy goes on to another broker group after a refusal. It does so for a receive
+// that names none, or whose topic's queues need not be where the client expects them.
+func goesToAnyGroup(q *request) bool {
+	if q.door != atGRPC || q.kind.method.Name() != "ReceiveMessage" {
+		return false
+	}
+	topic := nameIn(q.body, "topic")
+	namesGroup := q.names(mainGroup) || q.names(secondGroup)
+	return !namesGroup || strings.HasSuffix(topic, staticSuffix) || strings.HasSuffix(topic, "-lite")
 }
 
 // goesToSecondGroup reports whether a proxy passes a request to the second broker group. A call of gRPC about a
