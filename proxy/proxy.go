@@ -121,7 +121,7 @@ func New(cfg *conf.Proxy, o Options) (_ *Server, err error) {
 		NameServers: nameServers, Controllers: controllers, ClusterName: cfg.RocketMQClusterName,
 		OwnClusterOnly: cfg.ClusterAuthMode == "inbound",
 		AddressServer:  addressServer(cfg), Access: s.guard.Access(), MaxFrame: cfg.MaxFrame(),
-		TLS: s.certs, Refusals: s.refusals, Log: log,
+		TLS: s.certs, Refusals: s.refusals, MaxConnections: cfg.MaxConnections, Log: log,
 	})
 	requests := new(limits.NewBudget(limits.RequestKind, cfg.BufferBytes, s.refusals))
 	transport := listener.NewTransport(s.certs, cfg.BufferBytes, s.refusals, log)

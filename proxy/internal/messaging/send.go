@@ -152,6 +152,11 @@ func (s *Service) store(c *call, out *convert.Outgoing, entry *mqv2.SendResultEn
 	if broker == "" {
 		return mqv2.Code_FORBIDDEN.Errorf("no writable queue in the topic %s for this message", out.Header.Topic)
 	}
+	if out.Type == mqv2.MessageType_TRANSACTION {
+		if err := s.reserveForChecks(c, broker); err != nil {
+			return err
+		}
+	}
 	reply, err := s.doInTurn(c, broker, code.SendMessageV2, &out.Header, out.Body)
 	if err != nil {
 		return err
@@ -176,6 +181,18 @@ func (s *Service) store(c *call, out *convert.Outgoing, entry *mqv2.SendResultEn
 	_, half.LogOffset, err = message.ParseID(stored.MsgID)
 	entry.TransactionId = half.String()
 	return err
+}
+
+// reserveForChecks refuses a transaction if there is no room for the connection over which its broker would check it.
+func (s *Service) reserveForChecks(c *call, broker string) error {
+	ch := s.findSession(c).currentChannel()
+	if ch == nil {
+		return nil
+	}
+	if err := ch.link.Reserve(c.caller, broker); upstream.HasCode(err, code.SystemBusy) {
+		return err
+	}
+	return nil
 }
 
 // endTransaction answers when the broker has confirmed the decision.

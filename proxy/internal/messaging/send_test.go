@@ -207,6 +207,23 @@ func TestTransactions(t *testing.T) {
 	})
 }
 
+func TestATransactionNeedsRoomForTheConnectionThatChecksIt(t *testing.T) {
+	run(t, nil, func(c *client) {
+		budget := &c.Cluster.ClientLinks
+		budget.Limit = 1
+		budget.Add(owner, 1)
+		c.A.On(code.SendMessageV2, stored)
+		prepared := sending("t", "message_type:TRANSACTION")
+		c.join(producer)
+		c.expect(mqv2.Code_TOO_MANY_REQUESTS, "SendMessage", prepared)
+		c.A.Count(code.SendMessageV2, 0)
+		c.expect(mqv2.Code_OK, "SendMessage", "$M")
+
+		budget.Release(owner, 1)
+		c.expect(mqv2.Code_OK, "SendMessage", prepared)
+	})
+}
+
 func TestRecall(t *testing.T) {
 	run(t, nil, func(c *client) {
 		h := string(rocketmq.RecallHandle{Topic: "t", BrokerName: "b", DueMs: 1, UniqueKey: "id"}.Append(nil))

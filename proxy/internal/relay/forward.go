@@ -161,6 +161,11 @@ func (e *exchange) register() {
 			topics = append(topics, sub.Topic)
 		}
 	}
+	// A member that only some brokers know would get queues that it cannot read.
+	if err := e.link.Reserve(e.request.Caller, e.relay.Cluster.Brokers()...); err != nil {
+		e.conclude(nil, err)
+		return
+	}
 	e.link.SetHeartbeat(&e.request)
 	e.spawn("heartbeat", func(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, holdTimeout/2)

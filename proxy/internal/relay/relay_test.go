@@ -347,3 +347,18 @@ func TestAPanicInTheBackgroundFailsOnlyItsExchange(t *testing.T) {
 		c.expect(code.Success, ping, onA, "")
 	})
 }
+
+func TestAHeartbeatIsRefusedUnlessThereIsRoomForEveryBrokerGroup(t *testing.T) {
+	run(t, nil, func(c *tester) {
+		const beat = `{"clientID":"me"}`
+		budget, another := &c.Cluster.ClientLinks, limits.Owner{User: "another"}
+		budget.Limit = 1
+		budget.Add(another, 1) // That leaves room for one connection.
+		c.Pass(2 * time.Second)
+		c.gets(c.ask(code.HeartBeat, nil, beat), code.SystemBusy)
+		check.Equal(c, "the charges", budget.Used(), 1)
+
+		budget.Release(another, 1)
+		c.gets(c.ask(code.HeartBeat, nil, beat), code.Success)
+	})
+}

@@ -1,13 +1,15 @@
 package upstream
 
 import (
+	"slices"
+
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
 // Reserve charges a client's link for one connection to each of the broker groups that it does not have yet, or
-// returns SYSTEM_BUSY. The charge lasts until Close, so a client that has been admitted can follow a failover.
-// The proxy's own links and requests are free.
+// for none of them if it returns SYSTEM_BUSY. The charge lasts until Close, so a client that has been admitted can
+// follow a failover. The proxy's own links and requests are free.
 func (l *Link) Reserve(caller *Caller, brokers ...string) error {
 	if !l.isOfOneClient || caller == nil {
 		return nil
@@ -18,14 +20,17 @@ func (l *Link) Reserve(caller *Caller, brokers ...string) error {
 	if l.closed.Load() {
 		return ErrLinkClosed
 	}
+	var added []string
 	for _, broker := range brokers {
-		if _, isCharged := l.charged[broker]; isCharged {
-			continue
+		if _, isCharged := l.charged[broker]; !isCharged && !slices.Contains(added, broker) {
+			added = append(added, broker)
 		}
-		if !l.cluster.ClientLinks.Take(owner, 1) {
-			return refusedError{code.New(code.SystemBusy,
-				"%s already has its share of the proxy's limit %s", owner, limits.Clients)}
-		}
+	}
+	if len(added) > 0 && !l.cluster.ClientLinks.Take(owner, len(added)) {
+		return refusedError{code.New(code.SystemBusy,
+			"%s already has its share of the proxy's limit %s", owner, limits.Clients)}
+	}
+	for _, broker := range added {
 		l.charged[broker] = owner
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	fake "github.com/castor-mq/castor/proxy/internal/proxytest"
 	"github.com/castor-mq/castor/proxy/internal/upstream"
@@ -45,5 +46,21 @@ func TestAClientsConnectionsToBrokersAreCharged(t *testing.T) {
 		check.Equal(w, "a closed link", errors.Is(ask(first, "b"), upstream.ErrLinkClosed), true)
 		check.Equal(w, "after the end of a link", budget.Used(), 0)
 		check.NoError(w, ask(second, "a"))
+	})
+}
+
+func TestMaxConnectionsHoldsForTheConnectionsToBrokers(t *testing.T) {
+	fake.Run(t, nil, func(w *fake.World) {
+		refusals := limits.NewRefusals(w.Logger)
+		refusals.Memory = limits.NewLedger(limits.ProxyWeight, w.Logger)
+		refusals.Memory.Resize(1)
+		cluster := upstream.New(upstream.Config{
+			NameServers: []string{w.Names.Addr}, ClusterName: w.Config.RocketMQClusterName, Access: w.Guard.Access(),
+			TLS: w.TLS, Refusals: refusals, MaxConnections: 5, Log: w.Logger,
+		})
+		w.Start(cluster.Run)
+		w.Pass(2 * time.Second)
+		check.Equal(w, "the limit", cluster.ClientLinks.Memory.Limit(limits.NoCeiling), int64(5*len(cluster.Brokers())))
+		check.Equal(w, "a warning", w.Logged("more than fits"), 1)
 	})
 }

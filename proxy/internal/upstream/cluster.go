@@ -81,7 +81,9 @@ type Config struct {
 	TLS            *remoting.TLS
 	// Refusals, which may be nil, has the ledger to which the links of clients are charged.
 	Refusals *limits.Refusals
-	Log      *zap.Logger
+	// MaxConnections is the setting, or 0. So many clients get a connection to each broker group, whatever the memory.
+	MaxConnections int32
+	Log            *zap.Logger
 }
 
 // Cluster is a proxy's view of the brokers. It is safe for concurrent use.
@@ -317,6 +319,7 @@ func (c *Cluster) update(info *body.ClusterInfo) {
 			delete(c.groups, name)
 		}
 	}
+	c.ClientLinks.Memory.Promise("maxConnections", int64(c.cfg.MaxConnections)*int64(len(c.groups)))
 }
 
 func isStandby(broker string) bool { return strings.HasSuffix(broker, routeext.StandbySuffix) }

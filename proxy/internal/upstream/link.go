@@ -65,6 +65,8 @@ type attachment struct {
 	isCastor bool
 	// observesLimits is set once the master is known to reject late writes, and asked once it was asked.
 	observesLimits, asked atomic.Bool
+	// isUnwelcome is set if the master had no room for the last heartbeat.
+	isUnwelcome atomic.Bool
 }
 
 // attachmentOf takes a connection that current or attach has returned.
@@ -258,6 +260,9 @@ func (l *Link) attempt(ctx context.Context, g *group, m *master, req *Request) (
 	}
 	reply, err := l.transmit(ctx, conn, req, h, body)
 	req.NoteAttempt(reply, err)
+	if err == nil && req.Code == code.HeartBeat {
+		to.isUnwelcome.Store(code.Response(reply.Code) == code.SystemBusy)
+	}
 	return reply, err
 }
 
@@ -410,6 +415,9 @@ func (h linkHandler) Closed(conn *remoting.Conn) {
 		return
 	}
 	a.stop()
+	if a.isUnwelcome.Load() { // A new connection would only evict another. The next heartbeat tries again.
+		return
+	}
 	l := h.link
 	l.mu.Lock()
 	defer l.mu.Unlock()

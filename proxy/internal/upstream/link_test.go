@@ -234,6 +234,20 @@ func TestALinkWithAHeartbeatFollowsItsGroups(t *testing.T) {
 	})
 }
 
+func TestALinkForWhichAMasterHadNoRoomWaitsForItsNextHeartbeat(t *testing.T) {
+	for answer, rejoins := range map[code.Response]int{code.SystemBusy: 0, code.NoPermission: 1} {
+		fake.Run(t, nil, func(w *fake.World) {
+			link, beat := newLink(w, nil), upstream.Request{Code: code.HeartBeat}
+			link.SetHeartbeat(&beat)
+			w.A.On(code.HeartBeat, fake.Refuse(answer))
+			check.Must(link.Call(w.Context(), "a", beat))
+			w.A.Count(code.HeartBeat, 2)[0].Conn.Close()
+			w.Pass(time.Second)
+			w.A.Count(code.HeartBeat, rejoins)
+		})
+	}
+}
+
 func TestRejoiningEndsAfterThirtySeconds(t *testing.T) {
 	for outage, beats := range map[time.Duration]int{29 * time.Second: 2, 31 * time.Second: 1} {
 		fake.Run(t, nil, func(w *fake.World) {
