@@ -49,6 +49,9 @@ func (e *exchange) hold(ctx context.Context) {
 	var reply *remoting.Reply
 	broker, err := e.broker(ctx)
 	if err == nil {
+		err = e.reserveLink()
+	}
+	if err == nil {
 		reply, err = e.link.Call(ctx, broker, e.request)
 	}
 	if err != nil {
@@ -56,6 +59,20 @@ func (e *exchange) hold(ctx context.Context) {
 		return
 	}
 	e.pass(reply)
+}
+
+// reserveLink refuses a new client unless it can have a connection to every broker group. If only some knew it, it
+// would get queues that it cannot read. A broker group that is added later does not undo that admission.
+func (e *exchange) reserveLink() error {
+	if e.hasLinkReserved.Load() {
+		return nil
+	}
+	brokers := e.relay.Cluster.Brokers()
+	err := e.link.Reserve(e.request.Caller, brokers...)
+	if err == nil && len(brokers) > 0 {
+		e.hasLinkReserved.Store(true)
+	}
+	return err
 }
 
 func (e *exchange) pass(reply *remoting.Reply) {
@@ -161,8 +178,7 @@ func (e *exchange) register() {
 			topics = append(topics, sub.Topic)
 		}
 	}
-	// A member that only some brokers know would get queues that it cannot read.
-	if err := e.link.Reserve(e.request.Caller, e.relay.Cluster.Brokers()...); err != nil {
+	if err := e.reserveLink(); err != nil {
 		e.conclude(nil, err)
 		return
 	}

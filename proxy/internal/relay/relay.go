@@ -74,6 +74,8 @@ type client struct {
 	watch  *auth.Watch
 	// oneways counts the one-way requests that have not left for their broker.
 	oneways atomic.Int64
+	// hasLinkReserved is set once reserveLink has admitted the client.
+	hasLinkReserved atomic.Bool
 }
 
 // closeLink first waits for the one-way requests, which nobody would repeat. Each has a timeout.

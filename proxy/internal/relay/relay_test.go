@@ -348,7 +348,7 @@ func TestAPanicInTheBackgroundFailsOnlyItsExchange(t *testing.T) {
 	})
 }
 
-func TestAHeartbeatIsRefusedUnlessThereIsRoomForEveryBrokerGroup(t *testing.T) {
+func TestANewClientIsRefusedUnlessThereIsRoomForEveryBrokerGroup(t *testing.T) {
 	run(t, nil, func(c *tester) {
 		const beat = `{"clientID":"me"}`
 		budget, another := &c.Cluster.ClientLinks, limits.Owner{User: "another"}
@@ -356,9 +356,15 @@ func TestAHeartbeatIsRefusedUnlessThereIsRoomForEveryBrokerGroup(t *testing.T) {
 		budget.Add(another, 1) // That leaves room for one connection.
 		c.Pass(2 * time.Second)
 		c.gets(c.ask(code.HeartBeat, nil, beat), code.SystemBusy)
+		c.gets(c.ask(ping, onA, ""), code.SystemBusy)
 		check.Equal(c, "the charges", budget.Used(), 1)
 
 		budget.Release(another, 1)
 		c.gets(c.ask(code.HeartBeat, nil, beat), code.Success)
+
+		c.SetBroker("added", c.B.Addr)
+		c.Pass(2 * time.Second)
+		c.gets(c.ask(code.HeartBeat, nil, beat), code.Success)
+		c.gets(c.ask(ping, fake.Fields{"bname": "added"}, ""), code.SystemBusy)
 	})
 }

@@ -60,7 +60,8 @@ func TestMaxConnectionsHoldsForTheConnectionsToBrokers(t *testing.T) {
 		})
 		w.Start(cluster.Run)
 		w.Pass(2 * time.Second)
-		check.Equal(w, "the limit", cluster.ClientLinks.Memory.Limit(limits.NoCeiling), int64(5*len(cluster.Brokers())))
+		check.Equal(w, "the limit for both protocols", cluster.ClientLinks.Memory.Limit(limits.NoCeiling),
+			int64(2*5*len(cluster.Brokers())))
 		check.Equal(w, "a warning", w.Logged("more than fits"), 1)
 	})
 }

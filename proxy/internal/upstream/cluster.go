@@ -319,7 +319,8 @@ func (c *Cluster) update(info *body.ClusterInfo) {
 			delete(c.groups, name)
 		}
 	}
-	c.ClientLinks.Memory.Promise("maxConnections", int64(c.cfg.MaxConnections)*int64(len(c.groups)))
+	const protocols = 2 // The setting holds for each.
+	c.ClientLinks.Memory.Promise("maxConnections", protocols*int64(c.cfg.MaxConnections)*int64(len(c.groups)))
 }
 
 func isStandby(broker string) bool { return strings.HasSuffix(broker, routeext.StandbySuffix) }

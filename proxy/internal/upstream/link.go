@@ -69,6 +69,12 @@ type attachment struct {
 	isUnwelcome atomic.Bool
 }
 
+func (a *attachment) noteHeartbeat(reply *remoting.Reply, err error) {
+	if err == nil {
+		a.isUnwelcome.Store(code.Response(reply.Code) == code.SystemBusy)
+	}
+}
+
 // attachmentOf takes a connection that current or attach has returned.
 func attachmentOf(conn *remoting.Conn) *attachment { return conn.Data.Load().(*attachment) }
 
@@ -260,8 +266,8 @@ func (l *Link) attempt(ctx context.Context, g *group, m *master, req *Request) (
 	}
 	reply, err := l.transmit(ctx, conn, req, h, body)
 	req.NoteAttempt(reply, err)
-	if err == nil && req.Code == code.HeartBeat {
-		to.isUnwelcome.Store(code.Response(reply.Code) == code.SystemBusy)
+	if req.Code == code.HeartBeat {
+		to.noteHeartbeat(reply, err)
 	}
 	return reply, err
 }
@@ -346,7 +352,7 @@ func (l *Link) attach(ctx context.Context, g *group, m *master) (*remoting.Conn,
 	if beat := l.heartbeat; beat != nil {
 		// A heartbeat that cannot leave has been refused to its client, and must not fail another request.
 		if h, body, err := l.cluster.stamp(*beat, a); err == nil {
-			_ = conn.Oneway(beat.Code, h, body)
+			conn.Go(beat.Code, h, body, a.noteHeartbeat)
 		}
 	}
 	return conn, nil
@@ -415,8 +421,8 @@ func (h linkHandler) Closed(conn *remoting.Conn) {
 		return
 	}
 	a.stop()
-	if a.isUnwelcome.Load() { // A new connection would only evict another. The next heartbeat tries again.
-		return
+	if a.isUnwelcome.Load() && a.master == a.group.master.Load() {
+		return // A new connection would only evict another. The next heartbeat tries again.
 	}
 	l := h.link
 	l.mu.Lock()

@@ -234,16 +234,22 @@ func TestALinkWithAHeartbeatFollowsItsGroups(t *testing.T) {
 	})
 }
 
-func TestALinkForWhichAMasterHadNoRoomWaitsForItsNextHeartbeat(t *testing.T) {
+func TestALinkDoesNotRejoinAMasterThatHadNoRoomForIt(t *testing.T) {
 	for answer, rejoins := range map[code.Response]int{code.SystemBusy: 0, code.NoPermission: 1} {
 		fake.Run(t, nil, func(w *fake.World) {
 			link, beat := newLink(w, nil), upstream.Request{Code: code.HeartBeat}
 			link.SetHeartbeat(&beat)
 			w.A.On(code.HeartBeat, fake.Refuse(answer))
-			check.Must(link.Call(w.Context(), "a", beat))
-			w.A.Count(code.HeartBeat, 2)[0].Conn.Close()
+			check.NoError(w, do(w, link, "a"))
+			w.Pass(time.Second)
+			w.A.One(code.HeartBeat).Conn.Close()
 			w.Pass(time.Second)
 			w.A.Count(code.HeartBeat, rejoins)
+
+			check.Must(link.Call(w.Context(), "a", beat))
+			w.SetBroker("a", w.B.Addr)
+			w.Pass(2 * time.Second)
+			w.B.One(code.HeartBeat)
 		})
 	}
 }
