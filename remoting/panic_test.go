@@ -59,12 +59,27 @@ func TestAPanicAfterABurstEndsItsConnectionInOrder(t *testing.T) {
 	var closed atomic.Bool
 	router := table(echoTable...)
 	router.OnBurst = func() { panic("after a burst") }
-	router.OnClose = func(*Conn) {
-		closed.Store(true)
-		panic("at the end") // The server must still stop.
-	}
+	router.OnClose = func(*Conn) { closed.Store(true) }
 	srv, _ := startServer(t, ServerConfig{Loop: "std"}, router)
 	check.Must(dialRaw(t, srv.at()).Write(request(1, 0)))
 	check.Eventually(t, "the panic is contained", func() bool { return panics.Count() > before })
 	check.Equal(t, "the handler is told of the end", closed.Load(), true)
+}
+
+func TestAPanicAtTheEndOfAConnectionLetsTheServerGoOnAndStop(t *testing.T) {
+	defer panics.Expect()()
+	for _, loop := range []string{"std", "netpoll"} {
+		before := panics.Count()
+		router := table(echoTable...)
+		router.OnClose = func(*Conn) { panic("at the end") }
+		srv, stop := startServer(t, ServerConfig{Loop: loop}, router)
+		for ended := range 2 {
+			nc := dialRaw(t, srv.at())
+			check.Must(nc.Write(request(1, 0)))
+			readFrame(t, nc)
+			check.NoError(t, nc.Close())
+			check.Eventually(t, "the panic is contained", func() bool { return int(panics.Count()-before) > ended })
+		}
+		stop()
+	}
 }

@@ -395,8 +395,8 @@ func (s *Server) remove(c *Conn) {
 	delete(s.conns, c)
 	s.mu.Unlock()
 	s.release(c.entry)
-	defer s.live.Done()
-	c.onClosed()
+	_ = panics.Contain(s.log, c.onClosed) // The connection has ended anyway.
+	s.live.Done()
 }
 
 // open looks at the first byte of a connection and gives it to the loop that fits: TLS and proxied ones to a goroutine (this

@@ -845,7 +845,7 @@ var lockers = map[string][]string{
 		"Add", "Held", "Take",
 	},
 	"internal/base/limits/conns.go": {
-		"Close", "Held", "Identify", "IsCongested", "MarkBuffered", "Open", "Owner", "SetEvict",
+		"Close", "Held", "Identify", "MarkBuffered", "Open", "Owner", "SetEvict",
 	},
 	"internal/base/limits/ledger.go": {
 		"Open",
@@ -1029,6 +1029,9 @@ var lockers = map[string][]string{
 	},
 	"proxy/internal/upstream/cache.go": {
 		"expire", "get", "reload",
+	},
+	"proxy/internal/upstream/charge.go": {
+		"Reserve", "releaseCharges",
 	},
 	"proxy/internal/upstream/cluster.go": {
 		"Brokers", "Ready", "lookup", "update",
