@@ -57,7 +57,8 @@ var (
 	ClientKind  = Kind{Clients, 1 << 10, 2}
 	// ClientNameKind counts the names that a proxy keeps for its clients, beyond those of ClientKind.
 	ClientNameKind = Kind{Clients, 1, 1}
-	// ClientLinkKind counts the connections that a proxy opens to brokers for single clients. One with TLS takes 36 KiB.
+	// ClientLinkKind counts the connections that a proxy opens to brokers for single clients. With TLS, one
+	// takes 36 KiB.
 	ClientLinkKind = Kind{Clients, 40 << 10, 4}
 )
 
