@@ -48,7 +48,7 @@ const (
 		"while a broker serves consumers without enough replicas or without its master."
 	StaleRead Exemption = "A replica other than the current master can answer a query with an older value."
 	Forwarded Exemption = "A replica that forwards a request during a failover can repeat it."
-	ClockStep Exemption = "With fewer, or if most clocks jump, a jump can shorten a delay or an invisible time."
+	ClockStep Exemption = "With fewer, or if most clocks jump, a wrong clock can shorten a delay or an invisible time."
 )
 
 // Excuse returns the exemption that covers a breach, or "". It runs while the history is locked.
