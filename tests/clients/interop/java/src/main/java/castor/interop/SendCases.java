@@ -168,6 +168,8 @@ final class SendCases {
             p.setMaxMessageSize(2 * BODY_LIMIT);
             p.setCompressMsgBodyOverHowmuch(2 * BODY_LIMIT);
             p.setSendMsgTimeout(10_000);
+            // A heartbeat waits behind the large body. If it timed out, the client would reconnect and send again.
+            p.setMqClientApiTimeout(10_000);
         });
         byte[] body = new byte[BODY_LIMIT];
         new Random(1).nextBytes(body);
