@@ -45,6 +45,8 @@ class Driver(Process):
                     case ["@", group, body]:
                         self.times[group].append(time.monotonic())
                         self.bodies[group].append(body)
+                    case [""]:  # Java begins each report with a line end.
+                        pass
                     case _:
                         out.write(line)
         self._answers.put(None)

@@ -28,6 +28,7 @@ public final class Protocol {
     }
 
     public static void report(String group, Object body) {
-        OUT.println("@ " + group + " " + body.toString().replace('\n', ' '));
+        // A library may have printed a part of a line.
+        OUT.print("\n@ " + group + " " + body.toString().replace('\n', ' ') + "\n");
     }
 }
