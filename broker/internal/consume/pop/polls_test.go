@@ -2,6 +2,7 @@ package pop_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -67,9 +68,12 @@ func TestWaitingRequest(t *testing.T) {
 		f.pop()
 		waiting := []*reply{f.pop(patiently, upTo(1)), f.pop(patiently, upTo(1)), f.pop(patiently, upTo(1))}
 		f.Commit(state.ResetPut("G", "T", 0, 0))
-		for i, want := range []string{"a", "b", "c"} {
-			waiting[i].is(want)
+		var got []string
+		for _, r := range waiting {
+			got = append(got, r.summary())
 		}
+		slices.Sort(got) // Requests that are awake at the same time take in any order.
+		check.Equal(t, "replies", strings.Join(got, " "), "a b c")
 	})
 	scenario(t, "passes rejected messages after a second", func(_ *testing.T, f *fixture) {
 		x, y := f.pop(patiently, tagged("x")), f.pop(patiently, tagged("y"))
