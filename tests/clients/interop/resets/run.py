@@ -44,6 +44,8 @@ FOLLOW_SECONDS = 120
 class World:
     def __init__(self, cluster: Cluster) -> None:
         self.cluster, self.admin = cluster, MQAdmin(cluster)
+        # A JVM's first TLS handshake is slow, and would outlast mqadmin's timeout while all cases start.
+        self.admin("topicList").ok()
         self.programs = {name: self._start(name) for name in ("java4", "java5", "go")}
 
     def _start(self, name: str) -> Driver:
