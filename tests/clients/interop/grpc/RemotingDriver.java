@@ -21,6 +21,7 @@ public class RemotingDriver implements TransactionListener {
             if (!verb.equals("push")) producer.fetchPublishMessageQueues(topic);
             Message m = new Message(topic, "tag", word.getBytes());
             switch (verb) {
+                case "route" -> { }
                 case "send" -> producer.send(m);
                 case "transaction" -> producer.sendMessageInTransaction(m, word);
                 default -> consume(topic, word);

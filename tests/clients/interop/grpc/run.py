@@ -136,6 +136,9 @@ def scenarios(suite: Suite, site: Cluster, entry: Server) -> list[Driver]:
     ports = {"remoting": entry.port if isinstance(site, Recommended) else entry.port + 1}  # A host has one for both.
     drivers = list(POOL.map(lambda name: start(site, name, f"{entry.ip}:{ports.get(name, entry.port)}"), names))
     topic = create(site, "all")
+    if "remoting" in names:  # A busy JVM's first TLS handshake can outlast its request, and the client does not retry.
+        remoting = drivers[names.index("remoting")]
+        wait("the remoting client's first route", lambda: remoting.attempt("route", topic, "")[0])
     jobs = []
     for d in drivers:
         cases = [transactions, push, simple, fifo, delay, priority][:{"remoting": 1, "java508": 5}.get(d.name)]
