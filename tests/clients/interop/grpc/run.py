@@ -18,7 +18,7 @@ from pathlib import Path
 
 from tests.clients.interop.grpc.proxied import BROKER_KEYS, MESSAGE_KEYS, TRACE_TOPIC, create, local_proxy, proxy
 from tests.lib import REPOSITORY, builds, clusters, frames
-from tests.lib.checks import check, expect, until
+from tests.lib.checks import check, expect, until, wait
 from tests.lib.clusters import Cluster
 from tests.lib.drivers import Driver
 from tests.lib.mqadmin import MQAdmin
