@@ -266,7 +266,9 @@ func (r *request) claim(op *lease.Op, read lease.Position, picks []pick) error {
 	defer m.mu.Unlock()
 	op.Now = m.now()
 	pos := r.positionLocked(op.Key)
-	if pos.ByKey || pos.Next != read.Next || pos.Repeated != read.Repeated || pos.BlockedUntil > op.Now {
+	isOvertaken := pos.Next != read.Next || pos.Repeated != read.Repeated
+	isBlocked := pos.BlockedUntil > op.Now
+	if pos.ByKey || isOvertaken || isBlocked {
 		return errContended
 	}
 	if len(picks) > 0 && r.Result.PopTimeMs == 0 {
