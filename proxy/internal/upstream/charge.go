@@ -1,15 +1,13 @@
 package upstream
 
 import (
-	"slices"
-
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
 // Reserve charges a client's link for one connection to each of the broker groups that it does not have yet, or
 // for none of them if it returns SYSTEM_BUSY. The charge lasts until Close, so a client that has been admitted can
-// follow a failover. The proxy's own links and requests are free.
+// follow a failover. The proxy's own links and requests are free. The names must be distinct.
 func (l *Link) Reserve(caller *Caller, brokers ...string) error {
 	if !l.isOfOneClient || caller == nil {
 		return nil
@@ -22,7 +20,7 @@ func (l *Link) Reserve(caller *Caller, brokers ...string) error {
 	}
 	var added []string
 	for _, broker := range brokers {
-		if _, isCharged := l.charged[broker]; !isCharged && !slices.Contains(added, broker) {
+		if _, isCharged := l.charged[broker]; !isCharged {
 			added = append(added, broker)
 		}
 	}
