@@ -72,7 +72,8 @@ func TestWaitingRequest(t *testing.T) {
 		for _, r := range waiting {
 			got = append(got, r.summary())
 		}
-		slices.Sort(got) // Requests that are awake at the same time take in any order.
+		// A take that overtakes the dispatch of the reset is void and is repeated, so the order may change.
+		slices.Sort(got)
 		check.Equal(t, "replies", strings.Join(got, " "), "a b c")
 	})
 	scenario(t, "passes rejected messages after a second", func(_ *testing.T, f *fixture) {
