@@ -18,7 +18,7 @@ from pathlib import Path
 
 from tests.clients.interop.grpc.proxied import BROKER_KEYS, MESSAGE_KEYS, TRACE_TOPIC, create, local_proxy, proxy
 from tests.lib import REPOSITORY, builds, clusters, frames
-from tests.lib.checks import check, expect, until, wait
+from tests.lib.checks import check, expect, until
 from tests.lib.clusters import Cluster
 from tests.lib.drivers import Driver
 from tests.lib.mqadmin import MQAdmin
@@ -138,7 +138,7 @@ def scenarios(suite: Suite, site: Cluster, entry: Server) -> list[Driver]:
     topic = create(site, "all")
     if "remoting" in names:  # A busy JVM's first TLS handshake can outlast its request, and the client does not retry.
         remoting = drivers[names.index("remoting")]
-        wait("the remoting client's first route", lambda: remoting.attempt("route", topic, "")[0])
+        until("the remoting client's first route", functools.partial(remoting, "route", topic, ""))
     jobs = []
     for d in drivers:
         cases = [transactions, push, simple, fifo, delay, priority][:{"remoting": 1, "java508": 5}.get(d.name)]
