@@ -22,6 +22,9 @@ import (
 // caseDeadline bounds the waiting of one test. The slowest step is the client's rebalance, every 20 seconds.
 const caseDeadline = 60 * time.Second
 
+// attemptTimeout is the fixed time after which the client repeats a send that has got no answer.
+const attemptTimeout = 3 * time.Second
+
 var (
 	namesrv    = os.Getenv("NAMESRV")
 	brokerAddr = os.Getenv("BROKER_ADDR")
@@ -122,7 +125,12 @@ func sendOne(t *testing.T, p rocketmq.Producer, messages ...*primitive.Message) 
 	var result *primitive.SendResult
 	eventually(t, "a broker that is not busy", func() bool {
 		var err error
-		if result, err = p.SendSync(t.Context(), messages...); busy(err) {
+		began := time.Now()
+		result, err = p.SendSync(t.Context(), messages...)
+		if time.Since(began) >= attemptTimeout {
+			t.Log("the client has repeated a send, which may be stored twice") // The suite turmoil looks for this.
+		}
+		if busy(err) {
 			return false
 		}
 		must(t, err)

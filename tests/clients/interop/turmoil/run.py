@@ -21,9 +21,10 @@ RESULT = re.compile(r"(?:ok|FAIL) ([^ :]+)")
 # What a client says whose request was under way to a broker that died, or went to one that was not there, and what a case says that measures time,
 # that has seen two masters, or whose query two addresses of the group answered, since one of them got it a tenth of a second late.
 # Requests that clients do not try again by themselves (of tools, queries, pull consumers, of one fixed broker) may end so: their case is run again.
+# So is a failed case whose client has repeated a send, because the master that died may have stored it.
 AGAIN = re.compile(r"RemotingConnectException|RemotingSendRequestException|RemotingTimeoutException|Invoke Broker\[|connection refused|EOF|broken pipe|reset by peer|"
                    r"connection closed|not online|CODE: 208|\bms\b.*: want|took \d+ ms|not within|waited \d+m|did not end|SIGSEGV|"
-                   r"came after .* due|call timeout|the store host|want \[(\w+)\], got \[\1, \1\]")
+                   r"came after .* due|call timeout|the store host|has repeated a send|want \[(\w+)\], got \[\1, \1\]")
 ATTEMPTS = 6
 
 # What some cases may say while masters are killed, and why.
