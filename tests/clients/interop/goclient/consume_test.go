@@ -60,10 +60,15 @@ func TestPushOrderly(t *testing.T) {
 		t.Error("the message to be refused never came")
 	}
 	for key, bodies := range order {
-		for i, body := range bodies {
-			if body != fmt.Sprint(i) {
-				t.Fatalf("%s was consumed as %v", key, bodies)
+		for i, body := range slices.Compact(slices.Clone(bodies)) {
+			if body != fmt.Sprint(i) { // The suite turmoil never repeats a case that says this.
+				t.Fatalf("%s has lost its order: %v", key, bodies)
 			}
+		}
+	}
+	for key, bodies := range order {
+		if len(bodies) != perKey {
+			t.Fatalf("%s was consumed as %v", key, bodies)
 		}
 	}
 }

@@ -5,9 +5,12 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"fmt"
+	"net"
 	"os"
+	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -22,12 +25,11 @@ import (
 // caseDeadline bounds the waiting of one test. The slowest step is the client's rebalance, every 20 seconds.
 const caseDeadline = 60 * time.Second
 
-// attemptTimeout is the fixed time after which the client repeats a send that has got no answer.
-const attemptTimeout = 3 * time.Second
-
 var (
 	namesrv    = os.Getenv("NAMESRV")
 	brokerAddr = os.Getenv("BROKER_ADDR")
+	// lastMaster is the address of the broker that has answered the last send of any test.
+	lastMaster atomic.Value
 )
 
 func TestMain(m *testing.M) {
@@ -38,6 +40,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv("ROCKETMQ_GO_LOG_LEVEL") == "" {
 		rlog.SetLogLevel("fatal")
 	}
+	lastMaster.Store(brokerAddr)
 	os.Exit(m.Run())
 }
 
@@ -123,14 +126,10 @@ func send(t *testing.T, p rocketmq.Producer, topic, prefix string, count int) []
 func sendOne(t *testing.T, p rocketmq.Producer, messages ...*primitive.Message) *primitive.SendResult {
 	t.Helper()
 	var result *primitive.SendResult
+	masterBefore := lastMaster.Load()
 	eventually(t, "a broker that is not busy", func() bool {
 		var err error
-		began := time.Now()
-		result, err = p.SendSync(t.Context(), messages...)
-		if time.Since(began) >= attemptTimeout {
-			t.Log("the client has repeated a send, which may be stored twice") // The suite turmoil looks for this.
-		}
-		if busy(err) {
+		if result, err = p.SendSync(t.Context(), messages...); busy(err) {
 			return false
 		}
 		must(t, err)
@@ -139,7 +138,21 @@ func sendOne(t *testing.T, p rocketmq.Producer, messages ...*primitive.Message) 
 	if result.Status != primitive.SendOK {
 		t.Fatalf("the send was answered %v, want SEND_OK", result)
 	}
+	master := storeHost(t, result)
+	lastMaster.Store(master)
+	if master != masterBefore {
+		t.Log("the master has changed, so a send may be stored twice") // The suite turmoil looks for this.
+	}
 	return result
+}
+
+// storeHost returns the address of the broker that has stored a message, or the first message of a batch.
+func storeHost(t *testing.T, result *primitive.SendResult) string {
+	t.Helper()
+	first, _, _ := strings.Cut(result.OffsetMsgID, ",")
+	id, err := primitive.UnmarshalMsgID([]byte(first))
+	must(t, err)
+	return net.JoinHostPort(id.Addr, strconv.Itoa(id.Port))
 }
 
 func busy(err error) bool { return err != nil && strings.Contains(err.Error(), "CODE: 2,") }

@@ -21,11 +21,13 @@ RESULT = re.compile(r"(?:ok|FAIL) ([^ :]+)")
 # What a client says whose request was under way to a broker that died, or went to one that was not there, and what a case says that measures time,
 # that has seen two masters, or whose query two addresses of the group answered, since one of them got it a tenth of a second late.
 # Requests that clients do not try again by themselves (of tools, queries, pull consumers, of one fixed broker) may end so: their case is run again.
-# So is a failed case whose client has repeated a send, because the master that died may have stored it.
+# So is a failed case whose send has met a new master, because the one that died may have stored it too.
 AGAIN = re.compile(r"RemotingConnectException|RemotingSendRequestException|RemotingTimeoutException|Invoke Broker\[|connection refused|EOF|broken pipe|reset by peer|"
                    r"connection closed|not online|CODE: 208|\bms\b.*: want|took \d+ ms|not within|waited \d+m|did not end|SIGSEGV|"
-                   r"came after .* due|call timeout|the store host|has repeated a send|want \[(\w+)\], got \[\1, \1\]")
+                   r"came after .* due|call timeout|the store host|may be stored twice|want \[(\w+)\], got \[\1, \1\]")
 ATTEMPTS = 6
+# No failover excuses this.
+DISORDER = "has lost its order"
 
 # What some cases may say while masters are killed, and why.
 CONFIG = "a broker's configuration is its own, and goes with it"
@@ -69,6 +71,10 @@ class Trouble(threading.Thread):
             self.group.heal()
 
 
+def may_repeat(failure: str) -> bool:
+    return AGAIN.search(failure) is not None and DISORDER not in failure
+
+
 def repeat(suite: Suite, results: Callable[[str], Iterator[str]], case: str = "", attempts: int = ATTEMPTS) -> None:
     """Runs another suite's cases, or only the one named, and then again each whose failure allows that."""
     again = []
@@ -78,7 +84,7 @@ def repeat(suite: Suite, results: Callable[[str], Iterator[str]], case: str = ""
             continue
         if line.startswith("FAIL ") and name in EXCUSED and EXCUSED[name][0] in line:
             line = f"excused {name}: {EXCUSED[name][1]}"
-        elif line.startswith("FAIL ") and AGAIN.search(line) and attempts and name not in ("java", "build"):
+        elif line.startswith("FAIL ") and may_repeat(line) and attempts and name not in ("java", "build"):
             again.append(name)
             line = f"again {line[5:]}"
         suite.record(line)
