@@ -67,8 +67,10 @@ func TestPushOrderly(t *testing.T) {
 		}
 	}
 	for key, bodies := range order {
-		if len(bodies) != perKey {
-			t.Fatalf("%s was consumed as %v", key, bodies)
+		for i, body := range bodies {
+			if body != fmt.Sprint(i) {
+				t.Fatalf("%s was consumed as %v", key, bodies)
+			}
 		}
 	}
 }
