@@ -60,17 +60,14 @@ func TestPushOrderly(t *testing.T) {
 		t.Error("the message to be refused never came")
 	}
 	for key, bodies := range order {
-		for i, body := range slices.Compact(slices.Clone(bodies)) {
+		withoutRepeats := slices.Compact(slices.Clone(bodies))
+		for i, body := range withoutRepeats {
 			if body != fmt.Sprint(i) { // The suite turmoil never repeats a case that says this.
 				t.Fatalf("%s has lost its order: %v", key, bodies)
 			}
 		}
-	}
-	for key, bodies := range order {
-		for i, body := range bodies {
-			if body != fmt.Sprint(i) {
-				t.Fatalf("%s was consumed as %v", key, bodies)
-			}
+		if len(withoutRepeats) != len(bodies) { // The other keys must still be checked for their order.
+			t.Errorf("%s was consumed as %v", key, bodies)
 		}
 	}
 }
