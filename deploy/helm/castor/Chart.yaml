@@ -2,5 +2,5 @@ apiVersion: v2
 name: castor
 description: Name servers, controllers and replicated broker groups for RocketMQ clients
 type: application
-version: 0.8.0
-appVersion: 0.8.0
+version: 0.9.0
+appVersion: 0.9.0
