@@ -21,7 +21,6 @@ import (
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
-	"github.com/castor-mq/castor/internal/rocketmq/floatingip"
 	"github.com/castor-mq/castor/internal/telemetry/diagnostics"
 	"github.com/castor-mq/castor/internal/version"
 	"github.com/castor-mq/castor/remoting"
@@ -301,7 +300,7 @@ func (s *Server) electMaster(r *remoting.Request, h *header.ElectMasterRequest) 
 	if err := s.checkCandidates(g, e); err != nil {
 		return err
 	}
-	_, byReplica := r.Ext(floatingip.FieldByReplica)
+	_, byReplica := r.Ext(adminext.ByReplicaField)
 	isOperators := h.DesignateElect && !byReplica
 	return s.change(r, e, &header.ElectMasterResponse{}, func(w call, res Result) {
 		if isOperators {

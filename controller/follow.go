@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/castor-mq/castor/internal/rocketmq/floatingip"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
 // This file decides when a master moves to the replica whose host has the group's floating IP. It
@@ -38,8 +38,8 @@ const (
 
 // addressReport is what a replica's last heartbeat has said.
 type addressReport struct {
-	claim       floatingip.Claim
-	chosenEpoch int32 // See floatingip.FieldChosenEpoch.
+	claim       adminext.AddressClaim
+	chosenEpoch int32 // See adminext.ChosenEpochField.
 }
 
 // possibleSwitch is a switch that is possible, and the state of the group in which it is.
@@ -66,7 +66,7 @@ func (f *following) hear(id int64, r addressReport) int32 {
 	switch {
 	case r.claim.HasAddress():
 		r.chosenEpoch = max(r.chosenEpoch, f.reports[id].chosenEpoch)
-	case r.claim == floatingip.Absent:
+	case r.claim == adminext.AddressAbsent:
 		r.chosenEpoch = 0
 	default:
 		delete(f.reports, id)
@@ -103,7 +103,7 @@ func (f *following) claimant(g *Group, l *Liveness, now time.Time) int64 {
 		return noMaster
 	}
 	id := holders[0]
-	if id == g.Master || f.reports[id].claim != floatingip.Claimed {
+	if id == g.Master || f.reports[id].claim != adminext.AddressClaimed {
 		return noMaster
 	}
 	m, _ := newMovable(g, Ballot(g, l, now).Alive, nil)

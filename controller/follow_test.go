@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/rocketmq/floatingip"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
@@ -16,7 +16,7 @@ type floating struct {
 	g      *Group
 	table  *Liveness
 	now    time.Time
-	claims map[int64]floatingip.Claim // A replica without an entry is silent.
+	claims map[int64]adminext.AddressClaim // A replica without an entry is silent.
 	vitals map[int64]Vitals
 	failed failures
 }
@@ -30,8 +30,10 @@ func newFloating(t *testing.T) *floating {
 }
 
 func (f *floating) moveTo(id int64) {
-	f.claims = map[int64]floatingip.Claim{1: floatingip.Absent, 2: floatingip.Absent, 3: floatingip.Absent}
-	f.claims[id] = floatingip.Claimed
+	f.claims = map[int64]adminext.AddressClaim{
+		1: adminext.AddressAbsent, 2: adminext.AddressAbsent, 3: adminext.AddressAbsent,
+	}
+	f.claims[id] = adminext.AddressClaimed
 }
 
 // run lets time pass, and returns the first switch that is due with the time until it.
@@ -72,12 +74,12 @@ func TestWhenAMasterFollowsItsAddress(t *testing.T) {
 	}{
 		"one holder":        {func(*floating) {}, "2 after 8s"},
 		"on the master":     {func(f *floating) { f.moveTo(1) }, stays},
-		"no holder":         {func(f *floating) { f.claims[2] = floatingip.Absent }, stays},
-		"two holders":       {func(f *floating) { f.claims[3] = floatingip.Held }, stays},
-		"the master too":    {func(f *floating) { f.claims[1] = floatingip.Held }, stays},
-		"an older master":   {func(f *floating) { f.claims[1] = floatingip.Unknown }, stays},
-		"an older follower": {func(f *floating) { f.claims[3] = floatingip.Unknown }, stays},
-		"unwilling":         {func(f *floating) { f.claims[2] = floatingip.Held }, stays},
+		"no holder":         {func(f *floating) { f.claims[2] = adminext.AddressAbsent }, stays},
+		"two holders":       {func(f *floating) { f.claims[3] = adminext.AddressHeld }, stays},
+		"the master too":    {func(f *floating) { f.claims[1] = adminext.AddressHeld }, stays},
+		"an older master":   {func(f *floating) { f.claims[1] = adminext.AddressUnknown }, stays},
+		"an older follower": {func(f *floating) { f.claims[3] = adminext.AddressUnknown }, stays},
+		"unwilling":         {func(f *floating) { f.claims[2] = adminext.AddressHeld }, stays},
 		"out of sync":       {func(f *floating) { f.g.SyncStateSet = []int64{1, 3} }, stays},
 		"sick":              {func(f *floating) { f.vitals[2] = Vitals{Sick: true} }, stays},
 		"a sick member":     {func(f *floating) { f.vitals[3] = Vitals{Sick: true} }, stays},
@@ -87,7 +89,7 @@ func TestWhenAMasterFollowsItsAddress(t *testing.T) {
 		"too few zones":     {func(f *floating) { f.place(2, Placement{Zone: "a", MinZones: 2}) }, stays},
 		"just relieved":     {func(f *floating) { f.failed = failures{[]int64{2}, 0, f.now} }, "2 after 1m8s"},
 		"a lost holder": {func(f *floating) {
-			f.claims[3], f.g.SyncStateSet = floatingip.Claimed, []int64{1, 2}
+			f.claims[3], f.g.SyncStateSet = adminext.AddressClaimed, []int64{1, 2}
 			f.run(time.Minute)
 			delete(f.claims, 3)
 		}, "2 after 9s"},
@@ -101,7 +103,7 @@ func TestWhenAMasterFollowsItsAddress(t *testing.T) {
 func TestAClaimThatTheLeaderDoesNotHearItselfIsUnknown(t *testing.T) {
 	f := newFloating(t)
 	f.run(time.Second)
-	check.Equal(t, "the stale claim of a live replica", f.reports[3].claim, floatingip.Absent)
+	check.Equal(t, "the stale claim of a live replica", f.reports[3].claim, adminext.AddressAbsent)
 	delete(f.claims, 3)
 	for range 20 {
 		f.table.Step(&Report{From: "n1", Alive: []Sighting{{Broker: Broker{f.g.Name, 3}}}}, f.now)
@@ -156,7 +158,7 @@ func TestSpreadingLeavesAMasterAtItsAddress(t *testing.T) {
 	f.mu.Lock()
 	for _, name := range []string{testGroup, "other"} {
 		f.following[name] = &following{reports: map[int64]addressReport{
-			1: {claim: floatingip.Held}, 2: {claim: floatingip.Absent}, 3: {claim: floatingip.Absent},
+			1: {claim: adminext.AddressHeld}, 2: {claim: adminext.AddressAbsent}, 3: {claim: adminext.AddressAbsent},
 		}}
 	}
 	f.mu.Unlock()

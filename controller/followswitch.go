@@ -8,7 +8,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
-	"github.com/castor-mq/castor/internal/rocketmq/floatingip"
 	"github.com/castor-mq/castor/remoting"
 )
 
@@ -16,9 +15,10 @@ import (
 
 // hearAddress takes the claim of a heartbeat, and returns the fields for its answer.
 func (s *Server) hearAddress(r *remoting.Request, b Broker) []string {
-	report := addressReport{chosenEpoch: int32(numberField(r, floatingip.FieldChosenEpoch))}
-	text, _ := r.Ext(floatingip.FieldClaim)
-	for _, known := range []floatingip.Claim{floatingip.Absent, floatingip.Held, floatingip.Claimed} {
+	report := addressReport{chosenEpoch: int32(numberField(r, adminext.ChosenEpochField))}
+	text, _ := r.Ext(adminext.AddressClaimField)
+	claims := []adminext.AddressClaim{adminext.AddressAbsent, adminext.AddressHeld, adminext.AddressClaimed}
+	for _, known := range claims {
 		if text == string(known) {
 			report.claim = known // The request's bytes must not be kept.
 		}
@@ -34,7 +34,7 @@ func (s *Server) hearAddress(r *remoting.Request, b Broker) []string {
 		s.following[b.Group] = f
 	}
 	if epoch := f.hear(b.ID, report); epoch != 0 {
-		return []string{floatingip.FieldChosenEpoch, strconv.Itoa(int(epoch))}
+		return []string{adminext.ChosenEpochField, strconv.Itoa(int(epoch))}
 	}
 	return nil
 }

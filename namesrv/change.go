@@ -3,7 +3,7 @@ package namesrv
 import (
 	"strings"
 
-	"github.com/castor-mq/castor/internal/cluster/tablechange"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting"
 )
 
@@ -14,9 +14,9 @@ type tableChange struct {
 }
 
 func readTableChange(r *remoting.Request) (c tableChange) {
-	c.follows, _ = r.Ext(tablechange.Follows)
+	c.follows, _ = r.Ext(routeext.FollowsVersion)
 	if c.follows != "" {
-		c.deleted, _ = r.Ext(tablechange.Deleted)
+		c.deleted, _ = r.Ext(routeext.DeletedTopics)
 	}
 	return c
 }
@@ -28,7 +28,7 @@ func (t *RouteTable) lacksBasis(r *Registration) bool {
 	}
 	for _, m := range t.places[place{r.Cluster, r.Addr}] {
 		if m.name == r.Name && m.id == r.ID {
-			return tablechange.Version(m.version) != r.change.follows
+			return routeext.TableVersion(m.version) != r.change.follows
 		}
 	}
 	return true
@@ -39,7 +39,7 @@ func (t *RouteTable) takeDeletions(g *group, r *Registration, fx *Effects) {
 	if r.ID != masterID || r.change.deleted == "" {
 		return
 	}
-	for name := range strings.SplitSeq(strings.Clone(r.change.deleted), tablechange.Separator) {
+	for name := range strings.SplitSeq(strings.Clone(r.change.deleted), routeext.TopicSeparator) {
 		t.keyHolders.remove(name, r.Name, fx)
 		if g.has(name) {
 			t.dropWithStandby(name, r.Name, fx)

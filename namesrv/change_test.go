@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/cluster/tablechange"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -14,14 +13,14 @@ import (
 
 func TestAChangeAppliesOnlyToTheTableThatItFollows(t *testing.T) {
 	f := start(t, nil)
-	known, other := tablechange.Version(body.DataVersion{}), tablechange.Version(body.DataVersion{Counter: 7})
+	known, other := routeext.TableVersion(body.DataVersion{}), routeext.TableVersion(body.DataVersion{Counter: 7})
 	register := func(id int64, topics []string, fields ...string) string {
 		h := rocketmq.WithFields(registerHeader("a", id, fmt.Sprint("a:", id+1)), fields...)
-		_, current := f.ok(code.RegisterBroker, h, registerBody(topics...)).Ext(tablechange.Current)
+		_, current := f.ok(code.RegisterBroker, h, registerBody(topics...)).Ext(routeext.TableCurrent)
 		return fmt.Sprint(current, f.topics())
 	}
 	change := func(id int64, follows, deleted string, topics ...string) string {
-		return register(id, topics, tablechange.Follows, follows, tablechange.Deleted, deleted)
+		return register(id, topics, routeext.FollowsVersion, follows, routeext.DeletedTopics, deleted)
 	}
 	all := []string{"A", "B", "C"}
 	check.Equal(t, "after a restart", change(0, known, "A", "D", "E"), "false []")

@@ -15,7 +15,6 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/cluster/closing"
-	"github.com/castor-mq/castor/internal/cluster/tablechange"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
@@ -193,7 +192,7 @@ func (s *Server) registerBroker(r *remoting.Request, h *header.RegisterBrokerReq
 		response = rocketmq.WithFields(response, routeext.Supported, "true")
 	}
 	if reg.Full || reg.change.follows != "" {
-		response = rocketmq.WithFields(response, tablechange.Current, "true")
+		response = rocketmq.WithFields(response, routeext.TableCurrent, "true")
 	}
 	return r.OK(s.withListenerNames(response), order)
 }

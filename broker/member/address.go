@@ -3,29 +3,29 @@ package member
 import (
 	"strconv"
 
-	"github.com/castor-mq/castor/internal/rocketmq/floatingip"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/header"
 )
 
 // addressReport is the part of a heartbeat that concerns a floating IP.
 type addressReport struct {
-	claim       floatingip.Claim
+	claim       adminext.AddressClaim
 	chosenEpoch int32
 }
 
 func (a addressReport) appendFields(w *header.Writer) {
-	if a.claim != floatingip.Unknown {
-		w.String(floatingip.FieldClaim, string(a.claim))
+	if a.claim != adminext.AddressUnknown {
+		w.String(adminext.AddressClaimField, string(a.claim))
 	}
 	if a.chosenEpoch != 0 {
-		w.Int(floatingip.FieldChosenEpoch, int64(a.chosenEpoch))
+		w.Int(adminext.ChosenEpochField, int64(a.chosenEpoch))
 	}
 }
 
 // reportAddress forgets an operator's choice once this host no longer has the address.
 func (m *Member) reportAddress() (a addressReport) {
-	if c, ok := m.replica.(floatingip.Claimant); ok {
+	if c, ok := m.replica.(adminext.AddressClaimant); ok {
 		a.claim = c.AddressClaim()
 	}
 	if a.claim.HasAddress() {
@@ -38,7 +38,7 @@ func (m *Member) reportAddress() (a addressReport) {
 
 // noteChosenEpoch takes an operator's choice from the answer to a heartbeat.
 func (m *Member) noteChosenEpoch(r *remoting.Reply) {
-	text, ok := r.Ext(floatingip.FieldChosenEpoch)
+	text, ok := r.Ext(adminext.ChosenEpochField)
 	if !ok {
 		return
 	}

@@ -20,7 +20,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/rocketmq/floatingip"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -126,7 +126,7 @@ type Member struct {
 
 	layout        atomic.Pointer[Layout]
 	promisedZones atomic.Int32 // See MinZones.
-	chosenEpoch   atomic.Int32 // See floatingip.FieldChosenEpoch.
+	chosenEpoch   atomic.Int32 // See adminext.ChosenEpochField.
 
 	store storeFile
 	// confirmedAt is when the last question was asked whose answer agreed with the role.
@@ -336,7 +336,7 @@ type designation struct {
 // AppendFields implements header.Appender.
 func (h *designation) AppendFields(w *header.Writer) {
 	h.ElectMasterRequest.AppendFields(w)
-	w.Bool(floatingip.FieldByReplica, true)
+	w.Bool(adminext.ByReplicaField, true)
 	if len(h.alternatives) > 0 {
 		w.Bytes(election.FieldAlternatives, fastjson.Marshal(h.alternatives))
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/observe/inspect"
 	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/internal/base/limits"
-	"github.com/castor-mq/castor/internal/cluster/readers"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -76,8 +76,8 @@ func (x *ProgressHandlers) TimeSpans(r *remoting.Request, h *header.QueryConsume
 // GroupsOfTopic serves QUERY_TOPIC_CONSUME_BY_WHO.
 func (x *ProgressHandlers) GroupsOfTopic(r *remoting.Request, h *header.QueryTopicConsumeByWhoRequest) error {
 	groups := x.Inspect.GroupsOfTopic(h.Topic)
-	if _, asked := r.Ext(readers.Field); asked {
-		return replyJSON(r, &readers.Report{
+	if _, asked := r.Ext(adminext.ReadersField); asked {
+		return replyJSON(r, &adminext.Readers{
 			Groups: groups, Extended: true,
 			Locking: x.Inspect.LockersOfTopic(h.Topic), Pulling: x.Offsets.Pullers(h.Topic),
 		})

@@ -1,4 +1,5 @@
-// Package adminext defines the JSON responses to Castor's own administration requests.
+// Package adminext defines the bodies and fields of Castor's own administration requests, and its
+// extensions of Apache RocketMQ's requests to brokers and controllers.
 package adminext
 
 import "time"

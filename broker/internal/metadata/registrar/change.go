@@ -5,7 +5,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/cluster/tablechange"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/body"
 )
 
@@ -40,11 +40,11 @@ func (s *nameServer) registerChange(names []string) (done bool) {
 		return true
 	}
 	if s.takesChanges && *accepted == role {
-		req.follows = tablechange.Version(s.sentVersion)
-		req.deleted = strings.Join(deleted, tablechange.Separator)
+		req.follows = routeext.TableVersion(s.sentVersion)
+		req.deleted = strings.Join(deleted, routeext.TopicSeparator)
 	}
 	isActiveMaster := role.ID == 0 && role.Active
-	canDelete := req.follows != "" && isActiveMaster && len(req.deleted) <= tablechange.MaxDeletedBytes
+	canDelete := req.follows != "" && isActiveMaster && len(req.deleted) <= routeext.MaxDeletedBytes
 	if len(deleted) > 0 && !canDelete {
 		return false
 	}
@@ -57,6 +57,6 @@ func (s *nameServer) registerChange(names []string) (done bool) {
 		}
 		return true
 	}
-	_, applied := reply.Ext(tablechange.Current)
+	_, applied := reply.Ext(routeext.TableCurrent)
 	return applied || req.follows == ""
 }

@@ -10,8 +10,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/base/lifecycle"
-	"github.com/castor-mq/castor/internal/cluster/tablechange"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -26,13 +26,13 @@ func TestARegistrationCarriesOnlyTheChange(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		table := check.Must(body.DecodeRegisterBrokerBody(slices.Clone(r.Body))).TopicConfigSerializeWrapper
-		deleted, _ := r.Ext(tablechange.Deleted)
+		deleted, _ := r.Ext(routeext.DeletedTopics)
 		requests = append(requests, fmt.Sprint(len(table.TopicConfigTable), strings.Fields(deleted)))
-		if follows, isChange := r.Ext(tablechange.Follows); isChange && follows != known {
+		if follows, isChange := r.Ext(routeext.FollowsVersion); isChange && follows != known {
 			return r.OK(nil, nil)
 		}
-		known = tablechange.Version(table.DataVersion)
-		return r.OK(rocketmq.WithFields(nil, tablechange.Current, "true"), nil)
+		known = routeext.TableVersion(table.DataVersion)
+		return r.OK(rocketmq.WithFields(nil, routeext.TableCurrent, "true"), nil)
 	}
 	router := remoting.NewRouter(zap.NewNop(), []remoting.Route{{Code: code.RegisterBroker, Serve: serve}})
 	server := check.Must(remoting.NewServer(remoting.ServerConfig{Addr: "127.0.0.1:0"}, router, zap.NewNop()))
@@ -57,7 +57,7 @@ func TestARegistrationCarriesOnlyTheChange(t *testing.T) {
 	expect("before any registration", "2 []", "X")
 	expect("deletions", "0 [X Y]", "X", "Y")
 	expect("a change and a deletion", "1 [X]", "A", "X")
-	expect("too many deletions", "2 []", strings.Repeat("X", tablechange.MaxDeletedBytes+1))
+	expect("too many deletions", "2 []", strings.Repeat("X", routeext.MaxDeletedBytes+1))
 	s.sentVersion.Counter--
 	expect("after a missed change", "1 [], 2 []", "A")
 	role.Epoch++

@@ -14,7 +14,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/cluster/closing"
-	"github.com/castor-mq/castor/internal/cluster/tablechange"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting"
@@ -58,7 +57,7 @@ type nameServer struct {
 	sentVersion body.DataVersion // That of the last registration that succeeded.
 	renewed     basis            // That of the last periodic registration.
 
-	takesChanges bool // The name server reads the fields of package tablechange.
+	takesChanges bool // The name server answers with routeext.TableCurrent.
 
 	closings closings
 }
@@ -191,7 +190,7 @@ func (s *nameServer) registerAllLocked() {
 	s.topics = len(req.topics)
 	_, s.extended = reply.Ext(routeext.Supported)
 	s.isJava.Store(!s.extended)
-	_, s.takesChanges = reply.Ext(tablechange.Current)
+	_, s.takesChanges = reply.Ext(routeext.TableCurrent)
 	listenerNames, _ := reply.Ext(routeext.ListenerNames)
 	s.warnOfNamesLocked(compareNames(req, listenerNames))
 	s.standby.current = false

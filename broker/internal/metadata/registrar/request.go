@@ -4,7 +4,6 @@ import (
 	"maps"
 	"strconv"
 
-	"github.com/castor-mq/castor/internal/cluster/tablechange"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/body"
@@ -23,7 +22,7 @@ type request struct {
 
 	page, pages int // Both are 0 unless the table takes several requests.
 
-	follows, deleted string // See package tablechange.
+	follows, deleted string // See routeext.FollowsVersion.
 
 	topics   map[string]body.TopicConfig
 	mappings map[string]body.TopicQueueMappingInfo
@@ -114,10 +113,10 @@ func (q *request) AppendFields(w *header.Writer) {
 		w.Bool(full, true)
 	}
 	if q.follows != "" {
-		w.String(tablechange.Follows, q.follows)
+		w.String(routeext.FollowsVersion, q.follows)
 	}
 	if q.deleted != "" {
-		w.String(tablechange.Deleted, q.deleted)
+		w.String(routeext.DeletedTopics, q.deleted)
 	}
 	if q.renewal {
 		w.Bool(routeext.Renewal, true)

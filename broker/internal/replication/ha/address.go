@@ -10,7 +10,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/netw"
-	"github.com/castor-mq/castor/internal/rocketmq/floatingip"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
 // A replica tells the controllers whether its host has the IP of groupAddress, and they move the
@@ -79,20 +79,20 @@ func (c *Controlled) watchAddress(ctx context.Context) error {
 	return nil
 }
 
-var _ floatingip.Claimant = (*Controlled)(nil)
+var _ adminext.AddressClaimant = (*Controlled)(nil)
 
-// AddressClaim implements floatingip.Claimant. No replica claims the role while any host is
+// AddressClaim implements adminext.AddressClaimant. No replica claims the role while any host is
 // drained, so that a rolling restart gets one further switch at most, after its end.
-func (c *Controlled) AddressClaim() floatingip.Claim {
+func (c *Controlled) AddressClaim() adminext.AddressClaim {
 	keys := c.cfg.Conf()
 	address := c.address.Load()
 	switch {
 	case !address.Known || !keys.MasterFollowsAddress:
-		return floatingip.Unknown
+		return adminext.AddressUnknown
 	case !address.Here:
-		return floatingip.Absent
+		return adminext.AddressAbsent
 	case keys.DrainedHost != "" || isOutsideMasterZone(keys) || !c.canTakeOver():
-		return floatingip.Held
+		return adminext.AddressHeld
 	}
-	return floatingip.Claimed
+	return adminext.AddressClaimed
 }

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/cluster/readers"
 	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -16,9 +16,9 @@ import (
 const sampleSize = 32
 
 // Readers asks a broker how a topic is read.
-func (c *Client) Readers(ctx context.Context, addr, topic string) (*readers.Report, error) {
-	h := rocketmq.WithFields(&header.QueryTopicConsumeByWhoRequest{Topic: topic}, readers.Field, "true")
-	return cluster.Body[readers.Report](c.Call(ctx, addr, request{Code: code.QueryTopicConsumeByWho, Header: h}))
+func (c *Client) Readers(ctx context.Context, addr, topic string) (*adminext.Readers, error) {
+	h := rocketmq.WithFields(&header.QueryTopicConsumeByWhoRequest{Topic: topic}, adminext.ReadersField, "true")
+	return cluster.Body[adminext.Readers](c.Call(ctx, addr, request{Code: code.QueryTopicConsumeByWho, Header: h}))
 }
 
 // Pullers returns, by topic, the consumer groups that have pulled from a broker of Apache RocketMQ 5, whether

@@ -1,0 +1,13 @@
+package adminext
+
+// ReadersField is an ext field of QUERY_TOPIC_CONSUME_BY_WHO. It asks for Readers instead of the
+// list of groups alone.
+const ReadersField = "withReaders"
+
+// Readers says how a topic is read. Apache's broker fills in only Groups.
+type Readers struct {
+	Groups   []string `json:"groupList"`
+	Extended bool     `json:"extended"`
+	Locking  []string `json:"locking"` // These lock queues of the topic, as orderly consumers do.
+	Pulling  []string `json:"pulling"` // These have pulled it from this broker, whether they commit or not.
+}
