@@ -127,7 +127,7 @@ verify: lint api ## lint, api, the generated files, and the rules of the code an
 lint: ## formatting, layers, and the linters of Go, Python, shell, JavaScript, Markdown and the workflows
 	scripts/lint
 
-api: ## the exported Go API against the latest release, or with LONG=1 against all
+api: ## the package castortest against that of the latest release
 	scripts/apidiff
 
 harness-test: ## the unit tests of the benchmark's and the failover table's scripts
