@@ -148,10 +148,6 @@ func browseMessages(r *request) error {
 	topic := r.text("topic")
 	following := r.text("tail") != ""
 	begin, end := r.timeRange()
-	if key := r.text("key"); key != "" { // Earlier releases searched here.
-		return r.redirect(r.invalid, href("/find", "q", key, "topic", topic, "from", r.text("from"),
-			"before", r.text("before")))
-	}
 	queues, err := r.readQueues(topic)
 	f := getForm("Show", r.topicField("topic").required(), queueChoice(queues, r.text("queue")),
 		r.textField("Tag", "tag"), input("text", "Body contains", "text", r.raw("text")), r.conditionField())

@@ -36,7 +36,7 @@ func TestChineseIsComplete(t *testing.T) {
 	}
 	for _, r := range alertrule.All() {
 		for _, text := range []string{
-			r.Format, r.Remedy, r.PodRemedy, r.OfflineFormat, r.OfflineRemedy, r.FormerFormat, r.LastResort,
+			r.Format, r.Remedy, r.PodRemedy, r.OfflineFormat, r.OfflineRemedy, r.GrouplessFormat, r.LastResort,
 		} {
 			if text != "" && chinese()[label(text)] == "" {
 				t.Errorf("%s: no translation of %q", r.Name, text)

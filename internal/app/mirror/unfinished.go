@@ -232,7 +232,7 @@ func (c *census) countPops(ctx context.Context) error {
 			var pops adminext.PendingList
 			h := &header.GetConsumeStatsRequest{ConsumerGroup: group, Topic: topic}
 			if err := c.query(ctx, code.CountUnackedPops, h, &pops); unsupported(err) {
-				return c.countPopsIndirectly(ctx)
+				return c.countJavaPops(ctx)
 			} else if err != nil {
 				return err
 			}
@@ -240,19 +240,6 @@ func (c *census) countPops(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// countPopsIndirectly serves Apache RocketMQ, and releases of Castor that know only their total.
-func (c *census) countPopsIndirectly(ctx context.Context) error {
-	info, err := c.runtimeInfo(ctx)
-	switch total, isCastor := info.Table["popInflightMessages"]; {
-	case err != nil || total == "0":
-		return err
-	case isCastor:
-		return fmt.Errorf(
-			"the broker's release does not tell to which consumer groups its %s unacknowledged messages belong", total)
-	}
-	return c.countJavaPops(ctx)
 }
 
 func (c *census) runtimeInfo(ctx context.Context) (info adminext.BrokerStatus, _ error) {

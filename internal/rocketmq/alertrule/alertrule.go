@@ -26,9 +26,6 @@ const (
 	QuietMetric = "rocketmq_go_consumer_quiet_messages"
 )
 
-// onlyFormerBrokers leaves out the series of brokers from 0.5.0 on, which always have this metric.
-const onlyFormerBrokers = "unless on (job, instance) rocketmq_go_clock_skew_seconds"
-
 // MaxCatchUp is how long a replica that gains on its master's log raises no alert.
 const MaxCatchUp = 15 * time.Minute
 
@@ -49,9 +46,6 @@ type Rule struct {
 	// Comment precedes the rule in alerts.yml. Expr is in PromQL, with $gauge and $limit in place of those
 	// fields. Both may have several lines, whose indentation is ignored.
 	Comment, Expr string
-	// FormerExpr serves earlier releases, which lack the metric of Expr. In it, $former keeps only
-	// the series of brokers before 0.5.0.
-	FormerExpr string
 	// Gauge is set if the rule holds for each series of that metric of a broker that is above Limit.
 	Gauge string
 	Limit float64
@@ -77,9 +71,9 @@ type Rule struct {
 	Args   []Arg
 	// ListedArgs replaces Args in the list "alerts" of the JSON, whose readers rely on their positions.
 	ListedArgs []Arg
-	// FormerFormat takes the subject and the Count, for a case without a detail, which cannot be declined. It
-	// comes from a broker before 0.5.0, or concerns no consumer group.
-	FormerFormat string
+	// GrouplessFormat takes the subject and the Count, for a case that concerns no consumer group. Such
+	// a case has no detail, and cannot be declined.
+	GrouplessFormat string
 	// Problem means that the alert makes the status unhealthy. Critical alerts lack it if they are
 	// remembered events, are normal with fixed roles, or come with a problem that says more.
 	Problem bool
@@ -126,12 +120,8 @@ func (r Rule) PromQL() string {
 	if r.ExceptReason != "" {
 		gauge += "{reason!=" + strconv.Quote(r.ExceptReason) + "}"
 	}
-	expr := r.Expr
-	if r.FormerExpr != "" {
-		expr += "\nor " + r.FormerExpr
-	}
 	limit := strconv.FormatFloat(r.Limit, 'f', -1, 64)
-	expr = strings.NewReplacer("$gauge", gauge, "$limit", limit, "$former", onlyFormerBrokers).Replace(expr)
+	expr := strings.NewReplacer("$gauge", gauge, "$limit", limit).Replace(r.Expr)
 	if r.Attribute != "" {
 		expr = "(" + strings.TrimSpace(expr) + ")\nunless on (cluster, consumer_group) " +
 			DeclinedMetric + "{alert=" + strconv.Quote(r.Name) + "}"

@@ -59,7 +59,6 @@ var availability = []Rule{
 	{
 		Name:     adminext.CertificateExpiring,
 		Severity: Warning,
-		// Servers up to 0.6.0 lack the second metric.
 		Expr: `rocketmq_go_certificate_expiry_timestamp_seconds - time() > 0 < 30 * 86400 ` +
 			`unless rocketmq_go_certificate_overdue_timestamp_seconds > time()`,
 		Summary: "The certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}.",

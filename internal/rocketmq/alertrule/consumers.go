@@ -20,11 +20,8 @@ var consumers = []Rule{
 		Attribute: schema.AlertsLagging,
 		Severity:  Warning,
 		Expr:      `max by (cluster, consumer_group, topic) (rocketmq_go_consumer_overdue_seconds) > $limit`,
-		FormerExpr: `max by (cluster, consumer_group, topic) (
-			rocketmq_consumer_lag_latency_milliseconds{is_system="false"}
-			$former) / 1000 > $limit`,
-		Limit: adminext.MaxLag.Seconds(),
-		For:   5 * time.Minute,
+		Limit:     adminext.MaxLag.Seconds(),
+		For:       5 * time.Minute,
 		Summary: "{{ $labels.consumer_group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}." +
 			"{{ if printf `rocketmq_go_consumer_overdue_seconds{consumer_group=%q, offline='true'}` " +
 			"$labels.consumer_group | query }} It is offline.{{ end }}",
@@ -110,12 +107,12 @@ var consumers = []Rule{
 		Named:     true,
 		Summary: "{{ or $labels.consumer_group `Every consumer` }} has unread messages beyond the read queues of " +
 			"{{ $labels.topic }}.",
-		FormerFormat: "%s has %s messages beyond its read queues, which no consumer can read.",
-		Format:       "%s cannot read %s messages of %s, which lie beyond its read queues.",
-		Args:         []Arg{Count, Detail},
-		Summed:       true,
-		Exempts:      true,
-		Meaning:      "Unread messages lie beyond the read queues of their topic, whoever reads it.",
+		GrouplessFormat: "%s has %s messages beyond its read queues, which no consumer can read.",
+		Format:          "%s cannot read %s messages of %s, which lie beyond its read queues.",
+		Args:            []Arg{Count, Detail},
+		Summed:          true,
+		Exempts:         true,
+		Meaning:         "Unread messages lie beyond the read queues of their topic, whoever reads it.",
 		Remedy: "Let consumers read those queues with `castor topic update TOPIC -queues N -write-queues " +
 			"WRITE_QUEUES`.",
 	},
@@ -124,18 +121,15 @@ var consumers = []Rule{
 		Attribute: schema.AlertsSubscriptions,
 		Severity:  Warning,
 		Expr:      `max by (cluster, consumer_group, topic, client_ids) ($gauge) > $limit`,
-		FormerExpr: `max by (cluster, consumer_group) (
-			rocketmq_go_consumer_subscriptions $former) > 1`,
-		Gauge: "rocketmq_go_consumer_narrower_members",
-		Named: true,
-		For:   5 * time.Minute,
+		Gauge:     "rocketmq_go_consumer_narrower_members",
+		Named:     true,
+		For:       5 * time.Minute,
 		Summary: "Members of {{ $labels.consumer_group }} filter {{ or $labels.topic `topics` }} differently" +
 			"{{ with $labels.client_ids }}, so these get nothing or skip messages: {{ . }}{{ end }}.",
 		Format: "Members of %s filter %s differently, so these get nothing or skip messages that the " +
 			"others want: %s.",
-		Args:         []Arg{DetailHead, DetailTail},
-		ListedArgs:   []Arg{Count, DetailTail, DetailHead},
-		FormerFormat: "The members of %s have %s different subscriptions.",
+		Args:       []Arg{DetailHead, DetailTail},
+		ListedArgs: []Arg{Count, DetailTail, DetailHead},
 		Meaning: "The [members](../develop/consumer-groups.md#members) of a consumer group filter one topic " +
 			"differently, so those named get nothing or skip messages.",
 		Remedy: "Give all members one filter, or each application its own group. `castor consumer show GROUP` " +
@@ -203,9 +197,6 @@ var consumers = []Rule{
 			* on (cluster, consumer_group) group_right
 			group by (cluster, consumer_group, topic) (last_over_time(rocketmq_send_to_dlq_messages_total[1d]))
 			or on (cluster, consumer_group) sum by (cluster, consumer_group) (rocketmq_go_open_dead_letters) > 0`,
-		FormerExpr: `sum by (cluster, consumer_group, topic) (
-			increase(rocketmq_send_to_dlq_messages_total[10m]) > 0
-			unless on (cluster, consumer_group) last_over_time(rocketmq_go_open_dead_letters[1h]))`,
 		For:     2 * time.Minute,
 		Summary: "{{ $labels.consumer_group }} has {{ $value }} open dead letters.",
 		Format:  "%s has dead letters: %s are open, and %s came in the last 10 minutes.",
@@ -271,14 +262,12 @@ var consumers = []Rule{
 		Operands: []string{"TOPIC"},
 		Severity: Warning,
 		Expr:     `max by (cluster, topic) ($gauge) > $limit`,
-		FormerExpr: `max by (cluster, topic) (rocketmq_go_oldest_transaction_seconds
-			unless on (job, instance) $gauge) > $limit`,
-		Gauge:   "rocketmq_go_stalled_transaction_seconds",
-		Limit:   120,
-		Named:   true,
-		Summary: "{{ $labels.topic }} has a transaction that is undecided after {{ $value | humanizeDuration }}.",
-		Format:  "%s has a transaction that is undecided after %s.",
-		Args:    []Arg{Seconds},
+		Gauge:    "rocketmq_go_stalled_transaction_seconds",
+		Limit:    120,
+		Named:    true,
+		Summary:  "{{ $labels.topic }} has a transaction that is undecided after {{ $value | humanizeDuration }}.",
+		Format:   "%s has a transaction that is undecided after %s.",
+		Args:     []Arg{Seconds},
 		Meaning: "A transaction has been open for over 2 minutes beyond its immunity time, and its producer " +
 			"answers no checks or has used 75% of them.",
 		Remedy: "Start the transaction's producer, or repair the producer's check. The oldest open one is from the " +

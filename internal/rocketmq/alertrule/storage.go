@@ -62,12 +62,10 @@ var storage = []Rule{
 		Severity: Critical,
 		Expr:     `$gauge > $limit`,
 		Gauge:    "rocketmq_go_given_up_messages",
-		FormerExpr: `increase(rocketmq_go_log_records_lost_total[1h]) > 0
-			unless on (job, instance) last_over_time($gauge[1h])`,
-		Summary: "{{ $labels.instance }} has given up a message whose record is damaged. Its log names the offset.",
-		Format:  "%s has given up damaged messages: %s.",
-		Args:    []Arg{Count},
-		Meaning: "A damaged message could not be repaired.",
+		Summary:  "{{ $labels.instance }} has given up a message whose record is damaged. Its log names the offset.",
+		Format:   "%s has given up damaged messages: %s.",
+		Args:     []Arg{Count},
+		Meaning:  "A damaged message could not be repaired.",
 		Remedy: "Check the disk, and let the producers repeat the messages. `castor missed list` shows which ones " +
 			"consumers have missed. Then run `castor missed dismiss -all`, which dismisses all missed messages.",
 		See: []string{"find.md#missed-messages"},

@@ -7,7 +7,6 @@ package probe
 import (
 	"strings"
 
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 )
@@ -17,8 +16,6 @@ const (
 	Topic = rocketmq.SelfTestTopic
 	// Group reads the probes. It commits no offset.
 	Group = "SELF_TEST_C_GROUP"
-	// Level is supported by the releases that take probes. A probe is an ordinary record, and needs no level.
-	Level = format.Level5
 
 	maxPropertyBytes = 512
 )

@@ -25,9 +25,6 @@ const (
 	ReplicaID = "replicaId"
 	// GroupID is the id of the group whose log the broker's store holds.
 	GroupID = "groupId"
-	// YieldsTo, in UNREGISTER_BROKER, is the id of the other group that the broker's controllers now know.
-	// Only a name server of 0.6.0 reads it. Without it, that one would refuse the other group for good.
-	YieldsTo = "yieldsTo"
 	// AssignedName and AssignedAddr are the fields of ASSIGN_BROKER_NAME.
 	AssignedName = "brokerName"
 	AssignedAddr = "brokerAddr"

@@ -19,12 +19,12 @@ import (
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	reach "github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/probe"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcert"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
+	"github.com/castor-mq/castor/internal/version"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/proxy"
 	"github.com/castor-mq/castor/remoting"
@@ -116,8 +116,9 @@ func TestProbeJudgesTheAnswersOfABroker(t *testing.T) {
 		servers := testcluster.Start(t, testcluster.Options{Brokers: 1})
 		addr := servers.Brokers[0].Addr
 		toolOf(t, servers).awaitStatus("", 0, "all is well")
-		older := servers.Status(addr)
-		older[adminext.MaxLevelKey] = "4"
+		apache := servers.Status(addr)
+		delete(apache, "acknowledged")
+		delete(apache, version.Key)
 		routeTo := func(addr string, perm int32) *remoting.Reply {
 			return replyOf(code.Success, "", nil, body.EncodeRoute(&body.TopicRouteData{
 				BrokerDatas: []body.BrokerData{{BrokerName: "broker-a", BrokerAddrs: map[int64]string{0: addr}}},
@@ -151,7 +152,8 @@ func TestProbeJudgesTheAnswersOfABroker(t *testing.T) {
 				"cannot take sends: a probe to .*; check that address",
 			},
 			{
-				code.GetBrokerRuntimeInfo, replyOf(code.Success, "", nil, fastjson.Marshal(body.KVTable{Table: older})),
+				code.GetBrokerRuntimeInfo,
+				replyOf(code.Success, "", nil, fastjson.Marshal(body.KVTable{Table: apache})),
 				always, `^false \[\] \[broker-a was not probed: its master is .*, which takes no probes\]`,
 			},
 		} {

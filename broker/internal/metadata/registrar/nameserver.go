@@ -3,7 +3,6 @@ package registrar
 import (
 	"context"
 	"errors"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -208,8 +207,7 @@ func (s *nameServer) registerAllLocked() {
 func (s *nameServer) withdrawLocked(role Role) {
 	if role.YieldsTo != 0 && s.accepted.Swap(nil) != nil {
 		s.unregisterStandbyLocked()
-		s.unregisterName(s.r.opts.Config().BrokerName, s.brokerAddr, role.ID,
-			routeext.YieldsTo, strconv.FormatUint(role.YieldsTo, 10))
+		s.unregisterName(s.r.opts.Config().BrokerName, s.brokerAddr, role.ID)
 	}
 }
 
@@ -222,13 +220,13 @@ func (s *nameServer) unregister() {
 	}
 }
 
-func (s *nameServer) unregisterName(name, brokerAddr string, id int64, fields ...string) {
+func (s *nameServer) unregisterName(name, brokerAddr string, id int64) {
 	ctx, cancel := context.WithTimeout(context.Background(), unregisterTimeout)
 	defer cancel()
 	h := header.UnRegisterBrokerRequest{
 		ClusterName: s.r.opts.Config().BrokerClusterName, BrokerName: name, BrokerAddr: brokerAddr, BrokerID: id,
 	}
-	_, err := s.r.opts.Client.Call(ctx, s.addr, code.UnregisterBroker, rocketmq.WithFields(&h, fields...), nil)
+	_, err := s.r.opts.Client.Call(ctx, s.addr, code.UnregisterBroker, &h, nil)
 	if err != nil {
 		s.log.Warn("could not unregister from a name server, which may keep this broker in its routes "+
 			"until the registration expires", zap.String("name", name), zap.Error(err))

@@ -276,10 +276,8 @@ func TestRulesMatchTheShippedOnes(t *testing.T) {
 		if own[i].Attribute != "" {
 			f.asked[alertrule.DeclinedMetric] = true
 		}
-		if own[i].FormerExpr != "" { // Only Prometheus meets other releases.
-			metrics = slices.DeleteFunc(metrics, func(name string) bool {
-				return !f.asked[name] && name != own[i].Gauge && !strings.Contains(own[i].Expr, name)
-			})
+		if shipped.Alert == adminext.SubscriptionsDiffer { // The status also gives their number.
+			delete(f.asked, "rocketmq_go_consumer_subscriptions")
 		}
 		for j := range metrics {
 			metrics[j] = strings.TrimSuffix(metrics[j], "_bucket")

@@ -171,10 +171,7 @@ groups:
           description: "Enlarge the disk, or remove other programs' files from it. A shorter retention does not help, because these messages still wait for their delivery. Then run `castor status -wait 2m`."
 
       - alert: CastorMessageGivenUp
-        expr: >-
-          rocketmq_go_given_up_messages > 0
-          or increase(rocketmq_go_log_records_lost_total[1h]) > 0
-          unless on (job, instance) last_over_time(rocketmq_go_given_up_messages[1h])
+        expr: rocketmq_go_given_up_messages > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} has given up a message whose record is damaged. Its log names the offset."
@@ -334,10 +331,7 @@ groups:
     rules:
       - alert: CastorConsumerLagging
         expr: >-
-          (max by (cluster, consumer_group, topic) (rocketmq_go_consumer_overdue_seconds) > 600
-          or max by (cluster, consumer_group, topic) (
-          rocketmq_consumer_lag_latency_milliseconds{is_system="false"}
-          unless on (job, instance) rocketmq_go_clock_skew_seconds) / 1000 > 600)
+          (max by (cluster, consumer_group, topic) (rocketmq_go_consumer_overdue_seconds) > 600)
           unless on (cluster, consumer_group) rocketmq_go_consumer_declined_alert{alert="CastorConsumerLagging"}
           unless on (cluster, consumer_group) rocketmq_go_consumer_exempt
         for: 5m
@@ -390,9 +384,7 @@ groups:
 
       - alert: CastorSubscriptionsDiffer
         expr: >-
-          (max by (cluster, consumer_group, topic, client_ids) (rocketmq_go_consumer_narrower_members) > 0
-          or max by (cluster, consumer_group) (
-          rocketmq_go_consumer_subscriptions unless on (job, instance) rocketmq_go_clock_skew_seconds) > 1)
+          (max by (cluster, consumer_group, topic, client_ids) (rocketmq_go_consumer_narrower_members) > 0)
           unless on (cluster, consumer_group) rocketmq_go_consumer_declined_alert{alert="CastorSubscriptionsDiffer"}
         for: 5m
         labels: {severity: warning}
@@ -450,10 +442,7 @@ groups:
           ((sum by (cluster, consumer_group) (rocketmq_go_open_dead_letters) > 0)
           * on (cluster, consumer_group) group_right
           group by (cluster, consumer_group, topic) (last_over_time(rocketmq_send_to_dlq_messages_total[1d]))
-          or on (cluster, consumer_group) sum by (cluster, consumer_group) (rocketmq_go_open_dead_letters) > 0
-          or sum by (cluster, consumer_group, topic) (
-          increase(rocketmq_send_to_dlq_messages_total[10m]) > 0
-          unless on (cluster, consumer_group) last_over_time(rocketmq_go_open_dead_letters[1h])))
+          or on (cluster, consumer_group) sum by (cluster, consumer_group) (rocketmq_go_open_dead_letters) > 0)
           unless on (cluster, consumer_group) rocketmq_go_consumer_declined_alert{alert="CastorDeadLetters"}
         for: 2m
         labels: {severity: warning}
@@ -485,10 +474,7 @@ groups:
           description: "Delete keys, or raise the limit with `castor config set compactionMaxTopicBytes=SIZE`."
 
       - alert: CastorTransactionUndecided
-        expr: >-
-          max by (cluster, topic) (rocketmq_go_stalled_transaction_seconds) > 120
-          or max by (cluster, topic) (rocketmq_go_oldest_transaction_seconds
-          unless on (job, instance) rocketmq_go_stalled_transaction_seconds) > 120
+        expr: max by (cluster, topic) (rocketmq_go_stalled_transaction_seconds) > 120
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.topic }} has a transaction that is undecided after {{ $value | humanizeDuration }}."

@@ -195,7 +195,7 @@ func (c *Client) CanRestore(ctx context.Context, brokers []Broker, topic string)
 	return err == nil && len(kept.Gaps) == 0
 }
 
-var errKeepsNoDeletions = errors.New("the broker keeps no deletions to undo; that needs Castor at format level 5")
+var errKeepsNoDeletions = errors.New("the broker keeps no deletions to undo; that needs Castor")
 
 func (c *Client) listDeletions(ctx context.Context, addr, subject string) (adminext.Deletions, error) {
 	q := adminext.DeletionQuery{Subject: subject}

@@ -19,7 +19,7 @@ import (
 // Groups returns the configuration of all consumer groups on a broker.
 func (c *Client) Groups(ctx context.Context, addr string) (*body.SubscriptionGroupWrapper, error) {
 	req := request{Code: code.GetAllSubscriptionGroupConfig}
-	return groupPages.read(c, c.pageCall(ctx, addr, req))
+	return readTable(c, c.pageCall(ctx, addr, req), addGroups)
 }
 
 // UserGroups is Groups without the groups of servers and tools.

@@ -72,12 +72,9 @@ func (c *Client) historyOf(ctx context.Context, b Broker, q adminext.HistoryQuer
 	}
 	switch {
 	case Code(err) == code.RequestCodeNotSupported:
-		return h, errors.New("the broker's release keeps no history of administrative changes; upgrade it")
+		return h, errors.New("the broker is Apache's, and keeps no history of administrative changes")
 	case err != nil:
 		return h, err
-	case h.Off:
-		return h, errors.New(
-			"the broker keeps no history below format level 4; see its log, or run castor upgrade finish")
 	}
 	return h, b.Masterless()
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
@@ -154,14 +153,13 @@ func (c *Client) isClosedTo(ctx context.Context, b Broker, r Reset) bool {
 	return err == nil && groups.SubscriptionGroupTable[r.Group].GroupName == ""
 }
 
-// skipsRetries reports whether a broker would skip the retries of popped messages. Earlier releases do not.
+// skipsRetries reports whether a broker would skip the retries of popped messages.
 func (c *Client) skipsRetries(ctx context.Context, b Broker, r Reset) bool {
 	if !r.Force || !adminext.SkipsRetries(r.Timestamp, c.Clock.NowMs()) {
 		return false
 	}
 	s, _ := c.ReadBroker(ctx, b.Addr) // A tenant gets the status, but not the settings.
-	isEarlier := s.MaxFormatLevel > 0 && s.MaxFormatLevel < int64(format.Level6)
-	return !isEarlier && s.Config["useServerSideResetOffset"] != "false"
+	return s.Config["useServerSideResetOffset"] != "false"
 }
 
 func (p *ResetPlan) addBacklog(b *adminext.Backlog, skipsRetries bool) {

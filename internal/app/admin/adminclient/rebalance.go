@@ -18,7 +18,7 @@ func (c *Client) MasterPlan(ctx context.Context, controllers []string, switchFir
 	req := request{Code: code.RebalanceMasters, Header: h, Timeout: statsTimeout} // A switch includes an election.
 	plan, err := cluster.Body[adminext.MasterPlan](c.CallLeader(ctx, controllers, req))
 	if cluster.Code(err) == code.RequestCodeNotSupported {
-		err = errors.New("their leader is Apache's or of an earlier release: upgrade the controllers first")
+		err = errors.New("their leader is Apache's: move the controllers to Castor first")
 	}
 	return plan, err
 }

@@ -29,5 +29,5 @@ func (earlierControllers) Call(
 func TestRebalanceNamesAnEarlierController(t *testing.T) {
 	c := New(Config{Transport: earlierControllers{}})
 	_, err := c.MasterPlan(t.Context(), []string{"c1"}, false)
-	check.Equal(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), "upgrade the controllers"), true)
+	check.Equal(t, fmt.Sprint(err), strings.Contains(fmt.Sprint(err), "move the controllers"), true)
 }

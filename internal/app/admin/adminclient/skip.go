@@ -34,7 +34,7 @@ func (c *Client) PlanSkip(ctx context.Context, b Broker, group, topic string, id
 		return nil, err
 	}
 	if len(list) == 0 || !list[0].TracksResets || b.Static {
-		return nil, fmt.Errorf("%s cannot skip one message; that needs a Castor after 0.6 with "+
+		return nil, fmt.Errorf("%s cannot skip one message; that needs Castor with "+
 			"useServerSideResetOffset, and neither a static topic nor a broadcast", b.Name)
 	}
 	i := slices.IndexFunc(list[0].Queues, func(q adminext.QueueBacklog) bool { return q.Topic == topic && q.ID == id })
@@ -79,8 +79,8 @@ func checkSkip(group string, q adminext.QueueBacklog, offset int64, last *admine
 	case offset == q.Offset:
 		return nil
 	case !last.CanLeaveOut:
-		return fmt.Errorf("%s is at offset %d of that queue; skipping a later message needs a Castor after 0.7 "+
-			"at format level 4 or higher", group, q.Offset)
+		return fmt.Errorf("%s is at offset %d of that queue; skipping a later message needs Castor 0.8",
+			group, q.Offset)
 	case leftOut >= adminext.MaxLeftOut:
 		return fmt.Errorf("%s has yet to pass %d skipped messages of that topic, which is the limit; "+
 			"skip the first bad message of a queue first", group, leftOut)

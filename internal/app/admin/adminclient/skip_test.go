@@ -21,7 +21,7 @@ func TestSkipIsRefusedBeforeItsDeadLetterIsStored(t *testing.T) {
 	}{
 		"consumed":                   {4, leaving(0), "has passed 4"},
 		"the first, on 0.7.0":        {5, adminext.LastReset{}, "<nil>"},
-		"a later one, on 0.7.0":      {6, adminext.LastReset{}, "after 0.7"},
+		"a later one, on 0.7.0":      {6, adminext.LastReset{}, "needs Castor 0.8"},
 		"a later one":                {6, leaving(1, 6), "<nil>"},
 		"a later one again":          {6, leaving(0, 6), "skipped already"},
 		"the group has reached that": {5, leaving(0, 5), "skipped already"},

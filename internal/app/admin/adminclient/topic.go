@@ -53,7 +53,7 @@ func (c *Client) UserTopics(
 	ctx context.Context, addr string, groupTopics bool,
 ) (*body.TopicConfigAndMappingSerializeWrapper, error) {
 	req := request{Code: code.GetAllTopicConfig, Timeout: statsTimeout}
-	all, err := topicPages.read(c, c.pageCall(ctx, addr, req))
+	all, err := readTable(c, c.pageCall(ctx, addr, req), addTopics)
 	if err != nil {
 		return nil, err
 	}

@@ -51,8 +51,7 @@ func (c *Client) PlanUndo(ctx context.Context, brokers []Broker, u adminext.Undo
 	err := ForEachMaster(WithoutStandbys(brokers), func(b Broker) error {
 		last, err := c.LastReset(ctx, b.Addr, u.Group, u.Topic)
 		if Code(err) == code.RequestCodeNotSupported {
-			return fmt.Errorf("%s keeps no old offsets from before a reset; that needs Castor at format level 4",
-				b.Name)
+			return fmt.Errorf("%s keeps no old offsets from before a reset; that needs Castor", b.Name)
 		}
 		all = append(all, BrokerReset{b, last})
 		return err

@@ -26,7 +26,7 @@ func (c *Client) Unsubscribe(
 		req := request{Code: code.EndSubscription, Body: fastjson.Marshal(&u), Timeout: statsTimeout}
 		answer, err := decodeValue[adminext.Unsubscription](c.Call(ctx, b.Addr, req))
 		if Code(err) == code.RequestCodeNotSupported {
-			return fmt.Errorf("%s cannot end a subscription; that needs Castor at format level 7", b.Name)
+			return fmt.Errorf("%s cannot end a subscription; that needs Castor", b.Name)
 		}
 		if answer.Found {
 			found = append(found, b)

@@ -41,9 +41,8 @@ type Group struct {
 	*adminclient.Settings
 	Config   adminext.StatusTable
 	Castor   bool
+	Apache   bool
 	Retiring bool
-	Below3   bool // It is Castor's, and is held below format level 3.
-	Below4   bool // It is Apache's, or below format level 4.
 }
 
 // Add adds a broker group with some consumer groups. A broker without a name is called by its address.

@@ -84,7 +84,7 @@ func (c *Cluster) Plan(change Change) *Plan {
 		p.begin(adminclient.TopicKey(topic.TopicName))
 		p.checkCluster(true)
 		for _, g := range c.Groups {
-			p.checkTopic(g, topic, true)
+			p.checkTopic(g, topic)
 		}
 	}
 	p.planOffsets()
@@ -108,7 +108,7 @@ func (p *planning) planOn(g *Group) {
 	}
 	switch want := want.(type) {
 	case body.TopicConfig:
-		p.checkTopic(g, want, false)
+		p.checkTopic(g, want)
 		p.checkQueues(g, want)
 	case body.SubscriptionGroupConfig:
 		p.checkGroup(g, want)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/castor-mq/castor/internal/app/admin/adminclient"
 	"github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/body"
@@ -101,17 +100,15 @@ func Ask(ctx context.Context, client *adminclient.Client) (ask Questions) {
 	return ask
 }
 
-// ReadState asks a broker for its settings, its format level and its retirement.
+// ReadState asks a broker for its settings, its software and its retirement.
 func (g *Group) ReadState(ctx context.Context, client *adminclient.Client) error {
 	info, err := client.ReadBroker(ctx, g.Addr)
 	if err != nil {
 		return err
 	}
 	g.Config = info.Config
-	g.Castor = info.FormatLevel.V > 0
-	// Without controllers nothing blocks level 3: it rises when it is needed.
-	g.Below3 = info.FormatLevel.V < int64(format.Level3) && info.FormatLevelBlocked != ""
-	g.Below4 = info.FormatLevel.V < int64(format.Level4)
+	g.Castor = info.IsCastor
+	g.Apache = !info.IsCastor
 	g.Retiring = info.Retirement != ""
 	return nil
 }

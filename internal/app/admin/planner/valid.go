@@ -22,7 +22,7 @@ const maxGroupBytes = 64 << 10
 const attributesField = "attributes"
 
 // checkTopic checks all of a topic but its queues.
-func (p *planning) checkTopic(g *Group, want body.TopicConfig, becomesStatic bool) {
+func (p *planning) checkTopic(g *Group, want body.TopicConfig) {
 	have, exists := g.Topic(p.key.Name)
 	model, isKnown := p.First(p.key).(body.TopicConfig)
 	if exists {
@@ -43,17 +43,13 @@ func (p *planning) checkTopic(g *Group, want body.TopicConfig, becomesStatic boo
 	compacted := rocketmq.IsCompacted(want.Attributes)
 	forbidsCompaction := hours > 0 || kind == "PRIORITY" || kind == "LITE"
 	newReserve := hours > 0 && hours != reserveHours(have.Attributes)
-	needsLevel3 := compacted || newReserve || becomesStatic
 	switch {
 	case compacted && forbidsCompaction:
 		p.refuse(Unsupported, say("a compacted topic has no reserve.time, and neither the type PRIORITY nor LITE"),
 			attributesField, rocketmq.CleanupAttribute)
-	case g.Below4 && rocketmq.IsProtected(want.Attributes) && !rocketmq.IsProtected(have.Attributes):
-		p.refuse(Unsupported, say("%s needs Castor at format level 4 on %s", rocketmq.ProtectionAttribute, g.Name),
+	case g.Apache && rocketmq.IsProtected(want.Attributes) && !rocketmq.IsProtected(have.Attributes):
+		p.refuse(Unsupported, say("%s needs Castor on %s", rocketmq.ProtectionAttribute, g.Name),
 			attributesField, rocketmq.ProtectionAttribute)
-	case g.Below3 && needsLevel3:
-		p.refuse(Unsupported, say("compaction, reserve.time and static topics need format level 3 on %s", g.Name),
-			attributesField)
 	case g.Retiring && compacted:
 		p.refuse(Unsupported, say("it is compacted, and %s is being retired; finish or cancel that first", g.Name),
 			attributesField)

@@ -6,7 +6,6 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/app/admin/status"
-	"github.com/castor-mq/castor/internal/format"
 )
 
 // BrokerKeys returns the settings that Castor's brokers use, by name.
@@ -77,10 +76,11 @@ func brokersOf(s *status.Status, name string) (list []Broker) {
 		if g.Name != name {
 			continue
 		}
-		shares = g.FormatLevel >= int64(format.Level4)
+		shares = g.FormatLevel > 0 // Apache's masters have no level.
 		for _, r := range g.Replicas {
 			if !r.Stale {
-				list = append(list, Broker{r, name, shares})
+				isApache := r.Error == "" && !r.State.IsCastor
+				list = append(list, Broker{r, name, shares && !isApache})
 			}
 		}
 	}

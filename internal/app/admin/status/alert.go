@@ -191,8 +191,8 @@ func (f *findings) newAlert(c adminext.Condition) Alert {
 	for _, arg := range rule.ListedArgs {
 		a.listedArgs = append(a.listedArgs, f.argText(arg, c))
 	}
-	if c.Detail == "" && rule.FormerFormat != "" {
-		rule.Format = rule.FormerFormat
+	if c.Detail == "" && rule.GrouplessFormat != "" {
+		rule.Format = rule.GrouplessFormat
 		rule.Attribute = ""
 		values = []any{c.Subject, f.argText(alertrule.Count, c)}
 	}

@@ -448,12 +448,6 @@ func TestReplicaThatGainsIsNamedWithoutAnAlert(t *testing.T) {
 	check.Equal(t, "after its end", brief(w.status(t)), "ProcessDown b3; ReplicaOutOfSync g|3")
 }
 
-func TestDifferingSubscriptionsOfABrokerThatNamesNoMembers(t *testing.T) {
-	w := newWatched()
-	w.says("b1", adminext.SubscriptionsDiffer, "G", "", 2)
-	check.Equal(t, "summary", w.status(t).Findings[0].Summary.Text, "The members of G have 2 different subscriptions.")
-}
-
 func TestEachReplicaIDIsListed(t *testing.T) {
 	replicas := func(w *watched) (lines []string) {
 		for _, r := range w.status(t).Groups[0].Replicas {

@@ -1,7 +1,6 @@
 package status
 
 import (
-	"cmp"
 	"fmt"
 
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
@@ -45,12 +44,11 @@ func describeColdStorage(master *brokerReport, replicas []*brokerReport) string 
 
 // coldStorageProblems returns the problems of a group's cold storage that need an operator.
 func coldStorageProblems(replicas []*brokerReport) (problems []Reason) {
-	var first, worst *brokerReport
+	var worst *brokerReport
 	for _, b := range replicas {
 		if !b.Cold.Used {
 			continue
 		}
-		first = cmp.Or(first, b)
 		if worst == nil || b.Cold.BadObjects > worst.Cold.BadObjects {
 			worst = b
 		}
@@ -63,16 +61,6 @@ func coldStorageProblems(replicas []*brokerReport) (problems []Reason) {
 		}
 		if conflict := b.Cold.Conflict; conflict != "" {
 			problems = append(problems, reasonf("on %s, %v", b.Addr, Reason{Text: conflict}))
-			continue
-		}
-		// Below format level 3, every master follows its own values.
-		for _, key := range []string{"coldStoreReservedTime", "coldStoreDeleteAll"} {
-			own := b.Config[key]
-			other := first.Config[key]
-			if own != other && own != "" && other != "" && first.Cold.Conflict == "" {
-				problems = append(problems,
-					reasonf("%s is %s on %s and %s on %s", key, other, first.Addr, own, b.Addr))
-			}
 		}
 	}
 	if worst != nil && worst.Cold.BadObjects > 0 {

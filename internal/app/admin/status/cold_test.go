@@ -29,11 +29,10 @@ func TestDescribeColdStorage(t *testing.T) {
 }
 
 func TestColdStorageProblems(t *testing.T) {
-	replica := func(addr, hours string, pairs ...string) *brokerReport {
+	replica := func(addr string, pairs ...string) *brokerReport {
 		b := &brokerReport{
 			Broker: adminclient.Broker{Addr: addr}, BrokerState: stateOf(fields{"coldStoreSegments": "2"}),
 		}
-		b.Config = map[string]string{"coldStoreReservedTime": hours}
 		for pair := range slices.Chunk(pairs, 2) {
 			b.Table[pair[0]] = pair[1]
 		}
@@ -41,19 +40,17 @@ func TestColdStorageProblems(t *testing.T) {
 		return b
 	}
 	for want, other := range map[string]*brokerReport{
-		"":              replica("b2", "-1"),
-		"failing on b2": replica("b2", "-1", "coldStoreFailing", "true"),
-		"on b2, stale":  replica("b2", "1", "coldStoreConflict", "stale"),
-		"k is missing":  replica("b2", "-1", "coldStoreBadObjects", "1", "coldStoreBadObjectKeys", "k is missing"),
-
-		"coldStoreReservedTime is -1 on b1 and 1 on b2": replica("b2", "1"),
+		"":              replica("b2"),
+		"failing on b2": replica("b2", "coldStoreFailing", "true"),
+		"on b2, stale":  replica("b2", "coldStoreConflict", "stale"),
+		"k is missing":  replica("b2", "coldStoreBadObjects", "1", "coldStoreBadObjectKeys", "k is missing"),
 	} {
-		got := coldStorageProblems([]*brokerReport{replica("b1", "-1"), other, {}})
+		got := coldStorageProblems([]*brokerReport{replica("b1"), other, {}})
 		if len(got) != min(len(want), 1) || !strings.Contains(fmt.Sprint(got), want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
-	unchecked := replica("b1", "-1", "coldStoreUncheckedObjects", "2")
+	unchecked := replica("b1", "coldStoreUncheckedObjects", "2")
 	if got := describeColdStorage(unchecked, []*brokerReport{unchecked}); !strings.Contains(got, "2 not checked yet") {
 		t.Errorf("objects that were not checked: %q", got)
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/castor-mq/castor/internal/app/admin/adminclient"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/rocketmq/probe"
 )
 
 // This file decides which paths of clients are probed, and what the outcomes mean for the status.
@@ -66,7 +65,7 @@ func (s *survey) planProbes(st *Status) (plan probePlan) {
 		}
 		master := g.master()
 		path := groupPath{name: g.Name, master: master.Addr}
-		if master.MaxFormatLevel < int64(probe.Level) {
+		if !master.State.IsCastor {
 			path.obstacle = reasonf("its master is %v, which takes no probes", Reason{Text: master.Version})
 		}
 		plan.groups = append(plan.groups, path)

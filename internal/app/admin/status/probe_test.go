@@ -58,7 +58,6 @@ func TestAnswersOfAProxyOverGRPC(t *testing.T) {
 		"fault: a probe over gRPC failed: the proxy has not delivered the probe": withStatus(20000),
 		"fault: a probe over gRPC failed: (50001)":                               withStatus(50001),
 		"fault: a probe over gRPC failed: the call has ended":                    {0, 255, 255, 255, 255, 1},
-		"unknown: its release takes no probes":                                   withStatus(40002),
 		"unknown: gRPC refuses this tool":                                        withStatus(40100),
 	} {
 		server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

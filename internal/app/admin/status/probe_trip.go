@@ -201,8 +201,6 @@ func callGRPC(ctx context.Context, shown certificateReport, call func(context.Co
 	switch {
 	case err == nil:
 		return outcome{}
-	case isRefusal && refusal.TakesNoProbes():
-		return outcome{notProbed: reasonf("its release takes no probes over gRPC")}
 	case isRefusal && refusal.ConcernsUser(), !isRefusal && mayBeKeptOut:
 		return outcome{notProbed: reasonf("gRPC refuses this tool: %v", reasonOf(err))}
 	}

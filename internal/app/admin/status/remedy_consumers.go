@@ -35,7 +35,7 @@ func (s *survey) consumerOperands(c adminext.Condition) operands {
 // queueOperands adds read queues and keeps the write queues, so that no sharding key moves.
 func (s *survey) queueOperands(c adminext.Condition) operands {
 	topic := cmp.Or(c.Detail, c.Subject)
-	read := c.Queues // A broker up to 0.6.0 does not say.
+	read := c.Queues
 	write := 0
 	for _, b := range s.brokers {
 		for _, q := range b.queues[topic] {
@@ -43,7 +43,7 @@ func (s *survey) queueOperands(c adminext.Condition) operands {
 			write = max(write, int(q.WriteQueueNums))
 		}
 	}
-	if c.Queues == 0 || write == 0 {
+	if write == 0 {
 		return operands{"TOPIC": {topic}}
 	}
 	return operands{"TOPIC": {topic}, "N": {strconv.Itoa(read)}, "WRITE_QUEUES": {strconv.Itoa(write)}}

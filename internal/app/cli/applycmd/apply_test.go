@@ -413,11 +413,8 @@ func TestPlanRefusesWhatTheStateOfAGroupForbids(t *testing.T) {
 		g          planner.Group
 		text, want string
 	}{
-		{planner.Group{Below4: true}, "T: {attributes: {deletion.protection: true}}", "needs Castor at format level 4"},
-		{planner.Group{Below3: true}, "T: {attributes: {cleanup.policy: COMPACTION}}", "format level 3"},
-		{planner.Group{Below3: true}, "T: {attributes: {reserve.time: 1}}", "format level 3"},
-		{planner.Group{Below3: true}, "T: {staticQueues: 1}", "format level 3"},
-		{planner.Group{Below3: true, Below4: true}, "T: {attributes: {deletion.protection: false}}", "<nil>"},
+		{planner.Group{Apache: true}, "T: {attributes: {deletion.protection: true}}", "needs Castor on a"},
+		{planner.Group{Apache: true}, "T: {attributes: {deletion.protection: false}}", "<nil>"},
 		{planner.Group{Retiring: true}, "Table: {attributes: {message.type: NORMAL}}", "being retired"},
 		{planner.Group{}, `Listed: {queues: 2, orderList: "a:8"}`, "only 2 write queues"},
 		{planner.Group{}, "Listed: {queues: 2}", "only 2 write queues"},

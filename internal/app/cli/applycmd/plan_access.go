@@ -194,7 +194,7 @@ func (p *plan) planQuota(key adminclient.Key, limits map[string]int64) {
 		maps.DeleteFunc(want.Limits, func(_ string, limit int64) bool { return limit == 0 })
 		if len(have.Limits)+len(want.Limits) > 0 && p.want(g, key, want, adminext.Quota{Subject: key.Name}) &&
 			g.noQuotas {
-			p.refuse(top.in(quotasSection), "%s stores no quotas: it is Apache's, or below format level 3", g.Name)
+			p.refuse(top.in(quotasSection), "%s stores no quotas: it is Apache's", g.Name)
 		}
 	}
 }

@@ -42,7 +42,7 @@ type survey struct {
 type brokerGroup struct {
 	planner.Group
 	reserved *adminext.ReservedUsers // It is nil if the broker does not tell.
-	noQuotas bool                    // It is Apache's, or is held below format level 3.
+	noQuotas bool                    // It is Apache's.
 }
 
 func groupKey(name string) adminclient.Key {
@@ -131,7 +131,7 @@ func (t *tool) surveyGroup(
 	}
 	if slices.Contains(kinds, adminclient.KindQuota) {
 		_, err = t.client.Quotas(ctx, g.Addr, "")
-		g.noQuotas = adminclient.Code(err) == code.RequestCodeNotSupported || g.Below3
+		g.noQuotas = adminclient.Code(err) == code.RequestCodeNotSupported
 	}
 	maps.DeleteFunc(g.Values, g.isOutside)
 	for key, value := range g.Values {

@@ -234,7 +234,7 @@ func TestRestoreLeavesOutAGroupThatRefuses(t *testing.T) {
 		}
 		plan, _ := s.restoreThrough("Group:billing", refuse)
 		gaps := adminclient.DescribeGaps(plan.Gaps)
-		check.Equal(s.t, gaps, regexp.MustCompile(`^b \(.*format level 5\), a \(.*no room`).MatchString(gaps), true)
+		check.Equal(s.t, gaps, regexp.MustCompile(`^b \(.*needs Castor\), a \(.*no room`).MatchString(gaps), true)
 		check.Equal(s.t, "the group whose topic has failed", plan.Selected().State, "kept")
 	})
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/castor-mq/castor/internal/app/cli"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/cmdline"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/code"
@@ -197,10 +196,8 @@ func (t *tool) surveyForAdd(ctx context.Context, name string) (*addSurvey, error
 	if err != nil {
 		return nil, fmt.Errorf("read the state of %s: %w", name, err)
 	}
-	// Without controllers nothing blocks the level: it rises with the first quota.
 	_, err = t.client.Quotas(ctx, s.target.Addr, "")
-	isHeldBelow3 := info.FormatLevel.V < int64(format.Level3) && info.FormatLevelBlocked != ""
-	s.refusesQuotas = adminclient.Code(err) == code.RequestCodeNotSupported || isHeldBelow3
+	s.isApache = adminclient.Code(err) == code.RequestCodeNotSupported
 	s.checksUsers = auth.Protection(info.Config).Has("authentication") != ""
 	return s, nil
 }

@@ -23,7 +23,7 @@ type addSurvey struct {
 	holds         map[string]string                 // The command that holds each topic.
 	orderLists    map[string]string                 // By topic.
 	moves         map[string]adminclient.Move
-	refusesQuotas bool // The target is held below format level 3.
+	isApache      bool // The target is, so it takes no quotas and no static topics from this command.
 	fitness       handover.Fitness
 	checksUsers   bool // The target refuses unknown users.
 }
@@ -240,8 +240,8 @@ func (p *addPlan) dropImpossible(sources []*adminclient.Settings) {
 			report(key.Kind, key.String()+": only a super user can read its password")
 		case key.Kind == adminclient.KindRules && p.wanted[owner] == nil && p.target.Values[owner] == nil:
 			report(key.Kind, key.String()+": the user is not copied")
-		case key.Kind == adminclient.KindQuota && p.refusesQuotas:
-			report(key.Kind, fmt.Sprintf("%s: %s is below format level 3", key, p.target.Name))
+		case key.Kind == adminclient.KindQuota && p.isApache:
+			report(key.Kind, fmt.Sprintf("%s: %s runs Apache RocketMQ", key, p.target.Name))
 		default:
 			continue
 		}

@@ -320,7 +320,7 @@ func TestPlanAdd(t *testing.T) {
 		},
 		"queues stay":  {a: topic(6, 1, ""), target: topic(6, 4, ""), want: "keeps its numbers of queues"},
 		"no source":    {target: topic(6, 1, ""), want: "no other broker group to copy from"},
-		"level 2":      {a: quota, b: quota, want: "Cannot be copied:\n  quota \"Topic:T\": c is below format level 3"},
+		"Apache":       {a: quota, b: quota, want: "Cannot be copied:\n  quota \"Topic:T\": c runs Apache RocketMQ"},
 		"user on one":  {a: user, want: "disagree:\n  user \"u\": not on b", changes: 1},
 		"like lacks":   {a: user, options: addOptions{like: "b"}, want: "left out as on b"},
 		"open cluster": {edit: unread, want: "c does not check users: user: a does not list them: denied"},
@@ -335,7 +335,7 @@ func TestPlanAdd(t *testing.T) {
 			}
 			s := &addSurvey{
 				target: group("c", c.target), others: []*adminclient.Settings{group("a", c.a), group("b", c.b)},
-				refusesQuotas: true,
+				isApache: true,
 			}
 			if c.edit != nil {
 				c.edit(s)

@@ -42,7 +42,7 @@ func (t *tool) printOrdered(ordered map[string]planner.Order) {
 }
 
 // agree fails unless the operator agrees to a command. It also offers the hold of h.Topics. That of
-// h.Observed is part of the first question, because scripts answer as many questions as releases have asked.
+// h.Observed is part of the first question.
 func (t *tool) agree(question string, h handover.Hold, o *holdOptions) error {
 	if o.Yes {
 		return nil

@@ -15,7 +15,6 @@ import (
 	"github.com/castor-mq/castor/internal/app/admin/planner"
 	"github.com/castor-mq/castor/internal/app/admin/static"
 	"github.com/castor-mq/castor/internal/base/cmdline"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
@@ -97,8 +96,6 @@ func (r *retirement) survey(ctx context.Context) (*retireSurvey, error) {
 			return nil, fmt.Errorf(
 				"cannot empty and remove a broker group, because %s does not report its retirement state: %w",
 				g.Name, err)
-		case info.FormatLevel.V < int64(format.Level3) && info.FormatLevelBlocked != "":
-			return nil, fmt.Errorf("%s needs format level 3: %s", g.Name, info.FormatLevelBlocked)
 		case g.Name == r.name:
 			s.group = g
 			s.report = report

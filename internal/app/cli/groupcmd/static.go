@@ -40,9 +40,9 @@ func (p *addPlan) planStatic(sources []*adminclient.Settings, o addOptions) {
 		case slices.Contains(o.skip, t.Name) || isSettled:
 		case partial && !slices.Contains(o.spread, t.Name) && !slices.Contains(o.spread, "*"):
 			p.partial = append(p.partial, fmt.Sprintf("static topic %q: only on %q", t.Name, t.Leaders))
-		case p.refusesQuotas:
+		case p.isApache:
 			p.impossible = append(p.impossible,
-				fmt.Sprintf("static topic %q: %s is below format level 3", t.Name, p.target.Name))
+				fmt.Sprintf("static topic %q: %s runs Apache RocketMQ", t.Name, p.target.Name))
 		default:
 			p.static = append(p.static, m)
 		}

@@ -31,8 +31,8 @@ func TestAddRemapsStaticTopics(t *testing.T) {
 
 		sources := g.settings()[:2]
 		old := &adminclient.Settings{Broker: adminclient.Broker{Name: "old"}}
-		p := &addPlan{addSurvey: &addSurvey{target: old, others: g.settings(), refusesQuotas: true}}
+		p := &addPlan{addSurvey: &addSurvey{target: old, others: g.settings(), isApache: true}}
 		p.planStatic(sources, addOptions{})
-		check.Equal(t, "plan", fmt.Sprint(p.impossible, p.static), `[static topic "S": old is below format level 3] []`)
+		check.Equal(t, "plan", fmt.Sprint(p.impossible, p.static), `[static topic "S": old runs Apache RocketMQ] []`)
 	})
 }

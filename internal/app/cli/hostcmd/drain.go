@@ -9,7 +9,6 @@ import (
 	"github.com/castor-mq/castor/internal/app/admin/status"
 	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/base/netw"
-	"github.com/castor-mq/castor/internal/format"
 )
 
 // drainedKey is the setting of a broker group that names its drained host.
@@ -129,9 +128,8 @@ func checkGroupWithout(g status.GroupStatus, host string) error {
 		return fmt.Errorf("the broker group %s has no controllers, so no other replica can take over", g.Name)
 	case master == nil:
 		return fmt.Errorf("the broker group %s has no master that answers; see castor status", g.Name)
-	case master.UpgradeUnfinished && g.FormatLevel < int64(format.Level4), master.MaxFormatLevel == 0:
-		return fmt.Errorf("the broker group %s cannot mark a host as drained: "+
-			"upgrade all servers and run castor upgrade finish", g.Name)
+	case !master.State.IsCastor:
+		return fmt.Errorf("the master of %s runs Apache RocketMQ, which cannot mark a host as drained", g.Name)
 	}
 	left := int64(0)
 	zones := map[string]bool{}

@@ -16,7 +16,8 @@ func healthy() view {
 		Groups:  []status.GroupStatus{{Name: "g", ControllerMode: true}},
 	}}
 	for _, h := range []string{"a", "b", "c"} {
-		r := status.ReplicaStatus{Addr: h + ":3", Master: h == "a", InSync: new(true), MaxFormatLevel: 4}
+		r := status.ReplicaStatus{Addr: h + ":3", Master: h == "a", InSync: new(true)}
+		r.State.IsCastor = true
 		r.State.Table, r.State.Config = adminext.StatusTable{"minInSyncReplicas": "2"}, adminext.StatusTable{}
 		v.Groups[0].Replicas = append(v.Groups[0].Replicas, r)
 		v.NameServers = append(v.NameServers, status.NameServerStatus{Addr: h + ":1"})
@@ -46,8 +47,7 @@ func TestChecksOfAHost(t *testing.T) {
 		{func(_ view, r replicas) { r[2].InSync = new(false) }, spare, "would have 1 healthy"},
 		{func(_ view, r replicas) { r[2].InSync = nil }, spare, "would have 1 healthy"},
 		{func(_ view, r replicas) { r[0].Master = false }, spare, "no master"},
-		{func(_ view, r replicas) { r[0].UpgradeUnfinished = true }, spare, "upgrade finish"},
-		{func(v view, r replicas) { r[0].UpgradeUnfinished, v.Groups[0].FormatLevel = true, 4 }, spare, "<nil>"},
+		{func(_ view, r replicas) { r[0].State.IsCastor = false }, spare, "runs Apache RocketMQ"},
 		{func(_ view, r replicas) { r[0].State.Config["minInSyncZones"], r[1].Zone = "2", "x" }, spare, "fewer zones"},
 		{func(v view, _ replicas) { v.Groups[0].ControllerMode = false }, spare, "no controllers"},
 		{func(v view, _ replicas) { v.Quorums[0].Members[2].Error = "down" }, spare, "no majority"},

@@ -3,7 +3,7 @@ package kubecmd
 import "github.com/castor-mq/castor/internal/app/admin/status"
 
 // cut is the effect of keeping the first pods of a group. Of the replicas that do not name their
-// pods, as those of 0.5.0, it assumes that the most valuable ones go.
+// pods, it assumes that the most valuable ones go.
 type cut struct {
 	surplus     bool    // The group has ids beyond those pods.
 	takesActive bool    // One of these may run, or be in the SyncStateSet.

@@ -88,7 +88,7 @@ func deleteSubGroupLoss(t *tool) string {
 
 // restoreHint names the command that undoes a deletion. The brokers may be Apache's, which keep nothing.
 func restoreHint(noun string) string {
-	return " On Castor at format level 5, castor " + noun + " restore undoes this until the messages expire."
+	return " On Castor, castor " + noun + " restore undoes this until the messages expire."
 }
 
 func resetLoss(t *tool) string {

@@ -1,8 +1,10 @@
 // Package voter runs the controller that a broker has in its process with enableDLegerCommitLog.
 //
 // The quorum's state is in the folder "quorum" of the broker's store. A member that has lost its log
-// rejoins under its id, as every controller does. Members of earlier releases cannot readmit it. Beside
-// them it joins under a new id, which it keeps in the file "quorum/member-id", and has the old one removed.
+// rejoins under its id, as every controller does.
+//
+// Early releases gave such a member a new id, which it has kept in the file "quorum/member-id" and in the
+// quorum's log. A member goes on under that id.
 package voter
 
 import (
@@ -150,9 +152,6 @@ func (v *Voter) open(ctx context.Context) (*controller.Server, error) {
 // supervise runs the controller, and opens it again after a failure. The broker serves meanwhile.
 func (v *Voter) supervise(ctx context.Context, s *controller.Server) {
 	for err := v.run(ctx, s); ctx.Err() == nil; {
-		if errors.Is(err, controller.ErrLostLog) {
-			err = v.renewID()
-		}
 		if err != nil && !errors.Is(err, errMembersChanged) {
 			v.log.Error("this broker's embedded controller has failed, and does not vote until it has started again",
 				zap.Error(err))
@@ -166,13 +165,6 @@ func (v *Voter) supervise(ctx context.Context, s *controller.Server) {
 			err = v.run(ctx, s)
 		}
 	}
-}
-
-func (v *Voter) renewID() error {
-	id := fmt.Sprint(memberName(v.id), generationSeparator, v.clock.NowMs())
-	v.log.Warn("the store was emptied, so this broker's controller joins the quorum under a new id",
-		zap.String("id", id))
-	return v.setID(id)
 }
 
 func (v *Voter) setID(id string) error {

@@ -31,7 +31,6 @@ const (
 // Values of the protocol's enumeration Code.
 const (
 	codeOK              = 20000
-	codeIllegalTopic    = 40002
 	codeUnauthorized    = 40100
 	codeForbidden       = 40300
 	codeTooManyRequests = 42900
@@ -44,9 +43,6 @@ type Refusal struct {
 }
 
 func (r *Refusal) Error() string { return fmt.Sprintf("%s (%d)", r.text, r.code) }
-
-// TakesNoProbes reports whether the proxy refuses the topic of probes, as release 0.4.0 does.
-func (r *Refusal) TakesNoProbes() bool { return r.code == codeIllegalTopic }
 
 // ConcernsUser reports whether the rights or the limits of the caller are the cause.
 func (r *Refusal) ConcernsUser() bool {
