@@ -14,7 +14,7 @@ SLOW  := ./castortest ./cmd/castor ./internal/app/admin/lag ./internal/app/cli/b
 # These each link whole servers, and run them mostly in virtual time or on a stopped store.
 LARGE := ./broker ./broker/internal/kinds/static ./internal/app/admin/change ./internal/app/admin/find ./internal/app/cli/applycmd \
   ./internal/app/cli/groupcmd ./internal/app/cli/storecmd ./tests/sim/clustersim/... ./tests/cluster/group \
-  ./tests/cluster/masterslave
+  ./tests/cluster/masterslave ./tests/cluster/olddata
 # A test of a quick package that takes a second of processor time has this suffix, and runs in slow-test only.
 SUFFIX := _Slow
 MIXED := $$(grep -rlE --include='*_test.go' '^func Test\w+$(SUFFIX)\(' . | xargs -n 1 dirname | sort -u)
