@@ -145,7 +145,7 @@ func (b *testBroker) restart() {
 	b.start()
 }
 
-// restartAtLevel1 makes the store one that an earlier release has written.
+// restartAtLevel1 makes the store one that the first release has written.
 func (b *testBroker) restartAtLevel1() {
 	b.t.Helper()
 	b.stop()

@@ -17,7 +17,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/retention/grace"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -440,16 +439,11 @@ func TestCompactedTopicsGoToJavaAndBack(t *testing.T) {
 func TestTopicThatAnEarlierReleaseTookOverIsCompacted(t *testing.T) {
 	t.Parallel()
 	b := startPopBroker(t, 1, append(expiringKeys, "compactionScheduleInternal", "20")...)
-	b.restartAtLevel1()
 	b.update("a1 b1 a2")
 	imported := *b.meta.Topic("T")
-	imported.Attributes = map[string]string{rocketmq.CleanupAttribute: "COMPACTION", "reserve.time": "1"}
+	imported.Attributes = map[string]string{rocketmq.CleanupAttribute: "COMPACTION"}
 	check.NoError(t, b.commit(state.TopicPut(&imported)))
-	b.until("a warning", func() bool { return b.logs.FilterMessageSnippet("cannot be compacted").Len() > 0 })
-	b.equal("level", b.store.Level() < format.Level3, true)
-	h := newTopic("T", 1)
-	h.Attributes = "-reserve.time"
-	b.client.ok(code.UpdateAndCreateTopic, h, nil)
+	b.restartAtLevel1()
 	b.awaitContent("1:b1 2:a2")
 	b.expireLog()
 	b.expectContent("1:b1 2:a2")

@@ -30,7 +30,7 @@ func (b *Broker) createConsumerServices() {
 		Keeper: lite.Offsets{Table: b.derived.lmqs, Meta: b.meta}, Leased: b.derived.pop.Leased,
 		Refusals: b.refusals,
 		Wake:     func(q *queue.Queue) { b.polls.WakeQueue(q) },
-		Used:     lateKinds{b}.Used, Level: b.store.Level,
+		Used:     lateKinds{b}.Used,
 		Rejected: func(group, topic string, n int64) { b.stats.RejectedElsewhere(group, topic, n) },
 		LacksReplica: func() bool {
 			role := b.ha.Assigned()
@@ -70,7 +70,7 @@ func (b *Broker) createConsumerServices() {
 	b.store.Log.SetReadAhead(b.conf.Load().DataReadAheadEnable)
 	b.coldReads = coldread.New(coldread.Deps{
 		Tables: b.store.State, CommitLog: b.store.Log,
-		Config: b.conf.Load, Clock: b.clk, Journal: b.journal, RequireLevel: b.ha.RequireLevel,
+		Config: b.conf.Load, Clock: b.clk, Journal: b.journal,
 	})
 	b.puller = pull.New(pull.Deps{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues,

@@ -2,8 +2,6 @@ package broker
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -11,8 +9,6 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/kind"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
-	"github.com/castor-mq/castor/broker/internal/replication/ha"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -109,9 +105,7 @@ func TestARepeatedDeletionReachesTheGroupThatHasKeptTheData(t *testing.T) {
 func TestALateUpgradeKeepsWhatWasCreatedAgain(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newSharing(t, nil)
-		a, b := c.add("a"), c.prepare("b")
-		check.NoError(t, os.WriteFile(filepath.Join(b.keys["storePathRootDir"], "castor.level"), []byte("3\n"), 0o600))
-		b.start()
+		a, b := c.add("a"), c.addOld("b")
 		b.putTopic("Missed", "")
 		b.client.send("Missed", 0, "the first team's")
 		time.Sleep(time.Second)
@@ -128,7 +122,7 @@ func TestALateUpgradeKeepsWhatWasCreatedAgain(t *testing.T) {
 		}
 		b.client.send("Used", 0, "the next team's")
 		check.NoError(t, b.meta.SetReadable("G", "Used", false, nil))
-		check.NoError(t, ha.FinishUpgrade(b.ha, format.Level4, false))
+		c.upgrade(b)
 		time.Sleep(3 * time.Second)
 		check.Equal(t, "peers", fmt.Sprint(b.reconciliation().Peers), "[{a true true }]")
 		check.Equal(t, "topics", fmt.Sprint(b.meta.Topic("Missed") != nil, b.meta.Topic("Empty") != nil), "true true")

@@ -15,9 +15,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/metadata/reconcile"
-	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/internal/base/clock"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -77,6 +75,21 @@ func (c *sharing) add(name string, more ...string) *testBroker {
 	b.start()
 	time.Sleep(2 * time.Second)
 	return b
+}
+
+// addOld starts a group that records no entries and meets no other, as one below format level 4 did.
+func (c *sharing) addOld(name string) *testBroker {
+	b := c.prepare(name, "namesrvAddr", "")
+	b.prepare = func(b *Broker) { b.definitions.Forked = func() bool { return true } }
+	b.start()
+	return b
+}
+
+// upgrade restarts a group of addOld with all that it lacked.
+func (c *sharing) upgrade(b *testBroker) {
+	b.prepare = nil
+	b.keys["namesrvAddr"] = c.keys["namesrvAddr"]
+	b.restart()
 }
 
 // operator returns a client that may do everything.
@@ -424,10 +437,7 @@ func TestWhatDiffersAtTheUpgradeStaysUntilItIsWritten(t *testing.T) {
 		c := newSharing(t, withInner(nil))
 		var groups []*testBroker
 		for _, name := range []string{"a", "b"} {
-			b := c.prepare(name)
-			check.NoError(t, os.WriteFile(filepath.Join(b.keys["storePathRootDir"], "castor.level"), []byte("3\n"),
-				0o600))
-			b.start()
+			b := c.addOld(name)
 			b.operator().addUser("only-"+name, "Topic:T")
 			b.operator().addUser("both", "Topic:"+name)
 			b.putTopic("T", "+dedup.window.seconds="+fmt.Sprint(len(groups)+1))
@@ -441,10 +451,9 @@ func TestWhatDiffersAtTheUpgradeStaysUntilItIsWritten(t *testing.T) {
 		g.RetryMaxTimes = 3
 		a.operator().ok(code.UpdateAndCreateSubscriptionGroup, nil, g)
 		time.Sleep(time.Second)
-		check.Equal(t, "off", strings.Contains(a.reconciliation().Off, "upgrade finish"), true)
 		check.Equal(t, "entries below level 4", a.definitions.Table.Names(), 0)
 		for _, each := range groups {
-			check.NoError(t, ha.FinishUpgrade(each.ha, format.Level4, false))
+			c.upgrade(each)
 		}
 		time.Sleep(3 * time.Second)
 		check.Equal(t, "peers", fmt.Sprint(a.reconciliation().Peers), "[{b true true }]")

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
-	"github.com/castor-mq/castor/internal/storage/projection/digest"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -59,19 +58,5 @@ func TestPairThatDiffersDropsNothing(t *testing.T) {
 			b.wantDifference()
 			b.want("the health", b.ha.CheckHealth(), nil)
 		}
-	})
-}
-
-func TestNoMarkIsLoggedBelowLevel4(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		b := startBroker(t, nil)
-		b.restartAtLevel1()
-		b.client.send("T", 0, "m")
-		end := b.store.Log.End()
-		for range 20 {
-			b.store.Digests.PostFollower(1, digest.Report{})
-			time.Sleep(time.Second)
-		}
-		b.want("the end of the log", b.store.Log.End(), end)
 	})
 }

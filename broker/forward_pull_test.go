@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/rpc"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
@@ -52,8 +51,8 @@ func TestAnUnknownConsumerNeedsNoVersionIfTheMembersAgree(t *testing.T) {
 	})
 }
 
-func TestUnknownConsumersNeedFreeWorkersAndACurrentMaster(t *testing.T) {
-	check.Equal(t, "with free workers", rpc.ForwardsStrangers(format.Level6, 31), true)
-	check.Equal(t, "with half of them busy", rpc.ForwardsStrangers(format.Level6, 32), false)
-	check.Equal(t, "during an upgrade", rpc.ForwardsStrangers(format.Level5, 0), false)
+func TestUnknownConsumersNeedFreeWorkersAndCastorsMaster(t *testing.T) {
+	check.Equal(t, "with free workers", rpc.ForwardsStrangers(false, 31), true)
+	check.Equal(t, "with half of them busy", rpc.ForwardsStrangers(false, 32), false)
+	check.Equal(t, "behind a Java master", rpc.ForwardsStrangers(true, 0), false)
 }

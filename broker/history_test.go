@@ -159,24 +159,6 @@ func TestHistoryAndUndoOutliveTheMaster(t *testing.T) {
 	})
 }
 
-func TestBelowLevel4ChangesAreOnlyLogged(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		b := newTestBroker(t, clock.Real{}, nil)
-		b.verbose = -1
-		b.start()
-		b.restartAtLevel1()
-		b.client.ok(code.UpdateAndCreateTopic, topicOf("T", 1, ""), nil)
-		b.client.pull("G", "T", 0, 0)
-		b.client.resetQueue(0, 0)
-		check.Equal(t, "lines", b.logs.FilterMessage("change made").Len(), 2)
-		check.Equal(t, "rows", fmt.Sprint(len(b.store.State.History()), b.store.State.Note("T", "G", "reset")), "0")
-		check.Equal(t, "off", decode[adminext.History](t, b.client.ok(code.GetHistory, nil, "{}").Body).Off, true)
-		b.client.refused(code.GetLastReset, nil, undoOf(""), code.RequestCodeNotSupported, "format level 4")
-		b.client.refused(code.UpdateAndCreateTopic, topicOf("T", 1, "+deletion.protection=true"), nil,
-			code.SystemError, "deletion.protection cannot be set yet")
-	})
-}
-
 func undoOf(id string) *adminext.Undo { return &adminext.Undo{Group: "G", Topic: "T", ID: id} }
 
 func (p *peer) lastReset() adminext.LastReset {

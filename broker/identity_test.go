@@ -3,26 +3,31 @@ package broker
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/broker/internal/replication/ha"
-	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/broker/internal/metadata/definition"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/store/state"
 )
 
-// addAt is add for a store of a format level.
-func (c *sharing) addAt(name string, level format.Level) *testBroker {
-	b := c.prepare(name)
-	file := filepath.Join(b.keys["storePathRootDir"], "castor.level")
-	check.NoError(c.t, os.WriteFile(file, fmt.Appendln(nil, level), 0o600))
-	b.start()
-	time.Sleep(2 * time.Second)
-	return b
+// dropIdentity leaves a group with the entries that it would have at format level 4. It takes a new id
+// after a restart.
+func (b *testBroker) dropIdentity() {
+	changes := []state.Change{state.DefinitionOp("")}
+	for _, family := range b.definitions.Table.All() {
+		for _, e := range family.Entries {
+			if !family.IsClusterID() {
+				changes = append(changes, state.DefinitionOp(string(definition.Append(nil, family.ID, e))))
+			}
+		}
+	}
+	check.NoError(b.t, b.definitions.ForgetAll(b.journal.Active()))
+	check.NoError(b.t, b.commit(changes...))
+	check.Equal(b.t, "the identity", b.definitions.Table.Identity(), "")
 }
 
 // moveTo restarts a broker with the name server of another cluster.
@@ -39,9 +44,9 @@ func (b *testBroker) relations() string {
 
 // twoHistories returns a group of production and one of a test cluster. Each has a topic and a consumer
 // group that the other has deleted, and a user.
-func twoHistories(t *testing.T, level format.Level) (production *sharing, a, stray *testBroker) {
+func twoHistories(t *testing.T) (production *sharing, a, stray *testBroker) {
 	production = newSharing(t, withInner(nil))
-	a, stray = production.addAt("a", level), newSharing(t, withInner(nil)).addAt("stray", level)
+	a, stray = production.add("a"), newSharing(t, withInner(nil)).add("stray")
 	for b, names := range map[*testBroker][2]string{a: {"Invoices", "Trial"}, stray: {"Trial", "Invoices"}} {
 		b.client = b.operator()
 		b.client.addUser("of-" + names[0])
@@ -65,35 +70,33 @@ func (b *testBroker) keeps(name string) {
 }
 
 func TestTwoHistoriesShareNothing(t *testing.T) {
-	for _, level := range []format.Level{format.Level4, format.Level5} {
-		eachInVirtualTime(t, func(t *testing.T) {
-			production, a, stray := twoHistories(t, level)
-			roots := fmt.Sprint(a.definitions.Table.Root(), stray.definitions.Table.Root())
-			stray.moveTo(production)
-			a.keeps("Invoices")
-			stray.keeps("Trial")
-			check.Equal(t, "entries", fmt.Sprint(a.definitions.Table.Root(), stray.definitions.Table.Root()), roots)
-			check.Equal(t, "relations", a.relations()+stray.relations(), "[] [stray][] [a]")
-			check.Equal(t, "the remedy", strings.Contains(a.reconciliation().Peers[0].Problem, "joinCluster"), true)
-			for b, other := range map[*testBroker]string{a: "stray", stray: "a"} {
-				alerts := string(b.operator().ok(code.GetAlertConditions, nil, nil).Body)
-				raised := strings.Contains(alerts, adminext.ForeignBrokerGroup)
-				check.Equal(t, alerts, raised && strings.Contains(alerts, `"`+other+`"`), true)
-			}
+	inVirtualTime(t, func(t *testing.T) {
+		production, a, stray := twoHistories(t)
+		roots := fmt.Sprint(a.definitions.Table.Root(), stray.definitions.Table.Root())
+		stray.moveTo(production)
+		a.keeps("Invoices")
+		stray.keeps("Trial")
+		check.Equal(t, "entries", fmt.Sprint(a.definitions.Table.Root(), stray.definitions.Table.Root()), roots)
+		check.Equal(t, "relations", a.relations()+stray.relations(), "[] [stray][] [a]")
+		check.Equal(t, "the remedy", strings.Contains(a.reconciliation().Peers[0].Problem, "joinCluster"), true)
+		for b, other := range map[*testBroker]string{a: "stray", stray: "a"} {
+			alerts := string(b.operator().ok(code.GetAlertConditions, nil, nil).Body)
+			raised := strings.Contains(alerts, adminext.ForeignBrokerGroup)
+			check.Equal(t, alerts, raised && strings.Contains(alerts, `"`+other+`"`), true)
+		}
 
-			a.restart()
-			time.Sleep(spread)
-			check.Equal(t, "production does not wait", a.server.Gate.IsOpen() && !a.reconciler.Unchecked(), true)
-			stray.stop()
-			time.Sleep(2 * time.Second)
-			check.Equal(t, "the alert has ended", a.relations(), "[] []")
-		})
-	}
+		a.restart()
+		time.Sleep(spread)
+		check.Equal(t, "production does not wait", a.server.Gate.IsOpen() && !a.reconciler.Unchecked(), true)
+		stray.stop()
+		time.Sleep(2 * time.Second)
+		check.Equal(t, "the alert has ended", a.relations(), "[] []")
+	})
 }
 
 func TestAReplicaWithoutAMasterHeedsNoOtherCluster(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		production, a, stray := twoHistories(t, format.Level5)
+		production, a, stray := twoHistories(t)
 		slave := production.add("a", "brokerRole", "SLAVE", "brokerId", "1")
 		slave.until("the copy", func() bool { return slave.accounts() == a.accounts() })
 		users := a.accounts()
@@ -107,13 +110,8 @@ func TestAReplicaWithoutAMasterHeedsNoOtherCluster(t *testing.T) {
 
 func TestJoinClusterDeletesNothing(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		production, a, stray := twoHistories(t, format.Level4)
+		production, a, stray := twoHistories(t)
 		stray.moveTo(production)
-		stray.operator().refused(code.JoinCluster, nil, "a", code.RequestCodeNotSupported, "upgrade finish")
-		for _, b := range []*testBroker{a, stray} {
-			check.NoError(t, ha.FinishUpgrade(b.ha, format.Level5, false))
-		}
-		time.Sleep(2 * time.Second)
 		stray.operator().refused(code.JoinCluster, nil, "nobody", code.InvalidParameter, "no other broker group")
 		for range 2 {
 			stray.operator().ok(code.JoinCluster, nil, "a")
@@ -134,7 +132,7 @@ func TestJoinClusterDeletesNothing(t *testing.T) {
 
 func TestAGroupThatJoinsLeavesItsFormerMembers(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		production, a, stray := twoHistories(t, format.Level5)
+		production, a, stray := twoHistories(t)
 		second := (&sharing{t, withInner(map[string]string{"namesrvAddr": stray.keys["namesrvAddr"]})}).add("second")
 		stray.moveTo(production)
 		second.moveTo(production)
@@ -187,22 +185,24 @@ func TestGroupsThatStartTogetherMeetBeforeTheirFirstChange(t *testing.T) {
 func TestMembersKeepOneClusterThroughTheUpgrade(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newSharing(t, nil)
-		a, b := c.addAt("a", format.Level4), c.addAt("b", format.Level4)
+		a, b := c.add("a"), c.add("b")
 		a.putTopic("A", "+message.type=FIFO")
 		b.putTopic("B", "+message.type=FIFO")
 		time.Sleep(time.Second)
-		check.Equal(t, "the identity at level 4", a.definitions.Table.Identity(), "")
+		a.dropIdentity()
+		a.stop()
+		b.dropIdentity()
+		b.restart()
 		heal := b.cutOff(a.Addr())
-		for _, each := range []*testBroker{a, b} {
-			check.NoError(t, ha.FinishUpgrade(each.ha, format.Level5, false))
-		}
+		a.start()
 		time.Sleep(2 * time.Second)
-		check.Equal(t, "each has an id", a.definitions.Table.Identity() == b.definitions.Table.Identity(), false)
+		check.Equal(t, "the id of a group that has not heard its members", a.definitions.Table.Identity(), "")
 		a.purgeTopic("B")
 		heal()
 		b.until("the deletion", func() bool { return b.meta.Topic("B") == nil })
 		time.Sleep(5 * time.Second)
 		check.Equal(t, "identity", b.definitions.Table.Identity(), a.definitions.Table.Identity())
+		check.Equal(t, "it has one", a.definitions.Table.Identity() != "", true)
 		check.Equal(t, "relations", a.relations()+b.relations(), "[b] [][a] []")
 	})
 }

@@ -127,7 +127,7 @@ func startStaticTopics(b *Broker) kind.Service {
 	b.static = static.New(static.Deps{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,
-		Sessions: b.sessions, Polls: b.polls, Locker: b.locks, Refusals: b.refusals, RequireLevel: b.ha.RequireLevel,
+		Sessions: b.sessions, Polls: b.polls, Locker: b.locks, Refusals: b.refusals,
 		Client: b.client, NameServers: b.names.NameServers, Addr: b.names.Addr,
 		IsDiverted: produce.IsDiverted, Kept: b.waiting, Removals: b.store.Removals,
 		InheritKeys: b.dedup.Inherit,
@@ -207,7 +207,7 @@ func startDeduplication(b *Broker) kind.Service {
 
 func startPop(b *Broker) kind.Service {
 	b.popper = pop.New(pop.Deps{
-		Env: b.leasing, Sessions: b.sessions, Offsets: b.offsets, State: b.derived.pop, RequireLevel: b.ha.RequireLevel,
+		Env: b.leasing, Sessions: b.sessions, Offsets: b.offsets, State: b.derived.pop,
 		MayPop: b.static.MayPop, Kept: b.waiting, Owners: b.owners,
 	})
 	return kind.Service{Master: b.popper, Progress: b.popper.Progress, Waiting: b.popper.Waiting}

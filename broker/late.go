@@ -9,9 +9,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/offset"
 	"github.com/castor-mq/castor/broker/internal/kind"
 	"github.com/castor-mq/castor/broker/internal/kind/waiting"
-	"github.com/castor-mq/castor/broker/internal/retention/expiry"
 	"github.com/castor-mq/castor/broker/internal/rpc"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store"
@@ -42,7 +40,7 @@ func (b *Broker) connectTLS() {
 // connectUsers lets access control write to the log.
 func (b *Broker) connectUsers() {
 	b.access.Removals = b.store.Removals
-	b.access.Connect(b.journal, b.definitions, b.ha.RequireLevel)
+	b.access.Connect(b.journal, b.definitions)
 }
 
 // connectProjections gives the projections what they need once recovery has ended.
@@ -72,7 +70,7 @@ func (b *Broker) sendWindow() int64 { return b.ha.Window() }
 
 // forwardsStrangers implements pull.Deps.ForwardsStrangers. The forwarder comes with the handlers.
 func (b *Broker) forwardsStrangers() bool {
-	return rpc.ForwardsStrangers(b.store.Level(), b.server.Forwarder.Lane.Busy())
+	return rpc.ForwardsStrangers(b.store.Pins.FollowsJava.Load(), b.server.Forwarder.Lane.Busy())
 }
 
 // lateReplication is link 3. Replication waits for the group's time, begins a term of the journal, and creates
@@ -82,20 +80,12 @@ type lateReplication struct{ b *Broker }
 // Replicated tells the journal whether a replica may have a sound copy of a damaged record.
 func (l lateReplication) Replicated() bool { return l.b.ha.Replicated() }
 
-// RequireLevel implements meta.Deps.RequireLevel.
-func (l lateReplication) RequireLevel(level format.Level) error { return l.b.ha.RequireLevel(level) }
-
-// AdmitReserve implements meta.Deps.AdmitReserve.
-func (l lateReplication) AdmitReserve(hours int64) error {
-	return expiry.Admit(l.b.conf.Load(), l.b.ha, hours)
-}
-
 // AdmitCompaction implements meta.Deps.AdmitCompaction.
 func (l lateReplication) AdmitCompaction() error {
 	if l.b.derived.retirement.Stage() != adminext.Serving {
 		return errors.New("the broker group is being retired, and could not move a compacted topic to another group")
 	}
-	return l.b.ha.RequireLevel(format.Level3)
+	return nil
 }
 
 // peersTimeout bounds the question to the controllers for the replicas whose clocks are compared.

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
@@ -24,17 +23,6 @@ func TestDeletedParentLeavesNoOrdinaryOffsetsInItsLiteTopics(t *testing.T) {
 	b.commitOffset("puller", "%LMQ%$PP$a", 0, 1)
 	c.ok(code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: "P"}, nil)
 	check.Equal(t, "offsets", fmt.Sprint(b.store.State.OffsetsOfGroup("puller")), "[{puller %LMQ%$PP$a 0 1}]")
-}
-
-func TestOffsetOfALiteGroupWritesNoOperationBelowLevel3(t *testing.T) {
-	b, _ := startLite(t, nil)
-	b.restartAtLevel1()
-	c := b.client
-	c.ok(code.UpdateConsumerOffset,
-		rawHeader{"consumerGroup": "G", "topic": "%LMQ%$P$a", "queueId": "0", "commitOffset": "0"}, nil)
-	c.liteGroup("H") // It follows the commit in the log.
-	check.Equal(t, "below level 3", b.store.Level() < format.Level3, true)
-	check.Equal(t, "groups that operations have made", len(b.derived.lmqs.Groups()), 0)
 }
 
 func TestTransactionsTimersAndDuplicatesInALiteTopic(t *testing.T) {

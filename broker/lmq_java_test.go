@@ -80,7 +80,7 @@ func TestLMQsGoToJavaAndBack(t *testing.T) {
 		}, "[1 2 3 -1]")
 		b.equal("lite offsets", lmq.JavaConverter{Table: b.derived.lmqs}.JavaOffsets(), "[{L %LMQ%$T$x 0 1}]")
 		b.equal("group and level", []any{b.meta.Group("L").Attributes, b.store.Level()},
-			[]any{lite.Attributes, format.Level3})
+			[]any{lite.Attributes, format.Current})
 		b.stop()
 		b.equal("folders", b.lmqFolders(), []string{old.TopicName})
 	}

@@ -66,6 +66,7 @@ func (b *Broker) connectSettings() error {
 	b.ha.OnChange(b.settings.Wake)
 	defer b.grace.NoteSettings() // The values of the start precede any change.
 	return b.settings.Connect(settings.Deps{
+		Pins:   b.store.Pins,
 		Config: b.conf.Load, Store: b.store, Tables: b.store.State, Journal: b.journal, HA: b.ha, FS: b.fs,
 		Client: b.client, Read: b.changes.editor.Text,
 		Check: b.changes.editor.Check, Write: b.archive.UpdateConfig, Impose: b.imposeConfig,

@@ -173,16 +173,16 @@ func (b *Broker) createServices() error {
 	b.journal.Register("retention by topic", b.expiry)
 	b.journal.Register("retention of the group", &expiry.Group{
 		Clock: b.clk, Log: b.log, Tables: b.store.State, CommitLog: b.store.Log, Pins: b.store.Pins,
-		Level: b.store.Level, Replicated: b.ha.Replicated, Replicas: func() int { return b.ha.Status().Role.Replicas },
+		Replicated: b.ha.Replicated, Replicas: func() int { return b.ha.Status().Role.Replicas },
 		Cold: func() bool { return b.store.ColdStatus().Catalog.Active }, Removals: b.store.Removals,
 	})
 	b.journal.Register("marks", &marks.Service{
-		Log: b.log, Digests: b.store.Digests, Level: b.store.Level, LogEnd: b.store.Log.Appended,
+		Log: b.log, Digests: b.store.Digests, LogEnd: b.store.Log.Appended,
 		Writeable: b.store.Writeable,
 	})
 	b.archive = archive.New(&archive.Service{
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Store: b.store, Journal: b.journal,
-		RequireLevel: b.ha.RequireLevel, Replicated: b.ha.Replicated, WriteConfig: b.updateConfig,
+		Replicated: b.ha.Replicated, WriteConfig: b.updateConfig,
 		InForce:        b.retentionInForce,
 		LongestReserve: b.longestReserve, Away: b.replicasAway, Removals: b.store.Removals,
 	})
@@ -224,14 +224,14 @@ func (b *Broker) createFoundation() {
 	b.polls = delivery.NewPulls(b.clk, b.refusals, b.server.Adapter.Woken.Flush)
 	b.definitions = &definition.Writer{
 		Table: b.derived.definitions, Self: b.conf.Load().BrokerName, Clock: b.clk,
-		Level: b.store.Level, Forked: b.store.Forked,
+		Forked: b.store.Forked,
 	}
 	replication := lateReplication{b}
 	b.meta = meta.New(meta.Deps{
 		Definitions: b.definitions, Waiting: lateKinds{b}.WaitingTopics, Removals: b.store.Removals,
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues,
 		Config: b.conf.Load, Clock: b.clk, Journal: b.journal, Stats: b.stats, Refusals: b.refusals,
-		Unread: lateUnread{b}, RequireLevel: replication.RequireLevel, AdmitReserve: replication.AdmitReserve,
+		Unread: lateUnread{b}, AdmitReserve: func(hours int64) error { return expiry.Admit(b.conf.Load(), hours) },
 		AdmitCompaction: replication.AdmitCompaction,
 	})
 	starter := offset.Starter{
@@ -241,7 +241,7 @@ func (b *Broker) createFoundation() {
 	b.sessions = session.New(session.Deps{
 		Tables: b.store.State, CommitLog: b.store.Log,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,
-		Refusals: b.refusals, Level: b.store.Level,
+		Refusals:     b.refusals,
 		FirstOffsets: starter.FirstOffsets,
 	})
 }
@@ -296,7 +296,7 @@ func (b *Broker) createClusterServices() (err error) {
 		Holds: b.server.Gate.Check, Refused: b.names.Refusal,
 	})
 	b.history = &history.Service{
-		Tables: b.store.State, Journal: b.journal, Clock: b.clk, Level: b.store.Level, Wake: lifecycle.NewSignal(),
+		Tables: b.store.State, Journal: b.journal, Clock: b.clk, Wake: lifecycle.NewSignal(),
 		Removals: journal.SampledRemovals{Ledger: b.store.Removals, Burst: 1, Period: time.Hour},
 		ToMaster: rpc.HistoryToMaster(b.conf.Load().BrokerName, b.ha, b.client),
 	}
@@ -313,7 +313,7 @@ func (b *Broker) createClusterServices() (err error) {
 func (b *Broker) createKinds() {
 	b.progress = b.offsets.Progress(lateKinds{b}.Table())
 	b.dedup = dedup.New(dedup.Deps{
-		Clock: b.clk, Log: b.store.Log, Journal: b.journal, Window: b.derived.dedup, RequireLevel: b.ha.RequireLevel,
+		Clock: b.clk, Log: b.store.Log, Journal: b.journal, Window: b.derived.dedup,
 	})
 	b.deadLetters = &deadletter.Service{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, Journal: b.journal, Meta: b.meta,
@@ -355,7 +355,7 @@ func (b *Broker) createUndelete() {
 	b.undelete = undelete.New(undelete.Deps{
 		Store: b.store, Tables: b.store.State, Queues: b.store.Queues, CommitLog: b.store.Log,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta, Offsets: b.offsets,
-		Removals: b.store.Removals, RequireLevel: b.ha.RequireLevel, CompactAnew: compact.StartAnew,
+		Removals: b.store.Removals, CompactAnew: compact.StartAnew,
 		MayRead: b.sessions.MayRead, Progress: b.progress,
 		SaveLeases: b.derived.pop.SaveLeases, Orphans: b.orphans, AwaitDeliveries: b.kinds.AwaitDeliveries,
 		Pending: func(topic string) int64 {

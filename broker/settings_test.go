@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/replication/settings"
-	"github.com/castor-mq/castor/internal/base/clock"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -308,25 +306,6 @@ func TestSettingsOfASingleBroker(t *testing.T) {
 		check.Equal(t, "hours", b.conf.Load().FileReservedTime, 720)
 		b.edit("fileReservedTime=9")
 		check.Equal(t, "hours after an edit", b.conf.Load().FileReservedTime, 9)
-	})
-}
-
-func TestSettingsGetRowsWhenTheUpgradeIsFinished(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		b := newTestBroker(t, clock.Real{}, map[string]string{"enableJavaReplication": "true", "haListenPort": "0"})
-		b.start()
-		b.edit("enableJavaReplication=false")
-		b.setKeys("fileReservedTime=720")
-		time.Sleep(10 * time.Second)
-		_, err := os.Stat(b.store.Dir("castor.settings"))
-		check.Equal(t, "nothing new below level 4", len(b.store.State.Settings()) == 0 && os.IsNotExist(err), true)
-		check.NoError(t, b.store.RaiseLevel(format.Level4))
-		b.until("the values are logged", func() bool { return b.store.State.Settings()["fileReservedTime"] == "720" })
-
-		// The store has started without a memory, but is not a restored one, which might be elected while weak.
-		stronger := map[string]string{"authenticationEnabled": "true"}
-		check.Must(b.settings.Accept(settings.Proposal{Group: b.conf.Load().BrokerName, Values: stronger}))
-		check.Equal(t, "barred", b.settings.Barred(), true)
 	})
 }
 

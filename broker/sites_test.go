@@ -9,7 +9,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/election"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
@@ -32,7 +31,7 @@ func siteKeys(controller, pairs string) map[string]string {
 func (b *testBroker) awaitGuarantee(text string, takesSends bool) {
 	b.t.Helper()
 	b.until(text, func() bool {
-		return strings.Contains(b.ha.Status().Guarantee.String(), text) && b.ha.RequireLevel(format.Level2) == nil &&
+		return strings.Contains(b.ha.Status().Guarantee.String(), text) &&
 			(b.ha.CheckSend() == nil && b.journal.Accepting() != nil) == takesSends
 	})
 }

@@ -14,11 +14,9 @@ import (
 	"github.com/castor-mq/castor/broker/internal/kinds/delay"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/metadata/orphan"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/usage"
 	"github.com/castor-mq/castor/internal/testkit/check"
-	"github.com/castor-mq/castor/internal/testkit/oldstore"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -180,24 +178,6 @@ func TestNothingIsDeliveredToATopicDuringItsDeletion(t *testing.T) {
 		b.client.ok(code.EndTransaction, commit, nil)
 		time.Sleep(time.Second)
 		b.equal("the messages", fmt.Sprint(sorted(bodies(b.all("T", 1)))), "[delayed open timer]")
-	})
-}
-
-func TestUndoAtLevel5SaysWhatItLoses(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		b := startPopBroker(t, 1)
-		b.stop()
-		oldstore.SetLevel(t, b.store.Dir(), format.Level5)
-		b.start()
-		b.fill(0, "a b")
-		b.fill(0, "timer", message.PropTimerDelaySec, "1")
-		b.ack(b.pop("a b")[1])
-		b.client.dropTopic("T")
-		b.equal("the kinds of losses", len(b.client.deletions(topicT)[0].Losses), 2)
-		b.client.restore(topicT, 0)
-		time.Sleep(2 * time.Second)
-		b.pop("a b")
-		b.equal("notes", len(b.all(orphan.Topic, 0)), 0)
 	})
 }
 

@@ -18,7 +18,7 @@ import (
 // openGrace reads the changes whose grace was running when this replica stopped.
 func (b *Broker) openGrace() {
 	b.grace = &grace.Service{
-		Settings: b.retentionSettings, Level: b.store.Level, Tables: b.store.State, Journal: b.journal,
+		Settings: b.retentionSettings, Tables: b.store.State, Journal: b.journal,
 		Clock: b.clk, Log: b.log, FS: b.fs, Dir: b.store.Dir(),
 	}
 	b.grace.Load()

@@ -159,9 +159,18 @@ func (s *Server) fromController(r *remoting.Request) error {
 	if err != nil {
 		return s.stranger(err)
 	}
+	tooOld := s.checkPeer(sender)
+	if e.What == whatHello {
+		g := s.node.greet(e.From)
+		if tooOld != nil { // It would take an error for an absent quorum, and might found another one.
+			g.Standing = Stranger
+		}
+		return r.OK(nil, g.encode())
+	}
+	if tooOld != nil {
+		return s.stranger(tooOld)
+	}
 	switch e.What {
-	case whatHello:
-		return r.OK(nil, s.greetPeer(e.From, sender).encode())
 	case whatRejoin:
 		s.readmit(s.park(r), e.From)
 		return nil

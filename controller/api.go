@@ -18,7 +18,6 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/election"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/telemetry/diagnostics"
@@ -256,6 +255,9 @@ func (s *Server) electMaster(r *remoting.Request, h *header.ElectMasterRequest) 
 	}
 	b := Broker{h.BrokerName, h.BrokerID}
 	g := s.groupOf(h.BrokerName)
+	if g != nil && g.awaitsUpgrade() != "" {
+		return electionFailed(g.awaitsUpgrade())
+	}
 	accept, _ := r.Ext(election.FieldAcceptLoss)
 	acceptLoss := accept == "true" && g != nil && h.DesignateElect
 	if acceptLoss && s.node.current().Leading {
@@ -295,7 +297,7 @@ func (s *Server) electMaster(r *remoting.Request, h *header.ElectMasterRequest) 
 		e.Trigger, e.Reason = ByOperator, fmt.Sprintf("broker %d was named", h.BrokerID)
 	}
 	if acceptLoss {
-		e.Unclean, e.AcceptLoss, e.Reason = true, g.level() >= format.Level3, e.Reason+", accepting a loss"
+		e.Unclean, e.AcceptLoss, e.Reason = true, g.level() >= reportsLevel, e.Reason+", accepting a loss"
 	}
 	if err := s.checkCandidates(g, e); err != nil {
 		return err
@@ -417,7 +419,7 @@ func (s *Server) registerBroker(r *remoting.Request, h *header.RegisterBrokerToC
 		if err := s.admitReplica(g, c); err != nil {
 			return err
 		}
-		c.Torn = c.Torn || g.level() < format.Level3 && s.wentBack(c, log)
+		c.Torn = c.Torn || g.level() < reportsLevel && s.wentBack(c, log)
 	}
 	id := header.RegisterBrokerToControllerResponse{ClusterName: h.ClusterName, BrokerName: h.BrokerName}
 	return s.change(r, c, withOwnID(&id, s.groupOf(c.Name), c), func(w call, res Result) {
@@ -494,9 +496,6 @@ func (s *Server) replicaInfo(r *remoting.Request, h *header.GetReplicaInfoReques
 		}
 		if knowsLevels {
 			return rocketmq.WithFields(out, s.groupFields(st, g)...), syncStateSet(g), nil
-		}
-		if g.inherits() {
-			return rocketmq.WithFields(out, fieldReplicas, strconv.Itoa(len(g.electable()))), syncStateSet(g), nil
 		}
 		return out, syncStateSet(g), nil
 	})

@@ -136,7 +136,7 @@ func (n *node) publish() {
 	s := &Status{
 		Role: basic.RaftState, Leading: basic.RaftState == raft.StateLeader, Term: basic.GetTerm(), Commit: basic.GetCommit(),
 		Applied: n.applied, Members: n.members(),
-		Level: n.state.quorum.level(), outdated: n.outdatedMembers(), stage: n.stage(),
+		Level: n.state.quorum.level(), stage: n.stage(),
 	}
 	if basic.Lead != raft.None {
 		s.Leader = n.member(basic.Lead)

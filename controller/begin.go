@@ -19,12 +19,11 @@ type greeting struct {
 	Cluster uint64 // the quorum that the speaker belongs to; 0: none yet, it starts as well
 	First   uint64 // clusterID of the quorum that the speaker would found
 	Standing
-	// Earlier releases omit the remaining fields.
 
 	Leader  *Member        // It is empty if the speaker knows none.
 	Promise promise        // What the speaker has heard from the member that asks.
 	Lost    bool           // The speaker has lost its log or only joins, and founds no quorum.
-	Draws   bool           // The speaker accepts a random id for a new quorum.
+	Draws   bool           // It is always true. The latest release draws no id for a new quorum without it.
 	Stage   identity.Stage // How firmly it holds Cluster.
 }
 
@@ -46,15 +45,10 @@ const (
 	helloNotice = 50
 )
 
-// Errors of a start that cannot be mended by waiting.
+// Errors of a start.
 var (
-	// ErrLostLog is wrapped when a member that has taken part in its quorum starts without a log, and
-	// meets a controller of an earlier release, which cannot readmit it.
-	ErrLostLog = errors.New("the quorum knows this controller, but its log is gone, and it can rejoin only " +
-		"beside upgraded controllers: upgrade them, or remove it from the quorum, " +
-		"and when the others no longer list it, add it again under the same id or another " +
-		"(see docs/operate/maintenance.md); " +
-		"if most controllers have lost their logs, first run mqadmin reviveQuorum on one that has not")
+	// ErrLostLog means that a member that has taken part in its quorum starts without a log.
+	ErrLostLog = errors.New("the quorum knows this controller, but its log is gone")
 	// ErrOtherQuorum is wrapped when the members are configured for different quorums.
 	ErrOtherQuorum = errors.New("configured for another quorum: controllerDLegerGroup and the ids of controllerDLegerPeers must be the same everywhere")
 )
@@ -147,9 +141,6 @@ func (n *node) decide(greetings map[string]greeting, notice bool) (cluster uint6
 		case g.Lost:
 		case g.First == own:
 			founders++
-			if !g.Draws {
-				drawn = own
-			}
 		case notice:
 			n.Log.Warn("another controller is starting, but cannot form a quorum with this one; "+
 				"it does not count towards a majority until their settings agree",
@@ -181,7 +172,7 @@ func (n *node) decide(greetings map[string]greeting, notice bool) (cluster uint6
 func (n *node) greet(id uint64) greeting {
 	g := greeting{First: clusterID(n.Group, n.Peers), Standing: Stranger, Draws: true}
 	if n.lost.Load() || n.JoinOnly {
-		g.Lost, g.First = true, 0 // An earlier release must not count it as a founder either.
+		g.Lost = true
 	}
 	if !n.up.Load() {
 		if n.established.Load() { // It must not count as a founder of a second quorum.

@@ -25,9 +25,8 @@ func TestBeginning(t *testing.T) {
 		err     error
 	}{
 		{"nobody answers", nil, 0, false, nil},
-		{"a majority draws an id", map[string]greeting{"n1": {First: own, Draws: true}}, drawn, true, nil},
 		{"the others have drawn one", map[string]greeting{"n1": said(drawn+1, Expected)}, drawn + 1, true, nil},
-		{"a majority starts", map[string]greeting{"n1": empty}, own, true, nil},
+		{"a majority starts", map[string]greeting{"n1": empty}, drawn, true, nil},
 		{"one that starts is meant for another quorum", map[string]greeting{"n1": {First: foreign, Standing: Stranger}}, 0, false, nil},
 		{"the others have begun", map[string]greeting{"n1": said(own, Expected)}, own, true, nil},
 		{"the others have begun another quorum", map[string]greeting{"n1": said(foreign, Expected)}, 0, false, ErrOtherQuorum},

@@ -50,21 +50,21 @@ func (n *node) proposeAll(batch []proposal) {
 func (n *node) start(c Command, w waiter) { n.startAll([]proposal{{c, w}}) }
 
 func (n *node) startAll(batch []proposal) {
-	if n.awaitsFirstLevel() {
+	if n.awaitsLevel() { // A broker would be recorded as an old one, or would take the quorum for that.
 		batch = slices.DeleteFunc(batch, func(p proposal) bool {
-			_, asksForID := p.command.(*ApplyID)
-			if asksForID {
+			switch p.command.(type) {
+			case *ApplyID, *Register:
 				p.done(Result{}, errBusy)
+				return true
 			}
-			return asksForID
+			return false
 		})
 	}
 	first := n.seq + 1
 	var entries []*pb.Entry
 	for _, p := range batch[:min(len(batch), n.Pending-len(n.pending))] {
 		n.seq++
-		c := atLevel(p.command, n.state.quorum.level())
-		entries = append(entries, &pb.Entry{Data: encodeCommand(ticket{n.Seed, n.seq}, c)})
+		entries = append(entries, &pb.Entry{Data: encodeCommand(ticket{n.Seed, n.seq}, p.command)})
 	}
 	leading := n.leading
 	if leading && len(entries) > 0 { // Raft refuses proposals during a transfer of leadership.

@@ -163,7 +163,8 @@ func FuzzEnvelope(f *testing.F) {
 	}
 	content := append([]byte{0, 0, 0, byte(len(msg))}, msg...)
 	f.Add(content, uint64(1), byte(whatRaft))
-	f.Add([]byte(`{"From":"n0","Alive":[{"Group":"broker-a","ID":1,"Epoch":3}]}`), raftID("n0"), byte(whatReport))
+	f.Add((&Report{From: "n0", Alive: []Sighting{{Broker{"broker-a", 1}, Vitals{Epoch: 3}}}}).encodeCompact(),
+		raftID("n0"), byte(whatReport))
 	f.Add([]byte{0xff, 0xff, 0xff, 0xff}, uint64(1), byte(whatRaft))
 	s := three(f)
 	s.quorum.Members[raftID("n0")] = Member{"n0", "a:1"}

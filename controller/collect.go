@@ -12,7 +12,6 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/election"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -51,9 +50,9 @@ func (s *Server) takeReport(r *remoting.Request, h *header.ElectMasterRequest, t
 	if g == nil || g.Cluster != h.ClusterName || !g.isCurrentProcess(h.BrokerID, report.Incarnation) {
 		return code.New(code.ControllerBrokerNeedToBeRegistered, "Broker hasn't been registered")
 	}
-	if g.level() < format.Level3 || g.revivedElsewhere(h.BrokerID, max(report.Floor, report.Known.Epoch)) {
+	if g.level() < reportsLevel || g.revivedElsewhere(h.BrokerID, max(report.Floor, report.Known.Epoch)) {
 		return code.New(code.ControllerInvalidRequest,
-			"election report for %s refused: the group is below format level 3, or another site was revived", g.Name)
+			"election report for %s refused: the group elects by heartbeats, or another site was revived", g.Name)
 	}
 	if g.outdatedBy(&report.Known) {
 		s.log.Error("the controllers' record of a broker group is older than a replica's; "+
@@ -156,8 +155,12 @@ func (s *Server) awaitPromotion(sealed *Group, named int64, answer func(Result))
 func (s *Server) waitingLocked(st *State, names []string, now time.Time) header.Appender {
 	reasons := map[string]string{}
 	for _, name := range names {
-		if g := st.Group(name); g != nil && g.awaitsReports() {
+		switch g := st.Group(name); {
+		case g == nil:
+		case g.awaitsReports():
 			reasons[name] = s.tallyLocked(g, now).explain()
+		case g.awaitsUpgrade() != "":
+			reasons[name] = g.awaitsUpgrade()
 		}
 	}
 	if len(reasons) == 0 {

@@ -103,7 +103,7 @@ func TestLiveReplicaIsNotReplaced(t *testing.T) {
 			ClusterName: testCluster, BrokerName: testGroup, BrokerID: c.id, BrokerAddress: c.addr,
 		}
 		r := f.call(code.ControllerRegisterBroker, rocketmq.WithFields(h,
-			fieldLevel, "3", fieldIncarnation, strconv.Itoa(2<<32), election.FieldStore, strconv.Itoa(c.store),
+			fieldLevel, "8", fieldIncarnation, strconv.Itoa(2<<32), election.FieldStore, strconv.Itoa(c.store),
 		), nil)
 		if err := r.Err(); code.Response(r.Code) != c.want || !strings.Contains(err.Error(), c.text) {
 			t.Errorf("id %d at %s: %v, want %q", c.id, c.addr, err, c.text)
@@ -123,7 +123,7 @@ func TestRoleIsToldOnlyToTheOwnerOfAnID(t *testing.T) {
 	} {
 		r := f.call(code.ControllerGetReplicaInfo, rocketmq.WithFields(
 			&header.GetReplicaInfoRequest{BrokerName: testGroup},
-			fieldLevel, "3", election.FieldReplica, asker[0], election.FieldStore, asker[1],
+			fieldLevel, "8", election.FieldReplica, asker[0], election.FieldStore, asker[1],
 		), nil)
 		if code.Response(r.Code) != want {
 			t.Errorf("%v: %v, want %v", asker, r.Err(), want)

@@ -21,7 +21,7 @@
 // loss override the rule (tally.verdict): electMaster --acceptLoss, enableElectUncleanMaster, and a
 // group that confirms with one copy.
 //
-// Groups with Java brokers or older releases are below level 3. For them one Elect chooses the best
+// Groups with Java brokers are below level 3. For them one Elect chooses the best
 // live member by its heartbeats, and the minimum size of the set is the one that the master has
 // registered. The new master keeps the set only if it is not a Java broker (heartbeatrule.go).
 //

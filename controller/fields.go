@@ -16,7 +16,7 @@ import (
 	"github.com/castor-mq/castor/remoting/header"
 )
 
-// Ext fields exchanged with brokers of format level 2 and later.
+// Ext fields exchanged with Castor's brokers.
 const (
 	// fieldLevel is the highest level that a broker supports, in its requests and, as far as it was
 	// recorded, in the answer to its registration. GET_REPLICA_INFO answers with the group's level.
@@ -27,19 +27,26 @@ const (
 	// The other fields belong to the answer to GET_REPLICA_INFO.
 	fieldFoundedLevel = "foundedLevel"
 	fieldQuorumLevel  = "quorumLevel"
-	fieldOutdated     = "outdated"    // The processes that keep the group from rising, in words.
+	fieldOutdated     = "outdated"    // The replicas that keep the group below reportsLevel, in words.
 	fieldControllers  = "controllers" // The quorum's members as "id:host:port;...".
 )
 
-// brokerLevel returns the level that a request announces, or 0 if it announces none.
+// brokerLevel returns the level that a request announces, or 0 for one of Apache's brokers. It
+// refuses a broker that is too old.
 func brokerLevel(r *remoting.Request) (format.Level, error) {
 	text, ok := r.Ext(fieldLevel)
 	if !ok {
-		return 0, nil
+		if _, isFirstRelease := r.Ext(fieldInherits); !isFirstRelease {
+			return 0, nil
+		}
+		text = "1"
 	}
 	level, err := format.Parse(text)
 	if err != nil {
 		return 0, code.New(code.InvalidParameter, "field %s: %v", fieldLevel, err)
+	}
+	if err := level.CheckPeer("this broker"); err != nil {
+		return 0, code.New(code.ControllerInvalidRequest, "%v", err)
 	}
 	return level, nil
 }
@@ -82,19 +89,15 @@ func withRecordedLevel(h header.Appender, g *Group, r Replica) header.Appender {
 // alternating names and values.
 func (s *Server) groupFields(st *State, g *Group) []string {
 	status := s.node.current()
-	outdated := status.outdated
-	if st.quorum.level() >= format.Automatic {
-		outdated = g.outdatedReplicas(format.Automatic)
-	}
 	fields := []string{
 		fieldReplicas, strconv.Itoa(g.size()),
 		fieldLevel, strconv.Itoa(int(g.level())),
 		fieldFoundedLevel, strconv.Itoa(int(g.foundedLevel())),
 		fieldQuorumLevel, strconv.Itoa(int(st.quorum.level())),
-		fieldOutdated, strings.Join(outdated, ", "),
+		fieldOutdated, strings.Join(g.outdatedReplicas(reportsLevel), ", "),
 		fieldControllers, status.metadata(s.group).Peers,
 	}
-	if g.level() >= format.Level3 {
+	if g.level() >= reportsLevel {
 		fields = append(fields, election.FieldMembership, election.Encode(g.membership()))
 	}
 	return s.withZones(g, fields)

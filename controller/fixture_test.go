@@ -90,7 +90,7 @@ func alone(t *testing.T, state *State, set func(*conf.Controller)) *fixture {
 	f := start(t, cfg)
 	check.Eventually(t, "it leads", func() bool { return f.Status().Leading && f.isTold() })
 	// A new leader raises the format level, which rewrites every group.
-	check.Eventually(t, "the format level has risen", func() bool { return f.Status().Level >= format.Automatic })
+	check.Eventually(t, "the format level has risen", func() bool { return f.Status().Level >= format.Oldest })
 	return f
 }
 
@@ -254,24 +254,32 @@ func (b *brokerProcess) call(f *fixture, rc code.Request, h header.Appender, dat
 	return r
 }
 
-// join goes through a broker's first start: next id, apply, register, heartbeat.
+// join takes an id and registers it.
 func (b *brokerProcess) join(lead *fixture, extra map[string]string) {
 	b.t.Helper()
+	b.takeID(lead)
+	b.register(lead, extra)
+}
+
+func (b *brokerProcess) takeID(lead *fixture) {
+	b.t.Helper()
 	var next header.GetNextBrokerIdResponse
-	r := b.call(lead, code.ControllerGetNextBrokerID, &header.GetNextBrokerIdRequest{ClusterName: b.cluster, BrokerName: b.name}, nil)
+	ask := &header.GetNextBrokerIdRequest{ClusterName: b.cluster, BrokerName: b.name}
+	r := b.call(lead, code.ControllerGetNextBrokerID, ask, nil)
 	check.NoError(b.t, errors.Join(r.Err(), r.Decode(&next)))
 	b.id = next.NextBrokerID
-	for _, step := range []struct {
-		rc code.Request
-		h  header.Appender
-	}{
-		{code.ControllerApplyBrokerID, &header.ApplyBrokerIdRequest{ClusterName: b.cluster, BrokerName: b.name, AppliedBrokerID: b.id, RegisterCheckCode: b.addr + ";1"}},
-		{code.ControllerRegisterBroker, plus{&header.RegisterBrokerToControllerRequest{ClusterName: b.cluster, BrokerName: b.name, BrokerID: b.id, BrokerAddress: b.addr}, extra}},
-	} {
-		if err := b.call(lead, step.rc, step.h, nil).Err(); err != nil {
-			b.t.Fatalf("%s: %v", step.rc, err)
-		}
+	apply := &header.ApplyBrokerIdRequest{
+		ClusterName: b.cluster, BrokerName: b.name, AppliedBrokerID: b.id, RegisterCheckCode: b.addr + ";1",
 	}
+	check.NoError(b.t, b.call(lead, code.ControllerApplyBrokerID, apply, nil).Err())
+}
+
+func (b *brokerProcess) register(lead *fixture, extra map[string]string) {
+	b.t.Helper()
+	h := &header.RegisterBrokerToControllerRequest{
+		ClusterName: b.cluster, BrokerName: b.name, BrokerID: b.id, BrokerAddress: b.addr,
+	}
+	check.NoError(b.t, b.call(lead, code.ControllerRegisterBroker, plus{h, extra}, nil).Err())
 	b.beat(lead)
 }
 

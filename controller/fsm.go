@@ -249,7 +249,7 @@ func (s *State) Apply(c Command) Result { return c.apply(s) }
 
 // publish makes g the present state of its group.
 func (s *State) publish(g *Group) Result {
-	g.raiseLevel(min(s.quorum.level(), format.Automatic))
+	g.raiseLevel(min(s.quorum.level(), reportsLevel))
 	g.dropReplaced()
 	if invariant.Enabled {
 		g.election().check(g)
@@ -272,7 +272,7 @@ func (c *ApplyID) apply(s *State) Result {
 	g := s.groups[c.Name]
 	// At level 3 the replicas of a group that the controllers have lost may return in any order.
 	level := min(s.quorum.level(), c.Level)
-	anyID := level >= format.Level3 && c.ID <= maxReclaimedID
+	anyID := level >= reportsLevel && c.ID <= maxReclaimedID
 	switch {
 	case g == nil && c.ID != 1 && !anyID:
 		return refuse(code.ControllerBrokerIDInvalid, "Broker-set: %s hasn't been registered in controller, but broker try to apply brokerId: %d", c.Name, c.ID)
@@ -297,7 +297,7 @@ func (c *ApplyID) apply(s *State) Result {
 	}
 	g = g.clone()
 	addr, _, _ := strings.Cut(c.CheckCode, ";")
-	if r = (Replica{Addr: addr, CheckCode: c.CheckCode}); level >= format.Level3 {
+	if r = (Replica{Addr: addr, CheckCode: c.CheckCode}); level >= reportsLevel {
 		r.Level = level // A new group is at level 3 from its first election on.
 	}
 	g.Replicas[c.ID] = r

@@ -176,7 +176,7 @@ func TestRevivalRefusesWhatItCannotFence(t *testing.T) {
 		return planRevival(s, 7, Member{ID: "n0"}, zone, func(*Group) map[int64]Vitals { return vitals(2, 3) })
 	}
 	_, err := revive(twoZones(t), "b", func(g *Group) { g.Level = 0 })
-	mentions(t, err, "replicas of level 1")
+	mentions(t, err, "brokers of Apache RocketMQ")
 	_, err = revive(twoZones(t), "b", func(g *Group) { g.MasterEpoch = 127 << 24 })
 	mentions(t, err, "used up")
 	p := check.Must(revive(twoZones(t), "b", func(g *Group) { g.MasterEpoch, g.Level, g.Laggards = 127<<24-1, 3, 1 }))

@@ -99,14 +99,14 @@ func testStrangersAreRefused(t *testing.T) {
 		"length beyond the end":      (&envelope{whatRaft, cluster, member, self, []byte{0xff, 0xff, 0xff, 0xff}}).append(nil),
 		"no message":                 (&envelope{whatRaft, cluster, member, self, raftBody("\xff\xff\xff")}).append(nil),
 		"a word of raft to itself":   (&envelope{whatRaft, cluster, member, self, raftBody(msgHup)}).append(nil),
-		"report of no member":        (&envelope{whatReport, cluster, 7, self, []byte(`{"From":"n9"}`)}).append(nil),
-		"report in another's name":   (&envelope{whatReport, cluster, member, self, []byte(`{"From":"n9"}`)}).append(nil),
+		"report of no member":        (&envelope{whatReport, cluster, 7, self, (&Report{From: "n9"}).encodeCompact()}).append(nil),
+		"report in another's name":   (&envelope{whatReport, cluster, member, self, (&Report{From: "n9"}).encodeCompact()}).append(nil),
 		"report that is none":        (&envelope{whatReport, cluster, member, self, []byte(`[`)}).append(nil),
 		"hello meant for another":    (&envelope{whatHello, 0, member, self + 1, nil}).append(nil),
 		"larger than a head, no sum": bytes.Repeat([]byte("CSQR\x01"), 100),
 	}
 	for name, data := range cases {
-		if r := lead.call(quorumCode, nil, data); code.Response(r.Code) != code.NoPermission || len(r.Remark) == 0 {
+		if r := lead.call(quorumCode, lead.node.info(), data); code.Response(r.Code) != code.NoPermission || len(r.Remark) == 0 {
 			t.Errorf("%s: %v", name, r.Err())
 		}
 	}

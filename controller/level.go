@@ -6,19 +6,22 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/base/pod"
+	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// Format levels rise in two steps. The quorum rises when every controller supports the next level.
-// Until then, commands and state have no field of that level, since an older controller would drop
-// it and diverge. After that, brokers register their levels, and a group rises to the lowest level
-// among its replicas. Level 1 is stored as zero, which the encoding omits.
+// A quorum rises to format.Oldest as soon as it has a leader, because no older controller takes part in
+// it. It reaches format.Current when it is new, or when the operator finishes an upgrade (upgrade.go).
 //
-// Those steps end at format.Automatic. A higher level is reached in three ways: a new quorum starts
-// at it, the operator finishes an upgrade (upgrade.go), or a group's first master brings it
-// (tally.firstLevel). No group is ever above its quorum.
+// A group rises by itself to reportsLevel once all of its replicas support that, which Apache's brokers
+// do not. It goes higher with its quorum, or when its first master brings the level (tally.firstLevel).
+// No group is ever above its quorum. The stores rise to format.Oldest by themselves, so a group serves
+// although an absent replica keeps its record below that. Level 1 is stored as zero, which the encoding omits.
+
+// reportsLevel is the level from which a group elects by reports. The state machine raises groups to it,
+// so another value would change the replay of old raft logs, and split a quorum of two releases.
+const reportsLevel = format.Level3
 
 // checkCodeLevel precedes the level with which a new broker ends its check code. Controllers of
 // level 1 keep check codes verbatim, so the founder's level is known under them too.
@@ -34,7 +37,7 @@ func (g *Group) foundedLevel() format.Level {
 		return g.FoundedLevel
 	}
 	founder := g.Replicas[1]
-	if ids := g.present(); len(ids) == 1 && g.Replicas[ids[0]].Level >= format.Level3 {
+	if ids := g.present(); len(ids) == 1 && g.Replicas[ids[0]].Level >= reportsLevel {
 		founder = g.Replicas[ids[0]] // It has reclaimed another id than 1.
 	}
 	_, text, _ := strings.Cut(founder.CheckCode, checkCodeLevel)
@@ -94,6 +97,32 @@ func (g *Group) outdatedReplicas(level format.Level) (names []string) {
 	return names
 }
 
+// awaitsUpgrade says why a group from before reportsLevel elects no master, or returns "". Its election
+// by heartbeats could lose messages, and it can leave that only when every replica has registered anew.
+// A group with one of Apache's brokers has no better rule to wait for.
+func (g *Group) awaitsUpgrade() string {
+	if g.level() >= reportsLevel {
+		return ""
+	}
+	for _, r := range g.Replicas {
+		if isApaches := !r.Inherits && r.Incarnation == 0 && r.Level == 0; isApaches {
+			return ""
+		}
+	}
+	var absent []int64
+	for _, id := range slices.Sorted(maps.Keys(g.Replicas)) {
+		if g.Replicas[id].Level < format.Oldest {
+			absent = append(absent, id)
+		}
+	}
+	if len(absent) == 0 {
+		return ""
+	}
+	remove := cmdline.Build("mqadmin cleanBrokerMetadata -c %s -bn %s -b %d", g.Cluster, g.Name, absent[0])
+	return fmt.Sprintf("the upgrade waits for %s: start each with this release, or remove one that is lost, as by %s",
+		g.describe(absent), remove)
+}
+
 // raiseQuorum records that every controller supports a level. Each group follows as far as its
 // replicas have registered support.
 type raiseQuorum struct{ Level format.Level }
@@ -106,38 +135,4 @@ func (c *raiseQuorum) apply(s *State) Result {
 		s.publish(g)
 	}
 	return Result{}
-}
-
-// atLevel returns c without the fields that a quorum of the given level must not log.
-func atLevel(c Command, quorum format.Level) Command {
-	switch c := c.(type) {
-	case *ApplyID:
-		old := *c
-		if quorum < format.Level2 {
-			old.Level = 0
-		}
-		return &old
-	case *Register:
-		old := *c
-		if quorum < format.Level6 {
-			old.Pod = pod.Pod{}
-		}
-		if quorum < format.Level3 {
-			old.Store = 0
-			old.Group = 0
-			old.Copies = 0
-		}
-		if quorum < format.Level2 {
-			old.Level = 0
-			old.Placement = Placement{}
-		}
-		return &old
-	case *promotion:
-		old := *c
-		if quorum < format.Level4 {
-			old.Level = 0
-		}
-		return &old
-	}
-	return c
 }

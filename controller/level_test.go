@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,8 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/election"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/remoting/code"
 )
 
 func registerAt(id int64, level format.Level) *Register {
@@ -55,46 +56,6 @@ func TestGroupRisesWithItsLastReplica(t *testing.T) {
 	}
 }
 
-func TestNothingNewIsLoggedBesideAnOldController(t *testing.T) {
-	s := newSimulation(t, 1, 3)
-	old := s.hosts[2]
-	old.outdated = true
-	s.step()
-	check.NoError(s.t, s.hosts[0].node.rn.Campaign()) // The old controller must not become leader.
-	s.converge()
-	old.isolated = true
-	for range 100 { // It counts while it is silent.
-		s.step()
-	}
-	s.heal()
-	s.propose(applyAt(1, 2), nil)
-	s.propose(registerAt(1, 2), nil)
-	s.converge()
-	for index, e := range s.committed {
-		if bytes.Contains(e.GetData(), []byte(`Level"`)) {
-			t.Errorf("entry %d holds a level: %q", index, e.GetData())
-		}
-	}
-	state := old.node.state
-	text, err := json.Marshal(stateText{[]*Group{state.Group(testGroup)}, state.quorum})
-	if err != nil || bytes.Contains(text, []byte(`Level"`)) || state.Snapshot()[0] != 1 {
-		t.Errorf("the snapshot holds a level: %s, %v", text, err)
-	}
-	leader := s.hosts[slices.IndexFunc(s.hosts, func(h *simHost) bool { return h.node.leading })]
-	if got := leader.node.status.Load().outdated; !slices.Equal(got, []string{"controller n2 at n2:1"}) {
-		t.Errorf("outdated controllers %q", got)
-	}
-
-	old.outdated = false
-	s.converge()
-	s.propose(registerAt(1, 2), nil)
-	s.converge()
-	check.NoError(s.t, s.violation)
-	if g := state.Group(testGroup); g.Level != 2 || g.FoundedLevel != 2 || state.Snapshot()[0] != 3 {
-		t.Errorf("after the upgrade: %+v", g)
-	}
-}
-
 func TestLaterLevelsAreRefusedByName(t *testing.T) {
 	s, raise := NewState(), &raiseQuorum{format.Current + 1}
 	s.Apply(raise)
@@ -113,7 +74,7 @@ func TestOldControllerCannotJoinARaisedQuorum(t *testing.T) {
 	check.Eventually(t, "the level rises", func() bool { return f.Status().Level == format.Current })
 	must(t, f.node, &WantMembers{[]Member{f.node.Self, {"n1", freeAddrs(t, 1)[0]}}})
 	check.Eventually(t, "a new controller may join", func() bool {
-		return f.greetPeer(raftID("n1"), f.node.info()).Standing == Learner
+		return f.node.greet(raftID("n1")).Standing == Learner
 	})
 	hello := envelope{What: whatHello, From: raftID("n1"), To: f.node.id}
 	var g greeting
@@ -121,33 +82,65 @@ func TestOldControllerCannotJoinARaisedQuorum(t *testing.T) {
 	if err != nil || g.Standing != Stranger || g.Cluster == 0 {
 		t.Errorf("greeting %+v, %v", g, err)
 	}
+	raft := string((&envelope{What: whatRaft, Cluster: g.Cluster, From: raftID("n1"), To: f.node.id}).append(nil))
+	for levels, want := range map[string]string{"6-6": format.ErrOldPeer.Error(), "7-7": "upgrade it", "7-8": "<nil>"} {
+		mentions(t, f.send(quorumCode, fieldLevelRange+"="+levels, raft).Err(), want)
+	}
 }
 
-func TestOnlyAFounderThatWasNeverHeardHoldsNobodyBack(t *testing.T) {
-	founder, learner, stranger := Member{ID: "n1"}, Member{ID: "n2"}, Member{ID: "n3"}
-	for name, c := range map[string]struct {
-		member        Member
-		heard, joined bool
-		want          format.Level
+func TestOldBrokerIsRefusedWithTheAdvice(t *testing.T) {
+	f := serveGroup(t, newSealing(t, 0).state, nil)
+	before := f.groupOf(testGroup)
+	for _, c := range []struct {
+		code   code.Request
+		fields string
 	}{
-		"an absent founder":        {member: founder, want: format.Current},
-		"a founder that is heard":  {member: founder, heard: true, want: format.Level2},
-		"a founder that took part": {member: founder, joined: true},
-		"a learner":                {member: learner},
-		"a wanted member":          {member: stranger},
+		{code.ControllerRegisterBroker, registration + "formatLevel=6"},
+		{code.ControllerRegisterBroker, "brokerId=2 brokerAddress=broker2 " + fieldInherits + "=true"},
+		{code.ControllerApplyBrokerID, "appliedBrokerId=4 registerCheckCode=x formatLevel=6"},
 	} {
-		id := raftID(c.member.ID)
-		n := &node{state: NewState(), active: map[uint64]activePeer{}, participants: map[uint64]promise{}}
-		if c.joined {
-			n.participants[id] = promise{}
-		}
-		n.state.quorum.Members = map[uint64]Member{raftID(founder.ID): founder, raftID(learner.ID): learner}
-		n.state.quorum.Learners = []uint64{raftID(learner.ID)}
-		if c.heard {
-			n.active[id] = activePeer{peerInfo: peerInfo{levels: format.Range{Max: format.Level2}}}
-		}
-		if got := n.levelOf(c.member); got != c.want {
-			t.Errorf("%s: level %d, want %d", name, got, c.want)
-		}
+		mentions(t, f.expect(code.ControllerInvalidRequest, c.code, c.fields)["remark"], format.ErrOldPeer.Error())
 	}
+	check.Equal(t, "the group is unchanged", f.groupOf(testGroup), before)
+}
+
+// secondReleaseGroup returns a state of format level 2, whose group has three of Castor's replicas and has
+// lost its master.
+func secondReleaseGroup(t *testing.T) *State {
+	s := NewState()
+	mustApply(t, s, &raiseQuorum{format.Level2})
+	for id := int64(1); id <= 3; id++ {
+		old := registerAt(id, format.Level2)
+		old.Inherits, old.Incarnation = true, 1<<32
+		mustApply(t, s, applyAt(id, format.Level2))
+		mustApply(t, s, old)
+	}
+	g := s.Group(testGroup)
+	g.MasterEpoch, g.SyncStateSet = 1, []int64{1, 2, 3}
+	return s
+}
+
+func TestGroupOfAnOldElectionWaitsUntilEveryReplicaIsUpgradedOrRemoved(t *testing.T) {
+	f := alone(t, secondReleaseGroup(t), withoutNotices)
+	for id := 1; id <= 2; id++ {
+		f.expect(code.Success, code.ControllerRegisterBroker, fmt.Sprintf(
+			"brokerId=%d brokerAddress=host%[1]d formatLevel=8 storeId=10%[1]d incarnation=8589934592 %s=true",
+			id, fieldInherits))
+	}
+	f.hear(1, 2)
+	const reason = "the upgrade waits for replica 3 at host3"
+	mentions(t, f.expect(code.ControllerElectMasterFailed, code.ControllerElectMaster, "brokerId=1")["remark"], reason)
+	waiting := f.expect(code.Success, code.ControllerGetSyncStateData, "allGroupsOf=*")[election.FieldWaiting]
+	mentions(t, waiting, reason)
+	mentions(t, waiting, "cleanBrokerMetadata -c "+testCluster+" -bn "+testGroup+" -b 3")
+	f.node.view(func(st *State) {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		check.Equal(t, "elections that the leader plans", len(Plan(st, f.table, f.clock.Now(), false)), 0)
+	})
+	check.Equal(t, "the master", f.groupOf(testGroup).Master, noMaster)
+
+	must(t, f.node, &Clean{Name: testGroup, IDs: []int64{3}})
+	check.Equal(t, "it awaits reports", f.groupOf(testGroup).awaitsReports(), true)
+	check.Eventually(t, "it follows its quorum", func() bool { return f.groupOf(testGroup).Level == format.Oldest })
 }

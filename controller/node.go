@@ -87,9 +87,8 @@ type Status struct {
 	Members         []Member     // in the order of their ids
 	Level           format.Level // The format level of the quorum.
 
-	outdated []string // See outdatedMembers.
-	trouble  string   // Why this member takes no part, if it does not.
-	stage    identity.Stage
+	trouble string // Why this member takes no part, if it does not.
+	stage   identity.Stage
 }
 
 // node is one member of the quorum: one goroutine around raft.RawNode. All of its methods but run may be called from anywhere.
@@ -394,6 +393,7 @@ func (n *node) tick() {
 		}
 	}
 	if n.leading && n.now%memberTicks == 0 {
+		n.maybeRaiseGroups()
 		n.tendMembers()
 	}
 }

@@ -13,7 +13,7 @@ import (
 func Plan(s *State, l *Liveness, now time.Time, unclean bool) []*Elect {
 	var out []*Elect
 	for name, g := range s.groups {
-		if g.awaitsReports() { // Its election is decided by reports.
+		if g.awaitsReports() || g.awaitsUpgrade() != "" { // Its election is decided by reports.
 			continue
 		}
 		if g.MasterEpoch == 0 || g.Master != noMaster && !l.Dead(Broker{name, g.Master}, now) {

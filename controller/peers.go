@@ -14,7 +14,7 @@ import (
 	"github.com/castor-mq/castor/remoting/header"
 )
 
-// Ext fields of every request between controllers. Controllers of level 1 omit and ignore them.
+// Ext fields of every request between controllers.
 const (
 	fieldLevelRange = "formatLevels"
 	fieldSenderAddr = "senderAddress"
@@ -97,32 +97,6 @@ func (n *node) expirePeers() {
 	maps.DeleteFunc(n.active, func(_ uint64, p activePeer) bool { return p.expires <= n.now })
 }
 
-// levelOf returns the highest level that a present or wanted member is known to support.
-//
-// An absent founder that has never taken part counts as current, and must be upgraded if it is of
-// an earlier release. Otherwise controllers that have all lost their disks would stay at level 1,
-// and elect by heartbeatRule, until the last of them starts.
-func (n *node) levelOf(m Member) format.Level {
-	id := raftID(m.ID)
-	peer, active := n.active[id]
-	if id == n.id {
-		return format.Current
-	}
-	if !active && n.standing(id) == Expected {
-		return format.Current
-	}
-	return peer.levels.Max
-}
-
-// outdatedMembers names the present and wanted members that keep the quorum below format.Automatic.
-// Only the leader hears from all of them.
-func (n *node) outdatedMembers() []string {
-	if n.state.quorum.level() >= format.Automatic {
-		return nil
-	}
-	return n.nameMembers(func(m Member) bool { return n.levelOf(m) < format.Automatic })
-}
-
 // nameMembers names the present and wanted members that match.
 func (n *node) nameMembers(match func(Member) bool) (names []string) {
 	all := byID(slices.Concat(n.members(), n.state.quorum.Wanted))
@@ -134,35 +108,35 @@ func (n *node) nameMembers(match func(Member) bool) (names []string) {
 	return names
 }
 
-// maybeRaiseLevel proposes the highest level that every member supports, but no more than
-// format.Automatic unless the quorum is new. It waits for the whole log to be applied, because a
-// pending entry could add a member.
+// maybeRaiseLevel proposes the lowest level at which a quorum serves, or the current one for a new
+// quorum. It waits for the whole log to be applied, which may hold such a proposal or a broker group.
 func (n *node) maybeRaiseLevel() {
-	if !n.leading || n.state.quorum.level() >= format.Automatic || !n.appliedAll() {
+	if !n.awaitsLevel() || !n.appliedAll() {
 		return
 	}
-	if common := n.commonLevel(); common > n.state.quorum.level() {
-		n.proposeLevel(common, func(error) {}) // The next call repeats a failed proposal.
-	}
-}
-
-// commonLevel returns the level to which the quorum may rise without the operator.
-func (n *node) commonLevel() format.Level {
-	common := format.Automatic
+	level := format.Oldest
 	if n.founding {
-		common = format.Current
+		level = format.Current
 	}
-	for _, m := range slices.Concat(n.members(), n.state.quorum.Wanted) {
-		common = min(common, n.levelOf(m))
-	}
-	return common
+	n.proposeLevel(level, func(error) {}) // The next call repeats a failed proposal.
 }
 
-// awaitsFirstLevel reports whether a new quorum is about to record the current level. A broker that got
-// its id before that would be taken for an old one, and its new group would need mqadmin finishUpgrade.
-func (n *node) awaitsFirstLevel() bool {
-	return n.leading && n.state.quorum.level() < format.Automatic && n.commonLevel() == format.Current
+// maybeRaiseGroups lets the groups follow their quorum to format.Oldest, once their replicas have all
+// registered with a release that supports it.
+func (n *node) maybeRaiseGroups() {
+	if n.awaitsLevel() || !n.appliedAll() {
+		return
+	}
+	for _, g := range n.state.groups {
+		if g.level() < format.Oldest && g.hasHistory() && len(g.outdatedReplicas(format.Oldest)) == 0 {
+			n.proposeLevel(format.Oldest, func(error) {}) // The next call repeats a failed proposal.
+			return
+		}
+	}
 }
+
+// awaitsLevel reports whether this is the leader of a quorum that has yet to rise to format.Oldest.
+func (n *node) awaitsLevel() bool { return n.leading && n.state.quorum.level() < format.Oldest }
 
 // appliedAll reports whether the state reflects every entry that this node has or has proposed.
 func (n *node) appliedAll() bool {
@@ -180,16 +154,16 @@ func (n *node) proposeLevel(level format.Level, done func(error)) {
 	}})
 }
 
-// greetPeer answers a hello. A controller that is too old to read the log is told that it is no
-// member. It would take an error for an absent quorum, and might found another one.
-func (s *Server) greetPeer(id uint64, sender peerInfo) greeting {
-	g := s.node.greet(id)
-	if level := s.Status().Level; sender.levels.Max < level {
-		g.Standing = Stranger
-		if !s.warnedOutdated.Swap(true) {
-			s.log.Warn("a controller of an older release cannot join the quorum; upgrade it",
-				zap.Uint8("formatLevel", uint8(level)), zap.Stringer("supported", sender.levels))
-		}
+// checkPeer returns an error for a controller that is too old to take part, and logs the first.
+func (s *Server) checkPeer(sender peerInfo) error {
+	name := strings.TrimSpace("the controller " + sender.addr)
+	err := sender.levels.Max.CheckPeer(name)
+	if level := s.Status().Level; err == nil && sender.levels.Max < level {
+		err = fmt.Errorf("the quorum is at format level %d and %s supports only level %d: upgrade it",
+			level, name, sender.levels.Max)
 	}
-	return g
+	if err != nil && !s.warnedOutdated.Swap(true) {
+		s.log.Error("a controller of an older release is left out of the quorum", zap.Error(err))
+	}
+	return err
 }

@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"bytes"
 	"slices"
 	"testing"
 
@@ -46,12 +45,5 @@ func TestOnlyAFormerIDIsDropped(t *testing.T) {
 		if after := s.Group("a"); !slices.Equal(after.present(), want) || after.Rule != g.Rule {
 			t.Errorf("%q: got the replicas %v under %+v, want %v", name, after.present(), after.Rule, want)
 		}
-	}
-}
-
-func TestPodsAreLoggedFromLevel6(t *testing.T) {
-	for level, want := range map[format.Level]bool{format.Level5: false, format.Level6: true} {
-		entry := encodeCommand(ticket{}, atLevel(&Register{Pod: pod.Pod{Namespace: "mq", Name: "a-0"}}, level))
-		check.Equal(t, "the entry has the pod", bytes.Contains(entry, []byte("Pod")), want)
 	}
 }

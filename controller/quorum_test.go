@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -97,7 +94,7 @@ func (m *mesh) start(id string, peers ...Member) *node {
 		}
 		return greeting{}, errors.New("nobody there")
 	}
-	cfg.Rejoin = func(context.Context, Member) (readmission, error) { return readmission{}, errNoReadmission }
+	cfg.Rejoin = func(context.Context, Member) (readmission, error) { return readmission{}, errNotLeader }
 	cfg.Met = func(c identity.Conflict) { m.t.Errorf("%s has met %v", id, c) }
 	n, err := newNode(cfg)
 	check.NoError(m.t, err)
@@ -399,54 +396,6 @@ func testLeaderCanBeRemoved(t *testing.T) {
 	})
 	m.kill(old.Self.ID) //nolint:errcheck // it was running
 	must(t, m.leader(), applyN(1))
-}
-
-// TestMemberWithoutItsLogIsRefused: it may have acknowledged what nobody else has. Once it has been
-// removed, it can be added under the same id, as the error says.
-func TestMemberWithoutItsLogIsRefusedByAnEarlierRelease(t *testing.T) {
-	synctest.Test(t, testMemberWithoutItsLogIsRefusedByAnEarlierRelease)
-}
-
-func testMemberWithoutItsLogIsRefusedByAnEarlierRelease(t *testing.T) {
-	m := newMesh(t, "n0", "n1", "n2")
-	for _, p := range m.peers {
-		m.start(p.ID)
-	}
-	lead := m.leader()
-	lost := m.peers[0]
-	if lost == lead.Self {
-		lost = m.peers[1]
-	}
-	check.Eventually(t, "all have joined", func() bool {
-		n := 0
-		lead.view(func(s *State) { n = len(s.quorum.Joined) })
-		return n == 3
-	})
-	m.kill(lost.ID) //nolint:errcheck // it was running
-	check.NoError(t, os.Remove(filepath.Join(m.dirs[lost.ID], storageFile)))
-	n := m.start(lost.ID)
-	m.mu.Lock()
-	g := m.nodes[lost.ID].g
-	m.mu.Unlock()
-	<-g.Context().Done()
-	if err := m.kill(lost.ID); !errors.Is(err, ErrLostLog) || !strings.Contains(err.Error(), "the same id") {
-		t.Errorf("got %v, want ErrLostLog with the way back", err)
-	}
-	if n.up.Load() {
-		t.Error("it took part")
-	}
-	must(t, m.leader(), applyN(1))
-
-	others := slices.DeleteFunc(slices.Clone(m.peers), func(p Member) bool { return p == lost })
-	must(t, m.leader(), &WantMembers{others})
-	for _, p := range others {
-		_, other := m.find(raftID(p.ID))
-		check.Eventually(t, "it is removed", func() bool { return len(other.status.Load().Members) == 2 })
-	}
-	lead, n = m.leader(), m.start(lost.ID)
-	must(t, lead, &WantMembers{m.peers})
-	check.Eventually(t, "it votes again", func() bool { return lead.greet(n.id).Standing == Voter })
-	check.Eventually(t, "it has the log", func() bool { return groupAt(n, "group-1") != nil })
 }
 
 // The leader's messages are lost from two ticks before its handover until one tick after. In one of the

@@ -14,7 +14,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/election"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -68,7 +67,7 @@ func (s *Server) expectLocked(g *Group, id int64, masters map[string]int, now ti
 func (s *Server) chooseSuccessor(r *remoting.Request, g *Group, named int64) int64 {
 	var complete []int64
 	text, _ := r.Ext(election.FieldAlternatives)
-	if g.level() < format.Level3 || json.Unmarshal([]byte(text), &complete) != nil {
+	if g.level() < reportsLevel || json.Unmarshal([]byte(text), &complete) != nil {
 		return named
 	}
 	s.node.view(func(st *State) {

@@ -2,7 +2,6 @@ package controller
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -142,9 +141,6 @@ type readmission struct {
 	Snapshot              []byte // A raft snapshot as protobuf.
 }
 
-// errNoReadmission is the answer of a leader of an earlier release.
-var errNoReadmission = errors.New("the leader runs an earlier release, which cannot readmit a controller without a log")
-
 // readmit is the leader's part. It calls done as propose does.
 func (n *node) readmit(id uint64, done func(readmission, error)) {
 	member := false
@@ -153,7 +149,7 @@ func (n *node) readmit(id uint64, done func(readmission, error)) {
 		done(readmission{}, code.New(code.ControllerInvalidRequest, "only another member of the quorum can rejoin it"))
 		return
 	}
-	// Any new entry would do, and every release knows this one.
+	// Any new entry would do.
 	term := n.current().Term
 	n.propose(&Join{ID: id}, func(_ Result, err error) {
 		if err == nil && n.rn.BasicStatus().GetTerm() != term { // A later leader may have committed it.
@@ -176,48 +172,33 @@ func (n *node) readmit(id uint64, done func(readmission, error)) {
 func (n *node) tryRejoin(ctx context.Context, greetings map[string]greeting) (rejoined bool, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, rejoinTimeout)
 	defer cancel()
-	for _, g := range n.leadersIn(greetings) {
-		answer, err := n.Rejoin(ctx, *g.Leader)
-		switch {
-		case err == nil:
+	for _, leader := range n.leadersIn(greetings) {
+		answer, err := n.Rejoin(ctx, leader)
+		if err == nil {
 			return true, n.install(answer)
-		case !errors.Is(err, errNoReadmission):
-			n.Log.Debug("the leader has not readmitted this controller to the quorum yet; retrying", zap.Error(err))
-		case g.Standing == Learner: // It has been removed and added again, as ErrLostLog asks.
-			n.lost.Store(false)
-			return true, n.Store.setOwner(g.Cluster, n.id)
-		case g.Standing == Voter:
-			return false, ErrLostLog
 		}
+		n.Log.Debug("the leader has not readmitted this controller to the quorum yet; retrying", zap.Error(err))
 	}
 	return false, nil
 }
 
-// leadersIn returns the greetings that name a leader of this member, with its address as configured
-// here. Earlier releases name none, so if only those know this member, each stands for the leader.
-func (n *node) leadersIn(greetings map[string]greeting) []greeting {
-	var named, earlier []greeting
-	upgraded := false
+// leadersIn returns the leaders that the greetings name for this member, with their addresses as
+// configured here.
+func (n *node) leadersIn(greetings map[string]greeting) (leaders []Member) {
 	for _, m := range n.Peers {
 		g, answered := greetings[m.ID]
-		switch {
-		case !answered || g.Standing == Stranger:
-		case g.Leader == nil:
-			g.Leader = &m
-			earlier = append(earlier, g)
-		case g.Leader.ID == "" || g.Leader.ID == n.Self.ID:
-			upgraded = true
-		default:
-			if i := slices.IndexFunc(n.Peers, func(p Member) bool { return p.ID == g.Leader.ID }); i >= 0 {
-				g.Leader = &n.Peers[i]
-			}
-			named = append(named, g)
+		if !answered || g.Standing == Stranger || g.Leader == nil {
+			continue
+		}
+		leader := *g.Leader
+		if i := slices.IndexFunc(n.Peers, func(p Member) bool { return p.ID == leader.ID }); i >= 0 {
+			leader = n.Peers[i]
+		}
+		if leader.ID != "" && leader.ID != n.Self.ID {
+			leaders = append(leaders, leader)
 		}
 	}
-	if upgraded || len(named) > 0 {
-		return named
-	}
-	return earlier
+	return leaders
 }
 
 func (n *node) install(r readmission) error {

@@ -7,7 +7,7 @@ import (
 )
 
 // A Report tells the leader which brokers another controller hears; it is no election.Report. It
-// lists every broker, so from format level 2 on a compact form replaces JSON. That is the byte
+// lists every broker, so it has a compact form. That is the byte
 // compactReport and the sender's id, and then for each broker its group, id, epoch, log end,
 // priority and sickness (0 or 1). Numbers are varints, and strings follow their length.
 const compactReport = 1

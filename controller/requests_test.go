@@ -66,7 +66,7 @@ func (f *fixture) reports(want code.Response, id int64, r election.Report) {
 	f.expect(want, code.ControllerElectMaster, fmt.Sprint("brokerId=", id, " report=", election.Encode(r)))
 }
 
-const registration = "brokerId=2 brokerAddress=broker2 formatLevel=3 storeId=102 incarnation=4294967296 "
+const registration = "brokerId=2 brokerAddress=broker2 formatLevel=8 storeId=102 incarnation=4294967296 "
 
 func TestFieldsOfRequestsHaveLimits(t *testing.T) {
 	f := serveGroup(t, newSealing(t, 0).state, nil)
@@ -81,14 +81,14 @@ func TestFieldsOfRequestsHaveLimits(t *testing.T) {
 	answer := f.expect(code.Success, code.ControllerRegisterBroker,
 		registration+"attempt=7 minInSyncReplicas=256 copies=256 groupId=9 "+
 			"zone=East minInSyncZones=255 partialAck=true")
-	check.Equal(t, "levels", answer[fieldLevel]+answer[election.FieldGroupLevel], "33")
+	check.Equal(t, "levels", answer[fieldLevel]+answer[election.FieldGroupLevel], "83")
 	r := f.groupOf(testGroup).Replicas[2]
 	check.Equal(t, "recorded", fmt.Sprint(r.Attempt, r.MinInSync, r.Copies, r.Group, r.Placement),
 		"7 256 256 9 {east 255 true}")
 	late := f.expect(code.ControllerBrokerIDInvalid, code.ControllerRegisterBroker, registration+"attempt=6")
 	check.Equal(t, "the life that is known", late[fieldIncarnation], "4294967296")
 
-	const application = "appliedBrokerId=4 formatLevel=3 registerCheckCode="
+	const application = "appliedBrokerId=4 formatLevel=8 registerCheckCode="
 	for _, rest := range []string{"", long + long + "x", "x formatLevel=x"} {
 		f.expect(code.InvalidParameter, code.ControllerApplyBrokerID, application+rest)
 	}
@@ -139,7 +139,7 @@ func TestBrokersOfAnotherSiteOrLifeAreNotHeard(t *testing.T) {
 	f.reports(refused, 2, election.Report{Known: election.Membership{Epoch: 1 << 24}})
 	check.Equal(t, "heard", len(f.liveVitals(f.groupOf(testGroup))), 0)
 	f.expect(code.Success, code.BrokerHeartbeat, "brokerId=3 epoch=2147483645")
-	answer := f.expect(code.Success, code.BrokerHeartbeat, "brokerId=2 epoch=16777215 formatLevel=3 healthy=false")
+	answer := f.expect(code.Success, code.BrokerHeartbeat, "brokerId=2 epoch=16777215 formatLevel=8 healthy=false")
 	check.Equal(t, "controller", answer[fieldControllerID], "n0")
 	alive := f.liveVitals(f.groupOf(testGroup))
 	check.Equal(t, "sick", fmt.Sprint(alive[2].Sick, alive[3].Sick), "true false")
@@ -160,12 +160,12 @@ func TestReplicaInfoCarriesLevelsAndZones(t *testing.T) {
 	f := serveGroup(t, twoZones(t), func(g *Group) { g.Revived = true })
 	f.expect(code.Success, code.BrokerHeartbeat, "brokerId=1 electionPriority=5")
 	info := func() string {
-		a := f.expect(code.Success, code.ControllerGetReplicaInfo, "formatLevel=3")
+		a := f.expect(code.Success, code.ControllerGetReplicaInfo, "formatLevel=8")
 		return strings.Join([]string{a[fieldLevel], a[fieldQuorumLevel], a[fieldReplicas], a[fieldZones],
 			a[fieldRevived],
 			a[fieldPreferred], a[election.FieldMembership], a[fieldOutdated][:20]}, "|")
 	}
-	const start = `2|3|4|{"1":"a","2":"b","3":"b","4":"a"}|true|`
+	const start = `2|7|4|{"1":"a","2":"b","3":"b","4":"a"}|true|`
 	check.Equal(t, "fields", info(), start+"||replica 1 at broker1")
 	f.expect(code.Success, code.BrokerHeartbeat, "brokerId=3 electionPriority=4")
 	check.Equal(t, "fields", info(), start+"3||replica 1 at broker1")
@@ -200,7 +200,7 @@ func TestOperatorLearnsTheOutcomeOfAnElection(t *testing.T) {
 	})
 	check.Equal(t, "waiting", waiting(), "")
 	g := f.groupOf(testGroup)
-	info := f.expect(code.Success, code.ControllerGetReplicaInfo, "formatLevel=3")
+	info := f.expect(code.Success, code.ControllerGetReplicaInfo, "formatLevel=8")
 	check.Equal(t, "membership", info[election.FieldMembership], election.Encode(g.membership()))
 	check.Equal(t, "epoch of the loss", g.LossEpoch, 2)
 	for named, want := range map[int64]string{0: "<nil>", 3: "<nil>", 2: "so replica 3 was elected"} {

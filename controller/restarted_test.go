@@ -17,9 +17,9 @@ func TestARevivalKnowsOfAReplicaThatHasRestarted(t *testing.T) {
 	life := func(starts int64) string { return fmt.Sprint(starts << 32) }
 	all := quorum(t, 3, nil)
 	survivor := leaderOf(t, all)
-	check.Eventually(t, "the level rises", func() bool { return survivor.Status().Level >= format.Automatic })
+	check.Eventually(t, "the level rises", func() bool { return survivor.Status().Level >= format.Oldest })
 	b := startBroker(t)
-	b.join(survivor, map[string]string{fieldZone: "b", fieldLevel: "2", fieldIncarnation: life(5)})
+	b.join(survivor, map[string]string{fieldZone: "b", fieldLevel: "8", fieldIncarnation: life(5)})
 	lost := slices.DeleteFunc(all, func(f *fixture) bool { return f == survivor })
 	check.NoError(t, errors.Join(lost[0].stop(), lost[1].stop(), survivor.stop()))
 	survivor = start(t, survivor.cfg.Load())

@@ -28,10 +28,6 @@ type revival struct {
 func planRevival(
 	old *State, cluster uint64, self Member, zone string, alive func(*Group) map[int64]Vitals,
 ) (*revival, error) {
-	if old.quorum.level() < format.Level2 {
-		return nil, fmt.Errorf("%w: reviveSite needs a quorum that was at level 2; "+
-			"bring back a majority of the controllers", format.ErrTooLow)
-	}
 	p := &revival{zone: zone, state: NewState()}
 	q := &p.state.quorum
 	id := raftID(self.ID)
@@ -61,7 +57,7 @@ func planRevival(
 // relearnGroup drops a record that may be stale. The replicas restore it, and keep their roles
 // until then.
 func (p *revival) relearnGroup(g *Group) {
-	if g.level() >= format.Level3 {
+	if g.level() >= reportsLevel {
 		p.state.groups[g.Name] = g.withoutHistory()
 	}
 	p.report = append(p.report, g.Name+": elects a master when its replicas have reported")
@@ -77,8 +73,8 @@ func (p *revival) addGroup(g *Group, alive map[int64]Vitals) error {
 		p.report = append(p.report, g.Name+": removed until its brokers register again")
 		return nil
 	case g.level() < format.Level2:
-		return fmt.Errorf("%w: %s has replicas of level 1, which cannot be kept from acting as a second master",
-			format.ErrTooLow, g.Name)
+		return fmt.Errorf("%s has brokers of Apache RocketMQ, which cannot be kept from acting as a second master",
+			g.Name)
 	case next > election.Generation(maxMasterEpoch):
 		return fmt.Errorf("broker group %s has used up its master epochs", g.Name)
 	}

@@ -57,7 +57,7 @@ func TestRefusalNamesTheIDOfAKnownStore(t *testing.T) {
 	t.Parallel()
 	lead := alone(t, nil, withoutNotices)
 	fields := func(store string) map[string]string {
-		return map[string]string{fieldIncarnation: "4294967303", fieldLevel: "5", election.FieldStore: store}
+		return map[string]string{fieldIncarnation: "4294967303", fieldLevel: "8", election.FieldStore: store}
 	}
 	one, two := startBroker(t), startBroker(t)
 	two.join(lead, nil) // It keeps the group at a level at which the next one can join.

@@ -2,14 +2,13 @@ package controller
 
 import (
 	"github.com/castor-mq/castor/internal/election"
-	"github.com/castor-mq/castor/internal/format"
 )
 
 // electionRule holds all that differs between the two ways in which a group gets a master.
 //
 // sealRule (seal.go) is the rule of package election. It needs replicas that stop following and
 // report their logs, and so a group of format level 3. heartbeatRule (heartbeatrule.go) serves Java
-// brokers, groups during an upgrade, and old entries of the raft log.
+// brokers, and old entries of the raft log.
 //
 // The level is replicated state and never falls. All controllers therefore apply an entry under the
 // same rule, and a group changes its rule at most once, in Group.adoptRule.
@@ -36,7 +35,7 @@ type electionRule interface {
 }
 
 func (g *Group) election() electionRule {
-	if g.level() >= format.Level3 {
+	if g.level() >= reportsLevel {
 		return sealRule{}
 	}
 	return heartbeatRule{}

@@ -378,7 +378,10 @@ func TestGroupRisesWithTheRuleOfItsMaster(t *testing.T) {
 		for id := int64(1); id <= 3; id++ {
 			c := storeAt(id)
 			c.Copies, c.Attempt = 2, attempt
-			mustApply(t, s, atLevel(c, s.quorum.level()))
+			if s.quorum.level() < reportsLevel { // Such a quorum has logged none of these.
+				c.Store, c.Group, c.Copies = 0, 0, 0
+			}
+			mustApply(t, s, c)
 		}
 	}
 	register(1)

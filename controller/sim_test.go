@@ -47,7 +47,7 @@ type simHost struct {
 	peers    []Member
 	node     *node
 	isolated bool
-	outdated bool             // It announces level 1.
+	outdated bool             // It supports only format.Oldest.
 	checked  uint64           // The last applied index compared with the other hosts.
 	answer   chan readmission // For the request to rejoin that is under way, if there is one.
 }
@@ -112,7 +112,7 @@ func (s *simulation) start(h *simHost) {
 		Send: func(_ uint64, addr string, m *pb.Message) {
 			info := h.node.info()
 			if h.outdated {
-				info = peerInfo{levels: format.Range{Min: format.Level1, Max: format.Level1}}
+				info = peerInfo{levels: format.Range{Min: format.Oldest, Max: format.Oldest}}
 			}
 			s.network = append(s.network, simMessage{h, info, addr, proto.CloneOf(m), store.cluster.Load()})
 		},

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
@@ -74,8 +73,8 @@ func newMovable(g *Group, alive map[int64]Vitals, tried map[Broker]time.Time) (_
 		return !heard || v.Sick
 	})
 	switch {
-	case g.level() < format.Level3:
-		return nil, "it is below format level 3"
+	case g.level() < reportsLevel:
+		return nil, "it has brokers of Apache RocketMQ"
 	case g.Master == noMaster:
 		return nil, "it has no master"
 	case len(fit) < len(g.SyncStateSet):

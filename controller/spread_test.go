@@ -114,7 +114,7 @@ func TestWhereAMasterCanMove(t *testing.T) {
 		"alone": {func(g *Group, _ map[int64]Vitals) { g.SyncStateSet = []int64{1} },
 			"no replica on another host is in sync"},
 		"level 2": {func(g *Group, _ map[int64]Vitals) { g.Level = format.Level2 },
-			"it is below format level 3"},
+			"it has brokers of Apache RocketMQ"},
 		"no master": {func(g *Group, _ map[int64]Vitals) { g.Master = noMaster }, "it has no master"},
 		"silent":    {func(_ *Group, v map[int64]Vitals) { delete(v, 3) }, silent},
 		"sick":      {func(_ *Group, v map[int64]Vitals) { v[1] = Vitals{Sick: true} }, silent},

@@ -27,7 +27,7 @@ func (r Replica) level() format.Level {
 // that has been given an id in order to replace a replica does not add to it.
 func (g *Group) size() int {
 	ids := g.electable()
-	if g.level() < format.Level3 {
+	if g.level() < reportsLevel {
 		return len(ids)
 	}
 	addrs := map[string]bool{}
@@ -39,7 +39,7 @@ func (g *Group) size() int {
 
 // checkStore refuses a registration under the id of another store.
 func (g *Group) checkStore(c *Register) *code.Error {
-	if known := g.Replicas[c.ID].Store; g.level() < format.Level3 || known == 0 || known == c.Store {
+	if known := g.Replicas[c.ID].Store; g.level() < reportsLevel || known == 0 || known == c.Store {
 		return nil
 	}
 	return code.New(code.ControllerBrokerIDInvalid, "broker id %d of %s belongs to another store", c.ID, c.Name)
@@ -48,7 +48,7 @@ func (g *Group) checkStore(c *Register) *code.Error {
 // predecessors returns the other replicas that are registered at the address of a registration.
 func (g *Group) predecessors(c *Register) (ids []int64) {
 	for id, r := range g.Replicas {
-		if g.level() >= format.Level3 && id != c.ID && r.Addr == c.Addr && !r.Replaced {
+		if g.level() >= reportsLevel && id != c.ID && r.Addr == c.Addr && !r.Replaced {
 			ids = append(ids, id)
 		}
 	}

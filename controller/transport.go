@@ -17,7 +17,6 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -167,15 +166,7 @@ func (t *transport) send(to uint64, addr string, m *pb.Message) {
 
 // report tells the leader what this controller sees.
 func (t *transport) report(to Member, r *Report) {
-	if t.node.status.Load().Level >= format.Level2 {
-		t.put(raftID(to.ID), to.Addr, parcel{what: whatReport, data: r.encodeCompact()})
-		return
-	}
-	text, err := json.Marshal(r)
-	if err != nil {
-		panic(fmt.Sprintf("controller: %v", err)) // plain data
-	}
-	t.put(raftID(to.ID), to.Addr, parcel{what: whatReport, data: text})
+	t.put(raftID(to.ID), to.Addr, parcel{what: whatReport, data: r.encodeCompact()})
 }
 
 func (t *transport) put(to uint64, addr string, p parcel) bool {
@@ -276,11 +267,9 @@ func (t *transport) deliver(ctx context.Context, l *line, parcels []parcel) erro
 // report reads what another member sees. Brokers that are not registered are left out: nobody elects them.
 func (s *State) report(e envelope) (*Report, error) {
 	r := new(Report)
-	var err error
+	err := errBadReport
 	if len(e.Content) > 0 && e.Content[0] == compactReport {
 		err = r.decodeCompact(e.Content[1:])
-	} else {
-		err = json.Unmarshal(e.Content, r)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: decode its report of live brokers: %w", errStranger, err)
@@ -316,14 +305,11 @@ func (t *transport) hello(ctx context.Context, m Member) (g greeting, err error)
 func (t *transport) rejoin(ctx context.Context, leader Member) (r readmission, err error) {
 	e := envelope{What: whatRejoin, From: t.self, To: raftID(leader.ID)}
 	reply, err := t.client.Call(ctx, leader.Addr, quorumCode, t.node.info(), e.append(nil))
-	switch {
-	case err != nil:
-		return r, err
-	case code.Response(reply.Code) == code.NoPermission: // The envelope names no quorum.
-		return r, fmt.Errorf("%w: %w", errNoReadmission, reply.Err())
-	case reply.Err() != nil:
-		return r, reply.Err()
+	if err == nil {
+		err = reply.Err()
 	}
-	err = json.Unmarshal(reply.Body, &r)
+	if err == nil {
+		err = json.Unmarshal(reply.Body, &r)
+	}
 	return r, err
 }

@@ -40,19 +40,19 @@ func TestOnlyTheOperatorFinishesAnUpgrade(t *testing.T) {
 	check.NoError(t, leader.node.rn.Campaign())
 	s.converge()
 	s.propose(applyAt(1, format.Current), nil)
-	finish(leader, false, "controller n2 at n2:1", 0)
+	finish(leader, false, "controller n2 at n2:1", format.Oldest)
 	other.outdated = false
 	run()
 	s.propose(registerAt(1, format.Current), nil)
-	finish(leader, true, "<nil>", format.Automatic)
-	finish(other, true, errNotLeader.Error(), format.Automatic)
+	finish(leader, true, "<nil>", format.Oldest)
+	finish(other, true, errNotLeader.Error(), format.Oldest)
 
-	s.propose(registerAt(1, format.Automatic), nil) // The request arrives before this is applied.
-	finish(leader, false, "replica 1 at host1 of "+testGroup, format.Automatic)
+	s.propose(registerAt(1, format.Oldest), nil) // The request arrives before this is applied.
+	finish(leader, false, "replica 1 at host1 of "+testGroup, format.Oldest)
 	s.propose(registerAt(1, format.Current), nil)
 	other.isolated = true
 	run()
-	finish(leader, false, "controller n2 at n2:1", format.Automatic)
+	finish(leader, false, "controller n2 at n2:1", format.Oldest)
 	other.isolated = false
 	run()
 	finish(leader, false, "<nil>", format.Current)
@@ -89,12 +89,9 @@ func TestFirstMasterBringsItsLevel(t *testing.T) {
 		}
 		s.group().ID, s.group().MasterEpoch, s.group().Rule = c.known, 1, s.group().Replicas[1].rule()
 		s.report(1, c.end, func(r *election.Report) { r.Level = c.stored })
-		logged := atLevel(s.tally().promote(election.Verdict{Complete: []int64{1}}, FromRest), c.quorum)
+		logged := s.tally().promote(election.Verdict{Complete: []int64{1}}, FromRest)
 		check.Equal(t, name, s.apply(logged).Group.Level, c.want)
 		check.Equal(t, name+": quorum", s.state.quorum.Level, c.quorum)
-		if entry := encodeCommand(ticket{}, logged); c.quorum == 3 && bytes.Contains(entry, []byte("Level")) {
-			t.Errorf("%s: the log holds %q", name, entry)
-		}
 	}
 }
 
@@ -105,7 +102,7 @@ func TestOnlyANewQuorumStartsAtTheCurrentLevel(t *testing.T) {
 	for _, bad := range []string{"[", "{}", `{"level":200}`, `{"level":260}`} {
 		f.wantCode(bad, f.send(code.FinishUpgrade, "", bad), code.InvalidParameter)
 	}
-	check.Equal(t, "an existing quorum", f.Status().Level, format.Automatic)
+	check.Equal(t, "an existing quorum", f.Status().Level, format.Oldest)
 }
 
 func TestABrokerThatStartsWithANewQuorumIsNotTakenForAnOldOne(t *testing.T) {
@@ -116,7 +113,7 @@ func TestABrokerThatStartsWithANewQuorumIsNotTakenForAnOldOne(t *testing.T) {
 	for i := 0; i < 100 && leader.state.Group(testGroup) == nil; i++ {
 		leader.start(applyAt(1, format.Current), waiter{done: func(Result, error) {}})
 		s.step()
-		if leader.leading && leader.state.quorum.level() < format.Automatic {
+		if leader.leading && leader.state.quorum.level() < format.Oldest {
 			leader.start(applyAt(1, format.Current), waiter{done: func(Result, error) {}})
 		}
 	}

@@ -133,7 +133,7 @@ func (g *Group) preferred(alive map[int64]Vitals) int64 {
 }
 
 // withZones adds the zones and the preferred master to the fields of GET_REPLICA_INFO. It withholds
-// them until the group is at level 2, since an older replica would ignore the rule as master.
+// them while the group has one of Apache's brokers, which would ignore the rule as master.
 func (s *Server) withZones(g *Group, fields []string) []string {
 	if g.level() < format.Level2 {
 		return fields

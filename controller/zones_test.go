@@ -70,16 +70,6 @@ func TestZonesStayEligibleUntilTheRuleIsLowered(t *testing.T) {
 	}
 }
 
-func TestZonesNeedLevel2(t *testing.T) {
-	entry := encodeCommand(ticket{}, atLevel(inZone(1, Placement{"a", 2, true}), format.Level1))
-	if text := string(entry); strings.Contains(text, "Zone") || strings.Contains(text, "Partial") {
-		t.Errorf("an entry of level 1: %q", text)
-	}
-	if _, err := planRevival(three(t), 1, Member{}, "a", nil); !errors.Is(err, format.ErrTooLow) {
-		t.Errorf("revival at level 1: %v", err)
-	}
-}
-
 func TestRevivalPlan(t *testing.T) {
 	old := twoZones(t)
 	plan := func(alive map[int64]Vitals) *revival {
@@ -117,9 +107,9 @@ func TestRevivalPlan(t *testing.T) {
 func TestRevivalFencesTheFormerQuorum(t *testing.T) {
 	all := quorum(t, 3, nil)
 	survivor := leaderOf(t, all)
-	check.Eventually(t, "the level rises", func() bool { return survivor.Status().Level >= format.Automatic })
+	check.Eventually(t, "the level rises", func() bool { return survivor.Status().Level >= format.Oldest })
 	b := startBroker(t)
-	b.join(survivor, map[string]string{fieldZone: "B", fieldLevel: "2"})
+	b.join(survivor, map[string]string{fieldZone: "B", fieldLevel: "8", fieldIncarnation: "4294967303"})
 	refuses := func(request, want string) bool {
 		return strings.Contains(string(survivor.call(code.ReviveSite, nil, []byte(request)).Remark), want)
 	}

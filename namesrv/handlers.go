@@ -67,8 +67,6 @@ func (l *listener) routes() []remoting.Route {
 const (
 	// fieldFullTable is an ext field of our own brokers' registrations: the table is whole, so what it leaves out is gone.
 	fieldFullTable = routeext.FullTable
-	// fieldWithStandby comes from brokers of earlier releases; see Registration.WithStandby.
-	fieldWithStandby = "withStandby"
 	// fieldRegistered is an ext field of the answer to a heartbeat: "false" asks the broker to register at once.
 	fieldRegistered = "registered"
 
@@ -213,14 +211,12 @@ func (s *Server) registration(r *remoting.Request, h *header.RegisterBrokerReque
 		return nil, code.New(code.InvalidParameter, "%v", err)
 	}
 	full, _ := r.Ext(fieldFullTable)
-	withStandby, _ := r.Ext(fieldWithStandby)
 	w := &text.TopicConfigSerializeWrapper
 	reg := &Registration{
 		Cluster: h.ClusterName, Name: h.BrokerName, Addr: h.BrokerAddr, HAAddr: h.HAServerAddr, Zone: h.ZoneName, ID: h.BrokerID,
 		Timeout: defaultTimeout, ActingMaster: h.EnableActingMaster, Version: w.DataVersion,
 		Topics: w.TopicConfigTable, Mappings: w.TopicQueueMappingInfoMap, Filters: text.FilterServerList, Link: r.Conn,
-		Full:        full == "true" || s.cfg.Load().DeleteTopicWithBrokerRegistration && len(w.TopicQueueMappingInfoMap) == 0,
-		WithStandby: withStandby == "true",
+		Full: full == "true" || s.cfg.Load().DeleteTopicWithBrokerRegistration && len(w.TopicQueueMappingInfoMap) == 0,
 	}
 	if reg.change = readTableChange(r); reg.change.follows != "" {
 		reg.Full = false

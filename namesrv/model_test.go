@@ -93,9 +93,6 @@ func (m *model) register(r *Registration) (accepted bool) {
 				continue
 			}
 			m.queues[[2]string{name, r.Name}] = c.Perm
-			if r.WithStandby && len(m.of(r.Name+standbySuffix)) > 0 {
-				m.queues[[2]string{name, r.Name + standbySuffix}] = c.Perm & 2
-			}
 		}
 		if r.Full && r.ID == 0 && !behind {
 			maps.DeleteFunc(m.queues, func(k [2]string, _ int32) bool {
@@ -178,7 +175,7 @@ func (m *machine) register(rt *rapid.T) {
 		Addr: rapid.SampledFrom(modelAddrs).Draw(rt, "addr"), ID: rapid.Int64Range(0, 2).Draw(rt, "id"),
 		Timeout: time.Duration(rapid.IntRange(1, 5).Draw(rt, "timeout")) * time.Second, Link: rapid.SampledFrom(modelLinks).Draw(rt, "link"),
 		Version: body.DataVersion{StateVersion: rapid.Int64Range(0, 2).Draw(rt, "state"), Counter: rapid.Int64Range(0, 2).Draw(rt, "counter")}, Topics: map[string]body.TopicConfig{},
-		Full: rapid.Bool().Draw(rt, "full"), WithStandby: rapid.Bool().Draw(rt, "with standby"), Zone: rapid.SampledFrom([]string{"", "z"}).Draw(rt, "zone"),
+		Full: rapid.Bool().Draw(rt, "full"), Zone: rapid.SampledFrom([]string{"", "z"}).Draw(rt, "zone"),
 	}
 	if rapid.Bool().Draw(rt, "new broker") {
 		r.ActingMaster = header.Some(rapid.Bool().Draw(rt, "acting"))

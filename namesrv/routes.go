@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/identity"
-	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -36,10 +35,7 @@ type Registration struct {
 	Filters      []string                              // filter servers; nil leaves them as they are
 	// Full says that Topics is the whole table: what a master leaves out is gone.
 	Full bool
-	// WithStandby says that what these topics have under the name of the group's standby changes with them. Else clients that pick
-	// queues by a key would see a topic without that queue for the moment until the standby registers it.
-	WithStandby bool
-	Link        Link
+	Link Link
 
 	replica replicaInfo
 	named   namedAddrs
@@ -295,7 +291,7 @@ func (t *RouteTable) remove(g *group, m *member) {
 // takeTopics sets the queues of the broker name from a registration. Java edits a topic only when the data version differs or
 // the topic lacks the broker; comparing what is edited comes to the same.
 func (t *RouteTable) takeTopics(g *group, r *Registration, fx *Effects) {
-	standby, ahead := t.groups[r.Name+standbySuffix], t.aheadOf(r)
+	ahead := t.aheadOf(r)
 	for name, c := range r.Topics {
 		if ahead != nil && (g.has(name) || !ahead.has(name)) {
 			continue
@@ -306,9 +302,6 @@ func (t *RouteTable) takeTopics(g *group, r *Registration, fx *Effects) {
 		t.setStandby(name, r.Name, c.Attributes[routeext.StandbyAttribute] != "", fx)
 		if info, ok := r.Mappings[name]; ok || r.Full {
 			t.setMapping(name, r.Name, info, ok, fx)
-		}
-		if r.WithStandby && standby != nil {
-			t.setQueue(name, standbyQueue(r.Name+standbySuffix, &c), fx)
 		}
 	}
 	if !r.Full || r.ID != masterID || ahead != nil {
@@ -330,15 +323,6 @@ func (t *RouteTable) aheadOf(r *Registration) *group {
 		return nil
 	}
 	return g
-}
-
-// standbyQueue is what the standby of a group has of a topic: a queue to write to, if the topic has any and they are not in order.
-func standbyQueue(broker string, c *body.TopicConfig) body.QueueData {
-	q := body.QueueData{BrokerName: broker, TopicSysFlag: c.TopicSysFlag}
-	if perm := c.Perm & rocketmq.PermWrite; perm != 0 && c.WriteQueueNums > 0 && !c.Order {
-		q.Perm, q.WriteQueueNums = perm, 1
-	}
-	return q
 }
 
 // refresh rebuilds what routes show of a broker name.

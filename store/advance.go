@@ -57,10 +57,6 @@ func (s *Store) advanceOnce() {
 	if !delayed {
 		_ = s.Log.Write() // A failure poisons the log, which Append and Writeable report.
 	}
-	if end := s.Log.End(); s.onWrite != nil && end != s.announced {
-		s.announced = end
-		s.onWrite()
-	}
 	// The sync of earlier records has been requested already. Another would write the delayed ones.
 	if !delayed && s.live.Load().syncFlush && s.Log.Flushed() < s.Log.End() {
 		s.sync()

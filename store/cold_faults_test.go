@@ -101,7 +101,7 @@ func TestQueueEndInAGapIsNoMessage(t *testing.T) {
 	n.moveToCold()
 	n.restartWithout("consumequeue", queueSummaryFile)
 	noErrors(t, n.evict())
-	n.restartWithout(queueSummaryFile)
+	n.restartWithout()
 	var p Plan
 	noErrors(t, n.Read(&p, n.Queues.Get("Gone", 0), 1, Limits{32, 1 << 20, 100}, Filter{}, false))
 	if p.Count > 0 || p.Next != 2 {

@@ -19,8 +19,8 @@ type patientMaster struct {
 	policy   cold.Policy
 }
 
-func newPatientMaster(t *testing.T) *patientMaster {
-	n := newColdMaster(t)
+func newPatientMaster(t *testing.T, changes ...func(*Config)) *patientMaster {
+	n := newColdMaster(t, changes...)
 	p := cold.Policy{Now: time.Unix(1, 0), RepairWait: 10 * time.Minute}
 	return &patientMaster{n, n.Archiver("c", "g", n.commit), p}
 }
@@ -131,9 +131,9 @@ func TestReplacementOutlastsAnOutageAndAMaster(t *testing.T) {
 	m.expectNoOrphans()
 }
 
-// No checksum covers the properties, but the summary of the object depends on them.
+// No checksum covers the properties of an unsealed record, but the summary of the object depends on them.
 func TestAlteredSegmentReplacesItsBadObject(t *testing.T) {
-	m := newPatientMaster(t)
+	m := newPatientMaster(t, func(cfg *Config) { cfg.unsealed = true })
 	m.uploadAll()
 	old := m.catalog().Segments[0]
 	record, err := m.Record(m.lastIn(old), nil, new(message.View))

@@ -16,7 +16,6 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/cold"
 	"github.com/castor-mq/castor/internal/storage/cold/objstore"
 	"github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest"
@@ -39,7 +38,7 @@ type coldNode struct {
 	acked  []stored
 }
 
-func newColdNode(t *testing.T, bucket *objstoretest.Mem, replica bool) *coldNode {
+func newColdNode(t *testing.T, bucket *objstoretest.Mem, replica bool, changes ...func(*Config)) *coldNode {
 	n := &coldNode{test: t, bucket: bucket, group: "g"}
 	n.node = &node{cfg: testConfig("/store", false), fs: vfs.NewMem(clock.Real{})}
 	n.cfg.StateFile = filepath.Join(t.TempDir(), "state.db")
@@ -48,16 +47,18 @@ func newColdNode(t *testing.T, bucket *objstoretest.Mem, replica bool) *coldNode
 	if bucket != nil {
 		n.cfg.Cold.Expected, n.cfg.Cold.Open = true, func() (objstore.Store, error) { return bucket, nil }
 	}
+	for _, change := range changes {
+		change(&n.cfg)
+	}
 	n.boot(t, 0)
 	n.start()
-	noErrors(t, n.RaiseLevel(format.Level2))
 	t.Cleanup(func() { _ = n.abandon() })
 	return n
 }
 
 // newColdMaster returns a store with several sealed segments. The topic Early is only in the first.
-func newColdMaster(t *testing.T) *coldNode {
-	n := newColdNode(t, objstoretest.NewMem(), false)
+func newColdMaster(t *testing.T, changes ...func(*Config)) *coldNode {
+	n := newColdNode(t, objstoretest.NewMem(), false, changes...)
 	n.send("Early", 6)
 	n.grow(50)
 	noErrors(t, n.Sync())

@@ -53,7 +53,7 @@ func TestDerivedFileIsRebuiltFromTheLog(t *testing.T) {
 	for _, name := range []string{"state.db", "projections/list/checkpoint", "projections/applied.json", levelFile} {
 		for harm := range fileHarms {
 			cfg, acked := harmedStore(t, name, harm, false)
-			check.Equal(t, "the level", openLevel(t, cfg), format.Level3)
+			check.Equal(t, "the level", openLevel(t, cfg), format.Oldest)
 			s, list := openWithList(t, cfg)
 			list.check(t, acked)
 			offset, _ := s.State.Offset("G", "T", 0)
@@ -143,7 +143,6 @@ func TestManifestIsNotBelievedWithoutItsChecksum(t *testing.T) {
 	cfg := testConfig(t.TempDir(), false)
 	cfg.Projections = []projection.Projection{idle{projection.InMemory("idle", &offsetList{})}}
 	s := openStore(t, cfg, vfs.Unsynced{})
-	check.NoError(t, s.RaiseLevel(format.Level3))
 	s.fill(100, rand.New(rand.NewPCG(1, 1)), new([]stored))
 	s.forceRetention()
 	s.stop()

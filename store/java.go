@@ -65,8 +65,13 @@ func CheckTakeOver(cfg Config, fsys vfs.FS) error {
 func (s *Store) JavaImportDeferred() (bool, error) { return s.java.Deferred() }
 
 // DeferJavaImport durably notes that CompleteJavaImport must run before this store serves as
-// master.
-func (s *Store) DeferJavaImport() error { return s.java.Defer() }
+// master. The log is then a Java broker's, so the store rises as one that is taken over does.
+func (s *Store) DeferJavaImport() error {
+	if err := s.java.Defer(); err != nil {
+		return err
+	}
+	return s.rise(true)
+}
 
 // CancelJavaImport withdraws that note, because the log brings the metadata.
 func (s *Store) CancelJavaImport() error { return s.java.Cancel() }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/logdir"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/index"
@@ -22,14 +21,6 @@ func (s *Store) Dir(elem ...string) string { return s.dir.Path(elem...) }
 // ReserveFS returns the store's file system, with a WriteFileAtomic that draws on the reserve when
 // the disk is full. It is for the small files without which a broker cannot start or be elected.
 func (s *Store) ReserveFS() vfs.FS { return s.dir.ReserveFS() }
-
-// Level returns the highest format level of which the store may hold data.
-func (s *Store) Level() format.Level { return s.dir.Level() }
-
-// RaiseLevel durably records that the store may hold data of the given level. Call it before such
-// data is written. It costs one atomic load if the store has reached the level, and syncs a file
-// otherwise. In a replica group, the level must be one that the group has reached.
-func (s *Store) RaiseLevel(level format.Level) error { return s.dir.RaiseLevel(level) }
 
 // LogDirs returns all folders of the commit log, and those of them that may get new segments.
 func (c Config) LogDirs() (all, writable []string) {
@@ -70,7 +61,7 @@ func (c Config) segmentSizeOn(fsys vfs.FS) int64 {
 	return layout.SegmentSize(fsys, dirs, c.SegmentSize)
 }
 
-// closedLogConfig is for tools that read or repair the log without opening the store.
+// closedLogConfig is for tools that read the log without opening the store.
 func closedLogConfig(cfg Config, fsys vfs.FS) commitlog.Config {
 	folders := cfg.logFolders()
 	folders.TakeOver = cfg.closedDir(fsys).LastUsedByJava()

@@ -15,16 +15,17 @@ import (
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/oldstore"
 	"github.com/castor-mq/castor/store/internal/layout"
 )
 
 func TestLevelRisesAndSurvivesARestart(t *testing.T) {
 	cfg := testConfig(t.TempDir(), false)
 	s := openStore(t, cfg, vfs.OS{})
-	if s.Level() != format.Level1 {
+	if s.Level() != format.Oldest {
 		t.Errorf("a new store is at level %d", s.Level())
 	}
-	if err := errors.Join(s.RaiseLevel(format.Level2), s.RaiseLevel(format.Level1)); err != nil {
+	if err := errors.Join(s.RaiseLevel(format.Current), s.RaiseLevel(format.Level1)); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.RaiseLevel(format.Current + 1); !errors.Is(err, format.ErrUnsupported) {
@@ -33,9 +34,38 @@ func TestLevelRisesAndSurvivesARestart(t *testing.T) {
 	s.kill()
 	s = openStore(t, cfg, vfs.OS{})
 	defer s.stop()
-	if s.Level() != format.Level2 {
+	if s.Level() != format.Current {
 		t.Errorf("level %d after a restart", s.Level())
 	}
+}
+
+// The releases below level 4 keep no summary of the queues, which a start at a higher level would miss.
+func TestOldStoreIsSavedBeforeItRises(t *testing.T) {
+	cfg := testConfig(t.TempDir(), false)
+	s := openStore(t, cfg, vfs.OS{})
+	acked := s.putInTopics(3, "first")
+	s.stop()
+	oldstore.SetLevel(t, cfg.Root, format.Level3)
+	check.NoError(t, os.Remove(s.Dir(queueSummaryFile)))
+	for _, start := range []string{"the first start", "the start after a kill"} {
+		s.Store = check.Must(Open(cfg, vfs.OS{}, clock.Real{}, zap.NewNop()))
+		check.Equal(t, "the level after "+start, s.Level(), format.Oldest)
+		check.Equal(t, "whether "+start+" rebuilds the queues", s.stats.Dispatched.Load() >= int64(len(acked)), false)
+		s.verify(acked)
+		check.NoError(t, s.abandon())
+	}
+}
+
+func TestStoreOfAJavaBrokerOrItsFollowerRisesToTheCurrentLevel(t *testing.T) {
+	dir, _ := unpack(t, "java-v5")
+	taken := openStore(t, goldenConfig(dir), vfs.OS{})
+	defer taken.stop()
+	check.Equal(t, "the level after a take-over", taken.Level(), format.Current)
+
+	follower := openStore(t, testConfig(t.TempDir(), false), vfs.OS{})
+	defer follower.stop()
+	check.NoError(t, follower.DeferJavaImport())
+	check.Equal(t, "the level behind a Java master", follower.Level(), format.Current)
 }
 
 func TestUnknownLevelIsRefusedWithoutChanges(t *testing.T) {

@@ -36,9 +36,17 @@ import (
 // replica. A store written by the Java broker is taken over: its log as it is, its config/*.json as the first state; queues and index
 // are built anew.
 func Open(cfg Config, fsys vfs.FS, clk clock.Clock, log *zap.Logger) (*Store, error) {
-	return open(cfg, fsys, clk, log, false)
+	s, err := open(cfg, fsys, clk, log, false)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.rise(s.recovery.FromJava()); err != nil {
+		return nil, errors.Join(err, s.abandon())
+	}
+	return s, nil
 }
 
+// open leaves the store at its recorded format level.
 func open(cfg Config, fsys vfs.FS, clk clock.Clock, log *zap.Logger, skipIndex bool) (*Store, error) {
 	if err := CheckTakeOver(cfg, fsys); err != nil {
 		return nil, err
@@ -105,7 +113,7 @@ func newStore(cfg Config, fsys vfs.FS, clk clock.Clock, log *zap.Logger) (*Store
 	s.pacer.Clock = clk
 	s.figures = lookup.Cache[figure]{Pacer: &s.pacer, Read: s.readFigure}
 	s.java = takeover.Migration{
-		Files: &s.derived, Replicated: cfg.Replicated, Follower: cfg.Follower, DespiteLosses: cfg.DespiteLosses,
+		Files: &s.derived, Follower: cfg.Follower, DespiteLosses: cfg.DespiteLosses,
 	}
 	s.recovery = recovery.Recovery{
 		Files: &s.derived, Cold: &s.cold, Repairs: &s.repairs,
@@ -216,7 +224,7 @@ func (s *Store) openParts(skipIndex bool) (err error) {
 	}
 	s.Log, err = commitlog.Open(commitlog.Config{
 		Folders: s.folders, SegmentSize: s.cfg.SegmentSize, HotBytes: s.cfg.HotBytes,
-		NoMapping: s.cfg.NoMapping, ZeroAhead: s.cfg.SyncFlush, Format: s.dir,
+		NoMapping: s.cfg.NoMapping, ZeroAhead: s.cfg.SyncFlush, Seal: !s.cfg.unsealed,
 	}, s.dir.FS, s.clk, s.log)
 	if err != nil {
 		return err

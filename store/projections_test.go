@@ -38,7 +38,7 @@ func (l *offsetList) Apply(at int64, v *message.View) (bool, error) {
 	return true, nil
 }
 
-func (*offsetList) Level() format.Level { return format.Level3 }
+func (*offsetList) Level() format.Level { return format.Current }
 
 func (l *offsetList) Encode(dst []byte) []byte { return append(dst, l.offsets...) }
 func (l *offsetList) Decode(b []byte) error    { l.offsets = slices.Clone(b); return nil }
@@ -61,9 +61,6 @@ func openWithList(t *testing.T, cfg Config) (*testStore, *offsetList) {
 	list.pinned.Store(math.MaxInt64)
 	cfg.Projections = []projection.Projection{projection.InMemory("list", list)}
 	s := openStore(t, cfg, vfs.OS{})
-	if err := s.RaiseLevel(format.Level3); err != nil {
-		t.Fatal(err)
-	}
 	return s, list
 }
 
@@ -207,7 +204,6 @@ func TestLongReplayDoesNotWaitForARepair(t *testing.T) {
 	const rebuildStep = 64 << 20 // That of package recovery.
 	cfg.SegmentSize = rebuildStep / 2
 	s := openStore(t, cfg, vfs.Unsynced{})
-	check.NoError(t, s.RaiseLevel(format.Level3))
 	for s.Log.End() <= rebuildStep+2<<20 {
 		s.put("T", 0, "k", 1<<20)
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store/internal/layout"
 	"github.com/castor-mq/castor/store/state"
@@ -31,7 +30,6 @@ func newLargeRig(t *testing.T) *largeRig {
 	cfg.StateFile = filepath.Join(t.TempDir(), "state")
 	r.Store = check.Must(Open(cfg, r.disk, clock.Real{}, zap.NewNop()))
 	t.Cleanup(func() { check.NoError(t, r.abandon()) })
-	check.NoError(t, r.RaiseLevel(format.Level5))
 	r.putInTopics(manyTopics, "first")
 	return r
 }

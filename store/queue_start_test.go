@@ -15,7 +15,6 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store/internal/layout"
 	"github.com/castor-mq/castor/store/state"
@@ -39,60 +38,57 @@ func (s *testStore) putInTopics(n int, key string) (acked []stored) {
 }
 
 func TestStartAfterAKillOpensOnlyTheQueuesInUse(t *testing.T) {
-	for _, level := range []format.Level{format.Level4, format.Level5} {
-		synctest.Test(t, func(t *testing.T) {
-			disk, cfg := diskWithBootID(t), testConfig(t.TempDir(), false)
-			var mu sync.Mutex
-			opened, summaries := map[string]bool{}, 0
-			disk.Inject(func(op vfs.Op, path string, _, _ int64) error {
-				mu.Lock()
-				defer mu.Unlock()
-				if op == vfs.OpOpen && strings.Contains(path, layout.QueuesDir) {
-					opened[path] = true
-				} else if strings.Contains(path, queueSummaryFile) {
-					summaries++
-				}
-				return nil
-			})
-			take := func() (files, operations int) {
-				mu.Lock()
-				defer mu.Unlock()
-				files, operations, opened, summaries = len(opened), summaries, map[string]bool{}, 0
-				return files, operations
+	synctest.Test(t, func(t *testing.T) {
+		disk, cfg := diskWithBootID(t), testConfig(t.TempDir(), false)
+		var mu sync.Mutex
+		opened, summaries := map[string]bool{}, 0
+		disk.Inject(func(op vfs.Op, path string, _, _ int64) error {
+			mu.Lock()
+			defer mu.Unlock()
+			if op == vfs.OpOpen && strings.Contains(path, layout.QueuesDir) {
+				opened[path] = true
+			} else if strings.Contains(path, queueSummaryFile) {
+				summaries++
 			}
-			s := openStore(t, cfg, disk)
-			check.NoError(t, s.RaiseLevel(level))
-			acked := s.putInTopics(manyTopics, "first")
-			useAndKill := func(when string) {
-				acked = append(acked, s.putInTopics(3, when)...)
-				time.Sleep(2 * time.Second)
-				s.kill()
-				take()
-				s = openStore(t, cfg, disk)
-				files, _ := take()
-				check.Equal(t, "files opened "+when, files, 3)
-				s.verify(acked)
-			}
-			time.Sleep(55 * time.Second) // The sync begins after 30 s, and takes 20 s.
-			useAndKill("without a clean stop")
-			time.Sleep(40 * time.Second)
-			s.stop()
-			s = openStore(t, cfg, disk)
-			time.Sleep(2 * time.Second)
-			useAndKill("soon after a clean start")
-
-			time.Sleep(40 * time.Second)
-			acked = append(acked, s.putInTopics(1, "last")...)
-			time.Sleep(40 * time.Second)
-			_, err := disk.Stat(s.Dir(queueSummaryFile + ".recent"))
-			check.Equal(t, "the summary has two parts", err == nil, level == format.Level5)
-			take()
-			time.Sleep(5 * time.Minute)
-			_, operations := take()
-			check.Equal(t, "operations on the summary of an idle store", operations, 0)
-			s.stop()
+			return nil
 		})
-	}
+		take := func() (files, operations int) {
+			mu.Lock()
+			defer mu.Unlock()
+			files, operations, opened, summaries = len(opened), summaries, map[string]bool{}, 0
+			return files, operations
+		}
+		s := openStore(t, cfg, disk)
+		acked := s.putInTopics(manyTopics, "first")
+		useAndKill := func(when string) {
+			acked = append(acked, s.putInTopics(3, when)...)
+			time.Sleep(2 * time.Second)
+			s.kill()
+			take()
+			s = openStore(t, cfg, disk)
+			files, _ := take()
+			check.Equal(t, "files opened "+when, files, 3)
+			s.verify(acked)
+		}
+		time.Sleep(55 * time.Second) // The sync begins after 30 s, and takes 20 s.
+		useAndKill("without a clean stop")
+		time.Sleep(40 * time.Second)
+		s.stop()
+		s = openStore(t, cfg, disk)
+		time.Sleep(2 * time.Second)
+		useAndKill("soon after a clean start")
+
+		time.Sleep(40 * time.Second)
+		acked = append(acked, s.putInTopics(1, "last")...)
+		time.Sleep(40 * time.Second)
+		_, err := disk.Stat(s.Dir(queueSummaryFile + ".recent"))
+		check.Equal(t, "the summary has two parts", err == nil, true)
+		take()
+		time.Sleep(5 * time.Minute)
+		_, operations := take()
+		check.Equal(t, "operations on the summary of an idle store", operations, 0)
+		s.stop()
+	})
 }
 
 // The saves write units, delete a topic that is then made again, and write the second part of the summary.
@@ -100,7 +96,6 @@ func TestCrashWhileALargeSummaryIsRenewed_Slow(t *testing.T) {
 	disk, cfg, rng := diskWithBootID(t), testConfig("/store", false), rand.New(rand.NewPCG(5, 8))
 	cfg.StateFile = filepath.Join(t.TempDir(), "state")
 	s := &testStore{Store: check.Must(Open(cfg, disk, clock.Real{}, zap.NewNop())), t: t}
-	check.NoError(t, s.RaiseLevel(format.Level5))
 	acked := s.putInTopics(manyTopics, "first")[1:]
 	check.NoError(t, s.Sync())
 	check.NoError(t, s.Propose(nil, state.Change{Kind: state.KindTopicDelete, Topic: "T0"}))

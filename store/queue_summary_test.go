@@ -17,6 +17,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/internal/testkit/oldstore"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/internal/layout"
 	"github.com/castor-mq/castor/store/state"
@@ -55,8 +56,8 @@ func TestChangesToAStoppedStoreLoseNothing(t *testing.T) {
 	}{
 		"nothing":        {func() error { return nil }, false},
 		"touched file":   {touch, false},
-		"no summary":     {remove(queueSummaryFile), false},
-		"torn summary":   {func() error { return os.Truncate(queueSummaryFile, 70) }, false},
+		"no summary":     {remove(queueSummaryFile), true},
+		"torn summary":   {func() error { return os.Truncate(queueSummaryFile, 70) }, true},
 		"no first file":  {remove(firstQueueFile), true},
 		"no middle file": {remove("consumequeue/T0/0/00000000000000001000"), true},
 		"no last file":   {remove(lastQueueFile), true},
@@ -112,6 +113,7 @@ func TestStaleQueueSummaryIsIgnored(t *testing.T) {
 	if err := errors.Join(err, os.WriteFile(queueSummaryFile, stale, 0o644)); err != nil {
 		t.Fatal(err)
 	}
+	oldstore.SetLevel(t, cfg.Root, format.Level3)
 	s = openStore(t, cfg, vfs.OS{})
 	defer s.stop()
 	s.verify(acked)
@@ -139,7 +141,6 @@ func TestJavaBrokerInvalidatesQueueSummary(t *testing.T) {
 func idleStore(t *testing.T, witness state.Change) Config {
 	cfg := testConfig(t.TempDir(), false)
 	s := openStore(t, cfg, vfs.Unsynced{})
-	check.NoError(t, s.RaiseLevel(format.Level4))
 	for _, topic := range []string{"Idle", "Busy"} {
 		config := &body.TopicConfig{TopicName: topic, ReadQueueNums: 1, WriteQueueNums: 1, Perm: 6}
 		check.NoError(t, s.Propose(nil, state.TopicPut(config)))
@@ -177,7 +178,6 @@ func TestJoiningReplicaIsNotDistrustedForTheOffsetsOfItsSnapshot(t *testing.T) {
 	var snapshot bytes.Buffer
 	check.Must(m.WriteSnapshot(&snapshot, m.Log.SegmentSize()))
 	file, r := bytes.NewReader(snapshot.Bytes()), g.replica
-	check.NoError(t, r.RaiseLevel(format.Level4))
 	check.Must(r.Install(file, file.Size(), func(int64) error { return nil }))
 	noErrors(t, r.abandon(), layout.IgnoreMissing(r.fs.Remove(r.Dir(queueSummaryFile))))
 	r.open(t, &g.confirm)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/queue"
@@ -24,7 +23,6 @@ func sealedStore(t testing.TB, cfg Config) (*testStore, vfs.FS) {
 	fs := vfs.NewMem(clock.Real{})
 	s := &testStore{Store: check.Must(Open(cfg, fs, clock.Real{}, zap.NewNop())), t: t}
 	t.Cleanup(func() { _ = s.abandon() })
-	check.NoError(t, s.RaiseLevel(format.Level4))
 	return s, fs
 }
 
@@ -164,7 +162,6 @@ func BenchmarkRead(b *testing.B) {
 	cfg.SegmentSize, cfg.HotBytes, cfg.QueueFile = 64<<20, 1<<30, 300_000*queue.UnitSize
 	s := openStore(b, cfg, vfs.OS{})
 	defer s.stop()
-	check.NoError(b, s.RaiseLevel(format.Level4))
 	const messages = 32_000
 	for range messages {
 		s.put("T", 0, "7F00000100002A9F0000000000000000", 1024)

@@ -2,17 +2,7 @@ package store
 
 import (
 	"context"
-	"errors"
 	"math"
-
-	"go.uber.org/zap"
-
-	"github.com/castor-mq/castor/internal/base/clock"
-	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/store/commitlog"
-	"github.com/castor-mq/castor/store/internal/layout"
-	"github.com/castor-mq/castor/store/internal/repair"
-	"github.com/castor-mq/castor/store/internal/tracked"
 )
 
 // FetchFunc returns the result of ReadIntact on a replica that has the same log at that offset.
@@ -46,39 +36,3 @@ func (s *Store) Repair(ctx context.Context, fetch FetchFunc) error {
 
 // Repairs returns how many segments were repaired since the store was opened.
 func (s *Store) Repairs() int64 { return s.repairs.Completed.Load() }
-
-// CountRepairs adds to Repairs the calls of RepairClosed that preceded Open.
-func (s *Store) CountRepairs(n int) { s.repairs.Completed.Add(int64(n)) }
-
-// DamageOffset returns the offset of the damaged record that made Open fail with err, if any.
-func DamageOffset(err error) (offset int64, ok bool) {
-	var damage *commitlog.DamageError
-	if errors.As(err, &damage) {
-		return damage.Offset, true
-	}
-	var record *commitlog.RecordError
-	if errors.As(err, &record) {
-		return record.Offset, true
-	}
-	return 0, false
-}
-
-// RepairClosed is Repair for a store that does not open. It replaces the records around an offset
-// that DamageOffset has returned.
-func RepairClosed(
-	ctx context.Context, cfg Config, fsys vfs.FS, log *zap.Logger, offset int64, fetch FetchFunc,
-) (err error) {
-	cfg.SegmentSize = cfg.segmentSizeOn(fsys)
-	dir := &layout.Dir{Root: cfg.Root, FS: fsys, Logger: log}
-	unlock, err := fsys.Lock(dir.Path(layout.LockFile))
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, unlock.Close()) }()
-	damaged, err := commitlog.Open(closedLogConfig(cfg, fsys), fsys, clock.Real{}, log)
-	if err != nil {
-		return err
-	}
-	r := repair.Repairer{Dir: dir, Log: &tracked.Log{Log: damaged}}
-	return errors.Join(r.RepairUnrecovered(ctx, offset, fetch), damaged.Abandon())
-}

@@ -16,12 +16,8 @@ import (
 // Run. Without one a store confirms what it has itself, and a replicated store nothing.
 func (s *Store) SetGate(f func(written, flushed int64) int64) { s.gate = f }
 
-// SetWritten says who is told when the end of the log has moved (Log.End), before what came is synced or dispatched, so that it can be
-// sent to replicas at once. f runs on whoever advances and must not block or call the store. Call SetWritten before Run.
-func (s *Store) SetWritten(f func()) { s.onWrite = f }
-
 // SetAdvanced sets a function that runs whenever the end of the log or the confirm offset may have
-// moved. Unlike that of SetWritten, it delays no other caller of Advance, and can therefore run on several
+// moved. It delays no other caller of Advance, and can therefore run on several
 // goroutines at once. It must not block or call Advance. Call SetAdvanced before Run.
 func (s *Store) SetAdvanced(f func()) { s.onAdvanced = f }
 

@@ -622,38 +622,6 @@ func TestReplicaTimeout(t *testing.T) {
 	}
 }
 
-// TestWrittenComesFirst: who sends to replicas is told before anything is dispatched, once for what is written at once.
-func TestWrittenComesFirst(t *testing.T) {
-	var c confirm
-	n := newNode(t, &c)
-	calls := 0
-	n.SetWritten(func() {
-		calls++
-		c.at.Store(n.Log.End())
-		if n.Dispatched() == n.Log.End() {
-			t.Error("dispatched before it was announced")
-		}
-	})
-	if err := n.Promote(); err != nil {
-		t.Fatal(err)
-	}
-	for i := range 5 {
-		for range 3 {
-			if err := n.Append(entry(t, &message.Draft{Topic: "T", BornHost: testHost, StoreHost: testHost}), nil); err != nil {
-				t.Fatal(err)
-			}
-		}
-		n.Advance()
-		n.Advance()
-		if calls != i+1 || n.Dispatched() != n.Log.End() {
-			t.Fatalf("%d calls after %d batches; dispatched %d of %d", calls, i+1, n.Dispatched(), n.Log.End())
-		}
-	}
-	if err := n.Close(); err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestReplicasAreServedOutsideTheAdvanceLock(t *testing.T) {
 	n := newNode(t, new(confirm))
 	check.NoError(t, n.Promote())

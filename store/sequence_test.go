@@ -13,6 +13,15 @@ import (
 // queueOffsetAt is the position of the queue offset in a record.
 const queueOffsetAt = 20
 
+// newUnsealedRun returns a store that writes records as a Java broker does.
+func newUnsealedRun(t *testing.T, sync bool) *faultRun {
+	r := newFaultRun(t, sync)
+	check.NoError(t, r.s.Close())
+	r.cfg.unsealed = true
+	r.open()
+	return r
+}
+
 // appendUpTo appends a message to T-0 whose record ends at a given position of a sector.
 func (r *faultRun) appendUpTo(position int64) commitlog.Entry {
 	d := &message.Draft{Topic: "T", BornHost: testHost, StoreHost: testHost}
@@ -42,7 +51,7 @@ func TestRecoveryCutsARecordWithATornQueueOffset(t *testing.T) {
 		synced   bool  // The records before it are below the checkpoint.
 		cut      bool
 	}{{512 - 29, false, true}, {512 - queueOffsetAt, false, true}, {512 - 28, true, true}, {100, false, false}} {
-		r := newFaultRun(t, false)
+		r := newUnsealedRun(t, false)
 		r.appendUpTo(0)
 		r.appendUpTo(test.position)
 		if test.synced {
@@ -62,7 +71,7 @@ func TestRecoveryCutsARecordWithATornQueueOffset(t *testing.T) {
 
 func TestRecoveryTakesNoFlippedBitForATornQueueOffset(t *testing.T) {
 	for flipped := range 2 {
-		r := newFaultRun(t, true)
+		r := newUnsealedRun(t, true)
 		r.appendUpTo(100)
 		records := []commitlog.Entry{r.appendUpTo(512 - queueOffsetAt), r.appendUpTo(0), r.appendUpTo(0)}
 		end := r.s.Log.End()

@@ -164,6 +164,9 @@ type Config struct {
 	MoreCommitLogDirs []string
 	// ReadOnlyCommitLogDirs keep their segments until these expire, and get no new ones.
 	ReadOnlyCommitLogDirs []string
+
+	// unsealed lets a test write the records of a Java broker, which have no checksum of the whole.
+	unsealed bool
 }
 
 // Arrivals is told of messages in queues that are watched (queue.Queue.Watched), and of the end of each batch of them. Both run
@@ -216,12 +219,10 @@ type Store struct {
 	live       atomic.Pointer[live]
 	arrivals   Arrivals
 	gate       func(written, flushed int64) int64
-	onWrite    func() // may be nil
 	onAdvanced func() // may be nil
 
 	advancing  sync.Mutex   // held by who dispatches: see Advance
 	oneClient  bool         // what BatchEnd has said last; under advancing
-	announced  int64        // end of the log when onWrite was called last; under advancing
 	wanted     atomic.Int64 // counts the calls of Advance
 	onApply    func()
 	waiters    waiters

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store/internal/layout"
@@ -21,7 +20,7 @@ func TestReplicaStartsWithABadCheckpointAndABadSegment(t *testing.T) {
 			t.Run(checkpoint+", "+segment, func(t *testing.T) {
 				g, size := newExpiringGroup(t)
 				r, path := g.replica, g.replica.Dir(layout.CheckpointFile)
-				noErrors(t, r.RaiseLevel(format.Level4), r.Sync())
+				noErrors(t, r.Sync())
 				var old []byte
 				if checkpoint == "outdated" {
 					old = check.Must(r.fs.ReadFile(path))
@@ -63,7 +62,7 @@ func TestJoiningReplicaWithABadCheckpointGoesOn(t *testing.T) {
 			t.Run(fmt.Sprint(checkpoint, ", lacking ", lacking), func(t *testing.T) {
 				g, size := newExpiringGroup(t)
 				r, path := g.replica, g.replica.Dir(layout.CheckpointFile)
-				noErrors(t, r.RaiseLevel(format.Level4), g.master.RaiseLevel(format.Level4), r.Sync())
+				noErrors(t, r.Sync())
 				old := check.Must(r.fs.ReadFile(path))
 				for g.master.Log.End() < 10*size {
 					g.put("T", 0)
@@ -120,7 +119,7 @@ func TestQueuesAreRebuiltIfTheirSummaryIsDamagedToo(t *testing.T) {
 	g, _ := newExpiringGroup(t)
 	r := g.replica
 	path := fmt.Sprintf("/store/consumequeue/Early/0/%020d", 0)
-	noErrors(t, r.RaiseLevel(format.Level4), r.Close(), r.fs.WriteFileAtomic(r.Dir("castor.queues"), []byte("?")))
+	noErrors(t, r.Close(), r.fs.WriteFileAtomic(r.Dir("castor.queues"), []byte("?")))
 	check.NoError(t, r.fs.WriteFileAtomic(path, make([]byte, len(check.Must(r.fs.ReadFile(path))))))
 	r.open(t, &g.confirm)
 	check.Equal(t, "the end of the queue", r.Queues.Get("Early", 0).Max(), 1)
@@ -130,7 +129,6 @@ func TestQueuesAreRebuiltIfTheirSummaryIsDamagedToo(t *testing.T) {
 func TestQueuesAreRebuiltIfTheirSummaryIsMissing(t *testing.T) {
 	for _, clean := range []bool{false, true} {
 		r := newQueueRig(t)
-		noErrors(t, r.RaiseLevel(format.Level4))
 		r.restart(clean, func() {
 			noErrors(t, r.fs.Remove(r.Dir(queueSummaryFile)))
 			r.change(2, func(b []byte) []byte { return make([]byte, len(b)) })
@@ -164,7 +162,7 @@ func TestReplicaWithoutCheckpointAndStateIsTorn(t *testing.T) {
 	g, segment := newExpiringGroup(t)
 	r := g.replica
 	g.logExpiry(segment)
-	noErrors(t, r.RaiseLevel(format.Level4), r.Sync(), r.Clean(true), r.Close())
+	noErrors(t, r.Sync(), r.Clean(true), r.Close())
 	noErrors(t, r.fs.Remove(r.Dir(layout.CheckpointFile)), os.Remove(r.cfg.stateFile()))
 	r.open(t, &g.confirm)
 	check.Equal(t, "distrusted and torn", fmt.Sprint(r.Integrity.Distrusted() != nil, r.Torn()), "true true")

@@ -6,7 +6,8 @@
 //
 // The controllers elect a replica for what it has acknowledged under its broker id. That is safe
 // only while the id stands for the same log, although disks are emptied, copied and restored, on
-// brokers and on controllers. From format level 3 on, these rules keep it so (store.go):
+// brokers and on controllers. These rules keep it so, once the group has none of Apache's servers
+// and therefore elects by reports (store.go):
 //
 //   - Each store has a random id, and a broker id belongs to one store. An emptied broker therefore
 //     gets a new broker id, and replaces the replica that was registered at its address.
@@ -18,7 +19,7 @@
 //     replica that starts with a log holds its clients until the controllers have answered or a
 //     master has accepted that log, for at most ha.ProbationTime.
 //
-// At every level, each start is a new incarnation, which the code also calls a life. Its upper half
+// In any group, each start is a new incarnation, which the code also calls a life. Its upper half
 // counts the starts on disk, so the controllers recognize a late request and an old copy of a disk.
 //
 // # Invariants
@@ -29,7 +30,7 @@
 //     same check code.
 //  3. A report is sealed, and the role of master is told, only after the saved role is durably
 //     removed. A restart can then not lead back to the former master (reattach.go).
-//  4. Below level 3, the controllers never rely on a minInSyncReplicas above both
+//  4. Controllers that elect by heartbeats never rely on a minInSyncReplicas above both
 //     [Member.MinInSync] and the configured one.
 //  5. A controller that hangs or is gone delays no call and no heartbeat to another one.
 //
@@ -39,7 +40,7 @@
 // CONTROLLER_GET_NEXT_BROKER_ID, CONTROLLER_APPLY_BROKER_ID, CONTROLLER_REGISTER_BROKER and one
 // answered BROKER_HEARTBEAT. From then on the member sends CONTROLLER_GET_REPLICA_INFO every
 // second, and at once when the answer may have changed, so a lost notification does no harm. While
-// the group has no master it sends CONTROLLER_ELECT_MASTER, at level 3 with a report (report.go).
+// the group has no master it sends CONTROLLER_ELECT_MASTER, with a report if it can (report.go).
 // roleless.go describes a start at which no controller gives a role.
 //
 // # Goroutines

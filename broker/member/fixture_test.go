@@ -20,6 +20,8 @@ import (
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/election"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/remoting"
@@ -150,6 +152,20 @@ func (p *peer) SetRole(r Role) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.roles = append(p.roles, r)
+	if p.Member != nil {
+		p.Look() // Its report has changed.
+	}
+}
+
+// report is that of a replica which stops following as soon as it is told.
+func (p *peer) report() election.Report {
+	v := p.Vitals()
+	end := election.Position{Epoch: max(v.Epoch, 0), End: v.MaxOffset}
+	r := election.Report{Log: end, Continuous: true, Level: format.Current}
+	if role := p.told(); role.Master == 0 {
+		r.Sealed = role.Epoch
+	}
+	return r
 }
 
 // told returns the last role.
@@ -169,7 +185,7 @@ func startPeer(t *testing.T, addrs []string, fs vfs.FS, options ...func(*Member)
 		fs = vfs.NewMem(clock.Real{})
 	}
 	p := &peer{
-		t: t, fs: fs, client: transportOf(t).NewClient(nil), vitals: Vitals{Epoch: -1, Healthy: true},
+		t: t, fs: fs, client: transportOf(t).NewClient(nil), vitals: Vitals{Epoch: -1, MaxOffset: 100, Healthy: true},
 		served: lifecycle.New(context.Background()), run: lifecycle.New(context.Background()),
 	}
 	p.least.Store(2)
@@ -186,7 +202,11 @@ func startPeer(t *testing.T, addrs []string, fs vfs.FS, options ...func(*Member)
 		Cluster: "C", Name: "broker-a", Addr: srv.Addr().String(), IdentityFile: path, Controllers: func() []string { return addrs },
 		MinInSync: p.least.Load, Priority: func() int32 { return 1 },
 		HeartbeatTimeout: silence, AskPeriod: 5 * time.Second,
-		Torn: p.torn.Load, Mended: func() { p.torn.Store(false) },
+		Torn: p.torn.Load, Mended: func() { p.torn.Store(false) }, RaiseLevel: func(format.Level) error { return nil },
+		Election: Election{
+			File: storePath, Report: p.report, Copies: func() int32 { return 0 },
+			Listed: func(context.Context) []string { return nil }, Disown: func() error { return nil },
+		},
 	}
 	p.Member = New(p.cfg, p.client, p, fs, clock.Real{}, zap.NewNop())
 	for _, option := range options {
@@ -237,6 +257,24 @@ func agree(t *testing.T, after int32, peers ...*peer) (r Role) {
 	return r
 }
 
+// tell sends a request to the first controller, which must accept it.
+func tell(t *testing.T, addrs []string, rc code.Request, h header.Appender) {
+	t.Helper()
+	client := transportOf(t).NewClient(nil)
+	defer client.Close()
+	if r, err := client.Call(t.Context(), addrs[0], rc, h, nil); err != nil || r.Err() != nil {
+		t.Fatalf("%s: %v, %v", rc, r, err)
+	}
+}
+
+// takeFirstID applies for the id 1 as one of Apache's brokers does.
+func takeFirstID(t *testing.T, addrs []string, checkCode string) {
+	t.Helper()
+	tell(t, addrs, code.ControllerApplyBrokerID, &header.ApplyBrokerIdRequest{
+		ClusterName: "C", BrokerName: "broker-a", AppliedBrokerID: 1, RegisterCheckCode: checkCode,
+	})
+}
+
 // withID returns the one that has the id, and the others.
 func withID(id int64, peers ...*peer) (one *peer, others []*peer) {
 	for _, p := range peers {
@@ -273,5 +311,5 @@ func trio(t *testing.T, addrs []string, options ...func(*Member)) (r Role, maste
 func (p *peer) alter(r Role, set ...int64) (Role, error) {
 	ctx, cancel := context.WithTimeout(p.t.Context(), 30*time.Second)
 	defer cancel()
-	return p.AlterSyncStateSet(ctx, r.Epoch, r.SetEpoch, set, nil)
+	return p.Reconfigure(ctx, Role{Epoch: r.Epoch, SetEpoch: r.SetEpoch, SyncStateSet: set, Rule: p.known().Rule}, nil)
 }

@@ -2,7 +2,7 @@ package member
 
 import (
 	"cmp"
-	"fmt"
+	"context"
 	"strconv"
 	"strings"
 
@@ -18,44 +18,38 @@ const (
 	fieldFoundedLevel = "foundedLevel"
 	fieldQuorumLevel  = "quorumLevel"
 	fieldOutdated     = "outdated"
+	fieldReplicas     = "replicas"
 )
 
-// groupLevels is the controllers' latest report on the format levels of the group.
+// groupLevels is the controllers' latest report on the format levels of the group. Apache's controllers
+// state none, which counts as a group of level 1 and a quorum of 0.
 type groupLevels struct {
 	group, founded, quorum format.Level
-	outdated               string // Names the processes that keep the group from rising.
+	outdated               string // Names the servers that keep the group from elections by reports.
 }
 
-// Level returns the format level that this broker may write: the group's level, once the store has
-// recorded it. It never falls, and it is 0 until the controllers have answered.
-func (m *Member) Level() format.Level { return format.Level(m.level.Load()) }
-
-// FoundedLevel returns the format level of the broker that founded the group. It is 0 until a
-// controller of level 2 or later has answered, and is set before the role of that answer is told.
+// FoundedLevel returns the format level of the broker that founded the group. It is 0 until one of
+// Castor's controllers has answered, and is set before the role of that answer is told.
 func (m *Member) FoundedLevel() format.Level { return m.levels.Load().founded }
 
-// RequireLevel returns nil, at the cost of one atomic load, if data of the given level may be
-// written. Otherwise its error wraps format.ErrTooLow and names the processes to upgrade.
-func (m *Member) RequireLevel(need format.Level) error {
-	have := max(m.Level(), format.Level1)
-	if need <= have {
+// ElectsByReports reports whether the controllers are known to elect by the rule of package election.
+func (m *Member) ElectsByReports() bool { return m.levels.Load().group >= format.Level3 }
+
+// ElectsByHeartbeats names the servers of Apache RocketMQ for whose sake the group has that product's
+// election. It returns "" if there are none.
+func (m *Member) ElectsByHeartbeats() string { return m.levels.Load().outdated }
+
+// refuseOldControllers ends Run if an answer to CONTROLLER_GET_REPLICA_INFO comes from Castor's
+// controllers, and they are below format.Oldest. It returns that error.
+func (m *Member) refuseOldControllers(r *remoting.Reply) error {
+	if _, isCastor := r.Ext(fieldReplicas); !isCastor {
 		return nil
 	}
-	var reason string
-	switch known := m.levels.Load(); {
-	case known.group == 0:
-		reason = "the controllers have not answered yet"
-	case known.group >= need:
-		reason = "this broker has not recorded the new level on its disk yet"
-	case need > format.Automatic:
-		return fmt.Errorf("%w: level %d is needed: %w", format.ErrTooLow, need, format.ErrUnfinished)
-	case known.outdated == "":
-		reason = "the controllers have not raised it yet"
-	default:
-		reason = "upgrade and start, or remove, " + known.outdated
+	err := levelField(r, fieldQuorumLevel).CheckPeer("the controller at " + m.quorum.current())
+	if err != nil {
+		m.work.Go("controllers", func(context.Context) error { return err })
 	}
-	return fmt.Errorf("%w: level %d is needed to store this feature's data, and broker group %s is at level %d: %s",
-		format.ErrTooLow, need, m.cfg.Name, have, reason)
+	return err
 }
 
 // noteLevels takes the levels from an answer to CONTROLLER_GET_REPLICA_INFO.
@@ -80,28 +74,8 @@ func (m *Member) noteLevels(r *remoting.Reply) {
 	}
 }
 
-// saveLevel has the store record the group's level and then publishes it.
-func (m *Member) saveLevel() error {
-	level := m.levels.Load().group
-	if level <= m.Level() {
-		return nil
-	}
-	if m.cfg.RaiseLevel != nil {
-		if err := m.cfg.RaiseLevel(level); err != nil {
-			return err
-		}
-	}
-	m.level.Store(uint32(level))
-	return nil
-}
-
-// levelUnrecorded reports whether the broker must register again because the quorum was at too low
-// a level to record the broker's level or pod at the last registration.
-func (m *Member) levelUnrecorded() bool {
-	quorum := m.levels.Load().quorum
-	lacksPod := m.cfg.Pod.Name != "" && !m.podRecorded && quorum >= format.Level6
-	return lacksPod || max(m.recordedLevel, format.Level1) < min(quorum, m.supported())
-}
+// saveLevel has the store record the group's level.
+func (m *Member) saveLevel() error { return m.cfg.RaiseLevel(m.levels.Load().group) }
 
 // levelField returns 0 if the field is missing or malformed.
 func levelField(r *remoting.Reply, name string) format.Level {
@@ -111,12 +85,7 @@ func levelField(r *remoting.Reply, name string) format.Level {
 }
 
 // supported returns the highest format level that this broker can take part in.
-func (m *Member) supported() format.Level {
-	if m.cfg.Election == nil {
-		return format.Level2
-	}
-	return cmp.Or(m.levelLimit, format.Current)
-}
+func (m *Member) supported() format.Level { return cmp.Or(m.levelLimit, format.Current) }
 
 // withLevel adds the supported level to a request.
 func (m *Member) withLevel(h header.Appender) header.Appender {

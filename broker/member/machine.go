@@ -17,7 +17,7 @@ const (
 	greet                  // give the leader a heartbeat, so that it counts the broker as alive
 	ask                    // ask who is master
 	elect                  // ask for an election
-	sendReport             // report the log for an election at format level 3
+	sendReport             // report the log for an election by reports
 	countSteps = iota
 )
 

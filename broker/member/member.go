@@ -60,13 +60,11 @@ type Config struct {
 	AskPeriod time.Duration // syncBrokerMetadataPeriod; above 1 s, or 0, it counts as 1 s
 	// Random draws from [0,1) and is safe for concurrent use. It spreads the retries of brokers that start together; nil: math/rand.
 	Random func() float64
-	// RaiseLevel durably records the group's format level before Member.Level reports it
-	// (Store.RaiseLevel). It may be nil.
+	// RaiseLevel durably records the group's format level (Store.RaiseLevel).
 	RaiseLevel func(format.Level) error
 	// Placement is registered again whenever it changes. It may be nil.
 	Placement func() Placement
-	// Election is nil for a broker that supports format levels up to 2 only.
-	Election *Election
+	Election  Election
 	// Pod is the zero value outside Kubernetes.
 	Pod pod.Pod
 }
@@ -83,13 +81,13 @@ type Vitals struct {
 type Replica interface {
 	// Vitals must not block.
 	Vitals() Vitals
-	// SetRole is called with each newer role, also with those that AlterSyncStateSet returns. Roles that are superseded before they could
+	// SetRole is called with each newer role, also with those that Reconfigure returns. Roles that are superseded before they could
 	// be told are left out, and so are those of an epoch below Vitals.Epoch. It must return quickly; the next call comes after it
 	// has returned. Nobody may change the set.
 	SetRole(Role)
 }
 
-// Errors of AlterSyncStateSet.
+// Errors of Reconfigure.
 var (
 	// ErrFencedEpoch: this broker is not the master in that epoch. Nothing was changed in its name.
 	ErrFencedEpoch = errors.New("the SyncStateSet was not changed: this broker is not the master in this epoch")
@@ -120,7 +118,6 @@ type Member struct {
 	unsaved    lifecycle.Signal // Wakes persist.
 
 	levels           atomic.Pointer[groupLevels] // Never nil. Replaced under mu.
-	level            atomic.Uint32               // The group's level as far as the store has recorded it.
 	clearedEpoch     atomic.Int32                // The epoch, sealed or as master, for which roleFile was removed.
 	promotionBlocked atomic.Bool                 // The broker is elected and cannot remove roleFile.
 
@@ -143,17 +140,15 @@ type Member struct {
 	roleFile, controllersFile cacheFile
 
 	// Owned by the steps' goroutine.
-	levelLimit    format.Level // See format.WithLimit. Run sets it before any request.
-	recordedLevel format.Level // This broker's level as the controllers have recorded it.
-	podRecorded   bool
-	resumable     Role      // See reattach.
-	placed        Placement // As last registered.
-	wishes        wishes    // As last registered.
-	seals         bool      // The group is at level 3, by the controllers' last answer.
-	answered      Role      // The controllers' last answer, which may contradict role.
-	listed        []string  // See listedPeers.
-	departed      []string  // Asked for together with listed.
-	listedAt      time.Time
+	levelLimit format.Level // See format.WithLimit. Run sets it before any request.
+	resumable  Role         // See reattach.
+	placed     Placement    // As last registered.
+	wishes     wishes       // As last registered.
+	seals      bool         // The group elects by reports, by the controllers' last answer.
+	answered   Role         // The controllers' last answer, which may contradict role.
+	listed     []string     // See listedPeers.
+	departed   []string     // Asked for together with listed.
+	listedAt   time.Time
 
 	id         atomic.Int64
 	toldEpoch  atomic.Int32 // The epoch of the last role that the replica has been told.
@@ -293,17 +288,10 @@ func (m *Member) ConfirmedWithin(period time.Duration) bool {
 // Life tells one life of this process from another, as the controllers do.
 func (m *Member) Life() int64 { return m.life.Load() }
 
-// AlterSyncStateSet asks the controllers, in the name of the master of that epoch, to replace the set of setEpoch, and returns the role with
-// the new one when it is committed. It goes on over changes of the controllers' leader until ctx ends. Errors: ErrFencedEpoch,
-// ErrFencedSetEpoch, ErrNotAlive, ErrUnknown, or a *code.Error for a set that is refused for another reason. It needs Run.
-func (m *Member) AlterSyncStateSet(ctx context.Context, epoch, setEpoch int32, set []int64, lives map[int64]int64) (Role, error) {
-	known := m.known()
-	return m.Reconfigure(ctx, Role{
-		Epoch: epoch, SetEpoch: setEpoch, SyncStateSet: set, Rule: known.Rule, LossEpoch: known.LossEpoch,
-	}, lives)
-}
-
-// Reconfigure is AlterSyncStateSet for a set and a rule. The epochs of want are those to compare.
+// Reconfigure asks the controllers, in the name of the master of want's epoch, to replace the set of its
+// SetEpoch and the rule. It returns the new role when that is committed, and goes on over changes of
+// the controllers' leader until ctx ends. Its errors are ErrFencedEpoch, ErrFencedSetEpoch, ErrNotAlive,
+// ErrUnknown, or a *code.Error for a set that is refused for another reason. It needs Run.
 func (m *Member) Reconfigure(ctx context.Context, want Role, lives map[int64]int64) (Role, error) {
 	h := &wish{header.AlterSyncStateSetRequest{
 		BrokerName: m.cfg.Name, MasterBrokerID: m.ID(), MasterEpoch: want.Epoch, InvokeTime: m.clk.NowMs(),

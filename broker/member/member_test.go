@@ -15,7 +15,6 @@ import (
 	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
-	"github.com/castor-mq/castor/remoting/header"
 )
 
 func TestThreeBrokersJoin(t *testing.T) {
@@ -95,7 +94,8 @@ func TestSetIsAltered(t *testing.T) {
 		c.stop(0)
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 		defer cancel()
-		_, err = master.AlterSyncStateSet(ctx, smaller.Epoch, smaller.SetEpoch, []int64{master.ID()}, nil)
+		_, err = master.Reconfigure(ctx,
+			Role{Epoch: smaller.Epoch, SetEpoch: smaller.SetEpoch, SyncStateSet: []int64{master.ID()}}, nil)
 		if !errors.Is(err, ErrUnknown) {
 			t.Errorf("without controllers: %v", err)
 		}
@@ -171,11 +171,7 @@ func TestAnswerToApplicationLost(t *testing.T) {
 		c := startControllers(t, 1)
 		fs := vfs.NewMem(clock.Real{})
 		write(t, fs, path+"-temp", "C#broker-a#1#127.0.0.1:1;5")
-		p := startPeer(t, c.addrs, fs)
-		agree(t, 0, p)
-		write(t, fs, path+"-temp", "C#broker-a#1#127.0.0.1:1;5")
-		check.NoError(t, fs.Remove(path))
-		p.kill()
+		takeFirstID(t, c.addrs, "127.0.0.1:1;5")
 		again := startPeer(t, c.addrs, fs)
 		agree(t, 0, again)
 		rivalFS := vfs.NewMem(clock.Real{})
@@ -206,14 +202,7 @@ func TestControllersLoseTheirData(t *testing.T) {
 			r, err := p.client.Call(ctx, c.addrs[0], code.BrokerHeartbeat, p.heartbeat(), nil)
 			return err == nil && r.Err() == nil
 		})
-		ctx, cancel := context.WithTimeout(t.Context(), check.Timeout)
-		defer cancel()
-		h := &header.ElectMasterRequest{ClusterName: "C", BrokerName: "broker-a", BrokerID: 1, DesignateElect: true}
-		reply, err := p.client.Call(ctx, c.addrs[0], code.ControllerElectMaster, h, nil)
-		if err != nil || reply.Err() != nil {
-			t.Fatalf("an operator's election: %v, %v", reply, err)
-		}
-		if now := agree(t, r.Epoch, p); now.Epoch != 8 || p.ID() != 1 {
+		if now := agree(t, r.Epoch, p); now.Epoch <= 7 || p.ID() != 1 {
 			t.Errorf("role %+v, id %d", now, p.ID())
 		}
 	})
@@ -233,6 +222,7 @@ func TestPromiseIsRenewed(t *testing.T) {
 func TestDisown(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		c := startControllers(t, 1)
+		takeFirstID(t, c.addrs, freeAddrs(t, 1)[0]+";1") // The group then elects by heartbeats.
 		r, master, others := trio(t, c.addrs)
 		p := others[0]
 		p.torn.Store(true)

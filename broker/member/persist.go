@@ -19,7 +19,6 @@ func (m *Member) persist(ctx context.Context) error {
 			return nil
 		case <-m.unsaved:
 		}
-		// The level comes first, so that a new master can use it from its first request.
 		err := errors.Join(m.saveLevel(), m.saveRole(), m.store.save(), m.saveControllers())
 		if err != nil && !failing {
 			m.log.Warn("cannot save the group's role, format level or controllers; retrying", zap.Error(err))

@@ -59,7 +59,7 @@ func (m *Member) removeRoleFile(role Role) error {
 	}
 	m.clearedEpoch.Store(role.Epoch)
 	m.news.Send() // mayAssume now lets the role of master pass.
-	if awaitsElection := role.Master == 0 && m.cfg.Election != nil; awaitsElection {
+	if awaitsElection := role.Master == 0; awaitsElection {
 		m.Look() // The report can now be sent.
 	}
 	return nil

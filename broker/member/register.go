@@ -19,11 +19,7 @@ import (
 type wishes struct{ minInSync, copies int32 }
 
 func (m *Member) currentWishes() wishes {
-	w := wishes{minInSync: m.cfg.MinInSync()}
-	if m.cfg.Election != nil {
-		w.copies = m.cfg.Election.Copies()
-	}
-	return w
+	return wishes{minInSync: m.cfg.MinInSync(), copies: m.cfg.Election.Copies()}
 }
 
 // registration is CONTROLLER_REGISTER_BROKER with the ext fields that package controller describes.
@@ -73,7 +69,7 @@ func (m *Member) register(ctx context.Context) answer {
 	m.promised.Store(max(h.minInSync, m.promised.Load()))
 	m.promisedZones.Store(max(h.placement.MinZones, m.promisedZones.Load()))
 	torn := m.isTorn()
-	// Below level 3 the controllers take note of a torn log only from a new incarnation.
+	// Controllers that elect by heartbeats take note of a torn log only from a new incarnation.
 	tornWhileRunning := torn && m.registered.Load() && !m.seals
 	if m.life.Load() == 0 || m.outdated != 0 || tornWhileRunning {
 		if err := m.begin(); err != nil {
@@ -114,7 +110,7 @@ func (m *Member) register(ctx context.Context) answer {
 			break
 		}
 		m.outdated = laterStarts(r, m.life.Load())
-		if m.outdated != 0 && m.cfg.Election != nil {
+		if m.outdated != 0 {
 			a.err = m.cfg.Election.Disown() // The store is an old copy.
 		}
 	}
@@ -156,13 +152,7 @@ func (m *Member) noteRegistered(h *registration, r *remoting.Reply) {
 	m.wishes = h.wishes
 	m.placed = h.placement
 	m.outdated = 0
-	_, m.podRecorded = r.Ext(pod.Field)
-	m.recordedLevel = levelField(r, fieldLevel)
-	groupLevel := levelField(r, election.FieldGroupLevel)
-	if groupLevel == 0 { // The store's id was not recorded.
-		m.recordedLevel = min(m.recordedLevel, format.Level2)
-	}
-	m.seals = groupLevel >= format.Level3
+	m.seals = levelField(r, election.FieldGroupLevel) >= format.Level3
 	if m.seals {
 		m.store.update(func(id *storeIdentity) { id.Replica = m.ID() })
 		m.unsaved.Send()
@@ -176,10 +166,10 @@ func (m *Member) noteRegistered(h *registration, r *remoting.Reply) {
 
 // mayWeaken reports whether the minimums that were just registered may replace stricter ones.
 //
-// Below level 3 a master confirms by them from then on. If it has been deposed meanwhile, its
+// Without a Rule a master confirms by them from then on. If it has been deposed meanwhile, its
 // successor may be a replica that was eligible under the stricter minimum, and must not miss a
-// confirmed record. So the answer must show that this broker is still master of its epoch. At level
-// 3 a master applies the rule of its role, and the registered minimums do not matter.
+// confirmed record. So the answer must show that this broker is still master of its epoch. With a
+// Rule a master applies that, and the registered minimums do not matter.
 func (m *Member) mayWeaken(r *remoting.Reply) bool {
 	role := m.known()
 	if m.toldEpoch.Load() != role.Epoch {

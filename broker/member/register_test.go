@@ -8,10 +8,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
-	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/election"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -76,19 +73,4 @@ func TestStoreTakesItsOwnIDAgain(t *testing.T) {
 	own, _, err := s.files.load(s.cfg.Cluster, s.cfg.Name)
 	check.NoError(t, err)
 	check.Equal(t, "ids", [3]int64{s.ID(), own.id, s.store.get().Replica}, [3]int64{7, 7, 7})
-}
-
-func TestPodIsRegisteredAgainWhenTheQuorumCanRecordIt(t *testing.T) {
-	s := newScripted(t)
-	s.cfg.Pod = pod.Pod{Namespace: "mq", Name: "a-0"}
-	recorded := fields{fieldLevel: "6", election.FieldGroupLevel: "5"}
-	s.registers(script{h: recorded})
-	for quorum, want := range map[format.Level]bool{format.Level5: false, format.Level6: true} {
-		s.levels.Store(&groupLevels{quorum: quorum})
-		check.Equal(t, "it registers again", s.levelUnrecorded(), want)
-	}
-	s.levels.Store(&groupLevels{quorum: format.Level6})
-	recorded = fields{fieldLevel: "6", election.FieldGroupLevel: "5", pod.Field: s.cfg.Pod.Encode()}
-	s.registers(script{h: recorded})
-	check.Equal(t, "it registers a third time", s.levelUnrecorded(), false)
 }

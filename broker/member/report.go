@@ -18,14 +18,14 @@ import (
 	"github.com/castor-mq/castor/remoting/header"
 )
 
-// This file is the broker's side of an election at format level 3; see package election.
+// This file is the broker's side of an election by reports; see package election.
 
 // sealWait is how long a report waits for the replica to stop following.
 const sealWait = 100 * time.Millisecond
 
 var errForeign = errors.New("this store holds the log of another group with the same brokerName")
 
-// Election is what a broker needs to take part in the elections of format level 3.
+// Election is what a broker needs to take part in elections by reports.
 type Election struct {
 	// File holds the ids of the store and of its group. It must be inside the store.
 	File string
@@ -56,10 +56,10 @@ func (m *Member) Compared() bool { return m.asked.Load() }
 // GroupID returns the id of the group whose log the store holds, or 0 if it is not known.
 func (m *Member) GroupID() uint64 { return m.store.get().Known.Group }
 
-// readMembership returns the membership in an answer, or nil for a group below level 3.
+// readMembership returns the membership in an answer, or nil for a group that elects by heartbeats.
 func (m *Member) readMembership(r *remoting.Reply) (*election.Membership, error) {
 	text, ok := r.Ext(election.FieldMembership)
-	if !ok || m.cfg.Election == nil {
+	if !ok {
 		return nil, nil
 	}
 	group, err := election.Decode[election.Membership](text)
@@ -190,7 +190,7 @@ func (m *Member) electRequest() header.ElectMasterRequest {
 // listedPeers asks the name servers for the group's brokers, if this one might found the group
 // with an empty log.
 func (m *Member) listedPeers(ctx context.Context) []string {
-	if m.cfg.Election == nil || m.replica.Vitals().MaxOffset > 0 || !m.answered.Rule.IsZero() {
+	if m.replica.Vitals().MaxOffset > 0 || !m.answered.Rule.IsZero() {
 		return nil
 	}
 	if now := m.clk.Now(); now.Sub(m.listedAt) >= maxAskPeriod {

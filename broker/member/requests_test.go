@@ -28,7 +28,7 @@ func TestRegistrationSaysWhatTheBrokerIs(t *testing.T) {
 	s := newScripted(t)
 	s.cfg.MinInSync = func() int32 { return 0 }
 	s.registers(level3)
-	s.sent(code.ControllerRegisterBroker, fmt.Sprint("formatLevel=7 attempt=1 copies=2 groupId=0 maxOffset=100 ",
+	s.sent(code.ControllerRegisterBroker, fmt.Sprint("formatLevel=8 attempt=1 copies=2 groupId=0 maxOffset=100 ",
 		"minInSyncReplicas= learner= torn= zone= minInSyncZones= storeId=", s.store.get().Store))
 	check.Equal(t, "the store's replica", s.store.get().Replica, 2)
 	check.Equal(t, "starts", s.Life()>>32, 1)
@@ -72,15 +72,14 @@ func TestRegistrationWaitsForTheDisk(t *testing.T) {
 	}
 }
 
-func TestTornLogBeginsANewLifeBelowLevel3(t *testing.T) {
-	for want, reply := range map[string]script{"2 1 2": {h: fields{fieldLevel: "3"}}, "1 0 3": level3} {
+func TestTornLogBeginsANewLifeUnderApachesControllers(t *testing.T) {
+	for want, reply := range map[string]script{"2 1": {}, "1 0": level3} {
 		s := newScripted(t)
 		s.registers(reply)
 		s.broker.torn.Store(true)
 		s.registers(reply)
 		s.sent(code.ControllerRegisterBroker, "torn=true")
-		check.Equal(t, "starts, mends, level",
-			fmt.Sprintf("%d %d %d", s.Life()>>32, s.calls["mended"], s.recordedLevel), want)
+		check.Equal(t, "starts, mends", fmt.Sprint(s.Life()>>32, s.calls["mended"]), want)
 	}
 }
 
@@ -218,7 +217,8 @@ func TestRefusalAfterALostAnswerProvesNothing(t *testing.T) {
 		if lost {
 			go func() { s.time.BlockUntil(1); s.time.Advance(retryPause) }()
 		}
-		_, err := s.AlterSyncStateSet(t.Context(), 5, 3, []int64{1, 2}, map[int64]int64{1: 7})
+		_, err := s.Reconfigure(t.Context(), Role{Epoch: 5, SetEpoch: 3, SyncStateSet: []int64{1, 2}},
+			map[int64]int64{1: 7})
 		check.Equal(t, fmt.Sprint(err), errors.Is(err, ErrUnknown) && !errors.Is(err, ErrNotAlive), true)
 		check.Equal(t, "requests", len(s.requests(code.ControllerAlterSyncStateSet)), 2)
 		s.sent(code.ControllerAlterSyncStateSet, `rule= incarnations={"1":7}`)
@@ -264,35 +264,35 @@ func TestLayoutComesOnlyWithAUsableRole(t *testing.T) {
 	check.Equal(t, "damaged", layout(6, `{"1":"east","2":7}`), "{map[] 6 true 3}")
 }
 
-func TestLevelIsPublishedAfterTheStoreHasIt(t *testing.T) {
+func TestStoreRecordsTheLevelOfItsGroup(t *testing.T) {
 	s := newScripted(t)
-	refused := func(reason string) {
-		t.Helper()
-		err := s.RequireLevel(format.Level3)
-		check.Equal(t, fmt.Sprint(err), errors.Is(err, format.ErrTooLow) && strings.Contains(err.Error(), reason), true)
-	}
-	levels := func(group, quorum string) {
+	var raised format.Level
+	s.cfg.RaiseLevel = func(level format.Level) error { raised = level; return nil }
+	tell := func(group, quorum string) string {
 		reply := roleAnswer(record(9, 5, 3, 1))
 		reply.h[fieldLevel], reply.h[fieldQuorumLevel] = group, quorum
 		s.answer(code.ControllerGetReplicaInfo, reply)
-		s.askRole(t.Context())
+		check.NoError(t, errors.Join(s.askRole(t.Context()).err, s.saveLevel()))
+		return fmt.Sprint(raised, " ", s.ElectsByReports(), " ", s.ElectsByHeartbeats())
 	}
-	refused("not answered")
-	levels("", "1")
-	refused("the controller at " + s.addr)
-	check.Equal(t, "registers again", s.levelUnrecorded(), false)
-	levels("2", "2")
-	refused("not raised")
-	check.Equal(t, "registers again", s.levelUnrecorded(), true)
-	levels("3", "3")
-	levels("2", "3")
-	s.cfg.RaiseLevel = func(format.Level) error { return errDisk }
-	check.Equal(t, "error", s.saveLevel(), errDisk)
-	refused("not recorded")
-	s.cfg.RaiseLevel = func(format.Level) error { s.calls["raise"]++; return nil }
-	check.NoError(t, errors.Join(s.saveLevel(), s.saveLevel(), s.RequireLevel(format.Level3)))
-	check.Equal(t, "writes", s.calls["raise"], 1)
-	check.Equal(t, "asks for the operator", errors.Is(s.RequireLevel(format.Level4), format.ErrUnfinished), true)
+	check.Equal(t, "under Apache's controllers", tell("", ""), "1 false the controller at "+s.addr)
+	check.Equal(t, "under Castor's", tell("8", "8"), "8 true ")
+	check.Equal(t, "after an outdated answer", tell("7", "8"), "8 true ")
+}
+
+func TestBrokerStopsUnderOldControllers(t *testing.T) {
+	for quorum, refused := range map[string]bool{"": true, "6": true, "7": false} {
+		s := newScripted(t)
+		reply := roleAnswer(record(9, 5, 3, 1))
+		reply.h[fieldReplicas], reply.h[fieldQuorumLevel] = "3", quorum
+		s.answer(code.ControllerGetReplicaInfo, reply)
+		s.askRole(t.Context())
+		check.Equal(t, "it has no role at level "+quorum, s.known().Epoch == 0, refused)
+		if refused {
+			<-s.work.Context().Done()
+		}
+		check.Equal(t, "it stops at level "+quorum, errors.Is(s.work.Stop(), format.ErrOldPeer), refused)
+	}
 }
 
 func TestSavedRoleOfLevel3(t *testing.T) {

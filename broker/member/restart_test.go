@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"go.uber.org/zap"
@@ -151,57 +150,31 @@ func FuzzControllerList(f *testing.F) {
 	})
 }
 
-func TestLevelWaitsForEveryReplicaAndTheStore(t *testing.T) {
+func TestApachesReplicaKeepsItsGroupAtElectionsByHeartbeats(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		c := startControllers(t, 1)
-		client := transportOf(t).NewClient(nil)
-		defer client.Close()
-		call := func(rc code.Request, h header.Appender) {
-			t.Helper()
-			if r, err := client.Call(t.Context(), c.addrs[0], rc, h, nil); err != nil || r.Err() != nil {
-				t.Fatalf("%s: %v, %v", rc, r, err)
-			}
-		}
 		old := freeAddrs(t, 1)[0]
-		call(code.ControllerApplyBrokerID, &header.ApplyBrokerIdRequest{
-			ClusterName: "C", BrokerName: "broker-a", AppliedBrokerID: 1, RegisterCheckCode: old + ";1",
-		})
-		var writable atomic.Bool
-		p := startPeer(t, c.addrs, nil, func(m *Member) {
-			m.cfg.RaiseLevel = func(level format.Level) error {
-				if level > format.Level1 && !writable.Load() {
-					return vfs.ErrNoSpace
-				}
-				return nil
-			}
-		})
-		refusedFor := func(reason string) {
-			t.Helper()
-			check.Eventually(t, reason, func() bool {
-				err := p.RequireLevel(format.Level2)
-				return errors.Is(err, format.ErrTooLow) && strings.Contains(err.Error(), reason)
-			})
-		}
-		refusedFor("replica 1 at " + old)
-		call(code.CleanBrokerData, &header.CleanControllerBrokerDataRequest{
+		takeFirstID(t, c.addrs, old+";1")
+		p := startPeer(t, c.addrs, nil)
+		check.Eventually(t, "it is named", func() bool { return p.ElectsByHeartbeats() == "replica 1 at "+old })
+		check.Equal(t, "elections by reports", p.ElectsByReports(), false)
+		tell(t, c.addrs, code.CleanBrokerData, &header.CleanControllerBrokerDataRequest{
 			BrokerName: "broker-a", BrokerControllerIdsToClean: "1", IsCleanLivingBroker: true,
 		})
-		refusedFor("on its disk")
-		writable.Store(true)
-		check.Eventually(t, "the level rises", func() bool { return p.RequireLevel(format.Level2) == nil })
+		check.Eventually(t, "the level rises", p.ElectsByReports)
+		check.Equal(t, "what is named", p.ElectsByHeartbeats(), "")
 		if p.FoundedLevel() != format.Level1 {
 			t.Errorf("founded at level %d", p.FoundedLevel())
 		}
 	})
 }
 
-// A Member without Config.Election supports level 2.
 func TestNewGroupIsFoundedAtTheLevelOfItsFounder(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		p := startPeer(t, startControllers(t, 3).addrs, nil)
-		if agree(t, 0, p); p.FoundedLevel() != format.Level2 {
+		if agree(t, 0, p); p.FoundedLevel() != format.Current {
 			t.Errorf("founded at level %d", p.FoundedLevel())
 		}
-		check.Eventually(t, "the level rises", func() bool { return p.Level() == format.Level2 })
+		check.Eventually(t, "the level rises", func() bool { return p.levels.Load().group == format.Current })
 	})
 }

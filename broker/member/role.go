@@ -19,7 +19,7 @@ type Role struct {
 	SetEpoch     int32
 	Replicas     int // that are registered; 0 if the controllers have not said
 
-	// Rule is zero below format level 3, and before the group's first election.
+	// Rule is zero in a group that elects by heartbeats, and before the group's first election.
 	Rule      election.Rule `json:",omitzero"`
 	LossEpoch int32         `json:",omitempty"` // See election.Membership.
 }
@@ -58,7 +58,7 @@ func (r Role) newer(old Role) bool {
 }
 
 // contradicts tells whether r cannot follow on old: controllers that have kept their data never go back to an earlier epoch, and
-// never give one epoch to two masters. At level 3 a sealed epoch gets its master later.
+// never give one epoch to two masters. A sealed epoch gets its master later.
 func (r Role) contradicts(old Role) bool {
 	return r.Epoch < old.Epoch || r.Epoch == old.Epoch && r.Master != old.Master && (old.Master != 0 || r.Rule.IsZero())
 }

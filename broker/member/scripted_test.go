@@ -16,6 +16,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/election"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -65,7 +66,8 @@ func newScripted(t *testing.T) *scripted {
 		Controllers: func() []string { return []string{s.addr} }, Random: func() float64 { return 0 },
 		MinInSync: func() int32 { return 2 }, Priority: func() int32 { return 1 },
 		Torn: s.broker.torn.Load, Mended: func() { s.calls["mended"]++ },
-		Election: &Election{
+		RaiseLevel: func(format.Level) error { return nil },
+		Election: Election{
 			File: storePath, Report: func() election.Report { return s.reports }, Copies: func() int32 { return 2 },
 			Listed: func(context.Context) []string { s.calls["listed"]++; return []string{"other:1"} },
 			Disown: func() error { s.calls["disown"]++; return nil },

@@ -40,7 +40,7 @@ func (m *Member) run(ctx context.Context) error {
 		if m.disowned.Swap(false) || m.unknown.Swap(false) || m.registered.Load() && m.wishes != m.currentWishes() {
 			m.machine.again()
 		}
-		if was == ask && p == period && (m.levelUnrecorded() || m.placed != m.placement() || m.promisesMore()) {
+		if was == ask && p == period && (m.placed != m.placement() || m.promisesMore()) {
 			m.machine.again()
 		}
 	}
@@ -189,7 +189,8 @@ func (h *roleRequest) AppendFields(w *header.Writer) {
 	}
 }
 
-// present asks for the present role and takes note of it. The membership is nil below level 3.
+// present asks for the present role and takes note of it. The membership is nil in a group that
+// elects by heartbeats.
 func (m *Member) present(ctx context.Context) (Role, *election.Membership, error) {
 	before, asked := m.known(), m.clk.Now()
 	question := &roleRequest{header.GetReplicaInfoRequest{BrokerName: m.cfg.Name}, m.ID(), m.store.get().Store}
@@ -208,11 +209,14 @@ func (m *Member) present(ctx context.Context) (Role, *election.Membership, error
 	if err != nil {
 		return Role{}, nil, err
 	}
+	if err := m.refuseOldControllers(r); err != nil {
+		return Role{}, nil, err
+	}
 	role, err := newRole(h.MasterEpoch.Or(0), set.SyncStateSetEpoch, h.MasterBrokerID.Or(0), h.MasterAddress, set.SyncStateSet)
 	if err != nil {
 		return Role{}, nil, err
 	}
-	if text, ok := r.Ext("replicas"); ok {
+	if text, ok := r.Ext(fieldReplicas); ok {
 		role.Replicas, _ = strconv.Atoi(text)
 	}
 	group, err := m.readMembership(r)

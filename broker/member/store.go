@@ -22,7 +22,7 @@ import (
 type storeIdentity struct {
 	// Store is drawn when the store first joins a group. It is never 0.
 	Store uint64
-	// Replica is the id under which controllers of level 3 know the store, or 0.
+	// Replica is the id under which Castor's controllers know the store, or 0.
 	Replica int64 `json:",omitempty"`
 	// Broker names the broker that has run on the store last, as cluster#name.
 	Broker string `json:",omitempty"`
@@ -32,8 +32,7 @@ type storeIdentity struct {
 	Known election.Membership `json:",omitzero"`
 }
 
-// storeFile holds a storeIdentity. The zero value stands for a broker that takes no part in the
-// elections of level 3.
+// storeFile holds a storeIdentity.
 type storeFile struct {
 	fs   vfs.FS
 	path string
@@ -99,9 +98,6 @@ func (f *storeFile) update(change func(*storeIdentity)) {
 
 // save writes the identity unless the file holds it already.
 func (f *storeFile) save() error {
-	if f.path == "" {
-		return nil
-	}
 	f.saving.Lock()
 	defer f.saving.Unlock()
 	text, err := json.Marshal(f.get())
@@ -120,9 +116,6 @@ func (f *storeFile) save() error {
 // loadIdentity reads brokerIdentity, or the application for one, and the store's identity.
 func (m *Member) loadIdentity() (own, applied *identity, err error) {
 	own, applied, err = m.files.load(m.cfg.Cluster, m.cfg.Name)
-	if m.cfg.Election == nil {
-		return own, applied, err
-	}
 	m.store.fs = m.files.fs
 	m.store.path = m.cfg.Election.File
 	if err := m.store.load(m.log); err != nil {

@@ -21,7 +21,7 @@ func withStoreFile(t *testing.T, text string, logEnd int64) (m *Member, disowned
 	disk, disowned := vfs.NewMem(clock.Real{}), new(int)
 	check.NoError(t, disk.WriteFileAtomic(storePath, []byte(text)))
 	disown := func() error { *disowned++; return nil }
-	cfg := Config{IdentityFile: "/brokerIdentity", Election: &Election{File: storePath, Disown: disown}}
+	cfg := Config{IdentityFile: "/brokerIdentity", Election: Election{File: storePath, Disown: disown}}
 	return New(cfg, nil, &peer{vitals: Vitals{MaxOffset: logEnd}}, disk, clock.Real{}, zap.NewNop()), disowned
 }
 

@@ -41,8 +41,8 @@ func (m *Member) placement() Placement {
 // MinZones is the counterpart of MinInSync for Placement.MinZones.
 func (m *Member) MinZones() int32 { return m.promisedZones.Load() }
 
-// Layout is the controllers' latest report on the zones of the group. It is empty below format
-// level 2.
+// Layout is the controllers' latest report on the zones of the group. It is empty while the
+// group has one of Apache's servers.
 type Layout struct {
 	Zones map[int64]string // By replica id. It must not be modified.
 	// Preferred is an in-sync replica with a better priority than the master's, or 0.

@@ -12,7 +12,7 @@ import (
 	"github.com/castor-mq/castor/internal/storage/projection/digest"
 )
 
-// From format level 4 on, replicas compare what they have derived from the log. The master logs a mark
+// Replicas compare what they have derived from the log. The master logs a mark
 // (package marks). At that record each replica sums up its state, the ends of its queues and each
 // projection (package digest). The digests travel with the reports of room.go, and each replica
 // judges itself: it distrusts its store if more than half of the group votes for another digest of a

@@ -19,7 +19,7 @@
 //	I9  Two logs with the same epoch at an offset have the same bytes below that offset.
 //	I10 The epoch of a byte is on disk before the byte is in the log.
 //	I11 A replica acknowledges only what is in its log, and under SYNC_FLUSH only what it has synced.
-//	I12 From format level 3 on, a master confirms nothing before a record of its own epoch.
+//	I12 With a Rule, a master confirms nothing before a record of its own epoch.
 //
 // I5 fences a former master without leases or clocks. Every frame carries the epoch of its sender.
 // Once n-k+1 of the n members have accepted a later epoch, it cannot get k acknowledgements. When it

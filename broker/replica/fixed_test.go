@@ -49,7 +49,7 @@ func TestFixedSlaveFollows(t *testing.T) {
 			fmt.Sprint(m.Status().Role.SyncStateSet) == "[0 2]"
 	})
 	connection := (*m.sources.Load())[0]
-	for _, level := range []format.Level{format.Level3, format.Level4} {
+	for _, level := range []format.Level{format.Oldest, format.Current} {
 		check.NoError(t, m.RaiseLevel(level))
 		end = master.write(1)
 		check.Eventually(t, "the slave has the next record", func() bool { return s.store.Confirmed() == end })

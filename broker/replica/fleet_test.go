@@ -111,7 +111,7 @@ func (f *fleet) start(id int64) *member {
 		},
 		OfGroup: func() bool { return true },
 		Peers:   func(context.Context) ([]string, error) { return peers, nil },
-		HAAddr:  f.haAddr, AlterSyncStateSet: f.alter, Life: func() int64 { return 0 },
+		HAAddr:  f.haAddr, Reconfigure: f.alter, Life: func() int64 { return 0 },
 		Outdated: func() {}, AbleChanged: func() {}, Disown: m.disown, Changed: func(Role, bool) {},
 	}, st, m.fs, zap.New(core))
 	check.NoError(f.t, err)
@@ -170,13 +170,13 @@ func (f *fleet) haAddr(_ context.Context, addr string) (string, error) {
 	return f.members[id].node.cfg.Listener.Addr().String(), nil
 }
 
-func (f *fleet) alter(_ context.Context, epoch, setEpoch int32, set []int64, _ map[int64]int64) (Role, error) {
+func (f *fleet) alter(_ context.Context, want Role, _ map[int64]int64) (Role, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.frozen || epoch != f.role.Epoch || setEpoch != f.role.SetEpoch {
+	if f.frozen || want.Epoch != f.role.Epoch || want.SetEpoch != f.role.SetEpoch {
 		return f.role, fmt.Errorf("%w: outdated", ErrRefused)
 	}
-	f.role.SyncStateSet, f.role.SetEpoch = set, setEpoch+1
+	f.role.SyncStateSet, f.role.SetEpoch = want.SyncStateSet, want.SetEpoch+1
 	return f.role, nil
 }
 
@@ -231,9 +231,16 @@ func (f *fleet) inSync(master, m *member) {
 // append appends the i-th message, with a body of that size.
 func (m *member) append(topic string, i, size int) {
 	m.f.t.Helper()
+	m.appendWith(topic, i, size, fmt.Appendf(nil, "UNIQ_KEY\x01%s%d\x02", topic, i))
+}
+
+func (m *member) appendWith(topic string, i, size int, properties []byte) {
+	m.f.t.Helper()
 	host := netip.MustParseAddrPort("127.0.0.1:10911")
 	q := m.store.Queues.GetOrCreate(topic, int32(i%2))
-	d := &message.Draft{Topic: topic, QueueID: q.ID, Body: make([]byte, size), BornHost: host, StoreHost: host, Properties: fmt.Appendf(nil, "UNIQ_KEY\x01%s%d\x02", topic, i)}
+	d := &message.Draft{
+		Topic: topic, QueueID: q.ID, Body: make([]byte, size), BornHost: host, StoreHost: host, Properties: properties,
+	}
 	check.NoError(m.f.t, d.Prepare())
 	check.NoError(m.f.t, m.store.Append([]commitlog.Entry{{Draft: d, Next: &q.Next}}, nil))
 	m.write()
@@ -507,9 +514,8 @@ func TestHolesOfTheMaster(t *testing.T) {
 	f.freeze(true)
 	third.end() // so that what comes now is not confirmed
 	confirmed := m.store.Confirmed()
-	for i := range 3 {
-		m.append("T", i, 1000)
-	}
+	// Its properties leave no room for a seal, so no checksum covers them.
+	m.appendWith("T", 0, 10, []byte("k\x01"+strings.Repeat("x", message.MaxProperties-3)+"\x02"))
 	end := m.store.Log.End()
 	f.await("unconfirmed messages at the replica", func() bool { return r.store.Log.End() == end })
 	after := m.fs.CrashClone(nil, vfs.CrashKeep)
@@ -519,7 +525,7 @@ func TestHolesOfTheMaster(t *testing.T) {
 	m.end()
 	f.freeze(false)
 	m.fs = after
-	m.overwrite(confirmed+bornHost, make([]byte, 4))
+	m.overwrite(end-10, []byte("hole"))
 	f.start(1)
 	m = f.elect(1)
 	if to, dubious := m.store.Sound(); !dubious || to > confirmed {

@@ -104,7 +104,7 @@ func (n *Node) compare(h *hello, w *welcome, r *Role) logs {
 
 // disown must succeed before acknowledged bytes are dropped. It returns nil once the controllers no
 // longer rely on this log.
-// At level 3 they rely only on its reports.
+// With a Rule they rely only on its reports.
 func (n *Node) disown(epoch int32) error {
 	if err := n.distrust(); err != nil || !n.assigned.Load().Rule.IsZero() {
 		return err

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -173,9 +172,9 @@ func TestOnlyAFollowerWaitsToLeave(t *testing.T) {
 func TestAnswersToAHello(t *testing.T) {
 	m := stillMaster(t, noRule, 0)
 	first, end := m.write(1), m.write(1)
-	cut := (&welcome{Verdict: diverged, Epoch: 3, LastEpoch: 3, Offset: first, End: end}).encode()
+	cut := (&welcome{Verdict: diverged, Epoch: 3, LastEpoch: 3, Offset: first, End: end, Levels: sameLevels}).encode()
 	goOn := func(epoch int32, offset int64) []byte {
-		return (&welcome{Verdict: begin, Epoch: epoch, Offset: offset, End: end}).encode()
+		return (&welcome{Verdict: begin, Epoch: epoch, Offset: offset, End: end, Levels: sameLevels}).encode()
 	}
 	for name, c := range map[string]struct {
 		answers   [][]byte
@@ -187,11 +186,11 @@ func TestAnswersToAHello(t *testing.T) {
 		"another epoch":  {[][]byte{goOn(4, end)}, 0, errEpoch, end},
 		"another offset": {[][]byte{goOn(3, first)}, 0, errFrame, end},
 		"no welcome":     {[][]byte{ackFrame(3, 0)}, 0, errStranger, end},
-		"an unknown level": {[][]byte{(&welcome{Verdict: begin, Levels: format.Range{Min: 60}}).encode()}, 0, "level",
+		"an unknown level": {[][]byte{(&welcome{Verdict: begin, Levels: format.Range{Min: 60, Max: 60}}).encode()}, 0, "level",
 			end},
 		"cut":          {[][]byte{cut, goOn(3, first)}, first, nil, first},
 		"cut too much": {[][]byte{cut}, end, errStay, end},
-		"another tail": {[][]byte{(&welcome{Verdict: differs, Epoch: 3, Offset: end}).encode()}, 0, "refuses", end},
+		"another tail": {[][]byte{(&welcome{Verdict: differs, Epoch: 3, Offset: end, Levels: sameLevels}).encode()}, 0, "refuses", end},
 	} {
 		r := stillReplica(t, noRule).copyFrom(m, end)
 		r.confirmTo(c.confirmed)
@@ -217,7 +216,7 @@ func TestConfirmedRecordsGoOnlyAfterAnAcceptedLoss(t *testing.T) {
 		r.confirmTo(m.end())
 		k := r.sink()
 		k.role.LossEpoch = lossEpoch
-		_, err := k.aligns((&welcome{Verdict: diverged, Epoch: 3}).encode())
+		_, err := k.aligns((&welcome{Verdict: diverged, Epoch: 3, Levels: sameLevels}).encode())
 		wantError(t, "a master without them", err, want)
 		check.Equal(t, "logged", r.logs.FilterMessageSnippet("drops acknowledged").Len() == 1, want == errFetch)
 	}
@@ -250,7 +249,7 @@ func TestAcknowledgedBytesGoOnlyOnceTheControllersKnow(t *testing.T) {
 	r := stillReplica(t, noRule).copyFrom(m, m.end())
 	doubt := func(what string, want error) {
 		t.Helper()
-		_, err := r.sink().aligns((&welcome{Verdict: differs, Epoch: 3}).encode())
+		_, err := r.sink().aligns((&welcome{Verdict: differs, Epoch: 3, Levels: sameLevels}).encode())
 		wantError(t, what, err, want)
 		check.Equal(t, what+": the log is cut", r.end() == 0, want == io.EOF)
 	}
@@ -370,18 +369,11 @@ func TestSnapshotIsOfTheEpochAndWhole(t *testing.T) {
 func TestReplicaThatSkipsSegmentsSaysSo(t *testing.T) {
 	m, r := stillMaster(t, noRule, 70), stillReplica(t, noRule)
 	r.cfg.SyncFromLastFile = true
-	for _, c := range []struct {
-		electable bool
-		min, max  format.Level
-		size      int64
-		want      bool
-	}{{false, 1, 2, 1, true}, {false, 1, 1, 1, false}, {true, 1, 2, 1, false}, {true, 2, 2, 1, true},
-		{true, 2, 2, 0, false}} {
-		r.cfg.Electable = c.electable
-		w := welcome{Min: 7, End: 7 + testSegment + c.size, Levels: format.Range{Min: c.min, Max: c.max}}
-		check.Equal(t, fmt.Sprint(c), r.maySkip(&w), c.want)
+	r.cfg.Electable = true
+	for size, want := range []bool{false, true} {
+		check.Equal(t, "it may skip", r.maySkip(&welcome{Min: 7, End: 7 + testSegment + int64(size)}), want)
 	}
-	w := welcome{Verdict: outOfRange, Epoch: 3, End: m.end(), Levels: format.Range{Min: 2, Max: 2}}
+	w := welcome{Verdict: outOfRange, Epoch: 3, End: m.end(), Levels: sameLevels}
 	conn, err := r.sink().aligns(append([][]byte{w.encode()}, check.Must(snapshotOf(m, fetch{3, true}))...)...)
 	wantError(t, "the second hello", err, io.EOF)
 	var h hello
@@ -392,7 +384,6 @@ func TestReplicaThatSkipsSegmentsSaysSo(t *testing.T) {
 
 	r = stillReplica(t, noRule)
 	r.cfg.SyncFromLastFile, r.cfg.Electable = true, true
-	check.NoError(t, r.store.RaiseLevel(format.Level2))
 	check.Equal(t, "partial without the file", r.Report().Partial, false)
 	check.NoError(t, r.store.Reset(testSegment))
 	check.NoError(t, r.saveSkipped(testSegment))
@@ -452,17 +443,4 @@ func TestRepairTakesRecordsOfTheSameHistory(t *testing.T) {
 	check.Equal(t, "asked", fmt.Sprint(*asked), fmt.Sprint(peers[:7]))
 	_, err := r.readRemote(t.Context(), 49, 9)
 	wantError(t, "before the first epoch", err, "does not follow")
-
-	read := func(master int64) ([]byte, error) {
-		return ReadFromMaster(t.Context(), r.cfg, r.disk, Role{Epoch: 3, Master: master, MasterAddr: "good"}, 50, 9)
-	}
-	_, err = read(1)
-	wantError(t, "without epochs", err, r.cfg.EpochFile)
-	check.NoError(t, r.disk.WriteFileAtomic(r.cfg.EpochFile, nil))
-	_, err = read(1)
-	wantError(t, "with damaged epochs", err, errEpochFile)
-	check.NoError(t, r.saveEpochs(r.epochs))
-	check.Equal(t, "records", bytes.Equal(check.Must(read(1)), []byte("records")), true)
-	_, err = read(0)
-	wantError(t, "without a master", err, "does not follow")
 }

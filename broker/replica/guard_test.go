@@ -11,7 +11,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store"
@@ -46,7 +45,7 @@ func TestStoreIsReplacedOnlyIfTheMasterHasItsNewestRecord(t *testing.T) {
 		r.answering(map[string][]byte{"": c.answer})
 		k := r.sink()
 		k.role.LossEpoch = c.lossEpoch
-		conn, err := k.aligns((&welcome{Verdict: diverged, Epoch: 3, Min: c.masterMin, End: 2 * end}).encode())
+		conn, err := k.aligns((&welcome{Verdict: diverged, Epoch: 3, Min: c.masterMin, End: 2 * end, Levels: sameLevels}).encode())
 		wantError(t, name, err, c.want)
 		check.Equal(t, name+": fetches", len(conn.frames()) == 2, c.fetches)
 	}
@@ -227,8 +226,7 @@ func TestSuspendedReplicaReportsAnIntactLog(t *testing.T) {
 	end := stopped.store.Log.End()
 	check.NoError(t, stopped.store.Integrity.Distrust("a file", errDisk))
 	stopped.end()
-	check.Equal(t, "withheld below level 4", f.start(3).node.Report().Withheld, true)
-	check.NoError(t, stopped.store.RaiseLevel(format.Level4))
+	f.start(3)
 	r := stopped.node.Report()
 	if r.Withheld || !r.Suspended || r.Partial || r.Log.End != end {
 		t.Errorf("the report is %+v", r)

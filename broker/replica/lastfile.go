@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-
-	"github.com/castor-mq/castor/internal/format"
 )
 
 // With Config.SyncFromLastFile, an empty replica asks for a snapshot whose log begins at the master's
@@ -15,15 +13,8 @@ import (
 // skippedFile holds the offset at which the copy began, in decimal.
 func (n *Node) skippedFile() string { return n.cfg.EpochFile + ".skipped" }
 
-// maySkip reports whether the master has segments to skip and supports it. In a group with
-// elections, every future master must support it too.
-func (n *Node) maySkip(w *welcome) bool {
-	level := w.Levels.Max
-	if n.cfg.Electable {
-		level = w.Levels.Min
-	}
-	return level >= format.Level2 && w.End-w.Min > n.store.Log.SegmentSize()
-}
+// maySkip reports whether the master has segments to skip.
+func (n *Node) maySkip(w *welcome) bool { return w.End-w.Min > n.store.Log.SegmentSize() }
 
 func (n *Node) saveSkipped(base int64) error {
 	n.store.Pins.Skipped.Store(base)
@@ -48,7 +39,7 @@ func (n *Node) postSkipped() {
 }
 
 func (n *Node) readSkipped() (base int64, err error) {
-	if !n.cfg.SyncFromLastFile || n.store.Level() < format.Level2 {
+	if !n.cfg.SyncFromLastFile {
 		return 0, nil
 	}
 	text, err := n.fs.ReadFile(n.skippedFile())

@@ -57,7 +57,7 @@ type Leader struct {
 	barrier  int64 // before that, newcomers must have the log up to here,
 	since    time.Time
 
-	// rule is committed with set, and is zero below format level 3. A record is confirmed only if it
+	// rule is committed with set, and is zero in a group that elects by heartbeats. A record is confirmed only if it
 	// satisfies both set under rule and proposed under proposedRule, because the controllers may
 	// hold either. A proposal changes the set or the rule, never both.
 	rule, proposedRule election.Rule

@@ -9,45 +9,49 @@ import (
 	"github.com/castor-mq/castor/internal/format"
 )
 
-// A broker of level 1 ignores unknown flags but rejects trailing bytes. A hello therefore carries the
-// replica's highest level in the upper bits of its flags, and the master appends its own range of
-// levels to the welcome only if those bits are set.
+// levelShift is the place of the replica's highest level in the flags of a hello.
 const levelShift = 2
 
 // negotiate completes a welcome for a master whose log is at the given level. It refuses a replica
-// that cannot read that log.
+// that is too old, or cannot read that log.
 func (w *welcome) negotiate(h *hello, level format.Level) {
-	if h.MaxLevel >= format.Level2 {
+	err := h.MaxLevel.CheckPeer(fmt.Sprint("replica ", h.ID))
+	if err == nil {
 		w.Levels = format.Range{Min: level, Max: format.Current}
 	}
-	if supported := max(h.MaxLevel, format.Level1); supported < level && w.Verdict != refused {
+	if err == nil && h.MaxLevel < level {
+		err = fmt.Errorf("the log is at format level %d and replica %d supports only level %d: upgrade it",
+			level, h.ID, h.MaxLevel)
+	}
+	if err != nil && w.Verdict != refused {
 		w.Verdict = refused
-		w.Reason = fmt.Sprintf("the log is at format level %d and replica %d supports only level %d: upgrade it",
-			level, h.ID, supported)
+		w.Reason = err.Error()
 	}
 }
 
-// adoptLevel records the level of the master's log before any of it is copied. A replica whose log
-// is not accepted takes a level above format.Automatic only when it fetches a snapshot. Otherwise a
-// master that was emptied, and so is at the current level, would finish its slaves' upgrade.
+// adoptLevel refuses a master that is too old, and otherwise records the level of its log before any
+// of that is copied. A replica whose log is not accepted takes the level only when it fetches a
+// snapshot. Otherwise a master that was emptied, and so is at the current level, would finish its
+// slaves' upgrade.
 func (n *Node) adoptLevel(w *welcome) error {
-	needsSnapshot := w.Verdict != begin && w.Levels.Min > format.Automatic
-	if w.Verdict == refused || needsSnapshot {
+	if w.Verdict == refused {
 		return nil
+	}
+	if err := w.Levels.Max.CheckPeer("the master"); err != nil || w.Verdict != begin {
+		return err
 	}
 	return n.store.RaiseLevel(w.Levels.Min)
 }
 
 // RaiseLevel raises the format level of the log, unless a connected slave could not read it. The
-// slaves record the level in their stores too. Every slave is at level 2 from its start.
+// slaves record the level in their stores too.
 func (m *FixedMaster) RaiseLevel(level format.Level) error {
-	if level <= max(m.store.Level(), format.Level2) {
-		return m.store.RaiseLevel(level)
+	if level <= m.store.Level() {
+		return nil
 	}
 	for _, s := range *m.sources.Load() {
 		if s.level < level {
-			return fmt.Errorf("%w: not every slave can read level %d: upgrade or stop the slave at %s",
-				format.ErrTooLow, level, s.addr)
+			return fmt.Errorf("not every slave can read level %d: upgrade or stop the slave at %s", level, s.addr)
 		}
 	}
 	if err := m.store.RaiseLevel(level); err != nil {
@@ -66,12 +70,12 @@ func encodeLevel(level format.Level) []byte {
 	return binary.BigEndian.AppendUint32(frame, crc32.Checksum(frame[4:], castagnoli))
 }
 
-// announce sends a new level ahead of the rest of the log. It reports false if the slave is of an
-// earlier release, has not begun to receive, or is far behind.
+// announce sends a new level ahead of the rest of the log. It reports false if the slave has not
+// begun to receive, or is far behind.
 func (s *source) announce(level format.Level) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.feed == nil || s.level < format.Level4 || s.progress.Load() != nil {
+	if s.feed == nil || s.progress.Load() != nil {
 		return false
 	}
 	s.handOver(append(s.rest, encodeLevel(level)...))

@@ -2,21 +2,20 @@ package replica
 
 import (
 	"bytes"
-	"errors"
 	"strings"
 	"testing"
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 func TestHandshakeNegotiatesLevels(t *testing.T) {
 	for _, tc := range []struct {
 		replica, log, adopted format.Level
 		refused               bool
-	}{{0, 1, 1, false}, {0, 2, 1, true}, {2, 1, 1, false}, {2, 2, 2, false}, {63, 2, 2, false}, {2, 3, 1, true}} {
+	}{{0, 7, 7, true}, {6, 7, 7, true}, {7, 7, 7, false}, {8, 8, 8, false}, {63, 8, 8, false}, {7, 8, 7, true}} {
 		sent := aHello()
 		sent.MaxLevel = tc.replica
 		var h hello
@@ -24,10 +23,10 @@ func TestHandshakeNegotiatesLevels(t *testing.T) {
 			t.Fatalf("%+v: hello %+v, %v", tc, h, err)
 		}
 		answer := aWelcome()
+		answer.Verdict = begin
 		answer.negotiate(&h, tc.log)
-		if tc.replica == 0 && !tc.refused && !bytes.Equal(answer.encode(), aWelcome().encode()) {
-			t.Errorf("%+v: a replica of level 1 cannot decode the welcome", tc)
-		}
+		isAdvised := strings.Contains(answer.Reason, format.ErrOldPeer.Error())
+		check.Equal(t, answer.Reason, isAdvised, tc.replica < format.Oldest)
 		var w welcome
 		if err := w.decode(answer.encode()[4:]); err != nil || w != *answer {
 			t.Fatalf("%+v: welcome %+v, %v", tc, w, err)
@@ -42,32 +41,43 @@ func TestHandshakeNegotiatesLevels(t *testing.T) {
 	}
 }
 
+func TestReplicaChangesNothingForAnOldMaster(t *testing.T) {
+	for _, levels := range []format.Range{{}, {Min: format.Level6, Max: format.Level6}} {
+		m := stillMaster(t, noRule, 0)
+		end := m.write(2)
+		r := stillReplica(t, noRule).copyFrom(m, end)
+		_, err := r.sink().aligns((&welcome{Verdict: diverged, Epoch: 3, LastEpoch: 3, Levels: levels}).encode())
+		wantError(t, "the answer", err, format.ErrOldPeer)
+		check.Equal(t, "the end of its log", r.end(), end)
+	}
+}
+
 func TestOlderSlaveHoldsBackAFixedMastersLevel(t *testing.T) {
 	m := FixedMaster{Node: replicaOf(t, vfs.NewMem(clock.Real{}), false)}
-	m.sources.Store(&[]*source{{n: m.Node, busy: true, addr: "old:1", level: format.Level2}})
-	err := m.RaiseLevel(format.Level3)
-	if !errors.Is(err, format.ErrTooLow) || !strings.Contains(err.Error(), "old:1") || m.store.Level() == format.Level3 {
+	m.sources.Store(&[]*source{{n: m.Node, busy: true, addr: "old:1", level: format.Oldest}})
+	err := m.RaiseLevel(format.Current)
+	if err == nil || !strings.Contains(err.Error(), "old:1") || m.store.Level() == format.Current {
 		t.Errorf("beside an older slave: %v", err)
 	}
 	m.sources.Store(new([]*source))
-	if err := m.RaiseLevel(format.Level3); err != nil || m.store.Level() != format.Level3 {
+	if err := m.RaiseLevel(format.Current); err != nil || m.store.Level() != format.Current {
 		t.Errorf("without it: %v", err)
 	}
 }
 
 func TestBadAnnouncementOfALevelIsRefused(t *testing.T) {
-	n, good := replicaOf(t, vfs.NewMem(clock.Real{}), false), encodeLevel(format.Level3)[4:]
+	n, good := replicaOf(t, vfs.NewMem(clock.Real{}), false), encodeLevel(format.Current)[4:]
 	damaged := bytes.Clone(good)
 	damaged[1]++
 	for _, frame := range [][]byte{good[:1], good[:5], damaged, encodeLevel(format.Current + 1)[4:]} {
-		if err := n.takeLevel(frame); err == nil || n.store.Level() >= format.Level3 {
+		if err := n.takeLevel(frame); err == nil || n.store.Level() >= format.Current {
 			t.Errorf("%x: level %d, %v", frame, n.store.Level(), err)
 		}
 	}
 	if (&link{n: n, epoch: 7}).frame(good) == nil {
 		t.Error("a master has raised the level of a group with controllers")
 	}
-	if (&source{feed: new(remoting.Feed), level: format.Level3}).announce(format.Level3) {
-		t.Error("a slave of an earlier release gets a frame that it does not know")
-	}
 }
+
+// sameLevels are those that a master of this release states for a log at the level of a new store.
+var sameLevels = format.Range{Min: format.Oldest, Max: format.Current}

@@ -25,11 +25,6 @@ func (m MinimumRule) For(r *Role) int {
 	return 2
 }
 
-// ConsumeOnly returns false.
-//
-// Deprecated: A master confirms nothing below its minimum. See BelowMinimum.
-func (n *Node) ConsumeOnly() bool { return false }
-
 // BelowMinimum reports whether this is a master whose SyncStateSet is too small, or covers too few
 // zones, to confirm anything.
 func (n *Node) BelowMinimum() bool {
@@ -53,7 +48,7 @@ func (n *Node) applyRuleLocked() {
 		n.epochStart.Store(n.epochs[len(n.epochs)-1].Start)
 		return
 	}
-	// Below level 3, the controllers know the rule from the registration.
+	// Controllers that elect by heartbeats know the rule from the registration.
 	if n.cfg.RegisteredMinInSync != nil {
 		minimum = max(minimum, n.cfg.RegisteredMinInSync())
 	}

@@ -44,7 +44,7 @@ type Config struct {
 	Crowded func() bool
 
 	// RegisteredMinInSync returns the largest minimum that the controllers may believe this broker
-	// to keep; nothing is confirmed with fewer replicas. It applies below format level 3.
+	// to keep; nothing is confirmed with fewer replicas. It applies without a Rule.
 	RegisteredMinInSync func() int
 	// Dial connects to a replication port. If it is nil, TCP is used.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
@@ -63,12 +63,9 @@ type Config struct {
 	OtherOrigin func() bool
 	// SaveLost saves the messages from an offset on, which the replica is about to drop after a loss. It may be nil.
 	SaveLost func(ctx context.Context, from int64)
-	// AlterSyncStateSet proposes a set to the controllers. An error that wraps ErrRefused means
-	// that the set will never be committed; after any other error the outcome is unknown. For
-	// lives, see Leader.Lives.
-	AlterSyncStateSet func(ctx context.Context, epoch, setEpoch int32, set []int64, lives map[int64]int64) (Role, error)
-	// Reconfigure takes the place of AlterSyncStateSet at format level 3, and proposes the set and
-	// the rule of want.
+	// Reconfigure proposes the set and the rule of want to the controllers. An error that wraps
+	// ErrRefused means that they will never be committed; after any other error the outcome is
+	// unknown. For lives, see Leader.Lives.
 	Reconfigure func(ctx context.Context, want Role, lives map[int64]int64) (Role, error)
 	// Life returns the incarnation number by which the controllers know this process.
 	Life func() int64
@@ -129,7 +126,7 @@ type Node struct {
 	cutters          sync.Pool // It holds a *cutter for each concurrent call of push.
 	started          time.Time
 
-	// epochStart is where the epoch of a master at level 3 begins, and otherwise Unknown. Nothing is
+	// epochStart is where the epoch of a master with a Rule begins, and otherwise Unknown. Nothing is
 	// confirmed until a record behind it can be (I12).
 	epochStart atomic.Int64
 	// caughtUp is the epoch of the last master whose whole log this process has held, or 0 since it
@@ -148,7 +145,7 @@ type Node struct {
 	sessions     uint64
 	holders      map[*source]struct{} // All replica connections, attached or not.
 	joined       int32                // Epoch of the last byte that the installed snapshot covers, or unknownEpoch.
-	proposing    bool                 // A call of AlterSyncStateSet is in flight.
+	proposing    bool                 // A call of Reconfigure is in flight.
 	startupEpoch int32                // The newest epoch known when the process started.
 
 	leaving  chan struct{} // Closed when this broker is about to stop.

@@ -14,7 +14,6 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
-	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/message"
 )
 
@@ -218,25 +217,6 @@ func (n *Node) readMaster(ctx context.Context, status Status, offset int64, limi
 	}
 	d, err := askPeer(ctx, &n.cfg, addr, offset, int(min(int64(limit), shared-offset)))
 	return d.Body, err
-}
-
-// ReadFromMaster fetches records for the repair of a store that does not open, and so has no Node.
-// It uses Cluster, Group, EpochFile, HAAddr and Dial of cfg.
-func ReadFromMaster(ctx context.Context, cfg Config, fsys vfs.FS, role Role, offset int64, limit int) ([]byte, error) {
-	text, err := fsys.ReadFile(cfg.EpochFile)
-	if err != nil {
-		return nil, err
-	}
-	epochs, err := DecodeEpochs(text)
-	if err != nil {
-		return nil, err
-	}
-	if cfg.Dial == nil {
-		cfg.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "tcp", addr)
-		}
-	}
-	return readPeer(ctx, &cfg, Status{Role: role, Epochs: epochs}, role.MasterAddr, offset, limit)
 }
 
 // readPeer fetches records from a broker, provided that both logs have the same history there.

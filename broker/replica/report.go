@@ -7,7 +7,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/election"
-	"github.com/castor-mq/castor/internal/format"
 )
 
 // This file holds a replica's part in the election rule of package election.
@@ -41,8 +40,8 @@ func (n *Node) Report() election.Report {
 	lacksPinnedRecords := n.store.Pins.Incomplete.Load()
 	r.Partial = n.cfg.Learner || mayLackBeginning || isBehindItsState || lacksPinnedRecords
 	// A suspended replica cannot be elected, but its log can show that another one is complete. It
-	// is evidence only if it is intact and whole. Report.Suspended needs format level 4.
-	mayReportSuspended := !damaged && !r.Partial && n.store.Level() >= format.Level4
+	// is evidence only if it is intact and whole.
+	mayReportSuspended := !damaged && !r.Partial
 	r.Withheld = suspended && !mayReportSuspended
 	lostEpochs := end > 0 && len(epochs) == 0 && n.cfg.ofGroup() // Log then understates what it holds.
 	mayLackRecords := n.store.Torn() || lostEpochs
@@ -63,8 +62,8 @@ func (n *Node) continuous() bool {
 	return first > 0 && n.caughtUp.Load() >= first
 }
 
-// mend clears the store's mark "torn" once the replica has caught up with a master. A group below
-// format level 3 has no Rule. There package member clears it, after it has told the controllers.
+// mend clears the store's mark "torn" once the replica has caught up with a master. A group that
+// elects by heartbeats has no Rule. There package member clears it, after it has told the controllers.
 func (n *Node) mend() {
 	if r := n.assigned.Load(); r.Rule.IsZero() || !n.continuous() {
 		return

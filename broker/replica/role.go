@@ -22,7 +22,7 @@ type Role struct {
 	SetEpoch     int32
 	Replicas     int // The number of registered replicas; 0 if unknown.
 
-	// Rule is zero below format level 3, and before the group's first election.
+	// Rule is zero in a group that elects by heartbeats, and before the group's first election.
 	Rule      election.Rule `json:",omitzero"`
 	LossEpoch int32         `json:",omitempty"` // See election.Membership.
 }

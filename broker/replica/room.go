@@ -10,12 +10,11 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/lifecycle"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/projection/digest"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
 )
 
-// A follower tells a master of level 3 what its retention needs (package pins): at an interval, and at
+// A follower tells its master what its retention needs (package pins): at an interval, and at
 // once when it waits for a pin. It uses a connection of its own, because a follower with a full disk
 // cannot keep its link.
 //
@@ -29,8 +28,7 @@ import (
 //	       cluster, group: length u8, bytes, digests
 //	floor  floor, waiver i64 (see pins.Board), digests, CRC-32C from the kind on u32
 //
-// The digests (digest.Append) are absent below level 4. The follower sends its own, and gets those of
-// the other replicas.
+// The follower sends its own digests (digest.Append), and gets those of the other replicas.
 const (
 	kindRoom  byte = 36
 	kindFloor byte = 37
@@ -122,7 +120,7 @@ func (n *Node) serveRoom(nc net.Conn, request []byte) error {
 	}
 	member, minimum := n.standing(q.ID)
 	n.store.Pins.PostFollower(q.ID, q.Room, member, minimum-1)
-	// Only an election of level 3 passes over a replica that is incomplete.
+	// Only an election by reports passes over a replica that is incomplete.
 	if !member && !status.Enough && !status.Role.Rule.IsZero() {
 		answer.Waiver = n.store.Confirmed()
 	}
@@ -153,9 +151,7 @@ func (n *Node) standing(id int64) (member bool, minimum int) {
 func (k *sink) startReports(ctx context.Context) {
 	k.n.store.Pins.FollowsJava.Store(false)
 	k.n.store.Pins.Retention.Send() // A snapshot may have moved the start of the log.
-	if k.levels.Max < format.Level3 {
-		k.stopReports()
-	} else if k.reports == nil {
+	if k.reports == nil {
 		k.reports = lifecycle.New(ctx)
 		k.reports.Go("room", k.reportRoom)
 	}
@@ -180,9 +176,8 @@ func (k *sink) reportRoom(ctx context.Context) error {
 	pause := firstReportPause
 	for sleep(ctx, firstReportPause) == nil {
 		q := roomReport{k.n.cfg.Cluster, k.n.cfg.Group, k.role.Epoch, k.n.cfg.ID(), board.Local(), nil}
-		if own, _ := k.n.store.Digests.Own(); k.n.store.Level() >= format.Level4 {
-			q.Digests = []digest.Report{own}
-		}
+		own, _ := k.n.store.Digests.Own()
+		q.Digests = []digest.Report{own}
 		if frame, err := exchange(ctx, &k.n.cfg, k.role.MasterAddr, q.encode()); err == nil {
 			answer, _ := decodeFloor(frame) // The link reports a master that does not work.
 			board.MasterFloor.Store(answer.Floor)

@@ -145,13 +145,8 @@ func (k *sink) follow(ctx context.Context) error {
 	k.startReports(ctx)
 	l := &link{n: k.n, epoch: k.role.Epoch, life: k.life, goal: k.goal, mend: make(chan struct{}, 1), addr: addr,
 		in: frames{limit: maxData}, over: make(chan struct{}), unflushed: lifecycle.NewSignal()}
-	if k.levels.Max >= format.Level5 {
-		l.hasReaders = k.n.cfg.HasWaitingReaders
-	}
-	l.mayReport = k.levels.Max >= format.Level6
-	if k.levels.Max >= format.Level7 {
-		l.isCrowded = k.n.cfg.Crowded
-	}
+	l.hasReaders = k.n.cfg.HasWaitingReaders
+	l.isCrowded = k.n.cfg.Crowded
 	k.n.link.Store(l)
 	defer k.n.link.Store(nil)
 	k.n.store.Pins.MasterEnd.Store(k.goal)
@@ -279,7 +274,6 @@ type link struct {
 	feed *remoting.Feed
 	// hasReaders is Config.HasWaitingReaders if the master knows eager acknowledgements. It may be nil.
 	hasReaders func() bool
-	mayReport  bool // The master knows kindReceiving.
 	// isCrowded is Config.Crowded if the master knows kindCrowded. It may be nil.
 	isCrowded     func() bool
 	crowdReported time.Time // It is guarded by mu.

@@ -14,7 +14,6 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/election"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/cold"
 	"github.com/castor-mq/castor/internal/storage/cold/objstore"
 	"github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest"
@@ -204,15 +203,13 @@ func TestReplicaTakesFloorAndWaiverOnlyFromAMasterThatAnswers(t *testing.T) {
 		})
 		board.Report.Send()
 	}
-	k.levels.Max = format.Level3
 	k.startReports(t.Context())
 	answers <- (&floorAnswer{Floor: 7, Waiver: 9}).encode()
 	holds(7, 9)
 	answers <- nil
 	holds(7, 0)
-	k.levels.Max = format.Level2
-	k.startReports(t.Context())
-	check.Equal(t, "reports to an older master", k.reports != nil || board.MasterFloor.Load() != 0, false)
+	k.stopReports()
+	check.Equal(t, "reports after their end", k.reports != nil || board.MasterFloor.Load() != 0, false)
 }
 
 func TestListOfUploadsIsWholeAndOfTheEpoch(t *testing.T) {
@@ -228,7 +225,6 @@ func TestListOfUploadsIsWholeAndOfTheEpoch(t *testing.T) {
 		"epoch": list(kindUploads, 4, 0), "kind": list(kindFloor, 3, 0), "sum": list(kindUploads, 3, 1),
 		"short": {0, 0, 0, 1, kindUploads},
 	})
-	check.NoError(t, s.store.RaiseLevel(format.Level2))
 	s.assume(Role{Epoch: 3, Master: 1, SetEpoch: 4, SyncStateSet: []int64{1}})
 	archiver := s.store.Archiver("c", "g",
 		func(op cold.Op) error { return s.store.Propose(nil, state.ColdOp(op.Encode())) })

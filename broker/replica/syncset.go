@@ -156,13 +156,7 @@ func (n *Node) checkSyncStateSet(ctx context.Context, now time.Time) {
 func (n *Node) proposeSyncStateSet(ctx context.Context, leader *Leader, set []int64, want Role, lives map[int64]int64) {
 	limited, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	var r Role
-	var err error
-	if n.cfg.Reconfigure != nil {
-		r, err = n.cfg.Reconfigure(limited, want, lives)
-	} else {
-		r, err = n.cfg.AlterSyncStateSet(limited, want.Epoch, want.SetEpoch, want.SyncStateSet, lives)
-	}
+	r, err := n.cfg.Reconfigure(limited, want, lives)
 	n.mu.Lock()
 	n.proposing = false
 	if n.leader == leader {

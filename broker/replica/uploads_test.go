@@ -4,7 +4,6 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/cold"
 	"github.com/castor-mq/castor/internal/storage/cold/objstore"
 	"github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest"
@@ -23,7 +22,7 @@ func TestFullReplicaLearnsOfUploads(t *testing.T) {
 		m := f.start(id)
 		m.end()
 		m.cfg.Cold = &cold.Config{Open: func() (objstore.Store, error) { return bucket, nil }}
-		must(f.start(id).store.RaiseLevel(format.Level2))
+		f.start(id)
 	}
 	f.freeze(true) // The master confirms alone.
 	m, r := f.elect(1), f.members[2]

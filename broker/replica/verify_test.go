@@ -4,7 +4,6 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 )
@@ -12,7 +11,6 @@ import (
 // damagedMaster returns a master with three records, and the offset of the last, whose queue id is wrong.
 func damagedMaster(t *testing.T) (m *still, at int64) {
 	m = stillMaster(t, noRule, 0, 2)
-	check.NoError(t, m.store.RaiseLevel(format.Level4))
 	at = m.write(2)
 	m.write(1)
 	f := check.Must(m.disk.Open(m.store.Log.Segments()[0].Path))

@@ -94,7 +94,7 @@ func (s *source) writeWhileHeard(b []byte) error {
 // acknowledgement waits for its own disk, and says nothing. The caller holds mu.
 func (l *link) reportReceiving() error {
 	nowMs := l.read.Load()
-	if !l.mayReport || len(l.in.part) == 0 || nowMs-l.sent.Load() < receivingInterval.Milliseconds() {
+	if len(l.in.part) == 0 || nowMs-l.sent.Load() < receivingInterval.Milliseconds() {
 		return nil
 	}
 	if log := l.n.store.Log; l.n.cfg.SyncFlush() && log.Flushed() < log.End() {

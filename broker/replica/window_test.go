@@ -6,7 +6,6 @@ import (
 	"net"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
@@ -94,8 +93,6 @@ func TestFollowerReportsAFrameThatIsStillArriving(t *testing.T) {
 		return c.out.String()
 	}
 	nextFrame()
-	check.Equal(t, "to an earlier release", answerToAByte(0), "")
-	l.mayReport = true
 	check.Equal(t, "after a while", answerToAByte(0), string([]byte{0, 0, 0, 1, kindReceiving}))
 	check.Equal(t, "soon after that", answerToAByte(math.MaxInt64), "")
 	check.NoError(t, l.take(frame))
@@ -104,24 +101,21 @@ func TestFollowerReportsAFrameThatIsStillArriving(t *testing.T) {
 	check.Equal(t, "while it waits for its disk", answerToAByte(0), "")
 }
 
-func TestFollowerReportsOnlyToAMasterThatKnowsTheFrame(t *testing.T) {
-	for level, want := range map[format.Level]bool{format.Level5: false, format.Level6: true, format.Level7: true} {
-		r := stillReplica(t, noRule)
-		w := welcome{Verdict: begin, Epoch: 3, Levels: format.Range{Min: format.Level2, Max: level}}
-		r.cfg.HAAddr = func(context.Context, string) (string, error) { return "master", nil }
-		r.cfg.Dial = func(context.Context, string) (net.Conn, error) {
-			return newTape(w.encode(), dataFrame(data{Epoch: 3})), nil
-		}
-		r.cfg.Crowded = func() bool { return true }
-		var l *link
-		r.cfg.HasWaitingReaders = func() bool { // The link asks when it acknowledges the frame.
-			l = r.link.Load()
-			return false
-		}
-		k := r.sink()
-		check.NoError(t, k.follow(t.Context()))
-		k.stopReports()
-		check.Equal(t, "it may report", l.mayReport, want)
-		check.Equal(t, "it has reported its crowd", !l.crowdReported.IsZero(), level >= format.Level7)
+func TestFollowerReportsItsCrowd(t *testing.T) {
+	r := stillReplica(t, noRule)
+	w := welcome{Verdict: begin, Epoch: 3, Levels: sameLevels}
+	r.cfg.HAAddr = func(context.Context, string) (string, error) { return "master", nil }
+	r.cfg.Dial = func(context.Context, string) (net.Conn, error) {
+		return newTape(w.encode(), dataFrame(data{Epoch: 3})), nil
 	}
+	r.cfg.Crowded = func() bool { return true }
+	var l *link
+	r.cfg.HasWaitingReaders = func() bool { // The link asks when it acknowledges the frame.
+		l = r.link.Load()
+		return false
+	}
+	k := r.sink()
+	check.NoError(t, k.follow(t.Context()))
+	k.stopReports()
+	check.Equal(t, "it has reported its crowd", !l.crowdReported.IsZero(), true)
 }

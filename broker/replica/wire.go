@@ -16,15 +16,14 @@ import (
 //	hello    magic u32, version u8, flags u8 (bits 2-7: the highest format level), replica i64,
 //	         life i64, epoch i32, set epoch i32, last epoch i32, min, end, segment size i64,
 //	         tail u32, sum of the tail u32, cluster, group: length u8, bytes
-//	         and, at level 2 and if it is above 0, the end of the skipped range i64
+//	         and, if it is above 0, the end of the skipped range i64
 //	welcome  magic u32, version u8, verdict u8, epoch i32, epoch of the answer i32, offset, min, end i64, reason: length u8, bytes
-//	         and, if the hello has stated a level, the level of the log u8, the highest level u8
+//	         and, if the replica is not too old, the level of the log u8, the highest level u8
 //	data     epoch of the master i32, epoch of the bytes i32, its start i64, offset i64, confirm offset i64, CRC-32C of the
 //	         body u32, body
-//	ack      epoch i32, end i64; its kind is that of an eager ack if consumers wait at the replica and
-//	         the master supports level 5
+//	ack      epoch i32, end i64; its kind is that of an eager ack if consumers wait at the replica
 //	bye      nothing: the replica stops
-//	fetch    epoch i32 and, at level 2, an optional byte 1 to begin at the last segment
+//	fetch    epoch i32 and an optional byte 1 to begin at the last segment
 //	snapshot epoch i32, base i64, applied offset i64, epoch of the byte before that i32, epoch of the byte before base i32, its start
 //	         i64, size i64, CRC-32C of the frame
 //	chunk    epoch i32, offset in the snapshot i64, CRC-32C of the frame without these four bytes u32, bytes
@@ -124,7 +123,7 @@ type welcome struct {
 	Offset    int64 // where it ends; differs: what the master has from here on a power loss may have damaged (Store.Sound)
 	Min, End  int64 // of the master's log
 	Reason    string
-	Levels    format.Range // Of the master; zero if either side is of level 1.
+	Levels    format.Range // Of the master; zero if either side is too old to state or to read it.
 	cause     error        // It is the error behind Reason, if there is one. It is not sent.
 }
 

@@ -109,8 +109,7 @@ type Report struct {
 	// Departed are the addresses of the brokers that name servers have seen leave the group. They
 	// only delay the first election of a new group.
 	Departed []string `json:",omitempty"`
-	// Level is the format level of the store if that is above format.Automatic, and otherwise 0. It
-	// has no effect on who is elected.
+	// Level is the format level of the store. It has no effect on who is elected.
 	Level format.Level `json:",omitempty"`
 }
 

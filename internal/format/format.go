@@ -1,11 +1,13 @@
 // Package format numbers the generations of Castor's stored and replicated formats.
 //
-// A store, a replica group and a controller quorum each have a level, which never falls. Data of a
-// level is written only after every process that must read it has announced support for that level.
-// A cluster can therefore be upgraded one process at a time.
+// A store, a replica group and a controller quorum each have a level, which never falls. It says
+// which records may be written. A server serves only at Oldest or at Current, so only what is newer
+// than Oldest has a guard in the code.
 //
-// Existing data rises beyond Automatic only when the operator finishes the upgrade. Until then every
-// process can return to its former binary. A new quorum or broker group starts at Current.
+// Data of a lower level is recovered at that level, and then rises to Oldest by itself. A process that
+// supports no more than such a level is no peer. Data rises from Oldest to Current when the operator
+// finishes the upgrade, and until then every process can return to the latest release. New data, and
+// a store that Apache RocketMQ has written last, starts at Current.
 package format
 
 import (
@@ -35,20 +37,23 @@ const (
 	Level6 Level = 6
 	// Level7 covers the grace of changes, the named readers of a topic, and the end of a subscription.
 	Level7 Level = 7
+	// Level8 is the level of this release.
+	Level8 Level = 8
+
+	// Oldest is the lowest level at which a server serves. It is that of the latest release.
+	Oldest = Level7
 	// Current is the highest level that this binary supports.
-	Current = Level7
-	// Automatic is the highest level to which existing data rises without the operator.
-	Automatic = Level3
+	Current = Level8
 )
 
 var (
-	// ErrTooLow is wrapped when a feature needs a level that the group has not reached.
-	ErrTooLow = errors.New("format level too low")
-	// ErrUnfinished is wrapped, beside ErrTooLow, when the missing level is above Automatic.
+	// ErrUnfinished describes a cluster that is still at Oldest.
 	ErrUnfinished = errors.New(
 		"new features are off until you upgrade every server, and then run castor upgrade finish")
 	// ErrUnsupported is wrapped when data has a level that a binary cannot read.
 	ErrUnsupported = errors.New("cannot use a message store, backup or controller state of unsupported format level")
+	// ErrOldPeer is wrapped when another server is below Oldest.
+	ErrOldPeer = errors.New("stop all servers of the cluster, install the new release on each, and start them")
 )
 
 // Parse reads a decimal level. It accepts levels above Current.
@@ -65,6 +70,16 @@ func (l Level) Check() error {
 	if l > Current {
 		return fmt.Errorf("%w %d: this release of Castor supports levels up to %d; run a newer release",
 			ErrUnsupported, l, Current)
+	}
+	return nil
+}
+
+// CheckPeer returns an error that wraps ErrOldPeer if the named server, which cannot go beyond
+// level l, is too old to work with this binary. The first release states no level.
+func (l Level) CheckPeer(name string) error {
+	if l < Oldest {
+		return fmt.Errorf("%s has format level %d, and an upgrade under load needs level %d: %w",
+			name, max(l, Level1), Oldest, ErrOldPeer)
 	}
 	return nil
 }

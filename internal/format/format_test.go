@@ -36,3 +36,11 @@ func FuzzParseRange(f *testing.F) {
 		}
 	})
 }
+
+func TestOnlyAPeerBelowOldestIsTooOld(t *testing.T) {
+	for level, tooOld := range map[Level]bool{0: true, Oldest - 1: true, Oldest: false, Current + 1: false} {
+		if err := level.CheckPeer("the master"); errors.Is(err, ErrOldPeer) != tooOld {
+			t.Errorf("level %d: %v", level, err)
+		}
+	}
+}

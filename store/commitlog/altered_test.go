@@ -9,21 +9,15 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/castor-mq/castor/internal/base/clock"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/message"
 )
-
-type atLevel format.Level
-
-func (l atLevel) Level() format.Level { return format.Level(l) }
 
 // sealedLog returns a log whose last record is sealed and has the edge of a sector after edge bytes.
 func sealedLog(t *testing.T, edge int, body []byte) (l *Log, at int64, record []byte) {
 	t.Helper()
 	l, _ = newLog(t, TakesOwn)
-	l.cfg.Format = atLevel(format.Level3)
 	at, firstErr := l.Append([]Entry{{Draft: draft(2*sectorSize-edge-draft(0, 1).Size(), 1)}})
-	l.cfg.Format = atLevel(format.Level4)
+	l.cfg.Seal = true
 	d := draft(0, 1)
 	d.Body = body
 	prepareErr := d.Prepare()
@@ -34,7 +28,7 @@ func sealedLog(t *testing.T, edge int, body []byte) (l *Log, at int64, record []
 	var v message.View
 	record, err = l.Record(at, nil, &v)
 	if err != nil || !v.Sealed() || l.toEdge(at) != edge {
-		t.Fatalf("only level 4 must seal: the second record is at %d: %v", at, err)
+		t.Fatalf("the second record is at %d: %v", at, err)
 	}
 	return l, at, record
 }

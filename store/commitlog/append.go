@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/message"
 )
 
@@ -55,10 +54,9 @@ const maxBatch = 32 << 20
 // Append takes the records next to each other, or none of them, and returns the end of the last. They may be read when Write has
 // been called, and are durable when Flushed has reached the end.
 func (l *Log) Append(entries []Entry) (end int64, err error) {
-	seal := l.cfg.Format != nil && l.cfg.Format.Level() >= format.Level4
 	total := 0
 	for i := range entries {
-		if seal {
+		if l.cfg.Seal {
 			entries[i].Draft.Seal()
 		}
 		total += entries[i].Draft.Size()

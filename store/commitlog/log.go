@@ -51,7 +51,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/logdir"
 	"github.com/castor-mq/castor/message"
 )
@@ -107,8 +106,8 @@ type Config struct {
 	NoMapping bool
 	// Folders replaces Dir if it is not nil. The caller creates the writable folders.
 	Folders *logdir.Set
-	// Format tells the format level of the store. From level 4 on, Append seals records. It may be nil.
-	Format interface{ Level() format.Level }
+	// Seal has Append seal the records. Without it they are those of a Java broker, byte for byte.
+	Seal bool
 }
 
 // Log is safe for concurrent use.

@@ -17,7 +17,6 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/message"
 )
 
@@ -223,7 +222,7 @@ func TestPowerLoss(t *testing.T) {
 		durable := int64(0)
 		for range 4 {
 			l := open(t, fs, "/log", Recovery{Synced: durable, PowerLoss: true})
-			l.cfg.Format = atLevel(format.Level3) + atLevel(seed%2)
+			l.cfg.Seal = seed%2 == 1
 			if l.End() < durable {
 				t.Fatalf("seed %d: end %d, durable %d", seed, l.End(), durable)
 			}

@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"io/fs"
@@ -27,7 +28,7 @@ const (
 
 // summaryParts describes the files that this process has written.
 type summaryParts struct {
-	splitFrom int                 // leastSplitBytes, or 0 while a second part is not allowed
+	splitFrom int                 // The size from which a summary has two parts. 0 stands for leastSplitBytes.
 	whole     [32]byte            // the hash of the first part
 	budget    int                 // the bytes that second parts may take until the first is written again
 	recent    map[string]struct{} // the topics of the second part
@@ -43,13 +44,6 @@ func (p *summaryParts) forgetWhole() {
 type changeList struct {
 	topics map[string]struct{}
 	count  int // It counts a queue once for each change.
-}
-
-// AllowSplitSummary lets a large summary have a second file, which releases before format level 5 do not read.
-func (s *Set) AllowSplitSummary() {
-	s.io.Lock()
-	defer s.io.Unlock()
-	s.summary.parts.splitFrom = leastSplitBytes
 }
 
 // SummaryBehind reports whether a start after a crash would open many queues that SaveSummary would spare it.
@@ -128,7 +122,7 @@ func (s *Set) writeWhole(path string, list summary) error {
 			return err
 		}
 	}
-	if p.splitFrom == 0 || len(data) < p.splitFrom {
+	if len(data) < cmp.Or(p.splitFrom, leastSplitBytes) {
 		return s.dropWritten()
 	}
 	p.whole = sha256.Sum256(data)

@@ -22,7 +22,6 @@ const recentPath = "/summary" + recentSuffix
 func runningSet(t *testing.T, disk vfs.FS, topics int) *Set {
 	noError(t, disk.MkdirAll("/cq"))
 	s := openSummarized(t, disk, runningSummary)
-	s.AllowSplitSummary()
 	fillTopics(t, s, topics, 5)
 	save(t, s, 1)
 	return s
@@ -108,10 +107,6 @@ func TestSummaryCostsAsMuchAsTheTopicsInUse(t *testing.T) {
 		}
 		counting = false
 	}
-	if work(); written[recentPath] > 0 {
-		t.Fatal("the second part was written without permission")
-	}
-	s.AllowSplitSummary()
 	save(t, s, 1)
 	if work(); written[runningSummary.Path] > 0 || written[recentPath] == 0 || stats > 10*saves {
 		t.Fatalf("operations %v, and %d calls of stat", written, stats)

@@ -40,7 +40,6 @@ func TestStartAfterAKillLooksOnlyAtTheWrittenTopics(t *testing.T) {
 	topics := []string{"T7", "T8", "T9"}
 	for i, topic := range topics {
 		if topic == "T9" {
-			s.AllowSplitSummary()
 			save(t, s, 1)
 			save(t, s, 2) // This one writes the second part.
 		}

@@ -28,7 +28,6 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -67,9 +66,9 @@ type Broker struct {
 	Jumping *JumpingClock
 	// Term is the term that Start began last.
 	Term *journal.Term
-	// SendErr, AckErr and LevelErr are returned by CheckSend, CheckAck and RequireLevel. Set them
+	// SendErr and AckErr are returned by CheckSend and CheckAck. Set them
 	// only while no other goroutine calls those.
-	SendErr, AckErr, LevelErr error
+	SendErr, AckErr error
 
 	t      testing.TB
 	config atomic.Pointer[conf.Broker]
@@ -114,13 +113,12 @@ func New(t testing.TB, keys map[string]string, projections ...projection.Project
 		Journal: b.Journal, Clock: b.Clock, Log: b.Log,
 	})
 	b.Definitions = &definition.Writer{
-		Table: definitions, Self: cfg.BrokerName, Clock: b.Jumping, Level: b.Store.Level, Forked: b.Store.Forked,
+		Table: definitions, Self: cfg.BrokerName, Clock: b.Jumping, Forked: b.Store.Forked,
 	}
 	b.Meta = meta.New(meta.Deps{
 		Definitions: b.Definitions, Waiting: func() map[string]bool { return map[string]bool{} },
 		Store: b.Store, Tables: b.Store.State, Queues: b.Store.Queues,
 		Config: b.Config, Clock: b.Clock, Journal: b.Journal, Stats: b.Stats,
-		RequireLevel: b.RequireLevel,
 	})
 	skips := &account.Service{Tables: b.Store.State, Journal: b.Journal, Meta: b.Meta, Clock: b.Clock, Log: b.Log}
 	b.Offsets = offset.New(offset.Deps{
@@ -188,14 +186,6 @@ func (b *Broker) CheckSend() error { return b.SendErr }
 
 // CheckAck returns AckErr.
 func (b *Broker) CheckAck() error { return b.AckErr }
-
-// RequireLevel returns LevelErr, or raises the level of the store.
-func (b *Broker) RequireLevel(level format.Level) error {
-	if b.LevelErr != nil {
-		return b.LevelErr
-	}
-	return b.Store.RaiseLevel(level)
-}
 
 // Commit applies changes of the state.
 func (b *Broker) Commit(changes ...state.Change) {
@@ -275,3 +265,6 @@ func Properties(pairs ...string) (encoded []byte) {
 	}
 	return encoded
 }
+
+// NoFirstOffsets is a session.Deps.FirstOffsets that records no start.
+func NoFirstOffsets(string, body.ConsumeFromWhere) (none state.Starts) { return none }

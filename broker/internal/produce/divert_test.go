@@ -10,7 +10,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/kind"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
@@ -156,21 +155,6 @@ func TestRepeatedSendWaitsForTheFirst(t *testing.T) {
 	f.Demote()
 	_, err := again.Wait(t)
 	refused(t, err, code.ServiceNotAvailable, "whether the message was stored is unknown")
-
-	f.Start()
-	f.LevelErr = format.ErrTooLow
-	refused(t, f.refuse(single("")), code.ServiceNotAvailable, "deduplication is not available")
-}
-
-func TestLMQsAndLiteTopicsNeedFormatLevel3(t *testing.T) {
-	f := newFixture(t)
-	f.LevelErr = format.ErrTooLow
-	for _, req := range []*request{
-		single("__LITE_TOPIC=a"), single("INNER_MULTI_DISPATCH=%LMQ%a"), single("", to("%LMQ%a", 0)),
-		single("", batchOf("", "__LITE_TOPIC=a")),
-	} {
-		refused(t, f.refuse(req), code.SystemError, "lite topics are not available yet")
-	}
 }
 
 func TestAKindHoldsMessagesBack(t *testing.T) {

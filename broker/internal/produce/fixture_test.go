@@ -57,7 +57,8 @@ func newFixture(t *testing.T) *fixture {
 	b := brokertest.New(t, nil, timerState, projection.InMemory("dedup", window))
 	f := &fixture{Broker: b, t: t, call: brokerapi.Call{Peer: peer, MayBlock: true, Version: versionOwnRetryLimit}}
 	f.sessions = session.New(session.Deps{
-		Tables: b.Store.State, CommitLog: b.Store.Log,
+		FirstOffsets: brokertest.NoFirstOffsets,
+		Tables:       b.Store.State, CommitLog: b.Store.Log,
 		Config: b.Config, Clock: b.Clock, Log: b.Log, Journal: b.Journal, Meta: b.Meta,
 	})
 	timers := timer.New(timer.Deps{
@@ -70,7 +71,7 @@ func newFixture(t *testing.T) *fixture {
 		Config: b.Config, Clock: b.Clock, Log: b.Log, Journal: b.Journal, Meta: b.Meta,
 		Sessions: f.sessions, Stats: b.Stats, Durability: b, Timers: timers, Pipeline: store.NewPipeline(b.Store),
 		Dedup: dedup.New(dedup.Deps{
-			Clock: b.Clock, Log: b.Store.Log, Journal: b.Journal, Window: window, RequireLevel: b.RequireLevel,
+			Clock: b.Clock, Log: b.Store.Log, Journal: b.Journal, Window: window,
 		}),
 		AdmitTransaction: func(limits.Owner) error { return f.admitErr },
 		Admits:           []func(*kind.Send) error{lmq.Admission{Config: b.Config, Meta: b.Meta}.Admit},

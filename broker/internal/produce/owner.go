@@ -4,7 +4,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/metadata/quota"
 	"github.com/castor-mq/castor/internal/base/limits"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 )
@@ -53,9 +52,6 @@ func (s *Service) own(p *pendingSend, call *brokerapi.Call, which quota.Kind, he
 // addressReplies binds the replies to a request to the user that sends it. A request that is passed
 // on keeps its address.
 func (s *Service) addressReplies(call *brokerapi.Call, topic string, props *clientProps) {
-	if s.deps.Config().EnableControllerMode && s.deps.Store.Level() < format.Level3 {
-		return // A replica of an earlier release may receive the reply, and would not find the client.
-	}
 	address := rocketmq.ParseReplyAddress(string(props.replyTo))
 	if call.User != "" && address.Owner == "" && !rocketmq.IsGroupTopic(topic) {
 		address.Owner = call.Owner().Key()

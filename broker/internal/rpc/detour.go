@@ -12,7 +12,7 @@ import (
 )
 
 // detourField marks a forwarded request that its receiver may forward once more. Signatures omit
-// every field whose name begins with rocketmq.HopField. Earlier releases ignore it and pass the request back.
+// every field whose name begins with rocketmq.HopField.
 const detourField = rocketmq.HopField + "Detour"
 
 // isDetourOfPeer reports whether another replica of the group asks for a detour.

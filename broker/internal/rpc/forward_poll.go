@@ -10,7 +10,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/panics"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -43,9 +42,9 @@ func holdLimit(r *remoting.Request) time.Duration {
 }
 
 // ForwardsStrangers reports whether a replica with some busy workers passes on the pulls of consumers that it
-// does not know. They leave half of the workers to sends. An older master would apply any member's filter.
-func ForwardsStrangers(level format.Level, busy int) bool {
-	return level >= format.Level6 && busy < forwardWorkers/2
+// does not know. They leave half of the workers to sends. A Java master would apply any member's filter.
+func ForwardsStrangers(followsJava bool, busy int) bool {
+	return !followsJava && busy < forwardWorkers/2
 }
 
 // isFromStranger reports whether a replica has passed on a pull whose consumer it does not know.

@@ -28,7 +28,7 @@ func ReportReadings(ctx context.Context, offsets *offset.Service, mode ha.Mode, 
 func sendReadings(ctx context.Context, t cluster.Transport, addr string, list []offset.Served) error {
 	text, _ := json.Marshal(list) // It holds only texts and numbers.
 	_, err := cluster.Via(t, forwardTimeout).Call(ctx, addr, cluster.Request{Code: code.ReportReadings, Body: text})
-	if cluster.Code(err) == code.RequestCodeNotSupported { // The master is of an earlier release.
+	if cluster.Code(err) == code.RequestCodeNotSupported { // The master is Apache's.
 		return nil
 	}
 	return err

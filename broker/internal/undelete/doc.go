@@ -6,7 +6,7 @@
 // stay in the log until their segments are deleted. So before a deletion, the master logs an entry
 // with all that the log cannot tell afterwards: the configurations, the offsets of the consumer
 // groups, and the bounds of the queues. To undo the deletion, it has the store find the messages in
-// the log and put them into queues again, and then it logs the rest. Entries need format level 5.
+// the log and put them into queues again, and then it logs the rest.
 //
 // # Invariants
 //

@@ -20,7 +20,7 @@ type summary struct {
 	// At is the log offset up to which the state was applied when the entry was made.
 	At      int64 `json:"at"`
 	Emptied bool  `json:"emptied,omitempty"`
-	// Topic is set in the entry of Unsubscribe. It needs format level 7.
+	// Topic is set in the entry of Unsubscribe.
 	Topic string `json:"topic,omitempty"`
 	// Parts is the number of pieces of the content. It is 0 once nothing is left to undo.
 	Parts    int   `json:"parts"`
@@ -29,7 +29,7 @@ type summary struct {
 	// OldestMs and OldestAt are the store time and the log offset of the first message, if there is one.
 	OldestMs int64 `json:"oldestMs,omitempty"`
 	OldestAt int64 `json:"oldestAt,omitempty"`
-	// Exact means that the deletion was made at format level 6. LacksLeases means that it had too many.
+	// Exact means that the deletion was made at level 6 or later. LacksLeases means that it had too many.
 	Exact       bool `json:"exact,omitempty"`
 	LacksLeases bool `json:"lacksLeases,omitempty"`
 	// GraceUntilMs is set if the deletion has released kept messages, whose copies may outlast At until then.
@@ -70,7 +70,7 @@ type keptTopic struct {
 	Name   string               `json:"name"`
 	Ranges state.LogRanges      `json:"ranges"`
 	Queues []store.DeletedQueue `json:"queues"`
-	// Popped has, by consumer group, the queues that it has read with POP. It needs format level 6.
+	// Popped has, by consumer group, the queues that it has read with POP.
 	Popped map[string][]int32 `json:"popped,omitempty"`
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/broker/internal/retention/grace"
 	"github.com/castor-mq/castor/internal/base/clock"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/queue"
@@ -21,7 +20,7 @@ import (
 const maxPieceBytes = 64 << 10
 
 // keeps reports whether deletions get entries now.
-func (s *Service) keeps() bool { return s.Store.Level() >= format.Level5 && !s.Journal.Forked() }
+func (s *Service) keeps() bool { return !s.Journal.Forked() }
 
 // awaitDispatch waits until the messages that are appended have reached their queues.
 func (s *Service) awaitDispatch(term *journal.Term) error {
@@ -59,12 +58,10 @@ func (s *Service) Keep(term *journal.Term, list []meta.Deletion) ([]state.Change
 			c.rows = append(c.rows, s.Tables.RowsOfGroup(d.Name)...)
 		}
 		c.rows = s.Offsets.WithPositions(c.rows)
-		e.Exact = s.Store.Level() >= format.Level6
-		if e.Exact {
-			e.PartOf = s.repeatedBy(e)
-			s.notePopped(&c)
-			c.rows = append(c.rows, s.saveLeases(e, c.rows)...)
-		}
+		e.Exact = true
+		e.PartOf = s.repeatedBy(e)
+		s.notePopped(&c)
+		c.rows = append(c.rows, s.saveLeases(e, c.rows)...)
 		var replaced []state.Change
 		if d.IsGroup && !s.Meta.Exists(d.Entry) {
 			var earlier []state.Change

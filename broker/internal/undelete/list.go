@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/code"
@@ -19,9 +18,6 @@ import (
 // List returns the deletions that a query selects, and whose subjects are visible.
 func (s *Service) List(q adminext.DeletionQuery, visible func(subject string) bool) (adminext.Deletions, error) {
 	var list adminext.Deletions
-	if err := s.checkLevel(); err != nil {
-		return list, err
-	}
 	kind, name, _ := strings.Cut(q.Subject, ":")
 	if q.Subject != "" && kind+":" != adminext.TopicSubject && kind+":" != adminext.GroupSubject {
 		return list, code.New(code.InvalidParameter, "%.300q names neither topics nor consumer groups", q.Subject)
@@ -39,13 +35,6 @@ func (s *Service) List(q adminext.DeletionQuery, visible func(subject string) bo
 		list.Deletions = append(list.Deletions, s.describe(e, name != ""))
 	}
 	return list, nil
-}
-
-func (s *Service) checkLevel() error {
-	if err := s.RequireLevel(format.Level5); err != nil {
-		return code.New(code.RequestCodeNotSupported, "deletions can be undone only from format level 5 on: %v", err)
-	}
-	return nil
 }
 
 // expiresMs returns when a record expires that was stored at a time, or 0 if it never does.

@@ -81,9 +81,6 @@ func (s *Service) find(subject, id string) (*entry, error) {
 // Undo begins a restoration unless it runs or is done, waits for it for a short time, and describes it.
 // Unless owner is nil, the limit of topics and groups must have room for what comes back.
 func (s *Service) Undo(u adminext.Restoration, owner *limits.Owner) (d adminext.Deletion, _ error) {
-	if err := s.checkLevel(); err != nil {
-		return d, err
-	}
 	e, err := s.find(u.Subject, u.ID)
 	if err != nil || e.isFinished() {
 		return s.describeFound(e, err)

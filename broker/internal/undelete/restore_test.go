@@ -12,7 +12,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/metadata/orphan"
 	"github.com/castor-mq/castor/broker/internal/retention/grace"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store/state"
@@ -37,15 +36,23 @@ func start(t *testing.T) fixture {
 		Orphans: &orphan.Service{Queues: b.Store.Queues},
 		Store:   b.Store, Tables: b.Store.State, Queues: b.Store.Queues, CommitLog: b.Store.Log, Config: b.Config,
 		Clock: b.Clock, Log: b.Log, Journal: b.Journal, Meta: b.Meta, Offsets: b.Offsets,
-		RequireLevel: b.RequireLevel, Retiring: func() bool { return false },
+		Retiring:   func() bool { return false },
+		SaveLeases: func(state.Change) (none state.Change, _ bool) { return none, false },
 	})}
 	b.Meta.Subscribe(meta.Listener{Deleting: f.service.Keep})
-	check.NoError(t, b.RequireLevel(format.Level5))
 	b.Start()
 	b.PutGroup("g")
 	f.createTopic(5)
 	b.Commit(state.OffsetPut("g", "t", 0, 2))
 	return f
+}
+
+// asAtLevel5 turns the entries of the topic into those of that format level, which take no namesake's messages.
+func (f fixture) asAtLevel5() {
+	for _, e := range entriesOf(f.Store.State.Kept(theTopic)) {
+		e.Exact = false
+		f.Commit(e.head())
+	}
 }
 
 func (f fixture) createTopic(messages int) {
@@ -100,9 +107,11 @@ func TestConsumersAreResetIfTheNameWasReused(t *testing.T) {
 	for n, want := range []string{"0-5 at 2 reset to 2", "0-9"} {
 		f := start(t)
 		f.deleteTopic()
+		f.asAtLevel5()
 		f.createTopic(9)
 		check.Equal(t, "a name in use is refused", f.restore(theTopic, 0) != nil, true)
 		f.deleteTopic()
+		f.asAtLevel5()
 		check.NoError(t, f.restore(theTopic, n))
 		f.expect(want)
 	}
@@ -119,6 +128,7 @@ func TestRestoredGroupSkipsNothingInALaterTopic(t *testing.T) {
 	check.NoError(t, f.restore(theTopic, 1))
 	f.expect("0-9")
 	f.deleteTopic()
+	f.asAtLevel5()
 	check.NoError(t, f.restore(theTopic, 0))
 	f.expect("0-5 at 2 reset to 2")
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/commitlog"
@@ -27,7 +26,6 @@ import (
 type Store interface {
 	Dispatched() int64
 	EstimateTimeAt(q *queue.Queue, offset int64) int64
-	Level() format.Level
 	MinOffset(q *queue.Queue) (int64, error)
 	SettleMin(q *queue.Queue)
 	MinPhyOffset() int64
@@ -49,8 +47,6 @@ type Deps struct {
 	Meta      *meta.Catalog
 	Offsets   *offset.Service
 	Removals  *removal.Ledger
-	// RequireLevel returns nil if records of a format level may be written.
-	RequireLevel func(format.Level) error
 	// CompactAnew returns the change that has a compacted topic take its survivors from its queues again.
 	CompactAnew func(topic string) state.Change
 	Orphans     *orphan.Service

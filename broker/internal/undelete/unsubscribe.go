@@ -12,7 +12,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/internal/base/cmdline"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/internal/storage/removal"
@@ -93,7 +92,7 @@ func (s *Service) checkUnsubscribe(u *adminext.Unsubscription, topic *body.Topic
 	case s.Journal.Forked():
 		return brokerapi.ErrNotMaster
 	}
-	return s.RequireLevel(format.Level7)
+	return nil
 }
 
 // subscriptionObstacle is obstacle for the entry of Unsubscribe.

@@ -1,14 +1,12 @@
 package undelete
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/kind"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -23,7 +21,6 @@ func startSubscribed(t *testing.T) fixture {
 	f := start(t)
 	f.service.MayRead = func(string, string) bool { return false }
 	f.service.Progress = f.Offsets.Progress(new(kind.Table))
-	f.service.SaveLeases = func(state.Change) (none state.Change, _ bool) { return none, false }
 	f.PutTopic("u", 1)
 	f.PutTopic(retries, 1)
 	f.Put(retries, 0, "first")
@@ -49,14 +46,11 @@ const subscribed, unsubscribed = "[g h] 3 0 7", "[h] 99 2 7"
 func TestUnsubscribe(t *testing.T) {
 	type request = adminext.Unsubscription
 	for want, change := range map[string]func(fixture, *request){
-		"true 4 <nil> 1 " + unsubscribed:   func(fixture, *request) {},
-		"true 4 <nil> 0 " + subscribed:     func(_ fixture, u *request) { u.DryRun = true },
-		"false 0 <nil> 0 " + subscribed:    func(_ fixture, u *request) { u.Group = "" },
-		"0 <nil> 0 " + subscribed:          func(_ fixture, u *request) { u.Topic = "" },
-		"reset skips them 0 " + subscribed: func(_ fixture, u *request) { u.Topic = retries },
-		"old replica 0 " + subscribed: func(f fixture, _ *request) {
-			f.LevelErr = errors.New("old replica")
-		},
+		"true 4 <nil> 1 " + unsubscribed:                    func(fixture, *request) {},
+		"true 4 <nil> 0 " + subscribed:                      func(_ fixture, u *request) { u.DryRun = true },
+		"false 0 <nil> 0 " + subscribed:                     func(_ fixture, u *request) { u.Group = "" },
+		"0 <nil> 0 " + subscribed:                           func(_ fixture, u *request) { u.Topic = "" },
+		"reset skips them 0 " + subscribed:                  func(_ fixture, u *request) { u.Topic = retries },
 		brokerapi.ErrNotMaster.Error() + " 0 " + subscribed: func(f fixture, _ *request) { f.Demote() },
 		"from their subscriptions 0 " + subscribed: func(f fixture, _ *request) {
 			f.service.MayRead = func(string, string) bool { return true }
@@ -89,7 +83,6 @@ func TestUndoneUnsubscribeTouchesNothingElse(t *testing.T) {
 	f := startSubscribed(t)
 	f.unsubscribe()
 	start := func(group string) string { return f.Store.State.Note("t", group, "start") }
-	check.Equal(t, "the level", f.Store.Level(), format.Level7)
 	check.Equal(t, "the notes", start("g")+"|"+start("h"), "|{}")
 	f.Commit(state.OffsetPut("h", "t", 0, 5))
 	for range 2 {

@@ -127,8 +127,9 @@ func (r *request) addVersions(report *status.Status, states []*brokerState) {
 		r.notify(caution, "The servers run different versions.", "")
 	}
 	for _, g := range report.Groups {
-		if g.FormatLevelBlocked != "" {
-			r.notify(caution, "A format level cannot rise.", g.Name+": "+r.sentence(g.FormatLevelBlocked))
+		if g.HeartbeatElection != "" {
+			r.notify(caution, "A broker group elects as Apache RocketMQ does, until you replace these servers.",
+				g.Name+": "+g.HeartbeatElection)
 		}
 	}
 	r.addTable("Versions", "servers", t)

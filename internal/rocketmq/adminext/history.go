@@ -92,6 +92,4 @@ type History struct {
 	Events []Event `json:"events"` // The newest comes first.
 	// More is set if the query selects older events too.
 	More bool `json:"more"`
-	// Off is set if the format level of the group is too low for a history.
-	Off bool `json:"off"`
 }

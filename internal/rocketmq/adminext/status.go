@@ -57,10 +57,10 @@ type BrokerStatus struct {
 	NewestRecordMs int64
 	WasInSync      bool
 
-	FormatLevel        header.Opt[int64]
-	MaxFormatLevel     int64
-	FormatLevelBlocked string // Why the level cannot rise.
-	UpgradeUnfinished  bool
+	FormatLevel       header.Opt[int64]
+	MaxFormatLevel    int64
+	HeartbeatElection string // See HeartbeatElectionKey.
+	UpgradeUnfinished bool
 
 	OldestMessageMs              int64
 	LogStart, LogEnd             header.Opt[int64]
@@ -139,7 +139,7 @@ func DecodeBrokerStatus(t StatusTable) BrokerStatus {
 		SettingsUnlogged: t["settingsUnlogged"], WeakProtection: t["weakProtection"],
 
 		FormatLevel: t.Int("formatLevel"), MaxFormatLevel: t.Int(MaxLevelKey).V,
-		FormatLevelBlocked: t["formatLevelBlocked"], UpgradeUnfinished: t[UnfinishedKey] != "",
+		HeartbeatElection: t[HeartbeatElectionKey], UpgradeUnfinished: t[UnfinishedKey] != "",
 
 		LogStart: t.Int("commitLogMinOffset"), OldestMessageMs: t.Int("earliestMessageTimeStamp").V,
 		LogEnd: t.Int("commitLogMaxOffset"), UnconfirmedBytes: t.Int("dispatchBehindBytes"),

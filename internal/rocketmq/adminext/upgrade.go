@@ -24,10 +24,13 @@ func (u Upgrade) Target() (format.Level, error) {
 	return level, level.Check()
 }
 
-// Keys of a broker's runtime table. Releases below format level 4 have neither.
+// Keys of a broker's runtime table.
 const (
 	// MaxLevelKey holds the highest format level that the broker supports.
 	MaxLevelKey = "maxFormatLevel"
 	// UnfinishedKey is "true" while the broker's group is below that level.
 	UnfinishedKey = "upgradeUnfinished"
+	// HeartbeatElectionKey names the servers of Apache RocketMQ for whose sake the broker's group elects its
+	// master by heartbeats, as that product does. It is missing if there are none.
+	HeartbeatElectionKey = "heartbeatElection"
 )

@@ -65,7 +65,6 @@ func open(t *testing.T, root string) *fixture {
 
 func filled(t *testing.T) *fixture {
 	f := open(t, t.TempDir())
-	check.NoError(t, f.store.RaiseLevel(format.Level2))
 	f.write()
 	return f
 }
@@ -121,7 +120,7 @@ func TestProjectionOutlivesTheLogAndStopsAtTheConfirmOffset(t *testing.T) {
 	check.NoError(t, restore(f.readAll(id), root, nil))
 
 	got := open(t, root)
-	if st := got.store; st.Log.Min() != start || st.Confirmed() != end || st.Level() != format.Level2 {
+	if st := got.store; st.Log.Min() != start || st.Confirmed() != end || st.Level() != format.Oldest {
 		t.Errorf("log %d to %d at level %d, want %d to %d", st.Log.Min(), st.Confirmed(), st.Level(), start, end)
 	}
 	if string(got.history.offsets) != want {

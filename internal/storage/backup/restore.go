@@ -56,7 +56,7 @@ func Restore(in io.Reader, cfg store.Config, log *zap.Logger, progress Progress)
 		if err = fill(st, d); err == nil {
 			m.ColdSegments, err = inherit(st)
 		}
-		if err == nil && st.Level() >= format.Level4 {
+		if err == nil && m.Level >= format.Level4 { // An older log has no settings.
 			err = vfs.OS{}.WriteFileAtomic(st.Dir(format.SettingsFile), []byte(format.RestoredSettings))
 		}
 		err = errors.Join(err, st.Close())
@@ -104,7 +104,7 @@ func inherit(st *store.Store) (int, error) {
 		return 0, nil
 	}
 	op := cold.InheritOp(c)
-	if err := errors.Join(st.RaiseLevel(op.Level()), st.Promote()); err != nil {
+	if err := st.Promote(); err != nil {
 		return 0, err
 	}
 	if err := st.Propose(nil, state.ColdOp(op.Encode())); err != nil {

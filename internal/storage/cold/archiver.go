@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/cold/objstore"
 )
 
@@ -210,13 +209,10 @@ func (a *Archiver) newKey(base int64) string {
 	return fmt.Sprintf("%s%020d-%s", a.prefix(), base, strings.ToLower(rand.Text()))
 }
 
-// add lists an uploaded object. A log below level 3 does without the deletions of topics.
+// add lists an uploaded object.
 func (a *Archiver) add(o *object) error {
 	for _, deletion := range o.deletions {
-		err := a.Commit(Op{OpDeleteTopic, Segment{Key: deletion.Topic, Base: deletion.At}})
-		if errors.Is(err, format.ErrTooLow) {
-			break
-		} else if err != nil {
+		if err := a.Commit(Op{OpDeleteTopic, Segment{Key: deletion.Topic, Base: deletion.At}}); err != nil {
 			return err
 		}
 	}

@@ -17,7 +17,6 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/cold/objstore"
 	"github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -43,7 +42,6 @@ type group struct {
 	policy Policy
 	logs   *observer.ObservedLogs
 	ops    []string // committed in the present step
-	level  format.Level
 
 	catalog                *Catalog
 	oldest, sealed, pinned int64
@@ -94,9 +92,6 @@ func (g *group) Get(ctx context.Context, key string, offset, n int64) (io.ReadCl
 }
 
 func (g *group) commit(op Op) error {
-	if op.Level() > g.level {
-		return format.ErrTooLow
-	}
 	names := "- begin plan add expire retire deleted giveUp - - - - - deleteTopic replace"
 	g.ops = append(g.ops, strings.Fields(names)[op.Kind])
 	g.catalog = g.catalog.Apply(check.Must(DecodeOp(op.Encode())), 1)
@@ -108,7 +103,7 @@ func scenario(t *testing.T, name string, uploaded int64, test func(*testing.T, *
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			g := &group{
-				Mem: objstoretest.NewMem(), t: t, policy: Policy{RepairWait: time.Minute}, level: format.Level3,
+				Mem: objstoretest.NewMem(), t: t, policy: Policy{RepairWait: time.Minute},
 				catalog: new(Catalog), sealed: uploaded * segmentBytes, pinned: math.MaxInt64,
 				damaged: map[int64]error{},
 			}
@@ -221,10 +216,6 @@ func TestUpload(t *testing.T) {
 			return nil
 		}))
 		check.Equal(t, "entries", fmt.Sprint(entries), "[6 6 7 7 8 8 9 9 10 10 11 11]")
-	})
-	scenario(t, "does without deletions below level 3", 1, func(_ *testing.T, g *group) {
-		g.level, g.sealed = format.Level2, 2*segmentBytes
-		g.steps("plan", "add")
 	})
 	for _, at := range []int64{0, frameSize, math.MaxInt64} {
 		scenario(t, fmt.Sprint("is not listed with a wrong byte at ", at), 0, func(t *testing.T, g *group) {

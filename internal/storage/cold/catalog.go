@@ -5,10 +5,8 @@ import (
 	"math"
 	"slices"
 	"sort"
-	"strings"
 
 	"github.com/castor-mq/castor/internal/base/codec"
-	"github.com/castor-mq/castor/internal/format"
 )
 
 // Segment describes the object of one CommitLog segment.
@@ -126,15 +124,6 @@ type Op struct {
 
 // InheritOp returns the operation with which a restored log continues.
 func InheritOp(c *Catalog) Op { return Op{OpInherit, Segment{End: c.End}} }
-
-// Level returns the format level that a log needs for the operation.
-func (op Op) Level() format.Level {
-	writesPartial := strings.HasSuffix(op.Key, partialSuffix) && op.Kind != OpDeleted
-	if op.Kind >= OpGiveUp || writesPartial {
-		return format.Level3
-	}
-	return format.Level2
-}
 
 // Apply returns the catalog after the operation at a log offset. Outdated ones have no effect.
 func (c *Catalog) Apply(op Op, at int64) *Catalog {

@@ -15,7 +15,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/cold/objstore"
 	"github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -278,21 +277,12 @@ func TestLevel3IsEncodedOnlyWhenUsed(t *testing.T) {
 	if extra := sampleCatalog().appendLevel3(nil); len(extra) > 0 {
 		t.Errorf("a catalog of level 2 ends with %x", extra)
 	}
-	for op, want := range map[*Op]format.Level{
-		{OpAdd, Segment{Key: "a"}}:                  format.Level2,
-		{OpPlan, Segment{Key: "a" + partialSuffix}}: format.Level3,
-		{Kind: OpGiveUp}:                            format.Level3,
-	} {
-		if op.Level() != want {
-			t.Errorf("%+v has level %d", op, op.Level())
-		}
-	}
 }
 
 func TestReplacementHasTheSameEffectAfterAnAdoption(t *testing.T) {
 	partial := Segment{Key: "a" + partialSuffix, Base: 10, End: 20, Holes: []Hole{{11, 12}}}
 	replace, err := DecodeOp(Op{OpReplace, partial}.Encode())
-	if err != nil || replace.Level() != format.Level3 {
+	if err != nil {
 		t.Fatalf("%+v, %v", replace, err)
 	}
 	partial.AddedAt = 51

@@ -21,8 +21,8 @@ type Projection interface {
 	// Name identifies the projection on disk and in snapshots.
 	Name() string
 
-	// Level returns the lowest format level whose logs can hold its records. A replica of a lower level
-	// does not know the projection, and refuses a snapshot that has it.
+	// Level returns the lowest format level whose logs can hold its records. A store of a lower level
+	// has no files for the projection, and has lost none.
 	Level() format.Level
 
 	// Open loads the last checkpoint from dir, which exists and belongs to the projection. It

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/lifecycle"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/cold"
 	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
@@ -232,7 +231,7 @@ func (t *Tier) Current() (c *cold.Catalog, resets int64) {
 func (t *Tier) Replace(f func() error) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.replacing.Store(t.inUse(t.Catalog()) || t.Level() >= format.Level4)
+	t.replacing.Store(true)
 	defer t.replacing.Store(false)
 	t.Log.Resets.Add(1)
 	return f()

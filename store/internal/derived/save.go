@@ -11,7 +11,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/format"
 )
 
 const (
@@ -65,9 +64,6 @@ func (d *Files) save(sync bool, saveQueues func(at int64) (int64, error)) (err e
 	if invariant.Enabled && d.Log.Dead() == nil { // A failed reset leaves the offsets of the old log.
 		synced := d.Log.Flushed()
 		invariant.Check(at <= synced, "saving up to %d, but the log is synced up to %d", at, synced)
-	}
-	if d.Level() >= format.Level5 {
-		d.Queues.AllowSplitSummary()
 	}
 	hard, err := saveQueues(at)
 	if err != nil || hard == incomplete {

@@ -7,7 +7,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/tablefile"
 )
@@ -31,7 +30,7 @@ func (d *Dir) RaiseLevel(level format.Level) error {
 	if level <= d.Level() {
 		return nil
 	}
-	if err := d.writeLevel(d.FS, level); err != nil {
+	if err := d.writeLevel(level); err != nil {
 		return fmt.Errorf("raise the store to format level %d: %w", level, err)
 	}
 	d.level.Store(uint32(level))
@@ -43,8 +42,8 @@ func (d *Dir) RaiseLevel(level format.Level) error {
 // is changed, and changes none.
 //
 // The checkpoint has a copy of the level, or 0. The level never falls, so a file that states a lower one
-// or none is lost, outdated or damaged, and the copy counts. Snapshots would otherwise leave out the
-// projections of higher levels.
+// or none is lost, outdated or damaged, and the copy counts. Recovery would otherwise take the store
+// for an older one, and expect less of its files.
 func (d *Dir) LoadLevel(copied format.Level) error {
 	level, err := d.readLevel()
 	if errors.Is(err, tablefile.ErrDamaged) && copied >= format.Level1 {
@@ -81,9 +80,10 @@ func (d *Dir) RestoreLevel() error {
 	}
 	d.Logger.Warn("the file with the store's format level was lost or damaged, and is restored from the checkpoint",
 		zap.String("file", d.Path(levelFile)))
-	return d.writeLevel(d.ReserveFS(), d.Level())
+	return d.writeLevel(d.Level())
 }
 
-func (d *Dir) writeLevel(fsys vfs.FS, level format.Level) error {
-	return fsys.WriteFileAtomic(d.Path(levelFile), fmt.Appendf(nil, "%d\n", level))
+// writeLevel may draw on the reserve, because an older store cannot start without a new level.
+func (d *Dir) writeLevel(level format.Level) error {
+	return d.ReserveFS().WriteFileAtomic(d.Path(levelFile), fmt.Appendf(nil, "%d\n", level))
 }

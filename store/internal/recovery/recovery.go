@@ -93,6 +93,9 @@ func (r *Recovery) Begin(folders *logdir.Set, stateFile string) error {
 // is Castor's, and has lost its checkpoint.
 func (r *Recovery) mayBeJavaStore() bool { return r.Level() == format.Level1 || r.HasJavaAbort() }
 
+// FromJava returns the argument of RecoverLog.
+func (r *Recovery) FromJava() bool { return r.java }
+
 // RecoverLog marks the store as open, finds the end of the log, and cuts off a torn record. java
 // says that the metadata of a Java broker is being imported.
 func (r *Recovery) RecoverLog(java bool) error {

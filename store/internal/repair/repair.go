@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"path/filepath"
 
 	"go.uber.org/zap"
@@ -68,19 +67,6 @@ func (r *Repairer) repairSegment(ctx context.Context, damaged int64, fetch Fetch
 			return err
 		}
 		repaired = at
-	}
-	r.reportRepair(job)
-	return nil
-}
-
-// RepairUnrecovered replaces the records around an offset of a log that recovery has refused.
-func (r *Repairer) RepairUnrecovered(ctx context.Context, at int64, fetch Fetch) error {
-	// The end of the log is unknown, but the other replica returns only confirmed records.
-	r.Log.Confirmed.Store(math.MaxInt64)
-	job := r.newJob(at, fetch)
-	before, _, _ := r.findDamage(ctx, job.base, at)
-	if err := r.replace(ctx, job, before, at); err != nil {
-		return err
 	}
 	r.reportRepair(job)
 	return nil

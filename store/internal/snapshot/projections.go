@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/store/internal/derived"
 	"github.com/castor-mq/castor/store/internal/projections"
 )
@@ -18,11 +17,10 @@ import (
 //	4      CRC-32C of the snapshot so far
 const projectionsMagic = "castorpj"
 
-// projections writes the section. It leaves out the projections above the store's format level,
-// because a replica of that level would refuse them.
+// projections writes the section.
 func (out *writer) projections(files *derived.Files) error {
 	all := files.Projections.All
-	if len(all) == 0 || files.Level() < format.Level2 {
+	if len(all) == 0 {
 		return nil
 	}
 	files.Saving.Lock()
@@ -40,9 +38,6 @@ func (out *writer) projections(files *derived.Files) error {
 	}
 	out.raw([]byte(projectionsMagic))
 	for i, p := range all {
-		if files.Level() < p.Level() {
-			continue
-		}
 		out.chunk([]byte(p.Name()))
 		out.raw(be.AppendUint64(nil, uint64(max(at, p.From))))
 		if writes[i] != nil {

@@ -19,11 +19,10 @@ const base = parttest.SegmentSize
 // blob is the state of a projection.
 type blob struct {
 	projection.State
-	level format.Level
-	data  []byte
+	data []byte
 }
 
-func (b *blob) Level() format.Level      { return b.level }
+func (b *blob) Level() format.Level      { return format.Level2 }
 func (b *blob) Encode(dst []byte) []byte { return append(dst, b.data...) }
 
 func (b *blob) Decode(data []byte) error {
@@ -31,25 +30,25 @@ func (b *blob) Decode(data []byte) error {
 	return nil
 }
 
-// written returns a snapshot of a store with an expired queue, and a projection of each level.
-func written(t testing.TB, level format.Level, data []byte) []byte {
-	old := &blob{level: format.Level2}
-	d := parttest.New(t, projection.InMemory("old", old), projection.InMemory("new", &blob{level: format.Level3}))
-	old.data = data
+// written returns a snapshot of a store with an expired queue and a projection.
+func written(t testing.TB, name string, data []byte) []byte {
+	content := &blob{}
+	d := parttest.New(t, projection.InMemory(name, content))
+	content.data = data
 	parttest.Fill(t, d, base)
-	check.NoError(t, errors.Join(d.RaiseLevel(level), d.Queues.Preset("Expired", 3, 7, units.Unknown)))
+	check.NoError(t, d.Queues.Preset("Expired", 3, 7, units.Unknown))
 	var out bytes.Buffer
 	check.Must(Write(&out, d, base))
 	return out.Bytes()
 }
 
-func TestSnapshotAtLevel2SuitsAReplicaOfThatLevel(t *testing.T) {
+func TestSnapshotSuitsAReplicaThatKnowsItsProjections(t *testing.T) {
 	old, data := &blob{}, bytes.Repeat([]byte("several chunks"), 10_000)
 	replica := parttest.New(t, projection.InMemory("old", old))
-	_, err := Check(bytes.NewReader(written(t, format.Level3, data)), replica)
+	_, err := Check(bytes.NewReader(written(t, "new", data)), replica)
 	check.Equal(t, "an unknown projection is refused", errors.Is(err, ErrUnusable), true)
 
-	good := written(t, format.Level2, data)
+	good := written(t, "old", data)
 	check.Equal(t, "base", check.Must(Check(bytes.NewReader(good), replica)), base)
 	applied := check.Must(Install(bytes.NewReader(good), replica))
 	check.Equal(t, "offset of the projection", replica.Projections.Find("old").From, applied)
@@ -58,7 +57,7 @@ func TestSnapshotAtLevel2SuitsAReplicaOfThatLevel(t *testing.T) {
 }
 
 func TestEveryByteIsChecked(t *testing.T) {
-	good, replica := written(t, format.Level2, []byte("x")), parttest.New(t, projection.InMemory("old", &blob{}))
+	good, replica := written(t, "old", []byte("x")), parttest.New(t, projection.InMemory("old", &blob{}))
 	for i := range good {
 		flipped := bytes.Clone(good)
 		flipped[i] ^= 0x10
@@ -79,7 +78,7 @@ func TestQueueEntryKeepsItsFormat(t *testing.T) {
 }
 
 func FuzzSnapshot(f *testing.F) {
-	f.Add(written(f, format.Level2, []byte("x")))
+	f.Add(written(f, "old", []byte("x")))
 	replica := parttest.New(f, projection.InMemory("old", &blob{}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		got, err := Check(bytes.NewReader(b), replica)

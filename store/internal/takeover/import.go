@@ -5,8 +5,8 @@
 // the metadata imported. So a take-over has three steps:
 //
 //  1. Check refuses a store whose data would be hidden, before anything is changed.
-//  2. Begin reads the metadata, raises the format level, and saves what the folders of LMQs say
-//     before it removes them. Recovery then marks the checkpoint as importing, and replays the log.
+//  2. Begin reads the metadata, and saves what the folders of LMQs say before it removes them.
+//     Recovery then marks the checkpoint as importing, and replays the log.
 //  3. Finish appends the metadata and saves the store. Only then does it clear that mark and remove
 //     Java's abort file. A start that finds either of them repeats the import.
 //
@@ -22,7 +22,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/store/internal/derived"
 	"github.com/castor-mq/castor/store/internal/layout"
@@ -33,7 +32,7 @@ import (
 type Migration struct {
 	*derived.Files
 	// These are the settings of the same names in store.Config.
-	Replicated, Follower, DespiteLosses bool
+	Follower, DespiteLosses bool
 
 	// pending is empty except between Begin and Finish, when the store does not run yet.
 	pending javaImport
@@ -107,18 +106,6 @@ func (m *Migration) readMetadata(fresh, importing bool) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("take over the metadata of the Java broker: %w", err)
 	}
-	if slices.ContainsFunc(changes, func(c state.Change) bool { return c.Kind == state.KindQueueMappingPut }) {
-		if err := m.admitLevel3(first, "topicQueueMapping.json", "static topics"); err != nil {
-			return false, err
-		}
-	}
-	if slices.ContainsFunc(changes, func(c state.Change) bool {
-		return c.Kind == state.KindTopicPut && rocketmq.IsCompacted(c.TopicConfig.Attributes)
-	}) {
-		if err := m.admitLevel3(first, "topics.json", "compacted topics"); err != nil {
-			return false, err
-		}
-	}
 	im := javaImport{changes: changes, dropped: map[string]bool{}, configured: map[string]bool{}}
 	found := false
 	for _, f := range report.Files {
@@ -154,22 +141,7 @@ func (m *Migration) readMetadata(fresh, importing bool) (bool, error) {
 		maps.Copy(im.topics, im.configured)
 	}
 	m.pending = im
-	if m.usesLMQs() {
-		return true, m.admitLevel3(first, "lmqConsumerOffset.json", "LMQs or lite topics")
-	}
 	return true, nil
-}
-
-// admitLevel3 raises the store to the level of some topics in a file. A store that returns to a
-// replica group cannot decide that alone, because the group may have replicas of an earlier
-// release.
-func (m *Migration) admitLevel3(first bool, file, topics string) error {
-	if m.Level() < format.Level3 && m.Replicated && !m.Follower && !first {
-		return fmt.Errorf("%w: %s has %s, which need level 3, and this replica's broker group was at level %d; "+
-			"delete them on the Java broker, or upgrade every replica and take over with enableJavaReplication",
-			format.ErrTooLow, m.Path("config", file), topics, m.Level())
-	}
-	return m.RaiseLevel(format.Level3)
 }
 
 // Keeps tells whether the records of a topic get queues. Those of a topic that was deleted are

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store/internal/layout"
 	"github.com/castor-mq/castor/store/internal/parttest"
@@ -46,7 +45,6 @@ func TestOnlyDeletedTopicsLoseTheirQueues(t *testing.T) {
 
 func TestInterruptedImportIsRepeatedWithTheEndsOfLMQs(t *testing.T) {
 	m := begun(t, false)
-	check.Equal(t, "level", m.Level(), format.Level3)
 	check.NoError(t, m.WriteAbort())
 	check.Equal(t, "the error", m.Finish(func([]state.Change) error { return io.EOF }), io.EOF)
 	check.Equal(t, "repeated after a failure", check.Must(m.Begin(false)), true)

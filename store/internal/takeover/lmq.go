@@ -7,7 +7,6 @@ import (
 	"github.com/castor-mq/castor/store/internal/layout"
 	"github.com/castor-mq/castor/store/internal/units"
 	"github.com/castor-mq/castor/store/queue"
-	"github.com/castor-mq/castor/store/state"
 )
 
 // Java keeps each light message queue in a folder of consumequeue. Here they are a projection, so a
@@ -37,13 +36,6 @@ func (m *Migration) ReadLMQs() (found LMQs, _ error) {
 // lmqFolders returns the queues that are LMQs.
 func (m *Migration) lmqFolders() []*queue.Queue {
 	return slices.DeleteFunc(m.Queues.All(), func(q *queue.Queue) bool { return !m.IsLight(q.Topic) })
-}
-
-// usesLMQs reports whether a Java broker has LMQs, or offsets in them.
-func (m *Migration) usesLMQs() bool {
-	return len(m.lmqFolders()) > 0 || slices.ContainsFunc(m.pending.changes, func(c state.Change) bool {
-		return c.Kind == state.KindOffsetPut && m.IsLight(c.Topic)
-	})
 }
 
 // noteJavaLMQs writes javaLMQsFile. crashed says that the last broker did not stop in order.

@@ -223,7 +223,7 @@ class Walk(Apache):
             for controller in self.controllers:
                 controller.start(**self.page.keys("controllerStorePath", controllerStorePath=controller.store))
         self.await_whole_group()
-        self.await_status("format level 3")
+        wait("elections by reports", lambda: not self.group_status().get("heartbeatElection"), pause=0.5)
 
     def step7_proxies(self) -> None:
         assert self.proxy

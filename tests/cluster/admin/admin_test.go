@@ -236,7 +236,7 @@ func TestEveryCommand(t *testing.T) {
 	c.refused("joinCluster -b broker-a -t nobody", "knows no other broker group")
 	c.refused("assignBrokerName -b broker-a -a nobody:1", "has claimed the name")
 	c.must("dismissConflicts", "conflicts dismissed: 0")
-	c.must("finishUpgrade", "is at format level 7")
+	c.must("finishUpgrade", "is at format level 8")
 	c.covered()
 }
 

@@ -10,13 +10,13 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// unfinishedPair returns a master and a slave whose stores an earlier release has left at level 2.
+// unfinishedPair returns a master and a slave whose stores the latest release has left.
 func (c *cluster) unfinishedPair() (master, slave *node) {
 	master, slave = c.pair()
 	for _, n := range []*node{slave, master} {
-		n.awaitStatus("formatLevel", "7")
+		n.awaitStatus("formatLevel", "8")
 		n.stop()
-		oldstore.SetLevel(c.T, n.StorePath(), format.Level2)
+		oldstore.SetLevel(c.T, n.StorePath(), format.Oldest)
 	}
 	master.start(nil)
 	slave.start(nil)
@@ -35,13 +35,10 @@ func TestOnlyTheMasterFinishesAnUpgrade(t *testing.T) {
 			body, level string
 			want        code.Response
 		}{
-			{slave, `{"level":4}`, "2", code.SystemError},
-			{master, `{"level":200}`, "2", code.InvalidParameter},
-			{master, `{"level":4,"checkOnly":true}`, "2", code.Success},
-			{master, `{"level":4}`, "4", code.Success},
-			{master, `{"level":5}`, "5", code.Success},
-			{master, `{"level":6}`, "6", code.Success},
-			{master, `{"level":7}`, "7", code.Success},
+			{slave, `{"level":8}`, "7", code.SystemError},
+			{master, `{"level":200}`, "7", code.InvalidParameter},
+			{master, `{"level":8,"checkOnly":true}`, "7", code.Success},
+			{master, `{"level":8}`, "8", code.Success},
 		} {
 			master.awaitStatus("acknowledged", oneSlaveInSync)
 			got := step.to.call(code.FinishUpgrade, nil, []byte(step.body))
@@ -52,9 +49,9 @@ func TestOnlyTheMasterFinishesAnUpgrade(t *testing.T) {
 	})
 }
 
-func TestNewMasterOfJavaSlavesKeepsItsLevel(t *testing.T) {
+func TestNewMasterOfJavaSlavesStartsAtTheCurrentLevel(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		master := newCluster(t, nil).broker("a", "ASYNC_MASTER", 0, keys{"enableJavaReplication": "true"})
-		master.awaitStatus("upgradeUnfinished", "true")
+		master.awaitStatus("formatLevel", "8")
 	})
 }

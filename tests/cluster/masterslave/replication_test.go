@@ -150,7 +150,7 @@ func TestSlaveKeepsItsLogWhenTheMasterLosesItsDisk(t *testing.T) {
 			})
 		})
 		slave.holds(topic, "one")
-		slave.awaitStatus("formatLevel", "2")
+		slave.awaitStatus("formatLevel", "7")
 	})
 }
 

@@ -1,6 +1,8 @@
 package masterslave
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -17,16 +19,21 @@ func (n *node) awaitKey(line string) {
 	})
 }
 
-func TestReplicasThatDifferAtTheUpgradeKeepTheirValues(t *testing.T) {
+// The store of a Java broker has no rows of settings, and neither has one from before format level 4.
+func TestReplicasThatDifferAtTheMoveKeepTheirValues(t *testing.T) {
 	simnet.InVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t, keys{"inSyncReplicas": "2", "fileReservedTime": "100"})
-		master := c.broker("a", "SYNC_MASTER", 0, keys{"enableJavaReplication": "true", "flushDiskType": "SYNC_FLUSH"})
-		master.create()
+		master := c.broker("a", "SYNC_MASTER", 0, keys{"flushDiskType": "SYNC_FLUSH"})
 		master.stop()
-		master.start(keys{"enableJavaReplication": "false"})
+		master.Wipe(master.Server)
+		topics := filepath.Join(master.StorePath(), "config", "topics.json")
+		check.NoError(t, os.MkdirAll(filepath.Dir(topics), 0o700))
+		const table = `{"dataVersion":{"counter":3},"topicConfigTable":{"Old":{"topicName":"Old"}}}`
+		check.NoError(t, os.WriteFile(topics, []byte(table), 0o600))
+		master.start(nil)
+		master.create()
 		slave := c.broker("a", "SLAVE", 1, keys{"flushDiskType": "ASYNC_FLUSH"})
 		master.awaitStatus("acknowledged", oneSlaveInSync)
-		check.NoError(t, master.call(code.FinishUpgrade, nil, []byte(`{"level":4}`)).Err())
 		rows := ""
 		check.Eventually(t, "the equal values are logged", func() bool {
 			rows = string(master.call(code.SyncGroupSettings, nil, []byte(`{"group":"a"}`)).Body)

@@ -30,7 +30,7 @@
 //	disks       a group of three, one of which gets a short disk, bad files or an empty store
 //	fixed       a master and its slaves
 //	groups      two broker groups, and settings for the whole cluster
-//	upgrade     replicas that go from any earlier format level to the current one
+//	upgrade     replicas that go from the latest release's format level to the current one
 //	retention   disks of about a hundred segments, with timers and transactions that retention passes,
 //	            consumers just ahead of it, flipped bits, and sometimes a faulty bucket;
 //	            most runs have a kept topic, and half have slips of an operator

@@ -87,7 +87,7 @@ func (s *sim) clusterSettings() (settings []workload.Setting) {
 	}
 	slips := s.retention != nil && s.retention.slips > 0 // They change fileReservedTime by themselves.
 
-	if s.lossless && s.level == 0 && !slips { // Below format level 4, each replica has its own settings.
+	if s.lossless && !slips {
 		command := func(int) string { return "updateBrokerConfig -k fileReservedTime -v" }
 		add("fileReservedTime", 1, command, func(addr string, _ int) (int, error) {
 			keys, err := s.client.admin.BrokerConfig(ctx, addr)

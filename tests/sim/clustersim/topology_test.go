@@ -84,7 +84,7 @@ func drawTopology(rng *rand.Rand, profile string) topology {
 		t.neighbourReplicas = 1 + rng.IntN(min(2, 1+t.controllers))
 	case "upgrade":
 		t = topology{
-			level: pick(rng, earlierLevels()...), replicas: pick(rng, 2, 3), controllers: 1,
+			level: format.Oldest, replicas: pick(rng, 2, 3), controllers: 1,
 			syncFlush: t.syncFlush, maxDelay: t.maxDelay,
 		}
 	}

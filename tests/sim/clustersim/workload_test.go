@@ -31,12 +31,11 @@ func (s *sim) flows() ([]workload.Flow, []workload.Setting) {
 		if s.kinds != nil {
 			return name == mainFlow || slices.Contains(s.kinds, name)
 		}
-		return name == mainFlow || s.hasKind(name) && (!s.someKinds || s.rng.IntN(2) == 0)
+		return name == mainFlow || !s.someKinds || s.rng.IntN(2) == 0
 	}
 	flows := workload.Flows()
-	if s.level5 { // Until an upgrade is finished, no key can pass another.
-		usable := func(f workload.Flow) bool { return s.level == 0 || f.Name != "keyed" }
-		flows = append(flows, filter(workload.Level5Flows(), usable)...)
+	if s.level5 {
+		flows = append(flows, workload.Level5Flows()...)
 	}
 	flows = filter(flows, func(f workload.Flow) bool { return wanted(f.Name) })
 	settings := filter(workload.Settings(), func(v workload.Setting) bool { return wanted(v.Name) })

@@ -1,13 +1,11 @@
 package coldread
 
 import (
-	"fmt"
 	"strconv"
 	"strings"
 
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/state"
@@ -74,9 +72,6 @@ func (s *Service) SetLimits(properties []byte) error {
 				"the cold read threshold of %s must be a number of bytes, not %.40q", p.Key, p.Value)
 		}
 		changes = append(changes, state.ColdReadLimitPut(p.Key, limit))
-	}
-	if err := s.RequireLevel(format.Level2); err != nil {
-		return fmt.Errorf("cold read thresholds cannot be stored yet: %w", err)
 	}
 	return s.Journal.Active().Commit(changes...)
 }

@@ -20,7 +20,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/commitlog"
@@ -38,8 +37,6 @@ type Deps struct {
 	Tables    *state.Tables
 	CommitLog *commitlog.Log
 	Journal   *journal.Journal
-	// RequireLevel returns nil if records of a format level may be written. It may block.
-	RequireLevel func(format.Level) error
 }
 
 // Service is the flow control of one replica. It is safe for concurrent use.

@@ -17,7 +17,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/longlock"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -38,14 +37,13 @@ type marks struct {
 	// belongs to a new topic, whose predecessor a replica of an earlier release has deleted.
 	Below  int64  `json:"below"`
 	Ranges ranges `json:"ranges"`
-	// Accounted has, by queue id, the offset below which no letter can still be missed. It needs format level 7.
+	// Accounted has, by queue id, the offset below which no letter can still be missed.
 	Accounted map[int32]int64 `json:"accounted,omitempty"`
 }
 
 // Store is the part of store.Store that this package uses.
 type Store interface {
 	Confirmed() int64
-	Level() format.Level
 	MinOffset(q *queue.Queue) (int64, error)
 	KnownTimeAt(q *queue.Queue, offset int64) int64
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/kind"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -63,7 +62,7 @@ func (s *Service) accountFor(t *journal.Term, group string) error {
 	defer s.marking.Unlock()
 	k := account.Key{Group: group, Topic: message.DLQPrefix + group}
 	topic := s.Meta.Topic(k.Topic)
-	if topic == nil || s.Meta.Group(group) == nil || s.Store.Level() < format.Level7 {
+	if topic == nil || s.Meta.Group(group) == nil {
 		return nil
 	}
 	old, _ := markNotes.Get(s.Tables, k)

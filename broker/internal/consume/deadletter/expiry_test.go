@@ -6,7 +6,6 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokertest"
 	"github.com/castor-mq/castor/broker/internal/consume/account"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store/queue"
@@ -22,9 +21,8 @@ type fixture struct {
 	service *Service
 }
 
-func start(t *testing.T, level format.Level) fixture {
+func start(t *testing.T) fixture {
 	b := brokertest.New(t, nil)
-	check.NoError(t, b.RequireLevel(level))
 	b.Start()
 	b.PutGroup("g")
 	b.PutTopic(letters, 1)
@@ -53,7 +51,7 @@ func dismiss(begin, end int64) func(fixture) {
 func TestOnlyOpenLettersAreAnnouncedAndMissed(t *testing.T) {
 	type steps = []func(fixture)
 	looks := func(f fixture) { f.Commit(state.OffsetPut("w", letters, 0, 2)) }
-	defined := func(f fixture) { f.Definitions.Level = func() format.Level { return format.Level3 } }
+	defined := func(f fixture) { f.Definitions.Forked = func() bool { return true } }
 	handedOver := func(f fixture) { f.service.FirstKept = func(*queue.Queue) (int64, error) { return 5, nil } }
 	kept := func(f fixture) { f.service.KeptFrom = func(string) map[int32]int64 { return map[int32]int64{} } }
 	displaced := func(f fixture) { f.service.KeptFrom = func(string) map[int32]int64 { return map[int32]int64{0: 1} } }
@@ -72,7 +70,7 @@ func TestOnlyOpenLettersAreAnnouncedAndMissed(t *testing.T) {
 		"only looked at":            {steps{round, looks, expire(4)}, "missed 0-4, oldest 4"},
 		"handed over":               {steps{round, handedOver, round, expire(4)}, "oldest 5"},
 	} {
-		f := start(t, format.Level7)
+		f := start(t)
 		for _, step := range append(c.steps, round) {
 			step(f)
 		}
@@ -91,15 +89,9 @@ func TestOnlyOpenLettersAreAnnouncedAndMissed(t *testing.T) {
 	}
 }
 
-func TestNothingIsRecordedBelowFormatLevel7(t *testing.T) {
-	f := start(t, format.Level6)
-	round(f)
-	check.Equal(t, "noted", markNotes.Has(f.Store.State, account.Key{Group: "g", Topic: letters}), false)
-}
-
 func TestALetterThatAWorkerHasSkippedStaysOwed(t *testing.T) {
-	f := start(t, format.Level7)
-	f.Definitions.Level = func() format.Level { return format.Level3 } // Every group counts as defined.
+	f := start(t)
+	f.Definitions.Forked = func() bool { return true } // Every group counts as defined.
 	f.Commit(state.OffsetPut("w", letters, 0, 3))
 	dismiss(3, 4)(f)
 	q := f.Store.Queues.Get(letters, 0)

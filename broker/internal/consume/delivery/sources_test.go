@@ -50,13 +50,14 @@ func newFixture(t *testing.T, source string) *fixture {
 	table.Attach(b.Store, b.Jumping, nil)
 	b.Journal.Redirect(lmq.NewAppender(table, b.Store))
 	sessions := session.New(session.Deps{
-		Tables: b.Store.State, CommitLog: b.Store.Log,
+		FirstOffsets: brokertest.NoFirstOffsets,
+		Tables:       b.Store.State, CommitLog: b.Store.Log,
 		Config: b.Config, Clock: b.Clock, Log: b.Log, Journal: b.Journal, Meta: b.Meta,
 	})
 	f := &fixture{Broker: b, t: t, source: source, call: brokerapi.Call{MayBlock: true}}
 	f.pops = pop.New(pop.Deps{
 		Kept: f.Waiting,
-		Env:  b.Env, State: leases, Sessions: sessions, Offsets: b.Offsets, RequireLevel: b.RequireLevel,
+		Env:  b.Env, State: leases, Sessions: sessions, Offsets: b.Offsets,
 	})
 	f.lite = lite.New(lite.Deps{Env: b.Env, Table: table, Offsets: b.Offsets})
 	b.Journal.Register("pop", f.pops)

@@ -16,7 +16,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/limits"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -77,8 +76,6 @@ type Deps struct {
 	Rejected func(group, topic string, messages int64)
 	// Wake resumes the pulls that wait on a queue, or is nil.
 	Wake func(*queue.Queue)
-	// Level returns the format level of the store. If it is nil, resets cannot be undone.
-	Level func() format.Level
 }
 
 // Members is the part of session.Registry that this package uses.

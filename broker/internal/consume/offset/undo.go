@@ -10,7 +10,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/offset/position"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/state"
@@ -120,8 +119,6 @@ func (s *Service) keepsResets(group, topic string) error {
 		return meta.UnknownTopic(topic)
 	case !s.Meta.IsStored(topic) || s.Meta.IsImpliedGroup(group): // No deletion would end their notes.
 		return code.New(code.InvalidParameter, adminext.NoUndoRemark)
-	case s.Level == nil || s.Level() < format.Level4:
-		return code.New(code.RequestCodeNotSupported, "resets can be undone from format level 4 on")
 	}
 	return nil
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/session"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
+	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/queue"
@@ -69,20 +69,6 @@ func (s *Service) checkLimits(req *brokerapi.PopRequest) error {
 	return s.CheckLease(req.AttemptID, req.InvisibleMs)
 }
 
-func (m *master) requireLevel(mayBlock bool) error {
-	switch {
-	case m.levelReached.Load():
-		return nil
-	case !mayBlock:
-		return brokerapi.ErrWouldBlock
-	}
-	if err := m.RequireLevel(format.Level2); err != nil {
-		return code.New(code.SystemError, "POP is not available yet: %v", err)
-	}
-	m.levelReached.Store(true)
-	return nil
-}
-
 // Admit implements delivery.Source. It also lists the queues to read.
 func (r *request) Admit() error {
 	m := r.master
@@ -134,7 +120,7 @@ func (r *request) Admit() error {
 		r.share = m.Sessions.PopShare(r.Group, r.Call.Consumer(), r.Topic, r.subscription, r.QueueID < 0)
 	}
 	r.Key = pollKey{r.GroupQueue, r.mode, r.Ordered, r.share != nil && r.share.Yields, ""}
-	r.byKey = r.Ordered && m.ordersByKey(group)
+	r.byKey = r.Ordered && schema.OrdersByKey(group.Attributes)
 	r.maxAttempts = int64(rocketmq.MaxAttempts(group.RetryMaxTimes))
 	clear(r.yieldsAt)
 	r.listSources(topic, group)

@@ -40,11 +40,12 @@ func startForBenchmark(b *testing.B) (*brokertest.Broker, *pop.Service) {
 	leases := pop.NewState()
 	f := brokertest.New(b, nil, leases.Projection())
 	sessions := session.New(session.Deps{
-		Tables: f.Store.State, CommitLog: f.Store.Log,
+		FirstOffsets: brokertest.NoFirstOffsets,
+		Tables:       f.Store.State, CommitLog: f.Store.Log,
 		Config: f.Config, Clock: f.Clock, Log: f.Log, Journal: f.Journal, Meta: f.Meta,
 	})
 	s := pop.New(pop.Deps{
-		Env: f.Env, State: leases, Sessions: sessions, Offsets: f.Offsets, RequireLevel: f.RequireLevel,
+		Env: f.Env, State: leases, Sessions: sessions, Offsets: f.Offsets,
 		Kept: f.Waiting,
 	})
 	f.Journal.Register("pop", s)

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/store"
 )
@@ -96,9 +95,6 @@ func (o *javaOrder) offsets() []int64 {
 
 // appendOffline appends a batch to a store that is not running.
 func appendOffline(s *store.Store, b *batch) error {
-	if err := s.RaiseLevel(format.Level2); err != nil {
-		return err
-	}
 	var records journal.Records
 	b.encode(&records)
 	return records.Propose(s.ProposeBody, nil)

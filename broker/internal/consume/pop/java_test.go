@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/consume/pop"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -74,7 +73,7 @@ func TestImportJava(t *testing.T) {
 		f.putJava(timerTopic, "ck", `malformed`)
 		f.putJava("T2", "ck", `"so":8,"pt":~0000,"it":1000,"n":1`)
 		check.NoError(t, f.importJava())
-		check.Equal(t, "level and leases", fmt.Sprint(int(f.Store.Level()), f.service.Gauges().InFlight), "2 4")
+		check.Equal(t, "leases", f.service.Gauges().InFlight, 4)
 		f.pop(invisible(9000)).is("new")
 		check.Equal(t, "Java's handle", f.ack(ackAt("T", 4, startMs)), "ok")
 		f.Pass(time.Second)
@@ -113,9 +112,10 @@ func TestImportJava(t *testing.T) {
 		})
 	}
 	scenario(t, "refuses what it cannot read, and writes nothing without need", func(t *testing.T, f *fixture) {
+		end := f.Store.Log.Appended()
 		check.NoError(t, f.importJava())
 		check.NoError(t, f.exportJava(configDir))
-		check.Equal(t, "level", f.Store.Level(), format.Level1)
+		check.Equal(t, "the end of the log", f.Store.Log.Appended(), end)
 		f.write(orderFile, "{")
 		expectError(t, f.importJava(), "consumerOrderInfo.json: ")
 		f.write(orderFile+".bak", "{}")

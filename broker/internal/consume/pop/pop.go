@@ -3,7 +3,6 @@ package pop
 import (
 	"context"
 	"sync"
-	"sync/atomic"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/consume/delivery"
@@ -17,7 +16,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
-	"github.com/castor-mq/castor/internal/format"
 )
 
 const (
@@ -38,8 +36,6 @@ type Deps struct {
 	Kept     *waiting.Service
 	// MayPop reports whether a queue of a static topic has had its turn. It may be nil, and must not block.
 	MayPop func(group, topic string, queueID int32, ordered bool) bool
-	// RequireLevel returns nil if records of a format level may be written. It may block.
-	RequireLevel func(format.Level) error
 }
 
 // Service implements brokerapi.Popper and journal.MasterService. It is safe for concurrent use.
@@ -65,13 +61,11 @@ type master struct {
 	batcher   journal.Batcher
 	polls     *delivery.Pops[pollKey, *request]
 
-	levelReached  atomic.Bool
-	warnedOfLevel atomic.Bool
-	watched       watchedTopics     // Invariant: it counts the keys of watchers.
-	expired       lifecycle.Signal  // starts the reviver
-	joined        lifecycle.Signal  // starts saveMembers
-	sealed        batch             // belongs to the goroutine that flushes
-	retryOwners   meta.DerivedNames // belongs to adoptRetries
+	watched     watchedTopics     // Invariant: it counts the keys of watchers.
+	expired     lifecycle.Signal  // starts the reviver
+	joined      lifecycle.Signal  // starts saveMembers
+	sealed      batch             // belongs to the goroutine that flushes
+	retryOwners meta.DerivedNames // belongs to adoptRetries
 
 	mu      *sync.Mutex // State.mu, which guards the remaining fields
 	table   *lease.Table

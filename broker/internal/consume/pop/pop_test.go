@@ -19,7 +19,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
@@ -60,14 +59,15 @@ func scenario(t *testing.T, name string, test func(*testing.T, *fixture)) {
 				f.state.Projection())
 			f.JumpingClock = f.Jumping
 			f.sessions = session.New(session.Deps{
-				Tables: f.Store.State, CommitLog: f.Store.Log,
+				FirstOffsets: brokertest.NoFirstOffsets,
+				Tables:       f.Store.State, CommitLog: f.Store.Log,
 				Config: f.Config, Clock: f.Clock, Log: f.Log, Journal: f.Journal, Meta: f.Meta,
 			})
 			core, logs := observer.New(zap.WarnLevel)
 			f.Env.Log = zap.New(core)
 			f.Env.Removals = removal.NewLedger(f.Env.Log)
 			f.logs, f.service = logs, pop.New(pop.Deps{
-				Env: f.Env, State: f.state, Sessions: f.sessions, Offsets: f.Offsets, RequireLevel: f.RequireLevel,
+				Env: f.Env, State: f.state, Sessions: f.sessions, Offsets: f.Offsets,
 				Kept: f.Waiting,
 			})
 			f.Journal.Register("pop", f.service)
@@ -343,19 +343,6 @@ func TestLimitsOfARequest(t *testing.T) {
 			f.pop(c.good).is(nothing)
 			brokertest.Refused(t, f.pop(c.bad).err, c.code, c.text)
 		}
-	})
-	scenario(t, "format level", func(t *testing.T, f *fixture) {
-		f.send("a b")
-		f.LevelErr = format.ErrTooLow
-		brokertest.Refused(t, f.pop().err, code.SystemError, "POP is not available yet")
-		f.peek().is("a b")
-		f.LevelErr, f.call.MayBlock = nil, false
-		check.Equal(t, "without leave to block", f.pop().err, brokerapi.ErrWouldBlock)
-		f.call.MayBlock = true
-		f.pop(upTo(1)).is("a")
-		f.call.MayBlock = false
-		f.pop().is("b")
-		check.Equal(t, "level", f.Store.Level(), format.Level2)
 	})
 	scenario(t, "disk read without leave to block", func(t *testing.T, f *fixture) {
 		f.pop().is(nothing)

@@ -1,7 +1,6 @@
 package pop
 
 import (
-	"cmp"
 	"strings"
 	"sync"
 	"time"
@@ -10,7 +9,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/delivery"
 	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
 	"github.com/castor-mq/castor/broker/internal/consume/session"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
@@ -158,13 +156,7 @@ func (s *Service) serve(
 // Take implements delivery.Source.
 func (r *request) Take() (found bool, _ error) {
 	if r.mode == popping && r.concernsLMQ() {
-		err := r.master.Meta.RequireLevel(format.Level3, "Pops of LMQs and their groups", r.Call.MayBlock)
-		if err = cmp.Or(err, r.admitPosition()); err != nil {
-			return false, err
-		}
-	}
-	if r.mode == popping {
-		if err := r.master.requireLevel(r.Call.MayBlock); err != nil {
+		if err := r.admitPosition(); err != nil {
 			return false, err
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/delivery"
 	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
 	"github.com/castor-mq/castor/broker/internal/consume/session"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -35,9 +34,6 @@ func (r *request) admitMember(topic *body.TopicConfig, group *body.SubscriptionG
 	r.member = nil
 	if !schema.Broadcasts(group.Attributes) {
 		return nil
-	}
-	if err := m.Meta.RequireLevel(format.Level5, "Broadcasts to gRPC consumers", r.Call.MayBlock); err != nil {
-		return err
 	}
 	r.listSources(topic, group)
 	r.sources = slices.DeleteFunc(r.sources, func(s source) bool { return s.key.Topic != r.Topic })

@@ -11,7 +11,6 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/brokertest"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
@@ -76,7 +75,6 @@ func TestBroadcast(t *testing.T) {
 		twin.is("z")
 		f.Pass(saveInterval)
 		check.Equal(t, "the group's offset", f.committed("T"), -1)
-		check.Equal(t, "level", f.Store.Level(), format.Level5)
 	})
 	broadcast(t, "owes a new queue, and a new topic of the name, from the start", func(t *testing.T, f *fixture) {
 		a := f.joining("a")

@@ -5,28 +5,12 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
 	"github.com/castor-mq/castor/broker/internal/consume/session"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/remoting/body"
 )
 
 // maxLineReads bounds the reads of one queue in which a pop looks for a key that does not wait.
 const maxLineReads = 32
-
-// ordersByKey reports whether a group's ordered pops put new messages into lines. Replicas below
-// format level 5 could not apply that, so until then the order is by queue, which includes it.
-func (m *master) ordersByKey(group *body.SubscriptionGroupConfig) bool {
-	if !schema.OrdersByKey(group.Attributes) {
-		return false
-	}
-	available := m.Meta.RequireLevel(format.Level5, "Lines", false) == nil
-	if !available && !m.warnedOfLevel.Swap(true) {
-		m.Log.Warn("order.by=key needs format level 5; until castor upgrade finish, consumer groups order by queue")
-	}
-	return available
-}
 
 // collectByKey takes the heads that are due and then new messages. If all of those only join a line,
 // it reads on.

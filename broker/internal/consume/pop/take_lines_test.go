@@ -13,7 +13,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -25,7 +24,6 @@ import (
 var inOrder = ordered("")
 
 func (f *fixture) orderBy(value string) {
-	check.NoError(f.t, f.RequireLevel(format.Level5))
 	f.PutGroup("G", orderedBy(value))
 }
 
@@ -204,13 +202,6 @@ func TestOrderByKey(t *testing.T) {
 		check.Equal(t, "a stuck key", report(), fmt.Sprintf("1 2 [{T 0 1 a 2 0 %d}]", first.PopTimeMs))
 		check.Equal(t, "the head is leased", f.service.Delivery("G", "T", 0, 1).Leased, true)
 		check.Equal(t, "a3 waits for", *f.service.Delivery("G", "T", 0, 3).Behind, 1)
-	})
-	scenario(t, "needs format level 5", func(t *testing.T, f *fixture) {
-		f.PutGroup("G", orderedBy("key"))
-		f.sendKeyed("a1 b1")
-		f.pop(inOrder, upTo(1)).is("a1")
-		f.pop(inOrder).is(nothing)
-		check.Equal(t, "warnings", f.logs.FilterMessageSnippet("format level 5").Len(), 1)
 	})
 }
 

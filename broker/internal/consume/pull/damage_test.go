@@ -8,7 +8,6 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 )
@@ -66,7 +65,6 @@ func TestPeerSuppliesDamagedMessages(t *testing.T) {
 
 func TestPeerSuppliesAMessageWhoseTopicIsDamaged(t *testing.T) {
 	f := newFixture(t)
-	check.NoError(t, f.Store.RaiseLevel(format.Level4)) // Only a seal covers the topic.
 	at := f.Put("Orders", 0, "one")
 	intact := check.Must(f.Store.ReadIntact(nil, at, 1))
 	f.Damage(at, "Orders")

@@ -7,7 +7,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/offset"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store"
@@ -40,7 +39,7 @@ func (s *Service) noteFiltered(ctx context.Context, t *journal.Term) error {
 	for k := range latePulls.Keys(s.Tables) {
 		topic := s.Meta.Topic(k.Topic)
 		sub := s.Sessions.OnlyFilter(k.Group, k.Topic)
-		if topic == nil || sub == nil || sub.Err != nil || s.Store.Level() < format.Level7 || ctx.Err() != nil {
+		if topic == nil || sub == nil || sub.Err != nil || ctx.Err() != nil {
 			continue
 		}
 		owed := s.Offsets.FirstUncommitted(k.Group, k.Topic)(k.QueueID)

@@ -5,7 +5,6 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/consume/offset"
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/state"
@@ -35,16 +34,14 @@ func TestWhatAFilterHasRejectedIsNotOwed(t *testing.T) {
 		f.Put("T", 0, "B", message.PropTags, "B")
 		f.Put("T", 0, "B", message.PropTags, "B")
 		f.Commit(state.OffsetPut("G", "T", 0, c.committed), state.NotePut("T", "G", "filters", c.filters))
-		round := func(level format.Level, pulled int64) int64 {
-			check.NoError(t, f.RequireLevel(level))
+		round := func(pulled int64) int64 {
 			f.Commit(latePulls.Put(offset.Key{Group: "G", Topic: "T"}, note.Range{High: pulled}))
 			check.NoError(t, f.service.noteFiltered(t.Context(), f.Term))
 			return f.Offsets.FirstUncommitted("G", "T")(0)
 		}
-		owed := round(format.Level6, 5)
-		check.Equal(t, name+", at format level 6", owed, c.committed)
+		owed := c.committed
 		for _, pulled := range c.pulled {
-			owed = round(format.Level7, pulled)
+			owed = round(pulled)
 		}
 		check.Equal(t, name, owed, c.want)
 		check.Equal(t, name+", from the start", f.Store.State.PastFiltered("G", "T", 0, 0), 0)

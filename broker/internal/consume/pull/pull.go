@@ -23,7 +23,6 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/limits"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
@@ -40,7 +39,6 @@ const (
 // Store is the part of store.Store that this package uses.
 type Store interface {
 	Dispatched() int64
-	Level() format.Level
 	MinOffset(q *queue.Queue) (int64, error)
 	Read(p *store.Plan, q *queue.Queue, offset int64, lim store.Limits, f store.Filter, hot bool) error
 }

@@ -56,7 +56,8 @@ func newFixture(t *testing.T) *fixture {
 			Config: b.Config, Clock: b.Clock, Journal: b.Journal,
 		}),
 		Sessions: session.New(session.Deps{
-			Tables: b.Store.State, CommitLog: b.Store.Log,
+			FirstOffsets: brokertest.NoFirstOffsets,
+			Tables:       b.Store.State, CommitLog: b.Store.Log,
 			Config: b.Config, Clock: b.Clock, Log: b.Log, Journal: b.Journal, Meta: b.Meta,
 		}),
 	})

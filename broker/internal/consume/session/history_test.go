@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
-	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/broker/internal/brokertest"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/state"
@@ -67,11 +67,12 @@ func TestOvertakenHeartbeatDoesNotReviveAFilter(t *testing.T) {
 	narrow := func(s *conn, id string) {
 		check.Must(f.Heartbeat(brokerapi.Call{Session: s, MayBlock: true}, consumer(id, "G", tag("T", "a", 2))))
 	}
-	f.deps.Level = func() format.Level { // A heartbeat asks for it after it has changed the members.
-		f.deps.Level = nil
+	f.deps.FirstOffsets = func(string, body.ConsumeFromWhere) (none state.Starts) {
+		f.deps.FirstOffsets = brokertest.NoFirstOffsets
 		narrow(second, "d")
-		return format.Level1
+		return none
 	}
+	f.Commit(state.SubscriptionPut("G", "T", state.Subscription{Assigned: true})) // The next heartbeat replaces it.
 	narrow(first, "c")
 	f.awaitNotes()
 	next := f.replica()

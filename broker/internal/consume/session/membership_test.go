@@ -42,6 +42,7 @@ func newFixture(t *testing.T) *fixture {
 	r := New(Deps{
 		Tables: b.Store.State, CommitLog: b.Store.Log,
 		Config: b.Config, Clock: b.Clock, Log: zap.New(core), Journal: b.Journal, Meta: b.Meta,
+		FirstOffsets: brokertest.NoFirstOffsets,
 	})
 	b.Start()
 	b.PutTopic("T", 1)

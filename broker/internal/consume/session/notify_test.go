@@ -98,7 +98,7 @@ func TestSQLFiltersAreStoredForTools(t *testing.T) {
 		f.Unregister(s, "", "G")
 		f.notifyChanged()
 	}
-	beat(tag("U", "x", 1))()
+	beat(tag("T", "x", 0), tag("U", "x", 1))() // The first subscription to a topic is a record of its own.
 	step(0, "", beat(sql("Missing", "a=1", 1), sql("T", "a=", 1), tag("U", "x", 1)))
 	beat()()
 	step(1, "T@G:a=2:2:true", beat(sql("T", "a=2", 2)))

@@ -5,10 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
-	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/state"
 )
 
@@ -74,8 +72,6 @@ func TestNoteOfAnEarlierReleaseStaysValid(t *testing.T) {
 
 func TestNextMasterKnowsThatAReleaseWasReplaced(t *testing.T) {
 	f := newFixture(t)
-	f.deps.Level = func() format.Level { return format.Level6 }
-	f.deps.FirstOffsets = func(string, body.ConsumeFromWhere) (none state.Starts) { return none }
 	f.PutGroup("G")
 	former := f.arrive("c", "T")
 	f.arrive("d", "U")

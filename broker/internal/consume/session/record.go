@@ -3,7 +3,6 @@ package session
 import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/base/limits"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/message"
@@ -30,9 +29,7 @@ func (r *Registry) LastSubscription(group, topic string) state.Subscription {
 
 // records reports whether a group's subscription to a topic belongs in the replicated state.
 func (r *Registry) records(group, topic string, s *Settings) bool {
-	// The row needs format level 6, and the real log in place of an acting master's side log.
-	canStore := r.deps.Level != nil && r.deps.Level() >= format.Level6 && !r.deps.Journal.Forked()
-	if !canStore {
+	if r.deps.Journal.Forked() { // The row needs the real log in place of an acting master's side log.
 		return false
 	}
 	// The members of a broadcast keep their own offsets, so the broker owes their group nothing.

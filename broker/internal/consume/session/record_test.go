@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
@@ -15,7 +14,6 @@ func TestOnlyTheFirstSubscriptionSetsItsStart(t *testing.T) {
 	at := func(offset int64) state.Starts { return state.EncodeStarts(map[int32]int64{0: offset}) }
 	for old, want := range map[state.Subscription]int64{{Starts: at(3)}: 3, {Assigned: true}: 9} {
 		f := newFixture(t)
-		f.deps.Level = func() format.Level { return format.Level6 }
 		f.deps.FirstOffsets = func(string, body.ConsumeFromWhere) state.Starts { return at(9) }
 		f.PutGroup("G")
 		f.Commit(state.SubscriptionPut("G", "T", old))
@@ -27,7 +25,6 @@ func TestOnlyTheFirstSubscriptionSetsItsStart(t *testing.T) {
 
 func TestANamedGroupSubscribesFromTheFirstMessage(t *testing.T) {
 	f := newFixture(t)
-	f.deps.Level = func() format.Level { return format.Level7 }
 	f.deps.FirstOffsets = func(_ string, from body.ConsumeFromWhere) state.Starts { return state.Starts(from) }
 	f.PutTopic("T", 1, func(c *body.TopicConfig) { c.Attributes[schema.KeepFor] = "G" })
 	for group, want := range map[string]body.ConsumeFromWhere{

@@ -18,7 +18,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/longlock"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/message/filter"
@@ -38,8 +37,6 @@ type Deps struct {
 	Journal   *journal.Journal
 	Meta      *meta.Catalog
 	Refusals  *limits.Refusals
-	// Level returns the format level of the store. If it is nil, subscriptions are not recorded.
-	Level func() format.Level
 	// FirstOffsets returns where a group would start the queues of a topic now.
 	FirstOffsets func(topic string, from body.ConsumeFromWhere) state.Starts
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -117,7 +116,6 @@ func TestAConsumerThatAssignsItsQueuesIsNotAskedForItsStart(t *testing.T) {
 
 func TestAPullConsumerIsJudgedByItsPullsWhateverWasRecorded(t *testing.T) {
 	f := newFixture(t)
-	f.deps.Level = func() format.Level { return format.Level6 }
 	recorded := state.Subscription{Pushed: true}
 	f.Commit(state.SubscriptionPut("G", "T", recorded), state.SubscriptionPut("G", "U", recorded))
 	f.commitAll("G")

@@ -8,7 +8,6 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokertest"
 	"github.com/castor-mq/castor/broker/internal/kind/waiting"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/state"
@@ -28,7 +27,6 @@ func (k *keeper) FirstOwed(string) map[int32]int64 { return k.owed }
 
 func startKeeper(t *testing.T) *keeper {
 	k := &keeper{Broker: brokertest.New(t, nil), t: t}
-	check.NoError(t, k.RequireLevel(format.Level7))
 	k.Store.Copies = k.Waiting
 	k.Waiting.Unread = k
 	k.Waiting.Attach(func() []waiting.Queue {

@@ -16,8 +16,6 @@
 // Only the mark lifts the pin. A crash between the two therefore loses nothing, and a message that
 // cannot be copied needs no record of its own.
 //
-// Both records need format level 4. Below that level nothing is pinned or refused.
-//
 //	record.go   the records
 //	table.go    the projection, which finds the newest copy of a message
 //	service.go  the pin, and the reading of a message

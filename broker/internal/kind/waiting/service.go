@@ -15,7 +15,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/limits"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/copies"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/internal/storage/removal"
@@ -36,7 +35,7 @@ type Queue struct {
 	// Leased means that consumers have received the messages. Otherwise Ranges has one element,
 	// which reaches to the end of the queue.
 	Leased bool
-	// Unread means that consumers read the copies. That needs format level 6.
+	// Unread means that consumers read the copies.
 	Unread bool
 	// Copies below this log offset are deleted.
 	floor int64
@@ -62,7 +61,6 @@ func keyOf(q *queue.Queue) queueKey { return queueKey{q.Topic, q.ID} }
 // Store is the part of store.Store that this package uses.
 type Store interface {
 	Dispatched() int64
-	Level() format.Level
 	MinPhyOffset() int64
 	MinOffset(q *queue.Queue) (int64, error)
 	SearchLog(ctx context.Context, topic string, in state.LogRanges, found func(phy int64) error) error
@@ -138,7 +136,7 @@ func (s *Service) Attach(list func() []Queue) {
 
 // waiting lists the messages to keep. There are none unless the master can copy them.
 func (s *Service) waiting() []Queue {
-	if s.Store.Level() < format.Level4 || s.Pins.FollowsJava.Load() {
+	if s.Pins.FollowsJava.Load() {
 		return nil
 	}
 	list := s.trimUnread(s.list())

@@ -11,7 +11,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/limits"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/queue"
@@ -58,9 +57,6 @@ type usage struct {
 // Admit returns the reason why a message with this many bytes of body and properties may not wait,
 // if there is one. delay is that of its level, or 0. It does not block.
 func (s *Service) Admit(owner limits.Owner, bytes int, delay time.Duration, retry bool) error {
-	if s.Store.Level() < format.Level4 {
-		return nil
-	}
 	size, err := s.SizeOfCopy(bytes)
 	if err != nil {
 		return err

@@ -15,7 +15,6 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/unsupported"
 	"github.com/castor-mq/castor/internal/storage/tablefile"
@@ -76,9 +75,6 @@ func (c *JavaConverter) importTopic(s *store.Store, name string) error {
 	isCurrent := t.status == ready || exportIsGone
 	if known && isCurrent {
 		return nil
-	}
-	if err := s.RaiseLevel(format.Level3); err != nil {
-		return err
 	}
 	var ids []int32
 	for _, q := range queuesOf(s.Queues, name) {

@@ -12,7 +12,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/message"
@@ -29,14 +28,11 @@ const maxPause = 10 * time.Second
 // agesIntervalMs is the least time between two records of the ages.
 const agesIntervalMs = 60_000
 
-var errLevel = errors.New("the topic is not compacted below format level 3: run mqadmin updateTopic --keep on it")
-
 // Store is the part of store.Store that this package uses.
 type Store interface {
 	Deleted(phy int64) bool
 	Dispatched() int64
 	Record(phy int64, buf []byte, v *message.View) ([]byte, error)
-	Level() format.Level
 	OffsetByTime(q *queue.Queue, ms int64, b store.Boundary) (int64, error)
 	Sync() error
 }
@@ -120,9 +116,6 @@ func (s *Service) settle(term *journal.Term, names []string) (failure error) {
 }
 
 func (s *Service) adopt(term *journal.Term, config *body.TopicConfig) error {
-	if s.Store.Level() < format.Level3 {
-		return errLevel
-	}
 	if err := term.Confirm(); err != nil { // The record that creates the topic may be half applied.
 		return err
 	}

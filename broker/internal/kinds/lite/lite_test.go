@@ -111,12 +111,6 @@ func (f *fixture) expect(want string) {
 	check.Equal(f.t, "popped", f.await(f.pop(nil, time.Minute)), outcome{text: want})
 }
 
-func TestSubscriptionNeedsFormatLevel3(t *testing.T) {
-	f := newFixture(t)
-	f.LevelErr = errors.New("upgrade replica 2")
-	brokertest.Refused(t, f.subscribe(), code.SystemError, "upgrade replica 2")
-}
-
 func TestPopIsAnsweredOnlyWhenItsLeaseIsConfirmed(t *testing.T) {
 	f := start(t)
 	f.send("a:0")

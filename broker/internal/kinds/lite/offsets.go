@@ -5,7 +5,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/kinds/lmq"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/base/limits"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/state"
@@ -18,11 +17,10 @@ type Offsets struct {
 	Meta  *meta.Catalog
 }
 
-// Keeps implements offset.Keeper. Below format level 3 no replica may be sent an operation.
+// Keeps implements offset.Keeper.
 func (o Offsets) Keeps(k offset.Key) bool {
 	parent, _, ok := rocketmq.SplitLiteQueue(k.Topic)
-	return ok && k.QueueID == 0 && meta.LiteGroupOf(o.Meta.Group(k.Group)).Parent == parent &&
-		o.Meta.RequireLevel(format.Level3, "Lite topics", false) == nil
+	return ok && k.QueueID == 0 && meta.LiteGroupOf(o.Meta.Group(k.Group)).Parent == parent
 }
 
 // Offset implements offset.Keeper.

@@ -9,7 +9,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/kinds/lmq"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -54,9 +53,6 @@ type loser struct {
 func (s *Service) Subscribe(call brokerapi.Call, entries []body.LiteSubscriptionDTO, done func(error)) error {
 	m, err := s.accepting()
 	if err != nil {
-		return err
-	}
-	if err := s.Meta.RequireLevel(format.Level3, "Lite topics", call.MayBlock); err != nil {
 		return err
 	}
 	c := &change{master: m, call: &call}

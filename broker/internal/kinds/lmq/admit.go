@@ -7,7 +7,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/kind"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
@@ -33,9 +32,6 @@ func (a Admission) Admit(m *kind.Send) error {
 	namesLMQ := queues != nil || liteTopic != nil || direct
 	if !namesLMQ || rocketmq.IsGroupTopic(topic) {
 		return nil
-	}
-	if err := a.Meta.RequireLevel(format.Level3, "Light message queues and lite topics", m.MayBlock); err != nil {
-		return err
 	}
 	if a.Meta.QueueMapping(topic) != nil {
 		return code.New(code.MessageIllegal, "the static topic %s can have neither LMQs nor lite topics", topic)

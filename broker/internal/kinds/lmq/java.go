@@ -9,7 +9,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store"
@@ -55,11 +54,6 @@ func (c JavaConverter) ImportJava(s *store.Store) error {
 		return err
 	}
 	queues := c.Table.extents(s.State)
-	if len(queues) > 0 {
-		if err := s.RaiseLevel(format.Level3); err != nil {
-			return err
-		}
-	}
 	deletions, err := c.deletions(queues, files)
 	if err == nil {
 		err = commit(s, deletions)
@@ -79,9 +73,6 @@ func (c JavaConverter) ImportJava(s *store.Store) error {
 func commit(s *store.Store, changes []state.Change) error {
 	if len(changes) == 0 {
 		return nil
-	}
-	if err := s.RaiseLevel(format.Level3); err != nil {
-		return err
 	}
 	var record []byte
 	for i, c := range changes {

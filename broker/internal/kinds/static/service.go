@@ -24,7 +24,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/message"
@@ -73,10 +72,9 @@ type Deps struct {
 	Locker   brokerapi.Locker
 	Refusals *limits.Refusals
 	// Client signs requests with the broker's own credentials.
-	Client       cluster.Transport
-	NameServers  func() []string
-	Addr         func() string // Of this broker.
-	RequireLevel func(format.Level) error
+	Client      cluster.Transport
+	NameServers func() []string
+	Addr        func() string // Of this broker.
 }
 
 // Service is safe for concurrent use. It must be registered as a journal.MasterService.

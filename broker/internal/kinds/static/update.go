@@ -10,7 +10,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/message"
@@ -114,9 +113,6 @@ func (s *Service) commit(topic *body.TopicConfig, decide func(old *Mapping) (*Ma
 		}
 		if err != nil {
 			return code.New(code.SystemError, "%v", err)
-		}
-		if err := s.deps.RequireLevel(format.Level3); err != nil {
-			return code.New(code.SystemError, "static topics are not available yet: %v", err)
 		}
 		if v != nil {
 			err = s.raise(v, term, m)

@@ -8,7 +8,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/consume/delivery"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/produce"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -25,18 +24,10 @@ func startService(t *testing.T) (*brokertest.Broker, *Service) {
 		Tables: b.Store.State, Queues: b.Store.Queues,
 		Config: b.Config, Clock: b.Clock, Store: b.Store, Journal: b.Journal, Meta: b.Meta,
 		IsDiverted: produce.IsDiverted,
-		Polls:      delivery.NewPulls(b.Clock, nil, nil), RequireLevel: b.RequireLevel, Kept: b.Waiting,
+		Polls:      delivery.NewPulls(b.Clock, nil, nil), Kept: b.Waiting,
 	})
 	b.Start()
 	return b, s
-}
-
-func TestStaticTopicsNeedTheirLevel(t *testing.T) {
-	b, s := startService(t)
-	b.LevelErr = format.ErrTooLow
-	err := s.Update(sampleTopic, sample(), false)
-	check.Equal(t, "the refusal names them", err != nil && strings.Contains(err.Error(), "static topics"), true)
-	check.Equal(t, "topic", b.Meta.Topic("T"), nil)
 }
 
 func TestNothingFollowsAnUnconfirmedMapping(t *testing.T) {

@@ -12,7 +12,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/kinds/timer/index"
 	"github.com/castor-mq/castor/internal/base/fastjson"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -42,9 +41,6 @@ type conversion struct {
 }
 
 func (c *conversion) appendDraft() error {
-	if err := c.store.RaiseLevel(format.Level2); err != nil {
-		return err
-	}
 	end, err := c.write(&c.draft, c.store.AppendCopies)
 	if err != nil || end-c.store.Dispatched() < conversionBatchBytes {
 		return err

@@ -18,7 +18,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/kinds/timer"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/limits"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -174,8 +173,6 @@ func TestSchedule(t *testing.T) {
 		m.setRoom(3*weight-1, pins.Unlimited)
 		brokertest.Refused(t, schedule(), code.ServiceNotAvailable, "[QUOTA]timer message is under flow control")
 		check.Must(m.service.Schedule("T", at(9), false)) // Another owner still has room.
-		m.LevelErr = format.ErrTooLow
-		brokertest.Refused(t, schedule(), code.ServiceNotAvailable, "not available yet")
 		check.Must(m.service.Schedule("T", at(0), false))
 		m.Configure(func(c *conf.Broker) { c.TimerWheelEnable = false })
 		brokertest.Refused(t, schedule(), code.SystemError, "timerWheelEnable is false")

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
@@ -118,7 +117,6 @@ func (m *master) pendingKeys() string {
 func TestJavaFiles(t *testing.T) {
 	scenario(t, "import skips what Java's checkpoint has passed by a minute", func(t *testing.T, m *master) {
 		check.NoError(t, m.state.ImportJava(m.Store))
-		check.Equal(t, "level without timers", m.Store.Level(), format.Level1)
 		m.putJava("finished", 9000)
 		m.putJava("margin", 10_000)
 		m.putJava("unread", 8000, "TIMER_DELIVER_MS", fmt.Sprint(startMs+8000))
@@ -130,7 +128,6 @@ func TestJavaFiles(t *testing.T) {
 		check.NoError(t, m.FS.WriteFileAtomic(m.Store.Dir("config", "timercheck"), checkpoint))
 		check.NoError(t, m.state.ImportJava(m.Store))
 		check.Equal(t, "pending", m.pendingKeys(), "unread@9000 margin@11000 delay@21000 beyond its slot@31000")
-		check.Equal(t, "level", m.Store.Level(), format.Level2)
 	})
 	scenario(t, "export hands back timers that were never taken over", func(t *testing.T, m *master) {
 		m.Journal.Close() // A conversion has the store to itself.

@@ -8,7 +8,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/limits"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
@@ -95,9 +94,6 @@ func (s *Service) Schedule(topic string, r Request, mayBlock bool) (Plan, error)
 	readsIndex := p.deletion || limited
 	if !mayBlock && readsIndex {
 		return Plan{}, brokerapi.ErrWouldBlock
-	}
-	if err := s.deps.Replication.RequireLevel(format.Level2); err != nil {
-		return Plan{}, code.New(code.ServiceNotAvailable, "timer messages are not available yet: %v", err)
 	}
 	memory := limits.MemoryShare(lmqNameShare)
 	if err := s.deps.State.admitLMQ(r.Owner, topic, memory); err != nil && !p.deletion {

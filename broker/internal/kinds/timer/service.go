@@ -17,7 +17,6 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/limits"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/remoting/body"
@@ -36,7 +35,6 @@ const (
 
 // Replication is the part of ha.Mode that the service needs.
 type Replication interface {
-	RequireLevel(format.Level) error
 	CheckSend() error
 	CheckAck() error
 }

@@ -19,7 +19,6 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -41,7 +40,6 @@ type fixture struct {
 	root      string
 	wallStep  time.Duration
 	freeBytes int64
-	levelErr  error
 }
 
 const diskBytes = 1 << 30
@@ -50,13 +48,6 @@ func (f *fixture) NowMs() int64                       { return f.Manual.NowMs() 
 func (f *fixture) Usage(string) (int64, int64, error) { return diskBytes, f.freeBytes, nil }
 func (f *fixture) CheckSend() error                   { return nil }
 func (f *fixture) CheckAck() error                    { return nil }
-
-func (f *fixture) RequireLevel(l format.Level) error {
-	if f.levelErr != nil {
-		return f.levelErr
-	}
-	return f.store.RaiseLevel(l)
-}
 
 func newFixture(t *testing.T) *fixture {
 	f := &fixture{t: t, root: t.TempDir(), Manual: clock.NewManual(time.UnixMilli(epochMs)), freeBytes: diskBytes}
@@ -214,8 +205,6 @@ func TestScheduleRefusals(t *testing.T) {
 	f.freeBytes = diskBytes / 20 // Sends are refused before this space is used.
 	check.NoError(f.t, f.store.Clean(false))
 	refused("a third of the disk")
-	f.levelErr = format.ErrTooLow
-	refused(format.ErrTooLow.Error())
 }
 
 func TestSettledTimersDoNotHideTheSizeOfPendingOnes(t *testing.T) {

@@ -89,7 +89,7 @@ func (s *Service) runRound(ctx context.Context, term *journal.Term, orphansOnly 
 	if len(list) == 0 {
 		return nil
 	}
-	if err := s.checkWritable(); err != nil {
+	if err := s.deps.HA.CheckSend(); err != nil {
 		return err
 	}
 	_, discarded := s.deps.Table.Len()

@@ -19,9 +19,6 @@ func (t *Table) ImportJava(s *store.Store) error {
 	if len(list) == 0 {
 		return nil
 	}
-	if err := s.RaiseLevel(format.Level2); err != nil {
-		return err
-	}
 	progress, _ := s.State.Offset(rocketmq.TransactionGroup, rocketmq.HalfTopic, 0)
 	var passed []int64
 	for _, x := range list {

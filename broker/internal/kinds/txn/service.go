@@ -21,7 +21,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/longlock"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/internal/storage/removal"
@@ -36,7 +35,6 @@ import (
 type Replication interface {
 	CheckSend() error
 	CheckAck() error
-	RequireLevel(format.Level) error
 	Replicated() bool
 }
 
@@ -122,7 +120,7 @@ func (s *Service) Admit(owner limits.Owner) error {
 			return err
 		}
 	}
-	return s.checkWritable()
+	return s.deps.HA.CheckSend()
 }
 
 func (s *Service) checkShare(all, own holding) error {
@@ -141,13 +139,6 @@ func (s *Service) checkShare(all, own holding) error {
 			rocketmq.QuotaMarker)
 	}
 	return nil
-}
-
-func (s *Service) checkWritable() error {
-	if err := s.deps.HA.RequireLevel(format.Level2); err != nil {
-		return code.New(code.ServiceNotAvailable, "transactions are not available: %v", err)
-	}
-	return s.deps.HA.CheckSend()
 }
 
 // EndTransaction implements brokerapi.Transactor.
@@ -242,7 +233,7 @@ func (s *Service) validate(x *transaction, req *brokerapi.EndTransactionRequest)
 	case req.UniqueKey != "" && x.key != "" && req.UniqueKey != x.key:
 		return errNotFound
 	}
-	return s.checkWritable()
+	return s.deps.HA.CheckSend()
 }
 
 func (s *Service) commit(term *journal.Term, x *transaction, mayBlock bool, answer *pendingEnd) (err error) {
@@ -355,7 +346,7 @@ func (s *Service) ResumeCheck(offset int64) error {
 	if !ok {
 		return missing
 	}
-	if err := s.checkWritable(); err != nil {
+	if err := s.deps.HA.CheckSend(); err != nil {
 		return err
 	}
 	x.checks = 0

@@ -20,7 +20,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/limits"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/internal/storage/removal"
@@ -66,7 +65,8 @@ func scenario(t *testing.T, name string, test func(*testing.T, *fixture)) {
 				"transactionCheckInterval": "1000", "transactionTimeOut": "2000", "transactionCheckMax": "2",
 			}, projection.InMemory("transactions", f.table))
 			f.sessions = session.New(session.Deps{
-				Tables: f.Store.State, CommitLog: f.Store.Log,
+				FirstOffsets: brokertest.NoFirstOffsets,
+				Tables:       f.Store.State, CommitLog: f.Store.Log,
 				Config: f.Config, Clock: f.Clock, Log: f.Log, Journal: f.Journal, Meta: f.Meta,
 			})
 			core, logs := observer.New(zap.InfoLevel)
@@ -271,9 +271,6 @@ func TestEndRefusals(t *testing.T) {
 		"gRPC client of another topic": {
 			func(_ *fixture, d *decision) { d.Topic, d.ProducerGroup = "U", "U" }, code.SystemError, notFound,
 		},
-		"level": {
-			func(f *fixture, _ *decision) { f.LevelErr = format.ErrTooLow }, code.ServiceNotAvailable, "not available",
-		},
 		"replicas": {
 			func(f *fixture, _ *decision) { f.SendErr = code.New(code.SystemBusy, "few") }, code.SystemBusy, "few",
 		},
@@ -392,8 +389,6 @@ func TestAdmit(t *testing.T) {
 		check.NoError(t, f.service.Admit(owner))
 		f.SendErr = errReplicas
 		check.Equal(t, "without replicas", f.service.Admit(owner), errReplicas)
-		f.LevelErr = format.ErrTooLow
-		brokertest.Refused(t, f.service.Admit(owner), code.ServiceNotAvailable, "transactions are not available")
 		f.setRoom(6*size-1, pins.Unlimited)
 		brokertest.Refused(t, f.service.Admit(owner), code.ServiceNotAvailable,
 			"[QUOTA]open transactions take a sixth")
@@ -401,7 +396,7 @@ func TestAdmit(t *testing.T) {
 		brokertest.Refused(t, f.service.Admit(owner), code.ServiceNotAvailable,
 			"[QUOTA]2 transactions are open, and transactionMaxOpen is 2")
 		f.setRoom(12*size-1, pins.Unlimited)
-		f.LevelErr, f.SendErr = nil, nil
+		f.SendErr = nil
 		check.NoError(t, f.service.Admit(other))
 		f.Configure(func(c *conf.Broker) { c.RejectTransactionMessage = true })
 		brokertest.Refused(t, f.service.Admit(owner), code.NoPermission, "forbidden")

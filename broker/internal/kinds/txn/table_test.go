@@ -9,7 +9,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokertest"
 	"github.com/castor-mq/castor/broker/internal/kinds/txn"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -124,7 +123,6 @@ func TestJava(t *testing.T) {
 	const group = "CID_RMQ_SYS_TRANS"
 	scenario(t, "import ends what Java has ended or passed", func(t *testing.T, f *fixture) {
 		check.NoError(t, f.table.ImportJava(f.Store))
-		check.Equal(t, "level without transactions", f.Store.Level(), format.Level1)
 		f.begin("passed")
 		open := f.begin("open")
 		f.begin("ended")
@@ -132,7 +130,6 @@ func TestJava(t *testing.T) {
 		f.Put(discardTopic, 0, "discarded", "REAL_TOPIC", "T")
 		f.Commit(state.OffsetPut(group, halfTopic, 0, 1))
 		check.NoError(t, f.table.ImportJava(f.Store))
-		check.Equal(t, "level", f.Store.Level(), format.Level2)
 		check.NoError(t, f.end(open))
 		f.expect("open", 0, 1)
 	})
@@ -140,8 +137,6 @@ func TestJava(t *testing.T) {
 		progress := func(topic string) string { return fmt.Sprintln(f.Store.State.Offset(group, topic, 0)) }
 		check.NoError(t, f.table.ExportJava(f.Store, ""))
 		f.begin("discarded")
-		check.NoError(t, f.table.ExportJava(f.Store, ""))
-		check.Equal(t, "progress at level 1", progress(halfTopic), "0 false\n")
 		f.Configure(func(c *conf.Broker) { c.TransactionCheckMax = 0 })
 		f.pass(3)
 		check.NoError(t, errors.Join(f.end(f.begin("repeat")), f.end(rollback(f.begin("rolled back")))))

@@ -13,7 +13,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
@@ -24,7 +23,6 @@ func TestLifeOfAUser(t *testing.T) {
 	check.Equal(t, "has users", f.HasUsers(), false)
 	f.create("app", "")
 	check.Equal(t, "has users", f.HasUsers(), true)
-	check.Equal(t, "level", f.Store.Level() >= format.Level2, true)
 	update := func(info body.UserInfo) error {
 		info.Username = "app"
 		return f.UpdateUser(ordinaryUser, info)
@@ -158,7 +156,7 @@ func TestUsersAreLimited(t *testing.T) {
 	clear(f.state.entries)
 }
 
-func TestChangeNeedsAnAcceptingMasterAndTheLevel(t *testing.T) {
+func TestChangeNeedsAnAcceptingMaster(t *testing.T) {
 	f := check.Must(open(t, conf.Auth{}, nil))
 	create := func() error { return f.CreateUser(superUser, body.UserInfo{Username: "app", Password: "pw"}) }
 	check.Equal(t, "on a replica", create(), brokerapi.ErrNotMaster)
@@ -167,9 +165,6 @@ func TestChangeNeedsAnAcceptingMasterAndTheLevel(t *testing.T) {
 	f.Term.SetDraining(true)
 	check.Equal(t, "while draining", create(), brokerapi.ErrNotMaster)
 	f.Term.SetDraining(false)
-	f.LevelErr = format.ErrTooLow
-	expectError(t, create(), "users cannot be stored yet: format level too low")
-	f.LevelErr = nil
 	f.Store.Demote(brokerapi.ErrNotMaster)
 	check.Equal(t, "after the store was demoted", create(), brokerapi.ErrNotMaster)
 	f.expectUsers("")

@@ -59,7 +59,7 @@ func open(t *testing.T, cfg conf.Auth, files map[string]string) (*fixture, error
 	s, err := New(Deps{Config: f.Config, Clock: f.Clock, FS: f.FS, Log: zap.New(core), State: f.state})
 	if f.Service, f.logs = s, logs; err == nil {
 		// Unlike Connect, this starts no goroutine.
-		s.journal, s.definitions, s.requireLevel = f.Journal, f.Definitions, f.RequireLevel
+		s.journal, s.definitions = f.Journal, f.Definitions
 	}
 	return f, err
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/state"
@@ -71,9 +70,6 @@ func (s *Service) write(t *journal.Term, plan func(*definition.Batch) error) err
 	}
 	if err != nil || b.IsEmpty() {
 		return err
-	}
-	if err := s.requireLevel(format.Level2); err != nil {
-		return fmt.Errorf("users cannot be stored yet: %w", err)
 	}
 	if err := b.Commit(); err != nil {
 		return err

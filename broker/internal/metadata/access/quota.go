@@ -1,12 +1,9 @@
 package access
 
 import (
-	"fmt"
-
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
 	"github.com/castor-mq/castor/broker/internal/metadata/quota"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -43,9 +40,6 @@ func (s *Service) UpdateQuotas(list []adminext.Quota) error {
 		}
 		if subjects > maxQuotaSubjects {
 			return code.New(code.InvalidParameter, "at most %d subjects can have quotas", maxQuotaSubjects)
-		}
-		if err := s.requireLevel(format.Level3); err != nil {
-			return fmt.Errorf("quotas cannot be stored yet: %w", err)
 		}
 		return nil
 	})

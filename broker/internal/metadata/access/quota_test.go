@@ -8,7 +8,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokertest"
 	"github.com/castor-mq/castor/broker/internal/metadata/quota"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
@@ -18,16 +17,12 @@ func timers(user string, limit int64) []adminext.Quota {
 	return []adminext.Quota{{Subject: "User:" + user, Limits: map[string]int64{"timers": limit}}}
 }
 
-func TestQuotasNeedAMasterAtLevel3(t *testing.T) {
+func TestQuotasNeedAMaster(t *testing.T) {
 	f := check.Must(open(t, conf.Auth{}, nil))
 	check.Equal(t, "on a replica", f.UpdateQuotas(timers("a", 1)), brokerapi.ErrNotMaster)
 	f.Start()
-	f.LevelErr = format.ErrTooLow
-	expectError(t, f.UpdateQuotas(timers("a", 1)), "quotas cannot be stored yet")
-	check.Equal(t, "subjects", f.Quotas().Len(), 0)
-	f.LevelErr = nil
 	check.NoError(t, f.UpdateQuotas(timers("a", 1)))
-	check.Equal(t, "level", f.Store.Level(), format.Level3)
+	check.Equal(t, "subjects", f.Quotas().Len(), 1)
 }
 
 func TestASnapshotReplacesTheQuotas(t *testing.T) {

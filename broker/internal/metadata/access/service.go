@@ -25,7 +25,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/header"
@@ -50,7 +49,6 @@ type Service struct {
 	deps           Deps
 	journal        *journal.Journal
 	definitions    *definition.Writer
-	requireLevel   func(format.Level) error
 	configured     map[string]*auth.User // Constant after New.
 	initial, inner auth.Credentials
 	controllers    atomic.Pointer[[]netip.Addr]
@@ -134,10 +132,9 @@ func (s *Service) configureSuperUser(text string) (auth.Credentials, error) {
 }
 
 // Connect lets the service write to the log. It must be called before the first term.
-func (s *Service) Connect(j *journal.Journal, definitions *definition.Writer, requireLevel func(format.Level) error) {
+func (s *Service) Connect(j *journal.Journal, definitions *definition.Writer) {
 	s.journal = j
 	s.definitions = definitions
-	s.requireLevel = requireLevel
 	j.Register("users", s)
 }
 

@@ -9,7 +9,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
@@ -109,16 +108,18 @@ func TestStoredUserHidesAnAccountOfTheFiles(t *testing.T) {
 	check.Equal(t, "user", describe(f.Users()[1:]), "filed:stored,disabled")
 }
 
-func TestMasterRetriesUntilUsersCanBeStored(t *testing.T) {
+func TestMasterWarnsWhileUsersCannotBeStored(t *testing.T) {
 	f := check.Must(open(t, conf.Auth{InitAuthenticationUser: rootJSON}, nil))
-	var attempts atomic.Int32
-	f.Connect(f.Journal, f.Definitions, func(level format.Level) error {
-		if attempts.Add(1) <= 3 {
-			return format.ErrTooLow
-		}
-		return f.RequireLevel(level)
+	f.Connect(f.Journal, f.Definitions)
+	f.Hold()
+	check.NoError(t, f.Store.Promote())
+	f.Term = f.Journal.NewTerm(1)
+	f.Term.Start()
+	check.Eventually(t, "a warning", func() bool {
+		f.Store.GiveUp(0)
+		return f.logged("cannot be stored yet") > 0
 	})
-	f.Start()
+	f.Release()
 	check.Eventually(t, "the user is stored", func() bool {
 		f.Clock.Advance(retryInterval)
 		return len(f.state.all()) == 1

@@ -24,7 +24,7 @@ const (
 	opUpdate = "update"
 	opRevoke = "revoke"
 	opDelete = "delete"
-	opQuota  = "quota" // It needs format level 3.
+	opQuota  = "quota"
 )
 
 // change is the stored form of one change of a user.

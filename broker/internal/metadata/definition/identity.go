@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/store/state"
 )
 
@@ -40,9 +39,9 @@ func (t *Table) HasIdentity(name string) bool {
 	return id.IsClusterID() && t.Family(id).Get(Head).Generation > 0
 }
 
-// Identify adds a new id, unless the group has one or is below format level 5.
+// Identify adds a new id, unless the group has one.
 func (b *Batch) Identify() {
-	if b.hasID || b.writer.Level() < format.Level5 || b.writer.Table.Identity() != "" {
+	if b.hasID || b.writer.Table.Identity() != "" {
 		return
 	}
 	f := b.Family(Member, fmt.Sprintf("%s%011x%s", idPrefix, b.Ms, rand.Text()[:idLetters]))
@@ -54,9 +53,6 @@ func (b *Batch) Identify() {
 // ForgetAll removes all entries, and with them the group's identity, members and deletions. Its topics,
 // consumer groups, users and quotas stay, as if they were from before format level 4.
 func (w *Writer) ForgetAll(t *journal.Term) error {
-	if w.Level() < format.Level5 {
-		return fmt.Errorf("%w: level 5 is needed: %w", format.ErrTooLow, format.ErrUnfinished)
-	}
 	batch, err := w.Begin(t)
 	if err != nil {
 		return err

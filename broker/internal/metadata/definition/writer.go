@@ -8,7 +8,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/base/clock"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -21,7 +20,6 @@ type Writer struct {
 	Table  *Table
 	Self   string // The name of this broker group.
 	Clock  clock.Clock
-	Level  func() format.Level
 	Forked func() bool
 
 	// failures counts the commits that have failed, and that may still be applied. settled counts
@@ -30,7 +28,7 @@ type Writer struct {
 }
 
 // Keeps reports whether changes of definitions are now recorded as entries.
-func (w *Writer) Keeps() bool { return w.Level() >= format.Level4 && !w.Forked() }
+func (w *Writer) Keeps() bool { return !w.Forked() }
 
 // Family returns a copy of the entries of a name.
 func (w *Writer) Family(kind Kind, name string) *Family { return w.Table.Family(ID{kind, name}) }

@@ -12,7 +12,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -30,8 +29,6 @@ type Service struct {
 	Tables  *state.Tables
 	Journal *journal.Journal
 	Clock   clock.Clock
-	// Level returns the format level of the store.
-	Level func() format.Level
 
 	// ToMaster sends a record to the master, which passes it to Write.
 	ToMaster func(context.Context, Record) error
@@ -153,7 +150,7 @@ func (sv *Service) claim(subjects []Subject, done chan struct{}, waits bool) (ot
 func (sv *Service) Read(
 	q adminext.HistoryQuery, visible func(e *adminext.Event, restricted bool) bool,
 ) adminext.History {
-	h := adminext.History{Off: sv.Level() < format.Level4}
+	var h adminext.History
 	size := 0
 	if q.Limit <= 0 || q.Limit > adminext.MaxHistoryEvents {
 		q.Limit = adminext.MaxHistoryEvents

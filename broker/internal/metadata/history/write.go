@@ -7,7 +7,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/base/clock"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -25,9 +24,9 @@ type Record struct {
 }
 
 // Write stores the entries of one request, and waits at most for timeout until they are applied. What
-// this replica cannot append to the log now is left to Run. It does nothing below format level 4.
+// this replica cannot append to the log now is left to Run.
 func (sv *Service) Write(caller string, entries []*Entry, timeout time.Duration) {
-	if len(entries) == 0 || sv.Level() < format.Level4 {
+	if len(entries) == 0 {
 		return
 	}
 	var applied <-chan struct{}

@@ -22,7 +22,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/longlock"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store"
@@ -33,7 +32,6 @@ import (
 // Store is the part of store.Store that this package uses.
 type Store interface {
 	Dispatched() int64
-	Level() format.Level
 	MaxDelayLevel() int
 	OffsetByTime(q *queue.Queue, ms int64, b store.Boundary) (int64, error)
 }
@@ -58,8 +56,6 @@ type Deps struct {
 	Stats       *stats.Recorder
 	Refusals    *limits.Refusals
 	Removals    *removal.Ledger
-	// RequireLevel returns nil if records of a format level may be written. It may block.
-	RequireLevel func(format.Level) error
 	// Unread may be nil.
 	Unread Unread
 	// AdmitReserve refuses a retention that a topic cannot have.

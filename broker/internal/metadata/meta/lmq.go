@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/castor-mq/castor/broker/internal/brokerapi"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -30,19 +28,4 @@ func ValidateLiteTopic(parent, name string) *code.Error {
 		return nil
 	}
 	return &code.Error{Code: code.InvalidParameter, Remark: fmt.Sprintf("the lite topic %q %s", Clip(name), remark)}
-}
-
-// RequireLevel returns nil if the records of a feature may be written. Below that level it returns
-// brokerapi.ErrWouldBlock unless mayBlock is set.
-func (c *Catalog) RequireLevel(level format.Level, feature string, mayBlock bool) error {
-	switch {
-	case c.deps.Store.Level() >= level:
-		return nil
-	case !mayBlock:
-		return brokerapi.ErrWouldBlock
-	}
-	if err := c.deps.RequireLevel(level); err != nil {
-		return code.New(code.SystemError, "%s are not available yet: %v", feature, err)
-	}
-	return nil
 }

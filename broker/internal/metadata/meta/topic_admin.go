@@ -124,9 +124,6 @@ func (c *Catalog) mergeTopic(old *body.TopicConfig, update body.TopicConfig) (*b
 	if err := c.checkKeepUnread(&update); err != nil {
 		return nil, err
 	}
-	if err := c.checkProtection(old, &update); err != nil {
-		return nil, err
-	}
 	if old != nil && sameTopic(*old, update) {
 		return old, nil
 	}

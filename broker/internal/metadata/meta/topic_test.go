@@ -40,7 +40,7 @@ func newFirstMaster(t *testing.T) *Catalog {
 		Store: s, Tables: s.State, Queues: s.Queues,
 		Config: func() *conf.Broker { return cfg }, Clock: clk, Journal: j, Stats: stats.New(clk, nil),
 		Definitions: &definition.Writer{
-			Table: definition.NewTable(), Self: "b", Clock: clk, Level: s.Level, Forked: s.Forked,
+			Table: definition.NewTable(), Self: "b", Clock: clk, Forked: s.Forked,
 		},
 	})
 }

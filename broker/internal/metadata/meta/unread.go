@@ -1,7 +1,6 @@
 package meta
 
 import (
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/body"
@@ -12,10 +11,8 @@ import (
 // checkKeepUnread refuses keep.unread for a topic whose messages the broker would not keep.
 func (c *Catalog) checkKeepUnread(t *body.TopicConfig) error {
 	attribute := schema.KeepUnread
-	level := format.Level6
 	if t.Attributes[schema.KeepFor] != "" {
 		attribute = schema.KeepFor
-		level = format.Level7
 	} else if !schema.KeepsUnread(t.Attributes) {
 		return nil
 	}
@@ -36,11 +33,7 @@ func (c *Catalog) checkKeepUnread(t *body.TopicConfig) error {
 	case c.QueueMapping(name) != nil:
 		reason = "it is static"
 	default:
-		err := c.deps.RequireLevel(level)
-		if err == nil {
-			return nil
-		}
-		reason = err
+		return nil
 	}
 	return code.New(code.SystemError, "%s cannot have %s: %v", t.TopicName, attribute, reason)
 }

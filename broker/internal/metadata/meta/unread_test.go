@@ -1,25 +1,13 @@
 package meta
 
 import (
-	"fmt"
-	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/state"
 )
-
-func TestNamedReadersNeedTheirFormatLevel(t *testing.T) {
-	c := newFirstMaster(t)
-	c.deps.RequireLevel = func(l format.Level) error { return fmt.Errorf("level %d", l) }
-	for attribute, level := range map[string]int{schema.KeepUnread: 6, schema.KeepFor: 7} {
-		err := c.checkKeepUnread(&body.TopicConfig{TopicName: "T", Attributes: map[string]string{attribute: "true"}})
-		check.Equal(t, attribute, strings.Contains(fmt.Sprint(err), fmt.Sprint(attribute, ": level ", level)), true)
-	}
-}
 
 // graces gives a grace to each change of the topic T.
 type graces struct{}

@@ -1,7 +1,7 @@
 // Package orphan notes the timers, delayed messages and transactions that are dropped because their
 // topic was deleted, so that a restoration of the topic can bring them back.
 //
-// The references are records in one internal queue. They need format level 6 and pin nothing. They follow
+// The references are records in one internal queue. They pin nothing. They follow
 // the deletion in the log, so they last as long as it can be undone, even if their messages do not.
 //
 // # Invariants

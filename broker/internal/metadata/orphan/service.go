@@ -4,7 +4,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/base/longlock"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -14,7 +13,6 @@ import (
 
 // Store is the part of store.Store that this package uses.
 type Store interface {
-	Level() format.Level
 	MinOffset(q *queue.Queue) (int64, error)
 	Unit(q *queue.Queue, offset int64) (queue.Unit, error)
 }
@@ -38,7 +36,7 @@ type Service struct {
 
 // Keeps reports whether references are written now.
 func (sv *Service) Keeps() bool {
-	return sv != nil && sv.Store.Level() >= format.Level6 && !sv.Journal.Forked()
+	return sv != nil && !sv.Journal.Forked()
 }
 
 // Closed reports whether a topic is missing or being deleted. A message that was delivered to it

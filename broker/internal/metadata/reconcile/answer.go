@@ -7,7 +7,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/codec"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -27,10 +26,7 @@ func (s *Service) needsProof() bool { return s.deps.Definitions.Table.HasUsers()
 
 // disabledReason returns the reason why this group does not reconcile, or "".
 func (s *Service) disabledReason() string {
-	switch {
-	case s.deps.Definitions.Level() < format.Level4:
-		return "it is below format level 4; see castor upgrade finish"
-	case s.needsProof() && !s.deps.Enforced() && s.inner.key == nil:
+	if s.needsProof() && !s.deps.Enforced() && s.inner.key == nil {
 		return "it has users or access control, but neither a clusterSecretFile in enforcing mode " +
 			"nor innerClientAuthenticationCredentials"
 	}
@@ -65,9 +61,6 @@ func (s *Service) admit(request []byte, fromMember bool) (q question, e envelope
 		return q, e, refuse("the caller has other access control than this broker group; compare their " + differing)
 	case q.Digests != nil && !q.isValidPageRequest():
 		return q, e, refuse("the request's digests are malformed")
-	case q.Digests != nil && !q.Compares && !s.mayRead(q.Group):
-		return q, e, code.New(code.ServiceNotAvailable,
-			"%s shares no definitions with the caller until it has verified that both belong to one cluster", s.self)
 	}
 	return q, e, nil
 }

@@ -41,8 +41,6 @@
 //   - If each has its own history, they are foreign. Nothing is adopted or applied in memory, and
 //     the gate does not wait. Only an operator's JOIN_CLUSTER ends that (Join).
 //
-// A broker of release 0.4.0 compares no histories, so the answering broker does that (mayRead).
-//
 // # The gate (gate.go)
 //
 // A broker that was away may lack a revocation. So a broker whose store lists other members holds

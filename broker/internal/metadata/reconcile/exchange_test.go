@@ -12,7 +12,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/base/codec"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
@@ -46,8 +45,7 @@ func startGroup(t *testing.T, name string, proven bool) *group {
 	users := access.NewState()
 	g := &group{Broker: brokertest.New(t, map[string]string{"brokerName": name}, projection.InMemory("users", users))}
 	g.users = check.Must(access.New(access.Deps{Config: g.Config, Clock: g.Clock, FS: g.FS, Log: g.Log, State: users}))
-	g.users.Connect(g.Journal, g.Definitions, g.RequireLevel)
-	check.NoError(t, g.RequireLevel(format.Level4))
+	g.users.Connect(g.Journal, g.Definitions)
 	g.Start()
 	no := func() bool { return false }
 	g.Service = check.Must(New(Deps{
@@ -76,7 +74,7 @@ func TestIdleTrafficDoesNotGrowWithTheTopics(t *testing.T) {
 		}
 		check.NoError(t, a.Meta.UpdateTopics(topics))
 		check.NoError(t, errors.Join(b.pull("a"), a.pull("b"), b.pull("a")))
-		check.Equal(t, "names", b.Definitions.Table.Names(), n+2)
+		check.Equal(t, "names, with the members and their ids", b.Definitions.Table.Names(), n+4)
 		b.link.bytes = 0
 		if check.NoError(t, b.pull("a")); b.link.bytes > 500 {
 			t.Errorf("with %d topics, an idle exchange has %d bytes", n, b.link.bytes)

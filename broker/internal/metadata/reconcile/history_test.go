@@ -1,14 +1,11 @@
 package reconcile
 
 import (
-	"errors"
 	"testing"
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
 	"github.com/castor-mq/castor/internal/testkit/check"
-	"github.com/castor-mq/castor/remoting/body"
-	"github.com/castor-mq/castor/remoting/code"
 )
 
 func TestRelate(t *testing.T) {
@@ -61,21 +58,5 @@ func TestRelate(t *testing.T) {
 		a, b := newHistory("a", nowMs, c.a), newHistory("b", nowMs, c.b)
 		check.Equal(t, name, relate(a, b), c.want)
 		check.Equal(t, name+", from the other side", relate(b, a), c.mirror)
-	}
-}
-
-// Release 0.4.0 adopts whatever it can fetch.
-func TestAnEarlierReleaseFetchesOnlyFromItsOwnCluster(t *testing.T) {
-	a := startGroup(t, "a", false)
-	check.NoError(t, a.Meta.UpdateTopics([]body.TopicConfig{{TopicName: "T"}}))
-	q := a.question(nil)
-	q.Group, q.Compares, q.Digests = "old", false, definition.NewTable().Digests()
-	for last, served := range map[error]bool{nil: false, errForeign: false, errNotJoined: true} {
-		a.peers["old"] = &peer{err: last}
-		_, err := a.Answer(envelope{}.wrap(q, nil), false, true)
-		refusal, refused := errors.AsType[*code.Error](err)
-		if refused == served || refused && refusal.Code != code.ServiceNotAvailable {
-			t.Errorf("after %v: %v", last, err)
-		}
 	}
 }

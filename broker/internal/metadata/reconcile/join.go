@@ -12,7 +12,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -30,8 +29,8 @@ type foreignVerdict struct {
 }
 
 // isSameCluster reports whether an answer shows, without a comparison of histories, that it comes
-// from this cluster. Groups without ids, which are below format level 5, go by their lists of
-// members.
+// from this cluster. Groups that have no ids yet, because their entries are from before format level 5,
+// go by their lists of members.
 func (s *Service) isSameCluster(a answer) bool {
 	if table := s.deps.Definitions.Table; a.Identity != "" || table.Identity() != "" {
 		return table.HasIdentity(a.Identity)
@@ -117,8 +116,6 @@ func (s *Service) Join(ctx context.Context, name string) error {
 	switch {
 	case term == nil:
 		return brokerapi.ErrNotMaster
-	case s.deps.Definitions.Level() < format.Level5:
-		return code.New(code.RequestCodeNotSupported, "%s is below format level 5; see castor upgrade finish", s.self)
 	case addr == "":
 		return code.New(code.InvalidParameter, "%s knows no other broker group %.255q", s.self, name)
 	}
@@ -167,28 +164,13 @@ func (s *Service) ensureID(term *journal.Term) (done bool, _ error) {
 	switch {
 	case definitions.Table.Identity() != "":
 		return true, nil
-	case definitions.Level() < format.Level5, len(definitions.Members()) > 0 && !s.checked.Load():
+	case len(definitions.Members()) > 0 && !s.checked.Load():
 		return false, nil
 	case definitions.Table.Names() == 0: // An id will be stored with the first entries.
 		return true, nil
 	}
 	err := s.changeMembers(term, (*definition.Batch).Identify)
 	return err == nil, err
-}
-
-// mayRead reports whether a group of a release that compares no histories may fetch entries. Such a
-// group would adopt another cluster's entries, so this group's own comparison decides.
-func (s *Service) mayRead(name string) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	var last error
-	if p := s.peers[name]; p != nil {
-		last = p.err
-	}
-	if name == s.self || errors.Is(last, errNotJoined) {
-		return true
-	}
-	return s.isMember(name) && !errors.Is(last, errForeign)
 }
 
 // Foreign returns the sorted names of the running groups that have the history of another cluster.

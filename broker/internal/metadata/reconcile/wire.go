@@ -27,7 +27,7 @@ type question struct {
 	Root       uint64          `json:"root"`
 	Digests    []byte          `json:"digests,omitempty"`
 	From       cursor          `json:"from"`
-	// Compares says that the sender adopts nothing from another cluster. Release 0.4.0 does not set it.
+	// Compares is always true. The latest release holds its entries back from a sender that omits it.
 	Compares bool `json:"compares,omitempty"`
 }
 

@@ -2,7 +2,7 @@
 //
 // The replica that a tool has asked repeats the request at the others, with its own credentials and the field
 // rocketmq.ReplicaField, and merges their parts with its own. The name servers list the replicas in every topology.
-// Apache's brokers and earlier releases ignore the field, and answer for themselves anyway.
+// Apache's brokers ignore the field, and answer for themselves anyway.
 package gather
 
 import (

@@ -15,7 +15,8 @@ import (
 func TestAClientsReportLabelsOnlyTopicsThatExist(t *testing.T) {
 	b := brokertest.New(t, nil)
 	sessions := session.New(session.Deps{
-		Tables: b.Store.State, CommitLog: b.Store.Log,
+		FirstOffsets: brokertest.NoFirstOffsets,
+		Tables:       b.Store.State, CommitLog: b.Store.Log,
 		Config: b.Config, Clock: b.Clock, Log: b.Log, Journal: b.Journal, Meta: b.Meta,
 	})
 	b.Start()

@@ -252,13 +252,12 @@ func replicationStatus(s *Sources, t statusTable) {
 	}
 	t.setInt("formatLevel", int64(s.Store.Level()))
 	t.setInt(adminext.MaxLevelKey, int64(format.Current))
-	if s.HA.RequireLevel(format.Current) != nil { // No mode rises above format.Automatic on demand.
+	if s.Store.Level() < format.Current {
 		t[adminext.UnfinishedKey] = "true"
 	}
-	if mode, ok := s.HA.(interface{ Controllers() []string }); ok {
-		// Without controllers, RequireLevel would raise the level and shut out older slaves.
-		if err := s.HA.RequireLevel(format.Automatic); err != nil {
-			t["formatLevelBlocked"] = err.Error()
+	if mode, ok := s.HA.(controlled); ok {
+		if names := mode.ElectsByHeartbeats(); names != "" {
+			t[adminext.HeartbeatElectionKey] = names
 		}
 		t["controllers"] = strings.Join(mode.Controllers(), ";")
 		t.setInt("minInSyncReplicas", int64(status.Guarantee.MinInSync))
@@ -270,4 +269,10 @@ func replicationStatus(s *Sources, t statusTable) {
 	if err := s.HA.CheckHealth(); err != nil {
 		t["sick"] = err.Error()
 	}
+}
+
+// controlled is what ha.Controlled has beside ha.Mode.
+type controlled interface {
+	Controllers() []string
+	ElectsByHeartbeats() string
 }

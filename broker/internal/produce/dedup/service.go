@@ -9,20 +9,17 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/base/clock"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store/commitlog"
 )
 
 // Deps lists the dependencies of a Service.
 type Deps struct {
-	Clock        clock.Clock
-	Log          *commitlog.Log
-	Journal      *journal.Journal
-	Window       *Window // a projection of Log
-	RequireLevel func(format.Level) error
+	Clock   clock.Clock
+	Log     *commitlog.Log
+	Journal *journal.Journal
+	Window  *Window // a projection of Log
 }
 
 // Service appends the messages that are not in the window. It is safe for concurrent use.
@@ -79,9 +76,6 @@ type Send struct {
 // Append appends the new messages of a send. Unless it returns an error, Done runs once both they
 // and the originals are confirmed.
 func (s *Service) Append(term *journal.Term, send *Send, mayBlock bool) error {
-	if err := s.deps.RequireLevel(format.Level2); err != nil {
-		return code.New(code.ServiceNotAvailable, "deduplication is not available: %v", err)
-	}
 	send.keys = make([]key, len(send.Entries))
 	send.originals = make([]*Original, len(send.Entries))
 	for i, e := range send.Entries {

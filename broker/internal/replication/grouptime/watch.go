@@ -233,7 +233,7 @@ func (w *Watch) askAll(ctx context.Context) (readings []reading, replicas int) {
 	for i, a := range answers {
 		refusal, refused := errors.AsType[*code.Error](a.err)
 		switch {
-		case refused && refusal.Code != code.ServiceNotAvailable: // It runs an earlier release, or Apache's broker.
+		case refused && refusal.Code != code.ServiceNotAvailable: // It is Apache's broker.
 			refusedAt[addrs[i]] = time.Now()
 		case a.err != nil || a.Report == nil:
 			refusedAt[addrs[i]] = w.refusedAt[addrs[i]]

@@ -23,7 +23,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/pod"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/election"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/identity"
 )
 
@@ -87,7 +86,7 @@ func (c *Controlled) memberConfig() member.Config {
 		Placement:  c.placement,
 		Torn:       c.cfg.Store.Torn,
 		RaiseLevel: c.cfg.Store.RaiseLevel,
-		Election: &member.Election{
+		Election: member.Election{
 			File: filepath.Join(keys.StorePathRootDir, election.IdentityFile), Report: c.report, Listed: c.listedPeers,
 			Departed: c.departedPeers,
 			Disown:   c.cfg.Store.Disown, Copies: func() int32 { return int32(c.copies()) },
@@ -136,17 +135,13 @@ func (c *Controlled) nodeConfig(l net.Listener) replica.Config {
 	return cfg
 }
 
-// Start takes no role: the first comes from the controllers. Java's brokers and controllers state no
-// format level, so a migrating replica raises its own. Its handshake then refuses older replicas.
+// Start takes no role: the first comes from the controllers.
 func (c *Controlled) Start() error {
 	if _, err := c.cfg.FS.Stat(c.storePath(groupFile)); err == nil {
 		_ = c.cfg.FS.Remove(c.storePath(groupFile)) // It matters only if the store returns to a fixed role.
 	}
 	if c.cfg.Store.Log.End() > 0 {
 		c.probation.begin()
-	}
-	if c.cfg.Conf().EnableJavaReplication {
-		return c.cfg.Store.RaiseLevel(format.Level2)
 	}
 	return nil
 }
@@ -210,13 +205,8 @@ func (c *Controlled) CheckGroup() error {
 	return cmp.Or(c.member.CheckGroup(), onProbation)
 }
 
-// RequireLevel implements Mode.
-func (c *Controlled) RequireLevel(level format.Level) error {
-	if level <= format.Level2 && c.cfg.Conf().EnableJavaReplication {
-		return nil // See Start.
-	}
-	return c.member.RequireLevel(level)
-}
+// ElectsByHeartbeats is that of member.Member.
+func (c *Controlled) ElectsByHeartbeats() string { return c.member.ElectsByHeartbeats() }
 
 // Replicated returns true.
 func (*Controlled) Replicated() bool { return true }
@@ -315,9 +305,7 @@ func (c *Controlled) report() election.Report {
 	r := c.node.Report()
 	r.Leaving = c.leaving.Load() || c.cfg.Protection.Barred()
 	r.Sick = r.Sick || c.cfg.Protection.Exposed() != nil
-	if level := c.cfg.Store.Level(); level > format.Automatic {
-		r.Level = level
-	}
+	r.Level = c.cfg.Store.Level()
 	return r
 }
 

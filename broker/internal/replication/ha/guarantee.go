@@ -17,7 +17,7 @@ type Guarantee struct {
 	SyncFlush     bool
 	FlushInterval time.Duration
 	Zones         ZoneGuarantee
-	Sealed        bool // Elections follow the rule of format level 3, which makes Copies safe.
+	Sealed        bool // Elections go by reports, which makes Copies safe.
 	Majority      bool // MinInSync is at least a majority of dLegerPeers.
 
 	FixedRoles   bool // The group is a master and its slaves.

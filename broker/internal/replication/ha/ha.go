@@ -17,7 +17,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/identity"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/store"
@@ -61,8 +60,6 @@ type Mode interface {
 	// CheckGroup returns an error if the store holds the log of another broker group. Such a replica
 	// must serve no client. While that is not known yet, the error is ErrProbation. It does not allocate.
 	CheckGroup() error
-	// RequireLevel returns an error unless every replica can read records of the format level.
-	RequireLevel(level format.Level) error
 
 	// Replicated reports whether the topology has replicas.
 	Replicated() bool

@@ -29,8 +29,8 @@ func (c *Controlled) minimum() int {
 	return n
 }
 
-// minimumToRegister returns the minimum that the keys ask for. At level 3 it is at least the number
-// of copies, which older releases lower to the size of the set.
+// minimumToRegister returns the minimum that the keys ask for. In a group with a Rule it is at least
+// the number of copies.
 func (c *Controlled) minimumToRegister() int32 {
 	if c.Assigned().Rule.IsZero() {
 		return int32(c.minimum())
@@ -51,9 +51,9 @@ func (c *Controlled) copies() int {
 	if keys.SoleZoneReplicas > 0 {
 		return 0
 	}
-	// Below level 3 an election may lose a record that only some members have, and copies are not
+	// An election by heartbeats may lose a record that only some members have, and copies are not
 	// counted by zone. A group that was promised a majority or zones then waits for the whole set.
-	if c.member.Level() < format.Level3 {
+	if !c.member.ElectsByReports() {
 		if keys.EnableDLegerCommitLog || c.minZones() > 0 {
 			return 0
 		}

@@ -14,7 +14,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -107,7 +106,7 @@ func (m *Master) takeOver(ctx context.Context, read func(from int64) ([]byte, er
 	defer term.End()
 	replay := m.cfg.Progress.Replayer(term, running != nil)
 	size := int64(0)
-	if err = errors.Join(st.RaiseLevel(format.Level2), st.AwaitDispatch(ctx)); err == nil {
+	if err = st.AwaitDispatch(ctx); err == nil {
 		size, err = replayChunks(chunk, read, func(b []byte) error { return errors.Join(replay(b), st.AwaitDispatch(ctx)) })
 	}
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/castor-mq/castor/broker/replica"
 	"github.com/castor-mq/castor/internal/base/netw"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting"
 )
 
@@ -39,14 +38,9 @@ func (l *roles) secure(cfg *replica.Config) {
 	}
 }
 
-// allowsPlaintext reports whether replication may be unencrypted. Java brokers and replicas of
-// format level 1 cannot encrypt it.
+// allowsPlaintext reports whether replication may be unencrypted. Java brokers cannot encrypt it.
 func (l *roles) allowsPlaintext() bool {
-	keys := l.cfg.Conf()
-	if l.cfg.TLS.Mode() != remoting.TLSEnforcing || keys.EnableJavaReplication {
-		return true
-	}
-	return keys.EnableControllerMode && l.cfg.Store.Level() < format.Level2
+	return l.cfg.TLS.Mode() != remoting.TLSEnforcing || l.cfg.Conf().EnableJavaReplication
 }
 
 // replicaHosts remembers the addresses under which the group's replicas are registered.

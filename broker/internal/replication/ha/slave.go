@@ -15,7 +15,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/event"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/longlock"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/identity"
 )
 
@@ -56,8 +55,7 @@ func newSlave(cfg Config) (_ Mode, err error) {
 	if err != nil {
 		return nil, err
 	}
-	// Every slave knows level 2, so a master may rise to it without a new handshake.
-	return s, cfg.Store.RaiseLevel(format.Level2)
+	return s, nil
 }
 
 // findPort returns the replication port of the master at addr, after it has compared the two logs.

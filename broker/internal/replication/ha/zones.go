@@ -13,7 +13,6 @@ import (
 	"github.com/castor-mq/castor/broker/replica"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
@@ -92,8 +91,8 @@ func (z ZoneGuarantee) suffix() string {
 
 // zoneRefusal explains why sends are refused for lack of zones.
 func (c *Controlled) zoneRefusal(z ZoneGuarantee) error {
-	if err := c.member.RequireLevel(format.Level2); err != nil {
-		return code.New(code.ServiceNotAvailable, "minInSyncZones: %v", err)
+	if names := c.member.ElectsByHeartbeats(); names != "" && len(c.member.Layout().Zones) == 0 {
+		return code.New(code.ServiceNotAvailable, "minInSyncZones cannot be met with Apache's servers: replace %s", names)
 	}
 	return code.New(code.ServiceNotAvailable, "too few zones of %s confirm messages: %s",
 		c.cfg.Conf().BrokerName, z.describeShortfall())

@@ -10,7 +10,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/projection/digest"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -29,7 +28,6 @@ const (
 type Service struct {
 	Log     *zap.Logger
 	Digests *digest.Board
-	Level   func() format.Level
 	LogEnd  func() int64
 	// Writeable returns an error while the log should take no further record.
 	Writeable func() error
@@ -39,7 +37,7 @@ type Service struct {
 func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	step := func(context.Context) (_ time.Duration, err error) {
 		own, took := s.Digests.Own()
-		if s.Level() >= format.Level4 && s.Writeable() == nil && isDue(own, s.Digests.Followers(-1), s.LogEnd()) {
+		if s.Writeable() == nil && isDue(own, s.Digests.Followers(-1), s.LogEnd()) {
 			err = t.Propose(nil, state.Mark())
 		}
 		return max(interval, pauseFactor*took), err

@@ -32,7 +32,7 @@ const (
 )
 
 // Report is what a replica tells the others about itself. It is the body of the answer to
-// EXCHANGE_BROKER_HA_INFO. Earlier releases send no body, which stands for the zero Report.
+// EXCHANGE_BROKER_HA_INFO. Apache's brokers send no body, which stands for the zero Report.
 type Report struct {
 	// Epoch is the master epoch that the replica is in.
 	Epoch int32 `json:"masterEpoch"`

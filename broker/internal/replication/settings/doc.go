@@ -2,9 +2,9 @@
 //
 // Every replica has its own configuration file, and a failover makes any of them the master. If
 // the files decided, one outdated fileReservedTime could delete the messages of the whole group. So
-// from format level 4 on, the value of each key of conf.GroupScope is a row of the replicated state
+// the value of each key of conf.GroupScope is a row of the replicated state
 // (state.Tables.Settings), which only the master writes. A key without a row has each replica's own
-// value. Keys of the process scope never have a row, and apply only to the replica on which they
+// value, and so has every key behind a Java master. Keys of the process scope never have a row, and apply only to the replica on which they
 // are set.
 //
 // # How a value becomes a row

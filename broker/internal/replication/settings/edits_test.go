@@ -8,8 +8,8 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/confmark"
+	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -66,8 +66,7 @@ func TestMemoryOfTheLastReleaseIsRead(t *testing.T) {
 
 type oldStore struct{}
 
-func (oldStore) Level() format.Level { return format.Level3 }
-func (oldStore) Dispatched() int64   { return 7 }
+func (oldStore) Dispatched() int64 { return 7 }
 
 func TestStartMarksWhatTheLastReleaseWrote(t *testing.T) {
 	cfg, disk := &conf.Broker{}, vfs.OS{}
@@ -76,7 +75,10 @@ func TestStartMarksWhatTheLastReleaseWrote(t *testing.T) {
 	check.NoError(t, disk.WriteFileAtomic(cfg.BrokerConfigPath, []byte(lines)))
 	s := &Service{log: zap.NewNop(), file: fileOf(of("a=2 b=2"), []byte(lines))}
 	s.local = localState{File: of("a=1 b=2"), Written: of("a=2")}.next(s.file)
-	s.deps = Deps{Config: func() *conf.Broker { return cfg }, Store: oldStore{}, Tables: &state.Tables{}, FS: disk}
+	s.deps = Deps{
+		Config: func() *conf.Broker { return cfg }, Store: oldStore{}, Tables: &state.Tables{}, FS: disk,
+		Pins: &pins.Board{}, Impose: func(map[string]string) error { return nil },
+	}
 	s.mendMarksLocked()
 	check.Equal(t, "marked", text(fileOf(nil, check.Must(disk.ReadFile(cfg.BrokerConfigPath))).marked()), "a=2")
 }

@@ -85,13 +85,14 @@ func (s *Service) needsRefresh() bool {
 		s.imposed = nil
 	}
 	changed := s.deps.Tables.SettingsVersion() != s.readVersion.Load() && !s.behindLocked()
-	return changed || s.imposed == nil || s.saveFailed
+	foundJavaMaster := s.Stale() && s.followsJava()
+	return changed || foundJavaMaster || s.imposed == nil || s.saveFailed
 }
 
 // syncWithMaster sends the master this replica's changes that are not logged yet. It asks for the
 // rows while this replica's state may lack some, and while an edit waits.
 func (s *Service) syncWithMaster(ctx context.Context) {
-	if !s.usesRows() {
+	if s.followsJava() {
 		return
 	}
 	s.mu.Lock()

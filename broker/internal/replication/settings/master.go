@@ -26,10 +26,6 @@ const (
 	// agreementInterval is the time between two rounds in which the master asks the other replicas
 	// for their values. It asks only if it may have a row to write.
 	agreementInterval = 5 * time.Second
-	// firstRowsWait is how long the first master of a group waits for its store to reach format
-	// level 4. It looks again after each firstRowsPause.
-	firstRowsWait  = 3 * time.Second
-	firstRowsPause = 5 * time.Millisecond
 )
 
 var (
@@ -45,7 +41,6 @@ func (s *Service) BeginTerm(t *journal.Term) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.firstRowsDue.Store(s.deps.Tables.Version(state.VersionTopics).Counter == 0)
 	err := s.logFirstRows(t)
 	s.local.Offset = min(s.local.Offset, s.position()) // A master's state is the newest that there is.
 	s.knowsRows.Store(true)
@@ -56,9 +51,9 @@ func (s *Service) BeginTerm(t *journal.Term) {
 	s.Wake()
 }
 
-// logFirstRows logs the values of a group's first master, once the store is at level 4.
+// logFirstRows logs the values of a group's first master.
 func (s *Service) logFirstRows(t *journal.Term) (err error) {
-	if !s.usesRows() || !s.firstRowsDue.Swap(false) {
+	if s.deps.Tables.Version(state.VersionTopics).Counter != 0 {
 		return nil
 	}
 	rows := values(s.deps.Tables.Settings())
@@ -77,7 +72,7 @@ func changes(v values) (list []state.Change) {
 
 // Accept serves SYNC_GROUP_SETTINGS from another replica.
 func (s *Service) Accept(p Proposal) (Answer, error) {
-	if !s.usesRows() || !s.deps.HA.Role().IsMaster || p.Group != s.deps.Config().BrokerName {
+	if !s.deps.HA.Role().IsMaster || p.Group != s.deps.Config().BrokerName {
 		return Answer{}, s.unavailable(errNotMaster)
 	}
 	answer, err := s.accept(p)
@@ -201,18 +196,7 @@ func (s *Service) isSteppingDown() bool {
 // RunMaster implements journal.MasterService. It logs the edits that a majority of the replicas
 // have, and the values on which all replicas agree.
 func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
-	began := time.Now()
 	step := func(ctx context.Context) (time.Duration, error) {
-		// The store of a new group reaches level 4 just after its first term has begun. A store
-		// that reaches level 4 later is being upgraded, and its replicas may have different values.
-		if s.firstRowsDue.Load() && time.Since(began) < firstRowsWait {
-			s.writing.Lock()
-			defer s.writing.Unlock()
-			return firstRowsPause, s.logFirstRows(t)
-		}
-		if !s.usesRows() {
-			return tickInterval, nil
-		}
 		return agreementInterval, errors.Join(s.endSoleZone(), s.logMajorityEdits(ctx), s.logAgreedValues(ctx, t))
 	}
 	return t.Run(ctx, journal.Job{

@@ -16,14 +16,13 @@ import (
 	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/store/state"
 )
 
 // Store is the part of store.Store that this package uses.
 type Store interface {
 	Dispatched() int64
-	Level() format.Level
 }
 
 // Deps holds what a Service needs once the store is open.
@@ -31,6 +30,7 @@ type Deps struct {
 	Config  func() *conf.Broker
 	Store   Store
 	Tables  *state.Tables
+	Pins    *pins.Board
 	Journal *journal.Journal
 	HA      ha.Mode
 	FS      vfs.FS
@@ -61,7 +61,7 @@ type Service struct {
 	file           file // The configuration file as it was at the start.
 	// explicit has the values of the start that the file names, or that differ from the defaults.
 	explicit values
-	// restored is set at the first start after a backup of level 4 was restored. It is also set for
+	// restored is set at the first start after a backup with rows was restored. It is also set for
 	// a single broker whose castor.settings is missing, because no other replica can correct that
 	// broker's rows.
 	restored bool
@@ -76,9 +76,6 @@ type Service struct {
 	knowsRows atomic.Bool
 	// stale is the result of Stale. It follows knowsRows at the next refresh.
 	stale atomic.Bool
-	// firstRowsDue is set while a term that began with an empty state has not logged the first
-	// rows.
-	firstRowsDue atomic.Bool
 	// countRequested is set when a replica tells this master of an edit that waits for a majority.
 	countRequested atomic.Bool
 	status         atomic.Pointer[Status]
@@ -130,7 +127,7 @@ func (s *Service) Connect(d Deps) error {
 	defer s.mu.Unlock()
 	singleWithoutStateFile := s.stateFileMissing && !s.replicated
 	mayBeRestored := s.restored || singleWithoutStateFile
-	s.restored = mayBeRestored && s.position() > 0 && s.usesRows()
+	s.restored = mayBeRestored && s.position() > 0
 	var kept values
 	rows := values(d.Tables.Settings())
 	if s.restored {
@@ -148,8 +145,11 @@ func (s *Service) Connect(d Deps) error {
 	return err
 }
 
-// usesRows reports whether the store's format level lets the group keep its settings in its log.
-func (s *Service) usesRows() bool { return s.deps.Store.Level() >= format.Level4 }
+// followsJava reports whether the master is a Java broker. That keeps no rows, so this replica's own
+// file decides.
+func (s *Service) followsJava() bool {
+	return s.deps.Pins.FollowsJava.Load() && !s.deps.HA.Role().IsMaster
+}
 
 // Stale reports whether the group may have rows of which this replica knows nothing, because it has
 // not heard from a master since its start. The broker then lets nothing expire by its own
@@ -170,7 +170,7 @@ func (s *Service) Applied() {
 func (s *Service) Values() map[string]string { return valuesOf(s.deps.Config()) }
 
 // Report answers GET_REPLICA_SETTINGS with the values in force, and with the edits that wait for a
-// majority. The keys of the edits have a prefix, so that release 0.4.0 ignores them.
+// majority. The keys of the edits have a prefix.
 func (s *Service) Report() map[string]string {
 	report := s.Values()
 	for key, value := range s.votes() {
@@ -263,16 +263,16 @@ func (s *Service) refresh() error {
 // refreshLocked reads the rows of the state, puts the wanted values into force, and saves
 // castor.settings.
 func (s *Service) refreshLocked() error {
-	if !s.usesRows() {
-		return nil
-	}
 	if !s.behindLocked() {
 		s.readVersion.Store(s.deps.Tables.SettingsVersion())
 		rows := s.deps.Tables.Settings()
 		s.local.setRows(rows, s.position())
 	}
 	stale := !s.knowsRows.Load()
-	if !stale {
+	if s.followsJava() {
+		stale = false
+		clear(s.local.Pending)
+	} else if !stale {
 		s.local.Pending.dropEnded(s.local.Rows)
 	}
 	wanted := s.wantedLocked().without(isProtection)

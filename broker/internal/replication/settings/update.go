@@ -2,7 +2,6 @@ package settings
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -29,11 +28,7 @@ func (s *Service) Update(text []byte) (conf.Outcome, error) {
 	if err != nil {
 		return conf.Outcome{}, err
 	}
-	if s.isNewcomer() {
-		return conf.Outcome{}, s.unavailable(
-			errors.New("the update is refused: this replica is empty, and has not joined the broker group yet"))
-	}
-	if !s.usesRows() {
+	if s.followsJava() {
 		return s.updateAlone(text, command)
 	}
 	unlogged, err := s.submit(context.Background(), command)
@@ -50,15 +45,6 @@ func (s *Service) Update(text []byte) (conf.Outcome, error) {
 	outcome.AfterRestart = append(outcome.AfterRestart, rows.differingFrom(s.Values()).only(needsRestart).keys()...)
 	outcome.Unlogged = unlogged
 	return outcome, err
-}
-
-// isNewcomer reports whether this is an empty follower that has not copied anything yet. Its low
-// format level says nothing about the group, whose rows would later override a value that it kept
-// for itself. A follower of a Java master is no newcomer, because that master has no rows, and its
-// log may stay empty.
-func (s *Service) isNewcomer() bool {
-	return s.replicated && !s.usesRows() && s.position() == 0 && !s.deps.HA.Role().IsMaster &&
-		!s.deps.Config().EnableJavaReplication
 }
 
 // parse returns nothing for a malformed text. The editor reports that error.
@@ -85,7 +71,7 @@ func (s *Service) command(given values) (values, error) {
 	return values(next.GroupValues()).only(command.has), nil
 }
 
-// updateAlone is Update below format level 4, where the change concerns only this replica.
+// updateAlone is Update behind a Java master, where the change concerns only this replica.
 func (s *Service) updateAlone(text []byte, command values) (conf.Outcome, error) {
 	outcome, err := s.deps.Write(text)
 	written := command.without(isInCatalog).only(func(key string) bool {

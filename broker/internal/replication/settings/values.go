@@ -63,7 +63,7 @@ func isGroupKey(key string) bool {
 	return ok
 }
 
-// isInCatalog reports whether the catalog of cold storage keeps a key, as it has since format level 3.
+// isInCatalog reports whether the catalog of cold storage keeps a key.
 // Such a key has no row, and an edit of a file cannot make it delete anything. See package archive.
 func isInCatalog(key string) bool {
 	return key == "coldStoreReservedTime" || key == "coldStoreDeleteAll"

@@ -14,7 +14,6 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/longlock"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/cold"
 	"github.com/castor-mq/castor/internal/storage/cold/objstore"
 	"github.com/castor-mq/castor/internal/storage/removal"
@@ -53,18 +52,16 @@ func StoreConfig(c *conf.Broker) *cold.Config {
 // Store is the part of store.Store that this package uses.
 type Store interface {
 	Archiver(cluster, group string, commit func(cold.Op) error) *cold.Archiver
-	Level() format.Level
 }
 
 // Service implements journal.MasterService.
 type Service struct {
-	Config       func() *conf.Broker
-	Clock        clock.Clock
-	Log          *zap.Logger
-	Removals     *removal.Ledger
-	Store        Store
-	Journal      *journal.Journal
-	RequireLevel func(format.Level) error
+	Config   func() *conf.Broker
+	Clock    clock.Clock
+	Log      *zap.Logger
+	Removals *removal.Ledger
+	Store    Store
+	Journal  *journal.Journal
 	// InForce returns the settings that apply during the grace of a shorter retention. It may be nil.
 	InForce func() *conf.Broker
 	// LongestReserve returns the longest retention of a topic in hours, or 0.
@@ -177,12 +174,6 @@ func (s *Service) TakeOver() error {
 func (s *Service) commit(t *journal.Term, op cold.Op) error {
 	if t == nil || s.Journal.Writable() != t {
 		return brokerapi.ErrNotMaster
-	}
-	if op.Kind == cold.OpDeleteTopic && s.Store.Level() < op.Level() { // It is not worth raising the level.
-		return format.ErrTooLow
-	}
-	if err := s.RequireLevel(op.Level()); err != nil {
-		return err
 	}
 	if err := t.Commit(state.ColdOp(op.Encode())); err != nil {
 		return err

@@ -12,7 +12,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/cold"
 )
 
@@ -89,11 +88,9 @@ func (s *Service) policy(t *journal.Term) (cold.Policy, error) {
 }
 
 // sharesSettings reports whether the two keys are stored in the catalog. A single broker need not
-// store them, unless it has before. They never raise the format level, because that would shut out
-// the slaves of an older release.
+// store them, unless it has before.
 func (s *Service) sharesSettings(c *cold.Catalog) bool {
-	needed := s.Replicated() || c.Retention.Hours != 0
-	return needed && s.Store.Level() >= format.Level3 && s.RequireLevel(format.Level3) == nil
+	return s.Replicated() || c.Retention.Hours != 0
 }
 
 // UpdateConfig is WriteConfig for an operator's request. A master passes the keys of the group on.

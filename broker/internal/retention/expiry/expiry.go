@@ -15,7 +15,6 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/longlock"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/remoting/body"
@@ -28,17 +27,13 @@ import (
 // intervals is the pause between passes, in multiples of cleanResourceInterval.
 const intervals = 6
 
-var errLevel = errors.New("reserve.time needs format level 3; set it again to another value, which raises the level")
-
 // Replication is the part of ha.Mode that the service needs.
 type Replication interface {
-	RequireLevel(format.Level) error
 	CheckAck() error
 }
 
 // Store is the part of store.Store that this package uses.
 type Store interface {
-	Level() format.Level
 	MinOffset(q *queue.Queue) (int64, error)
 	OffsetByTime(q *queue.Queue, ms int64, b store.Boundary) (int64, error)
 }
@@ -73,7 +68,7 @@ type Service struct {
 }
 
 // Admit returns the reason why a topic cannot have a retention of this many hours, if there is one.
-func Admit(c *conf.Broker, r Replication, hours int64) error {
+func Admit(c *conf.Broker, hours int64) error {
 	switch {
 	case c.ColdStorePath == "" && hours > int64(c.FileReservedTime):
 		return fmt.Errorf("without cold storage a topic's retention cannot exceed fileReservedTime, which is %d hours",
@@ -82,7 +77,7 @@ func Admit(c *conf.Broker, r Replication, hours int64) error {
 		return fmt.Errorf("a topic's retention cannot exceed coldStoreMaxReserveTime, which is %d hours",
 			c.ColdStoreMaxReserveTime)
 	}
-	return r.RequireLevel(format.Level3)
+	return nil
 }
 
 // RunMaster implements journal.MasterService.
@@ -137,11 +132,8 @@ func (s *Service) pass(ctx context.Context, term *journal.Term) (failure error) 
 			}
 		}
 	}
-	switch {
-	case len(changes) == 0:
+	if len(changes) == 0 {
 		return failure
-	case s.Store.Level() < format.Level3: // The attribute has come with a Java store.
-		return errLevel
 	}
 	skipped, err := s.Meta.CommitWhileCurrent(term, changes) // The next pass deals with the skipped topics.
 	if err == nil && skipped < len(changes) && count > 0 {
@@ -190,9 +182,6 @@ func (s *Service) Empty(topic string) (count int64, _ error) {
 	}
 	if err := s.Meta.CheckUnprotected(s.Meta.WithPopRetries(topic)...); err != nil {
 		return 0, err
-	}
-	if err := s.Replication.RequireLevel(format.Level3); err != nil {
-		return 0, code.New(code.SystemError, "topics cannot be emptied yet: %v", err)
 	}
 	if s.KeepEmptied != nil {
 		if err := s.KeepEmptied(term, topic, s.Meta.WithPopRetries(topic)); err != nil {

@@ -9,7 +9,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/brokertest"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
@@ -54,8 +53,7 @@ func TestRetentionCanBeUndoneAndEmptyingCannot(t *testing.T) {
 		f.Clock.Advance(time.Hour)
 	}
 	f.reserve("t", "2")
-	check.Equal(t, "below level 3", f.service.pass(t.Context(), f.Term), errLevel)
-	check.NoError(t, Admit(f.Config(), f, 2))
+	check.NoError(t, Admit(f.Config(), 2))
 	f.expect("t", 1)
 	f.expect("other", 0)
 	end := f.Store.Log.End()
@@ -96,7 +94,7 @@ func TestOffsetsDoNotOutliveTheirTopic(t *testing.T) {
 
 func TestTheBrokersOwnQueuesStay(t *testing.T) {
 	f := start(t)
-	check.NoError(t, Admit(f.Config(), f, 1))
+	check.NoError(t, Admit(f.Config(), 1))
 	f.reserve(rocketmq.ScheduleTopic, "1")
 	f.reserve("t", "1")
 	f.Commit(state.QueueMappingPut(&body.TopicQueueMappingDetail{
@@ -116,16 +114,13 @@ func TestRefusals(t *testing.T) {
 	empty := func(topic string) error { _, err := f.service.Empty(topic); return err }
 	brokertest.Prints(t,
 		"<nil> without cold storage a topic's retention cannot exceed fileReservedTime, which is 72 hours",
-		Admit(f.Config(), f, 72), Admit(f.Config(), f, 73))
+		Admit(f.Config(), 72), Admit(f.Config(), 73))
 	f.Configure(func(c *conf.Broker) { c.ColdStorePath = "cold" })
 	brokertest.Prints(t, "<nil> a topic's retention cannot exceed coldStoreMaxReserveTime, which is 8760 hours",
-		Admit(f.Config(), f, 8760), Admit(f.Config(), f, 8761))
+		Admit(f.Config(), 8760), Admit(f.Config(), 8761))
 	brokertest.Refused(t, empty("missing"), code.TopicNotExist, "missing")
 	f.AckErr = errors.New("too few replicas")
 	check.Equal(t, "unacknowledged", empty("t"), f.AckErr)
-	f.LevelErr = format.ErrTooLow
-	check.Equal(t, "retention", Admit(f.Config(), f, 1), f.LevelErr)
-	brokertest.Refused(t, empty("t"), code.SystemError, "cannot be emptied yet")
 	f.Demote()
 	check.Equal(t, "on a replica", empty("t"), error(brokerapi.ErrNotMaster))
 }
@@ -148,7 +143,7 @@ func TestEmptyingSparesTheRetriesOfOthers(t *testing.T) {
 
 func TestEmptyingFailsIfTheTopicChangesMeanwhile(t *testing.T) {
 	f := start(t)
-	check.NoError(t, Admit(f.Config(), f, 1))
+	check.NoError(t, Admit(f.Config(), 1))
 	f.Put("t", 0, "text")
 	f.Hold()
 	check.NoError(t, f.Term.Propose(nil, state.TopicPut(&body.TopicConfig{TopicName: "t", ReadQueueNums: 2})))

@@ -9,7 +9,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/invariant"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/store/commitlog"
@@ -42,7 +41,6 @@ type Group struct {
 	Tables    *state.Tables
 	CommitLog *commitlog.Log
 	Pins      *pins.Board
-	Level     func() format.Level
 	// Replicated reports whether the broker has replicas.
 	Replicated func() bool
 	// Replicas returns their number with this broker, or 0 if it is unknown.
@@ -102,7 +100,7 @@ func (g *Group) next(logged int64, since time.Time) int64 {
 	if !g.Replicated() {
 		return unset
 	}
-	if g.Level() < format.Level4 || g.CommitLog.End() < g.CommitLog.SegmentSize()/2 {
+	if g.CommitLog.End() < g.CommitLog.SegmentSize()/2 {
 		return logged
 	}
 	replicas := g.Replicas()

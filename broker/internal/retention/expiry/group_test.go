@@ -7,7 +7,6 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokertest"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -16,11 +15,11 @@ import (
 
 func TestNextOffsetOfTheGroup(t *testing.T) {
 	const segment = brokertest.SegmentSize
-	b, level, replicated := brokertest.New(t, nil), format.Level4, true
+	b, replicated := brokertest.New(t, nil), true
 	b.Start()
 	replicas := 3
 	g := &Group{
-		CommitLog: b.Store.Log, Pins: b.Store.Pins, Level: func() format.Level { return level },
+		CommitLog: b.Store.Log, Pins: b.Store.Pins,
 		Replicated: func() bool { return replicated }, Replicas: func() int { return replicas },
 	}
 	since := b.Clock.Now()
@@ -44,20 +43,17 @@ func TestNextOffsetOfTheGroup(t *testing.T) {
 	check.Equal(t, "the first, when all have", g.next(unset, since), segment)
 	g.Pins.Aged.Store(3 * segment)
 	check.Equal(t, "by age", g.next(0, since), 3*segment)
-	level = format.Level3
-	check.Equal(t, "at level 3", g.next(unset, since), unset)
 	replicated = false
 	check.Equal(t, "without replicas", g.next(segment, since), unset)
 }
 
 func TestMasterLogsAndRecordsTheExpiry(t *testing.T) {
 	b := brokertest.New(t, nil)
-	check.NoError(t, b.RequireLevel(format.Level4))
 	b.Start()
 	b.Cool()
 	g := &Group{
 		Clock: b.Clock, Log: b.Log, Removals: removal.NewLedger(b.Log), Tables: b.Store.State, CommitLog: b.Store.Log,
-		Pins: b.Store.Pins, Level: b.Store.Level, Replicated: func() bool { return true },
+		Pins: b.Store.Pins, Replicated: func() bool { return true },
 		Replicas: func() int { return 3 }, Cold: func() bool { return false },
 	}
 	running := lifecycle.New(t.Context())

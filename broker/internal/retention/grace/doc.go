@@ -16,6 +16,6 @@
 //     value first, and the changes afterwards, misses neither.
 //   - A Change stays beyond its deadline until its unread messages are gone, so that its alert lasts.
 //
-// The log has the changes from format level 7 on. A replica's own file has those of the settings, because
-// some belong to one process. Below that level, the master's file also has those of the attributes.
+// The log has the changes. A replica's own file has those of the settings, because some belong to one
+// process, and those of the attributes that were made during a fork or below format level 7.
 package grace

@@ -43,7 +43,7 @@ func KeptOffsetsIn(changes []Change) (list []KeptOffsets) {
 	return list
 }
 
-// NoteKeptOffsets returns what the caller logs before the command. That is nothing below format level 7.
+// NoteKeptOffsets returns what the caller logs before the command.
 func (s *Service) NoteKeptOffsets(h KeptOffsets) []state.Change {
 	former, _ := json.Marshal(h) // It holds only texts and numbers.
 	c := s.newChange(keptOffsetsName, h.Topic, string(former))

@@ -18,7 +18,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/store/state"
 )
 
@@ -47,7 +46,6 @@ func (c Change) row() state.Change {
 type Service struct {
 	// Settings returns the present settings.
 	Settings func() *conf.Broker
-	Level    func() format.Level
 	Tables   *state.Tables
 	Journal  *journal.Journal
 	Clock    clock.Clock
@@ -99,7 +97,7 @@ func (s *Service) newChange(name, topic, former string) Change {
 	return Change{name, topic, former, clock.ExpiryMs(s.Clock) + Time.Milliseconds()}
 }
 
-func (s *Service) usesLog() bool { return s.Level() >= format.Level7 && !s.Journal.Forked() }
+func (s *Service) usesLog() bool { return !s.Journal.Forked() }
 
 // Run calls Sweep on every replica until ctx ends.
 func (s *Service) Run(ctx context.Context, threatens func(Change) bool) error {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokertest"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
@@ -19,12 +18,11 @@ type fixture struct {
 	*brokertest.Broker
 	t         *testing.T
 	service   *Service
-	level     format.Level
 	threatens bool
 }
 
 func newFixture(t *testing.T) *fixture {
-	f := &fixture{Broker: brokertest.New(t, nil), t: t, level: format.Level7}
+	f := &fixture{Broker: brokertest.New(t, nil), t: t}
 	f.Start()
 	f.open()
 	return f
@@ -32,7 +30,7 @@ func newFixture(t *testing.T) *fixture {
 
 func (f *fixture) open() {
 	f.service = &Service{
-		Settings: f.Config, Level: func() format.Level { return f.level }, Tables: f.Store.State, Journal: f.Journal,
+		Settings: f.Config, Tables: f.Store.State, Journal: f.Journal,
 		Clock: f.Clock, Log: f.Log, FS: f.FS, Dir: "/store",
 	}
 	f.service.Load()
@@ -46,8 +44,6 @@ func (f *fixture) play(script string) {
 		switch d, err := time.ParseDuration(word); {
 		case err == nil:
 			f.Clock.Advance(d)
-		case key == "level6":
-			f.level = format.Level6
 		case key == "wipe":
 			check.NoError(f.t, f.FS.RemoveAll("/store/"+fileName))
 			f.open()
@@ -94,8 +90,6 @@ func TestTheMildestRecentSettingDecides(t *testing.T) {
 		"at=12 10m at=04":            "72 85 [] 10m0s",
 		"ratio=9 4m restart":         "72 85 [04] 6m0s",
 		"age=7 ratio=9 4m wipe":      "72 9 [04] 6m0s",
-		"level6 age=7 4m restart":    "72 85 [04] 6m0s",
-		"level6 age=7 4m wipe":       "7 85 [04] 0s",
 		"age=7 11m restart 1m age=6": "7 85 [04] 10m0s",
 	} {
 		f := newFixture(t)
@@ -171,20 +165,17 @@ func TestWhichChangesOfATopicWait(t *testing.T) {
 		{"lite.topic.expiration=9 reserve.time=2", "lite.topic.expiration=5 reserve.time=2", "9", 2},
 		{"lite.topic.expiration=9", "", "", 0},
 	} {
-		for _, level := range []format.Level{format.Level6, format.Level7} {
-			f := newFixture(t)
-			f.level = level
-			rows := f.service.NoteTopic(topicWith(c.old), topicWith(c.next))
-			check.Equal(t, fmt.Sprint(c, " is logged"), len(rows) > 0, level == format.Level7 && c.formers != "")
-			f.Commit(rows...)
-			f.open()
-			formers := ""
-			for _, change := range f.service.Waiting() {
-				formers += change.Former
-			}
-			check.Equal(t, fmt.Sprint(c), formers, c.formers)
-			check.Equal(t, fmt.Sprint(c), Lifetime(topicWith(c.next), schema.Reserve, f.service.Waiting()), c.hours)
+		f := newFixture(t)
+		rows := f.service.NoteTopic(topicWith(c.old), topicWith(c.next))
+		check.Equal(t, fmt.Sprint(c, " is logged"), len(rows) > 0, c.formers != "")
+		f.Commit(rows...)
+		f.open()
+		formers := ""
+		for _, change := range f.service.Waiting() {
+			formers += change.Former
 		}
+		check.Equal(t, fmt.Sprint(c), formers, c.formers)
+		check.Equal(t, fmt.Sprint(c), Lifetime(topicWith(c.next), schema.Reserve, f.service.Waiting()), c.hours)
 	}
 	check.Equal(t, "beside another topic's change",
 		Lifetime(topicWith("reserve.time=5"), schema.Reserve, []Change{{schema.Reserve, "U", "9", 0}}), 5)
@@ -202,7 +193,6 @@ func TestOrdersShareAHoldOnlyIfItCoversThem(t *testing.T) {
 		{"", KeptOffsets{Topic: "T", From: from(4)}, 2},
 		{"", KeptOffsets{Topic: "U", From: from(6)}, 2},
 		{"", KeptOffsets{Topic: "T", From: from(6), Ranges: state.LogRanges{{From: 1, To: 2}}}, 2},
-		{"level6", KeptOffsets{Topic: "T", From: from(4)}, 1},
 	} {
 		f := newFixture(t)
 		f.Commit(f.service.NoteKeptOffsets(KeptOffsets{Topic: "T", From: from(5), At: 1})...)

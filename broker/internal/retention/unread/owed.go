@@ -18,7 +18,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/longlock"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
@@ -109,9 +108,6 @@ type keptTopics struct {
 }
 
 func (s *Service) keptTopics() []string {
-	if s.Store.Level() < format.Level6 {
-		return nil
-	}
 	version := s.Meta.TopicsVersion()
 	if known := s.topics.Load(); known != nil && known.version == version {
 		return known.names

@@ -16,7 +16,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/kind"
 	"github.com/castor-mq/castor/broker/internal/retention/grace"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/internal/testkit/check"
@@ -39,7 +38,6 @@ func newFixture(t *testing.T) *fixture {
 	b := brokertest.New(t, nil)
 	f := &fixture{Broker: b, t: t, lease: math.MaxInt64}
 	b.Start()
-	check.NoError(t, b.RequireLevel(format.Level7))
 	b.PutTopic("T", 1, func(c *body.TopicConfig) { c.Attributes = map[string]string{schema.KeepUnread: "true"} })
 	f.fill("T", 10)
 	f.open()
@@ -50,7 +48,7 @@ func newFixture(t *testing.T) *fixture {
 // open replaces the service with that of a new master.
 func (f *fixture) open() {
 	graces := &grace.Service{
-		Settings: f.Config, Level: f.Store.Level, Tables: f.Store.State, Journal: f.Journal, Clock: f.Clock,
+		Settings: f.Config, Tables: f.Store.State, Journal: f.Journal, Clock: f.Clock,
 		Log: f.Log, FS: f.FS, Dir: "/store",
 	}
 	graces.Load()
@@ -124,7 +122,7 @@ func (f *fixture) act(name string, n int64) {
 	case "measure":
 		check.NoError(f.t, f.s.measure(f.t.Context(), f.Term))
 	case "works":
-		f.Definitions.Level = func() format.Level { return format.Level3 } // Every group counts as defined.
+		f.Definitions.Forked = func() bool { return true } // Every group counts as defined.
 		fallthrough
 	case "looks":
 		f.PutGroup("W")

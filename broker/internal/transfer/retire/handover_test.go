@@ -144,12 +144,11 @@ func TestAnOutboxOutlivesRetention(t *testing.T) {
 
 func TestMessagesGoOnlyToAnHeirThatCanTakeThem(t *testing.T) {
 	for reason, spoil := range map[string]func(*group){
-		"third of the disk":  func(b *group) { b.full = true },
-		"take messages over": func(b *group) { b.LevelErr = errLink },
-		"the link is down":   func(b *group) { b.SendErr = errLink },
-		"is being retired":   func(b *group) { b.set(adminext.Closed, "c") },
-		"not master":         func(b *group) { b.Demote() },
-		"has the topic":      func(b *group) { b.Commit(state.TopicDelete("t")) },
+		"third of the disk": func(b *group) { b.full = true },
+		"the link is down":  func(b *group) { b.SendErr = errLink },
+		"is being retired":  func(b *group) { b.set(adminext.Closed, "c") },
+		"not master":        func(b *group) { b.Demote() },
+		"has the topic":     func(b *group) { b.Commit(state.TopicDelete("t")) },
 	} {
 		n := newNetwork(t)
 		spoil(n.b)

@@ -22,7 +22,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/message"
@@ -37,7 +36,6 @@ const idleInterval = 500 * time.Millisecond
 
 // Replication is the part of ha.Mode that the service needs.
 type Replication interface {
-	RequireLevel(format.Level) error
 	CheckSend() error
 	CheckAck() error
 }
@@ -177,9 +175,6 @@ func (s *Service) appendControl(t *journal.Term, c control) error {
 func (s *Service) Set(want adminext.Retirement) error {
 	t := s.Journal.Accepting()
 	err := s.decide(t, func() error {
-		if err := s.Replication.RequireLevel(format.Level3); err != nil {
-			return code.New(code.ServiceNotAvailable, "the broker group cannot be retired yet: %v", err)
-		}
 		d, err := s.draftPlan(want)
 		if err != nil {
 			return err

@@ -35,9 +35,6 @@ func TestBadPlansAreRefused(t *testing.T) {
 		brokertest.Refused(t, a.service.Set(want), code.InvalidParameter, text)
 	}
 	good := adminext.Retirement{Stage: adminext.Draining, Heirs: b}
-	a.LevelErr = errLink
-	brokertest.Refused(t, a.service.Set(good), code.ServiceNotAvailable, "cannot be retired yet")
-	a.LevelErr = nil
 	a.Demote()
 	check.Equal(t, "on a replica", a.service.Set(good), brokerapi.ErrNotMaster)
 	check.Equal(t, "the stored state", len(a.service.State.Encode(nil)), 0)

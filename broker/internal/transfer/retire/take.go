@@ -8,7 +8,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/shipment"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
@@ -133,9 +132,6 @@ func (o origin) covers(other origin, nowMs int64) bool {
 }
 
 func (s *Service) admit() error {
-	if err := s.Replication.RequireLevel(format.Level3); err != nil {
-		return code.New(code.ServiceNotAvailable, "this broker group cannot take messages over yet: %v", err)
-	}
 	if err := s.CheckSend(); err != nil {
 		return err
 	}

@@ -136,19 +136,19 @@ type ControllerStatus struct {
 
 // GroupStatus describes the brokers of one name.
 type GroupStatus struct {
-	Name               string          `json:"name"`
-	Cluster            string          `json:"cluster"` // Empty if no broker is registered.
-	ControllerMode     bool            `json:"controllerMode"`
-	MasterEpoch        int32           `json:"masterEpoch,omitempty"`
-	AcceptsSends       bool            `json:"acceptsSends"`
-	SendProblem        Reason          `json:"sendProblem,omitzero"`
-	CanFailOver        bool            `json:"canFailOver"`
-	FailoverProblem    Reason          `json:"failoverProblem,omitzero"`
-	Guarantee          string          `json:"guarantee,omitempty"` // Of an acknowledgement.
-	FormatLevel        int64           `json:"formatLevel,omitempty"`
-	FormatLevelBlocked string          `json:"formatLevelBlocked,omitempty"`
-	ColdStorage        string          `json:"coldStorage,omitempty"`
-	Replicas           []ReplicaStatus `json:"replicas"`
+	Name              string          `json:"name"`
+	Cluster           string          `json:"cluster"` // Empty if no broker is registered.
+	ControllerMode    bool            `json:"controllerMode"`
+	MasterEpoch       int32           `json:"masterEpoch,omitempty"`
+	AcceptsSends      bool            `json:"acceptsSends"`
+	SendProblem       Reason          `json:"sendProblem,omitzero"`
+	CanFailOver       bool            `json:"canFailOver"`
+	FailoverProblem   Reason          `json:"failoverProblem,omitzero"`
+	Guarantee         string          `json:"guarantee,omitempty"` // Of an acknowledgement.
+	FormatLevel       int64           `json:"formatLevel,omitempty"`
+	HeartbeatElection string          `json:"heartbeatElection,omitempty"`
+	ColdStorage       string          `json:"coldStorage,omitempty"`
+	Replicas          []ReplicaStatus `json:"replicas"`
 	// DefinitionsNotShared is the reason why the group shares no definitions with the others of its cluster.
 	DefinitionsNotShared string `json:"definitionsNotShared,omitempty"`
 	// FailoverAwaitsDrainedHost means that a drained host alone causes FailoverProblem, which is then no
@@ -311,7 +311,7 @@ func (s *survey) assessGroup(name string, brokers []*brokerReport, f *findings) 
 			g.ColdStorage = describeColdStorage(b, brokers)
 			g.Guarantee = b.Guarantee
 			g.FormatLevel = b.FormatLevel.V
-			g.FormatLevelBlocked = b.FormatLevelBlocked
+			g.HeartbeatElection = b.HeartbeatElection
 		}
 	}
 	for _, b := range brokers {

@@ -168,9 +168,8 @@ func (t *tool) printFindings(s *status.Status) {
 			t.printNote("the broker group's value applies on "+oneLine(r.Addr), r.OverriddenKeys)
 		}
 		t.printNote("cold storage", g.ColdStorage)
-		if g.FormatLevelBlocked != "" {
-			t.printf("  format level %d; newer features are refused: %s\n", g.FormatLevel, g.FormatLevelBlocked)
-		} else if g.FormatLevel > 0 {
+		t.printNote("elects as Apache RocketMQ does, until you replace", g.HeartbeatElection)
+		if g.FormatLevel > 0 {
 			t.printf("  format level %d\n", g.FormatLevel)
 		}
 	}

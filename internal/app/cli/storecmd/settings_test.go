@@ -12,7 +12,6 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/state"
@@ -26,7 +25,6 @@ func TestExportFailsWhileTheFileHasAShorterRetention(t *testing.T) {
 	keys, cfg, err := LoadConfig(file, "")
 	check.NoError(t, err)
 	st := check.Must(store.Open(cfg, vfs.Unsynced{}, clock.Real{}, zap.NewNop()))
-	check.NoError(t, st.RaiseLevel(format.Level4))
 	check.NoError(t, errors.Join(st.Propose(nil, state.SettingPut("fileReservedTime", "720")), st.Close()))
 
 	got := fmt.Sprint(Export(t.Context(), []string{"-c", file}))

@@ -48,7 +48,7 @@ func TestDLedgerReplacesDisksAndNeedsAMajority(t *testing.T) {
 		}
 	}
 	f.contains(f.mqadmin("status"), "a majority of dLegerPeers")
-	f.await("format level 7", func() any { return f.mqadmin("status") })
+	f.await("format level 8", func() any { return f.mqadmin("status") })
 	f.send(members[0], "r", "first")
 	for _, i := range []int{0, 1, 0} {
 		kill[i]()

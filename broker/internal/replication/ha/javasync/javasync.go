@@ -24,7 +24,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/unsupported"
 	"github.com/castor-mq/castor/remoting"
@@ -221,13 +220,6 @@ func (m *master) read(ctx context.Context) error {
 		return err
 	}
 	m.warnOfLosses(rows)
-	if m.hasLMQs() ||
-		slices.ContainsFunc(rows, func(c state.Change) bool { return c.Kind == state.KindQueueMappingPut }) {
-		// Replicas of earlier releases are refused from here on.
-		if err := m.Store.RaiseLevel(format.Level3); err != nil {
-			return err
-		}
-	}
 	m.Store.State.Mirror(p.readMs, rows, state.KindTopicPut, state.KindGroupPut, state.KindForbiddenPut,
 		state.KindRequestModePut, state.KindQueueMappingPut)
 	if m.waiting != nil {
@@ -249,10 +241,6 @@ func (m *master) read(ctx context.Context) error {
 		m.waiting = p
 	}
 	return err
-}
-
-func (m *master) hasLMQs() bool {
-	return slices.ContainsFunc(m.keys, func(p conf.Property) bool { return p.Key == "enableLmq" && p.Value == "true" })
 }
 
 // rows reads tables, each of which has the form of a file.

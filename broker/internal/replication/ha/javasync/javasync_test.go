@@ -12,7 +12,6 @@ import (
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
@@ -95,7 +94,6 @@ func TestEmptyReplicaDoesNotJoinAMasterWhoseDataItWouldHide(t *testing.T) {
 		check.NoError(t, m.read(t.Context()))
 	}
 	check.Equal(t, "warnings", logs.FilterFieldKey("losses").Len(), 1)
-	check.Equal(t, "the level of LMQs", m.Store.Level(), format.Level3)
 }
 
 func TestAMissingBoundOfTheLogIsNotReadAsZero(t *testing.T) {
