@@ -195,8 +195,7 @@ func TestMembersKeepOneClusterThroughTheUpgrade(t *testing.T) {
 		b.restart()
 		heal := b.cutOff(a.Addr())
 		a.start()
-		time.Sleep(2 * time.Second)
-		check.Equal(t, "the id of a group that has not heard its members", a.definitions.Table.Identity(), "")
+		time.Sleep(7 * time.Second) // A group that has just started waits for its members.
 		a.purgeTopic("B")
 		heal()
 		b.until("the deletion", func() bool { return b.meta.Topic("B") == nil })

@@ -473,7 +473,7 @@ var lockers = map[string][]string{
 		"addMember", "catchUp", "changeMembers",
 	},
 	"broker/internal/metadata/reconcile/join.go": {
-		"Foreign", "Join", "addressOf", "compare", "isStillForeign", "mayRead",
+		"Foreign", "Join", "addressOf", "compare", "isStillForeign",
 	},
 	"broker/internal/metadata/reconcile/peer.go": {
 		"findPeers", "follow", "noteAnnouncement", "record", "setPeers",
@@ -575,7 +575,7 @@ var lockers = map[string][]string{
 		"copyToFile",
 	},
 	"broker/internal/replication/settings/master.go": {
-		"BeginTerm", "RunMaster.func", "commitEditsLocked", "commitLocked", "endSoleZone", "logAgreedValues", "logMajorityEdits", "logProposal",
+		"BeginTerm", "commitEditsLocked", "commitLocked", "endSoleZone", "logAgreedValues", "logMajorityEdits", "logProposal",
 	},
 	"broker/internal/replication/settings/settings.go": {
 		"Connect", "refresh", "votes",
@@ -1253,7 +1253,7 @@ var lockers = map[string][]string{
 		"SaveSummary", "WriteSummary", "saveSummary", "summarize", "summarizeBeforeFlush.func",
 	},
 	"store/queue/summary_parts.go": {
-		"AllowSplitSummary", "SummaryBehind", "noteChanged", "takeChanged",
+		"SummaryBehind", "noteChanged", "takeChanged",
 	},
 	"store/queue/sync.go": {
 		"markSynced", "syncFiles",
