@@ -21,7 +21,7 @@ func (r *request) editor() (*change.Editor, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &change.Editor{Client: r.admin, Policy: change.Console, Roster: roster}
+	e := &change.Editor{Client: r.admin, Policy: change.Castor, Roster: roster}
 	name := r.text("broker")
 	if name == "" {
 		r.pending = len(roster.Missing) > 0
@@ -62,23 +62,21 @@ func (p *page) say(s planner.Sentence) string {
 	return p.withCode(label(s.Format), args...)
 }
 
-// acceptedField lists the harm that a person has seen. The form of a topic sends it empty. A request
-// without it comes from a script, which cannot answer a question about harm.
+// acceptedField lists the harm that a person has seen.
 const acceptedField = "accepted"
+
+// unacceptable has the refusals that no person can accept.
+var unacceptable = []planner.Rule{
+	planner.Invalid, planner.Unsupported, planner.StaticQueues, planner.MovesValues, planner.OtherCluster,
+}
 
 // approved reports whether a reviewed plan may be written. If not, it fails, or shows the findings
 // with a question. A form's harmful change needs the answer to a page that has shown just those
 // refusals.
 func (r *request) approved(plan *planner.Plan, exists bool, question label, name string) (bool, error) {
-	isConfirmed := !exists || r.http.PostForm.Has("confirmed")
-	// Each broker guards only its own keys, so this change would reach some broker groups and not others.
-	splitsKeys := r.text("broker") == "" && plan.Refuses(planner.MovesValues)
-	if isConfirmed && !splitsKeys && !plan.Refuses(planner.OtherCluster) && !r.http.PostForm.Has(acceptedField) {
-		return true, nil
-	}
 	var rules []string
 	for _, f := range plan.Refusals {
-		if f.Rule == planner.Invalid || f.Rule == planner.MovesValues || f.Rule == planner.OtherCluster {
+		if slices.Contains(unacceptable, f.Rule) {
 			return false, sentenceError(r.say(f.Text))
 		}
 		rules = append(rules, string(f.Rule))

@@ -37,7 +37,7 @@ func hiddenFields(page string) string {
 	return form.Encode()
 }
 
-func TestOnlyTheFormAsksAboutHarm(t *testing.T) {
+func TestHarmMustBeAccepted(t *testing.T) {
 	c, a, cfg := twoGroups(t, nil)
 	v, admin := visit(t, Config{Admin: cfg}), adminclient.New(cfg)
 	for _, topic := range []string{"orders", "sessions", "state"} {
@@ -58,15 +58,15 @@ func TestOnlyTheFormAsksAboutHarm(t *testing.T) {
 		status      int
 		queues      string
 	}{
-		{"uneven", "read=2&write=4", saved, "a:2/4 b:2/4"},
-		{"uneven", "read=2&write=5", unsaved, "a:2/4 b:2/4"},
-		{"uneven", "read=2&write=5&confirmed=yes&accepted=held", unsaved, "a:2/4 b:2/4"},
+		{"uneven", "read=2&write=5", unsaved, ""},
+		{"uneven", "read=2&write=5&confirmed=yes&accepted=held", unsaved, ""},
 		{"uneven", "read=2&write=5&confirmed=yes&accepted=unread-queues", saved, "a:2/5 b:2/5"},
-		{"sessions", "read=1&write=1&confirmed=yes&broker=a", saved, "a:1/1"},
-		{"orders", "read=4&write=4&confirmed=yes", saved, "a:4/4 b:4/4"},
-		{"chats", "read=4&write=4&confirmed=yes&broker=a", saved, "a:4/4"},
-		{"state", "read=2&write=2&confirmed=yes&broker=b", saved, "a:2/2 b:2/2"},
-		{"state", "read=4&write=4&confirmed=yes", unsaved, "a:2/2 b:2/2"},
+		{"sessions", "read=1&write=1&confirmed=yes&broker=a", unsaved, "a:2/2"},
+		{"orders", "read=4&write=4&confirmed=yes", unsaved, "a:2/2"},
+		{"orders", "read=4&write=4&confirmed=yes&accepted=moves-keys", saved, "a:4/4 b:4/4"},
+		{"chats", "read=4&write=4&confirmed=yes&broker=a", unsaved, "a:2/2"},
+		{"state", "read=2&write=2&confirmed=yes&broker=b", unsaved, "a:2/2"},
+		{"state", "read=4&write=4&confirmed=yes", unsaved, "a:2/2"},
 		{"odd", "read=1&write=1&type=ODD", unsaved, ""},
 	} {
 		v.post("/topic/edit", "perm=6&topic="+row.topic+"&"+row.form, row.status)

@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/castor-mq/castor/internal/app/admin/adminclient"
@@ -29,7 +30,7 @@ func yesOrNo(text label, name string, value bool) field {
 }
 
 func topicForm(c body.TopicConfig, name, broker field) *form {
-	return postForm("/topic/edit", "Save", name, broker, hidden(acceptedField, ""),
+	return postForm("/topic/edit", "Save", name, broker,
 		input("number", "Read queues", "read", c.ReadQueueNums).required(),
 		input("number", "Write queues", "write", c.WriteQueueNums).required(),
 		choice("Permission", "perm", c.Perm, option{"6", "Read and write"}, option{"4", "Read"}, option{"2", "Write"}),
@@ -82,7 +83,7 @@ func saveTopic(r *request) error {
 		}
 	}
 	plan := w.ReadAndPlan(r.ctx, r.admin, w.Wanted)
-	change.Console.Review(plan)
+	change.Castor.Review(plan)
 	const question = "Change the topic %s? Fewer read queues hide messages, and other write queues move sharding keys."
 	if ok, err := r.approved(plan, w.HasTopic(topic), question, topic); !ok {
 		return err
@@ -142,7 +143,7 @@ func deleteTopic(r *request) error {
 		return err
 	}
 	r.pending = len(roster.Missing) > 0
-	editor := &change.Editor{Client: r.admin, Policy: change.Console, Roster: roster}
+	editor := &change.Editor{Client: r.admin, Policy: change.Castor, Roster: roster}
 	return r.redirect(editor.DeleteTopic(r.ctx, topic), "/topics?done=1")
 }
 
@@ -215,7 +216,7 @@ func saveGroup(r *request) error {
 	}
 	present.ReadMembers(r.ctx, r.admin, group)
 	plan := present.Plan(wanted)
-	change.Console.Review(plan, change.OfGroup)
+	change.Castor.Review(plan, change.OfGroup)
 	if ok, err := r.approved(plan, exists, "Change the existing consumer group %s?", group); !ok {
 		return err
 	}
@@ -245,12 +246,21 @@ func deleteGroup(r *request) error {
 	if g.Clients > 0 {
 		r.notify(caution, "Members are online, and may create the consumer group again.", "")
 	}
-	const question = "Delete the consumer group %s, its offsets and its retries? Its dead letters remain."
+	const question = "Delete the consumer group %s, its offsets, its retries and its dead letters?"
 	if !r.confirmed("Delete", question, group) {
 		return nil
 	}
 	return r.redirect(r.edit(func(e *change.Editor) error {
-		_, err := e.DeleteGroup(r.ctx, change.GroupDeletion{Name: group})
+		exists := func(other string) bool { return r.mayHaveGroup(e.Masters(), other) }
+		_, err := e.DeleteGroup(r.ctx, change.GroupDeletion{Name: group, Exists: exists})
 		return err
 	}), "/groups?done=1")
+}
+
+// mayHaveGroup reports whether one of some brokers has a consumer group, or cannot say.
+func (r *request) mayHaveGroup(brokers []adminclient.Broker, name string) bool {
+	return slices.ContainsFunc(brokers, func(b adminclient.Broker) bool {
+		all, err := r.admin.Groups(r.ctx, b.Addr)
+		return err != nil || all.SubscriptionGroupTable[name].GroupName != ""
+	})
 }

@@ -27,6 +27,5 @@ func TestStaticTopic(t *testing.T) {
 	v.expect("POST /topic/send?topic=S", "body=after-the-move", "after-the-move")
 	v.expect("GET /messages?topic=S", "", "before-the-move")
 	v.expect("GET /messages?topic=S", "", "after-the-move")
-	v.expect("POST /topic/edit", "topic=S&broker=a&read=8&write=8&perm=6&confirmed=yes", "Done")
-	v.expect("POST /topic/edit", "topic=S&broker=a&read=4&write=4&perm=6&confirmed=yes", "is a static topic")
+	v.expect("POST /topic/edit", "topic=S&broker=a&read=8&write=8&perm=6&confirmed=yes", "is a static topic")
 }

@@ -2,7 +2,7 @@
 // console. A tool parses, asks and prints. It gives an Editor the broker groups to change and its
 // Policy, and calls one function.
 //
-//	policy.go  the table of all ways in which the tools differ
+//	policy.go  how mqadmin differs from the other tools
 //	editor.go  how a change reaches the broker groups
 //	plan.go    writing a plan of package planner
 //	topic.go   topics

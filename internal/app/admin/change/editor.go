@@ -59,7 +59,7 @@ func (e *Editor) eachNarrowing(scope *adminclient.Scope, change func(adminclient
 	if e.Only != nil {
 		return changeAndReport(*e.Only)
 	}
-	if e.Policy.needsAllGroups {
+	if !e.Policy.likeApache {
 		if err := e.Roster.RequireAll(*scope); err != nil {
 			return err
 		}

@@ -61,11 +61,11 @@ func (e *Editor) readGroups(ctx context.Context, b adminclient.Broker) (GroupTab
 type GroupDeletion struct {
 	Name         string
 	KeepsOffsets bool
-	// Exists reports whether a master has another consumer group. A tool that keeps the topics needs none.
+	// Exists reports whether a master has another consumer group.
 	Exists func(group string) bool
 }
 
-// DeleteGroup deletes a consumer group, and from a whole roster its topics too if the tool does that.
+// DeleteGroup deletes a consumer group, and from a whole roster its topics too.
 // If the retry topic stays because it holds the retries of another consumer group, it returns that.
 //
 // The topics go first, because every tool looks for the consumer group to learn whether something is
@@ -84,19 +84,17 @@ func (e *Editor) DeleteGroup(ctx context.Context, d GroupDeletion) (retryOwner s
 	}
 	scope := adminclient.GroupScope(body.SubscriptionGroupConfig{GroupName: d.Name}, body.SubscriptionGroupConfig{})
 	obstacle := e.Client.CheckGroupDeletion(e.Roster, d.Name, scope)
-	if obstacle != nil && !e.Policy.deletesGroupInPart {
+	if obstacle != nil && !e.Policy.likeApache {
 		return "", obstacle
 	}
-	var before, after []string
-	if e.Policy.deletesGroupTopics {
-		before = []string{message.DLQPrefix + d.Name}
-		switch retryOwner = e.retryOwner(ctx, d); {
-		case retryOwner != "":
-		case d.KeepsOffsets:
-			before = append(before, message.RetryPrefix+d.Name)
-		default:
-			after = []string{message.RetryPrefix + d.Name}
-		}
+	before := []string{message.DLQPrefix + d.Name}
+	var after []string
+	switch retryOwner = e.retryOwner(ctx, d); {
+	case retryOwner != "":
+	case d.KeepsOffsets:
+		before = append(before, message.RetryPrefix+d.Name)
+	default:
+		after = []string{message.RetryPrefix + d.Name}
 	}
 	isGone := func(topic string) bool { return !e.mayHave(ctx, topic) }
 	before = slices.DeleteFunc(before, isGone)

@@ -44,19 +44,21 @@ func (e *Editor) Write(ctx context.Context, w Writes) error {
 			return fmt.Errorf("write the static topic %q: %w", config.TopicName, err)
 		}
 	}
-	return e.Each(w.Scope, func(b adminclient.Broker) error {
-		u := w.Updates[b.Name]
-		if u == nil {
-			return nil
-		}
-		u.Warn = func(key adminclient.Key, warning string) { e.warn(b, key, warning) }
-		return e.Client.WriteSettings(ctx, *u)
-	})
+	return e.Each(w.Scope, func(b adminclient.Broker) error { return e.writeUpdate(ctx, b, w.Updates[b.Name]) })
+}
+
+// writeUpdate gives a master its part of a plan, which may be nil.
+func (e *Editor) writeUpdate(ctx context.Context, b adminclient.Broker, u *adminclient.Update) error {
+	if u == nil {
+		return nil
+	}
+	u.Warn = func(key adminclient.Key, warning string) { e.warn(b, key, warning) }
+	return e.Client.WriteSettings(ctx, *u)
 }
 
 // writePlaceholders marks the broker groups of a plan's new topics, if the tool does that.
 func (e *Editor) writePlaceholders(plan *planner.Plan, put func(addr string, topics []body.TopicConfig) error) error {
-	if !e.Policy.writesPlaceholders || len(plan.Placeholders) == 0 {
+	if e.Policy.likeApache || len(plan.Placeholders) == 0 {
 		return nil
 	}
 	err := e.Roster.Change(adminclient.PerGroup, func(b adminclient.Broker) error {

@@ -6,40 +6,26 @@ import (
 	"github.com/castor-mq/castor/internal/app/admin/planner"
 )
 
-// Policy says how one tool differs from the others. Each difference is in a release, and scripts
-// rely on it.
+// Policy says how a tool makes its changes.
+//
+// Castor's own tools begin no change unless it will reach every broker group. They mark the broker
+// groups of a new topic before it opens on any, so that a repetition finishes it just there, and give
+// consumer groups offsets in new queues. Their deletion of a topic succeeds although a name server is
+// down or refuses the tool, if the topic soon leaves the route.
 type Policy struct {
+	// likeApache means that the tool sends only the requests of Apache's tool. The running broker
+	// groups get a change, and the error names the others. A request for an LMQ is sent without a
+	// plan, because brokers change none.
+	likeApache bool
 	// waivers has the refusals of the planner that do not stop the tool.
 	waivers []waiver
-	// needsAllGroups means that no change begins unless it will reach every broker group. Otherwise
-	// the running groups get it, and the error names the others.
-	needsAllGroups bool
-	// deletesGroupInPart exempts the deletion of a consumer group, which otherwise needs all broker
-	// groups with any tool.
-	deletesGroupInPart bool
-	// writesPlaceholders means that the broker groups of a new topic are marked before it opens on
-	// any, so that a repetition finishes it just there. Otherwise a request for a topic spreads to
-	// every broker group that may have it.
-	writesPlaceholders bool
-	// deletesGroupTopics means that the retry topic and the dead letters go with a consumer group.
-	// Castor's brokers delete the retries with the offsets in any case.
-	deletesGroupTopics bool
-	// awaitsRoute means that the deletion of a topic succeeds although a name server is down or
-	// refuses the tool, if the topic soon leaves the route.
-	awaitsRoute bool
-	// passesLMQs means that a request for an LMQ is sent without a plan. Brokers change none.
-	passesLMQs bool
 }
 
-// The policies of the tools. One more difference lies in what they send: Editor.Write gives consumer
-// groups offsets in new queues, and Editor.PutTopics, which has only the requests of Apache's tool,
-// does not.
+// The policies.
 var (
-	// Castor is the policy of castor topic, consumer, user and quota.
+	// Castor is the policy of the commands of castor, and of the console.
 	Castor = &Policy{
-		needsAllGroups: true, writesPlaceholders: true, deletesGroupTopics: true, awaitsRoute: true,
 		waivers: []waiver{
-			{always, drop, rules{planner.Unsupported}},
 			// The flags are valid, and some of Apache's brokers take longer names.
 			{OfGroup, drop, rules{planner.Invalid}},
 			// An interrupted creation is finished in any case.
@@ -47,14 +33,9 @@ var (
 			{Forced, warn, rules{planner.HidesQueues, planner.MovesKeys}},
 		},
 	}
-	// Apply is the policy of castor apply.
-	Apply = &Policy{
-		needsAllGroups: true, writesPlaceholders: true, deletesGroupTopics: true,
-		waivers: []waiver{{always, warn, rules{planner.OutdatesList}}},
-	}
 	// Mqadmin is the policy of mqadmin. Scripts for Apache's tool rely on the success of its requests.
 	Mqadmin = &Policy{
-		deletesGroupInPart: true, deletesGroupTopics: true, passesLMQs: true,
+		likeApache: true,
 		waivers: []waiver{
 			{always, drop, rules{planner.Invalid, planner.Unsupported, planner.StaticQueues}},
 			{WithOrderList, drop, rules{planner.ExceedsList, planner.OutdatesList}},
@@ -63,15 +44,6 @@ var (
 				planner.ExceedsList, planner.OutdatesList, planner.OtherCluster, planner.Unchecked,
 			}},
 			{TakenByBrokers, warn, rules{planner.MovesValues}},
-		},
-	}
-	// Console is the policy of the console, where a person can accept most other refusals too.
-	Console = &Policy{
-		waivers: []waiver{
-			{always, drop, rules{planner.Unsupported}},
-			// Only the name can be invalid, and some of Apache's brokers take longer ones.
-			{OfGroup, drop, rules{planner.Invalid}},
-			{always, warn, rules{planner.Unchecked, planner.StaticQueues}},
 		},
 	}
 )

@@ -49,7 +49,7 @@ var changes = []change{{
 		"apply topics: {NAME: {queues: 2}}",
 		"console /topic/edit topic=NAME&read=2&write=2&perm=6",
 	},
-	differs: map[string]string{"mqadmin": "offset in NAME/1", "console": "offset in NAME/1"},
+	differs: map[string]string{"mqadmin": "offset in NAME/1"},
 }, {
 	name: "delete a topic", inUse: true, effect: "the name server has NAME",
 	commands: []string{
@@ -82,7 +82,6 @@ var changes = []change{{
 	},
 }, {
 	name: "delete a consumer group", inUse: true, effect: "b: %DLQ%NAME has 1 messages", commands: deleteGroup,
-	differs: map[string]string{"console": "%DLQ%NAME"},
 }, {
 	name: "delete a consumer group and restore it", inUse: true, commands: deleteGroup,
 	after: []string{"castor consumer restore NAME"},

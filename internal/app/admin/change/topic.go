@@ -30,7 +30,7 @@ type TopicRequests struct {
 	Requests map[string][]body.TopicConfig
 	// AsList sends the requests for a broker as one, as updateTopicList does.
 	AsList bool
-	// Sent, unless it is nil, is called for each master that has taken its requests, or has none.
+	// Sent, unless it is nil, is called for each master that has taken mqadmin's requests, or has none.
 	Sent func(g *planner.Group, requests []body.TopicConfig)
 
 	policy *Policy
@@ -46,7 +46,6 @@ func (e *Editor) ReadTopics(ctx context.Context, name string) *TopicRequests {
 	if e.Roster != nil {
 		brokers = adminclient.OnePerName(e.Roster.Brokers)
 		missing = e.Roster.Missing
-		w.spreads = !e.Policy.writesPlaceholders && e.Only == nil && len(e.Roster.Groups()) > 1
 	} else {
 		brokers = []adminclient.Broker{*e.Only}
 	}
@@ -55,6 +54,9 @@ func (e *Editor) ReadTopics(ctx context.Context, name string) *TopicRequests {
 	} else {
 		w.Cluster = planner.ReadTopic(ctx, e.Client, brokers, missing, name)
 	}
+	reachesSeveral := e.Only == nil && len(e.Roster.Groups()) > 1
+	hasPlaceholders := !e.Policy.likeApache && !w.HasTopic(name)
+	w.spreads = reachesSeveral && !hasPlaceholders
 	return w
 }
 
@@ -72,7 +74,7 @@ func (w *TopicRequests) Add(g *planner.Group, request body.TopicConfig) (staysOf
 		}
 	}
 	w.Requests[g.Name] = append(w.Requests[g.Name], request)
-	if !w.policy.passesLMQs || !strings.HasPrefix(request.TopicName, rocketmq.LMQPrefix) {
+	if !w.policy.likeApache || !strings.HasPrefix(request.TopicName, rocketmq.LMQPrefix) {
 		w.Wanted.PutTopic(g, request)
 	}
 	return ""
@@ -118,10 +120,10 @@ func (e *Editor) PutTopics(ctx context.Context, w *TopicRequests, plan *planner.
 		if err := w.failures[g.Name]; err != nil {
 			return err
 		}
-		requests := w.Requests[g.Name]
-		if e.Policy.writesPlaceholders {
-			requests = afterPlaceholders(plan.Updates[g.Name])
+		if !e.Policy.likeApache {
+			return e.writeUpdate(ctx, b, plan.Updates[g.Name])
 		}
+		requests := w.Requests[g.Name]
 		err := put(b.Addr, requests)
 		if err == nil && w.Sent != nil {
 			w.Sent(g, requests)
@@ -130,25 +132,10 @@ func (e *Editor) PutTopics(ctx context.Context, w *TopicRequests, plan *planner.
 	})
 }
 
-// afterPlaceholders returns the requests for the topics of an update, which may be nil. They leave
-// out the attributes that a placeholder has set.
-func afterPlaceholders(u *adminclient.Update) (requests []body.TopicConfig) {
-	if u == nil {
-		return nil
-	}
-	for _, key := range adminclient.SortedKeys(u.Want) {
-		have, _ := u.Have.Topic(key.Name)
-		topic := u.Want[key].(body.TopicConfig)
-		topic.Attributes = adminclient.AttributeChanges(have.Attributes, topic.Attributes)
-		requests = append(requests, topic)
-	}
-	return requests
-}
-
 // DeleteTopic deletes a topic from the whole roster and from the name servers.
 func (e *Editor) DeleteTopic(ctx context.Context, name string) error {
 	err := e.Client.DeleteTopicOn(ctx, e.Roster, name)
-	if _, brokersAreDone := errors.AsType[*adminclient.RouteError](err); !brokersAreDone || !e.Policy.awaitsRoute {
+	if _, brokersAreDone := errors.AsType[*adminclient.RouteError](err); !brokersAreDone || e.Policy.likeApache {
 		return err
 	}
 	// The name servers learn of the deletion from the brokers too.

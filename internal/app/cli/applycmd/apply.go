@@ -85,7 +85,7 @@ func (t *tool) write(ctx context.Context, p *plan) error {
 		invariant.Check(len(p.problems) == 0, "a plan with %d refusals is written", len(p.problems))
 	}
 	var printing sync.Mutex
-	editor := &change.Editor{Client: t.client, Policy: change.Apply, Roster: p.roster}
+	editor := &change.Editor{Client: t.client, Policy: change.Castor, Roster: p.roster}
 	editor.Warn = func(b adminclient.Broker, key adminclient.Key, warning string) {
 		printing.Lock()
 		defer printing.Unlock()

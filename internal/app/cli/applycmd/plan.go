@@ -89,7 +89,7 @@ func (p *plan) planWrites() {
 	}
 	p.change.OrderLists = p.newLists
 	p.writes = present.Plan(p.change)
-	change.Apply.Review(p.writes)
+	change.Castor.Review(p.writes)
 	for _, f := range p.writes.Refusals {
 		at := top.in(topicsSection).in(f.Key.Name)
 		if f.Key.Kind == adminclient.KindGroup {
