@@ -6,8 +6,11 @@ import (
 	"slices"
 	"sort"
 	"strconv"
+	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/castor-mq/castor/internal/base/typed"
 )
 
 // maxText bounds a properties text. A file that Java has written with every key is below 32 KiB.
@@ -239,8 +242,19 @@ func isNewline(c byte) bool { return c == '\n' || c == '\r' }
 func AppendProperty(dst []byte, key, value string) []byte {
 	dst = appendEscaped(dst, key, true)
 	dst = append(dst, '=')
-	dst = appendEscaped(dst, value, false)
+	dst = appendValue(dst, key, value)
 	return append(dst, '\n')
+}
+
+// meantPunctuation escapes what a reader would take for a comment, or for quotes around a value.
+var meantPunctuation = strings.NewReplacer(`"`, `\u0022`, "#", `\u0023`, "'", `\u0027`)
+
+// appendValue writes a password that looks like a mistake so that it is seen to be meant.
+func appendValue(dst []byte, key, value string) []byte {
+	if IsSecret(key) && typed.SecretSuspicion(value) != "" {
+		return append(dst, meantPunctuation.Replace(string(appendEscaped(nil, value, false)))...)
+	}
+	return appendEscaped(dst, value, false)
 }
 
 func appendEscaped(dst []byte, text string, isKey bool) []byte {
@@ -296,7 +310,7 @@ func EditProperties(text []byte, changes map[string]string) ([]byte, error) {
 		if !p.separated {
 			out = append(out, '=')
 		}
-		out = appendEscaped(out, changes[p.Key], false)
+		out = appendValue(out, p.Key, changes[p.Key])
 		from = p.end
 	}
 	out = append(out, text[from:]...)

@@ -37,9 +37,9 @@ func applyProfile(castor *cli.Command, args []string) error {
 	if !usesProfile(castor, args) {
 		return nil
 	}
-	variables, doubts, err := cli.Profile(os.Getenv, args)
-	for _, doubt := range doubts {
-		fmt.Fprintln(os.Stderr, "warning:", doubt)
+	variables, warnings, err := cli.Profile(os.Getenv, args)
+	for _, warning := range warnings {
+		fmt.Fprintln(os.Stderr, "warning:", warning)
 	}
 	for name, value := range variables {
 		if err := os.Setenv(name, value); err != nil {

@@ -55,9 +55,9 @@ class ChartTest(unittest.TestCase):
         self.assertRaisesRegex(Exception, "match pattern", render, "--set=beside=ns0")
 
     def test_values_that_lack_their_effect_are_refused(self):
-        for value in ("global.storageClass=x", "certManager.hosts={x}", "outside.nodePorts.typo=31000",
+        for value in ("strict=true,global.storageClass=x", "certManager.hosts={x}", "outside.nodePorts.typo=31000",
                       "backup.existingClaim=x,backup.storage.size=1Ti"):
-            self.assertRaisesRegex(Exception, "has no effect", render, f"--set=strict=true,{value}")
+            self.assertRaisesRegex(Exception, "has no effect", render, f"--set={value}")
         self.assertRaisesRegex(Exception, "may not change the port", render,
                                "--set=broker.merge.service.spec.ports[0].port=1")
         cron = render("--set=backup.schedule=@daily,backup.merge.job.spec.backoffLimit=7")["CronJob", "mq-backup"]
@@ -115,7 +115,7 @@ class ChartTest(unittest.TestCase):
         self.assertRaisesRegex(AssertionError, "does not match pattern", render, "--set=outside.host=mq:1")
 
     def test_passwords_are_in_secrets(self):
-        objects = render("--set=proxy.replicas=1,usersSecret=users,namesrv.config.tlsKeyPassword=hidden")
+        objects = render("--set=proxy.replicas=1,usersSecret=users,namesrv.config.tls\\.server\\.keyPassword=hidden")
         for kind, name in ("StatefulSet", "mq-broker-a"), ("Deployment", "mq-proxy"):
             pod = objects[kind, name]["spec"]["template"]["spec"]
             self.assertIn({"name": "users", "secret": {"secretName": "users", "defaultMode": 0o440}}, pod["volumes"])
@@ -190,14 +190,14 @@ class ChartTest(unittest.TestCase):
                 self.assertEqual(selected, [name])
 
     def test_values(self):
-        config = {"mappedFileSizeCommitLog": 1 << 30, "enableControllerMode": False, "deleteWhen": "04\nx=y"}
+        config = {"mappedFileSizeCommitLog": 1 << 30, "enableControllerMode": False, "brokerZone": "04\nx=y"}
         objects = render(
             f"--set-json=broker.config={json.dumps(config)}",
             "--set=antiAffinity=preferred,podMonitor.enabled=true,broker.nodeSelector.disk=ssd",
             "--set=broker.env[0].name=TZ,broker.volumes[0].name=tls,broker.volumeMounts[0].name=tls",
         )
         lines = objects["ConfigMap", "mq-broker-a"]["data"]["castor.conf"].splitlines()
-        for line in ("mappedFileSizeCommitLog=1073741824", "enableControllerMode=false", r"deleteWhen=04\nx=y"):
+        for line in ("mappedFileSizeCommitLog=1073741824", "enableControllerMode=false", r"brokerZone=04\nx=y"):
             self.assertIn(line, lines)
         pod = objects["StatefulSet", "mq-broker-a"]["spec"]["template"]["spec"]
         self.assertEqual(pod["nodeSelector"], {"disk": "ssd"})

@@ -70,17 +70,18 @@ class ValuesTest(unittest.TestCase):
             "--set=broker.config.maxPopPollingSize=9223372036854776000": '"maxPopPollingSize" of broker-a is',
             "--set=broker.config.deleteWhen=4am": "but takes hours",
             "--set=broker.config.metricsLabel=a": "but takes name:value",
-            "--set=broker.config.abortFile=a": "has no effect in Castor",
             "--set=broker.config.brokerIP1=a": "each pod derives its own",
             "--set=broker.env[0].name=ROCKETMQ_FLUSHDISKTYPE": "names no setting",
             "--set=broker.config.storePathRootDir=/tmp/store": "on no lasting volume",
             "--set=controller.config.controllerStorePath=/home/rocketmq/store/../data": "on no lasting volume",
             value("image.tag", 1.10): "was read as a number",
         }
-        warnings = "\n".join(re.findall("(?m)^# WARNING: .*", run(*TEMPLATE, CHART, *cases)))
         for option, reason in cases.items():
-            self.assertIn(reason, warnings)
-            self.refused(reason, "--set=strict=true", option)
+            self.refused(reason, option)
+        self.refused("--reset-then-reuse-values", "--is-upgrade", "--set=strict=false,broker.replicaCount=5")
+        harmless = "--set=broker.config.abortFile=a"
+        self.assertRegex(run(*TEMPLATE, CHART, harmless), "(?m)^# WARNING: .*has no effect in Castor")
+        self.refused("has no effect in Castor", "--set=strict=true", harmless)
         self.assertIn("image: castor:20261231\n", run(*TEMPLATE, CHART, value("image.tag", 20261231)))
 
     def test_every_default_is_well_formed(self) -> None:

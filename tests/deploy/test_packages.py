@@ -140,6 +140,9 @@ class PackageTest(DeploymentTest):
 
         machine.sh("mqadmin updateBrokerConfig -b 127.0.0.1:10911 -k fileReservedTime -v 96")
         machine.as_root("dpkg -i /home/castor_*.deb; grep fileReservedTime=96 /etc/castor/broker.conf")
+        machine.as_root("echo 'brokerName=a # mine' >>/etc/castor/castor.conf")
+        machine.as_root("if dpkg -i /home/castor_*.deb 2>/tmp/said; then exit 1; fi; grep 'Do not restart' /tmp/said")
+        machine.as_root("sed -i '$d' /etc/castor/castor.conf; dpkg --configure castor")
         machine.as_root("dpkg --purge castor; test ! -e /usr/bin/castor; test -d /var/lib/castor/store/commitlog")
 
     def check_package(self, machine):

@@ -1,4 +1,4 @@
-# Refuses unknown values and settings. Otherwise Helm's output only names them.
+# Unknown and malformed values are always refused. This also refuses `global`, and settings that only Apache needs.
 strict: false
 # Each skips the checks of one change, and a refusal prints the value to give. The second is for values in Git.
 skipChecksInRevision: 0

@@ -63,11 +63,8 @@ func isSeparator(r rune) bool {
 	return unicode.IsSpace(r) || strings.ContainsRune(",;|，；｜、", r)
 }
 
-// ErrDoubtfulTag comes with the tags of a filter that is valid, but probably mistyped.
-var ErrDoubtfulTag = errors.New("separate tags with ||, or end the filter with || if that tag is meant")
-
 // ParseTags reads a filter such as "Paid || Sent", and returns no tags for one that takes all messages.
-// A tag that looks like a list, a pattern or SQL yields ErrDoubtfulTag, unless the filter ends with "||".
+// It refuses a tag that looks like a list, a pattern or SQL, unless the filter ends with "||".
 func ParseTags(text string) ([]string, error) {
 	text = strings.TrimSpace(text)
 	tags, err := filter.ParseTags(text)
@@ -83,7 +80,8 @@ func ParseTags(text string) ([]string, error) {
 	for _, tag := range tags.Names() {
 		if i := strings.IndexFunc(tag, odd); i >= 0 && !strings.HasSuffix(text, "||") {
 			r, _ := utf8.DecodeRuneInString(tag[i:])
-			return tags.Names(), fmt.Errorf("%.300q is one tag with the character %q; %w", tag, r, ErrDoubtfulTag)
+			return nil, fmt.Errorf("%.300q is one tag with the character %q; "+
+				"separate tags with ||, or end the filter with || if that tag is meant", tag, r)
 		}
 	}
 	return tags.Names(), nil

@@ -55,8 +55,7 @@ func profileVariables() map[string]string {
 //
 // Without ProfileVariable, the profile is the user's own or that of a castor server on this host. Such a profile is
 // left out if args or the environment name another cluster, which must not get its credentials.
-// The doubts are about values that are used as they are written, but look unintended.
-func Profile(getenv func(string) string, args []string) (variables map[string]string, doubts []error, err error) {
+func Profile(getenv func(string) string, args []string) (variables map[string]string, warnings []error, err error) {
 	path := getenv(ProfileVariable)
 	chosen := path != ""
 	if !chosen {
@@ -65,7 +64,7 @@ func Profile(getenv func(string) string, args []string) (variables map[string]st
 	if path == "" || path == "off" {
 		return nil, nil, nil
 	}
-	variables, doubts, err = readProfile(path, getenv("HOME"))
+	variables, err = readProfile(path, getenv("HOME"))
 	// The profile may be lost with its cluster. Other commands than these need its guard of other clusters.
 	isRemedy := slices.Index(args, "status") == 0 || slices.Equal(args[:min(2, len(args))], []string{"topic", "move"})
 	if errors.Is(err, fs.ErrNotExist) && isRemedy && len(flagValues(args, "n")) > 0 {
@@ -83,10 +82,10 @@ func Profile(getenv func(string) string, args []string) (variables map[string]st
 	maps.DeleteFunc(variables, func(name, _ string) bool { return getenv(name) != "" })
 	domain := Env{Getenv: getenv}.javaProperty(DomainProperty)
 	if domain != "" && len(namedServers(getenv, args)) == 0 {
-		doubts = append(doubts, fmt.Errorf("the name servers of %s are used, and not the address server %s; "+
+		warnings = append(warnings, fmt.Errorf("the name servers of %s are used, and not the address server %s; "+
 			"set %s=off to ask that", path, domain, ProfileVariable))
 	}
-	return variables, doubts, nil
+	return variables, warnings, nil
 }
 
 // findProfile returns the first of the usual files that this user can read, or "".
@@ -133,7 +132,7 @@ func OverrideAdvice(getenv func(string) string, args []string) string {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() { // A pipe cannot be read again.
 		return ""
 	}
-	variables, _, err := readProfile(path, getenv("HOME"))
+	variables, err := readProfile(path, getenv("HOME"))
 	isOwn := func(addr string) bool { return slices.Contains(cluster.SplitAddrs(variables["NAMESRV_ADDR"]), addr) }
 	isUsed := len(named) > 0 && slices.Equal(named, namedServers(getenv, args))
 	if err != nil || !isUsed || slices.ContainsFunc(named, isOwn) {
@@ -197,14 +196,14 @@ func flagValues(args []string, flags ...string) (values []string) {
 }
 
 // readProfile returns the variables of a file. Its relative paths refer to its own folder, not to that of a link.
-func readProfile(path, home string) (_ map[string]string, doubts []error, _ error) {
+func readProfile(path, home string) (map[string]string, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	settings, doubts, err := ParseSettings(path, text)
+	settings, err := ParseSettings(path, text)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	dir := filepath.Dir(path)
 	if target, err := filepath.EvalSymlinks(path); err == nil { // A pipe has no such path.
@@ -216,14 +215,15 @@ func readProfile(path, home string) (_ map[string]string, doubts []error, _ erro
 		name := known[p.Key]
 		value := p.Value
 		if name == "" {
-			return nil, nil, fmt.Errorf("%s:%d: unknown setting %.80q%s", path, p.Line, p.Key,
+			return nil, fmt.Errorf("%s:%d: unknown setting %.80q%s", path, p.Line, p.Key,
 				nearest.Hint(p.Key, slices.Sorted(maps.Keys(known))))
 		}
 		isSwitch := p.Key == "tls.enable" || p.Key == "tls.client.authServer"
 		if err := p.Doubt(); err != nil {
-			doubts = append(doubts, err)
-		} else if isSwitch && !slices.Contains([]string{"", "true", "false"}, strings.ToLower(value)) {
-			doubts = append(doubts, p.Errorf("want true or false for this TLS switch of the connection profile"))
+			return nil, err
+		}
+		if isSwitch && !slices.Contains([]string{"", "true", "false"}, strings.ToLower(value)) {
+			return nil, p.Errorf("want true or false for this TLS switch of the connection profile")
 		}
 		isPath := strings.HasSuffix(p.Key, "Path") || strings.HasSuffix(p.Key, "File")
 		if isPath {
@@ -232,9 +232,9 @@ func readProfile(path, home string) (_ map[string]string, doubts []error, _ erro
 		variables[name] = value
 	}
 	if variables["NAMESRV_ADDR"] == "" {
-		return nil, nil, fmt.Errorf("%s has no namesrvAddr", path)
+		return nil, fmt.Errorf("%s has no namesrvAddr", path)
 	}
-	return variables, doubts, nil
+	return variables, nil
 }
 
 // ResolvePath returns the file that a path means in a file of the folder dir. An empty path stays empty.

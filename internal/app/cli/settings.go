@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
@@ -20,14 +21,14 @@ type Setting struct {
 
 var lineEnd = regexp.MustCompile(`\r\n|\r|\n`)
 
-// ParseSettings reads the text of the named file. The last line of a key counts, and conflicts has an error for
-// each line that changes the value of an earlier one.
-func ParseSettings(name string, text []byte) (settings []Setting, conflicts []error, _ error) {
+// ParseSettings reads the text of the named file. It fails for each line that changes the value of an earlier one.
+func ParseSettings(name string, text []byte) (settings []Setting, _ error) {
 	properties, err := conf.ParseProperties(text)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", name, err)
+		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	lines := lineEnd.Split(string(text), -1)
+	var conflicts []error
 	indexes := map[string]int{}
 	for _, p := range properties {
 		p.Value = strings.TrimSpace(p.Value)
@@ -37,10 +38,9 @@ func ParseSettings(name string, text []byte) (settings []Setting, conflicts []er
 			settings = append(settings, s)
 		} else if earlier := settings[i]; earlier.Value != s.Value {
 			conflicts = append(conflicts, s.Errorf("the setting is also in line %d; remove one", earlier.Line))
-			settings[i] = s
 		}
 	}
-	return settings, conflicts, nil
+	return settings, errors.Join(conflicts...)
 }
 
 // Errorf returns an error that names the file, the line and the key.
@@ -51,8 +51,8 @@ func (s Setting) Errorf(format string, args ...any) error {
 var (
 	// meantEscape matches the escapes that conf.AppendProperty writes for visible characters, and a joined line.
 	meantEscape = regexp.MustCompile(`\\([\\u#:=! ]|$)`)
-	// meantPunctuation matches the escape of a quote, a number sign or a dollar sign.
-	meantPunctuation = regexp.MustCompile(`\\u002[2347]`)
+	// meantPunctuation matches the escape of a quote, a number sign, a dollar sign or a brace.
+	meantPunctuation = regexp.MustCompile(`(?i)\\u(002[2347]|007B|201C)`)
 )
 
 // Doubt returns an error if the value is probably not what its author meant. The error does not show the value.

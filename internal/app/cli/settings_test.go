@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
@@ -15,18 +16,18 @@ var doubtfulLines = map[string]string{
 	`secretKey=hunter\2`: "write two", "accessKey=a # mine": "comment is part",
 	"clusterSecretFile=$HOME/s": "placeholder", "tls.enable=ture": "want true or false",
 	`secretKey=hun#ter$\\2`: "", `secretKey=\u0022hunter\u0022`: "", "namesrvAddr=a:1": "", "tls.enable=TRUE": "",
+	"namesrvAddr=b:1": "also in line 1",
 }
 
-func TestProfileWarnsOfValuesThatAreMisread(t *testing.T) {
+func TestProfileWithAValueThatWouldBeMisreadIsRefused(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "profile")
 	env := map[string]string{ProfileVariable: path}
 	for line, want := range doubtfulLines {
 		check.NoError(t, os.WriteFile(path, []byte("namesrvAddr=a:1\r\n"+line), 0o600))
-		_, doubts, err := Profile(func(name string) string { return env[name] }, nil)
-		check.NoError(t, err)
-		got := fmt.Sprint(doubts)
+		_, _, err := Profile(func(name string) string { return env[name] }, nil)
+		got := fmt.Sprint(err)
 		named := strings.Contains(got, path+":2: ") && strings.Contains(got, want) && !strings.Contains(got, "hunter")
-		if want == "" && len(doubts) > 0 || want != "" && !named {
+		if want == "" && err != nil || want != "" && !named {
 			t.Errorf("%s: got %s, want %q", line, got, want)
 		}
 	}
@@ -37,21 +38,18 @@ func FuzzParseSettings(f *testing.F) {
 		f.Add("a=\\\r\n b\r\r\n" + line)
 	}
 	f.Fuzz(func(_ *testing.T, text string) {
-		settings, _, _ := ParseSettings("f", []byte(text))
+		settings, _ := ParseSettings("f", []byte(text))
 		for _, s := range settings {
 			_ = s.Doubt()
 		}
 	})
 }
 
-func TestLastValueInAProfileCounts(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "profile")
-	check.NoError(t, os.WriteFile(path, []byte("namesrvAddr=a:1\nnamesrvAddr=b:1\nnamesrvAddr=a:1\n"+
-		"accessKey=u\naccessKey=v"), 0o600))
-	env := map[string]string{ProfileVariable: path}
-	got, doubts, err := Profile(func(name string) string { return env[name] }, nil)
-	check.NoError(t, err)
-	check.Equal(t, "the variables", fmt.Sprint(got), "map[NAMESRV_ADDR:a:1 ROCKETMQ_ACCESS_KEY:v]")
-	check.Equal(t, "the warnings", len(doubts), 3)
-	check.Equal(t, "the last one", doubts[2].Error(), path+`:5: "accessKey": the setting is also in line 4; remove one`)
+func TestAWrittenPasswordIsNeverInDoubt(t *testing.T) {
+	for _, password := range []string{`"a"`, "'a'", "“a”", "a # b", `a\b`} {
+		text := conf.AppendProperty(nil, "secretKey", password)
+		s := check.Must(ParseSettings("profile", text))[0]
+		check.NoError(t, s.Doubt())
+		check.Equal(t, string(text), s.Value, password)
+	}
 }

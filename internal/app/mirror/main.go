@@ -20,9 +20,6 @@ import (
 // Main runs castor mirror. Tables go to stdout and the log to stderr.
 func Main(ctx context.Context, args []string, lookupEnv func(string) (string, bool), stdout, stderr io.Writer) error {
 	o, err := parseOptions(args)
-	for _, warning := range o.warnings {
-		cli.Env{Stderr: stderr}.Remarkf("warning: %s", warning)
-	}
 	if err == nil && o.rewind && !o.dryRun && !o.yes {
 		err = cli.Env{Stdin: os.Stdin, Stdout: stdout, Stderr: stderr}.Confirm(ctx, func() string {
 			return "The groups lose the progress that they have made at the target, and receive those messages again."

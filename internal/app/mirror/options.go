@@ -59,7 +59,6 @@ type options struct {
 	from, to []string
 	topics   map[string][]string // The tags of each topic; none means all messages.
 	parallel int
-	warnings []string
 
 	targetCluster, metricsAddr string
 	nativeOnly, shareBornTime  bool
@@ -190,9 +189,7 @@ func (o *options) addTopics(text string) error {
 			return err
 		}
 		tags, err := cli.ParseTags(expression)
-		if errors.Is(err, cli.ErrDoubtfulTag) {
-			o.warnings = append(o.warnings, fmt.Sprintf("the tags of %s: %v", topic, err))
-		} else if err != nil {
+		if err != nil {
 			return fmt.Errorf("the mirror cannot start with the message tag filter for the topic %s: %w", topic, err)
 		}
 		if previous, ok := o.topics[topic]; ok && !slices.Equal(previous, tags) {

@@ -30,17 +30,18 @@ def install_release(release: Release) -> None:
 def new_chart(release: Release, load: Load) -> None:
     """This chart takes over with the old values and the old image. All roles roll at once, and no send fails."""
     old = release.pods()
-    release.refuses(f"{UPGRADE} --set broker.groups={{broker-b}},skipChecksInRevision=2 {SECOND_PORT} --no-hooks",
+    release.refuses(UPGRADE, '"broker.replicaCount" is unknown')
+    mended = f"{UNSET} --set broker.replicaCount=null"
+    release.refuses(f"{mended} --set broker.groups={{broker-b}},skipChecksInRevision=2 {SECOND_PORT} --no-hooks",
                     "an earlier chart")
     for value, reason in {
-        "strict=true": '"broker.replicaCount" is unknown',
         "broker.replicas=1": "broker-a would lose pods",
         "controller.replicas=1": "controller would lose pods",
         "proxy.replicas=0": "No proxy would stay",
         "broker.config.fileReservedTime=1d": "-k fileReservedTime -v 24",
     }.items():
-        release.refuses(f"{UPGRADE} --set {value}", reason)
-    release.says(f"{UPGRADE} --set zones.enabled=true {WAIT}", 'WARNING: "broker.replicaCount" is unknown')
+        release.refuses(f"{mended} --set {value}", reason)
+    release.sh(f"{mended} --set zones.enabled=true {WAIT}")
     release.await_replacement(old)
     load.finish()
 
@@ -53,8 +54,9 @@ def old_rollback(release: Release) -> None:
     release.sh(f"helm rollback mq 1 {WAIT}")
     release.settle("broker-a", "broker-b")
     check_unread(release, "rolled-back")
-    release.refuses(UPGRADE, "broker-b is not retired")
-    release.sh(f"{UPGRADE} {BOTH_GROUPS} --set zones.enabled=true {WAIT}")  # The kept group still has zones.
+    mended = f"{UNSET} --set broker.replicaCount=null"
+    release.refuses(mended, "broker-b is not retired")
+    release.sh(f"{mended} {BOTH_GROUPS} --set zones.enabled=true {WAIT}")  # The kept group still has zones.
     release.settle("broker-a", "broker-b")
 
 
@@ -70,8 +72,7 @@ def upgrade(release: Release, load: Load) -> None:
 
 
 def secrets(release: Release) -> None:
-    """The unknown value goes, and the Secrets are created. The cluster cannot be closed in one step."""
-    release.sh(f"{UNSET} --set broker.replicaCount=null,strict=true")
+    """The Secrets are created. The cluster cannot be closed in one step."""
     protection.create_secrets(release)
     release.refuses(f"{UPGRADE} -f deploy/helm/protected.yaml", "(?s)tlsMode=permissive.*clusterAuthMode=permissive")
 

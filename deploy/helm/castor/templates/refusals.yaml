@@ -11,7 +11,13 @@
 
 {{- with include "castor.ignored" . }}
 {{- $hint := "\nTo remove a value of an earlier revision, use --reset-then-reuse-values --set NAME=null" }}
-{{- if $.Values.strict }}{{ fail (print "strict refuses these values:\n" . (ternary $hint "" $.Release.IsUpgrade)) }}{{ end }}
+{{- $refused := list }}
+{{- range splitList "\n" . }}
+{{- /* A setting that only Apache RocketMQ needs does no harm, and some installers add globals to every chart. */}}
+{{- $isHarmless := or (hasSuffix "has no effect in Castor." .) (hasPrefix "\"global\" " .) }}
+{{- if or $.Values.strict (not $isHarmless) }}{{ $refused = append $refused . }}{{ end }}
+{{- end }}
+{{- with $refused }}{{ fail (print "these values are refused:\n" (join "\n" .) (ternary $hint "" $.Release.IsUpgrade)) }}{{ end }}
 {{- /* `helm template` prints no notes. */}}
 {{- range splitList "\n" . }}
 # WARNING: {{ . }}

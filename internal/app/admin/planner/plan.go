@@ -88,7 +88,7 @@ func (c *Cluster) Plan(change Change) *Plan {
 		}
 	}
 	p.planOffsets()
-	p.warnOfUse(all)
+	p.checkUse(all)
 	return &p.result
 }
 

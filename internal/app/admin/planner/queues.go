@@ -137,7 +137,7 @@ func (p *planning) checkKeysStay() {
 	sameWritable := stopsOrResumesAll || maps.Equal(writableBefore, writableAfter)
 	keysStay := sameNumbers && sameWritable && !changesList
 	if !keysStay && reason == "" && p.HasTopic(p.key.Name) {
-		p.moving = append(p.moving, p.key.Name) // warnOfUse asks whether its clients rely on the order.
+		p.moving = append(p.moving, p.key.Name) // checkUse asks whether its clients rely on the order.
 	}
 	if keysStay || reason == "" || !slices.ContainsFunc(p.Groups, func(g *Group) bool { return p.hasMessages(g, 0) }) {
 		return
@@ -163,9 +163,9 @@ func (p *planning) checkKeysStay() {
 	}
 }
 
-// warnOfUse warns if keys move in a topic that is not defined as ordered, but that its clients use
-// in order. It does not refuse, because releases have accepted such a change.
-func (p *planning) warnOfUse(all []*adminclient.Settings) {
+// checkUse refuses to move the keys of a topic that is not defined as ordered, but that its clients
+// use in order. It warns if that is unknown.
+func (p *planning) checkUse(all []*adminclient.Settings) {
 	if p.orders == nil || len(p.moving) == 0 {
 		return
 	}
@@ -174,15 +174,14 @@ func (p *planning) warnOfUse(all []*adminclient.Settings) {
 		f := Finding{Rule: MovesKeys, Key: adminclient.TopicKey(topic)}
 		switch order := orders[topic]; {
 		case order.Reason != "":
-			f.Text = say("sharding keys of the topic move to other queues, and %v; "+
-				"new messages can overtake those that are not consumed yet", Clause(order.Reason))
+			f.Text = say("sharding keys of the topic would move to other queues, and %v; stop the producers, "+
+				"wait until there is no lag, and use castor topic update with -force", Clause(order.Reason))
+			p.result.Refusals = append(p.result.Refusals, f)
 		case order.Unknown != nil:
 			f.Text = say("sharding keys of the topic move to other queues, and whether it is ordered is unknown: %v",
 				order.Unknown)
-		default:
-			continue
+			p.result.Warnings = append(p.result.Warnings, f)
 		}
-		p.result.Warnings = append(p.result.Warnings, f)
 	}
 }
 

@@ -50,9 +50,7 @@ func defineConsume(flags *flag.FlagSet) func(context.Context, *tool) error {
 		if err != nil {
 			return err
 		}
-		if _, err := cli.ParseTags(r.tags); errors.Is(err, cli.ErrDoubtfulTag) {
-			t.Remarkf("warning: -tag: %v", err)
-		} else if err != nil {
+		if _, err := cli.ParseTags(r.tags); err != nil {
 			return fmt.Errorf("-tag: %w", err)
 		}
 		c.tool = t

@@ -196,11 +196,6 @@ func (c *clusterFiles) planSettings() (err error) {
 		if err != nil {
 			return err
 		}
-		for _, doubt := range c.file.Doubts {
-			if !slices.Contains(c.warnings, doubt.Error()) {
-				c.warnings = append(c.warnings, doubt.Error())
-			}
-		}
 	}
 	return nil
 }

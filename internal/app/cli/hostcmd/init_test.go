@@ -259,15 +259,14 @@ func TestHostsKeepDifferentPriorities(t *testing.T) {
 	}
 }
 
-func TestInitWarnsOfWhatWouldBeMisread(t *testing.T) {
+func TestInitRefusesWhatWouldBeMisread(t *testing.T) {
 	for line, want := range map[string]string{
 		"a b c -set brokerIP1=a":          "the server derives",
 		"a -set namesrvAddr=old:9876":     "the server derives",
 		`a -set brokerClusterName="Shop"`: "quotes are part",
 		"a b c -set addedHosts=d":         "not one of hosts",
 	} {
-		f := newFolder(t)
-		f.has(f.init(line), want)
+		newFolder(t).refuses(line, want)
 	}
 	check.Equal(t, "warnings", strings.Count(newFolder(t).init("a -set fileReservedTime=7d"), "Warning"), 0)
 }

@@ -30,7 +30,7 @@ func RunHostWith(ctx context.Context, brokerCommand string, args []string) (err 
 	cli.Long(fs, "c", "config")
 	inContainer := fs.Bool("container", false, "in place of a file: serve the published ports of a container")
 	check := fs.Bool("check", false, "check the file and exit")
-	strict := fs.Bool("strict", false, "fail for a value that is probably misread, or that the server derives")
+	strict := fs.Bool("strict", false, "fail if a setting gets a warning")
 	level := fs.String("log-level", "info", "debug, info, warn or error")
 	asJSON := fs.Bool("log-json", false, "write the log as JSON")
 	if err := cli.Parse(fs, args); err != nil {
@@ -47,11 +47,8 @@ func RunHostWith(ctx context.Context, brokerCommand string, args []string) (err 
 	for _, warning := range file.Warnings {
 		log.Warn(warning)
 	}
-	if *strict && len(file.Doubts) > 0 {
-		return errors.Join(file.Doubts...)
-	}
-	for _, doubt := range file.Doubts {
-		log.Warn(doubt.Error())
+	if *strict && len(file.Warnings) > 0 {
+		return errors.New("the file has warnings, and -strict allows no warnings")
 	}
 	if *check {
 		return file.CheckCredentials()

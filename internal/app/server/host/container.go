@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/app/cli"
 )
 
 // ClientHostVariable holds the host at which clients reach the published ports of a container.
@@ -41,8 +42,13 @@ func ContainerFile(lookupEnv func(string) (string, bool)) (*File, error) {
 			all[k.Name] = value
 		}
 	}
-	text := append(keysText(all), containerSettings...)
-	f, err := Parse("the container's variables", "/", text, filepath.Join(store, "server"))
+	const name = "the container's variables"
+	settings, err := cli.ParseSettings(name, append(keysText(all), containerSettings...))
+	if err != nil {
+		return nil, err
+	}
+	// A variable has no escapes that could confirm a doubtful value. The parts warn of one.
+	f, err := newFile(name, "/", settings, filepath.Join(store, "server"))
 	if err != nil {
 		return nil, err
 	}

@@ -35,7 +35,6 @@ func TestAContainerServesItsPublishedPorts(t *testing.T) {
 		"fd00::1": {{Broker, "namedAddresses", "clients=[fd00::1]:10911"}},
 	} {
 		f := check.Must(inContainer(map[string]string{ClientHostVariable: host}))
-		check.Equal(t, "doubts", len(f.Doubts), 0)
 		for _, c := range want {
 			check.Equal(t, host+": "+c[0]+"."+c[1], f.keys(c[0], f.Hosts)[c[1]], c[2])
 		}

@@ -21,7 +21,7 @@ var derivedFrom = map[string]string{
 // pathVariable matches the variables that the parts replace in a path.
 var pathVariable = regexp.MustCompile(`\$\{[\w.]+\}|\$\w+`)
 
-// doubt returns an error for a setting with which the server starts, but probably not as its author meant.
+// doubt returns an error for a setting with which the server could start, but not as its author meant.
 func (f *File) doubt(s cli.Setting) error {
 	if strings.Contains(s.Key, "Path") {
 		s.Value = pathVariable.ReplaceAllString(s.Value, "/")

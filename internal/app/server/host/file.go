@@ -62,9 +62,6 @@ type File struct {
 	MetricsHost    string
 	MetricsPort    int
 	Warnings       []string
-	// Doubts are about settings that look unintended. They are warnings unless -strict is given, because an
-	// earlier release has run with them.
-	Doubts []error
 
 	name  string // For errors.
 	dir   string // Relative paths refer to it.
@@ -93,12 +90,25 @@ func ReadFile(path, dataDir string) (*File, error) {
 	return Parse(path, filepath.Dir(abs), text, dataDir)
 }
 
-// Parse reads the text of a file in the absolute folder dir. It refuses unknown keys and bad values.
+// Parse reads the text of a file in the absolute folder dir. It refuses unknown keys, bad values, and
+// those that would not do what their author meant.
 func Parse(name, dir string, text []byte, dataDir string) (*File, error) {
-	settings, conflicts, err := cli.ParseSettings(name, text)
-	if err := cmp.Or(err, errors.Join(conflicts...)); err != nil {
+	settings, err := cli.ParseSettings(name, text)
+	if err != nil {
 		return nil, err
 	}
+	f, err := newFile(name, dir, settings, dataDir)
+	if err != nil {
+		return nil, err
+	}
+	var doubts []error
+	for _, s := range settings {
+		doubts = append(doubts, f.doubt(s))
+	}
+	return f, errors.Join(doubts...)
+}
+
+func newFile(name, dir string, settings []cli.Setting, dataDir string) (*File, error) {
 	f := &File{name: name, dir: dir, own: map[string]cli.Setting{}, given: map[string]map[string]cli.Setting{}}
 	for _, part := range []string{Namesrv, Controller, Broker, Proxy, Console} {
 		f.given[part] = map[string]cli.Setting{}
@@ -113,11 +123,6 @@ func Parse(name, dir string, text []byte, dataDir string) (*File, error) {
 	}
 	if err := f.readOwnKeys(dataDir); err != nil {
 		return nil, err
-	}
-	for _, s := range settings {
-		if err := f.doubt(s); err != nil {
-			f.Doubts = append(f.Doubts, err)
-		}
 	}
 	return f, f.checkValues()
 }

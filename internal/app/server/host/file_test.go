@@ -224,7 +224,7 @@ func TestAListMayHaveFullWidthSeparators(t *testing.T) {
 	check.Equal(t, "added", parse(t, three+"addedHosts=mq-a，mq-b").Added, true)
 }
 
-func TestDoubtfulSettingsStartButAreReported(t *testing.T) {
+func TestDoubtfulSettingsAreRefused(t *testing.T) {
 	for line, want := range map[string]string{
 		"storePathRootDir=/ssd  # the fast disk": "comment is part", `broker.brokerName="a"`: "quotes are part",
 		"brokerName=${NAME}": "placeholder", `storePathRootDir=D:\mq`: "backslash",
@@ -234,10 +234,10 @@ func TestDoubtfulSettingsStartButAreReported(t *testing.T) {
 		"brokerIP1=mq-b": "", "namesrvAddr=mq-c:9876;mq-b:9876;mq-a:9876": "", "storePathRootDir=${user.home}/s": "",
 		"fileReservedTime=7d": "", `console.label=\u00231`: "", "host=mq-b": "",
 	} {
-		doubts := parse(t, three+line).Doubts
-		got := fmt.Sprint(doubts)
-		named := strings.HasPrefix(got, "[castor.conf:3: ") && strings.Contains(got, want)
-		if want == "" && len(doubts) > 0 || want != "" && !named {
+		_, err := Parse("castor.conf", "/etc/castor", []byte(three+line), t.TempDir())
+		got := fmt.Sprint(err)
+		named := strings.HasPrefix(got, "castor.conf:3: ") && strings.Contains(got, want)
+		if want == "" && err != nil || want != "" && !named {
 			t.Errorf("%s: got %s, want %q", line, got, want)
 		}
 	}
@@ -259,9 +259,9 @@ func TestSettingsAreComparedWithTheSites(t *testing.T) {
 		";mq-d@west":        `"mq-d" is not one of hosts`,
 		"\nmasterZone=West": "", "\nminInSyncZones=2": "", "\nbrokerZone=East": "", "\ninSyncReplicas=3": "",
 	} {
-		doubts := parse(t, three+sites+line).Doubts
-		if (len(doubts) == 0) != (want == "") || !strings.Contains(fmt.Sprint(doubts), want) {
-			t.Errorf("%q: got %v, want %q", line, doubts, want)
+		_, err := Parse("castor.conf", "/etc/castor", []byte(three+sites+line), t.TempDir())
+		if (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%q: got %v, want %q", line, err, want)
 		}
 	}
 }

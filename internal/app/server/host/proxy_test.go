@@ -17,6 +17,7 @@ func TestOnlyAPrefixedSizeIsTheProxysOwn(t *testing.T) {
 	}
 }
 
-func TestAnIllegalTraceTopicIsADoubt(t *testing.T) {
-	check.Equal(t, "doubts", len(check.Must(Parse("f", "/", []byte("grpcTraceTopic=my.traces"), "/data")).Doubts), 1)
+func TestAnIllegalTraceTopicIsRefused(t *testing.T) {
+	_, err := Parse("f", "/", []byte("grpcTraceTopic=my.traces"), "/data")
+	check.Equal(t, "refused", err != nil, true)
 }
