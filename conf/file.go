@@ -9,6 +9,7 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/castor-mq/castor/internal/base/textfile"
 	"github.com/castor-mq/castor/internal/base/vfs"
 )
 
@@ -23,15 +24,16 @@ type Files interface {
 // EditFile sets keys of the properties file at path and leaves its other lines as they are, comments included. A missing
 // file is made. A file that cannot be replaced, because it is a mount point or its folder is read-only, is
 // overwritten if files is a vfs.FS. After any other error the old file is still there, whole.
+// The file is saved without a byte order mark, so one in UTF-16 becomes UTF-8.
 func EditFile(files Files, path string, changes map[string]string) error {
-	text, err := files.ReadFile(path)
+	text, err := textfile.ReadWith(files.ReadFile, path)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = files.MkdirAll(filepath.Dir(path))
 	}
 	if err != nil {
 		return fmt.Errorf("edit configuration: %w", err)
 	}
-	oldSize := len(text)
+	hadText := len(text) > 0
 	text, err = EditProperties(text, changes)
 	if err == nil && len(text) > maxText {
 		err = fmt.Errorf("the properties file would be larger than %d bytes", maxText)
@@ -40,8 +42,8 @@ func EditFile(files Files, path string, changes map[string]string) error {
 		return fmt.Errorf("edit configuration %s: %w", path, err)
 	}
 	err = files.WriteFileAtomic(path, text)
-	if fsys, ok := files.(vfs.FS); ok && oldSize > 0 && (isReadOnly(err) || errors.Is(err, syscall.EBUSY)) {
-		err = overwrite(fsys, path, text, oldSize)
+	if fsys, ok := files.(vfs.FS); ok && hadText && (isReadOnly(err) || errors.Is(err, syscall.EBUSY)) {
+		err = overwrite(fsys, path, text)
 	}
 	if err != nil {
 		return fmt.Errorf("edit configuration: %w", err)
@@ -55,14 +57,19 @@ func isReadOnly(err error) bool {
 
 // overwrite writes a file in place. A full disk fails it before the first byte has changed, and
 // blank lines cover the rest of a longer file until that is cut off.
-func overwrite(fsys vfs.FS, path string, text []byte, oldSize int) (err error) {
+func overwrite(fsys vfs.FS, path string, text []byte) (err error) {
 	f, err := fsys.Open(path)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
+	size, err := f.Size()
+	if err != nil {
+		return err
+	}
+	oldSize := int(size)
 	blank := func(n int) []byte { return bytes.Repeat([]byte{'\n'}, max(n, 0)) }
-	if _, err := f.WriteAt(blank(len(text)-oldSize), int64(oldSize)); err != nil {
+	if _, err := f.WriteAt(blank(len(text)-oldSize), size); err != nil {
 		return err
 	}
 	if _, err := f.WriteAt(slices.Concat(text, blank(oldSize-len(text))), 0); err != nil {

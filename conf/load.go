@@ -1,7 +1,6 @@
 package conf
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -16,6 +15,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/castor-mq/castor/internal/base/textfile"
 	"github.com/castor-mq/castor/internal/base/typed"
 )
 
@@ -188,12 +188,9 @@ func sameText(text string, java JavaKey) bool {
 }
 
 func (l *loader) file(path string) error {
-	text, err := readFile(path)
+	text, err := textfile.ReadWith(readLimited, path)
 	if err != nil {
 		return err
-	}
-	if bytes.IndexByte(text[:min(len(text), 64)], 0) >= 0 {
-		return fmt.Errorf("%s is UTF-16 or not a text file; save it as UTF-8", path)
 	}
 	if l.value.Type() == reflect.TypeFor[Proxy]() {
 		return l.jsonFile(path, text)
@@ -250,13 +247,18 @@ func (l *loader) passOver(c *xmlComment, source string, p Property) bool {
 	return inside && !declared && !known
 }
 
-func readFile(path string) ([]byte, error) {
+// readLimited refuses a file of more than maxText bytes.
+func readLimited(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, maxText+1)) // one more than ParseProperties takes
+	data, err := io.ReadAll(io.LimitReader(f, maxText+1))
+	if len(data) > maxText {
+		return nil, fmt.Errorf("%s is larger than %d bytes", path, maxText)
+	}
+	return data, err
 }
 
 // variable is an environment variable that sets a key.

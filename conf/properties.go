@@ -35,9 +35,6 @@ func ParseProperties(text []byte) ([]Property, error) {
 		return nil, fmt.Errorf("the properties text is larger than %d bytes", maxText)
 	}
 	s := scanner{text: text, line: 1}
-	if len(text) >= 3 && string(text[:3]) == "\ufeff" {
-		s.off = 3
-	}
 	var out []Property
 	for s.skipToKey() {
 		start := s

@@ -48,7 +48,6 @@ func TestParseProperties(t *testing.T) {
 		{"surrogates that are no pair", `a=\uD83D\u0041`, []Property{{Key: "a", Value: "\ufffdA", Line: 1}}},
 		{"UTF-8", "schlüssel=wert→\n", []Property{{Key: "schlüssel", Value: "wert→", Line: 1}}},
 		{"ISO-8859-1", "a=\xe4\nb\xfc=\\\xdf", []Property{{Key: "a", Value: "ä", Line: 1}, {Key: "bü", Value: "ß", Line: 2}}},
-		{"byte order mark", "\ufeffa=1", []Property{{Key: "a", Value: "1", Line: 1}}},
 		{"no expansion", "a=${b}$\\{c}", []Property{{Key: "a", Value: "${b}${c}", Line: 1}}},
 		{"twice", "a=1\na=2", []Property{{Key: "a", Value: "1", Line: 1}, {Key: "a", Value: "2", Line: 2}}},
 		{"empty key", "=1\n: 2", []Property{{Value: "1", Line: 1}, {Value: "2", Line: 2}}},

@@ -1,7 +1,6 @@
 package conf
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -191,11 +190,8 @@ func (v *jsonValue) UnmarshalFastJSON(raw []byte) error {
 
 // jsonFile sets the keys of a file that holds one JSON object. A null leaves the default.
 func (l *loader) jsonFile(path string, text []byte) error {
-	if len(text) > maxText {
-		return fmt.Errorf("%s is larger than %d bytes", path, maxText)
-	}
 	var members map[string]*jsonValue
-	if err := fastjson.Unmarshal(bytes.TrimPrefix(text, []byte("\uFEFF")), &members); err != nil {
+	if err := fastjson.Unmarshal(text, &members); err != nil {
 		return fmt.Errorf("%s is not a JSON object: %w", path, err)
 	}
 	for _, key := range slices.Sorted(maps.Keys(members)) {

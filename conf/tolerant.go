@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/text/encoding/charmap"
+
 	"github.com/castor-mq/castor/internal/base/typed"
 )
 
@@ -120,11 +122,8 @@ func (l *loader) keepDataInHome() {
 }
 
 func asLatin1(text string) string {
-	runes := make([]rune, len(text))
-	for i := range runes {
-		runes[i] = rune(text[i])
-	}
-	return string(runes)
+	latin1, _ := charmap.ISO8859_1.NewDecoder().String(text) // Every byte is a character.
+	return latin1
 }
 
 func exists(path string) bool {

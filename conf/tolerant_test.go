@@ -87,7 +87,7 @@ func TestUnsafeValuesStopTheStart(t *testing.T) {
 			t.Errorf("%s: %v", line, err)
 		}
 	}
-	_, _, err := LoadTolerant[Namesrv](writeFile(t, "\xff\xfea\x00=\x001\x00"), nil, nil)
+	_, _, err := LoadTolerant[Namesrv](writeFile(t, "a\x00=\x001\x00"), nil, nil)
 	if err == nil || !strings.Contains(err.Error(), "UTF-16") {
 		t.Error(err)
 	}

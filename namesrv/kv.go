@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/base/textfile"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/remoting/code"
 )
@@ -41,7 +42,7 @@ type kvStore struct {
 // openKV reads the file. A missing or empty one is an empty configuration; one that makes no sense is an error, because it would
 // be overwritten by the next change.
 func openKV(files vfs.FS, path string) (*kvStore, error) {
-	text, err := files.ReadFile(path)
+	text, err := textfile.ReadWith(files.ReadFile, path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("read the key-value configuration: %w", err)
 	}

@@ -44,15 +44,12 @@ type Files interface {
 // TLSOverrides reads a file of tls.* keys. They are stronger than the component's own file, so pass them to conf.Load as
 // overrides. A file that does not exist has no keys.
 func TLSOverrides(files Files, path string) (map[string]string, error) {
-	text, err := files.ReadFile(path)
+	text, err := textfile.ReadWith(files.ReadFile, path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("tls.config.file: %w", err)
-	}
-	if text, err = textfile.Decode(text); err != nil {
-		return nil, fmt.Errorf("tls.config.file %s: %w", path, err)
 	}
 	all, err := conf.ParseProperties(text)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/castor-mq/castor/internal/base/textfile"
 	"github.com/castor-mq/castor/internal/base/vfs"
 )
 
@@ -167,7 +168,7 @@ func (f *Files) collect(set *fileSet, path string, depth int) error {
 	case !info.Mode().IsRegular() || info.Size() > maxFileBytes:
 		return fmt.Errorf("%s is not a regular file of at most %d bytes", path, maxFileBytes)
 	}
-	text, err := f.fs.ReadFile(path)
+	text, err := textfile.ReadWith(f.fs.ReadFile, path)
 	set.files = append(set.files, fileText{path, string(text)})
 	return err
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/castor-mq/castor/internal/base/printable"
 )
 
 const (
@@ -137,15 +139,7 @@ func bytesCell(n int64) cell {
 	if n < 0 {
 		return unknownCell()
 	}
-	if n < 1024 {
-		return cell{Text: fmt.Sprint(n, " B"), Numeric: true}
-	}
-	size := float64(n) / 1024
-	unit := 0
-	for ; size >= 1023.95; unit++ {
-		size /= 1024
-	}
-	return cell{Text: fmt.Sprintf("%.1f %ciB", size, "KMGTPE"[unit]), Numeric: true}
+	return cell{Text: printable.Size(n), Numeric: true}
 }
 
 func toCell(value any) cell {

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -312,10 +311,10 @@ func (m *mirror) inParallel(count int, f func(index int) error) error {
 }
 
 func printTable(out io.Writer, lines []string) error {
-	if len(lines) == 0 {
-		return nil
+	var table printable.Table
+	for _, line := range lines {
+		table.Add(strings.Split(line, "\t")...)
 	}
-	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	_, err := io.WriteString(table, printable.Text(strings.Join(lines, "\n")+"\n"))
-	return cmp.Or(err, table.Flush())
+	_, err := io.WriteString(out, table.String())
+	return err
 }

@@ -24,6 +24,8 @@ import (
 	"math/big"
 	"strings"
 	"unicode"
+
+	"github.com/castor-mq/castor/internal/base/textfile"
 )
 
 const (
@@ -51,15 +53,18 @@ type Secret struct {
 
 // ParseSecrets reads one secret per line, and skips blank lines and lines that start with #. Errors
 // do not quote the text.
-func ParseSecrets(text []byte) (secrets []Secret, err error) {
-	plain := strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(string(text))
-	for i, line := range strings.Split(plain, "\n") {
+func ParseSecrets(data []byte) (secrets []Secret, err error) {
+	text, err := textfile.DecodeJoined(data)
+	if err != nil {
+		return nil, err
+	}
+	for i, line := range strings.Split(text, "\n") {
 		line = strings.TrimSpace(line)
 		switch {
 		case line == "" || line[0] == '#':
 			continue
 		case strings.ContainsFunc(line, func(r rune) bool { return r <= ' ' || r >= unicode.MaxASCII }):
-			return nil, fmt.Errorf("line %d: a secret must be printable ASCII without spaces, saved as UTF-8", i+1)
+			return nil, fmt.Errorf("line %d: a secret must be printable ASCII without spaces", i+1)
 		case len(line) < minSecretLength:
 			return nil, fmt.Errorf("line %d: a secret needs at least %d random characters", i+1, minSecretLength)
 		case len(secrets) == maxSecrets:

@@ -4,6 +4,8 @@ import (
 	"encoding/hex"
 	"strings"
 	"testing"
+
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 const sample = "0123456789abcdef0123456789abcdef"
@@ -11,7 +13,10 @@ const sample = "0123456789abcdef0123456789abcdef"
 func TestSecretFiles(t *testing.T) {
 	// Releases must derive the same keys, or they could not run in one cluster.
 	const relayKey = "0114cbb9fcce6975a2b01e3c9586370cee44189b6e953e173fd4b1b6c8f4bbf8"
-	for _, text := range []string{sample, "\ufeff" + sample + "\r\n", "# clé\r\r \t" + sample + " \r"} {
+	for _, text := range []string{
+		sample, "\ufeff" + sample + "\r\n", "# clé\r\r \t" + sample + " \r", check.UTF16(sample + "\r\n"),
+		"\ufeff# Two files were joined.\n\ufeff" + sample,
+	} {
 		got, err := ParseSecrets([]byte(text))
 		if err != nil || len(got) != 1 || hex.EncodeToString(got[0].relayKey) != relayKey {
 			t.Errorf("%q: %d secrets, %v", text, len(got), err)

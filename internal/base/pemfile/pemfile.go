@@ -3,10 +3,10 @@
 package pemfile
 
 import (
-	"bytes"
 	"crypto/tls"
 	"fmt"
 	"os"
+	"strings"
 
 	"github.com/castor-mq/castor/internal/base/textfile"
 )
@@ -15,18 +15,13 @@ import (
 // any line ends, indented lines, and what results from concatenating files that begin with a byte
 // order mark or lack their last line end. A content that is not text stays as it is.
 func Clean(data []byte) []byte {
-	text, err := textfile.Decode(data)
+	text, err := textfile.DecodeJoined(data)
 	if err != nil {
 		return data
 	}
-	for _, r := range [...]struct{ old, new string }{
-		{"\uFEFF", ""}, {"\r\n", "\n"}, {"\r", "\n"}, {"----------BEGIN ", "-----\n-----BEGIN "},
-	} {
-		text = bytes.ReplaceAll(text, []byte(r.old), []byte(r.new))
-	}
 	var clean []byte
-	for line := range bytes.Lines(text) {
-		clean = append(clean, bytes.TrimSpace(line)...)
+	for line := range strings.Lines(strings.ReplaceAll(text, "----------BEGIN ", "-----\n-----BEGIN ")) {
+		clean = append(clean, strings.TrimSpace(line)...)
 		clean = append(clean, '\n')
 	}
 	return clean

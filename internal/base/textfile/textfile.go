@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
@@ -41,9 +42,21 @@ func Decode(data []byte) ([]byte, error) {
 	return text, err
 }
 
+var joints = strings.NewReplacer("\uFEFF", "", "\r\n", "\n", "\r", "\n")
+
+// DecodeJoined is Decode for a kind of file that people concatenate, such as one of certificates or
+// secrets. It also removes the marks of the later parts, and ends every line with \n.
+func DecodeJoined(data []byte) (string, error) {
+	text, err := Decode(data)
+	return joints.Replace(string(text)), err
+}
+
 // Read returns the text of a file. Its errors name the file.
-func Read(path string) ([]byte, error) {
-	data, err := os.ReadFile(path)
+func Read(path string) ([]byte, error) { return ReadWith(os.ReadFile, path) }
+
+// ReadWith is Read for another file system than the machine's.
+func ReadWith(readFile func(path string) ([]byte, error), path string) ([]byte, error) {
+	data, err := readFile(path)
 	if err != nil {
 		return nil, err
 	}

@@ -10,11 +10,9 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
-
 	"github.com/castor-mq/castor/broker/internal/consume/pop/lease"
 	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/base/textfile"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store"
@@ -136,8 +134,8 @@ func readOrders(s *store.Store) (javaOrders, error) {
 		if errors.Is(err, fs.ErrNotExist) || empty {
 			continue
 		}
-		if err == nil { // An editor may have added a byte order mark.
-			data, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), data)
+		if err == nil {
+			data, err = textfile.Decode(data)
 		}
 		if err == nil {
 			err = fastjson.Unmarshal(data, &orders)

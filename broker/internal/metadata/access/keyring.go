@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/castor-mq/castor/internal/base/textfile"
 )
 
 // minKeyLen is the length of 128 random bits in hexadecimal.
@@ -15,9 +17,12 @@ const minKeyLen = 32
 // keyring encrypts passwords with its first key, and decrypts them with any of its keys.
 type keyring []cipher.AEAD
 
-func parseKeyring(text string) (keys keyring, err error) {
-	lineEnds := strings.NewReplacer("\r\n", "\n", "\r", "\n")
-	for i, line := range strings.Split(lineEnds.Replace(strings.TrimPrefix(text, "\ufeff")), "\n") {
+func parseKeyring(data []byte) (keys keyring, err error) {
+	text, err := textfile.DecodeJoined(data)
+	if err != nil {
+		return nil, err
+	}
+	for i, line := range strings.Split(text, "\n") {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue
 		}

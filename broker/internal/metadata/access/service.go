@@ -71,7 +71,7 @@ func New(d Deps) (_ *Service, err error) {
 	if cfg.AuthKeyPath != "" {
 		text, err := d.FS.ReadFile(cfg.AuthKeyPath)
 		if err == nil {
-			d.State.keys, err = parseKeyring(string(text))
+			d.State.keys, err = parseKeyring(text)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("read authKeyPath: %w", err)

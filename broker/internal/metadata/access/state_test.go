@@ -60,7 +60,7 @@ func TestOnlyStateRecordsChangeUsers(t *testing.T) {
 }
 
 func TestPasswordsAreStoredEncrypted(t *testing.T) {
-	f := withKeys(t, "\ufeff# The first key encrypts.\n\n "+newKey+"\r\n"+oldKey, nil)
+	f := withKeys(t, check.UTF16("# The first key encrypts.\n\n "+newKey+"\r\n"+oldKey), nil)
 	f.Start()
 	phy := f.Store.Log.Appended()
 	f.create("app", "")

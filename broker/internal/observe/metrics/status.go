@@ -1,7 +1,6 @@
 package metrics
 
 import (
-	"fmt"
 	"strconv"
 	"strings"
 )
@@ -38,17 +37,4 @@ func (t statusTable) setFloats(key string, values ...float64) {
 		}
 	}
 	t[key] = strings.Join(texts, " ")
-}
-
-// binarySize formats a number of bytes like Java's humanReadableByteCount.
-func binarySize(n int64) string {
-	if n < 1024 {
-		return fmt.Sprintf("%d B", n)
-	}
-	v := float64(n) / 1024
-	unit := 0
-	for ; v >= 1024 && unit < 5; unit++ {
-		v /= 1024
-	}
-	return fmt.Sprintf("%.1f %ciB", v, "KMGTPE"[unit])
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/castor-mq/castor/broker/internal/stats"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/store"
 )
 
@@ -135,7 +136,7 @@ func storeStatus(s *Sources, t statusTable) {
 	t.setInt("commitLogMinOffset", log.Min())
 	t.setInt("commitLogMaxOffset", end)
 	t.setInt("dispatchBehindBytes", max(end-s.Store.Dispatched(), 0))
-	t["remainHowManyDataToFlush"] = binarySize(max(end-log.Flushed(), 0))
+	t["remainHowManyDataToFlush"] = printable.Size(max(end-log.Flushed(), 0))
 	t.setInt("earliestMessageTimeStamp", s.Store.OldestTime())
 	logPercent, rootPercent := s.Store.DiskUsed()
 	t.setFloats("commitLogDiskRatio", float64(logPercent)/100)
@@ -148,7 +149,7 @@ func storeStatus(s *Sources, t statusTable) {
 	}
 	t.setFloats("consumeQueueDiskRatio", float64(rootPercent)/100)
 	if total, free, err := s.Store.LogCapacity(); err == nil {
-		t["commitLogDirCapacity"] = fmt.Sprintf("Total : %s, Free : %s.", binarySize(total), binarySize(free))
+		t["commitLogDirCapacity"] = fmt.Sprintf("Total : %s, Free : %s.", printable.Size(total), printable.Size(free))
 	}
 	t.setInt("putMessageFailedTimes", s.Store.Stats().PutFailed.Load())
 	for level, offset := range s.Tables.DelayOffsets() {

@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/textfile"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/rocketmq/confmark"
 )
@@ -49,7 +50,7 @@ type markingFS struct {
 }
 
 func (m markingFS) ReadFile(path string) ([]byte, error) {
-	text, err := m.FS.ReadFile(path)
+	text, err := textfile.ReadWith(m.FS.ReadFile, path)
 	return confmark.Mend(text, m.written, m.offset), err
 }
 
@@ -73,7 +74,7 @@ func (s *Service) writeLocked(written values) {
 func (s *Service) copyToFile(rows values) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	text, _ := s.deps.FS.ReadFile(s.deps.Config().BrokerConfigPath) // A broker needs no file.
+	text, _ := textfile.ReadWith(s.deps.FS.ReadFile, s.deps.Config().BrokerConfigPath) // A broker needs no file.
 	if changed := rows.differingFrom(s.local.File.with(parse(text))); len(changed) > 0 {
 		s.writeLocked(changed)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/longlock"
+	"github.com/castor-mq/castor/internal/base/textfile"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/storage/projection/pins"
@@ -100,7 +101,7 @@ type Service struct {
 // configuration with which the broker starts. That has the last known rows, including those that
 // only a start can put into force.
 func Load(c *conf.Broker, fsys vfs.FS, log *zap.Logger) (*Service, *conf.Broker) {
-	text, _ := fsys.ReadFile(c.BrokerConfigPath) // A broker needs no file.
+	text, _ := textfile.ReadWith(fsys.ReadFile, c.BrokerConfigPath) // A broker needs no file.
 	f := fileOf(valuesOf(c), text)
 	s := &Service{log: log, localStatePath: localStatePath(c), wake: lifecycle.NewSignal(), file: f, replicated: true}
 	notDefault := f.values.differingFrom(valuesOf(conf.Default[conf.Broker]()))

@@ -6,7 +6,6 @@ import (
 	"io"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/printable"
@@ -134,11 +133,11 @@ func (p printer) match(out *strings.Builder, m *Match) {
 		fmt.Fprintf(out, ", tag %s", printable.Name(m.Tag))
 	}
 	fmt.Fprintf(out, "\n  %s\n", p.state(m))
-	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	var table printable.Table
 	for _, g := range m.Groups {
-		fmt.Fprintf(table, "    %s\t%s\t%s\n", printable.Name(g.Group), printable.Name(string(g.State)), p.group(g))
+		table.Add("    "+printable.Name(g.Group), printable.Name(string(g.State)), p.group(g))
 	}
-	_ = table.Flush() // A strings.Builder does not fail.
+	out.WriteString(table.String())
 	if m.MoreGroups > 0 {
 		fmt.Fprintf(out, "    and %s; name one to see its state\n", count(int64(m.MoreGroups), "more consumer group"))
 	}

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"text/tabwriter"
 	"time"
 
 	"github.com/castor-mq/castor/internal/app/admin/adminclient"
@@ -129,7 +128,7 @@ func (p printer) trace(out *strings.Builder, t Trace) {
 	}
 	const layout = "2006-01-02T15:04:05.000Z07:00"
 	fmt.Fprintf(out, "Trace of %s\n", printable.Name(t.ID))
-	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	var table printable.Table
 	for _, e := range t.Events {
 		detail := ""
 		if e.DurationMs != "" {
@@ -138,10 +137,10 @@ func (p printer) trace(out *strings.Builder, t Trace) {
 		if e.Client != "" {
 			detail = sentence(detail, ", ", "client "+printable.Name(e.Client))
 		}
-		fmt.Fprintf(table, "  %s\t%s\t%s\t%s\n", time.UnixMilli(e.TimeMs).In(p.zone).Format(layout), step(e),
+		table.Add("  "+time.UnixMilli(e.TimeMs).In(p.zone).Format(layout), step(e),
 			printable.Name(e.Group), cmp.Or(detail, "-"))
 	}
-	_ = table.Flush() // A strings.Builder does not fail.
+	out.WriteString(table.String())
 }
 
 // step names an event together with its result.

@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/internal/app/admin/adminclient"
 	"github.com/castor-mq/castor/internal/app/cli"
 	"github.com/castor-mq/castor/internal/base/nearest"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/base/typed"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
@@ -91,7 +92,7 @@ func defineQuotaList(flags *flag.FlagSet) func(context.Context, *tool) error {
 		for _, q := range list {
 			show := asText[int64]
 			if adminext.CountsBytes(q.Kind) {
-				show = asSize
+				show = printable.Size
 			}
 			rows.add(q.Subject, q.Kind, q.Broker, show(q.Limit), show(int64(math.Round(q.Use))), asText(q.Throttled))
 		}

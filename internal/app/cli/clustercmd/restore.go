@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/castor-mq/castor/internal/app/admin/adminclient"
@@ -95,19 +94,15 @@ func deletionsText(kept *adminclient.Deletions, zone *time.Location) string {
 	if len(kept.Deletions) == 0 && !kept.More {
 		return "Nothing was found that can be restored.\n"
 	}
-	var b strings.Builder
-	table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	_, _ = fmt.Fprintln(table, "NAME\tID\tWHAT\tWHEN\tMESSAGES\tOFFSETS\tWHOLE UNTIL\tKEPT UNTIL\tBROKER GROUPS")
+	rows := table{{"NAME", "ID", "WHAT", "WHEN", "MESSAGES", "OFFSETS", "WHOLE UNTIL", "KEPT UNTIL", "BROKER GROUPS"}}
 	for _, d := range kept.Deletions {
-		_, _ = fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n", plain(d.Name()), d.ID, verbOf(&d),
-			formatMs(d.TimeMs, zone), d.Messages, d.Offsets, formatMs(d.WholeUntilMs, zone), formatMs(d.UntilMs, zone),
-			strings.Join(d.Brokers(), ","))
+		rows.add(d.Name(), d.ID, verbOf(&d), formatMs(d.TimeMs, zone), asText(d.Messages), asText(d.Offsets),
+			formatMs(d.WholeUntilMs, zone), formatMs(d.UntilMs, zone), strings.Join(d.Brokers(), ","))
 	}
-	_ = table.Flush() // A strings.Builder does not fail.
 	if kept.More {
-		b.WriteString("Older deletions are left out. You can still restore them by their names.\n")
+		return rows.String() + "Older deletions are left out. You can still restore them by their names.\n"
 	}
-	return b.String()
+	return rows.String()
 }
 
 func verbOf(d *adminclient.Deletion) string {

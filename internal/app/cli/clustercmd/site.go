@@ -11,6 +11,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/app/admin/status"
 	"github.com/castor-mq/castor/internal/app/cli"
+	"github.com/castor-mq/castor/internal/base/printable"
 )
 
 // SiteListCommand returns castor site list, which runs in env.
@@ -62,7 +63,7 @@ func (t *tool) siteRow(s status.Site) []string {
 	case s.BehindBytes == status.Unknown:
 		behind = "at least " + behind
 	default:
-		behind += ", " + asSize(s.BehindBytes)
+		behind += ", " + printable.Size(s.BehindBytes)
 	}
 	if s.InSync == status.Unknown {
 		inSync = unknownCell

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/castor-mq/castor/internal/base/printable"
 )
@@ -21,17 +20,15 @@ func (t *table) add(cells ...string) { *t = append(*t, cells) }
 // String aligns the columns. It quotes a cell that could start another column or row, or control a
 // terminal.
 func (t table) String() string {
-	var b strings.Builder
-	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+	var quoted printable.Table
 	for _, row := range t {
 		cells := make([]string, len(row))
 		for i, cell := range row {
 			cells[i] = plain(cell)
 		}
-		_, _ = fmt.Fprintln(w, strings.Join(cells, "\t")) // A strings.Builder does not fail.
+		quoted.Add(cells...)
 	}
-	_ = w.Flush()
-	return b.String()
+	return quoted.String()
 }
 
 // withAdvice is String with some lines below, unless the table has only its heading.
@@ -65,19 +62,6 @@ func asRate(perSecond float64) string {
 		return "<0.1"
 	}
 	return fmt.Sprintf("%.1f", perSecond)
-}
-
-func asSize(bytes int64) string {
-	size := float64(bytes)
-	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
-	if bytes < 1024 {
-		return fmt.Sprintf("%d B", bytes)
-	}
-	for size >= 1024 && len(units) > 1 {
-		size /= 1024
-		units = units[1:]
-	}
-	return fmt.Sprintf("%.1f %s", size, units[0])
 }
 
 func asHours(hours int64) string {

@@ -16,6 +16,7 @@ import (
 	"github.com/castor-mq/castor/internal/app/cli"
 	"github.com/castor-mq/castor/internal/app/cli/groupcmd"
 	"github.com/castor-mq/castor/internal/base/nearest"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/usage"
@@ -169,9 +170,9 @@ func (info *topicInfo) usageTexts() (messages, size, rate string) {
 	case u == nil:
 		return unknownCell, unknownCell, unknownCell
 	case info.Incomplete || info.Messages == nil:
-		return ">=" + asText(u.Messages), ">=" + asSize(u.Bytes), fmt.Sprintf(">=%.1f", u.PerSecond)
+		return ">=" + asText(u.Messages), ">=" + printable.Size(u.Bytes), fmt.Sprintf(">=%.1f", u.PerSecond)
 	}
-	return asText(u.Messages), asSize(u.Bytes), asRate(u.PerSecond)
+	return asText(u.Messages), printable.Size(u.Bytes), asRate(u.PerSecond)
 }
 
 func (info *topicInfo) retentionText() string {

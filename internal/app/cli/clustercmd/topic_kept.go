@@ -9,6 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/app/admin/adminclient"
 	"github.com/castor-mq/castor/internal/app/admin/planner"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/internal/rocketmq/usage"
 	"github.com/castor-mq/castor/remoting/body"
@@ -22,7 +23,7 @@ func (info *topicInfo) keptText() (text string) {
 			why = k.Cause(info.Name)
 		}
 		text = fmt.Sprintf("It keeps %d unread messages (%s), because %s. Their share of the disk is %.0f%% full.\n",
-			k.Messages, asSize(k.Bytes), plain(why), 100*k.Fullness)
+			k.Messages, printable.Size(k.Bytes), plain(why), 100*k.Fullness)
 	}
 	if warning := unprotectedText(info.Kept); warning != "" {
 		text += "Warning: " + warning + ".\n"

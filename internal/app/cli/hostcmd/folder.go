@@ -251,7 +251,7 @@ var priorityLine = regexp.MustCompile(`(?m)^\s*priority (\d+)`)
 func (c *clusterFiles) planPriorities() {
 	c.priorities = map[string]int{}
 	for _, name := range c.before {
-		text, _ := os.ReadFile(filepath.Join(c.options.dir, name, keepalivedFile)) // It may have none.
+		text, _ := textfile.Read(filepath.Join(c.options.dir, name, keepalivedFile)) // It may have none.
 		if match := priorityLine.FindSubmatch(text); match != nil {
 			c.priorities[strings.ToLower(name)], _ = strconv.Atoi(string(match[1]))
 		}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/castor-mq/castor/conf"
+	"github.com/castor-mq/castor/internal/base/textfile"
 	"github.com/castor-mq/castor/internal/base/vfs"
 )
 
@@ -94,7 +95,7 @@ func inheritedKeys(c *conf.Container, file string) (map[string]string, error) {
 			return nil, fmt.Errorf("%s is not a properties file", file)
 		}
 	}
-	text, err := os.ReadFile(file)
+	text, err := textfile.Read(file)
 	if err != nil {
 		return nil, fmt.Errorf("read a broker's file: %w", err)
 	}

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/base/textfile"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/rocketmq/confmark"
 )
@@ -62,7 +64,7 @@ func (f *File) writeConfig(part string, hosts []string) (kept []string, _ error)
 		live = nil
 	}
 	merged, kept := keepChanges(base, live, next)
-	text, _ := os.ReadFile(path) // readKeys has reported any error.
+	text, _ := textfile.Read(path) // readKeys has reported any error.
 	_, marks := confmark.Cut(text)
 	// A value that the broker has written keeps its mark, or the broker would take it for an edit.
 	maps.DeleteFunc(marks, func(key string, _ confmark.Mark) bool { return base == nil || base[key] != next[key] })
@@ -74,15 +76,16 @@ func (f *File) writeConfig(part string, hosts []string) (kept []string, _ error)
 
 // readKeys returns nil for a file that does not exist.
 func readKeys(path string) (keys, error) {
-	text, err := os.ReadFile(path)
+	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
+	text, notText := textfile.Decode(data)
 	properties, err := conf.ParseProperties(text)
-	if err != nil {
+	if err = cmp.Or(notText, err); err != nil {
 		return nil, fmt.Errorf("%s is damaged; remove it, and castor server writes it again: %w", path, err)
 	}
 	all := keys{}
