@@ -3,7 +3,6 @@ package conf
 import (
 	gotoken "go/token"
 	"io/fs"
-	"math"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -262,24 +261,6 @@ func TestHours(t *testing.T) {
 	for _, text := range []string{"24", "-1", "four", "4,5", "4:00"} {
 		if got, err := Hours(text); err == nil {
 			t.Errorf("Hours(%q) is %v", text, got)
-		}
-	}
-}
-
-func TestSize(t *testing.T) {
-	tests := []struct {
-		text string
-		want int64
-	}{{"0", 0}, {"1073741824", 1 << 30}, {"1g", 1 << 30}, {"64K", 65536}, {"2MiB", 2 << 20}, {"3kb", 3072}, {"1t", 1 << 40}, {"5b", 5},
-		{"1.5 k", 1536}, {"-1k", -1024}, {"9223372036854775807", math.MaxInt64}, {"8388607t", 8388607 << 40}}
-	for _, tt := range tests {
-		if got, err := Size(tt.text); got != tt.want || err != nil {
-			t.Errorf("Size(%q) is %d, %v, want %d", tt.text, got, err, tt.want)
-		}
-	}
-	for _, text := range []string{"", "k", "1x", "1kk", "1ki", "1.5b", "8388608t", "9223372036854775808", "0x10"} {
-		if got, err := Size(text); err == nil {
-			t.Errorf("Size(%q) is %d", text, got)
 		}
 	}
 }

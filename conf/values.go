@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/netw/named"
-	"github.com/castor-mq/castor/internal/base/typed"
 )
 
 // form is a textual form of string values, named by the tag form.
@@ -90,16 +89,6 @@ func Hours(text string) ([]int, error) {
 		out = append(out, int(n))
 	}
 	return out, nil
-}
-
-// Size reads a number of bytes: a number alone, or with one of the suffixes k, m, g, t (powers of 1024, any case, also
-// kb and kib).
-func Size(text string) (int64, error) {
-	n, ok := typed.Number(text, typed.Bytes)
-	if !ok {
-		return 0, fmt.Errorf("%q is not a size in bytes, such as 4096, 64k or 1g", text)
-	}
-	return n, nil
 }
 
 // Addrs reads a list of host:port separated by semicolons, such as namesrvAddr. An IPv6 host stands in brackets.

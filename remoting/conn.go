@@ -114,12 +114,11 @@ type Conn struct {
 
 	enc      atomic.Uint32 // serialization last seen from the peer
 	version  atomic.Int32  // version last seen from the peer
-	language atomic.Uint32
-	active   atomic.Int64 // nowMs of the last read or write
-	partial  atomic.Int64 // nowMs since which a frame is incomplete, 0 if none is
-	full     atomic.Bool  // much output has been collected
-	keptOut  atomic.Int64 // bytes of output above highWater
-	requests atomic.Int64 // that expect a reply; it changes only under reading
+	active   atomic.Int64  // nowMs of the last read or write
+	partial  atomic.Int64  // nowMs since which a frame is incomplete, 0 if none is
+	full     atomic.Bool   // much output has been collected
+	keptOut  atomic.Int64  // bytes of output above highWater
+	requests atomic.Int64  // that expect a reply; it changes only under reading
 
 	admission
 	ownAhead   int64        // It is this connection's part of owner.ahead, and is guarded by reading.
@@ -188,9 +187,6 @@ func (c *Conn) LocalAddr() string { return c.local }
 
 // PeerVersion returns the version that the peer announced last.
 func (c *Conn) PeerVersion() code.Version { return code.Version(c.version.Load()) }
-
-// PeerLanguage returns the language that the peer announced last.
-func (c *Conn) PeerLanguage() code.Language { return code.Language(c.language.Load()) }
 
 // Encoding is the serialization that the peer used last; requests to it use the same.
 func (c *Conn) Encoding() header.Encoding { return header.Encoding(c.enc.Load()) }
@@ -520,9 +516,8 @@ func (c *Conn) dispatch(r *Request, frame []byte) {
 	if uint32(r.Enc) != c.enc.Load() {
 		c.enc.Store(uint32(r.Enc))
 	}
-	if int32(r.Version) != c.version.Load() || uint32(r.Language) != c.language.Load() {
+	if int32(r.Version) != c.version.Load() {
 		c.version.Store(int32(r.Version))
-		c.language.Store(uint32(r.Language))
 	}
 	r.Conn, r.User, r.frame, r.since, r.state, r.checked = c, "", frame, c.active.Load(), fresh, false
 	r.mayBeStored = false

@@ -312,7 +312,8 @@ func TestBadBodies(t *testing.T) {
 	out := newNarrow(1 << 30)
 	bodies := map[int32]Body{1: bodyOf{5, 4}, 2: bodyOf{4, 5}, 3: bodyOf{5, -1}, 4: bodyOf{MaxFrame, MaxFrame}, 5: bodyOf{5, 5}}
 	c := connTo(NewRouter(zap.NewNop(), []Route{{Code: code.HeartBeat, Serve: func(r *Request) error {
-		r.ReplyBody(code.Success, "", nil, bodies[r.Opaque])
+		r.ticket().put(code.Success, "", nil, nil, bodies[r.Opaque])
+		r.state = replied
 		return nil
 	}}}), out)
 	for i := int32(1); i <= 5; i++ {

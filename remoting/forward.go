@@ -36,14 +36,10 @@ func (r *Request) PassOn(mark string) error {
 	return nil
 }
 
-// Forward sends the request as it came to another server, with the peer's address in the ext field mark, and answers with what comes
-// back. It blocks. An error means that the request has not been answered: ErrPassedOn, a *code.Error if the other server does not take it now
-// (SERVICE_NOT_AVAILABLE, SYSTEM_BUSY), or another one, and then whether the other server has carried it out is unknown.
-func (cl *Client) Forward(ctx context.Context, addr string, r *Request, mark string) error {
-	return cl.ForwardWith(ctx, addr, r, mark, forwarded{&r.Command, mark, r.Conn.RemoteAddr()})
-}
-
-// ForwardWith is Forward with another header, which must contain the field mark.
+// ForwardWith sends a request to another server, and answers with what comes back. h replaces its header, and must
+// contain the field mark. It blocks. An error means that the request has not been answered: ErrPassedOn, a *code.Error
+// if the other server does not take it now (SERVICE_NOT_AVAILABLE, SYSTEM_BUSY), or another one, and then whether the
+// other server has carried it out is unknown.
 func (cl *Client) ForwardWith(ctx context.Context, addr string, r *Request, mark string, h header.Appender) error {
 	if !r.IsOneway() {
 		return cl.ForwardAndWait(ctx, addr, r, mark, h)

@@ -1,6 +1,7 @@
 package remoting
 
 import (
+	"context"
 	"encoding/binary"
 	"encoding/json"
 	"io"
@@ -56,4 +57,9 @@ func TestAForwardedRequestKeepsItsCodeAndItsFields(t *testing.T) {
 			check.Equal(t, "the field at the master", reply.Remark, "v")
 		})
 	}
+}
+
+// Forward passes a request on as it came, with the peer's address in the field mark.
+func (cl *Client) Forward(ctx context.Context, addr string, r *Request, mark string) error {
+	return cl.ForwardWith(ctx, addr, r, mark, forwarded{&r.Command, mark, r.Conn.RemoteAddr()})
 }

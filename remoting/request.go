@@ -166,12 +166,6 @@ func (r *Request) OK(h header.Appender, body []byte) error {
 	return nil
 }
 
-// ReplyBody answers with a body that is appended straight to the output.
-func (r *Request) ReplyBody(rc code.Response, remark string, h header.Appender, body Body) {
-	r.ticket().put(rc, remark, h, nil, body)
-	r.state = replied
-}
-
 // release forgets the request and keeps memory for the next one.
 func (r *Request) release() {
 	r.Command.release()

@@ -40,12 +40,6 @@ type TimerMetricsSerializeWrapper struct {
 	TimingCount map[string]Metric `json:"timingCount,nonnil"` // by topic
 }
 
-// TransactionMetricsSerializeWrapper is the text of config/transactionMetrics. Counts may be negative.
-type TransactionMetricsSerializeWrapper struct {
-	DataVersion      DataVersion       `json:"dataVersion"`
-	TransactionCount map[string]Metric `json:"transactionCount,nonnil"` // by topic
-}
-
 // Metric is a counter and the time of its last change in ms.
 type Metric struct {
 	Count     int64 `json:"count"`

@@ -146,7 +146,7 @@ func TestVersionString(t *testing.T) {
 	for v, want := range map[Version]string{
 		0: "V3_0_0_SNAPSHOT", 15: "V3_0_0_FINAL", 16: "V3_0_1_SNAPSHOT", V3_0_7Snapshot: "V3_0_7_SNAPSHOT", V3_0_11: "V3_0_11",
 		45: "V3_0_15", 46: "V3_1_0_SNAPSHOT", V3_1_8Snapshot: "V3_1_8_SNAPSHOT", 65: "V3_1_9", 85: "V3_2_9", 86: "V3_3_1_SNAPSHOT",
-		V3_4_9: "V3_4_9", 211: "V3_9_9", 212: "V4_0_0_SNAPSHOT", 213: "V4_0_0", V4_1_0Snapshot: "V4_1_0_SNAPSHOT", 253: "V4_2_0",
+		V3_4_9: "V3_4_9", 211: "V3_9_9", 212: "V4_0_0_SNAPSHOT", 213: "V4_0_0", 232: "V4_1_0_SNAPSHOT", 253: "V4_2_0",
 		317: "V4_5_2", 333: "V4_6_0", V4_9_4: "V4_9_4", 409: "V4_9_8", V5_0_0: "V5_0_0", 433: "V5_1_0", V5_3_1: "V5_3_1",
 		479: "V5_3_3", 493: "V5_4_0", V5_5_0: "V5_5_0", 611: "V5_9_9", HigherVersion: "HIGHER_VERSION", 99999: "HIGHER_VERSION",
 		-3: "Version(-3)",

@@ -11,7 +11,6 @@ const (
 	V3_0_11        Version = 37  // brokers from here on register with a RegisterBrokerBody
 	V3_1_8Snapshot Version = 62  // clients from here on understand GET_CONSUMER_RUNNING_INFO and CONSUME_MESSAGE_DIRECTLY
 	V3_4_9         Version = 121 // consumers from here on send maxReconsumeTimes
-	V4_1_0Snapshot Version = 232 // consumers want a broker of at least this for expressions other than tags
 	V4_9_4         Version = 401 // clients from here on read routes in standard JSON
 	V5_0_0         Version = 413 // brokers from here on register queue mappings
 	V5_3_1         Version = 475 // clients above understand GO_AWAY

@@ -34,7 +34,7 @@ func TestRoundTrip(t *testing.T) {
 					}
 					got := newHeader()
 					for k, v := range fields {
-						if err := Set(got, []byte(k), []byte(v)); err != nil {
+						if err := setField(got, []byte(k), []byte(v)); err != nil {
 							t.Fatal(err)
 						}
 					}
@@ -106,7 +106,7 @@ func TestIntegers(t *testing.T) {
 		var pull PullMessageRequest
 		check := func(key string, ok bool, got func() int64) {
 			t.Helper()
-			err := Set(&pull, []byte(key), []byte(tc.val))
+			err := setField(&pull, []byte(key), []byte(tc.val))
 			var fe *FieldError
 			switch {
 			case ok && (err != nil || got() != tc.want):
@@ -132,7 +132,9 @@ func TestBooleans(t *testing.T) {
 		var h ResetOffsetRequest
 		var q QueryConsumerOffsetRequest
 		h.IsForce = !want
-		if err := errors.Join(Set(&h, []byte("isForce"), []byte(val)), Set(&q, []byte("setZeroIfNotFound"), []byte(val))); err != nil {
+		err := errors.Join(setField(&h, []byte("isForce"), []byte(val)),
+			setField(&q, []byte("setZeroIfNotFound"), []byte(val)))
+		if err != nil {
 			t.Fatal(err)
 		}
 		if h.IsForce != want || q.SetZeroIfNotFound != Some(want) {
@@ -140,7 +142,7 @@ func TestBooleans(t *testing.T) {
 		}
 	}
 	q := QueryConsumerOffsetRequest{SetZeroIfNotFound: Some(true)}
-	if err := Set(&q, []byte("setZeroIfNotFound"), nil); err != nil || q.SetZeroIfNotFound.Ok {
+	if err := setField(&q, []byte("setZeroIfNotFound"), nil); err != nil || q.SetZeroIfNotFound.Ok {
 		t.Errorf("an empty value: %v, %v", q.SetZeroIfNotFound, err)
 	}
 }
@@ -175,7 +177,7 @@ func TestSendNames(t *testing.T) {
 		}
 		var got SendMessageRequest
 		for k, v := range fields {
-			if err := Set(&got, []byte(k), []byte(v)); err != nil {
+			if err := setField(&got, []byte(k), []byte(v)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -189,7 +191,7 @@ func TestStringOwnership(t *testing.T) {
 	frame := []byte("TopicTest")
 	var hot PullMessageRequest
 	var cold DeleteTopicRequest
-	if err := errors.Join(Set(&hot, []byte("topic"), frame), Set(&cold, []byte("topic"), frame)); err != nil {
+	if err := errors.Join(setField(&hot, []byte("topic"), frame), setField(&cold, []byte("topic"), frame)); err != nil {
 		t.Fatal(err)
 	}
 	clone := hot.Clone()
@@ -211,7 +213,7 @@ func TestClone(t *testing.T) {
 		cloned++
 		frame := []byte("1")
 		for _, key := range keysOf(reflect.TypeOf(h).Elem()) {
-			if err := Set(h, []byte(key), frame); err != nil {
+			if err := setField(h, []byte(key), frame); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -253,7 +255,7 @@ func TestReset(t *testing.T) {
 func TestUnknownKeyIsIgnored(t *testing.T) {
 	for name, newHeader := range allHeaders() {
 		h := newHeader()
-		if err := Set(h, []byte("noSuchKey"), []byte("x")); err != nil || !reflect.ValueOf(h).Elem().IsZero() {
+		if err := setField(h, []byte("noSuchKey"), []byte("x")); err != nil || !reflect.ValueOf(h).Elem().IsZero() {
 			t.Errorf("%s: %v, %v", name, h, err)
 		}
 	}
@@ -330,7 +332,7 @@ func TestHotHeadersDoNotAllocate(t *testing.T) {
 		h := all[name]()
 		decode := testing.AllocsPerRun(100, func() {
 			for _, kv := range fields {
-				if err := Set(h, kv.key, kv.val); err != nil {
+				if err := setField(h, kv.key, kv.val); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -363,7 +365,7 @@ func FuzzSet(f *testing.F) {
 	f.Fuzz(func(t *testing.T, key, val []byte) {
 		for name, newHeader := range allHeaders() {
 			h := newHeader()
-			if err := Set(h, key, val); err != nil {
+			if err := setField(h, key, val); err != nil {
 				var fe *FieldError
 				if !errors.As(err, &fe) || fe.Field != string(key) {
 					t.Fatalf("%s: %v", name, err)
@@ -379,7 +381,7 @@ func FuzzSet(f *testing.F) {
 			}
 			got := newHeader()
 			for k, v := range fields {
-				if err := Set(got, []byte(k), []byte(v)); err != nil {
+				if err := setField(got, []byte(k), []byte(v)); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -398,7 +400,7 @@ func BenchmarkSet(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				for _, kv := range fields {
-					if err := Set(h, kv.key, kv.val); err != nil {
+					if err := setField(h, kv.key, kv.val); err != nil {
 						b.Fatal(err)
 					}
 				}
@@ -411,7 +413,7 @@ func BenchmarkAppendFields(b *testing.B) {
 	for name, fields := range hotFields {
 		h := allHeaders()[name]()
 		for _, kv := range fields {
-			if err := Set(h, kv.key, kv.val); err != nil {
+			if err := setField(h, kv.key, kv.val); err != nil {
 				b.Fatal(err)
 			}
 		}
@@ -428,3 +430,5 @@ func BenchmarkAppendFields(b *testing.B) {
 		}
 	}
 }
+
+func setField(h Setter, key, val []byte) error { return h.SetAt(h.IndexOf(key), key, val) }

@@ -5,8 +5,9 @@ import (
 	"maps"
 	"testing"
 
-	"github.com/castor-mq/castor/remoting/code"
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/castor-mq/castor/remoting/code"
 )
 
 // hookKeys are ext fields that client hooks add to any request; they belong to no header.
@@ -56,7 +57,7 @@ func checkGolden(t *testing.T, name string, header func() Header, f frame, mayAd
 	}
 	h := header()
 	for k, v := range f.ext {
-		if err := Set(h, []byte(k), []byte(v)); err != nil {
+		if err := setField(h, []byte(k), []byte(v)); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

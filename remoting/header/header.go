@@ -39,9 +39,6 @@ type Checker interface {
 	Missing(present uint64) string
 }
 
-// Set sets the field with that key; unknown keys are ignored. The error is a *FieldError.
-func Set(h Setter, key, val []byte) error { return h.SetAt(h.IndexOf(key), key, val) }
-
 // Appender writes its present fields in declaration order.
 type Appender interface {
 	AppendFields(w *Writer)

@@ -20,6 +20,7 @@ import (
 	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
 )
 
@@ -55,7 +56,7 @@ type fixture struct {
 func newFixture(t *testing.T) *fixture {
 	timerState, window := timer.NewState(brokertest.SegmentSize), dedup.NewWindow()
 	b := brokertest.New(t, nil, timerState, projection.InMemory("dedup", window))
-	f := &fixture{Broker: b, t: t, call: brokerapi.Call{Peer: peer, MayBlock: true, Version: versionOwnRetryLimit}}
+	f := &fixture{Broker: b, t: t, call: brokerapi.Call{Peer: peer, MayBlock: true, Version: code.V3_4_9}}
 	f.sessions = session.New(session.Deps{
 		FirstOffsets: brokertest.NoFirstOffsets,
 		Tables:       b.Store.State, CommitLog: b.Store.Log,

@@ -12,11 +12,8 @@ import (
 	"github.com/castor-mq/castor/remoting/header"
 )
 
-// versionOwnRetryLimit is V3_4_9, the first client version that may set its own retry limit.
-const versionOwnRetryLimit = 121
-
 func retryLimit(group *body.SubscriptionGroupConfig, version code.Version, requested header.Opt[int32]) int32 {
-	if version >= versionOwnRetryLimit {
+	if version >= code.V3_4_9 {
 		return requested.Or(group.RetryMaxTimes)
 	}
 	return group.RetryMaxTimes

@@ -9,6 +9,7 @@ var numbers = []struct{ text, unit, want string }{
 	{"7", Hours, "7"}, {"-1", Hours, "-1"}, {"7d", Hours, "168"}, {"7 Days", Hours, "168"}, {"1.5h", Minutes, "90"},
 	{"5m", Seconds, "300"}, {"5m", Bytes, "5242880"}, {"1.5 KB", Bytes, "1536"}, {"010s", Millis, "10000"},
 	{"90m", Hours, ""}, {"60M", Hours, ""}, {"1.000s", Millis, ""}, {"1.5", Hours, ""}, {"7d", Bytes, ""},
+	{"1kk", Bytes, ""}, {"1ki", Bytes, ""}, {"1.5b", Bytes, ""}, {"0x10", Bytes, ""}, {"3kb", Bytes, "3072"},
 	{"1k", Millis, ""}, {"1k", "", ""}, {"8388608t", Bytes, ""}, {"d", Hours, ""}, {"", Hours, ""},
 }
 
