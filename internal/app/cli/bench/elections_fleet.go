@@ -34,6 +34,7 @@ const (
 	// heartbeatSlots is the number of phases over which the replicas' heartbeats are spread.
 	heartbeatSlots = 20
 	simCallTimeout = 15 * time.Second
+	simRetryPause  = 50 * time.Millisecond
 )
 
 // fleet is a set of simulated groups on real controllers and a real name server.
@@ -73,7 +74,7 @@ func newFleet(ctx context.Context, namesrv string, o electionOptions) (*fleet, e
 	for i := range o.groups * replicasPerGroup {
 		f.replicas = append(f.replicas, &simReplica{
 			fleet: f, group: fmt.Sprintf("group-%04d", i/replicasPerGroup), id: int64(i%replicasPerGroup + 1),
-			notified: make(chan simRole, 1),
+			store: i + 1, notified: make(chan simRole, 1),
 		})
 	}
 	return f, nil
@@ -144,31 +145,29 @@ func (f *fleet) checkUnused(ctx context.Context) error {
 	return err
 }
 
+// found makes the first replica master before the others join, and then puts them in sync.
 func (f *fleet) found(ctx context.Context, replicas []*simReplica) error {
-	for _, r := range replicas {
+	master := replicas[0]
+	if err := master.join(ctx); err != nil {
+		return err
+	}
+	if err := master.awaitMaster(ctx); err != nil {
+		return err
+	}
+	for _, r := range replicas[1:] {
 		if err := r.join(ctx); err != nil {
 			return err
 		}
 	}
-	master := replicas[0]
-	elect := &header.ElectMasterRequest{ClusterName: simCluster, BrokerName: master.group, BrokerID: master.id}
-	reply, err := f.callLeader(ctx, master.client, code.ControllerElectMaster, elect, nil)
-	// A request is repeated if the leader changes, and may have succeeded before.
-	if err != nil && cluster.Code(err) != code.ControllerMasterStillExist {
-		return err
-	}
-	var elected header.ElectMasterResponse
-	if err := reply.Decode(&elected); err != nil {
-		return err
-	}
 	alter := &header.AlterSyncStateSetRequest{BrokerName: master.group, MasterBrokerID: master.id, MasterEpoch: 1}
-	set := &body.SyncStateSet{SyncStateSet: []int64{1, 2, 3}, SyncStateSetEpoch: elected.SyncStateSetEpoch.V}
-	_, err = f.callLeader(ctx, master.client, code.ControllerAlterSyncStateSet, alter, fastjson.Marshal(set))
+	set := &body.SyncStateSet{SyncStateSet: []int64{1, 2, 3}, SyncStateSetEpoch: master.known.SetEpoch}
+	// A request is repeated if the leader changes, and may have succeeded before.
+	_, err := f.callLeader(ctx, master.client, code.ControllerAlterSyncStateSet, alter, fastjson.Marshal(set))
 	if err != nil && cluster.Code(err) != code.ControllerAlterSyncStateSetFailed {
 		return err
 	}
 	for _, r := range replicas {
-		if err := r.assume(ctx, simRole{master.id, 1}); err != nil {
+		if err := r.askRole(ctx); err != nil {
 			return err
 		}
 		f.work.Go("replica", r.run)
@@ -209,7 +208,7 @@ func (f *fleet) callLeader(
 			return reply, err
 		}
 		f.leader.CompareAndSwap(leader, (leader+1)%int32(len(f.controllers)))
-		clock.Pause(ctx, 50*time.Millisecond)
+		clock.Pause(ctx, simRetryPause)
 	}
 }
 

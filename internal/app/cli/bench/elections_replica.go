@@ -9,10 +9,14 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
+	"strconv"
 	"sync/atomic"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/election"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
 	"github.com/castor-mq/castor/remoting"
@@ -25,12 +29,13 @@ import (
 const (
 	simPollPeriod       = time.Second // Of role queries, and of heartbeats to the name server.
 	simNamesrvTimeoutMs = 10_000
-	simIncarnation      = "4294967297"
+	simIncarnation      = 1<<32 + 1
 )
 
 // simOwnTopics is the number of topics of a group besides sharedTopic.
 const simOwnTopics = 10
 
+// simRole has no master while its epoch is sealed.
 type simRole struct {
 	master int64
 	epoch  int32
@@ -42,6 +47,7 @@ type simReplica struct {
 	*fleet
 	group    string
 	id       int64
+	store    int // The id of its store.
 	notified chan simRole
 
 	// These fields are set before alive.
@@ -49,6 +55,8 @@ type simReplica struct {
 	client     *cluster.Tool
 	links      []*heartbeatLink
 	disconnect context.CancelFunc
+
+	known election.Membership // The last one with a master. Only one goroutine uses it at a time.
 
 	alive atomic.Bool
 	epoch atomic.Int32
@@ -60,7 +68,7 @@ type heartbeatLink struct {
 }
 
 func withLevel(h header.Appender, fields ...string) header.Appender {
-	return rocketmq.WithFields(h, append(fields, "formatLevel", "2")...)
+	return rocketmq.WithFields(h, append(fields, "formatLevel", strconv.Itoa(int(format.Current)))...)
 }
 
 // join listens, registers with the controllers and starts the heartbeats.
@@ -82,15 +90,13 @@ func (r *simReplica) join(ctx context.Context) (err error) {
 	r.addr = listener.Addr().String()
 	r.work.Go("notifications", func(context.Context) error { return r.accept(ctx, listener) })
 	apply := &header.ApplyBrokerIdRequest{
-		ClusterName: simCluster, BrokerName: r.group, AppliedBrokerID: r.id, RegisterCheckCode: r.addr + ";0;level=2",
+		ClusterName: simCluster, BrokerName: r.group, AppliedBrokerID: r.id,
+		RegisterCheckCode: fmt.Sprintf("%s;0;level=%d", r.addr, format.Current),
 	}
 	if _, err := r.callLeader(ctx, r.client, code.ControllerApplyBrokerID, withLevel(apply), nil); err != nil {
 		return err
 	}
-	register := withLevel(&header.RegisterBrokerToControllerRequest{
-		ClusterName: simCluster, BrokerName: r.group, BrokerID: r.id, BrokerAddress: r.addr,
-	}, "inheritsSyncStateSet", "true", "incarnation", simIncarnation, "attempt", "1", "minInSyncReplicas", "2")
-	if _, err := r.callLeader(ctx, r.client, code.ControllerRegisterBroker, register, nil); err != nil {
+	if err := r.register(ctx); err != nil {
 		return err
 	}
 	for _, addr := range r.controllers {
@@ -103,6 +109,29 @@ func (r *simReplica) join(ctx context.Context) (err error) {
 	r.alive.Store(true)
 	_, err = r.callLeader(ctx, r.client, code.BrokerHeartbeat, r.heartbeat(), nil)
 	return err
+}
+
+// register repeats the registration until the controllers record the store, which a new quorum does
+// only when it has its format level.
+func (r *simReplica) register(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, simCallTimeout)
+	defer cancel()
+	for attempt := 1; ; attempt++ {
+		h := withLevel(&header.RegisterBrokerToControllerRequest{
+			ClusterName: simCluster, BrokerName: r.group, BrokerID: r.id, BrokerAddress: r.addr,
+		}, "inheritsSyncStateSet", "true", "incarnation", fmt.Sprint(simIncarnation), "attempt", strconv.Itoa(attempt),
+			"minInSyncReplicas", "2", election.FieldStore, strconv.Itoa(r.store))
+		reply, err := r.callLeader(ctx, r.client, code.ControllerRegisterBroker, h, nil)
+		if err != nil {
+			return err
+		}
+		if _, isRecorded := reply.Ext(election.FieldGroupLevel); isRecorded {
+			return nil
+		}
+		if !clock.Pause(ctx, simRetryPause) {
+			return fmt.Errorf("the controllers record no stores, so they are not Castor's: %w", ctx.Err())
+		}
+	}
 }
 
 // lose ends all requests and, unless the loss is silent, closes the port and the connections.
@@ -123,7 +152,7 @@ func (r *simReplica) heartbeat() header.Appender {
 		Epoch: header.Some(r.epoch.Load()), MaxOffset: header.Some[int64](0), ConfirmOffset: header.Some[int64](0),
 		HeartbeatTimeoutMillis: header.Some(timeout.Milliseconds()),
 		ElectionPriority:       header.Some[int32](math.MaxInt32),
-	}, "incarnation", simIncarnation)
+	}, "incarnation", fmt.Sprint(simIncarnation))
 }
 
 // beat sends a heartbeat to each controller that has answered the previous one.
@@ -156,7 +185,9 @@ func (r *simReplica) run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 		case role := <-r.notified:
-			err = r.assume(ctx, role)
+			if role.master > 0 {
+				err = r.assume(ctx, role)
+			}
 			poll.Reset(0) // A broker confirms a notification.
 		case <-poll.C:
 			err = r.askRole(ctx)
@@ -170,6 +201,21 @@ func (r *simReplica) run(ctx context.Context) error {
 	return nil
 }
 
+// awaitMaster takes part in the first election of a group.
+func (r *simReplica) awaitMaster(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, electionDeadline)
+	defer cancel()
+	for {
+		if err := r.askRole(ctx); err != nil || r.epoch.Load() > 0 {
+			return err
+		}
+		if !clock.Pause(ctx, simRetryPause) {
+			return fmt.Errorf("%s got no master: %w", r.group, ctx.Err())
+		}
+	}
+}
+
+// askRole assumes the role that the controllers state, or reports if the group has no master.
 func (r *simReplica) askRole(ctx context.Context) error {
 	question := withLevel(&header.GetReplicaInfoRequest{BrokerName: r.group})
 	reply, err := r.callLeader(ctx, r.client, code.ControllerGetReplicaInfo, question, nil)
@@ -180,7 +226,28 @@ func (r *simReplica) askRole(ctx context.Context) error {
 	if err := reply.Decode(&h); err != nil {
 		return err
 	}
+	if h.MasterBrokerID.V <= 0 {
+		return r.report(ctx, h.MasterEpoch.V)
+	}
+	text, _ := reply.Ext(election.FieldMembership)
+	if r.known, err = election.Decode[election.Membership](text); err != nil {
+		return fmt.Errorf("read the membership: %w", err)
+	}
 	return r.assume(ctx, simRole{h.MasterBrokerID.V, h.MasterEpoch.V})
+}
+
+// report takes part in the election of a sealed epoch. Epoch 0 is that of a new group, whose first
+// report has the controllers seal one.
+func (r *simReplica) report(ctx context.Context, sealed int32) error {
+	log := election.Position{Epoch: r.epoch.Load(), End: int64(r.epoch.Load())} // Each term has one byte.
+	report := election.Report{
+		Incarnation: simIncarnation, Sealed: sealed, Floor: max(sealed, 1),
+		Log: log, Synced: log, Continuous: log.End > 0, Known: r.known,
+	}
+	elect := &header.ElectMasterRequest{ClusterName: simCluster, BrokerName: r.group, BrokerID: r.id}
+	h := rocketmq.WithFields(elect, election.FieldReport, election.Encode(report))
+	_, err := r.callLeader(ctx, r.client, code.ControllerElectMaster, h, nil)
+	return err
 }
 
 // assume registers a newer role with the name server.
