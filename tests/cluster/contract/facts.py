@@ -1,4 +1,4 @@
-"""Facts, their files, and how they are read from JSON and from metrics."""
+"""Facts, their files, and how they are read from JSON."""
 
 import itertools
 import json
@@ -41,15 +41,3 @@ def json_fields(text: str) -> set[str]:
         except ValueError:
             continue
     return set()
-
-
-def label_names(labels: str) -> list[str]:
-    return re.findall(r'(\w+)="(?:[^"\\]|\\.)*"', labels)
-
-
-def scraped(server: str, text: str) -> Facts:
-    """Returns the types and labels in a scrape. The metrics of Go's runtime depend on the toolchain."""
-    facts = {(name, "type " + kind) for name, kind in re.findall(r"(?m)^# TYPE (rocketmq\w+) (\w+)", text)}
-    for name, labels in re.findall(r"(?m)^(rocketmq\w+)\{(.*)\}", text):
-        facts |= {(name, label) for label in label_names(labels)}
-    return {(f"{server} serves {name}", fact) for name, fact in facts}

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import yaml
 
-from tests.cluster.contract.facts import Facts, fields, label_names
+from tests.cluster.contract.facts import Facts, fields
 from tests.lib.checks import check
 from tests.lib.processes import execute
 
@@ -20,13 +20,13 @@ LABEL_VALUES = {"job": "castor", "is_system": "false", "floating": "true"}
 
 
 def alert_rules(tree: Path) -> list[dict]:
-    groups = yaml.safe_load((tree / RULES).read_text())["groups"] if (tree / RULES).exists() else []
+    groups = yaml.safe_load((tree / RULES).read_text())["groups"]
     return [rule for group in groups for rule in group["rules"]]
 
 
 def documented_metrics(tree: Path) -> dict[str, tuple[str, list[str]]]:
     """Returns the type and the labels of each metric in the reference, which is generated from the code."""
-    page = next((tree / "docs").rglob("metrics.md"))
+    page = tree / "docs/reference/metrics.md"
     metrics = {}
     for name, more, kind, labels in re.findall(r"(?m)^\| `(rocketmq\w+)`(.*?)\| (\w+) \|(.*?)\|", page.read_text()):
         for unit in ["", *re.findall(r"`…(\w+)`", more)]:
@@ -34,12 +34,10 @@ def documented_metrics(tree: Path) -> dict[str, tuple[str, list[str]]]:
     return metrics
 
 
-def fired_alerts(tree: Path, servers: Path, work: Path) -> Facts:
-    """Returns the labels with which the rules of one tree fire in Prometheus, on the metrics of another."""
-    if not (tree / RULES).exists():
-        return set()
+def fired_alerts(tree: Path, work: Path) -> Facts:
+    """Returns the labels with which the rules fire in Prometheus."""
     rules, series = (tree / RULES).read_text(), ['up{job="castor", instance="x"}']
-    for name, (_, labels) in documented_metrics(servers).items():
+    for name, (_, labels) in documented_metrics(tree).items():
         if name in rules and not SILENCERS.search(name):
             names = sorted({"job", "instance", "cluster", "node_id", *labels})
             series.append(name + "{" + ",".join(f'{n}="{LABEL_VALUES.get(n, "x")}"' for n in names) + "}")
@@ -50,26 +48,25 @@ def fired_alerts(tree: Path, servers: Path, work: Path) -> Facts:
     done = execute("promtool", "test", "rules", work / "rules.json")  # It prints the samples that it did not expect.
     found = re.findall(r'alertname="(\w+)"(.*?)\}', done.stdout + done.stderr)
     check(found, f"no alert fired: {done.stdout}{done.stderr}")
-    return {(alert, label) for alert, labels in found for label in label_names(labels)}
+    return {(f"alert {alert}", label) for alert, labels in found for label in re.findall(r'(\w+)="', labels)}
 
 
 def offered(binary: Path, tree: Path, work: Path) -> Facts:
     """Returns what a build has."""
-    facts = {(f"alert {alert}", label) for alert, label in fired_alerts(tree, tree, work)}
+    facts = fired_alerts(tree, work)
     facts |= {(f"alert {r['alert']}", f"{k}={v}") for r in alert_rules(tree) for k, v in r["labels"].items()}
     for name, (kind, labels) in documented_metrics(tree).items():
         facts |= {(f"metric {name}", fact) for fact in ["type " + kind, *labels]}
     for server in SERVERS:
         printed = execute(binary, server, "-p", "-n", "127.0.0.1:1", env={"HOME": str(work)}, cwd=work).stdout
         facts |= {(f"keys of {server}", key) for key in re.findall(r"(?m)^([\w.]+)=", printed)}
-    for values in tree.glob(CHART + "/values.yaml"):
-        facts |= {("chart values", field) for field in fields(yaml.safe_load(values.read_text()))}
-    return facts
+    values = yaml.safe_load((tree / CHART / "values.yaml").read_text())
+    return facts | {("chart values", field) for field in fields(values)}
 
 
 def accepted(binary: Path, tree: Path, release: Path, work: Path) -> Facts:
-    """Returns what a build makes of the files and the metrics of a release."""
-    facts = {(f"alert {alert} on servers of the release", label) for alert, label in fired_alerts(tree, release, work)}
+    """Returns the files of a release that a build accepts."""
+    facts: Facts = set()
     commands: dict[Path, list[object]] = {}
     for path in [*release.glob("conf/*"), *release.glob("conf/ha/*"), *release.glob("deploy/debian/*")]:
         if named := re.fullmatch(r"(?:rmq-)?(namesrv|broker|controller|proxy)(-\d)?\.(conf|json)", path.name):

@@ -5,7 +5,7 @@ A list has one shell command on each line. Its facts are its success and the fie
 
     ?   It changes nothing, and is repeated until it shows the recorded facts, because the servers may need time.
     ~   It waits for the servers, and is repeated until it succeeds, also during a recording.
-    !   It must fail, and its exit code is the fact. It counts only if the line before it has succeeded.
+    !   It must fail, and its exit code is the fact.
 """
 
 import contextlib
@@ -13,26 +13,21 @@ import json
 import os
 import re
 import socket
-import socketserver
-import struct
 import subprocess
-import threading
-import urllib.request
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from tests.cluster.contract.facts import Facts, json_fields, scraped
-from tests.cluster.contract.files import alert_rules
+from tests.cluster.contract.facts import Facts, json_fields
 from tests.lib import frames
 from tests.lib.checks import check, eventually, wait
 from tests.lib.ports import free_ports
 from tests.lib.processes import Process
 
 LISTS = Path(__file__).resolve().parent / "commands"
-HEARTBEAT, ALERT_CONDITIONS = 34, 1991
+HEARTBEAT = 34
 PATIENCE_SECONDS = 15
-STARTED = "boot success|startup successfully|(server|broker|controller) started"
+STARTED = "boot success|startup successfully"
 SMALL_STORE = {"mappedFileSizeCommitLog": 8 << 20, "maxHashSlotNum": 1000, "maxIndexNum": 4000, "portKeeperMillis": 0,
                "watchdogTimeoutMillis": 0}
 
@@ -46,7 +41,7 @@ def commands(name: str) -> Iterator[tuple[str, str]]:
 
 
 def unrecorded(recorded: Facts) -> Facts:
-    """Returns the commands that check nothing, because they are wrong or the records are older."""
+    """Returns the commands that check nothing, because they are wrong or the record is older."""
     known = {subject.partition("$ ")[2] for subject, _ in recorded}
     return {(line, path.name) for path in LISTS.iterdir() for _, line in commands(path.stem) if line not in known}
 
@@ -58,7 +53,6 @@ class Site(contextlib.ExitStack):
         super().__init__()
         self.binary, self.directory, self.expected = binary, directory, expected
         self.facts: Facts = set()
-        self.exporters: dict[str, int] = {}
         (directory / "bin").mkdir(parents=True)
         for name in ("castor", "mqadmin"):
             (directory / "bin" / name).symlink_to(binary)
@@ -78,17 +72,12 @@ class Site(contextlib.ExitStack):
             transcript.write(f"$ {line} => {done.returncode}\n{done.stderr}{done.stdout}\n")
         return done
 
-    def has(self, command: str) -> bool:
-        return bool(re.search(rf"(?m)^ +{command} ", self.shell("castor -h 2>&1").stdout))
-
     def launch(self, name: str, ready: str, *arguments: object) -> None:
         process = self.enter_context(Process(self.directory / name, self.binary, *arguments, env=self.env).launch())
         process.wait("the start", lambda: re.search(ready, process.log()))
 
     def start(self, kind: str, name: str, keys: Mapping[str, object]) -> None:
-        self.exporters[name] = self.port(name.upper() + "_METRICS")
-        keys = {**keys, "bindAddress": "127.0.0.1", "metricsExporterType": "PROM",
-                "metricsPromExporterHost": "127.0.0.1", "metricsPromExporterPort": self.exporters[name]}
+        keys = {**keys, "bindAddress": "127.0.0.1"}
         path = self.directory / f"{name}.conf"
         path.write_text(json.dumps(keys) if kind == "proxy" else "".join(f"{k}={v}\n" for k, v in keys.items()))
         self.launch(name, STARTED, kind, "-pc" if kind == "proxy" else "-c", path)
@@ -100,18 +89,8 @@ class Site(contextlib.ExitStack):
             "listenPort": port, "haListenPort": port + 1, "storePathRootDir": self.directory / name / "store", **keys})
         return port
 
-    def collect(self, is_subject: Callable[[str], bool], look: Callable[[], Facts]) -> None:
-        """Looks until the recorded facts of some subjects have shown."""
-        wanted = {fact for fact in self.expected if is_subject(fact[0])}
-
-        def is_complete() -> bool:
-            self.facts |= look()
-            return wanted <= self.facts
-
-        eventually(is_complete, PATIENCE_SECONDS, 0.3)
-
-    def run(self, mark: str, line: str) -> bool:
-        """Runs one line of a list, and reports whether it has succeeded."""
+    def run(self, mark: str, line: str) -> None:
+        """Runs one line of a list."""
         subject = f"{self.directory.name}$ {line}"
 
         def look() -> Facts:
@@ -120,30 +99,18 @@ class Site(contextlib.ExitStack):
                 return set()
             return {(subject, fact) for fact in {f"exit {done.returncode}", *json_fields(done.stdout)}}
 
+        def is_complete() -> bool:
+            self.facts |= look()
+            return all(fact in self.facts for fact in self.expected if fact[0] == subject)
+
         if mark == "?":
-            self.collect(subject.__eq__, look)
+            eventually(is_complete, PATIENCE_SECONDS, 0.3)
         else:
             self.facts |= wait(subject, look) if mark == "~" else look()
-        return (subject, "exit 0") in self.facts
 
     def run_list(self, name: str) -> None:
-        succeeded = False
         for mark, line in commands(name):
-            if mark != "!":
-                succeeded = self.run(mark, line)
-            elif succeeded:
-                self.run(mark, line)
-
-    def scrape(self, name: str) -> None:
-        server = f"{self.directory.name} {name}"
-
-        def look() -> Facts:
-            direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-            with contextlib.suppress(OSError), direct.open(f"http://127.0.0.1:{self.exporters[name]}/metrics") as page:
-                return scraped(server, page.read().decode())
-            return set()
-
-        self.collect(lambda subject: subject.startswith(server + " serves "), look)
+            self.run(mark, line)
 
     def join(self, port: int, client: str, tag: str) -> None:
         """Connects a producer, which is also a member of the consumer group mixed, until the site ends."""
@@ -156,50 +123,10 @@ class Site(contextlib.ExitStack):
         connection.sendall(frames.encode(HEARTBEAT, {}, json.dumps(beat).encode()))
         check(connection.recv(1), "the broker did not answer a heartbeat")
 
-    def note_alerts(self, title: str, line: str, subject: str) -> None:
-        """Notes the arguments of the alerts about a subject by their values, which tell their meaning."""
-        def look() -> Facts:
-            printed = self.shell(line).stdout
-            status = json.loads(printed) if printed.startswith("{") else {}
-            return {(f"{title} {alert['name']} in {field}", f"args[{i}]={json.dumps(value)}")
-                    for field in ("alerts", "findings") for alert in status.get(field, [])
-                    if alert["subject"].startswith(subject) for i, value in enumerate(alert["args"])}
 
-        self.collect(lambda name: name.startswith(title), look)
-
-
-def alarming_relay(site: Site, broker: int, alerts: list[str]) -> int:
-    """Starts a relay that stands for the name server and the broker, and reports every alert. It returns its port."""
-    conditions = [{"name": name, "subject": "of" + name, "detail": "head\ntail", "value": 7000} for name in alerts]
-    port = free_ports(1)[0]
-
-    class Relay(socketserver.StreamRequestHandler):
-        def handle(self) -> None:
-            while len(start := self.rfile.read(8)) == 8 and start[0] == 0:  # A TLS handshake ends the connection.
-                size, header_size = struct.unpack(">ii", start)
-                frame = self.rfile.read(size - 4)
-                if start[4] == 0:
-                    header = json.loads(frame[:header_size])
-                    code, opaque = header["code"], header["opaque"]
-                else:
-                    code, opaque = struct.unpack(">H3xi", frame[:9])
-                if code == ALERT_CONDITIONS:
-                    reply = frames.Reply(0, "", {}, json.dumps({"conditions": conditions}).encode())
-                else:
-                    target = site.names_port if code == frames.CLUSTER_INFO else broker
-                    reply = frames.exchange(target, [frames.encode(code, {})])[0]
-                body = reply.body.replace(b"127.0.0.1:%d" % broker, b"127.0.0.1:%d" % port)
-                self.wfile.write(frames.encode(reply.code, reply.fields, body, flag=1, opaque=opaque))
-
-    server = site.enter_context(socketserver.ThreadingTCPServer(("127.0.0.1", port), Relay))
-    threading.Thread(target=server.serve_forever).start()
-    site.callback(server.shutdown)
-    return port
-
-
-def single(site: Site, tree: Path) -> None:
+def single(site: Site) -> None:
     site.start("namesrv", "namesrv", {"listenPort": site.names_port})
-    broker = site.start_broker("broker", metricsExporterCompat="true", enableLmq="true", enableMultiDispatch="true")
+    broker = site.start_broker("broker", enableLmq="true", enableMultiDispatch="true")
     site.run_list("messages")
     commit = {"consumerGroup": "billing", "topic": "Orders", "queueId": 0, "commitOffset": 1}
     frames.pipeline(broker, frames.COMMIT_OFFSET, [commit])
@@ -212,14 +139,10 @@ def single(site: Site, tree: Path) -> None:
     for client, tag in (("first", "A"), ("second", "B"), ("third", "B")):
         site.join(broker, client, tag)
     site.run_list("reading")
-    site.scrape("broker")
-    site.note_alerts("raised", "mqadmin status --json", "mixed")
-    relay = alarming_relay(site, broker, [rule["alert"] for rule in alert_rules(tree)])
-    site.note_alerts("relayed", f"mqadmin status --json -n 127.0.0.1:{relay}", "of")
     site.run_list("changes")
 
 
-def replicated(site: Site, _: Path) -> None:
+def replicated(site: Site) -> None:
     site.start("namesrv", "namesrv", {"listenPort": site.names_port})
     site.start("controller", "controller", {
         "controllerDLegerGroup": "g", "controllerDLegerPeers": f"n0-127.0.0.1:{site.port('CONTROLLER')}",
@@ -228,48 +151,32 @@ def replicated(site: Site, _: Path) -> None:
         site.start_broker(name, enableControllerMode="true", controllerAddr=site.env["CONTROLLER"],
                           brokerNotActiveTimeoutMillis=60000, controllerHeartBeatTimeoutMills=60000)
         site.run("~", "mqadmin clusterList | grep broker-a")
-    if site.has("proxy"):
-        site.start("proxy", "proxy", {"rocketMQClusterName": "DefaultCluster", "grpcServerPort": site.port("PROXY"),
-                                      "remotingListenPort": site.port("PROXY_REMOTING")})
+    site.start("proxy", "proxy", {"rocketMQClusterName": "DefaultCluster", "grpcServerPort": site.port("PROXY"),
+                                  "remotingListenPort": site.port("PROXY_REMOTING")})
     site.run("~", "mqadmin status")
     site.run_list("messages")
-    for name in site.exporters:
-        site.scrape(name)
     site.run_list("replicas")
 
 
-def protected(site: Site, _: Path) -> None:
-    """Runs daemons with users, for the releases without castor init."""
-    if "createUser" in site.shell("mqadmin -h 2>&1").stdout:
-        site.start("namesrv", "namesrv", {"listenPort": site.names_port})
-        site.start_broker("broker", authenticationEnabled="true", authorizationEnabled="true",
-                          initAuthenticationUser='{"username":"admin","password":"admin-secret"}')
-        site.env |= {"ROCKETMQ_ACCESS_KEY": "admin", "ROCKETMQ_SECRET_KEY": "admin-secret"}
-        site.run_list("users")
-
-
-def host(site: Site, _: Path) -> None:
+def host(site: Site) -> None:
     """Runs the files of castor init, with TLS and users."""
     site.run_list("offline")
-    if site.has("init"):
-        site.exporters["server"] = site.port("BROKER_METRICS")
-        keys = {**SMALL_STORE, "dataDir": site.directory / "data", "namesrv.listenPort": site.names_port,
-                "broker.listenPort": site.port("BROKER"), "grpcServerPort": site.port("PROXY"),
-                "metricsPromExporterPort": site.exporters["server"], "console.listen": "off"}
-        done = site.shell("castor init 127.0.0.1" + "".join(f" -set {key}={value}" for key, value in keys.items()))
-        check(done.returncode == 0, done.stderr)
-        site.launch("server", "server is ready", "server", "-c", site.directory / "cluster/127.0.0.1/castor.conf")
-        site.env["CASTOR_PROFILE"] = str(site.directory / "cluster/profile")
-        site.run_list("users")
-        site.scrape("server")
+    keys = {**SMALL_STORE, "dataDir": site.directory / "data", "namesrv.listenPort": site.names_port,
+            "broker.listenPort": site.port("BROKER"), "grpcServerPort": site.port("PROXY"),
+            "metricsPromExporterPort": site.port("BROKER_METRICS"), "console.listen": "off"}
+    done = site.shell("castor init 127.0.0.1" + "".join(f" -set {key}={value}" for key, value in keys.items()))
+    check(done.returncode == 0, done.stderr)
+    site.launch("server", "server is ready", "server", "-c", site.directory / "cluster/127.0.0.1/castor.conf")
+    site.env["CASTOR_PROFILE"] = str(site.directory / "cluster/profile")
+    site.run_list("users")
 
 
-def observe(binary: Path, tree: Path, work: Path, expected: Facts) -> Facts:
+def observe(binary: Path, work: Path, expected: Facts) -> Facts:
     """Returns the facts of all sites. It waits a while for those that are expected."""
-    def visit(scenario: Callable[[Site, Path], None]) -> Facts:
+    def visit(scenario: Callable[[Site], None]) -> Facts:
         with Site(binary, work / scenario.__name__, expected) as site:
-            scenario(site, tree)
+            scenario(site)
         return site.facts
 
     with ThreadPoolExecutor() as pool:
-        return set.union(*pool.map(visit, (single, replicated, protected, host)))
+        return set.union(*pool.map(visit, (single, replicated, host)))
