@@ -227,11 +227,11 @@ topologies-short: checked ## the latter alone
 soak: checked ## every kind of message on small disks under faults, for SOAK=1h; fails if a promise breaks or a resource grows
 	$(CHECKED) chaos -soak $(or $(SOAK),1h)
 
-upgrade-test: build ## check the records of all releases, and upgrade their clusters under load; needs the git history, promtool and helm
+upgrade-test: build ## check the record of the latest release, and upgrade a cluster of each release; needs the git history, promtool and helm
 	tests/cluster/contract/run.py
 	go test -count=1 -v -timeout 9m ./tests/cluster/upgrade
 
-upgrade-short: build ## the same records, and the upgrade from the latest release
+upgrade-short: build ## the same record, and the rolling upgrade from the latest release
 	tests/cluster/contract/run.py
 	go test -count=1 -short -vet=off -v -timeout 9m ./tests/cluster/upgrade
 

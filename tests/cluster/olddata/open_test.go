@@ -13,6 +13,7 @@ import (
 	"github.com/castor-mq/castor/internal/app/cli/backupcmd"
 	"github.com/castor-mq/castor/internal/app/server/child"
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
@@ -173,5 +174,8 @@ func (a *archive) startBrokers() *Group {
 		g.Replicas = append(g.Replicas, b.Addr)
 	}
 	g.AwaitReady()
+	for _, addr := range g.Replicas { // Nobody has finished the upgrade.
+		check.Equal(a.T, "the format level of "+addr, g.status(addr, "formatLevel"), int64(format.Oldest))
+	}
 	return g
 }

@@ -17,8 +17,8 @@ import (
 
 // The proxy of 0.7.0 signs for such users with its own account, and a later one signs as them.
 func TestUpgradeWithRulesThatNameAddresses(t *testing.T) {
-	t.Parallel()
-	old, current := build(t, seventhRelease), testcluster.Binary(t)
+	long(t)
+	old, current := build(t, release(t, "0.7.0")), testcluster.Binary(t)
 	const inner, near, far = `{"accessKey":"inner","secretKey":"pw"}`, "127.0.0.1", "192.0.2.7"
 	secret := keys{"clusterSecretFile": testcluster.SecretFile(t)}
 	checks := testcluster.Merge(secret, keys{

@@ -2,37 +2,34 @@ package upgrade
 
 import (
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/base/fastjson"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting"
-	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
+	"github.com/castor-mq/castor/tests/cluster/olddata"
 )
 
 const (
-	firstRelease   = "95bb8e5"
-	secondRelease  = "31f05da"
-	thirdRelease   = "8eafd67"
-	fourthRelease  = "38b974a"
-	fifthRelease   = "3dbbdf5"
-	sixthRelease   = "4918938"
-	seventhRelease = "528bec6"
-	repository     = "../../.."
-	clusterName    = "DefaultCluster"
-	groupName      = "broker-a"
+	repository  = "../../.."
+	clusterName = "DefaultCluster"
+	groupName   = olddata.BrokerName
 )
 
 func TestMain(m *testing.M) {
@@ -51,23 +48,28 @@ func run(t *testing.T, dir, program string, args ...string) string {
 	return string(out)
 }
 
-// latestRelease returns the commit in the last line of scripts/releases.
-func latestRelease() string {
-	words := strings.Fields(string(check.Must(os.ReadFile(filepath.Join(repository, "scripts/releases")))))
-	return words[len(words)-1]
+// long marks a test that -short leaves out.
+func long(t *testing.T) {
+	if testing.Short() {
+		t.Skip("-short runs only the rolling upgrades from the latest release")
+	}
+	t.Parallel()
 }
 
-// build returns the binary of a commit, or of the working tree if commit is empty. With -short it
-// skips the test unless that is the latest release.
-func build(t *testing.T, commit string) string {
-	if testing.Short() && commit != latestRelease() {
-		t.Skip("-short runs only the upgrades from the latest release")
-	}
-	if commit != "" {
-		lines := strings.Split(strings.TrimSpace(run(t, repository, "scripts/released", commit, "castor")), "\n")
-		return lines[len(lines)-1]
-	}
-	return testcluster.Binary(t)
+func latestRelease(t *testing.T) olddata.Release {
+	all := olddata.Releases(t)
+	return all[len(all)-1]
+}
+
+func release(t *testing.T, number string) olddata.Release {
+	all := olddata.Releases(t)
+	return all[slices.IndexFunc(all, func(r olddata.Release) bool { return r.Number == number })]
+}
+
+// build returns the binary of a release.
+func build(t *testing.T, r olddata.Release) string {
+	lines := strings.Split(strings.TrimSpace(run(t, repository, "scripts/released", r.Commit, "castor")), "\n")
+	return lines[len(lines)-1]
 }
 
 func eventually(t testing.TB, goal string, reached func() bool) {
@@ -106,11 +108,45 @@ type cluster struct {
 	namesrv              *process
 	controllers, brokers []*process
 	keys, brokerKeys     keys     // Additional ones of every process, and of every broker.
-	toolEnv              []string // The environment of mqadmin.
+	toolEnv              []string // The environment of the tools.
 }
 
 func startCluster(t *testing.T, binary string) *cluster {
 	return (&cluster{Client: testcluster.NewClient(t, nil)}).start(binary)
+}
+
+// startFullCluster starts a cluster of a release, and gives it every kind of state.
+func startFullCluster(t *testing.T, r olddata.Release) (*cluster, *olddata.State) {
+	c := &cluster{Client: olddata.NewClient(t, r.Level), brokerKeys: olddata.BrokerKeys(r.Level)}
+	if olddata.HasUsersAndCold(r.Level) {
+		c.toolEnv = []string{"ROCKETMQ_ACCESS_KEY=" + olddata.Admin, "ROCKETMQ_SECRET_KEY=" + olddata.AdminPassword}
+		maps.Copy(c.brokerKeys, keys{
+			"coldStorePath":        "s3://" + objstoretest.BucketName + "/castor",
+			"objectStoreEndpoint":  objstoretest.NewBucket(t).URL,
+			"objectStoreAccessKey": "castor", "objectStoreSecretKey": "bucket-pw",
+		})
+	}
+	c.start(build(t, r)).awaitLevel(r.Level)
+	return c, olddata.Write(c.group(), r.Level)
+}
+
+// group waits until all replicas serve.
+func (c *cluster) group() *olddata.Group {
+	g := &olddata.Group{Client: c.Client, Replicas: c.replicas(), Clock: clock.Real{}}
+	g.AwaitReady()
+	return g
+}
+
+func (c *cluster) replicas() (addrs []string) {
+	for _, p := range c.brokers {
+		addrs = append(addrs, p.Addr)
+	}
+	return addrs
+}
+
+// processes returns the servers in the order in which they start.
+func (c *cluster) processes() []*process {
+	return slices.Concat([]*process{c.namesrv}, c.controllers, c.brokers)
 }
 
 func (c *cluster) start(binary string) *cluster {
@@ -157,21 +193,6 @@ func (c *cluster) startBroker(name, binary string) *process {
 	return p.Launch(binary)
 }
 
-// awaitRefusal waits until a broker of an old release logs a refusal by the controllers. Such a broker logs
-// only the first of its failures, so it is restarted if that was a timeout.
-func awaitRefusal(p *process, binary, text string) {
-	const failure, timeout = "the controllers did not do what they were asked for", "none that can be reached"
-	for range 3 {
-		p.AwaitLog(failure, 1)
-		if log := p.LatestLog(); strings.Contains(log, text) || !strings.Contains(log, timeout) {
-			break
-		}
-		stopWithKeeper(p, syscall.SIGKILL)
-		p.Launch(binary)
-	}
-	p.AwaitLog(text, 1)
-}
-
 // call is Call with a short timeout, so that the load soon tries another replica.
 func (c *cluster) call(p *process, rc code.Request, h header.Appender, data []byte) (*remoting.Reply, error) {
 	return c.CallWithin(5*time.Second, p.Addr, rc, h, data)
@@ -199,20 +220,32 @@ func (c *cluster) leader() (leader *process) {
 }
 
 // awaitInSync waits until the master has every other broker connected and in its SyncStateSet.
-func (c *cluster) awaitInSync() (master *process) {
+func (c *cluster) awaitInSync() *process {
 	c.T.Helper()
-	eventually(c.T, "all replicas are in sync", func() bool {
-		for _, master = range c.brokers {
-			var ha body.HARuntimeInfo
-			r, err := c.call(master, code.GetBrokerHAStatus, nil, nil)
-			if err == nil && fastjson.Unmarshal(r.Body, &ha) == nil && ha.Master &&
-				int(ha.InSyncSlaveNums) == len(c.brokers)-1 {
-				return true
-			}
-		}
-		return false
-	})
-	return master
+	replicas := c.replicas()
+	return c.brokers[slices.Index(replicas, olddata.AwaitMaster(c.Client, replicas))]
+}
+
+func except(all []*process, p *process) []*process {
+	return slices.DeleteFunc(slices.Clone(all), func(other *process) bool { return other == p })
+}
+
+func storedLevel(p *process) format.Level {
+	text, err := os.ReadFile(filepath.Join(p.Dir, "store", "castor.level"))
+	if os.IsNotExist(err) {
+		return 1
+	}
+	check.NoError(p.T, err)
+	level, err := format.Parse(strings.TrimSpace(string(text)))
+	check.NoError(p.T, err)
+	return level
+}
+
+func (c *cluster) awaitLevel(level format.Level) {
+	c.T.Helper()
+	for _, p := range c.brokers {
+		eventually(c.T, fmt.Sprint(p.Name, " records level ", level), func() bool { return storedLevel(p) == level })
+	}
 }
 
 // elect makes a broker the master.

@@ -1,4 +1,4 @@
-// Package upgrade tests rolling upgrades and the replacement of controllers with real processes. It
-// builds earlier releases from the git history. With -short it runs only the upgrades from the
-// latest release.
+// Package upgrade tests upgrades and the replacement of controllers with real processes. It builds
+// the releases from the git history. With -short it runs only the rolling upgrades from the latest
+// release.
 package upgrade

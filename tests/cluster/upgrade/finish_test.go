@@ -19,19 +19,26 @@ import (
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 )
 
-// awaitAdmin repeats a command of mqadmin until it prints a text.
-func (c *cluster) awaitAdmin(binary, command, text string) {
+const finishCommand = "upgrade finish -yes"
+
+// tool runs a command of castor.
+func (c *cluster) tool(binary, command string) ([]byte, error) {
+	cmd := exec.CommandContext(c.T.Context(), binary, strings.Fields(command)...)
+	cmd.Env = append([]string{"NAMESRV_ADDR=" + c.namesrv.Addr}, c.toolEnv...)
+	return cmd.CombinedOutput()
+}
+
+// awaitTool repeats a command of castor until it prints a text.
+func (c *cluster) awaitTool(binary, command, text string) {
 	c.T.Helper()
 	var out []byte
 	defer func() {
 		if c.T.Failed() {
-			c.T.Logf("mqadmin %s printed:\n%s", command, out)
+			c.T.Logf("castor %s printed:\n%s", command, out)
 		}
 	}()
-	eventually(c.T, "mqadmin "+command+" says "+text, func() bool {
-		cmd := exec.CommandContext(c.T.Context(), binary, "admin", command, "-n", c.namesrv.Addr)
-		cmd.Env = c.toolEnv
-		out, _ = cmd.CombinedOutput() // The text tells a refusal from a success.
+	eventually(c.T, "castor "+command+" says "+text, func() bool {
+		out, _ = c.tool(binary, command) // The text tells a refusal from a success.
 		return strings.Contains(string(out), text)
 	})
 }
@@ -39,9 +46,9 @@ func (c *cluster) awaitAdmin(binary, command, text string) {
 // finish finishes the upgrade when the status asks for that, and repeats the command.
 func (c *cluster) finish(current string) {
 	c.T.Helper()
-	c.awaitAdmin(current, "status", "castor upgrade finish")
+	c.awaitTool(current, "status", "castor upgrade finish")
 	for range 2 {
-		c.awaitAdmin(current, "finishUpgrade", "the upgrade is finished")
+		c.awaitTool(current, finishCommand, "The upgrade is finished")
 	}
 	c.awaitLevel(format.Current)
 }
@@ -51,8 +58,7 @@ func checksums(p *process) map[string]uint32 {
 	sums := map[string]uint32{}
 	root := filepath.Join(p.Dir, "store")
 	check.NoError(p.T, filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
-		// The third release commits an empty transaction whenever it opens raft.db.
-		if err == nil && d.Type().IsRegular() && d.Name() != "raft.db" {
+		if err == nil && d.Type().IsRegular() {
 			sums[path] = crc32.ChecksumIEEE(check.Must(os.ReadFile(path)))
 		}
 		return err
@@ -84,7 +90,7 @@ func (c *cluster) thereAndBack(old, current string, settle func()) {
 	servers := slices.Concat(c.controllers, c.brokers)
 	first, last := servers[0], servers[len(servers)-1]
 	replace(current, servers...)
-	c.awaitAdmin(current, "status", "castor upgrade finish")
+	c.awaitTool(current, "status", "castor upgrade finish")
 	if len(c.brokers) > 1 { // An emptied replica takes the level of its group.
 		stopWithKeeper(last, syscall.SIGTERM)
 		check.NoError(c.T, os.RemoveAll(filepath.Join(last.Dir, "store")))
@@ -92,12 +98,12 @@ func (c *cluster) thereAndBack(old, current string, settle func()) {
 		settle()
 	}
 	replace(old, servers...)
-	c.awaitAdmin(current, "finishUpgrade", last.Addr+" does not support")
+	c.awaitTool(current, finishCommand, last.Addr+" does not support")
 	replace(current, servers[1:]...)
-	c.awaitAdmin(current, "finishUpgrade", first.Addr)
+	c.awaitTool(current, finishCommand, first.Addr)
 	replace(current, first)
 	for _, p := range c.brokers {
-		check.Equal(c.T, p.Name+" has risen by itself", storedLevel(p) > format.Automatic, false)
+		check.Equal(c.T, p.Name+" has risen by itself", storedLevel(p) > format.Oldest, false)
 	}
 	c.finish(current)
 	for _, p := range slices.Compact([]*process{first, last}) {
@@ -106,9 +112,9 @@ func (c *cluster) thereAndBack(old, current string, settle func()) {
 	}
 }
 
-func TestThirdReleaseReturnsUntilTheUpgradeIsFinished(t *testing.T) {
-	t.Parallel()
-	old, current := build(t, thirdRelease), build(t, "")
+func TestLatestReleaseReturnsUntilTheUpgradeIsFinished(t *testing.T) {
+	long(t)
+	old, current := build(t, latestRelease(t)), testcluster.Binary(t)
 	l := startLoad(startCluster(t, old))
 	l.namesrv.End(syscall.SIGTERM)
 	l.namesrv.Launch(current)
@@ -127,14 +133,14 @@ func TestThirdReleaseReturnsUntilTheUpgradeIsFinished(t *testing.T) {
 		p.Launch(current)
 	}
 	l.leader()
-	l.awaitAdmin(current, "status", ", in sync")
-	awaitRefusal(l.startBroker("late", old), old, fmt.Sprint(groupName, " is at format level ", format.Current))
+	l.awaitTool(current, "status", ", in sync")
+	l.startBroker("late", old).AwaitLog(fmt.Sprint(groupName, " is at format level ", format.Current), 1)
 	l.verify()
 }
 
-func TestThirdReleaseReturnsWithoutSeparateControllers(t *testing.T) {
-	t.Parallel()
-	old, current := build(t, thirdRelease), build(t, "")
+func TestLatestReleaseReturnsWithoutSeparateControllers(t *testing.T) {
+	long(t)
+	old, current := build(t, latestRelease(t)), testcluster.Binary(t)
 	addrs := check.Must(freeport.Addrs(3))
 	member := func(id string) keys {
 		return keys{

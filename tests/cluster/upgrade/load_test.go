@@ -12,12 +12,10 @@ import (
 	"github.com/castor-mq/castor/internal/app/admin/adminclient"
 	"github.com/castor-mq/castor/internal/app/chaos/workload"
 	"github.com/castor-mq/castor/internal/auth"
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
-	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
-	"github.com/castor-mq/castor/remoting/header"
+	"github.com/castor-mq/castor/tests/cluster/olddata"
 )
 
 // topic belongs to the flow whose progress the tests await.
@@ -35,28 +33,7 @@ type load struct {
 	sends []workload.Send // These are the attempts of the flow of topic, in order.
 }
 
-func (c *cluster) createTopic(name string, queues int32) {
-	eventually(c.T, name+" is created", func() bool {
-		_, err := c.call(c.awaitInSync(), code.UpdateAndCreateTopic, testcluster.NewTopic(name, queues), nil)
-		return err == nil
-	})
-}
-
-// kindsAt returns the flows and settings that the release of a format level has.
-func kindsAt(level format.Level) ([]workload.Flow, []workload.Setting) {
-	flows := []string{"plain", "ordered", "retried", "delay-level"}
-	switch level {
-	case format.Level1:
-	case format.Level2: // That release adds new messages to the repetition of an ordered pop.
-		flows = append(flows,
-			"deduplicated", "timer", "timer-at", "recall", "transaction", "transaction-slow", "pop")
-	default:
-		return workload.Flows(), workload.Settings()
-	}
-	return workload.Flows(flows...), workload.Settings("offset", "lock", "topic")
-}
-
-// startLoad runs the kinds of the level that the cluster has now.
+// startLoad runs every kind of message and setting.
 func startLoad(c *cluster) *load {
 	l := &load{cluster: c}
 	var targets []string
@@ -66,50 +43,22 @@ func startLoad(c *cluster) *load {
 			targets = append(targets, p.Addr)
 		}
 	}
-	level := storedLevel(c.awaitInSync())
-	flows, settings := kindsAt(level)
-	flows = append(flows, workload.Flow{
+	flows := append(workload.Flows(), workload.Flow{
 		Name: topic, Consumers: []workload.Consumer{workload.Prompt}, Queues: 4, Repeat: true,
 		Pause: 4 * time.Millisecond,
 	})
 	var requests atomic.Uint64
 	l.clients = workload.New(c.T.Context(), workload.Config{
-		Client: l.newClient(), BrokerName: groupName, Replicas: l.replicas, Flows: flows, Settings: settings,
-		Target: func() string { return targets[requests.Add(1)%uint64(len(targets))] },
-		Seed:   1, RetryPause: 20 * time.Millisecond, Excuse: l.excuse, Sent: l.noteSend,
+		Client: l.newClient(), BrokerName: groupName, Replicas: l.replicas, Flows: flows,
+		Settings: workload.Settings(),
+		Target:   func() string { return targets[requests.Add(1)%uint64(len(targets))] },
+		Seed:     1, RetryPause: 20 * time.Millisecond, Excuse: l.excuse, Sent: l.noteSend,
 	})
 	c.T.Cleanup(l.clients.Close)
 	check.NoError(c.T, l.clients.Create(c.awaitInSync().Addr))
-	if level == format.Level1 {
-		l.commitStarts(flows)
-	}
 	l.clients.Start()
 	l.awaitProgress()
 	return l
-}
-
-// commitStarts gives each consumer the offset 0. With the first release, a new consumer can miss the
-// messages that are sent while it starts.
-func (l *load) commitStarts(flows []workload.Flow) {
-	for _, f := range flows {
-		for _, consumer := range f.Consumers {
-			for queue := range max(1, f.Queues) {
-				l.ok(code.UpdateConsumerOffset, &header.UpdateConsumerOffsetRequest{
-					ConsumerGroup: string(consumer), Topic: f.Name,
-					QueueID: header.Some(queue), CommitOffset: header.Some[int64](0),
-				}, nil)
-				query := &header.QueryConsumerOffsetRequest{
-					ConsumerGroup: string(consumer), Topic: f.Name, QueueID: queue,
-				}
-				for _, p := range l.brokers {
-					eventually(l.T, p.Name+" has the offset", func() bool {
-						_, err := l.call(p, code.QueryConsumerOffset, query, nil)
-						return err == nil
-					})
-				}
-			}
-		}
-	}
 }
 
 // newClient returns a client that the cluster admits, and that answers the checks of transactions.
@@ -124,7 +73,7 @@ func (l *load) newClient() *adminclient.Client {
 	l.T.Cleanup(transport.Close)
 	cfg := adminclient.Config{Transport: transport, NameServers: []string{l.namesrv.Addr}}
 	if l.brokerKeys["authenticationEnabled"] == "true" {
-		cfg.Credentials = auth.Credentials{AccessKey: "root", SecretKey: "root-pw"}
+		cfg.Credentials = auth.Credentials{AccessKey: olddata.Admin, SecretKey: olddata.AdminPassword}
 	}
 	return adminclient.New(cfg)
 }
@@ -155,8 +104,6 @@ func (l *load) excuse(b workload.Breach) workload.Exemption {
 	case b.Setting != "" && b.Setting != "lock" && len(b.Grants) > 0 && b.Witness.Begin.Before(l.stopped) &&
 		!l.wasMaster(b.Witness):
 		return workload.StaleRead // The audit reads each value again.
-	case b.Promise == workload.NotLate && b.Message != nil && b.Message.Sends[0].StoreHost != b.Message.Sends[0].Addr:
-		return workload.Forwarded // An earlier release repeats a request whose first copy is not settled.
 	}
 	return ""
 }

@@ -10,20 +10,14 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting/code"
 )
-
-func (c *cluster) processes() []*process {
-	return slices.Concat([]*process{c.namesrv}, c.controllers, c.brokers)
-}
 
 // roll restarts one process at a time with changed keys.
 func (l *load) roll(binary string, changes keys) {
@@ -80,8 +74,8 @@ func expectOutput(t *testing.T, text, variable, binary string, args ...string) (
 }
 
 func TestSecretIsTurnedOnAndRotatedUnderLoad(t *testing.T) {
-	t.Parallel()
-	binary, file := build(t, ""), filepath.Join(t.TempDir(), "secret")
+	long(t)
+	binary, file := testcluster.Binary(t), filepath.Join(t.TempDir(), "secret")
 	first, second := rand.Text()+rand.Text()+"\n", rand.Text()+rand.Text()+"\n"
 	install := func(text string) {
 		check.NoError(t, os.WriteFile(file+".new", []byte(text), 0o600))
@@ -132,17 +126,15 @@ func TestSecretIsTurnedOnAndRotatedUnderLoad(t *testing.T) {
 	l.verify()
 }
 
-// The first release replicates in plain text even if TLS is enforced.
 func TestUpgradeWithTLSEnforced(t *testing.T) {
-	t.Parallel()
-	old, current := build(t, firstRelease), build(t, "")
+	long(t)
+	old, current := build(t, latestRelease(t)), testcluster.Binary(t)
 	c := &cluster{
 		Client: testcluster.NewClient(t, &tls.Config{InsecureSkipVerify: true}),
 		keys:   keys{"tls.server.mode": "enforcing", "tls.enable": "true", "tls.test.mode.enable": "true"},
 	}
 	l := startLoad(c.start(old))
 	l.roll(current, nil)
-	l.awaitLevel(format.Automatic)
 	l.failOver(current)
 	expectPlainReplicationRefused(l.awaitInSync(), "refuses unencrypted replication")
 	expectOutput(t, "listenPort", "JAVA_OPT=-Dtls.enable=true", current,
