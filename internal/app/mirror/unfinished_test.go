@@ -96,12 +96,6 @@ func TestUnfinishedMessagesOnCastor(t *testing.T) {
 	contains(t, a.command(b, "status", "-wait", "1m", "-ignore", "all"), ofTopic+"<nil>")
 	contains(t, a.command(b, "offsets", "-ignore", "all"), ofTopic+"<nil>")
 	check.NoError(t, expectOffset(ctx, b.queue("T", "broker-a", 0), "push", 3))
-
-	a.imitate("castor") // The previous release.
-	a.answer(code.CountUnackedPops, func(header.Appender) *remoting.Reply {
-		return reply(code.RequestCodeNotSupported, nil)
-	})
-	contains(t, a.command(b, "status", "-wait", "1ms"), `pops - broker-a unknown: "the broker's release`)
 }
 
 // javaState is what a Java broker tells about its timers and system topics.
