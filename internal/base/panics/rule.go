@@ -20,8 +20,11 @@ const (
 	maxFrames = 1024
 )
 
-// logFolders hold the code that writes, replicates and derives from the CommitLog.
-var logFolders = []string{"store", "broker/replica", "broker/internal/journal"}
+// logFolders hold the code that writes, replicates and derives from the CommitLog, as the root of store does.
+var logFolders = []string{
+	"store/commitlog", "store/index", "store/internal", "store/queue", "store/state",
+	"broker/replica", "broker/internal/journal",
+}
 
 // frame is one call on a stack.
 type frame struct {
@@ -46,7 +49,8 @@ func endsProcess(unwound []frame) (reason string) {
 }
 
 func (f frame) isInLog() bool {
-	return slices.ContainsFunc(logFolders, func(folder string) bool { return strings.HasPrefix(f.file, folder+"/") })
+	holds := func(folder string) bool { return strings.HasPrefix(f.file, folder+"/") }
+	return path.Dir(f.file) == "store" || slices.ContainsFunc(logFolders, holds)
 }
 
 // takesLock looks the function up as the generator has named it. That does not tell the function literals

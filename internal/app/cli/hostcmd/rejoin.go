@@ -7,7 +7,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"io/fs"
 	"math"
 	"os"
 	"path/filepath"
@@ -16,7 +15,6 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker"
-	"github.com/castor-mq/castor/broker/replica"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/app/admin/adminclient"
 	"github.com/castor-mq/castor/internal/app/cli"
@@ -167,12 +165,8 @@ const unknownFork = -1
 // findFork returns the offset from which the log differs from the group's. It fails unless the group has a master
 // from a revival that this store has not seen. A missing epoch file is no evidence of that.
 func findFork(ctx context.Context, c *adminclient.Client, keys *conf.Broker) (from int64, _ error) {
-	var own replica.Epochs
-	text, err := os.ReadFile(keys.StorePathEpochFile)
-	if err == nil {
-		own, err = replica.DecodeEpochs(text)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	own, err := broker.ReadEpochs(keys.StorePathEpochFile)
+	if err != nil {
 		return 0, fmt.Errorf("%s cannot be read: %w", keys.StorePathEpochFile, err)
 	}
 	var leader cluster.Controller

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/broker/replica"
+	"github.com/castor-mq/castor/broker"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/app/admin/adminclient"
 	"github.com/castor-mq/castor/internal/app/cli"
@@ -47,7 +47,7 @@ type revivedSite struct {
 	group  body.ReplicasInfo
 	id     string
 	health adminext.ControllerHealth
-	epochs map[string]replica.Epochs
+	epochs map[string]broker.Epochs
 	known  int32 // The epoch in the identity file of the store that asks.
 }
 
@@ -78,15 +78,15 @@ func (s *revivedSite) Call(
 }
 
 func TestOnlyAStoreFromBeforeARevivalHasAFork(t *testing.T) {
-	epochs := func(pairs ...int64) (list replica.Epochs) {
+	epochs := func(pairs ...int64) (list broker.Epochs) {
 		for i := 0; i < len(pairs); i += 2 {
-			list = append(list, replica.Epoch{Epoch: int32(pairs[i]), Start: pairs[i+1]})
+			list = append(list, broker.Epochs{{Epoch: int32(pairs[i]), Start: pairs[i+1]}}...)
 		}
 		return list
 	}
 	listed := func(s *revivedSite) { s.group.NotInSyncReplicas = []body.ReplicaIdentity{{BrokerAddress: "own:2"}} }
 	for i, c := range []struct {
-		own    replica.Epochs
+		own    broker.Epochs
 		change func(*revivedSite)
 		want   string
 	}{
@@ -108,7 +108,7 @@ func TestOnlyAStoreFromBeforeARevivalHasAFork(t *testing.T) {
 		{epochs(1, 0), func(s *revivedSite) { s.id, s.health.Excluded = "8", []string{"other:1"} }, "another history"},
 		{epochs(1, 0), func(s *revivedSite) { s.id, s.health.Excluded = "8", []string{"own:1"} }, "0"},
 	} {
-		s := &revivedSite{leads: true, id: "7", epochs: map[string]replica.Epochs{
+		s := &revivedSite{leads: true, id: "7", epochs: map[string]broker.Epochs{
 			"new": epochs(revived, 500), "old": epochs(1, 0, 2, 100, revived, 500),
 		}}
 		s.group = body.ReplicasInfo{MasterAddress: "new", MasterEpoch: revived + 1}
