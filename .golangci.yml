@@ -66,7 +66,7 @@ linters:
           files:
             - "!${config-path}/{broker,controller,namesrv,proxy}/**"
             - "!${config-path}/{cmd,castortest,scripts,tests}/**"
-            - "!${config-path}/internal/{app,testkit}/**"
+            - "!${config-path}/{app,internal/testkit}/**"
             - "!$test"
           deny: &servers
             - {pkg: github.com/castor-mq/castor/broker, desc: only programs import a server}
@@ -92,10 +92,10 @@ linters:
         below-the-programs:
           files:
             - "!${config-path}/{cmd,castortest,scripts,tests}/**"
-            - "!${config-path}/internal/{app,testkit}/**"
+            - "!${config-path}/{app,internal/testkit}/**"
             - "!$test"
           deny:
-            - {pkg: github.com/castor-mq/castor/internal/app/, desc: programs lie above the servers}
+            - {pkg: github.com/castor-mq/castor/app/, desc: programs lie above the servers}
         # The floors of broker/internal, from the top. A floor is closed to all folders that its rule does not name, so a
         # new folder is at the bottom until it is added here. The fixture brokertest may use every floor.
         below-rpc:
@@ -221,7 +221,7 @@ linters:
       - {linters: [forbidigo, revive], path: '_test\.go$'}
       - {linters: [forbidigo], text: only package rpc, path-except: '^broker/(internal/|[^/]+$)'}
       - {linters: [forbidigo], text: only package rpc, path: '^broker/internal/rpc/'}
-      - {linters: [forbidigo], text: tools connect, path-except: '^(cmd|internal/app/(admin|cli|console|mirror|server/host))/'}
+      - {linters: [forbidigo], text: tools connect, path-except: '^(cmd|app/(admin|cli|console|mirror|server/host))/'}
       # A comment must exist, but need not begin with the name.
       - {linters: [revive], text: should be of the form}
       # The field of a configuration key must be named like the key, and cannot be wrapped.

@@ -8,12 +8,12 @@ export GOFLAGS := $(shell go env GOFLAGS) -trimpath -gcflags=github.com/castor-m
 CHECKED := $(BIN)/checked/castor
 BUILD := version=$$(scripts/version) && go build -buildvcs=false -ldflags "-X main.version=$$version"
 # These packages run clusters or processes with real timeouts, so their tests run one package at a time.
-SLOW  := ./castortest ./cmd/castor ./internal/app/admin/lag ./internal/app/cli/bench ./internal/app/cli/clustercmd \
-  ./internal/app/cli/doctorcmd ./internal/app/console ./internal/app/mirror ./internal/app/server/container ./internal/app/server/daemon \
-  ./internal/app/server/dev/sandbox ./internal/app/server/watchdog ./proxy ./tests/cluster/admin
+SLOW  := ./castortest ./cmd/castor ./app/admin/lag ./app/cli/bench ./app/cli/clustercmd \
+  ./app/cli/doctorcmd ./app/console ./app/mirror ./app/server/container ./app/server/daemon \
+  ./app/server/dev/sandbox ./app/server/watchdog ./proxy ./tests/cluster/admin
 # These each link whole servers, and run them mostly in virtual time or on a stopped store.
-LARGE := ./broker ./broker/internal/kinds/static ./internal/app/admin/change ./internal/app/admin/find ./internal/app/cli/applycmd \
-  ./internal/app/cli/groupcmd ./internal/app/cli/storecmd ./tests/sim/clustersim/... ./tests/cluster/group \
+LARGE := ./broker ./broker/internal/kinds/static ./app/admin/change ./app/admin/find ./app/cli/applycmd \
+  ./app/cli/groupcmd ./app/cli/storecmd ./tests/sim/clustersim/... ./tests/cluster/group \
   ./tests/cluster/masterslave ./tests/cluster/olddata
 # A test of a quick package that takes a second of processor time has this suffix, and runs in slow-test only.
 SUFFIX := _Slow
@@ -278,4 +278,4 @@ bench-start: ## a broker for an application's tests: the time until it is ready,
 	go test -run '^$$' -bench '^BenchmarkStart$$' -benchtime 21x ./castortest
 
 bench-console: ## the console's lists and search with 10,000 topics and groups; fails on the floor of 2 s
-	go test -run '^$$' -bench '^BenchmarkPages$$' -benchtime 5x ./internal/app/console
+	go test -run '^$$' -bench '^BenchmarkPages$$' -benchtime 5x ./app/console

@@ -11,11 +11,11 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/app/server/freeport"
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/controller"
-	"github.com/castor-mq/castor/internal/app/server/freeport"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/vfs"

@@ -21,7 +21,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/app/server/dev/sandbox"
+	"github.com/castor-mq/castor/app/server/dev/sandbox"
 	"github.com/castor-mq/castor/internal/base/netw"
 )
 

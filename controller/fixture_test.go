@@ -16,8 +16,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/app/server/freeport"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/app/server/freeport"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/netw"

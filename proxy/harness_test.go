@@ -26,8 +26,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/castor-mq/castor/app/server/dev"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/app/server/dev"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/testkit/check"

@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/castor-mq/castor/internal/app/server/dev"
+	"github.com/castor-mq/castor/app/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/proxy/internal/convert"
 	"github.com/castor-mq/castor/proxy/internal/mqv2"

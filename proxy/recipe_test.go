@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/app/server/dev"
-	"github.com/castor-mq/castor/internal/app/server/freeport"
+	"github.com/castor-mq/castor/app/server/dev"
+	"github.com/castor-mq/castor/app/server/freeport"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/app/admin/adminclient"
-	"github.com/castor-mq/castor/internal/app/admin/redeliver"
+	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/admin/redeliver"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 

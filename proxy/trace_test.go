@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/app/admin/adminclient"
-	"github.com/castor-mq/castor/internal/app/admin/find"
+	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/admin/find"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/app/server/daemon"
+	"github.com/castor-mq/castor/app/server/daemon"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting"

@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/app/cli/devcmd"
-	"github.com/castor-mq/castor/internal/app/server/dev"
+	"github.com/castor-mq/castor/app/cli/devcmd"
+	"github.com/castor-mq/castor/app/server/dev"
 	remote "github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"

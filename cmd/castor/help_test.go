@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/app/cli"
+	"github.com/castor-mq/castor/app/cli"
 	"github.com/castor-mq/castor/internal/testkit/manual"
 )
 

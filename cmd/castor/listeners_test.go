@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/app/admin/adminclient"
-	"github.com/castor-mq/castor/internal/app/server/freeport"
+	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/server/freeport"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting/code"

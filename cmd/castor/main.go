@@ -13,8 +13,8 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/castor-mq/castor/internal/app/cli"
-	"github.com/castor-mq/castor/internal/app/cli/clustercmd"
+	"github.com/castor-mq/castor/app/cli"
+	"github.com/castor-mq/castor/app/cli/clustercmd"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/nearest"
 )

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/app/cli"
+	"github.com/castor-mq/castor/app/cli"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/manual"
 )
@@ -167,11 +167,11 @@ var comparedElsewhere = map[string]string{
 	"docs/deploy/hosts.md":         "tests/deploy/test_hosts.py",
 	"docs/deploy/kubernetes.md":    "tests/deploy/test_chart.py",
 	"docs/deploy/sites.md":         "tests/deploy/test_hosts.py",
-	"docs/migrate/mirror.md":       "internal/app/mirror/manual_test.go",
+	"docs/migrate/mirror.md":       "app/mirror/manual_test.go",
 	"docs/migrate/move.md":         "tests/clients/migration/move.py",
-	"docs/operate/cold-storage.md": "internal/app/cli/backupcmd/manual_test.go",
+	"docs/operate/cold-storage.md": "app/cli/backupcmd/manual_test.go",
 	"docs/operate/disks.md":        "tests/deploy/test_hosts.py",
-	"docs/operate/find.md":         "internal/app/cli/clustercmd/manual_test.go",
+	"docs/operate/find.md":         "app/cli/clustercmd/manual_test.go",
 	"docs/operate/traces.md":       "proxy/trace_test.go",
 	sizingPage:                     "cmd/castor/tasks_linux_test.go",
 }

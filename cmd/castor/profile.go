@@ -6,7 +6,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/app/cli"
+	"github.com/castor-mq/castor/app/cli"
 )
 
 // profileUsers are the commands that reach one running cluster as its client. Servers read the same variables as

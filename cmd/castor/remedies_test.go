@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/app/cli"
+	"github.com/castor-mq/castor/app/cli"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/manual"
 )
@@ -33,7 +33,7 @@ func TestEveryRemedyOfAnAlertParses(t *testing.T) {
 func TestEveryCommandThatTheStatusNamesExists(t *testing.T) {
 	literal := regexp.MustCompile(`//.*|"(?:[^"\\]|\\.)*"`)
 	mention := regexp.MustCompile(`(castor|mqadmin) ([\w %=-]+)`)
-	files := check.Must(filepath.Glob("../../internal/app/admin/status/*.go"))
+	files := check.Must(filepath.Glob("../../app/admin/status/*.go"))
 	found := 0
 	for _, file := range append(files, "../../internal/format/format.go") {
 		source := regexp.MustCompile(`" ?\+\s*"`).ReplaceAllString(string(check.Must(os.ReadFile(file))), "")

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/castor-mq/castor/internal/app/cli"
+	"github.com/castor-mq/castor/app/cli"
 )
 
 // entryScript is a script rather than a link because guides run "sh mqbroker". It ends in exec, so

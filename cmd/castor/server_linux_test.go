@@ -15,7 +15,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
-	"github.com/castor-mq/castor/internal/app/server/freeport"
+	"github.com/castor-mq/castor/app/server/freeport"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/app/cli/devcmd"
-	"github.com/castor-mq/castor/internal/app/server/daemon"
+	"github.com/castor-mq/castor/app/cli/devcmd"
+	"github.com/castor-mq/castor/app/server/daemon"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting"

@@ -4,8 +4,8 @@ import (
 	"context"
 	"os"
 
-	"github.com/castor-mq/castor/internal/app/cli/backupcmd"
-	"github.com/castor-mq/castor/internal/app/mirror"
+	"github.com/castor-mq/castor/app/cli/backupcmd"
+	"github.com/castor-mq/castor/app/mirror"
 )
 
 func runBackup(ctx context.Context, args []string) error {

@@ -16,11 +16,11 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/app/cli/consolecmd"
+	"github.com/castor-mq/castor/app/cli/mqadmin"
+	"github.com/castor-mq/castor/app/server/dev"
+	"github.com/castor-mq/castor/app/server/freeport"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/app/cli/consolecmd"
-	"github.com/castor-mq/castor/internal/app/cli/mqadmin"
-	"github.com/castor-mq/castor/internal/app/server/dev"
-	"github.com/castor-mq/castor/internal/app/server/freeport"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/vfs"

@@ -10,7 +10,7 @@ import (
 	"runtime/debug"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/app/cli"
+	"github.com/castor-mq/castor/app/cli"
 	"github.com/castor-mq/castor/internal/format"
 	build "github.com/castor-mq/castor/internal/version"
 )

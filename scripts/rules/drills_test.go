@@ -39,7 +39,7 @@ func TestEveryAlertAndFindingHasADrill(t *testing.T) {
 			t.Errorf("%s has no row in tests/cluster/drills", rule.Name)
 		}
 	}
-	formats := firstGroups("internal/app/admin/status/*.go", `reasonf\(\s*"([^"]*)"`)
+	formats := firstGroups("app/admin/status/*.go", `reasonf\(\s*"([^"]*)"`)
 	undrilled := slices.DeleteFunc(formats, func(format string) bool {
 		return slices.ContainsFunc(drilled, func(words string) bool { return strings.Contains(format, words) })
 	})

@@ -98,7 +98,7 @@ type uses struct {
 // serverUses type-checks the servers' packages that import a protocol, against compiled imports.
 func serverUses(t *testing.T) *uses {
 	cmd := exec.Command("go", "list", "-export", "-deps", "-json=ImportPath,Imports,Dir,GoFiles,Export",
-		"./broker", "./namesrv", "./controller", "./proxy", "./internal/app/server/container")
+		"./broker", "./namesrv", "./controller", "./proxy", "./app/server/container")
 	cmd.Dir, cmd.Stderr = root, os.Stderr
 	listed := json.NewDecoder(bytes.NewReader(check.Must(cmd.Output())))
 	exports, positions := map[string]string{}, token.NewFileSet()

@@ -63,7 +63,7 @@ func TestNoDecisionRestsOnASentence(t *testing.T) {
 	}
 	except := []string{
 		"internal/storage/tablefile/", "store/state/", // bbolt turns the errors of the system into text.
-		"internal/app/chaos/faults_sites.go", // It checks that a log tells the operator the cause.
+		"app/chaos/faults_sites.go", // It checks that a log tells the operator the cause.
 	}
 	eachSource(t, except, func(path, text string) {
 		for _, call := range proseSearches(text) {

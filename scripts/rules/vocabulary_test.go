@@ -61,7 +61,7 @@ func TestEveryPropertyHasARow(t *testing.T) {
 func TestOnlyTheTablesMarkAndCopyRecords(t *testing.T) {
 	// These show or keep a mark as it is, or read the log of another broker.
 	verbatim := []string{
-		"internal/rocketmq/", "message/", "internal/app/cli/mqadmin/message.go",
+		"internal/rocketmq/", "message/", "app/cli/mqadmin/message.go",
 		"broker/internal/replication/acting/acting.go",
 		"internal/storage/dledger/writer.go",
 	}

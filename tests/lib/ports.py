@@ -11,7 +11,7 @@ def free_ports(count: int) -> range:
     """Returns a run of free TCP ports, which no other caller gets until this process ends.
 
     They lie below the ephemeral range, so no outgoing connection takes the port of a server that is
-    down. A UDP socket on the same port marks it as taken; internal/app/server/freeport follows the same rule.
+    down. A UDP socket on the same port marks it as taken; app/server/freeport follows the same rule.
     A broker at port p also takes p-2 (fast port) and p+1 (replication).
     """
     for _ in range(1000):

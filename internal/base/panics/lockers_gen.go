@@ -787,40 +787,40 @@ var lockers = map[string][]string{
 	"controller/zones.go": {
 		"liveVitals",
 	},
-	"internal/app/console/job.go": {
+	"app/console/job.go": {
 		"close", "ofUser", "start",
 	},
-	"internal/app/console/loginlimit.go": {
+	"app/console/loginlimit.go": {
 		"take", "take.func",
 	},
-	"internal/app/console/names.go": {
+	"app/console/names.go": {
 		"forget", "get",
 	},
-	"internal/app/console/session.go": {
+	"app/console/session.go": {
 		"add", "expire", "get", "remove",
 	},
-	"internal/app/server/portkeeper/channel_linux.go": {
+	"app/server/portkeeper/channel_linux.go": {
 		"send",
 	},
-	"internal/app/server/portkeeper/dismiss_linux.go": {
+	"app/server/portkeeper/dismiss_linux.go": {
 		"awaitDismissal", "beginDismissal", "endIfDue", "noteRequests",
 	},
-	"internal/app/server/portkeeper/guards_linux.go": {
+	"app/server/portkeeper/guards_linux.go": {
 		"add", "failRequests", "sweep",
 	},
-	"internal/app/server/portkeeper/listener_linux.go": {
+	"app/server/portkeeper/listener_linux.go": {
 		"Close", "Kept", "adopt", "nextAdopted",
 	},
-	"internal/app/server/portkeeper/port_linux.go": {
+	"app/server/portkeeper/port_linux.go": {
 		"run", "serve",
 	},
-	"internal/app/server/portkeeper/ports_linux.go": {
+	"app/server/portkeeper/ports_linux.go": {
 		"attach", "detach", "followPeers", "runKeeper", "send", "updateProxies",
 	},
-	"internal/app/server/portkeeper/relay_linux.go": {
+	"app/server/portkeeper/relay_linux.go": {
 		"drained", "put", "take", "takePolls",
 	},
-	"internal/app/server/portkeeper/replicas_linux.go": {
+	"app/server/portkeeper/replicas_linux.go": {
 		"survey",
 	},
 	"internal/auth/audit.go": {

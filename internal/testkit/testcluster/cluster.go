@@ -20,8 +20,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/castor-mq/castor/app/server/dev"
 	"github.com/castor-mq/castor/broker"
-	"github.com/castor-mq/castor/internal/app/server/dev"
 	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/base/vfs"

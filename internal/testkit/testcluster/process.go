@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/app/server/child"
-	"github.com/castor-mq/castor/internal/app/server/freeport"
+	"github.com/castor-mq/castor/app/server/child"
+	"github.com/castor-mq/castor/app/server/freeport"
 	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )

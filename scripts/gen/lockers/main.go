@@ -26,7 +26,7 @@ const outName = "internal/base/panics/lockers_gen.go"
 // folders hold the code that runs for a client's request.
 var folders = []string{
 	"broker", "controller", "namesrv", "proxy", "remoting", "store", "internal/auth", "internal/base",
-	"internal/cluster", "internal/app/console", "internal/identity", "internal/app/server/portkeeper",
+	"internal/cluster", "app/console", "internal/identity", "app/server/portkeeper",
 	"internal/storage",
 	"internal/telemetry",
 }

@@ -15,8 +15,8 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/castor-mq/castor/internal/app/cli"
-	"github.com/castor-mq/castor/internal/app/cli/mqadmin"
+	"github.com/castor-mq/castor/app/cli"
+	"github.com/castor-mq/castor/app/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
@@ -244,7 +244,7 @@ func TestEveryCommand(t *testing.T) {
 var ofGroups = []string{"getControllerMetaData", "getControllerConfig", "updateControllerConfig", "getSyncStateSet", "getBrokerEpoch", "electMaster", "cleanBrokerMetadata",
 	"reviveSite", "reviveQuorum"}
 
-// ofContainers are the commands that the tests of internal/app/server/container run.
+// ofContainers are the commands that the tests of app/server/container run.
 var ofContainers = []string{"addBroker", "removeBroker"}
 
 // covered checks that every command of the table has run.

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/app/cli"
-	"github.com/castor-mq/castor/internal/app/cli/mqadmin"
+	"github.com/castor-mq/castor/app/cli"
+	"github.com/castor-mq/castor/app/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/remoting/code"

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/app/admin/adminclient"
-	"github.com/castor-mq/castor/internal/app/admin/status"
+	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/admin/status"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	remote "github.com/castor-mq/castor/internal/cluster"

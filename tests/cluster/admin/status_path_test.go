@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/app/server/freeport"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/app/server/freeport"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcert"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/admin/status"
+	"github.com/castor-mq/castor/app/server/freeport"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/app/admin/adminclient"
-	"github.com/castor-mq/castor/internal/app/admin/status"
-	"github.com/castor-mq/castor/internal/app/server/freeport"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	reach "github.com/castor-mq/castor/internal/cluster"

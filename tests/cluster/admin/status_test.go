@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/app/admin/status"
-	"github.com/castor-mq/castor/internal/app/cli/mqadmin"
+	"github.com/castor-mq/castor/app/admin/status"
+	"github.com/castor-mq/castor/app/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/simnet"

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/admin/adminclient"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/app/server/dev"
+	"github.com/castor-mq/castor/app/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/app/server/dev"
+	"github.com/castor-mq/castor/app/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
 )

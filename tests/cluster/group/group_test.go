@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/app/server/dev"
 	"github.com/castor-mq/castor/broker"
-	"github.com/castor-mq/castor/internal/app/server/dev"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/simnet"

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/app/cli"
-	"github.com/castor-mq/castor/internal/app/cli/hostcmd"
-	"github.com/castor-mq/castor/internal/app/server/dev"
+	"github.com/castor-mq/castor/app/cli"
+	"github.com/castor-mq/castor/app/cli/hostcmd"
+	"github.com/castor-mq/castor/app/server/dev"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/simnet"

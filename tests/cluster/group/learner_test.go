@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/app/server/dev"
+	"github.com/castor-mq/castor/app/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/app/server/dev"
+	"github.com/castor-mq/castor/app/server/dev"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
 	"github.com/castor-mq/castor/internal/testkit/check"

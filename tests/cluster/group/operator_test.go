@@ -9,11 +9,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/app/cli"
-	"github.com/castor-mq/castor/internal/app/cli/backupcmd"
-	"github.com/castor-mq/castor/internal/app/cli/mqadmin"
-	"github.com/castor-mq/castor/internal/app/server/child"
-	"github.com/castor-mq/castor/internal/app/server/dev"
+	"github.com/castor-mq/castor/app/cli"
+	"github.com/castor-mq/castor/app/cli/backupcmd"
+	"github.com/castor-mq/castor/app/cli/mqadmin"
+	"github.com/castor-mq/castor/app/server/child"
+	"github.com/castor-mq/castor/app/server/dev"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 )

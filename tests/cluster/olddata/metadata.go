@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/castor-mq/castor/internal/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/admin/adminclient"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/castor-mq/castor/internal/app/cli/backupcmd"
-	"github.com/castor-mq/castor/internal/app/server/child"
+	"github.com/castor-mq/castor/app/cli/backupcmd"
+	"github.com/castor-mq/castor/app/server/child"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"

@@ -19,7 +19,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/app/server/child"
+	"github.com/castor-mq/castor/app/server/child"
 	"github.com/castor-mq/castor/internal/auth"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"

@@ -186,7 +186,7 @@ func (k *kind) complete() {
 
 // readPages returns the console's routes, each with the parameters that its handler reads.
 func readPages() (pages []*kind) {
-	console := readSource("internal/app/console")
+	console := readSource("app/console")
 	for node := range ast.Preorder(console.functions["routes"][0]) {
 		route, ok := node.(*ast.KeyValueExpr)
 		if !ok {

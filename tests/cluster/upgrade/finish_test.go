@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/app/server/freeport"
+	"github.com/castor-mq/castor/app/server/freeport"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"

@@ -8,10 +8,10 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/chaos/workload"
+	"github.com/castor-mq/castor/app/cli/mqadmin"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/app/admin/adminclient"
-	"github.com/castor-mq/castor/internal/app/chaos/workload"
-	"github.com/castor-mq/castor/internal/app/cli/mqadmin"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/base/vfs"

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/castor-mq/castor/app/chaos/workload"
 	"github.com/castor-mq/castor/broker"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/app/chaos/workload"
 	"github.com/castor-mq/castor/internal/storage/cold/objstore"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/castor-mq/castor/internal/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/admin/adminclient"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 

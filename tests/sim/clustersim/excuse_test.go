@@ -5,7 +5,7 @@ import (
 	"sort"
 	"time"
 
-	"github.com/castor-mq/castor/internal/app/chaos/workload"
+	"github.com/castor-mq/castor/app/chaos/workload"
 )
 
 // This file holds every allowance that the simulation makes in judging the clients' history.

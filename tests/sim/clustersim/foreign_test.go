@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/castor-mq/castor/internal/app/admin/adminclient"
-	"github.com/castor-mq/castor/internal/app/chaos/workload"
+	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/chaos/workload"
 )
 
 // The mistakes of this file mix up two clusters that have the same name.

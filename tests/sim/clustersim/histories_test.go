@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/app/admin/status"
 	"github.com/castor-mq/castor/broker"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/app/admin/status"
 	"github.com/castor-mq/castor/internal/identity"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/remoting/code"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/castor-mq/castor/internal/app/chaos/workload"
+	"github.com/castor-mq/castor/app/chaos/workload"
 )
 
 // This file holds the slips of an operator, which a kept topic must survive.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/app/admin/adminclient"
-	"github.com/castor-mq/castor/internal/app/chaos/workload"
+	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/chaos/workload"
 )
 
 // This file holds the runs in which an operator makes one mistake, and what must hold after it.

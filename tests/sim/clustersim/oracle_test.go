@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/castor-mq/castor/internal/app/chaos/workload"
+	"github.com/castor-mq/castor/app/chaos/workload"
 )
 
 // gracePeriod is how long an election waits for all members before a majority is enough.

@@ -14,11 +14,11 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/app/chaos/workload"
+	"github.com/castor-mq/castor/app/server/voter"
 	"github.com/castor-mq/castor/broker"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/controller"
-	"github.com/castor-mq/castor/internal/app/chaos/workload"
-	"github.com/castor-mq/castor/internal/app/server/voter"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/format"

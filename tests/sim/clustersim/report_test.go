@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/app/chaos/workload"
+	"github.com/castor-mq/castor/app/chaos/workload"
 )
 
 // longRun is the number of seeds from which every guarantee must have been exercised. The rarest one

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/app/chaos/workload"
+	"github.com/castor-mq/castor/app/chaos/workload"
 	"github.com/castor-mq/castor/internal/base/vfs"
 )
 

@@ -15,7 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/castor-mq/castor/internal/app/chaos/workload"
+	"github.com/castor-mq/castor/app/chaos/workload"
 	"github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/remoting"

@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/castor-mq/castor/internal/app/admin/adminclient"
-	"github.com/castor-mq/castor/internal/app/chaos/workload"
+	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/chaos/workload"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/commitlog"

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/castor-mq/castor/internal/app/chaos/workload"
+	"github.com/castor-mq/castor/app/chaos/workload"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting/code"

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/castor-mq/castor/internal/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/admin/adminclient"
 )
 
 const (

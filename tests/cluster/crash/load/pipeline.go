@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/castor-mq/castor/internal/app/chaos/workload"
+	"github.com/castor-mq/castor/app/chaos/workload"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"

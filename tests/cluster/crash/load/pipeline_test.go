@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"github.com/castor-mq/castor/internal/app/chaos/workload"
+	"github.com/castor-mq/castor/app/chaos/workload"
 	"github.com/castor-mq/castor/internal/testkit/check"
 )
 

@@ -1,0 +1,431 @@
+package clustercmd
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/cli"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/cmdline"
+	"github.com/castor-mq/castor/internal/base/textfile"
+	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/rocketmq"
+	"github.com/castor-mq/castor/internal/rocketmq/packed"
+	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// maxLineBytes leaves room for the escapes of the largest unpacked body, and for its stored form.
+const maxLineBytes = 6*packed.MaxUnpacked + 2*remoting.MaxFrame
+
+// producer sends one line at a time, and each only after the one before is acknowledged.
+//
+// If the command line names a topic, one producer sends all lines there. Otherwise each line names
+// its topic, and the first producer hands it to a copy of itself whose operand is that topic.
+type producer struct {
+	*tool
+	// json says that each line is a JSON object, and not a body.
+	json bool
+	// defaults applies the flags to a new message.
+	defaults []func(*draft) error
+	// zone is that of the times which name none.
+	zone *time.Location
+	// without has the broker groups that the user knows not to have the topic.
+	without []string
+	// fromLine is the number of the first line to send.
+	fromLine uint
+	// warned has the subjects of the warnings that were printed. All copies share it.
+	warned map[string]bool
+
+	// These two are used only if the lines name their topics.
+
+	// topics has the copy for each topic.
+	topics map[string]*producer
+	// seen has the hash of each line so far, so that a stored message is not sent twice.
+	seen map[[sha256.Size]byte]bool
+
+	// findQueues sets the rest, which describes the topic of the operand.
+
+	queues    []adminclient.Queue // The writable queues.
+	unordered int                 // The index of the queue for lines without an ordering key.
+	creating  bool                // The topic has no route yet.
+	keyErr    error               // Why queues may lack a part of the topic.
+	logical   int32               // The number of queues of a static topic, some of which queues may lack.
+	compacted func() bool         // Each key must keep to one queue.
+}
+
+func defineProduce(flags *flag.FlagSet) func(context.Context, *tool) error {
+	p := &producer{warned: map[string]bool{}, topics: map[string]*producer{}, seen: map[[sha256.Size]byte]bool{}}
+	flags.BoolVar(&p.json, "json", false, "each line is a JSON object, as consume -json prints it")
+	flags.UintVar(&p.fromLine, "from-line", 1, "go on at the line of this `number`, with the input of an earlier run")
+	cli.ListFlag(flags, "without", "broker `groups` that are down and do not have the topic, separated by commas",
+		func(list string) error {
+			p.without = append(p.without, cli.SplitList(list, ",")...)
+			return nil
+		})
+	byDefault := func(name string, set func(d *draft, value string) error) func(string) error {
+		return func(value string) error {
+			p.defaults = append(p.defaults, func(d *draft) error {
+				if err := set(d, value); err != nil {
+					return fmt.Errorf("-%s: %w", name, err)
+				}
+				return nil
+			})
+			return nil
+		}
+	}
+	add := func(name, usage, member string) {
+		flags.Func(name, usage, byDefault(name, func(d *draft, value string) error { return d.set(member, value) }))
+	}
+	addKey := func(d *draft, key string) error {
+		return d.set("keys", strings.TrimSpace(d.Properties[message.PropKeys]+" "+key))
+	}
+	cli.ListFlag(flags, "key", "a `key` by which the messages can be found", byDefault("key", addKey))
+	add("tag", "the `tag` of the messages", "tag")
+	add("ordering-key", "messages with the same sharding `key` go to the same queue", "orderingKey")
+	add("deliver-at", "hold the messages until this `time`: ISO 8601, or a duration such as 30s", "deliverAt")
+	addProperty := func(d *draft, text string) error {
+		name, value, ok := strings.Cut(text, "=")
+		if !ok {
+			return errors.New("a property must have the form name=value")
+		}
+		return d.setProperty(name, value)
+	}
+	cli.MapFlag(flags, "property", "a property as `name=value`", byDefault("property", addProperty))
+	return func(ctx context.Context, t *tool) error {
+		p.tool = t
+		p.zone = t.Zone()
+		return p.run(ctx)
+	}
+}
+
+func (p *producer) run(ctx context.Context) error {
+	if _, err := p.newDraft(); err != nil {
+		return err
+	}
+	if len(p.operands) > 0 {
+		if err := p.findQueues(ctx); err != nil {
+			return err
+		}
+	} else if !p.json {
+		return errors.New("usage: castor produce TOPIC [FLAGS]; only with -json can the lines name their topics")
+	}
+	if cli.IsTerminal(p.Stdin) {
+		p.Remarkf("Each line is a message to %s. Ctrl-D ends the input.", cmp.Or(p.operand, "its topic"))
+	}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	lines := readLines(ctx, p.Stdin)
+	sent := 0
+	blank := 0
+	for number := uint(1); ; number++ {
+		var in inputLine
+		select {
+		case in = <-lines:
+		case <-ctx.Done():
+			in.err = errors.New("interrupted")
+		}
+		switch {
+		case errors.Is(in.err, io.EOF) && number < p.fromLine:
+			return fmt.Errorf("nothing was sent: -from-line is %d, but the input has %s",
+				p.fromLine, count(int(number)-1, "line"))
+		case errors.Is(in.err, io.EOF):
+			p.summarize(sent, blank)
+			return nil
+		case in.err != nil:
+		case number < p.fromLine:
+			p.rememberLine(in.text)
+			continue
+		case len(in.text) == 0, p.json && len(bytes.TrimSpace(in.text)) == 0:
+			blank++
+			continue
+		default:
+			in.err = p.sendLine(ctx, in.text)
+		}
+		if errors.Is(in.err, errRepeated) {
+			continue
+		}
+		if in.err != nil {
+			return p.stopped(max(number, p.fromLine), sent, in.err)
+		}
+		sent++
+	}
+}
+
+// stopped returns the error of a run that ends at a line, and says how to send the rest.
+func (p *producer) stopped(number uint, sent int, cause error) error {
+	return fmt.Errorf("line %d: %w (sent %s before it, and none after it); with the same input, "+
+		"-from-line %[1]d tries this line again, and -from-line %[4]d leaves it out",
+		number, cause, count(sent, "message"), number+1)
+}
+
+func (p *producer) summarize(sent, blank int) {
+	skipped := ""
+	if blank > 0 {
+		skipped = ", and skipped " + count(blank, "empty line")
+	}
+	if blank > 0 || cli.IsTerminal(p.Stderr) || p.operand == "" {
+		p.Remarkf("Sent %s to %s%s.", count(sent, "message"), cmp.Or(p.operand, count(len(p.topics), "topic")), skipped)
+	}
+}
+
+func count(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprint(n, " ", noun)
+}
+
+// findQueues reads the route once, so that no key changes its queue during the run.
+func (p *producer) findQueues(ctx context.Context) (err error) {
+	masterless := p.warnOfMissingMasters(ctx, "its queues get no messages")
+	route, routeErr := p.client.Route(ctx, p.operand)
+	if routeErr == nil && len(route.TopicQueueMappingByBroker) > 0 {
+		p.logical, _ = cluster.StaticQueues(route)
+	}
+	p.queues, err = p.client.WriteQueues(ctx, p.operand)
+	// The masters are looked up before and after the route, because one that has left in between is
+	// missing from the route too. That fails only the lines with a key, which have no other queue.
+	masterlessNow, lookupErr := p.client.MissingMasters(ctx, nil)
+	p.keyErr = cmp.Or(lookupErr, p.checkWhole(ctx, route, append(masterlessNow, masterless...)))
+	// A topic without a route is not created while a broker group that may have it is away.
+	cannotCreate := err != nil || len(masterless) > 0
+	switch missing := adminclient.Code(routeErr) == code.TopicNotExist; {
+	case missing && cannotCreate:
+		return p.missingTopic(ctx, p.operand, "; castor topic create makes one")
+	case err != nil:
+		return err
+	case missing:
+		p.creating = true
+		p.Remarkf("Note: %v. The first message creates it.", p.noSuchTopic(ctx, p.operand))
+	}
+	p.unordered = rand.IntN(len(p.queues))
+	p.compacted = sync.OnceValue(func() bool { return p.client.IsCompacted(ctx, p.queues[0]) })
+	return nil
+}
+
+// checkWhole fails if a broker group without a master may have the topic. Its queues are then missing
+// from the writable ones, over which keys are spread. route may be nil.
+func (p *producer) checkWhole(ctx context.Context, route *body.TopicRouteData, masterless []adminclient.Broker) error {
+	for _, m := range masterless {
+		isRuledOut := slices.Contains(p.without, m.Name)
+		if isDown := m.Addr == ""; isDown && !isRuledOut { // Only the user can know what it has.
+			return fmt.Errorf("%w; if it does not have the topic, give %v",
+				m.Masterless(), cmdline.Build("-without %s", m.Name))
+		}
+		// The route has a group with an acting master, and then counts for more than -without. It may
+		// lack a group that only has replicas, so one of those is asked.
+		has := slices.ContainsFunc(cluster.Shards(route), func(s cluster.Shard) bool { return s.Broker == m.Name })
+		if !has && !isRuledOut {
+			_, err := p.client.TopicMapping(ctx, m.Addr, p.operand)
+			has = !slices.Contains([]code.Response{code.TopicNotExist, code.NoPermission}, adminclient.Code(err))
+		}
+		if has {
+			return m.Masterless()
+		}
+	}
+	return nil
+}
+
+// queueOfKey returns the index of the queue that a key has while all broker groups run.
+func (p *producer) queueOfKey(key string) (int, error) {
+	if p.logical == 0 {
+		return int(rocketmq.QueueOfGroup(key, int32(len(p.queues)))), p.keyErr
+	}
+	id := rocketmq.QueueOfGroup(key, p.logical)
+	if i := slices.IndexFunc(p.queues, func(q adminclient.Queue) bool { return q.QueueID == id }); i >= 0 {
+		return i, nil
+	}
+	return 0, fmt.Errorf("no broker takes messages of the logical queue %d", id)
+}
+
+// newDraft returns a message with the values of the flags.
+func (p *producer) newDraft() (*draft, error) {
+	d := &draft{Outgoing: adminclient.Outgoing{Properties: map[string]string{}}, now: time.Now(), zone: p.zone}
+	for _, set := range p.defaults {
+		if err := set(d); err != nil {
+			return nil, err
+		}
+	}
+	return d, nil
+}
+
+var errRepeated = errors.New("the line repeats an earlier one")
+
+// rememberLine marks a line that an earlier run has dealt with, so that its repetitions are not sent either.
+func (p *producer) rememberLine(text []byte) {
+	if p.operand == "" {
+		p.seen[sha256.Sum256(text)] = true
+	}
+}
+
+func (p *producer) sendLine(ctx context.Context, text []byte) error {
+	d, err := p.newDraft()
+	if err != nil {
+		return err
+	}
+	d.Body = text
+	if p.json {
+		if err := d.parseLine(text); err != nil {
+			return err
+		}
+	}
+	if p.operand != "" {
+		return p.send(ctx, d)
+	}
+	topic := d.origin.topic
+	if topic == "" {
+		return errors.New("without the operand TOPIC, a line must be one JSON object with the member topic, a string")
+	}
+	if d.IsCopy && p.seen[sha256.Sum256(text)] { // Replicas save the same stored message as the same line.
+		return errRepeated
+	}
+	p.rememberLine(text)
+	if p.topics[topic] == nil {
+		own := *p
+		own.tool = &tool{Env: p.Env, client: p.client, operand: topic}
+		if err := own.findQueues(ctx); err != nil {
+			return err
+		}
+		p.topics[topic] = &own
+	}
+	return p.topics[topic].send(ctx, d)
+}
+
+// warnOnce prints the first warning about a subject.
+func (p *producer) warnOnce(subject, format string, args ...any) {
+	if !p.warned[subject] {
+		p.warned[subject] = true
+		p.Remarkf("warning: "+format, args...)
+	}
+}
+
+func (p *producer) send(ctx context.Context, d *draft) error {
+	if len(d.Body) == 0 && !d.IsCopy && !p.compacted() {
+		return errors.New("the body is empty, which only deletes a key of a compacted topic")
+	}
+	for _, name := range d.dropped {
+		p.warnOnce(name, "the property %s is left out, since it belongs to one stored message", name)
+	}
+	if tag := d.Properties[message.PropTags]; tag != strings.TrimSpace(tag) || strings.Contains(tag, "||") {
+		p.warnOnce(message.PropTags,
+			"no filter can select the tag %.80q, since filters are split at || and lose their blanks", tag)
+	}
+	if d.IsCopy && d.origin.topic == p.operand && p.compacted() {
+		p.warnOnce("compacted "+p.operand, "%s is compacted, so these copies replace newer values of their keys; "+
+			"castor site resend sends saved messages without that", p.operand)
+	}
+	i, err := p.chooseQueue(d)
+	if err != nil {
+		return err
+	}
+	err = adminclient.SendCompressing(d.Outgoing, func(m adminclient.Outgoing) error {
+		return p.client.Deliver(ctx, &p.queues[i], m)
+	})
+	if err != nil && isTransient(err) {
+		err = fmt.Errorf("%w; this message may or may not have been stored", err)
+	}
+	if err == nil && p.creating {
+		p.awaitRoute(ctx)
+	}
+	return err
+}
+
+// chooseQueue returns the index of a message's queue. The first rule that applies decides:
+//
+//  1. A line that returns to the topic from which it was read keeps its queue, if that is writable.
+//  2. A sharding key chooses the queue, as it does for any producer.
+//  3. All other lines go to one queue, so that they stay in order.
+//
+// If the command line names the topic, a key comes before the first rule. The line may then be from
+// another cluster, whose topic has other queues, and must go where later sends of its key will.
+func (p *producer) chooseQueue(d *draft) (int, error) {
+	o := d.origin
+	returns := o.topic == p.operand
+	if returns && o.queue < 0 && o.fault != "" {
+		p.warnOnce("member queue", "%s, so the command chooses a queue", o.fault)
+	}
+	if returns && o.queue >= 0 && o.broker == "" {
+		p.warnOnce("member broker", "a line names a queue but no broker, so the command chooses a queue")
+	}
+	key := d.Properties[message.PropShardingKey]
+	if keys := d.Properties[message.PropKeys]; key == "" && keys != "" && p.compacted() {
+		key = keys
+	}
+	commandNamesTopic := len(p.operands) > 0 // The copy for a line's topic has only an operand.
+	followsKey := key != "" && commandNamesTopic
+	namesQueue := o.broker != "" && o.queue >= 0
+	if returns && namesQueue && !followsKey {
+		if i := adminclient.IndexOfQueue(p.queues, o.broker, o.queue); i >= 0 {
+			d.KeepsQueue = true
+			return i, nil
+		}
+		p.warnOnce(fmt.Sprint("queue ", o.topic, " ", o.broker, " ", o.queue),
+			"%s has no writable queue %d on %.80q, so the lines of that queue go to others", o.topic, o.queue, o.broker)
+	}
+	if key == "" {
+		return p.unordered, nil
+	}
+	i, err := p.queueOfKey(key)
+	if err != nil {
+		return 0, fmt.Errorf("the queue of a sharding key cannot be chosen: %w", err)
+	}
+	return i, nil
+}
+
+// awaitRoute lets the name servers learn of a new topic, so that the next command finds it.
+func (p *producer) awaitRoute(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, cluster.DefaultTimeout)
+	defer cancel()
+	p.creating = false
+	_ = clock.Retry(ctx, pollInterval, func() error {
+		_, err := p.client.Route(ctx, p.operand)
+		return err
+	})
+}
+
+// inputLine is a line without its end, or the error that ends the input.
+type inputLine struct {
+	text []byte
+	err  error
+}
+
+// readLines reads in a goroutine, since an interrupt does not end a read.
+func readLines(ctx context.Context, in io.Reader) <-chan inputLine {
+	lines := make(chan inputLine)
+	go func() {
+		scanner := bufio.NewScanner(textfile.NewReader(in))
+		scanner.Buffer(nil, maxLineBytes)
+		for more := true; more; {
+			next := inputLine{err: io.EOF}
+			if more = scanner.Scan() && scanner.Err() == nil; more {
+				next = inputLine{text: bytes.Clone(scanner.Bytes())}
+			} else if errors.Is(scanner.Err(), bufio.ErrTooLong) {
+				next.err = fmt.Errorf("the input line is longer than %d bytes", maxLineBytes)
+			} else if scanner.Err() != nil {
+				next.err = scanner.Err()
+			}
+			select {
+			case lines <- next:
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	return lines
+}

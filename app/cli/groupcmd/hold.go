@@ -1,0 +1,64 @@
+package groupcmd
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/castor-mq/castor/app/admin/handover"
+	"github.com/castor-mq/castor/app/admin/planner"
+	"github.com/castor-mq/castor/app/cli"
+)
+
+// holdOptions are the flags of the commands that add or retire a broker group.
+type holdOptions struct {
+	handover.Options
+	release bool
+}
+
+func (o *holdOptions) define(flags *flag.FlagSet) {
+	flags.BoolVar(&o.release, "release", false, "only undo the hold that an interrupted run has left")
+	defineWaits(flags, &o.Options, time.Minute)
+}
+
+func defineWaits(flags *flag.FlagSet, o *handover.Options, routeWait time.Duration) {
+	flags.BoolVar(&o.Yes, "yes", false, "do not ask, and hold the sends of ordered topics")
+	listFlag(flags, &o.Ordered, "ordered", "treat these `topics` as ordered too")
+	flags.BoolVar(&o.NoHold, "no-hold", false, "let the sharding keys of ordered topics move at once")
+	listFlag(flags, &o.Ignore, "ignore", "consumer `groups` that a hold does not wait for")
+	flags.DurationVar(&o.RouteWait, "route-wait", routeWait, "the `time` in which all producers learn a route")
+	flags.DurationVar(&o.Timeout, "timeout", 5*time.Minute, "undo a hold if consumers need more than this `time`")
+}
+
+func (t *tool) printOrdered(ordered map[string]planner.Order) {
+	var lines []string
+	for _, topic := range slices.Sorted(maps.Keys(ordered)) {
+		lines = append(lines, fmt.Sprintf("%q: %s", topic, ordered[topic].Reason))
+	}
+	t.section("Ordered topics whose keys move to other queues", lines)
+}
+
+// agree fails unless the operator agrees to a command. It also offers the hold of h.Topics. That of
+// h.Observed is part of the first question.
+func (t *tool) agree(question string, h handover.Hold, o *holdOptions) error {
+	if o.Yes {
+		return nil
+	}
+	if len(h.Topics) == 0 && len(h.Observed) > 0 && !o.NoHold {
+		t.printf("The sends of %q will fail for at least %v, unless you give -no-hold.\n", h.Observed, o.RouteWait)
+	}
+	agreed, err := cli.Ask(t.ctx, t.stdin, t.stdout, question)
+	if agreed && len(h.Topics) > 0 && !o.NoHold {
+		var hold bool
+		hold, err = cli.Ask(t.ctx, t.stdin, t.stdout, fmt.Sprintf(
+			"Hold the sends of the ordered topics for %v and until their consumers have caught up?", o.RouteWait))
+		o.NoHold = !hold
+	}
+	if err != nil || !agreed {
+		return errors.Join(cli.ErrDeclined, err)
+	}
+	return nil
+}

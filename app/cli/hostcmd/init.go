@@ -1,0 +1,238 @@
+package hostcmd
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/castor-mq/castor/app/cli"
+	"github.com/castor-mq/castor/app/server/host"
+	"github.com/castor-mq/castor/internal/auth"
+	"github.com/castor-mq/castor/internal/base/cmdline"
+	"github.com/castor-mq/castor/internal/cluster"
+)
+
+// initOptions are the arguments of castor init.
+type initOptions struct {
+	dir      string
+	hosts    []string
+	sites    host.Sites // Those that the command line names.
+	promise  string
+	address  netip.Addr // The zero value keeps the one that the folder has.
+	settings map[string]string
+	renew    bool
+	beside   string           // The name servers of a running cluster, or empty.
+	admin    auth.Credentials // The super user of a new cluster. If it is empty, one is made up.
+	warnings []string
+	hint     string // It ends an error about the hosts or their sites.
+	// These name the operator's own files, or are empty. In cert and key, hostMark stands for each host.
+	cert, key, authority string
+}
+
+const hostMark = "{host}"
+
+// InitCommand returns castor init, which runs in env.
+func InitCommand(env cli.Env) cli.Command {
+	return cli.Command{
+		Name: "init", Operands: "[HOST]...", Brief: "write the files of a protected cluster, one folder for each host",
+		Details: `It can be repeated with other hosts or flags, and then keeps the secret, the users and the authority.
+The first host creates the cluster. To grow a single server, name that one first.
+For two data centres, name each host as HOST@SITE. The site with most hosts has the master.`,
+		Example: "castor init mq0 mq1 mq2 -address 10.0.0.10\ncastor init -renew\n" +
+			"castor init mq0@east mq1@east mq2@west -promise first-site\n" +
+			"castor init mq0 mq1 mq2 -beside 'ns0:9876;ns1:9876'",
+		Run: func(ctx context.Context, args []string) error {
+			o, err := parseInit(args)
+			if err != nil {
+				return err
+			}
+			if o.beside != "" {
+				if err := o.joinNeighbor(ctx, env); err != nil {
+					return fmt.Errorf("-beside: %w", err)
+				}
+			}
+			c, err := planCluster(o, time.Now())
+			if err != nil {
+				return err
+			}
+			if err := c.write(); err != nil {
+				return err
+			}
+			return env.Print(c.instructions())
+		},
+	}
+}
+
+func parseInit(args []string) (o initOptions, err error) {
+	o.settings = map[string]string{}
+	fs := flag.NewFlagSet("castor init", flag.ContinueOnError)
+	fs.StringVar(&o.dir, "dir", "cluster", "the `folder` to write")
+	fs.Func("address", "a free `IP` of the hosts' network, which moves to a ready host", func(s string) error {
+		o.address, err = netip.ParseAddr(s)
+		if err != nil || !o.address.IsGlobalUnicast() || o.address.Zone() != "" {
+			return errors.New(
+				"want an IP address of the hosts' network, without a port or a mask, as the floating IP of -address")
+		}
+		return nil
+	})
+	cli.MapFlag(fs, "set", "a further setting of all hosts, as `key=value`", func(s string) error {
+		key, value, ok := strings.Cut(s, "=")
+		if !ok || key == "" || key == "host" || key == "hosts" || key == "sites" {
+			return errors.New("want key=value, for any setting but host, hosts and sites")
+		}
+		o.settings[key] = value
+		return nil
+	})
+	fs.Func("beside", "join the running cluster of these name `servers`, for castor topic move", func(s string) error {
+		o.beside = s
+		if len(cluster.SplitAddrs(s)) == 0 {
+			return errors.New("want HOST:PORT of every name server")
+		}
+		return nil
+	})
+	fs.StringVar(&o.promise, "promise", "",
+		"`where` an acknowledged message is: "+bothSites+" (at first) or "+firstSite)
+	fs.BoolVar(&o.renew, "renew", false, "issue new certificates for all hosts, by default those of the folder")
+	fs.StringVar(&o.cert, "cert", "", "your own certificate chain, PEM; "+hostMark+" in the `path` is each host")
+	fs.StringVar(&o.key, "key", "", "its private key, PEM without a password; the `path` may have "+hostMark+" too")
+	fs.StringVar(&o.authority, "ca", "", "the `path` of its authority, unless the system trusts that")
+	words, err := cli.ParseOperands(fs, args, "[HOST]...")
+	if err != nil {
+		return o, err
+	}
+	if len(words) == 0 {
+		shared, _ := readFiles(o.dir, settingsFile) // Without a readable file there are no hosts.
+		values, _ := valuesOf(shared[settingsFile])
+		if words = host.SplitHosts(values["hosts"]); !o.renew || len(words) == 0 {
+			return o, fmt.Errorf("usage: castor init HOST... [FLAGS]; only -renew can take the hosts from %s", o.dir)
+		}
+	}
+	words = host.SplitHosts(strings.Join(words, " "))
+	o.hosts, o.sites, err = host.ParseSites(words)
+	if err == nil {
+		err = host.CheckHosts(o.hosts)
+	}
+	o.hint = userHint(words)
+	if err != nil {
+		return o, fmt.Errorf("%w%s", err, o.hint)
+	}
+	for _, h := range o.hosts {
+		if fs.Lookup(h) != nil {
+			o.warnings = append(o.warnings, fmt.Sprintf("%s is taken as a host; did you mean -%[1]s?", h))
+		}
+	}
+	return o, o.check()
+}
+
+// userHint explains the form HOST@SITE if the words may have the form USER@HOST of ssh: no site has two hosts.
+func userHint(words []string) (hint string) {
+	seen := map[string]bool{}
+	for _, word := range words {
+		name, site, hasSite := strings.Cut(word, host.SiteMark)
+		if hasSite && seen[site] {
+			return ""
+		} else if hasSite && hint == "" {
+			hint = fmt.Sprintf("; %.80q means the host %.80q in the site %.80q, so leave out a user of ssh",
+				word, name, site)
+		}
+		seen[site] = true
+	}
+	return hint
+}
+
+func (o *initOptions) check() error {
+	switch {
+	case o.dir == "":
+		return errors.New("-dir is empty")
+	case !slices.Contains([]string{"", bothSites, firstSite}, o.promise):
+		return fmt.Errorf("-promise must be %s or %s, not %.80q", bothSites, firstSite, o.promise)
+	case (o.cert == "") != (o.key == ""):
+		return errors.New("give both -cert and -key, or neither")
+	case o.authority != "" && o.cert == "":
+		return errors.New("-ca needs -cert and -key")
+	case o.renew && o.cert != "":
+		return errors.New("-cert replaces the certificates by itself; leave -renew out")
+	}
+	for _, h := range o.hosts {
+		if slices.Contains(sharedFiles(), h) || !filepath.IsLocal(h) || strings.ContainsAny(h[:1], ".-") {
+			return fmt.Errorf("%q cannot be the name of a host's folder; use another name of that host", h)
+		}
+	}
+	return nil
+}
+
+// instructions says what to do with the folder.
+func (c *clusterFiles) instructions() string {
+	var b strings.Builder
+	dir := c.options.dir
+	fmt.Fprintf(&b, "The folder %s holds the cluster's secrets. Keep it, and keep it private.\n", dir)
+	if len(c.changed) == 0 {
+		b.WriteString("The folders of all hosts were up to date.\n")
+	} else {
+		b.WriteString("\nWith Castor's package on each host, run:\n")
+	}
+	for _, h := range c.changed {
+		fmt.Fprintf(&b, "  %v && %v\n", cmdline.Build("scp -r %s %s:", filepath.Join(dir, h.name), bracketed(h.name)),
+			cmdline.Build("ssh %s sudo %s/install", h.name, h.name).With(h.argument))
+	}
+	if c.hostsDiffer {
+		b.WriteString("\nA running cluster takes an added host by itself, " +
+			"and a replacement with castor host replace OLD NEW.\n" +
+			"New hosts only join a cluster. If none has run yet, repeat this command with -set addedHosts=\n")
+	}
+	b.WriteString(c.describeSites())
+	abs, _ := filepath.Abs(dir) // The files were written, so there is a working directory.
+	fmt.Fprintf(&b, "\nFor castor and mqadmin on this machine:\n  %v\n  castor status -wait 2m\n",
+		cmdline.Build("export %s=%s", cli.ProfileVariable, filepath.Join(abs, profileFile)))
+	if c.isBeside() {
+		b.WriteString(besideInstructions(c.settings, c.shared[authorityKeyFile] != nil && c.options.cert == ""))
+	} else {
+		b.WriteString(c.forApplications(abs))
+	}
+	for _, warning := range c.warnings {
+		fmt.Fprintf(&b, "\nWarning: %s\n", warning)
+	}
+	for _, h := range c.options.hosts {
+		if names := c.uncovered(h); len(names) > 0 {
+			fmt.Fprintf(&b, "\nWarning: the certificate of %s does not cover %s.\n"+
+				"Clients that check names, such as gRPC clients, fail there, and castor status does not notice.\n",
+				h, strings.Join(names, " or "))
+		}
+	}
+	return b.String()
+}
+
+// forApplications says how to connect. abs is the folder.
+func (c *clusterFiles) forApplications(abs string) string {
+	entries := c.options.hosts
+	if c.file.FloatingIP.IsValid() {
+		entries = []string{c.file.FloatingIP.String()}
+	}
+	trust := "signed by an authority that the system trusts"
+	if c.shared[authorityFile] != nil {
+		trust = "trust " + filepath.Join(abs, authorityFile)
+	}
+	tls := map[string]string{"enforcing": "required; " + trust, "permissive": "optional; " + trust, "disabled": "off"}
+	return fmt.Sprintf(`
+For applications:
+  name servers    %s
+  gRPC endpoints  %s
+  TLS             %s
+  access key      %s, whose secret key is in %s; castor user create adds others
+`, c.file.NameServers(entries...), c.file.Endpoints(entries...), tls[c.file.TLSMode()], c.adminName,
+		filepath.Join(abs, adminFile))
+}
+
+// bracketed returns a host as scp needs it.
+func bracketed(host string) string {
+	if strings.Contains(host, ":") {
+		return "[" + host + "]"
+	}
+	return host
+}

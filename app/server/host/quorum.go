@@ -1,0 +1,185 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"net"
+	"os"
+	"slices"
+	"strconv"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/invariant"
+	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/cluster"
+)
+
+const (
+	quorumPoll = time.Second
+	groupPoll  = 200 * time.Millisecond
+	// noticePolls is the number of polls after which a wait or a failure is logged again.
+	noticePolls = 50
+)
+
+// knownHosts returns the hosts of the cluster. The caller must not modify them.
+func (s *Server) knownHosts() []string { return *s.hosts.Load() }
+
+// connect returns a client with the broker's credentials. It reads their files, which may have been replaced.
+func (s *Server) connect() (_ *adminclient.Client, closeAll func(), _ error) {
+	tool, err := cluster.OpenTool(func(string) string { return "" }, s.broker)
+	if err != nil {
+		return nil, nil, err
+	}
+	tool.Timeout = quorumPoll
+	return adminclient.New(tool.Config), tool.Close, nil
+}
+
+// poll calls step at an interval until that is done or ctx ends. After a failure it connects anew.
+func (s *Server) poll(
+	ctx context.Context, interval time.Duration, what string, step func(*adminclient.Client) (done bool, _ error),
+) {
+	var client *adminclient.Client
+	closeAll := func() {}
+	failures := 0
+	defer func() { closeAll() }()
+	for range lifecycle.Ticks(ctx, clock.Real{}, interval, nil) {
+		var done bool
+		var err error
+		if client == nil {
+			var closeNew func()
+			if client, closeNew, err = s.connect(); err == nil {
+				closeAll = closeNew
+			}
+		}
+		if err == nil {
+			done, err = step(client)
+		}
+		switch {
+		case done:
+			return
+		case err == nil:
+			failures = 0
+		default:
+			closeAll()
+			client = nil
+			closeAll = func() {}
+			failures++
+			if failures%noticePolls == 0 {
+				s.log.Warn(what, zap.Error(err))
+			}
+		}
+	}
+}
+
+// followQuorum keeps the parts informed of the hosts that the local controller lists. It fails once the quorum
+// has removed this host, which may have been cut off from the others at the time.
+func (s *Server) followQuorum(ctx context.Context) (replaced error) {
+	f := s.file
+	local := f.controllers(f.localHost(Controller))
+	applied := slices.Sorted(slices.Values(s.knownHosts()))
+	const warning = "cannot update the list of the cluster's hosts from the local controller; retrying"
+	s.poll(ctx, quorumPoll, warning, func(c *adminclient.Client) (bool, error) {
+		view := c.AskController(ctx, local)
+		hosts := f.hostsOf(view)
+		switch {
+		case hosts == nil && view.Err == nil && !exists(f.memberPath()):
+			replaced = s.checkNotReplaced(ctx, c)
+			return replaced != nil, s.join(ctx, c)
+		case hosts == nil:
+			replaced = s.checkNotReplaced(ctx, c)
+			return replaced != nil, view.Err
+		}
+		for _, h := range s.knownHosts() { // The cluster still has the hosts that a revival has left out.
+			if len(view.Members()) < len(f.Hosts) && f.excludedBy(view, h) {
+				hosts = append(hosts, h)
+			}
+		}
+		slices.Sort(hosts)
+		if err := f.recordMembership(); err != nil || slices.Equal(hosts, applied) {
+			return false, err
+		}
+		if err := s.applyHosts(ctx, c, hosts); err != nil {
+			return false, err
+		}
+		s.log.Info("the hosts of the cluster have changed", zap.Strings("hosts", hosts))
+		applied = hosts
+		return false, nil
+	})
+	return replaced
+}
+
+// hostsOf is membersOf for a view that is current and has this host, and nil otherwise.
+func (f *File) hostsOf(view cluster.Controller) []string {
+	if hosts := f.membersOf(view); view.ControllerLeaderAddress != "" && slices.Contains(hosts, f.Host) {
+		return hosts
+	}
+	return nil
+}
+
+// membersOf returns the sorted hosts of a quorum. It returns nil if a member has an id or a port
+// that castor server would not have given it: the operator manages such a quorum by hand.
+func (f *File) membersOf(view cluster.Controller) (hosts []string) {
+	for _, m := range view.Members() {
+		h, port, _ := net.SplitHostPort(m.Addr)
+		if m.ID != cluster.ControllerID(h) || port != strconv.Itoa(f.ControllerPort) {
+			return nil
+		}
+		hosts = append(hosts, h)
+	}
+	slices.Sort(hosts)
+	return hosts
+}
+
+// applyHosts gives a new list to the parts. It can be repeated. The proxy needs only the name server of its own host,
+// and gets the list at its next start.
+func (s *Server) applyHosts(ctx context.Context, c *adminclient.Client, hosts []string) error {
+	f := s.file
+	if invariant.Enabled {
+		invariant.Check(slices.Contains(hosts, f.Host), "the hosts %v lack this one, %s", hosts, f.Host)
+	}
+	if !slices.Equal(hosts, s.knownHosts()) {
+		if err := errors.Join(f.saveHosts(hosts), f.writeProfile(s.broker, hosts)); err != nil {
+			return err
+		}
+		s.hosts.Store(&hosts)
+		if console := s.part(Console); console != nil {
+			console.restart()
+		}
+	}
+	addr := net.JoinHostPort(f.localHost(Broker), strconv.Itoa(int(s.broker.ListenPort)))
+	next := f.keys(Broker, hosts)
+	for _, key := range []string{"namesrvAddr", "controllerAddr"} {
+		if _, err := c.UpdateBrokerConfig(ctx, addr, key, next[key]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitGroup keeps an empty broker from founding the broker group, unless its host is the first of the file. That host
+// may bring the store of a single server, which a group with another log would refuse.
+func (s *Server) awaitGroup(ctx context.Context) {
+	f := s.file
+	entries, err := os.ReadDir(s.broker.StorePathRootDir)
+	entries = slices.DeleteFunc(entries, outlastsStore)
+	unreadable := err != nil && !errors.Is(err, fs.ErrNotExist)
+	if f.Host == f.Hosts[0] || len(entries) > 0 || unreadable {
+		return
+	}
+	what := "the broker's store is empty, so it waits until " + f.Hosts[0] + " has created the broker group"
+	s.log.Info(what)
+	s.part(Broker).awaitsGroup.Store(true)
+	defer s.part(Broker).awaitsGroup.Store(false)
+	s.poll(ctx, groupPoll, what, func(c *adminclient.Client) (bool, error) {
+		group, err := c.Replicas(ctx, cluster.SplitAddrs(f.controllers(s.knownHosts()...)), s.broker.BrokerName)
+		if err == nil && group.MasterEpoch == 0 {
+			err = errors.New("the broker group has not had a master yet, so this host's broker waits to join it")
+		}
+		return err == nil, err
+	})
+}
