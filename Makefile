@@ -35,7 +35,7 @@ RACE  := $(DRAWS) CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 $$GORACE" go test -sho
 # The gate runs these under the race detector: the paths of a send, of a pull, of replication and of pins.
 RACY  := ./remoting ./store/commitlog ./broker/internal/journal ./broker/internal/produce \
   ./broker/internal/consume/delivery ./broker/internal/consume/pull ./broker/internal/consume/pop ./broker/replica \
-  ./broker/internal/replication/acting ./internal/storage/projection/pins
+  ./broker/internal/replication/acting ./store/projection/pins
 # .ci/install puts the linters here.
 export PATH := $(or $(CASTOR_TOOLS),$(HOME)/.cache/castor-tools)/bin:$(PATH)
 

@@ -38,11 +38,11 @@ import (
 	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/cluster/discovery"
-	"github.com/castor-mq/castor/internal/storage/backup"
-	"github.com/castor-mq/castor/internal/storage/cold/objstore"
-	"github.com/castor-mq/castor/internal/storage/dledger"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/backup"
+	"github.com/castor-mq/castor/store/cold/objstore"
+	"github.com/castor-mq/castor/store/dledger"
 )
 
 // Options holds a broker's environment. Zero values select the real clock, file system and ports.

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/store/cold/objstore/objstoretest"
 )
 
 func (b *testBroker) awaitColdCheck(prefix string) {

@@ -27,8 +27,8 @@ import (
 	"github.com/castor-mq/castor/broker/internal/transfer/retire"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/projection"
 )
 
 // kindRow registers a kind of message. docs/internals/architecture.md says how to add one.

@@ -63,11 +63,11 @@ import (
 	"github.com/castor-mq/castor/internal/identity/record"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
-	"github.com/castor-mq/castor/internal/storage/backup"
-	"github.com/castor-mq/castor/internal/storage/savedfile"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/backup"
 	"github.com/castor-mq/castor/store/queue"
+	"github.com/castor-mq/castor/store/savedfile"
 )
 
 // services holds the parts of a broker that are independent of the clients' transport.

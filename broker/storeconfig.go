@@ -6,8 +6,8 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/retention/archive"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/projection"
 )
 
 // StoreConfig returns the store's part of a broker configuration. It can open one store at a time.

@@ -12,8 +12,8 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/castor-mq/castor/internal/base/tablefile"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/storage/tablefile"
 )
 
 // formatVersion is the version of log entries and raft.db. A member that meets a newer one stops: it would come to another

@@ -8,8 +8,8 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/store/removal"
 )
 
 // doubtedClock is a clock.Guarded whose present and time of expiry are set apart.

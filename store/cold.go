@@ -3,10 +3,10 @@ package store
 import (
 	"errors"
 
-	"github.com/castor-mq/castor/internal/storage/cold"
-	"github.com/castor-mq/castor/internal/storage/keywalk"
+	"github.com/castor-mq/castor/store/cold"
 	"github.com/castor-mq/castor/store/index"
 	"github.com/castor-mq/castor/store/internal/coldtier"
+	"github.com/castor-mq/castor/store/keywalk"
 	"github.com/castor-mq/castor/store/queue"
 )
 

@@ -9,9 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/castor-mq/castor/internal/storage/cold"
-	"github.com/castor-mq/castor/internal/storage/cold/objstore"
-	"github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest"
+	"github.com/castor-mq/castor/store/cold"
+	"github.com/castor-mq/castor/store/cold/objstore"
+	"github.com/castor-mq/castor/store/cold/objstore/objstoretest"
 	"github.com/castor-mq/castor/store/internal/coldtier"
 	"github.com/castor-mq/castor/store/internal/retention"
 )

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/castor-mq/castor/internal/storage/cold"
+	"github.com/castor-mq/castor/store/cold"
 	"github.com/castor-mq/castor/store/internal/coldtier"
 	"github.com/castor-mq/castor/store/internal/units"
 	"github.com/castor-mq/castor/store/queue"

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/castor-mq/castor/internal/storage/cold"
-	"github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest"
-	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/cold"
+	"github.com/castor-mq/castor/store/cold/objstore/objstoretest"
+	"github.com/castor-mq/castor/store/projection/pins"
 )
 
 // patientMaster runs one archiver, which waits ten minutes for a repair.

@@ -16,13 +16,13 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/storage/cold"
-	"github.com/castor-mq/castor/internal/storage/cold/objstore"
-	"github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest"
-	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/cold"
+	"github.com/castor-mq/castor/store/cold/objstore"
+	"github.com/castor-mq/castor/store/cold/objstore/objstoretest"
 	"github.com/castor-mq/castor/store/internal/layout"
+	"github.com/castor-mq/castor/store/projection"
 	"github.com/castor-mq/castor/store/queue"
 	"github.com/castor-mq/castor/store/state"
 )

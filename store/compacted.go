@@ -7,9 +7,9 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/internal/units"
+	"github.com/castor-mq/castor/store/projection"
 	"github.com/castor-mq/castor/store/queue"
 )
 

@@ -1,8 +1,8 @@
 package store
 
 import (
-	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/store/internal/retention"
+	"github.com/castor-mq/castor/store/projection/pins"
 )
 
 // Grace returns the deletion that a changed setting waits with. It may block on the disk.

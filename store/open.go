@@ -13,16 +13,13 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/storage/logdir"
-	"github.com/castor-mq/castor/internal/storage/projection/digest"
-	"github.com/castor-mq/castor/internal/storage/projection/pins"
-	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/index"
 	"github.com/castor-mq/castor/store/internal/checkpoint"
 	"github.com/castor-mq/castor/store/internal/coldtier"
 	"github.com/castor-mq/castor/store/internal/derived"
 	"github.com/castor-mq/castor/store/internal/layout"
+	"github.com/castor-mq/castor/store/internal/logdir"
 	"github.com/castor-mq/castor/store/internal/lookup"
 	"github.com/castor-mq/castor/store/internal/projections"
 	"github.com/castor-mq/castor/store/internal/recovery"
@@ -30,6 +27,9 @@ import (
 	"github.com/castor-mq/castor/store/internal/retention"
 	"github.com/castor-mq/castor/store/internal/takeover"
 	"github.com/castor-mq/castor/store/internal/tracked"
+	"github.com/castor-mq/castor/store/projection/digest"
+	"github.com/castor-mq/castor/store/projection/pins"
+	"github.com/castor-mq/castor/store/removal"
 )
 
 // Open takes the directory, recovers what is in it, and returns a store that can be read and appended to, or, with Replicated, a

@@ -7,11 +7,11 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/storage/projection"
-	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/commitlog"
+	"github.com/castor-mq/castor/store/projection"
+	"github.com/castor-mq/castor/store/projection/pins"
 )
 
 // pinnedStore returns a saved store of several segments, all of which are pinned.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/storage/cold"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/cold"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/internal/coldtier"
 	"github.com/castor-mq/castor/store/internal/units"

@@ -6,11 +6,11 @@ import (
 	"math"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/internal/storage/copies"
-	"github.com/castor-mq/castor/internal/storage/keywalk"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/copies"
 	"github.com/castor-mq/castor/store/index"
 	"github.com/castor-mq/castor/store/internal/units"
+	"github.com/castor-mq/castor/store/keywalk"
 	"github.com/castor-mq/castor/store/queue"
 )
 

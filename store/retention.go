@@ -4,8 +4,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/storage/logdir"
 	"github.com/castor-mq/castor/store/commitlog"
+	"github.com/castor-mq/castor/store/internal/logdir"
 	"github.com/castor-mq/castor/store/internal/retention"
 	"github.com/castor-mq/castor/store/state"
 )

@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store/internal/layout"
+	"github.com/castor-mq/castor/store/projection"
 )
 
 // Without a current checkpoint, only the state shows how far the log has reached.

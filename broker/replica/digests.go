@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/base/event"
-	"github.com/castor-mq/castor/internal/storage/projection/digest"
+	"github.com/castor-mq/castor/store/projection/digest"
 )
 
 // Replicas compare what they have derived from the log. The master logs a mark

@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/base/event"
-	"github.com/castor-mq/castor/internal/storage/removal"
+	"github.com/castor-mq/castor/store/removal"
 )
 
 // A replica that cannot go on from its own store copies the master's, which removes every record

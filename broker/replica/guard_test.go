@@ -11,9 +11,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/projection/pins"
 	"github.com/castor-mq/castor/store/state"
 )
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/lifecycle"
-	"github.com/castor-mq/castor/internal/storage/projection/digest"
-	"github.com/castor-mq/castor/internal/storage/projection/pins"
+	"github.com/castor-mq/castor/store/projection/digest"
+	"github.com/castor-mq/castor/store/projection/pins"
 )
 
 // A follower tells its master what its retention needs (package pins): at an interval, and at

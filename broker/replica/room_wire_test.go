@@ -5,9 +5,9 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/storage/projection/digest"
-	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/store/projection/digest"
+	"github.com/castor-mq/castor/store/projection/pins"
 )
 
 func TestMasterAnswersOnlyItsOwnFollowersRoom(t *testing.T) {

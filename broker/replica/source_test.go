@@ -14,13 +14,13 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/election"
-	"github.com/castor-mq/castor/internal/storage/cold"
-	"github.com/castor-mq/castor/internal/storage/cold/objstore"
-	"github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/cold"
+	"github.com/castor-mq/castor/store/cold/objstore"
+	"github.com/castor-mq/castor/store/cold/objstore/objstoretest"
 	"github.com/castor-mq/castor/store/state"
 )
 

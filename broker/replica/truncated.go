@@ -14,7 +14,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/storage/removal"
+	"github.com/castor-mq/castor/store/removal"
 )
 
 // The bytes that a replica removes from its log are kept in the folder "truncated" of its store. A

@@ -9,7 +9,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/castor-mq/castor/internal/storage/cold"
+	"github.com/castor-mq/castor/store/cold"
 )
 
 // A replica with a full disk asks which of its segments are in cold storage, over a connection of

@@ -62,7 +62,7 @@ func TestNoDecisionRestsOnASentence(t *testing.T) {
 		check.Equal(t, call, len(proseSearches("package p; func f() {"+call+"}")), want)
 	}
 	except := []string{
-		"internal/storage/tablefile/", "store/state/", // bbolt turns the errors of the system into text.
+		"internal/base/tablefile/", "store/state/", // bbolt turns the errors of the system into text.
 		"app/chaos/faults_sites.go", // It checks that a log tells the operator the cause.
 	}
 	eachSource(t, except, func(path, text string) {

@@ -63,7 +63,7 @@ func TestOnlyTheTablesMarkAndCopyRecords(t *testing.T) {
 	verbatim := []string{
 		"internal/rocketmq/", "message/", "app/cli/mqadmin/message.go",
 		"broker/internal/replication/acting/acting.go",
-		"internal/storage/dledger/writer.go",
+		"store/dledger/writer.go",
 	}
 	eachSourceNode(t, func(path string, n ast.Node) {
 		var name string

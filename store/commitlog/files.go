@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/storage/logdir"
+	"github.com/castor-mq/castor/store/internal/logdir"
 )
 
 // load opens every segment file. It removes the leftovers of a crash only if the log is complete.

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/castor-mq/castor/internal/storage/iotime"
+	"github.com/castor-mq/castor/store/internal/iotime"
 )
 
 // Flush makes everything written before the call durable. A failed sync poisons the log

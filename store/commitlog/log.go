@@ -51,8 +51,8 @@ import (
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/storage/logdir"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/internal/logdir"
 )
 
 // Errors of appends and reads.

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/castor-mq/castor/internal/storage/keywalk"
+	"github.com/castor-mq/castor/store/keywalk"
 )
 
 // secondMs widens the window of a query: an entry has whole seconds since the begin of its file, up to 999 ms less than the

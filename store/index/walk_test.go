@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/storage/keywalk"
+	"github.com/castor-mq/castor/store/keywalk"
 )
 
 func TestAWalkOfManyTopicsPassesOverEachFileOnce(t *testing.T) {

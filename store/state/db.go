@@ -9,8 +9,8 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/castor-mq/castor/internal/base/tablefile"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/storage/tablefile"
 )
 
 // ErrInUse is wrapped by Open's error when another process has the file open.

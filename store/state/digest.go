@@ -1,8 +1,8 @@
 package state
 
 import (
-	sums "github.com/castor-mq/castor/internal/storage/projection/digest"
-	"github.com/castor-mq/castor/internal/storage/tablefile"
+	"github.com/castor-mq/castor/internal/base/tablefile"
+	sums "github.com/castor-mq/castor/store/projection/digest"
 )
 
 // Mark changes nothing. It asks each replica for digests of its store as of this record. It needs format

@@ -8,7 +8,7 @@ import (
 	"math"
 
 	"github.com/castor-mq/castor/internal/base/codec"
-	"github.com/castor-mq/castor/internal/storage/tablefile"
+	"github.com/castor-mq/castor/internal/base/tablefile"
 	"github.com/castor-mq/castor/remoting/body"
 )
 

@@ -10,7 +10,7 @@ import (
 	"hash/crc32"
 	"io"
 
-	"github.com/castor-mq/castor/internal/storage/tablefile"
+	"github.com/castor-mq/castor/internal/base/tablefile"
 )
 
 // A snapshot is

@@ -16,7 +16,7 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/netw"
-	"github.com/castor-mq/castor/internal/storage/backup"
+	"github.com/castor-mq/castor/store/backup"
 )
 
 const (

@@ -17,9 +17,9 @@ import (
 	"github.com/castor-mq/castor/app/cli"
 	"github.com/castor-mq/castor/broker"
 	"github.com/castor-mq/castor/internal/base/printable"
-	"github.com/castor-mq/castor/internal/storage/cold"
-	"github.com/castor-mq/castor/internal/storage/cold/objstore"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/cold"
+	"github.com/castor-mq/castor/store/cold/objstore"
 	"github.com/castor-mq/castor/store/state"
 )
 

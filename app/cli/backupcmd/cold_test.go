@@ -17,8 +17,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/storage/cold/objstore"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/cold/objstore"
 )
 
 // writeObject writes an object of one block as docs/internals/format/cold.md describes it, with a

@@ -14,7 +14,7 @@ import (
 	"github.com/castor-mq/castor/app/server/host"
 	"github.com/castor-mq/castor/broker"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/storage/backup"
+	"github.com/castor-mq/castor/store/backup"
 )
 
 // Restore runs `castor restore`.

@@ -12,8 +12,8 @@ import (
 	"github.com/castor-mq/castor/app/cli"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/storage/backup"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/store/backup"
 )
 
 // source finds the broker to copy.

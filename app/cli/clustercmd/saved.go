@@ -16,9 +16,9 @@ import (
 	"github.com/castor-mq/castor/app/cli"
 	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
-	"github.com/castor-mq/castor/internal/storage/savedfile"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/store/savedfile"
 )
 
 // SiteResendCommand returns castor site resend, which runs in env.

@@ -20,12 +20,12 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/jsonline"
-	"github.com/castor-mq/castor/internal/storage/savedfile"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/internal/testkit/testcluster"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/store/savedfile"
 )
 
 // homecoming is a cluster with the topics T and State, to which hosts return.

@@ -10,7 +10,7 @@ import (
 	"github.com/castor-mq/castor/app/admin/status"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
-	"github.com/castor-mq/castor/internal/storage/cold"
+	"github.com/castor-mq/castor/store/cold"
 )
 
 const coldCheckTimeout = time.Minute

@@ -10,8 +10,8 @@ import (
 
 	"github.com/castor-mq/castor/app/admin/status"
 	"github.com/castor-mq/castor/app/cli/storecmd"
-	"github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/store/cold/objstore/objstoretest"
 )
 
 func TestDoctorReportsTheBrokersCheck(t *testing.T) {

@@ -27,7 +27,6 @@ import (
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/routeext"
-	"github.com/castor-mq/castor/internal/storage/savedfile"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting"
@@ -36,6 +35,7 @@ import (
 	"github.com/castor-mq/castor/remoting/header"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/commitlog"
+	"github.com/castor-mq/castor/store/savedfile"
 	"github.com/castor-mq/castor/store/state"
 )
 

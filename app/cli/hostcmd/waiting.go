@@ -9,8 +9,8 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/storage/owner"
-	"github.com/castor-mq/castor/internal/storage/savedfile"
+	"github.com/castor-mq/castor/store/owner"
+	"github.com/castor-mq/castor/store/savedfile"
 )
 
 // recordSaved tells the broker of a store, which must not run, of new files.

@@ -15,8 +15,8 @@ import (
 	"github.com/castor-mq/castor/app/server/serverlog"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/storage/owner"
 	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/owner"
 )
 
 // AcceptLoss opens a store that has refused to start, and rebuilds what its log still allows.

@@ -15,8 +15,8 @@ import (
 	"github.com/castor-mq/castor/app/server/serverlog"
 	"github.com/castor-mq/castor/broker"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/storage/dledger"
-	"github.com/castor-mq/castor/internal/storage/owner"
+	"github.com/castor-mq/castor/store/dledger"
+	"github.com/castor-mq/castor/store/owner"
 )
 
 const importUsage = "castor store import -c FILE -from DIR|-to DIR: convert a DLedger store of Apache RocketMQ"

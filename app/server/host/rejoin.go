@@ -14,7 +14,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/cmdline"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/storage/savedfile"
+	"github.com/castor-mq/castor/store/savedfile"
 )
 
 // A revival leaves a quorum of one, and excludes the other controllers. Their logs are then worthless, so each

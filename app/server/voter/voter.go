@@ -27,8 +27,8 @@ import (
 	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/storage/dledger"
 	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/store/dledger"
 )
 
 const (

@@ -14,10 +14,10 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/base/event"
-	"github.com/castor-mq/castor/internal/storage/projection"
-	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/projection"
+	"github.com/castor-mq/castor/store/removal"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/storage/removal"
+	"github.com/castor-mq/castor/store/removal"
 )
 
 // LossReason returns the reason to record for a message that a service cannot read any more. A service

@@ -9,8 +9,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/store/removal"
 )
 
 func TestOneReasonDoesNotUseTheSampleOfAnother(t *testing.T) {

@@ -20,9 +20,9 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/usage"
-	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/store/projection"
 )
 
 // Table holds the services of all kinds. It is complete before the broker serves, and never changes.

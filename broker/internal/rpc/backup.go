@@ -1,8 +1,8 @@
 package rpc
 
 import (
-	"github.com/castor-mq/castor/internal/storage/backup"
 	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/store/backup"
 )
 
 // BackupHandlers serves `castor backup`. Its requests give access to the whole store.

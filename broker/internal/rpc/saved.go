@@ -6,9 +6,9 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/transfer/saved"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
-	"github.com/castor-mq/castor/internal/storage/savedfile"
 	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/store/savedfile"
 )
 
 // SavedHandlers serves `castor site resend`. Its requests read and write the messages of any topic.

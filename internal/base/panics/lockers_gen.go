@@ -871,67 +871,67 @@ var lockers = map[string][]string{
 	"internal/identity/record/file.go": {
 		"Flush",
 	},
-	"internal/storage/backup/service.go": {
+	"store/backup/service.go": {
 		"Begin", "End", "Read", "add", "dropIdle", "held", "remove", "storeLastSaved", "touch",
 	},
-	"internal/storage/cold/blockcache/blockcache.go": {
+	"store/cold/blockcache/blockcache.go": {
 		"Get", "Peek", "Stats", "startLocked.func", "wait",
 	},
-	"internal/storage/cold/breaker.go": {
+	"store/cold/breaker.go": {
 		"admit", "record",
 	},
-	"internal/storage/cold/health.go": {
+	"store/cold/health.go": {
 		"Survey", "get", "note", "noteFailedMend", "noteLocalDamage", "suspect",
 	},
-	"internal/storage/cold/objstore/credentials.go": {
+	"store/cold/objstore/credentials.go": {
 		"Retrieve", "close", "problem", "redact", "refused", "renew",
 	},
-	"internal/storage/cold/objstore/objstoretest/bucket.go": {
+	"store/cold/objstore/objstoretest/bucket.go": {
 		"Uploads", "serveUpload",
 	},
-	"internal/storage/cold/objstore/objstoretest/mem.go": {
+	"store/cold/objstore/objstoretest/mem.go": {
 		"Calls", "Corrupt", "Delete", "Fail", "Get", "Hang", "Keys", "List", "Put", "SetArchived", "begin",
 	},
-	"internal/storage/cold/objstore/transport.go": {
+	"store/cold/objstore/transport.go": {
 		"Read", "end",
 	},
-	"internal/storage/cold/objstore/upload.go": {
+	"store/cold/objstore/upload.go": {
 		"abortSuspended", "resume", "sendPart", "suspend",
 	},
-	"internal/storage/cold/reader.go": {
+	"store/cold/reader.go": {
 		"ReadAhead", "ReadAhead.func", "reportFailure",
 	},
-	"internal/storage/cold/transfer.go": {
+	"store/cold/transfer.go": {
 		"reserve",
 	},
-	"internal/storage/logdir/inventory.go": {
+	"store/internal/logdir/inventory.go": {
 		"Save",
 	},
-	"internal/storage/logdir/set.go": {
+	"store/internal/logdir/set.go": {
 		"Add", "Load", "Missing", "Remove", "Unverified", "Watch",
 	},
-	"internal/storage/logdir/usage.go": {
+	"store/internal/logdir/usage.go": {
 		"Candidates",
 	},
-	"internal/storage/projection/digest/board.go": {
+	"store/projection/digest/board.go": {
 		"Compare", "Followers", "Own", "Post", "PostFollower", "Reset", "Verdict",
 	},
-	"internal/storage/projection/pins/board.go": {
+	"store/projection/pins/board.go": {
 		"Awaited", "Capacity", "Holder", "Local", "MayDeliver", "MaySend", "Overdue", "Pins", "Post", "PostFollower", "Start", "Starts", "Stuck", "Wanted",
 	},
-	"internal/storage/projection/pins/starts.go": {
+	"store/projection/pins/starts.go": {
 		"Away", "LowestStart",
 	},
-	"internal/storage/removal/removal.go": {
+	"store/removal/removal.go": {
 		"Counts", "Record",
 	},
-	"internal/storage/savedfile/list.go": {
+	"store/savedfile/list.go": {
 		"Look", "NoteFailure", "Refresh", "Settle",
 	},
-	"internal/storage/tablefile/file.go": {
+	"internal/base/tablefile/file.go": {
 		"Close", "Discard", "Ignore", "IsOpen", "Replace", "View", "swap", "write",
 	},
-	"internal/storage/tablefile/open.go": {
+	"internal/base/tablefile/open.go": {
 		"Open",
 	},
 	"internal/telemetry/diagnostics/diagnostics.go": {

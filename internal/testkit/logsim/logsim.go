@@ -10,8 +10,8 @@ import (
 	"net/netip"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/projection"
 )
 
 // Host is the address in simulated records.

@@ -27,7 +27,6 @@ const outName = "internal/base/panics/lockers_gen.go"
 var folders = []string{
 	"broker", "controller", "namesrv", "proxy", "remoting", "store", "internal/auth", "internal/base",
 	"internal/cluster", "app/console", "internal/identity", "app/server/portkeeper",
-	"internal/storage",
 	"internal/telemetry",
 }
 

@@ -8,10 +8,10 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/storage/cold"
-	"github.com/castor-mq/castor/internal/storage/projection"
-	"github.com/castor-mq/castor/internal/storage/projection/digest"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/cold"
+	"github.com/castor-mq/castor/store/projection"
+	"github.com/castor-mq/castor/store/projection/digest"
 	"github.com/castor-mq/castor/store/state"
 )
 

@@ -3,9 +3,9 @@ package coldtier
 import (
 	"testing"
 
-	"github.com/castor-mq/castor/internal/storage/cold"
-	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/store/cold"
+	"github.com/castor-mq/castor/store/projection"
 )
 
 func TestAdoptionChangesNoDigest(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 	"math"
 	"time"
 
-	"github.com/castor-mq/castor/internal/storage/cold"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/cold"
 	"github.com/castor-mq/castor/store/internal/layout"
 	"github.com/castor-mq/castor/store/internal/units"
 	"github.com/castor-mq/castor/store/queue"

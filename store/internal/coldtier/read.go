@@ -8,11 +8,11 @@ import (
 	"math"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/storage/cold"
-	"github.com/castor-mq/castor/internal/storage/keywalk"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/cold"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/internal/units"
+	"github.com/castor-mq/castor/store/keywalk"
 	"github.com/castor-mq/castor/store/queue"
 )
 

@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/base/lifecycle"
-	"github.com/castor-mq/castor/internal/storage/cold"
+	"github.com/castor-mq/castor/store/cold"
 	"github.com/castor-mq/castor/store/index"
 	"github.com/castor-mq/castor/store/internal/units"
 	"github.com/castor-mq/castor/store/queue"

@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/internal/storage/cold"
+	"github.com/castor-mq/castor/store/cold"
 )
 
 // Scrubber revisits the objects in a circle, to find losses that no reader has met.

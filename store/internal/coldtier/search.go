@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/castor-mq/castor/internal/storage/cold"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/cold"
 	"github.com/castor-mq/castor/store/internal/units"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sort"
 	"sync"
 
-	"github.com/castor-mq/castor/internal/storage/cold"
+	"github.com/castor-mq/castor/store/cold"
 	"github.com/castor-mq/castor/store/index"
 	"github.com/castor-mq/castor/store/queue"
 	"github.com/castor-mq/castor/store/state"

@@ -9,15 +9,15 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/lifecycle"
-	"github.com/castor-mq/castor/internal/storage/cold"
-	"github.com/castor-mq/castor/internal/storage/projection"
-	"github.com/castor-mq/castor/internal/storage/projection/pins"
-	"github.com/castor-mq/castor/internal/storage/tablefile"
+	"github.com/castor-mq/castor/internal/base/tablefile"
+	"github.com/castor-mq/castor/store/cold"
 	"github.com/castor-mq/castor/store/index"
 	"github.com/castor-mq/castor/store/internal/derived"
 	"github.com/castor-mq/castor/store/internal/layout"
 	"github.com/castor-mq/castor/store/internal/repair"
 	"github.com/castor-mq/castor/store/internal/snapshot"
+	"github.com/castor-mq/castor/store/projection"
+	"github.com/castor-mq/castor/store/projection/pins"
 )
 
 // queueEndsFile lists the end of every queue. Without it, a lost queue whose messages are all cold

@@ -8,14 +8,14 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/storage/cold"
-	"github.com/castor-mq/castor/internal/storage/cold/objstore"
-	"github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest"
-	"github.com/castor-mq/castor/internal/storage/projection"
-	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/store/cold"
+	"github.com/castor-mq/castor/store/cold/objstore"
+	"github.com/castor-mq/castor/store/cold/objstore/objstoretest"
 	"github.com/castor-mq/castor/store/internal/parttest"
 	"github.com/castor-mq/castor/store/internal/repair"
+	"github.com/castor-mq/castor/store/projection"
+	"github.com/castor-mq/castor/store/projection/pins"
 )
 
 const uploaded = 2 * parttest.SegmentSize

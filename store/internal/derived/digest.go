@@ -1,8 +1,8 @@
 package derived
 
 import (
-	"github.com/castor-mq/castor/internal/storage/projection"
-	"github.com/castor-mq/castor/internal/storage/projection/digest"
+	"github.com/castor-mq/castor/store/projection"
+	"github.com/castor-mq/castor/store/projection/digest"
 )
 
 // Digest computes the digests for the mark that ends at a log offset, and posts them. Dispatch calls it

@@ -6,14 +6,14 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/castor-mq/castor/internal/base/tablefile"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/storage/projection/digest"
-	"github.com/castor-mq/castor/internal/storage/tablefile"
 	"github.com/castor-mq/castor/store/index"
 	"github.com/castor-mq/castor/store/internal/checkpoint"
 	"github.com/castor-mq/castor/store/internal/layout"
 	"github.com/castor-mq/castor/store/internal/projections"
 	"github.com/castor-mq/castor/store/internal/tracked"
+	"github.com/castor-mq/castor/store/projection/digest"
 	"github.com/castor-mq/castor/store/queue"
 	"github.com/castor-mq/castor/store/state"
 )

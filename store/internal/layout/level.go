@@ -7,8 +7,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/base/tablefile"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/storage/tablefile"
 )
 
 // levelFile holds the store's format level as a decimal number. A store without it is at level 1.

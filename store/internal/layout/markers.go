@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/storage/logdir"
+	"github.com/castor-mq/castor/store/internal/logdir"
 )
 
 // A running broker has an AbortFile. Castor's holds AbortOwn, and Java's a process id. A Java

@@ -15,10 +15,10 @@ import (
 	"math"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/storage/projection"
-	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/store/internal/layout"
 	"github.com/castor-mq/castor/store/internal/tracked"
+	"github.com/castor-mq/castor/store/projection"
+	"github.com/castor-mq/castor/store/projection/pins"
 )
 
 // Set holds the open projections. Only Pins, PinnedSegment, Missing and the Compactor may be used

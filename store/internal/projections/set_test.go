@@ -6,9 +6,9 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store/internal/parttest"
+	"github.com/castor-mq/castor/store/projection"
 )
 
 // stub is a projection whose writes call a function.

@@ -5,11 +5,11 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/internal/storage/logdir"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/internal/checkpoint"
+	"github.com/castor-mq/castor/store/internal/logdir"
 	"github.com/castor-mq/castor/store/internal/parttest"
 	"github.com/castor-mq/castor/store/state"
 )

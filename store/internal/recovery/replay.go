@@ -9,11 +9,11 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/base/event"
-	"github.com/castor-mq/castor/internal/storage/projection"
-	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/internal/layout"
+	"github.com/castor-mq/castor/store/projection"
+	"github.com/castor-mq/castor/store/removal"
 )
 
 const (

@@ -8,9 +8,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/base/invariant"
-	"github.com/castor-mq/castor/internal/storage/logdir"
 	"github.com/castor-mq/castor/store/internal/checkpoint"
 	"github.com/castor-mq/castor/store/internal/layout"
+	"github.com/castor-mq/castor/store/internal/logdir"
 	"github.com/castor-mq/castor/store/state"
 )
 

@@ -3,8 +3,8 @@ package retention
 import (
 	"slices"
 
-	"github.com/castor-mq/castor/internal/storage/logdir"
-	"github.com/castor-mq/castor/internal/storage/projection/pins"
+	"github.com/castor-mq/castor/store/internal/logdir"
+	"github.com/castor-mq/castor/store/projection/pins"
 )
 
 // DiskUsage measures the log's folders and the root. Deleted segments count as free at once.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/storage/removal"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store/internal/parttest"
+	"github.com/castor-mq/castor/store/removal"
 	"github.com/castor-mq/castor/store/state"
 )
 

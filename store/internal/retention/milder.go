@@ -6,7 +6,7 @@ import (
 	"sort"
 	"time"
 
-	"github.com/castor-mq/castor/internal/storage/projection/pins"
+	"github.com/castor-mq/castor/store/projection/pins"
 )
 
 // While a change of the policy has its grace, a milder policy decides what is deleted. Package

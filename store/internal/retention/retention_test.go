@@ -9,13 +9,13 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/storage/cold"
-	"github.com/castor-mq/castor/internal/storage/logdir"
-	"github.com/castor-mq/castor/internal/storage/projection"
-	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/store/cold"
 	"github.com/castor-mq/castor/store/internal/coldtier"
+	"github.com/castor-mq/castor/store/internal/logdir"
 	"github.com/castor-mq/castor/store/internal/parttest"
+	"github.com/castor-mq/castor/store/projection"
+	"github.com/castor-mq/castor/store/projection/pins"
 )
 
 const segment = parttest.SegmentSize

@@ -8,10 +8,10 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store/internal/parttest"
 	"github.com/castor-mq/castor/store/internal/units"
+	"github.com/castor-mq/castor/store/projection"
 )
 
 const base = parttest.SegmentSize

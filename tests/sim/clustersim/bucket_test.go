@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest"
+	"github.com/castor-mq/castor/store/cold/objstore/objstoretest"
 )
 
 // drainTime is how long the disks may stay full after an outage of the bucket.

@@ -9,9 +9,9 @@ import (
 	"github.com/castor-mq/castor/app/chaos/workload"
 	"github.com/castor-mq/castor/broker"
 	"github.com/castor-mq/castor/conf"
-	"github.com/castor-mq/castor/internal/storage/cold/objstore"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/cold/objstore"
 	"github.com/castor-mq/castor/store/commitlog"
 )
 

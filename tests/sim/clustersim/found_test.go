@@ -8,9 +8,9 @@ import (
 
 	"github.com/castor-mq/castor/app/chaos/workload"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/store/cold/objstore/objstoretest"
 )
 
 // This file holds the cases in which a seed has found a fault of the simulation. seeds.md lists them.

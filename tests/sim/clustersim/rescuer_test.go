@@ -17,8 +17,8 @@ import (
 	"github.com/castor-mq/castor/app/cli/hostcmd"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/storage/savedfile"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/store/savedfile"
 )
 
 // This file has the operator of a disaster, who runs the real commands, and only those that the status or a fenced

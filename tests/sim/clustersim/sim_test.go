@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/app/chaos/workload"
-	"github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/store/cold/objstore/objstoretest"
 )
 
 // firstDay is when each run begins. Package remoting counts time from the start of the process, for which

@@ -7,8 +7,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/storage/copies"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/copies"
 	"github.com/castor-mq/castor/store/queue"
 	"github.com/castor-mq/castor/store/state"
 )

@@ -6,7 +6,7 @@ import (
 	"math"
 
 	"github.com/castor-mq/castor/internal/base/codec"
-	"github.com/castor-mq/castor/internal/storage/copies"
+	"github.com/castor-mq/castor/store/copies"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/castor-mq/castor/internal/storage/copies"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/store/copies"
 )
 
 // The table finds what a map of single copies does, also after a checkpoint.

@@ -6,7 +6,7 @@ import (
 	"sort"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/storage/copies"
+	"github.com/castor-mq/castor/store/copies"
 	"github.com/castor-mq/castor/store/queue"
 	"github.com/castor-mq/castor/store/state"
 )

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/internal/storage/copies"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/copies"
 	"github.com/castor-mq/castor/store/queue"
 )
 

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/castor-mq/castor/internal/base/tablefile"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/storage/tablefile"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 )

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/castor-mq/castor/internal/base/tablefile"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/storage/tablefile"
 	"github.com/castor-mq/castor/remoting/code"
 )
 

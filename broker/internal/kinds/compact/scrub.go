@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"math"
 
-	"github.com/castor-mq/castor/internal/storage/tablefile"
+	"github.com/castor-mq/castor/internal/base/tablefile"
 	"github.com/castor-mq/castor/message"
 )
 

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/castor-mq/castor/internal/storage/tablefile"
+	"github.com/castor-mq/castor/internal/base/tablefile"
 )
 
 // The seal is a row that every transaction writes. It vouches for the applied offset and for the

@@ -7,7 +7,7 @@ import (
 	"io"
 	"math"
 
-	"github.com/castor-mq/castor/internal/storage/tablefile"
+	"github.com/castor-mq/castor/internal/base/tablefile"
 	"github.com/castor-mq/castor/message"
 )
 

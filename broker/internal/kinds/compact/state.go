@@ -9,8 +9,8 @@ import (
 
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/projection"
 	"github.com/castor-mq/castor/store/state"
 )
 

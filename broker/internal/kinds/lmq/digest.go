@@ -1,8 +1,8 @@
 package lmq
 
 import (
-	"github.com/castor-mq/castor/internal/storage/projection/digest"
-	"github.com/castor-mq/castor/internal/storage/tablefile"
+	"github.com/castor-mq/castor/internal/base/tablefile"
+	"github.com/castor-mq/castor/store/projection/digest"
 )
 
 // Digest implements projection.Digester. It covers the ends of the queues, their offsets and their

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/internal/base/codec"
-	"github.com/castor-mq/castor/internal/storage/tablefile"
+	"github.com/castor-mq/castor/internal/base/tablefile"
 	"github.com/castor-mq/castor/store/queue"
 )
 

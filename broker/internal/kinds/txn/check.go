@@ -13,7 +13,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/internal/storage/removal"
+	"github.com/castor-mq/castor/store/removal"
 )
 
 // pollInterval bounds the delay before a new interval or a delegated check takes effect.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/codec"
 	"github.com/castor-mq/castor/internal/base/invariant"
-	"github.com/castor-mq/castor/internal/storage/projection/digest"
+	"github.com/castor-mq/castor/store/projection/digest"
 )
 
 const (

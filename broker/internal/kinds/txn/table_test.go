@@ -10,10 +10,10 @@ import (
 	"github.com/castor-mq/castor/broker/internal/kinds/txn"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
-	"github.com/castor-mq/castor/internal/storage/projection"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/logsim"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/projection"
 	"github.com/castor-mq/castor/store/state"
 )
 

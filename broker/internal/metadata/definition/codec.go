@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/castor-mq/castor/internal/base/codec"
-	"github.com/castor-mq/castor/internal/storage/projection/digest"
+	"github.com/castor-mq/castor/store/projection/digest"
 )
 
 // maxNumber bounds the numbers of an entry, so that no later change can make one overflow.

@@ -10,8 +10,8 @@ import (
 	"github.com/castor-mq/castor/internal/base/invariant"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/format"
-	"github.com/castor-mq/castor/internal/storage/projection/digest"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/projection/digest"
 	"github.com/castor-mq/castor/store/state"
 )
 

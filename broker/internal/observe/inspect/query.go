@@ -6,10 +6,10 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/internal/storage/cold"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/cold"
 )
 
 // Limits of one query by key.

@@ -11,8 +11,8 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/receipt"
-	"github.com/castor-mq/castor/internal/storage/keywalk"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/keywalk"
 	"github.com/castor-mq/castor/store/queue"
 )
 

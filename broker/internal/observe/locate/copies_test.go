@@ -4,8 +4,8 @@ import (
 	"math"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/storage/keywalk"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/store/keywalk"
 )
 
 func TestWhereTheWalkForCopiesEnds(t *testing.T) {

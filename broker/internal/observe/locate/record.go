@@ -9,8 +9,8 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
-	"github.com/castor-mq/castor/internal/storage/keywalk"
 	"github.com/castor-mq/castor/message"
+	"github.com/castor-mq/castor/store/keywalk"
 )
 
 // identity is common to all copies of a message. A send that was repeated shares it too.

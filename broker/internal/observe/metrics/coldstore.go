@@ -4,8 +4,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/castor-mq/castor/internal/storage/cold"
 	"github.com/castor-mq/castor/store"
+	"github.com/castor-mq/castor/store/cold"
 )
 
 var coldStoreSection = section{status: coldStoreStatus, metrics: []Metric{

@@ -48,14 +48,14 @@ import (
 	"github.com/castor-mq/castor/internal/identity/record"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/usage"
-	"github.com/castor-mq/castor/internal/storage/projection/digest"
-	"github.com/castor-mq/castor/internal/storage/projection/pins"
-	"github.com/castor-mq/castor/internal/storage/removal"
-	"github.com/castor-mq/castor/internal/storage/savedfile"
 	"github.com/castor-mq/castor/internal/telemetry"
 	"github.com/castor-mq/castor/store"
 	"github.com/castor-mq/castor/store/commitlog"
+	"github.com/castor-mq/castor/store/projection/digest"
+	"github.com/castor-mq/castor/store/projection/pins"
 	"github.com/castor-mq/castor/store/queue"
+	"github.com/castor-mq/castor/store/removal"
+	"github.com/castor-mq/castor/store/savedfile"
 	"github.com/castor-mq/castor/store/state"
 )
 

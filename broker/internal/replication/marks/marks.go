@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/journal"
-	"github.com/castor-mq/castor/internal/storage/projection/digest"
+	"github.com/castor-mq/castor/store/projection/digest"
 	"github.com/castor-mq/castor/store/state"
 )
 

@@ -3,8 +3,8 @@ package marks
 import (
 	"testing"
 
-	"github.com/castor-mq/castor/internal/storage/projection/digest"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/store/projection/digest"
 )
 
 func TestMarkIsDueUntilAllHaveReportedTheEndOfTheLog(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/textfile"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/cluster"
-	"github.com/castor-mq/castor/internal/storage/projection/pins"
+	"github.com/castor-mq/castor/store/projection/pins"
 	"github.com/castor-mq/castor/store/state"
 )
 

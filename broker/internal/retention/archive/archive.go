@@ -14,9 +14,9 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/longlock"
-	"github.com/castor-mq/castor/internal/storage/cold"
-	"github.com/castor-mq/castor/internal/storage/cold/objstore"
-	"github.com/castor-mq/castor/internal/storage/removal"
+	"github.com/castor-mq/castor/store/cold"
+	"github.com/castor-mq/castor/store/cold/objstore"
+	"github.com/castor-mq/castor/store/removal"
 	"github.com/castor-mq/castor/store/state"
 )
 

@@ -1,7 +1,7 @@
 // Package archive uploads segments to cold storage and expires them there, while the broker is
 // master. Package expiry has the overview of when a message may be deleted.
 //
-// Package internal/storage/cold does the work. This package gives it the policy, and logs each
+// Package store/cold does the work. This package gives it the policy, and logs each
 // change of its catalog, so that all replicas know the same objects. An object is soon the only
 // copy of its messages, which leads to these invariants:
 //

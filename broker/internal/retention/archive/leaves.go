@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"path"
 
-	"github.com/castor-mq/castor/internal/storage/cold"
+	"github.com/castor-mq/castor/store/cold"
 )
 
 // Leaves implements kind.Service.Leaves for the objects of a catalog, which may be nil.

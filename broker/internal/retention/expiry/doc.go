@@ -28,7 +28,7 @@
 //
 //   - Pins. Timer messages, open transactions, delayed messages, retries, outboxes and popped
 //     messages that are not acknowledged pin their segment. The master first copies them to the
-//     end of the log (packages relocate, waiting and internal/storage/projection/pins). It does
+//     end of the log (packages relocate, waiting and store/projection/pins). It does
 //     not copy messages that were popped in order, popped ones beyond their share of the disk, or
 //     any that are too large. Those are deleted with their segment. It makes no copies for a
 //     replica whose log is more than three quarters pinned, which then keeps the segment.
@@ -55,7 +55,7 @@
 //   - Its record is damaged, and no replica supplies it in time (journal.ReadOriginal).
 //
 // All this concerns confirmed messages. A replica may cut off the unconfirmed end of its log after
-// a failover (package broker/replica). Package internal/storage/removal records each removal, and
+// a failover (package broker/replica). Package store/removal records each removal, and
 // docs/internals/removal.md lists all of them, with the rare ones.
 //
 // # Invariants

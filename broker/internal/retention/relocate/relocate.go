@@ -19,7 +19,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/kind"
 	"github.com/castor-mq/castor/internal/base/clock"
-	"github.com/castor-mq/castor/internal/storage/projection/pins"
+	"github.com/castor-mq/castor/store/projection/pins"
 )
 
 // retryInterval is the pause after a failure.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/castor-mq/castor/internal/storage/projection/pins"
 	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/store/projection/pins"
 )
 
 func TestShareLeavesRoomForCopies(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/storage/savedfile"
+	"github.com/castor-mq/castor/store/savedfile"
 )
 
 // freeShare limits the saved records to a part of the free space. Their lines are larger than they are, and the

@@ -25,7 +25,7 @@ def conformance(case: Case) -> None:
     case.weed.create_bucket("cold")
     endpoint = f"http://{LOOPBACK}:{case.weed.ports['s3']}"
     env = {"CASTOR_TEST_S3_ENDPOINT": endpoint, "CASTOR_TEST_S3_SECRET": case.weed.secret}
-    command = ["go", "test", "-count=1", "-v", "-run=TestS3Server", "./internal/storage/cold/objstore"]
+    command = ["go", "test", "-count=1", "-v", "-run=TestS3Server", "./store/cold/objstore"]
     printed = output(*command, cwd=REPOSITORY, env=env, seconds=None)
     check("--- PASS: TestS3Server " in printed, printed)
 

@@ -79,6 +79,6 @@ var moduleRules = []rule{
 // simsyncUsers holds the files and folders that import package simsync in place of sync, so that
 // virtual time passes while the holder of a lock waits for a disk that hangs.
 var simsyncUsers = []string{
-	"broker", "store", "internal/storage/cold", "internal/storage/logdir", "internal/storage/projection",
+	"broker", "store",
 	"conf/editor.go",
 }

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/storage/projection/digest"
+	"github.com/castor-mq/castor/store/projection/digest"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"sort"
 	"sync"
 
+	"github.com/castor-mq/castor/internal/base/tablefile"
 	"github.com/castor-mq/castor/internal/base/vfs"
-	"github.com/castor-mq/castor/internal/storage/tablefile"
 )
 
 // A run file is a sequence of blocks. Only the last may have fewer than blockEntries entries.
