@@ -5,7 +5,7 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/castor-mq/castor/broker/replica"
+	"github.com/castor-mq/castor/broker/internal/replication/replica"
 )
 
 // Epochs says which master has written each part of a log.

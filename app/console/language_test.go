@@ -104,7 +104,7 @@ var sentenceSources = []string{
 	"internal/cluster/access.go", "proxy/internal/upstream/cluster.go Trouble Ready",
 	"proxy/internal/guard/*.go errNoUsers",
 	"broker/internal/replication/ha/guarantee.go", "broker/internal/replication/ha/tail.go reason",
-	"broker/replica/catchup.go String",
+	"broker/internal/replication/replica/catchup.go String",
 	"broker/internal/replication/ha/*.go CheckSend CheckHealth errUnconfirmed errTooFewInSync",
 	"broker/internal/replication/ha/*.go zoneRefusal describeShortfall suffix",
 	"broker/internal/observe/metrics/*.go replicaNotes pinStatus",

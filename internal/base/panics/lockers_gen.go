@@ -658,82 +658,82 @@ var lockers = map[string][]string{
 	"broker/internal/undelete/service.go": {
 		"BeginTerm", "RunMaster",
 	},
-	"broker/member/beat.go": {
+	"broker/internal/replication/member/beat.go": {
 		"endTurn", "takeTurn",
 	},
-	"broker/member/directory.go": {
+	"broker/internal/replication/member/directory.go": {
 		"addrs", "identify", "learn", "loadControllers", "snapshot",
 	},
-	"broker/member/leader.go": {
+	"broker/internal/replication/member/leader.go": {
 		"confirm", "current", "find", "lead", "replace", "try",
 	},
-	"broker/member/level.go": {
+	"broker/internal/replication/member/level.go": {
 		"noteLevels",
 	},
-	"broker/member/member.go": {
+	"broker/internal/replication/member/member.go": {
 		"known", "offer",
 	},
-	"broker/member/store.go": {
+	"broker/internal/replication/member/store.go": {
 		"get", "save", "update",
 	},
 	"broker/reconfigure.go": {
 		"exempt", "imposeConfig", "readConfig", "updateConfig",
 	},
-	"broker/replica/crowd.go": {
+	"broker/internal/replication/replica/crowd.go": {
 		"noteCrowded",
 	},
-	"broker/replica/fixed.go": {
+	"broker/internal/replication/replica/fixed.go": {
 		"Follow", "Serve", "Status",
 	},
-	"broker/replica/follower.go": {
+	"broker/internal/replication/replica/follower.go": {
 		"compare", "enterEpoch", "hello", "truncate",
 	},
-	"broker/replica/java_serve.go": {
+	"broker/internal/replication/replica/java_serve.go": {
 		"chooseID", "readAcks", "sendFrom",
 	},
-	"broker/replica/level.go": {
+	"broker/internal/replication/replica/level.go": {
 		"announce",
 	},
-	"broker/replica/master.go": {
+	"broker/internal/replication/replica/master.go": {
 		"advance", "attach", "detach", "epochAt", "leadsEpoch", "recordAck",
 	},
-	"broker/replica/minimum.go": {
+	"broker/internal/replication/replica/minimum.go": {
 		"BelowMinimum",
 	},
-	"broker/replica/node.go": {
+	"broker/internal/replication/replica/node.go": {
 		"saveEpochs",
 	},
-	"broker/replica/report.go": {
+	"broker/internal/replication/replica/report.go": {
 		"Report",
 	},
-	"broker/replica/role.go": {
+	"broker/internal/replication/replica/role.go": {
 		"applyRole", "becomeMaster", "stepDown",
 	},
-	"broker/replica/room.go": {
+	"broker/internal/replication/replica/room.go": {
 		"standing",
 	},
-	"broker/replica/sink.go": {
+	"broker/internal/replication/replica/sink.go": {
 		"run", "take", "tend",
 	},
-	"broker/replica/snapshot.go": {
+	"broker/internal/replication/replica/snapshot.go": {
 		"checkJoin", "held", "hold", "letGo", "saveJoin", "serveFetch", "void",
 	},
-	"broker/replica/source.go": {
+	"broker/internal/replication/replica/source.go": {
 		"close", "drain", "isUnread", "look", "push", "send", "sendFrame", "welcome",
 	},
-	"broker/replica/status.go": {
+	"broker/internal/replication/replica/status.go": {
 		"LastEpoch", "Status",
 	},
-	"broker/replica/syncset.go": {
+	"broker/internal/replication/replica/syncset.go": {
 		"checkInterval", "checkSyncStateSet", "discountPause", "markLeaving", "proposeSyncStateSet",
 	},
-	"broker/replica/truncated.go": {
+	"broker/internal/replication/replica/truncated.go": {
 		"surplus",
 	},
-	"broker/replica/warnings.go": {
+	"broker/internal/replication/replica/warnings.go": {
 		"isNew",
 	},
-	"broker/replica/window.go": {
+	"broker/internal/replication/replica/window.go": {
 		"noteReceiving",
 	},
 	"controller/api.go": {

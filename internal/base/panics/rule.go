@@ -23,7 +23,7 @@ const (
 // logFolders hold the code that writes, replicates and derives from the CommitLog, as the root of store does.
 var logFolders = []string{
 	"store/commitlog", "store/index", "store/internal", "store/queue", "store/state",
-	"broker/replica", "broker/internal/journal",
+	"broker/internal/replication/replica", "broker/internal/journal",
 }
 
 // frame is one call on a stack.

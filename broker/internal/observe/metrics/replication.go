@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
-	"github.com/castor-mq/castor/broker/replica"
+	"github.com/castor-mq/castor/broker/internal/replication/replica"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/cluster/discovery"
 	"github.com/castor-mq/castor/internal/format"

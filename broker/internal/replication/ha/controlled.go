@@ -15,8 +15,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/castor-mq/castor/broker/member"
-	"github.com/castor-mq/castor/broker/replica"
+	"github.com/castor-mq/castor/broker/internal/replication/member"
+	"github.com/castor-mq/castor/broker/internal/replication/replica"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/netw"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/replication/ha/javasync"
-	"github.com/castor-mq/castor/broker/replica"
+	"github.com/castor-mq/castor/broker/internal/replication/replica"
 	"github.com/castor-mq/castor/internal/base/event"
 )
 

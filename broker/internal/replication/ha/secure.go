@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/castor-mq/castor/broker/replica"
+	"github.com/castor-mq/castor/broker/internal/replication/replica"
 	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/remoting"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/netip"
 
-	"github.com/castor-mq/castor/broker/replica"
+	"github.com/castor-mq/castor/broker/internal/replication/replica"
 	"github.com/castor-mq/castor/remoting/code"
 )
 

@@ -1,6 +1,6 @@
 package ha
 
-import "github.com/castor-mq/castor/broker/replica"
+import "github.com/castor-mq/castor/broker/internal/replication/replica"
 
 // Window implements Mode.
 func (c *Controlled) Window() int64 { return c.node.Window() }

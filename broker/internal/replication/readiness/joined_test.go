@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
-	"github.com/castor-mq/castor/broker/replica"
+	"github.com/castor-mq/castor/broker/internal/replication/replica"
 )
 
 // secondReplica is the replica with id 2 of a group.

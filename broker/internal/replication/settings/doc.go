@@ -25,7 +25,7 @@
 //
 // # How a row reaches a replica
 //
-//  1. The master appends a state.SettingPut to the CommitLog. Package broker/replica copies it to
+//  1. The master appends a state.SettingPut to the CommitLog. Package broker/internal/replication/replica copies it to
 //     the followers like any message.
 //     The master's answers to SYNC_GROUP_SETTINGS also have the rows.
 //  2. Each replica's store applies the record once it is confirmed, and calls Applied.

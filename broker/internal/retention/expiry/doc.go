@@ -55,7 +55,7 @@
 //   - Its record is damaged, and no replica supplies it in time (journal.ReadOriginal).
 //
 // All this concerns confirmed messages. A replica may cut off the unconfirmed end of its log after
-// a failover (package broker/replica). Package store/removal records each removal, and
+// a failover (package broker/internal/replication/replica). Package store/removal records each removal, and
 // docs/internals/removal.md lists all of them, with the rare ones.
 //
 // # Invariants
