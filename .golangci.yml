@@ -42,13 +42,14 @@ linters:
             - {pkg: github.com/castor-mq/castor/, desc: formats and pure rules import only each other and the base}
         below-the-store:
           files:
-            - "${config-path}/internal/storage/**"
-            - "!${config-path}/internal/storage/{backup,dledger}/**"
+            - "${config-path}/store/{cold,copies,keywalk,owner,projection,removal,savedfile}/**"
             - "!$test"
           deny:
-            - {pkg: github.com/castor-mq/castor/store, desc: the store imports this package}
+            - {pkg: github.com/castor-mq/castor/store$, desc: the store imports this package}
+            - {pkg: github.com/castor-mq/castor/store/backup, desc: it stands above the store}
+            - {pkg: github.com/castor-mq/castor/store/dledger, desc: it stands above the store}
         store:
-          files: ["${config-path}/{store,internal/storage}/**", "!$test"]
+          files: ["${config-path}/store/**", "!$test"]
           deny:
             - {pkg: github.com/castor-mq/castor/remoting$, desc: storage works without a network}
             - {pkg: github.com/castor-mq/castor/internal/auth, desc: storage works without a network}
@@ -57,11 +58,13 @@ linters:
           files: ["${config-path}/store/internal/**"]
           deny:
             - {pkg: github.com/castor-mq/castor/store$, desc: name the lower parts that this part needs}
-        remoting:
-          files: ["${config-path}/{remoting,internal/{auth,cluster,telemetry}}/**", "!$test"]
+        without-a-store:
+          files:
+            - "${config-path}/{remoting,internal,controller,namesrv,proxy}/**"
+            - "!${config-path}/internal/testkit/**"
+            - "!$test"
           deny:
-            - {pkg: github.com/castor-mq/castor/store, desc: the transport works without a store}
-            - {pkg: github.com/castor-mq/castor/internal/storage/, desc: the transport works without a store}
+            - {pkg: github.com/castor-mq/castor/store, desc: only the broker and the programs have a store}
         ground:
           files:
             - "!${config-path}/{broker,controller,namesrv,proxy}/**"
@@ -96,6 +99,12 @@ linters:
             - "!$test"
           deny:
             - {pkg: github.com/castor-mq/castor/app/, desc: programs lie above the servers}
+        admin:
+          files: ["${config-path}/app/admin/**", "!$test"]
+          deny:
+            - {pkg: github.com/castor-mq/castor/app/cli, desc: a tool stands above what the tools share}
+            - {pkg: github.com/castor-mq/castor/app/console, desc: a tool stands above what the tools share}
+            - {pkg: github.com/castor-mq/castor/app/mirror, desc: a tool stands above what the tools share}
         # The floors of broker/internal, from the top. A floor is closed to all folders that its rule does not name, so a
         # new folder is at the bottom until it is added here. The fixture brokertest may use every floor.
         below-rpc:
@@ -199,16 +208,16 @@ linters:
           deny:
             - {pkg: github.com/castor-mq/castor/broker/internal/kinds/lmq, desc: ask package kind}
         bbolt:
-          files: ["!${config-path}/internal/storage/tablefile/**", "!$test"]
+          files: ["!${config-path}/internal/base/tablefile/**", "!$test"]
           deny:
-            - {pkg: go.etcd.io/bbolt, desc: internal/storage/tablefile adds the checks of opening and of failed writes}
+            - {pkg: go.etcd.io/bbolt, desc: internal/base/tablefile adds the checks of opening and of failed writes}
         testkit:
           files: ["!${config-path}/{tests,internal/testkit}/**", "!${config-path}/**/*test/*.go", "!$test"]
           deny:
             - {pkg: github.com/castor-mq/castor/castortest, desc: it is for tests}
             - {pkg: github.com/castor-mq/castor/internal/testkit/, desc: it is for tests}
             - {pkg: github.com/castor-mq/castor/broker/internal/brokertest, desc: it is for tests}
-            - {pkg: github.com/castor-mq/castor/internal/storage/cold/objstore/objstoretest, desc: it is for tests}
+            - {pkg: github.com/castor-mq/castor/store/cold/objstore/objstoretest, desc: it is for tests}
             - {pkg: github.com/castor-mq/castor/proxy/internal/proxytest, desc: it is for tests}
             - {pkg: github.com/castor-mq/castor/store/internal/parttest, desc: it is for tests}
     forbidigo:

@@ -34,8 +34,8 @@ TEST  := $(DRAWS) GOGC=off GOMEMLIMIT=1GiB go test -exec 'env -u GOGC -u GOMEMLI
 RACE  := $(DRAWS) CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 $$GORACE" go test -short -race -vet=off -timeout 60m
 # The gate runs these under the race detector: the paths of a send, of a pull, of replication and of pins.
 RACY  := ./remoting ./store/commitlog ./broker/internal/journal ./broker/internal/produce \
-  ./broker/internal/consume/delivery ./broker/internal/consume/pull ./broker/internal/consume/pop ./broker/internal/replication/replica \
-  ./broker/internal/replication/acting ./store/projection/pins
+  ./broker/internal/consume/delivery ./broker/internal/consume/pull ./broker/internal/consume/pop \
+  ./broker/internal/replication/replica ./broker/internal/replication/acting ./store/projection/pins
 # .ci/install puts the linters here.
 export PATH := $(or $(CASTOR_TOOLS),$(HOME)/.cache/castor-tools)/bin:$(PATH)
 

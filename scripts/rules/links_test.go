@@ -23,7 +23,7 @@ var (
 	notInAnchor     = regexp.MustCompile(`[^\pL\pN_ -]`)
 	pageMention     = regexp.MustCompile(`\bdocs/[\w/-]+\.md(#[\w-]+)?`)
 	sourcePath      = regexp.MustCompile(
-		"`((?:broker|cmd|controller|deploy|internal|namesrv|proxy|remoting|tests)/[\\w./-]+|\\w+/[\\w/]+\\.go)`")
+		"`((?:app|broker|cmd|controller|deploy|internal|namesrv|proxy|remoting|tests)/[\\w./-]+|\\w+/[\\w/]+\\.go)`")
 )
 
 // checkTarget verifies a path relative to the repository root, with an optional anchor.

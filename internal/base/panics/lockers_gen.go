@@ -4,6 +4,42 @@ package panics
 
 // lockers lists the functions of each file that take a lock.
 var lockers = map[string][]string{
+	"app/console/job.go": {
+		"close", "ofUser", "start",
+	},
+	"app/console/loginlimit.go": {
+		"take", "take.func",
+	},
+	"app/console/names.go": {
+		"forget", "get",
+	},
+	"app/console/session.go": {
+		"add", "expire", "get", "remove",
+	},
+	"app/server/portkeeper/channel_linux.go": {
+		"send",
+	},
+	"app/server/portkeeper/dismiss_linux.go": {
+		"awaitDismissal", "beginDismissal", "endIfDue", "noteRequests",
+	},
+	"app/server/portkeeper/guards_linux.go": {
+		"add", "failRequests", "sweep",
+	},
+	"app/server/portkeeper/listener_linux.go": {
+		"Close", "Kept", "adopt", "nextAdopted",
+	},
+	"app/server/portkeeper/port_linux.go": {
+		"run", "serve",
+	},
+	"app/server/portkeeper/ports_linux.go": {
+		"attach", "detach", "followPeers", "runKeeper", "send", "updateProxies",
+	},
+	"app/server/portkeeper/relay_linux.go": {
+		"drained", "put", "take", "takePolls",
+	},
+	"app/server/portkeeper/replicas_linux.go": {
+		"survey",
+	},
 	"broker/internal/brokertest/clock.go": {
 		"Now", "Pass",
 	},
@@ -556,6 +592,24 @@ var lockers = map[string][]string{
 	"broker/internal/replication/ha/slave.go": {
 		"Run.func", "step",
 	},
+	"broker/internal/replication/member/beat.go": {
+		"endTurn", "takeTurn",
+	},
+	"broker/internal/replication/member/directory.go": {
+		"addrs", "identify", "learn", "loadControllers", "snapshot",
+	},
+	"broker/internal/replication/member/leader.go": {
+		"confirm", "current", "find", "lead", "replace", "try",
+	},
+	"broker/internal/replication/member/level.go": {
+		"noteLevels",
+	},
+	"broker/internal/replication/member/member.go": {
+		"known", "offer",
+	},
+	"broker/internal/replication/member/store.go": {
+		"get", "save", "update",
+	},
 	"broker/internal/replication/readiness/detour.go": {
 		"Detour",
 	},
@@ -567,6 +621,63 @@ var lockers = map[string][]string{
 	},
 	"broker/internal/replication/readiness/survey.go": {
 		"Report", "askControllers", "askPeer",
+	},
+	"broker/internal/replication/replica/crowd.go": {
+		"noteCrowded",
+	},
+	"broker/internal/replication/replica/fixed.go": {
+		"Follow", "Serve", "Status",
+	},
+	"broker/internal/replication/replica/follower.go": {
+		"compare", "enterEpoch", "hello", "truncate",
+	},
+	"broker/internal/replication/replica/java_serve.go": {
+		"chooseID", "readAcks", "sendFrom",
+	},
+	"broker/internal/replication/replica/level.go": {
+		"announce",
+	},
+	"broker/internal/replication/replica/master.go": {
+		"advance", "attach", "detach", "epochAt", "leadsEpoch", "recordAck",
+	},
+	"broker/internal/replication/replica/minimum.go": {
+		"BelowMinimum",
+	},
+	"broker/internal/replication/replica/node.go": {
+		"saveEpochs",
+	},
+	"broker/internal/replication/replica/report.go": {
+		"Report",
+	},
+	"broker/internal/replication/replica/role.go": {
+		"applyRole", "becomeMaster", "stepDown",
+	},
+	"broker/internal/replication/replica/room.go": {
+		"standing",
+	},
+	"broker/internal/replication/replica/sink.go": {
+		"run", "take", "tend",
+	},
+	"broker/internal/replication/replica/snapshot.go": {
+		"checkJoin", "held", "hold", "letGo", "saveJoin", "serveFetch", "void",
+	},
+	"broker/internal/replication/replica/source.go": {
+		"close", "drain", "isUnread", "look", "push", "send", "sendFrame", "welcome",
+	},
+	"broker/internal/replication/replica/status.go": {
+		"LastEpoch", "Status",
+	},
+	"broker/internal/replication/replica/syncset.go": {
+		"checkInterval", "checkSyncStateSet", "discountPause", "markLeaving", "proposeSyncStateSet",
+	},
+	"broker/internal/replication/replica/truncated.go": {
+		"surplus",
+	},
+	"broker/internal/replication/replica/warnings.go": {
+		"isNew",
+	},
+	"broker/internal/replication/replica/window.go": {
+		"noteReceiving",
 	},
 	"broker/internal/replication/settings/exchange.go": {
 		"needsRefresh", "ownEdits", "propose", "syncWithMaster",
@@ -658,83 +769,8 @@ var lockers = map[string][]string{
 	"broker/internal/undelete/service.go": {
 		"BeginTerm", "RunMaster",
 	},
-	"broker/internal/replication/member/beat.go": {
-		"endTurn", "takeTurn",
-	},
-	"broker/internal/replication/member/directory.go": {
-		"addrs", "identify", "learn", "loadControllers", "snapshot",
-	},
-	"broker/internal/replication/member/leader.go": {
-		"confirm", "current", "find", "lead", "replace", "try",
-	},
-	"broker/internal/replication/member/level.go": {
-		"noteLevels",
-	},
-	"broker/internal/replication/member/member.go": {
-		"known", "offer",
-	},
-	"broker/internal/replication/member/store.go": {
-		"get", "save", "update",
-	},
 	"broker/reconfigure.go": {
 		"exempt", "imposeConfig", "readConfig", "updateConfig",
-	},
-	"broker/internal/replication/replica/crowd.go": {
-		"noteCrowded",
-	},
-	"broker/internal/replication/replica/fixed.go": {
-		"Follow", "Serve", "Status",
-	},
-	"broker/internal/replication/replica/follower.go": {
-		"compare", "enterEpoch", "hello", "truncate",
-	},
-	"broker/internal/replication/replica/java_serve.go": {
-		"chooseID", "readAcks", "sendFrom",
-	},
-	"broker/internal/replication/replica/level.go": {
-		"announce",
-	},
-	"broker/internal/replication/replica/master.go": {
-		"advance", "attach", "detach", "epochAt", "leadsEpoch", "recordAck",
-	},
-	"broker/internal/replication/replica/minimum.go": {
-		"BelowMinimum",
-	},
-	"broker/internal/replication/replica/node.go": {
-		"saveEpochs",
-	},
-	"broker/internal/replication/replica/report.go": {
-		"Report",
-	},
-	"broker/internal/replication/replica/role.go": {
-		"applyRole", "becomeMaster", "stepDown",
-	},
-	"broker/internal/replication/replica/room.go": {
-		"standing",
-	},
-	"broker/internal/replication/replica/sink.go": {
-		"run", "take", "tend",
-	},
-	"broker/internal/replication/replica/snapshot.go": {
-		"checkJoin", "held", "hold", "letGo", "saveJoin", "serveFetch", "void",
-	},
-	"broker/internal/replication/replica/source.go": {
-		"close", "drain", "isUnread", "look", "push", "send", "sendFrame", "welcome",
-	},
-	"broker/internal/replication/replica/status.go": {
-		"LastEpoch", "Status",
-	},
-	"broker/internal/replication/replica/syncset.go": {
-		"checkInterval", "checkSyncStateSet", "discountPause", "markLeaving", "proposeSyncStateSet",
-	},
-	"broker/internal/replication/replica/truncated.go": {
-		"surplus",
-	},
-	"broker/internal/replication/replica/warnings.go": {
-		"isNew",
-	},
-	"broker/internal/replication/replica/window.go": {
-		"noteReceiving",
 	},
 	"controller/api.go": {
 		"canHandOver", "checkTwin", "electMaster", "living", "registerBroker.func", "syncStateData.func", "wentBack",
@@ -787,42 +823,6 @@ var lockers = map[string][]string{
 	"controller/zones.go": {
 		"liveVitals",
 	},
-	"app/console/job.go": {
-		"close", "ofUser", "start",
-	},
-	"app/console/loginlimit.go": {
-		"take", "take.func",
-	},
-	"app/console/names.go": {
-		"forget", "get",
-	},
-	"app/console/session.go": {
-		"add", "expire", "get", "remove",
-	},
-	"app/server/portkeeper/channel_linux.go": {
-		"send",
-	},
-	"app/server/portkeeper/dismiss_linux.go": {
-		"awaitDismissal", "beginDismissal", "endIfDue", "noteRequests",
-	},
-	"app/server/portkeeper/guards_linux.go": {
-		"add", "failRequests", "sweep",
-	},
-	"app/server/portkeeper/listener_linux.go": {
-		"Close", "Kept", "adopt", "nextAdopted",
-	},
-	"app/server/portkeeper/port_linux.go": {
-		"run", "serve",
-	},
-	"app/server/portkeeper/ports_linux.go": {
-		"attach", "detach", "followPeers", "runKeeper", "send", "updateProxies",
-	},
-	"app/server/portkeeper/relay_linux.go": {
-		"drained", "put", "take", "takePolls",
-	},
-	"app/server/portkeeper/replicas_linux.go": {
-		"survey",
-	},
 	"internal/auth/audit.go": {
 		"reserveLine",
 	},
@@ -853,6 +853,12 @@ var lockers = map[string][]string{
 	"internal/base/limits/refusals.go": {
 		"Add", "Count",
 	},
+	"internal/base/tablefile/file.go": {
+		"Close", "Discard", "Ignore", "IsOpen", "Replace", "View", "swap", "write",
+	},
+	"internal/base/tablefile/open.go": {
+		"Open",
+	},
 	"internal/base/vfs/mem.go": {
 		"Close", "Create", "Lock", "MkdirAll", "Open", "ReadDir", "ReadFile", "Remove", "RemoveAll", "Rename", "SetFree", "Stat", "SyncDir", "Usage",
 	},
@@ -870,69 +876,6 @@ var lockers = map[string][]string{
 	},
 	"internal/identity/record/file.go": {
 		"Flush",
-	},
-	"store/backup/service.go": {
-		"Begin", "End", "Read", "add", "dropIdle", "held", "remove", "storeLastSaved", "touch",
-	},
-	"store/cold/blockcache/blockcache.go": {
-		"Get", "Peek", "Stats", "startLocked.func", "wait",
-	},
-	"store/cold/breaker.go": {
-		"admit", "record",
-	},
-	"store/cold/health.go": {
-		"Survey", "get", "note", "noteFailedMend", "noteLocalDamage", "suspect",
-	},
-	"store/cold/objstore/credentials.go": {
-		"Retrieve", "close", "problem", "redact", "refused", "renew",
-	},
-	"store/cold/objstore/objstoretest/bucket.go": {
-		"Uploads", "serveUpload",
-	},
-	"store/cold/objstore/objstoretest/mem.go": {
-		"Calls", "Corrupt", "Delete", "Fail", "Get", "Hang", "Keys", "List", "Put", "SetArchived", "begin",
-	},
-	"store/cold/objstore/transport.go": {
-		"Read", "end",
-	},
-	"store/cold/objstore/upload.go": {
-		"abortSuspended", "resume", "sendPart", "suspend",
-	},
-	"store/cold/reader.go": {
-		"ReadAhead", "ReadAhead.func", "reportFailure",
-	},
-	"store/cold/transfer.go": {
-		"reserve",
-	},
-	"store/internal/logdir/inventory.go": {
-		"Save",
-	},
-	"store/internal/logdir/set.go": {
-		"Add", "Load", "Missing", "Remove", "Unverified", "Watch",
-	},
-	"store/internal/logdir/usage.go": {
-		"Candidates",
-	},
-	"store/projection/digest/board.go": {
-		"Compare", "Followers", "Own", "Post", "PostFollower", "Reset", "Verdict",
-	},
-	"store/projection/pins/board.go": {
-		"Awaited", "Capacity", "Holder", "Local", "MayDeliver", "MaySend", "Overdue", "Pins", "Post", "PostFollower", "Start", "Starts", "Stuck", "Wanted",
-	},
-	"store/projection/pins/starts.go": {
-		"Away", "LowestStart",
-	},
-	"store/removal/removal.go": {
-		"Counts", "Record",
-	},
-	"store/savedfile/list.go": {
-		"Look", "NoteFailure", "Refresh", "Settle",
-	},
-	"internal/base/tablefile/file.go": {
-		"Close", "Discard", "Ignore", "IsOpen", "Replace", "View", "swap", "write",
-	},
-	"internal/base/tablefile/open.go": {
-		"Open",
 	},
 	"internal/telemetry/diagnostics/diagnostics.go": {
 		"finish", "join",
@@ -1090,6 +1033,39 @@ var lockers = map[string][]string{
 	"store/advance.go": {
 		"Advance", "exclusive",
 	},
+	"store/backup/service.go": {
+		"Begin", "End", "Read", "add", "dropIdle", "held", "remove", "storeLastSaved", "touch",
+	},
+	"store/cold/blockcache/blockcache.go": {
+		"Get", "Peek", "Stats", "startLocked.func", "wait",
+	},
+	"store/cold/breaker.go": {
+		"admit", "record",
+	},
+	"store/cold/health.go": {
+		"Survey", "get", "note", "noteFailedMend", "noteLocalDamage", "suspect",
+	},
+	"store/cold/objstore/credentials.go": {
+		"Retrieve", "close", "problem", "redact", "refused", "renew",
+	},
+	"store/cold/objstore/objstoretest/bucket.go": {
+		"Uploads", "serveUpload",
+	},
+	"store/cold/objstore/objstoretest/mem.go": {
+		"Calls", "Corrupt", "Delete", "Fail", "Get", "Hang", "Keys", "List", "Put", "SetArchived", "begin",
+	},
+	"store/cold/objstore/transport.go": {
+		"Read", "end",
+	},
+	"store/cold/objstore/upload.go": {
+		"abortSuspended", "resume", "sendPart", "suspend",
+	},
+	"store/cold/reader.go": {
+		"ReadAhead", "ReadAhead.func", "reportFailure",
+	},
+	"store/cold/transfer.go": {
+		"reserve",
+	},
 	"store/commitlog/append.go": {
 		"Append", "SetNext",
 	},
@@ -1195,6 +1171,15 @@ var lockers = map[string][]string{
 	"store/internal/layout/level.go": {
 		"RaiseLevel",
 	},
+	"store/internal/logdir/inventory.go": {
+		"Save",
+	},
+	"store/internal/logdir/set.go": {
+		"Add", "Load", "Missing", "Remove", "Unverified", "Watch",
+	},
+	"store/internal/logdir/usage.go": {
+		"Candidates",
+	},
 	"store/internal/lookup/lookup.go": {
 		"Get", "Put", "Recall", "readNext", "sweep",
 	},
@@ -1215,6 +1200,15 @@ var lockers = map[string][]string{
 	},
 	"store/internal/tracked/log.go": {
 		"IsMaster",
+	},
+	"store/projection/digest/board.go": {
+		"Compare", "Followers", "Own", "Post", "PostFollower", "Reset", "Verdict",
+	},
+	"store/projection/pins/board.go": {
+		"Awaited", "Capacity", "Holder", "Local", "MayDeliver", "MaySend", "Overdue", "Pins", "Post", "PostFollower", "Start", "Starts", "Stuck", "Wanted",
+	},
+	"store/projection/pins/starts.go": {
+		"Away", "LowestStart",
 	},
 	"store/queue/expire.go": {
 		"CorrectMin", "RaiseMin", "correctMin", "mayStartBelow",
@@ -1264,8 +1258,14 @@ var lockers = map[string][]string{
 	"store/reindex.go": {
 		"rebuild",
 	},
+	"store/removal/removal.go": {
+		"Counts", "Record",
+	},
 	"store/replica.go": {
 		"Demote", "Promote", "reshape",
+	},
+	"store/savedfile/list.go": {
+		"Look", "NoteFailure", "Refresh", "Settle",
 	},
 	"store/state/db.go": {
 		"Close", "Commit", "Reload", "replace",
