@@ -10,7 +10,7 @@
 // WhileHeld in hold.go therefore changes the routes only under a hold. The name servers show no
 // writable queue of a held topic, so a producer sees the old list, none, or the new list.
 //
-// Invariants, unless the operator gives -no-hold, or is warned about a topic of Hold.Observed:
+// Invariants, unless the operator gives -no-hold:
 //   - A hold begins only after the consumers have passed the ends that the queues had just before.
 //   - The routes change only after every name server shows the hold, the producers have had
 //     -route-wait to learn of it, and the consumers have caught up.

@@ -46,9 +46,6 @@ type Options struct {
 type Hold struct {
 	Command string // See adminclient.HoldCommand.
 	Topics  []string
-	// Observed has further topics, whose order only their use shows. Releases have moved their keys without a
-	// hold, so a failure of theirs is only a warning.
-	Observed []string
 	// These are for name servers that ignore a hold, and may be nil. resume undoes stop for the
 	// topics whose keys have not moved, and returns those.
 	stop   func(context.Context) error
@@ -111,8 +108,7 @@ func (run *Runner) WhileHeld(ctx context.Context, h Hold, o Options, change func
 			return fmt.Errorf("no send was paused: %w; -ignore gives up the order for a consumer group", err)
 		}
 	}
-	h.Observed = run.holdable(ctx, h.Observed, o)
-	if len(h.Topics)+len(h.Observed) == 0 {
+	if len(h.Topics) == 0 {
 		return change()
 	}
 	stillHeld := func(err error) error {
@@ -128,7 +124,7 @@ func (run *Runner) WhileHeld(ctx context.Context, h Hold, o Options, change func
 			fresh, failure = h.resume(context.WithoutCancel(ctx))
 		}
 		if failure == nil {
-			failure = run.deleteHolds(context.WithoutCancel(ctx), slices.Concat(fresh, h.Observed))
+			failure = run.deleteHolds(context.WithoutCancel(ctx), fresh)
 		}
 		if failure != nil || len(fresh) < len(h.Topics) {
 			return stillHeld(errors.Join(err, failure))
@@ -159,10 +155,6 @@ func (run *Runner) endHold(ctx context.Context, h Hold, o Options) error {
 		return run.agreedRoutes(ctx, h.Topics, o.Failed)
 	}); err != nil {
 		return err
-	}
-	if err := run.deleteHolds(context.WithoutCancel(ctx), h.Observed); err != nil {
-		run.Printf("Warning: sends may stay held until %v: %v.\n",
-			adminclient.GroupCommand(h.Command).With("-release"), err)
 	}
 	return run.deleteHolds(context.WithoutCancel(ctx), h.Topics)
 }
@@ -240,17 +232,9 @@ func (run *Runner) holdUntilConsumed(ctx context.Context, h Hold, o Options) err
 	if err := run.checkHeld(ctx, h.Topics, hosts, o); err != nil {
 		return err
 	}
-	observed := run.passing(h.Observed, func(_ *Runner, topic string) error { return put(ctx, topic) })
 	run.Printf("Sends are held. Waiting %v for the producers to learn that.\n", o.RouteWait)
 	clock.Sleep(ctx, run.Client.Clock, o.RouteWait)
 	o.began = run.Client.Clock.Now()
-	run.passing(observed, func(quiet *Runner, topic string) error {
-		err := quiet.awaitConsumed(ctx, []string{topic}, map[string][]string{}, o)
-		if err != nil {
-			_ = run.deleteHolds(ctx, []string{topic}) // The end of the hold repeats this, and reports a failure.
-		}
-		return err
-	})
 	return run.awaitConsumed(ctx, h.Topics, hosts, o)
 }
 

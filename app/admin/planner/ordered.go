@@ -76,8 +76,6 @@ func OrderedTopics(groups []*adminclient.Settings, named []string) map[string]st
 // Order says whether a topic is ordered. It is not if both Reason and Unknown are empty.
 type Order struct {
 	Reason string
-	// Observed is set if only the topic's clients or messages show the order, and no definition or record.
-	Observed bool
 	// Unknown is the question that has got no answer, while nothing else shows an order.
 	Unknown error
 }

@@ -63,7 +63,7 @@ func (q OrderQuery) observe(ctx context.Context, client *adminclient.Client, top
 		}
 		orderly, err := q.findOrderly(ctx, client, g.Broker, topic, asked)
 		if orderly != "" {
-			return Order{Reason: fmt.Sprintf("the orderly consumer group %q reads it", orderly), Observed: true}
+			return Order{Reason: fmt.Sprintf("the orderly consumer group %q reads it", orderly)}
 		}
 		if !isSampled {
 			err = cmp.Or(err, client.Sample(ctx, g.Broker, config, func(m *adminclient.Message) {
@@ -71,7 +71,7 @@ func (q OrderQuery) observe(ctx context.Context, client *adminclient.Client, top
 			}))
 		}
 		if isKeyed {
-			return Order{Reason: hasKeys, Observed: true}
+			return Order{Reason: hasKeys}
 		}
 		order.Unknown = cmp.Or(order.Unknown, err)
 	}

@@ -96,13 +96,7 @@ func (t *tool) add(ctx context.Context, name string, o addOptions) error {
 	if err != nil {
 		return fmt.Errorf("%w; run the command again to finish", err)
 	}
-	open := func() error {
-		run := t.runner()
-		if len(h.Topics) == 0 && len(h.Observed) > 0 { // These topics need not open on every name server at once.
-			run, _ = run.WithoutSilentNameServers(ctx)
-		}
-		return openOrdered(ctx, run, p, o.Options)
-	}
+	open := func() error { return openOrdered(ctx, t.runner(), p, o.Options) }
 	if err := t.runner().WhileHeld(ctx, h, o.Options, open); err != nil {
 		return err
 	}

@@ -41,14 +41,10 @@ func (t *tool) printOrdered(ordered map[string]planner.Order) {
 	t.section("Ordered topics whose keys move to other queues", lines)
 }
 
-// agree fails unless the operator agrees to a command. It also offers the hold of h.Topics. That of
-// h.Observed is part of the first question.
+// agree fails unless the operator agrees to a command. It also offers the hold of h.Topics.
 func (t *tool) agree(question string, h handover.Hold, o *holdOptions) error {
 	if o.Yes {
 		return nil
-	}
-	if len(h.Topics) == 0 && len(h.Observed) > 0 && !o.NoHold {
-		t.printf("The sends of %q will fail for at least %v, unless you give -no-hold.\n", h.Observed, o.RouteWait)
 	}
 	agreed, err := cli.Ask(t.ctx, t.stdin, t.stdout, question)
 	if agreed && len(h.Topics) > 0 && !o.NoHold {

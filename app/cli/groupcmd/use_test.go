@@ -2,7 +2,6 @@ package groupcmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -35,11 +34,11 @@ func TestAllCommandsSeeTheOrderInATopicsUse(t *testing.T) {
 			g.move(topic+" -to c -dry-run", reason)
 			out, exit := g.mqadmin("updateTopic -b @a -r 2 -w 2 -t " + topic)
 			check.Equal(t, "exit code", exit, 0)
-			check.Equal(t, "it warns", strings.Contains(g.expect(out, reason), "overtake"), reason != "")
+			check.Equal(t, "it warns", strings.Contains(g.expect(out, reason), "would move"), reason != "")
 		}
-		g.add("b -yes -timeout 50ms -ordered Keyed", "no send was paused")
-		g.add("b -yes -timeout 50ms", `"Locked": `+locks, `"Keyed" cannot be held`, "Sends are held", "b is added")
+		g.add("b -yes -timeout 50ms", `"Locked": `+locks, "no send was paused")
 		g.commit("a", "readers", "Keyed", 1)
+		g.add("b -yes -timeout 1s", "Sends are held", "b is added")
 		g.retire("a -dry-run", `"Locked": `+locks, `"Keyed": `+keys)
 	})
 }
@@ -142,58 +141,21 @@ func withKeys(t *testing.T, topics ...string) *moving {
 	return g
 }
 
-func TestAnOrderThatOnlyUseShowsFailsNoCommand(t *testing.T) {
-	const warning = `"T" cannot be held`
-	for name, c := range map[string]struct{ flags, answers, lagsAt, want, senders string }{
-		"one question":           {"", "y\n", "never", "Sends are held", "a,b"},
-		"a lag before the hold":  {"-yes", "", "To be written", warning, "a,b"},
-		"a lag in the hold":      {"-yes", "", "Sends are held", warning, "a,b"},
-		"another topic is named": {"-yes -ordered U", "", "Sends are held", warning, "a,b"},
-		"this topic is named":    {"-yes -ordered T", "", "Sends are held", "the hold is undone", "a"},
+func TestAnOrderThatOnlyUseShowsIsKeptToo(t *testing.T) {
+	for name, c := range map[string]struct{ flags, lagsAt, want, senders string }{
+		"no lag":                {"-yes", "never", "Sends are held", "a,b"},
+		"a lag before the hold": {"-yes", "To be written", "no send was paused", "a"},
+		"a lag in the hold":     {"-yes", "Sends are held", "the hold is undone", "a"},
+		"the order is given up": {"-yes -no-hold", "To be written", "b is added", "a,b"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			simnet.InVirtualTime(t, func(t *testing.T) {
-				g := withKeys(t, "T", "U")
+				g := withKeys(t, "T")
 				on := map[string]func(){c.lagsAt: func() { check.NoError(t, g.trySend("a", "T")) }}
-				out := g.expect(g.watch(t.Context(), "b -timeout 1s "+c.flags, c.answers, on), c.want)
-				check.Equal(t, out, strings.Contains(out, "b is added"), c.senders == "a,b")
-				check.Equal(t, out, strings.Contains(out, `"U" cannot`), false)
-				check.Equal(t, "senders", g.senders("T")+" "+g.senders("U"), c.senders+" "+c.senders)
+				g.expect(g.watch(t.Context(), "b -timeout 1s "+c.flags, "", on), c.want)
+				check.Equal(t, "senders", g.senders("T"), c.senders)
 				check.Equal(t, "holds", g.holds(), 0)
 			})
 		})
 	}
-}
-
-func TestARetirementOutlastsTheHoldOfAnObservedOrder(t *testing.T) {
-	simnet.InVirtualTime(t, func(t *testing.T) {
-		g := withKeys(t, "T")
-		g.create("T", "b")
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		const goesOn = "has left the producers' routes"
-		out := &watcher{on: map[string]func(){
-			"Sends are held": func() { check.NoError(t, g.trySend("a", "T")) }, goesOn: cancel,
-		}}
-		err := runGroup(ctx, g.env("y\n", out, out), strings.Fields("retire a -route-wait 1ms -timeout 1s"))
-		g.expect(fmt.Sprint(out.String(), err), `"T" cannot be held`, goesOn)
-		check.Equal(t, "senders", g.senders("T"), "b")
-	})
-}
-
-func TestAGroupIsAddedIfANameServerFailsInTheHoldOfAnObservedOrder(t *testing.T) {
-	simnet.InVirtualTime(t, func(t *testing.T) {
-		g := withKeys(t, "T")
-		var failure error
-		client := g.withSecondNames(func(code.Request) (*remoting.Reply, error) { return nil, failure })
-		out := &watcher{on: map[string]func(){
-			"Sends are held": func() { failure = errors.New("away") },
-			"cannot be held": func() { check.Equal(t, "holds", g.holds(), 0) },
-		}}
-		var o addOptions
-		o.Options = handover.Options{Yes: true, Timeout: time.Second}
-		err := (&tool{client: client, stdout: out}).add(t.Context(), "b", o)
-		g.expect(fmt.Sprint(out.String(), err), "cannot be held", "add b -release", "b is added")
-		check.Equal(t, "senders", g.senders("T"), "a,b")
-	})
 }
