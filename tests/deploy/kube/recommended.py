@@ -91,7 +91,7 @@ def refusals(release: Release, load: Load) -> None:
     for value, reason in {
         "broker.replicas=1": "kubectl exec -n default mq-broker-a-0 -- castor config set minInSyncReplicas=1",
         "controller.replicas=1": "updateControllerConfig",
-        "image.tag=0.5.0": "too old for the format level",
+        "image.tag=0.5.0": "too old for this chart",
         "broker.env[0].name=JAVA_OPT_EXT,broker.env[0].value=-Drocketmq.broker.diskSpaceCleanForciblyRatio=0.1":
             "deleted sooner",
         "proxy.replicas=0": "kubectl scale",

@@ -29,37 +29,9 @@ for secret in $SECRETS; do
   exit
 done
 
-setting() { sed -nE "s/^$1 *= *//p"; }
-
-# An image without `castor kube` cannot tell when a set may shrink, so then none may.
-refusals_of_old_image() {
-  local size group key old new
-  if timeout 60 castor status 2>&1 | grep -qE 'format level ([6-9]|[1-9][0-9])'; then
-    echo "This image is too old for the format level of the stores. Keep the image."
-  fi
-  for size in $SIZES; do
-    if runs "${size%=*}" "${size#*=}"; then
-      echo "${size%=*} would lose pods. First upgrade to an image that can check that."
-    elif [ "$size" = proxy=0 ] && getent hosts "$RELEASE-proxy.$DOMAIN" >/dev/null; then
-      echo "No proxy would stay. First upgrade to an image that can check that."
-    fi
-  done
-  for group in $groups; do
-    if [[ " $SIZES" != *" $group="* ]]; then
-      echo "$group is not retired. First run: $exec castor group retire $group -yes"
-      continue
-    fi
-    for key in fileReservedTime diskSpaceCleanForciblyRatio; do
-      old=$(mqadmin getBrokerConfig -b "$RELEASE-$group.$DOMAIN:10911" 2>/dev/null | setting $key)
-      setting $key <"/home/rocketmq/conf/$group" | sed "s/^/$key=/" >/tmp/wanted
-      new=$(env -i "$(command -v castor)" broker -p -c /tmp/wanted 2>/dev/null | setting $key)
-      if [ -s /tmp/wanted ] && ((new < old)); then
-        echo "$group would delete messages sooner. If you want that, first run:" \
-          "$exec mqadmin updateBrokerConfig -b $RELEASE-$group:10911 -k $key -v $new"
-      fi
-    done
-  done
-}
+if ! castor kube check -h 2>&1 | grep -q -e -last; then
+  refuse "This image is too old for this chart, which needs Castor 0.7.0 or later."
+fi
 
 # The printed commands need a broker's pod that runs now, at best of a group that stays.
 groups=
@@ -73,15 +45,5 @@ for group in $groups; do
 done
 exec="kubectl exec -n $CASTOR_NAMESPACE $RELEASE-$host-0 --"
 
-if help=$(castor kube check -h 2>&1); then
-  if [[ $help = *-last* ]]; then
-    set -- -last /tool/last "-verifies=$(grep -c -m1 '^tls.client.trustCertPath=' /tmp/tls.properties)" "$@"
-  else
-    echo "This image does not compare addresses, volumes, Secrets or the proxies' limits."
-  fi
-  castor kube check -exec "$exec" "$@" 2>&1 || refuse
-elif refusals_of_old_image | grep .; then
-  refuse
-else
-  echo "This image checks only sizes and retention. The broker groups that answer are:${groups:- none}"
-fi
+set -- -last /tool/last "-verifies=$(grep -c -m1 '^tls.client.trustCertPath=' /tmp/tls.properties)" "$@"
+castor kube check -exec "$exec" "$@" 2>&1 || refuse
