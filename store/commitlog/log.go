@@ -11,7 +11,8 @@
 //
 //	I1 flushed <= written <= appended; readers see only bytes below written.
 //	I2 a record never crosses the end of a segment; the rest of a segment is one blank record.
-//	I3 after a failed sync the log is poisoned: no append succeeds until it is opened again.
+//	I3 after a failed sync the log is poisoned: no append succeeds until it is opened again. Recover then
+//	   writes the unsynced records anew (rewrite.go).
 //	I4 a record says its own offset.
 //
 // # Goroutines

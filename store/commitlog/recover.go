@@ -98,16 +98,11 @@ func (l *Log) Recover(r Recovery) (end int64, cut int64, err error) {
 	if altered {
 		l.log.Error("the last record of the log is damaged, and is cut off", zap.Int64("offset", end), zap.Error(why))
 	}
-	if err = l.cut(t); err != nil {
+	if err = l.cut(end, limit, r); err != nil {
 		return 0, 0, err
 	}
 	if err = l.cfg.Folders.Save(); err != nil {
 		return 0, 0, err
-	}
-	if !r.PowerLoss && r.Synced >= 0 {
-		if err = l.rewrite(r.Synced, end); err != nil {
-			return 0, 0, err
-		}
 	}
 	return end, max(0, t.dirty-end), l.take(end, max(0, min(end, r.Synced)))
 }
@@ -296,15 +291,24 @@ func (l *Log) searchRecord(offset int64) int64 {
 }
 
 // cut removes later segments and zeroes what lies behind the end, and makes both durable, so that old bytes never come back as
-// records.
-func (l *Log) cut(t torn) error {
-	later := l.takeFrom(t.end + 1)
+// records. In between it writes the unsynced records again.
+func (l *Log) cut(end, limit int64, r Recovery) error {
+	later := l.takeFrom(end + 1)
 	if err := l.erase(later); err != nil {
 		return err
 	}
 	if err := closeAll(later); err != nil {
 		return err
 	}
+	unsynced := end
+	if r.Synced >= 0 {
+		unsynced = min(r.Synced, end)
+	}
+	if err := l.rewrite(unsynced, end); err != nil {
+		return err
+	}
+	// Only now do reads show the disk, which may hold records that an earlier process has failed to erase.
+	t := l.tornAt(end, limit, r.PowerLoss)
 	return t.erase()
 }
 

@@ -44,24 +44,10 @@ func (l *Log) Overwrite(offset int64, b []byte) error {
 	l.flushing.Lock()
 	defer l.flushing.Unlock()
 	if err := s.file.SyncData(); err != nil && offset >= l.Min() {
+		// The cached copy would hide the damage from the next start. Only whole units can be evicted.
+		before := (offset - s.base) % vfs.EvictionUnit
+		s.file.DontNeed(offset-s.base-before, before+int64(len(b))+vfs.EvictionUnit)
 		return l.fail(fmt.Errorf("sync %s: %w", s.path, err))
-	}
-	return nil
-}
-
-// rewrite writes [from, to) again. If a sync failed in the previous process, the kernel may hold
-// these pages as clean although they are not on disk, and the next sync would skip them.
-func (l *Log) rewrite(from, to int64) (err error) {
-	var buf []byte
-	for at := max(from, l.Min()); at < to; at += int64(len(buf)) {
-		s := l.segmentOf(at)
-		n := min(to-at, s.end-at, scanChunk)
-		if buf, err = l.AppendRange(buf[:0], at, int(n)); err != nil {
-			return err
-		}
-		if _, err = s.file.WriteAt(buf, at-s.base); err != nil && !vfs.NoSpace(err) {
-			return err
-		}
 	}
 	return nil
 }

@@ -51,6 +51,8 @@ type Config struct {
 	Entries int32 // entries of a file, of which number 0 is never used (maxIndexNum); 0 means 20,000,000
 	// ListFile, unless it is empty, is the path of the list by which Verify notices damage.
 	ListFile string
+	// Unclean says that the last process may have failed to sync the files. See vfs.Evict.
+	Unclean bool
 }
 
 // memoryLimit bounds the memory for entries that wait for Flush: 3.3 million of them.

@@ -101,6 +101,9 @@ func (x *Index) readHeader(f *file) error {
 		return err
 	}
 	f.disk = disk
+	if x.cfg.Unclean { // What remains is at worst what a power loss leaves.
+		vfs.Evict(disk, 0)
+	}
 	size, err := disk.Size()
 	if err != nil {
 		return err

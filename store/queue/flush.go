@@ -118,6 +118,9 @@ func (q *Queue) flush(activeQueues int, durable int64) (done bool, err error) {
 	}
 	q.set.writing.Lock()
 	defer q.set.writing.Unlock()
+	if err := q.evictTail(); err != nil {
+		return false, err
+	}
 	if err := q.clean(); err != nil {
 		return false, err
 	}
@@ -147,6 +150,24 @@ func (q *Queue) flush(activeQueues int, durable int64) (done bool, err error) {
 			q.addSumsLocked(from, b[:max(q.written-from, 0)*UnitSize])
 		}
 		q.mu.Unlock()
+	}
+}
+
+// evictTail precedes the first write after an unclean stop. It evicts the files from the first unwritten unit on.
+// The start has dropped the units that were not synced, so nothing is lost.
+func (q *Queue) evictTail() error {
+	if !q.set.cfg.Unclean || q.evicted {
+		return nil
+	}
+	q.mu.Lock()
+	from := q.written
+	q.mu.Unlock()
+	per := q.set.perFile()
+	for first := from / per * per; ; first += per {
+		if err := vfs.EvictFile(q.set.fs, q.filePath(first), max(from-first, 0)*UnitSize); err != nil {
+			q.evicted = errors.Is(err, fs.ErrNotExist)
+			return layout.IgnoreMissing(err)
+		}
 	}
 }
 

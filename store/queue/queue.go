@@ -115,6 +115,7 @@ type Queue struct {
 	mending sync.Mutex // It lets one reader at a time search the log.
 	listed  bool       // Set.io: the summary may list the queue.
 	newFile bool       // Set.io: its folder needs a sync. A flag is smaller than a path in Set.changed.
+	evicted bool       // Set.io: see evictTail.
 	gone    bool       // Topic.mu: its topic was deleted
 }
 

@@ -20,6 +20,8 @@ import (
 type Config struct {
 	Dir      string // consumequeue
 	FileSize int64  // bytes, a multiple of UnitSize (mappedFileSizeConsumeQueue)
+	// Unclean says that the last process may have failed to sync the files. See vfs.Evict.
+	Unclean bool
 }
 
 // MaxQueueID bounds queue ids, so that a forged record cannot ask for a huge table.

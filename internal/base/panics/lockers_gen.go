@@ -863,10 +863,13 @@ var lockers = map[string][]string{
 		"Close", "Create", "Lock", "MkdirAll", "Open", "ReadDir", "ReadFile", "Remove", "RemoveAll", "Rename", "SetFree", "Stat", "SyncDir", "Usage",
 	},
 	"internal/base/vfs/mem_crash.go": {
-		"CrashClone", "LoseUnsynced",
+		"CrashClone",
 	},
 	"internal/base/vfs/mem_file.go": {
 		"Allocate", "Close", "Map", "ReadAt", "Size", "SyncData", "Truncate", "WriteAt",
+	},
+	"internal/base/vfs/mem_writeback.go": {
+		"DontNeed", "FailWriteback",
 	},
 	"internal/base/vfs/pagecache_linux.go": {
 		"fetchHuge",
@@ -1214,7 +1217,7 @@ var lockers = map[string][]string{
 		"CorrectMin", "RaiseMin", "correctMin", "mayStartBelow",
 	},
 	"store/queue/flush.go": {
-		"Flush", "FlushOldest", "Sync", "Unsaved", "clean", "flush", "flushOldest",
+		"Flush", "FlushOldest", "Sync", "Unsaved", "clean", "evictTail", "flush", "flushOldest",
 	},
 	"store/queue/forget.go": {
 		"ForgetDeleted",

@@ -12,7 +12,8 @@
 // It goes on after a failed sync. The kernel may then have dropped pages that bbolt takes for
 // written, so a later commit could succeed and yet refer to garbage. After a failed sync, or a panic
 // in a write, a File is poisoned: it refuses every write with vfs.ErrSyncFailed. A write that fails
-// before its sync, as on a full disk, has changed only free pages and may be repeated.
+// before its sync, as on a full disk, has changed only free pages and may be repeated. File.Open
+// evicts what an earlier process may have failed to sync.
 //
 // It does not create a file atomically. It takes an empty file for a new one, and refuses a file
 // whose creation it could not finish. File.Open tells these cases from the loss of content.

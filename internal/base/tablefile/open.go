@@ -21,6 +21,7 @@ const (
 	// A new file has newPages pages. Its first page states their number at the offset pageCountAt, and
 	// the first commit raises it.
 	newPages    = 4
+	pageSizeAt  = 24
 	pageCountAt = 56
 )
 
@@ -34,6 +35,7 @@ func (f *File) Open(load func(*Tx) error) error {
 	defer f.writing.Unlock()
 	// Views must not see the file before it has been checked.
 	opened := &File{Options: f.Options}
+	evictUnsynced(vfs.OS{}, f.Path)
 	err := opened.openDB()
 	if err == nil {
 		err = opened.View(func(tx *Tx) error {
@@ -54,6 +56,22 @@ func (f *File) Open(load func(*Tx) error) error {
 	}
 	_ = os.Remove(f.NextPath) // The next Replace reports a failure.
 	return f.adopt(opened)
+}
+
+// evictUnsynced evicts the pages that a failed sync may have left behind (see vfs.Evict): the meta pages, and
+// those beyond the size that the first of them states. Each page below that size was written by a commit that
+// succeeded, and a later one writes only to those that are free. Failures are left to openDB.
+func evictUnsynced(fsys vfs.FS, path string) {
+	file, err := fsys.Open(path)
+	if err != nil {
+		return
+	}
+	defer func() { _ = file.Close() }() // It was only read.
+	file.DontNeed(0, vfs.EvictionUnit)
+	var meta [pageCountAt + 8]byte
+	_, _ = file.ReadAt(meta[:], 0) // Zeros evict everything.
+	pageSize := int64(binary.NativeEndian.Uint32(meta[pageSizeAt:]))
+	vfs.Evict(file, max(0, pageSize*int64(binary.NativeEndian.Uint64(meta[pageCountAt:]))))
 }
 
 // openDB opens the database of a File that no other goroutine knows yet.

@@ -75,6 +75,7 @@ type inode struct {
 	before           map[int64][]byte // what the blocks that have changed since the last SyncData held then; nil is zeros
 	links, opens     int              // entries; files, mappings and locks: at zero of both the space is free
 	locked           bool
+	failed           map[int64]failedBlock // See FailWriteback.
 }
 
 func (i *inode) isDir() bool { return i.entries != nil }

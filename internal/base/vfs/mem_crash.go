@@ -136,6 +136,7 @@ func (c *crash) copyInode(ino *inode) (*inode, error) {
 	}
 	size := c.size(ino)
 	twin.modTime, twin.size, twin.syncedSize = ino.modTime, size, size
+	twin.failed = map[int64]failedBlock{}
 	now := make([]byte, memBlock)
 	for i := int64(0); i*memBlock < size; i++ {
 		before, changed := ino.before[i]
@@ -153,7 +154,14 @@ func (c *crash) copyInode(ino *inode) (*inode, error) {
 			return nil, err
 		}
 		left := now[:n]
-		if changed {
+		failed, hasFailed := ino.failed[i]
+		switch {
+		case hasFailed && c.mode == CrashKeep:
+			twin.failed[i] = failed
+		case hasFailed && (failed.unwritten || !changed):
+			left = make([]byte, n)
+			copy(left, failed.onDisk)
+		case changed:
 			left = make([]byte, n)
 			copy(left, before)
 			c.mix(now[:n], left)
@@ -199,25 +207,4 @@ func (c *crash) mix(now, before []byte) {
 			copy(to, from)
 		}
 	}
-}
-
-// LoseUnsynced undoes the writes to a file since its last sync, as Linux does when it evicts pages
-// whose writeback has failed. A Hook may call it.
-func (m *Mem) LoseUnsynced(path string) error {
-	f, err := m.disk.Open(path)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = f.Close() }()
-	m.disk.mu.Lock()
-	defer m.disk.mu.Unlock()
-	ino := f.(*memFile).ino
-	for i, before := range ino.before {
-		block := make([]byte, max(0, min(memBlock, ino.size-i*memBlock)))
-		copy(block, before)
-		if err := m.disk.data.write(block, ino.start+i*memBlock); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -3,6 +3,7 @@ package vfs
 import (
 	"io"
 	"io/fs"
+	"maps"
 
 	"golang.org/x/sys/unix"
 )
@@ -108,8 +109,7 @@ func (f *memFile) SyncData() error {
 	if err := f.checkLocked(0, 0); err != nil {
 		return pathError(OpSyncData, f.path, err)
 	}
-	clear(f.ino.before)
-	f.ino.syncedSize = f.ino.size
+	f.ino.markSynced()
 	return nil
 }
 
@@ -130,9 +130,6 @@ func (f *memFile) Map(size int64) (Mapping, error) {
 	f.ino.opens++
 	return &memMapping{mapping: m, disk: f.disk, ino: f.ino}, nil
 }
-
-// DontNeed does nothing: memory is the medium here.
-func (f *memFile) DontNeed(int64, int64) {}
 
 func (f *memFile) Close() error {
 	f.disk.mu.Lock()
@@ -181,8 +178,8 @@ func (d *memDisk) keepLocked(ino *inode, off, n int64) error {
 		if _, kept := ino.before[i]; kept {
 			continue
 		}
-		if !ino.written.has(i) {
-			ino.before[i] = nil
+		if failed, hasFailed := ino.failed[i]; hasFailed || !ino.written.has(i) {
+			ino.before[i] = failed.onDisk
 			continue
 		}
 		block := make([]byte, memBlock)
@@ -205,6 +202,7 @@ func (d *memDisk) truncateLocked(ino *inode, size int64) error {
 		gone := (size + memBlock - 1) / memBlock
 		d.used -= memBlock * ino.blocks.clearFrom(gone)
 		ino.written.clearFrom(gone)
+		maps.DeleteFunc(ino.failed, func(i int64, _ failedBlock) bool { return i >= gone })
 	}
 	ino.size = size
 	ino.modTime = d.clock.Now()

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
 )
 
 func TestMemLargeSparseFile(t *testing.T) {
@@ -348,5 +349,37 @@ func TestCrashCloneIsRepeatable(t *testing.T) {
 				t.Fatalf("%s differs", name)
 			}
 		}
+	}
+}
+
+func TestFailedWritebackLosesLaterWritesToNewBlocksUntilTheyAreEvicted(t *testing.T) {
+	const block = 4096
+	for evicts, want := range map[bool]string{false: "c\x00", true: "cc"} {
+		m := newMem()
+		must(t, m.WriteFileAtomic("/f", []byte("a")))
+		f, err := m.Open("/f")
+		must(t, errors.Join(err, f.Allocate(0, 2*block), f.SyncData()))
+		write := func(text string) {
+			for _, at := range []int64{0, block} {
+				_, err := f.WriteAt([]byte(text), at)
+				must(t, err)
+			}
+		}
+		after := func(mode CrashMode) string {
+			b, err := m.CrashClone(nil, CrashKeep).CrashClone(nil, mode).ReadFile("/f")
+			must(t, err)
+			return string([]byte{b[0], b[block]})
+		}
+		write("b")
+		must(t, errors.Join(m.FailWriteback("/f"), f.SyncData()))
+		check.Equal(t, "the cache", after(CrashKeep), "bb")
+		check.Equal(t, "the disk", after(CrashDrop), "a\x00")
+		if evicts {
+			Evict(f, block)
+			check.Equal(t, "the cache after the eviction", after(CrashKeep), "a\x00")
+		}
+		write("c")
+		must(t, f.SyncData())
+		check.Equal(t, "the disk after the next sync", after(CrashDrop), want)
 	}
 }

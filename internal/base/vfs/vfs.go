@@ -3,6 +3,7 @@
 //
 // It knows nothing of topics or messages. Formats: none of its own. It starts no goroutines. The contract is in vfs.go;
 // os.go is the machine, mem.go the disk of tests, mem_crash.go the power loss, faulty.go the injection of errors.
+// evict.go says what a failed sync leaves behind.
 package vfs
 
 import (
@@ -85,6 +86,7 @@ type File interface {
 	// the Close of its file.
 	Map(size int64) (Mapping, error)
 	// DontNeed tells the kernel that [off, off+n) may be dropped from the page cache (a cold read went over it).
+	// If n is 0, the range reaches the end of the file. Dirty and mapped pages stay.
 	DontNeed(off, n int64)
 	Close() error
 }

@@ -53,13 +53,15 @@ func (d *Files) Open(stateFile string, queueFileSize int64, keys *index.Config) 
 	var stateErr error
 	d.stateFile = stateFile
 	loading.Go(func() { stateErr = d.openState() })
-	queues := queue.Config{Dir: d.Path(layout.QueuesDir), FileSize: queueFileSize}
+	unclean := !d.Checkpoint.Last.Clean
+	queues := queue.Config{Dir: d.Path(layout.QueuesDir), FileSize: queueFileSize, Unclean: unclean}
 	summary := d.QueueSummary()
 	d.Queues, err = queue.OpenWithSummary(queues, d.FS, d.Logger, summary)
 	if err == nil {
 		err = d.noteUncheckedQueueEnds(summary)
 	}
 	if err == nil && keys != nil {
+		keys.Unclean = unclean
 		d.Index, err = index.Open(*keys, d.FS, d.Clock, d.Logger)
 	}
 	loading.Wait()

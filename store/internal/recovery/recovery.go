@@ -6,11 +6,13 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/internal/checkpoint"
 	"github.com/castor-mq/castor/store/internal/coldtier"
 	"github.com/castor-mq/castor/store/internal/derived"
+	"github.com/castor-mq/castor/store/internal/layout"
 	"github.com/castor-mq/castor/store/internal/logdir"
 	"github.com/castor-mq/castor/store/internal/repair"
 	"github.com/castor-mq/castor/store/internal/units"
@@ -57,6 +59,10 @@ type recoveryPlan struct {
 // Begin loads the checkpoint, and completes an interrupted StartOver. No file may be open yet.
 func (r *Recovery) Begin(folders *logdir.Set, stateFile string) error {
 	r.damage = map[int64]error{}
+	// A slot whose sync has failed must not pass for the durable one.
+	if err := vfs.EvictFile(r.FS, r.Path(layout.CheckpointFile), 0); layout.IgnoreMissing(err) != nil {
+		return err
+	}
 	err := r.Checkpoint.Load()
 	r.Fresh = errors.Is(err, checkpoint.ErrNone)
 	r.HandedOver = r.Fresh || r.Checkpoint.Last.Importing
