@@ -201,6 +201,7 @@ func (s *Store) recover(skipIndex bool) error {
 	if err := s.recovery.Finish(); err != nil {
 		return err
 	}
+	s.Log.EvictEnd()
 	s.log.Info("store open", zap.String("root", s.cfg.Root), zap.Int64("logMin", s.Log.Min()),
 		zap.Int64("logEnd", s.Log.End()), zap.Int64("bytesRead", read), zap.Duration("took", s.clk.Now().Sub(start)))
 	return nil
@@ -224,11 +225,12 @@ func (s *Store) openParts(skipIndex bool) (err error) {
 	}
 	s.Log, err = commitlog.Open(commitlog.Config{
 		Folders: s.folders, SegmentSize: s.cfg.SegmentSize, HotBytes: s.cfg.HotBytes,
-		NoMapping: s.cfg.NoMapping, ZeroAhead: s.cfg.SyncFlush, Seal: !s.cfg.unsealed,
+		NoMapping: s.cfg.NoMapping, Seal: !s.cfg.unsealed,
 	}, s.dir.FS, s.clk, s.log)
 	if err != nil {
 		return err
 	}
+	s.Log.SetZeroAhead(s.cfg.SyncFlush)
 	s.tracked.Log = s.Log
 	var keys *index.Config
 	if !skipIndex {

@@ -266,6 +266,7 @@ func (s *Store) Reconfigure(c Config) error {
 		}
 	}
 	s.setLive(c)
+	s.Log.SetZeroAhead(c.SyncFlush)
 	s.Index.SetEnabled(c.Index)
 	s.Advance() // who waited for a flush need not any more
 	return nil

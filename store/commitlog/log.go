@@ -100,8 +100,6 @@ type Config struct {
 	ReadAheadBytes int64
 	// CacheBytes is how far behind the end those ranges may stay in the page cache afterwards. 0 means half the memory.
 	CacheBytes int64
-	// ZeroAhead writes zeros ahead of the append position, so that a sync has no file metadata to write. For SYNC_FLUSH.
-	ZeroAhead bool
 	// NoMapping reads hot ranges with pread too. A page fault that waits for the disk would delay the
 	// garbage collector, and with it the whole process.
 	NoMapping bool
@@ -116,6 +114,7 @@ type Log struct {
 	generation atomic.Uint64 // counts changes of mode, under mu; see Fence
 
 	randomReads atomic.Bool // see SetReadAhead
+	zeroing     atomic.Bool // see SetZeroAhead
 	ahead       readAhead
 
 	cfg Config

@@ -37,7 +37,7 @@ func (l *Log) RunPrepare(ctx context.Context) error {
 // Prepare makes one pass of RunPrepare.
 func (l *Log) Prepare() {
 	l.ensureSpare()
-	if l.cfg.ZeroAhead {
+	if l.zeroing.Load() {
 		l.zeroAhead()
 	}
 	l.unmapCold()

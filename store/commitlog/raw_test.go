@@ -431,7 +431,7 @@ func TestTruncateAmongOthers(t *testing.T) {
 	master, mfs := newLog(t, TakesOwn)
 	offsets := fillRandom(t, master, rng, 400)
 	l, fs := newLog(t, TakesRaw)
-	l.cfg.ZeroAhead = true
+	l.SetZeroAhead(true)
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
 	for _, f := range []func(){

@@ -189,7 +189,7 @@ func (l *Log) tornAt(end, limit int64, deep bool) torn {
 		return t
 	}
 	t.seg = l.segmentOf(end)
-	reach := t.seg.end
+	reach := max(end, t.seg.dataEnd())
 	if !deep {
 		var size [4]byte
 		_, _ = t.seg.file.ReadAt(size[:], end-t.seg.base)
@@ -270,7 +270,7 @@ func (l *Log) searchRecord(offset int64) int64 {
 	}
 	const step, overlap = 1 << 20, 64
 	buf := make([]byte, step+overlap)
-	for pos := offset; pos < s.end; pos += step {
+	for pos, end := offset, s.dataEnd(); pos < end; pos += step {
 		n, _ := s.file.ReadAt(buf[:min(int64(len(buf)), s.end-pos)], pos-s.base)
 		for i := 0; i+4 < n; i++ {
 			k := bytes.IndexByte(buf[i:n], 0xDA)

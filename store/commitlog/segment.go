@@ -14,6 +14,7 @@ type segment struct {
 	base, end int64 // The range of log offsets.
 	path      string
 	file      vfs.File
+	inPlace   bool // See vfs.OverwritesInPlace. Elsewhere, zeros ahead of the end save nothing.
 
 	randomReads atomic.Bool // read-ahead is off for file
 	windows     []window    // see readahead.go
@@ -29,7 +30,7 @@ const closing = int64(1) << 62
 
 // newSegment returns a segment that is not mapped.
 func (l *Log) newSegment(file vfs.File, path string, base int64) *segment {
-	s := &segment{base: base, end: base + l.cfg.SegmentSize, path: path, file: file}
+	s := &segment{base: base, end: base + l.cfg.SegmentSize, path: path, file: file, inPlace: vfs.OverwritesInPlace(file)}
 	s.windows = make([]window, (l.cfg.SegmentSize-1)/windowSize+1)
 	s.pins.Store(closing)
 	return s
@@ -41,6 +42,9 @@ func closeAll(segs []*segment) (err error) {
 	}
 	return err
 }
+
+// dataEnd returns a log offset from which the segment holds only zeros.
+func (s *segment) dataEnd() int64 { return s.base + vfs.DataEnd(s.file, s.end-s.base) }
 
 // mapIt maps the segment. It must not be mapped.
 func (s *segment) mapIt() error {

@@ -8,10 +8,29 @@ const largeSync = 96 << 10
 
 var zeros [256 << 10]byte
 
+// SetZeroAhead says whether the preparer writes zeros ahead of the end, so that a sync has no file
+// metadata to write. That pays if appends wait for syncs. It is off by default.
+func (l *Log) SetZeroAhead(on bool) {
+	if wasOn := l.zeroing.Swap(on); on && !wasOn {
+		l.wantPrep.Send()
+	}
+}
+
+// EvictEnd follows the reads of a start, whose read-ahead has put large folios behind the end. See loadNext.
+func (l *Log) EvictEnd() {
+	if end, s := l.End(), l.segmentOf(l.End()); s != nil {
+		vfs.Evict(s.file, end-s.base)
+	}
+}
+
 // recordSyncSize adds a sync of n bytes to the moving average. The caller holds flushing.
 func (l *Log) recordSyncSize(n int64) {
 	average := l.syncSize.Load()
-	l.syncSize.Store(average + (n-average)/16)
+	next := average + (n-average)/16
+	l.syncSize.Store(next)
+	if next < largeSync && average >= largeSync { // Small appends would take long to wake the preparer.
+		l.wantPrep.Send()
+	}
 }
 
 // zeroAhead writes zeros over the window after the end, unless syncs are large. This turns reserved
@@ -37,7 +56,7 @@ func (l *Log) loadNext() {
 // nextZerosLocked returns the next range to zero, if n is positive. The caller holds writing.
 func (l *Log) nextZerosLocked() (s *segment, at, n int64) {
 	end := l.Appended()
-	if s = l.segmentOf(end); s == nil {
+	if s = l.segmentOf(end); s == nil || !s.inPlace {
 		return nil, 0, 0
 	}
 	at = max(l.zeroed, end)

@@ -866,7 +866,7 @@ var lockers = map[string][]string{
 		"CrashClone",
 	},
 	"internal/base/vfs/mem_file.go": {
-		"Allocate", "Close", "Map", "ReadAt", "Size", "SyncData", "Truncate", "WriteAt",
+		"Allocate", "Close", "Map", "ReadAt", "Size", "SyncData", "Truncate", "WriteAt", "dataEnd",
 	},
 	"internal/base/vfs/mem_writeback.go": {
 		"DontNeed", "FailWriteback",

@@ -13,20 +13,13 @@ func Displaced(fsys FS, path string, f File) bool {
 	if err != nil {
 		return errors.Is(err, fs.ErrNotExist)
 	}
-	for {
-		switch file := f.(type) {
-		case *faultyFile:
-			f = file.file
-		case unsyncedFile:
-			f = file.File
-		case *memFile:
-			info, inMemory := named.(memInfo)
-			return inMemory && info.ino != file.ino
-		case *osFile:
-			open, err := file.f.Stat()
-			return err == nil && !os.SameFile(open, named)
-		default:
-			return false
-		}
+	switch file := unwrap(f).(type) {
+	case *memFile:
+		info, inMemory := named.(memInfo)
+		return inMemory && info.ino != file.ino
+	case *osFile:
+		open, err := file.f.Stat()
+		return err == nil && !os.SameFile(open, named)
 	}
+	return false
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/bits"
 	"os"
+	"slices"
 
 	"golang.org/x/sys/unix"
 )
@@ -63,6 +64,16 @@ func (b *blockSet) set(i int64) {
 		*b = append(*b, make([]uint64, need)...)
 	}
 	(*b)[i/64] |= 1 << (i % 64)
+}
+
+// end returns one more than the highest index, or 0.
+func (b blockSet) end() int64 {
+	for i, word := range slices.Backward(b) {
+		if word != 0 {
+			return int64(64*i + bits.Len64(word))
+		}
+	}
+	return 0
 }
 
 // clearFrom removes i and all above and returns how many were in the set.

@@ -80,6 +80,13 @@ func (f *memFile) Size() (int64, error) {
 	return f.ino.size, nil
 }
 
+// dataEnd returns the end of the last block that was written.
+func (f *memFile) dataEnd() int64 {
+	f.disk.mu.RLock()
+	defer f.disk.mu.RUnlock()
+	return f.ino.written.end() * memBlock
+}
+
 func (f *memFile) Truncate(size int64) error {
 	f.disk.mu.Lock()
 	defer f.disk.mu.Unlock()

@@ -70,21 +70,3 @@ func (t *Tree) Close() {
 		t.dir = nil
 	}
 }
-
-// DataEnd returns an offset from which a sparse file of the given size holds only zeros. It returns
-// size if the system cannot tell. Reading a hole instead would fill the page cache with zeros.
-func DataEnd(f File, size int64) int64 {
-	end := size
-	if o, direct := f.(*osFile); direct {
-		_ = withFd(o.f, func(fd int) error {
-			hole, err := unix.Seek(fd, 0, unix.SEEK_HOLE)
-			if err == nil {
-				if _, err = unix.Seek(fd, hole, unix.SEEK_DATA); err == unix.ENXIO {
-					end = min(hole, size)
-				}
-			}
-			return err
-		})
-	}
-	return end
-}

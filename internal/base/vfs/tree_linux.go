@@ -11,8 +11,7 @@ import (
 // systems, and since Linux 5.8, which reports writeback errors.
 func syncFileSystem(fd int) error {
 	var system unix.Utsname
-	var st unix.Statfs_t
-	if err := errors.Join(unix.Uname(&system), unix.Fstatfs(fd, &st)); err != nil {
+	if err := errors.Join(unix.Uname(&system), requireExt4OrXFS(fd)); err != nil {
 		return err
 	}
 	var major, minor int
@@ -21,8 +20,17 @@ func syncFileSystem(fd int) error {
 	if err != nil || major < 5 || earlyVersion5 {
 		return errors.ErrUnsupported
 	}
+	return unix.Syncfs(fd)
+}
+
+// requireExt4OrXFS fails for a file on any other file system.
+func requireExt4OrXFS(fd int) error {
+	var st unix.Statfs_t
+	if err := unix.Fstatfs(fd, &st); err != nil {
+		return err
+	}
 	if st.Type != unix.EXT4_SUPER_MAGIC && st.Type != unix.XFS_SUPER_MAGIC {
 		return errors.ErrUnsupported
 	}
-	return unix.Syncfs(fd)
+	return nil
 }
