@@ -143,6 +143,7 @@ func TestManifestIsNotBelievedWithoutItsChecksum(t *testing.T) {
 	cfg := testConfig(t.TempDir(), false)
 	cfg.Projections = []projection.Projection{idle{projection.InMemory("idle", &offsetList{})}}
 	s := openStore(t, cfg, vfs.Unsynced{})
+	check.NoError(t, s.RaiseLevel(format.Current)) // Below the level of the projection, nothing would be missed.
 	s.fill(100, rand.New(rand.NewPCG(1, 1)), new([]stored))
 	s.forceRetention()
 	s.stop()
