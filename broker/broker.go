@@ -20,6 +20,7 @@
 package broker
 
 import (
+	"context"
 	"errors"
 	"net"
 	"net/netip"
@@ -30,6 +31,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/access"
 	"github.com/castor-mq/castor/broker/internal/metadata/registrar"
 	"github.com/castor-mq/castor/broker/internal/observe/metrics"
+	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/broker/internal/replication/settings"
 	"github.com/castor-mq/castor/broker/internal/rpc"
 	"github.com/castor-mq/castor/broker/internal/transfer/retire"
@@ -106,6 +108,16 @@ func New(cfg *conf.Broker, o Options) (*Broker, error) {
 	return b, nil
 }
 
+// openStore leaves an old store as it is while its group runs the release that has written it.
+func (b *Broker) openStore(cfg store.Config) (*store.Store, error) {
+	if store.IsOld(cfg, b.fs) {
+		if err := ha.RefuseOldReplicas(context.Background(), b.client, b.discovery.Config()); err != nil {
+			return nil, err
+		}
+	}
+	return store.Open(cfg, b.fs, b.clk, b.log.Named("store"))
+}
+
 func (b *Broker) open(cfg *conf.Broker, ports remoting.Ports, objects objstore.Store) error {
 	b.derived = newDerivedState(cfg)
 	storeConfig, err := b.derived.storeConfig(cfg)
@@ -150,7 +162,7 @@ func (b *Broker) open(cfg *conf.Broker, ports remoting.Ports, objects objstore.S
 	b.client = b.tls.NewClient(nil)
 	b.client.SignWith(b.access.Sign)
 	rpc.LimitFrames(b.client, b.conf.Load)
-	if b.store, err = store.Open(storeConfig, b.fs, b.clk, b.log.Named("store")); err != nil {
+	if b.store, err = b.openStore(storeConfig); err != nil {
 		b.client.Close()
 		return err
 	}

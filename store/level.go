@@ -5,6 +5,7 @@ import (
 
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/format"
+	"github.com/castor-mq/castor/store/internal/checkpoint"
 )
 
 // Level returns the highest format level of which the store may hold data. It is at least
@@ -15,6 +16,14 @@ func (s *Store) Level() format.Level { return s.dir.Level() }
 // data is written. It costs one atomic load if the store has reached the level, and syncs a file
 // otherwise. In a replica group, the level must be one that the group has reached.
 func (s *Store) RaiseLevel(level format.Level) error { return s.dir.RaiseLevel(level) }
+
+// IsOld reports whether an earlier release has left a store below format.Oldest, which Open would raise.
+// It changes nothing.
+func IsOld(cfg Config, fsys vfs.FS) bool {
+	dir := cfg.closedDir(fsys)
+	last, err := checkpoint.Read(dir)
+	return err == nil && dir.LoadLevel(last.Level) == nil && dir.Level() < format.Oldest
+}
 
 // rise takes a recovered store to a level at which it can serve. fromJava says that a Java broker has
 // written it last, so there is no earlier release to which its group could return.

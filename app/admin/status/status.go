@@ -255,8 +255,12 @@ func (s *survey) assess() *Status {
 		st.Problems = append(st.Problems, g.protectionProblems()...)
 		st.Problems = append(st.Problems, g.soleZoneProblems()...)
 		st.Differences = append(st.Differences, g.differingReplicas()...)
-		if master := g.master(); master != nil && master.UpgradeUnfinished {
-			st.UnfinishedUpgrades = append(st.UnfinishedUpgrades, name)
+		if master := g.master(); master != nil {
+			if err := master.State.CheckLevel(name); err != nil {
+				st.Problems = append(st.Problems, reasonf("%v", err))
+			} else if master.UpgradeUnfinished {
+				st.UnfinishedUpgrades = append(st.UnfinishedUpgrades, name)
+			}
 		}
 		st.Groups = append(st.Groups, g)
 	}

@@ -131,6 +131,9 @@ func checkGroupWithout(g status.GroupStatus, host string) error {
 	case !master.State.IsCastor:
 		return fmt.Errorf("the master of %s runs Apache RocketMQ, which cannot mark a host as drained", g.Name)
 	}
+	if err := master.State.CheckLevel("the broker group " + g.Name); err != nil {
+		return err
+	}
 	left := int64(0)
 	zones := map[string]bool{}
 	for _, r := range g.Replicas {

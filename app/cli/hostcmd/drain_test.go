@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/castor-mq/castor/app/admin/status"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
@@ -17,7 +18,7 @@ func healthy() view {
 	}}
 	for _, h := range []string{"a", "b", "c"} {
 		r := status.ReplicaStatus{Addr: h + ":3", Master: h == "a", InSync: new(true)}
-		r.State.IsCastor = true
+		r.State.IsCastor, r.State.FormatLevel.V = true, int64(format.Oldest)
 		r.State.Table, r.State.Config = adminext.StatusTable{"minInSyncReplicas": "2"}, adminext.StatusTable{}
 		v.Groups[0].Replicas = append(v.Groups[0].Replicas, r)
 		v.NameServers = append(v.NameServers, status.NameServerStatus{Addr: h + ":1"})
@@ -38,6 +39,7 @@ func TestChecksOfAHost(t *testing.T) {
 		check  func(view) error
 		want   string
 	}{
+		{func(_ view, r replicas) { r[0].State.FormatLevel.V-- }, spare, "stop all servers"},
 		{func(view, replicas) {}, spare, "<nil>"},
 		{func(_ view, r replicas) { r[1].Error = "down" }, spare, "<nil>"},
 		{func(_ view, r replicas) { r[0].State.Config[drainedKey] = "B" }, spare, "<nil>"},

@@ -34,3 +34,12 @@ const (
 	// master by heartbeats, as that product does. It is missing if there are none.
 	HeartbeatElectionKey = "heartbeatElection"
 )
+
+// CheckLevel returns an error that wraps format.ErrOldPeer if the named broker is Castor's, and serves
+// below format.Oldest.
+func (s *BrokerStatus) CheckLevel(name string) error {
+	if !s.IsCastor {
+		return nil
+	}
+	return format.Level(s.FormatLevel.V).CheckPeer(name)
+}

@@ -100,6 +100,27 @@ func TestOlderPeersAreRefusedWithAdvice(t *testing.T) {
 	c.checkAndFinish(current, state)
 }
 
+// The operator tries an upgrade under load, although the cluster is too old for that.
+func TestServerBesideAnOlderClusterChangesNothing(t *testing.T) {
+	long(t)
+	r := release(t, "0.6.0")
+	old, current := build(t, r), testcluster.Binary(t)
+	c, _ := startFullCluster(t, r)
+	advice := format.ErrOldPeer.Error()
+	for _, command := range []string{"status", "host drain 127.0.0.1"} {
+		if out, err := c.tool(current, command); err == nil || !strings.Contains(string(out), advice) {
+			t.Errorf("castor %s: %v\n%s", command, err, out)
+		}
+	}
+	broker := except(c.brokers, c.awaitInSync())[0]
+	stopWithKeeper(broker, syscall.SIGTERM)
+	broker.Launch(current).AwaitLog(advice, 1)
+	stopWithKeeper(broker, syscall.SIGKILL)
+	check.Equal(t, "the level of its store", storedLevel(broker), r.Level)
+	broker.Launch(old)
+	c.awaitInSync()
+}
+
 // election describes the master epoch and the replicas that the controllers know.
 func (c *cluster) election() string {
 	return fmt.Sprint(olddata.AskControllers(c.Client, []string{c.leader().Addr}))
