@@ -246,9 +246,10 @@ func AppendProperty(dst []byte, key, value string) []byte {
 // meantPunctuation escapes what a reader would take for a comment, or for quotes around a value.
 var meantPunctuation = strings.NewReplacer(`"`, `\u0022`, "#", `\u0023`, "'", `\u0027`)
 
-// appendValue writes a password that looks like a mistake so that it is seen to be meant.
+// appendValue writes a password that looks like a mistake, or a value that looks as if it had a comment, so
+// that it is seen to be meant.
 func appendValue(dst []byte, key, value string) []byte {
-	if IsSecret(key) && typed.SecretSuspicion(value) != "" {
+	if IsSecret(key) && typed.SecretSuspicion(value) != "" || strings.Contains(value, " #") {
 		return append(dst, meantPunctuation.Replace(string(appendEscaped(nil, value, false)))...)
 	}
 	return appendEscaped(dst, value, false)

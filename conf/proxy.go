@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"unicode/utf8"
 
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/base/vfs"
@@ -190,6 +191,9 @@ func (v *jsonValue) UnmarshalFastJSON(raw []byte) error {
 
 // jsonFile sets the keys of a file that holds one JSON object. A null leaves the default.
 func (l *loader) jsonFile(path string, text []byte) error {
+	if !utf8.Valid(text) {
+		return fmt.Errorf("%s is not UTF-8; save it so", path)
+	}
 	var members map[string]*jsonValue
 	if err := fastjson.Unmarshal(text, &members); err != nil {
 		return fmt.Errorf("%s is not a JSON object: %w", path, err)

@@ -36,3 +36,10 @@ func TestKeysOfApachesProxyAreNotUnknown(t *testing.T) {
 		check.Equal(t, key, report.Findings[0].Kind, want)
 	}
 }
+
+func TestProxyFileInLatin1IsRefused(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "rmq-proxy.json")
+	check.NoError(t, os.WriteFile(path, []byte("{\"rocketMQClusterName\": \"Gr\xf6\xdfe\"}"), 0o600))
+	_, _, err := Load[Proxy](path, nil, nil)
+	check.Equal(t, "the error", fmt.Sprint(err), "configuration file: "+path+" is not UTF-8; save it so")
+}

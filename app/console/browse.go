@@ -173,7 +173,7 @@ func browseMessages(r *request) error {
 	}
 	r.warn(err)
 	if _, err := cli.ParseTags(r.text("tag")); err != nil {
-		r.notify(caution, "Check the tag filter.", r.sentence(err.Error()))
+		return r.errorf("%s", r.sentence(err.Error()))
 	}
 	filters := []any{
 		"topic", topic, "queue", r.text("queue"), "tag", r.text("tag"), "text", r.raw("text"), "where", r.text("where"),

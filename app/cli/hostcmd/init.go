@@ -83,8 +83,8 @@ func parseInit(args []string) (o initOptions, err error) {
 	})
 	cli.MapFlag(fs, "set", "a further setting of all hosts, as `key=value`", func(s string) error {
 		key, value, ok := strings.Cut(s, "=")
-		if !ok || key == "" || key == "host" || key == "hosts" || key == "sites" {
-			return errors.New("want key=value, for any setting but host, hosts and sites")
+		if !ok || slices.Contains([]string{"", "host", "hosts", "sites", "brokerIP2", "broker.brokerIP2"}, key) {
+			return errors.New("want key=value, for any setting but host, hosts, sites and brokerIP2")
 		}
 		o.settings[key] = value
 		return nil

@@ -1,6 +1,7 @@
 package hostcmd
 
 import (
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -262,6 +263,7 @@ func TestHostsKeepDifferentPriorities(t *testing.T) {
 func TestInitRefusesWhatWouldBeMisread(t *testing.T) {
 	for line, want := range map[string]string{
 		"a b c -set brokerIP1=a":          "the server derives",
+		"a b c -set brokerIP2=a":          "any setting but",
 		"a -set namesrvAddr=old:9876":     "the server derives",
 		`a -set brokerClusterName="Shop"`: "quotes are part",
 		"a b c -set addedHosts=d":         "not one of hosts",
@@ -269,6 +271,13 @@ func TestInitRefusesWhatWouldBeMisread(t *testing.T) {
 		newFolder(t).refuses(line, want)
 	}
 	check.Equal(t, "warnings", strings.Count(newFolder(t).init("a -set fileReservedTime=7d"), "Warning"), 0)
+}
+
+func TestInitTakesAValueWithAHashSign(t *testing.T) {
+	f := newFolder(t)
+	env := cli.Env{Stdout: io.Discard, Stderr: io.Discard, Getenv: f.getenv}
+	check.NoError(t, InitCommand(env).Run(t.Context(), []string{"a", "-set", "console.label=Team #1", "-dir", f.dir}))
+	f.has(f.read("a/castor.conf"), `console.label=Team \u00231`)
 }
 
 func (f folder) write(name, text string) {

@@ -50,7 +50,7 @@ func TestInitRefusesSitesThatCannotKeepThePromise(t *testing.T) {
 		"a@e b@w":                     "two hosts",
 		"a b c -promise first-site":   "needs two sites",
 		"a@e b@e c@w -promise east":   "-promise must be",
-		"a@e b@e c@w -set sites=a@w,": "but host, hosts and sites",
+		"a@e b@e c@w -set sites=a@w,": "but host, hosts, sites",
 	} {
 		f.refuses(line, want)
 	}

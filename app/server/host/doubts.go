@@ -13,7 +13,7 @@ import (
 
 // derivedFrom has the keys by which the parts find each other, and the setting from which the server derives each.
 var derivedFrom = map[string]string{
-	"brokerIP1": "host", "brokerIP2": "host", "controllerDLegerSelfId": "host",
+	"brokerIP1": "host", "controllerDLegerSelfId": "host",
 	"namesrvAddr": "hosts", "enableControllerMode": "hosts", "controllerAddr": "hosts",
 	"controllerDLegerPeers": "hosts",
 }
