@@ -611,8 +611,8 @@ func TestSickMaster(t *testing.T) {
 	mustApply(t, s, &Elect{Name: testGroup, Trigger: ByBroker, Broker: 1, Alive: map[int64]Vitals{1: {}}})
 	g := s.Group(testGroup)
 	mustApply(t, s, &AlterSyncStateSet{Name: testGroup, Master: 1, MasterEpoch: g.MasterEpoch, SyncStateSetEpoch: g.SyncStateSetEpoch, SyncStateSet: []int64{1, 2, 3}, Alive: []int64{1, 2, 3}})
-	relief := func() int64 {
-		for _, e := range Relief(s, l, now) {
+	successor := func() int64 {
+		for _, e := range relief(s, l, now, nil) {
 			return e.Broker
 		}
 		return noMaster
@@ -623,31 +623,31 @@ func TestSickMaster(t *testing.T) {
 			hear(sick...)
 		}
 	}
-	if to := relief(); to != noMaster {
+	if to := successor(); to != noMaster {
 		t.Errorf("a healthy master is to hand over to %d", to)
 	}
 	hear(1)
-	if to := relief(); to != noMaster {
+	if to := successor(); to != noMaster {
 		t.Errorf("a master that has just become sick is to hand over to %d", to)
 	}
 	pass(1)
-	if to := relief(); to != 2 {
+	if to := successor(); to != 2 {
 		t.Errorf("the sick master is to hand over to %d", to)
 	}
 	pass(1, 2)
-	if to := relief(); to != 3 {
+	if to := successor(); to != 3 {
 		t.Errorf("the sick master is to hand over to %d", to)
 	}
-	e := Relief(s, l, now)[0]
+	e := relief(s, l, now, nil)[0]
 	if g := mustApply(t, s, e).Group; g.Master != 3 || !slices.Equal(g.SyncStateSet, []int64{3}) {
 		t.Errorf("master %d, set %v", g.Master, g.SyncStateSet)
 	}
 	pass(1, 2, 3)
-	if to := relief(); to != noMaster {
+	if to := successor(); to != noMaster {
 		t.Errorf("a sick master is to hand over to sick replica %d", to)
 	}
 	pass()
-	if to := relief(); to != noMaster {
+	if to := successor(); to != noMaster {
 		t.Errorf("a master that is well again is to hand over to %d", to)
 	}
 	alter := func(set ...int64) {
@@ -680,11 +680,11 @@ func TestSickMaster(t *testing.T) {
 	hear(1)
 	now = now.Add(200 * time.Millisecond)
 	hear(1)
-	if to := relief(); to != noMaster {
+	if to := successor(); to != noMaster {
 		t.Errorf("a master that waited for replicas is to hand over to %d, which has just come back", to)
 	}
 	pass(1)
-	due := Relief(s, l, now)
+	due := relief(s, l, now, nil)
 	if len(due) != 1 || due[0].Broker != 2 {
 		t.Fatalf("%d masters are to be replaced", len(due))
 	}
@@ -696,14 +696,14 @@ func TestSickMaster(t *testing.T) {
 	}
 	alter(2, 3)
 	pass(1, 2)
-	if to := relief(); to != noMaster {
+	if to := successor(); to != noMaster {
 		t.Errorf("one replica is not enough, and %d was to be master", to)
 	}
 
 	// It took them out of the set one after the other: the last one is elected, and has the first one back.
 	alter(2)
 	pass(2)
-	if to := relief(); to != 3 {
+	if to := successor(); to != 3 {
 		t.Errorf("the master is to hand over to %d, want the one that left the set last", to)
 	}
 }

@@ -72,11 +72,6 @@ func (r recess) next(epoch int32, now time.Time) recess {
 	return recess{now, min(2*r.Duration, longestRecess), epoch}
 }
 
-// Relief returns the elections that replace live but sick masters by healthy members. A master is
-// replaced only if enough other replicas are healthy to confirm records without it. Those need not
-// be in sync yet.
-func Relief(s *State, l *Liveness, now time.Time) []*Elect { return relief(s, l, now, nil) }
-
 // failures holds the masters of a group that were relieved one after the other, each sick from its
 // election on. A broken link between two sites has that effect, and no election mends it.
 type failures struct {
@@ -102,6 +97,9 @@ func (f failures) next(g *Group, l *Liveness, now time.Time) failures {
 	return failures{append(slices.Clone(f.current(g, l, now)), g.Master), g.MasterEpoch, now}
 }
 
+// relief returns the elections that replace live but sick masters by healthy members. A master is
+// replaced only if enough other replicas are healthy to confirm records without it. Those need not
+// be in sync yet.
 func relief(s *State, l *Liveness, now time.Time, failed map[string]failures) []*Elect {
 	var out []*Elect
 	for name, g := range s.groups {

@@ -407,7 +407,7 @@ func TestReliefStaysAmongTheReplicasThatTheMasterReaches(t *testing.T) {
 			s.table.Step(&Heartbeat{Broker{testGroup, id}, &Vitals{Sick: id == 1, MaxOffset: id}, 0, id}, s.now)
 		}
 	}
-	if due := Relief(s.state, s.table, s.now); len(due) != 1 || due[0].Broker != 2 {
+	if due := relief(s.state, s.table, s.now, nil); len(due) != 1 || due[0].Broker != 2 {
 		t.Errorf("%+v", due)
 	}
 }

@@ -108,7 +108,7 @@ func TestSyncInPlace(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.SetArrivals(onlyClient(alone))
+		s.AddArrivals(onlyClient(alone))
 		s.Advance() // learns of the client
 		if err := s.Propose(nil, state.DelayOffsetPut(1, 1)); err != nil {
 			t.Fatal(err)

@@ -389,20 +389,11 @@ func (s *Store) OffsetByTime(q *queue.Queue, ms int64, b Boundary) (int64, error
 // EarliestTime is the store time of the queue's first message, -1 if it has none.
 func (s *Store) EarliestTime(q *queue.Queue) int64 {
 	s.SettleMin(q)
-	return s.timeOf(q, func(low int64) int64 { return low })
-}
-
-// LatestTime is the store time of the queue's last message, -1 if it has none.
-func (s *Store) LatestTime(q *queue.Queue) int64 {
-	return s.timeOf(q, func(int64) int64 { return q.Max() - 1 })
-}
-
-func (s *Store) timeOf(q *queue.Queue, at func(low int64) int64) int64 {
 	low, _ := s.MinOffset(q)
 	if q == nil || low >= q.Max() {
 		return -1
 	}
-	return s.TimeAt(q, at(low))
+	return s.TimeAt(q, low)
 }
 
 // TimeAt is the store time of one message, -1 if it is gone. While cold storage is unavailable, the

@@ -136,7 +136,7 @@ func TestSearchByTimeTakesADamagedRecordFromAPeer(t *testing.T) {
 	s.Integrity.SetPeers(func(_ context.Context, at int64, _ int) ([]byte, error) { return log[at:], nil })
 	const storeTimeAt = 56
 	flip(t, fs, s.cfg, middle+storeTimeAt)
-	check.Equal(t, "offset", check.Must(s.OffsetByTime(q, s.LatestTime(q)+1, Lower)), 3)
+	check.Equal(t, "offset", check.Must(s.OffsetByTime(q, s.TimeAt(q, q.Max()-1)+1, Lower)), 3)
 }
 
 func TestUnitMustLeadToItsOwnRecord(t *testing.T) {

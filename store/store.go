@@ -289,9 +289,6 @@ func (s *Store) setLive(c Config) {
 // Stats returns the counters.
 func (s *Store) Stats() *Stats { return &s.stats }
 
-// SetArrivals says who is told of arriving messages. Call it before Run.
-func (s *Store) SetArrivals(a Arrivals) { s.arrivals = a }
-
 // SetApplied says who is told that the state has changed. f runs on whoever advances and must not block. Call it before Run.
 func (s *Store) SetApplied(f func()) { s.onApply = f }
 

@@ -6,7 +6,7 @@ import (
 )
 
 // AddArrivals subscribes a to arriving messages, after the earlier subscribers. A client counts as
-// alone if any subscriber's BatchEnd says so. Call it before Run; SetArrivals replaces all of them.
+// alone if any subscriber's BatchEnd says so. Call it before Run.
 func (s *Store) AddArrivals(a Arrivals) {
 	if s.arrivals != nil {
 		a = &arrivalsPair{s.arrivals, a}

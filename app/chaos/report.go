@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/castor-mq/castor/app/chaos/workload"
+	"github.com/castor-mq/castor/internal/base/printable"
 )
 
 // printf writes to the report. A failed write does not end the run.
@@ -131,8 +133,7 @@ func (r *runner) reportExternal(ctx context.Context) error {
 }
 
 func (r *runner) printTable(title string, readings map[string][]reading) {
-	const format = "%-66s %6v %28s %7v\n"
-	printf(r.out, "\n"+format, title, "rounds", "ms without ack p50/p99/max", "failed")
+	table := printable.Table{{title, "rounds", "ms without ack p50/p99/max", "failed"}}
 	for _, f := range r.faults {
 		var gaps []int64
 		failed := 0
@@ -143,8 +144,8 @@ func (r *runner) printTable(title string, readings map[string][]reading) {
 		if n := len(gaps); n > 0 {
 			slices.Sort(gaps)
 			percentiles := fmt.Sprintf("%d / %d / %d", gaps[n/2], gaps[n*99/100], gaps[n-1])
-			printf(r.out, format, f.description, n, percentiles, failed)
+			table.Add(f.description, strconv.Itoa(n), percentiles, strconv.Itoa(failed))
 		}
 	}
-	printf(r.out, "\n")
+	printf(r.out, "\n%v\n", table)
 }

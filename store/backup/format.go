@@ -16,6 +16,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/format"
 )
 
@@ -51,8 +52,8 @@ func (m Manifest) Size() int64 { return m.SnapshotSize + m.LogEnd - m.LogStart }
 
 // String summarizes the backup for an operator.
 func (m Manifest) String() string {
-	return fmt.Sprintf("%q of cluster %q at confirm offset %d (%.1f MiB, taken %s)",
-		m.BrokerName, m.Cluster, m.LogEnd, float64(m.Size())/(1<<20), m.Created.Format(time.RFC3339))
+	return fmt.Sprintf("%q of cluster %q at confirm offset %d (%s, taken %s)",
+		m.BrokerName, m.Cluster, m.LogEnd, printable.Size(m.Size()), m.Created.Format(time.RFC3339))
 }
 
 // Progress is called with the number of bytes processed so far. An error cancels the operation.

@@ -144,14 +144,6 @@ func (t *Tables) Filter(topic, group string) (*Filter, bool) {
 	return getRow(&t.filters, key{first: topic, second: group})
 }
 
-// FiltersOfTopic returns the filters for a topic by group.
-func (t *Tables) FiltersOfTopic(topic string) []*Filter {
-	if topic == "" {
-		return nil
-	}
-	return slices.DeleteFunc(list(&t.filters, topic, "", valueOf), isNote)
-}
-
 // FiltersOfGroup returns a group's filters by topic.
 func (t *Tables) FiltersOfGroup(group string) []*Filter {
 	if group == "" {

@@ -62,8 +62,6 @@ func TestLookups(t *testing.T) {
 	equal(t, "request mode", []any{mode, ok}, []any{requestMode("T", "G"), true})
 	f, ok := tables.Filter("T", "G")
 	equal(t, "filter", []any{f, ok}, []any{filter("T", "G"), true})
-	equal(t, "filters of the topic", tables.FiltersOfTopic("T"), []*Filter{filter("T", "G")})
-	equal(t, "filters of another topic", len(tables.FiltersOfTopic("U"))+len(tables.FiltersOfTopic("")), 0)
 	equal(t, "forbidden", []int32{tables.Forbidden("G", "T"), tables.Forbidden("G", "U")}, []int32{4, 0})
 	before, ok := tables.DeletedBefore("T")
 	equal(t, "deleted before", []any{before, ok}, []any{int64(1 << 33), true})

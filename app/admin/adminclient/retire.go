@@ -29,14 +29,12 @@ func (c *Client) PreviewRetirement(
 	return cluster.Body[adminext.RetirementReport](c.Call(ctx, addr, req))
 }
 
-// EachLightQueue calls f for the LMQs and lite topics of a broker. An earlier release lists none.
+// EachLightQueue calls f for the LMQs and lite topics of a broker.
 func (c *Client) EachLightQueue(ctx context.Context, addr string, f func(adminext.LightQueue)) error {
 	for from := int64(0); ; {
 		req := request{Code: code.ListLightQueues, Body: strconv.AppendInt(nil, from, 10)}
 		page, err := cluster.Body[adminext.LightQueues](c.Call(ctx, addr, req))
-		if Code(err) == code.RequestCodeNotSupported {
-			return nil
-		} else if err != nil {
+		if err != nil {
 			return err
 		}
 		for _, q := range page.Queues {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/pod"
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
 )
@@ -233,7 +234,7 @@ func (f *findings) argText(arg alertrule.Arg, c adminext.Condition) string {
 	case alertrule.PercentRoundedDown:
 		return fmt.Sprintf("%.0f%%", math.Floor(100*c.Value))
 	case alertrule.Bytes:
-		return fmt.Sprintf("%.0f MiB", math.Ceil(c.Value/(1<<20)))
+		return printable.Size(int64(c.Value))
 	case alertrule.Milliseconds:
 		return (time.Duration(c.Value) * time.Millisecond).Round(time.Second).String()
 	case alertrule.Seconds:

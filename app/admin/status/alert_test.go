@@ -250,7 +250,7 @@ var scenarios = []scenario{
 	fromMaster(adminext.DefinitionsUnchecked, "", "", 1, "b1", false),
 	fromMaster(adminext.DefinitionConflict, "", "", 2, "b1|2", false),
 	fromMaster(adminext.ForeignBrokerGroup, "", "test", 1, "b1|test", true),
-	fromMaster(adminext.ColdStorageBehind, "", "", 5, "b1|1 MiB", false),
+	fromMaster(adminext.ColdStorageBehind, "", "", 5, "b1|5 B", false),
 	fromMaster(adminext.SlowSends, "", "", 0, "b1", false),
 	fromMaster(adminext.ConsumerLagging, "G", "T", 660_400, "G|11m0s|T", false),
 	fromMaster(adminext.MessagesMissed, "G", "T\nreset", 3, "G|3|T|reset", false),

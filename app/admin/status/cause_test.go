@@ -96,7 +96,7 @@ func TestOneCauseIsOneFinding(t *testing.T) {
 			w.says("b1", adminext.MessagesExpiring, "G", "T", .8)
 			w.says("b1", adminext.MessagesExpiring, "H", "T", .8)
 		},
-		"ColdStorageFailing b1 [ColdStorageBehind b2|1 MiB; ColdStorageFailing b2]": func(w *watched) {
+		"ColdStorageFailing b1 [ColdStorageBehind b2|1 B; ColdStorageFailing b2]": func(w *watched) {
 			w.says("b1", adminext.ColdStorageFailing, "", "", 0)
 			w.says("b2", adminext.ColdStorageFailing, "", "", 0)
 			w.says("b2", adminext.ColdStorageBehind, "", "", 1)

@@ -3,6 +3,7 @@ package status
 import (
 	"fmt"
 
+	"github.com/castor-mq/castor/internal/base/printable"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 )
 
@@ -11,8 +12,8 @@ func describeColdStorage(master *brokerReport, replicas []*brokerReport) string 
 	if !master.Cold.Used {
 		return ""
 	}
-	text := fmt.Sprintf("%d segments, %d MiB; %d MiB to upload", master.Cold.Segments.V,
-		master.Cold.Bytes.V>>20, master.Cold.BacklogBytes.V>>20)
+	text := fmt.Sprintf("%d segments, %s; %s to upload", master.Cold.Segments.V,
+		printable.Size(master.Cold.Bytes.V), printable.Size(master.Cold.BacklogBytes.V))
 	if hours := master.Cold.ReservedHours; hours < 0 {
 		text += "; kept for ever"
 	} else if hours > 0 {

@@ -15,7 +15,7 @@ func TestDescribeColdStorage(t *testing.T) {
 	replica := &brokerReport{
 		Broker: adminclient.Broker{Addr: "b2"}, BrokerState: stateOf(fields{"coldStoreFailing": "true"}),
 	}
-	const want = "2 segments, 2 MiB; 0 MiB to upload; failing on b2"
+	const want = "2 segments, 2.0 MiB; 0 B to upload; failing on b2"
 	if got := describeColdStorage(master, []*brokerReport{master, replica}); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -409,7 +409,7 @@ func (t *tool) printReplicaStatus(r status.ReplicaStatus, controlled bool) {
 	t.printNote("            "+advice, r.RemoveCommand)
 	var largest []string
 	for _, size := range r.LargestTopics {
-		largest = append(largest, fmt.Sprintf("%s %.1f MiB", size.Topic, float64(size.Bytes)/(1<<20)))
+		largest = append(largest, size.Topic+" "+printable.Size(size.Bytes))
 	}
 	t.printNote("            its disk is almost full; the largest topics take about", strings.Join(largest, ", "))
 }

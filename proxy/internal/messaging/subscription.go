@@ -112,7 +112,7 @@ func (s *session) keepLocked(sub subscription, joined *joinTime) {
 	})
 }
 
-// keep sends KEEP_CONSUMER if the group needs it. A broker of an earlier release refuses that.
+// keep sends KEEP_CONSUMER if the group needs it.
 func (s *Service) keep(c *call, broker string, sub subscription, joined *joinTime) error {
 	group, err := s.Cluster.ConsumerGroup(c.ctx, broker, sub.group, false)
 	if err != nil || convert.BoundTopic(group) != "" {

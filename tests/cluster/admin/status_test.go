@@ -185,7 +185,7 @@ func TestStatusNamesTheTopicsThatFillADisk(t *testing.T) {
 	mqadmin.WriteStatus(&out, &status.Status{
 		Groups: []status.GroupStatus{{Replicas: []status.ReplicaStatus{{LargestTopics: largest}}}},
 	})
-	const want = "the largest topics take about: orders 3.0 MiB, clicks 0.5 MiB\n"
+	const want = "the largest topics take about: orders 3.0 MiB, clicks 512.0 KiB\n"
 	if !strings.Contains(out.String(), want) {
 		t.Errorf("%q is missing in:\n%s", want, out.String())
 	}

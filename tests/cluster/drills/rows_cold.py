@@ -67,7 +67,7 @@ def the_bucket_hangs(site: Site) -> None:
 def the_rate_of_uploads_lacks_its_unit(site: Site) -> None:
     site.shell("castor config set coldStoreUploadBytesPerSecond=256 -yes")
     stock = Stock(site).send(14)
-    site.await_status("3 MiB to upload")
+    site.await_status("; 3.")  # That many MiB wait for their upload.
     site.pass_time(16)
     site.finding().run("castor config set")
     await_deletion(site, 3)

@@ -9,7 +9,7 @@ import (
 
 func TestAMoveOfAnEarlierReleaseHasTheTimeOfItsNote(t *testing.T) {
 	got, _ := resetNotes.Decode(`{"id":"a","timeMs":7,"queues":{"0":{"old":4,"new":1}}}`).trail(0)
-	check.Equal(t, "the trail", got, position.Trail{Low: 4, High: 4, New: 1, TimeMs: 7})
+	check.Equal(t, "the trail", got, position.Trail{Low: 4, New: 1, TimeMs: 7})
 }
 
 func TestAResetOfAnEarlierReleaseFencesEveryClient(t *testing.T) {

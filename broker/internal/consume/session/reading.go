@@ -25,7 +25,7 @@ import (
 // A simple consumer needs no trial, because its proxy tells all broker groups whether the application has
 // called it. A proxy does not know of the calls before a client has come to it. So the broker believes it
 // only for filters that the group's history does not list as in use, and adds none of them to the history.
-// A proxy of 0.4.0 does not tell, so its simple consumers get a trial.
+// Apache's proxy does not tell, so its simple consumers get a trial.
 //
 // Only the master holds trials, because only it sees the pops and commits. Each term has its own.
 

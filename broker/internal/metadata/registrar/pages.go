@@ -83,7 +83,7 @@ func (s *nameServer) sendLocked(req *request) (reply *remoting.Reply, err error)
 	return reply, nil
 }
 
-// replaceTable removes the deleted topics from a name server of an earlier release, which takes each
+// replaceTable removes the deleted topics from a name server of Apache RocketMQ, which takes each
 // page for an addition. It needs the whole table in one request, so that is compressed. This form lacks
 // the flags of topics, so the pages still follow, beginning again with the first.
 func (s *nameServer) replaceTable(req *request, first page) (*remoting.Reply, error) {

@@ -17,7 +17,6 @@ import (
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/controller"
 	"github.com/castor-mq/castor/internal/base/clock"
-	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/election"
@@ -25,7 +24,6 @@ import (
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/simnet"
 	"github.com/castor-mq/castor/remoting"
-	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 	"github.com/castor-mq/castor/remoting/header"
 )
@@ -189,14 +187,10 @@ func startPeer(t *testing.T, addrs []string, fs vfs.FS, options ...func(*Member)
 		served: lifecycle.New(context.Background()), run: lifecycle.New(context.Background()),
 	}
 	p.least.Store(2)
-	routes := []remoting.Route{{Code: code.NotifyBrokerRoleChanged, Serve: remoting.On(func(r *remoting.Request, h *header.NotifyBrokerRoleChangedRequest) error {
-		var set body.SyncStateSet
-		if err := fastjson.Unmarshal(r.Body, &set); err != nil {
-			return err
-		}
-		p.Notified(h.MasterEpoch.Or(0), h.SyncStateSetEpoch.Or(0), h.MasterBrokerID.Or(0), strings.Clone(h.MasterAddress), set.SyncStateSet)
+	routes := []remoting.Route{{Code: code.NotifyBrokerRoleChanged, Serve: func(r *remoting.Request) error {
+		p.Look()
 		return r.OK(nil, nil)
-	})}}
+	}}}
 	srv := newServer(t, routes)
 	p.cfg = Config{
 		Cluster: "C", Name: "broker-a", Addr: srv.Addr().String(), IdentityFile: path, Controllers: func() []string { return addrs },

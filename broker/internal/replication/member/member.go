@@ -245,22 +245,6 @@ func (m *Member) ID() int64 { return m.id.Load() }
 // broker runs, a master must go on to need that many until this number follows: a replica that left the set may be elected.
 func (m *Member) MinInSync() int32 { return m.promised.Load() }
 
-// Notified takes a NOTIFY_BROKER_ROLE_CHANGED. Anybody could have sent it late or twice, so it counts only with a newer epoch; the
-// controllers are asked in any case when it holds something new. It does not block.
-func (m *Member) Notified(epoch, setEpoch int32, master int64, masterAddr string, set []int64) {
-	r, err := newRole(epoch, setEpoch, master, masterAddr, set)
-	if err != nil || !m.asked.Load() { // until then it can be of a former life
-		return
-	}
-	known := m.known()
-	if r.Epoch > known.Epoch {
-		m.offer(r)
-	}
-	if r.newer(known) {
-		m.Look()
-	}
-}
-
 // wish is CONTROLLER_ALTER_SYNC_STATE_SET with the lives of the members whose acknowledgements count.
 type wish struct {
 	header.AlterSyncStateSetRequest

@@ -267,49 +267,6 @@ func TestHungControllers(t *testing.T) {
 	})
 }
 
-func TestNotifications(t *testing.T) {
-	log := &peer{vitals: Vitals{Epoch: 3}}
-	m := New(Config{Cluster: "C", Name: "b", Controllers: func() []string { return nil }}, nil, log, nil, clock.Real{}, zap.NewNop())
-	set := []int64{1, 2}
-	m.Notified(5, 5, 2, "b:1", set)
-	if m.known().Epoch != 0 {
-		t.Error("believed before the broker has an id")
-	}
-	m.id.Store(1)
-	m.Notified(5, 5, 1, "a:1", set)
-	if m.known().Epoch != 0 {
-		t.Error("believed before this life has asked: it can be the mastership of the former one")
-	}
-	m.asked.Store(true)
-	for _, tc := range []struct {
-		name            string
-		epoch, setEpoch int32
-		master          int64
-		addr            string
-		want            int32 // epoch
-		asks            bool
-	}{
-		{"below the log", 2, 2, 2, "b:1", 0, true},
-		{"first", 5, 5, 2, "b:1", 5, true},
-		{"twice", 5, 5, 2, "b:1", 5, false},
-		{"late", 4, 9, 1, "a:1", 5, false},
-		{"newer set", 5, 6, 2, "b:1", 5, true},
-		{"impossible", 9, 9, -1, "b:1", 5, false},
-		{"no master", 6, 6, 0, "", 6, true},
-	} {
-		m.Notified(tc.epoch, tc.setEpoch, tc.master, tc.addr, set)
-		asks := false
-		select {
-		case <-m.wake:
-			asks = true
-		default:
-		}
-		if got := m.known(); got.Epoch != tc.want || asks != tc.asks || got.SetEpoch > 6 {
-			t.Errorf("%s: %+v, asks %v", tc.name, got, asks)
-		}
-	}
-}
-
 // TestRefusedStarts: what only an operator can put right.
 func TestRefusedStarts(t *testing.T) {
 	for name, edit := range map[string]func(c *Config, fs vfs.FS){

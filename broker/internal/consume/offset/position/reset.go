@@ -11,20 +11,18 @@ type Trail struct {
 	// Low is the lowest offset from which they have moved it, and New the target of the last of them.
 	Low int64 `json:"low"`
 	New int64 `json:"new"`
-	// High is the highest such offset, and TimeMs the time of the last reset. Only earlier releases read these two.
-	High   int64 `json:"high"`
+	// TimeMs is the time of the last reset.
 	TimeMs int64 `json:"timeMs"`
 }
 
 // NewTrail returns the trail of a single move.
 func NewTrail(from, to, timeMs int64) Trail {
-	return Trail{Low: from, High: from, New: to, TimeMs: timeMs}
+	return Trail{Low: from, New: to, TimeMs: timeMs}
 }
 
 // Then returns the trail that goes on with another.
 func (t Trail) Then(next Trail) Trail {
 	next.Low = min(t.Low, next.Low)
-	next.High = max(t.High, next.High)
 	return next
 }
 

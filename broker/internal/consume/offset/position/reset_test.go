@@ -260,5 +260,5 @@ func TestWhatAStoredCommitReports(t *testing.T) {
 
 func TestATrailSpansItsResets(t *testing.T) {
 	trail := NewTrail(4, 9, 1).Then(NewTrail(9, 2, 2)).Then(NewTrail(2, 6, 3))
-	check.Equal(t, "the trail", trail, Trail{Low: 2, High: 9, New: 6, TimeMs: 3})
+	check.Equal(t, "the trail", trail, Trail{Low: 2, New: 6, TimeMs: 3})
 }
