@@ -103,7 +103,7 @@ type tally struct {
 func newTally(g *Group, l *Liveness, now time.Time, policy electionPolicy) *tally {
 	t := &tally{
 		electionPolicy: policy, g: g, heartbeats: Ballot(g, l, now), reports: map[int64]*election.Report{},
-		ballot:  election.Ballot{Group: g.ID, Laggards: g.Laggards, Former: g.Seal.Former},
+		ballot:  election.Ballot{Group: g.ID, Laggards: g.Laggards, Unsynced: g.Unsynced, Former: g.Seal.Former},
 		masters: func(string) int { return 0 },
 	}
 	for _, id := range g.present() {

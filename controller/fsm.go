@@ -92,6 +92,8 @@ type Group struct {
 	// Laggards bounds how many of SyncStateSet and Eligible lack a confirmed record, apart from
 	// losses at a restart. It changes only with a set that confirms records.
 	Laggards int `json:",omitempty"`
+	// Unsynced is the same for their disks under Rule.DiskMajority, and so needs format level 8.
+	Unsynced int `json:",omitempty"`
 	// Seal is zero while there is a master.
 	Seal Seal `json:",omitzero"`
 	// LossEpoch is the last epoch whose election may have lost confirmed records, either because
@@ -140,6 +142,7 @@ func (g *Group) confirms(set []int64) bool {
 // keepOnly makes a set that confirms records the only one that holds them.
 func (g *Group) keepOnly(set []int64) {
 	g.Eligible, g.Doubtful, g.Laggards = nil, nil, g.Rule.Laggards(len(set))
+	g.Unsynced = g.Rule.Unsynced(len(set))
 }
 
 // setSyncStateSet replaces the set. Who leaves it while the master cannot confirm anything without him stays eligible.

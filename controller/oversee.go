@@ -122,7 +122,7 @@ func relief(s *State, l *Liveness, now time.Time, failed map[string]failures) []
 			continue
 		}
 		e.Trigger, e.Broker, e.MasterEpoch = ByOperator, best, g.MasterEpoch
-		e.Reason = fmt.Sprintf("master %d is unhealthy: its disk is full or hangs, its log is damaged, "+
+		e.Reason = fmt.Sprintf("master %d is unhealthy: its disk is full, slow or hangs, its log is damaged, "+
 			"or its replicas do not confirm what it takes", g.Master)
 		out = append(out, e)
 	}

@@ -97,6 +97,7 @@ func (p *revival) addGroup(g *Group, alive map[int64]Vitals) error {
 	g.SyncStateSet = nil
 	g.SyncStateSetEpoch++
 	g.Laggards = 0
+	g.Unsynced = 0
 	g.election().open(g, Seal{Trigger: ByOperator, Reason: "zone " + p.zone + " was revived"})
 	g.dropReplaced()
 	p.state.groups[g.Name] = g

@@ -69,6 +69,7 @@ func (g *Group) membership() election.Membership {
 		m.Members[id] = g.Replicas[id].Addr
 	}
 	m.Laggards = min(g.Laggards, len(m.Members))
+	m.Unsynced = min(g.Unsynced, len(m.Members))
 	return m
 }
 
@@ -228,6 +229,7 @@ func (c *promotion) apply(s *State) Result {
 		g.SyncStateSet = nil
 		g.Eligible = nil
 		g.Laggards = 0
+		g.Unsynced = 0
 	}
 	if c.Lossy {
 		g.LossEpoch = g.MasterEpoch

@@ -122,6 +122,23 @@ func (s *sealing) want(text string) {
 	}
 }
 
+func TestReplicaThatHasLostPowerIsNoWitnessAlone(t *testing.T) {
+	s := newSealing(t, 0)
+	rule := election.Rule{MinInSync: 2, DiskMajority: true}
+	s.apply(s.alter(rule, 1, 2, 3))
+	check.Equal(t, "unsynced of three", s.group().membership().Unsynced, 1)
+	s.apply(s.alter(rule, 1))
+	check.Equal(t, "unsynced while nothing is confirmed", s.group().Unsynced, 1)
+	s.seal()
+	s.report(2, 90, restarted, func(r *election.Report) { r.LostPower = true })
+	check.Equal(t, "its log alone may lack records", s.tally().ballot.Highest().Lossy, true)
+	s.report(3, 100)
+	s.now = s.now.Add(collectTime)
+	s.want("3 [3] [1 2]")
+	s.apply(s.alter(rule, 2, 3))
+	check.Equal(t, "unsynced of a pair", s.group().Unsynced, 0)
+}
+
 func TestSealedEpochGetsItsMaster(t *testing.T) {
 	s := newSealing(t, 0)
 	if g := s.group(); g.ID != 101 || g.MasterEpoch != 1 || g.FoundedLevel != format.Level3 {

@@ -296,15 +296,18 @@ func (s *Store) SetApplied(f func()) { s.onApply = f }
 // begun without the end of its log. That, or what Disown says, holds, over restarts, until Mended.
 func (s *Store) Torn() bool { return s.checkpoint.Written.Load().Torn }
 
+// LostPower reports whether this replica may lack what it had written and not synced. That holds until Mended.
+func (s *Store) LostPower() bool { return s.checkpoint.Written.Load().LostPower }
+
 // Disown notes, durably, that nobody may rely on what this store has acknowledged: Torn until the controllers know.
 func (s *Store) Disown() error { return s.derived.Amend(func(c *checkpoint.Record) { c.Torn = true }) }
 
 // Mended notes, durably, that nobody relies any more on what this store may lack.
 func (s *Store) Mended() error {
-	if !s.Torn() {
+	if !s.Torn() && !s.LostPower() {
 		return nil
 	}
-	return s.derived.Amend(func(c *checkpoint.Record) { c.Torn = false })
+	return s.derived.Amend(func(c *checkpoint.Record) { c.Torn, c.LostPower = false, false })
 }
 
 // Sound returns the offset below which the log is known to hold what was appended, false if that is its end. After a power loss a record that was

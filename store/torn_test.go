@@ -58,7 +58,7 @@ func TestTorn(t *testing.T) {
 			if s.Torn() != tc.want {
 				t.Errorf("torn: %v", s.Torn())
 			}
-			again := func(want bool) {
+			again := func(want, lostPower bool) {
 				t.Helper()
 				after := n.fs.CrashClone(nil, vfs.CrashKeep)
 				if err := s.Close(); err != nil {
@@ -68,15 +68,15 @@ func TestTorn(t *testing.T) {
 				if s, err = Open(n.cfg, n.fs, clock.Real{}, zap.NewNop()); err != nil {
 					t.Fatal(err)
 				}
-				if s.Torn() != want {
-					t.Errorf("torn after another kill: %v", s.Torn())
+				if s.Torn() != want || s.LostPower() != lostPower {
+					t.Errorf("after another kill: torn %v, lost power %v", s.Torn(), s.LostPower())
 				}
 			}
-			again(tc.want) // nobody has been told
+			again(tc.want, tc.power) // nobody has been told
 			if err := s.Mended(); err != nil {
 				t.Fatal(err)
 			}
-			again(false)
+			again(false, false)
 			if err := s.Close(); err != nil {
 				t.Fatal(err)
 			}

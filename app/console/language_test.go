@@ -218,6 +218,8 @@ func TestComposedSentences(t *testing.T) {
 			"loss of any 1 of them; the copies are in at least 2 zones",
 		"2 of 3 replicas in sync have the message, on disk; it survives the loss of any 1 of them; the copies may " +
 			"all be in one zone",
+		"all 3 replicas in sync have the message, 2 of them on disk; it survives the loss of 2 of them, or a power " +
+			"loss of all; the copies are in 3 zones, so it survives the loss of a zone",
 		"nothing is acknowledged: 1 replica is in sync, 2 are needed (minInSyncReplicas and inSyncReplicas)",
 		"nothing is acknowledged: 1 of the 2 required zones are in sync (minInSyncZones)",
 		"the master alone has the message, in memory, on disk about 1s later: no other replica is in sync",

@@ -29,6 +29,8 @@ type Ballot struct {
 	// Laggards is the number of members that may lack a confirmed record. A member whose store has
 	// been replaced is missing from Replicas, and does not lower this number.
 	Laggards int
+	// Unsynced is the same for the members' disks. It is 0, or at least Laggards (Rule.Unsynced).
+	Unsynced int
 	// Former is the last master, which held every confirmed record.
 	Former int64
 }
@@ -37,8 +39,8 @@ type Ballot struct {
 type Verdict struct {
 	// Complete are the replicas that may become master. If there is none, the group waits.
 	Complete []int64
-	// Lossy means that every replica which had to hold the last confirmed records is torn. The
-	// controllers also set it when they override the rule.
+	// Lossy means that every replica which had to hold the last confirmed records is torn, or has
+	// lost power before it synced them. The controllers also set it when they override the rule.
 	Lossy bool
 	// Doubtful means that a member which cannot be elected has a longer log, and that the others would
 	// lack confirmed records if just one of them ran on an old copy of its disk.
@@ -76,7 +78,8 @@ func (b *Ballot) decide() Verdict {
 		return Verdict{Complete: complete}
 	}
 	// The rest works on a copy, in which a member whose report is dropped counts as missing.
-	b = &Ballot{Group: b.Group, Replicas: slices.Clone(b.Replicas), Laggards: b.Laggards, Former: b.Former}
+	b = new(*b)
+	b.Replicas = slices.Clone(b.Replicas)
 	doubtful := b.dropUnelectableAhead()
 	members := b.filter(func(r *Replica) bool { return r.Member })
 	heard := b.filter(func(r *Replica) bool { return r.Member && r.Report != nil })
@@ -85,10 +88,11 @@ func (b *Ballot) decide() Verdict {
 	if len(missing) > 0 {
 		// Fewer than Laggards + 1 members might all lack a confirmed record.
 		quorum := max(majority(len(members)), b.Laggards+1)
-		if len(b.intactMembers(Grace)) < quorum {
-			return Verdict{Missing: addrs(missing), InGrace: len(intact) >= quorum}
+		suffice := func(members []*Replica) bool { return len(members) >= quorum && b.covers(members) }
+		if !suffice(b.intactMembers(Grace)) {
+			return Verdict{Missing: addrs(missing), InGrace: suffice(intact)}
 		}
-	} else if !b.covers(heard) {
+	} else if !b.held(heard) {
 		return Verdict{} // The stores of too many members were replaced, so waiting cannot help.
 	}
 	// If the intact members do not cover the confirmed records, a replica outside the members may
@@ -138,9 +142,18 @@ func (b *Ballot) proven() (complete []int64) {
 	return complete
 }
 
-// covers reports whether one of these members must have held every confirmed record.
-func (b *Ballot) covers(members []*Replica) bool {
+// held reports whether one of these members must have held every confirmed record.
+func (b *Ballot) held(members []*Replica) bool {
 	return len(members) > b.Laggards || slices.ContainsFunc(members, func(r *Replica) bool { return r.ID == b.Former })
+}
+
+// covers reports whether one of these intact members must still hold every confirmed record. If they are
+// too few to include a disk that has it, those that have lost power do not count.
+func (b *Ballot) covers(members []*Replica) bool {
+	if len(members) <= b.Unsynced {
+		members = slices.DeleteFunc(slices.Clone(members), func(r *Replica) bool { return r.Report.LostPower })
+	}
+	return b.held(members)
 }
 
 // Highest returns the electable replicas with the highest log, whether or not the rule is met. Where

@@ -23,7 +23,8 @@ func replicas(descriptions ...string) (list []Replica) {
 		var log Position
 		if _, err := fmt.Sscanf(words[0], "%d:%d", &log.Epoch, &log.End); err == nil {
 			r.Report = &Report{
-				Log: log, Synced: log, Continuous: !has("restarted") && !has("torn"), Torn: has("torn"),
+				Log: log, Synced: log, Continuous: !has("restarted") && !has("torn") && !has("unplugged"),
+				Torn: has("torn"), LostPower: has("unplugged"),
 				Partial: has("partial"), Suspended: has("suspended"), Known: Membership{Group: testGroup},
 			}
 			if has("torn") {
@@ -43,6 +44,38 @@ func lossy(ids ...int64) Verdict       { return Verdict{Complete: ids, Lossy: tr
 func doubtful(ids ...int64) Verdict    { return Verdict{Complete: ids, Doubtful: true} }
 func waitsFor(addrs ...string) Verdict { return Verdict{Missing: addrs} }
 func inGrace(addrs ...string) Verdict  { return Verdict{Missing: addrs, InGrace: true} }
+
+// In each case one disk of three may lack a confirmed record, and replica 1 was the master.
+func TestDecideUnderADiskMajority(t *testing.T) {
+	for name, c := range map[string]struct {
+		replicas []Replica
+		want     Verdict
+	}{
+		"a survivor that kept running":  {replicas("-", "1:90", "-"), elected(2)},
+		"all have lost power":           {replicas("1:80 unplugged", "1:90 unplugged", "1:70 unplugged"), elected(2)},
+		"one stays off":                 {replicas("-", "1:80 unplugged waited", "1:90 unplugged waited"), elected(3)},
+		"one disk is no witness":        {replicas("-", "1:90 unplugged waited"), waitsFor("b1")},
+		"nor is the master's":           {replicas("1:90 unplugged waited", "-"), waitsFor("b2")},
+		"a log that only has restarted": {replicas("-", "1:90 restarted waited"), elected(2)},
+		"the other stores are replaced": {replicas("1:90 unplugged waited"), lossy(1)},
+		"and it has kept its power":     {replicas("1:90 restarted waited"), elected(1)},
+		"a torn log is no second disk":  {replicas("1:80 unplugged", "1:90 torn", "1:70 torn"), lossy(2)},
+	} {
+		b := Ballot{Group: testGroup, Replicas: c.replicas, Unsynced: 1, Former: 1}
+		if got := b.Decide(); !reflect.DeepEqual(got, c.want) {
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
+		}
+	}
+}
+
+func TestDisksOfARule(t *testing.T) {
+	for _, c := range []struct{ size, copies, disks int }{{1, 0, 1}, {2, 0, 2}, {3, 0, 2}, {4, 0, 3}, {5, 2, 2}, {5, 4, 3}} {
+		r := Rule{Copies: int32(c.copies), DiskMajority: true}
+		if r.Disks(c.size) != c.disks || r.Unsynced(c.size) != c.size-c.disks {
+			t.Errorf("%+v: %d disks, %d unsynced", c, r.Disks(c.size), r.Unsynced(c.size))
+		}
+	}
+}
 
 func TestDecide(t *testing.T) {
 	for _, c := range []struct {
@@ -169,7 +202,9 @@ func TestDecodeRefuses(t *testing.T) {
 			t.Errorf("%.40q is a report", text)
 		}
 	}
-	for _, r := range []Rule{{}, {MinInSync: 1, Copies: 2}, {MinInSync: 1, Copies: -1}, {MinInSync: 9}, {1, 0, 9}} {
+	for _, r := range []Rule{
+		{}, {MinInSync: 1, Copies: 2}, {MinInSync: 1, Copies: -1}, {MinInSync: 9}, {MinInSync: 1, MinZones: 9},
+	} {
 		if r.Valid(8) {
 			t.Errorf("%+v is a rule", r)
 		}

@@ -10,10 +10,11 @@
 //
 // The members of a group are its SyncStateSet and the eligible replicas, which have left the set while
 // nothing could be confirmed. At most Laggards of them lack a confirmed record: none if a record needs
-// the whole set, and n - k if it needs k copies. Package replica keeps that invariant.
+// the whole set, and n - k if it needs k copies. Under Rule.DiskMajority, at most Unsynced of them lack
+// it on their disks. Package replica keeps those invariants.
 //
 //  1. The controllers seal the epoch: they raise it and name no master. A replica that learns of this
-//     stops following, durably forgets its saved role, and sends a Report for that epoch.
+//     stops following, durably forgets its saved role, syncs its log, and sends a Report for that epoch.
 //  2. A member is continuous if it has run ever since it last caught up with a master. It is complete
 //     if its log is not behind those of Laggards + 1 continuous and electable members, itself
 //     included. At least one of those members holds every confirmed record, and the former master
@@ -21,9 +22,10 @@
 //     master, if that is continuous and electable.
 //  3. If no member is complete by that, the election needs restarted members. It waits for the
 //     reports of all members, or after Grace of enough members that are not torn: a majority, and
-//     at least Laggards + 1. Of two members, one counts as a majority. The log with the highest
-//     epoch wins, and among those the longest. A replica outside the members can win here, if its
-//     log is of this group.
+//     at least Laggards + 1. Of two members, one counts as a majority. A member that has lost power
+//     is a witness only of what it had synced, so it counts only among Unsynced + 1. The log with the
+//     highest epoch wins, and among those the longest. A replica outside the members can win here, if
+//     its log is of this group.
 //  4. The controllers choose among the complete replicas (tally.compareCandidates in package
 //     controller). That choice has no bearing on safety.
 //  5. The new master confirms nothing before a record of its own epoch has the required copies.

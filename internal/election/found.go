@@ -23,6 +23,7 @@ func Found(replicas []Replica) (v Verdict, group uint64) {
 	}
 	b.Group = newest.Group
 	b.Laggards = newest.Laggards
+	b.Unsynced = newest.Unsynced
 	var awaited []string
 	unheard := maps.Clone(newest.Members)
 	for _, r := range reporters {
@@ -56,7 +57,7 @@ func Found(replicas []Replica) (v Verdict, group uint64) {
 	switch {
 	case len(awaited) > 0:
 		return Verdict{Missing: slices.Compact(awaited)}, b.Group
-	case !b.covers(b.filter(func(r *Replica) bool { return r.Member && r.Report != nil })):
+	case !b.held(b.filter(func(r *Replica) bool { return r.Member && r.Report != nil })):
 		return Verdict{}, b.Group
 	case peersUnknown:
 		return Verdict{InGrace: true}, b.Group

@@ -12,6 +12,8 @@
  *   EPOCHS     the last epoch
  *   RESTARTS   the number of restarts; one of them may lose any end of its log, knowingly or not
  *   CHANGES    the number of changes that masters make to the set or to k
+ *   DISKS      if it is defined, a record needs only a majority of the disks (Rule.DiskMajority), and
+ *              every restart may be a power loss that takes any part of what was not synced
  */
 #define WHOLE   3
 #define MINIMUM 2
@@ -22,6 +24,9 @@
 #define COUNT(s)   (HAS(s, 0) + HAS(s, 1) + HAS(s, 2))
 #define MASK(test) ((test(0)) | (test(1)) << 1 | (test(2)) << 2)
 #define NEED(s, k) ((k) == WHOLE -> COUNT(s) : (k))
+#define MIN(a, b)  ((a) < (b) -> (a) : (b))
+
+#define NEED_DISKS(s, k) MIN(NEED(s, k), COUNT(s) / 2 + 1)
 
 #define LEN(i)  ((first[i] != 0) + (second[i] != 0))
 #define LAST(i) (second[i] != 0 -> second[i] : first[i])
@@ -47,6 +52,16 @@ byte leads = 1;
 byte set[3], k[3], proposedSet[3], proposedK[3];
 byte acked[9];
 
+#ifdef DISKS
+byte unsynced = 1;     /* The controllers' bound on the members whose disks lack a confirmed record. */
+byte synced[3];        /* The length of a replica's log on its disk. */
+byte ackedSynced[9];
+byte lostPower;        /* The replicas that have lost power, until they have caught up. */
+#define WITH_DISKS(statement) statement
+#else
+#define WITH_DISKS(statement) skip
+#endif
+
 /* The history. */
 byte confirmedFirst, confirmedSecond;
 byte restarts, changes;
@@ -59,19 +74,33 @@ bool lost;
 inline stepDown(i) {
 	leads = leads & ~BIT(i);
 	set[i] = 0; k[i] = 0; proposedSet[i] = 0; proposedK[i] = 0;
-	acked[3 * i] = 0; acked[3 * i + 1] = 0; acked[3 * i + 2] = 0
+	acked[3 * i] = 0; acked[3 * i + 1] = 0; acked[3 * i + 2] = 0;
+	WITH_DISKS(ackedSynced[3 * i] = 0; ackedSynced[3 * i + 1] = 0; ackedSynced[3 * i + 2] = 0)
 }
 
 /* The controllers take a set. Below the minimum, the replicas that leave stay members. */
 inline commit(s) {
 	if
-	:: COUNT(s) >= MINIMUM -> members = s; laggards = COUNT(s) - NEED(s, copies)
+	:: COUNT(s) >= MINIMUM ->
+		members = s; laggards = COUNT(s) - NEED(s, copies);
+		WITH_DISKS(unsynced = COUNT(s) - NEED_DISKS(s, copies))
 	:: else -> members = members | s
 	fi
 }
 
 #define ACKED(j)        (j == m || acked[3 * m + j] >= n)
-#define ENOUGH(s, kk)   (COUNT(MASK(ACKED) & (s)) >= NEED(s, kk))
+#define IN_LOGS(s, kk)  (COUNT(MASK(ACKED) & (s)) >= NEED(s, kk))
+#ifdef DISKS
+#define SYNCED(j)       ((j == m -> synced[m] : ackedSynced[3 * m + j]) >= n)
+#else
+#define SYNCED(j)       ACKED(j)
+#endif
+#ifdef FEW_DISKS
+#define ON_DISKS(s, kk) (COUNT(MASK(SYNCED) & (s)) >= NEED_DISKS(s, kk) - 1)
+#else
+#define ON_DISKS(s, kk) (COUNT(MASK(SYNCED) & (s)) >= NEED_DISKS(s, kk))
+#endif
+#define ENOUGH(s, kk)   (IN_LOGS(s, kk) && ON_DISKS(s, kk))
 
 #ifdef CONFIRM_INHERITED
 #define OWN_RECORD true
@@ -103,12 +132,17 @@ inline confirm() {
 	od
 }
 
-/* The barrier: newcomers have the whole log, and so do k replicas of the new set. */
-#ifdef NO_BARRIER
-#define BARRIER(s, kk) (s & ~set[m] & ~MASK(ACKED)) == 0
+/* The barrier: newcomers have synced the whole log, and the new set could confirm it. */
+#define NEWCOMERS_READY(s) ((s & ~set[m] & ~MASK(SYNCED)) == 0)
+#if defined(DISKS) && !defined(NO_DISK_BARRIER)
+#define ALL_HAVE_IT(kk) false
 #else
-#define BARRIER(s, kk) (s & ~set[m] & ~MASK(ACKED)) == 0 && \
-	(COUNT(s) < MINIMUM || k[m] == WHOLE && kk == WHOLE || ENOUGH(s, kk))
+#define ALL_HAVE_IT(kk) (k[m] == WHOLE && kk == WHOLE)
+#endif
+#ifdef NO_BARRIER
+#define BARRIER(s, kk) NEWCOMERS_READY(s)
+#else
+#define BARRIER(s, kk) NEWCOMERS_READY(s) && (COUNT(s) < MINIMUM || ALL_HAVE_IT(kk) || ENOUGH(s, kk))
 #endif
 
 #ifdef RESUME_ANY
@@ -138,10 +172,20 @@ inline confirm() {
 #else
 #define INTACT (heard & members & ~torn)
 #endif
-#ifdef NO_MAJORITY
+#if defined(NO_MAJORITY) || defined(TRUST_MEMORY)
 #define MAJORITY 1
 #else
 #define MAJORITY (COUNT(members) == 2 -> 1 : COUNT(members) / 2 + 1)
+#endif
+#if defined(DISKS) && !defined(TRUST_MEMORY)
+#define WITNESSES (COUNT(INTACT) > unsynced -> INTACT : INTACT & ~lostPower)
+#else
+#define WITNESSES INTACT
+#endif
+#ifdef REPORT_UNSYNCED
+#define SYNC_TO_REPORT skip
+#else
+#define SYNC_TO_REPORT WITH_DISKS(synced[m] = LEN(m))
 #endif
 
 #define BEHIND(c)   ((POS(0) <= POS(c)) | (POS(1) <= POS(c)) << 1 | (POS(2) <= POS(c)) << 2)
@@ -149,7 +193,7 @@ inline confirm() {
 #define PROVEN(c)   (HAS(witnesses, c) && (COUNT(SUPPORT(c)) >= QUORUM || HAS(SUPPORT(c), former)))
 #define HIGHEST(c)  (HAS(heard, c) && (heard & ~BEHIND(c)) == 0)
 #define ALL_HEARD   ((members & ~heard) == 0)
-#define AFTER_GRACE (COUNT(INTACT) >= MAJORITY && COUNT(INTACT) >= QUORUM)
+#define AFTER_GRACE (COUNT(INTACT) >= MAJORITY && COUNT(WITNESSES) >= QUORUM)
 
 /*
  * The rule has one limit. With two copies, a replica that has lost records without knowing it and
@@ -174,7 +218,10 @@ end:	do
 	:: atomic {
 		if :: m = 0 :: m = 1 :: m = 2 fi;
 		if
-		:: promised[m] < epoch -> promised[m] = epoch; stepDown(m); resumed = resumed & ~BIT(m)
+		:: promised[m] < epoch -> promised[m] = epoch; stepDown(m); resumed = resumed & ~BIT(m); SYNC_TO_REPORT
+#ifdef DISKS
+		:: synced[m] < LEN(m) -> synced[m] = LEN(m)
+#endif
 
 		:: HAS(leads, m) && LEN(m) == 0 -> first[m] = promised[m]
 		:: HAS(leads, m) && LEN(m) == 1 -> second[m] = promised[m]
@@ -185,7 +232,9 @@ end:	do
 			:: promised[n] == promised[m] ->
 #ifndef KEEP_ACKS
 				if /* The follower may have forgotten a seal, so the others must prove that there is none. */
-				:: HAS(resumed, n) -> resumed = resumed & ~BIT(n); acked[3 * m + 3 - m - n] = 0
+				:: HAS(resumed, n) ->
+					resumed = resumed & ~BIT(n); acked[3 * m + 3 - m - n] = 0;
+					WITH_DISKS(ackedSynced[3 * m + 3 - m - n] = 0)
 				:: else
 				fi;
 #endif
@@ -197,9 +246,11 @@ end:	do
 				:: else
 				fi;
 				acked[3 * m + n] = LEN(n);
+				WITH_DISKS(synced[n] = MIN(synced[n], LEN(n)); ackedSynced[3 * m + n] = synced[n]);
 				if
 				:: LEN(n) == LEN(m) && promised[m] >= restartedIn[n] ->
-					restartedIn[n] = 0; torn = torn & ~BIT(n); silent = silent & ~BIT(n)
+					restartedIn[n] = 0; torn = torn & ~BIT(n); silent = silent & ~BIT(n);
+					WITH_DISKS(lostPower = lostPower & ~BIT(n))
 				:: else
 				fi
 			:: else
@@ -226,13 +277,21 @@ end:	do
 		:: restarts < RESTARTS ->
 			restarts++; stepDown(m); restartedIn[m] = epoch;
 			if
+#ifdef DISKS
+			:: synced[m] < LEN(m) ->
+				if :: synced[m] == 0 -> first[m] = 0 :: LEN(m) == 2 fi;
+				second[m] = 0;
+				lostPower = lostPower | BIT(m)
+#else
 			:: !lost && LEN(m) > 0 ->
 				lost = true;
 				if :: first[m] = 0 :: LEN(m) == 2 fi;
 				second[m] = 0;
 				if :: torn = BIT(m) :: silent = BIT(m) fi
+#endif
 			:: true
 			fi;
+			WITH_DISKS(synced[m] = LEN(m));
 			if /* Under the whole-set rule it may follow the master that its disk remembers. */
 			:: promised[m] = epoch; resumed = resumed & ~BIT(m)
 			:: RESUMES && MAY_FORGET && silent == BIT(m) -> promised[m] = 1; resumed = resumed | BIT(m)
@@ -263,7 +322,8 @@ end:	do
 				commit(next);
 				stepDown(m);
 				master = m; former = NONE; leads = leads | BIT(m); promised[m] = epoch; set[m] = next; k[m] = copies;
-				restartedIn[m] = 0; torn = torn & ~BIT(m); silent = silent & ~BIT(m)
+				restartedIn[m] = 0; torn = torn & ~BIT(m); silent = silent & ~BIT(m);
+				WITH_DISKS(lostPower = lostPower & ~BIT(m))
 			:: else
 			fi
 		:: else

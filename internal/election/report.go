@@ -68,7 +68,8 @@ type Report struct {
 	// Incarnation identifies the run of the reporting process. It changes at each restart.
 	Incarnation int64
 	// Sealed is the epoch at which the replica has stopped following, or 0. The replica takes no
-	// records from a master of an earlier epoch any more, so Log stays as it is.
+	// records from a master of an earlier epoch any more, so Log stays as it is. Under SYNC_FLUSH, Log
+	// is synced by then.
 	Sealed int32
 	// Floor is the lowest epoch for which the replica can report.
 	Floor int32
@@ -80,6 +81,8 @@ type Report struct {
 	Continuous bool `json:",omitempty"`
 	// Torn means that the store is known to lack something that it may have acknowledged.
 	Torn bool `json:",omitempty"`
+	// LostPower means that the replica holds only what it has acknowledged as synced.
+	LostPower bool `json:",omitempty"`
 	// Partial means that the replica is a learner, has skipped the beginning of the log, lacks the
 	// log behind its state, or has deleted records that are still pinned. Other segments that it
 	// has deleted for lack of space count only as Lacking.
@@ -141,9 +144,12 @@ func Decode[T Report | Membership | Rule](text string) (v T, err error) {
 }
 
 func (m *Membership) check() error {
-	if m.Laggards < 0 || m.Laggards > len(m.Members) {
-		return fmt.Errorf("the reported SyncStateSet has an impossible count of %d lagging replicas among %d members",
-			m.Laggards, len(m.Members))
+	for _, count := range []int{m.Laggards, m.Unsynced} {
+		if count < 0 || count > len(m.Members) {
+			return fmt.Errorf(
+				"the reported SyncStateSet has an impossible count of %d lagging replicas among %d members",
+				count, len(m.Members))
+		}
 	}
 	return checkEpochs(m.Epoch, m.LossEpoch)
 }

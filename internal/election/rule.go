@@ -12,6 +12,10 @@ type Rule struct {
 	Copies int32 `json:",omitempty"`
 	// MinZones is the number of zones that those members must cover.
 	MinZones int32 `json:",omitempty"`
+	// DiskMajority means that those members need a record only in memory, once Disks of the set have
+	// synced it, in MinZones zones. Without it, each of them waits for its own disk if its flushDiskType
+	// says so. It needs format level 8.
+	DiskMajority bool `json:",omitempty"`
 }
 
 // IsZero reports whether there is no rule.
@@ -30,6 +34,19 @@ func (r Rule) Laggards(size int) int {
 	return max(0, size-int(r.Copies))
 }
 
+// Disks returns the number of members of a set that must have synced a record under DiskMajority: a
+// majority, or Copies if that is less.
+func (r Rule) Disks(size int) int { return min(size-r.Laggards(size), size/2+1) }
+
+// Unsynced returns the number of members of a set whose disks may lack a record which the set confirms.
+// It is 0 without DiskMajority, because Laggards then says it all.
+func (r Rule) Unsynced(size int) int {
+	if !r.DiskMajority {
+		return 0
+	}
+	return size - r.Disks(size)
+}
+
 // IdentityFile is in the root of a store. It holds the ids of the store, and its last Membership as Known.
 const IdentityFile = "castor.identity"
 
@@ -42,6 +59,7 @@ type Membership struct {
 	Master          int64
 	Members         map[int64]string // Addresses by replica id.
 	Laggards        int              `json:",omitempty"`
+	Unsynced        int              `json:",omitempty"`
 	Rule            Rule
 	// LossEpoch is the last epoch that may have begun without some confirmed records. A replica
 	// whose log ends in an earlier epoch may drop confirmed records to follow the master.

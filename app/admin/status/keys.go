@@ -3,6 +3,7 @@ package status
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -66,6 +67,9 @@ func (g *GroupStatus) guaranteeOfAll() string {
 		return g.Guarantee
 	}
 	where := "synced by the master, but perhaps only in memory on " + strings.Join(others, ", ")
-	const have = "have the message, " // A guarantee that speaks of memory, or of the master alone, stays.
-	return strings.Replace(g.Guarantee, have+"on disk", have+where, 1)
+	withdrawn := onDisks.ReplaceAllLiteralString(g.Guarantee, "have the message, "+where)
+	return strings.Replace(withdrawn, ", or a power loss of all", "", 1)
 }
+
+// onDisks does not match a guarantee that speaks of memory, or of the master alone.
+var onDisks = regexp.MustCompile(`have the message, (\d+ of them )?on disk`)

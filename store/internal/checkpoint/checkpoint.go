@@ -46,6 +46,9 @@ type Record struct {
 	Confirmed   int64        // The highest Soft that a start has lowered.
 	Start       int64        // Unless Grouped is set, retention has deleted no segment from here on.
 	Level       format.Level // A copy of the store's.
+	// LostPower means that the log may lack records that were written and not synced. Like Torn, it holds
+	// until the replica has caught up.
+	LostPower bool
 
 	slot int64 // The slot that it was read from, or that was synced last.
 }
@@ -89,6 +92,9 @@ func (c *Record) Encode() []byte {
 		b = be.AppendUint64(be.AppendUint64(b, uint64(c.SegmentSize)), uint64(c.Confirmed))
 		b = append(be.AppendUint64(b, uint64(c.Start)), byte(c.Level))
 		b = be.AppendUint32(b, crc32.ChecksumIEEE(b))
+		if c.LostPower {
+			b = append(b, 1)
+		}
 	}
 	return append(b, make([]byte, slotSize-len(b))...)
 }
@@ -114,6 +120,7 @@ func (c *Record) decode(b []byte) bool {
 		c.Confirmed = int64(be.Uint64(b[sizeAt+8:]))
 		c.Start = int64(be.Uint64(b[sizeAt+16:]))
 		c.Level = format.Level(b[sizeAt+24])
+		c.LostPower = b[sizeAt+25+crc32.Size] != 0
 	}
 	return true
 }

@@ -32,6 +32,9 @@ type Policy struct {
 	delayed  bool          // The next batch has been delayed.
 
 	pause, pausedUntil time.Duration
+
+	wroteAt   time.Duration // The time of the last write.
+	lastRound time.Duration // How long the last timed confirmation took, or 0.
 }
 
 // Backlog describes a log that has unwritten records.
@@ -59,7 +62,12 @@ func (p *Policy) Delay(now time.Duration, b Backlog) (deadline time.Duration) {
 		p.pause = min(2*p.pause+p.syncTime, maxPause)
 		p.pausedUntil = now + p.pause
 	}
-	p.syncTime += (min(b.SyncTook, maxSync) - p.syncTime) / 8
+	took := min(b.SyncTook, maxSync)
+	if p.Replicated && p.lastRound > 0 { // The disks of the replicas may confirm before a slow one here.
+		took = min(took, p.lastRound)
+	}
+	p.syncTime += (took - p.syncTime) / 8
+	p.wroteAt = now
 	// This batch may have to wait for the round of an earlier one. The third round is a margin.
 	p.deadline = now + 3*p.roundTime()
 	p.inFlight = b.Waiters > 0
@@ -76,6 +84,7 @@ func (p *Policy) Confirmed(now time.Duration) bool {
 	// A delay saves each producer one round, so it may not take longer than that.
 	p.deadline = now + p.roundTime()
 	p.inFlight = false
+	p.lastRound = now - p.wroteAt
 	return p.delayed
 }
 

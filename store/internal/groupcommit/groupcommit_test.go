@@ -143,3 +143,15 @@ func TestSomeWritesAreNeverDelayed(t *testing.T) {
 		t.Error("the first record after an idle time is delayed")
 	}
 }
+
+func TestSlowDiskThatConfirmationsDoNotAwaitLengthensNoDelay(t *testing.T) {
+	p, now := &Policy{Replicated: true}, time.Duration(0)
+	for range 200 {
+		p.Delay(now, Backlog{8, 8, 50 * syncTime})
+		now += syncTime
+		p.Confirmed(now)
+	}
+	if wait := p.Delay(now, Backlog{1, 1, 50 * syncTime}) - now; wait > 3*syncTime {
+		t.Errorf("the producers are awaited for %v", wait)
+	}
+}

@@ -18,6 +18,7 @@
 //
 // Two marks in the checkpoint tell replication what a start could not rule out:
 //
+//   - LostPower: the log of a replica may lack what it had written and not synced.
 //   - Torn: the log may lack records that this replica has acknowledged, so no election may rely
 //     on its length.
 //   - Dubious: the records from Sound on were not synced before a power loss, and may have holes

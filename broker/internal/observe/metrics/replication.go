@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -98,7 +99,7 @@ var replicationSection = section{status: replicationStatus, metrics: []Metric{
 	},
 	{
 		Name: "rocketmq_go_replica_slow", Type: gauge, Grouped: true, Labels: []string{"replica"},
-		Help:    "On a master, whether a connected replica is much slower than the others.",
+		Help:    "On a master, whether a replica or its disk is much slower than the others.",
 		Collect: collectSlowReplicas,
 	},
 	{
@@ -177,8 +178,13 @@ func collectSiteLag(s *scrape) {
 
 func collectSlowReplicas(s *scrape) {
 	status := s.HA.Status()
-	for id := range status.Acked {
-		s.addBool(slices.Contains(status.Slow, id), strconv.FormatInt(id, 10))
+	ids := slices.Collect(maps.Keys(status.Acked))
+	if len(ids) > 0 && status.Role.Rule.DiskMajority {
+		ids = append(ids, status.Role.Master)
+	}
+	for _, id := range ids {
+		_, hasSlowDisk := status.SlowDisks[id]
+		s.addBool(hasSlowDisk || slices.Contains(status.Slow, id), strconv.FormatInt(id, 10))
 	}
 }
 
@@ -202,11 +208,14 @@ func sparedReplicas(gaining map[int64]time.Duration, c *conf.Broker) (ids []int6
 	return ids
 }
 
-// replicaNotes says by id what keeps a replica out of the SyncStateSet.
+// replicaNotes says by id what keeps a replica out of the SyncStateSet, or ails it.
 func replicaNotes(status *replica.Status, t statusTable) {
 	key := func(id int64) string { return "replicaNote." + strconv.FormatInt(id, 10) }
 	for _, id := range status.Slow {
 		t[key(id)] = "much slower than the other replicas"
+	}
+	for id, took := range status.SlowDisks {
+		t[key(id)] = "slow disk: a sync takes " + took.Round(time.Millisecond).String()
 	}
 	for id, progress := range status.CatchingUp {
 		t[key(id)] = "catches up in " + progress.String()

@@ -113,6 +113,7 @@ func (c *Controlled) nodeConfig(l net.Listener) replica.Config {
 	cfg.MinInSync = func(*replica.Role) int { return c.minimum() }
 	cfg.RegisteredMinInSync = func() int { return int(c.member.MinInSync()) }
 	cfg.Copies = c.copies
+	cfg.DiskMajority = func() bool { return cfg.SyncFlush() && c.member.KnowsDiskMajority() }
 	cfg.Zones = c.zoneRule
 	cfg.Electable = true
 	cfg.SaveLost = c.cfg.SaveLost
@@ -224,6 +225,9 @@ func (c *Controlled) Status() Status {
 		g.MinInSync = int(max(c.minimumToRegister(), rule.MinInSync))
 		g.Copies = int(rule.Copies)
 		g.Sealed = true
+		if rule.DiskMajority {
+			g.Disks = rule.Disks(g.InSync)
+		}
 	}
 	g.Zones = c.zoneGuarantee(s.Role)
 	if n := c.assigned.Load().Replicas; n > 0 { // The node's role does not follow the removal of a replica.
@@ -255,7 +259,7 @@ func (c *Controlled) RefreshRole() error {
 func (c *Controlled) Vitals() member.Vitals {
 	return member.Vitals{
 		Epoch: c.node.LastEpoch(), MaxOffset: c.cfg.Store.Log.End(), ConfirmOffset: c.cfg.Store.Confirmed(),
-		Healthy: c.CheckHealth() == nil,
+		Healthy: c.CheckHealth() == nil && !c.node.YieldsRole(),
 	}
 }
 
@@ -304,7 +308,7 @@ func (c *Controlled) findPort(ctx context.Context, addr string) (string, error) 
 func (c *Controlled) report() election.Report {
 	r := c.node.Report()
 	r.Leaving = c.leaving.Load() || c.cfg.Protection.Barred()
-	r.Sick = r.Sick || c.cfg.Protection.Exposed() != nil
+	r.Sick = r.Sick || c.cfg.Protection.Exposed() != nil || c.node.YieldsRole()
 	r.Level = c.cfg.Store.Level()
 	return r
 }

@@ -1,6 +1,7 @@
 package ha
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -14,6 +15,7 @@ type Guarantee struct {
 	InSync        int  // The size of the SyncStateSet.
 	MinInSync     int
 	Copies        int // The number of replicas that must hold a message; 0 for the whole set.
+	Disks         int // The number of those that must have synced it; 0 unless a majority suffices.
 	SyncFlush     bool
 	FlushInterval time.Duration
 	Zones         ZoneGuarantee
@@ -54,6 +56,13 @@ func (g Guarantee) String() string {
 	if g.SyncFlush {
 		where = "on disk"
 	}
+	power := ""
+	if g.SyncFlush && g.Disks > 0 {
+		power = ", or a power loss of all"
+		if g.Disks < cmp.Or(g.Copies, g.InSync) {
+			where = fmt.Sprintf("%d of them on disk", g.Disks)
+		}
+	}
 	if g.Majority {
 		where += " (a majority of dLegerPeers at least)"
 	}
@@ -81,7 +90,7 @@ func (g Guarantee) String() string {
 			zones = "; the copies may all be in one zone"
 		}
 		return fmt.Sprintf("%d of %d replicas in sync have the message, %s; it survives the loss of any %d of them",
-			g.Copies, g.InSync, where, g.Copies-1) + zones
+			g.Copies, g.InSync, where, g.Copies-1) + power + zones
 	case g.Copies > 0 && g.Copies < g.InSync:
 		return fmt.Sprintf("%d of %d replicas in sync have the message, %s; "+
 			"a switch can lose it (allAckInSyncStateSet=false)", g.Copies, g.InSync, where)
@@ -89,7 +98,7 @@ func (g Guarantee) String() string {
 		return "the master alone has the message, " + where + ": no other replica is in sync"
 	}
 	return fmt.Sprintf("all %d replicas in sync have the message, %s; it survives the loss of %d of them",
-		g.InSync, where, g.InSync-1) + g.Zones.suffix()
+		g.InSync, where, g.InSync-1) + power + g.Zones.suffix()
 }
 
 func (g Guarantee) describeFixed(where string) string {

@@ -23,6 +23,12 @@ func TestGuarantee(t *testing.T) {
 			"the master alone has the message, on disk: no other replica is in sync"},
 		{Guarantee{Replicated: true, Master: true, InSync: 3, MinInSync: 2, SyncFlush: true},
 			"all 3 replicas in sync have the message, on disk; it survives the loss of 2 of them"},
+		{Guarantee{Replicated: true, Master: true, InSync: 3, MinInSync: 2, Disks: 2, SyncFlush: true},
+			"all 3 replicas in sync have the message, 2 of them on disk; it survives the loss of 2 of them, " +
+				"or a power loss of all"},
+		{Guarantee{Replicated: true, Master: true, InSync: 2, MinInSync: 2, Disks: 2, SyncFlush: true},
+			"all 2 replicas in sync have the message, on disk; it survives the loss of 1 of them, " +
+				"or a power loss of all"},
 		{Guarantee{Replicated: true, Master: true, InSync: 3, MinInSync: 2, Copies: 3, SyncFlush: true},
 			"all 3 replicas in sync have the message, on disk; it survives the loss of 2 of them"},
 		{Guarantee{Replicated: true, Master: true, InSync: 3, MinInSync: 2, Copies: 1, SyncFlush: true},

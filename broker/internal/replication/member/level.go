@@ -35,6 +35,9 @@ func (m *Member) FoundedLevel() format.Level { return m.levels.Load().founded }
 // ElectsByReports reports whether the controllers are known to elect by the rule of package election.
 func (m *Member) ElectsByReports() bool { return m.levels.Load().group >= format.Level3 }
 
+// KnowsDiskMajority reports whether the controllers and all replicas know election.Rule.DiskMajority.
+func (m *Member) KnowsDiskMajority() bool { return m.levels.Load().group >= format.Level8 }
+
 // ElectsByHeartbeats names the servers of Apache RocketMQ for whose sake the group has that product's
 // election. It returns "" if there are none.
 func (m *Member) ElectsByHeartbeats() string { return m.levels.Load().outdated }

@@ -9,9 +9,12 @@
 // # Invariants
 //
 // A record is confirmed when k members of the SyncStateSet have it. By default k is the whole set.
-// The group's election.Rule holds k, the minimum size of the set, and the number of zones.
+// Under SYNC_FLUSH, a majority of the set, or k if that is less, must also have synced it. So the loss of
+// k-1 hosts loses nothing, and neither does a power loss of all, and one slow disk delays nothing. The
+// group's election.Rule holds that, k, the minimum size of the set, and the number of zones. Without
+// Rule.DiskMajority, as with fixed roles, each of the k members waits for its own disk.
 //
-//	I1  A confirmed record is in k logs of the committed set, and in k logs of a proposed one. Below
+//	I1  A confirmed record satisfies the rule in the committed set, and in a proposed one. Below
 //	    the rule's minimum, nothing is confirmed.
 //	I5  A replica that has accepted an epoch takes nothing from the master of an earlier one.
 //	I6  The set changes, and the rule becomes weaker, only after the controllers have committed that.
@@ -19,6 +22,7 @@
 //	I9  Two logs with the same epoch at an offset have the same bytes below that offset.
 //	I10 The epoch of a byte is on disk before the byte is in the log.
 //	I11 A replica acknowledges only what is in its log, and under SYNC_FLUSH only what it has synced.
+//	    If the sync is not quick, it first reports the write, which counts for the k logs alone.
 //	I12 With a Rule, a master confirms nothing before a record of its own epoch.
 //
 // I5 fences a former master without leases or clocks. Every frame carries the epoch of its sender.
@@ -29,12 +33,13 @@
 //
 // The master proposes a set or a rule by a compare-and-set on both epochs (syncset.go). The answer can
 // be lost, so the master cannot tell which set the next election will use. Until it knows, a record
-// must satisfy both, as with Kafka's maximal ISR. It sends a proposal only when the newcomers, and k
-// members of the proposed set, hold everything confirmed (rule.go).
+// must satisfy both, as with Kafka's maximal ISR. It sends a proposal only when the newcomers have
+// acknowledged everything confirmed, and the proposed set satisfies its rule for all that (rule.go).
 //
 // A member leaves when it has lost its connection, has stopped acknowledging, lags, or announces its
-// shutdown (Leader.left), or when it is much slower than the others (slow.go). Time in which the
-// master itself stood still does not count against it. A replica joins in two steps: once it is near
+// shutdown (Leader.left), or when it is much slower than the others (slow.go). A slow disk is named,
+// and a master hands over for it (slowdisk.go). Time in which the master itself stood still counts against
+// no member. A replica joins in two steps: once it is near
 // the log's end, new records wait for it too, and once it has all earlier ones it is proposed.
 //
 // # Joining a master

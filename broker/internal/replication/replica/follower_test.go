@@ -295,6 +295,7 @@ func TestReportDescribesTheLog(t *testing.T) {
 	r.assume(Role{Epoch: 6, SetEpoch: 4, Rule: wholeSet})
 	r.startupEpoch, want.Floor, want.Sealed = 5, 6, 6
 	expect("sealed")
+	r.serving.Wait()
 	check.Equal(t, "wakes the report", r.outdated.Load(), 1)
 	r.cfg.Learner, want.Partial = true, true
 	expect("a learner")

@@ -174,7 +174,7 @@ func (j *javaSource) readAcks(r io.Reader) error {
 		j.endsMu.Lock()
 		acked = j.ends.floor(acked)
 		j.endsMu.Unlock()
-		moved, err := j.n.recordAck(j.source, acked)
+		moved, err := j.n.recordAck(j.source, &ack{End: acked})
 		if err != nil {
 			return err
 		}

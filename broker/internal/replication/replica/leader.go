@@ -19,6 +19,10 @@ const (
 	lost = 30 * time.Millisecond
 	// blocked is how long a member may hold up the confirm offset without acknowledging anything.
 	blocked = 500 * time.Millisecond
+	// indispensable replaces blocked for members without which nothing is confirmed. Dropping them would
+	// gain nothing, and would fail the sends that a stall of shared storage only delays. With hopeless, a refusal
+	// still comes within the three seconds of a client.
+	indispensable = 2200 * time.Millisecond
 	// entering is how long a proposed member may take to reach the end of the log.
 	entering = 2 * time.Second
 	// settle is how long a request that was not answered may still be under way to the controllers.
@@ -64,6 +68,10 @@ type Leader struct {
 	wanted             election.Rule // The rule that the keys ask for.
 	holders            []int64       // Scratch of reach.
 
+	// synced is how far this master's own log was as durable as its flushDiskType asks, at the last tick.
+	synced int64
+	disk   disk
+
 	hurt  time.Time // since when members of the set are not there; zero if all are
 	fewer bool      // and without them it is too small
 
@@ -84,6 +92,7 @@ type Leader struct {
 type peer struct {
 	session uint64 // of the connection that counts; 0: none
 	acked   int64  // Unknown until it has said
+	written int64  // The end of its log, which is not behind acked, and may not be synced yet.
 	life    int64  // that it had when it connected; 0: it does not say
 	learner bool
 	skipped int64     // See holdBack.
@@ -98,6 +107,7 @@ type peer struct {
 	// returned is when it first connected since it was last in the set. Further connections keep it.
 	returned time.Time
 	crowd    crowd
+	disk     disk
 	slowness
 }
 
@@ -105,6 +115,7 @@ type peer struct {
 func NewLeader(self int64, epoch int32, set []int64, setEpoch int32, minInSync int, maxLag time.Duration, now time.Time) *Leader {
 	l := &Leader{Self: self, Epoch: epoch, MinInSync: minInSync, MaxLag: maxLag, peers: map[int64]*peer{}, start: now}
 	l.ticked = now
+	l.synced = math.MaxInt64
 	l.Committed(set, setEpoch)
 	return l
 }
@@ -112,7 +123,7 @@ func NewLeader(self int64, epoch int32, set []int64, setEpoch int32, minInSync i
 func (l *Leader) peer(id int64) *peer {
 	p := l.peers[id]
 	if p == nil {
-		p = &peer{acked: Unknown, gone: l.start}
+		p = &peer{acked: Unknown, written: Unknown, gone: l.start}
 		l.peers[id] = p
 	}
 	return p
@@ -161,11 +172,11 @@ func (l *Leader) Refused(now time.Time) {
 func (l *Leader) Attach(id int64, session uint64, end, life int64, learner bool, now time.Time) {
 	p := l.peer(id)
 	if life != p.life { // A restart may have removed the cause.
-		p.slowness = slowness{}
+		p.slowness, p.disk = slowness{}, disk{}
 	}
 	*p = peer{
-		session: session, acked: end, life: life, learner: learner, moved: now, mark: math.MaxInt64,
-		caught: p.caught, refused: p.refused, returned: p.returned, slowness: p.slowness, crowd: p.crowd,
+		session: session, acked: end, written: end, life: life, learner: learner, moved: now, mark: math.MaxInt64,
+		caught: p.caught, refused: p.refused, returned: p.returned, slowness: p.slowness, crowd: p.crowd, disk: p.disk,
 	}
 	if p.caught.IsZero() {
 		p.caught = now
@@ -178,7 +189,7 @@ func (l *Leader) Detach(id int64, session uint64, now time.Time) {
 	if p.session != session {
 		return
 	}
-	p.session, p.acked, p.gone = 0, Unknown, now
+	p.session, p.acked, p.written, p.gone = 0, Unknown, Unknown, now
 	if l.joins(id) {
 		l.proposed = nil
 	}
@@ -201,6 +212,9 @@ func (l *Leader) Ack(id int64, session uint64, acked, end int64, now time.Time) 
 	if acked > p.acked {
 		p.moved = now
 	}
+	if acked > p.written { // It has not reported the write apart, so its sync was quick.
+		p.written, p.disk.syncTook = acked, 0
+	}
 	if p.acked = acked; acked >= p.mark {
 		p.caught, p.mark, p.latency = p.marked, math.MaxInt64, now.Sub(p.marked)
 		if p.fastest == 0 || p.latency < p.fastest {
@@ -208,6 +222,26 @@ func (l *Leader) Ack(id int64, session uint64, acked, end int64, now time.Time) 
 		}
 	}
 	return true
+}
+
+// Written takes the end of a replica's log that is not synced yet, and the time of its last sync. It
+// reports whether that can be true, as Ack does.
+func (l *Leader) Written(id int64, session uint64, written, end int64, syncTook time.Duration) bool {
+	p := l.peer(id)
+	if p.session != session {
+		return true
+	}
+	if written > end || written < p.written {
+		return false
+	}
+	p.written, p.disk.syncTook = written, syncTook
+	return true
+}
+
+// Synced takes how far this master's own log is as durable as its flushDiskType asks, and the time of its
+// last sync. It precedes Tick.
+func (l *Leader) Synced(offset int64, syncTook time.Duration) {
+	l.synced, l.disk.syncTook = offset, syncTook
 }
 
 // Leave notes that a replica is about to stop. Until it has left the set it counts as before.
@@ -219,21 +253,26 @@ func (l *Leader) Leave(id int64, session uint64) {
 
 // Watermark is what every other replica that must have it has: Unknown while nothing may be confirmed, MaxInt64 when nobody
 // else must have anything.
-func (l *Leader) Watermark() int64 {
+func (l *Leader) Watermark() int64 { return l.watermarks().withOwnDisk }
+
+// watermarks returns how far records may be confirmed.
+func (l *Leader) watermarks() watermarks {
 	if l.quorum != nil {
-		return l.quorum.watermark(l.peers)
+		return watermarks{l.quorum.watermark(l.peers), Unknown}
 	}
 	if !l.Enough() {
-		return Unknown
+		return watermarks{Unknown, Unknown}
 	}
-	low := l.reach(l.set, l.Copies)
+	w := l.watermarksOf(l.set, l.Copies, l.rule)
 	if l.proposed != nil {
-		low = min(low, l.reach(l.proposed, l.proposedCopies()))
+		other := l.watermarksOf(l.proposed, l.proposedCopies(), l.proposedRule)
+		w = watermarks{min(w.withOwnDisk, other.withOwnDisk), min(w.withoutOwnDisk, other.withoutOwnDisk)}
 	}
 	if invariant.Enabled {
-		l.checkWatermark(low)
+		l.checkWatermark(w.withOwnDisk, math.MaxInt64)
+		l.checkWatermark(w.withoutOwnDisk, Unknown)
 	}
-	return low
+	return w
 }
 
 // Enough tells whether the set is as large as it must be, and not known to be out of date.
@@ -259,12 +298,13 @@ func (l *Leader) Able(now time.Time) bool {
 func (l *Leader) Tick(end int64, now time.Time) []int64 {
 	l.trackProgress(end, now)
 	keep := l.keep(end, now)
-	l.fewer = len(keep) < l.MinInSync || !l.spans(keep, l.minZones)
+	l.fewer = l.tooFew(keep)
 	if len(keep) == len(l.set) {
 		l.hurt = time.Time{}
 	} else if l.hurt.IsZero() {
 		l.hurt = now
 	}
+	l.trackDisks(end, now)
 	l.trackSlowness(keep, end, now)
 	if l.sent {
 		return l.proposed
@@ -287,7 +327,7 @@ func (l *Leader) Tick(end int64, now time.Time) []int64 {
 	if l.sent = l.proven(); l.sent {
 		return l.proposed
 	}
-	stalled := func(id int64) bool { return l.joins(id) && l.left(l.peer(id), end, now) }
+	stalled := func(id int64) bool { return l.joins(id) && l.left(l.peer(id), end, now, blocked) }
 	if now.Sub(l.since) > entering || slices.ContainsFunc(l.proposed, stalled) {
 		l.proposed = nil
 	}
@@ -332,15 +372,22 @@ func (l *Leader) Calm(end int64) bool {
 
 // keep is the set without those that have been left behind.
 func (l *Leader) keep(end int64, now time.Time) (keep []int64) {
-	for _, id := range l.set {
-		if id == l.Self || !l.left(l.peer(id), end, now) {
-			keep = append(keep, id)
+	for _, patience := range []time.Duration{blocked, indispensable} {
+		keep = slices.DeleteFunc(slices.Clone(l.set), func(id int64) bool {
+			return id != l.Self && l.left(l.peer(id), end, now, patience)
+		})
+		if !l.tooFew(keep) {
+			break
 		}
 	}
 	return keep
 }
 
-func (l *Leader) left(p *peer, end int64, now time.Time) bool {
+// tooFew reports whether a set of these replicas would confirm nothing.
+func (l *Leader) tooFew(ids []int64) bool { return len(ids) < l.MinInSync || !l.spans(ids, l.minZones) }
+
+// left reports whether a replica is left behind. It may stand still at least as long as patience says.
+func (l *Leader) left(p *peer, end int64, now time.Time, patience time.Duration) bool {
 	switch {
 	case p.leaving:
 		return true
@@ -348,7 +395,7 @@ func (l *Leader) left(p *peer, end int64, now time.Time) bool {
 		return now.Sub(p.gone) > rejoin
 	case p.session == 0:
 		return now.Sub(p.gone) > lost
-	case p.acked < end && now.Sub(p.moved) > l.maxStill(p, now):
+	case p.acked < end && now.Sub(p.moved) > max(patience, l.maxStill(p, now)):
 		return true
 	}
 	return now.Sub(p.caught) > l.maxLag(p, now)
@@ -361,7 +408,7 @@ func (l *Leader) invite(end int64, now time.Time) {
 		if p.session == 0 || p.learner || slices.Contains(l.set, id) {
 			continue
 		}
-		if end-p.acked > near || !l.fit(id, now) || l.left(p, end, now) {
+		if end-p.acked > near || !l.fit(id, now) || l.left(p, end, now, blocked) {
 			continue
 		}
 		if best == 0 || cmp.Or(p.refused.Compare(l.peers[best].refused), cmp.Compare(id, best)) < 0 {

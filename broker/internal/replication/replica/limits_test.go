@@ -134,7 +134,7 @@ func TestMemberThatIsBackIsNotRemoved(t *testing.T) {
 func TestSetWithoutTheZonesCountsItsCopies(t *testing.T) {
 	l := ruled(election.Rule{MinInSync: 2, Copies: 2, MinZones: 2}, 1, 2, 3)
 	l.mustAck(t, 2, 20, 200, 200, t0)
-	check.Equal(t, "reach", l.reach(l.set, 2), 200)
+	check.Equal(t, "reach", l.reach(l.set, 2, onDisks(math.MaxInt64)), 200)
 	wantWatermark(t, l, Unknown)
 }
 

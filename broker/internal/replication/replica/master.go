@@ -46,7 +46,7 @@ func (n *Node) attach(s *source, h *hello) bool {
 		return false
 	}
 	if n.leader.Newer(h.SetEpoch) {
-		n.watermark.Store(n.leader.Watermark())
+		n.publishLocked()
 		defer n.cfg.Outdated()
 	}
 	// A hello that has waited can come from a connection which the replica has given up. The replica
@@ -97,7 +97,7 @@ func (n *Node) detach(s *source) {
 	n.sources.Store(&all)
 	if n.leader != nil && n.leader.Epoch == s.epoch {
 		n.leader.Detach(s.id, s.session, time.Now())
-		n.watermark.Store(n.leader.Watermark())
+		n.publishLocked()
 		n.requestCheck()
 	}
 }
@@ -133,29 +133,41 @@ func (n *Node) leadsEpoch(epoch int32) bool {
 	return n.leader != nil && n.leader.Epoch == epoch
 }
 
-// recordAck records an acknowledgement and reports whether the watermark moved.
-func (n *Node) recordAck(s *source, end int64) (moved bool, err error) {
+// recordAck records an acknowledgement and reports whether a watermark moved.
+func (n *Node) recordAck(s *source, a *ack) (moved bool, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	l := n.leader
 	if l == nil || l.Epoch != s.epoch {
 		return false, errEpoch
 	}
-	now := time.Now()
-	if log := n.store.Log.End(); !l.Ack(s.id, s.session, end, log, now) {
-		return false, fmt.Errorf("replica %d acknowledges offset %d: less than before, or beyond the log's end at %d",
-			s.id, end, log)
+	now, log := time.Now(), n.store.Log.End()
+	var possible bool
+	if a.Unsynced {
+		possible = l.Written(s.id, s.session, a.End, log, a.SyncTook)
+	} else {
+		possible = l.Ack(s.id, s.session, a.End, log, now)
 	}
-	low := l.Watermark()
-	n.windowBytes.Store(l.window.advance(low, now))
-	return low != n.watermark.Swap(low), nil
+	if !possible {
+		return false, fmt.Errorf("replica %d acknowledges offset %d: less than before, or beyond the log's end at %d",
+			s.id, a.End, log)
+	}
+	moved = n.publishLocked()
+	n.windowBytes.Store(l.window.advance(n.watermark.Load(), now))
+	return moved, nil
+}
+
+// publishLocked gives the gate the Leader's watermarks, and reports whether they have changed.
+func (n *Node) publishLocked() bool {
+	w := n.leader.watermarks()
+	return w != watermarks{n.watermark.Swap(w.withOwnDisk), n.otherDisks.Swap(w.withoutOwnDisk)}
 }
 
 // advance recomputes the watermark and lets the store move the confirm offset.
 func (n *Node) advance() {
 	n.mu.Lock()
 	if n.leader != nil {
-		n.watermark.Store(n.leader.Watermark())
+		n.publishLocked()
 		n.lacksCopies.Store(n.leader.quorum == nil && !n.leader.suffices(n.leader.set))
 		if unable := !n.leader.Able(time.Now()); n.unable.Swap(unable) != unable {
 			n.cfg.AbleChanged()

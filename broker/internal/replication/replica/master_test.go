@@ -76,7 +76,7 @@ func TestOnlyTrueAcknowledgementsOfTheEpochCount(t *testing.T) {
 	m := stillMaster(t, noRule, 0, 2)
 	first, end := m.write(1), m.write(1)
 	s, c := m.connect(2)
-	s.acks.limit = ackSize
+	s.acks.limit = maxAck
 	wantError(t, "an earlier epoch", s.take(ackFrame(2, end)), errEpoch)
 	wantError(t, "a later epoch", s.take(ackFrame(4, end)), errEpoch)
 	wantError(t, "negative", s.take(ackFrame(3, -1)), errFrame)
@@ -318,7 +318,7 @@ func TestWaiverIsForAnOutsiderOfASetThatIsTooSmall(t *testing.T) {
 	} {
 		m := stillMaster(t, c.rule, 1, 2)
 		s, _ := m.connect(2)
-		check.Must(m.recordAck(s, m.end()))
+		check.Must(m.recordAck(s, &ack{End: m.end()}))
 		m.advance()
 		m.leader.MinInSync = c.minimum
 		conn := newTape()

@@ -44,6 +44,8 @@ func (n *Node) applyRuleLocked() {
 	if !l.rule.IsZero() {
 		l.want(election.Rule{
 			MinInSync: int32(max(1, minimum, copies)), Copies: int32(copies), MinZones: int32(l.zones.Required),
+			// With one copy, the master's disk is the only one that is promised.
+			DiskMajority: copies != 1 && n.cfg.DiskMajority != nil && n.cfg.DiskMajority(),
 		})
 		n.epochStart.Store(n.epochs[len(n.epochs)-1].Start)
 		return

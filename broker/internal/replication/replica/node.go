@@ -31,6 +31,8 @@ type Config struct {
 	GiveWay        func()       // Lowers the scheduling priority of the calling thread.
 	MaxRate        func() int64 // Bytes per second to a replica that is far behind; 0 is unlimited.
 
+	// DiskMajority reports whether the master is to ask for election.Rule.DiskMajority. It may be nil.
+	DiskMajority func() bool
 	// CatchUpBudget returns the bytes per second that such a replica gets beside producers if there is
 	// no MaxRate, or 0 for whatever they leave. It may be nil.
 	CatchUpBudget func() int64
@@ -114,6 +116,8 @@ type Node struct {
 	unrepairable     atomic.Bool  // The master has refused the last record that no peer supplied.
 	outvoted         atomic.Bool  // See compareDigests.
 	watermark        atomic.Int64 // Leader.Watermark on a master; the master's confirm offset on a replica.
+	otherDisks       atomic.Int64 // watermarks.withoutOwnDisk on a master, and otherwise Unknown.
+	yieldsUntil      atomic.Int64 // An uptime; see YieldsRole.
 	windowBytes      atomic.Int64 // See Window.
 	sources          atomic.Pointer[[]*source]
 	mismatch         atomic.Int64 // An offset before which the logs of master and follower differ, or 0.
@@ -183,6 +187,7 @@ func New(cfg Config, st *store.Store, fsys vfs.FS, log *zap.Logger) (*Node, erro
 	n.clock = st.Integrity.Clock
 	n.sources.Store(&[]*source{})
 	n.watermark.Store(Unknown)
+	n.otherDisks.Store(Unknown)
 	n.epochStart.Store(Unknown)
 	text, err := fsys.ReadFile(cfg.EpochFile)
 	if err == nil {
@@ -245,15 +250,21 @@ func (n *Node) Run(ctx context.Context) error {
 
 // gate computes the confirm offset: the prefix that this broker and all required replicas hold.
 func (n *Node) gate(written, flushed int64) int64 {
-	own := written
-	if n.cfg.SyncFlush() {
-		own = flushed
-	}
-	confirmed := min(own, n.watermark.Load()) // Read first: epochStart is set before the watermark rises.
+	// The watermarks are read first, because epochStart is set before they rise.
+	w := watermarks{n.watermark.Load(), n.otherDisks.Load()}
+	confirmed := min(written, w.at(n.durable(written, flushed)))
 	if confirmed <= n.epochStart.Load() {
 		return Unknown
 	}
 	return confirmed
+}
+
+// durable returns the end of the part of the local log that is as durable as flushDiskType asks.
+func (n *Node) durable(written, flushed int64) int64 {
+	if n.cfg.SyncFlush() {
+		return flushed
+	}
+	return written
 }
 
 // uptime returns the nanoseconds since New.

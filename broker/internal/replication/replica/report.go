@@ -46,11 +46,21 @@ func (n *Node) Report() election.Report {
 	lostEpochs := end > 0 && len(epochs) == 0 && n.cfg.ofGroup() // Log then understates what it holds.
 	mayLackRecords := n.store.Torn() || lostEpochs
 	r.Torn = mayLackRecords && !r.Continuous
-	// Once it neither follows nor leads, no master of an earlier epoch can change the log.
-	if role.Master == 0 && !master {
+	r.LostPower = n.store.LostPower() && !r.Continuous
+	// Once it neither follows nor leads, no master of an earlier epoch can change the log. The election
+	// may make it one of fewer members, so its disk must have that log too.
+	if role.Master == 0 && !master && n.durable(end, n.store.Log.Flushed()) >= end {
 		r.Sealed = role.Epoch
 	}
 	return r
+}
+
+// prepareReport syncs the log of a replica that has stopped following, and has its report sent.
+func (n *Node) prepareReport() {
+	if n.cfg.SyncFlush() {
+		_ = n.store.Log.Flush() // After a failure the store reports it, and the election goes on without this log.
+	}
+	n.cfg.Outdated()
 }
 
 // continuous reports whether the log holds everything that this replica has ever acknowledged.

@@ -130,7 +130,7 @@ func (n *Node) applyRole(ctx context.Context, r Role) error {
 		n.stepDown(r, master)
 		n.follow(ctx, r)
 		if r.Master == 0 {
-			n.cfg.Outdated() // The election waits for the report.
+			n.serving.Go(n.prepareReport)
 		}
 	}
 	return nil
@@ -185,6 +185,7 @@ func (n *Node) stepDown(r Role, wasMaster bool) {
 	n.role = r
 	n.leader = nil
 	n.watermark.Store(Unknown)
+	n.otherDisks.Store(Unknown)
 	n.epochStart.Store(Unknown)
 	n.diverged.Store(false)
 	n.unable.Store(false)

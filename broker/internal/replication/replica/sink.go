@@ -147,6 +147,7 @@ func (k *sink) follow(ctx context.Context) error {
 		in: frames{limit: maxData}, over: make(chan struct{}), unflushed: lifecycle.NewSignal()}
 	l.hasReaders = k.n.cfg.HasWaitingReaders
 	l.isCrowded = k.n.cfg.Crowded
+	l.reportsWrites = k.levels.Max >= format.Level8 && k.role.Epoch != fixedEpoch
 	k.n.link.Store(l)
 	defer k.n.link.Store(nil)
 	k.n.store.Pins.MasterEnd.Store(k.goal)
@@ -278,7 +279,11 @@ type link struct {
 	isCrowded     func() bool
 	crowdReported time.Time // It is guarded by mu.
 
+	// reportsWrites means that the master takes kindWritten.
+	reportsWrites bool
+
 	mu      sync.Mutex // also for TryWrite
+	written int64      // The end in the last frame of kindWritten.
 	in      frames
 	window  window
 	acked   int64 // the end in the last acknowledgement
@@ -429,6 +434,7 @@ func (l *link) answer() error {
 			l.unflushed.Send()
 			// The sync is followed by an acknowledgement. One before it is only a sign of life.
 			redundant = isRecent
+			err = l.reportWrite()
 		}
 	}
 	if end := log.End(); l.confirm > end && end-log.Flushed() >= writebackBytes {
@@ -462,13 +468,28 @@ func (l *link) noteProgress(end int64) {
 
 func (l *link) ackTo(end int64) error {
 	l.noteProgress(end)
-	var out [4 + ackSize]byte
-	(&ack{Epoch: l.epoch, End: end, Eager: l.hasReaders != nil && l.hasReaders()}).put(&out)
-	n, err := l.feed.TryWrite(out[:])
-	if err == nil && n < len(out) {
+	l.acked = end
+	return l.send(&ack{Epoch: l.epoch, End: end, Eager: l.hasReaders != nil && l.hasReaders()})
+}
+
+// reportWrite tells the master of what waits for its sync, which a majority of other disks may make needless.
+// The caller holds mu.
+func (l *link) reportWrite() error {
+	log := l.n.store.Log
+	if !l.reportsWrites || l.written == log.End() {
+		return nil
+	}
+	l.written = log.End()
+	return l.send(&ack{Epoch: l.epoch, End: l.written, Unsynced: true, SyncTook: log.SyncTook()})
+}
+
+func (l *link) send(a *ack) error {
+	var out [4 + maxAck]byte
+	frame := a.put(&out)
+	n, err := l.feed.TryWrite(frame)
+	if err == nil && n < len(frame) {
 		return errDeaf
 	}
-	l.acked = end
 	l.sent.Store(time.Now().UnixMilli())
 	return err
 }

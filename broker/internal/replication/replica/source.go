@@ -90,7 +90,7 @@ func (n *Node) serveReplica(ctx context.Context, nc net.Conn) {
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
 	defer stop()
 	r := bufio.NewReaderSize(nc, 4<<10)
-	s := &source{n: n, nc: nc, addr: nc.RemoteAddr().String(), acks: frames{limit: ackSize},
+	s := &source{n: n, nc: nc, addr: nc.RemoteAddr().String(), acks: frames{limit: maxAck},
 		over: make(chan struct{}), wanted: lifecycle.NewSignal(), busy: true}
 	if a, ok := nc.RemoteAddr().(*net.TCPAddr); ok {
 		s.from = a.AddrPort().Addr().Unmap()
@@ -610,8 +610,10 @@ func (s *source) ack(frame []byte) error {
 	if a.Epoch != s.epoch {
 		return errEpoch
 	}
-	s.eager.Store(a.Eager)
-	moved, err := s.n.recordAck(s, a.End)
+	if !a.Unsynced {
+		s.eager.Store(a.Eager)
+	}
+	moved, err := s.n.recordAck(s, &a)
 	s.moved = s.moved || moved
 	return err
 }

@@ -20,6 +20,8 @@ type Status struct {
 	ZonesBehind map[string]time.Duration
 	// Slow are the replicas that stay out of the SyncStateSet while it is large enough without them.
 	Slow []int64
+	// SlowDisks has the time of the last sync on each disk that is far slower than the others, also the master's.
+	SlowDisks map[int64]time.Duration
 	// CatchingUp has the replicas that are far behind.
 	CatchingUp map[int64]CatchUp
 	// Gaining has those that get nearer to the SyncStateSet, with the time since they began to try.
@@ -55,6 +57,7 @@ func (n *Node) Status() Status {
 		s.Behind = n.leader.Behind(n.store.Log.End(), time.Now())
 		s.ZonesBehind = n.leader.zonesBehind(n.store.Log.End(), time.Now())
 		s.Slow = n.leader.slowReplicas()
+		s.SlowDisks = n.leader.slowDisks()
 		s.CatchingUp = map[int64]CatchUp{}
 		for _, c := range *n.sources.Load() {
 			s.Addrs[c.id] = c.addr

@@ -170,9 +170,7 @@ func dataFrame(d data) []byte {
 }
 
 func ackFrame(epoch int32, end int64) []byte {
-	var frame [4 + ackSize]byte
-	(&ack{Epoch: epoch, End: end}).put(&frame)
-	return frame[:]
+	return (&ack{Epoch: epoch, End: end}).put(new([4 + maxAck]byte))
 }
 
 // wantError checks that err is an error, or contains a text. For nil it must be nil.

@@ -120,9 +120,14 @@ func (n *Node) checkSyncStateSet(ctx context.Context, now time.Time) {
 	if n.cfg.Crowded != nil && n.cfg.Crowded() {
 		leader.noteCrowd(now)
 	}
-	wereSlow := leader.slowReplicas()
-	want := leader.Tick(n.store.Log.End(), now)
-	slow := leader.slowReplicas()
+	wereSlow, wereSlowDisks := leader.slowReplicas(), leader.slowDisks()
+	end := n.store.Log.End()
+	leader.Synced(n.durable(end, n.store.Log.Flushed()), n.store.Log.SyncTook())
+	want := leader.Tick(end, now)
+	slow, slowDisks := leader.slowReplicas(), leader.slowDisks()
+	if leader.shouldYield() {
+		n.yieldsUntil.Store(n.uptime() + int64(maxWait))
+	}
 	set, setEpoch := leader.Set()
 	lives := leader.Lives(want)
 	proposal := Role{
@@ -139,6 +144,12 @@ func (n *Node) checkSyncStateSet(ctx context.Context, now time.Time) {
 		if !slices.Contains(wereSlow, id) {
 			n.log.Warn("a replica is much slower than the others, and leaves the SyncStateSet until it keeps up; "+
 				"check its disk, its processors and its link", zap.Int64("replica", id))
+		}
+	}
+	for id, took := range slowDisks {
+		if _, was := wereSlowDisks[id]; !was {
+			n.log.Warn("the disk of a replica is much slower than those of the others; check it",
+				zap.Int64("replica", id), zap.Duration("sync", took))
 		}
 	}
 	n.appendEpochRecord()

@@ -55,7 +55,7 @@ func TestMembersThatShareAFullLinkGetTimeForALargeRecord(t *testing.T) {
 		"both are late":       {4 << 20, never, never, 15_010},
 		"the other is prompt": {4 << 20, 100, never, 3010},
 		"the other was late":  {4 << 20, 600, never, 5600},
-		"it stops":            {4 << 20, never, 4000, 4500},
+		"it stops":            {4 << 20, never, 4000, 6200},
 		"they lack little":    {1 << 20, never, never, 3010},
 	} {
 		l := NewLeader(1, 7, []int64{1, 2, 3}, 4, 3, three().MaxLag, t0)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"time"
 
 	"github.com/castor-mq/castor/internal/format"
 )
@@ -22,6 +23,7 @@ import (
 //	data     epoch of the master i32, epoch of the bytes i32, its start i64, offset i64, confirm offset i64, CRC-32C of the
 //	         body u32, body
 //	ack      epoch i32, end i64; its kind is that of an eager ack if consumers wait at the replica
+//	written  epoch i32, end i64 that is not synced yet, time of the last sync in ns i64; to a master of level 8
 //	bye      nothing: the replica stops
 //	fetch    epoch i32 and an optional byte 1 to begin at the last segment
 //	snapshot epoch i32, base i64, applied offset i64, epoch of the byte before that i32, epoch of the byte before base i32, its start
@@ -40,6 +42,7 @@ const (
 	maxData  = 256<<20 + dataHead
 	dataHead = 1 + 4 + 4 + 8 + 8 + 8 + 4
 	ackSize  = 1 + 4 + 8
+	maxAck   = ackSize + 8
 	// chunkBytes is how much of a snapshot goes into a frame.
 	chunkBytes   = 1 << 20
 	chunkHead    = 1 + 4 + 8 + 4
@@ -66,6 +69,7 @@ const (
 	kindEagerAck
 	kindReceiving
 	kindCrowded
+	kindWritten
 )
 
 // Errors of a connection between brokers.
@@ -141,6 +145,9 @@ type ack struct {
 	Epoch int32
 	End   int64
 	Eager bool // The replica wants to be told of the confirm offset at once.
+	// Unsynced means that End is only written. SyncTook is then the time of the replica's last sync.
+	Unsynced bool
+	SyncTook time.Duration
 }
 
 // fetch asks for a snapshot.
@@ -227,15 +234,18 @@ func (d *data) putHeader(b []byte) {
 	be.PutUint32(b[37:], crc32.Checksum(d.Body, castagnoli))
 }
 
-func (a *ack) put(b *[4 + ackSize]byte) {
+// put writes the frame into b, and returns it.
+func (a *ack) put(b *[4 + maxAck]byte) []byte {
 	be := binary.BigEndian
-	be.PutUint32(b[:], ackSize)
-	b[4] = kindAck
-	if a.Eager {
-		b[4] = kindEagerAck
+	frame := be.AppendUint64(be.AppendUint32(append(b[:4], kindAck), uint32(a.Epoch)), uint64(a.End))
+	switch {
+	case a.Unsynced:
+		frame[4] = kindWritten
+		frame = be.AppendUint64(frame, uint64(a.SyncTook))
+	case a.Eager:
+		frame[4] = kindEagerAck
 	}
-	be.PutUint32(b[5:], uint32(a.Epoch))
-	be.PutUint64(b[9:], uint64(a.End))
+	return closeFrame(frame)
 }
 
 func (f *fetch) encode() []byte {
@@ -384,12 +394,14 @@ func (d *data) decode(b []byte) error {
 func (a *ack) decode(b []byte) error {
 	r := reading{b: b}
 	kind := r.u8()
-	if kind != kindAck && kind != kindEagerAck {
+	if kind != kindAck && kind != kindEagerAck && kind != kindWritten {
 		return errFrame
 	}
-	a.Eager = kind == kindEagerAck
-	a.Epoch, a.End = r.i32(), r.i64()
-	if a.End < 0 {
+	*a = ack{Epoch: r.i32(), End: r.i64(), Eager: kind == kindEagerAck, Unsynced: kind == kindWritten}
+	if a.Unsynced {
+		a.SyncTook = time.Duration(r.i64())
+	}
+	if a.End < 0 || a.SyncTook < 0 {
 		return errFrame
 	}
 	return r.end()

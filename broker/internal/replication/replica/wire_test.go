@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+	"time"
 )
 
 func aHello() *hello {
@@ -93,11 +94,11 @@ func TestFrames(t *testing.T) {
 	if err := d.decode(aData()[4:]); err != nil || d.Epoch != 9 || d.Part != (Epoch{8, 100}) || d.Offset != 200 || d.Confirm != 150 || string(d.Body) != "records" {
 		t.Errorf("%+v %v", d, err)
 	}
-	var b [4 + ackSize]byte
-	(&ack{Epoch: 9, End: 1 << 40}).put(&b)
-	var a ack
-	if err := a.decode(b[4:]); err != nil || a != (ack{Epoch: 9, End: 1 << 40}) {
-		t.Errorf("%+v %v", a, err)
+	for _, want := range []ack{{Epoch: 9, End: 1 << 40}, {Epoch: 9, End: 7, Unsynced: true, SyncTook: time.Minute}} {
+		var a ack
+		if err := a.decode(want.put(new([4 + maxAck]byte))[4:]); err != nil || a != want {
+			t.Errorf("%+v %v", a, err)
+		}
 	}
 	if long := (&welcome{Verdict: refused, Reason: strings.Repeat("x", 1000)}).encode(); w.decode(long[4:]) != nil || len(w.Reason) != 255 {
 		t.Error(len(w.Reason))
