@@ -199,7 +199,7 @@ chaos: build checked ## the failover table with official clients (FAILOVER=--sho
 	tests/clients/failover/run.py $(FAILOVER)
 	tests/clients/failover/run.py kill:3 --plain --set enableDLegerCommitLog=true
 	$(CHECKED) chaos -delay 1ms -rounds $(or $(ROUNDS),20)
-	$(CHECKED) chaos -delay 1ms -rounds $(or $(ROUNDS),20) -set flushDiskType=SYNC_FLUSH -pause 0 -producers 8
+	$(CHECKED) chaos -delay 1ms -rounds $(or $(ROUNDS),20) -pause 0 -producers 8
 	for mode in async-master sync-master acting-master dledger container; do $(CHECKED) chaos -delay 1ms -mode $$mode -down 2s || exit; done
 	for mode in three-sites two-sites two-sites-alone; do $(CHECKED) chaos -mode $$mode -rounds 4 || exit; done
 
@@ -219,7 +219,7 @@ failover-short: build ## a part of the failover table
 
 rounds-short: checked topologies-short ## one fault of each kind, and two rounds in each topology
 	$(CHECKED) chaos -delay 1ms -rounds 17 -faults stall-hosts,stall-disks,kill-master,stop-master,switch,kill-leader,grow-quorum,clock-failover,queue-sync,empty-replica,rolling,damage,hung-disk,full-start,cut-master,ring,kept-failover
-	$(CHECKED) chaos -delay 1ms -rounds 2 -faults kill-master,switch -set flushDiskType=SYNC_FLUSH -pause 0 -producers 8
+	$(CHECKED) chaos -delay 1ms -rounds 2 -faults kill-master,switch -pause 0 -producers 8
 
 topologies-short: checked ## the latter alone
 	for mode in async-master sync-master acting-master dledger container two-sites two-sites-alone; do $(CHECKED) chaos -delay 1ms -mode $$mode -rounds 2 -down 2s || exit; done

@@ -85,6 +85,9 @@ func newTestBroker(t testing.TB, clk clock.Clock, keys map[string]string) *testB
 		// In real time, a controller cannot tell a master that gets no processor from one that hangs.
 		all["controllerHeartBeatTimeoutMills"] = "5000"
 	}
+	if _, isManual := clk.(*clock.Manual); isManual {
+		all["flushDiskType"] = "ASYNC_FLUSH" // A step of that clock would time out whatever waits for a sync.
+	}
 	maps.Copy(all, keys)
 	if network != nil { // The keys may be those of another broker.
 		all["bindAddress"], all["brokerIP1"], all["brokerIP2"] = host, host, host

@@ -73,11 +73,11 @@ func (g *testGroup) rebuild(t *testing.T, keys map[string]string) {
 func TestSettingReachesEveryReplicaAndOutlastsItsMaster(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		g := startGroup(t, map[string]string{"fileReservedTime": "1"})
-		g.replica.setKeys("fileReservedTime=720", "flushDiskType=SYNC_FLUSH", "deleteFileBatchMax=3")
+		g.replica.setKeys("fileReservedTime=720", "flushDiskType=ASYNC_FLUSH", "deleteFileBatchMax=3")
 		for b, batch := range map[*testBroker]string{g.master: "10", g.replica: "3"} {
 			shown := b.configText()
 			got := [3]string{shown["fileReservedTime"], shown["flushDiskType"], shown["deleteFileBatchMax"]}
-			check.Equal(t, "keys", got, [3]string{"720", "SYNC_FLUSH", batch})
+			check.Equal(t, "keys", got, [3]string{"720", "ASYNC_FLUSH", batch})
 			b.setKeys("fileReservedTime=720")
 		}
 		g.replica.client.refused(code.UpdateBrokerConfig, nil, "fileReservedTime=5\ndeleteFileBatchMax=0",
@@ -106,13 +106,13 @@ func TestStatusListsOnlySettingsThatTheFileNames(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		g := startGroup(t, nil)
 		path := filepath.Join(t.TempDir(), "broker.conf")
-		check.NoError(t, os.WriteFile(path, []byte("flushDiskType=ASYNC_FLUSH\n"), 0o600))
+		check.NoError(t, os.WriteFile(path, []byte("flushDiskType=SYNC_FLUSH\n"), 0o600))
 		g.replica.edit("brokerConfigPath=" + path)
 		g.awaitWhole()
-		g.master.setKeys("fileReservedTime=720", "flushDiskType=SYNC_FLUSH")
+		g.master.setKeys("fileReservedTime=720", "flushDiskType=ASYNC_FLUSH")
 		g.replica.awaitRetention(720)
 		check.Equal(t, "the note", g.replica.statusOf("settingsOfFile"),
-			`flushDiskType is "SYNC_FLUSH" in the broker group and "ASYNC_FLUSH" in the file`)
+			`flushDiskType is "ASYNC_FLUSH" in the broker group and "SYNC_FLUSH" in the file`)
 	})
 }
 

@@ -77,6 +77,8 @@ func TestDefaultsAreJavas(t *testing.T) {
 		"listenPort":           "set by each process while it starts",
 		"minInSyncReplicas":    "0 chooses by the size of the set",
 		"allAckInSyncStateSet": "Java's default loses acknowledged messages",
+		"flushDiskType":        "Java's default loses acknowledged messages",
+		"inSyncReplicas":       "0 lets a SYNC_MASTER wait for its slave",
 
 		"haMaxTimeSlaveNotCatchup":        "a replica that lags holds up producers, who give up after 3 s",
 		"controllerHeartBeatTimeoutMills": "heartbeats come five times as often, and a master that hangs is missed within a second",

@@ -214,7 +214,7 @@ func TestLoadRefuses(t *testing.T) {
 		{"malformed text", "a=\\u1", "line 1: \\u is not followed"},
 		{"slave with the master's id", "brokerRole=SLAVE", "brokerRole=SLAVE contradicts brokerId=0"},
 		{"master address", "brokerRole=SLAVE\nbrokerId=1\nhaMasterAddress=a", "haMasterAddress: want host:port"},
-		{"minimum above the copies", "brokerRole=SYNC_MASTER\nminInSyncReplicas=2",
+		{"minimum above the copies", "brokerRole=SYNC_MASTER\ninSyncReplicas=1\nminInSyncReplicas=2",
 			"minInSyncReplicas=2 contradicts inSyncReplicas=1"},
 		{"more copies than brokers", "brokerRole=SYNC_MASTER\ninSyncReplicas=3\ntotalReplicas=2",
 			"inSyncReplicas=3 contradicts totalReplicas=2"},

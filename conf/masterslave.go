@@ -52,7 +52,7 @@ func (b *Broker) checkFixedRoles() error {
 		if addrs, err := Addrs(b.HaMasterAddress); err != nil || len(addrs) != 1 {
 			return errors.New("haMasterAddress: want host:port")
 		}
-	case syncMaster && b.MinInSyncReplicas > b.InSyncReplicas:
+	case syncMaster && b.InSyncReplicas > 0 && b.MinInSyncReplicas > b.InSyncReplicas:
 		return fmt.Errorf("minInSyncReplicas=%d contradicts inSyncReplicas=%d, which must be at least as large",
 			b.MinInSyncReplicas, b.InSyncReplicas)
 	case syncMaster && b.TotalReplicas > 1 && b.InSyncReplicas > b.TotalReplicas:

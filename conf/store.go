@@ -21,9 +21,9 @@ type Store struct {
 	// Size of a consume queue file; rounded up to whole entries of 20 bytes.
 	MappedFileSizeConsumeQueue int32 `conf:"mappedFileSizeConsumeQueue" default:"6000000" min:"20" unit:"B" apply:"startup" scope:"process"`
 
-	// SYNC_FLUSH acknowledges a send once it is on disk, and ASYNC_FLUSH once it is in the page
-	// cache.
-	FlushDiskType string `conf:"flushDiskType" default:"ASYNC_FLUSH" enum:"ASYNC_FLUSH,SYNC_FLUSH" apply:"hot" scope:"group" harm:"ASYNC_FLUSH"`
+	// SYNC_FLUSH acknowledges a send once it is on disk. ASYNC_FLUSH does so once it is in the page
+	// cache, so a power loss can take it.
+	FlushDiskType string `conf:"flushDiskType" default:"SYNC_FLUSH" enum:"ASYNC_FLUSH,SYNC_FLUSH" apply:"hot" scope:"group" harm:"ASYNC_FLUSH"`
 	// Longest time a send waits for the disk before it is answered FLUSH_DISK_TIMEOUT.
 	SyncFlushTimeout int32 `conf:"syncFlushTimeout" default:"5000" min:"1" unit:"ms" apply:"hot" scope:"group" harm:"lower"`
 	// Time between two flushes of the commit log with ASYNC_FLUSH.
@@ -109,8 +109,9 @@ type Replication struct {
 	// Longest time a send waits for replicas before it is answered FLUSH_SLAVE_TIMEOUT.
 	SlaveTimeout int32 `conf:"slaveTimeout" default:"3000" min:"1" unit:"ms" apply:"hot" scope:"group" harm:"lower,refuses"`
 	// Replicas, the master included, that must have a message before it is acknowledged:
-	// by a SYNC_MASTER, or in controller mode if allAckInSyncStateSet is false.
-	InSyncReplicas int32 `conf:"inSyncReplicas" default:"1" min:"1" max:"100" apply:"hot" scope:"group"`
+	// by a SYNC_MASTER, or in controller mode if allAckInSyncStateSet is false. With 0, a SYNC_MASTER
+	// waits for one slave while it has one in sync; in controller mode 0 means 1.
+	InSyncReplicas int32 `conf:"inSyncReplicas" default:"0" min:"0" max:"100" apply:"hot" scope:"group"`
 	// Replicas that must be in sync for a send to be accepted. 0 means 1 with up to two registered
 	// replicas and 2 with more; a pair created at format level 1 needs 2. Without controllers it
 	// bounds enableAutoInSyncReplicas, and 0 means 1.

@@ -128,7 +128,7 @@ func TestPagesOfGroupsAndTopics(t *testing.T) {
 
 func TestPagesOfServers(t *testing.T) {
 	c, a, cfg := twoGroups(t, testcluster.Keys{
-		"flushDiskType": "SYNC_FLUSH", "diskMaxUsedSpaceRatio": "100", "diskSpaceCleanForciblyRatio": "100",
+		"flushDiskType": "ASYNC_FLUSH", "diskMaxUsedSpaceRatio": "100", "diskSpaceCleanForciblyRatio": "100",
 		"diskSpaceWarningLevelRatio": "100", "cleanResourceInterval": "100",
 		"innerClientAuthenticationCredentials": `{"accessKey":"u","secretKey":"hush"}`,
 	})
@@ -139,7 +139,7 @@ func TestPagesOfServers(t *testing.T) {
 		`sessions 2 h a state The last message of each key, for good a$`)
 	v.shows("/config", `a #0 · \S+ Master Castor embedded \d .*Name server Castor embedded.*`+
 		`fileReservedTime Differs 48 a #0 72 fileReservedTime Differs 72 b #0 72 .*`+
-		`flushDiskType Changed SYNC_FLUSH All`)
+		`flushDiskType Changed ASYNC_FLUSH All`)
 	v.hides(v.shows("/config?q=credentials", `innerClientAuthenticationCredentials Changed \*+ All`), "hush")
 	v.shows("/config?of=namesrv&show=own", "listenPort Per server")
 	v.shows("/config?of=x", "no kind of server x")

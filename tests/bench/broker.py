@@ -28,6 +28,7 @@ class Measured(Cluster):
     def __init__(self, impl: str, directory: str | Path, keys: Fields, brokers: int, controllers: int,
                  ip: str = LOOPBACK) -> None:
         kind = CASTOR if impl == RELEASE else impl
+        keys = {"flushDiskType": "ASYNC_FLUSH", **keys}  # Apache's default, unless a scenario compares the syncs.
         super().__init__(Path(directory), kind, keys, brokers, controllers, CONTROLLER_KEYS, ip)
         self.servers = [self.namesrv, *self.controllers, *self.brokers]
         self.warmed: dict[tuple[str, str], list[float]] = {}  # The rates of each warm-up, by load and user.

@@ -25,7 +25,8 @@ CAP_BYTES = 3 << 30
 RESERVED_HOURS = 100_000  # Kept images must not expire.
 KEYS: Fields = {
     "mappedFileSizeCommitLog": 512 << 10, "maxIndexNum": 50_000, "maxHashSlotNum": 1_000_000,
-    "maxMessageSize": 128 << 10, "fileReservedTime": RESERVED_HOURS, "metricsExporterType": "PROM"}
+    "maxMessageSize": 128 << 10, "fileReservedTime": RESERVED_HOURS, "metricsExporterType": "PROM",
+    "flushDiskType": "ASYNC_FLUSH"}
 # With these, Apache's brokers promise what Castor's do by default.
 APACHE_KEYS: Fields = {**clusters.SHORT_SPIN, "brokerId": -1, "allAckInSyncStateSet": "true", "minInSyncReplicas": 2,
                        "inSyncReplicas": 2, "timerWheelEnable": "false"}

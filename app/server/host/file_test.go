@@ -52,7 +52,6 @@ func TestEachPartGetsItsKeys(t *testing.T) {
 func TestWithoutKeysItIsADurableServerOnLoopback(t *testing.T) {
 	f := parse(t, "")
 	check.Equal(t, "parts", strings.Join(f.parts(), " "), "namesrv broker proxy console")
-	check.Equal(t, "flush", f.keys(Broker, f.Hosts)["flushDiskType"], "SYNC_FLUSH")
 	check.Equal(t, "metrics", f.MetricsHost, "127.0.0.1")
 	for _, part := range []string{Namesrv, Broker, Proxy} {
 		check.Equal(t, part, f.keys(part, f.Hosts)["bindAddress"], "127.0.0.1")

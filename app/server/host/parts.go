@@ -183,7 +183,6 @@ func (f *File) derivedForBroker(hosts []string) keys {
 		"storePathRootDir": filepath.Join(f.DataDir, "store"),
 	}
 	if !f.Replicated() {
-		all["flushDiskType"] = "SYNC_FLUSH" // Its disk is the only copy.
 		return all
 	}
 	all["enableControllerMode"], all["controllerAddr"], all["supervisorMode"] = "true", f.controllers(hosts...), "ON"

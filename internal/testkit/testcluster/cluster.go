@@ -22,6 +22,7 @@ import (
 
 	"github.com/castor-mq/castor/app/server/dev"
 	"github.com/castor-mq/castor/broker"
+	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/netw"
 	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/base/vfs"
@@ -174,6 +175,9 @@ func (c *Cluster) Crash(servers ...*Server) {
 func (c *Cluster) Restart(servers ...*Server) {
 	c.T.Helper()
 	for _, s := range servers {
+		if _, isManual := s.Clock.(*clock.Manual); isManual {
+			s.Conf["flushDiskType"] = "ASYNC_FLUSH" // A step of that clock would time out whatever waits for a sync.
+		}
 		check.NoError(c.T, c.StartAgain(s))
 		c.Transport.Drop(s.Addr) // The client may not have read the end of its old connection yet.
 	}

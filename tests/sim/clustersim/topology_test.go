@@ -212,8 +212,8 @@ func (t topology) brokerKeys(p *process) map[string]string {
 	if t.promise != "" {
 		keys["brokerZone"], keys["masterZone"] = t.siteOf(i), east
 	}
-	if t.syncFlush {
-		keys["flushDiskType"] = "SYNC_FLUSH"
+	if !t.syncFlush {
+		keys["flushDiskType"] = "ASYNC_FLUSH"
 	}
 	if t.lossless {
 		keys["cleanFileForciblyEnable"], keys["cleanResourceInterval"] = "true", "1000"

@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/broker/internal/replication/replica"
 	"github.com/castor-mq/castor/conf"
 )
 
@@ -33,5 +34,26 @@ func TestKeysReachTheQuorumOfAFixedMaster(t *testing.T) {
 	keys.HaMaxGapNotInSync = 500
 	if q := quorumOf(keys); q.MaxGap != 500 {
 		t.Errorf("got %+v", q)
+	}
+}
+
+func TestCopiesOfASyncMaster(t *testing.T) {
+	for _, tt := range []struct {
+		copies, minimum int32
+		degrades        bool
+		want            replica.Quorum
+	}{
+		{0, 0, false, replica.Quorum{Copies: 2, MinCopies: 1, MaxLag: 1500 * time.Millisecond}},
+		{0, 3, false, replica.Quorum{Copies: 3, MinCopies: 3, MaxLag: 1500 * time.Millisecond}},
+		{1, 0, false, replica.Quorum{Copies: 1, MinCopies: 1, MaxLag: 3 * time.Second}},
+		{2, 1, false, replica.Quorum{Copies: 2, MinCopies: 2, MaxLag: 3 * time.Second}},
+		{3, 2, true, replica.Quorum{Copies: 3, MinCopies: 2, MaxLag: 3 * time.Second}},
+	} {
+		keys := conf.Default[conf.Broker]()
+		keys.BrokerRole, keys.HaMaxGapNotInSync = "SYNC_MASTER", 0
+		keys.InSyncReplicas, keys.MinInSyncReplicas, keys.EnableAutoInSyncReplicas = tt.copies, tt.minimum, tt.degrades
+		if got := quorumOf(keys); got != tt.want {
+			t.Errorf("%+v: got %+v", tt, got)
+		}
 	}
 }

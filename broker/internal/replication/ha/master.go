@@ -69,7 +69,7 @@ func newMaster(cfg Config) (_ Mode, err error) {
 		return m, err
 	}
 	if keys.BrokerRole == "SYNC_MASTER" || keys.InSyncReplicas > 1 {
-		cfg.Log.Warn("sends wait for no slave; that needs both brokerRole=SYNC_MASTER and inSyncReplicas above 1")
+		cfg.Log.Warn("sends wait for no slave; that needs brokerRole=SYNC_MASTER without inSyncReplicas=1")
 	}
 	if err != nil {
 		cfg.Log.Warn("replication could not be started, so no slave can follow this broker", zap.Error(err))
@@ -86,12 +86,18 @@ func quorumOf(c *conf.Broker) replica.Quorum {
 		Copies: 1, MinCopies: 1, MaxGap: int64(c.HaMaxGapNotInSync),
 		MaxLag: millis(min(c.SlaveTimeout, c.SyncFlushTimeout)), // The store would blame the disk.
 	}
-	if c.BrokerRole == "SYNC_MASTER" {
-		q.Copies = int(c.InSyncReplicas)
-		q.MinCopies = int(c.InSyncReplicas)
-		if c.EnableAutoInSyncReplicas {
-			q.MinCopies = max(1, int(c.MinInSyncReplicas))
-		}
+	if c.BrokerRole != "SYNC_MASTER" {
+		return q
+	}
+	minimum := max(1, int(c.MinInSyncReplicas))
+	switch {
+	case c.InSyncReplicas == 0:
+		q.Copies, q.MinCopies = max(2, minimum), minimum
+		q.MaxLag /= 2 // A send that waits for a slave which has stopped then succeeds within its timeout.
+	case c.EnableAutoInSyncReplicas:
+		q.Copies, q.MinCopies = int(c.InSyncReplicas), minimum
+	default:
+		q.Copies, q.MinCopies = int(c.InSyncReplicas), int(c.InSyncReplicas)
 	}
 	return q
 }

@@ -21,6 +21,7 @@
 //     single broker takes every edit at once.
 //   - The master finds that all replicas have one value for a key without a row, as after an
 //     upgrade (logAgreedValues).
+//   - A row holds the default of an earlier release, and no replica has set the key (logNewDefaults).
 //   - The master clears soleZoneReplicas when a second zone is in sync (endSoleZone).
 //
 // # How a row reaches a replica
@@ -71,6 +72,7 @@
 //	update.go      an operator's request
 //	exchange.go    what a replica asks of its master
 //	master.go      writing rows
+//	defaults.go    how a changed default reaches an existing group
 //	localstate.go  castor.settings, and how a start finds edits
 //	edits.go       which edits are harmless, when an edit ends, and the majority (pure)
 //	file.go        the configuration file and its marks

@@ -19,13 +19,17 @@ type file struct {
 	values values
 	// lines has the keys that the text of the file names.
 	lines values
+	// explicit has the values that the text names, or that differ from the defaults.
+	explicit values
 	// marks says, by key, which value a broker has written into the file.
 	marks map[string]confmark.Mark
 }
 
 func fileOf(all values, text []byte) file {
 	rest, marks := confmark.Cut(text)
-	return file{values: all, lines: parse(rest), marks: marks}
+	lines := parse(rest)
+	notDefault := all.differingFrom(valuesOf(conf.Default[conf.Broker]()))
+	return file{values: all, lines: lines, explicit: notDefault.with(all.only(lines.has)), marks: marks}
 }
 
 // marked returns the lines that a broker has written, and that nobody has changed since.

@@ -39,6 +39,9 @@ type localState struct {
 	// for a majority, so Pending must not be stored there.
 	Replaced values `json:"replaced,omitempty"`
 	Edits    values `json:"edits,omitempty"`
+	// Unset has those of formerDefaults that neither the file nor a command is known to have set. It is nil
+	// if an earlier release has saved this state, or if there is none.
+	Unset values `json:"unset"`
 	// Rows has the newest known rows, which the group had at the log offset Offset.
 	Rows   values `json:"rows,omitempty"`
 	Offset int64  `json:"offset,omitempty"`
@@ -55,6 +58,7 @@ func (m localState) next(f file) localState {
 	writtenWithoutMark := writtenEarlier.without(m.Marked.has)
 	written := writtenWithoutMark.with(f.marked()).sameIn(f.values)
 
+	unset := m.nextUnset(f)
 	pending := edits{}
 	// A key that the last start did not know has come with a newer release, and is no edit.
 	for key, value := range f.values.only(m.File.has) {
@@ -63,6 +67,7 @@ func (m localState) next(f file) localState {
 		case wasPending && value == last.Value: // The edit goes on.
 			pending[key] = last
 		case written.has(key): // The broker's own value is no edit.
+		case m.Unset == nil && unset.has(key) && m.File[key] == unset[key]: // Only the default has changed.
 		case wasPending && value == last.Before: // The operator has undone the edit.
 		case wasPending: // The operator has replaced the edit by another.
 			pending[key] = edit{Value: value, Before: last.Before}
@@ -76,7 +81,7 @@ func (m localState) next(f file) localState {
 	operatorValues := f.values.with(m.File.only(written.has))
 	return localState{
 		File: operatorValues, Written: written, Marked: f.marked(), Started: written,
-		Pending: pending, Rows: m.Rows, Offset: m.Offset,
+		Pending: pending, Unset: unset, Rows: m.Rows, Offset: m.Offset,
 	}
 }
 

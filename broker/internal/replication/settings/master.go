@@ -197,7 +197,8 @@ func (s *Service) isSteppingDown() bool {
 // have, and the values on which all replicas agree.
 func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	step := func(ctx context.Context) (time.Duration, error) {
-		return agreementInterval, errors.Join(s.endSoleZone(), s.logMajorityEdits(ctx), s.logAgreedValues(ctx, t))
+		return agreementInterval, errors.Join(
+			s.endSoleZone(), s.logMajorityEdits(ctx), s.logNewDefaults(ctx), s.logAgreedValues(ctx, t))
 	}
 	return t.Run(ctx, journal.Job{
 		Step: step, Clock: clock.Real{}, Log: s.log.Warn,
@@ -232,7 +233,7 @@ func (s *Service) logMajorityEdits(ctx context.Context) error {
 	replicas := append([]string{s.deps.Addr()}, slices.Compact(slices.Sorted(slices.Values(others)))...)
 	votes := []values{own}
 	for _, addr := range replicas[1:] {
-		votes = append(votes, s.votesOf(ctx, addr))
+		votes = append(votes, s.reportOf(ctx, addr, s.votePrefix()))
 	}
 	won := majority(votes)
 	// A replica with weaker access control than the rows refuses clients. That must not happen to
@@ -256,20 +257,20 @@ func (s *Service) logMajorityEdits(ctx context.Context) error {
 	return s.commitEditsLocked(won, voters)
 }
 
-// votesOf returns the edits that wait on another replica. It returns nil if that replica does not
-// answer.
-func (s *Service) votesOf(ctx context.Context, addr string) values {
+// reportOf returns the part of another replica's Report that has a prefix. It returns nil if that replica
+// does not answer.
+func (s *Service) reportOf(ctx context.Context, addr, prefix string) values {
 	var report values
 	if s.call(ctx, addr, cluster.Request{Code: code.GetReplicaSettings}, &report) != nil {
 		return nil
 	}
-	votes := values{}
+	part := values{}
 	for name, value := range report {
-		if key, ok := strings.CutPrefix(name, s.votePrefix()); ok {
-			votes[key] = value
+		if key, ok := strings.CutPrefix(name, prefix); ok {
+			part[key] = value
 		}
 	}
-	return votes
+	return part
 }
 
 // logAgreedValues gives a row to each key that has none, if all replicas have the same value for

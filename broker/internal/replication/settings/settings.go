@@ -60,8 +60,6 @@ type Service struct {
 	localStatePath string
 	wake           lifecycle.Signal
 	file           file // The configuration file as it was at the start.
-	// explicit has the values of the start that the file names, or that differ from the defaults.
-	explicit values
 	// restored is set at the first start after a backup with rows was restored. It is also set for
 	// a single broker whose castor.settings is missing, because no other replica can correct that
 	// broker's rows.
@@ -104,8 +102,6 @@ func Load(c *conf.Broker, fsys vfs.FS, log *zap.Logger) (*Service, *conf.Broker)
 	text, _ := textfile.ReadWith(fsys.ReadFile, c.BrokerConfigPath) // A broker needs no file.
 	f := fileOf(valuesOf(c), text)
 	s := &Service{log: log, localStatePath: localStatePath(c), wake: lifecycle.NewSignal(), file: f, replicated: true}
-	notDefault := f.values.differingFrom(valuesOf(conf.Default[conf.Broker]()))
-	s.explicit = notDefault.with(f.values.only(f.lines.has))
 	s.status.Store(&Status{})
 	last, err := readLocalState(fsys, s.localStatePath)
 	if err != nil {
@@ -170,12 +166,15 @@ func (s *Service) Applied() {
 // Values returns the values that are in force on this replica.
 func (s *Service) Values() map[string]string { return valuesOf(s.deps.Config()) }
 
-// Report answers GET_REPLICA_SETTINGS with the values in force, and with the edits that wait for a
-// majority. The keys of the edits have a prefix.
+// Report answers GET_REPLICA_SETTINGS with the values in force, the edits that wait for a majority, and
+// the changed defaults. The keys of the last two have prefixes.
 func (s *Service) Report() map[string]string {
 	report := s.Values()
 	for key, value := range s.votes() {
 		report[s.votePrefix()+key] = value
+	}
+	for key, value := range s.unset() {
+		report[s.unsetPrefix()+key] = value
 	}
 	return report
 }
@@ -275,6 +274,7 @@ func (s *Service) refreshLocked() error {
 		clear(s.local.Pending)
 	} else if !stale {
 		s.local.Pending.dropEnded(s.local.Rows)
+		s.local.endUnset()
 	}
 	wanted := s.wantedLocked().without(isProtection)
 	if s.stale.Swap(stale) != stale {

@@ -58,7 +58,7 @@ func (s *Service) reportLocked(refused values) {
 	describe := func(key, remark string) string {
 		return fmt.Sprintf("%s is %.80q here and %.80q in the broker group%s", key, own[key], wanted[key], remark)
 	}
-	file := s.local.File.only(s.explicit.has).with(s.local.Written).without(waiting.has)
+	file := s.local.File.only(s.file.explicit.has).with(s.local.Written).without(waiting.has)
 	overridden := file.only(wanted.has).differingFrom(wanted).without(isProtection).without(isTemporary)
 	delete(overridden, "masterZone") // A site switch changes it, also while the hosts of a site are down.
 	for _, key := range overridden.keys() {
