@@ -34,11 +34,10 @@ func (s *sim) cutPower(mode func(*server) vfs.CrashMode, servers ...*server) []*
 	hosts := hostsOf(servers)
 	servers = filter(slices.Concat(s.quorum, s.brokers), func(v *server) bool { return slices.Contains(hosts, v.host) })
 	s.event("power loss of %v", servers)
-	var flushing []*server
+	var writing, flushing []*server
 	s.locked(func() {
-		flushing = filter(servers, func(v *server) bool {
-			return v.running() && v.diskFull == 0 && !v.process.troubled.Load()
-		})
+		writing = filter(servers, func(v *server) bool { return v.running() && !v.process.troubled.Load() })
+		flushing = filter(writing, func(v *server) bool { return v.diskFull == 0 && !v.process.slowed.Load() })
 	})
 	for _, h := range hosts {
 		s.net.PowerOff(h)
@@ -46,6 +45,9 @@ func (s *sim) cutPower(mode func(*server) vfs.CrashMode, servers ...*server) []*
 	s.halt(servers...)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	for _, v := range without(writing, s.spoiled) {
+		v.disk.interruptCommits(s.rng)
+	}
 	replicas := without(servers, s.quorum...)
 	for _, b := range replicas {
 		before := b.disk.log()
@@ -54,9 +56,12 @@ func (s *sim) cutPower(mode func(*server) vfs.CrashMode, servers ...*server) []*
 			s.checkFlushedLocked(b, before)
 		}
 	}
-	switch spared := len(without(s.members, replicas...)); {
-	case !s.syncFlush:
+	if !s.syncFlush {
 		s.damagedLocked(torn, replicas...)
+		return servers
+	}
+	s.judgeDamageLocked() // One of them may have lacked on its disk what only harmed members had on theirs.
+	switch spared := len(without(s.members, replicas...)); {
 	case spared == 0:
 		s.exerciseLocked(allLosePower)
 	case spared < len(s.members):

@@ -1,7 +1,6 @@
 package clustersim
 
 import (
-	"bytes"
 	"context"
 	"maps"
 	"path/filepath"
@@ -26,7 +25,8 @@ type diskTrouble struct {
 }
 
 // beforeIO is called before each operation of a process on its disk.
-func (s *sim) beforeIO(p *process, op vfs.Op, path string) error {
+func (s *sim) beforeIO(p *process, op vfs.Op, path string, size int64) error {
+	s.delayIO(p, op, size)
 	if t := p.trouble.Load(); t != nil && time.Now().Before(t.until) &&
 		slices.Contains(t.ops, op) && path != bootIDFile {
 		p.troubled.Store(true)
@@ -134,11 +134,15 @@ func (s *sim) age() bool {
 
 // storeFault harms the store of the victim.
 func (s *sim) storeFault() {
-	switch n := s.rng.IntN(6); {
+	switch n := s.rng.IntN(8); {
 	case n == 0 && s.retention == nil: // Another program fills the disk for a while.
 		s.leaveFree(s.rng.Int64N(4*segmentSize), s.victim())
 	case n < 3 && s.retention == nil:
 		s.rotFault()
+	case n == 3 && s.retention == nil && !s.fixed:
+		s.scatterFault()
+	case n == 4 && s.syncFlush:
+		s.spoilBlockFault()
 	default:
 		s.spoilFile(s.victim())
 	}
@@ -181,7 +185,7 @@ func (s *sim) spoilFileLocked(b *server, old map[string][]byte) {
 	if name == "" {
 		return
 	}
-	data, harm := files[name], pick(s.rng, "remove", "empty", "cut", "outdate", "damage")
+	data, harm := files[name], pick(s.rng, "remove", "empty", "cut", "outdate", "outdate a block of", "damage")
 	switch harm {
 	case "remove":
 		data = nil
@@ -191,6 +195,8 @@ func (s *sim) spoilFileLocked(b *server, old map[string][]byte) {
 		data = data[:len(data)/2]
 	case "outdate":
 		data = old[name]
+	case "outdate a block of":
+		s.outdateBlock(data, old[name])
 	case "damage":
 		s.damage(data)
 	}
@@ -227,17 +233,6 @@ func (s *sim) drawFile(files map[string][]byte, wanted func(string) bool) string
 	names := slices.Sorted(maps.Keys(entries))
 	data := filter(names, func(entry string) bool { return len(entries[entry]) > 1 || filepath.Ext(entry) == ".db" })
 	return pick(s.rng, entries[pick(s.rng, slices.Concat(names, data, data)...)]...)
-}
-
-// damage flips a bit, or zeroes a sector, in the part of a file that has been written.
-func (s *sim) damage(data []byte) {
-	const sector = 512
-	written := len(bytes.TrimRight(data, "\x00"))
-	if at := s.rng.IntN(max(1, written)); written > 0 && s.rng.IntN(2) == 0 {
-		data[at] ^= 1 << s.rng.IntN(8)
-	} else {
-		clear(data[at-at%sector : min(written, at-at%sector+sector)])
-	}
 }
 
 // rotFault damages the log or a queue under a running replica. It spares the records that the replica

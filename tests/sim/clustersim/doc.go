@@ -46,6 +46,7 @@
 //
 //	topology, process, disk   the cluster; groups and upgrade add to it
 //	faults, diskfaults        random faults, made of actions; scenarios and election script some
+//	slowdisks, blocks         disks that are slow, or that tear, lose and misplace blocks
 //	workload, linear          the clients, and the check of linearizability
 //	observer, oracle, excuse  what the faults so far allow
 //	recovery, report, trace   the end of a run
@@ -70,8 +71,9 @@
 // the simulation finds no data race.
 //
 // The bbolt files are real ones, in /dev/shm where that exists. They can be lost, outdated or damaged
-// between two runs of a server, but their writes neither fail, hang nor tear. A paused process neither
-// sends nor receives, but its timers run. A clock step moves only Clock.NowMs. No run lasts long
+// between two runs of a server, and a power loss leaves them in the middle of a commit. But their writes
+// neither fail nor hang. A paused process neither sends nor receives, but its timers run.
+// A clock step moves only Clock.NowMs. No run lasts long
 // enough for a segment to reach its age. There is no static topic, acting master, TLS, netpoll, port keeper,
 // watchdog, proxy or backup, and the bucket is objstoretest.Mem.
 package clustersim

@@ -22,7 +22,7 @@ func (s *sim) faults() (kinds []func()) {
 	add(group, s.isolationFault, s.linkFault, s.delayFault)
 	add(group && !s.fixed, s.switchFault)
 	add(s.syncFlush || !s.lossless, s.powerFault)
-	add(ample, s.diskErrorFault, s.diskHangFault)
+	add(ample, s.diskErrorFault, s.diskHangFault, s.slowDiskFault)
 	add(!s.lossless, s.killFault, s.powerFault, s.isolationFault, s.isolationFault, s.smallDiskFault,
 		s.emptyDiskFault, s.snapshotFault, s.controllerDiskFault, s.keyFault)
 	add(!s.lossless, s.lostWritesFault)

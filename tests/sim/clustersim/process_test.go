@@ -31,13 +31,14 @@ const restartDelay = time.Second
 
 // server is a broker, a controller or the name server, through all its restarts.
 type server struct {
-	name    string
-	index   int // It is the position among the replicas or the controllers.
-	host    netip.Addr
-	addr    string
-	serve   func(ctx context.Context, p *process) error
-	clock   steppedClock
-	trouble atomic.Pointer[diskTrouble]
+	name     string
+	index    int // It is the position among the replicas or the controllers.
+	host     netip.Addr
+	addr     string
+	serve    func(ctx context.Context, p *process) error
+	clock    steppedClock
+	trouble  atomic.Pointer[diskTrouble]
+	slowness atomic.Pointer[slowness]
 
 	// The following fields are guarded by sim.mu.
 	disk     *disk
@@ -73,6 +74,7 @@ type process struct {
 	dead     atomic.Bool
 	stopping atomic.Bool
 	troubled atomic.Bool // An operation of its disk has failed or hung.
+	slowed   atomic.Bool // One has been slow.
 	pauses   atomic.Int32
 	done     chan struct{} // It is closed when the goroutines have stopped.
 }
@@ -189,7 +191,9 @@ func (s *sim) startLocked(v *server) {
 		done: make(chan struct{}),
 	}
 	p.log = s.logger(p)
-	p.fs = vfs.Faulty(v.disk.mem, func(op vfs.Op, path string, _, _ int64) error { return s.beforeIO(p, op, path) })
+	p.fs = vfs.Faulty(v.disk.mem, func(op vfs.Op, path string, _, size int64) error {
+		return s.beforeIO(p, op, path, size)
+	})
 	v.process = p
 	s.servers.Go(func() { s.supervise(ctx, p) })
 }

@@ -36,6 +36,7 @@ const (
 	linearizable        guarantee = "a queue and an offset are linearizable"
 	survivesDisk        guarantee = "a disk that fails or hangs loses nothing"
 	survivesFile        guarantee = "a bad file of one replica loses nothing"
+	survivesScatter     guarantee = "damage on all replicas at different places loses nothing"
 	upgradeFinishes     guarantee = "the operator finishes an upgrade"
 )
 
@@ -235,7 +236,7 @@ func (y *tally) report(t *testing.T) {
 		all = append(all, cell(row, false), cell(row, true))
 	}
 	all = append(all, recoversWithoutOne, operatorAcceptsLoss,
-		linearizable, survivesDisk, survivesFile, upgradeFinishes)
+		linearizable, survivesDisk, survivesFile, survivesScatter, upgradeFinishes)
 	for _, promise := range workload.Promises {
 		all = append(all, guarantee(promise))
 	}

@@ -26,6 +26,7 @@ func scenarios() map[string]scenario {
 	}
 	twoCopies := with(func(t *topology) { t.copies = 2 })
 	lossless := with(func(t *topology) { t.lossless = true })
+	synced := with(func(t *topology) { t.syncFlush, t.maxDelay = true, time.Millisecond })
 	keysAndMembers := with(func(t *topology) {
 		t.level5, t.allServed, t.kinds = true, true, []string{"keyed", "keyed-switching", "broadcast"}
 	})
@@ -82,9 +83,14 @@ func scenarios() map[string]scenario {
 		"OperatorGivesUpADamagedTail":   {smallDisks(false, 80), (*sim).damageTailAndCrash},
 		"HungFolderStopsNoClock":        {lossless, (*sim).hangFolderSyncs},
 		"ScrubFindsUnreadDamage":        {lossless, (*sim).damageUnreadRecord},
-		"OnlyALongStallEndsAMaster": {
-			with(func(t *topology) { t.syncFlush, t.maxDelay = true, time.Millisecond }), (*sim).stallMasters,
-		},
+		"OnlyALongStallEndsAMaster":     {synced, (*sim).stallMasters},
+
+		"StalledFollowersFailNoSend":        {synced, (*sim).stallFollowers},
+		"SlowDiskOfAFollowerDelaysNoSend":   {synced, func(s *sim) { s.slowDownOneDisk(s.followers()[0]) }},
+		"SlowDiskOfAMasterDelaysNoSend":     {synced, func(s *sim) { s.slowDownOneDisk(s.master()) }},
+		"MajorityOfDisksSurvivesAPowerLoss": {synced, (*sim).loseTheQuickDisk},
+		"UnsyncedReplicaIsNotElected":       {synced, (*sim).returnTheSlowDiskFirst},
+		"ReplicasRepairEachOther":           {lossless, func(s *sim) { s.scatterFault(); s.killMastersInTurn() }},
 	}
 }
 

@@ -42,8 +42,9 @@ type topology struct {
 	zones             bool   // There are up to three zones, and minInSyncZones is 2.
 	promise           string // If it is not empty, most hosts are in the site east, and the others in west.
 	syncFlush         bool
-	separateID        bool // The id file is on another disk than the store.
-	copies            int  // If it is not 0, it is inSyncReplicas, and allAckInSyncStateSet is false.
+	maxSync           time.Duration // Each sync takes a random time up to this.
+	separateID        bool          // The id file is on another disk than the store.
+	copies            int           // If it is not 0, it is inSyncReplicas, and allAckInSyncStateSet is false.
 	maxDelay          time.Duration
 	retention         *retention   // If it is nil, the disks are large and nothing is deleted.
 	fixed             bool         // The first replica is a SYNC_MASTER that waits for copies, or else an ASYNC_MASTER.
@@ -90,13 +91,16 @@ func drawTopology(rng *rand.Rand, profile string) topology {
 	}
 	t.lossless, t.someKinds = profile != "elections", true
 	t.level5 = true
+	if t.syncFlush {
+		t.maxSync = pick[time.Duration](rng, 0, 2, 10) * time.Millisecond
+	}
 	return t
 }
 
 func drawGroup(rng *rand.Rand) topology {
 	t := topology{
 		replicas: pick(rng, 2, 2, 3, 3, 3, 3, 5), controllers: pick(rng, 1, 1, 3),
-		sharedHosts: rng.IntN(2) == 0, zones: rng.IntN(5) == 0, syncFlush: rng.IntN(3) == 0,
+		sharedHosts: rng.IntN(2) == 0, zones: rng.IntN(5) == 0, syncFlush: rng.IntN(3) > 0,
 		separateID: rng.IntN(2) == 0, maxDelay: pick[time.Duration](rng, 1, 2, 5, 10, 10, 25) * time.Millisecond,
 	}
 	switch n := rng.IntN(5); {
