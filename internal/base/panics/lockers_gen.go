@@ -679,6 +679,9 @@ var lockers = map[string][]string{
 	"broker/internal/replication/replica/window.go": {
 		"noteReceiving",
 	},
+	"broker/internal/replication/settings/defaults.go": {
+		"logNewDefaults", "unset",
+	},
 	"broker/internal/replication/settings/exchange.go": {
 		"needsRefresh", "ownEdits", "propose", "syncWithMaster",
 	},
