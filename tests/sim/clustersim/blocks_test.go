@@ -114,6 +114,10 @@ func (s *sim) scatterFault() {
 			from := s.rng.Int64N(r.size)
 			junk := make([]byte, 1+s.rng.Int64N(r.size-from))
 			scramble(s.rng, junk)
+			damaged := slices.Concat(log[r.at:r.at+from], junk, log[r.at+from+int64(len(junk)):r.at+r.size])
+			if v := new(message.View); v.Parse(damaged) == nil && v.Verify(r.at) == nil {
+				continue // Junk that begins in the marker of the seal leaves a valid record without a seal.
+			}
 			s.eventLocked("damage %d bytes from byte %d of the record at %d on %s", len(junk), from, r.at, b)
 			b.disk.overwrite(b.disk.segment(r.at), r.at%segmentSize+from, junk)
 		}

@@ -335,6 +335,10 @@ func (s *sim) stepClock(v *server, stepMs int64, d time.Duration) {
 	if !s.outvotesOneClock() || len(wrong) >= majority(s.replicas) || isNoise {
 		span := workload.Span{Begin: time.Now(), End: time.Now().Add(d + followTime)}
 		s.locked(func() { s.clockSteps = append(s.clockSteps, span) })
+		s.after(d, func() { // The group follows the step back only once no other fault keeps its replicas apart.
+			span.End = latest(span.End, time.Unix(0, s.disturbedUntil.Load()).Add(followTime))
+			s.locked(func() { s.clockSteps = append(s.clockSteps, span) })
+		})
 	}
 }
 
