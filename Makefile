@@ -212,6 +212,12 @@ faults-wide: build checked ## the faults of the gate, and kills and switches und
 	GOMAXPROCS=8 $(MAKE) -o build faults-short
 	GOMAXPROCS=8 $(CHECKED) chaos -delay 1ms -rounds 4 -faults kill-master,switch,stop-master,rolling -producers 8
 
+power-cuts: build ## cut the power of ext4 and XFS under one broker and under three (CUTS=n, SEED=n); needs root
+	tests/cluster/crash/power.py --cuts $(or $(CUTS),40) $(if $(SEED),--seed $(SEED))
+
+failed-sync: build ## let a sync fail under Linux 6.12 in QEMU, and restart the broker; needs `.ci/install kernel`
+	tests/cluster/crash/failed-sync
+
 chaos-short: failover-short rounds-short ## both of the following
 
 failover-short: build ## a part of the failover table

@@ -15,38 +15,28 @@ moments of an earlier run.
 """
 import argparse
 import random
-import select
 import shutil
-import subprocess
 import sys
 import tempfile
 import time
 from pathlib import Path
 
-from tests.lib import REPOSITORY, builds
+from tests.cluster.crash.driver import NEEDED, SMALL_FILES, Load
 from tests.lib.checks import Failed, check
-from tests.lib.clusters import SMALL_SEGMENTS, TOLERANT
 from tests.lib.ports import listens
 from tests.lib.processes import castor
 from tests.lib.servers import Server
 from tests.lib.suites import exit_on_sigterm
 
 START_SECONDS = 30
-ANSWER_SECONDS = 240  # longer than the load waits for missing messages
 LOAD_SECONDS = (0.05, 1.0)  # from the first message to the kill
 AGAIN = 0.3  # how often a broker is killed once more while it starts
 AGAIN_SECONDS = 0.06
 STOPPING = 0.2  # how often it is told to stop before it is killed
 STOPPING_SECONDS = 0.1
 
-# Files small enough for several of each kind.
-CONF = {
-    "brokerName": "crash", "brokerIP1": "127.0.0.1", "brokerIP2": "127.0.0.1", "fastListenPort": -1,
-    "mappedFileSizeConsumeQueue": 60000, "maxHashSlotNum": 20000, "maxIndexNum": 60000,
-    "recallMessageEnable": "true", "transactionTimeOut": 500, "transactionCheckInterval": 500,
-    "transactionCheckMax": 1000,
-    **SMALL_SEGMENTS, **TOLERANT,
-}
+CONF = {"brokerName": "crash", "brokerIP1": "127.0.0.1", "brokerIP2": "127.0.0.1", "fastListenPort": -1,
+        **NEEDED, **SMALL_FILES}
 
 
 class Broker(Server):
@@ -55,27 +45,15 @@ class Broker(Server):
     def __init__(self, directory: Path, flush: str) -> None:
         super().__init__(directory, "broker", keys=CONF)
         self.keys |= {"haListenPort": self.port + 1, "flushDiskType": flush, "storePathRootDir": self.store}
-        self.load: subprocess.Popen[str] | None = None
-
-    def start_load(self, program: Path, seed: int) -> None:
-        self.load = subprocess.Popen([program, "-b", self.address, "-seed", str(seed)], text=True,
-                                     stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        self.load: Load | None = None
 
     def tell_load(self, command: str) -> str:
-        """Returns the load's answer to a command, which must succeed."""
-        assert self.load and self.load.stdin and self.load.stdout
-        if self.load.poll() is None:
-            print(command, file=self.load.stdin, flush=True)
-        check(bool(select.select([self.load.stdout], [], [], ANSWER_SECONDS)[0]), f"the load does not answer {command}")
-        answer = self.load.stdout.readline()
-        if not answer.startswith("ok "):
-            raise Failed(f"{command}: {answer}{self.load.stdout.read()}")
-        return answer.removeprefix("ok ").strip()
+        assert self.load
+        return self.load.tell(command)
 
     def end_load(self) -> None:
         if self.load:
-            self.load.kill()
-            self.load.communicate()
+            self.load.close()
             self.load = None
 
     def close(self) -> None:
@@ -104,11 +82,10 @@ def main() -> int:
     exit_on_sigterm()
     directory = Path(tempfile.mkdtemp(prefix="castor-crash-"))
     print(f"seed {options.seed}, in {directory}", flush=True)
-    load = builds.go(REPOSITORY / "tests/cluster/crash/load")
     rng = random.Random(options.seed)
     sync = (options.kills + 1) // 2
-    failed = half("SYNC_FLUSH", range(1, sync + 1), directory, load, rng)
-    failed += half("ASYNC_FLUSH", range(sync + 1, options.kills + 1), directory, load, rng)
+    failed = half("SYNC_FLUSH", range(1, sync + 1), directory, rng)
+    failed += half("ASYNC_FLUSH", range(sync + 1, options.kills + 1), directory, rng)
     if failed or options.keep:
         print(f"stores and logs are in {directory}")
     else:
@@ -117,7 +94,7 @@ def main() -> int:
     return 1 if failed else 0
 
 
-def half(flush: str, numbers: range, directory: Path, load: Path, rng: random.Random) -> int:
+def half(flush: str, numbers: range, directory: Path, rng: random.Random) -> int:
     """Runs the rounds with one kind of flush; the value is how many failed."""
     failed, broker = 0, None
     try:
@@ -126,7 +103,7 @@ def half(flush: str, numbers: range, directory: Path, load: Path, rng: random.Ra
                 if broker is None:
                     broker = Broker(directory / f"{flush}-{number}", flush)
                     broker.serve()
-                    broker.start_load(load, rng.randrange(1 << 32))
+                    broker.load = Load(broker, [broker], rng.randrange(1 << 32))
                 outcome = one(broker, rng)
                 if number == numbers[-1]:
                     broker.tell_load("finish")
@@ -156,6 +133,7 @@ def one(broker: Broker, rng: random.Random) -> str:
         broker.process.terminate()
         time.sleep(pause * STOPPING_SECONDS)
     broker.kill(may_have_stopped=stopping)
+    broker.tell_load("hold")
     if again:
         broker.launch()
         time.sleep(pause * AGAIN_SECONDS)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -16,23 +17,23 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-const (
-	brokerName = "crash"
-	timeout    = time.Minute
-)
+const timeout = time.Minute
 
 // pipelines holds the size of the bodies of each flow that has a pipeline.
 var pipelines = map[string]int{"tiny": 1, "small": 500, "medium": 1200}
 
 type load struct {
 	*workload.Workload
-	addr    string
-	round   workload.Span // It is the period whose keys verify has last looked up.
-	senders sync.WaitGroup
-	killed  chan time.Time // It tells verify when the senders have lost their connections.
+	replicas []string
+	addr     atomic.Pointer[string] // It names the master.
+	round    workload.Span          // It is the period whose keys verify has last looked up.
+	senders  sync.WaitGroup
+	killed   chan time.Time // It tells verify when the senders have lost their connections.
 	// outage is locked from send to verify. A client whose request gets no answer waits for it, so that
 	// the last settings before a kill are read before they are replaced.
 	outage sync.RWMutex
+	// held is locked from hold to verify. A follower might answer a query with an older value.
+	held sync.RWMutex
 }
 
 func flows() []workload.Flow {
@@ -52,24 +53,25 @@ func flows() []workload.Flow {
 		workload.Flow{Name: "new-queues", Consumers: lagging, Queues: 64, Pause: 5 * pause})
 }
 
-func newLoad(ctx context.Context, addr string, seed uint64) *load {
-	l := &load{addr: addr, killed: make(chan time.Time)}
+func newLoad(ctx context.Context, name string, replicas []string, seed uint64) *load {
+	l := &load{replicas: replicas, killed: make(chan time.Time)}
+	l.addr.Store(&replicas[0])
 	router := remoting.NewRouter(zap.NewNop(), []remoting.Route{{
 		Code: code.CheckTransactionState, Serve: func(r *remoting.Request) error { return l.AnswerCheck(r) },
 	}})
 	client := adminclient.New(adminclient.Config{Transport: remoting.NewClient(router, nil), Timeout: timeout})
-	settings := workload.Settings()
-	for i := range settings {
-		settings[i].Pause /= 40
-		if settings[i].Name == "topic" { // Topics are created throughout.
-			settings[i].Slots = 256
-		}
-	}
 	l.Workload = workload.New(ctx, workload.Config{
-		Client: client, BrokerName: brokerName, Replicas: []string{addr}, Target: func() string { return addr },
-		Flows: flows(), Settings: settings, Seed: seed, RetryPause: 10 * time.Millisecond, Failed: l.awaitRestart,
+		Client: client, BrokerName: name, Replicas: replicas, Target: l.master,
+		Flows: flows(), Settings: settings(ctx, client), Seed: seed,
+		RetryPause: 10 * time.Millisecond, Failed: l.awaitRestart,
 	})
 	return l
+}
+
+func (l *load) master() string {
+	l.held.RLock()
+	defer l.held.RUnlock()
+	return *l.addr.Load()
 }
 
 func (l *load) awaitRestart(_ context.Context, r workload.Request) {
@@ -94,17 +96,23 @@ func (l *load) send(ctx context.Context) error {
 	return nil
 }
 
+func (l *load) hold(context.Context) error {
+	l.held.Lock()
+	return nil
+}
+
 func (l *load) verify(context.Context) error {
+	l.held.Unlock()
 	l.outage.Unlock()
 	l.round = workload.Span{Begin: l.round.End, End: <-l.killed}
-	_, err := l.LookUp(l.addr, l.round)
+	_, err := l.LookUp(l.master(), l.round)
 	l.Inspect(func(h *workload.History) { err = errors.Join(err, h.Check(time.Time{}, nil).Err()) })
 	return err
 }
 
 func (l *load) finish(context.Context) error {
-	report := l.Finish(timeout, l.addr)
-	_, err := l.LookUp(l.addr, workload.Span{End: time.Now()})
+	report := l.Finish(timeout, l.replicas...)
+	_, err := l.LookUp(l.master(), workload.Span{End: time.Now()})
 	l.Inspect(func(h *workload.History) {
 		err = errors.Join(report.Err(), err, h.Unserved())
 		for flow := range pipelines {

@@ -36,7 +36,8 @@ func (p *pipeline) Call(
 
 // startPipeline sends one message, and then keeps inFlight sends under way until the connection ends.
 func (l *load) startPipeline(ctx context.Context, flow string) error {
-	conn, err := remoting.NewClient(nil, nil).Conn(ctx, l.addr)
+	addr := l.master()
+	conn, err := remoting.NewClient(nil, nil).Conn(ctx, addr)
 	if err != nil {
 		return err
 	}
@@ -44,7 +45,7 @@ func (l *load) startPipeline(ctx context.Context, flow string) error {
 	via := cluster.Via(p, cluster.NoTimeout)
 	send := func() workload.Send {
 		p.turn.Lock()
-		_, sent := l.SendTo(via, l.addr, flow)
+		_, sent := l.SendTo(via, addr, flow)
 		return sent
 	}
 	if err := send().Err; err != nil {
