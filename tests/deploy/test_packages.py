@@ -7,7 +7,6 @@ import tarfile
 import tempfile
 from pathlib import Path
 
-from scripts import commands
 from tests.deploy.machine import run
 from tests.deploy.support import DIST, VERSION, DeploymentTest, publish_names, recipe
 from tests.lib import REPOSITORY
@@ -34,6 +33,16 @@ def anchors(page: Path) -> list[str]:
 def wording(text: str) -> str:
     """Removes what a man page may change: the spacing, and the form of headings."""
     return "".join(re.sub(r"(?m)^([A-Z][\w ]*):$", lambda heading: heading[1].upper(), text).split())
+
+
+def commands_of(binary: Path, command: str = "") -> set[str]:
+    """Returns a command, with the commands and scripts that its help names."""
+    text = run("sh", "-c", f"{binary} {command} -h 2>&1").partition("\nExample:")[0]
+    found = {command, *re.findall(r"\(also as (mq\w+)\)", text)}
+    if re.search(r"(?m)^usage: [a-z ]+ \[?COMMAND\b", text):
+        for name in set(re.findall(r"(?m)^ {2,3}([a-z][\w-]+) +\S", text)) - {"castor", "mqadmin"}:
+            found |= commands_of(binary, f"{command} {name}".strip())
+    return found
 
 
 class PackageTest(DeploymentTest):
@@ -92,9 +101,8 @@ class PackageTest(DeploymentTest):
         """Each command and script has a page, which shows every word of its help without a warning."""
         env = {"PATH": f"{programs}:/usr/bin", "HOME": "~", "LC_ALL": "C.UTF-8"}
         self.assertEqual(run("man", "--where", "castor", env=env), f"{pages}/man1/castor.1.gz\n")
-        found: dict[str, set[str]] = {}
-        commands.visit(str(programs / "castor"), "", found)
-        self.assertLessEqual({script.name for script in programs.glob("mq*")} | {"mirror status"}, found.keys())
+        found = commands_of(programs / "castor")
+        self.assertLessEqual({script.name for script in programs.glob("mq*")} | {"mirror status"}, found)
         for command in found:
             words = [command] if command.startswith("mq") else ["castor", *command.split()]
             page = pages / "man1" / f"{'-'.join(words)}.1.gz"

@@ -257,7 +257,7 @@ func (s *survey) assess() *Status {
 		st.Differences = append(st.Differences, g.differingReplicas()...)
 		if master := g.master(); master != nil {
 			if err := master.State.CheckLevel(name); err != nil {
-				st.Problems = append(st.Problems, reasonf("%v", err))
+				st.Problems = append(st.Problems, reasonOf(err))
 			} else if master.UpgradeUnfinished {
 				st.UnfinishedUpgrades = append(st.UnfinishedUpgrades, name)
 			}
