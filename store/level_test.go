@@ -39,7 +39,7 @@ func TestLevelRisesAndSurvivesARestart(t *testing.T) {
 	}
 }
 
-// The releases below level 4 keep no summary of the queues, which a start at a higher level would miss.
+// The releases below level 4 keep no summary of the queues, so the first start rebuilds them.
 func TestOldStoreIsSavedBeforeItRises(t *testing.T) {
 	cfg := testConfig(t.TempDir(), false)
 	s := openStore(t, cfg, vfs.OS{})
@@ -47,10 +47,11 @@ func TestOldStoreIsSavedBeforeItRises(t *testing.T) {
 	s.stop()
 	oldstore.SetLevel(t, cfg.Root, format.Level3)
 	check.NoError(t, os.Remove(s.Dir(queueSummaryFile)))
-	for _, start := range []string{"the first start", "the start after a kill"} {
+	for i, start := range []string{"the first start", "the start after a kill"} {
 		s.Store = check.Must(Open(cfg, vfs.OS{}, clock.Real{}, zap.NewNop()))
 		check.Equal(t, "the level after "+start, s.Level(), format.Oldest)
-		check.Equal(t, "whether "+start+" rebuilds the queues", s.stats.Dispatched.Load() >= int64(len(acked)), false)
+		rebuilds := s.stats.Dispatched.Load() >= int64(len(acked))
+		check.Equal(t, "whether "+start+" rebuilds the queues", rebuilds, i == 0)
 		s.verify(acked)
 		check.NoError(t, s.abandon())
 	}

@@ -50,6 +50,9 @@ func TestChangesToAStoppedStoreLoseNothing(t *testing.T) {
 	touch := func() error { return os.Chtimes(lastQueueFile, time.Time{}, time.Now().Add(time.Minute)) }
 	zero := func() error { return errors.Join(os.WriteFile(lastQueueFile, make([]byte, 1000), 0o644), touch()) }
 	remove := func(path string) func() error { return func() error { return os.RemoveAll(path) } }
+	marked := func(mark string) func() error {
+		return func() error { return errors.Join(os.RemoveAll("consumequeue"), os.WriteFile(mark, nil, 0o644)) }
+	}
 	for name, c := range map[string]struct {
 		change  func() error
 		rebuild bool
@@ -65,6 +68,8 @@ func TestChangesToAStoppedStoreLoseNothing(t *testing.T) {
 		"no queues":      {remove("consumequeue"), true},
 		"short file":     {func() error { return os.Truncate(lastQueueFile, 40) }, true},
 		"zeroed file":    {zero, true},
+		"Java's abort":   {marked(layout.AbortFile), true},
+		"Java's backup":  {marked(layout.AbortBackup), true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg, acked := stoppedStore(t)
@@ -104,7 +109,7 @@ func TestDeletedExpiredQueueKeepsItsOffset(t *testing.T) {
 }
 
 // An older release leaves the summary in place, while its queues grow.
-func TestStaleQueueSummaryIsIgnored(t *testing.T) {
+func TestStaleQueueSummaryVouchesForNothing(t *testing.T) {
 	cfg, acked := stoppedStore(t)
 	stale, err := os.ReadFile(queueSummaryFile)
 	s := openStore(t, cfg, vfs.OS{})
@@ -114,11 +119,24 @@ func TestStaleQueueSummaryIsIgnored(t *testing.T) {
 		t.Fatal(err)
 	}
 	oldstore.SetLevel(t, cfg.Root, format.Level3)
+	check.NoError(t, os.RemoveAll(filepath.Dir(lastQueueFile)))
 	s = openStore(t, cfg, vfs.OS{})
 	defer s.stop()
 	s.verify(acked)
-	if n := s.stats.Dispatched.Load(); n >= int64(len(acked)) {
-		t.Errorf("the queues were rebuilt from %d records", n)
+}
+
+func TestJavaMarkWithoutMetadataRebuildsOnceAndKeepsOffsets(t *testing.T) {
+	cfg := idleStore(t, state.OffsetPut("G", "Idle", 0, 5))
+	check.NoError(t, os.RemoveAll(filepath.Join(cfg.Root, "consumequeue")))
+	writeFiles(t, cfg.Root, layout.AbortFile, "")
+	for _, rebuilds := range []bool{true, false} {
+		s := openStore(t, cfg, vfs.Unsynced{})
+		check.Equal(t, "it rebuilds", s.Queues.SummaryWrong(), rebuilds)
+		for topic, end := range map[string]int64{"Busy": 1, "Idle": 5} {
+			q := s.Queues.Get(topic, 0)
+			check.Equal(t, topic+" has its end", q != nil && q.Max() == end, true)
+		}
+		s.stop()
 	}
 }
 

@@ -57,7 +57,7 @@ func (l *Log) Recover(r Recovery) (end int64, cut int64, err error) {
 	if l.lastStore = r.StoreTime; len(l.all()) == 0 {
 		if r.From > 0 {
 			return 0, 0, fmt.Errorf("commit log: %s is empty, but the log was known to be good up to %d: "+
-				"mount the right disk, or fetch the log from a replica", l.cfg.Folders, r.From)
+				"mount the right disk, fetch the log from a replica, or %s", l.cfg.Folders, r.From, layout.Remedy)
 		}
 		return l.create()
 	}

@@ -40,7 +40,7 @@ type summaryState struct {
 	synced int64 // It lists the units of all records below this log offset.
 	stale  bool  // The file is missing, or was ignored.
 	lost   bool  // Open has found no intact file.
-	wrong  bool  // Open has found none that reaches SummaryFile.Synced.
+	wrong  bool  // Open has found none that counts.
 
 	parts   summaryParts
 	written writtenList
@@ -49,8 +49,8 @@ type summaryState struct {
 // SummaryLost reports whether Open has found no intact summary.
 func (s *Set) SummaryLost() bool { return s.summary.lost }
 
-// SummaryWrong reports whether the summary was missing or damaged at Open, or did not reach
-// SummaryFile.Synced. Nothing then shows that the files still hold all their units.
+// SummaryWrong reports whether the summary was missing or damaged at Open, or did not count for
+// any other reason. Nothing then shows that the files still hold all their units.
 func (s *Set) SummaryWrong() bool { return s.summary.wrong }
 
 // SaveSummary writes the summary that a start after a crash needs. Flush must have written the units
@@ -223,7 +223,7 @@ func (s *Set) restoreSummary(file SummaryFile, folders []fs.DirEntry) (changed [
 	}
 	if err != nil {
 		s.summary.stale = true
-		s.summary.wrong = file.Synced > 0
+		s.summary.wrong = true
 		if !errors.Is(err, fs.ErrNotExist) {
 			s.log.Info("the summary of the consume queues is ignored; this start reads every queue",
 				zap.String("path", file.Path), zap.Error(err))

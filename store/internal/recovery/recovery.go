@@ -213,9 +213,8 @@ func (r *Recovery) makePlan(cp checkpoint.Record) recoveryPlan {
 	}
 	// Unsynced queue files are not trusted even in the same boot: their writeback may have failed.
 	queues := min(good, cp.Hard)
-	// Only the summary shows that the queues hold what the checkpoint claims. Below level 4, an earlier
-	// release may have run, which does not keep the summary up to date.
-	unproven := r.Queues.SummaryWrong() && r.Level() >= format.Level4
+	// Only the summary shows that the queues hold what the checkpoint claims.
+	unproven := r.Queues.SummaryWrong()
 	p.queues = max(low, queues)
 	p.reset = queues <= low || unproven || r.Queues.Odd() || r.Cold.QueuesLost()
 	if p.reset {
@@ -289,7 +288,7 @@ func (r *Recovery) Finish() error {
 	if r.Distrusted() != nil {
 		return nil
 	}
-	err := r.continueCompactedQueues()
+	err := errors.Join(r.continueCompactedQueues(), r.dropJavaMark())
 	c := &r.Checkpoint.Last
 	imported := c.Importing // Another program's log has come without metadata.
 	if c.Grouped != r.Replicated || imported {
@@ -317,4 +316,19 @@ func (r *Recovery) continueCompactedQueues() (err error) {
 		}
 	})
 	return err
+}
+
+// dropJavaMark removes the mark of a Java broker that has left no metadata, because it would make
+// every start rebuild the queues. The mark has voided the summary, which had the ends of the expired
+// queues, so those continue behind their consumers, as after an import.
+func (r *Recovery) dropJavaMark() error {
+	if !r.HasFile(layout.AbortBackup) || r.Log.Joining() || r.Log.Suspended.Load() {
+		return nil
+	}
+	if r.Log.Min() > 0 {
+		if err := r.ContinueQueues(); err != nil {
+			return err
+		}
+	}
+	return errors.Join(r.RemoveFile(layout.AbortBackup), r.SyncRoot())
 }

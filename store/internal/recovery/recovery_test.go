@@ -15,6 +15,7 @@ import (
 	"github.com/castor-mq/castor/store/internal/logdir"
 	"github.com/castor-mq/castor/store/internal/parttest"
 	"github.com/castor-mq/castor/store/internal/repair"
+	"github.com/castor-mq/castor/store/queue"
 )
 
 // newRecovery returns the recovery of a log of 5000 bytes, whose state has applied all of it.
@@ -34,7 +35,12 @@ func TestPlanTrustsUnsyncedFilesOnlyInTheSameBoot(t *testing.T) {
 	powerLoss := recoveryPlan{log: 1000, queues: 1000, index: 1000, state: 5000, synced: 5000, powerLoss: true}
 	now := newRecovery(t).Checkpoint.CacheID()
 	for boot, want := range map[string]recoveryPlan{now: killed, "earlier": powerLoss, "": powerLoss} {
-		got := newRecovery(t).makePlan(checkpoint.Record{Soft: 3000, Hard: 1000, Durable: 3000, Boot: boot})
+		r := newRecovery(t)
+		summary := r.QueueSummary()
+		summary.Synced = 1000
+		queues := queue.Config{Dir: r.Path(layout.QueuesDir), FileSize: 1000 * queue.UnitSize}
+		r.Queues = check.Must(queue.OpenWithSummary(queues, r.FS, r.Logger, summary))
+		got := r.makePlan(checkpoint.Record{Soft: 3000, Hard: 1000, Durable: 3000, Boot: boot})
 		check.Equal(t, "the plan after boot "+boot, got, want)
 	}
 }
