@@ -63,6 +63,7 @@ func overwrite(fsys vfs.FS, path string, text []byte) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
+	vfs.Evict(f, 0) // The sync of an earlier edit may have failed.
 	size, err := f.Size()
 	if err != nil {
 		return err
