@@ -125,7 +125,12 @@ func (n *Name) claimAgain(i int, c Claim, owner Presence, now time.Time) (met []
 		s.doubtedSince = time.Time{}
 		met = append(met, History{ID: c.ID, Addrs: []string{c.Addr}})
 	}
-	if wasGone := silentSinceClaim && !owner.Living; wasGone || hasWaited {
+	wasGone := silentSinceClaim && !owner.Living
+	// An owner whose addresses have all gone to others is not just restarting. So it is when the
+	// disks of a former owner return one by one.
+	isElsewhere := func(addr string) bool { return addr != c.Addr }
+	isReplaced := s.Returned && !c.Slave && !owner.Living && !slices.ContainsFunc(n.Owner.Addrs, isElsewhere)
+	if wasGone || hasWaited || isReplaced {
 		n.pass(s.History)
 	}
 	return met

@@ -62,17 +62,18 @@ func TestHistories(t *testing.T) {
 		script func(*histories)
 		proves guarantee
 	}{
-		"Restart":          {"hosts", func(h *histories) { h.bootWithoutDisks(0, 0) }, raisesNoAlarm},
-		"TwoDisksMissing":  {"hosts", func(h *histories) { h.bootWithoutDisks(2, 15*time.Second) }, reportsHistory},
-		"AllDisksMissing":  {"hosts", func(h *histories) { h.bootWithoutDisks(3, 0) }, reportsHistory},
-		"SingleDisk":       {"single", func(h *histories) { h.bootWithoutDisks(1, 0) }, reportsHistory},
-		"Clone":            {"hosts", func(h *histories) { h.clone(false) }, reportsTwin},
-		"CloneLosesLeader": {"one", func(h *histories) { h.clone(false) }, reportsTwin},
-		"CloneStartsFirst": {"one", func(h *histories) { h.clone(true) }, reportsTwin},
-		"Stranger":         {"one", func(h *histories) { h.stranger(false, 1) }, keepsName},
-		"StrangerFixed":    {"fixed", func(h *histories) { h.stranger(false, 1) }, keepsName},
-		"StrangerFirst":    {"one", func(h *histories) { h.stranger(true, 1) }, reportsHistory},
-		"StrangerPair":     {"single", func(h *histories) { h.stranger(true, 2) }, reportsHistory},
+		"Restart":           {"hosts", func(h *histories) { h.bootWithoutDisks(0, 0) }, raisesNoAlarm},
+		"TwoDisksMissing":   {"hosts", func(h *histories) { h.bootWithoutDisks(2, 15*time.Second) }, reportsHistory},
+		"AllDisksMissing":   {"hosts", func(h *histories) { h.bootWithoutDisks(3, 0) }, reportsHistory},
+		"DisksReturnInTurn": {"hosts", (*histories).returnBesideSecondMaster, resumesItself},
+		"SingleDisk":        {"single", func(h *histories) { h.bootWithoutDisks(1, 0) }, reportsHistory},
+		"Clone":             {"hosts", func(h *histories) { h.clone(false) }, reportsTwin},
+		"CloneLosesLeader":  {"one", func(h *histories) { h.clone(false) }, reportsTwin},
+		"CloneStartsFirst":  {"one", func(h *histories) { h.clone(true) }, reportsTwin},
+		"Stranger":          {"one", func(h *histories) { h.stranger(false, 1) }, keepsName},
+		"StrangerFixed":     {"fixed", func(h *histories) { h.stranger(false, 1) }, keepsName},
+		"StrangerFirst":     {"one", func(h *histories) { h.stranger(true, 1) }, reportsHistory},
+		"StrangerPair":      {"single", func(h *histories) { h.stranger(true, 2) }, reportsHistory},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -207,6 +208,35 @@ func (h *histories) bootWithoutDisks(count int, lead time.Duration) {
 		h.event("%v get their disks", parts)
 		h.startInAnyOrder(parts)
 	}
+}
+
+// returnBesideSecondMaster lets the original history claim its name while the master of a second one
+// still runs. When that host has its disk too, the original must get the name without a vacancy.
+func (h *histories) returnBesideSecondMaster() {
+	all := slices.Concat(h.quorum, h.brokers)
+	h.kill(all...)
+	disks := map[*server]*disk{}
+	h.mayConflict = true
+	h.locked(func() {
+		for _, v := range all {
+			disks[v], v.disk = v.disk, newDisk(v.disk.root, ampleSpace)
+		}
+	})
+	h.release(all...)
+	h.produce(meetingTime)
+	at := h.master().host
+	last := filter(all, func(v *server) bool { return v.host == at })
+	for _, parts := range [][]*server{without(all, last...), last} {
+		h.kill(parts...)
+		h.locked(func() {
+			for _, v := range parts {
+				v.disk = disks[v]
+			}
+		})
+		h.release(parts...)
+		h.produce(meetingTime)
+	}
+	h.expect(resumesItself, h.isRouted(h.master()), "the name stays with a history that has no server left")
 }
 
 // addStray returns a broker on a host of its own, which is kept down.
