@@ -3,6 +3,8 @@ BIN   := bin
 PKGS  := ./...
 # All targets build alike, so they share compiled packages. Debugging information would cost a sixth of the compiler's time.
 export CGO_ENABLED := 0
+# The servers of tests leave no notes of their disks.
+export CASTOR_MOUNTS_DIR ?= off
 export GOFLAGS := $(shell go env GOFLAGS) -trimpath -gcflags=github.com/castor-mq/castor/...=-dwarf=false
 # The binary of the fault runs asserts its invariants.
 CHECKED := $(BIN)/checked/castor

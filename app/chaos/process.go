@@ -69,7 +69,7 @@ func (p *process) start() error {
 	}
 	cmd := exec.Command(p.binary, p.command, "-c", p.configFile())
 	cmd.Env = append(os.Environ(), diskVariable+"="+p.path("disk"), clockVariable+"="+p.path("clock"),
-		"CASTOR_RUN_DIR=off", "CASTOR_LOG_DIR=off")
+		"CASTOR_RUN_DIR=off", "CASTOR_LOG_DIR=off", "CASTOR_MOUNTS_DIR=off")
 	if err := p.site.run(func() error { return p.Start(p.name, cmd, p.path("log")) }); err != nil {
 		return err
 	}

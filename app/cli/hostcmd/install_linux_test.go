@@ -16,7 +16,7 @@ func TestInstallSaysWhatItDid(t *testing.T) {
 	f.init("a -set dataDir=" + data)
 	// The script gets a folder in place of /etc/castor, and functions in place of the commands that need root.
 	script := "id() { echo 0; }; getent() { :; }; castor() { :; }\n" +
-		`install() { case $1$7 in -d*) mkdir "$8" ;; */dev/null) touch "$8" ;; esac; }` + "\n" +
+		`install() { [ $1 != -d ] || mkdir "$8"; }` + "\n" +
 		`systemctl() { [ $1 != show ] || echo "$STATUS"; }; timeout() { return $RESULT; }` + "\n" +
 		strings.ReplaceAll(f.read("a/install"), "/etc/castor", etc)
 	run := func(present string, args ...string) string {
@@ -37,10 +37,7 @@ func TestInstallSaysWhatItDid(t *testing.T) {
 	check.Equal(t, "the certificate", run(packaged, "certificate"),
 		"Installed the certificate of a. Castor loads it without a restart.\n")
 
-	check.Equal(t, "the note", string(check.Must(os.ReadFile(etc+"/castor.conf.installed"))), data+"\n")
-	check.NoError(t, os.Remove(filepath.Join(data, "installed")))
-	check.Equal(t, "a new disk", run(packaged),
-		data+" is not the folder that was installed before, and counts as a new disk.\n"+started+"\n")
+	check.Equal(t, "the data folder is made", check.Must(os.Stat(data)).IsDir(), true)
 
 	t.Setenv("STATUS", "")
 	check.Equal(t, "a release that reports no status", run(packaged), started+"\n")

@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/app/server/mounts"
 	"github.com/castor-mq/castor/app/server/voter"
 	"github.com/castor-mq/castor/broker"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
@@ -134,6 +135,9 @@ func (c *Container) reload(t *tenant) error {
 
 func (c *Container) serve(ctx context.Context, t *tenant) error {
 	cfg := t.spec.Load().Config
+	if err := mounts.GuardBroker(cfg, t.log); err != nil {
+		return err
+	}
 	member, err := voter.Start(cfg, c.opts.Clock, t.log)
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/castor-mq/castor/app/server/mounts"
 	"github.com/castor-mq/castor/app/server/portkeeper"
 	"github.com/castor-mq/castor/app/server/supervisor"
 	"github.com/castor-mq/castor/app/server/voter"
@@ -84,6 +85,9 @@ func checkTakeOver(cfg *conf.Broker, fs vfs.FS) error {
 // serveBroker runs a broker with its port keeper and its watchdog.
 func serveBroker(ctx context.Context, d *daemon, cfg *conf.Broker, started func()) error {
 	log := d.log
+	if err := mounts.GuardBroker(cfg, log.Logger); err != nil {
+		return err
+	}
 	member, err := voter.Start(cfg, d.clock, log.Logger)
 	if err != nil {
 		return err

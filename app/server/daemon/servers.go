@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/app/server/mounts"
 	"github.com/castor-mq/castor/app/server/otlp"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/controller"
@@ -44,6 +45,9 @@ func serveNamesrv(ctx context.Context, d *daemon) error {
 	g := lifecycle.New(ctx)
 	guest := new(telemetry.Guest)
 	addr := serve(g, log, "name server", func() (server, error) {
+		if err := mounts.GuardNamesrv(cfg, log); err != nil {
+			return nil, err
+		}
 		return namesrv.New(cfg, namesrv.Options{Log: log, Clock: d.clock, FS: vfs.OS{}, Guest: guest})
 	})
 	started := addr != nil
@@ -78,6 +82,9 @@ func startController(
 	g *lifecycle.Group, cfg *conf.Controller, log *zap.Logger, clk clock.Clock, guest *telemetry.Guest,
 ) bool {
 	return serve(g, log, "controller", func() (server, error) {
+		if err := mounts.GuardController(cfg, log); err != nil {
+			return nil, err
+		}
 		return controller.New(cfg, controller.Options{Log: log, Clock: clk, FS: vfs.OS{}, Guest: guest})
 	}) != nil
 }

@@ -16,6 +16,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/castor-mq/castor/app/server/mounts"
 	"github.com/castor-mq/castor/app/server/service"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
@@ -65,7 +66,7 @@ func Run(ctx context.Context, f *File, o Options) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := f.checkInstalled(s.log); err != nil {
+	if err := mounts.Guard(f.partPath("lock"), s.log); err != nil {
 		return err
 	}
 	if err := os.MkdirAll(f.partPath(""), 0o700); err != nil {
