@@ -111,6 +111,8 @@ var (
 	ErrWouldBlock = errors.New("the request is passed to a worker that may wait, because the operation would block")
 	// ErrColdRead is the ErrWouldBlock of an operation that has to read messages from the disk.
 	ErrColdRead = fmt.Errorf("%w on a disk read", ErrWouldBlock)
+	// ErrWouldCreate is the ErrWouldBlock of a request that has to wait for a new topic or group.
+	ErrWouldCreate = fmt.Errorf("%w on the creation of a topic or a group", ErrWouldBlock)
 	// ErrArchiveRead is the ErrColdRead of an operation that has to read from cold storage.
 	ErrArchiveRead = fmt.Errorf("%w in cold storage (the object store that holds old CommitLog segments)", ErrColdRead)
 	// ErrCostlyRead means that the operation must be repeated with Call.MayCompute set.

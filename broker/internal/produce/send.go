@@ -123,7 +123,7 @@ func isProbe(req *brokerapi.SendRequest) bool {
 
 func (s *Service) createTopic(call *brokerapi.Call, req *brokerapi.SendRequest) (*body.TopicConfig, error) {
 	if !call.MayBlock {
-		return nil, brokerapi.ErrWouldBlock
+		return nil, brokerapi.ErrWouldCreate
 	}
 	if err := s.deps.Meta.AdmitOnSend(call.Owner(), req.Topic); err != nil {
 		return nil, err

@@ -91,7 +91,7 @@ func (a *Adapter) departure(r *remoting.Request, group string) func() bool {
 
 // Finish turns the error of a service into the return value of a handler. After an error the
 // request is no longer parked. A request that would block is repeated in a lane: in coldLane for a
-// disk read, and otherwise in the admin lane.
+// disk read, in the lane of changes for a creation, and otherwise in the admin lane.
 func (a *Adapter) Finish(r *remoting.Request, err error, coldLane *remoting.Lane) error {
 	if err == nil {
 		return nil
@@ -104,6 +104,8 @@ func (a *Adapter) Finish(r *remoting.Request, err error, coldLane *remoting.Lane
 		return a.Lanes.Archive.Redo()
 	case coldLane != nil && errors.Is(err, brokerapi.ErrColdRead):
 		return coldLane.Redo()
+	case errors.Is(err, brokerapi.ErrWouldCreate):
+		return a.Lanes.forChange(r).Redo()
 	case errors.Is(err, brokerapi.ErrWouldBlock):
 		return a.Lanes.Admin.Redo()
 	}

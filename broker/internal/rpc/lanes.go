@@ -16,6 +16,9 @@ type Lanes struct {
 	Archive *remoting.Lane
 	// Control serves users, quotas and the servers of the cluster. Tenants cannot fill it.
 	Control *remoting.Lane
+	// Change serves the small requests that create or update a topic or a group. They mostly wait for
+	// the log, and the more of them wait at once, the more share a sync.
+	Change *remoting.Lane
 	// Gather serves the requests that wait for the other replicas.
 	Gather *remoting.Lane
 	// Deletion serves deletions by list, which are slow on purpose, one list at a time.
@@ -27,10 +30,14 @@ type Lanes struct {
 	Deferred *remoting.Lane
 }
 
+// changeWorkers bounds the requests of Lanes.Change that share a sync.
+const changeWorkers = 128
+
 func newLanes(c *conf.Broker) Lanes {
 	computing := (runtime.GOMAXPROCS(0) + 1) / 2
 	l := Lanes{
 		Control:  remoting.NewLane("control", 8, int(c.AdminBrokerThreadPoolQueueCapacity), 0),
+		Change:   remoting.NewLane("change", changeWorkers, int(c.AdminBrokerThreadPoolQueueCapacity), 0),
 		Gather:   remoting.NewLane("gather", 32, int(c.AdminBrokerThreadPoolQueueCapacity), 0),
 		Deletion: remoting.NewLane("deletion", 1, maxWaitingLists, 0),
 		Filter:   remoting.NewLane("filter", computing, int(c.PullThreadPoolQueueCapacity), 0),
@@ -62,18 +69,30 @@ func (l Lanes) Configure(c *conf.Broker) {
 	}
 	l.Filter.SetMaxWait(limit(c.WaitTimeMillsInPullQueue))
 	l.Admin.SetMaxWait(limit(c.WaitTimeMillsInAdminBrokerQueue))
+	l.Change.SetMaxWait(limit(c.WaitTimeMillsInAdminBrokerQueue))
 	l.Gather.SetMaxWait(limit(c.WaitTimeMillsInAdminBrokerQueue))
 	l.Control.SetMaxWait(limit(c.WaitTimeMillsInAdminBrokerQueue))
 }
 
 // Run starts the workers in g.
 func (l Lanes) Run(g *lifecycle.Group) {
-	all := []*remoting.Lane{l.Pull, l.Query, l.Admin, l.Archive, l.Control, l.Filter, l.Deferred, l.Deletion, l.Gather}
+	all := []*remoting.Lane{
+		l.Pull, l.Query, l.Admin, l.Change, l.Archive, l.Control, l.Filter, l.Deferred, l.Deletion, l.Gather,
+	}
 	for _, lane := range all {
 		if lane != nil {
 			lane.Run(g)
 		}
 	}
+}
+
+// forChange returns the lane of a request that waits for a change of a topic or a group. Only few large
+// requests may run at a time, because of the memory that they take.
+func (l Lanes) forChange(r *remoting.Request) *remoting.Lane {
+	if hasLargeBody(r) {
+		return l.Admin
+	}
+	return l.Change
 }
 
 // repeatsRead reports whether r has been admitted before, and is being repeated for its read.

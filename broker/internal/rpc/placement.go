@@ -20,6 +20,7 @@ const (
 	parsed               // like inline, unless the handler has to decode a large body
 	query
 	admin
+	change // Lanes.forChange
 	control
 	deletion
 )
@@ -66,7 +67,8 @@ const (
 func (s *Server) routes(c *conf.Broker) (table []remoting.Route) {
 	all := &s.Adapter.Lanes
 	lanes := [...]*remoting.Lane{
-		inline: nil, query: all.Query, admin: all.Admin, control: all.Control, deletion: all.Deletion,
+		inline: nil, query: all.Query, admin: all.Admin, change: all.Change,
+		control: all.Control, deletion: all.Deletion,
 	}
 	for _, r := range s.Handlers.routes() {
 		r.permission.Needs = auth.NeedsOf(r.code)
@@ -84,7 +86,7 @@ func (s *Server) routes(c *conf.Broker) (table []remoting.Route) {
 			r.placement = preferMaster
 		}
 		if isGuarded(c) || r.permission.role != nil {
-			table = append(table, s.closeIfUnfit(r, s.behindGate(r, s.Guard.protect(r, lanes[r.lane], &s.Forwarder))))
+			table = append(table, s.finishRoute(r, s.Guard.protect(r, lanes[r.lane], &s.Forwarder)))
 			continue
 		}
 		if r.audited {
@@ -99,10 +101,22 @@ func (s *Server) routes(c *conf.Broker) (table []remoting.Route) {
 				return quick(r)
 			}
 		}
-		open := remoting.Route{Code: r.code, Lane: lanes[r.lane], Serve: serve}
-		table = append(table, s.closeIfUnfit(r, s.behindGate(r, open)))
+		table = append(table, s.finishRoute(r, remoting.Route{Code: r.code, Lane: lanes[r.lane], Serve: serve}))
 	}
 	return table
+}
+
+// finishRoute adds what precedes a request with and without access control.
+func (s *Server) finishRoute(row route, next remoting.Route) remoting.Route {
+	if serve, lanes := next.Serve, &s.Adapter.Lanes; row.lane == change {
+		next.Serve = func(r *remoting.Request) error {
+			if lane := lanes.forChange(r); r.In(lanes.Change) && lane != lanes.Change {
+				return lane.Redo()
+			}
+			return serve(r)
+		}
+	}
+	return s.closeIfUnfit(row, s.behindGate(row, next))
 }
 
 // Codes lists the request codes that a broker serves.

@@ -56,7 +56,7 @@ func (h *Handlers) clientRoutes() []route {
 
 		// Clients.
 		row(code.HeartBeat, parsed, local, byRules, remoting.On(h.Clients.Heartbeat)),
-		row(code.PrepareGroups, admin, masterOnly, byRules, withBody(h.Clients.PrepareGroups)),
+		row(code.PrepareGroups, change, masterOnly, byRules, withBody(h.Clients.PrepareGroups)),
 		row(code.UnregisterClient, inline, local, byRules, remoting.On(h.Clients.Unregister)),
 		// Consumers that saw different member lists would claim the same queues.
 		row(code.GetConsumerListByGroup, inline, masterUnlessAway, byRules, remoting.On(h.Clients.ConsumerIDs)),
@@ -73,7 +73,7 @@ func (h *Handlers) clientRoutes() []route {
 func (h *Handlers) adminRoutes() []route {
 	return []route{
 		// Topics.
-		row(code.UpdateAndCreateTopic, admin, masterOnly, creation, remoting.On(h.Topics.Update)).
+		row(code.UpdateAndCreateTopic, change, masterOnly, creation, remoting.On(h.Topics.Update)).
 			defining(inField("topic", (*Subjects).topic)),
 		row(code.UpdateAndCreateTopicList, admin, masterOnly, creation, remoting.On(andBody(h.Topics.UpdateList))).
 			defining(inBody((*Subjects).listedTopics)),
@@ -91,7 +91,7 @@ func (h *Handlers) adminRoutes() []route {
 		row(code.GetTopicConfig, admin, preferMaster, byRules, remoting.On(h.Topics.Get)),
 
 		// Groups.
-		row(code.UpdateAndCreateSubscriptionGroup, admin, masterOnly, groupCreation, withBody(h.Groups.Update)).
+		row(code.UpdateAndCreateSubscriptionGroup, change, masterOnly, groupCreation, withBody(h.Groups.Update)).
 			defining(inBody((*Subjects).configuredGroup)),
 		row(code.GetAllSubscriptionGroupConfig, admin, preferMaster, byRules, remoting.On(h.Groups.List)),
 		row(code.DeleteSubscriptionGroup, admin, masterOnly, byRules, remoting.On(h.Groups.Delete)).
@@ -101,7 +101,7 @@ func (h *Handlers) adminRoutes() []route {
 		row(code.UpdateAndCreateSubscriptionGroupList, admin, masterOnly, groupsCreation,
 			withBody(h.Groups.UpdateList)).
 			defining(inBody((*Subjects).listedGroups)),
-		row(code.GetSubscriptionGroupConfig, admin, preferMaster, creation, remoting.On(h.Groups.Get)),
+		row(code.GetSubscriptionGroupConfig, change, preferMaster, creation, remoting.On(h.Groups.Get)),
 		row(code.UpdateAndGetGroupForbidden, admin, masterOnly, byRules, remoting.On(h.Groups.Forbidden)).
 			changing((*Subjects).ban),
 
@@ -136,7 +136,7 @@ func (h *Handlers) adminRoutes() []route {
 		row(code.QueryTopicsByConsumer, admin, preferMaster, byRules, remoting.On(h.Progress.TopicsOfGroup)),
 		row(code.QuerySubscriptionByConsumer, admin, wholeGroup, byRules, remoting.On(h.Clients.Subscription)),
 		row(code.QueryAssignment, admin, masterUnlessAway, byRules, withBody(h.Assignment.Query)),
-		row(code.SetMessageRequestMode, admin, masterOnly, byRules, withBody(h.Groups.SetRequestMode)).
+		row(code.SetMessageRequestMode, change, masterOnly, byRules, withBody(h.Groups.SetRequestMode)).
 			changing(inBody((*Subjects).requestMode)),
 		row(code.GetAllMessageRequestMode, admin, local, byRules, h.Groups.RequestModes),
 		row(code.PopRollback, admin, local, byRules, h.Pop.Rollback).

@@ -64,12 +64,6 @@ var lockers = map[string][]string{
 	"broker/internal/consume/coldread/coldread.go": {
 		"Record", "exceeded",
 	},
-	"broker/internal/consume/deadletter/deadletter.go": {
-		"Mark",
-	},
-	"broker/internal/consume/deadletter/expiry.go": {
-		"accountFor",
-	},
 	"broker/internal/consume/delivery/cycle.go": {
 		"Done", "offerToNext", "park", "readLater",
 	},
@@ -244,6 +238,9 @@ var lockers = map[string][]string{
 	"broker/internal/journal/batcher.go": {
 		"Close", "Flush",
 	},
+	"broker/internal/journal/claims.go": {
+		"Take", "TakeAll", "release",
+	},
 	"broker/internal/journal/journal.go": {
 		"Close", "start",
 	},
@@ -356,7 +353,7 @@ var lockers = map[string][]string{
 		"Bounds", "Queue", "Read", "ReadClaimed", "existing", "forget", "readAndUnlock",
 	},
 	"broker/internal/kinds/static/inherit.go": {
-		"MayPop", "adopt",
+		"MayPop",
 	},
 	"broker/internal/kinds/static/locks.go": {
 		"recentlyMoved",
@@ -455,43 +452,28 @@ var lockers = map[string][]string{
 		"append", "postpone", "storePostponed",
 	},
 	"broker/internal/metadata/meta/adopt.go": {
-		"Adopt", "adoptGroups", "adoptTopics",
+		"Adopt",
 	},
 	"broker/internal/metadata/meta/conflict.go": {
 		"Conflicts", "suspectConflict",
 	},
-	"broker/internal/metadata/meta/deletion.go": {
-		"DeleteTopic", "commitDeletions",
+	"broker/internal/metadata/meta/consumer.go": {
+		"expectRetries",
 	},
-	"broker/internal/metadata/meta/describe.go": {
-		"describeAll",
+	"broker/internal/metadata/meta/deletion.go": {
+		"DeleteTopic",
 	},
 	"broker/internal/metadata/meta/displace.go": {
 		"Displace",
 	},
 	"broker/internal/metadata/meta/group.go": {
-		"DeleteGroup", "EnsureGroup", "commitGroups",
+		"DeleteGroup",
 	},
 	"broker/internal/metadata/meta/growth.go": {
 		"AdmitGrowth", "Measure",
 	},
-	"broker/internal/metadata/meta/mapping.go": {
-		"UpdateStaticTopic",
-	},
 	"broker/internal/metadata/meta/owner.go": {
-		"Settle", "admit", "settleAll",
-	},
-	"broker/internal/metadata/meta/reserve.go": {
-		"CommitWhileCurrent",
-	},
-	"broker/internal/metadata/meta/restore.go": {
-		"exclusively",
-	},
-	"broker/internal/metadata/meta/topic.go": {
-		"commitTopics",
-	},
-	"broker/internal/metadata/meta/unread.go": {
-		"WhileTopicsStay",
+		"Settle", "admit", "settleAll", "stopExpecting",
 	},
 	"broker/internal/metadata/orphan/return.go": {
 		"returnBatch",

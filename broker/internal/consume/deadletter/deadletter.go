@@ -16,7 +16,6 @@ import (
 	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/broker/internal/metadata/note"
 	"github.com/castor-mq/castor/internal/base/clock"
-	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/internal/rocketmq/adminext"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -62,7 +61,7 @@ type Service struct {
 	// KeptFrom is unread.Service.FirstKept.
 	KeptFrom func(topic string) map[int32]int64
 
-	marking longlock.Mutex // A change reads the note and writes all of it.
+	marking journal.Claims[string] // It has groups. A change reads the note and writes all of it.
 }
 
 func (s *Service) queues(group string) []*queue.Queue {
@@ -182,8 +181,7 @@ func (s *Service) State(group string, queueID int32, offset int64) adminext.Stat
 
 // Mark records that dead letters were resent or dismissed, and waits until that is confirmed.
 func (s *Service) Mark(m *adminext.DeadLetterMarks) error {
-	s.marking.Lock()
-	defer s.marking.Unlock()
+	defer s.marking.Take(m.Group)()
 	term := s.Journal.Active()
 	topic := s.Meta.Topic(message.DLQPrefix + m.Group)
 	switch {

@@ -58,8 +58,7 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 
 // accountFor leaves out the letters that expired before its first call, because their marks may be gone.
 func (s *Service) accountFor(t *journal.Term, group string) error {
-	s.marking.Lock()
-	defer s.marking.Unlock()
+	defer s.marking.Take(group)()
 	k := account.Key{Group: group, Topic: message.DLQPrefix + group}
 	topic := s.Meta.Topic(k.Topic)
 	if topic == nil || s.Meta.Group(group) == nil {

@@ -21,7 +21,7 @@ func (r *Registry) saveFilters(o limits.Owner, group string, old, next *Settings
 		return
 	}
 	if old != nil && maps.Equal(old.Subscriptions, next.Subscriptions) {
-		r.proposeFilters(term, group, changes)
+		r.appendFilters(term, group, changes)
 		return
 	}
 	now := r.deps.Clock.NowMs()
@@ -50,7 +50,7 @@ func (r *Registry) saveFilters(o limits.Owner, group string, old, next *Settings
 			}
 		}
 	}
-	r.proposeFilters(term, group, changes)
+	r.appendFilters(term, group, changes)
 }
 
 // admitsFilter reports whether an owner has room for the row of an SQL92 expression.
@@ -76,14 +76,14 @@ func (r *Registry) retireFilters(group string) {
 			changes = append(changes, state.FilterDead(f.Topic, group, now))
 		}
 	}
-	r.proposeFilters(term, group, changes)
+	r.appendFilters(term, group, changes)
 }
 
-func (r *Registry) proposeFilters(term *journal.Term, group string, changes []state.Change) {
+func (r *Registry) appendFilters(term *journal.Term, group string, changes []state.Change) {
 	if len(changes) == 0 {
 		return
 	}
-	if err := term.Propose(nil, changes...); err != nil {
+	if err := r.appendChanges(term, changes...); err != nil {
 		r.deps.Log.Warn("cannot store the subscription filters of a consumer group; admin tools may show outdated ones",
 			zap.String("group", group), zap.Error(err))
 	}

@@ -2,7 +2,6 @@ package session
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"hash/maphash"
 	"slices"
@@ -83,18 +82,10 @@ func (r *Registry) Heartbeat(call brokerapi.Call, d *body.HeartbeatData) (resend
 	if err := r.checkLimits(call.Session, call.Owner(), d); err != nil {
 		return false, err
 	}
-	accepted := make([]bool, len(d.ConsumerDataSet))
-	var busy error // A group that cannot be created now must not cost the client its other groups.
-	for i := range d.ConsumerDataSet {
-		if call.MayBlock && !call.Session.Alive() { // A revocation also ends the creation of groups.
-			return false, nil
-		}
-		accepted[i], err = r.prepareGroup(&call, &d.ConsumerDataSet[i], d.WithoutSub)
-		if !accepted[i] && isBusy(err) {
-			busy = err
-		} else if err != nil {
-			return false, err
-		}
+	// A group that cannot be created now must not cost the client its other groups.
+	accepted, busy, err := r.prepareGroups(&call, d)
+	if err != nil || accepted == nil {
+		return false, err
 	}
 	m := Member{
 		Session: call.Session, ClientID: d.ClientID, Language: call.Language, Version: call.Version,
@@ -111,6 +102,7 @@ func (r *Registry) Heartbeat(call brokerapi.Call, d *body.HeartbeatData) (resend
 			resend = resend || d.WithoutSub
 		}
 	}
+	r.flush()
 	if r.deps.Config().EnableRegisterProducer {
 		for _, p := range d.ProducerDataSet {
 			if p.GroupName != "" && len(p.GroupName) <= MaxNameLen {
@@ -136,60 +128,6 @@ func (r *Registry) withModel(d *body.ConsumerData) *body.ConsumerData {
 func (r *Registry) SetToBroadcast(group string) bool {
 	config := r.deps.Meta.Group(group)
 	return config != nil && schema.Broadcasts(config.Attributes)
-}
-
-func isBusy(err error) bool {
-	refusal, ok := errors.AsType[*code.Error](err)
-	return ok && refusal.Code == code.SystemBusy
-}
-
-// PrepareGroups creates the groups and retry topics of a heartbeat that another replica has received.
-func (r *Registry) PrepareGroups(call brokerapi.Call, d *body.HeartbeatData) (first error) {
-	for i := 0; i < min(len(d.ConsumerDataSet), MaxGroups) && call.Session.Alive(); i++ {
-		_, err := r.prepareGroup(&call, &d.ConsumerDataSet[i], d.WithoutSub)
-		first = cmp.Or(first, err)
-	}
-	return first
-}
-
-// prepareGroup creates the group and its retry topic, and reports whether the consumer may join.
-func (r *Registry) prepareGroup(call *brokerapi.Call, d *body.ConsumerData, withoutSub bool) (bool, error) {
-	if d.ConsumeType == body.ConsumeActively && r.deps.Config().RejectPullConsumerEnable {
-		return false, nil
-	}
-	group, err := r.deps.Meta.GroupFor(call, d.GroupName)
-	var refused *code.Error
-	if errors.As(err, &refused) && !isBusy(err) {
-		return false, nil
-	}
-	if err != nil {
-		return false, err
-	}
-	if call.MayForward && !r.deps.Meta.IsPrepared(group) {
-		return false, brokerapi.ErrNotMaster
-	}
-	return true, r.deps.Meta.EnsureRetryTopic(group, r.hasOrderedTopic(d, withoutSub), d.UnitMode, call.MayBlock)
-}
-
-// hasOrderedTopic reports whether a consumer subscribes to a topic that is configured as ordered.
-func (r *Registry) hasOrderedTopic(d *body.ConsumerData, withoutSub bool) bool {
-	ordered := func(topic string) bool {
-		t := r.deps.Meta.Topic(topic)
-		return t != nil && t.Order
-	}
-	if !withoutSub {
-		return slices.ContainsFunc(d.SubscriptionDataSet, func(s body.SubscriptionData) bool {
-			return ordered(s.Topic)
-		})
-	}
-	if settings := r.Group(d.GroupName).Settings(); settings != nil {
-		for topic := range settings.Subscriptions {
-			if ordered(topic) {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // checkLimits refuses a heartbeat that would take its session or its owner beyond a limit. Its cost
@@ -290,6 +228,7 @@ func (r *Registry) RefreshSubscriptions(s brokerapi.Session, group string, isWai
 		if r.checkLimits(s, m.owner, heartbeat) == nil {
 			m.LastSeenMs = r.deps.Clock.NowMs()
 			r.joinConsumer(m, &d, false)
+			r.flush()
 		}
 	}
 	r.askRunningInfo(g, new(m), isWaiting, adopt)

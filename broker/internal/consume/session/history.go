@@ -195,7 +195,8 @@ func (r *Registry) NoteFilter(o limits.Owner, group, topic string, sub *Subscrip
 		membersDiffer := stated != nil && !isOfAllMembers
 		return others > 0 || membersDiffer || r.widerAtStart(group, topic, sub) != nil
 	}
-	r.proposeFilters(term, group, r.extendHistory(o, group, topic, []period{periodOf(sub.Data)}, hasOthers))
+	r.appendFilters(term, group, r.extendHistory(o, group, topic, []period{periodOf(sub.Data)}, hasOthers))
+	r.flush()
 }
 
 type reader struct{ group, topic string }

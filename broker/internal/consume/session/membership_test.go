@@ -314,7 +314,7 @@ func TestHeartbeatCreatesTheGroupAndItsRetryTopic(t *testing.T) {
 	f.PutTopic("Ordered", 1, func(c *body.TopicConfig) { c.Order = true })
 	for range 2 { // The group is missing, and then only its topic.
 		_, err := f.Heartbeat(brokerapi.Call{Session: s}, consumer("a", "G"))
-		check.Equal(t, "error without MayBlock", err, brokerapi.ErrWouldBlock)
+		check.Equal(t, "error without MayBlock", err, brokerapi.ErrWouldCreate)
 		check.Equal(t, "sessions", f.Len(), 0)
 		f.PutGroup("G")
 	}

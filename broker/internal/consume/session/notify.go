@@ -59,6 +59,7 @@ func (r *Registry) RebalanceGroup(group string) {
 }
 
 func (r *Registry) notifyChanged() {
+	defer r.flush()
 	r.mu.Lock()
 	names := slices.Collect(maps.Keys(r.changed))
 	clear(r.changed)

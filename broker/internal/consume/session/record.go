@@ -79,7 +79,8 @@ func (r *Registry) recordAssignments(term *journal.Term, group string, s *Settin
 		old, known := r.deps.Tables.Subscription(group, topic)
 		hasSubscribed := known && !old.Assigned
 		if !hasSubscribed && old != next && r.records(group, topic, s) {
-			_ = term.Propose(nil, state.SubscriptionPut(group, topic, next)) // The next round repairs a failure.
+			// The next round repairs a failure.
+			_ = r.appendChanges(term, state.SubscriptionPut(group, topic, next))
 		}
 	}
 }
@@ -91,7 +92,21 @@ func (r *Registry) recordReplacement(term *journal.Term, group string, former ma
 	for topic := range former {
 		if s, _ := r.deps.Tables.Subscription(group, topic); s.Separate && !r.deps.Journal.Forked() {
 			s.Separate = false
-			_ = term.Propose(nil, state.SubscriptionPut(group, topic, s)) // After a failure the topic raises alerts.
+			// After a failure the topic raises alerts.
+			_ = r.appendChanges(term, state.SubscriptionPut(group, topic, s))
 		}
+	}
+}
+
+// appendChanges logs changes for which nobody waits. The caller calls flush after its last group, so
+// that all share a sync.
+func (r *Registry) appendChanges(term *journal.Term, changes ...state.Change) error {
+	defer r.unflushed.Store(true)
+	return term.AppendBody(state.Append(nil, changes...), nil)
+}
+
+func (r *Registry) flush() {
+	if r.unflushed.Swap(false) {
+		r.deps.Journal.Flush()
 	}
 }

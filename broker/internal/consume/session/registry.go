@@ -57,6 +57,7 @@ type Registry struct {
 	wake         lifecycle.Signal // signals that changed is not empty
 
 	presences decodedNotes
+	unflushed atomic.Bool // appendChanges has been called since the last flush.
 	silences  silences
 
 	mu            sync.RWMutex
@@ -144,7 +145,7 @@ type Group struct {
 	// absentUntil ends the time in which a member with other subscriptions may return. It can be nil.
 	absentUntil atomic.Pointer[time.Time]
 	// noting orders the histories that concurrent heartbeats write, so that the last one has the latest settings.
-	// It is held across a proposal, so the store's dispatcher must not take it.
+	// It is held across an append, which can wait for the disk.
 	noting longlock.Mutex
 	// These fields are guarded by Registry.mu.
 	joined  time.Time // When the newest member has joined.

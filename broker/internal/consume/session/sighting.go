@@ -113,6 +113,7 @@ func (r *Registry) takeSightings() map[string]sighting {
 
 // notePresence is the round. It brings the notes of all groups up to date, if the broker is master.
 func (r *Registry) notePresence() {
+	defer r.flush()
 	term := r.deps.Journal.Accepting()
 	seen := r.takeSightings()
 	if term == nil {
@@ -171,7 +172,7 @@ func (r *Registry) noteSighting(term *journal.Term, group string, s sighting, wi
 
 func (r *Registry) putPresence(term *journal.Term, group string, p presence) {
 	if put, differs := presenceNotes.Update(r.deps.Tables, note.Key{Group: group}, p); differs {
-		_ = term.Propose(nil, put) // The next round repairs a failure.
+		_ = r.appendChanges(term, put) // The next round repairs a failure.
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/castor-mq/castor/broker/internal/brokerapi"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/panics"
 	"github.com/castor-mq/castor/internal/cluster"
@@ -105,8 +106,7 @@ func (s *Service) adopt(ctx context.Context, v *view, group string, older Items,
 		} else if !ok {
 			continue
 		}
-		s.adopting.Lock()
-		defer s.adopting.Unlock()
+		defer s.adopting.Take(brokerapi.GroupQueue{Group: group, Topic: v.Topic, QueueID: own.QueueID})()
 		term := s.deps.Journal.Active()
 		if started() || s.view(v.Topic) == nil {
 			return nil

@@ -89,8 +89,8 @@ type Service struct {
 	views     sync.Map // *Mapping to *view
 	routes    sync.Map // topic to *route
 	forwarded atomic.Int64
-	waiting   limits.Budget  // The bytes of the tasks.
-	adopting  longlock.Mutex // Serializes the first offsets that adopt writes.
+	waiting   limits.Budget                        // The bytes of the tasks.
+	adopting  journal.Claims[brokerapi.GroupQueue] // The first offsets that adopt writes.
 
 	ctx    context.Context // Ends when the service stops.
 	cancel context.CancelFunc

@@ -44,10 +44,23 @@ func (b *Batch) Identify() {
 	if b.hasID || b.writer.Table.Identity() != "" {
 		return
 	}
-	f := b.Family(Member, fmt.Sprintf("%s%011x%s", idPrefix, b.Ms, rand.Text()[:idLetters]))
-	f.Delete(Head, b.Stamp)
+	id := b.writer.offered.Load()
+	for id == nil || id.term != b.term {
+		name := fmt.Sprintf("%s%011x%s", idPrefix, b.Ms, rand.Text()[:idLetters])
+		b.writer.offered.CompareAndSwap(id, &offeredID{term: b.term, name: name, stamp: b.Stamp})
+		id = b.writer.offered.Load()
+	}
+	f := b.Family(Member, id.name)
+	f.Delete(Head, id.stamp)
 	b.Put(f)
 	b.hasID = true
+}
+
+// offeredID makes concurrent batches store the same entry, so that a group gets only one id.
+type offeredID struct {
+	term  *journal.Term
+	name  string
+	stamp Stamp
 }
 
 // ForgetAll removes all entries, and with them the group's identity, members and deletions. Its topics,
@@ -57,6 +70,7 @@ func (w *Writer) ForgetAll(t *journal.Term) error {
 	if err != nil {
 		return err
 	}
+	w.offered.Store(nil)
 	batch.Put(nil, state.DefinitionOp(forgetAll))
 	return batch.noteFailure(batch.commitRecords())
 }

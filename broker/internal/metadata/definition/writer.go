@@ -25,6 +25,8 @@ type Writer struct {
 	// failures counts the commits that have failed, and that may still be applied. settled counts
 	// those whose outcome has since become known. Invariant: settled <= failures.
 	failures, settled atomic.Int64
+	// offered is the id that the batches of a term store while the table has none, or nil.
+	offered atomic.Pointer[offeredID]
 }
 
 // Keeps reports whether changes of definitions are now recorded as entries.
@@ -47,7 +49,7 @@ type News struct {
 
 // Batch collects changes of the state together with their entries.
 //
-// From Begin to Commit the caller holds the lock that serializes the changes of its kinds.
+// From Begin to Commit the caller keeps others from changing the names that the batch concerns.
 type Batch struct {
 	Stamp // Of the entries that are written in this batch.
 
@@ -60,7 +62,7 @@ type Batch struct {
 	entries  int
 }
 
-// Begin returns an empty batch, once the applied state reflects all earlier batches.
+// Begin returns an empty batch, once the applied state reflects all batches whose Commit has returned.
 func (w *Writer) Begin(t *journal.Term) (*Batch, error) {
 	if n := w.failures.Load(); n > w.settled.Load() && t != nil {
 		if err := t.Confirm(); err != nil {

@@ -109,27 +109,32 @@ func (c *Catalog) adoptTopics(term *journal.Term, news []definition.News, recent
 	if err := c.delete(term, doomed, nil); err != nil {
 		return err
 	}
-	c.topicMu.Lock()
-	b, err := c.deps.Definitions.Begin(term)
 	var changed []string
-	for i := 0; err == nil && i < len(news); i++ {
-		f := b.Family(definition.Topic, news[i].Name)
-		if t := c.mergeTopicNews(b, f, news[i].Entries, recent); t == nil {
-			b.Put(f)
-		} else {
+	err := c.change(term, namesOf(news), func(b *definition.Batch) error {
+		for _, n := range news {
+			f := b.Family(definition.Topic, n.Name)
+			t := c.mergeTopicNews(b, f, n.Entries, recent)
+			if t == nil {
+				b.Put(f)
+				continue
+			}
 			b.Put(f, c.topicPut(t)...)
 			// Routes depend on no other attribute that can change, so nothing waits for the name servers then.
 			if t.Attributes[MessageTypeAttribute] != c.Topic(t.TopicName).Attributes[MessageTypeAttribute] {
 				changed = append(changed, t.TopicName)
 			}
 		}
-	}
-	if err == nil {
-		err = b.Commit()
-	}
-	c.topicMu.Unlock()
+		return b.Commit()
+	})
 	c.notifyTopicsChanged(changed)
 	return err
+}
+
+func namesOf(news []definition.News) (list []Entry) {
+	for _, n := range news {
+		list = append(list, Entry{Name: n.Name, IsGroup: n.Kind == definition.Group})
+	}
+	return list
 }
 
 // mergeTopicNews merges entries, and then makes this group's own part true again. It returns the topic if
@@ -250,14 +255,25 @@ func (c *Catalog) adoptGroups(term *journal.Term, news []definition.News, recent
 	if err := c.deleteGroups(term, doomed.list, nil); err != nil {
 		return err
 	}
-	c.groupMu.Lock()
-	b, err := c.deps.Definitions.Begin(term)
 	var changed []body.SubscriptionGroupConfig
-	for i := 0; err == nil && i < len(news); i++ {
-		f := b.Family(definition.Group, news[i].Name)
+	if err := c.change(term, namesOf(news), func(b *definition.Batch) error {
+		changed = c.mergeGroupNews(b, news, spared)
+		return b.Commit()
+	}); err != nil {
+		return err
+	}
+	return c.growRetryTopics(changed)
+}
+
+// mergeGroupNews merges entries, and returns the consumer groups that change with them.
+func (c *Catalog) mergeGroupNews(
+	b *definition.Batch, news []definition.News, spared map[string]bool,
+) (changed []body.SubscriptionGroupConfig) {
+	for _, n := range news {
+		f := b.Family(definition.Group, n.Name)
 		wasKept := f.Get(b.Writer).Exists()
 		keeps, ordered := spared[f.Name]
-		f.Merge(news[i].Entries...)
+		f.Merge(n.Entries...)
 		if !ordered {
 			keeps = wasKept
 		}
@@ -280,12 +296,5 @@ func (c *Catalog) adoptGroups(term *journal.Term, news []definition.News, recent
 		b.Put(f, c.groupPut(g)...)
 		changed = append(changed, *g)
 	}
-	if err == nil {
-		err = b.Commit()
-	}
-	c.groupMu.Unlock()
-	if err != nil {
-		return err
-	}
-	return c.growRetryTopics(changed)
+	return changed
 }

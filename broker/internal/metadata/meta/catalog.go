@@ -2,7 +2,9 @@
 //
 // The configurations live in the replicated state. Every replica reads them there; the master
 // changes them through the journal. Returned configurations are shared and must not be modified.
-// Methods that change something block until the change is applied.
+// Methods that change something block until the change is applied. Meanwhile they claim only the
+// names that they change, so changes of other names share their syncs. The limit on topics and
+// groups counts those that are admitted and not yet applied (owner.go).
 //
 // Other broker groups learn of changes through entries of package definition: shared.go writes
 // them, and adopt.go applies those of others. Every ordered deletion goes through deletion.go,
@@ -98,15 +100,17 @@ type Catalog struct {
 	longestReserve atomic.Pointer[longestReserve]
 
 	// deletionMu keeps a name from being deleted and created again while an adoption decides to delete it.
-	// It is taken before topicMu.
+	// It is taken before a claim.
 	deletionMu longlock.Mutex
 
-	topicMu longlock.Mutex // serializes changes of topics
-	groupMu longlock.Mutex // serializes changes of groups; it is taken after topicMu
+	// claims has the topics and groups that are being changed. A deletion claims all names, because
+	// the other topics and groups decide what it removes and keeps aside.
+	claims journal.Claims[Entry]
 
-	// closing has the topics that are being deleted, or is nil. It changes under topicMu.
+	// closing has the topics that are being deleted, or is nil. It changes under a claim on all names.
 	closing atomic.Pointer[map[string]bool]
-	// untilTrim counts the deleted topics down to the next call of surplusBoundaries. topicMu guards it.
+	// untilTrim counts the deleted topics down to the next call of surplusBoundaries. Such a claim
+	// guards it.
 	untilTrim int
 
 	conflictsMu sync.Mutex
@@ -127,6 +131,18 @@ func New(deps Deps) *Catalog {
 
 // Subscribe adds a listener. It must be called before the broker runs.
 func (c *Catalog) Subscribe(l Listener) { c.listeners = append(c.listeners, l) }
+
+// change calls f while nobody else can change some topics and groups, and once their earlier changes
+// are applied.
+func (c *Catalog) change(term *journal.Term, names []Entry, f func(*definition.Batch) error) error {
+	defer c.claims.Take(names...)()
+	b, err := c.deps.Definitions.Begin(term)
+	if err != nil {
+		return err
+	}
+	defer c.stopExpecting(names)
+	return f(b)
+}
 
 func (c *Catalog) notifyTopicsChanged(names []string) {
 	for _, l := range c.listeners {

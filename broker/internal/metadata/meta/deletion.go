@@ -193,10 +193,7 @@ func topicsOf(list []Deletion) (names []string) {
 func (c *Catalog) commitDeletions(
 	term *journal.Term, list []Deletion, further func(*definition.Batch) error,
 ) (configured []string, _ error) {
-	c.topicMu.Lock()
-	defer c.topicMu.Unlock()
-	c.groupMu.Lock()
-	defer c.groupMu.Unlock()
+	defer c.claims.TakeAll()()
 	names := topicsOf(list)
 	if err := c.CheckUnprotected(names...); err != nil {
 		return nil, err
@@ -334,7 +331,7 @@ func (c *Catalog) boundaries(topics []string) (changes []state.Change) {
 }
 
 // surplusBoundaries returns the changes that forget the oldest deletions beyond maxDeletions, with their
-// notes. They drop the queues of their topics, so the caller holds topicMu and has no unconfirmed creation.
+// notes. They drop the queues of their topics, so the caller claims all names, and no creation is unconfirmed.
 func (c *Catalog) surplusBoundaries() (changes []state.Change) {
 	unused := slices.DeleteFunc(c.deps.Tables.Deletions(), func(d state.Change) bool {
 		return c.Topic(d.Topic) != nil || c.IsSystemTopic(d.Topic) || c.isRestoring(d.Topic)

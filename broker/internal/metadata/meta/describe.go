@@ -10,26 +10,19 @@ import (
 // Describe writes the entries of the topics and groups that were stored without any, and finds the conflicts.
 func (c *Catalog) Describe(term *journal.Term) error {
 	const batch = 5000 // It bounds the time for which other changes wait.
-	for list := range slices.Chunk(c.Topics(), batch) {
-		if err := c.describeAll(term, func(b *definition.Batch) {
-			for _, listed := range list {
-				if t := c.Topic(listed.TopicName); t != nil {
-					b.Put(c.describeTopic(b, t, implicit, 0))
-					c.noteConflict(b.Family(definition.Topic, t.TopicName))
-				}
-			}
-		}); err != nil {
-			return err
-		}
+	var all []Entry
+	for _, t := range c.Topics() {
+		all = append(all, Entry{Name: t.TopicName})
 	}
-	for list := range slices.Chunk(c.deps.Tables.Groups(), batch) {
-		if err := c.describeAll(term, func(b *definition.Batch) {
-			for _, listed := range list {
-				if g := c.Group(listed.GroupName); g != nil {
-					b.Put(c.describeGroup(b, g, implicit))
-					c.noteConflict(b.Family(definition.Group, g.GroupName))
-				}
+	for _, g := range c.deps.Tables.Groups() {
+		all = append(all, Entry{Name: g.GroupName, IsGroup: true})
+	}
+	for list := range slices.Chunk(all, batch) {
+		if err := c.change(term, list, func(b *definition.Batch) error {
+			for _, e := range list {
+				c.describe(b, e)
 			}
+			return b.Commit()
 		}); err != nil {
 			return err
 		}
@@ -37,15 +30,13 @@ func (c *Catalog) Describe(term *journal.Term) error {
 	return nil
 }
 
-func (c *Catalog) describeAll(term *journal.Term, describe func(*definition.Batch)) error {
-	c.topicMu.Lock()
-	defer c.topicMu.Unlock()
-	c.groupMu.Lock()
-	defer c.groupMu.Unlock()
-	b, err := c.deps.Definitions.Begin(term)
-	if err != nil {
-		return err
+func (c *Catalog) describe(b *definition.Batch, e Entry) {
+	if t := c.Topic(e.Name); t != nil && !e.IsGroup {
+		b.Put(c.describeTopic(b, t, implicit, 0))
+		c.noteConflict(b.Family(definition.Topic, t.TopicName))
 	}
-	describe(b)
-	return b.Commit()
+	if g := c.Group(e.Name); g != nil && e.IsGroup {
+		b.Put(c.describeGroup(b, g, implicit))
+		c.noteConflict(b.Family(definition.Group, g.GroupName))
+	}
 }

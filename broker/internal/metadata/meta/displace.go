@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
-	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/store/state"
 )
 
@@ -51,8 +50,12 @@ func (c *Catalog) Displace(r *Restoration) error {
 }
 
 // configureTopics is putTopics for an operator.
-func (c *Catalog) configureTopics(intents map[string]intent, merge func() ([]*body.TopicConfig, error)) error {
-	if err := c.putTopics(intents, merge); err != nil {
+func (c *Catalog) configureTopics(intents map[string]intent, merge topicDecision) error {
+	var names []Entry
+	for name := range intents {
+		names = append(names, Entry{Name: name})
+	}
+	if err := c.putTopics(names, intents, merge); err != nil {
 		return err
 	}
 	for _, l := range c.listeners {

@@ -2,7 +2,6 @@ package meta
 
 import (
 	"cmp"
-	"errors"
 	"strings"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
@@ -42,16 +41,13 @@ func (c *Catalog) Group(name string) *body.SubscriptionGroupConfig {
 }
 
 // EnsureGroup returns a consumer group, creating it if the configuration allows that. Creation
-// yields brokerapi.ErrWouldBlock unless mayBlock is set. A replica returns the defaults without
+// yields brokerapi.ErrWouldCreate unless mayBlock is set. A replica returns the defaults without
 // storing them, and its caller turns to the master.
 func (c *Catalog) EnsureGroup(name string, mayBlock bool) (*body.SubscriptionGroupConfig, error) {
 	if g := c.Group(name); g != nil {
 		return g, nil
 	}
-	if !c.deps.Config().AutoCreateSubscriptionGroup || ValidateGroup(name) != nil {
-		return nil, code.New(code.SubscriptionGroupNotExist, "subscription group not exist, %s%s", name, FAQ)
-	}
-	if err := c.checkRetryName(name); err != nil {
+	if err := c.checkAutoCreation(name); err != nil {
 		return nil, err
 	}
 	defaults := c.newGroup(strings.Clone(name))
@@ -60,20 +56,34 @@ func (c *Catalog) EnsureGroup(name string, mayBlock bool) (*body.SubscriptionGro
 		return defaults, nil
 	}
 	if !mayBlock {
-		return nil, brokerapi.ErrWouldBlock
+		return nil, brokerapi.ErrWouldCreate
 	}
-	c.groupMu.Lock()
-	defer c.groupMu.Unlock()
-	b, err := c.deps.Definitions.Begin(term)
-	if err == nil && c.Group(name) == nil {
-		defaults = c.newGroup(defaults.GroupName)
-		b.Put(c.describeGroup(b, defaults, implicit), state.GroupPut(defaults))
-		err = b.Commit()
-	}
-	if err != nil && !errors.Is(err, brokerapi.ErrNotMaster) {
+	err := c.change(term, []Entry{{Name: name, IsGroup: true}}, func(b *definition.Batch) error {
+		c.putMissingGroup(b, name)
+		return b.Commit()
+	})
+	if unlessReplica(err) != nil {
 		return nil, err
 	}
 	return cmp.Or(c.Group(name), defaults), nil
+}
+
+// checkAutoCreation returns the reason why a client's request cannot create a missing group, or nil.
+func (c *Catalog) checkAutoCreation(name string) error {
+	if !c.deps.Config().AutoCreateSubscriptionGroup || ValidateGroup(name) != nil {
+		return code.New(code.SubscriptionGroupNotExist, "subscription group not exist, %s%s", name, FAQ)
+	}
+	return c.checkRetryName(name)
+}
+
+// putMissingGroup returns a consumer group, and adds it to a batch if it does not exist.
+func (c *Catalog) putMissingGroup(b *definition.Batch, name string) *body.SubscriptionGroupConfig {
+	g := c.Group(name)
+	if g == nil {
+		g = c.newGroup(strings.Clone(name))
+		b.Put(c.describeGroup(b, g, implicit), state.GroupPut(g))
+	}
+	return g
 }
 
 // IsPrepared reports whether a group from EnsureGroup is stored, with its retry topic.
@@ -94,7 +104,13 @@ func (c *Catalog) UpdateGroups(list []body.SubscriptionGroupConfig, owner *limit
 			return err
 		}
 	}
-	err := c.commitGroups(list, owner)
+	var names []Entry
+	for _, g := range list {
+		names = append(names, Entry{Name: g.GroupName, IsGroup: true})
+	}
+	err := c.change(c.deps.Journal.Active(), names, func(b *definition.Batch) error {
+		return c.commitGroups(b, list, owner)
+	})
 	c.deps.Stats.GroupUpdates.Observe(c.deps.Clock.Now().Sub(start), err, false)
 	if err != nil {
 		return err
@@ -103,7 +119,11 @@ func (c *Catalog) UpdateGroups(list []body.SubscriptionGroupConfig, owner *limit
 }
 
 func (c *Catalog) growRetryTopics(list []body.SubscriptionGroupConfig) error {
-	return c.putTopics(nil, func() (grown []*body.TopicConfig, _ error) {
+	var names []Entry
+	for _, g := range list {
+		names = append(names, Entry{Name: message.RetryPrefix + g.GroupName})
+	}
+	return c.putTopics(names, nil, func(*definition.Batch) (grown []*body.TopicConfig, _ error) {
 		for _, g := range list {
 			if old := c.Topic(message.RetryPrefix + g.GroupName); old != nil && old.ReadQueueNums < g.RetryQueueNums {
 				t := *old
@@ -131,15 +151,9 @@ func checkGroup(g *body.SubscriptionGroupConfig) error {
 	return nil
 }
 
-func (c *Catalog) commitGroups(list []body.SubscriptionGroupConfig, owner *limits.Owner) error {
-	c.groupMu.Lock()
-	defer c.groupMu.Unlock()
-	b, err := c.deps.Definitions.Begin(c.deps.Journal.Active())
-	if err != nil {
-		return err
-	}
-	var entries, enlarged []Entry
-	var growth int64
+func (c *Catalog) commitGroups(b *definition.Batch, list []body.SubscriptionGroupConfig, owner *limits.Owner) error {
+	var entries []Entry
+	growth := map[Entry]int64{}
 	for _, g := range list {
 		if owner != nil {
 			if err := c.AdmitWidth(*owner, message.RetryPrefix+g.GroupName, g.RetryQueueNums); err != nil {
@@ -152,6 +166,7 @@ func (c *Catalog) commitGroups(list []body.SubscriptionGroupConfig, owner *limit
 		}
 		changes := c.withoutRepeated(definition.Group, g.GroupName, old.Attributes, g.Attributes)
 		isNew := !exists && len(old.Attributes) == 0
+		var err error
 		g.Attributes, err = alterAttributes(groupAttributes, isNew, old.Attributes, changes)
 		if err != nil {
 			return err
@@ -162,12 +177,11 @@ func (c *Catalog) commitGroups(list []body.SubscriptionGroupConfig, owner *limit
 		entry := Entry{Name: g.GroupName, IsGroup: true}
 		entries = append(entries, entry)
 		if family.ConfigBlocks() > before {
-			enlarged = append(enlarged, entry)
-			growth += family.ConfigBlocks() - before
+			growth[entry] += family.ConfigBlocks() - before
 		}
 	}
-	if owner != nil && growth > 0 {
-		if err := c.admit(*owner, growth, enlarged); err != nil {
+	if owner != nil && len(growth) > 0 {
+		if err := c.admit(*owner, growth); err != nil {
 			return err
 		}
 	}

@@ -63,7 +63,8 @@ func (c *Catalog) AdmitRetries(group string) error {
 	if !c.IsImpliedGroup(group) {
 		return nil
 	}
-	if int64(c.deps.Tables.TopicsAndGroups()) >= c.limit() && !c.IsStored(message.RetryPrefix+group) {
+	expected := c.created.expectedSum.Load()
+	if expected+int64(c.deps.Tables.TopicsAndGroups()) >= c.limit() && !c.IsStored(message.RetryPrefix+group) {
 		return code.New(code.SystemBusy, "the retries of %.255q would exceed the limit of %d topics and groups",
 			group, c.limit())
 	}

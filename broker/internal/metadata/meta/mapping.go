@@ -1,7 +1,10 @@
 package meta
 
 import (
+	"cmp"
+
 	"github.com/castor-mq/castor/broker/internal/journal"
+	"github.com/castor-mq/castor/broker/internal/metadata/definition"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/internal/rocketmq/schema"
 	"github.com/castor-mq/castor/remoting/body"
@@ -16,16 +19,38 @@ func (c *Catalog) QueueMapping(topic string) *body.TopicQueueMappingDetail {
 }
 
 // UpdateStaticTopic creates or updates a topic together with its queue mapping. commit gets the
-// topic's new configuration and the change that stores it. No other topic changes while it runs.
+// topic's new configuration and the change that stores it. Nothing else changes the topic meanwhile.
 func (c *Catalog) UpdateStaticTopic(
 	update body.TopicConfig, commit func(*journal.Term, *body.TopicConfig, state.Change) error,
 ) error {
 	if err := c.checkTopic(&update); err != nil {
 		return err
 	}
-	c.topicMu.Lock()
 	term := c.deps.Journal.Active()
-	old := c.Topic(update.TopicName)
+	var t *body.TopicConfig
+	err := c.change(term, []Entry{{Name: update.TopicName}}, func(b *definition.Batch) (err error) {
+		old := c.Topic(update.TopicName)
+		if t, err = c.mergeStaticTopic(old, update); err != nil {
+			return err
+		}
+		if err := commit(term, t, state.TopicPut(t)); err != nil {
+			return err
+		}
+		var since int64
+		if old == nil {
+			since = b.Ms
+		}
+		b.Put(c.describeTopic(b, t, defining, since)) // The entries follow the record of the mapping.
+		return b.Commit()
+	})
+	if t != nil && c.Topic(t.TopicName) != nil {
+		c.notifyTopicsChanged([]string{t.TopicName})
+	}
+	return err
+}
+
+// mergeStaticTopic is mergeTopic for a topic that is to be static.
+func (c *Catalog) mergeStaticTopic(old *body.TopicConfig, update body.TopicConfig) (*body.TopicConfig, error) {
 	if old != nil && c.QueueMapping(update.TopicName) != nil {
 		// Apache's tool does not send the order flag back, and a queue that was dropped from the mapping
 		// may still be named by a timer.
@@ -34,24 +59,17 @@ func (c *Catalog) UpdateStaticTopic(
 		update.WriteQueueNums = max(update.WriteQueueNums, old.WriteQueueNums)
 	}
 	t, err := c.mergeTopic(old, update)
-	if err == nil {
-		err = c.checkNotRestoring(update.TopicName)
+	if err = cmp.Or(err, c.checkNotRestoring(update.TopicName)); err != nil {
+		return nil, err
 	}
-	if err == nil && rocketmq.IsCompacted(t.Attributes) {
-		err = code.New(code.InvalidParameter, "%s cannot be both a compacted and a static topic", t.TopicName)
-	} else if err == nil && schema.KeepsUnread(t.Attributes) {
-		err = code.New(code.InvalidParameter, "%s cannot be static while it has %s", t.TopicName, schema.KeepUnread)
-	} else if err == nil {
-		err = commit(term, t, state.TopicPut(t))
+	switch {
+	case rocketmq.IsCompacted(t.Attributes):
+		return nil, code.New(code.InvalidParameter, "%s cannot be both a compacted and a static topic", t.TopicName)
+	case schema.KeepsUnread(t.Attributes):
+		return nil, code.New(code.InvalidParameter,
+			"%s cannot be static while it has %s", t.TopicName, schema.KeepUnread)
 	}
-	if err == nil {
-		err = c.describeStatic(term, t, old == nil)
-	}
-	c.topicMu.Unlock()
-	if t != nil && c.Topic(t.TopicName) != nil {
-		c.notifyTopicsChanged([]string{t.TopicName})
-	}
-	return err
+	return t, nil
 }
 
 // keepStaticQueues refuses an ordinary update that takes physical queues from a static topic, which would hide their

@@ -59,6 +59,22 @@ type creations struct {
 	added   additions
 	charges map[Entry]charge
 	counts  limits.Holdings // Invariant: it has the sum of the weights of each owner in charges.
+	// expected has the growth that is admitted, and that the tables do not show yet.
+	expected    map[Entry]int64
+	expectedSum atomic.Int64 // Invariant: it is the sum of expected. It is read without the lock.
+}
+
+// expectLocked replaces the expected growth of an entry.
+func (c *creations) expectLocked(e Entry, growth int64) {
+	c.expectedSum.Add(growth - c.expected[e])
+	if growth == 0 {
+		delete(c.expected, e)
+		return
+	}
+	if c.expected == nil {
+		c.expected = map[Entry]int64{}
+	}
+	c.expected[Entry{strings.Clone(e.Name), e.IsGroup}] = growth
 }
 
 // setLocked replaces the charge of an entry. A weight of 0 removes it.
@@ -84,7 +100,11 @@ func (c *Catalog) AdmitCreation(o limits.Owner, entries ...Entry) error {
 		c.deps.Refusals.Add(limits.Metadata, o)
 		return err
 	}
-	return c.admit(o, int64(len(entries)), entries)
+	growth := make(map[Entry]int64, len(entries))
+	for _, e := range entries {
+		growth[e] = 1
+	}
+	return c.admit(o, growth)
 }
 
 // AdmitOnSend is AdmitCreation for a topic that a send creates. The retry topic of a stored group is
@@ -97,20 +117,35 @@ func (c *Catalog) AdmitOnSend(o limits.Owner, topic string) error {
 	return c.AdmitCreation(o, Entry{Name: topic})
 }
 
-// admit charges the entries to an owner, unless the growth that they bring exceeds its share.
-func (c *Catalog) admit(o limits.Owner, growth int64, entries []Entry) error {
+// admit charges entries to an owner, unless the growth that they bring exceeds its share.
+func (c *Catalog) admit(o limits.Owner, growth map[Entry]int64) error {
 	created := &c.created
-	total := c.usage()
 	created.mu.Lock()
 	defer created.mu.Unlock()
-	if !c.fitsLocked(o, total, growth) {
+	var unexpected int64 // Concurrent requests for one name add it once.
+	for e, n := range growth {
+		unexpected += max(0, n-created.expected[e])
+	}
+	// An entry is applied before it leaves expected, so the lock keeps it from being missed in both.
+	isRepeated := len(growth) > 0 && unexpected == 0
+	if !isRepeated && !c.fitsLocked(o, c.usage()+created.expectedSum.Load(), unexpected) {
 		return c.refuse(o)
 	}
 	o.User = strings.Clone(o.User)
-	for _, e := range entries {
+	for e, n := range growth {
 		created.setLocked(e, charge{owner: o, weight: c.weight(e)})
+		created.expectLocked(e, max(n, created.expected[e]))
 	}
 	return nil
+}
+
+// stopExpecting is called when the outcome of a change of some entries is known.
+func (c *Catalog) stopExpecting(entries []Entry) {
+	c.created.mu.Lock()
+	defer c.created.mu.Unlock()
+	for _, e := range entries {
+		c.created.expectLocked(e, 0)
+	}
 }
 
 // fitsLocked reports whether a growth of some entries is within the share of an owner.
@@ -170,6 +205,7 @@ func (c *Catalog) Settle(entries ...Entry) {
 			next.weight = c.weight(e)
 		}
 		c.created.setLocked(e, next)
+		c.created.expectLocked(e, 0)
 	}
 }
 
@@ -200,6 +236,7 @@ func (c *Catalog) GroupFor(call *brokerapi.Call, name string) (*body.Subscriptio
 	if err := c.AdmitCreation(call.Owner(), entries...); err != nil {
 		return nil, err
 	}
+	defer c.stopExpecting(entries) // The retry topic follows with a heartbeat, or never.
 	g, err := c.EnsureGroup(name, call.MayBlock)
 	if !c.Exists(entries[0]) {
 		c.Settle(entries...)

@@ -75,8 +75,11 @@ func (c *Catalog) WithPopRetries(name string) []string { return append(c.popRetr
 func (c *Catalog) CommitWhileCurrent(term *journal.Term, changes map[*body.TopicConfig][]state.Change) (
 	skipped int, _ error,
 ) {
-	c.topicMu.Lock()
-	defer c.topicMu.Unlock()
+	var names []Entry
+	for t := range changes {
+		names = append(names, Entry{Name: t.TopicName})
+	}
+	defer c.claims.Take(names...)()
 	if err := term.Confirm(); err != nil { // A deletion that has timed out may be in the log.
 		return 0, err
 	}

@@ -116,22 +116,20 @@ func (c *Catalog) AdmitRestoration(o limits.Owner, r *Restoration) error {
 	return nil
 }
 
-// exclusively calls f while no topic or group can change, and once all earlier changes are applied.
-func (c *Catalog) exclusively(term *journal.Term, f func(*definition.Batch) error) error {
-	c.topicMu.Lock()
-	defer c.topicMu.Unlock()
-	c.groupMu.Lock()
-	defer c.groupMu.Unlock()
-	b, err := c.deps.Definitions.Begin(term)
-	if err != nil {
-		return err
+// names returns the topics and the consumer group that come back.
+func (r *Restoration) names() (list []Entry) {
+	for _, t := range r.Topics {
+		list = append(list, Entry{Name: t.Config.TopicName})
 	}
-	return f(b)
+	if r.Group != nil {
+		list = append(list, Entry{Name: r.Group.GroupName, IsGroup: true})
+	}
+	return list
 }
 
 // Reserve begins a restoration. It drops what an interrupted one has left.
 func (c *Catalog) Reserve(r *Restoration) error {
-	return c.exclusively(r.Term, func(b *definition.Batch) error {
+	return c.change(r.Term, r.names(), func(b *definition.Batch) error {
 		if err := c.CheckUnused(r); err != nil {
 			return err
 		}
@@ -148,10 +146,10 @@ func (c *Catalog) isReserved(t RestoredTopic) bool {
 	return !c.IsStored(t.Config.TopicName) && slices.Equal(ranges, t.Ranges)
 }
 
-// WhileReserved calls f, unless a topic of the restoration has been deleted since Reserve. No topic or
-// group changes meanwhile.
+// WhileReserved calls f, unless a topic of the restoration has been deleted since Reserve. Meanwhile
+// its names do not change, and nothing is deleted.
 func (c *Catalog) WhileReserved(r *Restoration, f func(*definition.Batch) error) error {
-	return c.exclusively(r.Term, func(b *definition.Batch) error {
+	return c.change(r.Term, r.names(), func(b *definition.Batch) error {
 		if slices.ContainsFunc(r.Topics, func(t RestoredTopic) bool { return !c.isReserved(t) }) {
 			return errRestorationEnded
 		}
@@ -161,7 +159,7 @@ func (c *Catalog) WhileReserved(r *Restoration, f func(*definition.Batch) error)
 
 // Release frees the names of a restoration that has failed.
 func (c *Catalog) Release(r *Restoration) error {
-	return c.exclusively(r.Term, func(b *definition.Batch) error {
+	return c.change(r.Term, r.names(), func(b *definition.Batch) error {
 		for _, t := range r.Topics {
 			if c.isReserved(t) {
 				b.Put(nil, state.TopicDelete(t.Config.TopicName))
@@ -206,12 +204,13 @@ func (c *Catalog) RestoredTopic(name string, deletedAt int64) (*body.TopicConfig
 	return nil, errRestorationEnded
 }
 
-// WhileRestored calls f unless RestoredTopic fails. No topic or group changes meanwhile.
+// WhileRestored calls f unless RestoredTopic fails. Meanwhile the topic does not change, and nothing
+// is deleted.
 func (c *Catalog) WhileRestored(term *journal.Term, name string, deletedAt int64, f func() error) error {
 	if c.deps.Journal.Writable() != term { // A planned switch waits for the log to stop growing.
 		return brokerapi.ErrNotMaster
 	}
-	return c.exclusively(term, func(*definition.Batch) error {
+	return c.change(term, []Entry{{Name: name}}, func(*definition.Batch) error {
 		if _, err := c.RestoredTopic(name, deletedAt); err != nil {
 			return err
 		}

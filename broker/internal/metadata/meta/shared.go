@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/castor-mq/castor/broker/internal/journal"
 	"github.com/castor-mq/castor/broker/internal/metadata/definition"
 	"github.com/castor-mq/castor/internal/base/fastjson"
 	"github.com/castor-mq/castor/internal/rocketmq"
@@ -102,7 +101,7 @@ func (c *Catalog) checkWidening(name string) error {
 
 // checkNames refuses a further name once the definitions know too many.
 func (c *Catalog) checkNames() error {
-	if limit := c.MaxNames; int64(c.deps.Definitions.Table.Names()) >= limit {
+	if limit := c.MaxNames; c.created.expectedSum.Load()+int64(c.deps.Definitions.Table.Names()) >= limit {
 		return code.New(code.SystemBusy,
 			"the cluster has had %d names of topics, groups and users, this broker's limit; long ones count more",
 			limit)
@@ -149,20 +148,6 @@ func (c *Catalog) describeTopic(b *definition.Batch, t *body.TopicConfig, why in
 		f.Write(b.Writer, strconv.FormatInt(max(since, 0), 10), b.Stamp)
 	}
 	return f
-}
-
-// describeStatic stores the entries of a static topic. Its mapping has a record of its own, which precedes them.
-func (c *Catalog) describeStatic(term *journal.Term, t *body.TopicConfig, created bool) error {
-	b, err := c.deps.Definitions.Begin(term)
-	if err != nil {
-		return err
-	}
-	var since int64
-	if created {
-		since = b.Ms
-	}
-	b.Put(c.describeTopic(b, t, defining, since))
-	return b.Commit()
 }
 
 // keepStaticKind refuses to create an ordinary topic that is static on other groups.

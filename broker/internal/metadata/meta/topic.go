@@ -2,7 +2,6 @@ package meta
 
 import (
 	"cmp"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/castor-mq/castor/broker/internal/brokerapi"
+	"github.com/castor-mq/castor/broker/internal/metadata/definition"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -73,13 +73,13 @@ func (c *Catalog) CreateOnSend(name, template string, queues, sysFlag int32) (*b
 }
 
 // EnsureTopic returns a topic, creating it as readable and writable if it is missing. Unless
-// mayBlock is set, a missing topic yields brokerapi.ErrWouldBlock.
+// mayBlock is set, a missing topic yields brokerapi.ErrWouldCreate.
 func (c *Catalog) EnsureTopic(name string, queues int32, mayBlock bool) (*body.TopicConfig, error) {
 	if t := c.Topic(name); t != nil {
 		return t, nil
 	}
 	if !mayBlock {
-		return nil, brokerapi.ErrWouldBlock
+		return nil, brokerapi.ErrWouldCreate
 	}
 	t, err := c.putTopic(name, func(old *body.TopicConfig) *body.TopicConfig {
 		return cmp.Or(old, newTopic(name, queues, rocketmq.PermReadWrite))
@@ -88,44 +88,6 @@ func (c *Catalog) EnsureTopic(name string, queues int32, mayBlock bool) (*body.T
 		return nil, UnknownTopic(name)
 	}
 	return t, err
-}
-
-// EnsureRetryTopic creates or updates the retry topic of a group. The topic never shrinks, because
-// any queue may hold messages. A replica does nothing.
-func (c *Catalog) EnsureRetryTopic(group *body.SubscriptionGroupConfig, ordered, unitMode, mayBlock bool) error {
-	name := message.RetryPrefix + group.GroupName
-	queues := group.RetryQueueNums
-	upToDate := func(t *body.TopicConfig) bool {
-		return t != nil && t.ReadQueueNums >= queues && t.WriteQueueNums >= queues && t.Order == ordered
-	}
-	if queues <= 0 || c.deps.Journal.Accepting() == nil || upToDate(c.Topic(name)) {
-		return nil
-	}
-	if !mayBlock {
-		return brokerapi.ErrWouldBlock
-	}
-	if err := c.AdmitRetries(group.GroupName); err != nil {
-		return err
-	}
-	_, err := c.putTopic(name, func(old *body.TopicConfig) *body.TopicConfig {
-		if upToDate(old) {
-			return old
-		}
-		t := newTopic(name, queues, rocketmq.PermReadWrite)
-		if old != nil {
-			*t = *old
-		} else if unitMode {
-			t.TopicSysFlag = FlagUnitSubscribed
-		}
-		t.ReadQueueNums = max(t.ReadQueueNums, queues)
-		t.WriteQueueNums = max(t.WriteQueueNums, queues)
-		t.Order = ordered
-		return t
-	})
-	if errors.Is(err, brokerapi.ErrNotMaster) {
-		return nil
-	}
-	return err
 }
 
 func newTopic(name string, queues, perm int32) *body.TopicConfig {
@@ -139,15 +101,14 @@ func newTopic(name string, queues, perm int32) *body.TopicConfig {
 func (c *Catalog) putTopic(
 	name string, update func(old *body.TopicConfig) *body.TopicConfig,
 ) (*body.TopicConfig, error) {
-	err := c.putTopics(nil, func() ([]*body.TopicConfig, error) {
+	err := c.putTopics([]Entry{{Name: name}}, nil, func(*definition.Batch) ([]*body.TopicConfig, error) {
 		old := c.Topic(name)
 		t := update(old)
 		if t == nil {
 			return nil, nil
 		}
 		if old == nil {
-			d, _ := c.inherited(name)
-			maps.Copy(t.Attributes, d.Attributes)
+			c.inheritAttributes(t)
 		}
 		return []*body.TopicConfig{t}, nil
 	})
@@ -157,11 +118,27 @@ func (c *Catalog) putTopic(
 	return c.Topic(name), nil
 }
 
+// inheritAttributes gives a topic that no operator creates the attributes that it has on other groups.
+func (c *Catalog) inheritAttributes(t *body.TopicConfig) {
+	d, _ := c.inherited(t.TopicName)
+	maps.Copy(t.Attributes, d.Attributes)
+}
+
+// topicDecision returns the configurations to store. It may add other changes to the batch.
+type topicDecision func(*definition.Batch) ([]*body.TopicConfig, error)
+
 // putTopics stores the configurations that decide returns and notifies the listeners. It skips the
-// ones that are current. No other topic changes while decide runs. intents names the operator's topics.
-func (c *Catalog) putTopics(intents map[string]intent, decide func() ([]*body.TopicConfig, error)) error {
+// ones that are current. claimed names all that decide may change, and intents the operator's topics.
+func (c *Catalog) putTopics(claimed []Entry, intents map[string]intent, decide topicDecision) error {
 	start := c.deps.Clock.Now()
-	names, err := c.commitTopics(intents, decide)
+	var names []string
+	err := c.change(c.deps.Journal.Active(), claimed, func(b *definition.Batch) error {
+		list, err := decide(b)
+		if err == nil {
+			names, err = c.commitTopics(b, intents, list)
+		}
+		return err
+	})
 	if len(names) > 0 {
 		c.deps.Stats.TopicUpdates.Observe(c.deps.Clock.Now().Sub(start), err, c.IsSystemTopic(names[0]))
 		c.notifyTopicsChanged(names)
@@ -171,18 +148,8 @@ func (c *Catalog) putTopics(intents map[string]intent, decide func() ([]*body.To
 
 // commitTopics returns the names of the topics that it stored or tried to store.
 func (c *Catalog) commitTopics(
-	intents map[string]intent, decide func() ([]*body.TopicConfig, error),
+	b *definition.Batch, intents map[string]intent, list []*body.TopicConfig,
 ) (names []string, _ error) {
-	c.topicMu.Lock()
-	defer c.topicMu.Unlock()
-	b, err := c.deps.Definitions.Begin(c.deps.Journal.Active())
-	if err != nil {
-		return nil, err
-	}
-	list, err := decide()
-	if err != nil {
-		return nil, err
-	}
 	var shrunk []*body.TopicConfig
 	for _, t := range list {
 		var changes []state.Change

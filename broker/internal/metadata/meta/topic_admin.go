@@ -39,7 +39,7 @@ func (c *Catalog) UpdateTopics(list []body.TopicConfig) error {
 			intents[list[i].TopicName] = defining
 		}
 	}
-	return c.configureTopics(intents, func() (merged []*body.TopicConfig, _ error) {
+	return c.configureTopics(intents, func(*definition.Batch) (merged []*body.TopicConfig, _ error) {
 		for i := range list {
 			if err := cmp.Or(c.keepStaticQueues(&list[i]), c.keepStaticKind(list[i].TopicName)); err != nil {
 				return nil, err

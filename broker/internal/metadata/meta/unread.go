@@ -67,7 +67,6 @@ func TopicsOf(rows []state.Change) map[string]bool {
 
 // WhileTopicsStay calls f while no topic can be changed, deleted or restored.
 func (c *Catalog) WhileTopicsStay(f func() error) error {
-	c.topicMu.Lock()
-	defer c.topicMu.Unlock()
+	defer c.claims.TakeAll()()
 	return f()
 }

@@ -1,0 +1,111 @@
+package broker
+
+import (
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/remoting"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+)
+
+// withCountedSyncs runs a test in virtual time, with a broker that has the topic T, and whose log takes
+// some time for a sync.
+func withCountedSyncs(t *testing.T, delay time.Duration, test func(b *smallBroker, syncs *atomic.Int64)) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startSmallBroker(t, clock.Real{}, 100, map[string]string{"flushDiskType": "SYNC_FLUSH"})
+		b.client.ok(code.UpdateAndCreateTopic, oneQueue("T"), nil)
+		var syncs atomic.Int64
+		b.mem.Inject(func(op vfs.Op, path string, _, _ int64) error {
+			if op == vfs.OpSyncData && strings.Contains(path, "commitlog") {
+				syncs.Add(1)
+				time.Sleep(delay) // It is the time of the disk.
+			}
+			return nil
+		})
+		defer b.mem.Inject(nil)
+		test(b, &syncs)
+	})
+}
+
+func oneQueue(topic string) rawHeader {
+	return rawHeader{
+		"topic": topic, "defaultTopic": "TBW102", "readQueueNums": "1", "writeQueueNums": "1", "perm": "6",
+		"topicFilterType": "SINGLE_TAG", "order": "false",
+	}
+}
+
+func TestHeartbeatWithManyNewGroupsTakesFewSyncs(t *testing.T) {
+	// On a quick disk, the request of a sole client makes its own syncs.
+	for _, delay := range []time.Duration{0, 10 * time.Millisecond} {
+		t.Run(delay.String(), func(t *testing.T) {
+			withCountedSyncs(t, delay, func(b *smallBroker, syncs *atomic.Int64) {
+				beat := &body.HeartbeatData{ClientID: "c"}
+				for i := range 100 {
+					beat.ConsumerDataSet = append(beat.ConsumerDataSet,
+						consumerBeat("c", fmt.Sprint("g", i), "T").ConsumerDataSet...)
+				}
+				b.client.ok(code.HeartBeat, nil, beat)
+				for _, c := range beat.ConsumerDataSet {
+					check.Equal(b.t, "the retry topic is stored", b.meta.IsStored("%RETRY%"+c.GroupName), true)
+					b.until("the subscription is stored", func() bool {
+						_, ok := b.store.State.Subscription(c.GroupName, "T")
+						return ok
+					})
+				}
+				if n := syncs.Load(); n > 3 {
+					b.t.Errorf("%d syncs of %v", n, delay)
+				}
+			})
+		})
+	}
+}
+
+func TestConcurrentCreationsShareTheirSyncs(t *testing.T) {
+	t.Parallel()
+	type answer = chan *remoting.Reply
+	for what, post := range map[string]func(p *peer, name string) answer{
+		"heartbeats": func(p *peer, name string) answer {
+			return p.post(code.HeartBeat, nil, consumerBeat("c", name, "T"))
+		},
+		"heartbeats at a follower": func(p *peer, name string) answer {
+			return p.post(code.PrepareGroups, nil, consumerBeat("c", name, "T"))
+		},
+		"lookups of a proxy": func(p *peer, name string) answer {
+			return p.post(code.GetSubscriptionGroupConfig, rawHeader{"group": name}, nil)
+		},
+		"topics": func(p *peer, name string) answer {
+			return p.post(code.UpdateAndCreateTopic, oneQueue(name), nil)
+		},
+		"groups": func(p *peer, name string) answer {
+			return p.post(code.UpdateAndCreateSubscriptionGroup, nil, `{"groupName":"`+name+`"}`)
+		},
+		"first sends": func(p *peer, name string) answer {
+			return p.post(code.SendMessage, sendToQueueZero(name), "x")
+		},
+	} {
+		t.Run(what, func(t *testing.T) {
+			withCountedSyncs(t, 10*time.Millisecond, func(b *smallBroker, syncs *atomic.Int64) {
+				var answers []answer
+				for i := range 100 {
+					answers = append(answers, post(b.client, fmt.Sprint("n", i)))
+				}
+				for i, a := range answers {
+					check.NoError(b.t, (<-a).Err())
+					name := fmt.Sprint("n", i)
+					check.Equal(b.t, name+" exists", b.meta.Topic(name) != nil || b.meta.Group(name) != nil, true)
+				}
+				b.t.Logf("%d syncs", syncs.Load())
+				if n := syncs.Load(); n > 5 {
+					b.t.Errorf("%d syncs", n)
+				}
+			})
+		})
+	}
+}
