@@ -85,30 +85,43 @@ type SendResult struct {
 // Send sends a message to a queue, without retries.
 func (c *Client) Send(ctx context.Context, q Queue, m Outgoing) (*SendResult, error) {
 	now := c.Clock.Now()
-	m = m.withID(now)
-	props := map[string]string{message.PropWait: "true"}
-	maps.Copy(props, m.Properties)
-	m.Properties = props
+	m = *m.withID(now).waiting()
 	content, err := m.Content()
 	if err != nil {
 		return nil, err
 	}
+	h := sendHeader(q, &m, now)
+	h.Properties = string(content.Properties)
+	req := request{Code: code.SendMessageV2, Header: h, Body: m.Body}
+	if m.IsCopy && content.NeedsBatch(q.Topic, m.KeepsQueue, now.UnixMilli()) {
+		req = batchRequest(h, message.AppendBatchItem(nil, content.Flag, content.Body, content.Properties))
+	}
+	return c.submit(ctx, q, req, m.Properties[message.PropUniqueKey])
+}
+
+// sendHeader returns the header of a message, without its properties.
+func sendHeader(q Queue, m *Outgoing, now time.Time) *header.SendMessageRequestV2 {
 	h := &header.SendMessageRequestV2{
 		ProducerGroup: rocketmq.ToolsProducer, Topic: q.Topic, QueueID: q.QueueID, BName: q.BrokerName,
 		DefaultTopic: rocketmq.AutoCreateTopic, DefaultTopicQueueNums: autoCreateQueues,
-		BornTimestamp: now.UnixMilli(), Flag: m.Flag, SysFlag: m.SysFlag, Properties: string(content.Properties),
+		BornTimestamp: now.UnixMilli(), Flag: m.Flag, SysFlag: m.SysFlag,
 		ReconsumeTimes: header.Some[int32](0), UnitMode: header.Some(false), Batch: header.Some(false),
 	}
 	if message.IsRetryTopic(q.Topic) {
 		h.DefaultTopicQueueNums = 1 // The group's consumers add those of its configuration.
 	}
-	req := request{Code: code.SendMessageV2, Header: h, Body: m.Body}
-	if m.IsCopy && content.NeedsBatch(q.Topic, m.KeepsQueue, now.UnixMilli()) {
-		req.Code = code.SendBatchMessage
-		req.Body = message.AppendBatchItem(nil, content.Flag, content.Body, content.Properties)
-		h.Batch = header.Some(true)
-		h.Properties = string(message.AppendProp(nil, message.PropWait, "true"))
-	}
+	return h
+}
+
+// batchRequest changes a header to that of a batch, and returns the request.
+func batchRequest(h *header.SendMessageRequestV2, items []byte) request {
+	h.Batch = header.Some(true)
+	h.Properties = string(message.AppendProp(nil, message.PropWait, "true"))
+	return request{Code: code.SendBatchMessage, Header: h, Body: items}
+}
+
+// submit makes the request of a send, whose first message has the given id.
+func (c *Client) submit(ctx context.Context, q Queue, req request, id string) (*SendResult, error) {
 	r, err := c.Call(ctx, q.Addr, req)
 	if r == nil {
 		return nil, err
@@ -123,7 +136,7 @@ func (c *Client) Send(ctx context.Context, q Queue, m Outgoing) (*SendResult, er
 	}
 	q.QueueID = stored.QueueID
 	return &SendResult{
-		Queue: q.MessageQueue, Status: status, ID: props[message.PropUniqueKey],
+		Queue: q.MessageQueue, Status: status, ID: id,
 		OffsetID: stored.MsgID, Offset: stored.QueueOffset,
 	}, nil
 }

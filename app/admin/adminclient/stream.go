@@ -13,17 +13,7 @@ import (
 // Deliver is Send that follows a failover, and succeeds only if the message is acknowledged. All
 // attempts carry the same id, so a deduplicating topic stores the message once.
 func (c *Client) Deliver(ctx context.Context, q *Queue, m Outgoing) error {
-	m = m.withID(c.Clock.Now())
-	if _, err := m.Content(); err != nil { // No repetition would help.
-		return err
-	}
-	return c.followFailover(ctx, q, func() error {
-		result, err := c.Send(ctx, *q, m)
-		if err == nil && result.Status != sendStatuses[code.Success] {
-			err = fmt.Errorf("the broker did not confirm the message: the send ended with %s", result.Status)
-		}
-		return err
-	})
+	return c.DeliverAll(ctx, q, []Outgoing{m}, true)
 }
 
 // CommittedOffset returns a group's offset in a queue, or -1 if it has none.

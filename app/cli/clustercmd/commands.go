@@ -48,8 +48,8 @@ func Commands(env cli.Env) []cli.Command {
 		Details: `Lines without a sharding key go to one queue, so they keep their order. With -json, a line is an
 object with body or bodyBase64, and optionally keys, tag, properties, orderingKey, deliverAt and
 flag. These take precedence over the flags. The command stops at the first line that fails, and
--from-line goes on from there. With -json and no TOPIC, each line goes to the topic and the queue
-that it names, and a repeated line with an id is sent once.`,
+says how -from-line and -skip-lines go on from there. With -json and no TOPIC, each line goes to the
+topic and the queue that it names, and a repeated line with an id is sent once.`,
 		Example: "echo hello | castor produce Orders -key order-42\n" +
 			"castor consume Orders -json -from 1h | castor produce OrdersCopy -json",
 	}), bind(env, defineConsume, cli.Command{

@@ -1,7 +1,6 @@
 package clustercmd
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"context"
@@ -9,7 +8,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -20,20 +18,14 @@ import (
 	"github.com/castor-mq/castor/app/cli"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/cmdline"
-	"github.com/castor-mq/castor/internal/base/textfile"
 	"github.com/castor-mq/castor/internal/cluster"
 	"github.com/castor-mq/castor/internal/rocketmq"
-	"github.com/castor-mq/castor/internal/rocketmq/packed"
 	"github.com/castor-mq/castor/message"
-	"github.com/castor-mq/castor/remoting"
 	"github.com/castor-mq/castor/remoting/body"
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// maxLineBytes leaves room for the escapes of the largest unpacked body, and for its stored form.
-const maxLineBytes = 6*packed.MaxUnpacked + 2*remoting.MaxFrame
-
-// producer sends one line at a time, and each only after the one before is acknowledged.
+// producer turns lines into messages, and sends those that have arrived together as one window.
 //
 // If the command line names a topic, one producer sends all lines there. Otherwise each line names
 // its topic, and the first producer hands it to a copy of itself whose operand is that topic.
@@ -49,8 +41,15 @@ type producer struct {
 	without []string
 	// fromLine is the number of the first line to send.
 	fromLine uint
+	// skipLines has later lines that an earlier run has stored.
+	skipLines lineSet
 	// warned has the subjects of the warnings that were printed. All copies share it.
 	warned map[string]bool
+
+	// These three are used only by the first producer.
+
+	window      window
+	sent, blank int
 
 	// These two are used only if the lines name their topics.
 
@@ -73,6 +72,7 @@ func defineProduce(flags *flag.FlagSet) func(context.Context, *tool) error {
 	p := &producer{warned: map[string]bool{}, topics: map[string]*producer{}, seen: map[[sha256.Size]byte]bool{}}
 	flags.BoolVar(&p.json, "json", false, "each line is a JSON object, as consume -json prints it")
 	flags.UintVar(&p.fromLine, "from-line", 1, "go on at the line of this `number`, with the input of an earlier run")
+	cli.ListFlag(flags, "skip-lines", "leave out the lines of these `numbers`, such as 7,9-12", p.skipLines.parse)
 	cli.ListFlag(flags, "without", "broker `groups` that are down and do not have the topic, separated by commas",
 		func(list string) error {
 			p.without = append(p.without, cli.SplitList(list, ",")...)
@@ -109,6 +109,7 @@ func defineProduce(flags *flag.FlagSet) func(context.Context, *tool) error {
 	cli.MapFlag(flags, "property", "a property as `name=value`", byDefault("property", addProperty))
 	return func(ctx context.Context, t *tool) error {
 		p.tool = t
+		p.window = window{client: t.client, batchLimits: map[*adminclient.Queue]int{}}
 		p.zone = t.Zone()
 		return p.run(ctx)
 	}
@@ -128,59 +129,72 @@ func (p *producer) run(ctx context.Context) error {
 	if cli.IsTerminal(p.Stdin) {
 		p.Remarkf("Each line is a message to %s. Ctrl-D ends the input.", cmp.Or(p.operand, "its topic"))
 	}
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	lines := readLines(ctx, p.Stdin)
-	sent := 0
-	blank := 0
-	for number := uint(1); ; number++ {
-		var in inputLine
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	end := p.sendInput(ctx)
+	switch {
+	case !errors.Is(end.cause, errEndOfInput):
+		end.line = max(end.line, p.fromLine)
+		return end.report(p.sent, p.skipLines)
+	case end.line < p.fromLine:
+		return fmt.Errorf("nothing was sent: -from-line is %d, but the input has %s",
+			p.fromLine, count(int(end.line)-1, "line"))
+	}
+	p.summarize()
+	return nil
+}
+
+// sendInput sends lines until one fails or the input ends.
+func (p *producer) sendInput(ctx context.Context) *stop {
+	arrived := readAhead(ctx, p.Stdin)
+	for number := uint(1); ; {
+		var lines []inputLine
 		select {
-		case in = <-lines:
+		case lines = <-arrived:
 		case <-ctx.Done():
-			in.err = errors.New("interrupted")
+			return &stop{line: number, cause: errInterrupted}
 		}
-		switch {
-		case errors.Is(in.err, io.EOF) && number < p.fromLine:
-			return fmt.Errorf("nothing was sent: -from-line is %d, but the input has %s",
-				p.fromLine, count(int(number)-1, "line"))
-		case errors.Is(in.err, io.EOF):
-			p.summarize(sent, blank)
-			return nil
-		case in.err != nil:
-		case number < p.fromLine:
-			p.rememberLine(in.text)
-			continue
-		case len(in.text) == 0, p.json && len(bytes.TrimSpace(in.text)) == 0:
-			blank++
-			continue
-		default:
-			in.err = p.sendLine(ctx, in.text)
+		for _, in := range lines {
+			q, m, err := p.readLine(ctx, number, in)
+			if err != nil || m != nil && !p.window.takes(q, m) {
+				if end := p.flush(ctx); end != nil {
+					return end
+				}
+			}
+			if err != nil {
+				return &stop{line: number, cause: err}
+			}
+			if m != nil {
+				p.window.add(q, m, number)
+			}
+			number++
 		}
-		if errors.Is(in.err, errRepeated) {
-			continue
+		if end := p.flush(ctx); end != nil {
+			return end
 		}
-		if in.err != nil {
-			return p.stopped(max(number, p.fromLine), sent, in.err)
-		}
-		sent++
 	}
 }
 
-// stopped returns the error of a run that ends at a line, and says how to send the rest.
-func (p *producer) stopped(number uint, sent int, cause error) error {
-	return fmt.Errorf("line %d: %w (sent %s before it, and none after it); with the same input, "+
-		"-from-line %[1]d tries this line again, and -from-line %[4]d leaves it out",
-		number, cause, count(sent, "message"), number+1)
+// flush sends the window, and returns its first failure or nil.
+func (p *producer) flush(ctx context.Context) *stop {
+	shares := p.window.send(ctx)
+	for _, s := range shares {
+		p.sent += s.stored
+		if own := cmp.Or(p.topics[s.queue.Topic], p); own.creating && s.stored > 0 {
+			own.awaitRoute(ctx)
+		}
+	}
+	return stopOf(shares)
 }
 
-func (p *producer) summarize(sent, blank int) {
+func (p *producer) summarize() {
 	skipped := ""
-	if blank > 0 {
-		skipped = ", and skipped " + count(blank, "empty line")
+	if p.blank > 0 {
+		skipped = ", and skipped " + count(p.blank, "empty line")
 	}
-	if blank > 0 || cli.IsTerminal(p.Stderr) || p.operand == "" {
-		p.Remarkf("Sent %s to %s%s.", count(sent, "message"), cmp.Or(p.operand, count(len(p.topics), "topic")), skipped)
+	if p.blank > 0 || cli.IsTerminal(p.Stderr) || p.operand == "" {
+		topics := cmp.Or(p.operand, count(len(p.topics), "topic"))
+		p.Remarkf("Sent %s to %s%s.", count(p.sent, "message"), topics, skipped)
 	}
 }
 
@@ -265,8 +279,6 @@ func (p *producer) newDraft() (*draft, error) {
 	return d, nil
 }
 
-var errRepeated = errors.New("the line repeats an earlier one")
-
 // rememberLine marks a line that an earlier run has dealt with, so that its repetitions are not sent either.
 func (p *producer) rememberLine(text []byte) {
 	if p.operand == "" {
@@ -274,37 +286,59 @@ func (p *producer) rememberLine(text []byte) {
 	}
 }
 
-func (p *producer) sendLine(ctx context.Context, text []byte) error {
+// readLine returns the message of a line with its queue, or nil if the line is not to be sent.
+func (p *producer) readLine(
+	ctx context.Context, number uint, in inputLine,
+) (*adminclient.Queue, *adminclient.Outgoing, error) {
+	switch {
+	case in.err != nil:
+		return nil, nil, in.err
+	case number < p.fromLine || p.skipLines.has(number):
+		p.rememberLine(in.text)
+		return nil, nil, nil
+	case len(in.text) == 0, p.json && len(bytes.TrimSpace(in.text)) == 0:
+		p.blank++
+		return nil, nil, nil
+	}
 	d, err := p.newDraft()
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
-	d.Body = text
+	d.Body = in.text
 	if p.json {
-		if err := d.parseLine(text); err != nil {
-			return err
+		if err := d.parseLine(in.text); err != nil {
+			return nil, nil, err
 		}
 	}
-	if p.operand != "" {
-		return p.send(ctx, d)
+	own := p
+	if p.operand == "" {
+		if d.IsCopy && p.seen[sha256.Sum256(in.text)] { // Replicas save the same stored message as the same line.
+			return nil, nil, nil
+		}
+		p.rememberLine(in.text)
+		if own, err = p.producerOf(ctx, d.origin.topic); err != nil {
+			return nil, nil, err
+		}
 	}
-	topic := d.origin.topic
+	q, err := own.place(d)
+	return q, &d.Outgoing, err
+}
+
+// producerOf returns the copy for the topic that a line names.
+func (p *producer) producerOf(ctx context.Context, topic string) (*producer, error) {
 	if topic == "" {
-		return errors.New("without the operand TOPIC, a line must be one JSON object with the member topic, a string")
+		return nil, errors.New(
+			"without the operand TOPIC, a line must be one JSON object with the member topic, a string")
 	}
-	if d.IsCopy && p.seen[sha256.Sum256(text)] { // Replicas save the same stored message as the same line.
-		return errRepeated
-	}
-	p.rememberLine(text)
 	if p.topics[topic] == nil {
 		own := *p
 		own.tool = &tool{Env: p.Env, client: p.client, operand: topic}
 		if err := own.findQueues(ctx); err != nil {
-			return err
+			return nil, err
 		}
 		p.topics[topic] = &own
 	}
-	return p.topics[topic].send(ctx, d)
+	return p.topics[topic], nil
 }
 
 // warnOnce prints the first warning about a subject.
@@ -315,9 +349,10 @@ func (p *producer) warnOnce(subject, format string, args ...any) {
 	}
 }
 
-func (p *producer) send(ctx context.Context, d *draft) error {
+// place checks a message, and returns its queue.
+func (p *producer) place(d *draft) (*adminclient.Queue, error) {
 	if len(d.Body) == 0 && !d.IsCopy && !p.compacted() {
-		return errors.New("the body is empty, which only deletes a key of a compacted topic")
+		return nil, errors.New("the body is empty, which only deletes a key of a compacted topic")
 	}
 	for _, name := range d.dropped {
 		p.warnOnce(name, "the property %s is left out, since it belongs to one stored message", name)
@@ -332,18 +367,9 @@ func (p *producer) send(ctx context.Context, d *draft) error {
 	}
 	i, err := p.chooseQueue(d)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	err = adminclient.SendCompressing(d.Outgoing, func(m adminclient.Outgoing) error {
-		return p.client.Deliver(ctx, &p.queues[i], m)
-	})
-	if err != nil && isTransient(err) {
-		err = fmt.Errorf("%w; this message may or may not have been stored", err)
-	}
-	if err == nil && p.creating {
-		p.awaitRoute(ctx)
-	}
-	return err
+	return &p.queues[i], nil
 }
 
 // chooseQueue returns the index of a message's queue. The first rule that applies decides:
@@ -397,35 +423,4 @@ func (p *producer) awaitRoute(ctx context.Context) {
 		_, err := p.client.Route(ctx, p.operand)
 		return err
 	})
-}
-
-// inputLine is a line without its end, or the error that ends the input.
-type inputLine struct {
-	text []byte
-	err  error
-}
-
-// readLines reads in a goroutine, since an interrupt does not end a read.
-func readLines(ctx context.Context, in io.Reader) <-chan inputLine {
-	lines := make(chan inputLine)
-	go func() {
-		scanner := bufio.NewScanner(textfile.NewReader(in))
-		scanner.Buffer(nil, maxLineBytes)
-		for more := true; more; {
-			next := inputLine{err: io.EOF}
-			if more = scanner.Scan() && scanner.Err() == nil; more {
-				next = inputLine{text: bytes.Clone(scanner.Bytes())}
-			} else if errors.Is(scanner.Err(), bufio.ErrTooLong) {
-				next.err = fmt.Errorf("the input line is longer than %d bytes", maxLineBytes)
-			} else if scanner.Err() != nil {
-				next.err = scanner.Err()
-			}
-			select {
-			case lines <- next:
-			case <-ctx.Done():
-				return
-			}
-		}
-	}()
-	return lines
 }
