@@ -7,9 +7,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/castor-mq/castor/broker/internal/metadata/definition"
+	"github.com/castor-mq/castor/broker/internal/metadata/meta"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/internal/testkit/race"
@@ -121,9 +124,20 @@ func TestHeartbeatsOfOneTeamBlockNeitherAnotherNorTheOperator(t *testing.T) {
 	if race.Enabled { // It takes 20 s of processor time to encode and decode the full flood.
 		groups = 2000
 	}
+	// Creations share their syncs, so the flood lasts only if it has to wait for a name.
+	held, served := make(chan struct{}), make(chan struct{})
+	claim := &meta.Restoration{Term: s.journal.Active(), Group: new(meta.DefaultGroup("a-held"))}
+	go s.meta.WhileReserved(claim, func(*definition.Batch) error {
+		close(held)
+		<-served
+		return nil
+	})
+	release := sync.OnceFunc(func() { close(served) })
+	defer release()
+	<-held
 	var flood []chan *remoting.Reply
 	for i := range 12 {
-		beat := &body.HeartbeatData{ClientID: fmt.Sprint(i)}
+		beat := consumerBeat(fmt.Sprint(i), "a-held")
 		for n := range groups {
 			beat.ConsumerDataSet = append(beat.ConsumerDataSet,
 				body.ConsumerData{GroupName: fmt.Sprint("a-", i, "-", n)})
@@ -142,6 +156,7 @@ func TestHeartbeatsOfOneTeamBlockNeitherAnotherNorTheOperator(t *testing.T) {
 			t.Fatal("a heartbeat of the flood ended before the other requests were served")
 		}
 	}
+	release()
 	s.until("the flood has stopped", func() bool { return s.server.Adapter.Lanes.Admin.Busy() == 0 })
 }
 

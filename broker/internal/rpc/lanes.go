@@ -30,8 +30,12 @@ type Lanes struct {
 	Deferred *remoting.Lane
 }
 
-// changeWorkers bounds the requests of Lanes.Change that share a sync.
-const changeWorkers = 128
+const (
+	// changeWorkers bounds the requests of Lanes.Change that share a sync.
+	changeWorkers = 128
+	// maxChangeBody bounds the work of each. A heartbeat of that size has about ten groups.
+	maxChangeBody = 8 << 10
+)
 
 func newLanes(c *conf.Broker) Lanes {
 	computing := (runtime.GOMAXPROCS(0) + 1) / 2
@@ -87,9 +91,9 @@ func (l Lanes) Run(g *lifecycle.Group) {
 }
 
 // forChange returns the lane of a request that waits for a change of a topic or a group. Only few large
-// requests may run at a time, because of the memory that they take.
+// requests may run at a time, because of the memory and the processor time that they take.
 func (l Lanes) forChange(r *remoting.Request) *remoting.Lane {
-	if hasLargeBody(r) {
+	if len(r.Body) > maxChangeBody {
 		return l.Admin
 	}
 	return l.Change
