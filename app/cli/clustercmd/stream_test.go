@@ -197,7 +197,7 @@ func testPlainLines(t *testing.T, s *shell) {
 }
 
 func testJSONLines(t *testing.T, s *shell) {
-	s.ok("produce Rich -json -tag Default -property region=eu -key k0", `{"body":{"a": 1}}
+	s.ok("produce Rich -json -tag Default -property region=eu -key k0 -ordering-key o", `{"body":{"a": 1}}
 		{"bodyBase64":"AP8K","keys":["k1",2],"tag":"T","orderingKey":"o","flag":7,"properties":{"n":1,"s":"<é>"}}`)
 	s.ok("produce Copy -json", s.ok("consume Rich -json", ""))
 	for _, topic := range []string{"Rich", "Copy"} {
@@ -218,11 +218,9 @@ func testJSONLines(t *testing.T, s *shell) {
 }
 
 func testMerge(t *testing.T, s *shell) {
-	var input strings.Builder
-	for i := range 200 {
-		fmt.Fprintf(&input, `{"body":%d,"orderingKey":"key%d"}`+"\n", i, i%10)
+	for i := range 200 { // One run would fill the queues side by side.
+		s.ok("produce Keyed -json", fmt.Sprintf(`{"body":%d,"orderingKey":"key%d"}`, i, i%10))
 	}
-	s.ok("produce Keyed -json", input.String())
 	check.Equal(t, "bodies", s.ok("consume Keyed", ""), numbers(0, 200))
 	all, queues := s.lines("Keyed"), map[int32]bool{}
 	for i, l := range all {
