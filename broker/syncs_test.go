@@ -15,8 +15,8 @@ import (
 	"github.com/castor-mq/castor/remoting/code"
 )
 
-// withCountedSyncs runs a test in virtual time, with a broker that has the topic T, and whose log takes
-// some time for a sync.
+// withCountedSyncs runs a test in virtual time, with a broker that has the topic T, and whose log
+// takes some time for a sync.
 func withCountedSyncs(t *testing.T, delay time.Duration, test func(b *smallBroker, syncs *atomic.Int64)) {
 	inVirtualTime(t, func(t *testing.T) {
 		b := startSmallBroker(t, clock.Real{}, 100, map[string]string{"flushDiskType": "SYNC_FLUSH"})

@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// maxBatchBytes bounds the bodies and properties of a batch. It is a quarter of the usual maxMessageSize.
+	// maxBatchBytes bounds the bodies and properties of a batch. It is a quarter of the usual
+	// maxMessageSize.
 	maxBatchBytes = 1 << 20
 	// maxBatchedProperties leaves room for the properties that a broker adds.
 	maxBatchedProperties = message.MaxProperties / 2
@@ -25,8 +26,8 @@ var unbatchedProperties = []string{
 	rocketmq.PropTimerDeleteKey, rocketmq.PropPriority,
 }
 
-// BatchLength returns how many of the first messages for a queue of a topic can go in one request, and
-// are then stored as if each had been sent alone. That is at least one.
+// BatchLength returns how many of the first messages for a queue of a topic can go in one request,
+// and are then stored as if each had been sent alone. That is at least one.
 func BatchLength(topic string, list []Outgoing) int {
 	if rocketmq.IsGroupTopic(topic) {
 		return 1
@@ -63,9 +64,9 @@ func IsOverQuota(err error) bool {
 	return ok && rocketmq.IsQuotaRefusal([]byte(refusal.Remark))
 }
 
-// DeliverAll is Deliver for messages that BatchLength allows together. A broker stores all of them or
-// none, and it has stored none if the error is no DoubtError. Unless waitsForQuota is set, a quota's
-// refusal is returned at once, so that the caller can send less.
+// DeliverAll is Deliver for messages that BatchLength allows together. A broker stores all of them
+// or none, and it has stored none if the error is no DoubtError. Unless waitsForQuota is set, a
+// quota's refusal is returned at once, so that the caller can send less.
 func (c *Client) DeliverAll(ctx context.Context, q *Queue, list []Outgoing, waitsForQuota bool) error {
 	named := make([]Outgoing, len(list))
 	for i, m := range list {

@@ -24,8 +24,8 @@ const (
 
 var errEndOfInput = errors.New("the input has ended")
 
-// readAhead returns a channel that yields all lines that have arrived since the last receive. It never
-// waits for further ones, so a line that is typed is sent at once.
+// readAhead returns a channel that yields all lines that have arrived since the last receive. It
+// never waits for further ones, so a line that is typed is sent at once.
 func readAhead(ctx context.Context, in io.Reader) <-chan []inputLine {
 	lines := readLines(ctx, in)
 	arrived := make(chan []inputLine)

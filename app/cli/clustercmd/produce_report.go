@@ -92,8 +92,8 @@ func stopOf(shares []*share) (first *stop) {
 	return first
 }
 
-// report returns the error of the run, which says how to send the rest. sent counts all stored messages,
-// and skipped has the lines that the run was told to leave out.
+// report returns the error of the run, which says how to send the rest. sent counts all stored
+// messages, and skipped has the lines that the run was told to leave out.
 func (s *stop) report(sent int, skipped lineSet) error {
 	doubt, later, skip := "", "none after it", ""
 	if len(s.doubtful) == 1 && s.doubtful.has(s.line) {

@@ -18,8 +18,9 @@ var errInterrupted = errors.New("interrupted")
 
 // window holds the messages of the lines that were read together, until they are sent.
 //
-// Different queues get their messages at the same time. A queue gets them in batches, and each batch
-// only after the one before is acknowledged. So no failure lets a message overtake another of its queue.
+// Different queues get their messages at the same time. A queue gets them in batches, and each
+// batch only after the one before is acknowledged. So no failure lets a message overtake another of
+// its queue.
 type window struct {
 	client *adminclient.Client
 	shares []*share
@@ -30,7 +31,8 @@ type window struct {
 
 	// batchLimits has the longest batch for each queue that has refused a longer one.
 	batchLimits map[*adminclient.Queue]int
-	// throttled is set once a quota has refused a send. Queues then take turns, so that none starves.
+	// throttled is set once a quota has refused a send. Queues then take turns, so that none
+	// starves.
 	throttled bool
 }
 
@@ -75,8 +77,8 @@ func (w *window) add(q *adminclient.Queue, m *adminclient.Outgoing, line uint) {
 	}
 }
 
-// send empties the window, and returns its shares with their outcomes. A share that fails does not stop
-// the others, so all lines before the first failed one are stored.
+// send empties the window, and returns its shares with their outcomes. A share that fails does not
+// stop the others, so all lines before the first failed one are stored.
 func (w *window) send(ctx context.Context) []*share {
 	shares := w.shares
 	w.shares, w.rerouted = nil, nil
@@ -102,8 +104,8 @@ func (w *window) send(ctx context.Context) []*share {
 	return shares
 }
 
-// send stores the remaining messages until one fails. Unless it is the only sender, a quota's refusal
-// ends it too, but without an error.
+// send stores the remaining messages until one fails. Unless it is the only sender, a quota's
+// refusal ends it too, but without an error.
 func (s *share) send(ctx context.Context, client *adminclient.Client, isAlone bool) {
 	for s.stored < len(s.messages) && s.err == nil {
 		if ctx.Err() != nil {

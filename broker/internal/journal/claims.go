@@ -2,13 +2,16 @@ package journal
 
 import "sync"
 
-// Claims orders the changes that concern the same key, and lets all others wait for the log together.
+// Claims orders the changes that concern the same key, and lets all others wait for the log
+// together.
 //
-// A service claims the keys on which a decision rests, reads the applied state, appends, and releases
-// the claim when it knows the outcome. So the decision sees every earlier change of those keys, although
-// nothing unconfirmed is kept in memory, where it could be shown or outlive its term.
+// A service claims the keys on which a decision rests, reads the applied state, appends, and
+// releases the claim when it knows the outcome. So the decision sees every earlier change of those
+// keys, although nothing unconfirmed is kept in memory, where it could be shown or outlive its
+// term.
 //
-// Claims are granted in the order of the calls. A holder must not take another. The zero value is ready.
+// Claims are granted in the order of the calls. A holder must not take another. The zero value is
+// ready.
 type Claims[K comparable] struct {
 	mu sync.Mutex
 	// Each channel is closed when its claim is released.

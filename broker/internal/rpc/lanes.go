@@ -16,8 +16,8 @@ type Lanes struct {
 	Archive *remoting.Lane
 	// Control serves users, quotas and the servers of the cluster. Tenants cannot fill it.
 	Control *remoting.Lane
-	// Change serves the small requests that create or update a topic or a group. They mostly wait for
-	// the log, and the more of them wait at once, the more share a sync.
+	// Change serves the small requests that create or update a topic or a group. They mostly wait
+	// for the log, and the more of them wait at once, the more share a sync.
 	Change *remoting.Lane
 	// Gather serves the requests that wait for the other replicas.
 	Gather *remoting.Lane
@@ -90,8 +90,8 @@ func (l Lanes) Run(g *lifecycle.Group) {
 	}
 }
 
-// forChange returns the lane of a request that waits for a change of a topic or a group. Only few large
-// requests may run at a time, because of the memory and the processor time that they take.
+// forChange returns the lane of a request that waits for a change of a topic or a group. Only few
+// large requests may run at a time, because of the memory and the processor time that they take.
 func (l Lanes) forChange(r *remoting.Request) *remoting.Lane {
 	if len(r.Body) > maxChangeBody {
 		return l.Admin

@@ -14,7 +14,8 @@ import (
 // maxCreations bounds the groups that a heartbeat creates with one confirmation.
 const maxCreations = 500
 
-// PrepareGroups creates the groups and retry topics of a heartbeat that another replica has received.
+// PrepareGroups creates the groups and retry topics of a heartbeat that another replica has
+// received.
 func (r *Registry) PrepareGroups(call brokerapi.Call, d *body.HeartbeatData) error {
 	bounded := *d
 	bounded.ConsumerDataSet = d.ConsumerDataSet[:min(len(d.ConsumerDataSet), MaxGroups)]
@@ -22,9 +23,9 @@ func (r *Registry) PrepareGroups(call brokerapi.Call, d *body.HeartbeatData) err
 	return cmp.Or(err, busy)
 }
 
-// prepareGroups creates the groups of a heartbeat and their retry topics, and reports which consumers
-// may join. busy is the refusal of a group that may succeed later. accepted is nil if the session has
-// ended.
+// prepareGroups creates the groups of a heartbeat and their retry topics, and reports which
+// consumers may join. busy is the refusal of a group that may succeed later. accepted is nil if the
+// session has ended.
 func (r *Registry) prepareGroups(call *brokerapi.Call, d *body.HeartbeatData) (accepted []bool, busy, _ error) {
 	accepted = make([]bool, len(d.ConsumerDataSet))
 	var missing []*meta.Consumer
@@ -61,8 +62,8 @@ func (r *Registry) prepareGroups(call *brokerapi.Call, d *body.HeartbeatData) (a
 	return accepted, busy, nil
 }
 
-// checkGroup reports whether a consumer may join. It returns brokerapi.ErrWouldBlock if the group or its
-// retry topic has to be stored first.
+// checkGroup reports whether a consumer may join. It returns brokerapi.ErrWouldBlock if the group
+// or its retry topic has to be stored first.
 func (r *Registry) checkGroup(call *brokerapi.Call, d *body.ConsumerData, ordered bool) (bool, error) {
 	if d.ConsumeType == body.ConsumeActively && r.deps.Config().RejectPullConsumerEnable {
 		return false, nil

@@ -98,8 +98,8 @@ func (r *Registry) recordReplacement(term *journal.Term, group string, former ma
 	}
 }
 
-// appendChanges logs changes for which nobody waits. The caller calls flush after its last group, so
-// that all share a sync.
+// appendChanges logs changes for which nobody waits. The caller calls flush after its last group,
+// so that all share a sync.
 func (r *Registry) appendChanges(term *journal.Term, changes ...state.Change) error {
 	defer r.unflushed.Store(true)
 	return term.AppendBody(state.Append(nil, changes...), nil)

@@ -62,7 +62,8 @@ type Batch struct {
 	entries  int
 }
 
-// Begin returns an empty batch, once the applied state reflects all batches whose Commit has returned.
+// Begin returns an empty batch, once the applied state reflects all batches whose Commit has
+// returned.
 func (w *Writer) Begin(t *journal.Term) (*Batch, error) {
 	if n := w.failures.Load(); n > w.settled.Load() && t != nil {
 		if err := t.Confirm(); err != nil {

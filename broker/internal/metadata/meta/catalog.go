@@ -107,7 +107,8 @@ type Catalog struct {
 	// the other topics and groups decide what it removes and keeps aside.
 	claims journal.Claims[Entry]
 
-	// closing has the topics that are being deleted, or is nil. It changes under a claim on all names.
+	// closing has the topics that are being deleted, or is nil. It changes under a claim on all
+	// names.
 	closing atomic.Pointer[map[string]bool]
 	// untilTrim counts the deleted topics down to the next call of surplusBoundaries. Such a claim
 	// guards it.
@@ -132,8 +133,8 @@ func New(deps Deps) *Catalog {
 // Subscribe adds a listener. It must be called before the broker runs.
 func (c *Catalog) Subscribe(l Listener) { c.listeners = append(c.listeners, l) }
 
-// change calls f while nobody else can change some topics and groups, and once their earlier changes
-// are applied.
+// change calls f while nobody else can change some topics and groups, and once their earlier
+// changes are applied.
 func (c *Catalog) change(term *journal.Term, names []Entry, f func(*definition.Batch) error) error {
 	defer c.claims.Take(names...)()
 	b, err := c.deps.Definitions.Begin(term)

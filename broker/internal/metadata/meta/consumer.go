@@ -21,8 +21,8 @@ type Consumer struct {
 	Refusal, RetryRefusal error
 }
 
-// PrepareConsumers is GroupFor and EnsureRetryTopic for many groups, with one confirmation. A replica
-// does nothing.
+// PrepareConsumers is GroupFor and EnsureRetryTopic for many groups, with one confirmation. A
+// replica does nothing.
 func (c *Catalog) PrepareConsumers(o limits.Owner, list []*Consumer) error {
 	if c.deps.Journal.Accepting() == nil {
 		return nil
@@ -135,7 +135,8 @@ func (c *Catalog) expectRetries(group string) error {
 	return err
 }
 
-// unlessReplica drops the error of a broker that has ceased to be master. Its client turns to the next.
+// unlessReplica drops the error of a broker that has ceased to be master. Its client turns to the
+// next.
 func unlessReplica(err error) error {
 	if errors.Is(err, brokerapi.ErrNotMaster) {
 		return nil

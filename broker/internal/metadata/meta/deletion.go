@@ -331,7 +331,8 @@ func (c *Catalog) boundaries(topics []string) (changes []state.Change) {
 }
 
 // surplusBoundaries returns the changes that forget the oldest deletions beyond maxDeletions, with their
-// notes. They drop the queues of their topics, so the caller claims all names, and no creation is unconfirmed.
+// notes. They drop the queues of their topics, so the caller claims all names, and no creation is
+// unconfirmed.
 func (c *Catalog) surplusBoundaries() (changes []state.Change) {
 	unused := slices.DeleteFunc(c.deps.Tables.Deletions(), func(d state.Change) bool {
 		return c.Topic(d.Topic) != nil || c.IsSystemTopic(d.Topic) || c.isRestoring(d.Topic)

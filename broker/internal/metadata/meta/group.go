@@ -68,7 +68,8 @@ func (c *Catalog) EnsureGroup(name string, mayBlock bool) (*body.SubscriptionGro
 	return cmp.Or(c.Group(name), defaults), nil
 }
 
-// checkAutoCreation returns the reason why a client's request cannot create a missing group, or nil.
+// checkAutoCreation returns the reason why a client's request cannot create a missing group, or
+// nil.
 func (c *Catalog) checkAutoCreation(name string) error {
 	if !c.deps.Config().AutoCreateSubscriptionGroup || ValidateGroup(name) != nil {
 		return code.New(code.SubscriptionGroupNotExist, "subscription group not exist, %s%s", name, FAQ)

@@ -19,7 +19,8 @@ func (c *Catalog) QueueMapping(topic string) *body.TopicQueueMappingDetail {
 }
 
 // UpdateStaticTopic creates or updates a topic together with its queue mapping. commit gets the
-// topic's new configuration and the change that stores it. Nothing else changes the topic meanwhile.
+// topic's new configuration and the change that stores it. Nothing else changes the topic
+// meanwhile.
 func (c *Catalog) UpdateStaticTopic(
 	update body.TopicConfig, commit func(*journal.Term, *body.TopicConfig, state.Change) error,
 ) error {

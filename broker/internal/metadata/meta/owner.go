@@ -126,7 +126,8 @@ func (c *Catalog) admit(o limits.Owner, growth map[Entry]int64) error {
 	for e, n := range growth {
 		unexpected += max(0, n-created.expected[e])
 	}
-	// An entry is applied before it leaves expected, so the lock keeps it from being missed in both.
+	// An entry is applied before it leaves expected, so the lock keeps it from being missed in
+	// both.
 	isRepeated := len(growth) > 0 && unexpected == 0
 	if !isRepeated && !c.fitsLocked(o, c.usage()+created.expectedSum.Load(), unexpected) {
 		return c.refuse(o)

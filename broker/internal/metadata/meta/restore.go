@@ -146,8 +146,8 @@ func (c *Catalog) isReserved(t RestoredTopic) bool {
 	return !c.IsStored(t.Config.TopicName) && slices.Equal(ranges, t.Ranges)
 }
 
-// WhileReserved calls f, unless a topic of the restoration has been deleted since Reserve. Meanwhile
-// its names do not change, and nothing is deleted.
+// WhileReserved calls f, unless a topic of the restoration has been deleted since Reserve.
+// Meanwhile its names do not change, and nothing is deleted.
 func (c *Catalog) WhileReserved(r *Restoration, f func(*definition.Batch) error) error {
 	return c.change(r.Term, r.names(), func(b *definition.Batch) error {
 		if slices.ContainsFunc(r.Topics, func(t RestoredTopic) bool { return !c.isReserved(t) }) {
@@ -204,8 +204,8 @@ func (c *Catalog) RestoredTopic(name string, deletedAt int64) (*body.TopicConfig
 	return nil, errRestorationEnded
 }
 
-// WhileRestored calls f unless RestoredTopic fails. Meanwhile the topic does not change, and nothing
-// is deleted.
+// WhileRestored calls f unless RestoredTopic fails. Meanwhile the topic does not change, and
+// nothing is deleted.
 func (c *Catalog) WhileRestored(term *journal.Term, name string, deletedAt int64, f func() error) error {
 	if c.deps.Journal.Writable() != term { // A planned switch waits for the log to stop growing.
 		return brokerapi.ErrNotMaster

@@ -118,7 +118,8 @@ func (c *Catalog) putTopic(
 	return c.Topic(name), nil
 }
 
-// inheritAttributes gives a topic that no operator creates the attributes that it has on other groups.
+// inheritAttributes gives a topic that no operator creates the attributes that it has on other
+// groups.
 func (c *Catalog) inheritAttributes(t *body.TopicConfig) {
 	d, _ := c.inherited(t.TopicName)
 	maps.Copy(t.Attributes, d.Attributes)
@@ -128,7 +129,8 @@ func (c *Catalog) inheritAttributes(t *body.TopicConfig) {
 type topicDecision func(*definition.Batch) ([]*body.TopicConfig, error)
 
 // putTopics stores the configurations that decide returns and notifies the listeners. It skips the
-// ones that are current. claimed names all that decide may change, and intents the operator's topics.
+// ones that are current. claimed names all that decide may change, and intents the operator's
+// topics.
 func (c *Catalog) putTopics(claimed []Entry, intents map[string]intent, decide topicDecision) error {
 	start := c.deps.Clock.Now()
 	var names []string
