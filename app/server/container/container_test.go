@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -17,6 +18,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/castor-mq/castor/app/admin/adminclient"
+	"github.com/castor-mq/castor/app/server/mounts"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/vfs"
@@ -168,4 +170,18 @@ func TestAContainerThatCanHoldNoBrokerSaysSo(t *testing.T) {
 		testcluster.Run(f, c.Run)
 		check.Equal(f, "warnings", logs.FilterMessageSnippet("addBroker").Len(), warnings)
 	}
+}
+
+func TestBrokerDoesNotStartWithoutItsDisk(t *testing.T) {
+	disk, notes := vfs.Resolve(t.TempDir()), t.TempDir()
+	t.Setenv(mounts.Variable, notes)
+	note := filepath.Join(notes, "disk", mounts.NoteName(filepath.Join(disk, "castor.checkpoint")))
+	check.NoError(t, os.Mkdir(filepath.Dir(note), 0o700))
+	check.NoError(t, os.WriteFile(note, fmt.Appendf(nil, `{"mounts":[%q,"/tmp","/dev/shm","/"]}`, disk), 0o600))
+	cfg := conf.Default[conf.Broker]()
+	cfg.StorePathRootDir = disk
+	b := &tenant{log: zap.NewNop()}
+	b.spec.Store(&Spec{Config: cfg})
+	got := fmt.Sprint(new(Container).serve(t.Context(), b))
+	check.Equal(t, got, strings.Contains(got, "is not mounted at "+disk), true)
 }
