@@ -236,6 +236,7 @@ func (s *Store) openParts(skipIndex bool) (err error) {
 	if !skipIndex {
 		keys = new(s.cfg.index())
 		keys.ListFile = s.Dir("castor.index")
+		keys.OnDrop = s.reindexer.metDamage.Send
 	}
 	err = s.derived.Open(s.cfg.stateFile(), s.cfg.QueueFile, keys)
 	s.Queues, s.Index, s.State = s.derived.Queues, s.derived.Index, s.derived.State

@@ -37,15 +37,15 @@ var errReindexing = errors.New("the key index is being rebuilt, so this query ma
 type reindexer struct {
 	store      *Store
 	incomplete atomic.Bool      // The index lacks keys until rebuild has caught up.
-	metDamage  lifecycle.Signal // A query has met damage.
+	metDamage  lifecycle.Signal // A query has met damage, or the index has dropped keys.
 }
 
-// run checks the index at the start, once a day, and after a query has met damage.
+// run checks the index at the start, once a day, and after a query has met damage or keys were dropped.
 func (r *reindexer) run(ctx context.Context) error {
 	s := r.store
 	daily := s.clk.NewTicker(indexCheckPeriod)
 	defer daily.Stop()
-	needsRebuild := func() bool { return r.incomplete.Load() || !r.verify(ctx) }
+	needsRebuild := func() bool { return r.incomplete.Load() || s.Index.Dropped() > 0 || !r.verify(ctx) }
 	for {
 		again := s.tracked.Suspended.Load()
 		if !again && s.live.Load().index && needsRebuild() {
@@ -84,7 +84,7 @@ func (r *reindexer) verify(ctx context.Context) bool {
 	return s.Index.VerifyFrom(s.Log.Min(), from, func(phy int64, bytes int) bool {
 		mark(phy)
 		rate := s.derivedScrubRate()
-		return rate > 0 && clock.Sleep(ctx, s.clk, time.Duration(bytes)*time.Second/time.Duration(rate))
+		return rate > 0 && s.Index.Dropped() == 0 && clock.Sleep(ctx, s.clk, time.Duration(bytes)*time.Second/time.Duration(rate))
 	})
 }
 

@@ -4,6 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -106,4 +109,44 @@ func TestQueryStartsTheRebuildOfTheIndex(t *testing.T) {
 		check.NoError(t, query())
 		r.verify(r.acked)
 	})
+}
+
+func TestKeysThatTheDiskRefusedAreIndexedAgain(t *testing.T) {
+	for name, restarts := range map[string]bool{"while it runs": false, "after a restart": true} {
+		synctest.Test(t, func(t *testing.T) {
+			cfg := testConfig(t.TempDir(), false)
+			cfg.IndexSlots, cfg.IndexItems, cfg.FlushInterval = 16, 3, time.Hour // A file fills a chunk of memory.
+			var full atomic.Bool
+			fsys := vfs.Faulty(vfs.NewMem(clock.Real{}), func(_ vfs.Op, path string, _, _ int64) error {
+				if full.Load() && strings.Contains(path, "/index/") {
+					return syscall.ENOSPC
+				}
+				return nil
+			})
+			s := openStore(t, cfg, fsys)
+			time.Sleep(time.Second) // The check of the start passes.
+			var acked []stored
+			put := func() {
+				key := fmt.Sprint("k", len(acked))
+				acked = append(acked, stored{"T", 0, key, *s.put("T", 0, key, 10)})
+			}
+			for full.Store(true); s.Index.Dropped() < 5; {
+				put()
+			}
+			full.Store(false)
+			check.NoError(t, s.Sync())
+			put()
+			if restarts {
+				s.stop()
+				s = openStore(t, cfg, fsys)
+			} else {
+				time.Sleep(indexCheckPause)
+			}
+			defer s.stop()
+			for _, m := range acked[len(acked)-10:] {
+				check.Equal(t, name+", it finds "+m.key, s.hasKey(m.topic, m.key, m.entry.Phy), true)
+			}
+			check.Equal(t, "keys that count as missing", s.Index.Dropped(), 0)
+		})
+	}
 }

@@ -164,7 +164,7 @@ func TestMemoryIsBounded(t *testing.T) {
 		t.Fatalf("durable %d of %d: %v", durable, room, err)
 	}
 	got := ask(t, x, "topic", "key", 2, 0, math.MaxInt64)
-	if want := []int64{room + 5, room - 1}; !slices.Equal(got, want) {
+	if want := []int64{room - 1, room - 2}; !slices.Equal(got, want) {
 		t.Fatalf("found %d, want %d", got, want)
 	}
 	must(t, x.Truncate(room)) // The way back.

@@ -42,7 +42,7 @@ func (x *Index) flush(sync bool) (err error) {
 	x.mu.Unlock()
 	if dropped > x.reported {
 		x.log.Error("the key index drops entries because its disk refuses writes: "+
-			"queries by key miss messages until the broker is started again",
+			"queries by key miss messages until the disk takes writes and the index has caught up",
 			zap.Int64("entries", dropped-x.reported), zap.Int64("firstPhyOffset", lost))
 		x.reported = dropped
 	}

@@ -15,7 +15,8 @@
 //	   caught by a crash and makes Open build the table again from the entries.
 //	I4 Put and SetIndexed wait for the disk only when the unwritten entries fill memoryLimit, and allocate
 //	   nothing but the table of a new file and a chunk for 4096 entries when none is free. Entries are dropped
-//	   only while the disk refuses writes. They are counted, and keep Flush from claiming them.
+//	   only once the disk has refused writes, and then until Truncate, so that the files have no gap. They
+//	   are counted, and keep Flush from claiming them.
 //
 // # Goroutines and locks
 //
@@ -53,6 +54,8 @@ type Config struct {
 	ListFile string
 	// Unclean says that the last process may have failed to sync the files. See vfs.Evict.
 	Unclean bool
+	// OnDrop, unless it is nil, is called when Put begins to drop entries. It must not block.
+	OnDrop func()
 }
 
 // memoryLimit bounds the memory for entries that wait for Flush: 3.3 million of them.
@@ -157,6 +160,10 @@ func (x *Index) link() {
 func (x *Index) add(puts []put) (rest []put) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	if x.lost != noLoss { // A later entry would hide the gap from the next start.
+		x.dropped += int64(len(puts))
+		return nil
+	}
 	f := x.active
 	if f != nil && f.hdr.Count < x.cfg.Entries {
 		// The slots are anywhere in a table larger than the caches. Reading them first lets the processor wait for many of them
@@ -186,6 +193,9 @@ func (x *Index) drop(puts []put) {
 	defer x.mu.Unlock()
 	x.dropped += int64(len(puts))
 	x.lost = min(x.lost, puts[0].phy)
+	if x.cfg.OnDrop != nil {
+		x.cfg.OnDrop()
+	}
 }
 
 // rollLocked starts a file in memory. Like Java's it takes over the end of the last one until its first entry.
@@ -256,8 +266,8 @@ func (x *Index) LastUpdate() (timestamp, phyOffset int64) {
 	return 0, 0
 }
 
-// Dropped is how many entries Put has dropped because the disk did not take those before them. They are missing until the
-// index is opened again and its putting starts from Indexed.
+// Dropped is how many entries Put has dropped because the disk did not take those before them. They are missing until
+// putting starts again, after DropDamaged, Truncate or Open.
 func (x *Index) Dropped() int64 {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -55,7 +55,7 @@ var (
 	errTooSlow = errors.New("the search for messages has run out of time, so its result may be incomplete")
 	errTooMany = errors.New("too many messages have this key, so the search reads only some of them")
 	errDamaged = errors.New("the search leaves out a message whose CommitLog record is damaged")
-	errDropped = errors.New("the key index lacks entries until the broker restarts, because its disk has failed")
+	errDropped = errors.New("the key index lacks entries, because its disk has refused writes")
 )
 
 // Store is the part of store.Store that this package uses.
