@@ -23,7 +23,8 @@ func (x *Index) Truncate(logEnd int64) error {
 	x.mu.Lock()
 	if x.lost >= end {
 		x.lost = noLoss
-		x.dropped, x.reported = 0, 0
+		x.dropped = 0
+		x.reported = 0
 	}
 	x.mu.Unlock()
 	return err

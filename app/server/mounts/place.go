@@ -49,7 +49,8 @@ func locate(path string) (p place) {
 			if below != nil && below.Dev != st.Dev {
 				p.Mounts = append(p.Mounts, belowPath)
 			}
-			below, belowPath = st, dir
+			below = st
+			belowPath = dir
 		}
 		if dir == filepath.Dir(dir) {
 			break
