@@ -109,6 +109,8 @@ func newDerivedState(c *conf.Broker) *derivedState {
 		name: "unread messages", start: startUnread,
 		converter: unread.JavaConverter{Table: &d.waiting, OldestLease: d.pop.OldestLease},
 	}, {
+		name: "owed messages", start: startOwed,
+	}, {
 		name: "cold history", start: startColdHistory,
 	}}
 	return d

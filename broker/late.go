@@ -163,5 +163,8 @@ func (l lateUnread) FirstKept(topic string) map[int32]int64 { return l.b.unread.
 // Deleted implements waiting.Unread.
 func (l lateUnread) Deleted() []waiting.Deleted { return l.b.unread.Deleted() }
 
+// Owed implements waiting.Unread.
+func (l lateUnread) Owed() []waiting.Queue { return l.b.owed.Waiting() }
+
 // FirstOwed implements waiting.Unread.
 func (l lateUnread) FirstOwed(topic string) map[int32]int64 { return l.b.unread.FirstOwed(topic) }

@@ -91,6 +91,7 @@ func (b *Broker) connectMetrics() {
 		Reconciler:     b.reconciler,
 		Compaction:     b.derived.compaction,
 		Kept:           b.unread.Reports,
+		Owed:           b.owed.Report,
 		Threat:         b.unread.Threat,
 		CompactedUse:   b.compactionLimits.Use,
 		Retirement:     b.derived.retirement,

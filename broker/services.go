@@ -51,6 +51,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/retention/archive"
 	"github.com/castor-mq/castor/broker/internal/retention/expiry"
 	"github.com/castor-mq/castor/broker/internal/retention/grace"
+	"github.com/castor-mq/castor/broker/internal/retention/owed"
 	"github.com/castor-mq/castor/broker/internal/retention/relocate"
 	"github.com/castor-mq/castor/broker/internal/retention/unread"
 	"github.com/castor-mq/castor/broker/internal/rpc"
@@ -111,6 +112,7 @@ type services struct {
 	producer     *produce.Service
 	waiting      *waiting.Service
 	unread       *unread.Service
+	owed         *owed.Service
 	grace        *grace.Service
 	relocation   *relocate.Service
 	delays       *delay.Service
@@ -336,7 +338,7 @@ func (b *Broker) createKinds() {
 	b.relocation = &relocate.Service{
 		Board: b.store.Pins, Journal: b.journal, Log: b.log, LogEnd: b.store.Log.Appended,
 		Movers: b.kinds.Movers(), Unread: b.waiting,
-		DeletesForSpace: func() bool { return b.conf.Load().CleanFileForciblyEnable },
+		DeletesForSpace: func() bool { return retentionOf(b.conf.Load()).Force },
 	}
 	b.journal.Register("relocation", b.relocation)
 	b.producer = produce.New(produce.Deps{

@@ -78,7 +78,8 @@ func retentionOf(c *conf.Broker) store.Retention {
 		MaxUsed:      int(c.DiskMaxUsedSpaceRatio),
 		CleanForced:  int(c.DiskSpaceCleanForciblyRatio),
 		WarningLevel: int(c.DiskSpaceWarningLevelRatio),
-		Force:        c.CleanFileForciblyEnable,
+		Force:        c.CleanFileForciblyEnable != "false",
+		OnlySpare:    c.CleanFileForciblyEnable == "consumed",
 		Batch:        int(c.DeleteFileBatchMax),
 		Interval:     ms(c.CleanResourceInterval),
 	}

@@ -72,13 +72,14 @@ func fieldName(key string) string {
 // Every key that Java has too carries Java's type and default, but for those below.
 func TestDefaultsAreJavas(t *testing.T) {
 	differ := map[string]string{
-		"brokerConfigPath":     "Java keeps the path elsewhere",
-		"haListenPort":         "Java's 10912 is replaced while the broker starts",
-		"listenPort":           "set by each process while it starts",
-		"minInSyncReplicas":    "0 chooses by the size of the set",
-		"allAckInSyncStateSet": "Java's default loses acknowledged messages",
-		"flushDiskType":        "Java's default loses acknowledged messages",
-		"inSyncReplicas":       "0 lets a SYNC_MASTER wait for its slave",
+		"brokerConfigPath":        "Java keeps the path elsewhere",
+		"haListenPort":            "Java's 10912 is replaced while the broker starts",
+		"listenPort":              "set by each process while it starts",
+		"minInSyncReplicas":       "0 chooses by the size of the set",
+		"allAckInSyncStateSet":    "Java's default loses acknowledged messages",
+		"flushDiskType":           "Java's default loses acknowledged messages",
+		"cleanFileForciblyEnable": "Java's default deletes unread messages",
+		"inSyncReplicas":          "0 lets a SYNC_MASTER wait for its slave",
 
 		"haMaxTimeSlaveNotCatchup":        "a replica that lags holds up producers, who give up after 3 s",
 		"controllerHeartBeatTimeoutMills": "heartbeats come five times as often, and a master that hangs is missed within a second",
@@ -94,6 +95,9 @@ func TestDefaultsAreJavas(t *testing.T) {
 			java, ok := cat.java[k.Name]
 			if !ok {
 				continue
+			}
+			if k.Name == "cleanFileForciblyEnable" { // It has a third value.
+				java.Type = "String"
 			}
 			if want := types[java.Type]; want != "" && k.Type != want || want == "" && k.Type != "string" {
 				t.Errorf("%s is %s, in Java %s", k.Name, k.Type, java.Type)

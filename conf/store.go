@@ -52,8 +52,9 @@ type Store struct {
 	// Disk usage above which sends are refused. The master of a broker group waits 3 s first, so
 	// that another replica can take over.
 	DiskSpaceWarningLevelRatio int32 `conf:"diskSpaceWarningLevelRatio" default:"90" min:"1" max:"100" unit:"%" apply:"hot" scope:"process" harm:"lower,refuses"`
-	// Allow the deletion of unexpired segments for lack of space. See diskSpaceCleanForciblyRatio.
-	CleanFileForciblyEnable bool `conf:"cleanFileForciblyEnable" default:"true" apply:"hot" scope:"group" harm:"true,deletes,either"`
+	// Which unexpired messages a disk above diskSpaceCleanForciblyRatio deletes: with consumed those that no
+	// consumer group is owed, with true all of them, and with false none.
+	CleanFileForciblyEnable string `conf:"cleanFileForciblyEnable" default:"consumed" enum:"consumed,true,false" apply:"hot" scope:"group" harm:"true,deletes,either"`
 	// Maximum number of segments deleted in one retention check.
 	DeleteFileBatchMax int32 `conf:"deleteFileBatchMax" default:"10" min:"1" apply:"hot" scope:"process"`
 	// Interval between retention checks.

@@ -11,6 +11,12 @@ func (s *Store) Grace() pins.Grace {
 	return grace
 }
 
+// SparesOwed reports whether a lack of space deletes only below pins.Board.Spare. It may block on the disk.
+func (s *Store) SparesOwed() bool {
+	inForce, _ := s.retention.InForce()
+	return s.retention.SparesOwed(inForce)
+}
+
 // SetGrace names the source of the retention that applies to unread messages until a deadline, which is 0 if
 // no change waits. It must be called before Run.
 func (s *Store) SetGrace(milder func() (_ Retention, untilMs int64)) {

@@ -135,7 +135,7 @@ func alertAction(a status.Alert) cell {
 		return action("Details", href("/topic", "topic", a.Subject))
 	}
 	switch a.Name {
-	case adminext.QueuesUnread, adminext.ConsumerFailing,
+	case adminext.QueuesUnread, adminext.ConsumerFailing, adminext.BacklogFillsDisk,
 		adminext.ConsumerLagging, adminext.MessagesMissed, adminext.MessagesExpiring, adminext.QueuesUnreadable,
 		adminext.SubscriptionsDiffer, adminext.ClientIDShared, adminext.OrderIgnored, adminext.FilterFails:
 		return action("Details", href("/group", "group", a.Subject))

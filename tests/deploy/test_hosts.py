@@ -75,9 +75,8 @@ class HostsTest(SiteTest):
         self.on("mq0", f"printf '%s\\n' {' '.join(SMALL)} >>/etc/castor/castor.conf; systemctl enable --now castor")
         self.on("mq0", """castor status -wait 1m; castor topic create Orders -queues 1
             head -c 45000000 /dev/urandom | base64 -w 60000 | castor produce Orders
-            castor consume Orders -group billing -count 100 >/dev/null
+            castor consume Orders -group billing -count 1000 >/dev/null
             fallocate -l 27G /var/lib/castor/dump.tar""")
-        self.expect("ssh mq0 sudo castor missed list", "retention")
         self.expect("ssh mq0 sudo castor status || true", "cannot take sends")
         time.sleep(15)  # The broker deletes all but its last segment.
         manual.compare(page, heading, [self.on("mq0", "set +e\n" + block + "true")

@@ -272,6 +272,7 @@ var scenarios = []scenario{
 	}, "DeadLetters G|≥0|3", false},
 	fromMaster(adminext.TransactionUndecided, "T", "", 150, "T|2m30s", false),
 	fromMaster(adminext.TransactionsDiscarded, "T", "", 3, "T|3", false),
+	fromMaster(adminext.BacklogFillsDisk, "G", "T", .8, "G|T|80%", false),
 	fromMaster(adminext.KeptShareFilling, "T", "G", .6, "T|60%|G", false),
 	fromMaster(adminext.DeletionPending, "G", "noon", 2, "G|2|noon", false),
 	fromMaster(adminext.CompactedTopicFull, "T", "", .996, "T|99%", false),

@@ -17,7 +17,7 @@ func (s *survey) storageOperands(c adminext.Condition) operands {
 	switch c.Name {
 	case adminext.DiskAlmostFull:
 		// A controller has no retention, and a broker above this ratio already deletes all that it can.
-		deletesAll := b.Config["cleanFileForciblyEnable"] == "true" &&
+		deletesAll := !slices.Contains([]string{"", "false"}, b.Config["cleanFileForciblyEnable"]) &&
 			c.Value > b.Config.Float("diskSpaceCleanForciblyRatio")/100
 		o := operands{"NAME": {b.Name}, "PERCENT": nil}
 		if deletesAll {

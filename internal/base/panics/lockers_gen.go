@@ -259,6 +259,9 @@ var lockers = map[string][]string{
 	"broker/internal/kind/kind.go": {
 		"AwaitDeliveries",
 	},
+	"broker/internal/kind/waiting/move.go": {
+		"CopyUnread", "Vacate", "beginMove",
+	},
 	"broker/internal/kind/waiting/owners.go": {
 		"add", "expire", "pressure",
 	},
@@ -1193,7 +1196,7 @@ var lockers = map[string][]string{
 		"Compare", "Followers", "Own", "Post", "PostFollower", "Reset", "Verdict",
 	},
 	"store/projection/pins/board.go": {
-		"Awaited", "Capacity", "Holder", "Local", "MayDeliver", "MaySend", "Overdue", "Pins", "Post", "PostFollower", "Start", "Starts", "Stuck", "Wanted",
+		"Awaited", "Capacity", "Holder", "IsShort", "Local", "MayDeliver", "MaySend", "Overdue", "Pins", "Post", "PostFollower", "Rooms", "Start", "Starts", "Stuck", "Wanted",
 	},
 	"store/projection/pins/starts.go": {
 		"Away", "LowestStart",

@@ -52,6 +52,7 @@ const (
 	DeadLetters             = "CastorDeadLetters"
 	TransactionUndecided    = "CastorTransactionUndecided"
 	TransactionsDiscarded   = "CastorTransactionsDiscarded"
+	BacklogFillsDisk        = "CastorBacklogFillsDisk"
 	KeptShareFilling        = "CastorKeptShareFilling"
 	DeletionPending         = "CastorDeletionPending"
 	CompactedTopicFull      = "CastorCompactedTopicFull"

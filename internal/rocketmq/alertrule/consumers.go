@@ -209,6 +209,22 @@ var consumers = []Rule{
 		See: []string{"find.md#dead-letters"},
 	},
 	{
+		Name:     adminext.BacklogFillsDisk,
+		Severity: Critical,
+		Expr:     `max by (cluster, consumer_group, topic) ($gauge) > $limit`,
+		Gauge:    "rocketmq_go_backlog_used_ratio",
+		Limit:    0.75,
+		Named:    true,
+		For:      time.Minute,
+		Summary:  "Unread messages of {{ $labels.consumer_group }} in {{ $labels.topic }} are filling the disk.",
+		Format:   "The backlog of %s in %s is the largest, and backlogs take %s of the room for them.",
+		Args:     []Arg{Detail, PercentRoundedDown},
+		Meaning:  "Unread messages take half of a disk, so [sends will be refused](disks.md#a-backlog-that-fills-the-disk).",
+		Remedy: "Start or add consumers, or enlarge the disk. To give the messages up, run " +
+			"`castor consumer reset GROUP -topic TOPIC -to latest`.",
+		LastResort: giveUp,
+	},
+	{
 		Name:     adminext.KeptShareFilling,
 		Operands: []string{"TOPIC", "GROUP"},
 		Severity: Warning,

@@ -1,7 +1,7 @@
 // Package retention watches the disks, and deletes the oldest segments of the local commit log.
 //
 // A message leaves the disk only with its whole segment. Segments go oldest first, and the last one
-// never does. Unread messages matter only in milder.go. A topic's own retention, and emptying
+// never does. A topic's own retention, and emptying
 // or deleting a topic, only hide its messages. The master's side of all this is in
 // broker/internal/retention: expiry, relocate and waiting for the log, and archive for cold
 // storage.
@@ -15,17 +15,18 @@
 // segment is due for lack of space. A segment that is being copied to a backup or a new replica
 // (Cleaner.Held) is not due by age.
 //
-// For lack of space: cleanFileForciblyEnable is set, and the disk is above
+// For lack of space: cleanFileForciblyEnable is not false, and the disk is above
 // diskSpaceCleanForciblyRatio, or has too little room to copy pinned records (pins.Disk.Cramped).
 // The oldest segment is then due whatever its age, even if it is held. The disk is measured again
-// after each deletion.
+// after each deletion. By default (Policy.OnlySpare) that holds only below pins.Board.Spare, which the
+// master grants where no consumer group is owed a message (broker/internal/retention/owed).
 //
 // If each replica judged age alone, a failover could take messages from consumers. So in a broker
 // group of format level 4 or higher, only the master applies the rule of age. It posts the result
 // as Pins.Aged, and expiry.Group logs that offset. Every replica, the master too, then finds the
 // segments below the logged offset due, at any hour. A replica judges age alone only if it is low
-// on space, follows a Java master, or uses cold storage, or while no offset is logged yet. Lack of
-// space is always judged alone.
+// on space, follows a Java master, or uses cold storage, or while no offset is logged yet. Each replica
+// measures its own disk.
 //
 // # What keeps a segment that is due
 //

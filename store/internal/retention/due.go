@@ -25,10 +25,16 @@ func (c *Cleaner) dueBelow(d Decision, r *Policy) int64 {
 		due = min(due, c.Held())
 	}
 	nothingIsDue := due <= segs[0].Base
-	if nothingIsDue && d.Force && len(segs) > 1 {
+	if nothingIsDue && d.Force && len(segs) > 1 && (!c.SparesOwed(r) || segs[1].Base <= c.Pins.Spare.Load()) {
 		return segs[1].Base // Lack of space makes the oldest segment due, despite its age and Held.
 	}
 	return due
+}
+
+// SparesOwed reports whether a lack of space deletes only what the master grants. With cold storage the local
+// segments are copies, and a Java master grants nothing.
+func (c *Cleaner) SparesOwed(r *Policy) bool {
+	return r.OnlySpare && !c.Cold.Catalog().Active && !c.Pins.FollowsJava.Load()
 }
 
 // groupExpired returns the offset of expiry that the master has logged. grouped is false if this

@@ -28,7 +28,7 @@ func (c *Cleaner) InForce() (*Policy, pins.Grace) {
 		return p, pins.Grace{}
 	}
 	full := milder.CleanForced
-	if !milder.Force {
+	if !milder.Force || milder.OnlySpare && !p.OnlySpare {
 		full = max(full, p.WarningLevel)
 	}
 	if max(c.DiskUsed()) > full { // The disk is full by the former values. It gets just enough room.
@@ -67,7 +67,8 @@ func (c *Cleaner) DeletesBelow(p, milder *Policy, atMs int64) (below int64) {
 			below = start + int64(aged)*size
 		}
 	}
-	if isSooner := !milder.Force || p.CleanForced < milder.CleanForced; !p.Force || !isSooner {
+	isSooner := !milder.Force || milder.OnlySpare && !p.OnlySpare || p.CleanForced < milder.CleanForced
+	if !p.Force || !isSooner {
 		return below
 	}
 	if excess := max(c.DiskUsed()) - p.CleanForced; excess > 0 {

@@ -108,6 +108,7 @@ func (c *Cleaner) postRoom(d Decision, r *Policy, deleted bool) {
 		isFreeing := d.Force && !stuck
 		willFreeWhenFuller := r.Force && !d.Force
 		room.Limit, room.Stop = disk.Limits(end, isFreeing, willFreeWhenFuller)
+		room.Short = c.short(d, r, disk)
 	}
 	if c.Pins.Post(room, list) {
 		c.Logger.Info("the oldest segment has messages that are not due yet, "+
@@ -119,4 +120,16 @@ func (c *Cleaner) postRoom(d Decision, r *Policy, deleted bool) {
 	if stillFreeing || retries {
 		c.Pins.Retention.Send()
 	}
+}
+
+// short returns the value of Room.Short.
+func (c *Cleaner) short(d Decision, r *Policy, disk pins.Disk) int64 {
+	excess := disk.Excess()
+	if d.Force { // The disk of the queues may be the full one.
+		excess = max(excess, 1)
+	}
+	if excess == 0 || !c.SparesOwed(r) {
+		return 0
+	}
+	return c.Log.Min() + min(excess, max(disk.Segments-1, 1))*disk.SegmentSize
 }

@@ -30,7 +30,8 @@ type Policy struct {
 	MaxUsed      int           // diskMaxUsedSpaceRatio: above it expired segments go at any hour
 	CleanForced  int           // diskSpaceCleanForciblyRatio: above it the oldest go whatever their age
 	WarningLevel int           // diskSpaceWarningLevelRatio: above it sends are refused
-	Force        bool          // cleanFileForciblyEnable
+	Force        bool          // cleanFileForciblyEnable is not false
+	OnlySpare    bool          // It is not true either, so a lack of space deletes only below pins.Board.Spare.
 	Batch        int           // deleteFileBatchMax
 	Interval     time.Duration // cleanResourceInterval
 }

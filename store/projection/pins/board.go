@@ -64,6 +64,8 @@ type Board struct {
 	Retention, Relocation, Report lifecycle.Signal
 	// Expiry asks the master to look at Aged and LowestStart.
 	Expiry lifecycle.Signal
+	// Shortage asks the master to raise Spare.
+	Shortage lifecycle.Signal
 
 	// Floor is an offset below which this store needs no record, even after a power loss.
 	//
@@ -72,6 +74,9 @@ type Board struct {
 	// MasterFloor is the Floor of the master that this replica follows, or 0. The records that lifted
 	// the pins below it are confirmed, so a master that lacks them has lost confirmed records anyway.
 	MasterFloor atomic.Int64
+	// Spare is the offset below which the master finds no message owed to a consumer group, or 0. It follows
+	// the highest Room.Short, and can fall.
+	Spare atomic.Int64
 	// Waiver is the confirm offset of that master while it needs a further follower to confirm copies,
 	// or 0. A follower whose log ends before it may delete pinned records, which makes it Incomplete.
 	Waiver atomic.Int64
@@ -128,7 +133,7 @@ type Board struct {
 func NewBoard(clk clock.Clock) *Board {
 	return &Board{
 		Retention: lifecycle.NewSignal(), Relocation: lifecycle.NewSignal(), Report: lifecycle.NewSignal(),
-		Expiry: lifecycle.NewSignal(), clock: clk, lastHeard: map[int64]report{},
+		Expiry: lifecycle.NewSignal(), Shortage: lifecycle.NewSignal(), clock: clk, lastHeard: map[int64]report{},
 		local: Room{Capacity: Unlimited, Limit: Unlimited, Stop: Unlimited}, followers: map[int64]report{},
 	}
 }
@@ -148,6 +153,7 @@ func (b *Board) Post(room Room, pins []Pin) (newAwaitedPin bool) {
 	if newAwaitedPin = room.Below > 0 && room.Below != b.local.Below; newAwaitedPin {
 		b.heldSince = b.clock.Now()
 	}
+	b.noteShort(b.local, room)
 	if room != b.local {
 		b.Report.Send()
 	}
@@ -164,6 +170,7 @@ func (b *Board) PostFollower(id int64, room Room, member bool, needed int) {
 	b.mu.Lock()
 	defer b.checkAndUnlock()
 	b.expireLocked()
+	b.noteShort(b.followers[id].Room, room)
 	b.followers[id] = report{room, member, b.clock.Now()}
 	b.needed = needed
 	b.lastHeard[id] = b.followers[id]
@@ -172,6 +179,30 @@ func (b *Board) PostFollower(id int64, room Room, member bool, needed int) {
 	if room.Below > b.Floor.Load() || b.Kept() > 0 {
 		b.Relocation.Send()
 	}
+}
+
+// noteShort wakes the master if a replica needs more than it has been granted, and has not said so before.
+func (b *Board) noteShort(last, next Room) {
+	if next.Short > b.Spare.Load() && (next.Short != last.Short || next.Start != last.Start) {
+		b.Shortage.Send()
+	}
+}
+
+// Rooms returns the latest Room of each replica that reports.
+func (b *Board) Rooms() (rooms []Room) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, r := range b.reportsLocked() {
+		rooms = append(rooms, r.Room)
+	}
+	return rooms
+}
+
+// IsShort reports whether one of the replicas that suffice is short of space.
+func (b *Board) IsShort() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.sufficientLocked(func(r Room) int64 { return -r.Short }) < 0
 }
 
 // Kept returns the sum of Unread and Released.

@@ -23,6 +23,9 @@ type Room struct {
 	Below int64
 	// Before the next pass, deliveries may extend the log up to Limit, and sends up to Stop.
 	Limit, Stop int64
+	// Short is the offset below which the replica deletes for lack of space, now or soon, as far as
+	// Board.Spare allows that. It is 0 if the replica has room, or does not ask.
+	Short int64
 }
 
 // Valid reports whether r can be the result of a pass.
@@ -31,11 +34,16 @@ func (r Room) Valid() bool {
 	return r.Capacity >= 0 && r.Start >= 0 && r.Limit >= 0 && r.Stop >= r.Limit && belowIsValid
 }
 
-// futile reports whether the replica waits for copies that would free too little. Copying a log
+// futile reports whether the replica waits for copies that would free too little.
+func (r Room) futile(end, pinnedBytes int64) bool {
+	return r.Below > 0 && r.IsMostlyPinned(end, pinnedBytes)
+}
+
+// IsMostlyPinned reports whether copies would free too little on the replica. Copying a log
 // that is three quarters pinned writes three bytes for each that it frees, and a fuller one would be
 // copied without end. The shares that admission grants add up to three quarters of Capacity.
-func (r Room) futile(end, pinnedBytes int64) bool {
-	return r.Below > 0 && pinnedBytes > min(end-r.Start, r.Capacity)/4*3
+func (r Room) IsMostlyPinned(end, pinnedBytes int64) bool {
+	return pinnedBytes > min(end-r.Start, r.Capacity)/4*3
 }
 
 // Disk describes the partitions of a log. Ratios are percent of Total.
@@ -53,6 +61,12 @@ type Disk struct {
 // Capacity returns the value of Room.Capacity.
 func (d Disk) Capacity() int64 {
 	return max(d.Segments*d.SegmentSize+d.below(float64(d.FullRatio)), 0)
+}
+
+// Excess returns the number of segments that retention deletes for lack of space, now or soon. It looks
+// ahead by two segments and a percent of the disk.
+func (d Disk) Excess() int64 {
+	return max(0, (3*d.SegmentSize-1-d.below(float64(d.ForcedRatio-1)))/d.SegmentSize)
 }
 
 // Cramped reports whether retention must act as it does above ForcedRatio, because the space above

@@ -80,6 +80,15 @@ def kept_messages_have_no_reader(site: Site) -> None:
     release(site, "castor ")
 
 
+@drill("CastorBacklogFillsDisk", "CastorDiskAlmostFull", prepare=small_disks)
+def a_backlog_outgrows_the_disk(site: Site) -> None:
+    define(site)
+    has_run(site)
+    fill(site)
+    site.finding("CastorBacklogFillsDisk").run("castor consumer reset", "-yes")
+    takes_sends(site)
+
+
 @drill("CastorConsumerLagging")
 def the_only_named_reader_is_offline(site: Site) -> None:
     define(site, f"-keep-for {GROUP}")

@@ -115,3 +115,5 @@ func TestCopiesBeforeAGapCountWhileTheyAreOwed(t *testing.T) {
 		check.Equal(t, fmt.Sprintf("%+v", c), k.Waiting.Next("T", 0, c.offset), c.want)
 	}
 }
+
+func (*keeper) Owed() []waiting.Queue { return nil }

@@ -22,7 +22,7 @@ const maxUnconfirmedBytes = 4 << 20
 // maxBatchBytes bounds the bodies of several copies that are appended together.
 const maxBatchBytes = 256 << 10
 
-// mover is one call of Vacate.
+// mover is one call of Vacate or CopyUnread.
 type mover struct {
 	*Service
 	term  *journal.Term
@@ -44,30 +44,31 @@ func (s *Service) Vacate(ctx context.Context, t *journal.Term, below int64) (err
 	if s.Pinned() >= below {
 		return nil
 	}
-	// Everything that was appended must be applied first. The mark could otherwise release a
-	// message that its service does not list yet, and copies that are under way would be made
-	// again.
-	s.Journal.AwaitApplied(ctx, s.CommitLog.Appended())
-	m := mover{Service: s, term: t, below: min(below, s.Store.Dispatched())}
-	s.Table.setToggled(map[string]bool{})
-	defer s.Table.setToggled(nil)
+	m := s.beginMove(ctx, t, below)
+	defer m.end()
 	deleted := s.Unread.Deleted() // It is read first, so that a topic which is restored meanwhile is in either list.
 	list := s.waiting()
 	for _, d := range s.Unread.Deleted() {
 		m.topics = append(m.topics, d.Topic)
 	}
-	for _, w := range list {
-		if w.Unread {
-			m.topics = append(m.topics, w.Topic)
-		}
+	var owed []Queue // The mark would drop their copies too.
+	if s.Table.hasUnread.Load() {
+		owed = s.Unread.Owed()
 	}
-	m.topics = slices.Compact(m.topics)
+	m.watch(slices.Concat(list, owed))
 	for _, d := range deleted {
 		err = cmp.Or(err, m.moveDeleted(ctx, d))
 	}
 	m.leasedBytes = s.leasedCopies(list, m.below)
 	for _, w := range list {
 		err = cmp.Or(err, m.moveQueue(ctx, w))
+	}
+	if len(owed) > 0 {
+		s.Journal.AwaitApplied(ctx, s.CommitLog.Appended()) // A message can be in both lists.
+	}
+	for _, w := range owed {
+		w.floor = s.copyFloor()
+		err = cmp.Or(err, m.moveCopies(ctx, w))
 	}
 	err = cmp.Or(ctx.Err(), err)
 	if err != nil {
@@ -81,9 +82,54 @@ func (s *Service) Vacate(ctx context.Context, t *journal.Term, below int64) (err
 	return cmp.Or(m.append(&entry{offset: m.below}), m.flush())
 }
 
-// moveQueue copies the messages of w whose newest record lies below m.below.
-func (m *mover) moveQueue(ctx context.Context, w Queue) error {
-	// A message that was copied before needs a new copy if that one lies below m.below too.
+// CopyUnread copies the unread messages of a list whose newest records lie below a log offset, and waits
+// until the copies are applied. It lifts no pin.
+func (s *Service) CopyUnread(ctx context.Context, t *journal.Term, list []Queue, below int64) (err error) {
+	m := s.beginMove(ctx, t, below)
+	defer m.end()
+	m.watch(list)
+	for _, w := range list {
+		w.floor = s.copyFloor()
+		if s.Queues.Get(w.Topic, w.ID) == w.Queue { // Its topic may have been deleted since the listing.
+			err = cmp.Or(err, m.moveQueue(ctx, w))
+		}
+	}
+	s.Journal.AwaitApplied(ctx, s.CommitLog.Appended())
+	if m.uncopied > 0 {
+		s.Removals.Record("unread messages", removal.Space, "messages are too large to be copied; "+
+			"they are deleted with their segment", zap.Int("messages", m.uncopied), zap.Int64("below", m.below))
+	}
+	return cmp.Or(ctx.Err(), err)
+}
+
+// beginMove waits for any other mover. The caller must call end.
+func (s *Service) beginMove(ctx context.Context, t *journal.Term, below int64) *mover {
+	s.moving.Lock()
+	// Everything that was appended must be applied first. A mark could otherwise release a
+	// message that its service does not list yet, and copies that are under way would be made
+	// again.
+	s.Journal.AwaitApplied(ctx, s.CommitLog.Appended())
+	s.Table.setToggled(map[string]bool{})
+	return &mover{Service: s, term: t, below: min(below, s.Store.Dispatched())}
+}
+
+func (m *mover) end() {
+	m.Table.setToggled(nil)
+	m.moving.Unlock()
+}
+
+// watch adds the topics of the unread messages in a list to m.topics.
+func (m *mover) watch(list []Queue) {
+	for _, w := range list {
+		if w.Unread {
+			m.topics = append(m.topics, w.Topic)
+		}
+	}
+	m.topics = slices.Compact(m.topics)
+}
+
+// moveCopies copies the messages of w again whose newest copy lies below m.below.
+func (m *mover) moveCopies(ctx context.Context, w Queue) error {
 	var due []Range
 	m.Table.each(w, func(c run, r Range) {
 		if c.begin < m.below {
@@ -91,7 +137,12 @@ func (m *mover) moveQueue(ctx context.Context, w Queue) error {
 		}
 	})
 	recopied := Queue{Queue: w.Queue, Ranges: due, Leased: w.Leased, Unread: w.Unread}
-	failure := m.moveRange(ctx, recopied, Range{0, math.MaxInt64})
+	return m.moveRange(ctx, recopied, Range{0, math.MaxInt64})
+}
+
+// moveQueue copies the messages of w whose newest record lies below m.below.
+func (m *mover) moveQueue(ctx context.Context, w Queue) error {
+	failure := m.moveCopies(ctx, w)
 
 	// Then come the messages whose first record lies there.
 	w, floor := m.originals(w, m.Table.releasedBelow(), m.CommitLog.Min())

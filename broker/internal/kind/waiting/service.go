@@ -15,6 +15,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/lifecycle"
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/base/longlock"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/store/commitlog"
 	"github.com/castor-mq/castor/store/copies"
@@ -72,11 +73,15 @@ type Unread interface {
 	Deleted() []Deleted
 	// FirstOwed returns, by queue id, the lowest offset that a reader of a topic is owed.
 	FirstOwed(topic string) map[int32]int64
+	// Owed lists the messages that a lack of space spares. They pin nothing, but can have copies. Only a
+	// master asks.
+	Owed() []Queue
 }
 
 // nothingUnread stands in for a missing Deps.Unread.
 type nothingUnread struct{}
 
+func (nothingUnread) Owed() []Queue                    { return nil }
 func (nothingUnread) Deleted() []Deleted               { return nil }
 func (nothingUnread) FirstOwed(string) map[int32]int64 { return nil }
 
@@ -108,6 +113,7 @@ type Service struct {
 	list     func() []Queue
 	logStart func() int64
 	use      usage
+	moving   longlock.Mutex // It is held while copies are made.
 	created  time.Time
 }
 
@@ -158,18 +164,24 @@ func (s *Service) Pinned() int64 {
 	}
 	pin := int64(math.MaxInt64)
 	for _, w := range s.waiting() {
-		originals, floor := s.originals(w, released, logMin)
-		_, u, err := originals.firstFrom(floor)
-		if err != nil {
-			return floor
-		}
 		if incomplete && s.lacksUnit(w) {
 			pin = min(pin, released)
 		}
-		pin = min(pin, u.Phy)
-		s.Table.each(w, func(c run, _ Range) { pin = min(pin, c.begin) })
+		pin = min(pin, s.oldest(w, released, logMin))
 	}
 	return min(pin, s.deletedPin(max(released, logMin)))
+}
+
+// oldest returns the lowest log offset that the messages of w need. If their queue cannot be read, that is
+// the lowest one that they could need.
+func (s *Service) oldest(w Queue, released, logMin int64) int64 {
+	originals, floor := s.originals(w, released, logMin)
+	_, u, err := originals.firstFrom(floor)
+	if err != nil {
+		return floor
+	}
+	s.Table.each(w, func(c run, _ Range) { u.Phy = min(u.Phy, c.begin) })
+	return u.Phy
 }
 
 // lacksUnit reports whether a waiting message has neither a unit nor a copy.

@@ -145,6 +145,12 @@ func (s *Service) originals(w Queue, released, logMin int64) (_ Queue, floor int
 	return w, logMin
 }
 
+// Oldest returns the lowest log offset that some unread messages need, or math.MaxInt64.
+func (s *Service) Oldest(w Queue) int64 {
+	w.floor = s.copyFloor()
+	return s.oldest(w, 0, s.CommitLog.Min())
+}
+
 // FirstKeepable returns the lowest offset from a given one on whose message, like all later ones, has a
 // copy, has expired, or lies in the logs of the replicas that suffice.
 func (s *Service) FirstKeepable(q *queue.Queue, offset int64) (int64, error) {

@@ -38,6 +38,17 @@ func (c *Catalog) checkKeepUnread(t *body.TopicConfig) error {
 	return code.New(code.SystemError, "%s cannot have %s: %v", t.TopicName, attribute, reason)
 }
 
+// StaysWhileOwed reports whether a lack of space spares the messages of a topic that a consumer group is owed,
+// and whether those must then stay in place because its consumers read no copies.
+func (c *Catalog) StaysWhileOwed(topic string) (stays, inPlace bool) {
+	t := c.Topic(topic)
+	if t == nil || rocketmq.IsLMQ(topic) || c.IsSystemTopic(topic) {
+		return false, false
+	}
+	hasOwnRules := rocketmq.IsCompacted(t.Attributes) || t.Attributes[MessageTypeAttribute] == "LITE"
+	return !hasOwnRules, rocketmq.IsBatchCQ(t.Attributes) || c.QueueMapping(topic) != nil
+}
+
 // topicPut returns the changes that store a topic whose attributes may be new.
 func (c *Catalog) topicPut(t *body.TopicConfig) (changes []state.Change) {
 	if old := c.Topic(t.TopicName); old != nil && c.deps.Unread != nil {

@@ -131,6 +131,10 @@ var cases = []struct {
 		firing: values{"discarded_transactions T": 2}, want: "TransactionsDiscarded T 2",
 	},
 	{
+		quiet:  values{"backlog_used_ratio G T": .75},
+		firing: values{"backlog_used_ratio G T": .8}, want: "BacklogFillsDisk G T 0.8",
+	},
+	{
 		quiet:  values{"kept_used_ratio T G": .5},
 		firing: values{"kept_used_ratio T G": .6}, want: "KeptShareFilling T G 0.6",
 	},

@@ -36,6 +36,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/replication/ha"
 	"github.com/castor-mq/castor/broker/internal/replication/readiness"
 	"github.com/castor-mq/castor/broker/internal/replication/settings"
+	"github.com/castor-mq/castor/broker/internal/retention/owed"
 	"github.com/castor-mq/castor/broker/internal/retention/unread"
 	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/broker/internal/transfer/retire"
@@ -120,6 +121,8 @@ type Sources struct {
 	// Kept describes the topics with keep.unread, and Threat what a changed setting will delete, and when.
 	Kept   func() map[string]usage.Kept
 	Threat func() unread.Threat
+	// Owed describes the backlogs that a lack of space spares.
+	Owed func() owed.Report
 	// CompactedUse returns the size of a compacted topic and its limit.
 	CompactedUse func(topic string) (size, limit int64)
 	// HiddenMessages counts the stored messages of a topic that consumers do not get.

@@ -38,6 +38,16 @@ var unreadSection = section{metrics: []Metric{
 		},
 	},
 	{
+		Name: "rocketmq_go_backlog_used_ratio", Type: gauge, Labels: []string{"consumer_group", "topic"},
+		Help: "Size of all unread messages on a master that is half full, for the largest backlog. " +
+			"Above 1, a lack of space gets sends to that topic refused.",
+		Collect: func(s *scrape) {
+			if r := s.Owed(); r.Topic != "" {
+				s.add(r.Fullness, r.Group, r.Topic)
+			}
+		},
+	},
+	{
 		Name: "rocketmq_go_deletion_pending_messages", Type: gauge, Labels: []string{"consumer_group", "from"},
 		Help: "Unread messages that a changed setting of the master deletes from a time on. " +
 			"It is an upper bound until the queues have been searched.",

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/castor-mq/castor/internal/base/lifecycle"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/store/projection/digest"
 	"github.com/castor-mq/castor/store/projection/pins"
 )
@@ -28,10 +29,15 @@ import (
 //	       cluster, group: length u8, bytes, digests
 //	floor  floor, waiver i64 (see pins.Board), digests, CRC-32C from the kind on u32
 //
+// A follower that is short of space sends the kind short, which has that offset after stop. Its answer has
+// the kind spare, with that offset after the waiver. Both need a master that supports format level 8.
+//
 // The follower sends its own digests (digest.Append), and gets those of the other replicas.
 const (
 	kindRoom  byte = 36
 	kindFloor byte = 37
+	kindShort byte = 38
+	kindSpare byte = 39
 
 	// The pause between two reports starts at firstReportPause, and doubles while nothing changes.
 	firstReportPause = pins.ReportPause
@@ -52,20 +58,28 @@ func (q *roomReport) encode() []byte {
 	for _, v := range []int64{q.ID, q.Capacity, q.Start, q.Below, q.Limit, q.Stop} {
 		b = be.AppendUint64(b, uint64(v))
 	}
+	if q.Short > 0 {
+		b[4] = kindShort
+		b = be.AppendUint64(b, uint64(q.Short))
+	}
 	return closeFrame(digest.Append(appendText(appendText(b, q.Cluster), q.Group), q.Digests...))
 }
 
 func (q *roomReport) decode(b []byte) error {
 	r := reading{b: b}
-	if r.u8() != kindRoom || r.u32() != magic {
+	kind := r.u8()
+	if kind != kindRoom && kind != kindShort || r.u32() != magic {
 		return errStranger
 	}
 	q.Epoch = r.i32()
 	q.ID = r.i64()
 	q.Room = pins.Room{Capacity: r.i64(), Start: r.i64(), Below: r.i64(), Limit: r.i64(), Stop: r.i64()}
+	if kind == kindShort {
+		q.Short = r.i64()
+	}
 	q.Cluster = r.text()
 	q.Group = r.text()
-	if !q.Valid() {
+	if !q.Valid() || kind == kindShort && q.Short <= 0 {
 		return errFrame
 	}
 	var err error
@@ -79,12 +93,17 @@ func (q *roomReport) decode(b []byte) error {
 // floorAnswer is the answer to a roomReport.
 type floorAnswer struct {
 	Floor, Waiver int64
+	Spare         int64 // It is 0 unless the follower is short of space.
 	Digests       []digest.Report
 }
 
 func (a *floorAnswer) encode() []byte {
 	be := binary.BigEndian
 	b := be.AppendUint64(be.AppendUint64([]byte{0, 0, 0, 0, kindFloor}, uint64(a.Floor)), uint64(a.Waiver))
+	if a.Spare != 0 {
+		b[4] = kindSpare
+		b = be.AppendUint64(b, uint64(a.Spare))
+	}
 	b = digest.Append(b, a.Digests...)
 	return closeFrame(be.AppendUint32(b, crc32.Checksum(b[4:], castagnoli)))
 }
@@ -94,12 +113,16 @@ func decodeFloor(b []byte) (floorAnswer, error) {
 	kind := r.u8()
 	floor := r.i64()
 	waiver := r.i64()
+	var spare int64
+	if kind == kindSpare {
+		kind, spare = kindFloor, r.i64()
+	}
 	digests, err := digest.Decode(r.take(max(0, len(r.b)-crc32.Size)))
 	sum := r.u32()
 	if err != nil || r.end() != nil || kind != kindFloor || sum != crc32.Checksum(b[:len(b)-crc32.Size], castagnoli) {
 		return floorAnswer{}, errFrame
 	}
-	return floorAnswer{floor, waiver, digests}, nil
+	return floorAnswer{Floor: floor, Waiver: waiver, Spare: spare, Digests: digests}, nil
 }
 
 // serveRoom records a follower's report and answers with the floor.
@@ -109,6 +132,9 @@ func (n *Node) serveRoom(nc net.Conn, request []byte) error {
 		return err
 	}
 	answer := floorAnswer{Floor: n.store.Pins.Floor.Load()} // It is read first, so that it is a floor of this master.
+	if q.Short > 0 {
+		answer.Spare = n.store.Pins.Spare.Load()
+	}
 	status := n.Status()
 	switch {
 	case q.Cluster != n.cfg.Cluster || q.Group != n.cfg.Group:
@@ -153,7 +179,8 @@ func (k *sink) startReports(ctx context.Context) {
 	k.n.store.Pins.Retention.Send() // A snapshot may have moved the start of the log.
 	if k.reports == nil {
 		k.reports = lifecycle.New(ctx)
-		k.reports.Go("room", k.reportRoom)
+		grantsSpace := k.levels.Max >= format.Level8
+		k.reports.Go("room", func(ctx context.Context) error { return k.reportRoom(ctx, grantsSpace) })
 	}
 }
 
@@ -166,30 +193,37 @@ func (k *sink) stopReports() {
 
 // reportRoom keeps the master informed until ctx ends. While retention waits for a pin, it also
 // starts the passes that notice when the pin is lifted.
-func (k *sink) reportRoom(ctx context.Context) error {
+func (k *sink) reportRoom(ctx context.Context, grantsSpace bool) error {
 	board := k.n.store.Pins
 	defer board.MasterFloor.Store(0)
 	defer board.Waiver.Store(0)
+	defer board.Spare.Store(0)
 	board.AskColdStart.Store(new(k.coldStart))
 	defer board.AskColdStart.Store(nil)
 	var last pins.Room
 	pause := firstReportPause
 	for sleep(ctx, firstReportPause) == nil {
 		q := roomReport{k.n.cfg.Cluster, k.n.cfg.Group, k.role.Epoch, k.n.cfg.ID(), board.Local(), nil}
+		if !grantsSpace {
+			q.Short = 0
+		}
 		own, _ := k.n.store.Digests.Own()
 		q.Digests = []digest.Report{own}
 		if frame, err := exchange(ctx, &k.n.cfg, k.role.MasterAddr, q.encode()); err == nil {
 			answer, _ := decodeFloor(frame) // The link reports a master that does not work.
 			board.MasterFloor.Store(answer.Floor)
 			board.Waiver.Store(answer.Waiver)
+			if board.Spare.Swap(answer.Spare) < answer.Spare {
+				board.Retention.Send()
+			}
 			k.n.compareDigests(answer.Digests)
 		} else {
 			board.Waiver.Store(0) // This replica may be needed as it is.
 		}
 		switch {
-		case q.Below == 0 && q.Limit > k.n.store.Log.End():
+		case q.Below == 0 && q.Limit > k.n.store.Log.End() && q.Short <= board.Spare.Load():
 			pause = pins.ReportInterval
-		case q.Below != last.Below:
+		case q.Below != last.Below || q.Short != last.Short:
 			pause = firstReportPause
 			board.Retention.Send()
 		default:

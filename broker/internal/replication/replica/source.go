@@ -130,7 +130,7 @@ func (s *source) greet(ctx context.Context, r *bufio.Reader) (*hello, error) {
 		if buf[0] == kindListUploads {
 			return nil, s.n.serveUploads(s.nc, buf)
 		}
-		if buf[0] == kindRoom {
+		if buf[0] == kindRoom || buf[0] == kindShort {
 			return nil, s.n.serveRoom(s.nc, buf)
 		}
 		if fetchable && buf[0] == kindFetch {

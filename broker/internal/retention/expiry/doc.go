@@ -6,17 +6,16 @@
 // # When a segment is deleted
 //
 // Messages leave the disk only with a whole segment of the CommitLog, oldest first, and never with
-// the segment that is being written. By default, a consumed message stays, and one
-// that nobody has consumed goes. Each replica deletes its own files, in store/internal/retention,
+// the segment that is being written. Each replica deletes its own files, in store/internal/retention,
 // for one of two reasons.
 //
 //  1. Age. All messages of the segment are older than fileReservedTime, and either the hour is one
 //     of deleteWhen, a disk is above diskMaxUsedSpaceRatio, or an operator has asked. A single
 //     broker then deletes the segment. In a group, the master logs the offset below which the log
 //     has expired ([Group]), and every replica deletes up to there once that record is confirmed.
-//  2. Space. With cleanFileForciblyEnable, a replica whose disk is above
-//     diskSpaceCleanForciblyRatio deletes the oldest segment, whatever its age, and without asking
-//     the master. While a pin exists, so does one with room for fewer than four more segments.
+//  2. Space. A replica whose disk is above diskSpaceCleanForciblyRatio deletes the oldest segment,
+//     whatever its age. By default it does so only where the master finds nothing owed (package owed).
+//     While a pin exists, so does one with room for fewer than four more segments.
 //     The messages have not expired by that: the replica reads them from another one, and fetches
 //     the segment again later. They are lost when no replica in reach has the segment, which
 //     [Group] then logs. On a single broker they are lost at once.

@@ -153,7 +153,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.path }} on {{ or $labels.pod $labels.instance }}{{ with $labels.node }} on {{ . }}{{ end }} is {{ $value | humanizePercentage }} full."
-          description: "Enlarge the disk, or remove other programs' files from it. Or delete older messages with `castor config set fileReservedTime=HOURS -broker NAME`. Above diskSpaceCleanForciblyRatio, a broker deletes messages before they expire. A broker that refuses sends takes them again when its disk is back at PERCENT percent."
+          description: "Enlarge the disk, or remove other programs' files from it. Or delete older messages with `castor config set fileReservedTime=HOURS -broker NAME`. Above diskSpaceCleanForciblyRatio, a broker deletes consumed messages early. A broker that refuses sends takes them again when its disk is back at PERCENT percent."
 
       - alert: CastorReplicaLacksSegments
         expr: rocketmq_go_log_lacking_segments > 2
@@ -449,6 +449,14 @@ groups:
         annotations:
           summary: "{{ $labels.consumer_group }} has {{ $value }} open dead letters."
           description: "`castor deadletter list GROUP` says why they have failed. Repair the consumer. Then run `castor deadletter resend GROUP -all` or `castor deadletter dismiss GROUP -all`, or use the console. To resend to lite, pull or broadcasting consumers, add `-to-topic`. If this is intended, run `castor consumer update GROUP -attribute alerts.dead.letters=false`."
+
+      - alert: CastorBacklogFillsDisk
+        expr: max by (cluster, consumer_group, topic) (rocketmq_go_backlog_used_ratio) > 0.75
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Unread messages of {{ $labels.consumer_group }} in {{ $labels.topic }} are filling the disk."
+          description: "Start or add consumers, or enlarge the disk. To give the messages up, run `castor consumer reset GROUP -topic TOPIC -to latest`. Give messages up only after a day, or if the disk is filling. If the consumer group is no longer used, run `castor consumer delete GROUP`. If it no longer reads the topic, run `castor consumer unsubscribe GROUP -topic TOPIC`."
 
       - alert: CastorKeptShareFilling
         expr: max by (cluster, topic, consumer_group) (rocketmq_go_kept_used_ratio) > 0.5

@@ -208,6 +208,7 @@ def other_alerts_fire_on_recorded_series(g: Monitored) -> None:
         "CastorConsumerLagging": {'rocketmq_go_consumer_overdue_seconds{offline="true"}': "0+60x20"},
         "CastorConsumerFailing": {"rocketmq_go_consumer_failing_messages": "_ 12+1x19"},
         "CastorFilterFails": {"rocketmq_go_consumer_filter_failures_total": "_ 1+1x19"},
+        "CastorBacklogFillsDisk": {"rocketmq_go_backlog_used_ratio": "0.8+0x20"},
         "CastorKeptShareFilling": {"rocketmq_go_kept_used_ratio": "0.6+0x20"},
         "CastorDeletionPending": {"rocketmq_go_deletion_pending_messages": "0+0x10 3+0x10"},
         "CastorCompactedTopicFull": {'rocketmq_go_compacted_used_ratio{topic="state"}': "0.9+0x20"},

@@ -1,0 +1,34 @@
+package verdict
+
+import (
+	"github.com/castor-mq/castor/broker/internal/kind"
+	"github.com/castor-mq/castor/internal/rocketmq/adminext"
+	"github.com/castor-mq/castor/internal/rocketmq/alertrule"
+)
+
+var missing, deadLetters = alertrule.Named(adminext.MessagesMissed), alertrule.Named(adminext.DeadLetters)
+
+// EachOwed calls f for each queue in which the deletion of a message would raise an alert, with the offset of
+// the oldest such message. A group that has had no consumer for keepMs is owed nothing. It does not need AgeMs.
+func EachOwed(g *Group, keepMs int64, f func(p *kind.Position, from int64)) {
+	if !g.raises(&missing) || g.NowMs-g.UntilMs > keepMs {
+		return
+	}
+	for i := range g.Topics {
+		t := &g.Topics[i]
+		for k := range t.Positions {
+			p := &t.Positions[k]
+			from := max(p.Owed, p.Popped)
+			if p.Leased > 0 {
+				from = min(from, p.OldestLease)
+			}
+			isWanted := !p.Unsubscribed || g.wantsAll(t)
+			if from = max(from, p.Min); p.Queue != nil && !p.InTransit && isWanted && from < p.End {
+				f(p, from)
+			}
+		}
+	}
+	for i := 0; i < len(g.Letters) && g.raises(&deadLetters); i++ {
+		f(&g.Letters[i], g.Letters[i].Owed)
+	}
+}

@@ -1,0 +1,224 @@
+package broker
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/castor-mq/castor/internal/base/clock"
+	"github.com/castor-mq/castor/internal/testkit/check"
+	"github.com/castor-mq/castor/remoting/body"
+	"github.com/castor-mq/castor/remoting/code"
+	"github.com/castor-mq/castor/remoting/header"
+)
+
+// The catalogue of this file has a retention of three hours, so that an hour stands for a day. Its disks hold a
+// tenth of that, and each of its busy topics gets two large messages for each queue in a minute.
+const crowdedMinutes = 60
+
+func (s *service) isBusy() {
+	for minute := range crowdedMinutes {
+		s.at(minute+1, func() {
+			for i := range 4 {
+				s.client.send(s.name, int32(i%2), bulk)
+			}
+		})
+	}
+}
+
+// A refused send fails the test. The numbers are those of the missed messages, with -1 for many.
+var applicationsOnASmallDisk = map[string]catalogued{
+	"KeepsUp": {start: func(s *service) {
+		s.isBusy()
+		s.listener(consumesAll)
+	}},
+	"KeepsOffsetsElsewhere": {start: func(s *service) {
+		s.isBusy()
+		s.run(body.ConsumeActively, fetchesAll, s.name)
+	}},
+	"OrderedQueueIsStuck": {start: func(s *service) {
+		for minute := range crowdedMinutes / 2 {
+			s.at(minute+1, func() { s.produce(1) })
+		}
+		var got []popDelivery
+		s.worker(func(i *instance) {
+			if s.minute < crowdedMinutes-5 {
+				i.receive(30*time.Second, popOrdered(fmt.Sprint(s.minute)))
+				return
+			}
+			list := i.receive(30*time.Second, popOrdered(fmt.Sprint(s.minute)), popAtMost(32))
+			got = append(got, list...)
+			i.acknowledge(list)
+		})
+		s.at(crowdedMinutes, func() { check.Equal(s.t, "the messages of the stuck queues", len(got), crowdedMinutes) })
+	}},
+	"IsDownForADay": {start: func(s *service) {
+		s.define(func(*body.SubscriptionGroupConfig) {})
+		s.at(2, s.listener(consumesAll).kill)
+		s.at(3, func() { s.produce(5) })
+		s.at(crowdedMinutes, func() { check.Equal(s.t, "its messages", len(s.readable(s.name)), 5) })
+	}},
+	"RanOnceAndWasForgotten": {missed: -1, start: func(s *service) {
+		s.isBusy()
+		s.at(2, s.listener(consumesAll).shutDown)
+	}},
+	"HasMovedToAnotherTopic": {missed: -1, start: func(s *service) {
+		s.isBusy()
+		s.at(10, s.listener(consumesAll).shutDown)
+		s.at(8, func() { s.run(body.ConsumePassively, doesNothing, "Other") })
+	}},
+	"DeclinesItsAlerts": {missed: -1, start: func(s *service) {
+		s.isBusy()
+		s.decline("lag.alerts")
+		s.at(10, s.listener(consumesAll).kill)
+	}},
+}
+
+func TestCatalogueOnASmallDisk(t *testing.T) {
+	for _, replicas := range []int{1, 3} {
+		t.Run(fmt.Sprint(replicas), func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				var group []*smallBroker
+				if replicas == 1 {
+					group = append(group, startSmallBroker(t, clock.Real{}, 27, nil))
+				} else {
+					group = startSmallGroup(t, 27, 27, 24)
+				}
+				runOnSmallDisks(group)
+			})
+		})
+	}
+}
+
+func runOnSmallDisks(group []*smallBroker) {
+	master := group[0].testBroker
+	master.setKeys("fileReservedTime=3")
+	run := &catalogueRun{catalogue: applicationsOnASmallDisk, master: master, named: map[string][]string{}}
+	for _, name := range slices.Sorted(maps.Keys(run.catalogue)) {
+		master.client.ok(code.UpdateAndCreateTopic, newTopic(name, 2), nil)
+		s := &service{replicas: []*testBroker{master}, name: name, plan: map[int][]func(){}}
+		s.testBroker = master
+		run.catalogue[name].start(s)
+		run.services = append(run.services, s)
+	}
+	run.until(crowdedMinutes + 1)
+	for _, s := range run.services {
+		check.Equal(master.t, s.name+" has missed messages", s.missedCount() > 0, run.catalogue[s.name].missed < 0)
+	}
+	for _, b := range group {
+		check.Equal(master.t, "the log has turned over twice", b.store.Log.Min() > b.store.Log.End()/2, true)
+		b.wantReadable("IsDownForADay", "m m m m m")
+	}
+}
+
+// startOwing returns a broker whose consumer group G has consumed nothing of the topic T.
+func startOwing(t *testing.T, keys map[string]string) *smallBroker {
+	b := startSmallBroker(t, clock.Real{}, 60, keys)
+	b.owe("T")
+	return b
+}
+
+func (b *smallBroker) owe(topic string) {
+	b.client.ok(code.UpdateAndCreateTopic, newTopic(topic, 1), nil)
+	b.setOffset("G", topic, 0)
+}
+
+// sendSlowly sends a large message, and lets retention see it.
+func (b *smallBroker) sendSlowly(topic string) error {
+	defer time.Sleep(time.Second)
+	return b.client.call(code.SendMessage, sendToQueueZero(topic), bulk).Err()
+}
+
+func TestAnotherProgramsFileDeletesOnlyConsumedMessages(t *testing.T) {
+	for mode, wantFirst := range map[string]int64{"consumed": 31, "true": 95, "false": 0} {
+		inVirtualTime(t, func(t *testing.T) {
+			b := startOwing(t, map[string]string{"cleanFileForciblyEnable": mode})
+			for range 100 {
+				b.client.send("T", 0, bulk)
+			}
+			b.setOffset("G", "T", 40)
+			b.mem.SetFree(b.usedBytes() / 1000)
+			time.Sleep(time.Minute)
+			check.Equal(t, "the first message with "+mode, 100-int64(len(b.readable("T"))), wantFirst)
+		})
+	}
+}
+
+func TestBacklogThatOutgrowsTheDiskStopsItsProducersAfterAnAlert(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startOwing(t, nil)
+		sent, wasAlerted := 0, false
+		var err error
+		for ; err == nil; sent++ {
+			wasAlerted = wasAlerted || strings.Contains(b.client.conditions(), "CastorBacklogFillsDisk G T")
+			if err = b.sendSlowly("T"); sent%2 == 0 {
+				check.NoError(t, b.sendSlowly("Other"))
+			}
+		}
+		check.Equal(t, "the alert came first", wasAlerted, true)
+		check.Equal(t, err.Error(), strings.Contains(err.Error(), "castor consumer reset G -topic T -to latest"), true)
+		for range 60 * 16 { // The other topic gets a whole disk more.
+			check.NoError(t, b.sendSlowly("Other"))
+		}
+		check.Equal(t, "the backlog", len(b.readable("T")), sent-1)
+
+		reset := &header.ResetOffsetRequest{Topic: "T", Group: "G", Timestamp: -1, IsForce: true}
+		b.client.ok(code.InvokeBrokerToResetOffset, reset, nil)
+		time.Sleep(time.Minute)
+		check.NoError(t, b.sendSlowly("T"))
+		check.Equal(t, "the alert after the remedy", strings.Contains(b.client.conditions(), "BacklogFills"), false)
+	})
+}
+
+func TestOwedMessageIsCopiedUntilItExpires(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startOwing(t, map[string]string{"fileReservedTime": "1"})
+		b.client.send("T", 0, "old")
+		b.outliveLog()
+		time.Sleep(40 * time.Minute)
+		b.client.send("T", 0, "young")
+		b.client.send("Timers", 0, "pins", "TIMER_DELAY_SEC", "86400") // Its copies come with marks.
+		b.outliveLog()
+		b.restart()
+		b.wantReadable("T", "old young")
+		time.Sleep(25 * time.Minute)
+		b.outliveLog()
+		b.wantReadable("T", "young")
+	})
+}
+
+func TestOwedMessagesSurviveTheMasterThatCopiedThem(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		g := startSmallGroup(t, 30, 30, 30)
+		g[0].owe("T")
+		g[0].client.send("T", 0, "owed")
+		g[0].outliveLog(g[1], g[2])
+		g[0].stop()
+		check.Eventually(t, "another replica leads", func() bool { return g[1].leads(2) || g[2].leads(2) })
+		if g[2].leads(2) {
+			g[1], g[2] = g[2], g[1]
+		}
+		g[1].outliveLog(g[2])
+		g[1].wantReadable("T", "owed")
+		g[2].wantReadable("T", "owed")
+	})
+}
+
+// The copies of keep.unread are made ahead of need, and their marks must not drop those of other topics.
+func TestCopiesOfOwedMessagesOutlastThoseOfKeptOnes(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		b := startOwing(t, nil)
+		b.client.ok(code.UpdateAndCreateTopic, keptTopic("Kept"), nil)
+		b.client.send("T", 0, "owed")
+		b.outliveLog()
+		for range 40 {
+			b.client.send("Kept", 0, bulk)
+		}
+		b.outliveLog()
+		b.outliveLog()
+		b.wantReadable("T", "owed")
+	})
+}
