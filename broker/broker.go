@@ -60,6 +60,9 @@ type Options struct {
 
 // Broker serves one store.
 type Broker struct {
+	// isRestored is set from the first start after the restore of a backup, until its log marks that.
+	isRestored atomic.Bool
+
 	conf    atomic.Pointer[conf.Broker]
 	changes configChanges
 	log     *zap.Logger
@@ -100,6 +103,7 @@ func New(cfg *conf.Broker, o Options) (*Broker, error) {
 	b := &Broker{log: o.Log, fs: o.FS, net: o.Net}
 	b.guardClock(o.Clock)
 	b.settings, cfg = settings.Load(cfg, b.fs, b.log)
+	b.isRestored.Store(b.settings.FollowsRestore())
 	b.conf.Store(cfg)
 	b.discovery = &discovery.Broker{Configured: b.conf.Load, Resolver: net.DefaultResolver, Log: b.log}
 	if err := b.open(cfg, o.Ports, o.Objects); err != nil {

@@ -36,8 +36,8 @@ func (b *Broker) createConsumerServices() {
 			role := b.ha.Assigned()
 			return role.Rule.Copies != 1 && len(role.SyncStateSet) < role.Replicas
 		},
-		FollowsLoss: func() bool { return b.ha.Status().FollowsLoss(b.store.Log) },
-		FirstKept:   lateUnread{b}.FirstKept,
+		FollowsLoss: b.followsLoss, LossIsMarked: b.lossIsMarked,
+		FirstKept: lateUnread{b}.FirstKept,
 	})
 	b.journal.Register("offsets", b.offsets)
 	b.sessions.OnBroadcast(b.offsets.RecordExpired)
@@ -91,6 +91,21 @@ func (b *Broker) createConsumerServices() {
 		Config: b.conf.Load, Clock: b.clk, Sessions: b.sessions, Topic: b.meta.Topic,
 		Client: b.client, NameServers: b.names.NameServers,
 	})
+}
+
+// followsLoss reports whether consumers may have received messages that this master's log lacks. Without
+// controllers, no election judges a torn store.
+func (b *Broker) followsLoss() bool {
+	isTorn := b.conf.Load().FixedRoles() && b.store.Torn()
+	return isTorn || b.isRestored.Load() || b.ha.Status().FollowsLoss(b.store.Log)
+}
+
+func (b *Broker) lossIsMarked() error {
+	b.isRestored.Store(false)
+	if b.conf.Load().FixedRoles() {
+		return b.store.Mended()
+	}
+	return nil
 }
 
 // checkLockGrant applies lockInStrictMode. The locks of a forked store are not replicated, so another

@@ -241,6 +241,7 @@ func (s *Service) BeginTerm(t *journal.Term) {
 // RunMaster implements journal.MasterService. It writes the collected commits, and saves the readings.
 func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	s.restoreReadings()
+	began := s.Clock.Now()
 	saving := s.Clock.NewTimer(saveInterval)
 	defer saving.Stop()
 	for {
@@ -250,6 +251,7 @@ func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 			return nil
 		case <-saving.C:
 			s.saveReadings()
+			s.tendMark(t, s.Clock.Now().Sub(began))
 			saving.Reset(saveInterval)
 			continue
 		case <-s.wakeup:

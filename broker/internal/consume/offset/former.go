@@ -16,7 +16,9 @@ import (
 
 // MayBeOutdated reports whether a group has read a deleted topic or a lost log, and is not yet known to
 // be in the present queue. It does not allocate.
-func (s *Service) MayBeOutdated(k Key) bool { return formerRanges.Has(s.Tables, k) }
+func (s *Service) MayBeOutdated(k Key) bool {
+	return formerRanges.Has(s.Tables, k) || s.inheritsDoubt(k) && !s.memoryOf(k).IsInPresentQueue()
+}
 
 // NoteReaders implements meta.Listener.Deleting. Its notes outlast the deletion.
 func (s *Service) NoteReaders(_ *journal.Term, list []meta.Deletion) (notes []state.Change, _ error) {
@@ -83,6 +85,7 @@ func (s *Service) lead(t *journal.Term) {
 	if !followsLoss {
 		return
 	}
+	s.markLoss(&records)
 	if err := records.Propose(t.ProposeBody, nil); err != nil {
 		s.Log.Warn("running consumers may skip new messages after the loss; restart them", zap.Error(err))
 	}
@@ -138,7 +141,7 @@ func (s *Service) enterPresentQueue(k Key) {
 func (s *Service) endDoubt(term *journal.Term, k Key) {
 	k = k.Clone()
 	applied := func(err error) {
-		if err == nil && !s.Journal.Forked() {
+		if err == nil && !s.Journal.Forked() && !s.inheritsDoubt(k) {
 			s.updateMemory(k, (*position.Memory).DoubtHasEnded)
 		}
 	}

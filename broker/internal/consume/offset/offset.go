@@ -61,6 +61,8 @@ type Deps struct {
 	// FollowsLoss reports whether the master's log may have lost records since its last message. It may be nil, and
 	// otherwise needs Leased.
 	FollowsLoss func() bool
+	// LossIsMarked is called, perhaps many times, once the synced log records such a loss. It may be nil.
+	LossIsMarked func() error
 	// LacksReplica reports whether a replica is out of sync, in a group that loses messages only if an operator accepts
 	// that. It may be nil.
 	LacksReplica func() bool

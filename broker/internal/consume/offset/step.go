@@ -30,6 +30,9 @@ func (s *Service) stepLocked(
 	before := s.readings.served(k)
 	m.Reading = before
 	effects := input(m)
+	if effects.Offset.IsSet && effects.Doubt.IsZero() && !effects.EndDoubt && !formerRanges.Has(s.Tables, k) {
+		effects.Doubt = m.Doubt // An offset would end an inherited doubt.
+	}
 	if m.Reading != before {
 		s.replaceReadingLocked(k, m.Reading)
 	}
@@ -54,6 +57,7 @@ func (s *Service) loadOffsets(k Key) (m position.Machine) {
 		m.Queue = position.Queue{Min: low, End: q.Max(), MinMayFall: err != nil}
 	}
 	m.Offset = position.None
+	m.Doubt = s.inheritedDoubt(k)
 	switch offset, ok := s.Stored(k); {
 	case ok:
 		m.Offset = offset
@@ -73,8 +77,9 @@ func (s *Service) loadMovesLocked(k Key, m *position.Machine) {
 	if target, pending := s.Tables.Reset(k.Group, k.Topic, k.QueueID); pending {
 		m.Target = target
 	}
-	doubt, _ := formerRanges.Get(s.Tables, k)
-	m.Doubt = position.Doubt(doubt)
+	if doubt, isStored := formerRanges.Get(s.Tables, k); isStored {
+		m.Doubt = position.Doubt(doubt)
+	}
 	m.Memory = s.memories[k]
 }
 

@@ -20,6 +20,7 @@ const (
 	Member                     // The positions of one member of a broadcast.
 	DeadLetters                // The dead letters that were resent or dismissed.
 	Ages                       // The ages of the log, for compaction.
+	Loss                       // The log offset of a recent loss.
 )
 
 // lifetime says which deletion removes a note. It decides under which names the note is stored.
@@ -47,4 +48,5 @@ var subjects = [...]struct {
 	Member:      {"member", true, asJSON, withTopicOrGroup},
 	DeadLetters: {"letters", false, asJSON, withTopicOrGroup},
 	Ages:        {"ages", false, asJSON, withStore},
+	Loss:        {"loss", false, asJSON, withStore},
 }

@@ -115,6 +115,9 @@ func Load(c *conf.Broker, fsys vfs.FS, log *zap.Logger) (*Service, *conf.Broker)
 	return s, start
 }
 
+// FollowsRestore reports whether this is the first start after the restore of a backup. It must precede Connect.
+func (s *Service) FollowsRestore() bool { return s.restored }
+
 // Connect puts the rows of the opened store into force. If the store is older than the
 // configuration file, some values of the file become edits; see restoredEdits.
 func (s *Service) Connect(d Deps) error {

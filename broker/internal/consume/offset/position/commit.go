@@ -120,7 +120,7 @@ func (m *Machine) Store(offset int64, seesAllPulls bool) (e Effects) {
 		m.Memory.sentFrom = 0
 	}
 	if m.Doubt.IsOfLoss() && m.Doubt.holds(offset) && offset <= m.Reading.End {
-		e.Doubt = doubtAfter(offset) // The next master will not know that this one has served those messages.
+		e.Doubt = DoubtAfter(offset) // The next master will not know that this one has served those messages.
 	}
 	return e
 }

@@ -20,8 +20,8 @@ type Doubt struct {
 // AnyOffset stands for a range that is not known, so that the group repeats messages and skips none.
 var AnyOffset = Doubt{High: math.MaxInt64}
 
-// doubtAfter returns the doubt of a loss, by which the offsets after one may stem from lost messages.
-func doubtAfter(offset int64) Doubt { return Doubt{Low: offset + 1, High: math.MaxInt64} }
+// DoubtAfter returns the doubt of a loss, by which the offsets after one may stem from lost messages.
+func DoubtAfter(offset int64) Doubt { return Doubt{Low: offset + 1, High: math.MaxInt64} }
 
 // IsZero reports whether there is no doubt.
 func (d Doubt) IsZero() bool { return d == Doubt{} }
@@ -62,7 +62,7 @@ func (m *Machine) Lead(followsLoss bool) (e Effects) {
 	case !followsLoss:
 	case m.Doubt.IsZero():
 		m.Reading.cut(m.Queue.End)
-		e.Doubt = doubtAfter(m.Queue.End)
+		e.Doubt = DoubtAfter(m.Queue.End)
 	default: // A consumer may still be in the deleted topic, or have gone on in the lost part of its successor.
 		m.Reading.cut(m.Queue.End)
 		e.Doubt = AnyOffset
@@ -127,7 +127,7 @@ func (m *Machine) commitInDoubt(c Commit) Effects {
 	}
 	if c.IsOfTool && c.Offset <= m.Queue.End { // The tool has chosen among the present messages.
 		if m.Doubt.IsOfLoss() {
-			return Effects{Doubt: doubtAfter(c.Offset)} // Consumers may still have higher offsets.
+			return Effects{Doubt: DoubtAfter(c.Offset)} // Consumers may still have higher offsets.
 		}
 		return m.Enter()
 	}
@@ -166,6 +166,9 @@ func (m *Machine) Enter() Effects {
 	m.Memory.isInPresentQueue = true
 	return Effects{EndDoubt: true}
 }
+
+// IsInPresentQueue reports whether the group is known to read the present queue, whatever the stored doubt says.
+func (m Memory) IsInPresentQueue() bool { return m.isInPresentQueue }
 
 // DoubtHasEnded records that the log has confirmed the effect EndDoubt. If the log fails instead, the next master finds
 // the doubt, and may send the group back once.

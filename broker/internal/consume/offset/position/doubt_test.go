@@ -20,7 +20,7 @@ func TestTheDoubtOfADeletion(t *testing.T) {
 		"no reader":               {at(None).Delete(), ""},
 		"no message":              {empty.Delete(), ""},
 		"during a reset":          {resetting.Delete(), "doubt any"},
-		"after a loss":            {at(2).doubting(doubtAfter(4)).Delete(), "doubt any"},
+		"after a loss":            {at(2).doubting(DoubtAfter(4)).Delete(), "doubt any"},
 		"after a deletion":        {at(7).doubting(deletedAt3To5).Delete(), "doubt 3 10"},
 		"after a longer topic":    {at(2).doubting(Doubt{Low: 3, High: 20}).Delete(), "doubt 2 20"},
 		"after an unknown range":  {at(7).doubting(AnyOffset).Delete(), "doubt any"},
@@ -36,8 +36,8 @@ func TestANewMaster(t *testing.T) {
 	}{
 		"after a failover":       {Doubt{}, false, "", "0 12 12"},
 		"after a loss":           {Doubt{}, true, "doubt from 11", "0 10 10"},
-		"after an earlier loss":  {doubtAfter(4), false, "", "0 4 4"},
-		"after a second loss":    {doubtAfter(4), true, "", "0 4 4"},
+		"after an earlier loss":  {DoubtAfter(4), false, "", "0 4 4"},
+		"after a second loss":    {DoubtAfter(4), true, "", "0 4 4"},
 		"after a deletion":       {deletedAt3To5, false, "", "0 12 12"},
 		"a deletion with a loss": {deletedAt3To5, true, "doubt any", "0 10 10"},
 	} {
@@ -54,7 +54,7 @@ func TestPullsInDoubt(t *testing.T) {
 		return m.Pull(Pull{From: found, Offset: offset, Commit: None}, LastReset{})
 	}
 	deleted := func() *Machine { return at(None).doubting(deletedAt3To5) }
-	lost := func(offset int64) *Machine { return at(offset).doubting(doubtAfter(4)) }
+	lost := func(offset int64) *Machine { return at(offset).doubting(DoubtAfter(4)) }
 	entered := deleted()
 	entered.Enter()
 	table{
@@ -79,7 +79,7 @@ func TestPullsInDoubt(t *testing.T) {
 
 func TestCommitsInDoubt(t *testing.T) {
 	deleted := func(c Commit) Effects { return at(None).doubting(deletedAt3To5).Commit(c, LastReset{}) }
-	lost := func(c Commit) Effects { return at(2).doubting(doubtAfter(4)).served(2, 6).Commit(c, LastReset{}) }
+	lost := func(c Commit) Effects { return at(2).doubting(DoubtAfter(4)).served(2, 6).Commit(c, LastReset{}) }
 	by := func(from Sender, offset int64) Commit { return Commit{From: from, Offset: offset} }
 	byTool := func(offset int64) Commit { return Commit{From: tool, Offset: offset, IsOfTool: true} }
 	started := at(1).doubting(deletedAt3To5)
@@ -100,9 +100,9 @@ func TestCommitsInDoubt(t *testing.T) {
 		"a tool after a loss":     {lost(byTool(10)), "doubt from 11"},
 		"a tool beyond the queue": {lost(byTool(11)), ""},
 
-		"stored below it":  {at(2).doubting(doubtAfter(4)).served(2, 6).Store(4, false), "offset 4"},
-		"stored, served":   {at(2).doubting(doubtAfter(4)).served(2, 5).Store(5, false), "offset 5, doubt from 6"},
-		"stored, unserved": {at(2).doubting(doubtAfter(4)).served(2, 6).Store(7, false), "offset 7"},
+		"stored below it":  {at(2).doubting(DoubtAfter(4)).served(2, 6).Store(4, false), "offset 4"},
+		"stored, served":   {at(2).doubting(DoubtAfter(4)).served(2, 5).Store(5, false), "offset 5, doubt from 6"},
+		"stored, unserved": {at(2).doubting(DoubtAfter(4)).served(2, 6).Store(7, false), "offset 7"},
 		"stored, deleted":  {at(2).doubting(deletedAt3To5).served(2, 6).Store(4, false), "offset 4"},
 	}.check(t)
 }

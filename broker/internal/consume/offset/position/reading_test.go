@@ -63,8 +63,8 @@ func TestReportOfAFollower(t *testing.T) {
 		"beyond the queue":      {at(0), 2, 11, "ignore"},
 		"backwards":             {at(0), 5, 2, "ignore"},
 		"negative":              {at(0), -1, 2, "ignore"},
-		"of surviving messages": {at(0).doubting(doubtAfter(4)), 0, 4, "0 4 4"},
-		"of the lost log":       {at(0).doubting(doubtAfter(4)), 0, 5, "ignore"},
+		"of surviving messages": {at(0).doubting(DoubtAfter(4)), 0, 4, "0 4 4"},
+		"of the lost log":       {at(0).doubting(DoubtAfter(4)), 0, 5, "ignore"},
 		"from before a reset":   {resetting, 2, 5, "ignore"},
 	} {
 		got := describe(c.m.Report(c.first, c.end, Optional{}))
