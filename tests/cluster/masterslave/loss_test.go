@@ -47,14 +47,16 @@ func afterALoss(t *testing.T, hasOffset bool) *node {
 }
 
 func TestRunningConsumerSkipsNothingAfterASingleBrokerHasLostPower(t *testing.T) {
-	for _, hasOffset := range []bool{true, false} {
-		simnet.InVirtualTime(t, func(t *testing.T) {
-			n := afterALoss(t, hasOffset)
-			time.Sleep(time.Minute) // The store is no longer torn by then, so the restart depends on the log.
-			n.stop()
-			n.start(nil)
-			check.Equal(t, "what the consumer gets", n.readFrom(3), "[a b c]")
-			check.Equal(t, "what it gets when it seeks", n.readFrom(3), "[c]")
+	for name, hasOffset := range map[string]bool{"with an offset": true, "without one": false} {
+		t.Run(name, func(t *testing.T) {
+			simnet.InVirtualTime(t, func(t *testing.T) {
+				n := afterALoss(t, hasOffset)
+				time.Sleep(time.Minute) // The store is no longer torn by then, so the restart depends on the log.
+				n.stop()
+				n.start(nil)
+				check.Equal(t, "what the consumer gets", n.readFrom(3), "[a b c]")
+				check.Equal(t, "what it gets when it seeks", n.readFrom(3), "[c]")
+			})
 		})
 	}
 }

@@ -33,6 +33,7 @@ func TestSubjectsKeepTheirReleasedBytesAndLifetimes(t *testing.T) {
 		Member:      {"T", "G", "member3", object, false, false},
 		DeadLetters: {"T", "G", "letters", object, false, false},
 		Ages:        {state.Topic, "(compaction)", "ages", object, true, true},
+		Loss:        {state.Topic, "(compaction)", "loss", object, true, true},
 	}
 	var all []state.Change
 	for _, r := range released {
