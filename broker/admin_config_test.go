@@ -33,7 +33,7 @@ func TestConfig(t *testing.T) {
 	b := startBroker(t, map[string]string{"tls.server.keyPassword": "hush"})
 	text := b.configText()
 	for k, want := range map[string]string{"brokerName": "b", "brokerClusterName": "DefaultCluster", "brokerRole": "ASYNC_MASTER", "maxMessageSize": "1048576",
-		"flushDiskType": "SYNC_FLUSH", "messageDelayLevel": "1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h", "tls.server.keyPassword": conf.Mask} {
+		"flushDiskType": "ASYNC_FLUSH", "messageDelayLevel": "1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h", "tls.server.keyPassword": conf.Mask} {
 		if text[k] != want {
 			t.Errorf("%s=%s, want %s", k, text[k], want)
 		}
@@ -102,7 +102,7 @@ func TestUpdateConfigEditsTheFile(t *testing.T) {
 
 func TestUpdateConfigTakesEffect(t *testing.T) {
 	t.Parallel()
-	b := startBroker(t, map[string]string{"flushDiskType": "ASYNC_FLUSH"})
+	b := startBroker(t, nil)
 	send := &header.SendMessageRequestV2{Topic: "T", DefaultTopic: rocketmq.AutoCreateTopic, DefaultTopicQueueNums: 1}
 	region := func() string {
 		var resp header.SendMessageResponse

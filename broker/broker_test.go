@@ -85,8 +85,10 @@ func newTestBroker(t testing.TB, clk clock.Clock, keys map[string]string) *testB
 		// In real time, a controller cannot tell a master that gets no processor from one that hangs.
 		all["controllerHeartBeatTimeoutMills"] = "5000"
 	}
-	if _, isManual := clk.(*clock.Manual); isManual {
-		all["flushDiskType"] = "ASYNC_FLUSH" // A step of that clock would time out whatever waits for a sync.
+	// Tests of a single broker look at once for records that no request has waited for. And a step of a manual
+	// clock would time out whatever waits for a sync.
+	if _, isManual := clk.(*clock.Manual); isManual || keys["enableControllerMode"] == "" {
+		all["flushDiskType"] = "ASYNC_FLUSH"
 	}
 	maps.Copy(all, keys)
 	if network != nil { // The keys may be those of another broker.

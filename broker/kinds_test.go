@@ -122,6 +122,8 @@ var kindSamples = map[string]kindSample{
 		b.client.ok(code.UpdateAndCreateTopic, keptTopic("T"), nil)
 		b.fill(0, "m")
 	}},
+	// It has no messages of its own, and pins none.
+	"owed messages": {want: kindAnswers{lag: 1, owed: adminext.DebtLag}, send: func(b popBroker) { b.fill(0, "m") }},
 	// It has no messages of its own. TestRetireNamesColdHistory has objects.
 	"cold history": {want: kindAnswers{lag: 1, owed: adminext.DebtLag}, send: func(b popBroker) { b.fill(0, "m") }},
 }

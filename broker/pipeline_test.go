@@ -27,7 +27,7 @@ func TestAProducerThatIsFarAheadIsSlowedAndNotRefused(t *testing.T) {
 
 func floodWithOnewaySends(t *testing.T, capacity string) {
 	const messages, oneway = 20_000, 2
-	b := startBroker(t, map[string]string{"sendThreadPoolQueueCapacity": capacity})
+	b := startBroker(t, map[string]string{"sendThreadPoolQueueCapacity": capacity, "flushDiskType": "SYNC_FLUSH"})
 	b.client.send("T", 0, "0")
 	var stream []byte
 	for i := 1; i < messages; i++ {
@@ -69,7 +69,8 @@ func TestABurstAboveTheCapacityWaitsForAWorker(t *testing.T) {
 
 // stalledBroker returns a broker with two messages, whose worker takes a second to write the last.
 func stalledBroker(t *testing.T, capacity string) *testBroker {
-	b := newTestBroker(t, clock.Real{}, map[string]string{"sendThreadPoolQueueCapacity": capacity})
+	keys := map[string]string{"sendThreadPoolQueueCapacity": capacity, "flushDiskType": "SYNC_FLUSH"}
+	b := newTestBroker(t, clock.Real{}, keys)
 	mem := vfs.NewMem(clock.Real{})
 	b.disk = mem
 	b.start()

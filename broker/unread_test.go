@@ -30,6 +30,7 @@ func keptTopic(topic string, more ...string) *header.CreateTopicRequest {
 func startKeeping(t *testing.T) (*smallBroker, popBroker) {
 	b := startSmallBroker(t, clock.Real{}, 30, map[string]string{
 		"messageIndexEnable": "true", "maxHashSlotNum": "100", "maxIndexNum": "1000", "messageDelayLevel": "1s 1s 1s",
+		"cleanFileForciblyEnable": "true", // Only the attribute keeps a message then.
 	})
 	b.client.ok(code.UpdateAndCreateTopic, keptTopic("T"), nil)
 	return b, popBroker{testBroker: b.testBroker}

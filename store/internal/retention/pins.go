@@ -2,6 +2,7 @@ package retention
 
 import (
 	"errors"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -98,7 +99,7 @@ func (c *Cleaner) postRoom(d Decision, r *Policy, deleted bool) {
 	// One forced pass can free nothing because the disk has only just filled, or a pin has only
 	// just been lifted. Retention counts as unable to make room when the next pass frees nothing
 	// either.
-	freedNothing := d.Force && !deleted && room.Below == 0
+	freedNothing := !c.awaitsGrant(d, r, deleted) && d.Force && !deleted && room.Below == 0
 	stuck := c.freedNothing.Swap(freedNothing) && freedNothing
 	// The end is read before the disk is measured, so that records which arrive in between count
 	// against the room.
@@ -132,4 +133,19 @@ func (c *Cleaner) short(d Decision, r *Policy, disk pins.Disk) int64 {
 		return 0
 	}
 	return c.Log.Min() + min(excess, max(disk.Segments-1, 1))*disk.SegmentSize
+}
+
+// grantTime is how long a master may take to grant a segment. After that, the segment counts as owed.
+const grantTime = 5 * time.Second
+
+// awaitsGrant reports whether retention is about to make room, as soon as the master has answered.
+func (c *Cleaner) awaitsGrant(d Decision, r *Policy, deleted bool) bool {
+	if deleted || !d.Force || !c.SparesOwed(r) || c.Pins.Spare.Load() > c.Log.Min() {
+		c.grantAwaited.Store(nil)
+		return false
+	}
+	now := c.Clock.Now()
+	c.grantAwaited.CompareAndSwap(nil, &now)
+	since := c.grantAwaited.Load()
+	return since == nil || now.Sub(*since) < grantTime
 }

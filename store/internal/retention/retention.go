@@ -69,6 +69,8 @@ type Cleaner struct {
 	lackingTimes atomic.Pointer[map[int64]int64]
 	// freedNothing is set if the last pass was forced, deleted nothing and waited for no pin.
 	freedNothing atomic.Bool
+	// grantAwaited is when a forced pass first found the oldest segment without a grant, or nil.
+	grantAwaited atomic.Pointer[time.Time]
 }
 
 // Open fills the reserve, measures the disks and posts their room. It deletes nothing.
