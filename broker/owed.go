@@ -24,14 +24,16 @@ func (b *Broker) keep() time.Duration { return retentionOf(b.retentionInForce())
 
 // backlogs lists the messages whose loss would raise an alert.
 func (b *Broker) backlogs() (list []owed.Backlog) {
-	survey, keepMs := b.inspector.Surveys.Exact(nil), b.keep().Milliseconds()
+	survey := b.inspector.Surveys.Exact(nil)
+	keepMs := b.keep().Milliseconds()
 	for _, group := range survey.Groups {
 		config := b.meta.Group(group)
 		if config == nil || rocketmq.IsSystemGroup(group) {
 			continue
 		}
 		facts := b.backlog.Facts(config, survey.Of(group), nil)
-		facts.NowMs, facts.Letters = clock.ExpiryMs(b.clk), b.deadLetters.Expiring(group)
+		facts.NowMs = clock.ExpiryMs(b.clk)
+		facts.Letters = b.deadLetters.Expiring(group)
 		verdict.EachOwed(facts, keepMs, func(p *kind.Position, from int64) {
 			if stays, inPlace := b.meta.StaysWhileOwed(p.Queue.Topic); stays {
 				list = append(list, owed.Backlog{Queue: p.Queue, From: from, Group: group, InPlace: inPlace})

@@ -18,7 +18,8 @@ func TestUpdate(t *testing.T) {
 	}{
 		{name: "nothing"},
 		{name: "hot", text: "brokerPermission=4\n", changed: []string{"brokerPermission"}},
-		{name: "several, in the order of declaration", text: "fileReservedTime=24\nflushDiskType=async_flush\nnamesrvAddr=a:1;b:2",
+		{name: "several, in the order of declaration",
+			text:    "fileReservedTime=24\nflushDiskType=async_flush\nnamesrvAddr=a:1;b:2",
 			changed: []string{"namesrvAddr", "flushDiskType", "fileReservedTime"}},
 		{name: "the same value", text: "fileReservedTime=72"},
 		{name: "twice", text: "fileReservedTime=24\nfileReservedTime=72"},

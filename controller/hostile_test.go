@@ -54,6 +54,7 @@ func TestHostileRequests(t *testing.T) {
 		1014, 1018, code.SendMessage, -1,
 	}
 	reads := []code.Request{code.ControllerAlterSyncStateSet, code.ControllerGetSyncStateData, code.UpdateControllerConfig}
+	stranger := (&Report{From: "n9"}).encodeCompact()
 	for _, rc := range codes {
 		for i, h := range headers {
 			for k, data := range bodies {
@@ -99,14 +100,15 @@ func testStrangersAreRefused(t *testing.T) {
 		"length beyond the end":      (&envelope{whatRaft, cluster, member, self, []byte{0xff, 0xff, 0xff, 0xff}}).append(nil),
 		"no message":                 (&envelope{whatRaft, cluster, member, self, raftBody("\xff\xff\xff")}).append(nil),
 		"a word of raft to itself":   (&envelope{whatRaft, cluster, member, self, raftBody(msgHup)}).append(nil),
-		"report of no member":        (&envelope{whatReport, cluster, 7, self, (&Report{From: "n9"}).encodeCompact()}).append(nil),
-		"report in another's name":   (&envelope{whatReport, cluster, member, self, (&Report{From: "n9"}).encodeCompact()}).append(nil),
+		"report of no member":        (&envelope{whatReport, cluster, 7, self, stranger}).append(nil),
+		"report in another's name":   (&envelope{whatReport, cluster, member, self, stranger}).append(nil),
 		"report that is none":        (&envelope{whatReport, cluster, member, self, []byte(`[`)}).append(nil),
 		"hello meant for another":    (&envelope{whatHello, 0, member, self + 1, nil}).append(nil),
 		"larger than a head, no sum": bytes.Repeat([]byte("CSQR\x01"), 100),
 	}
 	for name, data := range cases {
-		if r := lead.call(quorumCode, lead.node.info(), data); code.Response(r.Code) != code.NoPermission || len(r.Remark) == 0 {
+		r := lead.call(quorumCode, lead.node.info(), data)
+		if code.Response(r.Code) != code.NoPermission || len(r.Remark) == 0 {
 			t.Errorf("%s: %v", name, r.Err())
 		}
 	}

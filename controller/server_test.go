@@ -121,7 +121,8 @@ func TestOldCopyIsNotTrusted(t *testing.T) {
 	}{{"0", "100", true}, {"0", "101", true}, {"0", "99", false}, {"1", "99", true}, {"-1", "100", true}, {"-1", "101", false}} {
 		all := quorum(t, 1, nil)
 		lead := leaderOf(t, all)
-		master, slave := pair(t, all, map[string]string{fieldInherits: "true", fieldLevel: "8", fieldIncarnation: "4294967303"})
+		master, slave := pair(t, all,
+			map[string]string{fieldInherits: "true", fieldLevel: "8", fieldIncarnation: "4294967303"})
 		r := slave.call(lead, code.ControllerRegisterBroker, plus{&header.RegisterBrokerToControllerRequest{ClusterName: slave.cluster, BrokerName: slave.name, BrokerID: slave.id, BrokerAddress: slave.addr},
 			map[string]string{
 				fieldLevel: "8", fieldIncarnation: "8589934600", fieldEpoch: c.epoch, fieldMaxOffset: c.offset,
@@ -143,7 +144,8 @@ func TestSilentMasterIsReplaced(t *testing.T) {
 
 func testSilentMasterIsReplaced(t *testing.T) {
 	all := quorum(t, 1, nil)
-	master, slave := pair(t, all, map[string]string{fieldInherits: "true", fieldLevel: "8", fieldIncarnation: "4294967303"})
+	master, slave := pair(t, all,
+		map[string]string{fieldInherits: "true", fieldLevel: "8", fieldIncarnation: "4294967303"})
 	master.fallSilent(all...)
 	check.Eventually(t, "the slave is master", func() bool {
 		slave.beat(all...)
@@ -269,7 +271,8 @@ func TestRestartedControllerDeposesNobody(t *testing.T) {
 func TestInheritedSet(t *testing.T) {
 	t.Parallel()
 	all := quorum(t, 1, nil)
-	master, slave := pair(t, all, map[string]string{fieldInherits: "true", fieldLevel: "8", fieldIncarnation: "4294967303", fieldMinInSync: "2"})
+	master, slave := pair(t, all,
+		map[string]string{fieldInherits: "true", fieldLevel: "8", fieldIncarnation: "4294967303", fieldMinInSync: "2"})
 	if g := all[0].groupOf(testGroup); !g.Replicas[1].Inherits || g.Replicas[1].MinInSync != 2 {
 		t.Errorf("known is %+v", g.Replicas)
 	}

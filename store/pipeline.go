@@ -31,7 +31,8 @@ func (p Pipeline) Advance(maxWaiting int) {
 // awaitSync returns when the log is synced, or fewer appends wait. It does not wait for a disk that hangs.
 func (p Pipeline) awaitSync(maxWaiting int) {
 	s := p.store
-	end, began := s.Log.Appended(), time.Now()
+	end := s.Log.Appended()
+	began := time.Now()
 	s.Log.WantFlush()
 	for s.Log.Flushed() < end && s.Waiting() > maxWaiting {
 		if s.Stalled() || s.tracked.Dead() != nil || time.Since(began) > stall {

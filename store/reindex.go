@@ -84,7 +84,8 @@ func (r *reindexer) verify(ctx context.Context) bool {
 	return s.Index.VerifyFrom(s.Log.Min(), from, func(phy int64, bytes int) bool {
 		mark(phy)
 		rate := s.derivedScrubRate()
-		return rate > 0 && s.Index.Dropped() == 0 && clock.Sleep(ctx, s.clk, time.Duration(bytes)*time.Second/time.Duration(rate))
+		return rate > 0 && s.Index.Dropped() == 0 &&
+			clock.Sleep(ctx, s.clk, time.Duration(bytes)*time.Second/time.Duration(rate))
 	})
 }
 

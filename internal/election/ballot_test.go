@@ -69,7 +69,9 @@ func TestDecideUnderADiskMajority(t *testing.T) {
 }
 
 func TestDisksOfARule(t *testing.T) {
-	for _, c := range []struct{ size, copies, disks int }{{1, 0, 1}, {2, 0, 2}, {3, 0, 2}, {4, 0, 3}, {5, 2, 2}, {5, 4, 3}} {
+	for _, c := range []struct{ size, copies, disks int }{
+		{1, 0, 1}, {2, 0, 2}, {3, 0, 2}, {4, 0, 3}, {5, 2, 2}, {5, 4, 3},
+	} {
 		r := Rule{Copies: int32(c.copies), DiskMajority: true}
 		if r.Disks(c.size) != c.disks || r.Unsynced(c.size) != c.size-c.disks {
 			t.Errorf("%+v: %d disks, %d unsynced", c, r.Disks(c.size), r.Unsynced(c.size))

@@ -30,7 +30,8 @@ const closing = int64(1) << 62
 
 // newSegment returns a segment that is not mapped.
 func (l *Log) newSegment(file vfs.File, path string, base int64) *segment {
-	s := &segment{base: base, end: base + l.cfg.SegmentSize, path: path, file: file, inPlace: vfs.OverwritesInPlace(file)}
+	s := &segment{base: base, end: base + l.cfg.SegmentSize, path: path, file: file}
+	s.inPlace = vfs.OverwritesInPlace(file)
 	s.windows = make([]window, (l.cfg.SegmentSize-1)/windowSize+1)
 	s.pins.Store(closing)
 	return s

@@ -35,7 +35,8 @@ func BatchLength(topic string, list []Outgoing) int {
 	bytes := 0
 	for i := range list {
 		size, ok := list[i].batchedSize()
-		if bytes += size; !ok || bytes > maxBatchBytes || list[i].SysFlag != list[0].SysFlag {
+		bytes += size
+		if !ok || bytes > maxBatchBytes || list[i].SysFlag != list[0].SysFlag {
 			return max(i, 1)
 		}
 	}
@@ -82,7 +83,9 @@ func (c *Client) DeliverAll(ctx context.Context, q *Queue, list []Outgoing, wait
 		if err == nil && result.Status != sendStatuses[code.Success] {
 			err = fmt.Errorf("the broker did not confirm the message: the send ended with %s", result.Status)
 		}
-		inDoubt = inDoubt || err != nil && mayHaveStored(err)
+		if err != nil && mayHaveStored(err) {
+			inDoubt = true
+		}
 		if IsOverQuota(err) && !waitsForQuota && !inDoubt {
 			overQuota = err
 			return nil

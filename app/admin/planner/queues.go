@@ -115,7 +115,8 @@ func (p *planning) checkOrderList() {
 	for group, n := range queues {
 		if !changes && n > old[group] && n > listed[group] {
 			p.refuse(OutdatesList,
-				say("its fixed list lacks the new queues; change orderList too, or use mqadmin updateTopic --keep"), field)
+				say("its fixed list lacks the new queues; change orderList too, or use mqadmin updateTopic --keep"),
+				field)
 		}
 	}
 }

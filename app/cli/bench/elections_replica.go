@@ -230,7 +230,8 @@ func (r *simReplica) askRole(ctx context.Context) error {
 		return r.report(ctx, h.MasterEpoch.V)
 	}
 	text, _ := reply.Ext(election.FieldMembership)
-	if r.known, err = election.Decode[election.Membership](text); err != nil {
+	r.known, err = election.Decode[election.Membership](text)
+	if err != nil {
 		return fmt.Errorf("read the membership: %w", err)
 	}
 	return r.assume(ctx, simRole{h.MasterBrokerID.V, h.MasterEpoch.V})

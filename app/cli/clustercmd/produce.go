@@ -156,7 +156,8 @@ func (p *producer) sendInput(ctx context.Context) *stop {
 		}
 		for _, in := range lines {
 			q, m, err := p.readLine(ctx, number, in)
-			if err != nil || m != nil && !p.window.takes(q, m) {
+			isLeftOver := err == nil && m != nil && !p.window.takes(q, m)
+			if err != nil || isLeftOver {
 				if end := p.flush(ctx); end != nil {
 					return end
 				}

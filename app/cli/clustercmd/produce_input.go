@@ -32,7 +32,8 @@ func readAhead(ctx context.Context, in io.Reader) <-chan []inputLine {
 	go func() {
 		var list []inputLine
 		for size := 0; ; {
-			from, to := lines, arrived
+			from := lines
+			to := arrived
 			if len(list) == 0 {
 				to = nil
 			} else if len(list) == maxWindowLines || size >= maxWindowBytes {
@@ -43,7 +44,8 @@ func readAhead(ctx context.Context, in io.Reader) <-chan []inputLine {
 				list = append(list, line)
 				size += len(line.text)
 			case to <- list:
-				list, size = nil, 0
+				list = nil
+				size = 0
 			case <-ctx.Done():
 				return
 			}

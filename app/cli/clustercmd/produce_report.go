@@ -77,7 +77,10 @@ type stop struct {
 // stopOf returns the first failure in a window that was sent, or nil.
 func stopOf(shares []*share) (first *stop) {
 	for _, s := range shares {
-		if s.err != nil && (first == nil || s.lines[s.stored] < first.line) {
+		if s.err == nil {
+			continue
+		}
+		if first == nil || s.lines[s.stored] < first.line {
 			first = &stop{line: s.lines[s.stored], cause: s.err}
 		}
 	}
@@ -95,7 +98,9 @@ func stopOf(shares []*share) (first *stop) {
 // report returns the error of the run, which says how to send the rest. sent counts all stored
 // messages, and skipped has the lines that the run was told to leave out.
 func (s *stop) report(sent int, skipped lineSet) error {
-	doubt, later, skip := "", "none after it", ""
+	doubt := ""
+	later := "none after it"
+	skip := ""
 	if len(s.doubtful) == 1 && s.doubtful.has(s.line) {
 		doubt = "; this message may or may not have been stored"
 	} else if len(s.doubtful) > 0 {

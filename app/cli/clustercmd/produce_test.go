@@ -161,7 +161,8 @@ func TestRefusedLineIsNamedWithAllThatAreStored(t *testing.T) {
 				input := strings.Join(lines, "")
 				exit, _, stderr := p.run("produce T -json", input)
 				report := regexp.MustCompile(`line 100: .*\(sent 99 messages before it, and ` +
-					`(?:none after it|after it only the lines (\S+))\).*, and (.*) leaves it out`).FindStringSubmatch(stderr)
+					`(?:none after it|after it only the lines (\S+))\).*, and (.*) leaves it out`).
+					FindStringSubmatch(stderr)
 				if exit != 1 || report == nil || strings.Contains(stderr, "may or may not") {
 					t.Fatalf("exit code %d: %s", exit, stderr)
 				}

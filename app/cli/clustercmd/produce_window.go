@@ -81,7 +81,8 @@ func (w *window) add(q *adminclient.Queue, m *adminclient.Outgoing, line uint) {
 // stop the others, so all lines before the first failed one are stored.
 func (w *window) send(ctx context.Context) []*share {
 	shares := w.shares
-	w.shares, w.rerouted = nil, nil
+	w.shares = nil
+	w.rerouted = nil
 	if !w.throttled {
 		var senders sync.WaitGroup
 		busy := make(chan struct{}, maxBusyQueues)
@@ -126,7 +127,8 @@ func (s *share) send(ctx context.Context, client *adminclient.Client, isAlone bo
 		case err == nil:
 			s.stored += len(batch)
 		case inDoubt:
-			s.doubtful, s.err = len(batch), err
+			s.doubtful = len(batch)
+			s.err = err
 		case adminclient.IsOverQuota(err) && !isAlone:
 			return
 		case len(batch) > 1: // A shorter batch may fit, and a single message shows which line is at fault.

@@ -231,8 +231,9 @@ func TestDoubtfulSettingsAreRefused(t *testing.T) {
 		"addedHosts=mq-a;mq-d": `"mq-d" is not one of hosts`, "namesrvAddr=old:9876": "derives this setting from hosts",
 		"broker.brokerIP1=mq-a": "derives this setting from host,", "enableControllerMode=false": "derives",
 		"brokerIP2=10.1.0.2": "",
-		"brokerIP1=mq-b":     "", "namesrvAddr=mq-c:9876;mq-b:9876;mq-a:9876": "", "storePathRootDir=${user.home}/s": "",
-		"fileReservedTime=7d": "", `console.label=\u00231`: "", "host=mq-b": "",
+		"brokerIP1=mq-b":     "", "namesrvAddr=mq-c:9876;mq-b:9876;mq-a:9876": "",
+		"storePathRootDir=${user.home}/s": "",
+		"fileReservedTime=7d":             "", `console.label=\u00231`: "", "host=mq-b": "",
 	} {
 		_, err := Parse("castor.conf", "/etc/castor", []byte(three+line), t.TempDir())
 		got := fmt.Sprint(err)

@@ -144,7 +144,8 @@ func (s *Service) draftBatch(
 		// Users of gRPC and of tools do not choose between batches and single sends, so both must
 		// look alike. A tool's batch of one is a copy, which is stored as it is.
 		isOfTool := req.ProducerGroup == rocketmq.ToolsProducer && n > 1 && len(props.text) > 0
-		if (props.proxied || isOfTool) && props.text[len(props.text)-1] == message.PropSeparator {
+		getsBrokerProps := props.proxied || isOfTool
+		if getsBrokerProps && props.text[len(props.text)-1] == message.PropSeparator {
 			d.MoreProperties = s.brokerProps(s.deps.Config())
 			rocketmq.MakeRoom(d)
 		}

@@ -214,7 +214,7 @@ func TestSendCreatesItsTopic(t *testing.T) {
 			r.DefaultTopic, r.DefaultQueues, r.UnitMode = "TBW102", 3, c.unitMode
 		})
 		f.call.MayBlock = false
-		check.Equal(t, "error without MayBlock", f.refuse(req), brokerapi.ErrWouldBlock)
+		check.Equal(t, "error without MayBlock", f.refuse(req), brokerapi.ErrWouldCreate)
 		f.call.MayBlock = true
 		f.send(req)
 		prints(t, c.want, f.Meta.Topic(c.topic).WriteQueueNums, f.Meta.Topic(c.topic).TopicSysFlag)

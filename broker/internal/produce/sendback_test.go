@@ -173,8 +173,8 @@ func TestSendBackNeedsPermissionAndMayHaveToBlock(t *testing.T) {
 	phy, _ := f.consumed(0, "")
 	req := backRequest{Group: "G", Offset: phy}
 	f.call.MayBlock = false
-	check.Equal(t, "without a retry topic", f.refuseBack(req), brokerapi.ErrWouldBlock)
-	check.Equal(t, "without a group", f.refuseBack(backRequest{Group: "New", Offset: phy}), brokerapi.ErrWouldBlock)
+	check.Equal(t, "without a retry topic", f.refuseBack(req), brokerapi.ErrWouldCreate)
+	check.Equal(t, "without a group", f.refuseBack(backRequest{Group: "New", Offset: phy}), brokerapi.ErrWouldCreate)
 	check.Equal(t, "outside memory", f.refuseBack(backRequest{Group: "G", Offset: -1}), brokerapi.ErrColdRead)
 	f.call.MayBlock = true
 	refused(t, f.refuseBack(backRequest{Group: "G", Offset: -1}), code.SystemError, "look message by offset failed")
@@ -253,7 +253,7 @@ func TestDirectRetryEndsInTheDeadLetterTopic(t *testing.T) {
 	f.call.MayBlock = false
 	for topic, want := range map[string]string{"%RETRY%G": "create the dead letter topic: ", "%RETRY%New": ""} {
 		f.PutTopic(topic, 1)
-		prints(t, want+brokerapi.ErrWouldBlock.Error(), f.refuse(single("", to(topic, 0), attempt(99))))
+		prints(t, want+brokerapi.ErrWouldCreate.Error(), f.refuse(single("", to(topic, 0), attempt(99))))
 	}
 }
 

@@ -52,7 +52,8 @@ func (x *SendHandlers) chargeSend(
 	if batch {
 		c.messages, _ = message.Batch(r.Body).Count() // The producer refuses a malformed batch.
 	}
-	isRepeatedOneway := r.IsOneway() && (r.In(x.Lanes.Admin) || r.In(x.Lanes.Change))
+	isOnWorker := r.In(x.Lanes.Admin) || r.In(x.Lanes.Change)
+	isRepeatedOneway := r.IsOneway() && isOnWorker
 	if r.In(x.Lanes.Deferred) || isRepeatedOneway { // It has been charged, and has waited.
 		return 0, false, nil
 	}

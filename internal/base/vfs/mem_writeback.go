@@ -54,7 +54,8 @@ func (f *memFile) DontNeed(off, n int64) {
 	defer f.disk.mu.Unlock()
 	for i, failed := range f.ino.failed {
 		at := i * memBlock
-		isInRange := at >= off && (n == 0 || at+memBlock <= off+n)
+		endsInRange := n == 0 || at+memBlock <= off+n
+		isInRange := at >= off && endsInRange
 		if _, isDirty := f.ino.before[i]; isDirty || !isInRange || f.closed {
 			continue
 		}

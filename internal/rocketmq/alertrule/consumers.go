@@ -219,7 +219,8 @@ var consumers = []Rule{
 		Summary:  "Unread messages of {{ $labels.consumer_group }} in {{ $labels.topic }} are filling the disk.",
 		Format:   "The backlog of %s in %s is the largest, and backlogs take %s of the room for them.",
 		Args:     []Arg{Detail, PercentRoundedDown},
-		Meaning:  "Unread messages take half of a disk, so [sends will be refused](disks.md#a-backlog-that-fills-the-disk).",
+		Meaning: "Unread messages take half of a disk, so " +
+			"[sends will be refused](disks.md#a-backlog-that-fills-the-disk).",
 		Remedy: "Start or add consumers, or enlarge the disk. To give the messages up, run " +
 			"`castor consumer reset GROUP -topic TOPIC -to latest`.",
 		LastResort: giveUp,

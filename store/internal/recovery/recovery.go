@@ -243,7 +243,9 @@ func (r *Recovery) markOpen(plan recoveryPlan, importing bool) error {
 	if plan.powerLoss && c.Lazy { // Records were acknowledged before they were synced.
 		c.Torn = true
 	}
-	c.LostPower = c.LostPower || plan.powerLoss && !r.HandedOver && c.Grouped
+	if plan.powerLoss && !r.HandedOver && c.Grouped {
+		c.LostPower = true
+	}
 	// What was not synced before a power loss may have holes. If the mark of an earlier one begins
 	// lower, it stays, because those records have still not been compared with the master's.
 	alreadyDubious := c.Dubious && c.Sound <= plan.synced

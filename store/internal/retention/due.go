@@ -25,7 +25,7 @@ func (c *Cleaner) dueBelow(d Decision, r *Policy) int64 {
 		due = min(due, c.Held())
 	}
 	nothingIsDue := due <= segs[0].Base
-	if nothingIsDue && d.Force && len(segs) > 1 && (!c.SparesOwed(r) || segs[1].Base <= c.Pins.Spare.Load()) {
+	if nothingIsDue && d.Force && len(segs) > 1 && c.isSpare(r, segs[1].Base) {
 		return segs[1].Base // Lack of space makes the oldest segment due, despite its age and Held.
 	}
 	return due
@@ -35,6 +35,11 @@ func (c *Cleaner) dueBelow(d Decision, r *Policy) int64 {
 // segments are copies, and a Java master grants nothing.
 func (c *Cleaner) SparesOwed(r *Policy) bool {
 	return r.OnlySpare && !c.Cold.Catalog().Active && !c.Pins.FollowsJava.Load()
+}
+
+// isSpare reports whether a lack of space may delete the log below an offset.
+func (c *Cleaner) isSpare(r *Policy, below int64) bool {
+	return !c.SparesOwed(r) || below <= c.Pins.Spare.Load()
 }
 
 // groupExpired returns the offset of expiry that the master has logged. grouped is false if this

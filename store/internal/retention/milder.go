@@ -28,7 +28,7 @@ func (c *Cleaner) InForce() (*Policy, pins.Grace) {
 		return p, pins.Grace{}
 	}
 	full := milder.CleanForced
-	if !milder.Force || milder.OnlySpare && !p.OnlySpare {
+	if p.forcesMore(&milder) {
 		full = max(full, p.WarningLevel)
 	}
 	if max(c.DiskUsed()) > full { // The disk is full by the former values. It gets just enough room.
@@ -36,6 +36,12 @@ func (c *Cleaner) InForce() (*Policy, pins.Grace) {
 		milder.Batch = 1
 	}
 	return &milder, pins.Grace{Below: below, Until: time.UnixMilli(untilMs)}
+}
+
+// forcesMore reports whether a milder policy keeps, on any disk, what a lack of space may delete under r.
+func (r *Policy) forcesMore(milder *Policy) bool {
+	stopsSparing := milder.OnlySpare && !r.OnlySpare
+	return !milder.Force || stopsSparing
 }
 
 // inForceFor is InForce for a pass. The log below wanted has no grace, so it goes in whole batches.
@@ -67,7 +73,7 @@ func (c *Cleaner) DeletesBelow(p, milder *Policy, atMs int64) (below int64) {
 			below = start + int64(aged)*size
 		}
 	}
-	isSooner := !milder.Force || milder.OnlySpare && !p.OnlySpare || p.CleanForced < milder.CleanForced
+	isSooner := p.forcesMore(milder) || p.CleanForced < milder.CleanForced
 	if !p.Force || !isSooner {
 		return below
 	}

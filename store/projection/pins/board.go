@@ -183,7 +183,8 @@ func (b *Board) PostFollower(id int64, room Room, member bool, needed int) {
 
 // noteShort wakes the master if a replica needs more than it has been granted, and has not said so before.
 func (b *Board) noteShort(last, next Room) {
-	if next.Short > b.Spare.Load() && (next.Short != last.Short || next.Start != last.Start) {
+	isNews := next.Short != last.Short || next.Start != last.Start
+	if next.Short > b.Spare.Load() && isNews {
 		b.Shortage.Send()
 	}
 }

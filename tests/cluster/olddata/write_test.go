@@ -143,7 +143,8 @@ func (w *writer) forceRaftSnapshot() {
 	for range senders {
 		all.Go(func() {
 			for range entries / senders {
-				_, _ = w.Call(leader.ControllerLeaderAddress, code.ControllerApplyBrokerID, claim, nil) // It is refused.
+				// It is refused.
+				_, _ = w.Call(leader.ControllerLeaderAddress, code.ControllerApplyBrokerID, claim, nil)
 			}
 		})
 	}

@@ -17,7 +17,10 @@ import (
 // MayBeOutdated reports whether a group has read a deleted topic or a lost log, and is not yet known to
 // be in the present queue. It does not allocate.
 func (s *Service) MayBeOutdated(k Key) bool {
-	return formerRanges.Has(s.Tables, k) || s.inheritsDoubt(k) && !s.memoryOf(k).IsInPresentQueue()
+	if formerRanges.Has(s.Tables, k) {
+		return true
+	}
+	return s.inheritsDoubt(k) && !s.memoryOf(k).IsInPresentQueue()
 }
 
 // NoteReaders implements meta.Listener.Deleting. Its notes outlast the deletion.

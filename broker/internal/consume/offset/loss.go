@@ -63,7 +63,11 @@ func (s *Service) tendMark(t *journal.Term, termAge time.Duration) {
 	if !lossMark.Has(s.Tables, Key{}) || s.Journal.Forked() {
 		return
 	}
-	if s.CommitLog.Flush() != nil || s.LossIsMarked != nil && s.LossIsMarked() != nil {
+	err := s.CommitLog.Flush()
+	if err == nil && s.LossIsMarked != nil {
+		err = s.LossIsMarked()
+	}
+	if err != nil {
 		return // The store reports its disk, and the next call tries again.
 	}
 	if termAge >= markLifetime && !s.awaitsLostHosts() {

@@ -94,7 +94,8 @@ func TestChangesOfOneNameSeeEachOther(t *testing.T) {
 
 func TestLimitCountsUnconfirmedCreations(t *testing.T) {
 	for _, prefix := range []string{"g", "%LMQ%g"} {
-		whileHeld(t, map[string]string{"enableLmq": "true", "enableMultiDispatch": "true"}, func(t *testing.T, h *held) {
+		keys := map[string]string{"enableLmq": "true", "enableMultiDispatch": "true"}
+		whileHeld(t, keys, func(t *testing.T, h *held) {
 			before := h.Store.State.TopicsAndGroups()
 			h.Meta.MaxEntries = int64(before) + 40
 			for i := range 20 {

@@ -41,13 +41,15 @@ func (c *Catalog) PrepareConsumers(o limits.Owner, list []*Consumer) error {
 				continue
 			}
 			if c.Group(k.Group) == nil {
-				if k.Refusal = c.admitGroup(o, k.Group); k.Refusal != nil {
+				k.Refusal = c.admitGroup(o, k.Group)
+				if k.Refusal != nil {
 					continue
 				}
 				admitted = append(admitted, Entry{Name: k.Group, IsGroup: true})
 			}
 			var t *body.TopicConfig
-			if t, k.RetryRefusal = c.nextRetryTopic(c.putMissingGroup(b, k.Group), k); t != nil {
+			t, k.RetryRefusal = c.nextRetryTopic(c.putMissingGroup(b, k.Group), k)
+			if t != nil {
 				topics = append(topics, t)
 			}
 		}
@@ -95,7 +97,8 @@ func (c *Catalog) EnsureRetryTopic(group *body.SubscriptionGroupConfig, ordered,
 // servesRetries reports whether a group needs no other retry topic than t, which may be nil.
 func servesRetries(t *body.TopicConfig, group *body.SubscriptionGroupConfig, ordered bool) bool {
 	queues := group.RetryQueueNums
-	return queues <= 0 || t != nil && t.ReadQueueNums >= queues && t.WriteQueueNums >= queues && t.Order == ordered
+	fits := t != nil && t.ReadQueueNums >= queues && t.WriteQueueNums >= queues && t.Order == ordered
+	return queues <= 0 || fits
 }
 
 // nextRetryTopic returns the retry topic to store for a consumer, or nil if nothing is to change.

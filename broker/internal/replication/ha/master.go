@@ -92,12 +92,15 @@ func quorumOf(c *conf.Broker) replica.Quorum {
 	minimum := max(1, int(c.MinInSyncReplicas))
 	switch {
 	case c.InSyncReplicas == 0:
-		q.Copies, q.MinCopies = max(2, minimum), minimum
+		q.Copies = max(2, minimum)
+		q.MinCopies = minimum
 		q.MaxLag /= 2 // A send that waits for a slave which has stopped then succeeds within its timeout.
 	case c.EnableAutoInSyncReplicas:
-		q.Copies, q.MinCopies = int(c.InSyncReplicas), minimum
+		q.Copies = int(c.InSyncReplicas)
+		q.MinCopies = minimum
 	default:
-		q.Copies, q.MinCopies = int(c.InSyncReplicas), int(c.InSyncReplicas)
+		q.Copies = int(c.InSyncReplicas)
+		q.MinCopies = int(c.InSyncReplicas)
 	}
 	return q
 }

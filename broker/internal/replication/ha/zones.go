@@ -92,7 +92,8 @@ func (z ZoneGuarantee) suffix() string {
 // zoneRefusal explains why sends are refused for lack of zones.
 func (c *Controlled) zoneRefusal(z ZoneGuarantee) error {
 	if names := c.member.ElectsByHeartbeats(); names != "" && len(c.member.Layout().Zones) == 0 {
-		return code.New(code.ServiceNotAvailable, "minInSyncZones cannot be met with Apache's servers: replace %s", names)
+		return code.New(code.ServiceNotAvailable,
+			"minInSyncZones cannot be met with Apache's servers: replace %s", names)
 	}
 	return code.New(code.ServiceNotAvailable, "too few zones of %s confirm messages: %s",
 		c.cfg.Conf().BrokerName, z.describeShortfall())

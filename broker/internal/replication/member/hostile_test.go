@@ -117,7 +117,8 @@ func TestFalseControllers(t *testing.T) {
 				check.Eventually(t, "it was asked", func() bool { return asked.Load() > 2 })
 				ctx, cancel := context.WithTimeout(t.Context(), 400*time.Millisecond)
 				defer cancel()
-				role, err := p.Reconfigure(ctx, Role{Epoch: 1, SetEpoch: 1, SyncStateSet: []int64{1}}, map[int64]int64{1: 5})
+				role, err := p.Reconfigure(ctx, Role{Epoch: 1, SetEpoch: 1, SyncStateSet: []int64{1}},
+					map[int64]int64{1: 5})
 				if lie.about == code.ControllerAlterSyncStateSet && err == nil {
 					t.Errorf("altered: %+v", role)
 				}

@@ -81,8 +81,9 @@ type Vitals struct {
 type Replica interface {
 	// Vitals must not block.
 	Vitals() Vitals
-	// SetRole is called with each newer role, also with those that Reconfigure returns. Roles that are superseded before they could
-	// be told are left out, and so are those of an epoch below Vitals.Epoch. It must return quickly; the next call comes after it
+	// SetRole is called with each newer role, also with those that Reconfigure returns.
+	// Roles that are superseded before they could be told are left out, and so are those of an epoch
+	// below Vitals.Epoch. It must return quickly; the next call comes after it
 	// has returned. Nobody may change the set.
 	SetRole(Role)
 }

@@ -123,12 +123,12 @@ func TestSlowDiskIsNamed(t *testing.T) {
 		named  string
 		yields bool
 	}{
-		"healthy":           {diskMajority, map[int64]time.Duration{1: ms, 2: 15 * ms, 3: 2 * ms}, "map[]", false},
-		"all are slow":      {diskMajority, map[int64]time.Duration{1: 45 * ms, 2: 30 * ms, 3: 60 * ms}, "map[]", false},
-		"a follower":        {diskMajority, map[int64]time.Duration{1: ms, 2: ms, 3: 45 * ms}, "map[3:45ms]", false},
-		"the master":        {diskMajority, map[int64]time.Duration{1: 45 * ms, 2: ms, 3: ms}, "map[1:45ms]", true},
-		"two":               {diskMajority, map[int64]time.Duration{1: 45 * ms, 3: 50 * ms}, "map[1:45ms 3:50ms]", false},
-		"others do not say": {election.Rule{MinInSync: 2}, map[int64]time.Duration{1: 45 * ms}, "map[]", false},
+		"healthy":      {diskMajority, map[int64]time.Duration{1: ms, 2: 15 * ms, 3: 2 * ms}, "map[]", false},
+		"all are slow": {diskMajority, map[int64]time.Duration{1: 45 * ms, 2: 30 * ms, 3: 60 * ms}, "map[]", false},
+		"a follower":   {diskMajority, map[int64]time.Duration{1: ms, 2: ms, 3: 45 * ms}, "map[3:45ms]", false},
+		"the master":   {diskMajority, map[int64]time.Duration{1: 45 * ms, 2: ms, 3: ms}, "map[1:45ms]", true},
+		"two":          {diskMajority, map[int64]time.Duration{1: 45 * ms, 3: 50 * ms}, "map[1:45ms 3:50ms]", false},
+		"no reports":   {election.Rule{MinInSync: 2}, map[int64]time.Duration{1: 45 * ms}, "map[]", false},
 	} {
 		l := under(c.rule)
 		l.syncFor(2900, c.took)

@@ -186,11 +186,12 @@ func TestAnswersToAHello(t *testing.T) {
 		"another epoch":  {[][]byte{goOn(4, end)}, 0, errEpoch, end},
 		"another offset": {[][]byte{goOn(3, first)}, 0, errFrame, end},
 		"no welcome":     {[][]byte{ackFrame(3, 0)}, 0, errStranger, end},
-		"an unknown level": {[][]byte{(&welcome{Verdict: begin, Levels: format.Range{Min: 60, Max: 60}}).encode()}, 0, "level",
-			end},
+		"an unknown level": {[][]byte{(&welcome{Verdict: begin, Levels: format.Range{Min: 60, Max: 60}}).encode()},
+			0, "level", end},
 		"cut":          {[][]byte{cut, goOn(3, first)}, first, nil, first},
 		"cut too much": {[][]byte{cut}, end, errStay, end},
-		"another tail": {[][]byte{(&welcome{Verdict: differs, Epoch: 3, Offset: end, Levels: sameLevels}).encode()}, 0, "refuses", end},
+		"another tail": {[][]byte{(&welcome{Verdict: differs, Epoch: 3, Offset: end, Levels: sameLevels}).encode()},
+			0, "refuses", end},
 	} {
 		r := stillReplica(t, noRule).copyFrom(m, end)
 		r.confirmTo(c.confirmed)

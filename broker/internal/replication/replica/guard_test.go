@@ -45,7 +45,8 @@ func TestStoreIsReplacedOnlyIfTheMasterHasItsNewestRecord(t *testing.T) {
 		r.answering(map[string][]byte{"": c.answer})
 		k := r.sink()
 		k.role.LossEpoch = c.lossEpoch
-		conn, err := k.aligns((&welcome{Verdict: diverged, Epoch: 3, Min: c.masterMin, End: 2 * end, Levels: sameLevels}).encode())
+		answer := welcome{Verdict: diverged, Epoch: 3, Min: c.masterMin, End: 2 * end, Levels: sameLevels}
+		conn, err := k.aligns(answer.encode())
 		wantError(t, name, err, c.want)
 		check.Equal(t, name+": fetches", len(conn.frames()) == 2, c.fetches)
 	}

@@ -141,7 +141,8 @@ func (n *Node) recordAck(s *source, a *ack) (moved bool, err error) {
 	if l == nil || l.Epoch != s.epoch {
 		return false, errEpoch
 	}
-	now, log := time.Now(), n.store.Log.End()
+	now := time.Now()
+	log := n.store.Log.End()
 	var possible bool
 	if a.Unsynced {
 		possible = l.Written(s.id, s.session, a.End, log, a.SyncTook)

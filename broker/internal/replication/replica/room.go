@@ -68,7 +68,8 @@ func (q *roomReport) encode() []byte {
 func (q *roomReport) decode(b []byte) error {
 	r := reading{b: b}
 	kind := r.u8()
-	if kind != kindRoom && kind != kindShort || r.u32() != magic {
+	isReport := kind == kindRoom || kind == kindShort
+	if !isReport || r.u32() != magic {
 		return errStranger
 	}
 	q.Epoch = r.i32()
@@ -79,7 +80,7 @@ func (q *roomReport) decode(b []byte) error {
 	}
 	q.Cluster = r.text()
 	q.Group = r.text()
-	if !q.Valid() || kind == kindShort && q.Short <= 0 {
+	if !q.Valid() || (kind == kindShort) != (q.Short > 0) {
 		return errFrame
 	}
 	var err error
@@ -115,7 +116,8 @@ func decodeFloor(b []byte) (floorAnswer, error) {
 	waiver := r.i64()
 	var spare int64
 	if kind == kindSpare {
-		kind, spare = kindFloor, r.i64()
+		kind = kindFloor
+		spare = r.i64()
 	}
 	digests, err := digest.Decode(r.take(max(0, len(r.b)-crc32.Size)))
 	sum := r.u32()

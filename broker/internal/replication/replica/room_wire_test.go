@@ -44,7 +44,9 @@ func FuzzRoom(f *testing.F) {
 	room := pins.Room{Capacity: 3, Start: 4, Below: 5, Limit: 6, Stop: 7}
 	for _, digests := range [][]digest.Report{nil, {{Mark: 1, Parts: map[string]uint64{"state": 2}}}} {
 		f.Add((&roomReport{"c", "g", 1, 2, room, digests}).encode()[4:])
-		f.Add((&floorAnswer{8, 9, digests}).encode()[4:])
+		f.Add((&floorAnswer{8, 9, 0, digests}).encode()[4:])
+		f.Add((&roomReport{"c", "g", 1, 2, pins.Room{Short: 10}, digests}).encode()[4:])
+		f.Add((&floorAnswer{8, 9, 10, digests}).encode()[4:])
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		// Digests have several encodings, so the frame need not be the same again.

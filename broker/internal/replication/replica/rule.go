@@ -41,7 +41,8 @@ func (l *Leader) checkWatermark(watermark, own int64) {
 	if watermark == Unknown || l.rule.IsZero() {
 		return
 	}
-	logs, disks := 0, 0
+	logs := 0
+	disks := 0
 	for _, id := range l.set {
 		if l.held(id, inLogs) >= watermark {
 			logs++
@@ -81,7 +82,8 @@ func (l *Leader) watermarksOf(ids []int64, copies int, rule election.Rule) water
 	if !rule.DiskMajority {
 		return watermarks{l.reach(ids, copies, onDisks(math.MaxInt64)), Unknown}
 	}
-	written, disks := l.reach(ids, copies, inLogs), rule.Disks(len(ids))
+	written := l.reach(ids, copies, inLogs)
+	disks := rule.Disks(len(ids))
 	return watermarks{
 		withOwnDisk:    min(written, l.reach(ids, disks, onDisks(math.MaxInt64))),
 		withoutOwnDisk: min(written, l.reach(ids, disks, onDisks(Unknown))),

@@ -33,7 +33,8 @@ func (d *disk) track(elapsed, fastest time.Duration, syncing bool) {
 	case syncing:
 		d.debt = min(d.debt+elapsed, slowDiskAfter)
 	}
-	d.slow = d.debt == slowDiskAfter || d.slow && d.debt > 0
+	staysSlow := d.slow && d.debt > 0
+	d.slow = d.debt == slowDiskAfter || staysSlow
 }
 
 // trackDisks precedes trackSlowness, which ends the tick.

@@ -120,11 +120,13 @@ func (n *Node) checkSyncStateSet(ctx context.Context, now time.Time) {
 	if n.cfg.Crowded != nil && n.cfg.Crowded() {
 		leader.noteCrowd(now)
 	}
-	wereSlow, wereSlowDisks := leader.slowReplicas(), leader.slowDisks()
+	wereSlow := leader.slowReplicas()
+	wereSlowDisks := leader.slowDisks()
 	end := n.store.Log.End()
 	leader.Synced(n.durable(end, n.store.Log.Flushed()), n.store.Log.SyncTook())
 	want := leader.Tick(end, now)
-	slow, slowDisks := leader.slowReplicas(), leader.slowDisks()
+	slow := leader.slowReplicas()
+	slowDisks := leader.slowDisks()
 	if leader.shouldYield() {
 		n.yieldsUntil.Store(n.uptime() + int64(maxWait))
 	}

@@ -4,8 +4,8 @@
 // the files decided, one outdated fileReservedTime could delete the messages of the whole group. So
 // the value of each key of conf.GroupScope is a row of the replicated state
 // (state.Tables.Settings), which only the master writes. A key without a row has each replica's own
-// value, and so has every key behind a Java master. Keys of the process scope never have a row, and apply only to the replica on which they
-// are set.
+// value, and so has every key behind a Java master. Keys of the process scope never have a row,
+// and apply only to the replica on which they are set.
 //
 // # How a value becomes a row
 //

@@ -83,6 +83,7 @@ func wanted(rooms []pins.Room) (below int64) {
 func isWorthCopying(rooms []pins.Room, spare, end, segmentSize, bytes int64) bool {
 	return slices.ContainsFunc(rooms, func(r pins.Room) bool {
 		isStarved := spare < r.Start+segmentSize
-		return spare < r.Short && !r.IsMostlyPinned(end, bytes) && (isStarved || bytes < segmentSize)
+		isTime := isStarved || bytes < segmentSize
+		return spare < r.Short && !r.IsMostlyPinned(end, bytes) && isTime
 	})
 }

@@ -150,7 +150,8 @@ type master struct {
 }
 
 func (m *master) step(ctx context.Context) (time.Duration, error) {
-	rooms, capacity := m.Pins.Rooms(), m.Pins.Capacity()
+	rooms := m.Pins.Rooms()
+	capacity := m.Pins.Capacity()
 	isRoomy := wanted(rooms) == 0 && m.CommitLog.End()-m.CommitLog.Min() < capacity/2
 	if isRoomy || !m.Applies() {
 		m.rest()
