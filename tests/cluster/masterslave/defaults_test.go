@@ -82,3 +82,32 @@ func TestSyncMasterWaitsForItsSlaveByDefault(t *testing.T) {
 		master.awaitStatus("acknowledged", oneSlaveInSync)
 	})
 }
+
+func TestCommandDuringAnUpgradeKeepsAFormerDefault(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		c := newCluster(t, nil)
+		master, slave := c.broker("a", "SYNC_MASTER", 0, formerDefaults), c.broker("a", "SLAVE", 1, formerDefaults)
+		master.awaitStatus("acknowledged", "slaves copy it afterwards")
+		master.upgrade(nil)
+		check.NoError(t, master.call(code.UpdateBrokerConfig, nil, []byte("flushDiskType=ASYNC_FLUSH")).Err())
+		slave.upgrade(nil)
+		master.awaitKey("inSyncReplicas=0")
+		master.awaitKey("flushDiskType=ASYNC_FLUSH")
+	})
+}
+
+func TestCommandOutlastsTheReplacementOfEveryStore(t *testing.T) {
+	simnet.InVirtualTime(t, func(t *testing.T) {
+		c := newCluster(t, nil)
+		master := c.broker("a", "SYNC_MASTER", 0, nil)
+		check.NoError(t, master.call(code.UpdateBrokerConfig, nil, []byte("flushDiskType=ASYNC_FLUSH")).Err())
+		successor := c.broker("a", "SLAVE", 1, nil)
+		master.awaitStatus("acknowledged", oneSlaveInSync)
+		successor.awaitKey("flushDiskType=ASYNC_FLUSH")
+		master.stop()
+		successor.stop()
+		successor.start(keys{"brokerRole": "SYNC_MASTER", "brokerId": "0"})
+		time.Sleep(20 * time.Second) // As in upgrade.
+		successor.awaitKey("flushDiskType=ASYNC_FLUSH")
+	})
+}

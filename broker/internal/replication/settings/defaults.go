@@ -3,6 +3,8 @@ package settings
 import (
 	"context"
 	"maps"
+
+	"github.com/castor-mq/castor/internal/format"
 )
 
 // formerDefaults has the defaults of the releases before format level 8 that have changed since. The first
@@ -18,10 +20,22 @@ func (m localState) nextUnset(f file) values {
 	return unset.without(f.explicit.has)
 }
 
-// endUnset forgets the keys whose rows have another value than the former default. If such a row returns
-// to that value, somebody has asked for it.
-func (m *localState) endUnset() {
-	m.Unset = m.Unset.without(m.Rows.differingFrom(formerDefaults).has)
+// endUnsetLocked forgets the keys whose rows have another value than the former default. If such a row returns
+// to that value, somebody has asked for it. A new replica of a group that has finished its upgrade forgets all,
+// because it cannot know what commands have set.
+func (s *Service) endUnsetLocked() {
+	s.local.Unset = s.local.Unset.without(s.local.Rows.differingFrom(formerDefaults).has)
+	if s.isNew && s.deps.Store.Level() >= format.Level8 {
+		s.local.Unset = values{}
+	}
+}
+
+// noteSet records that a command has set some keys.
+func (s *Service) noteSet(command values) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.local.Unset = s.local.Unset.without(command.has)
+	_ = s.refreshLocked() // Run repeats it after a failure.
 }
 
 // unset returns today's defaults of the keys that this replica has never set.

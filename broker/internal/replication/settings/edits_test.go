@@ -8,6 +8,7 @@ import (
 
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/vfs"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq/confmark"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/store/projection/pins"
@@ -66,7 +67,8 @@ func TestMemoryOfTheLastReleaseIsRead(t *testing.T) {
 
 type oldStore struct{}
 
-func (oldStore) Dispatched() int64 { return 7 }
+func (oldStore) Dispatched() int64   { return 7 }
+func (oldStore) Level() format.Level { return format.Current }
 
 func TestStartMarksWhatTheLastReleaseWrote(t *testing.T) {
 	cfg, disk := &conf.Broker{}, vfs.OS{}

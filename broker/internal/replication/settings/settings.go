@@ -17,6 +17,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/textfile"
 	"github.com/castor-mq/castor/internal/base/vfs"
 	"github.com/castor-mq/castor/internal/cluster"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/store/projection/pins"
 	"github.com/castor-mq/castor/store/state"
 )
@@ -24,6 +25,7 @@ import (
 // Store is the part of store.Store that this package uses.
 type Store interface {
 	Dispatched() int64
+	Level() format.Level
 }
 
 // Deps holds what a Service needs once the store is open.
@@ -66,6 +68,8 @@ type Service struct {
 	restored bool
 	// stateFileMissing is set if castor.settings was absent or unusable at the start.
 	stateFileMissing bool
+	// isNew is set if the store was empty at the start, or had only data of format level 8 without castor.settings.
+	isNew bool
 	// replicated is set if the group can have other replicas. It is assumed until Connect.
 	replicated bool
 
@@ -125,6 +129,8 @@ func (s *Service) Connect(d Deps) error {
 	s.replicated = d.HA.Replicated()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	hasNoFormerDefaults := s.position() == 0 || d.Store.Level() >= format.Level8
+	s.isNew = s.stateFileMissing && hasNoFormerDefaults
 	singleWithoutStateFile := s.stateFileMissing && !s.replicated
 	mayBeRestored := s.restored || singleWithoutStateFile
 	s.restored = mayBeRestored && s.position() > 0
@@ -277,7 +283,7 @@ func (s *Service) refreshLocked() error {
 		clear(s.local.Pending)
 	} else if !stale {
 		s.local.Pending.dropEnded(s.local.Rows)
-		s.local.endUnset()
+		s.endUnsetLocked()
 	}
 	wanted := s.wantedLocked().without(isProtection)
 	if s.stale.Swap(stale) != stale {

@@ -36,6 +36,7 @@ func (s *Service) Update(text []byte) (conf.Outcome, error) {
 		return conf.Outcome{}, err
 	}
 	rows := command.without(isInCatalog)
+	s.noteSet(rows)
 	s.copyToFile(rows.without(isTemporary))
 	outcome, err := s.deps.Write(given.without(isGroupKey).with(command.only(isInCatalog)).properties())
 	if err != nil && len(rows) > 0 {
