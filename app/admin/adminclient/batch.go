@@ -67,13 +67,16 @@ func IsOverQuota(err error) bool {
 
 // DeliverAll is Deliver for messages that BatchLength allows together. A broker stores all of them
 // or none, and it has stored none if the error is no DoubtError. Unless waitsForQuota is set, a
-// quota's refusal is returned at once, so that the caller can send less.
-func (c *Client) DeliverAll(ctx context.Context, q *Queue, list []Outgoing, waitsForQuota bool) error {
+// quota's refusal is returned at once, so that the caller can send less. mayRepeat reports that
+// an attempt before the successful one may have stored the messages too.
+func (c *Client) DeliverAll(
+	ctx context.Context, q *Queue, list []Outgoing, waitsForQuota bool,
+) (mayRepeat bool, _ error) {
 	named := make([]Outgoing, len(list))
 	for i, m := range list {
 		named[i] = m.withID(c.Clock.Now())
 		if _, err := named[i].Content(); err != nil { // No repetition would help.
-			return err
+			return false, err
 		}
 	}
 	var inDoubt bool
@@ -94,11 +97,11 @@ func (c *Client) DeliverAll(ctx context.Context, q *Queue, list []Outgoing, wait
 	})
 	switch {
 	case err == nil:
-		return overQuota
+		return inDoubt, overQuota
 	case inDoubt:
-		return DoubtError{err}
+		return false, DoubtError{err}
 	}
-	return err
+	return false, err
 }
 
 // mayHaveStored reports whether the failure of a send leaves its outcome open.

@@ -13,7 +13,8 @@ import (
 // Deliver is Send that follows a failover, and succeeds only if the message is acknowledged. All
 // attempts carry the same id, so a deduplicating topic stores the message once.
 func (c *Client) Deliver(ctx context.Context, q *Queue, m Outgoing) error {
-	return c.DeliverAll(ctx, q, []Outgoing{m}, true)
+	_, err := c.DeliverAll(ctx, q, []Outgoing{m}, true)
+	return err
 }
 
 // CommittedOffset returns a group's offset in a queue, or -1 if it has none.

@@ -179,11 +179,16 @@ func (p *producer) sendInput(ctx context.Context) *stop {
 // flush sends the window, and returns its first failure or nil.
 func (p *producer) flush(ctx context.Context) *stop {
 	shares := p.window.send(ctx)
+	var repeated lineSet
 	for _, s := range shares {
 		p.sent += s.stored
+		repeated.add(s.repeated...)
 		if own := cmp.Or(p.topics[s.queue.Topic], p); own.creating && s.stored > 0 {
 			own.awaitRoute(ctx)
 		}
+	}
+	if len(repeated) > 0 {
+		p.Remarkf("Warning: the lines %v were sent again after a failure, and may be stored twice.", repeated)
 	}
 	return stopOf(shares)
 }

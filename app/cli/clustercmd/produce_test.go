@@ -213,8 +213,11 @@ func TestLinesKeepTheirOrderThroughAFailover(t *testing.T) {
 		if <-exit != 0 {
 			t.Fatal(out.String())
 		}
-		numbers, _ := p.stored()
+		numbers, repeated := p.stored()
 		check.Equal(t, "the stored lines", numbers.String(), "1-2500")
+		if repeated > 0 && !strings.Contains(out.String(), "may be stored twice") {
+			t.Errorf("%d lines are stored twice, and the command says %q", repeated, out.String())
+		}
 	})
 }
 

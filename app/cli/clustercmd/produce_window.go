@@ -46,6 +46,8 @@ type share struct {
 	// The first messages are stored, the next are in doubt, and the others are not stored.
 	stored, doubtful int
 	err              error // It says why the first one that is not known to be stored has failed.
+	// repeated has the stored lines that an earlier attempt may have stored too.
+	repeated []uint
 }
 
 // isRerouted reports whether a message goes to a queue that may also get messages of other shares.
@@ -115,13 +117,18 @@ func (s *share) send(ctx context.Context, client *adminclient.Client, isAlone bo
 		}
 		batch := s.messages[s.stored:min(s.stored+s.limit, len(s.messages))]
 		batch = batch[:adminclient.BatchLength(s.queue.Topic, batch)]
+		var mayRepeat bool
 		var err error
 		if len(batch) > 1 {
-			err = client.DeliverAll(ctx, s.queue, batch, false)
+			mayRepeat, err = client.DeliverAll(ctx, s.queue, batch, false)
 		} else {
-			err = adminclient.SendCompressing(batch[0], func(m adminclient.Outgoing) error {
-				return client.DeliverAll(ctx, s.queue, []adminclient.Outgoing{m}, isAlone)
+			err = adminclient.SendCompressing(batch[0], func(m adminclient.Outgoing) (err error) {
+				mayRepeat, err = client.DeliverAll(ctx, s.queue, []adminclient.Outgoing{m}, isAlone)
+				return err
 			})
+		}
+		if mayRepeat {
+			s.repeated = append(s.repeated, s.lines[s.stored:][:len(batch)]...)
 		}
 		switch _, inDoubt := errors.AsType[adminclient.DoubtError](err); {
 		case err == nil:

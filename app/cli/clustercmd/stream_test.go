@@ -374,8 +374,12 @@ func TestFailover(t *testing.T) {
 		check.Eventually(t, "the second part", func() bool { return strings.HasSuffix(received.String(), "399\n") })
 		interrupt()
 		check.Equal(t, "the exit code of consume", <-consumed, 0)
-		// The message that was under way may be stored twice.
-		bodies := slices.Compact(strings.SplitAfter(received.String(), "\n"))
+		var bodies []string
+		for body := range strings.Lines(received.String()) {
+			if !slices.Contains(bodies, body) { // The lines that were under way may be stored twice.
+				bodies = append(bodies, body)
+			}
+		}
 		check.Equal(t, "bodies", strings.Join(bodies, ""), numbers(0, 400))
 		check.Equal(t, "a second reader", s.ok("consume T", ""), received.String())
 		check.Equal(t, "the group's rest", s.ok("consume T -group G", ""), "")
