@@ -33,7 +33,10 @@ func (s *Service) markLoss(records *journal.Records) {
 
 // inheritsDoubt reports whether the mark applies to a group that has no doubt of its own. It does not allocate.
 func (s *Service) inheritsDoubt(k Key) bool {
-	if !lossMark.Has(s.Tables, Key{}) || rocketmq.IsSystemGroup(k.Group) || s.hasKeeper(k) {
+	if !lossMark.Has(s.Tables, Key{}) {
+		return false
+	}
+	if rocketmq.IsSystemGroup(k.Group) || !s.Meta.IsStored(k.Topic) || s.hasKeeper(k) {
 		return false
 	}
 	_, hasOffset := s.Stored(k)
