@@ -142,7 +142,8 @@ func TestMetricTable(t *testing.T) {
 	name := regexp.MustCompile(`^rocketmq_[a-z_]+$`)
 	// These have series only for a group in trouble. The tests of their alerts read them.
 	inTrouble := regexp.MustCompile(`_go_(foreign|second|consumer_(missed|unreadable|subscriptions|narrower|twins|` +
-		`ignores|retention|overdue|filter|exempt|unread|quiet|declined|failing)|deletion_pending|topic_needed)`)
+		`ignores|retention|overdue|filter|exempt|unread|quiet|declined|failing)|deletion_pending|topic_needed|` +
+		`backlog_used)`)
 	seen := map[string]bool{}
 	for _, m := range Metrics() {
 		for _, n := range (metrics.Metric{Name: m.Name, Unit: m.Unit}).Names() {

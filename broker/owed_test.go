@@ -133,14 +133,14 @@ func (b *smallBroker) sendSlowly(topic string) error {
 }
 
 func TestAnotherProgramsFileDeletesOnlyConsumedMessages(t *testing.T) {
-	for mode, wantFirst := range map[string]int64{"consumed": 31, "true": 95, "false": 0} {
+	for mode, wantFirst := range map[string]int64{"consumed": 15, "true": 31, "false": 0} {
 		t.Run(mode, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
 				b := startOwing(t, map[string]string{"cleanFileForciblyEnable": mode})
 				for range 100 {
 					b.client.send("T", 0, bulk)
 				}
-				b.setOffset("G", "T", 40)
+				b.setOffset("G", "T", 20)
 				b.mem.SetFree(b.usedBytes() / 1000)
 				time.Sleep(time.Minute)
 				check.Equal(t, "the first message with "+mode, 100-int64(len(b.readable("T"))), wantFirst)

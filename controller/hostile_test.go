@@ -54,7 +54,6 @@ func TestHostileRequests(t *testing.T) {
 		1014, 1018, code.SendMessage, -1,
 	}
 	reads := []code.Request{code.ControllerAlterSyncStateSet, code.ControllerGetSyncStateData, code.UpdateControllerConfig}
-	stranger := (&Report{From: "n9"}).encodeCompact()
 	for _, rc := range codes {
 		for i, h := range headers {
 			for k, data := range bodies {
@@ -91,6 +90,7 @@ func testStrangersAreRefused(t *testing.T) {
 	}
 	raftBody := func(m string) []byte { return append(binary.BigEndian.AppendUint32(nil, uint32(len(m))), m...) }
 	msgHup := "\x08\x00\x10\x01\x18\x01"
+	stranger := (&Report{From: "n9"}).encodeCompact()
 	cases := map[string][]byte{
 		"nothing":                    nil,
 		"text":                       []byte("GET / HTTP/1.1\r\n\r\n"),

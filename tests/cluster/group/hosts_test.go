@@ -124,7 +124,7 @@ func TestReplicaThatHasNotJoinedRefusesASettingOfTheGroup(t *testing.T) {
 		f.until("the refusal", func() bool {
 			out, ok := f.mqadmin("updateBrokerConfig -k fileReservedTime -v 720 -b " + b.Addr)
 			check.Equal(t, "accepted", ok, false)
-			return strings.Contains(out, "has not joined the broker group")
+			return strings.Contains(out, "needs the master of")
 		})
 	})
 }
