@@ -74,10 +74,12 @@ var limitCases = map[limits.Name]limitCase{
 				return granted(p.call(code.HeartBeat, nil, consumerBeat("b", fmt.Sprint("b-", n))))
 			}
 			if n == 0 { // Creations share their syncs, so they fill a lane only if they have to wait.
-				go s.meta.WhileTopicsStay(func() error {
-					s.until("the lane is full", func() bool { return s.refusals.Count(limits.Lanes) > 0 })
-					return nil
-				})
+				go func() {
+					_ = s.meta.WhileTopicsStay(func() error { // The error is the function's own.
+						s.until("the lane is full", func() bool { return s.refusals.Count(limits.Lanes) > 0 })
+						return nil
+					})
+				}()
 			}
 			beat := &body.HeartbeatData{ClientID: "a"}
 			for i := range 300 {

@@ -127,11 +127,16 @@ func TestHeartbeatsOfOneTeamBlockNeitherAnotherNorTheOperator(t *testing.T) {
 	// Creations share their syncs, so the flood lasts only if it has to wait for a name.
 	held, served := make(chan struct{}), make(chan struct{})
 	claim := &meta.Restoration{Term: s.journal.Active(), Group: new(meta.DefaultGroup("a-held"))}
-	go s.meta.WhileReserved(claim, func(*definition.Batch) error {
-		close(held)
-		<-served
-		return nil
-	})
+	go func() {
+		err := s.meta.WhileReserved(claim, func(*definition.Batch) error {
+			close(held)
+			<-served
+			return nil
+		})
+		if err != nil {
+			t.Errorf("the name was not reserved: %v", err)
+		}
+	}()
 	release := sync.OnceFunc(func() { close(served) })
 	defer release()
 	<-held
