@@ -665,7 +665,7 @@ var lockers = map[string][]string{
 		"noteReceiving",
 	},
 	"broker/internal/replication/settings/defaults.go": {
-		"logNewDefaults", "unset",
+		"logNewDefaults", "noteSet", "unset",
 	},
 	"broker/internal/replication/settings/exchange.go": {
 		"needsRefresh", "ownEdits", "propose", "syncWithMaster",
