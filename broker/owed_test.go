@@ -210,6 +210,30 @@ func TestOwedMessagesSurviveTheMasterThatCopiedThem(t *testing.T) {
 }
 
 // The copies of keep.unread are made ahead of need, and their marks must not drop those of other topics.
+func TestSmallFollowerJoinsAMasterThatHasTooFewReplicas(t *testing.T) {
+	for _, isOwed := range []bool{false, true} {
+		t.Run(fmt.Sprint("owed=", isOwed), func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				g := startSmallGroup(t, 100, 100, 30)
+				master, other, small := g[0], g[1], g[2]
+				if isOwed {
+					master.owe("T")
+				}
+				master.client.send("T", 0, "unread")
+				small.stop()
+				master.awaitInSync(2)
+				master.sendSegments(40)
+				other.stop()
+				master.until("the master keeps progress aside", master.journal.Forked)
+				small.start()
+				master.awaitInSync(2)
+				master.trySegment()
+				master.want("the messages", len(master.all("T", 0)), 1)
+			})
+		})
+	}
+}
+
 func TestCopiesOfOwedMessagesOutlastThoseOfKeptOnes(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		b := startOwing(t, nil)

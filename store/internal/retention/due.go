@@ -39,8 +39,12 @@ func (c *Cleaner) SparesOwed(r *Policy) bool {
 
 // isSpare reports whether a lack of space may delete the log below an offset.
 func (c *Cleaner) isSpare(r *Policy, below int64) bool {
-	return !c.SparesOwed(r) || below <= c.Pins.Spare.Load()
+	return !c.SparesOwed(r) || below <= c.Pins.Spare.Load() || c.isWaived()
 }
+
+// isWaived reports whether this follower lacks confirmed records, and its master can copy nothing until it has
+// caught up. The master keeps what it has not granted, so the follower makes room at any price.
+func (c *Cleaner) isWaived() bool { return c.Log.End() < c.Pins.Waiver.Load() }
 
 // groupExpired returns the offset of expiry that the master has logged. grouped is false if this
 // replica decides alone what is old enough. It does so with cold storage too, where local segments

@@ -35,7 +35,7 @@ func (c *Cleaner) limitByPins(to int64, force bool) (_ int64, err error) {
 	floor = c.Log.SegmentBase(max(floor, c.Pins.MasterFloor.Load()))
 	start := c.Log.Min()
 	oldestIsDueButPinned := floor <= start && start < to
-	if oldestIsDueButPinned && c.Log.End() < c.Pins.Waiver.Load() {
+	if oldestIsDueButPinned && c.isWaived() {
 		err = c.setIncomplete(true)
 		if err == nil {
 			floor = start + c.Log.SegmentSize()

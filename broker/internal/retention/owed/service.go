@@ -42,6 +42,7 @@ func (b Backlog) waiting() waiting.Queue {
 // Store is the part of store.Store that this package uses.
 type Store interface {
 	Dispatched() int64
+	Forked() bool
 	OffsetByTime(q *queue.Queue, ms int64, b store.Boundary) (int64, error)
 }
 
@@ -96,8 +97,9 @@ func (s *Service) Admit(m *kind.Send) error {
 func (s *Service) RunMaster(ctx context.Context, t *journal.Term) error {
 	defer s.rest()
 	m := master{Service: s, term: t}
+	// A master with too few replicas goes on granting, because a follower may need room to catch up.
 	return t.Run(ctx, journal.Job{
-		Step: m.step, Wake: s.Pins.Shortage, Log: s.Log.Warn,
+		Step: m.step, Wake: s.Pins.Shortage, OnFork: true, Log: s.Log.Warn,
 		Failure: "the master cannot free CommitLog segments that have unread messages; retrying",
 	})
 }
@@ -172,6 +174,9 @@ func (m *master) step(ctx context.Context) (time.Duration, error) {
 	m.report.Store(new(judge(sizes, pinned, capacity, m.Pins.IsShort())))
 	if spare >= limit {
 		return interval, nil
+	}
+	if m.Store.Forked() { // No copy would be confirmed.
+		return waitingInterval, nil
 	}
 	segmentSize := m.CommitLog.SegmentSize()
 	for spare < limit && isWorthCopying(rooms, spare, m.CommitLog.End(), segmentSize, totalOf(sizes)+pinned) {
