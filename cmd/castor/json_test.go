@@ -69,7 +69,7 @@ func TestReadingCommandsPrintJSON(t *testing.T) {
 			t.Errorf("%s: exit codes %d and %d, want %d and %q in\n%s", line, textExit, exit, wantExit, parts, out)
 		}
 	}
-	expect("version", 0, `"formatLevel":7`)
+	expect("version", 0, `"formatLevel":8`)
 	expect("status", 0, `"healthy": true`)
 	expect("find key -topic T", 0, `"T"`)
 	expect("history", 0, `"Topic:T"`)
