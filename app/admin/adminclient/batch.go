@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
@@ -106,6 +107,9 @@ func (c *Client) DeliverAll(
 
 // mayHaveStored reports whether the failure of a send leaves its outcome open.
 func mayHaveStored(err error) bool {
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
+		return false
+	}
 	switch Code(err) {
 	case 0, code.SystemError, code.SystemBusy, code.ServiceNotAvailable, code.FlowControl, code.NotLeaderForQueue:
 		return !IsOverQuota(err)
