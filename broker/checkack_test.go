@@ -31,7 +31,7 @@ func TestAcknowledgementIsWithheldWhenCheckAckFails(t *testing.T) {
 		AdmitWaiting: b.waiting.Admit, InTransit: b.static.InTransit,
 	})
 	transactor := txn.New(txn.Deps{
-		Queues: b.store.Queues, CommitLog: b.store.Log, Pins: b.store.Pins,
+		Queues: b.store.Queues, CommitLog: b.store.Log, Pins: b.store.Pins, Level: b.store.Level,
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,
 		Stats: b.stats, HA: mode, Table: b.derived.transactions,
 	})

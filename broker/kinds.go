@@ -195,6 +195,7 @@ func startTransactions(b *Broker) kind.Service {
 		Config: b.conf.Load, Clock: b.clk, Log: b.log, Journal: b.journal, Meta: b.meta,
 		Sessions: b.sessions, Stats: b.stats, HA: b.ha, Table: b.derived.transactions, Refusals: b.refusals,
 		Removals: b.store.Removals, Orphans: b.orphans, Memory: b.memory.transactions, Owners: b.owners,
+		Level: b.store.Level,
 	})
 	b.transactions = s
 	return kind.Service{

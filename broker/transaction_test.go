@@ -220,23 +220,20 @@ func TestTransactionWithRetriedHalfMessage(t *testing.T) {
 	b.client.ok(code.EndTransaction, rollbackOf(b.client.begin("a")), nil)
 	first, second := b.client.begin("a"), b.client.begin("a")
 	b.client.ok(code.EndTransaction, second, nil)
+	first.FromTransactionCheck = true
 	b.client.ok(code.EndTransaction, first, nil)
 	b.client.begin("a") // An attempt that was delayed beyond the commit.
 	b.awaitTransactions(0, 0)
 	b.wantCommitted("a")
 }
 
-func TestMessageThatIsCommittedAgainIsStoredOnce(t *testing.T) {
+func TestMessageThatItsProducerCommitsAgainIsDeliveredAgain(t *testing.T) {
 	t.Parallel()
 	b := startBroker(t, nil)
 	b.client.ok(code.EndTransaction, b.client.begin("a"), nil)
 	b.client.ok(code.EndTransaction, b.client.begin("a"), nil)
 	b.awaitTransactions(0, 0)
-	b.wantCommitted("a")
-	b.want("warnings", b.logs.FilterMessageSnippet("new message object").Len(), 1)
-	b.client.ok(code.DeleteTopicInBroker, &header.DeleteTopicRequest{Topic: "T"}, nil)
-	b.client.ok(code.EndTransaction, b.client.begin("a"), nil)
-	b.wantCommitted("a")
+	b.wantCommitted("a", "a")
 }
 
 func TestTransactionIsCheckedThroughReplica(t *testing.T) {

@@ -68,10 +68,11 @@ func (s *Service) interval() time.Duration {
 // round is one pass of the master over the table.
 type round struct {
 	*Service
-	term    *journal.Term
-	sender  checkSender
-	policy  policy
-	surplus int // discarded transactions beyond the limit
+	term   *journal.Term
+	sender checkSender
+	policy policy
+	// So many discarded transactions, and so many of those that are aside, are beyond the limit.
+	surplus, surplusAside int
 
 	checked, delegated []int64
 	discarded          int
@@ -95,6 +96,7 @@ func (s *Service) runRound(ctx context.Context, term *journal.Term, orphansOnly 
 	_, discarded := s.deps.Table.Len()
 	r := round{
 		Service: s, term: term, sender: checkSender{service: s}, surplus: discarded - int(cfg.TransactionMaxOpen),
+		surplusAside: s.deps.Table.lenAside() - int(cfg.TransactionMaxOpen),
 		policy: policy{
 			timeoutMs: cfg.TransactionTimeOut, maxChecks: int64(cfg.TransactionCheckMax), logMin: logMin,
 			maxAgeMs: int64(max(cfg.FileReservedTime, 1)) * time.Hour.Milliseconds(),
@@ -122,14 +124,20 @@ func (s *Service) runRound(ctx context.Context, term *journal.Term, orphansOnly 
 }
 
 func (r *round) visit(ctx context.Context, x *transaction) error {
-	if x.discarded && r.surplus > 0 {
-		r.surplus--
+	surplus := &r.surplus
+	if x.aside {
+		surplus = &r.surplusAside
+	}
+	if x.discarded && *surplus > 0 {
+		*surplus--
 		return r.forget(r.term, x, nil)
 	}
 	var err error
 	switch r.policy.next(x, r.clock.Ms()) {
 	case forget:
 		return r.forget(r.term, x, journal.ErrExpired)
+	case setAside:
+		return r.setAside(r.term, x)
 	case discard:
 		err = r.discard(x)
 	case check:
@@ -139,6 +147,9 @@ func (r *round) visit(ctx context.Context, x *transaction) error {
 }
 
 func (r *round) check(ctx context.Context, x *transaction) error {
+	if r.deps.Table.hasLaterAttempt(x) {
+		return nil
+	}
 	result, err := r.sender.send(ctx, x)
 	r.deps.Table.setDelegated(x.id, result == noProducer)
 	switch result {
@@ -178,7 +189,7 @@ func (s *Service) forget(term *journal.Term, x *transaction, cause error) error 
 	ended, err := s.appendIfUndecided(term, x.id, ending, &d, nil)
 	if ended && !x.discarded {
 		s.reportDropped(x, cause)
-	} else if ended {
+	} else if ended && !x.aside {
 		s.reportForgotten(x, cause)
 	}
 	return err
@@ -192,9 +203,8 @@ func (s *Service) reportDropped(x *transaction, cause error) {
 		s.removals.Record("transactions", removal.Command,
 			"an open transaction is dropped because its topic was deleted", fields...)
 	case x.alreadyCommitted:
-		s.repeatLog.Warn("a transaction is dropped because the same message is already committed; "+
-			"unless this is a delayed attempt of that send, create a new message object for each transaction",
-			fields...)
+		s.repeatLog.Warn("a transaction counts as a retried send, because the same message is already committed; "+
+			"if it is none, create a new message object for each transaction", fields...)
 	default:
 		s.removals.Record("transactions", journal.LossReason(cause),
 			"an open transaction is dropped because its half message cannot be read",

@@ -318,3 +318,15 @@ func TestResumeCheck(t *testing.T) {
 		check.Equal(t, "while draining", f.service.ResumeCheck(d.Offset), brokerapi.ErrNotMaster)
 	})
 }
+
+func TestOnlyTheLastAttemptOfASendIsChecked(t *testing.T) {
+	scenario(t, "so a check and the producer commit the same one", func(t *testing.T, f *fixture) {
+		p := f.connect()
+		f.begin("a")
+		answered := f.begin("a")
+		f.pass(3)
+		check.Equal(t, "checks", p.keys(), "a")
+		asked := p.checks[0].Header.(*header.CheckTransactionStateRequest)
+		check.Equal(t, "checked attempt", asked.CommitLogOffset, answered.Offset)
+	})
+}

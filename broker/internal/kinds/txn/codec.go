@@ -18,6 +18,7 @@ const (
 	flagDiscarded = 1
 	flagRepeat    = 2
 	flagOrphaned  = 4 // A broker of level 2 ignores it, and keeps the transaction open.
+	flagAside     = 8 // Format level 8.
 )
 
 var errEncoding = errors.New("the transaction table is malformed or has an unknown version")
@@ -43,9 +44,16 @@ func (t *Table) Encode(dst []byte) []byte {
 		version = versionWithTopics
 	}
 	dst = t.recent.encode(append(dst, version))
+	savesAside := t.savesAsideLocked()
 	for _, id := range slices.Sorted(maps.Keys(t.byID)) {
 		x := t.byID[id]
 		var flags int64
+		if x.aside && !savesAside {
+			continue
+		}
+		if x.aside {
+			flags |= flagAside
+		}
 		if x.discarded {
 			flags |= flagDiscarded
 		}
@@ -68,12 +76,15 @@ func (t *Table) Encode(dst []byte) []byte {
 
 // Digest implements projection.Digester. It leaves out the recent commits, the flag that follows
 // from them, and that of orphans. A replica that ran a release of format level 2 at the deletion of
-// a topic has changed none of these.
+// a topic has changed none of these. Below level 8, a replica may lack the transactions that are aside.
 func (t *Table) Digest() func() (uint64, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var sum uint64
 	for _, x := range t.byID {
+		if x.aside {
+			continue
+		}
 		var discarded int64
 		if x.discarded {
 			discarded = 1
@@ -103,6 +114,8 @@ func (t *Table) Decode(data []byte) error {
 		x.discarded = flags&flagDiscarded != 0
 		x.alreadyCommitted = flags&flagRepeat != 0
 		x.orphaned = flags&flagOrphaned != 0
+		x.aside = flags&flagAside != 0 && x.discarded && x.alreadyCommitted
+		t.hasReadAside = t.hasReadAside || x.aside
 		for _, n := range x.numbers() {
 			*n = r.Int()
 		}

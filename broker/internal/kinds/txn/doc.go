@@ -13,9 +13,9 @@
 //     master has nothing to rebuild.
 //   - The master claims a transaction when it appends a decision. The claim excludes a second
 //     decision until the first is applied or the term ends.
-//   - One commit ends all attempts of a send that have reached this broker group. They match by
-//     their fingerprint. An attempt that arrives later is dropped with a warning, unless
-//     recentCommits commits have followed.
+//   - One commit sets the other attempts of its send aside. They match by their fingerprint. So is
+//     an attempt that arrives later, with a warning, unless recentCommits commits have followed.
+//   - A producer's own commit delivers its half message, even if that was set aside.
 //   - An open transaction pins its half message in the log. A discarded one does not: it can be
 //     resumed or committed until its copy expires or its topic is deleted.
 //
@@ -35,6 +35,7 @@
 //	record.go   the records, which docs/internals/format/transactions.md describes
 //	table.go    the state, without I/O
 //	recent.go   the last commits, by which a delayed attempt is recognized
+//	aside.go    the attempts that only their producer can still commit
 //	policy.go   the action to take on an undecided transaction, without I/O
 //	codec.go    checkpoints and snapshots
 //	service.go  commit, rollback and resume

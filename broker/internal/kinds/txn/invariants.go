@@ -27,17 +27,17 @@ func (t *Table) checkInvariantsLocked() {
 	for _, x := range t.open {
 		invariant.Check(t.byID[x.id] == x && !x.discarded, "a transaction pins the log after its end: %d", x.id)
 	}
-	siblings := 0
+	siblings := t.aside
 	for _, list := range t.attempts {
 		siblings += len(list)
 	}
 	invariant.Check(siblings == len(t.byID), "the siblings hold %d of %d transactions", siblings, len(t.byID))
 }
 
-// checkClaimsLocked asserts that at most one attempt of x's send is being committed.
+// checkClaimsLocked asserts that a check commits x only while no other attempt of its send is being committed.
 func (t *Table) checkClaimsLocked(x *transaction) {
 	for _, other := range t.attempts[x.fingerprint] {
-		invariant.Check(other == x || other.claim != committing || x.claim != committing,
+		invariant.Check(other == x || !other.claim.commits() || x.claim != committingSend,
 			"two attempts of one send are committed: %d and %d", other.id, x.id)
 	}
 }

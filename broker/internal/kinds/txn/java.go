@@ -55,7 +55,7 @@ func (t *Table) ExportJava(s *store.Store, _ string) error {
 		progress = append(progress, state.OffsetPut(rocketmq.TransactionGroup, rocketmq.OpTopic, 0, ops.Max()))
 	}
 	for _, x := range t.list() {
-		if x.discarded || x.undeliverable() {
+		if x.discarded || x.orphaned || x.alreadyCommitted {
 			continue
 		}
 		var v message.View

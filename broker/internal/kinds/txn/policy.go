@@ -7,6 +7,7 @@ const (
 	wait action = iota
 	check
 	discard
+	setAside
 	forget
 )
 
@@ -26,10 +27,6 @@ func (x *transaction) immune(nowMs, timeoutMs int64) bool {
 	return nowMs-x.seenMs <= timeoutMs || x.ageMs(nowMs) <= x.immunityMs
 }
 
-// undeliverable reports whether a transaction must end without a delivery, whatever its producer
-// decides.
-func (x *transaction) undeliverable() bool { return x.orphaned || x.alreadyCommitted }
-
 // next returns the action at a monotonic time.
 func (p policy) next(x *transaction, nowMs int64) action {
 	switch {
@@ -37,8 +34,8 @@ func (p policy) next(x *transaction, nowMs int64) action {
 		return forget
 	case x.discarded || x.immune(nowMs, p.timeoutMs):
 		return wait
-	case x.undeliverable():
-		return forget // The producer would answer for the attempt that is already committed.
+	case x.alreadyCommitted:
+		return setAside // The producer would answer for the attempt that is already committed.
 	case x.checks >= p.maxChecks || x.ageMs(nowMs) > p.maxAgeMs+max(x.immunityMs, 0):
 		return discard
 	}

@@ -20,6 +20,7 @@ const (
 	opEnd     = rocketmq.OpEnd // ends transactions without a delivery
 	opCheck   = "check"        // counts one check
 	opAsk     = "ask"          // asks the replicas to send a check
+	opAside   = "aside"        // sets an attempt aside, at format level 8
 
 	// maxOpIDs bounds the ids in one record.
 	maxOpIDs = 512
@@ -80,6 +81,9 @@ func parse(at int64, v *message.View) *transaction {
 	x.fingerprint = fingerprint(sum[:])
 	return x
 }
+
+// wasReceived reports whether a consumer has received a message and sent it on. Its client adds this property.
+func wasReceived(v *message.View) bool { return len(v.Properties().Lookup(rocketmq.PropMaxOffset)) > 0 }
 
 // parseCount returns a number from 0 to math.MaxInt32, and 0 for malformed text.
 func parseCount(text []byte) int64 {

@@ -21,6 +21,7 @@ import (
 	"github.com/castor-mq/castor/internal/base/clock"
 	"github.com/castor-mq/castor/internal/base/limits"
 	"github.com/castor-mq/castor/internal/base/longlock"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/rocketmq"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/code"
@@ -55,6 +56,7 @@ type Deps struct {
 	HA        Replication
 	Refusals  *limits.Refusals
 	Owners    *access.Owners
+	Level     func() format.Level
 	// Memory, which may be nil, counts the transactions.
 	Memory *limits.Account
 	Table  *Table // a projection of Store
@@ -93,7 +95,7 @@ func New(deps Deps) *Service {
 	s.repeatLog = deps.Log.WithOptions(zap.WrapCore(func(c zapcore.Core) zapcore.Core {
 		return zapcore.NewSamplerWithOptions(c, time.Second, 10, 0)
 	}))
-	deps.Table.start(func() (int64, int64) { return clock.ExpiryMs(deps.Clock), s.clock.Ms() })
+	deps.Table.start(func() (int64, int64) { return clock.ExpiryMs(deps.Clock), s.clock.Ms() }, deps.Level)
 	return s
 }
 
@@ -195,13 +197,15 @@ func (s *Service) EndTransaction(
 			meta.Clip(x.topic))
 	case !unfinished:
 		return s.deps.Journal.ClientError(term.AppendBarrier(answer))
-	case req.Commit && x.undeliverable():
-		if err := s.forget(term, &x, nil); err != nil {
+	case req.Commit && req.FromCheck && x.alreadyCommitted:
+		if err := s.setAside(term, &x); err != nil {
 			return s.deps.Journal.ClientError(err)
 		}
 		return s.deps.Journal.ClientError(term.AppendBarrier(answer))
+	case req.Commit && req.FromCheck:
+		return s.commit(term, &x, committingSend, call.MayBlock, answer)
 	case req.Commit:
-		return s.commit(term, &x, call.MayBlock, answer)
+		return s.commit(term, &x, committing, call.MayBlock, answer)
 	}
 	d := opDraft(opEnd, s.deps.Clock.NowMs(), x.id)
 	return s.end(term, x.id, ending, &d, answer)
@@ -236,7 +240,7 @@ func (s *Service) validate(x *transaction, req *brokerapi.EndTransactionRequest)
 	return s.deps.HA.CheckSend()
 }
 
-func (s *Service) commit(term *journal.Term, x *transaction, mayBlock bool, answer *pendingEnd) (err error) {
+func (s *Service) commit(term *journal.Term, x *transaction, c claim, mayBlock bool, answer *pendingEnd) (err error) {
 	topic := s.deps.Meta.Topic(x.topic)
 	if topic == nil {
 		return errNotFound
@@ -251,7 +255,7 @@ func (s *Service) commit(term *journal.Term, x *transaction, mayBlock bool, answ
 		return code.New(code.SystemError, "the half message cannot be read: %v", err)
 	}
 	d := commitDraft(x, &v, s.deps.Journal.StoreHost(), max(topic.ReadQueueNums, topic.WriteQueueNums))
-	return s.end(term, x.id, committing, &d, answer)
+	return s.end(term, x.id, c, &d, answer)
 }
 
 // end appends a decision. If there is an earlier one, the answer waits for that instead.
@@ -279,7 +283,7 @@ func (s *Service) appendIfUndecided(
 	}
 	s.deciding.Lock()
 	defer s.deciding.Unlock()
-	if c == committing && s.deps.Orphans.Closed(d.Topic) {
+	if c.commits() && s.deps.Orphans.Closed(d.Topic) {
 		return false, errTopicClosed
 	}
 	if !s.deps.Table.claim(id, c) {
@@ -313,7 +317,7 @@ type pendingEnd struct {
 func (p *pendingEnd) Done(err error) {
 	deps := &p.service.deps
 	if err == nil {
-		if p.claim == committing {
+		if p.claim.commits() {
 			deps.Stats.Delivered(p.topic, stats.Transaction, p.draft.Size())
 		}
 		p.service.counters.ended(p.topic, p.claim, p.service.clock.Ms()-p.beganMs)
@@ -343,7 +347,7 @@ func (s *Service) ResumeCheck(offset int64) error {
 			x, ok = s.deps.Table.find(id)
 		}
 	}
-	if !ok {
+	if !ok || x.aside {
 		return missing
 	}
 	if err := s.deps.HA.CheckSend(); err != nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/castor-mq/castor/broker/internal/stats"
 	"github.com/castor-mq/castor/conf"
 	"github.com/castor-mq/castor/internal/base/limits"
+	"github.com/castor-mq/castor/internal/format"
 	"github.com/castor-mq/castor/internal/testkit/check"
 	"github.com/castor-mq/castor/message"
 	"github.com/castor-mq/castor/remoting/body"
@@ -73,7 +74,7 @@ func scenario(t *testing.T, name string, test func(*testing.T, *fixture)) {
 			f.logs, f.service = logs, txn.New(txn.Deps{
 				Queues: f.Store.Queues, CommitLog: f.Store.Log, Pins: f.Store.Pins,
 				Config: f.Config, Clock: f.Clock, Log: zap.New(core), Journal: f.Journal, Meta: f.Meta,
-				Sessions: f.sessions, Stats: f.Stats, HA: f, Table: f.table,
+				Sessions: f.sessions, Stats: f.Stats, HA: f, Table: f.table, Level: f.Store.Level,
 				Removals: removal.NewLedger(zap.New(core)),
 			})
 			f.Journal.Register("transactions", f.service)
@@ -111,6 +112,12 @@ func (f *fixture) beginWith(key, text string, properties ...string) *decision {
 func rollback(d *decision) *decision {
 	other := *d
 	other.Commit = false
+	return &other
+}
+
+func checked(d *decision) *decision {
+	other := *d
+	other.FromCheck = true
 	return &other
 }
 
@@ -337,7 +344,7 @@ func TestAttemptsOfOneSendAreCommittedOnce(t *testing.T) {
 		first, second := f.begin("a"), f.begin("a")
 		f.Hold()
 		f.submit(first)
-		outcome := f.submit(second)
+		outcome := f.submit(checked(second))
 		check.Equal(t, "answered early", outcome.Completed(), false)
 		f.Release()
 		check.Must(outcome.Wait(t))
@@ -349,7 +356,7 @@ func TestAttemptsOfOneSendAreCommittedOnce(t *testing.T) {
 		late := f.begin("a")
 		f.reload()
 		f.Hold()
-		outcome := f.submit(late)
+		outcome := f.submit(checked(late))
 		check.Equal(t, "answered early", outcome.Completed(), false)
 		f.Release()
 		check.Must(outcome.Wait(t))
@@ -359,14 +366,14 @@ func TestAttemptsOfOneSendAreCommittedOnce(t *testing.T) {
 	scenario(t, "after the deletion of another topic", func(t *testing.T, f *fixture) {
 		check.NoError(t, f.end(f.begin("a")))
 		f.Commit(state.TopicDelete("U"))
-		check.NoError(t, f.end(f.begin("a")))
+		check.NoError(t, f.end(checked(f.begin("a"))))
 		f.expect("a", 0, 0)
 	})
 	scenario(t, "but again in a new topic of the name", func(t *testing.T, f *fixture) {
 		check.NoError(t, f.end(f.begin("a")))
 		f.Commit(state.TopicDelete("T"))
 		f.PutTopic("T", 4)
-		check.NoError(t, f.end(f.begin("a")))
+		check.NoError(t, f.end(checked(f.begin("a"))))
 		f.expect("a", 0, 0)
 	})
 	scenario(t, "other tags or keys, or no unique key, make another message", func(t *testing.T, f *fixture) {
@@ -374,9 +381,65 @@ func TestAttemptsOfOneSendAreCommittedOnce(t *testing.T) {
 			f.begin("a"), f.begin("a", "TAGS", "x"), f.begin("a", "KEYS", "x"), f.beginWith("", "b"),
 			f.beginWith("", "b"),
 		} {
-			check.NoError(t, f.end(d))
+			check.NoError(t, f.end(checked(d)))
 		}
 		f.expect("a a a b b", 0, 0)
+	})
+	scenario(t, "a received message that is sent on is no delayed attempt", func(t *testing.T, f *fixture) {
+		check.NoError(t, f.end(f.begin("a")))
+		forwarded := f.begin("a", "MAX_OFFSET", "1")
+		f.pass(4)
+		check.NoError(t, f.end(checked(forwarded)))
+		f.expect("a a", 0, 0)
+	})
+}
+
+func TestOwnCommitAlwaysDelivers(t *testing.T) {
+	for name, meanwhile := range map[string]func(*fixture, *decision){
+		"at once":                func(*fixture, *decision) {},
+		"after a long time":      func(f *fixture, _ *decision) { f.pass(10) },
+		"after a check's commit": func(f *fixture, d *decision) { check.NoError(f.t, f.end(checked(d))) },
+	} {
+		finish := func(t *testing.T, f *fixture, second *decision) {
+			check.NoError(t, f.Store.RaiseLevel(format.Level8))
+			meanwhile(f, second)
+			f.reload()
+			check.NoError(t, f.end(second))
+			check.NoError(t, f.end(second))
+			f.expect("a a", 0, 0)
+			check.Equal(t, "size", f.table.Size(), 0)
+		}
+		scenario(t, "begun after an equal commit, "+name, func(t *testing.T, f *fixture) {
+			check.NoError(t, f.end(f.begin("a")))
+			finish(t, f, f.begin("a"))
+		})
+		scenario(t, "begun before an equal commit, "+name, func(t *testing.T, f *fixture) {
+			first, second := f.begin("a"), f.begin("a")
+			check.NoError(t, f.end(first))
+			finish(t, f, second)
+		})
+	}
+	scenario(t, "while an equal commit is unconfirmed", func(t *testing.T, f *fixture) {
+		first, second := f.begin("a"), f.begin("a")
+		f.Hold()
+		f.submit(first)
+		outcome := f.submit(second)
+		f.Release()
+		check.Must(outcome.Wait(t))
+		f.expect("a a", 0, 0)
+	})
+	scenario(t, "below format level 8 no checkpoint has it", func(t *testing.T, f *fixture) {
+		f.begin("a")
+		check.NoError(t, f.end(f.begin("a")))
+		f.reload()
+		check.Equal(t, "size", f.table.Size(), 0)
+	})
+	scenario(t, "but not after its rollback", func(t *testing.T, f *fixture) {
+		first, second := f.begin("a"), f.begin("a")
+		check.NoError(t, f.end(first))
+		check.NoError(t, f.end(rollback(second)))
+		check.NoError(t, f.end(second))
+		f.expect("a", 0, 0)
 	})
 }
 

@@ -47,7 +47,7 @@ func (s *simulation) begin() {
 func (s *simulation) end(o *order, id int64) {
 	x, ok := s.Master().find(id)
 	switch {
-	case ok && o.commit && s.Master().claim(id, committing):
+	case ok && o.commit && s.Master().claim(id, committingSend):
 		s.Append(commitDraft(&x, s.At(x.at), logsim.Host, 1))
 	case ok && !o.commit && s.Master().claim(id, ending):
 		s.Append(opDraft(opEnd, s.NowMs, id))
@@ -78,6 +78,10 @@ func (s *simulation) round(maxChecks int64) {
 			}
 		case discard:
 			s.move(x, rocketmq.CheckMaxTopic)
+		case setAside:
+			if table.claim(x.id, unclaimed) {
+				s.Append(opDraft(opAside, s.NowMs, x.id))
+			}
 		case forget:
 			if table.claim(x.id, ending) {
 				s.Append(opDraft(opEnd, s.NowMs, x.id))
@@ -130,7 +134,7 @@ func run(seed uint64) *simulation {
 		s.verify(s.orders[strconv.Itoa(i)])
 	}
 	for _, x := range s.Master().list() {
-		if s.orders[x.key].decided {
+		if s.orders[x.key].decided && !x.aside {
 			s.Fail(fmt.Errorf("transaction %s never ends", x.key))
 		}
 	}

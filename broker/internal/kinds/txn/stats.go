@@ -60,6 +60,9 @@ func (t *Table) countByTopic(all map[string]TopicStats, c *conf.Broker, name fun
 		_, nowMs = t.clocks()
 	}
 	for _, x := range t.byID {
+		if x.aside {
+			continue
+		}
 		topic := name(x.topic)
 		row := all[topic]
 		if x.discarded {
@@ -120,7 +123,7 @@ func (c *counters) ended(topic string, how claim, ageMs int64) {
 	switch how {
 	case ending:
 		c.rowLocked(topic).Rollbacks++
-	case committing:
+	case committing, committingSend:
 		row := c.rowLocked(topic)
 		seconds := float64(max(ageMs, 0)) / 1000
 		bucket, _ := slices.BinarySearch(latencyBounds[:], seconds)

@@ -22,9 +22,14 @@ type claim uint8
 
 const (
 	unclaimed claim = iota
+	// committing is the producer's own commit. It concerns one half message.
 	committing
+	// committingSend is the commit in the answer to a check, which cannot tell the attempts of a send apart.
+	committingSend
 	ending
 )
+
+func (c claim) commits() bool { return c == committing || c == committingSend }
 
 // transaction is a half message that is neither committed nor rolled back.
 type transaction struct {
@@ -36,8 +41,11 @@ type transaction struct {
 	immunityMs        int64
 	checks            int64
 	discarded         bool
-	// alreadyCommitted marks a message that was committed before this attempt to send it arrived.
+	// alreadyCommitted marks a message of which another attempt was committed.
 	alreadyCommitted bool
+	// aside marks such an attempt that only its producer's own decision can still end (see aside.go).
+	// Invariant: it implies discarded and alreadyCommitted.
+	aside bool
 	// orphaned marks a message whose topic was deleted after it was sent.
 	orphaned bool
 
@@ -64,7 +72,8 @@ type Table struct {
 	// Invariant: byID[x.id] == x and !x.discarded for each x in open.
 	open map[int64]*transaction
 	// attempts lists the attempts of each send.
-	// Invariant: the lists partition byID, and at most one x in each has x.claim == committing.
+	// Invariant: the lists partition the transactions that are not aside, and at most one x in each has
+	// x.claim == committingSend.
 	attempts map[fingerprint][]*transaction
 	recent   commits
 	asked    map[int64]struct{} // the ids in opAsk records since the last takeAsked
@@ -72,7 +81,13 @@ type Table struct {
 	bytes    int64              // Invariant: bytes == the sum of the sizes of those not discarded.
 	excess   int64              // Invariant: excess == the sum of transaction.excess over byID.
 	byOwner  map[string]holding // Invariant: it holds their count and size, by owner.
-	clocks   clocks             // It is nil until the service starts.
+	aside    int                // Invariant: aside == the number of transactions that are aside.
+	// hasReadAside is set by a checkpoint with a transaction that is aside, which proves format level 8.
+	hasReadAside bool
+
+	// These fields are nil until the service starts.
+	clocks clocks
+	level  func() format.Level
 }
 
 // holding describes a set of transactions.
@@ -115,15 +130,17 @@ func (t *Table) resetLocked() {
 	t.byOwner = map[string]holding{}
 	t.recent = commits{}
 	t.orphans = 0
+	t.aside = 0
 	t.bytes = 0
 	t.excess = 0
 }
 
 // start makes the table measure ages.
-func (t *Table) start(c clocks) {
+func (t *Table) start(c clocks, level func() format.Level) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.clocks = c
+	t.level = level
 	t.inheritLocked()
 }
 
@@ -182,6 +199,7 @@ func (t *Table) applyHalf(at int64, v *message.View, discarded bool) {
 			old.priorMs = 0
 			old.answeredMs = 0
 		}
+		old.aside = false
 		old.at = at
 		old.atQueueOffset = x.atQueueOffset
 		old.checks = x.checks
@@ -189,7 +207,7 @@ func (t *Table) applyHalf(at int64, v *message.View, discarded bool) {
 		old.owner = x.owner
 		x = old
 	} else {
-		x.alreadyCommitted = t.recent.has(x.fingerprint)
+		x.alreadyCommitted = t.recent.has(x.fingerprint) && !wasReceived(v)
 	}
 	x.discarded = discarded
 	t.addLocked(x)
@@ -205,8 +223,11 @@ func (t *Table) applyCommit(v *message.View) bool {
 		return false
 	}
 	t.removeLocked(x)
+	if x.aside { // A replica below format level 8 does not know it, and must keep the same open transactions.
+		return true
+	}
 	for len(t.attempts[x.fingerprint]) > 0 {
-		t.removeLocked(t.attempts[x.fingerprint][0])
+		t.setAsideLocked(t.attempts[x.fingerprint][0])
 	}
 	t.recent.add(commit{x.fingerprint, hashTopic(x.topic)})
 	t.recent.savesTopics = t.recent.savesTopics || v.Sealed()
@@ -246,6 +267,8 @@ func (t *Table) applyOp(v *message.View) {
 		case x == nil:
 		case tag == opEnd || tag == opJavaEnd:
 			t.removeLocked(x)
+		case tag == opAside:
+			t.setAsideLocked(x)
 		case tag == opCheck:
 			x.checks++
 		case tag == opAsk:
@@ -267,6 +290,10 @@ func (t *Table) addLocked(x *transaction) {
 	if x.orphaned {
 		t.orphans++
 	}
+	if x.aside {
+		t.aside++
+		return
+	}
 	t.attempts[x.fingerprint] = append(t.attempts[x.fingerprint], x)
 }
 
@@ -281,6 +308,10 @@ func (t *Table) removeLocked(x *transaction) {
 	}
 	if x.orphaned {
 		t.orphans--
+	}
+	if x.aside {
+		t.aside--
+		return
 	}
 	list := t.attempts[x.fingerprint]
 	if len(list) == 1 {
@@ -321,7 +352,8 @@ func (t *Table) find(offset int64) (transaction, bool) {
 	return transaction{}, false
 }
 
-// claim records c if the transaction is undecided, and reports whether it was.
+// claim records c if the transaction is undecided, and reports whether it was. The commit of another attempt
+// decides it too, except for its producer's own decision.
 func (t *Table) claim(id int64, c claim) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -329,7 +361,11 @@ func (t *Table) claim(id int64, c claim) bool {
 	if x == nil {
 		return false
 	}
-	commits := func(sibling *transaction) bool { return sibling.claim == committing }
+	needsOpenSend := c == committingSend || c == unclaimed
+	if needsOpenSend && x.aside {
+		return false
+	}
+	commits := func(sibling *transaction) bool { return needsOpenSend && sibling.claim.commits() }
 	if x.claim != unclaimed || slices.ContainsFunc(t.attempts[x.fingerprint], commits) {
 		return false
 	}
@@ -418,7 +454,7 @@ func oldestFirst(list []transaction) []transaction {
 func (t *Table) Len() (open, discarded int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.open), len(t.byID) - len(t.open)
+	return len(t.open), len(t.byID) - len(t.open) - t.aside
 }
 
 func (t *Table) hasOrphans() bool {
