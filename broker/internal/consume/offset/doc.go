@@ -19,7 +19,7 @@
 //   - A query waits for the unconfirmed commits of its queue, so a client reads back even a one-way
 //     commit (query.go).
 //   - A reset is pending until a consumer has followed it. Commits are ignored meanwhile, because
-//     they would overwrite it (follow.go).
+//     they would overwrite it (follow.go). Pulls get no message until its end is confirmed.
 //   - A message that a reset leaves out is a dead letter, and so needs no report (leftout.go).
 //   - The record that tells package account of skipped messages precedes the offset in the log. A
 //     master that has the offset therefore has the report too (passing.go).

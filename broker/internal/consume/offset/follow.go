@@ -77,6 +77,9 @@ func (s *Service) stepAndEndReset(k Key, input func(*position.Machine) position.
 	own := k.Clone()
 	ended := journal.WaiterFunc(func(err error) {
 		s.updateMemory(own, func(m *position.Memory) { m.ResetHasEnded(err == nil) })
+		if q := s.Queues.Get(own.Topic, own.QueueID); q != nil && s.Wake != nil {
+			s.Wake(q)
+		}
 	})
 	record := state.Append(nil, state.ResetTake(own.Group, own.Topic, own.QueueID))
 	if err := term.AppendBody(record, ended); err != nil {

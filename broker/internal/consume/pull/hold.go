@@ -40,27 +40,33 @@ func (s *Service) newHeldPull(call brokerapi.Call, req *brokerapi.PullRequest, r
 
 // hold parks a pull, or returns nil if that is refused.
 func (s *Service) hold(call brokerapi.Call, req *brokerapi.PullRequest, r read, done completion) *heldPull {
-	// A read that ends early is answered with its position, and the next pull can use a lane.
-	r.held = true
-	r.filter.MaxWork = brokerapi.QuickWork
-	if r.queue == nil {
-		r.queue = s.Queues.GetOrCreate(r.key.Topic, r.key.QueueID)
-	}
 	timeout := req.HoldTimeout
 	if c := s.Config(); !c.LongPollingEnable {
 		timeout = time.Duration(c.ShortPollingTimeMills) * time.Millisecond
 	}
 	h := new(s.newHeldPull(call, req, r, done))
-	h.poll = delivery.Pull{
-		Request: h, Owner: r.owner, Key: r.queue, Session: call.Session,
-		TextBytes: len(req.Expression) + delivery.ExcessOfNames(r.key), Deadline: s.Clock.Now().Add(timeout),
-	}
-	h.boundary, _ = s.Tables.DeletedBefore(r.key.Topic)
-	h.wasMixed = s.Sessions.Group(r.key.Group).Mixed()
-	if r.queue == nil || !s.Polls.Park(&h.poll) {
+	if !h.park(h, req, timeout) {
 		return nil
 	}
 	return h
+}
+
+// park parks waiter, which is h or embeds it, and reports whether there was room.
+func (h *heldPull) park(waiter delivery.PullRequest, req *brokerapi.PullRequest, timeout time.Duration) bool {
+	s := h.service
+	// A read that ends early is answered with its position, and the next pull can use a lane.
+	h.held = true
+	h.filter.MaxWork = brokerapi.QuickWork
+	if h.queue == nil {
+		h.queue = s.Queues.GetOrCreate(h.key.Topic, h.key.QueueID)
+	}
+	h.poll = delivery.Pull{
+		Request: waiter, Owner: h.owner, Key: h.queue, Session: h.call.Session,
+		TextBytes: len(req.Expression) + delivery.ExcessOfNames(h.key), Deadline: s.Clock.Now().Add(timeout),
+	}
+	h.boundary, _ = s.Tables.DeletedBefore(h.key.Topic)
+	h.wasMixed = s.Sessions.Group(h.key.Group).Mixed()
+	return h.queue != nil && s.Polls.Park(&h.poll)
 }
 
 // Cancel implements brokerapi.Poll.
@@ -79,7 +85,7 @@ func (h *heldPull) Resume(mayBlock bool) bool {
 	}
 	s := h.service
 	if !h.isStillAdmitted() { // The next pull gets the refusal, or the new filter.
-		h.completeEmpty(code.PullRetryImmediately, "the pull must be repeated")
+		h.completeRepeat()
 		return true
 	}
 	buf := getScratch()
@@ -93,7 +99,7 @@ func (h *heldPull) Resume(mayBlock bool) bool {
 		h.done.Done(nil, err)
 		return true
 	} else if h.mustRepeat(&buf.plan) || s.accountFor(&h.read, &buf.plan, false) != nil {
-		h.completeEmpty(code.PullRetryImmediately, "the pull must be repeated")
+		h.completeRepeat()
 		return true
 	}
 	s.fillResult(&h.read, buf)
@@ -104,6 +110,10 @@ func (h *heldPull) Resume(mayBlock bool) bool {
 
 // Abort implements delivery.Request.
 func (h *heldPull) Abort() { h.completeEmpty(code.PullRetryImmediately, "the broker is stopping") }
+
+func (h *heldPull) completeRepeat() {
+	h.completeEmpty(code.PullRetryImmediately, "the pull must be repeated")
+}
 
 func (h *heldPull) completeEmpty(rc code.Response, remark string) {
 	low, _ := h.service.Store.MinOffset(h.queue)
@@ -140,7 +150,8 @@ func (h *heldPull) mustRepeat(plan *store.Plan) bool {
 	if plan.Next == h.offset {
 		return false
 	}
-	return h.outdated() || h.outlivedTopic() || h.service.needsMaster(&h.read, plan)
+	s := h.service
+	return h.outdated() || h.outlivedTopic() || s.needsMaster(&h.read, plan) || s.precedesEndOfReset(&h.read, plan)
 }
 
 // outdated reports whether the pull's share of the messages may have changed since it arrived.

@@ -1,7 +1,8 @@
 // Package pull reads messages for consumers that track queue offsets themselves.
 //
 // A pull is checked (admit.go), read (pull.go) and, if it finds nothing, parked with package
-// delivery (hold.go). A pull that is answered at once from memory does not allocate.
+// delivery (hold.go), as is one that follows a reset (reset.go). A pull that is answered at once from
+// memory does not allocate.
 //
 // Java: PullMessageProcessor.
 package pull
@@ -152,6 +153,8 @@ func (s *Service) Pull(call brokerapi.Call, req *brokerapi.PullRequest, done com
 		return nil, brokerapi.ErrCostlyRead
 	} else if s.needsMaster(&r, &buf.plan) {
 		return nil, brokerapi.ErrNotMaster
+	} else if r.queue != nil && !r.throttled && s.precedesEndOfReset(&r, &buf.plan) {
+		return s.awaitEndOfReset(call, req, r, done), nil
 	} else if err := s.accountFor(&r, &buf.plan, call.MayBlock); err != nil {
 		return nil, err
 	}

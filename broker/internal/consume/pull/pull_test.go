@@ -288,7 +288,18 @@ func TestPullCommitsUnlessItIsReset(t *testing.T) {
 	f.Commit(state.ResetPut("G", "T", 0, 1))
 	f.expect(from(3, commit), "PULL_OFFSET_MOVED [] 1")
 	check.Equal(t, "offset", committed(), 2)
-	f.expect(from(1), "SUCCESS [BA] 3")
+}
+
+func TestPullThatFollowsAResetWaitsUntilItsEndIsConfirmed(t *testing.T) {
+	f := newFixture(t)
+	f.Commit(state.ResetPut("G", "T", 0, 1))
+	f.expect(from(3), "PULL_OFFSET_MOVED [] 1")
+	f.Hold()
+	first := f.pull(from(1))
+	second := f.pull(from(1, holding))
+	check.Equal(t, "answer while a failover would repeat the reset", f.wake(first), "PULL_RETRY_IMMEDIATELY [] 1")
+	f.Release()
+	check.Equal(t, "answer after the end", f.wake(second), "SUCCESS [BA] 3")
 }
 
 func TestHeldPull(t *testing.T) {
