@@ -52,7 +52,7 @@ func TestAPullWithoutAHeartbeatGetsNoOtherMembersFilter(t *testing.T) {
 		check.Equal(t, "without a version", p.pullVersion(0), "waits")
 		check.Equal(t, "the other member", p.pullVersion(2)+second.pullVersion(0), "[B][B]")
 		time.Sleep(35 * time.Second)
-		check.Equal(t, "when it has not returned", p.pullVersion(0), "[B]")
+		check.Equal(t, "long after it", p.pullVersion(0), "waits")
 		check.Equal(t, "after its heartbeat", p.joinWith("A", 1).pullVersion(1), "[A]")
 	})
 }

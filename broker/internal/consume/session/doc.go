@@ -29,8 +29,8 @@
 //     it reads, or during one trial. Otherwise it would hold up the group forever (reading.go).
 //   - A wider member that disconnects without unregistering, or that its proxy loses, will probably
 //     return. The others get its queues at once, but leave its messages for awaitTime (await.go).
-//   - A pull without a heartbeat is matched to a member by its version, or waits for a member that
-//     has just been lost (puller.go).
+//   - A pull without a heartbeat is matched to a member by its version. If that fails in a group that
+//     has used several filters, it waits for its heartbeat (puller.go).
 //   - A held request ends when its member changes its filter (change.go).
 //   - Processes with one id are twins, and are told apart by their start times (twin.go).
 //

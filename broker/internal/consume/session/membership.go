@@ -42,10 +42,10 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 	}
 	m.uncalled = m.uncalled && !r.hasUsedAll(d.GroupName, stated)
 	var awaited *Member
-	var lacksMember bool
+	var hasDiffered bool
 	if known := r.Group(d.GroupName).Settings(); known == nil || len(known.Subscriptions) == 0 {
 		awaited = r.widerPeer(d.GroupName, stated)
-		lacksMember = r.usesOtherFilters(d.GroupName, stated)
+		hasDiffered = r.hasUsedOtherFilters(d.GroupName, stated)
 	}
 	m.consumeType = d.ConsumeType
 	fresh := r.Group(d.GroupName) == nil && len(r.deps.Tables.OffsetsOfGroup(d.GroupName)) == 0
@@ -64,12 +64,13 @@ func (r *Registry) joinConsumer(m Member, d *body.ConsumerData, withoutSub bool)
 	if g.visit.only != m.ClientID {
 		g.visit.only = ""
 	}
-	if lacksMember {
-		r.noteAbsence(g)
+	if hasDiffered {
+		g.hasDiffered.Store(true)
 	}
 	previous := g.members[m.Session]
 	m.inherit(previous, stated)
 	g.noteChanges(&m, previous, r.deps.Clock.Now())
+	g.noteClassLocked(m.classKey)
 	g.classes.add(&m)
 	g.classes.remove(previous)
 	if awaited != nil && d.MessageModel != body.Broadcasting && r.protects(g.name) {
@@ -274,9 +275,6 @@ func (r *Registry) Disconnect(s brokerapi.Session) {
 	defer r.mu.Unlock()
 	for group := range cmp.Or(r.clients[s], &client{}).consumers {
 		g := r.consumers[group]
-		if g.Mixed() {
-			r.noteAbsence(g)
-		}
 		r.awaitLocked(g, g.members[s])
 	}
 	r.removeBeforeLocked(s, math.MaxInt64)

@@ -13,17 +13,16 @@ import (
 // consumer would pass its own messages.
 
 // Puller returns the session whose subscription applies to a pull on s. It returns ErrNoSubscription if the
-// pull may come from an absent member with a filter of its own. g and s may be nil.
+// pull may come from a member with a filter of its own. g and s may be nil.
 func (r *Registry) Puller(g *Group, s brokerapi.Session, topic string, version int64) (brokerapi.Session, error) {
-	lacksMember := r.lacksMember(g)
-	mayDiffer := lacksMember || g.Mixed()
+	mayDiffer := g != nil && g.hasDiffered.Load()
 	if !mayDiffer || r.MemberID(g.name, s) != "" {
 		return s, nil
 	}
 	if member := r.Subscriber(g.name, topic, version); member != nil {
 		return member, nil
 	}
-	if lacksMember && r.history(g.name, rocketmq.GoverningTopic(topic)).mayHaveSeveral() {
+	if g.Mixed() || r.history(g.name, rocketmq.GoverningTopic(topic)).mayHaveSeveral() {
 		return nil, ErrNoSubscription
 	}
 	return s, nil
@@ -51,25 +50,21 @@ func (r *Registry) Subscriber(group, topic string, version int64) brokerapi.Sess
 	return found.Session
 }
 
-// noteAbsence records that a member with other subscriptions may return within awaitTime.
-func (r *Registry) noteAbsence(g *Group) {
-	until := r.deps.Clock.Now().Add(awaitTime)
-	g.absentUntil.Store(&until)
-}
-
-// lacksMember reports whether an absence is recent. g may be nil.
-func (r *Registry) lacksMember(g *Group) bool {
-	if g == nil {
-		return false
+// noteClassLocked records the subscriptions of a member. The broker cannot know when a member with others is gone for
+// good, so it remembers a difference while the group is online.
+func (g *Group) noteClassLocked(key uint64) {
+	if g.firstClass == noTopics {
+		g.firstClass = key
 	}
-	until := g.absentUntil.Load()
-	return until != nil && r.deps.Clock.Now().Before(*until)
+	if key != noTopics && key != g.firstClass {
+		g.hasDiffered.Store(true)
+	}
 }
 
-// usesOtherFilters reports whether the histories of a group list a filter as in use that is not one of these.
-func (r *Registry) usesOtherFilters(group string, own map[string]*Subscription) bool {
+// hasUsedOtherFilters reports whether the histories of a group list a filter that is not one of these.
+func (r *Registry) hasUsedOtherFilters(group string, own map[string]*Subscription) bool {
 	for topic, s := range own {
-		isOther := func(p period) bool { return p.Until == 0 && p != periodOf(s.Data) }
+		isOther := func(p period) bool { return p != periodOf(s.Data) }
 		if slices.ContainsFunc(r.history(group, topic), isOther) {
 			return true
 		}

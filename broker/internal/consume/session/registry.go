@@ -142,17 +142,18 @@ type Group struct {
 	// ids holds the sorted client ids of the members, or nil. It is set only if they all differ.
 	// Invariant: whoever adds or removes a member, or changes its id, clears it under the write lock.
 	ids atomic.Pointer[[]string]
-	// absentUntil ends the time in which a member with other subscriptions may return. It can be nil.
-	absentUntil atomic.Pointer[time.Time]
+	// hasDiffered is set once the group is known to have had members with different subscriptions.
+	hasDiffered atomic.Bool
 	// noting orders the histories that concurrent heartbeats write, so that the last one has the latest settings.
 	// It is held across an append, which can wait for the disk.
 	noting longlock.Mutex
 	// These fields are guarded by Registry.mu.
-	joined  time.Time // When the newest member has joined.
-	members memberSet
-	visit   visit
-	splitMs int64   // When the members last began to form several parties.
-	classes classes // Invariant: it counts the members whose subscriptions are known, and the awaited.
+	firstClass uint64    // It is the classKey of the first member that has subscribed to a topic.
+	joined     time.Time // When the newest member has joined.
+	members    memberSet
+	visit      visit
+	splitMs    int64   // When the members last began to form several parties.
+	classes    classes // Invariant: it counts the members whose subscriptions are known, and the awaited.
 }
 
 // Settings describes a consumer group as of its last heartbeat, with the topics of all its members.
